@@ -152,7 +152,7 @@ func prepare(ctx context.Context, o Options) (*agent, error) {
 		return nil, err
 	}
 	access := a.cfg.Consul.Options()
-	access.Transport, access.Jitter = a.outside.Consul, a.outside.Jitter
+	access.Transport, access.Jitter, access.AnyServer = a.outside.Consul, a.outside.Jitter, true
 	access.OnError, access.OnBack = consul.Once(a.hearConsul), func() { a.pub.Anew() }
 	if a.client, err = consul.New(access); err != nil {
 		return nil, err

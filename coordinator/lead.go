@@ -15,6 +15,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/mirror"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/consul"
@@ -31,8 +32,6 @@ const (
 	restGap = 200 * time.Millisecond
 	// retryGap is the wait after a write that Consul refused or did not answer.
 	retryGap = 250 * time.Millisecond
-	// catchUp is how long the watch may take to show a write of our own.
-	catchUp = 2 * time.Second
 	// lookAgain bounds how long a verdict that depends on age can go unseen.
 	lookAgain = 15 * time.Second
 )
@@ -92,10 +91,10 @@ type term struct {
 	moves    moves
 	mover    mover
 	read     records.Known
-	// updates are all records, with each change, unless the fleet is at rest. unwatch ends
+	// updates are all records, with each change, unless there is a mirror. unwatch ends
 	// what is watched.
 	updates chan []consul.Entry
-	rest    *rest
+	mirror  *mirror.Mirror
 	unwatch func()
 	// silent are the instances behind which nobody answers Consul's checks.
 	silent map[string]fleet.Silence
@@ -126,53 +125,6 @@ func (d *daemon) lead(ctx context.Context, held *consul.Held) error {
 	return t.loop(ctx, silent)
 }
 
-// watchAll has every record come with every change.
-func (t *term) watchAll(ctx context.Context) {
-	updates := make(chan []consul.Entry, 1)
-	t.rest, t.updates = nil, updates
-	t.watch(ctx, func(ctx context.Context) {
-		_ = t.client.WatchPrefix(ctx, t.keys.Prefix(), func(entries []consul.Entry) { replace(updates, entries) })
-	})
-}
-
-// watch begins to watch for changes, in the place of what was watched before.
-func (t *term) watch(ctx context.Context, requests ...func(context.Context)) {
-	if t.unwatch != nil {
-		t.unwatch()
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	var running sync.WaitGroup
-	for _, request := range requests {
-		running.Go(func() { request(ctx) })
-	}
-	t.unwatch = func() { cancel(); running.Wait() }
-}
-
-// replace puts the newest value into a channel of one place.
-func replace[T any](ch chan T, newest T) {
-	for {
-		select {
-		case ch <- newest:
-			return
-		default:
-		}
-		select {
-		case <-ch:
-		default:
-		}
-	}
-}
-
-// latest is what a channel of one place holds, else what is known already.
-func latest[T any](ch <-chan T, known T) T {
-	select {
-	case newest := <-ch:
-		return newest
-	default:
-		return known
-	}
-}
-
 func (t *term) loop(ctx context.Context, silent <-chan map[string]fleet.Silence) error {
 	var entries []consul.Entry // nil while nothing was read, which is not an empty fleet
 	look := time.NewTimer(lookAgain)
@@ -188,7 +140,7 @@ func (t *term) loop(ctx context.Context, silent <-chan map[string]fleet.Silence)
 			t.notify.Alive()
 			continue
 		case entries = <-t.updates:
-		case <-t.rest.changed():
+		case <-t.mirror.Changed():
 		case now := <-silent:
 			same := maps.Equal(now, t.silent)
 			if t.silent = now; same {
@@ -212,9 +164,9 @@ func (t *term) loop(ctx context.Context, silent <-chan map[string]fleet.Silence)
 		case err != nil:
 			t.log.WithError(err).Warn("a write to Consul failed; it is tried again")
 			t.doubt, wait = true, retryGap
-		case newest(entries) < t.written && t.rest == nil:
-			wait = catchUp
-		case t.requests, t.rest != nil && t.rest.again:
+		case newest(entries) < t.written && t.mirror == nil:
+			wait = mirror.CatchUp
+		case t.requests, t.mirror != nil && t.mirror.Unsure():
 			wait = requestLook
 		case settled:
 			if err := sleep(ctx, restGap); err != nil {
@@ -223,19 +175,6 @@ func (t *term) loop(ctx context.Context, silent <-chan map[string]fleet.Silence)
 		}
 		look.Reset(wait)
 	}
-}
-
-// latest are the newest records that there are, and nil until the watch that now begins has read
-// them.
-func (t *term) latest(ctx context.Context, entries []consul.Entry) []consul.Entry {
-	switch {
-	case t.rest == nil:
-		return latest(t.updates, entries)
-	case t.doubt || !t.rest.look(ctx, t.now()):
-		t.watchAll(ctx)
-		return nil
-	}
-	return t.rest.all()
 }
 
 func sleep(ctx context.Context, d time.Duration) error {
@@ -254,7 +193,7 @@ func sleep(ctx context.Context, d time.Duration) error {
 func (t *term) pass(ctx context.Context, entries []consul.Entry) (settled bool, err error) {
 	behind := newest(entries) < t.written
 	switch {
-	case behind && !t.doubt && t.now().Sub(t.wroteAt) < catchUp:
+	case behind && !t.doubt && t.now().Sub(t.wroteAt) < mirror.CatchUp:
 		return false, nil // the watch has not caught up with our own write
 	case behind || t.doubt:
 		if entries, err = t.readAnew(ctx); err != nil {
@@ -265,8 +204,8 @@ func (t *term) pass(ctx context.Context, entries []consul.Entry) (settled bool, 
 	t.noteGroups(entries)
 	w := t.read.WorldOf(t.fleet, entries, t.now())
 	w.Silent = t.silent
-	if t.rest != nil {
-		t.rest.signed(w)
+	if t.mirror != nil {
+		t.mirror.Sign(w)
 	}
 	if t.horizon.look(w.Control, newest(entries)) {
 		t.log.Warn("Consul's committed epoch is lower than this coordinator saw it, or gone: Consul was restored from an older snapshot, or emptied")
@@ -274,6 +213,7 @@ func (t *term) pass(ctx context.Context, entries []consul.Entry) (settled bool, 
 	formable, refused := t.formable(t.horizon.above(w))
 	p := plan.Next(formable, t.mint)
 	t.tellHalt(p.Halt)
+	t.follow(ctx, entries, w)
 	t.requests = len(operation.Open(w)) > 0
 	if p.Halt == "" && p.Empty() { // what a request changed is planned and written before it goes on
 		if wrote, err := t.carryOut(ctx, entries, w); wrote || err != nil {
@@ -295,31 +235,7 @@ func (t *term) pass(ctx context.Context, entries []consul.Entry) (settled bool, 
 	if err := t.pruneRequests(ctx, w); err != nil {
 		return false, err
 	}
-	settled = p.Empty() && allServing(w)
-	switch ordinary := t.ordinary(entries, w); {
-	case t.rest != nil && (!ordinary || p.Halt != "" || !allServing(w)):
-		t.watchAll(ctx)
-	case t.rest == nil && ordinary && settled && newest(entries) >= t.written:
-		t.comeToRest(ctx, entries)
-	}
-	return settled, nil
-}
-
-// readAnew asks Consul itself: after a write that failed, since it may have
-// happened, and where the watch should long have shown our own write: after a
-// restore from a snapshot the indexes begin below it (hazard K4), and it would be
-// waited for in vain. What a watch shows later counts from there on.
-func (t *term) readAnew(ctx context.Context) ([]consul.Entry, error) {
-	entries, err := t.client.List(ctx, t.keys.Prefix())
-	if err != nil {
-		return nil, err
-	}
-	if newest(entries) < t.written {
-		t.log.Warn("Consul no longer holds this coordinator's last write: it was restored from an older snapshot")
-		t.horizon.restored = newest(entries)
-	}
-	t.doubt, t.written, t.wroteAt = false, newest(entries), t.now()
-	return entries, nil
+	return p.Empty() && allServing(w), nil
 }
 
 func indexOf(entries []consul.Entry, key string) uint64 {
@@ -340,13 +256,7 @@ func (t *term) noteGroups(entries []consul.Entry) {
 	}
 }
 
-func newest(entries []consul.Entry) uint64 {
-	var n uint64
-	for _, e := range entries {
-		n = max(n, e.Index)
-	}
-	return n
-}
+func newest(entries []consul.Entry) uint64 { return consul.Newest(entries, "") }
 
 func allServing(w fleet.World) bool {
 	for _, g := range w.Groups {

@@ -207,8 +207,8 @@ func (t *term) txn(ctx context.Context, ops []consul.Op) error {
 		}
 	}
 	t.noteGroups(results)
-	if t.rest != nil {
-		t.rest.wrote(ops, results)
+	if t.mirror != nil {
+		t.mirror.Wrote(ops, results, t.now())
 	}
 	return nil
 }

@@ -311,6 +311,7 @@ func (p *Publisher) renew(ctx context.Context) bool {
 		p.forgetSession()
 	case err != nil:
 		p.Out()
+		p.Client.LookAgain() // the watches may wait at a server that is cut off from the others
 		p.Log.WithError(err).Warn("the node's session was not renewed; Consul is out")
 		return false
 	}

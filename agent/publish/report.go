@@ -50,7 +50,7 @@ func (p *Publisher) put(ctx context.Context, r fleet.Report, sign bool) error {
 		r.News = p.written.News
 	default:
 		r.News = r.At.UnixMilli()
-		news = append(news, consul.Set(p.Keys.News(p.Node), strconv.AppendInt(nil, r.News, 10)))
+		news = append(news, consul.Set(p.Keys.News(p.Node), newsOf(r)))
 	}
 	value, err := records.Encode(r)
 	if err != nil {
@@ -58,7 +58,7 @@ func (p *Publisher) put(ctx context.Context, r fleet.Report, sign bool) error {
 	}
 	key := p.Keys.Report(p.Node)
 	if p.session == "" || p.index == 0 {
-		return p.acquire(ctx, key, value, news, r)
+		return p.acquire(ctx, key, value, r)
 	}
 	err = p.Effects.Do(ctx, LabelReport, func(ctx context.Context) error {
 		results, err := p.Client.Txn(ctx, append([]consul.Op{consul.CheckSession(key, p.session), consul.CAS(key, value, p.index)}, news...)...)
@@ -73,6 +73,8 @@ func (p *Publisher) put(ctx context.Context, r fleet.Report, sign bool) error {
 	}
 	return err
 }
+
+func newsOf(r fleet.Report) []byte { return strconv.AppendInt(nil, r.News, 10) }
 
 func (p *Publisher) took(results []consul.Entry, r fleet.Report) {
 	for _, e := range results {
@@ -105,7 +107,7 @@ func (p *Publisher) resolve(ctx context.Context, key string) error {
 // the session of an earlier run is renewed: where that run was at another address, it may
 // be gone or be this machine's twin, and only the session's end tells. An agent that is
 // started again and again would put that end off for ever.
-func (p *Publisher) acquire(ctx context.Context, key string, value []byte, news []consul.Op, r fleet.Report) error {
+func (p *Publisher) acquire(ctx context.Context, key string, value []byte, r fleet.Report) error {
 	holder, found, err := p.Client.Get(ctx, key)
 	if err != nil {
 		return err
@@ -123,8 +125,13 @@ func (p *Publisher) acquire(ctx context.Context, key string, value []byte, news 
 			return err
 		}
 	}
+	ops := []consul.Op{consul.Lock(key, value, p.session)}
+	if news := p.Keys.News(p.Node); r.News != 0 {
+		// The session holds the news too, so that its end is news. An earlier one may hold them still.
+		ops = append(ops, consul.Delete(news), consul.Lock(news, newsOf(r), p.session))
+	}
 	err = p.Effects.Do(ctx, LabelReport, func(ctx context.Context) error {
-		results, err := p.Client.Txn(ctx, append([]consul.Op{consul.Lock(key, value, p.session)}, news...)...)
+		results, err := p.Client.Txn(ctx, ops...)
 		if err != nil {
 			return err
 		}

@@ -53,10 +53,12 @@ func (r fleetResult) String() string {
 	}
 	each := func(n int64) float64 { return float64(n) / float64(r.agents) }
 	return fmt.Sprintf("fleet agents=%d apply_to_last_report_s=%.2f woken=%d consul_requests_per_agent=%.1f consul_kb_per_agent=%.1f "+
-		"coordinator_cpu_s=%.2f coordinator_rss_mb=%.1f idle_rps_per_agent=%.4f idle_kb_per_agent_minute=%.1f change_s=%.2f %s",
-		r.agents, r.took.Seconds(), r.woken, each(r.bringup.consul.requests), each(r.bringup.consul.bytes)/1e3,
+		"coordinator_cpu_s=%.2f coordinator_rss_mb=%.1f idle_rps_per_agent=%.4f idle_kb_per_agent_minute=%.1f idle_read_kb_per_agent_minute=%.2f idle_coordinator_cpu_pct=%.2f "+
+		"change_s=%.2f %s",
+		r.agents, r.took.Seconds(), r.woken, each(r.bringup.consul.requests), each(r.bringup.consul.bytes())/1e3,
 		r.bringup.coordinator.cpu.Seconds(), mb(r.bringup.coordinator.peak), each(r.idle.consul.requests)/r.idle.took.Seconds(),
-		each(r.idle.consul.bytes)/1e3/r.idle.took.Minutes(), r.changed.Seconds(), r.faults)
+		each(r.idle.consul.bytes())/1e3/r.idle.took.Minutes(), each(r.idle.consul.read)/1e3/r.idle.took.Minutes(),
+		100*r.idle.coordinator.cpu.Seconds()/r.idle.took.Seconds(), r.changed.Seconds(), r.faults)
 }
 
 // run measures one size after the other, each on a Consul of its own, and ends with the

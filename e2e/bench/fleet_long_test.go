@@ -19,7 +19,7 @@ func TestFleetLong(t *testing.T) {
 		t.Fatalf("got %v, want one line with figures", got)
 	}
 	r := got[0]
-	if r.took <= 0 || r.changed <= 0 || r.woken > 4 || r.bringup.consul.requests < 7 || r.bringup.consul.bytes < 7000 ||
+	if r.took <= 0 || r.changed <= 0 || r.woken > 4 || r.bringup.consul.requests < 7 || r.bringup.consul.bytes() < 7000 ||
 		r.bringup.coordinator.cpu <= 0 || r.bringup.coordinator.peak < 1<<20 {
 		t.Errorf("a figure cannot be: %+v", r)
 	}

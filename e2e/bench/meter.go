@@ -11,8 +11,8 @@ import (
 // meter carries requests to Consul and counts them as they begin, and the bytes of
 // their connections in both directions, as they are on the wire.
 type meter struct {
-	transport       *http.Transport
-	requests, bytes atomic.Int64
+	transport               *http.Transport
+	requests, read, written atomic.Int64
 }
 
 func newMeter() *meter {
@@ -25,7 +25,7 @@ func newMeter() *meter {
 			if err != nil {
 				return nil, err
 			}
-			return &meteredConn{Conn: c, bytes: &m.bytes}, nil
+			return &meteredConn{Conn: c, meter: m}, nil
 		},
 	}
 	return m
@@ -38,7 +38,7 @@ func (m *meter) RoundTrip(req *http.Request) (*http.Response, error) {
 }
 
 // count is what went to Consul and came back so far.
-func (m *meter) count() traffic { return traffic{m.requests.Load(), m.bytes.Load()} }
+func (m *meter) count() traffic { return traffic{m.requests.Load(), m.read.Load(), m.written.Load()} }
 
 // serve has other processes use the meter, at the address that it gives.
 func (m *meter) serve(target string) (addr string, server *http.Server, err error) {
@@ -51,25 +51,30 @@ func (m *meter) serve(target string) (addr string, server *http.Server, err erro
 	return ln.Addr().String(), server, nil
 }
 
-// traffic is an amount of requests and of bytes.
-type traffic struct{ requests, bytes int64 }
+// traffic is an amount of requests, and of bytes that were read from Consul and written to it.
+type traffic struct{ requests, read, written int64 }
 
-func (t traffic) plus(u traffic) traffic  { return traffic{t.requests + u.requests, t.bytes + u.bytes} }
-func (t traffic) minus(u traffic) traffic { return traffic{t.requests - u.requests, t.bytes - u.bytes} }
+func (t traffic) bytes() int64 { return t.read + t.written }
+
+func (t traffic) plus(u traffic) traffic {
+	return traffic{t.requests + u.requests, t.read + u.read, t.written + u.written}
+}
+
+func (t traffic) minus(u traffic) traffic { return t.plus(traffic{-u.requests, -u.read, -u.written}) }
 
 type meteredConn struct {
 	net.Conn
-	bytes *atomic.Int64
+	meter *meter
 }
 
 func (c *meteredConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	c.bytes.Add(int64(n))
+	c.meter.read.Add(int64(n))
 	return n, err
 }
 
 func (c *meteredConn) Write(b []byte) (int, error) {
 	n, err := c.Conn.Write(b)
-	c.bytes.Add(int64(n))
+	c.meter.written.Add(int64(n))
 	return n, err
 }

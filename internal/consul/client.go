@@ -46,6 +46,9 @@ type Options struct {
 	// Wait is the longest that a watch's request stays open; 0 means 10 minutes,
 	// which is also the most.
 	Wait time.Duration
+	// AnyServer has watches wait at whichever of Consul's servers they reach, and not all at its
+	// leader. They may then hear of a change a moment later, and never tell anything older than before.
+	AnyServer bool
 	// OnError, when set, hears of each failed request of a watch or a lease, and
 	// gets a nil error once that watch or lease works again. It is called from
 	// several goroutines and must not block.
@@ -78,6 +81,7 @@ type Client struct {
 	transport *http.Transport
 	timeout   time.Duration
 	wait      time.Duration
+	anyServer bool
 	jitter    Jitter
 	onError   func(what string, err error)
 	onBack    func()
@@ -106,7 +110,7 @@ func New(o Options) (*Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("setting up the Consul client for %s: %w", cfg.Address, err)
 	}
-	c := &Client{api: client, settled: cfg, transport: transport, timeout: o.Timeout, wait: o.Wait, jitter: o.Jitter, onError: o.OnError, onBack: o.OnBack}
+	c := &Client{api: client, settled: cfg, transport: transport, timeout: o.Timeout, wait: o.Wait, anyServer: o.AnyServer, jitter: o.Jitter, onError: o.OnError, onBack: o.OnBack}
 	if c.timeout <= 0 {
 		c.timeout = defaultTimeout
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/hashicorp/consul/api"
 )
@@ -19,6 +20,16 @@ type Entry struct {
 	CreateIndex uint64
 	// Session holds the key's lock; empty when nobody does.
 	Session string
+}
+
+// Newest is the highest index among the entries below a prefix; 0 where there are none.
+func Newest(entries []Entry, prefix string) (index uint64) {
+	for i := range entries {
+		if entries[i].Index > index && strings.HasPrefix(entries[i].Key, prefix) {
+			index = entries[i].Index
+		}
+	}
+	return index
 }
 
 func entryOf(p *api.KVPair) Entry {

@@ -2,6 +2,7 @@ package consul
 
 import (
 	"context"
+	"strings"
 
 	"github.com/hashicorp/consul/api"
 )
@@ -30,11 +31,11 @@ func (c *Client) Read(ctx context.Context, keys, folders []string) ([]Entry, err
 }
 
 // WatchIndex calls fn with the index of the last change under prefix, and again after each
-// change: one request that waits, and the first parts of the names as its answer. Where Consul
+// change: one request that waits, with the folder's own name as all its answer. Where Consul
 // was restored from a snapshot the index is lower than before. It returns as WatchKey does.
 func (c *Client) WatchIndex(ctx context.Context, prefix string, fn func(index uint64)) error {
 	return c.watch(ctx, "watching for changes under "+prefix, func(q *api.QueryOptions) ([]Entry, *api.QueryMeta, error) {
-		keys, meta, err := c.api.KV().Keys(prefix, "/", q)
+		keys, meta, err := c.api.KV().Keys(strings.TrimSuffix(prefix, "/"), "/", q)
 		if err != nil {
 			return nil, meta, err
 		}

@@ -118,6 +118,10 @@ func (c *Client) watch(ctx context.Context, what string, ask poll, tell func([]E
 			}
 			continue
 		}
+		if c.anyServer && index != 0 && (meta.LastIndex < seen || !meta.KnownLeader) {
+			index = 0 // that server lags, or Consul was restored: the leader knows which
+			continue
+		}
 		retry.Reset()
 		if failing {
 			failing = false
@@ -155,7 +159,8 @@ func (c *Client) watch(ctx context.Context, what string, ask poll, tell func([]E
 func (c *Client) blockingQuery(ctx context.Context, what string, index uint64, ask poll) ([]Entry, *api.QueryMeta, time.Duration, error) {
 	timeout := c.timeout
 	q := &api.QueryOptions{WaitIndex: index}
-	if index > 0 {
+	if index > 0 { // the first answer is the leader's: all later ones are held to it
+		q.AllowStale = c.anyServer
 		q.WaitTime = c.wait - c.jitter(what, c.wait/10+1)
 		// Consul itself adds up to a sixteenth.
 		timeout += q.WaitTime + q.WaitTime/16

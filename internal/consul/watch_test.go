@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -262,6 +263,44 @@ func TestSplit(t *testing.T) {
 			}
 			if next != len(ops) {
 				t.Errorf("%d of %d steps came out", next, len(ops))
+			}
+		})
+	}
+}
+
+// TestWatchAtAnyServer: only the first request of a watch is the leader's. A server that lags, or
+// has no leader, is not believed, and its answer is not taken for a restore.
+func TestWatchAtAnyServer(t *testing.T) {
+	t.Parallel()
+	type answer struct {
+		index      uint64
+		leaderless bool
+	}
+	for name, tt := range map[string]struct {
+		answers []answer
+		want    string
+	}{
+		"a change":            {[]answer{{index: 5}, {index: 7}}, "leader, told 5, any, told 7, any"},
+		"a server that lags":  {[]answer{{index: 5}, {index: 3}, {index: 5}}, "leader, told 5, any, leader, any"},
+		"one that is cut off": {[]answer{{index: 5}, {6, true}, {index: 9}}, "leader, told 5, any, leader, told 9, any"},
+		"a restore":           {[]answer{{index: 5}, {index: 3}, {index: 3}}, "leader, told 5, any, leader, back, told 3, any"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var got []string
+			ctx, cancel := context.WithCancel(t.Context())
+			c := &Client{anyServer: true, jitter: RandomJitter, timeout: time.Second, wait: maxWait, onBack: func() { got = append(got, "back") }}
+			_ = c.watch(ctx, "watching", func(q *api.QueryOptions) ([]Entry, *api.QueryMeta, error) {
+				got = append(got, map[bool]string{false: "leader", true: "any"}[q.AllowStale])
+				if len(tt.answers) == 0 {
+					cancel()
+					return nil, nil, ctx.Err()
+				}
+				a := tt.answers[0]
+				tt.answers = tt.answers[1:]
+				return []Entry{{Key: "k", Index: a.index}}, &api.QueryMeta{LastIndex: a.index, KnownLeader: !a.leaderless}, nil
+			}, func(entries []Entry) { got = append(got, fmt.Sprint("told ", entries[0].Index)) })
+			if got := strings.Join(got, ", "); got != tt.want {
+				t.Errorf("%s: %s\nwant %s", name, got, tt.want)
 			}
 		})
 	}

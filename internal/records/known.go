@@ -7,10 +7,12 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Known keeps the goals and reports of a fleet as they were read last. In a large fleet
+// Known keeps the records of a fleet as they were read last. In a large fleet
 // most are the same at the next look, and reading them took most of its time. Whoever gets
 // a world changes none of its records.
 type Known struct {
+	spec    kept[fleet.SpecRecord]
+	groups  kept[fleet.Group]
 	goals   kept[fleet.Goal]
 	reports kept[fleet.Report]
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -92,6 +91,8 @@ func WorldOf(name string, entries []consul.Entry, now time.Time) fleet.World {
 
 // WorldOf is the function of that name for somebody who looks again and again.
 func (k *Known) WorldOf(name string, entries []consul.Entry, now time.Time) fleet.World {
+	k.spec.begin()
+	k.groups.begin()
 	k.goals.begin()
 	k.reports.begin()
 	keys := fleet.KeysOf(name)
@@ -106,7 +107,7 @@ func (k *Known) WorldOf(name string, entries []consul.Entry, now time.Time) flee
 	for _, e := range entries {
 		switch {
 		case e.Key == keys.Spec():
-			w.Spec = specOf(&w, e)
+			w.Spec = k.specOf(&w, e)
 		case e.Key == keys.Control():
 			if c, ok := decode[fleet.Control](&w, e); ok {
 				w.Control = &c
@@ -118,8 +119,10 @@ func (k *Known) WorldOf(name string, entries []consul.Entry, now time.Time) flee
 			}
 			w.Leader = &leader
 		case strings.HasPrefix(e.Key, keys.Groups()):
-			if g, ok := decode[fleet.Group](&w, e); ok {
+			if g, err := k.groups.read(e); err == nil {
 				w.Groups[g.Name] = g
+			} else {
+				note(&w, e, err)
 			}
 		case strings.HasPrefix(e.Key, keys.Goals()):
 			if g, err := k.goals.read(e); err == nil {
@@ -161,11 +164,16 @@ func lostGroups(w *fleet.World, keys fleet.Keys, entries []consul.Entry) {
 	if w.Spec == nil {
 		return
 	}
+	secrets := map[string]bool{}
+	for _, e := range entries {
+		if strings.HasPrefix(e.Key, keys.Secret("")) && len(e.Value) > 0 {
+			secrets[e.Key] = true
+		}
+	}
 	for _, g := range w.Spec.Spec.Groups {
 		key, sealed := keys.Group(g.Name), keys.Secret(g.Name)
 		_, there := w.Groups[g.Name]
-		left := slices.ContainsFunc(entries, func(e consul.Entry) bool { return e.Key == sealed && len(e.Value) > 0 })
-		if left && !there && w.Problems[key] == "" {
+		if secrets[sealed] && !there && w.Problems[key] == "" {
 			w.Problems[key] = fmt.Sprintf("%s is missing, and %s, which was made with it, is there: restore Consul's data, "+
 				"or have the group made anew over its own: note its password (redfleet credentials show %s), delete that key too (consul kv delete), "+
 				"then redfleet group remove %s, then apply with that password", key, sealed, g.Name, g.Name)
@@ -188,9 +196,10 @@ func note(w *fleet.World, e consul.Entry, err error) {
 }
 
 // specOf resolves the defaults, so that no reader has to.
-func specOf(w *fleet.World, e consul.Entry) *fleet.SpecRecord {
-	rec, ok := decode[fleet.SpecRecord](w, e)
-	if !ok {
+func (k *Known) specOf(w *fleet.World, e consul.Entry) *fleet.SpecRecord {
+	rec, err := k.spec.read(e)
+	if err != nil {
+		note(w, e, err)
 		return nil
 	}
 	rec.Spec = rec.Spec.WithDefaults()

@@ -82,7 +82,7 @@ func leftOf(name string, entries []consul.Entry) *Left {
 			if e.Session != "" {
 				l.Lives = append(l.Lives, fmt.Sprintf("the agent of %s at %s", n.Node, n.Address))
 			}
-		case e.Session == "" || strings.HasPrefix(e.Key, keys.Claims()): // an agent's, which is named already
+		case e.Session == "" || strings.HasPrefix(e.Key, keys.Claims()) || strings.HasPrefix(e.Key, keys.Newsroom()): // an agent's, which is named already
 		case e.Key == keys.Lease():
 			l.Lives = append(l.Lives, fmt.Sprintf("the coordinator %s", e.Value))
 		default:

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/coordinator/mirror"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
@@ -59,7 +60,7 @@ func (s *scene) says(node, session string, r fleet.Report, news bool) {
 	}
 	ops := []consul.Op{consul.Lock(s.keys.Report(node), b, session)}
 	if news {
-		ops = append(ops, consul.Set(s.keys.News(node), strconv.AppendInt(nil, r.News, 10)))
+		ops = append(ops, consul.Lock(s.keys.News(node), strconv.AppendInt(nil, r.News, 10), session))
 	}
 	if _, err := s.client.Txn(s.t.Context(), ops...); err != nil {
 		s.t.Fatal(err)
@@ -74,13 +75,18 @@ func (s *scene) atRest(do func(ctx context.Context, wr *writer, entries func() [
 		defer func() { wr.unwatch() }()
 		all := <-wr.updates
 		w := records.WorldOf(assesstest.Fleet, all, wr.now())
-		if !wr.ordinary(all, w) {
+		if wr.follow(ctx, all, w); wr.mirror == nil {
 			s.t.Fatal("the fleet cannot be at rest")
 		}
-		wr.comeToRest(ctx, all)
 		do(ctx, wr, func() []consul.Entry { return wr.latest(ctx, nil) })
 		return nil
 	})
+}
+
+// hasten has that much time pass with each look at the clock.
+func (wr *writer) hasten(by time.Duration) {
+	now := wr.now()
+	wr.now = func() time.Time { now = now.Add(by); return now }
 }
 
 // TestRestIsTheWhole: whatever is written while a fleet is at rest, a coordinator has the same
@@ -103,6 +109,40 @@ func TestRestIsTheWhole(t *testing.T) {
 				t.Fatal(err)
 			}
 		},
+		"a goal that somebody else wrote": func(_ *testing.T, s *scene, _ *writer, _ string) { s.put(s.keys.Goal("n2"), []byte("{}")) },
+		"news of many": func(_ *testing.T, s *scene, _ *writer, session string) {
+			for i := range consul.MaxTxnOps {
+				node := fmt.Sprintf("m%d", i)
+				s.says(node, session, fleet.Report{Format: fleet.Format, Node: node}, true)
+			}
+		},
+		"the agents' sessions end": func(t *testing.T, s *scene, _ *writer, session string) {
+			if err := s.client.DestroySession(t.Context(), session); err != nil {
+				t.Fatal(err)
+			}
+		},
+		"a report changes without news": func(_ *testing.T, s *scene, wr *writer, session string) {
+			s.says("n2", session, fleet.Report{Format: fleet.Format, Node: "n2"}, false)
+			wr.hasten(time.Minute)
+		},
+		"an agent that Consul misses gives a sign of life": func(_ *testing.T, s *scene, wr *writer, session string) {
+			w := s.world()
+			w.Silent = map[string]fleet.Silence{fleet.Placed("n1", assesstest.ServerID()): {Why: "is lost", Index: 1 << 40}}
+			wr.mirror.Expect(w)
+			r := w.Reports["n1"].Report
+			r.At = r.At.Add(time.Minute)
+			s.says("n1", session, r, false)
+			later := wr.now().Add(lookAgain)
+			wr.now = func() time.Time { return later }
+		},
+		"a write by hand right before its own": func(t *testing.T, s *scene, wr *writer, _ string) {
+			s.put(s.keys.Goal("n2"), []byte("{}"))
+			if err := wr.do(t.Context(), LabelGoals, []consul.Op{consul.Set(s.keys.Goal("n1"), []byte("{}"))}); err != nil {
+				t.Fatal(err)
+			}
+			s.waitFor("the watch shows it", func() bool { return !wr.mirror.Unsure() })
+			wr.hasten(time.Minute)
+		},
 		"it writes itself": func(t *testing.T, s *scene, wr *writer, _ string) {
 			err := wr.do(t.Context(), LabelGoals, []consul.Op{consul.Set(s.keys.Goal("n1"), []byte("{}")), consul.Create(s.keys.Goal("n9"), nil),
 				consul.Delete(s.keys.Goal("n3")), consul.CheckIndex(s.keys.Control(), indexOf(s.entries(), s.keys.Control()))})
@@ -122,7 +162,7 @@ func TestRestIsTheWhole(t *testing.T) {
 						return slices.DeleteFunc(slices.Clone(all), func(e consul.Entry) bool { return e.Key == s.keys.Lease() })
 					}
 					got := entries()
-					if wr.rest == nil {
+					if wr.mirror == nil {
 						t.Fatal("the fleet is not at rest any more")
 					}
 					diff = cmp.Diff(without(s.entries()), without(got))
@@ -141,7 +181,7 @@ func TestSignsOfLifeWakeNobody(t *testing.T) {
 	s.atRest(func(_ context.Context, wr *writer, entries func() []consul.Entry) {
 		for quiet := false; !quiet; { // what the watches tell at their begin
 			select {
-			case <-wr.rest.changed():
+			case <-wr.mirror.Changed():
 				entries()
 			case <-time.After(100 * time.Millisecond):
 				quiet = true
@@ -152,7 +192,7 @@ func TestSignsOfLifeWakeNobody(t *testing.T) {
 		r.At = r.At.Add(time.Minute)
 		s.says("n1", session, r, false)
 		select {
-		case <-wr.rest.changed():
+		case <-wr.mirror.Changed():
 			t.Error("a sign of life was heard")
 		case <-time.After(200 * time.Millisecond):
 		}
@@ -162,7 +202,7 @@ func TestSignsOfLifeWakeNobody(t *testing.T) {
 		later := wr.now().Add(time.Hour)
 		w := records.WorldOf(assesstest.Fleet, entries(), later)
 		read := w.Reports["n1"].Report.At
-		wr.rest.signed(w)
+		wr.mirror.Sign(w)
 		if grown := w.Reports["n1"].Report.At.Sub(read); grown < 50*time.Minute || grown > time.Hour {
 			t.Errorf("an hour later the report counts as %s newer than it was read", grown)
 		}
@@ -173,19 +213,27 @@ func TestSignsOfLifeWakeNobody(t *testing.T) {
 func TestWhatEndsRest(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(t *testing.T, s *scene, wr *writer, session string){
-		"a goal that somebody else wrote": func(_ *testing.T, s *scene, _ *writer, _ string) { s.put(s.keys.Goal("n2"), []byte("{}")) },
-		"a write that failed":             func(_ *testing.T, _ *scene, wr *writer, _ string) { wr.doubt = true },
-		"a long time":                     func(_ *testing.T, _ *scene, wr *writer, _ string) { wr.rest.until = time.Time{} },
-		"news of many": func(_ *testing.T, s *scene, _ *writer, session string) {
-			for i := range mostNews + 1 {
-				node := fmt.Sprintf("m%d", i)
-				s.says(node, session, fleet.Report{Format: fleet.Format, Node: node}, true)
+		"a write that failed": func(_ *testing.T, _ *scene, wr *writer, _ string) { wr.doubt = true },
+		"a report that was removed by hand": func(t *testing.T, s *scene, wr *writer, _ string) {
+			if _, err := s.client.Txn(t.Context(), consul.Delete(s.keys.Report("n1"))); err != nil {
+				t.Fatal(err)
 			}
+			wr.hasten(time.Minute)
 		},
-		"Consul went back": func(_ *testing.T, s *scene, _ *writer, _ string) {
+		"an agent of an older release that nobody expects": func(_ *testing.T, s *scene, wr *writer, session string) {
+			s.says("n9", session, fleet.Report{Format: fleet.Format, Node: "n9"}, false)
+			wr.hasten(time.Minute)
+		},
+		"an own write that Consul never shows": func(_ *testing.T, s *scene, wr *writer, _ string) {
+			key := s.keys.Goal("n1")
+			wr.mirror.Wrote([]consul.Op{consul.Set(key, nil)}, []consul.Entry{{Key: key, Index: 1 << 40}}, wr.now().Add(-mirror.CatchUp))
+		},
+		"Consul went back": func(t *testing.T, s *scene, wr *writer, _ string) {
 			saved := s.server.Snapshot()
 			s.put(s.keys.Spec(), []byte("{}"))
-			time.Sleep(50 * time.Millisecond)
+			s.waitFor("the spec is read", func() bool {
+				return indexOf(wr.latest(t.Context(), nil), s.keys.Spec()) == indexOf(s.entries(), s.keys.Spec())
+			})
 			s.server.Restore(saved)
 		},
 	} {
@@ -194,7 +242,7 @@ func TestWhatEndsRest(t *testing.T) {
 			s, session := resting(t)
 			s.atRest(func(_ context.Context, wr *writer, entries func() []consul.Entry) {
 				change(t, s, wr, session)
-				s.waitFor("everything is watched again", func() bool { entries(); return wr.rest == nil })
+				s.waitFor("everything is watched again", func() bool { entries(); return wr.mirror == nil })
 				if all := <-wr.updates; len(all) < 12 {
 					t.Errorf("%d records", len(all))
 				}
@@ -232,13 +280,14 @@ func TestWhoIsNotAtRest(t *testing.T) {
 		{"a fleet as it should be", without("none"), nil, true},
 		{"an agent of an older release", old(true), nil, false},
 		{"one that may come back", old(false), nil, false},
-		{"one that is gone for good", old(false), func(w *fleet.World, _ *writer) { w.Now = w.Now.Add(2 * goneFor) }, true},
+		{"one that is gone for good", old(false), func(w *fleet.World, _ *writer) { w.Now = w.Now.Add(2 * time.Hour) }, true},
 		{"news that no report knows", without(s.keys.News("n1")), nil, false},
-		{"a node that has not come yet", without(s.keys.Report("n3")), nil, false},
+		{"a node that has not come yet", without(s.keys.Report("n3")), nil, true},
 		{"an empty folder (K4)", without(s.keys.Requests()), nil, false},
 		{"an agent that Consul misses", without("none"), func(w *fleet.World, _ *writer) {
 			w.Silent = map[string]fleet.Silence{fleet.Placed("n1", assesstest.ServerID()): {Why: "is lost", Index: 1 << 40}}
-		}, false},
+		}, true},
+		{"nothing may be written", without("none"), func(_ *fleet.World, wr *writer) { wr.halted = "a stranger" }, false},
 		{"Consul was restored, and an agent has not reported since", without("none"), func(_ *fleet.World, wr *writer) { wr.horizon.restored = 1 << 40 }, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -248,11 +297,13 @@ func TestWhoIsNotAtRest(t *testing.T) {
 					entries = append(entries, e)
 				}
 			}
-			w, wr := records.WorldOf(assesstest.Fleet, entries, now), &writer{term: &term{daemon: &daemon{keys: s.keys}}}
+			w, wr := records.WorldOf(assesstest.Fleet, entries, now), &writer{term: &term{daemon: &daemon{keys: s.keys, client: s.client, now: time.Now}, unwatch: func() {}}}
 			if c.edit != nil {
 				c.edit(&w, wr)
 			}
-			if got := wr.ordinary(entries, w); got != c.rest {
+			wr.follow(t.Context(), entries, w)
+			wr.unwatch()
+			if got := wr.mirror != nil; got != c.rest {
 				t.Errorf("got %v, want %v", got, c.rest)
 			}
 		})

@@ -1,0 +1,45 @@
+package publish
+
+import (
+	"crypto/rand"
+	"testing"
+	"time"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/policy"
+)
+
+// TestTheEndOfASessionIsNews, on a real Consul and with an agent's rights; also where a session that
+// the agent has given up still holds the key.
+func TestTheEndOfASessionIsNews(t *testing.T) {
+	acl, ctx := consultest.StartACL(t), t.Context()
+	client := acl.Client(t, policy.Agent("shop", policy.Node{Name: "n1", Consul: consultest.NodeName}).HCL())
+	p := New(Options{Client: client, Keys: fleet.KeysOf("shop"), Node: "n1", Keep: func(string) error { return nil },
+		Log: logrus.New(), Now: time.Now, Random: rand.Reader, Effects: effect.New(nil)})
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	earlier, err := client.CreateSession(ctx, "earlier", time.Hour, 0)
+	must(err)
+	_, err = client.Txn(ctx, consul.Lock(p.Keys.News("n1"), nil, earlier))
+	must(err)
+	for epoch := range uint64(2) {
+		must(p.writeReport(ctx, fleet.Report{Format: fleet.Format, Node: "n1", Epoch: epoch}))
+	}
+	before, _, err := client.Get(ctx, p.Keys.News("n1"))
+	must(err)
+	must(client.DestroySession(ctx, p.Session()))
+	after, _, err := client.Get(ctx, p.Keys.News("n1"))
+	must(err)
+	if after.Index <= before.Index || string(after.Value) != string(newsOf(*p.written)) {
+		t.Errorf("the news were %+v, and are %+v", before, after)
+	}
+}
