@@ -2,7 +2,6 @@ package distro
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -224,20 +223,6 @@ func secondNames(dir string, names rdb.Names) []string {
 		}
 	}
 	return nil
-}
-
-// otherFilesystem: a move of data between file systems would be a copy, which can
-// end half-way; a rename cannot (promise data-wins).
-func otherFilesystem(from, to string) string {
-	var a, b syscall.Stat_t
-	if err := errors.Join(syscall.Stat(from, &a), syscall.Stat(to, &b)); err != nil {
-		return fmt.Sprintf("whether its data can be moved is not known (%v)", err)
-	}
-	if a.Dev != b.Dev {
-		return fmt.Sprintf("its data in %s is on another file system than %s, so it cannot move there by a rename; "+
-			"set data_dir in the node's agent.toml to a folder on the same one", from, to)
-	}
-	return ""
 }
 
 // refusedLines are the lines of a file that redfleet could not carry over.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/textfile"
 )
 
 // File is one file that joining writes.
@@ -38,7 +39,7 @@ func (m *maker) files() error {
 	if err != nil {
 		return err
 	}
-	if err := m.keyFile(key); err != nil {
+	if err := m.keyFile(m.plan.Agent.WithDefaults().KeyFile, key); err != nil {
 		return err
 	}
 	for _, t := range []struct{ from, to string }{{m.o.TokenFile, "consul.token"}, {m.o.CoordinatorToken, "coordinator.token"}} {
@@ -61,13 +62,11 @@ func (m *maker) files() error {
 	if err := m.agentFile(); err != nil {
 		return err
 	}
-	return m.coordinatorFile()
+	return m.coordinatorFile(key)
 }
 
 // keyFile: two files with the same key are the same, whatever their comments say.
-// Where agent.toml names a place of its own for it, that one counts.
-func (m *maker) keyFile(content []byte) error {
-	path := m.plan.Agent.WithDefaults().KeyFile
+func (m *maker) keyFile(path string, content []byte) error {
 	there, err := secret.LoadKey(path)
 	if err == nil && there.Recipient() == m.key.Recipient() {
 		return nil
@@ -90,7 +89,7 @@ func (m *maker) agentFile() error {
 	return m.settings("agent.toml", specfile.CommentedAgent(m.plan.Agent), m.hadAny, why)
 }
 
-func (m *maker) coordinatorFile() error {
+func (m *maker) coordinatorFile(key []byte) error {
 	want := m.plan.Coordinator
 	if want == nil {
 		return nil
@@ -103,6 +102,11 @@ func (m *maker) coordinatorFile() error {
 		any = true // it is kept beside
 	}
 	want.LeaseTTL, want.LogLevel, want.LogFormat = had.LeaseTTL, had.LogLevel, had.LogFormat
+	if m.o.Force || !reflect.DeepEqual(had.WithDefaults(), want.WithDefaults()) { // else a drop-in may hand them over
+		if err := m.handOver(want, key); err != nil {
+			return err
+		}
+	}
 	if any && reflect.DeepEqual(had.WithDefaults(), want.WithDefaults()) {
 		return nil
 	}
@@ -111,6 +115,35 @@ func (m *maker) coordinatorFile() error {
 		why = differences(had, *want)
 	}
 	return m.settings("coordinator.toml", specfile.CommentedCoordinator(*want), any, why)
+}
+
+// handOver copies the secrets that agent.toml has elsewhere to where the coordinator's unit takes
+// them from: its user can read no file of root's.
+func (m *maker) handOver(c *specfile.CoordinatorConfig, key []byte) error {
+	if at := filepath.Join(m.o.Etc, "fleet.key"); c.WithDefaults().KeyFile != at {
+		c.KeyFile = at
+		if err := m.keyFile(at, key); err != nil {
+			return err
+		}
+	}
+	for _, f := range []struct {
+		path *string
+		name string
+	}{{&c.Consul.TokenFile, "consul.token"}, {&c.Consul.AuthFile, authFile}, {&c.Consul.KeyFile, keyFile}} {
+		at := filepath.Join(m.o.Etc, f.name)
+		if *f.path == "" || *f.path == at || *f.path == filepath.Join(m.o.Etc, "coordinator.token") {
+			continue
+		}
+		content, err := textfile.Read(*f.path)
+		if err != nil {
+			return fmt.Errorf("the coordinator needs a copy of what agent.toml names: %w", err)
+		}
+		if err := m.want(at, content, 0o600, "it differs from "+*f.path); err != nil {
+			return err
+		}
+		*f.path = at
+	}
+	return nil
 }
 
 // settings plans a file that may be replaced freely as long as nothing is set in it:

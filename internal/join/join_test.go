@@ -143,6 +143,24 @@ func TestWhatIsThereIsKept(t *testing.T) {
 			t.Errorf("it wrote %v", got)
 		}
 	})
+	t.Run("secrets that agent.toml has elsewhere come to where the coordinator's unit takes them", func(t *testing.T) {
+		t.Parallel()
+		m := newMachine(t, acl)
+		token := acl.TokenFile(t, policy.Agent("shop", n1()).HCL()+policy.Coordinator("shop", n1()).HCL())
+		m.put("agent.toml", "key_file = '"+m.o.KeyFile+"'\n[consul]\ntoken_file = '"+token+"'\n")
+		m.o.Coordinator, m.o.TokenFile = true, ""
+		m.join()
+		c, err := specfile.ReadCoordinator(filepath.Join(m.o.Etc, "coordinator.toml"), "")
+		if err != nil || c.KeyFile != filepath.Join(m.o.Etc, "fleet.key") || c.Consul.TokenFile != filepath.Join(m.o.Etc, "consul.token") {
+			t.Errorf("coordinator.toml is %+v, %v", c, err)
+		}
+		if text, _ := os.ReadFile(token); m.read("consul.token") != string(text) || !strings.Contains(m.read("fleet.key"), "AGE-SECRET-KEY") {
+			t.Error("the copies differ")
+		}
+		if again := m.join(); len(again) > 0 {
+			t.Errorf("a second run wrote %v", again)
+		}
+	})
 	t.Run("a file that says something else is refused with the difference, or kept beside", func(t *testing.T) {
 		t.Parallel()
 		m := newMachine(t, acl)

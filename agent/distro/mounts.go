@@ -1,0 +1,57 @@
+package distro
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+)
+
+// otherFilesystem: a move of data between file systems would be a copy, which can
+// end half-way; a rename cannot (promise data-wins).
+func otherFilesystem(from, to string) string {
+	var a, b syscall.Stat_t
+	if err := errors.Join(syscall.Stat(from, &a), syscall.Stat(to, &b)); err != nil {
+		return fmt.Sprintf("whether its data can be moved is not known (%v)", err)
+	}
+	if a.Dev != b.Dev {
+		return fmt.Sprintf("its data in %s is on another file system than %s, so it cannot move there by a rename; "+
+			"set data_dir in the node's agent.toml to a folder on the same one", from, to)
+	}
+	// The move is made among the machine's mounts; the agent's unit has others.
+	table, err := os.ReadFile("/proc/1/mountinfo")
+	if err != nil {
+		return "" // then the move itself refuses, and moves nothing
+	}
+	return otherMount(string(table), from, to)
+}
+
+// otherMount: nothing can be renamed between two mounts, also where they are of one file system.
+func otherMount(table, from, to string) string {
+	a, b := mountOf(table, from), mountOf(table, to)
+	if a == b {
+		return ""
+	}
+	return fmt.Sprintf("its data in %s is under the mount %s, and %s under %s, so it cannot move there by a rename; "+
+		"set data_dir in the node's agent.toml to a folder under the same mount", from, a, to, b)
+}
+
+// mountOf is the mount point under which a path lies, by a table as in proc_pid_mountinfo(5).
+func mountOf(table, path string) (found string) {
+	if resolved, err := filepath.EvalSymlinks(path); err == nil {
+		path = resolved
+	}
+	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
+	for line := range strings.Lines(table) {
+		fields := strings.Split(line, " ")
+		if len(fields) < 5 {
+			continue
+		}
+		if at := unescape.Replace(fields[4]); len(at) > len(found) && strings.HasPrefix(path+"/", strings.TrimSuffix(at, "/")+"/") {
+			found = at
+		}
+	}
+	return found
+}

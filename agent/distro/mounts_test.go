@@ -1,0 +1,24 @@
+package distro
+
+import (
+	"strings"
+	"testing"
+)
+
+// TestBindMounts: a move that would fail at the server's next restart is refused beforehand.
+func TestBindMounts(t *testing.T) {
+	const table = `22 1 8:1 / / rw,relatime shared:1 - ext4 /dev/sda1 rw
+40 22 8:1 /srv/a /m/redis rw,relatime shared:1 - ext4 /dev/sda1 rw
+41 22 8:1 /srv/b /m/my\040data rw,relatime shared:1 - ext4 /dev/sda1 rw
+`
+	for _, tc := range []struct{ from, to, want string }{
+		{"/m/redis", "/m/redfleet", "under the mount /m/redis, and /m/redfleet under /,"},
+		{"/m/other", "/m/my data/redfleet", "under /m/my data,"},
+		{"/m/redis/dump.rdb", "/m/redis/redfleet", ""},
+		{"/m/redis2", "/m/redfleet", ""},
+	} {
+		if got := otherMount(table, tc.from, tc.to); !strings.Contains(got, tc.want) || (got == "") != (tc.want == "") {
+			t.Errorf("%s to %s: %q, want %q", tc.from, tc.to, got, tc.want)
+		}
+	}
+}
