@@ -1,6 +1,7 @@
 package systemd
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"fmt"
@@ -20,14 +21,52 @@ import (
 // In the second before systemd starts it again by itself (Restart=), it is what
 // its end has made it, so that a start can still bring it new settings.
 func (s *Supervisor) Status(ctx context.Context, name fleet.InstanceID) (fleet.UnitStatus, error) {
-	state, err := s.read(ctx, name)
+	status, err := s.glance(ctx, name)
 	if err == nil {
-		return state.status(), nil
+		return status, nil
 	}
 	if known, ok := s.stillThere(name); ok && ctx.Err() == nil {
 		return known, nil
 	}
 	return fleet.UnitStatus{}, fmt.Errorf("status of %s: %w", name, err)
+}
+
+// changedAt is the property that moves with each change of a unit's state.
+const changedAt = "StateChangeTimestampMonotonic"
+
+// glance asks of a unit that ran only whether its state has changed since: all properties are some
+// four hundred, and an agent asks every second.
+func (s *Supervisor) glance(ctx context.Context, name fleet.InstanceID) (fleet.UnitStatus, error) {
+	s.mu.Lock()
+	m := s.units[name]
+	s.mu.Unlock()
+	if m.runsSince != 0 {
+		at, err := s.lastChange(ctx, name)
+		if err != nil || at == m.runsSince {
+			return fleet.UnitStatus{State: fleet.UnitActive, PID: m.pid, Invocation: m.invocation}, err
+		}
+	}
+	st, err := s.read(ctx, name)
+	return st.status(), err
+}
+
+func (s *Supervisor) lastChange(ctx context.Context, name fleet.InstanceID) (uint64, error) {
+	unit, err := UnitName(name)
+	if err != nil {
+		return 0, err
+	}
+	conn, err := s.connection()
+	if err != nil {
+		return 0, err
+	}
+	ctx, cancel := bounded(ctx, callTimeout)
+	defer cancel()
+	p, err := conn.GetUnitPropertyContext(ctx, unit, changedAt)
+	if err != nil {
+		return 0, fmt.Errorf("asking systemd about %s: %w", unit, cmp.Or(context.Cause(ctx), err))
+	}
+	at, _ := p.Value.Value().(uint64)
+	return at, nil
 }
 
 // stillThere is for a systemd that does not answer: a process that was seen before
@@ -57,6 +96,7 @@ type state struct {
 	exitCode     int32  // a CLD_ constant of sigaction(2)
 	exitStatus   int32  // the exit status, or the signal
 	exitAt       uint64 // µs of the monotonic clock; 0 while the process runs
+	runsSince    uint64 // µs of that clock; 0 unless it is up and nothing else happens to it
 	job          bool
 	stale        bool // its files changed since systemd read them
 }
@@ -98,6 +138,9 @@ func stateOf(p map[string]any) state {
 	if job := get[[]any](p, "Job"); len(job) > 0 {
 		id, _ := job[0].(uint32)
 		st.job = id != 0
+	}
+	if st.active == "active" && st.pid != 0 {
+		st.runsSince = get[uint64](p, changedAt)
 	}
 	return st
 }

@@ -24,6 +24,8 @@ type mark struct {
 	// invocation is of the process with this pid.
 	invocation string
 	stopping   bool
+	// runsSince is as in state.
+	runsSince uint64
 }
 
 // noticeLocked compares with what was seen before and tells an end, and that a process was
@@ -32,7 +34,7 @@ type mark struct {
 // holds s.mu.
 func (s *Supervisor) noticeLocked(name fleet.InstanceID, st state) {
 	before, known := s.units[name]
-	now := mark{pid: st.pid, exitAt: st.exitAt, ends: before.ends, invocation: st.invocation, stopping: st.status().Stopping}
+	now := mark{pid: st.pid, exitAt: st.exitAt, ends: before.ends, invocation: st.invocation, stopping: st.status().Stopping, runsSince: st.runsSince}
 	switch {
 	case !known:
 	case before.pid > 0 && st.pid != before.pid, st.exitAt > before.exitAt:
@@ -115,7 +117,7 @@ func (s *Supervisor) readAll() error {
 		}
 	}
 	for _, id := range slices.Concat(ids, s.known(ids)) {
-		if _, err := s.read(s.ctx, id); err != nil {
+		if _, err := s.glance(s.ctx, id); err != nil {
 			return err
 		}
 	}
