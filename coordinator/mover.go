@@ -98,14 +98,15 @@ func (t *term) move(ctx context.Context, m operation.Move) {
 	t.mover.running.Go(func() {
 		defer t.mover.free(m.For.ID)
 		d, err := drill.Failover(ctx, drill.Options{Client: t.client, Fleet: t.fleet, Group: m.Group, From: m.From, Key: t.key, Timeout: within,
-			Network: t.network, Random: t.random, Force: m.For.Force, Who: m.For.By, Lease: t.held.Session(), Effects: t.effects,
+			Network: t.network, Random: t.random, Force: m.For.Force, Who: m.For.By, Drill: m.For.Drill, Lease: t.held.Session(), Effects: t.effects,
 			Moved: func() { t.mover.free(m.For.ID) },
 			Tell: func(format string, args ...any) {
 				said := fmt.Sprintf(format, args...)
 				log.Info(said)
 				say(operation.Moved{Says: said})
 			}})
-		r := failover.Result{Switched: d, Lossy: errors.Is(err, switchover.ErrLeft) || errors.Is(err, switchover.ErrLapsed)}
+		r := failover.Result{Switched: d, Unchanged: errors.Is(err, switchover.ErrUnchanged),
+			Lossy: errors.Is(err, switchover.ErrLeft) || errors.Is(err, switchover.ErrLapsed)}
 		now := operation.Moved{Over: true, Failed: err != nil, Says: strings.Join(d.Summary(), "; ")}
 		if err != nil {
 			r.Error, now.Says = err.Error(), err.Error()

@@ -201,7 +201,7 @@ func operatorsNode() policy.Node { return policy.Node{Consul: consultest.NodeNam
 func drillLock(t *testing.T, acl *consultest.ACL, p policy.Policy) error {
 	t.Helper()
 	ran := false
-	err := rehearsal.Locked(t.Context(), acl.Client(t, p.HCL()), effect.New(nil), p.Fleet, "a test", "", time.Minute, func(context.Context) error {
+	err := rehearsal.Locked(t.Context(), acl.Client(t, p.HCL()), effect.New(nil), p.Fleet, "a test", "", time.Minute, func(context.Context, string) error {
 		ran = true
 		return nil
 	})

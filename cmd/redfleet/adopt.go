@@ -7,16 +7,19 @@ import (
 	"io"
 	"path/filepath"
 	"strings"
+	"time"
 
+	"github.com/oklog/ulid/v2"
 	"github.com/spf13/cobra"
 
 	"github.com/redfleet/redfleet/coordinator/adopt"
+	"github.com/redfleet/redfleet/coordinator/operation/adoption"
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/view"
 )
 
-// adoption is the verb's flags.
-type adoption struct {
+// adoptFlags are the verb's.
+type adoptFlags struct {
 	conn           connection
 	out            output
 	group, master  string
@@ -27,7 +30,7 @@ type adoption struct {
 }
 
 func newAdopt() *cobra.Command {
-	var a adoption
+	var a adoptFlags
 	cmd := &cobra.Command{
 		Use:   "adopt GROUP",
 		Short: "Take over a group that was built by hand, as it runs",
@@ -63,7 +66,7 @@ just now · 6 Consul cannot be reached.`,
 	return cmd
 }
 
-func (a *adoption) run(ctx context.Context) error {
+func (a *adoptFlags) run(ctx context.Context) error {
 	switch {
 	case !a.dry && a.password == "":
 		return usagef("--password-file is missing: the group keeps its password, which is sealed with the fleet's key; for a look, --dry-run")
@@ -114,7 +117,8 @@ func (a *adoption) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := writeSpec(ctx, client, name, adopt.Record(now.Spec, name, found, sealed), entry); err != nil {
+	r := adoption.Made(ulid.Make().String(), who(), time.Now(), a.group)
+	if err := writeSpec(ctx, client, name, adopt.Record(now.Spec, name, found, sealed), entry, r); err != nil {
 		return err
 	}
 	if a.out.json() {
@@ -124,7 +128,7 @@ func (a *adoption) run(ctx context.Context) error {
 	return err
 }
 
-func (a *adoption) show(f adopt.Finding) error {
+func (a *adoptFlags) show(f adopt.Finding) error {
 	if a.out.json() {
 		return writeJSON(a.stdout, f)
 	}

@@ -53,7 +53,7 @@ func moveMaster(ctx context.Context, o rehearsal.Options, progress io.Writer) (d
 // failoverOf is the record that asks a coordinator for it.
 func failoverOf(o rehearsal.Options) fleet.Request {
 	r := operation.New(ulid.Make().String(), o.Who, time.Now(), fleet.RequestFailover, []string{o.Group})
-	r.Node, r.Force, r.Within = o.From, o.Force, fleet.Duration(o.Timeout)
+	r.Node, r.Force, r.Within, r.Drill = o.From, o.Force, fleet.Duration(o.Timeout), o.Drill
 	return r
 }
 
@@ -93,18 +93,23 @@ func followFailover(ctx context.Context, o rehearsal.Options, r fleet.Request, p
 	case told.Switched.Group == "":
 		return rehearsal.Failover(ctx, o)
 	case told.Lossy:
-		return told.Switched, &lossyError{told.Error}
+		return told.Switched, &toldError{told.Error, switchover.ErrLeft}
+	case told.Unchanged:
+		return told.Switched, &toldError{told.Error, switchover.ErrUnchanged}
 	case told.Error != "":
 		return told.Switched, errors.New(told.Error)
 	}
 	return told.Switched, nil
 }
 
-// lossyError is the coordinator's word for a switchover.ErrLeft, or for what is as bad.
-type lossyError struct{ text string }
+// toldError is the coordinator's word for an error of package switchover.
+type toldError struct {
+	text string
+	is   error
+}
 
-func (e *lossyError) Error() string { return e.text }
-func (e *lossyError) Unwrap() error { return switchover.ErrLeft }
+func (e *toldError) Error() string { return e.text }
+func (e *toldError) Unwrap() error { return e.is }
 
 // errBegun: the coordinator has begun with it after all.
 var errBegun = errors.New("it has begun")

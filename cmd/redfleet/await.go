@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync"
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/operation/kinds"
@@ -32,8 +33,8 @@ func followRequest(ctx context.Context, client *consul.Client, name string, r fl
 	keys := fleet.KeysOf(name)
 	last := ""
 	var bad error
-	err := client.WatchPrefix(ctx, keys.Prefix(), func(entries []consul.Entry) {
-		w := records.WithLeader(ctx, client, name, records.WorldOf(name, entries, time.Now()))
+	err := watchKeys(ctx, client, []string{keys.Lease(), keys.Request(r.ID)}, func(entries []consul.Entry) {
+		w := records.WorldOf(name, entries, time.Now())
 		if problem := w.Problems[keys.Request(r.ID)]; problem != "" {
 			bad = errors.New(problem)
 			cancel()
@@ -53,7 +54,7 @@ func followRequest(ctx context.Context, client *consul.Client, name string, r fl
 		if r.Phase == fleet.RequestDone || enough(r) {
 			cancel()
 		}
-	}, keys.Open()...)
+	})
 	switch {
 	case bad != nil:
 		return r, bad
@@ -68,4 +69,26 @@ func followRequest(ctx context.Context, client *consul.Client, name string, r fl
 		err = &exitError{exitUnreachable, fmt.Errorf("%s is not waited for any longer, and goes on: redfleet operations", r.ID)}
 	}
 	return r, err
+}
+
+// watchKeys calls fn with what is known of some keys, one call at a time, until ctx ends. One that is
+// not there is empty.
+func watchKeys(ctx context.Context, client *consul.Client, keys []string, fn func([]consul.Entry)) error {
+	var mu sync.Mutex
+	var watches sync.WaitGroup
+	entries := make([]consul.Entry, len(keys))
+	for i, key := range keys {
+		watches.Go(func() {
+			_ = client.WatchKey(ctx, key, func(e consul.Entry, _ bool) {
+				mu.Lock()
+				defer mu.Unlock()
+				e.Key = key
+				if entries[i] = e; ctx.Err() == nil {
+					fn(entries)
+				}
+			})
+		})
+	}
+	watches.Wait()
+	return ctx.Err()
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -118,6 +119,9 @@ func (f *drillFlags) run(cmd *cobra.Command, kind drill.Kind, group string) erro
 	}
 	if err := f.agreed(cmd, &o, found); err != nil {
 		return err
+	}
+	o.Move = func(ctx context.Context, o rehearsal.Options) (drill.Switched, error) {
+		return moveMaster(ctx, o, cmd.ErrOrStderr())
 	}
 	out, err := rehearsal.Run(cmd.Context(), o)
 	if errors.Is(err, rehearsal.ErrLocked) {

@@ -62,6 +62,7 @@ func TestDrill(t *testing.T) {
 	if r.MasterAfter == r.MasterBefore || r.Lost != 0 || r.DualMS != 0 {
 		t.Errorf("the failover: %+v", r)
 	}
+	l.verb("operations", "--all").want(t, exitGood, "the master was on "+r.MasterBefore, "") // the coordinator did it
 	var h history.History
 	if text, err := os.ReadFile(all); err != nil || json.Unmarshal(text, &h) != nil || len(h.Faults) != 1 || len(h.Groups[0].Writes) < 100 {
 		t.Errorf("the history has %d faults (%v)", len(h.Faults), err)
@@ -215,7 +216,7 @@ func TestDrillLock(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	under := func(f func(ctx context.Context) error) error {
-		return rehearsal.Locked(t.Context(), s.client, effect.New(nil), "shop", "me", "", time.Minute, f)
+		return rehearsal.Locked(t.Context(), s.client, effect.New(nil), "shop", "me", "", time.Minute, func(ctx context.Context, _ string) error { return f(ctx) })
 	}
 	own := errors.New("nothing was changed: the replica lags")
 	var second error

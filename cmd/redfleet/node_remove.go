@@ -223,7 +223,7 @@ func refused(now fleet.World, objections []string) error {
 		return fmt.Errorf("nothing was changed:\n  %s", strings.Join(objections, "\n  "))
 	}
 	for _, r := range operation.Open(now) {
-		if r.Phase == fleet.RequestMade {
+		if r.Phase == fleet.RequestMade && r.Kind != fleet.RequestAdopt { // which changes no group that is the fleet's already
 			return &exitError{exitLocked, fmt.Errorf("operation %s (%s) has not begun; nothing was changed; see: redfleet operations", r.ID, kinds.All().InWords(r))}
 		}
 	}

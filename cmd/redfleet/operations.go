@@ -27,9 +27,9 @@ func newOperations() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "operations",
 		Short: "List what the coordinator is carrying out; pause it, resume it, abort it",
-		Long: `Lists what was asked for and takes a while: a node that leaves or is replaced, a group that is removed, settings on
-their way to the servers, a master that moves. It says how far each is, and what it waits for. The coordinator
-carries them out, one at a time for each group, so no terminal has to stay open.`,
+		Long: `Lists what was asked for and takes a while: a node that leaves or is replaced, a group that is adopted or removed,
+settings on their way to the servers, a master that moves. It says how far each is, and what it waits for. The
+coordinator carries them out, one at a time for each group, so no terminal has to stay open.`,
 		Example: `  redfleet operations
   redfleet operations --watch
   redfleet operations pause

@@ -10,45 +10,14 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"go.uber.org/goleak"
 
+	"github.com/redfleet/redfleet/coordinator/adopt/adopttest"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func addr(n string, port int) fleet.Addr { return fleet.Addr{Host: "192.0.2." + n, Port: port} }
-
 // byHand is a group of three as an article builds it, as its agents report it.
-func byHand() fleet.World { return group("1", "2", "3") }
-
-// group is such a group on these machines, with a server and a sentinel on each.
-func group(on ...string) fleet.World {
-	w := fleet.World{Reports: map[string]fleet.ReportRecord{}}
-	for _, n := range on {
-		r := fleet.Foreign{Unit: "redis-server.service", Kind: fleet.KindRedis, Addr: addr(n, 6379), Engine: "redis", Version: "7.0.15",
-			Conf: "/etc/redis/redis.conf", Dir: "/var/lib/redis", Password: "digest",
-			Redis: &fleet.ForeignRedis{Role: fleet.RoleReplica, Master: addr("1", 6379), LinkUp: true, ReplID: "a", MasterAuth: "digest",
-				Config: fleet.Directives{"appendonly": {"no"}, "maxmemory": {"1gb"}}}}
-		if n == "1" {
-			r.Redis.Role, r.Redis.Master, r.Redis.LinkUp = fleet.RoleMaster, fleet.Addr{}, false
-		}
-		m := fleet.ForeignMaster{Name: "mymaster", Addr: addr("1", 6379), Quorum: fleet.Majority(len(on)), DownAfter: fleet.Duration(5 * time.Second),
-			FailoverTimeout: fleet.Duration(time.Minute), ParallelSyncs: 1, AuthPass: "digest", Flags: "master",
-		}
-		for _, peer := range on {
-			if peer != "1" {
-				m.Replicas = append(m.Replicas, addr(peer, 6379))
-			}
-			if peer != n {
-				m.Peers = append(m.Peers, addr(peer, 26379))
-			}
-		}
-		s := fleet.Foreign{Unit: "redis-sentinel.service", Kind: fleet.KindSentinel, Addr: addr(n, 26379), Engine: "redis", Version: "7.0.15",
-			Conf: "/etc/redis/sentinel.conf", Dir: "/var/lib/redis",
-			Sentinel: &fleet.ForeignSentinel{MyID: strings.Repeat(n, 40), Masters: []fleet.ForeignMaster{m}}}
-		w.Reports["n"+n] = fleet.ReportRecord{Alive: true, Report: fleet.Report{Node: "n" + n, Address: addr(n, 0).Host, Foreign: []fleet.Foreign{r, s}}}
-	}
-	return w
-}
+func byHand() fleet.World { return adopttest.Group("1", "2", "3") }
 
 // with changes one machine's report: its server and its sentinel.
 func with(node string, edit func(rec *fleet.ReportRecord, server, sentinel *fleet.Foreign)) fleet.World {
@@ -110,20 +79,22 @@ func TestRefused(t *testing.T) {
 		"a sentinel that its agent cannot ask": {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) {
 			*s = fleet.Foreign{Unit: s.Unit, Kind: s.Kind, Refused: []string{"its requirepass cannot be used"}}
 		}, want: "redis-sentinel.service on n2: its requirepass cannot be used"},
-		"an agent that is gone":   {node: "n3", edit: func(rec *fleet.ReportRecord, _, _ *fleet.Foreign) { rec.Alive = false }, want: "the agent on n3 is gone"},
-		"a directive of its own":  {node: "n3", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Refused = []string{"aclfile is set"} }, want: "redis-server.service on n3: aclfile is set"},
-		"two masters":             {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Redis.Role = fleet.RoleMaster }, want: "says that it is a master beside"},
-		"the wrong master":        {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Redis.Master = addr("3", 6379) }, want: "follows 192.0.2.3:6379"},
-		"a link that is down":     {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Redis.LinkUp = false }, want: "link of redis-server.service on n2"},
-		"another history":         {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Redis.ReplID = "b" }, want: "different replication histories"},
-		"sentinels that differ":   {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) { s.Sentinel.Masters[0].Quorum = 1 }, want: "settings differ"},
-		"sentinels that disagree": {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) { s.Sentinel.Masters[0].Addr = addr("2", 6379) }, want: "wait until they agree"},
-		"a master that is down":   {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) { s.Sentinel.Masters[0].Flags = "s_down,master" }, want: "adopt a group that is whole"},
+		"an agent that is gone":  {node: "n3", edit: func(rec *fleet.ReportRecord, _, _ *fleet.Foreign) { rec.Alive = false }, want: "the agent on n3 is gone"},
+		"a directive of its own": {node: "n3", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Refused = []string{"aclfile is set"} }, want: "redis-server.service on n3: aclfile is set"},
+		"two masters":            {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Redis.Role = fleet.RoleMaster }, want: "says that it is a master beside"},
+		"the wrong master":       {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Redis.Master = adopttest.Addr("3", 6379) }, want: "follows 192.0.2.3:6379"},
+		"a link that is down":    {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Redis.LinkUp = false }, want: "link of redis-server.service on n2"},
+		"another history":        {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Redis.ReplID = "b" }, want: "different replication histories"},
+		"sentinels that differ":  {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) { s.Sentinel.Masters[0].Quorum = 1 }, want: "settings differ"},
+		"sentinels that disagree": {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) {
+			s.Sentinel.Masters[0].Addr = adopttest.Addr("2", 6379)
+		}, want: "wait until they agree"},
+		"a master that is down": {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) { s.Sentinel.Masters[0].Flags = "s_down,master" }, want: "adopt a group that is whole"},
 		"a peer that is unknown": {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) {
-			s.Sentinel.Masters[0].Peers = []fleet.Addr{addr("1", 26379)}
+			s.Sentinel.Masters[0].Peers = []fleet.Addr{adopttest.Addr("1", 26379)}
 		}, want: "does not know the one at"},
 		"a ghost": {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) {
-			s.Sentinel.Masters[0].Peers = append(s.Sentinel.Masters[0].Peers, addr("9", 26379))
+			s.Sentinel.Masters[0].Peers = append(s.Sentinel.Masters[0].Peers, adopttest.Addr("9", 26379))
 		}, want: "lists a peer at 192.0.2.9:26379"},
 		"persistence that differs": {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) {
 			r.Redis.Config = fleet.Directives{"appendonly": {"yes"}}
@@ -174,10 +145,10 @@ func TestWarnedOfNumbers(t *testing.T) {
 		w    fleet.World
 		want string
 	}{
-		"one server":     {group("1"), "the group has no replica"},
-		"two sentinels":  {group("1", "2"), "2 sentinels: the loss of one"},
-		"four sentinels": {group("1", "2", "3", "4"), "4 sentinels survive no more losses than 3"},
-		"three":          {group("1", "2", "3"), ""},
+		"one server":     {adopttest.Group("1"), "the group has no replica"},
+		"two sentinels":  {adopttest.Group("1", "2"), "2 sentinels: the loss of one"},
+		"four sentinels": {adopttest.Group("1", "2", "3", "4"), "4 sentinels survive no more losses than 3"},
+		"three":          {adopttest.Group("1", "2", "3"), ""},
 	} {
 		f := Find(tc.w, ask)
 		numbers := slices.DeleteFunc(slices.Clone(f.Warnings), func(r string) bool {
@@ -200,7 +171,7 @@ func TestTheFirstReasonIsTold(t *testing.T) {
 		password string
 		want     string
 	}{
-		"it follows another, without a link": {func(r *fleet.Foreign) { r.Redis.Master, r.Redis.LinkUp = addr("3", 6379), false }, "",
+		"it follows another, without a link": {func(r *fleet.Foreign) { r.Redis.Master, r.Redis.LinkUp = adopttest.Addr("3", 6379), false }, "",
 			"redis-server.service on n2 follows 192.0.2.3:6379, not the master 192.0.2.1:6379"},
 		"no password, and one was given": {func(r *fleet.Foreign) { r.Password = "" }, "digest",
 			"redis-server.service on n2 asks for no password; set requirepass and masterauth on every server first (CONFIG SET, CONFIG REWRITE)"},
@@ -235,8 +206,8 @@ func TestWhatNobodyCouldRead(t *testing.T) {
 		want []string // how each refusal begins
 	}{
 		"a server":                        {func(w fleet.World) { unread(w, "n2", server, fleet.Addr{}, "no") }, []string{"redis-server.service on n2: no"}},
-		"a server whose address is known": {func(w fleet.World) { unread(w, "n2", server, addr("2", 6379), "no") }, []string{"redis-server.service on n2: no"}},
-		"a server of another port":        {func(w fleet.World) { unread(w, "n2", server, addr("2", 7000), "no") }, []string{fmt.Sprintf(none, "2")}},
+		"a server whose address is known": {func(w fleet.World) { unread(w, "n2", server, adopttest.Addr("2", 6379), "no") }, []string{"redis-server.service on n2: no"}},
+		"a server of another port":        {func(w fleet.World) { unread(w, "n2", server, adopttest.Addr("2", 7000), "no") }, []string{fmt.Sprintf(none, "2")}},
 		"a server, without a reason":      {func(w fleet.World) { unread(w, "n2", server, fleet.Addr{}) }, []string{fmt.Sprintf(none, "2")}},
 		"a server, and another machine has none": {func(w fleet.World) { unread(w, "n2", server, fleet.Addr{}, "no"); gone(w, "n3", server) },
 			[]string{"redis-server.service on n2: no", fmt.Sprintf(none, "3")}},
@@ -246,7 +217,7 @@ func TestWhatNobodyCouldRead(t *testing.T) {
 			}
 		}, []string{"redis-sentinel.service on n1: no", "redis-sentinel.service on n2: no", "redis-sentinel.service on n3: no"}},
 		"a sentinel whose address is known, and there is no other": {func(w fleet.World) {
-			unread(w, "n1", sentinel, addr("1", 26379), "no")
+			unread(w, "n1", sentinel, adopttest.Addr("1", 26379), "no")
 			gone(w, "n2", sentinel)
 			gone(w, "n3", sentinel)
 		}, []string{"redis-sentinel.service on n1: no"}},
@@ -286,7 +257,7 @@ func TestOrder(t *testing.T) {
 	w := with("n1", func(rec *fleet.ReportRecord, r, s *fleet.Foreign) {
 		r.Unit = "a-server.service"
 		second := *s
-		second.Unit, second.Addr = "another-sentinel.service", addr("1", 26380)
+		second.Unit, second.Addr = "another-sentinel.service", adopttest.Addr("1", 26380)
 		rec.Report.Foreign = append(rec.Report.Foreign, second)
 	})
 	var got []string
@@ -324,8 +295,8 @@ func TestStill(t *testing.T) {
 	w := byHand()
 	for n, rec := range w.Reports {
 		r, s := rec.Report.Foreign[0].Redis, rec.Report.Foreign[1].Sentinel
-		s.Masters[0].Addr, s.Masters[0].Replicas = addr("2", 6379), []fleet.Addr{addr("1", 6379), addr("3", 6379)}
-		r.Role, r.Master, r.LinkUp = fleet.RoleReplica, addr("2", 6379), true
+		s.Masters[0].Addr, s.Masters[0].Replicas = adopttest.Addr("2", 6379), []fleet.Addr{adopttest.Addr("1", 6379), adopttest.Addr("3", 6379)}
+		r.Role, r.Master, r.LinkUp = fleet.RoleReplica, adopttest.Addr("2", 6379), true
 		if n == "n2" {
 			r.Role, r.Master = fleet.RoleMaster, fleet.Addr{}
 		}

@@ -48,12 +48,13 @@ func (c *course) act(ctx context.Context) error {
 // failover switches the master as any planned failover does: no acknowledged write is
 // lost (hazard S13), and one sentinel is asked, once (hazard S18).
 func (c *course) failover(ctx context.Context) error {
-	out, err := switchover.Run(ctx, switchover.Options{Via: c.o.Network, Target: c.f.Target, Password: c.password, Master: c.f.Master, Ask: c.f.Ask,
-		Effects: c.o.Effects, Tell: c.o.Tell})
+	o := c.o
+	o.From, o.Drill = c.f.Master.Node, c.f.lock
+	out, err := o.Move(ctx, o)
 	for _, w := range out.Warnings {
 		c.o.Tell("%s", w)
 	}
-	if err != nil && !errors.Is(err, switchover.ErrUnchanged) {
+	if err != nil && out.Group != "" && !errors.Is(err, switchover.ErrUnchanged) {
 		c.broken = append(c.broken, err.Error()) // the master may be another: what came of it is looked at all the same
 		return nil
 	}

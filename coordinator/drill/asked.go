@@ -9,7 +9,6 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/drill"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
@@ -21,9 +20,6 @@ const LabelAsked effect.Label = "drill: record who asked for a failover"
 // noteAsked leaves an event that says who is about to have the master moved. An older
 // token of an operator may not write it, and then the history says less.
 func noteAsked(ctx context.Context, o Options, from string) {
-	if o.Kind != drill.Failover {
-		return
-	}
 	now := time.Now()
 	b, err := records.Encode(fleet.PlannedFailover(now, o.Who, o.verb(), o.Group, from))
 	if err == nil {
@@ -50,7 +46,7 @@ func noteAsked(ctx context.Context, o Options, from string) {
 }
 
 func (o Options) verb() string {
-	if o.planned {
+	if o.Drill == "" {
 		return "redfleet failover"
 	}
 	return "redfleet drill failover"

@@ -33,7 +33,7 @@ const (
 // A coordinator holds it by the session of its lease instead, so that it ends with the
 // coordinator. f runs once, whatever becomes of Consul meanwhile, and its error comes back as it
 // is.
-func Locked(ctx context.Context, s store, effects effect.Runner, name, who, lease string, limit time.Duration, f func(ctx context.Context) error) error {
+func Locked(ctx context.Context, s store, effects effect.Runner, name, who, lease string, limit time.Duration, f func(ctx context.Context, session string) error) error {
 	key, id := fleet.KeysOf(name).Drill(), lease
 	defer func() {
 		if id == "" {
@@ -71,7 +71,21 @@ func Locked(ctx context.Context, s store, effects effect.Runner, name, who, leas
 		}
 		return fmt.Errorf("%w (%s); if it was killed, its lock ends by itself", ErrLocked, e.Value)
 	}
-	return f(ctx)
+	return f(ctx, id)
+}
+
+// locked is Locked, but for a failover that is part of the drill which holds the lock.
+func (o Options) locked(ctx context.Context, f func(ctx context.Context, session string) error) error {
+	if o.Drill != "" {
+		e, _, err := o.Client.Get(ctx, fleet.KeysOf(o.Fleet).Drill())
+		if err != nil {
+			return err
+		}
+		if e.Session == o.Drill {
+			return f(ctx, o.Drill)
+		}
+	}
+	return Locked(ctx, o.Client, o.Effects, o.Fleet, o.Who, o.Lease, o.limit(), f)
 }
 
 // unlock gives the lock up, also where Consul has no leader in that moment: it may lose one with

@@ -60,7 +60,7 @@ func TestLockEndsWithoutLeader(t *testing.T) {
 				s := &leaderless{back: time.Now().Add(c.out)}
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
-				err := Locked(ctx, s, effect.New(nil), "shop", "me", c.lease, time.Minute, func(context.Context) error {
+				err := Locked(ctx, s, effect.New(nil), "shop", "me", c.lease, time.Minute, func(context.Context, string) error {
 					if c.cancelled {
 						cancel()
 					}

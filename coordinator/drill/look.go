@@ -22,7 +22,10 @@ import (
 
 // Look judges whether the drill may begin. It changes nothing.
 func Look(ctx context.Context, o Options) (Finding, error) {
-	w, err := records.LoadWorld(ctx, o.Client, o.Fleet, time.Now(), true)
+	w, err := records.LoadWorld(ctx, o.Client, o.Fleet, time.Now(), false)
+	if err == nil {
+		w, err = records.WithServiceOf(ctx, o.Client, o.Fleet, o.Group, w)
+	}
 	if err != nil {
 		return Finding{}, err
 	}

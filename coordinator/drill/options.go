@@ -3,10 +3,11 @@
 // group; then it waits until the group is whole again, looks what every server kept,
 // removes its keys and reports. What is judged, and how, is in internal/drill.
 //
-// It is no part of the coordinator: it runs where the operator is.
+// Its clients run where the operator is. A failover is the coordinator's, where one leads.
 package drill
 
 import (
+	"context"
 	"errors"
 	"io"
 	"time"
@@ -71,8 +72,10 @@ type Options struct {
 	Who string
 	// Lease is the session of the coordinator that does it; empty for a command.
 	Lease string
-	// planned: it is a planned failover and no drill of one.
-	planned bool
+	// Drill is the session with which the drill that a failover is part of holds the lock.
+	Drill string
+	// Move is Failover, or has a coordinator call that: a drill's way to move the master.
+	Move    func(context.Context, Options) (drill.Switched, error)
 	Effects effect.Runner
 	// Random is replaced by the simulation; nil is crypto/rand.
 	Random io.Reader
@@ -90,6 +93,8 @@ func (o Options) limit() time.Duration { return o.Cut + 2*o.Timeout + time.Minut
 type Finding struct {
 	Target drill.Target
 	drill.Judgement
+	// lock is the session under whose lock it was seen, if any.
+	lock string
 }
 
 // Outcome is a drill that was carried out.

@@ -25,11 +25,12 @@ func Idle(o Options, f Finding) drill.Switched {
 // document is empty where nothing was begun; an error that is neither ErrLocked nor ErrRefused is
 // one of package switchover, or of the way to Consul.
 func Failover(ctx context.Context, o Options) (d drill.Switched, err error) {
-	o.Kind, o.planned = drill.Failover, true
+	o.Kind = drill.Failover
 	var c *course
 	var began time.Time
 	var to string
 	err = judged(ctx, o, func(ctx context.Context, f Finding, password secret.Password) error {
+		noteAsked(ctx, o, f.Master.Node)
 		c, began = &course{o: o, f: f, password: password}, time.Now()
 		out, err := switchover.Run(ctx, switchover.Options{Via: o.Network, Target: f.Target, Password: password, Master: f.Master, Ask: f.Ask, Effects: o.Effects, Tell: o.Tell})
 		d = drill.Switched{Move: move(o, f, began), HeldMS: out.Held.Milliseconds(), Warnings: append([]string{}, out.Warnings...)}

@@ -43,7 +43,7 @@ func Run(ctx context.Context, o Options) (out Outcome, err error) {
 // judged takes the lock, looks at the group and calls do only where it is fit for it
 // and the master is where it has to be.
 func judged(ctx context.Context, o Options, do func(ctx context.Context, f Finding, password secret.Password) error) error {
-	return Locked(ctx, o.Client, o.Effects, o.Fleet, o.Who, o.Lease, o.limit(), func(ctx context.Context) error {
+	return o.locked(ctx, func(ctx context.Context, session string) error {
 		f, err := Look(ctx, o)
 		if err != nil {
 			return err
@@ -58,7 +58,7 @@ func judged(ctx context.Context, o Options, do func(ctx context.Context, f Findi
 		if err != nil {
 			return err
 		}
-		noteAsked(ctx, o, f.Master.Node)
+		f.lock = session
 		return do(ctx, f, password)
 	})
 }

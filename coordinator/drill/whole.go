@@ -73,24 +73,25 @@ func (c *course) unsettled(ctx context.Context, master string) string {
 	case c.o.Kind == drill.Failover && now == c.f.Master.Addr:
 		return "the sentinels still name " + c.f.Master.Node
 	}
-	w, err := records.LoadWorld(ctx, c.o.Client, c.o.Fleet, time.Now(), true)
+	w, err := records.LoadGroup(ctx, c.o.Client, c.o.Fleet, c.o.Group, time.Now())
 	if err != nil {
 		return err.Error()
 	}
+	a := assess.Group(w, c.o.Group)
 	// Reports may be of before it, and all was well then.
-	if a := assess.Group(w, c.o.Group); a.Master == nil || a.Master.Addr != now || master != "" && a.Master.Node != master {
+	if a.Master == nil || a.Master.Addr != now || master != "" && a.Master.Node != master {
 		return "the agents do not report the new master yet"
 	}
-	return c.failing(w)
+	return c.failing(w, a)
 }
 
 // failing is the first check of these records that does not hold and that nobody forced.
-func (c *course) failing(w fleet.World) string {
+func (c *course) failing(w fleet.World, a fleet.Assessment) string {
 	forced := map[string]bool{}
 	for _, name := range c.o.Force {
 		forced[name] = true
 	}
-	for _, check := range verdict.New(w, assess.Fleet(w), c.o.Group).Failed() {
+	for _, check := range verdict.New(w, []fleet.Assessment{a}).Failed() {
 		if !forced[check.Name] {
 			return fmt.Sprintf("%s: %s; wanted: %s", check.Name, check.Seen, check.Want)
 		}

@@ -54,7 +54,7 @@ func (k Kinds) Abort(w fleet.World, r fleet.Request, by string) (fleet.Request, 
 		return r, spec, fmt.Errorf("%s (%s) has begun, and ends by itself soon", r.ID, k.Words(r))
 	case Begun(r) || changed(w, r):
 		return r, spec, fmt.Errorf("%s (%s) has begun, and is brought to its end; redfleet operations pause %s holds it up", r.ID, k.Words(r), r.ID)
-	case !known || !kind.KeepsSpec && len(r.Before) == 0:
+	case !known || !kind.KeepsSpec && len(r.Before)+len(r.Added) == 0:
 		return r, spec, fmt.Errorf("%s (%s) cannot be aborted: it does not say what was before; apply the spec that you want", r.ID, k.Words(r))
 	}
 	for _, other := range Open(w) {
@@ -63,7 +63,7 @@ func (k Kinds) Abort(w fleet.World, r fleet.Request, by string) (fleet.Request, 
 		}
 	}
 	before := kind.asBefore(w, spec, r)
-	if wrong := NewlyWrong(spec.Spec, before.Spec); wrong != "" {
+	if wrong := NewlyWrong(spec.Spec, before.Spec); wrong != "" && len(before.Spec.Groups) > 0 { // a fleet begins without any
 		return r, spec, fmt.Errorf("%s (%s) cannot be aborted: beside what the fleet has since, what was before is no valid spec (%s); apply the spec that you want",
 			r.ID, k.Words(r), wrong)
 	}

@@ -23,6 +23,12 @@ type Kind struct {
 	// Next gives what is written next, and nothing where it has to go on waiting.
 	Next func(fleet.World, fleet.Request, Options) (Step, bool)
 
+	// Gate says what has to change before one may begin, and nothing where it may. Until then it
+	// can be aborted.
+	Gate func(fleet.World, fleet.Request) string
+	// Limit is how long a phase may take, beside the request's own Within. After that Options.Late
+	// tells Next to come to an end. 0 is for ever.
+	Limit time.Duration
 	// Patience is how long one may wait for its turn; after that nobody wants it any more. 0 is for
 	// ever.
 	Patience time.Duration
@@ -93,6 +99,8 @@ type Options struct {
 	// Moved tells how far the move is that this coordinator began for an operation, nil for none,
 	// and whether it is busy with that of another one.
 	Moved func(id string) (m *Moved, busy bool)
+	// Late is set by the engine: the phase has taken as long as Kind.Limit allows.
+	Late bool
 	// ID names an operation that the coordinator begins by itself.
 	ID func() string
 }

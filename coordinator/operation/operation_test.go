@@ -152,6 +152,38 @@ func TestPatience(t *testing.T) {
 	}
 }
 
+// TestGatesAndLimits: a closed gate holds up only what has not begun, and only what has begun is
+// ever late.
+func TestGatesAndLimits(t *testing.T) {
+	for name, tc := range map[string]struct {
+		phase, gate         string
+		limit, within, took time.Duration
+		want                string
+	}{
+		"an open gate":            {phase: "made", want: "a done late=false"},
+		"a closed gate":           {phase: "made", gate: "closed", want: "a made closed"},
+		"it has passed the gate":  {phase: "one", gate: "closed", want: "a done late=false"},
+		"in time":                 {phase: "one", limit: time.Minute, took: time.Minute - 1, want: "a done late=false"},
+		"late":                    {phase: "one", limit: time.Minute, took: time.Minute, want: "a done late=true"},
+		"it was given more time":  {phase: "one", limit: time.Minute, within: 1, took: time.Minute, want: "a done late=false"},
+		"no limit":                {phase: "one", took: time.Hour, want: "a done late=false"},
+		"it waited for its begin": {phase: "made", limit: time.Minute, took: time.Hour, want: "a done late=false"},
+	} {
+		k := toy(nil)
+		k.Limit, k.Gate = tc.limit, func(fleet.World, fleet.Request) string { return tc.gate }
+		k.Next = func(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+			return operation.Finish(w, r, false, fmt.Sprint("late=", o.Late))
+		}
+		w := world("a toy " + tc.phase + " g")
+		r := w.Requests["a"]
+		r.Since, r.Within = now.Add(-tc.took), fleet.Duration(tc.within)
+		w.Requests["a"] = r
+		if s, _ := (operation.Kinds{k}).Next(w, operation.Options{}); tell(s) != tc.want {
+			t.Errorf("%s: %q, want %q", name, tell(s), tc.want)
+		}
+	}
+}
+
 func knownFor(d time.Duration) func(string) time.Duration {
 	return func(string) time.Duration { return d }
 }

@@ -51,6 +51,12 @@ func (k Kinds) next(w fleet.World, r fleet.Request, open []fleet.Request, o Opti
 	if before := k.before(r, open); before != nil {
 		return Wait(r, fmt.Sprintf("waits for %s (%s)", before.ID, k.Words(*before)))
 	}
+	if kind.Gate != nil && !Begun(r) {
+		if closed := kind.Gate(w, r); closed != "" {
+			return Wait(r, closed)
+		}
+	}
+	o.Late = kind.Limit > 0 && Begun(r) && w.Now.Sub(r.Since) >= kind.Limit+r.Within.Std()
 	return kind.Next(w, r, o)
 }
 

@@ -18,7 +18,7 @@ const ruleAdopted = "adopted"
 // now or later, since the record is there (promise one-election).
 func adoptGroup(w fleet.World, g fleet.GroupSpec, marks fleet.Adoption, mint Mint, p *Plan) (fleet.Group, bool) {
 	master, ok := adopt.Still(w, g, marks)
-	if !ok {
+	if !ok || awaitsTurn(w, g.Name) {
 		return fleet.Group{}, false
 	}
 	d := fleet.Decision{Master: master.Addr, Node: master.Node, Rule: ruleAdopted,
@@ -31,6 +31,17 @@ func adoptGroup(w fleet.World, g fleet.GroupSpec, marks fleet.Adoption, mint Min
 	p.Events = append(p.Events, fleet.Event{At: w.Now, Group: g.Name, Node: d.Node,
 		What: fmt.Sprintf("group %s is adopted with %d instances as they run", g.Name, len(marks.Instances)), Why: d.Reason})
 	return rec, true
+}
+
+// awaitsTurn: the operation that adopts the group has not begun, or is paused. The first release's
+// command makes none: its mark in the spec is enough.
+func awaitsTurn(w fleet.World, group string) bool {
+	for _, r := range w.Requests {
+		if r.Kind == fleet.RequestAdopt && slices.Contains(r.Groups, group) && (r.Phase == fleet.RequestMade || r.Phase == fleet.RequestBegun && r.Paused != "") {
+			return true
+		}
+	}
+	return false
 }
 
 // withMoved notes which adopted instances have moved.

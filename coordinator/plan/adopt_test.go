@@ -3,6 +3,8 @@ package plan
 import (
 	"testing"
 
+	"github.com/redfleet/redfleet/coordinator/adopt"
+	"github.com/redfleet/redfleet/coordinator/adopt/adopttest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/topology/sentinel"
 )
@@ -87,5 +89,29 @@ func TestMovedForGood(t *testing.T) {
 				t.Errorf("written twice: %+v", p.Update)
 			}
 		})
+	}
+}
+
+// TestAdoptionAwaitsItsTurn: no record is made past an operation that is paused or can be aborted.
+func TestAdoptionAwaitsItsTurn(t *testing.T) {
+	for name, tc := range map[string]struct {
+		kind          fleet.RequestKind
+		phase         fleet.RequestPhase
+		group, paused string
+		made          int
+	}{
+		"not begun":           {fleet.RequestAdopt, fleet.RequestMade, "main", "", 0},
+		"begun":               {fleet.RequestAdopt, fleet.RequestBegun, "main", "", 1},
+		"paused":              {fleet.RequestAdopt, fleet.RequestBegun, "main", "me", 0},
+		"an earlier one":      {fleet.RequestAdopt, fleet.RequestDone, "main", "me", 1},
+		"another group's":     {fleet.RequestAdopt, fleet.RequestMade, "other", "", 1},
+		"one of another kind": {fleet.RequestReplace, fleet.RequestMade, "main", "", 1},
+	} {
+		w := adopttest.Group("1", "2", "3")
+		rec := adopt.Record(nil, "shop", adopt.Find(w, adopt.Ask{Fleet: "shop", Group: "main"}), "sealed")
+		w.Spec, w.Requests = &rec, map[string]fleet.Request{"a": {ID: "a", Kind: tc.kind, Phase: tc.phase, Groups: []string{tc.group}, Paused: tc.paused}}
+		if p := Next(w, func() string { return "id" }); len(p.Create) != tc.made {
+			t.Errorf("%s: %d records are made, want %d", name, len(p.Create), tc.made)
+		}
 	}
 }

@@ -1,6 +1,9 @@
 package fleet
 
-import "slices"
+import (
+	"maps"
+	"slices"
+)
 
 // Parts are the groups of a world, each with what the records say of it alone.
 type Parts struct {
@@ -87,6 +90,9 @@ func (p Parts) Of(group string) World {
 	}
 	return w
 }
+
+// Nodes are those that have to do with a group, by name.
+func (p Parts) Nodes(group string) []string { return slices.Sorted(maps.Keys(p.nodes[group])) }
 
 // Named: the spec has a group of that name.
 func (p Parts) Named(group string) bool {

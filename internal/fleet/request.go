@@ -22,6 +22,8 @@ const (
 	RequestSettings RequestKind = "change-settings"
 	// RequestFailover moves the master of a group away from a node, and loses no write.
 	RequestFailover RequestKind = "failover"
+	// RequestAdopt takes over a group that was built by hand, as it runs.
+	RequestAdopt RequestKind = "adopt-group"
 )
 
 // RequestPhase is how far a request has come.
@@ -68,12 +70,14 @@ type Request struct {
 	// Marks are what the spec's record had of the request's groups beside that; nil where it was
 	// not noted.
 	Marks *Marks `json:"marks,omitempty"`
-	// Added are the groups that came into the spec in place of those that are taken down.
+	// Added are the groups that came into the spec with it, and go where it is aborted.
 	Added []string `json:"added,omitempty"`
 	// Force are the checks that a failover passes over; Within is how long the group may take
 	// to be whole after it.
 	Force  []string `json:"force,omitempty"`
 	Within Duration `json:"within,omitempty"`
+	// Drill is the session with which the drill that asks for a failover holds the fleet's lock.
+	Drill string `json:"drill,omitempty"`
 	// Groups are the groups that it touches.
 	Groups []string     `json:"groups,omitempty"`
 	Phase  RequestPhase `json:"phase"`

@@ -19,7 +19,7 @@ const patience = time.Minute
 // Kind moves a master.
 func Kind() operation.Kind {
 	return operation.Kind{
-		Name: fleet.RequestFailover, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Brief: true, KeepsSpec: true, Patience: patience, Own: yields,
+		Name: fleet.RequestFailover, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Brief: true, KeepsSpec: true, Patience: patience, Limit: patience, Own: yields,
 		Words: func(r fleet.Request) string { return "the master of " + group(r) + " moves away from " + r.Node },
 	}
 }
@@ -37,6 +37,8 @@ type Result struct {
 	// Error says what went wrong; Lossy that writes may have been lost, or that Sentinel decides.
 	Error string `json:"error,omitempty"`
 	Lossy bool   `json:"lossy,omitempty"`
+	// Unchanged: the error left the group as it was.
+	Unchanged bool `json:"unchanged,omitempty"`
 }
 
 func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
@@ -58,15 +60,15 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 		s.Move = &operation.Move{For: r, Group: group(r), From: r.Node}
 		return s, due
 	}
-	return takenOver(w, r)
+	return takenOver(w, r, o.Late)
 }
 
 // takenOver goes on with one that a coordinator had begun which is gone. Where the master is
 // elsewhere it was carried out, or somebody's crash did the same; what is left to do then is to
 // wait until the group is whole.
-func takenOver(w fleet.World, r fleet.Request) (operation.Step, bool) {
+func takenOver(w fleet.World, r fleet.Request, late bool) (operation.Step, bool) {
 	a := assess.Group(w, group(r))
-	switch late := w.Now.Sub(r.Since) >= patience+r.Within.Std(); {
+	switch {
 	case a.Master == nil && !late:
 		return operation.Wait(r, "the coordinator that began it is gone; waits until a server is known to be the master")
 	case a.Master == nil:

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/adoption"
 	"github.com/redfleet/redfleet/coordinator/operation/failover"
 	"github.com/redfleet/redfleet/coordinator/operation/removal"
 	"github.com/redfleet/redfleet/coordinator/operation/replace"
@@ -13,5 +14,5 @@ import (
 
 // All are the kinds that this release carries out.
 func All() operation.Kinds {
-	return slices.Concat(removal.Kinds(), operation.Kinds{failover.Kind(), settings.Kind(), replace.Kind()})
+	return slices.Concat(removal.Kinds(), operation.Kinds{failover.Kind(), settings.Kind(), replace.Kind(), adoption.Kind()})
 }

@@ -22,7 +22,7 @@ const settlesWithin = 30 * time.Second
 // Kind brings changed directives to the servers of groups that serve.
 func Kind() operation.Kind {
 	return operation.Kind{
-		Name: fleet.RequestSettings, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Brief: true,
+		Name: fleet.RequestSettings, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Brief: true, Limit: settlesWithin,
 		Undo: func(is, was fleet.GroupSpec) fleet.GroupSpec {
 			is.Config = was.Config
 			return is
@@ -33,14 +33,14 @@ func Kind() operation.Kind {
 	}
 }
 
-func next(w fleet.World, r fleet.Request, _ operation.Options) (operation.Step, bool) {
+func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
 	switch groups, others := serving(w, r); {
 	case len(groups) == 0:
 		return operation.Finish(w, r, true, "not serving by now: "+strings.Join(others, ", ")+"; nothing was changed")
 	case r.Phase == fleet.RequestMade:
 		return beginChange(w, r, groups)
 	default:
-		return settled(w, r, groups, others)
+		return settled(w, r, groups, others, o.Late)
 	}
 }
 
@@ -76,7 +76,7 @@ func beginChange(w fleet.World, r fleet.Request, groups []string) (operation.Ste
 }
 
 // settled ends the request when each server that runs has its settings, or said why not.
-func settled(w fleet.World, r fleet.Request, groups, others []string) (operation.Step, bool) {
+func settled(w fleet.World, r fleet.Request, groups, others []string, late bool) (operation.Step, bool) {
 	var asked, waits, refused []string // asked have their goal
 	later := map[string][]string{}
 	for _, name := range groups {
@@ -107,7 +107,7 @@ func settled(w fleet.World, r fleet.Request, groups, others []string) (operation
 			}
 		}
 	}
-	if waits = append(asked, waits...); len(waits) > 0 && w.Now.Sub(r.Since) < settlesWithin {
+	if waits = append(asked, waits...); len(waits) > 0 && !late {
 		return operation.Wait(r, "waits until "+waits[0]+" has them")
 	}
 	verb := "have"

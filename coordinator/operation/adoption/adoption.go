@@ -1,0 +1,58 @@
+// Package adoption is the operation that takes over a group which was built by hand. Package plan
+// makes the group's record once it has begun.
+package adoption
+
+import (
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/adopt"
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Kind adopts a group.
+func Kind() operation.Kind {
+	return operation.Kind{
+		Name: fleet.RequestAdopt, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Gate: notAsShown, Next: next,
+		Words: func(r fleet.Request) string { return "group " + group(r) + " is adopted" },
+	}
+}
+
+// Made is the record that is written along with the group's mark in the spec.
+func Made(id, by string, now time.Time, group string) fleet.Request {
+	r := operation.New(id, by, now, fleet.RequestAdopt, []string{group})
+	r.Added = r.Groups
+	return r
+}
+
+func group(r fleet.Request) string { return strings.Join(r.Groups, ", ") }
+
+// notAsShown says in what the group differs by now from what the operator agreed to.
+func notAsShown(w fleet.World, r fleet.Request) string {
+	name := group(r)
+	marks, marked := w.Spec.Adopt[name]
+	if _, recorded := w.Groups[name]; recorded || !marked {
+		return ""
+	}
+	g, _ := w.Spec.Spec.Group(name)
+	if _, same := adopt.Still(w, g, marks); same {
+		return ""
+	}
+	return assess.Group(w, name).Reason
+}
+
+func next(w fleet.World, r fleet.Request, _ operation.Options) (operation.Step, bool) {
+	name := group(r)
+	if _, marked := w.Spec.Adopt[name]; !marked {
+		return operation.Finish(w, r, true, "the spec does not ask for it any more")
+	}
+	if _, recorded := w.Groups[name]; recorded {
+		return operation.Finish(w, r, false, "done: each instance of "+name+" moves to redfleet's unit and folder at its next restart")
+	}
+	if operation.Begun(r) {
+		return operation.Wait(r, assess.Group(w, name).Reason)
+	}
+	return operation.Advance(w, r, fleet.RequestBegun, "")
+}

@@ -1,0 +1,71 @@
+package adoption_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/coordinator/adopt"
+	"github.com/redfleet/redfleet/coordinator/adopt/adopttest"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/adoption"
+	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// asked is a group by hand right after redfleet adopt.
+func asked() fleet.World {
+	w := adopttest.Group("1", "2", "3")
+	rec := adopt.Record(nil, "shop", adopt.Find(w, adopt.Ask{Fleet: "shop", Group: "main"}), "sealed")
+	w.Spec, w.Groups = &rec, map[string]fleet.Group{}
+	w.Requests = map[string]fleet.Request{"a": operation.Upon(fleet.SpecRecord{}, rec, adoption.Made("a", "me", w.Now, "main"))}
+	return w
+}
+
+// TestAdoption: it begins only with what the operator was shown, says why it waits, and ends with the
+// group's record, whoever made that.
+func TestAdoption(t *testing.T) {
+	for name, tc := range map[string]struct {
+		begun, changed, recorded, unmarked bool
+		want                               string
+	}{
+		"as it was shown":               {want: "begun false"},
+		"a machine is gone":             {changed: true, want: "made false it is not adopted"},
+		"it went right after the begin": {begun: true, changed: true, want: "begun false it is not adopted"},
+		"the record is made":            {begun: true, recorded: true, want: "done false done: each instance of main"},
+		"an older coordinator made it":  {changed: true, recorded: true, want: "done false done:"},
+		"the group was removed":         {changed: true, unmarked: true, want: "done true the spec does not ask"},
+	} {
+		w := asked()
+		if r := w.Requests["a"]; tc.begun {
+			r.Phase = fleet.RequestBegun
+			w.Requests["a"] = r
+		}
+		if tc.changed {
+			delete(w.Reports, "n3")
+		}
+		if tc.recorded {
+			w.Groups["main"] = fleet.Group{Name: "main"}
+		}
+		if tc.unmarked {
+			*w.Spec = operation.Without(*w.Spec, "main")
+		}
+		s, due := kinds.All().Next(w, operation.Options{})
+		if !due {
+			t.Fatalf("%s: nothing is due", name)
+		}
+		r := s.Requests[0]
+		if got := fmt.Sprint(r.Phase, " ", r.Refused, " ", r.Waits, r.Outcome); !strings.HasPrefix(got, tc.want) {
+			t.Errorf("%s: %q, want %q", name, got, tc.want)
+		}
+	}
+}
+
+// TestAbortedAdoption leaves neither the group nor its password in the spec.
+func TestAbortedAdoption(t *testing.T) {
+	w := asked()
+	r, spec, err := kinds.All().Abort(w, w.Requests["a"], "me")
+	if err != nil || !r.Refused || len(spec.Spec.Groups)+len(spec.Adopt)+len(spec.Passwords) > 0 {
+		t.Errorf("%+v\n%+v\n%v", r, spec, err)
+	}
+}

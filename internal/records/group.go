@@ -1,0 +1,45 @@
+package records
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// LoadGroup reads what a verdict on one group rests on, for whoever waits for it: the goals and reports
+// of its own nodes, and its own service. Where one of those records is missing it reads the whole.
+func LoadGroup(ctx context.Context, c *consul.Client, name, group string, now time.Time) (fleet.World, error) {
+	w, err := groupRecords(ctx, c, name, group, now)
+	if errors.Is(err, consul.ErrConflict) || errors.Is(err, consul.ErrTooLarge) {
+		w, err = LoadWorld(ctx, c, name, now, false)
+	}
+	if err != nil {
+		return w, err
+	}
+	return WithServiceOf(ctx, c, name, group, w)
+}
+
+func groupRecords(ctx context.Context, c *consul.Client, name, group string, now time.Time) (fleet.World, error) {
+	k := fleet.KeysOf(name)
+	entries, err := c.Read(ctx, []string{k.Spec(), k.Group(group)}, []string{k.Requests()})
+	if err != nil {
+		return fleet.World{}, err
+	}
+	var known Known
+	keys := []string{k.Control()} // of one moment with the reports, which must not be ahead of it
+	for _, node := range known.WorldOf(name, entries, now).Parts().Nodes(group) {
+		keys = append(keys, k.Goal(node), k.Report(node), k.News(node))
+	}
+	more, err := c.Read(ctx, keys, nil)
+	return known.WorldOf(name, append(entries, more...), now), err
+}
+
+// WithServiceOf adds the catalog entries of one group to the records.
+func WithServiceOf(ctx context.Context, c Reader, name, group string, w fleet.World) (_ fleet.World, err error) {
+	w.Services, err = Services(ctx, c, w.Parts().Of(group).Spec)
+	w.Silent = Silent(name, w.Services)
+	return w, err
+}
