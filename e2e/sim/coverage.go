@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/coordinator"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -125,14 +124,12 @@ func Unreached() map[string]string {
 	}
 	both(coordinator.LabelPrune, "the history has room for more events and requests than a run makes")
 	both(coordinator.LabelGoals, "the goals of so small a fleet fit into the transaction that commits them")
-	both(apply.LabelRelease, "no operator of a run removes a group")
-	both(apply.LabelSettings, "no operator of a run changes a group's settings")
 	return out
 }
 
 // Kinds are all kinds of events.
 func Kinds() []Kind {
-	all := slices.Concat(drawn, atLabels, asked, []Kind{Apply, MoveMaster, LeaveMaster, RecoverFleet, KillRestart, StopAbort, RestoreDump, EndInSync})
+	all := slices.Concat(drawn, atLabels, asked, groupKinds(), []Kind{Apply, MoveMaster, LeaveMaster, RecoverFleet, KillRestart, StopAbort, RestoreDump, EndInSync})
 	slices.Sort(all)
 	return slices.Compact(all)
 }

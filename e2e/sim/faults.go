@@ -20,6 +20,9 @@ func (w *World) carryOut(e Event, self *process) {
 	case slices.Contains(asked, e.Kind), e.Kind == LeaveMaster:
 		w.waits.Go(func() { w.operate(e) })
 		return
+	case slices.Contains(groupKinds(), e.Kind):
+		w.waits.Go(func() { w.changeGroup(e) })
+		return
 	case e.Kind == RecoverFleet:
 		w.waits.Go(func() { w.recoverFleet(e) })
 		return

@@ -121,6 +121,7 @@ func NewSchedule(seed uint64) Schedule {
 	s.restores()
 	s.resyncs()
 	s.planned()
+	s.groups()
 	s.sort()
 	return s
 }

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -49,7 +50,7 @@ func (w *World) settle(ctx context.Context) {
 			continue
 		}
 		if verdict = w.verdict(); verdict == "" && !excused {
-			verdict = w.strangers(ctx)
+			verdict = cmp.Or(w.strangers(ctx), w.undone(ctx))
 		}
 		w.flushUnwritten(verdict)
 		w.stopStrays(ctx, verdict)
@@ -183,15 +184,7 @@ func (w *World) kept(ctx context.Context) {
 
 // noteRequests notes, for whoever reads, how far each request of an operator is.
 func (w *World) noteRequests() {
-	rec := w.consul.ask(http.MethodGet, "/v1/kv/"+keys.Requests()+"?recurse", nil)
-	var pairs []struct{ Value []byte }
-	if json.Unmarshal(rec.Body.Bytes(), &pairs) != nil {
-		return
-	}
-	for _, p := range pairs {
-		var r fleet.Request
-		if json.Unmarshal(p.Value, &r) == nil {
-			w.note("judge", "request "+r.ID+": "+kinds.All().InWords(r))
-		}
+	for _, r := range w.requests() {
+		w.note("judge", "request "+r.ID+": "+kinds.All().InWords(r))
 	}
 }

@@ -83,6 +83,9 @@ func (j *judge) transaction(r *request, ops []op) {
 		value, _ := base64.StdEncoding.DecodeString(o.KV.Value)
 		j.secrets(o.KV.Key, value)
 		switch {
+		case strings.HasPrefix(o.KV.Key, keys.Requests()):
+			j.turns()
+		case o.KV.Key == keys.Group("more") && o.KV.Verb == "delete": // no other group is ever removed
 		case strings.HasPrefix(o.KV.Key, keys.Groups()):
 			j.group(o.KV.Key, value)
 		case strings.HasPrefix(o.KV.Key, keys.Goals()) && len(value) > 0:

@@ -1,0 +1,70 @@
+//go:build cuts
+
+package sim
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/effect"
+)
+
+// TestOperationsUnderCuts kills whoever does a step of an operation, before it and after it. An
+// undisturbed run tells which steps there are. Each of the coordinator's is taken, and of those that
+// every agent repeats the first and the last.
+func TestOperationsUnderCuts(t *testing.T) {
+	const at = 10 * time.Second
+	for _, asked := range []Event{
+		{Kind: ChangeSettings}, {Kind: RemoveGroup}, {Kind: RemakeGroup}, {Kind: MoveMaster, Target: "master"}, {Kind: ReplaceNode, Target: "n3", Other: spare},
+	} {
+		t.Run(string(asked.Kind), func(t *testing.T) {
+			asked.At, asked.For = at, 15*time.Second
+			s := Schedule{Seed: 1, Persist: true, Evidence: true, Events: []Event{{At: time.Second, Kind: Apply}}}
+			if asked.Kind == RemoveGroup {
+				s.Events = append(s.Events, Event{At: 4 * time.Second, Kind: ApplyMore})
+			}
+			s.Events = append(s.Events, asked)
+			cuts := cutsOf(run(t, s, true).Trace, at, s.end())
+			if len(cuts) < 10 {
+				t.Fatalf("only %d steps", len(cuts))
+			}
+			for _, cut := range cuts {
+				one := s
+				one.Events = append(slices.Clone(s.Events), cut)
+				if r := run(t, one, false); len(r.Violations) > 0 || r.Coverage.Faults[KillSelf] != 1 || r.Coverage.Faults[asked.Kind] != 1 {
+					t.Errorf("%q, with the faults %v\n%s", r.Violations, r.Coverage.Faults, one)
+				}
+			}
+			fmt.Printf("sim-cuts kind=%s cuts=%d failed=%t\n", asked.Kind, len(cuts), t.Failed())
+		})
+	}
+}
+
+// cutsOf are the kills at the labels that a trace has between two times.
+func cutsOf(trace []string, from, to time.Duration) (cuts []Event) {
+	count, within := map[string]int{}, map[string][]int{}
+	for _, line := range trace {
+		words := strings.Fields(line)
+		if len(words) < 5 || words[2] != "label" {
+			continue
+		}
+		name := strings.Join(words[3:], " ")
+		count[name]++
+		if at, _ := time.ParseDuration(words[0] + "s"); at >= from && at < to {
+			within[name] = append(within[name], count[name])
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(within)) {
+		point, label, _ := strings.Cut(name, " ")
+		for i, nth := range within[name] {
+			if i == 0 || i == len(within[name])-1 || strings.HasPrefix(label, "coordinator:") {
+				cuts = append(cuts, Event{Label: effect.Label(label), Point: effect.Point(point), Nth: nth, Kind: KillSelf, Target: "self"})
+			}
+		}
+	}
+	return cuts
+}

@@ -1,0 +1,186 @@
+package sim
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+
+	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/coordinator"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
+)
+
+// What operators do with whole groups.
+const (
+	// ChangeSettings gives the group "main" another timeout.
+	ChangeSettings Kind = "change-settings"
+	// RemoveGroup takes the group "more" out.
+	RemoveGroup Kind = "remove-group"
+	// RemakeGroup applies the group "more" with a node that there is not, and then corrects it.
+	RemakeGroup Kind = "remake-group"
+)
+
+func groupKinds() []Kind { return []Kind{ChangeSettings, RemoveGroup, RemakeGroup} }
+
+const changedTimeout = "300"
+
+// groups draws one of them for some seeds, apart from all else. It leaves those alone in which the
+// spec is applied anew or lost: their operator knows only the first one.
+func (s *Schedule) groups() {
+	r := chance(s.Seed).source("groups")
+	if r.IntN(3) != 0 || slices.ContainsFunc(s.Events, func(e Event) bool {
+		return slices.Contains([]Kind{ApplyMore, ApplyAgain, Rollback, LoseConsul, Duplicate}, e.Kind)
+	}) {
+		return
+	}
+	e := Event{At: 6*time.Second + random(r, 12*time.Second), Kind: groupKinds()[r.IntN(3)], For: 10 * time.Second}
+	if s.operated() { // the nodes of a second group are not followed
+		e.Kind = ChangeSettings
+	}
+	if e.Kind == RemoveGroup {
+		s.Events = append(s.Events, Event{At: 2*time.Second + random(r, 4*time.Second), Kind: ApplyMore})
+	}
+	labels := []effect.Label{coordinator.LabelRequest, apply.LabelSettings, apply.LabelRetire, apply.LabelRelease}
+	cut := Event{Label: labels[r.IntN(len(labels))], Point: []effect.Point{effect.Before, effect.After}[r.IntN(2)], Nth: 1 + r.IntN(3), Kind: KillSelf, Target: "self"}
+	s.Events = append(s.Events, e, cut)
+}
+
+// changeGroup has an operator ask for it, for as long as the event says.
+func (w *World) changeGroup(e Event) {
+	more := specOf(w.schedule, true).Groups[1]
+	group, edit := "more", func(rec *fleet.SpecRecord) { *rec = operation.Without(*rec, "more") }
+	switch e.Kind {
+	case ChangeSettings:
+		group, edit = "main", func(rec *fleet.SpecRecord) { rec.Spec.Groups[0].Config["timeout"] = []string{changedTimeout} }
+	case RemakeGroup:
+		stuck := more
+		stuck.Nodes = []string{"n1", "n2", "nowhere"}
+		if err := w.editSpec(func(rec *fleet.SpecRecord) { rec.Spec.Groups = append(rec.Spec.Groups, stuck) }); err != nil {
+			w.fail("simulation", "%v", err)
+		}
+		edit = func(rec *fleet.SpecRecord) { rec.Spec.Groups[1] = more }
+	}
+	for until := w.now() + e.For; w.now() < until && w.judge.ctx.Err() == nil; {
+		pause(w.judge.ctx, time.Second)
+		var rec fleet.Group
+		if read(w, keys.Group(group), &rec); e.Kind == ChangeSettings && rec.Phase != fleet.PhaseServing {
+			continue
+		}
+		if err := w.editSpec(edit, operation.New("", operatorName, time.Now(), fleet.RequestKind(e.Kind), []string{group})); err != nil {
+			w.trace(operatorName, "%s: %v", e, err)
+			continue
+		}
+		w.cover.fault(e.Kind)
+		w.trace("fault", "%s", e)
+		return
+	}
+}
+
+// editSpec writes a changed spec and its requests together, as the verbs do.
+func (w *World) editSpec(edit func(*fleet.SpecRecord), requests ...fleet.Request) error {
+	ctx, cancel := context.WithTimeout(w.judge.ctx, 10*time.Second)
+	defer cancel()
+	p, client, err := w.command(ctx)
+	if err != nil {
+		return err
+	}
+	defer p.kill()
+	defer client.Close()
+	entry, _, err := client.Get(ctx, keys.Spec())
+	if err != nil {
+		return err
+	}
+	rec, err := records.Decode[fleet.SpecRecord](keys.Spec(), entry.Value)
+	if err != nil {
+		return err
+	}
+	edit(&rec)
+	value, err := records.Encode(rec)
+	if err != nil {
+		return err
+	}
+	ops := []consul.Op{consul.CAS(keys.Spec(), value, entry.Index)}
+	for _, r := range requests {
+		r.ID = ulid.MustNew(ulid.Timestamp(time.Now()), &p.stream).String()
+		if value, err = records.Encode(r); err != nil {
+			return err
+		}
+		ops = append(ops, consul.Create(keys.Request(r.ID), value))
+	}
+	_, err = client.Txn(ctx, ops...)
+	return err
+}
+
+// requests are the operations that Consul has.
+func (w *World) requests() (all []fleet.Request) {
+	var pairs []struct{ Value []byte }
+	_ = json.Unmarshal(w.consul.ask(http.MethodGet, "/v1/kv/"+keys.Requests()+"?recurse", nil).Body.Bytes(), &pairs) // else there are none
+	for _, p := range pairs {
+		var r fleet.Request
+		if json.Unmarshal(p.Value, &r) == nil {
+			all = append(all, r)
+		}
+	}
+	return all
+}
+
+// turns: of the operations that end by themselves, no two are under way in one group (one-at-a-time).
+func (j *judge) turns() {
+	busy := map[string]fleet.RequestKind{}
+	for _, r := range j.w.requests() {
+		if kind, _ := kinds.All().Of(r.Kind); !kind.Brief || !operation.Begun(r) {
+			continue
+		}
+		for _, group := range r.Groups {
+			if busy[group] != "" {
+				j.w.fail("one-at-a-time", "%s and %s are under way in group %s at once", busy[group], r.Kind, group)
+			}
+			busy[group] = r.Kind
+		}
+	}
+}
+
+// undone names what was asked of a group and is not so on the machines.
+func (w *World) undone(ctx context.Context) string {
+	for _, r := range w.requests() {
+		if !slices.Contains(groupKinds(), Kind(r.Kind)) {
+			continue
+		}
+		if r.Phase != fleet.RequestDone || r.Refused {
+			return kinds.All().InWords(r)
+		}
+		for _, n := range w.members() {
+			if why := w.undoneOn(ctx, n, Kind(r.Kind)); why != "" {
+				return n.name + " " + why
+			}
+		}
+	}
+	return ""
+}
+
+func (w *World) undoneOn(ctx context.Context, n *node, kind Kind) string {
+	switch kind {
+	case ChangeSettings:
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		if got, err := w.clients.talk(ctx, net.JoinHostPort(n.host, "6379"), "CONFIG GET timeout"); fmt.Sprint(got) != "[[timeout "+changedTimeout+"]]" {
+			return fmt.Sprintf("lacks its changed setting: %v, %v", got, err)
+		}
+	case RemoveGroup:
+		if w.systemd[n.host].find("redis-more") != nil || w.systemd[n.host].find("sentinel-more") != nil {
+			return "runs a group that was removed"
+		}
+	}
+	return ""
+}
