@@ -107,12 +107,16 @@ SEEDS ?= 1000
 sim: ## the simulation: SEEDS=10000 many, SEED=123 one with all that happens, SCHEDULE=file one again
 	@go run ./e2e/simulate --seeds $(SEEDS) $(if $(KNOWN),--known $(KNOWN)) $(if $(filter command environment,$(origin SEED)),--seed $(SEED)) $(if $(SCHEDULE),--schedule $(SCHEDULE))
 
+.PHONY: sim-cuts
+sim-cuts: ## each kind of operation in the simulation, with a kill at each of its labelled steps
+	@GOMAXPROCS=1 GODEBUG=asyncpreemptoff=1 GOGC=400 go test -tags cuts -count=1 -timeout=60m -v -run '^TestOperationsUnderCuts$$' ./e2e/sim
+
 .PHONY: sim-bugs
 sim-bugs: ## puts bugs back on purpose and shows that the simulation finds each within 2,000 seeds
 	@go run ./e2e/simulate --bugs --seeds 2000
 
 .PHONY: bench
-bench: bench-bringup bench-crash bench-clients bench-footprint bench-fleet ## all benches
+bench: bench-bringup bench-crash bench-clients bench-footprint bench-fleet bench-masters ## all benches
 
 .PHONY: bench-bringup
 bench-bringup: deps build ## from nothing to verified, and a failover, each beside the same by hand
@@ -134,6 +138,10 @@ bench-footprint: deps build ## what an agent at rest costs
 .PHONY: bench-fleet
 bench-fleet: deps build ## 10, 100 and 1,000 agents on one Consul, with Redis modelled: coming up, one change, and at rest
 	go run ./e2e/bench fleet
+
+.PHONY: bench-masters
+bench-masters: deps build ## the masters of 30 groups of real servers are killed at once
+	go run ./e2e/bench masters
 
 .PHONY: fuzz
 fuzz: ## fuzzes each reader of foreign text for 5 minutes (FUZZ_TIME=30s: shorter) and keeps what it found

@@ -4,6 +4,7 @@ package main
 
 import (
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 )
@@ -19,12 +20,26 @@ func TestFleetLong(t *testing.T) {
 		t.Fatalf("got %v, want one line with figures", got)
 	}
 	r := got[0]
-	if r.took <= 0 || r.changed <= 0 || r.woken > 4 || r.bringup.consul.requests < 7 || r.bringup.consul.bytes() < 7000 ||
+	if r.took <= 0 || r.changed <= 0 || r.woken != 0 || r.bringup.consul.requests < 7 || r.bringup.consul.bytes() < 7000 ||
 		r.bringup.coordinator.cpu <= 0 || r.bringup.coordinator.peak < 1<<20 {
 		t.Errorf("a figure cannot be: %+v", r)
 	}
 	if x := r.faults; x.killed != 1 || x.took <= 0 || x.took > x.named || x.back <= 0 || x.worst < 1 || x.touched != 0 {
 		t.Errorf("a figure of the faults cannot be: %+v", x)
+	}
+}
+
+// TestMastersLong: two groups lose their masters at once, and each has another that Consul names.
+func TestMastersLong(t *testing.T) {
+	err := withMachine(t.Context(), builtHere(t), func(m *machine) error {
+		r, err := benchMasters(t.Context(), m, 2)
+		if err == nil && (len(r.writes) != 2 || slices.Min(r.writes) <= 0 || r.named < slices.Max(r.writes)) {
+			t.Errorf("a figure cannot be: %v", r)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
 }
 

@@ -12,10 +12,12 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/e2e/sim"
+	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
 )
 
-// killedOf is how many of ten masters are killed at once.
+// killedOf: of so many masters one is killed, all at once.
 const killedOf = 3
 
 // fleetFaults is what a fleet makes of two faults that touch much of it at once.
@@ -65,7 +67,7 @@ func (b fleetBench) faults(ctx context.Context, f *modelFleet, s fleet.Spec) (r 
 
 // killMasters ends the masters of many groups at once.
 func (b fleetBench) killMasters(ctx context.Context, f *modelFleet, s fleet.Spec, r *fleetFaults) (missed, err error) {
-	r.killed = max(1, len(s.Groups)*killedOf/10)
+	r.killed = max(1, len(s.Groups)/killedOf)
 	old := map[string]string{}
 	began := time.Now()
 	for i, g := range s.Groups[:r.killed] {
@@ -98,24 +100,25 @@ func (b fleetBench) killMasters(ctx context.Context, f *modelFleet, s fleet.Spec
 		return nil, err
 	}
 	r.took = time.Since(began)
-	missed, err = b.await(ctx, "Consul and the coordinator tell of each", func() error { return f.told(ctx, s.Groups[:r.killed], old) })
+	missed, err = b.await(ctx, "Consul and the coordinator tell of each", func() error { return told(ctx, f.client, modelFleetName, s.Groups[:r.killed], old) })
 	r.named = time.Since(began)
 	return missed, err
 }
 
 // told is an error until the records and the names in Consul lead to another master than the old
 // one, for each of these groups.
-func (f *modelFleet) told(ctx context.Context, groups []fleet.GroupSpec, old map[string]string) error {
-	w, err := f.read(ctx, f.keys.Prefix())
+func told(ctx context.Context, client *consul.Client, name string, groups []fleet.GroupSpec, old map[string]string) error {
+	w, err := records.LoadWorld(ctx, client, name, time.Now(), false)
 	if err != nil {
 		return err
 	}
+	parts := w.Parts()
 	for _, g := range groups {
-		a := assess.Group(w, g.Name)
+		a := assess.Group(parts.Of(g.Name), g.Name)
 		if a.Master == nil || a.Master.Node == old[g.Name] {
 			return fmt.Errorf("%s is %s: %s", g.Name, a.State, a.Reason)
 		}
-		entries, err := f.client.Services(ctx, modelFleetName+"-"+g.Name)
+		entries, err := client.Services(ctx, name+"-"+g.Name)
 		if err != nil {
 			return err
 		}

@@ -9,6 +9,7 @@
 //	bench footprint   what an agent at rest costs
 //	bench fleet       a fleet of 10, 100, 1,000 agents: the real daemons and a real
 //	                  Consul, with models of Redis and Sentinel
+//	bench masters     the masters of many groups of real servers are killed at once
 //
 // It runs the built bin/redfleet, starts a real Consul of its own, and leaves
 // nothing behind: every process is ended by its pid and every folder removed,
@@ -34,7 +35,8 @@ const usage = `usage: bench bringup [--nodes 3,5] [--rounds 5] [--plain-rounds 3
        bench crash [--rounds 20] [--redfleet bin/redfleet]
        bench clients [--rounds 20] [--only planned,crash,shutdown,sentinel-failover,refusal,silence] [--with go-redis,redis-py…] [--redfleet bin/redfleet]
        bench footprint [--window 2m] [--redfleet bin/redfleet]
-       bench fleet [--agents 10,100,1000] [--window 2m] [--limit 5m] [--redfleet bin/redfleet]`
+       bench fleet [--agents 10,100,1000] [--window 2m] [--limit 5m] [--redfleet bin/redfleet]
+       bench masters [--groups 30] [--redfleet bin/redfleet]`
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
@@ -103,6 +105,21 @@ func run(ctx context.Context, args []string) error {
 			return err
 		}
 		return withMachine(ctx, *binary, func(m *machine) error { return benchFootprint(ctx, m, *window) })
+	case "masters":
+		groups := flags.Int("groups", 30, "how many groups")
+		if err := flags.Parse(args[1:]); err != nil {
+			return err
+		}
+		if *groups < 1 || *groups > 300 {
+			return fmt.Errorf("--groups %d: it is a number from 1 to 300", *groups)
+		}
+		return withMachine(ctx, *binary, func(m *machine) error {
+			r, err := benchMasters(ctx, m, *groups)
+			if err == nil {
+				fmt.Println(r)
+			}
+			return err
+		})
 	case "fleet":
 		agents := flags.String("agents", "10,100,1000", "the sizes of the fleet")
 		window := flags.Duration("window", 2*time.Minute, "how long to look at each fleet at rest")
