@@ -155,7 +155,11 @@ func (t *term) loop(ctx context.Context, silent <-chan map[string]fleet.Silence)
 			look.Reset(wait)
 			continue
 		}
+		mirrored := t.mirror != nil
 		settled, err := t.pass(ctx, entries)
+		if mirrored && t.mirror == nil {
+			entries = nil // their reports look old without it
+		}
 		t.notify.Alive()
 		t.notify.Status(t.statusLine())
 		switch {
@@ -191,7 +195,7 @@ func sleep(ctx context.Context, d time.Duration) error {
 // pass looks at the records once and writes what is due. It tells whether every
 // group has come to rest.
 func (t *term) pass(ctx context.Context, entries []consul.Entry) (settled bool, err error) {
-	behind := newest(entries) < t.written
+	behind, doubted := newest(entries) < t.written, t.doubt
 	switch {
 	case behind && !t.doubt && t.now().Sub(t.wroteAt) < mirror.CatchUp:
 		return false, nil // the watch has not caught up with our own write
@@ -213,7 +217,9 @@ func (t *term) pass(ctx context.Context, entries []consul.Entry) (settled bool, 
 	formable, refused := t.formable(t.horizon.above(w))
 	p := plan.Next(formable, t.mint)
 	t.tellHalt(p.Halt)
-	t.follow(ctx, entries, w)
+	if !doubted { // while writes fail, the first answers of new watches would cut each wait short
+		t.follow(ctx, entries, w)
+	}
 	t.requests = len(operation.Open(w)) > 0
 	if p.Halt == "" && p.Empty() { // what a request changed is planned and written before it goes on
 		if wrote, err := t.carryOut(ctx, entries, w); wrote || err != nil {

@@ -108,6 +108,9 @@ func (t *term) move(ctx context.Context, m operation.Move) {
 		r := failover.Result{Switched: d, Unchanged: errors.Is(err, switchover.ErrUnchanged),
 			Lossy: errors.Is(err, switchover.ErrLeft) || errors.Is(err, switchover.ErrLapsed)}
 		now := operation.Moved{Over: true, Failed: err != nil, Says: strings.Join(d.Summary(), "; ")}
+		if m.For.Drill != "" { // which tells the rest
+			now.Says = d.Summary()[0]
+		}
 		if err != nil {
 			r.Error, now.Says = err.Error(), err.Error()
 			log.WithError(err).Warn("the master was not moved as it should be")

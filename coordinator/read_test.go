@@ -309,3 +309,24 @@ func TestWhoIsNotAtRest(t *testing.T) {
 		})
 	}
 }
+
+// TestNoMirrorWhileWritesFail: the first answers of its watches would have a write that fails tried
+// again at once, each time with all records read.
+func TestNoMirrorWhileWritesFail(t *testing.T) {
+	t.Parallel()
+	s, _ := resting(t)
+	s.leads(func(ctx context.Context, wr *writer) error {
+		wr.watchAll(ctx)
+		defer func() { wr.unwatch() }()
+		for _, wr.doubt = range []bool{true, false} {
+			failed := wr.doubt
+			if _, err := wr.pass(ctx, s.entries()); err != nil {
+				return err
+			}
+			if (wr.mirror == nil) != failed {
+				t.Errorf("a write had failed: %t; there is a mirror: %t", failed, wr.mirror != nil)
+			}
+		}
+		return nil
+	})
+}

@@ -31,8 +31,10 @@ func TestTheEndOfASessionIsNews(t *testing.T) {
 	must(err)
 	_, err = client.Txn(ctx, consul.Lock(p.Keys.News("n1"), nil, earlier))
 	must(err)
-	for epoch := range uint64(2) {
+	p.mute = time.Now() // its token gets the right only after the first report
+	for epoch := range uint64(3) {
 		must(p.writeReport(ctx, fleet.Report{Format: fleet.Format, Node: "n1", Epoch: epoch}))
+		p.mute = time.Time{}
 	}
 	before, _, err := client.Get(ctx, p.Keys.News("n1"))
 	must(err)

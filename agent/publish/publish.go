@@ -105,6 +105,8 @@ type Publisher struct {
 	session string
 	index   uint64
 	written *fleet.Report
+	// holdsNews: the session holds the news beside the report.
+	holdsNews bool
 	// mute is when the token was found not to allow news.
 	mute       time.Time
 	offered    *fleet.Recovery

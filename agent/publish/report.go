@@ -57,7 +57,7 @@ func (p *Publisher) put(ctx context.Context, r fleet.Report, sign bool) error {
 		return err
 	}
 	key := p.Keys.Report(p.Node)
-	if p.session == "" || p.index == 0 {
+	if p.session == "" || p.index == 0 || r.News != 0 && !p.holdsNews {
 		return p.acquire(ctx, key, value, r)
 	}
 	err = p.Effects.Do(ctx, LabelReport, func(ctx context.Context) error {
@@ -135,6 +135,7 @@ func (p *Publisher) acquire(ctx context.Context, key string, value []byte, r fle
 		if err != nil {
 			return err
 		}
+		p.holdsNews = r.News != 0
 		p.took(results, r)
 		return nil
 	})

@@ -24,6 +24,9 @@ import (
 // done from here.
 const beginsIn = 10 * time.Second
 
+// movesIn is for its look at the group, and the failover itself.
+const movesIn = time.Minute
+
 // moveMaster has the coordinator move a master, so that it comes to its end whatever becomes of
 // this terminal. Where none leads it is done from here.
 func moveMaster(ctx context.Context, o rehearsal.Options, progress io.Writer) (drill.Switched, error) {
@@ -71,9 +74,12 @@ func followFailover(ctx context.Context, o rehearsal.Options, r fleet.Request, p
 			return drill.Switched{}, err
 		}
 	}
-	if !done(r) && ctx.Err() == nil {
-		const more = time.Minute // for its look at the group, and the failover itself
-		r, err = followRequest(ctx, o.Client, o.Fleet, r, o.Timeout+more, func(r fleet.Request, words string) {
+	following, within := ctx, o.Timeout+movesIn
+	if o.Drill != "" && begun(r) { // it keeps its lock and its clients until the master has moved
+		following, within = context.WithoutCancel(ctx), movesIn
+	}
+	if !done(r) && following.Err() == nil {
+		r, err = followRequest(following, o.Client, o.Fleet, r, within, func(r fleet.Request, words string) {
 			if !done(r) { // the outcome is the caller's to tell
 				fmt.Fprintln(progress, words)
 			}
@@ -86,6 +92,8 @@ func followFailover(ctx context.Context, o rehearsal.Options, r fleet.Request, p
 		}
 	}
 	switch {
+	case !done(r) && o.Drill != "" && begun(r): // its clients see what came of it
+		return drill.Switched{Warnings: []string{err.Error()}}, nil
 	case !done(r) && ctx.Err() != nil:
 		return drill.Switched{}, &exitError{exitUnreachable, errors.New("it was not waited for any longer, and goes on: redfleet operations")}
 	case !done(r):

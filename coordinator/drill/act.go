@@ -19,7 +19,7 @@ func (c *course) act(ctx context.Context) error {
 	start := c.r.Now()
 	var err error
 	if c.o.Kind == drill.Failover {
-		err = c.failover(ctx)
+		err = c.failover(ctx, func() { start = c.r.Now() }) // a coordinator may have been waited for in vain
 	} else {
 		err = c.onMachine(ctx)
 	}
@@ -47,9 +47,9 @@ func (c *course) act(ctx context.Context) error {
 
 // failover switches the master as any planned failover does: no acknowledged write is
 // lost (hazard S13), and one sentinel is asked, once (hazard S18).
-func (c *course) failover(ctx context.Context) error {
+func (c *course) failover(ctx context.Context, begins func()) error {
 	o := c.o
-	o.From, o.Drill = c.f.Master.Node, c.f.lock
+	o.From, o.Drill, o.begins = c.f.Master.Node, c.f.lock, begins
 	out, err := o.Move(ctx, o)
 	for _, w := range out.Warnings {
 		c.o.Tell("%s", w)

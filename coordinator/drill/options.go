@@ -75,7 +75,9 @@ type Options struct {
 	// Drill is the session with which the drill that a failover is part of holds the lock.
 	Drill string
 	// Move is Failover, or has a coordinator call that: a drill's way to move the master.
-	Move    func(context.Context, Options) (drill.Switched, error)
+	Move func(context.Context, Options) (drill.Switched, error)
+	// begins, where set, is called right before this process holds the writes.
+	begins  func()
 	Effects effect.Runner
 	// Random is replaced by the simulation; nil is crypto/rand.
 	Random io.Reader

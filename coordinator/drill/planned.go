@@ -31,6 +31,9 @@ func Failover(ctx context.Context, o Options) (d drill.Switched, err error) {
 	var to string
 	err = judged(ctx, o, func(ctx context.Context, f Finding, password secret.Password) error {
 		noteAsked(ctx, o, f.Master.Node)
+		if o.begins != nil {
+			o.begins()
+		}
 		c, began = &course{o: o, f: f, password: password}, time.Now()
 		out, err := switchover.Run(ctx, switchover.Options{Via: o.Network, Target: f.Target, Password: password, Master: f.Master, Ask: f.Ask, Effects: o.Effects, Tell: o.Tell})
 		d = drill.Switched{Move: move(o, f, began), HeldMS: out.Held.Milliseconds(), Warnings: append([]string{}, out.Warnings...)}
@@ -43,7 +46,7 @@ func Failover(ctx context.Context, o Options) (d drill.Switched, err error) {
 	if o.Moved != nil {
 		o.Moved()
 	}
-	if !errors.Is(err, switchover.ErrUnchanged) {
+	if o.Drill == "" && !errors.Is(err, switchover.ErrUnchanged) { // a drill waits by itself
 		o.Tell("waiting until the group is whole again")
 		err = errors.Join(err, c.settle(ctx, &d, to, began))
 	}

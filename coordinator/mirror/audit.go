@@ -67,7 +67,7 @@ func (m *Mirror) unannounced(ctx context.Context, now time.Time) (nodes []string
 		}
 		if nodes = append(nodes, part...); a.part == 0 {
 			compare = m.keys.Prefix()
-			m.distrustOwn(now)
+			m.distrust(now)
 		}
 	}
 	if compare == "" {
@@ -96,12 +96,13 @@ func (m *Mirror) part(ctx context.Context, part int, now time.Time) (nodes []str
 	return nodes, nil
 }
 
-// distrustOwn has the next look read the folders that the lease holder wrote to: a watch tells of
-// the last write alone, and one by hand may have come right before it.
-func (m *Mirror) distrustOwn(now time.Time) {
+// distrust has the next look read the folders whose last change was not seen. A watch tells of the
+// last write alone, and one by hand may have come right before the lease holder's; what was taken
+// for a deleted key may have been an old answer.
+func (m *Mirror) distrust(now time.Time) {
 	for _, s := range m.shelves {
 		if now.Sub(s.wroteAt) >= CatchUp {
-			s.wrote = 0
+			s.has, s.wrote = s.seen, 0
 		}
 	}
 }

@@ -39,9 +39,10 @@ type shelf struct {
 	folders []string
 	// own: the lease holder alone writes there, and need not read what it wrote.
 	own bool
-	// has is the index up to which it was read; wrote that of the last own write, at wroteAt.
-	has, wrote uint64
-	wroteAt    time.Time
+	// seen is the newest index that was read, has the one up to which it counts as read, which a
+	// deleted key makes higher, and wrote that of the last own write, at wroteAt.
+	seen, has, wrote uint64
+	wroteAt          time.Time
 	// again: the last answer may have been from before what it was about.
 	again bool
 }
@@ -90,7 +91,8 @@ func New(client *consul.Client, keys fleet.Keys, entries []consul.Entry, now tim
 		inbox: inbox{wake: make(chan struct{}, 1), heard: heard{index: map[string]uint64{}}}, audit: audit{polled: now, audited: now}}
 	m.take(entries, now)
 	for _, s := range m.shelves {
-		s.has = s.newest(entries)
+		s.seen = s.newest(entries)
+		s.has = s.seen
 		for _, folder := range s.folders {
 			m.inbox.index[folder] = consul.Newest(entries, folder)
 		}
@@ -138,7 +140,7 @@ func (m *Mirror) readShelf(ctx context.Context, s *shelf, heard uint64, now time
 	switch {
 	case heard < s.wrote && now.Sub(s.wroteAt) >= CatchUp:
 		return fmt.Errorf("Consul does not show what was written at index %d", s.wrote)
-	case heard <= s.has, s.own && heard <= s.wrote:
+	case !s.again && (heard <= s.has || s.own && heard <= s.wrote):
 		return nil
 	}
 	// What agents offered to an emptied Consul is mostly not there, and cannot be watched (K4).
@@ -152,7 +154,8 @@ func (m *Mirror) readShelf(ctx context.Context, s *shelf, heard uint64, now time
 	}
 	maps.DeleteFunc(m.entries, func(key string, _ consul.Entry) bool { return s.holds(key) })
 	m.take(entries, now)
-	s.has = max(heard, s.newest(entries))
+	s.seen = s.newest(entries)
+	s.has = max(heard, s.seen)
 	return nil
 }
 

@@ -12,7 +12,8 @@ import (
 type heard struct {
 	// news are the agents', where they changed since the last look.
 	news []consul.Entry
-	// index is that of the last change, by folder; back: one of them fell.
+	// index is that of the last change, by folder; back: one of them fell, after a restore, or since
+	// Consul has forgotten a deleted key.
 	index map[string]uint64
 	back  bool
 }

@@ -35,13 +35,17 @@ func adoptGroup(w fleet.World, g fleet.GroupSpec, marks fleet.Adoption, mint Min
 
 // awaitsTurn: the operation that adopts the group has not begun, or is paused. The first release's
 // command makes none: its mark in the spec is enough.
-func awaitsTurn(w fleet.World, group string) bool {
+func awaitsTurn(w fleet.World, group string) (waits bool) {
 	for _, r := range w.Requests {
-		if r.Kind == fleet.RequestAdopt && slices.Contains(r.Groups, group) && (r.Phase == fleet.RequestMade || r.Phase == fleet.RequestBegun && r.Paused != "") {
-			return true
+		if r.Kind != fleet.RequestAdopt || r.Phase == fleet.RequestDone || !slices.Contains(r.Groups, group) {
+			continue
 		}
+		if r.Phase == fleet.RequestBegun && r.Paused == "" {
+			return false // whoever waits behind it
+		}
+		waits = true
 	}
-	return false
+	return waits
 }
 
 // withMoved notes which adopted instances have moved.

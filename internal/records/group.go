@@ -3,6 +3,7 @@ package records
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/consul"
@@ -29,12 +30,34 @@ func groupRecords(ctx context.Context, c *consul.Client, name, group string, now
 		return fleet.World{}, err
 	}
 	var known Known
-	keys := []string{k.Control()} // of one moment with the reports, which must not be ahead of it
-	for _, node := range known.WorldOf(name, entries, now).Parts().Nodes(group) {
-		keys = append(keys, k.Goal(node), k.Report(node), k.News(node))
+	for w := known.WorldOf(name, entries, now); ; {
+		nodes := nodesOf(w, group)
+		keys := []string{k.Control()} // of one moment with the reports, which must not be ahead of it
+		for _, node := range nodes {
+			keys = append(keys, k.Goal(node), k.Report(node), k.News(node))
+		}
+		more, err := c.Read(ctx, keys, nil)
+		if w = known.WorldOf(name, slices.Concat(entries, more), now); err != nil || len(nodesOf(w, group)) <= len(nodes) {
+			return w, err
+		}
 	}
-	more, err := c.Read(ctx, keys, nil)
-	return known.WorldOf(name, append(entries, more...), now), err
+}
+
+// nodesOf are those of a group, also one that only its peers' goals name: it is about to leave.
+func nodesOf(w fleet.World, group string) []string {
+	nodes := w.Parts().Nodes(group)
+	for _, goal := range w.Goals {
+		for _, i := range goal.Instances {
+			if i.Group != group {
+				continue
+			}
+			for _, m := range slices.Concat(i.Servers, i.Sentinels) {
+				nodes = append(nodes, m.Node)
+			}
+		}
+	}
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
 }
 
 // WithServiceOf adds the catalog entries of one group to the records.

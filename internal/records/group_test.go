@@ -27,14 +27,18 @@ func TestLoadGroup(t *testing.T) {
 		consul.Set(k.Spec(), []byte(`{"format":1,"spec":{"fleet":{"name":"shop"},"groups":[{"name":"a","nodes":["n1"]},{"name":"b","nodes":["n10"]}]}}`)),
 		consul.Set(k.Control(), []byte(`{"format":1}`)), consul.Set(k.Group("a"), []byte(`{"format":1,"name":"a"}`)),
 	}
-	for _, node := range []string{"n1", "n10"} {
+	for _, node := range []string{"n1", "n10", "n2"} {
 		record := []byte(`{"format":1,"node":"` + node + `"}`)
 		all = append(all, consul.Set(k.Goal(node), record), consul.Set(k.Report(node), record), consul.Set(k.News(node), nil))
 	}
 	for _, step := range []struct {
 		ops  []consul.Op
 		want string
-	}{{all, "n1"}, {[]consul.Op{consul.Delete(k.News("n1"))}, "n1 n10"}} {
+	}{
+		{all, "n1"},
+		{[]consul.Op{consul.Set(k.Goal("n1"), []byte(`{"format":1,"node":"n1","instances":[{"group":"a","servers":[{"node":"n2"}]}]}`))}, "n1 n2"},
+		{[]consul.Op{consul.Delete(k.News("n1"))}, "n1 n10 n2"},
+	} {
 		if _, err := client.Txn(t.Context(), step.ops...); err != nil {
 			t.Fatal(err)
 		}
