@@ -83,7 +83,9 @@ func (v *view) moves() string {
 		return ""
 	}
 	for _, r := range v.w.Requests {
-		begun := r.Kind == fleet.RequestFailover && r.Phase == fleet.RequestBegun && slices.Contains(r.Groups, v.g.Name) && v.w.Now.Sub(r.Since) < movesWithin
+		// A drill's is done once the master has moved, which the old one's agent may not have told yet.
+		untold := r.Drill != "" && r.Phase == fleet.RequestDone && !r.Refused && len(v.claims) != 0
+		begun := r.Kind == fleet.RequestFailover && (r.Phase == fleet.RequestBegun || untold) && slices.Contains(r.Groups, v.g.Name) && v.w.Now.Sub(r.Since) < movesWithin
 		if begun && slices.ContainsFunc(live(v.servers), func(m *member) bool { return m.node == r.Node }) {
 			return fmt.Sprintf("its master moves away from %s: a planned failover.", r.Node)
 		}

@@ -126,6 +126,32 @@ func TestPlannedFailover(t *testing.T) {
 	}
 }
 
+// TestFailoverOfADrill: two masters in the reports right after one that went well lose no write.
+func TestFailoverOfADrill(t *testing.T) {
+	t.Parallel()
+	for name, edit := range map[string]func(fleet.World, *fleet.Request){
+		"it went well":     nil,
+		"it did not":       func(_ fleet.World, r *fleet.Request) { r.Refused = true },
+		"it has not begun": func(_ fleet.World, r *fleet.Request) { r.Phase = fleet.RequestMade },
+		"it was no drill":  func(_ fleet.World, r *fleet.Request) { r.Drill = "" },
+		"the new master has ended since": func(w fleet.World, _ *fleet.Request) {
+			at.Redis(w, "n1").Redis.Role, at.Redis(w, "n2").State = fleet.RoleReplica, fleet.Held
+		},
+	} {
+		w := at.Healthy(fleet.Sentinel, 3)
+		n2 := at.Redis(w, "n2").Redis
+		n2.Role, n2.Master, n2.Link = fleet.RoleMaster, fleet.Addr{}, ""
+		r := fleet.Request{Kind: fleet.RequestFailover, Groups: []string{at.Group}, Node: "n1", Phase: fleet.RequestDone, Since: w.Now, Drill: "s"}
+		if edit != nil {
+			edit(w, &r)
+		}
+		w.Requests["r1"] = r
+		if a := assess.Group(w, at.Group); strings.Contains(a.Reason, "a planned failover") != (edit == nil) {
+			t.Errorf("%s: %s: %s", name, a.State, a.Reason)
+		}
+	}
+}
+
 // promoteNobody: the master is down and no sentinel sees a replica to promote.
 func promoteNobody(w fleet.World) {
 	at.Redis(w, "n1").State = fleet.Held
