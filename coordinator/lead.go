@@ -15,6 +15,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/clerk"
 	"github.com/redfleet/redfleet/coordinator/mirror"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/plan"
@@ -98,12 +99,15 @@ type term struct {
 	unwatch func()
 	// silent are the instances behind which nobody answers Consul's checks.
 	silent map[string]fleet.Silence
+	// clerk keeps the groups' folders.
+	clerk *clerk.Clerk
 }
 
 // begin is a term that has seen nothing yet.
 func (d *daemon) begin(held *consul.Held) *term {
 	return &term{daemon: d, held: held, seen: map[string]fleet.Assessment{}, refused: map[string]string{}, tokens: map[string]time.Time{},
-		moves: moves{master: map[string]string{}, untold: map[string]fleet.Event{}}, mover: mover{ended: make(chan struct{}, 1), moves: map[string]operation.Moved{}}}
+		moves: moves{master: map[string]string{}, untold: map[string]fleet.Event{}}, mover: mover{ended: make(chan struct{}, 1), moves: map[string]operation.Moved{}},
+		clerk: clerk.New(clerk.Options{Client: d.client, Held: held, Keys: d.keys, Name: d.name, Effects: d.effects, Log: d.log})}
 }
 
 // lead plans and writes until ctx ends, which it does before the lease can.
@@ -114,6 +118,7 @@ func (d *daemon) lead(ctx context.Context, held *consul.Held) error {
 	watches.Go(func() {
 		_ = d.client.WatchSilent(ctx, d.fleet, func(now map[string]fleet.Silence) { replace(silent, now) })
 	})
+	watches.Go(func() { t.clerk.Run(ctx) })
 	t.watchAll(ctx)
 	defer func() {
 		cancel()
@@ -220,6 +225,7 @@ func (t *term) pass(ctx context.Context, entries []consul.Entry) (settled bool, 
 	if !doubted { // while writes fail, the first answers of new watches would cut each wait short
 		t.follow(ctx, entries, w)
 	}
+	t.clerk.Hand(clerk.Records{World: w, Entries: entries})
 	t.requests = len(operation.Open(w)) > 0
 	if p.Halt == "" && p.Empty() { // what a request changed is planned and written before it goes on
 		if wrote, err := t.carryOut(ctx, entries, w); wrote || err != nil {

@@ -82,7 +82,7 @@ func (a *adoptFlags) run(ctx context.Context) error {
 		return err
 	}
 	defer client.Close()
-	now, entry, err := a.conn.readPatiently(ctx, client, name)
+	now, stored, err := a.conn.readPatiently(ctx, client, name)
 	if err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func (a *adoptFlags) run(ctx context.Context) error {
 		return err
 	}
 	r := adoption.Made(ulid.Make().String(), who(), time.Now(), a.group)
-	if err := writeSpec(ctx, client, name, adopt.Record(now.Spec, name, found, sealed), entry, r); err != nil {
+	if err := writeSpec(ctx, client, name, adopt.Record(now.Spec, name, found, sealed), stored, r); err != nil {
 		return err
 	}
 	if a.out.json() {

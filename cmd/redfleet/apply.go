@@ -105,10 +105,10 @@ type application struct {
 	// out takes what was done, ask the questions.
 	out, ask io.Writer
 
-	// client, now and entry are there once read was called.
+	// client, now and stored are there once read was called.
 	client *consul.Client
 	now    fleet.World
-	entry  consul.Entry
+	stored records.StoredSpec
 	// failed is why the fleet could not be read.
 	failed error
 }
@@ -123,7 +123,7 @@ func (a *application) read(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	if a.now, a.entry, err = a.conn.readPatiently(ctx, client, name); err != nil {
+	if a.now, a.stored, err = a.conn.readPatiently(ctx, client, name); err != nil {
 		client.Close()
 		return err
 	}

@@ -262,7 +262,7 @@ func TestACorrectionLosesTheRace(t *testing.T) {
 	if err := writeSpecIf(t.Context(), s.client, "shop", next, entry, seen, asked...); exitCode(err) != exitLocked {
 		t.Errorf("it served when the spec was written: %v", err)
 	}
-	a := application{client: s.client, entry: entry}
+	a := application{client: s.client, stored: entry}
 	if err := a.write(t.Context(), "shop", next, asked); exitCode(err) != exitLocked || !strings.Contains(err.Error(), "began to serve") {
 		t.Errorf("it serves: %v", err)
 	}

@@ -85,12 +85,6 @@ func followFailover(ctx context.Context, o rehearsal.Options, r fleet.Request, p
 			}
 		}, done)
 	}
-	var told failover.Result
-	if r.Result != nil {
-		if err := json.Unmarshal(r.Result, &told); err != nil {
-			return drill.Switched{}, fmt.Errorf("the result of operation %s: %w", r.ID, err)
-		}
-	}
 	switch {
 	case !done(r) && o.Drill != "" && begun(r): // its clients see what came of it
 		return drill.Switched{Warnings: []string{err.Error()}}, nil
@@ -98,8 +92,26 @@ func followFailover(ctx context.Context, o rehearsal.Options, r fleet.Request, p
 		return drill.Switched{}, &exitError{exitUnreachable, errors.New("it was not waited for any longer, and goes on: redfleet operations")}
 	case !done(r):
 		return drill.Switched{}, err
-	case told.Switched.Group == "":
+	}
+	d, err := outcomeOf(r)
+	if d.Group == "" && err == nil {
 		return rehearsal.Failover(ctx, o)
+	}
+	return d, err
+}
+
+// outcomeOf is what came of a failover that is done; nothing, and no error, where the coordinator has not
+// begun with it.
+func outcomeOf(r fleet.Request) (drill.Switched, error) {
+	var told failover.Result
+	if r.Result != nil {
+		if err := json.Unmarshal(r.Result, &told); err != nil {
+			return drill.Switched{}, fmt.Errorf("the result of operation %s: %w", r.ID, err)
+		}
+	}
+	switch {
+	case told.Switched.Group == "":
+		return drill.Switched{}, nil
 	case told.Lossy:
 		return told.Switched, &toldError{told.Error, switchover.ErrLeft}
 	case told.Unchanged:

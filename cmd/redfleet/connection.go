@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,16 +9,13 @@ import (
 	"io/fs"
 	"os"
 	"slices"
-	"time"
 
 	"github.com/mattn/go-isatty"
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
-	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/records"
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/specfile"
 	"github.com/redfleet/redfleet/internal/view"
@@ -34,6 +30,9 @@ type connection struct {
 	tell func(string)
 	// opened is the client, once there is one.
 	opened *consul.Client
+	// group is the one that a verb is about. filed: the token opens its folder, and not the fleet.
+	group string
+	filed bool
 }
 
 // agentFile is there on a machine of a fleet.
@@ -183,59 +182,6 @@ func (c *connection) second(name string) string {
 	}
 	return fmt.Sprintf("warning: this makes a new fleet, %q, while %s names %q. If that one was meant, mend the name under [fleet], apply again, "+
 		"and remove the new one: redfleet fleet remove %s\n", name, source, own, name)
-}
-
-// world is a fleet as it is now, with the verdicts on its groups.
-type world struct {
-	name   string
-	world  fleet.World
-	groups []fleet.Assessment
-}
-
-// load reads all of a fleet at once. It only reads (hazard K6), and waits for a Consul
-// that has no leader at the moment.
-func (c *connection) load(ctx context.Context) (out world, err error) {
-	err = c.patiently(ctx, func(ctx context.Context) (err error) {
-		out, err = c.loadNow(ctx)
-		return err
-	})
-	return out, err
-}
-
-// patiently repeats what only reads while Consul is between two leaders.
-func (c *connection) patiently(ctx context.Context, read func(context.Context) error) error {
-	return consul.Patiently(ctx, func(err error) {
-		if c.tell != nil {
-			c.tell(fmt.Sprintf("%v; asking again for up to %s", err, consul.Patience))
-		}
-	}, read)
-}
-
-// loadNow is load, without waiting.
-func (c *connection) loadNow(ctx context.Context) (world, error) {
-	name, err := c.fleetName()
-	if err != nil {
-		return world{}, err
-	}
-	client, err := c.client()
-	if err != nil {
-		return world{}, err
-	}
-	defer client.Close()
-	w, err := records.LoadWorld(ctx, client, name, time.Now(), true)
-	return world{name: name, world: w, groups: assess.Fleet(w)}, err
-}
-
-// group refuses the name of a group that the fleet does not have.
-func (w world) group(name string) error {
-	var known []string
-	for _, g := range w.groups {
-		if g.Name == name {
-			return nil
-		}
-		known = append(known, g.Name)
-	}
-	return usagef("fleet %q has no group %q%s", w.name, name, didYouMean(name, known))
 }
 
 // output is the -o flag.

@@ -30,6 +30,9 @@ func wayOn(cmd *cobra.Command, err error) string {
 		return "next: give a management token in --token-file, or leave --consul out to have the consul commands printed for somebody who has one"
 	}
 	name := fleetOf(cmd, d.Rights)
+	if len(d.Rights) > 0 && strings.Contains(d.Rights[0].Name, ".groups/") && !strings.HasSuffix(d.Rights[0].Name, "/") {
+		return "next: `redfleet group policy GROUP --operator` prints the policy that has this right"
+	}
 	p, found := policy.Least(name, policy.Node{}, d.Rights...)
 	if !found || p.Role == policy.RoleAgent || p.Role == policy.RoleCoordinator {
 		return "next: `redfleet init --consul ADDRESS` makes a policy and a token for each role; use the one that is meant for this"
@@ -47,7 +50,7 @@ func fleetOf(cmd *cobra.Command, rights []consul.Right) string {
 	for _, r := range rights {
 		if rest, ok := strings.CutPrefix(r.Name, "redfleet/"); ok && r.Resource == "key" {
 			name, _, _ := strings.Cut(rest, "/")
-			return name
+			return strings.TrimSuffix(name, ".groups")
 		}
 	}
 	given := ""

@@ -113,6 +113,16 @@ func (f *drillFlags) run(cmd *cobra.Command, kind drill.Kind, group string) erro
 	}
 	defer o.Client.Close()
 	defer lostOutput()()
+	if o.Key, err = f.conn.loadKey(); err != nil {
+		return err
+	}
+	w, err := f.conn.load(cmd.Context())
+	if err != nil {
+		return err
+	}
+	if err := w.group(group); err != nil {
+		return err
+	}
 	found, err := f.fit(cmd, o)
 	if err != nil {
 		return err
@@ -135,13 +145,6 @@ func (f *drillFlags) run(cmd *cobra.Command, kind drill.Kind, group string) erro
 
 // fit looks at the group; an error where it is not fit for it.
 func (f *drillFlags) fit(cmd *cobra.Command, o rehearsal.Options) (rehearsal.Finding, error) {
-	w, err := f.conn.load(cmd.Context())
-	if err != nil {
-		return rehearsal.Finding{}, err
-	}
-	if err := w.group(o.Group); err != nil {
-		return rehearsal.Finding{}, err
-	}
 	found, err := rehearsal.Look(cmd.Context(), o)
 	if err != nil {
 		return rehearsal.Finding{}, err
@@ -199,9 +202,6 @@ func (f *drillFlags) options(cmd *cobra.Command, kind drill.Kind, group string) 
 	o.Tell = func(format string, args ...any) { fmt.Fprintf(cmd.ErrOrStderr(), format+"\n", args...) }
 	var err error
 	if o.Fleet, err = f.conn.fleetName(); err != nil {
-		return o, err
-	}
-	if o.Key, err = f.conn.loadKey(); err != nil {
 		return o, err
 	}
 	o.Client, err = f.conn.client()

@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -28,14 +30,17 @@ func newEvents() *cobra.Command {
 	var watch bool
 	var since time.Duration
 	cmd := &cobra.Command{
-		Use:   "events",
+		Use:   "events [GROUP]",
 		Short: "Show what happened in a fleet: when, who, what and why",
-		Long:  `Shows the fleet's history, oldest first, as far as it is kept. It writes nothing.`,
+		Long: `Shows the fleet's history, oldest first, as far as it is kept. It writes nothing.
+
+With GROUP it shows the events that name this group. Then a token is enough that opens this group alone.`,
 		Example: `  redfleet events
-  redfleet events --since 10m
+  redfleet events sessions --since 10m
   redfleet events --watch -o json`,
-		Args: args(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		Args:              usage(cobra.MaximumNArgs(1)),
+		ValidArgsFunction: completeGroups(&conn),
+		RunE: func(cmd *cobra.Command, args []string) error {
 			name, err := conn.fleetName()
 			if err != nil {
 				return err
@@ -45,17 +50,30 @@ func newEvents() *cobra.Command {
 				return err
 			}
 			defer client.Close()
-			p := &eventPrinter{w: cmd.OutOrStdout(), out: out}
+			conn.group = strings.Join(args, "")
+			p := &eventPrinter{w: cmd.OutOrStdout(), out: out, keys: fleet.KeysOf(name), group: conn.group}
 			if since != 0 {
 				p.from = time.Now().Add(-since.Abs()) // journalctl has it with a minus
 			}
 			var entries []consul.Entry
-			err = conn.patiently(cmd.Context(), func(ctx context.Context) (err error) {
-				entries, err = client.List(ctx, fleet.KeysOf(name).Events())
-				return err
+			var source string
+			read := func(ctx context.Context, key string) func() error {
+				return func() (err error) {
+					source = key
+					entries, err = client.List(ctx, key)
+					return err
+				}
+			}
+			err = conn.patiently(cmd.Context(), func(ctx context.Context) error {
+				return conn.orFolder(read(ctx, p.keys.Events()), read(ctx, p.keys.History(p.group)))
 			})
 			if err != nil {
 				return err
+			}
+			if len(args) > 0 && len(records.Events(p.keys, p.group, entries)) == 0 { // a group that is gone has a history too
+				if _, err := conn.loadGroup(cmd.Context(), p.group); err != nil {
+					return err
+				}
 			}
 			if out.json() && !watch {
 				return writeJSON(p.w, eventsDocument{Fleet: name, Events: p.fresh(entries)})
@@ -63,7 +81,7 @@ func newEvents() *cobra.Command {
 			if err := p.print(entries); err != nil || !watch {
 				return err
 			}
-			return p.follow(cmd.Context(), client, name)
+			return p.follow(cmd.Context(), client, source)
 		},
 	}
 	conn.flags(cmd)
@@ -78,24 +96,24 @@ func newEvents() *cobra.Command {
 type eventPrinter struct {
 	w    io.Writer
 	out  output
-	from time.Time
-	last string
+	keys fleet.Keys
+	// group is the one whose events are shown; empty for all.
+	group string
+	from  time.Time
+	last  string
 }
 
 // fresh are the events that were not seen before, by when they happened: keys
-// tell when they were written, and what happened first may be written last. One
-// that cannot be read is left out: the history is for people, and the rest of it
-// still counts.
+// tell when they were written, and what happened first may be written last.
 func (p *eventPrinter) fresh(entries []consul.Entry) []fleet.Event {
 	events := []fleet.Event{}
-	for _, e := range entries {
-		if e.Key <= p.last {
+	all := records.Events(p.keys, p.group, entries)
+	for _, id := range slices.Sorted(maps.Keys(all)) {
+		if id <= p.last {
 			continue
 		}
-		p.last = e.Key
-		event, err := records.Decode[fleet.Event](e.Key, e.Value)
-		if err == nil && !event.At.Before(p.from) {
-			events = append(events, event)
+		if p.last = id; !all[id].At.Before(p.from) {
+			events = append(events, all[id])
 		}
 	}
 	slices.SortStableFunc(events, func(a, b fleet.Event) int { return a.At.Compare(b.At) })
@@ -117,10 +135,10 @@ func (p *eventPrinter) print(entries []consul.Entry) error {
 }
 
 // follow prints new events until ctx ends, which is how it is stopped.
-func (p *eventPrinter) follow(ctx context.Context, client *consul.Client, name string) error {
+func (p *eventPrinter) follow(ctx context.Context, client *consul.Client, source string) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	err := client.WatchPrefix(ctx, fleet.KeysOf(name).Events(), func(entries []consul.Entry) {
+	err := client.WatchPrefix(ctx, source, func(entries []consul.Entry) {
 		if err := p.print(entries); err != nil {
 			cancel(err)
 		}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -22,7 +23,8 @@ writes are held until every replica that could be promoted has them all, one sen
 most sentinels name the new master, and the old one is its replica. Writes wait meanwhile, for about a third of a
 second. Sentinel chooses the new master, by replica-priority first.
 
-The coordinator does it, so that this command may end before. Where none leads the command does it itself.
+The coordinator does it, so that this command may end before. Where none leads the command does it itself. A
+token that opens this group alone is enough while one leads (redfleet group policy --operator), and needs no key.
 
 With --from NODE it does so only where the master is on NODE. Where it is on another one already, and the group
 is well, there is nothing to do, which is good too: NODE may then be worked on.
@@ -53,12 +55,23 @@ func (f *drillFlags) failover(cmd *cobra.Command, group string) error {
 	}
 	defer o.Client.Close()
 	defer lostOutput()()
+	w, err := f.conn.loadGroup(cmd.Context(), group)
+	if f.conn.filed && err == nil {
+		return f.byFolder(cmd, o, w)
+	}
+	var noKey error
+	if !f.conn.filed {
+		o.Key, noKey = f.conn.loadKey()
+	}
+	if err = cmp.Or(noKey, err, w.group(group)); err != nil {
+		return err
+	}
 	found, err := f.fit(cmd, o)
 	if err != nil {
 		return err
 	}
-	if f.from != "" && !slices.Contains(found.Nodes(), f.from) {
-		return usagef("--from %s: group %s has no server on a node of that name%s", f.from, group, didYouMean(f.from, found.Nodes()))
+	if err := f.knowsFrom(group, found.Nodes()); err != nil {
+		return err
 	}
 	if found.Elsewhere(f.from) != nil {
 		return f.show(cmd, rehearsal.Idle(o, found))
@@ -80,6 +93,14 @@ func (f *drillFlags) failover(cmd *cobra.Command, group string) error {
 		return err
 	}
 	return errors.Join(f.show(cmd, d), switchedAs(d, err))
+}
+
+// knowsFrom refuses a --from that names none of the nodes with a server of the group.
+func (f *drillFlags) knowsFrom(group string, nodes []string) error {
+	if f.from != "" && !slices.Contains(nodes, f.from) {
+		return usagef("--from %s: group %s has no server on a node of that name%s", f.from, group, didYouMean(f.from, nodes))
+	}
+	return nil
 }
 
 func (f *drillFlags) show(cmd *cobra.Command, d drill.Switched) error {

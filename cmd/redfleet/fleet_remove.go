@@ -14,11 +14,12 @@ import (
 
 func newFleet() *cobra.Command {
 	cmd := family(&cobra.Command{
-		Use:     "fleet",
-		Short:   "Free the name of a fleet that was uninstalled",
-		Example: `  redfleet fleet remove shop`,
+		Use:   "fleet",
+		Short: "Have a fleet's spec kept by group, or free the name of a fleet that was uninstalled",
+		Example: `  redfleet fleet migrate shop
+  redfleet fleet remove shop`,
 	})
-	cmd.AddCommand(newFleetRemove())
+	cmd.AddCommand(newFleetMigrate(), newFleetRemove())
 	return cmd
 }
 
@@ -100,7 +101,7 @@ func showLeft(w io.Writer, l *uninstalled.Left) error {
 	for _, n := range l.Nodes {
 		nodes = append(nodes, n.Node+" at "+n.Address)
 	}
-	_, err := fmt.Fprintf(w, `of fleet %s Consul holds %s below redfleet/%s/:
+	_, err := fmt.Fprintf(w, `of fleet %s Consul holds %s below redfleet/%s/ and redfleet/%[3]s.groups/:
   groups    %s
   nodes     %s
   services  %s

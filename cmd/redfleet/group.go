@@ -4,10 +4,11 @@ import "github.com/spf13/cobra"
 
 func newGroup() *cobra.Command {
 	cmd := family(&cobra.Command{
-		Use:     "group",
-		Short:   "Take groups out of a fleet",
-		Example: `  redfleet group remove sessions`,
+		Use:   "group",
+		Short: "Open a group to a token of its own, or take it out of a fleet",
+		Example: `  redfleet group policy sessions
+  redfleet group remove sessions`,
 	})
-	cmd.AddCommand(newGroupRemove())
+	cmd.AddCommand(newGroupPolicy(), newGroupRemove())
 	return cmd
 }

@@ -68,7 +68,7 @@ func (f *groupRemoveFlags) run(cmd *cobra.Command, group string) error {
 		return err
 	}
 	defer client.Close()
-	now, entry, err := f.conn.readPatiently(cmd.Context(), client, name)
+	now, stored, err := f.conn.readPatiently(cmd.Context(), client, name)
 	if err != nil {
 		return err
 	}
@@ -89,7 +89,7 @@ func (f *groupRemoveFlags) run(cmd *cobra.Command, group string) error {
 		spec = *now.Spec
 	}
 	r := operation.New(ulid.Make().String(), who(), time.Now(), fleet.RequestRemove, []string{group})
-	if err := writeSpec(cmd.Context(), client, name, removal.WithoutGroup(spec, group), entry, r); err != nil {
+	if err := writeSpec(cmd.Context(), client, name, removal.WithoutGroup(spec, group), stored, r); err != nil {
 		return err
 	}
 	if !f.out.json() {

@@ -86,7 +86,7 @@ func (f *removeFlags) run(cmd *cobra.Command, node string) error {
 		return err
 	}
 	defer client.Close()
-	now, entry, err := f.conn.readPatiently(cmd.Context(), client, name)
+	now, stored, err := f.conn.readPatiently(cmd.Context(), client, name)
 	if err != nil {
 		return err
 	}
@@ -117,7 +117,7 @@ func (f *removeFlags) run(cmd *cobra.Command, node string) error {
 				return err
 			}
 		}
-		if now, entry, err = f.conn.readPatiently(cmd.Context(), client, name); err != nil {
+		if now, stored, err = f.conn.readPatiently(cmd.Context(), client, name); err != nil {
 			return err
 		}
 		p, moves = replace.Replace(now, node, f.with), nil
@@ -131,7 +131,7 @@ func (f *removeFlags) run(cmd *cobra.Command, node string) error {
 		requests = append(requests, failoverOf(o))
 	}
 	r := replace.Made(ulid.Make().String(), who(), time.Now(), p)
-	if err := writeSpec(cmd.Context(), client, name, replace.NewSpec(*now.Spec, p), entry, append(requests, r)...); err != nil {
+	if err := writeSpec(cmd.Context(), client, name, replace.NewSpec(*now.Spec, p), stored, append(requests, r)...); err != nil {
 		return err
 	}
 	if !f.out.json() {

@@ -206,16 +206,20 @@ func holdOnce(ctx context.Context, conn *connection, client *consul.Client, name
 		return err
 	}
 	err = add(keys.Request(r.ID), next)
-	if spec != nil && w.Spec != nil {
-		err = errors.Join(err, add(keys.Spec(), *spec))
-	}
 	told := fleet.Event{At: w.Now, Who: who(), Group: strings.Join(r.Groups, ","), Node: r.Node, What: done + ": " + kinds.All().Words(next), Why: "an operator asked for it: operation " + r.ID}
 	err = errors.Join(err, add(keys.Event(ulid.Make().String()), told))
 	if err != nil {
 		return r, err
 	}
-	_, err = client.Txn(ctx, ops...)
-	return next, err
+	if spec == nil || w.Spec == nil {
+		_, err = client.Txn(ctx, ops...)
+		return next, err
+	}
+	stored, err := records.SpecOf(name, entries)
+	if err != nil {
+		return r, err
+	}
+	return next, putSpec(ctx, client, stored, *spec, ops...)
 }
 
 func indexOf(entries []consul.Entry, key string) uint64 {

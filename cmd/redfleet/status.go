@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -18,23 +19,27 @@ func newStatus() *cobra.Command {
 	var out output
 	var watch bool
 	cmd := &cobra.Command{
-		Use:   "status",
+		Use:   "status [GROUP]",
 		Short: "Show the groups of a fleet: state, master, replicas, sentinels",
 		Long: `Shows each group of a fleet as the records in Consul tell: its state with the reason, who is master,
 how the replicas follow, which sentinels are there. It computes this itself, so it works with every
-coordinator down, and it writes nothing.`,
+coordinator down, and it writes nothing.
+
+With GROUP it shows that one. Then a token is enough that opens this group alone (redfleet group policy).`,
 		Example: `  redfleet status
-  redfleet status --watch
+  redfleet status sessions --watch
   redfleet status -o json | jq -r '.groups[].master.addr'`,
-		Args: args(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			w, err := conn.load(cmd.Context())
+		Args:              usage(cobra.MaximumNArgs(1)),
+		ValidArgsFunction: completeGroups(&conn),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			w, err := conn.loadGroup(cmd.Context(), strings.Join(args, ""))
 			if err != nil {
 				return err
 			}
 			if watch {
 				return watchStatus(cmd.Context(), &conn, w, out, cmd.OutOrStdout())
 			}
+			w = w.only(conn.group)
 			for _, problem := range w.world.Problems {
 				fmt.Fprintln(cmd.ErrOrStderr(), "warning:", problem)
 			}
@@ -59,6 +64,7 @@ func showStatus(w io.Writer, st verdict.Status) error {
 func watchStatus(ctx context.Context, conn *connection, first world, out output, w io.Writer) error {
 	last := ""
 	err := conn.watch(ctx, first, func(now world) error {
+		now = now.only(conn.group)
 		st := verdict.NewStatus(now.name, now.groups).WithFleet(now.world)
 		line, err := json.Marshal(st)
 		if err != nil || string(line) == last {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -27,14 +28,12 @@ Exit codes: 0 all hold · 3 a check failed · 6 Consul cannot be read.`,
 		Args:              usage(cobra.MaximumNArgs(1)),
 		ValidArgsFunction: completeGroups(&conn),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			w, err := conn.load(cmd.Context())
+			if len(args) > 0 && args[0] == "" { // a script's variable that was not set
+				return usagef("the name of the group is empty")
+			}
+			w, err := conn.loadGroup(cmd.Context(), strings.Join(args, ""))
 			if err != nil {
 				return err
-			}
-			for _, name := range args {
-				if err := w.group(name); err != nil {
-					return err
-				}
 			}
 			v := verdict.New(w.world, w.groups, args...)
 			if p.wait && !v.OK {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -16,6 +17,12 @@ import (
 // (a report grows old), so the last records are judged anew once a second,
 // which asks Consul for nothing.
 func (c *connection) watch(ctx context.Context, first world, show func(world) error) error {
+	if c.filed {
+		if err := show(first); err != nil {
+			return err
+		}
+		return c.watchFolder(ctx, show)
+	}
 	client, err := c.client()
 	if err != nil {
 		return err
@@ -62,6 +69,27 @@ func (c *connection) watch(ctx context.Context, first world, show func(world) er
 		case <-checks: // a machine that is gone changes no record
 			now.Now = time.Now()
 			now = withServices(ctx, client, first.name, now, now)
+		}
+	}
+}
+
+// folderEvery is how often a group's folder is read while somebody waits: its coordinator writes it no more often.
+const folderEvery = 500 * time.Millisecond
+
+// watchFolder calls show with a group as its folder and Consul's checks tell, again and again.
+func (c *connection) watchFolder(ctx context.Context, show func(world) error) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(folderEvery):
+		}
+		w, err := c.load(ctx)
+		if err == nil {
+			err = show(w)
+		}
+		if err != nil {
+			return cmp.Or(ctx.Err(), err)
 		}
 	}
 }

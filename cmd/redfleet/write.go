@@ -2,8 +2,10 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/operation"
@@ -21,7 +23,7 @@ func (a *application) write(ctx context.Context, name string, rec fleet.SpecReco
 		if err != nil {
 			return err
 		}
-		err = writeSpecIf(ctx, a.client, name, rec, a.entry, forming, asked...)
+		err = writeSpecIf(ctx, a.client, name, rec, a.stored, forming, asked...)
 		if exitCode(err) != exitLocked || len(forming) == 0 || try == holdTries {
 			return err
 		}
@@ -62,80 +64,90 @@ func stillForming(ctx context.Context, client *consul.Client, name string, asked
 	return checks, nil
 }
 
-// mostBefore is the largest spec of which requests say how their groups were before: all is
-// written in one transaction, which takes 512 KiB.
-const mostBefore = 128 << 10
+// mostBefore is the room for requests that say how their groups were before, and mostAtOnce that for
+// them and the spec: all is written in one transaction, which takes 512 KiB in base64.
+const (
+	mostBefore = 128 << 10
+	mostAtOnce = 320 << 10
+)
 
 // perRequest is how many groups one request has: the coordinator writes each of its steps in
 // one transaction, which takes 128 operations, up to four for a group.
 const perRequest = 25
 
 // readPatiently is readForApply, and waits for a Consul that has no leader at the moment.
-func (c *connection) readPatiently(ctx context.Context, client *consul.Client, name string) (now fleet.World, entry consul.Entry, err error) {
+func (c *connection) readPatiently(ctx context.Context, client *consul.Client, name string) (now fleet.World, stored records.StoredSpec, err error) {
 	err = c.patiently(ctx, func(ctx context.Context) (err error) {
-		now, entry, err = readForApply(ctx, client, name)
+		now, stored, err = readForApply(ctx, client, name)
 		return err
 	})
-	return now, entry, err
+	return now, stored, err
 }
 
-// readForApply reads the fleet and, for the CAS, the spec's entry. A spec that
+// readForApply reads the fleet and, for the write over it, the spec as it is stored. A spec that
 // cannot be read is never written over.
-func readForApply(ctx context.Context, client *consul.Client, name string) (fleet.World, consul.Entry, error) {
-	key := fleet.KeysOf(name).Spec()
-	entry, _, err := client.Get(ctx, key)
+func readForApply(ctx context.Context, client *consul.Client, name string) (fleet.World, records.StoredSpec, error) {
+	keys := fleet.KeysOf(name)
+	entries, err := client.List(ctx, keys.Prefix(), keys.Open()...)
 	if err != nil {
-		return fleet.World{}, entry, fmt.Errorf("reading the spec of fleet %q: %w", name, err)
+		return fleet.World{}, records.StoredSpec{}, fmt.Errorf("reading the records of fleet %q: %w", name, err)
 	}
-	w, err := records.LoadWorld(ctx, client, name, time.Now(), false)
-	if err != nil {
-		return w, entry, err
-	}
+	w := records.WorldOf(name, entries, time.Now())
 	// They tell of a dead machine at once, and a token for the records alone is enough.
 	if services, err := records.Services(ctx, client, w.Spec); err == nil {
 		w.Silent = records.Silent(name, services)
 	}
 	for _, problem := range w.Problems {
-		return w, entry, fmt.Errorf("%s; nothing was changed", problem)
+		return w, records.StoredSpec{}, fmt.Errorf("%s; nothing was changed", problem)
 	}
-	return w, entry, nil
+	stored, err := records.SpecOf(name, entries)
+	return w, stored, err
 }
 
 // writeSpec writes a spec and the requests that go with it together. It refuses when
 // somebody else wrote a spec since it was read.
-func writeSpec(ctx context.Context, client *consul.Client, name string, rec fleet.SpecRecord, read consul.Entry, requests ...fleet.Request) error {
+func writeSpec(ctx context.Context, client *consul.Client, name string, rec fleet.SpecRecord, read records.StoredSpec, requests ...fleet.Request) error {
 	return writeSpecIf(ctx, client, name, rec, read, nil, requests...)
 }
 
 // writeSpecIf is writeSpec where checks hold too.
-func writeSpecIf(ctx context.Context, client *consul.Client, name string, rec fleet.SpecRecord, read consul.Entry, checks []consul.Op, requests ...fleet.Request) error {
-	value, err := records.Encode(rec)
-	if err != nil {
-		return err
-	}
-	key := fleet.KeysOf(name).Spec()
-	op := consul.CAS(key, value, read.Index)
-	if read.Index == 0 {
-		op = consul.Create(key, value)
-	}
-	ops := append(checks, op)
-	before, err := records.Decode[fleet.SpecRecord](key, read.Value)
-	if err != nil && !errors.Is(err, records.ErrEmpty) {
-		return err
-	}
+func writeSpecIf(ctx context.Context, client *consul.Client, name string, rec fleet.SpecRecord, read records.StoredSpec, checks []consul.Op, requests ...fleet.Request) error {
+	ops, room := checks, min(mostBefore, mostAtOnce-read.Size())
 	for _, r := range requests {
-		if r.Kind != fleet.RequestFailover && len(read.Value) < mostBefore {
-			r = operation.Upon(before, rec, r)
-		}
 		made, err := records.Encode(r)
 		if err != nil {
 			return err
 		}
+		if r.Kind != fleet.RequestFailover {
+			upon, err := records.Encode(operation.Upon(read.Record, rec, r))
+			if err != nil {
+				return err
+			}
+			if len(upon) <= room {
+				made, room = upon, room-len(upon)
+			}
+		}
 		ops = append(ops, consul.Create(fleet.KeysOf(name).Request(r.ID), made))
 	}
-	_, err = client.Txn(ctx, ops...)
+	err := putSpec(ctx, client, read, rec, ops...)
 	if errors.Is(err, consul.ErrConflict) {
 		return &exitError{exitLocked, fmt.Errorf("somebody else changed the spec of fleet %q just now; nothing was changed; look at redfleet status and try again", name)}
 	}
 	return err
 }
+
+// putSpec writes a spec over the one that was read, with more steps in the same transaction.
+func putSpec(ctx context.Context, client *consul.Client, read records.StoredSpec, rec fleet.SpecRecord, along ...consul.Op) error {
+	change, err := read.Change(rec, strings.ToLower(rand.Text()[:revisionLength]))
+	if err != nil {
+		return err
+	}
+	err = change.Write(ctx, client, along...)
+	if errors.Is(err, consul.ErrTooLarge) && !read.ByGroup {
+		return fmt.Errorf("%w; nothing was changed. A spec of %s has to be kept by group: redfleet fleet migrate %s", err, count(len(rec.Spec.Groups), "group"), rec.Spec.Fleet.Name)
+	}
+	return err
+}
+
+// revisionLength gives 50 bits of chance, and keeps the list of 10,000 parts below 300 KB.
+const revisionLength = 10

@@ -4,18 +4,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/health"
-)
-
-const (
-	// oldestReport is how old a live agent's report can be: it writes at least
-	// every 90 s, and may have to try again while Consul is out.
-	oldestReport = 4 * time.Minute
-	// clockAhead is how far a node's clock may run ahead of the reader's.
-	clockAhead = 30 * time.Second
 )
 
 // checkReports: every node of the group is there, belongs to this fleet, and
@@ -57,9 +48,9 @@ func (v *view) reportTrouble(m *member) string {
 		return m.agentGone() + ", the last report is " + ago(age)
 	case r.Problem != "":
 		return r.Problem
-	case age > oldestReport:
+	case age > fleet.OldestReport:
 		return "its agent is connected, but its report is " + ago(age) + ": look at the agent, or at the clocks"
-	case -age > clockAhead:
+	case -age > fleet.ClockAhead:
 		return "its clock is " + span(-age) + " ahead of this machine's"
 	}
 	return v.fleetTrouble(r)

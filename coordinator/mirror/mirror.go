@@ -30,8 +30,10 @@ type Mirror struct {
 	// read is when each report was read.
 	read    map[string]time.Time
 	shelves []*shelf
-	inbox   inbox
-	audit   audit
+	// spec is what the spec's watch had heard of when it was read.
+	spec  uint64
+	inbox inbox
+	audit audit
 }
 
 // shelf are folders that are read together, so that they are of one moment.
@@ -90,6 +92,7 @@ func New(client *consul.Client, keys fleet.Keys, entries []consul.Entry, now tim
 	m := &Mirror{keys: keys, client: client, entries: map[string]consul.Entry{}, read: map[string]time.Time{}, shelves: shelves(keys),
 		inbox: inbox{wake: make(chan struct{}, 1), heard: heard{index: map[string]uint64{}}}, audit: audit{polled: now, audited: now}}
 	m.take(entries, now)
+	m.spec = consul.Newest(entries, keys.Spec())
 	for _, s := range m.shelves {
 		s.seen = s.newest(entries)
 		s.has = s.seen
@@ -117,7 +120,7 @@ func (m *Mirror) Look(ctx context.Context, now time.Time) ([]consul.Entry, error
 		return nil, errors.New("Consul went back in time")
 	}
 	for _, s := range m.shelves {
-		if err := m.readShelf(ctx, s, h.of(s), now); err != nil {
+		if err := m.readShelf(ctx, s, h, now); err != nil {
 			return nil, err
 		}
 	}
@@ -136,15 +139,15 @@ func (m *Mirror) Look(ctx context.Context, now time.Time) ([]consul.Entry, error
 }
 
 // readShelf reads its folders where their watches have heard of more than it has.
-func (m *Mirror) readShelf(ctx context.Context, s *shelf, heard uint64, now time.Time) error {
+func (m *Mirror) readShelf(ctx context.Context, s *shelf, h heard, now time.Time) error {
+	heard := h.of(s)
 	switch {
 	case heard < s.wrote && now.Sub(s.wroteAt) >= CatchUp:
 		return fmt.Errorf("Consul does not show what was written at index %d", s.wrote)
 	case !s.again && (heard <= s.has || s.own && heard <= s.wrote):
 		return nil
 	}
-	// What agents offered to an emptied Consul is mostly not there, and cannot be watched (K4).
-	entries, err := m.client.Read(ctx, nil, append([]string{m.keys.Recoveries()}, s.folders...))
+	entries, err := m.fetch(ctx, s, h)
 	if err != nil {
 		return err
 	}
@@ -156,7 +159,30 @@ func (m *Mirror) readShelf(ctx context.Context, s *shelf, heard uint64, now time
 	m.take(entries, now)
 	s.seen = s.newest(entries)
 	s.has = max(heard, s.seen)
+	if s.holds(m.keys.Spec()) {
+		m.spec = h.index[m.keys.Spec()]
+	}
 	return nil
+}
+
+// fetch gives what is on a shelf now. The spec is large, and each step of an operation changes its
+// shelf: where its watch has heard of nothing it is checked, and not read.
+func (m *Mirror) fetch(ctx context.Context, s *shelf, h heard) ([]consul.Entry, error) {
+	// What agents offered to an emptied Consul is mostly not there, and cannot be watched (K4).
+	folders, spec := append([]string{m.keys.Recoveries()}, s.folders...), m.keys.Spec()
+	if s.holds(spec) && h.index[spec] == m.spec && !s.again {
+		others := slices.DeleteFunc(slices.Clone(folders), func(folder string) bool { return folder == spec })
+		entries, err := m.client.Read(ctx, nil, others, consul.CheckIndex(spec, m.entries[spec].Index))
+		if !errors.Is(err, consul.ErrConflict) {
+			for key, e := range m.entries {
+				if strings.HasPrefix(key, spec) {
+					entries = append(entries, e)
+				}
+			}
+			return entries, err
+		}
+	}
+	return m.client.Read(ctx, nil, folders)
 }
 
 // readReports reads those whose news changed, and those of more nodes, each with its news.

@@ -82,7 +82,7 @@ func Look(ctx context.Context, o Options) (Finding, error) {
 	}
 	f.open(o.Key)
 	f.spec(o, w)
-	err = f.compare(keys, entries)
+	err = errors.Join(f.compare(keys, entries), f.wantSpec(o.Fleet, entries))
 	slices.Sort(f.Refused)
 	return f, err
 }
@@ -137,9 +137,9 @@ func (f *Finding) compare(keys fleet.Keys, entries []consul.Entry) error {
 		delete(there, r.key)
 		switch {
 		case !found:
-			f.add(r, consul.Create(r.key, r.value))
+			f.ops = append(f.ops, consul.Create(r.key, r.value))
 		case len(e.Value) == 0: // a key that was made to be watched
-			f.add(r, consul.CAS(r.key, r.value, e.Index))
+			f.ops = append(f.ops, consul.CAS(r.key, r.value, e.Index))
 		case r.same(e):
 			f.There = append(f.There, r.key)
 		default:
@@ -160,7 +160,7 @@ func isRecord(keys fleet.Keys, key string) bool {
 			return true
 		}
 	}
-	return key == keys.Spec()
+	return false
 }
 
 // ErrLocked: another run of the same command holds the lock.

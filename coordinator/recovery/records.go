@@ -17,21 +17,19 @@ import (
 type record struct {
 	key   string
 	value []byte
-	// last: it goes with the control record, in one transaction.
-	last bool
-	same func(there consul.Entry) bool
+	same  func(there consul.Entry) bool
 }
 
-// wanted gives every record but control, whose writing ends the recovery. A group
+// wanted gives every record but spec and control, whose writing ends the recovery. A group
 // goes beside its secret: there is never one without the other.
 func (f *Finding) wanted(keys fleet.Keys) ([]record, error) {
 	var out []record
-	add := func(key string, v any, last bool, same func(consul.Entry, []byte) bool) error {
+	add := func(key string, v any, same func(consul.Entry, []byte) bool) error {
 		value, err := records.Encode(v)
 		if err != nil {
 			return err
 		}
-		out = append(out, record{key: key, value: value, last: last, same: func(e consul.Entry) bool { return same(e, value) }})
+		out = append(out, record{key: key, value: value, same: func(e consul.Entry) bool { return same(e, value) }})
 		return nil
 	}
 	secrets := map[string]fleet.Secret{}
@@ -43,22 +41,46 @@ func (f *Finding) wanted(keys fleet.Keys) ([]record, error) {
 		if !kept {
 			continue // refused already
 		}
-		if err := add(keys.Group(g.Name), g, false, func(e consul.Entry, _ []byte) bool { return sameGroup(e, g) }); err != nil {
+		if err := add(keys.Group(g.Name), g, func(e consul.Entry, _ []byte) bool { return sameGroup(e, g) }); err != nil {
 			return nil, err
 		}
-		if err := add(keys.Secret(g.Name), s, false, identical); err != nil {
+		if err := add(keys.Secret(g.Name), s, identical); err != nil {
 			return nil, err
 		}
 	}
 	for _, g := range f.Plan.Goals {
-		if err := add(keys.Goal(g.Node), g, false, identical); err != nil {
+		if err := add(keys.Goal(g.Node), g, identical); err != nil {
 			return nil, err
 		}
 	}
-	if len(f.Spec.Spec.Groups) == 0 {
-		return out, nil // there never was a group: the operator applies a spec as for a new fleet
+	return out, nil
+}
+
+// largestWhole is the spec that fits the last transaction in one record (hazard K3).
+const largestWhole = 320 << 10
+
+// wantSpec has the spec go with the control record. One that is too large for that is kept by group.
+func (f *Finding) wantSpec(name string, entries []consul.Entry) error {
+	key := fleet.KeysOf(name).Spec()
+	stored, err := records.SpecOf(name, entries)
+	switch {
+	case err != nil:
+		f.refuse("Consul is not empty: %v; remove %s if it is not wanted", err, key)
+		return nil
+	case f.specThere:
+		f.There = append(f.There, key)
+		return nil
+	case len(f.Spec.Spec.Groups) == 0:
+		return nil // there never was a group: the operator applies a spec as for a new fleet
 	}
-	return out, add(keys.Spec(), f.Spec, true, func(consul.Entry, []byte) bool { return f.specThere })
+	whole, err := records.Encode(f.Spec)
+	if err != nil {
+		return err
+	}
+	stored.ByGroup = len(whole) > largestWhole
+	c, err := stored.Change(f.Spec, "recovered") // no spec is there that could name it
+	f.ops, f.final = append(f.ops, c.Parts...), append(f.final, c.Commit)
+	return err
 }
 
 func identical(e consul.Entry, value []byte) bool { return bytes.Equal(e.Value, value) }
@@ -72,14 +94,6 @@ func sameGroup(e consul.Entry, g fleet.Group) bool {
 	there.Decision.Master, there.Decision.Node, there.Decision.Reason = g.Decision.Master, g.Decision.Node, g.Decision.Reason
 	there.Since = g.Since
 	return reflect.DeepEqual(there, g)
-}
-
-func (f *Finding) add(r record, op consul.Op) {
-	if r.last {
-		f.final = append(f.final, op)
-		return
-	}
-	f.ops = append(f.ops, op)
 }
 
 // spec settles which spec is written: the operator's, or the one that stands in

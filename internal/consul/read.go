@@ -2,15 +2,16 @@ package consul
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/hashicorp/consul/api"
 )
 
 // Read gives keys that exist, and all under folders, as they are at one moment. A key that is
-// not there is an ErrConflict.
-func (c *Client) Read(ctx context.Context, keys, folders []string) ([]Entry, error) {
-	var ops []Op
+// not there is an ErrConflict, and so is one of checks, each a CheckIndex, that does not hold then.
+func (c *Client) Read(ctx context.Context, keys, folders []string, checks ...Op) ([]Entry, error) {
+	ops := slices.Clone(checks)
 	for _, key := range keys {
 		ops = append(ops, Op{api.KVTxnOp{Verb: api.KVGet, Key: key}})
 	}
@@ -22,7 +23,7 @@ func (c *Client) Read(ctx context.Context, keys, folders []string) ([]Entry, err
 		return nil, err
 	}
 	out := make([]Entry, 0, len(results))
-	for _, r := range results {
+	for _, r := range results[min(len(checks), len(results)):] {
 		if r.KV != nil {
 			out = append(out, entryOf(r.KV))
 		}

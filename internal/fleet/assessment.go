@@ -140,6 +140,14 @@ func (w World) Silence(node string) string {
 // releases take one that is 4 minutes old for lost.
 const SignEvery = 90 * time.Second
 
+const (
+	// OldestReport is how old a live agent's report can be: it writes at least
+	// every 90 s, and may have to try again while Consul is out.
+	OldestReport = 4 * time.Minute
+	// ClockAhead is how far a node's clock may run ahead of the reader's.
+	ClockAhead = 30 * time.Second
+)
+
 // ReportRecord is a report with what Consul knows about it.
 type ReportRecord struct {
 	Report Report

@@ -1,6 +1,9 @@
 package fleet
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // Phase is how far the bring-up of a group has come.
 type Phase string
@@ -88,4 +91,9 @@ type Event struct {
 	Group string    `json:"group,omitempty"`
 	What  string    `json:"what"`
 	Why   string    `json:"why,omitempty"`
+}
+
+// Groups are those that it names: an operation can be about several.
+func (e Event) Groups() []string {
+	return strings.FieldsFunc(e.Group, func(r rune) bool { return r == ',' || r == ' ' })
 }

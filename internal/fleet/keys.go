@@ -12,8 +12,12 @@ func KeysOf(fleet string) Keys { return Keys{prefix: "redfleet/" + fleet + "/"} 
 // Prefix is the folder of all records, with a slash at its end.
 func (k Keys) Prefix() string { return k.prefix }
 
-// Spec is written by the operator alone.
+// Spec is written by the operator alone. It is the whole spec, or the list of its parts, whose
+// keys begin with this one.
 func (k Keys) Spec() string { return k.prefix + "spec" }
+
+// SpecPart is one group's part of a spec that is kept by group; name is "<group>/<revision>".
+func (k Keys) SpecPart(name string) string { return k.prefix + "spec/" + name }
 
 // Control is written by the lease holder; every agent watches it.
 func (k Keys) Control() string { return k.prefix + "control" }
@@ -81,6 +85,23 @@ func (k Keys) Rebuild() string { return k.prefix + "rebuild" }
 
 // Drill is held by the session of `redfleet drill`: one drill of a fleet at a time.
 func (k Keys) Drill() string { return k.prefix + "drill" }
+
+// Folders has a folder for each group, which one rule of Consul's ACL opens. It lies beside the
+// fleet's records, so that who reads all of those does not read them twice. The key of this name
+// is held by the session of the coordinator that keeps the folders.
+func (k Keys) Folders() string { return strings.TrimSuffix(k.prefix, "/") + ".groups/" }
+
+// Folder is that of one group.
+func (k Keys) Folder(group string) string { return k.Folders() + group + "/" }
+
+// Excerpt is written by the lease holder, and held by its session.
+func (k Keys) Excerpt(group string) string { return k.Folder(group) + "records" }
+
+// History is written by the lease holder: the group's events.
+func (k Keys) History(group string) string { return k.Folder(group) + "events" }
+
+// Ask is written by who may operate the group; the lease holder makes the request id of it.
+func (k Keys) Ask(group, id string) string { return k.Folder(group) + "failover/" + id }
 
 // Open are the keys and folders that a verdict needs: all but the sealed secrets.
 func (k Keys) Open() []string {

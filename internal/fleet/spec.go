@@ -212,3 +212,17 @@ type SpecRecord struct {
 	// Adopt marks, by group, those that `redfleet adopt` takes over as they run.
 	Adopt map[string]Adoption `json:"adopt,omitempty"`
 }
+
+// Of is the record with one group alone, and with what it says of that one beside the spec.
+func (r SpecRecord) Of(g GroupSpec) SpecRecord {
+	return SpecRecord{Format: r.Format, Spec: Spec{Fleet: r.Spec.Fleet, Groups: []GroupSpec{g}},
+		Passwords: entryOf(r.Passwords, g.Name), InitialMaster: entryOf(r.InitialMaster, g.Name), Adopt: entryOf(r.Adopt, g.Name)}
+}
+
+// entryOf is a map with one key of another; nil where that has none such.
+func entryOf[V any](m map[string]V, key string) map[string]V {
+	if v, ok := m[key]; ok {
+		return map[string]V{key: v}
+	}
+	return nil
+}

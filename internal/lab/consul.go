@@ -119,8 +119,12 @@ func (l *Lab) removeRecords(ctx context.Context, client *consul.Client) error {
 	if err != nil {
 		return err
 	}
+	folders, err := client.Keys(ctx, fleet.KeysOf(Fleet).Folders())
+	if err != nil {
+		return err
+	}
 	var ops []consul.Op
-	for _, key := range found {
+	for _, key := range append(found, folders...) {
 		ops = append(ops, consul.Delete(key))
 	}
 	for len(ops) > 0 {

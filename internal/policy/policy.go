@@ -26,8 +26,9 @@ type Policy struct {
 	// Role is agent, coordinator, operator, viewer or recovery; Node is set for an agent.
 	Role string
 	Node string
-	// Fleet is the fleet whose records the policy is about.
+	// Fleet is the fleet whose records the policy is about, and Group the one group of it; empty for all.
 	Fleet string
+	Group string
 	Rules []Rule
 }
 
@@ -83,6 +84,7 @@ func Coordinator(name string, nodes ...Node) Policy {
 		keys(k.Events(), write, "the fleet's history, which it also keeps short"),
 		keys(k.Recoveries(), write, "to remove what agents offered to an emptied Consul"),
 		key(k.Drill(), write, "planned failovers: one at a time"),
+		keys(k.Folders(), write, "the groups' folders, for tokens that open one group alone"),
 	}}
 	p.Rules = append(p.Rules, catalog(name)...)
 	for _, node := range consulNames(nodes) {
@@ -106,10 +108,11 @@ func Operator(name string, nodes ...Node) Policy {
 	k := fleet.KeysOf(name)
 	p := Policy{Role: RoleOperator, Fleet: name, Rules: append([]Rule{
 		keys(k.Prefix(), read, "all records of the fleet"),
-		key(k.Spec(), write, "redfleet apply"),
+		keys(k.Spec(), write, "redfleet apply"),
 		keys(k.Requests(), write, "redfleet node remove"),
 		key(k.Drill(), write, "redfleet drill: one at a time"),
 		keys(k.Events(), write, "who asked for a failover"),
+		key(k.Folders(), read, "redfleet fleet migrate: whether the coordinator that leads knows records by group"),
 	}, catalog(name)...)}
 	for _, node := range consulNames(nodes) {
 		p.Rules = append(p.Rules, Rule{consul.Right{Resource: "session", Name: node, Access: write}, "the lock's session of redfleet drill, made on the machine where the command runs"})
@@ -128,7 +131,7 @@ func Recovery(name string, nodes ...Node) Policy {
 		keys(k.Groups(), write, "the groups' identities"),
 		keys(k.Goals(), write, "each node's last goal"),
 		keys(k.Secret(""), write, "the groups' passwords, sealed with the fleet's key"),
-		key(k.Spec(), write, "the spec, as far as goals tell it"),
+		keys(k.Spec(), write, "the spec, as far as goals tell it"),
 		keys(k.Events(), write, "the event that tells of it"),
 	}}
 	for _, node := range consulNames(nodes) {
@@ -142,7 +145,7 @@ func Recovery(name string, nodes ...Node) Policy {
 func Viewer(name string) Policy {
 	k := fleet.KeysOf(name)
 	return Policy{Role: RoleViewer, Fleet: name, Rules: append([]Rule{
-		key(k.Spec(), read, "what is wanted"),
+		keys(k.Spec(), read, "what is wanted"),
 		key(k.Control(), read, "which goals count"),
 		key(k.Lease(), read, "whether a coordinator leads"),
 		keys(k.Groups(), read, "the election of each group and how far it has come"),
@@ -151,6 +154,24 @@ func Viewer(name string) Policy {
 		keys(k.Requests(), read, "what operators asked for, and how far it has come"),
 		keys(k.Events(), read, "the fleet's history"),
 	}, catalog(name)...)}
+}
+
+// GroupViewer is for those who look at one group, and see nothing of any other. Its first rule is enough
+// for that.
+func GroupViewer(name, group, service string) Policy {
+	return Policy{Role: RoleViewer, Fleet: name, Group: group, Rules: []Rule{
+		keys(fleet.KeysOf(name).Folder(group), read, "the group's folder: status, verify and events"),
+		{consul.Right{Resource: "service", Name: service, Access: read}, "its names in Consul, and whether its agents answer Consul's checks"},
+		{consul.Right{Resource: "node", Prefix: true, Name: "", Access: read}, "the nodes that this service is on"},
+	}}
+}
+
+// GroupOperator may also move that group's master, and read its sealed password.
+func GroupOperator(name, group, service string) Policy {
+	k, p := fleet.KeysOf(name), GroupViewer(name, group, service)
+	p.Role, p.Rules[0] = RoleOperator, keys(k.Folder(group), write, "the group's folder: status, verify, events and failover")
+	p.Rules = append(p.Rules, key(k.Secret(group), read, "redfleet credentials show, which also needs the fleet's key"))
+	return p
 }
 
 // catalog: an entry of the catalog is shown to who may read both its service and
@@ -184,10 +205,10 @@ func All(name string, nodes []Node) []Policy {
 	return append(out, Coordinator(name, nodes...), Operator(name, nodes...), Viewer(name), Recovery(name, nodes...))
 }
 
-// Title is the role, with its node: agent-n1, viewer. Files are named by it.
+// Title is the role, with its node or group: agent-n1, viewer, viewer-sessions. Files are named by it.
 func (p Policy) Title() string {
-	if p.Node != "" {
-		return p.Role + "-" + p.Node
+	if of := p.Node + p.Group; of != "" {
+		return p.Role + "-" + of
 	}
 	return p.Role
 }
@@ -201,6 +222,9 @@ func (p Policy) Description() string {
 		RoleAgent: "the agent of node " + p.Node, RoleCoordinator: "the coordinators",
 		RoleOperator: "who runs the fleet", RoleViewer: "who looks at the fleet and changes nothing",
 		RoleRecovery: "redfleet recover, where Consul lost its records",
+	}
+	if p.Group != "" {
+		who[p.Role] = strings.Replace(who[p.Role], "the fleet", "its group "+p.Group, 1)
 	}
 	return fmt.Sprintf("redfleet, fleet %s: %s", p.Fleet, who[p.Role])
 }

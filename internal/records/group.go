@@ -25,11 +25,11 @@ func LoadGroup(ctx context.Context, c *consul.Client, name, group string, now ti
 
 func groupRecords(ctx context.Context, c *consul.Client, name, group string, now time.Time) (fleet.World, error) {
 	k := fleet.KeysOf(name)
-	entries, err := c.Read(ctx, []string{k.Spec(), k.Group(group)}, []string{k.Requests()})
+	entries, err := c.Read(ctx, []string{k.Spec(), k.Group(group)}, []string{k.SpecPart(group + "/"), k.Requests()})
 	if err != nil {
 		return fleet.World{}, err
 	}
-	var known Known
+	known := Known{only: group}
 	for w := known.WorldOf(name, entries, now); ; {
 		nodes := nodesOf(w, group)
 		keys := []string{k.Control()} // of one moment with the reports, which must not be ahead of it

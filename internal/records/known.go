@@ -11,10 +11,21 @@ import (
 // most are the same at the next look, and reading them took most of its time. Whoever gets
 // a world changes none of its records.
 type Known struct {
+	// only, where set, is the one group whose part of the spec was read.
+	only    string
 	spec    kept[fleet.SpecRecord]
+	index   kept[specIndex]
 	groups  kept[fleet.Group]
 	goals   kept[fleet.Goal]
 	reports kept[fleet.Report]
+}
+
+func (k *Known) begin() {
+	k.spec.begin()
+	k.index.begin()
+	k.groups.begin()
+	k.goals.begin()
+	k.reports.begin()
 }
 
 // kept are the records of one kind, by key; before are those of the look before.

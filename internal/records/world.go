@@ -91,10 +91,7 @@ func WorldOf(name string, entries []consul.Entry, now time.Time) fleet.World {
 
 // WorldOf is the function of that name for somebody who looks again and again.
 func (k *Known) WorldOf(name string, entries []consul.Entry, now time.Time) fleet.World {
-	k.spec.begin()
-	k.groups.begin()
-	k.goals.begin()
-	k.reports.begin()
+	k.begin()
 	keys := fleet.KeysOf(name)
 	w := fleet.World{
 		Now:      now,
@@ -107,7 +104,7 @@ func (k *Known) WorldOf(name string, entries []consul.Entry, now time.Time) flee
 	for _, e := range entries {
 		switch {
 		case e.Key == keys.Spec():
-			w.Spec = k.specOf(&w, e)
+			w.Spec = k.specOf(&w, keys, e, entries)
 		case e.Key == keys.Control():
 			if c, ok := decode[fleet.Control](&w, e); ok {
 				w.Control = &c
@@ -196,8 +193,8 @@ func note(w *fleet.World, e consul.Entry, err error) {
 }
 
 // specOf resolves the defaults, so that no reader has to.
-func (k *Known) specOf(w *fleet.World, e consul.Entry) *fleet.SpecRecord {
-	rec, err := k.spec.read(e)
+func (k *Known) specOf(w *fleet.World, keys fleet.Keys, e consul.Entry, entries []consul.Entry) *fleet.SpecRecord {
+	rec, _, err := k.wholeSpec(keys, e, entries)
 	if err != nil {
 		note(w, e, err)
 		return nil

@@ -49,11 +49,15 @@ func Look(ctx context.Context, client *consul.Client, name string) (*Left, error
 	if err != nil {
 		return nil, fmt.Errorf("reading the records of fleet %q: %w", name, err)
 	}
+	folders, err := client.List(ctx, fleet.KeysOf(name).Folders())
+	if err != nil {
+		return nil, fmt.Errorf("reading the folders of the groups of fleet %q: %w", name, err)
+	}
 	services, err := client.AgentServices(ctx)
 	if err != nil {
 		return nil, err
 	}
-	l := leftOf(name, entries)
+	l := leftOf(name, append(entries, folders...))
 	for id, s := range services {
 		if s.Meta["fleet"] == name {
 			l.Services = append(l.Services, id)
@@ -83,6 +87,7 @@ func leftOf(name string, entries []consul.Entry) *Left {
 				l.Lives = append(l.Lives, fmt.Sprintf("the agent of %s at %s", n.Node, n.Address))
 			}
 		case e.Session == "" || strings.HasPrefix(e.Key, keys.Claims()) || strings.HasPrefix(e.Key, keys.Newsroom()): // an agent's, which is named already
+		case strings.HasPrefix(e.Key, keys.Folders()): // the coordinator's, likewise
 		case e.Key == keys.Lease():
 			l.Lives = append(l.Lives, fmt.Sprintf("the coordinator %s", e.Value))
 		default:

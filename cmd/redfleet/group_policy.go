@@ -1,0 +1,47 @@
+package main
+
+import (
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/redfleet/redfleet/internal/policy"
+)
+
+func newGroupPolicy() *cobra.Command {
+	var conn connection
+	var operator bool
+	cmd := &cobra.Command{
+		Use:   "policy GROUP",
+		Short: "Print a policy for Consul's ACL that opens one group, and no other",
+		Long: `Prints the policy for people who may look at one group: redfleet status, verify and events, each with the group's
+name. With --operator they may also move its master (redfleet failover) and read its sealed password. It changes
+nothing.
+
+Such a token reads the group's folder in Consul, which the coordinator that leads keeps up to date. Where none
+leads it shows nothing, while a token for the whole fleet still does.`,
+		Example: `  redfleet group policy sessions | consul acl policy create -name sessions-viewer -rules -
+  consul acl token create -policy-name sessions-viewer`,
+		Args:              args("GROUP"),
+		ValidArgsFunction: completeGroups(&conn),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			w, err := conn.loadGroup(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			of := policy.GroupViewer
+			if operator {
+				of = policy.GroupOperator
+			}
+			service := w.name + "-" + args[0] // of a group that is being removed
+			if spec := w.world.Parts().Of(args[0]).Spec; spec != nil && len(spec.Spec.Groups) > 0 {
+				service = spec.Spec.Groups[0].Service
+			}
+			_, err = io.WriteString(cmd.OutOrStdout(), of(w.name, args[0], service).HCL())
+			return err
+		},
+	}
+	conn.flags(cmd)
+	cmd.Flags().BoolVar(&operator, "operator", false, "also move the master, and read the sealed password")
+	return cmd
+}

@@ -1,0 +1,115 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
+)
+
+// world is a fleet as it is now, with the verdicts on its groups.
+type world struct {
+	name   string
+	world  fleet.World
+	groups []fleet.Assessment
+	// term is set where it comes from one group's folder: the session of the coordinator that keeps that.
+	term string
+}
+
+// load reads all of a fleet at once. It only reads (hazard K6), and waits for a Consul
+// that has no leader at the moment.
+func (c *connection) load(ctx context.Context) (out world, err error) {
+	err = c.patiently(ctx, func(ctx context.Context) (err error) {
+		out, err = c.loadNow(ctx)
+		return err
+	})
+	return out, err
+}
+
+// loadGroup is load for a verb that is about one group, or about all where the name is empty. It refuses
+// a name that the fleet does not have. A token that opens the group's folder alone is enough.
+func (c *connection) loadGroup(ctx context.Context, group string) (world, error) {
+	c.group = group
+	w, err := c.load(ctx)
+	if err != nil || group == "" {
+		return w, err
+	}
+	return w, w.group(group)
+}
+
+// patiently repeats what only reads while Consul is between two leaders.
+func (c *connection) patiently(ctx context.Context, read func(context.Context) error) error {
+	return consul.Patiently(ctx, func(err error) {
+		if c.tell != nil {
+			c.tell(fmt.Sprintf("%v; asking again for up to %s", err, consul.Patience))
+		}
+	}, read)
+}
+
+// loadNow is load, without waiting.
+func (c *connection) loadNow(ctx context.Context) (world, error) {
+	name, err := c.fleetName()
+	if err != nil {
+		return world{}, err
+	}
+	client, err := c.client()
+	if err != nil {
+		return world{}, err
+	}
+	defer client.Close()
+	var f records.Folder
+	err = c.orFolder(func() (err error) {
+		f.World, err = records.LoadWorld(ctx, client, name, time.Now(), true)
+		return err
+	}, func() (err error) {
+		f, err = records.LoadFolder(ctx, client, name, c.group, time.Now())
+		return err
+	})
+	return world{name: name, world: f.World, groups: assess.Fleet(f.World), term: f.Term}, err
+}
+
+// orFolder reads the fleet's records or, where the token may not, the folder of the verb's group.
+func (c *connection) orFolder(whole, folder func() error) error {
+	if c.filed {
+		return folder()
+	}
+	err := whole()
+	if !errors.Is(err, consul.ErrDenied) || !fleet.ValidName(c.group) {
+		return err
+	}
+	if own := folder(); !errors.Is(own, consul.ErrDenied) {
+		c.filed = true
+		return own
+	}
+	return err
+}
+
+// group refuses the name of a group that the fleet does not have.
+func (w world) group(name string) error {
+	var known []string
+	for _, g := range w.groups {
+		if g.Name == name {
+			return nil
+		}
+		known = append(known, g.Name)
+	}
+	return usagef("fleet %q has no group %q%s", w.name, name, didYouMean(name, known))
+}
+
+// only leaves out the other groups, and the requests that are about them; without a name nothing.
+func (w world) only(group string) world {
+	if group == "" {
+		return w
+	}
+	w.groups = slices.DeleteFunc(slices.Clone(w.groups), func(a fleet.Assessment) bool { return a.Name != group })
+	w.world.Requests = maps.Clone(w.world.Requests)
+	maps.DeleteFunc(w.world.Requests, func(_ string, r fleet.Request) bool { return !slices.Contains(r.Groups, group) })
+	return w
+}

@@ -1,0 +1,206 @@
+package fleet
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Excerpt is all that the records say of one group, and nothing of any other. The coordinator files
+// it in the group's folder. Who reads it judges the group as everybody does.
+type Excerpt struct {
+	Format int    `json:"format"`
+	Name   string `json:"name"`
+	// By is the coordinator that keeps it.
+	By string `json:"by"`
+	// TooLarge: the rest did not fit into a key.
+	TooLarge bool `json:"too_large,omitempty"`
+	// Spec has this group alone, or none, and no password.
+	Spec    *SpecRecord `json:"spec,omitempty"`
+	Control *Control    `json:"control,omitempty"`
+	Group   *Group      `json:"group,omitempty"`
+	// Nodes are those that have to do with the group, by name.
+	Nodes    map[string]NodeExcerpt `json:"nodes,omitempty"`
+	Requests []Request              `json:"requests,omitempty"`
+	Problems map[string]string      `json:"problems,omitempty"`
+}
+
+// NodeExcerpt is a node's goal and report with the instances of one group.
+type NodeExcerpt struct {
+	Goal   *Goal   `json:"goal,omitempty"`
+	Report *Report `json:"report,omitempty"`
+	// Alive, Index, Said and Problem are those of the ReportRecord.
+	Alive   bool   `json:"alive,omitempty"`
+	Index   uint64 `json:"index,omitempty"`
+	Said    uint64 `json:"said,omitempty"`
+	Problem string `json:"problem,omitempty"`
+	// Silence is World.Silence.
+	Silence string `json:"silence,omitempty"`
+	// Signs: its agent gives its signs of life in time. They are not filed; that they end is.
+	Signs bool `json:"signs,omitempty"`
+}
+
+// doneInExcerpt is how many requests that are done an excerpt has.
+const doneInExcerpt = 5
+
+// Groups are all that the spec or a group's record names, in the order of their names.
+func (p Parts) Groups() []string {
+	names := slices.Concat(slices.Collect(maps.Keys(p.specs)), slices.Collect(maps.Keys(p.w.Groups)))
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// Excerpt cuts one group out of the records of a fleet.
+func (p Parts) Excerpt(keys Keys, group, by string) Excerpt {
+	w, e := p.w, Excerpt{Format: Format, Name: group, By: by, Nodes: map[string]NodeExcerpt{}}
+	adopted := false
+	if w.Spec != nil {
+		spec := w.Spec.Of(p.specs[group])
+		if spec.Passwords = nil; !p.Named(group) {
+			spec.Spec.Groups = nil
+		}
+		_, adopted = spec.Adopt[group]
+		e.Spec = &spec
+	}
+	if rec, ok := w.Groups[group]; ok {
+		e.Group = &rec
+	}
+	var newest uint64
+	for node := range p.nodes[group] {
+		n := w.nodeExcerpt(node, group, adopted && e.Group == nil)
+		e.Nodes[node], newest = n, max(newest, w.Goals[node].Epoch, w.Reports[node].Report.Epoch)
+	}
+	if w.Control != nil { // every plan changes it, whichever group that is for
+		control := *w.Control
+		control.Committed = min(control.Committed, newest)
+		e.Control = &control
+	}
+	e.Requests = requestsOf(w, group)
+	for _, key := range []string{keys.Spec(), keys.Control(), keys.Group(group)} {
+		if problem := w.Problems[key]; problem != "" {
+			e.Problems = with(e.Problems, key, problem)
+		}
+	}
+	return e
+}
+
+func with[V any](m map[string]V, key string, v V) map[string]V {
+	if m == nil {
+		m = map[string]V{}
+	}
+	m[key] = v
+	return m
+}
+
+// nodeExcerpt has what runs there under other units only where the group is made of that.
+func (w World) nodeExcerpt(node, group string, foreign bool) (n NodeExcerpt) {
+	if goal, ok := w.Goals[node]; ok {
+		goal.Instances = those(goal.Instances, func(i *InstanceGoal) bool { return i.Group == group })
+		n.Goal = &goal
+	}
+	rec, ok := w.Reports[node]
+	if !ok {
+		return n
+	}
+	report := rec.Report
+	report.Instances = those(report.Instances, func(i *InstanceReport) bool { return i.Group == group })
+	if !foreign {
+		report.Foreign = nil
+	}
+	n.Report, n.Alive, n.Index, n.Said, n.Problem, n.Silence = &report, rec.Alive, rec.Index, rec.Said, rec.Problem, w.Silence(node)
+	age := w.Now.Sub(report.At)
+	n.Signs = n.Alive && n.Silence == "" && age <= OldestReport && -age <= ClockAhead
+	return n
+}
+
+func those[T any](all []T, want func(*T) bool) (out []T) {
+	for i := range all {
+		if want(&all[i]) {
+			out = append(out, all[i])
+		}
+	}
+	return out
+}
+
+// requestsOf are the open requests that touch a group and the last ones that are done, oldest first.
+func requestsOf(w World, group string) (out []Request) {
+	for _, r := range w.Requests {
+		if slices.Contains(r.Groups, group) {
+			r.Groups, r.Before, r.Marks, r.Added, r.Drill = []string{group}, nil, nil, nil, ""
+			out = append(out, r)
+		}
+	}
+	slices.SortFunc(out, func(a, b Request) int { return strings.Compare(a.ID, b.ID) })
+	old := len(those(out, func(r *Request) bool { return r.Phase == RequestDone })) - doneInExcerpt
+	return slices.DeleteFunc(out, func(r Request) bool {
+		if r.Phase == RequestDone {
+			old--
+		}
+		return r.Phase == RequestDone && old >= 0
+	})
+}
+
+// Unsigned is the excerpt without what a sign of life changes, to tell whether it says something new.
+func (e Excerpt) Unsigned() Excerpt {
+	e.Nodes = maps.Clone(e.Nodes)
+	for name, n := range e.Nodes {
+		if n.Signs && n.Said != 0 {
+			report := *n.Report
+			report.At, n.Index, n.Report = time.Time{}, 0, &report
+			e.Nodes[name] = n
+		}
+	}
+	return e
+}
+
+// World is the fleet as far as the excerpt tells, while the coordinator that filed it leads.
+func (e Excerpt) World(now time.Time) World {
+	w := World{Now: now, Spec: e.Spec, Control: e.Control, Leader: &e.By, Groups: map[string]Group{}, Goals: map[string]Goal{},
+		Reports: map[string]ReportRecord{}, Requests: map[string]Request{}, Silent: map[string]Silence{}, Problems: e.Problems}
+	if e.Group != nil {
+		w.Groups[e.Name] = *e.Group
+	}
+	for _, r := range e.Requests {
+		w.Requests[r.ID] = r
+	}
+	for node, n := range e.Nodes {
+		if n.Goal != nil {
+			w.Goals[node] = *n.Goal
+		}
+		if n.Report == nil {
+			continue
+		}
+		rec := ReportRecord{Report: *n.Report, Alive: n.Alive, Index: n.Index, Said: n.Said, Problem: n.Problem}
+		if signed := now.Add(-SignEvery); n.Signs && rec.Report.At.Before(signed) {
+			rec.Report.At = signed
+		}
+		w.Reports[node] = rec
+		for _, i := range rec.Report.Instances {
+			if n.Silence != "" {
+				w.Silent[Placed(node, i.ID)] = Silence{Why: n.Silence, Index: n.Index}
+			}
+		}
+	}
+	return w
+}
+
+// History are the events of one group, by their ids.
+type History struct {
+	Format int              `json:"format"`
+	Events map[string]Event `json:"events"`
+}
+
+// Ask is how somebody who may write one group's folder, and nothing else, asks for a planned failover
+// of that group. The coordinator makes a Request of it.
+type Ask struct {
+	Format int `json:"format"`
+	// Term is the session that held the excerpt. A later coordinator drops the ask: who made it has
+	// stopped waiting by then.
+	Term string `json:"term"`
+	By   string `json:"by"`
+	// From, Force and Within are the Request's Node, Force and Within.
+	From   string   `json:"from"`
+	Force  []string `json:"force,omitempty"`
+	Within Duration `json:"within,omitempty"`
+}

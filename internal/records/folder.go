@@ -1,0 +1,65 @@
+package records
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// UnkeptError says that no coordinator keeps a group's folder, so that what lies there may be old.
+// It is a consul.ErrOut: nothing is known, and the next coordinator may be there in a moment.
+type UnkeptError struct {
+	Fleet, Group string
+	// Empty: nothing was ever filed there.
+	Empty bool
+}
+
+func (e *UnkeptError) Error() string {
+	if e.Empty {
+		return fmt.Sprintf("the folder of group %q is empty: fleet %q has no group of that name, or no coordinator has filed it; one of the first "+
+			"release does not, nor one whose policy is from then", e.Group, e.Fleet)
+	}
+	return fmt.Sprintf("no coordinator keeps the folder of group %q, so how the group is now is not known; start one, or look with a token for the whole fleet", e.Group)
+}
+
+// Is makes it a consul.ErrOut where a coordinator has kept it before.
+func (e *UnkeptError) Is(target error) bool { return target == consul.ErrOut && !e.Empty }
+
+// Folder is a group as its folder tells.
+type Folder struct {
+	World fleet.World
+	// Term is the session of the coordinator that keeps it.
+	Term string
+}
+
+// LoadFolder reads a group with a token that opens its folder alone. Where the token may see the
+// group's service too, Consul's own checks are a witness that needs no coordinator.
+func LoadFolder(ctx context.Context, c *consul.Client, name, group string, now time.Time) (Folder, error) {
+	e, found, err := c.Get(ctx, fleet.KeysOf(name).Excerpt(group))
+	switch {
+	case err != nil:
+		return Folder{}, err
+	case e.Session == "":
+		return Folder{}, &UnkeptError{Fleet: name, Group: group, Empty: !found}
+	}
+	excerpt, err := Decode[fleet.Excerpt](e.Key, e.Value)
+	if err != nil {
+		return Folder{}, err
+	}
+	if excerpt.TooLarge {
+		return Folder{}, fmt.Errorf("group %q has too many nodes for its folder; look with a token for the whole fleet", group)
+	}
+	f := Folder{World: excerpt.World(now), Term: e.Session}
+	services, err := Services(ctx, c, f.World.Spec)
+	if errors.Is(err, consul.ErrDenied) {
+		return f, nil
+	}
+	f.World.Services = services
+	maps.Copy(f.World.Silent, Silent(name, services))
+	return f, err
+}
