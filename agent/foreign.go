@@ -11,6 +11,7 @@ import (
 	"github.com/redfleet/redfleet/agent/distro"
 	"github.com/redfleet/redfleet/internal/engine"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/specfile"
 	"github.com/redfleet/redfleet/templates"
 )
@@ -64,11 +65,12 @@ func adoptedUnits(goal *fleet.Goal) (units []string) {
 // survey looks at the distribution's units now and then, until ctx ends. Where
 // instances are plain processes, as in the lab, there are none.
 func (a *agent) survey(ctx context.Context) error {
-	if a.cfg.Supervisor != specfile.SupervisorSystemd || a.outside.Supervisor != nil {
+	if a.cfg.Supervisor != specfile.SupervisorSystemd || a.outside.Units == nil {
 		return nil
 	}
 	engines := &asked{find: a.findEngine, defaults: map[string]map[string]string{}, verdicts: map[string]engine.Verdict{}}
 	look := distro.Surveyor{
+		Units: a.outside.Units, Network: redis.Network{Dialer: a.outside.Network},
 		Host: a.cfg.Address, Bind: a.cfg.Bind, DataDir: a.cfg.DataDir, Digest: a.key.Digest,
 		Defaults: engines.Defaults, Seeds: engines.Seeds, Judge: engines.Judge,
 	}
@@ -111,7 +113,7 @@ func errorText(err error) string {
 
 func (a *agent) findEngine(ctx context.Context, name string) (engine.Engine, error) {
 	path := map[string]string{fleet.EngineRedis: a.cfg.RedisServer, fleet.EngineValkey: a.cfg.ValkeyServer}[name]
-	return engine.Find(ctx, name, path)
+	return a.outside.FindEngine(ctx, name, path)
 }
 
 // asked keeps what the engines said, since each question starts one for a moment.

@@ -8,12 +8,14 @@ import (
 	"net"
 	"net/http"
 
+	"github.com/redfleet/redfleet/agent/distro"
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/agent/preflight"
 	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/engine"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/systemd"
 )
 
 // Outside is what an agent reaches beyond its own files and its clock. A field
@@ -25,6 +27,9 @@ type Outside struct {
 	Consul http.RoundTripper
 	// Supervisor runs the instances, instead of the one that Config names.
 	Supervisor Supervisor
+	// Units lists the units of the distribution. With a Supervisor and without this, there
+	// are none.
+	Units distro.Units
 	// Preflight looks at the machine before anything new is installed on it.
 	Preflight func(ctx context.Context, goal fleet.Goal) preflight.Document
 	// Random makes identities and names.
@@ -58,6 +63,9 @@ func (o Outside) withDefaults() Outside {
 	}
 	if o.FindEngine == nil {
 		o.FindEngine = engine.Find
+	}
+	if o.Units == nil && o.Supervisor == nil {
+		o.Units = systemd.Units
 	}
 	if o.Random == nil {
 		o.Random = rand.Reader

@@ -17,11 +17,17 @@ import (
 	"github.com/redfleet/redfleet/systemd"
 )
 
+// Units finds the units whose names match one of the patterns, as systemd.Units does.
+type Units func(ctx context.Context, patterns ...string) ([]systemd.Unit, error)
+
 // Surveyor looks at the servers and sentinels that run under the distribution's
 // units, for `redfleet adopt`. It only looks: it asks systemd, reads the units'
 // configuration files, and asks what runs with the password of its own file, which
 // stays in memory (promise secrets-stay-secret).
 type Surveyor struct {
+	// Units says what there is, and Network is the way to what runs.
+	Units   Units
+	Network redis.Network
 	// Host is the node's address, by which peers know what runs here.
 	Host string
 	// Bind are the addresses on which the node's instances listen.
@@ -40,7 +46,7 @@ type Surveyor struct {
 // Look gives an entry for each such unit that runs. An error means that systemd
 // gave no answer.
 func (s Surveyor) Look(ctx context.Context) ([]fleet.Foreign, error) {
-	units, err := systemd.Units(ctx, Patterns()...)
+	units, err := s.Units(ctx, Patterns()...)
 	if err != nil {
 		return nil, err
 	}
@@ -94,7 +100,7 @@ func (s Surveyor) one(ctx context.Context, u systemd.Unit) fleet.Foreign {
 }
 
 func (s Surveyor) server(ctx context.Context, set settings, f *fleet.Foreign) error {
-	c := redis.Dial(f.Addr, set.password.Reveal())
+	c := s.Network.Server(f.Addr, set.password.Reveal())
 	defer func() { _ = c.Close() }()
 	info, err := c.Observe(ctx)
 	if err != nil {
@@ -147,7 +153,7 @@ func (s Surveyor) server(ctx context.Context, set settings, f *fleet.Foreign) er
 }
 
 func (s Surveyor) sentinel(ctx context.Context, set settings, f *fleet.Foreign) error {
-	c := redis.DialSentinel(f.Addr, set.password.Reveal())
+	c := s.Network.Sentinel(f.Addr, set.password.Reveal())
 	defer func() { _ = c.Close() }()
 	f.Sentinel = &fleet.ForeignSentinel{}
 	v, err := c.Observe(ctx, "", false) // no master has this name: what it watches is in the report all the same
