@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/internal/process"
 	"github.com/redfleet/redfleet/internal/specfile"
 	"github.com/redfleet/redfleet/systemd"
@@ -15,6 +16,7 @@ import (
 func (a *agent) supervise(configFile string) error {
 	if a.outside.Supervisor != nil {
 		a.units = a.outside.Supervisor
+		a.applier.Adopter, _ = a.units.(apply.Adopter)
 		a.applier.UnitsFence = a.cfg.Supervisor == specfile.SupervisorSystemd
 		return nil
 	}
