@@ -73,6 +73,8 @@ type term struct {
 	control uint64
 	// spec is that of the spec.
 	spec uint64
+	// adoptions check, by group, that the operations which adopt it are those that the pass goes by.
+	adoptions map[string][]consul.Op
 	// group is the newest of the groups' records that the pass goes by.
 	group consul.Entry
 	// doubt: a write failed, and may have happened all the same.
@@ -212,6 +214,7 @@ func (t *term) pass(ctx context.Context, entries []consul.Entry) (settled bool, 
 	t.control, t.spec, t.group = indexOf(entries, t.keys.Control()), indexOf(entries, t.keys.Spec()), consul.Entry{}
 	t.noteGroups(entries)
 	w := t.read.WorldOf(t.fleet, entries, t.now())
+	t.noteAdoptions(entries, w)
 	w.Silent = t.silent
 	if t.mirror != nil {
 		t.mirror.Sign(w)

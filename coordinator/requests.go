@@ -75,6 +75,21 @@ func (t *term) carryOut(ctx context.Context, entries []consul.Entry, w fleet.Wor
 	return true, nil
 }
 
+// noteAdoptions: the plan makes the record of an adopted group, and not a step of its operation. An operator
+// who pauses that in the same moment is to be heard all the same.
+func (t *term) noteAdoptions(entries []consul.Entry, w fleet.World) {
+	t.adoptions = map[string][]consul.Op{}
+	for _, r := range operation.Open(w) {
+		if r.Kind != fleet.RequestAdopt {
+			continue
+		}
+		key := t.keys.Request(r.ID)
+		for _, group := range r.Groups {
+			t.adoptions[group] = append(t.adoptions[group], consul.CheckIndex(key, indexOf(entries, key)))
+		}
+	}
+}
+
 // newID names a record by its time.
 func (t *term) newID() string { return ulid.MustNew(ulid.Timestamp(t.now()), t.ids).String() }
 

@@ -52,6 +52,7 @@ func (t *term) writeDecisions(ctx context.Context, w fleet.World, p plan.Plan) e
 		}
 		// An operator may correct a group that is about to be elected: then the spec is another one.
 		decision = append(decision, consul.CheckIndex(t.keys.Spec(), t.spec))
+		decision = append(decision, t.adoptions[g.Name]...)
 		if err := t.do(ctx, LabelDecision, append(ops, decision...)); err != nil {
 			return err
 		}

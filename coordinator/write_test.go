@@ -119,6 +119,36 @@ func TestWritesOfDecisionsAreCreateOnly(t *testing.T) {
 	}
 }
 
+// TestWritesOfAnAdoption: the group's record is made only while its operation is as it was read.
+func TestWritesOfAnAdoption(t *testing.T) {
+	t.Parallel()
+	for paused, want := range map[string]error{"": nil, "an operator": consul.ErrConflict} {
+		s := newScene(t, 1)
+		s.apply(fleet.SpecRecord{})
+		r := fleet.Request{Format: fleet.Format, ID: ulid.Make().String(), Kind: fleet.RequestAdopt, Groups: []string{"g0"}, Phase: fleet.RequestBegun}
+		write := func() {
+			b, err := records.Encode(r)
+			if err != nil {
+				t.Fatal(err)
+			}
+			s.put(s.keys.Request(r.ID), b)
+		}
+		write()
+		s.leads(func(ctx context.Context, wr *writer) error {
+			w := s.world()
+			wr.noteAdoptions(s.entries(), w)
+			if r.Paused = paused; paused != "" {
+				write()
+			}
+			p := plan.Plan{Create: []fleet.Group{{Format: fleet.Format, Name: "g0", ID: "g0", CredentialsVersion: 1}}}
+			if err := wr.write(ctx, w, p); !errors.Is(err, want) {
+				t.Errorf("paused by %q: the write gives %v, want %v", paused, err, want)
+			}
+			return nil
+		})
+	}
+}
+
 // TestWritesOfAnElection: a group comes with its secret and its event. Another group's event
 // goes with that one's record, so that each is told once.
 func TestWritesOfAnElection(t *testing.T) {
