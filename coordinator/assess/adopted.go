@@ -31,6 +31,28 @@ func (v *view) adopted() *fleet.AdoptedStatus {
 	return st
 }
 
+// notTakenUp are the nodes whose agents do not follow their new goal yet, and so still tell of an adopted
+// instance as the distribution's. There are none where any instance is not known to run.
+func (v *view) notTakenUp() (nodes []string) {
+	if v.rec.Adopted == nil {
+		return nil
+	}
+	for _, m := range slices.Concat(v.servers, v.sentinels) {
+		answers := func(f fleet.Foreign) bool {
+			return f.Addr == m.addr && len(f.Refused) == 0 && (f.Redis != nil || f.Sentinel != nil)
+		}
+		switch {
+		case m.up:
+		case m.inst == nil && m.heard() && v.rec.Adopted.Instance(m.node, m.kind) != nil && slices.ContainsFunc(m.rec.Report.Foreign, answers):
+			nodes = append(nodes, m.node)
+		default:
+			return nil
+		}
+	}
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
+}
+
 // adopting is a group that the operator has marked and the coordinator has not taken
 // up yet.
 func (v *view) adopting(marks fleet.Adoption) (fleet.GroupState, string) {

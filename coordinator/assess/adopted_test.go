@@ -59,6 +59,37 @@ func TestWritePathOfAnAdoptedGroup(t *testing.T) {
 	}
 }
 
+// TestAdoptedBeforeTheAgentsFollow: a group is not down because its master's agent still tells of it as the
+// distribution's; it is where nothing says that the master runs.
+func TestAdoptedBeforeTheAgentsFollow(t *testing.T) {
+	t.Parallel()
+	for name, tc := range map[string]struct {
+		edit    func(w fleet.World, f *fleet.Foreign)
+		forming bool
+	}{
+		"it answers":         {func(fleet.World, *fleet.Foreign) {}, true},
+		"it does not answer": {func(_ fleet.World, f *fleet.Foreign) { f.Redis = nil }, false},
+		"it is another one":  {func(_ fleet.World, f *fleet.Foreign) { f.Addr.Port++ }, false},
+		"its agent is gone": {func(w fleet.World, _ *fleet.Foreign) {
+			at.Edit(w, "n1", func(r *fleet.ReportRecord) { r.Alive = false })
+		}, false},
+		"another one is down": {func(w fleet.World, _ *fleet.Foreign) {
+			at.Edit(w, "n2", func(r *fleet.ReportRecord) { r.Report.Instances = nil })
+		}, false},
+	} {
+		w := adoptedOn("n1", "n2", "n3")
+		f := fleet.Foreign{Kind: fleet.KindRedis, Addr: at.Redis(w, "n1").Addr, Redis: &fleet.ForeignRedis{Role: fleet.RoleMaster}}
+		tc.edit(w, &f)
+		at.Edit(w, "n1", func(r *fleet.ReportRecord) {
+			r.Report.Instances, r.Report.Foreign = r.Report.Instances[1:], []fleet.Foreign{f}
+		})
+		a := assess.Fleet(w)[0]
+		if got := a.State == fleet.GroupForming && strings.Contains(a.Reason, "waiting for n1 "); got != tc.forming {
+			t.Errorf("%s: %s: %s", name, a.State, a.Reason)
+		}
+	}
+}
+
 // TestAdoptionThatIsNotTakenUp says what keeps it from being.
 func TestAdoptionThatIsNotTakenUp(t *testing.T) {
 	t.Parallel()

@@ -130,6 +130,9 @@ func (v *view) lostRecord() string {
 
 // formed is a group that served once.
 func (v *view) formed(checks []fleet.Check) (fleet.GroupState, string) {
+	if nodes := v.notTakenUp(); len(nodes) > 0 {
+		return fleet.GroupForming, "it is adopted as it runs; waiting for " + health.List(nodes) + " to take it up."
+	}
 	if unheard := v.unheard(); unheard != "" {
 		return fleet.GroupDegraded, unheard
 	}
