@@ -25,6 +25,7 @@
 //	behind.go      what an operator does where all replicas are kept back (S19)
 //	invariants.go  the promises, as they can be judged here: judge
 //	written.go     … by what is written to Consul
+//	turns.go       … by which operations act in a group
 //	files.go       … by the files on the nodes
 //	members.go     … by who makes up a group
 //	recover.go     … by what an operator rebuilt

@@ -2,10 +2,8 @@ package sim
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net"
-	"net/http"
 	"slices"
 	"time"
 
@@ -120,35 +118,6 @@ func (w *World) editSpec(edit func(*fleet.SpecRecord), requests ...fleet.Request
 	}
 	_, err = client.Txn(ctx, ops...)
 	return err
-}
-
-// requests are the operations that Consul has.
-func (w *World) requests() (all []fleet.Request) {
-	var pairs []struct{ Value []byte }
-	_ = json.Unmarshal(w.consul.ask(http.MethodGet, "/v1/kv/"+keys.Requests()+"?recurse", nil).Body.Bytes(), &pairs) // else there are none
-	for _, p := range pairs {
-		var r fleet.Request
-		if json.Unmarshal(p.Value, &r) == nil {
-			all = append(all, r)
-		}
-	}
-	return all
-}
-
-// turns: of the operations that end by themselves, no two are under way in one group (one-at-a-time).
-func (j *judge) turns() {
-	busy := map[string]fleet.RequestKind{}
-	for _, r := range j.w.requests() {
-		if kind, _ := kinds.All().Of(r.Kind); !kind.Brief || !operation.Begun(r) {
-			continue
-		}
-		for _, group := range r.Groups {
-			if busy[group] != "" {
-				j.w.fail("one-at-a-time", "%s and %s are under way in group %s at once", busy[group], r.Kind, group)
-			}
-			busy[group] = r.Kind
-		}
-	}
 }
 
 // undone names what was asked of a group and is not so on the machines.

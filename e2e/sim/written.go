@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"bytes"
 	"encoding/base64"
 	"encoding/json"
 	"maps"
@@ -19,6 +20,8 @@ type request struct {
 	body []byte
 	// holder is who held the lease just before.
 	holder string
+	// before is how far the operations were just before, where it can be a step of one.
+	before *standing
 }
 
 func (j *judge) beforeConsul(p *process, req *http.Request, body []byte) *request {
@@ -29,6 +32,9 @@ func (j *judge) beforeConsul(p *process, req *http.Request, body []byte) *reques
 	r := &request{p: p, req: req, body: body}
 	if isCoordinator(p) {
 		r.holder = j.w.consul.sessionOf(keys.Lease())
+		if bytes.Contains(body, []byte(keys.Requests())) || bytes.Contains(body, []byte(keys.Groups())) {
+			r.before = j.w.standing()
+		}
 	}
 	return r
 }
@@ -100,6 +106,9 @@ func (j *judge) transaction(r *request, ops []op) {
 	}
 	if writes > 0 && isCoordinator(r.p) {
 		j.fenced(r)
+	}
+	if r.before != nil {
+		j.inTurn(r.before, j.w.standing())
 	}
 	if rebuilds(r.p, ops) {
 		j.w.roster.reread(j.w)

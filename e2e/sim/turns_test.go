@@ -1,0 +1,98 @@
+package sim
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestTurns: a coordinator writes one step, and the judge says whether it was that operation's turn
+// (one-at-a-time).
+func TestTurns(t *testing.T) {
+	const replace, failover, settings, adopt = fleet.RequestReplace, fleet.RequestFailover, fleet.RequestSettings, fleet.RequestAdopt
+	const made, begun, leaving, forgetting, done = fleet.RequestMade, fleet.RequestBegun, fleet.RequestLeaving, fleet.RequestForgetting, fleet.RequestDone
+	op := func(id string, kind fleet.RequestKind, phase fleet.RequestPhase) fleet.Request {
+		return fleet.Request{ID: id, Kind: kind, Phase: phase, Groups: []string{"g"}}
+	}
+	moving, elsewhere, waiting, paused := op("b", failover, begun), op("b", failover, begun), op("a", replace, leaving), op("a", adopt, begun)
+	elsewhere.Groups, waiting.Waits, paused.Paused = []string{"h"}, "waits for b", "somebody"
+	forgets := func(token string) fleet.Group {
+		return fleet.Group{Name: "g", Members: &fleet.Membership{Request: "earlier", Forget: &fleet.Forget{Token: token}}}
+	}
+	changedBy := func(id string) fleet.Group {
+		g := forgets("a-1")
+		g.Members.Request = id
+		return g
+	}
+	adopted := fleet.Group{Name: "g", Adopted: &fleet.Adoption{}}
+	for name, tc := range map[string]struct {
+		there, step []any
+		want        string
+	}{
+		"two begin that end by themselves":    {[]any{moving, op("a", settings, made)}, []any{op("a", settings, begun)}, "at once"},
+		"a replacement begins in a failover":  {[]any{moving, op("a", replace, made)}, []any{op("a", replace, leaving)}, "while failover is under way"},
+		"it goes on in a failover":            {[]any{moving, waiting}, []any{op("a", replace, forgetting)}, "while failover is under way"},
+		"it goes on beside that of another":   {[]any{elsewhere, waiting}, []any{op("a", replace, forgetting)}, ""},
+		"it says that it waits":               {[]any{moving, op("a", replace, leaving)}, []any{waiting}, ""},
+		"a failover begins where it stands":   {[]any{waiting, op("b", failover, made)}, []any{moving}, ""},
+		"it has a sentinel forget":            {[]any{moving, waiting, forgets("a-1")}, []any{forgets("a-2")}, "while failover is under way"},
+		"its token stays in the record":       {[]any{moving, waiting, forgets("a-1")}, []any{forgets("a-1")}, ""},
+		"it changes the members":              {[]any{moving, op("a", replace, made)}, []any{changedBy("a")}, "while failover"},
+		"settings change before their turn":   {[]any{moving, op("a", settings, made)}, []any{fleet.Group{Name: "g", Settings: &fleet.Settings{Request: "a"}}}, "while failover"},
+		"a second one begins beside it":       {[]any{waiting, op("b", replace, made)}, []any{op("b", replace, leaving)}, "is under way there"},
+		"a second one takes over":             {[]any{waiting, op("b", replace, made)}, []any{op("a", replace, done), op("b", replace, leaving)}, ""},
+		"the first one's token is left":       {[]any{waiting, op("b", replace, made), changedBy("a")}, []any{op("a", replace, done), op("b", replace, leaving), changedBy("b")}, ""},
+		"the coordinator makes one":           {[]any{moving}, []any{op("a", replace, forgetting)}, ""},
+		"a group is adopted":                  {[]any{op("a", adopt, begun)}, []any{adopted}, ""},
+		"a group is adopted in a failover":    {[]any{moving, op("a", adopt, begun)}, []any{adopted}, "adopt-group acts"},
+		"a group is adopted during its pause": {[]any{paused}, []any{adopted}, "while it is paused"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := court(t)
+			for _, record := range tc.there {
+				w.put(t, keyOf(record), record)
+			}
+			w.step(t, tc.step)
+			w.failures = slices.DeleteFunc(w.failures, func(text string) bool { return strings.HasPrefix(text, "fenced-leader") }) // nobody has a lease here
+			if tc.want == "" {
+				w.broke(t)
+			} else {
+				w.broke(t, "one-at-a-time", tc.want)
+			}
+		})
+	}
+}
+
+func keyOf(record any) string {
+	if r, is := record.(fleet.Request); is {
+		return keys.Request(r.ID)
+	}
+	return keys.Group(record.(fleet.Group).Name)
+}
+
+// step writes records in one transaction of a coordinator.
+func (w *World) step(t *testing.T, records []any) {
+	t.Helper()
+	ops := make([]op, len(records))
+	for i, record := range records {
+		b, err := json.Marshal(record)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ops[i].KV.Verb, ops[i].KV.Key, ops[i].KV.Value = "set", keyOf(record), base64.StdEncoding.EncodeToString(b)
+	}
+	body, err := json.Marshal(ops)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.clients = &clients{w: w}
+	if rec := w.consul.serve(&process{name: "c1"}, httptest.NewRequest(http.MethodPut, "/v1/txn", nil), body); rec.Code != http.StatusOK {
+		t.Fatal(rec.Code, rec.Body)
+	}
+}
