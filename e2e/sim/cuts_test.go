@@ -20,12 +20,16 @@ func TestOperationsUnderCuts(t *testing.T) {
 	const at = 10 * time.Second
 	for _, asked := range []Event{
 		{Kind: ChangeSettings}, {Kind: RemoveGroup}, {Kind: RemakeGroup}, {Kind: MoveMaster, Target: "master"}, {Kind: ReplaceNode, Target: "n3", Other: spare},
+		{Kind: AdoptGroup},
 	} {
 		t.Run(string(asked.Kind), func(t *testing.T) {
 			asked.At, asked.For = at, 15*time.Second
 			s := Schedule{Seed: 1, Persist: true, Evidence: true, Events: []Event{{At: time.Second, Kind: Apply}}}
-			if asked.Kind == RemoveGroup {
+			switch asked.Kind {
+			case RemoveGroup:
 				s.Events = append(s.Events, Event{At: 4 * time.Second, Kind: ApplyMore})
+			case AdoptGroup:
+				s.Events = nil // the group is there, and the fleet has no spec yet
 			}
 			s.Events = append(s.Events, asked)
 			cuts := cutsOf(run(t, s, true).Trace, at, s.end())
@@ -42,6 +46,7 @@ func TestOperationsUnderCuts(t *testing.T) {
 			fmt.Printf("sim-cuts kind=%s cuts=%d failed=%t\n", asked.Kind, len(cuts), t.Failed())
 		})
 	}
+	t.Run("adopt-group with other faults", adoptionUnderFaults)
 }
 
 // cutsOf are the kills at the labels that a trace has between two times.

@@ -14,6 +14,10 @@
 //	process.go     one life of an agent, a coordinator or a boot fence
 //	consul.go      the way to Consul and what goes wrong on it
 //	systemd.go     what runs the instances
+//	packaged.go    the distribution's units, and a group that was built by hand under them
+//	adopt.go       what an operator does to adopt it
+//	hold.go        what an operator does to pause, resume and abort an operation
+//	verb.go        how those write a request and the spec together
 //	faults.go      how each event of a schedule is carried out
 //	restore.go     snapshots that are copied into a folder
 //	resync.go      how long saves take, and ends in the middle of one
@@ -26,6 +30,7 @@
 //	invariants.go  the promises, as they can be judged here: judge
 //	written.go     … by what is written to Consul
 //	turns.go       … by which operations act in a group
+//	adopted.go     … by what an adoption leaves as it was
 //	files.go       … by the files on the nodes
 //	members.go     … by who makes up a group
 //	recover.go     … by what an operator rebuilt

@@ -23,6 +23,12 @@ func (w *World) carryOut(e Event, self *process) {
 	case slices.Contains(groupKinds(), e.Kind):
 		w.waits.Go(func() { w.changeGroup(e) })
 		return
+	case e.Kind == AdoptGroup:
+		w.waits.Go(func() { w.insist(e, w.adoption) })
+		return
+	case e.Kind == PauseOperation, e.Kind == AbortOperation:
+		w.waits.Go(func() { w.hold(e) })
+		return
 	case e.Kind == RecoverFleet:
 		w.waits.Go(func() { w.recoverFleet(e) })
 		return

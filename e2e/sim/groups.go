@@ -141,6 +141,9 @@ func (w *World) undone(ctx context.Context) string {
 func (w *World) undoneOn(ctx context.Context, n *node, kind Kind) string {
 	switch kind {
 	case ChangeSettings:
+		if w.schedule.adopts() {
+			return "" // an adopted server gets them with its next start
+		}
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		if got, err := w.clients.talk(ctx, net.JoinHostPort(n.host, "6379"), "CONFIG GET timeout"); fmt.Sprint(got) != "[[timeout "+changedTimeout+"]]" {

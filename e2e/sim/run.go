@@ -12,6 +12,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/redfleet/redfleet/agent"
+	"github.com/redfleet/redfleet/agent/distro"
 	"github.com/redfleet/redfleet/agent/preflight"
 	"github.com/redfleet/redfleet/coordinator"
 	"github.com/redfleet/redfleet/e2e/redismodel"
@@ -92,6 +93,11 @@ func newWorld(ctx context.Context, s Schedule, dir string, keepTrace bool) (*Wor
 		w.nodes = append(w.nodes, n)
 		w.systemd[n.host] = &systemd{w: w, node: n, ctx: ctx, units: map[fleet.InstanceID]*unit{}, hands: map[*hand]struct{}{}}
 	}
+	if s.adopts() {
+		if err := w.buildByHand(); err != nil {
+			return nil, err
+		}
+	}
 	for _, e := range s.Events {
 		if e.Label != "" {
 			w.armed = append(w.armed, &armed{event: e})
@@ -161,10 +167,15 @@ func (w *World) runAgent(ctx context.Context, p *process, n *node) error {
 	if s == nil {
 		s = &systemd{w: w, node: n, ctx: ctx, units: map[fleet.InstanceID]*unit{}, hands: map[*hand]struct{}{}}
 	}
+	by := s.hand(p)
+	var units distro.Units
+	if w.schedule.adopts() { // else there are none, and the agent does not look
+		units = by.Units
+	}
 	return agent.Run(ctx, agent.Options{
 		Config: w.agentConfig(n), Log: w.logger(p), Hook: p.hook,
 		Outside: agent.Outside{
-			Network: p, FindEngine: redismodel.FindEngine, Consul: p, Supervisor: s.hand(p), Random: &p.stream, Jitter: p.jitter,
+			Network: p, FindEngine: redismodel.FindEngine, Consul: p, Supervisor: by, Units: units, Random: &p.stream, Jitter: p.jitter,
 			MachineID: n.host, Clock: w.clockOf(n.host),
 			Preflight: func(context.Context, fleet.Goal) preflight.Document { return preflight.Document{OK: true} },
 		},

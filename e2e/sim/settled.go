@@ -50,7 +50,7 @@ func (w *World) settle(ctx context.Context) {
 			continue
 		}
 		if verdict = w.verdict(); verdict == "" && !excused {
-			verdict = cmp.Or(w.strangers(ctx), w.undone(ctx))
+			verdict = cmp.Or(w.strangers(ctx), w.undone(ctx), w.unadopted())
 		}
 		w.flushUnwritten(verdict)
 		w.stopStrays(ctx, verdict)
@@ -60,6 +60,7 @@ func (w *World) settle(ctx context.Context) {
 		}
 	}
 	w.noteRequests()
+	w.judge.asItRan()
 	switch {
 	case data != "" && beyond:
 		return
@@ -126,8 +127,8 @@ func (d dialer) DialContext(ctx context.Context, network, addr string) (net.Conn
 	return d.w.redis.DialContext(ctx, clientHost, network, addr)
 }
 
-// verdict is what `redfleet verify` says; empty when every group serves.
-func (w *World) verdict() string {
+// records are those that Consul has; false where it has none.
+func (w *World) records() (fleet.World, bool) {
 	rec := w.consul.ask(http.MethodGet, "/v1/kv/"+keys.Prefix()+"?recurse", nil)
 	var pairs []struct {
 		Key, Session             string
@@ -135,13 +136,22 @@ func (w *World) verdict() string {
 		ModifyIndex, CreateIndex uint64
 	}
 	if err := json.Unmarshal(rec.Body.Bytes(), &pairs); err != nil {
-		return "Consul holds nothing"
+		return fleet.World{}, false
 	}
 	var entries []consul.Entry
 	for _, p := range pairs {
 		entries = append(entries, consul.Entry{Key: p.Key, Value: p.Value, Index: p.ModifyIndex, CreateIndex: p.CreateIndex, Session: p.Session})
 	}
-	groups := assess.Fleet(records.WorldOf(fleetName, entries, time.Now()))
+	return records.WorldOf(fleetName, entries, time.Now()), true
+}
+
+// verdict is what `redfleet verify` says; empty when every group serves.
+func (w *World) verdict() string {
+	now, some := w.records()
+	if !some {
+		return "Consul holds nothing"
+	}
+	groups := assess.Fleet(now)
 	if len(groups) == 0 {
 		return "there is no group"
 	}

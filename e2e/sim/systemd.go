@@ -31,6 +31,8 @@ type systemd struct {
 	mu    sync.Mutex
 	units map[fleet.InstanceID]*unit
 	hands map[*hand]struct{}
+	// packaged are the distribution's units.
+	packaged []*packaged
 }
 
 // unit is one instance.
@@ -247,6 +249,11 @@ func (s *systemd) find(prefix string) *redismodel.Process {
 			return s.units[id].process
 		}
 	}
+	for _, u := range s.packaged {
+		if strings.HasPrefix(string(u.instance), prefix) && u.runs() {
+			return u.process
+		}
+	}
 	return nil
 }
 
@@ -257,6 +264,11 @@ func (s *systemd) owner(port int) (netport.Process, bool) {
 		u := s.units[id]
 		if u.state == fleet.UnitActive && u.process.Addr().Port == port {
 			return netport.Process{PID: u.process.PID(), Name: "redis-server", Dir: filepath.Dir(u.Argv[1])}, true
+		}
+	}
+	for _, u := range s.packaged {
+		if u.runs() && u.process.Addr().Port == port {
+			return netport.Process{PID: u.process.PID(), Name: "redis-server", Dir: filepath.Dir(u.conf)}, true
 		}
 	}
 	return netport.Process{}, false

@@ -97,5 +97,10 @@ func (s *systemd) serverAt(port int) *redismodel.Process {
 			return s.units[id].process
 		}
 	}
+	for _, u := range s.packaged {
+		if u.runs() && u.process.Addr().Port == port {
+			return u.process
+		}
+	}
 	return nil
 }

@@ -1,0 +1,98 @@
+package sim
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// adoptionCase is a written schedule around an adoption that is asked for at 10 s.
+type adoptionCase struct {
+	events string
+	// tells is what its trace must have.
+	tells string
+}
+
+// holds wants each event to happen, and no promise broken.
+func (c adoptionCase) holds(t *testing.T) Result {
+	t.Helper()
+	s, err := ParseSchedule("seed 1 plain=false persist=true evidence=true\nat 10s: adopt-group for=15s\n" + c.events)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.sort()
+	r := run(t, s, true)
+	for _, e := range s.Events {
+		if r.Coverage.Faults[e.Kind] == 0 {
+			t.Errorf("it never came to %s", e)
+		}
+	}
+	if !traced(r, c.tells) {
+		t.Errorf("the trace does not tell %q", c.tells)
+	}
+	if len(r.Violations) > 0 || r.Coverage.Safe == 0 {
+		t.Errorf("broken: %q; %d keys were looked for", r.Violations, r.Coverage.Safe)
+	}
+	return r
+}
+
+func traced(r Result, text string) bool {
+	return slices.ContainsFunc(r.Trace, func(line string) bool { return strings.Contains(line, text) })
+}
+
+// TestAdoption: a group that was built by hand and takes writes is adopted as it runs, and nobody is alarmed.
+func TestAdoption(t *testing.T) {
+	r := adoptionCase{tells: "state is serving, was forming"}.holds(t)
+	if traced(r, "state is down") || traced(r, "state is degraded") {
+		t.Error("a group that was whole all the time was told not to be")
+	}
+}
+
+// TestAsItRan: the judge finds each thing that an adoption must not do.
+func TestAsItRan(t *testing.T) {
+	server := func(w *World, i int) *packaged { return w.systemd[nodeHost(i)].packaged[0] }
+	for name, tc := range map[string]struct {
+		happens func(t *testing.T, w *World) error
+		want    []string
+	}{
+		"nothing": {func(*testing.T, *World) error { return nil }, nil},
+		"an end": {func(_ *testing.T, w *World) error {
+			server(w, 1).process.Signal(syscall.SIGKILL)
+			return nil
+		}, []string{"fail-static", "on n1 has ended"}},
+		"another master": {func(_ *testing.T, w *World) error {
+			server(w, 1).process = server(w, handMaster).process
+			return nil
+		}, []string{"sentinel-owns-master", "on n1"}},
+		"another file": {func(_ *testing.T, w *World) error {
+			return os.WriteFile(server(w, 1).conf, []byte("port 6379\n"), 0o600)
+		}, []string{"fail-static", "on n1 was changed"}},
+		"an election": {func(t *testing.T, w *World) error {
+			w.put(t, keys.Group("main"), fleet.Group{Name: "main"})
+			return nil
+		}, []string{"one-election"}},
+		"the password in a file": {func(_ *testing.T, w *World) error {
+			dir := w.nodes[0].stateDir()
+			return errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(filepath.Join(dir, "goal"), []byte(handPassword), 0o600))
+		}, []string{"secrets-stay-secret", "n1/state/goal"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, err := newWorld(t.Context(), Schedule{Events: []Event{{Kind: AdoptGroup}}}, t.TempDir(), false)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer w.consul.server.Close()
+			if err := tc.happens(t, w); err != nil {
+				t.Fatal(err)
+			}
+			w.judge.asItRan()
+			w.broke(t, tc.want...)
+		})
+	}
+}

@@ -1,0 +1,49 @@
+package sim
+
+import (
+	"errors"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// What operators do with the oldest operation that is not done. No seed draws them.
+const (
+	// PauseOperation is `redfleet operations pause`, and after For `redfleet operations resume`.
+	PauseOperation Kind = "pause-operation"
+	// AbortOperation is `redfleet operations abort`.
+	AbortOperation Kind = "abort-operation"
+)
+
+// hold has an operator do that.
+func (w *World) hold(e Event) {
+	if e.Kind == AbortOperation {
+		w.insist(e, onOldest(func(now fleet.World, r fleet.Request) (fleet.Request, *fleet.SpecRecord, error) {
+			r, spec, err := kinds.All().Abort(now, r, operatorName)
+			return r, &spec, err
+		}))
+		return
+	}
+	if !w.insist(e, onOldest(func(_ fleet.World, r fleet.Request) (fleet.Request, *fleet.SpecRecord, error) {
+		r, err := kinds.All().Pause(r, operatorName)
+		return r, nil, err
+	})) {
+		return
+	}
+	pause(w.judge.ctx, e.For)
+	w.insist(e, onOldest(func(_ fleet.World, r fleet.Request) (fleet.Request, *fleet.SpecRecord, error) {
+		r, err := operation.Resume(r)
+		return r, nil, err
+	}))
+}
+
+func onOldest(change func(fleet.World, fleet.Request) (fleet.Request, *fleet.SpecRecord, error)) verb {
+	return func(now fleet.World, _ string) (fleet.Request, *fleet.SpecRecord, error) {
+		open := operation.Open(now)
+		if len(open) == 0 {
+			return fleet.Request{}, nil, errors.New("nothing is under way")
+		}
+		return change(now, open[0])
+	}
+}

@@ -1,0 +1,172 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/agent/observe"
+	"github.com/redfleet/redfleet/e2e/redismodel"
+	"github.com/redfleet/redfleet/internal/fleet"
+	unitfiles "github.com/redfleet/redfleet/systemd"
+)
+
+const (
+	// handPassword is that of the group that was built by hand.
+	handPassword = "chosen-by-hand-long-before-redfleet"
+	// handMaster is the number of its master's node: not the one that an election among equals gives.
+	handMaster = 2
+)
+
+// errNoMove: nobody starts a unit of the distribution again here, so no instance moves.
+var errNoMove = errors.New("the move of an adopted instance is not simulated")
+
+// packaged is a unit of the distribution with the one process that it ever runs. systemd guards givesWay;
+// the rest does not change.
+type packaged struct {
+	name string
+	// instance is what redfleet calls it.
+	instance fleet.InstanceID
+	// conf is its file, and written what that said at its start.
+	conf, written string
+	process       *redismodel.Process
+	givesWay      bool
+}
+
+func (u *packaged) runs() bool {
+	running, _ := u.process.Running()
+	return running
+}
+
+// buildByHand starts the group "main" under the distribution's units, and tells the clients its password.
+func (w *World) buildByHand() error {
+	w.clients.password = handPassword
+	for _, n := range w.nodes[:nodeCount] {
+		s := w.systemd[n.host]
+		if err := s.install("redis-server", "redis-main-6379", w.handServer(n)); err != nil {
+			return err
+		}
+		if err := s.install("redis-sentinel", "sentinel-main-26379", w.handSentinel()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (w *World) handServer(n *node) string {
+	conf := "port 6379\nmasterauth " + handPassword + "\nrepl-diskless-sync-delay 0\n"
+	if w.schedule.Persist {
+		conf += "appendonly yes\n"
+	} else {
+		conf += "save \"\"\n"
+	}
+	if master := nodeHost(handMaster); n.host != master {
+		conf += "replicaof " + master + " 6379\n"
+	}
+	return conf
+}
+
+// handSentinel is the file of one that has run before, and so knows the replicas.
+func (w *World) handSentinel() string {
+	spec, master := specOf(w.schedule, false).Groups[0].Sentinel, nodeHost(handMaster)
+	conf := fmt.Sprintf("port 26379\nsentinel monitor main %s 6379 2\nsentinel auth-pass main %s\n"+
+		"sentinel down-after-milliseconds main %d\nsentinel failover-timeout main %d\n",
+		master, handPassword, spec.DownAfter.Std().Milliseconds(), spec.FailoverTimeout.Std().Milliseconds())
+	for _, n := range w.nodes[:nodeCount] {
+		if n.host != master {
+			conf += "sentinel known-replica main " + n.host + " 6379\n"
+		}
+	}
+	return conf
+}
+
+// install gives a unit a folder and a file, and starts it.
+func (s *systemd) install(name string, instance fleet.InstanceID, conf string) (err error) {
+	dir := filepath.Join(s.node.dir, name)
+	u := &packaged{
+		name: name + ".service", instance: instance, conf: filepath.Join(dir, name+".conf"),
+		written: fmt.Sprintf("bind %s\ndir %s\nrequirepass %s\n%s", s.node.host, dir, handPassword, conf),
+	}
+	if err := errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(u.conf, []byte(u.written), 0o600)); err != nil {
+		return err
+	}
+	if u.process, err = s.w.redis.Start(redismodel.Program{Conf: u.conf, Sentinel: name == "redis-sentinel"}); err != nil {
+		return err
+	}
+	s.packaged = append(s.packaged, u)
+	return nil
+}
+
+func (s *systemd) packagedUnit(name string) *packaged {
+	if i := slices.IndexFunc(s.packaged, func(u *packaged) bool { return u.name == name }); i >= 0 {
+		return s.packaged[i]
+	}
+	return nil
+}
+
+var (
+	_ observe.Foreigners = (*hand)(nil)
+	_ apply.Adopter      = (*hand)(nil)
+)
+
+// Units are all of the distribution's.
+func (h *hand) Units(context.Context, ...string) (all []unitfiles.Unit, err error) {
+	if err := h.p.gate(); err != nil {
+		return nil, err
+	}
+	for _, u := range h.s.packaged {
+		all = append(all, unitfiles.Unit{
+			Name: u.name, Fragment: "/usr/lib/systemd/system/" + u.name, Running: u.runs(), Enabled: true, Argv: []string{"/usr/bin/redis-server", u.conf},
+		})
+	}
+	return all, nil
+}
+
+// Foreign tells of one of them.
+func (h *hand) Foreign(_ context.Context, name string) (unitfiles.Foreign, error) {
+	if err := h.p.gate(); err != nil {
+		return unitfiles.Foreign{}, err
+	}
+	f := unitfiles.Foreign{Status: fleet.UnitStatus{State: fleet.UnitInactive}}
+	u := h.s.packagedUnit(name)
+	if f.Missing = u == nil; f.Missing {
+		return f, nil
+	}
+	if u.runs() {
+		f.Status = fleet.UnitStatus{State: fleet.UnitActive, PID: u.process.PID(), Invocation: "by hand"}
+	}
+	h.s.mu.Lock()
+	defer h.s.mu.Unlock()
+	f.GivesWay = u.givesWay
+	return f, nil
+}
+
+// GiveWay is the drop-in by which the unit's next start would move its instance.
+func (h *hand) GiveWay(_ context.Context, name string, id fleet.InstanceID) error {
+	if err := h.p.gate(); err != nil {
+		return err
+	}
+	u := h.s.packagedUnit(name)
+	if u == nil || u.instance != id {
+		return fmt.Errorf("%s does not run %s", name, id)
+	}
+	h.s.mu.Lock()
+	defer h.s.mu.Unlock()
+	u.givesWay = true
+	return nil
+}
+
+// Nudge would start the unit.
+func (h *hand) Nudge(_ context.Context, name string) error { return h.noMove("start", name) }
+
+// MaskOrigin would stop and mask it.
+func (h *hand) MaskOrigin(_ context.Context, name string) error { return h.noMove("mask", name) }
+
+func (h *hand) noMove(verb, name string) error {
+	h.s.w.fail("fail-static", "%s is to %s %s: %v", h.p.name, verb, name, errNoMove)
+	return errNoMove
+}
