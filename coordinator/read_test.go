@@ -104,6 +104,7 @@ func TestRestIsTheWhole(t *testing.T) {
 			s.put(s.keys.Request("r1"), []byte(`{"format":1,"id":"r1"}`))
 			s.put(s.keys.Event("2"), []byte("{}"))
 		},
+		"a part of the spec is written": func(_ *testing.T, s *scene, _ *writer, _ string) { s.put(s.keys.SpecPart("main/1"), []byte("{}")) },
 		"a group is gone": func(t *testing.T, s *scene, _ *writer, _ string) {
 			if _, err := s.client.Txn(t.Context(), consul.Delete(s.keys.Group(assesstest.Group))); err != nil {
 				t.Fatal(err)
@@ -234,6 +235,8 @@ func TestWhatEndsRest(t *testing.T) {
 			s.waitFor("the spec is read", func() bool {
 				return indexOf(wr.latest(t.Context(), nil), s.keys.Spec()) == indexOf(s.entries(), s.keys.Spec())
 			})
+			// The watch that told of it has asked again, and so has the lease's: a restore ends the requests that wait.
+			s.waitFor("all watches wait", func() bool { return s.server.Waiting() == len(wr.mirror.Watches())+1 })
 			s.server.Restore(saved)
 		},
 	} {

@@ -170,6 +170,8 @@ func personWithout(t *testing.T, acl *consultest.ACL, root *consul.Client, role 
 	}
 	keys := fleet.KeysOf(name)
 	switch dropped.Name {
+	case keys.Folders():
+		commands = [][]string{{"fleet", "migrate", name}}
 	case keys.Lease(): // status goes on, and does not say who leads
 		if got := under(t, acl, p, "status", "-o", "json"); got.code != exitGood || strings.Contains(got.stdout, `"leader"`) {
 			t.Errorf("without the right: exit code %d, %s", got.code, got.stdout)

@@ -129,7 +129,7 @@ func (l *lost) records() map[string]string {
 				l.t.Fatal(err)
 			}
 			out[e.Key] = g.ID + string(g.Phase)
-		case isRecord(l.keys, e.Key), e.Key == l.keys.Control():
+		case isRecord(l.keys, e.Key), e.Key == l.keys.Spec(), e.Key == l.keys.Control():
 			out[e.Key] = string(e.Value)
 		}
 	}
@@ -282,5 +282,24 @@ func TestOfferThatCannotBeRead(t *testing.T) {
 	l.o.Without = []string{node(1)}
 	if f := l.look(); !strings.Contains(strings.Join(f.Refused, "\n"), l.keys.Recovery(node(1))+": the record cannot be read") {
 		t.Errorf("refused for %q", f.Refused)
+	}
+}
+
+// TestASpecTooLargeForOneRecord is recovered by group, also after a cut.
+func TestASpecTooLargeForOneRecord(t *testing.T) {
+	t.Parallel()
+	l := empty(t)
+	l.offer(3)
+	spec := l.look().Spec.Spec
+	spec.Groups[0].Password = fleet.PasswordSpec{File: strings.Repeat("x", largestWhole)} // which no goal tells
+	l.o.Spec = &spec
+	cutAt(t, l, LabelCommit, effect.Before)
+	entries, err := l.o.Client.List(t.Context(), l.keys.Spec())
+	if err != nil {
+		t.Fatal(err)
+	}
+	stored, err := records.SpecOf("shop", entries)
+	if err != nil || !stored.ByGroup || len(entries) != 2 || stored.Record.Spec.Groups[0].Password != spec.Groups[0].Password {
+		t.Errorf("by group: %t, in %d keys; %v", stored.ByGroup, len(entries), err)
 	}
 }

@@ -111,6 +111,9 @@ func (b fleetBench) measure(ctx context.Context, f *modelFleet) (r fleetResult, 
 		return r, err
 	}
 	progress("agents=%d: all have reported after %.1f s", r.agents, time.Since(began).Seconds())
+	if r.missed, err = b.await(ctx, "the spec is kept by group", func() error { return f.migrate(ctx) }); r.missed != nil || err != nil {
+		return r, err
+	}
 	spec := modelSpec(r.agents)
 	r.bringup, err = f.spend(func() error {
 		began = time.Now()

@@ -169,6 +169,12 @@ func (f *modelFleet) apply(ctx context.Context, s fleet.Spec) error {
 	return err
 }
 
+// migrate has the spec kept by group, as that of a large fleet is.
+func (f *modelFleet) migrate(ctx context.Context) error {
+	_, err := command(ctx, f.m.redfleet, "fleet", "migrate", modelFleetName, "--yes", "--consul", f.m.consul.addr)
+	return err
+}
+
 // ready is an error until a coordinator leads and every agent has reported.
 func (f *modelFleet) ready(ctx context.Context) error {
 	w, err := f.read(ctx, f.keys.Lease())

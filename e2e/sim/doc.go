@@ -36,6 +36,7 @@
 //	recover.go     … by what an operator rebuilt
 //	writable.go    … by who takes writes
 //	settled.go     … by what is there at the end
+//	folders.go     … by what the groups' folders say then
 //	minority.go    whose sentinels still know the master
 //	excused.go     what a run lost, and what is not held to it therefore
 //	coverage.go    how often each fault, label and transition came up

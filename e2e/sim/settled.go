@@ -50,7 +50,7 @@ func (w *World) settle(ctx context.Context) {
 			continue
 		}
 		if verdict = w.verdict(); verdict == "" && !excused {
-			verdict = cmp.Or(w.strangers(ctx), w.undone(ctx), w.unadopted())
+			verdict = cmp.Or(w.strangers(ctx), w.undone(ctx), w.unadopted(), w.misfiled())
 		}
 		w.flushUnwritten(verdict)
 		w.stopStrays(ctx, verdict)

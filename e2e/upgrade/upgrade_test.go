@@ -89,6 +89,12 @@ func TestAReleasedFleetGoesOnLong(t *testing.T) {
 		f.upgrade("agent n1", "agent n2", "agent n3")
 		f.goesOn()
 	})
+	t.Run("the spec is kept by group, and as one record again", func(t *testing.T) {
+		t.Parallel()
+		f := bringUp(t, nets, released, present)
+		f.upgrade("agent n1")
+		f.migrate()
+	})
 	t.Run("an old coordinator takes over a removal", func(t *testing.T) {
 		t.Parallel()
 		f := bringUp(t, nets, released, present)
@@ -274,14 +280,8 @@ func (f *old) goesOn() {
 // it cannot do. It says so, and the group can be removed once a present one leads.
 func (f *old) removedUnderTheRelease() {
 	f.t.Helper()
-	coordinators := func(p program) {
-		for _, who := range []string{"coordinator n1", "coordinator n2"} {
-			f.stop(who, syscall.SIGTERM)
-		}
-		f.start(p, "coordinator n1")
-	}
 	asked := func() fleet.Request { return slices.Collect(maps.Values(f.world().Requests))[0] }
-	coordinators(f.present)
+	f.leads(f.present)
 	slow := f.daemons["agent n3"].cmd.Process // the removal stands still half-way
 	if err := slow.Signal(syscall.SIGSTOP); err != nil {
 		f.t.Fatal(err)
@@ -294,7 +294,7 @@ func (f *old) removedUnderTheRelease() {
 		}
 		return ""
 	})
-	coordinators(f.released)
+	f.leads(f.released)
 	eventually(f.t, standsFor, "the release refuses it", func() string {
 		if r := asked(); r.Phase != fleet.RequestDone || !r.Refused {
 			return fmt.Sprintf("the request is %+v", r)
@@ -304,7 +304,15 @@ func (f *old) removedUnderTheRelease() {
 	if err := slow.Signal(syscall.SIGCONT); err != nil {
 		f.t.Fatal(err)
 	}
-	coordinators(f.present)
+	f.leads(f.present)
 	f.run(f.present, "group", "remove", "cache", "--yes", "--wait", "--timeout", "1m").good(f.t)
 	f.run(f.present, "verify", "--wait", "--timeout", "20s").good(f.t)
+}
+
+// leads has one coordinator run, of a version.
+func (f *old) leads(p program) {
+	for _, who := range []string{"coordinator n1", "coordinator n2"} {
+		f.stop(who, syscall.SIGTERM)
+	}
+	f.start(p, "coordinator n1")
 }

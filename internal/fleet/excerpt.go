@@ -54,21 +54,22 @@ func (p Parts) Groups() []string {
 // Excerpt cuts one group out of the records of a fleet.
 func (p Parts) Excerpt(keys Keys, group, by string) Excerpt {
 	w, e := p.w, Excerpt{Format: Format, Name: group, By: by, Nodes: map[string]NodeExcerpt{}}
-	adopted := false
+	var adopted Adoption
 	if w.Spec != nil {
 		spec := w.Spec.Of(p.specs[group])
 		if spec.Passwords = nil; !p.Named(group) {
 			spec.Spec.Groups = nil
 		}
-		_, adopted = spec.Adopt[group]
-		e.Spec = &spec
+		e.Spec, adopted = &spec, spec.Adopt[group]
 	}
 	if rec, ok := w.Groups[group]; ok {
-		e.Group = &rec
+		if e.Group = &rec; rec.Adopted != nil {
+			adopted = *rec.Adopted
+		}
 	}
 	var newest uint64
 	for node := range p.nodes[group] {
-		n := w.nodeExcerpt(node, group, adopted && e.Group == nil)
+		n := w.nodeExcerpt(node, group, adopted)
 		e.Nodes[node], newest = n, max(newest, w.Goals[node].Epoch, w.Reports[node].Report.Epoch)
 	}
 	if w.Control != nil { // every plan changes it, whichever group that is for
@@ -93,8 +94,8 @@ func with[V any](m map[string]V, key string, v V) map[string]V {
 	return m
 }
 
-// nodeExcerpt has what runs there under other units only where the group is made of that.
-func (w World) nodeExcerpt(node, group string, foreign bool) (n NodeExcerpt) {
+// nodeExcerpt has of what runs there under other units only what the group is made of.
+func (w World) nodeExcerpt(node, group string, adopted Adoption) (n NodeExcerpt) {
 	if goal, ok := w.Goals[node]; ok {
 		goal.Instances = those(goal.Instances, func(i *InstanceGoal) bool { return i.Group == group })
 		n.Goal = &goal
@@ -105,9 +106,9 @@ func (w World) nodeExcerpt(node, group string, foreign bool) (n NodeExcerpt) {
 	}
 	report := rec.Report
 	report.Instances = those(report.Instances, func(i *InstanceReport) bool { return i.Group == group })
-	if !foreign {
-		report.Foreign = nil
-	}
+	report.Foreign = those(report.Foreign, func(f *Foreign) bool {
+		return slices.ContainsFunc(adopted.Instances, func(i AdoptedInstance) bool { return i.Node == node && i.From.Unit == f.Unit })
+	})
 	n.Report, n.Alive, n.Index, n.Said, n.Problem, n.Silence = &report, rec.Alive, rec.Index, rec.Said, rec.Problem, w.Silence(node)
 	age := w.Now.Sub(report.At)
 	n.Signs = n.Alive && n.Silence == "" && age <= OldestReport && -age <= ClockAhead

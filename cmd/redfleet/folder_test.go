@@ -1,0 +1,157 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/e2e/fleettest"
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/drill"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/policy"
+)
+
+// TestOneRuleOpensOneGroup: on a real Consul that denies by default, with real servers of two groups on the
+// same machines, a token of one rule shows one group and moves its master, and opens nothing else.
+func TestOneRuleOpensOneGroup(t *testing.T) {
+	t.Parallel()
+	acl := consultest.StartACL(t)
+	f := fleettest.Guarded(t, &fleettest.Nets{}, acl, "shop", nil)
+	spec := f.Spec(3, func(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(10 * time.Second) })
+	spec.Groups = append(spec.Groups, fleet.GroupSpec{Name: "main-b", Engine: spec.Groups[0].Engine, Topology: fleet.Replication, Nodes: []string{"n1"}, Port: 7000})
+	f.Apply(fleet.SpecRecord{Spec: spec.WithDefaults()})
+	coordinator := f.StartCoordinator(1, nil)
+	for i := range 3 {
+		f.StartAgent(i+1, nil)
+	}
+	master := f.WaitServing(time.Minute).Master.Node
+	with := func(rules string) func(...string) outcome {
+		token := acl.TokenFile(t, rules)
+		return func(args ...string) outcome {
+			return redfleet(t, append(args, "--consul", acl.Addr, "--token-file", token, "--fleet", "shop")...)
+		}
+	}
+	const rule = `key_prefix "redfleet/shop.groups/main/" { policy = %q }`
+	viewer, operator, whole := with(fmt.Sprintf(rule, "read")), with(fmt.Sprintf(rule, "write")), with(policy.Operator("shop", operatorsNode()).HCL())
+
+	consultest.Eventually(t, time.Minute, func() (bool, string) { o := viewer("verify", "main"); return holds(o), o.stdout + o.stderr })
+	whole("fleet", "migrate", "shop", "--yes").want(t, exitGood, "is kept by group now", "")
+	if own, all := viewer("status", "main", "-o", "json"), whole("status", "main", "-o", "json"); own != all || masterIn(own) != master || strings.Contains(own.stdout, "main-b") {
+		t.Errorf("status says\n%+v\nand with a token for the fleet\n%+v", own, all)
+	}
+	viewer("events", "main").want(t, exitGood, "main", "")
+	for _, args := range [][]string{{"status"}, {"status", "main-b"}, {"verify", "main-b"}, {"events", "main-b"}, {"nodes"}, {"spec", "show"},
+		{"failover", "main-b", "--yes", "--key", f.KeyFile()}, {"credentials", "show", "main", "--key", f.KeyFile()}, {"group", "remove", "main", "--yes"}} {
+		operator(args...).want(t, exitOther, "", "missing right")
+	}
+	viewer("failover", "main", "--yes").want(t, exitOther, "", "group policy GROUP --operator")
+
+	operator("failover", "main").want(t, exitPending, "", "The master of main is on "+master)
+	var moved drill.Switched
+	got := operator("failover", "main", "--yes", "-o", "json")
+	if err := json.Unmarshal([]byte(got.stdout), &moved); err != nil || got.code != exitGood || moved.MasterBefore != master || moved.MasterAfter == master || !moved.Whole {
+		t.Fatalf("failover: %+v", got)
+	}
+	viewer("verify", "main", "--wait").want(t, exitGood, "", "")
+	operator("failover", "main", "--from", master).want(t, exitGood, "the master is on "+moved.MasterAfter+" already", "")
+
+	shipped := with(whole("group", "policy", "main", "--operator").stdout)
+	shipped("credentials", "show", "main", "--key", f.KeyFile()).want(t, exitGood, f.Password(), "")
+	shipped("verify", "main", "--wait").want(t, exitGood, "services", "") // Consul's own checks are a witness
+	with(whole("group", "policy", "main").stdout)("credentials", "show", "main", "--key", f.KeyFile()).want(t, exitOther, "", "missing right")
+
+	if err := coordinator.Stop(); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second) // it would wait for the next one
+	defer cancel()
+	got = redfleetContext(ctx, "status", "main", "--consul", acl.Addr, "--token-file", acl.TokenFile(t, fmt.Sprintf(rule, "read")), "--fleet", "shop")
+	if got.want(t, exitUnreachable, "", "no coordinator keeps the folder"); got.stdout != "" {
+		t.Errorf("without a coordinator it says %s", got.stdout)
+	}
+}
+
+// keepsFolders has a coordinator of this release lead, as far as a command can tell.
+func keepsFolders(t *testing.T, client *consul.Client, name string, keys ...string) {
+	t.Helper()
+	session, err := client.CreateSession(t.Context(), name, time.Hour, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, key := range keys {
+		if _, err := client.Txn(t.Context(), consul.Delete(key), consul.Lock(key, []byte("c1"), session)); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// TestFleetMigrate: it is done where a coordinator leads that can read it, and when it was agreed to; all
+// that writes a spec goes on in that form.
+func TestFleetMigrate(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.put(s.keys.Spec(), shopRecord())
+	was := s.run("spec", "show").stdout
+	s.run("fleet", "migrate", "shop", "--yes").want(t, exitOther, "", "no coordinator of fleet")
+	keepsFolders(t, s.client, "old", s.keys.Lease())
+	s.run("fleet", "migrate", "shop", "--yes").want(t, exitOther, "", "upgrade all coordinators")
+	keepsFolders(t, s.client, "new", s.keys.Lease(), s.keys.Folders())
+	s.run("fleet", "migrate", "shop").want(t, exitPending, "is one record as before", "--back undoes it")
+	s.run("fleet", "migrate", "shop", "--yes", "-o", "json").want(t, exitGood, `"changed": true`, "")
+	s.run("fleet", "migrate", "shop").want(t, exitGood, "is kept by group already", "")
+	s.run("spec", "show").want(t, exitGood, was, "")
+
+	s.run("apply", moreGroups(t, "shop")).want(t, exitGood, "applied", "")
+	s.run("group", "remove", "main", "--yes").want(t, exitGood, "", "")
+	if raw := s.raw(); !strings.Contains(raw, s.keys.SpecPart("b/")) || strings.Contains(raw, s.keys.SpecPart("main/")) {
+		t.Errorf("after apply and group remove Consul has\n%s", raw)
+	}
+	s.run("operations", "abort").want(t, exitGood, "aborted", "")
+	s.run("fleet", "migrate", "shop", "--back", "--yes").want(t, exitGood, "is one record now", "")
+	if groups := s.spec().Spec.Groups; len(groups) != 2 || strings.Contains(s.raw(), s.keys.SpecPart("")) {
+		t.Errorf("%d groups, and Consul has\n%s", len(groups), s.raw())
+	}
+}
+
+// TestASpecTooLargeForOneRecord is refused with the way on, which works before the first spec too.
+func TestASpecTooLargeForOneRecord(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	var text strings.Builder
+	text.WriteString("[fleet]\nname = \"shop\"\n")
+	for i := range 1200 {
+		fmt.Fprintf(&text, "[[group]]\nname = \"g%d\"\nnodes = [\"a%[1]d\", \"b%[1]d\", \"c%[1]d\"]\n", i)
+	}
+	spec := file(t, "spec.toml", text.String())
+	s.run("apply", spec).want(t, exitOther, "", "has to be kept by group: redfleet fleet migrate shop")
+	keepsFolders(t, s.client, "c1", s.keys.Lease(), s.keys.Folders())
+	s.run("fleet", "migrate", "shop", "--yes").want(t, exitGood, "", "")
+	s.run("apply", spec).want(t, exitGood, "applied", "")
+	s.run("fleet", "migrate", "shop", "--back", "--yes").want(t, exitOther, "", "1200 groups is too large")
+	s.run("apply", spec).want(t, exitGood, "nothing to change", "")
+}
+
+// TestOneGroupOfAFleet: status and events with a group's name leave the others out, and know a slip.
+func TestOneGroupOfAFleet(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.run("apply", moreGroups(t, "shop")).want(t, exitGood, "applied", "")
+	for id, group := range map[string]string{"1": "main", "2": "b", "3": "gone,b"} {
+		s.put(s.keys.Event(id), fleet.Event{At: time.Now(), Group: group, What: "event" + id})
+	}
+	if got := s.run("status", "b"); !strings.Contains(got.stdout, "shop/b") || strings.Contains(got.stdout, "shop/main") {
+		t.Errorf("status b: %+v", got)
+	}
+	if got := s.run("events", "b"); strings.Count(got.stdout, "event") != 2 || strings.Contains(got.stdout, "event1") {
+		t.Errorf("events b: %+v", got)
+	}
+	s.run("events", "gone").want(t, exitGood, "event3", "")
+	for _, verb := range []string{"status", "events"} {
+		s.run(verb, "mian").want(t, exitUsage, "", `did you mean "main"`)
+	}
+}

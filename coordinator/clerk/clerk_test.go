@@ -1,0 +1,396 @@
+package clerk
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+	"github.com/oklog/ulid/v2"
+	"github.com/sirupsen/logrus"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/devconsul"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
+)
+
+// office is a clerk under a lease, with a fleet of the groups main1 and main2.
+type office struct {
+	*Clerk
+	t     *testing.T
+	stand *devconsul.Server
+	w     fleet.World
+	told  []consul.Entry
+	// cut, where set, is asked at each point of an effect.
+	cut effect.Hook
+}
+
+func inOffice(t *testing.T, do func(o *office)) {
+	t.Helper()
+	o := &office{t: t, stand: devconsul.New(devconsul.Options{}), w: assesstest.Many(2)}
+	server := httptest.NewServer(o.stand.Handler())
+	client, err := consul.New(consul.Options{Address: server.URL})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { client.Close(); o.stand.Close(); server.Close() }()
+	o.w.Services = nil
+	keys, log := fleet.KeysOf(assesstest.Fleet), logrus.New()
+	log.SetOutput(io.Discard)
+	once, done := context.WithCancel(t.Context())
+	defer done()
+	err = client.Lease(keys.Lease(), "c1", time.Minute, 0).Run(once, func(_ context.Context, held *consul.Held) error {
+		defer done()
+		o.Clerk = New(Options{Client: client, Held: held, Keys: keys, Name: "c1", Log: log, Effects: effect.New(func(ctx context.Context, l effect.Label, at effect.Point) error {
+			if o.cut == nil {
+				return nil
+			}
+			return o.cut(ctx, l, at)
+		})})
+		do(o)
+		return nil
+	})
+	if o.Clerk == nil {
+		t.Fatal(err)
+	}
+}
+
+// try has it work on the records as they are, as after a word of its watch.
+func (o *office) try() error {
+	o.Hand(Records{World: o.w, Entries: o.told})
+	o.changed = true
+	return o.round(o.t.Context())
+}
+
+// work does that, and gives the keys in the folders that were written or removed.
+func (o *office) work() (touched []string) {
+	o.t.Helper()
+	before := o.indexes()
+	if err := o.try(); err != nil {
+		o.t.Fatal(err)
+	}
+	for key, index := range o.indexes() {
+		if before[key] != index {
+			touched = append(touched, key)
+		}
+		delete(before, key)
+	}
+	for key := range before {
+		touched = append(touched, key)
+	}
+	slices.Sort(touched)
+	return slices.DeleteFunc(touched, func(key string) bool { return key == "" })
+}
+
+func (o *office) list(prefix string) []consul.Entry {
+	o.t.Helper()
+	entries, err := o.Client.List(o.t.Context(), prefix)
+	if err != nil {
+		o.t.Fatal(err)
+	}
+	return entries
+}
+
+func (o *office) indexes() map[string]uint64 {
+	out := map[string]uint64{}
+	for _, e := range o.list(o.Keys.Folders()) {
+		out[strings.TrimPrefix(e.Key, o.Keys.Folders())] = e.Index
+	}
+	return out
+}
+
+func (o *office) put(ops ...consul.Op) {
+	o.t.Helper()
+	if _, err := o.Client.Txn(o.t.Context(), ops...); err != nil {
+		o.t.Fatal(err)
+	}
+}
+
+// sameVerdict wants a group's folder to be judged as the records are.
+func (o *office) sameVerdict(group string) fleet.Assessment {
+	o.t.Helper()
+	f, err := records.LoadFolder(o.t.Context(), o.Client, assesstest.Fleet, group, o.w.Now)
+	if err != nil {
+		o.t.Fatal(err)
+	}
+	f.World.Services = nil
+	got := assess.Fleet(f.World)
+	if diff := cmp.Diff([]fleet.Assessment{assess.Group(o.w, group)}, got, cmpopts.IgnoreFields(fleet.Check{}, "AgeS")); diff != "" {
+		o.t.Fatal(diff)
+	}
+	return got[0]
+}
+
+func (o *office) report(node string, edit func(*fleet.ReportRecord)) {
+	assesstest.Edit(o.w, node, edit)
+}
+
+// TestOnlyWhatChangesIsFiled: a folder is written where its group has something new to say, and is then
+// judged as the fleet's records are.
+func TestOnlyWhatChangesIsFiled(t *testing.T) {
+	t.Parallel()
+	one := []string{"main1/records"}
+	later := func(o *office, by time.Duration, but string) {
+		o.w.Now = o.w.Now.Add(by)
+		for node := range o.w.Reports {
+			if node != but {
+				o.report(node, func(r *fleet.ReportRecord) { r.Report.At, r.Index = r.Report.At.Add(by), r.Index+100 })
+			}
+		}
+	}
+	for name, c := range map[string]struct {
+		change  func(o *office)
+		written []string
+		well    bool
+	}{
+		"nothing":                  {func(*office) {}, nil, true},
+		"an hour of signs of life": {func(o *office) { later(o, time.Hour, "") }, nil, true},
+		"they end on one node":     {func(o *office) { later(o, time.Hour, "m1n2") }, one, false},
+		"a plan for others":        {func(o *office) { o.w.Control = &fleet.Control{Format: 1, FleetID: assesstest.FleetID, Committed: 99} }, nil, true},
+		"Consul has an older plan": {func(o *office) { o.w.Control = &fleet.Control{Format: 1, FleetID: assesstest.FleetID, Committed: 1} }, []string{"main1/records", "main2/records"}, false},
+		"an agent is gone":         {func(o *office) { o.report("m1n1", func(r *fleet.ReportRecord) { r.Alive = false }) }, one, false},
+		"a clock is ahead": {func(o *office) {
+			o.report("m1n1", func(r *fleet.ReportRecord) { r.Report.At = o.w.Now.Add(time.Hour) })
+		}, one, false},
+		"Consul's checks miss an agent": {func(o *office) {
+			o.w.Silent = map[string]fleet.Silence{fleet.Placed("m1n1", o.w.Reports["m1n1"].Report.Instances[0].ID): {Why: "is lost to Consul", Index: 1 << 20}}
+		}, one, false},
+		"an event": {func(o *office) {
+			o.told = []consul.Entry{{Key: o.Keys.Event("1"), Value: []byte(`{"group":"main1"}`)}, {Key: o.Keys.Event("2"), Value: []byte("no event")}}
+		}, []string{"main1/events"}, true},
+		"somebody removes it": {func(o *office) { o.put(consul.Delete(o.Keys.Excerpt("main1"))) }, one, true},
+		"somebody leaves other keys": {func(o *office) {
+			o.put(consul.Set(o.Keys.Folder("main1")+"x", nil), consul.Set(o.Keys.Excerpt("x"), nil))
+		}, []string{"main1/x", "x/records"}, true},
+		"the other group is gone": {func(o *office) {
+			spec := o.w.Spec.Of(o.w.Spec.Spec.Groups[0])
+			o.w.Spec, o.w.Groups = &spec, map[string]fleet.Group{"main1": o.w.Groups["main1"]}
+		}, []string{"main2/events", "main2/records"}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			inOffice(t, func(o *office) {
+				for node := range o.w.Reports {
+					o.report(node, func(r *fleet.ReportRecord) { r.Index, r.Said = 5, 5 })
+				}
+				o.work()
+				c.change(o)
+				if diff := cmp.Diff(c.written, o.work(), cmpopts.EquateEmpty()); diff != "" {
+					t.Error(diff)
+				}
+				if a := o.sameVerdict("main1"); assess.Verified(a) != c.well {
+					t.Errorf("the group is %s: %s", a.State, a.Reason)
+				}
+			})
+		})
+	}
+}
+
+// TestAFolderTellsOfNoOtherGroup, also of none on the same machines, and has no password, not even sealed.
+func TestAFolderTellsOfNoOtherGroup(t *testing.T) {
+	t.Parallel()
+	inOffice(t, func(o *office) {
+		o.w.Spec.Passwords = map[string]string{"main1": "sealed", "main2": "sealed"}
+		goal := o.w.Goals["m1n1"]
+		goal.Instances = slices.Concat(goal.Instances, o.w.Goals["m2n1"].Instances)
+		o.w.Goals["m1n1"] = goal
+		o.report("m1n1", func(r *fleet.ReportRecord) {
+			r.Report.Instances, r.Report.Foreign = slices.Concat(r.Report.Instances, o.w.Reports["m2n1"].Report.Instances), []fleet.Foreign{{Unit: "main2.service"}}
+		})
+		o.w.Requests = map[string]fleet.Request{}
+		for _, id := range strings.Fields("1 2 3 4 5 6 7 8") {
+			r := operation.New(id, "ops", o.w.Now, fleet.RequestSettings, []string{"main1", "main2"})
+			if r = operation.Upon(*o.w.Spec, *o.w.Spec, r); id != "1" {
+				r.Phase = fleet.RequestDone
+			}
+			o.w.Requests[id] = r
+		}
+		o.told = []consul.Entry{{Key: o.Keys.Event("1"), Value: []byte(`{"group":"main2,main1","what":"both"}`)}, {Key: o.Keys.Event("2"), Value: []byte(`{"group":"main2"}`)}}
+		o.work()
+		folder := o.list(o.Keys.Folder("main1"))
+		for _, e := range folder {
+			if text := string(e.Value); strings.Contains(text, "main2") || strings.Contains(text, "sealed") {
+				t.Errorf("%s: %s", e.Key, text)
+			}
+		}
+		var e fleet.Excerpt
+		ids := ""
+		if err := json.Unmarshal(folder[1].Value, &e); err != nil {
+			t.Fatal(err)
+		}
+		for _, r := range e.Requests {
+			ids += r.ID
+		}
+		if events := records.Events(o.Keys, "main1", folder); ids != "145678" || len(events) != 1 || events["1"].What != "both" {
+			t.Errorf("the requests %s, the events %v", ids, events)
+		}
+	})
+}
+
+// TestFiledAgainAfterARestore, also where a write of its own comes before the watch can tell.
+func TestFiledAgainAfterARestore(t *testing.T) {
+	t.Parallel()
+	inOffice(t, func(o *office) {
+		o.work()
+		saved := o.stand.Snapshot()
+		o.report("m1n1", func(r *fleet.ReportRecord) { r.Alive = false })
+		o.work()
+		o.stand.Restore(saved)
+		o.report("m2n1", func(r *fleet.ReportRecord) { r.Alive = false })
+		if err := o.try(); !errors.Is(err, consul.ErrConflict) {
+			t.Errorf("the first write: %v", err)
+		}
+		o.work()
+		o.sameVerdict("main1")
+		o.sameVerdict("main2")
+	})
+}
+
+// TestNobodyKeepsAFolder: what a coordinator filed counts no longer than its lease.
+func TestNobodyKeepsAFolder(t *testing.T) {
+	t.Parallel()
+	inOffice(t, func(o *office) {
+		load := func(group string) (unkept *records.UnkeptError, out bool) {
+			_, err := records.LoadFolder(t.Context(), o.Client, assesstest.Fleet, group, o.w.Now)
+			errors.As(err, &unkept)
+			return unkept, errors.Is(err, consul.ErrOut)
+		}
+		o.work()
+		if unkept, out := load("other"); unkept == nil || !unkept.Empty || out {
+			t.Errorf("a group that is not there: %v", unkept)
+		}
+		if err := o.Client.DestroySession(t.Context(), o.Held.Session()); err != nil {
+			t.Fatal(err)
+		}
+		if unkept, out := load("main1"); unkept == nil || !out {
+			t.Errorf("after the lease: %v", unkept)
+		}
+		o.report("m1n1", func(r *fleet.ReportRecord) { r.Alive = false })
+		if err := o.try(); !errors.Is(err, consul.ErrLeaseLost) {
+			t.Errorf("a write after the lease: %v", err)
+		}
+	})
+}
+
+// TestAGroupTooLargeForItsFolder says so there, and holds up no other.
+func TestAGroupTooLargeForItsFolder(t *testing.T) {
+	t.Parallel()
+	inOffice(t, func(o *office) {
+		o.report("m1n1", func(r *fleet.ReportRecord) { r.Report.Problem = strings.Repeat("x", consul.MaxTxnBytes) })
+		o.work()
+		o.sameVerdict("main2")
+		if _, err := records.LoadFolder(t.Context(), o.Client, assesstest.Fleet, "main1", o.w.Now); err == nil || !strings.Contains(err.Error(), "too many nodes") {
+			t.Error(err)
+		}
+	})
+}
+
+// TestWhatIsAskedInAFolder becomes a failover of that group, once, or nothing.
+func TestWhatIsAskedInAFolder(t *testing.T) {
+	t.Parallel()
+	id := ulid.Make().String()
+	for name, c := range map[string]struct {
+		id, ask string
+		made    bool
+	}{
+		"a failover":             {id, `"from":"m1n1","by":"ann","force":["drift"],"within":"2h"`, true},
+		"for another group":      {id, `"from":"m1n1","by":"ann","force":["drift"],"within":"2h","groups":["main2"],"kind":"remove-group"`, true},
+		"of an earlier term":     {id, `"from":"m1n1","term":"other"`, false},
+		"without a node":         {id, `"by":"ann"`, false},
+		"too long":               {id, `"from":"m1n1","by":"` + strings.Repeat("x", largestAsk) + `"`, false},
+		"no record":              {id, `]`, false},
+		"no id":                  {"next", `"from":"m1n1"`, false},
+		"an id in small letters": {strings.ToLower(id), `"from":"m1n1"`, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			inOffice(t, func(o *office) {
+				o.put(consul.Set(o.Keys.Ask("main1", c.id), []byte(`{"format":1,"term":"`+o.Held.Session()+`",`+c.ask+`}`)))
+				o.work()
+				want := map[string]fleet.Request{}
+				if c.made {
+					want[id] = fleet.Request{Format: fleet.Format, ID: id, Kind: fleet.RequestFailover, By: "ann", At: o.w.Now, Node: "m1n1", Force: []string{"drift"},
+						Within: longestWithin, Groups: []string{"main1"}, Phase: fleet.RequestMade}
+				}
+				if diff := cmp.Diff(want, records.WorldOf(assesstest.Fleet, o.list(o.Keys.Prefix()), o.w.Now).Requests); diff != "" {
+					t.Error(diff)
+				}
+				if left := o.list(o.Keys.Ask("main1", "")); len(left) > 0 {
+					t.Errorf("%s is left", left[0].Key)
+				}
+			})
+		})
+	}
+}
+
+// TestOneAskAtATime: the next one waits in the folder, where who asked can take it back until the last moment.
+func TestOneAskAtATime(t *testing.T) {
+	t.Parallel()
+	inOffice(t, func(o *office) {
+		ask := func(id string) consul.Op {
+			return consul.Set(o.Keys.Ask("main1", id), []byte(`{"format":1,"from":"m1n1","term":"`+o.Held.Session()+`"}`))
+		}
+		work := func(requests, waiting int) {
+			t.Helper()
+			o.work()
+			o.w.Requests = records.WorldOf(assesstest.Fleet, o.list(o.Keys.Prefix()), o.w.Now).Requests
+			if left := o.list(o.Keys.Ask("main1", "")); len(o.w.Requests) != requests || len(left) != waiting {
+				t.Fatalf("%d requests and %d asks, want %d and %d", len(o.w.Requests), len(left), requests, waiting)
+			}
+		}
+		first, second := ulid.Make().String(), ulid.Make().String()
+		o.put(ask(first), ask(second))
+		work(1, 1)
+		work(1, 1)
+		o.w.Requests = nil // it is done
+		o.cut = func(_ context.Context, l effect.Label, at effect.Point) error {
+			if l == LabelTake && at == effect.Before {
+				o.put(consul.Delete(o.Keys.Ask("main1", second)))
+			}
+			return nil
+		}
+		work(1, 0)
+		o.w.Requests, o.cut = nil, nil
+		o.put(ask(first)) // once more, which must not write over its request
+		work(1, 0)
+	})
+}
+
+// TestClerkIsCut: cut before or after any of its writes, it goes on to the same end.
+func TestClerkIsCut(t *testing.T) {
+	t.Parallel()
+	for nth, cut := 1, true; cut; nth++ {
+		inOffice(t, func(o *office) {
+			points := 0
+			o.cut = func(context.Context, effect.Label, effect.Point) error {
+				if points++; points == nth {
+					return errors.New("cut")
+				}
+				return nil
+			}
+			o.put(consul.Set(o.Keys.Excerpt("gone"), nil),
+				consul.Set(o.Keys.Ask("main1", ulid.Make().String()), []byte(`{"format":1,"from":"m1n1","term":"`+o.Held.Session()+`"}`)))
+			if cut = o.try() != nil; !cut && nth != 9 {
+				t.Errorf("there are %d points to cut it at, want 8", nth-1)
+			}
+			o.cut = nil
+			o.work()
+			o.sameVerdict("main1")
+			if keys, requests := len(o.indexes()), len(o.list(o.Keys.Requests())); keys != 5 || requests != 1 {
+				t.Errorf("cut at %d: %d keys in the folders, %d requests", nth, keys, requests)
+			}
+		})
+	}
+}

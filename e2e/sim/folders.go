@@ -1,0 +1,29 @@
+package sim
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// misfiled says where a group's folder tells something else than the fleet's records; empty where each
+// is kept by the coordinator that leads, and gives the same verdict.
+func (w *World) misfiled() string {
+	now, _ := w.records()
+	for _, group := range now.Parts().Groups() {
+		var e fleet.Excerpt
+		if holder := w.consul.sessionOf(keys.Excerpt(group)); holder == "" || holder != w.consul.sessionOf(keys.Lease()) || !read(w, keys.Excerpt(group), &e) {
+			return "nobody keeps the folder of group " + group
+		}
+		diff := cmp.Diff(assess.Group(now, group), assess.Group(e.World(time.Now()), group), cmpopts.IgnoreFields(fleet.Check{}, "AgeS"))
+		if diff != "" {
+			return fmt.Sprintf("the folder of group %s gives another verdict than the records:\n%s", group, diff)
+		}
+	}
+	return ""
+}

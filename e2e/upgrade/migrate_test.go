@@ -1,0 +1,72 @@
+//go:build long
+
+package upgrade
+
+import (
+	"maps"
+	"strings"
+	"time"
+)
+
+// migrate has the spec that the release wrote kept by group, while agents of the release run and clients
+// write. Until then, and after it is undone, the release can take over.
+func (f *old) migrate() {
+	f.t.Helper()
+	migrate := func(more ...string) outcome {
+		return f.run(f.present, append([]string{"fleet", "migrate", "shop", "--yes"}, more...)...)
+	}
+	if o := migrate(); o.code != 1 || !strings.Contains(o.stderr, "upgrade all coordinators") {
+		f.t.Fatalf("while the release leads: exit code %d\n%s%s", o.code, o.stdout, o.stderr)
+	}
+	f.leads(f.present)
+	f.look("a present coordinator leads, and nothing is confirmed")
+	f.leads(f.released)
+	f.failover(f.released)
+
+	f.leads(f.present)
+	was := f.run(f.present, "spec", "show").good(f.t).stdout
+	eventually(f.t, standsFor, "the spec is kept by group", func() string {
+		if o := migrate(); o.code != 0 {
+			return o.stderr
+		}
+		return ""
+	})
+	if now := f.run(f.present, "spec", "show").good(f.t).stdout; now != was {
+		f.t.Errorf("the spec is\n%s\nand was\n%s", now, was)
+	}
+	f.refusedByTheRelease()
+	f.leads(f.present)
+	f.write("fleet.toml", spec+later)
+	f.run(f.present, "apply", "fleet.toml", "--wait", "--timeout", "1m").good(f.t) // two of its agents are the release's
+	f.run(f.present, "failover", "sessions", "--yes").good(f.t)
+
+	migrate("--back").good(f.t)
+	f.leads(f.released)
+	f.services = f.registered()
+	f.look("the spec is one record again, and the release leads")
+	if o := f.run(f.released, "apply", "fleet.toml").good(f.t); !strings.Contains(o.stdout, "nothing to change") {
+		f.t.Errorf("the spec that came back is another one to the release:\n%s%s", o.stdout, o.stderr)
+	}
+}
+
+// refusedByTheRelease: its commands say why they cannot go on, and its coordinator changes no goal.
+func (f *old) refusedByTheRelease() {
+	f.t.Helper()
+	for _, verb := range [][]string{{"apply", "fleet.toml"}, {"verify"}} {
+		if o := f.run(f.released, verb...); o.code == 0 || !strings.Contains(o.stdout+o.stderr, "upgrade redfleet here") {
+			f.t.Errorf("%v of the release: exit code %d\n%s%s", verb, o.code, o.stdout, o.stderr)
+		}
+	}
+	before, servers := f.world(), f.servers()
+	f.leads(f.released)
+	eventually(f.t, standsFor, "the release leads", func() string {
+		if leader := f.world().Leader; leader == nil || *leader == "" {
+			return "nobody does"
+		}
+		return ""
+	})
+	time.Sleep(2 * time.Second) // it plans at once
+	if now := f.world(); *now.Control != *before.Control || len(now.Groups) != len(before.Groups) || !maps.Equal(f.servers(), servers) {
+		f.t.Errorf("the release has changed something: control is %+v and was %+v", now.Control, before.Control)
+	}
+}
