@@ -23,7 +23,14 @@ func (j *judge) tookName(of string) {
 	lives := slices.ContainsFunc(j.w.nodes, func(n *node) bool { return n.name == of && !j.w.isOff(n.host) })
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.nameTaken = j.nameTaken || lives
+	j.nameTaken, j.stoodFor = j.nameTaken || lives, append(j.stoodFor, of)
+}
+
+// stoodIn: a second machine was a member in the place of this node.
+func (j *judge) stoodIn(of string) bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return slices.Contains(j.stoodFor, of)
 }
 
 func (j *judge) twoAsOne() bool {

@@ -55,6 +55,7 @@ type judge struct {
 	seats      seats
 	duplicates map[string]bool
 	nameTaken  bool
+	stoodFor   []string
 }
 
 func newJudge(ctx context.Context, w *World) *judge {

@@ -109,7 +109,7 @@ func (w *World) mindRestored() {
 			continue
 		}
 		switch n, says := w.nodeOf(e, nil), w.verdict(); {
-		case n == w.late.Load() && heldOverRestored(says, n.name):
+		case (n == w.late.Load() || w.judge.stoodIn(n.name)) && heldOverRestored(says, n.name):
 			w.takeRestored(n)
 		case heldWithoutRestored(says, n.name) && !w.clients.holdRestored():
 			w.restoreAgain(n)
@@ -117,12 +117,13 @@ func (w *World) mindRestored() {
 	}
 }
 
-// takeRestored: the snapshot came when its group was decided already. Its node may have
-// looked at its disk before, and another server was made the master. He takes the file away,
-// and so keeps it. Where it was there before, it is the group's data, and this is no excuse.
+// takeRestored: the snapshot came when its group was decided already, and its node may have
+// looked at its disk before; or a second machine had its name, and looked at another disk. So
+// another server was made the master. He takes the file away, and so keeps it. Where the
+// election could see it, it is the group's data, and this is no excuse.
 func (w *World) takeRestored(n *node) {
 	w.minded = true
-	w.trace(operatorName, "takes the snapshot away that was copied to %s after its group was decided", n.name)
+	w.trace(operatorName, "takes the snapshot away on %s, which the election could not see", n.name)
 	if err := os.Remove(filepath.Join(n.folder("redis-main-6379"), "dump.rdb")); err != nil {
 		w.fail("data-wins", "a held server's snapshot is gone: %v", err)
 	}
