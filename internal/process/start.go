@@ -188,6 +188,7 @@ func (s *Supervisor) spawn(u fleet.Unit, lock *os.File) (int, error) {
 		env = append(env, "NOTIFY_SOCKET="+s.noticesAt(u.Name))
 	}
 	argv := append([]string{"sh", "-c", withUmask, "sh"}, u.Argv...)
+	defer usualTimers()()
 	p, err := os.StartProcess("/bin/sh", argv, &os.ProcAttr{
 		Dir:   u.Dir,
 		Env:   env,
