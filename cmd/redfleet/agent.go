@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/redfleet/redfleet/agent"
+	"github.com/redfleet/redfleet/internal/lean"
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
@@ -24,6 +25,9 @@ starts and watches the instances, and reports. Instances outlive it.`,
 			log, err := newLog(cmd.ErrOrStderr(), cfg.LogLevel, cfg.LogFormat, "agent", cfg.Node)
 			if err != nil {
 				return err
+			}
+			if err := lean.Apply(); err != nil {
+				log.WithError(err).Debug("the agent uses some more processor time than it could")
 			}
 			return agent.Run(cmd.Context(), agent.Options{Config: cfg, ConfigFile: config, Log: log})
 		},

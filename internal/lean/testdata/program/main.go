@@ -1,0 +1,29 @@
+// Command program prints what lean.Apply has set; the timer slack is that of a thread from before.
+package main
+
+import (
+	"fmt"
+	"log"
+	"runtime"
+	"runtime/debug"
+	"syscall"
+
+	"github.com/redfleet/redfleet/internal/lean"
+)
+
+func main() {
+	turn, slack := make(chan struct{}), make(chan uintptr)
+	go func() {
+		runtime.LockOSThread()
+		turn <- struct{}{}
+		<-turn
+		ns, _, _ := syscall.Syscall(syscall.SYS_PRCTL, syscall.PR_GET_TIMERSLACK, 0, 0)
+		slack <- ns
+	}()
+	<-turn
+	if err := lean.Apply(); err != nil {
+		log.Fatal(err)
+	}
+	turn <- struct{}{}
+	fmt.Printf("procs=%d gc=%d slack=%d", runtime.GOMAXPROCS(0), debug.SetGCPercent(100), <-slack)
+}
