@@ -10,10 +10,10 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"golang.org/x/sys/unix"
 )
@@ -30,39 +30,58 @@ var ErrLink = errors.New("is a symbolic link, which is not followed here: mount 
 // Open opens a file for reading. A symbolic link, a pipe and a device are refused
 // with ErrNotRegular; a file that is missing is fs.ErrNotExist.
 func Open(path string) (*os.File, error) {
-	// O_NONBLOCK: opening a pipe that nobody writes to would wait for ever.
-	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
-	if errors.Is(err, unix.ELOOP) {
-		return nil, &fs.PathError{Op: "read", Path: path, Err: ErrNotRegular}
-	}
+	fd, _, err := open(path)
 	if err != nil {
-		return nil, &fs.PathError{Op: "open", Path: path, Err: err}
-	}
-	f := os.NewFile(uintptr(fd), path)
-	info, err := f.Stat()
-	if err == nil && !info.Mode().IsRegular() {
-		err = &fs.PathError{Op: "read", Path: path, Err: ErrNotRegular}
-	}
-	if err != nil {
-		_ = f.Close()
 		return nil, err
 	}
-	return f, nil
+	return os.NewFile(uintptr(fd), path), nil
+}
+
+// open gives the descriptor of a regular file, and its size.
+func open(path string) (fd int, size int64, err error) {
+	// O_NONBLOCK: opening a pipe that nobody writes to would wait for ever.
+	fd, err = unix.Open(path, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	if errors.Is(err, unix.ELOOP) {
+		return -1, 0, &fs.PathError{Op: "read", Path: path, Err: ErrNotRegular}
+	}
+	if err != nil {
+		return -1, 0, &fs.PathError{Op: "open", Path: path, Err: err}
+	}
+	var st unix.Stat_t
+	if err = unix.Fstat(fd, &st); err == nil && st.Mode&unix.S_IFMT != unix.S_IFREG {
+		err = ErrNotRegular
+	}
+	if err != nil {
+		_ = unix.Close(fd)
+		return -1, 0, &fs.PathError{Op: "read", Path: path, Err: err}
+	}
+	return fd, st.Size, nil
 }
 
 // Read gives a file's content, of what Open opens and no more than a
-// configuration file can have.
+// configuration file can have. An agent calls it at each look, so it does without
+// an os.File, which costs more than the reading of a small file.
 func Read(path string) ([]byte, error) {
-	f, err := Open(path)
+	fd, size, err := open(path)
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, maxSize+1))
-	if err == nil && len(b) > maxSize {
-		return nil, fmt.Errorf("%s has more than %d bytes, which no configuration file has", path, maxSize)
+	defer func() { _ = unix.Close(fd) }()
+	b := make([]byte, 0, min(size, maxSize)+1)
+	for len(b) <= maxSize {
+		b = slices.Grow(b, 1) // the file may be longer by now
+		n, err := unix.Read(fd, b[len(b):cap(b)])
+		switch {
+		case errors.Is(err, unix.EINTR):
+		case err != nil:
+			return nil, &fs.PathError{Op: "read", Path: path, Err: err}
+		case n == 0:
+			return b, nil
+		default:
+			b = b[:len(b)+n]
+		}
 	}
-	return b, err
+	return nil, fmt.Errorf("%s has more than %d bytes, which no configuration file has", path, maxSize)
 }
 
 // Write replaces a file as a whole, with the folder's owner and group as its

@@ -1,0 +1,31 @@
+package safefile
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+// TestReadGivesAll, up to the limit, and whatever size the file is said to have.
+func TestReadGivesAll(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "file")
+	for _, size := range []int{0, 1, 4096, maxSize, maxSize + 1} {
+		want := bytes.Repeat([]byte{'x'}, size)
+		if err := os.WriteFile(path, want, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		got, err := Read(path)
+		if refused := size > maxSize; refused != (err != nil) || !refused && !bytes.Equal(got, want) {
+			t.Errorf("of %d bytes: %d, %v", size, len(got), err)
+		}
+	}
+	const sizeless = "/proc/self/cmdline"
+	want, err := os.ReadFile(sizeless)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := Read(sizeless); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("of a file that is longer than its size: %q, %v", got, err)
+	}
+}
