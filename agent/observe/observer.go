@@ -45,6 +45,7 @@ type watched struct {
 	sentinel *redis.SentinelClient
 	password secret.Password
 	addr     fleet.Addr
+	memory   state.Reread[converge.Memory]
 
 	downSince  time.Time
 	invocation string
@@ -137,7 +138,7 @@ func (o *Observer) Look(ctx context.Context, g fleet.InstanceGoal, password secr
 		w.close()
 		w.password, w.addr = password, g.Addr
 	}
-	s := o.files(g)
+	s := o.files(g, w)
 	unit, err := o.unit(ctx, g, &s)
 	if err != nil {
 		s.Facts.Problem = err.Error()
@@ -182,12 +183,12 @@ func (w *watched) lingers(unit fleet.UnitStatus, now time.Time) bool {
 }
 
 // files reads what the disk says; cheap enough for every look.
-func (o *Observer) files(g fleet.InstanceGoal) Seen {
+func (o *Observer) files(g fleet.InstanceGoal, w *watched) Seen {
 	var s Seen
 	identity, err := apply.Identity(o.DataDir, g.ID)
 	s.Facts.Identity = identity
 	if err == nil {
-		_, err = o.Store.Instance(g.ID, &s.Facts.Memory)
+		s.Facts.Memory, err = w.memory.Instance(o.Store, g.ID)
 	}
 	if err == nil {
 		s.Facts.Boot, err = o.Store.Boot()

@@ -1,0 +1,71 @@
+package state
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+)
+
+// TestRereadHidesNothing: each change shows at once, also one that leaves the file's inode, size
+// and time as they were.
+func TestRereadHidesNothing(t *testing.T) {
+	s, err := Open(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	type memory struct{ A, B int }
+	path, at := filepath.Join(s.dir, instanceFile(id)), time.Now().Add(-time.Hour)
+	var r Reread[memory]
+	for _, c := range []struct {
+		content string
+		gone    bool
+		want    memory
+		damaged bool
+	}{
+		{damaged: true},
+		{content: `{"A":1}`, want: memory{A: 1}},
+		{content: `{"A":2}`, want: memory{A: 2}},
+		{content: `{"B":2}`, want: memory{B: 2}},
+		{content: `{"B":2]`, damaged: true},
+		{content: `{"B":2}`, want: memory{B: 2}},
+		{gone: true},
+	} {
+		err := errors.Join(os.WriteFile(path, []byte(c.content), 0o600), os.Chtimes(path, at, at))
+		if c.gone {
+			err = os.Remove(path)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		for range 2 {
+			if got, err := r.Instance(s, id); got != c.want || (err != nil) != c.damaged {
+				t.Errorf("%+v gives %+v, %v", c, got, err)
+			}
+		}
+	}
+}
+
+// decoding is a value that differs each time that it is decoded.
+type decoding struct{ made *int }
+
+func (d *decoding) UnmarshalJSON([]byte) error {
+	d.made = new(int)
+	return nil
+}
+
+func TestRereadDecodesTheSameBytesOnce(t *testing.T) {
+	s, err := Open(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := s.write(instanceFile(id), 1); err != nil {
+		t.Fatal(err)
+	}
+	var r Reread[decoding]
+	first, _ := r.Instance(s, id)
+	if second, err := r.Instance(s, id); err != nil || first.made == nil || second != first {
+		t.Errorf("%v, then %v, %v", first, second, err)
+	}
+}
