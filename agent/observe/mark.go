@@ -40,7 +40,12 @@ func (o *Observer) dataBytes(id fleet.InstanceID) int64 {
 
 func (o *Observer) aofFiles(id fleet.InstanceID) []string {
 	dir, names := apply.Dir(o.DataDir, id), rdb.DefaultNames()
-	paths, _ := filepath.Glob(filepath.Join(dir, names.AOFDir, "*"))
+	folder := filepath.Join(dir, names.AOFDir)
+	entries, _ := os.ReadDir(folder) // Redis 6.2 has none
+	var paths []string
+	for _, e := range entries {
+		paths = append(paths, filepath.Join(folder, e.Name()))
+	}
 	return append(paths, filepath.Join(dir, names.AOF))
 }
 
@@ -87,20 +92,25 @@ func newestOf(paths []string) (newest time.Time, size int64) {
 	return newest, size
 }
 
-// emptyMark is the mark of a server that has just said that it has no key; before is the one from
-// before it was asked. Without that one it is asked once more. Empty where something was written
-// meanwhile.
-func (o *Observer) emptyMark(ctx context.Context, g fleet.InstanceGoal, w *watched, before string) string {
-	if before == "" {
-		before = o.aofMark(g.ID)
-		if info, err := w.server.Observe(ctx); err != nil || info.Keys > info.Libraries {
-			return ""
-		}
+// emptyAOF: by a server's word its append-only files hold no key. With AOF off, as after a full
+// sync that failed, the files are not what the server holds, and their mark says nothing.
+func emptyAOF(info *redis.Info) bool {
+	return info.Keys == info.Libraries && info.AOF && !info.Loading
+}
+
+// emptyMark is the mark of a server that has just said that it has no key. It counts where it was
+// the same before the server was asked, as at an earlier look; else the server is asked once more.
+// Empty where something was written meanwhile.
+func (o *Observer) emptyMark(ctx context.Context, g fleet.InstanceGoal, w *watched) string {
+	before := w.lastMark
+	if w.lastMark = o.aofMark(g.ID); w.lastMark == before {
+		return before
 	}
-	if before != o.aofMark(g.ID) {
+	info, err := w.server.Observe(ctx)
+	if err != nil || !emptyAOF(&info) || w.lastMark != o.aofMark(g.ID) {
 		return ""
 	}
-	return before
+	return w.lastMark
 }
 
 // emptied says what the files are of a server that was last seen without a key.

@@ -68,7 +68,7 @@ type watched struct {
 	keys         int64 // at the last look
 	keysAt       time.Time
 	lacksKeys    bool
-	noKeys       bool
+	lastMark     string // of its append-only files, as it was read last
 	past         past
 	feed         feed
 	joined       joined

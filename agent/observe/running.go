@@ -17,10 +17,6 @@ func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, w *watched,
 	if w.server == nil {
 		w.server = o.redis().Server(g.Addr, w.password.Reveal())
 	}
-	mark := ""
-	if w.noKeys {
-		mark = o.aofMark(g.ID)
-	}
 	info, err := w.server.Observe(ctx)
 	if err != nil {
 		s.Answer = err.Error()
@@ -32,10 +28,8 @@ func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, w *watched,
 	w.past.lag(o.Now(), &info)
 	info.Refuses = w.past.refuses(o.Now(), &info)
 	s.Info, s.Full = &info, w.past.look(o.Now(), &info)
-	// With AOF off, as after a full sync that failed, the files are not what the
-	// server holds, and their mark says nothing.
-	if w.noKeys = info.Keys == info.Libraries && info.AOF && !info.Loading; w.noKeys {
-		s.EmptyMark = o.emptyMark(ctx, g, w, mark)
+	if emptyAOF(&info) {
+		s.EmptyMark = o.emptyMark(ctx, g, w)
 	}
 	if w.follows != info.Master { // its redis.conf is to say so, whoever gave it the role
 		w.follows, w.rewriteAt = info.Master, time.Time{}

@@ -1,0 +1,48 @@
+package observe
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redistest"
+)
+
+// TestEmptyMark: a server has said that it has no key. Files that were written since the last
+// look, perhaps after that answer, are never marked as empty on its word.
+func TestEmptyMark(t *testing.T) {
+	t.Parallel()
+	o := New(t.TempDir(), nil, nil, time.Now)
+	g := fleet.InstanceGoal{ID: "redis-main-6379", Addr: fleet.Addr{Host: "127.0.0.1", Port: redistest.FreePort(t, "127.0.0.1")}}
+	dir := apply.Dir(o.DataDir, g.ID)
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	conf := redistest.Write(t, dir, "redis.conf", fmt.Appendf(nil, "bind 127.0.0.1\nport %d\ndir %s\nappendonly yes\nappendfsync always\n", g.Addr.Port, dir))
+	s := redistest.Start(t, conf, g.Addr.String(), "")
+	w := &watched{server: o.redis().Server(g.Addr, "")}
+	defer w.close()
+	first := o.emptyMark(t.Context(), g, w)
+	if first == "" {
+		t.Fatal("the files of a new server have no mark")
+	}
+	s.Do("CONFIG", "RESETSTAT")
+	if got := o.emptyMark(t.Context(), g, w); got != first {
+		t.Errorf("nothing was written: %q, before %q", got, first)
+	}
+	if calls := fmt.Sprint(s.Do("INFO", "commandstats")); strings.Contains(calls, "cmdstat_acl") {
+		t.Errorf("nothing was written, and it was asked again:\n%s", calls)
+	}
+	s.Do("SET", "precious", "x")
+	if got := o.emptyMark(t.Context(), g, w); got != "" {
+		t.Errorf("files with a key count as empty: %q", got)
+	}
+	s.Do("DEL", "precious")
+	if got := o.emptyMark(t.Context(), g, w); got == "" || got == first {
+		t.Errorf("the key is gone: %q, at first %q", got, first)
+	}
+}
