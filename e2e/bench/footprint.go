@@ -65,13 +65,18 @@ func benchFootprint(ctx context.Context, m *machine, window time.Duration) (err 
 }
 
 func printFootprint(m *machine, agents map[int]int, before, after map[int]processUsage, requests map[int]int, took time.Duration) error {
-	var rss int64
+	var rss, own int64
 	var cpu time.Duration
 	count := 0
 	for node, pid := range agents {
 		used := after[pid].cpu - before[pid].cpu
 		rss = max(rss, before[pid].rss, after[pid].rss)
 		cpu = max(cpu, used)
+		anon, err := anonymous(pid)
+		if err != nil {
+			return err
+		}
+		own = max(own, anon)
 		count += requests[pid]
 		if requests[pid] == 0 {
 			return fmt.Errorf("no request of the agent of node %d was counted: it renews its session, so the count is wrong", node)
@@ -84,8 +89,22 @@ func printFootprint(m *machine, agents map[int]int, before, after map[int]proces
 	if err != nil {
 		return err
 	}
-	fmt.Printf("footprint agent_rss_mb=%.1f idle_cpu_pct=%.3f consul_rps_per_agent=%.4f binary_mb=%.1f\n",
+	fmt.Printf("footprint agent_rss_mb=%.1f idle_cpu_pct=%.3f consul_rps_per_agent=%.4f binary_mb=%.1f agent_anon_mb=%.1f\n",
 		mb(rss), 100*cpu.Seconds()/took.Seconds(),
-		float64(count)/took.Seconds()/float64(len(agents)), mb(info.Size()))
+		float64(count)/took.Seconds()/float64(len(agents)), mb(info.Size()), mb(own))
 	return nil
+}
+
+// anonymous is the part of a process's resident memory that is its own (proc_pid_statm(5)). The
+// rest are pages of the program's file, which the kernel shares and can take back.
+func anonymous(pid int) (int64, error) {
+	statm, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
+	if err != nil {
+		return 0, err
+	}
+	var size, resident, shared int64
+	if _, err := fmt.Sscan(string(statm), &size, &resident, &shared); err != nil {
+		return 0, fmt.Errorf("memory of %d: %w", pid, err)
+	}
+	return (resident - shared) * int64(os.Getpagesize()), nil
 }
