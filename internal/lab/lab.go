@@ -23,6 +23,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/process"
 	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
 // ErrNoLab: the folder holds no lab.
@@ -107,7 +108,7 @@ func openOrCreate(o Options, asked Plan) (*Lab, error) {
 	if err := l.Plan.validate(); err != nil {
 		return nil, err
 	}
-	if err := emptyFolder(o.Dir); err != nil {
+	if err := errors.Join(redisconf.CheckFolder(o.Dir), emptyFolder(o.Dir)); err != nil {
 		return nil, err
 	}
 	return l, nil

@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
 // The defaults of an agent's file.
@@ -128,6 +129,9 @@ func (c AgentConfig) problems() checks {
 	k.absolute("key_file", c.KeyFile)
 	if k.absolute("data_dir", c.DataDir) { // else the two by default are no better
 		k.absolute("state_dir", c.StateDir)
+	}
+	if err := redisconf.CheckFolder(c.DataDir); err != nil {
+		k.addf("data_dir", "%v", err)
 	}
 	k.folder("templates_dir", c.TemplatesDir)
 	k.program("redis_server", c.RedisServer)
