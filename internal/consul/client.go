@@ -206,6 +206,13 @@ func query(ctx context.Context) *api.QueryOptions {
 	return (&api.QueryOptions{}).WithContext(ctx)
 }
 
+// current is a query that the leader answers only once it has all that was written. Without that a Consul
+// that was started a moment ago answers from the part of its log that it has read again so far: with keys
+// that are old, or missing (hazard K5).
+func current(ctx context.Context) *api.QueryOptions {
+	return (&api.QueryOptions{RequireConsistent: true}).WithContext(ctx)
+}
+
 func write(ctx context.Context) *api.WriteOptions {
 	return (&api.WriteOptions{}).WithContext(ctx)
 }

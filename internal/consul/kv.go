@@ -39,7 +39,7 @@ func entryOf(p *api.KVPair) Entry {
 // Get reads one key; found is false when there is none.
 func (c *Client) Get(ctx context.Context, key string) (e Entry, found bool, err error) {
 	err = c.call(ctx, "reading "+key, func(ctx context.Context) error {
-		pair, meta, err := c.api.KV().Get(key, query(ctx))
+		pair, meta, err := c.api.KV().Get(key, current(ctx))
 		if pair != nil {
 			e, found = entryOf(pair), true
 			return err
@@ -58,7 +58,7 @@ func (c *Client) Get(ctx context.Context, key string) (e Entry, found bool, err 
 func (c *Client) List(ctx context.Context, prefix string, need ...string) ([]Entry, error) {
 	var out []Entry
 	err := c.call(ctx, "listing "+prefix, func(ctx context.Context) error {
-		pairs, meta, err := c.api.KV().List(prefix, query(ctx))
+		pairs, meta, err := c.api.KV().List(prefix, current(ctx))
 		if err != nil {
 			return err
 		}
@@ -79,7 +79,7 @@ func (c *Client) List(ctx context.Context, prefix string, need ...string) ([]Ent
 func (c *Client) Keys(ctx context.Context, prefix string) ([]string, error) {
 	var out []string
 	err := c.call(ctx, "listing the names under "+prefix, func(ctx context.Context) error {
-		keys, meta, err := c.api.KV().Keys(prefix, "", query(ctx))
+		keys, meta, err := c.api.KV().Keys(prefix, "", current(ctx))
 		if err != nil {
 			return err
 		}

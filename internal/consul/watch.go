@@ -72,14 +72,44 @@ func only(entries []Entry) (e Entry, found bool) {
 
 // WatchPrefix is WatchKey for all keys that begin with prefix: each call gets the
 // whole list, in the order of the names. need is as in List.
+//
+// Consul sends the whole list after each write. So a large folder that changes all the time is asked for
+// at a pace, and a single change is heard of at once.
 func (c *Client) WatchPrefix(ctx context.Context, prefix string, fn func([]Entry), need ...string) error {
+	var p pace
 	return c.watch(ctx, "watching all under "+prefix, func(q *api.QueryOptions) ([]Entry, *api.QueryMeta, error) {
 		pairs, meta, err := c.api.KV().List(prefix, q)
 		if err == nil {
 			err = c.unfiltered(q.Context(), prefix, need, len(pairs), meta)
 		}
 		return entriesOf(pairs), meta, err
-	}, fn)
+	}, func(entries []Entry) {
+		fn(entries)
+		if wait := p.after(len(entries), time.Now()); wait > 0 {
+			sleep(ctx, wait)
+		}
+	})
+}
+
+const (
+	// perKey has a watch read 4,000 keys a second at most, over time.
+	perKey = 250 * time.Microsecond
+	// burst is how many answers in a row come without a pause, after a quiet time: a change of one
+	// group takes fewer.
+	burst = 10
+)
+
+// pace is the time up to which the answers so far have used their share.
+type pace struct{ used time.Time }
+
+// after is how long to wait after an answer of so many keys.
+func (p *pace) after(keys int, now time.Time) time.Duration {
+	cost := time.Duration(keys) * perKey
+	if saved := now.Add(-burst * cost); p.used.Before(saved) {
+		p.used = saved
+	}
+	p.used = p.used.Add(cost)
+	return p.used.Sub(now)
 }
 
 // poll is one request of a watch.
@@ -158,8 +188,8 @@ func (c *Client) watch(ctx context.Context, what string, ask poll, tell func([]E
 // fleet's watches do not come back together; it gives that wait too.
 func (c *Client) blockingQuery(ctx context.Context, what string, index uint64, ask poll) ([]Entry, *api.QueryMeta, time.Duration, error) {
 	timeout := c.timeout
-	q := &api.QueryOptions{WaitIndex: index}
-	if index > 0 { // the first answer is the leader's: all later ones are held to it
+	q := &api.QueryOptions{WaitIndex: index, RequireConsistent: index == 0} // the first answer is current: all later ones are held to it
+	if index > 0 {
 		q.AllowStale = c.anyServer
 		q.WaitTime = c.wait - c.jitter(what, c.wait/10+1)
 		// Consul itself adds up to a sixteenth.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"sync"
 	"testing"
@@ -290,7 +292,7 @@ func TestWatchAtAnyServer(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			c := &Client{anyServer: true, jitter: RandomJitter, timeout: time.Second, wait: maxWait, onBack: func() { got = append(got, "back") }}
 			_ = c.watch(ctx, "watching", func(q *api.QueryOptions) ([]Entry, *api.QueryMeta, error) {
-				got = append(got, map[bool]string{false: "leader", true: "any"}[q.AllowStale])
+				got = append(got, map[[2]bool]string{{true, false}: "leader", {false, true}: "any"}[[2]bool{q.RequireConsistent, q.AllowStale}])
 				if len(tt.answers) == 0 {
 					cancel()
 					return nil, nil, ctx.Err()
@@ -303,5 +305,52 @@ func TestWatchAtAnyServer(t *testing.T) {
 				t.Errorf("%s: %s\nwant %s", name, got, tt.want)
 			}
 		})
+	}
+}
+
+// TestPace: a folder of 1,000 keys is read ten times at once, then four times a second, and after a quiet
+// time at once again.
+func TestPace(t *testing.T) {
+	t.Parallel()
+	var p pace
+	now := time.Unix(1000, 0)
+	for round := range 2 {
+		began := now
+		for i := range burst + 8 {
+			wait := max(0, p.after(1000, now))
+			if now = now.Add(wait); (wait > 0) != (i >= burst) {
+				t.Errorf("round %d: it waits %s after answer %d", round, wait, i+1)
+			}
+		}
+		if took := now.Sub(began); took != 2*time.Second {
+			t.Errorf("round %d took %s", round, took)
+		}
+		now = now.Add(time.Hour)
+	}
+}
+
+// TestAConsulThatHasJustStarted has read a part of its log, and says that a key is missing to whoever does
+// not ask for a consistent answer.
+func TestAConsulThatHasJustStarted(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Has("consistent") {
+			http.Error(w, "Not ready to serve consistent reads", http.StatusInternalServerError)
+			return
+		}
+		w.Header().Set("X-Consul-Index", "1")
+		w.WriteHeader(http.StatusNotFound)
+	}))
+	defer server.Close()
+	c, err := New(Options{Address: server.URL})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	_, _, get := c.Get(t.Context(), "k")
+	_, list := c.List(t.Context(), "k")
+	_, keys := c.Keys(t.Context(), "k")
+	if !errors.Is(get, ErrOut) || !errors.Is(list, ErrOut) || !errors.Is(keys, ErrOut) {
+		t.Errorf("Get: %v, List: %v, Keys: %v", get, list, keys)
 	}
 }
