@@ -69,6 +69,8 @@ type Clerk struct {
 	// names are the keys in the folders, and filed what this term wrote there, by key.
 	names []string
 	filed map[string]any
+	// forming is when each group that never served was filed last.
+	forming map[string]time.Time
 	// done are the records by which all is filed.
 	done *Records
 	// mark is the index of the key that has the folders' name, 0 until this term holds it. Each write
@@ -163,7 +165,7 @@ func (c *Clerk) round(ctx context.Context) (err error) {
 	parts := r.World.Parts()
 	groups := slices.DeleteFunc(parts.Groups(), func(name string) bool { return !fleet.ValidName(name) })
 	if r != c.done {
-		if err := c.file(ctx, r.Entries, parts, groups); err != nil {
+		if err := c.file(ctx, *r, parts, groups); err != nil {
 			return err
 		}
 		c.done = r
@@ -173,7 +175,7 @@ func (c *Clerk) round(ctx context.Context) (err error) {
 
 // begin takes the folders over, and believes nothing of what lies there.
 func (c *Clerk) begin(ctx context.Context) error {
-	c.mark, c.filed, c.done = 0, map[string]any{}, nil
+	c.mark, c.filed, c.forming, c.done = 0, map[string]any{}, map[string]time.Time{}, nil
 	return c.Effects.Do(ctx, LabelFile, func(ctx context.Context) error {
 		results, err := c.Held.Txn(ctx, c.hold(c.Keys.Folders(), nil)...)
 		if err == nil {

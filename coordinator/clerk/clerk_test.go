@@ -198,6 +198,28 @@ func TestOnlyWhatChangesIsFiled(t *testing.T) {
 	}
 }
 
+// TestAGroupThatFormsIsFiledSeldom, and at once where it serves, or its record says so no more.
+func TestAGroupThatFormsIsFiledSeldom(t *testing.T) {
+	t.Parallel()
+	inOffice(t, func(o *office) {
+		for i, step := range []struct {
+			phase fleet.Phase
+			after time.Duration
+			filed bool
+		}{
+			{fleet.PhaseStarting, 0, true}, {fleet.PhaseVerifying, formingGap - 1, false}, {fleet.PhaseVerifying, 1, true},
+			{fleet.PhaseStarting, 1, false}, {fleet.PhaseServing, 1, true}, {fleet.PhaseStarting, 1, true},
+		} {
+			rec := o.w.Groups["main1"]
+			rec.Phase, o.w.Now = step.phase, o.w.Now.Add(step.after)
+			o.w.Groups["main1"] = rec
+			if filed := slices.Contains(o.work(), "main1/records"); filed != step.filed {
+				t.Errorf("step %d: filed %t", i, filed)
+			}
+		}
+	})
+}
+
 // TestAFolderTellsOfNoOtherGroup, also of none on the same machines, and has no password, not even sealed.
 func TestAFolderTellsOfNoOtherGroup(t *testing.T) {
 	t.Parallel()

@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -27,15 +28,18 @@ type filing struct {
 }
 
 // file writes what says something else than before.
-func (c *Clerk) file(ctx context.Context, entries []consul.Entry, parts fleet.Parts, groups []string) error {
+func (c *Clerk) file(ctx context.Context, r Records, parts fleet.Parts, groups []string) error {
 	var due []filing
 	add := func(f filing) {
 		if !reflect.DeepEqual(c.filed[f.key], f.says) {
 			due = append(due, f)
 		}
 	}
-	histories := c.events.byGroup(c.Keys, entries)
+	histories := c.events.byGroup(c.Keys, r.Entries)
 	for _, group := range groups {
+		if c.rests(r.World, group) {
+			continue
+		}
 		excerpt, history := parts.Excerpt(c.Keys, group, c.Name), fleet.History{Format: fleet.Format, Events: histories[group]}
 		add(filing{key: c.Keys.History(group), record: history, says: history})
 		add(filing{key: c.Keys.Excerpt(group), record: excerpt, says: excerpt.Unsigned()})
@@ -58,6 +62,24 @@ func (c *Clerk) file(ctx context.Context, entries []consul.Entry, parts fleet.Pa
 		}
 	}
 	return nil
+}
+
+// formingGap is how long the folder of a group that has never served stays as it is. Such a group has
+// something new to say with each report, and many of them form at once.
+const formingGap = 15 * time.Second
+
+// rests tells that a group is not filed now, and else notes that it is.
+func (c *Clerk) rests(w fleet.World, group string) bool {
+	last, filed := c.filed[c.Keys.Excerpt(group)].(fleet.Excerpt)
+	if w.Groups[group].Phase == fleet.PhaseServing || last.Group != nil && last.Group.Phase == fleet.PhaseServing {
+		delete(c.forming, group)
+		return false
+	}
+	if filed && w.Now.Sub(c.forming[group]) < formingGap {
+		return true
+	}
+	c.forming[group] = w.Now
+	return false
 }
 
 func (c *Clerk) steps(f filing) ([]consul.Op, error) {
