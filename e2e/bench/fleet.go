@@ -40,8 +40,9 @@ type fleetResult struct {
 // spent is what the daemons used in some time.
 type spent struct {
 	took time.Duration
-	// consul is the traffic of agents and coordinator together.
+	// consul is the traffic of agents and coordinator together, and read what the coordinator read of it.
 	consul traffic
+	read   int64
 	// coordinator is its processor time, and the most memory it ever had.
 	coordinator processUsage
 }
@@ -53,11 +54,11 @@ func (r fleetResult) String() string {
 	}
 	each := func(n int64) float64 { return float64(n) / float64(r.agents) }
 	return fmt.Sprintf("fleet agents=%d apply_to_last_report_s=%.2f woken=%d consul_requests_per_agent=%.1f consul_kb_per_agent=%.1f "+
-		"coordinator_cpu_s=%.2f coordinator_rss_mb=%.1f idle_rps_per_agent=%.4f idle_kb_per_agent_minute=%.1f idle_read_kb_per_agent_minute=%.2f idle_coordinator_cpu_pct=%.2f "+
+		"coordinator_cpu_s=%.2f coordinator_rss_mb=%.1f idle_rps_per_agent=%.4f idle_kb_per_agent_minute=%.1f idle_coordinator_read_kb_per_agent_minute=%.2f idle_coordinator_cpu_pct=%.2f "+
 		"change_s=%.2f %s",
 		r.agents, r.took.Seconds(), r.woken, each(r.bringup.consul.requests), each(r.bringup.consul.bytes())/1e3,
 		r.bringup.coordinator.cpu.Seconds(), mb(r.bringup.coordinator.peak), each(r.idle.consul.requests)/r.idle.took.Seconds(),
-		each(r.idle.consul.bytes())/1e3/r.idle.took.Minutes(), each(r.idle.consul.read)/1e3/r.idle.took.Minutes(),
+		each(r.idle.consul.bytes())/1e3/r.idle.took.Minutes(), each(r.idle.read)/1e3/r.idle.took.Minutes(),
 		100*r.idle.coordinator.cpu.Seconds()/r.idle.took.Seconds(), r.changed.Seconds(), r.faults)
 }
 
@@ -190,11 +191,11 @@ func (f *modelFleet) spend(do func() error) (spent, error) {
 	if err != nil {
 		return spent{}, err
 	}
-	began, traffic := time.Now(), f.agents.count().plus(f.coordinators.count())
+	began, traffic, read := time.Now(), f.agents.count().plus(f.coordinators.count()), f.coordinators.count().read
 	if err := do(); err != nil {
 		return spent{}, err
 	}
-	s := spent{took: time.Since(began), consul: f.agents.count().plus(f.coordinators.count()).minus(traffic)}
+	s := spent{took: time.Since(began), consul: f.agents.count().plus(f.coordinators.count()).minus(traffic), read: f.coordinators.count().read - read}
 	after, err := usages(agents, consul, coordinator)
 	if err != nil {
 		return s, err

@@ -17,11 +17,11 @@ func TestFleetLine(t *testing.T) {
 	r := fleetResult{agents: 10, took: 1500 * time.Millisecond, changed: 250 * time.Millisecond, woken: 7,
 		bringup: spent{took: 2 * time.Second, consul: traffic{requests: 205, read: 60_000, written: 4000},
 			coordinator: processUsage{cpu: 80 * time.Millisecond, peak: 22_600_000}},
-		idle:   spent{took: 30 * time.Second, consul: traffic{requests: 15, read: 2500, written: 7500}},
+		idle:   spent{took: 30 * time.Second, consul: traffic{requests: 15, read: 2500, written: 7500}, read: 1000},
 		faults: fleetFaults{killed: 1, took: 300 * time.Millisecond, named: 1200 * time.Millisecond, back: 2 * time.Second, worst: 44},
 	}
 	want := "fleet agents=10 apply_to_last_report_s=1.50 woken=7 consul_requests_per_agent=20.5 consul_kb_per_agent=6.4 " +
-		"coordinator_cpu_s=0.08 coordinator_rss_mb=22.6 idle_rps_per_agent=0.0500 idle_kb_per_agent_minute=2.0 idle_read_kb_per_agent_minute=0.50 idle_coordinator_cpu_pct=0.00 change_s=0.25 " +
+		"coordinator_cpu_s=0.08 coordinator_rss_mb=22.6 idle_rps_per_agent=0.0500 idle_kb_per_agent_minute=2.0 idle_coordinator_read_kb_per_agent_minute=0.20 idle_coordinator_cpu_pct=0.00 change_s=0.25 " +
 		"masters_killed=1 killed_to_writes_s=0.30 killed_to_named_s=1.20 consul_back_s=2.00 consul_worst_rps=44 consul_touched=0"
 	if got := r.String(); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
