@@ -1,8 +1,12 @@
 package sim
 
 import (
+	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/redfleet/redfleet/internal/redisconf"
+	"github.com/redfleet/redfleet/internal/safefile"
 )
 
 // unsynced is how old a write can be that a power loss takes: appendfsync everysec
@@ -32,7 +36,7 @@ func (c *clients) syncsNothing(node string, yes bool) {
 // master's disk has, or that of whoever is promoted in its place, as
 // docs/guarantees.md says: what one of the disks lost so may be lost then, also where
 // another one has it. While a server lives it may not, unless that
-// one came back a moment ago and cannot be promoted yet.
+// one came back a moment ago and cannot be promoted yet. A master that crashed does not live.
 func (c *clients) lostPower(n *node) {
 	within := max(unsynced, c.w.unwritten(n))
 	c.mu.Lock()
@@ -49,7 +53,7 @@ func (c *clients) lostPower(n *node) {
 
 // tear forgives what the disks had not synced, where none of these servers lives.
 func (c *clients) tear(in []*node) {
-	if slices.ContainsFunc(in, func(m *node) bool { return !c.w.isOff(m.host) && !c.w.keptBack(m) }) {
+	if slices.ContainsFunc(in, func(m *node) bool { return !c.w.isOff(m.host) && !c.w.keptBack(m) && !c.w.crashedMaster(m) }) {
 		return
 	}
 	c.mu.Lock()
@@ -87,4 +91,18 @@ func (w *World) keptBack(n *node) bool {
 	}
 	server := s.find("redis-main")
 	return server != nil && server.KeptBack()
+}
+
+// crashedMaster: a node's server of group "main" was the master, and does not run. It waits until another
+// one is promoted, and follows that.
+func (w *World) crashedMaster(n *node) bool {
+	if s := w.systemd[n.host]; s == nil || s.find("redis-main") != nil {
+		return false
+	}
+	b, err := safefile.Read(filepath.Join(n.folder("redis-main-6379"), "redis.conf"))
+	if err != nil {
+		return false
+	}
+	f, err := redisconf.Parse(b)
+	return err == nil && len(f.Get("replicaof")) == 0
 }

@@ -1,7 +1,10 @@
 package sim
 
 import (
+	"errors"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -44,6 +47,18 @@ func TestUnsynced(t *testing.T) {
 			off(0)
 			w.clients.left(w.nodes[2], w.nodes[:2])
 		}, all},
+		"two of three, and the third is a master that crashed": {func(w *World, off func(...int)) {
+			w.crashedAs(t, 2, "port 6379\n")
+			off(0, 1)
+		}, []int{3, 8, 20}},
+		"two of three, and the third is a replica that crashed": {func(w *World, off func(...int)) {
+			w.crashedAs(t, 2, "replicaof 10.0.0.1 6379\n")
+			off(0, 1)
+		}, all},
+		"one of three, and another is a master that crashed": {func(w *World, off func(...int)) {
+			w.crashedAs(t, 2, "port 6379\n")
+			off(0)
+		}, all},
 		"one had lost its data before": {func(w *World, off func(...int)) { w.judge.lost(w.nodes[0]); off(0, 1, 2) }, []int{3, 8, 20}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -70,6 +85,15 @@ func TestUnsynced(t *testing.T) {
 				t.Errorf("still looked for: %v, want %v", got, tc.kept)
 			}
 		})
+	}
+}
+
+// crashedAs: a node's server does not run, and this is its redis.conf.
+func (w *World) crashedAs(t *testing.T, node int, conf string) {
+	w.nodes[node].dir = t.TempDir()
+	dir := w.nodes[node].folder("redis-main-6379")
+	if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, "redis.conf"), []byte(conf), 0o600)); err != nil {
+		t.Error(err)
 	}
 }
 
