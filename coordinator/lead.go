@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"maps"
 	"slices"
@@ -115,21 +116,25 @@ func (d *daemon) begin(held *consul.Held) *term {
 // lead plans and writes until ctx ends, which it does before the lease can.
 func (d *daemon) lead(ctx context.Context, held *consul.Held) error {
 	t, silent := d.begin(held), make(chan map[string]fleet.Silence, 1)
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancelCause(ctx)
 	var watches sync.WaitGroup
 	watches.Go(func() {
 		_ = d.client.WatchSilent(ctx, d.fleet, func(now map[string]fleet.Silence) { replace(silent, now) })
 	})
-	watches.Go(func() { t.clerk.Run(ctx) })
+	watches.Go(func() { cancel(t.clerk.Run(ctx)) })
 	t.watchAll(ctx)
 	defer func() {
-		cancel()
+		cancel(nil)
 		watches.Wait()
 		t.unwatch()
 		t.leads.Store(false) // the loop that feeds the watchdog has ended
 		t.mover.running.Wait()
 	}()
-	return t.loop(ctx, silent)
+	err := t.loop(ctx, silent)
+	if cause := context.Cause(ctx); errors.Is(cause, clerk.ErrShutOut) {
+		return fmt.Errorf("%w: it is given up: %w", consul.ErrLeaseLost, cause) // the next term leads without folders
+	}
+	return err
 }
 
 func (t *term) loop(ctx context.Context, silent <-chan map[string]fleet.Silence) error {

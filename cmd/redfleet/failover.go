@@ -10,6 +10,7 @@ import (
 
 	rehearsal "github.com/redfleet/redfleet/coordinator/drill"
 	"github.com/redfleet/redfleet/coordinator/switchover"
+	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/drill"
 )
 
@@ -63,10 +64,17 @@ func (f *drillFlags) failover(cmd *cobra.Command, group string) error {
 	if !f.conn.filed {
 		o.Key, noKey = f.conn.loadKey()
 	}
-	if err = cmp.Or(noKey, err, w.group(group)); err != nil {
-		return err
+	var found rehearsal.Finding
+	if err = cmp.Or(noKey, err); err == nil {
+		found, err = f.fit(cmd, o)
 	}
-	found, err := f.fit(cmd, o)
+	// A token can show the whole fleet, and let one operate this group alone.
+	if w.group(group) == nil && (noKey != nil || errors.Is(err, consul.ErrDenied)) {
+		f.conn.filed = true
+		if w, err := f.conn.loadNow(cmd.Context()); err == nil {
+			return f.byFolder(cmd, o, w)
+		}
+	}
 	if err != nil {
 		return err
 	}

@@ -81,10 +81,16 @@ func (f *drillFlags) ask(cmd *cobra.Command, o rehearsal.Options, term string) (
 	defer cancel()
 	asked, said := time.Now(), ""
 	err = f.conn.watchFolder(ctx, func(w world) error {
-		r = w.world.Requests[id]
+		for _, filed := range w.world.Requests {
+			if filed.Ask == id {
+				r = filed
+			}
+		}
 		switch words := kinds.All().InWords(r); {
 		case r.Phase == fleet.RequestDone:
 			return errEnough
+		case r.ID == "" && w.term != term:
+			return errOtherTerm
 		case r.ID == "" && time.Since(asked) > beginsIn:
 			return errEnough
 		case r.ID != "" && words != said:
@@ -95,6 +101,9 @@ func (f *drillFlags) ask(cmd *cobra.Command, o rehearsal.Options, term string) (
 	})
 	if r.Phase == fleet.RequestDone {
 		return r, nil
+	}
+	if errors.Is(err, errOtherTerm) {
+		return r, fmt.Errorf("%w: %w; run it again", rehearsal.ErrRefused, err)
 	}
 	back, stop := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 	defer stop()
@@ -107,4 +116,7 @@ func (f *drillFlags) ask(cmd *cobra.Command, o rehearsal.Options, term string) (
 	return r, &exitError{exitUnreachable, errors.Join(err, fmt.Errorf("it is not waited for any longer, and may go on: redfleet status %s", o.Group))}
 }
 
-var errEnough = errors.New("there is no more to wait for")
+var (
+	errEnough    = errors.New("there is no more to wait for")
+	errOtherTerm = errors.New("another coordinator leads by now, which drops what was asked of the one before")
+)

@@ -60,6 +60,8 @@ func TestOneRuleOpensOneGroup(t *testing.T) {
 	viewer("verify", "main", "--wait").want(t, exitGood, "", "")
 	operator("failover", "main", "--from", master).want(t, exitGood, "the master is on "+moved.MasterAfter+" already", "")
 
+	with(policy.Viewer("shop").HCL()+fmt.Sprintf(rule, "write"))("failover", "main").want(t, exitPending, "", "The master of main is on "+moved.MasterAfter)
+
 	shipped := with(whole("group", "policy", "main", "--operator").stdout)
 	shipped("credentials", "show", "main", "--key", f.KeyFile()).want(t, exitGood, f.Password(), "")
 	shipped("verify", "main", "--wait").want(t, exitGood, "services", "") // Consul's own checks are a witness

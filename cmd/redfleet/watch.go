@@ -1,8 +1,8 @@
 package main
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -76,20 +76,26 @@ func (c *connection) watch(ctx context.Context, first world, show func(world) er
 // folderEvery is how often a group's folder is read while somebody waits: its coordinator writes it no more often.
 const folderEvery = 500 * time.Millisecond
 
-// watchFolder calls show with a group as its folder and Consul's checks tell, again and again.
+// watchFolder calls show with a group as its folder and Consul's checks tell, again and again. While Consul is
+// out, or no coordinator keeps the folder, it says so and shows nothing.
 func (c *connection) watchFolder(ctx context.Context, show func(world) error) error {
-	for {
+	for out := false; ; {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-time.After(folderEvery):
 		}
-		w, err := c.load(ctx)
-		if err == nil {
+		w, err := c.loadNow(ctx)
+		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case err == nil:
 			err = show(w)
+		case errors.Is(err, consul.ErrOut) && !out:
+			c.tell(err.Error())
 		}
-		if err != nil {
-			return cmp.Or(ctx.Err(), err)
+		if out = errors.Is(err, consul.ErrOut); err != nil && !out {
+			return err
 		}
 	}
 }

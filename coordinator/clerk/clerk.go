@@ -11,9 +11,9 @@ package clerk
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -98,24 +98,31 @@ func (c *Clerk) note(edit func()) {
 	}
 }
 
-// Run keeps the folders until ctx ends.
-func (c *Clerk) Run(ctx context.Context) {
+// ErrShutOut: the token has lost its right to the folders. What lies there counts for as long as the lease's
+// session lasts, so that has to end.
+var ErrShutOut = errors.New("the groups' folders can no longer be kept")
+
+// Run keeps the folders until ctx ends. The error is ErrShutOut.
+func (c *Clerk) Run(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
 	var watch sync.WaitGroup
-	defer watch.Wait()
+	defer func() { cancel(); watch.Wait() }()
 	watchOnce := sync.OnceFunc(func() { watch.Go(func() { c.watch(ctx) }) })
 	failing := false
 	for {
 		select {
 		case <-ctx.Done():
-			return
+			return nil
 		case <-c.wake:
 		}
 		err, wait := c.round(ctx), gap
 		switch {
-		case err == nil && c.mark != 0:
-			watchOnce() // the watch of a folder that is empty wakes with every write to Consul (hazard K4)
+		case errors.Is(err, consul.ErrDenied) && c.writes > 0:
+			return fmt.Errorf("%w: %w", ErrShutOut, err)
 		case errors.Is(err, consul.ErrDenied):
 			wait = deniedGap
+		case c.mark != 0:
+			watchOnce() // the watch of a folder that is empty wakes with every write to Consul (hazard K4)
 		}
 		if err != nil {
 			if !failing && ctx.Err() == nil {
@@ -127,7 +134,7 @@ func (c *Clerk) Run(ctx context.Context) {
 		failing = err != nil
 		select {
 		case <-ctx.Done():
-			return
+			return nil
 		case <-time.After(wait):
 		}
 	}
@@ -152,7 +159,13 @@ func (c *Clerk) round(ctx context.Context) (err error) {
 	if r == nil {
 		return nil
 	}
-	if back || c.mark == 0 {
+	if back && c.mark != 0 { // or Consul has only forgotten a key that was removed
+		if err := c.write(ctx, LabelFile, nil); err != nil && c.mark != 0 {
+			c.note(func() { c.back = true })
+			return err
+		}
+	}
+	if c.mark == 0 {
 		if err := c.begin(ctx); err != nil {
 			return err
 		}
@@ -165,12 +178,13 @@ func (c *Clerk) round(ctx context.Context) (err error) {
 	parts := r.World.Parts()
 	groups := slices.DeleteFunc(parts.Groups(), func(name string) bool { return !fleet.ValidName(name) })
 	if r != c.done {
-		if err := c.file(ctx, *r, parts, groups); err != nil {
+		if err = c.file(ctx, *r, parts, groups); err == nil {
+			c.done = r
+		} else if failedAt(err) == "" || c.mark == 0 { // it is not one group's
 			return err
 		}
-		c.done = r
 	}
-	return c.tidy(ctx, r.World, groups)
+	return errors.Join(err, c.tidy(ctx, r.World, groups))
 }
 
 // begin takes the folders over, and believes nothing of what lies there.
@@ -205,62 +219,26 @@ func (c *Clerk) readNames(ctx context.Context) (err error) {
 	return nil
 }
 
-// tidy takes over what was asked for, and removes the folders of groups that are gone and whatever
-// else somebody has left there.
-func (c *Clerk) tidy(ctx context.Context, w fleet.World, groups []string) error {
-	var stray []consul.Op
-	var left []string
-	asked := map[string]bool{}
-	for _, key := range c.names {
-		group, _, _ := strings.Cut(strings.TrimPrefix(key, c.Keys.Folders()), "/")
-		_, known := slices.BinarySearch(groups, group)
-		switch {
-		case key == c.Keys.Folders() || known && (key == c.Keys.Excerpt(group) || key == c.Keys.History(group)):
-		case known && key == c.Keys.Ask(group, fleet.Base(key)):
-			if asked[group] || moves(w, group) {
-				break // one at a time
-			}
-			asked[group] = true
-			if err := c.take(ctx, group, key, w.Now); err != nil {
-				return err
-			}
-			continue
-		case w.Spec != nil: // else it is not known which groups there are
-			stray = append(stray, consul.Delete(key))
-			delete(c.filed, key)
-			continue
-		}
-		left = append(left, key)
-	}
-	c.names = left
-	return c.write(ctx, LabelFile, stray)
-}
-
-// write writes steps under the lease, as many at once as fit.
+// write is one transaction under the lease.
 func (c *Clerk) write(ctx context.Context, l effect.Label, ops []consul.Op) error {
-	guard, err := c.Held.Guard()
-	if err != nil {
-		return err
-	}
-	for some := range slices.Chunk(ops, 2*atOnce) {
-		for _, batch := range consul.Split(guard, some) {
-			if err := c.Effects.Do(ctx, l, func(ctx context.Context) error { return c.txn(ctx, batch[1:]) }); err != nil {
-				return err
-			}
+	return c.Effects.Do(ctx, l, func(ctx context.Context) error {
+		c.writes++
+		results, err := c.Held.Txn(ctx, append([]consul.Op{consul.CAS(c.Keys.Folders(), []byte(strconv.Itoa(c.writes)), c.mark)}, ops...)...)
+		switch {
+		case err == nil:
+			c.mark = results[0].Index
+		case failedAt(err) == c.Keys.Folders():
+			c.mark = 0
 		}
-	}
-	return nil
+		return err
+	})
 }
 
-func (c *Clerk) txn(ctx context.Context, ops []consul.Op) error {
-	c.writes++
-	results, err := c.Held.Txn(ctx, append([]consul.Op{consul.CAS(c.Keys.Folders(), []byte(strconv.Itoa(c.writes)), c.mark)}, ops...)...)
+// failedAt is the key for which Consul rolled a transaction back; empty for any other error.
+func failedAt(err error) string {
 	var conflict *consul.ConflictError
-	switch {
-	case err == nil:
-		c.mark = results[0].Index
-	case errors.As(err, &conflict) && conflict.Op.Key() == c.Keys.Folders():
-		c.mark = 0
+	if errors.As(err, &conflict) {
+		return conflict.Op.Key()
 	}
-	return err
+	return ""
 }

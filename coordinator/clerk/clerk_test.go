@@ -235,11 +235,12 @@ func TestAFolderTellsOfNoOtherGroup(t *testing.T) {
 		for _, id := range strings.Fields("1 2 3 4 5 6 7 8") {
 			r := operation.New(id, "ops", o.w.Now, fleet.RequestSettings, []string{"main1", "main2"})
 			if r = operation.Upon(*o.w.Spec, *o.w.Spec, r); id != "1" {
-				r.Phase = fleet.RequestDone
+				r.Phase, r.Outcome = fleet.RequestDone, "the servers of main1, main2 have their new settings"
 			}
 			o.w.Requests[id] = r
 		}
-		o.told = []consul.Entry{{Key: o.Keys.Event("1"), Value: []byte(`{"group":"main2,main1","what":"both"}`)}, {Key: o.Keys.Event("2"), Value: []byte(`{"group":"main2"}`)}}
+		o.w.Requests["9"] = fleet.Request{ID: "9", Groups: []string{"main1"}, Phase: fleet.RequestMade, Waits: "waits for 8 (main1, main2 get settings)"}
+		o.told = []consul.Entry{{Key: o.Keys.Event("1"), Value: []byte(`{"group":"main2,main1","what":"paused: main1, main2 get settings"}`)}, {Key: o.Keys.Event("2"), Value: []byte(`{"group":"main2"}`)}}
 		o.work()
 		folder := o.list(o.Keys.Folder("main1"))
 		for _, e := range folder {
@@ -255,7 +256,7 @@ func TestAFolderTellsOfNoOtherGroup(t *testing.T) {
 		for _, r := range e.Requests {
 			ids += r.ID
 		}
-		if events := records.Events(o.Keys, "main1", folder); ids != "145678" || len(events) != 1 || events["1"].What != "both" {
+		if events := records.Events(o.Keys, "main1", folder); ids != "1456789" || len(events) != 1 || !strings.HasPrefix(events["1"].What, "paused") {
 			t.Errorf("the requests %s, the events %v", ids, events)
 		}
 	})
@@ -277,6 +278,9 @@ func TestFiledAgainAfterARestore(t *testing.T) {
 		o.work()
 		o.sameVerdict("main1")
 		o.sameVerdict("main2")
+		if o.back = true; len(o.work()) > 0 {
+			t.Error("all is filed again, although Consul has only forgotten a key that was removed")
+		}
 	})
 }
 
@@ -319,34 +323,97 @@ func TestAGroupTooLargeForItsFolder(t *testing.T) {
 	})
 }
 
+// TestOneFolderHoldsUpNoOther, whatever lies in it or belongs there.
+func TestOneFolderHoldsUpNoOther(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		harm  func(o *office)
+		fails bool
+	}{
+		"a long history": {harm: func(o *office) {
+			for _, id := range strings.Fields("1 2 3 4") {
+				o.told = append(o.told, consul.Entry{Key: o.Keys.Event(id), Value: []byte(`{"group":"main1","why":"` + strings.Repeat("<", largest/8) + `"}`)})
+			}
+		}},
+		"a long name": {harm: func(o *office) { o.put(consul.Set(o.Keys.Ask("main1", strings.Repeat("<", largest/5)), nil)) }},
+		"a key that cannot be locked": {fails: true, harm: func(o *office) {
+			session, err := o.Client.CreateSession(t.Context(), "other", time.Minute, time.Minute)
+			o.put(consul.Lock(o.Keys.Excerpt("main1"), nil, session))
+			if err = errors.Join(err, o.Client.DestroySession(t.Context(), session)); err != nil {
+				t.Error(err)
+			}
+		}},
+	} {
+		inOffice(t, func(o *office) {
+			c.harm(o)
+			o.put(consul.Set(o.Keys.Ask("main2", ulid.Make().String()), []byte(`{"format":1,"from":"m2n1","term":"`+o.Held.Session()+`"}`)))
+			if err := o.try(); (err != nil) != c.fails || len(o.list(o.Keys.Requests())) != 1 {
+				t.Errorf("%s: %v; %d requests", name, err, len(o.list(o.Keys.Requests())))
+			}
+			o.sameVerdict("main2")
+			if events := records.Events(o.Keys, "main1", o.list(o.Keys.Folder("main1"))); len(o.told) > 0 && (len(events) != 1 || events["4"].Why == "") {
+				t.Errorf("%s: %d events are filed, want the newest", name, len(events))
+			}
+		})
+	}
+}
+
+// TestAFolderIsNeverEmpty between two transactions, however they are cut by size.
+func TestAFolderIsNeverEmpty(t *testing.T) {
+	t.Parallel()
+	inOffice(t, func(o *office) {
+		o.w = assesstest.Many(9)
+		o.work()
+		for node := range o.w.Reports {
+			o.report(node, func(r *fleet.ReportRecord) { r.Report.Problem = strings.Repeat("x", largest/10) })
+		}
+		transactions := 0
+		o.cut = func(context.Context, effect.Label, effect.Point) error {
+			if transactions++; len(o.indexes()) != 1+2*9 {
+				t.Errorf("there are %d keys", len(o.indexes()))
+			}
+			return nil
+		}
+		if o.work(); transactions < 4 {
+			t.Error("all fitted into one transaction")
+		}
+	})
+}
+
 // TestWhatIsAskedInAFolder becomes a failover of that group, once, or nothing.
 func TestWhatIsAskedInAFolder(t *testing.T) {
 	t.Parallel()
-	id := ulid.Make().String()
+	const id = "7ZZZZZZZZZZZZZZZZZZZZZZZZZ"
 	for name, c := range map[string]struct {
 		id, ask string
 		made    bool
 	}{
-		"a failover":             {id, `"from":"m1n1","by":"ann","force":["drift"],"within":"2h"`, true},
-		"for another group":      {id, `"from":"m1n1","by":"ann","force":["drift"],"within":"2h","groups":["main2"],"kind":"remove-group"`, true},
-		"of an earlier term":     {id, `"from":"m1n1","term":"other"`, false},
-		"without a node":         {id, `"by":"ann"`, false},
-		"too long":               {id, `"from":"m1n1","by":"` + strings.Repeat("x", largestAsk) + `"`, false},
-		"no record":              {id, `]`, false},
-		"no id":                  {"next", `"from":"m1n1"`, false},
-		"an id in small letters": {strings.ToLower(id), `"from":"m1n1"`, false},
+		"a failover":                    {id, `"from":"m1n1","by":"ann","force":["drift"],"within":"2h"`, true},
+		"for another group":             {id, `"from":"m1n1","by":"ann","force":["drift"],"within":"2h","groups":["main2"],"kind":"remove-group"`, true},
+		"of an earlier term":            {id, `"from":"m1n1","term":"other"`, false},
+		"without a node":                {id, `"by":"ann"`, false},
+		"too long":                      {id, `"from":"m1n1","by":"` + strings.Repeat("x", largestAsk) + `"`, false},
+		"no record":                     {id, `]`, false},
+		"no id":                         {"next", `"from":"m1n1"`, false},
+		"with what is no text or check": {id, `"from":"m1n1","by":"a\nnn\u001b","force":["drift","<>"],"within":"1h"`, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			inOffice(t, func(o *office) {
 				o.put(consul.Set(o.Keys.Ask("main1", c.id), []byte(`{"format":1,"term":"`+o.Held.Session()+`",`+c.ask+`}`)))
 				o.work()
-				want := map[string]fleet.Request{}
+				var want, got []fleet.Request
 				if c.made {
-					want[id] = fleet.Request{Format: fleet.Format, ID: id, Kind: fleet.RequestFailover, By: "ann", At: o.w.Now, Node: "m1n1", Force: []string{"drift"},
-						Within: longestWithin, Groups: []string{"main1"}, Phase: fleet.RequestMade}
+					want = append(want, fleet.Request{Format: fleet.Format, Ask: id, Kind: fleet.RequestFailover, By: "ann", At: o.w.Now, Node: "m1n1", Force: []string{"drift"},
+						Within: longestWithin, Groups: []string{"main1"}, Phase: fleet.RequestMade})
 				}
-				if diff := cmp.Diff(want, records.WorldOf(assesstest.Fleet, o.list(o.Keys.Prefix()), o.w.Now).Requests); diff != "" {
+				for _, r := range records.WorldOf(assesstest.Fleet, o.list(o.Keys.Prefix()), o.w.Now).Requests {
+					if r.ID < id { // else who asks would choose its place among all requests
+						r.ID = ""
+					}
+					got = append(got, r)
+				}
+				if diff := cmp.Diff(want, got); diff != "" {
 					t.Error(diff)
 				}
 				if left := o.list(o.Keys.Ask("main1", "")); len(left) > 0 {
@@ -383,9 +450,6 @@ func TestOneAskAtATime(t *testing.T) {
 			}
 			return nil
 		}
-		work(1, 0)
-		o.w.Requests, o.cut = nil, nil
-		o.put(ask(first)) // once more, which must not write over its request
 		work(1, 0)
 	})
 }

@@ -2,9 +2,10 @@ package clerk
 
 import (
 	"context"
+	"errors"
+	"maps"
 	"reflect"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/consul"
@@ -12,61 +13,76 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// atOnce is how many keys are written before they count as filed: after an error no more than
-// these are written again.
-const atOnce = 32
-
-// largest is the excerpt that fits a transaction (hazard K3): that of a group of some 40 nodes.
-const largest = 320 << 10
+const (
+	// atOnce is how many keys are written in one transaction, and largest how many bytes: that fits in
+	// base64 (hazard K3), and is the excerpt of a group of some 40 nodes.
+	atOnce  = 32
+	largest = 320 << 10
+	// formingGap is how long the folder of a group that has never served stays as it is. Such a group has
+	// something new to say with each report, and many of them form at once.
+	formingGap = 15 * time.Second
+)
 
 // filing is a key that is to say something new.
 type filing struct {
-	key    string
-	record any
+	key string
 	// says is what the next one is compared with.
 	says any
+	// steps write size bytes, and stay in one transaction.
+	steps []consul.Op
+	size  int
 }
 
 // file writes what says something else than before.
-func (c *Clerk) file(ctx context.Context, r Records, parts fleet.Parts, groups []string) error {
+func (c *Clerk) file(ctx context.Context, r Records, parts fleet.Parts, groups []string) (err error) {
 	var due []filing
-	add := func(f filing) {
-		if !reflect.DeepEqual(c.filed[f.key], f.says) {
-			due = append(due, f)
-		}
-	}
 	histories := c.events.byGroup(c.Keys, r.Entries)
 	for _, group := range groups {
 		if c.rests(r.World, group) {
 			continue
 		}
-		excerpt, history := parts.Excerpt(c.Keys, group, c.Name), fleet.History{Format: fleet.Format, Events: histories[group]}
-		add(filing{key: c.Keys.History(group), record: history, says: history})
-		add(filing{key: c.Keys.Excerpt(group), record: excerpt, says: excerpt.Unsigned()})
-	}
-	for some := range slices.Chunk(due, atOnce) {
-		var ops []consul.Op
-		for _, f := range some {
-			steps, err := c.steps(f)
+		if key, h := c.Keys.History(group), histories[group]; !reflect.DeepEqual(c.filed[key], h) {
+			value, err := encodeHistory(h)
 			if err != nil {
 				return err
 			}
-			ops = append(ops, steps...)
-			delete(c.filed, f.key) // a write whose answer is lost may have happened
+			due = append(due, filing{key, h, []consul.Op{consul.Set(key, value)}, len(value)})
 		}
-		if err := c.write(ctx, LabelFile, ops); err != nil {
-			return err
-		}
-		for _, f := range some {
-			c.filed[f.key] = f.says
+		if key, e := c.Keys.Excerpt(group), parts.Excerpt(c.Keys, group, c.Name); !reflect.DeepEqual(c.filed[key], e.Unsigned()) {
+			value, err := encodeExcerpt(e)
+			if err != nil {
+				return err
+			}
+			due = append(due, filing{key, e.Unsigned(), c.hold(key, value), len(value)}) // its reader knows by the hold whether anybody keeps it
 		}
 	}
-	return nil
+	return c.fileAll(ctx, due)
 }
 
-// formingGap is how long the folder of a group that has never served stays as it is. Such a group has
-// something new to say with each report, and many of them form at once.
-const formingGap = 15 * time.Second
+// fileAll writes as many at once as fit. A key that Consul refuses is left out, and holds up no other.
+func (c *Clerk) fileAll(ctx context.Context, due []filing) (refused error) {
+	for len(due) > 0 {
+		var ops []consul.Op
+		n, size := 0, 0
+		for ; n < min(len(due), atOnce) && size+due[n].size <= largest; n++ {
+			ops, size = append(ops, due[n].steps...), size+due[n].size
+			delete(c.filed, due[n].key) // a write whose answer is lost may have happened
+		}
+		err := c.write(ctx, LabelFile, ops)
+		if i := slices.IndexFunc(due[:n], func(f filing) bool { return f.key == failedAt(err) }); i >= 0 {
+			due, refused = slices.Delete(due, i, i+1), err
+			continue
+		}
+		if err != nil {
+			return errors.Join(err, refused)
+		}
+		for _, f := range due[:n] {
+			c.filed[f.key] = f.says
+		}
+		due = due[n:]
+	}
+	return refused
+}
 
 // rests tells that a group is not filed now, and else notes that it is.
 func (c *Clerk) rests(w fleet.World, group string) bool {
@@ -82,42 +98,22 @@ func (c *Clerk) rests(w fleet.World, group string) bool {
 	return false
 }
 
-func (c *Clerk) steps(f filing) ([]consul.Op, error) {
-	value, err := records.Encode(f.record)
-	excerpt, held := f.record.(fleet.Excerpt)
-	if !held {
-		return []consul.Op{consul.Set(f.key, value)}, err
+// encodeExcerpt gives no more than fits: of a larger one that it is too large.
+func encodeExcerpt(e fleet.Excerpt) ([]byte, error) {
+	value, err := records.Encode(e)
+	if len(value) > largest {
+		return records.Encode(fleet.Excerpt{Format: fleet.Format, Name: e.Name, By: e.By, TooLarge: true})
 	}
-	if len(value) > largest { // it would hold up all others
-		value, err = records.Encode(fleet.Excerpt{Format: fleet.Format, Name: excerpt.Name, By: excerpt.By, TooLarge: true})
-	}
-	return c.hold(f.key, value), err // its reader knows by that whether anybody keeps it
+	return value, err
 }
 
-// events are those that were read, by key: an event never changes.
-type events map[string]fleet.Event
-
-// byGroup gives the events that name a group, by group and id.
-func (known *events) byGroup(keys fleet.Keys, entries []consul.Entry) map[string]map[string]fleet.Event {
-	now, out := events{}, map[string]map[string]fleet.Event{}
-	for _, entry := range entries {
-		if !strings.HasPrefix(entry.Key, keys.Events()) {
-			continue
-		}
-		e, read := (*known)[entry.Key]
-		if !read {
-			e, _ = records.Decode[fleet.Event](entry.Key, entry.Value) // one that cannot be read names no group
-		}
-		now[entry.Key] = e
-		for _, group := range e.Groups() {
-			if out[group] == nil {
-				out[group] = map[string]fleet.Event{}
-			}
-			own := e
-			own.Group = group
-			out[group][fleet.Base(entry.Key)] = own
+// encodeHistory gives the newest events that fit.
+func encodeHistory(events map[string]fleet.Event) ([]byte, error) {
+	h := fleet.History{Format: fleet.Format, Events: maps.Clone(events)}
+	for ids := slices.Sorted(maps.Keys(events)); ; ids = ids[(len(ids)+1)/2:] {
+		maps.DeleteFunc(h.Events, func(id string, _ fleet.Event) bool { return !slices.Contains(ids, id) })
+		if value, err := records.Encode(h); len(value) <= largest {
+			return value, err
 		}
 	}
-	*known = now
-	return out
 }

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
+	"unicode"
 
 	"github.com/oklog/ulid/v2"
 
@@ -16,10 +18,49 @@ import (
 
 const (
 	// largestAsk is far more than the command writes.
-	largestAsk = 4 << 10
+	largestAsk = 1 << 10
+	// longestBy is how much of who asks goes into the fleet's records.
+	longestBy = 64
 	// longestWithin is the most that `redfleet failover --timeout` takes.
 	longestWithin = fleet.Duration(time.Hour)
+	// longestKey is removed in any transaction. A longer one is left to who made it.
+	longestKey = 1 << 10
 )
+
+// tidy takes over what was asked for, and removes the folders of groups that are gone and whatever
+// else somebody has left there. What fails in one folder holds up no other.
+func (c *Clerk) tidy(ctx context.Context, w fleet.World, groups []string) (err error) {
+	var stray []consul.Op
+	asked := map[string]bool{}
+	c.names = slices.DeleteFunc(c.names, func(key string) (done bool) {
+		group, _, _ := strings.Cut(strings.TrimPrefix(key, c.Keys.Folders()), "/")
+		_, known := slices.BinarySearch(groups, group)
+		switch {
+		case key == c.Keys.Folders(), len(key) > longestKey, known && (key == c.Keys.Excerpt(group) || key == c.Keys.History(group)):
+			return false
+		case known && key == c.Keys.Ask(group, fleet.Base(key)) && isID(fleet.Base(key)):
+			if asked[group] || moves(w, group) {
+				return false // one at a time
+			}
+			asked[group], err = true, errors.Join(err, c.take(ctx, group, key, w.Now))
+		case w.Spec == nil: // it is not known which groups there are
+			return false
+		default:
+			stray = append(stray, consul.Delete(key))
+			delete(c.filed, key)
+		}
+		return true
+	})
+	for some := range slices.Chunk(stray, 2*atOnce) {
+		err = errors.Join(err, c.write(ctx, LabelFile, some))
+	}
+	return err
+}
+
+func isID(name string) bool {
+	_, err := ulid.ParseStrict(name)
+	return err == nil
+}
 
 // moves: a failover of the group was asked for, and is not done.
 func moves(w fleet.World, group string) bool {
@@ -38,36 +79,29 @@ func (c *Clerk) take(ctx context.Context, group, key string, now time.Time) erro
 	// Unlike a removal the check fails for a key that is gone: who asked may have taken it back just now.
 	ops := []consul.Op{consul.CheckIndex(key, e.Index), consul.Delete(key)}
 	if r, ok := requestOf(e, group, c.Held.Session(), now); ok {
-		_, exists, err := c.Client.Get(ctx, c.Keys.Request(r.ID))
-		if err != nil {
-			return err
-		}
 		made, err := records.Encode(r)
 		if err != nil {
 			return err
 		}
-		if !exists {
-			ops = append(ops, consul.Create(c.Keys.Request(r.ID), made))
-		}
+		ops = append(ops, consul.Create(c.Keys.Request(r.ID), made))
 	}
 	err = c.write(ctx, LabelTake, ops)
-	if conflict := (*consul.ConflictError)(nil); errors.As(err, &conflict) && conflict.Op.Key() == key {
+	if failedAt(err) == key {
 		return nil // the watch tells of that write
 	}
 	return err
 }
 
-// requestOf believes nothing of an ask but what a failover of this one group needs.
+// requestOf believes nothing of an ask but what a failover of this one group needs. Its id is the
+// coordinator's: ids give the requests of all groups their order.
 func requestOf(e consul.Entry, group, term string, now time.Time) (fleet.Request, bool) {
-	id, err := ulid.ParseStrict(fleet.Base(e.Key))
-	if err != nil || id.String() != fleet.Base(e.Key) || len(e.Value) > largestAsk {
-		return fleet.Request{}, false
-	}
 	ask, err := records.Decode[fleet.Ask](e.Key, e.Value)
-	if err != nil || ask.Term != term || !fleet.ValidName(ask.From) {
+	if err != nil || len(e.Value) > largestAsk || ask.Term != term || !fleet.ValidName(ask.From) {
 		return fleet.Request{}, false
 	}
-	r := operation.New(id.String(), ask.By, now, fleet.RequestFailover, []string{group})
-	r.Node, r.Force, r.Within = ask.From, ask.Force, min(max(ask.Within, 0), longestWithin)
+	by := slices.DeleteFunc([]rune(ask.By), func(r rune) bool { return !unicode.IsPrint(r) })
+	r := operation.New(ulid.Make().String(), string(by[:min(len(by), longestBy)]), now, fleet.RequestFailover, []string{group})
+	r.Ask, r.Node, r.Within = fleet.Base(e.Key), ask.From, min(max(ask.Within, 0), longestWithin)
+	r.Force = slices.DeleteFunc(ask.Force, func(check string) bool { return !fleet.ValidName(check) })
 	return r, true
 }

@@ -105,7 +105,7 @@ func New(o Options) (*Client, error) {
 		return nil, err
 	}
 	cfg.HttpClient.CheckRedirect = redirected
-	cfg.HttpClient.Transport = shortErrors{cfg.HttpClient.Transport}
+	cfg.HttpClient.Transport = shortErrors{currentReads{cfg.HttpClient.Transport}}
 	client, err := api.NewClient(cfg)
 	if err != nil {
 		return nil, fmt.Errorf("setting up the Consul client for %s: %w", cfg.Address, err)

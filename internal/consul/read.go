@@ -2,6 +2,7 @@ package consul
 
 import (
 	"context"
+	"net/http"
 	"slices"
 	"strings"
 
@@ -18,7 +19,7 @@ func (c *Client) Read(ctx context.Context, keys, folders []string, checks ...Op)
 	for _, folder := range folders {
 		ops = append(ops, Op{api.KVTxnOp{Verb: api.KVGetTree, Key: folder}})
 	}
-	results, err := c.txn(ctx, ops)
+	results, err := c.txn(context.WithValue(ctx, wantsCurrent{}, true), ops)
 	if err != nil {
 		return nil, err
 	}
@@ -29,6 +30,22 @@ func (c *Client) Read(ctx context.Context, keys, folders []string, checks ...Op)
 		}
 	}
 	return out, nil
+}
+
+// wantsCurrent marks the context of a transaction that only reads. The api package has no call for one that
+// is both current and tells the status of a failure, so currentReads makes it so.
+type wantsCurrent struct{}
+
+type currentReads struct{ next http.RoundTripper }
+
+func (t currentReads) RoundTrip(req *http.Request) (*http.Response, error) {
+	if req.Context().Value(wantsCurrent{}) != nil {
+		req = req.Clone(req.Context())
+		q := req.URL.Query()
+		q.Set("consistent", "")
+		req.URL.RawQuery = q.Encode()
+	}
+	return t.next.RoundTrip(req)
 }
 
 // WatchIndex calls fn with the index of the last change under prefix, and again after each

@@ -104,6 +104,9 @@ func txnBody(ops []Op) api.TxnOps {
 	return body
 }
 
+// Fits is the ErrTooLarge that a transaction of these steps would end with; nil where it would not.
+func Fits(ops ...Op) error { return checkSize(txnBody(ops)) }
+
 func checkSize(body api.TxnOps) error {
 	if len(body) > MaxTxnOps {
 		return sizeError("steps in one transaction", len(body), MaxTxnOps)

@@ -92,8 +92,10 @@ func (c *Client) WatchPrefix(ctx context.Context, prefix string, fn func([]Entry
 }
 
 const (
-	// perKey has a watch read 4,000 keys a second at most, over time.
-	perKey = 250 * time.Microsecond
+	// perKey has a watch read 4,000 keys a second, over time. longestPause is for larger folders: a
+	// coordinator waits 2 s for a watch to show its own write.
+	perKey       = 250 * time.Microsecond
+	longestPause = 1500 * time.Millisecond
 	// burst is how many answers in a row come without a pause, after a quiet time: a change of one
 	// group takes fewer.
 	burst = 10
@@ -104,7 +106,7 @@ type pace struct{ used time.Time }
 
 // after is how long to wait after an answer of so many keys.
 func (p *pace) after(keys int, now time.Time) time.Duration {
-	cost := time.Duration(keys) * perKey
+	cost := min(time.Duration(keys)*perKey, longestPause)
 	if saved := now.Add(-burst * cost); p.used.Before(saved) {
 		p.used = saved
 	}

@@ -327,6 +327,12 @@ func TestPace(t *testing.T) {
 		}
 		now = now.Add(time.Hour)
 	}
+	for range 2 * burst {
+		wait := max(0, p.after(100_000, now))
+		if now = now.Add(wait); wait > longestPause {
+			t.Errorf("after 100,000 keys it waits %s", wait)
+		}
+	}
 }
 
 // TestAConsulThatHasJustStarted has read a part of its log, and says that a key is missing to whoever does
@@ -350,7 +356,8 @@ func TestAConsulThatHasJustStarted(t *testing.T) {
 	_, _, get := c.Get(t.Context(), "k")
 	_, list := c.List(t.Context(), "k")
 	_, keys := c.Keys(t.Context(), "k")
-	if !errors.Is(get, ErrOut) || !errors.Is(list, ErrOut) || !errors.Is(keys, ErrOut) {
-		t.Errorf("Get: %v, List: %v, Keys: %v", get, list, keys)
+	_, read := c.Read(t.Context(), []string{"k"}, nil)
+	if !errors.Is(get, ErrOut) || !errors.Is(list, ErrOut) || !errors.Is(keys, ErrOut) || !errors.Is(read, ErrOut) {
+		t.Errorf("Get: %v, List: %v, Keys: %v, Read: %v", get, list, keys, read)
 	}
 }

@@ -128,8 +128,7 @@ func those[T any](all []T, want func(*T) bool) (out []T) {
 func requestsOf(w World, group string) (out []Request) {
 	for _, r := range w.Requests {
 		if slices.Contains(r.Groups, group) {
-			r.Groups, r.Before, r.Marks, r.Added, r.Drill = []string{group}, nil, nil, nil, ""
-			out = append(out, r)
+			out = append(out, r.of(group, w.Requests))
 		}
 	}
 	slices.SortFunc(out, func(a, b Request) int { return strings.Compare(a.ID, b.ID) })
@@ -140,6 +139,35 @@ func requestsOf(w World, group string) (out []Request) {
 		}
 		return r.Phase == RequestDone && old >= 0
 	})
+}
+
+// withheld stands for a text that tells of other groups too.
+const withheld = "(it is about other groups too)"
+
+// of is the request without what it says of other groups.
+func (r Request) of(group string, all map[string]Request) Request {
+	for id, other := range all {
+		if len(other.Groups) > 1 && strings.Contains(r.Waits, id) {
+			r.Waits = "waits for " + id + " " + withheld
+		}
+	}
+	for _, text := range []*string{&r.Waits, &r.Outcome} {
+		if len(r.Groups) > 1 && *text != "" {
+			*text, r.Result = withheld, nil
+		}
+	}
+	r.Groups, r.Before, r.Marks, r.Added, r.Drill = []string{group}, nil, nil, nil, ""
+	return r
+}
+
+// For is the event without what it says of other groups.
+func (e Event) For(group string) Event {
+	if len(e.Groups()) > 1 {
+		verb, _, _ := strings.Cut(e.What, ":")
+		e.What = verb + " " + withheld
+	}
+	e.Group = group
+	return e
 }
 
 // Unsigned is the excerpt without what a sign of life changes, to tell whether it says something new.

@@ -100,7 +100,7 @@ func (k Keys) Excerpt(group string) string { return k.Folder(group) + "records" 
 // History is written by the lease holder: the group's events.
 func (k Keys) History(group string) string { return k.Folder(group) + "events" }
 
-// Ask is written by who may operate the group; the lease holder makes the request id of it.
+// Ask is written by who may operate the group; the lease holder makes a request of it.
 func (k Keys) Ask(group, id string) string { return k.Folder(group) + "failover/" + id }
 
 // Open are the keys and folders that a verdict needs: all but the sealed secrets.

@@ -78,6 +78,8 @@ type Request struct {
 	Within Duration `json:"within,omitempty"`
 	// Drill is the session with which the drill that asks for a failover holds the fleet's lock.
 	Drill string `json:"drill,omitempty"`
+	// Ask is the name under which it was asked for in its group's folder.
+	Ask string `json:"ask,omitempty"`
 	// Groups are the groups that it touches.
 	Groups []string     `json:"groups,omitempty"`
 	Phase  RequestPhase `json:"phase"`

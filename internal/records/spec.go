@@ -177,12 +177,23 @@ func (s StoredSpec) Change(rec fleet.SpecRecord, revision string) (SpecChange, e
 // Write carries the change out, and the steps of along in one transaction with the one that makes it
 // count. Cut before that, nothing has changed. consul.ErrConflict: somebody else wrote meanwhile.
 func (c SpecChange) Write(ctx context.Context, client *consul.Client, along ...consul.Op) error {
-	for _, batch := range consul.Split(c.unchanged, c.Parts) {
-		if _, err := client.Txn(ctx, batch...); err != nil {
-			return err
+	commit := append([]consul.Op{c.Commit}, along...)
+	if err := consul.Fits(commit...); err != nil {
+		return err
+	}
+	// Each transaction checks that the one before is there: Consul can be restored from a snapshot in between.
+	var before []consul.Op
+	for some := range slices.Chunk(c.Parts, consul.MaxTxnOps-2) {
+		for _, batch := range consul.Split(c.unchanged, some) {
+			written, err := client.Txn(ctx, slices.Concat(before, batch)...)
+			if err != nil {
+				return err
+			}
+			last := written[len(written)-1]
+			before = []consul.Op{consul.CheckIndex(last.Key, last.Index)}
 		}
 	}
-	if _, err := client.Txn(ctx, append([]consul.Op{c.Commit}, along...)...); err != nil {
+	if _, err := client.Txn(ctx, slices.Concat(before, commit)...); err != nil {
 		return err
 	}
 	for batch := range slices.Chunk(c.sweep, consul.MaxTxnOps) {

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -37,11 +38,15 @@ type shelf struct {
 	// writes is how many more transactions are carried out; below 0 for all.
 	writes    atomic.Int32
 	revisions int
+	stand     *devconsul.Server
+	// then, where set, is called after each transaction.
+	then func()
 }
 
 func newShelf(t *testing.T) *shelf {
 	t.Helper()
 	s, stand := &shelf{t: t}, devconsul.New(devconsul.Options{})
+	s.stand = stand
 	s.writes.Store(-1)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet && s.writes.Load() >= 0 && s.writes.Add(-1) < 0 {
@@ -50,6 +55,9 @@ func newShelf(t *testing.T) *shelf {
 			return
 		}
 		stand.Handler().ServeHTTP(w, r)
+		if r.Method != http.MethodGet && s.then != nil {
+			s.then()
+		}
 	}))
 	var err error
 	if s.client, err = consul.New(consul.Options{Address: server.URL}); err != nil {
@@ -176,6 +184,21 @@ func TestTwoWriteASpec(t *testing.T) {
 			t.Errorf("the second write: %v", err)
 		}
 		s.has(first, 4)
+	}
+}
+
+// TestSpecWhileConsulIsRestored: parts that went with the restore are named by no spec.
+func TestSpecWhileConsulIsRestored(t *testing.T) {
+	t.Parallel()
+	for _, groups := range []int{3, 2 * consul.MaxTxnOps} {
+		s := newShelf(t)
+		s.write(manyGroups(2), true)
+		saved := s.stand.Snapshot()
+		s.then = sync.OnceFunc(func() { s.stand.Restore(saved) })
+		if err := s.change(manyGroups(groups), true).Write(t.Context(), s.client); !errors.Is(err, consul.ErrConflict) {
+			t.Errorf("%d groups: %v", groups, err)
+		}
+		s.has(manyGroups(2), 3)
 	}
 }
 

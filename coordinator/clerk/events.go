@@ -1,0 +1,35 @@
+package clerk
+
+import (
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
+)
+
+// events are those that were read, by key: an event never changes.
+type events map[string]fleet.Event
+
+// byGroup gives the events that name a group as its folder has them, by group and id.
+func (known *events) byGroup(keys fleet.Keys, entries []consul.Entry) map[string]map[string]fleet.Event {
+	now, out := events{}, map[string]map[string]fleet.Event{}
+	for _, entry := range entries {
+		if !strings.HasPrefix(entry.Key, keys.Events()) {
+			continue
+		}
+		e, read := (*known)[entry.Key]
+		if !read {
+			e, _ = records.Decode[fleet.Event](entry.Key, entry.Value) // one that cannot be read names no group
+		}
+		now[entry.Key] = e
+		for _, group := range e.Groups() {
+			if out[group] == nil {
+				out[group] = map[string]fleet.Event{}
+			}
+			out[group][fleet.Base(entry.Key)] = e.For(group)
+		}
+	}
+	*known = now
+	return out
+}

@@ -1,0 +1,43 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/clerk"
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
+)
+
+// TestFoldersEndWithTheRightToThem: what a coordinator can no longer keep up to date does not count, and it
+// goes on leading.
+func TestFoldersEndWithTheRightToThem(t *testing.T) {
+	t.Parallel()
+	s := newScene(t, 3)
+	var denied atomic.Bool
+	s.start(func(_ context.Context, l effect.Label, _ effect.Point) error {
+		if l == clerk.LabelFile && denied.Load() {
+			return consul.ErrDenied
+		}
+		return nil
+	})
+	folder := func() error {
+		_, err := records.LoadFolder(t.Context(), s.client, "shop", "g0", time.Now())
+		return err
+	}
+	s.apply(fleet.SpecRecord{Spec: fleet.Spec{Groups: groups(1, 3)}})
+	s.waitFor("the group is filed", func() bool { return folder() == nil })
+	denied.Store(true)
+	s.apply(fleet.SpecRecord{Spec: fleet.Spec{Groups: groups(2, 3)}})
+	s.waitFor("nobody keeps its folder", func() bool { return errors.Is(folder(), consul.ErrOut) })
+	s.apply(fleet.SpecRecord{Spec: fleet.Spec{Groups: groups(3, 3)}})
+	s.waitFor("it forms groups all the same", func() bool { return s.formed(3, 3) })
+	if terms := s.log.count("this coordinator holds the lease"); terms != 2 {
+		t.Errorf("%d terms", terms)
+	}
+}
