@@ -167,7 +167,7 @@ func fenceCase(g *fleet.InstanceGoal, in Instance, now time.Time) fence.Case {
 			Addr: g.Addr, Follows: in.Disk.Follows, NoRole: in.Disk.NoRole,
 			HasData: in.Disk.Dataset.Present, HadData: hadData(g, in) || unseen(in), ReplID: in.Memory.ReplID,
 			Ran: in.Memory.ReplID != "", Volatile: !g.Config.Persistent() || in.Disk.Behind || in.Disk.PassedOver || in.Memory.AOFWasOff, Lineages: in.Memory.Lineages.List(),
-			Outlived: in.Disk.Outlived && !in.Disk.PassedOver, Restored: in.Disk.Restored,
+			Behind: in.Disk.Behind, Outlived: in.Disk.Outlived && !in.Disk.PassedOver, Restored: in.Disk.Restored,
 			Placed:  in.Disk.PassedOver && (in.Disk.AOFIsEmpty && !in.Memory.AOFWasOff || !in.Memory.Knows(in.Disk.Dataset.ReplID)),
 			Lineage: in.Disk.Dataset.ReplID, Offset: in.Disk.Dataset.Offset,
 			DataBytes: in.Disk.Bytes, Retried: in.Memory.Retried,

@@ -22,8 +22,8 @@ func TestVolatile(t *testing.T) {
 		"a snapshot that would be passed over": {nil, Instance{Disk: Disk{PassedOver: true}}, true},
 		"one that was turned off by hand":      {nil, Instance{Memory: Memory{AOFWasOff: true}}, true},
 	} {
-		if got := fenceCase(&fleet.InstanceGoal{Config: c.config}, c.in, time.Time{}).Self.Volatile; got != c.want {
-			t.Errorf("%s: %t", name, got)
+		if got := fenceCase(&fleet.InstanceGoal{Config: c.config}, c.in, time.Time{}).Self; got.Volatile != c.want || got.Behind != c.in.Disk.Behind {
+			t.Errorf("%s: %+v", name, got)
 		}
 	}
 }

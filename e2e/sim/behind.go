@@ -48,7 +48,8 @@ var withoutMaster = regexp.MustCompile("^group main is (down|starting|verifying)
 // it says that the last master of group "main" cannot give what they may lack.
 func heldBack(says string) (nodes []string, found bool) {
 	head, tail, kept := strings.Cut(says, " had not caught up and would lose what was written since; to have ")
-	lost := strings.Contains(head, "its data is gone") || strings.Contains(head, "its own data is gone") || strings.Contains(head, "keeps snapshots only")
+	lost := strings.Contains(head, "its data is gone") || strings.Contains(head, "its own data is gone") || strings.Contains(head, "keeps snapshots only") ||
+		strings.Contains(head, "its files lack what came since")
 	if !kept || !lost || !withoutMaster.MatchString(head) || !strings.Contains(tail, "redis-cli CONFIG SET replica-priority 100") {
 		return nil, false
 	}

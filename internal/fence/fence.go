@@ -123,6 +123,9 @@ type Self struct {
 	// Volatile: it has no append-only file, so that an empty folder, or an old
 	// snapshot in it, says nothing of what it held when it ended.
 	Volatile bool
+	// Behind: it ended before its append-only file was whole, as after a full sync, so its files
+	// lack all that came since that began.
+	Behind bool
 	// GaveUp: its agent gave the master's role up, to ask for a failover at once
 	// (hazard S20). Asked is the node of the sentinel that was asked; empty: none yet.
 	GaveUp bool
