@@ -97,8 +97,7 @@ func (m *Mirror) part(ctx context.Context, part int, now time.Time) (nodes []str
 }
 
 // distrust has the next look read the folders whose last change was not seen. A watch tells of the
-// last write alone, and one by hand may have come right before the lease holder's; what was taken
-// for a deleted key may have been an old answer.
+// last write alone, and one by hand may have come right before the lease holder's.
 func (m *Mirror) distrust(now time.Time) {
 	for _, s := range m.shelves {
 		if now.Sub(s.wroteAt) >= CatchUp {

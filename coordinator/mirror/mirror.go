@@ -45,8 +45,6 @@ type shelf struct {
 	// deleted key makes higher, and wrote that of the last own write, at wroteAt.
 	seen, has, wrote uint64
 	wroteAt          time.Time
-	// again: the last answer may have been from before what it was about.
-	again bool
 }
 
 func shelves(k fleet.Keys) []*shelf {
@@ -144,16 +142,12 @@ func (m *Mirror) readShelf(ctx context.Context, s *shelf, h heard, now time.Time
 	switch {
 	case heard < s.wrote && now.Sub(s.wroteAt) >= CatchUp:
 		return fmt.Errorf("Consul does not show what was written at index %d", s.wrote)
-	case !s.again && (heard <= s.has || s.own && heard <= s.wrote):
+	case heard <= s.has || s.own && heard <= s.wrote:
 		return nil
 	}
 	entries, err := m.fetch(ctx, s, h)
 	if err != nil {
 		return err
-	}
-	// A key was deleted, or while Consul changed its leader the answer is from before.
-	if s.again = s.newest(entries) < max(heard, s.wrote) && !s.again; s.again {
-		return nil
 	}
 	maps.DeleteFunc(m.entries, func(key string, _ consul.Entry) bool { return s.holds(key) })
 	m.take(entries, now)
@@ -170,7 +164,7 @@ func (m *Mirror) readShelf(ctx context.Context, s *shelf, h heard, now time.Time
 func (m *Mirror) fetch(ctx context.Context, s *shelf, h heard) ([]consul.Entry, error) {
 	// What agents offered to an emptied Consul is mostly not there, and cannot be watched (K4).
 	folders, spec := append([]string{m.keys.Recoveries()}, s.folders...), m.keys.Spec()
-	if s.holds(spec) && h.index[spec] == m.spec && !s.again {
+	if s.holds(spec) && h.index[spec] == m.spec {
 		others := slices.DeleteFunc(slices.Clone(folders), func(folder string) bool { return folder == spec })
 		entries, err := m.client.Read(ctx, nil, others, consul.CheckIndex(spec, m.entries[spec].Index))
 		if !errors.Is(err, consul.ErrConflict) {
@@ -235,7 +229,7 @@ func (m *Mirror) Wrote(ops []consul.Op, answers []consul.Entry, now time.Time) {
 func (m *Mirror) Unsure() bool {
 	m.inbox.mu.Lock()
 	defer m.inbox.mu.Unlock()
-	return slices.ContainsFunc(m.shelves, func(s *shelf) bool { return s.again || m.inbox.of(s) < s.wrote })
+	return slices.ContainsFunc(m.shelves, func(s *shelf) bool { return m.inbox.of(s) < s.wrote })
 }
 
 // Sign gives the reports the age that they have in Consul, where each agent writes its own anew
