@@ -256,6 +256,8 @@ func lateOffers() scene {
 		then: func(t *testing.T, f *Fleet) map[string]int {
 			for i := range 5 {
 				put(t, f, f.Keys.Recovery(fmt.Sprintf("late%d", i)), "{}")
+				// Nobody watches the offers: they are read along with other records, or within 10 minutes.
+				put(t, f, f.Keys.Event(fmt.Sprintf("late%d", i)), "{}")
 				time.Sleep(400 * time.Millisecond) // two of the rests between its looks
 			}
 			return nil
