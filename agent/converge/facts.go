@@ -197,4 +197,6 @@ type Sentinel struct {
 	Master fleet.Addr
 	// WaitsFor is the server that it promoted and that is down (hazard S22); else empty.
 	WaitsFor fleet.Addr
+	// Replaces: it and its quorum count that master as down, so that they look for another one.
+	Replaces bool
 }

@@ -44,7 +44,7 @@ func keep(g *fleet.InstanceGoal, in Instance, f Facts) []Step {
 	case !in.Memory.RaisePriority:
 	case r.Role == fleet.RoleMaster:
 		add(RaisePriority, "it is the master now, and has nothing to catch up with")
-	case r.LinkUp && r.CaughtUp:
+	case r.LinkUp && r.CaughtUp && !replaced(g, f):
 		add(RaisePriority, "the replica has caught up")
 	}
 	steps = slices.Concat(steps, probe(g, r), endStranded(g, r))
@@ -52,6 +52,15 @@ func keep(g *fleet.InstanceGoal, in Instance, f Facts) []Step {
 		add(SetConfig, "an operator changed the group's settings")
 	}
 	return steps
+}
+
+// replaced: the sentinel of this node has not seen yet that the group's master is back. It asks a master that
+// was down once a second, and would promote a replica that is raised meanwhile beside it.
+func replaced(g *fleet.InstanceGoal, f Facts) bool {
+	return slices.ContainsFunc(g.Sentinels, func(m fleet.Member) bool {
+		s := f.Instances[fleet.NewInstanceID(fleet.KindSentinel, g.Group, m.Addr.Port)].Sentinel
+		return s != nil && s.Replaces
+	})
 }
 
 func probe(g *fleet.InstanceGoal, r *Redis) []Step {

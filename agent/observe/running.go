@@ -93,7 +93,8 @@ func (o *Observer) sentinel(ctx context.Context, g fleet.InstanceGoal, w *watche
 		peers[p.ID] = true
 		reached[p.ID] = p.Reached && !strings.Contains(p.Flags, "down") && !strings.Contains(p.Flags, "disconnected")
 	}
-	s.Facts.Sentinel = &converge.Sentinel{Peers: peers, Reached: reached, Master: info.Report.Master, WaitsFor: info.WaitsFor()}
+	s.Facts.Sentinel = &converge.Sentinel{Peers: peers, Reached: reached, Master: info.Report.Master, WaitsFor: info.WaitsFor(),
+		Replaces: strings.Contains(info.Report.MasterFlags, "o_down") && !info.Report.Tilt}
 	if converge.Strangers(&g, s.Facts.Sentinel) {
 		s.Facts.Listening = o.listening(ctx, g.Addr, g.Sentinels)
 	}
