@@ -136,7 +136,8 @@ type target struct {
 func newTarget(t *testing.T) *target {
 	t.Helper()
 	x := &target{}
-	ended := make(chan struct{})
+	// Before the cleanups: Consul takes a service off only once its check has returned.
+	ended := t.Context().Done()
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if x.asked.Add(1) > 1 && x.once.Load() {
 			select {
@@ -150,7 +151,7 @@ func newTarget(t *testing.T) *target {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}
 	}))
-	t.Cleanup(func() { close(ended); srv.Close() })
+	t.Cleanup(srv.Close)
 	x.url = srv.URL + "/role/redis-main-6379"
 	return x
 }
