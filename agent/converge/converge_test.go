@@ -271,6 +271,9 @@ func TestPriorityOfAReturningReplica(t *testing.T) {
 			if got := out.Steps[0].Priority; got != tc.want {
 				t.Errorf("priority %d, want %d", got, tc.want)
 			}
+			if got := out.Steps[0].Synced; got != (tc.master.Answered && tc.master.Keys != 0) {
+				t.Errorf("synced is %t beside a master with %d keys", got, tc.master.Keys)
+			}
 		})
 	}
 }

@@ -115,3 +115,12 @@ func TestAdoptionAwaitsItsTurn(t *testing.T) {
 		}
 	}
 }
+
+// TestAdoptionAwaitsItsOwnTurn: another operation that has begun does not let an adoption go.
+func TestAdoptionAwaitsItsOwnTurn(t *testing.T) {
+	other := fleet.Request{Kind: fleet.RequestAdopt, Phase: fleet.RequestBegun, Groups: []string{"other"}}
+	own := fleet.Request{Kind: fleet.RequestAdopt, Phase: fleet.RequestBegun, Groups: []string{"main"}, Paused: "by an operator"}
+	if !awaitsTurn(fleet.World{Requests: map[string]fleet.Request{"other": other, "own": own}}, "main") {
+		t.Error("a paused adoption goes on, since that of another group has begun")
+	}
+}
