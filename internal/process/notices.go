@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -56,15 +57,16 @@ func onlyStopping(conn *net.UnixConn) error {
 // hear tells that a process begins to end. A master then still waits for its replicas, and who
 // knows can hurry them. The caller holds s.mu.
 func (s *Supervisor) hear(name fleet.InstanceID, w *watched) {
-	if w.notices == nil {
-		w.notices = s.listen(name)
-	}
-	if w.notices == nil {
-		return
+	if w.notices.Load() == nil {
+		w.notices.Store(s.listen(name))
 	}
 	s.watch.Go(func() {
+		conn := s.awaitAddress(name, w)
+		if conn == nil {
+			return
+		}
 		for notice := make([]byte, 16); ; {
-			if _, err := w.notices.Read(notice); err != nil {
+			if _, err := conn.Read(notice); err != nil {
 				return
 			}
 			select {
@@ -76,9 +78,31 @@ func (s *Supervisor) hear(name fleet.InstanceID, w *watched) {
 	})
 }
 
+// longestPause ends the tries for an address that is taken: then another supervisor has it.
+const longestPause = 4 * time.Second
+
+// awaitAddress tries again where the address was taken. A socket that was just closed keeps it
+// while any child of that program is between fork and exec, for the child has a copy.
+func (s *Supervisor) awaitAddress(name fleet.InstanceID, w *watched) *net.UnixConn {
+	for pause := time.Millisecond; w.notices.Load() == nil && pause < longestPause; pause *= 2 {
+		select {
+		case <-time.After(pause):
+		case <-w.ended:
+			return nil
+		case <-s.done:
+			return nil
+		}
+		w.notices.Store(s.listen(name))
+		if w.released.Load() { // meanwhile, and it found nothing to close
+			w.deafen()
+		}
+	}
+	return w.notices.Load()
+}
+
 // deafen ends the hearing.
 func (w *watched) deafen() {
-	if w.notices != nil {
-		_ = w.notices.Close()
+	if conn := w.notices.Load(); conn != nil {
+		_ = conn.Close()
 	}
 }

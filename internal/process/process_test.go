@@ -330,14 +330,18 @@ func TestNotice(t *testing.T) {
 	t.Parallel()
 	s, u, ctx := setup(t)
 	u.Notify = true
-	u.Argv = []string{"/bin/sh", "-c", "echo $NOTIFY_SOCKET; sleep 600"}
+	u.Argv = []string{"/bin/sh", "-c", "echo $NOTIFY_SOCKET; exec sleep 600"}
 	start(t, ctx, s, u)
+	var at string
+	until(t, "the process knows where to", func() bool {
+		b, _ := os.ReadFile(u.Log)
+		at = strings.TrimSpace(string(b))
+		return at != ""
+	})
 	told := func(s *Supervisor) {
-		var at string
-		until(t, "the process knows where to", func() bool {
-			b, _ := os.ReadFile(u.Log)
-			at = strings.TrimSpace(string(b))
-			return at != ""
+		until(t, "the supervisor listens", func() bool {
+			w, err := s.find(u.Name)
+			return err == nil && w.notices.Load() != nil
 		})
 		conn, err := net.Dial("unixgram", at)
 		if err != nil {
@@ -352,8 +356,13 @@ func TestNotice(t *testing.T) {
 		if _, err := conn.Write([]byte("STOPPING=1\n")); err != nil {
 			t.Fatal(err)
 		}
-		if name := <-s.Exits(); name != u.Name {
-			t.Errorf("told of %q", name)
+		select {
+		case name := <-s.Exits():
+			if name != u.Name {
+				t.Errorf("told of %q", name)
+			}
+		case <-ctx.Done():
+			t.Fatal("the notice was not heard")
 		}
 		if st, err := s.Status(ctx, u.Name); err != nil || st.State != fleet.UnitActive {
 			t.Errorf("%+v, %v", st, err)
@@ -363,10 +372,23 @@ func TestNotice(t *testing.T) {
 		}
 	}
 	told(s)
+
+	// The address outlasts its supervisor, as it does while a child is between fork and exec.
+	w, err := s.find(u.Name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	inherited, err := w.notices.Load().File()
+	if err != nil {
+		t.Fatal(err)
+	}
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
 	later := New(s.dir, quiet())
 	defer func() { _ = later.Close() }()
+	if err := inherited.Close(); err != nil {
+		t.Fatal(err)
+	}
 	told(later)
 }

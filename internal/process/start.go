@@ -151,7 +151,8 @@ func (s *Supervisor) run(u fleet.Unit, entry *unit, lock *os.File) error {
 	if err != nil {
 		return err
 	}
-	w.notices, watches = notices, true
+	w.notices.Store(notices)
+	watches = true
 	return s.watchLocked(u.Name, entry, w)
 }
 

@@ -20,7 +20,7 @@ type watched struct {
 	id       identity
 	fd       *os.File
 	// notices is where the process says that it begins to end; nil where that is not heard.
-	notices *net.UnixConn
+	notices atomic.Pointer[net.UnixConn]
 	// ended is closed when the end is on record.
 	ended chan struct{}
 }
