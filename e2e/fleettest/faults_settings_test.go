@@ -93,7 +93,7 @@ func settingFaults() []fault {
 		{
 			check: assess.CheckOffsets, what: "a replica that was emptied",
 			do: func(t *testing.T, g *group) {
-				cli(t, g.Fleet, g.master, redisPort, "MSET a 1 b 1 c 1 d 1")
+				cli(t, g.Fleet, g.master, redisPort, "MSET a 1 b 1 c 1 d 1", "WAIT 2 5000") // or the keys can come after the FLUSHALL
 				cli(t, g.Fleet, g.one, redisPort, "CONFIG SET replica-read-only no", "FLUSHALL", "CONFIG SET replica-read-only yes")
 			},
 			names: func(g *group) []string { return []string{node(g.one) + " is in step with", "lacks most of its keys"} },
