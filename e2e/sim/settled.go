@@ -46,6 +46,7 @@ func (w *World) settle(ctx context.Context) {
 			w.recoverWhereTold(ctx)
 			w.promoteBehind(ctx)
 			w.restartLeader()
+			w.askAble(ctx)
 			w.mindRestored()
 			continue
 		}

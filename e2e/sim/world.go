@@ -69,6 +69,8 @@ type World struct {
 	told bool
 	// restarted: an operator has restarted a sentinel that waited for whom it promoted.
 	restarted bool
+	// askedAble: an operator has asked the sentinel that could promote a replica.
+	askedAble bool
 	// minded: an operator has done something about a snapshot that was copied.
 	minded bool
 	// late is where a snapshot was copied after its group was decided.

@@ -154,7 +154,7 @@ func decideNamed(c fence.Case, need int) fence.Decision {
 	}
 	if node, replica, ok := promotable(c.Sentinels, need); ok {
 		return fence.Hold("await-failover", fmt.Sprintf(
-			"it was the master; the sentinel on %s can promote %s: waiting for the failover, then it returns as a replica", node, replica))
+			"it was the master; the sentinel on %s can promote %s: waiting for the failover, then it returns as a replica%s", node, replica, byLot(c, node)))
 	}
 	if other, ok := replicaAnswers(c); ok && unsure {
 		return fence.Hold("await-verdict", fmt.Sprintf(

@@ -1,0 +1,33 @@
+package sim
+
+import (
+	"context"
+	"net"
+	"strings"
+	"time"
+)
+
+// lotFor is how long an operator leaves it to the sentinels: one more round of theirs.
+const lotFor = 60 * time.Second
+
+// askAble does what an operator does, once in a run, where status says that not every sentinel can
+// promote a replica (hazard S23): he asks the one that it names. What comes of it is judged like
+// all else.
+func (w *World) askAble(ctx context.Context) {
+	if w.askedAble || w.now() < w.schedule.end()+lotFor {
+		return
+	}
+	says := w.verdict()
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	for _, n := range w.members() {
+		if !withoutMaster.MatchString(says) || !strings.Contains(says, "give SENTINEL FAILOVER to the sentinel on "+n.name) {
+			continue
+		}
+		w.askedAble = true
+		replies, err := w.clients.talk(ctx, net.JoinHostPort(n.host, "26379"), "SENTINEL FAILOVER main")
+		w.trace("operator", "asks the sentinel on %s for a failover (S23): %v %v", n.name, replies, err)
+		w.cover.rule("a failover by lot, asked for by hand (S23)")
+		return
+	}
+}
