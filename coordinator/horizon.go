@@ -15,6 +15,10 @@ type horizon struct {
 	gone bool
 }
 
+// unseen is how many epochs are left out after a restore: another coordinator may have led, and committed some,
+// since this one looked last.
+const unseen = 1000
+
 // look takes the control record as it is now, with Consul's index; nil where Consul has
 // none. It tells whether Consul was restored since the last look, or emptied: agents may
 // follow a goal that they have not reported yet, and another identity for their fleet would
@@ -33,7 +37,7 @@ func (h *horizon) look(c *fleet.Control, index uint64) (restored bool) {
 	case c.FleetID != h.fleetID:
 		*h = horizon{fleetID: c.FleetID}
 	case c.Committed < h.last:
-		h.restored, restored = index, true
+		h.restored, h.highest, restored = index, h.highest+unseen, true
 	}
 	h.highest, h.last, h.gone = max(h.highest, c.Committed), c.Committed, false
 	return restored

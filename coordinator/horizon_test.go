@@ -19,15 +19,15 @@ func TestHorizon(t *testing.T) {
 		{"f", 1, 7, false, 0, 1},
 		{"f", 3, 9, false, 0, 3},
 		{"f", 3, 12, false, 0, 3},
-		{"f", 2, 20, true, 20, 3}, // restored
-		{"f", 2, 25, false, 20, 3},
-		{"f", 4, 30, false, 20, 4}, // planned above it
-		{"f", 1, 22, true, 22, 4},
-		{"f", 2, 40, false, 22, 4},
+		{"f", 2, 20, true, 20, 1003}, // restored; another coordinator may have committed 4
+		{"f", 2, 25, false, 20, 1003},
+		{"f", 1004, 30, false, 20, 1004}, // planned above it
+		{"f", 1, 22, true, 22, 2004},
+		{"f", 2, 40, false, 22, 2004},
 		{"", 0, 50, true, 50, 0}, // emptied
 		{"", 0, 60, false, 50, 0},
-		{"f", 4, 9, false, 9, 4}, // rebuilt in another Consul
-		{"f", 4, 30, false, 9, 4},
+		{"f", 2005, 9, false, 9, 2005}, // rebuilt in another Consul
+		{"f", 2005, 30, false, 9, 2005},
 		{"other", 1, 60, false, 0, 1},
 	} {
 		if i == 3 {

@@ -33,7 +33,7 @@ func (p *Plan) group(f Found, w fleet.World, name string) {
 		rec.Decision.Reason = "the goals of its nodes name it as the elected master of a group that was forming"
 	}
 	made := plan.AsMade(w, fleet.GroupSpec{Name: name}, rec)
-	rec.Members = membership(p.Control.Committed, p.Goals, made)
+	rec.Members = membership(p.Control.Committed, p.Goals, made, rec.Phase)
 	rec.Adopted = adoption(p.Goals, name)
 	p.Groups = append(p.Groups, rec)
 	p.Spec.Fleet.Name = f.Fleet
@@ -65,13 +65,14 @@ func (p *Plan) groupID(name string) (string, bool) {
 	return "", false
 }
 
-// membership is the record of members that were changed: nil unless a goal tells of a change, or a
-// node offers instances of the group and is no member by the newest goal. It left: its goal keeps
-// them down, or had not reached it yet when Consul was lost. Without that record nothing would keep
-// them down, and the sentinels would not be asked to forget who left and offers nothing (hazard
-// S4). The change keeps its number: the next one must be a newer one to the agents. Nothing in it
+// membership is the record of members that were changed, or may have been. A node that offers instances of
+// the group and is no member by the newest goal left: its goal keeps them down, or had not reached it yet when
+// Consul was lost. Without that record nothing would keep them down, and the sentinels would not be asked to
+// forget who left and offers nothing (hazard S4). So each group that serves has one: a newcomer can take its
+// goal from an answer that was long on its way, when no other node has heard of that change.
+// The change keeps its number: the next one must be a newer one to the agents. Nothing in it
 // is of this look: a second one, before it is written, has to find the same.
-func membership(committed uint64, goals []fleet.Goal, made fleet.GroupSpec) *fleet.Membership {
+func membership(committed uint64, goals []fleet.Goal, made fleet.GroupSpec, phase fleet.Phase) *fleet.Membership {
 	var retired []string
 	change := 0
 	for _, goal := range goals {
@@ -85,7 +86,7 @@ func membership(committed uint64, goals []fleet.Goal, made fleet.GroupSpec) *fle
 			retired = append(retired, goal.Node)
 		}
 	}
-	if len(retired) == 0 && change == 0 {
+	if len(retired) == 0 && change == 0 && phase != fleet.PhaseServing {
 		return nil
 	}
 	return &fleet.Membership{

@@ -165,7 +165,7 @@ func TestMake(t *testing.T) {
 			},
 			func(t *testing.T, p Plan) {
 				g := p.Groups[0]
-				if g.Phase != fleet.PhaseStarting || g.WriteProved || g.Probe != "p" || !g.Fresh || !g.Written || g.Looking != "look again" || g.Decision.Node != "n2" {
+				if g.Phase != fleet.PhaseStarting || g.WriteProved || g.Probe != "p" || !g.Fresh || !g.Written || g.Members != nil || g.Looking != "look again" || g.Decision.Node != "n2" {
 					t.Errorf("%+v", g)
 				}
 			},
@@ -194,7 +194,7 @@ func TestMake(t *testing.T) {
 			func(t *testing.T, p Plan) {
 				want := &fleet.Membership{Request: "recovered-at-5", Servers: []string{"n1", "n2", "n3"},
 					Sentinels: []string{"n1", "n2", "n3"}, Quorum: 2, Retired: []string{"n9"}, Rebuilt: true}
-				if d := cmp.Diff(want, p.Groups[0].Members); d != "" || p.Groups[1].Members != nil {
+				if d := cmp.Diff(want, p.Groups[0].Members); d != "" || !unchanged(p.Groups[1].Members) {
 					t.Error(d)
 				}
 			},
@@ -223,7 +223,7 @@ func TestMake(t *testing.T) {
 			func(t *testing.T, p Plan) {
 				want := &fleet.Membership{Change: 2, Request: "recovered-at-5", Servers: []string{"n1", "n2", "n3"},
 					Sentinels: []string{"n1", "n2", "n3"}, Quorum: 2, Rebuilt: true}
-				if d := cmp.Diff(want, p.Groups[0].Members); d != "" || p.Groups[1].Members != nil {
+				if d := cmp.Diff(want, p.Groups[0].Members); d != "" || !unchanged(p.Groups[1].Members) {
 					t.Error(d)
 				}
 			},
@@ -407,4 +407,9 @@ func TestMembersOfASecondLook(t *testing.T) {
 	if d := cmp.Diff(first, Make(f).Groups[0].Members); first == nil || d != "" {
 		t.Errorf("a look a minute later finds another membership than %+v: %s", first, d)
 	}
+}
+
+// unchanged: the members of a group of which no goal tells a change. Its sentinels are to forget a stranger all the same.
+func unchanged(m *fleet.Membership) bool {
+	return m != nil && m.Rebuilt && m.Change == 0 && len(m.Retired) == 0 && len(m.Servers) == 3
 }
