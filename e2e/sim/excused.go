@@ -1,8 +1,11 @@
 package sim
 
 import (
+	"encoding/json"
 	"slices"
 	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // lost: a node does not hold any more what it held.
@@ -111,4 +114,30 @@ func (j *judge) beyond() bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.lostConsul && (len(j.lostDisk) > 0 || j.w.late.Load() != nil) || j.halfFormed
+}
+
+// planned: a coordinator wrote a goal. It cannot know that another one has used its epoch where Consul was set
+// back to before that, and no report tells of it yet (docs/design.md, "Epochs and the commit record").
+func (j *judge) planned(by *process, value []byte) {
+	var g fleet.Goal
+	if json.Unmarshal(value, &g) != nil {
+		return
+	}
+	key := goalKey(g.Node, g)
+	j.mu.Lock()
+	again := j.backAt > 0 && j.planners[key] != nil && j.planners[key] != by
+	j.planners[key] = by
+	j.mu.Unlock()
+	if !again {
+		return
+	}
+	now, _ := j.w.records()
+	for _, r := range now.Reports {
+		if r.Report.Epoch >= g.Epoch {
+			return
+		}
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.unknowable[key] = true
 }

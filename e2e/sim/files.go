@@ -109,11 +109,15 @@ func (j *judge) followed(n *node) {
 			j.w.fail("one-election", "nodes follow two decisions about group %s", i.Group)
 		}
 	}
-	key := n.name + " " + g.FleetID + " " + jsonNumber(g.Epoch)
-	if before, known := j.goals[key]; known && before != string(b) {
+	key := goalKey(n.name, g)
+	if before, known := j.goals[key]; known && before != string(b) && !j.unknowable[key] {
 		j.w.fail("resumable", "epoch %d of %s stands for two goals", g.Epoch, n.name)
 	}
 	j.goals[key] = string(b)
+}
+
+func goalKey(node string, g fleet.Goal) string {
+	return node + " " + g.FleetID + " " + jsonNumber(g.Epoch)
 }
 
 func jsonNumber(n uint64) string { b, _ := json.Marshal(n); return string(b) }

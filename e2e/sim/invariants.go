@@ -28,7 +28,10 @@ type judge struct {
 	// goals are the goals of a node by epoch, as they were committed; epochs the
 	// highest that each node followed.
 	goals map[string]string
-	acted decisions
+	// planners are who wrote each of them; unknowable are those that one wrote once more who could not know.
+	planners   map[string]*process
+	unknowable map[string]bool
+	acted      decisions
 	// assigned is what a node's goal says of its instances.
 	assigned map[string]map[fleet.InstanceID]fleet.State
 	epochs   map[string]uint64
@@ -60,7 +63,8 @@ type judge struct {
 
 func newJudge(ctx context.Context, w *World) *judge {
 	return &judge{
-		w: w, ctx: ctx, makers: map[string]*process{}, elected: map[string]map[string]string{}, goals: map[string]string{}, assigned: map[string]map[fleet.InstanceID]fleet.State{}, acted: decisions{}, takenBack: map[string]bool{},
+		w: w, ctx: ctx, makers: map[string]*process{}, elected: map[string]map[string]string{}, goals: map[string]string{}, planners: map[string]*process{}, unknowable: map[string]bool{},
+		assigned: map[string]map[fleet.InstanceID]fleet.State{}, acted: decisions{}, takenBack: map[string]bool{},
 		epochs: map[string]uint64{}, keeps: map[string]bool{}, looking: map[string]bool{}, sentinels: map[string]redisconf.SentinelState{},
 		states: map[fleet.InstanceID]map[string]fleet.State{}, duplicates: map[string]bool{}, lostDisk: map[string]bool{}, wipedEver: map[string]bool{},
 	}

@@ -96,6 +96,7 @@ func (j *judge) transaction(r *request, ops []op) {
 			j.group(o.KV.Key, value)
 		case strings.HasPrefix(o.KV.Key, keys.Goals()) && len(value) > 0:
 			j.goal(o.KV.Key, value)
+			j.planned(r.p, value)
 		case strings.HasPrefix(o.KV.Key, keys.Reports()):
 			j.report(value)
 			if strings.HasPrefix(r.p.name, "twin-") { // it has the name, as an operator let it
