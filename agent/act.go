@@ -24,7 +24,7 @@ func (a *agent) do(ctx context.Context, s converge.Step) error {
 	t := apply.Target{Goal: g, Password: password}
 	t.Redis, t.Sentinel = a.observer.Connections(g.ID)
 	switch s.Kind {
-	case converge.StartRedis, converge.StartSentinel, converge.RaisePriority, converge.LowerPriority, converge.EnableAOF, converge.RenewAOF, converge.EndStranded, converge.Retire, converge.Release, converge.SetConfig, converge.SetQuorum,
+	case converge.StartRedis, converge.StartSentinel, converge.RaisePriority, converge.LowerPriority, converge.EnableAOF, converge.RenewAOF, converge.EndStranded, converge.Restart, converge.Retire, converge.Release, converge.SetConfig, converge.SetQuorum,
 		converge.Forget, converge.GiveWay, converge.Move, converge.MaskOrigin:
 		a.log.WithField("instance", s.Instance).Infof("%s: %s", s.Kind, s.Reason)
 	}
@@ -55,7 +55,7 @@ func (a *agent) do(ctx context.Context, s converge.Step) error {
 func (a *agent) tellMembers(g fleet.InstanceGoal, s converge.Step, err error) {
 	what := map[converge.Kind]string{
 		converge.Retire: "is stopped and stays down; its files are kept", converge.Release: released(s), converge.Forget: "was told to forget and to learn anew",
-		converge.EndStranded: "is ended, to be started anew",
+		converge.EndStranded: "is ended, to be started anew", converge.Restart: "is ended, to be started anew",
 	}[s.Kind]
 	if what != "" && err == nil {
 		a.pub.Tell(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s %s", g.ID, a.cfg.Node, what), Why: s.Reason})

@@ -103,7 +103,9 @@ func (a *Applier) Do(ctx context.Context, s converge.Step, t Target) error {
 	case converge.Release:
 		return a.release(ctx, s, t)
 	case converge.EndStranded:
-		return a.endStranded(ctx, t)
+		return a.end(ctx, LabelStranded, t)
+	case converge.Restart:
+		return a.end(ctx, LabelRestart, t)
 	case converge.GiveWay, converge.Move, converge.MaskOrigin:
 		return a.adopt(ctx, s, t)
 	default:

@@ -19,6 +19,7 @@ const (
 	LabelAOF       effect.Label = "agent: turn AOF on or off, or have it rewritten"
 	LabelIntroduce effect.Label = "agent: introduce a sentinel to a peer"
 	LabelStranded  effect.Label = "agent: end a stranded instance"
+	LabelRestart   effect.Label = "agent: end a replica in a rollout"
 	LabelRetire    effect.Label = "agent: retire an instance"
 	LabelRelease   effect.Label = "agent: give the folder of an instance free"
 	LabelSettings  effect.Label = "agent: bring changed settings to a server"
@@ -31,7 +32,7 @@ const (
 	LabelConf      effect.Label = "takeover: bring the configuration along"
 )
 
-// Labels are all of them.
+// Labels are all of them, but for LabelRestart and AdoptLabels: these only come where an operator asks.
 func Labels() []effect.Label {
 	return []effect.Label{
 		LabelFolder, LabelIdentity, LabelRedis, LabelSentinel, LabelRemember, LabelStart, LabelRewrite,

@@ -141,7 +141,7 @@ func inOrder(names []string, was string, will []string) []string {
 
 // rendered says which directives of an instance's redis.conf a render may write over. Of
 // those that the spec sets these are only the ones of a change that the file does not
-// have yet, and what the file lacks: what somebody wrote down since, by CONFIG REWRITE,
+// have yet, with what it takes out, and what the file lacks: what somebody wrote down since, by CONFIG REWRITE,
 // stays until the next `redfleet apply` of this group. Prepare decides about appendonly, which
 // says what a start loads.
 func (a *Applier) rendered(t Target, conf string) (func(string) bool, error) {
@@ -155,7 +155,10 @@ func (a *Applier) rendered(t Target, conf string) (func(string) bool, error) {
 	}
 	brings, config := fleet.Directives{}, t.Goal.Config
 	if t.Goal.Settings > m.Settings {
-		config = templates.WithBacklog(config, false)
+		config = templates.WithBacklog(config, slices.ContainsFunc(t.Goal.Unset, func(name string) bool { return strings.EqualFold(name, "maxmemory") }))
+		for _, name := range t.Goal.Unset {
+			brings[name] = nil
+		}
 	}
 	for name, values := range config {
 		if t.Goal.Settings > m.Settings || onDisk == nil || len(onDisk.Get(name)) == 0 {

@@ -97,7 +97,7 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 		if outdated != nil {
 			return
 		}
-		m.Started, m.Retired = true, false
+		m.Started, m.Retired, m.Restarted = true, false, t.Goal.Restart
 		m.LoadedAOF, m.LoadedRDB = s.AOFFirst, appendonly == "no" && t.Goal.Config.Persistent()
 		m.Lineages = m.Lineages.With(s.Lineage)
 		m.Starts++
@@ -269,10 +269,10 @@ func (a *Applier) start(ctx context.Context, s converge.Step, t Target, conf str
 	return err
 }
 
-// endStranded ends an instance that cannot find back by itself. It is started by the next
+// end ends an instance that is to be started anew. It is started by the next
 // look, as after any end: cut in between it is down, and is started all the same.
-func (a *Applier) endStranded(ctx context.Context, t Target) error {
-	return a.Effects.Do(ctx, LabelStranded, func(ctx context.Context) error {
+func (a *Applier) end(ctx context.Context, why effect.Label, t Target) error {
+	return a.Effects.Do(ctx, why, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, startPatience)
 		defer cancel()
 		return a.Starter.Stop(ctx, t.Goal.ID)

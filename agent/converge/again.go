@@ -1,6 +1,10 @@
 package converge
 
-import "time"
+import (
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
 
 // RuleEndsAtStart holds an instance whose starts end before it serves.
 const RuleEndsAtStart = "ends-at-start"
@@ -57,5 +61,5 @@ func unlessPausing(in Instance, now time.Time, steps []Step, because why) ([]Ste
 	if len(steps) == 0 || !in.Memory.Tries.pausing(now) {
 		return steps, because
 	}
-	return nil, why{RuleEndsAtStart, "it ends at each start, and is started again at growing intervals, of a minute at most"}
+	return nil, why{RuleEndsAtStart, fleet.EndsAtStart + ", and is started again at growing intervals, of a minute at most"}
 }

@@ -103,6 +103,8 @@ type Memory struct {
 	// refused for the reason in SettingsError; its redis.conf has it.
 	Settings      int    `json:"settings,omitempty"`
 	SettingsError string `json:"settings_error,omitempty"`
+	// Restarted is the goal's Restart with which the server was last started.
+	Restarted int `json:"restarted,omitempty"`
 	// Change is the change of members for which the quorum was set, Forgot the
 	// token with which this sentinel was last told to forget.
 	Change int    `json:"change,omitempty"`

@@ -47,11 +47,24 @@ func keep(g *fleet.InstanceGoal, in Instance, f Facts) []Step {
 	case r.LinkUp && r.CaughtUp && !replaced(g, f):
 		add(RaisePriority, "the replica has caught up")
 	}
-	steps = slices.Concat(steps, probe(g, r), endStranded(g, r))
-	if g.Settings > in.Memory.Settings { // last: while its file cannot be written it fails, and what follows it waits
-		add(SetConfig, "an operator changed the group's settings")
+	// The settings come last: while its file cannot be written that fails, and what follows it waits.
+	return slices.Concat(steps, probe(g, r), endStranded(g, r), settings(g, in))
+}
+
+// settings brings the goal's directives to a server that runs. A goal can come late, so whom a rollout
+// may end is decided here too: never a master, nor a replica that may be needed in the place of one
+// that is gone (promise one-at-a-time).
+func settings(g *fleet.InstanceGoal, in Instance) []Step {
+	if g.Restart > in.Memory.Restarted {
+		if in.Redis.Role == fleet.RoleMaster || !in.Redis.LinkUp && !in.Memory.RaisePriority {
+			return nil
+		}
+		return []Step{{Kind: Restart, Instance: g.ID, Reason: "its turn in a rollout has come"}}
 	}
-	return steps
+	if g.Settings > in.Memory.Settings {
+		return []Step{{Kind: SetConfig, Instance: g.ID, Reason: "an operator changed the group's settings"}}
+	}
+	return nil
 }
 
 // replaced: the sentinel of this node has not seen yet that the group's master is back. It asks a master that

@@ -42,6 +42,8 @@ const (
 	// anew: a replica that follows another than the master and that no sentinel knows, or a
 	// sentinel that waits for a server that is down.
 	EndStranded Kind = "end-stranded"
+	// Restart ends a replica in a rollout, so that it is started with the goal's directives.
+	Restart Kind = "restart"
 	// Retire stops an instance whose node left the group and keeps anything from
 	// starting it again.
 	Retire Kind = "retire"

@@ -172,6 +172,13 @@ func personWithout(t *testing.T, acl *consultest.ACL, root *consul.Client, role 
 	switch dropped.Name {
 	case keys.Folders():
 		commands = [][]string{{"fleet", "migrate", name}}
+	case keys.Revisions(): // apply goes on, and says so
+		under(t, acl, policy.Operator(name), "apply", moreGroups(t, name)).want(t, exitGood, "applied", "")
+		commands = [][]string{{"spec", "history"}}
+		if role == policy.RoleOperator {
+			under(t, acl, p, "group", "remove", "b", "--yes").want(t, exitGood, "is made", "not kept for redfleet spec history")
+			return
+		}
 	case keys.Lease(): // status goes on, and does not say who leads
 		if got := under(t, acl, p, "status", "-o", "json"); got.code != exitGood || strings.Contains(got.stdout, `"leader"`) {
 			t.Errorf("without the right: exit code %d, %s", got.code, got.stdout)
@@ -230,6 +237,8 @@ func TestOperatorsPolicyIsEnough(t *testing.T) {
 		t.Errorf("the lock of a drill: %v", err)
 	}
 	under(t, acl, operator, "apply", moreGroups(t, "shop")).want(t, exitGood, "applied", "")
+	under(t, acl, operator, "spec", "history").want(t, exitGood, "apply", "")
+	under(t, acl, policy.Viewer("shop"), "spec", "diff").want(t, exitGood, "added", "")
 	under(t, acl, operator, "status").want(t, exitGood, "main", "")
 	// It reads the sealed secret; that this one cannot be opened is another matter.
 	under(t, acl, operator, "credentials", "show", "main", "--key", file(t, "none", "")+".missing").want(t, exitOther, "", "key is missing")

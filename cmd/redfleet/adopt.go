@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -52,7 +51,7 @@ just now · 6 Consul cannot be reached.`,
 		Args: args("GROUP"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			a.group, a.stdin, a.stdout, a.stderr = args[0], cmd.InOrStdin(), cmd.OutOrStdout(), cmd.ErrOrStderr()
-			return a.run(cmd.Context())
+			return a.run(cmd)
 		},
 	}
 	a.conn.flags(cmd)
@@ -66,31 +65,23 @@ just now · 6 Consul cannot be reached.`,
 	return cmd
 }
 
-func (a *adoptFlags) run(ctx context.Context) error {
+func (a *adoptFlags) run(cmd *cobra.Command) error {
 	switch {
 	case !a.dry && a.password == "":
 		return usagef("--password-file is missing: the group keeps its password, which is sealed with the fleet's key; for a look, --dry-run")
 	case !a.dry && a.out.json() && !a.yes:
 		return usagef("redfleet adopt asks before it changes anything, which -o json leaves no room for; give --yes too")
 	}
-	name, err := a.conn.fleetName()
+	e, err := a.conn.edit(cmd, "")
 	if err != nil {
 		return err
 	}
-	client, err := a.conn.client()
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	now, stored, err := a.conn.readPatiently(ctx, client, name)
-	if err != nil {
-		return err
-	}
-	ask := adopt.Ask{Fleet: name, Group: a.group, MasterName: a.master}
+	defer e.client.Close()
+	ask := adopt.Ask{Fleet: e.name, Group: a.group, MasterName: a.master}
 	var key secret.Key
 	var password secret.Password
 	if a.password != "" {
-		if key, err = a.conn.sealingKey(name, now); err != nil {
+		if key, err = a.conn.sealingKey(e.name, e.now); err != nil {
 			return err
 		}
 		if password, err = secret.ReadPasswordFile(a.password); err != nil {
@@ -98,7 +89,7 @@ func (a *adoptFlags) run(ctx context.Context) error {
 		}
 		ask.Password = key.Digest(password)
 	}
-	found := adopt.Find(now, ask)
+	found := adopt.Find(e.now, ask)
 	if a.password != "" {
 		if found.Spec.Password.File, err = filepath.Abs(a.password); err != nil {
 			return err
@@ -118,13 +109,13 @@ func (a *adoptFlags) run(ctx context.Context) error {
 		return err
 	}
 	r := adoption.Made(ulid.Make().String(), who(), time.Now(), a.group)
-	if err := writeSpec(ctx, client, name, adopt.Record(now.Spec, name, found, sealed), stored, r); err != nil {
+	if err := e.write(cmd.Context(), adopt.Record(e.now.Spec, e.name, found, sealed), r); err != nil {
 		return err
 	}
 	if a.out.json() {
 		return nil
 	}
-	_, err = fmt.Fprintf(a.stdout, "adopted; follow it with: redfleet status --fleet %s --watch\n", name)
+	_, err = fmt.Fprintf(a.stdout, "adopted; follow it with: redfleet status --fleet %s --watch\n", e.name)
 	return err
 }
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -203,7 +204,7 @@ func TestManyGroupsInOneApply(t *testing.T) {
 		p.Set = append(p.Set, change.Set{Group: fleet.GroupSpec{Name: fmt.Sprint("s", i)}})
 	}
 	groups := 0
-	for _, r := range requestsOf(p) {
+	for _, r := range requestsOf(p, fleet.Rollout{}) {
 		if len(r.Groups) > 31 { // 128 operations, four for a group
 			t.Errorf("a request has %d groups", len(r.Groups))
 		}
@@ -214,26 +215,30 @@ func TestManyGroupsInOneApply(t *testing.T) {
 	}
 }
 
+// editor has read the fleet as it is now.
+func (s *site) editor() *editor {
+	s.t.Helper()
+	e := &editor{name: "shop", client: s.client, warn: io.Discard}
+	if err := e.read(s.t.Context()); err != nil {
+		s.t.Fatal(err)
+	}
+	return e
+}
+
 // Somebody else's spec, written between reading and writing, stays.
 func TestApplyLosesTheRace(t *testing.T) {
 	s := newSite(t)
-	_, entry, err := readForApply(t.Context(), s.client, "shop")
-	if err != nil {
-		t.Fatal(err)
-	}
+	e := s.editor()
 	applied(s)
-	err = writeSpec(t.Context(), s.client, "shop", shopRecord(), entry)
+	err := e.write(t.Context(), shopRecord())
 	if exitCode(err) != exitLocked {
 		t.Errorf("creating: error %v with exit code %d", err, exitCode(err))
 	}
-	_, entry, err = readForApply(t.Context(), s.client, "shop")
-	if err != nil {
-		t.Fatal(err)
-	}
+	e = s.editor()
 	rec := shopRecord()
 	rec.InitialMaster = map[string]string{"main": "n3"}
 	s.put(s.keys.Spec(), rec)
-	if err = writeSpec(t.Context(), s.client, "shop", shopRecord(), entry); exitCode(err) != exitLocked {
+	if err = e.write(t.Context(), shopRecord()); exitCode(err) != exitLocked {
 		t.Errorf("changing: error %v with exit code %d", err, exitCode(err))
 	}
 	if s.spec().InitialMaster["main"] != "n3" {
@@ -247,10 +252,7 @@ func TestACorrectionLosesTheRace(t *testing.T) {
 	applied(s)
 	forms := fleet.Group{Format: fleet.Format, ID: "g", Name: "main", Topology: fleet.Sentinel, Phase: fleet.PhaseVerifying}
 	s.put(s.keys.Group("main"), forms)
-	_, entry, err := readForApply(t.Context(), s.client, "shop")
-	if err != nil {
-		t.Fatal(err)
-	}
+	e := s.editor()
 	next := shopRecord()
 	next.Spec.Groups[0].Port = 6390
 	asked := []fleet.Request{operation.New("r", "me", time.Now(), fleet.RequestRemake, []string{"main"})}
@@ -259,15 +261,14 @@ func TestACorrectionLosesTheRace(t *testing.T) {
 		t.Fatalf("%v: %+v", err, seen)
 	}
 	elected(s)
-	if err := writeSpecIf(t.Context(), s.client, "shop", next, entry, seen, asked...); exitCode(err) != exitLocked {
+	if err := e.writeIf(t.Context(), next, seen, asked...); exitCode(err) != exitLocked {
 		t.Errorf("it served when the spec was written: %v", err)
 	}
-	a := application{client: s.client, stored: entry}
-	if err := a.write(t.Context(), "shop", next, asked); exitCode(err) != exitLocked || !strings.Contains(err.Error(), "began to serve") {
+	if err := e.writeWhileForming(t.Context(), next, asked); exitCode(err) != exitLocked || !strings.Contains(err.Error(), "began to serve") {
 		t.Errorf("it serves: %v", err)
 	}
 	s.put(s.keys.Group("main"), forms)
-	if err := a.write(t.Context(), "shop", next, asked); err != nil || s.spec().Spec.Groups[0].Port != 6390 {
+	if err := e.writeWhileForming(t.Context(), next, asked); err != nil || s.spec().Spec.Groups[0].Port != 6390 {
 		t.Errorf("it forms: %v", err)
 	}
 }

@@ -17,7 +17,7 @@ import (
 // awaitRequest follows a request until it is done, and says where nobody is there to do it.
 func awaitRequest(ctx context.Context, client *consul.Client, name string, r fleet.Request, timeout time.Duration, progress io.Writer) (fleet.Request, error) {
 	say := func(r fleet.Request, words string) {
-		if !r.Refused { // that is the error
+		if !r.Refused && !r.Halted { // that is the error
 			fmt.Fprintln(progress, words)
 		}
 	}
@@ -51,13 +51,15 @@ func followRequest(ctx context.Context, client *consul.Client, name string, r fl
 			last = words
 			say(r, words)
 		}
-		if r.Phase == fleet.RequestDone || enough(r) {
+		if r.Phase == fleet.RequestDone || r.Halted || enough(r) {
 			cancel()
 		}
 	})
 	switch {
 	case bad != nil:
 		return r, bad
+	case r.Halted:
+		return r, fmt.Errorf("operation %s has %s", r.ID, r.Waits)
 	case r.Phase == fleet.RequestDone && r.Refused:
 		return r, fmt.Errorf("operation %s was not carried out: %s", r.ID, r.Outcome)
 	case r.Phase == fleet.RequestDone || enough(r):

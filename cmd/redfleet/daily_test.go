@@ -148,7 +148,7 @@ func TestApplyWaitsForItsRequests(t *testing.T) {
 				done.Phase = fleet.RequestDone
 				late := time.AfterFunc(tc.after, func() { s.put(s.keys.Request(r.ID), done) })
 				defer late.Stop()
-				a := application{conn: &connection{opened: client}, client: client, out: io.Discard, ask: io.Discard, patience: patience{true, 5 * time.Minute}}
+				a := application{conn: &connection{opened: client}, editor: &editor{client: client}, out: io.Discard, ask: io.Discard, patience: patience{true, 5 * time.Minute}}
 				began := time.Now()
 				err = a.await(t.Context(), shopRecord().Spec, r)
 				if exitCode(err) != exitCheckFailed || !strings.HasPrefix(err.Error(), "the spec is applied, and not verified: ") || !strings.Contains(err.Error(), tc.want) {

@@ -62,44 +62,36 @@ Exit codes: 0 done, or nothing to do · 1 refused · 2 shown, and not agreed to 
 
 func (f *migrateFlags) run(cmd *cobra.Command) error {
 	ctx := cmd.Context()
-	name, err := f.conn.fleetName()
+	e, err := f.conn.edit(cmd, "")
 	if err != nil {
 		return err
 	}
-	client, err := f.conn.client()
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	now, stored, err := f.conn.readPatiently(ctx, client, name)
-	if err != nil {
-		return err
-	}
-	m := migration{Fleet: name, Groups: len(stored.Record.Spec.Groups), ByGroup: stored.ByGroup}
+	defer e.client.Close()
+	m := migration{Fleet: e.name, Groups: len(e.stored.Record.Spec.Groups), ByGroup: e.stored.ByGroup}
 	if m.ByGroup != f.back {
 		return f.tell(cmd, m, "already; nothing to change")
 	}
-	if halt := verdict.Foreign(now); now.Control == nil && halt != "" {
+	if halt := verdict.Foreign(e.now); e.now.Control == nil && halt != "" {
 		return fmt.Errorf("nothing was changed: %s", halt)
 	}
 	if !f.back {
-		if err := leaderKnows(ctx, client, name); err != nil {
+		if err := leaderKnows(ctx, e.client, e.name); err != nil {
 			return err
 		}
 	}
 	if !f.yes && (f.out.json() || !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), f.question(m))) {
 		return errors.Join(f.tell(cmd, m, "as before"), &exitError{exitPending, errors.New("nothing was changed; --yes does it without asking")})
 	}
-	rec := stored.Record
-	rec.Format, rec.Spec.Fleet.Name, stored.ByGroup = fleet.Format, name, !f.back // also where there is no spec yet
-	err = writeSpec(ctx, client, name, rec, stored)
+	rec := e.stored.Record
+	rec.Format, rec.Spec.Fleet.Name, e.stored.ByGroup = fleet.Format, e.name, !f.back // also where there is no spec yet
+	err = e.write(ctx, rec)
 	if errors.Is(err, consul.ErrTooLarge) {
 		return fmt.Errorf("a spec of %s is too large for that; nothing was changed", count(m.Groups, "group"))
 	}
 	if err != nil {
 		return err
 	}
-	m.ByGroup, m.Changed = stored.ByGroup, true
+	m.ByGroup, m.Changed = e.stored.ByGroup, true
 	return f.tell(cmd, m, "now")
 }
 

@@ -101,7 +101,7 @@ func showLeft(w io.Writer, l *uninstalled.Left) error {
 	for _, n := range l.Nodes {
 		nodes = append(nodes, n.Node+" at "+n.Address)
 	}
-	_, err := fmt.Fprintf(w, `of fleet %s Consul holds %s below redfleet/%s/ and redfleet/%[3]s.groups/:
+	_, err := fmt.Fprintf(w, `of fleet %s Consul holds %s below redfleet/%s/, redfleet/%[3]s.groups/ and redfleet/%[3]s.revisions/:
   groups    %s
   nodes     %s
   services  %s

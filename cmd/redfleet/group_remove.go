@@ -59,20 +59,12 @@ just now · 6 Consul cannot be reached, or --timeout is over.`,
 }
 
 func (f *groupRemoveFlags) run(cmd *cobra.Command, group string) error {
-	name, err := f.conn.fleetName()
+	e, err := f.conn.edit(cmd, "")
 	if err != nil {
 		return err
 	}
-	client, err := f.conn.client()
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	now, stored, err := f.conn.readPatiently(cmd.Context(), client, name)
-	if err != nil {
-		return err
-	}
-	p := removal.RemoveGroup(now, group)
+	defer e.client.Close()
+	p := removal.RemoveGroup(e.now, group)
 	if !f.out.json() {
 		if err := view.Removal(cmd.OutOrStdout(), p, style(cmd.OutOrStdout())); err != nil {
 			return err
@@ -84,20 +76,20 @@ func (f *groupRemoveFlags) run(cmd *cobra.Command, group string) error {
 	if !f.yes && !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), "Stop this group and take it out of the fleet?") {
 		return &exitError{exitPending, errors.New("nothing was changed")}
 	}
-	spec := fleet.SpecRecord{Format: fleet.Format, Spec: fleet.Spec{Fleet: fleet.FleetSpec{Name: name}}}
-	if now.Spec != nil {
-		spec = *now.Spec
+	spec := fleet.SpecRecord{Format: fleet.Format, Spec: fleet.Spec{Fleet: fleet.FleetSpec{Name: e.name}}}
+	if e.now.Spec != nil {
+		spec = *e.now.Spec
 	}
 	r := operation.New(ulid.Make().String(), who(), time.Now(), fleet.RequestRemove, []string{group})
-	if err := writeSpec(cmd.Context(), client, name, removal.WithoutGroup(spec, group), stored, r); err != nil {
+	if err := e.write(cmd.Context(), removal.WithoutGroup(spec, group), r); err != nil {
 		return err
 	}
 	if !f.out.json() {
 		fmt.Fprintf(cmd.OutOrStdout(), "operation %s is made; follow it with: redfleet operations --fleet %s --watch\n"+
-			"take the group out of your spec file too: the next apply of it would make the group again\n", r.ID, name)
+			"take the group out of your spec file too: the next apply of it would make the group again\n", r.ID, e.name)
 	}
 	if f.patience.wait {
-		if r, err = awaitRequest(cmd.Context(), client, name, r, f.patience.timeout, cmd.ErrOrStderr()); err != nil {
+		if r, err = awaitRequest(cmd.Context(), e.client, e.name, r, f.patience.timeout, cmd.ErrOrStderr()); err != nil {
 			return err
 		}
 	}

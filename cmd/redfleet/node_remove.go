@@ -77,27 +77,19 @@ operation has not begun · 6 Consul cannot be reached, or --timeout is over.`,
 }
 
 func (f *removeFlags) run(cmd *cobra.Command, node string) error {
-	name, err := f.conn.fleetName()
+	e, err := f.conn.edit(cmd, "")
 	if err != nil {
 		return err
 	}
-	client, err := f.conn.client()
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	now, stored, err := f.conn.readPatiently(cmd.Context(), client, name)
-	if err != nil {
-		return err
-	}
-	p := replace.Replace(now, node, f.with)
+	defer e.client.Close()
+	p := replace.Replace(e.now, node, f.with)
 	doc := p.Document()
 	if !f.out.json() {
 		if err := view.Replacement(cmd.OutOrStdout(), p, style(cmd.OutOrStdout())); err != nil {
 			return err
 		}
 	}
-	if err := refused(now, f.objections(p)); err != nil {
+	if err := refused(e.now, f.objections(p)); err != nil {
 		return err
 	}
 	if f.failover && len(p.Moves) > 0 {
@@ -106,22 +98,22 @@ func (f *removeFlags) run(cmd *cobra.Command, node string) error {
 	if !f.yes && !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), "Do this?") {
 		return errors.New("nothing was changed")
 	}
-	moves, err := f.moves(cmd, client, name, node, p.Moves)
+	moves, err := f.moves(cmd, e.client, e.name, node, p.Moves)
 	if err != nil {
 		return err
 	}
-	if len(moves) > 0 && (now.Leader == nil || *now.Leader == "") { // no coordinator could move it now
+	if len(moves) > 0 && (e.now.Leader == nil || *e.now.Leader == "") { // no coordinator could move it now
 		for _, o := range moves {
 			d, err := rehearsal.Failover(cmd.Context(), o)
 			if err := moved(cmd, o, d, err); err != nil {
 				return err
 			}
 		}
-		if now, stored, err = f.conn.readPatiently(cmd.Context(), client, name); err != nil {
+		if err := f.conn.patiently(cmd.Context(), e.read); err != nil {
 			return err
 		}
-		p, moves = replace.Replace(now, node, f.with), nil
-		if err := refused(now, p.Objections()); err != nil {
+		p, moves = replace.Replace(e.now, node, f.with), nil
+		if err := refused(e.now, p.Objections()); err != nil {
 			return fmt.Errorf("the masters were moved, and no node was removed: %w", err)
 		}
 		doc = p.Document()
@@ -131,17 +123,17 @@ func (f *removeFlags) run(cmd *cobra.Command, node string) error {
 		requests = append(requests, failoverOf(o))
 	}
 	r := replace.Made(ulid.Make().String(), who(), time.Now(), p)
-	if err := writeSpec(cmd.Context(), client, name, replace.NewSpec(*now.Spec, p), stored, append(requests, r)...); err != nil {
+	if err := e.write(cmd.Context(), replace.NewSpec(*e.now.Spec, p), append(requests, r)...); err != nil {
 		return err
 	}
 	if !f.out.json() {
-		fmt.Fprintf(cmd.OutOrStdout(), "operation %s is made; follow it with: redfleet operations --fleet %s --watch\n", r.ID, name)
+		fmt.Fprintf(cmd.OutOrStdout(), "operation %s is made; follow it with: redfleet operations --fleet %s --watch\n", r.ID, e.name)
 	}
 	if err := f.followMoves(cmd, moves, requests, r); err != nil {
 		return err
 	}
 	if f.patience.wait {
-		if r, err = awaitRequest(cmd.Context(), client, name, r, f.patience.timeout, cmd.ErrOrStderr()); err != nil {
+		if r, err = awaitRequest(cmd.Context(), e.client, e.name, r, f.patience.timeout, cmd.ErrOrStderr()); err != nil {
 			return err
 		}
 	}
@@ -188,7 +180,7 @@ func (f *removeFlags) followMoves(cmd *cobra.Command, moves []rehearsal.Options,
 			for j := i + 1; j < len(moves); j++ {
 				_ = withdraw(cmd.Context(), moves[j], requests[j]) // one that has begun goes on, which harms nobody
 			}
-			_, aborted := held(cmd.Context(), &f.conn, r.ID, "aborted", abort)
+			_, aborted := held(cmd, &f.conn, r.ID, "aborted", abort)
 			return errors.Join(err, aborted)
 		}
 	}

@@ -99,7 +99,7 @@ stays. Other operations that touch the same groups wait behind it, but for those
 }
 
 func newResume() *cobra.Command {
-	return newHold("resume", "goes on", "Have a paused operation go on where it was", `It goes on where it was, from what the coordinator sees then.`,
+	return newHold("resume", "goes on", "Have an operation go on that was paused, or has halted", `It goes on where it was, from what the coordinator sees then.`,
 		func(_ fleet.World, r fleet.Request) (fleet.Request, *fleet.SpecRecord, error) {
 			r, err := operation.Resume(r)
 			return r, nil, err
@@ -134,7 +134,7 @@ Exit codes: 0 done · 1 refused · 64 there is none of that ID, or several · 6 
 		Example: fmt.Sprintf("  redfleet operations %s\n  redfleet operations %[1]s 01JG3Z9V7Q8W2N5T4M6R1X0YAB", verb),
 		Args:    usage(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r, err := held(cmd.Context(), &conn, strings.Join(args, ""), done, change)
+			r, err := held(cmd, &conn, strings.Join(args, ""), done, change)
 			if err != nil {
 				return err
 			}
@@ -162,7 +162,7 @@ Exit codes: 0 done · 1 refused · 64 there is none of that ID, or several · 6 
 const holdTries = 5
 
 // held writes the change over the record that was read, and an event that tells of it.
-func held(ctx context.Context, conn *connection, id, done string, change hold) (fleet.Request, error) {
+func held(cmd *cobra.Command, conn *connection, id, done string, change hold) (fleet.Request, error) {
 	name, err := conn.fleetName()
 	if err != nil {
 		return fleet.Request{}, err
@@ -173,15 +173,15 @@ func held(ctx context.Context, conn *connection, id, done string, change hold) (
 	}
 	defer client.Close()
 	for try := 1; ; try++ {
-		r, err := holdOnce(ctx, conn, client, name, id, done, change)
+		r, err := holdOnce(cmd.Context(), conn, &editor{name: name, client: client, verb: "operations " + cmd.Name(), warn: cmd.ErrOrStderr()}, id, done, change)
 		if !errors.Is(err, consul.ErrConflict) || try == holdTries {
 			return r, err
 		}
 	}
 }
 
-func holdOnce(ctx context.Context, conn *connection, client *consul.Client, name, id, done string, change hold) (fleet.Request, error) {
-	keys := fleet.KeysOf(name)
+func holdOnce(ctx context.Context, conn *connection, e *editor, id, done string, change hold) (fleet.Request, error) {
+	name, client, keys := e.name, e.client, fleet.KeysOf(e.name)
 	var entries []consul.Entry
 	err := conn.patiently(ctx, func(ctx context.Context) (err error) {
 		entries, err = client.List(ctx, keys.Prefix(), keys.Open()...)
@@ -215,11 +215,10 @@ func holdOnce(ctx context.Context, conn *connection, client *consul.Client, name
 		_, err = client.Txn(ctx, ops...)
 		return next, err
 	}
-	stored, err := records.SpecOf(name, entries)
-	if err != nil {
+	if e.stored, err = records.SpecOf(name, entries); err != nil {
 		return r, err
 	}
-	return next, putSpec(ctx, client, stored, *spec, ops...)
+	return next, e.put(ctx, *spec, ops...)
 }
 
 func indexOf(entries []consul.Entry, key string) uint64 {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -10,17 +9,17 @@ import (
 
 	"github.com/redfleet/redfleet/internal/speccheck"
 	"github.com/redfleet/redfleet/internal/specfile"
-	"github.com/redfleet/redfleet/internal/verdict"
 )
 
 func newSpec() *cobra.Command {
 	cmd := family(&cobra.Command{
 		Use:   "spec",
-		Short: "Work on a spec file",
+		Short: "Check a spec file, and look at the specs that a fleet has and had",
 		Example: `  redfleet spec check spec.toml
-  redfleet spec show > spec.toml`,
+  redfleet spec show > spec.toml
+  redfleet spec history`,
 	})
-	cmd.AddCommand(newSpecCheck(), newSpecShow())
+	cmd.AddCommand(newSpecCheck(), newSpecShow(), newSpecHistory(), newSpecDiff(), newSpecRevert())
 	return cmd
 }
 
@@ -57,45 +56,6 @@ Exit codes: 0 the spec can be used (there may be warnings) · 1 it cannot.`,
 		ValidArgsFunction: completeSpecFile,
 	}
 	engineFlags(cmd, &where)
-	return cmd
-}
-
-func newSpecShow() *cobra.Command {
-	var conn connection
-	var out output
-	cmd := &cobra.Command{
-		Use:   "show",
-		Short: "Print the spec that Consul has, as a file for redfleet apply",
-		Long: `Prints the spec that the fleet goes by, with every default written out. Applied again it changes nothing. A password
-that came from a file stays sealed in Consul, and the spec has the file's name alone: apply needs that file, with the
-same password in it.`,
-		Example: `  redfleet spec show > spec.toml
-  redfleet spec show -o json | jq -r '.groups[].nodes[]'`,
-		Args: args(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			w, err := conn.load(cmd.Context())
-			if err != nil {
-				return err
-			}
-			if halt := verdict.Foreign(w.world); w.world.Spec == nil && halt != "" {
-				return errors.New(halt)
-			}
-			if w.world.Spec == nil {
-				return fmt.Errorf("fleet %q has no spec in Consul; write one with: redfleet apply FILE", w.name)
-			}
-			if out.json() {
-				return writeJSON(cmd.OutOrStdout(), w.world.Spec.Spec)
-			}
-			text, err := specfile.SpecText(w.world.Spec.Spec)
-			if err != nil {
-				return err
-			}
-			_, err = cmd.OutOrStdout().Write(text)
-			return err
-		},
-	}
-	conn.flags(cmd)
-	out.flag(cmd)
 	return cmd
 }
 

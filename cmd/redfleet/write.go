@@ -5,25 +5,58 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"time"
+
+	"github.com/spf13/cobra"
 
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/revisions"
 )
 
-// write writes the spec with its requests, where the groups that are made anew have not begun to
+// editor is a fleet that a verb has read in order to write its spec anew.
+type editor struct {
+	name   string
+	client *consul.Client
+	now    fleet.World
+	stored records.StoredSpec
+	// verb goes into the spec's history; warn hears where that could not be kept.
+	verb string
+	warn io.Writer
+}
+
+// edit reads a fleet, which is that of the flags where the name is empty. The caller closes the client.
+func (c *connection) edit(cmd *cobra.Command, name string) (_ *editor, err error) {
+	e := &editor{name: name, verb: strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" "), warn: cmd.ErrOrStderr()}
+	if name == "" {
+		if e.name, err = c.fleetName(); err != nil {
+			return nil, err
+		}
+	}
+	if e.client, err = c.client(); err != nil {
+		return nil, err
+	}
+	if err := c.patiently(cmd.Context(), e.read); err != nil {
+		e.client.Close()
+		return nil, err
+	}
+	return e, nil
+}
+
+// writeWhileForming writes the spec with its requests, where the groups that are made anew have not begun to
 // serve since the plan was shown: those keep what they were made with, and the spec would be wrong.
 // A group that forms writes its record now and then, and so it is tried again.
-func (a *application) write(ctx context.Context, name string, rec fleet.SpecRecord, asked []fleet.Request) error {
+func (e *editor) writeWhileForming(ctx context.Context, rec fleet.SpecRecord, asked []fleet.Request) error {
 	for try := 1; ; try++ {
-		forming, err := stillForming(ctx, a.client, name, asked)
+		forming, err := stillForming(ctx, e.client, e.name, asked)
 		if err != nil {
 			return err
 		}
-		err = writeSpecIf(ctx, a.client, name, rec, a.stored, forming, asked...)
+		err = e.writeIf(ctx, rec, forming, asked...)
 		if exitCode(err) != exitLocked || len(forming) == 0 || try == holdTries {
 			return err
 		}
@@ -75,51 +108,42 @@ const (
 // one transaction, which takes 128 operations, up to four for a group.
 const perRequest = 25
 
-// readPatiently is readForApply, and waits for a Consul that has no leader at the moment.
-func (c *connection) readPatiently(ctx context.Context, client *consul.Client, name string) (now fleet.World, stored records.StoredSpec, err error) {
-	err = c.patiently(ctx, func(ctx context.Context) (err error) {
-		now, stored, err = readForApply(ctx, client, name)
-		return err
-	})
-	return now, stored, err
-}
-
-// readForApply reads the fleet and, for the write over it, the spec as it is stored. A spec that
+// read reads the fleet and, for the write over it, the spec as it is stored. A spec that
 // cannot be read is never written over.
-func readForApply(ctx context.Context, client *consul.Client, name string) (fleet.World, records.StoredSpec, error) {
-	keys := fleet.KeysOf(name)
-	entries, err := client.List(ctx, keys.Prefix(), keys.Open()...)
+func (e *editor) read(ctx context.Context) error {
+	keys := fleet.KeysOf(e.name)
+	entries, err := e.client.List(ctx, keys.Prefix(), keys.Open()...)
 	if err != nil {
-		return fleet.World{}, records.StoredSpec{}, fmt.Errorf("reading the records of fleet %q: %w", name, err)
+		return fmt.Errorf("reading the records of fleet %q: %w", e.name, err)
 	}
-	w := records.WorldOf(name, entries, time.Now())
+	e.now = records.WorldOf(e.name, entries, time.Now())
 	// They tell of a dead machine at once, and a token for the records alone is enough.
-	if services, err := records.Services(ctx, client, w.Spec); err == nil {
-		w.Silent = records.Silent(name, services)
+	if services, err := records.Services(ctx, e.client, e.now.Spec); err == nil {
+		e.now.Silent = records.Silent(e.name, services)
 	}
-	for _, problem := range w.Problems {
-		return w, records.StoredSpec{}, fmt.Errorf("%s; nothing was changed", problem)
+	for _, problem := range e.now.Problems {
+		return fmt.Errorf("%s; nothing was changed", problem)
 	}
-	stored, err := records.SpecOf(name, entries)
-	return w, stored, err
+	e.stored, err = records.SpecOf(e.name, entries)
+	return err
 }
 
-// writeSpec writes a spec and the requests that go with it together. It refuses when
+// write writes a spec and the requests that go with it together. It refuses when
 // somebody else wrote a spec since it was read.
-func writeSpec(ctx context.Context, client *consul.Client, name string, rec fleet.SpecRecord, read records.StoredSpec, requests ...fleet.Request) error {
-	return writeSpecIf(ctx, client, name, rec, read, nil, requests...)
+func (e *editor) write(ctx context.Context, rec fleet.SpecRecord, requests ...fleet.Request) error {
+	return e.writeIf(ctx, rec, nil, requests...)
 }
 
-// writeSpecIf is writeSpec where checks hold too.
-func writeSpecIf(ctx context.Context, client *consul.Client, name string, rec fleet.SpecRecord, read records.StoredSpec, checks []consul.Op, requests ...fleet.Request) error {
-	ops, room := checks, min(mostBefore, mostAtOnce-read.Size())
+// writeIf is write where checks hold too.
+func (e *editor) writeIf(ctx context.Context, rec fleet.SpecRecord, checks []consul.Op, requests ...fleet.Request) error {
+	ops, room := checks, min(mostBefore, mostAtOnce-e.stored.Size())
 	for _, r := range requests {
 		made, err := records.Encode(r)
 		if err != nil {
 			return err
 		}
 		if r.Kind != fleet.RequestFailover {
-			upon, err := records.Encode(operation.Upon(read.Record, rec, r))
+			upon, err := records.Encode(operation.Upon(e.stored.Record, rec, r))
 			if err != nil {
 				return err
 			}
@@ -127,26 +151,37 @@ func writeSpecIf(ctx context.Context, client *consul.Client, name string, rec fl
 				made, room = upon, room-len(upon)
 			}
 		}
-		ops = append(ops, consul.Create(fleet.KeysOf(name).Request(r.ID), made))
+		ops = append(ops, consul.Create(fleet.KeysOf(e.name).Request(r.ID), made))
 	}
-	err := putSpec(ctx, client, read, rec, ops...)
+	err := e.put(ctx, rec, ops...)
 	if errors.Is(err, consul.ErrConflict) {
-		return &exitError{exitLocked, fmt.Errorf("somebody else changed the spec of fleet %q just now; nothing was changed; look at redfleet status and try again", name)}
+		return &exitError{exitLocked, fmt.Errorf("somebody else changed the spec of fleet %q just now; nothing was changed; look at redfleet status and try again", e.name)}
 	}
 	return err
 }
 
-// putSpec writes a spec over the one that was read, with more steps in the same transaction.
-func putSpec(ctx context.Context, client *consul.Client, read records.StoredSpec, rec fleet.SpecRecord, along ...consul.Op) error {
-	change, err := read.Change(rec, strings.ToLower(rand.Text()[:revisionLength]))
+// put writes a spec over the one that was read, with more steps in the same transaction. Its revision is
+// kept afterwards, so that a token without the right to that can still change the fleet.
+func (e *editor) put(ctx context.Context, rec fleet.SpecRecord, along ...consul.Op) error {
+	change, err := e.stored.Change(rec, strings.ToLower(rand.Text()[:revisionLength]))
 	if err != nil {
 		return err
 	}
-	err = change.Write(ctx, client, along...)
-	if errors.Is(err, consul.ErrTooLarge) && !read.ByGroup {
+	index, err := change.Write(ctx, e.client, along...)
+	if errors.Is(err, consul.ErrTooLarge) && !e.stored.ByGroup {
 		return fmt.Errorf("%w; nothing was changed. A spec of %s has to be kept by group: redfleet fleet migrate %s", err, count(len(rec.Spec.Groups), "group"), rec.Spec.Fleet.Name)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	if err := revisions.Keep(ctx, e.client, e.stored.Record.Spec, revisions.Revision{At: time.Now(), By: who(), Verb: e.verb, Spec: rec.Spec}, index); err != nil {
+		renew := ""
+		if errors.Is(err, consul.ErrDenied) {
+			renew = "; `redfleet init --consul ADDRESS` prints how to renew the policies"
+		}
+		fmt.Fprintf(e.warn, "warning: the spec is written, and not kept for redfleet spec history: %v%s\n", err, renew)
+	}
+	return nil
 }
 
 // revisionLength gives 50 bits of chance, and keeps the list of 10,000 parts below 300 KB.

@@ -306,6 +306,14 @@ func (v *view) engineOn(node string) string {
 	return ""
 }
 
+// yetToChange: a request is to change the settings of a group, and its record has nothing of that yet.
+func yetToChange(r fleet.Request, rec fleet.Group) bool {
+	if r.Kind == fleet.RequestRollout {
+		return r.Phase != fleet.RequestDone && (rec.Settings == nil || rec.Settings.Request != r.ID)
+	}
+	return r.Kind == fleet.RequestSettings && r.Phase == fleet.RequestMade
+}
+
 // late are the servers that run without the settings that an operator gave their group last:
 // all of them until the coordinator has taken up that request.
 func (v *view) late() []*member {
@@ -313,7 +321,7 @@ func (v *view) late() []*member {
 		return nil // it is made with what the spec says
 	}
 	for _, r := range v.w.Requests {
-		if r.Kind == fleet.RequestSettings && r.Phase == fleet.RequestMade && slices.Contains(r.Groups, v.g.Name) {
+		if slices.Contains(r.Groups, v.g.Name) && yetToChange(r, *v.rec) {
 			return live(v.servers)
 		}
 	}
@@ -326,7 +334,7 @@ func (v *view) late() []*member {
 		}
 		// Its agent compares the values, once its goal has them.
 		return slices.ContainsFunc(v.w.Goals[m.node].Instances, func(i fleet.InstanceGoal) bool {
-			return i.ID == m.id && !maps.EqualFunc(i.Config, v.rec.Settings.Config, slices.Equal)
+			return i.ID == m.id && !i.Config.Alike(v.rec.Settings.Config)
 		})
 	})
 }

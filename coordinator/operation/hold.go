@@ -17,6 +17,8 @@ func (k Kinds) Pause(r fleet.Request, by string) (fleet.Request, error) {
 		return r, fmt.Errorf("%s is done: %s", r.ID, r.Outcome)
 	case r.Paused != "":
 		return r, fmt.Errorf("%s is paused already, by %s", r.ID, r.Paused)
+	case r.Halted:
+		return r, fmt.Errorf("%s stands still already; it %s", r.ID, r.Waits)
 	case k.brief(r) && Begun(r):
 		return r, fmt.Errorf("%s (%s) has begun, and ends by itself soon", r.ID, k.Words(r))
 	}
@@ -24,15 +26,15 @@ func (k Kinds) Pause(r fleet.Request, by string) (fleet.Request, error) {
 	return r, nil
 }
 
-// Resume has a paused operation go on.
+// Resume has an operation go on that was paused, or has halted.
 func Resume(r fleet.Request) (fleet.Request, error) {
 	switch {
 	case r.Phase == fleet.RequestDone:
 		return r, fmt.Errorf("%s is done: %s", r.ID, r.Outcome)
-	case r.Paused == "":
+	case r.Paused == "" && !r.Halted:
 		return r, fmt.Errorf("%s is not paused", r.ID)
 	}
-	r.Paused, r.Waits = "", ""
+	r.Paused, r.Waits, r.Halted, r.Resumed = "", "", false, r.Halted
 	return r, nil
 }
 
@@ -48,6 +50,8 @@ func (k Kinds) Abort(w fleet.World, r fleet.Request, by string) (fleet.Request, 
 	switch {
 	case r.Phase == fleet.RequestDone:
 		return r, spec, fmt.Errorf("%s is done: %s", r.ID, r.Outcome)
+	case r.Halted:
+		return r, spec, fmt.Errorf("%s (%s) has begun, and halted; redfleet spec revert takes it back, redfleet operations resume %s has it go on", r.ID, k.Words(r), r.ID)
 	case r.Paused != "" && (Begun(r) || changed(w, r)):
 		return r, spec, fmt.Errorf("%s (%s) has begun; redfleet operations resume %s brings it to its end", r.ID, k.Words(r), r.ID)
 	case k.brief(r) && (Begun(r) || changed(w, r)):

@@ -20,9 +20,16 @@ func Wait(r fleet.Request, why string) (Step, bool) {
 	return Step{Requests: []fleet.Request{r}}, true
 }
 
+// Halt has an operation stand still until an operator resumes it. Meanwhile it holds up no other.
+func Halt(r fleet.Request, why string) (Step, bool) {
+	r.Halted, r.Waits = true, "halted: "+why
+	return Step{Requests: []fleet.Request{r}}, true
+}
+
 // Finish ends an operation; refused: without having carried it out.
 func Finish(w fleet.World, r fleet.Request, refused bool, outcome string) (Step, bool) {
 	r.Phase, r.Since, r.Waits, r.Outcome, r.Refused = fleet.RequestDone, w.Now, "", outcome, refused
+	r.Halted = false
 	return Step{Requests: []fleet.Request{r}}, true
 }
 

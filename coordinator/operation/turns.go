@@ -43,6 +43,8 @@ func (k Kinds) next(w fleet.World, r fleet.Request, open []fleet.Request, o Opti
 		return Finish(w, r, true, fmt.Sprintf("operations of the kind %q are not known to this coordinator", r.Kind))
 	case Begun(r) && !slices.Contains(kind.Phases, r.Phase):
 		return Finish(w, r, true, fmt.Sprintf("its phase %q is not known to this coordinator", r.Phase))
+	case r.Halted:
+		return Step{}, false
 	case r.Paused != "":
 		return Wait(r, r.Paused+" paused it")
 	case kind.Patience > 0 && !Begun(r) && o.Known != nil && o.Known(r.ID) > kind.Patience:
@@ -55,6 +57,10 @@ func (k Kinds) next(w fleet.World, r fleet.Request, open []fleet.Request, o Opti
 		if closed := kind.Gate(w, r); closed != "" {
 			return Wait(r, closed)
 		}
+	}
+	if r.Resumed {
+		r.Resumed = false
+		return Advance(w, r, r.Phase, "")
 	}
 	o.Late = kind.Limit > 0 && Begun(r) && w.Now.Sub(r.Since) >= kind.Limit+r.Within.Std()
 	return kind.Next(w, r, o)
@@ -100,7 +106,7 @@ func (k Kinds) brief(r fleet.Request) bool {
 // touch one group never act at once.
 func (k Kinds) before(r fleet.Request, open []fleet.Request) *fleet.Request {
 	for _, other := range open {
-		if other.ID != r.ID && touches(other, r) && k.goesFirst(other, r) {
+		if other.ID != r.ID && !other.Halted && touches(other, r) && k.goesFirst(other, r) {
 			return &other
 		}
 	}

@@ -36,7 +36,7 @@ func addGroup(goals map[string]*fleet.Goal, w fleet.World, g fleet.GroupSpec, re
 	for _, m := range base.Servers {
 		inst := base
 		inst.Kind, inst.Addr, inst.ID = fleet.KindRedis, m.Addr, fleet.NewInstanceID(fleet.KindRedis, g.Name, m.Addr.Port)
-		inst.Config, inst.Settings = settingsOf(w, g, rec, m.Node)
+		withSettings(&inst, w, g, rec, m.Node)
 		inst.Adopted = originOf(rec, m.Node, fleet.KindRedis)
 		add(goals, m.Node, inst)
 	}

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"slices"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -10,26 +11,48 @@ import (
 // older release takes none while its server runs.
 const turnWithin = 15 * time.Second
 
-// settingsOf gives the directives of the server on a node, and the change that they come
-// from. While a change is on its way a server whose turn has not come keeps what its goal
-// says.
-func settingsOf(w fleet.World, g fleet.GroupSpec, rec fleet.Group, node string) (fleet.Directives, int) {
-	var stands *fleet.InstanceGoal
+// Server is the goal that stands for the group's server on a node; nil where it is to run none.
+func Server(w fleet.World, rec fleet.Group, node string) *fleet.InstanceGoal {
 	for i, inst := range w.Goals[node].Instances {
 		if inst.GroupID == rec.ID && inst.Group == rec.Name && inst.Kind == fleet.KindRedis && inst.Assigned == fleet.Running {
-			stands = &w.Goals[node].Instances[i]
+			return &w.Goals[node].Instances[i]
 		}
 	}
-	s := rec.Settings
-	switch {
-	case s == nil && stands != nil:
-		return g.WithDurability(), stands.Settings
-	case s == nil:
-		return g.WithDurability(), 0
-	case stands == nil || stands.Settings >= s.Change || turn(w, rec, node, *stands):
-		return s.Config, s.Change
+	return nil
+}
+
+// withSettings gives the server on a node its directives, and the change that they come
+// from. While a change is on its way a server whose turn has not come keeps what its goal
+// says.
+func withSettings(inst *fleet.InstanceGoal, w fleet.World, g fleet.GroupSpec, rec fleet.Group, node string) {
+	s, stands := rec.Settings, Server(w, rec, node)
+	if stands != nil {
+		inst.Config, inst.Settings, inst.Restart, inst.Unset = stands.Config, stands.Settings, stands.Restart, stands.Unset
 	}
-	return stands.Config, stands.Settings
+	if s == nil {
+		inst.Config = g.WithDurability()
+		return
+	}
+	if stands != nil && stands.Settings < s.Change {
+		if s.Rolling == nil && !turn(w, rec, node, *stands) || s.Rolling != nil && !slices.Contains(s.Rolling.Given, node) {
+			return
+		}
+		if s.Rolling != nil && Restarts(*s, *stands) {
+			inst.Restart, inst.Unset = s.Change, unset(*stands, s.Config)
+		}
+	}
+	inst.Config, inst.Settings = s.Config, s.Change
+}
+
+// Restarts: a rollout starts the server anew that has this goal.
+func Restarts(s fleet.Settings, stands fleet.InstanceGoal) bool {
+	return s.Rolling.Again || !stands.Config.Alike(s.Config)
+}
+
+// unset are the directives that a server's file can have from its goals, and that it is not to have.
+func unset(stands fleet.InstanceGoal, next fleet.Directives) []string {
+	names := slices.Compact(slices.Sorted(slices.Values(slices.Concat(stands.Config.Names(), stands.Unset))))
+	return slices.DeleteFunc(names, func(name string) bool { return len(next[name]) > 0 })
 }
 
 // turn tells whether a server may get changed settings now. A larger maxmemory goes to the

@@ -20,7 +20,7 @@ func TestOperationsUnderCuts(t *testing.T) {
 	const at = 10 * time.Second
 	for _, asked := range []Event{
 		{Kind: ChangeSettings}, {Kind: RemoveGroup}, {Kind: RemakeGroup}, {Kind: MoveMaster, Target: "master"}, {Kind: ReplaceNode, Target: "n3", Other: spare},
-		{Kind: AdoptGroup},
+		{Kind: AdoptGroup}, {Kind: RollOut},
 	} {
 		t.Run(string(asked.Kind), func(t *testing.T) {
 			asked.At, asked.For = at, 15*time.Second
@@ -39,7 +39,11 @@ func TestOperationsUnderCuts(t *testing.T) {
 			for _, cut := range cuts {
 				one := s
 				one.Events = append(slices.Clone(s.Events), cut)
-				if r := run(t, one, false); len(r.Violations) > 0 || r.Coverage.Faults[KillSelf] != 1 || r.Coverage.Faults[asked.Kind] != 1 {
+				r := run(t, one, asked.Kind == RollOut)
+				if starts := startsOf(r.Trace, at); asked.Kind == RollOut && !maps.Equal(starts, map[string]int{"n1": 1, "n2": 1, "n3": 1}) {
+					t.Errorf("the servers were started so often: %v\n%s", starts, one)
+				}
+				if len(r.Violations) > 0 || r.Coverage.Faults[KillSelf] != 1 || r.Coverage.Faults[asked.Kind] != 1 {
 					t.Errorf("%q, with the faults %v\n%s", r.Violations, r.Coverage.Faults, one)
 				}
 			}
@@ -72,4 +76,19 @@ func cutsOf(trace []string, from, to time.Duration) (cuts []Event) {
 		}
 	}
 	return cuts
+}
+
+// startsOf counts how often each node's server of the group "main" was started from a time on.
+func startsOf(trace []string, from time.Duration) map[string]int {
+	starts := map[string]int{}
+	for _, line := range trace {
+		words := strings.Fields(line)
+		if len(words) != 4 || words[2]+" "+words[3] != "redis-main-6379 runs" {
+			continue
+		}
+		if at, _ := time.ParseDuration(words[0] + "s"); at >= from {
+			starts[strings.TrimSuffix(words[1], "/systemd")]++
+		}
+	}
+	return starts
 }

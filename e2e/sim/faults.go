@@ -20,7 +20,7 @@ func (w *World) carryOut(e Event, self *process) {
 	case slices.Contains(asked, e.Kind), e.Kind == LeaveMaster:
 		w.waits.Go(func() { w.operate(e) })
 		return
-	case slices.Contains(groupKinds(), e.Kind):
+	case slices.Contains(groupKinds(), e.Kind), e.Kind == RollOut:
 		w.waits.Go(func() { w.changeGroup(e) })
 		return
 	case e.Kind == AdoptGroup:

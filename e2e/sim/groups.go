@@ -23,6 +23,8 @@ import (
 const (
 	// ChangeSettings gives the group "main" another timeout.
 	ChangeSettings Kind = "change-settings"
+	// RollOut gives it more databases, which takes a start of each server. No seed draws it.
+	RollOut Kind = "rollout"
 	// RemoveGroup takes the group "more" out.
 	RemoveGroup Kind = "remove-group"
 	// RemakeGroup applies the group "more" with a node that there is not, and then corrects it.
@@ -31,7 +33,7 @@ const (
 
 func groupKinds() []Kind { return []Kind{ChangeSettings, RemoveGroup, RemakeGroup} }
 
-const changedTimeout = "300"
+const changedTimeout, changedDatabases = "300", "32"
 
 // groups draws one of them for some seeds, apart from all else. It leaves those alone in which the
 // spec is applied anew or lost: their operator knows only the first one.
@@ -58,7 +60,11 @@ func (s *Schedule) groups() {
 func (w *World) changeGroup(e Event) {
 	more := specOf(w.schedule, true).Groups[1]
 	group, edit := "more", func(rec *fleet.SpecRecord) { *rec = operation.Without(*rec, "more") }
+	asked := operation.New("", operatorName, time.Now(), fleet.RequestKind(e.Kind), nil)
 	switch e.Kind {
+	case RollOut:
+		group, edit = "main", func(rec *fleet.SpecRecord) { rec.Spec.Groups[0].Config["databases"] = []string{changedDatabases} }
+		asked.Rollout = fleet.Rollout{Soak: fleet.Duration(time.Second), Deadline: fleet.Duration(settleMost), MaxUnavailable: 1}
 	case ChangeSettings:
 		group, edit = "main", func(rec *fleet.SpecRecord) { rec.Spec.Groups[0].Config["timeout"] = []string{changedTimeout} }
 	case RemakeGroup:
@@ -72,10 +78,11 @@ func (w *World) changeGroup(e Event) {
 	for until := w.now() + e.For; w.now() < until && w.judge.ctx.Err() == nil; {
 		pause(w.judge.ctx, time.Second)
 		var rec fleet.Group
-		if read(w, keys.Group(group), &rec); e.Kind == ChangeSettings && rec.Phase != fleet.PhaseServing {
+		if read(w, keys.Group(group), &rec); group == "main" && rec.Phase != fleet.PhaseServing {
 			continue
 		}
-		if err := w.editSpec(edit, operation.New("", operatorName, time.Now(), fleet.RequestKind(e.Kind), []string{group})); err != nil {
+		asked.At, asked.Groups = time.Now(), []string{group}
+		if err := w.editSpec(edit, asked); err != nil {
 			w.trace(operatorName, "%s: %v", e, err)
 			continue
 		}
@@ -123,7 +130,7 @@ func (w *World) editSpec(edit func(*fleet.SpecRecord), requests ...fleet.Request
 // undone names what was asked of a group and is not so on the machines.
 func (w *World) undone(ctx context.Context) string {
 	for _, r := range w.requests() {
-		if !slices.Contains(groupKinds(), Kind(r.Kind)) {
+		if !slices.Contains(append(groupKinds(), RollOut), Kind(r.Kind)) {
 			continue
 		}
 		if r.Phase != fleet.RequestDone || r.Refused {
@@ -140,13 +147,17 @@ func (w *World) undone(ctx context.Context) string {
 
 func (w *World) undoneOn(ctx context.Context, n *node, kind Kind) string {
 	switch kind {
-	case ChangeSettings:
+	case ChangeSettings, RollOut:
 		if w.schedule.adopts() {
 			return "" // an adopted server gets them with its next start
 		}
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		if got, err := w.clients.talk(ctx, net.JoinHostPort(n.host, "6379"), "CONFIG GET timeout"); fmt.Sprint(got) != "[[timeout "+changedTimeout+"]]" {
+		name, want := "timeout", changedTimeout
+		if kind == RollOut {
+			name, want = "databases", changedDatabases
+		}
+		if got, err := w.clients.talk(ctx, net.JoinHostPort(n.host, "6379"), "CONFIG GET "+name); fmt.Sprint(got) != "[["+name+" "+want+"]]" {
 			return fmt.Sprintf("lacks its changed setting: %v, %v", got, err)
 		}
 	case RemoveGroup:

@@ -42,7 +42,7 @@ func (j *judge) inTurn(before, after *standing) {
 				j.w.fail("one-at-a-time", "%s acts in group %s while it is paused", r.Kind, group)
 			}
 			for _, other := range after.requests {
-				if other.ID != r.ID && operation.Begun(other) && slices.Contains(other.Groups, group) && (brief(other) || !brief(r)) {
+				if other.ID != r.ID && operation.Begun(other) && !other.Halted && slices.Contains(other.Groups, group) && (brief(other) || !brief(r)) {
 					j.w.fail("one-at-a-time", "%s acts in group %s while %s is under way there", r.Kind, group, other.Kind)
 				}
 			}

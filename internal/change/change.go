@@ -16,7 +16,7 @@ import (
 )
 
 // Later is the sentence that every refused change of a running group ends with.
-const Later = "changes of groups that exist come with a later release of redfleet; until then a group keeps the spec it was made with, " +
+const Later = "of a group that serves only config and durability can be changed, and the rest with a later release of redfleet; until then it keeps what it was made with, " +
 	"or is made again over what its disks hold: redfleet group remove, then apply; it is down meanwhile"
 
 // ByName ends the refusal of a change of a group's nodes alone: which one goes, and
@@ -33,7 +33,7 @@ type Plan struct {
 	Remake []fleet.GroupSpec
 	Drop   []string
 	Data   map[string][]string
-	// Set are groups that serve and whose directives change while they run. Until
+	// Set are groups that serve and whose directives change. Until
 	// JudgeSettings they are those that say it in other words.
 	Set []Set
 	// Again are groups whose settings are brought to their servers once more, changed or not.
@@ -45,7 +45,8 @@ type Plan struct {
 	// Missing are nodes of new groups whose agent has not reported yet.
 	Missing []string
 
-	judged []Set
+	judged   []Set
+	refusals []Line
 }
 
 // Compare makes the plan. Passwords that come from a file are compared by
@@ -129,7 +130,9 @@ func (p *Plan) compare(w fleet.World, old fleet.GroupSpec, made map[string]fleet
 	case len(differs) == 0 && known && !changing(w, next.Name) && len(besideSettings(is, next)) > 0:
 		p.refuse(next.Name, "the spec in Consul says the same, and the group does not run so: "+strings.Join(besideSettings(is, next), "; ")+
 			"; say in the spec how it runs, and apply that")
-	case slices.Contains(p.Again, next.Name) && onlySettings(old, next), len(differs) == 0 && !alike(was, next.WithDurability()):
+	case slices.Contains(p.Again, next.Name) && onlySettings(old, next),
+		w.RolledOut(next.Name) && len(differs) > 0 && onlySettings(old, next), // also where the rollout has not come to it yet
+		!w.RolledOut(next.Name) && len(differs) == 0 && !was.Alike(next.WithDurability()):
 		p.Set = append(p.Set, Set{Group: next, was: was})
 	case len(differs) == 0:
 		p.Keep = append(p.Keep, next)
@@ -194,6 +197,7 @@ func onlyNodes(old, next fleet.GroupSpec) bool {
 
 func (p *Plan) refuse(group, why string) {
 	p.Refused = append(p.Refused, fmt.Sprintf("group %q: %s", group, why))
+	p.refusals = append(p.refusals, Line{Group: group, Nodes: []string{}, Effect: Refused, Reason: why})
 }
 
 // Refuse adds a group to those that cannot be changed.
@@ -218,19 +222,9 @@ func missing(groups []fleet.GroupSpec, w fleet.World) []string {
 // Differences names each setting of a group that differs, by its key in the
 // spec, with both values. There is no secret in a spec.
 func Differences(old, next fleet.GroupSpec) []string {
-	a, b := settings(old), settings(next)
-	keys := map[string]bool{}
-	for k := range a {
-		keys[k] = true
-	}
-	for k := range b {
-		keys[k] = true
-	}
 	var out []string
-	for _, k := range slices.Sorted(maps.Keys(keys)) {
-		if a[k] != b[k] {
-			out = append(out, fmt.Sprintf("%s is %s, not %s", k, orUnset(a[k]), orUnset(b[k])))
-		}
+	for _, l := range Diff(old, next) {
+		out = append(out, fmt.Sprintf("%s is %s, not %s", l.Key, orUnset(l.From), orUnset(l.To)))
 	}
 	return out
 }

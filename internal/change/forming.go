@@ -1,7 +1,6 @@
 package change
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -51,7 +50,7 @@ func (p *Plan) correct(w fleet.World, old fleet.GroupSpec, made map[string]fleet
 		was = Folded(is).Config
 	}
 	if onlySettings(old, next) && (!forms || onlySettings(Folded(is), Folded(next))) {
-		p.Set = append(p.Set, Set{Group: next, was: was, forms: true, restated: !alike(old.Config, next.Config) && !alike(old.WithDurability(), was)})
+		p.Set = append(p.Set, Set{Group: next, was: was, forms: true, restated: !old.WithDurability().Alike(next.WithDurability()) && !old.WithDurability().Alike(was)})
 		return
 	}
 	p.remake(w, next)
@@ -71,15 +70,24 @@ func Folded(g fleet.GroupSpec) fleet.GroupSpec {
 
 // noteData names the nodes that hold data of a group.
 func (p *Plan) noteData(w fleet.World, name string) {
-	for _, node := range slices.Sorted(maps.Keys(w.Reports)) {
-		r := w.Reports[node].Report
-		if slices.ContainsFunc(r.Instances, func(i fleet.InstanceReport) bool {
+	held := dataOn(w, name)
+	if len(held) == 0 {
+		return
+	}
+	if p.Data == nil {
+		p.Data = map[string][]string{}
+	}
+	p.Data[name] = held
+}
+
+func dataOn(w fleet.World, name string) (nodes []string) {
+	for node, r := range w.Reports {
+		if slices.ContainsFunc(r.Report.Instances, func(i fleet.InstanceReport) bool {
 			return i.Group == name && i.Dataset != nil && i.Dataset.Present
 		}) {
-			if p.Data == nil {
-				p.Data = map[string][]string{}
-			}
-			p.Data[name] = append(p.Data[name], node)
+			nodes = append(nodes, node)
 		}
 	}
+	slices.Sort(nodes)
+	return nodes
 }

@@ -13,20 +13,19 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// Restart is why a directive that only counts at a start is refused.
-const Restart = "changes that need a restart come with a later release of redfleet"
-
 // Judge lets an engine, by its name in a spec, say what it makes of configs.
 type Judge func(ctx context.Context, name string, configs ...fleet.Directives) ([]engine.Verdict, error)
 
 // Usual tells the values that a new server of an engine has where no config sets them.
 type Usual func(ctx context.Context, name string) (map[string]string, error)
 
-// Set is a group that serves and whose directives change while it runs.
+// Set is a group that serves and whose directives change.
 type Set struct {
 	Group fleet.GroupSpec
 	// Changes names each directive with its values before and after.
-	Changes []string
+	Changes []Directive
+	// Rolls: its servers get them by a start, one at a time, and not while they run.
+	Rolls bool
 	// Evicts says why the change can cost keys at once; empty where it cannot.
 	Evicts string
 
@@ -37,20 +36,30 @@ type Set struct {
 	restated bool
 }
 
-// alike: the same directives in the same words.
-func alike(a, b fleet.Directives) bool {
-	return maps.EqualFunc(a, b, func(x, y []string) bool { return slices.Equal(x, y) })
+// Directive is one that changes, in the engine's own words. An empty value is that of a new server.
+type Directive struct {
+	Name, From, To string
+	// Live: the engine can change it while it runs.
+	Live bool
 }
 
-// onlySettings: nothing differs but directives.
+// String has both values.
+func (d Directive) String() string {
+	text := d.Name + " " + cmp.Or(d.To, "as on a new server")
+	if d.From != "" {
+		text += ", was " + d.From
+	}
+	return text
+}
+
+// onlySettings: nothing differs but directives, and the durability, which stands for some.
 func onlySettings(old, next fleet.GroupSpec) bool {
-	old.Config = next.Config
-	return len(Differences(old, next)) == 0
+	return len(Differences(old.WithSettingsOf(next), next)) == 0
 }
 
 // JudgeSettings has the engine of each group whose directives differ say what that means:
 // nothing, where it takes both for the same; a change that its servers can make while
-// they run; or one that they cannot, which is refused.
+// they run; or one that takes a rollout. So does any change of a group that a rollout has already.
 func (p *Plan) JudgeSettings(ctx context.Context, w fleet.World, judge Judge, usual Usual) {
 	for _, s := range p.Set {
 		s.was = redisconf.OneName(s.was)
@@ -70,16 +79,19 @@ func (p *Plan) JudgeSettings(ctx context.Context, w fleet.World, judge Judge, us
 		adopted := w.Groups[s.Group.Name].Adopted != nil
 		var refused []string
 		s.Changes, refused = compareSettings(verdicts[0], verdicts[1], adopted, nil)
-		if len(refused) > 0 && !adopted { // a value may be the one that the servers have anyhow
+		if (len(refused) > 0 || needsStart(s.Changes)) && !adopted { // a value may be the one that the servers have anyhow
 			if values, err := usual(ctx, s.Group.Engine); err == nil {
 				s.Changes, refused = compareSettings(verdicts[0], verdicts[1], adopted, values)
 			}
+		}
+		if s.Rolls = needsStart(s.Changes) || w.RolledOut(s.Group.Name); s.Rolls {
+			refused = append(refused, s.cannotRoll(w)...)
 		}
 		switch {
 		case len(refused) > 0:
 			p.refuse(s.Group.Name, strings.Join(refused, "; "))
 			continue
-		case len(s.Changes) == 0 && !slices.Contains(p.Again, s.Group.Name):
+		case len(s.Changes) == 0 && !s.Rolls && !slices.Contains(p.Again, s.Group.Name):
 			p.Keep = append(p.Keep, s.Group)
 			continue
 		}
@@ -117,7 +129,7 @@ func notTaken(v engine.Verdict, config fleet.Directives) error {
 // compareSettings compares by the engine's own names and values. What is taken out of the config
 // goes back to what a new server has, but on adopted servers, which keep what they had of their
 // own. usual are values that servers have where no config sets them.
-func compareSettings(was, is engine.Verdict, adopted bool, usual map[string]string) (changes, refused []string) {
+func compareSettings(was, is engine.Verdict, adopted bool, usual map[string]string) (changes []Directive, refused []string) {
 	before, after := map[string]engine.Setting{}, map[string]engine.Setting{}
 	for _, s := range was.Settings {
 		before[s.Name] = s
@@ -140,14 +152,12 @@ func compareSettings(was, is engine.Verdict, adopted bool, usual map[string]stri
 		case had && has && old.Value == now.Value, ignored(old) && ignored(now):
 		case !has && (adopted || ofSeveralLines(name)):
 			refused = append(refused, fmt.Sprintf("%s is taken out of its config, which does not say what its servers are to have now; give it the value (it was %s)", name, quoted(old.Value)))
-		case !has && old.Live:
-			changes = append(changes, fmt.Sprintf("%s as on a new server, was %s", name, quoted(old.Value)))
-		case !now.Live:
-			refused = append(refused, fmt.Sprintf("%s cannot be changed while a server runs; %s", name, Restart))
+		case !has:
+			changes = append(changes, Directive{Name: name, From: quoted(old.Value), Live: old.Live})
 		case had:
-			changes = append(changes, fmt.Sprintf("%s %s, was %s", name, quoted(now.Value), quoted(old.Value)))
+			changes = append(changes, Directive{Name: name, From: quoted(old.Value), To: quoted(now.Value), Live: now.Live})
 		default:
-			changes = append(changes, fmt.Sprintf("%s %s", name, quoted(now.Value)))
+			changes = append(changes, Directive{Name: name, To: quoted(now.Value), Live: now.Live})
 		}
 	}
 	return changes, refused

@@ -1,6 +1,7 @@
 package change
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -31,16 +32,20 @@ func TestCompareSettings(t *testing.T) {
 		{"another value", verdict(live("maxmemory", "1")), verdict(live("maxmemory", "2")), "maxmemory 2, was 1", ""},
 		{"taken out", verdict(live("maxmemory", "1")), verdict(), "maxmemory as on a new server, was 1", ""},
 		{"taken out, with several lines", verdict(live("save", "1 1")), verdict(), "", "save is taken out"},
-		{"taken out, and fixed at the start", verdict(fixed("databases", "32")), verdict(), "", "databases cannot be changed"},
-		{"fixed at the start", verdict(fixed("databases", "16")), verdict(fixed("databases", "32")), "", "databases cannot be changed"},
-		{"fixed, and emptied", verdict(fixed("server_cpulist", "0")), verdict(fixed("server_cpulist", "")), "", "server_cpulist cannot be changed"},
+		{"taken out, and fixed at the start", verdict(fixed("databases", "32")), verdict(), "databases as on a new server, was 32 by a start", ""},
+		{"fixed at the start", verdict(fixed("databases", "16")), verdict(fixed("databases", "32")), "databases 32, was 16 by a start", ""},
+		{"fixed, and emptied", verdict(fixed("server_cpulist", "0")), verdict(fixed("server_cpulist", "")), `server_cpulist "", was 0 by a start`, ""},
 		{"ignored, and taken out", verdict(fixed("lua-replicate-commands", "")), verdict(), "", ""},
 		{"ignored, and new", verdict(), verdict(fixed("list-max-ziplist-entries", "")), "", ""},
 		{"an old and a new name", verdict(live("replica-lazy-flush", "no")), twins, "replica-lazy-flush yes, was no", "replica-lazy-flush and slave-lazy-flush are one directive"},
 		{"emptied while it runs", verdict(live("notify-keyspace-events", "Ex")), verdict(live("notify-keyspace-events", "")), `notify-keyspace-events "", was Ex`, ""},
 	} {
 		changes, refused := compareSettings(tc.was, tc.is, false, nil)
-		if got := strings.Join(changes, "; "); got != tc.changes {
+		got := strings.Trim(fmt.Sprint(changes), "[]")
+		if needsStart(changes) {
+			got += " by a start"
+		}
+		if got != tc.changes {
 			t.Errorf("%s: changes %q, want %q", tc.name, got, tc.changes)
 		}
 		if got := strings.Join(refused, "; "); !strings.HasPrefix(got, tc.refused) || tc.refused == "" && got != "" {
@@ -60,7 +65,7 @@ func TestCompareSettings(t *testing.T) {
 			t.Errorf("a value that the servers have anyhow, %s: %q, %q", name, changes, refused)
 		}
 	}
-	if _, refused := compareSettings(verdict(), verdict(fixed("databases", "32")), false, usual); len(refused) != 1 {
-		t.Errorf("another value than the usual one: %q", refused)
+	if changes, _ := compareSettings(verdict(), verdict(fixed("databases", "32")), false, usual); !needsStart(changes) {
+		t.Errorf("another value than the usual one: %q", changes)
 	}
 }

@@ -62,6 +62,12 @@ func (g GroupSpec) WithDurability() Directives {
 	return out
 }
 
+// WithSettingsOf is the group with what another one says of its servers' directives.
+func (g GroupSpec) WithSettingsOf(other GroupSpec) GroupSpec {
+	g.Config, g.Durability, g.MaxLag = other.Config, other.Durability, other.MaxLag
+	return g
+}
+
 // durable is what the level sets.
 func (g GroupSpec) durable() map[string]string {
 	if g.Durability != Bounded && g.Durability != Acknowledged {

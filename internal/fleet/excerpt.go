@@ -156,7 +156,7 @@ func (r Request) of(group string, all map[string]Request) Request {
 			*text, r.Result = withheld, nil
 		}
 	}
-	r.Groups, r.Before, r.Marks, r.Added, r.Drill = []string{group}, nil, nil, nil, ""
+	r.Groups, r.Before, r.Marks, r.Added, r.Drill, r.Canary = []string{group}, nil, nil, nil, "", Canary{}
 	return r
 }
 

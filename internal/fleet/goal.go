@@ -69,6 +69,11 @@ type InstanceGoal struct {
 	// Settings is the number of the change that Config comes from; 0 for that with which
 	// the group was made. A running server gets what changed once for each number.
 	Settings int `json:"settings,omitempty"`
+	// Restart is the number of the last change that only a start brings. A server that was started
+	// before it is started anew, once it is a replica.
+	Restart int `json:"restart,omitempty"`
+	// Unset are the directives that such changes took out of Config.
+	Unset []string `json:"unset,omitempty"`
 }
 
 // Member is one instance as its peers know it.

@@ -60,6 +60,8 @@ type Settings struct {
 	// MasterFirst: the master gets them before its replicas, as a smaller maxmemory;
 	// else it gets them last.
 	MasterFirst bool `json:"master_first,omitempty"`
+	// Rolling is there while a rollout brings them to one server after the other.
+	Rolling *Rolling `json:"rolling,omitempty"`
 }
 
 // Decision is the choice of the initial master.

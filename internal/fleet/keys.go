@@ -103,6 +103,12 @@ func (k Keys) History(group string) string { return k.Folder(group) + "events" }
 // Ask is written by who may operate the group; the lease holder makes a request of it.
 func (k Keys) Ask(group, id string) string { return k.Folder(group) + "failover/" + id }
 
+// Revisions is the folder of the last specs, written by the operator. It lies beside the fleet's records too.
+func (k Keys) Revisions() string { return strings.TrimSuffix(k.prefix, "/") + ".revisions/" }
+
+// All are the folders that have anything of the fleet.
+func (k Keys) All() []string { return []string{k.Prefix(), k.Folders(), k.Revisions()} }
+
 // Open are the keys and folders that a verdict needs: all but the sealed secrets.
 func (k Keys) Open() []string {
 	return []string{k.Spec(), k.Control(), k.Groups(), k.Goals(), k.Reports(), k.Requests(), k.Events()}

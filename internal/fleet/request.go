@@ -20,6 +20,9 @@ const (
 	RequestRemake RequestKind = "remake-group"
 	// RequestSettings brings changed directives to the servers of a group that serves.
 	RequestSettings RequestKind = "change-settings"
+	// RequestRollout starts the servers of groups that serve anew, one at a time, with the
+	// directives of the spec.
+	RequestRollout RequestKind = "rollout"
 	// RequestFailover moves the master of a group away from a node, and loses no write.
 	RequestFailover RequestKind = "failover"
 	// RequestAdopt takes over a group that was built by hand, as it runs.
@@ -48,6 +51,11 @@ const (
 	// looks at the phase and not at the kind, and would take out a node that has no name.
 	// This one it does not know, so it refuses the request and says so.
 	RequestBegun RequestPhase = "begun"
+	// RequestCanary: a rollout starts its first server anew. RequestSoak: that one has to stay
+	// well. RequestWaves: all others follow.
+	RequestCanary RequestPhase = "canary"
+	RequestSoak   RequestPhase = "soak"
+	RequestWaves  RequestPhase = "waves"
 	// RequestDone: nothing is left to do.
 	RequestDone RequestPhase = "done"
 )
@@ -80,6 +88,9 @@ type Request struct {
 	Drill string `json:"drill,omitempty"`
 	// Ask is the name under which it was asked for in its group's folder.
 	Ask string `json:"ask,omitempty"`
+	// Rollout is how a rollout was asked for, Canary its first server while that soaks.
+	Rollout Rollout `json:"rollout,omitzero"`
+	Canary  Canary  `json:"canary,omitzero"`
 	// Groups are the groups that it touches.
 	Groups []string     `json:"groups,omitempty"`
 	Phase  RequestPhase `json:"phase"`
@@ -87,6 +98,10 @@ type Request struct {
 	Since time.Time `json:"since,omitzero"`
 	// Paused names who had it stand still.
 	Paused string `json:"paused,omitempty"`
+	// Halted: it met a failure, which Waits names, and does nothing more until it is resumed.
+	// Resumed: it was, and the time of its phase is to count anew.
+	Halted  bool `json:"halted,omitempty"`
+	Resumed bool `json:"resumed,omitempty"`
 	// Waits says what the phase waits for; empty when for nothing.
 	Waits string `json:"waits,omitempty"`
 	// Outcome says, at the end, what was done or why nothing was.

@@ -115,17 +115,15 @@ func (l *Lab) saved() ([]consul.Op, error) {
 // removeRecords takes the lab's fleet out of a real Consul: records and
 // services.
 func (l *Lab) removeRecords(ctx context.Context, client *consul.Client) error {
-	found, err := client.Keys(ctx, fleet.KeysOf(Fleet).Prefix())
-	if err != nil {
-		return err
-	}
-	folders, err := client.Keys(ctx, fleet.KeysOf(Fleet).Folders())
-	if err != nil {
-		return err
-	}
 	var ops []consul.Op
-	for _, key := range append(found, folders...) {
-		ops = append(ops, consul.Delete(key))
+	for _, folder := range fleet.KeysOf(Fleet).All() {
+		found, err := client.Keys(ctx, folder)
+		if err != nil {
+			return err
+		}
+		for _, key := range found {
+			ops = append(ops, consul.Delete(key))
+		}
 	}
 	for len(ops) > 0 {
 		n := min(len(ops), consul.MaxTxnOps)

@@ -109,6 +109,7 @@ func Operator(name string, nodes ...Node) Policy {
 	p := Policy{Role: RoleOperator, Fleet: name, Rules: append([]Rule{
 		keys(k.Prefix(), read, "all records of the fleet"),
 		keys(k.Spec(), write, "redfleet apply"),
+		keys(k.Revisions(), write, "redfleet spec history and revert"),
 		keys(k.Requests(), write, "redfleet node remove"),
 		key(k.Drill(), write, "redfleet drill: one at a time"),
 		keys(k.Events(), write, "who asked for a failover"),
@@ -153,6 +154,7 @@ func Viewer(name string) Policy {
 		keys(k.Reports(), read, "what each agent saw"),
 		keys(k.Requests(), read, "what operators asked for, and how far it has come"),
 		keys(k.Events(), read, "the fleet's history"),
+		keys(k.Revisions(), read, "what was wanted before"),
 	}, catalog(name)...)}
 }
 

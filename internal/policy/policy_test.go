@@ -60,7 +60,7 @@ func TestRulesAreUnderTheFleet(t *testing.T) {
 	t.Parallel()
 	for _, p := range All("shop", []Node{{"n1", "n1"}, {"n2", "c2"}}) {
 		for _, r := range p.Rules {
-			own := strings.HasPrefix(r.Name, "redfleet/shop/") || strings.HasPrefix(r.Name, "redfleet/shop.groups/") // no name has a dot
+			own := strings.HasPrefix(r.Name, "redfleet/shop/") || strings.HasPrefix(r.Name, "redfleet/shop.") // no name has a dot
 			if r.Resource == "key" && !own || r.Why == "" {
 				t.Errorf("%s has %v (%s)", p.Name(), r.Right, r.Why)
 			}

@@ -175,11 +175,11 @@ func (s StoredSpec) Change(rec fleet.SpecRecord, revision string) (SpecChange, e
 }
 
 // Write carries the change out, and the steps of along in one transaction with the one that makes it
-// count. Cut before that, nothing has changed. consul.ErrConflict: somebody else wrote meanwhile.
-func (c SpecChange) Write(ctx context.Context, client *consul.Client, along ...consul.Op) error {
+// count, and gives the index of that. Cut before, nothing has changed. consul.ErrConflict: somebody else wrote meanwhile.
+func (c SpecChange) Write(ctx context.Context, client *consul.Client, along ...consul.Op) (uint64, error) {
 	commit := append([]consul.Op{c.Commit}, along...)
 	if err := consul.Fits(commit...); err != nil {
-		return err
+		return 0, err
 	}
 	// Each transaction checks that the one before is there: Consul can be restored from a snapshot in between.
 	var before []consul.Op
@@ -187,19 +187,20 @@ func (c SpecChange) Write(ctx context.Context, client *consul.Client, along ...c
 		for _, batch := range consul.Split(c.unchanged, some) {
 			written, err := client.Txn(ctx, slices.Concat(before, batch)...)
 			if err != nil {
-				return err
+				return 0, err
 			}
 			last := written[len(written)-1]
 			before = []consul.Op{consul.CheckIndex(last.Key, last.Index)}
 		}
 	}
-	if _, err := client.Txn(ctx, slices.Concat(before, commit)...); err != nil {
-		return err
+	written, err := client.Txn(ctx, slices.Concat(before, commit)...)
+	if err != nil {
+		return 0, err
 	}
 	for batch := range slices.Chunk(c.sweep, consul.MaxTxnOps) {
 		if _, err := client.Txn(ctx, batch...); err != nil {
 			break // the spec is written; what is left here goes with the next one
 		}
 	}
-	return nil
+	return written[len(before)].Index, nil
 }

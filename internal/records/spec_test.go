@@ -147,7 +147,7 @@ func TestSpecIsCut(t *testing.T) {
 			}
 			s.write(was, form[0])
 			s.writes.Store(writes)
-			if err := s.change(next, form[1]).Write(t.Context(), s.client); err != nil {
+			if _, err := s.change(next, form[1]).Write(t.Context(), s.client); err != nil {
 				s.has(was, 0)
 				olds++
 			} else {
@@ -195,7 +195,7 @@ func TestSpecWhileConsulIsRestored(t *testing.T) {
 		s.write(manyGroups(2), true)
 		saved := s.stand.Snapshot()
 		s.then = sync.OnceFunc(func() { s.stand.Restore(saved) })
-		if err := s.change(manyGroups(groups), true).Write(t.Context(), s.client); !errors.Is(err, consul.ErrConflict) {
+		if _, err := s.change(manyGroups(groups), true).Write(t.Context(), s.client); !errors.Is(err, consul.ErrConflict) {
 			t.Errorf("%d groups: %v", groups, err)
 		}
 		s.has(manyGroups(2), 3)
@@ -244,7 +244,7 @@ func TestOneGroupOfASpec(t *testing.T) {
 func TestSpecOfTenThousandGroups(t *testing.T) {
 	t.Parallel()
 	s, rec := &shelf{t: t, client: consultest.StartACL(t).Root(t)}, manyGroups(10000)
-	if err := s.change(rec, false).Write(t.Context(), s.client); !errors.Is(err, consul.ErrTooLarge) {
+	if _, err := s.change(rec, false).Write(t.Context(), s.client); !errors.Is(err, consul.ErrTooLarge) {
 		t.Errorf("as one record: %v", err)
 	}
 	s.write(rec, true)

@@ -12,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/textfile"
 )
 
 // Result is what is known of a spec.
@@ -37,7 +38,16 @@ func (r Result) OK() bool { return len(r.Errors) == 0 }
 // File checks a spec. The error is one of opening or asking; what is wrong with
 // the spec is in the Result.
 func File(ctx context.Context, file string, o Options) (Result, error) {
-	spec, warnings, err := specfile.ReadSpec(file)
+	text, err := textfile.Read(file)
+	if err != nil {
+		return Result{}, fmt.Errorf("read the file: %w", err)
+	}
+	return Text(ctx, file, text, o)
+}
+
+// Text is File for a spec that was read already, or comes from no file.
+func Text(ctx context.Context, name string, text []byte, o Options) (Result, error) {
+	spec, warnings, err := specfile.ParseSpec(name, text)
 	r := Result{Spec: spec, Warnings: warnings, sources: map[fleet.Problem]source{}, versions: map[string]string{}}
 	var invalid *specfile.Error
 	switch {
@@ -61,11 +71,8 @@ func File(ctx context.Context, file string, o Options) (Result, error) {
 	if ctx.Err() != nil { // it was interrupted, and says nothing of the spec
 		return r, ctx.Err()
 	}
-	if r.Errors, err = specfile.Locate(file, r.Errors); err != nil {
-		return r, err
-	}
-	r.Warnings, err = specfile.Locate(file, r.Warnings)
-	return r, err
+	r.Errors, r.Warnings = specfile.Locate(text, r.Errors), specfile.Locate(text, r.Warnings)
+	return r, nil
 }
 
 // askEngine lets an engine judge the directives of all groups that it is to run.

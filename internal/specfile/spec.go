@@ -1,6 +1,11 @@
 package specfile
 
-import "github.com/redfleet/redfleet/internal/fleet"
+import (
+	"fmt"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/textfile"
+)
 
 // ReadSpec reads an operator's spec. The spec comes back with its defaults
 // filled in and is valid; warnings are what works and should be known. Where
@@ -8,8 +13,17 @@ import "github.com/redfleet/redfleet/internal/fleet"
 // its lines), or says why the file could not be opened; warnings are given
 // beside it.
 func ReadSpec(path string) (fleet.Spec, []fleet.Problem, error) {
+	text, err := textfile.Read(path)
+	if err != nil {
+		return fleet.Spec{}, nil, fmt.Errorf("read the file: %w", err)
+	}
+	return ParseSpec(path, text)
+}
+
+// ParseSpec is ReadSpec for a text that was read already; name is what problems call it.
+func ParseSpec(name string, text []byte) (fleet.Spec, []fleet.Problem, error) {
 	var s fleet.Spec
-	f, err := read(path, &s)
+	f, err := parse(name, text, &s)
 	if err != nil {
 		return fleet.Spec{}, nil, err
 	}

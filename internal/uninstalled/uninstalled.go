@@ -45,19 +45,19 @@ type Node struct {
 
 // Look reads all that the fleet left. It needs the right to read all of the fleet's keys.
 func Look(ctx context.Context, client *consul.Client, name string) (*Left, error) {
-	entries, err := client.List(ctx, fleet.KeysOf(name).Prefix())
-	if err != nil {
-		return nil, fmt.Errorf("reading the records of fleet %q: %w", name, err)
-	}
-	folders, err := client.List(ctx, fleet.KeysOf(name).Folders())
-	if err != nil {
-		return nil, fmt.Errorf("reading the folders of the groups of fleet %q: %w", name, err)
+	var entries []consul.Entry
+	for _, folder := range fleet.KeysOf(name).All() {
+		some, err := client.List(ctx, folder)
+		if err != nil {
+			return nil, fmt.Errorf("reading the records of fleet %q: %w", name, err)
+		}
+		entries = append(entries, some...)
 	}
 	services, err := client.AgentServices(ctx)
 	if err != nil {
 		return nil, err
 	}
-	l := leftOf(name, append(entries, folders...))
+	l := leftOf(name, entries)
 	for id, s := range services {
 		if s.Meta["fleet"] == name {
 			l.Services = append(l.Services, id)

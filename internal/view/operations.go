@@ -50,6 +50,8 @@ func progress(o operation.Entry, s Style) string {
 		return s.good(word)
 	case o.Refused:
 		return s.bad("not carried out")
+	case o.Halted:
+		return s.bad(word)
 	case o.Paused != "":
 		return s.warn(word + ", paused by " + o.Paused)
 	}

@@ -31,7 +31,14 @@ func Plan(w io.Writer, fleetName string, p change.Plan, initial map[string]strin
 		t.AppendRow(table.Row{s.warn("~ ") + g.Name, string(g.Topology), at(g.Nodes, g.Port), sentinels(g), "", "made anew: it never served"})
 	}
 	for _, g := range p.Set {
-		t.AppendRow(table.Row{s.warn("~ ") + g.Group.Name, string(g.Group.Topology), at(g.Group.Nodes, g.Group.Port), sentinels(g.Group), "unchanged", strings.Join(g.Changes, "; ")})
+		var changes []string
+		for _, d := range g.Changes {
+			changes = append(changes, d.String())
+		}
+		if g.Rolls {
+			changes = append(changes, "by a rollout")
+		}
+		t.AppendRow(table.Row{s.warn("~ ") + g.Group.Name, string(g.Group.Topology), at(g.Group.Nodes, g.Group.Port), sentinels(g.Group), "unchanged", strings.Join(changes, "; ")})
 	}
 	for _, name := range p.Drop {
 		t.AppendRow(table.Row{s.bad("- ") + name, "", "", "", "", "taken down: it never served"})
@@ -49,11 +56,15 @@ func Plan(w io.Writer, fleetName string, p change.Plan, initial map[string]strin
 	if err := write(w, "  ", t); err != nil {
 		return err
 	}
-	if len(p.Missing) == 0 {
+	return waitingFor(w, p.Missing, s)
+}
+
+func waitingFor(w io.Writer, nodes []string, s Style) error {
+	if len(nodes) == 0 {
 		return nil
 	}
 	_, err := fmt.Fprintf(w, "%s %s: no agent has reported from there yet; their groups form when one does\n",
-		s.warn("waiting for"), strings.Join(p.Missing, ", "))
+		s.warn("waiting for"), strings.Join(nodes, ", "))
 	return err
 }
 

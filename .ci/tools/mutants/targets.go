@@ -40,13 +40,13 @@ func targets() []target {
 	deciding := []string{
 		"coordinator/elect", "coordinator/assess", "coordinator/plan",
 		"coordinator/adopt", "coordinator/rebuild",
-		"coordinator/operation", "coordinator/operation/adoption", "coordinator/operation/failover", "coordinator/operation/removal", "coordinator/operation/replace", "coordinator/operation/settings",
+		"coordinator/operation", "coordinator/operation/adoption", "coordinator/operation/failover", "coordinator/operation/removal", "coordinator/operation/replace", "coordinator/operation/rollout", "coordinator/operation/settings",
 		"agent/converge", "agent/evidence",
 		"internal/drill", "internal/switchover",
 	}
 	// The simulation does not reach these, or only their words to people.
 	words := []string{"coordinator/assess", "coordinator/adopt", "coordinator/rebuild", "coordinator/operation", "coordinator/operation/adoption", "coordinator/operation/failover", "coordinator/operation/removal",
-		"coordinator/operation/replace", "coordinator/operation/settings", "internal/drill", "internal/switchover"}
+		"coordinator/operation/replace", "coordinator/operation/rollout", "coordinator/operation/settings", "internal/drill", "internal/switchover"}
 	var out []target
 	for _, dir := range deciding {
 		depths := []depth{unit(dir)}

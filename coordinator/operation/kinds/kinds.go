@@ -9,10 +9,11 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation/failover"
 	"github.com/redfleet/redfleet/coordinator/operation/removal"
 	"github.com/redfleet/redfleet/coordinator/operation/replace"
+	"github.com/redfleet/redfleet/coordinator/operation/rollout"
 	"github.com/redfleet/redfleet/coordinator/operation/settings"
 )
 
 // All are the kinds that this release carries out.
 func All() operation.Kinds {
-	return slices.Concat(removal.Kinds(), operation.Kinds{failover.Kind(), settings.Kind(), replace.Kind(), adoption.Kind()})
+	return slices.Concat(removal.Kinds(), operation.Kinds{failover.Kind(), settings.Kind(), rollout.Kind(), replace.Kind(), adoption.Kind()})
 }

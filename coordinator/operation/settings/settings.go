@@ -23,10 +23,7 @@ const settlesWithin = 30 * time.Second
 func Kind() operation.Kind {
 	return operation.Kind{
 		Name: fleet.RequestSettings, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Brief: true, Limit: settlesWithin,
-		Undo: func(is, was fleet.GroupSpec) fleet.GroupSpec {
-			is.Config = was.Config
-			return is
-		},
+		Undo: fleet.GroupSpec.WithSettingsOf,
 		Words: func(r fleet.Request) string {
 			return "the servers of " + strings.Join(r.Groups, ", ") + " get their new settings"
 		},
@@ -35,6 +32,8 @@ func Kind() operation.Kind {
 
 func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
 	switch groups, others := serving(w, r); {
+	case r.Phase == fleet.RequestMade && slices.ContainsFunc(groups, w.RolledOut):
+		return leaveToRollout(w, r)
 	case len(groups) == 0:
 		return operation.Finish(w, r, true, "not serving by now: "+strings.Join(others, ", ")+"; nothing was changed")
 	case r.Phase == fleet.RequestMade:
@@ -42,6 +41,17 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 	default:
 		return settled(w, r, groups, others, o.Late)
 	}
+}
+
+// leaveToRollout takes the groups out that a rollout has too: their spec can have directives by now that only
+// a start brings, and the rollout brings all of them.
+func leaveToRollout(w fleet.World, r fleet.Request) (operation.Step, bool) {
+	rest := slices.DeleteFunc(slices.Clone(r.Groups), w.RolledOut)
+	if len(rest) == 0 {
+		return operation.Finish(w, r, false, "left to the rollout that has "+strings.Join(r.Groups, ", ")+" too")
+	}
+	r.Groups = rest
+	return operation.Step{Requests: []fleet.Request{r}}, true
 }
 
 // serving are the groups of a request whose servers can get settings, and the others: they

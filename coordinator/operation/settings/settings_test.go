@@ -209,3 +209,25 @@ func TestWhoHasTheSettings(t *testing.T) {
 		})
 	}
 }
+
+// TestSettingsBesideARollout: a group that a rollout has is left to that, unless the change has begun.
+func TestSettingsBesideARollout(t *testing.T) {
+	for name, tc := range map[string]struct {
+		groups, left []string
+		phase, then  fleet.RequestPhase
+	}{
+		"its only group": {[]string{"main"}, []string{"main"}, fleet.RequestMade, fleet.RequestDone},
+		"one of two":     {[]string{"gone", "main"}, []string{"gone"}, fleet.RequestMade, fleet.RequestMade},
+		"it has begun":   {[]string{"gone", "main"}, []string{"gone", "main"}, fleet.RequestBegun, fleet.RequestDone},
+	} {
+		t.Run(name, func(t *testing.T) {
+			to := changing(t, "1gb", "2gb")
+			to.W.Requests["r0"] = fleet.Request{ID: "r0", Kind: fleet.RequestSettings, Phase: tc.phase, Groups: tc.groups}
+			to.W.Requests["r1"] = operation.New("r1", "test", to.Now, fleet.RequestRollout, []string{"main"})
+			s, _ := to.Next(operation.Options{})
+			if r := s.Requests[0]; r.ID != "r0" || r.Phase != tc.then || r.Refused || !slices.Equal(r.Groups, tc.left) || len(s.Groups) > 0 {
+				t.Errorf("%+v", s)
+			}
+		})
+	}
+}

@@ -1,0 +1,36 @@
+package converge
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestRestartInARollout: only a replica that its group can do without is ended, and until then it gets no
+// settings: its report would say that it has them.
+func TestRestartInARollout(t *testing.T) {
+	replica := Redis{Role: fleet.RoleReplica, LinkUp: true}
+	for name, tc := range map[string]struct {
+		redis  Redis
+		memory Memory
+		want   []Kind
+	}{
+		"a replica in step":            {replica, Memory{Restarted: 1, Settings: 1}, []Kind{Restart}},
+		"a master":                     {Redis{Role: fleet.RoleMaster}, Memory{RaisePriority: true}, nil},
+		"its master may be gone":       {Redis{Role: fleet.RoleReplica}, Memory{}, nil},
+		"it could not be promoted":     {Redis{Role: fleet.RoleReplica}, Memory{RaisePriority: true}, []Kind{Restart}},
+		"it was started with the goal": {replica, Memory{Restarted: 2, Settings: 1}, []Kind{SetConfig}},
+		"and has its settings":         {replica, Memory{Restarted: 2, Settings: 2}, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var got []Kind
+			for _, s := range settings(&fleet.InstanceGoal{Settings: 2, Restart: 2}, Instance{Redis: &tc.redis, Memory: tc.memory}) {
+				got = append(got, s.Kind)
+			}
+			if !slices.Equal(got, tc.want) {
+				t.Errorf("%v, want %v", got, tc.want)
+			}
+		})
+	}
+}

@@ -1,0 +1,52 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/change"
+	"github.com/redfleet/redfleet/internal/textfile"
+)
+
+// named wants the name of each group that never served and holds data all the same.
+func (a *application) named(p change.Plan) error {
+	for _, group := range slices.Sorted(maps.Keys(p.Data)) {
+		if slices.Contains(a.remake, group) {
+			continue
+		}
+		fmt.Fprintf(a.ask, "Group %s never served, and %s holds data of it. Its servers are stopped; the data is kept, and counts when a group of\n"+
+			"that name is made again. Type the group's name to go on: ", group, strings.Join(p.Data[group], ", "))
+		var line string
+		err := textfile.Waiting(func() error {
+			line, _ = a.in.ReadString('\n')
+			return nil
+		})
+		if err != nil || strings.TrimSpace(line) != group {
+			return &exitError{exitPending, fmt.Errorf("group %s was not named, and nothing was changed; without a terminal give --remake %s", group, group)}
+		}
+	}
+	return nil
+}
+
+// agreed asks where the change of a setting can cost keys, or restarts servers, and where the operator has
+// not seen the spec.
+func (a *application) agreed(p change.Plan) error {
+	risky := a.unseen
+	if rolled := groupsOf(p, true); len(rolled) > 0 {
+		risky = true
+		fmt.Fprintf(a.ask, "The servers of %s restart one at a time, and a master is moved first: writes wait for about a third of a second.\n", count(len(rolled), "group"))
+	}
+	for _, s := range p.Set {
+		if s.Evicts != "" {
+			risky = true
+			fmt.Fprintf(a.ask, "Group %s: %s.\n", s.Group.Name, s.Evicts)
+		}
+	}
+	if !risky || a.yes || confirmed(a.in, a.ask, "Change it?") {
+		return nil
+	}
+	return &exitError{exitPending, errors.New("nothing was changed; --yes agrees without being asked")}
+}

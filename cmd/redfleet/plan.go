@@ -1,0 +1,262 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/internal/change"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/speccheck"
+	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/textfile"
+	"github.com/redfleet/redfleet/internal/verdict"
+	"github.com/redfleet/redfleet/internal/view"
+)
+
+func newPlan() *cobra.Command {
+	a := &application{conn: &connection{}}
+	var out output
+	var file string
+	var detailed bool
+	cmd := &cobra.Command{
+		Use:   "plan FILE",
+		Short: "Show what applying a spec would change, and change nothing",
+		Long: `Holds a spec against what runs, and prints a line for each difference, with what it means for the group's clients:
+
+  live        no process that serves ends
+  restart     servers end and start again, one at a time
+  failover    the master moves to another node
+  moves data  keys can be evicted, or a group is made over data that its nodes hold
+  refused     it cannot be done, and nothing else of the spec is applied
+
+--out saves the plan with the state that it was made for, as -o json prints it. "redfleet apply PLAN" does just that,
+or refuses and names what is different by then. A plan holds no password; apply reads a password's file.
+
+Exit codes: 0 it can be applied, or there is nothing to change · 1 refused · 6 Consul cannot be reached. With
+--detailed-exitcode 2 stands for a plan that changes something.`,
+		Example: `  redfleet plan spec.toml
+  redfleet plan spec.toml --out friday.plan && redfleet apply friday.plan
+  redfleet plan spec.toml --detailed-exitcode -o json`,
+		Args: args("FILE"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			defer a.close()
+			if err := notTheSpec(file, args[0]); err != nil {
+				return err
+			}
+			text, err := textfile.Read(args[0])
+			if err != nil {
+				return fmt.Errorf("read the file: %w", err)
+			}
+			if change.IsSaved(text) {
+				return fmt.Errorf("%s is JSON, as a saved plan is; this takes a spec in TOML, and redfleet apply takes a plan", args[0])
+			}
+			p, err := a.plan(cmd, args[0], text)
+			if err != nil {
+				return err
+			}
+			if err := showPlan(cmd, p, out, file); err != nil || !detailed || !p.saved.Changes {
+				return err
+			}
+			return &exitError{code: exitPending}
+		},
+		ValidArgsFunction: completeSpecFile,
+	}
+	a.planFlags(cmd)
+	out.flag(cmd)
+	cmd.Flags().StringVar(&file, "out", "", "`FILE` that gets the plan, for redfleet apply")
+	cmd.Flags().BoolVar(&detailed, "detailed-exitcode", false, "end with 2 where the plan changes something")
+	return cmd
+}
+
+// notTheSpec keeps a plan from being written over what it was made of.
+func notTheSpec(out, spec string) error {
+	a, errOut := os.Stat(textfile.Path(out))
+	b, errSpec := os.Stat(textfile.Path(spec))
+	if errors.Join(errOut, errSpec) == nil && os.SameFile(a, b) {
+		return usagef("--out %s is the spec itself; name another file", out)
+	}
+	return nil
+}
+
+func showPlan(cmd *cobra.Command, p planned, out output, file string) (err error) {
+	if w := cmd.OutOrStdout(); out.json() {
+		err = writeJSON(w, p.saved)
+	} else {
+		err = view.Changes(w, p.saved, style(w))
+	}
+	switch {
+	case err != nil:
+		return err
+	case len(p.Refused) > 0:
+		return fmt.Errorf("it cannot be applied: %s", count(len(p.Refused), "refusal"))
+	case file == "":
+		return nil
+	}
+	var b bytes.Buffer
+	if err := writeJSON(&b, p.saved); err != nil {
+		return err
+	}
+	if b.Len() > textfile.MaxSize {
+		return fmt.Errorf("the plan has %d bytes, and redfleet apply reads %d at most; it is not saved: apply the spec itself", b.Len(), textfile.MaxSize)
+	}
+	if err := os.WriteFile(textfile.Path(file), b.Bytes(), 0o600); err != nil {
+		return fmt.Errorf("saving the plan: %w", err)
+	}
+	fmt.Fprintf(cmd.ErrOrStderr(), "saved; carry it out with: redfleet apply %s\n", file)
+	return nil
+}
+
+// planFlags are those that go into a plan, and say with whom it is made.
+func (a *application) planFlags(cmd *cobra.Command) {
+	a.conn.flags(cmd)
+	a.conn.keyFlag(cmd)
+	engineFlags(cmd, &a.where)
+	rolloutFlags(cmd, &a.asked.Rollout)
+	cmd.Flags().StringArrayVar(&a.asked.InitialMaster, "initial-master", nil, "`[GROUP=]NODE` that a new group begins with, where data does not decide")
+	cmd.Flags().StringArrayVar(&a.asked.Settings, "settings", nil, "`GROUP` whose servers get its settings once more: what was changed by hand is taken back")
+}
+
+// planned is what applying a spec comes to.
+type planned struct {
+	change.Plan
+	initial map[string]string
+	// record is what would be written; there is none where something is refused.
+	record fleet.SpecRecord
+	saved  change.Saved
+}
+
+// open reads the fleet once, for all that is judged by it and for the write that goes with
+// it: a token can come from a pipe, which gives it once.
+func (a *application) open(cmd *cobra.Command, name string) error {
+	if a.editor == nil && a.failed == nil {
+		a.editor, a.failed = a.conn.edit(cmd, name)
+	}
+	return a.failed
+}
+
+// checked gives the spec of a text that can be used. What was found is held against the fleet as it is, where
+// Consul can tell it: what a group runs with already is no error, and its machines may have another engine.
+func (a *application) checked(cmd *cobra.Command, source string, text []byte) (fleet.Spec, error) {
+	r, err := speccheck.Text(cmd.Context(), source, text, a.where)
+	if err != nil {
+		return r.Spec, err
+	}
+	name := r.Spec.Fleet.Name
+	if name != "" && (!r.OK() || len(r.Asked) > 0) && a.open(cmd, name) == nil {
+		r.Beside(a.now)
+	}
+	printProblems(cmd.ErrOrStderr(), source, r)
+	if !r.OK() {
+		return r.Spec, fmt.Errorf("%s cannot be used: %s; nothing was changed", source, count(len(r.Errors), "error"))
+	}
+	if a.conn.fleet != "" && a.conn.fleet != name {
+		return r.Spec, usagef("--fleet is %q, but %s is the spec of fleet %q", a.conn.fleet, source, name)
+	}
+	return r.Spec, a.open(cmd, name)
+}
+
+// plan holds the text of a spec against the fleet.
+func (a *application) plan(cmd *cobra.Command, source string, text []byte) (p planned, err error) {
+	if err := checkRollout(a.asked.Rollout); err != nil {
+		return p, err
+	}
+	next, err := a.checked(cmd, source, text)
+	if err != nil {
+		return p, err
+	}
+	ctx, now := cmd.Context(), a.now
+	if err := a.known(next, now); err != nil {
+		return p, err
+	}
+	if halt := verdict.Foreign(now); now.Control == nil && halt != "" {
+		return p, fmt.Errorf("nothing was changed: %s", halt)
+	}
+	if err := a.passwordsInUse(ctx, next, now); err != nil {
+		return p, err
+	}
+	next = change.InUse(next, now)
+	if p.initial, err = change.InitialMasters(a.asked.InitialMaster, next, now); err != nil {
+		return p, &exitError{exitUsage, err}
+	}
+	p.Plan = change.Compare(next, now, plan.Made(now), a.asked.Settings...)
+	engines := a.where.Engines()
+	p.JudgeSettings(ctx, now, engines.Judge, engines.Usual)
+	key := func() (secret.Key, error) { return a.conn.sealingKey(a.name, now) }
+	if err := p.ComparePasswords(now, key); err != nil {
+		return p, err
+	}
+	changes := false
+	if len(p.Refused) == 0 {
+		if p.record, changes, err = change.Record(now.Spec, next, p.Plan, p.initial, key); err != nil {
+			return p, err
+		}
+	}
+	text, err = specfile.SpecText(next)
+	a.asked.Spec = string(text)
+	p.saved = change.Save(a.name, p.Plan, now, p.initial, a.asked, changes)
+	return p, err
+}
+
+// passwordsInUse adds to what the spec in Consul knows the sealed passwords of groups that made
+// their own, where they are now to come from a file: it has to hold the same one.
+func (a *application) passwordsInUse(ctx context.Context, next fleet.Spec, now fleet.World) error {
+	for _, g := range next.Groups {
+		if g.Password.File == "" || now.Spec == nil || now.Spec.Passwords[g.Name] != "" || now.Groups[g.Name].Phase != fleet.PhaseServing {
+			continue
+		}
+		at := fleet.KeysOf(next.Fleet.Name).Secret(g.Name)
+		entry, found, err := a.client.Get(ctx, at)
+		if err != nil {
+			return err
+		}
+		if !found {
+			continue
+		}
+		rec, err := records.Decode[fleet.Secret](at, entry.Value)
+		if err != nil {
+			return err
+		}
+		if now.Spec.Passwords == nil {
+			now.Spec.Passwords = map[string]string{}
+		}
+		now.Spec.Passwords[g.Name] = rec.Sealed
+	}
+	return nil
+}
+
+// known refuses the name of a group that a flag gives and nobody has: what it asks for would
+// be left out without a word.
+func (a *application) known(next fleet.Spec, now fleet.World) error {
+	var names []string
+	for _, g := range next.Groups {
+		names = append(names, g.Name)
+	}
+	for _, name := range a.asked.Settings {
+		if !slices.Contains(names, name) {
+			return usagef("--settings %s: the spec has no group %q%s", name, name, didYouMean(name, names))
+		}
+		if rec, recorded := now.Groups[name]; recorded && rec.Phase != fleet.PhaseServing {
+			return fmt.Errorf("--settings %s: the group does not serve yet, and its servers get what the spec says; nothing was changed", name)
+		}
+	}
+	if now.Spec != nil {
+		for _, g := range now.Spec.Spec.Groups {
+			names = append(names, g.Name)
+		}
+	}
+	for _, name := range a.remake {
+		if !slices.Contains(names, name) {
+			return usagef("--remake %s: there is no group %q%s", name, name, didYouMean(name, names))
+		}
+	}
+	return nil
+}

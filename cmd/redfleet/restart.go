@@ -1,0 +1,137 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+	"github.com/spf13/cobra"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/internal/change"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+func newRestart() *cobra.Command {
+	a := &application{conn: &connection{}}
+	var all bool
+	cmd := &cobra.Command{
+		Use:   "restart GROUP...",
+		Short: "Start the servers of groups anew, one at a time, and lose no write",
+		Long: `Has the coordinator carry out a rollout that changes no setting: one replica first, which has to stay well for
+--soak, then the others. A master comes last, after a planned failover. Sentinels are not restarted.
+
+Before each server every check of its group has to hold, but for drift. Where a server does not come back the rollout
+halts; redfleet operations says why, and resumes it.
+
+Exit codes: 0 asked for, with --wait done · 1 refused, or halted · 2 shown, and not agreed to · 5 somebody applied a
+spec just now · 6 not done within --timeout, or Consul cannot be reached.`,
+		Example: `  redfleet restart sessions --wait
+  redfleet restart --all --soak 10m --max-unavailable 2 --yes`,
+		ValidArgsFunction: completeGroups(a.conn),
+		RunE: func(cmd *cobra.Command, groups []string) error {
+			if all == (len(groups) > 0) {
+				return usagef("name the groups, or give --all; usage: %s", cmd.UseLine())
+			}
+			defer a.close()
+			return a.restart(cmd, groups)
+		},
+	}
+	a.conn.flags(cmd)
+	a.patience.flags(cmd, untilDone, time.Hour)
+	rolloutFlags(cmd, &a.asked.Rollout)
+	cmd.Flags().BoolVar(&all, "all", false, "every group of the fleet")
+	cmd.Flags().BoolVar(&a.yes, "yes", false, "do not ask")
+	return cmd
+}
+
+func (a *application) restart(cmd *cobra.Command, groups []string) error {
+	if err := checkRollout(a.asked.Rollout); err != nil {
+		return err
+	}
+	if err := a.open(cmd, ""); err != nil {
+		return err
+	}
+	groups, err := restartable(a.name, a.now, groups)
+	if err != nil {
+		return err
+	}
+	a.asked.Rollout.Again = true
+	r := newRollout(groups, a.asked.Rollout)
+	if !a.yes && !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), "In fleet "+a.name+" "+kinds.All().Words(r)+", and each master is moved once. Do this?") {
+		return &exitError{exitPending, errors.New("nothing was changed; --yes agrees without being asked")}
+	}
+	if err := a.write(cmd.Context(), a.stored.Record, r); err != nil {
+		return err
+	}
+	fmt.Fprintf(cmd.OutOrStdout(), "operation %s is made; follow it with: redfleet operations --fleet %s --watch\n", r.ID, a.name)
+	if a.patience.wait {
+		_, err = awaitRequest(cmd.Context(), a.client, a.name, r, a.patience.timeout, cmd.ErrOrStderr())
+	}
+	return err
+}
+
+// restartable gives the groups that were named, or all of them, where each can be restarted.
+func restartable(name string, w fleet.World, groups []string) ([]string, error) {
+	if w.Spec == nil || len(w.Spec.Spec.Groups) == 0 {
+		return nil, fmt.Errorf("fleet %q has no group", name)
+	}
+	var known, refused []string
+	for _, g := range w.Spec.Spec.WithDefaults().Groups {
+		if known = append(known, g.Name); len(groups) > 0 && !slices.Contains(groups, g.Name) {
+			continue
+		}
+		why := change.CannotRestart(w, g)
+		if w.Groups[g.Name].Phase != fleet.PhaseServing {
+			why = "it does not serve yet"
+		}
+		if why != "" {
+			refused = append(refused, fmt.Sprintf("group %q: %s", g.Name, why))
+		}
+	}
+	for _, group := range groups {
+		if !slices.Contains(known, group) {
+			return nil, usagef("fleet %q has no group %q%s", name, group, didYouMean(group, known))
+		}
+	}
+	if len(refused) > 0 {
+		return nil, fmt.Errorf("nothing was changed:\n  %s", strings.Join(refused, "\n  "))
+	}
+	return slices.DeleteFunc(known, func(group string) bool { return len(groups) > 0 && !slices.Contains(groups, group) }), nil
+}
+
+func newRollout(groups []string, how fleet.Rollout) fleet.Request {
+	r := operation.New(ulid.Make().String(), who(), time.Now(), fleet.RequestRollout, groups)
+	r.Rollout = how
+	return r
+}
+
+func rolloutFlagNames() []string {
+	return []string{"soak", "deadline", "max-unavailable", "max-failures"}
+}
+
+func rolloutFlags(cmd *cobra.Command, r *fleet.Rollout) {
+	f := cmd.Flags()
+	f.DurationVar((*time.Duration)(&r.Soak), "soak", 30*time.Second, "how long the first server of a rollout has to stay well before the others follow")
+	f.DurationVar((*time.Duration)(&r.Deadline), "deadline", 10*time.Minute, "how long a rollout waits for one server, check or failover before its group has failed")
+	f.IntVar(&r.MaxUnavailable, "max-unavailable", 5, "in how many groups at once a rollout has a server down")
+	f.IntVar(&r.MaxFailures, "max-failures", 0, "how many groups may fail before a rollout halts; the first server never may")
+}
+
+func checkRollout(r fleet.Rollout) error {
+	switch {
+	case r.Soak < 0:
+		return usagef("--soak is %s; give it 0 or more, as in 30s", r.Soak)
+	case r.Deadline <= 0:
+		return usagef("--deadline is %s; give it a time above 0, as in 10m", r.Deadline)
+	case r.MaxUnavailable < 1 || r.MaxUnavailable > fleet.MostUnavailable:
+		return usagef("--max-unavailable is %d; give it 1 to %d", r.MaxUnavailable, fleet.MostUnavailable)
+	case r.MaxFailures < 0:
+		return usagef("--max-failures is %d; give it 0 or more", r.MaxFailures)
+	}
+	return nil
+}

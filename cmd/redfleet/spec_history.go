@@ -1,0 +1,235 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/redfleet/redfleet/internal/change"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/revisions"
+	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/verdict"
+	"github.com/redfleet/redfleet/internal/view"
+)
+
+func newSpecShow() *cobra.Command {
+	var conn connection
+	var out output
+	cmd := &cobra.Command{
+		Use:   "show [REVISION]",
+		Short: "Print the spec that Consul has, or an earlier one, as a file for redfleet apply",
+		Long: `Prints the spec that the fleet goes by, with every default written out. Applied again it changes nothing. A password
+that came from a file stays sealed in Consul, and the spec has the file's name alone: apply needs that file, with the
+same password in it.`,
+		Example: `  redfleet spec show > spec.toml
+  redfleet spec show 12
+  redfleet spec show -o json | jq -r '.groups[].nodes[]'`,
+		Args: usage(cobra.MaximumNArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			spec, err := specAt(cmd, &conn, args)
+			if err != nil {
+				return err
+			}
+			if out.json() {
+				return writeJSON(cmd.OutOrStdout(), spec)
+			}
+			text, err := specfile.SpecText(spec)
+			if err != nil {
+				return err
+			}
+			_, err = cmd.OutOrStdout().Write(text)
+			return err
+		},
+	}
+	conn.flags(cmd)
+	out.flag(cmd)
+	return cmd
+}
+
+// specAt is the spec of the revision that args name, or the one that the fleet has.
+func specAt(cmd *cobra.Command, conn *connection, args []string) (fleet.Spec, error) {
+	if len(args) == 0 {
+		w, err := conn.load(cmd.Context())
+		if err != nil {
+			return fleet.Spec{}, err
+		}
+		return specOf(w.name, w.world)
+	}
+	list, err := readRevisions(cmd, conn)
+	if err != nil {
+		return fleet.Spec{}, err
+	}
+	r, err := revision(list, args[0])
+	return r.Spec, err
+}
+
+func specOf(name string, w fleet.World) (fleet.Spec, error) {
+	if w.Spec != nil {
+		return w.Spec.Spec, nil
+	}
+	if halt := verdict.Foreign(w); halt != "" {
+		return fleet.Spec{}, errors.New(halt)
+	}
+	return fleet.Spec{}, fmt.Errorf("fleet %q has no spec in Consul; write one with: redfleet apply FILE", name)
+}
+
+func readRevisions(cmd *cobra.Command, conn *connection) ([]revisions.Revision, error) {
+	e, err := conn.edit(cmd, "")
+	if err != nil {
+		return nil, err
+	}
+	defer e.client.Close()
+	return e.revisions(cmd.Context())
+}
+
+func (e *editor) revisions(ctx context.Context) ([]revisions.Revision, error) {
+	spec, err := specOf(e.name, e.now)
+	if err != nil {
+		return nil, err
+	}
+	list, err := revisions.List(ctx, e.client, spec)
+	if err == nil && len(list) == 0 {
+		err = fmt.Errorf("fleet %q has no group, and no spec from before", e.name)
+	}
+	return list, err
+}
+
+// revision finds one by its number; the one before the last where there is none.
+func revision(list []revisions.Revision, number string) (revisions.Revision, error) {
+	i := len(list) - 2
+	if number != "" {
+		n, _ := strconv.Atoi(number)
+		i = slices.IndexFunc(list, func(r revisions.Revision) bool { return r.Number == n })
+	}
+	switch {
+	case i < 0 && number == "":
+		return revisions.Revision{}, errors.New("no spec is kept from before the one that the fleet has")
+	case i < 0:
+		return revisions.Revision{}, usagef("there is no revision %q; %d to %d are kept: redfleet spec history", number, list[0].Number, list[len(list)-1].Number)
+	case !list[i].Readable():
+		return list[i], fmt.Errorf("revision %d %s", list[i].Number, list[i].Summary)
+	}
+	return list[i], nil
+}
+
+func newSpecHistory() *cobra.Command {
+	var conn connection
+	var out output
+	cmd := &cobra.Command{
+		Use:   "history",
+		Short: "List the revisions of the spec: who changed what, and when",
+		Long: fmt.Sprintf(`Each verb that changes the spec makes a revision; the last %d are kept. The last line is the spec that the fleet has.
+One that says neither who nor when was written by something that keeps none, such as the first release.`, revisions.Kept),
+		Example: `  redfleet spec history
+  redfleet spec history -o json | jq '.revisions[-1].revision'`,
+		Args: args(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			list, err := readRevisions(cmd, &conn)
+			if err != nil {
+				return err
+			}
+			w := cmd.OutOrStdout()
+			if out.json() {
+				return writeJSON(w, map[string]any{"fleet": list[len(list)-1].Spec.Fleet.Name, "revisions": list})
+			}
+			return view.Revisions(w, list, time.Local, style(w))
+		},
+	}
+	conn.flags(cmd)
+	out.flag(cmd)
+	return cmd
+}
+
+// difference is what `redfleet spec diff -o json` writes.
+type difference struct {
+	From  int           `json:"from"`
+	To    int           `json:"to"`
+	Lines []change.Line `json:"lines"`
+}
+
+func newSpecDiff() *cobra.Command {
+	var conn connection
+	var out output
+	cmd := &cobra.Command{
+		Use:   "diff [FROM [TO]]",
+		Short: "Show in what two revisions of the spec differ",
+		Long: `Compares two revisions key by key, as they are written. TO is the spec that the fleet has, and FROM the one before that,
+where they are left out. For what a file would change see redfleet plan.`,
+		Example: `  redfleet spec diff        # the last change
+  redfleet spec diff 12     # all since revision 12
+  redfleet spec diff 12 13`,
+		Args: usage(cobra.MaximumNArgs(2)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			list, err := readRevisions(cmd, &conn)
+			if err != nil {
+				return err
+			}
+			numbers := []string{"", strconv.Itoa(list[len(list)-1].Number)}
+			copy(numbers, args)
+			from, errFrom := revision(list, numbers[0])
+			to, errTo := revision(list, numbers[1])
+			if err := cmp.Or(errFrom, errTo); err != nil {
+				return err
+			}
+			w, d := cmd.OutOrStdout(), difference{From: from.Number, To: to.Number, Lines: change.DiffSpecs(from.Spec, to.Spec)}
+			if out.json() {
+				return writeJSON(w, d)
+			}
+			fmt.Fprintf(w, "from revision %d to %d\n", d.From, d.To)
+			return view.Diff(w, d.Lines, style(w))
+		},
+	}
+	conn.flags(cmd)
+	out.flag(cmd)
+	return cmd
+}
+
+func newSpecRevert() *cobra.Command {
+	a := &application{conn: &connection{}, unseen: true}
+	cmd := &cobra.Command{
+		Use:   "revert [REVISION]",
+		Short: "Apply an earlier spec again",
+		Long: `Applies the spec of a revision as redfleet apply would, the one before the last where none is named, and asks first. That
+makes a new revision. It takes over from a rollout that is under way or has halted, and restarts only the servers that
+the rollout has come to.
+
+What apply refuses this refuses too: it removes no group that serves, and changes no group's nodes. A group that was
+removed since is made again, over its data and with a new password unless that comes from a file.
+
+Exit codes: those of redfleet apply.`,
+		Example: `  redfleet spec revert --wait
+  redfleet spec revert 12 --yes`,
+		Args: usage(cobra.MaximumNArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			defer a.close()
+			if err := a.open(cmd, ""); err != nil {
+				return err
+			}
+			list, err := a.revisions(cmd.Context())
+			if err != nil {
+				return err
+			}
+			r, err := revision(list, strings.Join(args, ""))
+			if err != nil {
+				return err
+			}
+			text, err := specfile.SpecText(r.Spec)
+			if err != nil {
+				return err
+			}
+			a.verb += " " + strconv.Itoa(r.Number)
+			return a.run(cmd, fmt.Sprintf("revision %d", r.Number), text)
+		},
+	}
+	a.planFlags(cmd)
+	a.applyFlags(cmd)
+	return cmd
+}

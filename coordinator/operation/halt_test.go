@@ -1,0 +1,40 @@
+package operation
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestHalt: one that has halted does nothing and holds up nobody; resumed, the time of its phase counts anew.
+func TestHalt(t *testing.T) {
+	k := Kinds{{Name: "toy", Phases: []fleet.RequestPhase{fleet.RequestBegun}, Words: func(fleet.Request) string { return "toy" },
+		Next: func(w fleet.World, r fleet.Request, _ Options) (Step, bool) { return Finish(w, r, false, "done") }}}
+	s, _ := Halt(fleet.Request{ID: "1", Kind: "toy", Phase: fleet.RequestBegun, Groups: []string{"g"}}, "it broke")
+	halted := s.Requests[0]
+	w := fleet.World{Now: time.Unix(100, 0), Spec: &fleet.SpecRecord{}, Requests: map[string]fleet.Request{"1": halted}}
+	if s, due := k.Next(w, Options{}); due {
+		t.Errorf("it goes on: %+v", s)
+	}
+	w.Requests["2"] = New("2", "me", w.Now, "toy", []string{"g"})
+	if s, _ := k.Next(w, Options{}); s.Requests[0].ID != "2" || s.Requests[0].Phase != fleet.RequestDone {
+		t.Errorf("the next one: %+v", s)
+	}
+	delete(w.Requests, "2")
+	if _, err := k.Pause(halted, "me"); err == nil || !strings.Contains(err.Error(), "it halted: it broke") {
+		t.Errorf("pause: %v", err)
+	}
+	if _, _, err := k.Abort(w, halted, "me"); err == nil || !strings.Contains(err.Error(), "redfleet spec revert") {
+		t.Errorf("abort: %v", err)
+	}
+	var err error
+	if w.Requests["1"], err = Resume(halted); err != nil {
+		t.Fatal(err)
+	}
+	s, _ = k.Next(w, Options{})
+	if r := s.Requests[0]; r.Phase != fleet.RequestBegun || !r.Since.Equal(w.Now) || r.Halted || r.Resumed || r.Waits != "" {
+		t.Errorf("resumed: %+v", r)
+	}
+}

@@ -1,0 +1,218 @@
+package rollout
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/failover"
+	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+const (
+	// rest lies between two servers of a group: by then the other agents have told what they saw of the first.
+	rest = 3 * time.Second
+	// moveAgain lies between two failovers: until then the reports can have the master where it was.
+	moveAgain = 10 * time.Second
+	// movedWithin is how long a failover waits for its group: not at all, since the check drift fails.
+	movedWithin = time.Millisecond
+)
+
+// group is one in which a rollout is at work.
+type group struct {
+	w   fleet.World
+	r   fleet.Request
+	rec fleet.Group
+}
+
+// verdict is one of three: a step, what it waits for, or why it has failed.
+type verdict struct {
+	step          operation.Step
+	waits, failed string
+}
+
+// takeUp puts the directives of the spec into a group's record. A server that has them already needs no
+// turn, and neither does one that an earlier rollout left ill: nothing is lost by its end.
+func takeUp(w fleet.World, r fleet.Request, name string) fleet.Group {
+	was := group{w: w, r: r, rec: w.Groups[name]}
+	spec, _ := w.Spec.Spec.Group(name)
+	spec = fleet.Spec{Groups: []fleet.GroupSpec{spec}}.WithDefaults().Groups[0]
+	rolling := &fleet.Rolling{Again: r.Rollout.Again, AtOnce: true, Since: w.Now}
+	rec := was.rec
+	rec.Settings = &fleet.Settings{Change: plan.NextSettings(w, rec), Request: r.ID, Config: spec.WithDurability(), Rolling: rolling}
+	for _, node := range was.servers() {
+		if !plan.Restarts(*rec.Settings, *plan.Server(w, rec, node)) || was.leftIll(node) {
+			rolling.Given = append(rolling.Given, node)
+		}
+	}
+	rolling.Awaited = rolling.Given
+	return rec
+}
+
+// leftIll: the server has the directives of a rollout that did not end, and either has its turn still or is known
+// to be of no use. One that is only not heard of may be all that the group has.
+func (g group) leftIll(node string) bool {
+	s := g.rec.Settings
+	if s == nil || s.Rolling == nil || plan.Server(g.w, g.rec, node).Settings < s.Change {
+		return false
+	}
+	ill, _ := g.ill(node)
+	rep := g.report(node)
+	return ill != "" && g.restarts() && s.Rolling.Awaited[0] == node || rep != nil && (rep.Redis == nil || rep.Redis.Link == "down")
+}
+
+// servers are the nodes that are to run one.
+func (g group) servers() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(g.w.Goals)), func(node string) bool { return plan.Server(g.w, g.rec, node) == nil })
+}
+
+// restarts: a server has its turn.
+func (g group) restarts() bool {
+	return len(g.rec.Settings.Rolling.Awaited) > 0 && !g.rec.Settings.Rolling.AtOnce
+}
+
+// report is what the agent says of the server on a node; nil where it is not heard, or says nothing.
+func (g group) report(node string) *fleet.InstanceReport {
+	r, goal := g.w.Reports[node], plan.Server(g.w, g.rec, node)
+	if goal == nil || !r.Alive || g.w.Silence(node) != "" {
+		return nil
+	}
+	return r.Report.Instance(goal.ID)
+}
+
+// ill says why a server is not known to be well with the group's settings; final: waiting will not mend it.
+func (g group) ill(node string) (why string, final bool) {
+	on, rep := "the server on "+node, g.report(node)
+	switch {
+	case rep == nil:
+		return "nothing is heard of " + on, false
+	case rep.State != fleet.Running || rep.Redis == nil:
+		return on + " does not serve (" + cmp.Or(rep.Reason, "no reason is given") + ")", strings.Contains(rep.Reason, fleet.EndsAtStart)
+	case rep.Redis.Settings < g.rec.Settings.Change:
+		return on + " does not run with the new settings yet", false
+	case rep.Redis.SettingsError != "":
+		return on + " refuses a setting (" + rep.Redis.SettingsError + ")", true
+	case rep.Redis.Role == fleet.RoleReplica && (rep.Redis.Link != "up" || rep.Redis.ReplicaPriority == 0):
+		return on + " is not in step yet", false
+	}
+	return "", false
+}
+
+// next decides for the group. mayEnd: a server of it may get its turn.
+func (g group) next(o operation.Options, mayEnd bool) verdict {
+	rolling, servers := *g.rec.Settings.Rolling, g.servers()
+	if len(rolling.Awaited) > 0 {
+		return g.await(o, servers)
+	}
+	left := slices.DeleteFunc(servers, func(node string) bool { return slices.Contains(rolling.Given, node) })
+	if len(left) == 0 {
+		s := g.write(nil)
+		s.Events = []fleet.Event{operation.Event(g.w, g.rec.Name, g.r, "each server of group "+g.rec.Name+" runs with the settings of the spec", "operation "+g.r.ID)}
+		return verdict{step: s}
+	}
+	if !mayEnd {
+		return verdict{waits: "waits for the canary"}
+	}
+	a := assess.Group(g.w, g.rec.Name)
+	if v, closed := g.gate(a); closed {
+		return v
+	}
+	i := slices.IndexFunc(left, func(node string) bool { return node != a.Master.Node })
+	if i < 0 {
+		return g.move(o, left[0])
+	}
+	return verdict{step: g.write(&fleet.Rolling{Again: rolling.Again, Given: append(slices.Clone(rolling.Given), left[i]), Awaited: left[i : i+1], Since: g.w.Now})}
+}
+
+// await goes on when the servers that got the settings are well with them. One that has left the group since
+// is not waited for.
+func (g group) await(o operation.Options, servers []string) verdict {
+	rolling := *g.rec.Settings.Rolling
+	awaited := slices.DeleteFunc(slices.Clone(rolling.Awaited), func(node string) bool { return !slices.Contains(servers, node) })
+	for _, node := range awaited {
+		ill, final := g.ill(node)
+		switch {
+		case ill == "":
+		case final && !rolling.AtOnce: // else it may be of the time before
+			return verdict{failed: ill}
+		case g.promoted(node):
+			if v, closed := g.gate(assess.Group(g.w, g.rec.Name)); closed {
+				return v
+			}
+			return g.move(o, node)
+		default:
+			return g.wait(ill, "")
+		}
+	}
+	s := g.write(&fleet.Rolling{Again: rolling.Again, Given: rolling.Given, Since: g.w.Now})
+	if r := &s.Requests[0]; r.Phase == fleet.RequestCanary && !rolling.AtOnce && len(awaited) > 0 {
+		r.Phase, r.Since, r.Canary = fleet.RequestSoak, g.w.Now, fleet.Canary{Group: g.rec.Name, Node: awaited[0], Invocation: g.report(awaited[0]).Unit.Invocation}
+	}
+	return verdict{step: s}
+}
+
+// promoted: the server became the master before its agent had started it anew, which that does with no master.
+func (g group) promoted(node string) bool {
+	rep := g.report(node)
+	return rep != nil && rep.Redis != nil && rep.Redis.Role == fleet.RoleMaster && plan.Server(g.w, g.rec, node).Restart > rep.Redis.Settings
+}
+
+// gate is closed until the group can lose a server: each check holds but drift, which the rollout is to mend.
+func (g group) gate(a fleet.Assessment) (_ verdict, closed bool) {
+	for _, c := range a.Checks {
+		if !c.OK && c.Name != assess.CheckDrift {
+			return g.wait("the check "+c.Name+" fails", c.Seen), true
+		}
+	}
+	if a.Master == nil {
+		return g.wait("no server is known to be the master", a.Reason), true
+	}
+	return verdict{waits: "rests between two servers"}, g.w.Now.Sub(g.rec.Settings.Rolling.Since) < rest
+}
+
+// move asks for a planned failover, as an operation of its own.
+func (g group) move(o operation.Options, from string) verdict {
+	rolling := *g.rec.Settings.Rolling
+	last, asked := g.w.Requests[rolling.Move]
+	var result failover.Result
+	_ = json.Unmarshal(last.Result, &result) // there is none where nobody had begun
+	if result.Lossy && last.Since.After(g.r.Since) {
+		return verdict{failed: "a failover may have lost writes (" + last.Outcome + ")"}
+	}
+	if v := g.wait("the master has not moved away from "+from, last.Outcome); v.failed != "" || asked && g.w.Now.Sub(last.Since) < moveAgain {
+		return v
+	}
+	ask := operation.New(o.ID(), "operation "+g.r.ID, g.w.Now, fleet.RequestFailover, []string{g.rec.Name})
+	ask.Node, ask.Within, ask.Force = from, fleet.Duration(movedWithin), []string{assess.CheckDrift}
+	rolling.Move = ask.ID
+	s := g.write(&rolling)
+	s.Requests = append(s.Requests, ask)
+	return verdict{step: s}
+}
+
+// wait fails after the deadline, which counts anew when the rollout is resumed. Only then the detail is told: it
+// can change with each look.
+func (g group) wait(why, detail string) verdict {
+	deadline := g.r.Rollout.Deadline
+	if min(g.w.Now.Sub(g.rec.Settings.Rolling.Since), g.w.Now.Sub(g.r.Since)) < deadline.Std() {
+		return verdict{waits: why}
+	}
+	if detail != "" {
+		why += " (" + detail + ")"
+	}
+	return verdict{failed: fmt.Sprintf("after %s %s", deadline, why)}
+}
+
+// write has the request along, so that nothing is written where an operator paused it just now.
+func (g group) write(rolling *fleet.Rolling) operation.Step {
+	rec, settings := g.rec, *g.rec.Settings
+	settings.Rolling, rec.Settings = rolling, &settings
+	return operation.Step{Requests: []fleet.Request{g.r}, Groups: []fleet.Group{rec}}
+}

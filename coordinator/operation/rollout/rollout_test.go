@@ -1,0 +1,315 @@
+package rollout_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+func threads(n string) fleet.Directives { return fleet.Directives{"io-threads": {n}} }
+
+// TestRollout: replicas first, the first of them alone for the soak; the master after its move; each once.
+func TestRollout(t *testing.T) {
+	to := newTown(t)
+	id := to.ask(threads("2"), nil)
+	if assess.Verified(assess.Group(to.W, "main")) {
+		t.Error("it is verified without its settings")
+	}
+	to.pass()
+	to.says(id, "main: rests between two servers")
+	to.phase(id, fleet.RequestSoak)
+	to.wait(soak - time.Second)
+	to.says(id, "main: the server on n2 has to stay well for 20s")
+	to.started("main n2")
+	to.pass()
+	to.started("main n2", "main n3")
+	to.phase(id, fleet.RequestDone)
+	to.started("main n2", "main n3", "main n1")
+	to.says(id, "done: the servers of main run with the settings of the spec")
+	if a := assess.Group(to.W, "main"); !assess.Verified(a) || !slices.Equal(to.moves, []string{"n1"}) || to.W.Requests[id].Refused {
+		t.Errorf("moved from %q; the group is %s", to.moves, a.Reason)
+	}
+
+	to.starts = nil
+	to.phase(to.ask(threads("2"), nil), fleet.RequestDone)
+	to.started()
+	to.phase(to.ask(threads("2"), func(r *fleet.Rollout) { r.Again = true }), fleet.RequestDone)
+	to.started("main n1", "main n3", "main n2")
+}
+
+func TestRestBetweenServers(t *testing.T) {
+	to := newTown(t)
+	id := to.ask(threads("2"), func(r *fleet.Rollout) { r.Soak = 0 })
+	to.phase(id, fleet.RequestWaves)
+	to.wait(2 * time.Second)
+	to.started("main n2")
+	to.pass()
+	to.started("main n2", "main n3")
+}
+
+// TestACanaryThatFails: one server is touched, and going back touches that one alone.
+func TestACanaryThatFails(t *testing.T) {
+	to := newTown(t, "b")
+	id := to.ask(fleet.Directives{fatal: {"main"}}, func(r *fleet.Rollout) { r.MaxFailures = 5 })
+	if took := to.halts(id, "main: the server on n2 does not serve (it ends at each start, and so on); redfleet spec revert takes the change back"); took >= deadline {
+		t.Errorf("it took %s", took)
+	}
+	to.wait(2 * deadline)
+	to.started("main n2")
+	if last := to.Told[len(to.Told)-1]; last.Group != "main" || !strings.Contains(last.What, "has halted") {
+		t.Errorf("the event is %+v", last)
+	}
+	back := to.ask(nil, nil)
+	to.phase(back, fleet.RequestDone)
+	to.started("main n2", "main n2")
+	to.says(id, "operation "+back+" took over what was left of it")
+	if r := to.W.Requests[id]; r.Halted || !r.Refused || len(to.moves) > 0 || !assess.Verified(assess.Group(to.W, "main")) {
+		t.Errorf("%+v, moved from %q", r, to.moves)
+	}
+}
+
+// TestWhatHalts: each trouble of the canary, and whether it takes the deadline. Mended and resumed, it ends.
+func TestWhatHalts(t *testing.T) {
+	canary := func(edit func(*fleet.RedisReport)) func(*town) {
+		return func(to *town) {
+			to.edit = func(at string, r *fleet.InstanceReport) {
+				if at == "main n2" {
+					edit(r.Redis)
+				}
+			}
+		}
+	}
+	for name, tc := range map[string]struct {
+		soaks, waits bool
+		trouble      func(*town)
+		why          string
+	}{
+		"it is cut off": {false, true, func(to *town) { to.Dead["n2"] = true }, "after 1m nothing is heard of the server on n2;"},
+		"Consul misses it": {false, true, func(to *town) {
+			to.W.Silent = map[string]fleet.Silence{"n2-redis-main-6379": {Why: "is silent", Index: 1 << 40}}
+		}, "nothing is heard"},
+		"its link stays down":   {false, true, canary(func(r *fleet.RedisReport) { r.Link = "down" }), "not in step"},
+		"it does not catch up":  {false, true, canary(func(r *fleet.RedisReport) { r.ReplicaPriority = 0 }), "not in step"},
+		"it has old settings":   {false, true, canary(func(r *fleet.RedisReport) { r.Settings = 0 }), "does not run with the new settings"},
+		"it refuses a value":    {false, false, canary(func(r *fleet.RedisReport) { r.SettingsError = "ERR no" }), "refuses a setting (ERR no)"},
+		"it crashes in soak":    {true, false, func(to *town) { to.servers["main n2"].starts++ }, "has ended once more"},
+		"it is cut off in soak": {true, false, func(to *town) { to.Dead["n2"] = true }, "nothing is heard"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			to := newTown(t)
+			id := to.ask(threads("2"), nil)
+			to.until("the first start", func() bool { return len(to.starts) > 0 })
+			if tc.soaks {
+				to.phase(id, fleet.RequestSoak)
+			}
+			tc.trouble(to)
+			if took := to.halts(id, tc.why); (took == deadline) != tc.waits || took > deadline {
+				t.Errorf("it took %s", took)
+			}
+			to.edit, to.W.Silent, to.Dead["n2"] = nil, nil, false
+			to.wait(deadline)
+			to.started("main n2")
+			to.resume(id)
+			to.phase(id, fleet.RequestSoak)
+			to.phase(id, fleet.RequestDone)
+			to.started("main n2", "main n3", "main n1")
+		})
+	}
+}
+
+// TestTheGate: nothing is touched in a group that cannot lose a server. After a resume the deadline counts anew.
+func TestTheGate(t *testing.T) {
+	to := newTown(t)
+	to.edit = func(at string, r *fleet.InstanceReport) {
+		r.Redis.SaveError, r.Redis.AOFError = at == "main n3", at == "main n3"
+	}
+	id := to.ask(nil, func(r *fleet.Rollout) { r.Again = true })
+	to.wait(5 * time.Second)
+	to.says(id, "main: the check persistence fails")
+	to.halts(id, "after 1m the check persistence fails (")
+	if strings.Contains(to.W.Requests[id].Waits, "revert") {
+		t.Error("no spec was changed: " + to.W.Requests[id].Waits)
+	}
+	to.resume(id)
+	if took := to.halts(id, "persistence"); took < deadline {
+		t.Errorf("it halted again after %s", took)
+	}
+	to.started()
+}
+
+func TestWaves(t *testing.T) {
+	to := newTown(t, "b", "c", "d", "e", "f")
+	id := to.ask(threads("2"), nil)
+	if words := kinds.All().Words(to.W.Requests[id]); !strings.Contains(words, "of 6 groups get") {
+		t.Error(words)
+	}
+	to.pass()
+	to.says(id, "0 of 6 groups are done, 0 failed; main: rests between two servers")
+	to.phase(id, fleet.RequestSoak)
+	to.wait(soak - time.Second)
+	to.started("main n2")
+	delete(to.W.Groups, "f")
+	to.W.Spec.Spec.Groups = to.W.Spec.Spec.Groups[:5]
+	to.phase(id, fleet.RequestDone)
+	to.says(id, "done: the servers of main, b, c, d, e run with the settings of the spec; left out, not serving by now: f")
+	if once := slices.Compact(slices.Sorted(slices.Values(to.starts))); len(to.starts) != 15 || len(once) != 15 || to.mostDown != 2 {
+		t.Errorf("started %q, %d at once", to.starts, to.mostDown)
+	}
+}
+
+// TestFailuresOfLaterGroups: up to the threshold the others go on, and it halts at their end.
+func TestFailuresOfLaterGroups(t *testing.T) {
+	for failures, done := range map[int]bool{0: false, 1: true} {
+		t.Run(fmt.Sprint(failures), func(t *testing.T) {
+			to := newTown(t, "b", "c", "d")
+			id := to.ask(fleet.Directives{fatal: {"b"}}, func(r *fleet.Rollout) { r.MaxFailures = failures })
+			to.halts(id, "b: the server on")
+			if s := to.W.Groups["d"].Settings; (s != nil && s.Rolling == nil) != done {
+				t.Errorf("the last group has %+v", s)
+			}
+			to.phase(to.ask(nil, nil), fleet.RequestDone)
+			for _, a := range assess.Fleet(to.W) {
+				if !assess.Verified(a) {
+					t.Errorf("%s: %s", a.Name, a.Reason)
+				}
+			}
+		})
+	}
+}
+
+// TestTakingOver: a newer rollout takes the groups that both have, and goes on with one server at a time.
+func TestTakingOver(t *testing.T) {
+	to := newTown(t, "b", "c")
+	to.W.Requests["a"] = fleet.Request{ID: "a", Kind: fleet.RequestRollout, Phase: fleet.RequestWaves, Halted: true, Groups: []string{"elsewhere"}}
+	first := to.ask(threads("2"), nil)
+	to.phase(first, fleet.RequestSoak)
+	second := to.ask(threads("3"), nil, "main")
+	to.wait(2 * time.Second)
+	if r := to.W.Requests[first]; !slices.Equal(r.Groups, []string{"b", "c"}) || r.Phase != fleet.RequestCanary || r.Halted {
+		t.Errorf("%+v", r)
+	}
+	to.phase(second, fleet.RequestDone)
+	to.phase(first, fleet.RequestDone)
+	if len(to.starts) != 10 || to.W.Requests["a"].Phase != fleet.RequestWaves {
+		t.Errorf("started %q; %+v", to.starts, to.W.Requests["a"])
+	}
+}
+
+// TestWhoIsLeftIll: going back, a server that has its turn still or is of no use gets the directives at once. One that is only
+// not heard of does not, and neither does one that the rollout had not come to.
+func TestWhoIsLeftIll(t *testing.T) {
+	link := func(node string) func(*town) {
+		return func(to *town) {
+			to.edit = func(at string, r *fleet.InstanceReport) {
+				if at == "main "+node {
+					r.Redis.Link = "down"
+				}
+			}
+		}
+	}
+	for name, tc := range map[string]struct {
+		starts  int
+		trouble func(*town)
+		want    []string
+	}{
+		"it has its turn, and is not heard of": {1, func(to *town) { to.Dead["n2"] = true }, []string{"n2"}},
+		"the one before is not heard of":       {2, func(to *town) { to.Dead["n2"] = true }, []string{"n3"}},
+		"the one before has lost its link":     {2, link("n2"), []string{"n2", "n3"}},
+		"the next one has lost its link":       {1, link("n3"), []string{"n2"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			to := newTown(t)
+			to.ask(threads("2"), nil)
+			to.until("the starts", func() bool { return len(to.starts) == tc.starts })
+			tc.trouble(to)
+			to.Report()
+			to.agents()
+			to.ask(threads("3"), nil)
+			s, _ := to.Next(operation.Options{})
+			if got := s.Groups[0].Settings.Rolling; !slices.Equal(got.Given, tc.want) || !slices.Equal(got.Awaited, tc.want) {
+				t.Errorf("%+v, want %q", got, tc.want)
+			}
+		})
+	}
+}
+
+// TestAServerThatIsPromotedInItsTurn: its agent restarts no master, so the master is moved.
+func TestAServerThatIsPromotedInItsTurn(t *testing.T) {
+	to := newTown(t)
+	to.Dead["the ear of main n2"] = true
+	id := to.ask(threads("2"), nil)
+	to.wait(10 * time.Second)
+	to.says(id, "main: the server on n2 does not run with the new settings yet")
+	to.Master, to.Dead["the ear of main n2"] = "n2", false
+	to.phase(id, fleet.RequestDone)
+	to.started("main n2", "main n3", "main n1")
+	if !slices.Equal(to.moves, []string{"n2", "n1"}) {
+		t.Errorf("moved from %q", to.moves)
+	}
+}
+
+func TestAMasterThatDoesNotMove(t *testing.T) {
+	for name, tc := range map[string]struct {
+		result, why string
+		tries       int
+	}{
+		"refused":   {`{}`, "after 1m the master has not moved away from n1 (no)", 6},
+		"with loss": {`{"lossy":true}`, "a failover may have lost writes (no)", 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			to := newTown(t)
+			to.refuse = operation.Moved{Over: true, Failed: true, Says: "no", Result: json.RawMessage(tc.result)}
+			id := to.ask(threads("2"), nil)
+			to.halts(id, tc.why)
+			to.started("main n2", "main n3")
+			if len(to.moves) != tc.tries {
+				t.Errorf("%d tries", len(to.moves))
+			}
+			to.refuse = operation.Moved{}
+			to.resume(id)
+			to.phase(id, fleet.RequestDone)
+		})
+	}
+}
+
+// TestBesideOtherOperations: one that has halted holds up nobody, and a change of live settings leaves its group to it.
+func TestBesideOtherOperations(t *testing.T) {
+	to := newTown(t, "b")
+	live := operation.New(to.id(), "test", to.Now, fleet.RequestSettings, []string{"main"})
+	to.W.Requests[live.ID] = live
+	id := to.ask(threads("2"), nil, "main")
+	to.until("the first start", func() bool { return len(to.starts) > 0 })
+	to.says(live.ID, "left to the rollout that has main too")
+	to.Dead["n2"] = true
+	to.Join("n4")
+	to.Ask("n2", "n4")
+	to.wait(deadline / 2)
+	if to.W.Groups["main"].Members != nil {
+		t.Error("a node is replaced during a rollout")
+	}
+	to.halts(id, "nothing is heard")
+	to.until("the replacement", func() bool { return to.W.Groups["main"].Members != nil })
+}
+
+func TestNoGroupIsLeft(t *testing.T) {
+	to := newTown(t, "b")
+	rec := to.W.Groups["b"]
+	rec.Phase = fleet.PhaseStarting
+	to.W.Groups["b"] = rec
+	id := to.ask(threads("2"), nil, "b")
+	for range 2 {
+		s, _ := to.Next(operation.Options{})
+		to.Take(s)
+	}
+	if r := to.W.Requests[id]; !r.Refused || !strings.HasSuffix(r.Outcome, "not serving by now: b") {
+		t.Errorf("%+v", r)
+	}
+}

@@ -1,0 +1,42 @@
+package plan
+
+import (
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestGoalsOfARollout: a server gets the directives in its turn, and a start only where they are other ones.
+func TestGoalsOfARollout(t *testing.T) {
+	old, next := fleet.Directives{"io-threads": {"2"}, "hz": {"20"}}, fleet.Directives{"hz": {"30"}, "databases": {"32"}}
+	stands := fleet.InstanceGoal{Config: old, Settings: 3, Restart: 2, Unset: []string{"databases", "tcp-backlog"}}
+	given := &fleet.Rolling{Given: []string{"n1"}}
+	for name, tc := range map[string]struct {
+		settings fleet.Settings
+		want     fleet.InstanceGoal
+	}{
+		"not its turn": {fleet.Settings{Change: 4, Config: next, Rolling: &fleet.Rolling{Given: []string{"n2"}}}, stands},
+		"its turn": {fleet.Settings{Change: 4, Config: next, Rolling: given},
+			fleet.InstanceGoal{Config: next, Settings: 4, Restart: 4, Unset: []string{"io-threads", "tcp-backlog"}}},
+		"the same directives": {fleet.Settings{Change: 4, Config: old, Rolling: given},
+			fleet.InstanceGoal{Config: old, Settings: 4, Restart: 2, Unset: stands.Unset}},
+		"and a start all the same": {fleet.Settings{Change: 4, Config: old, Rolling: &fleet.Rolling{Again: true, Given: given.Given}},
+			fleet.InstanceGoal{Config: old, Settings: 4, Restart: 4, Unset: stands.Unset}},
+		"it has had its turn": {fleet.Settings{Change: 3, Config: old, Rolling: &fleet.Rolling{Again: true, Given: given.Given}}, stands},
+		"a live change afterwards": {fleet.Settings{Change: 4, Config: next},
+			fleet.InstanceGoal{Config: next, Settings: 4, Restart: 2, Unset: stands.Unset}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			has := stands
+			has.Group, has.GroupID, has.Kind, has.Assigned = "g", "id", fleet.KindRedis, fleet.Running
+			w := fleet.World{Goals: map[string]fleet.Goal{"n1": {Instances: []fleet.InstanceGoal{has}}}}
+			var got fleet.InstanceGoal
+			withSettings(&got, w, fleet.GroupSpec{}, fleet.Group{Name: "g", ID: "id", Settings: &tc.settings}, "n1")
+			if diff := cmp.Diff(tc.want, got); diff != "" {
+				t.Error(diff)
+			}
+		})
+	}
+}

@@ -1,0 +1,181 @@
+package change
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Effect is what a line of a plan means for those who use the group.
+type Effect string
+
+// The effects.
+const (
+	// Live: no process that serves ends.
+	Live Effect = "live"
+	// Restart: servers end and start again.
+	Restart Effect = "restart"
+	// Failover: the master moves to another node.
+	Failover Effect = "failover"
+	// MovesData: keys are evicted, or a group is made over data that its nodes hold.
+	MovesData Effect = "moves data"
+	// Refused: it cannot be done, and nothing else of the plan is.
+	Refused Effect = "refused"
+)
+
+// Line is one difference between what runs and what is asked.
+type Line struct {
+	Group string   `json:"group"`
+	Nodes []string `json:"nodes"`
+	// Key is as in the spec, and empty for the whole group. An empty From or To is a value that is not set.
+	Key    string `json:"key"`
+	From   string `json:"from"`
+	To     string `json:"to"`
+	Effect Effect `json:"effect"`
+	Reason string `json:"reason"`
+}
+
+// Change words what becomes different.
+func (l Line) Change() string {
+	if l.Key == "" {
+		return l.To
+	}
+	return fmt.Sprintf("%s: %s → %s", l.Key, orUnset(l.From), orUnset(l.To))
+}
+
+// String is the whole line.
+func (l Line) String() string {
+	return strings.Join(strings.Fields(fmt.Sprintf("%s %s %s (%s)", l.Group, strings.Join(l.Nodes, ","), l.Change(), l.Effect)), " ")
+}
+
+// Lines are all that the plan changes, by group. initial are the first masters that an operator named.
+func (p Plan) Lines(w fleet.World, initial map[string]string) []Line {
+	var now fleet.SpecRecord
+	if w.Spec != nil {
+		now = *w.Spec
+	}
+	lines := append([]Line{}, p.refusals...)
+	for _, g := range p.Make {
+		lines = append(lines, p.made(w, g))
+	}
+	for _, g := range p.Remake {
+		l := p.made(w, g)
+		l.To, l.Reason = "made anew", "it never served; what runs of it is stopped"+p.kept(g.Name)
+		if l.Effect == Live {
+			l.Effect = Restart
+		}
+		lines = append(lines, l)
+	}
+	for _, name := range p.Drop {
+		g, _ := now.Spec.Group(name)
+		lines = append(lines, Line{Group: name, Nodes: nodesOf(g), To: "taken down", Effect: Live, Reason: "it never served" + p.kept(name)})
+	}
+	for _, s := range p.Set {
+		lines = append(lines, s.lines(w)...)
+	}
+	for _, g := range p.Keep {
+		if old, _ := now.Spec.Group(g.Name); p.Restated {
+			for _, l := range Diff(old, g) {
+				l.Effect, l.Reason = Live, "only the spec changes: the group runs so"
+				lines = append(lines, l)
+			}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(initial)) {
+		if was := now.InitialMaster[name]; was != initial[name] {
+			lines = append(lines, Line{Group: name, Nodes: []string{initial[name]}, Key: "initial master", From: was, To: initial[name], Effect: Live, Reason: "an operator names it"})
+		}
+	}
+	slices.SortStableFunc(lines, func(a, b Line) int { return cmp.Compare(a.Group, b.Group) })
+	return lines
+}
+
+func (p Plan) made(w fleet.World, g fleet.GroupSpec) Line {
+	l := Line{Group: g.Name, Nodes: nodesOf(g), To: fmt.Sprintf("made: %s at port %d", g.Topology, g.Port), Effect: Live, Reason: "it is new"}
+	if held := dataOn(w, g.Name); len(held) > 0 {
+		l.Effect, l.Reason = MovesData, "data of this name lies on "+strings.Join(held, ", ")+"; the replicas get that of the first master"
+	}
+	return l
+}
+
+func (p Plan) kept(group string) string {
+	if len(p.Data[group]) == 0 {
+		return ""
+	}
+	return "; its data on " + strings.Join(p.Data[group], ", ") + " is kept"
+}
+
+func nodesOf(g fleet.GroupSpec) []string {
+	return append([]string{}, slices.Compact(slices.Sorted(slices.Values(slices.Concat(g.Nodes, g.Sentinel.Nodes))))...)
+}
+
+func (s Set) lines(w fleet.World) (lines []Line) {
+	name, nodes := s.Group.Name, slices.Sorted(slices.Values(s.Group.Nodes))
+	if s.Rolls {
+		nodes = s.restarted(w)
+	}
+	for _, d := range s.Changes {
+		l := Line{Group: name, Nodes: nodes, Key: "config." + d.Name, From: d.From, To: d.To, Effect: Restart, Reason: "the engine reads it only at a start"}
+		if d.Live && s.Rolls {
+			l.Reason = "it comes with the rollout"
+		} else if d.Live {
+			l.Effect, l.Reason = Live, "CONFIG SET, and written down"
+		}
+		lines = append(lines, l)
+	}
+	if len(s.Changes) == 0 {
+		l := Line{Group: name, Nodes: nodes, To: "its settings once more", Effect: Live, Reason: "what was changed by hand is taken back"}
+		if s.Rolls {
+			l.Reason = "a rollout is under way; this one takes the group over"
+		}
+		if s.Rolls && len(nodes) > 0 {
+			l.Effect = Restart
+		}
+		lines = append(lines, l)
+	}
+	if s.Evicts != "" {
+		lines = append(lines, Line{Group: name, Nodes: nodes, To: "keys can go", Effect: MovesData, Reason: s.Evicts})
+	}
+	if master := masterOf(w, s.Group); s.Rolls && slices.Contains(nodes, master) {
+		lines = append(lines, Line{Group: name, Nodes: []string{master}, To: "the master moves", Effect: Failover, Reason: "it restarts last, as a replica"})
+	}
+	return lines
+}
+
+// Diff gives each key in which two specs of a group differ, without an effect.
+func Diff(old, next fleet.GroupSpec) (lines []Line) {
+	a, b := settings(old), settings(next)
+	keys := maps.Clone(a)
+	maps.Copy(keys, b)
+	for _, k := range slices.Sorted(maps.Keys(keys)) {
+		if a[k] != b[k] {
+			lines = append(lines, Line{Group: next.Name, Nodes: []string{}, Key: k, From: a[k], To: b[k]})
+		}
+	}
+	return lines
+}
+
+// DiffSpecs is Diff for whole specs. A group that only one of them has is one line.
+func DiffSpecs(old, next fleet.Spec) []Line {
+	lines, was := []Line{}, map[string]fleet.GroupSpec{}
+	for _, g := range old.WithDefaults().Groups {
+		was[g.Name] = g
+	}
+	for _, g := range next.WithDefaults().Groups {
+		if before, had := was[g.Name]; had {
+			lines = append(lines, Diff(before, g)...)
+		} else {
+			lines = append(lines, Line{Group: g.Name, Nodes: nodesOf(g), To: "added"})
+		}
+		delete(was, g.Name)
+	}
+	for name, g := range was {
+		lines = append(lines, Line{Group: name, Nodes: nodesOf(g), To: "removed"})
+	}
+	slices.SortStableFunc(lines, func(a, b Line) int { return cmp.Compare(a.Group, b.Group) })
+	return lines
+}

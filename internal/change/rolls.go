@@ -1,0 +1,109 @@
+package change
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/switchover"
+	"github.com/redfleet/redfleet/internal/topology"
+)
+
+func needsStart(changes []Directive) bool {
+	return slices.ContainsFunc(changes, func(d Directive) bool { return !d.Live })
+}
+
+// cannotRoll says why a change that needs starts is refused.
+func (s Set) cannotRoll(w fleet.World) (why []string) {
+	var names []string
+	for _, d := range s.Changes {
+		if !d.Live {
+			names = append(names, d.Name)
+		}
+	}
+	if but := CannotRestart(w, s.Group); but != "" && len(names) > 0 {
+		why = append(why, strings.Join(names, ", ")+" cannot be changed while a server runs, and "+but)
+	}
+	if has, will := mastersDatabases(w, s), databases(s.Group.Config); slices.Contains(names, "databases") && will < has {
+		why = append(why, fmt.Sprintf("its master has %d databases, and a server with %d would put what is written to the others into a wrong one; keep %[1]d", has, will))
+	}
+	return why
+}
+
+// CannotRestart says why the servers of a group cannot be started anew one at a time without its clients
+// noticing; empty where they can.
+func CannotRestart(w fleet.World, g fleet.GroupSpec) string {
+	least, _ := strconv.Atoi(cmp.Or(g.WithDurability().Value("min-replicas-to-write"), g.Config.Value("min-slaves-to-write")))
+	switch {
+	case !topology.Of(g.Topology).FailsOver() || len(g.Nodes) < 2:
+		return "no other server can take its master's place during a restart; redfleet group remove, then apply makes it again over its data, and it is down meanwhile"
+	case g.Sentinel.DownAfter.Std() < switchover.ShortestDownAfter:
+		return fmt.Sprintf("its master cannot be moved without loss while down_after is below %s", switchover.ShortestDownAfter)
+	case least >= len(g.Nodes)-1:
+		return "its master refuses writes while a replica restarts; lower its durability or min-replicas-to-write for that time"
+	}
+	for _, node := range g.Nodes {
+		r, reported := w.Reports[node]
+		if reported && !r.Report.TellsSettings() {
+			return "the agent on " + node + " is of the first release, which restarts nothing; upgrade it"
+		}
+		if rep := serverOf(r.Report, g.Name); rep != nil && rep.Under != "" {
+			return "its server on " + node + " was adopted and still runs under " + rep.Under + "; restart that by hand once, which moves it to redfleet's unit"
+		}
+	}
+	return ""
+}
+
+func serverOf(r fleet.Report, group string) *fleet.InstanceReport {
+	i := slices.IndexFunc(r.Instances, func(i fleet.InstanceReport) bool { return i.Group == group && i.Kind == fleet.KindRedis })
+	if i < 0 {
+		return nil
+	}
+	return &r.Instances[i]
+}
+
+// masterOf is the node whose living agent says that it runs the master; empty where there is not just one.
+func masterOf(w fleet.World, g fleet.GroupSpec) string {
+	masters := slices.DeleteFunc(slices.Clone(g.Nodes), func(node string) bool {
+		rep := serverOf(w.Reports[node].Report, g.Name)
+		return !w.Reports[node].Alive || rep == nil || rep.Redis == nil || rep.Redis.Role != fleet.RoleMaster
+	})
+	if len(masters) != 1 {
+		return ""
+	}
+	return masters[0]
+}
+
+// mastersDatabases are those that can hold keys. A rollout that halted at its canary has not changed them.
+func mastersDatabases(w fleet.World, s Set) int {
+	for _, i := range w.Goals[masterOf(w, s.Group)].Instances {
+		if i.Group == s.Group.Name && i.Kind == fleet.KindRedis {
+			return databases(i.Config)
+		}
+	}
+	return databases(s.was)
+}
+
+// usualDatabases is what every engine has by itself.
+const usualDatabases = 16
+
+func databases(config fleet.Directives) int {
+	n, err := strconv.Atoi(strings.Trim(config.Value("databases"), `"' `))
+	if err != nil {
+		return usualDatabases
+	}
+	return n
+}
+
+// restarted are the nodes whose servers a rollout starts anew: those that have other directives.
+func (s Set) restarted(w fleet.World) []string {
+	next := s.Group.WithDurability()
+	return slices.DeleteFunc(slices.Sorted(slices.Values(s.Group.Nodes)), func(node string) bool {
+		return slices.ContainsFunc(w.Goals[node].Instances, func(i fleet.InstanceGoal) bool {
+			return i.Group == s.Group.Name && i.Kind == fleet.KindRedis && i.Config.Alike(next)
+		})
+	})
+}

@@ -1,0 +1,124 @@
+package change
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// savedFormat is that of the plans that this release writes.
+const savedFormat = 1
+
+// Saved is a plan as `redfleet plan -o json` writes it, and as `redfleet apply` takes it. It holds no secret.
+type Saved struct {
+	Format int    `json:"plan_format"`
+	Fleet  string `json:"fleet"`
+	// Changes: applying it would write something.
+	Changes bool   `json:"changes"`
+	Lines   []Line `json:"lines"`
+	// WaitsFor are nodes of new groups whose agent has not reported yet.
+	WaitsFor []string `json:"waits_for"`
+	Asked    Asked    `json:"asked"`
+	// State is what the plan was made for, each fact by the words that name it.
+	State map[string]string `json:"state"`
+}
+
+// Asked is what an operator gave.
+type Asked struct {
+	// Spec is its text, with every default written out.
+	Spec string `json:"spec"`
+	// InitialMaster, Settings and Rollout are the flags.
+	InitialMaster []string      `json:"initial_master,omitempty"`
+	Settings      []string      `json:"settings,omitempty"`
+	Rollout       fleet.Rollout `json:"rollout"`
+}
+
+// Save puts a plan beside the state that it was made for: the fleet's identity and its whole spec, and of the
+// groups that it changes their identities and what is under way in them.
+func Save(name string, p Plan, w fleet.World, initial map[string]string, asked Asked, changes bool) Saved {
+	s := Saved{Format: savedFormat, Fleet: name, Changes: changes, Lines: p.Lines(w, initial), WaitsFor: append([]string{}, p.Missing...), Asked: asked,
+		State: map[string]string{}}
+	if w.Control != nil {
+		s.State["the fleet's identity"] = w.Control.FleetID
+	}
+	if w.Spec != nil {
+		for _, g := range w.Spec.Spec.Groups {
+			text, _ := json.Marshal(g) // texts and numbers alone
+			sum := sha256.Sum256(text)
+			s.State["the spec of group "+g.Name] = fmt.Sprintf("%x", sum[:8])
+		}
+	}
+	touched := map[string]bool{}
+	for _, l := range s.Lines {
+		if touched[l.Group] = true; w.Groups[l.Group].ID != "" {
+			s.State["the identity of group "+l.Group] = w.Groups[l.Group].ID
+		}
+	}
+	for id, r := range w.Requests {
+		if r.Phase != fleet.RequestDone && slices.ContainsFunc(r.Groups, func(name string) bool { return touched[name] }) {
+			s.State["operation "+id] = string(r.Kind)
+		}
+	}
+	return s
+}
+
+// IsSaved tells a saved plan from a spec: no TOML begins with a brace.
+func IsSaved(text []byte) bool { return bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) }
+
+// ReadSaved reads what Save gave.
+func ReadSaved(name string, text []byte) (Saved, error) {
+	var s Saved
+	err := json.Unmarshal(text, &s)
+	switch {
+	case s.Format > savedFormat:
+		return s, fmt.Errorf("%s is a plan of a newer redfleet (format %d); apply it with that one, or plan again", name, s.Format)
+	case err != nil && (s.Format > 0 || !json.Valid(text)):
+		return s, fmt.Errorf("%s is neither a spec in TOML nor a whole plan (%w); redfleet plan FILE --out PLAN writes one", name, err)
+	case s.Format < 1 || s.Asked.Spec == "":
+		return s, fmt.Errorf("%s is JSON, and no plan; a spec is written in TOML, and redfleet plan FILE --out PLAN writes a plan", name)
+	}
+	return s, nil
+}
+
+// Moved names each thing in which the plan that would be made now differs from the saved one.
+func (s Saved) Moved(now Saved) (found []string) {
+	facts := map[string]string{}
+	maps.Copy(facts, s.State)
+	maps.Copy(facts, now.State)
+	for _, name := range slices.Sorted(maps.Keys(facts)) {
+		was, had := s.State[name]
+		is, has := now.State[name]
+		switch {
+		case was == is:
+		case !had:
+			found = append(found, name+" is new")
+		case !has && strings.HasPrefix(name, "operation "):
+			found = append(found, name+" has ended")
+		case !has:
+			found = append(found, name+" is gone")
+		default:
+			found = append(found, name+" was changed")
+		}
+	}
+	return slices.Concat(found, only("planned, and not so any more: ", s.Lines, now.Lines), only("not planned: ", now.Lines, s.Lines))
+}
+
+// only words the lines of one list that the other does not have.
+func only(lead string, these, others []Line) (found []string) {
+	known := map[string]bool{}
+	for _, l := range others {
+		known[l.String()] = true
+	}
+	for _, l := range these {
+		if !known[l.String()] {
+			found = append(found, lead+l.String())
+		}
+	}
+	return found
+}

@@ -1,0 +1,190 @@
+// Package revisions keeps the last specs of a fleet in Consul, for an operator to look at and to go back to.
+// Nothing is decided by them, and none has a password.
+package revisions
+
+import (
+	"bytes"
+	"cmp"
+	"compress/gzip"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/change"
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
+)
+
+// Kept is how many there are at most.
+const Kept = 50
+
+// mostUnpacked bounds a spec's JSON: 10,000 groups take 5 MB.
+const mostUnpacked = 64 << 20
+
+// Revision is one spec, and who wrote it.
+type Revision struct {
+	Number int `json:"revision"`
+	// At, By and Verb are empty for a spec that was found in Consul: the first release keeps no revision, nor
+	// does redfleet recover.
+	At   time.Time `json:"at,omitzero"`
+	By   string    `json:"by"`
+	Verb string    `json:"verb"`
+	// Summary says in what it differs from the one before.
+	Summary string     `json:"summary"`
+	Spec    fleet.Spec `json:"-"`
+}
+
+// record is a revision as it stands in Consul.
+type record struct {
+	Format int `json:"format"`
+	Revision
+	// Packed is the spec's JSON in gzip: that of thousands of groups is larger than a value may be.
+	Packed []byte `json:"spec"`
+}
+
+func keyOf(keys fleet.Keys, number int) string {
+	return fmt.Sprintf("%s%09d", keys.Revisions(), number)
+}
+
+// numbers are those that Consul has, rising.
+func numbers(ctx context.Context, c *consul.Client, keys fleet.Keys) (all []int, err error) {
+	names, err := c.Keys(ctx, keys.Revisions())
+	for _, name := range names {
+		if n, err := strconv.Atoi(fleet.Base(name)); err == nil && name == keyOf(keys, n) {
+			all = append(all, n)
+		}
+	}
+	slices.Sort(all)
+	return all, err
+}
+
+// read gives one that cannot be read with the reason as its summary: it hides no other.
+func read(ctx context.Context, c *consul.Client, keys fleet.Keys, number int) (Revision, error) {
+	entry, _, err := c.Get(ctx, keyOf(keys, number))
+	if err != nil {
+		return Revision{}, err
+	}
+	rec, err := records.Decode[record](keyOf(keys, number), entry.Value)
+	if err == nil {
+		rec.Spec, err = unpack(rec.Packed)
+	}
+	if err != nil {
+		return Revision{Number: number, Summary: "cannot be read: " + err.Error()}, nil
+	}
+	rec.Number = number
+	return rec.Revision, nil
+}
+
+// Readable: it has its spec.
+func (r Revision) Readable() bool { return r.Spec.Fleet.Name != "" }
+
+// List gives the revisions, oldest first. The last one is the spec that the fleet has now.
+func List(ctx context.Context, c *consul.Client, now fleet.Spec) ([]Revision, error) {
+	keys := fleet.KeysOf(now.Fleet.Name)
+	all, err := numbers(ctx, c, keys)
+	if err != nil {
+		return nil, err
+	}
+	var list []Revision
+	var last Revision
+	for _, n := range all {
+		if last, err = read(ctx, c, keys, n); err != nil {
+			return nil, err
+		}
+		list = append(list, last)
+	}
+	if r, differs := last.next(now); differs {
+		list = append(list, r)
+	}
+	return list, nil
+}
+
+// next is the revision of a spec that came after r; false where it says the same.
+func (r Revision) next(spec fleet.Spec) (Revision, bool) {
+	lines := change.DiffSpecs(r.Spec, spec)
+	return Revision{Number: r.Number + 1, Summary: summary(lines), Spec: spec}, len(lines) > 0
+}
+
+// mostSaid is how many differences a summary names.
+const mostSaid = 4
+
+func summary(lines []change.Line) string {
+	var said []string
+	for _, l := range lines[:min(len(lines), mostSaid)] {
+		said = append(said, l.Group+" "+cmp.Or(l.Key, l.To))
+	}
+	if more := len(lines) - len(said); more > 0 {
+		said = append(said, fmt.Sprintf("and %d more", more))
+	}
+	return strings.Join(said, ", ")
+}
+
+// Keep notes a spec that was written just now, at that index, over another one; of next only Spec, At, By and Verb
+// count. Where somebody has written one more since, that one's writer notes both.
+func Keep(ctx context.Context, c *consul.Client, before fleet.Spec, next Revision, index uint64) error {
+	keys := fleet.KeysOf(next.Spec.Fleet.Name)
+	all, err := numbers(ctx, c, keys)
+	var last Revision
+	if err == nil && len(all) > 0 {
+		last, err = read(ctx, c, keys, all[len(all)-1])
+	}
+	if err != nil {
+		return err
+	}
+	for _, r := range []Revision{{Spec: before}, next} {
+		made, differs := last.next(r.Spec)
+		if !differs || !r.Readable() {
+			continue
+		}
+		made.At, made.By, made.Verb = r.At, r.By, r.Verb
+		all = append(all, made.Number)
+		old := all[:min(max(0, len(all)-Kept), Kept)]
+		if err := write(ctx, c, keys, made, index, old); errors.Is(err, consul.ErrConflict) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		last, all = made, all[len(old):]
+	}
+	return nil
+}
+
+func write(ctx context.Context, c *consul.Client, keys fleet.Keys, r Revision, index uint64, old []int) error {
+	packed, err := pack(r.Spec)
+	if err != nil {
+		return err
+	}
+	value, err := records.Encode(record{Format: fleet.Format, Revision: r, Packed: packed})
+	if err != nil {
+		return err
+	}
+	ops := []consul.Op{consul.CheckIndex(keys.Spec(), index), consul.Create(keyOf(keys, r.Number), value)}
+	for _, n := range old {
+		ops = append(ops, consul.Delete(keyOf(keys, n)))
+	}
+	_, err = c.Txn(ctx, ops...)
+	return err
+}
+
+func pack(spec fleet.Spec) ([]byte, error) {
+	var b bytes.Buffer
+	z := gzip.NewWriter(&b)
+	err := errors.Join(json.NewEncoder(z).Encode(spec), z.Close())
+	return b.Bytes(), err
+}
+
+func unpack(packed []byte) (spec fleet.Spec, err error) {
+	z, err := gzip.NewReader(bytes.NewReader(packed))
+	if err != nil {
+		return spec, err
+	}
+	err = json.NewDecoder(io.LimitReader(z, mostUnpacked)).Decode(&spec)
+	return spec, err
+}

@@ -1,0 +1,77 @@
+package view
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+
+	"github.com/redfleet/redfleet/internal/change"
+	"github.com/redfleet/redfleet/internal/revisions"
+)
+
+// reasonWidth is where a reason is broken into lines.
+const reasonWidth = 70
+
+// Changes writes the lines of a plan, each with what it means for the group's clients.
+func Changes(w io.Writer, p change.Saved, s Style) error {
+	if len(p.Lines) == 0 {
+		said := "has this spec already; nothing to change"
+		if p.Changes {
+			said = "gets this spec; no group changes"
+		}
+		_, err := fmt.Fprintf(w, "fleet %s %s\n", s.bold(p.Fleet), said)
+		return err
+	}
+	t := newTable(s, "group", "nodes", "change", "effect", "why")
+	wrap(t, reasonWidth, 5)
+	for _, l := range p.Lines {
+		t.AppendRow(table.Row{l.Group, strings.Join(l.Nodes, " "), l.Change(), effect(l.Effect, s), l.Reason})
+	}
+	if _, err := fmt.Fprintf(w, "fleet %s\n", s.bold(p.Fleet)); err != nil {
+		return err
+	}
+	if err := write(w, "  ", t); err != nil {
+		return err
+	}
+	return waitingFor(w, p.WaitsFor, s)
+}
+
+func effect(e change.Effect, s Style) string {
+	switch e {
+	case change.Live:
+		return s.good(string(e))
+	case change.Refused:
+		return s.bad(string(e))
+	}
+	return s.warn(string(e))
+}
+
+// Diff writes in what two specs differ.
+func Diff(w io.Writer, lines []change.Line, s Style) error {
+	if len(lines) == 0 {
+		_, err := fmt.Fprintln(w, "no difference")
+		return err
+	}
+	t := newTable(s, "group", "change")
+	for _, l := range lines {
+		t.AppendRow(table.Row{l.Group, l.Change()})
+	}
+	return write(w, "", t)
+}
+
+// Revisions writes those of a spec, oldest first, each with what it changed.
+func Revisions(w io.Writer, list []revisions.Revision, zone *time.Location, s Style) error {
+	t := newTable(s, "revision", "when", "who", "by", "what")
+	wrap(t, reasonWidth, 5)
+	for _, r := range list {
+		when := ""
+		if !r.At.IsZero() {
+			when = r.At.In(zone).Format(time.DateTime)
+		}
+		t.AppendRow(table.Row{r.Number, orDash(when), orDash(r.By), orDash(r.Verb), r.Summary})
+	}
+	return write(w, "", t)
+}
