@@ -128,7 +128,7 @@ func (a *application) runSaved(cmd *cobra.Command, source string, text []byte) e
 	if err != nil {
 		return err
 	}
-	if moved := saved.Moved(p.saved); len(moved) > 0 {
+	if moved := saved.Moved(a.now, p.saved.Lines); len(moved) > 0 {
 		return &exitError{exitLocked, fmt.Errorf("fleet %s has moved on since %s was made; nothing was changed, plan again:\n  %s", a.name, source, strings.Join(moved, "\n  "))}
 	}
 	return a.carryOut(cmd, p)

@@ -37,7 +37,7 @@ func (a *application) agreed(p change.Plan) error {
 	risky := a.unseen
 	if rolled := groupsOf(p, true); len(rolled) > 0 {
 		risky = true
-		fmt.Fprintf(a.ask, "The servers of %s restart one at a time, and a master is moved first: writes wait for about a third of a second.\n", count(len(rolled), "group"))
+		fmt.Fprintf(a.ask, "In %s the servers restart one at a time. The master is moved before its turn, and writes wait for about a third of a second.\n", count(len(rolled), "group"))
 	}
 	for _, s := range p.Set {
 		if s.Evicts != "" {

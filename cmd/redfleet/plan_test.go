@@ -136,7 +136,10 @@ func TestSavedPlan(t *testing.T) {
 			if r := onlyRequest(t, s); r.Kind != fleet.RequestRollout || r.Rollout.Soak.Std() != 7*time.Minute || s.spec().Spec.Groups[0].Config.Value("databases") != "32" {
 				t.Errorf("the request is %+v", r)
 			}
-			s.run("apply", saved).want(t, exitLocked, "", "has moved on")
+			again := s.run("apply", saved)
+			if again.want(t, exitLocked, "", "has moved on"); strings.Contains(again.stderr, "identity") {
+				t.Error(again.stderr)
+			}
 		})
 	}
 }

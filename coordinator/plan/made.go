@@ -50,13 +50,24 @@ func standingSpec(w fleet.World, g fleet.GroupSpec, rec fleet.Group) fleet.Group
 	}
 	if inst.Kind == fleet.KindRedis {
 		// What the durability added is in it already.
-		g.Config, g.Durability, g.MaxLag = inst.Config, fleet.Fast, 0
+		g.Config, g.Durability, g.MaxLag = proven(w, rec, *inst), fleet.Fast, 0
 	}
 	g.Nodes, g.Port = nil, inst.Servers[0].Addr.Port // Standing gives none without servers
 	for _, m := range inst.Servers {
 		g.Nodes = append(g.Nodes, m.Node)
 	}
 	return topology.Of(g.Topology).AsMade(g, *inst)
+}
+
+// proven are the directives of a server's goal, or those from before its rollout where that has not come to each
+// server. It may have halted for them, and the record that says so may be lost.
+func proven(w fleet.World, rec fleet.Group, inst fleet.InstanceGoal) fleet.Directives {
+	for _, m := range inst.Servers {
+		if other := Server(w, rec, m.Node); other != nil && other.Settings < inst.Restart {
+			return other.Config
+		}
+	}
+	return inst.Config
 }
 
 // Standing is the instance goal by which AsMade goes; nil when no goal has one. Each

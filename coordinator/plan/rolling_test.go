@@ -40,3 +40,31 @@ func TestGoalsOfARollout(t *testing.T) {
 		})
 	}
 }
+
+// TestARolloutWhoseRecordWasLost: directives that not every server has had reach no other one, and leave the canary.
+func TestARolloutWhoseRecordWasLost(t *testing.T) {
+	old, next := fleet.Directives{"hz": {"20"}}, fleet.Directives{"io-threads": {"2"}}
+	for name, tc := range map[string]struct {
+		n1    fleet.InstanceGoal
+		want  fleet.Directives
+		unset []string
+	}{
+		"it had not come to n1":      {fleet.InstanceGoal{Config: old, Settings: 3}, old, []string{"io-threads"}},
+		"n1 needed no start":         {fleet.InstanceGoal{Config: next, Settings: 4}, next, []string{"hz"}},
+		"a live change is under way": {fleet.InstanceGoal{Config: old, Settings: 4}, next, []string{"hz"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, rec := fleet.World{Goals: map[string]fleet.Goal{}}, fleet.Group{Name: "g", ID: "id"}
+			for i, has := range []fleet.InstanceGoal{tc.n1, {Config: next, Settings: 4, Restart: 4, Unset: []string{"hz"}}} {
+				has.Group, has.GroupID, has.Kind, has.Assigned, has.Topology = "g", "id", fleet.KindRedis, fleet.Running, fleet.Replication
+				has.Servers = []fleet.Member{{Node: "gone"}, {Node: "n1"}, {Node: "n2"}}
+				w.Goals[has.Servers[i+1].Node] = fleet.Goal{Epoch: uint64(i + 1), Instances: []fleet.InstanceGoal{has}}
+			}
+			var got fleet.InstanceGoal
+			withSettings(&got, w, AsMade(w, fleet.GroupSpec{Name: "g"}, rec), rec, "n2")
+			if diff := cmp.Diff(fleet.InstanceGoal{Config: tc.want, Settings: 4, Restart: 4, Unset: tc.unset}, got); diff != "" {
+				t.Error(diff)
+			}
+		})
+	}
+}

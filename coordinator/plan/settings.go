@@ -30,7 +30,9 @@ func withSettings(inst *fleet.InstanceGoal, w fleet.World, g fleet.GroupSpec, re
 		inst.Config, inst.Settings, inst.Restart, inst.Unset = stands.Config, stands.Settings, stands.Restart, stands.Unset
 	}
 	if s == nil {
-		inst.Config = g.WithDurability()
+		if inst.Config = g.WithDurability(); inst.Restart > 0 { // the record of its rollout was lost
+			inst.Unset = unset(*stands, inst.Config)
+		}
 		return
 	}
 	if stands != nil && stands.Settings < s.Change {

@@ -39,33 +39,38 @@ type Asked struct {
 	Rollout       fleet.Rollout `json:"rollout"`
 }
 
-// Save puts a plan beside the state that it was made for: the fleet's identity and its whole spec, and of the
-// groups that it changes their identities and what is under way in them.
+// Save puts a plan beside the state that it was made for.
 func Save(name string, p Plan, w fleet.World, initial map[string]string, asked Asked, changes bool) Saved {
-	s := Saved{Format: savedFormat, Fleet: name, Changes: changes, Lines: p.Lines(w, initial), WaitsFor: append([]string{}, p.Missing...), Asked: asked,
-		State: map[string]string{}}
+	lines := p.Lines(w, initial)
+	return Saved{Format: savedFormat, Fleet: name, Changes: changes, Lines: lines, WaitsFor: append([]string{}, p.Missing...), Asked: asked, State: stateOf(w, lines)}
+}
+
+// stateOf is the fleet's identity and its whole spec, and of the groups that the lines change their identities and
+// what is under way in them.
+func stateOf(w fleet.World, lines []Line) map[string]string {
+	state := map[string]string{}
 	if w.Control != nil {
-		s.State["the fleet's identity"] = w.Control.FleetID
+		state["the fleet's identity"] = w.Control.FleetID
 	}
 	if w.Spec != nil {
 		for _, g := range w.Spec.Spec.Groups {
 			text, _ := json.Marshal(g) // texts and numbers alone
 			sum := sha256.Sum256(text)
-			s.State["the spec of group "+g.Name] = fmt.Sprintf("%x", sum[:8])
+			state["the spec of group "+g.Name] = fmt.Sprintf("%x", sum[:8])
 		}
 	}
 	touched := map[string]bool{}
-	for _, l := range s.Lines {
+	for _, l := range lines {
 		if touched[l.Group] = true; w.Groups[l.Group].ID != "" {
-			s.State["the identity of group "+l.Group] = w.Groups[l.Group].ID
+			state["the identity of group "+l.Group] = w.Groups[l.Group].ID
 		}
 	}
 	for id, r := range w.Requests {
 		if r.Phase != fleet.RequestDone && slices.ContainsFunc(r.Groups, func(name string) bool { return touched[name] }) {
-			s.State["operation "+id] = string(r.Kind)
+			state["operation "+id] = string(r.Kind)
 		}
 	}
-	return s
+	return state
 }
 
 // IsSaved tells a saved plan from a spec: no TOML begins with a brace.
@@ -86,14 +91,14 @@ func ReadSaved(name string, text []byte) (Saved, error) {
 	return s, nil
 }
 
-// Moved names each thing in which the plan that would be made now differs from the saved one.
-func (s Saved) Moved(now Saved) (found []string) {
-	facts := map[string]string{}
+// Moved names each thing in which the world, and the lines that would be planned now, differ from the saved plan.
+func (s Saved) Moved(w fleet.World, lines []Line) (found []string) {
+	now := stateOf(w, s.Lines)
+	facts := maps.Clone(now)
 	maps.Copy(facts, s.State)
-	maps.Copy(facts, now.State)
 	for _, name := range slices.Sorted(maps.Keys(facts)) {
 		was, had := s.State[name]
-		is, has := now.State[name]
+		is, has := now[name]
 		switch {
 		case was == is:
 		case !had:
@@ -106,7 +111,7 @@ func (s Saved) Moved(now Saved) (found []string) {
 			found = append(found, name+" was changed")
 		}
 	}
-	return slices.Concat(found, only("planned, and not so any more: ", s.Lines, now.Lines), only("not planned: ", now.Lines, s.Lines))
+	return slices.Concat(found, only("planned, and not so any more: ", s.Lines, lines), only("not planned: ", lines, s.Lines))
 }
 
 // only words the lines of one list that the other does not have.

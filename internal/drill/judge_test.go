@@ -134,8 +134,8 @@ func TestInTheWay(t *testing.T) {
 	here := []string{"f", "g"}
 	open := []fleet.Request{{ID: "a", Groups: here, Phase: fleet.RequestForgetting}, {ID: "b", Groups: here, Phase: fleet.RequestMade},
 		{ID: "c", Groups: here, Phase: fleet.RequestLeaving}, {ID: "d", Groups: here, Kind: fleet.RequestFailover, Phase: fleet.RequestBegun},
-		{ID: "e", Groups: here[:1], Phase: fleet.RequestLeaving}}
-	for kind, want := range map[Kind]string{Failover: "ac", Kill: "abc", Isolate: "abc"} {
+		{ID: "e", Groups: here[:1], Phase: fleet.RequestLeaving}, {ID: "r", Groups: here, Kind: fleet.RequestRollout, Phase: fleet.RequestWaves}}
+	for kind, want := range map[Kind]string{Failover: "ac", Kill: "abcr", Isolate: "abcr"} {
 		got := ""
 		for _, r := range InTheWay(kind, "g", open) {
 			got += r.ID

@@ -94,7 +94,7 @@ func (s *shelf) change(rec fleet.SpecRecord, byGroup bool) SpecChange {
 func (s *shelf) write(rec fleet.SpecRecord, byGroup bool) SpecChange {
 	s.t.Helper()
 	c := s.change(rec, byGroup)
-	if err := c.Write(s.t.Context(), s.client); err != nil {
+	if _, err := c.Write(s.t.Context(), s.client); err != nil {
 		s.t.Fatal(err)
 	}
 	return c
@@ -180,7 +180,7 @@ func TestTwoWriteASpec(t *testing.T) {
 			late.Parts = nil
 		}
 		s.write(first, true)
-		if err := late.Write(t.Context(), s.client); !errors.Is(err, consul.ErrConflict) {
+		if _, err := late.Write(t.Context(), s.client); !errors.Is(err, consul.ErrConflict) {
 			t.Errorf("the second write: %v", err)
 		}
 		s.has(first, 4)

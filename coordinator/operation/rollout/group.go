@@ -21,8 +21,9 @@ const (
 	rest = 3 * time.Second
 	// moveAgain lies between two failovers: until then the reports can have the master where it was.
 	moveAgain = 10 * time.Second
-	// movedWithin is how long a failover waits for its group: not at all, since the check drift fails.
-	movedWithin = time.Millisecond
+	// movedWithin is how long a failover waits for its group, which until then is told as one whose master moves, and
+	// not as down. All of the rollout stands still meanwhile.
+	movedWithin = 3 * time.Second
 )
 
 // group is one in which a rollout is at work.
@@ -153,7 +154,8 @@ func (g group) await(o operation.Options, servers []string) verdict {
 	}
 	s := g.write(&fleet.Rolling{Again: rolling.Again, Given: rolling.Given, Since: g.w.Now})
 	if r := &s.Requests[0]; r.Phase == fleet.RequestCanary && !rolling.AtOnce && len(awaited) > 0 {
-		r.Phase, r.Since, r.Canary = fleet.RequestSoak, g.w.Now, fleet.Canary{Group: g.rec.Name, Node: awaited[0], Invocation: g.report(awaited[0]).Unit.Invocation}
+		r.Phase, r.Since, r.Waits = fleet.RequestSoak, g.w.Now, ""
+		r.Canary = fleet.Canary{Group: g.rec.Name, Node: awaited[0], Invocation: g.report(awaited[0]).Unit.Invocation}
 	}
 	return verdict{step: s}
 }

@@ -1,0 +1,155 @@
+package fleettest
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/coordinator"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// rolloutIn is how long a rollout over three servers may take here.
+const rolloutIn = 3 * time.Minute
+
+func withConfig(config fleet.Directives) func(*fleet.GroupSpec) {
+	return func(g *fleet.GroupSpec) {
+		calm(g)
+		g.Config = config
+	}
+}
+
+func rollOut(t *testing.T, f *Fleet, config fleet.Directives) string {
+	t.Helper()
+	r := operation.New(ulid.Make().String(), "test", time.Now(), fleet.RequestRollout, []string{"main"})
+	r.Rollout = fleet.Rollout{Soak: fleet.Duration(time.Second), Deadline: fleet.Duration(rolloutIn), MaxUnavailable: 1}
+	putRecord(t, f, f.Keys.Spec(), fleet.SpecRecord{Format: fleet.Format, Spec: f.Spec(3, withConfig(config))})
+	putRecord(t, f, f.Keys.Request(r.ID), r)
+	return r.ID
+}
+
+// application writes through the sentinels, as one that knows nothing of redfleet. done ends that, looks for each
+// write that was acknowledged, and says what it saw.
+func application(t *testing.T, f *Fleet) (done func() string) {
+	o := &goredis.FailoverOptions{MasterName: "main", Password: f.Password(), SentinelPassword: f.Password(), DisableIdentity: true}
+	for i := range 3 {
+		o.SentinelAddrs = append(o.SentinelAddrs, net.JoinHostPort(f.Host(i+1), "26379"))
+	}
+	c := goredis.NewFailoverClient(o)
+	ctx, cancel := context.WithCancel(t.Context())
+	var work sync.WaitGroup
+	t.Cleanup(func() { cancel(); work.Wait(); _ = c.Close() })
+	var mu sync.Mutex
+	var acked []string
+	var errs int
+	var stall time.Duration
+	for writer := range 16 {
+		work.Go(func() {
+			for n, last := 0, time.Now(); ctx.Err() == nil; n++ {
+				key := fmt.Sprintf("%d-%d", writer, n)
+				err := c.Set(ctx, key, key, 0).Err()
+				mu.Lock()
+				if err == nil {
+					acked, stall, last = append(acked, key), max(stall, time.Since(last)), time.Now()
+				} else if ctx.Err() == nil {
+					errs++
+				}
+				mu.Unlock()
+				time.Sleep(50 * time.Millisecond)
+			}
+		})
+	}
+	return func() string {
+		cancel()
+		work.Wait()
+		there, err := c.Exists(t.Context(), acked...).Result()
+		if lost := len(acked) - int(there); err != nil || lost > 0 {
+			t.Errorf("%d of %d acknowledged writes are lost (%v)", lost, len(acked), err)
+		}
+		return fmt.Sprintf("acked=%d lost=%d errors=%d longest_stall_ms=%d", len(acked), len(acked)-int(there), errs, stall.Milliseconds())
+	}
+}
+
+// serverStarts counts them by the log of the server on node n<i>.
+func serverStarts(t *testing.T, f *Fleet, i int) int {
+	t.Helper()
+	b, err := os.ReadFile(filepath.Join(folder(f, i, fleet.KindRedis), "redis.log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.Count(string(b), "Server initialized")
+}
+
+// TestRollout: a directive that only a start brings comes to each server by one start, and one that is taken out
+// goes, while an application writes and whoever does a step is killed at it.
+func TestRollout(t *testing.T) {
+	t.Parallel()
+	_, addr := StandIn(t)
+	f := New(t, &nets, addr)
+	f.LeaseTTL = cutTTL
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, withConfig(fleet.Directives{"tcp-backlog": {"100"}}))})
+	s := newStory(f, nil)
+	s.coordinator(1)
+	for i := range 3 {
+		s.agent(i + 1)
+	}
+	was := f.WaitServing(servingIn).Master.Node
+	before, done := pids(t, f, 3), application(t, f)
+	s.arm([]effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, apply.LabelRestart, apply.LabelRedis, apply.LabelStart})
+	s.until(t, rolloutIn, "the rollout is done", isDone(t, f, rollOut(t, f, fleet.Directives{"databases": {"32"}})))
+	if f.WaitServing(servingIn).Master.Node == was {
+		t.Error("the master was not moved")
+	}
+	t.Log("change kind=restart", done())
+	for i := 1; i <= 3; i++ {
+		databases, _ := setting(t, f, i, "databases")
+		backlog, _ := setting(t, f, i, "tcp-backlog")
+		if n := serverStarts(t, f, i); databases != "32" || backlog != "511" || n != 2 {
+			t.Errorf("n%d has databases %s and tcp-backlog %s, after %d starts in all", i, databases, backlog, n)
+		}
+	}
+	if n := changed(before, pids(t, f, 3)); n != 3 {
+		t.Errorf("%d processes were started anew, of 3 servers and 3 sentinels", n)
+	}
+	for _, c := range s.cuts {
+		if !c.taken.Load() {
+			t.Errorf("%q was never cut at the point %s", c.label, c.at)
+		}
+	}
+}
+
+// TestRolloutHalts: a directive with which no server starts touches one, the group serves, and the spec from before
+// brings that one back.
+func TestRolloutHalts(t *testing.T) {
+	t.Parallel()
+	f := bring(t, 3, withConfig(nil))
+	before, done := pids(t, f, 3), application(t, f)
+	id := rollOut(t, f, fleet.Directives{"databases": {"0"}})
+	var r fleet.Request
+	eventually(t, rolloutIn/3, "it halts", func() bool {
+		w, err := f.World(t.Context())
+		r = w.Requests[id]
+		return err == nil && r.Halted
+	})
+	if t.Log(r.Waits); !strings.Contains(r.Waits, fleet.EndsAtStart) {
+		t.Error("it does not say why")
+	}
+	eventually(t, rolloutIn, "it is taken back", isDone(t, f, rollOut(t, f, nil)))
+	f.WaitServing(servingIn)
+	t.Log("change kind=revert", done())
+	if n := changed(before, pids(t, f, 3)); n != 1 || !isDone(t, f, id)() {
+		t.Errorf("%d processes were touched, want 1, and the first rollout ended", n)
+	}
+}
