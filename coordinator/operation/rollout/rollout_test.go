@@ -98,8 +98,8 @@ func TestWhatHalts(t *testing.T) {
 		}, "nothing is heard"},
 		"its link stays down":   {false, true, canary(func(r *fleet.RedisReport) { r.Link = "down" }), "not in step"},
 		"it does not catch up":  {false, true, canary(func(r *fleet.RedisReport) { r.ReplicaPriority = 0 }), "not in step"},
-		"it has old settings":   {false, true, canary(func(r *fleet.RedisReport) { r.Settings = 0 }), "does not run with the new settings"},
-		"it refuses a value":    {false, false, canary(func(r *fleet.RedisReport) { r.SettingsError = "ERR no" }), "refuses a setting (ERR no)"},
+		"it has old settings":   {false, true, canary(func(r *fleet.RedisReport) { r.Settings, r.SettingsError = 0, "of before" }), "does not run with the new settings"},
+		"it refuses a value":    {false, false, canary(func(r *fleet.RedisReport) { r.SettingsError, r.Link = "ERR no", "down" }), "refuses a setting (ERR no)"},
 		"it crashes in soak":    {true, false, func(to *town) { to.servers["main n2"].starts++ }, "has ended once more"},
 		"it is cut off in soak": {true, false, func(to *town) { to.Dead["n2"] = true }, "nothing is heard"},
 	} {
@@ -111,7 +111,7 @@ func TestWhatHalts(t *testing.T) {
 				to.phase(id, fleet.RequestSoak)
 			}
 			tc.trouble(to)
-			if took := to.halts(id, tc.why); (took == deadline) != tc.waits || took > deadline {
+			if took := to.halts(id, tc.why); tc.waits && took != deadline || !tc.waits && took > 2*startTakes {
 				t.Errorf("it took %s", took)
 			}
 			to.edit, to.W.Silent, to.Dead["n2"] = nil, nil, false
@@ -160,8 +160,8 @@ func TestWaves(t *testing.T) {
 	to.W.Spec.Spec.Groups = to.W.Spec.Spec.Groups[:5]
 	to.phase(id, fleet.RequestDone)
 	to.says(id, "done: the servers of main, b, c, d, e run with the settings of the spec; left out, not serving by now: f")
-	if once := slices.Compact(slices.Sorted(slices.Values(to.starts))); len(to.starts) != 15 || len(once) != 15 || to.mostDown != 2 {
-		t.Errorf("started %q, %d at once", to.starts, to.mostDown)
+	if once := slices.Compact(slices.Sorted(slices.Values(to.starts))); len(to.starts) != 15 || len(once) != 15 || to.mostDown != 2 || to.mostActive != 2 {
+		t.Errorf("started %q, %d at once in %d groups", to.starts, to.mostDown, to.mostActive)
 	}
 }
 
@@ -270,8 +270,8 @@ func TestAMasterThatDoesNotMove(t *testing.T) {
 			id := to.ask(threads("2"), nil)
 			to.halts(id, tc.why)
 			to.started("main n2", "main n3")
-			if len(to.moves) != tc.tries {
-				t.Errorf("%d tries", len(to.moves))
+			if len(to.moves) != tc.tries || to.movedAt[tc.tries-1].Sub(to.movedAt[0]) != time.Duration(tc.tries-1)*10*time.Second {
+				t.Errorf("tries at %v", to.movedAt)
 			}
 			to.refuse = operation.Moved{}
 			to.resume(id)
@@ -311,5 +311,73 @@ func TestNoGroupIsLeft(t *testing.T) {
 	}
 	if r := to.W.Requests[id]; !r.Refused || !strings.HasSuffix(r.Outcome, "not serving by now: b") {
 		t.Errorf("%+v", r)
+	}
+}
+
+// TestAMasterThatNeedsNoStart is not moved, however long its agent takes.
+func TestAMasterThatNeedsNoStart(t *testing.T) {
+	to := newTown(t)
+	to.edit = func(_ string, r *fleet.InstanceReport) { r.Redis.Settings = 0 }
+	to.halts(to.ask(nil, nil), "the server on n1 does not run with the new settings")
+	if len(to.moves) > 0 {
+		t.Errorf("moved from %q", to.moves)
+	}
+}
+
+// TestWhatComesFirst: the next step where several are possible.
+func TestWhatComesFirst(t *testing.T) {
+	all, long := []string{"n1", "n2", "n3"}, time.Time{}
+	for name, tc := range map[string]struct {
+		phase   fleet.RequestPhase
+		main, b *fleet.Rolling
+		want    string
+	}{
+		"a group ends beside the canary":    {fleet.RequestCanary, &fleet.Rolling{Given: all[1:2], Awaited: all[1:2]}, &fleet.Rolling{Given: all}, "canary [b]"},
+		"a halt before a step":              {fleet.RequestWaves, &fleet.Rolling{Given: all[1:2], Awaited: all[1:2], Since: long.Add(1)}, &fleet.Rolling{Given: all}, "halted"},
+		"a step before another group":       {fleet.RequestWaves, &fleet.Rolling{Given: all}, nil, "waves [main]"},
+		"a canary that has left the group":  {fleet.RequestCanary, &fleet.Rolling{Given: []string{"n9"}, Awaited: []string{"n9"}}, nil, "canary [main]"},
+		"the soak of a group that has gone": {fleet.RequestSoak, nil, nil, "canary []"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			to := newTown(t, "b")
+			r := to.W.Requests[to.ask(threads("2"), nil)]
+			if r.Phase = tc.phase; tc.phase == fleet.RequestSoak {
+				r.Groups, r.Canary = []string{"gone"}, fleet.Canary{Group: "gone"}
+			}
+			to.W.Requests[r.ID] = r
+			for name, rolling := range map[string]*fleet.Rolling{"main": tc.main, "b": tc.b} {
+				if rec := to.W.Groups[name]; rolling != nil {
+					if rolling.Since.IsZero() {
+						rolling.Since = to.Now
+					}
+					rec.Settings = &fleet.Settings{Change: 1, Request: r.ID, Rolling: rolling}
+					to.W.Groups[name] = rec
+				}
+			}
+			s, _ := to.Next(operation.Options{})
+			var written []string
+			for _, g := range s.Groups {
+				written = append(written, g.Name)
+			}
+			if got := fmt.Sprint(s.Requests[0].Phase, " ", written); got != tc.want && (tc.want != "halted" || !s.Requests[0].Halted) {
+				t.Errorf("%s, want %s", got, tc.want)
+			}
+		})
+	}
+}
+
+// TestTakingOverManyGroups: one step fits a transaction.
+func TestTakingOverManyGroups(t *testing.T) {
+	to := newTown(t)
+	g, rec := to.W.Spec.Spec.Groups[0], to.W.Groups["main"]
+	rec.Settings = &fleet.Settings{Change: 1, Rolling: &fleet.Rolling{}}
+	for i := range operation.AtOnce + 1 {
+		g.Name = fmt.Sprint("g", i)
+		rec.Name = g.Name
+		to.W.Spec.Spec.Groups, to.W.Groups[g.Name] = append(to.W.Spec.Spec.Groups, g), rec
+	}
+	to.ask(nil, nil)
+	if s, _ := to.Next(operation.Options{}); len(s.Groups) != operation.AtOnce {
+		t.Errorf("%d groups", len(s.Groups))
 	}
 }

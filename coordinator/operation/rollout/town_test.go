@@ -29,8 +29,9 @@ type town struct {
 	servers map[string]*server
 	// starts are "group node" in their order, moves the nodes that a master was moved away from.
 	starts, moves []string
-	// mostDown is how many servers were down at once.
-	mostDown int
+	movedAt       []time.Time
+	// mostDown is how many servers were down at once, mostActive how many groups were taken up.
+	mostDown, mostActive int
 	// edit changes what the agent says of a server; refuse is why failovers fail.
 	edit   func(at string, r *fleet.InstanceReport)
 	refuse operation.Moved
@@ -100,6 +101,13 @@ func (to *town) pass() {
 			to.move(*s.Move)
 		}
 	}
+	active := 0
+	for _, g := range to.W.Groups {
+		if g.Settings != nil && g.Settings.Rolling != nil {
+			active++
+		}
+	}
+	to.mostActive = max(to.mostActive, active)
 	to.Report()
 	to.agents()
 }
@@ -108,7 +116,7 @@ func (to *town) move(m operation.Move) {
 	if !slices.Equal(m.For.Force, []string{"drift"}) {
 		to.t.Errorf("a failover passes over %q", m.For.Force)
 	}
-	to.moves = append(to.moves, m.From)
+	to.moves, to.movedAt = append(to.moves, m.From), append(to.movedAt, to.Now)
 	if to.moved[m.For.ID] = &to.refuse; !to.refuse.Over {
 		to.moved[m.For.ID] = &operation.Moved{Over: true}
 		if m.From == to.Master {
