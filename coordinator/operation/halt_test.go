@@ -10,13 +10,18 @@ import (
 
 // TestHalt: one that has halted does nothing and holds up nobody; resumed, the time of its phase counts anew.
 func TestHalt(t *testing.T) {
-	k := Kinds{{Name: "toy", Phases: []fleet.RequestPhase{fleet.RequestBegun}, Words: func(fleet.Request) string { return "toy" },
+	k := Kinds{{Name: "toy", Brief: true, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Words: func(fleet.Request) string { return "toy" },
 		Next: func(w fleet.World, r fleet.Request, _ Options) (Step, bool) { return Finish(w, r, false, "done") }}}
 	s, _ := Halt(fleet.Request{ID: "1", Kind: "toy", Phase: fleet.RequestBegun, Groups: []string{"g"}}, "it broke")
 	halted := s.Requests[0]
 	w := fleet.World{Now: time.Unix(100, 0), Spec: &fleet.SpecRecord{}, Requests: map[string]fleet.Request{"1": halted}}
 	if s, due := k.Next(w, Options{}); due {
 		t.Errorf("it goes on: %+v", s)
+	}
+	newer := halted
+	newer.Phase = "of a newer release"
+	if s, _ := k.Next(fleet.World{Spec: w.Spec, Requests: map[string]fleet.Request{"1": newer}}, Options{}); len(s.Requests) != 1 || !s.Requests[0].Refused {
+		t.Errorf("in a phase that nobody here could resume: %+v", s)
 	}
 	w.Requests["2"] = New("2", "me", w.Now, "toy", []string{"g"})
 	if s, _ := k.Next(w, Options{}); s.Requests[0].ID != "2" || s.Requests[0].Phase != fleet.RequestDone {
@@ -36,5 +41,15 @@ func TestHalt(t *testing.T) {
 	s, _ = k.Next(w, Options{})
 	if r := s.Requests[0]; r.Phase != fleet.RequestBegun || !r.Since.Equal(w.Now) || r.Halted || r.Resumed || r.Waits != "" {
 		t.Errorf("resumed: %+v", r)
+	}
+}
+
+// TestAbortOfTheFirstGroup: a fleet may have no group again, though no spec that is applied may.
+func TestAbortOfTheFirstGroup(t *testing.T) {
+	k := Kinds{{Name: "toy", Words: func(fleet.Request) string { return "toy" }}}
+	spec := fleet.Spec{Fleet: fleet.FleetSpec{Name: "f"}, Groups: []fleet.GroupSpec{{Name: "g", Nodes: []string{"a", "b", "c"}}}}.WithDefaults()
+	r := fleet.Request{ID: "1", Kind: "toy", Phase: fleet.RequestMade, Added: []string{"g"}}
+	if _, left, err := k.Abort(fleet.World{Spec: &fleet.SpecRecord{Spec: spec}}, r, "me"); err != nil || len(left.Spec.Groups) > 0 {
+		t.Errorf("%+v, %v", left, err)
 	}
 }
