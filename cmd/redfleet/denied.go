@@ -50,7 +50,8 @@ func fleetOf(cmd *cobra.Command, rights []consul.Right) string {
 	for _, r := range rights {
 		if rest, ok := strings.CutPrefix(r.Name, "redfleet/"); ok && r.Resource == "key" {
 			name, _, _ := strings.Cut(rest, "/")
-			return strings.TrimSuffix(name, ".groups")
+			name, _, _ = strings.Cut(name, ".") // of a folder beside its records
+			return name
 		}
 	}
 	given := ""

@@ -185,6 +185,8 @@ func TestWhatCannotBeRestarted(t *testing.T) {
 		s.run("apply", "--yes", file(t, "spec.toml", tc.spec+"config.databases = 32\n")).want(t, exitOther, "", want)
 		s.run("restart", "--all", "--yes").want(t, exitOther, "", want)
 	}
+	s := running(t, shopSpec+"config.min-replicas-to-write = 2\n")
+	s.run("apply", "--yes", file(t, "spec.toml", shopSpec+"config.databases = 32\n")).want(t, exitOther, "", "by an apply of its own")
 }
 
 func TestRestart(t *testing.T) {

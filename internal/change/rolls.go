@@ -24,7 +24,8 @@ func (s Set) cannotRoll(w fleet.World) (why []string) {
 			names = append(names, d.Name)
 		}
 	}
-	if but := CannotRestart(w, s.Group); but != "" && len(names) > 0 {
+	runs := s.Group.WithSettingsOf(fleet.GroupSpec{Config: s.was}) // so does its master, until the end
+	if but := cmp.Or(CannotRestart(w, s.Group), CannotRestart(w, runs)); but != "" && len(names) > 0 {
 		why = append(why, strings.Join(names, ", ")+" cannot be changed while a server runs, and "+but)
 	}
 	if has, will := mastersDatabases(w, s), databases(s.Group.Config); slices.Contains(names, "databases") && will < has {
@@ -43,7 +44,7 @@ func CannotRestart(w fleet.World, g fleet.GroupSpec) string {
 	case g.Sentinel.DownAfter.Std() < switchover.ShortestDownAfter:
 		return fmt.Sprintf("its master cannot be moved without loss while down_after is below %s", switchover.ShortestDownAfter)
 	case least >= len(g.Nodes)-1:
-		return "its master refuses writes while a replica restarts; lower its durability or min-replicas-to-write for that time"
+		return "its master refuses writes while a replica restarts; lower its durability or min-replicas-to-write first, by an apply of its own"
 	}
 	for _, node := range g.Nodes {
 		r, reported := w.Reports[node]
