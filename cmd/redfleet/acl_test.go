@@ -174,7 +174,7 @@ func personWithout(t *testing.T, acl *consultest.ACL, root *consul.Client, role 
 		commands = [][]string{{"fleet", "migrate", name}}
 	case keys.Revisions(): // apply goes on, and says so
 		under(t, acl, policy.Operator(name), "apply", moreGroups(t, name)).want(t, exitGood, "applied", "")
-		under(t, acl, p, "spec", "history").want(t, exitOther, "", "-append-policy-name redfleet-"+name+"-viewer")
+		under(t, acl, p, "spec", "history").want(t, exitOther, "", "with the policy redfleet-"+name+"-viewer ")
 		commands = [][]string{{"spec", "history"}}
 		if role == policy.RoleOperator {
 			under(t, acl, p, "group", "remove", "b", "--yes").want(t, exitGood, "is made", "not kept for redfleet spec history")
