@@ -150,6 +150,9 @@ func (a *application) carryOut(cmd *cobra.Command, p planned) error {
 	if err := view.Plan(a.out, a.name, p.Plan, p.initial, style(a.out)); err != nil {
 		return err
 	}
+	if err := view.Placement(a.out, p.saved.Placement, style(a.out)); err != nil {
+		return err
+	}
 	if a.now.Spec == nil {
 		fmt.Fprint(a.ask, a.conn.second(a.name))
 	}

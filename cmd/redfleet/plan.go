@@ -174,6 +174,10 @@ func (a *application) plan(cmd *cobra.Command, source string, text []byte) (p pl
 		return p, err
 	}
 	ctx, now := cmd.Context(), a.now
+	next, choices, err := placed(next, now)
+	if err != nil {
+		return p, err
+	}
 	if err := a.known(next, now); err != nil {
 		return p, err
 	}
@@ -203,6 +207,7 @@ func (a *application) plan(cmd *cobra.Command, source string, text []byte) (p pl
 	text, err = specfile.SpecText(next)
 	a.asked.Spec = string(text)
 	p.saved = change.Save(a.name, p.Plan, now, p.initial, a.asked, changes)
+	p.saved.Placement = choices
 	return p, err
 }
 

@@ -25,6 +25,8 @@ type Saved struct {
 	// WaitsFor are nodes of new groups whose agent has not reported yet.
 	WaitsFor []string `json:"waits_for"`
 	Asked    Asked    `json:"asked"`
+	// Placement explains the nodes of groups that the spec asks for by label.
+	Placement []fleet.Choice `json:"placement,omitempty"`
 	// State is what the plan was made for, each fact by the words that name it.
 	State map[string]string `json:"state"`
 }

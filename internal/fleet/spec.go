@@ -27,6 +27,7 @@ type GroupSpec struct {
 	Topology Topology     `toml:"topology,omitempty" json:"topology"`
 	Engine   string       `toml:"engine,omitempty" json:"engine"`
 	Nodes    []string     `toml:"nodes" json:"nodes"`
+	Place    *Placement   `toml:"place,omitempty" json:"-"`
 	Port     int          `toml:"port,omitzero" json:"port"`
 	Password PasswordSpec `toml:"password,omitempty" json:"password"`
 	Service  string       `toml:"service,omitempty" json:"service"`

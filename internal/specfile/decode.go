@@ -36,6 +36,9 @@ func (d *decoder) assign(path string, v reflect.Value, raw any) {
 		return
 	}
 	switch v.Kind() {
+	case reflect.Pointer:
+		v.Set(reflect.New(v.Type().Elem()))
+		d.assign(path, v.Elem(), raw)
 	case reflect.Struct:
 		d.table(path, v, raw)
 	case reflect.Slice:

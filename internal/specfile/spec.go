@@ -17,10 +17,15 @@ func ReadSpec(path string) (fleet.Spec, []fleet.Problem, error) {
 	if err != nil {
 		return fleet.Spec{}, nil, fmt.Errorf("read the file: %w", err)
 	}
-	return ParseSpec(path, text)
+	s, warnings, err := ParseSpec(path, text)
+	if err != nil {
+		return s, warnings, err
+	}
+	return s, warnings, named(path, s)
 }
 
-// ParseSpec is ReadSpec for a text that was read already; name is what problems call it.
+// ParseSpec is ReadSpec for a text that was read already; name is what problems call it. It also takes
+// groups that are placed by label, which come back with stand-ins for their nodes.
 func ParseSpec(name string, text []byte) (fleet.Spec, []fleet.Problem, error) {
 	var s fleet.Spec
 	f, err := parse(name, text, &s)
@@ -28,6 +33,7 @@ func ParseSpec(name string, text []byte) (fleet.Spec, []fleet.Problem, error) {
 		return fleet.Spec{}, nil, err
 	}
 	errs, unnamed := f.refusedGenerate(s), f.unnamedPassword(s)
+	errs = append(errs, standIns(&s)...)
 	s = s.WithDefaults()
 	warnings, invalid := s.Validate()
 	warnings = append(warnings, unnamed...)

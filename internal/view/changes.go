@@ -36,6 +36,9 @@ func Changes(w io.Writer, p change.Saved, s Style) error {
 	if err := write(w, "  ", t); err != nil {
 		return err
 	}
+	if err := Placement(w, p.Placement, s); err != nil {
+		return err
+	}
 	return waitingFor(w, p.WaitsFor, s)
 }
 

@@ -1,0 +1,49 @@
+package specfile
+
+import (
+	"fmt"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// mostPlaced is more servers than a master can feed.
+const mostPlaced = 100
+
+// standIns gives each group that is placed by label as many nodes as it will have, so that it is judged like any
+// other. Package place puts the fleet's own in their stead.
+func standIns(s *fleet.Spec) (errs []fleet.Problem) {
+	for i := range s.Groups {
+		g, path := &s.Groups[i], element("group", i)
+		wrong := func(key, message string) {
+			errs = append(errs, fleet.Problem{Path: path + "." + key, Message: message})
+		}
+		switch {
+		case g.Place == nil:
+			continue
+		case g.Nodes != nil:
+			wrong("place", "nodes and place are both set; keep one: the nodes are either named or chosen")
+			continue
+		case g.Prefer != "":
+			wrong("prefer", "the nodes of this group are chosen by place, so none is known to be among them; take the line out")
+			g.Prefer = ""
+		}
+		if n := g.Place.Count; n < 1 || n > mostPlaced {
+			wrong("place.count", fmt.Sprintf("say on how many nodes the group is to run, from 1 to %d, as in count = 3", mostPlaced))
+			g.Place.Count = 3
+		}
+		for n := range g.Place.Count {
+			g.Nodes = append(g.Nodes, fmt.Sprintf("placed-%d-%d", i, n+1))
+		}
+	}
+	return errs
+}
+
+// named refuses a spec whose nodes only a fleet can tell.
+func named(file string, s fleet.Spec) error {
+	for _, g := range s.Groups {
+		if g.Place != nil {
+			return fmt.Errorf("%s places group %s by label, and this command needs the nodes by name; run it without the spec, or list them under nodes", file, g.Name)
+		}
+	}
+	return nil
+}
