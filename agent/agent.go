@@ -62,6 +62,7 @@ type agent struct {
 	// missedAt is when engines were last looked for that were missing, and otherAt when all were,
 	// since a server ran with another.
 	missedAt, otherAt time.Time
+	beside            beside
 	// lastRole is the role that each server was last seen in.
 	lastRole map[fleet.InstanceID]fleet.Role
 	// troubles are those that were told of each server and not ended since.

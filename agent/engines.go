@@ -56,10 +56,10 @@ func (a *agent) renewEngines(ctx context.Context, upgraded bool) {
 	}
 	*last = a.now()
 	found := a.findEngines(ctx, a.applier.Engines, upgraded)
-	if maps.EqualFunc(found, a.applier.Engines, func(x, y engine.Engine) bool { return x.Server == y.Server && x.Version.Equal(y.Version) }) {
+	if maps.EqualFunc(found, a.applier.Engines, sameProgram) {
 		return
 	}
-	a.applier.Upgraded(found)
+	a.applier.Upgraded(found, a.applier.Beside)
 	a.expected = map[fleet.InstanceID]expectation{}
 }
 
@@ -67,7 +67,7 @@ func (a *agent) renewEngines(ctx context.Context, upgraded bool) {
 // what its settings should be.
 func (a *agent) sameEngine(ctx context.Context, g fleet.InstanceGoal, running string) bool {
 	same := func() bool {
-		e, found := a.applier.Engines[g.Engine]
+		e, found := a.applier.Engine(g)
 		return found && e.Version.String() == running
 	}
 	if !same() {

@@ -90,6 +90,8 @@ func (a *agent) pass(ctx context.Context) (time.Duration, error) {
 	if len(a.applier.Engines) < len(fleet.Engines()) {
 		a.renewEngines(ctx, false)
 	}
+	a.lookBeside(ctx)
+	a.fetchEngines(ctx)
 	if a.goal == nil {
 		a.publish(nil, nil)
 		return lookRest, nil

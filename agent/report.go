@@ -25,6 +25,7 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, reasons map[flee
 		Address: a.cfg.Address, Hostname: a.cfg.AnnounceHostname, HTTP: a.cfg.HTTP, FleetID: a.node.FleetID, Epoch: a.node.Epoch,
 		Problem: a.problem, Zone: a.cfg.Zone, Labels: a.cfg.Labels, Priority: a.cfg.Priority, Engines: a.engines,
 	}
+	r.Beside = a.besideReport()
 	assigned := map[fleet.InstanceID]bool{}
 	if a.goal != nil {
 		for _, g := range a.goal.Instances {
@@ -59,6 +60,7 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, reason stri
 		rep := s.Sentinel.Report
 		rep.Forgot, rep.Drift = s.Facts.Memory.Forgot, sentinelDrift(g.Monitor, s.Sentinel.Master)
 		r.Sentinel = &rep
+		rep.Restarted = s.Facts.Memory.Restarted
 	case g.Kind == fleet.KindRedis:
 		data := s.Facts.Disk.Dataset
 		r.Dataset = &data

@@ -39,6 +39,8 @@ type Applier struct {
 	Templates *templates.Set
 	Store     *state.Store
 	Starter   Starter
+	// Beside are the engines that lie beside the machine's own, the newest first.
+	Beside []engine.Engine
 	// Adopter is nil where units of systemd are not to be had.
 	Adopter Adopter
 	// UnitsFence: the unit of a redis instance runs the boot fence before the
@@ -106,6 +108,8 @@ func (a *Applier) Do(ctx context.Context, s converge.Step, t Target) error {
 		return a.end(ctx, LabelStranded, t)
 	case converge.Restart:
 		return a.end(ctx, LabelRestart, t)
+	case converge.SetEngine:
+		return a.setEngine(ctx, t)
 	case converge.GiveWay, converge.Move, converge.MaskOrigin:
 		return a.adopt(ctx, s, t)
 	default:

@@ -111,8 +111,8 @@ func setsItself(name string) bool {
 }
 
 // Upgraded has other engines asked from now on.
-func (a *Applier) Upgraded(engines map[string]engine.Engine) {
-	a.Engines, a.settings, a.defaults = engines, nil, nil
+func (a *Applier) Upgraded(own map[string]engine.Engine, beside []engine.Engine) {
+	a.Engines, a.Beside, a.settings, a.defaults = own, beside, nil, nil
 }
 
 // judged is what this node's engine makes of a config. It is asked once for each: that
@@ -121,11 +121,12 @@ func (a *Applier) judged(ctx context.Context, t Target, config fleet.Directives)
 	if len(config) == 0 {
 		return nil, nil
 	}
-	key := t.Goal.Engine + fmt.Sprint(config) // a map is printed in the order of its keys
+	eng, _ := a.Engine(t.Goal)
+	key := t.Goal.EngineSpec().String() + fmt.Sprint(config) // a map is printed in the order of its keys
 	if settings, asked := a.settings[key]; asked {
 		return settings, nil
 	}
-	verdicts, err := a.Engines[t.Goal.Engine].Judge(ctx, config)
+	verdicts, err := eng.Judge(ctx, config)
 	if err != nil {
 		return nil, err
 	}
@@ -138,16 +139,18 @@ func (a *Applier) judged(ctx context.Context, t Target, config fleet.Directives)
 
 // usual are the engine's own values; it is asked for them once.
 func (a *Applier) usual(ctx context.Context, t Target) (map[string]string, error) {
-	if values, asked := a.defaults[t.Goal.Engine]; asked {
+	eng, _ := a.Engine(t.Goal)
+	key := t.Goal.EngineSpec().String()
+	if values, asked := a.defaults[key]; asked {
 		return values, nil
 	}
-	values, err := a.Engines[t.Goal.Engine].Defaults(ctx)
+	values, err := eng.Defaults(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if a.defaults == nil {
 		a.defaults = map[string]map[string]string{}
 	}
-	a.defaults[t.Goal.Engine] = values
+	a.defaults[key] = values
 	return values, nil
 }

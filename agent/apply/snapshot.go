@@ -29,7 +29,7 @@ func (a *Applier) loadNewest(ctx context.Context, s converge.Step, t Target) (ap
 			return "", err
 		}
 	}
-	eng := a.Engines[t.Goal.Engine]
+	eng, _ := a.Engine(t.Goal)
 	valkey := eng.Name == fleet.EngineValkey
 	single := !valkey && (eng.Version == nil || eng.Version.Major() < manifestSince)
 	by := rdb.Reader{OneFile: single, Valkey: valkey && (eng.Version == nil || eng.Version.Major() >= ownFormatSince), Synced: s.Synced}

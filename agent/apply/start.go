@@ -29,7 +29,7 @@ func (a *Applier) startRedis(ctx context.Context, s converge.Step, t Target) err
 			return err
 		}
 	}
-	return a.start(ctx, s, t, filepath.Join(Dir(a.DataDir, t.Goal.ID), redisConf))
+	return a.start(ctx, s, t)
 }
 
 // Prepare writes redis.conf with the role that a StartRedis step gives, and then
@@ -38,6 +38,9 @@ func (a *Applier) startRedis(ctx context.Context, s converge.Step, t Target) err
 func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error {
 	node, err := a.node(t)
 	if err != nil {
+		return err
+	}
+	if s, err = a.makeWay(ctx, s, t); err != nil {
 		return err
 	}
 	var follow *fleet.Addr
@@ -82,6 +85,7 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 			f.Set("replica-priority", "0")
 		}
 		f.Set("appendonly", cmp.Or(appendonly, wanted(t.Goal.Config)))
+		portable(t.Goal, f)
 	})
 	if err != nil {
 		return err
@@ -97,7 +101,7 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 		if outdated != nil {
 			return
 		}
-		m.Started, m.Retired, m.Restarted = true, false, t.Goal.Restart
+		m.Started, m.Retired, m.Restarted = true, false, converge.NextStart(&t.Goal, *m)
 		m.LoadedAOF, m.LoadedRDB = s.AOFFirst, appendonly == "no" && t.Goal.Config.Persistent()
 		m.Lineages = m.Lineages.With(s.Lineage)
 		m.Starts++
@@ -158,16 +162,17 @@ func (a *Applier) startSentinel(ctx context.Context, s converge.Step, t Target) 
 			return fmt.Errorf("the sentinel ran here before and its file is gone or empty (%w); it is not started without its state: remove the folder %s to make it new", err, node.Dir)
 		}
 	}
-	err = a.writeConf(ctx, LabelSentinel, conf, rendered, templates.MergeOwned(fleet.KindSentinel, nil), func(*redisconf.File) {})
+	err = a.writeConf(ctx, LabelSentinel, conf, rendered, templates.MergeOwned(fleet.KindSentinel, nil), func(f *redisconf.File) { portable(t.Goal, f) })
 	if err != nil {
 		return err
 	}
 	if err := a.remember(ctx, t.Goal.ID, func(m *converge.Memory) {
+		m.Restarted = converge.NextStart(&t.Goal, *m)
 		m.Started, m.Retired, m.Tries = true, false, m.Tries.Another(s.Asked)
 	}); err != nil {
 		return err
 	}
-	return a.start(ctx, s, t, conf, "--sentinel")
+	return a.start(ctx, s, t)
 }
 
 // watches: the file holds the state of a sentinel of this master. Without its
@@ -192,9 +197,9 @@ func watches(conf, master string) error {
 
 // node is what the machine adds to a render.
 func (a *Applier) node(t Target) (templates.Node, error) {
-	eng, ok := a.Engines[t.Goal.Engine]
+	eng, ok := a.Engine(t.Goal)
 	if !ok {
-		return templates.Node{}, fmt.Errorf("the goal asks for %s, which is not installed here", t.Goal.Engine)
+		return templates.Node{}, fmt.Errorf("the goal asks for %s, which is not installed here", t.Goal.EngineSpec())
 	}
 	return templates.Node{Bind: a.Bind, Dir: Dir(a.DataDir, t.Goal.ID), Password: t.Password.Reveal(), Version: eng.Version}, nil
 }
@@ -246,12 +251,19 @@ func ReadConf(path string) (*redisconf.File, error) {
 // tried again.
 const startPatience = time.Second
 
-func (a *Applier) start(ctx context.Context, s converge.Step, t Target, conf string, args ...string) error {
-	dir := Dir(a.DataDir, t.Goal.ID)
-	unit := fleet.Unit{
-		Name: t.Goal.ID, Dir: dir, Log: a.LogFile(t.Goal), Notify: true,
-		Argv: append([]string{a.Engines[t.Goal.Engine].Server, conf}, args...),
+// unit is what runs an instance.
+func (a *Applier) unit(g fleet.InstanceGoal) fleet.Unit {
+	dir := Dir(a.DataDir, g.ID)
+	eng, _ := a.Engine(g)
+	argv := eng.ServerArgv(filepath.Join(dir, redisConf))
+	if g.Kind == fleet.KindSentinel {
+		argv = eng.SentinelArgv(filepath.Join(dir, "sentinel.conf"))
 	}
+	return fleet.Unit{Name: g.ID, Dir: dir, Log: a.LogFile(g), Notify: true, Argv: argv}
+}
+
+func (a *Applier) start(ctx context.Context, s converge.Step, t Target) error {
+	unit := a.unit(t.Goal)
 	err := a.Effects.Do(ctx, LabelStart, func(ctx context.Context) error {
 		switch { // where units have a fence it sees to that
 		case !a.UnitsFence && s.Stale(time.Now()):

@@ -13,6 +13,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/redfleet/redfleet/agent/apply"
@@ -162,7 +163,7 @@ func (m machine) decide(ctx context.Context, observer *observe.Observer) (ruled,
 		}
 	}
 	held := &Held{Instance: id, Rule: out.Rules[id], Reason: out.Reasons[id]}
-	if len(out.Steps) > 0 { // Install: the agent's, which knows the folder's owner
+	if slices.ContainsFunc(out.Steps, func(s converge.Step) bool { return s.Kind == converge.Install }) { // the agent's, which knows the folder's owner
 		held.Reason = fmt.Sprintf("its folder %s is gone or was never made; the agent makes it: systemctl start redfleet-agent",
 			apply.Dir(m.config.DataDir, id))
 	}

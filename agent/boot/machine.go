@@ -145,7 +145,7 @@ func (m machine) applier(ctx context.Context, effects effect.Runner) (*apply.App
 		return nil, err
 	}
 	paths := map[string]string{fleet.EngineRedis: m.config.RedisServer, fleet.EngineValkey: m.config.ValkeyServer}
-	found, err := m.find(ctx, m.instance.Engine, paths[m.instance.Engine])
+	found, err := engine.FindVersion(ctx, m.find, m.instance.EngineSpec(), m.config.EnginesDir, paths[m.instance.Engine])
 	if err != nil {
 		return nil, err
 	}

@@ -105,6 +105,8 @@ type Memory struct {
 	SettingsError string `json:"settings_error,omitempty"`
 	// Restarted is the goal's Restart with which the server was last started.
 	Restarted int `json:"restarted,omitempty"`
+	// Upgraded is the goal's Upgrade whose engine its unit names.
+	Upgraded int `json:"upgraded,omitempty"`
 	// Change is the change of members for which the quorum was set, Forgot the
 	// token with which this sentinel was last told to forget.
 	Change int    `json:"change,omitempty"`

@@ -45,7 +45,7 @@ func Plan(goal fleet.Goal, f Facts) Outcome {
 			continue
 		}
 		steps, why := planInstance(g, in, f)
-		out.Steps = append(out.Steps, steps...)
+		out.Steps = append(out.Steps, upgrade(g, in, steps)...)
 		if why.reason != "" {
 			out.Reasons[g.ID] = why.reason
 		}

@@ -44,6 +44,8 @@ const (
 	EndStranded Kind = "end-stranded"
 	// Restart ends a replica in a rollout, so that it is started with the goal's directives.
 	Restart Kind = "restart"
+	// SetEngine has an instance's unit name the goal's engine, once for each upgrade.
+	SetEngine Kind = "set-engine"
 	// Retire stops an instance whose node left the group and keeps anything from
 	// starting it again.
 	Retire Kind = "retire"

@@ -14,17 +14,20 @@ import (
 
 // engineFact is one engine that is to run here, or why it cannot.
 type engineFact struct {
-	name  string
-	found engine.Engine
-	err   error
+	name string
+	// version is what the spec asks for; empty for any.
+	version string
+	found   engine.Engine
+	err     error
 }
 
 func gatherEngines(ctx context.Context, in *Input) ([]engineFact, error) {
 	paths := map[string]string{fleet.EngineRedis: in.Config.RedisServer, fleet.EngineValkey: in.Config.ValkeyServer}
 	var facts []engineFact
-	for _, name := range in.wantedEngines() {
-		found, err := engine.Find(ctx, name, paths[name])
-		facts = append(facts, engineFact{name: name, found: found, err: err})
+	for _, want := range in.wantedEngines() {
+		name, version, _ := strings.Cut(want, " ")
+		found, err := engine.FindVersion(ctx, engine.Find, fleet.EngineSpec{Name: name, Version: version}, in.Config.EnginesDir, paths[name])
+		facts = append(facts, engineFact{name: name, version: version, found: found, err: err})
 	}
 	return facts, nil
 }
@@ -33,7 +36,7 @@ func gatherEngines(ctx context.Context, in *Input) ([]engineFact, error) {
 func (in *Input) wantedEngines() []string {
 	names := map[string]bool{}
 	for _, i := range in.Plan.Instances {
-		names[i.Engine] = true
+		names[fleet.EngineSpec{Name: i.Engine, Version: i.Version}.String()] = true
 	}
 	if len(names) == 0 {
 		return fleet.Engines()
@@ -54,6 +57,9 @@ func judgeEngines(in *Input, facts []engineFact) Finding {
 		}
 		bad = append(bad, f.err.Error())
 		do = "install a " + f.name + " of 6.2 or later: apt-get install " + f.name + "-server"
+		if f.version != "" {
+			do = fmt.Sprintf("put %s %s there, or write install = %q into the group's engine and wait for apt", f.name, f.version, fleet.InstallApt)
+		}
 	}
 	anyWillDo := len(in.Plan.Instances) == 0
 	switch {
@@ -81,7 +87,7 @@ func (in *Input) otherVersions(facts []engineFact) string {
 	for _, node := range in.peerNodes() {
 		for _, e := range in.World.Reports[node].Report.Engines {
 			for _, f := range facts {
-				if f.name == e.Name && e.Problem == "" && minor(e.Version) != minor(f.found.Version.String()) {
+				if f.name == e.Name && f.version == "" && e.Problem == "" && minor(e.Version) != minor(f.found.Version.String()) {
 					other = append(other, fmt.Sprintf("%s has %s %s", node, e.Name, e.Version))
 				}
 			}

@@ -28,6 +28,8 @@ type Instance struct {
 	Kind   fleet.Kind
 	Group  string
 	Engine string
+	// Version is the engine's, where the spec names one.
+	Version string
 	// Ports are the port of the instance, then that of the cluster bus where
 	// the group is a Redis Cluster.
 	Ports  []int
@@ -78,7 +80,7 @@ func (p *Plan) addGroup(g fleet.GroupSpec, node string, addresses map[string]str
 				p.Peers = append(p.Peers, Peer{Node: n, Host: addresses[n], Ports: ports})
 				continue
 			}
-			i := Instance{ID: fleet.NewInstanceID(part.Kind, g.Name, part.Port), Kind: part.Kind, Group: g.Name, Engine: g.Engine, Ports: ports}
+			i := Instance{ID: fleet.NewInstanceID(part.Kind, g.Name, part.Port), Kind: part.Kind, Group: g.Name, Engine: g.Engine, Version: g.EngineVersion, Ports: ports}
 			if part.Kind == fleet.KindRedis {
 				i.Config = g.Config
 			}
@@ -96,7 +98,7 @@ func OfGoal(goal fleet.Goal) Plan {
 		if g.Adopted != nil {
 			continue // it runs, and needs nothing of the machine that it does not have
 		}
-		p.Instances = append(p.Instances, Instance{ID: g.ID, Kind: g.Kind, Group: g.Group, Engine: g.Engine,
+		p.Instances = append(p.Instances, Instance{ID: g.ID, Kind: g.Kind, Group: g.Group, Engine: g.Engine, Version: g.EngineVersion,
 			Ports: portsOf(g.Topology, g.Kind, g.Addr.Port), Config: g.Config})
 		p.Names = p.Names || g.Monitor != nil && g.Monitor.Announce == fleet.AnnounceHostname
 		for kind, members := range map[fleet.Kind][]fleet.Member{fleet.KindRedis: g.Servers, fleet.KindSentinel: g.Sentinels} {

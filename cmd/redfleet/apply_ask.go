@@ -40,6 +40,9 @@ func (a *application) agreed(p change.Plan) error {
 		fmt.Fprintf(a.ask, "In %s the servers restart one at a time. The master is moved before its turn, and writes wait for about a third of a second.\n", count(len(rolled), "group"))
 	}
 	for _, s := range p.Set {
+		if u := s.Upgrade; u != nil && u.NoReturn != "" {
+			fmt.Fprintf(a.ask, "Group %s: the move of its master is the point of no return, since %s.\n", s.Group.Name, u.NoReturn)
+		}
 		if s.Evicts != "" {
 			risky = true
 			fmt.Fprintf(a.ask, "Group %s: %s.\n", s.Group.Name, s.Evicts)

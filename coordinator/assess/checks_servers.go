@@ -298,12 +298,12 @@ func (v *view) sentinelDrift(f *finding) {
 
 // engineOn is the version of the group's engine that a node has installed; empty where it does not say.
 func (v *view) engineOn(node string) string {
-	for _, e := range v.w.Reports[node].Report.Engines {
-		if e.Name == v.g.Engine && e.Problem == "" {
-			return e.Version
-		}
+	want, r := v.g.EngineSpec(), v.w.Reports[node].Report
+	if goal := v.w.InstanceGoal(node, v.g.Name, fleet.KindRedis); goal != nil && goal.Engine != "" { // its turn in an upgrade may be yet to come
+		want = goal.EngineSpec()
 	}
-	return ""
+	version, _ := r.Engine(want)
+	return version
 }
 
 // yetToChange: a request is to change the settings of a group, and its record has nothing of that yet.

@@ -151,6 +151,9 @@ func outReason(g fleet.GroupSpec, node string, r fleet.ReportRecord, found bool)
 	case r.Report.Address == "":
 		return "its report names no address"
 	}
+	if g.EngineVersion != "" {
+		return r.Report.Lacks(g.EngineSpec())
+	}
 	if !slices.Contains(g.Nodes, node) {
 		return ""
 	}

@@ -37,6 +37,7 @@ func addGroup(goals map[string]*fleet.Goal, w fleet.World, g fleet.GroupSpec, re
 		inst := base
 		inst.Kind, inst.Addr, inst.ID = fleet.KindRedis, m.Addr, fleet.NewInstanceID(fleet.KindRedis, g.Name, m.Addr.Port)
 		withSettings(&inst, w, g, rec, m.Node)
+		withEngine(&inst, w, g, rec, m.Node)
 		inst.Adopted = originOf(rec, m.Node, fleet.KindRedis)
 		add(goals, m.Node, inst)
 	}
@@ -44,6 +45,7 @@ func addGroup(goals map[string]*fleet.Goal, w fleet.World, g fleet.GroupSpec, re
 		inst := base
 		inst.Kind, inst.Addr, inst.ID = fleet.KindSentinel, m.Addr, fleet.NewInstanceID(fleet.KindSentinel, g.Name, m.Addr.Port)
 		inst.Forget = forgetOf(rec, m.Node)
+		withEngine(&inst, w, g, rec, m.Node)
 		inst.Adopted = originOf(rec, m.Node, fleet.KindSentinel)
 		add(goals, m.Node, inst)
 	}

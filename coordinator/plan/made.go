@@ -46,7 +46,7 @@ func standingSpec(w fleet.World, g fleet.GroupSpec, rec fleet.Group) fleet.Group
 	}
 	g.Topology, g.Service = inst.Topology, inst.Service
 	if inst.Engine != "" {
-		g.Engine = inst.Engine
+		g = g.WithEngine(engineOf(w, rec, *inst))
 	}
 	if inst.Kind == fleet.KindRedis {
 		// What the durability added is in it already.

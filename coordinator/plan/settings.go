@@ -48,7 +48,7 @@ func withSettings(inst *fleet.InstanceGoal, w fleet.World, g fleet.GroupSpec, re
 
 // Restarts: a rollout starts the server anew that has this goal.
 func Restarts(s fleet.Settings, stands fleet.InstanceGoal) bool {
-	return s.Rolling.Again || !stands.Config.Alike(s.Config)
+	return s.Rolling.Again || !stands.Config.Alike(s.Config) || Upgrades(s, stands)
 }
 
 // unset are the directives that a server's file can have from its goals, and that it is not to have.

@@ -127,6 +127,8 @@ func (p *Plan) compare(w fleet.World, old fleet.GroupSpec, made map[string]fleet
 		was = Folded(is).Config
 	}
 	switch {
+	case onlySettings(old, next) && otherEngine(w, next) && !w.RolledOut(next.Name):
+		p.Set = append(p.Set, Set{Group: next, was: was})
 	case len(differs) == 0 && known && !changing(w, next.Name) && len(besideSettings(is, next)) > 0:
 		p.refuse(next.Name, "the spec in Consul says the same, and the group does not run so: "+strings.Join(besideSettings(is, next), "; ")+
 			"; say in the spec how it runs, and apply that")
@@ -241,6 +243,7 @@ func orUnset(v string) string {
 func settings(g fleet.GroupSpec) map[string]string {
 	out := map[string]string{}
 	g.Nodes, g.Sentinel.Nodes = slices.Sorted(slices.Values(g.Nodes)), slices.Sorted(slices.Values(g.Sentinel.Nodes))
+	g.Engine, g.EngineVersion = g.EngineSpec().String(), ""
 	data, err := json.Marshal(g)
 	if err != nil {
 		return out // a GroupSpec has nothing that JSON cannot say

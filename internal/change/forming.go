@@ -49,7 +49,7 @@ func (p *Plan) correct(w fleet.World, old fleet.GroupSpec, made map[string]fleet
 	if forms {
 		was = Folded(is).Config
 	}
-	if onlySettings(old, next) && (!forms || onlySettings(Folded(is), Folded(next))) {
+	if !otherEngine(w, next) && old.EngineSpec() == next.EngineSpec() && onlySettings(old, next) && (!forms || onlySettings(Folded(is), Folded(next))) {
 		p.Set = append(p.Set, Set{Group: next, was: was, forms: true, restated: !old.WithDurability().Alike(next.WithDurability()) && !old.WithDurability().Alike(was)})
 		return
 	}

@@ -127,7 +127,8 @@ func (s Set) lines(w fleet.World) (lines []Line) {
 		}
 		lines = append(lines, l)
 	}
-	if len(s.Changes) == 0 {
+	lines = append(lines, s.upgradeLines()...)
+	if len(s.Changes) == 0 && s.Upgrade == nil {
 		l := Line{Group: name, Nodes: nodes, To: "its settings once more", Effect: Live, Reason: "what was changed by hand is taken back"}
 		if s.Rolls {
 			l.Reason = "a rollout is under way; this one takes the group over"
@@ -141,7 +142,7 @@ func (s Set) lines(w fleet.World) (lines []Line) {
 		lines = append(lines, Line{Group: name, Nodes: nodes, To: "keys can go", Effect: MovesData, Reason: s.Evicts})
 	}
 	if master := masterOf(w, s.Group); s.Rolls && slices.Contains(nodes, master) {
-		lines = append(lines, Line{Group: name, Nodes: []string{master}, To: "the master moves", Effect: Failover, Reason: "it restarts last, as a replica"})
+		lines = append(lines, Line{Group: name, Nodes: []string{master}, To: "the master moves", Effect: Failover, Reason: s.whyMove("it restarts last, as a replica")})
 	}
 	return lines
 }

@@ -104,7 +104,7 @@ func (s Set) restarted(w fleet.World) []string {
 	next := s.Group.WithDurability()
 	return slices.DeleteFunc(slices.Sorted(slices.Values(s.Group.Nodes)), func(node string) bool {
 		return slices.ContainsFunc(w.Goals[node].Instances, func(i fleet.InstanceGoal) bool {
-			return i.Group == s.Group.Name && i.Kind == fleet.KindRedis && i.Config.Alike(next)
+			return i.Group == s.Group.Name && i.Kind == fleet.KindRedis && i.Config.Alike(next) && (s.Upgrade == nil || !slices.Contains(s.Upgrade.Servers, node))
 		})
 	})
 }

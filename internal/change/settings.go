@@ -26,6 +26,8 @@ type Set struct {
 	Changes []Directive
 	// Rolls: its servers get them by a start, one at a time, and not while they run.
 	Rolls bool
+	// Upgrade is there where the engine changes too.
+	Upgrade *Upgrade
 	// Evicts says why the change can cost keys at once; empty where it cannot.
 	Evicts string
 
@@ -64,10 +66,8 @@ func (p *Plan) JudgeSettings(ctx context.Context, w fleet.World, judge Judge, us
 	for _, s := range p.Set {
 		s.was = redisconf.OneName(s.was)
 		next := s.Group.WithDurability()
-		verdicts, err := judge(ctx, s.Group.Engine, s.was, next)
-		if err == nil { // it took them a moment ago, when the spec was checked
-			err = notTaken(verdicts[1], next)
-		}
+		s.Upgrade = upgradeOf(w, s.Group)
+		verdicts, err := s.judge(ctx, judge, next)
 		if s.forms {
 			p.judgeForming(w, s, verdicts, err)
 			continue
@@ -80,12 +80,12 @@ func (p *Plan) JudgeSettings(ctx context.Context, w fleet.World, judge Judge, us
 		var refused []string
 		s.Changes, refused = compareSettings(verdicts[0], verdicts[1], adopted, nil)
 		if (len(refused) > 0 || needsStart(s.Changes)) && !adopted { // a value may be the one that the servers have anyhow
-			if values, err := usual(ctx, s.Group.Engine); err == nil {
+			if values, err := usual(ctx, s.Group.EngineSpec().String()); err == nil {
 				s.Changes, refused = compareSettings(verdicts[0], verdicts[1], adopted, values)
 			}
 		}
-		if s.Rolls = needsStart(s.Changes) || w.RolledOut(s.Group.Name); s.Rolls {
-			refused = append(refused, s.cannotRoll(w)...)
+		if s.Rolls = needsStart(s.Changes) || s.Upgrade != nil || w.RolledOut(s.Group.Name); s.Rolls {
+			refused = slices.Concat(refused, s.cannotRoll(w), s.cannotUpgrade(w))
 		}
 		switch {
 		case len(refused) > 0:

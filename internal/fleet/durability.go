@@ -62,10 +62,10 @@ func (g GroupSpec) WithDurability() Directives {
 	return out
 }
 
-// WithSettingsOf is the group with what another one says of its servers' directives.
+// WithSettingsOf is the group with what another one says of its servers' directives, and of their engine.
 func (g GroupSpec) WithSettingsOf(other GroupSpec) GroupSpec {
 	g.Config, g.Durability, g.MaxLag = other.Config, other.Durability, other.MaxLag
-	return g
+	return g.WithEngine(other.EngineSpec())
 }
 
 // durable is what the level sets.

@@ -39,6 +39,11 @@ type InstanceGoal struct {
 	Engine   string     `json:"engine"`
 	Service  string     `json:"service"`
 	Assigned State      `json:"assigned"`
+	// EngineVersion is the engine's, where the spec names one. Upgrade is the number of the change that
+	// brought this instance another engine, Fetch one that the agent is to get where the machine lacks it.
+	EngineVersion string     `json:"engine_version,omitempty"`
+	Upgrade       int        `json:"upgrade,omitempty"`
+	Fetch         EngineSpec `json:"fetch,omitzero"`
 	// Addr is what the instance announces.
 	Addr Addr `json:"addr"`
 	// SecretVersion is the version of the group's secret to use.

@@ -57,6 +57,8 @@ type Settings struct {
 	Request string `json:"request"`
 	// Config are all directives, those of the durability among them.
 	Config Directives `json:"config,omitempty"`
+	// Upgrade is there where the engine changes with them.
+	Upgrade *Upgrade `json:"upgrade,omitempty"`
 	// MasterFirst: the master gets them before its replicas, as a smaller maxmemory;
 	// else it gets them last.
 	MasterFirst bool `json:"master_first,omitempty"`

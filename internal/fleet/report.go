@@ -35,6 +35,8 @@ type Report struct {
 	Priority  int              `json:"priority,omitempty"`
 	Engines   []EngineReport   `json:"engines,omitempty"`
 	Instances []InstanceReport `json:"instances,omitempty"`
+	// Beside are the engines that lie beside the machine's own, the newest first.
+	Beside []EngineReport `json:"beside,omitempty"`
 	// Foreign are servers and sentinels of the distribution's units, for `redfleet
 	// adopt`; those that were adopted are in Instances.
 	Foreign []Foreign `json:"foreign,omitempty"`
@@ -186,6 +188,8 @@ type PeerProbe struct {
 type SentinelReport struct {
 	Version string `json:"version"`
 	MyID    string `json:"myid"`
+	// Restarted is the goal's Restart with which it was started.
+	Restarted int `json:"restarted,omitempty"`
 	// Monitored are the master names that the sentinel watches.
 	Monitored []string `json:"monitored,omitempty"`
 	// Master is the address that SENTINEL GET-MASTER-ADDR-BY-NAME gives.

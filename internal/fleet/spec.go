@@ -40,6 +40,9 @@ type GroupSpec struct {
 	MaxLag     Duration     `toml:"max_lag,omitzero" json:"max_lag,omitempty"`
 	Sentinel   SentinelSpec `toml:"sentinel,omitempty" json:"sentinel"`
 	Config     Directives   `toml:"config,omitempty" json:"config,omitempty"`
+	// EngineVersion and EngineInstall are the rest of an EngineSpec, which a file writes as a table.
+	EngineVersion string `toml:"-" json:"engine_version,omitempty"`
+	EngineInstall string `toml:"-" json:"engine_install,omitempty"`
 }
 
 // Part are the instances of one kind of a group: one on each of the nodes, at one port.

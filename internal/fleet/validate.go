@@ -40,7 +40,7 @@ func (v *validator) warnf(path, format string, args ...any) {
 func (v *validator) group(path, fleet string, g GroupSpec) {
 	v.name(path+".name", "the group", g.Name)
 	v.oneOf(path+".topology", "topology", string(g.Topology), Topologies())
-	v.oneOf(path+".engine", "engine", g.Engine, Engines())
+	v.engine(path+".engine", g.EngineSpec())
 	v.nodes(path+".nodes", "the group", g.Nodes)
 	v.port(path+".port", g.Port)
 	v.password(path+".password", g.Password)

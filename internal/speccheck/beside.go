@@ -33,7 +33,7 @@ func (r *Result) Beside(now fleet.World) {
 		r.runs(now.Spec.Spec)
 	}
 	for _, g := range r.Spec.Groups {
-		if asked := r.versions[g.Engine]; asked != "" && len(g.Config) > 0 {
+		if asked := r.versions[g.EngineSpec().String()]; asked != "" && len(g.Config) > 0 {
 			r.others(g, asked, now.Reports)
 		}
 	}
@@ -56,12 +56,11 @@ func (r *Result) runs(now fleet.Spec) {
 // others tells of nodes whose engine has another version than the one that was asked.
 func (r *Result) others(g fleet.GroupSpec, asked string, reports map[string]fleet.ReportRecord) {
 	for _, node := range g.Nodes {
-		for _, e := range reports[node].Report.Engines {
-			if e.Name == g.Engine && e.Version != "" && e.Version != asked {
-				r.Unchecked = append(r.Unchecked, fmt.Sprintf("the directives of group %q with %s %s, which %s has: %s was asked here; "+
-					"name such a program with --%s-server", g.Name, e.Name, e.Version, node, asked, g.Engine))
-				return
-			}
+		report := reports[node].Report
+		if has, _ := report.Engine(g.EngineSpec()); has != "" && has != asked {
+			r.Unchecked = append(r.Unchecked, fmt.Sprintf("the directives of group %q with %s %s, which %s has: %s was asked here; "+
+				"name such a program with --%[2]s-server", g.Name, g.Engine, has, node, asked))
+			return
 		}
 	}
 }

@@ -2,6 +2,7 @@ package speccheck
 
 import (
 	"context"
+	"strings"
 
 	"github.com/redfleet/redfleet/internal/engine"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -26,16 +27,23 @@ type found struct {
 // Engines gives them; none is looked for yet.
 func (o Options) Engines() *Engines { return &Engines{paths: o, known: map[string]found{}} }
 
-// Find finds an engine by its name in a spec.
+// Find finds an engine by what a spec says, as "redis" or "redis 8.0". Without that version here it gives the machine's own.
 func (e *Engines) Find(ctx context.Context, name string) (engine.Engine, error) {
 	if f, ok := e.known[name]; ok {
 		return f.engine, f.err
 	}
+	var want fleet.EngineSpec
+	want.Name, want.Version, _ = strings.Cut(name, " ")
 	path := e.paths.RedisServer
-	if name == fleet.EngineValkey {
+	if want.Name == fleet.EngineValkey {
 		path = e.paths.ValkeyServer
 	}
-	eng, err := engine.Find(ctx, name, path)
+	if path == "" && want.Version != "" {
+		if eng, err := engine.FindVersion(ctx, engine.Find, want, "", ""); err == nil {
+			path = eng.Server
+		}
+	}
+	eng, err := engine.Find(ctx, want.Name, path)
 	e.known[name] = found{eng, err}
 	return eng, err
 }
@@ -51,7 +59,7 @@ func (e *Engines) Usual(ctx context.Context, name string) (map[string]string, er
 	if err != nil {
 		return nil, err
 	}
-	seeds, err := templates.Seeds(name)
+	seeds, err := templates.Seeds(eng.Name)
 	for directive := range seeds {
 		delete(usual, directive)
 	}

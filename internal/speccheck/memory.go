@@ -48,7 +48,7 @@ func (e *Engines) room(ctx context.Context, g fleet.GroupSpec, v engine.Verdict)
 	if limit == 0 || limit >= ample || v.Refused(written(g.Config, "maxmemory")) {
 		return nil, nil
 	}
-	eng, err := e.Find(ctx, g.Engine)
+	eng, err := e.Find(ctx, g.EngineSpec().String())
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -65,7 +66,12 @@ func Text(ctx context.Context, name string, text []byte, o Options) (Result, err
 		r.parallelSyncs(i, g)
 	}
 	engines := o.Engines()
-	for _, name := range fleet.Engines() {
+	var names []string
+	for _, g := range spec.Groups {
+		names = append(names, g.EngineSpec().String())
+	}
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
 		r.askEngine(ctx, engines, name)
 	}
 	if ctx.Err() != nil { // it was interrupted, and says nothing of the spec
@@ -81,7 +87,7 @@ func (r *Result) askEngine(ctx context.Context, engines *Engines, name string) {
 	var configs []fleet.Directives
 	var names []string
 	for i, g := range r.Spec.Groups {
-		if g.Engine == name && len(g.Config) > 0 {
+		if g.EngineSpec().String() == name && len(g.Config) > 0 {
 			at, configs, names = append(at, i), append(configs, g.Config), append(names, fmt.Sprintf("%q", g.Name))
 		}
 	}

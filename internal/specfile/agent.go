@@ -136,6 +136,9 @@ func (c AgentConfig) problems() checks {
 	k.folder("templates_dir", c.TemplatesDir)
 	k.program("redis_server", c.RedisServer)
 	k.program("valkey_server", c.ValkeyServer)
+	if c.EnginesDir != "" { // it is made with the first engine that is fetched
+		k.absolute("engines_dir", c.EnginesDir)
+	}
 	k.oneOf("supervisor", c.Supervisor, Supervisors())
 	k.user("user", c.User)
 	k.oneOf("instance_log", c.InstanceLog, []string{LogJournal, LogFile})

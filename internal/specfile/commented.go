@@ -49,6 +49,7 @@ func agentNotes() []note {
 		{"templates_dir", "A folder with templates that override the built-in ones.", `"/etc/redfleet/templates"`},
 		{"redis_server", "The engines' programs. Default: found in PATH.", `"/usr/bin/redis-server"`},
 		{"valkey_server", "", `"/usr/bin/valkey-server"`},
+		{"engines_dir", "Where engines lie side by side, for groups whose spec names a version: each as\nNAME-VERSION/bin/NAME-server.", `"/opt/redfleet/engines"`},
 		{"supervisor", "Who runs the instances: \"systemd\" as units of their own, or \"process\" where there\nis no systemd.", `"systemd"`},
 		{"user", "The system user that the instances run as.", `"redfleet"`},
 		{"instance_log", "Where the instances log to: \"journal\", or \"file\" for /var/log/redfleet/INSTANCE.log.", `"journal"`},

@@ -78,6 +78,8 @@ type AgentConfig struct {
 	// PATH. A sentinel runs from the same binary.
 	RedisServer  string `toml:"redis_server,omitempty"`
 	ValkeyServer string `toml:"valkey_server,omitempty"`
+	// EnginesDir holds engines side by side; empty for engine.UsualFolder.
+	EnginesDir string `toml:"engines_dir,omitempty"`
 	// Supervisor runs the instances: "systemd" (default) as units of their own,
 	// or "process" where there is no systemd: in the lab and in containers.
 	Supervisor string `toml:"supervisor,omitempty"`

@@ -79,6 +79,9 @@ func (d *decoder) table(path string, v reflect.Value, raw any) {
 	fields := fieldsOf(v.Type())
 	for _, key := range slices.Sorted(maps.Keys(table)) {
 		at := child(path, key)
+		if d.engine(at, v, key, table[key]) {
+			continue
+		}
 		if i, known := fields[key]; known {
 			d.assign(at, v.Field(i), table[key])
 			continue

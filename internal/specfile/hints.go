@@ -19,6 +19,7 @@ func fieldsOf(t reflect.Type) map[string]int {
 		key, _, _ := strings.Cut(t.Field(i).Tag.Get("toml"), ",")
 		fields[key] = i
 	}
+	delete(fields, "-")
 	return fields
 }
 

@@ -14,8 +14,8 @@ func SpecText(s fleet.Spec) ([]byte, error) {
 	var b bytes.Buffer
 	enc := toml.NewEncoder(&b)
 	enc.Indent = ""
-	if err := enc.Encode(s); err != nil {
+	if err := enc.Encode(withEngineInName(s)); err != nil {
 		return nil, fmt.Errorf("writing a spec as TOML: %w", err)
 	}
-	return b.Bytes(), nil
+	return engineTables(b.Bytes()), nil
 }

@@ -49,7 +49,7 @@ func NewNodes(name string, w fleet.World) Nodes {
 		r := w.Reports[node]
 		n := Node{
 			Name: node, Address: r.Report.Address, Zone: r.Report.Zone, Labels: r.Report.Labels,
-			Problem: problemOf(w, node), Engines: append([]fleet.EngineReport{}, r.Report.Engines...), Instances: []Runs{},
+			Problem: problemOf(w, node), Engines: append(append([]fleet.EngineReport{}, r.Report.Engines...), r.Report.Beside...), Instances: []Runs{},
 		}
 		n.OK = n.Problem == ""
 		for _, i := range r.Report.Instances {

@@ -35,6 +35,9 @@ func Plan(w io.Writer, fleetName string, p change.Plan, initial map[string]strin
 		for _, d := range g.Changes {
 			changes = append(changes, d.String())
 		}
+		if g.Upgrade != nil {
+			changes = append(changes, g.Upgrade.String())
+		}
 		if g.Rolls {
 			changes = append(changes, "by a rollout")
 		}

@@ -277,9 +277,8 @@ func (p *Plan) judgeNewcomer(w fleet.World, c Change, rec fleet.Group, refuse fu
 			refuse("%s holds a folder of another group of that name (%s, identity %s): move it away first", p.With, inst.ID, inst.GroupID)
 		}
 	}
-	usable := func(e fleet.EngineReport) bool { return e.Name == c.Before.Engine && e.Problem == "" }
-	if r.Node != "" && !slices.ContainsFunc(r.Engines, usable) {
-		refuse("%s has no usable %s installed", p.With, c.Before.Engine)
+	if r.Node != "" && r.Lacks(c.Before.EngineSpec()) != "" {
+		refuse("%s has no usable %s installed", p.With, c.Before.EngineSpec())
 	}
 }
 

@@ -48,6 +48,7 @@ func takeUp(w fleet.World, r fleet.Request, name string) fleet.Group {
 	rolling := &fleet.Rolling{Again: r.Rollout.Again, AtOnce: true, Since: w.Now}
 	rec := was.rec
 	rec.Settings = &fleet.Settings{Change: plan.NextSettings(w, rec), Request: r.ID, Config: spec.WithDurability(), Rolling: rolling}
+	rec.Settings.Upgrade = was.upgradeTo(spec.EngineSpec())
 	for _, node := range was.servers() {
 		if !plan.Restarts(*rec.Settings, *plan.Server(w, rec, node)) || was.leftIll(node) {
 			rolling.Given = append(rolling.Given, node)
@@ -113,6 +114,9 @@ func (g group) next(o operation.Options, mayEnd bool) verdict {
 		return g.await(o, servers)
 	}
 	left := slices.DeleteFunc(servers, func(node string) bool { return slices.Contains(rolling.Given, node) })
+	if v, decided := g.upgrade(left); decided {
+		return v
+	}
 	if len(left) == 0 {
 		s := g.write(nil)
 		s.Events = []fleet.Event{operation.Event(g.w, g.rec.Name, g.r, "each server of group "+g.rec.Name+" runs with the settings of the spec", "operation "+g.r.ID)}

@@ -1,0 +1,88 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"github.com/redfleet/redfleet/agent/converge"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/engine"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/rdb"
+	"github.com/redfleet/redfleet/internal/redisconf"
+)
+
+// The labels of effects that only come in an upgrade.
+const (
+	LabelEngine effect.Label = "agent: have a unit name another engine"
+	LabelAside  effect.Label = "agent: put data aside that an older engine cannot read"
+)
+
+// Rewriter is a Starter that also starts units by itself, and so has to hear of another program before.
+type Rewriter interface {
+	Rewrite(ctx context.Context, u fleet.Unit) error
+}
+
+// Engine is the one that a goal asks for.
+func (a *Applier) Engine(g fleet.InstanceGoal) (engine.Engine, bool) {
+	if g.EngineVersion == "" {
+		own, found := a.Engines[g.Engine]
+		return own, found
+	}
+	return engine.Choose(g.EngineSpec(), append(slices.Clone(a.Beside), a.Engines[g.Engine]))
+}
+
+// setEngine has each further start of an instance be one of the goal's engine.
+func (a *Applier) setEngine(ctx context.Context, t Target) error {
+	if _, err := a.node(t); err != nil {
+		return err
+	}
+	err := a.Effects.Do(ctx, LabelEngine, func(ctx context.Context) error {
+		if units, ok := a.Starter.(Rewriter); ok {
+			return units.Rewrite(ctx, a.unit(t.Goal))
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Upgraded = t.Goal.Upgrade })
+}
+
+// makeWay lets a replica go back to an older engine: files that this one cannot read are put aside, and it gets the data
+// from its master (promise data-wins). Only the start that an operator's change asks for does that.
+func (a *Applier) makeWay(ctx context.Context, s converge.Step, t Target) (converge.Step, error) {
+	if t.Goal.Upgrade == 0 {
+		return s, nil
+	}
+	var m converge.Memory
+	if _, err := a.Store.Instance(t.Goal.ID, &m); err != nil || m.Restarted >= t.Goal.Upgrade {
+		return s, err
+	}
+	eng, _ := a.Engine(t.Goal)
+	dir, names := Dir(a.DataDir, t.Goal.ID), rdb.DefaultNames()
+	if rdb.Format(dir, names) <= fleet.DataFormat(eng.Name, eng.Version.String()) {
+		return s, nil
+	}
+	if s.Follow == (fleet.Addr{}) || s.Lineage == "" {
+		return s, fmt.Errorf("its data was written by a newer engine than %s, and no master answers from which it could get it anew; "+
+			"it waits for one, or apply the spec with the newer engine again", eng)
+	}
+	s.Priority, s.SnapshotFirst, s.AOFFirst = 0, false, false
+	if err := a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.RaisePriority = true }); err != nil {
+		return s, err
+	}
+	return s, a.Effects.Do(ctx, LabelAside, func(context.Context) error {
+		return errors.Join(putAside(filepath.Join(dir, names.RDB)), putAside(filepath.Join(dir, names.AOF)), putAside(filepath.Join(dir, names.AOFDir)))
+	})
+}
+
+// portable: the file of an instance whose engine was ever changed can have another engine's words.
+func portable(g fleet.InstanceGoal, f *redisconf.File) {
+	if g.Upgrade > 0 {
+		f.Portable()
+	}
+}

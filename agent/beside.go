@@ -1,0 +1,160 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/engine"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/join"
+	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/systemd"
+)
+
+// LabelFetch only comes where a spec asks for it.
+const LabelFetch effect.Label = "agent: have apt fetch an engine"
+
+const (
+	// besideAgain is between two looks into the folder of engines.
+	besideAgain = 10 * time.Second
+	// fetchAgain is the first pause after apt has failed; the pauses double up to fetchAtLeast.
+	fetchAgain   = 30 * time.Second
+	fetchAtLeast = 30 * time.Minute
+)
+
+// beside is what the agent knows of the engines that lie beside the machine's own, and of those that it fetches.
+type beside struct {
+	at, askedAt time.Time
+	programs    []engine.Program
+	unusable    []fleet.EngineReport
+	// fetching is the engine that apt is at, while fetched is not nil.
+	fetching fleet.EngineSpec
+	fetched  chan error
+	failed   map[fleet.EngineSpec]failedFetch
+}
+
+type failedFetch struct {
+	why   string
+	at    time.Time
+	pause time.Duration
+}
+
+// lookBeside lists the folder. Its programs are started only when they have changed, or gave no answer.
+func (a *agent) lookBeside(ctx context.Context) {
+	b := &a.beside
+	if a.now().Sub(b.at) < besideAgain {
+		return
+	}
+	b.at = a.now()
+	programs := engine.Programs(a.cfg.EnginesDir)
+	if slices.Equal(programs, b.programs) && (len(b.unusable) == 0 || a.now().Sub(b.askedAt) < enginesAgain) {
+		return
+	}
+	found, unusable := engine.Beside(ctx, func(ctx context.Context, name, path string) (engine.Engine, error) {
+		a.notify.Alive()
+		return a.outside.FindEngine(ctx, name, path)
+	}, programs)
+	b.programs, b.unusable, b.askedAt = programs, unusable, a.now()
+	if !slices.EqualFunc(found, a.applier.Beside, sameProgram) {
+		a.applier.Upgraded(a.applier.Engines, found)
+		a.expected = map[fleet.InstanceID]expectation{}
+	}
+}
+
+func sameProgram(x, y engine.Engine) bool { return x.Server == y.Server && x.Version.Equal(y.Version) }
+
+// fetchEngines has apt fetch what the goal asks for and the machine lacks: one at a time, and beside the loop.
+func (a *agent) fetchEngines(ctx context.Context) {
+	b := &a.beside
+	if b.fetched != nil {
+		select {
+		case err := <-b.fetched:
+			a.afterFetch(ctx, err)
+		default:
+			return
+		}
+	}
+	lacking := a.lacking()
+	maps.DeleteFunc(b.failed, func(e fleet.EngineSpec, _ failedFetch) bool { return !slices.Contains(lacking, e) })
+	i := slices.IndexFunc(lacking, func(e fleet.EngineSpec) bool { return a.now().Sub(b.failed[e].at) >= b.failed[e].pause })
+	if i < 0 {
+		return
+	}
+	want, done := lacking[i], make(chan error, 1)
+	b.fetching, b.fetched = want, done
+	a.log.Infof("apt fetches %s; journalctl -fu %s shows it", want, join.FetchUnit(want))
+	go func() {
+		done <- a.effects.Do(ctx, LabelFetch, func(ctx context.Context) error { return a.fetch(ctx, want) })
+		a.offers.wakeUp()
+	}()
+}
+
+func (a *agent) lacking() (engines []fleet.EngineSpec) {
+	if a.goal == nil {
+		return nil
+	}
+	for _, g := range a.goal.Instances {
+		if g.Fetch.Install != fleet.InstallApt || g.Assigned != fleet.Running {
+			continue
+		}
+		if _, there := a.applier.Engine(fleet.InstanceGoal{Engine: g.Fetch.Name, EngineVersion: g.Fetch.Version}); !there {
+			engines = append(engines, g.Fetch)
+		}
+	}
+	return engines
+}
+
+func (a *agent) fetch(ctx context.Context, e fleet.EngineSpec) error {
+	if !e.Valid() { // it becomes a part of paths that root writes
+		return errors.New("this is no engine with a version")
+	}
+	if a.cfg.Supervisor != specfile.SupervisorSystemd {
+		return errors.New("apt runs in a unit of systemd, which this node does not use; put the engine at " + engine.Place(a.cfg.EnginesDir, e))
+	}
+	units, err := systemd.Dial(ctx)
+	if err != nil {
+		return err
+	}
+	defer units.Close()
+	return join.FetchEngine(ctx, units, e, a.cfg.EnginesDir)
+}
+
+// afterFetch tells what came of it, a failure once for each reason.
+func (a *agent) afterFetch(ctx context.Context, err error) {
+	b := &a.beside
+	b.fetched, b.at = nil, time.Time{}
+	a.lookBeside(ctx)
+	if err == nil && !slices.Contains(a.lacking(), b.fetching) {
+		a.pub.Tell(fleet.Event{What: a.cfg.Node + " has " + b.fetching.String() + " now", Why: "apt has fetched it, as the spec asks"})
+		return
+	}
+	why := "apt has fetched a program that cannot be used"
+	if err != nil {
+		why = err.Error()
+	}
+	was := b.failed[b.fetching]
+	if was.why != why {
+		a.pub.Tell(fleet.Event{What: a.cfg.Node + " could not fetch " + b.fetching.String(), Why: why})
+	}
+	if b.failed == nil {
+		b.failed = map[fleet.EngineSpec]failedFetch{}
+	}
+	b.failed[b.fetching] = failedFetch{why: why, at: a.now(), pause: min(max(fetchAgain, 2*was.pause), fetchAtLeast)}
+}
+
+// besideReport has the engines that can be used, the newest first, and then why others cannot.
+func (a *agent) besideReport() (out []fleet.EngineReport) {
+	for _, e := range a.applier.Beside {
+		out = append(out, fleet.EngineReport{Name: e.Name, Version: e.Version.String()})
+	}
+	out = append(out, a.beside.unusable...)
+	for _, e := range slices.SortedFunc(maps.Keys(a.beside.failed), func(x, y fleet.EngineSpec) int { return strings.Compare(x.String(), y.String()) }) {
+		out = append(out, fleet.EngineReport{Name: e.Name, Version: e.Version, Problem: a.beside.failed[e].why})
+	}
+	return out
+}

@@ -1,0 +1,183 @@
+package rollout
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// instance is a server or a sentinel of the group.
+type instance struct {
+	node string
+	goal fleet.InstanceGoal
+}
+
+func (g group) instances(kinds ...fleet.Kind) (out []instance) {
+	for _, node := range slices.Sorted(maps.Keys(g.w.Goals)) {
+		for _, kind := range kinds {
+			if goal := g.w.InstanceGoal(node, g.rec.Name, kind); goal != nil {
+				out = append(out, instance{node, *goal})
+			}
+		}
+	}
+	return out
+}
+
+// heard is what the agent says of an instance; nil where it is not heard, or says nothing.
+func (g group) heard(i instance) *fleet.InstanceReport {
+	r := g.w.Reports[i.node]
+	if !r.Alive || g.w.Silence(i.node) != "" {
+		return nil
+	}
+	return r.Report.Instance(i.goal.ID)
+}
+
+// upgradeTo is nil where the goals have this engine already. A sentinel that an earlier upgrade left down needs no turn.
+func (g group) upgradeTo(e fleet.EngineSpec) *fleet.Upgrade {
+	if !slices.ContainsFunc(g.instances(fleet.KindRedis, fleet.KindSentinel), func(i instance) bool { return i.goal.OtherEngine(e) }) {
+		return nil
+	}
+	up := &fleet.Upgrade{Engine: e}
+	for _, i := range g.instances(fleet.KindSentinel) {
+		if rep := g.heard(i); i.goal.Upgrade > 0 && rep != nil && rep.Sentinel == nil {
+			up.Sentinels = append(up.Sentinels, i.node)
+		}
+	}
+	return up
+}
+
+// upgrade decides what a change of the engine adds to a rollout, while no server is awaited. left are the servers whose turn
+// has not come. Where it has nothing to say the rollout goes on as any other.
+func (g group) upgrade(left []string) (_ verdict, decided bool) {
+	s := g.rec.Settings
+	if s.Upgrade == nil {
+		return verdict{}, false
+	}
+	for _, i := range g.instances(fleet.KindRedis, fleet.KindSentinel) {
+		if _, problem := g.gets(i.node); problem != "" {
+			return g.wait(fmt.Sprintf("%s does not have %s yet: %s", i.node, s.Upgrade.Engine, problem), ""), true
+		}
+		if runs := g.version(i); runs != "" && i.goal.Upgrade == s.Change && !s.Upgrade.Engine.Takes(i.goal.Engine, runs) {
+			return verdict{failed: fmt.Sprintf("%s on %s was started anew and runs %s, not %s (does a drop-in of your own set its ExecStart?)",
+				i.goal.ID, i.node, runs, s.Upgrade.Engine)}, true
+		}
+	}
+	if v, waits := g.awaitSentinels(); waits {
+		return v, true
+	}
+	a := assess.Group(g.w, g.rec.Name)
+	if len(left) == 0 {
+		return g.nextSentinel(a)
+	}
+	if a.Master == nil {
+		return verdict{}, false
+	}
+	return g.byData(a.Master.Node, left)
+}
+
+// gets is the engine with which a node is to start the group's instances.
+func (g group) gets(node string) (_ fleet.EngineReport, problem string) {
+	want, r := g.rec.Settings.Upgrade.Engine, g.w.Reports[node].Report
+	version, problem := r.Engine(want)
+	return fleet.EngineReport{Name: want.Name, Version: version}, problem
+}
+
+// version is what an instance runs that was started in its turn; else empty.
+func (g group) version(i instance) string {
+	switch rep := g.heard(i); {
+	case rep == nil:
+	case rep.Redis != nil:
+		return rep.Redis.Version
+	case rep.Sentinel != nil && rep.Sentinel.Restarted >= i.goal.Restart:
+		return rep.Sentinel.Version
+	}
+	return ""
+}
+
+// byData holds the servers that are left against what the master writes.
+func (g group) byData(master string, left []string) (_ verdict, decided bool) {
+	writes, known := g.w.Runs(master, g.rec.Name)
+	if !known {
+		return verdict{}, false
+	}
+	rolling := *g.rec.Settings.Rolling
+	for _, node := range left {
+		if gets, _ := g.gets(node); !gets.Reads(writes) {
+			return verdict{failed: fmt.Sprintf("its master on %s runs %s by now, whose data %s cannot read; apply a spec with that engine", master, writes, gets)}, true
+		}
+		// A failover has passed the point of no return, and no check will hold until this one is upgraded too.
+		if runs, _ := g.w.Runs(node, g.rec.Name); g.cutOff(node) && slices.Contains(rolling.Given, master) && !runs.Reads(writes) {
+			rolling.Given, rolling.Awaited, rolling.Since = append(slices.Clone(rolling.Given), node), []string{node}, g.w.Now
+			return verdict{step: g.write(&rolling)}, true
+		}
+	}
+	if !slices.Equal(left, []string{master}) {
+		return verdict{}, false
+	}
+	return g.noReturn(master, writes)
+}
+
+func (g group) cutOff(node string) bool {
+	rep := g.report(node)
+	return rep != nil && rep.Redis != nil && rep.Redis.Link == "down"
+}
+
+// noReturn tells, a soak's time before the master moves, that there is no way back from there.
+func (g group) noReturn(master string, old fleet.EngineReport) (_ verdict, decided bool) {
+	up, soak := *g.rec.Settings.Upgrade, g.r.Rollout.Soak
+	if !slices.ContainsFunc(g.rec.Settings.Rolling.Given, func(node string) bool { runs, _ := g.w.Runs(node, g.rec.Name); return !old.Reads(runs) }) {
+		return verdict{}, false
+	}
+	point := fmt.Sprintf("the point of no return is next: the master moves from %s to a server with %s, whose data %s cannot read; "+
+		"until then redfleet operations pause holds it up, and redfleet spec revert takes it back", master, up.Engine, old)
+	if up.Told {
+		return verdict{waits: point}, g.w.Now.Sub(g.rec.Settings.Rolling.Since) < soak.Std()
+	}
+	up.Told = true
+	s := g.writeUpgrade(up)
+	s.Events = []fleet.Event{operation.Event(g.w, g.rec.Name, g.r, fmt.Sprintf("the upgrade of group %s cannot be taken back in %s", g.rec.Name, soak), point)}
+	return verdict{step: s}, true
+}
+
+// awaitSentinels waits until those that have their turn run anew.
+func (g group) awaitSentinels() (_ verdict, waits bool) {
+	for _, i := range g.instances(fleet.KindSentinel) {
+		if !slices.Contains(g.rec.Settings.Upgrade.Sentinels, i.node) || !plan.Upgrades(*g.rec.Settings, i.goal) && g.version(i) != "" {
+			continue
+		}
+		why := "the sentinel on " + i.node + " does not run with " + g.rec.Settings.Upgrade.Engine.String() + " yet"
+		rep := cmp.Or(g.heard(i), &fleet.InstanceReport{Reason: "nothing is heard of it"})
+		return g.wait(why, rep.Reason), true
+	}
+	return verdict{}, false
+}
+
+// nextSentinel gives one its turn, when each server has had its own.
+func (g group) nextSentinel(a fleet.Assessment) (_ verdict, decided bool) {
+	all := g.instances(fleet.KindSentinel)
+	i := slices.IndexFunc(all, func(i instance) bool { return plan.Upgrades(*g.rec.Settings, i.goal) })
+	if i < 0 {
+		return verdict{}, false
+	}
+	if v, closed := g.gate(a); closed {
+		return v, true
+	}
+	up := *g.rec.Settings.Upgrade
+	up.Sentinels = append(slices.Clone(up.Sentinels), all[i].node)
+	return verdict{step: g.writeUpgrade(up)}, true
+}
+
+// writeUpgrade has the group's wait begin anew.
+func (g group) writeUpgrade(up fleet.Upgrade) operation.Step {
+	rolling := *g.rec.Settings.Rolling
+	rolling.Since = g.w.Now
+	s := g.write(&rolling)
+	s.Groups[0].Settings.Upgrade = &up
+	return s
+}

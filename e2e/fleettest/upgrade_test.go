@@ -1,0 +1,198 @@
+//go:build long
+
+package fleettest
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+
+	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/coordinator"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/internal/change"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/engine/enginetest"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// upgradeFleet is a group that serves with the machine's Redis, and has another engine beside it on each node.
+func upgradeFleet(t *testing.T, beside string) (*Fleet, *story) {
+	t.Helper()
+	cache, err := os.UserCacheDir()
+	fetched := filepath.Join(cache, "redfleet", "engines", beside)
+	if _, missing := os.Stat(filepath.Join(fetched, "bin", "redis-server")); err != nil || missing != nil {
+		t.Fatalf("this test needs %s: .ci/engines --fetch %[1]s", beside)
+	}
+	if own := enginetest.Installed(t); own.Name != fleet.EngineRedis || fleet.DataFormat(own.Name, own.Version.String()) > 11 {
+		t.Fatalf("this test begins with a Redis up to 7.2 in PATH, and there is %s", own)
+	}
+	_, addr := StandIn(t)
+	f := New(t, &nets, addr)
+	f.LeaseTTL = cutTTL
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, calm)})
+	s := newStory(f, nil)
+	s.coordinator(1)
+	for i := 1; i <= 3; i++ {
+		dir := f.AgentConfig(i).EnginesDir
+		if err := os.MkdirAll(dir, 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.Symlink(fetched, filepath.Join(dir, beside)); err != nil {
+			t.Fatal(err)
+		}
+		s.agent(i)
+	}
+	f.WaitServing(servingIn)
+	return f, s
+}
+
+// upgradePlan is what apply makes of the spec with another engine.
+func upgradePlan(t *testing.T, f *Fleet, e fleet.EngineSpec) (fleet.Spec, change.Plan) {
+	t.Helper()
+	w := upgradeWorld(t, f)
+	next := f.Spec(3, func(g *fleet.GroupSpec) { calm(g); *g = g.WithEngine(e) })
+	p := change.Compare(next, w, plan.Made(w))
+	p.JudgeSettings(t.Context(), w, nil, nil)
+	return next, p
+}
+
+func upgradeWorld(t *testing.T, f *Fleet) fleet.World {
+	t.Helper()
+	w, err := f.World(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return w
+}
+
+func upgradeTo(t *testing.T, f *Fleet, e fleet.EngineSpec, soak time.Duration) string {
+	t.Helper()
+	next, p := upgradePlan(t, f, e)
+	if len(p.Set) != 1 || !p.Set[0].Rolls {
+		t.Fatalf("%s is no rollout: %v", e, p.Refused)
+	}
+	r := operation.New(ulid.Make().String(), "test", time.Now(), fleet.RequestRollout, []string{"main"})
+	r.Rollout = fleet.Rollout{Soak: fleet.Duration(soak), Deadline: fleet.Duration(rolloutIn), MaxUnavailable: 1}
+	putRecord(t, f, f.Keys.Spec(), fleet.SpecRecord{Format: fleet.Format, Spec: next})
+	putRecord(t, f, f.Keys.Request(r.ID), r)
+	return r.ID
+}
+
+// upgradeEnds waits for the end, and for no halt.
+func upgradeEnds(t *testing.T, s *story, id string) {
+	t.Helper()
+	s.until(t, rolloutIn, "the rollout is done", func() bool {
+		r := upgradeWorld(t, s.f).Requests[id]
+		if r.Halted || r.Refused {
+			t.Fatalf("it has not ended well: %s%s", r.Waits, r.Outcome)
+		}
+		return r.Phase == fleet.RequestDone
+	})
+	s.f.WaitServing(servingIn)
+}
+
+// upgradeRuns wants each instance to say itself that it runs the version, after so many starts in all; 0 for any.
+func upgradeRuns(t *testing.T, f *Fleet, version string, starts int) {
+	t.Helper()
+	for i := 1; i <= 3; i++ {
+		for kind, port := range map[fleet.Kind]int{fleet.KindRedis: redisPort, fleet.KindSentinel: sentinelPort} {
+			if info := cli(t, f, i, port, "INFO server"); !strings.Contains(info, version) {
+				t.Errorf("the %s on n%d does not say %s:\n%s", kind, i, version, info)
+			}
+			log, err := os.ReadFile(filepath.Join(folder(f, i, kind), string(kind)+".log"))
+			if n := strings.Count(string(log), "just started"); err != nil || starts > 0 && n != starts {
+				t.Errorf("the %s on n%d was started %d times, want %d (%v)", kind, i, n, starts, err)
+			}
+		}
+	}
+}
+
+func upgradeRefused(t *testing.T, f *Fleet, e fleet.EngineSpec, why string) {
+	t.Helper()
+	if _, p := upgradePlan(t, f, e); len(p.Refused) != 1 || !strings.Contains(p.Refused[0], why) {
+		t.Errorf("%s is refused with %q, want %q", e, p.Refused, why)
+	}
+}
+
+// TestChangeUpgrade: each server and sentinel gets a newer Redis by one start, while an application writes and whoever
+// does a step is killed at it. The way back is refused then.
+func TestChangeUpgrade(t *testing.T) {
+	t.Parallel()
+	f, s := upgradeFleet(t, "redis-8.8.0")
+	upgradeRefused(t, f, fleet.EngineSpec{Name: "redis", Version: "8.2"}, "on n1 redis 8.2 is not installed")
+	done := application(t, f)
+	s.arm([]effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, apply.LabelEngine, apply.LabelRemember, apply.LabelRestart,
+		apply.LabelRedis, apply.LabelStart, apply.LabelSettings})
+	upgradeEnds(t, s, upgradeTo(t, f, fleet.EngineSpec{Name: "redis", Version: "8.8"}, time.Second))
+	t.Log("change kind=upgrade", done())
+	upgradeRuns(t, f, "redis_version:8.8.0", 2)
+	for _, c := range s.cuts {
+		if !c.taken.Load() {
+			t.Errorf("%q was never cut at the point %s", c.label, c.at)
+		}
+	}
+	upgradeRefused(t, f, fleet.EngineSpec{Name: "redis"}, "runs redis 8.8.0, whose data")
+}
+
+// TestChangeEngine: a canary goes to Valkey and back, over files that Redis cannot read. Then all go to Valkey.
+func TestChangeEngine(t *testing.T) {
+	t.Parallel()
+	f, s := upgradeFleet(t, "valkey-9.1.0")
+	valkey := fleet.EngineSpec{Name: "valkey", Version: "9.1"}
+	for i := 1; i <= 3; i++ {
+		cli(t, f, i, redisPort, "ACL SETUSER app on nopass ~app:* +get")
+		cli(t, f, i, redisPort, "CONFIG REWRITE")
+	}
+	before, done := pids(t, f, 3), application(t, f)
+	id, canary := upgradeTo(t, f, valkey, time.Hour), 0
+	s.until(t, rolloutIn, "the canary soaks", func() bool {
+		node := upgradeWorld(t, f).Requests[id].Canary.Node
+		canary = strings.Index(" 123", strings.TrimPrefix(node, "n"))
+		return node != ""
+	})
+	cli(t, f, canary, redisPort, "SAVE")
+	s.arm([]effect.Label{apply.LabelAside})
+	upgradeEnds(t, s, upgradeTo(t, f, fleet.EngineSpec{Name: "redis"}, time.Second))
+	upgradeRuns(t, f, "redis_version:"+enginetest.Installed(t).Version.String(), 0)
+	if _, err := os.Stat(filepath.Join(folder(f, canary, fleet.KindRedis), "dump.rdb.removed-1")); err != nil {
+		t.Errorf("Valkey's snapshot is not kept: %v", err)
+	}
+	if n := changed(before, pids(t, f, 3)); n != 1 {
+		t.Errorf("%d processes were touched until it was taken back, want 1", n)
+	}
+	upgradeEnds(t, s, upgradeTo(t, f, valkey, time.Second))
+	t.Log("change kind=engine", done())
+	upgradeRuns(t, f, "valkey_version:9.1.0", 0)
+	for i := 1; i <= 3; i++ {
+		if users := cli(t, f, i, redisPort, "ACL LIST"); !strings.Contains(users, "~app:*") {
+			t.Errorf("n%d has lost its user: %s", i, users)
+		}
+	}
+}
+
+// TestChangeUpgradeOvertaken: the old master crashes right before the point of no return, and cannot read what the new
+// one sends. The upgrade goes on to its end all the same.
+func TestChangeUpgradeOvertaken(t *testing.T) {
+	t.Parallel()
+	f, s := upgradeFleet(t, "redis-8.8.0")
+	master := strings.Index(" 123", strings.TrimPrefix(f.WaitServing(servingIn).Master.Node, "n"))
+	cli(t, f, master, redisPort, "SET kept yes")
+	id := upgradeTo(t, f, fleet.EngineSpec{Name: "redis", Version: "8.8"}, 3*time.Second)
+	s.until(t, rolloutIn, "the point of no return is named", func() bool {
+		return strings.Contains(upgradeWorld(t, f).Requests[id].Waits, "the point of no return is next")
+	})
+	if err := f.Units(master).Kill(t.Context(), fleet.NewInstanceID(fleet.KindRedis, "main", redisPort)); err != nil {
+		t.Fatal(err)
+	}
+	upgradeEnds(t, s, id)
+	upgradeRuns(t, f, "redis_version:8.8.0", 0)
+	if got := cli(t, f, master, redisPort, "GET kept"); !strings.Contains(got, "yes") {
+		t.Errorf("the old master has %q", got)
+	}
+}

@@ -1,0 +1,183 @@
+package change
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/engine"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Upgrade is the change of a group's engine.
+type Upgrade struct {
+	// From is what its instances run, To what the spec asks for.
+	From, To string
+	// Servers and Sentinels are the nodes whose instances restart for it, Fetch those that lack it and ask apt.
+	Servers, Sentinels, Fetch []string
+	// NoReturn says why it cannot be taken back once the master has moved; empty where it can.
+	NoReturn string
+	// Anew are the replicas whose files the engine cannot read, and which get the data from their master.
+	Anew []string
+
+	refused []string
+}
+
+// String has both engines.
+func (u Upgrade) String() string { return "engine " + u.To + ", was " + u.From }
+
+// otherEngine: a goal of the group says something else of its engine.
+func otherEngine(w fleet.World, g fleet.GroupSpec) bool {
+	return slices.ContainsFunc(nodesOf(g), func(node string) bool {
+		return slices.ContainsFunc([]fleet.Kind{fleet.KindRedis, fleet.KindSentinel}, func(kind fleet.Kind) bool {
+			goal := w.InstanceGoal(node, g.Name, kind)
+			return goal != nil && goal.OtherEngine(g.EngineSpec())
+		})
+	})
+}
+
+// upgradeOf is nil where the group has that engine.
+func upgradeOf(w fleet.World, g fleet.GroupSpec) *Upgrade {
+	if !otherEngine(w, g) {
+		return nil
+	}
+	want := g.EngineSpec()
+	u := &Upgrade{To: want.String(), From: want.String()}
+	for _, node := range nodesOf(g) {
+		r := w.Reports[node].Report
+		if u.restarts(w, node, g, fleet.KindSentinel) {
+			u.Sentinels = append(u.Sentinels, node)
+		}
+		if u.restarts(w, node, g, fleet.KindRedis) {
+			u.Servers = append(u.Servers, node)
+		}
+		if lacks := r.Lacks(want); lacks != "" {
+			u.refused = append(u.refused, "on "+node+" "+lacks+whereTo(want, r))
+		} else if version, _ := r.Engine(want); version == "" {
+			u.Fetch = append(u.Fetch, node)
+		}
+	}
+	if len(u.Servers)+len(u.Sentinels) > 0 {
+		u.byData(w, g)
+	}
+	return u
+}
+
+// restarts: the node has an instance of that kind with another engine.
+func (u *Upgrade) restarts(w fleet.World, node string, g fleet.GroupSpec, kind fleet.Kind) bool {
+	goal, r := w.InstanceGoal(node, g.Name, kind), w.Reports[node].Report
+	if goal == nil || goal.EngineSpec().String() == u.To {
+		return false
+	}
+	u.From = goal.EngineSpec().String()
+	if runs, known := w.Runs(node, g.Name); known && kind == fleet.KindRedis {
+		u.From = runs.String()
+	}
+	switch rep := r.Instance(goal.ID); {
+	case kind == fleet.KindRedis: // see CannotRestart
+	case rep != nil && rep.Under != "":
+		u.refused = append(u.refused, "its sentinel on "+node+" was adopted and still runs under "+rep.Under+"; restart that by hand once, which moves it to redfleet's unit")
+	case !r.TellsSettings() && g.EngineVersion == "" && !slices.Contains(g.Nodes, node):
+		u.refused = append(u.refused, "the agent on "+node+" is of the first release, which restarts nothing; upgrade it")
+	}
+	return true
+}
+
+func whereTo(want fleet.EngineSpec, r fleet.Report) string {
+	if want.Version == "" || !r.TellsSettings() {
+		return ""
+	}
+	return fmt.Sprintf(" (put it at %s, or write install = %q into the engine's table)", engine.Place("", want), fleet.InstallApt)
+}
+
+// byData holds the engine against the data that the servers have.
+func (u *Upgrade) byData(w fleet.World, g fleet.GroupSpec) {
+	master := masterOf(w, g)
+	writes, known := w.Runs(master, g.Name)
+	if !known {
+		u.refused = append(u.refused, "no server is known to be its master, so nothing says which engine can read its data; apply the spec when redfleet status names one")
+		return
+	}
+	if slices.Contains(u.Servers, master) {
+		u.From = writes.String()
+	}
+	for _, node := range u.Servers {
+		r := w.Reports[node].Report
+		gets := fleet.EngineReport{Name: g.Engine, Version: g.EngineVersion}
+		if version, _ := r.Engine(g.EngineSpec()); version != "" {
+			gets.Version = version
+		}
+		switch runs, known := w.Runs(node, g.Name); {
+		case gets.Version == "": // it is refused for that
+		case !gets.Reads(writes):
+			u.refused = append(u.refused, fmt.Sprintf("its master on %s runs %s, whose data %s cannot read: a replica would end empty; "+
+				"keep that engine or take a newer one, or make a new group and copy the keys over", master, writes, gets))
+			return
+		case !writes.Reads(gets):
+			u.NoReturn = fmt.Sprintf("%s cannot read the data of %s", writes, gets)
+		case known && !gets.Reads(runs):
+			u.Anew = append(u.Anew, node)
+		}
+	}
+}
+
+// judge asks no engine where only that changes, since the machine of who applies the spec need not have it.
+func (s Set) judge(ctx context.Context, judge Judge, next fleet.Directives) ([]engine.Verdict, error) {
+	if s.Upgrade != nil && s.was.Alike(next) {
+		return make([]engine.Verdict, 2), nil
+	}
+	verdicts, err := judge(ctx, s.Group.EngineSpec().String(), s.was, next)
+	if err != nil {
+		return nil, err
+	}
+	return verdicts, notTaken(verdicts[1], next) // it took them a moment ago, when the spec was checked
+}
+
+// cannotUpgrade says why the change of the engine is refused.
+func (s Set) cannotUpgrade(w fleet.World) []string {
+	u := s.Upgrade
+	if u == nil {
+		return nil
+	}
+	why := u.refused
+	runs := s.Group.WithSettingsOf(fleet.GroupSpec{Config: s.was})
+	for _, g := range []fleet.GroupSpec{s.Group, runs} {
+		if but := CannotRestart(w, g); but != "" && len(u.Servers) > 0 {
+			why = []string{but}
+		}
+	}
+	if len(why) == 0 {
+		return nil
+	}
+	return []string{"its engine cannot become " + u.To + ": " + strings.Join(why, "; ")}
+}
+
+// upgradeLines are those of the servers and what comes before them.
+func (s Set) upgradeLines() (lines []Line) {
+	u, name := s.Upgrade, s.Group.Name
+	if u == nil {
+		return nil
+	}
+	add := func(nodes []string, l Line) {
+		if l.Group, l.Nodes = name, nodes; len(nodes) > 0 {
+			lines = append(lines, l)
+		}
+	}
+	add(u.Fetch, Line{To: "apt fetches " + u.To, Effect: Live, Reason: "it goes beside the machine's own, before anything restarts"})
+	add(u.Servers, Line{Key: "engine", From: u.From, To: u.To, Effect: Restart, Reason: "the servers one at a time, replicas first"})
+	add(u.Anew, Line{To: "a full sync", Effect: Restart, Reason: u.To + " cannot read its files, which are put aside"})
+	add(u.Sentinels, Line{To: "the sentinels get " + u.To, Effect: Restart, Reason: "one at a time, after the servers"})
+	if len(lines) == 0 {
+		add(nodesOf(s.Group), Line{Key: "engine.install", To: s.Group.EngineInstall, Effect: Live, Reason: "it counts on a node that lacks the engine"})
+	}
+	return lines
+}
+
+// whyMove is the reason of the line in which the master moves.
+func (s Set) whyMove(usual string) string {
+	if s.Upgrade == nil || s.Upgrade.NoReturn == "" {
+		return usual
+	}
+	return "the point of no return: " + s.Upgrade.NoReturn
+}

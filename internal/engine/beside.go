@@ -1,0 +1,84 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// UsualFolder holds the engines that lie beside a machine's own, each as NAME-VERSION/bin/NAME-server.
+const UsualFolder = "/opt/redfleet/engines"
+
+// Program is a file in such a folder, which was not asked yet what it is.
+type Program struct {
+	Name, Path string
+	// Size and Modified tell that it is another one than before.
+	Size, Modified int64
+}
+
+// Programs lists those of a folder; empty means UsualFolder. It starts nothing.
+func Programs(folder string) (found []Program) {
+	folder = cmp.Or(folder, UsualFolder)
+	entries, _ := os.ReadDir(folder) // most machines have none
+	for _, entry := range entries {
+		name, _, _ := strings.Cut(entry.Name(), "-")
+		path := filepath.Join(folder, entry.Name(), "bin", programOf(name))
+		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
+			found = append(found, Program{Name: name, Path: path, Size: info.Size(), Modified: info.ModTime().UnixNano()})
+		}
+	}
+	return found
+}
+
+// Beside asks each program what it is, and gives the engines, the newest first. Of those that cannot be used it tells
+// under the version that their folder's name has.
+func Beside(ctx context.Context, find Finder, programs []Program) (engines []Engine, unusable []fleet.EngineReport) {
+	for _, p := range programs {
+		e, err := find(ctx, p.Name, p.Path)
+		if err == nil {
+			engines = append(engines, e)
+			continue
+		}
+		_, version, _ := strings.Cut(filepath.Base(filepath.Dir(filepath.Dir(p.Path))), "-")
+		unusable = append(unusable, fleet.EngineReport{Name: p.Name, Version: version, Problem: err.Error()})
+	}
+	slices.SortStableFunc(engines, func(a, b Engine) int { return b.Version.Compare(a.Version) })
+	return engines, unusable
+}
+
+// Choose is the first of some engines that is what a spec asks for.
+func Choose(want fleet.EngineSpec, among []Engine) (Engine, bool) {
+	for _, e := range among {
+		if e.Version != nil && want.Takes(e.Name, e.Version.String()) {
+			return e, true
+		}
+	}
+	return Engine{}, false
+}
+
+// FindVersion is Find for what a spec asks for: in the folder, and else at path, as fleet.Report.Engine has it.
+func FindVersion(ctx context.Context, find Finder, want fleet.EngineSpec, folder, path string) (Engine, error) {
+	if want.Version == "" {
+		return find(ctx, want.Name, path)
+	}
+	beside, _ := Beside(ctx, find, slices.DeleteFunc(Programs(folder), func(p Program) bool { return p.Name != want.Name }))
+	if e, found := Choose(want, beside); found {
+		return e, nil
+	}
+	own, err := find(ctx, want.Name, path)
+	if e, found := Choose(want, []Engine{own}); found && err == nil {
+		return e, nil
+	}
+	return Engine{}, fmt.Errorf("%w: there is no %s; put it at %s", ErrMissing, want, Place(folder, want))
+}
+
+// Place is where an engine's program belongs in a folder.
+func Place(folder string, e fleet.EngineSpec) string {
+	return filepath.Join(cmp.Or(folder, UsualFolder), e.Name+"-"+e.Version, "bin", programOf(e.Name))
+}

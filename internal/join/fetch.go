@@ -1,0 +1,74 @@
+package join
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/engine"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/systemd"
+)
+
+// fetchScript gets an engine's name, a version and a folder. It unpacks the packages and does not install them: so no unit
+// of the distribution comes with them, and the machine's own program, which other groups run, stays as it is. Only the
+// libraries that they need are installed. The engine's folder appears whole or not at all.
+const fetchScript = `set -eu
+export LC_ALL=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
+name=$1 want=$2 folder=$3
+umask 022
+apt-get -q update || echo "redfleet: the package lists could not be renewed; going on with those that are there" >&2
+version=
+for v in $(apt-cache madison "$name-server" | awk -F '|' '$3 ~ /Packages/ { print $2 }'); do
+	case ${v#*:} in "$want" | "$want"[.+~-]*) version=$v && break ;; esac
+done
+[ -n "$version" ] || exit 63
+work=$folder/.$name-$want
+rm -rf "$work"
+mkdir -p "$work/engine/bin"
+trap 'rm -rf "$work"' EXIT
+cd "$work"
+apt-get -q -o APT::Sandbox::User=root download "$name-server=$version" "$name-tools=$version"
+needs=$(for deb in *.deb; do dpkg-deb --field "$deb" Depends; done | tr , '\n' | grep -v -e "^ *$name-" -e '^ *$' | paste -sd ,)
+if apt-get -s --no-install-recommends satisfy "$needs" | grep -E '^(Inst|Remv) (redis|valkey)'; then exit 64; fi
+apt-get -q -y -o DPkg::Lock::Timeout=300 --no-install-recommends --no-remove satisfy "$needs"
+for deb in *.deb; do dpkg-deb --extract "$deb" root; done
+cp -L "root/usr/bin/$name-server" "root/usr/bin/$name-cli" engine/bin
+"engine/bin/$name-server" --version
+sync -f engine
+version=${version#*:}
+mv -T engine "$folder/$name-${version%%[+~-]*}"`
+
+// The script's own exit statuses.
+const (
+	noSuchVersion = 63
+	touchesOwn    = 64
+)
+
+// FetchUnit is the transient unit in which apt fetches an engine.
+func FetchUnit(e fleet.EngineSpec) string {
+	return "redfleet-engine-" + e.Name + "-" + e.Version + ".service"
+}
+
+// FetchEngine puts an engine from the sources of apt beside the machine's own, in a unit of its own (hazard M5). It waits
+// until ctx ends at most; the unit then goes on, and the next call waits for it.
+func FetchEngine(ctx context.Context, j Jobs, e fleet.EngineSpec, folder string) error {
+	argv := []string{"/bin/sh", "-c", fetchScript, "redfleet-engine-fetch", e.Name, e.Version, cmp.Or(folder, engine.UsualFolder)}
+	for i := range argv {
+		argv[i] = strings.ReplaceAll(argv[i], "$", "$$") // systemd puts variables in here
+	}
+	err := j.RunJob(ctx, systemd.Job{Unit: FetchUnit(e), Description: "apt fetches " + e.String() + " for redfleet", Argv: argv}, func(time.Duration) {})
+	var failed *systemd.JobError
+	switch {
+	case !errors.As(err, &failed):
+		return err
+	case failed.Status == noSuchVersion:
+		return fmt.Errorf("apt knows no %s %s; give it a source that has one (apt-cache madison %[1]s lists what it knows)", engine.Package(e.Name), e.Version)
+	case failed.Status == touchesOwn:
+		return fmt.Errorf("the libraries of %s cannot be installed without a change of the machine's own engine; journalctl -u %s names the packages", e, failed.Unit)
+	}
+	return err
+}

@@ -1,0 +1,21 @@
+package rdb
+
+import (
+	"os"
+	"path/filepath"
+)
+
+// Format is the newest version of the RDB format among a folder's data files; 0 where none tells.
+func Format(dir string, names Names) (newest int) {
+	paths := []string{filepath.Join(dir, names.RDB), filepath.Join(dir, names.AOF)}
+	parts, _ := os.ReadDir(filepath.Join(dir, names.AOFDir)) // there may be none
+	for _, part := range parts {
+		paths = append(paths, filepath.Join(dir, names.AOFDir, part.Name()))
+	}
+	for _, path := range paths {
+		if aux, err := ReadAux(path); err == nil {
+			newest = max(newest, aux.Version)
+		}
+	}
+	return newest
+}

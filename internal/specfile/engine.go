@@ -1,0 +1,56 @@
+package specfile
+
+import (
+	"fmt"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// engine takes a group's engine where it is a table, and tells whether it was one. The records have its three values
+// side by side, since the first release reads the name as a string.
+func (d *decoder) engine(path string, v reflect.Value, key string, raw any) bool {
+	g, isGroup := v.Addr().Interface().(*fleet.GroupSpec)
+	table, isTable := raw.(map[string]any)
+	if !isGroup || !isTable || key != "engine" {
+		return false
+	}
+	var e fleet.EngineSpec
+	switch table["version"].(type) {
+	case float64, int64:
+		d.problemf(child(path, "version"), `a number cannot tell 8.1 from 8.10; write it in quotes, as in version = "8.0"`)
+		d.spoiled = append(d.spoiled, child(path, "install"))
+		delete(table, "version")
+	}
+	d.table(path, reflect.ValueOf(&e).Elem(), table)
+	*g = g.WithEngine(e)
+	return true
+}
+
+// engineLine is the line of an engine whose values withEngineInName has put into its name.
+var engineLine = regexp.MustCompile(`(?m)^engine = "([a-z]+) ([0-9.]+) ([a-z]*)"$`)
+
+// withEngineInName and engineTables have the library write a table where a field is a string.
+func withEngineInName(s fleet.Spec) fleet.Spec {
+	s.Groups = slices.Clone(s.Groups)
+	for i, g := range s.Groups {
+		if g.EngineVersion != "" {
+			s.Groups[i].Engine = strings.Join([]string{g.Engine, g.EngineVersion, g.EngineInstall}, " ")
+		}
+	}
+	return s
+}
+
+func engineTables(text []byte) []byte {
+	return engineLine.ReplaceAllFunc(text, func(line []byte) []byte {
+		values := engineLine.FindSubmatch(line)
+		table := fmt.Appendf(nil, "engine = { name = %q, version = %q", values[1], values[2])
+		if len(values[3]) > 0 {
+			table = fmt.Appendf(table, ", install = %q", values[3])
+		}
+		return append(table, " }"...)
+	})
+}
