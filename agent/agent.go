@@ -59,6 +59,8 @@ type agent struct {
 	// expected is what each server's CONFIG GET should answer under this goal.
 	expected   map[fleet.InstanceID]expectation
 	expectedAt time.Time
+	// meters are of the servers that a rollout has measured.
+	meters map[fleet.InstanceID]meter
 	// missedAt is when engines were last looked for that were missing, and otherAt when all were,
 	// since a server ran with another.
 	missedAt, otherAt time.Time

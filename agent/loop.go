@@ -176,6 +176,7 @@ func (a *agent) look(ctx context.Context) (map[fleet.InstanceID]observe.Seen, co
 		s := a.observer.Look(ctx, g, password)
 		a.remember(ctx, g, &s)
 		s.Drift = a.drift(ctx, g, s, password)
+		s.Vitals = a.measure(ctx, g, s)
 		seen[g.ID], facts.Instances[g.ID] = s, s.Facts
 	}
 	return seen, facts

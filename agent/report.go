@@ -120,6 +120,7 @@ func redisReport(s observe.Seen) *fleet.RedisReport {
 	r.Settings, r.SettingsError = s.Facts.Memory.Settings, s.Facts.Memory.SettingsError
 	r.AOFError, r.SaveError = i.AOF && !i.AOFOK, !i.SaveOK
 	r.SaveStops, r.Full = r.SaveError && i.SaveStops, s.Full
+	r.Vitals = s.Vitals
 	if i.Role == fleet.RoleMaster {
 		r.MinReplicas, r.GoodReplicas = i.MinReplicas, i.GoodReplicas
 		r.NoClients = i.Refuses

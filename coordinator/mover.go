@@ -22,8 +22,8 @@ import (
 // otherwise.
 const wholeIn = 2 * time.Minute
 
-// mover moves masters for operations, beside the loop, and one at a time. It is one term's: the
-// next leader begins anew, from what it sees.
+// mover moves masters for operations, beside the loop, and those of different groups side by side.
+// It is one term's: the next leader begins anew, from what it sees.
 type mover struct {
 	running sync.WaitGroup
 	// ended wakes the loop when a master has moved, and when its group is whole.
@@ -31,8 +31,9 @@ type mover struct {
 	mu    sync.Mutex
 	// moves are by their operations; each stays until the record tells its end.
 	moves map[string]operation.Moved
-	// at is the operation whose master is being moved; empty for none.
-	at string
+	// at are the operations whose masters are being moved, operation.AtOnce at most.
+	at   []string
+	lock *drill.Shared
 }
 
 // moved is operation.Options.Moved.
@@ -42,7 +43,7 @@ func (m *mover) moved(id string) (_ *operation.Moved, busy bool) {
 	if now, mine := m.moves[id]; mine {
 		return &now, false
 	}
-	return nil, m.at != ""
+	return nil, len(m.at) >= operation.AtOnce
 }
 
 // say notes how far a move is.
@@ -52,19 +53,17 @@ func (m *mover) say(id string, now operation.Moved) {
 	m.moves[id] = now
 }
 
-// take has the others wait, and free has them go on.
+// take counts a move among those under way, and free no longer.
 func (m *mover) take(id string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.at = id
+	m.at = append(m.at, id)
 }
 
 func (m *mover) free(id string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.at == id {
-		m.at = ""
-	}
+	m.at = slices.DeleteFunc(m.at, func(at string) bool { return at == id })
 	m.wake()
 }
 
@@ -97,15 +96,16 @@ func (t *term) move(ctx context.Context, m operation.Move) {
 	log := t.log.WithField("group", m.Group)
 	t.mover.running.Go(func() {
 		defer t.mover.free(m.For.ID)
+		var at time.Time
 		d, err := drill.Failover(ctx, drill.Options{Client: t.client, Fleet: t.fleet, Group: m.Group, From: m.From, Key: t.key, Timeout: within,
 			Network: t.network, Random: t.random, Force: m.For.Force, Who: m.For.By, Drill: m.For.Drill, Lease: t.held.Session(), Effects: t.effects,
-			Moved: func() { t.mover.free(m.For.ID) },
+			Shared: t.mover.lock, Moved: func() { at = t.now(); t.mover.free(m.For.ID) },
 			Tell: func(format string, args ...any) {
 				said := fmt.Sprintf(format, args...)
 				log.Info(said)
 				say(operation.Moved{Says: said})
 			}})
-		r := failover.Result{Switched: d, Unchanged: errors.Is(err, switchover.ErrUnchanged),
+		r := failover.Result{Switched: d, At: at, Unchanged: errors.Is(err, switchover.ErrUnchanged),
 			Lossy: errors.Is(err, switchover.ErrLeft) || errors.Is(err, switchover.ErrLapsed)}
 		now := operation.Moved{Over: true, Failed: err != nil, Says: strings.Join(d.Summary(), "; ")}
 		if m.For.Drill != "" { // which tells the rest

@@ -124,7 +124,7 @@ func (t *term) known(token string) time.Duration {
 func (t *term) pruneRequests(ctx context.Context, w fleet.World) error {
 	var ops []consul.Op
 	for _, id := range slices.Sorted(maps.Keys(w.Requests)) {
-		if w.Requests[id].Phase == fleet.RequestDone && len(w.Requests)-len(ops) > keepRequests && len(ops) < opsPerTxn {
+		if r := w.Requests[id]; r.Phase == fleet.RequestDone && !w.Awaited(r) && len(w.Requests)-len(ops) > keepRequests && len(ops) < opsPerTxn {
 			ops = append(ops, consul.Delete(t.keys.Request(id)))
 		}
 	}

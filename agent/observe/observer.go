@@ -94,6 +94,8 @@ type Seen struct {
 	LacksKeys bool
 	// Full is there while a master has no memory for a write.
 	Full *fleet.FullMemory
+	// Vitals are there while the goal asks for them.
+	Vitals *fleet.Vitals
 	// Drift are directives whose live value is not the rendered one.
 	Drift []string
 	// Lingers: its process was told to end some seconds ago and is there.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/coordinator/operation/rollout"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
@@ -99,11 +100,15 @@ stays. Other operations that touch the same groups wait behind it, but for those
 }
 
 func newResume() *cobra.Command {
-	return newHold("resume", "goes on", "Have an operation go on that was paused, or has halted", `It goes on where it was, from what the coordinator sees then.`,
+	var skip []fleet.Gate
+	cmd := newHold("resume", "goes on", "Have an operation go on that was paused, or has halted", `It goes on where it was, from what the coordinator sees then. With --skip-gate a rollout passes over that gate from
+now on, also one that only waits for it.`,
 		func(_ fleet.World, r fleet.Request) (fleet.Request, *fleet.SpecRecord, error) {
-			r, err := operation.Resume(r)
+			r, err := rollout.Resume(r, skip)
 			return r, nil, err
 		})
+	skipGateFlag(cmd, &skip)
+	return cmd
 }
 
 func newAbort() *cobra.Command {

@@ -25,13 +25,15 @@ func newRestart() *cobra.Command {
 		Long: `Has the coordinator carry out a rollout that changes no setting: one replica first, which has to stay well for
 --soak, then the others. A master comes last, after a planned failover. Sentinels are not restarted.
 
-Before each server every check of its group has to hold, but for drift. Where a server does not come back the rollout
-halts; redfleet operations says why, and resumes it.
+Before each server every check of its group has to hold, but for drift; no save may run, and disk and memory must have
+room. Afterwards errors, latency and the disk's speed have to be as before. Where a server does not come back so, the
+rollout halts; redfleet operations says why, and resumes it.
 
 Exit codes: 0 asked for, with --wait done · 1 refused, or halted · 2 shown, and not agreed to · 5 somebody applied a
 spec just now · 6 not done within --timeout, or Consul cannot be reached.`,
 		Example: `  redfleet restart sessions --wait
-  redfleet restart --all --soak 10m --max-unavailable 2 --yes`,
+  redfleet restart --all --soak 10m --max-unavailable 2 --yes
+  redfleet restart --all --masters-together 30s --notice 10m`,
 		ValidArgsFunction: completeGroups(a.conn),
 		RunE: func(cmd *cobra.Command, groups []string) error {
 			if all == (len(groups) > 0) {
@@ -111,7 +113,7 @@ func newRollout(groups []string, how fleet.Rollout) fleet.Request {
 }
 
 func rolloutFlagNames() []string {
-	return []string{"soak", "deadline", "max-unavailable", "max-failures"}
+	return []string{"soak", "deadline", "max-unavailable", "max-failures", "skip-gate", "masters-together", "notice"}
 }
 
 func rolloutFlags(cmd *cobra.Command, r *fleet.Rollout) {
@@ -120,7 +122,13 @@ func rolloutFlags(cmd *cobra.Command, r *fleet.Rollout) {
 	f.DurationVar((*time.Duration)(&r.Deadline), "deadline", 10*time.Minute, "how long a rollout waits for one server, check or failover before its group has failed")
 	f.IntVar(&r.MaxUnavailable, "max-unavailable", 5, "in how many groups at once a rollout has a server down")
 	f.IntVar(&r.MaxFailures, "max-failures", 0, "how many groups may fail before a rollout halts; the first server never may")
+	skipGateFlag(cmd, &r.SkipGates)
+	f.DurationVar((*time.Duration)(&r.MastersTogether), "masters-together", 0, "restart the replicas of all groups first, then switch all masters within one announced `WINDOW`, as 30s")
+	f.DurationVar((*time.Duration)(&r.Notice), "notice", time.Minute, "how long before it opens the window of --masters-together is announced")
 }
+
+// shortestWindow has room for a few looks of the coordinator, and for a second try.
+const shortestWindow = 5 * time.Second
 
 func checkRollout(r fleet.Rollout) error {
 	switch {
@@ -132,6 +140,10 @@ func checkRollout(r fleet.Rollout) error {
 		return usagef("--max-unavailable is %d; give it 1 to %d", r.MaxUnavailable, fleet.MostUnavailable)
 	case r.MaxFailures < 0:
 		return usagef("--max-failures is %d; give it 0 or more", r.MaxFailures)
+	case r.MastersTogether != 0 && r.MastersTogether.Std() < shortestWindow:
+		return usagef("--masters-together is %s; give it how long the masters may take to switch, %s or more, as in 30s", r.MastersTogether, shortestWindow)
+	case r.Notice < 0:
+		return usagef("--notice is %s; give it 0 or more, as in 5m", r.Notice)
 	}
 	return nil
 }

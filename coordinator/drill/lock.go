@@ -85,7 +85,7 @@ func (o Options) locked(ctx context.Context, f func(ctx context.Context, session
 			return f(ctx, o.Drill)
 		}
 	}
-	return Locked(ctx, o.Client, o.Effects, o.Fleet, o.Who, o.Lease, o.limit(), f)
+	return Locked(ctx, o.Shared.of(o.Client, o.Group), o.Effects, o.Fleet, o.Who, o.Lease, o.limit(), f)
 }
 
 // unlock gives the lock up, also where Consul has no leader in that moment: it may lose one with

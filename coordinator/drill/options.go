@@ -72,6 +72,8 @@ type Options struct {
 	Who string
 	// Lease is the session of the coordinator that does it; empty for a command.
 	Lease string
+	// Shared is how that coordinator's failovers hold the lock side by side.
+	Shared *Shared
 	// Drill is the session with which the drill that a failover is part of holds the lock.
 	Drill string
 	// Move is Failover, or has a coordinator call that: a drill's way to move the master.

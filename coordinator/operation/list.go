@@ -36,6 +36,8 @@ type Entry struct {
 	Waits  string `json:"waits"`
 	// Halted: it met a failure, which Waits names, and stands still until it is resumed.
 	Halted bool `json:"halted"`
+	// Windows are those in which a rollout switches its masters together, from their announcement on.
+	Windows []fleet.Window `json:"windows,omitempty"`
 	// Outcome says, at the end, what was done, or why nothing was, which is Refused.
 	Outcome string `json:"outcome"`
 	Refused bool   `json:"refused"`
@@ -56,7 +58,7 @@ func (k Kinds) List(name string, w fleet.World, done bool) List {
 func (k Kinds) Entry(r fleet.Request) Entry {
 	kind, _ := k.Of(r.Kind)
 	e := Entry{ID: r.ID, Kind: r.Kind, What: k.Words(r), Groups: append([]string{}, r.Groups...), By: r.By, At: r.At,
-		Phase: r.Phase, Phases: append([]fleet.RequestPhase{}, kind.Phases...), Since: r.Since, Paused: r.Paused, Waits: r.Waits, Halted: r.Halted,
+		Phase: r.Phase, Phases: append([]fleet.RequestPhase{}, kind.Phases...), Since: r.Since, Paused: r.Paused, Waits: r.Waits, Halted: r.Halted, Windows: r.Windows,
 		Outcome: r.Outcome, Refused: r.Refused}
 	if e.Since.IsZero() {
 		e.Since = r.At

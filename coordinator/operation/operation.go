@@ -72,7 +72,7 @@ type Step struct {
 }
 
 // Move has the master of a group moved away from a node. It is the one thing that operations do
-// on live servers: the coordinator does it beside its loop, one at a time, and Options.Moved tells
+// on live servers: the coordinator does it beside its loop, several groups at a time, and Options.Moved tells
 // how far it is.
 type Move struct {
 	For         fleet.Request
@@ -97,7 +97,7 @@ type Options struct {
 	// its monotonic clock: a new one counts anew, and so waits rather longer (hazard M6).
 	Known func(token string) time.Duration
 	// Moved tells how far the move is that this coordinator began for an operation, nil for none,
-	// and whether it is busy with that of another one.
+	// and whether it is too busy with those of others to begin one.
 	Moved func(id string) (m *Moved, busy bool)
 	// Late is set by the engine: the phase has taken as long as Kind.Limit allows.
 	Late bool

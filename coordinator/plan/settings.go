@@ -26,6 +26,7 @@ func Server(w fleet.World, rec fleet.Group, node string) *fleet.InstanceGoal {
 // says.
 func withSettings(inst *fleet.InstanceGoal, w fleet.World, g fleet.GroupSpec, rec fleet.Group, node string) {
 	s, stands := rec.Settings, Server(w, rec, node)
+	inst.Measure = w.Measures(rec)
 	if stands != nil {
 		inst.Config, inst.Settings, inst.Restart, inst.Unset = stands.Config, stands.Settings, stands.Restart, stands.Unset
 	}

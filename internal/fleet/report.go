@@ -157,6 +157,8 @@ type RedisReport struct {
 	// that a write to this replica was refused. Only while forming.
 	ProbeSeen    string `json:"probe_seen,omitempty"`
 	WriteRefused bool   `json:"write_refused,omitempty"`
+	// Vitals are there while the goal says Measure, from a few seconds after the server answers.
+	Vitals *Vitals `json:"vitals,omitempty"`
 	// Drift are owned directives whose live value is not the rendered one.
 	Drift []string `json:"drift,omitempty"`
 	// Settings is the last change of the group's directives that this server took, or

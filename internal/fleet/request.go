@@ -91,6 +91,10 @@ type Request struct {
 	// Rollout is how a rollout was asked for, Canary its first server while that soaks.
 	Rollout Rollout `json:"rollout,omitzero"`
 	Canary  Canary  `json:"canary,omitzero"`
+	// Windows are those in which a rollout switches its masters together. Part names the rollout in
+	// whose window a failover is to be.
+	Windows []Window `json:"windows,omitempty"`
+	Part    string   `json:"part,omitempty"`
 	// Groups are the groups that it touches.
 	Groups []string     `json:"groups,omitempty"`
 	Phase  RequestPhase `json:"phase"`

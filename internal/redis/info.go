@@ -53,6 +53,11 @@ type Info struct {
 	AOFOK  bool
 	// AOFRewrite: the append-only file is being written anew, or is to be.
 	AOFRewrite bool
+	// Snapshot: a child writes one, to a file or to a replica.
+	Snapshot bool
+	// Commands counts those that were carried out, Errors the replies that were one, since the start
+	// or since CONFIG RESETSTAT.
+	Commands, Errors int64
 	// MinReplicas is how many replicas must have answered within
 	// min-replicas-max-lag for a master to take writes, 0 where it takes them
 	// alone; GoodReplicas how many have.
@@ -220,6 +225,12 @@ func (in *Info) take(key, value string) {
 		in.AOF = value == "1"
 	case "aof_rewrite_in_progress", "aof_rewrite_scheduled":
 		in.AOFRewrite = in.AOFRewrite || value == "1"
+	case "rdb_bgsave_in_progress":
+		in.Snapshot = value == "1"
+	case "total_commands_processed":
+		in.Commands = number(value)
+	case "total_error_replies":
+		in.Errors = number(value)
 	case "rdb_last_bgsave_status":
 		in.SaveOK = value == "ok"
 	case "aof_last_write_status":

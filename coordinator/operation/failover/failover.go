@@ -34,6 +34,8 @@ func group(r fleet.Request) string {
 // Result is what the verb that asked has to know.
 type Result struct {
 	Switched drill.Switched `json:"switched"`
+	// At is when the switch had ended, by the coordinator's clock.
+	At time.Time `json:"at,omitzero"`
 	// Error says what went wrong; Lossy that writes may have been lost, or that Sentinel decides.
 	Error string `json:"error,omitempty"`
 	Lossy bool   `json:"lossy,omitempty"`
@@ -53,6 +55,8 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 	case moved != nil:
 		r.Result = moved.Result
 		return operation.Finish(w, r, moved.Failed, moved.Says)
+	case r.Phase == fleet.RequestMade && w.Missed(r):
+		return operation.Finish(w, r, true, "the window closed before its turn; nothing was changed")
 	case busy:
 		return operation.Wait(r, "waits until the master of another group has moved")
 	case r.Phase == fleet.RequestMade:
@@ -60,7 +64,7 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 		s.Move = &operation.Move{For: r, Group: group(r), From: r.Node}
 		return s, due
 	}
-	return takenOver(w, r, o.Late)
+	return takenOver(w, r, o.Late || w.Missed(r))
 }
 
 // takenOver goes on with one that a coordinator had begun which is gone. Where the master is

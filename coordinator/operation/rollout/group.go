@@ -26,6 +26,8 @@ const (
 	movedWithin = 3 * time.Second
 )
 
+const noMaster = "no server is known to be the master"
+
 // group is one in which a rollout is at work.
 type group struct {
 	w   fleet.World
@@ -50,6 +52,9 @@ func takeUp(w fleet.World, r fleet.Request, name string) fleet.Group {
 	rec.Settings = &fleet.Settings{Change: plan.NextSettings(w, rec), Request: r.ID, Config: spec.WithDurability(), Rolling: rolling}
 	rec.Settings.Upgrade = was.upgradeTo(spec.EngineSpec())
 	for _, node := range was.servers() {
+		if was.tried(node) {
+			rolling.Tried = append(rolling.Tried, node)
+		}
 		if !plan.Restarts(*rec.Settings, *plan.Server(w, rec, node)) || was.leftIll(node) {
 			rolling.Given = append(rolling.Given, node)
 		}
@@ -58,16 +63,21 @@ func takeUp(w fleet.World, r fleet.Request, name string) fleet.Group {
 	return rec
 }
 
-// leftIll: the server has the directives of a rollout that did not end, and either has its turn still or is known
-// to be of no use. One that is only not heard of may be all that the group has.
-func (g group) leftIll(node string) bool {
+// tried: the server has the directives of a rollout that did not end.
+func (g group) tried(node string) bool {
 	s := g.rec.Settings
-	if s == nil || s.Rolling == nil || plan.Server(g.w, g.rec, node).Settings < s.Change {
+	return s != nil && s.Rolling != nil && plan.Server(g.w, g.rec, node).Settings >= s.Change
+}
+
+// leftIll: the server was tried, and either has its turn still or is known to be of no use. One that is only not
+// heard of may be all that the group has.
+func (g group) leftIll(node string) bool {
+	if !g.tried(node) {
 		return false
 	}
 	ill, _ := g.ill(node)
 	rep := g.report(node)
-	return ill != "" && g.restarts() && s.Rolling.Awaited[0] == node || rep != nil && (rep.Redis == nil || rep.Redis.Link == "down")
+	return ill != "" && g.restarts() && g.rec.Settings.Rolling.Awaited[0] == node || rep != nil && (rep.Redis == nil || rep.Redis.Link == "down")
 }
 
 // servers are the nodes that are to run one.
@@ -129,11 +139,33 @@ func (g group) next(o operation.Options, mayEnd bool) verdict {
 	if v, closed := g.gate(a); closed {
 		return v
 	}
-	i := slices.IndexFunc(left, func(node string) bool { return node != a.Master.Node })
-	if i < 0 {
-		return g.move(o, left[0])
+	master := a.Master.Node
+	node := left[max(0, slices.IndexFunc(left, func(node string) bool { return node != master }))]
+	switch closed := g.before(node, master); {
+	case closed != "":
+		return g.wait(closed, "")
+	case node != master:
+		return verdict{step: g.turn(node, master)}
+	case g.r.Rollout.MastersTogether > 0:
+		return verdict{step: g.park(true)}
 	}
-	return verdict{step: g.write(&fleet.Rolling{Again: rolling.Again, Given: append(slices.Clone(rolling.Given), left[i]), Awaited: left[i : i+1], Since: g.w.Now})}
+	return g.move(o, node)
+}
+
+// turn has a server started anew, and notes what it is held to afterwards.
+func (g group) turn(node, master string) operation.Step {
+	rolling := g.onward()
+	rolling.Given, rolling.Awaited = append(slices.Clone(rolling.Given), node), []string{node}
+	pace := g.pace(master)
+	rolling.Before, rolling.Master = g.pace(node), cmp.Or(rolling.Master, &pace)
+	return g.write(rolling)
+}
+
+// onward is how far the group has come, with nothing that it waits for yet.
+func (g group) onward() *fleet.Rolling {
+	rolling := *g.rec.Settings.Rolling
+	rolling.Awaited, rolling.AtOnce, rolling.Move, rolling.Since = nil, false, "", g.w.Now
+	return &rolling
 }
 
 // await goes on when the servers that got the settings are well with them. One that has left the group since
@@ -156,8 +188,14 @@ func (g group) await(o operation.Options, servers []string) verdict {
 			return g.wait(ill, "")
 		}
 	}
-	s := g.write(&fleet.Rolling{Again: rolling.Again, Given: rolling.Given, Since: g.w.Now})
-	if r := &s.Requests[0]; r.Phase == fleet.RequestCanary && !rolling.AtOnce && len(awaited) > 0 {
+	s := g.write(g.onward())
+	if rolling.AtOnce || len(awaited) == 0 {
+		return verdict{step: s}
+	}
+	if _, closed := g.after(awaited[0]); closed != "" {
+		return g.wait(closed, "")
+	}
+	if r := &s.Requests[0]; r.Phase == fleet.RequestCanary {
 		r.Phase, r.Since, r.Waits = fleet.RequestSoak, g.w.Now, ""
 		r.Canary = fleet.Canary{Group: g.rec.Name, Node: awaited[0], Invocation: g.report(awaited[0]).Unit.Invocation}
 	}
@@ -172,35 +210,54 @@ func (g group) promoted(node string) bool {
 
 // gate is closed until the group can lose a server: each check holds but drift, which the rollout is to mend.
 func (g group) gate(a fleet.Assessment) (_ verdict, closed bool) {
+	if why, detail := unfit(a); why != "" {
+		return g.wait(why, detail), true
+	}
+	return verdict{waits: "rests between two servers"}, g.w.Now.Sub(g.rec.Settings.Rolling.Since) < rest
+}
+
+func unfit(a fleet.Assessment) (why, detail string) {
 	for _, c := range a.Checks {
 		if !c.OK && c.Name != assess.CheckDrift {
-			return g.wait("the check "+c.Name+" fails", c.Seen), true
+			return "the check " + c.Name + " fails", c.Seen
 		}
 	}
 	if a.Master == nil {
-		return g.wait("no server is known to be the master", a.Reason), true
+		return noMaster, a.Reason
 	}
-	return verdict{waits: "rests between two servers"}, g.w.Now.Sub(g.rec.Settings.Rolling.Since) < rest
+	return "", ""
 }
 
 // move asks for a planned failover, as an operation of its own.
 func (g group) move(o operation.Options, from string) verdict {
 	rolling := *g.rec.Settings.Rolling
 	last, asked := g.w.Requests[rolling.Move]
-	var result failover.Result
-	_ = json.Unmarshal(last.Result, &result) // there is none where nobody had begun
-	if result.Lossy && last.Since.After(g.r.Since) {
-		return verdict{failed: "a failover may have lost writes (" + last.Outcome + ")"}
+	if resultOf(last).Lossy && last.Since.After(g.r.Since) {
+		return verdict{failed: lossy(last)}
 	}
 	if v := g.wait("the master has not moved away from "+from, last.Outcome); v.failed != "" || asked && g.w.Now.Sub(last.Since) < moveAgain {
 		return v
 	}
-	ask := operation.New(o.ID(), "operation "+g.r.ID, g.w.Now, fleet.RequestFailover, []string{g.rec.Name})
-	ask.Node, ask.Within, ask.Force = from, fleet.Duration(movedWithin), []string{assess.CheckDrift}
+	ask := g.failover(o, from)
 	rolling.Move = ask.ID
 	s := g.write(&rolling)
 	s.Requests = append(s.Requests, ask)
 	return verdict{step: s}
+}
+
+func (g group) failover(o operation.Options, from string) fleet.Request {
+	ask := operation.New(o.ID(), "operation "+g.r.ID, g.w.Now, fleet.RequestFailover, []string{g.rec.Name})
+	ask.Node, ask.Within, ask.Force = from, fleet.Duration(movedWithin), []string{assess.CheckDrift}
+	return ask
+}
+
+func resultOf(move fleet.Request) (result failover.Result) {
+	_ = json.Unmarshal(move.Result, &result) // there is none where nobody had begun
+	return result
+}
+
+func lossy(move fleet.Request) string {
+	return "a failover may have lost writes (" + move.Outcome + ")"
 }
 
 // wait fails after the deadline, which counts anew when the rollout is resumed. Only then the detail is told: it

@@ -22,7 +22,8 @@ const (
 	fatal = "fatal"
 )
 
-// town has agents that restart servers as their goals say. All its groups have their masters on one node.
+// town has agents that restart servers as their goals say. All its groups have their masters on one node,
+// but for those that are stuck.
 type town struct {
 	*operationtest.Town
 	t       *testing.T
@@ -37,6 +38,8 @@ type town struct {
 	refuse operation.Moved
 	moved  map[string]*operation.Moved
 	ids    int
+	// stuck are the groups whose master is on n1, and whose failovers are refused.
+	stuck []string
 }
 
 type server struct {
@@ -86,7 +89,7 @@ func (to *town) ask(config fleet.Directives, edit func(*fleet.Rollout), groups .
 func (to *town) pass() {
 	to.Now = to.Now.Add(time.Second)
 	to.W.Now = to.Now
-	for range 20 {
+	for range 400 {
 		if to.Plan() {
 			continue
 		}
@@ -103,13 +106,33 @@ func (to *town) pass() {
 	}
 	active := 0
 	for _, g := range to.W.Groups {
-		if g.Settings != nil && g.Settings.Rolling != nil {
+		if g.Settings != nil && g.Settings.Rolling != nil && !g.Settings.Rolling.Parked {
 			active++
 		}
 	}
 	to.mostActive = max(to.mostActive, active)
-	to.Report()
+	to.report()
 	to.agents()
+}
+
+func (to *town) report() {
+	master, onFirst := to.Master, map[string][]fleet.InstanceReport{}
+	if len(to.stuck) > 0 {
+		to.Master = "n1"
+		to.Report()
+		for node, r := range to.W.Reports {
+			onFirst[node] = r.Report.Instances
+		}
+	}
+	to.Master = master
+	to.Report()
+	for node, instances := range onFirst {
+		for i, r := range instances {
+			if slices.Contains(to.stuck, r.Group) {
+				to.W.Reports[node].Report.Instances[i] = r
+			}
+		}
+	}
 }
 
 func (to *town) move(m operation.Move) {
@@ -117,7 +140,9 @@ func (to *town) move(m operation.Move) {
 		to.t.Errorf("a failover passes over %q", m.For.Force)
 	}
 	to.moves, to.movedAt = append(to.moves, m.From), append(to.movedAt, to.Now)
-	if to.moved[m.For.ID] = &to.refuse; !to.refuse.Over {
+	if slices.Contains(to.stuck, m.Group) {
+		to.moved[m.For.ID] = &operation.Moved{Over: true, Failed: true, Says: "stuck"}
+	} else if to.moved[m.For.ID] = &to.refuse; !to.refuse.Over {
 		to.moved[m.For.ID] = &operation.Moved{Over: true}
 		if m.From == to.Master {
 			to.Master = map[string]string{"n1": "n2", "n2": "n1", "n3": "n1"}[m.From]
@@ -148,7 +173,7 @@ func (to *town) serves(node string, g fleet.InstanceGoal, r *fleet.InstanceRepor
 		to.servers[at] = &server{}
 	}
 	s := to.servers[at]
-	if g.Restart > s.restarted && node != to.Master && !to.deaf(at) {
+	if g.Restart > s.restarted && r.Redis.Role != fleet.RoleMaster && !to.deaf(at) {
 		s.restarted, s.since, s.starts, to.starts = g.Restart, to.Now, s.starts+1, append(to.starts, at)
 	}
 	r.Unit.Invocation = fmt.Sprint(s.starts)
@@ -161,7 +186,9 @@ func (to *town) serves(node string, g fleet.InstanceGoal, r *fleet.InstanceRepor
 		if s.restarted == g.Restart {
 			s.settings = g.Settings
 		}
-		r.Redis.Settings = s.settings
+		if r.Redis.Settings = s.settings; g.Measure {
+			r.Redis.Vitals = &fleet.Vitals{Used: 400 << 20, FreeMemory: 100 << 20, FreeDisk: 400 << 20}
+		}
 	}
 	if to.edit != nil && r.Redis != nil {
 		to.edit(at, r)

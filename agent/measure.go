@@ -1,0 +1,36 @@
+package agent
+
+import (
+	"context"
+	"os"
+
+	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/agent/observe"
+	"github.com/redfleet/redfleet/agent/vitals"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// measure gives the vitals of a server whose goal asks for them. They are of one process, and of a time in
+// which it answered each look.
+func (a *agent) measure(ctx context.Context, g fleet.InstanceGoal, s observe.Seen) *fleet.Vitals {
+	if !g.Measure || s.Info == nil || s.Info.Loading {
+		delete(a.meters, g.ID)
+		return nil
+	}
+	if a.meters == nil {
+		a.meters = map[fleet.InstanceID]meter{}
+	}
+	if m, known := a.meters[g.ID]; !known || m.run != s.Info.RunID {
+		a.meters[g.ID] = meter{run: s.Info.RunID, Meter: &vitals.Meter{
+			Dir: apply.Dir(a.cfg.DataDir, g.ID), PID: s.Facts.Unit.PID, Root: os.DirFS("/"), Now: a.now, Effects: a.effects,
+		}}
+	}
+	server, _ := a.observer.Connections(g.ID)
+	return a.meters[g.ID].Look(ctx, s.Info, server.Ping)
+}
+
+// meter measures the server with that run id.
+type meter struct {
+	*vitals.Meter
+	run string
+}

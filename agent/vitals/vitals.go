@@ -1,0 +1,118 @@
+// Package vitals measures a server for the gates of a rollout: its errors and latency, and the room and
+// speed that its machine has for it. An agent does that only while a goal asks for it.
+package vitals
+
+import (
+	"context"
+	"io/fs"
+	"math/bits"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
+)
+
+const (
+	// span is how long is measured for one set of figures, and so how often a report can change for them.
+	span = 3 * time.Second
+	// gap lies between two samples, however often the agent looks; leastSamples make a median.
+	gap          = 200 * time.Millisecond
+	leastSamples = 3
+	// fewErrors in a span count as none: on an idle server one would be a large share.
+	fewErrors = 5
+	// mostWords is how much of an error a report has room for.
+	mostWords = 100
+)
+
+// Meter measures one process of a server. It is not safe for concurrent use.
+type Meter struct {
+	// Dir is the server's folder, PID its process, Root the machine's files from "/" on.
+	Dir     string
+	PID     int
+	Root    fs.FS
+	Now     func() time.Time
+	Effects effect.Runner
+
+	// What is gathered in the span under way.
+	began, sampled   time.Time
+	commands, errors int64
+	pings, fsyncs    []time.Duration
+
+	disk prober
+	last *fleet.Vitals
+}
+
+// Look takes a sample of a server that has just answered with info, and gives the figures of the last
+// whole span: nil until there is one.
+func (m *Meter) Look(ctx context.Context, info *redis.Info, ping func(context.Context) error) *fleet.Vitals {
+	now := m.Now()
+	if m.began.IsZero() || info.Commands < m.commands { // CONFIG RESETSTAT
+		m.begin(now, info)
+	}
+	if now.Sub(m.sampled) >= gap {
+		m.sampled = now
+		_ = ping(ctx) // one that is not answered has taken its timeout
+		m.pings = append(m.pings, m.Now().Sub(now))
+		if took, known := m.disk.sample(ctx, m); known {
+			m.fsyncs = append(m.fsyncs, took)
+		}
+	}
+	if now.Sub(m.began) >= span && len(m.fsyncs) >= leastSamples {
+		m.last = m.figures(info)
+		m.begin(now, info)
+	}
+	if m.last == nil {
+		return nil
+	}
+	v := *m.last
+	v.Saving = info.Snapshot || info.AOFRewrite
+	return &v
+}
+
+func (m *Meter) begin(now time.Time, info *redis.Info) {
+	m.began, m.commands, m.errors, m.pings, m.fsyncs = now, info.Commands, info.Errors, nil, nil
+}
+
+func (m *Meter) figures(info *redis.Info) *fleet.Vitals {
+	v := &fleet.Vitals{Used: coarse(info.UsedMemory), Unknown: map[fleet.Gate]string{}, Pace: fleet.Pace{
+		Errors:  percent(info.Errors-m.errors, info.Commands-m.commands),
+		Latency: median(m.pings, fleet.QuickAnswer), Fsync: median(m.fsyncs, fleet.QuickFsync),
+	}}
+	memory, memoryErr := freeMemory(m.Root, m.PID)
+	disk, diskErr := freeDisk(m.Dir)
+	v.FreeMemory, v.FreeDisk = coarse(memory), coarse(disk)
+	for gate, err := range map[fleet.Gate]error{fleet.GateMemory: memoryErr, fleet.GateDisk: diskErr, fleet.GateFsync: m.disk.failed} {
+		if err != nil {
+			words := []rune(err.Error())
+			v.Unknown[gate] = string(words[max(0, len(words)-mostWords):]) // the cause stands last
+		}
+	}
+	return v
+}
+
+// percent: a command that is refused is not counted among those that were carried out.
+func percent(errors, commands int64) int {
+	if errors < fewErrors {
+		return 0
+	}
+	return int(100 * errors / max(commands, errors))
+}
+
+// median is rounded up to quick times a power of two, and 0 up to quick itself.
+func median(samples []time.Duration, quick time.Duration) fleet.Duration {
+	m := slices.Sorted(slices.Values(samples))[(len(samples)-1)/2]
+	if m <= quick {
+		return 0
+	}
+	return fleet.Duration(quick << bits.Len64(uint64((m-1)/quick)))
+}
+
+// coarse rounds bytes down to whole MiB, and by less than an eighth.
+func coarse(bytes int64) int64 {
+	const kept, mib = 4, 20
+	bytes = max(0, bytes)
+	drop := max(mib, bits.Len64(uint64(bytes))-kept)
+	return bytes >> drop << drop
+}

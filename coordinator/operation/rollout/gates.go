@@ -1,0 +1,138 @@
+package rollout
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+const (
+	// forkShare: a fork is given room to copy one in so many of the server's pages.
+	forkShare = 4
+	// slowFsync is too slow for any server to be started on, whatever it was before.
+	slowFsync = 512 * time.Millisecond
+	// slowerBy is how many times as long as before still counts as before.
+	slowerBy = 4
+)
+
+// judge says why one gate is closed at a server with these vitals; empty where it is open.
+type judge func(fleet.Gate, fleet.Vitals) string
+
+// before says which gate keeps a server from its restart. That may end in a full sync, for which the master forks, and
+// which either may write to its disk.
+func (g group) before(node, master string) string {
+	for _, at := range []string{node, master} {
+		judge := room
+		if slices.Contains(g.rec.Settings.Rolling.Tried, at) { // else there would be no way back
+			judge = func(fleet.Gate, fleet.Vitals) string { return "" }
+		}
+		if _, closed := g.closed(at, judge, fleet.Gates()...); closed != "" {
+			return closed
+		}
+	}
+	return ""
+}
+
+func room(gate fleet.Gate, v fleet.Vitals) string {
+	switch {
+	case gate == fleet.GateSave && v.Saving:
+		return saves
+	case gate == fleet.GateDisk && v.FreeDisk < v.Used:
+		return fmt.Sprintf("has %s free on its disk, and needs %s for a copy of its data", mib(v.FreeDisk), mib(v.Used))
+	case gate == fleet.GateMemory && v.FreeMemory < v.Used/forkShare:
+		return fmt.Sprintf("has %s of memory left, and needs %s for a fork", mib(v.FreeMemory), mib(v.Used/forkShare))
+	case gate == fleet.GateFsync && v.Fsync.Std() > slowFsync:
+		return fmt.Sprintf("has a disk that takes up to %s for an fsync; %s is the most", v.Fsync, slowFsync)
+	}
+	return ""
+}
+
+const saves = "writes a snapshot, or its append-only file anew"
+
+func mib(bytes int64) string { return fmt.Sprintf("%d MiB", bytes>>20) }
+
+// after says at which gate a server that was started anew is not as before, or the master is not, whose clients it is
+// about. That may be on another machine by now, so its disk is not compared.
+func (g group) after(node string) (_ fleet.Gate, closed string) {
+	rolling := g.rec.Settings.Rolling
+	if gate, closed := g.closed(node, asBefore(rolling.Before), fleet.GateSave, fleet.GateFsync, fleet.GateErrors, fleet.GateLatency); closed != "" {
+		return gate, closed
+	}
+	servers := g.servers()
+	i := slices.IndexFunc(servers, func(node string) bool {
+		rep := g.report(node)
+		return rep != nil && rep.Redis != nil && rep.Redis.Role == fleet.RoleMaster
+	})
+	if i < 0 {
+		return "", noMaster
+	}
+	return g.closed(servers[i], asBefore(*cmp.Or(rolling.Master, &fleet.Pace{})), fleet.GateErrors, fleet.GateLatency)
+}
+
+func asBefore(was fleet.Pace) judge {
+	fsync, latency := max(was.Fsync.Std(), fleet.QuickFsync), max(was.Latency.Std(), fleet.QuickAnswer)
+	return func(gate fleet.Gate, v fleet.Vitals) string {
+		switch {
+		case gate == fleet.GateSave && v.Saving:
+			return saves
+		case gate == fleet.GateFsync && v.Fsync.Std() > slowerBy*fsync:
+			return fmt.Sprintf("has a disk that takes up to %s for an fsync, and took up to %s before", v.Fsync, fsync)
+		case gate == fleet.GateErrors && v.Errors > 2*was.Errors+1:
+			return fmt.Sprintf("answers %d%% of its commands with an error, and it was %d%% before", v.Errors, was.Errors)
+		case gate == fleet.GateLatency && v.Latency.Std() > slowerBy*latency:
+			return fmt.Sprintf("takes up to %s to answer, and it was up to %s before", v.Latency, latency)
+		}
+		return ""
+	}
+}
+
+// closed is the first of these gates that is not known to be open at a server, and that nobody passes over.
+func (g group) closed(node string, j judge, gates ...fleet.Gate) (_ fleet.Gate, why string) {
+	v := g.vitals(node)
+	for _, gate := range gates {
+		switch {
+		case slices.Contains(g.r.Rollout.SkipGates, gate):
+			continue
+		case v == nil:
+			return "", "the server on " + node + " is not measured yet"
+		case v.Unknown[gate] != "":
+			why = "cannot be measured (" + v.Unknown[gate] + ")"
+		default:
+			why = j(gate, *v)
+		}
+		if why != "" {
+			return gate, fmt.Sprintf("the gate %s is closed: the server on %s %s", gate, node, why)
+		}
+	}
+	return "", ""
+}
+
+// vitals are nil where nothing is known of them.
+func (g group) vitals(node string) *fleet.Vitals {
+	if rep := g.report(node); rep != nil && rep.Redis != nil {
+		return rep.Redis.Vitals
+	}
+	return nil
+}
+
+// pace is zero where it is not known, which takes that all gates are passed over.
+func (g group) pace(node string) fleet.Pace { return cmp.Or(g.vitals(node), &fleet.Vitals{}).Pace }
+
+// Resume is operation.Resume, after which a rollout passes over these gates too. For that it need not stand still.
+func Resume(r fleet.Request, skip []fleet.Gate) (fleet.Request, error) {
+	if len(skip) == 0 || r.Phase == fleet.RequestDone {
+		return operation.Resume(r)
+	}
+	if r.Kind != fleet.RequestRollout {
+		return r, fmt.Errorf("%s is no rollout, and only those have gates to pass over", r.ID)
+	}
+	r.Rollout.SkipGates = slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.Rollout.SkipGates, skip))))
+	if r.Paused == "" && !r.Halted {
+		return r, nil
+	}
+	return operation.Resume(r)
+}

@@ -1,0 +1,248 @@
+package rollout_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/operation/rollout"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+func ms(n time.Duration) fleet.Duration { return fleet.Duration(n * time.Millisecond) }
+
+// measures changes what is measured of the server of main on a node.
+func (to *town) measures(node string, edit func(*fleet.Vitals)) {
+	to.edit = func(at string, r *fleet.InstanceReport) {
+		if at == "main "+node && r.Redis.Vitals != nil {
+			edit(r.Redis.Vitals)
+		}
+	}
+}
+
+func (to *town) skip(id string, gates ...fleet.Gate) {
+	to.t.Helper()
+	r, err := rollout.Resume(to.W.Requests[id], gates)
+	if err != nil {
+		to.t.Fatal(err)
+	}
+	to.W.Requests[id] = r
+}
+
+func (to *town) measured() (n int) {
+	to.OnEachGoal(func(g *fleet.InstanceGoal) {
+		if g.Measure {
+			n++
+		}
+	})
+	return n
+}
+
+// TestGatesBefore: each holds the first restart up, at the server and at its master, says why, and can be passed over.
+func TestGatesBefore(t *testing.T) {
+	for name, tc := range map[string]struct {
+		gate fleet.Gate
+		edit func(*fleet.Vitals)
+		why  string
+	}{
+		"a save":      {fleet.GateSave, func(v *fleet.Vitals) { v.Saving = true }, "writes a snapshot, or its append-only file anew"},
+		"a full disk": {fleet.GateDisk, func(v *fleet.Vitals) { v.FreeDisk-- }, "has 399 MiB free on its disk, and needs 400 MiB for a copy of its data"},
+		"no memory":   {fleet.GateMemory, func(v *fleet.Vitals) { v.FreeMemory-- }, "has 99 MiB of memory left, and needs 100 MiB for a fork"},
+		"a slow disk": {fleet.GateFsync, func(v *fleet.Vitals) { v.Fsync = ms(1024) }, "has a disk that takes up to 1.024s for an fsync; 512ms is the most"},
+		"unknown":     {fleet.GateMemory, func(v *fleet.Vitals) { v.Unknown = map[fleet.Gate]string{fleet.GateMemory: "no /proc"} }, "cannot be measured (no /proc)"},
+	} {
+		for _, node := range []string{"n1", "n2"} {
+			t.Run(name+" on "+node, func(t *testing.T) {
+				to := newTown(t)
+				to.measures(node, tc.edit)
+				id := to.ask(threads("2"), nil)
+				to.wait(10 * time.Second)
+				why := "the gate " + string(tc.gate) + " is closed: the server on " + node + " " + tc.why
+				to.says(id, "main: "+why)
+				to.halts(id, "after 1m "+why)
+				to.started()
+				to.skip(id, tc.gate)
+				to.phase(id, fleet.RequestDone)
+			})
+		}
+	}
+}
+
+// TestAMasterIsNotMovedBeforeItMayRestart, and a replica whose turn it is not closes no gate.
+func TestAMasterIsNotMovedBeforeItMayRestart(t *testing.T) {
+	to := newTown(t)
+	to.measures("n3", func(v *fleet.Vitals) { v.Saving = true })
+	id := to.ask(threads("2"), nil)
+	to.phase(id, fleet.RequestWaves)
+	to.edit = nil
+	to.until("both replicas", func() bool { return len(to.starts) == 2 })
+	to.measures("n1", func(v *fleet.Vitals) { v.FreeDisk = 0 })
+	if to.halts(id, "the gate disk is closed: the server on n1"); len(to.moves) > 0 {
+		t.Errorf("moved from %q", to.moves)
+	}
+}
+
+// TestNothingIsMeasured: that closes each gate, until the last one is passed over.
+func TestNothingIsMeasured(t *testing.T) {
+	to := newTown(t)
+	to.edit = func(_ string, r *fleet.InstanceReport) { r.Redis.Vitals = nil }
+	id := to.ask(threads("2"), nil)
+	for _, gate := range fleet.Gates() {
+		to.wait(5 * time.Second)
+		to.says(id, "main: the server on n2 is not measured yet")
+		to.skip(id, gate)
+	}
+	to.phase(id, fleet.RequestDone)
+}
+
+// TestGatesAfter: what is measured before the first start, and after it.
+func TestGatesAfter(t *testing.T) {
+	for name, tc := range map[string]struct {
+		node          string
+		before, after fleet.Pace
+		why           string
+	}{
+		"noise":            {"n2", fleet.Pace{}, fleet.Pace{Errors: 1, Latency: ms(16), Fsync: ms(64)}, ""},
+		"as bad as before": {"n2", fleet.Pace{Errors: 10, Latency: ms(32), Fsync: ms(512)}, fleet.Pace{Errors: 21, Latency: ms(128), Fsync: ms(2048)}, ""},
+		"a slow disk": {"n2", fleet.Pace{}, fleet.Pace{Fsync: ms(128)},
+			"fsync is closed: the server on n2 has a disk that takes up to 128ms for an fsync, and took up to 16ms before"},
+		"errors": {"n2", fleet.Pace{Errors: 10}, fleet.Pace{Errors: 22},
+			"errors is closed: the server on n2 answers 22% of its commands with an error, and it was 10% before"},
+		"latency": {"n2", fleet.Pace{}, fleet.Pace{Latency: ms(32)},
+			"latency is closed: the server on n2 takes up to 32ms to answer, and it was up to 4ms before"},
+		"the master's errors":  {"n1", fleet.Pace{}, fleet.Pace{Errors: 2}, "errors is closed: the server on n1"},
+		"the master's latency": {"n1", fleet.Pace{Latency: ms(8)}, fleet.Pace{Latency: ms(64)}, "latency is closed: the server on n1"},
+		"the master as before": {"n1", fleet.Pace{Errors: 30}, fleet.Pace{Errors: 30, Fsync: ms(256)}, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			to := newTown(t)
+			to.measures(tc.node, func(v *fleet.Vitals) { v.Pace = tc.before })
+			id := to.ask(threads("2"), nil)
+			to.until("the first start", func() bool { return len(to.starts) > 0 })
+			to.measures(tc.node, func(v *fleet.Vitals) { v.Pace = tc.after })
+			if tc.why == "" {
+				to.phase(id, fleet.RequestWaves)
+				return
+			}
+			to.halts(id, "main: after 1m the gate "+tc.why)
+			to.started("main n2")
+		})
+	}
+}
+
+// TestTheNewMasterIsHeldToTheOldOne: its clients are the first to meet the new settings.
+func TestTheNewMasterIsHeldToTheOldOne(t *testing.T) {
+	to := newTown(t)
+	to.edit = func(at string, r *fleet.InstanceReport) {
+		if at == "main n2" && r.Redis.Role == fleet.RoleMaster && r.Redis.Vitals != nil {
+			r.Redis.Vitals.Errors = 40
+		}
+	}
+	to.halts(to.ask(threads("2"), nil), "the server on n2 answers 40% of its commands with an error, and it was 0% before")
+}
+
+// TestWorseInTheSoak: a moment of it is borne, and the soak does not end in it.
+func TestWorseInTheSoak(t *testing.T) {
+	slow := func(v *fleet.Vitals) { v.Fsync = ms(256) }
+	soaking := func(t *testing.T) (*town, string) {
+		to := newTown(t)
+		id := to.ask(threads("2"), nil)
+		to.phase(id, fleet.RequestSoak)
+		return to, id
+	}
+	t.Run("it passes", func(t *testing.T) {
+		to, id := soaking(t)
+		for range 2 {
+			to.edit = nil
+			to.wait(2 * time.Second)
+			to.measures("n2", slow)
+			to.wait(14 * time.Second)
+		}
+		if r := to.W.Requests[id]; r.Phase != fleet.RequestSoak || r.Halted || !strings.HasPrefix(r.Waits, "main: the gate fsync is closed") {
+			t.Errorf("%+v", r)
+		}
+		to.edit = nil
+		to.phase(id, fleet.RequestDone)
+	})
+	t.Run("it lasts, also after a resume", func(t *testing.T) {
+		to, id := soaking(t)
+		to.measures("n2", slow)
+		to.pass()
+		for range 2 {
+			if took := to.halts(id, "main: the gate fsync is closed: the server on n2"); took != 16*time.Second {
+				t.Errorf("it took %s", took)
+			}
+			to.wait(deadline)
+			to.resume(id)
+		}
+		to.started("main n2")
+		to.skip(id, fleet.GateFsync)
+		to.phase(id, fleet.RequestDone)
+	})
+	t.Run("a save may take until the deadline", func(t *testing.T) {
+		to, id := soaking(t)
+		to.measures("n2", func(v *fleet.Vitals) { v.Saving = true; slow(v) })
+		if took := to.halts(id, "the gate save is closed"); took != soak+deadline {
+			t.Errorf("it took %s", took)
+		}
+	})
+	t.Run("the master is not heard of", func(t *testing.T) {
+		to, id := soaking(t)
+		to.Dead["n1"] = true
+		to.halts(id, "main: no server is known to be the master")
+	})
+}
+
+// TestGoingBackPastAGate: the settings may be what closed it, but only on a server that has them.
+func TestGoingBackPastAGate(t *testing.T) {
+	to := newTown(t)
+	id := to.ask(threads("2"), nil)
+	to.phase(id, fleet.RequestSoak)
+	to.measures("n2", func(v *fleet.Vitals) { v.Fsync, v.FreeMemory = ms(4096), 0 })
+	to.halts(id, "fsync")
+	to.phase(to.ask(nil, nil), fleet.RequestDone)
+	to.started("main n2", "main n2")
+	to.halts(to.ask(threads("2"), nil), "the gate memory is closed")
+}
+
+// TestOnlyWhatIsAtWorkIsMeasured: not a group that waits, nor one that stands still, nor one that is done.
+func TestOnlyWhatIsAtWorkIsMeasured(t *testing.T) {
+	to := newTown(t, "b")
+	id := to.ask(threads("2"), nil)
+	seen := []int{to.measured()}
+	for _, edit := range []func(*fleet.Request){
+		func(*fleet.Request) {}, func(r *fleet.Request) { r.Paused = "me" }, func(r *fleet.Request) { r.Paused, r.Halted = "", true },
+	} {
+		r := to.W.Requests[id]
+		edit(&r)
+		to.W.Requests[id] = r
+		to.pass()
+		seen = append(seen, to.measured())
+	}
+	to.resume(id)
+	to.phase(id, fleet.RequestDone)
+	if seen = append(seen, to.measured()); !slices.Equal(seen, []int{0, 3, 0, 0, 0}) {
+		t.Errorf("so many servers were measured: %v", seen)
+	}
+}
+
+func TestResume(t *testing.T) {
+	disk := []fleet.Gate{fleet.GateDisk}
+	for name, tc := range map[string]struct {
+		r    fleet.Request
+		skip []fleet.Gate
+		err  string
+	}{
+		"it runs":            {fleet.Request{Kind: fleet.RequestRollout}, nil, "is not paused"},
+		"it runs, with skip": {fleet.Request{Kind: fleet.RequestRollout, Rollout: fleet.Rollout{SkipGates: disk}}, disk, ""},
+		"it is paused":       {fleet.Request{Kind: fleet.RequestRollout, Paused: "me"}, disk, ""},
+		"it is done":         {fleet.Request{Kind: fleet.RequestRollout, Phase: fleet.RequestDone}, disk, "is done"},
+		"another kind":       {fleet.Request{Kind: fleet.RequestReplace, Paused: "me"}, disk, "is no rollout"},
+	} {
+		r, err := rollout.Resume(tc.r, tc.skip)
+		if tc.err != "" && (err == nil || !strings.Contains(err.Error(), tc.err)) || tc.err == "" && (err != nil || r.Paused != "" || !slices.Equal(r.Rollout.SkipGates, disk)) {
+			t.Errorf("%s: %+v, %v", name, r, err)
+		}
+	}
+}

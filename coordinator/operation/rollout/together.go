@@ -1,0 +1,142 @@
+package rollout
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// park sets a group aside until its master has switched with all others, or takes it up again. Meanwhile it has no
+// deadline, and leaves its place among those at work to another one.
+func (g group) park(parked bool) operation.Step {
+	rolling := g.onward()
+	rolling.Parked = parked
+	return g.write(rolling)
+}
+
+// moved: the master is known to be a server that has had its turn.
+func (g group) moved(a fleet.Assessment) bool {
+	return a.Master != nil && slices.Contains(g.rec.Settings.Rolling.Given, a.Master.Node)
+}
+
+// ready: a group that is parked needs a window, and is fit for it.
+func (g group) ready() bool {
+	a := assess.Group(g.w, g.rec.Name)
+	why, _ := unfit(a)
+	return why == "" && !g.moved(a)
+}
+
+// announce fixes a window, and tells each group of it.
+func announce(w fleet.World, r fleet.Request, parked []group) (operation.Step, bool) {
+	opens := w.Now.Add(r.Rollout.Notice.Std()).UTC()
+	win := fleet.Window{Opens: opens, Closes: opens.Add(r.Rollout.MastersTogether.Std())}
+	r.Windows, r.Waits = append(slices.Clone(r.Windows), win), coming(win, parked)
+	s := operation.Step{Requests: []fleet.Request{r}}
+	for _, g := range parked {
+		s.Events = append(s.Events, operation.Event(w, g.rec.Name, r, "the master of group "+g.rec.Name+" will switch "+when(win), "operation "+r.ID))
+	}
+	return s, true
+}
+
+func when(win fleet.Window) string {
+	return fmt.Sprintf("within %s from %s UTC", fleet.Duration(win.Closes.Sub(win.Opens)), win.Opens.Format(time.DateTime))
+}
+
+func coming(win fleet.Window, parked []group) string {
+	var names []string
+	for _, g := range parked {
+		names = append(names, g.rec.Name)
+	}
+	return "the masters of " + named(names) + " switch " + when(win)
+}
+
+// together asks for the failovers of a window, and for nothing else until that is over. The rollout stands still while one
+// of them is open, so those that it sees are done.
+func together(w fleet.World, r fleet.Request, o operation.Options, win fleet.Window, parked []group) (operation.Step, bool) {
+	if w.Now.Before(win.Opens) {
+		return operation.Wait(r, coming(win, parked))
+	}
+	moves, open := movesOf(w, r, win), w.Now.Before(win.Closes)
+	var asks []fleet.Request
+	var lost, left []string
+	for _, g := range parked {
+		a := assess.Group(g.w, g.rec.Name)
+		last, asked := moves[g.rec.Name]
+		if resultOf(last).Lossy {
+			lost = append(lost, g.rec.Name+": "+lossy(last))
+		}
+		if g.moved(a) {
+			continue
+		}
+		why, _ := unfit(a)
+		if open && why == "" && len(asks) < operation.AtOnce && (!asked || last.Refused && w.Now.Sub(last.Since) >= rest) {
+			ask := g.failover(o, a.Master.Node)
+			ask.Part = r.ID
+			asks = append(asks, ask)
+		}
+		left = append(left, g.rec.Name+": its master has not switched in the window ("+cmp.Or(why, last.Outcome, "its turn did not come")+")")
+	}
+	switch {
+	case len(lost) > 0:
+		return halt(w, over(r, moves), lost)
+	case len(asks) > 0:
+		return operation.Step{Requests: append(asks, r)}, true
+	case len(left) == 0, !open && len(moves) == 0: // one that passed unused, as in a pause, is announced anew
+		return operation.Step{Requests: []fleet.Request{over(r, moves)}}, true
+	case w.Now.Sub(win.Closes) >= moveAgain:
+		return halt(w, over(r, moves), left)
+	}
+	return operation.Wait(r, fmt.Sprintf("%d of %d masters have switched; %s", len(parked)-len(left), len(parked), left[0]))
+}
+
+// movesOf are the last failovers of a window, by group.
+func movesOf(w fleet.World, r fleet.Request, win fleet.Window) map[string]fleet.Request {
+	moves := map[string]fleet.Request{}
+	for _, id := range slices.Sorted(maps.Keys(w.Requests)) {
+		if move := w.Requests[id]; move.Part == r.ID && !move.At.Before(win.Opens) {
+			moves[move.Groups[0]] = move
+		}
+	}
+	return moves
+}
+
+// over notes what came of the window.
+func over(r fleet.Request, moves map[string]fleet.Request) fleet.Request {
+	var at []time.Time
+	for _, move := range moves {
+		if !move.Refused {
+			at = append(at, cmp.Or(resultOf(move).At, move.Since)) // a coordinator that died did not tell when
+		}
+	}
+	r.Windows, r.Waits = slices.Clone(r.Windows), ""
+	win := &r.Windows[len(r.Windows)-1]
+	if win.Over, win.Switched = true, len(at); len(at) > 0 {
+		win.Span = fleet.Duration(slices.MaxFunc(at, time.Time.Compare).Sub(slices.MinFunc(at, time.Time.Compare)).Round(time.Millisecond))
+	}
+	return r
+}
+
+func togetherWords(r fleet.Request) string {
+	if r.Rollout.MastersTogether == 0 {
+		return ""
+	}
+	return fmt.Sprintf(", all masters in a window of %s", r.Rollout.MastersTogether)
+}
+
+func switchedWords(r fleet.Request) (text string) {
+	for _, win := range r.Windows {
+		switch at := win.Opens.Format(time.DateTime); {
+		case win.Switched == 1:
+			text += fmt.Sprintf("; 1 master switched in the window of %s UTC", at)
+		case win.Switched > 1:
+			text += fmt.Sprintf("; %d masters switched in the window of %s UTC, the last one %s after the first", win.Switched, at, win.Span)
+		}
+	}
+	return text
+}

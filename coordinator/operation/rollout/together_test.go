@@ -1,0 +1,230 @@
+package rollout_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/failover"
+	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// notice is longer than the deadline, which a group that waits for its window does not have.
+const window, notice = 10 * time.Second, 90 * time.Second
+
+func inAWindow(r *fleet.Rollout) {
+	r.MastersTogether, r.Notice = fleet.Duration(window), fleet.Duration(notice)
+}
+
+// announced waits for the nth window.
+func (to *town) announced(id string, nth int) fleet.Window {
+	to.t.Helper()
+	to.until("the announcement", func() bool { return len(to.W.Requests[id].Windows) == nth })
+	return to.W.Requests[id].Windows[nth-1]
+}
+
+func (to *town) pause(id string) {
+	r := to.W.Requests[id]
+	r.Paused = "me"
+	to.W.Requests[id] = r
+}
+
+func TestMastersTogether(t *testing.T) {
+	to := newTown(t, "b", "c")
+	id := to.ask(threads("2"), inAWindow)
+	if words := kinds.All().Words(to.W.Requests[id]); !strings.HasSuffix(words, "one at a time, all masters in a window of 10s") {
+		t.Error(words)
+	}
+	to.until("two groups wait", func() bool {
+		return strings.HasPrefix(to.W.Requests[id].Waits, "0 of 3 groups are done, 2 have one server left, 0 failed; c: ")
+	})
+	win := to.announced(id, 1)
+	at := win.Opens.Format(time.DateTime)
+	if !win.Opens.Equal(to.Now.Add(notice)) || len(to.starts) != 6 || to.measured() > 0 {
+		t.Fatalf("%+v at %s, after the starts %q", win, to.Now, to.starts)
+	}
+	for i, name := range []string{"main", "b", "c"} {
+		if e := to.Told[len(to.Told)-3+i]; e.Group != name || e.What != "the master of group "+name+" will switch within 10s from "+at+" UTC" {
+			t.Errorf("%+v", e)
+		}
+	}
+	to.says(id, "the masters of main, b, c switch within 10s from "+at+" UTC")
+	to.phase(id, fleet.RequestDone)
+	if !slices.EqualFunc(to.movedAt, slices.Repeat([]time.Time{win.Opens}, 3), time.Time.Equal) || len(to.starts) != 9 || to.mostDown != 2 || to.mostActive != 2 {
+		t.Errorf("moved at %v; started %q, %d at once in %d groups", to.movedAt, to.starts, to.mostDown, to.mostActive)
+	}
+	to.says(id, "done: the servers of main, b, c run with the settings of the spec; 3 masters switched in the window of "+at+" UTC, the last one 0s after the first")
+}
+
+// TestAMasterThatMissesItsWindow is tried again in it, never after it, and gets a window of its own on a resume.
+func TestAMasterThatMissesItsWindow(t *testing.T) {
+	to := newTown(t, "b")
+	to.stuck = []string{"b"}
+	id := to.ask(threads("2"), inAWindow)
+	win := to.announced(id, 1)
+	to.wait(notice + time.Second)
+	why := "b: its master has not switched in the window (stuck)"
+	to.says(id, "1 of 2 masters have switched; "+why)
+	to.halts(id, "halted: "+why+"; redfleet spec revert")
+	var tries []time.Duration
+	for _, at := range to.movedAt {
+		tries = append(tries, at.Sub(win.Opens))
+	}
+	if got := fmt.Sprint(tries, to.Now.Sub(win.Closes), len(to.starts)); got != "[0s 0s 3s 6s 9s] 10s 4" {
+		t.Errorf("the tries, the halt, the starts: %s", got)
+	}
+	to.resume(id)
+	second := to.announced(id, 2)
+	to.stuck, to.Master = nil, "n1"
+	to.phase(id, fleet.RequestDone)
+	to.says(id, "done: the servers of main, b run with the settings of the spec; 1 master switched in the window of "+win.Opens.Format(time.DateTime)+
+		" UTC; 1 master switched in the window of "+second.Opens.Format(time.DateTime)+" UTC")
+}
+
+// TestAWindowThatPassesUnused is announced anew, but only once the groups are fit for it.
+func TestAWindowThatPassesUnused(t *testing.T) {
+	t.Run("in a pause", func(t *testing.T) {
+		to := newTown(t)
+		id := to.ask(threads("2"), inAWindow)
+		to.announced(id, 1)
+		to.pause(id)
+		to.wait(notice + window - time.Second)
+		to.resume(id)
+		if to.announced(id, 2); len(to.moves) > 0 {
+			t.Errorf("moved at %v", to.movedAt)
+		}
+		to.phase(id, fleet.RequestDone)
+		if got := to.W.Requests[id].Outcome; strings.Count(got, "window") != 1 {
+			t.Error(got)
+		}
+	})
+	t.Run("a replica is lost", func(t *testing.T) {
+		to := newTown(t)
+		id := to.ask(threads("2"), inAWindow)
+		to.announced(id, 1)
+		to.Dead["n3"] = true
+		to.wait(notice)
+		to.says(id, "0 of 1 masters have switched; main: its master has not switched in the window (the check reports fails)")
+		if to.halts(id, "after 1m the check reports fails"); len(to.moves) > 0 || len(to.W.Requests[id].Windows) != 1 {
+			t.Errorf("moved at %v; %+v", to.movedAt, to.W.Requests[id].Windows)
+		}
+	})
+}
+
+// opened is a town whose groups wait for a window that opens now.
+func opened(t *testing.T, more ...string) (*town, string) {
+	to := newTown(t, more...)
+	id := to.ask(threads("2"), func(r *fleet.Rollout) { inAWindow(r); r.MaxUnavailable = fleet.MostUnavailable })
+	to.Now = to.announced(id, 1).Opens
+	to.W.Now = to.Now
+	return to, id
+}
+
+// answers has the next failovers end so, one after the other, and tells how many there were.
+func (to *town) answers(end func(i int, r *fleet.Request)) int {
+	s, _ := to.Next(operation.Options{ID: to.id})
+	s.Requests = slices.DeleteFunc(s.Requests, func(r fleet.Request) bool { return r.Kind != fleet.RequestFailover })
+	for i := range s.Requests {
+		s.Requests[i].Phase, s.Requests[i].Since = fleet.RequestDone, to.Now
+		end(i, &s.Requests[i])
+	}
+	to.Take(s)
+	return len(s.Requests)
+}
+
+// TestTheSpan: by what the failovers say, and while the reports are late nobody is asked twice.
+func TestTheSpan(t *testing.T) {
+	to, id := opened(t, "b", "c")
+	to.answers(func(i int, r *fleet.Request) {
+		if i > 0 { // the first one was taken over
+			r.Result, _ = json.Marshal(failover.Result{At: to.Now.Add(time.Duration(i) * 700 * time.Millisecond)})
+		}
+		if !to.W.Awaited(*r) {
+			t.Error("it may be dropped before it is read")
+		}
+	})
+	to.wait(window + 5*time.Second)
+	to.Master = "n2"
+	to.phase(id, fleet.RequestDone)
+	if r := to.W.Requests[id]; len(to.moves) > 0 || !strings.HasSuffix(r.Outcome, "the last one 1.4s after the first") || to.W.Awaited(fleet.Request{Part: id}) {
+		t.Errorf("moved from %q; %+v", to.moves, r)
+	}
+}
+
+func TestALossInTheWindowHalts(t *testing.T) {
+	to, id := opened(t, "b")
+	to.answers(func(i int, r *fleet.Request) {
+		if r.Refused, r.Outcome = true, "no"; i == 1 {
+			r.Result = json.RawMessage(`{"lossy":true}`)
+		}
+	})
+	to.Now = to.Now.Add(5 * time.Second)
+	if to.halts(id, "halted: b: a failover may have lost writes (no);"); len(to.moves) > 0 {
+		t.Errorf("moved from %q", to.moves)
+	}
+	to.resume(id)
+	to.phase(id, fleet.RequestDone)
+}
+
+// TestAFailoverAfterItsWindow does not begin, neither as a new one nor as one of a coordinator that is gone.
+func TestAFailoverAfterItsWindow(t *testing.T) {
+	for _, phase := range []fleet.RequestPhase{fleet.RequestMade, fleet.RequestBegun} {
+		to, id := opened(t)
+		to.answers(func(_ int, r *fleet.Request) { r.Phase = phase })
+		to.Now = to.Now.Add(window - time.Second)
+		if to.halts(id, "its master has not switched in the window (the "); len(to.moves) > 0 {
+			t.Errorf("%s: moved from %q", phase, to.moves)
+		}
+	}
+}
+
+// TestAWindowOfManyGroups: each step fits a transaction, and a halt names a few.
+func TestAWindowOfManyGroups(t *testing.T) {
+	to, id := opened(t)
+	g, rec, r := to.W.Spec.Spec.Groups[0], to.W.Groups["main"], to.W.Requests[id]
+	for i := range operation.AtOnce {
+		g.Name = fmt.Sprint("g", i)
+		rec.Name, rec.ID, g.Sentinel.MasterName = g.Name, g.Name, g.Name
+		to.W.Spec.Spec.Groups, to.W.Groups[g.Name], r.Groups = append(to.W.Spec.Spec.Groups, g), rec, append(r.Groups, g.Name)
+	}
+	to.W.Requests[id] = r
+	for to.Plan() {
+	}
+	to.Report()
+	done := func(int, *fleet.Request) {}
+	if first, second := to.answers(done), to.answers(done); first != operation.AtOnce || second != 1 {
+		t.Errorf("%d failovers, then %d", first, second)
+	}
+	to.W.Now = to.Now.Add(2 * window)
+	s, _ := to.Next(operation.Options{})
+	if waits := s.Requests[0].Waits; strings.Count(waits, "its master") != 5 || !strings.Contains(waits, "; and 46 more") || len(s.Events) != 51 {
+		t.Errorf("%s; %d events", waits, len(s.Events))
+	}
+}
+
+// TestAWindowBesideAFailure: up to the threshold the others switch, but not while a group waits for its place.
+func TestAWindowBesideAFailure(t *testing.T) {
+	for most, moves := range map[int]int{1: 0, 2: 2} {
+		to := newTown(t, "b", "c")
+		to.stuck = []string{"b"}
+		to.halts(to.ask(fleet.Directives{fatal: {"b"}}, func(r *fleet.Rollout) { inAWindow(r); r.MaxFailures, r.MaxUnavailable = 1, most }), "b: the server on n2")
+		if len(to.moves) != moves {
+			t.Errorf("with %d at once: moved from %q", most, to.moves)
+		}
+	}
+}
+
+// TestGoingBackBeforeTheWindow restarts the replicas, a few groups at a time, and moves no master.
+func TestGoingBackBeforeTheWindow(t *testing.T) {
+	to := newTown(t, "b", "c")
+	to.announced(to.ask(threads("2"), inAWindow), 1)
+	to.phase(to.ask(nil, inAWindow), fleet.RequestDone)
+	if len(to.starts) != 12 || len(to.moves) > 0 || to.mostActive != 2 {
+		t.Errorf("started %q in %d groups at once, moved from %q", to.starts, to.mostActive, to.moves)
+	}
+}

@@ -1,0 +1,211 @@
+//go:build long
+
+package fleettest
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/agent"
+	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/agent/vitals"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/rollout"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
+)
+
+// gatesAwait reads one operation until it is as it should be.
+func gatesAwait(t *testing.T, f *Fleet, id string, limit time.Duration, ok func(fleet.Request) bool) (r fleet.Request) {
+	t.Helper()
+	for until := time.Now().Add(limit); time.Now().Before(until); time.Sleep(100 * time.Millisecond) {
+		e, _, err := f.Client.Get(t.Context(), f.Keys.Request(id))
+		if err == nil {
+			r, err = records.Decode[fleet.Request](e.Key, e.Value)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if ok(r) {
+			return r
+		}
+	}
+	t.Fatalf("after %s the operation is at %s: %s%s", limit, r.Phase, r.Waits, r.Outcome)
+	return r
+}
+
+// gatesScene is a group whose master is on n1, and whose canary is on n2, while an application writes.
+type gatesScene struct {
+	*Fleet
+	t      *testing.T
+	before map[string]string
+	done   func() string
+}
+
+// newGatesScene has hook asked at the effects of the canary's agent.
+func newGatesScene(t *testing.T, hook effect.Hook) gatesScene {
+	t.Helper()
+	_, addr := StandIn(t)
+	f := New(t, &nets, addr)
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, withConfig(nil)), InitialMaster: map[string]string{"main": "n1"}})
+	f.StartCoordinator(1, nil)
+	f.StartAgent(1, nil)
+	f.StartAgent(2, func(o *agent.Options) { o.Hook = hook })
+	f.StartAgent(3, nil)
+	f.WaitServing(servingIn)
+	return gatesScene{Fleet: f, t: t, before: pids(t, f, 3), done: application(t, f)}
+}
+
+// ask has a soak that no test waits out.
+func (s gatesScene) ask(deadline time.Duration) string {
+	r := operation.New(ulid.Make().String(), "test", time.Now(), fleet.RequestRollout, []string{"main"})
+	r.Rollout = fleet.Rollout{Soak: fleet.Duration(time.Hour), Deadline: fleet.Duration(deadline), MaxUnavailable: 1}
+	putRecord(s.t, s.Fleet, s.Keys.Spec(), fleet.SpecRecord{Format: fleet.Format, Spec: s.Spec(3, withConfig(fleet.Directives{"databases": {"32"}}))})
+	putRecord(s.t, s.Fleet, s.Keys.Request(r.ID), r)
+	return r.ID
+}
+
+func (s gatesScene) soaks(id string) {
+	s.t.Helper()
+	if r := gatesAwait(s.t, s.Fleet, id, rolloutIn, func(r fleet.Request) bool { return r.Phase == fleet.RequestSoak || r.Halted }); r.Halted {
+		s.t.Fatal(r.Waits)
+	}
+}
+
+// halts for that reason, with one server touched, and the master takes writes.
+func (s gatesScene) halts(id, why string) {
+	s.t.Helper()
+	r := gatesAwait(s.t, s.Fleet, id, rolloutIn, func(r fleet.Request) bool { return r.Halted })
+	if s.t.Log(r.Waits); !strings.Contains(r.Waits, why) {
+		s.t.Errorf("it does not say %q", why)
+	}
+	if err := s.Redis(1).Set(s.t.Context(), "after the halt", "it serves"); err != nil {
+		s.t.Error(err)
+	}
+	s.started(2)
+}
+
+// started: the canary was, so often in all, and no other process was touched.
+func (s gatesScene) started(times int) {
+	s.t.Helper()
+	if n, starts := changed(s.before, pids(s.t, s.Fleet, 3)), serverStarts(s.t, s.Fleet, 2); n != min(1, times-1) || starts != times {
+		s.t.Errorf("%d processes were touched, and the canary was started %d times, want %d", n, starts, times)
+	}
+}
+
+// reverts goes back to the first spec, after which nothing is measured any more.
+func (s gatesScene) reverts(kind string) {
+	s.t.Helper()
+	if r := gatesAwait(s.t, s.Fleet, rollOut(s.t, s.Fleet, nil), rolloutIn, func(r fleet.Request) bool { return r.Phase == fleet.RequestDone || r.Halted }); r.Halted {
+		s.t.Fatal(r.Waits)
+	}
+	s.WaitServing(servingIn)
+	s.t.Log("change kind="+kind, s.done())
+	if databases, _ := setting(s.t, s.Fleet, 2, "databases"); databases != "16" {
+		s.t.Errorf("the canary has %s databases", databases)
+	}
+	s.started(3)
+	eventually(s.t, servingIn, "no report has vitals", func() bool {
+		w, err := s.World(s.t.Context())
+		for _, r := range w.Reports {
+			for _, i := range r.Report.Instances {
+				if i.Redis != nil && i.Redis.Vitals != nil {
+					return false
+				}
+			}
+		}
+		return err == nil
+	})
+}
+
+// TestChangeCanarySlowDiskLong: from the canary's restart on each write that its agent times takes 1.5 s longer. Making a
+// device slow takes root, so the delay is put in at that effect. The disk is slow still when the change is taken back.
+func TestChangeCanarySlowDiskLong(t *testing.T) {
+	t.Parallel()
+	var slow atomic.Bool
+	s := newGatesScene(t, func(ctx context.Context, l effect.Label, at effect.Point) error {
+		if l == apply.LabelRestart {
+			slow.Store(true)
+		}
+		if l == vitals.LabelFsync && at == effect.Before && slow.Load() {
+			select {
+			case <-time.After(1500 * time.Millisecond):
+			case <-ctx.Done():
+			}
+		}
+		return nil
+	})
+	s.halts(s.ask(20*time.Second), "the gate fsync is closed: the server on n2")
+	s.reverts("canary-slow-disk")
+}
+
+// TestChangeCanaryCutOffLong: the canary's machine falls silent in the soak: its agent is gone, and its server and sentinel
+// answer nobody.
+func TestChangeCanaryCutOffLong(t *testing.T) {
+	t.Parallel()
+	s := newGatesScene(t, nil)
+	id := s.ask(rolloutIn)
+	s.soaks(id)
+	send := func(sig syscall.Signal) {
+		signal(t, s.Fleet, 2, fleet.KindRedis, sig)
+		signal(t, s.Fleet, 2, fleet.KindSentinel, sig)
+	}
+	stopAgent(t, s.Fleet, 2)
+	send(syscall.SIGSTOP)
+	s.halts(id, "nothing is heard of the server on n2")
+	send(syscall.SIGCONT)
+	s.StartAgent(2, nil)
+	s.reverts("canary-cut-off")
+}
+
+// TestChangeCanaryWorseLong: a canary that answers late halts the soak. With that gate passed over, so do its errors.
+func TestChangeCanaryWorseLong(t *testing.T) {
+	t.Parallel()
+	s := newGatesScene(t, nil)
+	id := s.ask(rolloutIn)
+	s.soaks(id)
+	c := goredis.NewClient(&goredis.Options{Addr: fleet.Addr{Host: s.Host(2), Port: redisPort}.String(), Password: s.Password(), DisableIdentity: true})
+	defer func() { _ = c.Close() }()
+	meanwhile := func(pause time.Duration, why string, command ...any) {
+		ctx, stop := context.WithCancel(t.Context())
+		var work sync.WaitGroup
+		defer func() { stop(); work.Wait() }()
+		work.Go(func() {
+			for ; ctx.Err() == nil; time.Sleep(pause) {
+				_ = c.Do(ctx, command...).Err() // what comes of it is for the gate to see
+			}
+		})
+		s.halts(id, why)
+	}
+	meanwhile(0, "the gate latency is closed: the server on n2", "CLIENT", "PAUSE", 200)
+	r, err := rollout.Resume(gatesAwait(t, s.Fleet, id, rolloutIn, func(fleet.Request) bool { return true }), []fleet.Gate{fleet.GateLatency})
+	if err != nil {
+		t.Fatal(err)
+	}
+	putRecord(t, s.Fleet, s.Keys.Request(id), r)
+	meanwhile(10*time.Millisecond, "the gate errors is closed: the server on n2", "NOSUCHCOMMAND")
+	t.Log("change kind=canary-worse", s.done())
+}
+
+// TestChangeWaitsForASaveLong: nothing is restarted while the master writes a snapshot.
+func TestChangeWaitsForASaveLong(t *testing.T) {
+	t.Parallel()
+	s := newGatesScene(t, nil)
+	cli(t, s.Fleet, 1, redisPort, "MSET a 1 b 2", "CONFIG SET rdb-key-save-delay 60000000", "BGSAVE", "CONFIG SET rdb-key-save-delay 0")
+	id := s.ask(rolloutIn)
+	gatesAwait(t, s.Fleet, id, rolloutIn/3, func(r fleet.Request) bool {
+		return r.Waits == "main: the gate save is closed: the server on n1 writes a snapshot, or its append-only file anew"
+	})
+	s.started(1)
+	cli(t, s.Fleet, 1, redisPort, "FLUSHALL")
+	s.soaks(id)
+}

@@ -1,0 +1,255 @@
+//go:build long
+
+package fleettest
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"slices"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/redis"
+)
+
+// manyVariable has TestChangeManyGroupsLong run at its full size.
+const manyVariable = "REDFLEET_CHANGE_FULL"
+
+// TestChangeManyGroupsLong: many groups take a change that needs restarts, with their masters in one window. An observer
+// that knows nothing of the records sees each server end once, never two of a group at a time, and when the masters switch.
+func TestChangeManyGroupsLong(t *testing.T) {
+	groups, nodes, most, limit := 4, 5, 2, rolloutIn
+	if os.Getenv(manyVariable) == "" {
+		t.Parallel()
+	} else {
+		groups, nodes, most, limit = 50, 30, 10, 12*time.Minute
+	}
+	_, addr := StandIn(t)
+	f := New(t, &nets, addr)
+	f.Apply(fleet.SpecRecord{Spec: manySpec(f, groups, nodes, nil)})
+	f.StartCoordinator(1, nil)
+	for i := range nodes {
+		f.StartAgent(i+1, nil)
+	}
+	masters, next := manyServe(t, f, limit), manySpec(f, groups, nodes, fleet.Directives{"databases": {"32"}})
+
+	ctx, stop := context.WithCancel(t.Context())
+	var work sync.WaitGroup
+	t.Cleanup(func() { stop(); work.Wait() })
+	r := operation.New(ulid.Make().String(), "test", time.Now(), fleet.RequestRollout, nil)
+	var servers []*manyServer
+	var writers []*manyWriter
+	for _, g := range next.Groups {
+		r.Groups = append(r.Groups, g.Name)
+		password := manyPassword(t, f, g.Name)
+		for _, node := range g.Nodes {
+			s := &manyServer{group: g.Name, master: node == masters[g.Name], addr: fleet.Addr{Host: f.Host(index(t, node)), Port: g.Port}, password: password}
+			servers = append(servers, s)
+			work.Go(func() { s.watch(ctx) })
+		}
+		w := newManyWriter(t, f, g, password)
+		writers = append(writers, w)
+		work.Go(func() { w.write(ctx) })
+	}
+	done := application(t, f)
+	r.Rollout = fleet.Rollout{Soak: fleet.Duration(time.Second), Deadline: fleet.Duration(rolloutIn), MaxUnavailable: most,
+		MastersTogether: fleet.Duration(time.Minute), Notice: fleet.Duration(2 * time.Second)}
+	putRecord(t, f, f.Keys.Spec(), fleet.SpecRecord{Format: fleet.Format, Spec: next})
+	putRecord(t, f, f.Keys.Request(r.ID), r)
+	if r = gatesAwait(t, f, r.ID, limit, func(r fleet.Request) bool { return r.Phase == fleet.RequestDone || r.Halted }); r.Halted || len(r.Windows) != 1 {
+		t.Fatalf("%s%s; the windows are %+v", r.Waits, r.Outcome, r.Windows)
+	}
+	t.Log(r.Outcome)
+	manyServe(t, f, limit)
+	stop()
+	work.Wait()
+
+	win := r.Windows[0]
+	atOnce, span := manyJudge(t, servers, win)
+	if atOnce > most || win.Switched != groups {
+		t.Errorf("%d servers were down at once, and %d masters switched in the window", atOnce, win.Switched)
+	}
+	acked := 0
+	for _, w := range writers {
+		acked += w.kept(t)
+	}
+	t.Logf("change kind=many-groups %s groups=%d nodes=%d acked_in_all_groups=%d max_unavailable=%d most_down=%d total_s=%.0f window_span_ms=%d seen_span_ms=%d",
+		done(), groups, nodes, acked, most, atOnce, r.Since.Sub(r.At).Seconds(), win.Span.Std().Milliseconds(), span.Milliseconds())
+}
+
+// manySpec has the group main on n1 to n3, and each further one on the next three nodes.
+func manySpec(f *Fleet, groups, nodes int, config fleet.Directives) fleet.Spec {
+	spec := f.Spec(3, withConfig(config))
+	for i := 1; i < groups; i++ {
+		spec.Groups = append(spec.Groups, f.Spec(3, func(g *fleet.GroupSpec) {
+			withConfig(config)(g)
+			g.Name, g.Port, g.Sentinel.Port = fmt.Sprint("g", i), 7000+i, 27000+i
+			for n := range g.Nodes {
+				g.Nodes[n] = fmt.Sprint("n", (3*i+n)%nodes+1)
+			}
+		}).Groups[0])
+	}
+	return spec
+}
+
+// manyServe waits until each group was seen verified, and gives the nodes of their masters.
+func manyServe(t *testing.T, f *Fleet, limit time.Duration) map[string]string {
+	t.Helper()
+	masters, why := map[string]string{}, ""
+	for until := time.Now().Add(limit); time.Now().Before(until); time.Sleep(time.Second) {
+		w, err := f.World(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, a := range assess.Fleet(w) {
+			if assess.Verified(a) {
+				masters[a.Name] = a.Master.Node
+			} else {
+				why = a.Name + ": " + a.Reason + "\n" + failing(a)
+			}
+		}
+		if len(masters) == len(w.Spec.Spec.Groups) {
+			return masters
+		}
+	}
+	t.Fatalf("%d groups are verified after %s; %s", len(masters), limit, why)
+	return nil
+}
+
+func manyPassword(t *testing.T, f *Fleet, group string) string {
+	t.Helper()
+	e, _, err := f.Client.Get(t.Context(), f.Keys.Secret(group))
+	if err != nil {
+		t.Fatal(err)
+	}
+	sec, err := records.Decode[fleet.Secret](e.Key, e.Value)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p, err := f.Key.Open(sec.Sealed, sec.Recipient)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return p.Reveal()
+}
+
+// manyServer is one server as the observer sees it.
+type manyServer struct {
+	group, password string
+	addr            fleet.Addr
+	// master: it was that at first. cut is when it first ended its clients, as a master does that is demoted.
+	master bool
+	cut    time.Time
+	// outages last from the end of a process until the next one is in step.
+	outages   [][2]time.Time
+	databases string
+}
+
+// watch holds a connection, whose end tells of the server's at once: no outage is too short to be seen.
+func (s *manyServer) watch(ctx context.Context) {
+	c := redis.DialTimeout(s.addr, s.password, answersIn)
+	defer func() { _ = c.Close() }()
+	var run string
+	var lost time.Time
+	for ; ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
+		line, err := (&net.Dialer{}).DialContext(ctx, "tcp", s.addr.String())
+		if err != nil {
+			continue
+		}
+		if info, err := c.Observe(ctx); err == nil && !info.Loading && (info.Role == fleet.RoleMaster || info.LinkUp) {
+			if run != "" && run != info.RunID {
+				s.outages = append(s.outages, [2]time.Time{lost, time.Now()})
+			}
+			values, _ := c.ConfigGet(ctx, "databases") // else it is found wrong
+			run, s.databases = info.RunID, values["databases"]
+			release := context.AfterFunc(ctx, func() { _ = line.Close() })
+			_, _ = io.Copy(io.Discard, line)
+			release()
+			if lost = time.Now(); s.cut.IsZero() {
+				s.cut = lost
+			}
+		}
+		_ = line.Close()
+	}
+}
+
+// manyJudge gives how many servers were down at once, and the time from the first master's switch to the last one's.
+func manyJudge(t *testing.T, servers []*manyServer, win fleet.Window) (atOnce int, span time.Duration) {
+	t.Helper()
+	var switched []time.Time
+	for _, s := range servers {
+		if len(s.outages) != 1 || s.databases != "32" {
+			t.Fatalf("%s of %s was down %v, and has %q databases", s.addr, s.group, s.outages, s.databases)
+		}
+	}
+	for _, s := range servers {
+		from, to, down := s.outages[0][0], s.outages[0][1], 0
+		for _, other := range servers {
+			if o := other.outages[0]; !from.Before(o[0]) && from.Before(o[1]) {
+				if down++; other != s && other.group == s.group {
+					t.Errorf("two servers of %s were down at %s: %s and %s", s.group, from, s.addr, other.addr)
+				}
+			}
+		}
+		atOnce = max(atOnce, down)
+		switch {
+		case !s.master && to.After(win.Opens):
+			t.Errorf("the replica %s was back at %s, after the window had opened: %+v", s.addr, to, win)
+		case s.master && (s.cut.Before(win.Opens) || s.cut.After(win.Closes) || !s.cut.Before(from)):
+			t.Errorf("the master %s ended its clients at %s, and itself at %s; the window is %+v", s.addr, s.cut, from, win)
+		case s.master:
+			switched = append(switched, s.cut)
+		}
+	}
+	if len(switched) == 0 {
+		return atOnce, 0
+	}
+	return atOnce, slices.MaxFunc(switched, time.Time.Compare).Sub(slices.MinFunc(switched, time.Time.Compare))
+}
+
+// manyWriter writes to one group through its sentinels.
+type manyWriter struct {
+	c     *goredis.Client
+	group string
+	acked []string
+}
+
+func newManyWriter(t *testing.T, f *Fleet, g fleet.GroupSpec, password string) *manyWriter {
+	o := &goredis.FailoverOptions{MasterName: g.Sentinel.MasterName, Password: password, SentinelPassword: password, DisableIdentity: true}
+	for _, node := range g.Nodes {
+		o.SentinelAddrs = append(o.SentinelAddrs, net.JoinHostPort(f.Host(index(t, node)), strconv.Itoa(g.Sentinel.Port)))
+	}
+	w := &manyWriter{c: goredis.NewFailoverClient(o), group: g.Name}
+	t.Cleanup(func() { _ = w.c.Close() })
+	return w
+}
+
+func (w *manyWriter) write(ctx context.Context) {
+	for n := 0; ctx.Err() == nil; n++ {
+		if key := fmt.Sprint("many-", n); w.c.Set(ctx, key, n, 0).Err() == nil {
+			w.acked = append(w.acked, key)
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+}
+
+// kept looks for each write that was acknowledged, and counts them.
+func (w *manyWriter) kept(t *testing.T) int {
+	t.Helper()
+	if there, err := w.c.Exists(t.Context(), w.acked...).Result(); err != nil || int(there) != len(w.acked) {
+		t.Errorf("%s has %d of %d acknowledged writes (%v)", w.group, there, len(w.acked), err)
+	}
+	return len(w.acked)
+}
