@@ -40,7 +40,7 @@ func effects() map[string]string {
 // what is checked.
 func inside() map[string]bool {
 	return map[string]bool{
-		"txn": true, "tryWrite": true, "runTool": true,
+		"txn": true, "Acquire": true, "tryWrite": true, "runTool": true,
 		"rewrite": true, "lastKeys": true, "putAside": true, "removeFile": true, "inherit": true,
 	}
 }

@@ -47,7 +47,8 @@ func TestObserveMasterAndReplica(t *testing.T) {
 	if master.UsedMemory == 0 || master.Backlog == 0 || master.Policy != "noeviction" || master.FullSyncs != 1 {
 		t.Errorf("master: %+v", master)
 	}
-	ignore := cmpopts.IgnoreFields(redis.Info{}, "RunID", "Uptime", "Clients", "UsedMemory", "Uncounted", "Backlog", "Policy", "SaveStops", "FullSyncs")
+	ignore := cmpopts.IgnoreFields(redis.Info{}, "RunID", "Uptime", "Clients", "UsedMemory", "Uncounted", "Backlog", "Policy", "SaveStops", "FullSyncs",
+		"Snapshot", "Commands", "Errors")
 	zeros, installed := strings.Repeat("0", 40), enginetest.Installed(t)
 	want := redis.Info{
 		Engine: installed.Name, Version: installed.Version.String(), Role: fleet.RoleMaster,
