@@ -52,11 +52,12 @@ const brokenEngine = "#!/bin/sh\n[ \"$1\" = --version ] && echo 'Redis server v=
 
 // TestUpgradeByApt: one group goes from Redis 7.0 to 8.0 and one to Valkey 8.1, both from apt, beside the machine's own
 // engine. Before that, a version that apt lacks restarts nothing, and a canary that systemd keeps starting is taken back.
-// After it a machine boots with the new engines and without Consul.
+// After it a machine boots with the new engines and without Consul. A third group is made with an engine from apt.
 func TestUpgradeByApt(t *testing.T) {
 	ctx := machinetest.Context(t, 8*time.Minute)
 	f := withOldRedis(ctx, t)
-	const cache = "[[group]]\nname = \"cache\"\nengine = %s\nnodes = [\"n1\", \"n2\", \"n3\"]\nport = 6380\n[group.sentinel]\nport = 26380\n"
+	const cache = "[[group]]\nname = \"cache\"\nengine = %s\nnodes = [\"n1\", \"n2\", \"n3\"]\nport = 6380\n[group.sentinel]\nport = 26380\n" +
+		"[[group]]\nname = \"new\"\nengine = { name = \"valkey\", version = \"8.1\", install = \"apt\" }\nnodes = [\"n1\"]\ntopology = \"replication\"\nport = 6381\n"
 	f.Each(t, f.Nodes, func(n *machine.Node) error {
 		return n.PutFile(ctx, "/opt/redfleet/engines/redis-8.4.0/bin/redis-server", []byte(brokenEngine), 0o755)
 	})

@@ -141,7 +141,7 @@ func (g group) noReturn(master string, old fleet.EngineReport) (_ verdict, decid
 	}
 	up.Told = true
 	s := g.writeUpgrade(up)
-	s.Events = []fleet.Event{operation.Event(g.w, g.rec.Name, g.r, fmt.Sprintf("the upgrade of group %s cannot be taken back in %s", g.rec.Name, soak), point)}
+	s.Events = []fleet.Event{operation.Event(g.w, g.rec.Name, g.r, fmt.Sprintf("the upgrade of group %s passes its point of no return in %s", g.rec.Name, soak), point)}
 	return verdict{step: s}, true
 }
 

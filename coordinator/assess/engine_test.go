@@ -1,0 +1,22 @@
+package assess_test
+
+import (
+	"testing"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/coordinator/operation/operationtest"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestDriftInAnUpgrade: each server is held against the engine of its own goal.
+func TestDriftInAnUpgrade(t *testing.T) {
+	t.Parallel()
+	w := operationtest.New(t, fleet.Sentinel, 3).W
+	assesstest.Edit(w, "n2", func(r *fleet.ReportRecord) { r.Report.Beside = []fleet.EngineReport{{Name: "redis", Version: "8.0.2"}} })
+	assesstest.Redis(w, "n2").Redis.Version = "8.0.2"
+	w.InstanceGoal("n2", "main", fleet.KindRedis).EngineVersion = "8.0"
+	if got := check(t, assess.Group(w, "main"), assess.CheckDrift); got.Seen != "none" {
+		t.Errorf("%+v", got)
+	}
+}

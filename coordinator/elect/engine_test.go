@@ -1,0 +1,27 @@
+package elect_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/coordinator/elect"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestAVersionOfTheEngine: a node is in where it has the version, or is to fetch it.
+func TestAVersionOfTheEngine(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct{ version, install, http, out string }{
+		{"8.0", "", "n1:6480", ""},
+		{"8.2", "", "n1:6480", "redis 8.2 is not installed"},
+		{"8.2", fleet.InstallApt, "n1:6480", ""},
+		{"8.0", fleet.InstallApt, "", "first release"},
+	} {
+		r := report("n1")
+		r.Report.HTTP, r.Report.Beside = tc.http, []fleet.EngineReport{{Name: "redis", Version: "8.0.2"}}
+		g := group().WithEngine(fleet.EngineSpec{Name: "redis", Version: tc.version, Install: tc.install})
+		if got := elect.Candidates(g, map[string]fleet.ReportRecord{"n1": r})[0].Out; !strings.Contains(got, tc.out) || (got == "") != (tc.out == "") {
+			t.Errorf("%+v: %q", tc, got)
+		}
+	}
+}
