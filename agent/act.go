@@ -25,7 +25,7 @@ func (a *agent) do(ctx context.Context, s converge.Step) error {
 	t.Redis, t.Sentinel = a.observer.Connections(g.ID)
 	switch s.Kind {
 	case converge.StartRedis, converge.StartSentinel, converge.RaisePriority, converge.LowerPriority, converge.EnableAOF, converge.RenewAOF, converge.EndStranded, converge.Restart, converge.Retire, converge.Release, converge.SetConfig, converge.SetQuorum,
-		converge.Forget, converge.GiveWay, converge.Move, converge.MaskOrigin:
+		converge.SetMonitor, converge.Forget, converge.GiveWay, converge.Move, converge.MaskOrigin:
 		a.log.WithField("instance", s.Instance).Infof("%s: %s", s.Kind, s.Reason)
 	}
 	if s.Kind == converge.StartRedis && !s.Empty && !a.applier.UnitsFence { // a fence of its own asks for itself

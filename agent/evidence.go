@@ -17,6 +17,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/topology/sentinel"
 )
 
 // The labels of a failover on evidence, in their order; the claim is publish's.
@@ -117,7 +118,7 @@ func (x *succession) await(ctx context.Context, seen evidence.Case) (evidence.De
 
 func (x *succession) decide(seen evidence.Case) evidence.Decision {
 	seen.Node, seen.Self, seen.Last = x.a.cfg.Node, x.g.Addr, x.r.last
-	seen.Monitor, seen.SinceEnd, seen.Claimed = *x.g.Monitor, x.a.now().Sub(x.r.ended), x.claim.Sentinel
+	seen.Monitor, seen.SinceEnd, seen.Claimed = sentinel.Quickest(*x.g.Monitor, seen.Sentinels), x.a.now().Sub(x.r.ended), x.claim.Sentinel
 	return evidence.Decide(seen)
 }
 

@@ -59,6 +59,7 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, reason stri
 	case s.Sentinel != nil:
 		rep := s.Sentinel.Report
 		rep.Forgot, rep.Drift = s.Facts.Memory.Forgot, sentinelDrift(g.Monitor, s.Sentinel.Master)
+		rep.Change, rep.DownAfter = s.Facts.Memory.Change, fleet.Duration(s.Sentinel.Master.DownAfter)
 		r.Sentinel = &rep
 		rep.Restarted = s.Facts.Memory.Restarted
 	case g.Kind == fleet.KindRedis:

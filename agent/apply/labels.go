@@ -24,6 +24,7 @@ const (
 	LabelRelease   effect.Label = "agent: give the folder of an instance free"
 	LabelSettings  effect.Label = "agent: bring changed settings to a server"
 	LabelQuorum    effect.Label = "agent: set a sentinel's quorum"
+	LabelMonitor   effect.Label = "agent: bring changed settings to a sentinel"
 	LabelForget    effect.Label = "agent: have a sentinel forget"
 	LabelGiveWay   effect.Label = "agent: have an adopted instance's unit give way"
 	LabelNudge     effect.Label = "agent: have an adopted instance move"

@@ -37,6 +37,15 @@ func (a *Applier) setQuorum(ctx context.Context, t Target) error {
 	return a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Change = t.Goal.Change })
 }
 
+// setMonitor is setQuorum for all settings of the sentinel.
+func (a *Applier) setMonitor(ctx context.Context, t Target) error {
+	err := a.Effects.Do(ctx, LabelMonitor, func(ctx context.Context) error { return t.Sentinel.SetMonitor(ctx, *t.Goal.Monitor) })
+	if err != nil {
+		return err
+	}
+	return a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Change = t.Goal.Change })
+}
+
 // forget has the sentinel forget its replicas and peers, and makes it known again
 // to the peers that it spoke to. The token is noted first, so that no cut can ever
 // lead to a second reset for it (hazard S5); a reset that did not happen is seen

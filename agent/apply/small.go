@@ -48,6 +48,8 @@ func (a *Applier) small(ctx context.Context, s converge.Step, t Target) error {
 		return a.introduce(ctx, s, t)
 	case converge.SetQuorum:
 		return a.setQuorum(ctx, t)
+	case converge.SetMonitor:
+		return a.setMonitor(ctx, t)
 	case converge.Forget:
 		return a.forget(ctx, s, t)
 	}

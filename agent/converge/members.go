@@ -44,11 +44,13 @@ func release(g *fleet.InstanceGoal, in Instance) ([]Step, why) {
 		HasData: in.Disk.Dataset.Present && !in.Memory.EndedEmpty}}, why{}
 }
 
-// changes are the steps on a running sentinel that a change of the members asks
+// changes are the steps on a running sentinel that a change of the members or of its settings asks
 // for. Redis has none of its own: a server learns its peers from its master.
 func changes(g *fleet.InstanceGoal, in Instance) []Step {
 	var steps []Step
-	if g.Change > in.Memory.Change {
+	if g.Monitor != nil && g.Monitor.Change > in.Memory.Change {
+		steps = append(steps, Step{Kind: SetMonitor, Instance: g.ID, Reason: "an operator changed the sentinels' settings"})
+	} else if g.Change > in.Memory.Change {
 		steps = append(steps, Step{Kind: SetQuorum, Instance: g.ID, Reason: "the members of the group changed"})
 	}
 	if g.Forget != "" && g.Forget != in.Memory.Forgot {

@@ -7,6 +7,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fence"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/topology"
+	"github.com/redfleet/redfleet/internal/topology/sentinel"
 )
 
 // peerPatience is how long a first start waits for its peers to listen: Redis
@@ -180,8 +181,9 @@ func fenceCase(g *fleet.InstanceGoal, in Instance, now time.Time) fence.Case {
 		c.DownFor = now.Sub(in.DownSince)
 	}
 	if g.Monitor != nil {
-		c.DownAfter, c.FailoverTimeout = g.Monitor.DownAfter.Std(), g.Monitor.FailoverTimeout.Std()
-		c.Quorum, c.Restart = g.Monitor.Quorum, g.Monitor.OnCrash == fleet.OnCrashRestart
+		m := sentinel.Quickest(*g.Monitor, in.Sentinels)
+		c.DownAfter, c.FailoverTimeout = m.DownAfter.Std(), m.FailoverTimeout.Std()
+		c.Quorum, c.Restart = m.Quorum, m.OnCrash == fleet.OnCrashRestart
 	}
 	return c
 }
@@ -210,6 +212,9 @@ func startSentinel(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transi
 	c := fenceCase(g, in, f.Now)
 	c.Self.Addr = fleet.Addr{} // a sentinel can follow whatever master is named
 	d := fence.First(topology.Of(g.Topology), c)
+	if !d.Start {
+		d = joins(g, c, d)
+	}
 	if !d.Start || d.Follow == (fleet.Addr{}) {
 		return nil, why{d.Rule, "the sentinel does not know whom to watch: " + d.Reason}
 	}

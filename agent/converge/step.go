@@ -55,6 +55,8 @@ const (
 	SetConfig Kind = "set-config"
 	// SetQuorum sets a sentinel's quorum, once for each change of the members.
 	SetQuorum Kind = "set-quorum"
+	// SetMonitor sets its times too, once for each change of its settings.
+	SetMonitor Kind = "set-monitor"
 	// Forget has a sentinel forget whom it knows of its group, once for a token.
 	Forget Kind = "forget"
 	// GiveWay has the unit of an adopted instance move it at its next start.

@@ -220,6 +220,7 @@ func sentinelView(node string, self fleet.Addr, info redis.View) fence.SentinelV
 		Node: node, Answered: true, Names: info.Report.Master, Epoch: info.Report.ConfigEpoch,
 		Flags: info.Report.MasterFlags, Uptime: info.Uptime, Tilt: info.Tilt(),
 		Silence: info.Master.LastAnswer, Heard: heard(&info), Usable: info.Report.Usable,
+		DownAfter: info.Master.DownAfter, FailoverTimeout: info.Master.FailoverTimeout, Quorum: info.Master.Quorum,
 	}
 	for _, r := range info.Report.Replicas {
 		v.Replicas = append(v.Replicas, r.Addr)

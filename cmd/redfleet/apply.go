@@ -32,6 +32,10 @@ Directives and the durability of a group that serves are changed on all its serv
 can do that; a server that is away gets them when it is back. Else a rollout restarts one server at a time, the master
 last and after a planned failover. It asks first for that, and where keys can go, as with a smaller maxmemory.
 
+Its replicas, its sentinels and their settings change while it serves too, and a group of topology replication can get
+sentinels. Who comes is in step before anybody goes, a master that leaves is moved first, and every file is kept. It asks
+first where members or the service change.
+
 A plan that "redfleet plan --out" has saved is applied as it was shown, without these questions. It is refused where
 the fleet has moved on since.
 
@@ -93,7 +97,7 @@ type application struct {
 // applyFlags are those that count only where something is written.
 func (a *application) applyFlags(cmd *cobra.Command) {
 	a.patience.flags(cmd, untilVerified, 5*time.Minute)
-	cmd.Flags().BoolVar(&a.yes, "yes", false, "do not ask where a change can cost keys, or restarts servers")
+	cmd.Flags().BoolVar(&a.yes, "yes", false, "do not ask where a change can cost keys, restarts servers, or changes members")
 	cmd.Flags().StringArrayVar(&a.remake, "remake", nil, "`GROUP` that never served and is made anew, or taken down, although it holds data")
 }
 
@@ -145,7 +149,7 @@ func (a *application) carryOut(cmd *cobra.Command, p planned) error {
 		if _, err := fmt.Fprintf(a.out, "fleet %s has this spec already; nothing to change\n", a.name); err != nil {
 			return err
 		}
-		return a.await(ctx, p.record.Spec, rolloutsOf(a.now)...)
+		return a.await(ctx, p.record.Spec, underWay(a.now)...)
 	}
 	if err := view.Plan(a.out, a.name, p.Plan, p.initial, style(a.out)); err != nil {
 		return err
@@ -173,9 +177,9 @@ func (a *application) carryOut(cmd *cobra.Command, p planned) error {
 	return a.await(ctx, p.record.Spec, asked...)
 }
 
-// rolloutsOf are those that are not done: who applies their spec once more waits for them.
-func rolloutsOf(w fleet.World) []fleet.Request {
-	return slices.DeleteFunc(operation.Open(w), func(r fleet.Request) bool { return r.Kind != fleet.RequestRollout })
+// underWay are the rollouts and changes of shape that are not done: who applies their spec once more waits for them.
+func underWay(w fleet.World) []fleet.Request {
+	return slices.DeleteFunc(operation.Open(w), func(r fleet.Request) bool { return r.Kind != fleet.RequestRollout && r.Kind != fleet.RequestReshape })
 }
 
 // groupsOf are those whose directives change: by a rollout, or while their servers run.
@@ -201,6 +205,13 @@ func requestsOf(p change.Plan, how fleet.Rollout) []fleet.Request {
 	}
 	for groups := range slices.Chunk(groupsOf(p, false), perRequest) {
 		out = append(out, operation.New(ulid.Make().String(), who(), time.Now(), fleet.RequestSettings, groups))
+	}
+	var reshaped []string
+	for _, r := range p.Reshape {
+		reshaped = append(reshaped, r.Group.Name)
+	}
+	for groups := range slices.Chunk(reshaped, perRequest) { // before the rollout, which then has the new members
+		out = append(out, operation.New(ulid.Make().String(), who(), time.Now(), fleet.RequestReshape, groups))
 	}
 	if groups := groupsOf(p, true); len(groups) > 0 {
 		out = append(out, newRollout(groups, how))

@@ -31,8 +31,8 @@ func (a *application) named(p change.Plan) error {
 	return nil
 }
 
-// agreed asks where the change of a setting can cost keys, or restarts servers, and where the operator has
-// not seen the spec.
+// agreed asks where the change of a setting can cost keys, or restarts servers, where members or a service change, and
+// where the operator has not seen the spec.
 func (a *application) agreed(p change.Plan) error {
 	risky := a.unseen
 	if rolled := groupsOf(p, true); len(rolled) > 0 {
@@ -46,6 +46,15 @@ func (a *application) agreed(p change.Plan) error {
 		if s.Evicts != "" {
 			risky = true
 			fmt.Fprintf(a.ask, "Group %s: %s.\n", s.Group.Name, s.Evicts)
+		}
+	}
+	for _, r := range p.Reshape {
+		if r.Was.SameMembers(r.Group) && r.Was.Service == r.Group.Service {
+			continue
+		}
+		risky = true
+		for _, l := range r.Lines() {
+			fmt.Fprintf(a.ask, "Group %s, on %s: %s (%s).\n", l.Group, strings.Join(l.Nodes, " "), l.Change(), l.Reason)
 		}
 	}
 	if !risky || a.yes || confirmed(a.in, a.ask, "Change it?") {

@@ -53,9 +53,9 @@ func TestApplyRefuses(t *testing.T) {
 		want   string
 	}{
 		"a bad spec":  {nil, strings.Replace(shopSpec, "nodes", "noods", 1), nil, exitOther, "spec.toml:6"},
-		"a change":    {serving, shopSpec + "[group.sentinel]\nquorum = 3\n", nil, exitOther, "sentinel.quorum is 2, not 3"},
+		"a change":    {serving, shopSpec + "[group.sentinel]\nmaster_name = \"m\"\n", nil, exitOther, "sentinel.master_name is main, not m: clients ask"},
 		"a removal":   {serving, strings.Replace(shopSpec, `"main"`, `"new"`, 1), nil, exitOther, "redfleet group remove main"},
-		"later":       {serving, shopSpec + "port = 7000\n", nil, exitOther, "a later release"},
+		"a port":      {serving, shopSpec + "port = 7000\n", nil, exitOther, "redfleet group remove, then apply"},
 		"a lost spec": {elected, shopSpec, nil, exitOther, "no spec for it"},
 		"no node of the group": {
 			nil, shopSpec, []string{"--initial-master", "n9"}, exitUsage, `"n9" is none of them`},

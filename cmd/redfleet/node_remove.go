@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -52,7 +53,7 @@ A new machine under the old one's name needs no command where it has the old add
 another one, "remove NODE --replace-with NODE" has the sentinels forget the old one.
 
 Exit codes: 0 asked for, with --wait done · 1 refused · 5 somebody changed the spec just now, or another
-operation has not begun · 6 Consul cannot be reached, or --timeout is over.`,
+operation has not begun or changes the members · 6 Consul cannot be reached, or --timeout is over.`,
 		Example: `  redfleet node remove n3 --replace-with n4 --wait
   redfleet node remove n3                  # nobody takes its place
   redfleet node remove n1 --failover       # n1 is a master
@@ -89,7 +90,7 @@ func (f *removeFlags) run(cmd *cobra.Command, node string) error {
 			return err
 		}
 	}
-	if err := refused(e.now, f.objections(p)); err != nil {
+	if err := cmp.Or(reshaping(e.now, p), refused(e.now, f.objections(p))); err != nil {
 		return err
 	}
 	if f.failover && len(p.Moves) > 0 {
@@ -217,6 +218,19 @@ func refused(now fleet.World, objections []string) error {
 	for _, r := range operation.Open(now) {
 		if r.Phase == fleet.RequestMade && r.Kind != fleet.RequestAdopt { // which changes no group that is the fleet's already
 			return &exitError{exitLocked, fmt.Errorf("operation %s (%s) has not begun; nothing was changed; see: redfleet operations", r.ID, kinds.All().InWords(r))}
+		}
+	}
+	return nil
+}
+
+// reshaping refuses while an apply changes the members of a group: this would write the spec over that one's.
+func reshaping(now fleet.World, p replace.Plan) error {
+	for _, c := range p.Groups {
+		asked, _ := now.Spec.Spec.Group(c.Before.Name)
+		m := now.Groups[asked.Name].Members
+		if open := replace.Reshapes(now, asked.Name); len(open) > 0 && (!asked.SameMembers(c.Before) || m != nil && m.Joining != nil) {
+			return &exitError{exitLocked, fmt.Errorf("operation %s changes the members of group %s; nothing was changed; wait for it, or take %s out of the spec and apply that, which takes over",
+				open[0].ID, asked.Name, p.Node)}
 		}
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/redfleet/redfleet/coordinator/operation/replace"
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/change"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -35,7 +36,7 @@ func newPlan() *cobra.Command {
   live        no process that serves ends
   restart     servers end and start again, one at a time
   failover    the master moves to another node
-  moves data  keys can be evicted, or a group is made over data that its nodes hold
+  moves data  keys can be evicted, a new replica gets a copy, or a group is made over data that its nodes hold
   refused     it cannot be done, and nothing else of the spec is applied
 
 --out saves the plan with the state that it was made for, as -o json prints it. "redfleet apply PLAN" does just that,
@@ -187,17 +188,19 @@ func (a *application) plan(cmd *cobra.Command, source string, text []byte) (p pl
 	if err := a.passwordsInUse(ctx, next, now); err != nil {
 		return p, err
 	}
-	next = change.InUse(next, now)
+	next = change.InUse(next, now, specfile.NamingSentinels(text))
 	if p.initial, err = change.InitialMasters(a.asked.InitialMaster, next, now); err != nil {
 		return p, &exitError{exitUsage, err}
 	}
-	p.Plan = change.Compare(next, now, plan.Made(now), a.asked.Settings...)
+	made := plan.Made(now)
+	p.Plan = change.Compare(next, now, made, a.asked.Settings...)
 	engines := a.where.Engines()
 	p.JudgeSettings(ctx, now, engines.Judge, engines.Usual)
 	key := func() (secret.Key, error) { return a.conn.sealingKey(a.name, now) }
 	if err := p.ComparePasswords(now, key); err != nil {
 		return p, err
 	}
+	p.JudgeShapes(now, made, replace.Foresee)
 	changes := false
 	if len(p.Refused) == 0 {
 		if p.record, changes, err = change.Record(now.Spec, next, p.Plan, p.initial, key); err != nil {

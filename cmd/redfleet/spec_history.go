@@ -201,7 +201,7 @@ func newSpecRevert() *cobra.Command {
 makes a new revision. It takes over from a rollout that is under way or has halted, and restarts only the servers that
 the rollout has come to.
 
-What apply refuses this refuses too: it removes no group that serves, and changes no group's nodes. A group that was
+What apply refuses this refuses too: it removes no group that serves, and takes from none its sentinels. A group that was
 removed since is made again, over its data and with a new password unless that comes from a file.
 
 Exit codes: those of redfleet apply.`,

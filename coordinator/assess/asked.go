@@ -1,6 +1,8 @@
 package assess
 
 import (
+	"cmp"
+
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/topology"
 )
@@ -13,9 +15,9 @@ func standing(w fleet.World, g fleet.GroupSpec) fleet.GroupSpec {
 	if !recorded || rec.Phase != fleet.PhaseServing {
 		return g
 	}
-	t := topology.Of(g.Topology)
+	g.Topology = cmp.Or(rec.Topology, g.Topology)
 	if m := rec.Members; m != nil && len(m.Servers) > 0 {
-		return t.WithMembers(g, *m)
+		return topology.Changed(g, *m)
 	}
 	for _, node := range sortedKeys(w.Goals) {
 		for _, inst := range w.Goals[node].Instances {
@@ -26,7 +28,7 @@ func standing(w fleet.World, g fleet.GroupSpec) fleet.GroupSpec {
 			if inst.Monitor != nil {
 				m.Sentinels, m.Quorum = nodeNames(inst.Sentinels), inst.Monitor.Quorum
 			}
-			return t.WithMembers(g, m)
+			return topology.Changed(g, m)
 		}
 	}
 	return g

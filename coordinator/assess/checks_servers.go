@@ -276,9 +276,12 @@ func (v *view) checkDrift(f *finding) {
 	v.sentinelDrift(f)
 }
 
-// sentinelDrift: the sentinels' times can be changed by SENTINEL SET alone while the group serves, so
-// that what all of them have is the operator's wish.
+// sentinelDrift: what all sentinels were given by hand is the operator's wish.
 func (v *view) sentinelDrift(f *finding) {
+	if late := v.lateSentinels(); len(late) > 0 {
+		f.fail("the settings of the last apply have not come to the sentinel on", health.List(nodesOf(late)), "yet")
+		return
+	}
 	drifts := map[string][]string{}
 	for _, m := range live(v.sentinels) {
 		f.rest(m)

@@ -1,6 +1,8 @@
 package plan
 
 import (
+	"slices"
+
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/topology"
 )
@@ -11,7 +13,7 @@ func withMembers(g fleet.GroupSpec, m *fleet.Membership) fleet.GroupSpec {
 	if m == nil || len(m.Servers) == 0 {
 		return g
 	}
-	return topology.Of(g.Topology).WithMembers(g, *m)
+	return topology.Changed(g, *m)
 }
 
 // forgetOf is the token for the sentinel on a node; empty for all but the one
@@ -23,16 +25,21 @@ func forgetOf(rec fleet.Group, node string) string {
 	return rec.Members.Forget.Token
 }
 
-// addRetired tells each node that left the group that its instances are to stay
+// addRetired tells each node that its instances which left the group are to stay
 // down. It is told for good: a machine that comes back after a year would else go
 // on as the member that it was, and be a ghost among the sentinels (hazard S4).
 func addRetired(goals map[string]*fleet.Goal, w fleet.World, rec fleet.Group) {
 	if rec.Members == nil {
 		return
 	}
-	for _, node := range rec.Members.Retired {
+	m := *rec.Members
+	for _, node := range m.Nodes() {
 		for _, inst := range w.Goals[node].Instances {
-			if inst.GroupID == rec.ID && inst.Group == rec.Name {
+			stay := m.Servers
+			if inst.Kind == fleet.KindSentinel {
+				stay = m.Sentinels
+			}
+			if inst.GroupID == rec.ID && inst.Group == rec.Name && !slices.Contains(stay, node) {
 				inst.Assigned, inst.Forget, inst.Seed = fleet.Held, "", nil
 				add(goals, node, inst)
 			}

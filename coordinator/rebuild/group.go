@@ -34,6 +34,7 @@ func (p *Plan) group(f Found, w fleet.World, name string) {
 	}
 	made := plan.AsMade(w, fleet.GroupSpec{Name: name}, rec)
 	rec.Members = membership(p.Control.Committed, p.Goals, made, rec.Phase)
+	underWay(rec.Members, newest)
 	rec.Adopted = adoption(p.Goals, name)
 	p.Groups = append(p.Groups, rec)
 	p.Spec.Fleet.Name = f.Fleet
@@ -93,6 +94,19 @@ func membership(committed uint64, goals []fleet.Goal, made fleet.GroupSpec, phas
 		Change: change, Request: fmt.Sprintf("recovered-at-%d", committed),
 		Servers: slices.Clone(made.Nodes), Sentinels: slices.Clone(made.Sentinel.Nodes), Quorum: made.Sentinel.Quorum,
 		Retired: retired, Rebuilt: true,
+	}
+}
+
+// underWay keeps of a goal what some instances may not have done yet. Nobody is left to end a wait.
+func underWay(m *fleet.Membership, newest fleet.InstanceGoal) {
+	if m == nil {
+		return
+	}
+	if newest.Monitor != nil && newest.Monitor.Change > 0 {
+		m.Monitor = newest.Monitor
+	}
+	if newest.Joining != nil {
+		m.Joining = &fleet.Joining{Sentinels: newest.Joining.Sentinels}
 	}
 }
 

@@ -15,13 +15,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Later is the sentence that every refused change of a running group ends with.
-const Later = "of a group that serves only config and durability can be changed, and the rest with a later release of redfleet; until then it keeps what it was made with, " +
-	"or is made again over what its disks hold: redfleet group remove, then apply; it is down meanwhile"
-
-// ByName ends the refusal of a change of a group's nodes alone: which one goes, and
-// which one comes in its place, is said by name.
-const ByName = "a node is taken out, or replaced, by name: redfleet node remove NODE [--replace-with NODE], which changes the spec in Consul too"
+// Anew ends the refusal of what cannot be changed of a running group.
+const Anew = "that cannot change while the group serves. It can be made again over what its disks hold: redfleet group remove, then apply; it is down meanwhile"
 
 // Plan is what applying a spec would do.
 type Plan struct {
@@ -36,6 +31,8 @@ type Plan struct {
 	// Set are groups that serve and whose directives change. Until
 	// JudgeSettings they are those that say it in other words.
 	Set []Set
+	// Reshape are groups that serve and whose shape changes. They are in Keep or in Set too.
+	Reshape []Reshape
 	// Again are groups whose settings are brought to their servers once more, changed or not.
 	Again []string
 	// Restated: a group is again as it is made, and the spec in Consul says otherwise.
@@ -119,9 +116,22 @@ func (p *Plan) compare(w fleet.World, old fleet.GroupSpec, made map[string]fleet
 	old.Prefer = next.Prefer
 	p.Restated = p.Restated || (old.Password.File == "") != (next.Password.File == "")
 	old.Password = next.Password
-	differs := Differences(old, next)
 	is, known := made[next.Name]
+	if !known {
+		is = old
+	}
 	is.Prefer, is.Password = next.Prefer, next.Password // which goals do not tell
+	if why := fixed(is, next); why != "" {
+		p.refuse(next.Name, why)
+		return
+	}
+	if p.reshape(w, old, is, next) {
+		return
+	}
+	if p.Reshapes(next.Name) {
+		old, is = old.WithShapeOf(next), is.WithShapeOf(next)
+	}
+	differs := Differences(old, next)
 	was := old.WithDurability()
 	if known {
 		was = Folded(is).Config
@@ -138,7 +148,7 @@ func (p *Plan) compare(w fleet.World, old fleet.GroupSpec, made map[string]fleet
 		p.Set = append(p.Set, Set{Group: next, was: was})
 	case len(differs) == 0:
 		p.Keep = append(p.Keep, next)
-	case known && len(Differences(Folded(is), Folded(next))) == 0 && !sameMembers(old, next) && replacing(w, next.Name) != "":
+	case known && len(Differences(Folded(is), Folded(next))) == 0 && !old.SameMembers(next) && replacing(w, next.Name) != "":
 		id := replacing(w, next.Name)
 		p.refuse(next.Name, fmt.Sprintf("%s; operation %s is to change that, and this spec would take it back without a word: write the new nodes into it, or end that first (redfleet operations abort %s)",
 			strings.Join(differs, "; "), id, id))
@@ -146,10 +156,8 @@ func (p *Plan) compare(w fleet.World, old fleet.GroupSpec, made map[string]fleet
 		p.Keep, p.Restated = append(p.Keep, next), true
 	case onlySettings(old, next):
 		p.Set = append(p.Set, Set{Group: next, was: was})
-	case onlyNodes(old, next):
-		p.refuse(next.Name, strings.Join(differs, "; ")+"; "+ByName)
 	default:
-		p.refuse(next.Name, strings.Join(differs, "; ")+"; "+Later)
+		p.refuse(next.Name, strings.Join(differs, "; ")+"; "+Anew)
 	}
 }
 
@@ -161,10 +169,6 @@ func changing(w fleet.World, name string) bool {
 		}
 	}
 	return false
-}
-
-func sameMembers(a, b fleet.GroupSpec) bool {
-	return fleet.SameNames(a.Nodes, b.Nodes) && fleet.SameNames(a.Sentinel.Nodes, b.Sentinel.Nodes)
 }
 
 // replacing is the operation that is to change the group's nodes, and that can still be aborted; empty
@@ -186,17 +190,6 @@ func besideSettings(is, next fleet.GroupSpec) []string {
 	return Differences(is, next)
 }
 
-// onlyNodes: nothing differs but which nodes the group is on, and how many sentinels
-// must agree.
-func onlyNodes(old, next fleet.GroupSpec) bool {
-	if slices.Equal(old.Nodes, next.Nodes) && slices.Equal(old.Sentinel.Nodes, next.Sentinel.Nodes) {
-		return false
-	}
-	old.Nodes, old.Sentinel.Nodes = next.Nodes, next.Sentinel.Nodes
-	old.Sentinel.Quorum, old.Prefer = next.Sentinel.Quorum, next.Prefer
-	return len(Differences(old, next)) == 0
-}
-
 func (p *Plan) refuse(group, why string) {
 	p.Refused = append(p.Refused, fmt.Sprintf("group %q: %s", group, why))
 	p.refusals = append(p.refusals, Line{Group: group, Nodes: []string{}, Effect: Refused, Reason: why})
@@ -205,7 +198,7 @@ func (p *Plan) refuse(group, why string) {
 // Refuse adds a group to those that cannot be changed.
 func (p *Plan) Refuse(group, why string) {
 	p.Keep = slices.DeleteFunc(p.Keep, func(g fleet.GroupSpec) bool { return g.Name == group })
-	p.refuse(group, why+"; "+Later)
+	p.refuse(group, why+"; "+Anew)
 }
 
 // missing are the nodes of new groups on which no agent lives.

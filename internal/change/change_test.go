@@ -55,11 +55,11 @@ func TestTheSpecSaysWhatDoesNotRun(t *testing.T) {
 		t.Errorf("as it runs: %+v", p)
 	}
 	w.Requests = map[string]fleet.Request{"r": {Kind: fleet.RequestReplace, Phase: fleet.RequestMade, Groups: []string{runs.Name}}}
-	if p := apply(corrected); len(p.Refused) > 0 || len(p.Keep) != 1 {
-		t.Errorf("an operation is on its way to that: %+v", p)
-	}
 	replaced := group(func(g *fleet.GroupSpec) { g.Nodes = []string{"n1", "n2", "n4"}; g.Sentinel.Nodes = g.Nodes })
 	w.Spec.Spec.Groups[0] = replaced
+	if p := apply(replaced); len(p.Refused)+len(p.Reshape) > 0 || len(p.Keep) != 1 {
+		t.Errorf("an operation is on its way to that: %+v", p)
+	}
 	w.Requests["r"] = fleet.Request{Kind: fleet.RequestReplace, Phase: fleet.RequestMade, Groups: []string{runs.Name}, Before: []fleet.GroupSpec{runs}}
 	if p := apply(runs); !strings.Contains(strings.Join(p.Refused, ""), "redfleet operations abort r") {
 		t.Errorf("somebody's operation would be taken back: %+v", p)
@@ -67,30 +67,6 @@ func TestTheSpecSaysWhatDoesNotRun(t *testing.T) {
 	w.Requests["r"] = fleet.Request{Kind: fleet.RequestReplace, Phase: fleet.RequestMade, Groups: []string{runs.Name}}
 	if p := apply(runs); len(p.Refused) > 0 {
 		t.Errorf("what cannot be aborted is taken back by a spec: %+v", p)
-	}
-}
-
-// TestAChangeOfNodesPointsToItsVerb: the spec alone does not say which machine goes.
-func TestAChangeOfNodesPointsToItsVerb(t *testing.T) {
-	old := group(nil)
-	w := fleet.World{Spec: &fleet.SpecRecord{Spec: fleet.Spec{Groups: []fleet.GroupSpec{old}}}, Groups: map[string]fleet.Group{old.Name: {Phase: fleet.PhaseServing}}}
-	swap := func(g *fleet.GroupSpec) { g.Nodes = []string{"n1", "n2", "n4"} }
-	tests := map[string]struct {
-		next fleet.GroupSpec
-		want string
-	}{
-		"another node":              {group(swap), "redfleet node remove"},
-		"a node more":               {group(func(g *fleet.GroupSpec) { g.Nodes = append(g.Nodes, "n4") }), "redfleet node remove"},
-		"another node and the port": {group(func(g *fleet.GroupSpec) { swap(g); g.Port = 7000 }), Later},
-		"the quorum alone":          {group(func(g *fleet.GroupSpec) { g.Sentinel.Quorum = 3 }), Later},
-	}
-	for name, tc := range tests {
-		t.Run(name, func(t *testing.T) {
-			p := Compare(fleet.Spec{Groups: []fleet.GroupSpec{tc.next}}, w, nil)
-			if len(p.Refused) != 1 || !strings.Contains(p.Refused[0], tc.want) {
-				t.Errorf("refused: %q, want %q in it", p.Refused, tc.want)
-			}
-		})
 	}
 }
 
@@ -120,7 +96,7 @@ func TestWhatCountsNoMore(t *testing.T) {
 		"as it was":                   {was, true},
 		"elsewhere, nobody preferred": {with("", "/home/b"), true},
 		"no password file any more":   {with("n1", ""), true},
-		"other sentinels":             {group(func(g *fleet.GroupSpec) { g.Sentinel.Quorum = 3 }), false},
+		"another port":                {group(func(g *fleet.GroupSpec) { g.Port = 7000 }), false},
 	} {
 		p := Compare(fleet.Spec{Groups: []fleet.GroupSpec{c.next}}, w, nil)
 		if len(p.Keep) == 1 != c.kept || len(p.Refused) == 0 != c.kept {

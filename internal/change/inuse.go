@@ -8,18 +8,24 @@ import (
 
 // InUse fills in what a spec leaves to redfleet as the groups have it. After a node was taken out, or
 // replaced, these are no more the sentinels that a new group on the same nodes would get, and a spec
-// that names none means those that there are.
-func InUse(next fleet.Spec, w fleet.World) fleet.Spec {
+// that names none means those that there are. named are the groups for which it names some.
+func InUse(next fleet.Spec, w fleet.World, named []string) fleet.Spec {
 	if w.Spec == nil {
 		return next
 	}
 	next.Groups = slices.Clone(next.Groups)
 	for i, g := range next.Groups {
-		old, known := w.Spec.Spec.Group(g.Name)
-		rec := w.Groups[g.Name]
-		if known && rec.Phase == fleet.PhaseServing && rec.Members != nil {
-			next.Groups[i] = WithSentinelsOf(g, old)
+		old, _ := w.Spec.Spec.Group(g.Name)
+		m, inUse := w.Groups[g.Name].Members, old.Sentinel.Nodes
+		if m == nil || len(m.Retired) == 0 && !m.Rebuilt || slices.Contains(named, g.Name) || g.Topology != old.Topology ||
+			!fleet.SameNames(old.Nodes, g.Nodes) || len(less(inUse, g.Nodes)) > 0 {
+			continue
 		}
+		s := &next.Groups[i].Sentinel
+		if s.Quorum == fleet.Majority(len(s.Nodes)) || s.Quorum > len(inUse) {
+			s.Quorum = fleet.Majority(len(inUse))
+		}
+		s.Nodes = inUse
 	}
 	return next
 }

@@ -21,7 +21,7 @@ const (
 	Restart Effect = "restart"
 	// Failover: the master moves to another node.
 	Failover Effect = "failover"
-	// MovesData: keys are evicted, or a group is made over data that its nodes hold.
+	// MovesData: keys are evicted, a new replica gets a copy, or a group is made over data that its nodes hold.
 	MovesData Effect = "moves data"
 	// Refused: it cannot be done, and nothing else of the plan is.
 	Refused Effect = "refused"
@@ -74,11 +74,14 @@ func (p Plan) Lines(w fleet.World, initial map[string]string) []Line {
 		g, _ := now.Spec.Group(name)
 		lines = append(lines, Line{Group: name, Nodes: nodesOf(g), To: "taken down", Effect: Live, Reason: "it never served" + p.kept(name)})
 	}
+	for _, r := range p.Reshape {
+		lines = append(lines, r.Lines()...)
+	}
 	for _, s := range p.Set {
 		lines = append(lines, s.lines(w)...)
 	}
 	for _, g := range p.Keep {
-		if old, _ := now.Spec.Group(g.Name); p.Restated {
+		if old, _ := now.Spec.Group(g.Name); p.Restated && !p.Reshapes(g.Name) {
 			for _, l := range Diff(old, g) {
 				l.Effect, l.Reason = Live, "only the spec changes: the group runs so"
 				lines = append(lines, l)

@@ -9,10 +9,14 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// agentPorts refuses a new group that would listen where an agent does: its server
+// agentPorts refuses a group that would listen where an agent does: its server
 // there could never start. An agent of an earlier release does not say where.
 func (p *Plan) agentPorts(w fleet.World) {
-	for _, g := range slices.Concat(p.Make, p.Remake) {
+	groups := slices.Concat(p.Make, p.Remake)
+	for _, r := range p.Reshape {
+		groups = append(groups, r.Group)
+	}
+	for _, g := range groups {
 		for _, at := range []struct {
 			key   string
 			port  int

@@ -28,6 +28,9 @@ type SentinelView struct {
 	Flags string
 	// Uptime of the sentinel process.
 	Uptime time.Duration
+	// DownAfter, FailoverTimeout and Quorum are what it goes by, whatever a goal says.
+	DownAfter, FailoverTimeout time.Duration
+	Quorum                     int
 	// Awaits: it leads a failover that has promoted the instance that wants to start, and
 	// has counted that one as down since. Sentinel ends such a failover only when the
 	// promoted server answers again, whatever else happens (seen on Redis 7.0.15).

@@ -62,6 +62,8 @@ type InstanceGoal struct {
 	// Change is the number of the group's last change of members; 0 for a group
 	// that is as it was made. The quorum is set on a running sentinel once for each.
 	Change int `json:"change,omitempty"`
+	// Joining is there while sentinels are on their way into a group that serves.
+	Joining *Joining `json:"joining,omitempty"`
 	// Forget is the token with which this sentinel is to forget, once, whom it
 	// knows of its group (hazard S5).
 	Forget string `json:"forget,omitempty"`
@@ -99,6 +101,8 @@ type Monitor struct {
 	FailoverTimeout Duration `json:"failover_timeout"`
 	ParallelSyncs   int      `json:"parallel_syncs"`
 	Announce        string   `json:"announce"`
+	// Change is the goal's Change with which these were last changed. A running sentinel gets them once for each.
+	Change int `json:"change,omitempty"`
 	// OnCrash is set where it is not OnCrashFailover.
 	OnCrash string `json:"on_crash,omitempty"`
 	// Open: the sentinels ask for no password, see SentinelSpec.

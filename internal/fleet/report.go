@@ -201,6 +201,9 @@ type SentinelReport struct {
 	// MasterFlags is the "flags" field of SENTINEL MASTER.
 	MasterFlags string `json:"master_flags,omitempty"`
 	Quorum      int    `json:"quorum,omitempty"`
+	// DownAfter is what it goes by; Change the goal's Change for which it was last given its settings.
+	DownAfter Duration `json:"down_after,omitempty"`
+	Change    int      `json:"change,omitempty"`
 	// Drift are the other settings of the master that differ from the spec's, as "NAME VALUE", with
 	// the spec's value.
 	Drift []string `json:"drift,omitempty"`

@@ -20,6 +20,8 @@ const (
 	RequestRemake RequestKind = "remake-group"
 	// RequestSettings brings changed directives to the servers of a group that serves.
 	RequestSettings RequestKind = "change-settings"
+	// RequestReshape brings a group that serves to the members, the sentinels' settings and the service of the spec.
+	RequestReshape RequestKind = "change-group"
 	// RequestRollout starts the servers of groups that serve anew, one at a time, with the
 	// directives of the spec.
 	RequestRollout RequestKind = "rollout"
@@ -133,6 +135,14 @@ type Membership struct {
 	Servers   []string `json:"servers"`
 	Sentinels []string `json:"sentinels,omitempty"`
 	Quorum    int      `json:"quorum,omitempty"`
+	// Monitor is how the sentinels watch since that was changed, or since the group got any, at SentinelPort.
+	// The quorum above counts.
+	Monitor      *Monitor `json:"monitor,omitempty"`
+	SentinelPort int      `json:"sentinel_port,omitempty"`
+	// Service is its name in Consul's catalog; empty where the goals say that.
+	Service string `json:"service,omitempty"`
+	// Joining are those that were added and have not arrived yet.
+	Joining *Joining `json:"joining,omitempty"`
 	// Retired are the nodes that left: what they ran of the group is to stay down
 	// should they come back. Their files are kept (promise data-wins).
 	Retired []string `json:"retired,omitempty"`

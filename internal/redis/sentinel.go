@@ -108,6 +108,26 @@ func (s *SentinelClient) SetQuorum(ctx context.Context, master string, quorum in
 	return err
 }
 
+// SetMonitor is SetQuorum for all that can be changed of how a master is watched, and reads it back.
+func (s *SentinelClient) SetMonitor(ctx context.Context, m fleet.Monitor) error {
+	downAfter := m.DownAfter.Std().Milliseconds()
+	_, err := s.do(ctx, "SENTINEL", "SET", m.MasterName, "quorum", m.Quorum, "down-after-milliseconds", downAfter,
+		"failover-timeout", m.FailoverTimeout.Std().Milliseconds(), "parallel-syncs", m.ParallelSyncs)
+	if err != nil {
+		return err
+	}
+	_, err = s.do(ctx, "SENTINEL", "SET", m.MasterName, "master-reboot-down-after-period", downAfter) // hazard S8
+	if err != nil && !strings.Contains(err.Error(), "Unknown option") {                               // as it is before Redis 7.0
+		return err
+	}
+	is, err := s.Master(ctx, m.MasterName)
+	if err == nil && (is.Quorum != m.Quorum || is.DownAfter != m.DownAfter.Std() || is.FailoverTimeout != m.FailoverTimeout.Std() || is.ParallelSyncs != m.ParallelSyncs) {
+		err = fmt.Errorf("SENTINEL SET on %s: it said OK, and has quorum %d, down-after %s, failover-timeout %s and parallel-syncs %d",
+			s.addr, is.Quorum, is.DownAfter, is.FailoverTimeout, is.ParallelSyncs)
+	}
+	return err
+}
+
 // Reset makes this sentinel forget the replicas and the other sentinels of a
 // master, and learn both anew: replicas within 10 s, with the next INFO of the
 // master, sentinels with their next hello. Until then it could promote nobody, and

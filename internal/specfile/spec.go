@@ -45,6 +45,20 @@ func ParseSpec(name string, text []byte) (fleet.Spec, []fleet.Problem, error) {
 	return s, warnings, nil
 }
 
+// NamingSentinels are the groups for which the text of a spec says where the sentinels run.
+func NamingSentinels(text []byte) (groups []string) {
+	var s fleet.Spec
+	if _, err := parse("", text, &s); err != nil {
+		return nil
+	}
+	for _, g := range s.Groups {
+		if g.Sentinel.Nodes != nil {
+			groups = append(groups, g.Name)
+		}
+	}
+	return groups
+}
+
 // refusedGenerate: generate = false with no file leaves the group without a
 // password, which redfleet never does (hazard E4). It is looked for before the
 // defaults are in: the records cannot tell it from a line that was left out.

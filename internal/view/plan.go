@@ -31,7 +31,7 @@ func Plan(w io.Writer, fleetName string, p change.Plan, initial map[string]strin
 		t.AppendRow(table.Row{s.warn("~ ") + g.Name, string(g.Topology), at(g.Nodes, g.Port), sentinels(g), "", "made anew: it never served"})
 	}
 	for _, g := range p.Set {
-		var changes []string
+		changes := reshaped(p, g.Group.Name)
 		for _, d := range g.Changes {
 			changes = append(changes, d.String())
 		}
@@ -51,7 +51,11 @@ func Plan(w io.Writer, fleetName string, p change.Plan, initial map[string]strin
 		if n := initial[g.Name]; n != "" {
 			begin = n
 		}
-		t.AppendRow(table.Row{"  " + g.Name, string(g.Topology), at(g.Nodes, g.Port), sentinels(g), "unchanged", begin})
+		mark := "  "
+		if changes := reshaped(p, g.Name); len(changes) > 0 {
+			mark, begin = s.warn("~ "), strings.Join(changes, "; ")
+		}
+		t.AppendRow(table.Row{mark + g.Name, string(g.Topology), at(g.Nodes, g.Port), sentinels(g), "unchanged", begin})
 	}
 	if _, err := fmt.Fprintf(w, "fleet %s\n", s.bold(fleetName)); err != nil {
 		return err
@@ -60,6 +64,19 @@ func Plan(w io.Writer, fleetName string, p change.Plan, initial map[string]strin
 		return err
 	}
 	return waitingFor(w, p.Missing, s)
+}
+
+// reshaped words how the members of a group change, and its sentinels' settings.
+func reshaped(p change.Plan, group string) (changes []string) {
+	for _, r := range p.Reshape {
+		if r.Group.Name != group {
+			continue
+		}
+		for _, l := range r.Lines() {
+			changes = append(changes, l.Change())
+		}
+	}
+	return changes
 }
 
 func waitingFor(w io.Writer, nodes []string, s Style) error {

@@ -15,5 +15,5 @@ import (
 
 // All are the kinds that this release carries out.
 func All() operation.Kinds {
-	return slices.Concat(removal.Kinds(), operation.Kinds{failover.Kind(), settings.Kind(), rollout.Kind(), replace.Kind(), adoption.Kind()})
+	return slices.Concat(removal.Kinds(), operation.Kinds{failover.Kind(), settings.Kind(), rollout.Kind(), replace.Kind(), replace.Reshape(), adoption.Kind()})
 }

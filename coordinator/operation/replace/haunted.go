@@ -16,22 +16,34 @@ import (
 func haunted(w fleet.World, _ operation.Options) (operation.Step, bool) {
 	for _, g := range w.Spec.Spec.Groups {
 		rec := w.Groups[g.Name]
-		if rec.Members == nil || rec.Phase != fleet.PhaseServing {
+		if rec.Members == nil || rec.Phase != fleet.PhaseServing || slices.ContainsFunc(Reshapes(w, g.Name), operation.Begun) {
 			continue
 		}
-		known := ghosts(w, g)
-		for _, node := range rec.Members.Retired {
-			for _, inst := range w.Goals[node].Instances {
-				if inst.GroupID == rec.ID && slices.Contains(known, inst.Addr) {
-					return forgetAgain(w, g.Name, node, inst.Addr, node+" came back and is to be forgotten again")
-				}
-			}
+		c, _ := circleOf(w, g.Name)
+		if node, addr := c.returned(w); node != "" {
+			return forgetAgain(w, g.Name, node, addr, node+" came back and is to be forgotten again")
 		}
 		if addr, ok := unrecorded(w, g, rec); ok {
 			return forgetAgain(w, g.Name, addr.Host, addr, "what left before the records were rebuilt is to be forgotten")
 		}
 	}
 	return operation.Step{}, false
+}
+
+// returned finds an instance that left, and that a sentinel knows.
+func (c circle) returned(w fleet.World) (node string, addr fleet.Addr) {
+	if c.rec.Members == nil {
+		return "", addr
+	}
+	known := c.ghosts()
+	for _, node := range c.rec.Members.Nodes() {
+		for _, inst := range w.Goals[node].Instances {
+			if inst.GroupID == c.rec.ID && inst.Assigned == fleet.Held && slices.Contains(known, inst.Addr) {
+				return node, inst.Addr
+			}
+		}
+	}
+	return "", addr
 }
 
 // forgetAgain is the request, from where its sentinels forget.

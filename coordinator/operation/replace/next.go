@@ -1,6 +1,7 @@
 package replace
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -120,19 +121,21 @@ func withChange(rec fleet.Group, c Change, r fleet.Request) (fleet.Group, bool) 
 	if slices.Equal(c.Before.Nodes, c.After.Nodes) && slices.Equal(c.Before.Sentinel.Nodes, c.After.Sentinel.Nodes) {
 		return rec, false
 	}
+	return withMembers(rec, c.Before, c.After, r), true
+}
+
+// withMembers gives a group's record with one more change.
+func withMembers(rec fleet.Group, before, after fleet.GroupSpec, r fleet.Request) fleet.Group {
 	m := fleet.Membership{}
 	if rec.Members != nil {
 		m = *rec.Members
 	}
 	m.Change, m.Request = m.Change+1, r.ID
-	m.Servers, m.Sentinels, m.Quorum = c.After.Nodes, c.After.Sentinel.Nodes, c.After.Sentinel.Quorum
-	retired := append(slices.Clone(m.Retired), r.Node)
-	slices.Sort(retired)
-	m.Retired = slices.DeleteFunc(slices.Compact(retired), func(n string) bool {
-		return slices.Contains(m.Servers, n) || slices.Contains(m.Sentinels, n)
-	})
+	m.Servers, m.Sentinels, m.Quorum = after.Nodes, after.Sentinel.Nodes, after.Sentinel.Quorum
+	ever := slices.Compact(slices.Sorted(slices.Values(slices.Concat(m.Retired, before.Nodes, before.Sentinel.Nodes))))
+	m.Retired = without(ever, slices.Concat(m.Servers, m.Sentinels)...)
 	rec.Members = &m
-	return rec, true
+	return rec
 }
 
 // leaving says what the node still runs; empty when all of it is down.
@@ -148,7 +151,7 @@ func leaving(w fleet.World, r fleet.Request) string {
 		if c.rec.Members == nil {
 			continue
 		}
-		for _, node := range c.rec.Members.Retired {
+		for _, node := range c.rec.Members.Nodes() {
 			if why := stillRuns(w, c, node); why != "" {
 				return why
 			}
@@ -190,10 +193,6 @@ func forgetting(w fleet.World, r fleet.Request, o operation.Options) (operation.
 	if why := leaving(w, r); why != "" {
 		return operation.Wait(r, why)
 	}
-	gap := o.Gap
-	if gap == 0 {
-		gap = ForgetGap
-	}
 	waits := ""
 	var s operation.Step
 	for _, group := range r.Groups {
@@ -201,14 +200,10 @@ func forgetting(w fleet.World, r fleet.Request, o operation.Options) (operation.
 		if !ok || c.monitor == nil {
 			continue
 		}
-		var since time.Duration
-		if last := lastToken(c.rec); last != nil {
-			since = o.Known(last.Token)
-		}
-		t := c.forget(r.With, since, gap)
+		t := c.turn(r.With, o)
 		if t.node != "" && len(s.Groups) < operation.AtOnce {
 			s.Groups = append(s.Groups, withToken(c, t.node, r))
-			s.Events = append(s.Events, operation.Event(w, group, r, "the sentinel on "+t.node+" is to forget who left", "the others are complete, and the master is well (S5)"))
+			s.Events = append(s.Events, toForget(w, group, t.node, r))
 		}
 		if t.waits != "" && waits == "" {
 			waits = "group " + group + ": " + t.waits
@@ -224,14 +219,31 @@ func forgetting(w fleet.World, r fleet.Request, o operation.Options) (operation.
 			if len(s.Groups) == operation.AtOnce {
 				return s, true
 			}
-			m := *rec.Members
-			m.Forget, rec.Members = nil, &m
-			s.Groups = append(s.Groups, rec)
+			s.Groups = append(s.Groups, withoutToken(rec))
 		}
 	}
 	next, _ := operation.Advance(w, r, fleet.RequestSettling, "")
 	s.Requests = next.Requests
 	return s, true
+}
+
+// turn is whose turn it is to forget, by the coordinator's own clock.
+func (c circle) turn(newcomer string, o operation.Options) turn {
+	var since time.Duration
+	if last := lastToken(c.rec); last != nil {
+		since = o.Known(last.Token)
+	}
+	return c.forget(newcomer, since, cmp.Or(o.Gap, ForgetGap))
+}
+
+func toForget(w fleet.World, group, node string, r fleet.Request) fleet.Event {
+	return operation.Event(w, group, r, "the sentinel on "+node+" is to forget who left", "the others are complete, and the master is well (S5)")
+}
+
+func withoutToken(rec fleet.Group) fleet.Group {
+	m := *rec.Members
+	m.Forget, rec.Members = nil, &m
+	return rec
 }
 
 // withToken gives the record with a new token; each is used once.

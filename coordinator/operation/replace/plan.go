@@ -1,6 +1,7 @@
-// Package replace is the operation that takes a node out of its groups, or puts another one in
-// its place: what it would do, for the operator who is asked first, and what the coordinator
-// writes next for one that was made.
+// Package replace has the operations that change who is in a group: one takes a node out of its
+// groups, or puts another one in its place; the other brings groups to the members and the
+// sentinels' settings of the spec. Of each it has what it would do, for the operator who is asked
+// first, and what the coordinator writes next for one that was made.
 //
 // Each step follows from what is seen and not from what was done before, so that a
 // coordinator that dies at any point leaves the rest to the next one (promise
@@ -177,10 +178,11 @@ func (p *Plan) judge(w fleet.World, c Change) {
 	case a.Master == nil:
 		refuse("no server is its master now (%s); it must serve first; %s", strings.TrimSuffix(a.Reason, "."), madeAgain(name))
 		return
-	case a.Master.Node == p.Node && !topology.Of(c.Before.Topology).FailsOver():
+	case slices.Contains(c.After.Nodes, a.Master.Node):
+	case !topology.Of(c.Before.Topology).FailsOver():
 		refuse("%s is its master, and nobody takes over in topology %q; make another server the master first, then remove it", p.Node, c.Before.Topology)
 		return
-	case a.Master.Node == p.Node:
+	default:
 		p.Moves = append(p.Moves, name)
 	}
 	p.judgeCopies(a, c, refuse)
@@ -194,7 +196,7 @@ func (p *Plan) judge(w fleet.World, c Change) {
 	if p.With != "" && slices.Contains(c.Before.Nodes, p.With) {
 		refuse("%s is in it already; name a node that is not", p.With)
 	}
-	p.judgeNewcomer(w, c, rec, refuse)
+	judgeNewcomer(w.Reports[p.With].Report, c.Before, rec, refuse)
 }
 
 // madeAgain is the way back for a group that lost too many machines to agree on anything.
@@ -211,9 +213,10 @@ func (p *Plan) judgeCopies(a fleet.Assessment, c Change, refuse func(string, ...
 	var leaves, stays, behind []string
 	for _, r := range a.Replicas {
 		switch {
-		case r.Node == p.Node && r.Link == "up":
-			leaves = append(leaves, r.Node)
 		case !slices.Contains(c.After.Nodes, r.Node):
+			if r.Link == "up" {
+				leaves = append(leaves, r.Node)
+			}
 		case r.Link == "up":
 			stays = append(stays, r.Node)
 		default:
@@ -245,7 +248,7 @@ func (p *Plan) judgeSentinels(w fleet.World, a fleet.Assessment, c Change, refus
 	ok, works := 0, false
 	for _, s := range a.Sentinels {
 		switch {
-		case s.Node == p.Node:
+		case !slices.Contains(c.After.Sentinel.Nodes, s.Node):
 			works = s.OK || onItsWayIn(w, c.Before, s.Node)
 		case s.OK:
 			ok++
@@ -259,8 +262,8 @@ func (p *Plan) judgeSentinels(w fleet.World, a fleet.Assessment, c Change, refus
 	case works && ok < fleet.Majority(all) && ok >= need:
 		refuse("%d of its other sentinels can be reached and %d must agree on a failover meanwhile, since those that left count until they are forgotten: wait for that", ok, fleet.Majority(all))
 	case ok < need && works && ok == known-1:
-		refuse("it has %d sentinels, and without one of them the rest can agree on no failover. A group grows by being made again: redfleet group remove %s "+
-			"keeps its data, and apply makes it over that with more nodes", known, c.Before.Name)
+		refuse("it has %d sentinels, and without one of them the rest can agree on no failover. Give it more first: name them under sentinel.nodes, "+
+			"and apply that", known)
 	case ok < need:
 		refuse("%d of its other sentinels can be reached and %d must agree on a failover meanwhile: bring their nodes back first; %s", ok, need, madeAgain(c.Before.Name))
 	case after < 3:
@@ -270,15 +273,14 @@ func (p *Plan) judgeSentinels(w fleet.World, a fleet.Assessment, c Change, refus
 	}
 }
 
-func (p *Plan) judgeNewcomer(w fleet.World, c Change, rec fleet.Group, refuse func(string, ...any)) {
-	r := w.Reports[p.With].Report
+func judgeNewcomer(r fleet.Report, g fleet.GroupSpec, rec fleet.Group, refuse func(string, ...any)) {
 	for _, inst := range r.Instances {
-		if inst.Group == c.Before.Name && inst.GroupID != "" && inst.GroupID != rec.ID {
-			refuse("%s holds a folder of another group of that name (%s, identity %s): move it away first", p.With, inst.ID, inst.GroupID)
+		if inst.Group == g.Name && inst.GroupID != "" && inst.GroupID != rec.ID {
+			refuse("%s holds a folder of another group of that name (%s, identity %s): move it away first", r.Node, inst.ID, inst.GroupID)
 		}
 	}
-	if r.Node != "" && r.Lacks(c.Before.EngineSpec()) != "" {
-		refuse("%s has no usable %s installed", p.With, c.Before.EngineSpec())
+	if r.Node != "" && r.Lacks(g.EngineSpec()) != "" {
+		refuse("%s has no usable %s installed", r.Node, g.EngineSpec())
 	}
 }
 

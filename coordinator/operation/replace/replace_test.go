@@ -479,7 +479,7 @@ func TestWhatASmallGroupCosts(t *testing.T) {
 	}
 	to.Join("n3")
 	to.Report()
-	if p := replace.Replace(to.W, "n2", "n3"); !strings.Contains(strings.Join(p.Refused, "\n"), "redfleet group remove") {
+	if p := replace.Replace(to.W, "n2", "n3"); !strings.Contains(strings.Join(p.Refused, "\n"), "name them under sentinel.nodes") {
 		t.Errorf("refused: %q", p.Refused)
 	}
 }

@@ -33,13 +33,14 @@ func gaveUp(c fence.Case, d fence.Decision) fence.Decision {
 	}
 	wait, why := askMargin, "its agent is about to ask for a failover"
 	if c.Self.Asked != "" {
-		wait = c.DownAfter + settleMargin
+		downAfter, failoverTimeout := slowest(c)
+		wait = downAfter + settleMargin
 		why = fmt.Sprintf("its agent asked the sentinel on %s for a failover", c.Self.Asked)
 		if !answers(c.Sentinels, c.Self.Asked) {
 			// It may have stalled with the request unread. When it goes on it waits
 			// 30 s (TILT) and hears meanwhile who is master; if nobody else is by then,
 			// its own failover has this long.
-			wait += c.FailoverTimeout
+			wait += failoverTimeout
 			why += ", which does not answer now"
 		}
 	}

@@ -144,10 +144,11 @@ func decideNamed(c fence.Case, need int) fence.Decision {
 		return fence.Start("young-sentinels", fleet.Addr{},
 			"a majority of the sentinels names this node and has run for less than down-after, so none can have counted it out")
 	}
-	unsure := watchedFor(c, need) < c.DownAfter+settleMargin
+	downAfter, _ := slowest(c)
+	unsure := watchedFor(c, need) < downAfter+settleMargin
 	if other, ok := mayBeFurther(c); ok && unsure {
 		return fence.Hold("await-verdict", fmt.Sprintf(
-			"it was the master and keeps snapshots only; %s does not answer, may be further, and counts as up: waiting %s to be sure", other, c.DownAfter+settleMargin))
+			"it was the master and keeps snapshots only; %s does not answer, may be further, and counts as up: waiting %s to be sure", other, downAfter+settleMargin))
 	}
 	if d, ok := quickRestart(c, need); ok {
 		return d
@@ -158,7 +159,7 @@ func decideNamed(c fence.Case, need int) fence.Decision {
 	}
 	if other, ok := replicaAnswers(c); ok && unsure {
 		return fence.Hold("await-verdict", fmt.Sprintf(
-			"it was the master; no sentinel can promote a replica now, but %s answers: waiting %s to be sure", other, c.DownAfter+settleMargin))
+			"it was the master; no sentinel can promote a replica now, but %s answers: waiting %s to be sure", other, downAfter+settleMargin))
 	}
 	if other, ok := replicaAnswers(c); ok && awake(c.Sentinels) < need {
 		return fence.Hold("await-tilt", fmt.Sprintf(

@@ -3,7 +3,6 @@
 package sentinel
 
 import (
-	"cmp"
 	"crypto/sha1" //nolint:gosec // a stable name, not a secret: Sentinel's ids have 40 hex digits.
 	"encoding/hex"
 	"slices"
@@ -45,13 +44,13 @@ func (Topology) Goal(goal *fleet.InstanceGoal, g fleet.GroupSpec, rec fleet.Grou
 			m.ID = was.MyID // it keeps its own
 		}
 	}
-	goal.Monitor = &fleet.Monitor{
-		MasterName: g.Sentinel.MasterName, Quorum: g.Sentinel.Quorum,
-		DownAfter: g.Sentinel.DownAfter, FailoverTimeout: g.Sentinel.FailoverTimeout,
-		ParallelSyncs: g.Sentinel.ParallelSyncs, Announce: g.Sentinel.Announce, Open: g.Sentinel.Open,
+	monitor := g.Monitor()
+	goal.Monitor = &monitor
+	if m := rec.Members; m != nil && m.Monitor != nil {
+		monitor.Change = m.Monitor.Change
 	}
-	if g.OnCrash != fleet.OnCrashFailover {
-		goal.Monitor.OnCrash = g.OnCrash
+	if m := rec.Members; m != nil && m.Joining != nil && len(m.Joining.Sentinels) > 0 {
+		goal.Joining = m.Joining
 	}
 }
 
@@ -63,11 +62,8 @@ func (Topology) AsMade(g fleet.GroupSpec, goal fleet.InstanceGoal) fleet.GroupSp
 			g.Sentinel.Nodes = append(g.Sentinel.Nodes, m.Node)
 		}
 	}
-	if m := goal.Monitor; m != nil {
-		g.Sentinel.MasterName, g.Sentinel.Quorum, g.Sentinel.Announce = m.MasterName, m.Quorum, m.Announce
-		g.Sentinel.DownAfter, g.Sentinel.FailoverTimeout = m.DownAfter, m.FailoverTimeout
-		g.Sentinel.ParallelSyncs, g.Sentinel.Open = m.ParallelSyncs, m.Open
-		g.OnCrash = cmp.Or(m.OnCrash, fleet.OnCrashFailover)
+	if goal.Monitor != nil {
+		g = g.WithMonitor(*goal.Monitor)
 	}
 	return g
 }

@@ -1,0 +1,39 @@
+package converge
+
+import (
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/fence"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// joins decides for a sentinel that was added to a group that serves, where no majority of the sentinels names a
+// master: they may all be new. It watches the one server that all name who answer. That can be a master which has just
+// ended, and whose fence waits for the sentinels. Any other sentinel stays held.
+func joins(g *fleet.InstanceGoal, c fence.Case, held fence.Decision) fence.Decision {
+	self := func(m fleet.Member) bool { return m.Addr == g.Addr && slices.Contains(g.Joining.Sentinels, m.Node) }
+	if g.Joining == nil || !slices.ContainsFunc(g.Sentinels, self) {
+		return held
+	}
+	if g.Joining.Await {
+		return fence.Hold("await-servers", "it is new, and the agents of the servers do not all know of it yet")
+	}
+	named := map[fleet.Addr]bool{}
+	for _, s := range c.Servers {
+		if s.Role == fleet.RoleMaster {
+			named[s.Addr] = true
+		} else {
+			named[s.Master] = true
+		}
+	}
+	for _, v := range c.Sentinels {
+		named[v.Names] = true
+	}
+	delete(named, fleet.Addr{}) // of those that did not answer
+	for _, m := range g.Servers {
+		if len(g.Servers) == 1 || len(named) == 1 && named[m.Addr] {
+			return fence.Start("joins", m.Addr, "it is new, and all that answer name "+m.Addr.String()+" as the master")
+		}
+	}
+	return fence.Hold("no-master", "it is new, and those that answer do not name one server of the group as the master")
+}

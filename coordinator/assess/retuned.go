@@ -1,0 +1,33 @@
+package assess
+
+import (
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// lateSentinels are those that run without the settings that an operator gave their group last.
+func (v *view) lateSentinels() []*member {
+	return slices.DeleteFunc(live(v.sentinels), func(m *member) bool {
+		instances := v.w.Goals[m.node].Instances
+		i := slices.IndexFunc(instances, func(i fleet.InstanceGoal) bool { return i.ID == m.id && i.Monitor != nil })
+		return i < 0 || m.inst.Sentinel.Change >= instances[i].Monitor.Change && !v.yetToRetune(*instances[i].Monitor)
+	})
+}
+
+// yetToRetune: an operation is to bring other settings than those of a goal. The quorum goes with the members.
+func (v *view) yetToRetune(has fleet.Monitor) bool {
+	for _, r := range v.w.Requests {
+		if r.Kind != fleet.RequestReshape || r.Phase == fleet.RequestDone || !slices.Contains(r.Groups, v.g.Name) {
+			continue
+		}
+		spec := v.w.Spec.Spec.WithDefaults()
+		asked, _ := spec.Group(v.g.Name)
+		if !fleet.SameNames(asked.Sentinel.Nodes, v.g.Sentinel.Nodes) {
+			asked.Sentinel.Quorum = has.Quorum
+		}
+		has.Change = 0
+		return asked.Monitor() != has
+	}
+	return false
+}

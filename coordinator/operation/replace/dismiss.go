@@ -1,0 +1,137 @@
+package replace
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/failover"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+const (
+	// moveAgain lies between two failovers: until then the reports can have the master where it was.
+	moveAgain = 10 * time.Second
+	// mostMoves is how often a master is to be moved before that is left to an operator: each try can hold writes up.
+	mostMoves = 3
+)
+
+// dismiss takes out what one node is to run no more, by the rules of `node remove`, once what left before it is down.
+func (g shape) dismiss() *verdict {
+	if why := leaving(g.w, fleet.Request{Groups: []string{g.rec.Name}}); why != "" {
+		return &verdict{waits: why}
+	}
+	node := g.leaver()
+	if node == "" {
+		return nil
+	}
+	next, what := g.less(node)
+	p := Plan{Node: node, Groups: []Change{{Before: g.is, After: next}}}
+	p.judge(g.w, p.Groups[0])
+	why := cmp.Or(strings.TrimPrefix(strings.Join(p.Refused, "; "), "group "+g.rec.Name+": "), promoting(g.w, p))
+	if why == "" && len(p.Moves) == 0 {
+		return g.write(next, g.joining, what+" on "+node+" is taken out; its files are kept")
+	}
+	forgetting := g.forgetLeavers() // they count as voters, and no check holds while they are known
+	switch {
+	case forgetting != nil && (why == "" || forgetting.waits == ""):
+		return forgetting
+	case why != "":
+		return &verdict{waits: what + " on " + node + " cannot leave yet: " + why}
+	}
+	return g.move(node)
+}
+
+// leaver is the next node that is to run less: first those that are down, and the master last, so that it is moved once,
+// and to a server that stays.
+func (g shape) leaver() string {
+	var down, up, master []string
+	for _, s := range slices.Concat(g.servers, g.sentinels) {
+		server := find(g.servers, s.Addr) != nil
+		switch {
+		case server && slices.Contains(g.want.Nodes, s.Node), !server && slices.Contains(g.want.Sentinel.Nodes, s.Node):
+		case !s.up:
+			down = append(down, s.Node)
+		case server && s.inst.Redis.Role == fleet.RoleMaster:
+			master = append(master, s.Node)
+		default:
+			up = append(up, s.Node)
+		}
+	}
+	return cmp.Or(slices.Concat(without(slices.Concat(down, up), master...), master)...)
+}
+
+// less is the group without what a node is to run no more.
+func (g shape) less(node string) (next fleet.GroupSpec, what string) {
+	next = g.is
+	var parts []string
+	if slices.Contains(without(next.Nodes, g.want.Nodes...), node) {
+		next.Nodes, parts = without(next.Nodes, node), append(parts, "the server")
+	}
+	if s, want := &next.Sentinel, g.want.Sentinel; slices.Contains(without(s.Nodes, want.Nodes...), node) {
+		s.Nodes, parts = without(s.Nodes, node), append(parts, "the sentinel")
+		s.Quorum = quorum(want.Quorum, len(want.Nodes), len(s.Nodes))
+	}
+	return next, strings.Join(parts, " with ")
+}
+
+// unfit names a check that fails, but drift, which takes nothing from what a group survives.
+func (g shape) unfit() string {
+	for _, c := range assess.Group(g.w, g.rec.Name).Checks {
+		if !c.OK && c.Name != assess.CheckDrift {
+			return "the check " + c.Name + " fails"
+		}
+	}
+	return ""
+}
+
+// move asks for a planned failover, as an operation of its own.
+func (g shape) move(from string) *verdict {
+	by := "operation " + g.r.ID
+	tries := 0
+	var last fleet.Request
+	for _, id := range slices.Sorted(maps.Keys(g.w.Requests)) {
+		if r := g.w.Requests[id]; r.By == by && slices.Contains(r.Groups, g.rec.Name) && !r.At.Before(g.r.Since) {
+			tries, last = tries+1, r
+		}
+	}
+	var result failover.Result
+	_ = json.Unmarshal(last.Result, &result) // there is none where nobody had begun
+	switch why := g.unfit(); {
+	case result.Lossy:
+		return &verdict{failed: "a failover may have lost writes (" + last.Outcome + ")"}
+	case g.w.Now.Sub(last.Since) < moveAgain:
+		return &verdict{waits: "waits until the master has moved away from " + from}
+	case tries >= mostMoves:
+		return &verdict{failed: fmt.Sprintf("after %d tries the master has not moved away from %s (%s)", tries, from, last.Outcome)}
+	case why != "":
+		return &verdict{waits: "its master cannot be moved away from " + from + " yet: " + why}
+	}
+	ask := operation.New(g.o.ID(), by, g.w.Now, fleet.RequestFailover, []string{g.rec.Name})
+	ask.Node, ask.Force = from, []string{assess.CheckDrift}
+	return &verdict{step: operation.Step{Requests: []fleet.Request{ask}}}
+}
+
+// forgetLeavers has the sentinels forget who left, one after the other. A `node remove` that waits does that too, and
+// may be about the very sentinel that this would wait for.
+func (g shape) forgetLeavers() *verdict {
+	if _, known := g.returned(g.w); known == (fleet.Addr{}) && lastToken(g.rec) == nil {
+		return nil
+	}
+	if g.is.SameMembers(g.want) && len(open(g.w, fleet.RequestReplace, g.rec.Name)) > 0 {
+		return nil
+	}
+	switch t := g.turn("", g.o); {
+	case t.node != "":
+		return &verdict{step: operation.Step{Groups: []fleet.Group{withToken(g.circle, t.node, g.r)}, Events: []fleet.Event{toForget(g.w, g.rec.Name, t.node, g.r)}}}
+	case t.waits != "":
+		return &verdict{waits: t.waits}
+	}
+	return &verdict{step: operation.Step{Groups: []fleet.Group{withoutToken(g.rec)}}}
+}

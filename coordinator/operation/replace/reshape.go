@@ -1,0 +1,117 @@
+package replace
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Reshape brings groups that serve to the shape that the spec gives them: their members, their sentinels'
+// settings, their service. Each goes its own way, one change after the other.
+func Reshape() operation.Kind {
+	return operation.Kind{
+		Name: fleet.RequestReshape, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: reshape, Inherits: true, Undo: fleet.GroupSpec.WithShapeOf,
+		Words: func(r fleet.Request) string {
+			return "members and sentinels of " + strings.Join(r.Groups, ", ") + " become as the spec says"
+		},
+	}
+}
+
+// reshape has not begun until it changes something, so that it can be aborted while it waits. Two that share a
+// group begin at once: the older one so that the newer one's turn comes, and that one in order to take over.
+func reshape(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+	others := slices.DeleteFunc(Reshapes(w, r.Groups...), func(other fleet.Request) bool { return other.ID == r.ID })
+	if len(others) > 0 && !operation.Begun(r) {
+		return takeOver(w, r, others)
+	}
+	if len(others) > 0 { // which is paused, and whose spec it is
+		return operation.Wait(r, "waits for "+others[0].ID+", which is to take over")
+	}
+	var waits, away []string
+	parts := w.Parts()
+	for _, name := range r.Groups {
+		g, serves := shapeOf(parts.Of(name), name, r, o)
+		if !serves {
+			continue
+		}
+		switch v := g.next(); {
+		case v == nil:
+			away = append(away, g.away()...)
+		case v.failed != "":
+			return operation.Halt(r, "group "+name+": "+v.failed+"; redfleet spec revert takes the change back, redfleet operations resume goes on")
+		case v.waits != "":
+			waits = append(waits, "group "+name+": "+v.waits)
+		default:
+			if !operation.Begun(r) {
+				r.Phase, r.Since = fleet.RequestBegun, w.Now
+			}
+			r.Waits = ""
+			v.step.Requests = append(v.step.Requests, r)
+			return v.step, true
+		}
+	}
+	if len(waits) > 0 {
+		return operation.Wait(r, waits[0])
+	}
+	return reshaped(w, r, away)
+}
+
+// Reshapes are the operations of this kind that are at work in one of some groups, or are to be.
+func Reshapes(w fleet.World, groups ...string) []fleet.Request {
+	return open(w, fleet.RequestReshape, groups...)
+}
+
+func open(w fleet.World, kind fleet.RequestKind, groups ...string) []fleet.Request {
+	return slices.DeleteFunc(operation.Open(w), func(r fleet.Request) bool {
+		return r.Kind != kind || !slices.ContainsFunc(r.Groups, func(name string) bool { return slices.Contains(groups, name) })
+	})
+}
+
+// takeOver begins, and leaves to older operations the groups that are theirs alone.
+func takeOver(w fleet.World, r fleet.Request, others []fleet.Request) (operation.Step, bool) {
+	s, due := operation.Advance(w, r, fleet.RequestBegun, "")
+	for _, other := range others {
+		if !operation.Begun(other) {
+			continue
+		}
+		if rest := without(other.Groups, r.Groups...); len(rest) > 0 {
+			other.Groups = rest
+			s.Requests = append(s.Requests, other)
+			continue
+		}
+		ended, _ := operation.Finish(w, other, true, "operation "+r.ID+" took over what was left of it")
+		s.Requests = append(s.Requests, ended.Requests...)
+	}
+	return s, due
+}
+
+func reshaped(w fleet.World, r fleet.Request, away []string) (operation.Step, bool) {
+	gone := slices.DeleteFunc(slices.Clone(r.Groups), func(name string) bool { return serves(w, name) })
+	groups := without(r.Groups, gone...)
+	if len(groups) == 0 {
+		return operation.Finish(w, r, true, "not serving by now: "+strings.Join(gone, ", "))
+	}
+	outcome := "members and sentinels of " + strings.Join(groups, ", ") + " are as the spec says"
+	if len(away) > 0 {
+		outcome += "; down or not heard of, and get the settings when they are back: " + strings.Join(away, ", ")
+	}
+	if len(gone) > 0 {
+		outcome += "; left out, not serving by now: " + strings.Join(gone, ", ")
+	}
+	s, due := operation.Finish(w, r, false, "done: "+outcome)
+	for _, name := range groups {
+		s.Events = append(s.Events, operation.Event(w, name, r, "operation "+r.ID+" is done", outcome))
+	}
+	return s, due
+}
+
+func serves(w fleet.World, name string) bool {
+	_, named := w.Spec.Spec.Group(name)
+	return named && w.Groups[name].Phase == fleet.PhaseServing
+}
+
+func without(list []string, these ...string) []string {
+	return slices.DeleteFunc(slices.Clone(list), func(name string) bool { return slices.Contains(these, name) })
+}

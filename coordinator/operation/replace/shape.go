@@ -1,0 +1,240 @@
+package replace
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// shape is a group on its way from how it is to how the spec wants it.
+type shape struct {
+	circle
+	w        fleet.World
+	r        fleet.Request
+	o        operation.Options
+	is, want fleet.GroupSpec
+	// joining are the members that have not arrived yet.
+	joining fleet.Joining
+	// written: the goals say what the record says.
+	written bool
+}
+
+// verdict is one of three: a step, what is waited for, or why it has failed.
+type verdict struct {
+	step          operation.Step
+	waits, failed string
+}
+
+func shapeOf(w fleet.World, name string, r fleet.Request, o operation.Options) (shape, bool) {
+	if !serves(w, name) {
+		return shape{}, false
+	}
+	spec := w.Spec.Spec.WithDefaults()
+	want, _ := spec.Group(name)
+	g := shape{w: w, r: r, o: o, want: want, is: plan.AsMade(w, want, w.Groups[name])}
+	g.circle, g.written = circleOf(w, name)
+	if m := g.rec.Members; m != nil && m.Joining != nil {
+		g.joining = *m.Joining
+	}
+	return g, true
+}
+
+// next has the changes in their order; nil when none is left. Who comes is there before anybody goes, so
+// that the group can at no time lose less than before or after (promise one-at-a-time).
+func (g shape) next() *verdict {
+	if !g.written {
+		return &verdict{waits: "waits until its goals are written"}
+	}
+	if g.monitor != nil && g.want.Topology != fleet.Sentinel {
+		return &verdict{failed: "it got sentinels just before a spec without any was applied, and keeps them"}
+	}
+	for _, stage := range []func() *verdict{g.retune, g.dropIdle, g.awaitSentinels, g.addServers, g.awaitServers, g.addSentinels, g.awaitSettings, g.dismiss, g.forgetLeavers} {
+		if v := stage(); v != nil {
+			return v
+		}
+	}
+	return nil
+}
+
+// write gives the step that makes the group so.
+func (g shape) write(next fleet.GroupSpec, joining fleet.Joining, what string) *verdict {
+	rec := withMembers(g.rec, g.is, next, g.r)
+	m := rec.Members
+	rec.Topology, m.Service, m.Joining = next.Topology, next.Service, nil
+	joining.Servers = without(joining.Servers, without(g.is.Nodes, next.Nodes...)...)
+	joining.Sentinels = without(joining.Sentinels, without(g.is.Sentinel.Nodes, next.Sentinel.Nodes...)...)
+	if len(joining.Servers)+len(joining.Sentinels) > 0 {
+		m.Joining = &joining
+	}
+	watch := next.Monitor()
+	if was := g.is.Monitor(); was != watch {
+		watch.Change = m.Change
+		m.Monitor, m.SentinelPort = &watch, next.Sentinel.Port
+	}
+	return &verdict{step: operation.Step{Groups: []fleet.Group{rec},
+		Events: []fleet.Event{operation.Event(g.w, rec.Name, g.r, "group "+rec.Name+": "+what, "an operator asked for it: operation "+g.r.ID)}}}
+}
+
+// retune changes what waits for nobody. The quorum is for the sentinels that the group has in the end.
+func (g shape) retune() *verdict {
+	next := g.is
+	if next.Service = g.want.Service; next.Service != g.is.Service {
+		return g.write(next, g.joining, "its service is "+next.Service+" from now on")
+	}
+	if g.monitor == nil {
+		return nil
+	}
+	s, want := &next.Sentinel, g.want.Sentinel
+	next.OnCrash, s.DownAfter, s.FailoverTimeout, s.ParallelSyncs = g.want.OnCrash, want.DownAfter, want.FailoverTimeout, want.ParallelSyncs
+	if fleet.SameNames(s.Nodes, want.Nodes) && len(g.joining.Sentinels) == 0 {
+		s.Quorum = want.Quorum
+	}
+	if next.Monitor() == g.is.Monitor() {
+		return nil
+	}
+	return g.write(next, g.joining, "its sentinels get changed settings")
+}
+
+// awaitSettings waits for the sentinels that can take them now.
+func (g shape) awaitSettings() *verdict {
+	for _, s := range g.sentinels {
+		if g.heard(s) && s.inst.Sentinel.Change < g.monitor.Change {
+			return &verdict{waits: "waits until the sentinel on " + s.Node + " has the new settings"}
+		}
+	}
+	return nil
+}
+
+// away are the sentinels that get their settings later.
+func (g shape) away() (out []string) {
+	for _, s := range g.sentinels {
+		if !g.heard(s) && g.monitor.Change > 0 {
+			out = append(out, "the sentinel of "+g.rec.Name+" on "+s.Node)
+		}
+	}
+	return out
+}
+
+func (g shape) heard(s seat) bool { return s.up && g.w.Silence(s.Node) == "" }
+
+// dropIdle takes out who was added, never ran and is not wanted any more: a change is taken back.
+func (g shape) dropIdle() *verdict {
+	next := g.withoutIdle(g.is, g.want)
+	if len(next.Sentinel.Nodes) == 0 { // the wanted ones come first
+		next.Sentinel = g.is.Sentinel
+	}
+	if next.SameMembers(g.is) {
+		return nil
+	}
+	next.Sentinel.Quorum = min(next.Sentinel.Quorum, len(next.Sentinel.Nodes))
+	return g.write(next, g.joining, "those that never came, and that the spec does not name any more, are taken out")
+}
+
+// withoutIdle gives a group without the members that are on their way in, never ran, and are not wanted.
+func (c circle) withoutIdle(is, want fleet.GroupSpec) fleet.GroupSpec {
+	if c.rec.Members == nil || c.rec.Members.Joining == nil {
+		return is
+	}
+	joining := c.rec.Members.Joining
+	is.Nodes = without(is.Nodes, idle(c.servers, without(joining.Servers, want.Nodes...))...)
+	is.Sentinel.Nodes = without(is.Sentinel.Nodes, idle(c.sentinels, without(joining.Sentinels, want.Sentinel.Nodes...))...)
+	return is
+}
+
+// idle are those of some nodes whose instance was never started, as far as its agent says.
+func idle(seats []seat, among []string) (nodes []string) {
+	for _, s := range seats {
+		if slices.Contains(among, s.Node) && (s.inst == nil || s.inst.State == fleet.Absent || s.inst.State == fleet.Prepared) {
+			nodes = append(nodes, s.Node)
+		}
+	}
+	return nodes
+}
+
+func (g shape) addServers() *verdict {
+	more := without(g.want.Nodes, g.is.Nodes...)
+	if len(more) == 0 {
+		return nil
+	}
+	next, joining := g.is, g.joining
+	next.Nodes, joining.Servers = slices.Concat(next.Nodes, more), slices.Concat(joining.Servers, more)
+	return g.write(next, joining, "a replica comes on "+strings.Join(more, ", "))
+}
+
+// awaitServers waits until each new one could take the master's place.
+func (g shape) awaitServers() *verdict {
+	if len(g.joining.Servers) == 0 {
+		return nil
+	}
+	for _, s := range g.servers {
+		switch {
+		case !slices.Contains(g.joining.Servers, s.Node) || !slices.Contains(g.want.Nodes, s.Node):
+		case !s.up:
+			return &verdict{waits: "waits for the new server on " + s.Node + s.why()}
+		case s.inst.Redis.Role == fleet.RoleReplica && (s.inst.Redis.Link != "up" || s.inst.Redis.ReplicaPriority == 0):
+			return &verdict{waits: "waits until the new server on " + s.Node + " is in step"}
+		}
+	}
+	joining := g.joining
+	joining.Servers = nil
+	return g.write(g.is, joining, "its new replicas are in step")
+}
+
+// why is what its agent says of an instance that does not run.
+func (s seat) why() string {
+	if s.inst == nil || s.inst.Reason == "" {
+		return ""
+	}
+	return " (" + s.inst.Reason + ")"
+}
+
+// addSentinels leaves the quorum as it is until they are there. The first ones of a group come only while
+// it is well, since from then on its master starts on their word alone.
+func (g shape) addSentinels() *verdict {
+	if len(without(g.want.Sentinel.Nodes, g.is.Sentinel.Nodes...)) == 0 {
+		return nil
+	}
+	next, joining := g.is, g.joining
+	if g.monitor == nil {
+		if why := g.unfit(); why != "" {
+			return &verdict{waits: "gets sentinels when it is well: " + why}
+		}
+		next.Topology, next.Sentinel, next.OnCrash, joining.Await = g.want.Topology, g.want.Sentinel, g.want.OnCrash, true
+	}
+	more := without(g.want.Sentinel.Nodes, g.is.Sentinel.Nodes...)
+	next.Sentinel.Nodes, joining.Sentinels = slices.Concat(g.is.Sentinel.Nodes, more), slices.Concat(joining.Sentinels, more)
+	return g.write(next, joining, "a sentinel comes on "+strings.Join(more, ", "))
+}
+
+// awaitSentinels lets the first ones start when no server can come back without asking them, and waits until
+// the new ones and the others reach each other. It leaves that to addSentinels where the spec has further ones.
+func (g shape) awaitSentinels() *verdict {
+	joining := g.joining
+	if len(joining.Sentinels) == 0 || len(without(g.want.Sentinel.Nodes, g.is.Sentinel.Nodes...)) > 0 {
+		return nil
+	}
+	if joining.Await {
+		for _, s := range g.servers {
+			goal := plan.Server(g.w, g.rec, s.Node)
+			if slices.Contains(g.want.Nodes, s.Node) && (goal == nil || goal.Monitor == nil || g.w.Reports[s.Node].Report.Epoch < g.w.Goals[s.Node].Epoch) {
+				return &verdict{waits: "waits until the agent on " + s.Node + " knows of the sentinels"}
+			}
+		}
+		joining.Await = false
+		return g.write(g.is, joining, "its sentinels start")
+	}
+	for _, s := range g.sentinels {
+		if !s.up && slices.Contains(joining.Sentinels, s.Node) && slices.Contains(g.want.Sentinel.Nodes, s.Node) {
+			return &verdict{waits: "waits for the new sentinel on " + s.Node + s.why()}
+		}
+	}
+	if why := cmp.Or(g.incomplete(), g.unsettled()); why != "" {
+		return &verdict{waits: why}
+	}
+	joining.Sentinels = nil
+	return g.write(g.is, joining, "its new sentinels are known to the others")
+}

@@ -1,0 +1,254 @@
+//go:build long
+
+package fleettest
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+
+	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/coordinator"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/replace"
+	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/internal/change"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// reshapeIn is how long a change of a group's shape may take here.
+const reshapeIn = 3 * time.Minute
+
+// reshapeStory is a group that serves, beside so many agents, all of which can be cut.
+func reshapeStory(t *testing.T, agents int, edit func(*fleet.GroupSpec)) (*Fleet, *story) {
+	_, addr := StandIn(t)
+	f := New(t, &nets, addr)
+	f.LeaseTTL, f.ForgetGap = cutTTL, 200*time.Millisecond
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, edit)})
+	s := newStory(f, nil)
+	s.coordinator(1)
+	for i := range agents {
+		s.agent(i + 1)
+	}
+	f.WaitServing(servingIn)
+	return f, s
+}
+
+// reshapeTo plans and writes as `redfleet apply` does.
+func reshapeTo(t *testing.T, f *Fleet, edit func(*fleet.GroupSpec)) string {
+	t.Helper()
+	w, err := f.World(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	next, made := f.Spec(3, edit), plan.Made(w)
+	p := change.Compare(next, w, made)
+	if p.JudgeShapes(w, made, replace.Foresee); len(p.Refused) > 0 || !p.Reshapes("main") {
+		t.Fatalf("the plan is %+v", p)
+	}
+	r := operation.New(ulid.Make().String(), "test", time.Now(), fleet.RequestReshape, []string{"main"})
+	putRecord(t, f, f.Keys.Spec(), fleet.SpecRecord{Format: fleet.Format, Spec: next})
+	putRecord(t, f, f.Keys.Request(r.ID), r)
+	return r.ID
+}
+
+// reshaped waits for the end of an operation, and wants each cut made by then. Each sentinel asks its master for the
+// replicas often, so that the test need not wait 10 s for each that learns them.
+func (s *story) reshaped(t *testing.T, id string) (outcome string) {
+	t.Helper()
+	var r fleet.Request
+	quick := map[string]bool{}
+	s.until(t, reshapeIn, "the operation is done", func() bool {
+		w, err := s.f.World(t.Context())
+		if err != nil {
+			return false
+		}
+		for node, report := range w.Reports {
+			if i := report.Report.Instance("sentinel-main-26379"); i != nil && i.Sentinel != nil && !quick[node] {
+				quick[node] = true
+				cliTry(t, s.f, index(t, node), sentinelPort, s.f.Password(), "SENTINEL DEBUG info-period 200")
+			}
+		}
+		if now := w.Requests[id]; now.Waits != r.Waits && now.Waits != "" {
+			t.Log(time.Now().Format("04:05.0"), now.Waits)
+		}
+		r = w.Requests[id]
+		return r.Phase == fleet.RequestDone || r.Halted
+	})
+	if r.Refused || r.Halted {
+		t.Fatalf("the operation is %+v", r)
+	}
+	for _, c := range s.armed() {
+		if !c.taken.Load() {
+			t.Errorf("%q was never cut at the point %s", c.label, c.at)
+		}
+	}
+	s.arm(nil)
+	return r.Outcome
+}
+
+func reshapeSentinelConf(t *testing.T, f *Fleet, i int) string {
+	t.Helper()
+	b, err := os.ReadFile(filepath.Join(folder(f, i, fleet.KindSentinel), "sentinel.conf"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(b)
+}
+
+// TestChangeSentinelSettingsLong: the sentinels get their settings while they run and write them down, one that is away
+// when it is back, and a failover goes by them.
+func TestChangeSentinelSettingsLong(t *testing.T) {
+	t.Parallel()
+	f, s := reshapeStory(t, 3, calm)
+	master := index(t, f.WaitServing(servingIn).Master.Node)
+	away := master%3 + 1
+	before, done := pids(t, f, 3), application(t, f)
+	to := func(downAfter time.Duration, quorum int) func(*fleet.GroupSpec) {
+		return func(g *fleet.GroupSpec) {
+			g.OnCrash, g.Service = fleet.OnCrashRestart, "test-renamed"
+			g.Sentinel = fleet.SentinelSpec{Quorum: quorum, DownAfter: fleet.Duration(downAfter), FailoverTimeout: fleet.Duration(7 * time.Second), ParallelSyncs: 2}
+		}
+	}
+	want := func(i int, downAfter time.Duration, quorum int) {
+		t.Helper()
+		m, err := f.Sentinel(i).Master(t.Context(), "main")
+		if err != nil || m.DownAfter != downAfter || m.Quorum != quorum || m.FailoverTimeout != 7*time.Second || m.ParallelSyncs != 2 {
+			t.Errorf("the sentinel on n%d has %+v (%v)", i, m, err)
+		}
+		if conf := reshapeSentinelConf(t, f, i); !strings.Contains(conf, fmt.Sprintln("down-after-milliseconds main", downAfter.Milliseconds())) || strings.Contains(conf, "main 30000") {
+			t.Errorf("the sentinel on n%d has not written all down", i)
+		}
+	}
+	s.arm([]effect.Label{coordinator.LabelRequest, apply.LabelMonitor})
+	s.reshaped(t, reshapeTo(t, f, to(20*time.Second, 3)))
+	f.WaitServing(servingIn)
+	for i := 1; i <= 3; i++ {
+		want(i, 20*time.Second, 3)
+	}
+	if entries, err := f.Client.Services(t.Context(), "test-main"); len(entries) > 0 || err != nil {
+		t.Errorf("the old service has %v (%v)", entries, err)
+	}
+	if n := changed(before, pids(t, f, 3)); n != 0 {
+		t.Errorf("%d processes were started anew", n)
+	}
+
+	stopAgent(t, f, away)
+	kill(t, f, away, fleet.KindSentinel)
+	if outcome := s.reshaped(t, reshapeTo(t, f, to(4*time.Second, 2))); !strings.Contains(outcome, fmt.Sprintf("when they are back: the sentinel of main on n%d", away)) {
+		t.Errorf("the outcome is %q", outcome)
+	}
+	s.agent(away)
+	f.WaitServing(servingIn)
+	for i := 1; i <= 3; i++ {
+		want(i, 4*time.Second, 2)
+	}
+	t.Log("change kind=sentinel-settings", done())
+
+	stopAgent(t, f, master)
+	kill(t, f, master, fleet.KindRedis)
+	eventually(t, 19*time.Second, "a failover, sooner than the earlier settings allow", func() bool {
+		named, err := f.Sentinel(away).GetMasterAddr(t.Context(), "main")
+		return err == nil && named.Host != f.Host(master)
+	})
+}
+
+// TestChangeMembersLong: a replica and two sentinels come, one of them alone on its node. Then the master's server leaves, and
+// the sentinels of two nodes, one of which keeps its replica. A second operator's spec takes over from the first one's.
+func TestChangeMembersLong(t *testing.T) {
+	t.Parallel()
+	on := func(servers, sentinels []string) func(*fleet.GroupSpec) {
+		return func(g *fleet.GroupSpec) {
+			g.Nodes, g.Sentinel.Nodes, g.Sentinel.DownAfter = servers, sentinels, fleet.Duration(5*time.Second)
+		}
+	}
+	three, five := []string{"n1", "n2", "n3"}, []string{"n1", "n2", "n3", "n4", "n5"}
+	f, s := reshapeStory(t, 5, on(three, three))
+	master := f.WaitServing(servingIn).Master.Node
+	before, done := pids(t, f, 3), application(t, f)
+
+	s.arm([]effect.Label{coordinator.LabelRequest, apply.LabelStart})
+	first := reshapeTo(t, f, on(five[:4], three))
+	s.reshaped(t, reshapeTo(t, f, on(five[:4], five)))
+	a := f.WaitServing(servingIn)
+	if len(a.Replicas) != 3 || len(a.Sentinels) != 5 || a.Quorum.Required != 3 || a.Master.Node != master || !isDone(t, f, first)() {
+		t.Errorf("the group is %+v", a)
+	}
+
+	rest := slices.DeleteFunc(slices.Clone(five[:4]), func(node string) bool { return node == master })
+	s.arm([]effect.Label{coordinator.LabelRequest, apply.LabelRetire, apply.LabelForget})
+	s.reshaped(t, reshapeTo(t, f, on(rest, three)))
+	a = f.WaitServing(servingIn)
+	if len(a.Replicas) != 2 || len(a.Sentinels) != 3 || a.Quorum.Required != 2 || a.Master.Node == master {
+		t.Errorf("the group is %+v", a)
+	}
+	if now := pids(t, f, 5); changed(before, now) != 1 || len(now) != 6 {
+		t.Errorf("these ran: %v; these run: %v", before, now)
+	}
+	if files, _ := filepath.Glob(filepath.Join(folder(f, index(t, master), fleet.KindRedis), "appendonly*")); len(files) == 0 {
+		t.Errorf("the data of %s is not kept", master)
+	}
+
+	s.reshaped(t, reshapeTo(t, f, on(five[:4], five))) // as `spec revert` does
+	if a = f.WaitServing(servingIn); len(a.Replicas) != 3 || len(a.Sentinels) != 5 {
+		t.Errorf("the group is %+v", a)
+	}
+	t.Log("change kind=members", done())
+}
+
+// TestChangeGrowLong: a group without failover gets sentinels, no server ends for that, and it outlives its master then.
+func TestChangeGrowLong(t *testing.T) {
+	t.Parallel()
+	f, s := reshapeStory(t, 3, func(g *fleet.GroupSpec) { g.Topology, g.Sentinel = fleet.Replication, fleet.SentinelSpec{} })
+	master := index(t, f.WaitServing(servingIn).Master.Node)
+	before, server := pids(t, f, 3), f.Redis(master)
+	stop, written := make(chan struct{}), make(chan string)
+	var acked []string
+	go func() { // its clients know of no sentinel yet
+		var errs int
+		var stall time.Duration
+		for last := time.Now(); ; {
+			select {
+			case <-stop:
+				written <- fmt.Sprintf("errors=%d longest_stall_ms=%d", errs, stall.Milliseconds())
+				return
+			case <-t.Context().Done():
+				return
+			case <-time.After(20 * time.Millisecond):
+			}
+			if key := fmt.Sprint("before-", len(acked)); server.Set(t.Context(), key, key) == nil {
+				acked, stall, last = append(acked, key), max(stall, time.Since(last)), time.Now()
+			} else {
+				errs++
+			}
+		}
+	}()
+	s.arm([]effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, apply.LabelSentinel, apply.LabelStart})
+	s.reshaped(t, reshapeTo(t, f, func(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(5 * time.Second) }))
+	a := f.WaitServing(servingIn)
+	close(stop)
+	seen := <-written
+	if n := changed(before, pids(t, f, 3)); n != 0 || a.Topology != fleet.Sentinel || len(a.Sentinels) != 3 || index(t, a.Master.Node) != master {
+		t.Errorf("%d processes were started anew, and the group is %+v", n, a)
+	}
+
+	kill(t, f, master, fleet.KindRedis)
+	heir := f.Redis(waitMaster(t, f, master))
+	f.WaitServing(servingIn)
+	lost := 0
+	for _, key := range acked {
+		if _, found, err := heir.Get(t.Context(), key); !found || err != nil {
+			lost++
+		}
+	}
+	if t.Logf("change kind=grow acked=%d lost=%d %s", len(acked), lost, seen); lost > 0 {
+		t.Error("acknowledged writes are lost")
+	}
+}

@@ -1,0 +1,172 @@
+package change
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Reshape is a group that serves and whose members, sentinels' settings or service change.
+type Reshape struct {
+	// Was is the group as it runs.
+	Group, Was fleet.GroupSpec
+	// Moves is the node from which its master is moved first; empty for none.
+	Moves string
+}
+
+// Foresee says what speaks against a change of shape, and the node from which the master has to be moved.
+type Foresee func(w fleet.World, is, want fleet.GroupSpec) (refused []string, moves string)
+
+// fixed says why a group cannot get a shape in place; empty where it can.
+func fixed(is, next fleet.GroupSpec) string {
+	a, b := is.Sentinel, next.Sentinel
+	var why []string
+	add := func(differs bool, key string, from, to any, because string) {
+		if differs {
+			why = append(why, fmt.Sprintf("%s is %v, not %v: %s", key, from, to, because))
+		}
+	}
+	add(is.Port != next.Port, "port", is.Port, next.Port, "clients and sentinels know each server by it, and it names the server's folder and unit")
+	const names = "the members know each other in one way only"
+	switch {
+	case is.Topology != fleet.Sentinel:
+		add(b.Announce == fleet.AnnounceHostname, "sentinel.announce", fleet.AnnounceAddress, b.Announce, names)
+	case next.Topology != fleet.Sentinel:
+		add(true, "topology", is.Topology, next.Topology, "a group can get sentinels in place, and not lose them: its clients find the master through them")
+	default:
+		add(a.Port != b.Port, "sentinel.port", a.Port, b.Port, "clients find the sentinels by it")
+		add(a.MasterName != b.MasterName, "sentinel.master_name", a.MasterName, b.MasterName, "clients ask for the master by it, and Sentinel renames none")
+		add(a.Announce != b.Announce, "sentinel.announce", a.Announce, b.Announce, names)
+		add(a.Open != b.Open, "sentinel.open", a.Open, b.Open, "a client either shows the sentinels a password or does not")
+	}
+	if len(why) == 0 {
+		return ""
+	}
+	return strings.Join(why, "; ") + "; " + Anew
+}
+
+// reshape notes a change of shape: from how the group runs, which the spec in Consul may be ahead of. It tells
+// whether the group is refused.
+func (p *Plan) reshape(w fleet.World, old, is, next fleet.GroupSpec) (refused bool) {
+	reshaping, replacing := openIn(w, next.Name, fleet.RequestReshape), openIn(w, next.Name, fleet.RequestReplace)
+	underWay := len(reshaping)+len(replacing) > 0
+	if old.SameShape(next) && underWay || is.SameShape(next) && len(reshaping) == 0 {
+		return false
+	}
+	if adopting(w, next.Name) && neverServed(w, next.Name) {
+		p.refuse(next.Name, "it is still being adopted, as it runs; change it when redfleet status says that it serves")
+		return true
+	}
+	for _, r := range replacing {
+		if r.Phase == fleet.RequestMade {
+			p.refuse(next.Name, fmt.Sprintf("operation %s is to change its nodes, and has not begun; wait for that, or end it first (redfleet operations abort %[1]s)", r.ID))
+			return true
+		}
+	}
+	if rolling := openIn(w, next.Name, fleet.RequestRollout); len(rolling) > 0 && is.Service != next.Service {
+		p.refuse(next.Name, "its service cannot be renamed while operation "+rolling[0].ID+" restarts its servers, which looks for them by that name; wait for its end")
+		return true
+	}
+	p.Reshape = append(p.Reshape, Reshape{Group: next, Was: is})
+	return false
+}
+
+func openIn(w fleet.World, group string, kind fleet.RequestKind) (out []fleet.Request) {
+	for _, r := range w.Requests {
+		if r.Kind == kind && r.Phase != fleet.RequestDone && slices.Contains(r.Groups, group) {
+			out = append(out, r)
+		}
+	}
+	slices.SortFunc(out, func(a, b fleet.Request) int { return cmp.Compare(a.ID, b.ID) })
+	return out
+}
+
+// JudgeShapes holds each change of shape against the group as it is now. It comes after JudgeSettings.
+func (p *Plan) JudgeShapes(w fleet.World, made map[string]fleet.GroupSpec, foresee Foresee) {
+	for _, s := range p.Set {
+		if is, runs := made[s.Group.Name]; runs {
+			if why := s.stopsWrites(is); why != "" {
+				p.refuse(is.Name, why)
+			}
+		}
+	}
+	for i, r := range p.Reshape {
+		var refused []string
+		if refused, p.Reshape[i].Moves = foresee(w, r.Was, r.Group); len(refused) > 0 {
+			p.refuse(r.Group.Name, strings.Join(refused, "; "))
+		}
+	}
+	p.Reshape = slices.DeleteFunc(p.Reshape, func(r Reshape) bool {
+		return slices.ContainsFunc(p.refusals, func(l Line) bool { return l.Group == r.Group.Name })
+	})
+}
+
+// stopsWrites: live settings come before a change of members and a rollout after it, and in between the master
+// would want more replicas than it has.
+func (s Set) stopsWrites(is fleet.GroupSpec) string {
+	least := func(g fleet.GroupSpec) int {
+		n, _ := strconv.Atoi(g.WithDurability().Value("min-replicas-to-write", "min-slaves-to-write")) // not set: 0
+		return n
+	}
+	switch {
+	case is.SameMembers(s.Group):
+	case !s.Rolls && least(s.Group) >= len(is.Nodes):
+		return "its master would refuse writes until the new replicas are there; add them first, and raise its durability or min-replicas-to-write by an apply of its own"
+	case s.Rolls && least(is) >= len(s.Group.Nodes):
+		return "its master would refuse writes without the replicas that go; lower its durability or min-replicas-to-write first, by an apply of its own"
+	}
+	return ""
+}
+
+// Reshapes tells whether the plan changes the shape of a group.
+func (p Plan) Reshapes(group string) bool {
+	return slices.ContainsFunc(p.Reshape, func(r Reshape) bool { return r.Group.Name == group })
+}
+
+// Lines are the changes in the order in which they are made.
+func (r Reshape) Lines() (lines []Line) {
+	is, next := r.Was, r.Group
+	add := func(nodes []string, to string, effect Effect, reason string) {
+		if len(nodes) > 0 {
+			lines = append(lines, Line{Group: next.Name, Nodes: nodes, To: to, Effect: effect, Reason: reason})
+		}
+	}
+	var quorum []Line
+	for _, l := range Diff(is, is.WithShapeOf(next)) {
+		l.Nodes, l.Effect, l.Reason = less(next.Sentinel.Nodes, nil), Live, "SENTINEL SET, and written down"
+		switch {
+		case l.Key == "service":
+			l.Nodes, l.Reason = nodesOf(next), "the old name leaves Consul's catalog, and its DNS, at once"
+		case l.Key == "topology":
+			l.Nodes, l.Reason = nodesOf(next), "no server restarts; from then on clients have to follow the master"
+		case l.Key == "nodes", l.Key == "sentinel.nodes", l.Key == "prefer", is.Topology != next.Topology:
+			continue
+		case l.Key == "on_crash":
+			l.Nodes, l.Reason = less(next.Nodes, nil), "the agents go by it from the next crash on"
+		case l.Key == "sentinel.quorum":
+			quorum = append(quorum, l)
+			continue
+		}
+		lines = append(lines, l)
+	}
+	add(less(next.Nodes, is.Nodes), "a replica more", MovesData, "it gets a full copy from the master, in place of what its folder may hold")
+	add(less(next.Sentinel.Nodes, is.Sentinel.Nodes), "a sentinel more", Live, "it starts, and the others learn of it")
+	if r.Moves != "" {
+		add([]string{r.Moves}, "the master moves", Failover, "its server is to leave")
+	}
+	add(less(is.Nodes, next.Nodes), "a replica less", Live, "it is stopped, and its data is kept; who reads from it has to go elsewhere")
+	add(less(is.Sentinel.Nodes, next.Sentinel.Nodes), "a sentinel less", Live, "it is stopped, and the others forget it; take it out of the clients' lists")
+	if lines = append(lines, quorum...); len(lines) == 0 {
+		add(nodesOf(next), "stays as it is", Live, "the change that is under way is taken back")
+	}
+	return lines
+}
+
+// less are the names of one list that the other does not have, sorted.
+func less(these, others []string) []string {
+	return slices.DeleteFunc(slices.Sorted(slices.Values(these)), func(name string) bool { return slices.Contains(others, name) })
+}
