@@ -24,7 +24,7 @@ func (a *agent) do(ctx context.Context, s converge.Step) error {
 	t := apply.Target{Goal: g, Password: password}
 	t.Redis, t.Sentinel = a.observer.Connections(g.ID)
 	switch s.Kind {
-	case converge.StartRedis, converge.StartSentinel, converge.RaisePriority, converge.LowerPriority, converge.EnableAOF, converge.RenewAOF, converge.EndStranded, converge.Restart, converge.Retire, converge.Release, converge.SetConfig, converge.SetQuorum,
+	case converge.StartRedis, converge.StartSentinel, converge.RaisePriority, converge.LowerPriority, converge.Prefer, converge.Unprefer, converge.EnableAOF, converge.RenewAOF, converge.EndStranded, converge.Restart, converge.Retire, converge.Release, converge.SetConfig, converge.SetQuorum,
 		converge.SetMonitor, converge.Forget, converge.GiveWay, converge.Move, converge.MaskOrigin:
 		a.log.WithField("instance", s.Instance).Infof("%s: %s", s.Kind, s.Reason)
 	}

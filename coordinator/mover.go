@@ -97,7 +97,7 @@ func (t *term) move(ctx context.Context, m operation.Move) {
 	t.mover.running.Go(func() {
 		defer t.mover.free(m.For.ID)
 		var at time.Time
-		d, err := drill.Failover(ctx, drill.Options{Client: t.client, Fleet: t.fleet, Group: m.Group, From: m.From, Key: t.key, Timeout: within,
+		d, err := drill.Failover(ctx, drill.Options{Client: t.client, Fleet: t.fleet, Group: m.Group, From: m.From, To: m.For.To, Key: t.key, Timeout: within,
 			Network: t.network, Random: t.random, Force: m.For.Force, Who: m.For.By, Drill: m.For.Drill, Lease: t.held.Session(), Effects: t.effects,
 			Shared: t.mover.lock, Moved: func() { at = t.now(); t.mover.free(m.For.ID) },
 			Tell: func(format string, args ...any) {

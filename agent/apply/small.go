@@ -36,6 +36,10 @@ func (a *Applier) small(ctx context.Context, s converge.Step, t Target) error {
 		return a.raise(ctx, t)
 	case converge.LowerPriority:
 		return a.lower(ctx, t)
+	case converge.Prefer:
+		return a.prefer(ctx, s, t)
+	case converge.Unprefer:
+		return a.unprefer(ctx, s, t)
 	case converge.EnableAOF:
 		return a.turnAOF(ctx, t, "yes")
 	case converge.DisableAOF:

@@ -86,6 +86,8 @@ type Memory struct {
 	// RaisePriority: its replica-priority is 0, or a start would make it so, until it has caught
 	// up, or is master (hazard S19).
 	RaisePriority bool `json:"raise_priority,omitempty"`
+	// PriorityBefore is the replica-priority that it had, while it is preferred for a planned failover.
+	PriorityBefore int `json:"priority_before,omitempty"`
 	// LoadedAOF: it was started with AOF on to load its data, and the spec wants it off.
 	LoadedAOF bool `json:"loaded_aof,omitempty"`
 	// LoadedRDB: its AOF is off for a moment, as after a start that needed that to load its data, and

@@ -41,14 +41,16 @@ func keep(g *fleet.InstanceGoal, in Instance, f Facts) []Step {
 	switch {
 	case r.BranchedOff:
 		add(LowerPriority, "it waits for a full sync out of another history, and Sentinel would go by its offset (S19)")
-	case !in.Memory.RaisePriority:
+	case g.Drained && r.Priority != 0:
+		add(LowerPriority, "its node is drained")
+	case g.Drained, !in.Memory.RaisePriority:
 	case r.Role == fleet.RoleMaster:
 		add(RaisePriority, "it is the master now, and has nothing to catch up with")
 	case r.LinkUp && r.CaughtUp && !replaced(g, f):
 		add(RaisePriority, "the replica has caught up")
 	}
 	// The settings come last: while its file cannot be written that fails, and what follows it waits.
-	return slices.Concat(steps, probe(g, r), endStranded(g, r), settings(g, in))
+	return slices.Concat(steps, prefer(g, in), probe(g, r), endStranded(g, r), settings(g, in))
 }
 
 // settings brings the goal's directives to a server that runs. A goal can come late, so whom a rollout

@@ -30,6 +30,9 @@ const (
 	RaisePriority Kind = "raise-priority"
 	// LowerPriority keeps a replica from a promotion until it has caught up.
 	LowerPriority Kind = "lower-priority"
+	// Prefer has the sentinels choose this replica in a planned failover, and Unprefer takes that back.
+	Prefer   Kind = "prefer"
+	Unprefer Kind = "unprefer"
 	// EnableAOF turns AOF on after a start from a snapshot.
 	EnableAOF Kind = "enable-aof"
 	// DisableAOF turns AOF off after a start that needed it to load the data.
@@ -80,7 +83,7 @@ type Step struct {
 	// Lineage is that of the master to follow, as it answered: a sync brings it before
 	// anybody looks.
 	Lineage string
-	// Priority is the replica-priority to start with.
+	// Priority is the replica-priority to start with; at Prefer and Unprefer the one from before.
 	Priority int
 	// SnapshotFirst: the newest data is a snapshot that the engine would pass over with
 	// AOF on (D3); it is made the base of the AOF first.

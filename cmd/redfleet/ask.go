@@ -56,7 +56,7 @@ func moveMaster(ctx context.Context, o rehearsal.Options, progress io.Writer) (d
 // failoverOf is the record that asks a coordinator for it.
 func failoverOf(o rehearsal.Options) fleet.Request {
 	r := operation.New(ulid.Make().String(), o.Who, time.Now(), fleet.RequestFailover, []string{o.Group})
-	r.Node, r.Force, r.Within, r.Drill = o.From, o.Force, fleet.Duration(o.Timeout), o.Drill
+	r.Node, r.To, r.Force, r.Within, r.Drill = o.From, o.To, o.Force, fleet.Duration(o.Timeout), o.Drill
 	return r
 }
 
@@ -90,7 +90,7 @@ func followFailover(ctx context.Context, o rehearsal.Options, r fleet.Request, p
 		return drill.Switched{Warnings: []string{err.Error()}}, nil
 	case !done(r) && ctx.Err() != nil:
 		return drill.Switched{}, &exitError{exitUnreachable, errors.New("it was not waited for any longer, and goes on: redfleet operations")}
-	case !done(r):
+	case !done(r), o.To != "" && r.Result == nil: // what a coordinator cannot steer, nobody can
 		return drill.Switched{}, err
 	}
 	d, err := outcomeOf(r)

@@ -27,7 +27,7 @@ type drillFlags struct {
 	cut, timeout time.Duration
 	force        []string
 	yes          bool
-	from         string
+	from, to     string
 	svg, history string
 }
 
@@ -171,6 +171,9 @@ func foretold(o rehearsal.Options, asked string) string {
 	const wait = " Its clients get no write through until another server is master, or this one is back."
 	switch o.Kind {
 	case drill.Failover:
+		if o.To != "" {
+			return "Once the sentinels prefer " + o.To + " its writes are held, and that server takes over." + wait
+		}
 		return "Its writes are held, and the sentinel on " + asked + " is asked for a failover." + wait
 	case drill.Kill:
 		return "The master's process is killed." + wait
@@ -182,7 +185,7 @@ func foretold(o rehearsal.Options, asked string) string {
 }
 
 func (f *drillFlags) options(cmd *cobra.Command, kind drill.Kind, group string) (rehearsal.Options, error) {
-	o := rehearsal.Options{Group: group, Kind: kind, Cut: f.cut, Timeout: f.timeout, Force: f.force, Via: strings.Fields(f.via), Who: who(), Effects: effect.New(nil)}
+	o := rehearsal.Options{Group: group, Kind: kind, To: f.to, Cut: f.cut, Timeout: f.timeout, Force: f.force, Via: strings.Fields(f.via), Who: who(), Effects: effect.New(nil)}
 	if f.out.json() && !f.yes {
 		return o, usagef("it asks before it does anything, which -o json leaves no room for; give --yes too")
 	}

@@ -5,13 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	rehearsal "github.com/redfleet/redfleet/coordinator/drill"
+	"github.com/redfleet/redfleet/coordinator/operation/failover"
 	"github.com/redfleet/redfleet/coordinator/switchover"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/drill"
+	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 func newFailover() *cobra.Command {
@@ -22,10 +25,15 @@ func newFailover() *cobra.Command {
 		Long: `Moves the master of a group to another node, for work on the master's machine. No acknowledged write is lost:
 writes are held until every replica that could be promoted has them all, one sentinel was asked for a failover,
 most sentinels name the new master, and the old one is its replica. Writes wait meanwhile, for about a third of a
-second. Sentinel chooses the new master, by replica-priority first.
+second.
 
-The coordinator does it, so that this command may end before. Where none leads the command does it itself. A
-token that opens this group alone is enough while one leads (redfleet group policy --operator), and needs no key.
+Sentinel chooses the new master. With --to NODE it is that one: its replica is preferred until the sentinels have
+seen that, which takes up to 10 s in which writes go on. NODE must have a replica that is in step, and must not be
+drained. Where it has the master already there is nothing to do.
+
+The coordinator does it, so that this command may end before. Where none leads the command does it itself, but
+for --to. A token that opens this group alone is enough while one leads (redfleet group policy --operator), and
+needs no key.
 
 With --from NODE it does so only where the master is on NODE. Where it is on another one already, and the group
 is well, there is nothing to do, which is good too: NODE may then be worked on.
@@ -34,10 +42,11 @@ Where it cannot be done so, nothing is changed: a check of redfleet verify fails
 most sentinels do not agree, one is in TILT, a replica that could be promoted lags or does not answer, or
 down_after is below 3 s.
 
-Exit codes: 0 done, and whole again, or nothing to do · 1 refused, or nothing was changed · 2 shown, and not
-agreed to · 3 writes may have been lost, or Sentinel decides · 5 a drill or failover is under way · 6 not whole
-in time, interrupted while it goes on, or Consul cannot be reached.`,
+Exit codes: 0 done, and whole again, or nothing to do · 1 refused, nothing was changed, or not led to --to ·
+2 shown, and not agreed to · 3 writes may have been lost, or Sentinel decides · 5 a drill or failover is under
+way · 6 not whole in time, interrupted while it goes on, or Consul cannot be reached.`,
 		Example: `  redfleet failover sessions
+  redfleet failover sessions --to n2
   redfleet failover sessions --from n1 --yes && ssh root@n1 systemctl reboot`,
 		Args:              args("GROUP"),
 		ValidArgsFunction: completeGroups(&f.conn),
@@ -45,11 +54,17 @@ in time, interrupted while it goes on, or Consul cannot be reached.`,
 	}
 	f.usual(cmd)
 	cmd.Flags().StringVar(&f.from, "from", "", "`NODE` that the master moves away from; nothing is done where it is elsewhere")
-	_ = cmd.RegisterFlagCompletionFunc("from", completeServers(&f.conn)) // fails only for a flag that is not there
+	cmd.Flags().StringVar(&f.to, "to", "", "`NODE` that the master moves to; nothing is done where it is there")
+	for _, name := range []string{"from", "to"} {
+		_ = cmd.RegisterFlagCompletionFunc(name, completeServers(&f.conn)) // fails only for a flag that is not there
+	}
 	return cmd
 }
 
 func (f *drillFlags) failover(cmd *cobra.Command, group string) error {
+	if err := f.checkTo(cmd); err != nil {
+		return err
+	}
 	o, err := f.options(cmd, drill.Failover, group)
 	if err != nil {
 		return err
@@ -66,6 +81,9 @@ func (f *drillFlags) failover(cmd *cobra.Command, group string) error {
 	}
 	var found rehearsal.Finding
 	if err = cmp.Or(noKey, err); err == nil {
+		err = f.canLeadTo(w, group)
+	}
+	if err == nil {
 		found, err = f.fit(cmd, o)
 	}
 	// A token can show the whole fleet, and let one operate this group alone.
@@ -81,18 +99,24 @@ func (f *drillFlags) failover(cmd *cobra.Command, group string) error {
 	if err := f.knowsFrom(group, found.Nodes()); err != nil {
 		return err
 	}
-	if found.Elsewhere(f.from) != nil {
+	if found.Elsewhere(f.from) != nil || found.Master.Node == f.to {
 		return f.show(cmd, rehearsal.Idle(o, found))
 	}
 	if err := f.agreed(cmd, &o, found); err != nil {
 		return err
 	}
+	return f.move(cmd, o)
+}
+
+// move does what was agreed to, and shows what came of it.
+func (f *drillFlags) move(cmd *cobra.Command, o rehearsal.Options) error {
 	d, err := moveMaster(cmd.Context(), o, cmd.ErrOrStderr())
 	switch {
 	case errors.Is(err, rehearsal.ErrLocked):
 		return &exitError{exitLocked, err}
 	case f.from != "" && errors.Is(err, rehearsal.ErrElsewhere): // somebody else moved it meanwhile
-		if found, err = rehearsal.Look(cmd.Context(), o); err != nil {
+		found, err := rehearsal.Look(cmd.Context(), o)
+		if err != nil {
 			return err
 		}
 		return f.show(cmd, rehearsal.Idle(o, found))
@@ -101,6 +125,35 @@ func (f *drillFlags) failover(cmd *cobra.Command, group string) error {
 		return err
 	}
 	return errors.Join(f.show(cmd, d), switchedAs(d, err))
+}
+
+// checkTo refuses a --to that cannot be meant, as from a variable that is not set.
+func (f *drillFlags) checkTo(cmd *cobra.Command) error {
+	switch {
+	case f.to == "" && cmd.Flags().Changed("to"):
+		return usagef("--to is empty; give it the name of a node, or leave it out")
+	case f.to != "" && f.from != "":
+		return usagef("give --from or --to, not both: --to moves the master from wherever it is")
+	}
+	return nil
+}
+
+// canLeadTo refuses a --to whose server cannot become the master.
+func (f *drillFlags) canLeadTo(w world, group string) error {
+	if f.to == "" {
+		return nil
+	}
+	var nodes []string
+	for _, s := range failover.Instances(w.world, group, fleet.KindRedis) {
+		nodes = append(nodes, s.Node)
+	}
+	if len(nodes) > 0 && !slices.Contains(nodes, f.to) {
+		return usagef("--to %s: group %s has no server on a node of that name; it has them on %s", f.to, group, strings.Join(nodes, ", "))
+	}
+	if why := failover.CannotLead(w.world, group, f.to); why != "" {
+		return fmt.Errorf("%w: %s", rehearsal.ErrRefused, why)
+	}
+	return nil
 }
 
 // knowsFrom refuses a --from that names none of the nodes with a server of the group.

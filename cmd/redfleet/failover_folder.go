@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,10 +34,14 @@ func (f *drillFlags) byFolder(cmd *cobra.Command, o rehearsal.Options, w world) 
 	if err := f.knowsFrom(o.Group, nodes); err != nil {
 		return err
 	}
-	if o.From = a.Master.Node; f.from != "" && f.from != o.From {
+	if err := f.canLeadTo(w, o.Group); err != nil {
+		return err
+	}
+	if o.From = a.Master.Node; f.from != "" && f.from != o.From || f.to == o.From {
 		return f.idle(cmd, o, w)
 	}
-	question := fmt.Sprintf("The master of %s is on %s (%s). Its writes are held until another server is master.\nDo this?", o.Group, o.From, a.Master.Addr)
+	question := fmt.Sprintf("The master of %s is on %s (%s). Its writes are held until the server on %s is master.\nDo this?",
+		o.Group, o.From, a.Master.Addr, cmp.Or(f.to, "another node"))
 	if !f.yes && !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), question) {
 		return &exitError{exitPending, errors.New("nothing was done; --yes does it without asking")}
 	}
@@ -69,7 +74,7 @@ func (f *drillFlags) idle(cmd *cobra.Command, o rehearsal.Options, w world) erro
 func (f *drillFlags) ask(cmd *cobra.Command, o rehearsal.Options, term string) (r fleet.Request, err error) {
 	id := ulid.Make().String()
 	key := fleet.KeysOf(o.Fleet).Ask(o.Group, id)
-	value, err := records.Encode(fleet.Ask{Format: fleet.Format, Term: term, By: o.Who, From: o.From, Force: o.Force, Within: fleet.Duration(o.Timeout)})
+	value, err := records.Encode(fleet.Ask{Format: fleet.Format, Term: term, By: o.Who, From: o.From, To: o.To, Force: o.Force, Within: fleet.Duration(o.Timeout)})
 	if err != nil {
 		return r, err
 	}

@@ -33,6 +33,7 @@ func Group(w fleet.World, name string) fleet.Assessment {
 		Sentinels: v.sentinelList(),
 		Quorum:    v.quorum(),
 		Unheard:   v.unheardNodes(),
+		Drained:   w.DrainedIn(g.Name),
 		Checks:    checks,
 	}
 	if v.master != nil {

@@ -253,7 +253,7 @@ func (v *view) whatNext() string {
 	}
 	if v.nobodyToPromote() {
 		return "no replica can be promoted: bring the last master or a replica with its data back" + cmp.Or(v.leftBehind(),
-			"; where these are gone for good, make the group again over the data that is left: redfleet group remove, then apply")
+			"; where these are gone for good, make the group again over the data that is left: redfleet group remove, then apply") + v.undrainFirst()
 	}
 	return "the sentinels are to promote a replica"
 }

@@ -96,12 +96,12 @@ func (c *Clerk) take(ctx context.Context, group, key string, now time.Time) erro
 // coordinator's: ids give the requests of all groups their order.
 func requestOf(e consul.Entry, group, term string, now time.Time) (fleet.Request, bool) {
 	ask, err := records.Decode[fleet.Ask](e.Key, e.Value)
-	if err != nil || len(e.Value) > largestAsk || ask.Term != term || !fleet.ValidName(ask.From) {
+	if err != nil || len(e.Value) > largestAsk || ask.Term != term || !fleet.ValidName(ask.From) || ask.To != "" && !fleet.ValidName(ask.To) {
 		return fleet.Request{}, false
 	}
 	by := slices.DeleteFunc([]rune(ask.By), func(r rune) bool { return !unicode.IsPrint(r) })
 	r := operation.New(ulid.Make().String(), string(by[:min(len(by), longestBy)]), now, fleet.RequestFailover, []string{group})
-	r.Ask, r.Node, r.Within = fleet.Base(e.Key), ask.From, min(max(ask.Within, 0), longestWithin)
+	r.Ask, r.Node, r.To, r.Within = fleet.Base(e.Key), ask.From, ask.To, min(max(ask.Within, 0), longestWithin)
 	r.Force = slices.DeleteFunc(ask.Force, func(check string) bool { return !fleet.ValidName(check) })
 	return r, true
 }

@@ -55,7 +55,9 @@ type Options struct {
 	// From is the node that the master must be on; empty for any. What was shown to a
 	// person, and agreed to, must still be so when it is done.
 	From string
-	Key  secret.Key
+	// To is the node that a planned failover has to lead to; empty for any.
+	To  string
+	Key secret.Key
 	// Cut is how long an isolation lasts.
 	Cut time.Duration
 	// Timeout bounds the wait for the effect, and, from the end of the fault on, the

@@ -30,12 +30,15 @@ func Failover(ctx context.Context, o Options) (d drill.Switched, err error) {
 	var began time.Time
 	var to string
 	err = judged(ctx, o, func(ctx context.Context, f Finding, password secret.Password) error {
+		if o.Lease == "" && o.To != "" && len(f.Target.Servers) > 2 {
+			return fmt.Errorf("%w: only a coordinator can have %s preferred to the other replicas, and none took it up; start one, or leave --to out", ErrRefused, o.To)
+		}
 		noteAsked(ctx, o, f.Master.Node)
 		if o.begins != nil {
 			o.begins()
 		}
 		c, began = &course{o: o, f: f, password: password}, time.Now()
-		out, err := switchover.Run(ctx, switchover.Options{Via: o.Network, Target: f.Target, Password: password, Master: f.Master, Ask: f.Ask, Effects: o.Effects, Tell: o.Tell})
+		out, err := switchover.Run(ctx, switchover.Options{Via: o.Network, Target: f.Target, Password: password, Master: f.Master, Ask: f.Ask, To: o.To, Effects: o.Effects, Tell: o.Tell})
 		d = drill.Switched{Move: move(o, f, began), HeldMS: out.Held.Milliseconds(), Warnings: append([]string{}, out.Warnings...)}
 		to = out.To.Node
 		return err

@@ -63,6 +63,7 @@ func Next(w fleet.World, mint Mint) Plan {
 		keepRemoved(goals, own, g.Name)
 	}
 	p.keepOthers(goals, w, parts, leaving)
+	mark(goals, w)
 	p.Goals, p.Epoch = changed(w, fleetID, goals)
 	return p
 }

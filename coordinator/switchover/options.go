@@ -22,6 +22,8 @@ var (
 	// ErrLeft: the sentinel was asked, and what comes of it is Sentinel's to decide. A
 	// write that is acknowledged meanwhile can be lost (hazard S13).
 	ErrLeft = errors.New("the failover was left to Sentinel")
+	// ErrAstray: the master was switched, to another node than Options.To.
+	ErrAstray = errors.New("the master is not where it was to go")
 	// ErrLapsed: the master was switched, and for a time the old one may have taken
 	// writes that are lost: whoever held them was held up itself, or it was silent.
 	ErrLapsed = errors.New("the pause of the old master's writes ran out before it was a replica")
@@ -51,6 +53,9 @@ type Options struct {
 	// Master is the server that gives way, Ask the one sentinel that is asked for it
 	// (hazard S18).
 	Master, Ask fleet.Member
+	// To is the node whose replica has to be promoted; empty for any. Nobody is asked unless the
+	// priorities are such that the sentinel chooses it.
+	To string
 	// Via is the way to them; the zero value is the machine's own network.
 	Via     redis.Network
 	Effects effect.Runner

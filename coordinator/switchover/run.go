@@ -29,7 +29,7 @@ const (
 
 // Run switches the master. When it returns, no write is held any more, but for one that
 // would be lost if it went on at once: such writes go on within a pause. An error says
-// what stands: ErrUnchanged, ErrLeft, or ErrLapsed. A context that ends stops it while
+// what stands: ErrUnchanged, ErrLeft, ErrLapsed, or ErrAstray. A context that ends stops it while
 // nothing was changed yet; once the sentinel was asked it goes on to the end, which is
 // bounded.
 func Run(ctx context.Context, o Options) (Outcome, error) {
@@ -39,7 +39,7 @@ func Run(ctx context.Context, o Options) (Outcome, error) {
 func newRun(o Options) *run {
 	e := open(o.Via, o.Target, o.Password)
 	return &run{o: o, eyes: e, old: e.Server(o.Master.Addr), out: Outcome{From: o.Master}, rest: time.Sleep,
-		course: switchover.Course{DownAfter: o.Target.DownAfter, Master: o.Master, Ask: o.Ask}}
+		course: switchover.Course{DownAfter: o.Target.DownAfter, Master: o.Master, Ask: o.Ask, To: o.To}}
 }
 
 func (r *run) carryOut(ctx context.Context) (Outcome, error) {
@@ -54,6 +54,10 @@ func (r *run) carryOut(ctx context.Context) (Outcome, error) {
 	}
 	r.stop = ctx.Done()
 	err := r.all(context.WithoutCancel(ctx))
+	if err == nil && o.To != "" && r.out.To.Node != o.To {
+		err = fmt.Errorf("%w: the sentinel promoted the replica on %s, as it does where it loses that on %s in the last moment; no write was lost",
+			ErrAstray, r.out.To.Node, o.To)
+	}
 	return r.out, err
 }
 

@@ -33,6 +33,8 @@ type Assessment struct {
 	// Unheard are the nodes of the group of whose instances nobody tells now: neither
 	// their agents nor a peer.
 	Unheard []string `json:"unheard,omitempty"`
+	// Drained are the nodes of the group that are.
+	Drained []string `json:"drained,omitempty"`
 	// Adopted says of a group that was built by hand how far it has moved; nil for
 	// any other.
 	Adopted *AdoptedStatus `json:"adopted,omitempty"`

@@ -228,8 +228,9 @@ type Ask struct {
 	// stopped waiting by then.
 	Term string `json:"term"`
 	By   string `json:"by"`
-	// From, Force and Within are the Request's Node, Force and Within.
+	// From, To, Force and Within are the Request's Node, To, Force and Within.
 	From   string   `json:"from"`
+	To     string   `json:"to,omitempty"`
 	Force  []string `json:"force,omitempty"`
 	Within Duration `json:"within,omitempty"`
 }

@@ -27,6 +27,8 @@ type Goal struct {
 	Node      string         `json:"node"`
 	Epoch     uint64         `json:"epoch"`
 	Instances []InstanceGoal `json:"instances,omitempty"`
+	// Drained is there while the node is.
+	Drained *Drain `json:"drained,omitempty"`
 }
 
 // InstanceGoal is what is asked of one instance.
@@ -59,6 +61,10 @@ type InstanceGoal struct {
 	// Seed is there until the group serves and never again: after bootstrap a
 	// goal states no role (promise sentinel-owns-master).
 	Seed *Seed `json:"seed,omitempty"`
+	// Drained: its node is. A server is then kept from a promotion, and nothing starts for the first time.
+	Drained bool `json:"drained,omitempty"`
+	// Preferred: a planned failover is to lead to this server.
+	Preferred bool `json:"preferred,omitempty"`
 	// Change is the number of the group's last change of members; 0 for a group
 	// that is as it was made. The quorum is set on a running sentinel once for each.
 	Change int `json:"change,omitempty"`

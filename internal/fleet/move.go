@@ -21,3 +21,6 @@ func (e *Event) Planned(group, from string) bool {
 
 // Moved is the text of the one event that tells of a master's move.
 func Moved(to, from string) string { return "master is " + to + ", was " + from }
+
+// PreferredPriority is the replica-priority of a server that a planned failover has to lead to.
+const PreferredPriority = 1

@@ -27,6 +27,9 @@ const (
 	RequestRollout RequestKind = "rollout"
 	// RequestFailover moves the master of a group away from a node, and loses no write.
 	RequestFailover RequestKind = "failover"
+	// RequestDrain makes a node fit to go down, and RequestUndrain takes that back.
+	RequestDrain   RequestKind = "drain-node"
+	RequestUndrain RequestKind = "undrain-node"
 	// RequestAdopt takes over a group that was built by hand, as it runs.
 	RequestAdopt RequestKind = "adopt-group"
 )
@@ -53,6 +56,8 @@ const (
 	// looks at the phase and not at the kind, and would take out a node that has no name.
 	// This one it does not know, so it refuses the request and says so.
 	RequestBegun RequestPhase = "begun"
+	// RequestSteering: a failover waits until the sentinels prefer the node that it has to lead to.
+	RequestSteering RequestPhase = "steering"
 	// RequestCanary: a rollout starts its first server anew. RequestSoak: that one has to stay
 	// well. RequestWaves: all others follow.
 	RequestCanary RequestPhase = "canary"
@@ -75,6 +80,10 @@ type Request struct {
 	// place: empty for nobody, and Node itself for a new machine under its name.
 	Node string `json:"node"`
 	With string `json:"with,omitempty"`
+	// To is the node that a failover has to lead to; Node may be empty then, for wherever the master is.
+	To string `json:"to,omitempty"`
+	// Skip are the groups that a drain does not look after. Its deadline is Within.
+	Skip []string `json:"skip,omitempty"`
 	// Before are the groups as the spec had them before it was asked for, to take it back.
 	Before []GroupSpec `json:"before,omitempty"`
 	// Marks are what the spec's record had of the request's groups beside that; nil where it was

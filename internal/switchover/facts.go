@@ -63,6 +63,8 @@ type Course struct {
 	// Master is the server that gives way, Ask the one sentinel that is asked.
 	Master fleet.Member
 	Ask    fleet.Member
+	// To is the node whose replica has to be promoted; empty for any.
+	To string
 	// Epoch is the highest configuration epoch that a sentinel had at the begin.
 	Epoch uint64
 	// ReplID and Offset are the master's once its writes were held: every write that

@@ -163,6 +163,9 @@ func behind(c Course, f Facts) string {
 	if lacking == nil && !ready {
 		return fmt.Sprintf("the sentinel on %s sees no replica that it could promote", c.Ask.Node)
 	}
+	if lacking == nil {
+		return astray(c, f)
+	}
 	return strings.Join(lacking, "; ")
 }
 

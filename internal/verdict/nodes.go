@@ -24,6 +24,8 @@ type Node struct {
 	Labels    map[string]string    `json:"labels,omitempty"`
 	Engines   []fleet.EngineReport `json:"engines"`
 	Instances []Runs               `json:"instances"`
+	// Drained is there while it is.
+	Drained *fleet.Drain `json:"drained,omitempty"`
 }
 
 // Runs is an instance on a machine, as its agent last told. Role is a server's.
@@ -51,7 +53,7 @@ func NewNodes(name string, w fleet.World) Nodes {
 			Name: node, Address: r.Report.Address, Zone: r.Report.Zone, Labels: r.Report.Labels,
 			Problem: problemOf(w, node), Engines: append(append([]fleet.EngineReport{}, r.Report.Engines...), r.Report.Beside...), Instances: []Runs{},
 		}
-		n.OK = n.Problem == ""
+		n.OK, n.Drained = n.Problem == "", w.Goals[node].Drained
 		for _, i := range r.Report.Instances {
 			runs := Runs{ID: i.ID, Group: i.Group, Kind: i.Kind, State: i.State}
 			if i.Redis != nil && i.State == fleet.Running {

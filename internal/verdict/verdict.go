@@ -5,8 +5,10 @@
 package verdict
 
 import (
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -17,6 +19,8 @@ const (
 	CheckSpec = "spec"
 	// CheckRecords: each record in Consul can be read, and every agent belongs to their fleet.
 	CheckRecords = "records"
+	// CheckDrained is there for each node that is drained, and holds: an operator wants it so.
+	CheckDrained = "drained"
 )
 
 // Status is the document of `status -o json`.
@@ -38,6 +42,7 @@ type Request struct {
 	Kind   fleet.RequestKind  `json:"kind"`
 	Node   string             `json:"node"`
 	With   string             `json:"with"`
+	To     string             `json:"to,omitempty"`
 	Groups []string           `json:"groups"`
 	Phase  fleet.RequestPhase `json:"phase"`
 	Waits  string             `json:"waits"`
@@ -48,7 +53,7 @@ func (s Status) WithFleet(w fleet.World) Status {
 	s.Leader, s.Halted = w.Leader, Foreign(w)
 	for _, id := range slices.Sorted(maps.Keys(w.Requests)) {
 		if r := w.Requests[id]; r.Phase != fleet.RequestDone {
-			s.Requests = append(s.Requests, Request{ID: r.ID, Kind: r.Kind, Node: r.Node, With: r.With,
+			s.Requests = append(s.Requests, Request{ID: r.ID, Kind: r.Kind, Node: r.Node, With: r.With, To: r.To,
 				Groups: append([]string{}, r.Groups...), Phase: r.Phase, Waits: r.Waits})
 		}
 	}
@@ -121,6 +126,17 @@ func fleetChecks(w fleet.World) []fleet.Check {
 	if halt := Foreign(w); halt != "" {
 		checks = append(checks, fleet.Check{Name: CheckRecords, Seen: halt, Want: "agents of one fleet"})
 	}
+	return append(checks, drained(w)...)
+}
+
+func drained(w fleet.World) (checks []fleet.Check) {
+	for node, goal := range w.Goals {
+		if d := goal.Drained; d != nil {
+			checks = append(checks, fleet.Check{Name: CheckDrained, OK: true, Want: "redfleet undrain " + node + ", once the work on it is done",
+				Seen: fmt.Sprintf("%s is drained, by %s since %s", node, d.By, d.At.UTC().Format("2006-01-02 15:04 MST"))})
+		}
+	}
+	slices.SortFunc(checks, func(a, b fleet.Check) int { return strings.Compare(a.Seen, b.Seen) })
 	return checks
 }
 

@@ -23,6 +23,9 @@ func Nodes(w io.Writer, doc verdict.Nodes, s Style) error {
 		if !n.OK {
 			agent = s.bad(n.Problem)
 		}
+		if n.Drained != nil {
+			agent += ", " + s.warn("drained")
+		}
 		t.AppendRow(table.Row{s.bold(n.Name), n.Address, n.Zone, engines(n.Engines), agent, runs(n.Instances)})
 	}
 	return write(w, "", t)

@@ -50,7 +50,7 @@ func requests(w io.Writer, list []verdict.Request, s Style) error {
 
 // asked is what a request is for.
 func asked(r verdict.Request) string {
-	words := kinds.All().Words(fleet.Request{Kind: r.Kind, Node: r.Node, With: r.With, Groups: r.Groups})
+	words := kinds.All().Words(fleet.Request{Kind: r.Kind, Node: r.Node, With: r.With, To: r.To, Groups: r.Groups})
 	if r.Kind == fleet.RequestReplace {
 		words += " in " + strings.Join(r.Groups, ", ")
 	}
@@ -98,6 +98,9 @@ func group(w io.Writer, fleetName string, g fleet.Assessment, s Style) error {
 		return err
 	}
 	lines := "  " + footer(g, s)
+	for _, node := range g.Drained {
+		lines += "\n  " + s.warn(node+" is drained") + s.dim(": nothing is promoted there until redfleet undrain "+node)
+	}
 	if g.Adopted != nil {
 		lines += "\n  " + adopted(*g.Adopted, s)
 	}

@@ -2,6 +2,7 @@
 package failover
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"time"
@@ -19,9 +20,16 @@ const patience = time.Minute
 // Kind moves a master.
 func Kind() operation.Kind {
 	return operation.Kind{
-		Name: fleet.RequestFailover, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Brief: true, KeepsSpec: true, Patience: patience, Limit: patience, Own: yields,
-		Words: func(r fleet.Request) string { return "the master of " + group(r) + " moves away from " + r.Node },
+		Name: fleet.RequestFailover, Phases: []fleet.RequestPhase{fleet.RequestSteering, fleet.RequestBegun}, Next: next, Brief: true, KeepsSpec: true, Patience: patience, Limit: patience, Own: yields,
+		Words: words,
 	}
+}
+
+func words(r fleet.Request) string {
+	if r.To != "" {
+		return "the master of " + group(r) + " moves to " + r.To
+	}
+	return "the master of " + group(r) + " moves away from " + r.Node
 }
 
 func group(r fleet.Request) string {
@@ -57,14 +65,22 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 		return operation.Finish(w, r, moved.Failed, moved.Says)
 	case r.Phase == fleet.RequestMade && w.Missed(r):
 		return operation.Finish(w, r, true, "the window closed before its turn; nothing was changed")
+	case r.To != "" && r.Phase != fleet.RequestBegun:
+		return steer(w, r, busy, o.Late)
 	case busy:
-		return operation.Wait(r, "waits until the master of another group has moved")
+		return operation.Wait(r, waitsForOther)
 	case r.Phase == fleet.RequestMade:
-		s, due := operation.Advance(w, r, fleet.RequestBegun, "")
-		s.Move = &operation.Move{For: r, Group: group(r), From: r.Node}
-		return s, due
+		return begin(w, r)
 	}
 	return takenOver(w, r, o.Late || w.Missed(r))
+}
+
+const waitsForOther = "waits until the master of another group has moved"
+
+func begin(w fleet.World, r fleet.Request) (operation.Step, bool) {
+	s, due := operation.Advance(w, r, fleet.RequestBegun, "")
+	s.Move = &operation.Move{For: r, Group: group(r), From: r.Node}
+	return s, due
 }
 
 // takenOver goes on with one that a coordinator had begun which is gone. Where the master is
@@ -83,7 +99,12 @@ func takenOver(w fleet.World, r fleet.Request, late bool) (operation.Step, bool)
 		return operation.Step{Move: &operation.Move{For: r, Group: group(r), From: r.Node}}, true
 	}
 	said := "the coordinator that began it is gone: for how long writes were held is not known"
-	d := drill.Switched{Move: drill.Move{Group: group(r), MasterBefore: r.Node, MasterAfter: a.Master.Node, At: r.At, Forced: append([]string{}, r.Force...)},
+	return found(w, r, a, said)
+}
+
+// found ends one whose master is found on another node, and not moved there by this coordinator.
+func found(w fleet.World, r fleet.Request, a fleet.Assessment, said string) (operation.Step, bool) {
+	d := drill.Switched{Move: drill.Move{Group: group(r), MasterBefore: cmp.Or(r.Node, a.Master.Node), MasterAfter: a.Master.Node, At: r.At, Forced: append([]string{}, r.Force...)},
 		Whole: assess.Verified(a), Why: a.Reason, Warnings: []string{said}}
 	if w.Spec != nil {
 		d.Fleet = w.Spec.Spec.Fleet.Name
@@ -91,9 +112,10 @@ func takenOver(w fleet.World, r fleet.Request, late bool) (operation.Step, bool)
 	if d.Whole {
 		d.Why = ""
 	}
-	var err error
-	if r.Result, err = json.Marshal(Result{Switched: d}); err != nil {
-		return operation.Finish(w, r, true, err.Error())
+	result := Result{Switched: d}
+	if r.To != "" && r.To != a.Master.Node {
+		result.Error = fmt.Sprintf("the master is on %s, and not on %s; %s", a.Master.Node, r.To, said)
 	}
-	return operation.Finish(w, r, false, fmt.Sprintf("the master is on %s; %s", a.Master.Node, said))
+	r.Result, _ = json.Marshal(result) // texts and numbers alone
+	return operation.Finish(w, r, result.Error != "", cmp.Or(result.Error, fmt.Sprintf("the master is on %s; %s", a.Master.Node, said)))
 }

@@ -26,9 +26,9 @@ const (
 	yieldsWhole = time.Millisecond
 )
 
-// soft are the checks that such a failover passes over. The server ends in any case, so only what
+// Soft are the checks that a failover passes over where the master's server is to end: only what
 // speaks against any failover counts.
-func soft() []string {
+func Soft() []string {
 	return []string{assess.CheckReports, assess.CheckInstances, assess.CheckLinks, assess.CheckOffsets, assess.CheckConfigRewrite, assess.CheckWritePath,
 		assess.CheckWritable, assess.CheckPersistence, assess.CheckServices, assess.CheckDrift, assess.CheckSpread, sentinel.CheckPeers, sentinel.CheckReach}
 }
@@ -46,7 +46,7 @@ func yields(w fleet.World, o operation.Options) (operation.Step, bool) {
 				continue
 			}
 			r := operation.New(o.ID(), fmt.Sprintf("systemd on %s, which is to stop %s", node, id), w.Now, fleet.RequestFailover, []string{g.Name})
-			r.Node, r.Within, r.Force = node, fleet.Duration(yieldsWhole), soft()
+			r.Node, r.Within, r.Force = node, fleet.Duration(yieldsWhole), Soft()
 			return operation.Step{Requests: []fleet.Request{r}}, true
 		}
 	}

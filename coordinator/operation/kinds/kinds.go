@@ -6,6 +6,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/adoption"
+	"github.com/redfleet/redfleet/coordinator/operation/drain"
 	"github.com/redfleet/redfleet/coordinator/operation/failover"
 	"github.com/redfleet/redfleet/coordinator/operation/removal"
 	"github.com/redfleet/redfleet/coordinator/operation/replace"
@@ -15,5 +16,5 @@ import (
 
 // All are the kinds that this release carries out.
 func All() operation.Kinds {
-	return slices.Concat(removal.Kinds(), operation.Kinds{failover.Kind(), settings.Kind(), rollout.Kind(), replace.Kind(), replace.Reshape(), adoption.Kind()})
+	return slices.Concat(removal.Kinds(), drain.Kinds(), operation.Kinds{failover.Kind(), settings.Kind(), rollout.Kind(), replace.Kind(), replace.Reshape(), adoption.Kind()})
 }

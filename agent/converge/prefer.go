@@ -1,0 +1,17 @@
+package converge
+
+import "github.com/redfleet/redfleet/internal/fleet"
+
+// prefer gives a replica the priority by which the sentinels choose it, while its goal says so, and takes
+// that back afterwards. One that must not be promoted is never preferred (hazard S19).
+func prefer(g *fleet.InstanceGoal, in Instance) []Step {
+	r := in.Redis
+	wanted := g.Preferred && !g.Drained && r.Role == fleet.RoleReplica && !r.BranchedOff && !in.Memory.RaisePriority
+	switch {
+	case wanted && r.Priority > fleet.PreferredPriority:
+		return []Step{{Kind: Prefer, Instance: g.ID, Priority: r.Priority, Reason: "a planned failover is to lead here"}}
+	case !wanted && in.Memory.PriorityBefore != 0:
+		return []Step{{Kind: Unprefer, Instance: g.ID, Priority: in.Memory.PriorityBefore, Reason: "no planned failover is to lead here any more"}}
+	}
+	return nil
+}

@@ -1,0 +1,163 @@
+// Package drain has the operations that make a node fit to go down, and take that back. The mark
+// itself stands in the node's goal, which package plan makes of these operations.
+//
+// They name no groups, and so wait for no other operation's turn: one that waits for the node to be back
+// would keep an undrain out for ever. A drain looks by itself at what else goes on in the node's groups.
+package drain
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/failover"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+const (
+	// movesAtOnce is how many failovers one drain has open. The coordinator does one at a time, and each
+	// waits for a minute at most.
+	movesAtOnce = 5
+	// moveAgain lies between two failovers of a group: until then the reports can have the master where it was.
+	moveAgain = 5 * time.Second
+	// movedWithin is how long a failover waits for its group, which until then is told as one whose master
+	// moves, and not as down.
+	movedWithin = 3 * time.Second
+)
+
+// Kinds are a drain and its end.
+func Kinds() operation.Kinds {
+	begun := []fleet.RequestPhase{fleet.RequestBegun}
+	return operation.Kinds{
+		{Name: fleet.RequestDrain, Phases: begun, Next: drain, KeepsSpec: true, Words: func(r fleet.Request) string { return r.Node + " is drained" }},
+		{Name: fleet.RequestUndrain, Phases: begun, Next: undrain, KeepsSpec: true, Words: func(r fleet.Request) string { return r.Node + " is undrained" }},
+	}
+}
+
+// Result is what the verb that asked has to know of one that did not end well.
+type Result struct {
+	// Late: its deadline has passed. Lossy: a failover may have lost writes.
+	Late  bool `json:"late,omitempty"`
+	Lossy bool `json:"lossy,omitempty"`
+}
+
+func drain(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+	groups := groupsOn(w, r.Node, r.Skip)
+	if r.Phase == fleet.RequestMade {
+		if refused := Refusals(w, r.Node, r.Skip); len(refused) > 0 {
+			return operation.Finish(w, r, true, told(refused)+"; nothing was changed")
+		}
+		return begin(w, r, groups, fleet.RequestUndrain, r.Node+" is drained")
+	}
+	moves := movesOf(w, r)
+	if i := slices.IndexFunc(moves, lossy); i >= 0 {
+		return fail(w, r, Result{Lossy: true}, fmt.Sprintf("a failover of %s may have lost writes (%s); %s", moves[i].Groups[0], moves[i].Outcome, stays(r)))
+	}
+	var waits []string
+	var due *group
+	for i, g := range groups {
+		why, move := g.pending(moves)
+		if why != "" {
+			waits = append(waits, g.name+": "+why)
+		}
+		if move && due == nil {
+			due = &groups[i]
+		}
+	}
+	switch {
+	case len(waits) == 0:
+		return operation.Finish(w, r, false, outcome(r, groups, moves))
+	case overdue(w, r):
+		return fail(w, r, Result{Late: true}, fmt.Sprintf("after %s %s must not go down yet: %s; %s", r.Within, r.Node, told(waits), stays(r)))
+	case due != nil && len(slices.DeleteFunc(moves, done)) < movesAtOnce:
+		ask := operation.New(o.ID(), by(r), w.Now, fleet.RequestFailover, []string{due.name})
+		ask.Node, ask.Within, ask.Force = r.Node, fleet.Duration(movedWithin), failover.Soft()
+		return operation.Step{Requests: []fleet.Request{r, ask}}, true // with r, so that none is made where it was paused just now
+	}
+	return operation.Wait(r, told(waits))
+}
+
+// begin ends those of the opposite kind that are at work on the node: the last word counts.
+func begin(w fleet.World, r fleet.Request, groups []group, opposite fleet.RequestKind, what string) (operation.Step, bool) {
+	s, due := operation.Advance(w, r, fleet.RequestBegun, "")
+	for _, other := range operation.Open(w) {
+		if other.Kind == opposite && other.Node == r.Node && operation.Begun(other) {
+			ended, _ := operation.Finish(w, other, true, "operation "+r.ID+" came after it: "+what)
+			s.Requests = append(s.Requests, ended.Requests...)
+		}
+	}
+	if w.Drained(r.Node) == (opposite == fleet.RequestDrain) {
+		s.Events = []fleet.Event{operation.Event(w, strings.Join(names(groups), ", "), r, what, r.By+" asked for it: operation "+r.ID)}
+	}
+	return s, due
+}
+
+func overdue(w fleet.World, r fleet.Request) bool { return w.Now.Sub(r.Since) >= r.Within.Std() }
+
+func fail(w fleet.World, r fleet.Request, result Result, why string) (operation.Step, bool) {
+	r.Result, _ = json.Marshal(result) // flags alone
+	return operation.Finish(w, r, true, why)
+}
+
+func stays(r fleet.Request) string { return "it stays drained until redfleet undrain " + r.Node }
+
+// by is who asks for the failovers of a drain.
+func by(r fleet.Request) string { return "operation " + r.ID }
+
+// movesOf are the failovers that a drain has asked for, oldest first.
+func movesOf(w fleet.World, r fleet.Request) (moves []fleet.Request) {
+	for _, other := range w.Requests {
+		if other.By == by(r) {
+			moves = append(moves, other)
+		}
+	}
+	slices.SortFunc(moves, func(a, b fleet.Request) int { return strings.Compare(a.ID, b.ID) })
+	return moves
+}
+
+func done(r fleet.Request) bool { return r.Phase == fleet.RequestDone }
+
+func lossy(move fleet.Request) bool {
+	var result failover.Result
+	_ = json.Unmarshal(move.Result, &result) // there is none where nobody had begun
+	return result.Lossy
+}
+
+// outcome tells of a drain that is done.
+func outcome(r fleet.Request, groups []group, moves []fleet.Request) string {
+	var moved, alone []string
+	for _, g := range groups {
+		if last := lastMove(moves, g.name); last != nil {
+			moved = append(moved, g.name+" to "+g.a.Master.Node)
+		}
+		if g.a.Quorum != nil && g.heirs() == 0 {
+			alone = append(alone, g.name)
+		}
+	}
+	text := r.Node + " may go down"
+	if len(moved) > 0 {
+		text += "; masters moved: " + some(moved, ", ")
+	}
+	if len(alone) > 0 {
+		text += "; no replica could take over meanwhile in " + some(alone, ", ")
+	}
+	if len(r.Skip) > 0 {
+		text += "; not looked after: " + some(r.Skip, ", ")
+	}
+	return text
+}
+
+// mostTold is how many groups a text tells of.
+const mostTold = 5
+
+func told(reasons []string) string { return some(reasons, "; ") }
+
+func some(list []string, between string) string {
+	if len(list) > mostTold {
+		return fmt.Sprintf("%s%sand %d more", strings.Join(list[:mostTold], between), between, len(list)-mostTold)
+	}
+	return strings.Join(list, between)
+}

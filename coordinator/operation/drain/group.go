@@ -1,0 +1,125 @@
+package drain
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/failover"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// group is one that has an instance on the node.
+type group struct {
+	w                  fleet.World
+	name, node         string
+	a                  fleet.Assessment
+	servers, sentinels []failover.Instance
+}
+
+// groupsOn are those of a node but for some, by name.
+func groupsOn(w fleet.World, node string, skip []string) (out []group) {
+	parts := w.Parts()
+	for _, name := range GroupsOn(w, node) {
+		if own := parts.Of(name); !slices.Contains(skip, name) {
+			out = append(out, group{w: own, name: name, node: node, a: assess.Group(own, name),
+				servers: failover.Instances(own, name, fleet.KindRedis), sentinels: failover.Instances(own, name, fleet.KindSentinel)})
+		}
+	}
+	return out
+}
+
+// GroupsOn names the groups of which a node is to run something.
+func GroupsOn(w fleet.World, node string) (names []string) {
+	for _, g := range w.Goals[node].Instances {
+		if g.Assigned == fleet.Running {
+			names = append(names, g.Group)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+func names(groups []group) (out []string) {
+	for _, g := range groups {
+		out = append(out, g.name)
+	}
+	return out
+}
+
+// here finds the node's own among instances; nil where it has none.
+func (g group) here(list []failover.Instance) *failover.Instance {
+	if i := slices.IndexFunc(list, func(in failover.Instance) bool { return in.Node == g.node }); i >= 0 {
+		return &list[i]
+	}
+	return nil
+}
+
+// pending says what is missing before the node may go down, and whether a failover is to be asked for now.
+func (g group) pending(moves []fleet.Request) (why string, move bool) {
+	last := lastMove(moves, g.name)
+	if last != nil && !done(*last) {
+		return "its master moves", false
+	}
+	if why := g.objection(); why != "" {
+		return why, false
+	}
+	if other := g.atWork(); other != "" {
+		return "waits for operation " + other, false
+	}
+	if g.a.Master.Node != g.node {
+		return g.unsettled(), false
+	}
+	why = "its master is on " + g.node + " still"
+	if last != nil && last.Refused {
+		why += " (" + last.Outcome + ")"
+	}
+	return why, last == nil || g.w.Now.Sub(last.Since) >= moveAgain
+}
+
+func lastMove(moves []fleet.Request, group string) (last *fleet.Request) {
+	for i := range moves {
+		if slices.Contains(moves[i].Groups, group) {
+			last = &moves[i]
+		}
+	}
+	return last
+}
+
+// atWork is an operation that can have an instance of the group down; empty where none can. A rollout gives no
+// server its turn beside a drained node, so of that only the turn counts that it has given.
+func (g group) atWork() string {
+	s := g.w.Groups[g.name].Settings
+	for _, r := range operation.Open(g.w) {
+		switch {
+		case !operation.Begun(r), r.Halted, !slices.Contains(r.Groups, g.name):
+		case r.Kind != fleet.RequestRollout, s != nil && s.Rolling != nil && len(s.Rolling.Awaited) > 0:
+			return r.ID
+		}
+	}
+	return ""
+}
+
+// unsettled says what still could bring the master back to the node, or leave a failover half done.
+func (g group) unsettled() string {
+	server := g.here(g.servers)
+	if server != nil && server.Redis != nil && server.Redis.ReplicaPriority != 0 {
+		return "the server on " + g.node + " could still be promoted"
+	}
+	for _, s := range g.sentinels {
+		switch {
+		case s.Sentinel == nil:
+		case s.Sentinel.Master != g.a.Master.Addr || s.Sentinel.MasterFlags != "master":
+			return fmt.Sprintf("the sentinel on %s names %s (%s)", s.Node, s.Sentinel.Master, s.Sentinel.MasterFlags)
+		case server != nil && promotes(s, *server):
+			return "waits until the sentinels know that " + g.node + " is not to be promoted, which takes up to 10 s"
+		}
+	}
+	return ""
+}
+
+// promotes: a sentinel that is heard counts a server as one that it could promote.
+func promotes(sentinel, server failover.Instance) bool {
+	return slices.ContainsFunc(sentinel.Sentinel.Replicas, func(r fleet.SeenInstance) bool { return r.Addr == server.Goal.Addr && r.Promotable })
+}

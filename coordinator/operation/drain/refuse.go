@@ -1,0 +1,109 @@
+package drain
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/redfleet/redfleet/coordinator/operation/failover"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/switchover"
+)
+
+// Refusals say, a line for each group but those to skip, what it would lose without a node. Other nodes
+// that are drained count as gone.
+func Refusals(w fleet.World, node string, skip []string) (lines []string) {
+	if !slices.Contains(w.KnownNodes(), node) {
+		return []string{"the fleet has no node " + node}
+	}
+	for _, g := range groupsOn(w, node, skip) {
+		if why := g.objection(); why != "" {
+			lines = append(lines, g.name+": "+why)
+		}
+	}
+	return lines
+}
+
+// objection says why the group cannot do without the node; empty where it can.
+func (g group) objection() string {
+	switch {
+	case g.w.Groups[g.name].Phase != fleet.PhaseServing:
+		return "it does not serve yet"
+	case g.a.Master == nil:
+		return "no server is known to be its master"
+	}
+	if why := cmp.Or(g.quorumLost(), g.copiesLost()); why != "" {
+		return why + g.alsoDrained()
+	}
+	if server := g.here(g.servers); server != nil {
+		return server.Fixed
+	}
+	return ""
+}
+
+// stays: a node is neither the one to be drained nor drained already.
+func (g group) stays(node string) bool { return node != g.node && !g.w.Drained(node) }
+
+func (g group) alsoDrained() string {
+	others := slices.DeleteFunc(g.w.DrainedIn(g.name), func(node string) bool { return node == g.node })
+	if len(others) == 0 {
+		return ""
+	}
+	return " (drained already: " + strings.Join(others, ", ") + ")"
+}
+
+func (g group) quorumLost() string {
+	if g.here(g.sentinels) == nil {
+		return ""
+	}
+	left := 0
+	for _, s := range g.a.Sentinels {
+		if s.OK && g.stays(s.Node) {
+			left++
+		}
+	}
+	if need := max(g.a.Quorum.Required, g.a.Quorum.Majority); left < need {
+		return fmt.Sprintf("%d of %d sentinels would be left, and a failover needs %d", left, len(g.sentinels), need)
+	}
+	return ""
+}
+
+func (g group) copiesLost() string {
+	server := g.here(g.servers)
+	if server == nil {
+		return ""
+	}
+	replicas := g.count(failover.Instance.InStep)
+	if !g.stays(g.a.Master.Node) { // one of them has to take its place
+		switch {
+		case replicas == 0:
+			return "no copy of its data would be left"
+		case g.a.Quorum == nil:
+			return "it has no sentinels, so no replica can take the place of its master on " + g.a.Master.Node
+		case g.heirs() == 0:
+			return "no replica that stays can be promoted yet"
+		case server.Goal.Monitor.DownAfter.Std() < switchover.ShortestDownAfter:
+			return fmt.Sprintf("its master cannot be moved without loss while down_after is below %s", switchover.ShortestDownAfter)
+		}
+		replicas--
+	}
+	config := server.Goal.Config
+	if need, _ := strconv.Atoi(cmp.Or(config.Value("min-replicas-to-write"), config.Value("min-slaves-to-write"))); replicas < need {
+		return fmt.Sprintf("its master would refuse writes: %d replicas would be left, and its durability or min-replicas-to-write wants %d", replicas, need)
+	}
+	return ""
+}
+
+// heirs counts the replicas that stay and could be promoted.
+func (g group) heirs() int { return g.count(failover.Instance.Promotable) }
+
+func (g group) count(is func(failover.Instance, fleet.Addr) bool) (n int) {
+	for _, s := range g.servers {
+		if g.stays(s.Node) && is(s, g.a.Master.Addr) {
+			n++
+		}
+	}
+	return n
+}

@@ -1,0 +1,54 @@
+package drain
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// undrain lifts the mark, and ends when the groups can count on the node again: then the next one can
+// be drained. No master is moved back.
+func undrain(w fleet.World, r fleet.Request, _ operation.Options) (operation.Step, bool) {
+	groups := groupsOn(w, r.Node, r.Skip)
+	if r.Phase == fleet.RequestMade {
+		return begin(w, r, groups, fleet.RequestDrain, r.Node+" is not drained any more")
+	}
+	var waits []string
+	for _, g := range groups {
+		if why := g.away(); why != "" {
+			waits = append(waits, g.name+": "+why)
+		}
+	}
+	switch {
+	case len(waits) == 0:
+		return operation.Finish(w, r, false, r.Node+" is not drained, and its groups can count on it")
+	case overdue(w, r):
+		return fail(w, r, Result{Late: true}, fmt.Sprintf("%s is not drained any more, and after %s not back yet: %s", r.Node, r.Within, told(waits)))
+	}
+	return operation.Wait(r, told(waits))
+}
+
+// away says why the group cannot count on the node yet; empty where it can.
+func (g group) away() string {
+	server := g.here(g.servers)
+	switch {
+	case slices.ContainsFunc(g.a.Sentinels, func(s fleet.SentinelStatus) bool { return s.Node == g.node && !s.OK }):
+		return "the sentinel on " + g.node + " does not run, or is not reached"
+	case server == nil:
+		return ""
+	case g.a.Master == nil:
+		return "no server is known to be its master"
+	case g.a.Master.Node == g.node:
+		return ""
+	case !server.Promotable(g.a.Master.Addr):
+		return "the server on " + g.node + " is not in step yet"
+	}
+	for _, s := range g.sentinels {
+		if s.Sentinel != nil && !promotes(s, *server) {
+			return "waits until the sentinels know that " + g.node + " can be promoted, which takes up to 10 s"
+		}
+	}
+	return ""
+}

@@ -1,0 +1,100 @@
+package failover
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/switchover"
+)
+
+// steerIn is how long the sentinels may take to prefer a replica. They read its priority every 10 s.
+const steerIn = 30 * time.Second
+
+// steer prepares a failover that has to lead to one node. From the phase RequestSteering until the
+// operation's end that node's goal has its server preferred (package plan), so nothing is left to be undone
+// by whoever ends it. No other replica is touched, and each can be promoted all the time.
+func steer(w fleet.World, r fleet.Request, busy, late bool) (operation.Step, bool) {
+	a := assess.Group(w, group(r))
+	if a.Master != nil && (a.Master.Node == r.To || r.Node != "" && a.Master.Node != r.Node) {
+		return found(w, r, a, "this operation did not move it")
+	}
+	if why := CannotLead(w, group(r), r.To); why != "" {
+		return refuse(w, r, why)
+	}
+	if r.Phase == fleet.RequestMade {
+		r.Node = a.Master.Node
+		return operation.Advance(w, r, fleet.RequestSteering, "")
+	}
+	switch node := unconvinced(w, group(r), r.To); {
+	case node != "" && w.Now.Sub(r.Since) >= steerIn:
+		return refuse(w, r, fmt.Sprintf("after %s the sentinel on %s does not prefer %s", steerIn, node, r.To))
+	case node != "":
+		return operation.Wait(r, "waits until the sentinels prefer "+r.To+", which takes up to 10 s; writes go on")
+	case busy && late:
+		return refuse(w, r, "its turn did not come")
+	case busy:
+		return operation.Wait(r, waitsForOther)
+	}
+	return begin(w, r)
+}
+
+func refuse(w fleet.World, r fleet.Request, why string) (operation.Step, bool) {
+	return operation.Finish(w, r, true, why+"; the master was not moved")
+}
+
+// unconvinced is a node whose sentinel could promote another replica; empty where there is none.
+func unconvinced(w fleet.World, group, to string) string {
+	for _, s := range Instances(w, group, fleet.KindSentinel) {
+		if server, _ := s.Goal.Server(to); s.Sentinel != nil && !switchover.Chooses(*s.Sentinel, server.Addr) {
+			return s.Node
+		}
+	}
+	return ""
+}
+
+// CannotLead says why a planned failover of a group cannot lead to a node. It is empty where it can, and
+// where the master is there.
+func CannotLead(w fleet.World, group, to string) string {
+	a, servers := assess.Group(w, group), Instances(w, group, fleet.KindRedis)
+	i := slices.IndexFunc(servers, func(s Instance) bool { return s.Node == to })
+	switch {
+	case i < 0:
+		return fmt.Sprintf("group %s has no server on %s", group, to)
+	case a.Master == nil:
+		return "no server is known to be the master (" + a.Reason + ")"
+	case a.Master.Node == to:
+		return ""
+	case a.Quorum == nil:
+		return fmt.Sprintf("group %s has no sentinels, so nobody can promote a replica", group)
+	case w.Drained(to):
+		return fmt.Sprintf("%s is drained; redfleet undrain %[1]s takes that back", to)
+	case servers[i].Redis == nil:
+		return fmt.Sprintf("the server on %s does not run, or its agent is not heard; see: redfleet status %s", to, group)
+	case !servers[i].Promotable(a.Master.Addr):
+		return fmt.Sprintf("the server on %s is not in step with its master, or still has replica-priority 0; see: redfleet status %s", to, group)
+	}
+	return rival(servers, servers[i], a.Master.Addr)
+}
+
+// rival says why a replica cannot be preferred to all others.
+func rival(servers []Instance, to Instance, master fleet.Addr) string {
+	best := fleet.PreferredPriority
+	if to.Fixed != "" {
+		best = to.Redis.ReplicaPriority
+	}
+	for _, s := range servers {
+		switch {
+		case s.Node == to.Node, !s.Promotable(master), s.Redis.ReplicaPriority > best:
+		case to.Fixed != "":
+			return to.Fixed
+		default:
+			return fmt.Sprintf("the replica on %s has replica-priority %d, so that no other can be preferred to it; where that was set by hand: CONFIG SET replica-priority 100",
+				s.Node, s.Redis.ReplicaPriority)
+		}
+	}
+	return ""
+}

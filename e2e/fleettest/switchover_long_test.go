@@ -1,0 +1,169 @@
+//go:build long
+
+package fleettest
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/coordinator"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/switchover"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// switchIn is how long a failover to a node may take here, with the coordinators that die over it.
+const switchIn = 2 * time.Minute
+
+// switchStory is a group of three whose daemons can be cut.
+func switchStory(t *testing.T) (*Fleet, *story) {
+	_, addr := StandIn(t)
+	f := New(t, &nets, addr)
+	f.LeaseTTL = cutTTL
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, calm)})
+	s := newStory(f, switchover.Labels()) // for the room that its victims need
+	s.arm(nil)
+	s.coordinator(1)
+	for i := range 3 {
+		s.agent(i + 1)
+	}
+	f.WaitServing(servingIn)
+	return f, s
+}
+
+// switchAsk makes an operation, and gives it when it is done.
+func switchAsk(t *testing.T, s *story, kind fleet.RequestKind, edit func(*fleet.Request)) fleet.Request {
+	t.Helper()
+	r := operation.New(ulid.Make().String(), "test", time.Now(), kind, nil)
+	r.Within = fleet.Duration(switchIn)
+	edit(&r)
+	putRecord(t, s.f, s.f.Keys.Request(r.ID), r)
+	s.until(t, switchIn, string(kind)+" is done", isDone(t, s.f, r.ID))
+	w, err := s.f.World(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("%s after %s: %s", kind, time.Since(r.At).Round(time.Millisecond), w.Requests[r.ID].Outcome)
+	return w.Requests[r.ID]
+}
+
+func switchTo(t *testing.T, s *story, node int) fleet.Request {
+	t.Helper()
+	return switchAsk(t, s, fleet.RequestFailover, func(r *fleet.Request) { r.Groups, r.To = []string{"main"}, fmt.Sprintf("n%d", node) })
+}
+
+// switchLeads wants the master on a node, and each priority as ever, in the server and in its file.
+func switchLeads(t *testing.T, s *story, node int) {
+	t.Helper()
+	if r := switchTo(t, s, node); r.Refused {
+		t.Fatalf("to n%d: %s", node, r.Outcome)
+	}
+	if master := s.f.WaitServing(servingIn).Master.Node; index(t, master) != node {
+		t.Fatalf("the master is on %s, and was to go to n%d", master, node)
+	}
+	switchPriorities(t, s, "100", "100", "100")
+}
+
+func switchPriorities(t *testing.T, s *story, want ...string) {
+	t.Helper()
+	s.until(t, failoverIn, fmt.Sprint("the priorities are ", want), func() bool {
+		for i, one := range want {
+			if live, file := setting(t, s.f, i+1, "replica-priority"); live != one || one == "100" && file != one && file != "" {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+func switchAllCut(t *testing.T, s *story) {
+	t.Helper()
+	for _, c := range s.armed() {
+		if !c.taken.Load() {
+			t.Errorf("%q was never cut at the point %s", c.label, c.at)
+		}
+	}
+}
+
+// switchGaps writes without a rest through the sentinels. Each call of what it returns gives the longest time
+// between two acknowledged writes since the call before.
+func switchGaps(t *testing.T, f *Fleet) (longest func() time.Duration) {
+	o := &goredis.FailoverOptions{MasterName: "main", Password: f.Password(), SentinelPassword: f.Password(), DisableIdentity: true}
+	for i := range 3 {
+		o.SentinelAddrs = append(o.SentinelAddrs, net.JoinHostPort(f.Host(i+1), "26379"))
+	}
+	c := goredis.NewFailoverClient(o)
+	ctx, cancel := context.WithCancel(t.Context())
+	var work sync.WaitGroup
+	t.Cleanup(func() { cancel(); work.Wait(); _ = c.Close() })
+	var mu sync.Mutex
+	gap, last := time.Duration(0), time.Now()
+	work.Go(func() {
+		for ; ctx.Err() == nil; time.Sleep(5 * time.Millisecond) {
+			if c.Incr(ctx, "gap").Err() == nil {
+				mu.Lock()
+				gap, last = max(gap, time.Since(last)), time.Now()
+				mu.Unlock()
+			}
+		}
+	})
+	return func() (seen time.Duration) {
+		mu.Lock()
+		defer mu.Unlock()
+		seen, gap = max(gap, time.Since(last)), 0
+		return seen
+	}
+}
+
+// TestChangeSwitchoverLong: the master goes to each node in turn, both ways round, while an application writes.
+func TestChangeSwitchoverLong(t *testing.T) {
+	t.Parallel()
+	f, s := switchStory(t)
+	first := index(t, f.WaitServing(servingIn).Master.Node)
+	a, b := others(first)[0], others(first)[1]
+	before, done, longest := pids(t, f, 3), application(t, f), switchGaps(t, f)
+	var gaps []time.Duration
+	for _, node := range []int{a, b, first, b, a} {
+		switchLeads(t, s, node)
+		gaps = append(gaps, longest().Round(time.Millisecond))
+	}
+	slices.Sort(gaps)
+	median := gaps[len(gaps)/2]
+	t.Log("change kind=switchover", done(), fmt.Sprintf("median_gap_ms=%d", median.Milliseconds()))
+	if t.Log("gaps:", gaps); median >= time.Second { // as where the sentinels have to hear of it by themselves
+		t.Errorf("the median gap is %s", median)
+	}
+	if r := switchTo(t, s, a); r.Refused || !strings.Contains(r.Outcome, "did not move it") {
+		t.Errorf("to the master itself: %s", r.Outcome)
+	}
+	if r := switchTo(t, s, 4); !r.Refused || !strings.Contains(r.Outcome, "no server on n4") {
+		t.Errorf("to a stranger: %s", r.Outcome)
+	}
+	if n := changed(before, pids(t, f, 3)); n != 0 {
+		t.Errorf("%d processes were started anew", n)
+	}
+}
+
+// TestChangeSwitchoverCutsLong: it leads there all the same, and leaves no priority behind, where coordinator
+// and agent are killed at their steps.
+func TestChangeSwitchoverCutsLong(t *testing.T) {
+	t.Parallel()
+	f, s := switchStory(t)
+	first := index(t, f.WaitServing(servingIn).Master.Node)
+	done := application(t, f)
+	s.arm([]effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, apply.LabelPriority, switchover.LabelPause, switchover.LabelAsk})
+	switchLeads(t, s, others(first)[0])
+	switchAllCut(t, s)
+	t.Log("change kind=switchover-killed", done())
+}

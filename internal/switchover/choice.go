@@ -1,0 +1,42 @@
+package switchover
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Chooses tells whether a sentinel would promote this replica, by the priorities that it has
+// read: it can, and each other one that it can has a higher number. Between equal priorities
+// offsets decide, which nobody can foretell.
+func Chooses(s fleet.SentinelReport, replica fleet.Addr) bool {
+	i := slices.IndexFunc(s.Replicas, func(r fleet.SeenInstance) bool { return r.Addr == replica && r.Promotable })
+	return i >= 0 && !slices.ContainsFunc(s.Replicas, func(r fleet.SeenInstance) bool {
+		return r.Addr != replica && r.Promotable && r.Priority <= s.Replicas[i].Priority
+	})
+}
+
+// astray says why another replica than that on Course.To could be promoted; empty where none can. A
+// sentinel that is asked for a failover reads anew each priority that it has known for more than a second,
+// and chooses a moment later, with or without the answers. So both what it has read and what the replicas
+// say now have to lead there.
+func astray(c Course, f Facts) string {
+	if c.To == "" {
+		return ""
+	}
+	i := slices.IndexFunc(f.Servers, func(s Server) bool { return s.Node == c.To && s.Follows(c.Master.Addr) && s.Priority != 0 })
+	if i < 0 {
+		return fmt.Sprintf("%s has no replica that could be promoted", c.To)
+	}
+	to := f.Servers[i]
+	for _, s := range f.Servers {
+		if s.Node != c.To && s.Role == fleet.RoleReplica && s.Priority != 0 && s.Priority <= to.Priority {
+			return fmt.Sprintf("the replica on %s has replica-priority %d, and that on %s %d, so that it is not preferred", c.To, to.Priority, s.Node, s.Priority)
+		}
+	}
+	if !Chooses(f.sentinel(c.Ask.Addr).Report, to.Addr) {
+		return fmt.Sprintf("the sentinel on %s does not prefer the replica on %s yet", c.Ask.Node, c.To)
+	}
+	return ""
+}
