@@ -206,15 +206,23 @@ func requestsOf(p change.Plan, how fleet.Rollout) []fleet.Request {
 	for groups := range slices.Chunk(groupsOf(p, false), perRequest) {
 		out = append(out, operation.New(ulid.Make().String(), who(), time.Now(), fleet.RequestSettings, groups))
 	}
-	var reshaped []string
-	for _, r := range p.Reshape {
-		reshaped = append(reshaped, r.Group.Name)
-	}
-	for groups := range slices.Chunk(reshaped, perRequest) { // before the rollout, which then has the new members
-		out = append(out, operation.New(ulid.Make().String(), who(), time.Now(), fleet.RequestReshape, groups))
-	}
+	out = append(out, reshapesOf(p, false)...) // before the rollout, which then has the new members
 	if groups := groupsOf(p, true); len(groups) > 0 {
 		out = append(out, newRollout(groups, how))
+	}
+	return append(out, reshapesOf(p, true)...)
+}
+
+// reshapesOf are the requests for the groups whose shape changes, and that a rollout has already, or has not.
+func reshapesOf(p change.Plan, rolled bool) (out []fleet.Request) {
+	var names []string
+	for _, r := range p.Reshape {
+		if r.Rolled == rolled {
+			names = append(names, r.Group.Name)
+		}
+	}
+	for groups := range slices.Chunk(names, perRequest) {
+		out = append(out, operation.New(ulid.Make().String(), who(), time.Now(), fleet.RequestReshape, groups))
 	}
 	return out
 }

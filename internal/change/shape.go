@@ -16,6 +16,9 @@ type Reshape struct {
 	Group, Was fleet.GroupSpec
 	// Moves is the node from which its master is moved first; empty for none.
 	Moves string
+	// Rolled: a rollout has the group already. One that takes over from that goes first, or a new replica would get
+	// the directives for which it may have halted.
+	Rolled bool
 }
 
 // Foresee says what speaks against a change of shape, and the node from which the master has to be moved.
@@ -71,7 +74,7 @@ func (p *Plan) reshape(w fleet.World, old, is, next fleet.GroupSpec) (refused bo
 		p.refuse(next.Name, "its service cannot be renamed while operation "+rolling[0].ID+" restarts its servers, which looks for them by that name; wait for its end")
 		return true
 	}
-	p.Reshape = append(p.Reshape, Reshape{Group: next, Was: is})
+	p.Reshape = append(p.Reshape, Reshape{Group: next, Was: is, Rolled: w.RolledOut(next.Name)})
 	return false
 }
 
@@ -153,8 +156,8 @@ func (r Reshape) Lines() (lines []Line) {
 		}
 		lines = append(lines, l)
 	}
-	add(less(next.Nodes, is.Nodes), "a replica more", MovesData, "it gets a full copy from the master, in place of what its folder may hold")
 	add(less(next.Sentinel.Nodes, is.Sentinel.Nodes), "a sentinel more", Live, "it starts, and the others learn of it")
+	add(less(next.Nodes, is.Nodes), "a replica more", MovesData, "it gets a full copy from the master, in place of what its folder may hold")
 	if r.Moves != "" {
 		add([]string{r.Moves}, "the master moves", Failover, "its server is to leave")
 	}

@@ -121,7 +121,7 @@ func (g shape) move(from string) *verdict {
 // forgetLeavers has the sentinels forget who left, one after the other. A `node remove` that waits does that too, and
 // may be about the very sentinel that this would wait for.
 func (g shape) forgetLeavers() *verdict {
-	if _, known := g.returned(g.w); known == (fleet.Addr{}) && lastToken(g.rec) == nil {
+	if node, _ := g.returned(g.w); node == "" && lastToken(g.rec) == nil {
 		return nil
 	}
 	if g.is.SameMembers(g.want) && len(open(g.w, fleet.RequestReplace, g.rec.Name)) > 0 {

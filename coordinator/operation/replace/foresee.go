@@ -21,7 +21,7 @@ func Foresee(w fleet.World, is, want fleet.GroupSpec) (refused []string, moves s
 	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(want.Nodes, want.Sentinel.Nodes))))
 	for _, node := range all {
 		comes := slices.Contains(without(want.Nodes, is.Nodes...), node) || slices.Contains(without(want.Sentinel.Nodes, is.Sentinel.Nodes...), node)
-		foreseeNode(w, want, node, comes, refuse)
+		foreseeNode(w, is, node, comes, refuse)
 	}
 	for _, s := range slices.Concat(c.servers, c.sentinels) {
 		if s.inst != nil && s.inst.Under != "" {

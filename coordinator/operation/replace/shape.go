@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -52,7 +53,7 @@ func (g shape) next() *verdict {
 	if g.monitor != nil && g.want.Topology != fleet.Sentinel {
 		return &verdict{failed: "it got sentinels just before a spec without any was applied, and keeps them"}
 	}
-	for _, stage := range []func() *verdict{g.retune, g.dropIdle, g.awaitSentinels, g.addServers, g.awaitServers, g.addSentinels, g.awaitSettings, g.dismiss, g.forgetLeavers} {
+	for _, stage := range []func() *verdict{g.retune, g.dropIdle, g.addSentinels, g.awaitSentinels, g.addServers, g.awaitServers, g.awaitSettings, g.dismiss, g.forgetLeavers} {
 		if v := stage(); v != nil {
 			return v
 		}
@@ -64,6 +65,11 @@ func (g shape) next() *verdict {
 func (g shape) write(next fleet.GroupSpec, joining fleet.Joining, what string) *verdict {
 	rec := withMembers(g.rec, g.is, next, g.r)
 	m := rec.Members
+	for _, s := range g.sentinels {
+		if s.up { // it is ahead where Consul was restored from a snapshot
+			m.Change = max(m.Change, s.inst.Sentinel.Change+1)
+		}
+	}
 	rec.Topology, m.Service, m.Joining = next.Topology, next.Service, nil
 	joining.Servers = without(joining.Servers, without(g.is.Nodes, next.Nodes...)...)
 	joining.Sentinels = without(joining.Sentinels, without(g.is.Sentinel.Nodes, next.Sentinel.Nodes...)...)
@@ -71,7 +77,7 @@ func (g shape) write(next fleet.GroupSpec, joining fleet.Joining, what string) *
 		m.Joining = &joining
 	}
 	watch := next.Monitor()
-	if was := g.is.Monitor(); was != watch {
+	if watch != g.is.Monitor() {
 		watch.Change = m.Change
 		m.Monitor, m.SentinelPort = &watch, next.Sentinel.Port
 	}
@@ -167,21 +173,33 @@ func (g shape) addServers() *verdict {
 
 // awaitServers waits until each new one could take the master's place.
 func (g shape) awaitServers() *verdict {
-	if len(g.joining.Servers) == 0 {
+	joining := g.joining
+	if len(joining.Servers) == 0 {
 		return nil
+	}
+	if why := cmp.Or(g.outOfStep(joining.Servers), g.incomplete()); why != "" {
+		return &verdict{waits: why}
+	}
+	joining.Servers = nil
+	return g.write(g.is, joining, "its new replicas are in step")
+}
+
+// outOfStep names one of some servers that is to stay, and is neither the master nor fit to follow it.
+func (g shape) outOfStep(nodes []string) string {
+	master := assess.Group(g.w, g.rec.Name).Master
+	if master == nil {
+		return "waits until a server is its master"
 	}
 	for _, s := range g.servers {
 		switch {
-		case !slices.Contains(g.joining.Servers, s.Node) || !slices.Contains(g.want.Nodes, s.Node):
+		case !slices.Contains(nodes, s.Node) || !slices.Contains(g.want.Nodes, s.Node) || s.Node == master.Node:
 		case !s.up:
-			return &verdict{waits: "waits for the new server on " + s.Node + s.why()}
-		case s.inst.Redis.Role == fleet.RoleReplica && (s.inst.Redis.Link != "up" || s.inst.Redis.ReplicaPriority == 0):
-			return &verdict{waits: "waits until the new server on " + s.Node + " is in step"}
+			return "waits for the server on " + s.Node + s.why()
+		case s.inst.Redis.Master != master.Addr || s.inst.Redis.Link != "up" || s.inst.Redis.ReplicaPriority == 0:
+			return "waits until the server on " + s.Node + " is in step"
 		}
 	}
-	joining := g.joining
-	joining.Servers = nil
-	return g.write(g.is, joining, "its new replicas are in step")
+	return ""
 }
 
 // why is what its agent says of an instance that does not run.
@@ -193,28 +211,28 @@ func (s seat) why() string {
 }
 
 // addSentinels leaves the quorum as it is until they are there. The first ones of a group come only while
-// it is well, since from then on its master starts on their word alone.
+// its servers are in step, since from then on its master starts on their word alone.
 func (g shape) addSentinels() *verdict {
-	if len(without(g.want.Sentinel.Nodes, g.is.Sentinel.Nodes...)) == 0 {
+	more := without(g.want.Sentinel.Nodes, g.is.Sentinel.Nodes...)
+	if len(more) == 0 {
 		return nil
 	}
 	next, joining := g.is, g.joining
 	if g.monitor == nil {
-		if why := g.unfit(); why != "" {
-			return &verdict{waits: "gets sentinels when it is well: " + why}
+		if why := g.outOfStep(g.is.Nodes); why != "" {
+			return &verdict{waits: why}
 		}
 		next.Topology, next.Sentinel, next.OnCrash, joining.Await = g.want.Topology, g.want.Sentinel, g.want.OnCrash, true
 	}
-	more := without(g.want.Sentinel.Nodes, g.is.Sentinel.Nodes...)
 	next.Sentinel.Nodes, joining.Sentinels = slices.Concat(g.is.Sentinel.Nodes, more), slices.Concat(joining.Sentinels, more)
 	return g.write(next, joining, "a sentinel comes on "+strings.Join(more, ", "))
 }
 
 // awaitSentinels lets the first ones start when no server can come back without asking them, and waits until
-// the new ones and the others reach each other. It leaves that to addSentinels where the spec has further ones.
+// the new ones and the others reach each other.
 func (g shape) awaitSentinels() *verdict {
 	joining := g.joining
-	if len(joining.Sentinels) == 0 || len(without(g.want.Sentinel.Nodes, g.is.Sentinel.Nodes...)) > 0 {
+	if len(joining.Sentinels) == 0 {
 		return nil
 	}
 	if joining.Await {
@@ -232,7 +250,7 @@ func (g shape) awaitSentinels() *verdict {
 			return &verdict{waits: "waits for the new sentinel on " + s.Node + s.why()}
 		}
 	}
-	if why := cmp.Or(g.incomplete(), g.unsettled()); why != "" {
+	if why := g.incomplete(); why != "" {
 		return &verdict{waits: why}
 	}
 	joining.Sentinels = nil

@@ -1,0 +1,62 @@
+package assess_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	at "github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestDriftOfChangedSentinelSettings: it fails from the apply until each sentinel that runs has them.
+func TestDriftOfChangedSentinelSettings(t *testing.T) {
+	ask := func(edit func(*fleet.Request, *fleet.SentinelSpec)) func(fleet.World) {
+		return func(w fleet.World) {
+			r, s := fleet.Request{Kind: fleet.RequestReshape, Phase: fleet.RequestMade, Groups: []string{at.Group}}, &w.Spec.Spec.Groups[0].Sentinel
+			s.Quorum = 3
+			edit(&r, s)
+			w.Requests["r"] = r
+		}
+	}
+	const all = "n1, n2 and n3"
+	for name, c := range map[string]struct {
+		edit func(fleet.World)
+		late string
+	}{
+		"all have them":            {func(fleet.World) {}, ""},
+		"one has not":              {func(w fleet.World) { at.SentinelOn(w, "n2").Sentinel.Change = 1 }, "n2"},
+		"it is asked for":          {ask(func(*fleet.Request, *fleet.SentinelSpec) {}), all},
+		"the goals have it":        {ask(func(_ *fleet.Request, s *fleet.SentinelSpec) { s.Quorum = 2 }), ""},
+		"it goes with the members": {ask(func(_ *fleet.Request, s *fleet.SentinelSpec) { s.Nodes = []string{"n1", "n2", "n3", "n4"} }), ""},
+		"it has ended":             {ask(func(r *fleet.Request, _ *fleet.SentinelSpec) { r.Phase = fleet.RequestDone }), ""},
+		"of another group":         {ask(func(r *fleet.Request, _ *fleet.SentinelSpec) { r.Groups = nil }), ""},
+		"of another kind":          {ask(func(r *fleet.Request, _ *fleet.SentinelSpec) { r.Kind = fleet.RequestReplace }), ""},
+		"alone on its node": {func(w fleet.World) {
+			at.SentinelOn(w, "n3").Sentinel.Change = 1
+			w.Goals["n3"] = fleet.Goal{Instances: w.Goals["n3"].Instances[1:]}
+		}, "n3"},
+	} {
+		w := at.Healthy(fleet.Sentinel, 3)
+		for node, goal := range w.Goals {
+			m := w.Spec.Spec.Groups[0].Monitor()
+			goal.Instances[0].Monitor, goal.Instances[1].Monitor = &fleet.Monitor{Quorum: 2}, &m
+			m.Change, at.SentinelOn(w, node).Sentinel.Change = 2, 2
+		}
+		c.edit(w)
+		for _, check := range assess.Group(w, at.Group).Checks {
+			if check.Name == assess.CheckDrift && (check.OK != (c.late == "") || !check.OK && !strings.HasSuffix(check.Seen, "sentinel on "+c.late+" yet")) {
+				t.Errorf("%s: %+v", name, check)
+			}
+		}
+	}
+}
+
+// TestAGroupThatIsToGrow is judged as what it is, until its record says otherwise.
+func TestAGroupThatIsToGrow(t *testing.T) {
+	w := at.Healthy(fleet.Replication, 3)
+	w.Spec = at.Healthy(fleet.Sentinel, 3).Spec
+	if a := assess.Group(w, at.Group); a.Topology != fleet.Replication || !assess.Verified(a) {
+		t.Errorf("%s: %s", a.Topology, a.Reason)
+	}
+}

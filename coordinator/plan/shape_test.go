@@ -1,0 +1,31 @@
+package plan_test
+
+import (
+	"fmt"
+	"testing"
+
+	at "github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestAMemberRunsLess: of a node that stays only what left is held.
+func TestAMemberRunsLess(t *testing.T) {
+	w := planned(t, fleet.Sentinel)
+	at.EditGroup(w, func(g *fleet.Group) {
+		g.Members = &fleet.Membership{Change: 1, Servers: []string{"n1", "n2"}, Sentinels: []string{"n1", "n3"}, Quorum: 2}
+	})
+	w = carryOut(w, plan.Next(w, counter()))
+	for node, want := range map[string]string{"n1": "redis running, sentinel running, ", "n2": "redis running, sentinel held, ", "n3": "sentinel running, redis held, "} {
+		got := ""
+		for _, g := range w.Goals[node].Instances {
+			got += fmt.Sprintf("%s %s, ", g.Kind, g.Assigned)
+		}
+		if got != want {
+			t.Errorf("%s has %s", node, got)
+		}
+	}
+	if p := plan.Next(w, counter()); !p.Empty() {
+		t.Errorf("it goes on: %+v", p)
+	}
+}

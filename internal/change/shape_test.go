@@ -1,0 +1,80 @@
+package change
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+func shaped(servers, sentinels string, edits ...func(*fleet.GroupSpec)) fleet.GroupSpec {
+	return group(func(g *fleet.GroupSpec) {
+		if g.Nodes, g.Topology = strings.Fields(servers), fleet.Replication; sentinels != "" {
+			g.Topology, g.Sentinel.Nodes = fleet.Sentinel, strings.Fields(sentinels)
+		}
+		for _, edit := range edits {
+			edit(g)
+		}
+	})
+}
+
+// TestShapes: the lines of a plan, or its refusal, by how the group runs, what Consul has and what is asked.
+func TestShapes(t *testing.T) {
+	const three, four = "n1 n2 n3", "n1 n2 n3 n4"
+	usual, more := shaped(three, three), shaped(four, three)
+	with := func(edit func(*fleet.GroupSpec)) fleet.GroupSpec { return shaped(three, three, edit) }
+	renamed := with(func(g *fleet.GroupSpec) { g.Service = "shop-x" })
+	open := func(kind fleet.RequestKind, phase fleet.RequestPhase) fleet.Request {
+		return fleet.Request{ID: "r", Kind: kind, Phase: phase, Groups: []string{"main"}}
+	}
+	for name, c := range map[string]struct {
+		is, old, next fleet.GroupSpec
+		request       fleet.Request
+		lines         []string
+		refused       string
+	}{
+		"settings": {is: usual, old: usual, next: with(func(g *fleet.GroupSpec) { g.OnCrash, g.Sentinel.Quorum, g.Sentinel.ParallelSyncs = "restart", 3, 2 }), lines: []string{
+			`n1,n2,n3 on_crash: "failover" → "restart" (live)`, "n1,n2,n3 sentinel.parallel_syncs: 1 → 2 (live)", "n1,n2,n3 sentinel.quorum: 2 → 3 (live)"}},
+		"members": {is: usual, old: usual, next: shaped("n2 n3 n4", "n1 n2 n5"), lines: []string{
+			"n5 a sentinel more (live)", "n4 a replica more (moves data)", "n1 the master moves (failover)", "n1 a replica less (live)", "n3 a sentinel less (live)"}},
+		"it grows": {is: shaped(three, ""), old: shaped(three, ""), next: usual, lines: []string{
+			`n1,n2,n3 topology: "replication" → "sentinel" (live)`, "n1,n2,n3 a sentinel more (live)"}},
+		"the service":          {is: usual, old: usual, next: renamed, lines: []string{`n1,n2,n3 service: "shop-main" → "shop-x" (live)`}},
+		"during a rollout":     {is: usual, old: usual, next: renamed, request: open(fleet.RequestRollout, fleet.RequestWaves), refused: "while operation r restarts"},
+		"it is under way":      {is: usual, old: more, next: more, request: open(fleet.RequestReshape, fleet.RequestBegun)},
+		"it was left undone":   {is: usual, old: more, next: more, lines: []string{"n4 a replica more (moves data)"}},
+		"it is taken back":     {is: usual, old: more, next: usual, request: open(fleet.RequestReshape, fleet.RequestMade), lines: []string{"n1,n2,n3 stays as it is (live)"}},
+		"a node remove waits":  {is: usual, old: shaped("n1 n2", three), next: more, request: open(fleet.RequestReplace, fleet.RequestMade), refused: "redfleet operations abort r"},
+		"one is at work":       {is: usual, old: usual, next: more, request: open(fleet.RequestReplace, fleet.RequestSettling), lines: []string{"n4 a replica more (moves data)"}},
+		"the wrong way":        {is: usual, old: usual, next: shaped(three, ""), refused: "topology is sentinel, not replication"},
+		"the sentinels' port":  {is: usual, old: usual, next: with(func(g *fleet.GroupSpec) { g.Sentinel.Port = 1 }), refused: "sentinel.port is 26379, not 1"},
+		"names":                {is: usual, old: usual, next: with(func(g *fleet.GroupSpec) { g.Sentinel.Announce = "hostname" }), refused: "sentinel.announce"},
+		"names, as it grows":   {is: shaped(three, ""), old: shaped(three, ""), next: with(func(g *fleet.GroupSpec) { g.Sentinel.Announce = "hostname" }), refused: "sentinel.announce"},
+		"open":                 {is: usual, old: usual, next: with(func(g *fleet.GroupSpec) { g.Sentinel.Open = true }), refused: Anew},
+		"members and the port": {is: usual, old: usual, next: shaped(four, three, func(g *fleet.GroupSpec) { g.Port = 1 }), refused: "port is 6379, not 1"},
+		"the first replica and durability": {is: shaped("n1", three), old: shaped("n1", three), next: with(func(g *fleet.GroupSpec) { g.Durability = fleet.Bounded }),
+			refused: "until the new replicas are there"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := fleet.World{Spec: &fleet.SpecRecord{Spec: fleet.Spec{Groups: []fleet.GroupSpec{c.old}}}, Groups: map[string]fleet.Group{"main": {Phase: fleet.PhaseServing}},
+				Requests: map[string]fleet.Request{"r": c.request}}
+			made := map[string]fleet.GroupSpec{"main": c.is}
+			p := Compare(fleet.Spec{Groups: []fleet.GroupSpec{c.next}}, w, made)
+			p.JudgeShapes(w, made, func(_ fleet.World, is, want fleet.GroupSpec) ([]string, string) {
+				return nil, strings.Join(less(is.Nodes[:1], want.Nodes), "")
+			})
+			if len(p.Refused) != min(1, len(c.refused)) || !strings.Contains(strings.Join(p.Refused, ""), c.refused) || p.Reshapes("main") != (len(c.lines) > 0) {
+				t.Fatalf("%+v", p)
+			}
+			var lines []string
+			for _, l := range p.Lines(w, nil) {
+				lines = append(lines, strings.TrimPrefix(l.String(), "main "))
+			}
+			if d := cmp.Diff(c.lines, lines); d != "" && c.refused == "" {
+				t.Error(d)
+			}
+		})
+	}
+}

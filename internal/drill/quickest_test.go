@@ -1,0 +1,26 @@
+package drill
+
+import (
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestQuickest: writes are held for as long as the most hasty sentinel allows.
+func TestQuickest(t *testing.T) {
+	g := fleet.InstanceGoal{Group: "main", Kind: fleet.KindRedis, Assigned: fleet.Running, Monitor: &fleet.Monitor{DownAfter: fleet.Duration(9 * time.Second)}}
+	w := fleet.World{Reports: map[string]fleet.ReportRecord{}}
+	for node, s := range map[string]*fleet.SentinelReport{"n1": {DownAfter: fleet.Duration(4 * time.Second)}, "n2": {DownAfter: fleet.Duration(time.Hour)}, "n3": {}, "n4": nil, "n5": nil} {
+		g.Sentinels = append(g.Sentinels, fleet.Member{Node: node, Addr: fleet.Addr{Port: 26379}})
+		w.Reports[node] = fleet.ReportRecord{Report: fleet.Report{Instances: []fleet.InstanceReport{{ID: "sentinel-main-26379", Sentinel: s}}}}
+	}
+	delete(w.Reports, "n5")
+	w.Goals = map[string]fleet.Goal{"n1": {Instances: []fleet.InstanceGoal{g}}}
+	if target, _ := TargetOf(w, "shop", "main", Failover); target.DownAfter != 4*time.Second {
+		t.Errorf("down-after is %s", target.DownAfter)
+	}
+	if waits := []fleet.Request{{Kind: fleet.RequestReshape, Phase: fleet.RequestBegun, Groups: []string{"main"}}}; len(InTheWay(Failover, "main", waits)) > 0 {
+		t.Error("a change of members keeps its own failover from being carried out")
+	}
+}
