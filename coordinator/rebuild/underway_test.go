@@ -22,7 +22,7 @@ func TestAChangeOfShapeOutlivesItsRecord(t *testing.T) {
 				}
 			})
 		}
-		m := Decide(f).Groups[0].Members
+		m := Make(f).Groups[0].Members
 		if d := cmp.Diff(&fleet.Joining{Sentinels: []string{"n3"}}, m.Joining); d != "" || (m.Monitor != nil) != (change > 0) {
 			t.Errorf("%+v: %s", m, d)
 		}

@@ -49,7 +49,7 @@ func (b builder) group() fleet.Group {
 func (b builder) goal(node string) fleet.Goal {
 	inst := fleet.InstanceGoal{
 		ID: ServerID(), Group: Group, GroupID: GroupID, Kind: fleet.KindRedis, Topology: b.topology,
-		Assigned: fleet.Running, Addr: Server(node), SecretVersion: 1,
+		Engine: fleet.EngineRedis, Service: Fleet + "-" + Group, Assigned: fleet.Running, Addr: Server(node), SecretVersion: 1,
 	}
 	for _, n := range b.nodes {
 		inst.Servers = append(inst.Servers, fleet.Member{Node: n, Addr: Server(n)})

@@ -318,7 +318,7 @@ func TestMovingTheMaster(t *testing.T) {
 	v.after = func() { at.Redis(v.W, "n2").Redis.MasterAuthOK = false }
 	v.report()
 	id := v.apply(want)
-	v.waits(id, "its master cannot be moved away from n1 yet: the check password fails")
+	v.waits(id, "its master cannot be moved away from n1 yet: the check credentials fails")
 	v.after, v.moved = func() { at.Redis(v.W, "n2").Redis.Drift = []string{"hz"} }, &operation.Moved{Over: true, Failed: true, Says: "no luck"}
 	v.W.Requests["q"] = fleet.Request{ID: "q", By: "operation " + id, At: v.Now.Add(time.Hour), Groups: []string{"other"}, Phase: fleet.RequestDone}
 	v.until("it halts", func() bool { return v.W.Requests[id].Halted })

@@ -9,6 +9,7 @@ import (
 
 	at "github.com/redfleet/redfleet/coordinator/assess/assesstest"
 	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/kinds"
 	"github.com/redfleet/redfleet/coordinator/operation/operationtest"
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -82,7 +83,7 @@ func (v *village) is() fleet.GroupSpec { return plan.Made(v.W)[at.Group] }
 
 // step is what the operations do next.
 func (v *village) step() operation.Step {
-	s, _ := v.Next(operation.Options{ID: v.id, Known: func(string) time.Duration { return time.Hour }, Moved: func(id string) (*operation.Moved, bool) {
+	s, _ := v.Next(operation.Options{ID: v.id, Gap: time.Second, Known: func(string) time.Duration { return time.Second }, Moved: func(id string) (*operation.Moved, bool) {
 		if r := v.W.Requests[id]; operation.Begun(r) {
 			return v.move(), false
 		}
@@ -116,7 +117,7 @@ func (v *village) until(what string, ok func() bool) {
 	v.t.Helper()
 	for i := 0; !ok(); i++ {
 		if v.run(1); i == 80 {
-			v.t.Fatalf("%s: it does not come to that: %+v\n%s", what, operation.Open(v.W), v.story())
+			v.t.Fatalf("%s: it does not come to that: %s\n%s", what, kinds.All().InWords(v.W.Requests["r00"]), v.story())
 		}
 	}
 }

@@ -1,0 +1,62 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/change"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestApplyChangesMembers: it is shown and asked for, a second operator is put in order, and it can be taken back.
+func TestApplyChangesMembers(t *testing.T) {
+	s := newSite(t)
+	serve(t, s.client, "shop")
+	spec := func(nodes, more string) string {
+		return file(t, "spec.toml", "[fleet]\nname = \"shop\"\n[[group]]\nname = \"main\"\nnodes = ["+nodes+"]\n[group.sentinel]\nnodes = [\"n1\", \"n2\", \"n3\"]\n"+more)
+	}
+	open := func() []fleet.Request { return operation.Open(s.editor().now) }
+	less, saved, before := spec(`"n2", "n3"`, ""), file(t, "less.plan", ""), s.raw()
+	s.run("plan", less, "--out", saved).want(t, exitGood, "the master moves", "saved")
+	s.run("apply", less).want(t, exitPending, "~ main", "on n1: a replica less")
+	s.run("apply", spec(`"n1"`, ""), "--yes").want(t, exitOther, "", "its last replica")
+	s.run("apply", spec(`"n1", "n2", "n9"`, ""), "--yes").want(t, exitOther, "", "no agent reports from n9")
+	if diff := cmp.Diff(before, s.raw()); diff != "" {
+		t.Fatalf("something was written: %s", diff)
+	}
+
+	s.run("apply", spec(`"n1", "n2", "n3"`, "down_after = \"9s\"\n")).want(t, exitGood, `sentinel.down_after: "5s" → "9s"`, "") // without a question
+	s.run("apply", saved).want(t, exitLocked, "", "the spec of group main was changed")
+	s.run("apply", less, "--yes").want(t, exitGood, "a replica less", "")
+	s.run("apply", less).want(t, exitGood, "nothing to change", "")
+	s.run("node", "remove", "n3", "--yes").want(t, exitLocked, "", "take n3 out of the spec and apply that")
+	asked := open()
+	if len(asked) != 2 || asked[0].Kind != fleet.RequestReshape {
+		t.Fatalf("%+v", asked)
+	}
+	s.run("operations", "abort", asked[0].ID).want(t, exitOther, "", "abort that first")
+	s.run("operations", "abort", asked[1].ID).want(t, exitGood, "", "")
+	if g := s.spec().Spec.Groups[0]; len(g.Nodes) != 3 || g.Sentinel.DownAfter.String() != "9s" {
+		t.Errorf("after the abort the spec is %+v", g)
+	}
+	s.run("spec", "revert", "1", "--yes").want(t, exitGood, "~ main", "")
+	if g := s.spec().Spec.Groups[0]; g.Sentinel.DownAfter != fleet.DefaultDownAfter || len(open()) != 2 {
+		t.Errorf("after the revert the spec is %+v", g)
+	}
+}
+
+// TestMembersAndRolloutsInOrder: a rollout has the new members, unless it takes over from one that is there.
+func TestMembersAndRolloutsInOrder(t *testing.T) {
+	a, b := fleet.GroupSpec{Name: "a"}, fleet.GroupSpec{Name: "b"}
+	p := change.Plan{Set: []change.Set{{Group: a, Rolls: true}, {Group: b, Rolls: true}}, Reshape: []change.Reshape{{Group: a, Rolled: true}, {Group: b}}}
+	var got []string
+	for _, r := range requestsOf(p, fleet.Rollout{}) {
+		got = append(got, string(r.Kind)+" "+strings.Join(r.Groups, ","))
+	}
+	if diff := cmp.Diff([]string{"change-group b", "rollout a,b", "change-group a"}, got); diff != "" {
+		t.Error(diff)
+	}
+}
