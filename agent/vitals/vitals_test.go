@@ -1,0 +1,133 @@
+package vitals
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/fstest"
+	"testing/synctest"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
+)
+
+// server is looked at once a second.
+type server struct {
+	Meter
+	info        redis.Info
+	ping, fsync time.Duration
+}
+
+func newServer(t *testing.T) *server {
+	s := &server{info: redis.Info{UsedMemory: 1000 << 20, Commands: 1 << 40, Errors: 1 << 39}}
+	s.Meter = Meter{Dir: t.TempDir(), PID: os.Getpid(), Root: os.DirFS("/"), Now: time.Now, Effects: effect.New(func(ctx context.Context, _ effect.Label, at effect.Point) error {
+		if at == effect.Before {
+			select {
+			case <-time.After(s.fsync):
+			case <-ctx.Done():
+			}
+		}
+		return nil
+	})}
+	return s
+}
+
+// looks gives the figures after so many, with these commands and errors before each.
+func (s *server) looks(t *testing.T, n int, commands, errors int64) (v *fleet.Vitals) {
+	for range n {
+		s.info.Commands, s.info.Errors = s.info.Commands+commands, s.info.Errors+errors
+		v = s.Look(t.Context(), &s.info, func(context.Context) error { time.Sleep(s.ping); return nil })
+		time.Sleep(time.Second)
+	}
+	return v
+}
+
+func TestPace(t *testing.T) {
+	ms := func(n time.Duration) fleet.Duration { return fleet.Duration(n * time.Millisecond) }
+	for name, tc := range map[string]struct {
+		ping, fsync      time.Duration
+		commands, errors int64
+		want             fleet.Pace
+	}{
+		"quick":                {fleet.QuickAnswer, fleet.QuickFsync, 20, 0, fleet.Pace{}},
+		"slow":                 {5 * time.Millisecond, 128 * time.Millisecond, 20, 0, fleet.Pace{Latency: ms(8), Fsync: ms(128)}},
+		"a disk that hangs":    {0, time.Hour, 20, 0, fleet.Pace{Fsync: ms(2048)}},
+		"a few errors":         {0, 0, 20, 1, fleet.Pace{}},
+		"many errors":          {0, 0, 1000, 255, fleet.Pace{Errors: 25}},
+		"commands are refused": {0, 0, 20, 500, fleet.Pace{Errors: 100}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newServer(t)
+				s.ping, s.fsync = tc.ping, tc.fsync
+				if v := s.looks(t, 3, tc.commands, tc.errors); v != nil {
+					t.Errorf("after 2 s: %+v", v)
+				}
+				v := s.looks(t, 1, tc.commands, tc.errors)
+				if v == nil || v.Pace != tc.want || v.Used != 960<<20 || v.FreeDisk <= 0 || v.FreeMemory <= 0 || len(v.Unknown) > 0 || v.Saving {
+					t.Errorf("%+v, want %+v", v, tc.want)
+				}
+				if files, err := os.ReadDir(s.Dir); len(files) > 0 || err != nil {
+					t.Errorf("left behind: %v, %v", files, err)
+				}
+			})
+		})
+	}
+}
+
+// TestWhatIsToldAtOnce: a save is, figures only once a span. Counts that begin anew begin a span.
+func TestWhatIsToldAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newServer(t)
+		s.looks(t, 4, 100, 0)
+		for _, info := range []redis.Info{{Snapshot: true}, {AOFRewrite: true}} {
+			s.info = info
+			if v := s.looks(t, 1, 100, 50); !v.Saving || v.Errors != 0 {
+				t.Errorf("%+v", v)
+			}
+		}
+		if v := s.looks(t, 2, 100, 50); v.Errors != 50 {
+			t.Errorf("%+v", v)
+		}
+	})
+}
+
+func TestWhatIsNotKnown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newServer(t)
+		s.Dir, s.Root = filepath.Join(s.Dir, strings.Repeat("gone", 50)), fstest.MapFS{"proc/meminfo": {Data: []byte("MemTotal: 1 kB\n")}}
+		v := s.looks(t, 4, 0, 0)
+		for gate, want := range map[fleet.Gate]string{fleet.GateDisk: "no such file", fleet.GateFsync: "no such file", fleet.GateMemory: "no MemAvailable"} {
+			if got := v.Unknown[gate]; !strings.Contains(got, want) || len(got) > mostWords {
+				t.Errorf("%s: %q", gate, got)
+			}
+		}
+	})
+}
+
+func TestFreeMemory(t *testing.T) {
+	const unit = "sys/fs/cgroup/system.slice/redis.service/"
+	for name, tc := range map[string]struct {
+		files map[string]string
+		want  int64
+	}{
+		"no control groups": {nil, 1024},
+		"no limit":          {map[string]string{unit + "memory.max": "max\n"}, 1024},
+		"a high limit":      {map[string]string{unit + "memory.max": "9000\n", unit + "memory.current": "100\n"}, 1024},
+		"the unit's limit": {map[string]string{unit + "memory.max": "900\n", unit + "memory.current": "800\n",
+			unit + "memory.stat": "anon 770\ninactive_file 20\nactive_file 10\n"}, 130},
+		"a container's limit": {map[string]string{"sys/fs/cgroup/memory.max": "900\n", "sys/fs/cgroup/memory.current": "850\n"}, 50},
+	} {
+		root := fstest.MapFS{"proc/meminfo": {Data: []byte("MemFree: 0 kB\nMemAvailable:       1 kB\n")}}
+		for file, text := range tc.files {
+			root[file], root["proc/7/cgroup"] = &fstest.MapFile{Data: []byte(text)}, &fstest.MapFile{Data: []byte("0::/system.slice/redis.service\n")}
+		}
+		if got, err := freeMemory(root, 7); got != tc.want || err != nil {
+			t.Errorf("%s: %d, %v; want %d", name, got, err, tc.want)
+		}
+	}
+}
