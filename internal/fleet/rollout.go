@@ -71,14 +71,15 @@ const EndsAtStart = "it ends at each start"
 // Alike: the same directives in the same words.
 func (d Directives) Alike(other Directives) bool { return maps.EqualFunc(d, other, slices.Equal) }
 
-// Measures: a rollout is at work in the group, and goes by the vitals of its servers.
+// Measures: a rollout is at work in the group, and goes by the vitals of its servers. One that is paused does too: its
+// deadline runs on, so it has no time to wait for new figures when it is resumed.
 func (w World) Measures(rec Group) bool {
 	s := rec.Settings
 	if s == nil || s.Rolling == nil || s.Rolling.Parked {
 		return false
 	}
 	r, known := w.Requests[s.Request]
-	return known && r.Phase != RequestDone && !r.Halted && r.Paused == ""
+	return known && r.Phase != RequestDone && !r.Halted
 }
 
 // RolledOut: a rollout that is not done has the group.

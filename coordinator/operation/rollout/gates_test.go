@@ -206,7 +206,7 @@ func TestGoingBackPastAGate(t *testing.T) {
 	to.halts(to.ask(threads("2"), nil), "the gate memory is closed")
 }
 
-// TestOnlyWhatIsAtWorkIsMeasured: not a group that waits, nor one that stands still, nor one that is done.
+// TestOnlyWhatIsAtWorkIsMeasured: not a group that waits, nor one that has halted, nor one that is done.
 func TestOnlyWhatIsAtWorkIsMeasured(t *testing.T) {
 	to := newTown(t, "b")
 	id := to.ask(threads("2"), nil)
@@ -222,9 +222,20 @@ func TestOnlyWhatIsAtWorkIsMeasured(t *testing.T) {
 	}
 	to.resume(id)
 	to.phase(id, fleet.RequestDone)
-	if seen = append(seen, to.measured()); !slices.Equal(seen, []int{0, 3, 0, 0, 0}) {
+	if seen = append(seen, to.measured()); !slices.Equal(seen, []int{0, 3, 3, 0, 0}) {
 		t.Errorf("so many servers were measured: %v", seen)
 	}
+}
+
+// TestALongPause fails no gate.
+func TestALongPause(t *testing.T) {
+	to := newTown(t)
+	id := to.ask(threads("2"), nil)
+	to.phase(id, fleet.RequestSoak)
+	to.pause(id)
+	to.wait(soak + deadline)
+	to.resume(id)
+	to.phase(id, fleet.RequestDone)
 }
 
 func TestResume(t *testing.T) {
