@@ -23,9 +23,12 @@ func (a *agent) do(ctx context.Context, s converge.Step) error {
 	}
 	t := apply.Target{Goal: g, Password: password}
 	t.Redis, t.Sentinel = a.observer.Connections(g.ID)
+	if s.Kind == converge.SetBack {
+		return a.setBack(ctx, s, t)
+	}
 	switch s.Kind {
 	case converge.StartRedis, converge.StartSentinel, converge.RaisePriority, converge.LowerPriority, converge.Prefer, converge.Unprefer, converge.EnableAOF, converge.RenewAOF, converge.EndStranded, converge.Restart, converge.Retire, converge.Release, converge.SetConfig, converge.SetQuorum,
-		converge.SetMonitor, converge.Forget, converge.GiveWay, converge.Move, converge.MaskOrigin:
+		converge.SetMonitor, converge.Renumber, converge.Repoint, converge.Forget, converge.GiveWay, converge.Move, converge.MaskOrigin:
 		a.log.WithField("instance", s.Instance).Infof("%s: %s", s.Kind, s.Reason)
 	}
 	if s.Kind == converge.StartRedis && !s.Empty && !a.applier.UnitsFence { // a fence of its own asks for itself
@@ -54,6 +57,7 @@ func (a *agent) do(ctx context.Context, s converge.Step) error {
 // tellMembers records what was done to a process of a group whose members changed.
 func (a *agent) tellMembers(g fleet.InstanceGoal, s converge.Step, err error) {
 	what := map[converge.Kind]string{
+		converge.Renumber: "has the new addresses in its file, and starts with them", converge.Repoint: "goes by the new addresses",
 		converge.Retire: "is stopped and stays down; its files are kept", converge.Release: released(s), converge.Forget: "was told to forget and to learn anew",
 		converge.EndStranded: "is ended, to be started anew", converge.Restart: "is ended, to be started anew",
 	}[s.Kind]

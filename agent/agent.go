@@ -61,6 +61,7 @@ type agent struct {
 	expectedAt time.Time
 	// meters are of the servers that a rollout has measured.
 	meters map[fleet.InstanceID]meter
+	byHand map[fleet.InstanceID]byHand
 	// missedAt is when engines were last looked for that were missing, and otherAt when all were,
 	// since a server ran with another.
 	missedAt, otherAt time.Time
@@ -130,7 +131,7 @@ func prepare(ctx context.Context, o Options) (*agent, error) {
 		passwords: map[string]opened{}, failed: map[fleet.InstanceID]failure{}, held: map[fleet.InstanceID]string{}, series: map[fleet.InstanceID]bool{}, said: map[fleet.InstanceID]said{}, troubles: map[string]trouble{}, lastRole: map[fleet.InstanceID]fleet.Role{},
 		reigns: map[fleet.InstanceID]reign{}, followed: map[fleet.InstanceID]fleet.Addr{}, succeeded: map[fleet.InstanceID]succeeded{}, doubted: map[fleet.InstanceID]doubted{}, gaveWay: map[fleet.InstanceID]string{},
 	}
-	a.claims = newClaims(a.offers.wakeUp)
+	a.claims, a.byHand = newClaims(a.offers.wakeUp), map[fleet.InstanceID]byHand{}
 	boot, err := ulid.New(ulid.Timestamp(a.now()), a.outside.Random)
 	if err != nil {
 		return nil, err
@@ -175,6 +176,7 @@ func prepare(ctx context.Context, o Options) (*agent, error) {
 	}
 	a.applier.Starter = a.units
 	a.observer = observe.New(a.cfg.DataDir, a.store, a.units, a.now)
+	a.observer.Address, a.observer.Hostname = a.cfg.Address, a.cfg.AnnounceHostname
 	a.observer.Network, a.observer.StrandedFor = a.outside.Network, cmp.Or(o.StrandedFor, observe.StrandedFor)
 	a.pub = publish.New(publish.Options{
 		Client: a.client, Keys: a.keys, Fleet: a.cfg.Fleet, Node: a.cfg.Node, Address: a.cfg.Address, Boot: a.boot,

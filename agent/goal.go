@@ -117,6 +117,9 @@ func (a *agent) refuse(reason string) {
 
 // take keeps the goal and its epoch on disk before anything is done for it.
 func (a *agent) take(ctx context.Context, goal fleet.Goal) error {
+	if err := a.applier.NoteAddresses(ctx, a.goal, goal); err != nil {
+		return err
+	}
 	err := a.effects.Do(ctx, LabelGoal, func(context.Context) error { return a.store.SaveGoal(goal) })
 	if err != nil {
 		return err

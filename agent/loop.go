@@ -175,7 +175,7 @@ func (a *agent) look(ctx context.Context) (map[fleet.InstanceID]observe.Seen, co
 		}
 		s := a.observer.Look(ctx, g, password)
 		a.remember(ctx, g, &s)
-		s.Drift = a.drift(ctx, g, s, password)
+		a.seeDrift(g, &s, a.drift(ctx, g, s, password))
 		s.Vitals = a.measure(ctx, g, s)
 		seen[g.ID], facts.Instances[g.ID] = s, s.Facts
 	}
@@ -214,7 +214,7 @@ func (a *agent) afresh(ctx context.Context, s converge.Step) converge.Step {
 
 // drift compares a running server with what is rendered for it. A template that
 // cannot be rendered any more is reported where it counts, at the next start.
-func (a *agent) drift(ctx context.Context, g fleet.InstanceGoal, s observe.Seen, password secret.Password) []string {
+func (a *agent) drift(ctx context.Context, g fleet.InstanceGoal, s observe.Seen, password secret.Password) []fleet.Drifted {
 	if s.Info == nil || s.Info.Loading || s.Unmoved || !a.sameEngine(ctx, g, s.Info.Version) {
 		return nil
 	}

@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"fmt"
 	"math/bits"
 	"slices"
 	"strings"
@@ -9,7 +8,6 @@ import (
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/redis"
 )
 
 // leastLag is the lag below which a replica counts as abreast.
@@ -49,6 +47,8 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, reason stri
 	if r.Moved = g.Adopted != nil && s.Facts.Memory.Moved; s.Unmoved {
 		r.Under = g.Adopted.Unit
 	}
+	r.Renumbers, r.Stranger = g.Assigned == fleet.Running && s.Facts.Memory.Renumbering.Due(), s.Facts.Stranger
+	r.ByHand = reportedByHand(g, s)
 	if r.State == fleet.Running {
 		r.Reason = s.Facts.Problem // a file that cannot be read: the next start would be refused
 	}
@@ -67,27 +67,6 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, reason stri
 		r.Dataset = &data
 	}
 	return r
-}
-
-// sentinelDrift compares what a sentinel goes by in a failover with the spec; the quorum has a check
-// of its own.
-func sentinelDrift(want *fleet.Monitor, is redis.Instance) (drift []string) {
-	if want == nil || is.DownAfter == 0 { // it does not know the master
-		return nil
-	}
-	for _, c := range []struct {
-		name     string
-		is, want int64
-	}{
-		{"down-after-milliseconds", is.DownAfter.Milliseconds(), want.DownAfter.Std().Milliseconds()},
-		{"failover-timeout", is.FailoverTimeout.Milliseconds(), want.FailoverTimeout.Std().Milliseconds()},
-		{"parallel-syncs", int64(is.ParallelSyncs), int64(want.ParallelSyncs)},
-	} {
-		if c.is != c.want {
-			drift = append(drift, fmt.Sprintf("%s %d", c.name, c.want))
-		}
-	}
-	return drift
 }
 
 // silence says why a process that runs does not serve. Where its folder is another group's,

@@ -104,6 +104,10 @@ func (a *Applier) Do(ctx context.Context, s converge.Step, t Target) error {
 		return a.retire(ctx, t)
 	case converge.Release:
 		return a.release(ctx, s, t)
+	case converge.Renumber:
+		return a.renumber(ctx, s, t)
+	case converge.Repoint:
+		return a.repoint(ctx, s, t)
 	case converge.EndStranded:
 		return a.end(ctx, LabelStranded, t)
 	case converge.Restart:

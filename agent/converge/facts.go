@@ -36,6 +36,11 @@ type Instance struct {
 	// PortOwner tells who listens on the instance's port while its own process
 	// is down; empty when the port is free.
 	PortOwner string
+	// Elsewhere is the node's address where the goal is for another one. Stranger: a server
+	// that asks for no password is at that other one.
+	Elsewhere string
+	Stranger  bool
+	Drift     Drift
 	// DownSince is when the agent first saw the instance down, Asked when it began to
 	// ask what it would start as.
 	DownSince, Asked time.Time
@@ -95,6 +100,8 @@ type Memory struct {
 	LoadedRDB bool `json:"loaded_rdb,omitempty"`
 	// Beside is there from its start as the master until it serves again.
 	Beside Beside `json:"beside,omitzero"`
+	// Renumbering is there while it goes by addresses from before its goal.
+	Renumbering Renumbering `json:"renumbering,omitzero"`
 	// Retired: it was stopped because its node left the group, and was not started
 	// since.
 	Retired bool `json:"retired,omitempty"`
@@ -156,6 +163,8 @@ type Disk struct {
 	AOFIsVoid bool
 	// Follows is the replicaof line of redis.conf.
 	Follows fleet.Addr
+	// Renumbered: redis.conf was written for another address.
+	Renumbered bool
 	// NoRole: there is no redis.conf that could name one, or no sentinel.conf.
 	NoRole bool
 }
@@ -203,6 +212,8 @@ type Sentinel struct {
 	Master fleet.Addr
 	// WaitsFor is the server that it promoted and that is down (hazard S22); else empty.
 	WaitsFor fleet.Addr
+	// FailsOver: it leads a failover that can end.
+	FailsOver bool
 	// Replaces: it and its quorum count that master as down, so that they look for another one.
 	Replaces bool
 }

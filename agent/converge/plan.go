@@ -35,7 +35,7 @@ func answers(kind fleet.Kind, in Instance) bool {
 // that stops or reconfigures a process that runs, but for the probe key, CONFIG
 // REWRITE, a change of replica-priority, AOF after a start from a snapshot, the end of
 // an instance that cannot find back by itself (EndStranded), and what an operator's change of
-// the group's members or settings asks for by name in the goal (promise fail-static).
+// the group's members, addresses or settings asks for by name in the goal (promise fail-static).
 func Plan(goal fleet.Goal, f Facts) Outcome {
 	out := Outcome{Reasons: map[fleet.InstanceID]string{}, Rules: map[fleet.InstanceID]string{}}
 	for i := range goal.Instances {
@@ -70,6 +70,9 @@ func planInstance(g *fleet.InstanceGoal, in Instance, f Facts) ([]Step, why) {
 	if g.Adopted != nil && !in.Memory.Moved {
 		return adopted(g, in)
 	}
+	if steps, because, first := renumber(g, in, f.Now); first {
+		return steps, because
+	}
 	if g.Assigned == fleet.Running && in.Unit.State == fleet.UnitActive && !answers(g.Kind, in) {
 		return nil, why{reason: "the process runs and does not answer yet"}
 	}
@@ -81,7 +84,7 @@ func planInstance(g *fleet.InstanceGoal, in Instance, f Facts) ([]Step, why) {
 	case fleet.StepRetire:
 		return retire(g, in, row), why{}
 	case fleet.StepKeep:
-		return append(maskOrigin(g, in), keep(g, in, f)...), why{}
+		return append(append(maskOrigin(g, in), keep(g, in, f)...), setBack(g, in)...), why{}
 	case fleet.StepInstall:
 		return []Step{{Kind: Install, Instance: g.ID, Reason: row.Reason}}, why{reason: row.Reason}
 	default:

@@ -172,8 +172,8 @@ func fenceCase(g *fleet.InstanceGoal, in Instance, now time.Time) fence.Case {
 			Placed:  in.Disk.PassedOver && (in.Disk.AOFIsEmpty && !in.Memory.AOFWasOff || !in.Memory.Knows(in.Disk.Dataset.ReplID)),
 			Lineage: in.Disk.Dataset.ReplID, Offset: in.Disk.Dataset.Offset,
 			DataBytes: in.Disk.Bytes, Retried: in.Memory.Retried,
-			Rebooted: in.Memory.Boot != in.Boot,
-			GaveUp:   in.Memory.GaveUp != GaveUp{}, Asked: in.Memory.GaveUp.Sentinel,
+			Rebooted: in.Memory.Boot != in.Boot, Renumbered: in.Disk.Renumbered,
+			GaveUp: in.Memory.GaveUp != GaveUp{}, Asked: in.Memory.GaveUp.Sentinel,
 		},
 		Sentinels: in.Sentinels, Servers: in.Servers, Seed: g.Seed,
 	}

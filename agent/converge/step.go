@@ -108,6 +108,8 @@ type Step struct {
 	HasData bool
 	// Beside is for Memory.Beside.
 	Beside Beside
+	// Drift is what SetBack sets back.
+	Drift []fleet.Drifted
 	// Fenced: an instance that ran before starts again, by the fence's word.
 	Fenced bool
 	// Peer is whom to introduce.

@@ -20,7 +20,6 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/rdb"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/redisconf"
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
@@ -133,22 +132,9 @@ func (o *Observer) disk(g fleet.InstanceGoal, m converge.Memory) (converge.Disk,
 	}
 	conf, errConf := apply.ReadConf(filepath.Join(dir, "redis.conf"))
 	if conf != nil && !conf.Empty() {
-		d.Follows, d.NoRole = follows(conf), false
+		d.Follows, d.NoRole, d.Renumbered = conf.Master(&g), false, conf.AnnouncesOther(g.Addr.Host)
 	}
 	return d, errors.Join(err, errConf)
-}
-
-func follows(f *redisconf.File) fleet.Addr {
-	lines := f.Get("replicaof")
-	if len(lines) == 0 || len(lines[len(lines)-1]) != 2 {
-		return fleet.Addr{}
-	}
-	last := lines[len(lines)-1]
-	var a fleet.Addr
-	if err := a.UnmarshalText([]byte(net.JoinHostPort(last[0], last[1]))); err != nil {
-		return fleet.Addr{}
-	}
-	return a
 }
 
 // listening tells which members accept a connection now.

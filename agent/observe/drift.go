@@ -57,10 +57,10 @@ func cutByFiles(name, got string, pid int) bool {
 	return false
 }
 
-// Drift names the directives whose live value is not the expected one, which is in the
-// engine's own words. It asks the server every few seconds and gives the last answer
+// Drift gives the directives whose live value is not the expected one, which is in the
+// engine's own words. It asks the server every few seconds and goes by the last answer
 // in between.
-func (o *Observer) Drift(ctx context.Context, id fleet.InstanceID, expected map[string]string) []string {
+func (o *Observer) Drift(ctx context.Context, id fleet.InstanceID, expected map[string]string) []fleet.Drifted {
 	w := o.watched[id]
 	if w == nil || w.server == nil {
 		return nil
@@ -69,19 +69,30 @@ func (o *Observer) Drift(ctx context.Context, id fleet.InstanceID, expected map[
 	if len(w.drift) > 0 {
 		every = driftAgain
 	}
-	if o.Now().Sub(w.driftAt) < every {
+	outdated := slices.ContainsFunc(w.drift, func(d fleet.Drifted) bool { return d.Want != expected[d.Name] })
+	if o.Now().Sub(w.driftAt) < every && !outdated {
 		return w.drift
 	}
 	live, err := w.server.ConfigGet(ctx, "*")
+	if err != nil && outdated {
+		return nil
+	}
 	if err != nil {
 		return w.drift
 	}
 	w.driftAt, w.drift = o.Now(), nil
 	for name, want := range expected {
 		if got, known := live[name]; known && got != want && !sameHosts(name, got, want) && !cutByFiles(name, got, w.pid) && !olderBacklog(name, got) {
-			w.drift = append(w.drift, name)
+			w.drift = append(w.drift, fleet.Drifted{Name: name, Is: got, Want: want})
 		}
 	}
-	slices.Sort(w.drift)
+	slices.SortFunc(w.drift, func(a, b fleet.Drifted) int { return strings.Compare(a.Name, b.Name) })
 	return w.drift
+}
+
+// DriftAnew has the next look ask the server again.
+func (o *Observer) DriftAnew(id fleet.InstanceID) {
+	if w := o.watched[id]; w != nil {
+		w.drift, w.driftAt = nil, time.Time{}
+	}
 }

@@ -33,6 +33,8 @@ type Observer struct {
 	DownSince func(fleet.InstanceID) time.Time
 	// Network is how instances and ports are asked.
 	Network Network
+	// Address and Hostname are the node's own, by its agent.toml.
+	Address, Hostname string
 	// StrandedFor is the constant of that name but in tests.
 	StrandedFor time.Duration
 
@@ -60,7 +62,7 @@ type watched struct {
 	writeRefused bool
 	probeClear   bool
 	probes       probes
-	drift        []string
+	drift        []fleet.Drifted
 	driftAt      time.Time
 	stranded     stranded
 	branchesAt   time.Time
@@ -141,6 +143,7 @@ func (o *Observer) Look(ctx context.Context, g fleet.InstanceGoal, password secr
 		w.password, w.addr = password, g.Addr
 	}
 	s := o.files(g, w)
+	o.addresses(ctx, g, password, &s)
 	unit, err := o.unit(ctx, g, &s)
 	if err != nil {
 		s.Facts.Problem = err.Error()

@@ -95,6 +95,7 @@ func (o *Observer) sentinel(ctx context.Context, g fleet.InstanceGoal, w *watche
 	}
 	s.Facts.Sentinel = &converge.Sentinel{Peers: peers, Reached: reached, Master: info.Report.Master, WaitsFor: info.WaitsFor(),
 		Replaces: strings.Contains(info.Report.MasterFlags, "o_down") && !info.Report.Tilt}
+	s.Facts.Sentinel.FailsOver = info.Master.Has("failover_in_progress") && info.WaitsFor() == (fleet.Addr{})
 	if converge.Strangers(&g, s.Facts.Sentinel) {
 		s.Facts.Listening = o.listening(ctx, g.Addr, g.Sentinels)
 	}

@@ -88,7 +88,11 @@ func driftOf(t *testing.T, a *apply.Applier, target apply.Target, server *redis.
 	t.Helper()
 	o := New(a.DataDir, a.Store, nil, time.Now)
 	o.watched[target.Goal.ID] = &watched{server: server}
-	return o.Drift(t.Context(), target.Goal.ID, expected)
+	var names []string
+	for _, d := range o.Drift(t.Context(), target.Goal.ID, expected) {
+		names = append(names, d.Name)
+	}
+	return names
 }
 
 // TestAnySettingChangedByHand: drift names it, also where neither the spec nor redfleet

@@ -270,7 +270,7 @@ func (v *view) checkDrift(f *finding) {
 			f.seen += fmt.Sprintf("; not compared on %s, which runs %s until its next start, and has %s installed", m.node, m.inst.Redis.Version, installed)
 		}
 		if drift := m.inst.Redis.Drift; len(drift) > 0 && !slices.Contains(late, m) {
-			f.fail(m.node, "differs in", strings.Join(drift, ", "), "from its settings")
+			f.fail(m.node, "differs in", strings.Join(drift, ", "), "from its settings"+valuesOf(m.inst.ByHand))
 		}
 	}
 	v.sentinelDrift(f)

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/redfleet/redfleet/coordinator/elect"
@@ -8,14 +9,39 @@ import (
 	"github.com/redfleet/redfleet/internal/health"
 )
 
-// hostOf is what a node announces; one that does not report now is taken from the goals
-// that stand. So is one that reports another address while the sentinels of its fellows
+// hostOf is where the goals have a node. No two members are ever at one address, since the
+// agents tell by it which node a file means: a node that has taken another one's address is
+// followed together with that one.
+func hostOf(w fleet.World, g fleet.GroupSpec, node string) string {
+	stands := standingHost(w, g, node)
+	if told := toldHost(w, g, node, stands); told == stands || stands == "" {
+		return told
+	}
+	all := slices.Concat(g.Nodes, g.Sentinel.Nodes)
+	was, will := map[string]string{}, map[string]string{}
+	for _, n := range all {
+		was[n] = standingHost(w, g, n)
+		will[n] = toldHost(w, g, n, was[n])
+	}
+	for range all { // one that stays can keep the next from moving
+		next := maps.Clone(will)
+		for _, n := range all {
+			if slices.ContainsFunc(all, func(other string) bool { return will[other] == will[n] && was[other] != was[n] }) {
+				next[n] = was[n]
+			}
+		}
+		will = next
+	}
+	return will[node]
+}
+
+// toldHost is what a node announces; one that does not report now is where the goals that
+// stand have it. So is one that reports another address while its fellows
 // still reach what runs at the old one: then a second machine has the node's name, as can
 // be when Consul has lost who had it (hazard M4), and goals that followed its report
 // would lead the group's servers away from one that serves. A machine that was replaced
 // or has moved is down at its old address, and is followed.
-func hostOf(w fleet.World, g fleet.GroupSpec, node string) string {
-	stands := standingHost(w, g, node)
+func toldHost(w fleet.World, g fleet.GroupSpec, node, stands string) string {
 	r := w.Reports[node].Report
 	if r.Address == "" {
 		return stands
@@ -45,23 +71,39 @@ func standingHost(w fleet.World, g fleet.GroupSpec, node string) string {
 	return ""
 }
 
-// reached: a sentinel of the group on another node, whose agent lives, counts an
-// instance at this host as up.
+// reached: a fellow whose agent lives gets answers from this host, and they can be the node's. They
+// are not where another member is there now, or a server that asks for no password.
 func reached(w fleet.World, g fleet.GroupSpec, node, host string) bool {
+	if slices.ContainsFunc(w.Reports[node].Report.Instances, func(i fleet.InstanceReport) bool { return i.Stranger && i.Addr.Host == host }) {
+		return false
+	}
+	answers := false
 	for other, r := range w.Reports {
 		if other == node || !r.Alive {
 			continue
 		}
+		if elect.Announced(g, r.Report, g.Port).Host == host {
+			return false
+		}
 		for _, i := range r.Report.Instances {
-			if i.Group != g.Name || i.Sentinel == nil || i.State != fleet.Running {
-				continue
-			}
-			seen := append(slices.Clone(i.Sentinel.Peers), i.Sentinel.Replicas...)
-			seen = append(seen, fleet.SeenInstance{Addr: i.Sentinel.Master, Flags: i.Sentinel.MasterFlags})
-			if slices.ContainsFunc(seen, func(s fleet.SeenInstance) bool { return s.Addr.Host == host && health.Reached(s.Flags) }) {
-				return true
+			if i.Group == g.Name && i.State == fleet.Running {
+				answers = answers || counts(i.Sentinel, host) || len(g.Sentinel.Nodes) == 0 && probed(i.Redis, host)
 			}
 		}
 	}
-	return false
+	return answers
+}
+
+// probed: the server at this host answered the last probe of this one's agent.
+func probed(r *fleet.RedisReport, host string) bool {
+	return r != nil && slices.ContainsFunc(r.Peers, func(p fleet.PeerProbe) bool { return p.Addr.Host == host && p.Error == "" })
+}
+
+// counts: the sentinel counts an instance at this host as up.
+func counts(s *fleet.SentinelReport, host string) bool {
+	if s == nil {
+		return false
+	}
+	seen := slices.Concat(s.Peers, s.Replicas, []fleet.SeenInstance{{Addr: s.Master, Flags: s.MasterFlags}})
+	return slices.ContainsFunc(seen, func(s fleet.SeenInstance) bool { return s.Addr.Host == host && health.Reached(s.Flags) })
 }

@@ -17,6 +17,7 @@ func addGroup(goals map[string]*fleet.Goal, w fleet.World, g fleet.GroupSpec, re
 		Group: g.Name, GroupID: rec.ID, Topology: g.Topology, Engine: g.Engine, Service: g.Service,
 		Assigned: fleet.Running, SecretVersion: rec.CredentialsVersion, Seed: seedOf(w, rec), Servers: []fleet.Member{},
 	}
+	base.OnDrift = g.OnDrift
 	t := topology.Of(g.Topology)
 	for _, part := range t.Parts(g) {
 		found, ok := members(w, g, part)

@@ -44,6 +44,9 @@ func standingSpec(w fleet.World, g fleet.GroupSpec, rec fleet.Group) fleet.Group
 	if inst == nil {
 		return g
 	}
+	if g.Topology == "" { // no spec names it; one that does says alone what becomes of drift
+		g.OnDrift = inst.OnDrift
+	}
 	g.Topology, g.Service = inst.Topology, inst.Service
 	if inst.Engine != "" {
 		g = g.WithEngine(engineOf(w, rec, *inst))

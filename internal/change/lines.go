@@ -58,7 +58,7 @@ func (p Plan) Lines(w fleet.World, initial map[string]string) []Line {
 	if w.Spec != nil {
 		now = *w.Spec
 	}
-	lines := append([]Line{}, p.refusals...)
+	lines := append(append([]Line{}, p.refusals...), p.policies...)
 	for _, g := range p.Make {
 		lines = append(lines, p.made(w, g))
 	}

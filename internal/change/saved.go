@@ -22,6 +22,8 @@ type Saved struct {
 	// Changes: applying it would write something.
 	Changes bool   `json:"changes"`
 	Lines   []Line `json:"lines"`
+	// ByHand are settings that somebody changed on servers and sentinels.
+	ByHand []ByHand `json:"by_hand,omitempty"`
 	// WaitsFor are nodes of new groups whose agent has not reported yet.
 	WaitsFor []string `json:"waits_for"`
 	Asked    Asked    `json:"asked"`
@@ -44,7 +46,7 @@ type Asked struct {
 // Save puts a plan beside the state that it was made for.
 func Save(name string, p Plan, w fleet.World, initial map[string]string, asked Asked, changes bool) Saved {
 	lines := p.Lines(w, initial)
-	return Saved{Format: savedFormat, Fleet: name, Changes: changes, Lines: lines, WaitsFor: append([]string{}, p.Missing...), Asked: asked, State: stateOf(w, lines)}
+	return Saved{Format: savedFormat, Fleet: name, Changes: changes, Lines: lines, ByHand: p.ByHand(w), WaitsFor: append([]string{}, p.Missing...), Asked: asked, State: stateOf(w, lines)}
 }
 
 // stateOf is the fleet's identity and its whole spec, and of the groups that the lines change their identities and

@@ -141,6 +141,9 @@ type Self struct {
 	// Rebooted: the machine may have lost its power since it was last seen running, and with
 	// it what its disk had not synced.
 	Rebooted bool
+	// Renumbered: it last ran at another address. The sentinels were started anew for that, so that
+	// their youth says nothing of the other machines.
+	Renumbered bool
 }
 
 // Case is all that a decision rests on.

@@ -34,6 +34,9 @@ func (g GroupSpec) withDefaults(fleet string) GroupSpec {
 	if len(g.durable()) > 0 {
 		setDefault(&g.MaxLag, DefaultMaxLag)
 	}
+	if g.OnDrift == OnDriftLeave { // so that it is the same as a spec of the first release
+		g.OnDrift = ""
+	}
 	if g.Password == (PasswordSpec{}) {
 		g.Password.Generate = true
 	}

@@ -1,5 +1,7 @@
 package fleet
 
+import "time"
+
 // State is where an instance is, or should be. Master and replica are no
 // states: they are what ROLE says.
 type State string
@@ -48,6 +50,8 @@ type InstanceGoal struct {
 	Fetch         EngineSpec `json:"fetch,omitzero"`
 	// Addr is what the instance announces.
 	Addr Addr `json:"addr"`
+	// Arrived is when Addr became another one, for as long as the instance is to wait for its fellows to take that up.
+	Arrived time.Time `json:"arrived,omitzero"`
 	// SecretVersion is the version of the group's secret to use.
 	SecretVersion int `json:"secret_version"`
 	// Servers are all redis instances of the group, this one among them.
@@ -58,6 +62,8 @@ type InstanceGoal struct {
 	Monitor *Monitor `json:"monitor,omitempty"`
 	// Config is what the spec sets beside the directives that redfleet owns.
 	Config Directives `json:"config,omitempty"`
+	// OnDrift is the spec's.
+	OnDrift string `json:"on_drift,omitempty"`
 	// Seed is there until the group serves and never again: after bootstrap a
 	// goal states no role (promise sentinel-owns-master).
 	Seed *Seed `json:"seed,omitempty"`

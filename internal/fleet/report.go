@@ -61,6 +61,12 @@ type InstanceReport struct {
 	// Reason says why the state is not the assigned one.
 	Reason string     `json:"reason,omitempty"`
 	Unit   UnitStatus `json:"unit"`
+	// Renumbers: it still goes by addresses from before its goal.
+	Renumbers bool `json:"renumbers,omitempty"`
+	// Stranger: Addr is not this machine's any more, and a server that asks for no password is there.
+	Stranger bool `json:"stranger,omitempty"`
+	// ByHand are the first few settings that somebody changed, with their values.
+	ByHand []Drifted `json:"by_hand,omitempty"`
 	// Under is the unit that runs an adopted instance until it has moved; Moved,
 	// that it runs as redfleet's since.
 	Under         string          `json:"under,omitempty"`

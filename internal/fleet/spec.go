@@ -34,6 +34,8 @@ type GroupSpec struct {
 	Prefer   string       `toml:"prefer,omitempty" json:"prefer,omitempty"`
 	// OnCrash is what happens when the master's process dies; with sentinels only.
 	OnCrash string `toml:"on_crash,omitempty" json:"on_crash,omitempty"`
+	// OnDrift is what becomes of a setting that somebody changed by hand.
+	OnDrift string `toml:"on_drift,omitempty" json:"on_drift,omitempty"`
 	// Durability is what an acknowledged write survives, MaxLag how long a master
 	// that is cut off takes writes, less a second; the level "fast" has none.
 	Durability Durability   `toml:"durability,omitempty" json:"durability,omitempty"`

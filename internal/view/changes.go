@@ -17,6 +17,13 @@ const reasonWidth = 70
 
 // Changes writes the lines of a plan, each with what it means for the group's clients.
 func Changes(w io.Writer, p change.Saved, s Style) error {
+	if err := changeLines(w, p, s); err != nil {
+		return err
+	}
+	return byHand(w, p.ByHand, s)
+}
+
+func changeLines(w io.Writer, p change.Saved, s Style) error {
 	if len(p.Lines) == 0 {
 		said := "has this spec already; nothing to change"
 		if p.Changes {

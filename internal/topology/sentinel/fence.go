@@ -235,12 +235,14 @@ const heardMargin = 1500 * time.Millisecond
 // survived: a sentinel heard this master and has run ever since, and a replica answers
 // with data. So not all lost their power with this machine, and that replica may have
 // what this one's disk had not synced: it rather waits for the failover than that it
-// takes the last second from a server that has it (promise data-wins). Whether the
+// takes the last second from a server that has it (promise data-wins). Where the sentinels were
+// started anew for a new address, a replica says so that has had a link since its start. Whether the
 // sentinel can promote a replica does not count: it cannot for a second, each time it
 // has counted the master out, until it has asked the replicas anew.
 func survived(c fence.Case) bool {
-	return livedOn(c) && slices.ContainsFunc(c.Servers, func(s fence.ServerView) bool {
-		return s.Answered && s.Role == fleet.RoleReplica && (s.Keys > 0 || s.Loading)
+	return slices.ContainsFunc(c.Servers, func(s fence.ServerView) bool {
+		lived := livedOn(c) || c.Self.Renumbered && c.Self.Rebooted && s.LinkDownFor >= 0
+		return lived && s.Answered && s.Role == fleet.RoleReplica && (s.Keys > 0 || s.Loading)
 	})
 }
 

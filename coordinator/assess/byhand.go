@@ -1,0 +1,23 @@
+package assess
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// valuesOf ends a finding with both values of each setting, where the report has them.
+func valuesOf(drift []fleet.Drifted) string {
+	var words []string
+	for _, d := range drift {
+		words = append(words, fmt.Sprintf("%s is %q, not %q", d.Name, d.Is, d.Want))
+		if d.Left != "" {
+			words = append(words, "it is left: "+d.Left)
+		}
+	}
+	if len(words) == 0 {
+		return ""
+	}
+	return " (" + strings.Join(words, "; ") + ")"
+}

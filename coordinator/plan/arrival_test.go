@@ -1,0 +1,183 @@
+package plan_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// backAt has nodes report from other addresses, with nothing running there: "n1=7" is n1 at 10.0.0.7.
+func backAt(w fleet.World, moves string) {
+	for _, move := range strings.Fields(moves) {
+		node, last, _ := strings.Cut(move, "=")
+		assesstest.Edit(w, node, func(r *fleet.ReportRecord) {
+			r.Report.Address = assesstest.Address("n" + last)
+			for i := range r.Report.Instances {
+				inst := &r.Report.Instances[i]
+				inst.State, inst.Redis, inst.Sentinel = fleet.Held, nil, nil
+			}
+		})
+	}
+}
+
+func sessionsEnd(w fleet.World, nodes ...string) {
+	for _, node := range nodes {
+		assesstest.Edit(w, node, func(r *fleet.ReportRecord) { r.Alive = false })
+	}
+}
+
+// TestWhoIsFollowed: want has the last numbers of the addresses of n1, n2 and n3.
+func TestWhoIsFollowed(t *testing.T) {
+	stranger := func(at string) func(fleet.World) {
+		return func(w fleet.World) {
+			assesstest.Redis(w, "n3").Stranger, assesstest.Redis(w, "n3").Addr = true, assesstest.Server(at)
+		}
+	}
+	probe := func(err string) func(fleet.World) {
+		return func(w fleet.World) {
+			for _, node := range []string{"n1", "n2"} {
+				assesstest.Redis(w, node).Redis.Peers = []fleet.PeerProbe{{Addr: assesstest.Server("n9")}, {Addr: assesstest.Server("n3"), Error: err}}
+			}
+		}
+	}
+	for name, tc := range map[string]struct {
+		topology fleet.Topology
+		moves    string
+		edit     func(fleet.World)
+		want     string
+	}{
+		"all":                               {fleet.Sentinel, "n1=7 n2=8 n3=9", nil, "789"},
+		"all change places":                 {fleet.Sentinel, "n1=2 n2=3 n3=1", nil, "231"},
+		"two swap, and answer the third":    {fleet.Sentinel, "n1=2 n2=1", nil, "213"},
+		"to that of one who is off":         {fleet.Sentinel, "n1=3 n2=8", func(w fleet.World) { sessionsEnd(w, "n3") }, "183"},
+		"and the next to that one's":        {fleet.Sentinel, "n1=3 n2=1", func(w fleet.World) { sessionsEnd(w, "n3") }, "123"},
+		"two to one":                        {fleet.Sentinel, "n1=7 n2=7 n3=9", nil, "129"},
+		"a stranger answers at the old one": {fleet.Sentinel, "n3=9", stranger("n3"), "129"},
+		"at one before that":                {fleet.Sentinel, "n3=9", stranger("n8"), "123"},
+		"sentinels have counted it out":     {fleet.Sentinel, "n3=9", func(w fleet.World) { assesstest.Kill(w, "n3"); probe("")(w) }, "129"},
+		"without sentinels, a clone":        {fleet.Replication, "n3=9", probe(""), "123"},
+		"and one that has moved":            {fleet.Replication, "n3=9", probe(fleet.NotReachable), "129"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := assesstest.Healthy(tc.topology, 3)
+			w = carryOut(w, plan.Next(w, counter()))
+			if backAt(w, tc.moves); tc.edit != nil {
+				tc.edit(w)
+			}
+			got := ""
+			for _, m := range carryOut(w, plan.Next(w, counter())).Goals["n1"].Instances[0].Servers {
+				got += strings.TrimPrefix(m.Addr.Host, "10.0.0.")
+			}
+			if got != tc.want {
+				t.Errorf("the goals have them at %s, want %s", got, tc.want)
+			}
+		})
+	}
+}
+
+// TestArrival: n3 is at a new address, and each node has reported upon the goal that says so.
+func TestArrival(t *testing.T) {
+	later := func(by time.Duration, off ...string) func(*fleet.World) {
+		return func(w *fleet.World) { w.Now = w.Now.Add(by); sessionsEnd(*w, off...) }
+	}
+	other := func(node string, addr fleet.Addr, state fleet.State) func(*fleet.World) {
+		return func(w *fleet.World) {
+			g := w.Goals[node]
+			g.Instances = append(slices.Clone(g.Instances), fleet.InstanceGoal{ID: "redis-other-6379", Group: "other", GroupID: "other", Addr: addr, Assigned: state,
+				Servers: []fleet.Member{{Node: "n3", Addr: assesstest.Server("n3")}}})
+			w.Goals[node] = g
+		}
+	}
+	foreignReport := func(i fleet.InstanceReport) func(*fleet.World) {
+		return func(w *fleet.World) {
+			i.ID, i.Group, i.GroupID = "redis-other-7000", "other", "other"
+			assesstest.Edit(*w, "n2", func(r *fleet.ReportRecord) { r.Report.Instances = append(r.Report.Instances, i) })
+		}
+	}
+	for name, tc := range map[string]struct {
+		edit  func(*fleet.World)
+		waits bool
+	}{
+		"it starts":                    {func(*fleet.World) {}, false},
+		"one has not read its goal":    {func(w *fleet.World) { assesstest.Edit(*w, "n2", func(r *fleet.ReportRecord) { r.Report.Epoch-- }) }, true},
+		"a sentinel has the old ones":  {func(w *fleet.World) { assesstest.SentinelOn(*w, "n2").Renumbers = true }, true},
+		"an instance of another group": {foreignReport(fleet.InstanceReport{Renumbers: true}), false},
+		"one whose agent is silent":    {func(w *fleet.World) { assesstest.SentinelOn(*w, "n2").Renumbers = true; assesstest.Silence(*w, "n2") }, false},
+		"a replica's machine is off":   {later(0, "n2"), false},
+		"the master's is":              {later(90*time.Second, "n1"), true},
+		"and another group has a master": {func(w *fleet.World) {
+			sessionsEnd(*w, "n1")
+			foreignReport(fleet.InstanceReport{Redis: &fleet.RedisReport{Role: fleet.RoleMaster}})(w)
+		}, true},
+		"for long":                      {later(91*time.Second, "n1"), false},
+		"all are there, and no master":  {func(w *fleet.World) { assesstest.Redis(*w, "n1").Redis = nil }, false},
+		"most sentinels are not heard":  {later(time.Hour, "n1", "n2"), true},
+		"another group has the address": {other("n2", assesstest.Server("n9"), fleet.Running), true},
+		"had it":                        {other("n2", assesstest.Server("n9"), fleet.Held), false},
+		"has the old one":               {other("n2", assesstest.Server("n3"), fleet.Running), false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := served(t)
+			assesstest.Kill(w, "n3")
+			backAt(w, "n3=9")
+			read := func() {
+				for node, g := range w.Goals {
+					assesstest.Edit(w, node, func(r *fleet.ReportRecord) { r.Report.Epoch = g.Epoch })
+				}
+			}
+			waits := func(node string, want bool) {
+				t.Helper()
+				for _, inst := range w.Goals[node].Instances {
+					if inst.ID == assesstest.ServerID() && inst.Arrived.IsZero() == want {
+						t.Errorf("%s on %s: arrived %v", inst.ID, node, inst.Arrived)
+					}
+				}
+			}
+			read()
+			w = carryOut(w, plan.Next(w, counter()))
+			waits("n3", true)
+			waits("n1", false)
+			read()
+			tc.edit(&w)
+			w = carryOut(w, plan.Next(w, counter()))
+			waits("n3", tc.waits)
+		})
+	}
+}
+
+// TestNoArrival: a group that forms goes by its seed.
+func TestNoArrival(t *testing.T) {
+	w := assesstest.Fresh(fleet.Sentinel, 3)
+	w = carryOut(w, plan.Next(w, counter()))
+	backAt(w, "n3=9")
+	for _, inst := range carryOut(w, plan.Next(w, counter())).Goals["n3"].Instances {
+		if inst.Addr.Host != "10.0.0.9" || !inst.Arrived.IsZero() {
+			t.Errorf("%+v", inst)
+		}
+	}
+}
+
+// TestOnDriftIsInTheGoals: as the spec says at once, and as it was where no spec names the group.
+func TestOnDriftIsInTheGoals(t *testing.T) {
+	w := served(t)
+	is := func(want string) {
+		t.Helper()
+		w = carryOut(w, plan.Next(w, counter()))
+		for _, inst := range w.Goals["n2"].Instances {
+			if inst.OnDrift != want {
+				t.Errorf("%s has %q, want %q", inst.ID, inst.OnDrift, want)
+			}
+		}
+	}
+	for _, policy := range []string{fleet.OnDriftRevert, "", fleet.OnDriftRevert} {
+		w.Spec.Spec.Groups[0].OnDrift = policy
+		is(policy)
+	}
+	w.Spec.Spec.Groups = nil
+	is(fleet.OnDriftRevert)
+}

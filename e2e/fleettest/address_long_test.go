@@ -1,0 +1,265 @@
+//go:build long
+
+package fleettest
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/agent"
+	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/coordinator"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redistest"
+)
+
+// renumbering is a group of three whose machines get other addresses.
+type renumbering struct {
+	*story
+	t *testing.T
+	// at has for each node the number of its address, as Fleet.Host takes it.
+	at sync.Map
+	// master, one and other are the nodes by their roles.
+	master, one, other int
+	// epoch is the sentinels' configuration epoch.
+	epoch uint64
+}
+
+func newRenumbering(t *testing.T, edit func(*fleet.GroupSpec)) *renumbering {
+	_, addr := StandIn(t)
+	f := New(t, &nets, addr)
+	f.LeaseTTL = cutTTL
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, edit)})
+	r := &renumbering{story: newStory(f, nil), t: t}
+	r.victims = make(chan *mortal, 16)
+	r.coordinator(1)
+	for i := 1; i <= 3; i++ {
+		r.on(i, i)
+	}
+	r.roles(f.WaitServing(servingIn))
+	fill(t, f.Redis(r.master), "before")
+	allHold(t, f, manyKeys)
+	return r
+}
+
+func (r *renumbering) roles(a fleet.Assessment) {
+	r.master = index(r.t, a.Master.Node)
+	r.one, r.other, r.epoch = others(r.master)[0], others(r.master)[1], highestEpoch(r.t, r.f)
+}
+
+func (r *renumbering) host(node int) int {
+	at, _ := r.at.Load(node)
+	return at.(int)
+}
+
+// on starts the agent of a node with this address in its file.
+func (r *renumbering) on(node, host int) *mortal {
+	r.at.Store(node, host)
+	o := agent.Options{Config: r.f.AgentConfig(node), Log: r.f.Logger(fmt.Sprintf("agent n%d", node))}
+	there := r.f.AgentConfig(host)
+	o.Config.Address, o.Config.Bind, o.Config.HTTP = there.Address, there.Bind, there.HTTP
+	m := &mortal{node: node, again: func() *mortal { return r.on(node, host) }}
+	return r.f.runMortal(m, fmt.Sprintf("agent-%d", node), func(ctx context.Context) error {
+		o.Config.Consul.Address, o.Hook = m.line.Addr(), r.hook(m)
+		return agent.Run(ctx, o)
+	})
+}
+
+// silence ends agents, and their sessions as time would.
+func (r *renumbering) silence(nodes ...int) {
+	for _, i := range nodes {
+		stopAgent(r.t, r.f, i)
+		r.freeName(i)
+	}
+}
+
+func (r *renumbering) freeName(i int) {
+	e, _, err := r.f.Client.Get(r.t.Context(), r.f.Keys.Report(node(i)))
+	if err == nil && e.Session != "" {
+		err = r.f.Client.DestroySession(r.t.Context(), e.Session)
+	}
+	if err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+// off ends all that runs on machines.
+func (r *renumbering) off(nodes ...int) {
+	r.silence(nodes...)
+	for _, kind := range []fleet.Kind{fleet.KindSentinel, fleet.KindRedis} {
+		for _, i := range nodes {
+			kill(r.t, r.f, i, kind)
+		}
+	}
+}
+
+// whole waits until every check holds at the addresses of now, under this master and with the sentinels' epoch and the data kept.
+func (r *renumbering) whole() {
+	r.t.Helper()
+	defer func() {
+		if a, _ := r.f.Assessment(context.Background()); r.t.Failed() {
+			r.t.Logf("%s: %s\n%s%s", a.State, a.Reason, failing(a), toldEvents(r.t, r.f))
+		}
+	}()
+	var a fleet.Assessment
+	r.until(r.t, 3*failoverIn, "verify holds at the new addresses", func() bool {
+		w, err := r.f.World(r.t.Context())
+		for i := 1; i <= 3 && err == nil; i++ {
+			for _, inst := range w.Reports[node(i)].Report.Instances {
+				if inst.Addr.Host != r.f.Host(r.host(i)) || inst.State != fleet.Running || inst.Renumbers {
+					return false
+				}
+			}
+		}
+		a, _ = r.f.Assessment(r.t.Context())
+		return err == nil && a.State == fleet.GroupServing && failing(a) == ""
+	})
+	if epoch := highestEpoch(r.t, r.f); a.Master.Node != node(r.master) || epoch != r.epoch {
+		r.t.Errorf("the master is %s under the epoch %d, and was n%d under %d", a.Master.Node, epoch, r.master, r.epoch)
+	}
+	for i := 1; i <= 3; i++ {
+		if n := keysAt(r.t, r.f, r.host(i)); n < manyKeys {
+			r.t.Errorf("n%d has %d keys of %d", i, n, manyKeys)
+		}
+	}
+}
+
+// failedOver has the sentinels replace the master, whose machine is off afterwards; it gives that node.
+func (r *renumbering) failedOver() int {
+	old := r.master
+	r.off(old)
+	r.roles(r.f.WaitFor(2*failoverIn, "another master", func(a fleet.Assessment) bool {
+		return a.Master != nil && a.Master.Node != node(old) && highestEpoch(r.t, r.f) > 0
+	}))
+	return old
+}
+
+// renumberQuickly is a down-after with which a failover is soon over, and young sentinels still let a master start.
+func renumberQuickly(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(8 * time.Second) }
+
+// TestChangeAddressOfAReplicaLong: its machine comes back at another address, and a stranger without a password has the old
+// one. Whoever does a step is killed at it.
+func TestChangeAddressOfAReplicaLong(t *testing.T) {
+	t.Parallel()
+	r := newRenumbering(t, calm)
+	done := application(t, r.f)
+	r.off(r.one)
+	dir, old := t.TempDir(), r.f.Host(r.one)
+	conf := redistest.Write(t, dir, "stranger.conf", fmt.Appendf(nil, "bind %s\ndir %s\nprotected-mode no\n", old, dir))
+	stranger := redistest.Start(t, conf, net.JoinHostPort(old, "6379"), "")
+	stranger.Do("SET", "own", "key")
+	r.arm([]effect.Label{coordinator.LabelCommit, apply.LabelNoteAddresses, apply.LabelEndRenumbered, apply.LabelRenumber})
+	r.on(r.one, 7)
+	r.whole()
+	t.Log("change kind=address", done())
+	for _, c := range r.cuts {
+		if !c.taken.Load() {
+			t.Errorf("%q was never cut at the point %s", c.label, c.at)
+		}
+	}
+	if n := serverStarts(t, r.f, r.master) + serverStarts(t, r.f, r.other); n != 2 || stranger.Do("DBSIZE") != int64(1) {
+		t.Errorf("the servers that stayed were started %d times in all, and the stranger has %v keys", n, stranger.Do("DBSIZE"))
+	}
+}
+
+// TestChangeAddressOfTheMasterLong: back before the sentinels have counted it out, it is the master again. Then it swaps
+// addresses with a replica, so that the one that stays follows an address at which another member is.
+func TestChangeAddressOfTheMasterLong(t *testing.T) {
+	t.Parallel()
+	r := newRenumbering(t, calm)
+	done := application(t, r.f)
+	r.off(r.master)
+	r.on(r.master, 7)
+	r.whole()
+	r.arm([]effect.Label{apply.LabelRenumber, apply.LabelRepoint})
+	r.off(r.master, r.one)
+	r.on(r.one, 7)
+	r.on(r.master, r.one)
+	r.whole()
+	t.Log("change kind=address-master", done())
+	if n := serverStarts(t, r.f, r.other); n != 1 {
+		t.Errorf("the replica that stayed was started %d times", n)
+	}
+}
+
+// TestChangeAddressOfAllLong: the first master comes back at another address after a failover. Then all come back at new
+// ones, the master last, and once more, each at the address that another one had.
+func TestChangeAddressOfAllLong(t *testing.T) {
+	t.Parallel()
+	r := newRenumbering(t, renumberQuickly)
+	r.on(r.failedOver(), 4)
+	r.whole()
+	r.off(1, 2, 3)
+	r.on(r.one, 5)
+	r.on(r.other, 6)
+	time.Sleep(10 * time.Second) // after which sentinels that ran would have promoted another
+	r.on(r.master, 7)
+	r.whole()
+	r.off(1, 2, 3)
+	r.arm([]effect.Label{apply.LabelNoteAddresses, apply.LabelRenumber})
+	r.on(r.one, 7)
+	r.on(r.other, 5)
+	r.on(r.master, 6)
+	r.whole()
+}
+
+// TestChangeAddressWithoutSentinelsLong: a clone stays out while the first lives. The master gets a new address; then all
+// change places.
+func TestChangeAddressWithoutSentinelsLong(t *testing.T) {
+	t.Parallel()
+	r := newRenumbering(t, bothTopologies()["replication"])
+	r.cloneStaysOut()
+	r.off(r.master)
+	r.on(r.master, 7)
+	r.whole()
+	r.off(1, 2, 3)
+	r.on(r.one, 7)
+	r.on(r.other, r.one)
+	r.on(r.master, r.other)
+	r.whole()
+}
+
+// TestChangeAddressOfACloneLong: with sentinels too.
+func TestChangeAddressOfACloneLong(t *testing.T) {
+	t.Parallel()
+	newRenumbering(t, calm).cloneStaysOut()
+}
+
+// cloneStaysOut: a copy of the master's machine has the name, while the agent of the first is away and its servers run.
+func (r *renumbering) cloneStaysOut() {
+	const clone = 9
+	t, f := r.t, r.f
+	r.silence(r.master)
+	first, copied := f.AgentConfig(r.master), f.AgentConfig(clone)
+	for from, to := range map[string]string{first.StateDir: copied.StateDir, first.DataDir: copied.DataDir} {
+		if err := os.CopyFS(to, os.DirFS(from)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := os.RemoveAll(copied.StateDir + "/run"); err != nil { // the processes are not copied
+		t.Fatal(err)
+	}
+	before, _ := f.World(t.Context())
+	f.StartAgent(clone, func(o *agent.Options) { o.Config.Node = node(r.master) })
+	eventually(t, servingIn, "the clone reports why it starts nothing", func() bool {
+		w, _ := f.World(t.Context())
+		all := w.Reports[node(r.master)].Report.Instances
+		return len(all) > 0 && strings.Contains(all[0].Reason, "this machine is at "+f.Host(clone))
+	})
+	time.Sleep(3 * time.Second) // several plans and looks
+	started, _ := f.Units(clone).List()
+	if w, _ := f.World(t.Context()); w.Control.Committed != before.Control.Committed || len(started) > 0 {
+		t.Errorf("goals were written for the clone, or it has started %v", started)
+	}
+	stopAgent(t, f, clone)
+	r.freeName(r.master)
+	r.on(r.master, r.master)
+	r.whole()
+}

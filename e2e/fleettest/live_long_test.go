@@ -1,0 +1,198 @@
+//go:build long
+
+package fleettest
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/redisconf"
+)
+
+// liveSetting is another value than a server has, as it is given and as CONFIG GET then answers.
+type liveSetting struct{ name, given, reads string }
+
+// liveGuesses are values to try for a directive. The table has those that cannot be guessed, or whose guess would stop the test.
+func liveGuesses(name, is string) []string {
+	if value, known := map[string]string{
+		"maxmemory": "2gb", "maxmemory-clients": "1gb", "timeout": "3600", "maxclients": "500", "save": "900 2 300 20", "notify-keyspace-events": "Ex",
+		"client-output-buffer-limit": "pubsub 64mb 16mb 30", "oom-score-adj-values": "100 300 900", "latency-tracking-info-percentiles": "50 90",
+		"proc-title-template": "x-{title}", "bind-source-addr": "127.0.0.1", "locale-collate": "C", "min-replicas-max-lag": "3600",
+		"shutdown-on-sigint": "save", "shutdown-on-sigterm": "save",
+	}[name]; known {
+		return []string{value}
+	}
+	if n, err := strconv.ParseInt(is, 10, 64); err == nil {
+		return []string{fmt.Sprint(n + 1), fmt.Sprint(n - 1)}
+	}
+	return []string{"yes", "no", "other"}
+}
+
+// liveSettings asks a server of its own for each directive that a spec may set and CONFIG SET can change.
+func liveSettings(t *testing.T, f *Fleet) (all []liveSetting) {
+	scratch := redis.DialTimeout(foreign(t, f, 99, redisPort, ""), f.Password(), answersIn)
+	defer scratch.Close()
+	is, err := f.Redis(1).ConfigGet(t.Context(), "*")
+	if err != nil {
+		t.Fatal(err)
+	}
+names:
+	for _, name := range slices.Sorted(maps.Keys(is)) {
+		if _, owned := fleet.OwnedDirective(name); owned || redisconf.Canonical(name) != name {
+			continue
+		}
+		for guesses := liveGuesses(name, is[name]); len(guesses) > 0; guesses = guesses[1:] {
+			err = scratch.ConfigSet(t.Context(), name, guesses[0])
+			now, _ := scratch.ConfigGet(t.Context(), name)
+			if err == nil && now[name] != is[name] {
+				all = append(all, liveSetting{name, guesses[0], now[name]})
+				continue names
+			}
+			if err != nil && strings.Contains(err.Error(), "immutable") {
+				continue names
+			}
+			if _, words, listed := strings.Cut(fmt.Sprint(err), "one of the following: "); listed && guesses[0] == "other" {
+				guesses = append(guesses, strings.Split(words, ", ")...)
+			}
+		}
+		t.Logf("%s is left out: it takes no other value here (%v)", name, err)
+	}
+	if len(all) < 80 {
+		t.Fatalf("only %d directives were found", len(all))
+	}
+	return all
+}
+
+// liveLacks names the settings that a server does not answer with.
+func liveLacks(t *testing.T, server *redis.Server, want map[string]string) (lacks []string) {
+	is, _ := server.ConfigGet(t.Context(), "*")
+	for name, value := range want {
+		if got, known := is[name]; !known || got != value {
+			lacks = append(lacks, fmt.Sprintf("%s is %q, not %q", name, got, value))
+		}
+	}
+	return lacks
+}
+
+func liveAwait(t *testing.T, server *redis.Server, want map[string]string) {
+	t.Helper()
+	for until := time.Now().Add(servingIn); len(liveLacks(t, server, want)) > 0; time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(until) {
+			t.Fatal(liveLacks(t, server, want))
+		}
+	}
+}
+
+// TestChangeLiveOneByOneLong: each directive that CONFIG SET can change is set by the spec and read, without a restart, and
+// read again after one.
+func TestChangeLiveOneByOneLong(t *testing.T) {
+	t.Parallel()
+	config, want := fleet.Directives{}, map[string]string{}
+	edit := func(g *fleet.GroupSpec) {
+		bothTopologies()["replication"](g)
+		g.Config = config
+	}
+	f := bring(t, 1, edit)
+	server, last := f.Redis(1), ""
+	for _, s := range liveSettings(t, f) {
+		config[s.name], want[s.name] = []string{s.given}, s.reads
+		last = changeSettings(t, f, f.Spec(1, edit))
+		liveAwait(t, server, want)
+	}
+	eventually(t, servingIn, "the last request is done", isDone(t, f, last))
+	if n := serverStarts(t, f, 1); n != 1 {
+		t.Errorf("the server was started %d times", n)
+	}
+	kill(t, f, 1, fleet.KindRedis)
+	liveAwait(t, server, want)
+	t.Logf("%d directives", len(want))
+}
+
+// TestChangeLiveLong: all of them come to a group while an application writes, and a start keeps them without the agent.
+func TestChangeLiveLong(t *testing.T) {
+	t.Parallel()
+	f := bring(t, 3, calm)
+	config, want := fleet.Directives{}, map[string]string{}
+	for _, s := range liveSettings(t, f) {
+		config[s.name], want[s.name] = []string{s.given}, s.reads
+	}
+	before, done := pids(t, f, 3), application(t, f)
+	eventually(t, 2*servingIn, "the request is done", isDone(t, f, changeSettings(t, f, f.Spec(3, withConfig(config)))))
+	replica := others(index(t, f.WaitServing(servingIn).Master.Node))[0]
+	for i := 1; i <= 3; i++ {
+		liveAwait(t, f.Redis(i), want)
+	}
+	if t.Log("change kind=live", done()); changed(before, pids(t, f, 3)) > 0 {
+		t.Error("a process was started anew")
+	}
+	stopAgent(t, f, replica)
+	kill(t, f, replica, fleet.KindRedis)
+	startUnit(t, f, replica, fleet.NewInstanceID(fleet.KindRedis, "main", redisPort))
+	liveAwait(t, f.Redis(replica), want)
+}
+
+// TestChangeDriftLong: whatever is set by hand on a server or a sentinel is shown and left. With on_drift = "revert" it is set
+// back, each with an event, but for what would cost keys and what is set again and again.
+func TestChangeDriftLong(t *testing.T) {
+	t.Parallel()
+	spec := func(policy string) func(*fleet.GroupSpec) {
+		return func(g *fleet.GroupSpec) {
+			withConfig(fleet.Directives{"maxmemory": {"16mb"}, "maxmemory-policy": {"allkeys-lru"}})(g)
+			g.OnDrift = policy
+		}
+	}
+	f := bring(t, 3, spec(""))
+	master := index(t, f.WaitServing(servingIn).Master.Node)
+	replica := others(master)[0]
+	server, was := f.Redis(replica), map[string]string{}
+	is, _ := server.ConfigGet(t.Context(), "*")
+	for _, s := range liveSettings(t, f) {
+		if s.name == "crash-memcheck-enabled" { // a server of the first release has another value
+			continue
+		}
+		if was[s.name] = is[s.name]; server.ConfigSet(t.Context(), s.name, s.given) != nil {
+			t.Fatal(s)
+		}
+	}
+	cli(t, f, replica, redisPort, "CONFIG REWRITE")
+	cli(t, f, replica, sentinelPort, "SENTINEL SET main failover-timeout 7000 quorum 3")
+	f.WaitFor(servingIn, "verify names each, and values", func(a fleet.Assessment) bool {
+		w, _ := f.World(t.Context())
+		r := w.Reports[node(replica)].Report
+		shown := r.Instance(fleet.NewInstanceID(fleet.KindRedis, "main", redisPort)).Redis.Drift
+		return len(r.Instance(fleet.NewInstanceID(fleet.KindSentinel, "main", sentinelPort)).ByHand) == 2 &&
+			strings.Contains(failing(a), `acllog-max-len is "129", not "128"`) &&
+			!slices.ContainsFunc(slices.Collect(maps.Keys(was)), func(name string) bool { return !slices.Contains(shown, name) })
+	})
+	if len(liveLacks(t, server, was)) != len(was) {
+		t.Error("something was set back, and the spec does not ask for that")
+	}
+	before, done := pids(t, f, 3), application(t, f)
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, spec(fleet.OnDriftRevert))})
+	liveAwait(t, server, was)
+	f.WaitServing(servingIn)
+	if _, hz := setting(t, f, replica, "hz"); hz != "10" || eventsOf(t, f, `failover-timeout is set back from \"7000\" to \"5000\"`) != 1 {
+		t.Errorf("its file says hz %s, and the events are\n%s", hz, toldEvents(t, f))
+	}
+
+	// More data than the spec's limit holds, and a script that insists.
+	cli(t, f, master, redisPort, "MULTI", "CONFIG SET maxmemory 100mb", "SETRANGE large 30000000 x", "EXEC")
+	eventually(t, 2*servingIn, "the agent gives up", func() bool {
+		cli(t, f, master, redisPort, "CONFIG SET hz 77")
+		return eventsOf(t, f, `keeps hz \"77\"`) > 0
+	})
+	if n := eventsOf(t, f, `hz is set back from \"77\" to \"10\"`); n != 3 || eventsOf(t, f, "keeps maxmemory") != 1 {
+		t.Errorf("hz was set back %d times, and the events are\n%s", n, toldEvents(t, f))
+	}
+	if n, err := f.client(t, master).Exists(t.Context(), "large").Result(); n != 1 || changed(before, pids(t, f, 3)) > 0 {
+		t.Errorf("a key was evicted (%v), or a process started anew", err)
+	}
+	t.Log("change kind=drift", done())
+}

@@ -1,0 +1,99 @@
+package change
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// ByHand is a setting that somebody changed on one server or sentinel. It is no line of a plan: it comes and goes
+// without a saved one becoming stale.
+type ByHand struct {
+	Group string     `json:"group"`
+	Node  string     `json:"node"`
+	Kind  fleet.Kind `json:"kind"`
+	// Is and Want are empty where the node's report does not tell them.
+	Name string `json:"name"`
+	Is   string `json:"is"`
+	Want string `json:"want"`
+	// Then is what becomes of it once the spec is applied.
+	Then string `json:"then"`
+}
+
+// ByHand is all of that in the groups that stay.
+func (p Plan) ByHand(w fleet.World) (out []ByHand) {
+	groups, set := map[string]fleet.GroupSpec{}, map[string]bool{}
+	for _, g := range p.Keep {
+		groups[g.Name] = g
+	}
+	for _, s := range p.Set {
+		groups[s.Group.Name], set[s.Group.Name] = s.Group, true
+	}
+	for _, l := range p.policies {
+		if g, stays := groups[l.Group]; stays {
+			g.OnDrift = l.To
+			groups[l.Group] = g
+		}
+	}
+	for _, node := range slices.Sorted(maps.Keys(w.Reports)) {
+		for _, i := range w.Reports[node].Report.Instances {
+			g, stays := groups[i.Group]
+			if !stays || !w.Reports[node].Alive {
+				continue
+			}
+			for _, d := range drifted(i) {
+				out = append(out, ByHand{Group: i.Group, Node: node, Kind: i.Kind, Name: d.Name, Is: d.Is, Want: d.Want, Then: then(g, i.Kind, d, set[g.Name])})
+			}
+		}
+	}
+	slices.SortStableFunc(out, func(a, b ByHand) int { return cmp.Compare(a.Group, b.Group) })
+	return out
+}
+
+// drifted adds to those with values the others, of which a report has only the names.
+func drifted(i fleet.InstanceReport) []fleet.Drifted {
+	all := slices.Clone(i.ByHand)
+	if i.Redis == nil {
+		return all
+	}
+	for _, name := range i.Redis.Drift {
+		if !slices.ContainsFunc(all, func(d fleet.Drifted) bool { return d.Name == name }) {
+			all = append(all, fleet.Drifted{Name: name})
+		}
+	}
+	return all
+}
+
+func then(g fleet.GroupSpec, kind fleet.Kind, d fleet.Drifted, set bool) string {
+	switch {
+	case set && kind == fleet.KindRedis:
+		return "taken back with the settings of this plan"
+	case g.OnDrift == fleet.OnDriftRevert && d.Left != "":
+		return "left: " + d.Left
+	case g.OnDrift == fleet.OnDriftRevert:
+		return "its agent sets it back"
+	case kind == fleet.KindRedis:
+		return "left; --settings " + g.Name + " takes it back"
+	}
+	return "left until the sentinel's next start"
+}
+
+// onDrift notes a changed policy, which is in the next goals and needs no operation. It gives next without that change.
+func (p *Plan) onDrift(w fleet.World, old, next fleet.GroupSpec) fleet.GroupSpec {
+	l := Line{Group: next.Name, Nodes: nodesOf(next), Key: "on_drift", From: cmp.Or(old.OnDrift, fleet.OnDriftLeave),
+		To: cmp.Or(next.OnDrift, fleet.OnDriftLeave), Effect: Live, Reason: "the agents go by it from now on"}
+	next.OnDrift = old.OnDrift
+	if l.From == l.To {
+		return next
+	}
+	for _, node := range l.Nodes {
+		if r, reports := w.Reports[node]; reports && l.To == fleet.OnDriftRevert && !r.Report.TellsSettings() {
+			p.refuse(next.Name, "on_drift = \"revert\" is carried out by the agents, and the one on "+node+" is of the first release: upgrade it first")
+			return next
+		}
+	}
+	p.policies, p.Restated = append(p.policies, l), true
+	return next
+}

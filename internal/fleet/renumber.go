@@ -1,0 +1,14 @@
+package fleet
+
+import "slices"
+
+// Moved are the nodes that both goals have in the group, and at different addresses.
+func (g *InstanceGoal) Moved(before *InstanceGoal) (nodes []string) {
+	was := slices.Concat(before.Servers, before.Sentinels)
+	for _, m := range slices.Concat(g.Servers, g.Sentinels) {
+		if old, known := member(was, m.Node); known && old.Addr.Host != m.Addr.Host && !slices.Contains(nodes, m.Node) {
+			nodes = append(nodes, m.Node)
+		}
+	}
+	return nodes
+}

@@ -1,0 +1,80 @@
+package redisconf
+
+import (
+	"slices"
+	"strconv"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Master is whom a redis.conf follows, or the sentinel.conf of this goal watches; zero for nobody.
+func (f *File) Master(g *fleet.InstanceGoal) (master fleet.Addr) {
+	if g.Kind == fleet.KindSentinel {
+		for _, l := range f.linesOf(key{"sentinel monitor", g.Monitor.MasterName}) {
+			master = addressAt(l.args, 1)
+		}
+		return master
+	}
+	for _, args := range f.Get("replicaof") {
+		master = addressAt(args, 0)
+	}
+	return master
+}
+
+// AnnouncesOther tells whether a redis.conf was written for another host than this one.
+func (f *File) AnnouncesOther(host string) bool {
+	return slices.ContainsFunc(f.Get("replica-announce-ip"), func(args []string) bool { return len(args) == 1 && fleet.Host(args[0]) != host })
+}
+
+func addressAt(args []string, i int) fleet.Addr {
+	if len(args) < i+2 {
+		return fleet.Addr{}
+	}
+	addr, _ := address(args[i], args[i+1]) // zero where it is none
+	return addr
+}
+
+// Renumber writes the addresses of a goal into the file of its instance, and to for the master where that
+// is from. A sentinel keeps its id and its epochs (promise sentinel-state-kept). Doing it twice is doing it once.
+func (f *File) Renumber(g *fleet.InstanceGoal, from, to fleet.Addr) {
+	master := f.Master(g)
+	if master == (fleet.Addr{}) {
+		return
+	}
+	if master == from {
+		master = to
+	}
+	if g.Kind != fleet.KindSentinel {
+		f.Set("replicaof", master.Host, strconv.Itoa(master.Port))
+		return
+	}
+	name := g.Monitor.MasterName
+	at := func(directive string, addr fleet.Addr, rest ...string) line {
+		return newLine(directive, append([]string{name, addr.Host, strconv.Itoa(addr.Port)}, rest...))
+	}
+	set := func(directive string, lines ...line) {
+		f.replace(func(l line) bool { return l.key() == key{directive, name} }, lines)
+	}
+	var replicas, peers []line
+	for _, m := range g.Servers {
+		if m.Addr != master {
+			replicas = append(replicas, at("sentinel known-replica", m.Addr))
+		}
+	}
+	for _, l := range f.linesOf(key{"sentinel known-sentinel", name}) {
+		// One that has left counts as a voter until all forget it, unless a member has its address now.
+		if !slices.ContainsFunc(g.Sentinels, func(m fleet.Member) bool { return m.Addr == addressAt(l.args, 1) || slices.Contains(l.args, m.ID) }) {
+			peers = append(peers, l)
+		}
+	}
+	for _, m := range g.Sentinels {
+		if m.Addr != g.Addr {
+			peers = append(peers, at("sentinel known-sentinel", m.Addr, m.ID))
+		}
+	}
+	monitors := f.linesOf(key{"sentinel monitor", name})
+	set("sentinel monitor", at("sentinel monitor", master, monitors[len(monitors)-1].args[3:]...))
+	set("sentinel known-replica", replicas...)
+	set("sentinel known-sentinel", peers...)
+	f.Set("sentinel announce-ip", g.Addr.Host)
+}

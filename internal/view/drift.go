@@ -1,0 +1,26 @@
+package view
+
+import (
+	"fmt"
+	"io"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+
+	"github.com/redfleet/redfleet/internal/change"
+)
+
+// byHand writes the settings that somebody changed on servers and sentinels.
+func byHand(w io.Writer, all []change.ByHand, s Style) error {
+	if len(all) == 0 {
+		return nil
+	}
+	t := newTable(s, "group", "node", "of", "setting", "is", "should be", "then")
+	wrap(t, reasonWidth, 7)
+	for _, h := range all {
+		t.AppendRow(table.Row{h.Group, h.Node, h.Kind, h.Name, orDash(h.Is), orDash(h.Want), h.Then})
+	}
+	if _, err := fmt.Fprintln(w, s.warn("changed by hand")); err != nil {
+		return err
+	}
+	return write(w, "  ", t)
+}
