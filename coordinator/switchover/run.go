@@ -14,6 +14,9 @@ import (
 const (
 	// lookEvery is the pause between two looks, readyEvery before any write is held.
 	lookEvery, readyEvery = 20 * time.Millisecond, 100 * time.Millisecond
+	// lookDue is that pause between dueFrom and dueUntil after the asking: a sentinel promotes with the
+	// third of its steps, which are 50 to 100 ms apart.
+	lookDue, dueFrom, dueUntil = 3 * time.Millisecond, 100 * time.Millisecond, 400 * time.Millisecond
 	// inStepIn is how long the old master may take to follow the new one.
 	inStepIn = 15 * time.Second
 	// askIn is how soon after the master was last asked, and answered, the sentinel has to be
@@ -97,9 +100,18 @@ func (r *run) all(ctx context.Context) error {
 			return err
 		}
 		if !r.goOn(ctx, step, f) {
-			r.rest(lookEvery)
+			r.rest(restAfter(f))
 		}
 	}
+}
+
+// restAfter is the pause after a look. It is short while the promotion is due and until the old master
+// has given way, since clients wait for all of it.
+func restAfter(f switchover.Facts) time.Duration {
+	if f.SinceAsked > dueFrom && f.SinceAsked < dueUntil {
+		return lookDue
+	}
+	return lookEvery
 }
 
 // ready waits until holding the writes can lead to a failover, and says what is in the way

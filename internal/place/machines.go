@@ -76,6 +76,8 @@ func (m *machines) unfit(node string, g fleet.GroupSpec, sentinel bool) string {
 		return lacks
 	case !m.heard(node):
 		return "has no agent that reports"
+	case m.world.Drained(node):
+		return "is drained"
 	case !slices.ContainsFunc(m.world.Reports[node].Report.Engines, usable):
 		return "has no " + g.Engine
 	case m.taken[socket{node, g.Port}]:

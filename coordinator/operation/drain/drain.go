@@ -18,8 +18,7 @@ import (
 )
 
 const (
-	// movesAtOnce is how many failovers one drain has open. The coordinator does one at a time, and each
-	// waits for a minute at most.
+	// movesAtOnce is how many failovers one drain has open, and so how many groups hold their writes at once.
 	movesAtOnce = 5
 	// moveAgain lies between two failovers of a group: until then the reports can have the master where it was.
 	moveAgain = 5 * time.Second

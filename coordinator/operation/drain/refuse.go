@@ -99,9 +99,9 @@ func (g group) copiesLost() string {
 // heirs counts the replicas that stay and could be promoted.
 func (g group) heirs() int { return g.count(failover.Instance.Promotable) }
 
-func (g group) count(is func(failover.Instance, fleet.Addr) bool) (n int) {
+func (g group) count(is func(failover.Instance, fleet.Assessment) bool) (n int) {
 	for _, s := range g.servers {
-		if g.stays(s.Node) && is(s, g.a.Master.Addr) {
+		if g.stays(s.Node) && is(s, g.a) {
 			n++
 		}
 	}

@@ -42,7 +42,7 @@ func (g group) away() string {
 		return "no server is known to be its master"
 	case g.a.Master.Node == g.node:
 		return ""
-	case !server.Promotable(g.a.Master.Addr):
+	case !server.Promotable(g.a):
 		return "the server on " + g.node + " is not in step yet"
 	}
 	for _, s := range g.sentinels {

@@ -48,12 +48,14 @@ func instanceOf(w fleet.World, node string, g fleet.InstanceGoal) Instance {
 	return in
 }
 
-// InStep: it is a replica with a link to this master, and has what that has.
-func (in Instance) InStep(master fleet.Addr) bool {
-	return in.Redis != nil && in.Redis.Master == master && in.Redis.Link == "up" && !in.Redis.LacksKeys
+// InStep: it is a replica with a link to the master, which the group has, and has what that has. Its peers
+// count too: they tell of a machine that is gone before its agent is missed.
+func (in Instance) InStep(a fleet.Assessment) bool {
+	linked := slices.ContainsFunc(a.Replicas, func(r fleet.ReplicaStatus) bool { return r.Node == in.Node && r.Link == "up" })
+	return linked && in.Redis != nil && in.Redis.Master == a.Master.Addr && !in.Redis.LacksKeys
 }
 
 // Promotable: it is in step, and its priority lets a sentinel choose it.
-func (in Instance) Promotable(master fleet.Addr) bool {
-	return in.InStep(master) && in.Redis.ReplicaPriority != 0
+func (in Instance) Promotable(a fleet.Assessment) bool {
+	return in.InStep(a) && in.Redis.ReplicaPriority != 0
 }

@@ -74,21 +74,21 @@ func CannotLead(w fleet.World, group, to string) string {
 		return fmt.Sprintf("%s is drained; redfleet undrain %[1]s takes that back", to)
 	case servers[i].Redis == nil:
 		return fmt.Sprintf("the server on %s does not run, or its agent is not heard; see: redfleet status %s", to, group)
-	case !servers[i].Promotable(a.Master.Addr):
+	case !servers[i].Promotable(a):
 		return fmt.Sprintf("the server on %s is not in step with its master, or still has replica-priority 0; see: redfleet status %s", to, group)
 	}
-	return rival(servers, servers[i], a.Master.Addr)
+	return rival(servers, servers[i], a)
 }
 
 // rival says why a replica cannot be preferred to all others.
-func rival(servers []Instance, to Instance, master fleet.Addr) string {
+func rival(servers []Instance, to Instance, a fleet.Assessment) string {
 	best := fleet.PreferredPriority
 	if to.Fixed != "" {
 		best = to.Redis.ReplicaPriority
 	}
 	for _, s := range servers {
 		switch {
-		case s.Node == to.Node, !s.Promotable(master), s.Redis.ReplicaPriority > best:
+		case s.Node == to.Node, !s.Promotable(a), s.Redis.ReplicaPriority > best:
 		case to.Fixed != "":
 			return to.Fixed
 		default:

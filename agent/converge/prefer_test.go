@@ -1,0 +1,59 @@
+package converge
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestPriorityByTheGoal: a replica is preferred while its goal says so, and one on a drained node never promoted.
+func TestPriorityByTheGoal(t *testing.T) {
+	replica := func(priority int) Redis {
+		return Redis{Role: fleet.RoleReplica, LinkUp: true, CaughtUp: true, Priority: priority}
+	}
+	for name, tc := range map[string]struct {
+		preferred, drained bool
+		redis              Redis
+		memory             Memory
+		want               string
+	}{
+		"at rest":                  {false, false, replica(100), Memory{}, ""},
+		"set by hand":              {false, false, replica(1), Memory{}, ""},
+		"to be preferred":          {true, false, replica(50), Memory{}, "prefer 50"},
+		"cut before it was set":    {true, false, replica(100), Memory{PriorityBefore: 100}, "prefer 100"},
+		"preferred":                {true, false, replica(1), Memory{PriorityBefore: 50}, ""},
+		"0 by hand":                {true, false, replica(0), Memory{}, ""},
+		"its failover has ended":   {false, false, replica(1), Memory{PriorityBefore: 50}, "unprefer 50"},
+		"promoted":                 {true, false, Redis{Role: fleet.RoleMaster, Priority: 1}, Memory{PriorityBefore: 50}, "unprefer 50"},
+		"it gets a full sync":      {true, false, Redis{Role: fleet.RoleReplica, Priority: 1}, Memory{PriorityBefore: 50, RaisePriority: true}, "unprefer 50"},
+		"it has branched off":      {true, false, Redis{Role: fleet.RoleReplica, Priority: 100, BranchedOff: true}, Memory{}, "lower-priority 0"},
+		"drained, and preferred":   {true, true, replica(100), Memory{}, "lower-priority 0"},
+		"a drained master":         {false, true, Redis{Role: fleet.RoleMaster, Priority: 100}, Memory{}, "lower-priority 0"},
+		"drained, and in step":     {false, true, replica(0), Memory{RaisePriority: true}, ""},
+		"drained, and cut in that": {false, true, replica(100), Memory{RaisePriority: true}, "lower-priority 0"},
+		"undrained":                {false, false, replica(0), Memory{RaisePriority: true}, "raise-priority 0"},
+	} {
+		g := &fleet.InstanceGoal{Kind: fleet.KindRedis, Assigned: fleet.Running, Preferred: tc.preferred, Drained: tc.drained}
+		var got []string
+		for _, s := range keep(g, Instance{Redis: &tc.redis, Memory: tc.memory}, Facts{}) {
+			got = append(got, fmt.Sprint(s.Kind, " ", s.Priority))
+		}
+		if strings.Join(got, ", ") != tc.want {
+			t.Errorf("%s: %q, want %q", name, got, tc.want)
+		}
+	}
+}
+
+// TestNothingNewOnADrainedNode: what ran there comes back.
+func TestNothingNewOnADrainedNode(t *testing.T) {
+	g := goal(fleet.KindSentinel, func(g *fleet.InstanceGoal) { g.Drained = true })
+	id := g.Instances[0].ID
+	for _, ran := range []bool{false, true} {
+		out := Plan(g, Facts{Instances: map[fleet.InstanceID]Instance{id: {Identity: group, Memory: Memory{Started: ran}}}})
+		if starts := len(out.Steps) == 1; starts != ran || (out.Rules[id] == "drained") == ran {
+			t.Errorf("it ran: %v; %+v", ran, out)
+		}
+	}
+}

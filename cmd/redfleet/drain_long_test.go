@@ -1,0 +1,71 @@
+//go:build long
+
+package main
+
+import (
+	"encoding/json"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/e2e/fleettest"
+	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/policy"
+)
+
+// TestMaintenanceLong: drain, undrain and failover --to as an operator types them, on a real Consul that denies by
+// default, the last also with a token that opens one group's folder.
+func TestMaintenanceLong(t *testing.T) {
+	t.Parallel()
+	acl := consultest.StartACL(t)
+	f := fleettest.Guarded(t, &fleettest.Nets{}, acl, "shop", nil)
+	spec := f.Spec(3, func(g *fleet.GroupSpec) { g.Sentinel.DownAfter, g.Prefer = fleet.Duration(30*time.Second), "n1" })
+	spec.Groups = append(spec.Groups, fleet.GroupSpec{Name: "scratch", Engine: spec.Groups[0].Engine, Topology: fleet.Replication, Nodes: []string{"n1"}, Port: 7000})
+	f.Apply(fleet.SpecRecord{Spec: spec.WithDefaults()})
+	coordinator := f.StartCoordinator(1, nil)
+	for i := range 3 {
+		f.StartAgent(i+1, nil)
+	}
+	with := func(rules string) func(...string) outcome {
+		token := acl.TokenFile(t, rules)
+		return func(args ...string) outcome {
+			o := redfleet(t, append(args, "--consul", acl.Addr, "--token-file", token, "--fleet", "shop")...)
+			t.Logf("$ redfleet %q: %d\n%s%s", args, o.code, o.stderr, o.stdout)
+			return o
+		}
+	}
+	whole, team := with(policy.Operator("shop", operatorsNode()).HCL()), with(`key_prefix "redfleet/shop.groups/main/" { policy = "write" }`)
+	to := func(node string) outcome { return whole("failover", "main", "--to", node, "--yes", "--key", f.KeyFile()) }
+	whole("verify", "--wait").want(t, exitGood, "", "")
+
+	whole("drain", "n11").want(t, exitUsage, "", `did you mean "n1"?`)
+	whole("drain", "n1", "--skip", "scrach").want(t, exitUsage, "", `did you mean "scratch"?`)
+	whole("drain", "n1", "--deadline", "0s").want(t, exitUsage, "", "--deadline")
+	whole("drain", "n1").want(t, exitOther, "", "scratch: no copy of its data would be left")
+	whole("drain", "n1", "--skip", "scratch").want(t, exitGood, "n1 may go down; masters moved: main to n", "")
+	whole("status").want(t, exitGood, "n1 is drained", "")
+	whole("nodes").want(t, exitGood, "ok, drained", "")
+	whole("verify", "--wait").want(t, exitGood, "n1 is drained, by ", "")
+	var refused drainReport
+	if o := whole("drain", "n2", "-o", "json"); json.Unmarshal([]byte(o.stdout), &refused) != nil || o.code != exitOther || refused.Done || refused.Operation != "" {
+		t.Errorf("a second node: %+v", o)
+	}
+	to("n1").want(t, exitOther, "", "n1 is drained")
+	team("failover", "main", "--to", "n1", "--yes").want(t, exitOther, "", "n1 is drained")
+	whole("undrain", "n1").want(t, exitGood, "its groups can count on it", "")
+
+	to("n9").want(t, exitUsage, "", "it has them on n1, n2, n3")
+	to("").want(t, exitUsage, "", "--to is empty")
+	whole("failover", "main", "--from", "n2", "--to", "n1").want(t, exitUsage, "", "not both")
+	team("failover", "main", "--to", "n1", "--yes").want(t, exitGood, "and is on n1", "")
+	team("verify", "main", "--wait").want(t, exitGood, "", "")
+	team("failover", "main", "--to", "n1").want(t, exitGood, "the master is on n1 already", "")
+	to("n1").want(t, exitGood, "the master is on n1 already", "")
+	to("n3").want(t, exitGood, "the master was on n1 and is on n3", "")
+
+	if err := coordinator.Stop(); err != nil {
+		t.Fatal(err)
+	}
+	to("n2").want(t, exitOther, "", "only a coordinator can have n2 preferred")
+	whole("drain", "n2", "--deadline", "1s").want(t, exitUnreachable, "", "it was taken back")
+}

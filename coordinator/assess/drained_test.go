@@ -1,0 +1,29 @@
+package assess_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestADrainedNode is named, and where nobody can be promoted so is the way to take that back.
+func TestADrainedNode(t *testing.T) {
+	w := assesstest.Healthy(fleet.Sentinel, 3)
+	assesstest.Kill(w, "n1")
+	for _, node := range []string{"n2", "n3"} {
+		assesstest.SentinelOn(w, node).Sentinel.Replicas = nil
+	}
+	if a := assess.Group(w, assesstest.Group); len(a.Drained) > 0 || strings.Contains(a.Reason, "drain") {
+		t.Errorf("%v: %s", a.Drained, a.Reason)
+	}
+	goal := w.Goals["n2"]
+	goal.Drained = &fleet.Drain{}
+	w.Goals["n2"] = goal
+	if a := assess.Group(w, assesstest.Group); !slices.Equal(a.Drained, []string{"n2"}) || !strings.HasSuffix(a.Reason, "redfleet undrain n2.") {
+		t.Errorf("%v: %s", a.Drained, a.Reason)
+	}
+}

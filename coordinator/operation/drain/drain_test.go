@@ -1,0 +1,259 @@
+package drain_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/drain"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+const stays = "; it stays drained until redfleet undrain n1"
+
+// TestDrainOfAMaster: it is moved, once more where that was refused, and the node may go down when nothing can
+// bring it back.
+func TestDrainOfAMaster(t *testing.T) {
+	to := newTown(t, fleet.Sentinel, 3, 0)
+	id := to.ask(fleet.RequestDrain, "n1")
+	to.step(id)
+	if move := to.W.Requests["r02"]; !to.W.Drained("n1") || move.Kind != fleet.RequestFailover || move.Node != "n1" || move.Within == 0 || len(move.Force) == 0 {
+		t.Fatalf("%+v", move)
+	}
+	want(t, to.says(id), "begun: main: its master moves")
+	to.end("r02", true, "")
+	to.wait(5*time.Second - 1)
+	want(t, to.says(id), "begun: main: its master is on n1 still (so it went)")
+	to.wait(1)
+	to.step(id)
+	want(t, to.says(id), "begun: main: its master moves")
+	to.end("r03", false, "")
+	want(t, to.says(id), "begun: main: its master is on n1 still") // by the reports
+	to.Master = "n2"
+	to.Report()
+	want(t, to.says(id), "begun: main: the server on n1 could still be promoted")
+	to.redis("n1").ReplicaPriority = 0
+	want(t, to.says(id), "begun: main: waits until the sentinels know that n1 is not to be promoted, which takes up to 10 s")
+	to.follow("n2")
+	to.sentinel("n1").MasterFlags = "master,failover_in_progress"
+	want(t, to.says(id), "begun: main: the sentinel on n1 names 10.0.0.2:6379 (master,failover_in_progress)")
+	to.follow("n2")
+	to.sentinel("n3").Master = assesstest.Server("n1")
+	want(t, to.says(id), "begun: main: the sentinel on n3 names 10.0.0.1:6379 (master)")
+	to.follow("n2")
+	to.wait(deadline)
+	want(t, to.says(id), "done: n1 may go down; masters moved: main to n2")
+	want(t, to.says(to.ask(fleet.RequestDrain, "n1")), "done: n1 may go down")
+	want(t, fmt.Sprint(len(to.Told), to.Told[0].Group, ": ", to.Told[0].What), "1main: n1 is drained")
+}
+
+// TestDrainEndsBadly: at its deadline, and where writes may be lost.
+func TestDrainEndsBadly(t *testing.T) {
+	to := newTown(t, fleet.Sentinel, 3, 0)
+	id := to.ask(fleet.RequestDrain, "n1")
+	to.Dead["n3"] = true
+	to.Report()
+	to.wait(deadline - 1)
+	const why = "main: 1 of 3 sentinels would be left, and a failover needs 2"
+	want(t, to.says(id), "begun: "+why)
+	to.wait(1)
+	want(t, to.says(id), "refused: after 1m n1 must not go down yet: "+why+stays+`{"late":true}`)
+
+	to = newTown(t, fleet.Sentinel, 3, 0)
+	id = to.ask(fleet.RequestDrain, "n1")
+	to.step(id)
+	to.end("r02", true, `{"lossy":true}`)
+	want(t, to.says(id), "refused: a failover of main may have lost writes (so it went)"+stays+`{"lossy":true}`)
+}
+
+// TestDrainOfManyGroups: five masters move at once, and a text tells of five groups.
+func TestDrainOfManyGroups(t *testing.T) {
+	to := newTown(t, fleet.Sentinel, 3, 6)
+	want(t, strings.Join(drain.GroupsOn(to.W, "n1"), " "), "g0 g1 g2 g3 g4 g5 main")
+	id := to.ask(fleet.RequestDrain, "n1", "g1")
+	moving := func() (groups []string) {
+		for range 8 {
+			to.step(id)
+		}
+		for _, r := range operation.Open(to.W) {
+			groups = append(groups, r.Groups...)
+		}
+		return groups
+	}
+	want(t, fmt.Sprint(moving()), "[g0 g2 g3 g4 g5]")
+	if says := to.says(id); !strings.HasSuffix(says, "g5: its master moves; and 1 more") {
+		t.Error(says)
+	}
+	to.end("r02", false, "")
+	want(t, fmt.Sprint(moving()), "[g2 g3 g4 g5 main]")
+	to.follow("n2")
+	if says := to.says(id); !strings.HasSuffix(says, "; main: its master moves") {
+		t.Error(says)
+	}
+	for _, r := range operation.Open(to.W)[1:] {
+		to.end(r.ID, false, "")
+	}
+	want(t, to.says(id), "done: n1 may go down; masters moved: g0 to n2, g2 to n2, g3 to n2, g4 to n2, g5 to n2, and 1 more; not looked after: g1")
+}
+
+// TestTheLastFailoverCounts, in whatever order the records come.
+func TestTheLastFailoverCounts(t *testing.T) {
+	to := newTown(t, fleet.Sentinel, 3, 0)
+	id := to.ask(fleet.RequestDrain, "n1")
+	for range 10 {
+		to.step(id)
+		want(t, to.says(id), "begun: main: its master moves")
+		to.end(fmt.Sprintf("r%02d", to.ids), true, "")
+		to.wait(5 * time.Second)
+	}
+}
+
+// TestDrainWithoutAMove: of a dead node, of one with a sentinel alone, and of the only replica that could take over.
+func TestDrainWithoutAMove(t *testing.T) {
+	for name, tc := range map[string]struct {
+		topology fleet.Topology
+		edit     func(*town)
+		want     string
+	}{
+		"dead":             {fleet.Sentinel, func(to *town) { to.Dead["n3"] = true; to.follow("n1") }, ""},
+		"a sentinel alone": {fleet.Sentinel, func(to *town) { to.without("n3", fleet.KindRedis) }, ""},
+		"the last heir":    {fleet.Sentinel, func(to *town) { to.follow("n1"); to.redis("n2").ReplicaPriority = 0 }, "; no replica could take over meanwhile in main"},
+		"no sentinels":     {fleet.Replication, func(to *town) { to.follow("n1"); to.redis("n2").ReplicaPriority = 0 }, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			to := newTown(t, tc.topology, 3, 0)
+			id := to.ask(fleet.RequestDrain, "n3")
+			tc.edit(to)
+			want(t, to.says(id), "done: n3 may go down"+tc.want)
+		})
+	}
+}
+
+// TestDrainBesideOtherOperations: it waits for those that can have something of a group down.
+func TestDrainBesideOtherOperations(t *testing.T) {
+	main, turn := []string{assesstest.Group}, &fleet.Settings{Rolling: &fleet.Rolling{Awaited: []string{"n2"}}}
+	for name, tc := range map[string]struct {
+		other    fleet.Request
+		settings *fleet.Settings
+		waits    bool
+	}{
+		"at work":               {fleet.Request{Kind: fleet.RequestSettings, Phase: fleet.RequestBegun, Groups: main}, nil, true},
+		"not begun":             {fleet.Request{Kind: fleet.RequestSettings, Phase: fleet.RequestMade, Groups: main}, nil, false},
+		"halted":                {fleet.Request{Kind: fleet.RequestRollout, Phase: fleet.RequestWaves, Groups: main, Halted: true}, turn, false},
+		"elsewhere":             {fleet.Request{Kind: fleet.RequestSettings, Phase: fleet.RequestBegun, Groups: []string{"other"}}, nil, false},
+		"a server has its turn": {fleet.Request{Kind: fleet.RequestRollout, Phase: fleet.RequestWaves, Groups: main}, turn, true},
+		"none has":              {fleet.Request{Kind: fleet.RequestRollout, Phase: fleet.RequestWaves, Groups: main}, &fleet.Settings{Rolling: &fleet.Rolling{}}, false},
+		"the rollout was here":  {fleet.Request{Kind: fleet.RequestRollout, Phase: fleet.RequestWaves, Groups: main}, &fleet.Settings{}, false},
+		"it has not come here":  {fleet.Request{Kind: fleet.RequestRollout, Phase: fleet.RequestWaves, Groups: main}, nil, false},
+	} {
+		to := newTown(t, fleet.Sentinel, 3, 0)
+		id := to.ask(fleet.RequestDrain, "n3")
+		to.follow("n1")
+		tc.other.ID = "other"
+		to.W.Requests["other"] = tc.other
+		assesstest.EditGroup(to.W, func(g *fleet.Group) { g.Settings = tc.settings })
+		if says := to.says(id); (says == "begun: main: waits for operation other") != tc.waits || !tc.waits && !strings.HasPrefix(says, "done") {
+			t.Errorf("%s: %s", name, says)
+		}
+	}
+}
+
+// TestRefusals: where a group would lose its quorum, its master or its writes.
+func TestRefusals(t *testing.T) {
+	wants := func(name, replicas string) func(*town) {
+		return func(to *town) {
+			to.OnEachGoal(func(g *fleet.InstanceGoal) { g.Config = fleet.Directives{name: {replicas}} })
+		}
+	}
+	downAfter := func(d time.Duration) func(*town) {
+		return func(to *town) { to.OnEachGoal(func(g *fleet.InstanceGoal) { g.Monitor.DownAfter = fleet.Duration(d) }) }
+	}
+	dead := func(to *town) { to.Dead["n3"] = true; to.Report() }
+	for name, tc := range map[string]struct {
+		nodes int
+		node  string
+		edit  func(*town)
+		says  string
+	}{
+		"a stranger":       {3, "n9", func(*town) {}, "the fleet has no node n9"},
+		"drained already":  {3, "n2", func(to *town) { to.mark("n2") }, ""},
+		"a second of 3":    {3, "n2", func(to *town) { to.mark("n2"); to.mark("n3") }, "main: 1 of 3 sentinels would be left, and a failover needs 2 (drained already: n3)"},
+		"a second of 5":    {5, "n1", func(to *town) { to.mark("n3") }, ""},
+		"a high quorum":    {5, "n1", func(to *town) { to.mark("n3"); to.quorum(4) }, "main: 3 of 5 sentinels would be left, and a failover needs 4"},
+		"a low quorum":     {3, "n2", func(to *town) { dead(to); to.quorum(1) }, "main: 1 of 3 sentinels would be left, and a failover needs 2"},
+		"it has none":      {3, "n2", func(to *town) { dead(to); to.without("n2", fleet.KindSentinel) }, ""},
+		"not serving":      {3, "n2", func(to *town) { assesstest.EditGroup(to.W, func(g *fleet.Group) { g.Phase = fleet.PhaseStarting }) }, "main: it does not serve yet"},
+		"no master":        {5, "n2", func(to *town) { assesstest.Redis(to.W, "n1").State = fleet.Held }, "main: no server is known to be its master"},
+		"the last copy":    {3, "n1", func(to *town) { to.redis("n2").Link, to.redis("n3").Link = "down", "down" }, "main: no copy of its data would be left"},
+		"one more is left": {3, "n1", func(to *town) { to.redis("n2").Link = "down" }, ""},
+		"the last one that stays": {5, "n2", func(to *town) {
+			to.mark("n1")
+			to.redis("n3").Link, to.redis("n4").Link, to.redis("n5").Link = "down", "down", "down"
+		}, "main: no copy of its data would be left (drained already: n1)"},
+		"no heir":             {3, "n1", func(to *town) { to.redis("n2").ReplicaPriority, to.redis("n3").ReplicaPriority = 0, 0 }, "main: no replica that stays can be promoted yet"},
+		"down_after 2s":       {3, "n1", downAfter(2 * time.Second), "main: its master cannot be moved without loss"},
+		"down_after 3s":       {3, "n1", downAfter(3 * time.Second), ""},
+		"a replica's, 2s":     {3, "n2", downAfter(2 * time.Second), ""},
+		"it wants 1 replica":  {3, "n1", wants("min-replicas-to-write", "1"), ""},
+		"it wants 2 replicas": {3, "n1", wants("min-replicas-to-write", "2"), "main: its master would refuse writes: 1 replicas would be left"},
+		"by the old name":     {3, "n2", wants("min-slaves-to-write", "2"), "main: its master would refuse writes"},
+		"adopted":             {3, "n2", func(to *town) { assesstest.Redis(to.W, "n2").Under = "redis.service" }, "main: the server on n2 was adopted"},
+	} {
+		to := newTown(t, fleet.Sentinel, tc.nodes, 0)
+		tc.edit(to)
+		if got := strings.Join(drain.Refusals(to.W, tc.node, nil), "\n"); (got == "") != (tc.says == "") || !strings.HasPrefix(got, tc.says) {
+			t.Errorf("%s: %q, want %q", name, got, tc.says)
+		}
+	}
+	to := newTown(t, fleet.Replication, 2, 0)
+	r := to.W.Requests[to.ask(fleet.RequestDrain, "n1")]
+	want(t, fmt.Sprint(r.Refused, to.W.Drained("n1"), " ", r.Outcome), "true false main: it has no sentinels, so no replica can take the place of its master on n1; nothing was changed")
+	want(t, to.says(to.ask(fleet.RequestDrain, "n1", "main")), "done: n1 may go down; not looked after: main")
+}
+
+// TestUndrain lifts the mark at once, and ends when the groups can count on the node.
+func TestUndrain(t *testing.T) {
+	to := newTown(t, fleet.Sentinel, 3, 0)
+	to.step(to.ask(fleet.RequestDrain, "n3"))
+	to.follow("n1")
+	id := to.ask(fleet.RequestUndrain, "n3")
+	want(t, fmt.Sprint(to.W.Drained("n3"), " ", to.W.Requests["r01"].Outcome), "false operation r02 came after it: n3 is not drained any more")
+	want(t, to.says(id), "begun: main: the server on n3 is not in step yet")
+	to.redis("n3").ReplicaPriority = 100
+	want(t, to.says(id), "begun: main: waits until the sentinels know that n3 can be promoted, which takes up to 10 s")
+	to.follow("n1")
+	assesstest.Redis(to.W, "n1").State = fleet.Held
+	want(t, to.says(id), "begun: main: no server is known to be its master")
+	to.Dead["n3"] = true
+	to.follow("n1")
+	to.wait(deadline)
+	want(t, to.says(id), `refused: n3 is not drained any more, and after 1m not back yet: main: the sentinel on n3 does not run, or is not reached{"late":true}`)
+	for _, node := range []string{"n1", "n2"} { // beside a dead one
+		want(t, to.says(to.ask(fleet.RequestUndrain, node)), "done: "+node+" is not drained, and its groups can count on it")
+	}
+	id = to.ask(fleet.RequestUndrain, "n2")
+	to.without("n2", fleet.KindRedis)
+	want(t, to.says(id), "done: n2 is not drained, and its groups can count on it")
+	want(t, fmt.Sprint(len(to.Told), " ", to.Told[1].What), "2 n3 is not drained any more")
+}
+
+// TestTheLastWordCounts: a drain ends an undrain of its node that is at work, and nothing else.
+func TestTheLastWordCounts(t *testing.T) {
+	to := newTown(t, fleet.Sentinel, 3, 0)
+	to.ask(fleet.RequestUndrain, "n3")
+	other, first := to.ask(fleet.RequestUndrain, "n2"), to.ask(fleet.RequestDrain, "n3")
+	to.W.Requests["x"] = fleet.Request{ID: "x", Kind: fleet.RequestUndrain, Node: "n3", Phase: fleet.RequestMade}
+	second := to.ask(fleet.RequestDrain, "n3")
+	var open []string
+	for _, r := range operation.Open(to.W) {
+		open = append(open, r.ID)
+	}
+	if !slices.Equal(open, []string{other, first, second, "x"}) {
+		t.Errorf("open are %v", open)
+	}
+	want(t, drain.Kinds().Words(to.W.Requests[first])+", "+drain.Kinds().Words(to.W.Requests[other]), "n3 is drained, n2 is undrained")
+}

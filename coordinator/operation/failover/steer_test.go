@@ -1,0 +1,124 @@
+package failover_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/failover"
+	"github.com/redfleet/redfleet/coordinator/operation/operationtest"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+func readBy(w fleet.World, nodes ...string) {
+	for _, node := range nodes {
+		assesstest.Seen(assesstest.SentinelOn(w, node).Sentinel.Replicas, assesstest.Server("n3")).Priority = fleet.PreferredPriority
+	}
+}
+
+// TestAFailoverToANode: the master is moved once each sentinel that is heard prefers that node.
+func TestAFailoverToANode(t *testing.T) {
+	const made, steering, waits = fleet.RequestMade, fleet.RequestSteering, "steering waits until the sentinels prefer n3"
+	all := func(w fleet.World) { readBy(w, "n1", "n2", "n3") }
+	for name, tc := range map[string]struct {
+		phase        fleet.RequestPhase
+		from, master string
+		since        time.Duration
+		busy         bool
+		edit         func(fleet.World)
+		want         string
+	}{
+		"it begins":               {phase: made, busy: true, want: "steering"},
+		"from where it is":        {phase: made, from: "n1", want: "steering"},
+		"the master is there":     {phase: made, master: "n3", want: `done the master is on n3; this operation did not move it {"switched":{"fleet":"shop","group":"main","master_before":"n3"`},
+		"the master is elsewhere": {phase: steering, from: "n1", master: "n2", want: "done refused the master is on n2, and not on n3; this operation did not move it"},
+		"there is none":           {phase: made, edit: func(w fleet.World) { assesstest.Redis(w, "n1").State = fleet.Held }, want: "done refused no server is known to be the master"},
+		"one has not read it":     {phase: steering, from: "n1", since: 30*time.Second - 1, edit: func(w fleet.World) { readBy(w, "n1", "n3") }, want: waits},
+		"and never does": {phase: steering, from: "n1", since: 30 * time.Second, edit: func(w fleet.World) { readBy(w, "n1", "n3") },
+			want: "done refused after 30s the sentinel on n2 does not prefer n3; the master was not moved"},
+		"or is not heard": {phase: steering, from: "n1", edit: func(w fleet.World) { readBy(w, "n1", "n3"); assesstest.SentinelOn(w, "n2").State = fleet.Held },
+			want: "move begun"},
+		"all have":               {phase: steering, from: "n1", since: time.Hour, edit: all, want: "move begun"},
+		"others move":            {phase: steering, from: "n1", busy: true, edit: all, want: "steering waits until the master of another group"},
+		"others move for long":   {phase: steering, from: "n1", busy: true, since: time.Hour, edit: all, want: "done refused its turn did not come"},
+		"taken over before":      {phase: fleet.RequestBegun, from: "n1", want: "move"},
+		"taken over after":       {phase: fleet.RequestBegun, from: "n1", master: "n3", want: "done the master is on n3; the coordinator that began it is gone"},
+		"taken over, led astray": {phase: fleet.RequestBegun, from: "n1", master: "n2", want: "done refused the master is on n2, and not on n3"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			to := operationtest.New(t, fleet.Sentinel, 3)
+			if tc.master != "" {
+				to.Master = tc.master
+				to.Report()
+			}
+			if tc.edit != nil {
+				tc.edit(to.W)
+			}
+			r := operation.New("r0", "test", to.Now.Add(-tc.since), fleet.RequestFailover, []string{assesstest.Group})
+			r.Node, r.To, r.Phase, r.Since = tc.from, "n3", tc.phase, r.At
+			to.W.Requests["r0"] = r
+			s, due := to.Next(operation.Options{Moved: func(string) (*operation.Moved, bool) { return nil, tc.busy }})
+			if got := told(s); !due || !strings.HasPrefix(got, tc.want) || tc.want == "steering" && (got != tc.want || s.Requests[0].Node != "n1") {
+				t.Errorf("%v: %q, want %q", due, got, tc.want)
+			}
+		})
+	}
+	if got := failover.Kind().Words(fleet.Request{Node: "n1", To: "n3", Groups: []string{"main"}}); got != "the master of main moves to n3" {
+		t.Error(got)
+	}
+}
+
+// TestWhereAFailoverCannotLead: to a server that could lack a write, or that nobody can have preferred.
+func TestWhereAFailoverCannotLead(t *testing.T) {
+	redis := func(w fleet.World, node string) *fleet.RedisReport { return assesstest.Redis(w, node).Redis }
+	adopted := func(w fleet.World) { assesstest.Redis(w, "n3").Under = "redis-server.service" }
+	goal := func(w fleet.World, edit func(*fleet.Goal)) { g := w.Goals["n3"]; edit(&g); w.Goals["n3"] = g }
+	for name, tc := range map[string]struct {
+		edit func(fleet.World)
+		says string
+	}{
+		"all is well":          {func(fleet.World) {}, ""},
+		"preferred already":    {func(w fleet.World) { redis(w, "n3").ReplicaPriority = 1 }, ""},
+		"it has left":          {func(w fleet.World) { w.Goals["n3"].Instances[0].Assigned = fleet.Held }, "group main has no server on n3"},
+		"of another group":     {func(w fleet.World) { w.Goals["n3"].Instances[0].Group = "other" }, "has no server on n3"},
+		"a sentinel alone":     {func(w fleet.World) { goal(w, func(g *fleet.Goal) { g.Instances = g.Instances[1:] }) }, "has no server on n3"},
+		"drained":              {func(w fleet.World) { goal(w, func(g *fleet.Goal) { g.Drained = &fleet.Drain{} }) }, "n3 is drained; redfleet undrain n3"},
+		"dead":                 {func(w fleet.World) { assesstest.Kill(w, "n3") }, "not in step"},
+		"its agent is gone":    {func(w fleet.World) { assesstest.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Alive = false }) }, "does not run, or its agent is not heard"},
+		"silent":               {func(w fleet.World) { assesstest.Silence(w, "n3") }, "is not heard"},
+		"never reported":       {func(w fleet.World) { delete(w.Reports, "n3") }, "is not heard"},
+		"no link":              {func(w fleet.World) { redis(w, "n3").Link = "down" }, "not in step"},
+		"follows another":      {func(w fleet.World) { redis(w, "n3").Master = assesstest.Server("n2") }, "not in step"},
+		"flushed":              {func(w fleet.World) { redis(w, "n3").LacksKeys = true }, "not in step"},
+		"catching up":          {func(w fleet.World) { redis(w, "n3").ReplicaPriority = 0 }, "not in step"},
+		"another is first":     {func(w fleet.World) { redis(w, "n2").ReplicaPriority = 1 }, "the replica on n2 has replica-priority 1"},
+		"another is second":    {func(w fleet.World) { redis(w, "n2").ReplicaPriority = 2 }, ""},
+		"adopted":              {adopted, "still runs under redis-server.service"},
+		"adopted, and first":   {func(w fleet.World) { adopted(w); redis(w, "n3").ReplicaPriority = 10 }, ""},
+		"adopted, and the one": {func(w fleet.World) { adopted(w); redis(w, "n2").ReplicaPriority = 0 }, ""},
+		"an old agent":         {func(w fleet.World) { assesstest.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Report.HTTP = "" }) }, "of the first release"},
+	} {
+		w := assesstest.Healthy(fleet.Sentinel, 3)
+		tc.edit(w)
+		if got := failover.CannotLead(w, assesstest.Group, "n3"); (got == "") != (tc.says == "") || !strings.Contains(got, tc.says) {
+			t.Errorf("%s: %q, want %q", name, got, tc.says)
+		}
+	}
+	w := assesstest.Healthy(fleet.Replication, 3)
+	if got := failover.CannotLead(w, assesstest.Group, "n1") + failover.CannotLead(w, assesstest.Group, "n2"); !strings.HasPrefix(got, "group main has no sentinels") {
+		t.Error(got)
+	}
+}
+
+// TestInstancesAreInOrder: what is said of them must not change from one look to the next.
+func TestInstancesAreInOrder(t *testing.T) {
+	w, got := assesstest.Healthy(fleet.Sentinel, 9), ""
+	for _, in := range failover.Instances(w, assesstest.Group, fleet.KindRedis) {
+		got += in.Node
+	}
+	if got != "n1n2n3n4n5n6n7n8n9" {
+		t.Error(got)
+	}
+}

@@ -1,0 +1,75 @@
+package plan_test
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// marksAfter writes the next plan with this request alone, and tells what the goals mark then.
+func marksAfter(w fleet.World, r fleet.Request) string {
+	w.Requests = map[string]fleet.Request{"r": r}
+	for _, g := range plan.Next(w, func() string { return "new" }).Goals {
+		w.Goals[g.Node] = g
+	}
+	var marks []string
+	for _, node := range slices.Sorted(maps.Keys(w.Goals)) {
+		if d := w.Goals[node].Drained; d != nil {
+			marks = append(marks, node+" by "+d.By)
+		}
+		for _, g := range w.Goals[node].Instances {
+			if g.Drained {
+				marks = append(marks, fmt.Sprint(node, " drained ", g.Kind))
+			}
+			if g.Preferred {
+				marks = append(marks, fmt.Sprint(node, " preferred ", g.Kind))
+			}
+		}
+	}
+	return strings.Join(marks, ", ")
+}
+
+// TestMarks: a preference lasts as long as its operation, and a drain until an undrain.
+func TestMarks(t *testing.T) {
+	const drained = "n2 by ann, n2 drained redis, n2 drained sentinel"
+	w, main := assesstest.Healthy(fleet.Sentinel, 3), []string{assesstest.Group}
+	for i, step := range []struct {
+		r    fleet.Request
+		want string
+	}{
+		{fleet.Request{Kind: fleet.RequestFailover, Phase: fleet.RequestMade, To: "n3", Groups: main}, ""},
+		{fleet.Request{Kind: fleet.RequestFailover, Phase: fleet.RequestSteering, To: "n3", Groups: []string{"other"}}, ""},
+		{fleet.Request{Kind: fleet.RequestFailover, Phase: fleet.RequestSteering, To: "n3", Groups: main}, "n3 preferred redis"},
+		{fleet.Request{Kind: fleet.RequestFailover, Phase: fleet.RequestBegun, To: "n3", Groups: main}, "n3 preferred redis"},
+		{fleet.Request{Kind: fleet.RequestFailover, Phase: fleet.RequestDone, To: "n3", Groups: main}, ""},
+		{fleet.Request{Kind: fleet.RequestUndrain, Phase: fleet.RequestBegun, Node: "n9"}, ""},
+		{fleet.Request{Kind: fleet.RequestDrain, Phase: fleet.RequestMade, Node: "n2"}, ""},
+		{fleet.Request{Kind: fleet.RequestDrain, Phase: fleet.RequestBegun, Node: "n2", By: "ann"}, drained},
+		{fleet.Request{Kind: fleet.RequestDrain, Phase: fleet.RequestBegun, Node: "n2", By: "bob"}, drained},
+		{fleet.Request{}, drained},
+		{fleet.Request{Kind: fleet.RequestUndrain, Phase: fleet.RequestBegun, Node: "n2"}, ""},
+		{fleet.Request{Kind: fleet.RequestDrain, Phase: fleet.RequestBegun, Node: "n4", By: "ann"}, "n4 by ann"}, // it runs nothing
+		{fleet.Request{}, "n4 by ann"},
+	} {
+		if got := marksAfter(w, step.r); got != step.want {
+			t.Errorf("step %d: %q, want %q", i, got, step.want)
+		}
+	}
+}
+
+// TestNoElectionBesideADrainedNode: a new group waits for it, and says so.
+func TestNoElectionBesideADrainedNode(t *testing.T) {
+	w := assesstest.Fresh(fleet.Sentinel, 3)
+	w.Goals["n2"] = fleet.Goal{Node: "n2", Drained: &fleet.Drain{}}
+	p, a := plan.Next(w, func() string { return "new" }), assess.Group(w, assesstest.Group)
+	if len(p.Create) > 0 || !strings.Contains(a.Reason, "it is drained; redfleet undrain n2") {
+		t.Errorf("%+v: %s", p.Create, a.Reason)
+	}
+}

@@ -1,0 +1,51 @@
+package switchover
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestLedToANode: the sentinel is asked only where what it has read and what the replicas say both lead there.
+func TestLedToANode(t *testing.T) {
+	t.Parallel()
+	read := func(f *Facts, n int) *fleet.SeenInstance { return &f.Sentinels[1].Report.Replicas[n-2] }
+	for name, tt := range map[string]struct {
+		edit func(*Facts)
+		says string
+	}{
+		"it is preferred":              {func(*Facts) {}, ""},
+		"the master's own is lower":    {func(f *Facts) { f.Servers[0].Priority = 1 }, ""},
+		"another sentinel is behind":   {func(f *Facts) { f.Sentinels[0].Report.Replicas[1].Priority = 100 }, ""},
+		"the other is never promoted":  {func(f *Facts) { f.Servers[1].Priority, *read(f, 2) = 0, fleet.SeenInstance{Addr: at(2).Addr} }, ""},
+		"the sentinel has not read it": {func(f *Facts) { read(f, 3).Priority = 100 }, "the sentinel on n2 does not prefer the replica on n3 yet"},
+		"it read that of another":      {func(f *Facts) { read(f, 2).Priority = 1 }, "does not prefer"},
+		"it does not reach it":         {func(f *Facts) { read(f, 3).Promotable = false }, "does not prefer"},
+		"it was taken back since":      {func(f *Facts) { f.Servers[2].Priority = 100 }, "n3 has replica-priority 100, and that on n2 100"},
+		"it follows another":           {func(f *Facts) { f.Servers[2].Master = at(2).Addr }, "n3 has no replica that could be promoted"},
+		"it must not be promoted":      {func(f *Facts) { f.Servers[2].Priority, read(f, 3).Promotable = 0, false }, "n3 has no replica"},
+		"the other lags":               {func(f *Facts) { f.Servers[1].Offset-- }, "the replica on n2 is at offset"},
+	} {
+		c, f := course(), inStep()
+		c.To, f.Servers[2].Priority = "n3", 1
+		for _, s := range f.Sentinels {
+			s.Report.Replicas[0].Priority, s.Report.Replicas[1].Priority = 100, 1
+		}
+		tt.edit(&f)
+		if s := Next(c, f); (s.Do == Ask) != (tt.says == "") || !strings.Contains(s.Why, tt.says) {
+			t.Errorf("%s: %+v", name, s)
+		}
+	}
+}
+
+// TestLedToTheFirst: the first of each list is found too.
+func TestLedToTheFirst(t *testing.T) {
+	t.Parallel()
+	c, f := course(), inStep()
+	c.To, f.Servers[1].Priority, f.Sentinels[1].Report.Replicas[1].Priority = "n2", 1, 100
+	f.Servers[0], f.Servers[1] = f.Servers[1], f.Servers[0]
+	if s := Next(c, f); s.Do != Ask {
+		t.Errorf("%+v", s)
+	}
+}
