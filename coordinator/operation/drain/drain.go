@@ -31,8 +31,8 @@ const (
 func Kinds() operation.Kinds {
 	begun := []fleet.RequestPhase{fleet.RequestBegun}
 	return operation.Kinds{
-		{Name: fleet.RequestDrain, Phases: begun, Next: drain, KeepsSpec: true, Words: func(r fleet.Request) string { return r.Node + " is drained" }},
-		{Name: fleet.RequestUndrain, Phases: begun, Next: undrain, KeepsSpec: true, Words: func(r fleet.Request) string { return r.Node + " is undrained" }},
+		{Name: fleet.RequestDrain, Phases: begun, Next: drain, KeepsSpec: true, Words: func(r fleet.Request) string { return r.Node + " is made fit to go down" }},
+		{Name: fleet.RequestUndrain, Phases: begun, Next: undrain, KeepsSpec: true, Words: func(r fleet.Request) string { return r.Node + " is taken back into service" }},
 	}
 }
 

@@ -135,27 +135,46 @@ func TestDrainWithoutAMove(t *testing.T) {
 
 // TestDrainBesideOtherOperations: it waits for those that can have something of a group down.
 func TestDrainBesideOtherOperations(t *testing.T) {
-	main, turn := []string{assesstest.Group}, &fleet.Settings{Rolling: &fleet.Rolling{Awaited: []string{"n2"}}}
+	const rollout, replace = fleet.RequestRollout, fleet.RequestReplace
+	has := func(s *fleet.Settings) func(*town, *fleet.Request) {
+		return func(to *town, _ *fleet.Request) { assesstest.EditGroup(to.W, func(g *fleet.Group) { g.Settings = s }) }
+	}
+	turn := has(&fleet.Settings{Rolling: &fleet.Rolling{Awaited: []string{"n2"}}})
+	ends := func(kind fleet.Kind) func(*town, *fleet.Request) {
+		return func(to *town, r *fleet.Request) {
+			r.Paused = "bob"
+			to.OnEachGoal(func(g *fleet.InstanceGoal) {
+				if g.Kind == kind {
+					g.Restart = 1
+				}
+			}, "n2")
+		}
+	}
 	for name, tc := range map[string]struct {
-		other    fleet.Request
-		settings *fleet.Settings
-		waits    bool
+		kind  fleet.RequestKind
+		edit  func(*town, *fleet.Request)
+		waits bool
 	}{
-		"at work":               {fleet.Request{Kind: fleet.RequestSettings, Phase: fleet.RequestBegun, Groups: main}, nil, true},
-		"not begun":             {fleet.Request{Kind: fleet.RequestSettings, Phase: fleet.RequestMade, Groups: main}, nil, false},
-		"halted":                {fleet.Request{Kind: fleet.RequestRollout, Phase: fleet.RequestWaves, Groups: main, Halted: true}, turn, false},
-		"elsewhere":             {fleet.Request{Kind: fleet.RequestSettings, Phase: fleet.RequestBegun, Groups: []string{"other"}}, nil, false},
-		"a server has its turn": {fleet.Request{Kind: fleet.RequestRollout, Phase: fleet.RequestWaves, Groups: main}, turn, true},
-		"none has":              {fleet.Request{Kind: fleet.RequestRollout, Phase: fleet.RequestWaves, Groups: main}, &fleet.Settings{Rolling: &fleet.Rolling{}}, false},
-		"the rollout was here":  {fleet.Request{Kind: fleet.RequestRollout, Phase: fleet.RequestWaves, Groups: main}, &fleet.Settings{}, false},
-		"it has not come here":  {fleet.Request{Kind: fleet.RequestRollout, Phase: fleet.RequestWaves, Groups: main}, nil, false},
+		"at work":               {replace, has(nil), true},
+		"it takes nothing down": {fleet.RequestSettings, has(nil), false},
+		"not begun":             {replace, func(_ *town, r *fleet.Request) { r.Phase = fleet.RequestMade }, false},
+		"halted":                {replace, func(_ *town, r *fleet.Request) { r.Halted = true }, false},
+		"paused":                {replace, func(_ *town, r *fleet.Request) { r.Paused = "bob" }, false},
+		"elsewhere":             {replace, func(_ *town, r *fleet.Request) { r.Groups = []string{"other"} }, false},
+		"a server has its turn": {rollout, turn, true},
+		"had it, and a pause":   {rollout, func(to *town, r *fleet.Request) { turn(to, r); r.Paused = "bob" }, false},
+		"a server is to end":    {rollout, ends(fleet.KindRedis), true},
+		"a sentinel is to end":  {rollout, ends(fleet.KindSentinel), true},
+		"none has its turn":     {rollout, has(&fleet.Settings{Rolling: &fleet.Rolling{}}), false},
+		"the rollout was here":  {rollout, has(&fleet.Settings{}), false},
+		"it has not come here":  {rollout, has(nil), false},
 	} {
 		to := newTown(t, fleet.Sentinel, 3, 0)
 		id := to.ask(fleet.RequestDrain, "n3")
 		to.follow("n1")
-		tc.other.ID = "other"
-		to.W.Requests["other"] = tc.other
-		assesstest.EditGroup(to.W, func(g *fleet.Group) { g.Settings = tc.settings })
+		other := fleet.Request{ID: "other", Kind: tc.kind, Phase: fleet.RequestBegun, Groups: []string{assesstest.Group}}
+		tc.edit(to, &other)
+		to.W.Requests["other"] = other
 		if says := to.says(id); (says == "begun: main: waits for operation other") != tc.waits || !tc.waits && !strings.HasPrefix(says, "done") {
 			t.Errorf("%s: %s", name, says)
 		}
@@ -255,5 +274,5 @@ func TestTheLastWordCounts(t *testing.T) {
 	if !slices.Equal(open, []string{other, first, second, "x"}) {
 		t.Errorf("open are %v", open)
 	}
-	want(t, drain.Kinds().Words(to.W.Requests[first])+", "+drain.Kinds().Words(to.W.Requests[other]), "n3 is drained, n2 is undrained")
+	want(t, drain.Kinds().Words(to.W.Requests[first])+", "+drain.Kinds().Words(to.W.Requests[other]), "n3 is made fit to go down, n2 is taken back into service")
 }

@@ -87,18 +87,26 @@ func lastMove(moves []fleet.Request, group string) (last *fleet.Request) {
 	return last
 }
 
-// atWork is an operation that can have an instance of the group down; empty where none can. A rollout gives no
-// server its turn beside a drained node, so of that only the turn counts that it has given.
+// atWork is an operation that can have an instance of the group down; empty where none can.
 func (g group) atWork() string {
-	s := g.w.Groups[g.name].Settings
 	for _, r := range operation.Open(g.w) {
-		switch {
-		case !operation.Begun(r), r.Halted, !slices.Contains(r.Groups, g.name):
-		case r.Kind != fleet.RequestRollout, s != nil && s.Rolling != nil && len(s.Rolling.Awaited) > 0:
+		if operation.Begun(r) && !r.Halted && slices.Contains(r.Groups, g.name) && g.disturbedBy(r) {
 			return r.ID
 		}
 	}
 	return ""
+}
+
+// disturbedBy: a rollout gives no turn beside a drained node, so of that only the one counts that it has given.
+func (g group) disturbedBy(r fleet.Request) bool {
+	if r.Kind != fleet.RequestRollout {
+		return r.Paused == "" && slices.Contains([]fleet.RequestKind{fleet.RequestFailover, fleet.RequestReplace, fleet.RequestReshape}, r.Kind)
+	}
+	s := g.w.Groups[g.name].Settings
+	awaits := r.Paused == "" && s != nil && s.Rolling != nil && len(s.Rolling.Awaited) > 0
+	return awaits || slices.ContainsFunc(slices.Concat(g.servers, g.sentinels), func(in failover.Instance) bool {
+		return in.Redis != nil && in.Redis.Settings < in.Goal.Restart || in.Sentinel != nil && in.Sentinel.Restarted < in.Goal.Restart
+	})
 }
 
 // unsettled says what still could bring the master back to the node, or leave a failover half done.

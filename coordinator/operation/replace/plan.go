@@ -187,6 +187,7 @@ func (p *Plan) judge(w fleet.World, c Change) {
 	}
 	p.judgeCopies(a, c, refuse)
 	p.judgeWrites(c, refuse)
+	p.judgeDrained(w, name, refuse)
 	if len(c.Before.Sentinel.Nodes) > 0 {
 		p.judgeSentinels(w, a, c, refuse)
 	}

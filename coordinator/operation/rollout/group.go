@@ -135,8 +135,8 @@ func (g group) next(o operation.Options, mayEnd bool) verdict {
 	if !mayEnd {
 		return verdict{waits: "waits for the canary"}
 	}
-	if drained := g.w.DrainedIn(g.rec.Name); len(drained) > 0 { // it may go down at any time
-		return g.wait(drained[0]+" is drained", "redfleet undrain "+drained[0])
+	if v, waits := g.drained(); waits {
+		return v
 	}
 	a := assess.Group(g.w, g.rec.Name)
 	if v, closed := g.gate(a); closed {

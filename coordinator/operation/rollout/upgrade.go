@@ -165,6 +165,9 @@ func (g group) nextSentinel(a fleet.Assessment) (_ verdict, decided bool) {
 	if i < 0 {
 		return verdict{}, false
 	}
+	if v, waits := g.drained(); waits {
+		return v, true
+	}
 	if v, closed := g.gate(a); closed {
 		return v, true
 	}

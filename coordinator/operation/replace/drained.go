@@ -1,0 +1,16 @@
+package replace
+
+import (
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// judgeDrained: a node that is drained may go down at any time, so no other one that lives is taken out
+// beside it. One that is dead takes nothing more along.
+func (p *Plan) judgeDrained(w fleet.World, group string, refuse func(string, ...any)) {
+	drained := slices.DeleteFunc(w.DrainedIn(group), func(node string) bool { return node == p.Node })
+	if len(drained) > 0 && w.Reports[p.Node].Alive && w.Silence(p.Node) == "" {
+		refuse("%s is drained, and may go down meanwhile; redfleet undrain %[1]s first", drained[0])
+	}
+}

@@ -1,0 +1,25 @@
+package replace_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/coordinator/operation/replace"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestBesideADrainedNode only that one is taken out, or one that is dead.
+func TestBesideADrainedNode(t *testing.T) {
+	w := assesstest.Healthy(fleet.Sentinel, 7)
+	goal := w.Goals["n2"]
+	goal.Drained = &fleet.Drain{}
+	w.Goals["n2"] = goal
+	assesstest.Edit(w, "n4", func(r *fleet.ReportRecord) { r.Alive = false })
+	assesstest.Silence(w, "n5")
+	for node, want := range map[string]bool{"n2": false, "n3": true, "n4": false, "n5": false} {
+		if refused := strings.Join(replace.Replace(w, node, "").Refused, "; "); strings.Contains(refused, "n2 is drained") != want {
+			t.Errorf("%s: %q", node, refused)
+		}
+	}
+}

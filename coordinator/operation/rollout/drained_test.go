@@ -1,0 +1,36 @@
+package rollout_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+func (to *town) drain(node string) {
+	goal := to.W.Goals[node]
+	goal.Drained = &fleet.Drain{}
+	to.W.Goals[node] = goal
+}
+
+// TestNoTurnBesideADrainedNode: neither a server's, nor a sentinel's.
+func TestNoTurnBesideADrainedNode(t *testing.T) {
+	to := newTown(t)
+	to.drain("n3")
+	to.halts(to.ask(threads("2"), nil), "after 1m n3 is drained (redfleet undrain n3)")
+	to.started()
+
+	up := newEngineTown(t)
+	id := up.upgrade(redis("8.0"))
+	for range 400 {
+		if up.pass(); len(up.sentinels) > 0 {
+			up.drain("n3")
+		}
+		if up.W.Requests[id].Halted {
+			break
+		}
+	}
+	if says := up.W.Requests[id].Waits; len(up.sentinels) != 1 || !strings.Contains(says, "n3 is drained") {
+		t.Errorf("sentinels were restarted on %v; %s", up.sentinels, says)
+	}
+}
