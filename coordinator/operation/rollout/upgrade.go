@@ -88,7 +88,7 @@ func (g group) gets(node string) (_ fleet.EngineReport, problem string) {
 	return fleet.EngineReport{Name: want.Name, Version: version}, problem
 }
 
-// version is what an instance runs that was started in its turn; else empty.
+// version is what an instance runs; empty where that is not known, or a sentinel is yet to restart.
 func (g group) version(i instance) string {
 	switch rep := g.heard(i); {
 	case rep == nil:
@@ -106,15 +106,13 @@ func (g group) byData(master string, left []string) (_ verdict, decided bool) {
 	if !known {
 		return verdict{}, false
 	}
-	rolling := *g.rec.Settings.Rolling
 	for _, node := range left {
 		if gets, _ := g.gets(node); !gets.Reads(writes) {
 			return verdict{failed: fmt.Sprintf("its master on %s runs %s by now, whose data %s cannot read; apply a spec with that engine", master, writes, gets)}, true
 		}
 		// A failover has passed the point of no return, and no check will hold until this one is upgraded too.
-		if runs, _ := g.w.Runs(node, g.rec.Name); g.cutOff(node) && slices.Contains(rolling.Given, master) && !runs.Reads(writes) {
-			rolling.Given, rolling.Awaited, rolling.Since = append(slices.Clone(rolling.Given), node), []string{node}, g.w.Now
-			return verdict{step: g.write(&rolling)}, true
+		if runs, _ := g.w.Runs(node, g.rec.Name); g.cutOff(node) && !runs.Reads(writes) {
+			return verdict{step: g.turn(node, master)}, true
 		}
 	}
 	if !slices.Equal(left, []string{master}) {
@@ -141,7 +139,7 @@ func (g group) noReturn(master string, old fleet.EngineReport) (_ verdict, decid
 	}
 	up.Told = true
 	s := g.writeUpgrade(up)
-	s.Events = []fleet.Event{operation.Event(g.w, g.rec.Name, g.r, fmt.Sprintf("the upgrade of group %s passes its point of no return in %s", g.rec.Name, soak), point)}
+	s.Events = []fleet.Event{operation.Event(g.w, g.rec.Name, g.r, fmt.Sprintf("the upgrade of group %s passes its point of no return in %s at the earliest", g.rec.Name, soak), point)}
 	return verdict{step: s}, true
 }
 
