@@ -39,8 +39,8 @@ func TestEngineInGoals(t *testing.T) {
 		made     fleet.EngineSpec
 	}{
 		{turn("", ""), "r/0/0 r/0/0 r/0/0 r/0/0 r/0/0 r/0/0", valkey},
-		{turn("n2", "n3"), "r/0/0 v8.1/1/1 r/0/0 r/0/0 r/0/0 v8.1/1/1", valkey},
-		{nil, "r/0/0 v8.1/1/1 r/0/0 r/0/0 r/0/0 v8.1/1/1", redis},
+		{turn("n1", "n3"), "v8.1/1/1 r/0/0 r/0/0 r/0/0 r/0/0 v8.1/1/1", valkey},
+		{nil, "v8.1/1/1 r/0/0 r/0/0 r/0/0 r/0/0 v8.1/1/1", redis},
 		{turn("n1 n2 n3", "n1 n2 n3"), "v8.1/1/1 v8.1/1/1 v8.1/1/1 v8.1/1/1 v8.1/1/1 v8.1/1/1", valkey},
 		{nil, "v8.1/1/1 v8.1/1/1 v8.1/1/1 v8.1/1/1 v8.1/1/1 v8.1/1/1", valkey},
 		{&fleet.Settings{Change: 2, Config: config, Rolling: &fleet.Rolling{Again: true, Given: []string{"n1"}}}, "v8.1/1/2 v8.1/1/1 v8.1/1/1 v8.1/1/1 v8.1/1/1 v8.1/1/1", valkey},

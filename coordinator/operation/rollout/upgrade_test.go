@@ -252,3 +252,13 @@ func TestASentinelThatIsLeftDown(t *testing.T) {
 		}
 	}
 }
+
+// TestUpgradeWithoutAMaster does not end, and touches no further sentinel.
+func TestUpgradeWithoutAMaster(t *testing.T) {
+	to := newEngineTown(t)
+	id := to.upgrade(redis("7.0.16"))
+	to.says(id, "the sentinel on n1")
+	to.Dead[to.Master] = true
+	to.says(id, "after 1m the check")
+	to.sentinelsStarted("n1")
+}
