@@ -25,3 +25,18 @@ func TestAVersionOfTheEngine(t *testing.T) {
 		}
 	}
 }
+
+// TestASentinelNeedsTheVersionToo: the machine's own engine will not do for it.
+func TestASentinelNeedsTheVersionToo(t *testing.T) {
+	t.Parallel()
+	g := group().WithEngine(fleet.EngineSpec{Name: "redis", Version: "8.2"})
+	g.Nodes, g.Sentinel.Nodes = []string{"n2"}, []string{"n1"}
+	r := report("n1")
+	r.Report.HTTP = "n1:6480"
+	for _, c := range elect.Candidates(g, map[string]fleet.ReportRecord{"n1": r}) {
+		if c.Node == "n1" && c.Out == "redis 8.2 is not installed" {
+			return
+		}
+	}
+	t.Error("n1 is not out for its engine")
+}

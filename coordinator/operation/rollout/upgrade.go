@@ -75,10 +75,7 @@ func (g group) upgrade(left []string) (_ verdict, decided bool) {
 	if len(left) == 0 {
 		return g.nextSentinel(a)
 	}
-	if a.Master == nil {
-		return verdict{}, false
-	}
-	return g.byData(a.Master.Node, left)
+	return g.byData(a, left)
 }
 
 // gets is the engine with which a node is to start the group's instances.
@@ -101,7 +98,11 @@ func (g group) version(i instance) string {
 }
 
 // byData holds the servers that are left against what the master writes.
-func (g group) byData(master string, left []string) (_ verdict, decided bool) {
+func (g group) byData(a fleet.Assessment, left []string) (_ verdict, decided bool) {
+	if a.Master == nil {
+		return verdict{}, false
+	}
+	master := a.Master.Node
 	writes, known := g.w.Runs(master, g.rec.Name)
 	if !known {
 		return verdict{}, false
