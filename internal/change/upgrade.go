@@ -8,6 +8,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/engine"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/topology"
 )
 
 // Upgrade is the change of a group's engine.
@@ -60,6 +61,7 @@ func upgradeOf(w fleet.World, g fleet.GroupSpec) *Upgrade {
 	}
 	if len(u.Servers)+len(u.Sentinels) > 0 {
 		u.byData(w, g)
+		u.newcomers(w, g)
 	}
 	return u
 }
@@ -82,6 +84,19 @@ func (u *Upgrade) restarts(w fleet.World, node string, g fleet.GroupSpec, kind f
 		u.refused = append(u.refused, "the agent on "+node+" is of the first release, which restarts nothing; upgrade it")
 	}
 	return true
+}
+
+// newcomers would begin with the old engine, which they need not have. A rollout that is under way can be taken back all
+// the same.
+func (u *Upgrade) newcomers(w fleet.World, g fleet.GroupSpec) {
+	for _, part := range topology.Of(g.Topology).Parts(g) {
+		for _, node := range part.Nodes {
+			if w.InstanceGoal(node, g.Name, part.Kind) == nil && !w.RolledOut(g.Name) {
+				u.refused = append(u.refused, "it gets a new member on "+node+" too; change the engine and the members by an apply each")
+				return
+			}
+		}
+	}
 }
 
 func whereTo(want fleet.EngineSpec, r fleet.Report) string {

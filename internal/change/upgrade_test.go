@@ -39,6 +39,9 @@ func TestPlanOfAnUpgrade(t *testing.T) {
 			[]string{"on n3 redis 8.0 is not installed (put it at /opt/redfleet/engines/redis-8.0/bin/redis-server"}},
 		"an old agent": {redis8, func(w fleet.World) { assesstest.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Report.HTTP = "" }) }, []string{"first release"}},
 		"no master":    {redis8, func(w fleet.World) { assesstest.Redis(w, "n1").Redis = nil }, []string{"no server is known to be its master"}},
+		"a member more": {redis8, func(w fleet.World) {
+			w.InstanceGoal("n3", "main", fleet.KindSentinel).Assigned = fleet.Held
+		}, []string{"it gets a new member on n3 too"}},
 		"an adopted sentinel": {redis8, func(w fleet.World) {
 			r := w.Reports["n2"].Report
 			r.Instance("sentinel-main-26379").Under = "redis-sentinel.service"
