@@ -42,7 +42,7 @@ func (a *agent) do(ctx context.Context, s converge.Step) error {
 	a.tellMembers(g, s, err)
 	if err == nil && s.Kind == converge.MaskOrigin {
 		a.pub.Tell(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s has moved from %s to redfleet's own unit", g.ID, a.cfg.Node, g.Adopted.Unit),
-			Why: "it was restarted after the adoption; " + g.Adopted.Unit + " is masked"})
+			Why: "it was restarted after the adoption; " + g.Adopted.Unit + " is out of service"})
 	}
 	switch s.Kind {
 	case converge.TryRewrite:

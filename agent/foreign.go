@@ -30,6 +30,8 @@ const (
 type foreign struct {
 	mu    sync.Mutex
 	found []fleet.Foreign
+	// shared are the sentinels that the goal's groups have yet to leave.
+	shared []fleet.Addr
 }
 
 func (f *foreign) set(found []fleet.Foreign) (changed bool) {
@@ -44,9 +46,21 @@ func (f *foreign) set(found []fleet.Foreign) (changed bool) {
 func (f *foreign) but(goal *fleet.Goal) []fleet.Foreign {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(f.found), func(x fleet.Foreign) bool {
-		return slices.Contains(adoptedUnits(goal), x.Unit)
-	})
+	f.shared = nil
+	if goal != nil {
+		for _, g := range goal.Instances {
+			for _, m := range g.Shared.Watching() {
+				f.shared = append(f.shared, m.Addr)
+			}
+		}
+	}
+	return distro.Reported(f.found, goal)
+}
+
+func (f *foreign) isShared(addr fleet.Addr) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Contains(f.shared, addr)
 }
 
 // adoptedUnits are the distribution's units whose instances the goal has adopted.
@@ -71,7 +85,7 @@ func (a *agent) survey(ctx context.Context) error {
 	engines := &asked{find: a.findEngine, defaults: map[string]map[string]string{}, verdicts: map[string]engine.Verdict{}}
 	look := distro.Surveyor{
 		Units: a.outside.Units, Network: redis.Network{Dialer: a.outside.Network},
-		Host: a.cfg.Address, Bind: a.cfg.Bind, DataDir: a.cfg.DataDir, Digest: a.key.Digest,
+		Host: a.cfg.Address, Bind: a.cfg.Bind, DataDir: a.cfg.DataDir, Digest: a.key.Digest, Shared: a.foreign.isShared,
 		Defaults: engines.Defaults, Seeds: engines.Seeds, Judge: engines.Judge,
 	}
 	complained := ""

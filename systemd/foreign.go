@@ -9,6 +9,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
+
+	"github.com/coreos/go-systemd/v22/dbus"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -21,6 +24,8 @@ type Foreign struct {
 	Missing bool
 	// Masked: it cannot be started any more.
 	Masked bool
+	// Disabled: it cannot be masked, since its file lies where the mask would, and no boot starts it.
+	Disabled bool
 	// GivesWay: at its next start it runs nothing, but brings redfleet's unit up in
 	// its place, see Supervisor.GiveWay.
 	GivesWay bool
@@ -41,6 +46,7 @@ func (s *Supervisor) Foreign(ctx context.Context, unit string) (Foreign, error) 
 	st := stateOf(p)
 	return Foreign{
 		Status: st.status(), Missing: st.load == "not-found", Masked: st.load == "masked",
+		Disabled: st.fragment == filepath.Join(folder, unit) && !strings.HasPrefix(get[string](p, "UnitFileState"), "enabled"),
 		GivesWay: !st.stale && slices.Contains(get[[]string](p, "DropInPaths"), giveWayPath(unit)),
 	}, nil
 }
@@ -61,19 +67,25 @@ func giveWayPath(unit string) string {
 // leave the old unit alone without calling it failed. With 255 the unit counts as
 // failed and systemd tries again a second later: it never starts past a move that
 // was cut. Where redfleet itself is gone from the machine, the unit starts as it
-// ever did.
-func (s *Supervisor) GiveWay(_ context.Context, unit string, id fleet.InstanceID) error {
+// ever did. conf is the instance's file in redfleet's folder.
+func (s *Supervisor) GiveWay(_ context.Context, g fleet.InstanceGoal, conf string) error {
+	unit := g.Adopted.Unit
 	s.op.Lock()
 	defer s.op.Unlock()
 	conn, err := s.connection()
 	if err != nil {
 		return err
 	}
+	if g.Adopted.Socket.Path != "" {
+		if err := writeSocket(g, conf); err != nil {
+			return err
+		}
+	}
 	path := giveWayPath(unit)
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return fmt.Errorf("the folder of %s: %w", unit, err)
 	}
-	if _, err := replace(path, s.giveWay(id)); err != nil {
+	if _, err := replace(path, s.giveWay(g)); err != nil {
 		return err
 	}
 	ctx, cancel := bounded(s.ctx, reloadTimeout)
@@ -84,9 +96,9 @@ func (s *Supervisor) GiveWay(_ context.Context, unit string, id fleet.InstanceID
 	return nil
 }
 
-func (s *Supervisor) giveWay(id fleet.InstanceID) []byte {
+func (s *Supervisor) giveWay(g fleet.InstanceGoal) []byte {
 	var b bytes.Buffer
-	command := "/usr/bin/redfleet takeover " + string(id)
+	command := "/usr/bin/redfleet takeover " + string(g.ID)
 	if s.options.Config != "" && s.options.Config != usualConfig {
 		command += " --config " + s.options.Config
 	}
@@ -100,6 +112,9 @@ ExecCondition=+/bin/sh -c 'test -x /usr/bin/redfleet || exit 0; exec %s'
 Restart=always
 RestartSec=1s
 `, command)
+	if g.Adopted.Socket.Path != "" { // which may lie there
+		b.WriteString("RuntimeDirectoryPreserve=yes\n")
+	}
 	return b.Bytes()
 }
 
@@ -118,8 +133,16 @@ func (s *Supervisor) Nudge(ctx context.Context, unit string) error {
 }
 
 // MaskOrigin disables and masks a unit whose instance has moved, and removes what
-// GiveWay wrote.
+// GiveWay wrote. An operator's own file stays as it is: such a unit is disabled, and goes on giving way.
 func (s *Supervisor) MaskOrigin(ctx context.Context, unit string) error {
+	if info, err := os.Lstat(filepath.Join(folder, unit)); err == nil && info.Mode().IsRegular() {
+		return onUnit(ctx, unit, func(ctx context.Context, conn *dbus.Conn) error {
+			if _, err := conn.DisableUnitFilesContext(ctx, []string{unit}, false); err != nil {
+				return fmt.Errorf("systemd cannot disable it: %w", err)
+			}
+			return conn.ReloadContext(ctx)
+		})
+	}
 	if err := TakeOut(ctx, unit); err != nil {
 		return err
 	}

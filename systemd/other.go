@@ -61,7 +61,7 @@ func Units(ctx context.Context, patterns ...string) ([]Unit, error) {
 		if err != nil {
 			return nil, fmt.Errorf("asking systemd about %s: %w", name, err)
 		}
-		if get[string](p, "LoadState") != "not-found" {
+		if get[string](p, "LoadState") != "not-found" && get[string](p, "Id") == name { // else it is another one's alias
 			units = append(units, unitOf(name, p))
 		}
 	}

@@ -31,6 +31,9 @@ type SentinelData struct {
 	// group's lineage belong here (hazard S14).
 	KnownReplicas  []fleet.Addr
 	KnownSentinels []fleet.Member
+	// Aliases: adopted replicas may follow their master by a host name. A sentinel that could not resolve it would
+	// take it for another master, correct that, and end the connections of their clients.
+	Aliases bool
 }
 
 // NewSentinelData fills the data from a goal whose Monitor is set. node is the
@@ -54,6 +57,7 @@ func NewSentinelData(g fleet.InstanceGoal, n Node, node string, master fleet.Add
 		}
 	}
 	for _, server := range g.Servers {
+		d.Aliases = d.Aliases || server.Alias != ""
 		if server.Addr != master {
 			d.KnownReplicas = append(d.KnownReplicas, server.Addr)
 		}
@@ -140,6 +144,8 @@ func (d SentinelData) wants() []want {
 	)
 	if d.Hostnames() {
 		wants = append(wants, one("sentinel resolve-hostnames", "yes"), one("sentinel announce-hostnames", "yes"))
+	} else if d.Aliases {
+		wants = append(wants, one("sentinel resolve-hostnames", "yes"))
 	}
 	if d.Since("7.0") {
 		wants = append(wants, one("sentinel master-reboot-down-after-period", name, strconv.FormatInt(d.DownAfterMS(), 10)))

@@ -116,6 +116,8 @@ func (a *Applier) Do(ctx context.Context, s converge.Step, t Target) error {
 		return a.setEngine(ctx, t)
 	case converge.GiveWay, converge.Move, converge.MaskOrigin:
 		return a.adopt(ctx, s, t)
+	case converge.LeaveShared, converge.ForgetShared:
+		return a.part(ctx, s, t)
 	default:
 		return a.small(ctx, s, t)
 	}

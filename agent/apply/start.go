@@ -151,7 +151,7 @@ func (a *Applier) startSentinel(ctx context.Context, s converge.Step, t Target) 
 	}
 	// Peers are introduced once they listen, see converge: a seeded peer that
 	// does not listen yet would be tried again only after a second.
-	data.KnownSentinels = nil
+	data.KnownSentinels = fellowVoters(&t.Goal)
 	rendered, err := a.Templates.Sentinel(data)
 	if err != nil {
 		return err

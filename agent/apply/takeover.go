@@ -21,7 +21,7 @@ import (
 // Adopter changes the unit that runs an adopted instance until it has moved; part
 // of systemd's Supervisor.
 type Adopter interface {
-	GiveWay(ctx context.Context, unit string, id fleet.InstanceID) error
+	GiveWay(ctx context.Context, g fleet.InstanceGoal, conf string) error
 	Nudge(ctx context.Context, unit string) error
 	MaskOrigin(ctx context.Context, unit string) error
 }
@@ -44,7 +44,8 @@ func (a *Applier) adopt(ctx context.Context, s converge.Step, t Target) error {
 		if err := a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Started = true }); err != nil {
 			return err
 		}
-		return a.Effects.Do(ctx, LabelGiveWay, func(ctx context.Context) error { return a.Adopter.GiveWay(ctx, unit, t.Goal.ID) })
+		conf := filepath.Join(Dir(a.DataDir, t.Goal.ID), string(t.Goal.Kind)+".conf")
+		return a.Effects.Do(ctx, LabelGiveWay, func(ctx context.Context) error { return a.Adopter.GiveWay(ctx, t.Goal, conf) })
 	case converge.Move:
 		return a.Effects.Do(ctx, LabelNudge, func(ctx context.Context) error { return a.Adopter.Nudge(ctx, unit) })
 	default:

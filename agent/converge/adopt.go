@@ -9,7 +9,7 @@ type Origin struct {
 	// Missing: this machine has no such unit. Gone: there is nothing to move here, as on
 	// another machine that has the node's name now.
 	Missing, Gone bool
-	// Masked: it cannot be started any more. GivesWay: at its next start the
+	// Masked: it is out of service. GivesWay: at its next start the
 	// instance moves to redfleet's unit.
 	Masked, GivesWay bool
 }

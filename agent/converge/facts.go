@@ -30,6 +30,8 @@ type Instance struct {
 	Disk Disk
 	// Origin is the unit that an adopted instance comes from; nil for any other.
 	Origin *Origin
+	// Shared is what the shared sentinel beside an own one says of the group; nil where none answers.
+	Shared *fleet.SentinelReport
 	// Redis and Sentinel are there when the process answers.
 	Redis    *Redis
 	Sentinel *Sentinel

@@ -45,7 +45,7 @@ func Plan(goal fleet.Goal, f Facts) Outcome {
 			continue
 		}
 		steps, why := planInstance(g, in, f)
-		out.Steps = append(out.Steps, upgrade(g, in, steps)...)
+		out.Steps = append(append(out.Steps, upgrade(g, in, steps)...), parting(g, in)...)
 		if why.reason != "" {
 			out.Reasons[g.ID] = why.reason
 		}
@@ -66,6 +66,9 @@ func planInstance(g *fleet.InstanceGoal, in Instance, f Facts) ([]Step, why) {
 	}
 	if reason := refuse(g, in); reason != "" {
 		return nil, why{reason: reason}
+	}
+	if awaitsTurn(g, in) {
+		return nil, why{reason: "the group's own sentinels join the shared ones one at a time"}
 	}
 	if g.Adopted != nil && !in.Memory.Moved {
 		return adopted(g, in)

@@ -68,6 +68,10 @@ const (
 	Move Kind = "move"
 	// MaskOrigin takes that unit out of service once the instance has moved.
 	MaskOrigin Kind = "mask-origin"
+	// LeaveShared has the shared sentinel in Peer watch the group no more; ForgetShared has the sentinel in
+	// Peer forget those in Peers, which have left.
+	LeaveShared  Kind = "leave-shared"
+	ForgetShared Kind = "forget-shared"
 )
 
 // Step is one thing to do, with its reason for log and event.

@@ -105,6 +105,17 @@ func (m machine) listens(bind string) string {
 	return strings.Join(out, " ")
 }
 
+// address is that of a host name, as to the engine; anything else stays as it is.
+func (m machine) address(host string) string {
+	if _, err := netip.ParseAddr(host); err == nil || host == "" {
+		return host
+	}
+	if found := m.lookup(host); len(found) > 0 {
+		return found[0].Unmap().String()
+	}
+	return host
+}
+
 // has: a loopback device has all addresses of its network.
 func (m machine) has(ip netip.Addr) bool {
 	return slices.ContainsFunc(m.own, func(a net.Addr) bool {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -20,8 +21,8 @@ import (
 // Units finds the units whose names match one of the patterns, as systemd.Units does.
 type Units func(ctx context.Context, patterns ...string) ([]systemd.Unit, error)
 
-// Surveyor looks at the servers and sentinels that run under the distribution's
-// units, for `redfleet adopt`. It only looks: it asks systemd, reads the units'
+// Surveyor looks at the servers and sentinels that run under other units than
+// redfleet's, for `redfleet adopt`. It only looks: it asks systemd, reads the units'
 // configuration files, and asks what runs with the password of its own file, which
 // stays in memory (promise secrets-stay-secret).
 type Surveyor struct {
@@ -34,6 +35,8 @@ type Surveyor struct {
 	Bind []string
 	// DataDir is where redfleet's instances have their folders.
 	DataDir string
+	// Shared tells whether an adopted group is leaving the sentinel at an address.
+	Shared func(fleet.Addr) bool
 	// Digest stands for a password where none must be shown.
 	Digest func(secret.Password) string
 	// Defaults and Seeds are the engine's own values, and what it makes of redfleet's
@@ -46,31 +49,21 @@ type Surveyor struct {
 // Look gives an entry for each such unit that runs. An error means that systemd
 // gave no answer.
 func (s Surveyor) Look(ctx context.Context) ([]fleet.Foreign, error) {
-	units, err := s.Units(ctx, Patterns()...)
+	units, err := s.Units(ctx, surveyed()...)
 	if err != nil {
 		return nil, err
 	}
 	var out []fleet.Foreign
 	for _, u := range units {
-		if u.Running && !u.Masked {
-			out = append(out, s.one(ctx, u))
+		if f, ok := runBy(u); ok && u.Running && !u.Masked {
+			out = append(out, s.one(ctx, u, f))
 		}
 	}
 	return out, nil
 }
 
-func (s Surveyor) one(ctx context.Context, u systemd.Unit) fleet.Foreign {
-	f := fleet.Foreign{Unit: u.Name, Kind: fleet.KindRedis, Engine: fleet.EngineRedis}
-	if strings.HasPrefix(u.Name, fleet.EngineValkey) {
-		f.Engine = fleet.EngineValkey
-	}
-	if strings.Contains(u.Name, "-sentinel") {
-		f.Kind = fleet.KindSentinel
-	}
+func (s Surveyor) one(ctx context.Context, u systemd.Unit, f fleet.Foreign) fleet.Foreign {
 	refuse := func(format string, args ...any) { f.Refused = append(f.Refused, fmt.Sprintf(format, args...)) }
-	if !shipped(u.Fragment) {
-		refuse("its unit %s is no package's, and redfleet changes no unit that an operator wrote", u.Fragment)
-	}
 	set, err := readSettings(u.Argv, f.Kind == fleet.KindSentinel)
 	if set.ask.Port != 0 {
 		f.Conf, f.Dir, f.Addr = set.file, set.dir, fleet.Addr{Host: s.Host, Port: set.ask.Port}
@@ -81,7 +74,6 @@ func (s Surveyor) one(ctx context.Context, u systemd.Unit) fleet.Foreign {
 	}
 	f.Password = s.Digest(set.password)
 	f.Refused = append(f.Refused, refusedLines(set, f.Kind)...)
-	f.Refused = append(f.Refused, linked(f.Conf)...)
 	if set.ask.Port == 0 {
 		refuse("%v", errNoPort)
 		return f
@@ -95,6 +87,15 @@ func (s Surveyor) one(ctx context.Context, u systemd.Unit) fleet.Foreign {
 	}
 	if err != nil {
 		refuse("it runs and does not answer at %s with the password of its own file (%v)", f.Addr, err)
+	}
+	if f.Sentinel != nil && f.Sentinel.Watches > 1 {
+		return f // it never moves
+	}
+	var why []string
+	f.Socket, why = socketOf(set.lines)
+	f.Refused = slices.Concat(f.Refused, why, linked(f.Conf))
+	if f.Conf == "" {
+		refuse("its command names no configuration file")
 	}
 	return f
 }
@@ -127,6 +128,9 @@ func (s Surveyor) server(ctx context.Context, set settings, f *fleet.Foreign) er
 	}
 	f.Version = info.Version
 	f.Redis = &fleet.ForeignRedis{Role: info.Role, ReplID: info.ReplID, Master: info.Master, LinkUp: info.LinkUp, Config: own}
+	if address := thisMachine(ctx).address(info.Master.Host); address != info.Master.Host {
+		f.Redis.Alias, f.Redis.Master.Host = info.Master.Host, address
+	}
 	f.Refused = append(f.Refused, refusedLive(live, s.Host, s.Bind...)...)
 	f.Refused = append(f.Refused, lost(own, live, verdict)...)
 	f.Warned = warnedLive(live, s.Host, s.Bind)
@@ -160,11 +164,17 @@ func (s Surveyor) sentinel(ctx context.Context, set settings, f *fleet.Foreign) 
 	if err != nil {
 		return err
 	}
-	f.Version, f.Sentinel.MyID = v.Report.Version, v.Report.MyID
-	listens := thisMachine(ctx).listens(bindOf(set.lines))
-	f.Refused = append(f.Refused, refusedBind(listens, s.Host, s.Bind)...)
-	f.Warned = warnedBind(listens, s.Host, s.Bind)
-	for _, name := range v.Report.Monitored {
+	f.Version, f.Sentinel.MyID, f.Sentinel.Watches = v.Report.Version, v.Report.MyID, len(v.Report.Monitored)
+	if f.Sentinel.Watches > 1 || s.Shared(f.Addr) {
+		if f.Sentinel.Clients, err = c.Askers(ctx); err != nil {
+			f.Sentinel.Clients = []string{"nobody knows where"}
+		}
+	} else {
+		listens := thisMachine(ctx).listens(bindOf(set.lines))
+		f.Refused = append(f.Refused, refusedBind(listens, s.Host, s.Bind)...)
+		f.Warned = warnedBind(listens, s.Host, s.Bind)
+	}
+	for _, name := range slices.Sorted(slices.Values(v.Report.Monitored)) {
 		m, err := c.Observe(ctx, name, false)
 		if err != nil {
 			return err
@@ -267,17 +277,14 @@ func refusedLine(d redisconf.Directive, kind fleet.Kind) string {
 		return "it includes other files; put their lines into the file itself"
 	case "sentinel notification-script", "sentinel client-reconfig-script":
 		return d.Name + " is set: redfleet's sandbox runs no scripts; follow `redfleet events` or Consul instead"
-	case "unixsocket":
-		if set {
-			return "clients may come over its socket (unixsocket), which redfleet does not open; take the line out once none does"
-		}
 	case "cluster-enabled":
 		if set {
 			return "it is part of a Redis Cluster"
 		}
-	case "sentinel resolve-hostnames", "sentinel announce-hostnames":
+	case "sentinel announce-hostnames":
 		if set {
-			return "it goes by host names (" + d.Name + "); redfleet adopts groups that go by addresses"
+			return "it tells clients host names (announce-hostnames), and redfleet adopts groups whose sentinels tell addresses: " +
+				"SENTINEL CONFIG SET announce-hostnames no on each sentinel"
 		}
 	default:
 		if kind == fleet.KindRedis && (d.Name == "tls-port" || d.Name == "tls-replication") && set && first != "0" {

@@ -132,7 +132,7 @@ func (o *Observer) disk(g fleet.InstanceGoal, m converge.Memory) (converge.Disk,
 	}
 	conf, errConf := apply.ReadConf(filepath.Join(dir, "redis.conf"))
 	if conf != nil && !conf.Empty() {
-		d.Follows, d.NoRole, d.Renumbered = conf.Master(&g), false, conf.AnnouncesOther(g.Addr.Host)
+		d.Follows, d.NoRole, d.Renumbered = fleet.Unalias(g.Servers, conf.Master(&g)), false, conf.AnnouncesOther(g.Addr.Host)
 	}
 	return d, errors.Join(err, errConf)
 }
@@ -178,11 +178,13 @@ func (o *Observer) Listens(ctx context.Context, a fleet.Addr) bool {
 }
 
 func askSentinels(ctx context.Context, via redis.Network, g fleet.InstanceGoal, password string) []fence.SentinelView {
-	views := make([]fence.SentinelView, len(g.Sentinels))
+	voters := g.Voters()
+	views := make([]fence.SentinelView, len(voters))
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
-	for i, m := range g.Sentinels {
+	for i, m := range voters {
+		m.Node = voterName(&g, m)
 		views[i] = fence.SentinelView{Node: m.Node}
 		if m.Addr == g.Addr {
 			continue
@@ -193,7 +195,7 @@ func askSentinels(ctx context.Context, via redis.Network, g fleet.InstanceGoal, 
 			info, err := c.Observe(ctx, g.Monitor.MasterName, false)
 			if err == nil {
 				views[i] = sentinelView(m.Node, g.Addr, info)
-				views[i].Reaches = reaches(g.Sentinels, info.Report.Peers)
+				views[i].Reaches = reaches(voters, info.Report.Peers)
 			}
 		})
 	}
@@ -274,6 +276,7 @@ func askServers(ctx context.Context, via redis.Network, g fleet.InstanceGoal, pa
 			if err != nil {
 				return
 			}
+			info.Master = fleet.Unalias(g.Servers, info.Master)
 			views[i] = serverView(views[i].Addr, info)
 			if info.Keys == 1 {
 				_, found, err := c.Get(ctx, fleet.ProbeKey(g.Group))

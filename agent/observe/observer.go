@@ -144,6 +144,7 @@ func (o *Observer) Look(ctx context.Context, g fleet.InstanceGoal, password secr
 	}
 	s := o.files(g, w)
 	o.addresses(ctx, g, password, &s)
+	s.Facts.Shared = o.shared(ctx, &g, password)
 	unit, err := o.unit(ctx, g, &s)
 	if err != nil {
 		s.Facts.Problem = err.Error()

@@ -22,6 +22,7 @@ func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, w *watched,
 		s.Answer = err.Error()
 		return
 	}
+	info.Master = fleet.Unalias(g.Servers, info.Master)
 	if !s.Unmoved { // an adopted instance gets no command that does anything
 		o.stream(ctx, g, w, &info)
 	}

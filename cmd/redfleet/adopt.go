@@ -1,10 +1,12 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,122 +15,226 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/adopt"
 	"github.com/redfleet/redfleet/coordinator/operation/adoption"
+	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/view"
 )
 
 // adoptFlags are the verb's.
 type adoptFlags struct {
-	conn           connection
-	out            output
-	group, master  string
-	password       string
-	dry, yes       bool
-	stdin          io.Reader
-	stdout, stderr io.Writer
+	conn                 connection
+	out                  output
+	patience             patience
+	ask                  adopt.Ask
+	files                []string
+	all, dry, yes        bool
+	leave, ignoreClients bool
+	stdin                io.Reader
+	stdout, stderr       io.Writer
+
+	// key and passwords are what files gave, the latter by their digests.
+	key       secret.Key
+	passwords map[string]givenPassword
+}
+
+type givenPassword struct {
+	file string
+	word secret.Password
 }
 
 func newAdopt() *cobra.Command {
 	var a adoptFlags
 	cmd := &cobra.Command{
 		Use:   "adopt GROUP",
-		Short: "Take over a group that was built by hand, as it runs",
-		Long: `Takes over a master, its replicas and its sentinels that run under the distribution's units, without a restart
-and without a lost connection. redfleet must be installed and joined on each of their machines: the agents tell
-what runs there. --dry-run shows what was found, what would be refused and why, and the group's spec, and
-changes nothing.
+		Short: "Take over groups that were built by hand or by Ansible, as they run",
+		Long: `Takes over a master, its replicas and its sentinels that run under other units of systemd, without a restart
+and without a lost connection; with --all each master that a sentinel watches. redfleet must be installed and
+joined on each of their machines: the agents tell what runs there. --dry-run shows what was found, what would be
+refused and why, and the group's spec, and changes nothing. --all adopts the groups that it can, and can be run again.
 
-The group keeps its password, which --password-file names, its master name and its settings. Each instance moves
+A group keeps its password, which --password-file names, its master name and its settings. Each instance moves
 to redfleet's own unit and folder when it is restarted next, by whomever; "redfleet status" says which have.
 Restart one at a time: replicas and sentinels first, the master last.
 
-Exit codes: 0 adopted, or the dry run found nothing against it · 1 refused · 5 somebody else changed the spec
-just now · 6 Consul cannot be reached.`,
+Sentinels that watch several masters stay yours. Each group gets its own beside them, on another port, and both
+answer clients. Give the clients that port; then --leave-shared has the shared ones watch the group no more.
+
+Exit codes: 0 done, or the dry run found nothing against it · 1 refused, with --all one group at least · 5 somebody
+else changed the spec just now · 6 not done within --timeout, or Consul cannot be reached.`,
 		Example: `  redfleet adopt sessions --dry-run
   redfleet adopt sessions --master-name mymaster --password-file /root/redis.password
-  systemctl restart redis-sentinel        # on one machine: this sentinel moves
-  redfleet status`,
-		Args: args("GROUP"),
+  redfleet adopt --all --password-file /root/cache.password --password-file /root/queue.password --wait
+  redfleet adopt --all --leave-shared --wait
+  systemctl restart redis-server          # on one machine: this server moves`,
+		Args: func(cmd *cobra.Command, given []string) error {
+			if a.all && len(given)+len(a.ask.MasterName) > 0 {
+				return usagef("--all takes every master, under its own name; leave GROUP and --master-name out")
+			}
+			if a.all {
+				return nil
+			}
+			return args("GROUP")(cmd, given)
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			a.group, a.stdin, a.stdout, a.stderr = args[0], cmd.InOrStdin(), cmd.OutOrStdout(), cmd.ErrOrStderr()
+			a.ask.Group, a.stdin, a.stdout, a.stderr = strings.Join(args, ""), cmd.InOrStdin(), cmd.OutOrStdout(), cmd.ErrOrStderr()
 			return a.run(cmd)
 		},
 	}
 	a.conn.flags(cmd)
 	a.conn.keyFlag(cmd)
 	a.out.flag(cmd)
+	a.patience.flags(cmd, untilDone, 10*time.Minute)
 	f := cmd.Flags()
-	f.StringVar(&a.master, "master-name", "", "`NAME` under which the sentinels watch the group, where they watch several")
-	f.StringVar(&a.password, "password-file", "", "`FILE` with the group's password, as it is now")
+	f.BoolVar(&a.all, "all", false, "every master that a sentinel watches")
+	f.StringVar(&a.ask.MasterName, "master-name", "", "`NAME` under which the sentinels watch the group, where they watch several")
+	f.StringArrayVar(&a.files, "password-file", nil, "`FILE` with the group's password, as it is now; with --all once for each password")
+	f.IntVar(&a.ask.SentinelPort, "sentinel-port", 0, "first `PORT` for the own sentinels of groups that share theirs (default: the next after the shared ones')")
+	f.BoolVar(&a.leave, "leave-shared", false, "have the shared sentinels watch an adopted group no more: its clients ask its own")
+	f.BoolVar(&a.ignoreClients, "ignore-clients", false, "with --leave-shared: although clients are connected to the shared sentinels")
 	f.BoolVar(&a.dry, "dry-run", false, "show what was found and what would be done, and change nothing")
 	f.BoolVar(&a.yes, "yes", false, "do not ask")
 	return cmd
 }
 
-func (a *adoptFlags) run(cmd *cobra.Command) error {
+func (a *adoptFlags) check() error {
 	switch {
-	case !a.dry && a.password == "":
+	case a.leave && (len(a.files) > 0 || a.ask.MasterName != "" || a.ask.SentinelPort != 0):
+		return usagef("--leave-shared is a step of its own, for groups that are adopted: it takes no --password-file, --master-name or --sentinel-port")
+	case a.ignoreClients && !a.leave:
+		return usagef("--ignore-clients goes with --leave-shared")
+	case a.ask.SentinelPort < 0 || a.ask.SentinelPort > 65535:
+		return usagef("--sentinel-port is %d; give it a port, as in 26400", a.ask.SentinelPort)
+	case !a.dry && !a.leave && len(a.files) == 0:
 		return usagef("--password-file is missing: the group keeps its password, which is sealed with the fleet's key; for a look, --dry-run")
 	case !a.dry && a.out.json() && !a.yes:
 		return usagef("redfleet adopt asks before it changes anything, which -o json leaves no room for; give --yes too")
+	}
+	return nil
+}
+
+func (a *adoptFlags) run(cmd *cobra.Command) error {
+	if err := a.check(); err != nil {
+		return err
 	}
 	e, err := a.conn.edit(cmd, "")
 	if err != nil {
 		return err
 	}
 	defer e.client.Close()
-	ask := adopt.Ask{Fleet: e.name, Group: a.group, MasterName: a.master}
-	var key secret.Key
-	var password secret.Password
-	if a.password != "" {
-		if key, err = a.conn.sealingKey(e.name, e.now); err != nil {
-			return err
-		}
-		if password, err = secret.ReadPasswordFile(a.password); err != nil {
-			return err
-		}
-		ask.Password = key.Digest(password)
+	if a.leave {
+		return a.leaveShared(cmd.Context(), e)
 	}
-	found := adopt.Find(e.now, ask)
-	if a.password != "" {
-		if found.Spec.Password.File, err = filepath.Abs(a.password); err != nil {
-			return err
-		}
+	if err := a.readPasswords(e); err != nil {
+		return err
 	}
-	if err := a.show(found); err != nil || len(found.Refused) > 0 {
-		return errors.Join(err, refusedAdoption(found))
+	found, err := a.find(e)
+	refused := refusedAdoption(found, a.all)
+	found = slices.DeleteFunc(found, func(f adopt.Finding) bool { return len(f.Refused) > 0 })
+	if err != nil || a.dry || len(found) == 0 {
+		return errors.Join(err, refused)
 	}
-	if a.dry {
-		return nil
+	question := "Adopt this group?"
+	if a.all {
+		question = fmt.Sprintf("Adopt %s?", count(len(found), "group"))
 	}
-	if !a.yes && !confirmed(a.stdin, a.stdout, "Adopt this group?") {
+	if !a.yes && !confirmed(a.stdin, a.stdout, question) {
 		return errors.New("nothing was changed")
 	}
-	sealed, err := secret.Seal(key.Recipient(), password)
-	if err != nil {
-		return err
+	asked, err := a.mark(cmd.Context(), e, found)
+	if err == nil && !a.out.json() {
+		_, err = fmt.Fprintf(a.stdout, "adopted; follow it with: redfleet status --fleet %s --watch\n", e.name)
 	}
-	r := adoption.Made(ulid.Make().String(), who(), time.Now(), a.group)
-	if err := e.write(cmd.Context(), adopt.Record(e.now.Spec, e.name, found, sealed), r); err != nil {
-		return err
+	if err == nil && a.patience.wait {
+		err = a.await(cmd.Context(), e, asked)
 	}
-	if a.out.json() {
-		return nil
-	}
-	_, err = fmt.Fprintf(a.stdout, "adopted; follow it with: redfleet status --fleet %s --watch\n", e.name)
-	return err
+	return errors.Join(err, refused)
 }
 
-func (a *adoptFlags) show(f adopt.Finding) error {
-	if a.out.json() {
-		return writeJSON(a.stdout, f)
-	}
-	return view.Adoption(a.stdout, f, style(a.stdout))
-}
-
-func refusedAdoption(f adopt.Finding) error {
-	if len(f.Refused) == 0 {
+func (a *adoptFlags) readPasswords(e *editor) (err error) {
+	a.ask.Fleet, a.passwords = e.name, map[string]givenPassword{}
+	if len(a.files) == 0 {
 		return nil
 	}
-	return fmt.Errorf("group %s cannot be adopted as it is; nothing was changed:\n  %s", f.Group, strings.Join(f.Refused, "\n  "))
+	if a.key, err = a.conn.sealingKey(e.name, e.now); err != nil {
+		return err
+	}
+	for _, file := range a.files {
+		var p givenPassword
+		if p.word, err = secret.ReadPasswordFile(file); err != nil {
+			return err
+		}
+		if p.file, err = filepath.Abs(file); err != nil {
+			return err
+		}
+		digest := a.key.Digest(p.word)
+		a.ask.Passwords, a.passwords[digest] = append(a.ask.Passwords, digest), p
+	}
+	return nil
+}
+
+// find judges what was asked for, and shows it.
+func (a *adoptFlags) find(e *editor) ([]adopt.Finding, error) {
+	if !a.all {
+		f := adopt.Find(e.now, a.ask)
+		f.Spec.Password.File = a.passwords[f.Password].file
+		if a.out.json() {
+			return []adopt.Finding{f}, writeJSON(a.stdout, f)
+		}
+		return []adopt.Finding{f}, view.Adoption(a.stdout, f, style(a.stdout))
+	}
+	s := adopt.All(e.now, a.ask)
+	for i, f := range s.Groups {
+		s.Groups[i].Spec.Password.File = a.passwords[f.Password].file
+	}
+	var err error
+	if a.out.json() {
+		err = writeJSON(a.stdout, s)
+	} else {
+		err = view.Survey(a.stdout, s, style(a.stdout))
+	}
+	if err == nil && len(s.Groups)+len(s.Adopted) == 0 {
+		err = errors.New("no agent reports a sentinel that watches a master; redfleet must be installed and joined on every machine, " +
+			"and looks every 30 s at the units named redis*, valkey* and sentinel*")
+	}
+	return s.Groups, err
+}
+
+// mark writes the groups into the spec, each with its operation, as many at once as a transaction takes.
+func (a *adoptFlags) mark(ctx context.Context, e *editor, found []adopt.Finding) (asked []fleet.Request, err error) {
+	for some := range slices.Chunk(found, perRequest) {
+		if len(asked) > 0 {
+			if err := e.read(ctx); err != nil {
+				return asked, err
+			}
+		}
+		rec := e.now.Spec
+		var requests []fleet.Request
+		for _, f := range some {
+			sealed, err := secret.Seal(a.key.Recipient(), a.passwords[f.Password].word)
+			if err != nil {
+				return asked, err
+			}
+			next := adopt.Record(rec, e.name, f, sealed)
+			rec, requests = &next, append(requests, adoption.Made(ulid.Make().String(), who(), time.Now(), f.Group))
+		}
+		if err := e.write(ctx, *rec, requests...); err != nil {
+			return asked, err
+		}
+		asked = append(asked, requests...)
+	}
+	return asked, nil
+}
+
+func refusedAdoption(found []adopt.Finding, all bool) error {
+	var errs []error
+	for _, f := range found {
+		switch {
+		case len(f.Refused) == 0:
+		case all:
+			errs = append(errs, fmt.Errorf("group %s cannot be adopted as it is, and stays as it is:\n  %s", f.Group, strings.Join(f.Refused, "\n  ")))
+		default:
+			errs = append(errs, fmt.Errorf("group %s cannot be adopted as it is; nothing was changed:\n  %s", f.Group, strings.Join(f.Refused, "\n  ")))
+		}
+	}
+	return errors.Join(errs...)
 }

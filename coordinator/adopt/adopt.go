@@ -1,5 +1,5 @@
 // Package adopt judges whether a group that was built by hand can be taken over as
-// it runs: from what the agents found under the distribution's units to the group's
+// it runs: from what the agents found under other units than redfleet's to the group's
 // spec and the marks by which its instances are known. It is pure; what cannot be
 // taken over is refused with what to do, and nothing is guessed.
 package adopt
@@ -19,8 +19,12 @@ type Ask struct {
 	// Group is the name that the group gets, MasterName that under which its
 	// sentinels watch it; empty where they watch one only.
 	Group, MasterName string
-	// Password stands for the password that the operator gave; empty: none yet.
-	Password string
+	// Server is one of its servers, for where two groups have one master name.
+	Server fleet.Addr
+	// Passwords stand for those that the operator gave, one of which is the group's; empty: none yet.
+	Passwords []string
+	// SentinelPort is from where on a port is looked for, where the group needs sentinels of its own.
+	SentinelPort int
 }
 
 // Finding is what was found, and what would be done.
@@ -36,6 +40,8 @@ type Finding struct {
 	// where something is refused.
 	Spec     fleet.GroupSpec `json:"spec"`
 	Adoption fleet.Adoption  `json:"-"`
+	// Password stands for the group's.
+	Password string `json:"-"`
 }
 
 // Instance is one of the group's instances as it runs now.
@@ -49,6 +55,10 @@ type Instance struct {
 	Dir     string     `json:"dir"`
 	Engine  string     `json:"engine"`
 	Version string     `json:"version"`
+	// Socket is its unix socket, which is kept.
+	Socket string `json:"socket,omitempty"`
+	// Shared: it is a sentinel that stays the operator's, since it or a peer watches other masters too.
+	Shared bool `json:"shared,omitempty"`
 }
 
 // placed is a foreign instance with its node.
@@ -80,7 +90,7 @@ func Find(w fleet.World, ask Ask) Finding {
 		return s.out
 	}
 	s.findServers()
-	s.instances()
+	s.instances(w)
 	s.judgeSentinels()
 	s.judgeServers()
 	s.judgePasswords()
@@ -111,17 +121,21 @@ func foreigners(w fleet.World) (out []placed) {
 
 // taken: the group's name is free.
 func (s *search) taken(w fleet.World) {
-	_, made := w.Groups[s.ask.Group]
-	wanted := false
-	if w.Spec != nil {
-		_, wanted = w.Spec.Spec.Group(s.ask.Group)
-	}
-	if made || wanted {
+	if has(w, s.ask.Group) {
 		s.refuse("the fleet has a group %q already; adopt it under another name, or, if that one never served, take it out first: redfleet group remove %s", s.ask.Group, s.ask.Group)
 	}
 	if !fleet.ValidName(s.ask.Group) {
 		s.refuse("%q cannot be the name of a group; names are lower-case letters, digits and hyphens", s.ask.Group)
 	}
+}
+
+func has(w fleet.World, group string) bool {
+	_, made := w.Groups[group]
+	wanted := false
+	if w.Spec != nil {
+		_, wanted = w.Spec.Spec.Group(group)
+	}
+	return made || wanted
 }
 
 // findSentinels finds those that watch the master, and its name where it was not
@@ -145,10 +159,10 @@ func (s *search) findSentinels() {
 			if s.tellUnread(fleet.Addr{}, fleet.KindSentinel) {
 				return
 			}
-			s.refuse("no agent reports a sentinel of the distribution's that runs and answers; redfleet must be installed and joined on every machine of the group")
+			s.refuse("no agent reports a sentinel that runs and answers; redfleet must be installed and joined on every machine of the group")
 			return
 		default:
-			s.refuse("the sentinels watch several masters (%s); say which one with --master-name", strings.Join(known, ", "))
+			s.refuse("the sentinels watch several masters (%s); say which one with --master-name, or take each with --all", strings.Join(known, ", "))
 			return
 		}
 	}
@@ -158,7 +172,7 @@ func (s *search) findSentinels() {
 			continue
 		}
 		for _, m := range p.Sentinel.Masters {
-			if m.Name == s.ask.MasterName {
+			if m.Name == s.ask.MasterName && (s.ask.Server == fleet.Addr{} || m.Addr == s.ask.Server || slices.Contains(m.Replicas, s.ask.Server)) {
 				s.sentinels = append(s.sentinels, watcher{p, m})
 			}
 		}
@@ -213,18 +227,24 @@ func (s *search) tellUnread(addr fleet.Addr, kind fleet.Kind) (told bool) {
 	return told
 }
 
-func (s *search) instances() {
+func (s *search) instances(w fleet.World) {
+	shared, alias := s.shared(), s.alias()
 	add := func(p placed) {
-		i := Instance{Node: p.node, Kind: p.Kind, Addr: p.Addr, Unit: p.Unit, Conf: p.Conf, Dir: p.Dir, Engine: p.Engine, Version: p.Version}
-		myid := ""
+		i := Instance{Node: p.node, Kind: p.Kind, Addr: p.Addr, Unit: p.Unit, Conf: p.Conf, Dir: p.Dir, Engine: p.Engine, Version: p.Version, Socket: p.Socket.Path}
+		mark := fleet.AdoptedInstance{Node: p.node, Kind: p.Kind, Addr: p.Addr, From: fleet.Origin{Unit: p.Unit, Conf: p.Conf, Dir: p.Dir, Socket: p.Socket}}
 		if p.Redis != nil {
 			i.Role = p.Redis.Role
 		} else if p.Sentinel != nil {
-			myid = p.Sentinel.MyID
+			mark.MyID, i.Shared = p.Sentinel.MyID, shared
+		}
+		if i.Role == fleet.RoleMaster {
+			mark.Alias = alias
 		}
 		s.out.Instances = append(s.out.Instances, i)
-		s.out.Adoption.Instances = append(s.out.Adoption.Instances, fleet.AdoptedInstance{
-			Node: p.node, Kind: p.Kind, Addr: p.Addr, MyID: myid, From: fleet.Origin{Unit: p.Unit, Conf: p.Conf, Dir: p.Dir}})
+		if !i.Shared {
+			s.out.Adoption.Instances = append(s.out.Adoption.Instances, mark)
+			s.judgeProgram(p, w.Reports[p.node].Report.Engines)
+		}
 		for _, why := range p.Refused {
 			s.refuse("%s on %s: %s", p.Unit, p.node, why)
 		}
@@ -238,8 +258,10 @@ func (s *search) instances() {
 	for _, p := range s.servers {
 		add(p)
 	}
-	for _, w := range s.sentinels {
-		add(w.placed)
+	for _, sentinel := range s.sentinels {
+		if add(sentinel.placed); shared {
+			s.share(sentinel)
+		}
 	}
 }
 

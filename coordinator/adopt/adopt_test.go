@@ -60,14 +60,14 @@ func TestRefused(t *testing.T) {
 		want string
 	}{
 		"another password":      {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Password, r.Redis.MasterAuth = "other", "other" }, want: "is not that of the other servers"},
-		"not the operator's":    {ask: Ask{Password: "other"}, want: "is not the one that was given"},
+		"not the operator's":    {ask: Ask{Passwords: []string{"other"}}, want: "is not the one that was given"},
 		"no password":           {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Password = "" }, want: "asks for no password"},
 		"no masterauth":         {node: "n1", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Redis.MasterAuth = "" }, want: "masterauth of redis-server.service on n1"},
 		"another auth-pass":     {node: "n3", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) { s.Sentinel.Masters[0].AuthPass = "old" }, want: "another auth-pass"},
 		"sentinel with another": {node: "n1", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) { s.Password = "third" }, want: "some sentinels ask for a password"},
 		"two masters watched": {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) {
 			s.Sentinel.Masters = append(s.Sentinel.Masters, fleet.ForeignMaster{Name: "other"})
-		}, ask: Ask{MasterName: "mymaster"}, want: "watches 2 masters"},
+		}, ask: Ask{MasterName: "mymaster"}, want: "the agent on n2 is too old"},
 		"which master": {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) {
 			s.Sentinel.Masters = append(s.Sentinel.Masters, fleet.ForeignMaster{Name: "other"})
 		}, want: "--master-name"},
@@ -110,7 +110,7 @@ func TestRefused(t *testing.T) {
 			if tc.ask.Group != "" {
 				a.Group = tc.ask.Group
 			}
-			a.MasterName, a.Password = tc.ask.MasterName, tc.ask.Password
+			a.MasterName, a.Passwords = tc.ask.MasterName, tc.ask.Passwords
 			f := Find(w, a)
 			if !slices.ContainsFunc(f.Refused, func(r string) bool { return strings.Contains(r, tc.want) }) {
 				t.Errorf("want a refusal with %q, got %q", tc.want, f.Refused)
@@ -179,7 +179,7 @@ func TestTheFirstReasonIsTold(t *testing.T) {
 			"the password of redis-server.service on n2 is not that of the other servers; make it one (CONFIG SET requirepass and masterauth, CONFIG REWRITE)"},
 	} {
 		a := ask
-		a.Password = tc.password
+		a.Passwords = strings.Fields(tc.password)
 		f := Find(with("n2", func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { tc.edit(r) }), a)
 		if d := cmp.Diff([]string{tc.want}, f.Refused); d != "" {
 			t.Errorf("%s: refused (-want +got):\n%s", name, d)

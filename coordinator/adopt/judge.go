@@ -1,6 +1,7 @@
 package adopt
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -15,9 +16,6 @@ func (s *search) judgeSentinels() {
 	var addrs []fleet.Addr
 	for _, w := range s.sentinels {
 		addrs = append(addrs, w.placed.Addr)
-		if n := len(w.Sentinel.Masters); n > 1 {
-			s.refuse("the sentinel on %s watches %d masters; redfleet's sentinels belong to one group each: SENTINEL REMOVE the others, or run sentinels of their own for them", w.node, n)
-		}
 		if w.ForeignMaster.Addr != first.ForeignMaster.Addr {
 			s.refuse("the sentinel on %s names %s as the master, that on %s %s; wait until they agree", w.node, w.ForeignMaster.Addr, first.node, first.ForeignMaster.Addr)
 		}
@@ -110,7 +108,7 @@ func (s *search) judgeServers() {
 
 // judgePasswords: one for everything but for sentinels that ask for none.
 func (s *search) judgePasswords() {
-	want := s.ask.Password
+	want := s.given()
 	for _, p := range s.servers {
 		if p.Redis == nil {
 			continue
@@ -121,7 +119,7 @@ func (s *search) judgePasswords() {
 		switch {
 		case p.Password == "":
 			s.refuse("%s on %s asks for no password; set requirepass and masterauth on every server first (CONFIG SET, CONFIG REWRITE)", p.Unit, p.node)
-		case p.Password != want && s.ask.Password != "":
+		case p.Password != want && len(s.ask.Passwords) > 0:
 			s.refuse("the password of %s on %s is not the one that was given", p.Unit, p.node)
 		case p.Password != want:
 			s.refuse("the password of %s on %s is not that of the other servers; make it one (CONFIG SET requirepass and masterauth, CONFIG REWRITE)", p.Unit, p.node)
@@ -129,6 +127,7 @@ func (s *search) judgePasswords() {
 			s.refuse("masterauth of %s on %s is not the password of the group, so it could not follow another master: CONFIG SET masterauth, CONFIG REWRITE", p.Unit, p.node)
 		}
 	}
+	s.out.Password = want
 	open := s.sentinels[0].Password == ""
 	for _, w := range s.sentinels {
 		switch {
@@ -144,6 +143,16 @@ func (s *search) judgePasswords() {
 	if open {
 		s.warn("the sentinels ask for no password, and stay so: whoever reaches them can tell them to fail over")
 	}
+}
+
+// given is the one among the operator's passwords that a server asks for, else his first.
+func (s *search) given() string {
+	for _, p := range s.servers {
+		if slices.Contains(s.ask.Passwords, p.Password) {
+			return p.Password
+		}
+	}
+	return cmp.Or(s.ask.Passwords...)
 }
 
 // spec is what the operator gets to keep.
@@ -162,6 +171,9 @@ func (s *search) spec(w fleet.World) {
 	}
 	for _, p := range s.sentinels {
 		g.Sentinel.Nodes = append(g.Sentinel.Nodes, p.node)
+	}
+	if s.shared() {
+		g.Sentinel.Port = s.ownPort(w)
 	}
 	slices.Sort(g.Nodes)
 	slices.Sort(g.Sentinel.Nodes)

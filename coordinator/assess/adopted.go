@@ -28,6 +28,9 @@ func (v *view) adopted() *fleet.AdoptedStatus {
 		}
 		st.Waiting = append(st.Waiting, fleet.AdoptedWaiting{Node: m.node, ID: m.id, Unit: was.From.Unit})
 	}
+	for _, m := range v.rec.Adopted.Shared.Watching() {
+		st.Shared = append(st.Shared, m.Addr)
+	}
 	return st
 }
 
@@ -42,7 +45,7 @@ func (v *view) notTakenUp() (nodes []string) {
 			return f.Addr == m.addr && len(f.Refused) == 0 && (f.Redis != nil || f.Sentinel != nil)
 		}
 		switch {
-		case m.up:
+		case m.up, m.kind == fleet.KindSentinel && v.rec.Adopted.Shared.Joining():
 		case m.inst == nil && m.heard() && v.rec.Adopted.Instance(m.node, m.kind) != nil && slices.ContainsFunc(m.rec.Report.Foreign, answers):
 			nodes = append(nodes, m.node)
 		default:
@@ -53,18 +56,21 @@ func (v *view) notTakenUp() (nodes []string) {
 	return slices.Compact(nodes)
 }
 
+// joining: all servers run, and the shared sentinels watch them while the group's own come.
+func (v *view) joining() bool {
+	return v.rec.Adopted.Sharing().Joining() && len(live(v.servers)) == len(v.servers)
+}
+
 // adopting is a group that the operator has marked and the coordinator has not taken
 // up yet.
 func (v *view) adopting(marks fleet.Adoption) (fleet.GroupState, string) {
 	if _, ok := adopt.Still(v.w, v.g, marks); ok {
 		return fleet.GroupForming, "it is about to be adopted as it runs."
 	}
-	w := v.w
-	w.Spec = nil
-	f := adopt.Find(w, adopt.Ask{Fleet: "any", Group: v.g.Name, MasterName: v.g.Sentinel.MasterName})
+	f := adopt.Again(v.w, v.g, marks)
 	if len(f.Refused) == 0 {
 		return fleet.GroupForming, fmt.Sprintf("it is not adopted, since %s run now and %d were shown when it was asked for; nothing was changed.",
-			health.Count(len(f.Instances), "instance"), len(marks.Instances))
+			health.Count(len(f.Instances), "instance"), len(marks.Instances)+len(marks.Shared.Watching()))
 	}
 	return fleet.GroupForming, "it is not adopted while it is not as it was shown: " + strings.Join(f.Refused, "; ") + "."
 }

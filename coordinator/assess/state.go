@@ -133,6 +133,9 @@ func (v *view) formed(checks []fleet.Check) (fleet.GroupState, string) {
 	if nodes := v.notTakenUp(); len(nodes) > 0 {
 		return fleet.GroupForming, "it is adopted as it runs; waiting for " + health.List(nodes) + " to take it up."
 	}
+	if v.joining() {
+		return fleet.GroupForming, "it is adopted as it runs, and its own sentinels join the shared ones; redfleet operations says how far that is."
+	}
 	if unheard := v.unheard(); unheard != "" {
 		return fleet.GroupDegraded, unheard
 	}

@@ -144,6 +144,9 @@ func (m *member) claimed() bool {
 // health gives the group as its topology looks at it.
 func (v *view) health() health.Group {
 	g := health.Group{Spec: v.g, Quorum: v.quorum()}
+	if v.rec != nil {
+		g.Shared = v.rec.Adopted.Sharing().Watching()
+	}
 	for _, m := range v.servers {
 		g.Servers = append(g.Servers, m.health())
 		if m == v.master {

@@ -53,7 +53,7 @@ func withMoved(w fleet.World, rec fleet.Group, p *Plan) fleet.Group {
 	if rec.Adopted == nil {
 		return rec
 	}
-	marks := fleet.Adoption{Instances: slices.Clone(rec.Adopted.Instances)}
+	marks := fleet.Adoption{Instances: slices.Clone(rec.Adopted.Instances), Shared: rec.Adopted.Shared}
 	changed := false
 	for i, was := range marks.Instances {
 		if !was.From.Moved && slices.ContainsFunc(w.Reports[was.Node].Report.Instances, func(in fleet.InstanceReport) bool {

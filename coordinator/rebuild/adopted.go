@@ -22,6 +22,12 @@ func adoption(goals []fleet.Goal, group string) *fleet.Adoption {
 			if m, ok := g.SentinelOn(goal.Node); ok && g.Kind == fleet.KindSentinel {
 				was.MyID = m.ID
 			}
+			if m, ok := g.Server(goal.Node); ok && g.Kind == fleet.KindRedis {
+				was.Alias = m.Alias
+			}
+			if progress(g.Shared) > progress(a.Shared) {
+				a.Shared = g.Shared
+			}
 			a.Instances = append(a.Instances, was)
 		}
 	}
@@ -32,4 +38,12 @@ func adoption(goals []fleet.Goal, group string) *fleet.Adoption {
 		return cmp.Or(cmp.Compare(x.Node, y.Node), cmp.Compare(x.Kind, y.Kind))
 	})
 	return &a
+}
+
+// progress orders what goals say of shared sentinels: what one node was told may have been done.
+func progress(s *fleet.Shared) int {
+	if s == nil {
+		return -1
+	}
+	return len(s.Joined) + len(s.Left)
 }

@@ -29,7 +29,7 @@ func (w *World) adoption(now fleet.World, id string) (fleet.Request, *fleet.Spec
 	if err != nil {
 		return fleet.Request{}, nil, err
 	}
-	found := adopt.Find(now, adopt.Ask{Fleet: fleetName, Group: "main", Password: w.key.Digest(password)})
+	found := adopt.Find(now, adopt.Ask{Fleet: fleetName, Group: "main", Passwords: []string{w.key.Digest(password)}})
 	if len(found.Refused) > 0 {
 		return fleet.Request{}, nil, errors.New(strings.Join(found.Refused, "; "))
 	}

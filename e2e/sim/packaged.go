@@ -146,7 +146,8 @@ func (h *hand) Foreign(_ context.Context, name string) (unitfiles.Foreign, error
 }
 
 // GiveWay is the drop-in by which the unit's next start would move its instance.
-func (h *hand) GiveWay(_ context.Context, name string, id fleet.InstanceID) error {
+func (h *hand) GiveWay(_ context.Context, g fleet.InstanceGoal, _ string) error {
+	name, id := g.Adopted.Unit, g.ID
 	if err := h.p.gate(); err != nil {
 		return err
 	}

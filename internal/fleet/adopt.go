@@ -17,6 +17,10 @@ type Foreign struct {
 	// Conf is its configuration file, Dir its data folder.
 	Conf string `json:"conf,omitempty"`
 	Dir  string `json:"dir,omitempty"`
+	// Program is what it runs, where that is not the distribution's.
+	Program string `json:"program,omitempty"`
+	// Socket is where local clients reach it too.
+	Socket Socket `json:"socket,omitzero"`
 	// Refused says what keeps redfleet from running it, a clause for each.
 	Refused []string `json:"refused,omitempty"`
 	// Warned says what it has now and would not have as redfleet's.
@@ -27,6 +31,14 @@ type Foreign struct {
 	Sentinel *ForeignSentinel `json:"sentinel,omitempty"`
 }
 
+// Socket is a unix socket, and who may use it.
+type Socket struct {
+	Path string `json:"path"`
+	UID  uint32 `json:"uid"`
+	GID  uint32 `json:"gid"`
+	Mode uint32 `json:"mode"`
+}
+
 // ForeignRedis is what a foreign server says of itself.
 type ForeignRedis struct {
 	Role   Role   `json:"role"`
@@ -34,6 +46,8 @@ type ForeignRedis struct {
 	// Master and LinkUp are a replica's.
 	Master Addr `json:"master,omitzero"`
 	LinkUp bool `json:"link_up,omitempty"`
+	// Alias is the host name by which it follows Master, where it does.
+	Alias string `json:"alias,omitempty"`
 	// MasterAuth stands for its masterauth; empty: it has none.
 	MasterAuth string `json:"masterauth,omitempty"`
 	// Config are the settings by which it differs from one that redfleet makes.
@@ -44,6 +58,11 @@ type ForeignRedis struct {
 type ForeignSentinel struct {
 	MyID    string          `json:"myid"`
 	Masters []ForeignMaster `json:"masters,omitempty"`
+	// Watches counts its masters, also those that are adopted already or have no room in the report. An
+	// agent that cannot take a group from shared sentinels leaves it out.
+	Watches int `json:"watches,omitempty"`
+	// Clients are the first few hosts from which clients are connected, where it is shared.
+	Clients []string `json:"clients,omitempty"`
 }
 
 // ForeignMaster is one master that a foreign sentinel watches.
@@ -68,6 +87,9 @@ type ForeignMaster struct {
 // copies it into the group's record.
 type Adoption struct {
 	Instances []AdoptedInstance `json:"instances"`
+	// Shared is there where its sentinels watch other masters too. Those are not among Instances: they stay the
+	// operator's. It goes once each was seen to watch the group no more.
+	Shared *Shared `json:"shared,omitempty"`
 }
 
 // AdoptedInstance is one instance of an adopted group.
@@ -78,6 +100,8 @@ type AdoptedInstance struct {
 	// MyID is a sentinel's own id, which it keeps (promise sentinel-state-kept).
 	MyID string `json:"myid,omitempty"`
 	From Origin `json:"from"`
+	// Alias is a master's, see Member.
+	Alias string `json:"alias,omitempty"`
 }
 
 // Origin is where an adopted instance runs until its next restart: under which
@@ -86,6 +110,8 @@ type Origin struct {
 	Unit string `json:"unit"`
 	Conf string `json:"conf"`
 	Dir  string `json:"dir"`
+	// Socket is kept for its clients after the move.
+	Socket Socket `json:"socket,omitzero"`
 	// Moved: it has run as redfleet's since. On another machine that has the node's name now
 	// there is nothing to move.
 	Moved bool `json:"moved,omitempty"`
@@ -101,4 +127,12 @@ func (a *Adoption) Instance(node string, kind Kind) *AdoptedInstance {
 		return nil
 	}
 	return &a.Instances[i]
+}
+
+// Sharing is Shared; nil for a group that was not adopted.
+func (a *Adoption) Sharing() *Shared {
+	if a == nil {
+		return nil
+	}
+	return a.Shared
 }

@@ -47,6 +47,8 @@ type AdoptedStatus struct {
 	Of    int `json:"of"`
 	// Waiting are those that move at their next restart.
 	Waiting []AdoptedWaiting `json:"waiting"`
+	// Shared are the sentinels that watch it beside other masters still.
+	Shared []Addr `json:"shared,omitempty"`
 }
 
 // AdoptedWaiting is an instance that runs under the unit that it was adopted from.

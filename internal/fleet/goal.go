@@ -82,6 +82,8 @@ type InstanceGoal struct {
 	// Adopted is where an instance that was built by hand runs until its next
 	// restart, with which it moves to redfleet's unit and folder.
 	Adopted *Origin `json:"adopted,omitempty"`
+	// Shared are the sentinels that an adopted group shares with other masters, and how far it has left them.
+	Shared *Shared `json:"shared,omitempty"`
 	// Removed: the group is no more. The instance, which is to be held, is stopped, and
 	// its folder given free for another group; data in it is kept.
 	Removed bool `json:"removed,omitempty"`
@@ -103,6 +105,8 @@ type Member struct {
 	Addr Addr   `json:"addr"`
 	// ID is a sentinel's myid, 40 hex digits; empty for a redis instance.
 	ID string `json:"id,omitempty"`
+	// Alias is a host name by which adopted replicas may follow this server.
+	Alias string `json:"alias,omitempty"`
 }
 
 // Monitor is the sentinel part of a group, resolved.

@@ -75,6 +75,8 @@ type InstanceReport struct {
 	Dataset       *Dataset        `json:"dataset,omitempty"`
 	Redis         *RedisReport    `json:"redis,omitempty"`
 	Sentinel      *SentinelReport `json:"sentinel,omitempty"`
+	// Shared is what the shared sentinel beside this one says of the group; nil where none answers.
+	Shared *SentinelReport `json:"shared,omitempty"`
 	// Retired: its node left the group, and its unit is stopped and will not be
 	// started by anything but a later goal.
 	Retired bool `json:"retired,omitempty"`

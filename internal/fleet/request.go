@@ -32,6 +32,8 @@ const (
 	RequestUndrain RequestKind = "undrain-node"
 	// RequestAdopt takes over a group that was built by hand, as it runs.
 	RequestAdopt RequestKind = "adopt-group"
+	// RequestUnshare gives an adopted group sentinels of its own in place of those that watch other masters too.
+	RequestUnshare RequestKind = "leave-shared"
 )
 
 // RequestPhase is how far a request has come.
@@ -91,6 +93,8 @@ type Request struct {
 	Marks *Marks `json:"marks,omitempty"`
 	// Added are the groups that came into the spec with it, and go where it is aborted.
 	Added []string `json:"added,omitempty"`
+	// Agreed names who said that no client needs the shared sentinels any more.
+	Agreed string `json:"agreed,omitempty"`
 	// Force are the checks that a failover passes over; Within is how long the group may take
 	// to be whole after it.
 	Force  []string `json:"force,omitempty"`

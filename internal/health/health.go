@@ -13,6 +13,8 @@ type Group struct {
 	Spec fleet.GroupSpec
 	// Servers and Sentinels are all that the spec asks for, in its order.
 	Servers, Sentinels []*Instance
+	// Shared are sentinels that watch an adopted group beside its own.
+	Shared []fleet.Member
 	// Master is the one server that takes the group's writes; nil where there is none, or
 	// several.
 	Master *Instance

@@ -78,7 +78,10 @@ func (g *Group) Look(ctx context.Context) ([]switchover.Server, []switchover.Sen
 	sentinels := make([]switchover.Sentinel, len(g.sentinels))
 	var all sync.WaitGroup
 	for i, c := range g.servers {
-		all.Go(func() { servers[i] = Ask(ctx, g.target.Servers[i], c) })
+		all.Go(func() {
+			servers[i] = Ask(ctx, g.target.Servers[i], c)
+			servers[i].Master = fleet.Unalias(g.target.Servers, servers[i].Master)
+		})
 	}
 	for i, c := range g.sentinels {
 		all.Go(func() {

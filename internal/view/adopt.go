@@ -10,10 +10,18 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/adopt"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/health"
 )
 
 // adopted is status' line on a group that was built by hand.
 func adopted(a fleet.AdoptedStatus, s Style) string {
+	if len(a.Shared) == 0 {
+		return moved(a, s)
+	}
+	return moved(a, s) + "\n  " + s.warn(health.Count(len(a.Shared), "shared sentinel")+" still voting") + s.dim("; once no client asks them: redfleet adopt --leave-shared")
+}
+
+func moved(a fleet.AdoptedStatus, s Style) string {
 	if len(a.Waiting) == 0 {
 		return s.dim(fmt.Sprintf("adopted: all %d instances have moved to redfleet's units", a.Of))
 	}
@@ -28,9 +36,37 @@ func adopted(a fleet.AdoptedStatus, s Style) string {
 // Adoption writes what was found of a group that was built by hand, and what
 // adopting it does.
 func Adoption(w io.Writer, f adopt.Finding, s Style) error {
+	if err := finding(w, f, s); err != nil {
+		return err
+	}
+	return adopting(w, []adopt.Finding{f})
+}
+
+// Survey is Adoption for all groups that were found.
+func Survey(w io.Writer, all adopt.Survey, s Style) error {
+	for _, f := range all.Groups {
+		if err := finding(w, f, s); err != nil {
+			return err
+		}
+		fmt.Fprintln(w)
+	}
+	for _, text := range all.Others {
+		fmt.Fprintln(w, s.warn("left as it is:"), text)
+	}
+	if len(all.Adopted) > 0 {
+		fmt.Fprintln(w, "adopted already:", strings.Join(all.Adopted, ", "))
+	}
+	return adopting(w, all.Groups)
+}
+
+func finding(w io.Writer, f adopt.Finding, s Style) error {
 	t := newTable(s, "kind", "role", "node", "address", "unit", "configuration", "data", "engine")
 	for _, i := range f.Instances {
-		t.AppendRow(table.Row{string(i.Kind), string(i.Role), i.Node, i.Addr.String(), i.Unit, i.Conf, i.Dir, i.Engine + " " + i.Version})
+		role := string(i.Role)
+		if i.Shared {
+			role = "shared"
+		}
+		t.AppendRow(table.Row{string(i.Kind), role, i.Node, i.Addr.String(), i.Unit, i.Conf, i.Dir, i.Engine + " " + i.Version})
 	}
 	if _, err := fmt.Fprintf(w, "group %s, which its sentinels watch as %q\n", s.bold(f.Group), f.MasterName); err != nil {
 		return err
@@ -38,27 +74,51 @@ func Adoption(w io.Writer, f adopt.Finding, s Style) error {
 	if err := write(w, "  ", t); err != nil {
 		return err
 	}
-	for _, text := range f.Warnings {
-		if _, err := fmt.Fprintln(w, s.warn("warning:"), text); err != nil {
-			return err
+	var lines strings.Builder
+	for _, i := range f.Instances {
+		if i.Socket != "" {
+			fmt.Fprintf(&lines, "the socket %s on %s is kept\n", i.Socket, i.Node)
 		}
+	}
+	if f.Adoption.Shared != nil && len(f.Refused) == 0 {
+		fmt.Fprintf(&lines, "it gets sentinels of its own on port %d, which all its machines and clients have to reach\n", f.Spec.Sentinel.Port)
+	}
+	for _, text := range f.Warnings {
+		fmt.Fprintln(&lines, s.warn("warning:"), text)
 	}
 	for _, text := range f.Refused {
-		if _, err := fmt.Fprintln(w, s.bad("refused:"), text); err != nil {
-			return err
+		fmt.Fprintln(&lines, s.bad("refused:"), text)
+	}
+	_, err := io.WriteString(w, lines.String())
+	return err
+}
+
+// adopting says what happens to those of the groups that are not refused.
+func adopting(w io.Writer, found []adopt.Finding) error {
+	var groups []string
+	shared := ""
+	for _, f := range found {
+		if len(f.Refused) > 0 {
+			continue
+		}
+		if groups = append(groups, GroupTOML(f.Spec)); f.Adoption.Shared != nil {
+			shared = `
+The shared sentinels stay yours, and go on answering clients and voting together with a group's own, until you say
+that no client needs them: redfleet adopt --leave-shared.
+`
 		}
 	}
-	if len(f.Refused) > 0 {
+	if len(groups) == 0 {
 		return nil
 	}
 	_, err := fmt.Fprintf(w, `
 Adopting restarts nothing, changes none of these files, and sends the servers no command that changes anything.
 On each machine it writes a drop-in for these units: at its next start, whoever asks for it, an instance moves to
 redfleet's own unit. Its data is renamed into redfleet's folder, its configuration copied there.
+%s
+For your spec file:
 
-The group, for your spec file:
-
-%s`, GroupTOML(f.Spec))
+%s`, shared, strings.Join(groups, "\n"))
 	return err
 }
 

@@ -104,7 +104,8 @@ func comparePeers(g health.Group, f *health.Finding, s *health.Instance) {
 		}
 	}
 	for _, p := range known {
-		if m := health.At(g.Sentinels, p.Addr); m == nil || m == s {
+		shared := slices.ContainsFunc(g.Shared, func(m fleet.Member) bool { return m.ID == p.ID })
+		if m := health.At(g.Sentinels, p.Addr); m == nil && !shared || m == s {
 			f.Fail(who, "knows a foreign one,", p.Addr.String(), "with id", p.ID)
 		}
 	}

@@ -44,6 +44,12 @@ func (Topology) Goal(goal *fleet.InstanceGoal, g fleet.GroupSpec, rec fleet.Grou
 			m.ID = was.MyID // it keeps its own
 		}
 	}
+	goal.Shared = rec.Adopted.Sharing()
+	for i, m := range goal.Servers {
+		if was := rec.Adopted.Instance(m.Node, fleet.KindRedis); was != nil {
+			goal.Servers[i].Alias = was.Alias
+		}
+	}
 	monitor := g.Monitor()
 	goal.Monitor = &monitor
 	if m := rec.Members; m != nil && m.Monitor != nil {

@@ -1,0 +1,42 @@
+package apply
+
+import (
+	"context"
+	"slices"
+
+	"github.com/redfleet/redfleet/agent/converge"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
+)
+
+// The labels of the effects by which an adopted group leaves shared sentinels.
+const (
+	LabelLeaveShared  effect.Label = "agent: have a shared sentinel watch a group no more"
+	LabelForgetShared effect.Label = "agent: have a sentinel forget a shared one"
+)
+
+// part does these. Each is about this group's master alone, and doing it twice is doing it once.
+func (a *Applier) part(ctx context.Context, s converge.Step, t Target) error {
+	c := redis.DialSentinel(s.Peer.Addr, t.Goal.SentinelPassword(t.Password.Reveal()))
+	defer func() { _ = c.Close() }()
+	master := t.Goal.Monitor.MasterName
+	if s.Kind == converge.LeaveShared {
+		return a.Effects.Do(ctx, LabelLeaveShared, func(ctx context.Context) error { return c.Remove(ctx, master) })
+	}
+	for _, peer := range s.Peers {
+		if err := a.Effects.Do(ctx, LabelForgetShared, func(ctx context.Context) error { return c.ForgetPeer(ctx, master, peer) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// fellowVoters are whom a sentinel that joins shared ones knows from its first moment, so that it never counts a majority
+// among fewer. They all listen.
+func fellowVoters(g *fleet.InstanceGoal) []fleet.Member {
+	if len(g.Shared.Watching()) == 0 {
+		return nil
+	}
+	return slices.DeleteFunc(g.Voters(), func(m fleet.Member) bool { return m.Addr == g.Addr })
+}

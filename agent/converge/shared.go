@@ -1,0 +1,43 @@
+package converge
+
+import (
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// awaitsTurn: it is the own sentinel of an adopted group, and is not to join the shared ones yet.
+func awaitsTurn(g *fleet.InstanceGoal, in Instance) bool {
+	beside, shares := g.Beside()
+	return shares && g.Shared.Awaits(beside.Node) && !in.Memory.Started
+}
+
+// parting takes the shared sentinels out of the vote whose turn it was: the one on this node stops watching the
+// group, and the sentinels here forget the others. It goes by what they list, not by what was done, and does not ask how
+// the master is: until it is through, one is counted who gives no vote (hazard S4).
+func parting(g *fleet.InstanceGoal, in Instance) (steps []Step) {
+	if g.Shared == nil || g.Assigned != fleet.Running {
+		return nil
+	}
+	forget := func(at fleet.Member, lists func(id string) bool) {
+		left := slices.DeleteFunc(slices.Clone(g.Shared.Sentinels), func(m fleet.Member) bool {
+			return !slices.Contains(g.Shared.Left, m.Node) || !lists(m.ID)
+		})
+		if len(left) > 0 {
+			steps = append(steps, Step{Kind: ForgetShared, Instance: g.ID, Peer: at, Peers: left, Reason: "a shared sentinel has left the group"})
+		}
+	}
+	switch beside, _ := g.Beside(); {
+	case in.Shared == nil || in.Shared.Master == (fleet.Addr{}):
+	case slices.Contains(g.Shared.Left, beside.Node):
+		steps = append(steps, Step{Kind: LeaveShared, Instance: g.ID, Peer: beside, Reason: "an operator said that no client needs it for this group"})
+	default:
+		forget(beside, func(id string) bool {
+			return slices.ContainsFunc(in.Shared.Peers, func(p fleet.SeenInstance) bool { return p.ID == id })
+		})
+	}
+	if in.Sentinel != nil {
+		forget(fleet.Member{Addr: g.Addr}, func(id string) bool { return in.Sentinel.Peers[id] })
+	}
+	return steps
+}

@@ -1,0 +1,67 @@
+package distro
+
+import (
+	"fmt"
+	"os"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redisconf"
+	"github.com/redfleet/redfleet/systemd"
+)
+
+// surveyed are the names that packages, roles and people give such units: redis_6379.service, sentinel_26379.service.
+func surveyed() []string { return []string{"redis*.service", "valkey*.service", "sentinel*.service"} }
+
+// runBy tells by a unit's command what it runs; false for what is neither server nor sentinel, as an exporter. A unit
+// with the name of a package's is one whatever its command is.
+func runBy(u systemd.Unit) (f fleet.Foreign, ok bool) {
+	name := u.Name
+	if len(u.Argv) > 0 && slices.Contains([]string{"redis-server", "redis-sentinel", "valkey-server", "valkey-sentinel"}, path.Base(u.Argv[0])) {
+		name, ok = path.Base(u.Argv[0]), true
+	}
+	packaged := slices.ContainsFunc(Patterns(), func(pattern string) bool {
+		match, _ := path.Match(pattern, u.Name)
+		return match
+	})
+	f = fleet.Foreign{Unit: u.Name, Kind: fleet.KindRedis, Engine: fleet.EngineRedis}
+	if strings.HasPrefix(name, fleet.EngineValkey) {
+		f.Engine = fleet.EngineValkey
+	}
+	if strings.Contains(name, "-sentinel") || slices.Contains(u.Argv, "--sentinel") || packaged && strings.Contains(u.Name, "-sentinel") {
+		f.Kind = fleet.KindSentinel
+	}
+	if ok && path.Dir(u.Argv[0]) != "/usr/bin" {
+		f.Program = u.Argv[0]
+	}
+	return f, ok || packaged
+}
+
+// plainPath is one that means itself in a unit's file.
+var plainPath = regexp.MustCompile(`^/[A-Za-z0-9._/@+-]+$`)
+
+// socketOf is the unix socket that the settings name, or why it could not be kept.
+func socketOf(lines []redisconf.Directive) (fleet.Socket, []string) {
+	file := ""
+	for _, d := range lines {
+		if d.Name == "unixsocket" && len(d.Args) == 1 {
+			file = d.Args[0]
+		}
+	}
+	if file == "" {
+		return fleet.Socket{}, nil
+	}
+	if !plainPath.MatchString(file) {
+		return fleet.Socket{}, []string{fmt.Sprintf("its socket %q (unixsocket) cannot be kept; give it a full path of letters, digits and . _ -", file)}
+	}
+	var st syscall.Stat_t
+	if err := syscall.Lstat(file, &st); err != nil || st.Mode&syscall.S_IFMT != syscall.S_IFSOCK {
+		return fleet.Socket{}, []string{"its socket " + file + " (unixsocket) cannot be seen by the agent, which sees nothing under /tmp and /home; " +
+			"give it a path under /run, or take the line out if no client uses it"}
+	}
+	return fleet.Socket{Path: file, UID: st.Uid, GID: st.Gid, Mode: st.Mode & uint32(os.ModePerm)}, nil
+}

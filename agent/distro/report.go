@@ -1,0 +1,66 @@
+package distro
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// What a report has room for. What is adopted leaves it, so that the rest comes with the next `redfleet adopt`.
+const (
+	// mostListed units, and as many masters of all sentinels together.
+	mostListed = 32
+	// mostEach reasons, replicas, peers or clients of one of them.
+	mostEach = 16
+)
+
+// Reported is what of a survey goes into the report: not what the goal has adopted, and not more than it has room
+// for. The lowest ports come first, so that all nodes tell of the same groups. goal may be nil; found is not changed.
+func Reported(found []fleet.Foreign, goal *fleet.Goal) (out []fleet.Foreign) {
+	var instances []fleet.InstanceGoal
+	if goal != nil {
+		instances = goal.Instances
+	}
+	room := mostListed
+	for _, f := range found {
+		if slices.ContainsFunc(instances, func(g fleet.InstanceGoal) bool { return g.Adopted != nil && g.Adopted.Unit == f.Unit }) {
+			continue
+		}
+		f.Refused, f.Warned = first(f.Refused, mostEach), first(f.Warned, mostEach)
+		if f.Sentinel != nil {
+			s := *f.Sentinel
+			s.Masters, s.Clients = first(notAdopted(s.Masters, instances), room), first(s.Clients, mostEach)
+			f.Sentinel, room = &s, room-len(s.Masters)
+		}
+		out = append(out, f)
+	}
+	if len(out) <= mostListed {
+		return out
+	}
+	place := func(f fleet.Foreign) int {
+		if f.Kind == fleet.KindSentinel {
+			return 0
+		}
+		return f.Addr.Port
+	}
+	slices.SortStableFunc(out, func(a, b fleet.Foreign) int { return place(a) - place(b) })
+	more := fleet.Foreign{Unit: fmt.Sprintf("%d more units", len(out)-mostListed), Kind: fleet.KindRedis,
+		Refused: []string{"the agent's report has no room for them; adopt the other groups first"}}
+	return append(out[:mostListed], more)
+}
+
+func notAdopted(masters []fleet.ForeignMaster, instances []fleet.InstanceGoal) (out []fleet.ForeignMaster) {
+	for _, m := range masters {
+		if !slices.ContainsFunc(instances, func(g fleet.InstanceGoal) bool {
+			return g.Shared != nil && g.Monitor.MasterName == m.Name && slices.ContainsFunc(g.Servers, func(s fleet.Member) bool { return s.Addr == m.Addr })
+		}) {
+			m.Replicas, m.Peers = first(m.Replicas, mostEach), first(m.Peers, mostEach)
+			out = append(out, m)
+		}
+	}
+	slices.SortStableFunc(out, func(a, b fleet.ForeignMaster) int { return a.Addr.Port - b.Addr.Port })
+	return out
+}
+
+func first[T any](list []T, n int) []T { return list[:min(n, len(list))] }

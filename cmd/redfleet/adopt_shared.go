@@ -1,0 +1,120 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/coordinator/adopt"
+	"github.com/redfleet/redfleet/coordinator/operation/adoption"
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// leavingShared is what `redfleet adopt --leave-shared -o json` writes.
+type leavingShared struct {
+	Fleet  string        `json:"fleet"`
+	Groups []sharedGroup `json:"groups"`
+	// Clients says who is connected to the shared sentinels.
+	Clients []string `json:"clients"`
+}
+
+type sharedGroup struct {
+	Group      string `json:"group"`
+	MasterName string `json:"master_name"`
+	Operation  string `json:"operation"`
+	// Shared are the sentinels that clients must not need any more, Own those that they are to ask.
+	Shared []fleet.Addr `json:"shared"`
+	Own    []fleet.Addr `json:"own"`
+}
+
+// sharing finds the groups that have shared sentinels to leave: one, or all where the name is empty.
+func sharing(name string, w fleet.World, group string) (leavingShared, error) {
+	l := leavingShared{Fleet: name, Groups: []sharedGroup{}, Clients: []string{}}
+	marked := adopt.Marked(w)
+	if _, known := marked[group]; !known && group != "" {
+		return l, usagef("fleet %q has no adopted group %q%s", name, group, didYouMean(group, slices.Sorted(maps.Keys(marked))))
+	}
+	for _, one := range slices.Sorted(maps.Keys(marked)) {
+		shared := marked[one].Shared
+		if group != "" && one != group || len(shared.Watching()) == 0 {
+			continue
+		}
+		r, open := adoption.Unsharing(w, one)
+		if !open || r.Phase == adoption.Joining {
+			return l, fmt.Errorf("the own sentinels of group %s do not all run yet, so clients cannot have moved to them; nothing was changed; see redfleet operations", one)
+		}
+		spec, _ := w.Spec.Spec.Group(one)
+		g := sharedGroup{Group: one, MasterName: spec.Sentinel.MasterName, Operation: r.ID}
+		for _, m := range shared.Sentinels {
+			g.Shared, g.Own = append(g.Shared, m.Addr), append(g.Own, fleet.Addr{Host: m.Addr.Host, Port: spec.Sentinel.Port})
+		}
+		l.Groups, l.Clients = append(l.Groups, g), append(l.Clients, adopt.Clients(w, shared)...)
+	}
+	slices.Sort(l.Clients)
+	l.Clients = slices.Compact(l.Clients)
+	return l, nil
+}
+
+// leaveShared is the operator's word that clients ask the groups' own sentinels.
+func (a *adoptFlags) leaveShared(ctx context.Context, e *editor) error {
+	l, err := sharing(e.name, e.now, a.ask.Group)
+	if err == nil {
+		err = a.showShared(l)
+	}
+	switch {
+	case err != nil || len(l.Groups) == 0:
+		return err
+	case len(l.Clients) > 0 && !a.ignoreClients:
+		return fmt.Errorf("nothing was changed, since clients may be cut off:\n  %s\ngive them the own sentinels, and try again some seconds later; "+
+			"if they ask for other masters only, or only monitor, give --ignore-clients", strings.Join(l.Clients, "\n  "))
+	case a.dry:
+		return nil
+	case !a.yes && !confirmed(a.stdin, a.stdout, "A client that asks only the shared sentinels will find no master. Leave them?"):
+		return errors.New("nothing was changed")
+	}
+	var asked []fleet.Request
+	for _, g := range l.Groups {
+		r, err := a.agree(ctx, e, g.Operation)
+		if err != nil {
+			return err
+		}
+		asked = append(asked, r)
+	}
+	if a.patience.wait {
+		return a.await(ctx, e, asked)
+	}
+	if !a.out.json() {
+		fmt.Fprintf(a.stdout, "agreed; follow it with: redfleet operations --fleet %s --watch\n", e.name)
+	}
+	return nil
+}
+
+func (a *adoptFlags) showShared(l leavingShared) error {
+	if a.out.json() {
+		return writeJSON(a.stdout, l)
+	}
+	if len(l.Groups) == 0 {
+		fmt.Fprintln(a.stdout, "no sentinels are shared any more; nothing to do")
+	}
+	for _, g := range l.Groups {
+		fmt.Fprintf(a.stdout, "group %s, master name %q\n  leaves %s\n  keeps  %s\n", g.Group, g.MasterName,
+			strings.Trim(fmt.Sprint(g.Shared), "[]"), strings.Trim(fmt.Sprint(g.Own), "[]"))
+	}
+	return nil
+}
+
+func (a *adoptFlags) agree(ctx context.Context, e *editor, id string) (fleet.Request, error) {
+	for try := 1; ; try++ {
+		r, err := holdOnce(ctx, &a.conn, e, id, "agreed", func(_ fleet.World, r fleet.Request) (fleet.Request, *fleet.SpecRecord, error) {
+			r.Agreed, r.Waits = who(), ""
+			return r, nil, nil
+		})
+		if !errors.Is(err, consul.ErrConflict) || try == holdTries {
+			return r, err
+		}
+	}
+}

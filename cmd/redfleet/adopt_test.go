@@ -1,0 +1,51 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/coordinator/adopt"
+	"github.com/redfleet/redfleet/coordinator/adopt/adopttest"
+	"github.com/redfleet/redfleet/coordinator/operation/adoption"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestSharing: the shared sentinels are left only by a group whose own ones run, and who is connected to them is told.
+func TestSharing(t *testing.T) {
+	w := adopttest.Shared()
+	rec := adopt.Record(nil, "shop", adopt.All(w, adopt.Ask{Fleet: "shop"}).Groups[0], "sealed")
+	w.Spec, w.Reports["n2"].Report.Foreign[1].Sentinel.Clients = &rec, []string{"192.0.2.50"}
+	r := fleet.Request{ID: "a", Kind: fleet.RequestUnshare, Groups: []string{"mymaster"}, Phase: adoption.Joining}
+	w.Requests = map[string]fleet.Request{"a": r}
+	for group, want := range map[string]string{"": "do not all run yet", "mymastr": `"mymaster"`} {
+		if _, err := sharing("shop", w, group); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: %v, want %q", group, err, want)
+		}
+	}
+	r.Phase = adoption.Sharing
+	w.Requests["a"] = r
+	l, err := sharing("shop", w, "mymaster")
+	if err != nil || len(l.Groups) != 1 || l.Groups[0].Own[2] != adopttest.Addr("3", 26380) || len(l.Clients) != 1 {
+		t.Errorf("%+v, %v", l, err)
+	}
+}
+
+// TestAdoptFlags: what does not go together is refused before Consul is asked.
+func TestAdoptFlags(t *testing.T) {
+	for line, want := range map[string]string{
+		"--all main":                                "leave GROUP",
+		"--all --master-name m":                     "leave GROUP",
+		"--all":                                     "--password-file is missing",
+		"--all --leave-shared --password-file f":    "a step of its own",
+		"--all --dry-run --ignore-clients":          "goes with --leave-shared",
+		"--all --dry-run --sentinel-port 70000":     "give it a port",
+		"--all --leave-shared --output json --wait": "give --yes too",
+	} {
+		cmd := newAdopt()
+		cmd.SilenceUsage, cmd.SilenceErrors = true, true
+		cmd.SetArgs(strings.Fields(line))
+		if err := cmd.ExecuteContext(t.Context()); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("adopt %s: %v, want %q", line, err, want)
+		}
+	}
+}

@@ -1,0 +1,70 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/operation/adoption"
+	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// adoptLook is how often --wait looks. What an operation waits for is said when two looks in a row find it: most
+// waits are over sooner.
+const adoptLook = time.Second
+
+// await follows the operations of some groups side by side, until each is done or waits for the operator. After an
+// adoption comes the one that the coordinator begins where sentinels are shared.
+func (a *adoptFlags) await(ctx context.Context, e *editor, asked []fleet.Request) error {
+	until := time.Now().Add(a.patience.timeout)
+	seen, said := map[string]string{}, map[string]string{}
+	for {
+		if err := a.conn.patiently(ctx, e.read); err != nil {
+			return err
+		}
+		through := true
+		for _, first := range asked {
+			r, rests := latest(e.now, first)
+			if r.Refused {
+				return fmt.Errorf("operation %s was not carried out: %s", r.ID, r.Outcome)
+			}
+			words := kinds.All().InWords(r)
+			if e.now.Leader != nil && *e.now.Leader == "" {
+				words += "; " + nobodyLeads
+			}
+			if words != said[first.ID] && (rests || words == seen[first.ID]) {
+				said[first.ID] = words
+				fmt.Fprintln(a.stderr, words)
+			}
+			seen[first.ID], through = words, through && rests
+		}
+		switch {
+		case through:
+			return nil
+		case time.Now().After(until):
+			return &exitError{exitUnreachable, fmt.Errorf("it is not done after %s; the coordinator goes on with it: redfleet operations", a.patience.timeout)}
+		}
+		select {
+		case <-ctx.Done():
+			return &exitError{exitUnreachable, fmt.Errorf("it is not waited for any longer, and goes on: redfleet operations (%w)", ctx.Err())}
+		case <-time.After(adoptLook):
+		}
+	}
+}
+
+// latest is the operation that has come of one that was asked for; it rests where the coordinator has no more to do.
+func latest(w fleet.World, asked fleet.Request) (r fleet.Request, rests bool) {
+	r, kept := w.Requests[asked.ID]
+	if !kept { // only the newest of those that are done are
+		r = asked
+		r.Phase, r.Waits = fleet.RequestDone, ""
+	}
+	if r.Phase != fleet.RequestDone || r.Refused {
+		return r, false
+	}
+	if next, open := adoption.Unsharing(w, r.Groups[0]); open {
+		return next, next.Phase == adoption.Sharing && next.Agreed == "" && next.Waits != ""
+	}
+	return r, len(w.Groups[r.Groups[0]].Adopted.Sharing().Watching()) == 0
+}

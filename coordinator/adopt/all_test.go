@@ -1,0 +1,205 @@
+package adopt
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/redfleet/redfleet/coordinator/adopt/adopttest"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// brief is a survey in a line for each group, and one for the rest.
+func brief(s Survey) (out []string) {
+	for _, f := range s.Groups {
+		out = append(out, fmt.Sprintf("%s %d %d %s: %d", f.Group, f.Spec.Port, f.Spec.Sentinel.Port, f.Password, len(f.Refused)))
+	}
+	return append(out, fmt.Sprint(s.Adopted, s.Others))
+}
+
+func eachForeign(w fleet.World, edit func(node string, f *fleet.Foreign)) {
+	for node, rec := range w.Reports {
+		for i := range rec.Report.Foreign {
+			edit(node, &rec.Report.Foreign[i])
+		}
+	}
+}
+
+func add(w fleet.World, node string, f ...fleet.Foreign) {
+	rec := w.Reports[node]
+	rec.Report.Foreign = append(rec.Report.Foreign, f...)
+	w.Reports[node] = rec
+}
+
+// TestAll: each master is a group with a name, a password and a port of its own, whatever becomes of the others.
+func TestAll(t *testing.T) {
+	first, second := "mymaster 6379 26380 digest: 0", "job-queue 6380 26381 queue: 0"
+	marked := func(w *fleet.World) {
+		rec := Record(nil, "shop", All(*w, Ask{Fleet: "shop"}).Groups[0], "sealed")
+		w.Spec = &rec
+	}
+	for name, tc := range map[string]struct {
+		edit func(w *fleet.World)
+		ask  Ask
+		want []string
+	}{
+		"a look":         {want: []string{first, second, "[] []"}},
+		"both passwords": {ask: Ask{Passwords: []string{"queue", "digest"}}, want: []string{first, second, "[] []"}},
+		"one password":   {ask: Ask{Passwords: []string{"queue"}}, want: []string{"mymaster 6379 26380 queue: 6", "job-queue 6380 26380 queue: 0", "[] []"}},
+		"other ports":    {ask: Ask{SentinelPort: 6378}, want: []string{"mymaster 6379 6378 digest: 0", "job-queue 6380 6381 queue: 0", "[] []"}},
+		"once more":      {edit: marked, want: []string{second, "[mymaster] []"}},
+		"once more, after recover": {edit: func(w *fleet.World) {
+			marked(w)
+			marks := w.Spec.Adopt["mymaster"]
+			w.Spec.Adopt, w.Groups = nil, map[string]fleet.Group{"mymaster": {Adopted: &marks}, "made": {}}
+		}, want: []string{second, "[mymaster] []"}},
+		"a name and ports are taken": {edit: func(w *fleet.World) {
+			w.Spec = &fleet.SpecRecord{Spec: fleet.Spec{Fleet: fleet.FleetSpec{Name: "shop"}, Groups: []fleet.GroupSpec{
+				{Name: "mymaster", Nodes: []string{"n1"}, Port: 26380, Sentinel: fleet.SentinelSpec{Port: 26381}}}}}
+			w.Groups = map[string]fleet.Group{"mymaster-2": {}}
+		}, want: []string{"mymaster-3 6379 26382 digest: 0", "job-queue 6380 26383 queue: 0", "[] []"}},
+		"servers that nobody watches": {edit: func(w *fleet.World) {
+			add(*w, "n2", fleet.Foreign{Unit: "a.service", Addr: adopttest.Addr("2", 7000)}, fleet.Foreign{Unit: "b.service", Refused: []string{"no"}},
+				fleet.Foreign{Unit: "c.service", Addr: adopttest.Addr("2", 7001), Sentinel: &fleet.ForeignSentinel{}})
+		}, want: []string{first, second, "[] [a.service on n2: no sentinel is reported to watch it b.service on n2: no]"}},
+		"a master without an agent": {edit: func(w *fleet.World) {
+			eachForeign(*w, func(node string, f *fleet.Foreign) {
+				if node == "n1" && f.Addr.Port == 6380 {
+					*f = fleet.Foreign{Sentinel: &fleet.ForeignSentinel{}}
+				}
+			})
+		}, want: []string{first, "job-queue 6380 26381 queue: 1", "[] []"}},
+	} {
+		w := adopttest.Shared()
+		if tc.edit != nil {
+			tc.edit(&w)
+		}
+		tc.ask.Fleet = "shop"
+		if d := cmp.Diff(tc.want, brief(All(w, tc.ask))); d != "" {
+			t.Errorf("%s (-want +got):\n%s", name, d)
+		}
+	}
+}
+
+// TestOneMasterNameTwice: two groups that know nothing of each other are two, also where one is refused; each keeps its
+// sentinels.
+func TestOneMasterNameTwice(t *testing.T) {
+	w := byHand()
+	for node, rec := range adopttest.Group("1", "5", "6").Reports {
+		w.Reports[node+"b"] = rec
+		for i := range rec.Report.Foreign {
+			f := &rec.Report.Foreign[i]
+			if f.Addr.Port++; f.Redis != nil {
+				f.Redis.Master.Port++
+				continue
+			}
+			m := &f.Sentinel.Masters[0]
+			m.Addr.Port++
+			for j := range m.Peers {
+				m.Peers[j].Port++
+				m.Replicas[j].Port++
+			}
+		}
+	}
+	s := All(w, Ask{Fleet: "shop"})
+	if d := cmp.Diff([]string{"mymaster 6379 26379 digest: 0", "mymaster-2 6380 26380 digest: 0", "[] []"}, brief(s)); d != "" {
+		t.Fatalf("(-want +got):\n%s", d)
+	}
+	if _, ok := Still(w, s.Groups[1].Spec, s.Groups[1].Adoption); !ok {
+		t.Error("the coordinator does not find the second one")
+	}
+	w.Reports["n2"].Report.Foreign[0].Refused = []string{"no"}
+	if got := brief(All(w, Ask{Fleet: "shop"})); !strings.HasPrefix(got[1], "mymaster-2 ") {
+		t.Errorf("beside one that is refused: %q", got)
+	}
+}
+
+// TestSharedSentinelsStay: they are not adopted, and are to be those that were shown.
+func TestSharedSentinelsStay(t *testing.T) {
+	w := adopttest.Shared()
+	w.Reports["n1"].Report.Foreign[1].Sentinel.Watches = 1 // one that is shared is enough
+	w.Reports["n1"].Report.Foreign[1].Sentinel.Masters = w.Reports["n1"].Report.Foreign[1].Sentinel.Masters[:1]
+	w.Reports["n2"].Report.Foreign[1].Program = "/opt/redis-server"
+	f := Find(w, Ask{Fleet: "shop", Group: "main", MasterName: "mymaster"})
+	want := fleet.Member{Node: "n3", Addr: adopttest.Addr("3", 26379), ID: strings.Repeat("3", 40)}
+	if shared := f.Adoption.Shared.Watching(); len(f.Refused) > 0 || len(f.Adoption.Instances) != 3 || len(shared) != 3 || shared[2] != want || !f.Instances[3].Shared {
+		t.Fatalf("%+v", f)
+	}
+	if m, ok := Still(w, f.Spec, f.Adoption); !ok || m.Node != "n1" {
+		t.Errorf("as it was shown: %+v, %v", m, ok)
+	}
+	w.Reports["n3"].Report.Foreign[1].Sentinel.MyID = strings.Repeat("f", 40)
+	if _, ok := Still(w, f.Spec, f.Adoption); ok {
+		t.Error("another sentinel counts as the same")
+	}
+	if f := Find(byHand(), ask); f.Adoption.Shared != nil {
+		t.Errorf("sentinels of one master are shared: %+v", f.Adoption.Shared)
+	}
+}
+
+// TestAliasAndSocket are marked; a failover ends the alias, and is no difference.
+func TestAliasAndSocket(t *testing.T) {
+	socket := fleet.Socket{Path: "/run/redis.sock", Mode: 0o770}
+	w := with("n2", func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Redis.Alias, r.Socket = "kv-1", socket })
+	f := Find(w, ask)
+	master, replica := f.Adoption.Instance("n1", fleet.KindRedis), f.Adoption.Instance("n2", fleet.KindRedis)
+	if len(f.Refused) > 0 || master.Alias != "kv-1" || replica.Alias != "" || replica.From.Socket != socket {
+		t.Errorf("%+v", f)
+	}
+	for alias, refused := range map[string]int{"kv-1": 0, "kv-1.example": 1} {
+		w.Reports["n3"].Report.Foreign[0].Redis.Alias = alias
+		if got := Find(w, ask).Refused; len(got) != refused {
+			t.Errorf("the other one follows %s: %q", alias, got)
+		}
+	}
+	if _, ok := Still(with("n2", func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Socket = socket }), f.Spec, f.Adoption); !ok {
+		t.Error("without the alias it is another group")
+	}
+}
+
+// TestProgramOfItsOwn: the engine that runs a server after its move has to read its data.
+func TestProgramOfItsOwn(t *testing.T) {
+	for name, tc := range map[string]struct {
+		engine fleet.EngineReport
+		want   string
+	}{
+		"the same":       {fleet.EngineReport{Name: "redis", Version: "7.2.5"}, ""},
+		"an older patch": {fleet.EngineReport{Name: "redis", Version: "7.2.1"}, "warned"},
+		"a newer one":    {fleet.EngineReport{Name: "redis", Version: "10.0.0"}, "warned"},
+		"an older one":   {fleet.EngineReport{Name: "redis", Version: "7.0.15"}, "refused"},
+		"another engine": {fleet.EngineReport{Name: "valkey", Version: "8.0.0"}, "refused"},
+		"a broken one":   {fleet.EngineReport{Name: "redis", Version: "7.2.5", Problem: "x"}, "refused"},
+	} {
+		f := Find(with("n2", func(rec *fleet.ReportRecord, r, _ *fleet.Foreign) {
+			r.Program, r.Version, rec.Report.Engines = "/opt/redis-server", "7.2.5", []fleet.EngineReport{tc.engine}
+		}), ask)
+		got := ""
+		for what, texts := range map[string][]string{"warned": f.Warnings, "refused": f.Refused} {
+			if strings.Contains(strings.Join(texts, ""), `redis_server = "/opt/redis-server"`) {
+				got += what
+			}
+		}
+		if got != tc.want {
+			t.Errorf("%s: %q, want %q", name, got, tc.want)
+		}
+	}
+}
+
+// TestClients: of the sentinels that still watch the group, as agents that live tell it.
+func TestClients(t *testing.T) {
+	w := adopttest.Group("1", "2", "3", "4", "5")
+	shared := &fleet.Shared{Left: []string{"n1"}}
+	for _, n := range []string{"1", "2", "3", "4", "5"} {
+		shared.Sentinels = append(shared.Sentinels, fleet.Member{Node: "n" + n, Addr: adopttest.Addr(n, 26379)})
+		w.Reports["n"+n].Report.Foreign[1].Sentinel.Clients = []string{"a", "b"}
+	}
+	w.Reports["n3"].Report.Foreign[1].Sentinel.Clients = nil
+	w.Reports["n4"] = fleet.ReportRecord{Report: w.Reports["n4"].Report}
+	w.Reports["n5"].Report.Foreign[1].Addr.Port++
+	add(w, "n5", fleet.Foreign{Addr: adopttest.Addr("5", 26379)})
+	if d := cmp.Diff([]string{"the shared sentinel at 192.0.2.2:26379 has clients from a and b"}, Clients(w, shared)); d != "" {
+		t.Errorf("(-want +got):\n%s", d)
+	}
+}

@@ -1,0 +1,95 @@
+package adopt
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/health"
+)
+
+// shared: a sentinel of the group watches another master too. Then all stay the operator's, and the group gets
+// its own.
+func (s *search) shared() bool {
+	return slices.ContainsFunc(s.sentinels, func(w watcher) bool { return max(w.Sentinel.Watches, len(w.Sentinel.Masters)) > 1 })
+}
+
+// share marks a sentinel as one that the group leaves.
+func (s *search) share(w watcher) {
+	if s.out.Adoption.Shared == nil {
+		s.out.Adoption.Shared = &fleet.Shared{}
+	}
+	marks := s.out.Adoption.Shared
+	marks.Sentinels = append(marks.Sentinels, fleet.Member{Node: w.node, Addr: w.placed.Addr, ID: w.Sentinel.MyID})
+	if w.Sentinel.Watches == 0 {
+		s.refuse("the sentinels watch several masters, and the agent on %s is too old to take a group from them: upgrade it", w.node)
+	}
+}
+
+// ownPort is the first one for the group's own sentinels that nothing has of which the fleet knows.
+func (s *search) ownPort(w fleet.World) int {
+	taken := map[int]bool{}
+	for _, p := range s.all {
+		taken[p.Addr.Port] = true
+	}
+	if w.Spec != nil {
+		for _, g := range w.Spec.Spec.WithDefaults().Groups {
+			taken[g.Port], taken[g.Sentinel.Port] = true, true
+		}
+	}
+	port := cmp.Or(s.ask.SentinelPort, s.sentinels[0].placed.Addr.Port)
+	for taken[port] {
+		port++
+	}
+	return port
+}
+
+// alias is the host name by which replicas follow the master; empty where they go by its address.
+func (s *search) alias() (name string) {
+	for _, p := range s.servers {
+		if p.Redis == nil || p.Redis.Alias == "" {
+			continue
+		}
+		if name != "" && name != p.Redis.Alias {
+			s.refuse("the replicas know their master by two names, %s and %s; give them one with REPLICAOF", name, p.Redis.Alias)
+		}
+		name = p.Redis.Alias
+	}
+	return name
+}
+
+// judgeProgram: after its move a server is run by the engine of its node's agent, which has to read its data.
+func (s *search) judgeProgram(p placed, engines []fleet.EngineReport) {
+	if p.Program == "" {
+		return
+	}
+	i := slices.IndexFunc(engines, func(e fleet.EngineReport) bool { return e.Name == p.Engine && e.Problem == "" })
+	if i < 0 || slices.Compare(release(engines[i].Version), release(p.Version)) < 0 {
+		s.refuse("%s on %s runs %s %s, and the agent there has none as new to run it with: set %s_server = %q in its agent.toml",
+			p.Unit, p.node, p.Engine, p.Version, p.Engine, p.Program)
+	} else if engines[i].Version != p.Version {
+		s.warn("%s on %s runs %s %s, and after its move %s; to keep it, set %s_server = %q in the node's agent.toml",
+			p.Unit, p.node, p.Engine, p.Version, engines[i].Version, p.Engine, p.Program)
+	}
+}
+
+// release is the part of a version with which the format of the data can change.
+func release(version string) []int {
+	var major, minor int
+	_, _ = fmt.Sscanf(version, "%d.%d", &major, &minor)
+	return []int{major, minor}
+}
+
+// Clients says who is connected to the shared sentinels that still watch a group, a clause for each sentinel. Nobody
+// can tell which master they ask for.
+func Clients(w fleet.World, shared *fleet.Shared) (out []string) {
+	for _, m := range shared.Watching() {
+		for _, f := range w.Reports[m.Node].Report.Foreign {
+			if f.Addr == m.Addr && f.Sentinel != nil && len(f.Sentinel.Clients) > 0 && w.Reports[m.Node].Alive {
+				out = append(out, fmt.Sprintf("the shared sentinel at %s has clients from %s", m.Addr, health.List(f.Sentinel.Clients)))
+			}
+		}
+	}
+	return out
+}

@@ -1,0 +1,49 @@
+package assess_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	at "github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestBesideSharedSentinels: a shared one is no stranger until it has left, and a group forms while its own join, unless
+// a server is down.
+func TestBesideSharedSentinels(t *testing.T) {
+	t.Parallel()
+	shared := fleet.Member{Node: "n1", Addr: fleet.Addr{Host: "192.0.2.99", Port: 26379}, ID: "shared"}
+	nobody := func(w fleet.World, node string, foreign ...fleet.Foreign) {
+		at.Edit(w, node, func(r *fleet.ReportRecord) { r.Report.Instances, r.Report.Foreign = nil, foreign })
+	}
+	notTakenUp := func(w fleet.World) {
+		nobody(w, "n2", fleet.Foreign{Kind: fleet.KindRedis, Addr: at.Redis(w, "n2").Addr, Redis: &fleet.ForeignRedis{}})
+	}
+	for name, tc := range map[string]struct {
+		joined, left string
+		edit         func(fleet.World)
+		want         string
+	}{
+		"both watch":                     {joined: "n1", want: "serving"},
+		"it has left, and is listed":     {joined: "n1", left: "n1", want: "degraded"},
+		"the own ones join":              {want: "forming it is adopted as it runs, and its own"},
+		"an agent has not taken it up":   {edit: notTakenUp, want: "forming it is adopted as it runs; waiting for n2"},
+		"that, and an own one is missed": {joined: "n1", edit: notTakenUp, want: "degraded"},
+		"a server is down meanwhile":     {edit: func(w fleet.World) { nobody(w, "n2") }, want: "degraded"},
+	} {
+		w := adoptedOn("n1", "n2", "n3")
+		at.EditGroup(w, func(g *fleet.Group) {
+			g.Adopted.Shared = &fleet.Shared{Sentinels: []fleet.Member{shared}, Joined: strings.Fields(tc.joined), Left: strings.Fields(tc.left)}
+		})
+		s := at.SentinelOn(w, "n3").Sentinel
+		s.Peers = append(s.Peers, fleet.SeenInstance{Addr: shared.Addr, ID: shared.ID, Flags: "sentinel", Reached: true})
+		if tc.edit != nil {
+			tc.edit(w)
+		}
+		a := assess.Fleet(w)[0]
+		if got := string(a.State) + " " + a.Reason; !strings.HasPrefix(got, tc.want) || (len(a.Adopted.Shared) == 1) != (tc.left == "") {
+			t.Errorf("%s: %s, with %v", name, got, a.Adopted.Shared)
+		}
+	}
+}

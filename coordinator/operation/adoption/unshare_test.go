@@ -1,0 +1,256 @@
+package adoption_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/redfleet/redfleet/coordinator/adopt"
+	"github.com/redfleet/redfleet/coordinator/adopt/adopttest"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/adoption"
+	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// town is the group "main", adopted from shared sentinels, with its master on n2. Its agents report what their goals lead to.
+type town struct {
+	fleet.World
+	// dead is a node whose machine is gone.
+	dead string
+}
+
+func adopted() *town {
+	to := &town{World: adopttest.Shared()}
+	rec := adopt.Record(nil, "shop", adopt.Find(to.World, adopt.Ask{Fleet: "shop", Group: "main", MasterName: "mymaster"}), "sealed")
+	to.Spec, to.Groups, to.Goals, to.Requests = &rec, map[string]fleet.Group{}, map[string]fleet.Goal{}, map[string]fleet.Request{}
+	to.follow()
+	return to
+}
+
+// follow has the coordinator plan, and the agents do it.
+func (to *town) follow() {
+	p := plan.Next(to.World, func() string { return "id" })
+	for _, g := range slices.Concat(p.Create, p.Update) {
+		to.Groups[g.Name] = g
+	}
+	for _, g := range p.Goals {
+		to.Goals[g.Node], to.Control = g, &fleet.Control{FleetID: "id", Committed: p.Epoch}
+	}
+	for node, goal := range to.Goals {
+		rec := to.Reports[node]
+		if rec.Alive = node != to.dead; rec.Alive {
+			g := goal.Instances[1]
+			own := fleet.InstanceReport{ID: g.ID, Reason: "not yet", Sentinel: to.view(&g, g.Addr)}
+			if beside, shares := g.Beside(); shares {
+				if own.Shared = to.view(&g, beside.Addr); own.Shared == nil {
+					own.Shared = &fleet.SentinelReport{}
+				}
+			}
+			rec.Report.Instances = []fleet.InstanceReport{own}
+		}
+		to.Reports[node] = rec
+	}
+}
+
+// view is that of a voter; nil for one that is none.
+func (to *town) view(g *fleet.InstanceGoal, self fleet.Addr) *fleet.SentinelReport {
+	v := &fleet.SentinelReport{Master: adopttest.Addr("2", 6379), MasterFlags: "master"}
+	if self.Port != 26379 {
+		v.Replicas = []fleet.SeenInstance{{Promotable: true}}
+	}
+	for _, m := range g.Voters() {
+		if flags := "sentinel"; m.Addr != self {
+			if m.Node == to.dead {
+				flags = "s_down,sentinel"
+			}
+			v.Peers = append(v.Peers, fleet.SeenInstance{Addr: m.Addr, ID: m.ID, Flags: flags, Reached: true})
+		}
+	}
+	if len(v.Peers) == len(g.Voters()) {
+		return nil
+	}
+	return v
+}
+
+// step takes the next one, and tells it; empty where none is due.
+func (to *town) step() string {
+	s, due := kinds.All().Next(to.World, operation.Options{ID: func() string { return "op" }})
+	if !due {
+		return ""
+	}
+	r := s.Requests[0]
+	to.Requests[r.ID] = r
+	for _, g := range s.Groups {
+		to.Groups[g.Name] = g
+		return string(r.Phase) + ": " + strings.TrimPrefix(s.Events[0].What, "group main: ") + r.Waits
+	}
+	return string(r.Phase) + ": " + r.Waits + r.Outcome
+}
+
+// run goes on until nothing is due, or a step has the words.
+func (to *town) run(until string) (told []string) {
+	for range 20 {
+		to.follow()
+		text := to.step()
+		if text == "" {
+			break
+		}
+		if told = append(told, text); until != "" && strings.Contains(text, until) {
+			break
+		}
+	}
+	return told
+}
+
+func (to *town) agree() {
+	r := to.Requests["op"]
+	r.Agreed = "me"
+	to.Requests["op"] = r
+}
+
+func (to *town) own(node string) *fleet.InstanceReport { return &to.Reports[node].Report.Instances[0] }
+
+func same(t *testing.T, got []string, want ...string) {
+	t.Helper()
+	if d := cmp.Diff(want, got); d != "" {
+		t.Errorf("(-want +got):\n%s", d)
+	}
+}
+
+const (
+	forTheOperator = "sharing: give its clients the sentinels on port 26380, then: redfleet adopt main --leave-shared"
+	joins, leaves  = "joining: its own sentinel on %s joins the shared ones", "parting: the shared sentinel on %s is to watch it no more"
+)
+
+// TestUnshare: one voter at a time, the master's machine last in and first out, and nothing leaves before the operator's word.
+func TestUnshare(t *testing.T) {
+	to := adopted()
+	same(t, to.run(""), "joining: ", fmt.Sprintf(joins, "n3"), fmt.Sprintf(joins, "n1"), fmt.Sprintf(joins, "n2"), "sharing: ", forTheOperator)
+	if r, open := adoption.Unsharing(to.World, "main"); !open || kinds.All().Words(r) != "group main leaves the shared sentinels" {
+		t.Errorf("%+v", r)
+	}
+	if r, open := adoption.Unsharing(to.World, "other"); open {
+		t.Errorf("of another group: %+v", r)
+	}
+	to.agree()
+	same(t, to.run(""), "parting: ", fmt.Sprintf(leaves, "n2"), fmt.Sprintf(leaves, "n1"), fmt.Sprintf(leaves, "n3"), "done: its own sentinels alone watch it")
+	if g := to.Goals["n1"].Instances[1]; g.Shared != nil || len(g.Voters()) != 3 || to.Requests["op"].Refused || len(to.Groups["main"].Adopted.Instances) != 3 {
+		t.Errorf("in the end: %+v\n%+v", g, to.Requests["op"])
+	}
+}
+
+// TestUnshareWaits: for each voter, and for reports that are as new as the record.
+func TestUnshareWaits(t *testing.T) {
+	const joined, left = "on n3 joins", "on n2 is to watch"
+	for name, tc := range map[string]struct {
+		after string
+		edit  func(to *town) // nil: the agents have not followed
+		want  string
+	}{
+		"the new one does not run":  {joined, nil, "waits for its own sentinel on n3: not yet"},
+		"nor says why":              {joined, func(to *town) { to.own("n3").Sentinel, to.own("n3").Reason = nil, "" }, "waits for its own sentinel on n3"},
+		"one has not heard of it":   {joined, func(to *town) { s := to.own("n2").Shared; s.Peers = s.Peers[1:] }, "waits until the shared sentinel on n2 reaches its own sentinel on n3, at 192.0.2.3:26380"},
+		"it has no answer yet":      {joined, func(to *town) { to.own("n3").Sentinel.Peers[0].Reached = false }, "waits until its own sentinel on n3 reaches the shared sentinel on n1, at 192.0.2.1:26379"},
+		"it has none any more":      {joined, func(to *town) { to.own("n3").Sentinel.Peers[0].Flags = "disconnected" }, "waits until its own sentinel on n3 reaches the shared sentinel on n1, at 192.0.2.1:26379"},
+		"it knows no replica":       {joined, func(to *town) { to.own("n3").Sentinel.Replicas = nil }, "waits until its own sentinel on n3 could promote a replica"},
+		"TILT":                      {joined, func(to *town) { to.own("n1").Shared.Tilt = true }, "waits until the shared sentinel on n1 is out of TILT"},
+		"a failover":                {joined, func(to *town) { to.own("n1").Shared.MasterFlags = "master,failover_in_progress" }, "waits until the shared sentinel on n1 sees the master well"},
+		"two masters":               {joined, func(to *town) { to.own("n1").Shared.Master.Host = "x" }, "waits until the shared sentinel on n1 names the same master as its own sentinel on n3"},
+		"a shared one is not heard": {joined, func(to *town) { to.own("n1").Shared = nil }, "waits for the shared sentinel on n1"},
+		"an agent alone is gone":    {joined, func(to *town) { to.Reports["n3"] = fleet.ReportRecord{Report: to.Reports["n3"].Report} }, "waits for its own sentinel on n3"},
+		"no agent has its goal":     {"joining: ", func(to *town) { to.each(func(r *fleet.ReportRecord) { r.Report.Instances = nil }) }, "waits until most of the sentinels' machines are heard"},
+		"there are no goals":        {left, func(to *town) { clear(to.Goals) }, "waits for the group's goals"},
+		"it watches still":          {left, nil, "waits until the shared sentinel on n2 watches the group no more"},
+		"it is counted still": {left, func(to *town) {
+			s := to.own("n3").Shared
+			s.Peers = append(s.Peers, fleet.SeenInstance{Addr: adopttest.Addr("2", 26379), ID: "x"})
+		}, "waits until the shared sentinel on n3 has forgotten the sentinel at 192.0.2.2:26379"},
+		"two machines are gone": {left, func(to *town) {
+			to.each(func(r *fleet.ReportRecord) { r.Alive = r.Report.Node == "n2" })
+			to.own("n2").Sentinel.Peers = nil
+		}, "waits until most of the sentinels' machines are heard"},
+	} {
+		to := adopted()
+		if tc.after == left {
+			to.run("")
+			to.agree()
+		}
+		if to.run(tc.after); tc.edit != nil {
+			to.follow()
+			tc.edit(to)
+		}
+		if _, got, _ := strings.Cut(to.step(), ": "); got != tc.want {
+			t.Errorf("%s: %q, want %q", name, got, tc.want)
+		}
+	}
+}
+
+func (to *town) each(edit func(*fleet.ReportRecord)) {
+	for node, r := range to.Reports {
+		edit(&r)
+		to.Reports[node] = r
+	}
+}
+
+// TestUnshareWithADeadMachine: it holds nothing up, its votes come last and go first, and its goal goes on saying that
+// its shared sentinel has left.
+func TestUnshareWithADeadMachine(t *testing.T) {
+	to := adopted()
+	to.dead = "n3"
+	same(t, to.run(""), "joining: ", fmt.Sprintf(joins, "n1"), fmt.Sprintf(joins, "n2"), fmt.Sprintf(joins, "n3"), "sharing: ", forTheOperator)
+	to.agree()
+	same(t, to.run(""), "parting: ", fmt.Sprintf(leaves, "n3"), fmt.Sprintf(leaves, "n2"), fmt.Sprintf(leaves, "n1"),
+		"done: its own sentinels alone watch main; the shared one on n3 does not answer, and is told when it is back")
+	if shared := to.Goals["n3"].Instances[1].Shared; shared == nil || len(shared.Left) != 3 || to.Requests["op"].Refused {
+		t.Errorf("%+v", shared)
+	}
+}
+
+// TestUnshareWithOneServer: there is no replica to wait for.
+func TestUnshareWithOneServer(t *testing.T) {
+	for servers, want := range map[int]string{1: "joins", 2: "could promote"} {
+		to := adopted()
+		to.run("on n3 joins")
+		to.follow()
+		for _, goal := range to.Goals {
+			goal.Instances[0].Servers = goal.Instances[0].Servers[:servers]
+		}
+		to.own("n3").Sentinel.Replicas = nil
+		if got := to.step(); !strings.Contains(got, want) {
+			t.Errorf("%d servers: %s", servers, got)
+		}
+	}
+}
+
+// TestUnshareBeginsAgain where its record is lost, as far as the group's record says it was; and ends with its group.
+func TestUnshareBeginsAgain(t *testing.T) {
+	to := adopted()
+	to.run("")
+	to.Requests = map[string]fleet.Request{"a": {ID: "a", Kind: fleet.RequestRollout, Groups: []string{"main"}, Phase: fleet.RequestCanary, Halted: true}}
+	same(t, to.run(""), "joining: ", "sharing: ", forTheOperator)
+	to.agree()
+	to.run("is to watch")
+	clear(to.Requests)
+	same(t, to.run("is to watch"), "parting: ", fmt.Sprintf(leaves, "n1"))
+	clear(to.Groups)
+	if got := to.step(); !strings.HasPrefix(got, "done: the group is no more") || !to.Requests["op"].Refused {
+		t.Errorf("without the group: %s", got)
+	}
+}
+
+// TestUnshareOfTwoGroups: one that waits for the operator does not keep the next from beginning.
+func TestUnshareOfTwoGroups(t *testing.T) {
+	to := adopted()
+	to.run("")
+	to.Groups["second"] = to.Groups["main"]
+	to.Groups["a-made-one"] = fleet.Group{}
+	s, due := kinds.All().Next(to.World, operation.Options{ID: func() string { return "op2" }})
+	if !due || s.Requests[0].Groups[0] != "second" {
+		t.Errorf("%+v", s)
+	}
+}

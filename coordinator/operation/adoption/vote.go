@@ -1,0 +1,154 @@
+package adoption
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/health"
+)
+
+// vote is the sentinels among which a group's failover is agreed on, as its record has them, with what each says.
+type vote struct {
+	w      fleet.World
+	goal   fleet.InstanceGoal
+	voters []voter
+}
+
+type voter struct {
+	fleet.Member
+	shared bool
+	// view is nil where it does not answer, or its agent is gone.
+	view *fleet.SentinelReport
+}
+
+func (v voter) String() string {
+	if v.shared {
+		return "the shared sentinel on " + v.Node
+	}
+	return "its own sentinel on " + v.Node
+}
+
+// voteOf gathers it, or says what it waits for.
+func voteOf(w fleet.World, rec fleet.Group) (vote, string) {
+	goal := plan.Standing(w, rec)
+	if goal == nil {
+		return vote{}, "waits for the group's goals"
+	}
+	v := vote{w: w, goal: *goal}
+	v.goal.Shared = rec.Adopted.Shared
+	for _, m := range v.goal.Voters() {
+		one := voter{Member: m, view: v.report(m.Node).Sentinel}
+		if slices.Contains(v.goal.Shared.Sentinels, m) {
+			one.shared, one.view = true, v.sharedView(m.Node)
+		}
+		v.voters = append(v.voters, one)
+	}
+	return v, ""
+}
+
+// report is that of the group's own sentinel on a node; empty where there is none that counts.
+func (v vote) report(node string) fleet.InstanceReport {
+	r := v.w.Reports[node]
+	own := r.Report.Instance(fleet.NewInstanceID(fleet.KindSentinel, v.goal.Group, v.goal.Sentinels[0].Addr.Port))
+	if own == nil || !r.Alive {
+		return fleet.InstanceReport{}
+	}
+	return *own
+}
+
+func (v vote) sharedView(node string) *fleet.SentinelReport { return v.report(node).Shared }
+
+// out: nobody waits for this voter. Its machine is gone, or it is a shared one that was stopped; and no other
+// one reaches it. An own one whose machine lives is never out: the shared ones must not leave a vote that it
+// cannot take part in.
+func (v vote) out(one voter) bool {
+	if one.view != nil || !one.shared && v.w.Reports[one.Node].Alive {
+		return false
+	}
+	return !slices.ContainsFunc(v.voters, func(other voter) bool { return other.view != nil && reaches(other.view, one.Member) })
+}
+
+func reaches(view *fleet.SentinelReport, m fleet.Member) bool {
+	return slices.ContainsFunc(view.Peers, func(p fleet.SeenInstance) bool { return p.ID == m.ID && p.Reached && health.Reached(p.Flags) })
+}
+
+// unsettled says why the voters may not change now; nothing where all agree on a master that is well, and on
+// who they are.
+func (v vote) unsettled() string {
+	present := slices.DeleteFunc(slices.Clone(v.voters), v.out)
+	for _, one := range present {
+		if one.view == nil {
+			return "waits for " + one.String() + because(v.report(one.Node).Reason, !one.shared)
+		}
+	}
+	alive := slices.DeleteFunc(slices.Clone(v.goal.Sentinels), func(m fleet.Member) bool { return !v.w.Reports[m.Node].Alive })
+	if len(present) == 0 || len(alive) < fleet.Majority(len(v.goal.Sentinels)) {
+		return "waits until most of the sentinels' machines are heard"
+	}
+	for _, node := range v.goal.Shared.Left {
+		if view := v.sharedView(node); view != nil && view.Master != (fleet.Addr{}) {
+			return "waits until the shared sentinel on " + node + " watches the group no more"
+		}
+	}
+	for _, one := range present {
+		if waits := v.unsure(one, present); waits != "" {
+			return "waits until " + one.String() + " " + waits
+		}
+	}
+	return ""
+}
+
+func because(reason string, told bool) string {
+	if reason == "" || !told {
+		return ""
+	}
+	return ": " + reason
+}
+
+// unsure says what one voter has yet to do.
+func (v vote) unsure(one voter, present []voter) string {
+	view := one.view
+	switch {
+	case view.Tilt:
+		return "is out of TILT"
+	case view.MasterFlags != "master":
+		return "sees the master well"
+	case view.Master != present[0].view.Master:
+		return "names the same master as " + present[0].String()
+	case !one.shared && len(v.goal.Servers) > 1 && !health.SeesPromotable(view):
+		return "could promote a replica"
+	}
+	for _, other := range present {
+		if other.ID != one.ID && !reaches(view, other.Member) {
+			return fmt.Sprintf("reaches %s, at %s", other, other.Addr)
+		}
+	}
+	for _, p := range view.Peers {
+		if !slices.ContainsFunc(v.voters, func(other voter) bool { return other.ID == p.ID }) {
+			return "has forgotten the sentinel at " + p.Addr.String()
+		}
+	}
+	return ""
+}
+
+// inTurn are the nodes of the shared sentinels but some, in the order in which these leave; own ones join in the
+// opposite one. First is a machine that is gone, whose votes are counted and not given. Then comes the master's, so
+// that it is not the one that has two of four votes.
+func (v vote) inTurn(but []string) (nodes []string) {
+	i := slices.IndexFunc(v.voters, func(one voter) bool { return one.view != nil })
+	var gone, masters []string
+	for _, m := range v.goal.Shared.Sentinels {
+		switch {
+		case slices.Contains(but, m.Node):
+		case v.sharedView(m.Node) == nil:
+			gone = append(gone, m.Node)
+		case m.Addr.Host == v.voters[i].view.Master.Host:
+			masters = append(masters, m.Node)
+		default:
+			nodes = append(nodes, m.Node)
+		}
+	}
+	return slices.Concat(gone, masters, nodes)
+}

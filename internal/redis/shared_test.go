@@ -1,0 +1,76 @@
+package redis_test
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
+)
+
+// TestOnePeerIsForgotten: for one master, also in the file. The other peer, the replica and the other master stay.
+func TestOnePeerIsForgotten(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	leaves, stays := fleet.Member{Addr: freeAddr(t), ID: strings.Repeat("a", 40)}, fleet.Member{Addr: freeAddr(t), ID: strings.Repeat("b", 40)}
+	lines := []string{"requirepass " + password}
+	for _, name := range []string{"one", "two"} {
+		lines = append(lines, fmt.Sprintf("sentinel monitor %s %s %d 2", name, host, freeAddr(t).Port),
+			fmt.Sprintf("sentinel known-replica %s %s %d", name, host, freeAddr(t).Port))
+		for _, peer := range []fleet.Member{leaves, stays} {
+			lines = append(lines, fmt.Sprintf("sentinel known-sentinel %s %s %d %s", name, host, peer.Addr.Port, peer.ID))
+		}
+	}
+	p := launch(t, "redis-sentinel", freeAddr(t), lines...)
+	c := dialSentinel(t, p.addr)
+	before, _ := c.GetMasterAddr(ctx, "one")
+	for range 2 {
+		if err := c.ForgetPeer(ctx, "one", leaves); err != nil {
+			t.Fatal(err)
+		}
+	}
+	v, err := c.Observe(ctx, "one", false)
+	if r := v.Report; err != nil || len(r.Peers) != 1 || r.Peers[0].ID != stays.ID || len(r.Replicas) != 1 || r.Master != before {
+		t.Errorf("of the master that the peer has left it knows %+v, %v", r, err)
+	}
+	if peers, err := c.Sentinels(ctx, "two"); err != nil || len(peers) != 2 || peers[0].Addr.Port <= 0 || peers[1].Addr.Port <= 0 {
+		t.Errorf("of the other master it knows %+v, %v", peers, err)
+	}
+	if conf, err := os.ReadFile(p.conf()); err != nil || strings.Count(string(conf), leaves.ID) != 1 {
+		t.Errorf("its file, %v:\n%s", err, conf)
+	}
+	if err := c.Remove(ctx, "one"); err != nil {
+		t.Fatal(err)
+	}
+	if err := c.Remove(ctx, "one"); !errors.Is(err, redis.ErrNoMaster) {
+		t.Errorf("removed twice: %v", err)
+	}
+}
+
+// TestAskers: an application counts, and a look of redfleet does not.
+func TestAskers(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	p := launch(t, "redis-sentinel", freeAddr(t), "requirepass "+password, fmt.Sprintf("sentinel monitor one %s %d 2", host, freeAddr(t).Port))
+	if _, err := dialSentinel(t, p.addr).Observe(ctx, "one", false); err != nil {
+		t.Fatal(err)
+	}
+	c := dialSentinel(t, p.addr)
+	if hosts, err := c.Askers(ctx); err != nil || len(hosts) > 0 {
+		t.Errorf("without an application: %q, %v", hosts, err)
+	}
+	app := goredis.NewSentinelClient(&goredis.Options{Addr: p.addr.String(), Password: password})
+	defer func() { _ = app.Close() }()
+	if err := app.GetMasterAddrByName(ctx, "one").Err(); err != nil {
+		t.Fatal(err)
+	}
+	if hosts, err := c.Askers(ctx); err != nil || !slices.Equal(hosts, []string{"127.0.0.1"}) {
+		t.Errorf("with one: %q, %v", hosts, err)
+	}
+}
