@@ -60,8 +60,14 @@ func TestWhoIsFollowed(t *testing.T) {
 		"a stranger answers at the old one": {fleet.Sentinel, "n3=9", stranger("n3"), "129"},
 		"at one before that":                {fleet.Sentinel, "n3=9", stranger("n8"), "123"},
 		"sentinels have counted it out":     {fleet.Sentinel, "n3=9", func(w fleet.World) { assesstest.Kill(w, "n3"); probe("")(w) }, "129"},
-		"without sentinels, a clone":        {fleet.Replication, "n3=9", probe(""), "123"},
-		"and one that has moved":            {fleet.Replication, "n3=9", probe(fleet.NotReachable), "129"},
+		"the one that is left has": {fleet.Sentinel, "n3=9", func(w fleet.World) {
+			assesstest.Kill(w, "n3")
+			sessionsEnd(w, "n2")
+			assesstest.Redis(w, "n1").State = fleet.Held
+		}, "129"},
+		"a clone, and an old report from there": {fleet.Sentinel, "n2=3 n3=9", func(w fleet.World) { sessionsEnd(w, "n2") }, "123"},
+		"without sentinels, a clone":            {fleet.Replication, "n3=9", probe(""), "123"},
+		"and one that has moved":                {fleet.Replication, "n3=9", probe(fleet.NotReachable), "129"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := assesstest.Healthy(tc.topology, 3)

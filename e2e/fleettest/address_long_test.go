@@ -210,13 +210,14 @@ func TestChangeAddressOfAllLong(t *testing.T) {
 	r.whole()
 }
 
-// TestChangeAddressWithoutSentinelsLong: a clone stays out while the first lives. The master gets a new address; then all
-// change places.
+// TestChangeAddressWithoutSentinelsLong: a clone stays out while the first lives. The master's machine gets a new address
+// while it runs; then all change places.
 func TestChangeAddressWithoutSentinelsLong(t *testing.T) {
 	t.Parallel()
 	r := newRenumbering(t, bothTopologies()["replication"])
 	r.cloneStaysOut()
-	r.off(r.master)
+	r.silence(r.master)
+	cli(t, r.f, r.master, redisPort, "CONFIG SET bind "+r.f.Host(8)) // it runs on, and its address is gone
 	r.on(r.master, 7)
 	r.whole()
 	r.off(1, 2, 3)

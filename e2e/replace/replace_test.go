@@ -78,7 +78,7 @@ func TestReplace(t *testing.T) {
 }
 
 // TestReplaceSameName: n4 dies, and a new machine takes its place under its name, at
-// another address.
+// another address. The other sentinels are started anew for that, without a command; the one that was needed before does no harm.
 func TestReplaceSameName(t *testing.T) {
 	t.Parallel()
 	ctx := machinetest.Context(t, 8*time.Minute)
@@ -94,6 +94,12 @@ func TestReplaceSameName(t *testing.T) {
 	}
 	s.Join(ctx, t, again)
 	machinetest.Eventually(ctx, t, 2*time.Minute, "the new n4 runs", func() bool { return active(ctx, again) })
+	s.WaitServing(ctx, t)
+	for name, now := range stays(ctx, t, s.Fleet) {
+		if strings.HasSuffix(name, machinetest.SentinelUnit()) {
+			s.before[name] = now
+		}
+	}
 	remove(ctx, t, s.Fleet, s.first, "n4", "n4")
 	s.WaitServing(ctx, t)
 	same := time.Since(began)
