@@ -23,7 +23,7 @@ const (
 
 // setBack is one try to give a setting its value again.
 type setBack struct {
-	name string
+	name    string
 	at      time.Time
 	refused string
 }
