@@ -55,6 +55,7 @@ type agent struct {
 	goal      *fleet.Goal
 	problem   string
 	passwords map[string]opened
+	logins    map[fleet.InstanceID]logins
 	failed    map[fleet.InstanceID]failure
 	// expected is what each server's CONFIG GET should answer under this goal.
 	expected   map[fleet.InstanceID]expectation
@@ -92,12 +93,6 @@ type agent struct {
 	said   map[fleet.InstanceID]said
 }
 
-// opened is a group's password in memory.
-type opened struct {
-	password secret.Password
-	version  int
-}
-
 // Run is the agent, until ctx ends. It returns an error only for what waiting
 // cannot mend: a bad configuration, a key that cannot be used, a name or an
 // address that another agent has.
@@ -128,7 +123,7 @@ func prepare(ctx context.Context, o Options) (*agent, error) {
 	a := &agent{
 		cfg: o.Config, log: o.Log, keys: fleet.KeysOf(o.Config.Fleet), effects: effect.New(o.Hook), now: time.Now,
 		outside: o.Outside.withDefaults(), offers: newOffers(), roles: &roles{}, foreign: &foreign{},
-		passwords: map[string]opened{}, failed: map[fleet.InstanceID]failure{}, held: map[fleet.InstanceID]string{}, series: map[fleet.InstanceID]bool{}, said: map[fleet.InstanceID]said{}, troubles: map[string]trouble{}, lastRole: map[fleet.InstanceID]fleet.Role{},
+		passwords: map[string]opened{}, logins: map[fleet.InstanceID]logins{}, failed: map[fleet.InstanceID]failure{}, held: map[fleet.InstanceID]string{}, series: map[fleet.InstanceID]bool{}, said: map[fleet.InstanceID]said{}, troubles: map[string]trouble{}, lastRole: map[fleet.InstanceID]fleet.Role{},
 		reigns: map[fleet.InstanceID]reign{}, followed: map[fleet.InstanceID]fleet.Addr{}, succeeded: map[fleet.InstanceID]succeeded{}, doubted: map[fleet.InstanceID]doubted{}, gaveWay: map[fleet.InstanceID]string{},
 	}
 	a.claims, a.byHand = newClaims(a.offers.wakeUp), map[fleet.InstanceID]byHand{}

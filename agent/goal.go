@@ -11,7 +11,6 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
-	"github.com/redfleet/redfleet/internal/secret"
 )
 
 // offer is what the two watches saw last.
@@ -155,44 +154,4 @@ func (a *agent) keepNode(ctx context.Context, n state.Node) error {
 	}
 	a.node = n
 	return nil
-}
-
-// password gives the group's password at the version that the goal names. The
-// sealed secret is kept on disk, so that a restart needs no Consul.
-func (a *agent) password(ctx context.Context, g fleet.InstanceGoal) (secret.Password, error) {
-	if p, ok := a.passwords[g.GroupID]; ok && p.version == g.SecretVersion {
-		return p.password, nil
-	}
-	p, version, err := a.store.Password(a.key, g)
-	if err == nil && version == 0 {
-		var sec fleet.Secret
-		if sec, err = a.fetchSecret(ctx, g); err == nil {
-			p, version, err = state.OpenSecret(a.key, sec)
-		}
-	}
-	if err != nil {
-		return secret.Password{}, err
-	}
-	a.passwords[g.GroupID] = opened{password: p, version: version}
-	return p, nil
-}
-
-func (a *agent) fetchSecret(ctx context.Context, g fleet.InstanceGoal) (fleet.Secret, error) {
-	key := a.keys.Secret(g.Group)
-	e, found, err := a.client.Get(ctx, key)
-	if err != nil {
-		return fleet.Secret{}, fmt.Errorf("the secret of group %s cannot be read: %w", g.Group, err)
-	}
-	if !found {
-		return fleet.Secret{}, fmt.Errorf("Consul holds no secret for group %s", g.Group)
-	}
-	sec, err := records.Decode[fleet.Secret](key, e.Value)
-	if err != nil {
-		return fleet.Secret{}, err
-	}
-	if sec.GroupID != g.GroupID || sec.Version < g.SecretVersion {
-		return fleet.Secret{}, fmt.Errorf("the secret in Consul is version %d of group %s, the goal wants version %d of %s",
-			sec.Version, sec.GroupID, g.SecretVersion, g.GroupID)
-	}
-	return sec, a.effects.Do(ctx, LabelSecret, func(context.Context) error { return a.store.SaveSecret(sec) })
 }

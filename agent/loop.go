@@ -175,6 +175,7 @@ func (a *agent) look(ctx context.Context) (map[fleet.InstanceID]observe.Seen, co
 		}
 		s := a.observer.Look(ctx, g, password)
 		a.remember(ctx, g, &s)
+		a.seePasswords(ctx, g, &s)
 		a.seeDrift(g, &s, a.drift(ctx, g, s, password))
 		s.Vitals = a.measure(ctx, g, s)
 		seen[g.ID], facts.Instances[g.ID] = s, s.Facts

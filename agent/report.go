@@ -23,9 +23,10 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, reasons map[flee
 		Address: a.cfg.Address, Hostname: a.cfg.AnnounceHostname, HTTP: a.cfg.HTTP, FleetID: a.node.FleetID, Epoch: a.node.Epoch,
 		Problem: a.problem, Zone: a.cfg.Zone, Labels: a.cfg.Labels, Priority: a.cfg.Priority, Engines: a.engines,
 	}
-	r.Beside = a.besideReport()
+	r.Beside, r.Keys = a.besideReport(), a.key.Recipients()
 	assigned := map[fleet.InstanceID]bool{}
 	if a.goal != nil {
+		r.Newer = a.newerSecret()
 		for _, g := range a.goal.Instances {
 			assigned[g.ID] = true
 			r.Instances = append(r.Instances, a.instanceReport(g, seen[g.ID], reasons[g.ID]))
@@ -41,7 +42,7 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, reasons map[flee
 func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, reason string) fleet.InstanceReport {
 	r := fleet.InstanceReport{
 		ID: g.ID, Group: g.Group, GroupID: s.Facts.Identity, Kind: g.Kind, Addr: g.Addr,
-		State: converge.StateOf(g.Kind, s.Facts), Unit: s.Facts.Unit, SecretVersion: a.passwords[g.GroupID].version,
+		State: converge.StateOf(g.Kind, s.Facts), Unit: s.Facts.Unit, SecretVersion: a.secretVersion(g, s), FailedLogins: a.logins[g.ID].reported(),
 		Reason: firstOf(a.failed[g.ID].text, s.Facts.Problem, silence(g, s), reason), Retired: converge.Retired(&g, s.Facts),
 	}
 	r.Shared = s.Facts.Shared

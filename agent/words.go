@@ -30,7 +30,7 @@ func (a *agent) addLastWords(ctx context.Context, facts converge.Facts, out conv
 		}
 		last, try := a.said[g.ID], facts.Instances[g.ID].Memory.Tries.N
 		if last.try != try {
-			last = said{try, lastWords(a.output(ctx, g), a.passwords[g.GroupID].password.Reveal())}
+			last = said{try, lastWords(a.output(ctx, g), a.passwords[g.GroupID].Shown.Reveal())}
 			a.said[g.ID] = last
 		}
 		if last.text != "" {

@@ -35,6 +35,13 @@ func (t *term) formable(w fleet.World) (fleet.World, []fleet.Event) {
 			}
 		}
 	}
+	if why := t.staleKey(w); why != "" {
+		for _, g := range w.Spec.Spec.Groups {
+			if _, formed := w.Groups[g.Name]; !formed && refused[g.Name] == "" {
+				refused[g.Name] = why
+			}
+		}
+	}
 	for group, why := range refused {
 		if t.refused[group] != why {
 			events = append(events, fleet.Event{At: w.Now, Group: group, What: "the group is not formed", Why: why})

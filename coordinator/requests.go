@@ -30,7 +30,7 @@ const (
 func (t *term) carryOut(ctx context.Context, entries []consul.Entry, w fleet.World) (bool, error) {
 	t.learnTokens(w)
 	t.mover.forget(operation.Open(w))
-	step, due := kinds.All().Next(w, operation.Options{Gap: t.forgetGap, Known: t.known, Moved: t.mover.moved, ID: t.newID})
+	step, due := kinds.All().Next(w, operation.Options{Gap: t.forgetGap, Known: t.known, Moved: t.mover.moved, ID: t.newID, Secrets: &vault{t: t, w: w, entries: entries}})
 	if !due {
 		return false, nil
 	}
@@ -57,6 +57,9 @@ func (t *term) carryOut(ctx context.Context, entries []consul.Entry, w fleet.Wor
 		if err := add(t.keys.Group(g.Name), g); err != nil {
 			return false, err
 		}
+	}
+	if err := t.addSecrets(w, step, add); err != nil {
+		return false, err
 	}
 	for _, name := range step.Remove {
 		for _, key := range []string{t.keys.Group(name), t.keys.Secret(name), t.keys.Claim(name)} {

@@ -82,10 +82,11 @@ func (t *term) decisionOps(w fleet.World, g fleet.Group, events []fleet.Event) (
 // generated one.
 func (t *term) newSecret(w fleet.World, g fleet.Group) ([]byte, error) {
 	rec := fleet.Secret{
-		Format: fleet.Format, Group: g.Name, GroupID: g.ID, Version: g.CredentialsVersion, Recipient: t.key.Recipient(),
+		Format: fleet.Format, Group: g.Name, GroupID: g.ID, Version: g.CredentialsVersion, Recipient: t.keyOf(w).Recipient(),
 	}
 	if given := w.Spec.Passwords[g.Name]; given != "" {
-		if _, err := t.key.Open(given, t.key.Recipient()); err != nil {
+		given, err := t.keyOf(w).Reseal(given)
+		if err != nil {
 			return nil, fmt.Errorf("the password that was applied for group %s: %w", g.Name, err)
 		}
 		rec.Sealed = given

@@ -68,6 +68,7 @@ type Owner struct{ UID, GID int }
 type Target struct {
 	Goal     fleet.InstanceGoal
 	Password secret.Password
+	Rotated  Rotated
 	// Redis or Sentinel is the connection to it; nil while it is down.
 	Redis    *redis.Server
 	Sentinel *redis.SentinelClient
@@ -108,6 +109,8 @@ func (a *Applier) Do(ctx context.Context, s converge.Step, t Target) error {
 		return a.renumber(ctx, s, t)
 	case converge.Repoint:
 		return a.repoint(ctx, s, t)
+	case converge.SetPasswords:
+		return a.setPasswords(ctx, s, t)
 	case converge.EndStranded:
 		return a.end(ctx, LabelStranded, t)
 	case converge.Restart:

@@ -86,6 +86,7 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 		}
 		f.Set("appendonly", cmp.Or(appendonly, wanted(t.Goal.Config)))
 		portable(t.Goal, f)
+		t.withPasswords(f)
 	})
 	if err != nil {
 		return err
@@ -162,7 +163,10 @@ func (a *Applier) startSentinel(ctx context.Context, s converge.Step, t Target) 
 			return fmt.Errorf("the sentinel ran here before and its file is gone or empty (%w); it is not started without its state: remove the folder %s to make it new", err, node.Dir)
 		}
 	}
-	err = a.writeConf(ctx, LabelSentinel, conf, rendered, templates.MergeOwned(fleet.KindSentinel, nil), func(f *redisconf.File) { portable(t.Goal, f) })
+	err = a.writeConf(ctx, LabelSentinel, conf, rendered, templates.MergeOwned(fleet.KindSentinel, nil), func(f *redisconf.File) {
+		portable(t.Goal, f)
+		t.withPasswords(f)
+	})
 	if err != nil {
 		return err
 	}

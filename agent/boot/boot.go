@@ -101,6 +101,9 @@ func Fence(ctx context.Context, o Options) (Start, error) {
 	var last Held
 	var ready *converge.Step // the start that redis.conf and the agent's memory stand for
 	for {
+		if changed, _ := m.readPasswords(); changed { // else those from before go on
+			ready = nil
+		}
 		step, held := m.decide(ctx, observer)
 		if held == nil {
 			if ready == nil || !ready.SameStart(step.Step) {
@@ -198,7 +201,7 @@ func (m machine) prepare(ctx context.Context, effects effect.Runner, s converge.
 		// A backup that root put there is to be the instance's. Without that user no unit starts anyway.
 		_ = a.UnderUnits(m.config.User, m.config.InstanceLog == specfile.LogFile)
 	}
-	return a.Prepare(ctx, s, apply.Target{Goal: m.instance, Password: m.password})
+	return a.Prepare(ctx, s, apply.Target{Goal: m.instance, Password: m.password, Rotated: m.rotated})
 }
 
 func (m machine) noteDown(ctx context.Context, effects effect.Runner) error {

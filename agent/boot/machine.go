@@ -28,6 +28,8 @@ type machine struct {
 	// goal holds the instance alone, under the goal's name and epoch.
 	goal     fleet.Goal
 	password secret.Password
+	rotated  apply.Rotated
+	key      secret.Key
 	find     engine.Finder
 }
 
@@ -78,12 +80,8 @@ func readAny(ctx context.Context, o Options) (machine, error) {
 	if err := m.readGoal(id); err != nil {
 		return m, err
 	}
-	var version int
-	m.password, version, err = m.store.Password(key, m.instance)
-	if err == nil && version == 0 {
-		err = fmt.Errorf("the password of group %s (version %d) is not on this disk; the agent fetches it from Consul: systemctl restart redfleet-agent",
-			m.instance.Group, m.instance.SecretVersion)
-	}
+	m.key = key
+	_, err = m.readPasswords()
 	return m, errors.Join(err, ctx.Err())
 }
 

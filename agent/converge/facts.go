@@ -32,6 +32,8 @@ type Instance struct {
 	Origin *Origin
 	// Shared is what the shared sentinel beside an own one says of the group; nil where none answers.
 	Shared *fleet.SentinelReport
+	// Passwords is what a rotation goes by.
+	Passwords Passwords
 	// Redis and Sentinel are there when the process answers.
 	Redis    *Redis
 	Sentinel *Sentinel
@@ -122,6 +124,11 @@ type Memory struct {
 	// token with which this sentinel was last told to forget.
 	Change int    `json:"change,omitempty"`
 	Forgot string `json:"forgot,omitempty"`
+	// Passwords is the last change of the group's passwords that it got, at PasswordsAt in Unix time;
+	// PasswordsOf is the last process that was seen to have it.
+	Passwords   int    `json:"passwords,omitempty"`
+	PasswordsAt int64  `json:"passwords_at,omitempty"`
+	PasswordsOf string `json:"passwords_of,omitempty"`
 	// Moved: an adopted instance has redfleet's unit and folder now.
 	Moved bool `json:"moved,omitempty"`
 }

@@ -2,6 +2,7 @@ package converge
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -35,7 +36,7 @@ func answers(kind fleet.Kind, in Instance) bool {
 // that stops or reconfigures a process that runs, but for the probe key, CONFIG
 // REWRITE, a change of replica-priority, AOF after a start from a snapshot, the end of
 // an instance that cannot find back by itself (EndStranded), and what an operator's change of
-// the group's members, addresses or settings asks for by name in the goal (promise fail-static).
+// the group's members, addresses, settings or password asks for by name in the goal (promise fail-static).
 func Plan(goal fleet.Goal, f Facts) Outcome {
 	out := Outcome{Reasons: map[fleet.InstanceID]string{}, Rules: map[fleet.InstanceID]string{}}
 	for i := range goal.Instances {
@@ -45,7 +46,8 @@ func Plan(goal fleet.Goal, f Facts) Outcome {
 			continue
 		}
 		steps, why := planInstance(g, in, f)
-		out.Steps = append(append(out.Steps, upgrade(g, in, steps)...), parting(g, in)...)
+		steps = upgrade(g, in, steps)
+		out.Steps = append(out.Steps, slices.Concat(steps, passwords(g, in, steps), parting(g, in))...)
 		if why.reason != "" {
 			out.Reasons[g.ID] = why.reason
 		}

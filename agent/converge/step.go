@@ -62,6 +62,8 @@ const (
 	SetMonitor Kind = "set-monitor"
 	// Forget has a sentinel forget whom it knows of its group, once for a token.
 	Forget Kind = "forget"
+	// SetPasswords brings the passwords of a rotation to an instance.
+	SetPasswords Kind = "set-passwords"
 	// GiveWay has the unit of an adopted instance move it at its next start.
 	GiveWay Kind = "give-way"
 	// Move has systemd start that unit, which moves the instance.
@@ -116,6 +118,8 @@ type Step struct {
 	Drift []fleet.Drifted
 	// Fenced: an instance that ran before starts again, by the fence's word.
 	Fenced bool
+	// Invocation is the process that SetPasswords is for; empty for the file of one that is down.
+	Invocation string
 	// Peer is whom to introduce.
 	Peer fleet.Member
 	// Peers are whom to introduce again after Forget, and Master, there and at

@@ -7,26 +7,34 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// Password opens the group's password at the version that the goal names, or a
-// later one, from the sealed secret on disk, so that a start needs no Consul
-// (promise fail-static). The second result is its version; 0 when the disk has
-// none for this goal, and it has to be fetched.
-func (s *Store) Password(key secret.Key, g fleet.InstanceGoal) (secret.Password, int, error) {
+// Passwords are those of a group, opened.
+type Passwords struct {
+	// Secret is what they were opened from; its Version is 0 for none.
+	fleet.Secret
+	// Shown is the group's password. Other is valid too, during a rotation.
+	Shown, Other secret.Password
+}
+
+// Passwords opens the group's sealed secret on disk, so that a start needs no Consul (promise
+// fail-static). It can be older than the goal says: a rotation waits for this node then, and the
+// passwords are still valid (promise never-locked-out).
+func (s *Store) Passwords(key secret.Key, g fleet.InstanceGoal) (Passwords, error) {
 	sec, found, err := s.Secret(g.Group)
-	if err != nil {
-		return secret.Password{}, 0, err
-	}
-	if !found || sec.Version < g.SecretVersion || sec.GroupID != g.GroupID {
-		return secret.Password{}, 0, nil
+	if err != nil || !found || sec.GroupID != g.GroupID {
+		return Passwords{}, err
 	}
 	return OpenSecret(key, sec)
 }
 
-// OpenSecret opens a sealed secret and gives its version beside it.
-func OpenSecret(key secret.Key, sec fleet.Secret) (secret.Password, int, error) {
-	p, err := key.Open(sec.Sealed, sec.Recipient)
-	if err != nil {
-		return secret.Password{}, 0, fmt.Errorf("the password of group %s: %w", sec.Group, err)
+// OpenSecret opens a sealed secret.
+func OpenSecret(key secret.Key, sec fleet.Secret) (p Passwords, err error) {
+	p.Secret = sec
+	p.Shown, err = key.Open(sec.Sealed, sec.Recipient)
+	if err == nil && sec.Second() != "" {
+		p.Other, err = key.Open(sec.Second(), sec.Recipient)
 	}
-	return p, sec.Version, nil
+	if err != nil {
+		return Passwords{}, fmt.Errorf("the password of group %s: %w", sec.Group, err)
+	}
+	return p, nil
 }

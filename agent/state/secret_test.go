@@ -21,8 +21,8 @@ func newKey(t *testing.T) secret.Key {
 	return key
 }
 
-// TestPassword: what lies on the disk counts only where it is this group's, at
-// the goal's version or a later one; else it is fetched (version 0).
+// TestPassword: what lies on the disk counts only where it is this group's, whichever
+// version the goal names; else it is fetched (version 0).
 func TestPassword(t *testing.T) {
 	t.Parallel()
 	key, other := newKey(t), newKey(t)
@@ -44,7 +44,7 @@ func TestPassword(t *testing.T) {
 	}{
 		{"the goal's version", fleet.InstanceGoal{Group: "main", GroupID: "g1", SecretVersion: 3}, key, 3, ""},
 		{"a later one than the goal's", fleet.InstanceGoal{Group: "main", GroupID: "g1", SecretVersion: 2}, key, 3, ""},
-		{"an older one than the goal's", fleet.InstanceGoal{Group: "main", GroupID: "g1", SecretVersion: 4}, key, 0, ""},
+		{"an older one than the goal's", fleet.InstanceGoal{Group: "main", GroupID: "g1", SecretVersion: 4}, key, 3, ""},
 		{"of another group of that name", fleet.InstanceGoal{Group: "main", GroupID: "g2", SecretVersion: 3}, key, 0, ""},
 		{"of a group that has none here", fleet.InstanceGoal{Group: "more", GroupID: "", SecretVersion: 0}, key, 0, ""},
 		{"another fleet's key", fleet.InstanceGoal{Group: "main", GroupID: "g1", SecretVersion: 3}, other, 0, "the password of group main"},
@@ -58,14 +58,15 @@ func TestPassword(t *testing.T) {
 			if err := store.SaveSecret(kept); err != nil {
 				t.Fatal(err)
 			}
-			got, version, err := store.Password(c.key, c.goal)
+			got, err := store.Passwords(c.key, c.goal)
+			version := got.Version
 			if version != c.version || (err != nil) != (c.says != "") {
 				t.Fatalf("version %d, error %v; want %d", version, err, c.version)
 			}
 			if err != nil && !strings.Contains(err.Error(), c.says) {
 				t.Errorf("%v does not say %q", err, c.says)
 			}
-			if version > 0 && got.Reveal() != password.Reveal() {
+			if version > 0 && (got.Shown.Reveal() != password.Reveal() || !got.Other.IsZero()) {
 				t.Error("the password is another one")
 			}
 		})
@@ -90,7 +91,28 @@ func TestDamagedSecret(t *testing.T) {
 	if err := os.WriteFile(files[0], []byte("{"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, version, err := store.Password(newKey(t), fleet.InstanceGoal{Group: "main"}); err == nil {
-		t.Errorf("version %d and no error", version)
+	if got, err := store.Passwords(newKey(t), fleet.InstanceGoal{Group: "main"}); err == nil {
+		t.Errorf("version %d and no error", got.Version)
+	}
+}
+
+// TestSecondPassword: both of a rotation are opened, or none.
+func TestSecondPassword(t *testing.T) {
+	t.Parallel()
+	key := newKey(t)
+	seal := func(text string) string {
+		p, _ := secret.NewPassword(text)
+		sealed, _ := secret.Seal(key.Recipient(), p)
+		return sealed
+	}
+	for _, sec := range []fleet.Secret{{Sealed: seal("one"), Next: seal("two")}, {Sealed: seal("one"), Former: seal("two")}} {
+		if p, err := state.OpenSecret(key, sec); err != nil || p.Shown.Reveal() != "one" || p.Other.Reveal() != "two" {
+			t.Errorf("not both: %v", err)
+		}
+	}
+	for _, sec := range []fleet.Secret{{Sealed: "damaged", Next: seal("two")}, {Sealed: seal("one"), Next: "damaged"}} {
+		if _, err := state.OpenSecret(key, sec); err == nil {
+			t.Error("half of it was taken")
+		}
 	}
 }

@@ -160,6 +160,9 @@ func (c *connection) loadKey() (secret.Key, error) {
 // with it. A fleet can have taken such a key on purpose: then Consul has its public half.
 func (c *connection) sealingKey(name string, now fleet.World) (secret.Key, error) {
 	key, err := c.loadKey()
+	if now.Control != nil { // during its rotation the file holds two
+		key = key.For(now.Control.Recipient)
+	}
 	if err != nil || key.Fleet() == "" || key.Fleet() == name {
 		return key, err
 	}

@@ -15,11 +15,12 @@ import (
 
 func newCredentials() *cobra.Command {
 	cmd := family(&cobra.Command{
-		Use:     "credentials",
-		Short:   "Read the passwords of a fleet's groups",
-		Example: `  redfleet credentials show main`,
+		Use:   "credentials",
+		Short: "Read and rotate the passwords of a fleet's groups",
+		Example: `  redfleet credentials show main
+  redfleet credentials rotate main --grace 2h --wait`,
 	})
-	cmd.AddCommand(newCredentialsShow())
+	cmd.AddCommand(newCredentialsShow(), newCredentialsRotate(), newCredentialsFinish(), newCredentialsRevert())
 	return cmd
 }
 
@@ -29,7 +30,8 @@ func newCredentialsShow() *cobra.Command {
 		Use:   "show GROUP",
 		Short: "Print a group's password on stdout",
 		Long: `Opens a group's sealed password with the fleet's key and prints it on stdout, and nothing else there.
-Consul holds only the sealed one: without the key nobody can read it.`,
+Consul holds only the sealed one: without the key nobody can read it. During a rotation it is the one that every
+instance accepts: the new one from the time when all do.`,
 		Example: `  redfleet credentials show main
   redis-cli -h 10.0.0.11 --askpass         # and paste it: an argument would show it to every user`,
 		Args:              args("GROUP"),

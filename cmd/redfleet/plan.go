@@ -215,10 +215,10 @@ func (a *application) plan(cmd *cobra.Command, source string, text []byte) (p pl
 }
 
 // passwordsInUse adds to what the spec in Consul knows the sealed passwords of groups that made
-// their own, where they are now to come from a file: it has to hold the same one.
+// their own or were rotated, where they are to come from a file: it has to hold the same one.
 func (a *application) passwordsInUse(ctx context.Context, next fleet.Spec, now fleet.World) error {
 	for _, g := range next.Groups {
-		if g.Password.File == "" || now.Spec == nil || now.Spec.Passwords[g.Name] != "" || now.Groups[g.Name].Phase != fleet.PhaseServing {
+		if g.Password.File == "" || now.Spec == nil || now.Spec.Passwords[g.Name] != "" && now.Groups[g.Name].CredentialsVersion < 2 || now.Groups[g.Name].Phase != fleet.PhaseServing {
 			continue
 		}
 		at := fleet.KeysOf(next.Fleet.Name).Secret(g.Name)

@@ -154,6 +154,10 @@ func (v *view) checkCredentials(f *finding) {
 	f.seen = fmt.Sprintf("version %d on %s", version, health.Count(len(all), "instance"))
 	for _, m := range all {
 		f.rest(m)
+		if m.inst.SecretVersion < version && v.w.Rotates(v.g.Name) { // it shares a password with all others, and the operation waits for it
+			f.seen = fmt.Sprintf("a rotation brings version %d to %s", version, health.Count(len(all), "instance"))
+			continue
+		}
 		for _, wrong := range m.wrongCredentials() {
 			f.fail(wrong, "of", string(m.id), "on", m.node, "is not the group's")
 		}

@@ -66,7 +66,10 @@ type Step struct {
 	Groups   []fleet.Group
 	// Remove are the groups whose record, secret and claim go.
 	Remove []string
-	Events []fleet.Event
+	// Secrets are written over those that stand. Recipient becomes the fleet's key.
+	Secrets   []fleet.Secret
+	Recipient string
+	Events    []fleet.Event
 	// Move is done once the records are written.
 	Move *Move
 }
@@ -103,6 +106,8 @@ type Options struct {
 	Late bool
 	// ID names an operation that the coordinator begins by itself.
 	ID func() string
+	// Secrets are for rotations.
+	Secrets Secrets
 }
 
 // AtOnce is how many groups one step changes, so that it fits a transaction with its events

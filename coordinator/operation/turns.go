@@ -114,6 +114,9 @@ func (k Kinds) before(r fleet.Request, open []fleet.Request) *fleet.Request {
 }
 
 func touches(a, b fleet.Request) bool {
+	if a.Rotates() || b.Rotates() { // a grace can last for days, and the node that it waits for may have to be replaced
+		return false
+	}
 	return slices.ContainsFunc(a.Groups, func(group string) bool { return slices.Contains(b.Groups, group) })
 }
 

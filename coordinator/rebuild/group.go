@@ -147,11 +147,13 @@ func (p *Plan) secret(f Found, rec fleet.Group) {
 	switch {
 	case best.Version == 0:
 		p.refuse("group %s: none of its nodes keeps its sealed password, and without it nobody could be let in; bring back a node of the group that has it", rec.Name)
-	case best.Version < rec.CredentialsVersion:
+	case best.Version+1 < rec.CredentialsVersion: // a step of a rotation that nobody has fetched was never made
 		p.refuse("group %s: the newest sealed password is version %d (%s), its goals name version %d; bring back a node of the group that has it",
 			rec.Name, best.Version, of, rec.CredentialsVersion)
 	default:
 		p.Secrets = append(p.Secrets, best)
+		made := &p.Groups[len(p.Groups)-1]
+		made.CredentialsVersion, made.TwoPasswords = min(rec.CredentialsVersion, best.Version), best.Second() != ""
 	}
 }
 

@@ -302,8 +302,8 @@ func TestRefusals(t *testing.T) {
 			})
 		}, "group zz: only nodes that left it offer what they keep"},
 		"an old password": {func(f *Found) {
-			edit(*f, "n2", func(o *fleet.Recovery) { o.Goal.Instances[2].SecretVersion = 2 })
-		}, "group aa: the newest sealed password is version 1 (n1), its goals name version 2"},
+			edit(*f, "n2", func(o *fleet.Recovery) { o.Goal.Instances[2].SecretVersion = 3 })
+		}, "group aa: the newest sealed password is version 1 (n1), its goals name version 3"},
 		"two passwords of one version": {func(f *Found) {
 			edit(*f, "n2", func(o *fleet.Recovery) { o.Secrets[1].Sealed = "other" })
 		}, "group aa: n1 and n2 keep different passwords of the same version 1"},

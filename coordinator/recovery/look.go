@@ -115,6 +115,8 @@ func (f *Finding) open(key secret.Key) {
 	for _, s := range f.Plan.Secrets {
 		if _, err := key.Open(s.Sealed, s.Recipient); err != nil {
 			f.refuse("the password of group %s: %v; use the key that the fleet's machines have", s.Group, err)
+		} else if s.Recipient == key.Newest() { // of two keys it is the fleet's once anything is sealed for it
+			f.Plan.Control.Recipient = s.Recipient
 		}
 	}
 }

@@ -91,7 +91,7 @@ func (p *Plan) ComparePasswords(w fleet.World, key Key) error {
 			return fmt.Errorf("comparing the password of group %q: %w", g.Name, err)
 		case same:
 		case serves:
-			p.Refuse(g.Name, g.Password.File+" holds another password than the one in use")
+			p.Refuse(g.Name, g.Password.File+" holds another password than the one in use; redfleet credentials rotate "+g.Name+" --password-file "+g.Password.File+" changes it")
 		default:
 			p.remake(w, g)
 		}
@@ -102,7 +102,7 @@ func (p *Plan) ComparePasswords(w fleet.World, key Key) error {
 // fleetsKey: the key is the fleet's, as far as Consul tells.
 func fleetsKey(w fleet.World, key Key) bool {
 	k, err := key()
-	return err == nil && (w.Control == nil || w.Control.Recipient == "" || w.Control.Recipient == k.Recipient())
+	return err == nil && (w.Control == nil || w.Control.Recipient == "" || k.Holds(w.Control.Recipient))
 }
 
 func samePassword(g fleet.GroupSpec, sealed string, key Key) (bool, error) {

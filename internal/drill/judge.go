@@ -116,7 +116,7 @@ func Judge(t Target, f Facts, force []string) Judgement {
 // failovers the lock of drills lets one happen at a time.
 func InTheWay(kind Kind, group string, open []fleet.Request) (out []fleet.Request) {
 	for _, r := range open {
-		waits := r.Phase == fleet.RequestMade || r.Kind == fleet.RequestRollout || r.Kind == fleet.RequestReshape
+		waits := r.Phase == fleet.RequestMade || r.Rotates() || r.Kind == fleet.RequestRollout || r.Kind == fleet.RequestReshape
 		if slices.Contains(r.Groups, group) && r.Kind != fleet.RequestFailover && (kind != Failover || !waits) {
 			out = append(out, r)
 		}

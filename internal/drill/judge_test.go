@@ -135,7 +135,8 @@ func TestInTheWay(t *testing.T) {
 	open := []fleet.Request{{ID: "a", Groups: here, Phase: fleet.RequestForgetting}, {ID: "b", Groups: here, Phase: fleet.RequestMade},
 		{ID: "c", Groups: here, Phase: fleet.RequestLeaving}, {ID: "d", Groups: here, Kind: fleet.RequestFailover, Phase: fleet.RequestBegun},
 		{ID: "e", Groups: here[:1], Phase: fleet.RequestLeaving}, {ID: "r", Groups: here, Kind: fleet.RequestRollout, Phase: fleet.RequestWaves}}
-	for kind, want := range map[Kind]string{Failover: "ac", Kill: "abcr", Isolate: "abcr"} {
+	open = append(open, fleet.Request{ID: "p", Groups: here, Kind: fleet.RequestRotate, Phase: fleet.RequestGrace})
+	for kind, want := range map[Kind]string{Failover: "ac", Kill: "abcrp", Isolate: "abcrp"} {
 		got := ""
 		for _, r := range InTheWay(kind, "g", open) {
 			got += r.ID

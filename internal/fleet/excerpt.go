@@ -105,6 +105,7 @@ func (w World) nodeExcerpt(node, group string, adopted Adoption) (n NodeExcerpt)
 		return n
 	}
 	report := rec.Report
+	report.Newer = nil
 	report.Instances = those(report.Instances, func(i *InstanceReport) bool { return i.Group == group })
 	report.Foreign = those(report.Foreign, func(f *Foreign) bool {
 		return slices.ContainsFunc(adopted.Instances, func(i AdoptedInstance) bool { return i.Node == node && i.From.Unit == f.Unit })
@@ -146,6 +147,7 @@ const withheld = "(it is about other groups too)"
 
 // of is the request without what it says of other groups.
 func (r Request) of(group string, all map[string]Request) Request {
+	r.Rotation.Sealed = ""
 	for id, other := range all {
 		if len(other.Groups) > 1 && strings.Contains(r.Waits, id) {
 			r.Waits = "waits for " + id + " " + withheld

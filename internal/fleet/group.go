@@ -29,6 +29,8 @@ type Group struct {
 	Since time.Time `json:"since"`
 	// CredentialsVersion is the version of the secret that goals name.
 	CredentialsVersion int `json:"credentials_version"`
+	// TwoPasswords: that secret has a second one, which a rotation is to take away.
+	TwoPasswords bool `json:"two_passwords,omitempty"`
 	// Fresh: no node held data at the election.
 	Fresh bool `json:"fresh,omitempty"`
 	// Looking says why nobody starts yet: the nodes look at their disks once more, and the
@@ -85,6 +87,15 @@ type Secret struct {
 	Recipient string `json:"recipient"`
 	// Sealed is an age file in base64.
 	Sealed string `json:"sealed"`
+	// During a rotation one more password is valid, sealed likewise: Next before it is the group's,
+	// Former until it is taken away. Back: Former is the new one, since the old one was brought back.
+	Next   string `json:"next,omitempty"`
+	Former string `json:"former,omitempty"`
+	Back   bool   `json:"back,omitempty"`
+	// Grace is the rotation's, for the case that its operation is lost.
+	Grace Duration `json:"grace,omitempty"`
+	// Changed is the last version with other passwords than the one before; 0 for none.
+	Changed int `json:"changed,omitempty"`
 }
 
 // Event is one entry of the fleet's bounded history.

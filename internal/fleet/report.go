@@ -40,6 +40,10 @@ type Report struct {
 	// Foreign are servers and sentinels of the distribution's units, for `redfleet
 	// adopt`; those that were adopted are in Instances.
 	Foreign []Foreign `json:"foreign,omitempty"`
+	// Keys are the public halves of the fleet's keys that the agent holds; one that cannot rotate names none.
+	Keys []string `json:"keys,omitempty"`
+	// Newer is a sealed secret on the node's disk that is newer than its goal says.
+	Newer *Secret `json:"newer,omitempty"`
 }
 
 // EngineReport is one engine installed on a node.
@@ -80,6 +84,8 @@ type InstanceReport struct {
 	// Retired: its node left the group, and its unit is stopped and will not be
 	// started by anything but a later goal.
 	Retired bool `json:"retired,omitempty"`
+	// FailedLogins are some hosts that failed to log in since a rotation.
+	FailedLogins []string `json:"failed_logins,omitempty"`
 }
 
 // Unfit begins the reason of an instance that is not installed, since its machine failed the

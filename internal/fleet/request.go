@@ -103,6 +103,8 @@ type Request struct {
 	Drill string `json:"drill,omitempty"`
 	// Ask is the name under which it was asked for in its group's folder.
 	Ask string `json:"ask,omitempty"`
+	// Rotation is how a rotation was asked for.
+	Rotation Rotation `json:"rotation,omitzero"`
 	// Rollout is how a rollout was asked for, Canary its first server while that soaks.
 	Rollout Rollout `json:"rollout,omitzero"`
 	Canary  Canary  `json:"canary,omitzero"`

@@ -68,7 +68,7 @@ func (m *maker) files() error {
 // keyFile: two files with the same key are the same, whatever their comments say.
 func (m *maker) keyFile(path string, content []byte) error {
 	there, err := secret.LoadKey(path)
-	if err == nil && there.Recipient() == m.key.Recipient() {
+	if err == nil && fmt.Sprint(there.Recipients()) == fmt.Sprint(m.key.Recipients()) {
 		return nil
 	}
 	if err != nil && !errors.Is(err, secret.ErrNoKey) && !m.o.Force {

@@ -141,7 +141,7 @@ func (m *maker) keyFits(ctx context.Context) error {
 		}
 	}
 	for _, r := range recipients {
-		if r != "" && r != m.key.Recipient() {
+		if r != "" && !m.key.Holds(r) {
 			return fmt.Errorf("%s is not the key of fleet %q: its public half is %s, the fleet's is %s; copy fleet.key from a machine of the fleet, or name the right fleet with --fleet",
 				m.o.KeyFile, m.plan.Agent.Fleet, m.key.Recipient(), r)
 		}

@@ -14,9 +14,11 @@ import (
 )
 
 // Key is the fleet's key: who has it can open the fleet's secrets. Printed, it
-// shows its public half.
+// shows its public half. While it is rotated it is two, and opens what was sealed for either.
 type Key struct {
+	// identity is the one that is sealed for; all are those of its file, the older one first.
 	identity *age.X25519Identity
+	all      []*age.X25519Identity
 	fleet    string
 }
 
@@ -26,7 +28,7 @@ func GenerateKey() (Key, error) {
 	if err != nil {
 		return Key{}, fmt.Errorf("generate the fleet's key: %w", err)
 	}
-	return Key{identity: id}, nil
+	return Key{identity: id, all: []*age.X25519Identity{id}}, nil
 }
 
 // ForFleet is the key with the name of its fleet, which WriteKey writes beside it.
@@ -92,10 +94,10 @@ func LoadKey(path string) (Key, error) {
 		}
 		found = append(found, id)
 	}
-	if len(found) != 1 {
-		return Key{}, fmt.Errorf("fleet key %s holds %d keys; want one line AGE-SECRET-KEY-1…", path, len(found))
+	if len(found) == 0 || len(found) > 2 {
+		return Key{}, fmt.Errorf("fleet key %s holds %d keys; want one line AGE-SECRET-KEY-1…, or two while the key is rotated", path, len(found))
 	}
-	return Key{identity: found[0], fleet: fleet}, nil
+	return Key{identity: found[0], all: found, fleet: fleet}, nil
 }
 
 // WriteKey writes the key to a new file of mode 0600, in age's own format. A
@@ -109,7 +111,10 @@ func (k Key) WriteKey(path string) error {
 	if err != nil {
 		return fmt.Errorf("write the fleet's key: %w", err)
 	}
-	text := fmt.Sprintf("# public key: %s\n%s\n", k.Recipient(), k.identity.String())
+	text := ""
+	for _, id := range k.all {
+		text += fmt.Sprintf("# public key: %s\n%s\n", id.Recipient(), id)
+	}
 	if k.fleet != "" {
 		text = fleetComment + k.fleet + "\n" + text
 	}
@@ -128,7 +133,7 @@ func (k Key) Digest(p Password) string {
 	if k.identity == nil || p.IsZero() {
 		return ""
 	}
-	mac := hmac.New(sha256.New, []byte("redfleet password digest "+k.identity.String()))
+	mac := hmac.New(sha256.New, []byte("redfleet password digest "+k.all[0].String()))
 	mac.Write([]byte(p.Reveal()))
 	return hex.EncodeToString(mac.Sum(nil)[:16])
 }

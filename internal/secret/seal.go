@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"filippo.io/age"
 )
@@ -50,10 +51,14 @@ func (k Key) Open(sealed, recipient string) (Password, error) {
 	if err != nil {
 		return Password{}, fmt.Errorf("open a secret: %w: no base64", ErrDamaged)
 	}
-	r, err := age.Decrypt(bytes.NewReader(file), k.identity)
+	var identities []age.Identity
+	for _, id := range k.all {
+		identities = append(identities, id)
+	}
+	r, err := age.Decrypt(bytes.NewReader(file), identities...)
 	if noMatch := (*age.NoIdentityMatchError)(nil); errors.As(err, &noMatch) {
 		return Password{}, fmt.Errorf("open a secret: %w: it was sealed for %s, the key here is %s",
-			ErrWrongKey, recipient, k.Recipient())
+			ErrWrongKey, recipient, strings.Join(k.Recipients(), " and "))
 	}
 	if err != nil {
 		// age's own text may repeat what it was given.

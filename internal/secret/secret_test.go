@@ -128,12 +128,12 @@ func TestErrorsShowNothing(t *testing.T) {
 	_, mode := ReadPasswordFile(write(t, planted, 0o644))
 	_, notKey := LoadKey(write(t, planted+"\n", 0o600))
 	_, cutKey := LoadKey(write(t, private[:len(private)-1]+"\n", 0o600))
-	_, twoKeys := LoadKey(write(t, private+"\n"+private+"\n", 0o600))
+	_, threeKeys := LoadKey(write(t, strings.Repeat(private+"\n", 3), 0o600))
 	_, noRecipient := Seal("not-a-recipient", password(t, planted))
 	_, noBase64 := k.Open(planted, k.Recipient())
 	_, noAge := k.Open(base64.StdEncoding.EncodeToString([]byte(planted)), k.Recipient())
 	for _, text := range []string{
-		bad(blank), bad(file), bad(mode), bad(notKey), bad(cutKey), bad(twoKeys), bad(noRecipient), bad(noBase64), bad(noAge),
+		bad(blank), bad(file), bad(mode), bad(notKey), bad(cutKey), bad(threeKeys), bad(noRecipient), bad(noBase64), bad(noAge),
 	} {
 		if strings.Contains(text, planted) || strings.Contains(text, private[15:30]) {
 			t.Errorf("error shows a secret: %s", text)

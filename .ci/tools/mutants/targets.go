@@ -75,6 +75,7 @@ func targets() []target {
 		target{dir: "internal/health", depths: checks},
 		target{dir: "agent/state", files: []string{"accept.go", "secret.go", "instance.go"}, depths: []depth{unit("agent/state")}},
 		target{dir: "internal/secret", depths: []depth{unit("internal/secret")}},
+		target{dir: "coordinator/operation/rotation", depths: []depth{unit("coordinator/operation/rotation")}},
 		target{dir: "internal/consul", files: []string{"lease.go", "held.go", "campaign.go"}, depths: lease},
 		target{dir: "coordinator", files: []string{"write.go"}, depths: writes},
 	)

@@ -85,7 +85,7 @@ func inUse(w fleet.World, group, node string) bool {
 	var last fleet.Request
 	for _, r := range w.Requests {
 		switch {
-		case !slices.Contains(r.Groups, group), r.Kind == fleet.RequestRollout, r.Kind == fleet.RequestReshape, r.Kind != fleet.RequestFailover && !operation.Begun(r):
+		case !slices.Contains(r.Groups, group), r.Rotates(), r.Kind == fleet.RequestRollout, r.Kind == fleet.RequestReshape, r.Kind != fleet.RequestFailover && !operation.Begun(r):
 			continue
 		case r.Phase != fleet.RequestDone:
 			return true

@@ -91,6 +91,10 @@ func TestYields(t *testing.T) {
 			r.Paused = "alice"
 			to.W.Requests["r0"] = r
 		}, true},
+		"a rotation is in its grace": {func(to *operationtest.Town) {
+			stops(to, "n1")
+			to.W.Requests["r0"] = fleet.Request{ID: "r0", Kind: fleet.RequestRotate, Phase: fleet.RequestGrace, Halted: true, Groups: []string{assesstest.Group}}
+		}, true},
 		"a rollout has halted": {func(to *operationtest.Town) {
 			stops(to, "n1")
 			to.W.Requests["r0"] = fleet.Request{ID: "r0", Kind: fleet.RequestRollout, Phase: fleet.RequestCanary, Halted: true, Groups: []string{assesstest.Group}}

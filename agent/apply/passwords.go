@@ -1,0 +1,254 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/agent/converge"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/redisconf"
+	"github.com/redfleet/redfleet/internal/safefile"
+	"github.com/redfleet/redfleet/internal/secret"
+)
+
+// The labels of a rotation's effects, in their order. After each of them the instance accepts
+// the password that its file shows, so that a cut anywhere leaves the agent a way in.
+const (
+	LabelAccept effect.Label = "agent: have an instance accept the group's passwords"
+	LabelShow   effect.Label = "agent: have an instance show the group's password"
+	LabelOnly   effect.Label = "agent: take other passwords from an instance"
+)
+
+// Rotated is what a group that was rotated has beside its password.
+type Rotated struct {
+	// Second is valid too; zero where there is one password.
+	Second secret.Password
+	// Changed is the secret's; 0 for a group that was never rotated.
+	Changed int
+	// Network is the way to an instance that does not take the group's password yet.
+	Network redis.Network
+}
+
+// valid are the passwords that the instance is to accept.
+func (t Target) valid() []string {
+	if t.Rotated.Second.IsZero() {
+		return []string{t.Password.Reveal()}
+	}
+	return []string{t.Password.Reveal(), t.Rotated.Second.Reveal()}
+}
+
+// open: it is a sentinel that asks for no password.
+func (t Target) open() bool { return t.Goal.Kind == fleet.KindSentinel && t.Goal.Monitor.Open }
+
+// withPasswords writes the valid ones into the line of the default user, which counts at a start
+// whatever requirepass says. Its other rules stay.
+func (t Target) withPasswords(f *redisconf.File) {
+	if t.Rotated.Changed == 0 || t.open() {
+		return
+	}
+	line := []string{"default", "on", "~*", "&*", "+@all"}
+	users := f.Get("user")
+	f.Remove("user")
+	for _, user := range users {
+		if len(user) > 0 && user[0] == "default" {
+			line = user
+		} else {
+			f.Add("user", user...)
+		}
+	}
+	line = slices.DeleteFunc(line, func(rule string) bool {
+		return strings.HasPrefix(rule, "#") || strings.HasPrefix(rule, ">") || rule == "nopass"
+	})
+	for _, password := range t.valid() {
+		line = append(line, redis.PasswordRule(password))
+	}
+	f.Add("user", line...)
+}
+
+// setPasswords has an instance accept the valid passwords and no others, and show the group's: live
+// and in its file. It can be any number of rotations behind.
+func (a *Applier) setPasswords(ctx context.Context, s converge.Step, t Target) error {
+	path := filepath.Join(Dir(a.DataDir, t.Goal.ID), string(t.Goal.Kind)+".conf")
+	conf, err := ReadConf(path)
+	switch {
+	case err != nil:
+	case s.Invocation == "":
+		err = a.filePasswords(ctx, t, path, conf)
+	case t.Goal.Kind == fleet.KindSentinel:
+		err = a.sentinelPasswords(ctx, t, path, last(conf, "sentinel sentinel-pass"))
+	default:
+		err = a.serverPasswords(ctx, t, last(conf, "masterauth"))
+	}
+	if err != nil {
+		return err
+	}
+	return a.remember(ctx, t.Goal.ID, func(m *converge.Memory) {
+		if m.Passwords != t.Rotated.Changed {
+			m.PasswordsAt = time.Now().Unix()
+		}
+		m.Passwords, m.PasswordsOf = t.Rotated.Changed, s.Invocation
+	})
+}
+
+// last is the last word of a directive; empty where the file has none.
+func last(f *redisconf.File, name string) string {
+	if f == nil {
+		return ""
+	}
+	words := slices.Concat(f.Get(name)...)
+	if len(words) == 0 {
+		return ""
+	}
+	return words[len(words)-1]
+}
+
+// filePasswords is for a sentinel that is down.
+func (a *Applier) filePasswords(ctx context.Context, t Target, path string, conf *redisconf.File) error {
+	if conf == nil {
+		return nil // whoever makes it anew has the secret
+	}
+	conf.Set("sentinel auth-pass", t.Goal.Monitor.MasterName, t.Password.Reveal())
+	if !t.open() {
+		conf.Set("requirepass", t.Password.Reveal())
+		conf.Set("sentinel sentinel-pass", t.Password.Reveal())
+	}
+	t.withPasswords(conf)
+	return a.Effects.Do(ctx, LabelSentinel, func(context.Context) error { return safefile.Write(path, conf.Bytes(), 0o600) })
+}
+
+type client interface {
+	Ping(context.Context) error
+	Close() error
+}
+
+// login goes by the password that the instance's own file shows, and else by the group's.
+func login[C client](ctx context.Context, dial func(fleet.Addr, string) C, t Target, filed string) (C, error) {
+	if filed != "" && !t.open() {
+		c := dial(t.Goal.Addr, filed)
+		if err := c.Ping(ctx); !errors.Is(err, redis.ErrAuth) {
+			return c, err
+		}
+		_ = c.Close()
+	}
+	password := t.Password.Reveal()
+	if t.open() {
+		password = ""
+	}
+	return dial(t.Goal.Addr, password), nil
+}
+
+func (a *Applier) serverPasswords(ctx context.Context, t Target, filed string) (err error) {
+	t.Redis, err = login(ctx, t.Rotated.Network.Server, t, filed)
+	defer t.Redis.Close()
+	if err != nil {
+		return err
+	}
+	if err := a.Effects.Do(ctx, LabelAccept, func(ctx context.Context) error { return t.Redis.AcceptAlso(ctx, t.valid()...) }); err != nil {
+		return err
+	}
+	err = a.Effects.Do(ctx, LabelShow, func(ctx context.Context) error {
+		if err := t.Redis.ConfigSet(ctx, "masterauth", t.Password.Reveal()); err != nil {
+			return err
+		}
+		return a.rewrite(ctx, t, "masterauth", "requirepass", "user")
+	})
+	if err != nil {
+		return err
+	}
+	return a.Effects.Do(ctx, LabelOnly, func(ctx context.Context) error {
+		if err := t.Redis.AcceptOnly(ctx, t.valid()...); err != nil {
+			return err
+		}
+		if len(t.valid()) == 1 { // it would take a second one away (hazard C1)
+			if err := t.Redis.ConfigSet(ctx, "requirepass", t.Password.Reveal()); err != nil {
+				return err
+			}
+		}
+		return a.rewrite(ctx, t, "masterauth", "requirepass", "user")
+	})
+}
+
+func (a *Applier) sentinelPasswords(ctx context.Context, t Target, path, filed string) (err error) {
+	t.Sentinel, err = login(ctx, t.Rotated.Network.Sentinel, t, filed)
+	defer t.Sentinel.Close()
+	if err != nil {
+		return err
+	}
+	err = a.Effects.Do(ctx, LabelAccept, func(ctx context.Context) error {
+		if !t.open() {
+			if err := t.Sentinel.AcceptAlso(ctx, t.valid()...); err != nil {
+				return err
+			}
+		}
+		return t.Sentinel.FlushConfig(ctx) // only its file tells what it shows
+	})
+	if err != nil {
+		return err
+	}
+	if err := a.showOnSentinel(ctx, t, path); err != nil || t.open() {
+		return err
+	}
+	return a.Effects.Do(ctx, LabelOnly, func(ctx context.Context) error {
+		if err := t.Sentinel.AcceptOnly(ctx, t.valid()...); err != nil {
+			return err
+		}
+		return t.Sentinel.FlushConfig(ctx)
+	})
+}
+
+// showOnSentinel sets only what differs, since each change costs the sentinel its connections.
+func (a *Applier) showOnSentinel(ctx context.Context, t Target, path string) error {
+	conf, err := ReadConf(path)
+	if err != nil {
+		return err
+	}
+	password, master := t.Password.Reveal(), t.Goal.Monitor.MasterName
+	servers, peers := last(conf, "sentinel auth-pass") != password, !t.open() && last(conf, "sentinel sentinel-pass") != password
+	if !servers && !peers {
+		return nil
+	}
+	before := disconnected(ctx, t)
+	err = a.Effects.Do(ctx, LabelShow, func(ctx context.Context) (err error) {
+		if peers {
+			err = t.Sentinel.SetSentinelPass(ctx, password)
+		}
+		if servers && err == nil {
+			err = t.Sentinel.SetAuthPass(ctx, master, password)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	// A report of this moment would call the group degraded.
+	for until := time.Now().Add(reconnectsIn); disconnected(ctx, t) > before && time.Now().Before(until); {
+		time.Sleep(reconnectsIn / 50)
+	}
+	if conf, err = ReadConf(path); err == nil && last(conf, "sentinel auth-pass") != password {
+		err = fmt.Errorf("%s does not have the new auth-pass: the sentinel cannot write it; see its log", path)
+	}
+	return err
+}
+
+// reconnectsIn: a sentinel connects anew with its next step, 100 ms later, and at most once a second.
+const reconnectsIn = 1200 * time.Millisecond
+
+// disconnected counts those to whom a sentinel has no connection.
+func disconnected(ctx context.Context, t Target) (n int) {
+	v, err := t.Sentinel.Observe(ctx, t.Goal.Monitor.MasterName, false)
+	if err != nil {
+		return 0
+	}
+	flags := v.Report.MasterFlags
+	for _, i := range slices.Concat(v.Report.Replicas, v.Report.Peers) {
+		flags += "," + i.Flags
+	}
+	return strings.Count(flags, "disconnected")
+}

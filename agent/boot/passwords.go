@@ -1,0 +1,23 @@
+package boot
+
+import (
+	"fmt"
+
+	"github.com/redfleet/redfleet/agent/apply"
+)
+
+// readPasswords takes the secret that is on the disk now, and tells whether that is another one: a
+// rotation goes on while a server is held.
+func (m *machine) readPasswords() (changed bool, err error) {
+	p, err := m.store.Passwords(m.key, m.instance)
+	if err != nil {
+		return false, err
+	}
+	if p.Version == 0 {
+		return false, fmt.Errorf("the password of group %s (version %d) is not on this disk; the agent fetches it from Consul: systemctl restart redfleet-agent",
+			m.instance.Group, m.instance.SecretVersion)
+	}
+	changed = p.Changed != m.rotated.Changed
+	m.password, m.rotated = p.Shown, apply.Rotated{Second: p.Other, Changed: p.Changed}
+	return changed, nil
+}

@@ -1,0 +1,63 @@
+package converge
+
+import (
+	"testing"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+func TestWhoGetsPasswords(t *testing.T) {
+	t.Parallel()
+	type world struct {
+		g      fleet.InstanceGoal
+		in     Instance
+		others []Step
+	}
+	sentinel := func(w *world) { w.g.Kind, w.in.Sentinel = fleet.KindSentinel, &Sentinel{} }
+	down := func(w *world) { w.in.Unit.State, w.in.Redis, w.in.Sentinel = fleet.UnitFailed, nil, nil }
+	got := func(w *world) { w.in.Memory.Passwords, w.in.Memory.PasswordsOf = 3, "i1" }
+	other := func(k Kind) func(*world) { return func(w *world) { w.others = []Step{{Kind: k}} } }
+	silent := func(w *world) { w.in.Redis = nil }
+	type edits []func(*world)
+	for name, c := range map[string]struct {
+		edits edits
+		// step is the invocation that it is for, "-" for no step.
+		step string
+		has  bool
+	}{
+		"a server that lacks them":      {nil, "i1", false},
+		"that has them":                 {edits{got}, "-", true},
+		"that was started anew":         {edits{got, func(w *world) { w.in.Unit.Invocation = "i2" }}, "i2", true},
+		"of a group never rotated":      {edits{func(w *world) { w.in.Passwords.Changed = 0 }}, "-", true},
+		"that left":                     {edits{func(w *world) { w.g.Assigned = fleet.Held }}, "-", false},
+		"in another group's folder":     {edits{func(w *world) { w.in.Identity = "other" }}, "-", false},
+		"that is silent":                {edits{silent}, "-", false},
+		"that refuses the agent":        {edits{silent, func(w *world) { w.in.Passwords.Refused = true }}, "i1", false},
+		"that is restarted":             {edits{other(Restart)}, "-", false},
+		"that is stranded":              {edits{other(EndStranded)}, "-", false},
+		"that has other steps":          {edits{other(TryRewrite)}, "i1", false},
+		"that is down":                  {edits{down}, "-", true},
+		"of which nothing is known":     {edits{func(w *world) { w.in.Unit.State, w.in.Problem = "", "no systemd" }}, "-", false},
+		"a sentinel":                    {edits{sentinel}, "i1", false},
+		"that fails over":               {edits{sentinel, func(w *world) { w.in.Passwords.FailsOver = true }}, "-", false},
+		"that is down, with its file":   {edits{sentinel, down}, "", false},
+		"that never ran":                {edits{sentinel, down, func(w *world) { w.in.Memory.Started = false }}, "-", true},
+		"that the agent starts":         {edits{sentinel, down, other(StartSentinel)}, "-", false},
+		"that systemd starts right now": {edits{sentinel, down, func(w *world) { w.in.Unit.State = fleet.UnitActivating }}, "-", false},
+	} {
+		w := world{g: fleet.InstanceGoal{Kind: fleet.KindRedis, Assigned: fleet.Running}, in: Instance{
+			Unit: fleet.UnitStatus{State: fleet.UnitActive, Invocation: "i1"}, Redis: &Redis{}, Passwords: Passwords{Changed: 3},
+			Memory: Memory{Started: true, Passwords: 2, PasswordsOf: "i1"},
+		}}
+		for _, edit := range c.edits {
+			edit(&w)
+		}
+		step := "-"
+		for _, s := range passwords(&w.g, w.in, w.others) {
+			step = s.Invocation
+		}
+		if has := HasPasswords(&w.g, w.in); step != c.step || has != c.has {
+			t.Errorf("%s: step %q, has them: %v", name, step, has)
+		}
+	}
+}

@@ -1,0 +1,57 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/agent/observe"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+const (
+	// loginsFor is how long after a rotation failed logins are looked for: a client that is logged
+	// in fails only when it connects anew.
+	loginsFor = 24 * time.Hour
+	// Of each instance so many hosts are told by events, and so many in the report.
+	mostTold, mostReported = 10, 4
+)
+
+// logins are those that failed at an instance since a password was taken away.
+type logins struct {
+	hosts []string
+	asked time.Time
+}
+
+func (l logins) reported() []string { return l.hosts[:min(len(l.hosts), mostReported)] }
+
+// watchLogins names, once, each host that fails to log in after a rotation.
+func (a *agent) watchLogins(ctx context.Context, g fleet.InstanceGoal, s observe.Seen) {
+	p, m, now := a.passwords[g.GroupID], s.Facts.Memory, a.now()
+	if p.Changed == 0 || p.Second() != "" || m.Passwords != p.Changed || now.Sub(time.Unix(m.PasswordsAt, 0)) > loginsFor {
+		delete(a.logins, g.ID)
+		return
+	}
+	l := a.logins[g.ID]
+	if l.asked.IsZero() {
+		a.logins[g.ID] = logins{asked: now}
+		return
+	}
+	var hosts []string
+	switch server, sentinel := a.observer.Connections(g.ID); {
+	case len(l.hosts) >= mostTold:
+	case s.Info != nil:
+		hosts, _ = server.FailedLogins(ctx, now.Sub(l.asked)) // that it does not answer is the next look's to tell
+	case s.Sentinel != nil:
+		hosts, _ = sentinel.FailedLogins(ctx, now.Sub(l.asked))
+	}
+	for _, host := range hosts {
+		if !slices.Contains(l.hosts, host) {
+			l.hosts = append(l.hosts, host)
+			a.pub.Tell(fleet.Event{Group: g.Group, What: fmt.Sprintf("a login from %s to %s on %s failed", host, g.ID, a.cfg.Node),
+				Why: "the group's password was rotated, and a client there may have the old one"})
+		}
+	}
+	a.logins[g.ID] = logins{hosts: l.hosts, asked: now}
+}

@@ -1,0 +1,133 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/agent/converge"
+	"github.com/redfleet/redfleet/agent/observe"
+	"github.com/redfleet/redfleet/agent/state"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/secret"
+)
+
+// A newer secret is fetched in the loop, which has instances to look after: a try takes secretIn at most,
+// and the next one comes secretAgain after it.
+const (
+	secretIn    = 2 * time.Second
+	secretAgain = 3 * time.Second
+)
+
+// opened are a group's passwords in memory.
+type opened struct {
+	state.Passwords
+	// failed is when newer ones could not be had, and why.
+	failed time.Time
+	why    string
+}
+
+// password gives the group's password at the version that the goal names, and until that can be
+// had the one from before. The sealed secret is kept on disk, so that a restart needs no Consul.
+func (a *agent) password(ctx context.Context, g fleet.InstanceGoal) (secret.Password, error) {
+	p := a.passwords[g.GroupID]
+	if p.Version == 0 {
+		var err error
+		p.Passwords, err = a.store.Passwords(a.key, g)
+		if p.Version == 0 && (err == nil || errors.Is(err, secret.ErrWrongKey)) { // the key was rotated while it was away
+			var unfetched error
+			if p.Passwords, unfetched = a.fetchSecret(ctx, g); unfetched == nil || err == nil {
+				err = unfetched
+			}
+		}
+		if err != nil {
+			return secret.Password{}, err
+		}
+	}
+	if p.Version < g.SecretVersion && a.now().Sub(p.failed) > secretAgain {
+		p = a.renewed(ctx, g, p)
+	}
+	a.passwords[g.GroupID] = p
+	return p.Shown, nil
+}
+
+func (a *agent) renewed(ctx context.Context, g fleet.InstanceGoal, p opened) opened {
+	ctx, cancel := context.WithTimeout(ctx, secretIn)
+	defer cancel()
+	next, err := a.fetchSecret(ctx, g)
+	if err == nil {
+		return opened{Passwords: next}
+	}
+	if err.Error() != p.why {
+		a.log.WithError(err).Warnf("group %s goes on with version %d of its secret", g.Group, p.Version)
+	}
+	p.failed, p.why = a.now(), err.Error()
+	return p
+}
+
+// fetchSecret keeps on disk only what it can open.
+func (a *agent) fetchSecret(ctx context.Context, g fleet.InstanceGoal) (none state.Passwords, err error) {
+	key := a.keys.Secret(g.Group)
+	e, found, err := a.client.Get(ctx, key)
+	if err != nil {
+		return none, fmt.Errorf("the secret of group %s cannot be read: %w", g.Group, err)
+	}
+	if !found {
+		return none, fmt.Errorf("Consul holds no secret for group %s", g.Group)
+	}
+	sec, err := records.Decode[fleet.Secret](key, e.Value)
+	if err != nil {
+		return none, err
+	}
+	if sec.GroupID != g.GroupID || sec.Version < g.SecretVersion {
+		return none, fmt.Errorf("the secret in Consul is version %d of group %s, the goal wants version %d of %s",
+			sec.Version, sec.GroupID, g.SecretVersion, g.GroupID)
+	}
+	p, err := state.OpenSecret(a.key, sec)
+	if err != nil {
+		return none, err
+	}
+	if err := a.effects.Do(ctx, LabelSecret, func(context.Context) error { return a.store.SaveSecret(sec) }); err != nil {
+		return none, err
+	}
+	return p, nil
+}
+
+// rotated is what a step has to know beside the group's password.
+func (a *agent) rotated(g fleet.InstanceGoal) apply.Rotated {
+	p := a.passwords[g.GroupID]
+	return apply.Rotated{Second: p.Other, Changed: p.Changed, Network: redis.Network{Dialer: a.outside.Network}}
+}
+
+// seePasswords adds to a look what a rotation goes by.
+func (a *agent) seePasswords(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
+	s.Facts.Passwords = converge.Passwords{
+		Changed: a.passwords[g.GroupID].Changed, Refused: strings.Contains(s.Answer, redis.ErrAuth.Error()),
+		FailsOver: s.Sentinel != nil && s.Sentinel.Master.Has("failover_in_progress"),
+	}
+	a.watchLogins(ctx, g, *s)
+}
+
+// secretVersion is the one that the instance has, which a rotation waits for.
+func (a *agent) secretVersion(g fleet.InstanceGoal, s observe.Seen) int {
+	if converge.HasPasswords(&g, s.Facts) && s.Facts.Passwords.Changed == a.passwords[g.GroupID].Changed {
+		return a.passwords[g.GroupID].Version
+	}
+	return max(1, s.Facts.Memory.Passwords)
+}
+
+// newerSecret is one that Consul has lost, since it was restored from a snapshot from before a
+// rotation. The coordinator takes them back one at a time.
+func (a *agent) newerSecret() *fleet.Secret {
+	for _, g := range a.goal.Instances {
+		if p := a.passwords[g.GroupID]; g.Assigned == fleet.Running && p.Version > g.SecretVersion {
+			return &p.Secret
+		}
+	}
+	return nil
+}

@@ -1,0 +1,267 @@
+package main
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+	"github.com/spf13/cobra"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/coordinator/operation/rotation"
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/secret"
+)
+
+// rotator is what the verbs share that ask for a rotation.
+type rotator struct {
+	conn     connection
+	out      output
+	yes      bool
+	patience patience
+	how      fleet.Rotation
+}
+
+const rotationExits = `
+
+Exit codes: 0 asked for, with --wait come so far · 1 refused · 2 shown, and not agreed to · 6 Consul cannot be reached,
+or --timeout is over.`
+
+const untilGrace = "wait until the grace has begun; with --grace 0 until it is done"
+
+func (r *rotator) flags(cmd *cobra.Command, until string) {
+	r.conn.flags(cmd)
+	r.out.flag(cmd)
+	r.patience.flags(cmd, until, 15*time.Minute)
+	cmd.Flags().BoolVar(&r.yes, "yes", false, "do not ask")
+	withoutFlag(cmd, &r.how.Without)
+}
+
+func withoutFlag(cmd *cobra.Command, nodes *[]string) {
+	cmd.Flags().StringSliceVar(nodes, "without", nil, "do not wait for this `NODE` while it is away; it needs Consul to come back")
+}
+
+// ofGroup completes a verb that changes one group's passwords. prepare gives the question to ask.
+func (r *rotator) ofGroup(cmd *cobra.Command, grace time.Duration, prepare func(*editor, fleet.Secret) (string, error)) *cobra.Command {
+	cmd.Long += rotationExits
+	cmd.Args, cmd.ValidArgsFunction = args("GROUP"), completeGroups(&r.conn)
+	r.flags(cmd, untilGrace)
+	cmd.Flags().DurationVar((*time.Duration)(&r.how.Grace), "grace", grace, "how long both passwords stay valid, for clients to move")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if r.how.Grace < 0 {
+			return usagef("--grace is %s; give it 0 or more, as in 1h", r.how.Grace)
+		}
+		e, err := r.open(cmd)
+		if err != nil {
+			return err
+		}
+		defer e.client.Close()
+		sec, err := servingSecret(cmd, e, args[0])
+		if err != nil {
+			return err
+		}
+		question, err := prepare(e, sec)
+		if err != nil {
+			return err
+		}
+		if why := rotation.Refused(e.now, sec, r.how); why != "" {
+			return errors.New("nothing was changed: " + why)
+		}
+		return r.ask(cmd, e, question, r.request(fleet.RequestRotate, args), nil)
+	}
+	return cmd
+}
+
+func newCredentialsRotate() *cobra.Command {
+	var r rotator
+	var file string
+	cmd := r.ofGroup(&cobra.Command{
+		Use:   "rotate GROUP",
+		Short: "Give a group a new password, with two valid ones in between",
+		Long: `Has the coordinator bring a new password to the group's servers and sentinels. Nothing is restarted. First all of them
+accept it beside the old one, then they show it to each other. Then the grace begins: redfleet credentials show prints the
+new password, and clients move to it. At its end the old one is taken away, and logins that fail are named by address.
+
+Within the grace redfleet credentials finish ends it sooner or later, and redfleet credentials revert brings the old
+password back. A node that is away is waited for.`,
+		Example: `  redfleet credentials rotate sessions --grace 2h --wait
+  redfleet credentials rotate sessions --password-file /root/sessions.pass --yes`,
+	}, 24*time.Hour, func(e *editor, sec fleet.Secret) (_ string, err error) {
+		r.how.Sealed, err = newPassword(&r.conn, e, sec, file)
+		return fmt.Sprintf("Group %s gets a new password, and the old one is taken away %s. Do this?", sec.Group, afterGrace(r.how.Grace)), err
+	})
+	r.conn.keyFlag(cmd)
+	cmd.Flags().StringVar(&file, "password-file", "", "`FILE` with the new password; else one is generated")
+	return cmd
+}
+
+func newCredentialsFinish() *cobra.Command {
+	var r rotator
+	return r.ofGroup(&cobra.Command{
+		Use:   "finish GROUP",
+		Short: "End the grace of a rotation now, or at another time",
+		Long: `Takes the group's second password away without waiting for the end of the grace. With --grace the grace counts anew
+instead. With --without a rotation goes on that waits for a node which is away.`,
+		Example: `  redfleet credentials finish sessions --wait
+  redfleet credentials finish sessions --without n3 --grace 24h`,
+	}, 0, func(_ *editor, sec fleet.Secret) (string, error) {
+		which := "old"
+		if sec.Back {
+			which = "new"
+		}
+		return fmt.Sprintf("The %s password of group %s is taken away %s. Do this?", which, sec.Group, afterGrace(r.how.Grace)), nil
+	})
+}
+
+func newCredentialsRevert() *cobra.Command {
+	r := rotator{how: fleet.Rotation{Back: true}}
+	return r.ofGroup(&cobra.Command{
+		Use:   "revert GROUP",
+		Short: "Bring the old password back, within the grace of a rotation",
+		Long: `Makes the password from before the rotation the group's again. The new one stays valid for a grace of its own, for the
+clients that have moved to it, and is then taken away.`,
+		Example: `  redfleet credentials revert sessions --grace 1h --wait`,
+	}, 24*time.Hour, func(_ *editor, sec fleet.Secret) (string, error) {
+		return fmt.Sprintf("Group %s gets its old password back, and the new one is taken away %s. Do this?", sec.Group, afterGrace(r.how.Grace)), nil
+	})
+}
+
+func afterGrace(grace fleet.Duration) string {
+	if grace == 0 {
+		return "at once: a client that has no other is locked out when it connects anew"
+	}
+	return "after " + grace.String()
+}
+
+func (r *rotator) open(cmd *cobra.Command) (*editor, error) {
+	if r.out.json() && !r.yes {
+		return nil, usagef("it asks before it changes anything, which -o json leaves no room for; give --yes too")
+	}
+	return openWithout(cmd, &r.conn, r.how.Without)
+}
+
+// openWithout reads a fleet that has had a group, and knows the nodes that --without names.
+func openWithout(cmd *cobra.Command, conn *connection, without []string) (*editor, error) {
+	e, err := conn.edit(cmd, "")
+	if err != nil {
+		return nil, err
+	}
+	if e.now.Control == nil || e.now.Spec == nil {
+		err = fmt.Errorf("Consul has no group of fleet %q; see: redfleet status", e.name)
+	}
+	known := slices.Sorted(maps.Keys(e.now.Goals))
+	for _, node := range without {
+		if _, reports := e.now.Reports[node]; err == nil && !reports && !slices.Contains(known, node) {
+			err = usagef("--without: fleet %q has no node %q%s", e.name, node, didYouMean(node, known))
+		}
+	}
+	if err != nil {
+		e.client.Close()
+		return nil, err
+	}
+	return e, nil
+}
+
+func servingSecret(cmd *cobra.Command, e *editor, group string) (fleet.Secret, error) {
+	if _, named := e.now.Spec.Spec.Group(group); !named {
+		return fleet.Secret{}, usagef("fleet %q has no group %q%s", e.name, group, didYouMean(group, slices.Sorted(maps.Keys(e.now.Groups))))
+	}
+	if e.now.Groups[group].Phase != fleet.PhaseServing {
+		return fleet.Secret{}, fmt.Errorf("nothing was changed: group %q does not serve yet; see: redfleet status", group)
+	}
+	at := fleet.KeysOf(e.name).Secret(group)
+	entry, _, err := e.client.Get(cmd.Context(), at)
+	if err != nil {
+		return fleet.Secret{}, fmt.Errorf("reading the secret of group %q: %w", group, err)
+	}
+	return records.Decode[fleet.Secret](at, entry.Value)
+}
+
+// newPassword gives one from a file, or a generated one, sealed as the group's is.
+func newPassword(conn *connection, e *editor, sec fleet.Secret, file string) (string, error) {
+	if g, _ := e.now.Spec.Spec.Group(sec.Group); file == "" && g.Password.File != "" {
+		return "", fmt.Errorf("nothing was changed: the spec takes the password of group %q from %s; write the new one into that file, and name it with --password-file",
+			sec.Group, g.Password.File)
+	}
+	key, err := conn.loadKey()
+	if err != nil {
+		return "", err
+	}
+	now, err := key.Open(sec.Sealed, sec.Recipient)
+	if err != nil {
+		return "", fmt.Errorf("the password of group %q: %w", sec.Group, err)
+	}
+	next, err := secret.GeneratePassword(rand.Reader)
+	if file != "" {
+		next, err = secret.ReadPasswordFile(file)
+	}
+	if err != nil {
+		return "", err
+	}
+	if next.Equal(now) {
+		return "", fmt.Errorf("nothing was changed: %s holds the password that group %q has", file, sec.Group)
+	}
+	return secret.Seal(key.For(sec.Recipient).Recipient(), next)
+}
+
+func (r *rotator) request(kind fleet.RequestKind, groups []string) fleet.Request {
+	made := operation.New(ulid.Make().String(), who(), time.Now(), kind, groups)
+	made.Rotation = r.how
+	return made
+}
+
+// ask writes a request once it is agreed to, with the spec where one is given, and follows it.
+func (r *rotator) ask(cmd *cobra.Command, e *editor, question string, made fleet.Request, spec *fleet.SpecRecord) error {
+	if !r.yes && !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), question) {
+		return &exitError{exitPending, errors.New("nothing was changed; --yes agrees without being asked")}
+	}
+	b, err := records.Encode(made)
+	if err != nil {
+		return err
+	}
+	create := consul.Create(fleet.KeysOf(e.name).Request(made.ID), b)
+	if spec == nil {
+		_, err = e.client.Txn(cmd.Context(), create)
+	} else if err = e.put(cmd.Context(), *spec, create); errors.Is(err, consul.ErrConflict) {
+		err = &exitError{exitLocked, errors.New("somebody else changed the spec just now; nothing was changed; try again")}
+	}
+	if err != nil {
+		return err
+	}
+	if !r.out.json() {
+		fmt.Fprintf(cmd.OutOrStdout(), "operation %s is made; follow it with: redfleet operations --fleet %s --watch\n", made.ID, e.name)
+	}
+	if r.patience.wait {
+		if made, err = r.follow(cmd, e, made); err != nil {
+			return err
+		}
+	}
+	switch {
+	case r.out.json():
+		return writeJSON(cmd.OutOrStdout(), kinds.All().Entry(made))
+	case made.Phase == fleet.RequestGrace:
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s; move the clients to the one that this prints: redfleet credentials show %s --fleet %s\n", made.Waits, made.Groups[0], e.name)
+	case made.Outcome != "":
+		_, err = fmt.Fprintln(cmd.OutOrStdout(), made.Outcome)
+	}
+	return err
+}
+
+func (r *rotator) follow(cmd *cobra.Command, e *editor, made fleet.Request) (fleet.Request, error) {
+	enough := func(now fleet.Request) bool {
+		return now.Phase == fleet.RequestGrace && now.Waits != "" && r.how.Grace > 0
+	}
+	say := func(now fleet.Request, words string) {
+		if now.Phase != fleet.RequestDone && !enough(now) { // that is the result
+			fmt.Fprintln(cmd.ErrOrStderr(), words)
+		}
+	}
+	return followRequest(cmd.Context(), e.client, e.name, made, r.patience.timeout, say, enough)
+}

@@ -1,0 +1,209 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/redfleet/redfleet/coordinator/operation/rotation"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/secret"
+)
+
+// copyKey is the one way in which a key comes to the machines: through Consul the old one would open it.
+const copyKey = `each machine of the fleet, and to wherever operators keep the key; there:
+  install -m 600 %s /etc/redfleet/fleet.key
+  systemctl try-restart redfleet-agent redfleet-coordinator
+`
+
+func newKey() *cobra.Command {
+	cmd := family(&cobra.Command{
+		Use:   "key",
+		Short: "Rotate the fleet's key",
+		Long: `The fleet's key opens the groups' passwords. It is rotated in three steps, and after the first and the last one you copy
+a file to each machine: redfleet never sends a key anywhere. No server or sentinel is touched, and no password changes.`,
+		Example: `  redfleet key new both.key                  # copy it to each machine
+  redfleet key rotate --key both.key --wait
+  redfleet key drop new.key --key both.key   # copy it to each machine`,
+	})
+	cmd.AddCommand(newKeyNew(), newKeyRotate(), newKeyDrop())
+	return cmd
+}
+
+// keyFile is what `key new` and `key drop` write with -o json.
+type keyFile struct {
+	File string `json:"file"`
+	// Keys are the public halves of those in it, the older one first.
+	Keys []string `json:"keys"`
+}
+
+// keyWriter completes a verb that writes the key that next gives, and changes nothing else. holds and then are
+// the words before and after the advice to copy it.
+func keyWriter(cmd *cobra.Command, holds, then string, next func(e *editor, key secret.Key, secrets []fleet.Secret, without []string) (secret.Key, error)) *cobra.Command {
+	var conn connection
+	var out output
+	var without []string
+	conn.flags(cmd)
+	conn.keyFlag(cmd)
+	out.flag(cmd)
+	withoutFlag(cmd, &without)
+	cmd.Args = args("FILE")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		key, err := conn.loadKey()
+		if err != nil {
+			return err
+		}
+		e, err := openWithout(cmd, &conn, without)
+		if err != nil {
+			return err
+		}
+		defer e.client.Close()
+		secrets, err := openedBy(cmd, e, key)
+		if err != nil {
+			return err
+		}
+		if key, err = next(e, key, secrets, without); err != nil {
+			return fmt.Errorf("nothing was written: %w", err)
+		}
+		if err = key.ForFleet(e.name).WriteKey(args[0]); errors.Is(err, fs.ErrExist) {
+			return fmt.Errorf("nothing was written: %s is there already, and a key is never written over; name another file", args[0])
+		} else if err != nil {
+			return err
+		}
+		if out.json() {
+			return writeJSON(cmd.OutOrStdout(), keyFile{File: args[0], Keys: key.Recipients()})
+		}
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s holds %s %s\ncopy it to "+copyKey+"%s\n", args[0], holds, key.Newest(), args[0], then)
+		return err
+	}
+	return cmd
+}
+
+func newKeyNew() *cobra.Command {
+	return keyWriter(&cobra.Command{
+		Use:     "new FILE",
+		Short:   "Write a key file with the fleet's key and a new one",
+		Long:    `Makes a new key, and writes it into FILE together with the one in use. Nothing of the fleet is changed.`,
+		Example: `  redfleet key new both.key`,
+	}, "the fleet's key and the new key", "then: redfleet key rotate --wait", func(e *editor, key secret.Key, secrets []fleet.Secret, without []string) (secret.Key, error) {
+		if nodes := rotation.Older(e.now, without); len(nodes) > 0 {
+			return key, fmt.Errorf("no agent that reads a file with two keys has reported from %s, and no server would start there; upgrade redfleet there first", strings.Join(nodes, ", "))
+		}
+		key = key.For(e.now.Control.Recipient)
+		if len(key.Recipients()) > 1 {
+			if why := rotation.Needed(e.now, secrets, key.Recipient(), without); why != "" {
+				return key, errors.New("the file holds two keys, and the other one is still needed: " + why)
+			}
+		}
+		return key.Renewed()
+	})
+}
+
+func newKeyDrop() *cobra.Command {
+	return keyWriter(&cobra.Command{
+		Use:   "drop FILE",
+		Short: "Write a key file without the old key, once nothing needs that",
+		Long: `Writes the new key alone into FILE. It refuses while a secret in Consul, or one on a node's disk, may be sealed for the
+old key. Nothing of the fleet is changed.`,
+		Example: `  redfleet key drop new.key`,
+	}, "only the new key", "who has the old key may have the passwords: redfleet credentials rotate GROUP", func(e *editor, key secret.Key, secrets []fleet.Secret, without []string) (secret.Key, error) {
+		if len(key.Recipients()) == 1 {
+			return key, errors.New("the key file holds one key; name the one that redfleet key new wrote with --key")
+		}
+		if why := rotation.Needed(e.now, secrets, key.Newest(), without); why != "" {
+			return key, errors.New("the old key is still needed: " + why)
+		}
+		return key.For(key.Newest()).Alone(), nil
+	})
+}
+
+func newKeyRotate() *cobra.Command {
+	var r rotator
+	cmd := &cobra.Command{
+		Use:   "rotate",
+		Short: "Seal all secrets for the new key",
+		Long: `Has the coordinator seal the password of each group for the newer key of the key file, and each agent keep that on its
+disk. It refuses until each agent holds that key, and waits until the coordinator does.` + rotationExits,
+		Example: `  redfleet key rotate --key both.key --wait`,
+		Args:    args(),
+		RunE:    func(cmd *cobra.Command, _ []string) error { return r.rekey(cmd) },
+	}
+	r.flags(cmd, untilDone)
+	r.conn.keyFlag(cmd)
+	return cmd
+}
+
+func (r *rotator) rekey(cmd *cobra.Command) error {
+	key, err := r.conn.loadKey()
+	if err != nil {
+		return err
+	}
+	e, err := r.open(cmd)
+	if err != nil {
+		return err
+	}
+	defer e.client.Close()
+	secrets, err := openedBy(cmd, e, key)
+	if err != nil {
+		return err
+	}
+	r.how.Recipient = key.Newest()
+	if len(key.Recipients()) == 1 && rotation.Needed(e.now, secrets, key.Newest(), nil) == "" {
+		return errors.New("nothing was changed: the key file holds only the key in use; first: redfleet key new FILE, then name that file with --key")
+	}
+	if why := rotation.Lacking(e.now, key.Newest(), r.how.Without); why != "" {
+		return errors.New("nothing was changed: " + why)
+	}
+	spec, err := resealed(e, key.For(key.Newest()))
+	if err != nil {
+		return err
+	}
+	question := fmt.Sprintf("The passwords of %s are sealed for the key %s. Do this?", count(len(secrets), "group"), key.Newest())
+	return r.ask(cmd, e, question, r.request(fleet.RequestRekey, slices.Sorted(maps.Keys(e.now.Groups))), spec)
+}
+
+// openedBy reads the secrets of all groups, and refuses a key that does not open each.
+func openedBy(cmd *cobra.Command, e *editor, key secret.Key) ([]fleet.Secret, error) {
+	folder := fleet.KeysOf(e.name).Secret("")
+	entries, err := e.client.List(cmd.Context(), folder, folder)
+	if err != nil {
+		return nil, fmt.Errorf("reading the secrets of fleet %q: %w", e.name, err)
+	}
+	var secrets []fleet.Secret
+	for _, entry := range entries {
+		sec, err := records.Decode[fleet.Secret](entry.Key, entry.Value)
+		if err != nil {
+			return nil, err
+		}
+		if _, err := key.Open(sec.Sealed, sec.Recipient); err != nil {
+			return nil, fmt.Errorf("the password of group %q: %w", sec.Group, err)
+		}
+		secrets = append(secrets, sec)
+	}
+	return secrets, nil
+}
+
+// resealed is the spec's record with no password for the old key; nil where it has none at all. That of
+// a group which serves is in its secret.
+func resealed(e *editor, key secret.Key) (rec *fleet.SpecRecord, err error) {
+	if len(e.stored.Record.Passwords) == 0 {
+		return rec, nil
+	}
+	next := e.stored.Record
+	next.Passwords = map[string]string{}
+	for group, sealed := range e.stored.Record.Passwords {
+		if e.now.Groups[group].Phase == fleet.PhaseServing {
+			continue
+		}
+		if next.Passwords[group], err = key.Reseal(sealed); err != nil {
+			return nil, fmt.Errorf("the password that was applied for group %q: %w", group, err)
+		}
+	}
+	return &next, nil
+}

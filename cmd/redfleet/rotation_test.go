@@ -1,0 +1,113 @@
+package main
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/secret"
+)
+
+// rotatable is a site whose group serves with the planted password, from a file where one is named.
+func rotatable(t *testing.T, spec string) *site {
+	t.Helper()
+	s := running(t, spec)
+	generated(s)
+	s.put(s.keys.Control(), fleet.Control{Format: fleet.Format, FleetID: "f", Committed: 1, Recipient: s.key.Recipient()})
+	return s
+}
+
+// agentsHave has the agents report these keys, and this version of the group's secret.
+func (s *site) agentsHave(version int, keys ...string) {
+	for _, node := range []string{"n1", "n2", "n3"} {
+		s.put(s.keys.Report(node), fleet.Report{Format: fleet.Format, Node: node, At: time.Now(), Keys: keys,
+			Instances: []fleet.InstanceReport{{ID: "redis-main-6379", SecretVersion: version}, {ID: "sentinel-main-26379", SecretVersion: version}}})
+	}
+}
+
+// secretIs does what a coordinator does.
+func (s *site) secretIs(version int, text, recipient string) {
+	password, _ := secret.NewPassword(text)
+	sealed, err := secret.Seal(recipient, password)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	g := s.group("main")
+	g.CredentialsVersion = version
+	s.put(s.keys.Group("main"), g)
+	s.put(s.keys.Secret("main"), fleet.Secret{Format: fleet.Format, Group: "main", Version: version, Recipient: recipient, Sealed: sealed})
+	s.put(s.keys.Control(), fleet.Control{Format: fleet.Format, FleetID: "f", Committed: 1, Recipient: recipient})
+}
+
+func TestRotateAPassword(t *testing.T) {
+	from := file(t, "password", planted+"\n")
+	spec := shopSpec + "password = { file = \"" + from + "\" }\n"
+	s := rotatable(t, spec)
+	rotate := func(more ...string) outcome {
+		return s.run(append([]string{"credentials", "rotate", "main"}, more...)...)
+	}
+	rotate().want(t, exitOther, "", "write the new one into that file")
+	rotate("--password-file", from).want(t, exitOther, "", "holds the password that group \"main\" has")
+	if err := os.WriteFile(from, []byte("the-next-one"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s.run("apply", file(t, "spec.toml", spec)).want(t, exitOther, "", "redfleet credentials rotate main --password-file")
+	rotate("--password-file", from).want(t, exitOther, "", "upgrade redfleet there first")
+	s.agentsHave(1, s.key.Recipient())
+	rotate("--password-file", from).want(t, exitPending, "", "taken away after 24h")
+	rotate("--grace", "-1s").want(t, exitUsage, "", "0 or more")
+	rotate("--without", "n33").want(t, exitUsage, "", "no node \"n33\"")
+	rotate("-o", "json").want(t, exitUsage, "", "--yes")
+	s.run("credentials", "rotate", "mian").want(t, exitUsage, "", "main")
+	for verb, says := range map[string]string{"finish": "no rotation is under way", "revert": "is kept nowhere"} {
+		redfleet(t, "credentials", verb, "main", "--consul", s.address, "--fleet", "shop").want(t, exitOther, "", says)
+	}
+	out := rotate("--password-file", from, "--yes", "-o", "json")
+	var made operation.Entry
+	if err := json.Unmarshal([]byte(out.stdout), &made); err != nil {
+		t.Fatal(err, out)
+	}
+	entry, _, _ := s.client.Get(t.Context(), s.keys.Request(made.ID))
+	r, _ := records.Decode[fleet.Request](entry.Key, entry.Value)
+	if got, err := s.key.Open(r.Rotation.Sealed, ""); err != nil || got.Reveal() != "the-next-one" || strings.Contains(s.raw()+out.stdout, "the-next-one") {
+		t.Errorf("the request lacks the password, or it is to be seen: %v", err)
+	}
+	s.secretIs(4, "the-next-one", s.key.Recipient())
+	s.run("plan", file(t, "spec.toml", spec), "--key", s.keyFile).want(t, exitGood, "", "")
+}
+
+func TestRotateTheKey(t *testing.T) {
+	s := rotatable(t, shopSpec+"password = { file = \""+file(t, "password", planted)+"\" }\n")
+	both, alone := filepath.Join(t.TempDir(), "both.key"), filepath.Join(t.TempDir(), "new.key")
+	s.run("key", "new", both, "--key", s.keyFile).want(t, exitOther, "", "upgrade redfleet there first")
+	s.agentsHave(1, s.key.Recipient())
+	s.run("key", "rotate", "--key", s.keyFile).want(t, exitOther, "", "first: redfleet key new")
+	s.run("key", "drop", alone, "--key", s.keyFile).want(t, exitOther, "", "holds one key")
+	s.run("key", "new", s.keyFile, "--key", s.keyFile).want(t, exitOther, "", "never written over")
+	s.run("key", "new", both, "--key", s.keyFile).want(t, exitGood, "install -m 600", "")
+	key, err := secret.LoadKey(both)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.run("key", "rotate", "--key", both, "--yes").want(t, exitOther, "", "missing on n1, n2, n3")
+	s.run("key", "drop", alone, "--key", both).want(t, exitOther, "", "first: redfleet key rotate")
+	s.agentsHave(1, key.Recipients()...)
+	s.run("key", "rotate", "--key", both, "--yes").want(t, exitGood, "is made", "")
+	if len(s.spec().Passwords) > 0 {
+		t.Error("the spec keeps a password for the old key")
+	}
+	s.secretIs(2, planted, key.Newest())
+	s.run("key", "drop", alone, "--key", both).want(t, exitOther, "", "the disk of n1, n2, n3")
+	s.run("key", "new", alone, "--key", s.keyFile).want(t, exitOther, "", "another fleet's key")
+	s.agentsHave(2, key.Recipients()...)
+	s.run("key", "drop", alone, "--key", both, "-o", "json").want(t, exitGood, key.Newest(), "")
+	if got, err := secret.LoadKey(alone); err != nil || len(got.Recipients()) != 1 || got.Recipient() != key.Newest() {
+		t.Errorf("%v, %v", got.Recipients(), err)
+	}
+}

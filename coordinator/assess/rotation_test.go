@@ -1,0 +1,33 @@
+package assess_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestCredentialsDuringARotation: an instance may be behind while a rotation waits for it, and only then.
+func TestCredentialsDuringARotation(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		version int
+		phase   fleet.RequestPhase
+		ok      bool
+	}{
+		"its step is on the way":       {2, fleet.RequestSwitching, true},
+		"the rotation has ended":       {2, fleet.RequestDone, false},
+		"it has made its step already": {1, fleet.RequestGrace, false},
+	} {
+		w := assesstest.Healthy(fleet.Sentinel, 3)
+		rec := w.Groups[assesstest.Group]
+		rec.CredentialsVersion = c.version
+		w.Groups[rec.Name], w.Requests = rec, map[string]fleet.Request{"r": {Kind: fleet.RequestRotate, Phase: c.phase, Groups: []string{rec.Name}}}
+		w.Reports["n2"].Report.Instances[0].Redis.MasterAuthOK = false
+		if ok := slices.ContainsFunc(assess.Group(w, rec.Name).Checks, func(c fleet.Check) bool { return c.Name == "credentials" && c.OK }); ok != c.ok {
+			t.Errorf("%s: the check holds: %v", name, ok)
+		}
+	}
+}

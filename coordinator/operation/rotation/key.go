@@ -1,0 +1,121 @@
+package rotation
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// machines are those that need the fleet's key: they are to run something, or their agents live.
+func machines(w fleet.World) []string {
+	nodes := nodesWith(w, all, func(instance) bool { return true })
+	for node := range w.Reports {
+		if heard(w, node) {
+			nodes = append(nodes, node)
+		}
+	}
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
+}
+
+// Older are the machines whose agents cannot read a file with two keys.
+func Older(w fleet.World, without []string) []string {
+	return slices.DeleteFunc(outside(machines(w), without), func(node string) bool { return !older(w, node) })
+}
+
+// Lacking says which machines do not hold the key with this public half; empty where all do.
+func Lacking(w fleet.World, recipient string, without []string) string {
+	nodes := slices.DeleteFunc(outside(machines(w), without), func(node string) bool { return slices.Contains(w.Reports[node].Report.Keys, recipient) })
+	if len(nodes) == 0 {
+		return ""
+	}
+	return "the new key is missing on " + some(nodes) + "; copy the key file there, and restart the agent"
+}
+
+// Needed says who needs another key than that one; empty where nobody does.
+func Needed(w fleet.World, secrets []fleet.Secret, recipient string, without []string) string {
+	if w.Control.Recipient != recipient || slices.ContainsFunc(secrets, func(s fleet.Secret) bool { return s.Recipient != recipient }) {
+		return "secrets in Consul are sealed for it; first: redfleet key rotate"
+	}
+	if nodes := outside(behind(w, all), without); len(nodes) > 0 {
+		return "a secret on the disk of " + some(nodes) + " may be sealed for it, so that no server would start there without Consul; start the agent there, or name the node with --without"
+	}
+	return ""
+}
+
+// mostNamed keeps a record small in a fleet of any size.
+const mostNamed = 10
+
+func some(nodes []string) string {
+	if len(nodes) > mostNamed {
+		return strings.Join(nodes[:mostNamed], ", ") + " and others"
+	}
+	return strings.Join(nodes, ", ")
+}
+
+// rekey seals each secret anew under a higher version, which has the agents fetch it. No instance is touched.
+func rekey(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+	to := r.Rotation.Recipient
+	if err := o.Secrets.Holds(to); err != nil {
+		return operation.Wait(r, err.Error())
+	}
+	if !operation.Begun(r) {
+		r, ended := takeOver(w, r)
+		if lacking := Lacking(w, to, r.Rotation.Without); lacking != "" {
+			return operation.Wait(r, lacking)
+		}
+		s, due := operation.Advance(w, r, fleet.RequestBegun, "")
+		s.Requests, s.Recipient = append(s.Requests, ended...), to
+		return s, due
+	}
+	if waits := ahead(w, all); waits != "" {
+		return operation.Wait(r, waits)
+	}
+	s, err := reseal(w, to, o)
+	if err != nil {
+		return operation.Wait(r, err.Error())
+	}
+	if len(s.Secrets) > 0 {
+		return s, true
+	}
+	if nodes := outside(behind(w, all), r.Rotation.Without); len(nodes) > 0 {
+		return operation.Wait(r, "waits for "+some(nodes))
+	}
+	s, _ = operation.Finish(w, r, false, "done: all secrets are sealed for the new key; redfleet key drop takes the old one out of the file")
+	s.Requests = append(s.Requests, withoutMarks(w)...)
+	s.Events = append(s.Events, operation.Event(w, "", r, "all secrets are sealed for the key "+to, r.By+" asked for it: operation "+r.ID))
+	return s, true
+}
+
+// reseal does as many as fit one step.
+func reseal(w fleet.World, to string, o operation.Options) (s operation.Step, err error) {
+	for _, group := range slices.Sorted(maps.Keys(w.Groups)) {
+		sec, err := o.Secrets.Of(group)
+		if err != nil {
+			return s, err
+		}
+		if sec.Recipient == to || len(s.Secrets) == operation.AtOnce {
+			continue
+		}
+		if sec, err = o.Secrets.Reseal(sec, to); err != nil {
+			return s, err
+		}
+		sec.Version++
+		put(&s, w, sec)
+	}
+	return s, nil
+}
+
+// withoutMarks are the operations that are done, without the sealed passwords that they kept for an abort.
+func withoutMarks(w fleet.World) (out []fleet.Request) {
+	for _, id := range slices.Sorted(maps.Keys(w.Requests)) {
+		if r := w.Requests[id]; r.Phase == fleet.RequestDone && (r.Marks != nil || r.Rotation.Sealed != "") {
+			r.Marks = nil
+			out = append(out, withoutPassword(r))
+		}
+	}
+	return out
+}

@@ -1,0 +1,64 @@
+package rotation
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// own mends what Consul has lost of a rotation.
+func own(w fleet.World, o operation.Options) (operation.Step, bool) {
+	if s, due := takeBack(w, o); due {
+		return s, true
+	}
+	return resume(w, o)
+}
+
+// takeBack writes a secret that a member of its group has kept, and Consul has not: it was restored
+// from a snapshot from before a rotation.
+func takeBack(w fleet.World, o operation.Options) (operation.Step, bool) {
+	var nodes []string
+	for node, r := range w.Reports {
+		if r.Report.Newer != nil {
+			nodes = append(nodes, node)
+		}
+	}
+	slices.Sort(nodes)
+	for _, node := range nodes {
+		kept := *w.Reports[node].Report.Newer
+		rec := w.Groups[kept.Group]
+		member := slices.ContainsFunc(w.Goals[node].Instances, func(g fleet.InstanceGoal) bool { return g.GroupID == rec.ID && g.Assigned == fleet.Running })
+		if !member || kept.GroupID != rec.ID || kept.Version <= rec.CredentialsVersion {
+			continue
+		}
+		if _, err := o.Secrets.Reseal(kept, kept.Recipient); err != nil { // nobody here could open it
+			continue
+		}
+		s := operation.Step{Events: []fleet.Event{{At: w.Now, Group: kept.Group, Node: node, What: "the secret of group " + kept.Group + " is taken back from " + node,
+			Why: "Consul had an older one: it was restored from a snapshot from before a rotation"}}}
+		put(&s, w, kept)
+		return s, true
+	}
+	return operation.Step{}, false
+}
+
+// resume goes on with a rotation whose operation is lost, so that no second password stays. Its grace
+// counts anew.
+func resume(w fleet.World, o operation.Options) (operation.Step, bool) {
+	two := map[string]bool{}
+	for name, rec := range w.Groups {
+		if rec.TwoPasswords && serves(w, name) && !w.Rotates(name) {
+			two[name] = true
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(two)) {
+		if sec, err := o.Secrets.Of(name); err == nil {
+			r := operation.New(o.ID(), "the coordinator", w.Now, fleet.RequestRotate, []string{name})
+			r.Rotation = fleet.Rotation{Back: sec.Back, Grace: sec.Grace}
+			return operation.Advance(w, r, phaseOf(sec), "")
+		}
+	}
+	return operation.Step{}, false
+}

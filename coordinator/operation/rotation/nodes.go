@@ -1,0 +1,143 @@
+package rotation
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// groups chooses some by their names.
+type groups func(name string) bool
+
+func only(group string) groups { return func(name string) bool { return name == group } }
+
+func all(string) bool { return true }
+
+// instance is one that is to run, with what its node says of it: nothing where it has not.
+type instance struct {
+	node string
+	goal fleet.InstanceGoal
+	seen fleet.InstanceReport
+}
+
+func instances(w fleet.World, of groups) (out []instance) {
+	for node, goal := range w.Goals {
+		report := w.Reports[node].Report
+		for _, g := range goal.Instances {
+			if !of(g.Group) || g.Assigned != fleet.Running {
+				continue
+			}
+			i := instance{node: node, goal: g}
+			if seen := report.Instance(g.ID); seen != nil {
+				i.seen = *seen
+			}
+			out = append(out, i)
+		}
+	}
+	return out
+}
+
+// nodesWith are those with such an instance, by name.
+func nodesWith(w fleet.World, of groups, such func(instance) bool) (nodes []string) {
+	for _, i := range instances(w, of) {
+		if such(i) {
+			nodes = append(nodes, i.node)
+		}
+	}
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
+}
+
+// older: its agent knows of no rotation. It would fetch a secret, and report that, and change no instance.
+func older(w fleet.World, node string) bool { return len(w.Reports[node].Report.Keys) == 0 }
+
+// behind are the nodes with an instance that lacks its group's newest secret.
+func behind(w fleet.World, of groups) []string {
+	return nodesWith(w, of, func(i instance) bool {
+		return i.seen.SecretVersion < w.Groups[i.goal.Group].CredentialsVersion || older(w, i.node)
+	})
+}
+
+// ahead is what to wait for where a node has a secret that Consul has lost: see own.
+func ahead(w fleet.World, of groups) string {
+	nodes := nodesWith(w, of, func(i instance) bool { return i.seen.SecretVersion > w.Groups[i.goal.Group].CredentialsVersion })
+	if len(nodes) == 0 {
+		return ""
+	}
+	return "waits for a secret that " + nodes[0] + " has, and Consul has lost"
+}
+
+func heard(w fleet.World, node string) bool { return w.Reports[node].Alive && w.Silence(node) == "" }
+
+func outside(nodes, without []string) []string {
+	return slices.DeleteFunc(nodes, func(node string) bool { return slices.Contains(without, node) })
+}
+
+// awaited says what a rotation waits for before its next step.
+func awaited(w fleet.World, r fleet.Request, group string) string {
+	for _, other := range operation.Open(w) {
+		if other.Kind == fleet.RequestFailover && operation.Begun(other) && slices.Contains(other.Groups, group) {
+			return "waits for the failover " + other.ID // which has logged in with the password of now
+		}
+	}
+	for _, node := range behind(w, only(group)) {
+		named := slices.Contains(r.Rotation.Without, node)
+		switch {
+		case named && !runs(assess.Group(w, group), node):
+		case older(w, node) && heard(w, node):
+			return "waits for " + node + ", whose agent is of a release that cannot rotate; upgrade redfleet there"
+		case heard(w, node):
+			return "waits for " + node
+		case named:
+			return "waits for " + node + ", which would be locked out: its instances run, and its agent is not heard; start that, or stop them"
+		default:
+			return fmt.Sprintf("waits for %s, whose agent is not heard; to go on without it: redfleet credentials finish %s --without %s --grace %s",
+				node, group, node, r.Rotation.Grace)
+		}
+	}
+	return ""
+}
+
+// runs: the node is part of what serves, as far as anybody tells.
+func runs(a fleet.Assessment, node string) bool {
+	return a.Master != nil && a.Master.Node == node ||
+		slices.ContainsFunc(a.Replicas, func(r fleet.ReplicaStatus) bool { return r.Node == node && r.Link == "up" }) ||
+		slices.ContainsFunc(a.Sentinels, func(s fleet.SentinelStatus) bool { return s.Node == node && s.OK })
+}
+
+func failedLogins(w fleet.World, group string) (hosts []string) {
+	for _, i := range instances(w, only(group)) {
+		hosts = append(hosts, i.seen.FailedLogins...)
+	}
+	slices.Sort(hosts)
+	return slices.Compact(hosts)
+}
+
+// Refused says why a group with this secret cannot be rotated in this way; empty where it can.
+func Refused(w fleet.World, sec fleet.Secret, how fleet.Rotation) string {
+	group, two := sec.Group, sec.Second() != ""
+	switch {
+	case how.Back && !two:
+		return "group " + group + " has one password, and an earlier one is kept nowhere; if you have it: redfleet credentials rotate " + group + " --password-file FILE"
+	case how.Back && sec.Back:
+		return "group " + group + " has its old password back already; redfleet credentials finish " + group + " takes the other one away"
+	case how.Sealed != "" && two:
+		return "group " + group + " has two passwords already; first: redfleet credentials finish " + group
+	case how.Sealed == "" && !two && len(earlier(w, fleet.RequestRotate, []string{group})) == 0:
+		return "group " + group + " has one password, and no rotation is under way"
+	case how.Sealed == "":
+		return ""
+	}
+	if nodes := outside(nodesWith(w, only(group), func(i instance) bool { return older(w, i.node) }), how.Without); len(nodes) > 0 {
+		return "no agent that can rotate has reported from " + strings.Join(nodes, ", ") + "; upgrade redfleet there first, or name a node that is away with --without"
+	}
+	unmoved := func(i instance) bool { return i.goal.Adopted != nil && !i.goal.Adopted.Moved && !i.seen.Moved }
+	if nodes := nodesWith(w, only(group), unmoved); len(nodes) > 0 {
+		return "group " + group + " was adopted, and runs on " + strings.Join(nodes, ", ") + " from files that are not redfleet's; restart the units there that redfleet status names"
+	}
+	return ""
+}

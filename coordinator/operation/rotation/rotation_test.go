@@ -1,0 +1,393 @@
+package rotation_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/coordinator/operation/rotation"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+const (
+	clean = "has one password; no login has failed since"
+	hour  = fleet.Duration(time.Hour)
+)
+
+func TestSteps(t *testing.T) {
+	t.Parallel()
+	to := newTown(t)
+	id := to.rotate(3 * time.Second)
+	var phases []string
+	for range 15 {
+		to.step()
+		phases = append(phases, fmt.Sprint(to.W.Requests[id].Phase, to.secrets["main"].Changed))
+	}
+	want := "accepting2 switching3 grace3 grace3 grace3 closing4 watching4 watching4 watching4 watching4 watching4 done4 done4 done4 done4"
+	if got := strings.ReplaceAll(strings.Join(phases, ","), " ", ""); got != strings.ReplaceAll(want, " ", ",") {
+		t.Error(got)
+	}
+	to.wants(4, "new@k1", "", "")
+	if r := to.rest(id, fleet.RequestDone, clean); r.Refused || r.Rotation.Sealed != "" || len(to.Told) != 3 || kinds.All().Words(r) != "group main gets a new password" {
+		t.Errorf("%+v\n%+v", r, to.Told)
+	}
+}
+
+// TestEachStepWaits for a node that has not made the one before.
+func TestEachStepWaits(t *testing.T) {
+	t.Parallel()
+	to := newTown(t)
+	to.stuck["n2"] = true
+	id := to.rotate(0)
+	for _, phase := range []fleet.RequestPhase{fleet.RequestAccepting, fleet.RequestSwitching, fleet.RequestClosing} {
+		to.rest(id, phase, "waits for n2")
+		to.has["n2"] = to.secrets["main"]
+	}
+	to.edit = func(r *fleet.Report) { r.Instances[0].FailedLogins = []string{"10.0.0.9", "10.0.0.8"} }
+	to.rest(id, fleet.RequestDone, "logins have failed since from 10.0.0.8, 10.0.0.9")
+}
+
+func TestWhomItWaitsFor(t *testing.T) {
+	t.Parallel()
+	silent := func(to *town) {
+		to.stuck["n3"] = true
+		to.W.Silent = map[string]fleet.Silence{fleet.Placed("n3", "redis-main-6379"): {Why: "no answer", Index: 1 << 40}}
+	}
+	first := func(to *town) {
+		to.edit = func(r *fleet.Report) {
+			if r.Node == "n3" {
+				r.Keys = nil
+			}
+		}
+	}
+	failover := func(phase fleet.RequestPhase, kind fleet.RequestKind, group string) func(*town) {
+		return func(to *town) {
+			to.W.Requests["f"] = fleet.Request{ID: "f", Kind: kind, Phase: phase, Groups: []string{group}, Paused: "somebody"}
+		}
+	}
+	const notHeard = "not heard; to go on without it: redfleet credentials finish main --without n3 --grace 1h"
+	for name, c := range map[string]struct {
+		then    func(*town)
+		without []string
+		waits   string
+	}{
+		"a machine that is off":            {func(to *town) { to.Dead["n3"] = true }, nil, notHeard},
+		"an agent that is silent":          {silent, nil, notHeard},
+		"and named":                        {silent, []string{"n3"}, "start that, or stop them"},
+		"one that is named and runs":       {func(to *town) { to.stuck["n3"] = true }, []string{"n3"}, "waits for n3"},
+		"one that is named and off":        {func(to *town) { to.Dead["n3"] = true }, []string{"n3"}, ""},
+		"an agent that was downgraded":     {first, nil, "upgrade redfleet there"},
+		"a node without a report":          {func(to *town) { to.Dead["n3"] = true; delete(to.W.Reports, "n3") }, nil, notHeard},
+		"a failover":                       {failover(fleet.RequestBegun, fleet.RequestFailover, "main"), nil, "waits for the failover f"},
+		"a failover that has not begun":    {failover(fleet.RequestMade, fleet.RequestFailover, "main"), nil, ""},
+		"a failover elsewhere":             {failover(fleet.RequestBegun, fleet.RequestFailover, "more"), nil, ""},
+		"a rollout":                        {failover(fleet.RequestWaves, fleet.RequestRollout, "main"), nil, ""},
+		"a secret that cannot be read":     {func(to *town) { clear(to.secrets) }, nil, "no secret"},
+		"a node with more than Consul has": {func(to *town) { to.stuck["n3"], to.has["n3"] = true, fleet.Secret{Version: 9, Sealed: "old"} }, nil, "that n3 has, and Consul has lost"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			to := newTown(t)
+			id := to.ask(fleet.RequestRotate, fleet.Rotation{Sealed: "new@k1", Grace: hour, Without: c.without})
+			to.stuck["n3"] = true
+			to.step()
+			to.stuck["n3"] = false
+			if c.then(to); c.waits == "" {
+				to.rest(id, fleet.RequestGrace, "UTC")
+			} else {
+				to.rest(id, fleet.RequestAccepting, c.waits)
+			}
+		})
+	}
+}
+
+// TestWhatRunsIsNotLeftOut: any one of a master, a replica and a sentinel is enough.
+func TestWhatRunsIsNotLeftOut(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		node string
+		down []fleet.Kind
+		goes bool
+	}{
+		{"n1", []fleet.Kind{fleet.KindSentinel}, false}, {"n2", []fleet.Kind{fleet.KindSentinel}, false}, {"n2", []fleet.Kind{fleet.KindRedis}, false},
+		{"n2", []fleet.Kind{fleet.KindRedis, fleet.KindSentinel}, true},
+	} {
+		to := newTown(t)
+		to.stuck[c.node] = true
+		to.edit = func(r *fleet.Report) {
+			for i := range r.Instances {
+				if in := &r.Instances[i]; r.Node == c.node && slices.Contains(c.down, in.Kind) {
+					in.State, in.Redis, in.Sentinel, in.Unit = fleet.Held, nil, nil, fleet.UnitStatus{State: fleet.UnitInactive}
+				}
+			}
+		}
+		to.ask(fleet.RequestRotate, fleet.Rotation{Sealed: "new@k1", Without: []string{c.node}})
+		to.step()
+		if to.step(); (to.secrets["main"].Version == 3) != c.goes {
+			t.Errorf("%+v: version %d", c, to.secrets["main"].Version)
+		}
+	}
+}
+
+func TestTakingOver(t *testing.T) {
+	t.Parallel()
+	to := newTown(t)
+	to.Dead["n3"] = true
+	other := fleet.Request{ID: "more", Kind: fleet.RequestRotate, Phase: fleet.RequestGrace, Groups: []string{"more"}, Paused: "somebody"}
+	first := to.rotate(time.Hour)
+	to.W.Requests[other.ID] = other
+	to.rest(first, fleet.RequestAccepting, "--grace 1h")
+	second := to.ask(fleet.RequestRotate, fleet.Rotation{Without: []string{"n3"}, Grace: hour})
+	to.step()
+	to.rest(first, fleet.RequestDone, "operation "+second+" took over")
+	to.wants(3, "new@k1", "", "old@k1")
+	if r := to.rest(to.rotate(0), fleet.RequestDone, "finish main; nothing was changed"); !r.Refused || r.Rotation.Sealed != "" {
+		t.Errorf("%+v", r)
+	}
+	to.rest(to.ask(fleet.RequestRotate, fleet.Rotation{}), fleet.RequestDone, clean+"; left out until the agent there reaches Consul: n3")
+	to.wants(4, "new@k1", "", "")
+	to.rest(other.ID, fleet.RequestGrace, "paused it")
+}
+
+func TestBack(t *testing.T) {
+	t.Parallel()
+	for _, early := range []bool{false, true} {
+		to := newTown(t)
+		to.stuck["n2"] = early
+		to.rotate(time.Hour)
+		for range 5 {
+			to.step()
+		}
+		version := to.secrets["main"].Version + 1
+		id := to.ask(fleet.RequestRotate, fleet.Rotation{Back: true, Grace: hour})
+		to.step()
+		to.stuck["n2"] = false
+		to.rest(id, fleet.RequestGrace, "UTC")
+		to.wants(version, "old@k1", "", "new@k1")
+		to.rest(to.ask(fleet.RequestRotate, fleet.Rotation{Back: true}), fleet.RequestDone, "takes the other one away; nothing was changed")
+		id = to.ask(fleet.RequestRotate, fleet.Rotation{})
+		if to.step(); to.W.Requests[id].Phase != fleet.RequestSwitching {
+			t.Error(to.W.Requests[id].Phase)
+		}
+		if r := to.rest(id, fleet.RequestDone, clean); kinds.All().Words(r) != "group main gets its old password back" || to.secrets["main"].Back {
+			t.Errorf("%+v", r)
+		}
+		to.wants(version+1, "old@k1", "", "")
+	}
+}
+
+func TestRefused(t *testing.T) {
+	t.Parallel()
+	next := fleet.Rotation{Sealed: "new@k1"}
+	first := func(to *town) {
+		r := to.W.Reports["n2"]
+		r.Report.Keys = nil
+		to.W.Reports["n2"] = r
+	}
+	adopted := func(goal, report bool) func(*town) {
+		return func(to *town) {
+			to.OnEachGoal(func(g *fleet.InstanceGoal) { g.Adopted = &fleet.Origin{Moved: goal} }, "n2")
+			for i := range to.W.Reports["n2"].Report.Instances {
+				to.W.Reports["n2"].Report.Instances[i].Moved = report
+			}
+		}
+	}
+	open := func(kind fleet.RequestKind, phase fleet.RequestPhase) func(*town) {
+		return func(to *town) {
+			first(to)
+			to.W.Requests["r"] = fleet.Request{Kind: kind, Phase: phase, Groups: []string{"main"}}
+		}
+	}
+	for name, c := range map[string]struct {
+		then func(*town)
+		how  fleet.Rotation
+		says string
+	}{
+		"back after the end": {first, fleet.Rotation{Back: true}, "is kept nowhere"},
+		"nothing to finish":  {open(fleet.RequestRekey, fleet.RequestBegun), fleet.Rotation{}, "no rotation is under way"},
+		"nothing has begun":  {open(fleet.RequestRotate, fleet.RequestMade), fleet.Rotation{}, "no rotation is under way"},
+		"the last step":      {open(fleet.RequestRotate, fleet.RequestClosing), fleet.Rotation{}, ""},
+		"the first release":  {first, next, "has reported from n2;"},
+		"which is left out":  {first, fleet.Rotation{Sealed: "new@k1", Without: []string{"n2"}}, ""},
+		"which has left": {func(to *town) {
+			first(to)
+			to.OnEachGoal(func(g *fleet.InstanceGoal) { g.Assigned = fleet.Held }, "n2")
+		}, next, ""},
+		"which has other groups": {func(to *town) { first(to); to.OnEachGoal(func(g *fleet.InstanceGoal) { g.Group = "more" }, "n2") }, next, ""},
+		"adopted":                {adopted(false, false), next, "runs on n2 from files"},
+		"moved":                  {adopted(true, false), next, ""},
+		"moved just now":         {adopted(false, true), next, ""},
+	} {
+		to := newTown(t)
+		c.then(to)
+		if got := rotation.Refused(to.W, to.secrets["main"], c.how); !strings.Contains(got, c.says) || (got == "") != (c.says == "") {
+			t.Errorf("%s: %q", name, got)
+		}
+	}
+}
+
+func TestAGroupThatDoesNotServe(t *testing.T) {
+	t.Parallel()
+	for _, gone := range []func(*town){
+		func(to *town) { to.W.Spec.Spec.Groups = nil },
+		func(to *town) { to.W.Groups["main"] = fleet.Group{Name: "main", TwoPasswords: true} },
+	} {
+		to := newTown(t)
+		id := to.rotate(0)
+		gone(to)
+		s, _ := kinds.All().Next(to.W, operation.Options{Secrets: to})
+		if to.Take(s); !to.W.Requests[id].Refused {
+			t.Errorf("%+v", s)
+		}
+		if s, due := kinds.All().Next(to.W, operation.Options{Secrets: to}); due {
+			t.Errorf("%+v", s)
+		}
+	}
+}
+
+// TestALostOperation is made anew at each step, with the grace that it had.
+func TestALostOperation(t *testing.T) {
+	t.Parallel()
+	for steps, phase := range []fleet.RequestPhase{fleet.RequestAccepting, fleet.RequestSwitching} {
+		to := newTown(t)
+		to.rotate(time.Hour)
+		for range steps + 1 {
+			to.step()
+		}
+		clear(to.W.Requests)
+		kept := to.secrets["main"]
+		delete(to.secrets, "main")
+		if s := to.step(); len(s.Requests) > 0 {
+			t.Errorf("without a secret: %+v", s)
+		}
+		to.secrets["main"] = kept
+		if s := to.step(); len(s.Requests) != 1 || s.Requests[0].Phase != phase {
+			t.Fatalf("%+v", s)
+		}
+		to.rest("r0", fleet.RequestGrace, "UTC")
+		if to.wants(3, "new@k1", "", "old@k1"); len(to.W.Requests) != 1 {
+			t.Error(to.W.Requests)
+		}
+	}
+}
+
+func TestALostSecret(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		edit  func(*town, *fleet.Secret)
+		taken bool
+	}{
+		"a newer one":      {func(*town, *fleet.Secret) {}, true},
+		"the same":         {func(_ *town, s *fleet.Secret) { s.Version = 1 }, false},
+		"of another group": {func(_ *town, s *fleet.Secret) { s.GroupID = "other" }, false},
+		"for another key":  {func(_ *town, s *fleet.Secret) { s.Sealed = "new@k9" }, false},
+		"of who left": {func(to *town, _ *fleet.Secret) {
+			to.OnEachGoal(func(g *fleet.InstanceGoal) { g.Assigned = fleet.Held }, "n2")
+		}, false},
+		"of a stranger": {func(to *town, _ *fleet.Secret) {
+			to.OnEachGoal(func(g *fleet.InstanceGoal) { g.GroupID = "other" }, "n2")
+		}, false},
+	} {
+		to := newTown(t)
+		kept, r := to.secrets["main"], to.W.Reports["n2"]
+		kept.Version, kept.Sealed, r.Report.Newer = 4, "new@k1", &kept
+		to.W.Reports["n2"] = r
+		c.edit(to, &kept)
+		if s := to.step(); (len(s.Secrets) == 1) != c.taken || len(s.Events) != len(s.Secrets) {
+			t.Errorf("%s: %+v", name, s)
+		}
+	}
+}
+
+func TestKey(t *testing.T) {
+	t.Parallel()
+	to := newTown(t)
+	needed := func(want string, without ...string) {
+		t.Helper()
+		if got := rotation.Needed(to.W, []fleet.Secret{to.secrets["main"]}, "k2", without); !strings.Contains(got, want) || (got == "") != (want == "") {
+			t.Errorf("the old key: %q, want %q", got, want)
+		}
+	}
+	to.rest(to.rotate(time.Hour), fleet.RequestGrace, "UTC")
+	to.W.Requests["a"] = fleet.Request{ID: "a", Phase: fleet.RequestDone, Marks: &fleet.Marks{}}
+	to.W.Requests["b"] = fleet.Request{ID: "b", Phase: fleet.RequestDone, Rotation: fleet.Rotation{Sealed: "aborted@k1"}}
+	to.W.Requests["c"] = fleet.Request{ID: "c", Phase: fleet.RequestMade, Marks: &fleet.Marks{}, Halted: true, Kind: fleet.RequestRollout}
+	to.W.Requests["d"] = fleet.Request{ID: "d", Phase: fleet.RequestDone}
+	to.keys, to.stuck["n2"] = []string{"k1"}, true
+	to.edit = func(r *fleet.Report) { r.Keys = r.Keys[:1] }
+	id := to.ask(fleet.RequestRekey, fleet.Rotation{Recipient: "k2"})
+	to.rest(id, fleet.RequestMade, "no key k2")
+	to.keys = []string{"k2"}
+	to.rest(id, fleet.RequestMade, "missing on n1, n2, n3; copy the key file there, and restart the agent")
+	to.edit = func(*fleet.Report) {}
+	to.rest(id, fleet.RequestBegun, "no key k1")
+	needed("first: redfleet key rotate")
+	to.keys = []string{"k1", "k2"}
+	to.rest(id, fleet.RequestBegun, "waits for n2")
+	needed("the disk of n2 may")
+	needed("", "n2")
+	if to.wants(4, "new@k2", "", "old@k2"); to.secrets["main"].Changed != 3 {
+		t.Error("the instances are told of a change")
+	}
+	second := operation.New("s", "test", to.Now, fleet.RequestRekey, []string{"main", "more"})
+	second.Rotation = fleet.Rotation{Recipient: "k2", Without: []string{"n2"}}
+	to.W.Requests["s"] = second
+	to.step()
+	if s := to.step(); len(s.Requests) != 3 || len(s.Events) != 1 || !strings.HasSuffix(kinds.All().Words(second), "k2") {
+		t.Errorf("%+v", s)
+	}
+	to.rest(id, fleet.RequestDone, "took over")
+	if r := to.W.Requests; r["s"].Refused || r["a"].Marks != nil || r["b"].Rotation.Sealed != "" || r["c"].Marks == nil {
+		t.Errorf("%+v", r)
+	}
+	to.W.Control.Recipient = "k1"
+	needed("first: redfleet key rotate", "n2")
+}
+
+// TestAPasswordFromBeforeTheKey: it is sealed for the key of the group's secret.
+func TestAPasswordFromBeforeTheKey(t *testing.T) {
+	t.Parallel()
+	to := newTown(t)
+	to.rest(to.ask(fleet.RequestRekey, fleet.Rotation{Recipient: "k2"}), fleet.RequestDone, "out of the file")
+	to.keys = []string{"k2"}
+	id := to.rotate(0)
+	to.rest(id, fleet.RequestMade, "no key k1")
+	to.keys = []string{"k1", "k2"}
+	to.rest(id, fleet.RequestDone, clean)
+	to.wants(5, "new@k2", "", "")
+}
+
+func TestTheKeyOfALargeFleet(t *testing.T) {
+	t.Parallel()
+	to := newTown(t)
+	for i := range operation.AtOnce {
+		name := fmt.Sprintf("g%d", i)
+		to.W.Groups[name], to.secrets[name] = fleet.Group{Name: name}, fleet.Secret{Group: name, Sealed: "x@k1"}
+	}
+	id := to.ask(fleet.RequestRekey, fleet.Rotation{Recipient: "k2"})
+	to.step()
+	if first, second := to.step(), to.step(); len(first.Secrets) != operation.AtOnce || len(second.Secrets) != 1 {
+		t.Errorf("%d and %d at once", len(first.Secrets), len(second.Secrets))
+	}
+	delete(to.secrets, "g7")
+	to.rest(id, fleet.RequestBegun, "no secret")
+	to.stuck["n3"], to.has["n3"] = true, fleet.Secret{Version: 9, Sealed: "old"}
+	to.rest(id, fleet.RequestBegun, "Consul has lost")
+
+	to.W.Reports["gone"] = fleet.ReportRecord{}
+	var spare []string
+	for i := range 11 {
+		spare = append(spare, fmt.Sprintf("s%02d", i))
+		to.W.Reports[spare[i]] = fleet.ReportRecord{Alive: true}
+	}
+	if got := rotation.Older(to.W, spare[:1]); !slices.Equal(got, spare[1:]) {
+		t.Error(got)
+	}
+	if ten, more := rotation.Lacking(to.W, "k2", spare[:1]), rotation.Lacking(to.W, "k2", nil); !strings.Contains(ten, "s10;") || !strings.Contains(more, "s09 and others;") {
+		t.Error(ten, more)
+	}
+}

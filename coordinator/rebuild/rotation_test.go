@@ -1,0 +1,23 @@
+package rebuild
+
+import (
+	"testing"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestARotationIsRebuilt at the last step that a node has fetched, whatever the goals name.
+func TestARotationIsRebuilt(t *testing.T) {
+	for _, fetched := range []int{1, 2} {
+		f := found()
+		edit(f, "n2", func(o *fleet.Recovery) {
+			if o.Goal.Instances[2].SecretVersion = 2; fetched == 2 {
+				o.Secrets[1].Version, o.Secrets[1].Next = 2, "next"
+			}
+		})
+		p := Make(f)
+		if len(p.Refused) > 0 || p.Groups[1].CredentialsVersion != fetched || p.Groups[1].TwoPasswords != (fetched == 2) || p.Groups[0].TwoPasswords {
+			t.Errorf("refused %q; %+v", p.Refused, p.Groups)
+		}
+	}
+}

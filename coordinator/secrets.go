@@ -1,0 +1,94 @@
+package coordinator
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/secret"
+)
+
+// keyOf is the coordinator's key as it seals for this fleet: during a rotation it holds two.
+func (t *term) keyOf(w fleet.World) secret.Key {
+	if w.Control == nil {
+		return t.key
+	}
+	return t.key.For(w.Control.Recipient)
+}
+
+// staleKey says why a coordinator that has missed a rotation of the key makes no group: no agent
+// might open its password.
+func (t *term) staleKey(w fleet.World) string {
+	if w.Control == nil || w.Control.Recipient == "" || len(w.Groups) == 0 {
+		return ""
+	}
+	if err := (&vault{t: t}).Holds(w.Control.Recipient); err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
+// vault is operation.Secrets for one pass.
+type vault struct {
+	t       *term
+	w       fleet.World
+	entries []consul.Entry
+	byKey   map[string][]byte
+}
+
+// Of gives no secret that may have been overtaken by one which a restore has lost.
+func (v *vault) Of(group string) (fleet.Secret, error) {
+	if v.byKey == nil {
+		if node, found := unheard(v.w, v.t.horizon.restored); found {
+			return fleet.Secret{}, fmt.Errorf("Consul was restored from an older snapshot, and the agent of %s has not reported since", node)
+		}
+		v.byKey = make(map[string][]byte, len(v.entries))
+		for _, e := range v.entries {
+			v.byKey[e.Key] = e.Value
+		}
+	}
+	key := v.t.keys.Secret(group)
+	return records.Decode[fleet.Secret](key, v.byKey[key])
+}
+
+// Holds implements operation.Secrets.
+func (v *vault) Holds(recipient string) error {
+	if v.t.key.Holds(recipient) {
+		return nil
+	}
+	return fmt.Errorf("coordinator %s does not hold the key %s; copy the key file to its machine, and restart it", v.t.name, recipient)
+}
+
+// Reseal implements operation.Secrets.
+func (v *vault) Reseal(s fleet.Secret, recipient string) (fleet.Secret, error) {
+	if err := v.Holds(recipient); err != nil {
+		return s, err
+	}
+	var errs [3]error
+	for i, sealed := range []*string{&s.Sealed, &s.Next, &s.Former} {
+		*sealed, errs[i] = v.t.key.For(recipient).Reseal(*sealed)
+	}
+	if err := errors.Join(errs[:]...); err != nil {
+		return s, fmt.Errorf("the password of group %s: %w", s.Group, err)
+	}
+	s.Recipient = recipient
+	return s, nil
+}
+
+// addSecrets hands add the secrets of a step, and the control record where the step changes the key.
+func (t *term) addSecrets(w fleet.World, step operation.Step, add func(key string, record any) error) error {
+	for _, s := range step.Secrets {
+		if err := add(t.keys.Secret(s.Group), s); err != nil {
+			return err
+		}
+	}
+	if step.Recipient == "" {
+		return nil
+	}
+	control := *w.Control
+	control.Recipient = step.Recipient
+	return add(t.keys.Control(), control)
+}

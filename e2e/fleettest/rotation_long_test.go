@@ -1,0 +1,453 @@
+//go:build long
+
+package fleettest
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/agent"
+	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/coordinator"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/rotation"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/secret"
+)
+
+// rotationIn is how long one step of a rotation may take here.
+const rotationIn = 90 * time.Second
+
+const rotationGrace = fleet.Duration(time.Hour)
+
+func rotationAsk(t *testing.T, f *Fleet, kind fleet.RequestKind, how fleet.Rotation) string {
+	t.Helper()
+	r := operation.New(ulid.Make().String(), "test", time.Now(), kind, []string{"main"})
+	r.Rotation = how
+	putRecord(t, f, f.Keys.Request(r.ID), r)
+	return r.ID
+}
+
+// rotationBegin asks for a new password.
+func rotationBegin(t *testing.T, f *Fleet, grace fleet.Duration) (id, password string) {
+	t.Helper()
+	p, err := secret.GeneratePassword(rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	sealed, err := secret.Seal(f.Key.Recipient(), p)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return rotationAsk(t, f, fleet.RequestRotate, fleet.Rotation{Sealed: sealed, Grace: grace}), p.Reveal()
+}
+
+func rotationWorld(t *testing.T, f *Fleet) fleet.World {
+	t.Helper()
+	w, err := f.World(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return w
+}
+
+// rotationAt tells whether an operation is in a phase, and waits for something with these words.
+func rotationAt(t *testing.T, f *Fleet, id string, phase fleet.RequestPhase, waits string) func() bool {
+	last := ""
+	return func() bool {
+		r := rotationWorld(t, f).Requests[id]
+		if now := fmt.Sprint(r.Phase, " ", r.Waits, r.Outcome); now != last {
+			last = now
+			t.Log(now)
+		}
+		if r.Refused {
+			t.Fatal("it was refused")
+		}
+		return r.Phase == phase && strings.Contains(r.Waits, waits)
+	}
+}
+
+func rotationFinish(t *testing.T, f *Fleet, how fleet.Rotation) fleet.Request {
+	t.Helper()
+	id := rotationAsk(t, f, fleet.RequestRotate, how)
+	eventually(t, rotationIn, "the rotation is done", rotationAt(t, f, id, fleet.RequestDone, ""))
+	return rotationWorld(t, f).Requests[id]
+}
+
+// rotationClients are 16 writers that go through the sentinels, each with a new client for each write, so
+// that they log in all the time, with the password that use gave last.
+func rotationClients(t *testing.T, f *Fleet, open bool) (use func(string), done func() string) {
+	var password atomic.Value
+	password.Store(f.Password())
+	dial := func() *goredis.Client {
+		o := &goredis.FailoverOptions{MasterName: "main", DisableIdentity: true, PoolSize: 1, Protocol: 2}
+		if o.Password, _ = password.Load().(string); !open {
+			o.SentinelPassword = o.Password
+		}
+		for i := range 3 {
+			o.SentinelAddrs = append(o.SentinelAddrs, net.JoinHostPort(f.Host(i+1), "26379"))
+		}
+		return goredis.NewFailoverClient(o)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	var work sync.WaitGroup
+	t.Cleanup(func() { cancel(); work.Wait() })
+	var mu sync.Mutex
+	var using sync.RWMutex // by who has a client
+	var acked []string
+	var errs, wrong int
+	var stall time.Duration
+	for writer := range 16 {
+		work.Go(func() {
+			for n, last := 0, time.Now(); ctx.Err() == nil; n++ {
+				key := fmt.Sprintf("%d-%d", writer, n)
+				using.RLock()
+				c := dial()
+				err := c.Set(ctx, key, key, 0).Err()
+				_ = c.Close()
+				using.RUnlock()
+				mu.Lock()
+				if err == nil {
+					acked, stall, last = append(acked, key), max(stall, time.Since(last)), time.Now()
+				} else if ctx.Err() == nil {
+					errs++
+					wrong += strings.Count(err.Error(), "WRONGPASS") + strings.Count(err.Error(), "NOAUTH")
+				}
+				mu.Unlock()
+				time.Sleep(200 * time.Millisecond)
+			}
+		})
+	}
+	use = func(p string) {
+		using.Lock()
+		defer using.Unlock()
+		password.Store(p)
+	}
+	return use, func() string {
+		cancel()
+		work.Wait()
+		c := dial()
+		defer c.Close()
+		there, err := c.Exists(t.Context(), acked...).Result()
+		if lost := len(acked) - int(there); err != nil || lost > 0 || wrong > 0 {
+			t.Errorf("%d of %d acknowledged writes are lost (%v), %d logins were refused", lost, len(acked), err, wrong)
+		}
+		return fmt.Sprintf("acked=%d lost=%d errors=%d longest_stall_ms=%d", len(acked), len(acked)-int(there), errs, stall.Milliseconds())
+	}
+}
+
+// rotationNobodyFailed asks the instances themselves, which know of replicas, sentinels and agents too.
+func rotationNobodyFailed(t *testing.T, f *Fleet, ports ...int) {
+	t.Helper()
+	for i := 1; i <= 3; i++ {
+		for _, port := range ports {
+			if log := cli(t, f, i, port, "ACL LOG"); strings.Contains(log, "auth") {
+				t.Errorf("a login failed on n%d:%d: %s", i, port, log)
+			}
+		}
+	}
+}
+
+// rotationOnly wants one password alone, live and in the files. A sentinel writes the requirepass
+// that it was started with until it ends; the line of its user goes before that one.
+func rotationOnly(t *testing.T, f *Fleet, password, gone string, open bool) {
+	t.Helper()
+	if f.Password() != password {
+		t.Error("the group's secret has another password")
+	}
+	for i := 1; i <= 3; i++ {
+		for kind, port := range map[fleet.Kind]int{fleet.KindRedis: redisPort, fleet.KindSentinel: sentinelPort} {
+			at, conf := fleet.Addr{Host: f.Host(i), Port: port}, read(t, filepath.Join(folder(f, i, kind), string(kind)+".conf"))
+			if kind == fleet.KindSentinel {
+				conf = strings.Replace(conf, "requirepass \""+gone+"\"", "", 1)
+			}
+			if strings.Contains(conf, gone) || strings.Contains(conf, redis.PasswordRule(gone)) || !strings.Contains(conf, password) {
+				t.Errorf("the file of %s has the password that is gone, or lacks the group's", at)
+			}
+			if open && kind == fleet.KindSentinel {
+				if err := redis.Probe(t.Context(), at, ""); err != nil {
+					t.Errorf("an open sentinel: %v", err)
+				}
+				continue
+			}
+			if err := redis.Probe(t.Context(), at, gone); !errors.Is(err, redis.ErrAuth) {
+				t.Errorf("%s answers the password that is gone with %v", at, err)
+			}
+			if err := redis.Probe(t.Context(), at, password); err != nil || !strings.Contains(conf, redis.PasswordRule(password)) {
+				t.Errorf("%s lacks the group's password in its file, or answers it with %v", at, err)
+			}
+		}
+	}
+}
+
+// TestChangeRotationLong is the promise never-locked-out: nobody's login fails while the password changes and whoever
+// does a step is killed at it.
+func TestChangeRotationLong(t *testing.T) {
+	t.Parallel()
+	_, addr := StandIn(t)
+	f := New(t, &nets, addr)
+	f.LeaseTTL = cutTTL
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, calm)})
+	s := newStory(f, nil)
+	s.victims = make(chan *mortal, 4)
+	s.coordinator(1)
+	for i := range 3 {
+		s.agent(i + 1)
+	}
+	f.WaitServing(servingIn)
+	old, before := f.Password(), pids(t, f, 3)
+	use, done := rotationClients(t, f, false)
+	labels := []effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, agent.LabelGoal, agent.LabelSecret, apply.LabelAccept, apply.LabelShow, apply.LabelOnly, apply.LabelRemember}
+	allCut := func() {
+		for _, c := range s.armed() {
+			if !c.taken.Load() {
+				t.Errorf("%q was never cut at the point %s", c.label, c.at)
+			}
+		}
+	}
+	s.arm(labels)
+	id, password := rotationBegin(t, f, rotationGrace)
+	s.until(t, rotationIn, "the grace has begun", rotationAt(t, f, id, fleet.RequestGrace, "two passwords"))
+	allCut()
+	use(f.Password())
+	s.arm(labels)
+	id = rotationAsk(t, f, fleet.RequestRotate, fleet.Rotation{})
+	s.until(t, rotationIn, "the rotation is done", rotationAt(t, f, id, fleet.RequestDone, ""))
+	allCut()
+	f.WaitServing(servingIn)
+	t.Log("change kind=rotation", done())
+	rotationNobodyFailed(t, f, redisPort, sentinelPort)
+	if n := changed(before, pids(t, f, 3)); n != 0 || strings.Contains(told(t, f), "a login from") {
+		t.Errorf("%d processes were started anew, or a login is said to have failed:\n%s", n, told(t, f))
+	}
+	rotationOnly(t, f, password, old, false)
+	for _, place := range (searcher{t: t, f: f}).places() {
+		if hits := slices.Concat(place.search(old), place.search(password)); len(hits) > 0 {
+			t.Errorf("a password is in %s: %s", place.name, strings.Join(hits, ", "))
+		}
+	}
+}
+
+// TestChangeRotationBackLong: within the grace the master moves and the old password comes back, in a group whose
+// sentinels ask for none. Who still has the other one is named.
+func TestChangeRotationBackLong(t *testing.T) {
+	t.Parallel()
+	f := bring(t, 3, func(g *fleet.GroupSpec) { calm(g); g.Sentinel.Open = true })
+	was, old := f.WaitServing(servingIn).Master.Node, f.Password()
+	use, done := rotationClients(t, f, true)
+	id, password := rotationBegin(t, f, rotationGrace)
+	eventually(t, rotationIn, "the grace has begun", rotationAt(t, f, id, fleet.RequestGrace, ""))
+	if told := told(t, f); strings.Contains(told, "degraded") {
+		t.Errorf("the group was called degraded:\n%s", told)
+	}
+	use(password)
+	move := operation.New(ulid.Make().String(), "test", time.Now(), fleet.RequestFailover, []string{"main"})
+	move.Node = was
+	putRecord(t, f, f.Keys.Request(move.ID), move)
+	eventually(t, rotationIn, "the master has moved", rotationAt(t, f, move.ID, fleet.RequestDone, ""))
+	id = rotationAsk(t, f, fleet.RequestRotate, fleet.Rotation{Back: true, Grace: rotationGrace})
+	eventually(t, rotationIn, "the grace has begun anew", rotationAt(t, f, id, fleet.RequestGrace, ""))
+	use(f.Password())
+	id = rotationAsk(t, f, fleet.RequestRotate, fleet.Rotation{})
+	eventually(t, rotationIn, "the new password is gone", rotationAt(t, f, id, fleet.RequestWatching, ""))
+	rotationNobodyFailed(t, f, redisPort)
+	late := redis.Network{Dialer: &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(f.Net + "99")}}}
+	eventually(t, rotationIn, "the rotation is done", func() bool { return late.Probe(t.Context(), addrOf(f, 2), password) != nil && isDone(t, f, id)() })
+	if outcome := rotationWorld(t, f).Requests[id].Outcome; !strings.HasSuffix(outcome, "from "+f.Net+"99") || eventsOf(t, f, "a login from "+f.Net+"99") != 1 {
+		t.Errorf("who was late is not named once: %s\n%s", outcome, told(t, f))
+	}
+	if f.WaitServing(servingIn).Master.Node == was {
+		t.Error("the master was not moved")
+	}
+	t.Log("change kind=rotation-back", done())
+	rotationOnly(t, f, old, password, true)
+}
+
+// TestChangeRotationDarkLong: at each step, which one node has heard of and not made, all machines lose their power, and come back with
+// neither Consul nor agents.
+func TestChangeRotationDarkLong(t *testing.T) {
+	t.Parallel()
+	f := bring(t, 3, calm)
+	master, old := index(t, f.WaitServing(servingIn).Master.Node), f.Password()
+	if err := f.Redis(master).Set(t.Context(), "kept", "yes"); err != nil {
+		t.Fatal(err)
+	}
+	var steps atomic.Int32 // that the master's node may still make
+	held := func(o *agent.Options) {
+		o.Hook = func(_ context.Context, l effect.Label, at effect.Point) error {
+			if l == agent.LabelSecret && at == effect.Before && !steps.CompareAndSwap(1, 0) {
+				return errors.New("not yet")
+			}
+			return nil
+		}
+	}
+	stopAgent(t, f, master)
+	f.StartAgent(master, held)
+	id, password := rotationBegin(t, f, 0)
+	for step, phase := range []fleet.RequestPhase{fleet.RequestAccepting, fleet.RequestSwitching, fleet.RequestClosing} {
+		eventually(t, rotationIn, "the other nodes have made the step", func() bool {
+			w, have := rotationWorld(t, f), 0
+			for _, r := range w.Reports {
+				for _, i := range r.Report.Instances {
+					if i.SecretVersion == step+2 {
+						have++
+					}
+				}
+			}
+			return have == 4 && w.Requests[id].Phase == phase && w.Reports[node(master)].Report.Epoch == w.Control.Committed
+		})
+		for i := 1; i <= 3; i++ {
+			onDisk(t, f, i)
+		}
+		darken(t, f)
+		for i := 1; i <= 3; i++ {
+			startUnit(t, f, i, sentinelID)
+		}
+		for _, i := range append([]int{master}, others(master)...) {
+			if _, err := fenceOn(t, f, i, servingIn); err != nil {
+				t.Fatal(err)
+			}
+			startUnit(t, f, i, redisID)
+		}
+		whole(t, f, master, others(master)...)
+		for i := 1; i <= 3; i++ {
+			eventually(t, servingIn, "each sentinel reaches all", func() bool {
+				v, err := f.Sentinel(i).Observe(t.Context(), "main", false)
+				seen := slices.Concat(v.Report.Peers, v.Report.Replicas)
+				return err == nil && len(seen) == 4 && !slices.ContainsFunc(seen, func(s fleet.SeenInstance) bool { return !s.Reached })
+			})
+		}
+		rotationNobodyFailed(t, f, redisPort, sentinelPort)
+		f.StartCoordinator(1, nil)
+		for _, i := range others(master) {
+			f.StartAgent(i, nil)
+		}
+		steps.Store(1)
+		f.StartAgent(master, held)
+	}
+	eventually(t, rotationIn, "the rotation is done", rotationAt(t, f, id, fleet.RequestDone, ""))
+	f.WaitServing(servingIn)
+	rotationOnly(t, f, password, old, false)
+}
+
+// TestChangeRotationAwayLong: the master's machine is lost in the first step. The group fails over, the rotation waits, and then goes on
+// without it. It comes back with files that know the old password alone.
+func TestChangeRotationAwayLong(t *testing.T) {
+	t.Parallel()
+	f := bring(t, 3, nil)
+	away, old := index(t, f.WaitServing(servingIn).Master.Node), f.Password()
+	stopAgent(t, f, away)
+	id, password := rotationBegin(t, f, 0)
+	eventually(t, rotationIn, "it waits", rotationAt(t, f, id, fleet.RequestAccepting, "waits for "+node(away)))
+	id = rotationAsk(t, f, fleet.RequestRotate, fleet.Rotation{Without: []string{node(away)}})
+	eventually(t, rotationIn, "it does not lock out what runs", rotationAt(t, f, id, fleet.RequestAccepting, "would be locked out"))
+	kill(t, f, away, fleet.KindRedis)
+	kill(t, f, away, fleet.KindSentinel)
+	eventually(t, rotationIn, "the rotation is done", rotationAt(t, f, id, fleet.RequestDone, ""))
+	f.WaitFor(failoverIn, "another master", func(a fleet.Assessment) bool { return a.Master != nil && a.Master.Node != node(away) })
+	startUnit(t, f, away, sentinelID)
+	_, err := fenceOn(t, f, away, 0)
+	heldBy(t, err, "no-majority")
+	before := pids(t, f, 3)
+	f.StartAgent(away, nil)
+	f.WaitServing(failoverIn)
+	if n := changed(before, pids(t, f, 3)); n != 0 {
+		t.Errorf("%d processes were started anew", n)
+	}
+	rotationOnly(t, f, password, old, false)
+}
+
+// TestChangeRotationLostLong: Consul goes back to a time before a rotation, and then loses everything within its grace.
+func TestChangeRotationLostLong(t *testing.T) {
+	t.Parallel()
+	s, addr := StandIn(t)
+	f := bringOn(t, addr, 3, calm)
+	old, snapshot := f.Password(), s.Snapshot()
+	id, password := rotationBegin(t, f, rotationGrace)
+	eventually(t, rotationIn, "the grace has begun", rotationAt(t, f, id, fleet.RequestGrace, ""))
+	resumed := func() bool {
+		open := operation.Open(rotationWorld(t, f))
+		return len(open) == 1 && open[0].Phase == fleet.RequestGrace && open[0].Rotation.Grace == rotationGrace && f.Password() == password
+	}
+	s.Restore(snapshot)
+	eventually(t, rotationIn, "it goes on after the restore", resumed)
+	f.WaitServing(servingIn)
+	loseRecords(t, f)
+	rebuild(t, f)
+	eventually(t, rotationIn, "it goes on after the recovery", resumed)
+	rotationFinish(t, f, fleet.Rotation{})
+	f.WaitServing(servingIn)
+	rotationNobodyFailed(t, f, redisPort, sentinelPort)
+	rotationOnly(t, f, password, old, false)
+}
+
+// TestChangeKeyLong: the fleet's key is rotated within the grace of a password's rotation. One node is away, and comes back with the new key alone.
+func TestChangeKeyLong(t *testing.T) {
+	t.Parallel()
+	f := bring(t, 3, calm)
+	master, old, before := index(t, f.WaitServing(servingIn).Master.Node), f.Password(), pids(t, f, 3)
+	use, done := rotationClients(t, f, false)
+	id, password := rotationBegin(t, f, rotationGrace)
+	eventually(t, rotationIn, "the grace has begun", rotationAt(t, f, id, fleet.RequestGrace, ""))
+	use(password)
+	give := func(key secret.Key) {
+		f.Key = key
+		if err := errors.Join(os.Remove(f.KeyFile()), key.WriteKey(f.KeyFile())); err != nil {
+			t.Fatal(err)
+		}
+	}
+	both, err := f.Key.Renewed()
+	if err != nil {
+		t.Fatal(err)
+	}
+	give(both)
+	away, newest := others(master)[0], both.Newest()
+	stopAgent(t, f, away)
+	id = rotationAsk(t, f, fleet.RequestRekey, fleet.Rotation{Recipient: newest, Without: []string{node(away)}})
+	eventually(t, rotationIn, "it waits for the coordinator", rotationAt(t, f, id, fleet.RequestMade, "does not hold the key"))
+	stopCoordinator(f)
+	f.StartCoordinator(1, nil)
+	eventually(t, rotationIn, "it waits for the agents", rotationAt(t, f, id, fleet.RequestMade, "is missing on"))
+	restartAgent(t, f, master)
+	restartAgent(t, f, others(master)[1])
+	eventually(t, rotationIn, "all is sealed anew", rotationAt(t, f, id, fleet.RequestDone, ""))
+	if why := rotation.Needed(rotationWorld(t, f), nil, newest, nil); !strings.Contains(why, "the disk of "+node(away)+" may") {
+		t.Errorf("who needs the old key: %q", why)
+	}
+	give(both.For(newest).Alone())
+	f.stopDaemons(3)
+	if _, err := fenceOn(t, f, master, 0); errors.Is(err, secret.ErrWrongKey) {
+		t.Error(err)
+	}
+	if _, err := fenceOn(t, f, away, 0); !errors.Is(err, secret.ErrWrongKey) {
+		t.Errorf("the fence of the node that was away: %v", err)
+	}
+	f.StartCoordinator(1, nil)
+	for i := range 3 {
+		f.StartAgent(i+1, nil)
+	}
+	rotationFinish(t, f, fleet.Rotation{})
+	f.WaitServing(servingIn)
+	t.Log("change kind=key", done())
+	if why, n := rotation.Needed(rotationWorld(t, f), nil, newest, nil), changed(before, pids(t, f, 3)); why != "" || n != 0 {
+		t.Errorf("%d processes were started anew; who needs the old key: %q", n, why)
+	}
+	rotationNobodyFailed(t, f, redisPort, sentinelPort)
+	rotationOnly(t, f, password, old, false)
+}
