@@ -416,4 +416,11 @@ func TestReset(t *testing.T) {
 	if err := c.SetQuorum(t.Context(), "other", 1); !errors.Is(err, redis.ErrNoMaster) {
 		t.Errorf("SET of another master gave %v", err)
 	}
+	want := fleet.Monitor{MasterName: "main", Quorum: 1, DownAfter: fleet.Duration(7 * time.Second), FailoverTimeout: fleet.Duration(9 * time.Second), ParallelSyncs: 3}
+	if err := c.SetMonitor(t.Context(), want); err != nil {
+		t.Fatal(err)
+	}
+	if got := observe(t, c, false).Master; got.Quorum != 1 || got.DownAfter != 7*time.Second || got.FailoverTimeout != 9*time.Second || got.ParallelSyncs != 3 {
+		t.Errorf("it has %+v", got)
+	}
 }

@@ -47,7 +47,6 @@ func reshape(w fleet.World, r fleet.Request, o operation.Options) (operation.Ste
 			if !operation.Begun(r) {
 				r.Phase, r.Since = fleet.RequestBegun, w.Now
 			}
-			r.Waits = ""
 			v.step.Requests = append(v.step.Requests, r)
 			return v.step, true
 		}

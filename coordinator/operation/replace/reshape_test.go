@@ -62,7 +62,7 @@ func TestReshape(t *testing.T) {
 		"the dead go first": {fleet.Sentinel, 5, "n5", on(three, three),
 			"the server with the sentinel on n5" + out + "the server with the sentinel on n4" + out + forget(three), 0},
 		"who left counts until it is forgotten": {fleet.Sentinel, 7, "", on("n1 n2 n3 n4 n5 n6 n7", three),
-			"the sentinel on n4" + out + "the sentinel on n5" + out + "the sentinel on n6" + out + forget("n1 n2 n3") + "the sentinel on n7" + out, 0},
+			"the sentinel on n4" + out + "the sentinel on n5" + out + "the sentinel on n6" + out + forget("n1 n2 n3 n7") + "the sentinel on n7" + out + forget(three), 0},
 		"without sentinels": {fleet.Replication, 3, "", on("n1 n2 n4", ""), "a replica comes on n4\n" + inStep + "the server on n3" + out, 0},
 		"it grows":          {fleet.Replication, 3, "", on(three, three, retuned), "a sentinel comes on n1, n2, n3\nits sentinels start\n" + known, 0},
 		"it grows past a dead node": {fleet.Replication, 3, "n3", on("n1 n2 n4", "n1 n2 n4"),
@@ -74,11 +74,7 @@ func TestReshape(t *testing.T) {
 			v.report()
 			id := v.apply(c.want)
 			v.becomes(c.want)
-			story := v.story()
-			if c.nodes == 7 { // the last one's own turn to forget, and all that follows it, say nothing more
-				story = strings.Replace(story[:strings.Index(story, "n7"+out)], forget("n7"), "", 1) + "n7" + out + "operation r00 is done\n"
-			}
-			if d := cmp.Diff(c.story+"operation r00 is done\n", story); d != "" || v.moves != c.moves {
+			if d := cmp.Diff(c.story+"operation r00 is done\n", v.story()); d != "" || v.moves != c.moves {
 				t.Errorf("after %d failovers:\n%s", v.moves, d)
 			}
 			if r, a := v.W.Requests[id], assess.Group(v.W, at.Group); r.Refused || r.Outcome != "done: members and sentinels of main are as the spec says" || !assess.Verified(a) {
@@ -277,9 +273,6 @@ func TestTwoOperators(t *testing.T) {
 
 	id := v.apply(on(five, three), on(three, three, other))
 	v.until("the other one has its settings", func() bool { return v.W.Groups["other"].Members.Monitor.ParallelSyncs == 1 })
-	if got := v.W.Requests[id].Waits; got != "" {
-		t.Errorf("it has made a step, and %s", got)
-	}
 	v.waits(id, "group main: waits for the server on n4 (it is stuck)")
 	delete(v.W.Groups, at.Group)
 	if v.step(); v.W.Requests[id].Outcome != "done: members and sentinels of other are as the spec says; left out, not serving by now: main" {
@@ -306,7 +299,7 @@ func TestWhoCannotLeaveYet(t *testing.T) {
 	v.waits(id, "waits until redis-main-6379 is stopped on n3")
 
 	v = newVillage(t, fleet.Sentinel, 5)
-	v.Dead["n5"], v.after = true, func() { at.Redis(v.W, "n2").Redis.Link, at.Redis(v.W, "n3").Redis.Link = "down", "down" }
+	v.stuck[at.Server("n5")], v.after = true, func() { at.Redis(v.W, "n2").Redis.Link, at.Redis(v.W, "n3").Redis.Link = "down", "down" }
 	v.report()
 	v.waits(v.apply(on(three, five)), "the server on n4 cannot leave yet: n4 is its only replica in step with the master; wait until one of the others is (n2, n3)")
 }

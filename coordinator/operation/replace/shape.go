@@ -50,10 +50,9 @@ func (g shape) next() *verdict {
 	if !g.written {
 		return &verdict{waits: "waits until its goals are written"}
 	}
-	if g.monitor != nil && g.want.Topology != fleet.Sentinel {
-		return &verdict{failed: "it got sentinels just before a spec without any was applied, and keeps them"}
-	}
-	for _, stage := range []func() *verdict{g.retune, g.dropIdle, g.addSentinels, g.awaitSentinels, g.addServers, g.awaitServers, g.awaitSettings, g.dismiss, g.forgetLeavers} {
+	for _, stage := range []func() *verdict{
+		g.retune, g.dropIdle, g.addSentinels, g.startSentinels, g.awaitSentinels, g.addServers, g.awaitServers, g.awaitSettings, g.dismiss, g.forgetLeavers,
+	} {
 		if v := stage(); v != nil {
 			return v
 		}
@@ -93,6 +92,9 @@ func (g shape) retune() *verdict {
 	}
 	if g.monitor == nil {
 		return nil
+	}
+	if g.want.Topology != fleet.Sentinel {
+		return &verdict{failed: "it got sentinels just before a spec without any was applied, and keeps them"}
 	}
 	s, want := &next.Sentinel, g.want.Sentinel
 	next.OnCrash, s.DownAfter, s.FailoverTimeout, s.ParallelSyncs = g.want.OnCrash, want.DownAfter, want.FailoverTimeout, want.ParallelSyncs
@@ -228,22 +230,27 @@ func (g shape) addSentinels() *verdict {
 	return g.write(next, joining, "a sentinel comes on "+strings.Join(more, ", "))
 }
 
-// awaitSentinels lets the first ones start when no server can come back without asking them, and waits until
-// the new ones and the others reach each other.
+// startSentinels lets the first ones start when no server can come back without asking them.
+func (g shape) startSentinels() *verdict {
+	joining := g.joining
+	if !joining.Await {
+		return nil
+	}
+	for _, s := range g.servers {
+		goal := plan.Server(g.w, g.rec, s.Node)
+		if slices.Contains(g.want.Nodes, s.Node) && (goal == nil || goal.Monitor == nil || g.w.Reports[s.Node].Report.Epoch < g.w.Goals[s.Node].Epoch) {
+			return &verdict{waits: "waits until the agent on " + s.Node + " knows of the sentinels"}
+		}
+	}
+	joining.Await = false
+	return g.write(g.is, joining, "its sentinels start")
+}
+
+// awaitSentinels waits until the new ones and the others reach each other.
 func (g shape) awaitSentinels() *verdict {
 	joining := g.joining
 	if len(joining.Sentinels) == 0 {
 		return nil
-	}
-	if joining.Await {
-		for _, s := range g.servers {
-			goal := plan.Server(g.w, g.rec, s.Node)
-			if slices.Contains(g.want.Nodes, s.Node) && (goal == nil || goal.Monitor == nil || g.w.Reports[s.Node].Report.Epoch < g.w.Goals[s.Node].Epoch) {
-				return &verdict{waits: "waits until the agent on " + s.Node + " knows of the sentinels"}
-			}
-		}
-		joining.Await = false
-		return g.write(g.is, joining, "its sentinels start")
 	}
 	for _, s := range g.sentinels {
 		if !s.up && slices.Contains(joining.Sentinels, s.Node) && slices.Contains(g.want.Sentinel.Nodes, s.Node) {
