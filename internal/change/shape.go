@@ -57,7 +57,9 @@ func fixed(is, next fleet.GroupSpec) string {
 func (p *Plan) reshape(w fleet.World, old, is, next fleet.GroupSpec) (refused bool) {
 	reshaping, replacing := openIn(w, next.Name, fleet.RequestReshape), openIn(w, next.Name, fleet.RequestReplace)
 	underWay := len(reshaping)+len(replacing) > 0
-	if old.SameShape(next) && underWay || is.SameShape(next) && len(reshaping) == 0 {
+	m := w.Groups[next.Name].Members
+	unfinished := len(reshaping) > 0 || m != nil && m.Joining != nil // also where its operation was lost
+	if old.SameShape(next) && underWay || is.SameShape(next) && !unfinished {
 		return false
 	}
 	if adopting(w, next.Name) && neverServed(w, next.Name) {
@@ -164,7 +166,7 @@ func (r Reshape) Lines() (lines []Line) {
 	add(less(is.Nodes, next.Nodes), "a replica less", Live, "it is stopped, and its data is kept; who reads from it has to go elsewhere")
 	add(less(is.Sentinel.Nodes, next.Sentinel.Nodes), "a sentinel less", Live, "it is stopped, and the others forget it; take it out of the clients' lists")
 	if lines = append(lines, quorum...); len(lines) == 0 {
-		add(nodesOf(next), "stays as it is", Live, "the change that is under way is taken back")
+		add(nodesOf(next), "stays as it is", Live, "a change that had begun comes to an end with that")
 	}
 	return lines
 }
