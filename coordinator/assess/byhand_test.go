@@ -1,0 +1,28 @@
+package assess_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestDriftHasBothValues: where the report has them; that of an agent of the first release has only names.
+func TestDriftHasBothValues(t *testing.T) {
+	for values, byHand := range map[string][]fleet.Drifted{
+		"":                        nil,
+		` (hz is "77", not "10")`: {{Name: "hz", Is: "77", Want: "10"}},
+		` (hz is "77", not "10"; it is left: why)`: {{Name: "hz", Is: "77", Want: "10", Left: "why"}},
+	} {
+		w := assesstest.Healthy(fleet.Sentinel, 3)
+		server := assesstest.Redis(w, "n2")
+		server.Redis.Drift, server.ByHand = []string{"hz"}, byHand
+		checks := assess.Group(w, assesstest.Group).Checks
+		c := checks[slices.IndexFunc(checks, func(c fleet.Check) bool { return c.Name == assess.CheckDrift })]
+		if c.OK || c.Seen != "n2 differs in hz from its settings"+values {
+			t.Errorf("%+v", c)
+		}
+	}
+}
