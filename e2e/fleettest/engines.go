@@ -1,0 +1,21 @@
+package fleettest
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+)
+
+// PutEngine lays an engine that .ci/engines has fetched, such as redis-8.8.0, beside the own one of node n<i>.
+func (f *Fleet) PutEngine(i int, name string) {
+	f.t.Helper()
+	cache, err := os.UserCacheDir()
+	fetched := filepath.Join(cache, "redfleet", "engines", name)
+	if _, missing := os.Stat(filepath.Join(fetched, "bin", "redis-server")); errors.Join(err, missing) != nil {
+		f.t.Fatalf("this test needs %s: .ci/engines --fetch %[1]s", name)
+	}
+	dir := f.AgentConfig(i).EnginesDir
+	if err := errors.Join(os.MkdirAll(dir, 0o755), os.Symlink(fetched, filepath.Join(dir, name))); err != nil {
+		f.t.Fatal(err)
+	}
+}
