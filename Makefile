@@ -77,6 +77,12 @@ e2e: ## builds the .deb, then all tests on machines: 3, 6 and 12 nodes, faults, 
 e2e-machines: ## the machines for end-to-end tests (e2e/machine), tested themselves; needs root
 	@.ci/e2e ./e2e/machine
 
+.PHONY: e2e-change
+e2e-change: deps consul ## every kind of change while 16 connections write, a line for each; then 50 groups on 30 nodes
+	@.ci/engines --fetch redis-8.8.0 valkey-9.1.0
+	@REDFLEET_CHANGE_FULL=1 go test -tags long -count=1 -vet=off -p=1 -timeout=30m -v -run '^TestChange(Everything|ManyGroups)Long$$' ./e2e/change ./e2e/fleettest | \
+		sed -uE 's/^ +[a-z_]+\.go:[0-9]+: (change kind=)/\1/'
+
 .PHONY: e2e-matrix
 e2e-matrix: ## each engine on each Debian: bring-up, failover, rejoin, as a table; needs root
 	@.ci/e2e ./e2e/matrix
