@@ -6,11 +6,13 @@ import "github.com/redfleet/redfleet/internal/fleet"
 // that back afterwards. One that must not be promoted is never preferred (hazard S19).
 func prefer(g *fleet.InstanceGoal, in Instance) []Step {
 	r := in.Redis
-	wanted := g.Preferred && !g.Drained && r.Role == fleet.RoleReplica && !r.BranchedOff && !in.Memory.RaisePriority
-	switch {
-	case wanted && r.Priority > fleet.PreferredPriority:
+	if g.Preferred && !g.Drained && r.Role == fleet.RoleReplica && !r.BranchedOff && !in.Memory.RaisePriority {
+		if r.Priority <= fleet.PreferredPriority {
+			return nil
+		}
 		return []Step{{Kind: Prefer, Instance: g.ID, Priority: r.Priority, Reason: "a planned failover is to lead here"}}
-	case !wanted && in.Memory.PriorityBefore != 0:
+	}
+	if in.Memory.PriorityBefore != 0 {
 		return []Step{{Kind: Unprefer, Instance: g.ID, Priority: in.Memory.PriorityBefore, Reason: "no planned failover is to lead here any more"}}
 	}
 	return nil

@@ -46,12 +46,20 @@ func TestPriorityByTheGoal(t *testing.T) {
 	}
 }
 
+// TestWhyADrainedReplicaIsLowered: what stays after an undrain is told first.
+func TestWhyADrainedReplicaIsLowered(t *testing.T) {
+	g := &fleet.InstanceGoal{Kind: fleet.KindRedis, Assigned: fleet.Running, Drained: true}
+	if steps := keep(g, Instance{Redis: &Redis{BranchedOff: true, Priority: 100}}, Facts{}); !strings.Contains(steps[0].Reason, "another history") {
+		t.Errorf("%+v", steps)
+	}
+}
+
 // TestNothingNewOnADrainedNode: what ran there comes back.
 func TestNothingNewOnADrainedNode(t *testing.T) {
 	g := goal(fleet.KindSentinel, func(g *fleet.InstanceGoal) { g.Drained = true })
 	id := g.Instances[0].ID
-	for _, ran := range []bool{false, true} {
-		out := Plan(g, Facts{Instances: map[fleet.InstanceID]Instance{id: {Identity: group, Memory: Memory{Started: ran}}}})
+	for ran, owner := range map[bool]string{false: "a stranger", true: ""} {
+		out := Plan(g, Facts{Instances: map[fleet.InstanceID]Instance{id: {Identity: group, Memory: Memory{Started: ran}, PortOwner: owner}}})
 		if starts := len(out.Steps) == 1; starts != ran || (out.Rules[id] == "drained") == ran {
 			t.Errorf("it ran: %v; %+v", ran, out)
 		}

@@ -35,7 +35,9 @@ func TestMaintenanceLong(t *testing.T) {
 		}
 	}
 	whole, team := with(policy.Operator("shop", operatorsNode()).HCL()), with(`key_prefix "redfleet/shop.groups/main/" { policy = "write" }`)
-	to := func(node string) outcome { return whole("failover", "main", "--to", node, "--yes", "--key", f.KeyFile()) }
+	to := func(node string) outcome {
+		return whole("failover", "main", "--to", node, "--yes", "--key", f.KeyFile())
+	}
 	whole("verify", "--wait").want(t, exitGood, "", "")
 
 	whole("drain", "n11").want(t, exitUsage, "", `did you mean "n1"?`)

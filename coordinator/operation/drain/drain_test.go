@@ -40,6 +40,7 @@ func TestDrainOfAMaster(t *testing.T) {
 	want(t, to.says(id), "begun: main: waits until the sentinels know that n1 is not to be promoted, which takes up to 10 s")
 	to.follow("n2")
 	to.sentinel("n1").MasterFlags = "master,failover_in_progress"
+	assesstest.Seen(to.sentinel("n1").Replicas, assesstest.Server("n1")).Promotable = true
 	want(t, to.says(id), "begun: main: the sentinel on n1 names 10.0.0.2:6379 (master,failover_in_progress)")
 	to.follow("n2")
 	to.sentinel("n3").Master = assesstest.Server("n1")
@@ -62,6 +63,11 @@ func TestDrainEndsBadly(t *testing.T) {
 	want(t, to.says(id), "begun: "+why)
 	to.wait(1)
 	want(t, to.says(id), "refused: after 1m n1 must not go down yet: "+why+stays+`{"late":true}`)
+
+	to = newTown(t, fleet.Sentinel, 3, 0)
+	id = to.ask(fleet.RequestDrain, "n1")
+	to.wait(deadline) // as without a coordinator: no master moves after it
+	want(t, to.says(id), "refused: after 1m n1 must not go down yet: main: its master is on n1 still"+stays+`{"late":true}`)
 
 	to = newTown(t, fleet.Sentinel, 3, 0)
 	id = to.ask(fleet.RequestDrain, "n1")
@@ -198,14 +204,17 @@ func TestRefusals(t *testing.T) {
 		edit  func(*town)
 		says  string
 	}{
-		"a stranger":       {3, "n9", func(*town) {}, "the fleet has no node n9"},
-		"drained already":  {3, "n2", func(to *town) { to.mark("n2") }, ""},
-		"a second of 3":    {3, "n2", func(to *town) { to.mark("n2"); to.mark("n3") }, "main: 1 of 3 sentinels would be left, and a failover needs 2 (drained already: n3)"},
-		"a second of 5":    {5, "n1", func(to *town) { to.mark("n3") }, ""},
-		"a high quorum":    {5, "n1", func(to *town) { to.mark("n3"); to.quorum(4) }, "main: 3 of 5 sentinels would be left, and a failover needs 4"},
-		"a low quorum":     {3, "n2", func(to *town) { dead(to); to.quorum(1) }, "main: 1 of 3 sentinels would be left, and a failover needs 2"},
-		"it has none":      {3, "n2", func(to *town) { dead(to); to.without("n2", fleet.KindSentinel) }, ""},
-		"not serving":      {3, "n2", func(to *town) { assesstest.EditGroup(to.W, func(g *fleet.Group) { g.Phase = fleet.PhaseStarting }) }, "main: it does not serve yet"},
+		"a stranger":      {3, "n9", func(*town) {}, "the fleet has no node n9"},
+		"drained already": {3, "n2", func(to *town) { to.mark("n2") }, ""},
+		"a second of 3":   {3, "n2", func(to *town) { to.mark("n2"); to.mark("n3") }, "main: 1 of 3 sentinels would be left, and a failover needs 2 (drained already: n3)"},
+		"a second of 5":   {5, "n1", func(to *town) { to.mark("n3") }, ""},
+		"a high quorum":   {5, "n1", func(to *town) { to.mark("n3"); to.quorum(4) }, "main: 3 of 5 sentinels would be left, and a failover needs 4"},
+		"a low quorum":    {3, "n2", func(to *town) { dead(to); to.quorum(1) }, "main: 1 of 3 sentinels would be left, and a failover needs 2"},
+		"it has none":     {3, "n2", func(to *town) { dead(to); to.without("n2", fleet.KindSentinel) }, ""},
+		"not serving": {3, "n2", func(to *town) {
+			assesstest.Redis(to.W, "n1").State = fleet.Held
+			assesstest.EditGroup(to.W, func(g *fleet.Group) { g.Phase = fleet.PhaseStarting })
+		}, "main: it does not serve yet"},
 		"no master":        {5, "n2", func(to *town) { assesstest.Redis(to.W, "n1").State = fleet.Held }, "main: no server is known to be its master"},
 		"the last copy":    {3, "n1", func(to *town) { to.redis("n2").Link, to.redis("n3").Link = "down", "down" }, "main: no copy of its data would be left"},
 		"one more is left": {3, "n1", func(to *town) { to.redis("n2").Link = "down" }, ""},
@@ -213,7 +222,10 @@ func TestRefusals(t *testing.T) {
 			to.mark("n1")
 			to.redis("n3").Link, to.redis("n4").Link, to.redis("n5").Link = "down", "down", "down"
 		}, "main: no copy of its data would be left (drained already: n1)"},
-		"no heir":             {3, "n1", func(to *town) { to.redis("n2").ReplicaPriority, to.redis("n3").ReplicaPriority = 0, 0 }, "main: no replica that stays can be promoted yet"},
+		"no heir": {3, "n1", func(to *town) {
+			downAfter(time.Second)(to)
+			to.redis("n2").ReplicaPriority, to.redis("n3").ReplicaPriority = 0, 0
+		}, "main: no replica that stays can be promoted yet"},
 		"down_after 2s":       {3, "n1", downAfter(2 * time.Second), "main: its master cannot be moved without loss"},
 		"down_after 3s":       {3, "n1", downAfter(3 * time.Second), ""},
 		"a replica's, 2s":     {3, "n2", downAfter(2 * time.Second), ""},
@@ -228,7 +240,9 @@ func TestRefusals(t *testing.T) {
 			t.Errorf("%s: %q, want %q", name, got, tc.says)
 		}
 	}
+	want(t, fmt.Sprint(drain.Refusals(newTown(t, fleet.Replication, 1, 0).W, "n1", nil)), "[main: no copy of its data would be left]")
 	to := newTown(t, fleet.Replication, 2, 0)
+	to.redis("n2").ReplicaPriority = 0
 	r := to.W.Requests[to.ask(fleet.RequestDrain, "n1")]
 	want(t, fmt.Sprint(r.Refused, to.W.Drained("n1"), " ", r.Outcome), "true false main: it has no sentinels, so no replica can take the place of its master on n1; nothing was changed")
 	want(t, to.says(to.ask(fleet.RequestDrain, "n1", "main")), "done: n1 may go down; not looked after: main")
@@ -256,7 +270,12 @@ func TestUndrain(t *testing.T) {
 	}
 	id = to.ask(fleet.RequestUndrain, "n2")
 	to.without("n2", fleet.KindRedis)
+	assesstest.Redis(to.W, "n1").State = fleet.Held
+	to.wait(deadline)
 	want(t, to.says(id), "done: n2 is not drained, and its groups can count on it")
+	id = to.ask(fleet.RequestUndrain, "n3")
+	to.without("n3", fleet.KindRedis)
+	want(t, to.says(id), "begun: main: the sentinel on n3 does not run, or is not reached")
 	want(t, fmt.Sprint(len(to.Told), " ", to.Told[1].What), "2 n3 is not drained any more")
 }
 

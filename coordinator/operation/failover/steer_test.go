@@ -98,7 +98,18 @@ func TestWhereAFailoverCannotLead(t *testing.T) {
 		"adopted":              {adopted, "still runs under redis-server.service"},
 		"adopted, and first":   {func(w fleet.World) { adopted(w); redis(w, "n3").ReplicaPriority = 10 }, ""},
 		"adopted, and the one": {func(w fleet.World) { adopted(w); redis(w, "n2").ReplicaPriority = 0 }, ""},
-		"an old agent":         {func(w fleet.World) { assesstest.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Report.HTTP = "" }) }, "of the first release"},
+		"an old agent, adopted": {func(w fleet.World) {
+			adopted(w)
+			assesstest.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Report.HTTP = "" })
+		}, "of the first release"},
+		"drained, and away": {func(w fleet.World) {
+			delete(w.Reports, "n3")
+			goal(w, func(g *fleet.Goal) { g.Drained = &fleet.Drain{} })
+		}, "is drained"},
+		"no member, and no master": {func(w fleet.World) {
+			w.Goals["n3"].Instances[0].Group, assesstest.Redis(w, "n1").State = "other", fleet.Held
+		}, "has no server on n3"},
+		"an old agent": {func(w fleet.World) { assesstest.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Report.HTTP = "" }) }, "of the first release"},
 	} {
 		w := assesstest.Healthy(fleet.Sentinel, 3)
 		tc.edit(w)
@@ -107,18 +118,35 @@ func TestWhereAFailoverCannotLead(t *testing.T) {
 		}
 	}
 	w := assesstest.Healthy(fleet.Replication, 3)
-	if got := failover.CannotLead(w, assesstest.Group, "n1") + failover.CannotLead(w, assesstest.Group, "n2"); !strings.HasPrefix(got, "group main has no sentinels") {
-		t.Error(got)
+	goal(w, func(g *fleet.Goal) { g.Drained = &fleet.Drain{} })
+	if n1, n3 := failover.CannotLead(w, assesstest.Group, "n1"), failover.CannotLead(w, assesstest.Group, "n3"); n1 != "" || !strings.HasPrefix(n3, "group main has no sentinels") {
+		t.Errorf("n1 %q, n3 %q", n1, n3)
 	}
 }
 
 // TestInstancesAreInOrder: what is said of them must not change from one look to the next.
 func TestInstancesAreInOrder(t *testing.T) {
 	w, got := assesstest.Healthy(fleet.Sentinel, 9), ""
+	delete(w.Reports, "n2") // which says nothing of its agent's release
 	for _, in := range failover.Instances(w, assesstest.Group, fleet.KindRedis) {
-		got += in.Node
+		got += in.Node + in.Fixed
 	}
 	if got != "n1n2n3n4n5n6n7n8n9" {
 		t.Error(got)
+	}
+}
+
+// TestAWindowThatHasClosed ends a failover that has not begun, also one to a node, and none that is under way.
+func TestAWindowThatHasClosed(t *testing.T) {
+	for want, moved := range map[string]*operation.Moved{
+		"done refused the window closed before its turn; nothing was changed": nil,
+		"done on n3": {Over: true, Says: "on n3"},
+	} {
+		r := operation.New("r0", "test", assesstest.Now(), fleet.RequestFailover, []string{assesstest.Group})
+		r.To, r.Part = "n3", "a rollout that is gone"
+		s, _ := failover.Kind().Next(assesstest.Healthy(fleet.Sentinel, 3), r, operation.Options{Moved: func(string) (*operation.Moved, bool) { return moved, false }})
+		if got := told(s); got != want {
+			t.Errorf("%q, want %q", got, want)
+		}
 	}
 }
