@@ -19,8 +19,11 @@ const (
 	slowerBy = 4
 )
 
-// judge says why one gate is closed at a server with these vitals; empty where it is open.
-type judge func(fleet.Gate, fleet.Vitals) string
+// faults say of each gate that is closed at a server why it is.
+type faults map[fleet.Gate]string
+
+// judge finds them in its vitals.
+type judge func(fleet.Vitals) faults
 
 // before says which gate keeps a server from its restart. That may end in a full sync, for which the master forks, and
 // which either may write to its disk.
@@ -28,7 +31,7 @@ func (g group) before(node, master string) string {
 	for _, at := range []string{node, master} {
 		judge := room
 		if slices.Contains(g.rec.Settings.Rolling.Tried, at) { // else there would be no way back
-			judge = func(fleet.Gate, fleet.Vitals) string { return "" }
+			judge = func(fleet.Vitals) faults { return nil }
 		}
 		if _, closed := g.closed(at, judge, fleet.Gates()...); closed != "" {
 			return closed
@@ -37,21 +40,26 @@ func (g group) before(node, master string) string {
 	return ""
 }
 
-func room(gate fleet.Gate, v fleet.Vitals) string {
-	switch {
-	case gate == fleet.GateSave && v.Saving:
-		return saves
-	case gate == fleet.GateDisk && v.FreeDisk < v.Used:
-		return fmt.Sprintf("has %s free on its disk, and needs %s for a copy of its data", mib(v.FreeDisk), mib(v.Used))
-	case gate == fleet.GateMemory && v.FreeMemory < v.Used/forkShare:
-		return fmt.Sprintf("has %s of memory left, and needs %s for a fork", mib(v.FreeMemory), mib(v.Used/forkShare))
-	case gate == fleet.GateFsync && v.Fsync.Std() > slowFsync:
-		return fmt.Sprintf("has a disk that takes up to %s for an fsync; %s is the most", v.Fsync, slowFsync)
+func room(v fleet.Vitals) faults {
+	f := saving(v)
+	if v.FreeDisk < v.Used {
+		f[fleet.GateDisk] = fmt.Sprintf("has %s free on its disk, and needs %s for a copy of its data", mib(v.FreeDisk), mib(v.Used))
 	}
-	return ""
+	if fork := v.Used / forkShare; v.FreeMemory < fork {
+		f[fleet.GateMemory] = fmt.Sprintf("has %s of memory left, and needs %s for a fork", mib(v.FreeMemory), mib(fork))
+	}
+	if v.Fsync.Std() > slowFsync {
+		f[fleet.GateFsync] = fmt.Sprintf("has a disk that takes up to %s for an fsync; %s is the most", v.Fsync, slowFsync)
+	}
+	return f
 }
 
-const saves = "writes a snapshot, or its append-only file anew"
+func saving(v fleet.Vitals) faults {
+	if v.Saving {
+		return faults{fleet.GateSave: "writes a snapshot, or its append-only file anew"}
+	}
+	return faults{}
+}
 
 func mib(bytes int64) string { return fmt.Sprintf("%d MiB", bytes>>20) }
 
@@ -75,18 +83,18 @@ func (g group) after(node string) (_ fleet.Gate, closed string) {
 
 func asBefore(was fleet.Pace) judge {
 	fsync, latency := max(was.Fsync.Std(), fleet.QuickFsync), max(was.Latency.Std(), fleet.QuickAnswer)
-	return func(gate fleet.Gate, v fleet.Vitals) string {
-		switch {
-		case gate == fleet.GateSave && v.Saving:
-			return saves
-		case gate == fleet.GateFsync && v.Fsync.Std() > slowerBy*fsync:
-			return fmt.Sprintf("has a disk that takes up to %s for an fsync, and took up to %s before", v.Fsync, fsync)
-		case gate == fleet.GateErrors && v.Errors > 2*was.Errors+1:
-			return fmt.Sprintf("answers %d%% of its commands with an error, and it was %d%% before", v.Errors, was.Errors)
-		case gate == fleet.GateLatency && v.Latency.Std() > slowerBy*latency:
-			return fmt.Sprintf("takes up to %s to answer, and it was up to %s before", v.Latency, latency)
+	return func(v fleet.Vitals) faults {
+		f := saving(v)
+		if v.Fsync.Std() > slowerBy*fsync {
+			f[fleet.GateFsync] = fmt.Sprintf("has a disk that takes up to %s for an fsync, and took up to %s before", v.Fsync, fsync)
 		}
-		return ""
+		if v.Errors > 2*was.Errors+1 {
+			f[fleet.GateErrors] = fmt.Sprintf("answers %d%% of its commands with an error, and it was %d%% before", v.Errors, was.Errors)
+		}
+		if v.Latency.Std() > slowerBy*latency {
+			f[fleet.GateLatency] = fmt.Sprintf("takes up to %s to answer, and it was up to %s before", v.Latency, latency)
+		}
+		return f
 	}
 }
 
@@ -102,7 +110,7 @@ func (g group) closed(node string, j judge, gates ...fleet.Gate) (_ fleet.Gate, 
 		case v.Unknown[gate] != "":
 			why = "cannot be measured (" + v.Unknown[gate] + ")"
 		default:
-			why = j(gate, *v)
+			why = j(*v)[gate]
 		}
 		if why != "" {
 			return gate, fmt.Sprintf("the gate %s is closed: the server on %s %s", gate, node, why)

@@ -248,7 +248,7 @@ func TestResume(t *testing.T) {
 		"it runs":            {fleet.Request{Kind: fleet.RequestRollout}, nil, "is not paused"},
 		"it runs, with skip": {fleet.Request{Kind: fleet.RequestRollout, Rollout: fleet.Rollout{SkipGates: disk}}, disk, ""},
 		"it is paused":       {fleet.Request{Kind: fleet.RequestRollout, Paused: "me"}, disk, ""},
-		"it is done":         {fleet.Request{Kind: fleet.RequestRollout, Phase: fleet.RequestDone}, disk, "is done"},
+		"it is done":         {fleet.Request{Kind: fleet.RequestReplace, Phase: fleet.RequestDone}, disk, "is done"},
 		"another kind":       {fleet.Request{Kind: fleet.RequestReplace, Paused: "me"}, disk, "is no rollout"},
 	} {
 		r, err := rollout.Resume(tc.r, tc.skip)

@@ -131,10 +131,11 @@ func togetherWords(r fleet.Request) string {
 
 func switchedWords(r fleet.Request) (text string) {
 	for _, win := range r.Windows {
-		switch at := win.Opens.Format(time.DateTime); {
-		case win.Switched == 1:
+		switch at := win.Opens.Format(time.DateTime); win.Switched {
+		case 0:
+		case 1:
 			text += fmt.Sprintf("; 1 master switched in the window of %s UTC", at)
-		case win.Switched > 1:
+		default:
 			text += fmt.Sprintf("; %d masters switched in the window of %s UTC, the last one %s after the first", win.Switched, at, win.Span)
 		}
 	}

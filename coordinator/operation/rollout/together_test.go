@@ -54,6 +54,7 @@ func TestMastersTogether(t *testing.T) {
 		}
 	}
 	to.says(id, "the masters of main, b, c switch within 10s from "+at+" UTC")
+	to.mostDown, to.mostActive = 0, 0
 	to.phase(id, fleet.RequestDone)
 	if !slices.EqualFunc(to.movedAt, slices.Repeat([]time.Time{win.Opens}, 3), time.Time.Equal) || len(to.starts) != 9 || to.mostDown != 2 || to.mostActive != 2 {
 		t.Errorf("moved at %v; started %q, %d at once in %d groups", to.movedAt, to.starts, to.mostDown, to.mostActive)
@@ -95,7 +96,11 @@ func TestAWindowThatPassesUnused(t *testing.T) {
 		to.pause(id)
 		to.wait(notice + window - time.Second)
 		to.resume(id)
-		if to.announced(id, 2); len(to.moves) > 0 {
+		to.announced(id, 2)
+		to.pause(id)
+		to.wait(notice + 3*window)
+		to.resume(id)
+		if to.announced(id, 3); len(to.moves) > 0 {
 			t.Errorf("moved at %v", to.movedAt)
 		}
 		to.phase(id, fleet.RequestDone)
@@ -185,9 +190,17 @@ func TestAFailoverAfterItsWindow(t *testing.T) {
 
 // TestAWindowOfManyGroups: each step fits a transaction, and a halt names a few.
 func TestAWindowOfManyGroups(t *testing.T) {
+	for groups, want := range map[int]string{5: "5 0 5 5 ", operation.AtOnce + 1: "50 1 5 51 46 more, which redfleet events names"} {
+		if got := missedBy(t, groups); got != want+"\n" {
+			t.Errorf("of %d groups the failovers of two steps, the groups named, the events and the rest: %q", groups, got)
+		}
+	}
+}
+
+func missedBy(t *testing.T, groups int) string {
 	to, id := opened(t)
 	g, rec, r := to.W.Spec.Spec.Groups[0], to.W.Groups["main"], to.W.Requests[id]
-	for i := range operation.AtOnce {
+	for i := range groups - 1 {
 		g.Name = fmt.Sprint("g", i)
 		rec.Name, rec.ID, g.Sentinel.MasterName = g.Name, g.Name, g.Name
 		to.W.Spec.Spec.Groups, to.W.Groups[g.Name], r.Groups = append(to.W.Spec.Spec.Groups, g), rec, append(r.Groups, g.Name)
@@ -197,24 +210,25 @@ func TestAWindowOfManyGroups(t *testing.T) {
 	}
 	to.Report()
 	done := func(int, *fleet.Request) {}
-	if first, second := to.answers(done), to.answers(done); first != operation.AtOnce || second != 1 {
-		t.Errorf("%d failovers, then %d", first, second)
-	}
+	first, second := to.answers(done), to.answers(done)
 	to.W.Now = to.Now.Add(2 * window)
 	s, _ := to.Next(operation.Options{})
-	if waits := s.Requests[0].Waits; strings.Count(waits, "its master") != 5 || !strings.Contains(waits, "; and 46 more") || len(s.Events) != 51 {
-		t.Errorf("%s; %d events", waits, len(s.Events))
-	}
+	waits, _, _ := strings.Cut(s.Requests[0].Waits, "; redfleet spec revert")
+	_, rest, _ := strings.Cut(waits, "; and ")
+	return fmt.Sprintln(first, second, strings.Count(waits, "its master"), len(s.Events), rest)
 }
 
 // TestAWindowBesideAFailure: up to the threshold the others switch, but not while a group waits for its place.
 func TestAWindowBesideAFailure(t *testing.T) {
-	for most, moves := range map[int]int{1: 0, 2: 2} {
-		to := newTown(t, "b", "c")
+	for _, tc := range []struct {
+		more        []string
+		most, moves int
+	}{{[]string{"b", "c"}, 1, 0}, {[]string{"b", "c"}, 2, 2}, {[]string{"b"}, 1, 1}} {
+		to := newTown(t, tc.more...)
 		to.stuck = []string{"b"}
-		to.halts(to.ask(fleet.Directives{fatal: {"b"}}, func(r *fleet.Rollout) { inAWindow(r); r.MaxFailures, r.MaxUnavailable = 1, most }), "b: the server on n2")
-		if len(to.moves) != moves {
-			t.Errorf("with %d at once: moved from %q", most, to.moves)
+		to.halts(to.ask(fleet.Directives{fatal: {"b"}}, func(r *fleet.Rollout) { inAWindow(r); r.MaxFailures, r.MaxUnavailable = 1, tc.most }), "b: the server on n2")
+		if len(to.moves) != tc.moves {
+			t.Errorf("%+v: moved from %q", tc, to.moves)
 		}
 	}
 }
