@@ -34,7 +34,7 @@ func (l *gateList) Set(text string) error {
 	all := gateNames(fleet.Gates())
 	for name := range strings.SplitSeq(strings.ToLower(text), ",") {
 		if name = strings.TrimSpace(name); !slices.Contains(all, name) {
-			return fmt.Errorf("there is no gate %q%s; the gates are %s", name, didYouMean(name, all), strings.Join(all, ", "))
+			return fmt.Errorf("the gates are %s, and not %q%s", strings.Join(all, ", "), name, didYouMean(name, all))
 		}
 		*l = append(*l, fleet.Gate(name))
 	}
