@@ -117,6 +117,11 @@ func failedLogins(w fleet.World, group string) (hosts []string) {
 	return slices.Compact(hosts)
 }
 
+// logsPasswords: a sentinel of Redis 6 logs what SENTINEL SET auth-pass gives it (promise secrets-stay-secret).
+func logsPasswords(i instance) bool {
+	return i.seen.Sentinel != nil && strings.HasPrefix(i.seen.Sentinel.Version, "6.")
+}
+
 // Refused says why a group with this secret cannot be rotated in this way; empty where it can.
 func Refused(w fleet.World, sec fleet.Secret, how fleet.Rotation) string {
 	group, two := sec.Group, sec.Second() != ""
@@ -134,6 +139,9 @@ func Refused(w fleet.World, sec fleet.Secret, how fleet.Rotation) string {
 	}
 	if nodes := outside(nodesWith(w, only(group), func(i instance) bool { return older(w, i.node) }), how.Without); len(nodes) > 0 {
 		return "no agent that can rotate has reported from " + strings.Join(nodes, ", ") + "; upgrade redfleet there first, or name a node that is away with --without"
+	}
+	if nodes := nodesWith(w, only(group), logsPasswords); len(nodes) > 0 {
+		return "the sentinels on " + strings.Join(nodes, ", ") + " run Redis 6, which would write the new password into its log; upgrade the group's engine to 7.0 or newer first"
 	}
 	unmoved := func(i instance) bool { return i.goal.Adopted != nil && !i.goal.Adopted.Moved && !i.seen.Moved }
 	if nodes := nodesWith(w, only(group), unmoved); len(nodes) > 0 {
