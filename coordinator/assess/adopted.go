@@ -41,6 +41,9 @@ func (v *view) notTakenUp() (nodes []string) {
 		return nil
 	}
 	for _, m := range slices.Concat(v.servers, v.sentinels) {
+		if m.kind == fleet.KindSentinel && v.rec.Adopted.Shared.Joining() {
+			continue // the shared ones watch
+		}
 		answers := func(f fleet.Foreign) bool {
 			return f.Addr == m.addr && len(f.Refused) == 0 && (f.Redis != nil || f.Sentinel != nil)
 		}
