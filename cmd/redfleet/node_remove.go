@@ -49,8 +49,8 @@ and the others could promote a replica. The coordinator does all that; this comm
 Where NODE lives and is a master, --failover moves that to another node first, as redfleet failover does, so that no
 acknowledged write is lost; without it the command refuses.
 
-A new machine under the old one's name needs no command where it has the old address too. Where it has
-another one, "remove NODE --replace-with NODE" has the sentinels forget the old one.
+A new machine under the old one's name needs no command. Where it has another address and agents of the
+first release run beside it, "remove NODE --replace-with NODE" has the sentinels forget the old one.
 
 Exit codes: 0 asked for, with --wait done · 1 refused · 5 somebody changed the spec just now, or another
 operation has not begun or changes the members · 6 Consul cannot be reached, or --timeout is over.`,
@@ -85,6 +85,10 @@ func (f *removeFlags) run(cmd *cobra.Command, node string) error {
 	defer e.client.Close()
 	p := replace.Replace(e.now, node, f.with)
 	doc := p.Document()
+	if node == f.with && len(p.Groups) == 0 && e.now.Reports[node].Alive { // as where the agents have seen to it
+		doc.Refused = []string{}
+		return f.tell(cmd.OutOrStdout(), doc, fleet.Request{Phase: fleet.RequestDone, Outcome: "no sentinel knows an old address of " + node + ": there is nothing to do"})
+	}
 	if !f.out.json() {
 		if err := view.Replacement(cmd.OutOrStdout(), p, style(cmd.OutOrStdout())); err != nil {
 			return err
