@@ -135,7 +135,7 @@ func (a *agent) afterFetch(ctx context.Context, err error) {
 	}
 	why := "apt has fetched a program that cannot be used"
 	if err != nil {
-		why = err.Error()
+		why = strings.TrimPrefix(err.Error(), string(LabelFetch)+": ")
 	}
 	was := b.failed[b.fetching]
 	if was.why != why {
