@@ -392,3 +392,21 @@ func TestTheKeyOfALargeFleet(t *testing.T) {
 		t.Error(ten, more)
 	}
 }
+
+// TestANewcomerInTheGrace is asked for the secret of now, and the old password stays until it has that.
+func TestANewcomerInTheGrace(t *testing.T) {
+	t.Parallel()
+	to := newTown(t)
+	id := to.rotate(40 * time.Second)
+	to.rest(id, fleet.RequestGrace, "UTC")
+	to.Join("n4")
+	rec, nodes := to.W.Groups["main"], []string{"n1", "n2", "n3", "n4"}
+	rec.Members = &fleet.Membership{Change: 1, Servers: nodes, Sentinels: nodes, Quorum: 3}
+	to.W.Groups["main"], to.stuck["n4"] = rec, true
+	to.rest(id, fleet.RequestGrace, "waits for n4")
+	if got := to.W.Goals["n4"].Instances; len(got) != 2 || got[0].SecretVersion != 3 || got[1].SecretVersion != 3 {
+		t.Errorf("%+v", got)
+	}
+	to.stuck["n4"] = false
+	to.rest(id, fleet.RequestDone, clean)
+}
