@@ -124,18 +124,12 @@ func logsPasswords(i instance) bool {
 
 // Refused says why a group with this secret cannot be rotated in this way; empty where it can.
 func Refused(w fleet.World, sec fleet.Secret, how fleet.Rotation) string {
-	group, two := sec.Group, sec.Second() != ""
-	switch {
-	case how.Back && !two:
-		return "group " + group + " has one password, and an earlier one is kept nowhere; if you have it: redfleet credentials rotate " + group + " --password-file FILE"
-	case how.Back && sec.Back:
-		return "group " + group + " has its old password back already; redfleet credentials finish " + group + " takes the other one away"
-	case how.Sealed != "" && two:
+	group := sec.Group
+	if how.Sealed == "" {
+		return cannotGoOn(w, sec, how.Back)
+	}
+	if sec.Second() != "" {
 		return "group " + group + " has two passwords already; first: redfleet credentials finish " + group
-	case how.Sealed == "" && !two && len(earlier(w, fleet.RequestRotate, []string{group})) == 0:
-		return "group " + group + " has one password, and no rotation is under way"
-	case how.Sealed == "":
-		return ""
 	}
 	if nodes := outside(nodesWith(w, only(group), func(i instance) bool { return older(w, i.node) }), how.Without); len(nodes) > 0 {
 		return "no agent that can rotate has reported from " + strings.Join(nodes, ", ") + "; upgrade redfleet there first, or name a node that is away with --without"
@@ -146,6 +140,24 @@ func Refused(w fleet.World, sec fleet.Secret, how fleet.Rotation) string {
 	unmoved := func(i instance) bool { return i.goal.Adopted != nil && !i.goal.Adopted.Moved && !i.seen.Moved }
 	if nodes := nodesWith(w, only(group), unmoved); len(nodes) > 0 {
 		return "group " + group + " was adopted, and runs on " + strings.Join(nodes, ", ") + " from files that are not redfleet's; restart the units there that redfleet status names"
+	}
+	return ""
+}
+
+// cannotGoOn says why there is no rotation to finish, or to take back.
+func cannotGoOn(w fleet.World, sec fleet.Secret, back bool) string {
+	group := sec.Group
+	if sec.Second() != "" {
+		if back && sec.Back {
+			return "group " + group + " has its old password back already; redfleet credentials finish " + group + " takes the other one away"
+		}
+		return ""
+	}
+	if back {
+		return "group " + group + " has one password, and an earlier one is kept nowhere; if you have it: redfleet credentials rotate " + group + " --password-file FILE"
+	}
+	if len(earlier(w, fleet.RequestRotate, []string{group})) == 0 {
+		return "group " + group + " has one password, and no rotation is under way"
 	}
 	return ""
 }

@@ -117,10 +117,10 @@ func withoutPassword(r fleet.Request) fleet.Request {
 
 // phaseOf is where a rotation stands by its secret.
 func phaseOf(sec fleet.Secret) fleet.RequestPhase {
-	switch {
-	case sec.Next != "":
+	if sec.Next != "" {
 		return fleet.RequestAccepting
-	case sec.Former != "":
+	}
+	if sec.Former != "" {
 		return fleet.RequestSwitching
 	}
 	return fleet.RequestClosing

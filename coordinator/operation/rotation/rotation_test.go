@@ -121,6 +121,7 @@ func TestWhatRunsIsNotLeftOut(t *testing.T) {
 		to.edit = func(r *fleet.Report) {
 			for i := range r.Instances {
 				if in := &r.Instances[i]; r.Node == c.node && slices.Contains(c.down, in.Kind) {
+					r.Keys = nil // whether its agent could follow makes no difference
 					in.State, in.Redis, in.Sentinel, in.Unit = fleet.Held, nil, nil, fleet.UnitStatus{State: fleet.UnitInactive}
 				}
 			}
@@ -409,4 +410,13 @@ func TestANewcomerInTheGrace(t *testing.T) {
 	}
 	to.stuck["n4"] = false
 	to.rest(id, fleet.RequestDone, clean)
+}
+
+// TestANewPasswordIsNoWayBack: a request that says both was judged as one for a new password, and is carried out so.
+func TestANewPasswordIsNoWayBack(t *testing.T) {
+	t.Parallel()
+	to := newTown(t)
+	to.ask(fleet.RequestRotate, fleet.Rotation{Sealed: "new@k1", Back: true})
+	to.step()
+	to.wants(2, "old@k1", "new@k1", "")
 }
