@@ -1,6 +1,7 @@
 package rebuild
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -19,5 +20,16 @@ func TestARotationIsRebuilt(t *testing.T) {
 		if len(p.Refused) > 0 || p.Groups[1].CredentialsVersion != fetched || p.Groups[1].TwoPasswords != (fetched == 2) || p.Groups[0].TwoPasswords {
 			t.Errorf("refused %q; %+v", p.Refused, p.Groups)
 		}
+	}
+}
+
+// TestARotatedGroupWithoutASecret: no version is named where there is none.
+func TestARotatedGroupWithoutASecret(t *testing.T) {
+	f := found()
+	for _, node := range sorted(f.Offers) {
+		edit(f, node, func(o *fleet.Recovery) { o.Goal.Instances[2].SecretVersion, o.Secrets = 4, o.Secrets[:1] })
+	}
+	if p := Make(f); len(p.Refused) != 1 || !strings.Contains(p.Refused[0], "none of its nodes keeps") {
+		t.Errorf("refused %q", p.Refused)
 	}
 }
