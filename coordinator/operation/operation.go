@@ -37,6 +37,9 @@ type Kind struct {
 	// Inherits: one that begins takes over what is left of those of its kind, and so does not
 	// wait for their end.
 	Inherits bool
+	// Mends: the first step of such an heir only undoes the harm of the one before. Operations of other kinds may
+	// be waiting for just that, so it waits for none that has begun, unless that is brief.
+	Mends bool
 	// KeepsSpec: nothing was written into the spec with it.
 	KeepsSpec bool
 	// Undo gives a group's spec, as it is, without what the kind wrote into it, from the one that was

@@ -38,7 +38,9 @@ func kinds(crier map[fleet.RequestPhase]bool) operation.Kinds {
 	brief, heir := toy(crier), toy(crier)
 	brief.Name, brief.Brief, brief.KeepsSpec = "brief", true, false
 	heir.Name, heir.Inherits = "heir", true
-	return operation.Kinds{toy(crier), brief, heir}
+	mender := heir
+	mender.Name, mender.Mends = "mender", true
+	return operation.Kinds{toy(crier), brief, heir, mender}
 }
 
 func said(phases ...fleet.RequestPhase) map[fleet.RequestPhase]bool {
@@ -118,6 +120,40 @@ func TestNext(t *testing.T) {
 	}
 	if _, due := kinds(all).Next(fleet.World{Requests: world("a toy made g").Requests}, operation.Options{}); due {
 		t.Error("without a spec there is a step")
+	}
+}
+
+// TestWhoMends: it takes over although another operation is at work, which may be waiting for that.
+func TestWhoMends(t *testing.T) {
+	for name, tc := range map[string]struct {
+		open  []string
+		waits string
+	}{
+		"beside one that has begun":       {[]string{"a mender one g", "b toy one g", "c mender made g"}, ""},
+		"not with nothing to take over":   {[]string{"a toy one g", "b toy one g", "c mender made g"}, "a"},
+		"nor for another group's sake":    {[]string{"a mender one h", "b toy one g", "c mender made g"}, "b"},
+		"nor from one that has not begun": {[]string{"d mender made g", "b toy one g", "c mender made g"}, "b"},
+		"its first step alone":            {[]string{"a mender one g", "b toy one g", "c mender one g"}, "b"},
+		"not before an older one begins":  {[]string{"a mender one g", "b toy made g", "c mender made g"}, "b"},
+		"not beside a brief one":          {[]string{"a mender one g", "b brief one g", "c mender made g"}, "b"},
+		"not from one that is paused":     {[]string{"a mender one g paused", "c mender made g"}, "a"},
+		"no other heir":                   {[]string{"a heir one g", "b toy one g", "c heir made g"}, "b"},
+	} {
+		w, k := world(tc.open...), kinds(said("made"))
+		for s, due := k.Next(w, operation.Options{}); due && w.Requests["c"].Waits == ""; s, due = k.Next(w, operation.Options{}) {
+			if w.Requests[s.Requests[0].ID] = s.Requests[0]; s.Requests[0].ID == "c" {
+				break
+			}
+			if s.Requests[0].ID == "b" { // it stays as it was
+				b := world(tc.open...).Requests["b"]
+				b.Paused, b.Waits = "me", "me paused it"
+				w.Requests["b"] = b
+			}
+		}
+		c := w.Requests["c"]
+		if tc.waits == "" && c.Phase != "one" || tc.waits != "" && !strings.HasPrefix(c.Waits, "waits for "+tc.waits+" ") {
+			t.Errorf("%s: it is %s, and %q", name, c.Phase, c.Waits)
+		}
 	}
 }
 

@@ -105,7 +105,12 @@ func (k Kinds) brief(r fleet.Request) bool {
 // before is the operation that has to end, or to let go, before r may do anything: two that
 // touch one group never act at once.
 func (k Kinds) before(r fleet.Request, open []fleet.Request) *fleet.Request {
+	kind, _ := k.Of(r.Kind)
+	mends := kind.Mends && !Begun(r) && slices.ContainsFunc(open, func(other fleet.Request) bool { return other.Kind == r.Kind && Begun(other) && touches(other, r) })
 	for _, other := range open {
+		if mends && Begun(other) && other.Kind != r.Kind && !k.brief(other) {
+			continue
+		}
 		if other.ID != r.ID && !other.Halted && touches(other, r) && k.goesFirst(other, r) {
 			return &other
 		}

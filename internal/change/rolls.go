@@ -3,6 +3,7 @@ package change
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -68,7 +69,7 @@ func serverOf(r fleet.Report, group string) *fleet.InstanceReport {
 
 // masterOf is the node whose living agent says that it runs the master; empty where there is not just one.
 func masterOf(w fleet.World, g fleet.GroupSpec) string {
-	masters := slices.DeleteFunc(slices.Clone(g.Nodes), func(node string) bool {
+	masters := slices.DeleteFunc(slices.Sorted(maps.Keys(w.Reports)), func(node string) bool { // the spec may take it out
 		rep := serverOf(w.Reports[node].Report, g.Name)
 		return !w.Reports[node].Alive || rep == nil || rep.Redis == nil || rep.Redis.Role != fleet.RoleMaster
 	})

@@ -94,7 +94,7 @@ func openIn(w fleet.World, group string, kind fleet.RequestKind) (out []fleet.Re
 func (p *Plan) JudgeShapes(w fleet.World, made map[string]fleet.GroupSpec, foresee Foresee) {
 	for _, s := range p.Set {
 		if is, runs := made[s.Group.Name]; runs {
-			if why := s.stopsWrites(is); why != "" {
+			if why := s.stopsWrites(is, w.RolledOut(is.Name)); why != "" {
 				p.refuse(is.Name, why)
 			}
 		}
@@ -110,16 +110,16 @@ func (p *Plan) JudgeShapes(w fleet.World, made map[string]fleet.GroupSpec, fores
 	})
 }
 
-// stopsWrites: live settings come before a change of members and a rollout after it, and in between the master
-// would want more replicas than it has.
-func (s Set) stopsWrites(is fleet.GroupSpec) string {
+// stopsWrites: live settings come before a change of members and a rollout after it, or before it where the group
+// is in one already. In between the master would want more replicas than it has.
+func (s Set) stopsWrites(is fleet.GroupSpec, rolled bool) string {
 	least := func(g fleet.GroupSpec) int {
 		n, _ := strconv.Atoi(g.WithDurability().Value("min-replicas-to-write", "min-slaves-to-write")) // not set: 0
 		return n
 	}
 	switch {
 	case is.SameMembers(s.Group):
-	case !s.Rolls && least(s.Group) >= len(is.Nodes):
+	case !s.Rolls && least(s.Group) >= len(is.Nodes), rolled && least(s.Group) > 0 && least(s.Group) >= len(is.Nodes)-1:
 		return "its master would refuse writes until the new replicas are there; add them first, and raise its durability or min-replicas-to-write by an apply of its own"
 	case s.Rolls && least(is) >= len(s.Group.Nodes):
 		return "its master would refuse writes without the replicas that go; lower its durability or min-replicas-to-write first, by an apply of its own"

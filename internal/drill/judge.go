@@ -112,11 +112,11 @@ func Judge(t Target, f Facts, force []string) Judgement {
 }
 
 // InTheWay are the open requests of operators that speak against a drill of a group. One that has
-// not begun may wait for just a failover: a node that leaves must not be the master. So do a rollout and a change of members. Of
+// not begun may wait for just a failover: a node that leaves must not be the master. So may one that lasts. Of
 // failovers the lock of drills lets one happen at a time.
 func InTheWay(kind Kind, group string, open []fleet.Request) (out []fleet.Request) {
 	for _, r := range open {
-		waits := r.Phase == fleet.RequestMade || r.Rotates() || r.Kind == fleet.RequestRollout || r.Kind == fleet.RequestReshape
+		waits := r.Phase == fleet.RequestMade || r.Lasts()
 		if slices.Contains(r.Groups, group) && r.Kind != fleet.RequestFailover && (kind != Failover || !waits) {
 			out = append(out, r)
 		}

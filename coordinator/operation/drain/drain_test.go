@@ -145,6 +145,16 @@ func TestDrainBesideOtherOperations(t *testing.T) {
 	has := func(s *fleet.Settings) func(*town, *fleet.Request) {
 		return func(to *town, _ *fleet.Request) { assesstest.EditGroup(to.W, func(g *fleet.Group) { g.Settings = s }) }
 	}
+	ghost := func(sentinel bool, paused string) func(*town, *fleet.Request) {
+		return func(to *town, r *fleet.Request) {
+			s := assesstest.SentinelOn(to.W, "n1").Sentinel
+			if r.Paused = paused; sentinel {
+				s.Peers = append(s.Peers, fleet.SeenInstance{Addr: fleet.Addr{Host: "192.0.2.9", Port: 26379}, Flags: "s_down,sentinel"})
+			} else {
+				s.Replicas = append(s.Replicas, fleet.SeenInstance{Addr: fleet.Addr{Host: "192.0.2.9", Port: 6379}, Flags: "s_down,slave"})
+			}
+		}
+	}
 	turn := has(&fleet.Settings{Rolling: &fleet.Rolling{Awaited: []string{"n2"}}})
 	ends := func(kind fleet.Kind) func(*town, *fleet.Request) {
 		return func(to *town, r *fleet.Request) {
@@ -163,6 +173,11 @@ func TestDrainBesideOtherOperations(t *testing.T) {
 	}{
 		"at work":               {replace, has(nil), true},
 		"it takes nothing down": {fleet.RequestSettings, has(nil), false},
+		"members change":        {fleet.RequestReshape, has(nil), false},
+		"a sentinel is to go":   {fleet.RequestReshape, ghost(true, ""), true},
+		"a replica is to go":    {fleet.RequestReshape, ghost(false, ""), true},
+		"it is, and a pause":    {fleet.RequestReshape, ghost(true, "bob"), false},
+		"a master moves":        {fleet.RequestFailover, has(nil), true},
 		"not begun":             {replace, func(_ *town, r *fleet.Request) { r.Phase = fleet.RequestMade }, false},
 		"halted":                {replace, func(_ *town, r *fleet.Request) { r.Halted = true }, false},
 		"paused":                {replace, func(_ *town, r *fleet.Request) { r.Paused = "bob" }, false},

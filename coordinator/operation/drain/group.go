@@ -8,6 +8,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/failover"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/topology/sentinel"
 )
 
 // group is one that has an instance on the node.
@@ -98,9 +99,15 @@ func (g group) atWork() string {
 }
 
 // disturbedBy: a rollout gives no turn beside a drained node, so of that only the one counts that it has given.
+// Nor does a change of members take anybody out there, so that counts only while the sentinels learn or forget.
 func (g group) disturbedBy(r fleet.Request) bool {
+	if r.Kind == fleet.RequestReshape {
+		return r.Paused == "" && slices.ContainsFunc(g.a.Checks, func(c fleet.Check) bool {
+			return !c.OK && (c.Name == sentinel.CheckPeers || c.Name == sentinel.CheckReplicas)
+		})
+	}
 	if r.Kind != fleet.RequestRollout {
-		return r.Paused == "" && slices.Contains([]fleet.RequestKind{fleet.RequestFailover, fleet.RequestReplace, fleet.RequestReshape}, r.Kind)
+		return r.Paused == "" && (r.Kind == fleet.RequestFailover || r.Kind == fleet.RequestReplace)
 	}
 	s := g.w.Groups[g.name].Settings
 	awaits := r.Paused == "" && s != nil && s.Rolling != nil && len(s.Rolling.Awaited) > 0

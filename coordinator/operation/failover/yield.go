@@ -79,13 +79,13 @@ func able(w fleet.World, group string) bool {
 }
 
 // inUse: an operation of the group is at work, or its master was to move away from the node just
-// now. One that has not begun may wait, and so do a rollout and a change of members, which can stand still for days.
+// now. One that has not begun may wait, and so may one that lasts.
 func inUse(w fleet.World, group, node string) bool {
 	refused := 0
 	var last fleet.Request
 	for _, r := range w.Requests {
 		switch {
-		case !slices.Contains(r.Groups, group), r.Rotates(), r.Kind == fleet.RequestRollout, r.Kind == fleet.RequestReshape, r.Kind != fleet.RequestFailover && !operation.Begun(r):
+		case !slices.Contains(r.Groups, group), r.Lasts(), r.Kind != fleet.RequestFailover && !operation.Begun(r):
 			continue
 		case r.Phase != fleet.RequestDone:
 			return true

@@ -23,3 +23,20 @@ func TestBesideADrainedNode(t *testing.T) {
 		}
 	}
 }
+
+// TestNobodyComesToADrainedNode: nothing would start there.
+func TestNobodyComesToADrainedNode(t *testing.T) {
+	v := newVillage(t, fleet.Sentinel, 3)
+	v.W.Goals["n4"] = fleet.Goal{Drained: &fleet.Drain{}}
+	goal := v.W.Goals["n3"]
+	goal.Drained = &fleet.Drain{}
+	v.W.Goals["n3"] = goal
+	for with, want := range map[string]bool{"n4": true, "n5": false, "n3": false} {
+		refused, _ := replace.Foresee(v.W, v.is(), on("n1 n2 "+with, three))
+		for _, refused := range [][]string{refused, replace.Replace(v.W, "n3", with).Refused} {
+			if strings.Contains(strings.Join(refused, "; "), "nothing new starts there") != want {
+				t.Errorf("%s: %q", with, refused)
+			}
+		}
+	}
+}

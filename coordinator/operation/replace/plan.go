@@ -295,6 +295,8 @@ func (p *Plan) judgeNodes(w fleet.World) {
 	switch {
 	case p.With != "" && !w.Reports[p.With].Alive:
 		p.Refused = append(p.Refused, fmt.Sprintf("no agent reports from %s; have the machine join first: redfleet join --key FILE --node %s", p.With, p.With))
+	case p.With != p.Node && w.Drained(p.With):
+		p.Refused = append(p.Refused, fmt.Sprintf("%s is drained, and nothing new starts there; redfleet undrain %[1]s first", p.With))
 	case len(p.Groups) == 0 && p.Node == p.With:
 		p.Refused = append(p.Refused, fmt.Sprintf("no sentinel knows an old address of %s: there is nothing to do", p.Node))
 	case len(p.Groups) == 0:

@@ -26,8 +26,9 @@ func reshape(w fleet.World, r fleet.Request, o operation.Options) (operation.Ste
 	if len(others) > 0 && !operation.Begun(r) {
 		return takeOver(w, r, others)
 	}
-	if len(others) > 0 { // which is paused, and whose spec it is
-		return operation.Wait(r, "waits for "+others[0].ID+", which is to take over")
+	// The spec is that one's. One that only waits for its turn may wait for this one's end.
+	if i := slices.IndexFunc(others, func(other fleet.Request) bool { return other.Paused != "" }); i >= 0 {
+		return operation.Wait(r, "waits for "+others[i].ID+", which is to take over")
 	}
 	var waits, away []string
 	parts := w.Parts()

@@ -34,3 +34,18 @@ func TestNoTurnBesideADrainedNode(t *testing.T) {
 		t.Errorf("sentinels were restarted on %v; %s", up.sentinels, says)
 	}
 }
+
+// TestTheCanaryIsDrained: its priority of 0 is no fault then.
+func TestTheCanaryIsDrained(t *testing.T) {
+	to := newTown(t)
+	id := to.ask(threads("2"), nil)
+	to.phase(id, fleet.RequestSoak)
+	canary := to.W.Requests[id].Canary
+	to.drain(canary.Node)
+	to.edit = func(at string, r *fleet.InstanceReport) {
+		if at == canary.Group+" "+canary.Node {
+			r.Redis.ReplicaPriority = 0
+		}
+	}
+	to.halts(id, canary.Node+" is drained")
+}

@@ -111,7 +111,7 @@ func (g group) ill(node string) (why string, final bool) {
 		return on + " does not run with the new settings yet", false
 	case rep.Redis.SettingsError != "":
 		return on + " refuses a setting (" + rep.Redis.SettingsError + ")", true
-	case rep.Redis.Role == fleet.RoleReplica && (rep.Redis.Link != "up" || rep.Redis.ReplicaPriority == 0):
+	case rep.Redis.Role == fleet.RoleReplica && (rep.Redis.Link != "up" || rep.Redis.ReplicaPriority == 0 && !g.w.Drained(node)):
 		return on + " is not in step yet", false
 	}
 	return "", false
