@@ -117,13 +117,13 @@ func withoutPassword(r fleet.Request) fleet.Request {
 
 // phaseOf is where a rotation stands by its secret.
 func phaseOf(sec fleet.Secret) fleet.RequestPhase {
-	if sec.Next != "" {
+	switch sec.Second() {
+	case "":
+		return fleet.RequestClosing
+	case sec.Next:
 		return fleet.RequestAccepting
 	}
-	if sec.Former != "" {
-		return fleet.RequestSwitching
-	}
-	return fleet.RequestClosing
+	return fleet.RequestSwitching
 }
 
 // earlier are the rotations of a kind that have begun and are not done: of one group's password, or
