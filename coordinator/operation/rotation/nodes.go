@@ -137,6 +137,9 @@ func Refused(w fleet.World, sec fleet.Secret, how fleet.Rotation) string {
 	if nodes := nodesWith(w, only(group), logsPasswords); len(nodes) > 0 {
 		return "the sentinels on " + strings.Join(nodes, ", ") + " run Redis 6, which would write the new password into its log; upgrade the group's engine to 7.0 or newer first"
 	}
+	if w.Groups[group].Adopted.Sharing() != nil {
+		return "sentinels that are not redfleet's watch group " + group + " too, and would be locked out; first: redfleet adopt " + group + " --leave-shared"
+	}
 	unmoved := func(i instance) bool { return i.goal.Adopted != nil && !i.goal.Adopted.Moved && !i.seen.Moved }
 	if nodes := nodesWith(w, only(group), unmoved); len(nodes) > 0 {
 		return "group " + group + " was adopted, and runs on " + strings.Join(nodes, ", ") + " from files that are not redfleet's; restart the units there that redfleet status names"

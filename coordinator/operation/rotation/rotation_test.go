@@ -220,6 +220,7 @@ func TestRefused(t *testing.T) {
 		}, next, ""},
 		"which has other groups": {func(to *town) { first(to); to.OnEachGoal(func(g *fleet.InstanceGoal) { g.Group = "more" }, "n2") }, next, ""},
 		"Redis 6":                {func(to *town) { to.W.Reports["n2"].Report.Instances[1].Sentinel.Version = "6.2.6" }, next, "sentinels on n2 run Redis 6"},
+		"shared sentinels":       {func(to *town) { to.W.Groups["main"] = fleet.Group{Adopted: &fleet.Adoption{Shared: &fleet.Shared{}}} }, next, "adopt main --leave-shared"},
 		"adopted":                {adopted(false, false), next, "runs on n2 from files"},
 		"moved":                  {adopted(true, false), next, ""},
 		"moved just now":         {adopted(false, true), next, ""},
