@@ -25,9 +25,11 @@ func TestBesideSharedSentinels(t *testing.T) {
 		joined, left, lists string
 		shared              *fleet.SentinelReport
 		fresh, held         bool
+		adopted             bool
 		want                string
 	}{
 		"not its turn":           {joined: "n2", fresh: true, want: "waits"},
+		"whatever else it is":    {joined: "n2", fresh: true, adopted: true, want: "waits"},
 		"its turn":               {joined: "n2 n1", fresh: true, want: "install"},
 		"it ran before its turn": {joined: "n2", lists: "n2:2"},
 		"nobody has left":        {joined: "n1 n2", lists: "n1:2 n2:2", shared: watches("n2:2")},
@@ -44,6 +46,9 @@ func TestBesideSharedSentinels(t *testing.T) {
 			Shared:    &fleet.Shared{Sentinels: []fleet.Member{at("n1", 2), at("n2", 2)}, Joined: strings.Fields(tc.joined), Left: strings.Fields(tc.left)}}
 		if tc.held {
 			g.Assigned = fleet.Held
+		}
+		if tc.adopted {
+			g.Adopted = &fleet.Origin{}
 		}
 		in := Instance{Shared: tc.shared}
 		if !tc.fresh {

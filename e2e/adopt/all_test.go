@@ -174,25 +174,53 @@ func allAre(list []string, want string) bool {
 	return strings.Join(list, "") == strings.Repeat(want, len(list))
 }
 
-// failsWhileShared: a master stands still, and all six sentinels name one successor under one epoch. It was the
-// only server to be promoted. Its end then moves the old master, which comes back as a replica.
+// failsWhileShared: a planned failover loses nothing of a client that asks the shared sentinels. Then the new master
+// stands still, and the six sentinels promote one server, as the one did that was asked before. Its end moves the old
+// master, which comes back as a replica.
 func (f roleFleet) failsWhileShared(ctx context.Context, t *testing.T) {
 	t.Helper()
-	m, old := f.queue, f.Nodes[f.queue.master]
+	m := f.queue
+	a := startApplication(ctx, t, f.Fleet, m, sharedPort)
+	must(ctx, t, f.Fleet, f.Nodes[0], "failover", m.group, "--yes")
+	old := f.successor(ctx, t, m, f.Nodes[m.master])
+	a.stop()
+	if lost := a.lost(ctx, t, f.Fleet, m); lost > 0 {
+		t.Errorf("a planned failover lost %d of %d writes", lost, len(a.acked))
+	}
+	f.verified(ctx, t)
+	once := f.promotions(ctx, t)
+
 	machinetest.Run(ctx, t, old, "systemctl", "kill", "--signal=SIGSTOP", m.unit())
-	machinetest.Eventually(ctx, t, time.Minute, "both sets of sentinels name one new master", func() bool {
-		views := append(f.views(ctx, m, sharedPort, "ip", "config-epoch", "num-other-sentinels"), f.views(ctx, m, m.own, "ip", "config-epoch", "num-other-sentinels")...)
-		return allAre(views, views[0]) && strings.HasSuffix(views[0], " 5") && !strings.Contains(views[0], old.Address.String()+" ")
-	})
+	f.successor(ctx, t, m, old)
 	machinetest.Run(ctx, t, old, "systemctl", "kill", "--signal=SIGKILL", m.unit())
 	f.verified(ctx, t)
-	promotions := 0
+	if twice := f.promotions(ctx, t); once == 0 || twice != 2*once {
+		t.Errorf("the journals have %d lines of promotions after one failover, and %d after two", once, twice)
+	}
+}
+
+// successor waits until all six sentinels name one other master under one epoch.
+func (f roleFleet) successor(ctx context.Context, t *testing.T, m watched, old *machine.Node) (master *machine.Node) {
+	t.Helper()
+	machinetest.Eventually(ctx, t, time.Minute, "both sets of sentinels name one new master", func() bool {
+		fields := []string{"ip", "num-other-sentinels", "config-epoch"}
+		views := append(f.views(ctx, m, sharedPort, fields...), f.views(ctx, m, m.own, fields...)...)
+		for _, master = range f.Others(old) {
+			if allAre(views, views[0]) && strings.Contains(views[0], master.Address.String()+" 5 ") {
+				return true
+			}
+		}
+		return false
+	})
+	return master
+}
+
+func (f roleFleet) promotions(ctx context.Context, t *testing.T) (lines int) {
+	t.Helper()
 	for _, n := range f.Nodes {
-		promotions += strings.Count(machinetest.Run(ctx, t, n, "journalctl", "--no-pager", "--identifier=redis_6380"), "MASTER MODE enabled")
+		lines += strings.Count(machinetest.Run(ctx, t, n, "journalctl", "--no-pager", "--identifier=redis_6380"), "MASTER MODE enabled")
 	}
-	if promotions == 0 || promotions > 2 { // a server says it to syslog, and may to its output too
-		t.Errorf("the journals tell of %d promotions", promotions)
-	}
+	return lines
 }
 
 // leave: in the end the shared sentinels watch nothing, and the own ones know each other alone.

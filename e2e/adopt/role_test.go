@@ -4,6 +4,7 @@ package adopt
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"strings"
 	"testing"
@@ -132,7 +133,7 @@ func through(f *machinetest.Fleet, m watched, port int) *goredis.Client {
 }
 
 func startApplication(ctx context.Context, t *testing.T, f *machinetest.Fleet, m watched, port int) *application {
-	a := &application{client: through(f, m, port), prefix: fmt.Sprint(port), quit: make(chan struct{}), ended: make(chan struct{})}
+	a := &application{client: through(f, m, port), prefix: rand.Text(), quit: make(chan struct{}), ended: make(chan struct{})}
 	go func() {
 		defer close(a.ended)
 		for i, last := 0, time.Now(); ; i++ {

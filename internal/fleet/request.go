@@ -134,7 +134,9 @@ type Request struct {
 }
 
 // Lasts: it can stand still for days, or waits for a failover itself, and so keeps no failover away.
-func (r Request) Lasts() bool { return r.Kind == RequestRollout || r.Kind == RequestReshape || r.Rotates() }
+func (r Request) Lasts() bool {
+	return r.Kind == RequestRollout || r.Kind == RequestReshape || r.Kind == RequestUnshare || r.Rotates()
+}
 
 // Marks are what a SpecRecord says of groups beside the spec, each by group.
 type Marks struct {

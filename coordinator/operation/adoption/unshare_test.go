@@ -131,7 +131,7 @@ const (
 func TestUnshare(t *testing.T) {
 	to := adopted()
 	same(t, to.run(""), "joining: ", fmt.Sprintf(joins, "n3"), fmt.Sprintf(joins, "n1"), fmt.Sprintf(joins, "n2"), "sharing: ", forTheOperator)
-	if r, open := adoption.Unsharing(to.World, "main"); !open || kinds.All().Words(r) != "group main leaves the shared sentinels" {
+	if r, open := adoption.Unsharing(to.World, "main"); !open || !r.Lasts() || kinds.All().Words(r) != "group main leaves the shared sentinels" {
 		t.Errorf("%+v", r)
 	}
 	if r, open := adoption.Unsharing(to.World, "other"); open {

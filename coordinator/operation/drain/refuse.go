@@ -67,7 +67,7 @@ func (g group) quorumLost() string {
 	if need := max(g.a.Quorum.Required, g.a.Quorum.Majority); left < need {
 		return fmt.Sprintf("%d of %d sentinels would be left, and a failover needs %d", left, len(g.sentinels), need)
 	}
-	return ""
+	return g.sharedLost(left)
 }
 
 func (g group) copiesLost() string {

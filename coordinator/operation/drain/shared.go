@@ -1,0 +1,25 @@
+package drain
+
+import (
+	"fmt"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// sharedLost counts the votes of an adopted group whose shared sentinels still watch it: a failover needs a majority of
+// both sets. own is how many of its own would be left.
+func (g group) sharedLost(own int) string {
+	watching, left := g.w.Groups[g.name].Adopted.Sharing().Watching(), own
+	for _, m := range watching {
+		for _, in := range g.w.Reports[m.Node].Report.Instances {
+			if in.Group == g.name && in.Shared != nil && in.Shared.Master == g.a.Master.Addr && g.w.Reports[m.Node].Alive && g.stays(m.Node) {
+				left++
+			}
+		}
+	}
+	all := len(g.a.Sentinels) + len(watching)
+	if need := fleet.Majority(all); left < need {
+		return fmt.Sprintf("%d of its %d own and shared sentinels would be left, and a failover needs %d", left, all, need)
+	}
+	return ""
+}
