@@ -203,3 +203,18 @@ func TestClients(t *testing.T) {
 		t.Errorf("(-want +got):\n%s", d)
 	}
 }
+
+// TestOrderOfMasters: by name where they have one port, so that each run gives a group the same one for its sentinels.
+func TestOrderOfMasters(t *testing.T) {
+	s := &fleet.ForeignSentinel{Masters: []fleet.ForeignMaster{{Name: "b"}, {Name: "a"}}}
+	if got := masters([]placed{{Foreign: fleet.Foreign{Sentinel: s}}}); got[0].Name != "a" {
+		t.Errorf("%+v", got)
+	}
+}
+
+// TestStillOfAnEmptyMark: it fits no group.
+func TestStillOfAnEmptyMark(t *testing.T) {
+	if m, ok := Still(byHand(), Find(byHand(), ask).Spec, fleet.Adoption{}); ok {
+		t.Errorf("%+v", m)
+	}
+}

@@ -16,6 +16,9 @@ func TestSharingIsRebuilt(t *testing.T) {
 		sentinel.Kind = fleet.KindSentinel
 		return fleet.Goal{Node: node, Instances: []fleet.InstanceGoal{g, sentinel}}
 	}
+	if again := *steps[2]; adoption([]fleet.Goal{goal("n1", steps[2]), goal("n2", &again)}, "main").Shared != steps[2] {
+		t.Error("of two that are as far, the first does not count")
+	}
 	for i := range steps {
 		for j := range steps {
 			a := adoption([]fleet.Goal{goal("n1", steps[i]), goal("n2", steps[j])}, "main")

@@ -84,7 +84,7 @@ func unshare(w fleet.World, r fleet.Request, _ operation.Options) (operation.Ste
 		return change(w, r, rec, &shared, "its own sentinel on "+node+" joins the shared ones")
 	case r.Phase == Joining:
 		return operation.Advance(w, r, Sharing, "")
-	case r.Phase == Sharing:
+	case r.Phase != Parting:
 		return operation.Advance(w, r, Parting, "")
 	case len(shared.Watching()) > 0:
 		node := v.inTurn(shared.Left)[0]

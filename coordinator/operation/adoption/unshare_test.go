@@ -152,19 +152,23 @@ func TestUnshareWaits(t *testing.T) {
 		edit  func(to *town) // nil: the agents have not followed
 		want  string
 	}{
-		"the new one does not run":  {joined, nil, "waits for its own sentinel on n3: not yet"},
-		"nor says why":              {joined, func(to *town) { to.own("n3").Sentinel, to.own("n3").Reason = nil, "" }, "waits for its own sentinel on n3"},
-		"one has not heard of it":   {joined, func(to *town) { s := to.own("n2").Shared; s.Peers = s.Peers[1:] }, "waits until the shared sentinel on n2 reaches its own sentinel on n3, at 192.0.2.3:26380"},
-		"it has no answer yet":      {joined, func(to *town) { to.own("n3").Sentinel.Peers[0].Reached = false }, "waits until its own sentinel on n3 reaches the shared sentinel on n1, at 192.0.2.1:26379"},
-		"it has none any more":      {joined, func(to *town) { to.own("n3").Sentinel.Peers[0].Flags = "disconnected" }, "waits until its own sentinel on n3 reaches the shared sentinel on n1, at 192.0.2.1:26379"},
-		"it knows no replica":       {joined, func(to *town) { to.own("n3").Sentinel.Replicas = nil }, "waits until its own sentinel on n3 could promote a replica"},
-		"TILT":                      {joined, func(to *town) { to.own("n1").Shared.Tilt = true }, "waits until the shared sentinel on n1 is out of TILT"},
-		"a failover":                {joined, func(to *town) { to.own("n1").Shared.MasterFlags = "master,failover_in_progress" }, "waits until the shared sentinel on n1 sees the master well"},
+		"the new one does not run": {joined, nil, "waits for its own sentinel on n3: not yet"},
+		"nor says why":             {joined, func(to *town) { to.own("n3").Sentinel, to.own("n3").Reason = nil, "" }, "waits for its own sentinel on n3"},
+		"one has not heard of it":  {joined, func(to *town) { s := to.own("n2").Shared; s.Peers = s.Peers[1:] }, "waits until the shared sentinel on n2 reaches its own sentinel on n3, at 192.0.2.3:26380"},
+		"it has no answer yet":     {joined, func(to *town) { to.own("n3").Sentinel.Peers[0].Reached = false }, "waits until its own sentinel on n3 reaches the shared sentinel on n1, at 192.0.2.1:26379"},
+		"it has none any more":     {joined, func(to *town) { to.own("n3").Sentinel.Peers[0].Flags = "disconnected" }, "waits until its own sentinel on n3 reaches the shared sentinel on n1, at 192.0.2.1:26379"},
+		"it knows no replica":      {joined, func(to *town) { to.own("n3").Sentinel.Replicas = nil }, "waits until its own sentinel on n3 could promote a replica"},
+		"TILT":                     {joined, func(to *town) { s := to.own("n1").Shared; s.Tilt, s.MasterFlags = true, "s_down,master" }, "waits until the shared sentinel on n1 is out of TILT"},
+		"a failover": {joined, func(to *town) {
+			s := to.own("n1").Shared
+			s.MasterFlags, s.Master.Host = "master,failover_in_progress", "x"
+		}, "waits until the shared sentinel on n1 sees the master well"},
 		"two masters":               {joined, func(to *town) { to.own("n1").Shared.Master.Host = "x" }, "waits until the shared sentinel on n1 names the same master as its own sentinel on n3"},
 		"a shared one is not heard": {joined, func(to *town) { to.own("n1").Shared = nil }, "waits for the shared sentinel on n1"},
 		"an agent alone is gone":    {joined, func(to *town) { to.Reports["n3"] = fleet.ReportRecord{Report: to.Reports["n3"].Report} }, "waits for its own sentinel on n3"},
 		"no agent has its goal":     {"joining: ", func(to *town) { to.each(func(r *fleet.ReportRecord) { r.Report.Instances = nil }) }, "waits until most of the sentinels' machines are heard"},
 		"there are no goals":        {left, func(to *town) { clear(to.Goals) }, "waits for the group's goals"},
+		"an own one names another":  {left, func(to *town) { s := to.own("n2").Sentinel; s.Master.Host, s.Replicas = "x", nil }, "waits until its own sentinel on n2 names the same master as its own sentinel on n1"},
 		"it watches still":          {left, nil, "waits until the shared sentinel on n2 watches the group no more"},
 		"it is counted still": {left, func(to *town) {
 			s := to.own("n3").Shared
@@ -253,4 +257,21 @@ func TestUnshareOfTwoGroups(t *testing.T) {
 	if !due || s.Requests[0].Groups[0] != "second" {
 		t.Errorf("%+v", s)
 	}
+}
+
+// TestStoppedSharedSentinelsLeaveFirst, on whichever machine: they are counted and give no vote.
+func TestStoppedSharedSentinelsLeaveFirst(t *testing.T) {
+	to := adopted()
+	to.run("")
+	to.agree()
+	to.run("parting: ")
+	to.own("n2").Shared, to.own("n3").Shared = nil, nil
+	for _, view := range []*fleet.SentinelReport{to.own("n1").Shared, to.own("n1").Sentinel, to.own("n2").Sentinel, to.own("n3").Sentinel} {
+		for i, p := range view.Peers {
+			if p.Addr == adopttest.Addr("2", 26379) || p.Addr == adopttest.Addr("3", 26379) {
+				view.Peers[i].Flags = "s_down,sentinel"
+			}
+		}
+	}
+	same(t, []string{to.step()}, fmt.Sprintf(leaves, "n2"))
 }
