@@ -24,11 +24,6 @@ import (
 // upgradeFleet is a group that serves with the machine's Redis, and has another engine beside it on each node.
 func upgradeFleet(t *testing.T, beside string) (*Fleet, *story) {
 	t.Helper()
-	cache, err := os.UserCacheDir()
-	fetched := filepath.Join(cache, "redfleet", "engines", beside)
-	if _, missing := os.Stat(filepath.Join(fetched, "bin", "redis-server")); err != nil || missing != nil {
-		t.Fatalf("this test needs %s: .ci/engines --fetch %[1]s", beside)
-	}
 	if own := enginetest.Installed(t); own.Name != fleet.EngineRedis || fleet.DataFormat(own.Name, own.Version.String()) > 11 {
 		t.Fatalf("this test begins with a Redis up to 7.2 in PATH, and there is %s", own)
 	}
@@ -39,13 +34,7 @@ func upgradeFleet(t *testing.T, beside string) (*Fleet, *story) {
 	s := newStory(f, nil)
 	s.coordinator(1)
 	for i := 1; i <= 3; i++ {
-		dir := f.AgentConfig(i).EnginesDir
-		if err := os.MkdirAll(dir, 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.Symlink(fetched, filepath.Join(dir, beside)); err != nil {
-			t.Fatal(err)
-		}
+		f.PutEngine(i, beside)
 		s.agent(i)
 	}
 	f.WaitServing(servingIn)
@@ -121,9 +110,9 @@ func upgradeRefused(t *testing.T, f *Fleet, e fleet.EngineSpec, why string) {
 	}
 }
 
-// TestChangeUpgrade: each server and sentinel gets a newer Redis by one start, while an application writes and whoever
+// TestChangeUpgradeLong: each server and sentinel gets a newer Redis by one start, while an application writes and whoever
 // does a step is killed at it. The way back is refused then.
-func TestChangeUpgrade(t *testing.T) {
+func TestChangeUpgradeLong(t *testing.T) {
 	t.Parallel()
 	f, s := upgradeFleet(t, "redis-8.8.0")
 	upgradeRefused(t, f, fleet.EngineSpec{Name: "redis", Version: "8.2"}, "on n1 redis 8.2 is not installed")
@@ -141,8 +130,8 @@ func TestChangeUpgrade(t *testing.T) {
 	upgradeRefused(t, f, fleet.EngineSpec{Name: "redis"}, "runs redis 8.8.0, whose data")
 }
 
-// TestChangeEngine: a canary goes to Valkey and back, over files that Redis cannot read. Then all go to Valkey.
-func TestChangeEngine(t *testing.T) {
+// TestChangeEngineLong: a canary goes to Valkey and back, over files that Redis cannot read. Then all go to Valkey.
+func TestChangeEngineLong(t *testing.T) {
 	t.Parallel()
 	f, s := upgradeFleet(t, "valkey-9.1.0")
 	valkey := fleet.EngineSpec{Name: "valkey", Version: "9.1"}
@@ -177,9 +166,9 @@ func TestChangeEngine(t *testing.T) {
 	}
 }
 
-// TestChangeUpgradeOvertaken: the old master crashes right before the point of no return, and cannot read what the new
+// TestChangeUpgradeOvertakenLong: the old master crashes right before the point of no return, and cannot read what the new
 // one sends. The upgrade goes on to its end all the same.
-func TestChangeUpgradeOvertaken(t *testing.T) {
+func TestChangeUpgradeOvertakenLong(t *testing.T) {
 	t.Parallel()
 	f, s := upgradeFleet(t, "redis-8.8.0")
 	master := strings.Index(" 123", strings.TrimPrefix(f.WaitServing(servingIn).Master.Node, "n"))

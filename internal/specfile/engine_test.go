@@ -21,7 +21,7 @@ func TestEngineTable(t *testing.T) {
 		`{ version = "6.0" }`:                                     `6.2 is the least`,
 		`{ install = "apt" }`:                                     `give the version too`,
 		`{ version = "8.0", install = "yum" }`:                    `"yum"`,
-		`{ versio = "8.0" }`:                                     `did you mean version?`,
+		`{ versio = "8.0" }`:                                      `did you mean version?`,
 		`{ name = "keydb", version = "8.0" }`:                     `"keydb"`,
 	} {
 		s, _, err := specfile.ParseSpec("spec.toml", []byte("[fleet]\nname = \"shop\"\n[[group]]\nname = \"main\"\nengine = "+engine+"\nnodes = [\"a\", \"b\", \"c\"]\n"))

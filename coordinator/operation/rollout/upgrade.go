@@ -127,7 +127,8 @@ func (g group) cutOff(node string) bool {
 	return rep != nil && rep.Redis != nil && rep.Redis.Link == "down"
 }
 
-// noReturn tells, a soak's time before the master moves, that there is no way back from there.
+// noReturn tells, a soak's time before the master moves, that there is no way back from there. A window has a notice
+// of its own instead.
 func (g group) noReturn(master string, old fleet.EngineReport) (_ verdict, decided bool) {
 	up, soak := *g.rec.Settings.Upgrade, g.r.Rollout.Soak
 	if !slices.ContainsFunc(g.rec.Settings.Rolling.Given, func(node string) bool { runs, _ := g.w.Runs(node, g.rec.Name); return !old.Reads(runs) }) {
@@ -135,12 +136,16 @@ func (g group) noReturn(master string, old fleet.EngineReport) (_ verdict, decid
 	}
 	point := fmt.Sprintf("the point of no return is next: the master moves from %s to a server with %s, whose data %s cannot read; "+
 		"until then redfleet operations pause holds it up, and redfleet spec revert takes it back", master, up.Engine, old)
+	when, together := "in "+soak.String()+" at the earliest", g.r.Rollout.MastersTogether > 0
+	if together {
+		when = "in the window in which the masters switch, which is yet to be announced"
+	}
 	if up.Told {
-		return verdict{waits: point}, g.w.Now.Sub(g.rec.Settings.Rolling.Since) < soak.Std()
+		return verdict{waits: point}, !together && g.w.Now.Sub(g.rec.Settings.Rolling.Since) < soak.Std()
 	}
 	up.Told = true
 	s := g.writeUpgrade(up)
-	s.Events = []fleet.Event{operation.Event(g.w, g.rec.Name, g.r, fmt.Sprintf("the upgrade of group %s passes its point of no return in %s at the earliest", g.rec.Name, soak), point)}
+	s.Events = []fleet.Event{operation.Event(g.w, g.rec.Name, g.r, "the upgrade of group "+g.rec.Name+" passes its point of no return "+when, point)}
 	return verdict{step: s}, true
 }
 

@@ -262,3 +262,18 @@ func TestUpgradeWithoutAMaster(t *testing.T) {
 	to.says(id, "after 1m the check")
 	to.sentinelsStarted("n1")
 }
+
+// TestUpgradeInAWindow: the point of no return is that window, and the group waits for nothing else.
+func TestUpgradeInAWindow(t *testing.T) {
+	to := newEngineTown(t)
+	to.W.Spec.Spec.Groups[0].EngineVersion = "8.0"
+	id := to.ask(nil, inAWindow)
+	to.says(id, "the masters of main switch")
+	i := slices.IndexFunc(to.Told, func(e fleet.Event) bool { return strings.Contains(e.What, "point of no return in the window") })
+	if i < 0 || to.told() > 0 || len(to.moves) > 0 || to.Now.Sub(to.Told[i].At) >= soak {
+		t.Fatalf("at %s it has moved from %q, and told %+v", to.Now, to.moves, to.Told)
+	}
+	to.says(id, ended)
+	to.started("main n2", "main n3", "main n1")
+	to.sentinelsStarted("n1", "n2", "n3")
+}
