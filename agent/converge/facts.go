@@ -187,9 +187,11 @@ type Redis struct {
 	CaughtUp bool
 	// BranchedOff: see there; told once in some seconds while its priority is not 0.
 	BranchedOff bool
-	Priority    int
-	AOF         bool
-	Loading     bool
+	// CutOff: it has no link although its master answers; told only while its turn in an upgrade is due.
+	CutOff   bool
+	Priority int
+	AOF      bool
+	Loading  bool
 	// SharedBase: the AOF of a master begins with the very file that dump.rdb is, its group
 	// serves, and all its replicas are in sync; told once a minute.
 	SharedBase bool

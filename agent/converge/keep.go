@@ -58,7 +58,7 @@ func keep(g *fleet.InstanceGoal, in Instance, f Facts) []Step {
 // that is gone (promise one-at-a-time).
 func settings(g *fleet.InstanceGoal, in Instance) []Step {
 	if g.Restart > in.Memory.Restarted {
-		if in.Redis.Role == fleet.RoleMaster || !in.Redis.LinkUp && !in.Memory.RaisePriority {
+		if in.Redis.Role == fleet.RoleMaster || !in.Redis.LinkUp && !in.Memory.RaisePriority && !in.Redis.CutOff {
 			return nil
 		}
 		return []Step{{Kind: Restart, Instance: g.ID, Reason: "its turn in a rollout has come"}}

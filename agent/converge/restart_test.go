@@ -19,6 +19,7 @@ func TestRestartInARollout(t *testing.T) {
 		"a replica in step":            {replica, Memory{Restarted: 1, Settings: 1}, []Kind{Restart}},
 		"a master":                     {Redis{Role: fleet.RoleMaster}, Memory{RaisePriority: true}, nil},
 		"its master may be gone":       {Redis{Role: fleet.RoleReplica}, Memory{}, nil},
+		"it cannot sync":               {Redis{Role: fleet.RoleReplica, CutOff: true}, Memory{}, []Kind{Restart}},
 		"it could not be promoted":     {Redis{Role: fleet.RoleReplica}, Memory{RaisePriority: true}, []Kind{Restart}},
 		"it was started with the goal": {replica, Memory{Restarted: 2, Settings: 1}, []Kind{SetConfig}},
 		"and has its settings":         {replica, Memory{Restarted: 2, Settings: 2}, nil},

@@ -2,10 +2,12 @@ package observe
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/converge"
+	"github.com/redfleet/redfleet/internal/fence"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/rdb"
 	"github.com/redfleet/redfleet/internal/redis"
@@ -73,6 +75,16 @@ func (o *Observer) branchedOff(ctx context.Context, g fleet.InstanceGoal, w *wat
 	}
 	w.branchesAt = o.Now()
 	return converge.BranchedOff(serverView(g.Addr, info), askServers(ctx, o.redis(), g, w.password.Reveal()))
+}
+
+// cutOff: a replica gets no link to a master that answers, as one whose engine cannot read that master's data.
+func (o *Observer) cutOff(ctx context.Context, g fleet.InstanceGoal, w *watched, info redis.Info) bool {
+	if info.Role != fleet.RoleReplica || info.LinkUp {
+		return false
+	}
+	return slices.ContainsFunc(askServers(ctx, o.redis(), g, w.password.Reveal()), func(s fence.ServerView) bool {
+		return s.Addr == info.Master && s.Role == fleet.RoleMaster
+	})
 }
 
 // fileLineage is the lineage that the data files of a running instance tell, also those without a

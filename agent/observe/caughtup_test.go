@@ -58,7 +58,18 @@ func TestOldMasterWaitsForASync(t *testing.T) {
 	if old.Info("master_link_status") == "up" {
 		t.Error("it was in step before")
 	}
-	inSync(old)
+	cutOff := func() bool {
+		c := o.redis().Server(g.Addr, "")
+		defer c.Close()
+		info, err := c.Observe(t.Context())
+		return err == nil && o.cutOff(t.Context(), g, &watched{}, info)
+	}
+	if !cutOff() {
+		t.Error("it has no link, and its master answers")
+	}
+	if inSync(old); cutOff() {
+		t.Error("it has its link")
+	}
 	if branched() {
 		t.Error("it has caught up, and may be promoted")
 	}

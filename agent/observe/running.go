@@ -53,6 +53,7 @@ func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, w *watched,
 		s.Facts.Redis.CaughtUp = o.caughtUp(ctx, info, w.password.Reveal())
 	}
 	s.Facts.Redis.BranchedOff = o.branchedOff(ctx, g, w, info)
+	s.Facts.Redis.CutOff = g.Upgrade > s.Facts.Memory.Restarted && o.cutOff(ctx, g, w, info)
 	s.LacksKeys = o.lacksKeys(ctx, w, &info)
 	s.Facts.Redis.Stranded = o.stranded(ctx, g, w, s.Facts)
 	if s.Facts.Redis.RewriteDue && !info.Loading {

@@ -110,6 +110,9 @@ func whereTo(want fleet.EngineSpec, r fleet.Report) string {
 func (u *Upgrade) byData(w fleet.World, g fleet.GroupSpec) {
 	master := masterOf(w, g)
 	writes, known := w.Runs(master, g.Name)
+	if !known && w.RolledOut(g.Name) && readsAll(w, g) { // its master may be down for an engine that is too old
+		return
+	}
 	if !known {
 		u.refused = append(u.refused, "no server is known to be its master, so nothing says which engine can read its data; apply the spec when redfleet status names one")
 		return
@@ -135,6 +138,20 @@ func (u *Upgrade) byData(w fleet.World, g fleet.GroupSpec) {
 			u.Anew = append(u.Anew, node)
 		}
 	}
+}
+
+// readsAll: on each node the engine can read what any engine of the group's machines may have written.
+func readsAll(w fleet.World, g fleet.GroupSpec) bool {
+	var writers []fleet.EngineReport
+	for _, node := range g.Nodes {
+		writers = slices.Concat(writers, w.Reports[node].Report.Engines, w.Reports[node].Report.Beside)
+	}
+	return !slices.ContainsFunc(g.Nodes, func(node string) bool {
+		r := w.Reports[node].Report
+		version, _ := r.Engine(g.EngineSpec())
+		gets := fleet.EngineReport{Name: g.Engine, Version: version}
+		return slices.ContainsFunc(writers, func(e fleet.EngineReport) bool { return e.Problem == "" && !gets.Reads(e) })
+	})
 }
 
 // judge asks no engine where only that changes, since the machine of who applies the spec need not have it.

@@ -22,6 +22,10 @@ func TestPlanOfAnUpgrade(t *testing.T) {
 			}
 		}
 	}
+	rolling := func(w fleet.World) {
+		assesstest.Redis(w, "n1").Redis = nil
+		w.Requests["r"] = fleet.Request{Kind: fleet.RequestRollout, Phase: fleet.RequestCanary, Groups: []string{"main"}}
+	}
 	redis8, valkey := fleet.EngineSpec{Name: "redis", Version: "8.0"}, fleet.EngineSpec{Name: "valkey", Version: "8.1", Install: "apt"}
 	for name, tc := range map[string]struct {
 		to   fleet.EngineSpec
@@ -37,8 +41,10 @@ func TestPlanOfAnUpgrade(t *testing.T) {
 		"too new for Valkey": {valkey, runs("7.4.0", "n1", "n2", "n3"), []string{"runs redis 7.4.0, whose data valkey 8.1 cannot read"}},
 		"a node lacks it": {redis8, func(w fleet.World) { assesstest.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Report.Beside = nil }) },
 			[]string{"on n3 redis 8.0 is not installed (put it at /opt/redfleet/engines/redis-8.0/bin/redis-server"}},
-		"an old agent": {redis8, func(w fleet.World) { assesstest.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Report.HTTP = "" }) }, []string{"first release"}},
-		"no master":    {redis8, func(w fleet.World) { assesstest.Redis(w, "n1").Redis = nil }, []string{"no server is known to be its master"}},
+		"an old agent":            {redis8, func(w fleet.World) { assesstest.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Report.HTTP = "" }) }, []string{"first release"}},
+		"no master":               {redis8, func(w fleet.World) { assesstest.Redis(w, "n1").Redis = nil }, []string{"no server is known to be its master"}},
+		"no master, in a rollout": {redis8, rolling, []string{"engine:", "the sentinels"}},
+		"and an older engine":     {fleet.EngineSpec{Name: "redis", Version: "7.0"}, rolling, []string{"no server is known to be its master"}},
 		"a member more": {redis8, func(w fleet.World) {
 			w.InstanceGoal("n3", "main", fleet.KindSentinel).Assigned = fleet.Held
 		}, []string{"it gets a new member on n3 too"}},

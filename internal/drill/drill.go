@@ -49,8 +49,12 @@ type Target struct {
 	Servers    []fleet.Member
 	Sentinels  []fleet.Member
 	// Unmoved are the nodes whose servers run under the units from which they were adopted.
-	Unmoved []string
+	Unmoved  []string
+	NoReturn []Final
 }
+
+// Final is a node from which a move of the master could not be taken back.
+type Final struct{ Node, Why string }
 
 // TargetOf finds the group in a fleet's goals; false where no running server of a
 // group with sentinels is in them.
@@ -71,6 +75,11 @@ func TargetOf(w fleet.World, name, group string, kind Kind) (Target, bool) {
 					return i.GroupID == g.GroupID && i.Kind == fleet.KindRedis && i.Adopted != nil && !i.Adopted.Moved
 				}) {
 					t.Unmoved = append(t.Unmoved, node)
+				}
+			}
+			for _, m := range g.Servers {
+				if why := w.NoReturn(group, m.Node); why != "" {
+					t.NoReturn = append(t.NoReturn, Final{Node: m.Node, Why: why})
 				}
 			}
 			return t, true

@@ -98,6 +98,11 @@ func Judge(t Target, f Facts, force []string) Judgement {
 	if j.Master.Node == "" {
 		refuse(ReasonMaster, "the sentinels name %s, which is no server of the group's", master)
 	}
+	for _, final := range t.NoReturn {
+		if final.Node == j.Master.Node {
+			refuse(fleet.ForceNoReturn, "%s", final.Why)
+		}
+	}
 	// The last one, since it names the new master last, and most clients ask the first of their
 	// list; not beside the master, where another can do it: their machine may go down together.
 	for _, s := range agreeing {

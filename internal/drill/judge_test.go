@@ -180,3 +180,25 @@ func TestNothingDone(t *testing.T) {
 		}
 	}
 }
+
+// TestThePointOfNoReturn is passed only on an operator's word.
+func TestThePointOfNoReturn(t *testing.T) {
+	w := fleet.World{Goals: map[string]fleet.Goal{}, Reports: map[string]fleet.ReportRecord{},
+		Groups: map[string]fleet.Group{"main": {Settings: &fleet.Settings{Upgrade: &fleet.Upgrade{}, Rolling: &fleet.Rolling{}}}}}
+	judged := func(upgraded string, force ...string) []Refusal {
+		for _, m := range target().Servers {
+			version := map[bool]string{false: "7.0.15", true: "8.0.2"}[m.Node == upgraded]
+			w.Goals[m.Node] = fleet.Goal{Instances: []fleet.InstanceGoal{{ID: "redis", Group: "main", Kind: fleet.KindRedis, Engine: "redis", Assigned: fleet.Running,
+				Servers: target().Servers, Sentinels: target().Sentinels, Monitor: &fleet.Monitor{DownAfter: fleet.DefaultDownAfter}}}}
+			w.Reports[m.Node] = fleet.ReportRecord{Report: fleet.Report{Instances: []fleet.InstanceReport{{ID: "redis", Redis: &fleet.RedisReport{Version: version}}}}}
+		}
+		to, _ := TargetOf(w, "shop", "main", Failover)
+		return Judge(to, sound(), force).Refused()
+	}
+	if got := judged("n2"); len(got) != 1 || !strings.Contains(got[0].Why, "redis 7.0.15 cannot read the data of redis 8.0.2 on n2") {
+		t.Errorf("before the point: %v", got)
+	}
+	if got := slices.Concat(judged("n2", fleet.ForceNoReturn), judged("n1"), judged("")); len(got) > 0 {
+		t.Errorf("forced, past the point, or before the canary: %v", got)
+	}
+}

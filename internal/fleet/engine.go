@@ -109,6 +109,23 @@ func (w World) Runs(node, group string) (e EngineReport, known bool) {
 	return EngineReport{Name: goal.Engine, Version: rep.Redis.Version}, true
 }
 
+// ForceNoReturn lets a failover pass the point of no return of an upgrade.
+const ForceNoReturn = "no-return"
+
+// NoReturn says why a move of a group's master would pass the point of no return of its upgrade; empty where it would not.
+func (w World) NoReturn(group, master string) string {
+	old, known := w.Runs(master, group)
+	if s := w.Groups[group].Settings; !known || s == nil || s.Upgrade == nil || s.Rolling == nil {
+		return ""
+	}
+	for _, m := range w.InstanceGoal(master, group, KindRedis).Servers {
+		if runs, known := w.Runs(m.Node, group); known && !old.Reads(runs) {
+			return fmt.Sprintf("a move of its master passes the point of no return of its upgrade, since %s cannot read the data of %s on %s", old, runs, m.Node)
+		}
+	}
+	return ""
+}
+
 // Fetches is the engine where the agents are to fetch it, and else none.
 func (e EngineSpec) Fetches() EngineSpec {
 	if e.Install == "" {

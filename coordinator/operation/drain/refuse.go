@@ -37,6 +37,9 @@ func (g group) objection() string {
 	if why := cmp.Or(g.quorumLost(), g.copiesLost()); why != "" {
 		return why + g.alsoDrained()
 	}
+	if why := g.w.NoReturn(g.name, g.node); why != "" && g.a.Master.Node == g.node {
+		return why + "; let the upgrade go on first, or take it back"
+	}
 	if server := g.here(g.servers); server != nil {
 		return server.Fixed
 	}

@@ -46,7 +46,7 @@ func yields(w fleet.World, o operation.Options) (operation.Step, bool) {
 				continue
 			}
 			r := operation.New(o.ID(), fmt.Sprintf("systemd on %s, which is to stop %s", node, id), w.Now, fleet.RequestFailover, []string{g.Name})
-			r.Node, r.Within, r.Force = node, fleet.Duration(yieldsWhole), Soft()
+			r.Node, r.Within, r.Force = node, fleet.Duration(yieldsWhole), append(Soft(), fleet.ForceNoReturn)
 			return operation.Step{Requests: []fleet.Request{r}}, true
 		}
 	}

@@ -250,7 +250,7 @@ func (g group) move(o operation.Options, from string) verdict {
 
 func (g group) failover(o operation.Options, from string) fleet.Request {
 	ask := operation.New(o.ID(), "operation "+g.r.ID, g.w.Now, fleet.RequestFailover, []string{g.rec.Name})
-	ask.Node, ask.Within, ask.Force = from, fleet.Duration(movedWithin), []string{assess.CheckDrift}
+	ask.Node, ask.Within, ask.Force = from, fleet.Duration(movedWithin), []string{assess.CheckDrift, fleet.ForceNoReturn}
 	return ask
 }
 

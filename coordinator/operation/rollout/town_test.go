@@ -136,7 +136,7 @@ func (to *town) report() {
 }
 
 func (to *town) move(m operation.Move) {
-	if !slices.Equal(m.For.Force, []string{"drift"}) {
+	if !slices.Equal(m.For.Force, []string{"drift", "no-return"}) {
 		to.t.Errorf("a failover passes over %q", m.For.Force)
 	}
 	to.moves, to.movedAt = append(to.moves, m.From), append(to.movedAt, to.Now)
