@@ -44,7 +44,7 @@ func All() []Bug {
 			{"agent/apply/start.go", "merged, _ := redisconf.Merge(onDisk, fresh, owned)", "merged, _ := redisconf.Merge(nil, fresh, owned)"},
 		}},
 		{"an agent logs the password", "secrets-stay-secret", "", []Edit{
-			{"agent/goal.go", "\ta.passwords[g.GroupID] = opened{password: p, version: version}\n", "\ta.passwords[g.GroupID] = opened{password: p, version: version}\n\ta.log.Info(\"opened \" + p.Reveal())\n"},
+			{"agent/passwords.go", "\tif p.Version < g.SecretVersion &&", "\tif a.passwords[g.GroupID].Version == 0 {\n\t\ta.log.Info(\"opened \" + p.Shown.Reveal())\n\t}\n\tif p.Version < g.SecretVersion &&"},
 		}},
 		{"a plan does not go above the epochs in the reports", "resumable", "consul-rollback", []Edit{
 			{"coordinator/plan/goals.go", "highest = max(highest, r.Report.Epoch)", "_ = r.Report.Epoch"},
