@@ -60,6 +60,8 @@ type agent struct {
 	// expected is what each server's CONFIG GET should answer under this goal.
 	expected   map[fleet.InstanceID]expectation
 	expectedAt time.Time
+	// purged are the operations for which it has deleted data.
+	purged []string
 	// meters are of the servers that a rollout has measured.
 	meters map[fleet.InstanceID]meter
 	byHand map[fleet.InstanceID]byHand

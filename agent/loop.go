@@ -96,6 +96,7 @@ func (a *agent) pass(ctx context.Context) (time.Duration, error) {
 		a.publish(nil, nil)
 		return lookRest, nil
 	}
+	a.purge(ctx)
 	seen, facts := a.look(ctx)
 	if a.watchMasters(ctx, seen) {
 		seen, facts = a.look(ctx) // it took its time, and may have left a marker

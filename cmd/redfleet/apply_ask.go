@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
 	"maps"
@@ -19,16 +20,21 @@ func (a *application) named(p change.Plan) error {
 		}
 		fmt.Fprintf(a.ask, "Group %s never served, and %s holds data of it. Its servers are stopped; the data is kept, and counts when a group of\n"+
 			"that name is made again. Type the group's name to go on: ", group, strings.Join(p.Data[group], ", "))
-		var line string
-		err := textfile.Waiting(func() error {
-			line, _ = a.in.ReadString('\n')
-			return nil
-		})
-		if err != nil || strings.TrimSpace(line) != group {
+		if !typed(a.in, group) {
 			return &exitError{exitPending, fmt.Errorf("group %s was not named, and nothing was changed; without a terminal give --remake %s", group, group)}
 		}
 	}
 	return nil
+}
+
+// typed reads one answer, which has to be a name.
+func typed(in *bufio.Reader, name string) bool {
+	var line string
+	err := textfile.Waiting(func() error {
+		line, _ = in.ReadString('\n')
+		return nil
+	})
+	return err == nil && strings.TrimSpace(line) == name
 }
 
 // agreed asks where the change of a setting can cost keys, or restarts servers, where members or a service change, and

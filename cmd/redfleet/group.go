@@ -9,6 +9,6 @@ func newGroup() *cobra.Command {
 		Example: `  redfleet group policy sessions
   redfleet group remove sessions`,
 	})
-	cmd.AddCommand(newGroupPolicy(), newGroupRemove())
+	cmd.AddCommand(newGroupPolicy(), newGroupRemove(), newGroupPurge())
 	return cmd
 }

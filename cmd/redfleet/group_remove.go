@@ -16,7 +16,7 @@ import (
 	"github.com/redfleet/redfleet/internal/view"
 )
 
-// groupRemoveFlags are those of group remove.
+// groupRemoveFlags are those of group remove, and of group purge.
 type groupRemoveFlags struct {
 	conn     connection
 	out      output
@@ -33,7 +33,7 @@ func newGroupRemove() *cobra.Command {
 Consul's catalog and the group out of the spec. It shows first what is stopped, and asks.
 
 Every data folder stays where it is, and is named. A group of the same name that is applied later is made over
-that data. To have one begin without, move the folders away first, or give it another name. A generated password
+that data. To have one begin without, first run redfleet group purge, or give it another name. A generated password
 goes with the group: clients of one that is made again need the new one.
 
 The coordinator does all that; this command may end before. A machine that is off hears of it when it is back.

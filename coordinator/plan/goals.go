@@ -72,11 +72,17 @@ func seedOf(w fleet.World, rec fleet.Group) *fleet.Seed {
 	return &fleet.Seed{Master: rec.Decision.Master, Probe: rec.Probe, Fresh: rec.Fresh, Written: rec.Written, Await: rec.Looking}
 }
 
-func add(goals map[string]*fleet.Goal, node string, inst fleet.InstanceGoal) {
+// goalOf makes a node's goal where it has none yet.
+func goalOf(goals map[string]*fleet.Goal, node string) *fleet.Goal {
 	if goals[node] == nil {
 		goals[node] = &fleet.Goal{Node: node}
 	}
-	goals[node].Instances = append(goals[node].Instances, inst)
+	return goals[node]
+}
+
+func add(goals map[string]*fleet.Goal, node string, inst fleet.InstanceGoal) {
+	goal := goalOf(goals, node)
+	goal.Instances = append(goal.Instances, inst)
 }
 
 // members resolves the nodes of a part of the group to their addresses.

@@ -18,11 +18,10 @@ func mark(goals map[string]*fleet.Goal, w fleet.World) {
 		case r.Phase == fleet.RequestMade, r.Phase == fleet.RequestDone:
 		case r.Kind == fleet.RequestFailover:
 			preferred[r.To] = append(preferred[r.To], r.Groups...)
+		case r.Kind == fleet.RequestPurge:
+			purge(goals, w, r)
 		case r.Kind == fleet.RequestDrain && !w.Drained(r.Node):
-			if goals[r.Node] == nil {
-				goals[r.Node] = &fleet.Goal{Node: r.Node}
-			}
-			goals[r.Node].Drained = &fleet.Drain{By: r.By, At: r.Since}
+			goalOf(goals, r.Node).Drained = &fleet.Drain{By: r.By, At: r.Since}
 		case r.Kind == fleet.RequestUndrain && w.Drained(r.Node):
 			goals[r.Node].Drained = nil
 		}
@@ -32,6 +31,16 @@ func mark(goals map[string]*fleet.Goal, w fleet.World) {
 			g := &goal.Instances[i]
 			g.Drained = goal.Drained != nil
 			g.Preferred = g.Kind == fleet.KindRedis && slices.Contains(preferred[node], g.Group)
+		}
+	}
+}
+
+// purge asks the nodes that hold data of a group which the fleet does not have.
+func purge(goals map[string]*fleet.Goal, w fleet.World, r fleet.Request) {
+	for _, group := range slices.DeleteFunc(slices.Clone(r.Groups), w.Has) {
+		for _, node := range w.Left(group) {
+			goal := goalOf(goals, node)
+			goal.Purge = append(goal.Purge, fleet.Purge{Group: group, Request: r.ID, Until: r.Since.Add(fleet.PurgeWithin)})
 		}
 	}
 }

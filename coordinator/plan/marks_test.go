@@ -73,3 +73,22 @@ func TestNoElectionBesideADrainedNode(t *testing.T) {
 		t.Errorf("%+v: %s", p.Create, a.Reason)
 	}
 }
+
+// TestPurgeIsAskedFor where data of a group lies that the fleet does not have, and only while the operation is at work.
+func TestPurgeIsAskedFor(t *testing.T) {
+	for name, tc := range map[string]struct {
+		group string
+		phase fleet.RequestPhase
+		want  int
+	}{"at work": {"old", fleet.RequestBegun, 1}, "not begun": {"old", fleet.RequestMade, 0}, "it is there again": {assesstest.Group, fleet.RequestBegun, 0}} {
+		w := assesstest.Healthy(fleet.Sentinel, 3)
+		assesstest.Edit(w, "n2", func(r *fleet.ReportRecord) {
+			r.Report.Instances = append(r.Report.Instances, fleet.InstanceReport{ID: fleet.NewInstanceID(fleet.KindRedis, tc.group, 7000), Group: tc.group, Dataset: &fleet.Dataset{Present: true}})
+		})
+		marksAfter(w, fleet.Request{ID: "r", Kind: fleet.RequestPurge, Phase: tc.phase, Groups: []string{tc.group}, Since: w.Now})
+		got := w.Goals["n2"].Purge
+		if len(got) != tc.want || len(w.Goals["n1"].Purge) > 0 || tc.want > 0 && got[0] != (fleet.Purge{Group: "old", Request: "r", Until: w.Now.Add(fleet.PurgeWithin)}) {
+			t.Errorf("%s: n2 is to purge %v", name, got)
+		}
+	}
+}

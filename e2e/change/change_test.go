@@ -185,4 +185,17 @@ func TestChangeEverythingLong(t *testing.T) {
 		s.says(all, 6380, s.password(s.other), "valkey_version:9.1", "INFO", "server")
 	})
 	app.during("other-group", func() { s.run("verify") })
+	app.during("group-less", func() {
+		folders := func(group string) int {
+			found, _ := filepath.Glob(filepath.Join(s.Dir, "n*", "data", "*-"+group+"-*"))
+			return len(found)
+		}
+		mains := folders("main")
+		s.run("group", "remove", "other", "--yes", "--wait")
+		kept := folders("other")
+		t.Log(s.run("group", "purge", "other", "--yes", "--wait"))
+		if kept != 6 || folders("other") > 0 || folders("main") != mains {
+			t.Errorf("of 6 folders %d were kept and %d are left; the other group has %d of %d", kept, folders("other"), folders("main"), mains)
+		}
+	})
 }

@@ -29,6 +29,8 @@ type Goal struct {
 	Node      string         `json:"node"`
 	Epoch     uint64         `json:"epoch"`
 	Instances []InstanceGoal `json:"instances,omitempty"`
+	// Purge are the groups whose data is to be deleted.
+	Purge []Purge `json:"purge,omitempty"`
 	// Drained is there while the node is.
 	Drained *Drain `json:"drained,omitempty"`
 }

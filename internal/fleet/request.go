@@ -18,6 +18,8 @@ const (
 	// RequestRemake does the same to a group that never served, whose spec was
 	// corrected or leaves it out; one that serves by now it leaves alone.
 	RequestRemake RequestKind = "remake-group"
+	// RequestPurge deletes the data that a group left when it was removed.
+	RequestPurge RequestKind = "purge-group"
 	// RequestSettings brings changed directives to the servers of a group that serves.
 	RequestSettings RequestKind = "change-settings"
 	// RequestReshape brings a group that serves to the members, the sentinels' settings and the service of the spec.

@@ -17,5 +17,6 @@ import (
 
 // All are the kinds that this release carries out.
 func All() operation.Kinds {
-	return slices.Concat(removal.Kinds(), drain.Kinds(), rotation.Kinds(), operation.Kinds{failover.Kind(), settings.Kind(), rollout.Kind(), replace.Kind(), replace.Reshape(), adoption.Kind(), adoption.Unshare()})
+	return slices.Concat(removal.Kinds(), drain.Kinds(), rotation.Kinds(),
+		operation.Kinds{removal.Purge(), failover.Kind(), settings.Kind(), rollout.Kind(), replace.Kind(), replace.Reshape(), adoption.Kind(), adoption.Unshare()})
 }

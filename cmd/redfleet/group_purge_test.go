@@ -1,0 +1,35 @@
+package main
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestGroupPurge: only for a group that is gone, and only on an operator's word.
+func TestGroupPurge(t *testing.T) {
+	s := running(t, tuned)
+	left := fleet.InstanceReport{ID: "redis-old-7000", Group: "old", Kind: fleet.KindRedis, Dataset: &fleet.Dataset{Present: true}}
+	value, err := json.Marshal(fleet.Report{Format: fleet.Format, Node: "n4", At: time.Now(), Instances: []fleet.InstanceReport{left}})
+	session, _ := s.client.CreateSession(t.Context(), "n4", time.Minute, 0)
+	if held, _ := s.client.Acquire(t.Context(), s.keys.Report("n4"), value, session); err != nil || !held {
+		t.Fatal(err)
+	}
+	s.run("group", "purge", "main", "--yes").want(t, exitOther, "", "first: redfleet group remove main")
+	s.run("group", "purge", "olde", "--yes").want(t, exitGood, "nothing to delete", "")
+	s.run("group", "purge", "old").want(t, exitPending, "", "on n4 is deleted for good")
+	asked := func() bool {
+		entries, err := s.client.List(t.Context(), s.keys.Request(""))
+		return err == nil && len(entries) == 1 && strings.Contains(string(entries[0].Value), "purge-group")
+	}
+	if asked() {
+		t.Error("it was asked for without a word")
+	}
+	s.run("group", "purge", "old", "--yes", "-o", "json").want(t, exitGood, `"n4"`, "")
+	if !asked() {
+		t.Error("no operation was made")
+	}
+}

@@ -1,0 +1,44 @@
+package removal_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/removal"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+func TestPurge(t *testing.T) {
+	for name, tc := range map[string]struct {
+		group      string
+		phase      fleet.RequestPhase
+		left, late bool
+		away       bool
+		want       string
+	}{
+		"it begins":              {group: "old", phase: fleet.RequestMade, left: true, want: "begun "},
+		"a group that is there":  {group: assesstest.Group, phase: fleet.RequestMade, want: "refused the fleet has a group main, and no more of its data is deleted"},
+		"or is there again":      {group: assesstest.Group, phase: fleet.RequestBegun, want: "refused the fleet has a group main, and no more of its data is deleted"},
+		"it waits":               {group: "old", phase: fleet.RequestBegun, left: true, want: "begun waits for n2"},
+		"not for ever":           {group: "old", phase: fleet.RequestBegun, left: true, late: true, want: "refused data is still on n2; redfleet events says why, or the agent there is of the first release"},
+		"nor for one that's off": {group: "old", phase: fleet.RequestBegun, left: true, away: true, want: "done done: the data of group old is deleted, but not on n2, whose agent does not report; run it again when that is back"},
+		"all is gone":            {group: "old", phase: fleet.RequestBegun, late: true, want: "done done: the data of group old is deleted"},
+	} {
+		w := assesstest.Healthy(fleet.Sentinel, 3)
+		assesstest.Edit(w, "n2", func(r *fleet.ReportRecord) {
+			r.Alive = !tc.away
+			r.Report.Instances = append(r.Report.Instances, fleet.InstanceReport{Group: "old", Dataset: &fleet.Dataset{Present: tc.left}})
+		})
+		s, _ := removal.Purge().Next(w, fleet.Request{Phase: tc.phase, Groups: []string{tc.group}}, operation.Options{Late: tc.late})
+		r := s.Requests[0]
+		got := string(r.Phase) + " " + r.Waits + r.Outcome
+		if r.Refused {
+			got = strings.Replace(got, "done", "refused", 1)
+		}
+		if got != tc.want {
+			t.Errorf("%s: %q", name, got)
+		}
+	}
+}
