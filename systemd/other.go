@@ -22,6 +22,8 @@ type Unit struct {
 	// Running: it has a process, or is about to. Enabled: it starts at the next
 	// boot. Masked: it cannot be started.
 	Running, Enabled, Masked bool
+	// Untracked: systemd counts it as running and knows no process of it, as with Type=oneshot and one that forks.
+	Untracked bool
 	// Argv is its command line (ExecStart), the program first. It may hold a
 	// password: do not show it.
 	Argv []string
@@ -77,6 +79,7 @@ func unitOf(name string, p map[string]any) Unit {
 		Enabled: strings.HasPrefix(file, "enabled"),
 		Masked:  get[string](p, "LoadState") == "masked" || strings.HasPrefix(file, "masked"),
 	}
+	u.Untracked = get[string](p, "Type") == "oneshot" || active == "active" && get[uint32](p, "MainPID") == 0
 	if starts := get[[][]any](p, "ExecStart"); len(starts) > 0 && len(starts[0]) > 1 {
 		u.Argv, _ = starts[0][1].([]string)
 	}

@@ -38,7 +38,7 @@ After=%[1]s.socket
 ExecStart=/lib/systemd/systemd-socket-proxyd --connections-max=10000 %s
 LimitNOFILE=65536
 DynamicUser=yes
-`, name, g.Addr),
+`, name, fleet.Addr{Host: fleet.SocketHost, Port: g.Addr.Port}),
 	}, nil
 }
 

@@ -205,7 +205,7 @@ func (a *Applier) node(t Target) (templates.Node, error) {
 	if !ok {
 		return templates.Node{}, fmt.Errorf("the goal asks for %s, which is not installed here", t.Goal.EngineSpec())
 	}
-	return templates.Node{Bind: a.Bind, Dir: Dir(a.DataDir, t.Goal.ID), Password: t.Password.Reveal(), Version: eng.Version}, nil
+	return templates.Node{Bind: a.bind(&t.Goal), Dir: Dir(a.DataDir, t.Goal.ID), Password: t.Password.Reveal(), Version: eng.Version}, nil
 }
 
 // writeConf merges what is rendered into what the engine wrote, edits it, and

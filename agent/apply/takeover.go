@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -72,7 +73,7 @@ func (a *Applier) TakeOver(ctx context.Context, t Target) error {
 	conf := "sentinel.conf"
 	if t.Goal.Kind == fleet.KindRedis {
 		conf = redisConf
-		if err := errors.Join(sameData(from.Conf, from.Dir), a.movable(from.Dir, dir)); err != nil {
+		if err := errors.Join(SameData(from.Conf, from.Dir), a.movable(from.Dir, dir)); err != nil {
 			return err
 		}
 	}
@@ -93,9 +94,9 @@ func dataNames() []string {
 	return []string{names.RDB, names.AOF, names.AOFDir}
 }
 
-// sameData: the server has its data where it had it when it was adopted, as its configuration says.
+// SameData: the server has its data where it had it when it was adopted, as its configuration says.
 // That can name the folder by a link, or one that was never used.
-func sameData(conf, dir string) error {
+func SameData(conf, dir string) error {
 	f, err := ReadConf(conf)
 	if f == nil || err != nil {
 		return err
@@ -299,4 +300,12 @@ func (a *Applier) copyConf(ctx context.Context, from, to string) error {
 		return fmt.Errorf("the configuration %s of the adopted instance is gone; put it back, or write %s by hand", from, to)
 	}
 	return a.Effects.Do(ctx, LabelConf, func(context.Context) error { return safefile.Write(to, old.Bytes(), 0o600) })
+}
+
+// bind is where an instance listens. One whose unix socket is kept listens for that too.
+func (a *Applier) bind(g *fleet.InstanceGoal) []string {
+	if g.Adopted == nil || g.Adopted.Socket.Path == "" || slices.Contains(a.Bind, "0.0.0.0") {
+		return a.Bind
+	}
+	return append(slices.Clone(a.Bind), fleet.SocketHost) // last: Redis 6.2 connects from the first
 }

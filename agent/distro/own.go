@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redisconf"
 	"github.com/redfleet/redfleet/systemd"
@@ -64,4 +65,40 @@ func socketOf(lines []redisconf.Directive) (fleet.Socket, []string) {
 			"give it a path under /run, or take the line out if no client uses it"}
 	}
 	return fleet.Socket{Path: file, UID: st.Uid, GID: st.Gid, Mode: st.Mode & uint32(os.ModePerm)}, nil
+}
+
+func keepSocket(f *fleet.Foreign, lines []redisconf.Directive) {
+	socket, why := socketOf(lines)
+	f.Socket, f.Refused = socket, append(f.Refused, why...)
+}
+
+// refuseOverlaps: the move of one would take away the files of another that runs (promise data-wins). Adopted ones that
+// have not moved are among those that were found.
+func refuseOverlaps(found []fleet.Foreign) {
+	for i := range found {
+		f := &found[i]
+		for j, other := range found {
+			switch {
+			case i == j:
+			case f.Redis != nil && other.Kind == fleet.KindRedis && f.Dir == other.Dir:
+				f.Refused = append(f.Refused, fmt.Sprintf("%s has its data in %s too, and would lose it by a move; give each a folder of its own", other.Unit, f.Dir))
+			case f.Conf != "" && f.Conf == other.Conf:
+				f.Refused = append(f.Refused, fmt.Sprintf("%s runs from %s too; give each a file of its own", other.Unit, f.Conf))
+			}
+		}
+	}
+}
+
+// dataElsewhere: a unit's command can set what its file does not say, and a move goes by the file and by the engine's names.
+func dataElsewhere(conf string, live map[string]string) []string {
+	names := defaultNames()
+	for _, d := range [][2]string{{"dbfilename", names.RDB}, {"appendfilename", names.AOF}, {"appenddirname", names.AOFDir}} {
+		if is := live[d[0]]; is != "" && is != d[1] {
+			return []string{fmt.Sprintf("it runs with %s %s; redfleet uses the engine's name, %s", d[0], is, d[1])}
+		}
+	}
+	if conf != "" && apply.SameData(conf, live["dir"]) != nil {
+		return []string{fmt.Sprintf("it has its data in %s, and %s names other data or cannot be read; have it write down what it runs with: CONFIG REWRITE", live["dir"], conf)}
+	}
+	return nil
 }

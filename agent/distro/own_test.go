@@ -1,15 +1,20 @@
 package distro
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/redfleet/redfleet/internal/engine"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/systemd"
 )
 
@@ -83,5 +88,70 @@ func TestReportedIsBounded(t *testing.T) {
 	}
 	if len(sentinel.Sentinel.Masters) != 500 || found[0].Addr.Port != 7499 {
 		t.Error("what was found is changed")
+	}
+}
+
+// TestOverlaps: two servers with one folder or one file are both refused; a sentinel may have a server's folder.
+func TestOverlaps(t *testing.T) {
+	server := func(conf, dir string) fleet.Foreign {
+		return fleet.Foreign{Kind: fleet.KindRedis, Conf: conf, Dir: dir, Redis: &fleet.ForeignRedis{}}
+	}
+	found := []fleet.Foreign{server("a", "/1"), server("b", "/1"), server("c", "/2"), server("c", "/3"), server("d", "/4"),
+		{Kind: fleet.KindSentinel, Conf: "e", Dir: "/4"}, {Kind: fleet.KindRedis}, {Kind: fleet.KindRedis}}
+	refuseOverlaps(found)
+	got := ""
+	for _, f := range found {
+		got += fmt.Sprint(len(f.Refused))
+	}
+	if got != "11110000" {
+		t.Errorf("refusals of each: %s", got)
+	}
+}
+
+// TestSurveyOfOwnUnits, on a real server: what would leave it down at its move, or its data behind, is refused before.
+func TestSurveyOfOwnUnits(t *testing.T) {
+	for name, tc := range map[string]struct {
+		// hidden are arguments that systemd does not show, as from $OPTIONS.
+		hidden          string
+		untracked, twin bool
+		want            string
+	}{
+		"a usual one":               {},
+		"oneshot":                   {untracked: true, want: "knows no process"},
+		"another name for its data": {hidden: "--dbfilename mine.rdb", want: "runs with dbfilename mine.rdb"},
+		"another folder":            {hidden: "--dir " + t.TempDir(), want: "names other data"},
+		"two in one folder":         {twin: true, want: "has its data in"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			start := func(file string, args ...string) (systemd.Unit, *redistest.Proc) {
+				port := redistest.FreePort(t, "127.0.0.1")
+				conf := redistest.Write(t, dir, file, fmt.Appendf(nil, "bind 127.0.0.1\nport %d\ndir %s\nrequirepass planted-password\n", port, dir))
+				return systemd.Unit{Name: file + ".service", Running: true, Untracked: tc.untracked, Argv: []string{"/usr/bin/redis-server", conf}},
+					redistest.Start(t, conf, fmt.Sprint("127.0.0.1:", port), "planted-password", args...)
+			}
+			twin, p := start("redis_twin")
+			p.Do("SET", "key", 1)
+			p.Do("SAVE")
+			u, _ := start("redis_own", strings.Fields(tc.hidden)...)
+			units := []systemd.Unit{u}
+			if tc.twin {
+				units = append(units, twin)
+			}
+			none := func(context.Context, string) (map[string]string, error) { return nil, nil }
+			found, err := Surveyor{Host: "127.0.0.1", DataDir: t.TempDir(), Defaults: none, Seeds: none, Digest: func(secret.Password) string { return "" },
+				Units: func(context.Context, ...string) ([]systemd.Unit, error) { return units, nil },
+				Judge: func(_ context.Context, _ string, _ fleet.Directives) (engine.Verdict, error) {
+					return engine.Verdict{}, nil
+				},
+			}.Look(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			why := slices.DeleteFunc(found[0].Refused, func(s string) bool { return strings.Contains(s, "cannot be carried over") }) // no engine judges here
+			if got := strings.Join(why, "; "); !strings.Contains(got, tc.want) || tc.want == "" && got != "" {
+				t.Errorf("refused for %q, want %q", got, tc.want)
+			}
+		})
 	}
 }

@@ -59,6 +59,7 @@ func (s Surveyor) Look(ctx context.Context) ([]fleet.Foreign, error) {
 			out = append(out, s.one(ctx, u, f))
 		}
 	}
+	refuseOverlaps(out)
 	return out, nil
 }
 
@@ -91,9 +92,13 @@ func (s Surveyor) one(ctx context.Context, u systemd.Unit, f fleet.Foreign) flee
 	if f.Sentinel != nil && f.Sentinel.Watches > 1 {
 		return f // it never moves
 	}
-	var why []string
-	f.Socket, why = socketOf(set.lines)
-	f.Refused = slices.Concat(f.Refused, why, linked(f.Conf))
+	if f.Kind == fleet.KindSentinel { // a server tells its own
+		keepSocket(&f, set.lines)
+	}
+	f.Refused = append(f.Refused, linked(f.Conf)...)
+	if u.Untracked {
+		refuse("systemd knows no process of its unit (Type=oneshot, or RemainAfterExit), and so could not move it; make it Type=forking with a PIDFile, and restart it")
+	}
 	if f.Conf == "" {
 		refuse("its command names no configuration file")
 	}
@@ -132,6 +137,8 @@ func (s Surveyor) server(ctx context.Context, set settings, f *fleet.Foreign) er
 		f.Redis.Alias, f.Redis.Master.Host = info.Master.Host, address
 	}
 	f.Refused = append(f.Refused, refusedLive(live, s.Host, s.Bind...)...)
+	f.Refused = append(f.Refused, dataElsewhere(set.file, live)...)
+	keepSocket(f, []redisconf.Directive{{Name: "unixsocket", Args: []string{live["unixsocket"]}}})
 	f.Refused = append(f.Refused, lost(own, live, verdict)...)
 	f.Warned = warnedLive(live, s.Host, s.Bind)
 	if info.Loading {

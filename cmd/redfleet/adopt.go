@@ -133,6 +133,9 @@ func (a *adoptFlags) run(cmd *cobra.Command) error {
 	if err != nil || a.dry || len(found) == 0 {
 		return errors.Join(err, refused)
 	}
+	if err := leaderAdopts(cmd.Context(), e.client, e.name, found); err != nil {
+		return err
+	}
 	question := "Adopt this group?"
 	if a.all {
 		question = fmt.Sprintf("Adopt %s?", count(len(found), "group"))

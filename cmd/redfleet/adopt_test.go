@@ -49,3 +49,29 @@ func TestAdoptFlags(t *testing.T) {
 		}
 	}
 }
+
+// TestLeaderAdopts: what the first release does not know is adopted only while a later coordinator leads.
+func TestLeaderAdopts(t *testing.T) {
+	s := newSite(t)
+	marked := func(i fleet.AdoptedInstance) []adopt.Finding {
+		return []adopt.Finding{{Adoption: fleet.Adoption{Instances: []fleet.AdoptedInstance{i}}}}
+	}
+	socket := marked(fleet.AdoptedInstance{From: fleet.Origin{Socket: fleet.Socket{Path: "/s"}}})
+	keepsFolders(t, s.client, "old", fleet.KeysOf("old").Lease())
+	keepsFolders(t, s.client, "new", fleet.KeysOf("new").Lease(), fleet.KeysOf("new").Folders())
+	for name, tc := range map[string]struct {
+		fleet   string
+		found   []adopt.Finding
+		refused bool
+	}{
+		"nothing new":      {"old", marked(fleet.AdoptedInstance{}), false},
+		"a socket":         {"old", socket, true},
+		"a host name":      {"old", marked(fleet.AdoptedInstance{Alias: "kv-1"}), true},
+		"shared sentinels": {"old", []adopt.Finding{{Adoption: fleet.Adoption{Shared: &fleet.Shared{}}}}, true},
+		"a later one":      {"new", socket, false},
+	} {
+		if err := leaderAdopts(t.Context(), s.client, tc.fleet, tc.found); (err != nil) != tc.refused {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}

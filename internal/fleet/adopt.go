@@ -39,6 +39,10 @@ type Socket struct {
 	Mode uint32 `json:"mode"`
 }
 
+// SocketHost is where the connections to a socket that is kept are passed on to. It stays when the machine gets another
+// address; on 127.0.0.1 another server may have the port.
+const SocketHost = "127.0.63.79"
+
 // ForeignRedis is what a foreign server says of itself.
 type ForeignRedis struct {
 	Role   Role   `json:"role"`
