@@ -96,6 +96,9 @@ func (r *run) all(ctx context.Context) error {
 	for {
 		f := r.facts(ctx)
 		step := switchover.Next(r.course, f)
+		if step.Do == switchover.Done {
+			r.greet(ctx, step.Master.Addr, f)
+		}
 		if end, err := r.do(ctx, step); end {
 			return err
 		}

@@ -2,7 +2,9 @@ package switchover
 
 import (
 	"context"
+	"time"
 
+	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/herald"
 	"github.com/redfleet/redfleet/internal/switchover"
 )
@@ -29,3 +31,20 @@ func (r *run) spread(ctx context.Context, f switchover.Facts) bool {
 	}
 	return err == nil
 }
+
+// greet has the asked sentinel name the new master before the held writes are refused, and their clients ask it.
+func (r *run) greet(ctx context.Context, master fleet.Addr, f switchover.Facts) {
+	asked := switchover.Asked{Old: r.o.Master.Addr, Of: r.o.Ask}
+	from, w := switchover.Greet(asked, master, f.Servers, f.Sentinels)
+	if w.Do != switchover.Tell {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, greetIn)
+	defer cancel()
+	asked.Of = from
+	// Without it the sentinel sees the promotion by itself.
+	_ = r.o.Effects.Do(ctx, LabelTell, func(ctx context.Context) error { return r.eyes.TellSentinels(ctx, asked, w) })
+}
+
+// greetIn is how much longer the writes are held for that at most.
+const greetIn = 100 * time.Millisecond

@@ -166,3 +166,29 @@ func TestOnlyWhatWasDecided(t *testing.T) {
 		t.Errorf("%v", said)
 	}
 }
+
+// TestGreet: the asked sentinel gets a peer's own word, and only when it has nothing left to do.
+func TestGreet(t *testing.T) {
+	for name, tc := range map[string]struct {
+		edit func(*told)
+		from string
+	}{
+		"all is done":                {func(*told) {}, "n1"},
+		"the first peer is unaware":  {func(t *told) { t.sentinels[0].Report.Master = t.a.Old }, "n2"},
+		"it has another id by now":   {func(t *told) { t.sentinels[0].Report.MyID = "new" }, "n2"},
+		"or another address":         {func(t *told) { t.sentinels[2].Report.Peers[0].Addr.Port++ }, "n2"},
+		"it names the master itself": {func(t *told) { t.hears(2) }, ""},
+		"a replica is left to it":    {func(t *told) { t.servers[2].Master = t.a.Old }, ""},
+	} {
+		is := promotion()
+		is.follows()
+		is.hears(0)
+		is.hears(1)
+		tc.edit(&is)
+		from, w := Greet(is.a, is.servers[1].Addr, is.servers, is.sentinels)
+		tells := w.Do == Tell && w.ID == "id-"+from.Node && w.Epoch == 8 && w.Master.Node == "n2" && len(w.To) == 1 && w.To[0] == is.a.Of
+		if from.Node != tc.from || tells != (tc.from != "") {
+			t.Errorf("%s: %+v from %q", name, w, from.Node)
+		}
+	}
+}
