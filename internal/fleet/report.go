@@ -2,7 +2,7 @@ package fleet
 
 import "time"
 
-// Report is what one agent saw: facts only. It stays under 4 KiB and is written
+// Report is what one agent saw: facts only. With one group it stays under 4 KiB. It is written
 // when something in it changes, or as a sign of life every 90 s.
 type Report struct {
 	Format int    `json:"format"`
