@@ -47,9 +47,6 @@ func (v *view) notTakenUp() (nodes []string) {
 		answers := func(f fleet.Foreign) bool {
 			return f.Addr == m.addr && len(f.Refused) == 0 && (f.Redis != nil || f.Sentinel != nil)
 		}
-		if m.kind == fleet.KindSentinel && v.rec.Adopted.Shared.Joining() {
-			continue
-		}
 		switch {
 		case m.up:
 		case m.inst == nil && m.heard() && v.rec.Adopted.Instance(m.node, m.kind) != nil && slices.ContainsFunc(m.rec.Report.Foreign, answers):

@@ -41,14 +41,14 @@ func targets() []target {
 		"coordinator/elect", "coordinator/assess", "coordinator/plan",
 		"coordinator/adopt", "coordinator/rebuild",
 		"coordinator/operation", "coordinator/operation/adoption", "coordinator/operation/failover", "coordinator/operation/removal", "coordinator/operation/replace", "coordinator/operation/rollout", "coordinator/operation/settings",
-		"coordinator/operation/drain",
+		"coordinator/operation/drain", "coordinator/operation/rotation",
 		"agent/converge", "agent/evidence",
 		"internal/drill", "internal/switchover",
 	}
 	// The simulation does not reach these, or only their words to people.
 	words := []string{"coordinator/assess", "coordinator/adopt", "coordinator/rebuild", "coordinator/operation", "coordinator/operation/adoption", "coordinator/operation/failover", "coordinator/operation/removal",
-		"coordinator/operation/replace", "coordinator/operation/rollout", "coordinator/operation/settings", "internal/drill", "internal/switchover"}
-	words = append(words, "coordinator/operation/drain")
+		"coordinator/operation/replace", "coordinator/operation/rollout", "coordinator/operation/settings", "coordinator/operation/drain", "coordinator/operation/rotation",
+		"internal/drill", "internal/switchover"}
 	var out []target
 	for _, dir := range deciding {
 		depths := []depth{unit(dir)}
@@ -75,7 +75,6 @@ func targets() []target {
 		target{dir: "internal/health", depths: checks},
 		target{dir: "agent/state", files: []string{"accept.go", "secret.go", "instance.go"}, depths: []depth{unit("agent/state")}},
 		target{dir: "internal/secret", depths: []depth{unit("internal/secret")}},
-		target{dir: "coordinator/operation/rotation", depths: []depth{unit("coordinator/operation/rotation")}},
 		target{dir: "internal/consul", files: []string{"lease.go", "held.go", "campaign.go"}, depths: lease},
 		target{dir: "coordinator", files: []string{"write.go"}, depths: writes},
 	)
