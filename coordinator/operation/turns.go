@@ -108,10 +108,8 @@ func (k Kinds) before(r fleet.Request, open []fleet.Request) *fleet.Request {
 	kind, _ := k.Of(r.Kind)
 	mends := kind.Mends && !Begun(r) && slices.ContainsFunc(open, func(other fleet.Request) bool { return other.Kind == r.Kind && Begun(other) && touches(other, r) })
 	for _, other := range open {
-		if mends && Begun(other) && other.Kind != r.Kind && !k.brief(other) {
-			continue
-		}
-		if other.ID != r.ID && !other.Halted && touches(other, r) && k.goesFirst(other, r) {
+		passed := other.Halted || mends && Begun(other) && other.Kind != r.Kind && !k.brief(other)
+		if other.ID != r.ID && !passed && touches(other, r) && k.goesFirst(other, r) {
 			return &other
 		}
 	}

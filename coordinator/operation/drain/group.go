@@ -101,13 +101,11 @@ func (g group) atWork() string {
 // disturbedBy: a rollout gives no turn beside a drained node, so of that only the one counts that it has given.
 // Nor does a change of members take anybody out there, so that counts only while the sentinels learn or forget.
 func (g group) disturbedBy(r fleet.Request) bool {
-	if r.Kind == fleet.RequestReshape {
-		return r.Paused == "" && slices.ContainsFunc(g.a.Checks, func(c fleet.Check) bool {
+	if r.Kind != fleet.RequestRollout {
+		learning := slices.ContainsFunc(g.a.Checks, func(c fleet.Check) bool {
 			return !c.OK && (c.Name == sentinel.CheckPeers || c.Name == sentinel.CheckReplicas)
 		})
-	}
-	if r.Kind != fleet.RequestRollout {
-		return r.Paused == "" && (r.Kind == fleet.RequestFailover || r.Kind == fleet.RequestReplace)
+		return r.Paused == "" && (r.Kind == fleet.RequestFailover || r.Kind == fleet.RequestReplace || r.Kind == fleet.RequestReshape && learning)
 	}
 	s := g.w.Groups[g.name].Settings
 	awaits := r.Paused == "" && s != nil && s.Rolling != nil && len(s.Rolling.Awaited) > 0

@@ -14,3 +14,9 @@ func (p *Plan) judgeDrained(w fleet.World, group string, refuse func(string, ...
 		refuse("%s is drained, and may go down meanwhile; redfleet undrain %[1]s first", drained[0])
 	}
 }
+
+func judgeDrainedNewcomer(w fleet.World, node string, refuse func(string, ...any)) {
+	if w.Drained(node) {
+		refuse("%s is drained, and nothing new starts there; redfleet undrain %[1]s first", node)
+	}
+}

@@ -53,9 +53,8 @@ func foreseeNode(w fleet.World, g fleet.GroupSpec, node string, comes bool, refu
 		refuse("no agent reports from %s; have the machine join first: redfleet join --key FILE --node %s", node, node)
 	case reported && !r.Report.TellsSettings():
 		refuse("the agent on %s is of the first release, which cannot follow such a change; upgrade it", node)
-	case comes && w.Drained(node):
-		refuse("%s is drained, and nothing new starts there; redfleet undrain %[1]s first", node)
 	case comes:
+		judgeDrainedNewcomer(w, node, refuse)
 		judgeNewcomer(r.Report, g, w.Groups[g.Name], refuse)
 	}
 }

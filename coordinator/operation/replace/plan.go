@@ -197,6 +197,9 @@ func (p *Plan) judge(w fleet.World, c Change) {
 	if p.With != "" && slices.Contains(c.Before.Nodes, p.With) {
 		refuse("%s is in it already; name a node that is not", p.With)
 	}
+	if p.With != p.Node {
+		judgeDrainedNewcomer(w, p.With, refuse)
+	}
 	judgeNewcomer(w.Reports[p.With].Report, c.Before, rec, refuse)
 }
 
@@ -295,8 +298,6 @@ func (p *Plan) judgeNodes(w fleet.World) {
 	switch {
 	case p.With != "" && !w.Reports[p.With].Alive:
 		p.Refused = append(p.Refused, fmt.Sprintf("no agent reports from %s; have the machine join first: redfleet join --key FILE --node %s", p.With, p.With))
-	case p.With != p.Node && w.Drained(p.With):
-		p.Refused = append(p.Refused, fmt.Sprintf("%s is drained, and nothing new starts there; redfleet undrain %[1]s first", p.With))
 	case len(p.Groups) == 0 && p.Node == p.With:
 		p.Refused = append(p.Refused, fmt.Sprintf("no sentinel knows an old address of %s: there is nothing to do", p.Node))
 	case len(p.Groups) == 0:
