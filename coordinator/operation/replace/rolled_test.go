@@ -1,6 +1,7 @@
 package replace_test
 
 import (
+	"strings"
 	"testing"
 
 	at "github.com/redfleet/redfleet/coordinator/assess/assesstest"
@@ -25,5 +26,20 @@ func TestARolloutBetweenTwoShapes(t *testing.T) {
 	v.until("the first one ends", func() bool { return v.W.Requests[first].Phase == fleet.RequestDone })
 	if got := v.is().Nodes; len(got) != 3 {
 		t.Errorf("the group is on %v", got)
+	}
+}
+
+// TestTheMasterMovesOnceLeaversAreForgotten: until then it is the forgetting that the change waits for.
+func TestTheMasterMovesOnceLeaversAreForgotten(t *testing.T) {
+	v := newVillage(t, fleet.Sentinel, 3)
+	v.apply(on(five, three))
+	v.becomes(on(five, three))
+	id := v.apply(on("n2 n3 n4", three))
+	v.until("n5 has left", func() bool { return len(v.is().Nodes) == 4 })
+	v.after = func() { at.SentinelOn(v.W, "n2").Sentinel.Tilt = true }
+	v.report()
+	v.run(4)
+	if waits := v.W.Requests[id].Waits; v.moves > 0 || !strings.Contains(waits, "TILT") || strings.Contains(waits, "cannot") {
+		t.Errorf("after %d moves it says %q", v.moves, waits)
 	}
 }
