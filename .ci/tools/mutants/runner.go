@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"runtime"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 )
@@ -21,6 +22,7 @@ type runner struct {
 	root, temp, overlay string
 	mu                  sync.Mutex
 	shelf               map[string]func() (built, error)
+	hints               hints
 }
 
 // outcome is what became of a mutant.
@@ -121,7 +123,7 @@ func (r *runner) one(ctx context.Context, m *mutant) (outcome, error) {
 		if err != nil {
 			return outcome{mutant: m}, err
 		}
-		test, err := r.run(ctx, b, d, m.number)
+		test, err := r.likelyFirst(ctx, b, d, m)
 		if err != nil {
 			return outcome{mutant: m}, err
 		}
@@ -130,6 +132,30 @@ func (r *runner) one(ctx context.Context, m *mutant) (outcome, error) {
 		}
 	}
 	return outcome{mutant: m}, nil
+}
+
+// likelyFirst tries the tests that caught the mutant's neighbours, and then all.
+func (r *runner) likelyFirst(ctx context.Context, b built, d depth, m *mutant) (string, error) {
+	for _, likely := range r.hints.of(d, m) {
+		one := d
+		one.run = "^" + likely + "$"
+		if test, err := r.run(ctx, b, one, m.number); err != nil || test != "" {
+			r.hints.note(d, m, likely)
+			return test, err
+		}
+	}
+	test, err := r.run(ctx, b, d, m.number)
+	top, _, _ := strings.Cut(test, "/")
+	if err != nil || !strings.HasPrefix(top, "Test") || d.run != "" {
+		return test, err
+	}
+	// A test that fails alone, without any mutant, would catch everything.
+	d.run = "^" + top + "$"
+	if alone, err := r.run(ctx, b, d, 0); err != nil || alone != "" {
+		return test, err
+	}
+	r.hints.note(d, m, top)
+	return test, nil
 }
 
 // failedTest finds the first test that failed.
