@@ -28,6 +28,7 @@ func (a *agent) do(ctx context.Context, s converge.Step) error {
 	}
 	switch s.Kind {
 	case converge.StartRedis, converge.StartSentinel, converge.RaisePriority, converge.LowerPriority, converge.Prefer, converge.Unprefer, converge.EnableAOF, converge.RenewAOF, converge.EndStranded, converge.Restart, converge.Retire, converge.Release, converge.SetConfig, converge.SetQuorum,
+		converge.Promote, converge.Meet, converge.ForgetNode, converge.Replicate, converge.ResetReplica,
 		converge.SetMonitor, converge.Renumber, converge.Repoint, converge.Forget, converge.SetPasswords, converge.GiveWay, converge.Move, converge.MaskOrigin:
 		a.log.WithField("instance", s.Instance).Infof("%s: %s", s.Kind, s.Reason)
 	}
@@ -48,6 +49,8 @@ func (a *agent) do(ctx context.Context, s converge.Step) error {
 	case converge.TryRewrite:
 		a.observer.Rewrote(s.Instance, err)
 		return nil // reported as a check of its own
+	case converge.Promote:
+		a.observer.AskedHeir(s.Instance)
 	case converge.TryWrite:
 		a.observer.TriedWrite(s.Instance, err == nil)
 	}
@@ -59,6 +62,7 @@ func (a *agent) tellMembers(g fleet.InstanceGoal, s converge.Step, err error) {
 	what := map[converge.Kind]string{
 		converge.Renumber: "has the new addresses in its file, and starts with them", converge.Repoint: "goes by the new addresses",
 		converge.Retire: "is stopped and stays down; its files are kept", converge.Release: released(s), converge.Forget: "was told to forget and to learn anew",
+		converge.Promote: "is down, and " + s.Master.String() + " was asked to take over", converge.Replicate: "was told whom to follow", converge.ResetReplica: "was made an empty master",
 		converge.EndStranded: "is ended, to be started anew", converge.Restart: "is ended, to be started anew",
 	}[s.Kind]
 	if what != "" && err == nil {

@@ -20,6 +20,7 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/specfile"
 	"github.com/redfleet/redfleet/systemd"
@@ -166,7 +167,7 @@ func prepare(ctx context.Context, o Options) (*agent, error) {
 	a.missedAt = a.now()
 	a.applier = &apply.Applier{
 		Node: a.cfg.Node, DataDir: a.cfg.DataDir, Bind: a.cfg.Bind, Engines: engines,
-		Templates: set, Store: a.store, Effects: a.effects,
+		Templates: set, Store: a.store, Effects: a.effects, Network: redis.Network{Dialer: a.outside.Network},
 	}
 	if err := a.supervise(o.ConfigFile); err != nil {
 		return nil, err

@@ -143,7 +143,7 @@ func (a *agent) nextLook(acted bool, seen map[fleet.InstanceID]observe.Seen, out
 		return lookForming
 	case forming: // soon, but not for ever: a node may stay away for hours
 		return min(max(lookForming, a.now().Sub(a.acted)/formingShare), lookWaiting)
-	case len(outcome.Reasons) > 0 || returning(seen):
+	case len(outcome.Reasons) > 0 || returning(seen) || unsettled(seen):
 		return lookWaiting
 	default:
 		return lookRest
@@ -156,6 +156,16 @@ func (a *agent) nextLook(acted bool, seen map[fleet.InstanceID]observe.Seen, out
 func returning(seen map[fleet.InstanceID]observe.Seen) bool {
 	for _, s := range seen {
 		if s.Facts.Memory.RaisePriority && s.Info != nil && s.Info.Uptime < trustedAfter {
+			return true
+		}
+	}
+	return false
+}
+
+// unsettled: an instance of a cluster has just started, or lacks others.
+func unsettled(seen map[fleet.InstanceID]observe.Seen) bool {
+	for _, s := range seen {
+		if c := s.Cluster; c != nil && (!c.OK || len(c.Missing)+len(c.Unreached) > 0 || c.Follows != "" && !s.Info.LinkUp) {
 			return true
 		}
 	}
@@ -277,6 +287,9 @@ func (a *agent) remember(ctx context.Context, g fleet.InstanceGoal, s *observe.S
 		m.Lineages = m.Lineages.With(s.Info.ReplID2, s.FileLineage, s.Info.ReplID)
 		m.Served = m.Served || g.Seed == nil
 		m.Boot = s.Facts.Boot
+		if s.Cluster != nil && s.Cluster.ID == g.Cluster.ID && len(s.Cluster.Missing) == 0 {
+			m.Seat = converge.SeatOf(s.Cluster)
+		}
 		m.Retried = m.Retried && s.Info.Uptime < trustedAfter
 		if s.EmptyMark != "" {
 			m.EmptyMark = s.EmptyMark

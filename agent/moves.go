@@ -40,6 +40,9 @@ func (a *agent) tellRoles(ctx context.Context, seen map[fleet.InstanceID]observe
 		from, known := serverAt(g, a.followed[g.ID])
 		switch {
 		case before == "":
+		case g.Cluster != nil && info.Role == fleet.RoleMaster:
+			seat, shard := g.Cluster.Own()
+			a.pub.Tell(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s is the master of shard %d now", seat.Name(), shard.Number), Why: "it was a replica, and has taken over"})
 		case info.Role == fleet.RoleMaster && known:
 			a.tellMove(ctx, g, from, info.Uptime, a.countedOut(g, from.Addr, seen))
 		default:

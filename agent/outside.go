@@ -37,6 +37,7 @@ type Outside struct {
 	// Jitter spreads what repeats.
 	Jitter    consul.Jitter
 	MachineID string
+	Size      Size
 	// Clock tells one boot of the machine from another.
 	Clock state.Clock
 }
@@ -73,6 +74,7 @@ func (o Outside) withDefaults() Outside {
 	if o.Jitter == nil {
 		o.Jitter = consul.RandomJitter
 	}
+	o.Size = cmp.Or(o.Size, machineSize())
 	o.MachineID = cmp.Or(o.MachineID, machineID())
 	return o
 }

@@ -23,6 +23,7 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, reasons map[flee
 		Address: a.cfg.Address, Hostname: a.cfg.AnnounceHostname, HTTP: a.cfg.HTTP, FleetID: a.node.FleetID, Epoch: a.node.Epoch,
 		Problem: a.problem, Zone: a.cfg.Zone, Labels: a.cfg.Labels, Priority: a.cfg.Priority, Engines: a.engines,
 	}
+	r.Cores, r.Memory = a.outside.Size.Cores, a.outside.Size.Memory
 	r.Beside, r.Keys = a.besideReport(), a.key.Recipients()
 	assigned := map[fleet.InstanceID]bool{}
 	if a.goal != nil {
@@ -102,7 +103,7 @@ func redisReport(s observe.Seen) *fleet.RedisReport {
 	r.Settings, r.SettingsError = s.Facts.Memory.Settings, s.Facts.Memory.SettingsError
 	r.AOFError, r.SaveError = i.AOF && !i.AOFOK, !i.SaveOK
 	r.SaveStops, r.Full = r.SaveError && i.SaveStops, s.Full
-	r.Vitals = s.Vitals
+	r.Vitals, r.Cluster = s.Vitals, s.Cluster
 	if i.Role == fleet.RoleMaster {
 		r.MinReplicas, r.GoodReplicas = i.MinReplicas, i.GoodReplicas
 		r.NoClients = i.Refuses

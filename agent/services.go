@@ -2,6 +2,7 @@ package agent
 
 import (
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/redfleet/redfleet/agent/observe"
@@ -96,6 +97,12 @@ func (a *agent) service(g fleet.InstanceGoal, tag string, serves bool) consul.Se
 	}
 	if tag != "" {
 		s.Tags = []string{tag}
+	}
+	if g.Cluster != nil {
+		_, shard := g.Cluster.Own()
+		if s.Meta["shard"] = strconv.Itoa(shard.Number); tag != "" {
+			s.Tags = append(s.Tags, fmt.Sprintf("shard-%d", shard.Number), fmt.Sprintf("shard-%d-%s", shard.Number, tag))
+		}
 	}
 	return s
 }

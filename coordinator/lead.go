@@ -95,6 +95,7 @@ type term struct {
 	requests bool
 	moves    moves
 	mover    mover
+	jobs     jobs
 	read     records.Known
 	// updates are all records, with each change, unless there is a mirror. unwatch ends
 	// what is watched.

@@ -30,12 +30,22 @@ const (
 func (t *term) carryOut(ctx context.Context, entries []consul.Entry, w fleet.World) (bool, error) {
 	t.learnTokens(w)
 	t.mover.forget(operation.Open(w))
-	step, due := kinds.All().Next(w, operation.Options{Gap: t.forgetGap, Known: t.known, Moved: t.mover.moved, ID: t.newID, Secrets: &vault{t: t, w: w, entries: entries}})
+	t.jobs.forget(operation.Open(w))
+	secrets := &vault{t: t, w: w, entries: entries}
+	step, due := kinds.All().Next(w, operation.Options{Gap: t.forgetGap, Known: t.known, Moved: t.mover.moved, Job: t.jobs.of, ID: t.newID, Secrets: secrets})
 	if !due {
 		return false, nil
 	}
-	if len(step.Requests) == 0 && step.Move != nil {
-		t.move(ctx, *step.Move)
+	begin := func() {
+		if step.Move != nil {
+			t.move(ctx, *step.Move)
+		}
+		if step.Job != nil {
+			t.job(ctx, w, secrets, *step.Job)
+		}
+	}
+	if len(step.Requests) == 0 && (step.Move != nil || step.Job != nil) {
+		begin()
 		return false, nil
 	}
 	events, err := t.eventOps(step.Events)
@@ -72,9 +82,7 @@ func (t *term) carryOut(ctx context.Context, entries []consul.Entry, w fleet.Wor
 	}
 	t.tell(step.Events)
 	t.due = append(t.due, events[fit:]...)
-	if step.Move != nil {
-		t.move(ctx, *step.Move)
-	}
+	begin()
 	return true, nil
 }
 

@@ -236,7 +236,7 @@ func (t *term) makeKeys(ctx context.Context, entries []consul.Entry, w fleet.Wor
 		ops = append(ops, consul.Create(key, nil))
 	}
 	for name, g := range w.Groups {
-		if key := t.keys.Claim(name); topology.Of(g.Topology).FailsOver() && !there[key] && len(ops) < opsPerTxn {
+		if key := t.keys.Claim(name); topology.Has(g.Topology, fleet.KindSentinel) && !there[key] && len(ops) < opsPerTxn {
 			ops = append(ops, consul.Create(key, nil))
 		}
 	}

@@ -117,5 +117,5 @@ func engineKeeps(name string) bool {
 		"sentinel current-epoch", "sentinel config-epoch", "sentinel leader-epoch":
 		return true
 	}
-	return strings.HasPrefix(name, "cluster-") || strings.HasPrefix(name, "tls-")
+	return name == "cluster-enabled" || strings.HasPrefix(name, "tls-")
 }

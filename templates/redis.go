@@ -42,6 +42,8 @@ type RedisData struct {
 	ReplicaPriority int
 	// Config is what the spec sets; each value is one line after the name.
 	Config fleet.Directives
+	// Cluster is there for an instance of one.
+	Cluster *fleet.ClusterGoal
 }
 
 // LoadRDB is for templates of operators that were made from the first release's. Which files a
@@ -57,7 +59,7 @@ func NewRedisData(g fleet.InstanceGoal, n Node, replicaOf *fleet.Addr) RedisData
 	return RedisData{
 		Node: n, Group: g.Group, GroupID: g.GroupID, Engine: g.Engine, Topology: g.Topology,
 		Addr: g.Addr, MasterAuth: n.Password, ReplicaOf: replicaOf,
-		ReplicaPriority: DefaultReplicaPriority, Config: g.Config,
+		ReplicaPriority: DefaultReplicaPriority, Config: g.Config, Cluster: g.Cluster,
 	}
 }
 
@@ -126,7 +128,7 @@ func (d RedisData) wants() []want {
 	if d.ReplicaOf != nil {
 		role.lines = [][]string{{d.ReplicaOf.Host, strconv.Itoa(d.ReplicaOf.Port)}}
 	}
-	wants = append(wants, role)
+	wants = append(append(wants, role), d.clusterWants()...)
 	settings, _ := d.settings() // it was checked before
 	for _, s := range settings {
 		wants = append(wants, want(s))

@@ -54,6 +54,8 @@ type Applier struct {
 	Journal bool
 	LogDir  string
 	Effects effect.Runner
+	// Network is the way to other nodes' instances.
+	Network redis.Network
 
 	// settings are what an engine made of configs, see judged; defaults are the values
 	// that an engine has by itself.
@@ -121,6 +123,10 @@ func (a *Applier) Do(ctx context.Context, s converge.Step, t Target) error {
 		return a.adopt(ctx, s, t)
 	case converge.LeaveShared, converge.ForgetShared:
 		return a.part(ctx, s, t)
+	case converge.Promote:
+		return a.promote(ctx, s, t)
+	case converge.Meet, converge.ForgetNode, converge.Replicate, converge.ResetReplica:
+		return a.tend(ctx, s, t)
 	default:
 		return a.small(ctx, s, t)
 	}

@@ -78,8 +78,9 @@ func (a *Applier) others(ctx context.Context, t Target, rendered *redisconf.File
 	if err != nil {
 		return err
 	}
-	seeds["repl-backlog-size"] = backlog   // which goes with maxmemory
-	known["crash-memcheck-enabled"] = true // a server of an earlier release has the engine's own, and need not start again for it
+	seeds["repl-backlog-size"] = backlog                             // which goes with maxmemory
+	known["crash-memcheck-enabled"] = true                           // a server of an earlier release has the engine's own, and need not start again for it
+	known["databases"] = known["databases"] || t.Goal.Cluster != nil // which has one, whatever is set
 	config := fleet.Directives{}
 	for _, name := range rendered.Names() {
 		if _, owned := fleet.OwnedDirective(name); owned || known[name] {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/nodesconf"
 	"github.com/redfleet/redfleet/internal/rdb"
 )
 
@@ -27,7 +28,7 @@ func (a *Applier) lastKeys(ctx context.Context, t Target) int64 {
 	if errors.Join(err, errInfo) != nil || info.Loading {
 		return 1
 	}
-	if _, found, err := t.Redis.Get(ctx, fleet.ProbeKey(t.Goal.Group)); err == nil && found {
+	if _, found, err := t.Redis.Get(ctx, t.Goal.ProbeKey()); err == nil && found {
 		info.Keys--
 	}
 	return info.Keys
@@ -51,7 +52,7 @@ func (a *Applier) release(ctx context.Context, s converge.Step, t Target) error 
 			}
 			// It is a disk of its own, and stays where it is mounted.
 		}
-		for _, path := range append(old, redisConf, "sentinel.conf") {
+		for _, path := range append(old, redisConf, "sentinel.conf", nodesconf.File) {
 			if err := putAside(filepath.Join(dir, path)); err != nil {
 				return err
 			}
@@ -108,7 +109,7 @@ func removeFile(path string) error {
 // under another port, with its data: the election counted it.
 func (a *Applier) inherit(g fleet.InstanceGoal) error {
 	dir := Dir(a.DataDir, g.ID)
-	if _, err := os.Lstat(dir); g.Kind != fleet.KindRedis || !errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Lstat(dir); g.Kind != fleet.KindRedis || g.Cluster != nil || !errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	var m converge.Memory

@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/redfleet/redfleet/agent/converge"
-	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
@@ -18,7 +17,7 @@ func (a *Applier) small(ctx context.Context, s converge.Step, t Target) error {
 	if t.Redis == nil && t.Sentinel == nil {
 		return nil // it ended since the decision; the next look decides anew
 	}
-	key := fleet.ProbeKey(t.Goal.Group)
+	key := t.Goal.ProbeKey()
 	switch s.Kind {
 	case converge.TryRewrite:
 		return a.Effects.Do(ctx, LabelRewrite, func(ctx context.Context) error { return a.rewrite(ctx, t) })
@@ -62,7 +61,7 @@ func (a *Applier) small(ctx context.Context, s converge.Step, t Target) error {
 
 func tryWrite(ctx context.Context, t Target, key string) error {
 	switch err := t.Redis.Set(ctx, key, "refuse-me"); {
-	case errors.Is(err, redis.ErrReadOnly):
+	case errors.Is(err, redis.ErrReadOnly), errors.Is(err, redis.ErrMoved):
 		return nil
 	case err != nil:
 		return err

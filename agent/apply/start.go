@@ -44,7 +44,7 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 		return err
 	}
 	var follow *fleet.Addr
-	if s.Follow != (fleet.Addr{}) {
+	if s.Follow != (fleet.Addr{}) && s.Nodes == nil { // in a cluster nodes.conf has the role
 		follow = &s.Follow
 	}
 	if s.Priority == 0 {
@@ -64,6 +64,11 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 	}
 	data := templates.NewRedisData(t.Goal, node, follow)
 	data.ReplicaPriority = s.Priority
+	if s.Nodes != nil {
+		if err := a.writeNodes(ctx, t.Goal, s.Nodes, data.Since("7.2")); err != nil {
+			return err
+		}
+	}
 	rendered, err := a.Templates.Redis(data)
 	if err != nil {
 		return err

@@ -58,7 +58,7 @@ func (t Tries) pausing(now time.Time) bool {
 // unlessPausing withholds the start of an instance that ends at each one. The reason
 // is the same over a whole series, so that a report does not change with each start.
 func unlessPausing(in Instance, now time.Time, steps []Step, because why) ([]Step, why) {
-	if len(steps) == 0 || !in.Memory.Tries.pausing(now) {
+	if len(steps) == 0 || steps[0].Kind == Promote || !in.Memory.Tries.pausing(now) {
 		return steps, because
 	}
 	return nil, why{RuleEndsAtStart, fleet.EndsAtStart + ", and is started again at growing intervals, of a minute at most"}

@@ -32,6 +32,8 @@ type Instance struct {
 	Origin *Origin
 	// Shared is what the shared sentinel beside an own one says of the group; nil where none answers.
 	Shared *fleet.SentinelReport
+	// Cluster is there for an instance of one that answers, or is to start.
+	Cluster *Cluster
 	// Passwords is what a rotation goes by.
 	Passwords Passwords
 	// Redis and Sentinel are there when the process answers.
@@ -129,6 +131,8 @@ type Memory struct {
 	Passwords   int    `json:"passwords,omitempty"`
 	PasswordsAt int64  `json:"passwords_at,omitempty"`
 	PasswordsOf string `json:"passwords_of,omitempty"`
+	// Seat is there for an instance of a cluster.
+	Seat Seat `json:"seat,omitzero"`
 	// Moved: an adopted instance has redfleet's unit and folder now.
 	Moved bool `json:"moved,omitempty"`
 }

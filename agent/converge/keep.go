@@ -50,7 +50,7 @@ func keep(g *fleet.InstanceGoal, in Instance, f Facts) []Step {
 		add(RaisePriority, "the replica has caught up")
 	}
 	// The settings come last: while its file cannot be written that fails, and what follows it waits.
-	return slices.Concat(steps, prefer(g, in), probe(g, r), endStranded(g, r), settings(g, in))
+	return slices.Concat(steps, prefer(g, in), probe(g, r), endStranded(g, r), tend(g, in), settings(g, in))
 }
 
 // settings brings the goal's directives to a server that runs. A goal can come late, so whom a rollout

@@ -40,6 +40,9 @@ func release(g *fleet.InstanceGoal, in Instance) ([]Step, why) {
 	case !stopped(in):
 		return []Step{{Kind: Retire, Instance: g.ID, Reason: "the group is removed"}}, why{}
 	}
+	if g.Cluster != nil && g.Cluster.Left { // the whole folder is put aside: no later seat is to find it
+		return []Step{{Kind: Release, Instance: g.ID, Reason: "it has left its cluster"}}, why{}
+	}
 	return []Step{{Kind: Release, Instance: g.ID, Reason: "the group is removed",
 		HasData: in.Disk.Dataset.Present && !in.Memory.EndedEmpty}}, why{}
 }

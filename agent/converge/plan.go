@@ -94,7 +94,7 @@ func planInstance(g *fleet.InstanceGoal, in Instance, f Facts) ([]Step, why) {
 		return []Step{{Kind: Install, Instance: g.ID, Reason: row.Reason}}, why{reason: row.Reason}
 	default:
 		steps, reason := starting(withoutOldSeed(g, in), in, f, row)
-		if in.Unit.State == fleet.UnitActivating && len(steps) > 0 {
+		if in.Unit.State == fleet.UnitActivating && len(steps) > 0 && steps[0].Kind != Promote {
 			// Systemd is at it, and its boot fence decides by the same rule.
 			return nil, why{reason.rule, "systemd is starting it: " + reason.reason}
 		}
@@ -132,6 +132,9 @@ func starting(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transition)
 	}
 	if in.PortOwner != "" {
 		return nil, why{"port-in-use", fmt.Sprintf("port %d is in use by %s; stop it or give the group another port", g.Addr.Port, in.PortOwner)}
+	}
+	if in.Cluster != nil && in.Cluster.BusOwner != "" {
+		return nil, why{"port-in-use", fmt.Sprintf("port %d, its cluster bus, is in use by %s; stop it or give the group another port", g.Addr.Port+fleet.BusOffset, in.Cluster.BusOwner)}
 	}
 	start := startRedis
 	if g.Kind == fleet.KindSentinel {

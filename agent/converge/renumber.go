@@ -96,7 +96,7 @@ func renumber(g *fleet.InstanceGoal, in Instance, now time.Time) ([]Step, why, b
 		return nil, why{}, false // the goal is for another machine of this name
 	case r.At != g.Addr:
 		s.Reason = fmt.Sprintf("it is at %s now, and was at %s", g.Addr, r.At)
-	case !runs:
+	case !runs, followsOldAddress(g, in):
 	case g.Kind != fleet.KindSentinel:
 		s.Kind = Repoint
 	case !restartsNow(g, in, s, now):

@@ -30,19 +30,19 @@ func startRedis(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transitio
 		d = fence.Return(rules, c)
 	}
 	if !d.Start {
-		return nil, why{d.Rule, d.Reason}
+		return promote(g, in, d, f.Now), why{d.Rule, d.Reason}
 	}
 	if d.Follow != (fleet.Addr{}) && g.Seed != nil && waitFor(in, f, d.Follow) {
 		return nil, why{"await-master", "waiting until the master " + d.Follow.String() + " listens"}
 	}
-	s := Step{Kind: StartRedis, Instance: g.ID, Reason: d.Reason, Follow: d.Follow, Asked: in.Asked,
+	s := Step{Kind: StartRedis, Instance: g.ID, Reason: d.Reason, Follow: d.Follow, Asked: in.Asked, Nodes: d.Nodes,
 		Fenced: row.Step == fleet.StepReturn, Quick: d.Rule == fence.RuleQuickRestart, GaveUp: in.Memory.GaveUp, Priority: defaultPriority,
 		AOFWasOff: in.Memory.AOFWasOff, AOFIsEmpty: in.Disk.AOFIsEmpty, AOFIsVoid: in.Disk.AOFIsVoid, SnapshotFirst: in.Disk.PassedOver, AOFFirst: in.Disk.OnlyWithAOF && !g.Config.Persistent(),
 		Empty: row.Step == fleet.StepStart && !in.Disk.Dataset.Present && in.Disk.Bytes == 0}
 	if i := slices.IndexFunc(in.Servers, func(v fence.ServerView) bool { return v.Answered && v.Addr == d.Follow }); i >= 0 {
 		s.Lineage, s.Synced = in.Servers[i].ReplID, in.Servers[i].Keys > 0
 	}
-	if d.Follow != (fleet.Addr{}) && !besideNone(g, in, d.Follow) && (lacksData(g, in) || leftBehind(g, in, c, d.Follow)) {
+	if d.Follow != (fleet.Addr{}) && g.Cluster == nil && !besideNone(g, in, d.Follow) && (lacksData(g, in) || leftBehind(g, in, c, d.Follow)) {
 		s.Priority = 0
 	}
 	if d.Follow == (fleet.Addr{}) && g.Seed == nil {
@@ -176,6 +176,9 @@ func fenceCase(g *fleet.InstanceGoal, in Instance, now time.Time) fence.Case {
 			GaveUp: in.Memory.GaveUp != GaveUp{}, Asked: in.Memory.GaveUp.Sentinel,
 		},
 		Sentinels: in.Sentinels, Servers: in.Servers, Seed: g.Seed,
+	}
+	if in.Cluster != nil {
+		c.Cluster = in.Cluster.Down
 	}
 	if !in.DownSince.IsZero() {
 		c.DownFor = now.Sub(in.DownSince)

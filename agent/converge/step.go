@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/nodesconf"
 )
 
 // Kind names what a step does.
@@ -106,6 +107,9 @@ type Step struct {
 	Empty bool
 	// Prepared: what it starts as is written and noted already.
 	Prepared bool
+	// Nodes is the nodes.conf to start with. Takeover: Promote waits for no votes.
+	Nodes    *nodesconf.View
+	Takeover bool
 	// Quick: it starts by the rule quick-restart.
 	Quick bool
 	// GaveUp is the marker that the decision saw; a start goes only with that one.

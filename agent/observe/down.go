@@ -55,6 +55,10 @@ func (o *Observer) down(ctx context.Context, g fleet.InstanceGoal, w *watched, s
 	if g.Seed != nil {
 		s.Facts.Listening = o.listening(ctx, g.Addr, slices.Concat(g.Servers, g.Sentinels))
 	}
+	if g.Cluster != nil {
+		o.clusterDown(ctx, g, w, &s)
+		return s
+	}
 	if asksNobody(g, s.Facts) {
 		return s
 	}
@@ -279,7 +283,7 @@ func askServers(ctx context.Context, via redis.Network, g fleet.InstanceGoal, pa
 			info.Master = fleet.Unalias(g.Servers, info.Master)
 			views[i] = serverView(views[i].Addr, info)
 			if info.Keys == 1 {
-				_, found, err := c.Get(ctx, fleet.ProbeKey(g.Group))
+				_, found, err := c.Get(ctx, g.ProbeKey())
 				views[i].OnlyProbe = err == nil && found
 			}
 		})

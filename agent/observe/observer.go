@@ -74,6 +74,7 @@ type watched struct {
 	past         past
 	feed         feed
 	joined       joined
+	terms        terms
 	chose        map[string]bool // the nodes of sentinels, while the instance is down
 }
 
@@ -83,6 +84,7 @@ type Seen struct {
 	Info     *redis.Info
 	Sentinel *redis.View
 	Probes   []fleet.PeerProbe
+	Cluster  *fleet.ClusterReport
 	// RewriteError is the last reply of CONFIG REWRITE that was not OK.
 	RewriteError string
 	WriteRefused bool
@@ -160,7 +162,7 @@ func (o *Observer) Look(ctx context.Context, g fleet.InstanceGoal, password secr
 	}
 	if w.invocation != unit.Invocation {
 		w.close()
-		*w = watched{password: password, addr: g.Addr, invocation: unit.Invocation, pid: unit.PID, downSince: w.downSince}
+		*w = watched{password: password, addr: g.Addr, invocation: unit.Invocation, pid: unit.PID, downSince: w.downSince, terms: w.terms}
 	}
 	s.Lingers = w.lingers(unit, o.Now())
 	if g.Kind == fleet.KindSentinel {

@@ -60,6 +60,9 @@ func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, w *watched,
 		s.FileLineage = o.fileLineage(g)
 	}
 	s.Probes = w.probes.look(ctx, o.redis(), o.Now(), g, w.password)
+	if err := o.cluster(ctx, g, w, s); err != nil {
+		s.Answer, s.Info, s.Facts.Redis = err.Error(), nil, nil
+	}
 }
 
 // probeKey reads the probe while the group forms, and afterwards until it is
@@ -68,7 +71,7 @@ func (o *Observer) probeKey(ctx context.Context, g fleet.InstanceGoal, w *watche
 	if g.Seed == nil && w.probeClear {
 		return ""
 	}
-	value, found, err := w.server.Get(ctx, fleet.ProbeKey(g.Group))
+	value, found, err := w.server.Get(ctx, g.ProbeKey())
 	if err != nil {
 		return ""
 	}

@@ -44,16 +44,9 @@ type Peer struct {
 	Ports []int
 }
 
-// cluster is Redis Cluster's topology. A spec cannot ask for it yet; its bus is
-// what makes a firewall's list one port longer.
-const cluster fleet.Topology = "cluster"
-
-// busOffset is what the cluster bus adds to the data port (hazard R3).
-const busOffset = 10000
-
 func portsOf(t fleet.Topology, kind fleet.Kind, port int) []int {
-	if t == cluster && kind == fleet.KindRedis {
-		return []int{port, port + busOffset}
+	if t == fleet.Cluster && kind == fleet.KindRedis {
+		return []int{port, port + fleet.BusOffset}
 	}
 	return []int{port}
 }
@@ -101,7 +94,14 @@ func OfGoal(goal fleet.Goal) Plan {
 		p.Instances = append(p.Instances, Instance{ID: g.ID, Kind: g.Kind, Group: g.Group, Engine: g.Engine, Version: g.EngineVersion,
 			Ports: portsOf(g.Topology, g.Kind, g.Addr.Port), Config: g.Config})
 		p.Names = p.Names || g.Monitor != nil && g.Monitor.Announce == fleet.AnnounceHostname
-		for kind, members := range map[fleet.Kind][]fleet.Member{fleet.KindRedis: g.Servers, fleet.KindSentinel: g.Sentinels} {
+		servers := g.Servers
+		if g.Cluster != nil { // of all shards
+			servers = nil
+			for _, seat := range g.Cluster.Seats() {
+				servers = append(servers, fleet.Member{Node: seat.Node, Addr: seat.Addr()})
+			}
+		}
+		for kind, members := range map[fleet.Kind][]fleet.Member{fleet.KindRedis: servers, fleet.KindSentinel: g.Sentinels} {
 			for _, m := range members {
 				if m.Node != goal.Node && !seen[m.Addr] {
 					seen[m.Addr] = true

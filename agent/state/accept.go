@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -37,6 +38,8 @@ func Judge(node string, n Node, control fleet.Control, g fleet.Goal) (Verdict, s
 		return Wait, fmt.Sprintf("goal %d waits for its plan to be committed (%d is)", g.Epoch, control.Committed)
 	case g.Epoch < n.Epoch:
 		return Refuse, fmt.Sprintf("goal %d is older than goal %d, which this node follows: Consul was restored from an older snapshot; nothing is changed here", g.Epoch, n.Epoch)
+	case slices.ContainsFunc(g.Instances, func(i fleet.InstanceGoal) bool { return i.Topology == fleet.Cluster && i.Cluster == nil && !i.Removed }):
+		return Refuse, "the goal has a cluster without its layout: the coordinator that leads is of an older release; upgrade it; nothing is changed here"
 	}
 	return Take, ""
 }

@@ -43,6 +43,7 @@ func Group(w fleet.World, name string) fleet.Assessment {
 		a.CredentialsVersion = v.rec.CredentialsVersion
 		a.Adopted = v.adopted()
 	}
+	v.addShards(&a)
 	a.State, a.Reason = v.state(checks)
 	return a
 }

@@ -99,6 +99,10 @@ func (v *view) check() []fleet.Check {
 }
 
 func (v *view) look(c health.Check, f *finding) {
+	if len(v.shards) > 0 && ofShard(c.Name) {
+		v.lookAtShards(c, f)
+		return
+	}
 	if c.Look == nil {
 		all := tests()
 		all[slices.IndexFunc(all, func(t test) bool { return t.name == c.Name })].look(v, f)

@@ -119,6 +119,8 @@ func (v *view) sees(observers []*member, m *member) vote {
 			if found != seesNone {
 				return found
 			}
+		case o.inst.Redis.Cluster != nil:
+			byLink = byBus(o, m)
 		case m.kind == fleet.KindRedis:
 			byLink = v.byLink(o, m)
 		}

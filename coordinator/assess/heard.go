@@ -34,7 +34,7 @@ func (v *view) unheard() string {
 	}
 	var last *member
 	for _, m := range v.servers {
-		if m.unknown && m.rec.Alive && m.inst.Redis.Role == fleet.RoleMaster && (last == nil || m.after(last)) {
+		if len(v.shards) == 0 && m.unknown && m.rec.Alive && m.inst.Redis.Role == fleet.RoleMaster && (last == nil || m.after(last)) {
 			last = m
 		}
 	}

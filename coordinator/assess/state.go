@@ -46,7 +46,7 @@ func (v *view) comingUp(checks []fleet.Check) (fleet.GroupState, string) {
 	if len(missing) == 0 {
 		return fleet.GroupVerifying, "every check holds; the coordinator is about to record it."
 	}
-	return fleet.GroupVerifying, summary(missing)
+	return fleet.GroupVerifying, health.Summary(missing)
 }
 
 // notUp names the instances that are down, with why. What several nodes say is said once.
@@ -84,6 +84,9 @@ func (v *view) unformed() (fleet.GroupState, string) {
 	}
 	if marks, adopted := v.w.Spec.Adopt[v.g.Name]; adopted {
 		return v.adopting(marks)
+	}
+	if v.g.Topology == fleet.Cluster {
+		return v.unplaced()
 	}
 	d, err := elect.Initial(v.g, elect.Candidates(v.g, elect.Reports(v.w, v.g)), v.w.Spec.InitialMaster[v.g.Name])
 	switch {
@@ -140,7 +143,7 @@ func (v *view) formed(checks []fleet.Check) (fleet.GroupState, string) {
 		return fleet.GroupDegraded, unheard
 	}
 	if own, judges := topology.Of(v.g.Topology).(topology.Judge); judges {
-		return own.Verdict(v.now, checks)
+		return own.Verdict(v.now, v.deadFirst(failing(checks, aside)))
 	}
 	if moves := v.moves(); moves != "" {
 		return fleet.GroupDegraded, moves
@@ -158,7 +161,7 @@ func (v *view) formed(checks []fleet.Check) (fleet.GroupState, string) {
 		return fleet.GroupDegraded, v.alsoFailing(refusal, checks)
 	}
 	if missing := failing(checks, aside); len(missing) > 0 {
-		return fleet.GroupDegraded, v.master.node + " serves, but " + summary(v.deadFirst(missing))
+		return fleet.GroupDegraded, v.master.node + " serves, but " + health.Summary(v.deadFirst(missing))
 	}
 	reason := fmt.Sprintf("%s serves with %s", v.master.node, health.Count(len(v.servers)-1, "replica"))
 	if v.votes {
@@ -195,24 +198,11 @@ func failing(checks []fleet.Check, ignore func(name string) bool) []fleet.Check 
 	return slices.DeleteFunc(slices.Clone(checks), func(c fleet.Check) bool { return c.OK || ignore(c.Name) })
 }
 
-// summary tells the first failing check in full and names the others.
-func summary(missing []fleet.Check) string {
-	text := missing[0].Seen
-	if len(missing) > 1 {
-		names := make([]string, 0, len(missing)-1)
-		for _, c := range missing[1:] {
-			names = append(names, c.Name)
-		}
-		text += " (also failing: " + strings.Join(names, ", ") + ")"
-	}
-	return text + "."
-}
-
 // alsoFailing is a reason that comes before all others, with the names of the checks
 // that fail beside it.
 func (v *view) alsoFailing(first string, checks []fleet.Check) string {
 	others := failing(checks, func(name string) bool { return aside(name) || name == CheckWritable })
-	return summary(append([]fleet.Check{{Seen: first}}, others...))
+	return health.Summary(append([]fleet.Check{{Seen: first}}, others...))
 }
 
 // whyNoMaster says why no server takes writes, and what comes next.

@@ -26,6 +26,8 @@ type view struct {
 	// all servers that say so.
 	master *member
 	claims []*member
+	// shards are those of a cluster, which has no master of its own.
+	shards []shard
 	// now is all this as the topology's own checks look at it.
 	now health.Group
 }
@@ -60,6 +62,10 @@ func newView(w fleet.World, g fleet.GroupSpec) *view {
 	v := &view{w: w, g: g, votes: topology.Has(g.Topology, fleet.KindSentinel)}
 	if rec, ok := w.Groups[g.Name]; ok {
 		v.rec = &rec
+	}
+	if l := w.Groups[g.Name].Cluster; l != nil {
+		v.seat(l)
+		return v
 	}
 	for _, part := range topology.Of(g.Topology).Parts(g) {
 		list := &v.servers
@@ -160,7 +166,7 @@ func (v *view) health() health.Group {
 }
 
 func (m *member) health() *health.Instance {
-	i := &health.Instance{Node: m.node, Addr: m.addr, ID: m.myid, Machine: m.rec.Report.MachineID, Up: m.up, Report: m.inst}
+	i := &health.Instance{Node: m.node, Addr: m.addr, ID: m.myid, Machine: m.rec.Report.MachineID, Zone: m.rec.Report.Zone, Up: m.up, Report: m.inst}
 	if i.ID == "" && m.inst != nil && m.inst.Sentinel != nil {
 		i.ID = m.inst.Sentinel.MyID // no goal names one yet
 	}

@@ -75,9 +75,11 @@ type Step struct {
 	Events    []fleet.Event
 	// Move is done once the records are written.
 	Move *Move
+	// Job is begun then.
+	Job *Job
 }
 
-// Move has the master of a group moved away from a node. It is the one thing that operations do
+// Move has the master of a group moved away from a node. Beside jobs it is the one thing that operations do
 // on live servers: the coordinator does it beside its loop, several groups at a time, and Options.Moved tells
 // how far it is.
 type Move struct {
@@ -105,6 +107,8 @@ type Options struct {
 	// Moved tells how far the move is that this coordinator began for an operation, nil for none,
 	// and whether it is too busy with those of others to begin one.
 	Moved func(id string) (m *Moved, busy bool)
+	// Job tells what came of the job of an operation's present round; nil before its end. busy: one runs in its cluster.
+	Job func(fleet.Request) (done *Done, busy bool)
 	// Late is set by the engine: the phase has taken as long as Kind.Limit allows.
 	Late bool
 	// ID names an operation that the coordinator begins by itself.

@@ -48,6 +48,12 @@ func standingInstance(w fleet.World, node string, inst fleet.InstanceGoal) *flee
 func expected(w fleet.World, inst fleet.InstanceGoal) bool {
 	heard := func(m fleet.Member) bool { return w.Reports[m.Node].Alive && w.Silence(m.Node) == "" }
 	all, master := slices.Concat(inst.Servers, inst.Sentinels), false
+	if inst.Cluster != nil { // a replica of any shard could take it for its master
+		all = nil
+		for _, node := range inst.Cluster.Seated() {
+			all = append(all, fleet.Member{Node: node})
+		}
+	}
 	for _, m := range all {
 		if !heard(m) {
 			continue

@@ -18,6 +18,9 @@ func addGroup(goals map[string]*fleet.Goal, w fleet.World, g fleet.GroupSpec, re
 		Assigned: fleet.Running, SecretVersion: rec.CredentialsVersion, Seed: seedOf(w, rec), Servers: []fleet.Member{},
 	}
 	base.OnDrift = g.OnDrift
+	if g.Topology == fleet.Cluster {
+		return addCluster(goals, w, g, rec, base)
+	}
 	t := topology.Of(g.Topology)
 	for _, part := range t.Parts(g) {
 		found, ok := members(w, g, part)

@@ -14,6 +14,9 @@ import (
 // Who its members are says the record, where they were ever changed.
 func AsMade(w fleet.World, g fleet.GroupSpec, rec fleet.Group) fleet.GroupSpec {
 	g = withMembers(standingSpec(w, g, rec), rec.Members)
+	if rec.Cluster != nil {
+		g = rec.Cluster.Into(g)
+	}
 	if rec.Settings != nil {
 		g.Config, g.Durability, g.MaxLag = rec.Settings.Config, fleet.Fast, 0
 	}

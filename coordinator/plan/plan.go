@@ -103,6 +103,9 @@ func advance(w, own fleet.World, g fleet.GroupSpec, mint Mint, p *Plan) (fleet.G
 	if marks, adopted := w.Spec.Adopt[g.Name]; !ok && adopted {
 		return adoptGroup(own, g, marks, mint, p)
 	}
+	if !ok && g.Topology == fleet.Cluster {
+		return placeGroup(w, g, mint, p)
+	}
 	if !ok {
 		return electGroup(w, g, mint, p)
 	}

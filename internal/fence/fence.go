@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/nodesconf"
 )
 
 // SentinelView is what one sentinel of the group answered.
@@ -164,6 +165,22 @@ type Case struct {
 	Restart bool
 	// Seed is there while the group forms.
 	Seed *fleet.Seed
+	// Cluster is there for an instance of a cluster; Servers are those of its shard.
+	Cluster *Cluster
+}
+
+// Cluster is what an instance of a cluster starts by.
+type Cluster struct {
+	Goal *fleet.ClusterGoal
+	// Own is its nodes.conf where FromFile, and else what its agent remembers; it can be empty. Foreign is the id in a
+	// nodes.conf of another cluster.
+	Own      nodesconf.View
+	FromFile bool
+	Foreign  string
+	// Peers are the views of the other instances that answered.
+	Peers []nodesconf.View
+	// Unwritten is how long ago its data files were last changed.
+	Unwritten time.Duration
 }
 
 // RuleQuickRestart is the rule by which a master that crashed starts again as the
@@ -177,6 +194,11 @@ type Decision struct {
 	Follow fleet.Addr
 	Rule   string
 	Reason string
+	// Nodes is the nodes.conf with which an instance of a cluster starts.
+	Nodes *nodesconf.View
+	// Promote is the replica that is to take over from one that is held; Takeover: without votes.
+	Promote  fleet.Addr
+	Takeover bool
 }
 
 // Rules are what a topology adds to the rules of this package.

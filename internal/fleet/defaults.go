@@ -46,6 +46,13 @@ func (g GroupSpec) withDefaults(fleet string) GroupSpec {
 		setDefault(&g.OnCrash, OnCrashFailover)
 		g.Sentinel = g.Sentinel.withDefaults(g)
 	}
+	if g.Topology == Cluster {
+		replicas := g.Copies() - 1
+		g.Replicas = &replicas
+		setDefault(&g.Shards, LeastShards)
+		setDefault(&g.Cluster.NodeTimeout, DefaultNodeTimeout)
+		setDefault(&g.Cluster.Announce, AnnounceAddress)
+	}
 	return g
 }
 

@@ -62,6 +62,8 @@ type InstanceGoal struct {
 	Sentinels []Member `json:"sentinels,omitempty"`
 	// Monitor is how the sentinels watch the group; nil without sentinels.
 	Monitor *Monitor `json:"monitor,omitempty"`
+	// Cluster is there for an instance of a cluster, whose Servers are those of its shard.
+	Cluster *ClusterGoal `json:"cluster,omitempty"`
 	// Config is what the spec sets beside the directives that redfleet owns.
 	Config Directives `json:"config,omitempty"`
 	// OnDrift is the spec's.
@@ -105,7 +107,7 @@ type InstanceGoal struct {
 type Member struct {
 	Node string `json:"node"`
 	Addr Addr   `json:"addr"`
-	// ID is a sentinel's myid, 40 hex digits; empty for a redis instance.
+	// ID is a sentinel's myid, or a server's id in its cluster: 40 hex digits.
 	ID string `json:"id,omitempty"`
 	// Alias is a host name by which adopted replicas may follow this server.
 	Alias string `json:"alias,omitempty"`
@@ -154,7 +156,7 @@ type Seed struct {
 }
 
 // ProbeKey is the one key of redfleet's own in a dataset, there only while a
-// group forms. The braces keep it in one slot, should the group be a cluster.
+// group forms. In a cluster what stands in the braces chooses the slot.
 func ProbeKey(group string) string { return "redfleet:{" + group + "}:probe" }
 
 // Member finds the entry of a node.

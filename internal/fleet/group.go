@@ -45,6 +45,8 @@ type Group struct {
 	WriteProved bool `json:"write_proved,omitempty"`
 	// Members is who makes up the group since that was changed.
 	Members *Membership `json:"members,omitempty"`
+	// Cluster is there for a cluster.
+	Cluster *Layout `json:"cluster,omitempty"`
 	// Adopted: the group was built by hand and taken over as it ran.
 	Adopted *Adoption `json:"adopted,omitempty"`
 	// Settings are its directives since `redfleet apply` changed some.

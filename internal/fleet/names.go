@@ -20,10 +20,11 @@ type Topology string
 const (
 	Replication Topology = "replication"
 	Sentinel    Topology = "sentinel"
+	Cluster     Topology = "cluster"
 )
 
 // Topologies are the known ones, in the order in which help texts name them.
-func Topologies() []string { return []string{string(Sentinel), string(Replication)} }
+func Topologies() []string { return []string{string(Sentinel), string(Replication), string(Cluster)} }
 
 // Engines are the servers that redfleet can run.
 func Engines() []string { return []string{EngineRedis, EngineValkey} }

@@ -26,7 +26,11 @@ const (
 	insteadProtected = "no key changes it: it stays on, and stops nobody who has the group's password"
 	insteadProcess   = "no key changes it: redfleet starts and watches the process and has to know it"
 	insteadACL       = notOffered + "redfleet keeps the users, so that no node is locked out"
-	insteadCluster   = notOffered + "Redis Cluster is not among the topologies yet"
+	insteadCluster   = "set topology = \"cluster\" in the [[group]] instead"
+	insteadTimeout   = "set node_timeout in [group.cluster] instead"
+	insteadEndpoint  = "set announce in [group.cluster], and address or announce_hostname in the node's agent.toml instead"
+	insteadSeats     = "no key changes it: each replica stays in the shard for which it was placed"
+	insteadNoHeir    = notOffered + "each replica of a cluster has to be able to take over"
 	insteadTLS       = notOffered + "TLS is not supported yet"
 	insteadSocket    = notOffered + "no key of agent.toml makes a socket; clients connect to the node's address and bind"
 	insteadLog       = "set instance_log = \"file\" in the node's agent.toml instead, for a file beside the journal's"
@@ -77,7 +81,15 @@ func ownedDirectives() []ownedDirective {
 		{"include", insteadInclude},
 		{"rename-command", insteadRename},
 		{"sentinel", insteadSentinel},
-		{"cluster-*", insteadCluster},
+		{"cluster-enabled", insteadCluster},
+		{"cluster-config-file", insteadDataNames},
+		{"cluster-node-timeout", insteadTimeout},
+		{"cluster-port", insteadPort},
+		{"cluster-announce*", insteadEndpoint},
+		{"cluster-preferred-endpoint-type", insteadEndpoint},
+		{"cluster-allow-replica-migration", insteadSeats},
+		{"cluster-replica-no-failover", insteadNoHeir},
+		{"cluster-slave-no-failover", insteadNoHeir},
 		{"tls-*", insteadTLS},
 	}
 }

@@ -33,6 +33,9 @@ func (w World) Parts() Parts {
 		}
 	}
 	for name, rec := range w.Groups {
+		if rec.Cluster != nil {
+			add(name, rec.Cluster.Seated()...)
+		}
 		if m := rec.Members; m != nil {
 			add(name, slices.Concat(m.Servers, m.Sentinels, m.Retired)...)
 		}

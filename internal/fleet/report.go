@@ -29,6 +29,9 @@ type Report struct {
 	// Problem says why the node does not follow its goal; empty when it does.
 	Problem string `json:"problem,omitempty"`
 	Zone    string `json:"zone,omitempty"`
+	// Cores and Memory, in bytes, are the machine's. An agent that cannot run a cluster names neither.
+	Cores  int   `json:"cores,omitempty"`
+	Memory int64 `json:"memory,omitempty"`
 	// Labels are those of the agent's own file.
 	Labels map[string]string `json:"labels,omitempty"`
 	// Priority breaks ties in the election: lower first, as in Redis.
@@ -171,6 +174,8 @@ type RedisReport struct {
 	// that a write to this replica was refused. Only while forming.
 	ProbeSeen    string `json:"probe_seen,omitempty"`
 	WriteRefused bool   `json:"write_refused,omitempty"`
+	// Cluster is there for an instance of one.
+	Cluster *ClusterReport `json:"cluster,omitempty"`
 	// Vitals are there while the goal says Measure, from a few seconds after the server answers.
 	Vitals *Vitals `json:"vitals,omitempty"`
 	// Drift are owned directives whose live value is not the rendered one.

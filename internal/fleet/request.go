@@ -105,6 +105,8 @@ type Request struct {
 	Drill string `json:"drill,omitempty"`
 	// Ask is the name under which it was asked for in its group's folder.
 	Ask string `json:"ask,omitempty"`
+	// Cluster is there for an operation on a cluster.
+	Cluster ClusterRequest `json:"cluster,omitzero"`
 	// Rotation is how a rotation was asked for.
 	Rotation Rotation `json:"rotation,omitzero"`
 	// Rollout is how a rollout was asked for, Canary its first server while that soaks.

@@ -21,7 +21,7 @@ type FleetSpec struct {
 }
 
 // GroupSpec is one master with its replicas, and its sentinels where the
-// topology has them.
+// topology has them; or a cluster of several masters.
 type GroupSpec struct {
 	Name     string       `toml:"name" json:"name"`
 	Topology Topology     `toml:"topology,omitempty" json:"topology"`
@@ -41,7 +41,13 @@ type GroupSpec struct {
 	Durability Durability   `toml:"durability,omitempty" json:"durability,omitempty"`
 	MaxLag     Duration     `toml:"max_lag,omitzero" json:"max_lag,omitempty"`
 	Sentinel   SentinelSpec `toml:"sentinel,omitempty" json:"sentinel"`
-	Config     Directives   `toml:"config,omitempty" json:"config,omitempty"`
+	// Shards and Replicas, of each shard, are a cluster's. Instances is how many a node may run; 0 is as many as its
+	// cores and memory allow.
+	Shards    int         `toml:"shards,omitzero" json:"shards,omitempty"`
+	Replicas  *int        `toml:"replicas,omitempty" json:"replicas,omitempty"`
+	Instances int         `toml:"instances,omitzero" json:"instances,omitempty"`
+	Cluster   ClusterSpec `toml:"cluster,omitempty" json:"cluster,omitzero"`
+	Config    Directives  `toml:"config,omitempty" json:"config,omitempty"`
 	// EngineVersion and EngineInstall are the rest of an EngineSpec, which a file writes as a table.
 	EngineVersion string `toml:"-" json:"engine_version,omitempty"`
 	EngineInstall string `toml:"-" json:"engine_install,omitempty"`

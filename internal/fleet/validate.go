@@ -49,6 +49,7 @@ func (v *validator) group(path, fleet string, g GroupSpec) {
 	v.onCrash(path+".on_crash", g)
 	v.onDrift(path+".on_drift", g)
 	v.sentinel(path+".sentinel", g)
+	v.cluster(path, g)
 	v.durability(path, g)
 	v.config(path+".config", g)
 }

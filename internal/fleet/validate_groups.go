@@ -70,6 +70,15 @@ func (v *validator) portsOnNodes(groups []GroupSpec) {
 			v.agentsPort(path+".sentinel.port", g.Sentinel.Port)
 		}
 		claim(g.Nodes, g.Port, listener{path + ".port", fmt.Sprintf("the servers of group %q", g.Name)})
+		for k := range min(g.PerNode(), MostSeatsOnNode) {
+			if k > 0 {
+				v.agentsPort(path+".port", g.Port+k)
+				claim(g.Nodes, g.Port+k, listener{path + ".port", fmt.Sprintf("the servers of group %q", g.Name)})
+			}
+			if g.Topology == Cluster {
+				claim(g.Nodes, g.Port+k+BusOffset, listener{path + ".port", fmt.Sprintf("the cluster bus of group %q", g.Name)})
+			}
+		}
 		if g.Topology == Sentinel {
 			claim(g.Sentinel.Nodes, g.Sentinel.Port,
 				listener{path + ".sentinel.port", fmt.Sprintf("the sentinels of group %q", g.Name)})

@@ -31,6 +31,11 @@ func (v *validator) sentinel(path string, g GroupSpec) {
 				"or set topology = %q", Replication, Sentinel)
 		}
 		return
+	case Cluster:
+		if !g.Sentinel.isZero() {
+			v.errorf(path, "a cluster has no sentinels: its masters vote; take [group.sentinel] out")
+		}
+		return
 	case Sentinel:
 	default: // unknown, and said so
 		return
@@ -63,6 +68,8 @@ func (v *validator) onCrash(path string, g GroupSpec) {
 	case g.Topology == Replication && g.OnCrash != "":
 		v.errorf(path, "topology %q has no automatic failover, and a master that crashed starts again as what it was; "+
 			"take the line out, or set topology = %q", Replication, Sentinel)
+	case g.Topology == Cluster && g.OnCrash != "":
+		v.errorf(path, "in a cluster a replica takes over from a master that crashed; take the line out")
 	case g.Topology != Sentinel:
 	case g.OnCrash == OnCrashRestart && g.Sentinel.DownAfter < LeastRestart:
 		v.warnf(path, "with down_after = %q a master that crashed is hardly ever back in time, and Sentinel fails over; "+

@@ -20,16 +20,28 @@ type Group struct {
 	Master *Instance
 	// Quorum is nil for a group without sentinels.
 	Quorum *fleet.QuorumStatus
+	// Shards are a cluster's, and Moving says that an operation moves slots between them.
+	Shards []Shard
+	Moving bool
+}
+
+// Shard is a shard as it is now. Servers are in the order of its seats.
+type Shard struct {
+	fleet.Shard
+	Servers []*Instance
+	// Master is nil where none runs.
+	Master *Instance
 }
 
 // Instance is a server or a sentinel of the group.
 type Instance struct {
 	Node string
 	Addr fleet.Addr
-	// ID is that which a sentinel is to have.
+	// ID is that which a sentinel, or an instance of a cluster, is to have.
 	ID string
 	// Machine is the node's machine-id.
 	Machine string
+	Zone    string
 	// Up: it runs. Then Report has the part of its kind; else it is nil where the node
 	// tells nothing of it.
 	Up     bool

@@ -3,6 +3,8 @@ package health
 import (
 	"fmt"
 	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // Count is a number with its noun.
@@ -23,4 +25,20 @@ func List(names []string) string {
 	}
 	last := len(names) - 1
 	return strings.Join(names[:last], ", ") + " and " + names[last]
+}
+
+// Either joins names of which one is enough: "n1, n2 or n3".
+func Either(names []string) string { return strings.Replace(List(names), " and ", " or ", 1) }
+
+// Summary tells the first failing check in full and names the others.
+func Summary(failing []fleet.Check) string {
+	text := failing[0].Seen
+	if len(failing) > 1 {
+		names := make([]string, 0, len(failing)-1)
+		for _, c := range failing[1:] {
+			names = append(names, c.Name)
+		}
+		text += " (also failing: " + strings.Join(names, ", ") + ")"
+	}
+	return text + "."
 }

@@ -23,6 +23,8 @@ var (
 	ErrLoading = errors.New("loading its dataset")
 	// ErrReadOnly: a write to a replica was refused, as it should be.
 	ErrReadOnly = errors.New("read-only replica")
+	// ErrMoved: in a cluster the key is another instance's to serve.
+	ErrMoved = errors.New("served elsewhere")
 	// ErrNoMaster: the sentinel watches no master of that name.
 	ErrNoMaster = errors.New("no master of that name")
 	// ErrNoQuorum: CKQUORUM found too few sentinels.
@@ -45,6 +47,7 @@ var replyErrors = []struct {
 	{"ERR AUTH <password> called without any password", ErrAuth},
 	{"LOADING", ErrLoading},
 	{"READONLY", ErrReadOnly},
+	{"MOVED", ErrMoved},
 	{"ERR No such master", ErrNoMaster},
 	{"NOQUORUM", ErrNoQuorum},
 	{"NOGOODSLAVE", ErrNoGoodReplica},

@@ -134,7 +134,10 @@ func (s *Server) Set(ctx context.Context, key, value string) error {
 // Get reads a key; found is false when there is none.
 func (s *Server) Get(ctx context.Context, key string) (value string, found bool, err error) {
 	reply, err := s.do(ctx, "GET", key)
-	if errors.Is(err, goredis.Nil) {
+	if errors.Is(err, ErrMoved) {
+		reply, err = s.getHere(ctx, key)
+	}
+	if errors.Is(err, goredis.Nil) || errors.Is(err, ErrMoved) {
 		return "", false, nil
 	}
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/topology/cluster"
 	"github.com/redfleet/redfleet/internal/topology/replication"
 	"github.com/redfleet/redfleet/internal/topology/sentinel"
 )
@@ -13,6 +14,8 @@ func Of(name fleet.Topology) Topology {
 	switch name {
 	case fleet.Replication:
 		return replication.Topology{}
+	case fleet.Cluster:
+		return cluster.Topology{}
 	default:
 		return sentinel.Topology{}
 	}

@@ -40,5 +40,6 @@ type Topology interface {
 // Judge is a topology that says itself how a group is that served once. For any other that
 // is judged by its one master.
 type Judge interface {
+	// Verdict gets the checks that count and do not hold.
 	Verdict(health.Group, []fleet.Check) (state fleet.GroupState, reason string)
 }

@@ -37,7 +37,7 @@ func Soft() []string {
 // that (redfleet yield), and the server serves until then.
 func yields(w fleet.World, o operation.Options) (operation.Step, bool) {
 	for _, g := range w.Spec.Spec.Groups {
-		if !topology.Of(g.Topology).FailsOver() || w.Groups[g.Name].Phase != fleet.PhaseServing {
+		if !topology.Has(g.Topology, fleet.KindSentinel) || w.Groups[g.Name].Phase != fleet.PhaseServing {
 			continue
 		}
 		for _, node := range slices.Sorted(maps.Keys(w.Reports)) {

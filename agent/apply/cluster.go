@@ -1,0 +1,80 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/redfleet/redfleet/agent/converge"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/nodesconf"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/safefile"
+	"github.com/redfleet/redfleet/internal/topology/cluster"
+)
+
+// The labels of effects on an instance of a cluster.
+const (
+	LabelNodes   effect.Label = "agent: write nodes.conf"
+	LabelPromote effect.Label = "agent: have a replica take over from a master that is down"
+	LabelTend    effect.Label = "agent: keep an instance of a cluster in its seat"
+)
+
+// ClusterLabels are those, which only a fleet with a cluster has.
+func ClusterLabels() []effect.Label { return []effect.Label{LabelNodes, LabelPromote, LabelTend} }
+
+// writeNodes writes the nodes.conf that the fence has decided on. One that could not be read is kept beside it.
+func (a *Applier) writeNodes(ctx context.Context, g fleet.InstanceGoal, v *nodesconf.View, shardIDs bool) error {
+	var shardID func(string) string
+	if shardIDs {
+		shardID = func(master string) string {
+			if _, shard, seated := g.Cluster.Seat(master); seated {
+				return cluster.ID(g.GroupID, shard.Number)
+			}
+			return master
+		}
+	}
+	path := filepath.Join(Dir(a.DataDir, g.ID), nodesconf.File)
+	return a.Effects.Do(ctx, LabelNodes, func(context.Context) error {
+		old, err := safefile.Read(path)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		if was, damaged := nodesconf.ParseFile(string(old)); damaged != nil || was.Myself != v.Myself {
+			if err := putAside(path); err != nil {
+				return err
+			}
+		}
+		return safefile.Write(path, []byte(v.Format(shardID)), 0o600)
+	})
+}
+
+func (a *Applier) promote(ctx context.Context, s converge.Step, t Target) error {
+	how := redis.Forced
+	if s.Takeover {
+		how = redis.Takeover
+	}
+	heir := a.Network.Server(s.Master, t.Password.Reveal())
+	defer heir.Close()
+	return a.Effects.Do(ctx, LabelPromote, func(ctx context.Context) error { return heir.Promote(ctx, how) })
+}
+
+func (a *Applier) tend(ctx context.Context, s converge.Step, t Target) error {
+	if t.Redis == nil {
+		return nil // it ended since the decision
+	}
+	return a.Effects.Do(ctx, LabelTend, func(ctx context.Context) error {
+		switch s.Kind {
+		case converge.Meet:
+			return t.Redis.Meet(ctx, s.Master)
+		case converge.ForgetNode:
+			return t.Redis.ForgetNode(ctx, s.Peer.ID)
+		case converge.Replicate:
+			return t.Redis.Replicate(ctx, s.Peer.ID)
+		default:
+			return t.Redis.ResetReplica(ctx)
+		}
+	})
+}

@@ -1,0 +1,120 @@
+package observe
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/agent/converge"
+	"github.com/redfleet/redfleet/internal/fence"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/nodesconf"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/safefile"
+	"github.com/redfleet/redfleet/internal/topology/cluster"
+)
+
+// meetEvery is between two looks for instances that the own one does not know.
+const meetEvery = 200 * time.Millisecond
+
+// terms is what the agent has seen of the roles of a cluster's instance. It outlasts the process.
+type terms struct {
+	role fleet.Role
+	// won is when the process with this invocation was promoted, lost when the instance gave the role up.
+	won, lost  time.Time
+	invocation string
+	// asked is when a replica was last asked to take over from it, met when strangers were last looked for.
+	asked, met time.Time
+}
+
+func (t *terms) see(role fleet.Role, invocation string, now time.Time) {
+	switch {
+	case t.role == fleet.RoleReplica && role == fleet.RoleMaster:
+		t.won, t.invocation = now, invocation
+	case t.role == fleet.RoleMaster && role == fleet.RoleReplica:
+		t.lost = now
+	}
+	t.role = role
+}
+
+// cluster adds what a running instance says of its cluster. One that loads says nothing.
+func (o *Observer) cluster(ctx context.Context, g fleet.InstanceGoal, w *watched, s *Seen) error {
+	if g.Cluster == nil || s.Info.Loading {
+		return nil
+	}
+	v, ok, err := w.server.Cluster(ctx)
+	if err != nil {
+		return err
+	}
+	now, timeout := o.Now(), g.Cluster.Cluster.NodeTimeout.Std()
+	w.terms.see(s.Info.Role, w.invocation, now)
+	report := v.Report(&g.Cluster.Layout)
+	report.OK, report.Replaced = ok, now.Sub(w.terms.lost) < 2*timeout
+	report.Stood = w.terms.invocation == w.invocation && now.Sub(w.terms.won) < 4*timeout
+	s.Cluster = &report
+	s.Facts.Cluster = &converge.Cluster{View: v, Keys: s.Info.Keys > 0}
+	s.Facts.Redis.RefusesWrites = s.Facts.Redis.RefusesWrites || !ok
+	if strangers := cluster.Strangers(g.Cluster, v); len(strangers) > 0 && now.Sub(w.terms.met) >= meetEvery {
+		w.terms.met = now
+		for _, peer := range askSeats(ctx, o.redis(), strangers, w.password.Reveal()) {
+			seat, _, _ := g.Cluster.Seat(peer.Myself)
+			s.Facts.Cluster.Meet = append(s.Facts.Cluster.Meet, seat.Addr())
+		}
+	}
+	return nil
+}
+
+// clusterDown gathers what the fence needs of an instance of a cluster, beside the other servers of its shard.
+func (o *Observer) clusterDown(ctx context.Context, g fleet.InstanceGoal, w *watched, s *Seen) {
+	dir := apply.Dir(o.DataDir, g.ID)
+	c := &fence.Cluster{Goal: g.Cluster, Own: s.Facts.Memory.Seat.View(g.Cluster.ID), Unwritten: o.Now().Sub(s.Facts.Disk.Dataset.Newest)}
+	text, err := safefile.Read(filepath.Join(dir, nodesconf.File))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && s.Facts.Problem == "" {
+		s.Facts.Problem = err.Error()
+	}
+	switch file, err := nodesconf.ParseFile(string(text)); {
+	case err != nil: // it is lost or damaged, and made anew
+	case file.Myself == g.Cluster.ID:
+		c.Own, c.FromFile = file, true
+	case len(file.Nodes) > 1 || len(file.Self().Slots) > 0:
+		c.Foreign = file.Myself
+	}
+	others := slices.DeleteFunc(g.Cluster.Seats(), func(seat fleet.Seat) bool { return seat.ID == g.Cluster.ID })
+	var asked sync.WaitGroup
+	asked.Go(func() { c.Peers = askSeats(ctx, o.redis(), others, w.password.Reveal()) })
+	s.Facts.Servers = askServers(ctx, o.redis(), g, w.password.Reveal())
+	asked.Wait()
+	s.Facts.Cluster = &converge.Cluster{Down: c, Asked: w.terms.asked,
+		BusOwner: o.portOwner(ctx, fleet.Addr{Host: g.Addr.Host, Port: g.Addr.Port + fleet.BusOffset}, dir)}
+}
+
+// askSeats gives the views of those that answer, under the ids of their seats.
+func askSeats(ctx context.Context, via redis.Network, seats []fleet.Seat, password string) []nodesconf.View {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	views := make([]nodesconf.View, len(seats))
+	var asked sync.WaitGroup
+	for i, seat := range seats {
+		asked.Go(func() {
+			c := via.Server(seat.Addr(), password)
+			defer c.Close()
+			if v, _, err := c.Cluster(ctx); err == nil && v.Myself == seat.ID {
+				views[i] = v
+			}
+		})
+	}
+	asked.Wait()
+	return slices.DeleteFunc(views, func(v nodesconf.View) bool { return v.Myself == "" })
+}
+
+// AskedHeir notes that a replica was asked to take over from an instance.
+func (o *Observer) AskedHeir(id fleet.InstanceID) {
+	if w := o.watched[id]; w != nil {
+		w.terms.asked = o.Now()
+	}
+}

@@ -1,0 +1,128 @@
+package assess
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/redfleet/redfleet/coordinator/elect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/health"
+	"github.com/redfleet/redfleet/internal/topology/cluster"
+)
+
+// shard is one shard of a cluster, looked at as a group of one master.
+type shard struct {
+	fleet.Shard
+	*view
+}
+
+// Cluster is a cluster as it is now, with its reports weighed; it has no shards where the group is none.
+func Cluster(w fleet.World, name string) health.Group {
+	g, _ := specOf(w, name)
+	return newView(w, g).now
+}
+
+// seat fills the view of a cluster. Who is up, all instances say together; who is master, each shard by itself.
+func (v *view) seat(l *fleet.Layout) {
+	v.g = l.Into(v.g)
+	v.g.Nodes = l.Seated()
+	for _, seat := range l.Seats() {
+		m := v.member(seat.Node, fleet.KindRedis, seat.Port)
+		m.myid = seat.ID
+		v.servers = append(v.servers, m)
+	}
+	v.weighEvidence()
+	for _, s := range l.Shards {
+		part := &view{w: v.w, g: v.g, rec: v.rec, servers: filter(v.servers, func(m *member) bool { return s.Has(m.myid) })}
+		part.g.Nodes = nodesOf(part.servers)
+		part.findOwner()
+		v.shards = append(v.shards, shard{s, part})
+	}
+	v.now = v.health()
+	v.now.Moving = v.w.MovesSlots(v.g.Name)
+	for _, s := range v.shards {
+		s.now = s.health()
+		all := slices.DeleteFunc(slices.Clone(v.now.Servers), func(i *health.Instance) bool { return !s.Has(i.ID) })
+		one := health.Shard{Shard: s.Shard, Servers: all}
+		if s.master != nil {
+			one.Master = all[slices.Index(s.servers, s.master)]
+		}
+		v.now.Shards = append(v.now.Shards, one)
+	}
+}
+
+// findOwner finds a shard's master: of those that say so, one with slots, and then the higher epoch.
+func (v *view) findOwner() {
+	v.claims = filter(live(v.servers), func(m *member) bool { return m.inst.Redis.Role == fleet.RoleMaster })
+	weight := func(m *member) []uint64 {
+		says := cluster.Says(m.health())
+		return []uint64{uint64(min(1, len(says.Slots))), says.Epoch}
+	}
+	if len(v.claims) > 0 {
+		v.master = slices.MaxFunc(v.claims, func(a, b *member) int { return slices.Compare(weight(a), weight(b)) })
+	}
+}
+
+// byBus reads what an instance of a cluster says of another.
+func byBus(o, m *member) vote {
+	switch says := o.inst.Redis.Cluster; {
+	case slices.Contains(says.Failing, m.myid):
+		return seesDown
+	case slices.Contains(says.Unreached, m.myid), slices.Contains(says.Missing, m.myid):
+		return seesNone
+	}
+	return seesUp
+}
+
+// ofShard are the checks that are about one master and its replicas.
+func ofShard(name string) bool {
+	return slices.Contains([]string{CheckRoles, CheckLinks, CheckOffsets, CheckLineage, CheckPeerAuth, CheckWritePath, CheckWritable, CheckSpread}, name)
+}
+
+// lookAtShards makes such a check in each shard. One that leaves and has no master any more has nothing to show.
+func (v *view) lookAtShards(c health.Check, f *finding) {
+	for _, s := range v.shards {
+		if s.Leaves && s.master == nil {
+			continue
+		}
+		one := &finding{now: f.now}
+		s.look(c, one)
+		for _, bad := range one.bad {
+			f.fail("shard "+strconv.Itoa(s.Number)+":", bad)
+		}
+		f.want = one.want
+		f.rest(live(s.servers)...)
+	}
+	f.seen = "so in each of " + health.Count(len(v.shards), "shard")
+}
+
+// addShards puts the shards in the place of the one master and its replicas.
+func (v *view) addShards(a *fleet.Assessment) {
+	if v.g.Topology != fleet.Cluster {
+		return
+	}
+	a.Master, a.Replicas, a.Fatal = nil, []fleet.ReplicaStatus{}, cluster.Fatal(v.now)
+	for i, s := range v.shards {
+		one := fleet.ShardStatus{Shard: s.Number, Slots: cluster.Says(v.now.Shards[i].Master).Slots, Replicas: s.replicas(), Leaves: s.Leaves}
+		if s.master != nil {
+			one.Master = &fleet.MasterStatus{Node: s.master.node, Addr: s.master.addr}
+		}
+		a.Shards = append(a.Shards, one)
+	}
+}
+
+// unplaced is a cluster without a record.
+func (v *view) unplaced() (fleet.GroupState, string) {
+	_, err := elect.Cluster(v.w, v.g, "")
+	switch {
+	case errors.Is(err, elect.ErrMissing):
+		return fleet.GroupForming, err.Error() + "."
+	case errors.Is(err, elect.ErrIdentity):
+		return fleet.GroupDegraded, err.Error() + "."
+	case err != nil:
+		return fleet.GroupElecting, err.Error() + "."
+	}
+	return fleet.GroupElecting, fmt.Sprintf("all nodes are in; its %d shards are due to be placed.", v.g.Shards)
+}

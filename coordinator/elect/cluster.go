@@ -1,0 +1,95 @@
+package elect
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/topology/cluster"
+)
+
+// ErrUnfit: the nodes cannot carry the cluster.
+var ErrUnfit = errors.New("the cluster cannot be made")
+
+// RulePlacement is the decision of a cluster, which has many first masters.
+const RulePlacement = "placement"
+
+// Cluster places a new cluster, once all its nodes are in and fit for it. Every error is a *StopError.
+func Cluster(w fleet.World, g fleet.GroupSpec, groupID string) (*fleet.Layout, error) {
+	e := newElection(g, Candidates(g, Reports(w, g)))
+	if err := e.refuse(""); err != nil {
+		return nil, err
+	}
+	if len(e.data) > 0 {
+		return nil, &StopError{Kind: ErrUnfit, Found: fmt.Sprintf("there is data of a group %s on %s", g.Name, nodeList(e.data)), Why: "a new cluster begins empty, and would wipe it",
+			Do: "move the folders away, give the cluster another name, or delete the data: redfleet group purge " + g.Name, Nodes: names(e.data)}
+	}
+	if err := Unfit(w, g, g.Nodes); err != nil {
+		return nil, err
+	}
+	l, err := cluster.Lay(groupID, g, Machines(w, g))
+	if err != nil {
+		return nil, &StopError{Kind: ErrUnfit, Found: "group " + g.Name + " has no placement", Why: err.Error(), Do: "apply the spec again with that"}
+	}
+	return l, nil
+}
+
+// Machines are the nodes of a cluster, each with room for an even share of its instances.
+func Machines(w fleet.World, g fleet.GroupSpec) []cluster.Machine {
+	out := make([]cluster.Machine, len(g.Nodes))
+	for i, node := range g.Nodes {
+		out[i] = cluster.Machine{Name: node, Zone: w.Reports[node].Report.Zone, Room: g.PerNode()}
+	}
+	return out
+}
+
+// Unfit says why one of some nodes, which have reported, cannot get an instance of a cluster; nil where all can.
+func Unfit(w fleet.World, g fleet.GroupSpec, nodes []string) error {
+	one := w.Reports[g.Nodes[0]].Report
+	first, _ := one.Engine(g.EngineSpec())
+	for _, node := range nodes {
+		r := w.Reports[node].Report
+		version, _ := r.Engine(g.EngineSpec())
+		stop := &StopError{Kind: ErrUnfit, Nodes: []string{node}}
+		foreign := slices.IndexFunc(r.Foreign, func(f fleet.Foreign) bool { return takes(g, f.Addr.Port) })
+		switch {
+		case r.Cores == 0:
+			stop.Found, stop.Why, stop.Do = "the agent on "+node+" is of an older release", "it runs no cluster", "upgrade it"
+		case strings.HasPrefix(version, "6."):
+			stop.Found, stop.Why, stop.Do = fmt.Sprintf("%s has %s %s", node, g.Engine, version), "a cluster needs 7.0 or later", "install that, or name it as the group's engine"
+		case series(version) != series(first):
+			stop.Found = fmt.Sprintf("%s has %s %s, and %s has %s", node, g.Engine, version, g.Nodes[0], first)
+			stop.Why, stop.Do = "an older engine cannot read the keys of a newer one, so neither a replica nor a slot could go there", "install the same on all, or name its version as the group's engine"
+		case g.Cluster.Announce == fleet.AnnounceHostname && r.Hostname == "":
+			stop.Found, stop.Why, stop.Do = node+" has no announce_hostname", "the cluster announces names", "set it in agent.toml"
+		case foreign >= 0:
+			stop.Found = fmt.Sprintf("on %s %s has port %d", node, r.Foreign[foreign].Unit, r.Foreign[foreign].Addr.Port)
+			stop.Why, stop.Do = "it may hold data, or belong to another cluster", "give the group another port, stop that unit, or take over what runs: redfleet adopt"
+		default:
+			continue
+		}
+		return stop
+	}
+	return nil
+}
+
+// takes: an instance of the cluster would listen there, or its bus.
+func takes(g fleet.GroupSpec, port int) bool {
+	return slices.ContainsFunc([]int{port, port - fleet.BusOffset}, func(p int) bool { return p >= g.Port && p < g.Port+g.PerNode() })
+}
+
+// series is 7.0 of 7.0.15.
+func series(version string) string { return version[:strings.LastIndexByte(version, '.')+1] }
+
+// Placed is the decision that goes with a layout.
+func Placed(w fleet.World, g fleet.GroupSpec, l *fleet.Layout) fleet.Decision {
+	var masters []string
+	for _, s := range l.Shards {
+		masters = append(masters, s.Seats[0].Name())
+	}
+	first := l.Shards[0].Seats[0]
+	return fleet.Decision{Node: first.Node, Master: Announced(g, w.Reports[first.Node].Report, first.Port), Rule: RulePlacement,
+		Reason: "The first masters are " + strings.Join(masters, ", ") + "; no shard has two copies on a machine."}
+}

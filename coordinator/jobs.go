@@ -1,0 +1,94 @@
+package coordinator
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/redfleet/redfleet/coordinator/keeper"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// jobs are those on clusters. They are one term's, and end with it.
+type jobs struct {
+	mu sync.Mutex
+	// busy are the groups in which one runs.
+	busy []string
+	// done are the last ones, by their operations, until the records have taken them up.
+	done map[string]round
+}
+
+type round struct {
+	number int
+	operation.Done
+}
+
+// of is operation.Options.Job.
+func (j *jobs) of(r fleet.Request) (_ *operation.Done, busy bool) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if last, ended := j.done[r.ID]; ended && last.number == r.Cluster.Round {
+		return &last.Done, false
+	}
+	return nil, slices.ContainsFunc(r.Groups, func(group string) bool { return slices.Contains(j.busy, group) })
+}
+
+func (j *jobs) forget(open []fleet.Request) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	maps.DeleteFunc(j.done, func(id string, _ round) bool {
+		return !slices.ContainsFunc(open, func(r fleet.Request) bool { return r.ID == id })
+	})
+}
+
+func (j *jobs) begin(group string) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.busy = append(j.busy, group)
+}
+
+func (j *jobs) end(job operation.Job, result any, err error) {
+	done := operation.Done{Task: job.Task}
+	done.Result, _ = json.Marshal(result) // texts and numbers alone
+	if err != nil {
+		done.Err = err.Error()
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.done == nil {
+		j.done = map[string]round{}
+	}
+	j.done[job.For.ID] = round{job.For.Cluster.Round, done}
+	j.busy = slices.DeleteFunc(j.busy, func(group string) bool { return group == job.For.Groups[0] })
+}
+
+// job begins one.
+func (t *term) job(ctx context.Context, w fleet.World, secrets *vault, job operation.Job) {
+	group := job.For.Groups[0]
+	o := keeper.Options{Layout: w.Cluster(group), Network: t.network, Effects: t.effects}
+	sealed, err := secrets.Of(group)
+	if err == nil {
+		o.Password, err = t.key.Open(sealed.Sealed, sealed.Recipient)
+	}
+	if o.Layout == nil {
+		err = errors.New("no goal says where the cluster's instances are")
+	}
+	t.jobs.begin(group)
+	t.mover.running.Go(func() {
+		var result any
+		if err == nil {
+			k := keeper.Open(o)
+			defer k.Close()
+			result, err = k.Do(ctx, job)
+		}
+		if err != nil {
+			t.log.WithField("group", group).WithError(err).Warnf("the job %s did not end well", job.Task)
+		}
+		t.jobs.end(job, result, err)
+		t.mover.wake()
+	})
+}

@@ -1,0 +1,79 @@
+// Package keeper does the jobs of operations on the live servers of a cluster. What to do is decided by pure functions,
+// from what the servers say at that moment.
+package keeper
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/nodesconf"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/secret"
+)
+
+// Options say which cluster it is, and how it is reached.
+type Options struct {
+	// Layout has the addresses.
+	Layout   *fleet.Layout
+	Password secret.Password
+	Network  redis.Network
+	Effects  effect.Runner
+}
+
+// Keeper has a connection to each instance of one cluster.
+type Keeper struct {
+	Options
+	servers map[string]*redis.Server
+}
+
+// Open connects to nobody yet.
+func Open(o Options) *Keeper {
+	k := &Keeper{Options: o, servers: map[string]*redis.Server{}}
+	for _, seat := range o.Layout.Seats() {
+		k.servers[seat.ID] = o.Network.Server(seat.Addr(), o.Password.Reveal())
+	}
+	return k
+}
+
+// Close ends the connections.
+func (k *Keeper) Close() {
+	for _, s := range k.servers {
+		_ = s.Close()
+	}
+}
+
+// Do does a job. Its result can be written as JSON, and may be there beside an error.
+func (k *Keeper) Do(ctx context.Context, job operation.Job) (any, error) {
+	switch job.Task {
+	default:
+		return nil, fmt.Errorf("the task %q is not known", job.Task)
+	}
+}
+
+// lookWithin bounds the wait for an instance that is silent.
+const lookWithin = 500 * time.Millisecond
+
+// Look asks all instances at once, and gives the views of those that answer, by their ids.
+func (k *Keeper) Look(ctx context.Context) map[string]nodesconf.View {
+	ctx, cancel := context.WithTimeout(ctx, lookWithin)
+	defer cancel()
+	views := map[string]nodesconf.View{}
+	var mu sync.Mutex
+	var asked sync.WaitGroup
+	for _, seat := range k.Layout.Seats() {
+		asked.Go(func() {
+			if v, _, err := k.servers[seat.ID].Cluster(ctx); err == nil && v.Myself == seat.ID {
+				mu.Lock()
+				defer mu.Unlock()
+				views[seat.ID] = v
+			}
+		})
+	}
+	asked.Wait()
+	return views
+}

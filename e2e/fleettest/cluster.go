@@ -1,0 +1,37 @@
+package fleettest
+
+import (
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/health"
+	"github.com/redfleet/redfleet/internal/redis"
+)
+
+// ClusterSpec is a spec of the cluster "main" on the nodes n1..n<nodes>: three shards with one replica each.
+func (f *Fleet) ClusterSpec(nodes int, edit func(*fleet.GroupSpec)) fleet.Spec {
+	return f.Spec(nodes, func(g *fleet.GroupSpec) {
+		g.Topology, g.Sentinel, g.Cluster.NodeTimeout = fleet.Cluster, fleet.SentinelSpec{}, fleet.Duration(2*time.Second)
+		if edit != nil {
+			edit(g)
+		}
+	})
+}
+
+// Cluster is the cluster "main" as the reports have it.
+func (f *Fleet) Cluster() health.Group {
+	f.t.Helper()
+	w, err := f.World(f.t.Context())
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	return assess.Cluster(w, "main")
+}
+
+// At connects to a server, for the test's length.
+func (f *Fleet) At(addr fleet.Addr) *redis.Server {
+	c := redis.DialTimeout(addr, f.Password(), answersIn)
+	f.t.Cleanup(func() { _ = c.Close() })
+	return c
+}

@@ -1,0 +1,173 @@
+package fleet
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// SlotCount is how many hash slots a cluster has.
+const SlotCount = 16384
+
+// SlotRange are the slots from First to Last, both among them.
+type SlotRange struct{ First, Last int }
+
+// Slots is a set of hash slots: ranges in order, of which no two touch. Its text is "0-5460,7000".
+type Slots []SlotRange
+
+// AllSlots are those of a whole cluster.
+func AllSlots() Slots { return Slots{{0, SlotCount - 1}} }
+
+// SlotsOf makes a set of single slots.
+func SlotsOf(slots ...int) Slots {
+	ranges := make(Slots, len(slots))
+	for i, s := range slots {
+		ranges[i] = SlotRange{s, s}
+	}
+	return Slots(nil).With(ranges)
+}
+
+// ParseSlots reads ranges that commas or blanks keep apart.
+func ParseSlots(text string) (Slots, error) {
+	var ranges Slots
+	for _, word := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ' ' || r == '\t' }) {
+		from, to, isRange := strings.Cut(word, "-")
+		if !isRange {
+			to = from
+		}
+		first, errFirst := strconv.Atoi(from)
+		last, errLast := strconv.Atoi(to)
+		if errFirst != nil || errLast != nil || first > last || last >= SlotCount {
+			return nil, fmt.Errorf("%q is no slot and no range of slots; write them as in 0-99,4000, from 0 to %d", word, SlotCount-1)
+		}
+		ranges = append(ranges, SlotRange{first, last})
+	}
+	return Slots(nil).With(ranges), nil
+}
+
+// String is the text that ParseSlots reads.
+func (s Slots) String() string {
+	words := make([]string, len(s))
+	for i, r := range s {
+		if words[i] = strconv.Itoa(r.First); r.Last != r.First {
+			words[i] += "-" + strconv.Itoa(r.Last)
+		}
+	}
+	return strings.Join(words, ",")
+}
+
+// Brief is the text for a sentence, of four ranges at most.
+func (s Slots) Brief() string {
+	const most = 4
+	if len(s) <= most {
+		return s.String()
+	}
+	return fmt.Sprintf("%s and %d more", s[:most], s[most:].Count())
+}
+
+// MarshalText writes one string.
+func (s Slots) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
+
+// UnmarshalText reads it.
+func (s *Slots) UnmarshalText(b []byte) (err error) {
+	*s, err = ParseSlots(string(b))
+	return err
+}
+
+// Count is how many there are.
+func (s Slots) Count() (n int) {
+	for _, r := range s {
+		n += r.Last - r.First + 1
+	}
+	return n
+}
+
+// Has tells whether a slot is among them.
+func (s Slots) Has(slot int) bool {
+	i, _ := slices.BinarySearchFunc(s, slot, func(r SlotRange, slot int) int { return cmp.Compare(r.Last, slot) })
+	return i < len(s) && s[i].First <= slot
+}
+
+// All gives each slot, in order.
+func (s Slots) All() iter.Seq[int] {
+	return func(yield func(int) bool) {
+		for _, r := range s {
+			for slot := r.First; slot <= r.Last; slot++ {
+				if !yield(slot) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// With are the slots of either.
+func (s Slots) With(other Slots) (out Slots) {
+	all := slices.Concat(s, other)
+	slices.SortFunc(all, func(a, b SlotRange) int { return cmp.Compare(a.First, b.First) })
+	for _, r := range all {
+		if n := len(out) - 1; n >= 0 && r.First <= out[n].Last+1 {
+			out[n].Last = max(out[n].Last, r.Last)
+		} else {
+			out = append(out, r)
+		}
+	}
+	return out
+}
+
+// Without are those that the other set does not have.
+func (s Slots) Without(other Slots) (out Slots) {
+	for _, r := range s {
+		for len(other) > 0 && other[0].Last < r.First {
+			other = other[1:]
+		}
+		for _, cut := range other {
+			if cut.First > r.Last {
+				break
+			}
+			if cut.First > r.First {
+				out = append(out, SlotRange{r.First, cut.First - 1})
+			}
+			r.First = cut.Last + 1
+		}
+		if r.First <= r.Last {
+			out = append(out, r)
+		}
+	}
+	return out
+}
+
+// Common are the slots of both.
+func (s Slots) Common(other Slots) Slots { return s.Without(s.Without(other)) }
+
+// Lowest are the first n of them.
+func (s Slots) Lowest(n int) (out Slots) {
+	for _, r := range s {
+		if n <= 0 {
+			break
+		}
+		r.Last = min(r.Last, r.First+n-1)
+		out, n = append(out, r), n-(r.Last-r.First+1)
+	}
+	return out
+}
+
+// SlotOf is the slot of a key: CRC16 (XMODEM) of its hash tag, or of all of it where it has none.
+func SlotOf(key string) int {
+	if _, rest, opens := strings.Cut(key, "{"); opens {
+		if tag, _, closes := strings.Cut(rest, "}"); closes && tag != "" {
+			key = tag
+		}
+	}
+	var crc uint16
+	for i := range len(key) {
+		crc ^= uint16(key[i]) << 8
+		for range 8 {
+			crc = crc<<1 ^ 0x1021*(crc>>15)
+		}
+	}
+	return int(crc) % SlotCount
+}

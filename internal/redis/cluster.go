@@ -1,0 +1,86 @@
+package redis
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/nodesconf"
+)
+
+// Cluster asks an instance what it knows of its cluster, and whether it serves (cluster_state).
+func (s *Server) Cluster(ctx context.Context) (v nodesconf.View, ok bool, err error) {
+	replies, err := s.pipeline(ctx, command("CLUSTER", "NODES"), command("CLUSTER", "INFO"))
+	if err != nil {
+		return v, false, err
+	}
+	nodes, err := replies[0].Text()
+	if err != nil {
+		return v, false, s.fail("CLUSTER NODES", err)
+	}
+	if v, err = nodesconf.Parse(nodes); err != nil {
+		return v, false, fmt.Errorf("CLUSTER NODES on %s: %w", s.addr, err)
+	}
+	info, _ := replies[1].Text()
+	return v, strings.Contains(info, "cluster_state:ok"), nil
+}
+
+// Meet has the instance shake hands with another. OK says only that it will try.
+func (s *Server) Meet(ctx context.Context, other fleet.Addr) error {
+	_, err := s.do(ctx, "CLUSTER", "MEET", other.Host, other.Port)
+	return err
+}
+
+// ForgetNode takes an instance out of this one's view, where gossip cannot bring it back for a minute.
+func (s *Server) ForgetNode(ctx context.Context, id string) error {
+	if _, err := s.do(ctx, "CLUSTER", "FORGET", id); err != nil && !strings.Contains(err.Error(), "Unknown node") {
+		return err
+	}
+	return nil
+}
+
+// Replicate has a replica, or a master without keys and slots, follow a master.
+func (s *Server) Replicate(ctx context.Context, id string) error {
+	_, err := s.do(ctx, "CLUSTER", "REPLICATE", id)
+	return err
+}
+
+// ResetReplica makes a replica an empty master that knows nobody; a master with keys refuses it.
+func (s *Server) ResetReplica(ctx context.Context) error {
+	if _, err := s.do(ctx, "CLUSTER", "RESET", "SOFT"); err != nil {
+		return err
+	}
+	_, err := s.do(ctx, "FLUSHALL") // the reset leaves the keys in its files
+	return err
+}
+
+// Promotion is how a replica of a cluster takes over.
+type Promotion string
+
+// Planned holds the master's writes until the replica has them all. Forced does without the master, Takeover without votes too.
+const (
+	Planned  Promotion = ""
+	Forced   Promotion = "FORCE"
+	Takeover Promotion = "TAKEOVER"
+)
+
+// Promote asks a replica to become its shard's master. OK comes before anything has happened (hazard R4).
+func (s *Server) Promote(ctx context.Context, how Promotion) error {
+	args := command("CLUSTER", "FAILOVER")
+	if how != Planned {
+		args = append(args, string(how))
+	}
+	_, err := s.do(ctx, args...)
+	return err
+}
+
+// getHere reads a key that a replica in a cluster has. One of a slot that its shard does not own is not there.
+func (s *Server) getHere(ctx context.Context, key string) (any, error) {
+	replies, err := s.pipeline(ctx, command("READONLY"), command("GET", key))
+	if err != nil {
+		return nil, err
+	}
+	reply, err := replies[1].Result()
+	return reply, s.fail("GET", err)
+}

@@ -1,0 +1,176 @@
+package cluster
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/health"
+)
+
+// The checks of a cluster's own.
+const (
+	CheckSlots     = "slots"
+	CheckState     = "cluster-state"
+	CheckAgreement = "agreement"
+	CheckBus       = "bus"
+	CheckMasters   = "masters"
+)
+
+// Checks are the common ones, which are made for each shard, and those of the whole.
+func (Topology) Checks(common []health.Check) []health.Check {
+	return append(common,
+		health.Check{Name: CheckSlots, Needs: fleet.KindRedis, Look: checkSlots},
+		health.Check{Name: CheckState, Needs: fleet.KindRedis, Look: checkState},
+		health.Check{Name: CheckAgreement, Needs: fleet.KindRedis, Look: checkAgreement},
+		health.Check{Name: CheckBus, Needs: fleet.KindRedis, Look: checkBus},
+		health.Check{Name: CheckMasters, Needs: fleet.KindRedis, Look: checkMasters})
+}
+
+// Says is what an instance says of the cluster; nothing where it is not up.
+func Says(i *health.Instance) fleet.ClusterReport {
+	if i == nil || !i.Up || i.Report.Redis.Cluster == nil {
+		return fleet.ClusterReport{}
+	}
+	return *i.Report.Redis.Cluster
+}
+
+func name(i *health.Instance) string { return fleet.Seat{Node: i.Node, Port: i.Addr.Port}.Name() }
+
+// names calls instances by their seats, and those without one by the beginning of their ids.
+func names(g health.Group, ids []string) string {
+	var out []string
+	for _, id := range ids {
+		if at := slices.IndexFunc(g.Servers, func(i *health.Instance) bool { return i.ID == id }); at >= 0 {
+			out = append(out, name(g.Servers[at]))
+		} else {
+			out = append(out, id[:min(8, len(id))])
+		}
+	}
+	return health.List(out)
+}
+
+// live are those of some instances that are up.
+func live(g health.Group, ids []string) []string {
+	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool {
+		return !slices.ContainsFunc(g.Servers, func(i *health.Instance) bool { return i.ID == id && i.Up })
+	})
+}
+
+// unserved are the slots that no master which runs claims.
+func unserved(g health.Group) fleet.Slots {
+	rest := fleet.AllSlots()
+	for _, i := range g.Servers {
+		rest = rest.Without(Says(i).Slots)
+	}
+	return rest
+}
+
+// lost: slots have nobody. While some move, the reports can leave a gap that the cluster does not have.
+func lost(g health.Group) bool {
+	return len(unserved(g)) > 0 && (!g.Moving || slices.ContainsFunc(g.Shards, func(s health.Shard) bool { return s.Master == nil && !s.Leaves }))
+}
+
+func checkSlots(g health.Group, f *health.Finding) {
+	f.Want, f.Seen = "each slot owned by one master, and none open", fmt.Sprintf("%d on %s", fleet.SlotCount, health.Count(len(voters(g)), "master"))
+	f.Rest(health.Live(g.Servers)...)
+	if lost(g) {
+		f.Fail("no master that runs has the slots", unserved(g).Brief())
+	}
+	if g.Moving {
+		f.Seen += "; some are moving"
+		return
+	}
+	var claimed fleet.Slots
+	for _, i := range g.Servers {
+		says := Says(i)
+		if twice := claimed.Common(says.Slots); len(twice) > 0 {
+			f.Fail(name(i), "claims slots that another master claims too:", twice.Brief())
+		}
+		if claimed = claimed.With(says.Slots); len(says.Open) > 0 {
+			f.Fail(name(i), "has open slots:", says.Open.Brief())
+		}
+	}
+}
+
+func checkState(g health.Group, f *health.Finding) {
+	f.Want, f.Seen = "cluster_state ok on each server", "ok on "+health.Count(len(health.Live(g.Servers)), "server")
+	f.Rest(health.Live(g.Servers)...)
+	var down []string
+	for _, i := range health.Live(g.Servers) {
+		if !Says(i).OK {
+			down = append(down, i.ID)
+		}
+	}
+	if len(down) > 0 {
+		f.Fail("commands are refused (CLUSTERDOWN) by", names(g, down))
+	}
+}
+
+func checkAgreement(g health.Group, f *health.Finding) {
+	f.Want, f.Seen = "each server knows exactly the others, and the same owner of each slot", health.Count(len(health.Live(g.Servers)), "server")+" agree"
+	views := map[string][]string{}
+	for _, i := range health.Live(g.Servers) {
+		f.Rest(i)
+		says := Says(i)
+		if says.ID != i.ID {
+			f.Fail(name(i), "has another id than its seat")
+			continue
+		}
+		views[says.Map] = append(views[says.Map], i.ID)
+		if missing := live(g, says.Missing); len(missing) > 0 {
+			f.Fail(name(i), "does not know", names(g, missing))
+		}
+		if len(says.Strangers) > 0 {
+			f.Fail(name(i), "knows", names(g, says.Strangers)+", without a seat in this cluster")
+		}
+	}
+	if len(views) > 1 && !g.Moving {
+		var camps []string
+		for _, digest := range slices.Sorted(maps.Keys(views)) {
+			camps = append(camps, names(g, views[digest]))
+		}
+		f.Fail("the owners of the slots are seen differently by", strings.Join(camps, ", and by "))
+	}
+}
+
+// checkBus: each instance has its own link to each other one, so that both ways are shown (hazard R3).
+func checkBus(g health.Group, f *health.Finding) {
+	up := health.Live(g.Servers)
+	f.Want, f.Seen = "each server answers each other one on the cluster bus", health.Count(len(up)*(len(up)-1), "pair")+" answered"
+	for _, i := range up {
+		f.Rest(i)
+		if silent := live(g, slices.Concat(Says(i).Failing, Says(i).Unreached)); len(silent) > 0 {
+			f.Fail(name(i), "gets no answer from", names(g, silent), fmt.Sprintf("on the bus, at the port plus %d", fleet.BusOffset))
+		}
+	}
+}
+
+// checkMasters: the masters that are left when any one machine is lost are a majority (hazards R1, R2).
+func checkMasters(g health.Group, f *health.Finding) {
+	masters, on := voters(g), map[string]int{}
+	for _, s := range masters {
+		f.Rest(s.Master)
+		on[s.Master.Node]++
+	}
+	f.Want, f.Seen = "no machine has half of the masters, or two copies of a shard", fmt.Sprintf("%s on %s", health.Count(len(masters), "master"), health.Count(len(on), "machine"))
+	for _, node := range slices.Sorted(maps.Keys(on)) {
+		if on[node] > 1 && 2*on[node] >= len(masters) {
+			f.Fail(fmt.Sprintf("%s has %d of the %d masters", node, on[node], len(masters)))
+		}
+	}
+	for _, s := range g.Shards {
+		for n, i := range s.Servers {
+			if slices.ContainsFunc(s.Servers[:n], func(o *health.Instance) bool { return o.Node == i.Node }) {
+				f.Fail(fmt.Sprintf("%s has two copies of shard %d", i.Node, s.Number))
+			}
+		}
+	}
+}
+
+// voters are the shards whose masters run and own slots.
+func voters(g health.Group) []health.Shard {
+	return slices.DeleteFunc(slices.Clone(g.Shards), func(s health.Shard) bool { return len(Says(s.Master).Slots) == 0 })
+}

@@ -1,0 +1,156 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fence"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/nodesconf"
+)
+
+const (
+	// linkMargin: a replica tells in whole seconds for how long it has had no link.
+	linkMargin = 2 * time.Second
+	// votesWithin is how long a replica may take to get the votes, before it takes over without them.
+	votesWithin = 2 * time.Second
+	// failoverWithin is how long a master with its data waits beyond two node timeouts for a failover that does not come.
+	failoverWithin = 10 * time.Second
+)
+
+// First decides as Return does, but that data which the cluster has not brought is never taken in.
+func (t Topology) First(c fence.Case) fence.Decision {
+	if c.Self.HasData && !c.Cluster.FromFile {
+		return fence.Hold("foreign-data", "it never ran in this cluster, and its folder holds data, which a sync would wipe: move the data files out of its folder")
+	}
+	c.Self.HadData = c.Self.HadData || c.Seed == nil // its shard may have been written to without it
+	return t.Return(c)
+}
+
+// Return decides with which nodes.conf an instance starts. It is written anew for each start.
+func (Topology) Return(c fence.Case) fence.Decision {
+	cl := c.Cluster
+	switch {
+	case cl.Foreign != "":
+		return fence.Hold("foreign-cluster", fmt.Sprintf("its nodes.conf is that of %s, an instance of another cluster: move the folder's files away, and it starts empty", cl.Foreign))
+	case cl.Own.Myself == "" && len(cl.Peers) == 0 && c.Seed == nil:
+		return fence.Hold("no-view", "nothing here says what it was, and no other instance of the cluster answers: bring one back")
+	}
+	v := known(c)
+	_, shard := cl.Goal.Own()
+	if master, follows := replaces(shard, v, cl.Own.Self()); follows {
+		seat, _, _ := cl.Goal.Seat(master)
+		d := fence.Follow(c, "follow", seat.Addr(), fmt.Sprintf("the master of shard %d is %s", shard.Number, seat.Name()))
+		d.Nodes = asReplica(v, master)
+		return d
+	}
+	d := fence.Start("no-slots", fleet.Addr{}, fmt.Sprintf("shard %d has no slots, and no other master", shard.Number))
+	if len(v.Self().Slots) > 0 {
+		d = asOwner(c, v)
+	}
+	d.Nodes = asMaster(cl, v)
+	return d
+}
+
+// replaces finds the seat that the instance has to follow. One that has slots beside it, and none that were its own, has
+// other keys: somebody made it so by hand, and neither gives way.
+func replaces(s fleet.Shard, v nodesconf.View, was nodesconf.Node) (master string, follows bool) {
+	if self := v.Self(); self.Replica {
+		return self.Follows, true
+	}
+	n, _ := owner(s, v)
+	return n.ID, n.ID != v.Myself && len(n.Slots.Common(was.Slots)) > 0
+}
+
+// asOwner decides for one that owns slots, as far as anybody knows.
+func asOwner(c fence.Case, v nodesconf.View) fence.Decision {
+	_, shard := c.Cluster.Goal.Own()
+	if d, lost := fence.LostData(c); lost {
+		d.Reason += fmt.Sprintf("; where no copy of shard %d is left: redfleet cluster repair", shard.Number)
+		return promote(d, c, v, func(s fence.ServerView) bool { return s.Keys > 0 })
+	}
+	if _, lost := fence.Unmounted(c); lost {
+		return fence.Hold("no-data", fmt.Sprintf("it is the only server of shard %d, and its folder is gone with its data: mount its disk, or put a backup there as dump.rdb; "+
+			"to go on without that data: redfleet cluster repair", shard.Number))
+	}
+	if by, outrun := fence.Outrun(c); outrun {
+		return promote(fence.Hold("newer-data", fmt.Sprintf("%s has more than its snapshot: waiting until that one is master", by)), c, v, func(s fence.ServerView) bool { return s.Keys > 0 })
+	}
+	inStep := func(s fence.ServerView) bool {
+		return s.LinkDownFor >= 0 && s.LinkDownFor <= c.Cluster.Unwritten+linkMargin
+	}
+	_, able := heir(c, inStep)
+	switch {
+	case len(c.Cluster.Own.Open()) > 0 && !c.Self.Volatile && !c.Self.Rebooted && !failed(c):
+		return fence.Start("open-slots", fleet.Addr{}, "slots were moving when it ended; its files have every key and say which slots, and a replica may have neither")
+	case able && (c.Self.Volatile || c.DownFor < 2*c.Cluster.Goal.Cluster.NodeTimeout.Std()+failoverWithin):
+		return promote(fence.Hold("await-failover", "it was its shard's master, and a replica that was in step takes over"), c, v, inStep)
+	case c.Seed != nil && !c.Self.Ran:
+		return fence.Start("seed", fleet.Addr{}, fmt.Sprintf("placed as the first master of shard %d", shard.Number))
+	case !allAnswer(c) && !mostShards(c, func(nodesconf.Node) bool { return true }):
+		return fence.Hold("no-majority", "it was its shard's master, and a replica that does not answer may have taken over: too few of the other shards answer to tell")
+	}
+	return fence.Start("as-it-was", fleet.Addr{}, "it was its shard's master, and no replica can take over")
+}
+
+// promote names the replica that takes over from a master that is held. It needs no votes where they cannot be had, or did
+// not come: the master is known to be down, and so only a second replica could be a second master. The voters would
+// also have refused one that claims slots which its shard has given away.
+func promote(d fence.Decision, c fence.Case, v nodesconf.View, fit func(fence.ServerView) bool) fence.Decision {
+	says, found := heir(c, fit)
+	if !found {
+		return d
+	}
+	seat, _, _ := c.Cluster.Goal.Seat(says.Myself)
+	claims, _ := says.Node(v.Myself)
+	votes := mostShards(c, func(n nodesconf.Node) bool { return len(n.Slots) > 0 }) && c.DownFor < votesWithin
+	d.Promote, d.Takeover = seat.Addr(), !votes && allAnswer(c) && len(claims.Slots.Without(v.Self().Slots)) == 0
+	return d
+}
+
+// heir is the view of the fit replica that has come furthest.
+func heir(c fence.Case, fit func(fence.ServerView) bool) (best nodesconf.View, found bool) {
+	_, shard := c.Cluster.Goal.Own()
+	servers := slices.Clone(c.Servers)
+	slices.SortStableFunc(servers, func(a, b fence.ServerView) int {
+		return cmp.Or(cmp.Compare(b.Offset, a.Offset), cmp.Compare(b.Keys, a.Keys))
+	})
+	for _, s := range servers {
+		for _, seat := range shard.Seats {
+			if says, _ := viewOf(c.Cluster.Peers, seat.ID); seat.Addr() == s.Addr && s.Answered && says.Self().Follows == c.Cluster.Goal.ID && fit(s) {
+				return says, true
+			}
+		}
+	}
+	return best, false
+}
+
+// failed: most masters count it as failed, so that its replicas stand for election.
+func failed(c fence.Case) bool {
+	return slices.ContainsFunc(c.Cluster.Peers, func(v nodesconf.View) bool {
+		n, _ := v.Node(c.Cluster.Goal.ID)
+		return n.Failed
+	})
+}
+
+// allAnswer: every other server of its shard has said what it is.
+func allAnswer(c fence.Case) bool {
+	own, shard := c.Cluster.Goal.Own()
+	return !slices.ContainsFunc(shard.Seats, func(s fleet.Seat) bool {
+		_, answers := viewOf(c.Cluster.Peers, s.ID)
+		return s != own && !answers
+	})
+}
+
+// mostShards: more than half of the shards have such an instance that answers.
+func mostShards(c fence.Case, such func(nodesconf.Node) bool) bool {
+	n := 0
+	for _, s := range c.Cluster.Goal.Shards {
+		if slices.ContainsFunc(c.Cluster.Peers, func(v nodesconf.View) bool { return s.Has(v.Myself) && such(v.Self()) }) {
+			n++
+		}
+	}
+	return n >= fleet.Majority(len(c.Cluster.Goal.Shards))
+}

@@ -1,0 +1,139 @@
+package cluster
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/fence"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/nodesconf"
+)
+
+// seedView is the cluster as it is made. Every instance begins with it, so nobody has to be met, and a first start
+// that is done again is one into the same cluster (hazard R8).
+func seedView(l *fleet.Layout) (v nodesconf.View) {
+	for _, s := range l.Shards {
+		v.Nodes = append(v.Nodes, nodesconf.Node{ID: s.Seats[0].ID, Epoch: uint64(s.Number), Slots: s.Begins})
+	}
+	return v
+}
+
+// known is the cluster as an instance that is down can know it: from its own file, from those who answer, and while
+// the cluster forms from its seed. Of two claims to a slot the higher epoch counts, as among the instances.
+func known(c fence.Case) nodesconf.View {
+	goal, own := c.Cluster.Goal, c.Cluster.Own
+	out := nodesconf.View{Myself: goal.ID, CurrentEpoch: own.CurrentEpoch}
+	words := wordsOf(c)
+	for _, seat := range goal.Seats() {
+		out.Nodes = append(out.Nodes, nodesconf.Node{ID: seat.ID, Addr: seat.Addr()})
+	}
+	free := fleet.AllSlots()
+	for _, word := range words {
+		out.CurrentEpoch = max(out.CurrentEpoch, word.Epoch)
+		gets := word.Slots.Common(free)
+		i := slices.IndexFunc(out.Nodes, func(n nodesconf.Node) bool { return n.ID == word.ID })
+		if i < 0 && len(gets) == 0 {
+			continue // without a seat and without a slot; the others tell of it if it belongs
+		}
+		if i < 0 {
+			i, out.Nodes = len(out.Nodes), append(out.Nodes, nodesconf.Node{ID: word.ID, Addr: word.Addr})
+		}
+		n := &out.Nodes[i]
+		n.Epoch, n.Slots, free = max(n.Epoch, word.Epoch), n.Slots.With(gets), free.Without(gets)
+	}
+	for _, s := range goal.Shards {
+		master := masterOf(s, out, c.Cluster.Peers)
+		for i := range out.Nodes {
+			if n := &out.Nodes[i]; s.Has(n.ID) && n.ID != master && len(n.Slots) == 0 {
+				n.Replica, n.Follows, n.Epoch = true, master, 0
+			}
+		}
+	}
+	// It may have voted in any epoch so far, where its file is lost.
+	if out.LastVote = own.LastVote; !c.Cluster.FromFile {
+		out.LastVote = out.CurrentEpoch
+	}
+	return out
+}
+
+// wordsOf is all that is said of masters, the highest epoch first. One that answers speaks for itself alone. So does the
+// own file, unless others know the instance under a higher epoch.
+func wordsOf(c fence.Case) (words []nodesconf.Node) {
+	own := c.Cluster.Own
+	views := append([]nodesconf.View{own}, c.Cluster.Peers...)
+	if c.Seed != nil {
+		views = append(views, seedView(&c.Cluster.Goal.Layout))
+	}
+	for _, v := range views {
+		for _, n := range v.Nodes {
+			_, answers := viewOf(c.Cluster.Peers, n.ID)
+			outdone := answers || n.ID == own.Myself && !own.Self().Replica && n.Epoch <= own.Self().Epoch
+			if !n.Replica && !n.Handshake && (n.ID == v.Myself || !outdone) {
+				words = append(words, n)
+			}
+		}
+	}
+	slices.SortStableFunc(words, func(a, b nodesconf.Node) int { return cmp.Compare(b.Epoch, a.Epoch) })
+	return words
+}
+
+func viewOf(views []nodesconf.View, id string) (nodesconf.View, bool) {
+	if i := slices.IndexFunc(views, func(v nodesconf.View) bool { return v.Myself == id }); i >= 0 {
+		return views[i], true
+	}
+	return nodesconf.View{}, false
+}
+
+// masterOf is the seat of a shard that has slots under the highest epoch. Where none has any it is the first that says
+// itself that it is a master, or else the first.
+func masterOf(s fleet.Shard, v nodesconf.View, peers []nodesconf.View) string {
+	if n, owns := owner(s, v); owns {
+		return n.ID
+	}
+	for _, seat := range s.Seats {
+		if says, answers := viewOf(peers, seat.ID); answers && !says.Self().Replica {
+			return seat.ID
+		}
+	}
+	return s.Seats[0].ID
+}
+
+func owner(s fleet.Shard, v nodesconf.View) (best nodesconf.Node, found bool) {
+	for _, n := range v.Nodes {
+		if s.Has(n.ID) && len(n.Slots) > 0 && (!found || n.Epoch > best.Epoch) {
+			best, found = n, true
+		}
+	}
+	return best, found
+}
+
+// asReplica is the view with the instance itself following another. Slots that only it knew to be its own are nobody's.
+func asReplica(v nodesconf.View, master string) *nodesconf.View {
+	v.Nodes = slices.Clone(v.Nodes)
+	for i := range v.Nodes {
+		if n := &v.Nodes[i]; n.ID == v.Myself {
+			*n = nodesconf.Node{ID: n.ID, Addr: n.Addr, Replica: true, Follows: master}
+		}
+	}
+	return &v
+}
+
+// asMaster is the view with the slots that are open at the instance. Without them it would hide keys that have moved, and
+// some engines delete those that it has imported.
+func asMaster(c *fence.Cluster, v nodesconf.View) *nodesconf.View {
+	v.Migrating, v.Importing = map[int]string{}, map[int]string{}
+	maps.Copy(v.Migrating, c.Own.Migrating)
+	maps.Copy(v.Importing, c.Own.Importing)
+	for _, peer := range c.Peers {
+		for slot, to := range peer.Migrating {
+			if to == v.Myself {
+				v.Importing[slot] = peer.Myself
+			}
+		}
+	}
+	unknown := func(id string) bool { _, known := v.Node(id); return !known }
+	maps.DeleteFunc(v.Migrating, func(slot int, to string) bool { return unknown(to) || !v.Self().Slots.Has(slot) })
+	maps.DeleteFunc(v.Importing, func(slot int, from string) bool { return unknown(from) || v.Self().Slots.Has(slot) })
+	return &v
+}

@@ -1,0 +1,105 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/nodesconf"
+)
+
+// Care is what an agent tells an instance that runs, so that it is the one that its seat asks for. None of it can lose data.
+type Care struct {
+	// Forget are the ids of ghosts. Every agent goes on with that until its own instance knows none (hazard R5).
+	Forget []string
+	// Replicate is the id of the master to follow.
+	Replicate string
+	// Reset: it follows another shard's master, and has to be its own shard's.
+	Reset bool
+	// Restart: only a start through the fence brings it back to its seat.
+	Restart bool
+	Reason  string
+}
+
+// Tend decides by the instance's own view, and whether it holds keys.
+func Tend(goal *fleet.ClusterGoal, v nodesconf.View, keys bool) Care {
+	self := v.Self()
+	if self.ID != goal.ID {
+		return Care{Restart: len(v.Nodes) == 1 && !keys, Reason: "it has another id than its seat, and knows nobody"}
+	}
+	if ghosts := ghostsOf(goal, v); len(ghosts) > 0 {
+		return Care{Forget: ghosts, Reason: "it knows instances that have left the cluster"}
+	}
+	_, shard := goal.Own()
+	if shard.Leaves || len(self.Slots)+len(v.Importing) > 0 {
+		return Care{}
+	}
+	master, found := leader(shard, v)
+	follows, _ := v.Node(self.Follows)
+	astray := self.Replica && (!shard.Has(self.Follows) || len(follows.Slots) == 0 && master.ID != follows.ID)
+	switch {
+	case !found:
+		return Care{Reset: astray && shard.Seats[0].ID == self.ID && withoutMaster(shard, v), Reason: fmt.Sprintf("shard %d has no slots and no master", shard.Number)}
+	case master.ID == self.ID, master.Failing, self.Replica && !astray:
+		return Care{}
+	case keys && !self.Replica:
+		return Care{Restart: len(master.Slots) > 0, Reason: fmt.Sprintf("it is a master without slots, and shard %d has another", shard.Number)}
+	}
+	return Care{Replicate: master.ID, Reason: fmt.Sprintf("it is to be a replica in shard %d", shard.Number)}
+}
+
+// ghostsOf are those without a seat and without slots that were retired or do not answer. One that answers may be a
+// newcomer of which this goal does not know yet.
+func ghostsOf(goal *fleet.ClusterGoal, v nodesconf.View) (ids []string) {
+	for _, n := range v.Nodes {
+		_, _, seated := goal.Seat(n.ID)
+		needed := seated || n.Handshake || len(n.Slots) > 0 || n.ID == v.Self().Follows
+		if !needed && (n.Failing || n.NoAddr || slices.Contains(goal.Retired, n.ID)) {
+			ids = append(ids, n.ID)
+		}
+	}
+	return ids
+}
+
+// leader is the shard's seat with slots, or else its first one that is a master, once all are known.
+func leader(s fleet.Shard, v nodesconf.View) (nodesconf.Node, bool) {
+	if n, owns := owner(s, v); owns {
+		return n, true
+	}
+	if !covered(v) { // it does not know yet who has which slots
+		return nodesconf.Node{}, false
+	}
+	for _, seat := range s.Seats {
+		if n, known := v.Node(seat.ID); !known || !n.Replica {
+			return n, known
+		}
+	}
+	return nodesconf.Node{}, false
+}
+
+func withoutMaster(s fleet.Shard, v nodesconf.View) bool {
+	return covered(v) && !slices.ContainsFunc(s.Seats, func(seat fleet.Seat) bool {
+		n, _ := v.Node(seat.ID)
+		return !n.Replica
+	})
+}
+
+func covered(v nodesconf.View) bool {
+	slots := 0
+	for _, n := range v.Nodes {
+		slots += n.Slots.Count()
+	}
+	return slots == fleet.SlotCount
+}
+
+// Strangers are the seats that an instance has to be told of: it does not know them, or not at their addresses.
+func Strangers(goal *fleet.ClusterGoal, v nodesconf.View) (seats []fleet.Seat) {
+	for _, seat := range goal.Seats() {
+		n, known := v.Node(seat.ID)
+		met := slices.ContainsFunc(v.Nodes, func(o nodesconf.Node) bool { return o.Handshake && o.Addr == seat.Addr() })
+		if v.Myself == goal.ID && seat.ID != goal.ID && !met && (!known || n.Addr != seat.Addr()) {
+			seats = append(seats, seat)
+		}
+	}
+	return seats
+}
