@@ -35,6 +35,8 @@ After a reboot of this machine the groups are those of the last lab up, or lab d
 		Example: `  redfleet lab up
   redfleet lab up --nodes 5 --sentinels 5 --coordinators 2
   redfleet lab up --topology replication --dir /tmp/replicas
+  redfleet lab up --topology cluster --nodes 6
+  redfleet lab up --topology cluster --nodes 3 --instances 2
   redfleet lab up --consul 127.0.0.1:8500      # a real Consul instead of the stand-in
   CONSUL_CACERT=ca.pem redfleet lab up --consul https://127.0.0.1:8501`,
 		Args: args(),
@@ -86,10 +88,12 @@ After a reboot of this machine the groups are those of the last lab up, or lab d
 	f.IntVar(&asked.Nodes, "nodes", 0, "how many nodes (default 3)")
 	f.IntVar(&asked.Sentinels, "sentinels", 0, "how many of them run a sentinel (default 3)")
 	f.IntVar(&asked.Coordinators, "coordinators", 0, "how many coordinators (default 1)")
-	f.StringVar((*string)(&asked.Topology), "topology", "", "sentinel or replication (default sentinel)")
+	f.StringVar((*string)(&asked.Topology), "topology", "", "sentinel, replication or cluster (default sentinel)")
+	f.IntVar(&asked.Instances, "instances", 0, "how many instances of a cluster each node runs (default 1, and 2 on fewer than 6 nodes)")
+	f.IntVar(&asked.Shards, "shards", 0, "how many shards a cluster has, each with one replica (default: half of all instances)")
 	f.StringVar(&asked.Consul, "consul", "", "`ADDRESS` of a real Consul to use instead of the stand-in")
 	f.StringVar(&asked.TokenFile, "token-file", "", "`FILE` with the token for that Consul")
-	f.DurationVar(&downAfter, "down-after", 0, "how long Sentinel waits before it takes a master for down (default 5s)")
+	f.DurationVar(&downAfter, "down-after", 0, "how long Sentinel, or a cluster, waits before it takes a master for down (default 5s)")
 	f.StringVar(&asked.RedisServer, "redis-server", "", "`PATH` of redis-server or valkey-server (default: redis-server in PATH); a lab that is down can get another one of the same engine")
 	f.StringVar(&asked.Net, "net", "", "first three numbers of the loopback addresses, for a second lab (default 127.0.0)")
 	f.DurationVar(&timeout, "timeout", time.Minute, "give up waiting after this time; nothing is stopped then")
@@ -100,7 +104,7 @@ After a reboot of this machine the groups are those of the last lab up, or lab d
 // refuseZero: further down 0 stands for a flag that was left out, which nobody
 // means who writes it; but replication does have no sentinels.
 func refuseZero(cmd *cobra.Command, asked fleet.Topology) error {
-	for _, name := range []string{"nodes", "sentinels", "coordinators"} {
+	for _, name := range []string{"nodes", "sentinels", "coordinators", "instances", "shards"} {
 		n, err := cmd.Flags().GetInt(name)
 		if err != nil {
 			return err
@@ -163,6 +167,13 @@ func hints(r lab.Result) []view.Hint {
 		list = append(list,
 			view.Hint{Command: me + " credentials show " + lab.Group, What: "the password, to paste below"},
 			view.Hint{Command: fmt.Sprintf("redis-cli -h %s --askpass info replication", m.Addr.Host), What: "the master"})
+	}
+	if all := r.Status.Groups[0].Shards; len(all) > 0 && all[0].Master != nil {
+		m := all[0].Master
+		victim = m.Node
+		list = append(list,
+			view.Hint{Command: me + " credentials show " + lab.Group, What: "the password, to paste below"},
+			view.Hint{Command: fmt.Sprintf("redis-cli -c -h %s -p %d --askpass set hello world", m.Addr.Host, m.Addr.Port), What: "a write, sent on to its shard"})
 	}
 	for _, n := range r.Status.Groups[0].Sentinels {
 		list = append(list, view.Hint{

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -16,28 +17,32 @@ import (
 
 func newStatus() *cobra.Command {
 	var conn connection
-	var out output
+	out := drawn{"table"}
 	var watch bool
 	cmd := &cobra.Command{
 		Use:   "status [GROUP]",
 		Short: "Show the groups of a fleet: state, master, replicas, sentinels",
 		Long: `Shows each group of a fleet as the records in Consul tell: its state with the reason, who is master,
-how the replicas follow, which sentinels are there. It computes this itself, so it works with every
-coordinator down, and it writes nothing.
+how the replicas follow, which sentinels are there; of a cluster each shard with its slots. It computes
+this itself, so it works with every coordinator down, and it writes nothing.
 
 With GROUP it shows that one. Then a token is enough that opens this group alone (redfleet group policy).`,
 		Example: `  redfleet status
   redfleet status sessions --watch
+  redfleet status -o svg > fleet.svg
   redfleet status -o json | jq -r '.groups[].master.addr'`,
 		Args:              usage(cobra.MaximumNArgs(1)),
 		ValidArgsFunction: completeGroups(&conn),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if watch && out.output == "svg" {
+				return usagef("-o svg draws one moment; leave --watch out")
+			}
 			w, err := conn.loadGroup(cmd.Context(), strings.Join(args, ""))
 			if err != nil {
 				return err
 			}
 			if watch {
-				return watchStatus(cmd.Context(), &conn, w, out, cmd.OutOrStdout())
+				return watchStatus(cmd.Context(), &conn, w, out.output, cmd.OutOrStdout())
 			}
 			w = w.only(conn.group)
 			for _, problem := range w.world.Problems {
@@ -47,13 +52,29 @@ With GROUP it shows that one. Then a token is enough that opens this group alone
 			if out.json() {
 				return writeJSON(cmd.OutOrStdout(), st)
 			}
+			if out.output == "svg" {
+				return view.SVG(cmd.OutOrStdout(), st)
+			}
 			return showStatus(cmd.OutOrStdout(), st)
 		},
 	}
 	conn.flags(cmd)
-	out.flag(cmd)
+	cmd.Flags().VarP(&out, "output", "o", "table, json, or svg for a drawing")
+	_ = cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json", "svg"}, cobra.ShellCompDirectiveNoFileComp))
 	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "go on and show each change (with -o json one document per line)")
 	return cmd
+}
+
+// drawn is an output that can be a drawing too.
+type drawn struct{ output }
+
+// Set takes table, json or svg.
+func (d *drawn) Set(s string) error {
+	if known := []string{"table", "json", "svg"}; !slices.Contains(known, s) {
+		return usagef("unknown output %q%s; known are table, json and svg", s, didYouMean(s, known))
+	}
+	d.output = output(s)
+	return nil
 }
 
 func showStatus(w io.Writer, st verdict.Status) error {

@@ -104,6 +104,12 @@ func (l *Lab) specFile() any {
 	if l.Plan.votes() {
 		group["sentinel"] = map[string]any{"nodes": full.Sentinel.Nodes, "down_after": full.Sentinel.DownAfter.Std().String()}
 	}
+	if full.Topology == fleet.Cluster {
+		group["shards"], group["replicas"], group["cluster"] = full.Shards, *full.Replicas, map[string]any{"node_timeout": full.Cluster.NodeTimeout.String()}
+	}
+	if full.Instances > 0 {
+		group["instances"] = full.Instances
+	}
 	return map[string]any{"fleet": map[string]any{"name": Fleet}, "group": []any{group}}
 }
 

@@ -2,6 +2,7 @@ package lab
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -35,6 +36,9 @@ type Plan struct {
 	Sentinels    int            `json:"sentinels"`
 	Coordinators int            `json:"coordinators"`
 	Topology     fleet.Topology `json:"topology"`
+	// Instances on each node and Shards are a cluster's, as they were asked for.
+	Instances int `json:"instances,omitempty"`
+	Shards    int `json:"shards,omitempty"`
 	// Consul is the address of a real Consul; empty for the stand-in.
 	Consul string `json:"consul,omitempty"`
 	// TokenFile is the token for a real Consul; empty for none.
@@ -78,6 +82,8 @@ func (p Plan) over(kept Plan) (Plan, error) {
 	note("--sentinels", p.Sentinels, kept.Sentinels, p.Sentinels == 0)
 	note("--coordinators", p.Coordinators, kept.Coordinators, p.Coordinators == 0)
 	note("--topology", p.Topology, kept.Topology, p.Topology == "")
+	note("--instances", p.Instances, kept.perNode(), p.Instances == 0)
+	note("--shards", p.Shards, kept.spec().Groups[0].Shards, p.Shards == 0)
 	note("--consul", p.Consul, kept.Consul, p.Consul == "")
 	note("--token-file", p.TokenFile, kept.TokenFile, p.TokenFile == "")
 	note("--down-after", p.DownAfter.Std(), kept.DownAfter.Std(), p.DownAfter == 0)
@@ -114,8 +120,23 @@ func (p Plan) validate() error {
 		return fmt.Errorf("--net %q: want the first three numbers of loopback addresses, as in 127.0.1", p.Net)
 	case p.DownAfter.Std() < time.Millisecond:
 		return fmt.Errorf("--down-after %s: Sentinel counts whole milliseconds, so at least 1ms", p.DownAfter.Std())
+	case p.Topology != fleet.Cluster && p.Instances+p.Shards != 0:
+		return errors.New("--instances and --shards are a cluster's; leave them out, or use --topology cluster")
+	case p.Topology != fleet.Cluster:
+		return nil
+	}
+	if _, errs := p.spec().Validate(); len(errs) > 0 {
+		return fmt.Errorf("a cluster on %d nodes with --instances %d: %s", p.Nodes, p.perNode(), errs[0].Message)
 	}
 	return nil
+}
+
+// perNode is how many instances of a cluster a node is to have: enough for three shards with their replicas.
+func (p Plan) perNode() int {
+	if p.Instances == 0 && p.Nodes < 2*fleet.LeastShards {
+		return 2
+	}
+	return max(1, p.Instances)
 }
 
 // votes: the lab's group has sentinels.
@@ -154,6 +175,9 @@ func (p Plan) spec() fleet.Spec {
 	}
 	if p.votes() {
 		g.Sentinel = fleet.SentinelSpec{Nodes: names(p.Sentinels), Port: sentinelPort, DownAfter: p.DownAfter}
+	}
+	if p.Topology == fleet.Cluster {
+		g.Shards, g.Instances, g.Cluster.NodeTimeout = cmp.Or(p.Shards, max(fleet.LeastShards, p.Nodes*p.perNode()/2)), p.Instances, p.DownAfter
 	}
 	return fleet.Spec{Fleet: fleet.FleetSpec{Name: Fleet}, Groups: []fleet.GroupSpec{g}}.WithDefaults()
 }

@@ -23,9 +23,14 @@ func (l *Lab) listeners() map[netip.AddrPort]string {
 	if l.Plan.Consul == "" {
 		out[netip.MustParseAddrPort(l.Plan.standInAddr())] = "the stand-in for Consul"
 	}
+	g := l.Plan.spec().Groups[0]
 	for i, node := range l.Plan.nodes() {
 		add(l.Plan.address(i), httpPort, "the agent of "+node)
-		add(l.Plan.address(i), redisPort, "redis-server on "+node)
+		for port := redisPort; port < redisPort+g.PerNode(); port++ {
+			if add(l.Plan.address(i), port, "redis-server on "+node); g.Topology == fleet.Cluster {
+				add(l.Plan.address(i), port+fleet.BusOffset, "the cluster bus on "+node)
+			}
+		}
 		if i < l.Plan.Sentinels {
 			add(l.Plan.address(i), sentinelPort, "the sentinel on "+node)
 		}

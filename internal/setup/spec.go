@@ -27,7 +27,7 @@ func (p Plan) specText() (string, error) {
 	err = t.Execute(&b, map[string]any{
 		"Fleet": p.Fleet, "Group": groupName, "Topology": p.Topology, "Engine": p.Engine,
 		"Nodes": list(spec.Nodes), "First": p.Nodes[0].Name, "Sentinel": topology.Has(p.Topology, fleet.KindSentinel),
-		"SentinelNodes": list(spec.Sentinel.Nodes), "Quorum": spec.Sentinel.Quorum,
+		"SentinelNodes": list(spec.Sentinel.Nodes), "Quorum": spec.Sentinel.Quorum, "Shards": spec.Shards,
 	})
 	if err != nil {
 		return "", fmt.Errorf("the text of fleet.toml: %w", err)

@@ -67,32 +67,9 @@ func group(w io.Writer, fleetName string, g fleet.Assessment, s Style) error {
 	if err := writeLines(w, "", head); err != nil {
 		return err
 	}
-	t := newTable(s, "role", "node", "address", "state")
-	if g.Master != nil {
-		t.AppendRow(table.Row{"master", g.Master.Node, g.Master.Addr.String(), ""})
-	} else {
-		t.AppendRow(table.Row{"master", s.warn("none"), "", ""})
-	}
-	for _, r := range g.Replicas {
-		link := s.either(r.Link == "up", "link "+r.Link)
-		if r.Link != "up" && slices.Contains(g.Unheard, r.Node) {
-			link = s.warn("not heard of")
-		}
-		if r.LagBytes > 0 {
-			link += s.warn(fmt.Sprintf(", %s behind", Bytes(r.LagBytes)))
-		}
-		t.AppendRow(table.Row{"replica", r.Node, r.Addr.String(), link})
-	}
-	for _, n := range g.Sentinels {
-		word := "ok"
-		switch {
-		case n.OK:
-		case slices.Contains(g.Unheard, n.Node):
-			word = "not heard of"
-		default:
-			word = "not ok"
-		}
-		t.AppendRow(table.Row{"sentinel", n.Node, n.Addr.String(), s.either(n.OK, word)})
+	t := members(g, s)
+	if g.Topology == fleet.Cluster {
+		t = shards(g, s)
 	}
 	if err := write(w, "  ", t); err != nil {
 		return err
@@ -108,10 +85,51 @@ func group(w io.Writer, fleetName string, g fleet.Assessment, s Style) error {
 	return err
 }
 
+// members is the table of a group with one master.
+func members(g fleet.Assessment, s Style) table.Writer {
+	t := newTable(s, "role", "node", "address", "state")
+	if g.Master != nil {
+		t.AppendRow(table.Row{"master", g.Master.Node, g.Master.Addr.String(), ""})
+	} else {
+		t.AppendRow(table.Row{"master", s.warn("none"), "", ""})
+	}
+	for _, r := range g.Replicas {
+		t.AppendRow(table.Row{"replica", r.Node, r.Addr.String(), link(g, r, s)})
+	}
+	for _, n := range g.Sentinels {
+		t.AppendRow(table.Row{"sentinel", n.Node, n.Addr.String(), s.either(n.OK, sentinelWord(g, n))})
+	}
+	return t
+}
+
+func link(g fleet.Assessment, r fleet.ReplicaStatus, s Style) string {
+	words := s.either(r.Link == "up", "link "+r.Link)
+	if r.Link != "up" && slices.Contains(g.Unheard, r.Node) {
+		words = s.warn("not heard of")
+	}
+	if r.LagBytes > 0 {
+		words += s.warn(fmt.Sprintf(", %s behind", Bytes(r.LagBytes)))
+	}
+	return words
+}
+
+func sentinelWord(g fleet.Assessment, n fleet.SentinelStatus) string {
+	switch {
+	case n.OK:
+		return "ok"
+	case slices.Contains(g.Unheard, n.Node):
+		return "not heard of"
+	}
+	return "not ok"
+}
+
 func footer(g fleet.Assessment, s Style) string {
 	credentials := "no credentials yet"
 	if g.CredentialsVersion > 0 {
 		credentials = fmt.Sprintf("credentials version %d", g.CredentialsVersion)
+	}
+	if g.Topology == fleet.Cluster {
+		return s.dim("cluster: most masters vote for a failover; " + credentials)
 	}
 	q := g.Quorum
 	if q == nil {

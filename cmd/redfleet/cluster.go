@@ -1,0 +1,13 @@
+package main
+
+import "github.com/spf13/cobra"
+
+func newCluster() *cobra.Command {
+	cmd := family(&cobra.Command{
+		Use:   "cluster",
+		Short: "Scale, rebalance and repair a Redis Cluster while it serves",
+		Example: `  redfleet cluster scale shop --shards 6
+  redfleet cluster repair shop`,
+	})
+	return cmd
+}
