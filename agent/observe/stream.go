@@ -85,8 +85,12 @@ func (o *Observer) fedReplicas(ctx context.Context, g fleet.InstanceGoal, w *wat
 		}
 		asked, cancel := context.WithTimeout(ctx, 2*pulseTimeout)
 		defer cancel()
+		pulse := w.server.Pulse
+		if g.Cluster != nil {
+			pulse = w.server.Nudge
+		}
 		// An error shows in the next look: they are not online yet.
-		if w.server.Pulse(asked, wait, pulseTimeout) == nil && wait > 0 {
+		if pulse(asked, wait, pulseTimeout) == nil && wait > 0 {
 			if again, err := w.server.Observe(asked); err == nil && again.Role == fleet.RoleMaster {
 				*i = again
 				w.feed.note(i)

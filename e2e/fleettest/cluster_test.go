@@ -61,7 +61,7 @@ func fillCluster(t *testing.T, f *Fleet, n int) (kept func()) {
 		t.Fatal(err)
 	}
 	for _, s := range f.Cluster().Shards {
-		if err := f.At(s.Master.Addr).Pulse(t.Context(), len(s.Servers)-1, 5*time.Second); err != nil {
+		if err := f.At(s.Master.Addr).Nudge(t.Context(), len(s.Servers)-1, 5*time.Second); err != nil {
 			t.Fatal(err)
 		}
 	}

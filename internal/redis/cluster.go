@@ -3,7 +3,9 @@ package redis
 import (
 	"context"
 	"fmt"
+	"math"
 	"strings"
+	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/nodesconf"
@@ -24,6 +26,32 @@ func (s *Server) Cluster(ctx context.Context) (v nodesconf.View, ok bool, err er
 	}
 	info, _ := replies[1].Text()
 	return v, strings.Contains(info, "cluster_state:ok"), nil
+}
+
+// Nudge is Pulse for a master in a cluster, where messages go over the bus and move no offset. A WAIT that cannot be
+// met sends a request for acknowledgements through the stream; the answer to the next one shows who got it.
+func (s *Server) Nudge(ctx context.Context, replicas int, d time.Duration) error {
+	first, err := s.Observe(ctx)
+	for end := time.Now().Add(d); err == nil; {
+		if _, err = s.do(ctx, "WAIT", math.MaxInt32, 1); err != nil || replicas == 0 || time.Now().After(end) {
+			break
+		}
+		var now Info
+		if now, err = s.Observe(ctx); err == nil && now.beyond(first.Offset) >= replicas {
+			break
+		}
+	}
+	return err
+}
+
+// beyond counts the replicas that have acknowledged more than an offset.
+func (i *Info) beyond(offset int64) (n int) {
+	for _, r := range i.Replicas {
+		if r.Offset > offset {
+			n++
+		}
+	}
+	return n
 }
 
 // Meet has the instance shake hands with another. OK says only that it will try.
