@@ -1,0 +1,267 @@
+package assesstest
+
+import (
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/topology/cluster"
+)
+
+// FreshCluster is a cluster before it is placed: the spec, and agents on n1 … n<nodes> that report nothing but themselves.
+func FreshCluster(nodes, shards, replicas int) fleet.World {
+	w := Fresh(fleet.Replication, nodes)
+	g := fleet.GroupSpec{Name: Group, Topology: fleet.Cluster, Nodes: w.Spec.Spec.Groups[0].Nodes, Shards: shards, Replicas: &replicas}
+	w.Spec.Spec = fleet.Spec{Fleet: fleet.FleetSpec{Name: Fleet}, Groups: []fleet.GroupSpec{g}}.WithDefaults()
+	for _, node := range g.Nodes {
+		AddNode(w, node)
+	}
+	return w
+}
+
+// AddNode has an agent report, with 4 cores and 8 GiB, that runs nothing.
+func AddNode(w fleet.World, node string) {
+	r := builder{topology: fleet.Replication}.report(node)
+	r.Instances, r.Cores, r.Memory = nil, 4, 8<<30
+	if w.Control == nil {
+		r.FleetID, r.Epoch = "", 0
+	}
+	w.Reports[node] = fleet.ReportRecord{Report: r, Alive: true}
+}
+
+// HealthyCluster is a cluster that serves, placed as the coordinator would. The first seat of each shard is its master.
+// The catalog was not read. It panics where there is no placement.
+func HealthyCluster(nodes, shards, replicas int) fleet.World {
+	w := FreshCluster(nodes, shards, replicas)
+	g := w.Spec.Spec.Groups[0]
+	w.Control = &fleet.Control{Format: fleet.Format, FleetID: FleetID, Committed: Epoch}
+	var machines []cluster.Machine
+	for _, node := range g.Nodes {
+		AddNode(w, node)
+		machines = append(machines, cluster.Machine{Name: node, Room: g.PerNode()})
+	}
+	l, err := cluster.Lay(GroupID, g, machines)
+	if err != nil {
+		panic(err)
+	}
+	rec := builder{topology: fleet.Cluster}.group()
+	rec.Decision.Rule = "placement"
+	w.Groups[Group] = rec
+	Relayout(w, l)
+	return w
+}
+
+// Relayout puts a layout into the record and the goals, and shows it carried out. A new seat runs, as a replica of its
+// shard's master, or as the master of a new shard with the slots that it begins with. One that is gone is not reported.
+func Relayout(w fleet.World, l *fleet.Layout) {
+	EditGroup(w, func(g *fleet.Group) { g.Cluster = l.Clone() })
+	l = l.Clone()
+	for _, s := range l.Shards {
+		for i := range s.Seats {
+			s.Seats[i].Host = Address(s.Seats[i].Node)
+		}
+	}
+	for node := range w.Reports {
+		if goal, has := w.Goals[node]; has {
+			goal.Instances = nil
+			w.Goals[node] = goal
+		}
+		Edit(w, node, func(r *fleet.ReportRecord) {
+			r.Report.Instances = slices.DeleteFunc(r.Report.Instances, func(i fleet.InstanceReport) bool {
+				return !slices.ContainsFunc(l.Seats(), func(s fleet.Seat) bool { return s.Node == node && s.Port == i.Addr.Port })
+			})
+		})
+	}
+	for _, s := range l.Shards {
+		for _, seat := range s.Seats {
+			assign(w, l, s, seat)
+			if At(w, seat) == nil {
+				start(w, s, seat)
+			}
+		}
+	}
+	relink(w)
+}
+
+func assign(w fleet.World, l *fleet.Layout, s fleet.Shard, seat fleet.Seat) {
+	inst := fleet.InstanceGoal{
+		ID: seat.Instance(Group), Group: Group, GroupID: GroupID, Kind: fleet.KindRedis, Topology: fleet.Cluster, Engine: fleet.EngineRedis,
+		Service: Fleet + "-" + Group, Assigned: fleet.Running, Addr: seat.Addr(), SecretVersion: 1, Cluster: &fleet.ClusterGoal{ID: seat.ID, Layout: *l},
+	}
+	for _, o := range s.Seats {
+		inst.Servers = append(inst.Servers, fleet.Member{Node: o.Node, Addr: o.Addr(), ID: o.ID})
+	}
+	w.Goals[seat.Node] = fleet.Goal{Format: fleet.Format, FleetID: FleetID, Node: seat.Node, Epoch: Epoch, Instances: append(w.Goals[seat.Node].Instances, inst)}
+}
+
+func start(w fleet.World, s fleet.Shard, seat fleet.Seat) {
+	if _, reports := w.Reports[seat.Node]; !reports {
+		AddNode(w, seat.Node)
+	}
+	i := builder{}.server(seat.Node)
+	i.ID, i.Addr, i.Redis.Role = seat.Instance(Group), SeatAddr(seat), fleet.RoleReplica
+	i.Redis.Cluster = &fleet.ClusterReport{ID: seat.ID, OK: true, Map: "map-1"}
+	if _, has := masterOf(w, s); !has {
+		i.Redis.Role, i.Redis.Cluster.Slots, i.Redis.Cluster.Epoch = fleet.RoleMaster, s.Begins, uint64(s.Number) //nolint:gosec // from 1
+	}
+	Edit(w, seat.Node, func(r *fleet.ReportRecord) { r.Report.Instances = append(r.Report.Instances, i) })
+}
+
+// Layout is the record's, to be changed in place.
+func Layout(w fleet.World) *fleet.Layout { return w.Groups[Group].Cluster }
+
+// Seat is the nth seat, from 0, of the shard with a number, from 1.
+func Seat(w fleet.World, shard, n int) fleet.Seat {
+	s, _ := Layout(w).Shard(shard)
+	return s.Seats[n]
+}
+
+// SeatAddr is the address of a seat.
+func SeatAddr(seat fleet.Seat) fleet.Addr {
+	return fleet.Addr{Host: Address(seat.Node), Port: seat.Port}
+}
+
+// At is what is reported of a seat, to be changed in place; nil when nothing is.
+func At(w fleet.World, seat fleet.Seat) *fleet.InstanceReport {
+	return instance(w, seat.Node, seat.Instance(Group))
+}
+
+// Says is what a running seat says of the cluster, to be changed in place.
+func Says(w fleet.World, seat fleet.Seat) *fleet.ClusterReport { return At(w, seat).Redis.Cluster }
+
+// Master is the seat of a shard that says so, with the highest epoch; it may have been killed since.
+func Master(w fleet.World, shard int) fleet.Seat {
+	s, _ := Layout(w).Shard(shard)
+	seat, _ := masterOf(w, s)
+	return seat
+}
+
+func masterOf(w fleet.World, s fleet.Shard) (master fleet.Seat, found bool) {
+	for _, seat := range s.Seats {
+		if i := At(w, seat); i != nil && i.Redis != nil && i.Redis.Role == fleet.RoleMaster && (!found || i.Redis.Cluster.Epoch > Says(w, master).Epoch) {
+			master, found = seat, true
+		}
+	}
+	return master, found
+}
+
+// MoveMaster shows a finished failover: the seat has its shard's slots with the highest epoch, and the others that live follow it.
+// The master before must not have been stopped with StopSeat if it has other slots than it began with.
+func MoveMaster(w fleet.World, to fleet.Seat) {
+	_, s, _ := Layout(w).Seat(to.ID)
+	slots, epoch := s.Begins, uint64(0)
+	if old, has := masterOf(w, s); has {
+		slots = Says(w, old).Slots
+	}
+	for _, seat := range running(w, Layout(w).Seats()) {
+		epoch = max(epoch, Says(w, seat).Epoch)
+	}
+	At(w, to).Redis.Role, Says(w, to).Slots, Says(w, to).Epoch = fleet.RoleMaster, slots, epoch+1
+	relink(w)
+}
+
+// MoveSlots shows slots that have moved to a shard.
+func MoveSlots(w fleet.World, slots fleet.Slots, shard int) {
+	for _, seat := range running(w, Layout(w).Seats()) {
+		Says(w, seat).Slots = Says(w, seat).Slots.Without(slots)
+	}
+	to := Says(w, Master(w, shard))
+	to.Slots = to.Slots.With(slots)
+}
+
+// KillNode shows what is seen a while after machines lost their power: their last reports stay, and all others
+// reported 5 s ago that their instances fail. Nobody has taken over yet.
+func KillNode(w fleet.World, dead ...string) {
+	for node := range w.Reports {
+		if !slices.Contains(dead, node) && len(running(w, seatsOn(w, node))) > 0 {
+			Edit(w, node, func(r *fleet.ReportRecord) { r.Report.At = Now().Add(-5 * time.Second) })
+		}
+	}
+	fail(w, seatsOn(w, dead...))
+}
+
+// StopSeat shows a server whose process ended, under an agent that tells so. Nobody has taken over yet.
+func StopSeat(w fleet.World, seat fleet.Seat) {
+	i := At(w, seat)
+	i.State, i.Unit, i.Redis = fleet.Held, fleet.UnitStatus{}, nil
+	fail(w, []fleet.Seat{seat})
+}
+
+// Revive shows a seat that is back: as a replica, or as the master where nobody has taken over.
+func Revive(w fleet.World, seat fleet.Seat) {
+	for _, o := range Layout(w).Seats() {
+		if i := At(w, o); i != nil && i.Redis != nil {
+			i.Redis.Cluster.Failing = slices.DeleteFunc(i.Redis.Cluster.Failing, func(id string) bool { return id == seat.ID })
+		}
+	}
+	Edit(w, seat.Node, func(r *fleet.ReportRecord) {
+		r.Report.At = Now().Add(-5 * time.Second)
+		r.Report.Instances = slices.DeleteFunc(r.Report.Instances, func(i fleet.InstanceReport) bool { return i.ID == seat.Instance(Group) })
+	})
+	_, s, _ := Layout(w).Seat(seat.ID)
+	start(w, s, seat)
+	for _, o := range Layout(w).Seats() {
+		if !slices.Contains(running(w, Layout(w).Seats()), o) {
+			Says(w, seat).Failing = append(Says(w, seat).Failing, o.ID)
+		}
+	}
+	relink(w)
+}
+
+func seatsOn(w fleet.World, nodes ...string) []fleet.Seat {
+	return slices.DeleteFunc(Layout(w).Seats(), func(s fleet.Seat) bool { return !slices.Contains(nodes, s.Node) })
+}
+
+func fail(w fleet.World, dead []fleet.Seat) {
+	for _, o := range running(w, Layout(w).Seats()) {
+		for _, d := range dead {
+			if !slices.Contains(dead, o) {
+				Says(w, o).Failing = append(Says(w, o).Failing, d.ID)
+			}
+		}
+	}
+	relink(w)
+}
+
+// running are those of some seats that are reported to run, and that nobody counts as failed.
+func running(w fleet.World, seats []fleet.Seat) []fleet.Seat {
+	var failing []string
+	for _, o := range Layout(w).Seats() {
+		if i := At(w, o); i != nil && i.Redis != nil {
+			failing = append(failing, i.Redis.Cluster.Failing...)
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(seats), func(s fleet.Seat) bool {
+		return At(w, s) == nil || At(w, s).Redis == nil || slices.Contains(failing, s.ID)
+	})
+}
+
+// relink has all that run follow the master of their shard.
+func relink(w fleet.World) {
+	for _, s := range Layout(w).Shards {
+		master, has := masterOf(w, s)
+		up := running(w, s.Seats)
+		for _, seat := range up {
+			r := At(w, seat).Redis
+			r.Peers, r.Replicas = nil, nil
+			for _, o := range up {
+				if o != seat {
+					r.Peers = append(r.Peers, fleet.PeerProbe{Addr: SeatAddr(o)})
+				}
+			}
+			if seat == master {
+				r.Master, r.Link, r.Cluster.Follows = fleet.Addr{}, "", ""
+				for _, p := range r.Peers {
+					r.Replicas = append(r.Replicas, p.Addr)
+				}
+				continue
+			}
+			if r.Role, r.Link, r.Cluster.Slots = fleet.RoleReplica, "down", nil; has {
+				r.Master, r.Cluster.Follows, r.Cluster.Epoch = SeatAddr(master), master.ID, Says(w, master).Epoch
+			}
+			if slices.Contains(up, master) {
+				r.Link = "up"
+			}
+		}
+	}
+}
