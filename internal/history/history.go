@@ -63,6 +63,8 @@ const (
 	MasterDown  Class = "masterdown"  // a replica that does not serve stale data
 	NotWritable Class = "notwritable" // the server cannot write its disk (MISCONF)
 	NoMaster    Class = "nomaster"    // no sentinel named one
+	Moved       Class = "moved"       // in a cluster: another server has the slot
+	ClusterDown Class = "clusterdown" // the server does not reach most masters, or a slot has none
 	Credentials Class = "credentials" // the password was refused
 	Other       Class = "other"
 )

@@ -56,13 +56,15 @@ func outcome(own error, answered bool, whole error) history.Class {
 // replies are the first words of Redis's own errors.
 func replies() map[string]history.Class {
 	return map[string]history.Class{
-		"READONLY":   history.ReadOnly,
-		"NOREPLICAS": history.NoReplicas,
-		"LOADING":    history.Loading,
-		"MASTERDOWN": history.MasterDown,
-		"MISCONF":    history.NotWritable,
-		"WRONGPASS":  history.Credentials,
-		"NOAUTH":     history.Credentials,
-		"NOPERM":     history.Credentials,
+		"READONLY":    history.ReadOnly,
+		"NOREPLICAS":  history.NoReplicas,
+		"LOADING":     history.Loading,
+		"MASTERDOWN":  history.MasterDown,
+		"MISCONF":     history.NotWritable,
+		"MOVED":       history.Moved,
+		"CLUSTERDOWN": history.ClusterDown,
+		"WRONGPASS":   history.Credentials,
+		"NOAUTH":      history.Credentials,
+		"NOPERM":      history.Credentials,
 	}
 }

@@ -26,6 +26,8 @@ func TestClassify(t *testing.T) {
 		{errors.New("MASTERDOWN Link with MASTER is down"), history.MasterDown},
 		{errors.New("MISCONF Errors writing to the AOF file: No space left on device"), history.NotWritable},
 		{errors.New("WRONGPASS invalid username-password pair or user is disabled."), history.Credentials},
+		{errors.New("MOVED 3999 127.0.0.1:6381"), history.Moved},
+		{errors.New("CLUSTERDOWN The cluster is down"), history.ClusterDown},
 		{errors.New("NOAUTH Authentication required."), history.Credentials},
 		{fmt.Errorf("failed to authenticate: %w", errors.New("WRONGPASS invalid")), history.Credentials},
 		{errors.New("redis: all sentinels specified in configuration are unreachable: x"), history.NoMaster},

@@ -9,6 +9,8 @@
 //	h := r.Stop()
 //	err = r.Clean(ctx)               // no key stays
 //
+// A shard of a cluster is recorded as a group, whose clients find the master by the map of slots.
+//
 // It writes keys of its own alone, which begin with Options.Prefix, and changes
 // nothing else. No try is made twice: what is recorded is what happened.
 package record

@@ -10,14 +10,18 @@ import (
 	"github.com/redfleet/redfleet/internal/history"
 )
 
-// readMaster reads what the sentinels call the master.
+// readMaster reads what the sentinels, or a cluster, call the master.
 func (r *Recorder) readMaster(ctx context.Context) {
 	client := r.through()
-	defer func() { _ = client.Close() }()
+	defer client.close()
 	every(ctx, r.o.ReadPause, func() {
+		r.route(ctx, client)
 		reads := r.readAll(context.WithoutCancel(ctx), client.Client)
 		for i := range reads {
 			reads[i].Node, reads[i].Master = client.server(), true
+			if reads[i].Class != history.OK {
+				client.failed(ctx)
+			}
 		}
 		r.addReads(reads)
 	})

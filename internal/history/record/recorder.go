@@ -28,6 +28,9 @@ type Options struct {
 	// those of its sentinels.
 	Servers   map[string]string
 	Sentinels []string
+	// Cluster, in the place of Sentinels, are addresses of a cluster of which the servers are one shard. Prefix
+	// then has a hash tag of a slot that stays in that shard.
+	Cluster []string
 	// Password is the group's. It is nowhere in the history. OpenSentinels: the
 	// sentinels ask for none.
 	Password      string
@@ -55,8 +58,8 @@ type Options struct {
 }
 
 func (o *Options) defaults() error {
-	if len(o.Servers) == 0 || len(o.Sentinels) == 0 || o.Group == "" {
-		return errors.New("a recording needs a group's name, its servers and its sentinels")
+	if len(o.Servers) == 0 || len(o.Sentinels)+len(o.Cluster) == 0 || o.Group == "" {
+		return errors.New("a recording needs a group's name, its servers, and its sentinels or its cluster")
 	}
 	if o.MasterName == "" {
 		o.MasterName = o.Group
@@ -177,12 +180,20 @@ func (r *Recorder) probeKey() string { return r.o.Prefix + ":" + r.o.Group + ":p
 
 // direct is a client of one server, with one connection.
 func (r *Recorder) direct(address string, retries int) *goredis.Client {
+	if len(r.o.Cluster) == 0 {
+		return r.client(address, retries, nil)
+	}
+	// Else a replica sends its readers to the master.
+	return r.client(address, retries, func(ctx context.Context, c *goredis.Conn) error { return c.ReadOnly(ctx).Err() })
+}
+
+func (r *Recorder) client(address string, retries int, connected func(context.Context, *goredis.Conn) error) *goredis.Client {
 	if retries == 0 {
 		retries = -1 // to go-redis 0 means three
 	}
 	return goredis.NewClient(&goredis.Options{Addr: address, Password: r.o.Password, Dialer: r.dial,
 		DialTimeout: r.o.Limit, ReadTimeout: r.o.Limit, WriteTimeout: r.o.Limit,
-		Protocol: 2, DisableIdentity: true, PoolSize: 1, PipelinePoolSize: -1, MaxRetries: retries, DialerRetries: 1})
+		Protocol: 2, DisableIdentity: true, PoolSize: 1, PipelinePoolSize: -1, MaxRetries: retries, DialerRetries: 1, OnConnect: connected})
 }
 
 // every calls do with a pause between, until ctx ends. A call that takes longer than

@@ -16,9 +16,15 @@ type through struct {
 	*goredis.Client
 	mu   sync.Mutex
 	node string // of the last server that was dialled; empty for none
+	// In a cluster Client is one of cluster's, or first until there is a map.
+	cluster *goredis.ClusterClient
+	first   *goredis.Client
 }
 
 func (r *Recorder) through() *through {
+	if len(r.o.Cluster) > 0 {
+		return r.throughCluster()
+	}
 	t := &through{}
 	sentinels := r.o.Password
 	if r.o.OpenSentinels {
@@ -50,7 +56,7 @@ func (t *through) server() string {
 // write writes one number after the other.
 func (r *Recorder) write(ctx context.Context, w history.Writer) {
 	client := r.through()
-	defer func() { _ = client.Close() }()
+	defer client.close()
 	seq := 0
 	every(ctx, r.o.WritePause, func() {
 		// Not ended by ctx: a write that is cut off tells nothing.
@@ -68,6 +74,7 @@ func (r *Recorder) write(ctx context.Context, w history.Writer) {
 }
 
 func (r *Recorder) writeOne(ctx context.Context, client *through, w history.Writer, seq int) history.Write {
+	r.route(ctx, client)
 	entry := history.Write{Writer: w.Name, Seq: seq, Start: r.now()}
 	var push *goredis.IntCmd
 	var wait *goredis.Cmd
@@ -83,6 +90,9 @@ func (r *Recorder) writeOne(ctx context.Context, client *through, w history.Writ
 	})
 	entry.End, entry.Node = r.now(), client.server()
 	entry.Class = outcome(push.Err(), push.Val() > 0, err)
+	if !entry.Acknowledged() {
+		client.failed(ctx)
+	}
 	if err == nil && wait != nil {
 		entry.Waited, _ = wait.Int()
 	}
