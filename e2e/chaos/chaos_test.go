@@ -23,10 +23,10 @@ import (
 // kinds that KINDS names, one after the other.
 func TestChaos(t *testing.T) {
 	seed, count := uint64(number(t, "SEED", 1)), number(t, "FAULTS", 12)
-	list := schedule(rand.New(rand.NewPCG(seed, seed)), kinds(), count)
+	list := schedule(rand.New(rand.NewPCG(seed, seed)), kindsOf(t), count)
 	if names := os.Getenv("KINDS"); names != "" {
 		var err error
-		if list, err = named(names, kinds()); err != nil {
+		if list, err = named(names, kindsOf(t)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -35,13 +35,13 @@ func TestChaos(t *testing.T) {
 
 // figures are the sums of a run: lost_planned is what was lost where nothing may be,
 // dual_master_ms the longest of any fault and group, and cut_bounded_ms the longest
-// that a server that was cut from its peers went on in a group that bounds its losses.
+// that a server that was cut from its peers went on where that is bounded.
 func figures(base string, seed uint64, h history.History, r history.Result, took time.Duration) string {
 	var cut time.Duration
 	for _, k := range r.Kinds() {
-		for _, g := range groups() {
-			if g.bounds() {
-				cut = max(cut, k.Groups[g.name].Found.Isolated)
+		for _, g := range h.Groups {
+			if held := k.Groups[g.Name]; held.Claim.Isolated != history.Unclaimed {
+				cut = max(cut, held.Found.Isolated)
 			}
 		}
 	}

@@ -147,7 +147,11 @@ func (r *run) tagsObjection(ctx context.Context) string {
 		if why != "" {
 			return "group " + g.name + ": " + why
 		}
-		text, err := r.Consul(ctx, r.Nodes[0], http.MethodGet, "/v1/health/service/e2e-"+g.name+"?tag=master&passing=1", nil)
+		tag := "master"
+		if g.shard > 0 {
+			tag = g.name + "-master"
+		}
+		text, err := r.Consul(ctx, r.Nodes[0], http.MethodGet, "/v1/health/service/e2e-"+g.inSpec()+"?passing=1&tag="+tag, nil)
 		if err != nil {
 			return err.Error()
 		}

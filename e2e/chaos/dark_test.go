@@ -88,7 +88,7 @@ func TestConsulGoneForLong(t *testing.T) {
 }
 
 // long tells whether this is a run of all kinds.
-func long(t *testing.T) bool { return number(t, "FAULTS", 12) >= len(kinds()) }
+func long(t *testing.T) bool { return number(t, "FAULTS", 12) >= len(kindsOf(t)) }
 
 // faults does a list of faults, one after the other, to a fleet of its own, and
 // judges them.
@@ -96,7 +96,7 @@ func faults(t *testing.T, seed uint64, name string, list []kind) (history.Histor
 	ctx := machinetest.Context(t, 9*time.Minute+time.Duration(len(list))*30*time.Second)
 	began := time.Now()
 	r := start(ctx, t, seed)
-	t.Logf("three groups on three machines serve after %.1f s", time.Since(began).Seconds())
+	t.Logf("the three machines serve after %.1f s", time.Since(began).Seconds())
 	if why := r.await(ctx, wholeLimit, func() string { return r.whole(ctx, 0) }); why != "" {
 		t.Fatalf("the fleet is not whole before the first fault: %s", why)
 	}

@@ -6,5 +6,6 @@
 //
 //	SEED=7 FAULTS=60 make chaos
 //
-// and leaves the table, the history as JSON and a timeline as SVG in dist/.
+// and leaves the table, the history as JSON and a timeline as SVG in dist/. With TOPOLOGY=cluster
+// the machines run one Redis Cluster, two instances each, and each shard is judged as a group.
 package chaos

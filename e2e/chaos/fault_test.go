@@ -98,6 +98,9 @@ func stalled(g group) history.Claim {
 	if g.bounds() {
 		c.Dual, c.Reason = maxLag+time.Second+countsLate, "until it has seen that no replica follows it"
 	}
+	if g.shard > 0 {
+		c.Dual, c.Reason = minorityEnds, "until it has heard of the new master, or of nobody for the node timeout"
+	}
 	return c
 }
 
@@ -112,6 +115,9 @@ func parted(hold time.Duration) func(g group) history.Claim {
 		if g.bounds() {
 			c.Dual, c.Isolated = maxLag+time.Second+countsLate-downAfter, maxLag+time.Second+countsLate
 			c.Reason = "L + 1 s after the cut, less down-after"
+		}
+		if g.shard > 0 {
+			c.Dual, c.Isolated, c.Reason = minorityEnds-nodeTimeout, minorityEnds, "the node timeout after its next ping; no other is elected before the node timeout"
 		}
 		return c
 	}
@@ -143,8 +149,8 @@ func (r *run) inject(ctx context.Context, number int, k kind) bool {
 		r.t.Fatalf("fault %d (%s): %v", number, k.name, err)
 	}
 	h := history.Fault{Number: number, Kind: k.name, Target: f.target, Touches: f.touches, Isolated: f.isolated, Start: r.now()}
-	for _, g := range groups() {
-		h.Claims = append(h.Claims, f.claim(g))
+	for _, g := range r.groups {
+		h.Claims = append(h.Claims, f.claim(g.group))
 	}
 	err = f.start(ctx)
 	h.Made = r.now()
@@ -214,11 +220,11 @@ func (r *run) aMaster(ctx context.Context) (*machine.Node, error) {
 }
 
 // aBoundedMaster is a machine that carries the master of a group that bounds its
-// losses: what is isolated is one whose bound is seen.
+// losses, as each shard does: what is isolated is one whose bound is seen.
 func (r *run) aBoundedMaster(ctx context.Context) (*machine.Node, error) {
 	var bounded []*watched
 	for _, g := range r.groups {
-		if g.bounds() {
+		if g.bounds() || g.shard > 0 {
 			bounded = append(bounded, g)
 		}
 	}

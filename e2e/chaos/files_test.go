@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"path"
-	"slices"
 	"strings"
 	"time"
 
@@ -27,18 +26,18 @@ func diskKinds() []kind {
 			return r.fullDisk(n), err
 		}},
 		{"full disk anywhere", sometimes, func(_ context.Context, r *run) (*fault, error) { return r.fullDisk(r.aNode()), nil }},
-		{"folders not writable", sometimes, func(_ context.Context, r *run) (*fault, error) { return notWritable(r.aNode()), nil }},
+		{"folders not writable", sometimes, func(_ context.Context, r *run) (*fault, error) { return r.notWritable(r.aNode()), nil }},
 		{"read-only disk", sometimes, func(ctx context.Context, r *run) (*fault, error) {
 			n, err := r.aMaster(ctx)
-			return readOnlyDisk(n), err
+			return r.readOnlyDisk(n), err
 		}},
 		{"lost data of replicas", sometimes, func(ctx context.Context, r *run) (*fault, error) {
 			places, err := r.replicaPlaces(ctx)
-			return r.lostData(places, harmless), err
+			return lostData(places, harmless), err
 		}},
 		{"lost data of masters", always, func(ctx context.Context, r *run) (*fault, error) {
 			places, err := r.masterPlaces(ctx)
-			return r.lostData(places, crash), err
+			return lostData(places, crash), err
 		}},
 	}
 }
@@ -53,21 +52,20 @@ func unwritable(g group) history.Claim { return stalled(g) }
 // Redis 7.0 that was synced since its start cuts it at the wrong place after a short
 // write, and would not start again (hazard D2).
 func (r *run) fullDisk(n *machine.Node) *fault {
-	var servers []place
-	for _, g := range groups() {
-		servers = append(servers, place{n, g.redis()})
-	}
-	return &fault{target: n.Name, hold: 4 * time.Second, claim: unwritable, touches: touchesOf(servers),
+	return &fault{target: n.Name, hold: 4 * time.Second, claim: unwritable, touches: touchesOf(r.serversOn(n)),
 		start: func(ctx context.Context) error { return n.FillDisk(ctx, dataDir) },
 		heal: func(ctx context.Context) error {
 			if err := n.FreeDisk(dataDir); err != nil {
 				return err
 			}
 			for _, g := range r.groups {
-				if err := shell(ctx, n, damagedAOFAway(g.group)); err != nil {
+				server := g.servers[n]
+				if server == nil {
+					continue
+				}
+				if err := shell(ctx, n, damagedAOFAway(g.on(n))); err != nil {
 					return err
 				}
-				server := g.servers[slices.Index(r.Nodes, n)]
 				if why := r.await(ctx, wholeLimit, func() string { return rewritten(ctx, server) }); why != "" {
 					return fmt.Errorf("group %s: %s", g.name, why)
 				}
@@ -103,12 +101,13 @@ func rewritten(ctx context.Context, server *goredis.Client) string {
 // machine from them, which are not root: nothing can be saved or rewritten, while
 // files that are open go on. A replica whose save fails then ends itself ("Replica was
 // unable to write command to disk"), as on a full disk.
-func notWritable(n *machine.Node) *fault {
-	var servers []place
-	folders := ""
-	for _, g := range groups() {
-		servers = append(servers, place{n, g.redis()})
-		folders += " " + g.folder() + " " + g.folder() + "/appendonlydir " + g.sentinelFolder()
+func (r *run) notWritable(n *machine.Node) *fault {
+	servers, folders := r.serversOn(n), ""
+	for _, p := range servers {
+		folders += " " + p.folder + " " + p.folder + "/appendonlydir"
+	}
+	for _, p := range r.sentinelsOn(n) {
+		folders += " " + p.folder
 	}
 	return &fault{target: n.Name, hold: 4 * time.Second, claim: unwritable, touches: touchesOf(servers),
 		start: func(ctx context.Context) error { return shell(ctx, n, "chmod u-w"+folders) },
@@ -120,7 +119,7 @@ func notWritable(n *machine.Node) *fault {
 // the machine, has the disk checked, starts it again, and moves an append-only file
 // away that Redis finds damaged, as the operations page says: the blocks of its end may
 // be zeros.
-func readOnlyDisk(n *machine.Node) *fault {
+func (r *run) readOnlyDisk(n *machine.Node) *fault {
 	return &fault{target: n.Name, hold: 4 * time.Second, claim: unwritable, touches: allOf([]*machine.Node{n}),
 		start: func(context.Context) error { return n.BreakDisk(dataDir) },
 		heal: func(ctx context.Context) error {
@@ -133,8 +132,8 @@ func readOnlyDisk(n *machine.Node) *fault {
 			if err := n.BootAgain(ctx); err != nil {
 				return err
 			}
-			for _, g := range groups() {
-				if err := shell(ctx, n, damagedAOFAway(g)); err != nil {
+			for _, p := range r.serversOn(n) {
+				if err := shell(ctx, n, damagedAOFAway(p)); err != nil {
 					return err
 				}
 			}
@@ -144,17 +143,17 @@ func readOnlyDisk(n *machine.Node) *fault {
 
 // damagedAOFAway gives a server some seconds to start; where it does not, and its
 // append-only file is damaged, that is moved away.
-func damagedAOFAway(g group) string {
+func damagedAOFAway(p place) string {
 	return fmt.Sprintf("for i in $(seq 50); do systemctl --quiet is-active %s && exit 0; sleep 0.1; done; cd %s && "+
-		"{ redis-check-aof appendonlydir/appendonly.aof.manifest >&2 || mv appendonlydir appendonlydir.damaged.$$; }", g.redis(), g.folder())
+		"{ redis-check-aof appendonlydir/appendonly.aof.manifest >&2 || mv appendonlydir appendonlydir.damaged.$$; }", p.unit, p.folder)
 }
 
 // lostData takes the whole folder of servers away and kills them.
-func (r *run) lostData(places []place, claim func(group) history.Claim) *fault {
+func lostData(places []place, claim func(group) history.Claim) *fault {
 	f := killed(places, claim)
 	f.start = func(ctx context.Context) error {
-		for i, p := range places {
-			if err := do(ctx, p.node, "rm", "-rf", r.groups[i].folder()); err != nil {
+		for _, p := range places {
+			if err := do(ctx, p.node, "rm", "-rf", p.folder); err != nil {
 				return err
 			}
 		}
@@ -166,30 +165,30 @@ func (r *run) lostData(places []place, claim func(group) history.Claim) *fault {
 func fileKinds() []kind {
 	return []kind{
 		{"corrupt sentinel.conf", sometimes, func(_ context.Context, r *run) (*fault, error) {
-			n := r.aNode()
-			var files []string
-			for _, g := range groups() {
-				files = append(files, g.sentinelFolder()+"/sentinel.conf")
-			}
-			return corrupted(sentinelsOn(n), files, harmless), nil
+			places := r.sentinelsOn(r.aNode())
+			return corrupted(places, filesOf(places, "sentinel.conf"), harmless), nil
 		}},
 		{"corrupt redis.conf", sometimes, func(ctx context.Context, r *run) (*fault, error) {
 			places, err := r.replicaPlaces(ctx)
-			var files []string
-			for _, g := range groups() {
-				files = append(files, g.folder()+"/redis.conf")
-			}
-			return corrupted(places, files, harmless), err
+			return corrupted(places, filesOf(places, "redis.conf"), harmless), err
 		}},
 		{"corrupt goal cache", sometimes, func(_ context.Context, r *run) (*fault, error) {
 			n := r.aNode()
-			return corrupted([]place{{n, agentUnit}}, []string{dataDir + "/state/goal.json"}, harmless), nil
+			return corrupted([]place{{node: n, unit: agentUnit}}, []string{dataDir + "/state/goal.json"}, harmless), nil
 		}},
 		{"corrupt instance state", sometimes, func(_ context.Context, r *run) (*fault, error) {
 			n := r.aNode()
-			return corrupted([]place{{n, agentUnit}}, []string{dataDir + "/state/instances/redis-fast-6379.json"}, harmless), nil
+			return corrupted([]place{{node: n, unit: agentUnit}}, []string{dataDir + "/state/instances/" + path.Base(r.serversOn(n)[0].folder) + ".json"}, harmless), nil
 		}},
 	}
+}
+
+// filesOf is the file of this name in the folder of each.
+func filesOf(places []place, name string) (files []string) {
+	for _, p := range places {
+		files = append(files, p.folder+"/"+name)
+	}
+	return files
 }
 
 // corrupted writes garbage over a file of each process and kills the process, so that

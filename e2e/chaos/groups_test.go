@@ -3,9 +3,13 @@
 package chaos
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/redfleet/redfleet/e2e/machine"
+	"github.com/redfleet/redfleet/e2e/machinetest"
 )
 
 const (
@@ -18,26 +22,50 @@ const (
 	maxLag = 3 * time.Second
 )
 
-// group is one of the fleet's groups.
+// group is one of the fleet's groups, or a shard of its cluster.
 type group struct {
-	name           string // also its durability
+	name           string // a group's is also its durability
 	port, sentinel int
+	// A shard has a number, the ports of its seats by node, and a hash tag.
+	shard int
+	seats map[string]int
+	tag   string
 }
 
 // groups are one for each durability, on all machines.
 func groups() []group {
-	return []group{{"fast", 6379, 26379}, {"bounded", 6380, 26380}, {"acknowledged", 6381, 26381}}
+	return []group{{name: "fast", port: 6379, sentinel: 26379}, {name: "bounded", port: 6380, sentinel: 26380}, {name: "acknowledged", port: 6381, sentinel: 26381}}
 }
 
-func (g group) bounds() bool { return g.name != "fast" }
+func (g group) bounds() bool { return g.durability() != "fast" }
 
-func (g group) redis() string { return fmt.Sprintf("redfleet-redis@%s-%d.service", g.name, g.port) }
+func (g group) durability() string {
+	if g.shard > 0 {
+		return "fast"
+	}
+	return g.name
+}
+
+// inSpec is the name that the spec knows it by.
+func (g group) inSpec() string {
+	if g.shard > 0 {
+		return machinetest.GroupName
+	}
+	return g.name
+}
+
+// portOn is 0 on a machine where it has no server.
+func (g group) portOn(n *machine.Node) int { return cmp.Or(g.port, g.seats[n.Name]) }
+
+// on is its server on a machine.
+func (g group) on(n *machine.Node) place {
+	id := fmt.Sprintf("%s-%d", g.inSpec(), g.portOn(n))
+	return place{node: n, unit: "redfleet-redis@" + id + ".service", folder: dataDir + "/redis-" + id}
+}
+
 func (g group) sentinelUnit() string {
 	return fmt.Sprintf("redfleet-sentinel@%s-%d.service", g.name, g.sentinel)
 }
-
-// folder is the group's data folder on a machine.
-func (g group) folder() string { return fmt.Sprintf("%s/redis-%s-%d", dataDir, g.name, g.port) }
 
 func (g group) sentinelFolder() string {
 	return fmt.Sprintf("%s/sentinel-%s-%d", dataDir, g.name, g.sentinel)

@@ -132,7 +132,7 @@ func (r *run) plannedFailover(g group) *fault {
 	return &fault{target: g.name, heal: nothing,
 		claim: func(of group) history.Claim {
 			c := planned(of)
-			if of.name != g.name {
+			if of.inSpec() != g.inSpec() {
 				return harmless(of)
 			}
 			c.Gap, c.Reason = 2*downAfter, "writes are held for less than down-after, and clients ask a sentinel again"
@@ -143,7 +143,7 @@ func (r *run) plannedFailover(g group) *fault {
 			if err != nil {
 				return err
 			}
-			result, err := r.redfleet(ctx, n, "drill", "failover", g.name, "--yes")
+			result, err := r.redfleet(ctx, n, "drill", "failover", g.inSpec(), "--yes")
 			if err == nil && result.Code != 0 {
 				err = fmt.Errorf("redfleet drill failover %s: exit status %d: %s%s", g.name, result.Code, result.Stdout, result.Stderr)
 			}

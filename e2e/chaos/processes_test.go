@@ -5,6 +5,7 @@ package chaos
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,6 +17,8 @@ import (
 type place struct {
 	node *machine.Node
 	unit string
+	// folder is an instance's.
+	folder string
 }
 
 func (p place) signal(ctx context.Context, signal string) error {
@@ -71,7 +74,7 @@ func frozen(places []place, hold time.Duration, claim func(group) history.Claim)
 func (r *run) masterPlaces(ctx context.Context) (places []place, err error) {
 	nodes, err := r.masters(ctx)
 	for i, n := range nodes {
-		places = append(places, place{n, r.groups[i].redis()})
+		places = append(places, r.groups[i].on(n))
 	}
 	return places, err
 }
@@ -80,21 +83,33 @@ func (r *run) masterPlaces(ctx context.Context) (places []place, err error) {
 func (r *run) replicaPlaces(ctx context.Context) (places []place, err error) {
 	nodes, err := r.masters(ctx)
 	for i, n := range nodes {
-		places = append(places, place{r.other(n), r.groups[i].redis()})
+		others := slices.DeleteFunc(r.Others(n), func(o *machine.Node) bool { return r.groups[i].portOn(o) == 0 })
+		places = append(places, r.groups[i].on(others[r.random.IntN(len(others))]))
 	}
 	return places, err
 }
 
-func sentinelsOn(n *machine.Node) (places []place) {
-	for _, g := range groups() {
-		places = append(places, place{n, g.sentinelUnit()})
+func (r *run) serversOn(n *machine.Node) (places []place) {
+	for _, g := range r.groups {
+		if g.portOn(n) != 0 {
+			places = append(places, g.on(n))
+		}
+	}
+	return places
+}
+
+func (r *run) sentinelsOn(n *machine.Node) (places []place) {
+	for _, g := range r.groups {
+		if g.sentinel != 0 {
+			places = append(places, place{node: n, unit: g.sentinelUnit(), folder: g.sentinelFolder()})
+		}
 	}
 	return places
 }
 
 func (r *run) everywhere(unit string) (places []place) {
 	for _, n := range r.Nodes {
-		places = append(places, place{n, unit})
+		places = append(places, place{node: n, unit: unit})
 	}
 	return places
 }
@@ -113,7 +128,7 @@ func processKinds() []kind {
 			return killed(places, harmless), err
 		}},
 		{"kill sentinel", sometimes, func(_ context.Context, r *run) (*fault, error) {
-			return killed(sentinelsOn(r.aNode()), harmless), nil
+			return killed(r.sentinelsOn(r.aNode()), harmless), nil
 		}},
 		{"kill agent", sometimes, func(_ context.Context, r *run) (*fault, error) {
 			return killed(r.everywhere(agentUnit), harmless), nil
@@ -122,7 +137,7 @@ func processKinds() []kind {
 			return killed(r.everywhere(coordinatorUnit), harmless), nil
 		}},
 		{"kill consul", sometimes, func(_ context.Context, r *run) (*fault, error) {
-			return killed([]place{{r.aNode(), consulUnit}}, harmless), nil
+			return killed([]place{{node: r.aNode(), unit: consulUnit}}, harmless), nil
 		}},
 		{"freeze master", always, func(ctx context.Context, r *run) (*fault, error) {
 			places, err := r.masterPlaces(ctx)
@@ -133,7 +148,7 @@ func processKinds() []kind {
 			return frozen(places, frozenFor, harmless), err
 		}},
 		{"freeze sentinel", longOnly, func(_ context.Context, r *run) (*fault, error) {
-			return frozen(sentinelsOn(r.aNode()), frozenFor, harmless), nil
+			return frozen(r.sentinelsOn(r.aNode()), frozenFor, harmless), nil
 		}},
 		{"freeze agent", sometimes, func(_ context.Context, r *run) (*fault, error) {
 			return frozen(r.everywhere(agentUnit), 3*time.Second, harmless), nil
@@ -142,7 +157,7 @@ func processKinds() []kind {
 			return frozen(r.everywhere(coordinatorUnit), 3*time.Second, harmless), nil
 		}},
 		{"freeze consul", sometimes, func(_ context.Context, r *run) (*fault, error) {
-			return frozen([]place{{r.aNode(), consulUnit}}, 3*time.Second, harmless), nil
+			return frozen([]place{{node: r.aNode(), unit: consulUnit}}, 3*time.Second, harmless), nil
 		}},
 	}
 }

@@ -37,11 +37,11 @@ type run struct {
 type watched struct {
 	group
 	recorder  *record.Recorder
-	servers   []*goredis.Client // in the order of the fleet's nodes
-	sentinels []*goredis.SentinelClient
+	servers   map[*machine.Node]*goredis.Client
+	sentinels []*goredis.SentinelClient // in the order of the fleet's nodes; a shard has none
 }
 
-// start brings three machines with three groups to verified, and starts to record.
+// start brings three machines with three groups, or a cluster, to verified, and starts to record.
 func start(ctx context.Context, t *testing.T, seed uint64) *run {
 	f := machinetest.New(ctx, t, machinetest.Options{Create: func(_ string, o *machine.CreateOptions) {
 		o.BlockDisks = map[string]int64{dataDir: dataDirSize}
@@ -49,13 +49,17 @@ func start(ctx context.Context, t *testing.T, seed uint64) *run {
 	r := &run{Fleet: f, t: t, random: rand.New(rand.NewPCG(seed, seed))}
 	f.Install(ctx, t)
 	f.Join(ctx, t)
-	f.Apply(ctx, t, spec())
+	text, all := spec(), groups
+	if clustered(t) {
+		text, all = clusterSpec(f), func() []group { return r.shards(ctx) }
+	}
+	f.Apply(ctx, t, text)
 	r.takeSnapshot(ctx)
 	if why := r.await(ctx, bringUpLimit, func() string { return r.verified(ctx) }); why != "" {
 		t.Fatalf("the groups do not serve: %s", why)
 	}
 	r.epoch = time.Now()
-	for _, g := range groups() {
+	for _, g := range all() {
 		r.groups = append(r.groups, r.watch(ctx, g))
 	}
 	return r
@@ -64,23 +68,28 @@ func start(ctx context.Context, t *testing.T, seed uint64) *run {
 const bringUpLimit = 90 * time.Second
 
 func (r *run) watch(ctx context.Context, g group) *watched {
-	shown := r.Redfleet(ctx, r.t, r.Nodes[0], "credentials", "show", g.name)
+	shown := r.Redfleet(ctx, r.t, r.Nodes[0], "credentials", "show", g.inSpec())
 	if shown.Code != 0 {
 		r.t.Fatalf("the password of %s: %s", g.name, shown.Stderr)
 	}
 	password := strings.TrimRight(shown.Stdout, "\n")
-	w := &watched{group: g}
-	o := record.Options{Group: g.name, Durability: g.name, Servers: map[string]string{}, Password: password, Dial: r.Lab.Dial,
+	w := &watched{group: g, servers: map[*machine.Node]*goredis.Client{}}
+	o := record.Options{Group: g.name, Durability: g.durability(), Servers: map[string]string{}, Password: password, Dial: r.Lab.Dial,
 		Epoch: r.epoch, Writers: 1, WaitWriters: 1, WritePause: 20 * time.Millisecond, ProbePause: 50 * time.Millisecond, ReadPause: 200 * time.Millisecond}
 	for _, n := range r.Nodes {
-		server, sentinel := fmt.Sprintf("%s:%d", n.Address, g.port), fmt.Sprintf("%s:%d", n.Address, g.sentinel)
-		o.Servers[n.Name] = server
-		o.Sentinels = append(o.Sentinels, sentinel)
+		server, sentinel := fmt.Sprintf("%s:%d", n.Address, g.portOn(n)), fmt.Sprintf("%s:%d", n.Address, g.sentinel)
 		options := func(address string) *goredis.Options {
 			return &goredis.Options{Addr: address, Password: password, Dialer: r.Lab.Dial, Protocol: 2, DisableIdentity: true,
 				DialTimeout: time.Second, ReadTimeout: time.Second, MaxRetries: -1, DialerRetries: 1, PoolSize: 4, PipelinePoolSize: -1}
 		}
-		w.servers = append(w.servers, goredis.NewClient(options(server)))
+		if g.portOn(n) != 0 {
+			o.Servers[n.Name], w.servers[n] = server, goredis.NewClient(options(server))
+		}
+		if g.shard > 0 {
+			o.Cluster, o.Prefix = append(o.Cluster, fmt.Sprintf("%s:%d", n.Address, machinetest.RedisPort)), "{"+g.tag+"}"
+			continue
+		}
+		o.Sentinels = append(o.Sentinels, sentinel)
 		w.sentinels = append(w.sentinels, goredis.NewSentinelClient(options(sentinel)))
 	}
 	recorder, err := record.Start(context.WithoutCancel(ctx), o)
@@ -90,8 +99,11 @@ func (r *run) watch(ctx context.Context, g group) *watched {
 	w.recorder = recorder
 	r.t.Cleanup(func() { // also where the test has failed
 		recorder.Stop()
-		for i := range w.servers {
-			_, _ = w.servers[i].Close(), w.sentinels[i].Close()
+		for _, s := range w.servers {
+			_ = s.Close()
+		}
+		for _, s := range w.sentinels {
+			_ = s.Close()
 		}
 		_ = recorder.Close()
 	})

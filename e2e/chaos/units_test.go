@@ -22,14 +22,14 @@ const (
 
 // sampleUnits looks at all units of redfleet, and Consul's, on the machines that run.
 func (r *run) sampleUnits(ctx context.Context) error {
-	argv := []string{"systemctl", "show", "--property=Id,InvocationID,ActiveState", agentUnit, coordinatorUnit, consulUnit}
-	for _, g := range groups() {
-		argv = append(argv, g.redis(), g.sentinelUnit())
-	}
 	var mu sync.Mutex
 	return each(r.Nodes, func(n *machine.Node) error {
 		if !n.On() {
 			return nil
+		}
+		argv := []string{"systemctl", "show", "--property=Id,InvocationID,ActiveState", agentUnit, coordinatorUnit, consulUnit}
+		for _, p := range append(r.serversOn(n), r.sentinelsOn(n)...) {
+			argv = append(argv, p.unit)
 		}
 		// A systemd that is just reading its files again may refuse the question.
 		var at time.Duration

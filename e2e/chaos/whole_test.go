@@ -101,12 +101,15 @@ func (w *watched) whole(ctx context.Context, nodes []*machine.Node, since time.D
 	return ""
 }
 
-// oneMaster is the group's master, and why it has not one with two linked replicas.
+// oneMaster is the group's master, and why it has not one with all others as its linked replicas.
 func (w *watched) oneMaster(ctx context.Context, nodes []*machine.Node) (*machine.Node, string) {
 	var master *machine.Node
 	following := map[string]string{}
-	for i, s := range w.servers {
-		role, err := s.Do(ctx, "ROLE").Slice()
+	for i, n := range nodes {
+		if w.servers[n] == nil {
+			continue
+		}
+		role, err := w.servers[n].Do(ctx, "ROLE").Slice()
 		switch {
 		case err != nil:
 			return nil, fmt.Sprintf("the server of %s: %v", nodes[i].Name, err)
