@@ -1,6 +1,7 @@
 package redismodel
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -27,10 +28,15 @@ var commandFlags = map[string]int{
 	"MULTI": whenLoading | atOnce, "EXEC": whenLoading | atOnce, "DISCARD": whenLoading | atOnce,
 	"REPLICAOF": whenLoading, "SLAVEOF": whenLoading, "REPLCONF": whenLoading, "PSYNC": 0, "WAIT": 0,
 	"SHUTDOWN": whenLoading, "SAVE": 0, "BGSAVE": 0, "BGREWRITEAOF": 0,
+	"CLUSTER": 0, "ASKING": 0, "READONLY": whenLoading, "READWRITE": whenLoading, "MIGRATE": writes, restoreAsking: writes,
 }
 
 // command runs one command of a client, or puts it off.
 func (s *server) command(client *session, args []string) {
+	if s.p.awaits != nil { // one that was put off before it blocks the server
+		s.p.waiting = append(s.p.waiting, func() { s.command(client, args) })
+		return
+	}
 	if client.waits {
 		client.held = append(client.held, args)
 		return
@@ -42,7 +48,7 @@ func (s *server) command(client *session, args []string) {
 	name := strings.ToUpper(args[0])
 	flags, known := commandFlags[name]
 	if refusal := s.refusal(client, name, args, flags, known); refusal != "" {
-		client.broken = client.broken || client.inMulti
+		client.broken, client.asking = client.broken || client.inMulti, false
 		client.reply(fail(refusal))
 		return
 	}
@@ -56,6 +62,7 @@ func (s *server) command(client *session, args []string) {
 		s.paused = append(s.paused, func() { s.release(client, args) })
 		return
 	}
+	client.asking = false
 	v, done := s.run(client, name, args)
 	client.wrote = s.offset
 	if done {
@@ -83,12 +90,19 @@ func (s *server) refusal(client *session, name string, args []string, flags int,
 	if name == "EXEC" {
 		isWrite = slices.ContainsFunc(client.queued, func(q []string) bool { return commandFlags[strings.ToUpper(q[0])]&writes != 0 })
 	}
-	outside := client.replica == nil
 	switch {
 	case !known:
 		return unknownCommand(args)
 	case len(args) < arity(name):
 		return fmt.Sprintf("ERR wrong number of arguments for '%s' command", strings.ToLower(name))
+	}
+	return cmp.Or(s.cluster.redirect(client, name, args), s.unable(client, name, flags, isWrite))
+}
+
+// unable is why the server cannot run a command now.
+func (s *server) unable(client *session, name string, flags int, isWrite bool) string {
+	outside := client.replica == nil
+	switch {
 	case (isWrite || name == "PING") && s.diskError() != "":
 		return s.diskError()
 	case isWrite && s.master == (fleet.Addr{}) && s.fewReplicas():
@@ -120,9 +134,13 @@ func (s *server) stale() bool {
 
 func arity(name string) int {
 	switch name {
+	case "MIGRATE":
+		return 6
+	case restoreAsking:
+		return 4
 	case "SET", "APPEND", "WAIT", "PUBLISH", "REPLICAOF", "SLAVEOF", "PSYNC", "SETNX":
 		return 3
-	case "GET", "DEL", "EXISTS", "INCR", "KEYS", "CONFIG", "ACL", "CLIENT", "SELECT", "SUBSCRIBE", "STRLEN", "MGET", "ECHO":
+	case "GET", "DEL", "EXISTS", "INCR", "KEYS", "CONFIG", "ACL", "CLIENT", "SELECT", "SUBSCRIBE", "STRLEN", "MGET", "ECHO", "CLUSTER":
 		return 2
 	}
 	return 1
@@ -134,7 +152,7 @@ func (s *server) mustPause(client *session, name string, flags int) bool {
 		return false
 	}
 	write := flags&(writes|mayFeed) != 0 || name == "EXEC" && s.queuesWrite(client)
-	if s.shutdown != nil && write {
+	if (s.shutdown != nil || s.cluster.holdsWrites()) && write {
 		return true
 	}
 	return time.Now().Before(s.pausedUntil) && (s.pauseAll && name != "CLIENT" || write)
@@ -196,6 +214,10 @@ func (s *server) run(client *session, name string, args []string) (v value, done
 		return s.psync(client, args[1], args[2])
 	case "WAIT":
 		return s.wait(client, atoi(args[1]), time.Duration(atoi(args[2]))*time.Millisecond)
+	case "MIGRATE":
+		return s.migrate(client, args)
+	case "CLUSTER", "ASKING", "READONLY", "READWRITE":
+		return s.clusterCommand(client, name, args), true
 	case "SHUTDOWN":
 		return s.shutdownCommand(client, args[1:])
 	}

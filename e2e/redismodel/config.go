@@ -83,7 +83,7 @@ func reason(err error) string {
 
 // immutable directives count at the start only.
 var immutable = []string{"daemonize", "supervised", "pidfile", "logfile", "databases", "appendfilename",
-	"appenddirname", "enable-debug-command", "enable-protected-configs", "enable-module-command"}
+	"appenddirname", "enable-debug-command", "enable-protected-configs", "enable-module-command", "cluster-enabled", "cluster-config-file"}
 
 func (s *server) configSet(args []string) value {
 	if len(args) == 0 || len(args)%2 != 0 {
@@ -133,7 +133,7 @@ func (s *server) rewrite() error {
 	for _, name := range sortedKeys(s.set) {
 		s.rewriteOne(c, name)
 	}
-	if s.master == (fleet.Addr{}) {
+	if s.master == (fleet.Addr{}) || s.cluster != nil {
 		c.file.Remove("replicaof")
 	} else {
 		c.file.Set("replicaof", s.master.Host, strconv.Itoa(s.master.Port))

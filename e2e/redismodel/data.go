@@ -31,6 +31,8 @@ func (s *server) dataCommand(name string, args []string) (v value, changed int64
 		return s.setKey(name, args)
 	case "DEL":
 		return s.del(args[1:])
+	case restoreAsking:
+		return s.restore(args)
 	case "INCR":
 		return s.incr(args[1])
 	case "APPEND":

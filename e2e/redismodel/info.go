@@ -16,10 +16,17 @@ func (s *server) info(section string) string {
 			fmt.Fprintf(&b, "# %s\r\n%s\r\n", name, strings.ReplaceAll(text(), "\n", "\r\n"))
 		}
 	}
-	add("Server", func() string { return s.infoServer("standalone") + s.infoShutdown() })
+	mode := "standalone"
+	if s.cluster != nil {
+		mode = "cluster"
+	}
+	add("Server", func() string { return s.infoServer(mode) + s.infoShutdown() })
 	add("Clients", func() string { return fmt.Sprintf("connected_clients:%d\n", s.clients()) })
 	add("Persistence", s.infoPersistence)
 	add("Replication", s.infoReplication)
+	if s.cluster != nil {
+		add("Cluster", func() string { return "cluster_enabled:1\n" })
+	}
 	add("Keyspace", s.infoKeyspace)
 	return b.String()
 }

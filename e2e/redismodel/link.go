@@ -106,7 +106,7 @@ func (c *conn) opens() {
 	c.last = time.Now()
 	c.pump()
 	if c.owner != nil {
-		c.owner.do(func() {
+		c.do(func() {
 			if !c.gone {
 				c.owner.body.opened(c)
 			}
@@ -128,7 +128,7 @@ func (c *conn) fails() {
 // tell the owner that the other end is gone.
 func (c *conn) tell() {
 	if c.owner != nil {
-		c.owner.do(func() { c.owner.body.closed(c) })
+		c.do(func() { c.owner.body.closed(c) })
 		return
 	}
 	c.front.closed()
@@ -194,7 +194,7 @@ func (c *conn) arrive(m message) {
 		c.drop()
 		c.tell()
 	case c.owner != nil:
-		c.owner.do(func() {
+		c.do(func() {
 			if !c.gone {
 				c.owner.body.received(c, m)
 			}

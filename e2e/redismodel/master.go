@@ -250,7 +250,7 @@ func (s *server) dropReplicas() {
 
 // replicaCron pings the replicas, and drops those that have fallen silent.
 func (s *server) replicaCron() {
-	if period := atoi(s.set["repl-ping-replica-period"]); len(s.replicas) > 0 && s.master == (fleet.Addr{}) &&
+	if period := atoi(s.set["repl-ping-replica-period"]); len(s.replicas) > 0 && s.master == (fleet.Addr{}) && !s.cluster.holdsWrites() &&
 		period > 0 && time.Since(s.lastPing) >= time.Duration(period)*time.Second {
 		s.lastPing = time.Now()
 		s.feed([]string{pingText})

@@ -3,6 +3,8 @@ package redismodel
 import (
 	"maps"
 	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // Kept are the keys that a folder has where a start could find them: in the snapshot, or
@@ -110,4 +112,35 @@ func (p *Process) PingReplicas() {
 	if s, isServer := p.body.(*server); isServer && p.running && s.master.Port == 0 {
 		s.feed([]string{"PING"})
 	}
+}
+
+// Seat is what a server of a cluster is at one moment.
+type Seat struct {
+	ID string
+	// Slots are those that it claims under Epoch; Open those that it migrates or imports.
+	Slots, Open fleet.Slots
+	Epoch       uint64
+	// Follows is a replica's master, and Linked whether it gets its writes.
+	Follows string
+	Linked  bool
+	// Serves: it answers commands on keys.
+	Serves bool
+	Keys   map[string]string
+}
+
+// Seat is Peek for a server of a cluster; false for any other process, and one that has ended.
+func (p *Process) Seat() (Seat, bool) {
+	p.w.mu.Lock()
+	defer p.w.mu.Unlock()
+	s, isServer := p.body.(*server)
+	if !isServer || !p.running || s.cluster == nil {
+		return Seat{}, false
+	}
+	c, me := s.cluster, s.cluster.myself
+	seat := Seat{ID: me.id, Slots: me.slots, Open: slotsOf(c.migrating).With(slotsOf(c.importing)), Epoch: me.epoch,
+		Linked: s.link.phase == linkUp, Serves: c.ok && !p.frozen() && !s.loading(), Keys: maps.Clone(s.data)}
+	if me.follows != nil {
+		seat.Follows = me.follows.id
+	}
+	return seat, true
 }

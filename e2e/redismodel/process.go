@@ -37,6 +37,8 @@ type Process struct {
 	host string
 	addr fleet.Addr
 	name string
+	// bus is where a server in a cluster listens too.
+	bus fleet.Addr
 
 	body             body
 	running, stopped bool
@@ -44,6 +46,9 @@ type Process struct {
 	done             chan struct{}
 	// waiting is what happened to a process that was frozen.
 	waiting []func()
+	// awaits is the one connection that it attends to, while a command blocks it; awaited is what happened to that while it was frozen.
+	awaits  *conn
+	awaited []func()
 	conns   []*conn
 	chance  *rand.Rand
 }
@@ -96,6 +101,9 @@ func (w *World) Start(prog Program) (*Process, error) {
 	}
 	w.procs = append(w.procs, p)
 	w.bound[p.addr] = p
+	if p.bus != (fleet.Addr{}) {
+		w.bound[p.bus] = p
+	}
 	return p, nil
 }
 
@@ -140,8 +148,20 @@ func (p *Process) Signal(sig syscall.Signal) {
 func (p *Process) do(f func()) {
 	switch {
 	case !p.running:
-	case p.frozen() || len(p.waiting) > 0:
+	case p.frozen() || len(p.waiting) > 0 || p.awaits != nil:
 		p.waiting = append(p.waiting, f)
+	default:
+		f()
+	}
+}
+
+// do is Process.do for what happens to a connection.
+func (c *conn) do(f func()) {
+	switch p := c.owner; {
+	case p.awaits != c || !p.running:
+		p.do(f)
+	case p.frozen():
+		p.awaited = append(p.awaited, f)
 	default:
 		f()
 	}
@@ -150,7 +170,12 @@ func (p *Process) do(f func()) {
 func (p *Process) frozen() bool { return p.stopped || p.w.host(p.host).frozen }
 
 func (p *Process) resume() {
-	for len(p.waiting) > 0 && p.running && !p.frozen() {
+	for len(p.awaited) > 0 && p.running && !p.frozen() {
+		f := p.awaited[0]
+		p.awaited = p.awaited[1:]
+		f()
+	}
+	for len(p.waiting) > 0 && p.running && !p.frozen() && p.awaits == nil {
 		f := p.waiting[0]
 		p.waiting = p.waiting[1:]
 		f()
@@ -187,6 +212,7 @@ func (p *Process) lose() {
 func (p *Process) gone(e Exit) {
 	p.running, p.exit, p.conns, p.waiting = false, e, nil, nil
 	delete(p.w.bound, p.addr)
+	delete(p.w.bound, p.bus)
 	p.w.forget(p)
 	close(p.done)
 	if p.prog.Exited != nil {

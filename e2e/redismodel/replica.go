@@ -41,6 +41,9 @@ func (l linkPhase) String() string {
 
 // replicaOf is REPLICAOF.
 func (s *server) replicaOf(host, port string) value {
+	if s.cluster != nil {
+		return fail("ERR REPLICAOF not allowed in cluster mode.")
+	}
 	if strings.EqualFold(host, "no") && strings.EqualFold(port, "one") {
 		if s.master != (fleet.Addr{}) {
 			s.promote()
@@ -266,6 +269,7 @@ func (s *server) stream(pc piece) {
 	}
 	next := s.append(pc.args, size(s.set["repl-backlog-size"]))
 	s.pass(next)
+	s.cluster.streamed()
 	if strings.EqualFold(pc.args[0], "REPLCONF") {
 		s.sendAck()
 	}

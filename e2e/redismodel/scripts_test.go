@@ -9,7 +9,7 @@ import (
 )
 
 func scripts() []script {
-	return []script{
+	return append(clusterScripts(), []script{
 		{name: "kill the master", why: "one replica is promoted, and the files say so", run: killMaster},
 		{name: "replies of a master", why: "auth, refusals, CONFIG, ACL", run: masterReplies},
 		{name: "replies of a replica", why: "S9, READONLY, the link's state", run: replicaReplies},
@@ -29,12 +29,12 @@ func scripts() []script {
 		{name: "a sync by way of the disk", why: "what it leaves on the master", run: syncByDisk},
 		{name: "a replica that cannot save", why: "MISCONF, and its end with the next write", run: unsavedReplica},
 		{name: "online too early", why: "state=online before the stream begins", run: onlineTooEarly},
-	}
+	}...)
 }
 
 // longScripts take more than a few seconds of real time.
 func longScripts() []script {
-	return []script{
+	return append(longClusterScripts(), []script{
 		{name: "no good replica", why: "S6: priority 0, and CKQUORUM is content", run: noGoodReplica},
 		{name: "failover without a vote", why: "S18", run: failoverWithoutVote},
 		{name: "an empty replica is promoted", why: "S19", run: emptyReplica},
@@ -54,7 +54,7 @@ func longScripts() []script {
 		{name: "a promotion that is told, and its sentinel ends", why: "nobody else is promoted", run: toldAndEnded},
 		{name: "a promoted server that is gone", why: "S22: its sentinel has no vote until it is started anew", run: promotedAndGone},
 		{name: "a failover that is overtaken", why: "S22: its sentinel ends on the wrong address, until the next one", run: overtaken},
-	}
+	}...)
 }
 
 // prefer gives a server the better priority.

@@ -43,6 +43,9 @@ type server struct {
 
 	// shutdown: SIGTERM or SHUTDOWN was asked for and waits for the replicas.
 	shutdown *shutdown
+
+	// cluster is nil without cluster-enabled.
+	cluster *cluster
 }
 
 // The servers' own defaults, as far as the model has the directive.
@@ -112,8 +115,16 @@ func (s *server) boot() error {
 	if err := s.loadACL(s.conf); err != nil {
 		return err
 	}
+	if err := s.openCluster(); err != nil {
+		return err
+	}
 	if err := s.loadData(); err != nil {
 		return err
+	}
+	if s.cluster != nil {
+		if err := s.cluster.begin(); err != nil {
+			return err
+		}
 	}
 	s.loadingUntil = time.Now().Add(s.loadTime())
 	s.p.w.trace(s.p.name, "starts with %d keys, replid %.8s, offset %d", len(s.data), s.replid, s.offset)
@@ -149,11 +160,20 @@ func (s *server) cron() {
 	s.saveCron()
 }
 
-func (s *server) accepted(c *conn) { s.desk.accepted(c) }
+func (s *server) accepted(c *conn) {
+	if c.service == s.p.bus.Port {
+		c.state = busLink{}
+		return
+	}
+	s.desk.accepted(c)
+}
 
 func (s *server) opened(c *conn) {
 	if c == s.link.c {
 		s.linkOpened()
+	}
+	if bus, ok := c.state.(busLink); ok {
+		s.cluster.opened(c, bus.to)
 	}
 }
 
@@ -162,8 +182,15 @@ func (s *server) closed(c *conn) {
 		s.linkLost()
 		return
 	}
-	if client, ok := c.state.(*session); ok {
-		s.gone(client)
+	switch state := c.state.(type) {
+	case *session:
+		s.gone(state)
+	case *migration:
+		state.end()
+	case busLink:
+		if state.to != nil && state.to.link == c {
+			state.to.link = nil
+		}
 	}
 }
 
@@ -186,13 +213,19 @@ func (s *server) received(c *conn, m message) {
 		s.fromMaster(m)
 		return
 	}
-	client, ok := c.state.(*session)
-	args, isCommand := m.([]string)
-	if !ok || !isCommand || len(args) == 0 {
-		return
+	switch state := c.state.(type) {
+	case *session:
+		if args, _ := m.([]string); len(args) > 0 {
+			state.last = time.Now()
+			s.command(state, args)
+		}
+	case *migration:
+		state.received(m.(value))
+	case busLink:
+		if p, ok := m.(*packet); ok {
+			s.cluster.received(c, state.to, p)
+		}
 	}
-	client.last = time.Now()
-	s.command(client, args)
 }
 
 var errCantExit = errors.New("Errors trying to SHUTDOWN. Check logs.")

@@ -25,6 +25,8 @@ type session struct {
 	held  [][]string
 	// wrote is the replication offset after the last command of this client.
 	wrote int64
+	// asking holds for the next command, readOnly until READWRITE.
+	asking, readOnly bool
 }
 
 // kind is the class that CLIENT KILL TYPE and CLIENT LIST know.
@@ -167,6 +169,8 @@ func (d *desk) hello(s *session, args []string) value {
 	mode := "standalone"
 	if d.p.prog.Sentinel {
 		mode = "sentinel"
+	} else if d.p.bus.Port != 0 {
+		mode = "cluster"
 	}
 	return items(str("server"), str("redis"), str("version"), str(Version), str("proto"), num(2),
 		str("id"), num(s.c.id), str("mode"), str(mode), str("role"), str("master"), str("modules"), items())

@@ -49,6 +49,7 @@ type World struct {
 	ids   int64
 	pids  int
 	chaos map[string]*rand.Rand
+	slots map[string]int
 }
 
 // host is one machine. A host that nobody named is on and not frozen.
@@ -73,7 +74,7 @@ func New(opt Options) *World {
 	return &World{
 		opt: opt, wake: make(chan struct{}, 1),
 		hosts: map[string]*host{}, bound: map[fleet.Addr]*Process{}, paths: map[way]*pathState{},
-		disk: newDisk(), chaos: map[string]*rand.Rand{},
+		disk: newDisk(), chaos: map[string]*rand.Rand{}, slots: map[string]int{},
 	}
 }
 

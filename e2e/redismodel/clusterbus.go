@@ -1,0 +1,429 @@
+package redismodel
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// busLink is the state of a connection of the cluster bus; to is nil on one that another instance made.
+type busLink struct{ to *member }
+
+type packetKind int
+
+const (
+	pingPacket packetKind = iota
+	pongPacket
+	meetPacket
+	failPacket
+	updatePacket
+	voteRequest
+	voteGranted
+	manualStart
+)
+
+// packet is one message on the bus. A replica's has the slots and the epoch of its master.
+type packet struct {
+	kind           packetKind
+	from, follows  string
+	addr           fleet.Addr
+	current, epoch uint64
+	slots          fleet.Slots
+	offset         int64
+	// manual: from a master, that it holds its writes; in a request for votes, that the master need not have failed.
+	manual bool
+	gossip []rumour
+	// about is who has failed, or of whom an update tells.
+	about rumour
+}
+
+// rumour is what one instance says of another.
+type rumour struct {
+	id                       string
+	addr                     fleet.Addr
+	replica, failing, failed bool
+	ponged                   time.Time
+	epoch                    uint64
+	slots                    fleet.Slots
+}
+
+func (m *member) rumour() rumour {
+	return rumour{m.id, m.addr, m.replica, m.failing, m.failed, m.ponged.Truncate(time.Second), m.epoch, m.slots}
+}
+
+func (m *member) unlink() {
+	if m.link != nil {
+		m.link.close()
+		m.link = nil
+	}
+}
+
+func (c *cluster) packet(kind packetKind) *packet {
+	me := c.myself
+	p := &packet{kind: kind, from: me.id, addr: me.addr, current: c.epoch, epoch: me.lead().epoch, slots: me.lead().slots,
+		offset: c.offset(), manual: !c.manual.until.IsZero() && (me.master() || kind == voteRequest)}
+	if me.follows != nil {
+		p.follows = me.follows.id
+	}
+	return p
+}
+
+func (c *cluster) offset() int64 {
+	if c.myself.replica && c.s.link.phase != linkUp && !c.s.link.cached {
+		return 0
+	}
+	return c.s.offset
+}
+
+// greet sends PING, PONG or MEET, with word of some others and of all that are silent.
+func (c *cluster) greet(link *conn, kind packetKind) {
+	if to := link.state.(busLink).to; to != nil && kind == pingPacket {
+		to.pinged = time.Now()
+	}
+	p := c.packet(kind)
+	wanted := min(max(3, len(c.members)/10), len(c.members)-2)
+	for tries := 3 * wanted; tries > 0 && len(p.gossip) < wanted; tries-- {
+		m := c.anyMember()
+		told := slices.ContainsFunc(p.gossip, func(r rumour) bool { return r.id == m.id })
+		if m != c.myself && !told && !m.failing && !m.handshake && !m.noAddr && (m.link != nil || len(m.slots) > 0) {
+			p.gossip = append(p.gossip, m.rumour())
+		}
+	}
+	for _, m := range c.members {
+		if m.failing && !m.handshake && !m.noAddr {
+			p.gossip = append(p.gossip, m.rumour())
+		}
+	}
+	link.send(p)
+}
+
+func (c *cluster) anyMember() *member { return c.members[c.s.p.chance.IntN(len(c.members))] }
+
+// linked are the others to whom there is a link, or one on its way.
+func (c *cluster) linked() []*member {
+	return slices.DeleteFunc(slices.Clone(c.members), func(m *member) bool { return m.link == nil || m.handshake })
+}
+
+func (c *cluster) broadcast(p *packet) {
+	for _, m := range c.linked() {
+		m.link.send(p)
+	}
+}
+
+// announce tells all at once what the instance is.
+func (c *cluster) announce() {
+	for _, m := range c.linked() {
+		c.greet(m.link, pongPacket)
+	}
+}
+
+func (c *cluster) opened(link *conn, to *member) {
+	waits, kind := to.pinged, pingPacket
+	if to.meet {
+		kind, to.meet = meetPacket, false
+	}
+	if c.greet(link, kind); !waits.IsZero() {
+		to.pinged = waits
+	}
+}
+
+// cron runs ten times a second.
+func (c *cluster) cron() {
+	c.s.p.after(cron, c.cron)
+	if c.s.loading() {
+		return
+	}
+	for _, m := range c.members {
+		c.connect(m)
+	}
+	if c.ticks++; c.ticks%10 == 0 {
+		c.pingOne()
+	}
+	for _, m := range c.members {
+		if m != c.myself && !m.noAddr && !m.handshake {
+			c.watch(m)
+		}
+	}
+	if !c.manual.until.IsZero() && time.Now().After(c.manual.until) {
+		c.trace("manual failover timed out")
+		c.endManual()
+	}
+	c.stand()
+	c.updateState()
+}
+
+func (c *cluster) connect(m *member) {
+	switch {
+	case m == c.myself || m.noAddr:
+	case m.handshake && time.Since(m.made) > max(c.timeout(), time.Second):
+		c.remove(m)
+	case m.link == nil:
+		m.link, m.linked = c.s.p.dial(busOf(m.addr)), time.Now()
+		m.link.state = busLink{m}
+	}
+}
+
+// pingOne asks the one of five that has been silent for longest.
+func (c *cluster) pingOne() {
+	var oldest *member
+	for range 5 {
+		if m := c.anyMember(); m.link != nil && m.pinged.IsZero() && !m.handshake && (oldest == nil || m.ponged.Before(oldest.ponged)) {
+			oldest = m
+		}
+	}
+	if oldest != nil {
+		c.greet(oldest.link, pingPacket)
+	}
+}
+
+// watch asks an instance after half the node timeout, and doubts it after a whole one without an answer.
+func (c *cluster) watch(m *member) {
+	timeout, waits := c.timeout(), !m.pinged.IsZero()
+	silent := min(time.Since(m.pinged), time.Since(m.heard))
+	if waits && time.Since(m.linked) > timeout && silent > timeout/2 {
+		m.unlink()
+	}
+	switch {
+	case m.link != nil && (!waits && time.Since(m.ponged) > timeout/2 || c.manual.heir == m):
+		c.greet(m.link, pingPacket)
+	case waits && silent > timeout && !m.failing && !m.failed:
+		m.failing = true
+	}
+}
+
+// received takes one packet. to is whom the link was made to; nil where the other one made it.
+func (c *cluster) received(link *conn, to *member, p *packet) {
+	sender := to
+	if to == nil || to.handshake {
+		sender = c.find(p.from)
+	}
+	if sender != nil {
+		c.hear(sender, p)
+	}
+	switch {
+	case p.kind <= meetPacket:
+		c.greeted(link, to, sender, p)
+	case sender == nil:
+	case p.kind == failPacket:
+		if m := c.find(p.about.id); m != nil && m != c.myself && !m.failed {
+			c.fails(m)
+		}
+	case p.kind == updatePacket:
+		if m := c.find(p.about.id); m != nil && m.epoch < p.about.epoch {
+			m.replica, m.follows, m.epoch = false, nil, p.about.epoch
+			c.claims(m, m.epoch, p.about.slots)
+			c.changed()
+		}
+	case p.kind == voteRequest:
+		c.vote(sender, p)
+	case p.kind == voteGranted:
+		c.voted(sender, p)
+	case p.kind == manualStart:
+		c.giveWay(link, sender)
+	}
+}
+
+// hear takes what every packet says of its sender.
+func (c *cluster) hear(sender *member, p *packet) {
+	sender.heard, sender.offset, c.epoch = time.Now(), p.offset, max(c.epoch, p.current)
+	if p.epoch > sender.epoch {
+		sender.epoch = p.epoch
+		c.changed()
+	}
+	if m := &c.manual; !m.until.IsZero() && c.myself.follows == sender && p.manual && !m.told {
+		m.told, m.offset = true, p.offset
+		c.soon()
+	}
+}
+
+// greeted takes PING, PONG and MEET.
+func (c *cluster) greeted(link *conn, to, sender *member, p *packet) {
+	if sender == nil && p.kind == meetPacket {
+		c.add(c.s.p.hex40(), p.addr).handshake = true
+		c.gossip(nil, p)
+	}
+	if p.kind != pongPacket {
+		c.greet(link, pongPacket)
+	}
+	if to != nil && !c.answered(to, sender, p) || sender == nil {
+		return
+	}
+	if to == nil && p.kind == pingPacket {
+		c.moved(sender, p.addr)
+	}
+	c.role(sender, p)
+	if lead := sender.lead(); lead.master() && !slices.Equal(lead.slots, p.slots) {
+		if sender.master() {
+			c.claims(sender, p.epoch, p.slots)
+		}
+		if newer := c.newer(p); newer != nil && newer != sender && sender.link != nil {
+			update := c.packet(updatePacket)
+			update.about = newer.rumour()
+			sender.link.send(update)
+		}
+	}
+	if me := c.myself; me.master() && sender.master() && p.epoch == me.epoch && sender.id > me.id { // two of one epoch: the lesser id goes on
+		c.epoch++
+		me.epoch = c.epoch
+		c.changed()
+	}
+	c.gossip(sender, p)
+}
+
+// answered is a packet on a link of its own; false where that is not to whom it was thought to be.
+func (c *cluster) answered(to, sender *member, p *packet) bool {
+	switch {
+	case to.handshake && sender != nil:
+		c.moved(sender, p.addr)
+		c.remove(to)
+		return false
+	case to.handshake:
+		to.id, to.handshake, to.replica = p.from, false, p.follows != ""
+		c.changed()
+	case to.id != p.from:
+		to.noAddr, to.addr = true, fleet.Addr{}
+		to.unlink()
+		c.changed()
+		return false
+	}
+	if p.kind != pongPacket {
+		return true
+	}
+	to.ponged, to.pinged = time.Now(), time.Time{}
+	if to.failing || to.failed && (to.replica || len(to.slots) == 0 || time.Since(to.failedAt) > 2*c.timeout()) {
+		to.failing, to.failed = false, false
+		c.changed()
+	}
+	return true
+}
+
+func (c *cluster) moved(m *member, to fleet.Addr) {
+	if m.addr == to {
+		return
+	}
+	m.addr, m.noAddr = to, false
+	if m.unlink(); c.myself.follows == m {
+		c.s.follow(to)
+	}
+	c.changed()
+}
+
+// role takes what an instance says that it is. One that has become a replica has no slots.
+func (c *cluster) role(sender *member, p *packet) {
+	replica, follows := p.follows != "", c.find(p.follows)
+	if replica && follows == nil {
+		follows = sender.follows
+	}
+	if sender.replica == replica && sender.follows == follows {
+		return
+	}
+	if replica && !sender.replica {
+		sender.slots = nil
+	}
+	sender.replica, sender.follows = replica, follows
+	c.changed()
+}
+
+// newer is an instance that has one of a packet's slots under a higher epoch; nil where there is none.
+func (c *cluster) newer(p *packet) *member {
+	for _, m := range c.members {
+		if m.epoch > p.epoch && len(m.slots.Common(p.slots).Without(c.disowned)) > 0 {
+			return m
+		}
+	}
+	return nil
+}
+
+// claims takes a master's word on its slots. Who has lost all to it follows it. Who has lost some deletes their
+// keys, and tells neither its replicas nor its append-only file.
+func (c *cluster) claims(sender *member, epoch uint64, slots fleet.Slots) {
+	me, lead := c.myself, c.myself.lead()
+	if sender == me {
+		return
+	}
+	gets := slots.Without(sender.slots).Without(slotsOf(c.importing))
+	for _, m := range c.members {
+		if m.epoch >= epoch {
+			gets = gets.Without(m.slots.Without(c.disowned))
+		}
+	}
+	ours, mine := lead.slots.Common(gets), me.slots.Common(gets)
+	if len(gets) > 0 {
+		c.give(gets, sender)
+		c.changed()
+	}
+	c.disowned = c.disowned.Without(sender.slots).With(sender.slots.Without(slots))
+	switch {
+	case len(ours) > 0 && len(lead.slots) == 0 && (c.s.yes("cluster-allow-replica-migration") || ours.Count() == slots.Count()):
+		c.follow(sender)
+	case lead != me && lead.follows != nil && lead.follows != me:
+		c.follow(lead.follows)
+	case len(mine) > 0:
+		had := len(c.s.data)
+		if maps.DeleteFunc(c.s.data, func(key, _ string) bool { return mine.Has(fleet.SlotOf(key)) }); had > len(c.s.data) {
+			c.trace("deletes %d keys of the slots that %s claims", had-len(c.s.data), sender.addr)
+		}
+	}
+}
+
+// gossip takes what a packet says of others. sender is nil for one that is being met.
+func (c *cluster) gossip(sender *member, p *packet) {
+	for _, r := range p.gossip {
+		m := c.find(r.id)
+		switch {
+		case m != nil:
+			c.rumoured(sender, m, r)
+		case sender != nil && time.Now().After(c.banned[r.id]):
+			m = c.add(r.id, r.addr)
+			m.replica, m.failing, m.failed = r.replica, r.failing, r.failed
+		}
+	}
+}
+
+func (c *cluster) rumoured(sender, m *member, r rumour) {
+	bad := r.failing || r.failed
+	if sender != nil && sender.master() && m != c.myself {
+		if delete(m.reports, sender); bad {
+			m.reports[sender] = time.Now()
+			c.judge(m)
+		}
+	}
+	if bad {
+		return
+	}
+	if m.pinged.IsZero() && c.reports(m) == 0 && r.ponged.After(m.ponged) {
+		m.ponged = r.ponged
+	}
+	if (m.failing || m.failed) && m.addr != r.addr {
+		m.unlink()
+		m.addr, m.noAddr = r.addr, false
+	}
+}
+
+func (c *cluster) reports(m *member) int {
+	maps.DeleteFunc(m.reports, func(_ *member, at time.Time) bool { return time.Since(at) > 2*c.timeout() })
+	return len(m.reports)
+}
+
+// judge: one that most masters doubt has failed, and all are told.
+func (c *cluster) judge(m *member) {
+	doubts := c.reports(m)
+	if c.myself.master() {
+		doubts++
+	}
+	if !m.failing || doubts < c.quorum() {
+		return
+	}
+	c.trace("marks %s as failed", m.addr)
+	c.fails(m)
+	p := c.packet(failPacket)
+	p.about = m.rumour()
+	c.broadcast(p)
+}
+
+func (c *cluster) fails(m *member) {
+	m.failing, m.failed, m.failedAt = false, true, time.Now()
+	c.changed()
+}

@@ -1,0 +1,185 @@
+package redismodel
+
+import (
+	"strings"
+	"time"
+)
+
+// election is a replica's attempt to take its master's place. It outlasts a promotion, so that the next one waits.
+type election struct {
+	at          time.Time
+	epoch       uint64
+	rank, votes int
+	asked       bool
+}
+
+// manual is a CLUSTER FAILOVER under way; until is zero where there is none.
+type manual struct {
+	until time.Time
+	// heir is the replica for which a master holds its writes.
+	heir *member
+	// told: the master has said at which offset it stands. ready: the replica has that, or does without.
+	told, ready bool
+	offset      int64
+}
+
+const manualTimeout = 5 * time.Second
+
+// failover is CLUSTER FAILOVER.
+func (c *cluster) failover(args []string) value {
+	how, master := strings.ToUpper(strings.Join(args, " ")), c.myself.follows
+	switch {
+	case how != "" && how != "FORCE" && how != "TAKEOVER":
+		return fail("ERR syntax error")
+	case c.myself.master():
+		return fail("ERR You should send CLUSTER FAILOVER to a replica")
+	case master == nil:
+		return fail("ERR I'm a replica but my master is unknown to me")
+	case how == "" && (master.failed || master.link == nil):
+		return fail("ERR Master is down or failed, please use CLUSTER FAILOVER FORCE")
+	}
+	c.trace("is asked for a failover %s", how)
+	c.manual = manual{until: time.Now().Add(manualTimeout), ready: how == "FORCE"}
+	switch how {
+	case "TAKEOVER":
+		c.bump()
+		c.takeOver()
+	case "":
+		master.link.send(c.packet(manualStart))
+	}
+	return ok()
+}
+
+// giveWay holds a master's writes for a replica that asks for its place.
+func (c *cluster) giveWay(link *conn, heir *member) {
+	if heir.follows != c.myself {
+		return
+	}
+	c.manual = manual{until: time.Now().Add(manualTimeout), heir: heir}
+	c.greet(link, pingPacket)
+}
+
+func (c *cluster) holdsWrites() bool { return c != nil && c.manual.heir != nil }
+
+func (c *cluster) endManual() {
+	if c.holdsWrites() {
+		c.s.p.after(0, c.s.unpause)
+	}
+	c.manual = manual{}
+}
+
+// streamed: a replica that waits for its master's last write may have it now.
+func (c *cluster) streamed() {
+	if c != nil && c.manual.told && !c.manual.ready {
+		c.soon()
+	}
+}
+
+// stand is a replica's next step towards the place of its master.
+func (c *cluster) stand() {
+	if m := &c.manual; m.told && m.offset == c.offset() {
+		m.ready = true
+	}
+	if !c.mayStand() {
+		return
+	}
+	e, within := &c.election, max(2*c.timeout(), 2*time.Second)
+	age := time.Since(e.at)
+	if age > 2*within {
+		c.schedule()
+		return
+	}
+	if rank := c.rank(); !e.asked && c.manual.until.IsZero() && rank > e.rank {
+		e.at, e.rank = e.at.Add(time.Duration(rank-e.rank)*time.Second), rank
+	}
+	switch {
+	case time.Now().Before(e.at), age > within:
+	case !e.asked:
+		c.epoch++
+		e.asked, e.epoch = true, c.epoch
+		c.trace("asks for votes in epoch %d", e.epoch)
+		c.broadcast(c.packet(voteRequest))
+		c.changed()
+	case e.votes >= c.quorum():
+		c.myself.epoch = max(c.myself.epoch, e.epoch)
+		c.takeOver()
+	}
+}
+
+// mayStand: it was asked to, or its master has failed and its data is not too old. One that has had no link since its
+// start has data of no age that would do.
+func (c *cluster) mayStand() bool {
+	master, s := c.myself.follows, c.s
+	switch {
+	case master == nil || len(master.slots) == 0:
+		return false
+	case c.manual.ready:
+		return true
+	case !master.failed || s.yes("cluster-replica-no-failover"):
+		return false
+	}
+	age := time.Since(s.link.downSince)
+	if s.link.phase == linkUp {
+		age = time.Since(s.link.heard)
+	}
+	factor := time.Duration(atoi(s.set["cluster-replica-validity-factor"]))
+	return factor == 0 || age-c.timeout() <= s.seconds("repl-ping-replica-period")+factor*c.timeout()
+}
+
+// schedule sets the time of an election: later for each fellow that has come further.
+func (c *cluster) schedule() {
+	c.election = election{at: time.Now()}
+	if e := &c.election; c.manual.until.IsZero() {
+		e.rank = c.rank()
+		e.at = e.at.Add(time.Duration(500+c.s.p.chance.IntN(500)+1000*e.rank) * time.Millisecond)
+	}
+	c.soon()
+	for _, m := range c.linked() {
+		if m.follows == c.myself.follows {
+			c.greet(m.link, pongPacket)
+		}
+	}
+}
+
+func (c *cluster) rank() (ahead int) {
+	for _, m := range c.members {
+		if m != c.myself && m.follows == c.myself.follows && m.offset > c.offset() {
+			ahead++
+		}
+	}
+	return ahead
+}
+
+// vote: a master with slots has one vote in an epoch, and one against a master in two node timeouts.
+func (c *cluster) vote(heir *member, p *packet) {
+	switch master := heir.follows; {
+	case len(c.myself.slots) == 0, p.current < c.epoch, c.lastVote == c.epoch:
+	case master == nil, !master.failed && !p.manual:
+	case time.Since(master.votedAt) < 2*c.timeout(), c.newer(p) != nil:
+	default:
+		c.lastVote, master.votedAt = c.epoch, time.Now()
+		if c.changed(); heir.link != nil {
+			heir.link.send(c.packet(voteGranted))
+		}
+	}
+}
+
+func (c *cluster) voted(by *member, p *packet) {
+	if by.master() && len(by.slots) > 0 && p.current >= c.election.epoch {
+		c.election.votes++
+		c.soon()
+	}
+}
+
+// takeOver makes a replica the master of its master's slots.
+func (c *cluster) takeOver() {
+	me, old := c.myself, c.myself.follows
+	me.replica, me.follows = false, nil
+	c.s.promote()
+	c.give(old.slots, me)
+	c.trace("takes over from %s in epoch %d", old.addr, me.epoch)
+	c.updateState()
+	c.changed()
+	c.announce()
+	c.endManual()
+}
