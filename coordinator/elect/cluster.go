@@ -53,7 +53,11 @@ func Unfit(w fleet.World, g fleet.GroupSpec, nodes []string) error {
 		r := w.Reports[node].Report
 		version, _ := r.Engine(g.EngineSpec())
 		stop := &StopError{Kind: ErrUnfit, Nodes: []string{node}}
-		foreign := slices.IndexFunc(r.Foreign, func(f fleet.Foreign) bool { return takes(g, f.Addr.Port) })
+		member := slices.IndexFunc(r.Foreign, func(f fleet.Foreign) bool {
+			return f.Redis != nil && f.Redis.Cluster != nil && (takes(g, f.Addr.Port) || takes(g, f.Addr.Port+fleet.BusOffset))
+		})
+		// A unit on an instance's own port is the agent's to judge: a package starts one, and nobody uses it.
+		onBus := slices.IndexFunc(r.Foreign, func(f fleet.Foreign) bool { return takes(g, f.Addr.Port-fleet.BusOffset) })
 		switch {
 		case r.Cores == 0:
 			stop.Found, stop.Why, stop.Do = "the agent on "+node+" is of an older release", "it runs no cluster", "upgrade it"
@@ -64,9 +68,12 @@ func Unfit(w fleet.World, g fleet.GroupSpec, nodes []string) error {
 			stop.Why, stop.Do = "an older engine cannot read the keys of a newer one, so neither a replica nor a slot could go there", "install the same on all, or name its version as the group's engine"
 		case g.Cluster.Announce == fleet.AnnounceHostname && r.Hostname == "":
 			stop.Found, stop.Why, stop.Do = node+" has no announce_hostname", "the cluster announces names", "set it in agent.toml"
-		case foreign >= 0:
-			stop.Found = fmt.Sprintf("on %s %s has port %d", node, r.Foreign[foreign].Unit, r.Foreign[foreign].Addr.Port)
-			stop.Why, stop.Do = "it may hold data, or belong to another cluster", "give the group another port, stop that unit, or take over what runs: redfleet adopt"
+		case member >= 0:
+			stop.Found = fmt.Sprintf("on %s %s runs an instance of another cluster at port %d", node, r.Foreign[member].Unit, r.Foreign[member].Addr.Port)
+			stop.Why, stop.Do = "the two would need the same port", "give the group another port, or remove the group and take that cluster over: redfleet adopt"
+		case onBus >= 0:
+			stop.Found = fmt.Sprintf("on %s %s has port %d", node, r.Foreign[onBus].Unit, r.Foreign[onBus].Addr.Port)
+			stop.Why, stop.Do = "the cluster bus needs that one", "give the group another port, or stop that unit"
 		default:
 			continue
 		}
@@ -75,10 +82,8 @@ func Unfit(w fleet.World, g fleet.GroupSpec, nodes []string) error {
 	return nil
 }
 
-// takes: an instance of the cluster would listen there, or its bus.
-func takes(g fleet.GroupSpec, port int) bool {
-	return slices.ContainsFunc([]int{port, port - fleet.BusOffset}, func(p int) bool { return p >= g.Port && p < g.Port+g.PerNode() })
-}
+// takes: an instance of the cluster would listen there.
+func takes(g fleet.GroupSpec, port int) bool { return port >= g.Port && port < g.Port+g.PerNode() }
 
 // series is 7.0 of 7.0.15.
 func series(version string) string { return version[:strings.LastIndexByte(version, '.')+1] }

@@ -56,6 +56,31 @@ type ForeignRedis struct {
 	MasterAuth string `json:"masterauth,omitempty"`
 	// Config are the settings by which it differs from one that redfleet makes.
 	Config Directives `json:"config,omitempty"`
+	// Cluster is there for an instance of one.
+	Cluster *ForeignCluster `json:"cluster,omitempty"`
+}
+
+// ForeignCluster is what a foreign server says of its cluster. The first fields are as in a ClusterReport.
+type ForeignCluster struct {
+	ID      string `json:"id"`
+	OK      bool   `json:"ok"`
+	Follows string `json:"follows,omitempty"`
+	Slots   Slots  `json:"slots,omitempty"`
+	Open    Slots  `json:"open,omitempty"`
+	Map     string `json:"map"`
+	// Peers are all others that it knows.
+	Peers       []ForeignPeer `json:"peers,omitempty"`
+	NodeTimeout Duration      `json:"node_timeout"`
+	// File is the path of its nodes.conf.
+	File string `json:"file"`
+}
+
+// ForeignPeer is one instance of a cluster as another knows it.
+type ForeignPeer struct {
+	ID   string `json:"id"`
+	Addr Addr   `json:"addr"`
+	// Silent: it does not answer on the bus.
+	Silent bool `json:"silent,omitempty"`
 }
 
 // ForeignSentinel is what a foreign sentinel says of itself.
@@ -101,7 +126,7 @@ type AdoptedInstance struct {
 	Node string `json:"node"`
 	Kind Kind   `json:"kind"`
 	Addr Addr   `json:"addr"`
-	// MyID is a sentinel's own id, which it keeps (promise sentinel-state-kept).
+	// MyID is the own id of a sentinel, which it keeps (promise sentinel-state-kept), or of an instance of a cluster.
 	MyID string `json:"myid,omitempty"`
 	From Origin `json:"from"`
 	// Alias is a master's, see Member.
@@ -114,6 +139,8 @@ type Origin struct {
 	Unit string `json:"unit"`
 	Conf string `json:"conf"`
 	Dir  string `json:"dir"`
+	// Nodes is the path of its nodes.conf, in a cluster.
+	Nodes string `json:"nodes,omitempty"`
 	// Socket is kept for its clients after the move.
 	Socket Socket `json:"socket,omitzero"`
 	// Moved: it has run as redfleet's since. On another machine that has the node's name now
@@ -139,4 +166,16 @@ func (a *Adoption) Sharing() *Shared {
 		return nil
 	}
 	return a.Shared
+}
+
+// Seat finds an adopted instance of a cluster by its id; nil for one that came later.
+func (a *Adoption) Seat(id string) *AdoptedInstance {
+	if a == nil {
+		return nil
+	}
+	i := slices.IndexFunc(a.Instances, func(x AdoptedInstance) bool { return x.MyID == id })
+	if i < 0 {
+		return nil
+	}
+	return &a.Instances[i]
 }

@@ -114,17 +114,15 @@ func (v *validator) durability(path string, g GroupSpec) {
 // durableNodes says what a small group pays (hazard D4).
 func (v *validator) durableNodes(path string, g GroupSpec) {
 	const text = "durability = %q wants a write on one replica at least, and "
-	if g.Topology == Cluster && g.Copies() == 1 {
+	switch copies := g.Copies(); {
+	case g.Topology == Cluster && copies == 1:
 		v.errorf(path, text+"these shards have none: they would never take a write; add replicas, or set durability = %q", g.Durability, Fast)
-	} else if g.Topology == Cluster && g.Copies() == 2 {
+	case g.Topology == Cluster && copies == 2:
 		v.warnf(path, text+"each shard has one: the loss or the restart of either copy stops its writes until it is back; use replicas = 2", g.Durability)
-	}
-	switch len(g.Nodes) {
-	case 0: // the group's own error
-	case 1:
+	case copies == 1:
 		v.errorf(path, text+"a group of one node has none: it would never take a write; add nodes, or set durability = %q",
 			g.Durability, Fast)
-	case 2:
+	case copies == 2:
 		v.warnf(path, text+"a group of 2 nodes has one: the loss or the restart of either node stops all writes until it is back; use 3 nodes",
 			g.Durability)
 	}

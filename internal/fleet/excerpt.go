@@ -72,6 +72,7 @@ func (p Parts) Excerpt(keys Keys, group, by string) Excerpt {
 		n := w.nodeExcerpt(node, group, adopted)
 		e.Nodes[node], newest = n, max(newest, w.Goals[node].Epoch, w.Reports[node].Report.Epoch)
 	}
+	e.thinLayouts()
 	if w.Control != nil { // every plan changes it, whichever group that is for
 		control := *w.Control
 		control.Committed = min(control.Committed, newest)
@@ -84,6 +85,21 @@ func (p Parts) Excerpt(keys Keys, group, by string) Excerpt {
 		}
 	}
 	return e
+}
+
+// thinLayouts leaves a cluster's layout in one goal of each epoch. In all of them it would grow with the square of the cluster.
+func (e Excerpt) thinLayouts() {
+	kept := map[uint64]bool{}
+	for _, node := range slices.Sorted(maps.Keys(e.Nodes)) {
+		goal := e.Nodes[node].Goal
+		for i := 0; goal != nil && i < len(goal.Instances); i++ {
+			if inst := &goal.Instances[i]; kept[goal.Epoch] {
+				inst.Cluster = nil
+			} else {
+				kept[goal.Epoch] = inst.Assigned == Running
+			}
+		}
+	}
 }
 
 func with[V any](m map[string]V, key string, v V) map[string]V {

@@ -102,3 +102,11 @@ func (v *validator) clusterConfig(path string, config Directives) {
 		}
 	}
 }
+
+// CopiesInWords is Copies for a sentence.
+func (g GroupSpec) CopiesInWords() string {
+	if g.Topology == Cluster {
+		return "shards of " + count(g.Copies(), "server")
+	}
+	return count(len(g.Nodes), "node")
+}

@@ -57,7 +57,7 @@ func (v *validator) minReplicas(path string, g GroupSpec) {
 		n, err := strconv.Atoi(g.Config.Value(name))
 		if err == nil && n > 0 && n == g.Copies()-1 {
 			v.warnf(path+"."+name, "with %s and %d replicas to write to, the loss or the restart of any one replica "+
-				"stops all writes", count(len(g.Nodes), "node"), n)
+				"stops all writes", g.CopiesInWords(), n)
 		}
 	}
 }
