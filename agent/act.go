@@ -65,7 +65,7 @@ func (a *agent) tellMembers(g fleet.InstanceGoal, s converge.Step, err error) {
 		converge.Promote: "is down, and " + s.Master.String() + " was asked to take over", converge.Replicate: "was told whom to follow", converge.ResetReplica: "was made an empty master",
 		converge.EndStranded: "is ended, to be started anew", converge.Restart: "is ended, to be started anew",
 	}[s.Kind]
-	if what != "" && err == nil {
+	if what != "" && err == nil && !s.Again {
 		a.pub.Tell(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s %s", g.ID, a.cfg.Node, what), Why: s.Reason})
 	}
 }

@@ -287,8 +287,8 @@ func (a *agent) remember(ctx context.Context, g fleet.InstanceGoal, s *observe.S
 		m.Lineages = m.Lineages.With(s.Info.ReplID2, s.FileLineage, s.Info.ReplID)
 		m.Served = m.Served || g.Seed == nil
 		m.Boot = s.Facts.Boot
-		if s.Cluster != nil && s.Cluster.ID == g.Cluster.ID && len(s.Cluster.Missing) == 0 {
-			m.Seat = converge.SeatOf(s.Cluster)
+		if s.Cluster != nil {
+			m.Seat = m.Seat.Seen(g.Cluster, s.Facts.Cluster.View, s.Cluster)
 		}
 		m.Retried = m.Retried && s.Info.Uptime < trustedAfter
 		if s.EmptyMark != "" {

@@ -92,7 +92,7 @@ func TestOverrideIsRefused(t *testing.T) {
 		{"sets a role", RedisTemplate, func(s string) string { return s + "slaveof h 1\n" }, `"replicaof" is there 1 times`},
 		{"adds an aclfile", RedisTemplate, func(s string) string { return s + "aclfile /x\n" }, `sets "aclfile"`},
 		{"adds an include", RedisTemplate, func(s string) string { return s + "include /x\n" }, `sets "include"`},
-		{"drops the spec's settings", RedisTemplate, replace("{{.}}", ""), `"maxmemory" is missing`},
+		{"drops the spec's settings", RedisTemplate, replace(".Settings}}\n{{.}}", ".Settings}}"), `"maxmemory" is missing`},
 		{"a second monitor line", SentinelTemplate, func(s string) string { return s + "sentinel monitor x h 1 2\n" }, `"sentinel monitor" is there 2 times`},
 		{"loses auth-pass", SentinelTemplate, without("sentinel auth-pass"), `"sentinel auth-pass" is missing`},
 		{"loses sentinel-pass", SentinelTemplate, without("sentinel sentinel-pass"), `"sentinel sentinel-pass" is missing`},

@@ -23,6 +23,7 @@ import (
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/engine"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
@@ -105,6 +106,12 @@ func Fence(ctx context.Context, o Options) (Start, error) {
 			ready = nil
 		}
 		step, held := m.decide(ctx, observer)
+		if step.Kind == converge.Promote {
+			// One that is refused is asked for again; the reason of the hold says what is waited for.
+			a := apply.Applier{Effects: effects, Network: redis.Network{Dialer: o.Network}}
+			_ = a.Do(ctx, step.Step, apply.Target{Goal: m.instance, Password: m.password})
+			observer.AskedHeir(o.Instance)
+		}
 		if held == nil {
 			if ready == nil || !ready.SameStart(step.Step) {
 				err := m.prepare(ctx, effects, step.Step)
@@ -150,7 +157,7 @@ type ruled struct {
 	rule string
 }
 
-// decide looks once and asks the agent's own rule.
+// decide looks once and asks the agent's own rule. The step beside a hold is a cluster's failover.
 func (m machine) decide(ctx context.Context, observer *observe.Observer) (ruled, *Held) {
 	if m.instance.Assigned != fleet.Running {
 		return ruled{}, &Held{Instance: m.instance.ID, Rule: ruleRetired, Reason: "this node left the group " + m.instance.Group +
@@ -173,6 +180,9 @@ func (m machine) decide(ctx context.Context, observer *observe.Observer) (ruled,
 	}
 	if held.Rule == "" {
 		held.Rule = notReady
+	}
+	if i := slices.IndexFunc(out.Steps, func(s converge.Step) bool { return s.Kind == converge.Promote }); i >= 0 {
+		return ruled{Step: out.Steps[i]}, held
 	}
 	return ruled{}, held
 }

@@ -1,6 +1,7 @@
 package converge
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fence"
@@ -39,26 +40,35 @@ type Cluster struct {
 
 // Seat is what an instance was when it was last seen, for the case that every nodes.conf is lost.
 type Seat struct {
+	// Slots and Epoch are its master's where it Follows one.
 	Slots   string `json:"slots,omitempty"`
 	Epoch   uint64 `json:"epoch,omitempty"`
 	Follows string `json:"follows,omitempty"`
+	// Stood and Replaced are as in its report, for an agent that starts anew.
+	Stood    bool `json:"stood,omitempty"`
+	Replaced bool `json:"replaced,omitempty"`
 }
 
-// SeatOf is what to remember of a report. A replica has its master's epoch, which is not its own to keep.
-func SeatOf(r *fleet.ClusterReport) Seat {
-	if r.Follows != "" {
-		return Seat{Follows: r.Follows}
+// Seen is what to remember after a look. One that was reset has forgotten what it was, and that is not taken over.
+func (s Seat) Seen(goal *fleet.ClusterGoal, v nodesconf.View, r *fleet.ClusterReport) Seat {
+	master, _ := v.Node(cmp.Or(r.Follows, r.ID))
+	if r.ID != goal.ID || len(r.Missing) > 0 && len(master.Slots) == 0 {
+		return s
 	}
-	return Seat{Slots: r.Slots.String(), Epoch: r.Epoch}
+	return Seat{Slots: master.Slots.String(), Epoch: master.Epoch, Follows: r.Follows, Stood: r.Stood, Replaced: r.Replaced}
 }
 
-// View has the instance alone; it is empty where nothing is remembered.
+// View has the instance and its master; it is empty where nothing is remembered.
 func (s Seat) View(id string) nodesconf.View {
 	slots, err := fleet.ParseSlots(s.Slots)
 	if s == (Seat{}) || err != nil {
 		return nodesconf.View{}
 	}
-	return nodesconf.View{Myself: id, Nodes: []nodesconf.Node{{ID: id, Replica: s.Follows != "", Follows: s.Follows, Epoch: s.Epoch, Slots: slots}}}
+	v := nodesconf.View{Myself: id, Nodes: []nodesconf.Node{{ID: cmp.Or(s.Follows, id), Epoch: s.Epoch, Slots: slots}}}
+	if s.Follows != "" {
+		v.Nodes = append(v.Nodes, nodesconf.Node{ID: id, Replica: true, Follows: s.Follows})
+	}
+	return v
 }
 
 // promote asks for the failover that the fence waits for.
@@ -66,7 +76,7 @@ func promote(g *fleet.InstanceGoal, in Instance, d fence.Decision, now time.Time
 	if d.Promote == (fleet.Addr{}) || now.Sub(in.Cluster.Asked) < askAgain {
 		return nil
 	}
-	return []Step{{Kind: Promote, Instance: g.ID, Master: d.Promote, Takeover: d.Takeover, Reason: d.Reason}}
+	return []Step{{Kind: Promote, Instance: g.ID, Master: d.Promote, Takeover: d.Takeover, Again: in.Cluster.Asked.After(in.DownSince), Reason: d.Reason}}
 }
 
 // tend keeps a running instance in its seat.
@@ -104,4 +114,9 @@ func followsOldAddress(g *fleet.InstanceGoal, in Instance) bool {
 	}
 	seat, _, seated := g.Cluster.Seat(in.Cluster.View.Self().Follows)
 	return seated && seat.Addr() != in.Redis.Master
+}
+
+// sameNodes: two starts have the same nodes.conf, or none.
+func sameNodes(a, b *nodesconf.View) bool {
+	return a == b || a != nil && b != nil && a.Format(nil) == b.Format(nil)
 }

@@ -107,9 +107,9 @@ type Step struct {
 	Empty bool
 	// Prepared: what it starts as is written and noted already.
 	Prepared bool
-	// Nodes is the nodes.conf to start with. Takeover: Promote waits for no votes.
-	Nodes    *nodesconf.View
-	Takeover bool
+	// Nodes is the nodes.conf to start with. Takeover: Promote waits for no votes. Again: it was asked for before.
+	Nodes           *nodesconf.View
+	Takeover, Again bool
 	// Quick: it starts by the rule quick-restart.
 	Quick bool
 	// GaveUp is the marker that the decision saw; a start goes only with that one.
@@ -147,7 +147,7 @@ func (s Step) Stale(now time.Time) bool {
 // disk that is slow need not take what was written once more.
 func (s Step) SameStart(now Step) bool {
 	return s.Kind == now.Kind && s.Follow == now.Follow && s.Priority == now.Priority && (s.SnapshotFirst || !now.SnapshotFirst) && s.AOFFirst == now.AOFFirst &&
-		now.GaveUp == GaveUp{} && !now.Quick
+		now.GaveUp == GaveUp{} && !now.Quick && sameNodes(s.Nodes, now.Nodes)
 }
 
 // Outcome is what Plan decided: steps in order, and for each instance that is

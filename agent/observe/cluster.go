@@ -32,6 +32,24 @@ type terms struct {
 	asked, met time.Time
 }
 
+// recall goes on from what an earlier run of the agent saw. For how long that held is not known, so it begins anew.
+func (t *terms) recall(was converge.Seat, invocation string, now time.Time) {
+	switch {
+	case t.role != "":
+		return
+	case was.Follows != "":
+		t.role = fleet.RoleReplica
+	case was.Slots != "":
+		t.role = fleet.RoleMaster
+	}
+	if was.Stood {
+		t.won, t.invocation = now, invocation
+	}
+	if was.Replaced {
+		t.lost = now
+	}
+}
+
 func (t *terms) see(role fleet.Role, invocation string, now time.Time) {
 	switch {
 	case t.role == fleet.RoleReplica && role == fleet.RoleMaster:
@@ -52,6 +70,7 @@ func (o *Observer) cluster(ctx context.Context, g fleet.InstanceGoal, w *watched
 		return err
 	}
 	now, timeout := o.Now(), g.Cluster.Cluster.NodeTimeout.Std()
+	w.terms.recall(s.Facts.Memory.Seat, w.invocation, now)
 	w.terms.see(s.Info.Role, w.invocation, now)
 	report := v.Report(&g.Cluster.Layout)
 	report.OK, report.Replaced = ok, now.Sub(w.terms.lost) < 2*timeout
@@ -81,7 +100,7 @@ func (o *Observer) clusterDown(ctx context.Context, g fleet.InstanceGoal, w *wat
 	case err != nil: // it is lost or damaged, and made anew
 	case file.Myself == g.Cluster.ID:
 		c.Own, c.FromFile = file, true
-	case len(file.Nodes) > 1 || len(file.Self().Slots) > 0:
+	case cluster.Foreign(g.Cluster, file):
 		c.Foreign = file.Myself
 	}
 	others := slices.DeleteFunc(g.Cluster.Seats(), func(seat fleet.Seat) bool { return seat.ID == g.Cluster.ID })

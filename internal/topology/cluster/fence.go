@@ -34,24 +34,49 @@ func (Topology) Return(c fence.Case) fence.Decision {
 	cl := c.Cluster
 	switch {
 	case cl.Foreign != "":
-		return fence.Hold("foreign-cluster", fmt.Sprintf("its nodes.conf is that of %s, an instance of another cluster: move the folder's files away, and it starts empty", cl.Foreign))
+		return fence.Hold("foreign-cluster", fmt.Sprintf("its nodes.conf is that of %s, another instance than its seat has: move the folder's files away, and it starts empty", cl.Foreign))
 	case cl.Own.Myself == "" && len(cl.Peers) == 0 && c.Seed == nil:
 		return fence.Hold("no-view", "nothing here says what it was, and no other instance of the cluster answers: bring one back")
 	}
 	v := known(c)
 	_, shard := cl.Goal.Own()
 	if master, follows := replaces(shard, v, cl.Own.Self()); follows {
-		seat, _, _ := cl.Goal.Seat(master)
-		d := fence.Follow(c, "follow", seat.Addr(), fmt.Sprintf("the master of shard %d is %s", shard.Number, seat.Name()))
-		d.Nodes = asReplica(v, master)
-		return d
+		return follow(c, v, master)
 	}
-	d := fence.Start("no-slots", fleet.Addr{}, fmt.Sprintf("shard %d has no slots, and no other master", shard.Number))
-	if len(v.Self().Slots) > 0 {
-		d = asOwner(c, v)
+	v = asMaster(cl, v)
+	if len(v.Self().Slots)+len(v.Importing) == 0 {
+		return withoutSlots(c, v)
 	}
-	d.Nodes = asMaster(cl, v)
+	return with(asOwner(c, v), v)
+}
+
+// with gives a start its nodes.conf.
+func with(d fence.Decision, v nodesconf.View) fence.Decision {
+	if d.Start {
+		d.Nodes = &v
+	}
 	return d
+}
+
+func follow(c fence.Case, v nodesconf.View, master string) fence.Decision {
+	seat, shard, _ := c.Cluster.Goal.Seat(master)
+	return with(fence.Follow(c, "follow", seat.Addr(), fmt.Sprintf("the master of shard %d is %s", shard.Number, seat.Name())), asReplica(v, master))
+}
+
+// withoutSlots decides for the master of a shard that is new, or has given all away. A master that starts with keys
+// claims their slots, or imports them: so a copy of another shard goes on as that, until Tend has it emptied.
+func withoutSlots(c fence.Case, v nodesconf.View) fence.Decision {
+	_, shard := c.Cluster.Goal.Own()
+	was := c.Cluster.Own.Self()
+	if _, other, seated := c.Cluster.Goal.Seat(was.Follows); seated && c.Self.HasData {
+		if n, owns := owner(other, v); owns {
+			return follow(c, v, n.ID)
+		}
+	}
+	if !covered(v) && (was.Replica || !c.Cluster.FromFile) {
+		return fence.Hold("no-view", "some slots have no owner that it can learn of, and may be its own: bring the other instances back; where all run: redfleet cluster repair")
+	}
+	return with(fence.Start("no-slots", fleet.Addr{}, fmt.Sprintf("shard %d has no slots, and no other master", shard.Number)), v)
 }
 
 // replaces finds the seat that the instance has to follow. One that has slots beside it, and none that were its own, has
@@ -60,26 +85,26 @@ func replaces(s fleet.Shard, v nodesconf.View, was nodesconf.Node) (master strin
 	if self := v.Self(); self.Replica {
 		return self.Follows, true
 	}
-	n, _ := owner(s, v)
-	return n.ID, n.ID != v.Myself && len(n.Slots.Common(was.Slots)) > 0
+	n, owns := owner(s, v)
+	return n.ID, owns && n.ID != v.Myself && (len(was.Slots) == 0 || len(n.Slots.Common(was.Slots)) > 0)
 }
 
-// asOwner decides for one that owns slots, as far as anybody knows.
+// asOwner decides for one that owns or imports slots, as far as anybody knows.
 func asOwner(c fence.Case, v nodesconf.View) fence.Decision {
 	_, shard := c.Cluster.Goal.Own()
 	if d, lost := fence.LostData(c); lost {
 		d.Reason += fmt.Sprintf("; where no copy of shard %d is left: redfleet cluster repair", shard.Number)
-		return promote(d, c, v, func(s fence.ServerView) bool { return s.Keys > 0 })
+		return promote(d, c, v, hasKeys)
 	}
 	if _, lost := fence.Unmounted(c); lost {
 		return fence.Hold("no-data", fmt.Sprintf("it is the only server of shard %d, and its folder is gone with its data: mount its disk, or put a backup there as dump.rdb; "+
 			"to go on without that data: redfleet cluster repair", shard.Number))
 	}
 	if by, outrun := fence.Outrun(c); outrun {
-		return promote(fence.Hold("newer-data", fmt.Sprintf("%s has more than its snapshot: waiting until that one is master", by)), c, v, func(s fence.ServerView) bool { return s.Keys > 0 })
+		return promote(fence.Hold("newer-data", fmt.Sprintf("%s has more than its snapshot: waiting until that one is master", by)), c, v, hasKeys)
 	}
 	inStep := func(s fence.ServerView) bool {
-		return s.LinkDownFor >= 0 && s.LinkDownFor <= c.Cluster.Unwritten+linkMargin
+		return s.LinkDownFor >= 0 && s.LinkDownFor-linkMargin <= c.Cluster.Unwritten
 	}
 	_, able := heir(c, inStep)
 	switch {
@@ -89,11 +114,13 @@ func asOwner(c fence.Case, v nodesconf.View) fence.Decision {
 		return promote(fence.Hold("await-failover", "it was its shard's master, and a replica that was in step takes over"), c, v, inStep)
 	case c.Seed != nil && !c.Self.Ran:
 		return fence.Start("seed", fleet.Addr{}, fmt.Sprintf("placed as the first master of shard %d", shard.Number))
-	case !allAnswer(c) && !mostShards(c, func(nodesconf.Node) bool { return true }):
-		return fence.Hold("no-majority", "it was its shard's master, and a replica that does not answer may have taken over: too few of the other shards answer to tell")
+	case !allAnswer(c) && !mostShards(c, v, covered):
+		return fence.Hold("no-majority", "it was its shard's master, and a replica that does not answer may have taken over: bring that back, or an instance of most shards")
 	}
 	return fence.Start("as-it-was", fleet.Addr{}, "it was its shard's master, and no replica can take over")
 }
+
+func hasKeys(s fence.ServerView) bool { return s.Keys > 0 }
 
 // promote names the replica that takes over from a master that is held. It needs no votes where they cannot be had, or did
 // not come: the master is known to be down, and so only a second replica could be a second master. The voters would
@@ -105,7 +132,7 @@ func promote(d fence.Decision, c fence.Case, v nodesconf.View, fit func(fence.Se
 	}
 	seat, _, _ := c.Cluster.Goal.Seat(says.Myself)
 	claims, _ := says.Node(v.Myself)
-	votes := mostShards(c, func(n nodesconf.Node) bool { return len(n.Slots) > 0 }) && c.DownFor < votesWithin
+	votes := len(claims.Slots) > 0 && c.DownFor < votesWithin && mostShards(c, v, func(p nodesconf.View) bool { return len(p.Self().Slots) > 0 })
 	d.Promote, d.Takeover = seat.Addr(), !votes && allAnswer(c) && len(claims.Slots.Without(v.Self().Slots)) == 0
 	return d
 }
@@ -144,13 +171,17 @@ func allAnswer(c fence.Case) bool {
 	})
 }
 
-// mostShards: more than half of the shards have such an instance that answers.
-func mostShards(c fence.Case, such func(nodesconf.Node) bool) bool {
-	n := 0
+// mostShards: more than half of the shards that vote, which are those with slots, have such an instance that answers.
+func mostShards(c fence.Case, v nodesconf.View, such func(nodesconf.View) bool) bool {
+	voters, heard := 0, 0
 	for _, s := range c.Cluster.Goal.Shards {
-		if slices.ContainsFunc(c.Cluster.Peers, func(v nodesconf.View) bool { return s.Has(v.Myself) && such(v.Self()) }) {
-			n++
+		if _, owns := owner(s, v); !owns {
+			continue
+		}
+		voters++
+		if slices.ContainsFunc(c.Cluster.Peers, func(p nodesconf.View) bool { return s.Has(p.Myself) && such(p) }) {
+			heard++
 		}
 	}
-	return n >= fleet.Majority(len(c.Cluster.Goal.Shards))
+	return heard >= fleet.Majority(voters)
 }

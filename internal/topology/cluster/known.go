@@ -43,7 +43,7 @@ func known(c fence.Case) nodesconf.View {
 		n.Epoch, n.Slots, free = max(n.Epoch, word.Epoch), n.Slots.With(gets), free.Without(gets)
 	}
 	for _, s := range goal.Shards {
-		master := masterOf(s, out, c.Cluster.Peers)
+		master := masterOf(s, out, c.Cluster)
 		for i := range out.Nodes {
 			if n := &out.Nodes[i]; s.Has(n.ID) && n.ID != master && len(n.Slots) == 0 {
 				n.Replica, n.Follows, n.Epoch = true, master, 0
@@ -86,14 +86,20 @@ func viewOf(views []nodesconf.View, id string) (nodesconf.View, bool) {
 }
 
 // masterOf is the seat of a shard that has slots under the highest epoch. Where none has any it is the first that says
-// itself that it is a master, or else the first.
-func masterOf(s fleet.Shard, v nodesconf.View, peers []nodesconf.View) string {
+// itself that it is a master; else one that is silent and is followed, or the instance if it was one; else the first.
+func masterOf(s fleet.Shard, v nodesconf.View, c *fence.Cluster) string {
 	if n, owns := owner(s, v); owns {
 		return n.ID
 	}
 	for _, seat := range s.Seats {
-		if says, answers := viewOf(peers, seat.ID); answers && !says.Self().Replica {
+		if says, answers := viewOf(c.Peers, seat.ID); answers && !says.Self().Replica {
 			return seat.ID
+		}
+	}
+	for _, says := range append(slices.Clone(c.Peers), c.Own) {
+		master := cmp.Or(says.Self().Follows, says.Myself)
+		if _, answers := viewOf(c.Peers, master); s.Has(says.Myself) && s.Has(master) && !answers {
+			return master
 		}
 	}
 	return s.Seats[0].ID
@@ -109,19 +115,19 @@ func owner(s fleet.Shard, v nodesconf.View) (best nodesconf.Node, found bool) {
 }
 
 // asReplica is the view with the instance itself following another. Slots that only it knew to be its own are nobody's.
-func asReplica(v nodesconf.View, master string) *nodesconf.View {
+func asReplica(v nodesconf.View, master string) nodesconf.View {
 	v.Nodes = slices.Clone(v.Nodes)
 	for i := range v.Nodes {
 		if n := &v.Nodes[i]; n.ID == v.Myself {
 			*n = nodesconf.Node{ID: n.ID, Addr: n.Addr, Replica: true, Follows: master}
 		}
 	}
-	return &v
+	return v
 }
 
 // asMaster is the view with the slots that are open at the instance. Without them it would hide keys that have moved, and
 // some engines delete those that it has imported.
-func asMaster(c *fence.Cluster, v nodesconf.View) *nodesconf.View {
+func asMaster(c *fence.Cluster, v nodesconf.View) nodesconf.View {
 	v.Migrating, v.Importing = map[int]string{}, map[int]string{}
 	maps.Copy(v.Migrating, c.Own.Migrating)
 	maps.Copy(v.Importing, c.Own.Importing)
@@ -135,5 +141,5 @@ func asMaster(c *fence.Cluster, v nodesconf.View) *nodesconf.View {
 	unknown := func(id string) bool { _, known := v.Node(id); return !known }
 	maps.DeleteFunc(v.Migrating, func(slot int, to string) bool { return unknown(to) || !v.Self().Slots.Has(slot) })
 	maps.DeleteFunc(v.Importing, func(slot int, from string) bool { return unknown(from) || v.Self().Slots.Has(slot) })
-	return &v
+	return v
 }

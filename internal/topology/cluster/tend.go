@@ -14,7 +14,7 @@ type Care struct {
 	Forget []string
 	// Replicate is the id of the master to follow.
 	Replicate string
-	// Reset: it follows another shard's master, and has to be its own shard's.
+	// Reset: its shard has only replicas, and it has to be the master.
 	Reset bool
 	// Restart: only a start through the fence brings it back to its seat.
 	Restart bool
@@ -25,7 +25,7 @@ type Care struct {
 func Tend(goal *fleet.ClusterGoal, v nodesconf.View, keys bool) Care {
 	self := v.Self()
 	if self.ID != goal.ID {
-		return Care{Restart: len(v.Nodes) == 1 && !keys, Reason: "it has another id than its seat, and knows nobody"}
+		return Care{Restart: !Foreign(goal, v) && (self.Replica || !keys), Reason: "it has another id than its seat, as after a hard reset"}
 	}
 	if ghosts := ghostsOf(goal, v); len(ghosts) > 0 {
 		return Care{Forget: ghosts, Reason: "it knows instances that have left the cluster"}
@@ -39,13 +39,21 @@ func Tend(goal *fleet.ClusterGoal, v nodesconf.View, keys bool) Care {
 	astray := self.Replica && (!shard.Has(self.Follows) || len(follows.Slots) == 0 && master.ID != follows.ID)
 	switch {
 	case !found:
-		return Care{Reset: astray && shard.Seats[0].ID == self.ID && withoutMaster(shard, v), Reason: fmt.Sprintf("shard %d has no slots and no master", shard.Number)}
+		spare := !keys || len(follows.Slots) > 0 // what it has, its master has
+		return Care{Reset: spare && shard.Seats[0].ID == self.ID && withoutMaster(shard, v), Reason: fmt.Sprintf("shard %d has no slots and no master", shard.Number)}
 	case master.ID == self.ID, master.Failing, self.Replica && !astray:
 		return Care{}
 	case keys && !self.Replica:
 		return Care{Restart: len(master.Slots) > 0, Reason: fmt.Sprintf("it is a master without slots, and shard %d has another", shard.Number)}
 	}
 	return Care{Replicate: master.ID, Reason: fmt.Sprintf("it is to be a replica in shard %d", shard.Number)}
+}
+
+// Foreign tells of a view under another id than the seat's whether it is that of another cluster's instance, or of
+// another seat. One that was reset is neither: it has no slots, and knows nobody or this cluster.
+func Foreign(goal *fleet.ClusterGoal, v nodesconf.View) bool {
+	seated := func(n nodesconf.Node) bool { _, _, is := goal.Seat(n.ID); return is }
+	return len(v.Self().Slots) > 0 || seated(v.Self()) || len(v.Nodes) > 1 && !slices.ContainsFunc(v.Nodes, seated)
 }
 
 // ghostsOf are those without a seat and without slots that were retired or do not answer. One that answers may be a
