@@ -32,6 +32,12 @@ func TestJudge(t *testing.T) {
 		{"ahead of the commit", func(_ *state.Node, _ *fleet.Control, g *fleet.Goal) { g.Epoch = 6 }, state.Wait, "waits for its plan"},
 		{"ahead of the commit and behind this node", func(n *state.Node, _ *fleet.Control, g *fleet.Goal) { n.Epoch, g.Epoch = 7, 6 }, state.Wait, "waits for its plan"},
 		{"behind this node", func(n *state.Node, _ *fleet.Control, _ *fleet.Goal) { n.Epoch = 6 }, state.Refuse, "older than goal 6"},
+		{"a cluster without its layout", func(_ *state.Node, _ *fleet.Control, g *fleet.Goal) {
+			g.Instances = []fleet.InstanceGoal{{Topology: fleet.Cluster}}
+		}, state.Refuse, "of an older release"},
+		{"instances that need no layout, or have it", func(_ *state.Node, _ *fleet.Control, g *fleet.Goal) {
+			g.Instances = []fleet.InstanceGoal{{Topology: fleet.Sentinel}, {Topology: fleet.Cluster, Removed: true}, {Topology: fleet.Cluster, Cluster: &fleet.ClusterGoal{}}}
+		}, state.Take, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

@@ -3,6 +3,7 @@
 package nodesconf
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -207,7 +208,7 @@ func (v View) Format(shardID func(master string) string) string {
 	for _, n := range v.Nodes {
 		flags, follows, master := "master", "-", n.ID
 		if n.Replica {
-			flags, follows, master = "slave", n.Follows, n.Follows
+			flags, follows, master = "slave", cmp.Or(n.Follows, "-"), cmp.Or(n.Follows, n.ID)
 		}
 		more := ""
 		if shardID != nil {

@@ -68,6 +68,8 @@ func targets() []target {
 	}
 	return append(out,
 		target{dir: "internal/fence", depths: rules},
+		target{dir: "internal/topology/cluster", files: []string{"fence.go", "known.go", "tend.go"}, depths: []depth{unit("internal/topology/cluster")}},
+		target{dir: "internal/nodesconf", depths: []depth{unit("internal/nodesconf")}},
 		target{dir: "internal/topology/sentinel", files: []string{"fence.go", "first.go", "promoted.go", "crash.go"}, depths: rules},
 		target{dir: "internal/topology/sentinel", files: []string{"sentinel.go"}, depths: append([]depth{unit("internal/topology/sentinel")}, goals...)},
 		target{dir: "internal/topology/sentinel", files: []string{"checks.go"}, depths: checks},

@@ -1,0 +1,145 @@
+package converge
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fence"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/nodesconf"
+)
+
+// seatedGoal is that of n1 in a shard with n2. A seat's id is its node's name.
+func seatedGoal() fleet.Goal {
+	return goal(fleet.KindRedis, func(g *fleet.InstanceGoal) {
+		seat := func(n string) fleet.Seat { return fleet.Seat{Node: n, ID: n, Host: n, Port: 6379} }
+		g.Topology, g.Monitor, g.Sentinels, g.Servers = fleet.Cluster, nil, nil, g.Servers[:2]
+		g.Cluster = &fleet.ClusterGoal{ID: "n1", Layout: fleet.Layout{Shards: []fleet.Shard{
+			{Number: 1, Seats: []fleet.Seat{seat("n1"), seat("n2")}}, {Number: 2, Seats: []fleet.Seat{seat("n3")}},
+		}}}
+	})
+}
+
+// shardView has one seat own all slots, and another follow it.
+func shardView(myself, master, replica string, more ...nodesconf.Node) nodesconf.View {
+	return nodesconf.View{Myself: myself, Nodes: append([]nodesconf.Node{
+		{ID: master, Epoch: 1, Slots: fleet.AllSlots()}, {ID: replica, Replica: true, Follows: master},
+	}, more...)}
+}
+
+func TestClusterSteps(t *testing.T) {
+	t.Parallel()
+	now := time.Unix(1000, 0)
+	down := func(master, replica string, edit func(*Instance)) Instance {
+		in := Instance{Identity: group, Memory: Memory{Started: true, HadData: true, ReplID: "r"}, DownSince: now.Add(-5 * time.Second),
+			Servers: []fence.ServerView{{Addr: addr("n2", 6379), Answered: true, Keys: 1}},
+			Cluster: &Cluster{Down: &fence.Cluster{Goal: seatedGoal().Instances[0].Cluster, Own: shardView("n1", master, replica), FromFile: true,
+				Peers: []nodesconf.View{shardView("n2", master, replica)}}}}
+		edit(&in)
+		return in
+	}
+	runs := func(c *Cluster, edit func(*Instance)) Instance {
+		in := Instance{Identity: group, Unit: fleet.UnitStatus{State: fleet.UnitActive}, Redis: &Redis{Role: fleet.RoleReplica, Master: addr("n2", 6379)}, Cluster: c}
+		edit(&in)
+		return in
+	}
+	plain := func(*Instance) {}
+	moved := func(follows string) func(*Instance) {
+		return func(in *Instance) {
+			in.Memory.Renumbering, in.Redis.Master = Renumbering{Since: 1, At: addr("n1", 6379)}, addr(follows, 6379)
+		}
+	}
+	for name, c := range map[string]struct {
+		in   Instance
+		want string
+	}{
+		"an empty master is replaced": {down("n1", "n2", plain), "promote n2 takeover"},
+		"also while systemd waits":    {down("n1", "n2", func(in *Instance) { in.Unit.State = fleet.UnitActivating }), "promote n2 takeover"},
+		"and while its starts pause": {down("n1", "n2", func(in *Instance) {
+			for range 9 {
+				in.Memory.Tries = in.Memory.Tries.Another(now)
+			}
+		}), "promote n2 takeover"},
+		"an election is left its time": {down("n1", "n2", func(in *Instance) { in.Cluster.Asked = now.Add(1 - askAgain) }), ""},
+		"and then asked for again":     {down("n1", "n2", func(in *Instance) { in.Cluster.Asked = now.Add(-askAgain) }), "promote n2 takeover again"},
+		"nobody can take over":         {down("n1", "n2", func(in *Instance) { in.Servers[0].Answered = false }), ""},
+		"an empty replica starts":      {down("n2", "n1", plain), string(StartRedis) + " nodes 100"},
+		"not on a taken bus port":      {down("n2", "n1", func(in *Instance) { in.Cluster.BusOwner = "pid 7" }), ""},
+		"in its seat":                  {runs(&Cluster{View: shardView("n1", "n2", "n1")}, plain), ""},
+		"it lacks one, and has a ghost": {runs(&Cluster{View: shardView("n1", "n2", "n1", nodesconf.Node{ID: "x", Failing: true}), Meet: []fleet.Addr{addr("n3", 6379)}}, plain),
+			"meet n3 forget-node x"},
+		"in another shard":          {runs(&Cluster{View: shardView("n1", "n3", "n1", nodesconf.Node{ID: "n2"})}, plain), "replicate n2"},
+		"and so are all":            {runs(&Cluster{View: shardView("n1", "n3", "n1", nodesconf.Node{ID: "n2", Replica: true})}, plain), "reset-replica"},
+		"under another id":          {runs(&Cluster{View: shardView("x", "n2", "x")}, plain), string(EndStranded)},
+		"its master has moved":      {runs(&Cluster{View: shardView("n1", "n2", "n1")}, moved("old")), "renumber"},
+		"it has followed by itself": {runs(&Cluster{View: shardView("n1", "n2", "n1")}, moved("n2")), "repoint"},
+		"a master is not ended":     {runs(&Cluster{View: shardView("n1", "n1", "n2")}, moved("")), "repoint"},
+	} {
+		g := seatedGoal()
+		var words []string
+		for _, s := range Plan(g, Facts{Now: now, Instances: map[fleet.InstanceID]Instance{g.Instances[0].ID: c.in}}).Steps {
+			words = append(words, string(s.Kind), s.Master.Host, s.Peer.ID, map[bool]string{true: "takeover"}[s.Takeover], map[bool]string{true: "again"}[s.Again])
+			if s.Nodes != nil {
+				words = append(words, fmt.Sprint("nodes ", s.Priority))
+			}
+		}
+		if got := strings.Join(strings.Fields(strings.Join(words, " ")), " "); got != c.want {
+			t.Errorf("%s: %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+// TestSeatThatLeft: its whole folder is put aside. That of a removed cluster stays for the next group of its name.
+func TestSeatThatLeft(t *testing.T) {
+	t.Parallel()
+	for _, left := range []bool{true, false} {
+		g := seatedGoal().Instances[0]
+		g.Removed, g.Assigned, g.Cluster.Left = true, fleet.Held, left
+		in := Instance{Identity: group, Unit: fleet.UnitStatus{State: fleet.UnitInactive}, Memory: Memory{Started: true, Retired: true}, Disk: Disk{Dataset: fleet.Dataset{Present: true}}}
+		if steps, _ := release(&g, in); len(steps) != 1 || steps[0].Kind != Release || steps[0].HasData == left {
+			t.Errorf("left %t: %+v", left, steps)
+		}
+	}
+}
+
+func TestSeatIsRemembered(t *testing.T) {
+	t.Parallel()
+	g, before := seatedGoal().Instances[0].Cluster, Seat{Slots: "7", Epoch: 9}
+	alone := nodesconf.View{Myself: "n1", Nodes: []nodesconf.Node{{ID: "n1"}}}
+	for name, c := range map[string]struct {
+		view nodesconf.View
+		want Seat
+	}{
+		"a master":      {shardView("n1", "n1", "n2"), Seat{Slots: "0-16383", Epoch: 1, Stood: true}},
+		"a replica":     {shardView("n1", "n2", "n1"), Seat{Slots: "0-16383", Epoch: 1, Follows: "n2", Stood: true}},
+		"without slots": {shardView("n1", "n3", "n2", alone.Nodes...), Seat{Stood: true}},
+		"a soft reset":  {alone, before},
+		"another id":    {shardView("x", "n2", "x"), before},
+	} {
+		r := c.view.Report(&g.Layout)
+		r.Stood = true
+		if got := before.Seen(g, c.view, &r); got != c.want {
+			t.Errorf("%s: %+v, want %+v", name, got, c.want)
+		}
+	}
+	if got, want := (Seat{Slots: "0-16383", Epoch: 1, Follows: "n2"}).View("n1"), shardView("n1", "n2", "n1"); !sameNodes(&got, &want) {
+		t.Errorf("a replica was %+v", got)
+	}
+	if got := before.View("n1"); len(got.Nodes) != 1 || got.Self().Epoch != 9 || !got.Self().Slots.Has(7) {
+		t.Errorf("a master was %+v", got)
+	}
+	if (Seat{}).View("n1").Myself != "" || (Seat{Slots: "x"}).View("n1").Myself != "" {
+		t.Error("there is a view where nothing is remembered")
+	}
+}
+
+func TestSameStartHasTheSameNodes(t *testing.T) {
+	t.Parallel()
+	one, other := shardView("n1", "n1", "n2"), shardView("n1", "n2", "n1")
+	with := func(v nodesconf.View) Step { return Step{Nodes: &v} }
+	if !with(one).SameStart(with(one)) || with(one).SameStart(with(other)) || with(one).SameStart(Step{}) || (Step{}).SameStart(with(one)) {
+		t.Error("a start does not go by its nodes.conf")
+	}
+}

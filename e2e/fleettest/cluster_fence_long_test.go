@@ -1,0 +1,477 @@
+//go:build long
+
+package fleettest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/agent"
+	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/agent/boot"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/health"
+	"github.com/redfleet/redfleet/internal/nodesconf"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/topology/cluster"
+)
+
+// fenced is a cluster with keys, whose instances are asked directly: a report can be from before the harm.
+type fenced struct {
+	*Fleet
+	t      *testing.T
+	layout *fleet.Layout
+	kept   func()
+}
+
+func newFenced(t *testing.T, nodes int, edit func(*fleet.GroupSpec)) *fenced {
+	t.Helper()
+	return fencedOn(t, bringCluster(t, nodes, edit))
+}
+
+func fencedOn(t *testing.T, f *Fleet) *fenced {
+	t.Helper()
+	c := &fenced{Fleet: f, t: t, kept: fillCluster(t, f, 1000)}
+	c.readLayout()
+	return c
+}
+
+func (c *fenced) readLayout() {
+	w, err := c.World(c.t.Context())
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.layout = w.Cluster("main")
+}
+
+// amiss says what keeps the instances from being one whole cluster; empty where nothing does.
+func (c *fenced) amiss() string {
+	maps, masters := map[string]bool{}, 0
+	for _, seat := range c.layout.Seats() {
+		s := redis.DialTimeout(seat.Addr(), c.Password(), answersIn)
+		v, ok, err := s.Cluster(c.t.Context())
+		info, errInfo := s.Observe(c.t.Context())
+		_ = s.Close()
+		r := v.Report(c.layout)
+		_, shard, _ := c.layout.Seat(seat.ID)
+		switch {
+		case err != nil || errInfo != nil || !ok || r.ID != seat.ID || len(v.Nodes) != len(c.layout.Seats()) || len(r.Missing)+len(r.Failing)+len(r.Unreached)+len(r.Open) > 0:
+			return fmt.Sprintf("%s says %+v, %v", seat.Name(), r, errors.Join(err, errInfo))
+		case info.Role == fleet.RoleMaster && r.Slots.String() == shard.Begins.String():
+			masters++
+		case !info.LinkUp || !shard.Has(r.Follows):
+			return fmt.Sprintf("%s is a %s without a link in its shard: %+v", seat.Name(), info.Role, r)
+		}
+		maps[r.Map] = true
+	}
+	if len(maps) > 1 || masters != len(c.layout.Shards) {
+		return fmt.Sprintf("%d masters, %d views of the slots", masters, len(maps))
+	}
+	return ""
+}
+
+func (c *fenced) agree(limit time.Duration, after string) {
+	c.t.Helper()
+	began := time.Now()
+	for amiss := c.amiss(); amiss != ""; amiss = c.amiss() {
+		if time.Since(began) > limit {
+			c.t.Fatalf("after %s: %s\n%s", after, amiss, tail(c.Log.String()))
+		}
+		time.Sleep(50 * time.Millisecond)
+	}
+	c.t.Logf("whole %s after %s", time.Since(began).Round(time.Millisecond), after)
+	c.kept()
+}
+
+// whole waits until the instances agree, with every key, and their reports say so.
+func (c *fenced) whole(after string) {
+	c.t.Helper()
+	c.agree(2*failoverIn, after)
+	c.WaitFor(failoverIn, "verified after "+after, func(a fleet.Assessment) bool {
+		return wholeCluster(a) && !slices.ContainsFunc(a.Shards, func(s fleet.ShardStatus) bool {
+			role, err := c.At(s.Master.Addr).Role(c.t.Context())
+			return err != nil || role.Role != fleet.RoleMaster
+		})
+	})
+}
+
+// pair is the master of a shard, from 0, and its replica.
+func (c *fenced) pair(shard int) (master, replica *health.Instance) {
+	s := c.Cluster().Shards[shard]
+	return s.Master, s.Servers[slices.IndexFunc(s.Servers, func(i *health.Instance) bool { return i != s.Master })]
+}
+
+func (c *fenced) say(i *health.Instance, lines ...string) string {
+	c.t.Helper()
+	return cli(c.t, c.Fleet, seatNode(i), i.Addr.Port, lines...)
+}
+
+// dark kills instances while their agents are away, harms their folders, and has the agents back.
+func (c *fenced) dark(harm func(dir string) error, all ...*health.Instance) {
+	c.t.Helper()
+	var nodes []int
+	for _, i := range all {
+		nodes = append(nodes, seatNode(i))
+	}
+	nodes = slices.Compact(slices.Sorted(slices.Values(nodes)))
+	for _, n := range nodes {
+		stopAgent(c.t, c.Fleet, n)
+	}
+	for _, i := range all {
+		killSeat(c.t, c.Fleet, i)
+	}
+	for _, i := range all {
+		if err := harm(seatDir(c.Fleet, i)); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+	for _, n := range nodes {
+		c.StartAgent(n, nil)
+	}
+}
+
+func fenceNoHarm(string) error { return nil }
+
+// onDisk waits until every instance has its keys in its append-only file.
+func (c *fenced) onDisk() {
+	c.t.Helper()
+	for _, i := range c.Cluster().Servers {
+		eventually(c.t, servingIn, "the keys are on disk", func() bool {
+			return holds(c.say(i, "INFO persistence"), "aof_enabled:1\r\n", "aof_rewrite_in_progress:0\r\n", "aof_rewrite_scheduled:0\r\n", "aof_buffer_length:0\r\n")
+		})
+	}
+}
+
+// fenceHolds waits until a node reports that an instance stays down, in such words.
+func fenceHolds(t *testing.T, f *Fleet, n int, words string) {
+	t.Helper()
+	eventually(t, servingIn, fmt.Sprintf("n%d says %q", n, words), func() bool {
+		w, _ := f.World(t.Context())
+		return slices.ContainsFunc(w.Reports[node(n)].Report.Instances, func(i fleet.InstanceReport) bool {
+			return i.State != fleet.Running && strings.Contains(i.Reason, words)
+		})
+	})
+}
+
+// TestClusterFormsWithCutsLong: an agent is killed before and after each effect of the bring-up.
+func TestClusterFormsWithCutsLong(t *testing.T) {
+	t.Parallel()
+	_, addr := StandIn(t)
+	f := New(t, &nets, addr)
+	f.Apply(fleet.SpecRecord{Spec: f.ClusterSpec(3, nil)})
+	r := &renumbering{t: t, story: newStory(f, []effect.Label{apply.LabelFolder, apply.LabelIdentity, apply.LabelNodes, apply.LabelRedis,
+		apply.LabelRemember, apply.LabelStart, apply.LabelRewrite, apply.LabelProbe, apply.LabelTryWrite, apply.LabelClear})}
+	f.StartCoordinator(1, nil)
+	for i := 1; i <= 3; i++ {
+		r.on(i, i)
+	}
+	r.until(t, 2*servingIn, "it serves after every cut", func() bool {
+		a, err := f.Assessment(t.Context())
+		return err == nil && a.State == fleet.GroupServing && failing(a) == "" && !slices.ContainsFunc(r.armed(), func(c *cut) bool { return !c.taken.Load() })
+	})
+	fencedOn(t, f).whole("the cuts")
+}
+
+// TestClusterFormsOnceLong: while the cluster forms, its first master loses all that its machine had.
+func TestClusterFormsOnceLong(t *testing.T) {
+	t.Parallel()
+	_, addr := StandIn(t)
+	f := New(t, &nets, addr)
+	f.Apply(fleet.SpecRecord{Spec: f.ClusterSpec(6, nil)})
+	f.StartCoordinator(1, nil)
+	var goOn atomic.Bool
+	for i := 1; i <= 6; i++ {
+		f.StartAgent(i, func(o *agent.Options) {
+			o.Hook = func(_ context.Context, l effect.Label, _ effect.Point) error {
+				if l == apply.LabelProbe && !goOn.Load() {
+					return errors.New("not yet")
+				}
+				return nil
+			}
+		})
+	}
+	eventually(t, servingIn, "all instances run", func() bool {
+		all := f.Cluster().Servers
+		return len(all) == 6 && !slices.ContainsFunc(all, func(i *health.Instance) bool { return !cluster.Says(i).OK })
+	})
+	first := f.Cluster().Shards[0].Master
+	stopAgent(t, f, seatNode(first))
+	killSeat(t, f, first)
+	if err := os.RemoveAll(filepath.Dir(f.AgentConfig(seatNode(first)).DataDir)); err != nil {
+		t.Fatal(err)
+	}
+	f.StartAgent(seatNode(first), nil)
+	goOn.Store(true)
+	f.WaitServing(servingIn)
+	fencedOn(t, f).whole("the first master began anew")
+	if n := strings.Count(toldEvents(t, f), "the cluster is placed"); n != 1 {
+		t.Errorf("it was placed %d times", n)
+	}
+}
+
+// TestClusterMeetsAgainLong: what an operator can make instances forget, and a stranger that they were told of.
+func TestClusterMeetsAgainLong(t *testing.T) {
+	t.Parallel()
+	c := newFenced(t, 6, nil)
+	master, replica := c.pair(0)
+	other, _ := c.pair(1)
+	c.say(replica, "CLUSTER RESET SOFT")
+	c.whole("a soft reset")
+	c.say(replica, "CLUSTER RESET HARD")
+	c.whole("a hard reset")
+
+	stopAgent(t, c.Fleet, seatNode(replica))
+	c.say(replica, "CLUSTER RESET HARD", fmt.Sprintf("CLUSTER MEET %s %d", master.Addr.Host, master.Addr.Port))
+	eventually(t, servingIn, "it is known by a new id", func() bool {
+		v, _, _ := c.At(other.Addr).Cluster(t.Context())
+		return len(v.Report(c.layout).Strangers) == 1
+	})
+	c.StartAgent(seatNode(replica), nil)
+	c.whole("a hard reset and a MEET by hand")
+
+	dir, host := t.TempDir(), c.Host(9)
+	conf := redistest.Write(t, dir, "ghost.conf", fmt.Appendf(nil, "bind %s\ndir %s\ncluster-enabled yes\ncluster-announce-ip %[1]s\nprotected-mode no\n", host, dir))
+	ghost := redistest.Start(t, conf, net.JoinHostPort(host, "6379"), "")
+	ghost.Do("CLUSTER", "MEET", master.Addr.Host, master.Addr.Port)
+	eventually(t, servingIn, "the stranger is known", func() bool { return strings.Contains(c.say(other, "CLUSTER NODES"), host+":") })
+	ghost.Stop(syscall.SIGKILL)
+	c.whole("a ghost")
+
+	// From Redis 7.2 on the instances tell each other whom to forget, for a minute.
+	if !strings.Contains(c.say(master, "INFO server"), "redis_version:7.0.") && os.Getenv("REDFLEET_CLUSTER_FULL") == "" {
+		return
+	}
+	c.say(master, "CLUSTER FORGET "+other.ID, "CLUSTER FORGET "+replica.ID)
+	c.say(other, "CLUSTER FORGET "+master.ID)
+	c.agree(time.Minute+failoverIn, "FORGET")
+}
+
+// TestClusterLosesMostLong: two of three masters at once; then all instances; then all, and every nodes.conf.
+func TestClusterLosesMostLong(t *testing.T) {
+	t.Parallel()
+	c := newFenced(t, 6, nil)
+	c.onDisk()
+	one, heir := c.pair(0)
+	two, _ := c.pair(1)
+	c.dark(fenceNoHarm, one, two)
+	c.whole("two masters were killed")
+	if now, _ := c.pair(0); now.Addr != heir.Addr {
+		t.Errorf("the master of shard 1 is %s", now.Addr)
+	}
+	c.onDisk()
+	c.dark(fenceNoHarm, c.Cluster().Servers...)
+	c.whole("all were killed")
+	c.onDisk()
+	harmed := 0
+	c.dark(func(dir string) error {
+		path := filepath.Join(dir, nodesconf.File)
+		if harmed++; harmed%2 == 0 {
+			return os.Remove(path)
+		}
+		return os.Truncate(path, 200)
+	}, c.Cluster().Servers...)
+	c.whole("every nodes.conf was lost or cut short")
+}
+
+// TestClusterWithoutAOFLong: a master comes back empty, and then with an old snapshot. Its replica has the keys.
+func TestClusterWithoutAOFLong(t *testing.T) {
+	t.Parallel()
+	c := newFenced(t, 6, func(g *fleet.GroupSpec) {
+		g.Config, g.Cluster.NodeTimeout = fleet.Directives{"appendonly": {"no"}}, fleet.Duration(30*time.Second)
+	})
+	empty, heir := c.pair(0)
+	stale, _ := c.pair(1)
+	c.say(stale, "SAVE")
+	c.kept = fillCluster(t, c.Fleet, 2000)
+	killSeat(t, c.Fleet, empty)
+	c.whole("an empty master")
+
+	stopAgent(t, c.Fleet, seatNode(empty))
+	stopAgent(t, c.Fleet, seatNode(heir))
+	restarted := time.Now()
+	c.StartAgent(seatNode(empty), nil)
+	c.StartAgent(seatNode(heir), nil)
+	eventually(t, servingIn, "new agents know who has just changed roles", func() bool {
+		w, _ := c.World(t.Context())
+		master, replica := c.pair(0)
+		return time.Since(restarted) > time.Second && w.Reports[heir.Node].Alive && cluster.Says(master).Stood && cluster.Says(replica).Replaced
+	})
+	killSeat(t, c.Fleet, stale)
+	c.whole("a master with an old snapshot")
+}
+
+// TestClusterHoldsLong: an instance stays down for a taken bus port and for another cluster's files, and starts when that is over.
+func TestClusterHoldsLong(t *testing.T) {
+	t.Parallel()
+	c := newFenced(t, 6, nil)
+	_, replica := c.pair(0)
+	n, dir := seatNode(replica), seatDir(c.Fleet, replica)
+	var bus net.Listener
+	c.dark(func(string) (err error) {
+		bus, err = net.Listen("tcp", fleet.Addr{Host: replica.Addr.Host, Port: replica.Addr.Port + fleet.BusOffset}.String())
+		return err
+	}, replica)
+	t.Cleanup(func() { _ = bus.Close() })
+	fenceHolds(t, c.Fleet, n, "port 16379, its cluster bus, is in use")
+	_ = bus.Close()
+	c.whole("a taken bus port")
+
+	path := filepath.Join(dir, nodesconf.File)
+	foreign := strings.Repeat("a", 40) + " :0@0 myself,master - 0 0 99 connected 0-16383\nvars currentEpoch 99 lastVoteEpoch 0\n"
+	c.onDisk()
+	c.dark(func(string) error { return os.WriteFile(path, []byte(foreign), 0o600) }, replica)
+	fenceHolds(t, c.Fleet, n, "its nodes.conf is that of aaaa")
+	if now, _ := os.ReadFile(path); string(now) != foreign {
+		t.Errorf("the file was changed to %s", now)
+	}
+
+	stopAgent(t, c.Fleet, n)
+	if err := errors.Join(os.Remove(path), os.RemoveAll(c.AgentConfig(n).StateDir)); err != nil {
+		t.Fatal(err)
+	}
+	c.StartAgent(n, nil)
+	fenceHolds(t, c.Fleet, n, "its folder holds data, which a sync would wipe")
+	if err := os.Rename(dir, dir+".away"); err != nil {
+		t.Fatal(err)
+	}
+	c.whole("the files were moved away")
+}
+
+// TestClusterWithoutReplicasLong: a master comes back with its own data, and not without it.
+func TestClusterWithoutReplicasLong(t *testing.T) {
+	t.Parallel()
+	c := newFenced(t, 3, func(g *fleet.GroupSpec) { g.Replicas = new(int) })
+	only := c.Cluster().Shards[0].Master
+	killSeat(t, c.Fleet, only)
+	c.whole("a kill")
+	dir := seatDir(c.Fleet, only)
+	c.dark(func(string) error { return os.Rename(dir, dir+".unmounted") }, only)
+	fenceHolds(t, c.Fleet, seatNode(only), "it is the only server of shard 1, and its folder is gone")
+	stopAgent(t, c.Fleet, seatNode(only))
+	if err := errors.Join(os.RemoveAll(dir), os.Rename(dir+".unmounted", dir)); err != nil {
+		t.Fatal(err)
+	}
+	c.StartAgent(seatNode(only), nil)
+	c.whole("its disk is back")
+}
+
+// TestClusterNamesLong: clients are sent to names, and Consul has each shard's master and replica, also after a failover.
+func TestClusterNamesLong(t *testing.T) {
+	t.Parallel()
+	_, addr := StandIn(t)
+	f := New(t, &nets, addr)
+	f.Apply(fleet.SpecRecord{Spec: f.ClusterSpec(6, func(g *fleet.GroupSpec) { g.Cluster.Announce = fleet.AnnounceHostname })})
+	f.StartCoordinator(1, nil)
+	for i := 1; i <= 6; i++ {
+		f.StartAgent(i, func(o *agent.Options) { o.Config.AnnounceHostname = node(i) + ".localhost" })
+	}
+	f.WaitServing(servingIn)
+	c := &fenced{Fleet: f, t: t, kept: func() {}}
+	c.readLayout()
+	old, _ := c.pair(0)
+	killSeat(t, f, old)
+	c.whole("a failover")
+	w, err := f.World(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for n, shard := range c.layout.Shards {
+		master, replica := c.pair(n)
+		eventually(t, servingIn, "clients are sent to a name", func() bool {
+			return strings.Contains(c.say(old, "SET {"+shard.Probe+"}x y"), " "+master.Node+".localhost:6379")
+		})
+		for role, i := range map[string]*health.Instance{"master": master, "replica": replica} {
+			tag := fmt.Sprintf("shard-%d-%s", shard.Number, role)
+			eventually(t, servingIn, "Consul has "+tag+" on "+i.Node, func() bool {
+				all, _ := f.Client.Services(t.Context(), w.Goals[i.Node].Instances[0].Service)
+				all = slices.DeleteFunc(all, func(s fleet.ServiceEntry) bool { return !slices.Contains(s.Tags, tag) })
+				return len(all) == 1 && all[0].Addr == i.Addr && slices.Contains(all[0].Tags, role) && slices.Contains(all[0].Tags, fmt.Sprintf("shard-%d", shard.Number))
+			})
+		}
+	}
+}
+
+// TestClusterBootFenceLong: with neither agents nor a coordinator, all come back after a loss of power, and then two masters without their data.
+func TestClusterBootFenceLong(t *testing.T) {
+	t.Parallel()
+	c := newFenced(t, 6, nil)
+	c.onDisk()
+	was := c.Cluster()
+	eventually(t, servingIn, "every agent knows that it serves", func() bool {
+		return !slices.ContainsFunc(was.Servers, func(i *health.Instance) bool {
+			b, _ := os.ReadFile(memoryFile(c.Fleet, seatNode(i)))
+			return !holds(string(b), `"had_data": true`, `"served": true`)
+		})
+	})
+	c.stopDaemons(6)
+	c.killAll()
+	var held *boot.Held
+	if _, err := fenceOn(t, c.Fleet, seatNode(was.Shards[0].Master), 0); !errors.As(err, &held) || held.Rule != "no-majority" {
+		t.Errorf("a master that is alone: %v", err)
+	}
+	up := func(i *health.Instance, rule string) {
+		t.Helper()
+		if s, err := fenceOn(t, c.Fleet, seatNode(i), failoverIn); err != nil || s.Rule != rule {
+			t.Fatalf("%s %s: %v", i.Node, s, err)
+		}
+		startUnit(t, c.Fleet, seatNode(i), redisID)
+	}
+	for _, s := range was.Shards {
+		up(s.Servers[1], "follow")
+		up(s.Servers[0], "as-it-was")
+	}
+	c.agree(failoverIn, "a loss of power")
+	for _, s := range was.Shards[:2] {
+		killSeat(t, c.Fleet, s.Master)
+		dir := seatDir(c.Fleet, s.Master)
+		if err := errors.Join(os.RemoveAll(filepath.Join(dir, "appendonlydir")), os.RemoveAll(filepath.Join(dir, "dump.rdb"))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, s := range was.Shards[:2] {
+		up(s.Master, "follow")
+	}
+	c.agree(failoverIn, "two masters lost their data")
+}
+
+// TestClusterNewAddressesLong: all machines come back at new addresses; then each at another one's; then two swap while one runs on.
+func TestClusterNewAddressesLong(t *testing.T) {
+	t.Parallel()
+	c := newFenced(t, 3, nil)
+	r := &renumbering{t: t, story: newStory(c.Fleet, nil)}
+	for _, to := range []map[int]int{{1: 4, 2: 5, 3: 6}, {1: 5, 2: 6, 3: 4}, {1: 6, 2: 5}} {
+		all := c.Cluster().Servers
+		for n := range to {
+			r.silence(n)
+		}
+		for _, i := range all {
+			if to[seatNode(i)] > 0 {
+				killSeat(t, c.Fleet, i)
+			}
+		}
+		for n, host := range to {
+			r.on(n, host)
+		}
+		eventually(t, 2*failoverIn, "the goals have the new addresses", func() bool {
+			c.readLayout()
+			return !slices.ContainsFunc(c.layout.Seats(), func(s fleet.Seat) bool { return to[index(t, s.Node)] > 0 && s.Host != c.Host(to[index(t, s.Node)]) })
+		})
+		kept := c.kept
+		c.kept = func() {} // its client goes by the reports
+		c.whole(fmt.Sprint("the move ", to))
+		c.kept = kept
+		kept()
+	}
+}
