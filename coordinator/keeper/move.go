@@ -1,0 +1,214 @@
+package keeper
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/slotmove"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/nodesconf"
+	"github.com/redfleet/redfleet/internal/redis"
+)
+
+// The effects of moving slots.
+const (
+	LabelSlotEpoch     effect.Label = "slots.raise-epoch"
+	LabelSlotImport    effect.Label = "slots.import"
+	LabelSlotExport    effect.Label = "slots.export"
+	LabelSlotKeys      effect.Label = "slots.send-keys"
+	LabelSlotTake      effect.Label = "slots.take"
+	LabelSlotGive      effect.Label = "slots.give"
+	LabelSlotClose     effect.Label = "slots.close"
+	LabelSlotDrop      effect.Label = "slots.drop-duplicate"
+	LabelSlotFunctions effect.Label = "slots.copy-functions"
+	LabelSlotWhole     effect.Label = "slots.begin-whole"
+	LabelSlotCancel    effect.Label = "slots.cancel-whole"
+)
+
+// MoveLabels lists them. Each move key by key passes the first six.
+func MoveLabels() []effect.Label {
+	return []effect.Label{LabelSlotEpoch, LabelSlotImport, LabelSlotExport, LabelSlotKeys, LabelSlotTake, LabelSlotGive,
+		LabelSlotClose, LabelSlotDrop, LabelSlotFunctions, LabelSlotWhole, LabelSlotCancel}
+}
+
+const (
+	// moveFor is for how long a job begins new batches.
+	moveFor = 2 * time.Second
+	// answerWithin bounds a call, and a wait for something that takes milliseconds where all is well.
+	answerWithin = 5 * time.Second
+	// agreeWithin is how long a job waits for gossip at its end; the next one tells those who have not heard.
+	agreeWithin = time.Second
+)
+
+// moving is one job's work on slots.
+type moving struct {
+	*Keeper
+	request fleet.ClusterRequest
+	movers  map[string]redis.Mover
+	views   map[string]nodesconf.View
+	ways    map[string]redis.WholeSlots
+	tally   slotmove.Tally
+	// began is when the job did, until when it begins no more.
+	began, until time.Time
+	// failures counts the moves of whole slots that did not come about.
+	failures int
+}
+
+func (k *Keeper) moving(r fleet.ClusterRequest) *moving {
+	m := &moving{Keeper: k, request: r, movers: map[string]redis.Mover{}, ways: map[string]redis.WholeSlots{}, began: time.Now()}
+	for _, seat := range k.Layout.Seats() {
+		m.movers[seat.ID] = k.Network.Mover(seat.Addr(), k.Password.Reveal())
+	}
+	return m
+}
+
+func (m *moving) end() {
+	for _, s := range m.movers {
+		_ = s.Close()
+	}
+}
+
+// move is TaskMove.
+func (k *Keeper) move(ctx context.Context, r fleet.ClusterRequest) (fleet.SlotProgress, error) {
+	m := k.moving(r)
+	defer m.end()
+	m.tally.Slots = r.Progress.Slots
+	for _, move := range r.Moves {
+		m.tally.Of += move.Slots.Count()
+	}
+	err := m.work(ctx)
+	m.tally.Took = time.Since(m.began)
+	return m.tally.After(r.Progress), err
+}
+
+func (m *moving) work(ctx context.Context) error {
+	masters, err := m.survey(ctx)
+	if err != nil {
+		return err
+	}
+	var ids []string
+	for _, v := range masters {
+		ids = append(ids, v.Myself)
+	}
+	if waited, err := m.endTasks(ctx, leftTaskWithin, ids...); err != nil {
+		return err
+	} else if waited {
+		if masters, err = m.survey(ctx); err != nil {
+			return err
+		}
+	}
+	left := masters.Left(m.request.Moves)
+	if err := m.count(ctx, left); err != nil {
+		return err
+	}
+	m.until = time.Now().Add(moveFor)
+	for _, w := range left {
+		if err == nil && (w.Halfway || time.Now().Before(m.until)) {
+			err = m.between(ctx, w)
+		}
+	}
+	_ = await(ctx, agreeWithin, "", func(ctx context.Context) (bool, error) { // for the progress alone
+		masters, err := m.survey(ctx)
+		return !slices.ContainsFunc(masters.Left(m.request.Moves), func(w slotmove.Work) bool { return w.Halfway }), err
+	})
+	if err != nil {
+		return err
+	}
+	return m.throttle(ctx)
+}
+
+// survey asks all instances, and counts the slots that are done.
+func (m *moving) survey(ctx context.Context) (slotmove.Masters, error) {
+	m.views = m.Look(ctx)
+	masters, err := slotmove.FindMasters(m.Layout, m.views, m.request.Moves)
+	if err != nil {
+		return nil, err
+	}
+	m.tally.Slots = 0
+	for _, move := range m.request.Moves {
+		m.tally.Slots += masters.Done(move).Count()
+	}
+	return masters, nil
+}
+
+// count finds how many keys have to move, unless an earlier job did.
+func (m *moving) count(ctx context.Context, left []slotmove.Work) error {
+	if m.request.Progress.KeysOf > 0 {
+		return nil
+	}
+	var found int64
+	for _, w := range left {
+		counts, err := m.keyCounts(ctx, w.From, w.Slots)
+		if err != nil {
+			return err
+		}
+		for n := range maps.Values(counts) {
+			found += n
+		}
+	}
+	m.tally.Found = found
+	return nil
+}
+
+// MoveKeys gives slots to a master, with the keys that another one has of them, from any state that a cut left. Where both have
+// a key, the copy of the source counts while the source claims the slot, and else the target's.
+func (k *Keeper) MoveKeys(ctx context.Context, slots fleet.Slots, fromID, toID string) error {
+	m := k.moving(fleet.ClusterRequest{})
+	defer m.end()
+	m.views = k.Look(ctx)
+	for _, id := range []string{fromID, toID} {
+		if _, answers := m.views[id]; !answers {
+			return fmt.Errorf("slots %s cannot move now: %s does not answer", slots.Brief(), m.name(id))
+		}
+	}
+	if _, err := m.endTasks(ctx, leftTaskWithin, fromID, toID); err != nil {
+		return err
+	}
+	return m.between(ctx, slotmove.Work{Slots: slots, From: fromID, To: toID, Halfway: true})
+}
+
+// proveEmpty is TaskProveEmpty.
+func (k *Keeper) proveEmpty(ctx context.Context) error {
+	views := k.Look(ctx)
+	masters, err := slotmove.FindMasters(k.Layout, views, nil)
+	if err != nil {
+		return err
+	}
+	for _, s := range k.Layout.Shards {
+		if !s.Leaves {
+			continue
+		}
+		if err := masters.Remains(s); err != nil {
+			return err
+		}
+		master, found := masters[s.Number]
+		if !found {
+			return fmt.Errorf("shard %d has no master that answers, so nothing shows that it has no keys: bring it back", s.Number)
+		}
+		in, err := k.servers[master.Myself].Observe(ctx)
+		if err != nil {
+			return err
+		}
+		if keys := in.Keys - in.Libraries; keys > 0 || in.Loading {
+			return fmt.Errorf("shard %d has no slots and still %d keys, on %s: see redfleet cluster repair", s.Number, keys, master.Self().Addr)
+		}
+	}
+	return nil
+}
+
+// name is how people call an instance.
+func (m *moving) name(id string) string {
+	if seat, _, seated := m.Layout.Seat(id); seated {
+		return seat.Name()
+	}
+	return id
+}
+
+// throttle waits until the keys that have moved were due.
+func (m *moving) throttle(ctx context.Context) error {
+	return rest(ctx, slotmove.Due(m.tally.Keys, m.request.KeysPerSecond)-time.Since(m.began))
+}

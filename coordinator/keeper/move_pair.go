@@ -1,0 +1,201 @@
+package keeper
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/slotmove"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
+)
+
+// pair is the work between two masters.
+type pair struct {
+	*moving
+	slotmove.Work
+	source, target redis.Mover
+	// linked are the replicas that get the stream, by their masters.
+	linked map[string][]string
+	room   slotmove.Room
+	// held is the memory that the source uses, average that for each of its keys.
+	held, average int64
+	// sizes are those of the batch's keys, where one of them might not fit.
+	sizes map[string]int64
+	// handed are the slots that the target has taken.
+	handed fleet.Slots
+}
+
+// between does it: all that is half-way, and of the rest what the job has time for.
+func (m *moving) between(ctx context.Context, w slotmove.Work) error {
+	p := &pair{moving: m, Work: w, source: m.movers[w.From], target: m.movers[w.To], linked: map[string][]string{}}
+	from, err := m.view(ctx, w.From)
+	if err != nil {
+		return err
+	}
+	to, err := m.view(ctx, w.To)
+	if err != nil {
+		return err
+	}
+	parts, err := slotmove.Part(m.Layout, w.Slots, from, to)
+	if err != nil {
+		return err
+	}
+	return inTurn(
+		func() error { return p.findLinked(ctx, w.From) },
+		func() error { return p.findLinked(ctx, w.To) },
+		func() error { return p.prepare(ctx) },
+		func() error { return m.closeSlots(ctx, w.To, parts.Target.With(parts.Both).Common(to.Open())) },
+		func() error { return p.finishTaken(ctx, parts.Both) },
+		func() error { return p.portions(ctx, parts.Source) },
+		func() error { return p.adopt(ctx, parts.Nobody) },
+		func() error { return p.gather(ctx, parts.Target.With(parts.Nobody), from.Open()) },
+		func() error { return p.replicasKnow(ctx) },
+	)
+}
+
+// findLinked wants a link of each replica that answers before new slots are opened: one without could take over, and lack the keys.
+func (p *pair) findLinked(ctx context.Context, master string) error {
+	for _, id := range slotmove.Followers(p.views, master) {
+		role, err := bounded(ctx, p.movers[id].Role)
+		if err == nil && role.LinkState == "connected" {
+			p.linked[master] = append(p.linked[master], id)
+		} else if !p.Halfway {
+			return fmt.Errorf("the replica %s is not in sync with %s: slots move when it is", p.name(id), p.name(master))
+		}
+	}
+	return nil
+}
+
+// prepare finds what the target can take, and gives it the functions that clients call on the keys.
+func (p *pair) prepare(ctx context.Context) error {
+	source, err := bounded(ctx, p.source.Observe)
+	if err != nil {
+		return err
+	}
+	target, err := bounded(ctx, p.target.Observe)
+	if err != nil {
+		return err
+	}
+	limits, err := bounded(ctx, func(ctx context.Context) (map[string]string, error) {
+		return p.target.ConfigGet(ctx, "proto-max-bulk-len", "client-query-buffer-limit")
+	})
+	if err != nil {
+		return err
+	}
+	bulk, _ := strconv.ParseInt(limits["proto-max-bulk-len"], 10, 64)
+	buffer, _ := strconv.ParseInt(limits["client-query-buffer-limit"], 10, 64)
+	p.room = slotmove.Room{Target: p.name(p.To), Value: min(bulk, buffer),
+		Free: target.MaxMemory - target.UsedMemory + target.Uncounted, Bounded: target.MaxMemory > 0 && target.Policy == "noeviction"}
+	p.held = source.UsedMemory
+	p.average = max(0, source.UsedMemory-source.Backlog) / max(1, source.Keys)
+	if source.Libraries == 0 || target.Libraries > 0 || p.Halfway {
+		return nil
+	}
+	return p.act(ctx, LabelSlotFunctions, answerWithin, func(ctx context.Context) error { return p.target.CopyFunctions(ctx, p.source) })
+}
+
+// portions moves slots that the source alone claims.
+func (p *pair) portions(ctx context.Context, slots fleet.Slots) error {
+	counts, err := p.keyCounts(ctx, p.From, slots)
+	for err == nil && len(slots) > 0 && (p.Halfway || time.Now().Before(p.until)) {
+		var moved fleet.Slots
+		var tried bool
+		if moved, tried, err = p.whole(ctx, slots, counts); !tried && err == nil {
+			moved, _ = slotmove.Batch(p.request.KeysPerSecond).Of(slots, counts)
+			err = p.batch(ctx, moved)
+		}
+		slots = slots.Without(moved)
+	}
+	return err
+}
+
+// weigh refuses keys that the target cannot take, before their slots are opened. It asks nothing where all that the source has would fit.
+func (p *pair) weigh(ctx context.Context, slots fleet.Slots) error {
+	const most, atOnce = 100_000, 500
+	p.sizes = map[string]int64{}
+	if p.room.Takes(p.held) {
+		return nil
+	}
+	keys, err := p.keysIn(ctx, p.From, slots, most)
+	if err != nil {
+		return err
+	}
+	for some := range slices.Chunk(slices.Concat(keys...), atOnce) {
+		sizes, err := bounded(ctx, func(ctx context.Context) (map[string]int64, error) { return p.source.KeySizes(ctx, some) })
+		if err != nil {
+			return err
+		}
+		for key, size := range sizes {
+			p.sizes[key] = size
+		}
+	}
+	return p.room.Refuses(slots, p.sizes)
+}
+
+func (p *pair) size(key string) int64 {
+	if size, known := p.sizes[key]; known {
+		return size
+	}
+	return p.average
+}
+
+// moved counts keys that have.
+func (p *pair) moved(keys, bytes int64) {
+	p.tally.Keys, p.tally.Bytes = p.tally.Keys+keys, p.tally.Bytes+bytes
+	p.room.Free, p.held = p.room.Free-bytes, p.held-bytes
+}
+
+// copied waits until a master's replicas have all that it has now.
+func (p *pair) copied(ctx context.Context, master string) error {
+	if len(p.linked[master]) == 0 {
+		return nil
+	}
+	has, err := bounded(ctx, p.movers[master].Role)
+	for _, id := range p.linked[master] {
+		if err == nil {
+			err = await(ctx, answerWithin, fmt.Sprintf("the replica %s does not keep up with %s", p.name(id), p.name(master)), func(ctx context.Context) (bool, error) {
+				role, err := p.movers[id].Role(ctx)
+				return role.Offset >= has.Offset, err
+			})
+		}
+	}
+	return err
+}
+
+// replicasKnow waits until the replicas of both have heard of the slots that were handed over. One of the source that took
+// over without would claim them, and the target would delete their keys.
+func (p *pair) replicasKnow(ctx context.Context) error {
+	if len(p.handed) == 0 {
+		return nil
+	}
+	for _, id := range slices.Concat(p.linked[p.From], p.linked[p.To]) {
+		err := await(ctx, answerWithin, fmt.Sprintf("the replica %s does not hear that slots have moved to %s", p.name(id), p.name(p.To)), func(ctx context.Context) (bool, error) {
+			v, err := p.view(ctx, id)
+			return len(p.handed.Without(slotmove.Owned(v, p.To))) == 0, err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	p.handed = nil
+	return nil
+}
+
+// outrank sees to it that the target's epoch is above the source's. Else a PING of the source would take a slot back, and the
+// target would delete its keys. The target raises it only above those that it has heard of.
+func (p *pair) outrank(ctx context.Context) error {
+	return await(ctx, answerWithin+p.Layout.Cluster.NodeTimeout.Std(), p.name(p.To)+" does not hear the epoch of "+p.name(p.From), func(ctx context.Context) (bool, error) {
+		from, err := p.view(ctx, p.From)
+		if err != nil {
+			return false, err
+		}
+		to, err := p.view(ctx, p.To)
+		if err != nil || to.Self().Epoch > from.Self().Epoch {
+			return true, err
+		}
+		return false, p.act(ctx, LabelSlotEpoch, answerWithin, p.target.RaiseEpoch)
+	})
+}

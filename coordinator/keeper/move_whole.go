@@ -1,0 +1,86 @@
+package keeper
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/slotmove"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
+)
+
+const (
+	// leftTaskWithin is for how long a task that a cut left may go on: to cancel one that is about to hand over can lose writes.
+	leftTaskWithin = 3 * time.Second
+	// taskWithin is how long a task may take, and a second more for each taskBytes.
+	taskWithin = 5 * time.Second
+	taskBytes  = 10 << 20
+)
+
+// whole has the engine move some of the slots at once, where it can. Who owns them afterwards says what came of it.
+func (p *pair) whole(ctx context.Context, slots fleet.Slots, counts map[int]int64) (moved fleet.Slots, tried bool, err error) {
+	chunk, wanted := slotmove.Chunk(p.request, p.failures)
+	if !wanted || p.Halfway || p.way(p.From) == redis.NoWholeSlots || p.way(p.From) != p.way(p.To) {
+		return nil, false, nil
+	}
+	slots, keys := chunk.Of(slots, counts)
+	there, err := p.keyCounts(ctx, p.To, slots)
+	if err != nil || slices.Max(slices.Collect(maps.Values(there))) > 0 || !p.room.Holds(2*keys*p.average) {
+		return nil, false, err // the engine would delete the keys that are there, and it heeds no maxmemory
+	}
+	asked := p.source
+	if p.way(p.From) == redis.ByTarget {
+		asked = p.target
+	}
+	var refused error
+	err = p.act(ctx, LabelSlotWhole, answerWithin, func(ctx context.Context) error {
+		if refused = asked.BeginSlotTask(ctx, p.way(p.From), slots, p.To); errors.Is(refused, redis.ErrUnreachable) {
+			return refused
+		}
+		return nil
+	})
+	if err == nil {
+		_, err = p.endTasks(ctx, taskWithin+time.Duration(keys*p.average/taskBytes)*time.Second, p.To, p.From)
+	}
+	if err != nil {
+		return nil, true, err
+	}
+	to, err := p.view(ctx, p.To)
+	if err != nil {
+		return nil, true, err
+	}
+	if len(slots.Without(to.Self().Slots)) > 0 {
+		p.failures++
+		p.until = time.Now().Add(moveFor) // or no job would come to the way that works
+		return nil, true, nil
+	}
+	p.moved(keys, keys*p.average)
+	p.handed = p.handed.With(slots)
+	return slots, true, p.replicasKnow(ctx)
+}
+
+func (m *moving) way(id string) redis.WholeSlots { return m.ways[id] }
+
+// endTasks waits until none of the masters moves whole slots, and cancels what takes longer.
+func (m *moving) endTasks(ctx context.Context, within time.Duration, ids ...string) (waited bool, err error) {
+	began := time.Now()
+	err = await(ctx, within+answerWithin, "a move of whole slots does not end, though it was cancelled", func(ctx context.Context) (bool, error) {
+		quiet := true
+		for _, id := range ids {
+			tasks, err := m.movers[id].SlotTasks(ctx)
+			if err == nil && tasks.Busy && time.Since(began) > within {
+				err = m.act(ctx, LabelSlotCancel, answerWithin, m.movers[id].CancelSlotTasks)
+			}
+			if err != nil {
+				return false, err
+			}
+			m.ways[id], quiet = tasks.Way, quiet && !tasks.Busy
+		}
+		waited = waited || !quiet
+		return quiet, nil
+	})
+	return waited, err
+}

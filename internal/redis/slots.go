@@ -1,0 +1,157 @@
+package redis
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Mover is a client of a master whose slots move. Its calls may take as long as their contexts allow.
+type Mover struct{ *Server }
+
+// Mover prepares one; the first call connects.
+func (n Network) Mover(addr fleet.Addr, password string) Mover {
+	return Mover{&Server{n.dial(addr, password, time.Hour)}}
+}
+
+// all is a pipeline of which each command has to go well.
+func (c conn) all(ctx context.Context, what string, commands [][]any) ([]*goredis.Cmd, error) {
+	if len(commands) == 0 {
+		return nil, nil
+	}
+	replies, err := c.pipeline(ctx, commands...)
+	for _, r := range replies {
+		if r.Err() != nil {
+			return nil, c.fail(what, r.Err())
+		}
+	}
+	return replies, err
+}
+
+// forSlots makes one CLUSTER command for each slot.
+func forSlots(verb string, slots fleet.Slots, more ...any) (commands [][]any) {
+	for slot := range slots.All() {
+		commands = append(commands, append(command("CLUSTER", verb, slot), more...))
+	}
+	return commands
+}
+
+func (m Mover) setSlots(ctx context.Context, slots fleet.Slots, how ...any) error {
+	_, err := m.all(ctx, "CLUSTER SETSLOT", forSlots("SETSLOT", slots, how...))
+	return err
+}
+
+// ImportSlots has it serve those clients that the owner sends on.
+func (m Mover) ImportSlots(ctx context.Context, slots fleet.Slots, from string) error {
+	return m.setSlots(ctx, slots, "IMPORTING", from)
+}
+
+// ExportSlots has the owner send clients on, for each key that it lacks.
+func (m Mover) ExportSlots(ctx context.Context, slots fleet.Slots, to string) error {
+	return m.setSlots(ctx, slots, "MIGRATING", to)
+}
+
+// AssignSlots tells it who owns the slots. An owner that still has keys refuses it.
+func (m Mover) AssignSlots(ctx context.Context, slots fleet.Slots, owner string) error {
+	return m.setSlots(ctx, slots, "NODE", owner)
+}
+
+// CloseSlots ends importing and migrating, and changes no owner.
+func (m Mover) CloseSlots(ctx context.Context, slots fleet.Slots) error {
+	return m.setSlots(ctx, slots, "STABLE")
+}
+
+// RaiseEpoch gives it the highest configuration epoch that it knows of, unless it has that.
+func (m Mover) RaiseEpoch(ctx context.Context) error {
+	_, err := m.do(ctx, "CLUSTER", "BUMPEPOCH")
+	return err
+}
+
+// KeyCounts says how many keys it has in each slot.
+func (m Mover) KeyCounts(ctx context.Context, slots fleet.Slots) (map[int]int64, error) {
+	replies, err := m.all(ctx, "CLUSTER COUNTKEYSINSLOT", forSlots("COUNTKEYSINSLOT", slots))
+	if err != nil {
+		return nil, err
+	}
+	counts := make(map[int]int64, len(replies))
+	for slot := range slots.All() {
+		counts[slot], replies = number(replies[0].Val()), replies[1:]
+	}
+	return counts, nil
+}
+
+// KeysIn gives the keys of each slot that has some, up to a number for each.
+func (m Mover) KeysIn(ctx context.Context, slots fleet.Slots, most int64) (keys [][]string, err error) {
+	replies, err := m.all(ctx, "CLUSTER GETKEYSINSLOT", forSlots("GETKEYSINSLOT", slots, most))
+	for _, r := range replies {
+		if names := words(r.Val()); len(names) > 0 {
+			keys = append(keys, names)
+		}
+	}
+	return keys, err
+}
+
+// KeySizes is the memory that each key takes, as the engine estimates it. A key that is not served here has none.
+func (m Mover) KeySizes(ctx context.Context, keys []string) (map[string]int64, error) {
+	commands := make([][]any, len(keys))
+	for i, key := range keys {
+		commands[i] = command("MEMORY", "USAGE", key)
+	}
+	replies, err := m.pipeline(ctx, commands...)
+	sizes := make(map[string]int64, len(keys))
+	for i, r := range replies {
+		sizes[keys[i]] = number(r.Val())
+	}
+	return sizes, err
+}
+
+// Transfer says where keys go.
+type Transfer struct {
+	To       fleet.Addr
+	Password string
+	// Silence is how long the target may be silent. The source serves nobody meanwhile.
+	Silence time.Duration
+	// Replace: they replace keys of the same names.
+	Replace bool
+}
+
+// SendKeys moves keys of one slot. Those that the target took are gone from here, also after an error.
+func (m Mover) SendKeys(ctx context.Context, t Transfer, keys []string) error {
+	args := append(make([]any, 0, 10+len(keys)), "MIGRATE", t.To.Host, t.To.Port, "", 0, t.Silence.Milliseconds(), "AUTH", t.Password)
+	if t.Replace {
+		args = append(args, "REPLACE")
+	}
+	args = append(args, "KEYS")
+	for _, key := range keys {
+		args = append(args, key)
+	}
+	err := m.client.Do(ctx, args...).Err()
+	if isReply(err) { // an engine without the command repeats its arguments
+		text, _, _ := strings.Cut(err.Error(), ", with args")
+		err = unshown{text, err}
+	}
+	return m.fail("MIGRATE", err)
+}
+
+// DropKey deletes a key of a slot that it imports.
+func (m Mover) DropKey(ctx context.Context, key string) error {
+	_, err := m.all(ctx, "UNLINK", [][]any{command("ASKING"), command("UNLINK", key)})
+	return err
+}
+
+// CopyFunctions gives it the libraries of another master. It refuses where it has one of them.
+func (m Mover) CopyFunctions(ctx context.Context, from Mover) error {
+	dump, err := from.do(ctx, "FUNCTION", "DUMP")
+	if err == nil {
+		_, err = m.do(ctx, "FUNCTION", "RESTORE", dump)
+	}
+	if err != nil {
+		return fmt.Errorf("copying the functions: %w", err)
+	}
+	return nil
+}
