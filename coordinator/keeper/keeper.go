@@ -50,6 +50,10 @@ func (k *Keeper) Close() {
 // Do does a job. Its result can be written as JSON, and may be there beside an error.
 func (k *Keeper) Do(ctx context.Context, job operation.Job) (any, error) {
 	switch job.Task {
+	case operation.TaskMove:
+		return k.move(ctx, job.For.Cluster)
+	case operation.TaskProveEmpty:
+		return nil, k.proveEmpty(ctx)
 	default:
 		return nil, fmt.Errorf("the task %q is not known", job.Task)
 	}

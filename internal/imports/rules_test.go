@@ -173,7 +173,7 @@ func fleetAlone(m module) (broken []string) {
 func pure() []string {
 	return []string{
 		"agent/converge", "agent/evidence",
-		"coordinator/adopt", "coordinator/assess", "coordinator/elect", "coordinator/plan", "coordinator/operation/kinds", "coordinator/rebuild",
+		"coordinator/adopt", "coordinator/assess", "coordinator/elect", "coordinator/plan", "coordinator/operation/kinds", "coordinator/rebuild", "coordinator/slotmove",
 		"internal/drill", "internal/fence", "internal/health", "internal/switchover", "internal/topology",
 	}
 }
