@@ -108,7 +108,7 @@ func (a *Applier) others(ctx context.Context, t Target, rendered *redisconf.File
 // are as the engine has them.
 func setsItself(name string) bool {
 	_, owned := fleet.OwnedDirective(name)
-	return owned && name != "replica-announced" && name != "masteruser"
+	return owned && name != "replica-announced" && name != "masteruser" && name != "cluster-replica-no-failover"
 }
 
 // Upgraded has other engines asked from now on.

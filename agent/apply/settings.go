@@ -6,6 +6,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/redfleet/redfleet/agent/converge"
@@ -35,6 +36,9 @@ func (a *Applier) setConfig(ctx context.Context, t Target) error {
 	judged, err := a.judged(ctx, t, config)
 	if err != nil {
 		return err
+	}
+	if c := t.Goal.Cluster; c != nil {
+		config["cluster-node-timeout"] = []string{strconv.FormatInt(c.Cluster.NodeTimeout.Std().Milliseconds(), 10)}
 	}
 	usual, err := a.Expected(ctx, t)
 	if err != nil {

@@ -196,6 +196,7 @@ func (a *application) plan(cmd *cobra.Command, source string, text []byte) (p pl
 	p.Plan = change.Compare(next, now, made, a.asked.Settings...)
 	engines := a.where.Engines()
 	p.JudgeSettings(ctx, now, engines.Judge, engines.Usual)
+	p.JudgeRollout(a.asked.Rollout)
 	key := func() (secret.Key, error) { return a.conn.sealingKey(a.name, now) }
 	if err := p.ComparePasswords(now, key); err != nil {
 		return p, err

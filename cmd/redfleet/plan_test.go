@@ -194,7 +194,7 @@ func TestRestart(t *testing.T) {
 	s.run("restart").want(t, exitUsage, "", "name the groups")
 	s.run("restart", "mian").want(t, exitUsage, "", "did you mean")
 	s.run("restart", "main", "--max-unavailable", "0").want(t, exitUsage, "", "1 to 25")
-	s.run("restart", "main").want(t, exitPending, "", "each master is moved once")
+	s.run("restart", "main").want(t, exitPending, "", "each master is moved first")
 	s.run("restart", "main", "main", "--yes").want(t, exitGood, "is made", "")
 	r := onlyRequest(t, s)
 	if !r.Rollout.Again || len(r.Groups) != 1 {

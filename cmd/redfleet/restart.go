@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -24,6 +25,7 @@ func newRestart() *cobra.Command {
 		Short: "Start the servers of groups anew, one at a time, and lose no write",
 		Long: `Has the coordinator carry out a rollout that changes no setting: one replica first, which has to stay well for
 --soak, then the others. A master comes last, after a planned failover. Sentinels are not restarted.
+A cluster goes node by node: the masters of a node move to their replicas, then its servers restart.
 
 Before each server every check of its group has to hold, but for drift; no save may run, and disk and memory must have
 room. Afterwards errors, latency and the disk's speed have to be as before. Where a server does not come back so, the
@@ -58,13 +60,13 @@ func (a *application) restart(cmd *cobra.Command, groups []string) error {
 	if err := a.open(cmd, ""); err != nil {
 		return err
 	}
-	groups, err := restartable(a.name, a.now, groups)
+	groups, err := restartable(a.name, a.now, groups, a.asked.Rollout)
 	if err != nil {
 		return err
 	}
 	a.asked.Rollout.Again = true
 	r := newRollout(groups, a.asked.Rollout)
-	if !a.yes && !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), "In fleet "+a.name+" "+kinds.All().Words(r)+", and each master is moved once. Do this?") {
+	if !a.yes && !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), "In fleet "+a.name+" "+kinds.All().Words(r)+", and each master is moved first. Do this?") {
 		return &exitError{exitPending, errors.New("nothing was changed; --yes agrees without being asked")}
 	}
 	if err := a.write(cmd.Context(), a.stored.Record, r); err != nil {
@@ -78,7 +80,7 @@ func (a *application) restart(cmd *cobra.Command, groups []string) error {
 }
 
 // restartable gives the groups that were named, or all of them, where each can be restarted.
-func restartable(name string, w fleet.World, groups []string) ([]string, error) {
+func restartable(name string, w fleet.World, groups []string, how fleet.Rollout) ([]string, error) {
 	if w.Spec == nil || len(w.Spec.Spec.Groups) == 0 {
 		return nil, fmt.Errorf("fleet %q has no group", name)
 	}
@@ -87,7 +89,7 @@ func restartable(name string, w fleet.World, groups []string) ([]string, error) 
 		if known = append(known, g.Name); len(groups) > 0 && !slices.Contains(groups, g.Name) {
 			continue
 		}
-		why := change.CannotRestart(w, g)
+		why := cmp.Or(change.CannotRestart(w, g), change.CannotSwitchTogether(g, how))
 		if w.Groups[g.Name].Phase != fleet.PhaseServing {
 			why = "it does not serve yet"
 		}

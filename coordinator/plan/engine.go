@@ -36,8 +36,8 @@ func engineOf(w fleet.World, rec fleet.Group, inst fleet.InstanceGoal) fleet.Eng
 	if rec.Settings != nil && rec.Settings.Upgrade != nil {
 		return rec.Settings.Upgrade.Engine
 	}
-	for _, m := range inst.Servers {
-		if other := Server(w, rec, m.Node); other != nil && other.Settings < inst.Upgrade {
+	for _, node := range nodes(w.Goals) {
+		if other := Server(w, rec, node); other != nil && other.Settings < inst.Upgrade {
 			return other.EngineSpec()
 		}
 	}

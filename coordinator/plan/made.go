@@ -68,8 +68,8 @@ func standingSpec(w fleet.World, g fleet.GroupSpec, rec fleet.Group) fleet.Group
 // proven are the directives of a server's goal, or those from before its rollout where that has not come to each
 // server. It may have halted for them, and the record that says so may be lost.
 func proven(w fleet.World, rec fleet.Group, inst fleet.InstanceGoal) fleet.Directives {
-	for _, m := range inst.Servers {
-		if other := Server(w, rec, m.Node); other != nil && other.Settings < inst.Restart {
+	for _, node := range nodes(w.Goals) {
+		if other := Server(w, rec, node); other != nil && other.Settings < inst.Restart {
 			return other.Config
 		}
 	}

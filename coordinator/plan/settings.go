@@ -11,21 +11,38 @@ import (
 // older release takes none while its server runs.
 const turnWithin = 15 * time.Second
 
-// Server is the goal that stands for the group's server on a node; nil where it is to run none.
-func Server(w fleet.World, rec fleet.Group, node string) *fleet.InstanceGoal {
-	for i, inst := range w.Goals[node].Instances {
+// Servers are the goals that stand for the group's servers on a node: one at most, but in a cluster.
+func Servers(w fleet.World, rec fleet.Group, node string) (out []fleet.InstanceGoal) {
+	for _, inst := range w.Goals[node].Instances {
 		if inst.GroupID == rec.ID && inst.Group == rec.Name && inst.Kind == fleet.KindRedis && inst.Assigned == fleet.Running {
-			return &w.Goals[node].Instances[i]
+			out = append(out, inst)
 		}
+	}
+	return out
+}
+
+// Server is the first of them; nil where the node is to run none. A rollout brings all of them the same at once.
+func Server(w fleet.World, rec fleet.Group, node string) *fleet.InstanceGoal {
+	if all := Servers(w, rec, node); len(all) > 0 {
+		return &all[0]
 	}
 	return nil
 }
 
-// withSettings gives the server on a node its directives, and the change that they come
+// standsFor is a server's own goal. One that is new goes by another on its node, whose turn in a rollout it shares.
+func standsFor(w fleet.World, rec fleet.Group, node string, id fleet.InstanceID) *fleet.InstanceGoal {
+	all := Servers(w, rec, node)
+	if len(all) == 0 {
+		return nil
+	}
+	return &all[max(0, slices.IndexFunc(all, func(i fleet.InstanceGoal) bool { return i.ID == id }))]
+}
+
+// withSettings gives a server on a node its directives, and the change that they come
 // from. While a change is on its way a server whose turn has not come keeps what its goal
 // says.
 func withSettings(inst *fleet.InstanceGoal, w fleet.World, g fleet.GroupSpec, rec fleet.Group, node string) {
-	s, stands := rec.Settings, Server(w, rec, node)
+	s, stands := rec.Settings, standsFor(w, rec, node, inst.ID)
 	inst.Measure = w.Measures(rec)
 	if stands != nil {
 		inst.Config, inst.Settings, inst.Restart, inst.Unset = stands.Config, stands.Settings, stands.Restart, stands.Unset

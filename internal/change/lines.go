@@ -117,12 +117,12 @@ func nodesOf(g fleet.GroupSpec) []string {
 }
 
 func (s Set) lines(w fleet.World) (lines []Line) {
-	name, nodes := s.Group.Name, slices.Sorted(slices.Values(s.Group.Nodes))
+	name, nodes := s.Group.Name, serverNodes(w, s.Group)
 	if s.Rolls {
 		nodes = s.restarted(w)
 	}
 	for _, d := range s.Changes {
-		l := Line{Group: name, Nodes: nodes, Key: "config." + d.Name, From: d.From, To: d.To, Effect: Restart, Reason: "the engine reads it only at a start"}
+		l := Line{Group: name, Nodes: nodes, Key: d.key(), From: d.From, To: d.To, Effect: Restart, Reason: "the engine reads it only at a start"}
 		if d.Live && s.Rolls {
 			l.Reason = "it comes with the rollout"
 		} else if d.Live {
@@ -144,10 +144,7 @@ func (s Set) lines(w fleet.World) (lines []Line) {
 	if s.Evicts != "" {
 		lines = append(lines, Line{Group: name, Nodes: nodes, To: "keys can go", Effect: MovesData, Reason: s.Evicts})
 	}
-	if master := masterOf(w, s.Group); s.Rolls && slices.Contains(nodes, master) {
-		lines = append(lines, Line{Group: name, Nodes: []string{master}, To: "the master moves", Effect: Failover, Reason: s.whyMove("it restarts last, as a replica")})
-	}
-	return lines
+	return append(lines, s.moveLines(w, nodes)...)
 }
 
 // Diff gives each key in which two specs of a group differ, without an effect.

@@ -3,7 +3,6 @@ package change
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -39,12 +38,18 @@ func (s Set) cannotRoll(w fleet.World) (why []string) {
 // noticing; empty where they can.
 func CannotRestart(w fleet.World, g fleet.GroupSpec) string {
 	least, _ := strconv.Atoi(cmp.Or(g.WithDurability().Value("min-replicas-to-write"), g.Config.Value("min-slaves-to-write")))
+	copies, l := g.Copies(), w.Groups[g.Name].Cluster
+	if l != nil { // more replicas may be yet to come
+		copies = min(copies, 1+l.Replicas)
+	}
 	switch {
-	case !topology.Of(g.Topology).FailsOver() || len(g.Nodes) < 2:
+	case g.Topology == fleet.Cluster && copies < 2:
+		return "its shards have no replica that can take a master's place during a restart; first: redfleet cluster scale " + g.Name + " --replicas 1"
+	case !topology.Of(g.Topology).FailsOver() || copies < 2:
 		return "no other server can take its master's place during a restart; redfleet group remove, then apply makes it again over its data, and it is down meanwhile"
-	case g.Sentinel.DownAfter.Std() < switchover.ShortestDownAfter:
+	case g.Topology == fleet.Sentinel && g.Sentinel.DownAfter.Std() < switchover.ShortestDownAfter:
 		return fmt.Sprintf("its master cannot be moved without loss while down_after is below %s", switchover.ShortestDownAfter)
-	case least >= len(g.Nodes)-1:
+	case least >= copies-1:
 		return "its master refuses writes while a replica restarts; lower its durability or min-replicas-to-write first, by an apply of its own"
 	}
 	for _, node := range g.Nodes {
@@ -52,38 +57,20 @@ func CannotRestart(w fleet.World, g fleet.GroupSpec) string {
 		if reported && !r.Report.TellsSettings() {
 			return "the agent on " + node + " is of the first release, which restarts nothing; upgrade it"
 		}
-		if rep := serverOf(r.Report, g.Name); rep != nil && rep.Under != "" {
-			return "its server on " + node + " was adopted and still runs under " + rep.Under + "; restart that by hand once, which moves it to redfleet's unit"
+		for _, rep := range serversOf(r.Report, g.Name) {
+			if rep.Under != "" {
+				return "its server on " + node + " was adopted and still runs under " + rep.Under + "; restart that by hand once, which moves it to redfleet's unit"
+			}
 		}
 	}
 	return ""
 }
 
-func serverOf(r fleet.Report, group string) *fleet.InstanceReport {
-	i := slices.IndexFunc(r.Instances, func(i fleet.InstanceReport) bool { return i.Group == group && i.Kind == fleet.KindRedis })
-	if i < 0 {
-		return nil
-	}
-	return &r.Instances[i]
-}
-
-// masterOf is the node whose living agent says that it runs the master; empty where there is not just one.
-func masterOf(w fleet.World, g fleet.GroupSpec) string {
-	masters := slices.DeleteFunc(slices.Sorted(maps.Keys(w.Reports)), func(node string) bool { // the spec may take it out
-		rep := serverOf(w.Reports[node].Report, g.Name)
-		return !w.Reports[node].Alive || rep == nil || rep.Redis == nil || rep.Redis.Role != fleet.RoleMaster
-	})
-	if len(masters) != 1 {
-		return ""
-	}
-	return masters[0]
-}
-
 // mastersDatabases are those that can hold keys. A rollout that halted at its canary has not changed them.
 func mastersDatabases(w fleet.World, s Set) int {
-	for _, i := range w.Goals[masterOf(w, s.Group)].Instances {
-		if i.Group == s.Group.Name && i.Kind == fleet.KindRedis {
-			return databases(i.Config)
+	for _, node := range mastersOf(w, s.Group) {
+		if goal := w.InstanceGoal(node, s.Group.Name, fleet.KindRedis); goal != nil {
+			return databases(goal.Config)
 		}
 	}
 	return databases(s.was)
@@ -103,7 +90,7 @@ func databases(config fleet.Directives) int {
 // restarted are the nodes whose servers a rollout starts anew: those that have other directives.
 func (s Set) restarted(w fleet.World) []string {
 	next := s.Group.WithDurability()
-	return slices.DeleteFunc(slices.Sorted(slices.Values(s.Group.Nodes)), func(node string) bool {
+	return slices.DeleteFunc(serverNodes(w, s.Group), func(node string) bool {
 		return slices.ContainsFunc(w.Goals[node].Instances, func(i fleet.InstanceGoal) bool {
 			return i.Group == s.Group.Name && i.Kind == fleet.KindRedis && i.Config.Alike(next) && (s.Upgrade == nil || !slices.Contains(s.Upgrade.Servers, node))
 		})

@@ -84,6 +84,7 @@ func (p *Plan) JudgeSettings(ctx context.Context, w fleet.World, judge Judge, us
 				s.Changes, refused = compareSettings(verdicts[0], verdicts[1], adopted, values)
 			}
 		}
+		s.Changes = append(s.Changes, nodeTimeout(w, s.Group)...)
 		if s.Rolls = needsStart(s.Changes) || s.Upgrade != nil || w.RolledOut(s.Group.Name); s.Rolls {
 			refused = slices.Concat(refused, s.cannotRoll(w), s.cannotUpgrade(w))
 		}
@@ -104,7 +105,7 @@ func (p *Plan) JudgeSettings(ctx context.Context, w fleet.World, judge Judge, us
 
 // judgeForming: without an engine to ask, other words mean another group.
 func (p *Plan) judgeForming(w fleet.World, s Set, verdicts []engine.Verdict, err error) {
-	if err == nil && notTaken(verdicts[0], s.was) == nil {
+	if err == nil && notTaken(verdicts[0], s.was) == nil && len(nodeTimeout(w, s.Group)) == 0 {
 		if changes, refused := compareSettings(verdicts[0], verdicts[1], false, nil); len(changes)+len(refused) == 0 {
 			p.Keep, p.Restated = append(p.Keep, s.Group), p.Restated || s.restated
 			return

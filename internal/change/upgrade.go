@@ -89,9 +89,11 @@ func (u *Upgrade) restarts(w fleet.World, node string, g fleet.GroupSpec, kind f
 // newcomers would begin with the old engine, which they need not have. A rollout that is under way can be taken back all
 // the same.
 func (u *Upgrade) newcomers(w fleet.World, g fleet.GroupSpec) {
+	l := w.Groups[g.Name].Cluster
 	for _, part := range topology.Of(g.Topology).Parts(g) {
 		for _, node := range part.Nodes {
-			if w.InstanceGoal(node, g.Name, part.Kind) == nil && !w.RolledOut(g.Name) {
+			spare := l != nil && slices.Contains(l.Nodes, node) // a cluster need not have a seat on each
+			if w.InstanceGoal(node, g.Name, part.Kind) == nil && !spare && !w.RolledOut(g.Name) {
 				u.refused = append(u.refused, "it gets a new member on "+node+" too; change the engine and the members by an apply each")
 				return
 			}
@@ -108,15 +110,25 @@ func whereTo(want fleet.EngineSpec, r fleet.Report) string {
 
 // byData holds the engine against the data that the servers have.
 func (u *Upgrade) byData(w fleet.World, g fleet.GroupSpec) {
-	master := masterOf(w, g)
-	writes, known := w.Runs(master, g.Name)
-	if !known && w.RolledOut(g.Name) && readsAll(w, g) { // its master may be down for an engine that is too old
+	masters := slices.DeleteFunc(mastersOf(w, g), func(node string) bool { _, known := w.Runs(node, g.Name); return !known })
+	if len(masters) == 0 && w.RolledOut(g.Name) && readsAll(w, g) { // its master may be down for an engine that is too old
 		return
 	}
-	if !known {
+	if len(masters) == 0 {
 		u.refused = append(u.refused, "no server is known to be its master, so nothing says which engine can read its data; apply the spec when redfleet status names one")
 		return
 	}
+	for _, master := range masters {
+		if !u.reads(w, g, master) {
+			return
+		}
+	}
+	u.Anew = slices.Compact(slices.Sorted(slices.Values(u.Anew)))
+}
+
+// reads holds it against what the master on one node writes, and tells whether all can read that.
+func (u *Upgrade) reads(w fleet.World, g fleet.GroupSpec, master string) bool {
+	writes, _ := w.Runs(master, g.Name)
 	if slices.Contains(u.Servers, master) {
 		u.From = writes.String()
 	}
@@ -131,13 +143,14 @@ func (u *Upgrade) byData(w fleet.World, g fleet.GroupSpec) {
 		case !gets.Reads(writes):
 			u.refused = append(u.refused, fmt.Sprintf("its master on %s runs %s, whose data %s cannot read: a replica would end empty; "+
 				"keep that engine or take a newer one, or make a new group and copy the keys over", master, writes, gets))
-			return
+			return false
 		case !writes.Reads(gets):
 			u.NoReturn = fmt.Sprintf("%s cannot read the data of %s", writes, gets)
 		case known && !gets.Reads(runs):
 			u.Anew = append(u.Anew, node)
 		}
 	}
+	return true
 }
 
 // readsAll: on each node the engine can read what any engine of the group's machines may have written.

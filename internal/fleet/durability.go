@@ -65,6 +65,7 @@ func (g GroupSpec) WithDurability() Directives {
 // WithSettingsOf is the group with what another one says of its servers' directives, and of their engine.
 func (g GroupSpec) WithSettingsOf(other GroupSpec) GroupSpec {
 	g.Config, g.Durability, g.MaxLag = other.Config, other.Durability, other.MaxLag
+	g.Cluster.NodeTimeout = other.Cluster.NodeTimeout
 	return g.WithEngine(other.EngineSpec())
 }
 

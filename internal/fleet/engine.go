@@ -3,6 +3,7 @@ package fleet
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -96,17 +97,26 @@ func (w World) InstanceGoal(node, group string, kind Kind) *InstanceGoal {
 	return &all[i]
 }
 
-// Runs is the engine with which a group's server on a node was last reported to run.
+// Runs is the engine with which a group's server on a node was last reported to run. Of several a master counts, since
+// others have to read what that writes.
 func (w World) Runs(node, group string) (e EngineReport, known bool) {
-	goal, r := w.InstanceGoal(node, group, KindRedis), w.Reports[node].Report
-	if goal == nil {
-		return e, false
+	r := w.Reports[node].Report
+	for _, goal := range w.Goals[node].Instances {
+		rep := r.Instance(goal.ID)
+		if goal.Group == group && goal.Assigned == Running && rep != nil && rep.Redis != nil && (!known || rep.Redis.Role == RoleMaster) {
+			e, known = r.Runs(goal), true
+		}
 	}
-	rep := r.Instance(goal.ID)
-	if rep == nil || rep.Redis == nil {
-		return e, false
+	return e, known
+}
+
+// Runs is the engine with which the server that has a goal runs; it has no version where that is not known.
+func (r *Report) Runs(goal InstanceGoal) EngineReport {
+	e := EngineReport{Name: goal.Engine}
+	if rep := r.Instance(goal.ID); rep != nil && rep.Redis != nil {
+		e.Version = rep.Redis.Version
 	}
-	return EngineReport{Name: goal.Engine, Version: rep.Redis.Version}, true
+	return e
 }
 
 // ForceNoReturn lets a failover pass the point of no return of an upgrade.
@@ -118,9 +128,9 @@ func (w World) NoReturn(group, master string) string {
 	if s := w.Groups[group].Settings; !known || s == nil || s.Upgrade == nil || s.Rolling == nil {
 		return ""
 	}
-	for _, m := range w.InstanceGoal(master, group, KindRedis).Servers {
-		if runs, known := w.Runs(m.Node, group); known && !old.Reads(runs) {
-			return fmt.Sprintf("a move of its master passes the point of no return of its upgrade, since %s cannot read the data of %s on %s", old, runs, m.Node)
+	for _, node := range slices.Sorted(maps.Keys(w.Goals)) {
+		if runs, known := w.Runs(node, group); known && !old.Reads(runs) {
+			return fmt.Sprintf("a move of its master passes the point of no return of its upgrade, since %s cannot read the data of %s on %s", old, runs, node)
 		}
 	}
 	return ""

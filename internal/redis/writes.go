@@ -35,6 +35,12 @@ func (in *Info) takeMemory(key, value string) bool {
 		in.Keys += in.Libraries
 	case "mem_replication_backlog":
 		in.Backlog = number(value)
+	case "errorstat_MOVED", "errorstat_ASK": // they come after the sum, and are how a cluster tells its clients the way
+		fields(value, func(k, v string) {
+			if k == "count" {
+				in.Errors -= number(v)
+			}
+		})
 	case "errorstat_OOM":
 		fields(value, func(k, v string) {
 			if k == "count" {

@@ -25,12 +25,12 @@ type faults map[fleet.Gate]string
 // judge finds them in its vitals.
 type judge func(fleet.Vitals) faults
 
-// before says which gate keeps a server from its restart. That may end in a full sync, for which the master forks, and
+// before says which gate keeps a node from its turn. That may end in a full sync, for which the master forks, and
 // which either may write to its disk.
-func (g group) before(node, master string) string {
-	for _, at := range []string{node, master} {
+func (g group) before(serversAndMasters []instance) string {
+	for _, at := range serversAndMasters {
 		judge := room
-		if slices.Contains(g.rec.Settings.Rolling.Tried, at) { // else there would be no way back
+		if slices.Contains(g.rec.Settings.Rolling.Tried, at.node) { // else there would be no way back
 			judge = func(fleet.Vitals) faults { return nil }
 		}
 		if _, closed := g.closed(at, judge, fleet.Gates()...); closed != "" {
@@ -67,18 +67,21 @@ func mib(bytes int64) string { return fmt.Sprintf("%d MiB", bytes>>20) }
 // about. That may be on another machine by now, so its disk is not compared.
 func (g group) after(node string) (_ fleet.Gate, closed string) {
 	rolling := g.rec.Settings.Rolling
-	if gate, closed := g.closed(node, asBefore(rolling.Before), fleet.GateSave, fleet.GateFsync, fleet.GateErrors, fleet.GateLatency); closed != "" {
-		return gate, closed
+	for _, i := range g.on(node) {
+		if gate, closed := g.closed(i, asBefore(rolling.Before), fleet.GateSave, fleet.GateFsync, fleet.GateErrors, fleet.GateLatency); closed != "" {
+			return gate, closed
+		}
 	}
-	servers := g.servers()
-	i := slices.IndexFunc(servers, func(node string) bool {
-		rep := g.report(node)
-		return rep != nil && rep.Redis != nil && rep.Redis.Role == fleet.RoleMaster
-	})
-	if i < 0 {
+	masters := slices.DeleteFunc(g.on(g.nodes()...), func(i instance) bool { return g.says(i).Role != fleet.RoleMaster })
+	if len(masters) == 0 {
 		return "", noMaster
 	}
-	return g.closed(servers[i], asBefore(*cmp.Or(rolling.Master, &fleet.Pace{})), fleet.GateErrors, fleet.GateLatency)
+	for _, i := range masters {
+		if gate, closed := g.closed(i, asBefore(*cmp.Or(rolling.Master, &fleet.Pace{})), fleet.GateErrors, fleet.GateLatency); closed != "" {
+			return gate, closed
+		}
+	}
+	return "", ""
 }
 
 func asBefore(was fleet.Pace) judge {
@@ -99,36 +102,34 @@ func asBefore(was fleet.Pace) judge {
 }
 
 // closed is the first of these gates that is not known to be open at a server, and that nobody passes over.
-func (g group) closed(node string, j judge, gates ...fleet.Gate) (_ fleet.Gate, why string) {
-	v := g.vitals(node)
+func (g group) closed(i instance, j judge, gates ...fleet.Gate) (_ fleet.Gate, why string) {
+	v := g.says(i).Vitals
 	for _, gate := range gates {
 		switch {
 		case slices.Contains(g.r.Rollout.SkipGates, gate):
 			continue
 		case v == nil:
-			return "", "the server on " + node + " is not measured yet"
+			return "", i.String() + " is not measured yet"
 		case v.Unknown[gate] != "":
 			why = "cannot be measured (" + v.Unknown[gate] + ")"
 		default:
 			why = j(*v)[gate]
 		}
 		if why != "" {
-			return gate, fmt.Sprintf("the gate %s is closed: the server on %s %s", gate, node, why)
+			return gate, fmt.Sprintf("the gate %s is closed: %s %s", gate, i, why)
 		}
 	}
 	return "", ""
 }
 
-// vitals are nil where nothing is known of them.
-func (g group) vitals(node string) *fleet.Vitals {
-	if rep := g.report(node); rep != nil && rep.Redis != nil {
-		return rep.Redis.Vitals
+// pace is the worst of some servers. It is zero where it is not known, which takes that all gates are passed over.
+func (g group) pace(servers []instance) (worst fleet.Pace) {
+	for _, i := range servers {
+		v := cmp.Or(g.says(i).Vitals, &fleet.Vitals{})
+		worst = fleet.Pace{Fsync: max(worst.Fsync, v.Fsync), Errors: max(worst.Errors, v.Errors), Latency: max(worst.Latency, v.Latency)}
 	}
-	return nil
+	return worst
 }
-
-// pace is zero where it is not known, which takes that all gates are passed over.
-func (g group) pace(node string) fleet.Pace { return cmp.Or(g.vitals(node), &fleet.Vitals{}).Pace }
 
 // Resume is operation.Resume, after which a rollout passes over these gates too. For that it need not stand still.
 func Resume(r fleet.Request, skip []fleet.Gate) (fleet.Request, error) {

@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
@@ -14,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation/failover"
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/topology/cluster"
 )
 
 const (
@@ -48,10 +47,10 @@ func takeUp(w fleet.World, r fleet.Request, name string) fleet.Group {
 	spec, _ := w.Spec.Spec.Group(name)
 	spec = fleet.Spec{Groups: []fleet.GroupSpec{spec}}.WithDefaults().Groups[0]
 	rolling := &fleet.Rolling{Again: r.Rollout.Again, AtOnce: true, Since: w.Now}
-	rec := was.rec
+	rec := was.rec.WithNodeTimeout(spec)
 	rec.Settings = &fleet.Settings{Change: plan.NextSettings(w, rec), Request: r.ID, Config: spec.WithDurability(), Rolling: rolling}
 	rec.Settings.Upgrade = was.upgradeTo(spec.EngineSpec())
-	for _, node := range was.servers() {
+	for _, node := range was.nodes() {
 		if was.tried(node) {
 			rolling.Tried = append(rolling.Tried, node)
 		}
@@ -63,26 +62,23 @@ func takeUp(w fleet.World, r fleet.Request, name string) fleet.Group {
 	return rec
 }
 
-// tried: the server has the directives of a rollout that did not end.
+// tried: the node has the directives of a rollout that did not end.
 func (g group) tried(node string) bool {
 	s := g.rec.Settings
 	return s != nil && s.Rolling != nil && plan.Server(g.w, g.rec, node).Settings >= s.Change
 }
 
-// leftIll: the server was tried, and either has its turn still or is known to be of no use. One that is only not
-// heard of may be all that the group has.
+// leftIll: the node was tried, and either has its turn still or its servers are known to be of no use. One that is only
+// not heard of may be all that the group has.
 func (g group) leftIll(node string) bool {
 	if !g.tried(node) {
 		return false
 	}
 	ill, _ := g.ill(node)
-	rep := g.report(node)
-	return ill != "" && g.restarts() && g.rec.Settings.Rolling.Awaited[0] == node || rep != nil && (rep.Redis == nil || rep.Redis.Link == "down")
-}
-
-// servers are the nodes that are to run one.
-func (g group) servers() []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(g.w.Goals)), func(node string) bool { return plan.Server(g.w, g.rec, node) == nil })
+	return ill != "" && g.restarts() && g.rec.Settings.Rolling.Awaited[0] == node || slices.ContainsFunc(g.on(node), func(i instance) bool {
+		rep := g.heard(i)
+		return rep != nil && (rep.Redis == nil || rep.Redis.Link == "down")
+	})
 }
 
 // restarts: a server has its turn.
@@ -90,36 +86,9 @@ func (g group) restarts() bool {
 	return len(g.rec.Settings.Rolling.Awaited) > 0 && !g.rec.Settings.Rolling.AtOnce
 }
 
-// report is what the agent says of the server on a node; nil where it is not heard, or says nothing.
-func (g group) report(node string) *fleet.InstanceReport {
-	r, goal := g.w.Reports[node], plan.Server(g.w, g.rec, node)
-	if goal == nil || !r.Alive || g.w.Silence(node) != "" {
-		return nil
-	}
-	return r.Report.Instance(goal.ID)
-}
-
-// ill says why a server is not known to be well with the group's settings; final: waiting will not mend it.
-func (g group) ill(node string) (why string, final bool) {
-	on, rep := "the server on "+node, g.report(node)
-	switch {
-	case rep == nil:
-		return "nothing is heard of " + on, false
-	case rep.State != fleet.Running || rep.Redis == nil:
-		return on + " does not serve (" + cmp.Or(rep.Reason, "no reason is given") + ")", strings.Contains(rep.Reason, fleet.EndsAtStart)
-	case rep.Redis.Settings < g.rec.Settings.Change:
-		return on + " does not run with the new settings yet", false
-	case rep.Redis.SettingsError != "":
-		return on + " refuses a setting (" + rep.Redis.SettingsError + ")", true
-	case rep.Redis.Role == fleet.RoleReplica && (rep.Redis.Link != "up" || rep.Redis.ReplicaPriority == 0 && !g.w.Drained(node)):
-		return on + " is not in step yet", false
-	}
-	return "", false
-}
-
 // next decides for the group. mayEnd: a server of it may get its turn.
 func (g group) next(o operation.Options, mayEnd bool) verdict {
-	rolling, servers := *g.rec.Settings.Rolling, g.servers()
+	rolling, servers := *g.rec.Settings.Rolling, g.nodes()
 	if len(rolling.Awaited) > 0 {
 		return g.await(o, servers)
 	}
@@ -142,25 +111,25 @@ func (g group) next(o operation.Options, mayEnd bool) verdict {
 	if v, closed := g.gate(a); closed {
 		return v
 	}
-	master := a.Master.Node
-	node := left[max(0, slices.IndexFunc(left, func(node string) bool { return node != master }))]
-	switch closed := g.before(node, master); {
+	masters := g.masters(a)
+	node, hasMaster := due(left, masters)
+	switch closed := g.before(append(g.on(node), copiedTo(masters, node)...)); {
 	case closed != "":
 		return g.wait(closed, "")
-	case node != master:
-		return verdict{step: g.turn(node, master)}
-	case g.r.Rollout.MastersTogether > 0:
+	case !hasMaster:
+		return verdict{step: g.turn(node, masters)}
+	case g.r.Rollout.MastersTogether > 0 && g.rec.Cluster == nil:
 		return verdict{step: g.park(true)}
 	}
 	return g.move(o, node)
 }
 
-// turn has a server started anew, and notes what it is held to afterwards.
-func (g group) turn(node, master string) operation.Step {
+// turn has a node's servers started anew, and notes what they are held to afterwards.
+func (g group) turn(node string, masters []instance) operation.Step {
 	rolling := g.onward()
 	rolling.Given, rolling.Awaited = append(slices.Clone(rolling.Given), node), []string{node}
-	pace := g.pace(master)
-	rolling.Before, rolling.Master = g.pace(node), cmp.Or(rolling.Master, &pace)
+	pace := g.pace(masters)
+	rolling.Before, rolling.Master = g.pace(g.on(node)), cmp.Or(rolling.Master, &pace)
 	return g.write(rolling)
 }
 
@@ -200,18 +169,21 @@ func (g group) await(o operation.Options, servers []string) verdict {
 	}
 	if r := &s.Requests[0]; r.Phase == fleet.RequestCanary {
 		r.Phase, r.Since, r.Waits = fleet.RequestSoak, g.w.Now, ""
-		r.Canary = fleet.Canary{Group: g.rec.Name, Node: awaited[0], Invocation: g.report(awaited[0]).Unit.Invocation}
+		r.Canary = fleet.Canary{Group: g.rec.Name, Node: awaited[0], Invocation: g.starts(awaited[0])}
 	}
 	return verdict{step: s}
 }
 
-// promoted: the server became the master before its agent had started it anew, which that does with no master.
+// promoted: a server became a master before its agent had started it anew, which that does with no master.
 func (g group) promoted(node string) bool {
-	rep := g.report(node)
-	return rep != nil && rep.Redis != nil && rep.Redis.Role == fleet.RoleMaster && plan.Server(g.w, g.rec, node).Restart > rep.Redis.Settings
+	return slices.ContainsFunc(g.on(node), func(i instance) bool {
+		says := g.says(i)
+		return says.Role == fleet.RoleMaster && i.goal.Restart > says.Settings
+	})
 }
 
 // gate is closed until the group can lose a server: each check holds but drift, which the rollout is to mend.
+// The masters of a cluster it moves together itself.
 func (g group) gate(a fleet.Assessment) (_ verdict, closed bool) {
 	if why, detail := unfit(a); why != "" {
 		return g.wait(why, detail), true
@@ -221,11 +193,11 @@ func (g group) gate(a fleet.Assessment) (_ verdict, closed bool) {
 
 func unfit(a fleet.Assessment) (why, detail string) {
 	for _, c := range a.Checks {
-		if !c.OK && c.Name != assess.CheckDrift {
+		if !c.OK && c.Name != assess.CheckDrift && c.Name != cluster.CheckMasters {
 			return "the check " + c.Name + " fails", c.Seen
 		}
 	}
-	if a.Master == nil {
+	if a.Master == nil && len(a.Shards) == 0 {
 		return noMaster, a.Reason
 	}
 	return "", ""
@@ -250,6 +222,9 @@ func (g group) move(o operation.Options, from string) verdict {
 
 func (g group) failover(o operation.Options, from string) fleet.Request {
 	ask := operation.New(o.ID(), "operation "+g.r.ID, g.w.Now, fleet.RequestFailover, []string{g.rec.Name})
+	if g.rec.Cluster != nil {
+		ask.Kind = fleet.RequestShardFailover
+	}
 	ask.Node, ask.Within, ask.Force = from, fleet.Duration(movedWithin), []string{assess.CheckDrift, fleet.ForceNoReturn}
 	return ask
 }

@@ -170,7 +170,7 @@ func soak(w fleet.World, r fleet.Request) (operation.Step, bool) {
 	}
 	g := group{w: w, r: r, rec: w.Groups[c.Group]}
 	ill, _ := g.ill(c.Node)
-	if ill == "" && g.report(c.Node).Unit.Invocation != c.Invocation {
+	if ill == "" && g.starts(c.Node) != c.Invocation {
 		ill = "the server on " + c.Node + " has ended once more"
 	}
 	if ill != "" {

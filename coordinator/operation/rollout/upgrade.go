@@ -12,30 +12,15 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// instance is a server or a sentinel of the group.
-type instance struct {
-	node string
-	goal fleet.InstanceGoal
-}
-
 func (g group) instances(kinds ...fleet.Kind) (out []instance) {
 	for _, node := range slices.Sorted(maps.Keys(g.w.Goals)) {
-		for _, kind := range kinds {
-			if goal := g.w.InstanceGoal(node, g.rec.Name, kind); goal != nil {
-				out = append(out, instance{node, *goal})
+		for _, goal := range g.w.Goals[node].Instances {
+			if goal.Group == g.rec.Name && goal.Assigned == fleet.Running && slices.Contains(kinds, goal.Kind) {
+				out = append(out, instance{node, goal})
 			}
 		}
 	}
 	return out
-}
-
-// heard is what the agent says of an instance; nil where it is not heard, or says nothing.
-func (g group) heard(i instance) *fleet.InstanceReport {
-	r := g.w.Reports[i.node]
-	if !r.Alive || g.w.Silence(i.node) != "" {
-		return nil
-	}
-	return r.Report.Instance(i.goal.ID)
 }
 
 // upgradeTo is nil where the goals have this engine already. A sentinel that an earlier upgrade left down needs no turn.
@@ -97,34 +82,33 @@ func (g group) version(i instance) string {
 	return ""
 }
 
-// byData holds the servers that are left against what the master writes.
+// byData holds the nodes that are left against what their masters write.
 func (g group) byData(a fleet.Assessment, left []string) (_ verdict, decided bool) {
-	if a.Master == nil {
-		return verdict{}, false
-	}
-	master := a.Master.Node
-	writes, known := g.w.Runs(master, g.rec.Name)
-	if !known {
-		return verdict{}, false
-	}
+	masters := slices.DeleteFunc(g.masters(a), func(m instance) bool { return g.runs(m).Version == "" })
 	for _, node := range left {
-		if gets, _ := g.gets(node); !gets.Reads(writes) {
-			return verdict{failed: fmt.Sprintf("its master on %s runs %s by now, whose data %s cannot read; apply a spec with that engine", master, writes, gets)}, true
-		}
-		// A failover has passed the point of no return, and no check will hold until this one is upgraded too.
-		if runs, _ := g.w.Runs(node, g.rec.Name); g.cutOff(node) && !runs.Reads(writes) {
-			return verdict{step: g.turn(node, master)}, true
+		for _, m := range copiedTo(masters, node) {
+			writes := g.runs(m)
+			if gets, _ := g.gets(node); !gets.Reads(writes) {
+				return verdict{failed: fmt.Sprintf("its master on %s runs %s by now, whose data %s cannot read; apply a spec with that engine", m.node, writes, gets)}, true
+			}
+			// A failover has passed the point of no return, and no check will hold until this one is upgraded too.
+			if slices.ContainsFunc(g.on(node), func(i instance) bool { return g.says(i).Link == "down" && !g.runs(i).Reads(writes) }) {
+				return verdict{step: g.turn(node, masters)}, true
+			}
 		}
 	}
-	if !slices.Equal(left, []string{master}) {
+	node, hasMaster := due(left, masters)
+	if !hasMaster {
 		return verdict{}, false
 	}
-	return g.noReturn(master, writes)
+	old, _ := g.w.Runs(node, g.rec.Name)
+	return g.noReturn(node, old)
 }
 
-func (g group) cutOff(node string) bool {
-	rep := g.report(node)
-	return rep != nil && rep.Redis != nil && rep.Redis.Link == "down"
+// runs is the engine with which a server was last reported to run.
+func (g group) runs(i instance) fleet.EngineReport {
+	report := g.w.Reports[i.node].Report
+	return report.Runs(i.goal)
 }
 
 // noReturn tells, a soak's time before the master moves, that there is no way back from there. A window has a notice

@@ -104,8 +104,10 @@ func awaited(w fleet.World, r fleet.Request, group string) string {
 
 // runs: the node is part of what serves, as far as anybody tells.
 func runs(a fleet.Assessment, node string) bool {
-	return a.Master != nil && a.Master.Node == node ||
-		slices.ContainsFunc(a.Replicas, func(r fleet.ReplicaStatus) bool { return r.Node == node && r.Link == "up" }) ||
+	serves := func(s fleet.ShardStatus) bool {
+		return s.Master != nil && s.Master.Node == node || slices.ContainsFunc(s.Replicas, func(r fleet.ReplicaStatus) bool { return r.Node == node && r.Link == "up" })
+	}
+	return serves(fleet.ShardStatus{Master: a.Master, Replicas: a.Replicas}) || slices.ContainsFunc(a.Shards, serves) ||
 		slices.ContainsFunc(a.Sentinels, func(s fleet.SentinelStatus) bool { return s.Node == node && s.OK })
 }
 

@@ -73,8 +73,8 @@ func beginChange(w fleet.World, r fleet.Request, groups []string) (operation.Ste
 	spec := w.Spec.Spec.WithDefaults()
 	s, due := operation.Advance(w, r, fleet.RequestBegun, "")
 	for _, name := range groups {
-		rec := w.Groups[name]
 		g, _ := spec.Group(name)
+		rec := w.Groups[name].WithNodeTimeout(g)
 		next := g.WithDurability()
 		was := plan.AsMade(w, g, rec).Config
 		rec.Settings = &fleet.Settings{Change: plan.NextSettings(w, rec), Request: r.ID, Config: next,

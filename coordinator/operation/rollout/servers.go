@@ -1,0 +1,124 @@
+package rollout
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// instance is a server or a sentinel of the group. Turns are those of nodes: a cluster can have several servers on
+// one, each of another shard.
+type instance struct {
+	node string
+	goal fleet.InstanceGoal
+}
+
+// String is what people call a server.
+func (i instance) String() string {
+	if i.goal.Cluster != nil {
+		return "the server on " + fleet.Seat{Node: i.node, Port: i.goal.Addr.Port}.Name()
+	}
+	return "the server on " + i.node
+}
+
+// on are the servers that nodes are to run.
+func (g group) on(nodes ...string) (out []instance) {
+	for _, node := range nodes {
+		for _, goal := range plan.Servers(g.w, g.rec, node) {
+			out = append(out, instance{node, goal})
+		}
+	}
+	return out
+}
+
+// nodes are those that are to run a server.
+func (g group) nodes() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(g.w.Goals)), func(node string) bool { return len(g.on(node)) == 0 })
+}
+
+// heard is what the agent says of an instance; nil where it is not heard, or says nothing.
+func (g group) heard(i instance) *fleet.InstanceReport {
+	r := g.w.Reports[i.node]
+	if !r.Alive || g.w.Silence(i.node) != "" {
+		return nil
+	}
+	return r.Report.Instance(i.goal.ID)
+}
+
+// says is what a server says of itself; nothing where that is not known.
+func (g group) says(i instance) fleet.RedisReport {
+	if rep := g.heard(i); rep != nil && rep.Redis != nil {
+		return *rep.Redis
+	}
+	return fleet.RedisReport{}
+}
+
+// masters are the group's one, or those of its shards, as far as they are known.
+func (g group) masters(a fleet.Assessment) (out []instance) {
+	known := []*fleet.MasterStatus{a.Master}
+	for _, s := range a.Shards {
+		known = append(known, s.Master)
+	}
+	for _, m := range known {
+		if m != nil {
+			out = append(out, slices.DeleteFunc(g.on(m.Node), func(i instance) bool { return i.goal.Addr.Port != m.Addr.Port })...)
+		}
+	}
+	return out
+}
+
+// copiedTo are those of some masters that have a replica on a node, or run there.
+func copiedTo(masters []instance, node string) []instance {
+	return slices.DeleteFunc(slices.Clone(masters), func(m instance) bool { _, has := m.goal.Server(node); return !has })
+}
+
+// due is the node whose turn is next: of those with the fewest masters the first.
+func due(left []string, masters []instance) (_ string, hasMaster bool) {
+	count := map[string]int{}
+	for _, m := range masters {
+		count[m.node]++
+	}
+	node := slices.MinFunc(left, func(a, b string) int { return cmp.Compare(count[a], count[b]) })
+	return node, count[node] > 0
+}
+
+// ill says why a node's servers are not known to be well with the group's settings; final: waiting will not mend it.
+func (g group) ill(node string) (why string, final bool) {
+	for _, i := range g.on(node) {
+		ill, final := g.illness(i)
+		if final {
+			return ill, true
+		}
+		why = cmp.Or(why, ill)
+	}
+	return why, false
+}
+
+func (g group) illness(i instance) (why string, final bool) {
+	switch on, rep := i.String(), g.heard(i); {
+	case rep == nil:
+		return "nothing is heard of " + on, false
+	case rep.State != fleet.Running || rep.Redis == nil:
+		return on + " does not serve (" + cmp.Or(rep.Reason, "no reason is given") + ")", strings.Contains(rep.Reason, fleet.EndsAtStart)
+	case rep.Redis.Settings < g.rec.Settings.Change:
+		return on + " does not run with the new settings yet", false
+	case rep.Redis.SettingsError != "":
+		return on + " refuses a setting (" + rep.Redis.SettingsError + ")", true
+	case rep.Redis.Role == fleet.RoleReplica && (rep.Redis.Link != "up" || rep.Redis.ReplicaPriority == 0 && !g.w.Drained(i.node)):
+		return on + " is not in step yet", false
+	}
+	return "", false
+}
+
+// starts tells the present starts of a node's servers, which are heard, from all others.
+func (g group) starts(node string) string {
+	var all []string
+	for _, i := range g.on(node) {
+		all = append(all, g.heard(i).Unit.Invocation)
+	}
+	return strings.Join(all, " ")
+}

@@ -1,0 +1,95 @@
+package change
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// serverNodes are those that run a group's servers, by name. A cluster may have a seat on only some of its nodes.
+func serverNodes(w fleet.World, g fleet.GroupSpec) []string {
+	if l := w.Groups[g.Name].Cluster; l != nil {
+		return l.Seated()
+	}
+	return slices.Sorted(slices.Values(g.Nodes))
+}
+
+// serversOf are a group's in a report.
+func serversOf(r fleet.Report, group string) []fleet.InstanceReport {
+	return slices.DeleteFunc(slices.Clone(r.Instances), func(i fleet.InstanceReport) bool { return i.Group != group || i.Kind != fleet.KindRedis })
+}
+
+// mastersOf are the nodes whose living agents say that they run the master, or that of a shard; none where there is
+// not just one, or a shard lacks its own.
+func mastersOf(w fleet.World, g fleet.GroupSpec) (nodes []string) {
+	l, shards := w.Groups[g.Name].Cluster, map[int]bool{}
+	for _, node := range slices.Sorted(maps.Keys(w.Reports)) { // the spec may take it out
+		for _, rep := range serversOf(w.Reports[node].Report, g.Name) {
+			if !w.Reports[node].Alive || rep.Redis == nil || rep.Redis.Role != fleet.RoleMaster {
+				continue
+			}
+			nodes = append(nodes, node)
+			if l != nil && rep.Redis.Cluster != nil {
+				_, shard, _ := l.Seat(rep.Redis.Cluster.ID)
+				shards[shard.Number] = true
+			}
+		}
+	}
+	if l == nil && len(nodes) != 1 || l != nil && slices.ContainsFunc(l.Shards, func(s fleet.Shard) bool { return !shards[s.Number] }) {
+		return nil
+	}
+	return slices.Compact(nodes)
+}
+
+// moveLines say which masters move for the restart of some nodes' servers.
+func (s Set) moveLines(w fleet.World, restarted []string) []Line {
+	l := Line{Group: s.Group.Name, To: "the master moves", Effect: Failover, Reason: s.whyMove("it restarts last, as a replica")}
+	if s.Group.Topology == fleet.Cluster {
+		l.To, l.Reason = "the masters move", s.whyMove("node by node, so that each restarts as a replica")
+	}
+	l.Nodes = slices.DeleteFunc(mastersOf(w, s.Group), func(node string) bool { return !slices.Contains(restarted, node) })
+	if !s.Rolls || len(l.Nodes) == 0 {
+		return nil
+	}
+	return []Line{l}
+}
+
+// nodeTimeout is the change of that of a cluster, which its servers take as they do a directive.
+func nodeTimeout(w fleet.World, g fleet.GroupSpec) []Directive {
+	l := w.Groups[g.Name].Cluster
+	if l == nil || l.Cluster.NodeTimeout == g.Cluster.NodeTimeout {
+		return nil
+	}
+	return []Directive{{Name: keyNodeTimeout, From: l.Cluster.NodeTimeout.String(), To: g.Cluster.NodeTimeout.String(), Live: true}}
+}
+
+const keyNodeTimeout = "cluster.node_timeout"
+
+// key is where a spec has it.
+func (d Directive) key() string {
+	if d.Name == keyNodeTimeout {
+		return d.Name
+	}
+	return "config." + d.Name
+}
+
+// CannotSwitchTogether says why a group's masters cannot switch in the window of a rollout; empty where they can.
+func CannotSwitchTogether(g fleet.GroupSpec, how fleet.Rollout) string {
+	if how.MastersTogether == 0 || g.Topology != fleet.Cluster {
+		return ""
+	}
+	return "the masters of a cluster move node by node, and not in one window; leave out --masters-together, or give the cluster a rollout of its own"
+}
+
+// JudgeRollout holds the groups that need one against how it is to go. It comes after JudgeSettings.
+func (p *Plan) JudgeRollout(how fleet.Rollout) {
+	p.Set = slices.DeleteFunc(p.Set, func(s Set) bool {
+		why := CannotSwitchTogether(s.Group, how)
+		if !s.Rolls || why == "" {
+			return false
+		}
+		p.refuse(s.Group.Name, why)
+		return true
+	})
+}
