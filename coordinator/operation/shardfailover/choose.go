@@ -1,0 +1,140 @@
+package shardfailover
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/health"
+	"github.com/redfleet/redfleet/internal/topology/cluster"
+)
+
+// standsAgain is after how many node timeouts the engine lets any replica win any election (hazard R4).
+const standsAgain = 4
+
+// Cluster is one by its reports.
+type Cluster struct {
+	health.Group
+	w fleet.World
+}
+
+// Look gives a cluster; it has no shards where the group is none, or does not serve yet.
+func Look(w fleet.World, group string) Cluster {
+	if rec := w.Groups[group]; rec.Cluster == nil || rec.Phase != fleet.PhaseServing {
+		return Cluster{}
+	}
+	return Cluster{assess.Cluster(w, group), w}
+}
+
+func name(i *health.Instance) string { return fleet.Seat{Node: i.Node, Port: i.Addr.Port}.Name() }
+
+func (c Cluster) shard(number int) health.Shard {
+	for _, s := range c.Shards {
+		if s.Number == number {
+			return s
+		}
+	}
+	return health.Shard{}
+}
+
+// Owns: the shard's master runs and has slots. Only such a one votes, and only for its replicas is voted.
+func Owns(s health.Shard) bool { return len(cluster.Says(s.Master).Slots) > 0 }
+
+// shows: the reports have the new master.
+func (c Cluster) shows(m Move) bool {
+	s := c.shard(m.Shard)
+	return s.Master != nil && s.Master.ID == m.ID
+}
+
+// Due are the shards of a request whose masters are not where it wants them.
+func (c Cluster) Due(r fleet.Request) (numbers []int) {
+	if len(r.Cluster.Shards) == 0 {
+		for _, s := range c.Shards {
+			if Owns(s) && s.Master.Node == r.Node {
+				numbers = append(numbers, s.Number)
+			}
+		}
+		return numbers
+	}
+	return slices.DeleteFunc(slices.Clone(r.Cluster.Shards), func(number int) bool {
+		m := c.shard(number).Master
+		return m != nil && (m.ID == r.Cluster.To || m.Node == r.To || r.Node != "" && m.Node != r.Node)
+	})
+}
+
+// Heirs are the replicas that could take a shard over and stay, the best first: one that can be elected now, and then
+// one on a machine with few masters.
+func (c Cluster) Heirs(s health.Shard) []*health.Instance {
+	heirs := slices.DeleteFunc(slices.Clone(s.Servers), func(i *health.Instance) bool {
+		leaves := slices.ContainsFunc(s.Seats, func(seat fleet.Seat) bool { return seat.ID == i.ID && seat.Leaves })
+		return leaves || c.unfit(s, i) != ""
+	})
+	rank := func(i *health.Instance) (n int) {
+		if cluster.Says(i).Stood {
+			n = len(c.Shards)
+		}
+		for _, other := range c.Shards {
+			if Owns(other) && other.Master.Node == i.Node {
+				n++
+			}
+		}
+		return n
+	}
+	slices.SortStableFunc(heirs, func(a, b *health.Instance) int { return rank(a) - rank(b) })
+	return heirs
+}
+
+func (c Cluster) unfit(s health.Shard, i *health.Instance) string {
+	switch {
+	case c.w.Drained(i.Node):
+		return fmt.Sprintf("%s is drained; redfleet undrain %[1]s takes that back", i.Node)
+	case !cluster.InStep(s, i):
+		return name(i) + " is not in step with its master"
+	case i.Report.Unit.Stopping:
+		return name(i) + " is being stopped"
+	}
+	return ""
+}
+
+// heir is the replica that a request wants, or why there is none.
+func (c Cluster) heir(r fleet.Request, s health.Shard) (*health.Instance, string) {
+	if r.To == "" && r.Cluster.To == "" {
+		if heirs := c.Heirs(s); len(heirs) > 0 {
+			return heirs[0], ""
+		}
+		return nil, "it has no replica that is in step and stays"
+	}
+	for _, i := range s.Servers {
+		if i.ID == r.Cluster.To || i.Node == r.To {
+			return i, c.unfit(s, i)
+		}
+	}
+	return nil, "it has no replica at " + r.To + r.Cluster.To
+}
+
+// Plan says where a shard's master moves, or why it cannot now. lasts is how long that may be so in a cluster that is
+// well; 0 where waiting is not known to help.
+func (c Cluster) Plan(r fleet.Request, number int) (m Move, lasts time.Duration) {
+	s := c.shard(number)
+	not := func(why string) Move { return Move{Shard: number, Error: why} }
+	switch {
+	case s.Number == 0:
+		return not("the cluster has no such shard"), 0
+	case s.Master == nil:
+		return not("it has no master that runs"), 0
+	case !Owns(s):
+		return not("it owns no slots, and the masters vote only for a shard that does"), 0
+	case len(cluster.Says(s.Master).Open) > 0:
+		return not("it has open slots: " + cluster.Says(s.Master).Open.Brief()), 0
+	}
+	to, why := c.heir(r, s)
+	if why != "" {
+		return not(why), 0
+	}
+	if cluster.Says(to).Stood || cluster.Says(s.Master).Replaced {
+		return not("it failed over a moment ago, and the engine allows no other election yet"), standsAgain * c.Spec.Cluster.NodeTimeout.Std()
+	}
+	return Move{Shard: number, From: name(s.Master), To: name(to), ID: to.ID}, 0
+}

@@ -1,0 +1,60 @@
+package shardfailover
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/nodesconf"
+)
+
+// Views are what the instances that answer say now, by their ids.
+type Views = map[string]nodesconf.View
+
+// Obstacle says why a replica must not be asked to take over now; empty where it can be. A try that gets no votes
+// holds the shard's writes for 5 s, and a replica knows nothing of its master's open slots.
+func Obstacle(l *fleet.Layout, views Views, to string) string {
+	seat, shard, _ := l.Seat(to)
+	own, answers := views[to]
+	from := own.Self().Follows
+	switch master := views[from]; {
+	case !answers:
+		return seat.Name() + " does not answer"
+	case !shard.Has(from) || len(master.Self().Slots) == 0:
+		return seat.Name() + " follows no master of its shard that answers and owns slots"
+	case len(master.Open()) > 0:
+		return "it has open slots: " + master.Open().Brief()
+	}
+	votes, voters := 0, 0
+	for _, n := range own.Nodes {
+		if len(n.Slots) > 0 {
+			voters++
+		}
+	}
+	for _, v := range views {
+		if slices.Contains(slices.AppendSeq(slices.Collect(maps.Values(v.Importing)), maps.Values(v.Migrating)), from) {
+			return "another master has open slots with it"
+		}
+		if n, _ := v.Node(to); len(v.Self().Slots) > 0 && n.Follows == from && n.Reached && v.Map() == own.Map() {
+			votes++
+		}
+	}
+	if need := fleet.Majority(voters); votes < need {
+		return fmt.Sprintf("%d of the %d masters would vote for %s, and it needs %d", votes, voters, seat.Name(), need)
+	}
+	return ""
+}
+
+// Leads: the instance owns slots, all masters that answer say so, and no other instance of its shard is a master.
+func Leads(l *fleet.Layout, views Views, to string) bool {
+	_, shard, _ := l.Seat(to)
+	slots := views[to].Self().Slots
+	for id, v := range views {
+		n, _ := v.Node(to)
+		if !v.Self().Replica && (!slices.Equal(n.Slots, slots) || id != to && shard.Has(id)) {
+			return false
+		}
+	}
+	return len(slots) > 0
+}

@@ -1,0 +1,153 @@
+package shardfailover
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/health"
+	"github.com/redfleet/redfleet/internal/topology/cluster"
+)
+
+// Who asks where no operator does.
+const (
+	byApart     = "the coordinator, to bring masters apart"
+	bySystemd   = "systemd on "
+	byOperation = "operation "
+)
+
+const (
+	// respect is how long masters stay where an operator put them, wherever that is.
+	respect = time.Minute
+	// backOff lies after a try that failed, twice as long with each further one, up to so many doublings.
+	backOff   = 30 * time.Second
+	doublings = 5
+)
+
+func own(w fleet.World, o operation.Options) (operation.Step, bool) {
+	for _, g := range w.Spec.Spec.Groups {
+		c := Look(w, g.Name)
+		if len(c.Shards) == 0 {
+			continue
+		}
+		r, due := c.yields()
+		if !due {
+			r, due = c.apart()
+		}
+		if due {
+			r.ID = o.ID()
+			return operation.Step{Requests: []fleet.Request{r}}, true
+		}
+	}
+	return operation.Step{}, false
+}
+
+// past are the cluster's failovers, oldest first.
+func (c Cluster) past() (list []fleet.Request) {
+	for _, r := range c.w.Requests {
+		if r.Kind == fleet.RequestShardFailover && slices.Contains(r.Groups, c.Spec.Name) {
+			list = append(list, r)
+		}
+	}
+	slices.SortFunc(list, func(a, b fleet.Request) int { return strings.Compare(a.ID, b.ID) })
+	return list
+}
+
+// can: the shard of a request could be failed over at once.
+func (c Cluster) can(r fleet.Request) bool {
+	m, _ := c.Plan(r, r.Cluster.Shards[0])
+	return m.Error == ""
+}
+
+// yields moves a master that systemd is about to stop. Its unit waits for that (redfleet yield), and it serves until then.
+func (c Cluster) yields() (fleet.Request, bool) {
+	for _, r := range c.past() {
+		if r.Phase != fleet.RequestDone || r.Refused && c.w.Now.Sub(r.Since) < toldWithin {
+			return fleet.Request{}, false
+		}
+	}
+	for _, s := range c.Shards {
+		if !Owns(s) || !s.Master.Report.Unit.Stopping || s.Master.Report.Redis.Ending {
+			continue
+		}
+		r := New("", bySystemd+s.Master.Node+", which is to stop "+string(s.Master.Report.ID), c.w.Now, c.Spec.Name, s.Number)
+		if r.Node = s.Master.Node; c.can(r) {
+			return r, true
+		}
+	}
+	return fleet.Request{}, false
+}
+
+// apart is the next failover that brings masters apart, where that is safe. What an operator chose is undone only where
+// no other way leads there.
+func (c Cluster) apart() (fleet.Request, bool) {
+	chosen, waits := c.recalls()
+	if waits || !c.calm() {
+		return fleet.Request{}, false
+	}
+	shard, to, due := cluster.Apart(c.choices(chosen))
+	if !due {
+		shard, to, due = cluster.Apart(c.choices(nil))
+	}
+	r := New("", byApart, c.w.Now, c.Spec.Name, shard)
+	r.To = to
+	return r, due && c.can(r)
+}
+
+// recalls gives the masters that operators chose, by shard, and whether it is too soon after that or after a failure.
+func (c Cluster) recalls() (chosen map[int]string, waits bool) {
+	chosen = map[int]string{}
+	var failures int
+	var until time.Time
+	for _, r := range c.past() {
+		switch {
+		case r.By == byApart && r.Refused:
+			until = r.Since.Add(backOff << min(failures, doublings))
+			failures++
+		case r.By == byApart:
+			failures = 0
+		case !strings.HasPrefix(r.By, bySystemd) && !strings.HasPrefix(r.By, byOperation):
+			waits = waits || c.w.Now.Sub(r.Since) < respect
+			for _, m := range Moves(r) {
+				chosen[m.Shard] = m.ID
+			}
+		}
+	}
+	return chosen, waits || c.w.Now.Before(until)
+}
+
+// calm: every slot is served, all masters agree, and nobody else is at work. A rotation can wait for days, and does not count.
+func (c Cluster) calm() bool {
+	if slices.ContainsFunc(operation.Open(c.w), func(r fleet.Request) bool { return slices.Contains(r.Groups, c.Spec.Name) && !r.Rotates() }) {
+		return false
+	}
+	rest, seen := fleet.AllSlots(), map[string]bool{}
+	for _, s := range c.owners() {
+		says := cluster.Says(s.Master)
+		if !says.OK || len(says.Open) > 0 {
+			return false
+		}
+		rest, seen[says.Map] = rest.Without(says.Slots), true
+	}
+	return len(rest) == 0 && len(seen) == 1
+}
+
+func (c Cluster) owners() []health.Shard {
+	return slices.DeleteFunc(slices.Clone(c.Shards), func(s health.Shard) bool { return !Owns(s) })
+}
+
+// choices has no other place for the masters that are to be kept.
+func (c Cluster) choices(kept map[int]string) (choices []cluster.Choice) {
+	for _, s := range c.owners() {
+		choice := cluster.Choice{Shard: s.Number, Master: s.Master.Node}
+		for _, i := range c.Heirs(s) {
+			if kept[s.Number] != s.Master.ID {
+				choice.Others = append(choice.Others, i.Node)
+			}
+		}
+		choices = append(choices, choice)
+	}
+	return choices
+}
