@@ -50,6 +50,8 @@ func (k *Keeper) Close() {
 // Do does a job. Its result can be written as JSON, and may be there beside an error.
 func (k *Keeper) Do(ctx context.Context, job operation.Job) (any, error) {
 	switch job.Task {
+	case operation.TaskFailover:
+		return k.failover(ctx, job.To)
 	case operation.TaskMove:
 		return k.move(ctx, job.For.Cluster)
 	case operation.TaskProveEmpty:

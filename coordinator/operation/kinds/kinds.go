@@ -13,10 +13,11 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation/rollout"
 	"github.com/redfleet/redfleet/coordinator/operation/rotation"
 	"github.com/redfleet/redfleet/coordinator/operation/settings"
+	"github.com/redfleet/redfleet/coordinator/operation/shardfailover"
 )
 
 // All are the kinds that this release carries out.
 func All() operation.Kinds {
-	return slices.Concat(removal.Kinds(), drain.Kinds(), rotation.Kinds(),
+	return slices.Concat(removal.Kinds(), drain.Kinds(), rotation.Kinds(), operation.Kinds{shardfailover.Kind()},
 		operation.Kinds{removal.Purge(), failover.Kind(), settings.Kind(), rollout.Kind(), replace.Kind(), replace.Reshape(), adoption.Kind(), adoption.Unshare()})
 }
