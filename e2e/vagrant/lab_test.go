@@ -16,6 +16,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/machine"
 	"github.com/redfleet/redfleet/e2e/machinetest"
+	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
@@ -53,7 +54,7 @@ func newLab(ctx context.Context, t *testing.T, dir string) *lab {
 	l.environment = []string{
 		"VAGRANT_CWD=" + absolute(t, folder), "VAGRANT_HOME=" + bare.Dir() + "/home", "VAGRANT_DOTFILE_PATH=" + bare.Dir() + "/state",
 		"VAGRANT_DEFAULT_PROVIDER=lxc", "VAGRANT_CHECKPOINT_DISABLE=1", "VAGRANT_BOX_UPDATE_CHECK_DISABLE=1",
-		"NODES=3", "REDFLEET_ADDRESS=198.51.100.11", "REDFLEET_LXC_BRIDGE=" + bridge, "REDFLEET_LXC_BOX=" + boxName,
+		"TOPOLOGY=sentinel", "NODES=3", "REDFLEET_ADDRESS=198.51.100.11", "REDFLEET_LXC_BRIDGE=" + bridge, "REDFLEET_LXC_BOX=" + boxName,
 		"REDFLEET_DEB=" + machinetest.Package(ctx, t), "CONSUL_BINARY=" + consul,
 	}
 	box := os.Getenv(boxVariable)
@@ -139,23 +140,29 @@ func (l *lab) verified(ctx context.Context, node string) string {
 	return ""
 }
 
-// master is the group's, as the node's status names it; empty where there is none.
-func (l *lab) master(ctx context.Context, node string) (string, error) {
+// status is the group's, as the node sees it.
+func (l *lab) status(ctx context.Context, node string) (group fleet.Assessment, err error) {
 	out, err := l.ssh(ctx, node, "redfleet status --fleet lab -o json || [ $? = 3 ]")
 	if err != nil {
-		return "", err
+		return group, err
 	}
 	var s verdict.Status
 	if err := json.Unmarshal([]byte(out), &s); err != nil {
-		return "", fmt.Errorf("redfleet status on %s: %w: %s", node, err, out)
+		return group, fmt.Errorf("redfleet status on %s: %w: %s", node, err, out)
 	}
 	if len(s.Groups) != 1 {
-		return "", fmt.Errorf("redfleet status on %s has %d groups, want 1: %s", node, len(s.Groups), out)
+		return group, fmt.Errorf("redfleet status on %s has %d groups, want 1: %s", node, len(s.Groups), out)
 	}
-	if s.Groups[0].Master == nil {
-		return "", nil
+	return s.Groups[0], nil
+}
+
+// master is the group's, as the node's status names it; empty where there is none.
+func (l *lab) master(ctx context.Context, node string) (string, error) {
+	group, err := l.status(ctx, node)
+	if err != nil || group.Master == nil {
+		return "", err
 	}
-	return s.Groups[0].Master.Node, nil
+	return group.Master.Node, nil
 }
 
 func absolute(t *testing.T, path string) string {

@@ -92,15 +92,17 @@ func TestAddresses(t *testing.T) {
 
 // TestRefusals: what is set wrong is refused by name, before any machine.
 func TestRefusals(t *testing.T) {
-	ctx := machinetest.Context(t, 5*time.Minute) // seven times Vagrant, which takes seconds to start
+	ctx := machinetest.Context(t, 5*time.Minute) // Vagrant for each case, and it takes seconds to start
 	for name, c := range map[string]struct{ variable, want string }{
-		"an even number": {"NODES=4", "take an odd number"},
-		"no number":      {"NODES=many", "take an odd number"},
-		"too many":       {"NODES=15", "take an odd number"},
-		"no address":     {"REDFLEET_ADDRESS=lab.example.com", "take an IPv4 address"},
-		"no room":        {"REDFLEET_ADDRESS=192.168.56.253", "leaves room for 3"},
-		"no package":     {"REDFLEET_DEB=/nowhere/redfleet.deb", "make deb"},
-		"no bridge":      {"REDFLEET_LXC_BRIDGE=none0", "ip link add none0 type bridge"},
+		"an even number":    {"NODES=4", "take an odd number"},
+		"no number":         {"NODES=many", "take an odd number"},
+		"too many":          {"NODES=15", "take an odd number"},
+		"no topology":       {"TOPOLOGY=ring", "take sentinel or cluster"},
+		"a cluster of five": {"TOPOLOGY=cluster NODES=5", "Take 6, or 3 with two instances each"},
+		"no address":        {"REDFLEET_ADDRESS=lab.example.com", "take an IPv4 address"},
+		"no room":           {"REDFLEET_ADDRESS=192.168.56.253", "leaves room for 3"},
+		"no package":        {"REDFLEET_DEB=/nowhere/redfleet.deb", "make deb"},
+		"no bridge":         {"REDFLEET_LXC_BRIDGE=none0", "ip link add none0 type bridge"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			home := t.TempDir()
@@ -108,7 +110,8 @@ func TestRefusals(t *testing.T) {
 			check(t, os.WriteFile(deb, nil, 0o600))
 			cmd := exec.CommandContext(ctx, "vagrant", "up")
 			cmd.Env = append(os.Environ(), "VAGRANT_CWD="+absolute(t, folder), "VAGRANT_HOME="+home, "VAGRANT_DOTFILE_PATH="+home,
-				"VAGRANT_DEFAULT_PROVIDER=lxc", "VAGRANT_CHECKPOINT_DISABLE=1", "REDFLEET_DEB="+deb, c.variable)
+				"VAGRANT_DEFAULT_PROVIDER=lxc", "VAGRANT_CHECKPOINT_DISABLE=1", "REDFLEET_DEB="+deb)
+			cmd.Env = append(cmd.Env, strings.Fields(c.variable)...)
 			out, err := cmd.CombinedOutput()
 			if err == nil || !strings.Contains(string(out), c.want) || strings.Contains(string(out), ".rb:") {
 				t.Errorf("vagrant up with %s: %v:\n%s\nwant %q and no trace of Ruby's", c.variable, err, out, c.want)

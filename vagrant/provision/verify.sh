@@ -9,6 +9,8 @@ export REDFLEET_FLEET=lab
 limit=600
 
 main() {
+  # Three machines of one core each have to be told that they may run two instances of a cluster.
+  sed -i 's/^# instances = 2$/instances = 2/' /root/lab/fleet.toml
   until_good "6" "Consul has no leader; it needs two of the first three machines" redfleet apply /root/lab/fleet.toml
   until_good "3 6" "The group is not verified" redfleet verify
   redfleet status
