@@ -66,7 +66,7 @@ func (e *Engines) room(ctx context.Context, g fleet.GroupSpec, v engine.Verdict)
 // memoryWarnings tell.
 func ownMemory(g fleet.GroupSpec) int64 {
 	size := int64(ownConnections(g)) * connectionSize
-	if len(g.Nodes) < 2 {
+	if g.Copies() < 2 {
 		return size // without a replica there is no backlog
 	}
 	backlog := templates.BacklogSize(g.Config)
@@ -78,7 +78,7 @@ func ownMemory(g fleet.GroupSpec) int64 {
 
 // ownConnections are those that a group itself has to its master: two of each sentinel, one
 // of each replica and one of the agent.
-func ownConnections(g fleet.GroupSpec) int { return 2*len(g.Sentinel.Nodes) + len(g.Nodes) }
+func ownConnections(g fleet.GroupSpec) int { return 2*len(g.Sentinel.Nodes) + g.Copies() }
 
 // sizeOf is a directive's size in bytes, with its name as it was written; 0 where it
 // is not set or is none.

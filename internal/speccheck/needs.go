@@ -45,25 +45,31 @@ func needs(g fleet.GroupSpec) []finding {
 }
 
 func writes(g fleet.GroupSpec) []finding {
-	replicas := len(g.Nodes) - 1
+	replicas, who := g.Copies()-1, "the group"
+	if g.Topology == fleet.Cluster {
+		who = "a shard"
+	}
 	n, _ := numberOf(g.Config, "min-replicas-to-write")
 	lag, set := numberOf(g.Config, "min-replicas-max-lag")
 	if n <= replicas || set && lag == 0 { // which turns the rule off
 		return nil
 	}
 	return []finding{{directives: []string{"min-replicas-to-write"}, message: fmt.Sprintf(
-		"each write would need %d replicas and the group has %d, so it would never take one; leave it out, or use a smaller number", n, replicas)}}
+		"each write would need %d replicas and %s has %d, so it would never take one; leave it out, or use a smaller number", n, who, replicas)}}
 }
 
 func clients(g fleet.GroupSpec) []finding {
-	own := ownConnections(g)
+	own, whose := ownConnections(g), "sentinels"
+	if g.Topology == fleet.Cluster { // the links of the bus count against maxclients, two for each other instance
+		own, whose = own+2*(g.Shards*g.Copies()-1), "the cluster bus"
+	}
 	n, _ := numberOf(g.Config, "maxclients")
 	if n < 2 || n > own { // the engine's judge refuses 1
 		return nil
 	}
 	return []finding{{directives: []string{"maxclients"}, message: fmt.Sprintf(
-		"sentinels, replicas and the agent have %d connections to the master, so that with %d clients no program could connect; "+
-			"give some thousands, or leave it out for the engine's own 10000", own, n)}}
+		"%s, replicas and the agent have %d connections to the master, so that with %d clients no program could connect; "+
+			"give some thousands, or leave it out for the engine's own 10000", whose, own, n)}}
 }
 
 // clientMemory: above its limit a server ends the connections that take most, whose ever
@@ -124,10 +130,10 @@ func links(g fleet.GroupSpec) []finding {
 	if n, set := numberOf(g.Config, "repl-ping-replica-period"); set {
 		ping = n
 	}
-	if timeout > ping || len(g.Nodes) < 2 {
+	if timeout > ping || g.Copies() < 2 {
 		return nil
 	}
-	return []finding{{directives: []string{"repl-timeout", "repl-ping-replica-period"}, harmless: g.Topology != fleet.Replication, message: fmt.Sprintf(
+	return []finding{{directives: []string{"repl-timeout", "repl-ping-replica-period"}, harmless: g.Topology == fleet.Sentinel, message: fmt.Sprintf(
 		"a replica gives its link up after %d s of silence, and a master that takes no writes sends a ping every %d s; "+
 			"make repl-timeout several times repl-ping-replica-period", timeout, ping)}}
 }
@@ -136,7 +142,7 @@ func links(g fleet.GroupSpec) []finding {
 func syncs(g fleet.GroupSpec) []finding {
 	const long = 30
 	delay, _ := numberOf(g.Config, "repl-diskless-sync-delay")
-	if delay <= long || len(g.Nodes) < 2 {
+	if delay <= long || g.Copies() < 2 {
 		return nil
 	}
 	return []finding{{directives: []string{"repl-diskless-sync-delay"}, harmless: true, message: fmt.Sprintf(

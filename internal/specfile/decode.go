@@ -38,7 +38,9 @@ func (d *decoder) assign(path string, v reflect.Value, raw any) {
 	switch v.Kind() {
 	case reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
-		d.assign(path, v.Elem(), raw)
+		if raw != int64(0) || v.Elem().Kind() != reflect.Int { // a pointer can tell 0 from a number that is not set
+			d.assign(path, v.Elem(), raw)
+		}
 	case reflect.Struct:
 		d.table(path, v, raw)
 	case reflect.Slice:
