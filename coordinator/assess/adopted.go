@@ -17,7 +17,7 @@ func (v *view) adopted() *fleet.AdoptedStatus {
 	}
 	st := &fleet.AdoptedStatus{Waiting: []fleet.AdoptedWaiting{}}
 	for _, m := range slices.Concat(v.servers, v.sentinels) {
-		was := v.rec.Adopted.Instance(m.node, m.kind)
+		was := v.origin(m)
 		if was == nil {
 			continue
 		}
@@ -32,6 +32,14 @@ func (v *view) adopted() *fleet.AdoptedStatus {
 		st.Shared = append(st.Shared, m.Addr)
 	}
 	return st
+}
+
+// origin is the mark of an adopted instance; nil for one that came later.
+func (v *view) origin(m *member) *fleet.AdoptedInstance {
+	if v.rec.Cluster != nil {
+		return v.rec.Adopted.Seat(m.myid)
+	}
+	return v.rec.Adopted.Instance(m.node, m.kind)
 }
 
 // notTakenUp are the nodes whose agents do not follow their new goal yet, and so still tell of an adopted
@@ -49,7 +57,7 @@ func (v *view) notTakenUp() (nodes []string) {
 		}
 		switch {
 		case m.up:
-		case m.inst == nil && m.heard() && v.rec.Adopted.Instance(m.node, m.kind) != nil && slices.ContainsFunc(m.rec.Report.Foreign, answers):
+		case m.inst == nil && m.heard() && v.origin(m) != nil && slices.ContainsFunc(m.rec.Report.Foreign, answers):
 			nodes = append(nodes, m.node)
 		default:
 			return nil

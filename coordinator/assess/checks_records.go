@@ -80,6 +80,10 @@ func (v *view) checkInstances(f *finding) {
 	for _, m := range all {
 		f.rest(m)
 		switch {
+		case v.lostWhole(m):
+			if here := v.on(m.node); m == here[0] {
+				f.fail(fmt.Sprintf("%s with its %d instances %s", m.node, len(here), m.whyDown()))
+			}
 		case !m.up:
 			f.fail(fmt.Sprintf("%s on %s %s", m.id, m.node, m.whyDown()))
 		case m.inst.Unit.Stopping:

@@ -76,6 +76,29 @@ func byBus(o, m *member) vote {
 	return seesUp
 }
 
+// overBus is that, unless more of the others do not reach o than do: what it says then tells of its own network.
+func (v *view) overBus(o, m *member) vote {
+	found, balance := byBus(o, m), 0
+	if found != seesDown {
+		return found
+	}
+	for _, p := range v.servers {
+		if p.node != o.node && p.claimed() && p.heard() && p.inst.Redis.Cluster != nil {
+			balance += int(byBus(p, o))
+		}
+	}
+	if balance < 0 {
+		return seesNone
+	}
+	return seesDown
+}
+
+// lostWhole: its machine has several instances of a cluster, and they are all gone for one reason. That is said once.
+func (v *view) lostWhole(m *member) bool {
+	here := v.on(m.node)
+	return len(v.shards) > 0 && len(here) > 1 && m.gone != "" && !slices.ContainsFunc(here, func(o *member) bool { return o.gone != m.gone })
+}
+
 // ofShard are the checks that are about one master and its replicas.
 func ofShard(name string) bool {
 	return slices.Contains([]string{CheckRoles, CheckLinks, CheckOffsets, CheckLineage, CheckPeerAuth, CheckWritePath, CheckWritable, CheckSpread}, name)
@@ -113,6 +136,12 @@ func (v *view) addShards(a *fleet.Assessment) {
 	}
 }
 
+// withoutLayout is a cluster whose record a coordinator of an older release made, which took it for a group of one master.
+func (v *view) withoutLayout() (fleet.GroupState, string) {
+	return v.servesStill(), fmt.Sprintf("a coordinator of an older release made its record, without shards, and agents of this release take no goal that names it: "+
+		"upgrade all coordinators, then redfleet group remove %s, and apply again.", v.g.Name)
+}
+
 // unplaced is a cluster without a record.
 func (v *view) unplaced() (fleet.GroupState, string) {
 	_, err := elect.Cluster(v.w, v.g, "")
@@ -120,7 +149,7 @@ func (v *view) unplaced() (fleet.GroupState, string) {
 	case errors.Is(err, elect.ErrMissing):
 		return fleet.GroupForming, err.Error() + "."
 	case errors.Is(err, elect.ErrIdentity):
-		return fleet.GroupDegraded, err.Error() + "."
+		return v.servesStill(), err.Error() + "."
 	case err != nil:
 		return fleet.GroupElecting, err.Error() + "."
 	}

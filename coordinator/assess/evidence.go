@@ -1,6 +1,7 @@
 package assess
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -120,7 +121,7 @@ func (v *view) sees(observers []*member, m *member) vote {
 				return found
 			}
 		case o.inst.Redis.Cluster != nil:
-			byLink = byBus(o, m)
+			byLink = cmp.Or(byLink, v.overBus(o, m))
 		case m.kind == fleet.KindRedis:
 			byLink = v.byLink(o, m)
 		}

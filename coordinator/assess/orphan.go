@@ -70,6 +70,7 @@ func orphan(w fleet.World, name string) fleet.Assessment {
 	if a.Master != nil {
 		a.State = fleet.GroupDegraded
 	}
+	orphanShards(&a, w)
 	a.Reason = orphanReason(w, name, recorded, nodes)
 	oldest.want = "a spec that names the group"
 	oldest.fail(a.Reason)

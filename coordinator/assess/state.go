@@ -24,6 +24,9 @@ func (v *view) state(checks []fleet.Check) (fleet.GroupState, string) {
 	if v.rec == nil {
 		return v.unformed()
 	}
+	if v.rec.Topology == fleet.Cluster && v.rec.Cluster == nil {
+		return v.withoutLayout()
+	}
 	if v.rec.Phase == fleet.PhaseServing {
 		return v.formed(checks)
 	}
@@ -103,7 +106,7 @@ func (v *view) unformed() (fleet.GroupState, string) {
 // servesStill: what the nodes do does not depend on Consul's records (promise
 // fail-static).
 func (v *view) servesStill() fleet.GroupState {
-	if v.master == nil {
+	if v.master == nil && (v.g.Topology != fleet.Cluster || len(v.claims) == 0) {
 		return fleet.GroupDown
 	}
 	return fleet.GroupDegraded
@@ -142,7 +145,7 @@ func (v *view) formed(checks []fleet.Check) (fleet.GroupState, string) {
 	if unheard := v.unheard(); unheard != "" {
 		return fleet.GroupDegraded, unheard
 	}
-	if own, judges := topology.Of(v.g.Topology).(topology.Judge); judges {
+	if own, judges := topology.Of(v.g.Topology).(topology.Judge); judges && v.anyAgent() {
 		return own.Verdict(v.now, v.deadFirst(failing(checks, aside)))
 	}
 	if moves := v.moves(); moves != "" {
@@ -211,7 +214,7 @@ func (v *view) whyNoMaster() string {
 		return fmt.Sprintf("%s each say they are master and no majority of the sentinels names one: stop the wrong one, "+
 			"or its writes are lost.", health.List(nodesOf(v.claims)))
 	}
-	if !slices.ContainsFunc(v.nodes(), func(node string) bool { return v.w.Reports[node].Alive }) {
+	if !v.anyAgent() {
 		return "no agent of the group reports, so nothing is known of its servers: look at the nodes' agents and their way to Consul."
 	}
 	what := "no server is master"
@@ -225,6 +228,10 @@ func (v *view) whyNoMaster() string {
 		what = fmt.Sprintf("%s on %s, the last master, %s", m.id, m.node, m.whyDown())
 	}
 	return what + "; " + v.whatNext() + "."
+}
+
+func (v *view) anyAgent() bool {
+	return slices.ContainsFunc(v.nodes(), func(node string) bool { return v.w.Reports[node].Alive })
 }
 
 // loads: the process runs, and answers only in part until its data is loaded.

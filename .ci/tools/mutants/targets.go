@@ -75,6 +75,7 @@ func targets() []target {
 		target{dir: "internal/topology/sentinel", files: []string{"checks.go"}, depths: checks},
 		target{dir: "internal/topology/replication", depths: append([]depth{unit("internal/topology/replication")}, goals...)},
 		target{dir: "internal/health", depths: checks},
+		target{dir: "internal/topology/cluster", files: []string{"cluster.go", "checks.go", "verdict.go"}, depths: []depth{unit("coordinator/assess"), unit("coordinator/plan")}},
 		target{dir: "agent/state", files: []string{"accept.go", "secret.go", "instance.go"}, depths: []depth{unit("agent/state")}},
 		target{dir: "internal/secret", depths: []depth{unit("internal/secret")}},
 		target{dir: "internal/consul", files: []string{"lease.go", "held.go", "campaign.go"}, depths: lease},

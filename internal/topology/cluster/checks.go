@@ -70,7 +70,18 @@ func unserved(g health.Group) fleet.Slots {
 
 // lost: slots have nobody. While some move, the reports can leave a gap that the cluster does not have.
 func lost(g health.Group) bool {
-	return len(unserved(g)) > 0 && (!g.Moving || slices.ContainsFunc(g.Shards, func(s health.Shard) bool { return s.Master == nil && !s.Leaves }))
+	return len(unserved(g)) > 0 && (!g.Moving || len(headless(g)) > 0)
+}
+
+// headless are the shards that may own slots and have no master. Not so one that was added and has not started yet,
+// nor one that leaves and is whole: its master has given the last slot away, and follows another.
+func headless(g health.Group) []health.Shard {
+	started := func(i *health.Instance) bool {
+		return i.Report != nil && (i.Report.State == fleet.Running || i.Report.State == fleet.Held)
+	}
+	return slices.DeleteFunc(slices.Clone(g.Shards), func(s health.Shard) bool {
+		return s.Master != nil || len(s.Begins) == 0 && !slices.ContainsFunc(s.Servers, started) || s.Leaves && len(health.Live(s.Servers)) == len(s.Servers)
+	})
 }
 
 func checkSlots(g health.Group, f *health.Finding) {

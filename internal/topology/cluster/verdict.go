@@ -18,38 +18,59 @@ func (Topology) Verdict(g health.Group, failing []fleet.Check) (fleet.GroupState
 		s := voters(g)[at]
 		return fleet.GroupDown, fmt.Sprintf("%s, the master of shard %d, refuses commands (CLUSTERDOWN): it has just started, or does not reach the other masters.", name(s.Master), s.Number)
 	}
-	fatal := ""
-	if nodes := Fatal(g); len(nodes) > 0 {
-		fatal = " It would not survive the loss of " + health.Either(nodes) + "."
-	}
 	if len(failing) > 0 {
-		return fleet.GroupDegraded, "every slot is served, but " + health.Summary(failing) + fatal
+		return fleet.GroupDegraded, "every slot is served, but " + health.Summary(failing) + risks(g)
 	}
-	return fleet.GroupServing, fmt.Sprintf("%s serve with %s each.%s", health.Count(len(voters(g)), "shard"), health.Count(g.Spec.Copies()-1, "replica"), fatal)
+	return fleet.GroupServing, fmt.Sprintf("%s serve with %s each.%s", health.Count(len(voters(g)), "shard"), health.Count(g.Spec.Copies()-1, "replica"), risks(g))
+}
+
+// risks says which further failure the cluster would not survive, and which shards are down to one copy.
+func risks(g health.Group) (text string) {
+	alone := slices.DeleteFunc(voters(g), func(s health.Shard) bool {
+		return len(s.Servers) == 1 || slices.ContainsFunc(s.Servers, func(i *health.Instance) bool { return InStep(s, i) })
+	})
+	if len(alone) > 0 {
+		text = " No replica is in step in " + numbers(alone) + "."
+	}
+	if places := Fatal(g); len(places) > 0 {
+		text += " It would not survive the loss of " + health.Either(places) + "."
+	}
+	return text
+}
+
+// numbers is "shard 1", or "shards 1 and 3".
+func numbers(shards []health.Shard) string {
+	var out []string
+	for _, s := range shards {
+		out = append(out, strconv.Itoa(s.Number))
+	}
+	if len(out) == 1 {
+		return "shard " + out[0]
+	}
+	return "shards " + health.List(out)
 }
 
 func whyLost(g health.Group) string {
-	var headless []string
-	heirs := true
-	for _, s := range g.Shards {
-		if s.Master == nil && !s.Leaves {
-			headless, heirs = append(headless, strconv.Itoa(s.Number)), heirs && len(health.Live(s.Servers)) > 0
-		}
-	}
-	slots := "the slots " + unserved(g).Brief()
+	slots, without := unserved(g).Brief(), headless(g)
+	dead := slices.DeleteFunc(slices.Clone(without), func(s health.Shard) bool { return len(health.Live(s.Servers)) > 0 })
+	way := "bring a machine back; redfleet cluster repair " + g.Spec.Name + " says what else can be done."
 	switch {
-	case len(headless) == 0:
-		return "nobody owns " + slots + "; the coordinator gives them to a shard."
-	case !heirs:
-		return fmt.Sprintf("no master runs in shard %s, and %s have no server left: bring a machine back; redfleet cluster repair %s says what else can be done.", health.List(headless), slots, g.Spec.Name)
-	case len(voters(g)) <= len(headless):
-		return fmt.Sprintf("no master runs in shard %s, and too few are left to vote for a replica: bring a machine back; redfleet cluster repair %s says what else can be done.", health.List(headless), g.Spec.Name)
+	case len(without) == 0:
+		return "nobody owns the slots " + slots + "; the coordinator gives them to a shard."
+	case len(dead) > 0:
+		return fmt.Sprintf("the slots %s are not served, and no server runs in %s: %s", slots, numbers(dead), way)
+	case len(voters(g)) <= len(without):
+		return fmt.Sprintf("the slots %s are not served: no master runs in %s, and too few are left to vote for a replica; %s", slots, numbers(without), way)
 	}
-	return fmt.Sprintf("no master runs in shard %s, so %s are not served; a replica is to take over.", health.List(headless), slots)
+	return fmt.Sprintf("the slots %s are not served: no master runs in %s; a replica is to take over.", slots, numbers(without))
 }
 
 // Fatal are the machines, and then the zones, after whose loss a slot would not be served by itself again.
+// There are none while a slot is not served anyway, or the shards are not known.
 func Fatal(g health.Group) (places []string) {
+	if lost(g) || len(g.Shards) == 0 {
+		return nil
+	}
 	var nodes, zones []string
 	for _, i := range g.Servers {
 		nodes, zones = append(nodes, i.Node), append(zones, i.Zone)

@@ -1,0 +1,372 @@
+package assess_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	at "github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// crossed has the masters of shards 1, 2 and 3 on n1, n2 and n3 at port 6379, and their replicas on n2, n3 and n1 at 6380.
+func crossed() fleet.World { return at.HealthyCluster(3, 3, 1) }
+
+func slotsMove(w fleet.World) {
+	w.Requests["r"] = fleet.Request{ID: "r", Kind: fleet.RequestReshard, Phase: fleet.RequestMoving, Groups: []string{at.Group}}
+}
+
+// gap: nobody claims the slot 7.
+func gap(w fleet.World) {
+	says := at.Says(w, at.Seat(w, 1, 0))
+	says.Slots = says.Slots.Without(fleet.SlotsOf(7))
+}
+
+// fourth adds a shard without slots on n4 and n5.
+func fourth(w fleet.World, leaves bool) (master, replica fleet.Seat) {
+	master, replica = fleet.Seat{Node: "n4", Port: 6379, ID: at.MyID("n4")}, fleet.Seat{Node: "n5", Port: 6379, ID: at.MyID("n5")}
+	l := at.Layout(w).Clone()
+	l.Shards = append(l.Shards, fleet.Shard{Number: 4, Seats: []fleet.Seat{master, replica}, Leaves: leaves})
+	at.Relayout(w, l)
+	return master, replica
+}
+
+// emptied is a shard that leaves, and whose master has begun to follow another.
+func emptied(w fleet.World) (master, replica fleet.Seat) {
+	master, replica = fourth(w, true)
+	at.At(w, master).Redis.Role, at.At(w, master).Redis.Link = fleet.RoleReplica, "up"
+	return master, replica
+}
+
+func notStarted(w fleet.World) {
+	master, replica := fourth(w, false)
+	at.Edit(w, master.Node, func(r *fleet.ReportRecord) { r.Report.Instances = nil })
+	at.At(w, replica).State, at.At(w, replica).Redis = fleet.Prepared, nil
+}
+
+func inZones(w fleet.World, zones ...string) {
+	for i, zone := range zones {
+		at.Edit(w, fmt.Sprintf("n%d", i+1), func(r *fleet.ReportRecord) { r.Report.Zone = zone })
+	}
+}
+
+func wrote(w fleet.World, node string, ago time.Duration) {
+	at.Edit(w, node, func(r *fleet.ReportRecord) { r.Report.At = at.Now().Add(-ago) })
+}
+
+// cutOffN1: n1 and the others count each other as failed, and n1 has reported last.
+func cutOffN1(w fleet.World) {
+	at.KillNode(w, "n1")
+	for _, own := range []fleet.Seat{at.Seat(w, 1, 0), at.Seat(w, 3, 1)} {
+		for _, other := range at.Layout(w).Seats() {
+			if other.Node != "n1" {
+				at.Says(w, own).Failing = append(at.Says(w, own).Failing, other.ID)
+			}
+		}
+		at.Says(w, own).OK = false
+	}
+	wrote(w, "n1", time.Second)
+}
+
+func TestClusterVerdicts(t *testing.T) {
+	const repair = "bring a machine back; redfleet cluster repair main says what else can be done."
+	six := func() fleet.World { return at.HealthyCluster(6, 3, 1) }
+	for name, tc := range map[string]struct {
+		world  func() fleet.World
+		change func(w fleet.World)
+		want   string
+	}{
+		"whole":          {crossed, func(fleet.World) {}, "serving: 3 shards serve with 1 replica each."},
+		"whole on six":   {six, func(fleet.World) {}, "serving: 3 shards serve with 1 replica each."},
+		"no replicas":    {func() fleet.World { return at.HealthyCluster(3, 3, 0) }, func(fleet.World) {}, "serving: 3 shards serve with 0 replicas each. It would not survive the loss of n1, n2 or n3."},
+		"three zones":    {crossed, func(w fleet.World) { inZones(w, "a", "b", "c") }, "serving: 3 shards serve with 1 replica each."},
+		"one zone":       {crossed, func(w fleet.World) { inZones(w, "a", "a", "a") }, "serving: 3 shards serve with 1 replica each."},
+		"two zones":      {crossed, func(w fleet.World) { inZones(w, "a", "b", "a") }, "serving: 3 shards serve with 1 replica each. It would not survive the loss of zone a."},
+		"a zone unnamed": {crossed, func(w fleet.World) { inZones(w, "", "b", "") }, "serving: 3 shards serve with 1 replica each."},
+		"a machine is lost": {crossed, func(w fleet.World) { at.KillNode(w, "n1") },
+			"down: the slots 0-5460 are not served: no master runs in shard 1; a replica is to take over."},
+		"and its replica has taken over": {crossed, func(w fleet.World) { at.KillNode(w, "n1"); at.MoveMaster(w, at.Seat(w, 1, 1)) },
+			"degraded: every slot is served, but n1 with its 2 instances is gone (seen down by n2, n3) (also failing: masters). No replica is in step in shards 1 and 3. It would not survive the loss of n2 or n3."},
+		"and it is back": {crossed, func(w fleet.World) { at.MoveMaster(w, at.Seat(w, 1, 1)) },
+			"degraded: every slot is served, but n2 has 2 of the 3 masters. It would not survive the loss of n2."},
+		"a replica's machine is lost": {six, func(w fleet.World) { at.KillNode(w, at.Seat(w, 1, 1).Node) },
+			"degraded: every slot is served, but redis-main-6379 on n4 is gone (seen down by n1, n2, n3, n5, n6). No replica is in step in shard 1. It would not survive the loss of n1."},
+		"one of two instances is seen down": {crossed, func(w fleet.World) {
+			wrote(w, "n3", time.Second)
+			at.Says(w, at.Seat(w, 2, 1)).Failing = []string{at.Seat(w, 1, 1).ID}
+			at.Says(w, at.Seat(w, 3, 0)).Unreached = []string{at.Seat(w, 1, 1).ID}
+		}, "degraded: every slot is served, but redis-main-6380 on n2 is gone (seen down by n3). No replica is in step in shard 1. It would not survive the loss of n1."},
+		"a replica lacks keys": {crossed, func(w fleet.World) { at.At(w, at.Seat(w, 2, 1)).Redis.LacksKeys = true }, "No replica is in step in shard 2. It would not survive the loss of n2."},
+		"a link is down": {crossed, func(w fleet.World) { at.At(w, at.Seat(w, 2, 1)).Redis.Link = "down" },
+			"degraded: every slot is served, but shard 2: n3's link to n2 is down. No replica is in step in shard 2. It would not survive the loss of n2."},
+		"a shard is dead": {crossed, func(w fleet.World) { at.StopSeat(w, at.Seat(w, 2, 0)); at.StopSeat(w, at.Seat(w, 2, 1)) },
+			"down: the slots 5461-10921 are not served, and no server runs in shard 2: " + repair},
+		"a first shard is not reported": {six, func(w fleet.World) { delete(w.Reports, "n1"); delete(w.Reports, "n4") }, "and no server runs in shard 1: " + repair},
+		"two masters are dead": {crossed, func(w fleet.World) { at.StopSeat(w, at.Seat(w, 1, 0)); at.StopSeat(w, at.Seat(w, 2, 0)) },
+			"down: the slots 0-10921 are not served: no master runs in shards 1 and 2, and too few are left to vote for a replica; " + repair},
+		"half of the masters are dead": {func() fleet.World { return at.HealthyCluster(4, 4, 1) },
+			func(w fleet.World) { at.StopSeat(w, at.Seat(w, 1, 0)); at.StopSeat(w, at.Seat(w, 2, 0)) }, "too few are left to vote for a replica; " + repair},
+		"a master refuses": {crossed, func(w fleet.World) { at.Says(w, at.Seat(w, 1, 0)).OK = false },
+			"down: n1:6379, the master of shard 1, refuses commands (CLUSTERDOWN): it has just started, or does not reach the other masters."},
+		"a machine that is cut off condemns nobody": {crossed, cutOffN1, "down: n1:6379, the master of shard 1, refuses commands (CLUSTERDOWN): it has just started, or does not reach the other masters."},
+		"nobody owns a slot":                        {crossed, gap, "down: nobody owns the slots 7; the coordinator gives them to a shard."},
+		"a slot is between two reports":             {crossed, func(w fleet.World) { gap(w); slotsMove(w) }, "serving: 3 shards serve with 1 replica each."},
+		"a master dies while slots move": {crossed, func(w fleet.World) { slotsMove(w); at.StopSeat(w, at.Seat(w, 1, 0)) },
+			"down: the slots 0-5460 are not served: no master runs in shard 1; a replica is to take over."},
+		"a new shard has not started": {crossed, func(w fleet.World) { notStarted(w); gap(w); slotsMove(w) },
+			"degraded: every slot is served, but redis-main-6379 on n4 is not reported; redis-main-6379 on n5 is prepared (also failing: roles, offsets, writable)."},
+		"and is not blamed": {crossed, func(w fleet.World) { notStarted(w); at.StopSeat(w, at.Seat(w, 1, 0)) }, "no master runs in shard 1; a replica is to take over."},
+		"a later shard is held": {crossed, func(w fleet.World) {
+			master, replica := fourth(w, false)
+			at.MoveSlots(w, fleet.SlotsOf(7), 4)
+			at.StopSeat(w, master)
+			at.StopSeat(w, replica)
+		}, "down: the slots 7 are not served, and no server runs in shard 4: " + repair},
+		"the machines of a later shard are lost": {crossed, func(w fleet.World) {
+			fourth(w, false)
+			at.MoveSlots(w, fleet.SlotsOf(7), 4)
+			at.KillNode(w, "n4", "n5")
+		}, "and no server runs in shard 4: " + repair},
+		"a shard that leaves is empty": {crossed, func(w fleet.World) { emptied(w); gap(w); slotsMove(w) }, "serving: 3 shards serve with 1 replica each."},
+		"one that stays has replicas only": {crossed, func(w fleet.World) {
+			at.At(w, at.Seat(w, 1, 0)).Redis.Role, at.Says(w, at.Seat(w, 1, 0)).Slots = fleet.RoleReplica, nil
+		}, "no master runs in shard 1; a replica is to take over."},
+		"the master of a shard that leaves dies with slots": {crossed, func(w fleet.World) {
+			master, _ := fourth(w, true)
+			at.MoveSlots(w, fleet.SlotsOf(7), 4)
+			slotsMove(w)
+			at.StopSeat(w, master)
+		}, "down: the slots 7 are not served: no master runs in shard 4; a replica is to take over."},
+		"a shard that leaves is checked": {crossed, func(w fleet.World) {
+			_, replica := fourth(w, true)
+			at.At(w, replica).Redis.Link = "down"
+		}, "degraded: every slot is served, but shard 4: n5's link to n4 is down."},
+		"no agent reports": {crossed, func(w fleet.World) {
+			for node := range w.Reports {
+				at.Edit(w, node, func(r *fleet.ReportRecord) { r.Alive = false })
+			}
+		}, "down: no agent of the group reports, so nothing is known of its servers: look at the nodes' agents and their way to Consul."},
+		"a master's agent is silent, and nobody vouches": {six, func(w fleet.World) {
+			at.Silence(w, "n1")
+			for _, seat := range at.Layout(w).Seats() {
+				at.Says(w, seat).Unreached = []string{at.Seat(w, 1, 0).ID}
+			}
+		}, "down: the slots 0-5460 are not served: no master runs in shard 1; a replica is to take over."},
+		"nor do those that do not know it": {six, func(w fleet.World) {
+			at.Silence(w, "n1")
+			for _, seat := range at.Layout(w).Seats() {
+				at.Says(w, seat).Missing = []string{at.Seat(w, 1, 0).ID}
+			}
+		}, "no master runs in shard 1; a replica is to take over."},
+		"the bus vouches": {six, func(w fleet.World) { at.Silence(w, "n1") }, "degraded: every slot is served, but n1: its agent does not answer Consul's check, the last report is 10s old."},
+		"an older coordinator made it": {crossed, func(w fleet.World) { at.EditGroup(w, func(g *fleet.Group) { g.Cluster = nil }) },
+			"degraded: a coordinator of an older release made its record, without shards, and agents of this release take no goal that names it: upgrade all coordinators, then redfleet group remove main, and apply again."},
+	} {
+		w := tc.world()
+		tc.change(w)
+		a := assess.Group(w, at.Group)
+		if got := string(a.State) + ": " + a.Reason; !strings.HasSuffix(got, tc.want) {
+			t.Errorf("%s:\n got %s\nwant %s", name, got, tc.want)
+		}
+		if a.State == fleet.GroupDown && strings.Contains(a.Reason, "slots") && a.Fatal != nil {
+			t.Errorf("%s: it is down, and would not survive %v", name, a.Fatal)
+		}
+	}
+}
+
+func TestClusterChecks(t *testing.T) {
+	seat := func(w fleet.World) *fleet.ClusterReport { return at.Says(w, at.Seat(w, 2, 0)) }
+	first := func(w fleet.World) []string { return []string{at.Seat(w, 1, 0).ID} }
+	for _, tc := range []struct {
+		check  string
+		change func(w fleet.World)
+		want   string
+	}{
+		{"slots", nil, "ok 16384 on 3 masters"},
+		{"slots", gap, "no master that runs has the slots 7"},
+		{"slots", func(w fleet.World) { seat(w).Open = fleet.SlotsOf(9) }, "n2:6379 has open slots: 9"},
+		{"slots", func(w fleet.World) { seat(w).Slots = seat(w).Slots.With(fleet.SlotsOf(9)) }, "n2:6379 claims slots that another master claims too: 9"},
+		{"slots", func(w fleet.World) { seat(w).Open = fleet.SlotsOf(9); slotsMove(w) }, "ok 16384 on 3 masters; some are moving"},
+		{"cluster-state", nil, "ok ok on 6 servers"},
+		{"cluster-state", func(w fleet.World) { at.Says(w, at.Seat(w, 1, 0)).OK = false }, "commands are refused (CLUSTERDOWN) by n1:6379"},
+		{"agreement", nil, "ok 6 servers agree"},
+		{"agreement", func(w fleet.World) { seat(w).ID, seat(w).Map = "other", "map-2" }, "n2:6379 has another id than its seat"},
+		{"agreement", func(w fleet.World) { at.At(w, at.Seat(w, 2, 0)).Redis.Cluster = nil }, "n2:6379 has another id than its seat"},
+		{"agreement", func(w fleet.World) { seat(w).Missing = first(w) }, "n2:6379 does not know n1:6379"},
+		{"agreement", func(w fleet.World) { seat(w).Missing = first(w); at.StopSeat(w, at.Seat(w, 1, 0)) }, "ok 5 servers agree"},
+		{"agreement", func(w fleet.World) { seat(w).Strangers = []string{"0123456789abc"} }, "n2:6379 knows 01234567, without a seat in this cluster"},
+		{"agreement", func(w fleet.World) { seat(w).Map = "map-2" }, "the owners of the slots are seen differently by n1:6379, n2:6380, n3:6380, n3:6379 and n1:6380, and by n2:6379"},
+		{"agreement", func(w fleet.World) { seat(w).Map = "map-2"; slotsMove(w) }, "ok 6 servers agree"},
+		{"bus", nil, "ok 30 pairs answered"},
+		{"bus", func(w fleet.World) { seat(w).Unreached = first(w) }, "n2:6379 gets no answer from n1:6379 on the bus, at the port plus 10000"},
+		{"bus", func(w fleet.World) { seat(w).Failing = first(w) }, "n2:6379 gets no answer from n1:6379 on the bus, at the port plus 10000"},
+		{"masters", nil, "ok 3 masters on 3 machines"},
+		{"masters", func(w fleet.World) { at.StopSeat(w, at.Seat(w, 1, 0)) }, "ok 2 masters on 2 machines"},
+		{"masters", func(w fleet.World) {
+			fourth(w, false)
+			at.MoveSlots(w, fleet.SlotsOf(7), 4)
+			at.MoveMaster(w, at.Seat(w, 1, 1))
+		}, "n2 has 2 of the 4 masters"},
+		{"masters", func(w fleet.World) {
+			l := at.Layout(w).Clone()
+			l.Shards[0].Seats[1].Node, l.Shards[0].Seats[1].Port = "n1", 6381
+			at.Relayout(w, l)
+		}, "n1 has two copies of shard 1"},
+		{"roles", nil, "ok so in each of 3 shards"},
+		{"roles", func(w fleet.World) { at.At(w, at.Seat(w, 2, 1)).Redis.Role = fleet.RoleMaster }, "shard 2: n2 and n3 each say they are master"},
+		{"instances", func(w fleet.World) { at.StopSeat(w, at.Seat(w, 1, 0)); at.StopSeat(w, at.Seat(w, 3, 1)) }, "redis-main-6379 on n1 is held; redis-main-6380 on n1 is held"},
+	} {
+		w := crossed()
+		if tc.change != nil {
+			tc.change(w)
+		}
+		checks := assess.Group(w, at.Group).Checks
+		c := checks[slices.IndexFunc(checks, func(c fleet.Check) bool { return c.Name == tc.check })]
+		got := c.Seen
+		if c.OK {
+			got = "ok " + got
+		}
+		if !strings.HasPrefix(got, tc.want) || c.OK && got != tc.want || c.Want == "" || c.AgeS != at.Age.Seconds() {
+			t.Errorf("%s: %+v, want %s", tc.check, c, tc.want)
+		}
+	}
+}
+
+// Of two that say master, one with slots counts, and then the higher epoch.
+func TestMasterOfAShard(t *testing.T) {
+	for want, second := range map[string]fleet.ClusterReport{"n1": {Epoch: 9}, "n2": {Epoch: 9, Slots: fleet.SlotsOf(1)}} {
+		w := crossed()
+		r := at.At(w, at.Seat(w, 1, 1)).Redis
+		r.Role, r.Cluster = fleet.RoleMaster, &second
+		if got := assess.Cluster(w, at.Group).Shards[0].Master.Node; got != want {
+			t.Errorf("beside %+v the master is on %s, want %s", second, got, want)
+		}
+	}
+}
+
+// Who is cut off is told by the others that run and are heard, not by a neighbour on its machine.
+func TestWhoseWordCountsOnTheBus(t *testing.T) {
+	for name, tc := range map[string]struct {
+		change func(w fleet.World, n3 fleet.Seat)
+		up     bool
+	}{
+		"one more is against the accuser": {func(fleet.World, fleet.Seat) {}, true},
+		"as many are for it": {func(w fleet.World, n3 fleet.Seat) {
+			at.Says(w, n3).Failing, at.Says(w, n3).Missing = nil, at.Says(w, n3).Failing
+		}, false},
+		"that one is not heard": {func(w fleet.World, _ fleet.Seat) { at.Silence(w, "n3") }, false},
+		"that one does not run": {func(w fleet.World, n3 fleet.Seat) { at.At(w, n3).State = fleet.Held }, false},
+	} {
+		w := at.HealthyCluster(3, 3, 0)
+		accuser, accused, n3 := at.Seat(w, 1, 0), at.Seat(w, 2, 0), at.Seat(w, 3, 0)
+		wrote(w, "n1", time.Second)
+		at.Says(w, accuser).Failing, at.Says(w, accused).Unreached, at.Says(w, n3).Failing = []string{accused.ID}, []string{accuser.ID}, []string{accuser.ID}
+		tc.change(w, n3)
+		if up := assess.Cluster(w, at.Group).Servers[1].Up; up != tc.up {
+			t.Errorf("%s: the accused is up: %v", name, up)
+		}
+	}
+}
+
+func TestShardsInAnAssessment(t *testing.T) {
+	w := crossed()
+	at.StopSeat(w, at.Seat(w, 2, 0))
+	at.Layout(w).Shards[2].Leaves = true
+	of := func(shard, n int, link string) fleet.ReplicaStatus {
+		return fleet.ReplicaStatus{Node: at.Seat(w, shard, n).Node, Addr: at.SeatAddr(at.Seat(w, shard, n)), Link: link}
+	}
+	want := []fleet.ShardStatus{
+		{Shard: 1, Slots: fleet.Slots{{First: 0, Last: 5460}}, Master: &fleet.MasterStatus{Node: "n1", Addr: at.Server("n1")}, Replicas: []fleet.ReplicaStatus{of(1, 1, "up")}},
+		{Shard: 2, Replicas: []fleet.ReplicaStatus{of(2, 0, "down"), of(2, 1, "down")}},
+		{Shard: 3, Slots: fleet.Slots{{First: 10922, Last: 16383}}, Master: &fleet.MasterStatus{Node: "n3", Addr: at.Server("n3")}, Replicas: []fleet.ReplicaStatus{of(3, 1, "up")}, Leaves: true},
+	}
+	a := assess.Group(w, at.Group)
+	if d := cmp.Diff(want, a.Shards); d != "" || a.Master != nil || len(a.Replicas) > 0 {
+		t.Errorf("master %v, replicas %v\n%s", a.Master, a.Replicas, d)
+	}
+}
+
+func TestClusterWithoutARecord(t *testing.T) {
+	fresh := func(change func(*fleet.ReportRecord)) fleet.World {
+		w := at.FreshCluster(3, 3, 1)
+		at.Edit(w, "n2", change)
+		return w
+	}
+	lost := func(change func(w fleet.World)) fleet.World {
+		w := crossed()
+		change(w)
+		delete(w.Groups, at.Group)
+		return w
+	}
+	for want, w := range map[string]fleet.World{
+		"electing: all nodes are in; its 3 shards are due to be placed.": fresh(func(*fleet.ReportRecord) {}),
+		"forming: ":  fresh(func(r *fleet.ReportRecord) { r.Alive = false }),
+		"electing: ": fresh(func(r *fleet.ReportRecord) { r.Report.Cores = 0 }),
+		"degraded: ": lost(func(fleet.World) {}),
+		"down: ": lost(func(w fleet.World) {
+			for shard := range 3 {
+				at.StopSeat(w, at.Seat(w, shard+1, 0))
+			}
+		}),
+	} {
+		a := assess.Group(w, at.Group)
+		if got := string(a.State) + ": " + a.Reason; !strings.HasPrefix(got, want) || strings.Contains(got, "due to") != strings.Contains(want, "due to") || a.Fatal != nil {
+			t.Errorf("%s, and would not survive %v; want %s", got, a.Fatal, want)
+		}
+	}
+}
+
+func TestOrphanedCluster(t *testing.T) {
+	for _, recorded := range []bool{true, false} {
+		w := crossed()
+		at.MoveMaster(w, at.Seat(w, 1, 1))
+		at.MoveMaster(w, at.Seat(w, 3, 1))
+		want := assess.Group(w, at.Group).Shards
+		last := at.At(w, at.Seat(w, 3, 1))
+		if w.Spec = nil; !recorded {
+			delete(w.Groups, at.Group)
+		}
+		a := assess.Group(w, at.Group)
+		if d := cmp.Diff(want, a.Shards); d != "" || a.State != fleet.GroupDegraded || a.Topology != fleet.Cluster || a.Master != nil || len(a.Replicas) > 0 {
+			t.Errorf("recorded %v: %+v\n%s", recorded, a, d)
+		}
+		last.State, last.Redis = fleet.Held, nil
+		if a := assess.Group(w, at.Group); a.State != fleet.GroupDown || (len(a.Shards) == 3) != recorded {
+			t.Errorf("recorded %v, without a master: %+v", recorded, a)
+		}
+	}
+}
+
+// Two adopted instances of one machine are told apart, and a seat that came later was never adopted.
+func TestAdoptedCluster(t *testing.T) {
+	w := crossed()
+	at.EditGroup(w, func(g *fleet.Group) {
+		g.Adopted = &fleet.Adoption{Instances: []fleet.AdoptedInstance{
+			{Node: "n1", Kind: fleet.KindRedis, MyID: at.Seat(w, 1, 0).ID, From: fleet.Origin{Unit: "a", Moved: true}},
+			{Node: "n1", Kind: fleet.KindRedis, MyID: at.Seat(w, 3, 1).ID, From: fleet.Origin{Unit: "b"}},
+		}}
+	})
+	want := &fleet.AdoptedStatus{Of: 2, Moved: 1, Waiting: []fleet.AdoptedWaiting{{Node: "n1", ID: "redis-main-6380", Unit: "b"}}}
+	if d := cmp.Diff(want, assess.Group(w, at.Group).Adopted); d != "" {
+		t.Error(d)
+	}
+}
+
+// Who may read a cluster's folder alone comes to the same verdict, and the layout is in it once.
+func TestExcerptOfACluster(t *testing.T) {
+	w := crossed()
+	at.StopSeat(w, at.Seat(w, 1, 1))
+	w.Goals["n1"].Instances[0].Assigned = fleet.Held
+	part := w.Parts().Excerpt(fleet.KeysOf(at.Fleet), at.Group, "c1").World(w.Now)
+	if d := cmp.Diff(assess.Group(w, at.Group), assess.Group(part, at.Group)) + cmp.Diff(w.Cluster(at.Group), part.Cluster(at.Group)); d != "" {
+		t.Error(d)
+	}
+	if part.Goals["n2"].Instances[0].Cluster != nil || w.Goals["n2"].Instances[0].Cluster == nil {
+		t.Error("the layout is to be left out of a second goal, in the excerpt alone")
+	}
+}

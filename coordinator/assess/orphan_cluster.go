@@ -1,0 +1,51 @@
+package assess
+
+import (
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// orphanShards shows a cluster that no spec describes by its shards: as its record has them, or else one for each
+// master that runs, in the order of their slots.
+func orphanShards(a *fleet.Assessment, w fleet.World) {
+	l := w.Groups[a.Name].Cluster
+	if l == nil {
+		l = reportedLayout(w, a.Name)
+	}
+	if len(l.Shards) == 0 {
+		return
+	}
+	v := &view{w: w, g: fleet.GroupSpec{Name: a.Name}}
+	v.seat(l)
+	v.addShards(a)
+	var served fleet.Slots
+	for _, s := range a.Shards {
+		served = served.With(s.Slots)
+	}
+	if a.Topology, a.State = fleet.Cluster, fleet.GroupDown; served.Count() == fleet.SlotCount {
+		a.State = fleet.GroupDegraded
+	}
+}
+
+func reportedLayout(w fleet.World, group string) *fleet.Layout {
+	followers, l := map[string][]fleet.Seat{}, &fleet.Layout{}
+	for _, node := range sortedKeys(w.Reports) {
+		for _, i := range instancesOf(w.Reports[node].Report, group) {
+			if i.Redis == nil || i.Redis.Cluster == nil {
+				continue
+			}
+			says := i.Redis.Cluster
+			seat := fleet.Seat{Node: node, Port: i.Addr.Port, ID: says.ID}
+			if followers[says.Follows] = append(followers[says.Follows], seat); len(says.Slots) > 0 {
+				l.Shards = append(l.Shards, fleet.Shard{Seats: []fleet.Seat{seat}, Begins: says.Slots})
+			}
+		}
+	}
+	slices.SortStableFunc(l.Shards, func(a, b fleet.Shard) int { return a.Begins[0].First - b.Begins[0].First })
+	for i := range l.Shards {
+		s := &l.Shards[i]
+		s.Number, s.Seats = i+1, append(s.Seats, followers[s.Seats[0].ID]...)
+	}
+	return l
+}

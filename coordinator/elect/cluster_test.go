@@ -1,0 +1,77 @@
+package elect_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	at "github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/coordinator/elect"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+func TestClusterIsPlaced(t *testing.T) {
+	w := at.FreshCluster(3, 3, 1)
+	at.Edit(w, "n2", func(r *fleet.ReportRecord) { r.Report.Zone = "b" })
+	g := w.Spec.Spec.Groups[0]
+	l, err := elect.Cluster(w, g, "id")
+	if err != nil || len(l.Seats()) != 6 {
+		t.Fatal(l, err)
+	}
+	want := fleet.Decision{Node: "n1", Master: at.Server("n1"), Rule: elect.RulePlacement, Reason: "The first masters are n1:6379, n2:6379, n3:6379; no shard has two copies on a machine."}
+	if d := elect.Placed(w, g, l); d != want {
+		t.Errorf("the decision is %+v", d)
+	}
+	if m := elect.Machines(w, g)[1]; m.Name != "n2" || m.Zone != "b" || m.Room != 2 {
+		t.Errorf("the second machine is %+v", m)
+	}
+}
+
+func TestClusterIsRefused(t *testing.T) {
+	type change = func(*fleet.Report, *fleet.GroupSpec)
+	unit := func(port int, r *fleet.ForeignRedis) change {
+		return func(report *fleet.Report, _ *fleet.GroupSpec) {
+			report.Foreign = []fleet.Foreign{{Unit: "theirs.service", Addr: fleet.Addr{Port: port}, Redis: r}}
+		}
+	}
+	version := func(v string) change {
+		return func(r *fleet.Report, _ *fleet.GroupSpec) { r.Engines[0].Version = v }
+	}
+	member := &fleet.ForeignRedis{Cluster: &fleet.ForeignCluster{}}
+	for name, tc := range map[string]struct {
+		change     change
+		kind       error
+		found, way string
+	}{
+		"a node is not in": {func(r *fleet.Report, _ *fleet.GroupSpec) { r.Address = "" }, elect.ErrMissing, "n2", "no address"},
+		"another engine":   {func(r *fleet.Report, _ *fleet.GroupSpec) { r.Engines[0].Name = fleet.EngineValkey }, elect.ErrMissing, "n2", "redis is not installed"},
+		"data": {func(r *fleet.Report, _ *fleet.GroupSpec) {
+			r.Instances = []fleet.InstanceReport{{Group: at.Group, Kind: fleet.KindRedis, Dataset: &fleet.Dataset{Present: true}}}
+		}, elect.ErrUnfit, "there is data of a group main on n2", "redfleet group purge main"},
+		"an old agent":  {func(r *fleet.Report, _ *fleet.GroupSpec) { r.Cores = 0 }, elect.ErrUnfit, "the agent on n2 is of an older release", "upgrade it"},
+		"an old engine": {version("6.2.14"), elect.ErrUnfit, "n2 has redis 6.2.14", "needs 7.0 or later"},
+		"mixed engines": {version("7.2.4"), elect.ErrUnfit, "n2 has redis 7.2.4, and n1 has 7.0.15", "install the same on all"},
+		"another patch": {change: version("7.0.9")},
+		"no name": {func(_ *fleet.Report, g *fleet.GroupSpec) { g.Cluster.Announce = fleet.AnnounceHostname }, elect.ErrUnfit,
+			"n3 has no announce_hostname", "set it in agent.toml"},
+		"another cluster":              {unit(6380, member), elect.ErrUnfit, "on n2 theirs.service runs an instance of another cluster at port 6380", "redfleet adopt"},
+		"another cluster at the first": {unit(6379, member), elect.ErrUnfit, "at port 6379", "another port"},
+		"another cluster's bus": {func(r *fleet.Report, g *fleet.GroupSpec) { unit(7000, member)(r, g); g.Port = 17000 }, elect.ErrUnfit,
+			"another cluster at port 7000", "another port"},
+		"another cluster above":  {change: unit(6381, member)},
+		"another cluster below":  {change: unit(6378, member)},
+		"the package's server":   {change: unit(6379, &fleet.ForeignRedis{})},
+		"one that is not read":   {change: unit(6379, nil)},
+		"the bus port is taken":  {unit(16380, nil), elect.ErrUnfit, "on n2 theirs.service has port 16380", "the cluster bus needs that one"},
+		"more copies than nodes": {func(_ *fleet.Report, g *fleet.GroupSpec) { *g.Replicas = 3 }, elect.ErrUnfit, "has no placement", "add nodes"},
+	} {
+		w := at.FreshCluster(3, 3, 1)
+		g := w.Spec.Spec.Groups[0]
+		at.Edit(w, "n1", func(r *fleet.ReportRecord) { r.Report.Hostname = "one.example" })
+		at.Edit(w, "n2", func(r *fleet.ReportRecord) { r.Report.Hostname = "two.example"; tc.change(&r.Report, &g) })
+		_, err := elect.Cluster(w, g, "id")
+		if !errors.Is(err, tc.kind) || err != nil && (!strings.Contains(err.Error(), tc.found) || !strings.Contains(err.Error(), tc.way)) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
