@@ -25,6 +25,9 @@ func adoption(goals []fleet.Goal, group string) *fleet.Adoption {
 			if m, ok := g.Server(goal.Node); ok && g.Kind == fleet.KindRedis {
 				was.Alias = m.Alias
 			}
+			if g.Cluster != nil {
+				was.MyID = g.Cluster.ID
+			}
 			if progress(g.Shared) > progress(a.Shared) {
 				a.Shared = g.Shared
 			}
@@ -34,7 +37,7 @@ func adoption(goals []fleet.Goal, group string) *fleet.Adoption {
 	if len(a.Instances) == 0 {
 		return nil
 	}
-	slices.SortFunc(a.Instances, func(x, y fleet.AdoptedInstance) int {
+	slices.SortStableFunc(a.Instances, func(x, y fleet.AdoptedInstance) int {
 		return cmp.Or(cmp.Compare(x.Node, y.Node), cmp.Compare(x.Kind, y.Kind))
 	})
 	return &a

@@ -32,9 +32,12 @@ func (p *Plan) group(f Found, w fleet.World, name string) {
 		rec.Decision.Master, rec.Decision.Node = s.Master, serverAt(newest, s.Master)
 		rec.Decision.Reason = "the goals of its nodes name it as the elected master of a group that was forming"
 	}
+	rec.Cluster = layoutOf(newest)
 	made := plan.AsMade(w, fleet.GroupSpec{Name: name}, rec)
-	rec.Members = membership(p.Control.Committed, p.Goals, made, rec.Phase)
-	underWay(rec.Members, newest)
+	if rec.Cluster == nil { // a cluster's members are its layout
+		rec.Members = membership(p.Control.Committed, p.Goals, made, rec.Phase)
+		underWay(rec.Members, newest)
+	}
 	rec.Adopted = adoption(p.Goals, name)
 	p.Groups = append(p.Groups, rec)
 	p.Spec.Fleet.Name = f.Fleet
@@ -167,8 +170,12 @@ func (p *Plan) masters(w fleet.World) {
 	}
 	for i := range p.Groups {
 		g := &p.Groups[i]
-		if a := assess.Group(w, g.Name); a.Master != nil {
+		a := assess.Group(w, g.Name)
+		if a.Master != nil {
 			p.Masters[g.Name] = *a.Master
+		}
+		if p.Shards[g.Name] = a.Shards; g.Cluster != nil {
+			g.Decision.Reason = "the records were rebuilt from what the agents keep; the cluster itself says who its masters are"
 		}
 		if g.Decision.Reason != "" {
 			continue

@@ -47,6 +47,8 @@ type Plan struct {
 	Missing []string
 	// Masters is the master of each group as reports and sentinels tell it now.
 	Masters map[string]fleet.MasterStatus
+	// Shards are those of each cluster, likewise.
+	Shards map[string][]fleet.ShardStatus
 	// Refused says why nothing can be rebuilt: each with what was found and what
 	// to do.
 	Refused []string
@@ -54,7 +56,7 @@ type Plan struct {
 
 // Make gives the plan.
 func Make(f Found) Plan {
-	p := Plan{Masters: map[string]fleet.MasterStatus{}}
+	p := Plan{Masters: map[string]fleet.MasterStatus{}, Shards: map[string][]fleet.ShardStatus{}}
 	if len(f.Offers) == 0 {
 		p.refuse("no agent offers anything yet: an agent does so when Consul tells it that the control record is missing; " +
 			"see that the agents run and reach this Consul, and wait a moment")
@@ -151,7 +153,10 @@ func (p *Plan) goals(f Found) {
 // the others do, so they are left out by name only.
 func (p *Plan) missing(f Found) {
 	named := map[string]bool{}
-	for _, g := range p.Spec.Groups {
+	for i, g := range p.Spec.Groups {
+		if l := p.Groups[i].Cluster; l != nil { // a node without a seat keeps nothing, and one that leaves does
+			g.Nodes = l.Seated()
+		}
 		for _, node := range slices.Concat(g.Nodes, g.Sentinel.Nodes) {
 			named[node] = true
 		}

@@ -47,6 +47,8 @@ type GroupDoc struct {
 	Sentinels          []string            `json:"sentinels"`
 	Master             *fleet.MasterStatus `json:"master"`
 	CredentialsVersion int                 `json:"credentials_version"`
+	// Shards are a cluster's, which has no Master.
+	Shards []fleet.ShardStatus `json:"shards,omitempty"`
 }
 
 // Document gives the finding as a document.
@@ -89,7 +91,7 @@ func (f Finding) node(name string) NodeDoc {
 func (f Finding) group(g fleet.Group) GroupDoc {
 	d := GroupDoc{
 		Name: g.Name, ID: g.ID, Topology: g.Topology, Phase: g.Phase, CredentialsVersion: g.CredentialsVersion,
-		Nodes: []string{}, Sentinels: []string{},
+		Nodes: []string{}, Sentinels: []string{}, Shards: f.Plan.Shards[g.Name],
 	}
 	if s, ok := f.Plan.Spec.Group(g.Name); ok {
 		d.Nodes, d.Port = slices.Concat(d.Nodes, s.Nodes), s.Port

@@ -48,6 +48,15 @@ func recoveredGroups(w io.Writer, d recovery.Document, s Style) error {
 		if g.Master != nil {
 			master = fmt.Sprintf("%s %s", g.Master.Node, g.Master.Addr)
 		}
+		if len(g.Shards) > 0 {
+			masters := make([]string, len(g.Shards))
+			for i, shard := range g.Shards {
+				if masters[i] = s.warn("not seen"); shard.Master != nil {
+					masters[i] = fleet.Seat{Node: shard.Master.Node, Port: shard.Master.Addr.Port}.Name()
+				}
+			}
+			master = strings.Join(masters, ", ")
+		}
 		t.AppendRow(table.Row{g.Name, string(g.Topology), string(g.Phase), at(g.Nodes, g.Port), orDash(strings.Join(g.Sentinels, " ")),
 			master, fmt.Sprintf("version %d", g.CredentialsVersion), g.ID})
 	}

@@ -1,0 +1,61 @@
+package rebuild
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	at "github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// offering is what the agents of a world keep, once they have the goals that are due.
+func offering(w fleet.World) Found {
+	for _, g := range plan.Next(w, func() string { return "new" }).Goals {
+		w.Goals[g.Node] = g
+	}
+	f := Found{Fleet: at.Fleet, Now: w.Now, Offers: map[string]fleet.Recovery{}, Reports: w.Reports, Recipient: "age1"}
+	for node, g := range w.Goals {
+		f.Offers[node] = fleet.Recovery{Node: node, FleetID: at.FleetID, Epoch: g.Epoch, Goal: g, Secrets: []fleet.Secret{sealed(at.Group, at.GroupID, 1, "s")}}
+	}
+	return f
+}
+
+// The seventh node has no seat, and so nothing to offer.
+func TestClusterIsRebuilt(t *testing.T) {
+	w := at.HealthyCluster(7, 3, 1)
+	at.MoveMaster(w, at.Seat(w, 1, 1))
+	l := at.Layout(w)
+	l.Change, l.Retired, l.Cluster.Announce = 4, []string{"old"}, fleet.AnnounceHostname
+	at.Edit(w, "n1", func(r *fleet.ReportRecord) { r.Report.Hostname = "one" })
+	marks := &fleet.Adoption{Instances: []fleet.AdoptedInstance{{Node: "n1", Kind: fleet.KindRedis, Addr: at.Server("n1"), MyID: at.Seat(w, 1, 0).ID, From: fleet.Origin{Unit: "theirs"}}}}
+	at.EditGroup(w, func(g *fleet.Group) { g.Adopted = marks })
+	p := Make(offering(w))
+	if len(p.Refused) > 0 {
+		t.Fatal(p.Refused)
+	}
+	rec := p.Groups[0]
+	if d := cmp.Diff(l, rec.Cluster) + cmp.Diff(marks, rec.Adopted); d != "" || rec.Members != nil || !strings.Contains(rec.Decision.Reason, "the cluster itself") {
+		t.Errorf("%+v\n%s", rec, d)
+	}
+	if g := p.Spec.Groups[0]; g.Shards != 3 || g.Copies() != 2 || len(g.Nodes) != 7 || p.Shards[at.Group][0].Master.Node != at.Seat(w, 1, 1).Node {
+		t.Errorf("the spec is %+v, the shards are %+v", g, p.Shards)
+	}
+	w.Control, w.Spec, w.Groups, w.Goals = &p.Control, &fleet.SpecRecord{Spec: p.Spec}, map[string]fleet.Group{at.Group: rec}, goalsOf(p.Goals)
+	if next := plan.Next(w, func() string { return "new" }); next.Halt != "" || !next.Empty() {
+		t.Errorf("the next plan is %+v", next)
+	}
+}
+
+// A node that the spec no longer names has a seat until the cluster has been scaled.
+func TestClusterMissesANodeThatLeaves(t *testing.T) {
+	w := at.HealthyCluster(6, 3, 1)
+	at.Layout(w).Nodes = at.Layout(w).Nodes[:5]
+	f := offering(w)
+	delete(f.Offers, "n6")
+	if p := Make(f); len(p.Refused) != 1 || !strings.Contains(p.Refused[0], "--without n6") {
+		t.Errorf("refused for %q", p.Refused)
+	}
+}
