@@ -15,6 +15,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/nodesconf"
 	"github.com/redfleet/redfleet/internal/rdb"
 	"github.com/redfleet/redfleet/internal/safefile"
 )
@@ -81,6 +82,9 @@ func (a *Applier) TakeOver(ctx context.Context, t Target) error {
 		return err
 	}
 	if t.Goal.Kind == fleet.KindRedis {
+		if err := a.copyNodes(ctx, from.Nodes, dir); err != nil {
+			return err
+		}
 		if err := a.moveData(ctx, from.Dir, dir); err != nil {
 			return err
 		}
@@ -300,6 +304,22 @@ func (a *Applier) copyConf(ctx context.Context, from, to string) error {
 		return fmt.Errorf("the configuration %s of the adopted instance is gone; put it back, or write %s by hand", from, to)
 	}
 	return a.Effects.Do(ctx, LabelConf, func(context.Context) error { return safefile.Write(to, old.Bytes(), 0o600) })
+}
+
+// copyNodes brings the nodes.conf of an instance of a cluster along, under whichever name it had. One that is lost the
+// fence makes anew.
+func (a *Applier) copyNodes(ctx context.Context, from, dir string) error {
+	if from == "" {
+		return nil
+	}
+	text, err := safefile.Read(from)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return a.Effects.Do(ctx, LabelNodes, func(context.Context) error { return safefile.Write(filepath.Join(dir, nodesconf.File), text, 0o600) })
 }
 
 // bind is where an instance listens. One whose unix socket is kept listens for that too.

@@ -27,7 +27,6 @@ func refusedLive(live map[string]string, host string, bind ...string) (why []str
 	refuse(live["masteruser"] != "", "masteruser is set: redfleet keeps one password for one user and no ACL of other users yet")
 	refuse(live["tls-port"] != "" && live["tls-port"] != "0", "it uses TLS, which redfleet does not support yet")
 	refuse(live["replica-announced"] == "no", "it hides from clients that ask the sentinels for replicas (replica-announced no), which redfleet's do not")
-	refuse(live["cluster-enabled"] == "yes", "it is part of a Redis Cluster")
 	priority := live["replica-priority"]
 	refuse(priority == "0", "it is never to become the master (replica-priority 0), and redfleet's servers all may; "+
 		"CONFIG SET replica-priority 100 and CONFIG REWRITE if it may too")

@@ -141,6 +141,13 @@ func (s Surveyor) server(ctx context.Context, set settings, f *fleet.Foreign) er
 	keepSocket(f, []redisconf.Directive{{Name: "unixsocket", Args: []string{live["unixsocket"]}}})
 	f.Refused = append(f.Refused, lost(own, live, verdict)...)
 	f.Warned = warnedLive(live, s.Host, s.Bind)
+	if live["cluster-enabled"] == "yes" && !info.Loading {
+		view, serves, err := c.Cluster(ctx)
+		if err != nil {
+			return err
+		}
+		inCluster(f, view, serves, live)
+	}
 	if info.Loading {
 		f.Refused = append(f.Refused, "it is loading its data")
 	}
@@ -284,10 +291,6 @@ func refusedLine(d redisconf.Directive, kind fleet.Kind) string {
 		return "it includes other files; put their lines into the file itself"
 	case "sentinel notification-script", "sentinel client-reconfig-script":
 		return d.Name + " is set: redfleet's sandbox runs no scripts; follow `redfleet events` or Consul instead"
-	case "cluster-enabled":
-		if set {
-			return "it is part of a Redis Cluster"
-		}
 	case "sentinel announce-hostnames":
 		if set {
 			return "it tells clients host names (announce-hostnames), and redfleet adopts groups whose sentinels tell addresses: " +

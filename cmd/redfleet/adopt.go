@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -27,6 +28,7 @@ type adoptFlags struct {
 	patience             patience
 	ask                  adopt.Ask
 	files                []string
+	server               string
 	all, dry, yes        bool
 	leave, ignoreClients bool
 	stdin                io.Reader
@@ -48,13 +50,16 @@ func newAdopt() *cobra.Command {
 		Use:   "adopt GROUP",
 		Short: "Take over groups that were built by hand or by Ansible, as they run",
 		Long: `Takes over a master, its replicas and its sentinels that run under other units of systemd, without a restart
-and without a lost connection; with --all each master that a sentinel watches. redfleet must be installed and
-joined on each of their machines: the agents tell what runs there. --dry-run shows what was found, what would be
+and without a lost connection; with --all each master that a sentinel watches, and each cluster. redfleet must be
+installed and joined on each of their machines: the agents tell what runs there. --dry-run shows what was found, what would be
 refused and why, and the group's spec, and changes nothing. --all adopts the groups that it can, and can be run again.
 
 A group keeps its password, which --password-file names, its master name and its settings. Each instance moves
 to redfleet's own unit and folder when it is restarted next, by whomever; "redfleet status" says which have.
 Restart one at a time: replicas and sentinels first, the master last.
+
+A Redis Cluster is taken over in the same way, with the ids, ports and slots that it has. Where the machines run
+more than one group, --server names an instance of the one that is meant.
 
 Sentinels that watch several masters stay yours. Each group gets its own beside them, on another port, and both
 answer clients. Give the clients that port; then --leave-shared has the shared ones watch the group no more.
@@ -63,6 +68,7 @@ Exit codes: 0 done, or the dry run found nothing against it · 1 refused, with -
 else changed the spec just now · 6 not done within --timeout, or Consul cannot be reached.`,
 		Example: `  redfleet adopt sessions --dry-run
   redfleet adopt sessions --master-name mymaster --password-file /root/redis.password
+  redfleet adopt carts --server 10.0.0.11:7000 --password-file /root/redis.password
   redfleet adopt --all --password-file /root/cache.password --password-file /root/queue.password --wait
   redfleet adopt --all --leave-shared --wait
   systemctl restart redis-server          # on one machine: this server moves`,
@@ -85,8 +91,9 @@ else changed the spec just now · 6 not done within --timeout, or Consul cannot 
 	a.out.flag(cmd)
 	a.patience.flags(cmd, untilDone, 10*time.Minute)
 	f := cmd.Flags()
-	f.BoolVar(&a.all, "all", false, "every master that a sentinel watches")
+	f.BoolVar(&a.all, "all", false, "every master that a sentinel watches, and every cluster")
 	f.StringVar(&a.ask.MasterName, "master-name", "", "`NAME` under which the sentinels watch the group, where they watch several")
+	f.StringVar(&a.server, "server", "", "`ADDRESS:PORT` of one of the group's servers, where there are several clusters")
 	f.StringArrayVar(&a.files, "password-file", nil, "`FILE` with the group's password, as it is now; with --all once for each password")
 	f.IntVar(&a.ask.SentinelPort, "sentinel-port", 0, "first `PORT` for the own sentinels of groups that share theirs (default: the next after the shared ones')")
 	f.BoolVar(&a.leave, "leave-shared", false, "have the shared sentinels watch an adopted group no more: its clients ask its own")
@@ -97,7 +104,15 @@ else changed the spec just now · 6 not done within --timeout, or Consul cannot 
 }
 
 func (a *adoptFlags) check() error {
+	at, err := netip.ParseAddrPort(a.server)
+	if err == nil {
+		a.ask.Server = fleet.Addr{Host: fleet.Host(at.Addr().String()), Port: int(at.Port())}
+	}
 	switch {
+	case a.server != "" && (a.all || a.leave):
+		return usagef("--server names the one group that is to be adopted; it goes with neither --all nor --leave-shared")
+	case a.server != "" && err != nil:
+		return usagef("--server is %q; give the address and the port of a server, as in 10.0.0.11:7000", a.server)
 	case a.leave && (len(a.files) > 0 || a.ask.MasterName != "" || a.ask.SentinelPort != 0):
 		return usagef("--leave-shared is a step of its own, for groups that are adopted: it takes no --password-file, --master-name or --sentinel-port")
 	case a.ignoreClients && !a.leave:
@@ -196,7 +211,7 @@ func (a *adoptFlags) find(e *editor) ([]adopt.Finding, error) {
 		err = view.Survey(a.stdout, s, style(a.stdout))
 	}
 	if err == nil && len(s.Groups)+len(s.Adopted) == 0 {
-		err = errors.New("no agent reports a sentinel that watches a master; redfleet must be installed and joined on every machine, " +
+		err = errors.New("no agent reports a sentinel that watches a master, or an instance of a cluster; redfleet must be installed and joined on every machine, " +
 			"and looks every 30 s at the units named redis*, valkey* and sentinel*")
 	}
 	return s.Groups, err

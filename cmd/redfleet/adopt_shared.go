@@ -123,13 +123,13 @@ func (a *adoptFlags) agree(ctx context.Context, e *editor, id string) (fleet.Req
 // A later one keeps the groups' folders.
 func leaderAdopts(ctx context.Context, client *consul.Client, name string, found []adopt.Finding) error {
 	i := slices.IndexFunc(found, func(f adopt.Finding) bool {
-		return f.Adoption.Shared != nil || slices.ContainsFunc(f.Adoption.Instances, func(i fleet.AdoptedInstance) bool { return i.Alias+i.From.Socket.Path != "" })
+		return f.Layout != nil || f.Adoption.Shared != nil || slices.ContainsFunc(f.Adoption.Instances, func(i fleet.AdoptedInstance) bool { return i.Alias+i.From.Socket.Path != "" })
 	})
 	if i < 0 {
 		return nil
 	}
 	if err := leaderKnows(ctx, client, name); err != nil {
-		return fmt.Errorf("group %s has shared sentinels, a unix socket or host names, which need a coordinator of this release: %w", found[i].Group, err)
+		return fmt.Errorf("group %s is a cluster, or has shared sentinels, a unix socket or host names, which need a coordinator of this release: %w", found[i].Group, err)
 	}
 	return nil
 }

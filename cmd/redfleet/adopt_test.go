@@ -35,6 +35,8 @@ func TestAdoptFlags(t *testing.T) {
 	for line, want := range map[string]string{
 		"--all main":                                "leave GROUP",
 		"--all --master-name m":                     "leave GROUP",
+		"--all --server 192.0.2.1:7000":             "neither --all",
+		"main --server n1":                          "as in 10.0.0.11:7000",
 		"--all":                                     "--password-file is missing",
 		"--all --leave-shared --password-file f":    "a step of its own",
 		"--all --dry-run --ignore-clients":          "goes with --leave-shared",

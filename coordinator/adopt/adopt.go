@@ -19,7 +19,7 @@ type Ask struct {
 	// Group is the name that the group gets, MasterName that under which its
 	// sentinels watch it; empty where they watch one only.
 	Group, MasterName string
-	// Server is one of its servers, for where two groups have one master name.
+	// Server is one of its servers, for where two groups have one master name, or there are several clusters.
 	Server fleet.Addr
 	// Passwords stand for those that the operator gave, one of which is the group's; empty: none yet.
 	Passwords []string
@@ -40,6 +40,8 @@ type Finding struct {
 	// where something is refused.
 	Spec     fleet.GroupSpec `json:"spec"`
 	Adoption fleet.Adoption  `json:"-"`
+	// Layout is a cluster's, with the ids and ports that its instances have.
+	Layout *fleet.Layout `json:"-"`
 	// Password stands for the group's.
 	Password string `json:"-"`
 }
@@ -55,6 +57,8 @@ type Instance struct {
 	Dir     string     `json:"dir"`
 	Engine  string     `json:"engine"`
 	Version string     `json:"version"`
+	// Shard is the number that its shard gets, in a cluster.
+	Shard int `json:"shard,omitempty"`
 	// Socket is its unix socket, which is kept.
 	Socket string `json:"socket,omitempty"`
 	// Shared: it is a sentinel that stays the operator's, since it or a peer watches other masters too.
@@ -86,6 +90,13 @@ type search struct {
 func Find(w fleet.World, ask Ask) Finding {
 	s := &search{ask: ask, all: foreigners(w), out: Finding{Group: ask.Group, Refused: []string{}, Warnings: []string{}, Instances: []Instance{}, Spec: fleet.GroupSpec{Nodes: []string{}}}}
 	s.taken(w)
+	if s.nobodyThere() {
+		return s.out
+	}
+	if first, meant := s.clusterMeant(); meant {
+		s.cluster(w, first)
+		return s.out
+	}
 	if s.findSentinels(); len(s.sentinels) == 0 {
 		return s.out
 	}
@@ -94,6 +105,7 @@ func Find(w fleet.World, ask Ask) Finding {
 	s.judgeSentinels()
 	s.judgeServers()
 	s.judgePasswords()
+	s.judgeSentinelPasswords()
 	s.spec(w)
 	return s.out
 }
@@ -159,7 +171,7 @@ func (s *search) findSentinels() {
 			if s.tellUnread(fleet.Addr{}, fleet.KindSentinel) {
 				return
 			}
-			s.refuse("no agent reports a sentinel that runs and answers; redfleet must be installed and joined on every machine of the group")
+			s.refuse("no agent reports a sentinel that runs and answers, or an instance of a cluster; redfleet must be installed and joined on every machine of the group")
 			return
 		default:
 			s.refuse("the sentinels watch several masters (%s); say which one with --master-name, or take each with --all", strings.Join(known, ", "))
@@ -234,6 +246,9 @@ func (s *search) instances(w fleet.World) {
 		mark := fleet.AdoptedInstance{Node: p.node, Kind: p.Kind, Addr: p.Addr, From: fleet.Origin{Unit: p.Unit, Conf: p.Conf, Dir: p.Dir, Socket: p.Socket}}
 		if p.Redis != nil {
 			i.Role = p.Redis.Role
+			if c := p.Redis.Cluster; c != nil {
+				mark.MyID, mark.From.Nodes = c.ID, c.File
+			}
 		} else if p.Sentinel != nil {
 			mark.MyID, i.Shared = p.Sentinel.MyID, shared
 		}

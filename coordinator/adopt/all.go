@@ -21,8 +21,8 @@ type Survey struct {
 	Others []string `json:"others"`
 }
 
-// All judges each master that a sentinel watches, as if those before it that can be were adopted. A group is named
-// after its master. ask names neither.
+// All judges each master that a sentinel watches and each cluster, as if those before it that can be were adopted.
+// A group is named after its master. ask names neither.
 func All(w fleet.World, ask Ask) Survey {
 	out := Survey{Fleet: ask.Fleet, Groups: []Finding{}, Adopted: []string{}, Others: []string{}}
 	placed := map[fleet.Addr]bool{}
@@ -34,13 +34,13 @@ func All(w fleet.World, ask Ask) Survey {
 		}
 	}
 	all, names := foreigners(w), map[string]bool{}
-	for _, m := range masters(all) {
-		if placed[m.Addr] {
+	for _, one := range slices.Concat(watched(all), clustered(all)) {
+		if placed[one.Server] {
 			continue
 		}
-		ask.Group, ask.MasterName, ask.Server = freeName(w, m.Name, names), m.Name, m.Addr
+		ask.Group, ask.MasterName, ask.Server = freeName(w, one.Group, names), one.MasterName, one.Server
 		f := Find(w, ask)
-		out.Groups, names[f.Group], placed[m.Addr] = append(out.Groups, f), true, true
+		out.Groups, names[f.Group], placed[one.Server] = append(out.Groups, f), true, true
 		for _, i := range f.Instances {
 			placed[i.Addr] = true
 		}
@@ -67,6 +67,22 @@ func Marked(w fleet.World) map[string]fleet.Adoption {
 		if rec.Adopted != nil {
 			out[name] = *rec.Adopted
 		}
+	}
+	return out
+}
+
+// watched asks for each of those masters.
+func watched(all []placed) (out []Ask) {
+	for _, m := range masters(all) {
+		out = append(out, Ask{Group: m.Name, MasterName: m.Name, Server: m.Addr})
+	}
+	return out
+}
+
+// clustered asks for the cluster of each instance that is in one.
+func clustered(all []placed) (out []Ask) {
+	for _, p := range members(all) {
+		out = append(out, Ask{Group: "cluster", Server: p.Addr})
 	}
 	return out
 }

@@ -84,6 +84,8 @@ func (s *search) judgeServers() {
 		versions[p.Engine+" "+p.Version], lineages[p.Redis.ReplID] = true, true
 		r := p.Redis
 		switch {
+		case r.Cluster != nil:
+			s.refuse("%s on %s is part of a Redis Cluster, which needs no sentinels: stop them, and adopt the cluster", p.Unit, p.node)
 		case p.Addr == master && r.Role != fleet.RoleMaster:
 			s.refuse("the sentinels name %s as the master, and the server there says that it is a %s", master, r.Role)
 		case p.Addr != master && r.Role == fleet.RoleMaster:
@@ -106,7 +108,7 @@ func (s *search) judgeServers() {
 	s.onePort("servers", addrs)
 }
 
-// judgePasswords: one for everything but for sentinels that ask for none.
+// judgePasswords: one for all servers.
 func (s *search) judgePasswords() {
 	want := s.given()
 	for _, p := range s.servers {
@@ -128,6 +130,11 @@ func (s *search) judgePasswords() {
 		}
 	}
 	s.out.Password = want
+}
+
+// judgeSentinelPasswords: they show the servers' one, and ask for that or for none.
+func (s *search) judgeSentinelPasswords() {
+	want := s.out.Password
 	open := s.sentinels[0].Password == ""
 	for _, w := range s.sentinels {
 		switch {

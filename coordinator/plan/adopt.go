@@ -27,6 +27,7 @@ func adoptGroup(w fleet.World, g fleet.GroupSpec, marks fleet.Adoption, mint Min
 		Format: fleet.Format, ID: mint(), Name: g.Name, Topology: g.Topology, Decision: d,
 		Phase: fleet.PhaseServing, Since: w.Now, CredentialsVersion: 1, Adopted: &marks,
 	}
+	rec.Cluster = adopt.Again(w, g, marks).Layout
 	p.Create = append(p.Create, rec)
 	p.Events = append(p.Events, fleet.Event{At: w.Now, Group: g.Name, Node: d.Node,
 		What: fmt.Sprintf("group %s is adopted with %d instances as they run", g.Name, len(marks.Instances)), Why: d.Reason})
@@ -57,7 +58,7 @@ func withMoved(w fleet.World, rec fleet.Group, p *Plan) fleet.Group {
 	changed := false
 	for i, was := range marks.Instances {
 		if !was.From.Moved && slices.ContainsFunc(w.Reports[was.Node].Report.Instances, func(in fleet.InstanceReport) bool {
-			return in.GroupID == rec.ID && in.Kind == was.Kind && in.Moved && in.State == fleet.Running
+			return in.GroupID == rec.ID && in.Kind == was.Kind && (rec.Cluster == nil || in.Addr.Port == was.Addr.Port) && in.Moved && in.State == fleet.Running
 		}) {
 			marks.Instances[i].From.Moved, changed = true, true
 		}

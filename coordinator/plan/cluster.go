@@ -41,6 +41,9 @@ func addCluster(goals map[string]*fleet.Goal, w fleet.World, g fleet.GroupSpec, 
 			inst.Kind, inst.Addr, inst.ID, inst.Cluster = fleet.KindRedis, seat.Addr(), seat.Instance(g.Name), &fleet.ClusterGoal{ID: seat.ID, Layout: *l}
 			withSettings(&inst, w, g, rec, seat.Node)
 			withEngine(&inst, w, g, rec, seat.Node)
+			if was := rec.Adopted.Seat(seat.ID); was != nil {
+				inst.Adopted = &was.From
+			}
 			add(goals, seat.Node, inst)
 		}
 	}

@@ -66,9 +66,16 @@ func finding(w io.Writer, f adopt.Finding, s Style) error {
 		if i.Shared {
 			role = "shared"
 		}
+		if i.Shard > 0 {
+			role += " of shard " + strconv.Itoa(i.Shard)
+		}
 		t.AppendRow(table.Row{string(i.Kind), role, i.Node, i.Addr.String(), i.Unit, i.Conf, i.Dir, i.Engine + " " + i.Version})
 	}
-	if _, err := fmt.Fprintf(w, "group %s, which its sentinels watch as %q\n", s.bold(f.Group), f.MasterName); err != nil {
+	what := fmt.Sprintf("which its sentinels watch as %q", f.MasterName)
+	if f.Spec.Topology == fleet.Cluster {
+		what = "a cluster"
+	}
+	if _, err := fmt.Fprintf(w, "group %s, %s\n", s.bold(f.Group), what); err != nil {
 		return err
 	}
 	if err := write(w, "  ", t); err != nil {
@@ -135,16 +142,22 @@ func GroupTOML(g fleet.GroupSpec) string {
 	if g.Password.File != "" {
 		line("password", "{ file = "+strconv.Quote(g.Password.File)+" }")
 	}
-	q := g.Sentinel
-	b.WriteString("\n[group.sentinel]\n")
-	line("nodes", quotedList(q.Nodes))
-	line("port", strconv.Itoa(q.Port))
-	line("master_name", strconv.Quote(q.MasterName))
-	line("quorum", strconv.Itoa(q.Quorum))
-	line("down_after", strconv.Quote(q.DownAfter.String()))
-	line("failover_timeout", strconv.Quote(q.FailoverTimeout.String()))
-	line("parallel_syncs", strconv.Itoa(q.ParallelSyncs))
-	if q.Open {
+	if q := g.Sentinel; g.Topology == fleet.Cluster {
+		line("shards", strconv.Itoa(g.Shards))
+		line("replicas", strconv.Itoa(g.Copies()-1))
+		b.WriteString("\n[group.cluster]\n")
+		line("node_timeout", strconv.Quote(g.Cluster.NodeTimeout.String()))
+	} else {
+		b.WriteString("\n[group.sentinel]\n")
+		line("nodes", quotedList(q.Nodes))
+		line("port", strconv.Itoa(q.Port))
+		line("master_name", strconv.Quote(q.MasterName))
+		line("quorum", strconv.Itoa(q.Quorum))
+		line("down_after", strconv.Quote(q.DownAfter.String()))
+		line("failover_timeout", strconv.Quote(q.FailoverTimeout.String()))
+		line("parallel_syncs", strconv.Itoa(q.ParallelSyncs))
+	}
+	if g.Sentinel.Open {
 		line("open", "true")
 	}
 	if len(g.Config) > 0 {

@@ -1,0 +1,28 @@
+package apply
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/redfleet/redfleet/internal/nodesconf"
+)
+
+// An instance of a cluster takes its nodes.conf along under the usual name, and moves without one that is lost.
+func TestTakeOverBringsNodesConf(t *testing.T) {
+	for _, there := range []bool{true, false} {
+		a, target, data := byHand(t)
+		target.Goal.Adopted.Nodes = filepath.Join(data, "nodes-6379.conf")
+		if there {
+			if err := os.WriteFile(target.Goal.Adopted.Nodes, []byte("its view"), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := a.TakeOver(t.Context(), target); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := os.ReadFile(filepath.Join(Dir(a.DataDir, target.Goal.ID), nodesconf.File)); (string(got) == "its view") != there || (err == nil) != there {
+			t.Errorf("there was one: %v; now it has %q, %v", there, got, err)
+		}
+	}
+}

@@ -1,0 +1,64 @@
+package distro
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/nodesconf"
+)
+
+// inCluster adds what an instance of a cluster says of it, and what of its settings for that could not be kept.
+func inCluster(f *fleet.Foreign, v nodesconf.View, serves bool, live map[string]string) {
+	timeout, _ := strconv.Atoi(live["cluster-node-timeout"])
+	self := v.Self()
+	c := &fleet.ForeignCluster{ID: self.ID, OK: serves, Follows: self.Follows, Slots: self.Slots, Open: v.Open(), Map: v.Map(),
+		NodeTimeout: fleet.Duration(time.Duration(timeout) * time.Millisecond), File: live["cluster-config-file"]}
+	if !filepath.IsAbs(c.File) {
+		c.File = filepath.Join(f.Dir, c.File)
+	}
+	for _, n := range v.Nodes {
+		if n.ID != self.ID && !n.Handshake {
+			c.Peers = append(c.Peers, fleet.ForeignPeer{ID: n.ID, Addr: n.Addr, Silent: n.Failing || !n.Reached})
+		}
+	}
+	slices.SortFunc(c.Peers, func(a, b fleet.ForeignPeer) int { return strings.Compare(a.ID, b.ID) })
+	c.Peers = first(c.Peers, fleet.MostSeats)
+	f.Redis.Cluster = c
+	delete(f.Redis.Config, "databases") // the engine makes it 1
+	f.Refused = slices.Concat(f.Refused, refusedInCluster(live, f.Addr), linked(c.File))
+	if name := live["cluster-announce-hostname"]; name != "" {
+		f.Warned = append(f.Warned, "it tells clients the name "+name+" beside its address (cluster-announce-hostname), and after its move it will not")
+	}
+}
+
+func refusedInCluster(live map[string]string, at fleet.Addr) (why []string) {
+	bus := strconv.Itoa(at.Port + fleet.BusOffset)
+	other := func(name string, usual ...string) bool {
+		return live[name] != "" && !slices.Contains(usual, live[name])
+	}
+	if other("cluster-port", "0", bus) {
+		why = append(why, fmt.Sprintf("its cluster bus is on port %s (cluster-port), and redfleet's is on the port plus %d: take the line out of its file, and restart it", live["cluster-port"], fleet.BusOffset))
+	}
+	for _, d := range []struct {
+		name, to string
+		usual    []string
+	}{
+		{"cluster-announce-port", "0", []string{"0", strconv.Itoa(at.Port)}},
+		{"cluster-announce-bus-port", "0", []string{"0", bus}},
+		{"cluster-announce-ip", at.Host, []string{at.Host}},
+		{"cluster-announce-client-ipv4", `""`, []string{at.Host}},
+		{"cluster-announce-client-ipv6", `""`, []string{at.Host}},
+		{"cluster-preferred-endpoint-type", "ip", []string{"ip"}},
+		{"cluster-replica-no-failover", "no", []string{"no"}},
+	} {
+		if other(d.name, d.usual...) {
+			why = append(why, fmt.Sprintf("its %s is %s, which it would not keep; if it can do without: CONFIG SET %[1]s %[3]s, CONFIG REWRITE", d.name, live[d.name], d.to))
+		}
+	}
+	return why
+}

@@ -1,0 +1,50 @@
+package distro
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/nodesconf"
+)
+
+func TestInstanceOfACluster(t *testing.T) {
+	at := fleet.Addr{Host: "192.0.2.1", Port: 7000}
+	v := nodesconf.View{Myself: "me", Migrating: map[int]string{7: "a"}, Nodes: []nodesconf.Node{
+		{ID: "c", Reached: true, Failing: true}, {ID: "me", Slots: fleet.SlotsOf(7)}, {ID: "a", Addr: at, Reached: true}, {ID: "b"}, {ID: "met", Handshake: true}}}
+	look := func(name, value string) fleet.Foreign {
+		f := fleet.Foreign{Addr: at, Dir: "/nowhere", Redis: &fleet.ForeignRedis{Config: fleet.Directives{"databases": {"1"}}}}
+		live := map[string]string{"cluster-node-timeout": "15000", "cluster-config-file": "nodes-7000.conf", "cluster-port": "0", "cluster-preferred-endpoint-type": "ip"}
+		live[name] = value
+		inCluster(&f, v, true, live)
+		return f
+	}
+	want := &fleet.ForeignRedis{Config: fleet.Directives{}, Cluster: &fleet.ForeignCluster{ID: "me", OK: true, Slots: fleet.SlotsOf(7), Open: fleet.SlotsOf(7), Map: v.Map(),
+		NodeTimeout: fleet.Duration(15 * time.Second), File: "/nowhere/nodes-7000.conf",
+		Peers: []fleet.ForeignPeer{{ID: "a", Addr: at}, {ID: "b", Silent: true}, {ID: "c", Silent: true}}}}
+	if d := cmp.Diff(want, look("", "").Redis); d != "" {
+		t.Error(d)
+	}
+	if file := look("cluster-config-file", "/elsewhere/n.conf").Redis.Cluster.File; file != "/elsewhere/n.conf" {
+		t.Error(file)
+	}
+	for line, want := range map[string]string{
+		"cluster-port 17000": "", "cluster-announce-ip 192.0.2.1": "", "cluster-announce-port 7000": "", "cluster-announce-bus-port 17000": "",
+		"cluster-port 7100":                        "its cluster bus is on port 7100 (cluster-port), and redfleet's is on the port plus 10000: take the line out",
+		"cluster-announce-ip 192.0.2.9":            "CONFIG SET cluster-announce-ip 192.0.2.1,",
+		"cluster-announce-port 1":                  "CONFIG SET cluster-announce-port 0,",
+		"cluster-announce-bus-port 1":              "CONFIG SET cluster-announce-bus-port 0,",
+		"cluster-preferred-endpoint-type hostname": "CONFIG SET cluster-preferred-endpoint-type ip,",
+		"cluster-replica-no-failover yes":          "CONFIG SET cluster-replica-no-failover no,",
+		"cluster-announce-hostname one":            "; it tells clients the name one",
+	} {
+		name, value, _ := strings.Cut(line, " ")
+		f := look(name, value)
+		if got := strings.Join(f.Refused, "") + "; " + strings.Join(f.Warned, ""); !strings.Contains(got, want) || (got == "; ") != (want == "") {
+			t.Errorf("%s: %s", line, got)
+		}
+	}
+}

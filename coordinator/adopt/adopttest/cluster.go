@@ -1,0 +1,42 @@
+package adopttest
+
+import (
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// ID is that of the instance of a cluster on the machine of that number.
+func ID(n string, port int) string { return fmt.Sprintf("%035s%05d", n, port) }
+
+// Cluster is one as redis-cli makes it and agents report it. Each of three machines has a master at the port, and at
+// the next one a replica of the machine before it. The first machine has the last slots.
+func Cluster(port int) fleet.World {
+	w := fleet.World{Reports: map[string]fleet.ReportRecord{}}
+	slots := []fleet.Slots{{{First: 10923, Last: 16383}}, {{First: 0, Last: 5460}}, {{First: 5461, Last: 10922}}}
+	for i := range 3 {
+		n, before := strconv.Itoa(i+1), strconv.Itoa((i+2)%3+1)
+		master, replica := instance(n, port), instance(n, port+1)
+		master.Redis.Role, master.Redis.Cluster.Slots = fleet.RoleMaster, slots[i]
+		replica.Redis.Master, replica.Redis.LinkUp, replica.Redis.Cluster.Follows = Addr(before, port), true, ID(before, port)
+		for _, f := range []fleet.Foreign{master, replica} {
+			for k := range 6 {
+				if on, at := strconv.Itoa(k/2+1), port+k%2; Addr(on, at) != f.Addr {
+					f.Redis.Cluster.Peers = append(f.Redis.Cluster.Peers, fleet.ForeignPeer{ID: ID(on, at), Addr: Addr(on, at)})
+				}
+			}
+		}
+		w.Reports["n"+n] = fleet.ReportRecord{Alive: true, Report: fleet.Report{Node: "n" + n, Address: Addr(n, 0).Host, Cores: 4, Foreign: []fleet.Foreign{master, replica}}}
+	}
+	return w
+}
+
+func instance(n string, port int) fleet.Foreign {
+	name := strconv.Itoa(port)
+	return fleet.Foreign{Unit: "redis-server@" + name + ".service", Kind: fleet.KindRedis, Addr: Addr(n, port), Engine: "redis", Version: "7.0.15",
+		Conf: "/etc/redis/redis-" + name + ".conf", Dir: "/var/lib/redis/" + name, Password: "digest",
+		Redis: &fleet.ForeignRedis{Role: fleet.RoleReplica, MasterAuth: "digest", Config: fleet.Directives{"appendonly": {"yes"}},
+			Cluster: &fleet.ForeignCluster{ID: ID(n, port), OK: true, Map: "map-1", NodeTimeout: fleet.Duration(15 * time.Second), File: "/var/lib/redis/" + name + "/nodes-" + name + ".conf"}}}
+}

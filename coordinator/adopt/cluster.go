@@ -1,0 +1,181 @@
+package adopt
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// members are those that are instances of a cluster.
+func members(all []placed) []placed {
+	return slices.DeleteFunc(slices.Clone(all), func(p placed) bool { return p.Redis == nil || p.Redis.Cluster == nil })
+}
+
+// clusterMeant finds an instance of the cluster that is asked for: the one that was named, or any where no sentinel
+// watches anything.
+func (s *search) clusterMeant() (placed, bool) {
+	for _, p := range members(s.all) {
+		if s.ask.MasterName == "" && (p.Addr == s.ask.Server || s.ask.Server == fleet.Addr{} && len(masters(s.all)) == 0) {
+			return p, true
+		}
+	}
+	return placed{}, false
+}
+
+// nobodyThere refuses where the server by which alone a group was asked for is not known.
+func (s *search) nobodyThere() bool {
+	at := s.ask.Server
+	if s.ask.MasterName != "" || at == (fleet.Addr{}) || slices.ContainsFunc(s.all, func(p placed) bool { return p.Addr == at && p.Redis != nil }) {
+		return false
+	}
+	if !s.tellUnread(at, fleet.KindRedis) {
+		s.refuse("no agent reports a server at %s: join that machine, and name the server by the address of its agent", at)
+	}
+	return true
+}
+
+// cluster judges the cluster of an instance.
+func (s *search) cluster(w fleet.World, first placed) {
+	s.out.Spec.Topology = fleet.Cluster
+	s.findMembers(first)
+	if s.ask.Server == (fleet.Addr{}) && len(s.servers) < len(members(s.all)) {
+		s.refuse("the machines run instances of more than one cluster; name one of those that are meant, as in --server %s, or take each with --all", first.Addr)
+	}
+	s.instances(w)
+	s.judgePasswords()
+	for _, p := range s.servers {
+		s.judgeMember(p, first)
+		s.judgeView(p, first)
+	}
+	if s.lay(); len(s.out.Refused) == 0 {
+		s.clusterSpec(w, first)
+	}
+}
+
+// findMembers takes those that an instance knows, and those that know it.
+func (s *search) findMembers(first placed) {
+	for _, p := range members(s.all) {
+		if p.Addr == first.Addr || knows(first, p) || knows(p, first) {
+			s.servers = append(s.servers, p)
+		}
+	}
+	slices.SortFunc(s.servers, func(a, b placed) int { return cmp.Or(cmp.Compare(a.node, b.node), a.Addr.Port-b.Addr.Port) })
+}
+
+func knows(p, other placed) bool {
+	return slices.ContainsFunc(p.Redis.Cluster.Peers, func(peer fleet.ForeignPeer) bool { return peer.ID == other.Redis.Cluster.ID })
+}
+
+func (s *search) member(id string) (placed, bool) {
+	if i := slices.IndexFunc(s.servers, func(p placed) bool { return p.Redis.Cluster.ID == id }); i >= 0 {
+		return s.servers[i], true
+	}
+	return placed{}, false
+}
+
+// judgeMember: it is like the others, serves, and has its place in a shard.
+func (s *search) judgeMember(p, first placed) {
+	c, who := p.Redis.Cluster, p.Unit+" on "+p.node
+	master, _ := s.member(c.Follows)
+	switch {
+	case strings.HasPrefix(p.Version, "6."):
+		s.refuse("%s runs %s %s, and a cluster of redfleet's needs 7.0 or later: upgrade it first", who, p.Engine, p.Version)
+	case p.Engine != first.Engine || series(p.Version) != series(first.Version):
+		s.refuse("%s runs %s %s, and %s on %s %s %s; an older engine cannot read the keys of a newer one: bring all to the same first", who, p.Engine, p.Version, first.Unit, first.node, first.Engine, first.Version)
+	case c.NodeTimeout != first.Redis.Cluster.NodeTimeout:
+		s.refuse("cluster-node-timeout differs between the instances; make it the same with CONFIG SET and CONFIG REWRITE")
+	case len(c.Open) > 0:
+		s.refuse("%s has open slots (%s): let the move end, or close them: redis-cli --cluster fix %s", who, c.Open.Brief(), p.Addr)
+	case !c.OK:
+		s.refuse("%s refuses commands (CLUSTERDOWN); adopt a cluster that is whole", who)
+	case p.Redis.Role == fleet.RoleMaster && len(c.Slots) == 0:
+		s.refuse("%s is a master without slots: give it some (redis-cli --cluster rebalance --cluster-use-empty-masters), make it a replica (CLUSTER REPLICATE), or take it out (redis-cli --cluster del-node)", who)
+	case p.Redis.Role == fleet.RoleMaster:
+	case !p.Redis.LinkUp || master.Redis == nil || master.Redis.Role != fleet.RoleMaster:
+		s.refuse("%s has no link to a master of the cluster; adopt a cluster that is whole", who)
+	}
+}
+
+// series is 7.0. of 7.0.15.
+func series(version string) string { return version[:strings.LastIndexByte(version, '.')+1] }
+
+// judgeView: it knows exactly the others, where their agents have them, and the same owner of each slot.
+func (s *search) judgeView(p, first placed) {
+	for _, peer := range p.Redis.Cluster.Peers {
+		switch other, found := s.member(peer.ID); {
+		case !found && s.tellUnread(peer.Addr, fleet.KindRedis):
+		case !found:
+			s.refuse("the cluster has an instance at %s, and no agent reports one there: join that machine, upgrade its agent, or have all others forget one that is gone: CLUSTER FORGET %s", peer.Addr, peer.ID)
+		case other.Addr != peer.Addr:
+			s.refuse("the cluster knows %s on %s as %s, and its agent as %s: give the agent that address", other.Unit, other.node, peer.Addr, other.Addr)
+		case peer.Silent:
+			s.refuse("%s on %s does not answer all others on the cluster bus, at port %d; adopt a cluster that is whole", other.Unit, other.node, other.Addr.Port+fleet.BusOffset)
+		}
+	}
+	for _, other := range s.servers {
+		if other.Addr != p.Addr && !knows(p, other) {
+			s.refuse("%s on %s does not know the instance at %s; there: CLUSTER MEET %s %d", p.Unit, p.node, other.Addr, other.Addr.Host, other.Addr.Port)
+		}
+	}
+	if p.Redis.Cluster.Map != first.Redis.Cluster.Map {
+		s.refuse("the instances do not agree on who owns which slots; wait until they do: redis-cli --cluster check %s", first.Addr)
+	}
+}
+
+// lay makes a shard of each master with its replicas, in the order of their slots.
+func (s *search) lay() {
+	l, rest := &fleet.Layout{}, fleet.AllSlots()
+	owners := slices.DeleteFunc(slices.Clone(s.servers), func(p placed) bool { return len(p.Redis.Cluster.Slots) == 0 })
+	slices.SortFunc(owners, func(a, b placed) int { return a.Redis.Cluster.Slots[0].First - b.Redis.Cluster.Slots[0].First })
+	for n, master := range owners {
+		shard := fleet.Shard{Number: n + 1, Begins: master.Redis.Cluster.Slots, Seats: []fleet.Seat{seatOf(master)}}
+		for _, p := range s.servers {
+			if p.Redis.Cluster.Follows != master.Redis.Cluster.ID {
+				continue
+			}
+			if slices.ContainsFunc(shard.Seats, func(seat fleet.Seat) bool { return seat.Node == p.node }) {
+				s.refuse("%s has two copies of the slots %s, and its loss would take both: have the replica at %s follow a master on another machine, "+
+					"and a replica there this one (CLUSTER REPLICATE)", p.node, shard.Begins.Brief(), p.Addr)
+			}
+			shard.Seats = append(shard.Seats, seatOf(p))
+		}
+		l.Shards, rest = append(l.Shards, shard), rest.Without(shard.Begins)
+	}
+	if len(rest) > 0 && len(s.out.Refused) == 0 {
+		s.refuse("nobody owns the slots %s: redis-cli --cluster fix %s", rest.Brief(), s.servers[0].Addr)
+	}
+	for i, p := range s.servers {
+		_, shard, _ := l.Seat(p.Redis.Cluster.ID)
+		s.out.Instances[i].Shard = shard.Number
+	}
+	s.out.Layout = l
+}
+
+func seatOf(p placed) fleet.Seat {
+	return fleet.Seat{Node: p.node, Port: p.Addr.Port, ID: p.Redis.Cluster.ID}
+}
+
+// clusterSpec is what the operator gets to keep: the lowest port, and as many replicas as each shard has.
+func (s *search) clusterSpec(w fleet.World, first placed) {
+	l := s.out.Layout
+	bySize := func(a, b fleet.Shard) int { return len(a.Seats) - len(b.Seats) }
+	l.Nodes, l.Replicas = l.Seated(), len(slices.MinFunc(l.Shards, bySize).Seats)-1
+	l.Port = slices.MinFunc(l.Seats(), func(a, b fleet.Seat) int { return a.Port - b.Port }).Port
+	l.Cluster = fleet.ClusterSpec{NodeTimeout: first.Redis.Cluster.NodeTimeout, Announce: fleet.AnnounceAddress}
+	if most := len(slices.MaxFunc(l.Shards, bySize).Seats) - 1; most > l.Replicas {
+		s.warn("the shards have %d to %d replicas, and the spec says %[1]d: those beyond it stay until the cluster is scaled", l.Replicas, most)
+	}
+	if l.Replicas == 0 {
+		s.warn("not every shard has a replica, so not every master can fail over")
+	}
+	for _, node := range l.Nodes {
+		here := slices.DeleteFunc(slices.Clone(l.Shards), func(shard fleet.Shard) bool { return shard.Seats[0].Node != node })
+		if 2*len(here) >= len(l.Shards) {
+			s.warn("%s has %d of the %d masters, and after its loss nothing could fail over; redfleet brings them apart by planned failovers", node, len(here), len(l.Shards))
+		}
+	}
+	s.out.Spec = l.Into(fleet.GroupSpec{Name: s.ask.Group, Engine: first.Engine, Config: s.config()})
+	s.validate(w)
+}

@@ -1,0 +1,175 @@
+package adopt
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/redfleet/redfleet/coordinator/adopt/adopttest"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+func carts() Ask { return Ask{Fleet: "shop", Group: "carts"} }
+
+// unitOf is a machine's master (0) or replica (1), to be changed in place.
+func unitOf(w fleet.World, node string, i int) *fleet.Foreign {
+	return &w.Reports[node].Report.Foreign[i]
+}
+
+func beside(w, other fleet.World) fleet.World {
+	for node, r := range w.Reports {
+		r.Report.Foreign = append(r.Report.Foreign, other.Reports[node].Report.Foreign...)
+		w.Reports[node] = r
+	}
+	return w
+}
+
+// failOver makes the replica on n2 the master in place of that on n1.
+func failOver(w fleet.World) {
+	old, next := unitOf(w, "n1", 0).Redis, unitOf(w, "n2", 1).Redis
+	next.Role, next.Cluster.Slots, next.Cluster.Follows = fleet.RoleMaster, old.Cluster.Slots, ""
+	old.Role, old.LinkUp, old.Cluster.Slots, old.Cluster.Follows = fleet.RoleReplica, true, nil, next.Cluster.ID
+}
+
+// drop takes an instance out of the reports, and out of what the others know.
+func drop(w fleet.World, node string, i int, forgotten bool) {
+	id, r := unitOf(w, node, i).Redis.Cluster.ID, w.Reports[node]
+	r.Report.Foreign = slices.Delete(r.Report.Foreign, i, i+1)
+	w.Reports[node] = r
+	for _, p := range foreigners(w) {
+		p.Redis.Cluster.Peers = slices.DeleteFunc(p.Redis.Cluster.Peers, func(peer fleet.ForeignPeer) bool { return forgotten && peer.ID == id })
+	}
+}
+
+func TestClusterIsFound(t *testing.T) {
+	w := adopttest.Cluster(7000)
+	unitOf(w, "n1", 0).Unit = "redis-z.service" // the order is that of the ports
+	unitOf(w, "n2", 0).Version = "7.0.9"
+	f := Find(w, carts())
+	if len(f.Refused)+len(f.Warnings) > 0 {
+		t.Fatal(f.Refused, f.Warnings)
+	}
+	one, timeout := 1, fleet.ClusterSpec{NodeTimeout: fleet.Duration(15 * time.Second), Announce: fleet.AnnounceAddress}
+	spec := fleet.GroupSpec{Name: "carts", Topology: fleet.Cluster, Engine: "redis", Nodes: []string{"n1", "n2", "n3"}, Port: 7000, Shards: 3, Replicas: &one,
+		Cluster: timeout, Config: fleet.Directives{"appendonly": {"yes"}}}
+	first := fleet.Shard{Number: 1, Begins: fleet.Slots{{First: 0, Last: 5460}},
+		Seats: []fleet.Seat{{Node: "n2", Port: 7000, ID: adopttest.ID("2", 7000)}, {Node: "n3", Port: 7001, ID: adopttest.ID("3", 7001)}}}
+	mark := fleet.AdoptedInstance{Node: "n1", Kind: fleet.KindRedis, Addr: adopttest.Addr("1", 7001), MyID: adopttest.ID("1", 7001),
+		From: fleet.Origin{Unit: "redis-server@7001.service", Conf: "/etc/redis/redis-7001.conf", Dir: "/var/lib/redis/7001", Nodes: "/var/lib/redis/7001/nodes-7001.conf"}}
+	if d := cmp.Diff(spec, f.Spec) + cmp.Diff(first, f.Layout.Shards[0]) + cmp.Diff(mark, f.Adoption.Instances[1]); d != "" || f.Instances[0].Shard != 3 || f.Password != "digest" {
+		t.Errorf("%+v\n%s", f, d)
+	}
+	failOver(w)
+	if _, same := Still(w, f.Spec, f.Adoption); !same {
+		t.Error("a failover makes it another cluster")
+	}
+	drop(w, "n3", 1, true)
+	if _, same := Still(w, f.Spec, f.Adoption); same {
+		t.Error("it is the same without a replica")
+	}
+}
+
+func TestClusterIsRefusedOrWarnedOf(t *testing.T) {
+	says := func(w fleet.World, i int) *fleet.ForeignCluster { return unitOf(w, "n2", i).Redis.Cluster }
+	for want, change := range map[string]func(w fleet.World){
+		"refused: redis-server@7000.service on n2 runs redis 6.2.6, and a cluster of redfleet's needs 7.0": func(w fleet.World) { unitOf(w, "n2", 0).Version = "6.2.6" },
+		"refused: redis-server@7000.service on n2 runs redis 7.2.4, and redis-server@7000.service on n1":   func(w fleet.World) { unitOf(w, "n2", 0).Version = "7.2.4" },
+		"refused: redis-server@7000.service on n2 runs valkey":                                             func(w fleet.World) { unitOf(w, "n2", 0).Engine = "valkey" },
+		"refused: cluster-node-timeout differs":                                                            func(w fleet.World) { says(w, 0).NodeTimeout++ },
+		"refused: redis-server@7000.service on n2 has open slots (7): let the move end, or close them":     func(w fleet.World) { says(w, 0).Open = fleet.SlotsOf(7) },
+		"refused: redis-server@7000.service on n2 refuses commands":                                        func(w fleet.World) { says(w, 0).OK = false },
+		"refused: redis-server@7000.service on n2 is a master without slots":                               func(w fleet.World) { says(w, 0).Slots = nil },
+		"refused: redis-server@7001.service on n2 has no link":                                             func(w fleet.World) { unitOf(w, "n2", 1).Redis.LinkUp = false },
+		"refused: redis-server@7001.service on n2 has no link to a master":                                 func(w fleet.World) { says(w, 1).Follows = adopttest.ID("1", 7001) },
+		"refused: redis-server@7001.service on n2 has no link to a master of":                              func(w fleet.World) { says(w, 1).Follows = "" },
+		"refused: the cluster has an instance at 192.0.2.3:7001, and no agent reports one there":           func(w fleet.World) { drop(w, "n3", 1, false) },
+		"refused: redis-server@7001.service on n3: it does not answer": func(w fleet.World) {
+			unitOf(w, "n3", 1).Redis, unitOf(w, "n3", 1).Refused = nil, []string{"it does not answer"}
+		},
+		"refused: the cluster knows redis-server@7000.service on n1 as 127.0.0.1:7000, and its agent as 192.0.2.1:7000": func(w fleet.World) { says(w, 0).Peers[0].Addr.Host = "127.0.0.1" },
+		"refused: redis-server@7000.service on n1 does not answer all others on the cluster bus, at port 17000":         func(w fleet.World) { says(w, 0).Peers[0].Silent = true },
+		"refused: redis-server@7000.service on n2 does not know the instance at 192.0.2.1:7000; there: CLUSTER MEET":    func(w fleet.World) { says(w, 0).Peers = says(w, 0).Peers[1:] },
+		"refused: redis-server@7000.service on n1 does not know the instance at 192.0.2.1:7001": func(w fleet.World) {
+			c := unitOf(w, "n1", 0).Redis.Cluster
+			c.Peers = c.Peers[1:]
+		},
+		"refused: the instances do not agree":                       func(w fleet.World) { says(w, 0).Map = "map-2" },
+		"refused: n2 has two copies of the slots 0-5460":            func(w fleet.World) { says(w, 1).Follows = says(w, 0).ID },
+		"refused: nobody owns the slots 0: redis-cli --cluster fix": func(w fleet.World) { says(w, 0).Slots[0].First++ },
+		"refused: redis-server@7000.service on n2 asks for no":      func(w fleet.World) { unitOf(w, "n2", 0).Password = "" },
+		"refused: as a spec of redfleet": func(w fleet.World) {
+			for _, p := range foreigners(w) {
+				p.Redis.Cluster.NodeTimeout = 1
+			}
+		},
+		"warning: the shards have 0 to 1 replicas, and the spec says 0: those beyond it stay until the cluster is scaled\nwarning: not every shard": func(w fleet.World) { drop(w, "n3", 1, true) },
+		"warning: n2 has 2 of the 3 masters": failOver,
+		"warning: the shards have 0 to 1 replicas, and the spec says 0: those beyond it stay until the cluster is scaled\nwarning: not every shard has a replica, so not every master can fail over\nwarning: n2 has 2 of the 4": func(w fleet.World) {
+			r := unitOf(w, "n2", 1).Redis
+			r.Role, r.Cluster.Follows, r.Cluster.Slots, says(w, 0).Slots[0].First = fleet.RoleMaster, "", fleet.SlotsOf(0), 1
+			last := w.Reports["n1"]
+			w.Reports["n4"] = fleet.ReportRecord{Alive: true, Report: fleet.Report{Node: "n4", Foreign: last.Report.Foreign[1:]}}
+			last.Report.Foreign = last.Report.Foreign[:1]
+			w.Reports["n1"] = last
+		},
+	} {
+		w := adopttest.Cluster(7000)
+		change(w)
+		f, got := Find(w, carts()), ""
+		for _, text := range f.Refused {
+			got += "refused: " + text + "\n"
+		}
+		for _, text := range f.Warnings {
+			got += "warning: " + text + "\n"
+		}
+		if !strings.HasPrefix(got, want) || strings.Contains(got, "nobody owns") != strings.Contains(want, "nobody owns") || f.Spec.Topology != fleet.Cluster {
+			t.Errorf("got\n%swant\n%s", got, want)
+		}
+	}
+}
+
+func TestWhichGroupIsMeant(t *testing.T) {
+	two := func() fleet.World { return beside(adopttest.Cluster(7000), adopttest.Cluster(8000)) }
+	mixed := func() fleet.World { return beside(adopttest.Cluster(7000), byHand()) }
+	unread := adopttest.Cluster(7000)
+	unitOf(unread, "n1", 0).Redis, unitOf(unread, "n1", 0).Refused = nil, []string{"it does not answer"}
+	watched := byHand()
+	unitOf(watched, "n2", 0).Redis.Cluster = &fleet.ForeignCluster{}
+	for _, tc := range []struct {
+		w            fleet.World
+		master       string
+		server, port int
+		refused      string
+	}{
+		{w: two(), refused: "as in --server 192.0.2.1:7000, or take each with --all"},
+		{w: two(), server: 8001, port: 8000},
+		{w: two(), server: 9000, refused: "no agent reports a server at 192.0.2.1:9000"},
+		{w: two(), master: "other", refused: `no sentinel watches a master "other"`},
+		{w: mixed(), master: "mymaster", server: 9000, refused: `no sentinel watches a master "mymaster"`},
+		{w: mixed(), port: 6379},
+		{w: mixed(), server: 6379, port: 6379},
+		{w: mixed(), server: 7000, port: 7000},
+		{w: unread, server: 7000, refused: "on n1: it does not answer"},
+		{w: watched, port: 6379, refused: "on n2 is part of a Redis Cluster"},
+	} {
+		ask := carts()
+		if ask.MasterName = tc.master; tc.server != 0 {
+			ask.Server = adopttest.Addr("1", tc.server)
+		}
+		f := Find(tc.w, ask)
+		if f.Spec.Port != tc.port || len(f.Refused) != min(1, len(tc.refused)) || !strings.Contains(strings.Join(f.Refused, ""), tc.refused) {
+			t.Errorf("%+v: port %d, refused %q", ask, f.Spec.Port, f.Refused)
+		}
+	}
+	all := All(beside(two(), byHand()), Ask{Fleet: "shop"})
+	var got []string
+	for _, f := range all.Groups {
+		got = append(append(got, f.Group), f.Refused...)
+	}
+	if d := cmp.Diff([]string{"mymaster", "cluster", "cluster-2"}, got); d != "" || len(all.Others) > 0 {
+		t.Error(d, all.Others)
+	}
+}
