@@ -145,7 +145,7 @@ func (v *view) formed(checks []fleet.Check) (fleet.GroupState, string) {
 	if unheard := v.unheard(); unheard != "" {
 		return fleet.GroupDegraded, unheard
 	}
-	if own, judges := topology.Of(v.g.Topology).(topology.Judge); judges && v.anyAgent() {
+	if own, judges := topology.Of(v.g.Topology).(topology.Judge); judges && slices.ContainsFunc(v.servers, func(m *member) bool { return m.rec.Alive }) {
 		return own.Verdict(v.now, v.deadFirst(failing(checks, aside)))
 	}
 	if moves := v.moves(); moves != "" {
@@ -214,7 +214,7 @@ func (v *view) whyNoMaster() string {
 		return fmt.Sprintf("%s each say they are master and no majority of the sentinels names one: stop the wrong one, "+
 			"or its writes are lost.", health.List(nodesOf(v.claims)))
 	}
-	if !v.anyAgent() {
+	if !slices.ContainsFunc(v.nodes(), func(node string) bool { return v.w.Reports[node].Alive }) {
 		return "no agent of the group reports, so nothing is known of its servers: look at the nodes' agents and their way to Consul."
 	}
 	what := "no server is master"
@@ -228,10 +228,6 @@ func (v *view) whyNoMaster() string {
 		what = fmt.Sprintf("%s on %s, the last master, %s", m.id, m.node, m.whyDown())
 	}
 	return what + "; " + v.whatNext() + "."
-}
-
-func (v *view) anyAgent() bool {
-	return slices.ContainsFunc(v.nodes(), func(node string) bool { return v.w.Reports[node].Alive })
 }
 
 // loads: the process runs, and answers only in part until its data is loaded.
