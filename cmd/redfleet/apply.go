@@ -34,7 +34,8 @@ last and after a planned failover. It asks first for that, and where keys can go
 
 Its replicas, its sentinels and their settings change while it serves too, and a group of topology replication can get
 sentinels. Who comes is in step before anybody goes, a master that leaves is moved first, and every file is kept. It asks
-first where members or the service change.
+first where members or the service change. A cluster with other shards, replicas, instances or nodes is scaled as by
+"redfleet cluster scale", and it asks first too.
 
 A plan that "redfleet plan --out" has saved is applied as it was shown, without these questions. It is refused where
 the fleet has moved on since.
@@ -179,7 +180,9 @@ func (a *application) carryOut(cmd *cobra.Command, p planned) error {
 
 // underWay are the rollouts and changes of shape that are not done: who applies their spec once more waits for them.
 func underWay(w fleet.World) []fleet.Request {
-	return slices.DeleteFunc(operation.Open(w), func(r fleet.Request) bool { return r.Kind != fleet.RequestRollout && r.Kind != fleet.RequestReshape })
+	return slices.DeleteFunc(operation.Open(w), func(r fleet.Request) bool {
+		return r.Kind != fleet.RequestRollout && r.Kind != fleet.RequestReshape && r.Kind != fleet.RequestScale
+	})
 }
 
 // groupsOf are those whose directives change: by a rollout, or while their servers run.
@@ -213,7 +216,7 @@ func requestsOf(p change.Plan, how fleet.Rollout) []fleet.Request {
 	return append(out, reshapesOf(p, true)...)
 }
 
-// reshapesOf are the requests for the groups whose shape changes, and that a rollout has already, or has not.
+// reshapesOf are the requests for the groups whose shape or size changes, and that a rollout has already, or has not.
 func reshapesOf(p change.Plan, rolled bool) (out []fleet.Request) {
 	var names []string
 	for _, r := range p.Reshape {
@@ -223,6 +226,11 @@ func reshapesOf(p change.Plan, rolled bool) (out []fleet.Request) {
 	}
 	for groups := range slices.Chunk(names, perRequest) {
 		out = append(out, operation.New(ulid.Make().String(), who(), time.Now(), fleet.RequestReshape, groups))
+	}
+	for _, s := range p.Scale {
+		if s.Rolled == rolled {
+			out = append(out, clusterRequest(fleet.RequestScale, s.Group.Name))
+		}
 	}
 	return out
 }

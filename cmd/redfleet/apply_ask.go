@@ -63,6 +63,12 @@ func (a *application) agreed(p change.Plan) error {
 			fmt.Fprintf(a.ask, "Group %s, on %s: %s (%s).\n", l.Group, strings.Join(l.Nodes, " "), l.Change(), l.Reason)
 		}
 	}
+	for _, s := range p.Scale {
+		if l := s.Lines()[0]; l.Effect == change.MovesData {
+			risky = true
+			fmt.Fprintf(a.ask, "Cluster %s is scaled while it serves (%s).\n", l.Group, l.Reason)
+		}
+	}
 	if !risky || a.yes || confirmed(a.in, a.ask, "Change it?") {
 		return nil
 	}

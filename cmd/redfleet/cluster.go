@@ -9,5 +9,6 @@ func newCluster() *cobra.Command {
 		Example: `  redfleet cluster scale shop --shards 6
   redfleet cluster repair shop`,
 	})
+	cmd.AddCommand(newClusterScale(), newClusterRebalance(), newClusterMove(), newClusterRemove())
 	return cmd
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os/user"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/kinds"
 	"github.com/redfleet/redfleet/coordinator/operation/replace"
+	"github.com/redfleet/redfleet/coordinator/operation/scaling"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/drill"
 	"github.com/redfleet/redfleet/internal/effect"
@@ -48,6 +50,9 @@ and the others could promote a replica. The coordinator does all that; this comm
 
 Where NODE lives and is a master, --failover moves that to another node first, as redfleet failover does, so that no
 acknowledged write is lost; without it the command refuses.
+
+In a cluster the node's instances are made anew on the other nodes, or on its replacement. Once those are in step, its
+masters hand over by planned failovers, with or without --failover.
 
 A new machine under the old one's name needs no command. Where it has another address and agents of the
 first release run beside it, "remove NODE --replace-with NODE" has the sentinels forget the old one.
@@ -84,17 +89,21 @@ func (f *removeFlags) run(cmd *cobra.Command, node string) error {
 	}
 	defer e.client.Close()
 	p := replace.Replace(e.now, node, f.with)
-	doc := p.Document()
+	clusters := clustersWithout(e.now, node, f.with)
+	if len(p.Groups) == 0 && len(clusters) > 0 {
+		p = replace.Plan{Node: node, With: f.with}
+	}
+	doc := nodeRemoval{p.Document(), clusters.plans()}
 	if node == f.with && len(p.Groups) == 0 && e.now.Reports[node].Alive { // as where the agents have seen to it
 		doc.Refused = []string{}
 		return f.tell(cmd.OutOrStdout(), doc, fleet.Request{Phase: fleet.RequestDone, Outcome: "no sentinel knows an old address of " + node + ": there is nothing to do"})
 	}
 	if !f.out.json() {
-		if err := view.Replacement(cmd.OutOrStdout(), p, style(cmd.OutOrStdout())); err != nil {
+		if err := errors.Join(view.Replacement(cmd.OutOrStdout(), p, style(cmd.OutOrStdout())), clusters.show(cmd.OutOrStdout())); err != nil {
 			return err
 		}
 	}
-	if err := cmp.Or(reshaping(e.now, p), refused(e.now, f.objections(p))); err != nil {
+	if err := cmp.Or(reshaping(e.now, p), refused(e.now, append(f.objections(p), clusters.refused()...))); err != nil {
 		return err
 	}
 	if f.failover && len(p.Moves) > 0 {
@@ -121,28 +130,48 @@ func (f *removeFlags) run(cmd *cobra.Command, node string) error {
 		if err := refused(e.now, p.Objections()); err != nil {
 			return fmt.Errorf("the masters were moved, and no node was removed: %w", err)
 		}
-		doc = p.Document()
+		doc.Document = p.Document()
 	}
-	var requests []fleet.Request
-	for _, o := range moves { // they go first
-		requests = append(requests, failoverOf(o))
+	return f.ask(cmd, e, p, clusters, moves, doc)
+}
+
+// nodeRemoval is what node remove -o json writes.
+type nodeRemoval struct {
+	replace.Document
+	// Clusters are those that are scaled for it.
+	Clusters []scaling.Plan `json:"clusters,omitempty"`
+}
+
+// ask writes the spec with the operations, and follows them. The document is about the first.
+func (f *removeFlags) ask(cmd *cobra.Command, e *editor, p replace.Plan, clusters resized, moves []rehearsal.Options, doc nodeRemoval) (err error) {
+	var first, made []fleet.Request
+	for _, o := range moves {
+		first = append(first, failoverOf(o))
 	}
-	r := replace.Made(ulid.Make().String(), who(), time.Now(), p)
-	if err := e.write(cmd.Context(), replace.NewSpec(*e.now.Spec, p), append(requests, r)...); err != nil {
+	if len(p.Groups) > 0 {
+		made = append(made, replace.Made(ulid.Make().String(), who(), time.Now(), p))
+	}
+	rec := replace.NewSpec(*e.now.Spec, p)
+	for _, c := range clusters {
+		rec, made = withSize(rec, c.want), append(made, clusterRequest(fleet.RequestScale, c.want.Name))
+	}
+	if err := e.write(cmd.Context(), rec, slices.Concat(first, made)...); err != nil {
 		return err
 	}
-	if !f.out.json() {
-		fmt.Fprintf(cmd.OutOrStdout(), "operation %s is made; follow it with: redfleet operations --fleet %s --watch\n", r.ID, e.name)
+	for _, r := range made {
+		if !f.out.json() {
+			fmt.Fprintf(cmd.OutOrStdout(), "operation %s is made; follow it with: redfleet operations --fleet %s --watch\n", r.ID, e.name)
+		}
 	}
-	if err := f.followMoves(cmd, moves, requests, r); err != nil {
+	if err := f.followMoves(cmd, moves, first, made[0]); err != nil {
 		return err
 	}
-	if f.patience.wait {
-		if r, err = awaitRequest(cmd.Context(), e.client, e.name, r, f.patience.timeout, cmd.ErrOrStderr()); err != nil {
+	for i := 0; f.patience.wait && i < len(made); i++ {
+		if made[i], err = awaitRequest(cmd.Context(), e.client, e.name, made[i], f.patience.timeout, cmd.ErrOrStderr()); err != nil {
 			return err
 		}
 	}
-	return f.tell(cmd.OutOrStdout(), doc, r)
+	return f.tell(cmd.OutOrStdout(), doc, made[0])
 }
 
 // objections are what --failover does not take away.
@@ -173,7 +202,7 @@ func (f *removeFlags) moves(cmd *cobra.Command, client *consul.Client, name, nod
 
 // followMoves follows the failovers until the node is the master of nothing. The coordinator does
 // them and removes the node then, whatever becomes of this terminal. Where one is refused the
-// removal is taken back.
+// nodeRemoval is taken back.
 func (f *removeFlags) followMoves(cmd *cobra.Command, moves []rehearsal.Options, requests []fleet.Request, r fleet.Request) error {
 	defer lostOutput()()
 	for i, o := range moves {
@@ -220,7 +249,7 @@ func refused(now fleet.World, objections []string) error {
 		return fmt.Errorf("nothing was changed:\n  %s", strings.Join(objections, "\n  "))
 	}
 	for _, r := range operation.Open(now) {
-		if r.Phase == fleet.RequestMade && r.Kind != fleet.RequestAdopt { // which changes no group that is the fleet's already
+		if r.Phase == fleet.RequestMade && r.Kind != fleet.RequestAdopt && len(r.Cluster.Moves) == 0 && r.Kind != fleet.RequestScale { // which change no group that is the fleet's already, or give way
 			return &exitError{exitLocked, fmt.Errorf("operation %s (%s) has not begun; nothing was changed; see: redfleet operations", r.ID, kinds.All().InWords(r))}
 		}
 	}
@@ -249,7 +278,7 @@ func who() string {
 	return u.Username
 }
 
-func (f *removeFlags) tell(w io.Writer, doc replace.Document, r fleet.Request) error {
+func (f *removeFlags) tell(w io.Writer, doc nodeRemoval, r fleet.Request) error {
 	if f.out.json() {
 		doc.ID, doc.Phase, doc.Outcome = r.ID, r.Phase, r.Outcome
 		return writeJSON(w, doc)

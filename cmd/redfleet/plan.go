@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/redfleet/redfleet/coordinator/operation/replace"
+	"github.com/redfleet/redfleet/coordinator/operation/scaling"
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/change"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -36,7 +37,7 @@ func newPlan() *cobra.Command {
   live        no process that serves ends
   restart     servers end and start again, one at a time
   failover    the master moves to another node
-  moves data  keys can be evicted, a new replica gets a copy, or a group is made over data that its nodes hold
+  moves data  keys can be evicted, a new replica gets a copy, slots move, or a group is made over data that its nodes hold
   refused     it cannot be done, and nothing else of the spec is applied
 
 --out saves the plan with the state that it was made for, as -o json prints it. "redfleet apply PLAN" does just that,
@@ -202,6 +203,7 @@ func (a *application) plan(cmd *cobra.Command, source string, text []byte) (p pl
 		return p, err
 	}
 	p.JudgeShapes(now, made, replace.Foresee)
+	p.JudgeScales(func(want fleet.GroupSpec) change.Scaling { return scalingOf(scaling.Scale(now, want)) })
 	changes := false
 	if len(p.Refused) == 0 {
 		if p.record, changes, err = change.Record(now.Spec, next, p.Plan, p.initial, key); err != nil {

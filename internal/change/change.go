@@ -33,6 +33,8 @@ type Plan struct {
 	Set []Set
 	// Reshape are groups that serve and whose shape changes. They are in Keep or in Set too.
 	Reshape []Reshape
+	// Scale are clusters that serve and whose size changes. So are they.
+	Scale []Scale
 	// Again are groups whose settings are brought to their servers once more, changed or not.
 	Again []string
 	// Restated: a group is again as it is made, and the spec in Consul says otherwise.
@@ -122,6 +124,12 @@ func (p *Plan) compare(w fleet.World, old fleet.GroupSpec, made map[string]fleet
 		is = old
 	}
 	is.Prefer, is.Password = next.Prefer, next.Password // which goals do not tell
+	if is.Topology == fleet.Cluster || next.Topology == fleet.Cluster {
+		if p.scale(w, old, is, next) {
+			return
+		}
+		old, is = old.WithSizeOf(next), is.WithSizeOf(next)
+	}
 	if why := fixed(is, next); why != "" {
 		p.refuse(next.Name, why)
 		return

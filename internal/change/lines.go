@@ -77,11 +77,14 @@ func (p Plan) Lines(w fleet.World, initial map[string]string) []Line {
 	for _, r := range p.Reshape {
 		lines = append(lines, r.Lines()...)
 	}
+	for _, s := range p.Scale {
+		lines = append(lines, s.Lines()...)
+	}
 	for _, s := range p.Set {
 		lines = append(lines, s.lines(w)...)
 	}
 	for _, g := range p.Keep {
-		if old, _ := now.Spec.Group(g.Name); p.Restated && !p.Reshapes(g.Name) {
+		if old, _ := now.Spec.Group(g.Name); p.Restated && !p.Reshapes(g.Name) && p.ScaleLines(g.Name) == nil {
 			for _, l := range Diff(old, g) {
 				l.Effect, l.Reason = Live, "only the spec changes: the group runs so"
 				lines = append(lines, l)

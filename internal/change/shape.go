@@ -118,7 +118,7 @@ func (s Set) stopsWrites(is fleet.GroupSpec, rolled bool) string {
 		return n
 	}
 	switch {
-	case is.SameMembers(s.Group):
+	case is.SameMembers(s.Group), is.Topology == fleet.Cluster:
 	case !s.Rolls && least(s.Group) >= len(is.Nodes), rolled && least(s.Group) > 0 && least(s.Group) >= len(is.Nodes)-1:
 		return "its master would refuse writes until the new replicas are there; add them first, and raise its durability or min-replicas-to-write by an apply of its own"
 	case s.Rolls && least(is) >= len(s.Group.Nodes):

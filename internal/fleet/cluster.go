@@ -59,6 +59,8 @@ type Layout struct {
 	Shards    []Shard     `json:"shards"`
 	// Retired are the last ids that every instance is to forget (hazard R5).
 	Retired []string `json:"retired,omitempty"`
+	// Numbered is the highest number of a shard that has left: none is given twice.
+	Numbered int `json:"numbered,omitempty"`
 }
 
 // Shard is one master with its replicas.

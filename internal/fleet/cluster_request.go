@@ -1,5 +1,7 @@
 package fleet
 
+import "time"
+
 // The kinds of request that are about one cluster.
 const (
 	// RequestScale brings a cluster to the shards, replicas and nodes of the spec.
@@ -27,6 +29,8 @@ type ClusterRequest struct {
 	// Round counts its jobs on live servers that have ended, and Failures those of them that failed in a row.
 	Round    int `json:"round,omitempty"`
 	Failures int `json:"failures,omitempty"`
+	// Ended is when the last one did, by the coordinator's clock.
+	Ended time.Time `json:"ended,omitzero"`
 	// Moves are the slots that are to move. KeysPerSecond throttles that; 0 does not.
 	Moves         []SlotMove `json:"moves,omitempty"`
 	KeysPerSecond int        `json:"keys_per_second,omitempty"`

@@ -68,6 +68,9 @@ func Plan(w io.Writer, fleetName string, p change.Plan, initial map[string]strin
 
 // reshaped words how the members of a group change, and its sentinels' settings.
 func reshaped(p change.Plan, group string) (changes []string) {
+	for _, l := range p.ScaleLines(group) {
+		changes = append(changes, l.Change())
+	}
 	for _, r := range p.Reshape {
 		if r.Group.Name != group {
 			continue

@@ -41,13 +41,14 @@ func targets() []target {
 		"coordinator/elect", "coordinator/assess", "coordinator/plan",
 		"coordinator/adopt", "coordinator/rebuild",
 		"coordinator/operation", "coordinator/operation/adoption", "coordinator/operation/failover", "coordinator/operation/removal", "coordinator/operation/replace", "coordinator/operation/rollout", "coordinator/operation/settings",
-		"coordinator/operation/drain", "coordinator/operation/rotation",
+		"coordinator/operation/drain", "coordinator/operation/rotation", "coordinator/operation/scaling",
 		"agent/converge", "agent/evidence",
 		"internal/drill", "internal/switchover",
 	}
 	// The simulation does not reach these, or only their words to people.
 	words := []string{"coordinator/assess", "coordinator/adopt", "coordinator/rebuild", "coordinator/operation", "coordinator/operation/adoption", "coordinator/operation/failover", "coordinator/operation/removal",
 		"coordinator/operation/replace", "coordinator/operation/rollout", "coordinator/operation/settings", "coordinator/operation/drain", "coordinator/operation/rotation",
+		"coordinator/operation/scaling",
 		"internal/drill", "internal/switchover"}
 	var out []target
 	for _, dir := range deciding {

@@ -12,12 +12,13 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation/replace"
 	"github.com/redfleet/redfleet/coordinator/operation/rollout"
 	"github.com/redfleet/redfleet/coordinator/operation/rotation"
+	"github.com/redfleet/redfleet/coordinator/operation/scaling"
 	"github.com/redfleet/redfleet/coordinator/operation/settings"
 	"github.com/redfleet/redfleet/coordinator/operation/shardfailover"
 )
 
 // All are the kinds that this release carries out.
 func All() operation.Kinds {
-	return slices.Concat(removal.Kinds(), drain.Kinds(), rotation.Kinds(), operation.Kinds{shardfailover.Kind()},
+	return slices.Concat(removal.Kinds(), drain.Kinds(), scaling.Kinds(), rotation.Kinds(), operation.Kinds{shardfailover.Kind()},
 		operation.Kinds{removal.Purge(), failover.Kind(), settings.Kind(), rollout.Kind(), replace.Kind(), replace.Reshape(), adoption.Kind(), adoption.Unshare()})
 }

@@ -68,6 +68,9 @@ func Replace(w fleet.World, node, with string) Plan {
 	p := Plan{Node: node, With: with}
 	now := asItIs(w)
 	for _, g := range now.Spec.Spec.Groups {
+		if g.Topology == fleet.Cluster { // package scaling has those
+			continue
+		}
 		c := Change{Before: g, After: substitute(g, node, with), Ghosts: ghosts(now, g)}
 		member := slices.Contains(g.Nodes, node) || slices.Contains(g.Sentinel.Nodes, node)
 		switch {

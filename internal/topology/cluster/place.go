@@ -1,11 +1,11 @@
 package cluster
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 
@@ -19,6 +19,8 @@ type Machine struct {
 	Room int
 	// Taken are ports that something else has.
 	Taken []int
+	// Masters and Down are the ports of its instances that are such now.
+	Masters, Down []int
 }
 
 // Lay places a new cluster, and deals the slots out evenly. machines are the spec's nodes, in its order.
@@ -39,49 +41,63 @@ func Lay(groupID string, g fleet.GroupSpec, machines []Machine) (*fleet.Layout, 
 	return l, nil
 }
 
-// Relay gives the layout with which a cluster comes to another spec. No seat moves that can stay. What is too many is
-// marked as leaving: of shards those that were named, and then the last ones; of replicas those on the fullest machines.
-func Relay(groupID string, old *fleet.Layout, g fleet.GroupSpec, machines []Machine, leave ...int) (*fleet.Layout, error) {
+// Relay gives the layout with which a cluster comes to another spec. No seat moves that can stay, unless its machine has
+// no room for it, or two more than another. What is too many is marked as leaving: of shards those that were named or leave
+// already, and then the last ones. salt goes into the ids of new seats.
+func Relay(salt string, old *fleet.Layout, g fleet.GroupSpec, machines []Machine, leave ...int) (*fleet.Layout, error) {
 	if _, why := g.Unplaceable(); why != "" {
 		return nil, errors.New(why)
 	}
 	l := old.Clone()
 	l.Change++
 	l.Nodes, l.Port, l.Replicas, l.Instances, l.Cluster = slices.Clone(g.Nodes), g.Port, g.Copies()-1, g.Instances, g.Cluster
-	p := placing{l: l, machines: machines, copies: g.Copies()}
+	p := placing{l: l, machines: machines, copies: g.Copies(), tries: mostTries}
 	p.countShards(g.Shards, leave)
 	p.dropSeats()
-	for _, p.byZone = range []bool{true, false} {
-		if p.tries = mostTries; p.fill() {
-			p.name(groupID)
-			return l, nil
-		}
+	if !p.fill() {
+		p.crowds = true
+		p.fill()
 	}
-	return nil, fmt.Errorf("%d shards with %d copies each cannot be placed beside the instances that stay, with no two copies of a shard and fewer than half of the masters on one machine; "+
-		"add a node, or allow more on each: instances = %d", g.Shards, g.Copies(), min(fleet.MostSeatsOnNode, g.PerNode()+1))
+	for p.even() {
+	}
+	if at := slices.IndexFunc(machines, p.crowded); at >= 0 {
+		return nil, fmt.Errorf("%w: %s would run %d, and has room for %d", ErrNoRoom, machines[at].Name, p.seatsOn(machines[at].Name), machines[at].Room)
+	}
+	if !Spreads(l) {
+		return nil, fmt.Errorf("%w: one machine would have half of the masters or more, and after its loss nothing could fail over", ErrNoRoom)
+	}
+	return l, p.name(salt)
 }
 
+// ErrNoRoom: more nodes, or more instances on each, would help.
+var ErrNoRoom = errors.New("the instances do not fit on the nodes")
+
 // mostTries bounds the search. The first choice for each seat is nearly always right.
-const mostTries = 20000
+const mostTries = 300
 
 // placing is a layout on its way.
 type placing struct {
 	l        *fleet.Layout
 	machines []Machine
 	copies   int
-	// byZone: no zone gets a shard's second copy before each has its first.
-	byZone bool
-	tries  int
+	tries    int
+	// crowds: a machine gets more than it has room for, until that is evened out.
+	crowds bool
 }
 
 func (p *placing) countShards(want int, leave []int) {
-	stay, last := 0, 0
-	for i := range p.l.Shards {
-		s := &p.l.Shards[i]
-		if s.Leaves = stay == want || slices.Contains(leave, s.Number); !s.Leaves {
-			stay++
+	stay, last := 0, p.l.Numbered
+	was := slices.Clone(p.l.Shards)
+	for _, leaves := range []bool{false, true} {
+		for i, s := range was {
+			if s.Leaves != leaves {
+				continue
+			}
+			if p.l.Shards[i].Leaves = stay == want || slices.Contains(leave, s.Number); !p.l.Shards[i].Leaves {
+				stay++
+			}
+			last = max(last, s.Number)
 		}
-		last = max(last, s.Number)
 	}
 	for ; stay < want; stay++ {
 		last++
@@ -98,13 +114,76 @@ func (p *placing) dropSeats() {
 	}
 	for _, s := range p.l.Shards {
 		for len(staying(s)) > p.copies {
-			// Not the first one: those are spread, so that they can be the masters.
-			spare := slices.MaxFunc(staying(s)[1:], func(a, b fleet.Seat) int {
-				return cmp.Or(cmp.Compare(p.inZone(s, p.machine(a.Node).Zone), p.inZone(s, p.machine(b.Node).Zone)), cmp.Compare(p.seatsOn(a.Node), p.seatsOn(b.Node)))
-			})
+			spare := slices.MaxFunc(staying(s), func(a, b fleet.Seat) int { return slices.Compare(p.spare(s, a), p.spare(s, b)) })
 			s.Seats[slices.Index(s.Seats, spare)].Leaves = true
 		}
 	}
+}
+
+// spare is more for a seat that is missed less: it is down, in a zone with another, no master, on a full machine, the newer one.
+func (p *placing) spare(s fleet.Shard, seat fleet.Seat) []int {
+	m := p.machine(seat.Node)
+	return []int{one(slices.Contains(m.Down, seat.Port)), p.inZone(s, m.Zone), one(!slices.Contains(m.Masters, seat.Port)), p.seatsOn(m.Name), slices.Index(s.Seats, seat)}
+}
+
+func one(holds bool) int {
+	if holds {
+		return 1
+	}
+	return 0
+}
+
+func (p *placing) crowded(m Machine) bool { return p.seatsOn(m.Name) > m.Room }
+
+// even gives one seat of a machine that is crowded, or has two more, to another; false where none can go.
+func (p *placing) even() bool {
+	var best []int
+	var move func()
+	seats := map[string]int{}
+	for _, m := range p.machines {
+		seats[m.Name] = p.seatsOn(m.Name)
+	}
+	for i := range p.l.Shards {
+		s := &p.l.Shards[i]
+		for _, seat := range staying(*s) {
+			from := p.machine(seat.Node)
+			has := seats[from.Name]
+			for _, to := range p.machines {
+				gets := seats[to.Name] + 1
+				if gets > to.Room || has <= from.Room && gets >= has || on(staying(*s), to.Name) >= 0 {
+					continue
+				}
+				// No zone gets more of the shard than the one had that it leaves, but for want of room.
+				worse := to.Zone != from.Zone && p.inZone(*s, to.Zone) >= p.inZone(*s, from.Zone)
+				cost := []int{one(worse), one(seat.ID != "" && on(s.Seats, to.Name) < 0), -has, gets, one(slices.Contains(from.Masters, seat.Port)), -slices.Index(s.Seats, seat)}
+				if (!worse || has > from.Room) && (best == nil || slices.Compare(cost, best) < 0) {
+					best, move = cost, func() { shift(s, seat, to.Name) }
+				}
+			}
+		}
+	}
+	if move != nil {
+		move()
+	}
+	return move != nil
+}
+
+// shift has a seat leave for another node. One that the shard has there already stays instead.
+func shift(s *fleet.Shard, seat fleet.Seat, node string) {
+	if there := on(s.Seats, node); there >= 0 {
+		s.Seats[there].Leaves = false
+	} else {
+		s.Seats = append(s.Seats, fleet.Seat{Node: node})
+	}
+	if at := slices.Index(s.Seats, seat); seat.ID == "" {
+		s.Seats = slices.Delete(s.Seats, at, at+1)
+	} else {
+		s.Seats[at].Leaves = true
+	}
+}
+
+func on(seats []fleet.Seat, node string) int {
+	return slices.IndexFunc(seats, func(seat fleet.Seat) bool { return seat.Node == node })
 }
 
 func staying(s fleet.Shard) []fleet.Seat {
@@ -121,10 +200,10 @@ func (p *placing) fill() bool {
 		}
 	}
 	if next == nil {
-		return Spreads(p.l)
+		return true
 	}
 	for _, m := range p.candidates(*next) {
-		if p.tries--; p.tries < 0 {
+		if p.tries--; p.tries < 0 && !p.crowds {
 			return false
 		}
 		if next.Seats = append(next.Seats, fleet.Seat{Node: m.Name}); p.fill() {
@@ -135,41 +214,34 @@ func (p *placing) fill() bool {
 	return false
 }
 
-// candidates are the machines for one more copy of a shard, the best first.
+// candidates are the machines for one more copy of a shard, the best first. No zone gets a second one before each has its first.
 func (p *placing) candidates(s fleet.Shard) []Machine {
-	least := p.copies
-	for _, m := range p.machines {
-		least = min(least, p.inZone(s, m.Zone))
+	free := slices.DeleteFunc(slices.Clone(p.machines), func(m Machine) bool { return on(s.Seats, m.Name) >= 0 })
+	least, ranks := p.copies, map[string][]int{}
+	for _, m := range free {
+		least, ranks[m.Name] = min(least, p.inZone(s, m.Zone)), p.rank(s, m)
 	}
-	ranks := map[string][]int{}
-	var free []Machine
-	for i, m := range p.machines {
-		twice := slices.ContainsFunc(s.Seats, func(seat fleet.Seat) bool { return seat.Node == m.Name })
-		if !twice && p.seatsOn(m.Name) < m.Room && (!p.byZone || p.inZone(s, m.Zone) == least) {
-			free, ranks[m.Name] = append(free, m), p.rank(s, i)
-		}
-	}
+	free = slices.DeleteFunc(free, func(m Machine) bool { return p.inZone(s, m.Zone) > least || !p.crowds && p.seatsOn(m.Name) >= m.Room })
 	slices.SortStableFunc(free, func(a, b Machine) int { return slices.Compare(ranks[a.Name], ranks[b.Name]) })
 	return free
 }
 
-// rank is less for a better place. A master goes where there are few, by machine and then by zone. A replica goes to another
-// zone, to an empty machine, and else to the next one after its master's, so that the replicas are crossed.
-func (p *placing) rank(s fleet.Shard, machine int) []int {
-	m, own := p.machines[machine], staying(s)
+// rank is less for a better place. A master goes where there are few, by machine and then by zone. A replica goes
+// to an empty machine, and else to the next one after its master's, so that the replicas are crossed.
+func (p *placing) rank(s fleet.Shard, m Machine) []int {
+	own := staying(s)
 	if len(own) == 0 {
 		return []int{p.homes(func(o Machine) bool { return o.Name == m.Name }), p.homes(func(o Machine) bool { return o.Zone == m.Zone }), p.seatsOn(m.Name)}
 	}
-	home := slices.IndexFunc(p.machines, func(o Machine) bool { return o.Name == own[0].Node })
-	return []int{p.inZone(s, m.Zone), p.seatsOn(m.Name), (machine - home + len(p.machines)) % len(p.machines)}
+	return []int{p.seatsOn(m.Name), (p.index(m.Name) - p.index(own[0].Node) + len(p.machines)) % len(p.machines)}
 }
 
-func (p *placing) machine(name string) Machine {
-	if i := slices.IndexFunc(p.machines, func(m Machine) bool { return m.Name == name }); i >= 0 {
-		return p.machines[i]
-	}
-	return Machine{}
+func (p *placing) index(node string) int {
+	return slices.IndexFunc(p.machines, func(m Machine) bool { return m.Name == node })
 }
+
+// machine is that of a seat which stays.
+func (p *placing) machine(node string) Machine { return p.machines[p.index(node)] }
 
 // homes counts the shards whose first seat is on such a machine.
 func (p *placing) homes(such func(Machine) bool) (n int) {
@@ -201,20 +273,30 @@ func (p *placing) inZone(s fleet.Shard, zone string) (n int) {
 	return n
 }
 
-// name gives each new seat the lowest port that is free on its node, and an id that no other has had.
-func (p *placing) name(groupID string) {
+// name gives each new seat the lowest port that is free on its node, with its bus, and an id that no other has had.
+func (p *placing) name(salt string) error {
 	for place := range len(p.l.Seats()) { // the masters first, so that they have the spec's port
 		for _, s := range p.l.Shards {
 			if place >= len(s.Seats) || s.Seats[place].ID != "" {
 				continue
 			}
 			seat, port := &s.Seats[place], p.l.Port
-			for slices.Contains(p.machine(seat.Node).Taken, port) || slices.ContainsFunc(p.l.Seats(), func(o fleet.Seat) bool { return o.Node == seat.Node && o.Port == port }) {
+			for p.taken(seat.Node, port) {
 				port++
 			}
-			seat.Port, seat.ID = port, ID(groupID, seat.Node, port, p.l.Change)
+			if port+fleet.BusOffset > math.MaxUint16 {
+				return fmt.Errorf("the next free port on %s is %d, and its cluster bus would be at %d, above %d; use other nodes", seat.Node, port, port+fleet.BusOffset, math.MaxUint16)
+			}
+			seat.Port, seat.ID = port, ID(salt, seat.Node, port, p.l.Change)
 		}
 	}
+	return nil
+}
+
+func (p *placing) taken(node string, port int) bool {
+	others := p.machine(node).Taken
+	return slices.Contains(others, port) || slices.Contains(others, port+fleet.BusOffset) ||
+		slices.ContainsFunc(p.l.Seats(), func(o fleet.Seat) bool { return o.Node == node && o.Port == port })
 }
 
 // ID is 40 hex digits, the same for the same parts.

@@ -1,0 +1,181 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/scaling"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/topology/cluster"
+)
+
+func newClusterMove() *cobra.Command {
+	var c clusterChange
+	var text string
+	var to int
+	cmd := c.verb(&cobra.Command{
+		Use:   "move GROUP --slots A-B --to SHARD",
+		Short: "Move slots of a cluster to one shard",
+		Long:  `Moves slots with their keys to one shard, from whichever shards own them, while the cluster serves.`,
+		Example: `  redfleet cluster move shop --slots 100-199 --to 3
+  redfleet cluster move shop --slots 42,7000-7099 --to 1 --keys-per-second 5000 --wait`,
+		Args: args("GROUP"),
+	}, func(e *editor, g fleet.GroupSpec, _ []string) (scalingDocument, error) {
+		slots, err := fleet.ParseSlots(text)
+		switch {
+		case err != nil:
+			return scalingDocument{}, usagef("--slots: %v", err)
+		case len(slots) == 0 || to == 0:
+			return scalingDocument{}, usagef("name the slots and their shard, as in --slots 100-199 --to 3")
+		}
+		return resharded(e.now, g, fmt.Sprintf("shard %d owns %s already", to, slots.Brief()), func(o scaling.Owners) []fleet.SlotMove { return o.To(to, slots) }), nil
+	})
+	c.moveFlags(cmd)
+	cmd.Flags().StringVar(&text, "slots", "", "`SLOTS` that move, as in 0-99,4000")
+	cmd.Flags().IntVar(&to, "to", 0, "the number of the `SHARD` that gets them")
+	return cmd
+}
+
+// resharded plans to move what choose names; needless says why where that is nothing.
+func resharded(now fleet.World, g fleet.GroupSpec, needless string, choose func(scaling.Owners) []fleet.SlotMove) scalingDocument {
+	doc := scalingDocument{Plan: scaling.Reshard(now, g.Name, choose), request: clusterRequest(fleet.RequestReshard, g.Name)}
+	for _, r := range operation.Open(now) {
+		if (r.Kind == fleet.RequestScale || r.Kind == fleet.RequestReshard && !r.Halted) && r.Groups[0] == g.Name {
+			doc.Shards, doc.Refused = []scaling.ShardPlan{}, []string{fmt.Sprintf("operation %s changes the slots of %s; wait for its end: redfleet operations --watch", r.ID, g.Name)}
+		}
+	}
+	if doc.request.Cluster.Moves = doc.Moves; len(doc.Moves) == 0 {
+		doc.needless = needless
+	}
+	return doc
+}
+
+func newClusterRebalance() *cobra.Command {
+	var c clusterChange
+	var by string
+	var sample time.Duration
+	cmd := &cobra.Command{
+		Use:   "rebalance GROUP",
+		Short: "Even out the slots, the memory or the load of a cluster's shards",
+		Long: `Moves slots until the shards have the same number of them, or about the same memory, or the same load.
+
+Memory and load are measured on the masters, from this machine and with the fleet's key: by CLUSTER SLOT-STATS where the
+engine counts them, else by MEMORY USAGE of some keys of each slot, and by MONITOR for --sample or 100,000 commands, which
+slows a master down meanwhile. Shards within 5 % of each other are left alone. One slot cannot be split.`,
+		Example: `  redfleet cluster rebalance shop
+  redfleet cluster rebalance shop --by memory --dry-run
+  redfleet cluster rebalance shop --by load --sample 10s --wait`,
+		Args: args("GROUP"),
+	}
+	c.verb(cmd, func(e *editor, g fleet.GroupSpec, _ []string) (scalingDocument, error) {
+		switch {
+		case !slices.Contains([]string{"slots", "memory", "load"}, by):
+			return scalingDocument{}, usagef("--by is %q; give slots, memory or load", by)
+		case sample <= 0:
+			return scalingDocument{}, usagef("--sample is %s; give it a time above 0, as in 5s", sample)
+		}
+		doc := resharded(e.now, g, "its shards have the same number of slots", func(o scaling.Owners) []fleet.SlotMove { return scaling.Even(e.now.Groups[g.Name].Cluster, o) })
+		if by == "slots" || len(doc.Refused) > 0 {
+			return doc, nil
+		}
+		fmt.Fprintf(cmd.ErrOrStderr(), "measuring the %s of each slot\n", by)
+		weights, err := c.weigh(cmd.Context(), e, g.Name, by == "load", sample)
+		if err != nil {
+			return doc, fmt.Errorf("measuring the %s; nothing was changed: %w", by, err)
+		}
+		all := weights.Of(fleet.AllSlots())
+		if all == 0 {
+			return doc, fmt.Errorf("no slot has any %s; nothing was changed; measure while the cluster is in use, or go --by slots", by)
+		}
+		doc = resharded(e.now, g, "no slot that could move would make their "+by+" more even", func(o scaling.Owners) []fleet.SlotMove { return o.Balance(weights) })
+		for _, s := range doc.Shards {
+			doc.Shares = append(doc.Shares, shardShare{Shard: s.Shard, Of: by, Now: weights.Of(s.Slots) / all, Then: weights.Of(s.Then) / all})
+		}
+		return doc, nil
+	})
+	c.moveFlags(cmd)
+	c.conn.keyFlag(cmd)
+	cmd.Flags().StringVar(&by, "by", "slots", "`WHAT` is evened out: slots, memory or load")
+	cmd.Flags().DurationVar(&sample, "sample", 5*time.Second, "for how long the load is measured")
+	return cmd
+}
+
+// shardShare is a shard's part of the cluster's memory or load, from 0 to 1.
+type shardShare struct {
+	Shard int     `json:"shard"`
+	Of    string  `json:"of"`
+	Now   float64 `json:"now"`
+	Then  float64 `json:"then"`
+}
+
+func shareWords(shares []shardShare) func(shard int) string {
+	if shares == nil {
+		return nil
+	}
+	return func(shard int) string {
+		s := shares[slices.IndexFunc(shares, func(s shardShare) bool { return s.Shard == shard })]
+		return fmt.Sprintf("%s %.0f %% → %.0f %%", s.Of, 100*s.Now, 100*s.Then)
+	}
+}
+
+// weigh measures on all masters at once, and in one way on all: by the engines' own figures only where each has them.
+func (c *clusterChange) weigh(ctx context.Context, e *editor, group string, load bool, sample time.Duration) (scaling.Weights, error) {
+	key, err := c.conn.loadKey()
+	if err != nil {
+		return nil, err
+	}
+	at := fleet.KeysOf(e.name).Secret(group)
+	entry, _, err := e.client.Get(ctx, at)
+	if err != nil {
+		return nil, err
+	}
+	sealed, err := records.Decode[fleet.Secret](at, entry.Value)
+	if err != nil {
+		return nil, err
+	}
+	password, err := key.Open(sealed.Sealed, sealed.Recipient)
+	if err != nil {
+		return nil, err
+	}
+	var gauges []redis.Gauge
+	for _, s := range assess.Cluster(e.now, group).Shards {
+		if slots := cluster.Says(s.Master).Slots; len(slots) > 0 {
+			gauges = append(gauges, redis.Gauge{Addr: s.Master.Addr, Password: password.Reveal(), Slots: slots, For: sample})
+		}
+	}
+	counted, sampled := redis.Gauge.CountedMemory, redis.Gauge.SampledMemory
+	if load {
+		counted, sampled = redis.Gauge.CountedLoad, redis.Gauge.SampledLoad
+	}
+	weights, err := onEach(ctx, gauges, counted)
+	if errors.Is(err, redis.ErrNotCounted) {
+		return onEach(ctx, gauges, sampled)
+	}
+	return weights, err
+}
+
+func onEach(ctx context.Context, gauges []redis.Gauge, measure func(redis.Gauge, context.Context) (map[int]float64, error)) (scaling.Weights, error) {
+	parts, errs := make([]map[int]float64, len(gauges)), make([]error, len(gauges))
+	var all sync.WaitGroup
+	for i, g := range gauges {
+		all.Go(func() { parts[i], errs[i] = measure(g, ctx) })
+	}
+	all.Wait()
+	weights := scaling.Weights{}
+	for _, part := range parts {
+		maps.Copy(weights, part)
+	}
+	return weights, cmp.Or(errs...)
+}

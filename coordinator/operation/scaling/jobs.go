@@ -1,0 +1,91 @@
+package scaling
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/health"
+)
+
+const (
+	// moment is the time between a job and the same one again: for what failed to mend, or for the reports to tell of it.
+	moment = time.Second
+	// reportsWithin is how long the reports may take to show moves that have ended, before the servers are asked again.
+	reportsWithin = 10 * time.Second
+	// unmovable begins the error of a job that would fail again.
+	unmovable = "cannot be moved: "
+)
+
+// since is the time from the last job's end. Another coordinator's clock may have been ahead (hazard M6).
+func (c run) since() time.Duration { return c.w.Now.Sub(c.r.Cluster.Ended).Abs() }
+
+// job begins one. What the last one failed of stays to be read.
+func (c run) job(task operation.Task, to, says string) (operation.Step, bool) {
+	failed := c.r.Cluster.Failures > 0
+	if (failed || task == operation.TaskFailover) && c.since() < moment {
+		return operation.Step{}, false
+	}
+	var s operation.Step
+	if !failed {
+		s, _ = c.wait(says)
+	}
+	s.Job = &operation.Job{For: c.r, Task: task, To: to}
+	return s, true
+}
+
+func (c run) takeUp(done operation.Done) (operation.Step, bool) {
+	at := &c.r.Cluster
+	at.Round, at.Ended = at.Round+1, c.w.Now
+	var p fleet.SlotProgress
+	if json.Unmarshal(done.Result, &p) == nil && done.Task == operation.TaskMove && p.Of > 0 {
+		at.Progress, c.r.Waits = p, progress(p)
+	}
+	switch {
+	case strings.HasPrefix(done.Err, unmovable):
+		at.Failures = 0
+		return operation.Halt(c.r, fmt.Sprintf("%s; redfleet operations resume %s goes on", done.Err, c.r.ID))
+	case done.Err != "":
+		at.Failures++
+		c.r.Waits = fmt.Sprintf("%s (tried %s, and goes on trying)", done.Err, health.Count(at.Failures, "time"))
+	default:
+		if at.Failures = 0; done.Task == operation.TaskProveEmpty {
+			return c.unseat(c.leavers(func(s health.Shard) bool { return s.Leaves }))
+		}
+	}
+	return operation.Step{Requests: []fleet.Request{c.r}}, true
+}
+
+// move has the slots moved. It goes on with then once the reports show that too, since all that follows rests on them.
+func (c run) move(then func() (operation.Step, bool)) (operation.Step, bool) {
+	p, owners := c.r.Cluster.Progress, c.owners()
+	arrived := 0
+	for _, m := range c.r.Cluster.Moves {
+		arrived += m.Slots.Common(owners[m.To]).Count()
+	}
+	p.Of = Count(c.r.Cluster.Moves)
+	switch {
+	case p.Slots < p.Of:
+	case arrived == p.Of && c.unsettled() == "":
+		return then()
+	case c.since() < reportsWithin:
+		return c.wait(progress(p) + "; waits until all masters report that")
+	}
+	return c.job(operation.TaskMove, "", progress(p))
+}
+
+func progress(p fleet.SlotProgress) string {
+	text := fmt.Sprintf("%d of %d slots", p.Slots, p.Of)
+	if p.Took > 0 {
+		text += fmt.Sprintf(", %d of %d keys, %.1f MiB", p.Keys, max(p.Keys, p.KeysOf), float64(p.Bytes)/(1<<20))
+	}
+	if p.Left > 0 {
+		text += ", about " + seconds(p.Left) + " left"
+	}
+	return text
+}
+
+func seconds(d fleet.Duration) string { return max(time.Second, d.Std().Round(time.Second)).String() }

@@ -1,0 +1,207 @@
+package scaling
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/redfleet/redfleet/coordinator/elect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/health"
+	"github.com/redfleet/redfleet/internal/topology/cluster"
+)
+
+// Plan is what an operation on a cluster would do. Its lists are never null.
+type Plan struct {
+	Group  string           `json:"group"`
+	Shards []ShardPlan      `json:"shards"`
+	Moves  []fleet.SlotMove `json:"moves"`
+	// Refused says why it must not be done; Warnings what to know before.
+	Refused  []string `json:"refused"`
+	Warnings []string `json:"warnings"`
+
+	layout *fleet.Layout
+}
+
+// ShardPlan is what becomes of one shard. Instances are named as in n1:6380.
+type ShardPlan struct {
+	Shard int `json:"shard"`
+	// Slots are those that it has, Then those that it will have.
+	Slots fleet.Slots `json:"slots"`
+	Then  fleet.Slots `json:"then"`
+	Stay  []string    `json:"stay"`
+	Come  []string    `json:"come"`
+	Go    []string    `json:"go"`
+	// Failover: its master is among those that go, and another one takes over first.
+	Failover bool `json:"failover"`
+	Leaves   bool `json:"leaves"`
+}
+
+func newPlan(group string) Plan {
+	return Plan{Group: group, Shards: []ShardPlan{}, Moves: []fleet.SlotMove{}, Refused: []string{}, Warnings: []string{}}
+}
+
+func (p Plan) refuse(format string, args ...any) Plan {
+	p.Refused = append(p.Refused, fmt.Sprintf(format, args...))
+	return p
+}
+
+// Changes: an instance comes or goes, or a slot moves.
+func (p Plan) Changes() bool {
+	return len(p.Moves) > 0 || slices.ContainsFunc(p.Shards, func(s ShardPlan) bool { return len(s.Come)+len(s.Go) > 0 })
+}
+
+// Scale plans to bring a cluster to a spec. leave are shards that are to go, and own no slots.
+func Scale(w fleet.World, want fleet.GroupSpec, leave ...int) Plan {
+	v, why := look(w, want.Name)
+	if why != "" {
+		return newPlan(want.Name).refuse("%s", why)
+	}
+	return v.plan(want, "", leave)
+}
+
+func (v view) plan(want fleet.GroupSpec, request string, leave []int) Plan {
+	p, owners, old := newPlan(want.Name), v.owners(), v.rec.Cluster
+	if why := cmp.Or(v.stillOwn(leave), v.stopsWrites(want), v.absent(want)); why != "" {
+		return p.refuse("%s", why)
+	}
+	want.Port, want.Cluster = old.Port, old.Cluster
+	l, err := cluster.Relay(v.rec.ID+request, old, want, v.machines(want), v.emptyFirst(want, leave)...)
+	if errors.Is(err, cluster.ErrNoRoom) {
+		err = fmt.Errorf("%w; %s", err, moreRoom(want))
+	}
+	if err == nil {
+		err = v.unfit(want, l)
+	}
+	if err != nil {
+		return p.refuse("%s", err)
+	}
+	if l.Request = request; v.evens(l) {
+		p.Moves = Even(l, owners)
+	}
+	p.show(v, l)
+	if why := v.unsettled(); why != "" {
+		p.Warnings = append(p.Warnings, why+"; the slots that move are chosen anew when that is over")
+	}
+	if size := want.Config.Value("maxmemory"); want.Shards < old.Into(want).Shards && maxmemory(want.Config) > 0 {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("all keys have to fit %d shards with maxmemory %s each; beyond that keys are evicted, or slots cannot move", want.Shards, size))
+	}
+	if want.Copies() == 1 && old.Replicas > 0 {
+		p.Warnings = append(p.Warnings, "without replicas nothing can fail over: the loss of any one machine stops the cluster until it is back")
+	}
+	return p
+}
+
+// evens: the shards become others, or were on their way to that. Else the slots stay where an operator may have put them.
+func (v view) evens(l *fleet.Layout) bool {
+	owners := v.owners()
+	for _, s := range l.Shards {
+		if was, had := v.rec.Cluster.Shard(s.Number); !had || was.Leaves && !s.Leaves || s.Leaves && len(owners[s.Number]) > 0 {
+			return true
+		}
+	}
+	last := v.w.Requests[v.rec.Cluster.Request]
+	return len(last.Cluster.Moves) > 0 && (last.Phase == fleet.RequestJoining || last.Phase == fleet.RequestMoving)
+}
+
+// emptyFirst adds to the shards that leave those without slots, as long as there are too many.
+func (v view) emptyFirst(want fleet.GroupSpec, leave []int) []int {
+	leave = slices.Clone(leave)
+	for _, s := range slices.Backward(v.now.Shards) {
+		if len(v.now.Shards)-len(leave) > want.Shards && s.Master != nil && len(slots(s)) == 0 && !slices.Contains(leave, s.Number) {
+			leave = append(leave, s.Number)
+		}
+	}
+	return leave
+}
+
+func (v view) stillOwn(leave []int) string {
+	for _, number := range leave {
+		own, known := v.owners()[number]
+		switch {
+		case !known:
+			return v.noShard(number)
+		case len(own) > 0:
+			return fmt.Sprintf("shard %d still owns %s; move them first (redfleet cluster move %s --slots %s --to SHARD), or have the last shard emptied and taken out: redfleet cluster scale %[3]s --shards N",
+				number, health.Count(own.Count(), "slot"), v.rec.Name, own)
+		case v.unsettled() != "":
+			return fmt.Sprintf("shard %d may still own slots: %s", number, v.unsettled())
+		}
+	}
+	return ""
+}
+
+func (v view) noShard(number int) string {
+	var have []string
+	for _, s := range v.now.Shards {
+		have = append(have, strconv.Itoa(s.Number))
+	}
+	return fmt.Sprintf("cluster %s has no shard %d; its shards are %s", v.rec.Name, number, health.List(have))
+}
+
+// stopsWrites: with min-replicas-to-write above its replicas a master takes no write (hazard D4). Settings change first.
+func (v view) stopsWrites(want fleet.GroupSpec) string {
+	n, _ := strconv.Atoi(want.WithDurability().Value("min-replicas-to-write", "min-slaves-to-write")) // not set: 0
+	if have := min(want.Copies()-1, v.rec.Cluster.Replicas); n > have {
+		return fmt.Sprintf("min-replicas-to-write is %d, and with %s a master would take no write; change that, or the durability, by an apply of its own", n, health.Count(have, "replica"))
+	}
+	return ""
+}
+
+func (v view) absent(want fleet.GroupSpec) string {
+	for _, node := range want.Nodes {
+		switch {
+		case slices.Contains(v.rec.Cluster.Nodes, node):
+		case !v.heard(node):
+			return fmt.Sprintf("no agent reports from %s; have the machine join first: redfleet join --key FILE --node %[1]s", node)
+		case v.w.Drained(node):
+			return fmt.Sprintf("%s is drained, and nothing new starts there; redfleet undrain %[1]s first", node)
+		}
+	}
+	return ""
+}
+
+// unfit judges the nodes that get their first seat, beside one that has a master.
+func (v view) unfit(want fleet.GroupSpec, l *fleet.Layout) error {
+	first := slices.DeleteFunc(l.Seated(), func(node string) bool { return slices.Contains(v.rec.Cluster.Seated(), node) })
+	for _, node := range first {
+		for _, i := range v.w.Reports[node].Report.Instances {
+			if i.Group == want.Name && i.GroupID != v.rec.ID && i.Dataset != nil && i.Dataset.Present {
+				return fmt.Errorf("%s holds data of another group of that name, in the folder %s: move it away first", node, i.ID)
+			}
+		}
+	}
+	want.Nodes = slices.Clone(want.Nodes)
+	for _, i := range health.Live(v.now.Servers) {
+		want.Nodes[0] = i.Node
+	}
+	var stop *elect.StopError
+	if errors.As(elect.Unfit(v.w, want, first), &stop) {
+		return fmt.Errorf("%s: %s; %s", stop.Found, stop.Why, stop.Do)
+	}
+	return nil
+}
+
+// show fills in the shards, from the moves and the next layout.
+func (p *Plan) show(v view, l *fleet.Layout) {
+	p.layout = l
+	owners := v.owners()
+	then := owners.After(p.Moves)
+	for n, s := range l.Shards {
+		one := ShardPlan{Shard: s.Number, Slots: owners[s.Number], Then: then[s.Number], Stay: []string{}, Come: []string{}, Go: []string{}, Leaves: s.Leaves}
+		for _, seat := range s.Seats {
+			switch _, _, had := v.rec.Cluster.Seat(seat.ID); {
+			case !had:
+				one.Come = append(one.Come, seat.Name())
+			case seat.Leaves:
+				master := v.now.Shards[n].Master
+				one.Go, one.Failover = append(one.Go, seat.Name()), one.Failover || len(one.Then) > 0 && master != nil && master.ID == seat.ID
+			default:
+				one.Stay = append(one.Stay, seat.Name())
+			}
+		}
+		p.Shards = append(p.Shards, one)
+	}
+}

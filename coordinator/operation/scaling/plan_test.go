@@ -1,0 +1,279 @@
+package scaling_test
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"testing"
+
+	at "github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/coordinator/operation/scaling"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// shown is a plan in one line: of each shard the slots before and after, and who comes and goes.
+func shown(p scaling.Plan) string {
+	out := slices.Concat(p.Refused, p.Warnings)
+	for _, s := range p.Shards {
+		text := fmt.Sprintf("%d>%d", s.Slots.Count(), s.Then.Count())
+		for _, name := range s.Come {
+			text += " +" + name
+		}
+		for _, name := range s.Go {
+			text += " -" + name
+		}
+		out = append(out, text+map[bool]string{true: " failover"}[s.Failover]+map[bool]string{true: " leaves"}[s.Leaves])
+	}
+	return strings.Join(out, ", ")
+}
+
+func config(name, value string) fleet.Directives { return fleet.Directives{name: {value}} }
+
+func TestPlans(t *testing.T) {
+	const four, same = "5461>4096, 5461>4096, 5462>4096, 0>4096", "5461>5461, 5461>5461, 5462>5462"
+	const full = "the instances do not fit on the nodes: "
+	each := func(to *town, edit func(*fleet.Report)) {
+		for node := range to.w.Reports {
+			to.report(node, edit)
+		}
+	}
+	beside := func(to *town, g fleet.InstanceGoal) {
+		for node, goal := range to.w.Goals {
+			goal.Instances = append(goal.Instances, g)
+			to.w.Goals[node] = goal
+		}
+	}
+	newcomer := func(to *town, edit func(*fleet.Report)) {
+		at.AddNode(to.w, "n7")
+		to.report("n7", edit)
+		to.spec().Nodes[0], to.spec().Shards = "n7", 3
+	}
+	cores := func(to *town, n int) { each(to, func(r *fleet.Report) { r.Cores = n }) }
+	replicas := func(to *town, n int) { to.spec().Shards, to.spec().Replicas = 3, &n }
+	const replaced = "5461>5461 +n7:6379 -n1:6379 failover, 5461>5461, 5462>5462"
+	for name, c := range map[string]struct {
+		edit func(*town)
+		want string
+	}{
+		"a shard more":   {func(*town) {}, four + " +n4:6380 +n5:6380"},
+		"nothing":        {func(to *town) { to.spec().Shards, to.spec().Config = 3, config("maxmemory", "1gb") }, same},
+		"the port stays": {func(to *town) { to.spec().Port = 1 }, four + " +n4:6380 +n5:6380"},
+		"no replicas": {func(to *town) {
+			replicas(to, 0)
+			at.MoveMaster(to.w, at.Seat(to.w, 1, 1))
+			at.StopSeat(to.w, at.Seat(to.w, 2, 0))
+		}, "no master that runs has the slots 5461-10921; the slots that move are chosen anew when that is over, without replicas nothing can fail over: the loss of any one machine stops the cluster until it is back, 5461>5461 -n1:6379, 0>0 -n2:6379, 5462>5462 -n6:6379"},
+		"forming":   {func(to *town) { at.EditGroup(to.w, func(g *fleet.Group) { g.Phase = fleet.PhaseStarting }) }, "cluster main is still forming…"},
+		"no layout": {func(to *town) { at.EditGroup(to.w, func(g *fleet.Group) { g.Cluster = nil }) }, "cluster main is still forming…"},
+		"too few":   {func(to *town) { to.spec().Shards = 2 }, "2 is too few…"},
+		"one core":  {func(to *town) { cores(to, 1) }, full + "n4 would run 2, and has room for 1; each server needs a core and its maxmemory, on a node that reports and is not drained; add nodes, or say how many each may run: instances = 2 (--instances 2)"},
+		"two cores": {func(to *town) {
+			cores(to, 2)
+			beside(to, fleet.InstanceGoal{Kind: fleet.KindSentinel})
+			beside(to, fleet.InstanceGoal{Kind: fleet.KindRedis, Removed: true})
+		}, four + "…"},
+		"one is another's":   {func(to *town) { cores(to, 2); beside(to, fleet.InstanceGoal{Kind: fleet.KindRedis}) }, full + "…"},
+		"the spec allows it": {func(to *town) { cores(to, 1); to.spec().Instances = 2 }, four + "…"},
+		"the spec allows one": {func(to *town) {
+			at.AddNode(to.w, "n7")
+			at.AddNode(to.w, "n8")
+			to.spec().Nodes, to.spec().Instances = append(to.spec().Nodes, "n7", "n8"), 1
+			to.report("n7", func(r *fleet.Report) { r.Zone = "z" })
+			to.drain("n1")
+			to.spec().Shards = 4
+		}, four + " +n7:6379 +n8:6379"},
+		"drained": {func(to *town) { to.drain("n4"); to.silence("n5") }, four + " +n6:6380 +n1:6380"},
+		"all drained": {func(to *town) {
+			to.spec().Instances = 2
+			for n := range to.w.Goals {
+				to.drain(n)
+			}
+		}, full + "n4 would run 2, and has room for 1; a node that is drained or does not report gets no more; bring it back, add nodes, or raise instances"},
+		"memory for two": {func(to *town) { to.spec().Config = config("maxmemory", "4gb") }, four + "…"},
+		"memory for one": {func(to *town) {
+			to.spec().Config = config("maxmemory", "4gb")
+			beside(to, fleet.InstanceGoal{Kind: fleet.KindRedis, Config: config("maxmemory", "1")})
+		}, full + "…"},
+		"memory unknown": {func(to *town) {
+			to.spec().Config = config("maxmemory", "9gb")
+			each(to, func(r *fleet.Report) { r.Memory = 0 })
+		}, four + "…"},
+		"taken ports": {func(to *town) {
+			beside(to, fleet.InstanceGoal{Addr: fleet.Addr{Port: 6380}})
+			beside(to, fleet.InstanceGoal{Addr: fleet.Addr{Port: 6381 - fleet.BusOffset}, Cluster: &fleet.ClusterGoal{}})
+			beside(to, fleet.InstanceGoal{Addr: fleet.Addr{Port: 6386 - fleet.BusOffset}})
+			each(to, func(r *fleet.Report) {
+				r.HTTP, r.Foreign = "[::]:6382", []fleet.Foreign{{Addr: fleet.Addr{Port: 16383}}}
+				r.Instances = append(r.Instances, fleet.InstanceReport{Addr: fleet.Addr{Port: 6384}})
+			})
+			to.w.Spec.Spec.Groups = append(to.w.Spec.Spec.Groups, fleet.GroupSpec{Name: "other", Topology: fleet.Replication, Nodes: []string{"n4"}, Port: 6385})
+		}, four + " +n4:6386 +n5:6385"},
+		"wants a replica":   {func(to *town) { to.spec().Config = config("min-replicas-to-write", "1") }, four + "…"},
+		"and loses it":      {func(to *town) { to.spec().Config = config("min-replicas-to-write", "1"); replicas(to, 0) }, "min-replicas-to-write is 1, and with 0 replicas a master would take no write…"},
+		"or has it not yet": {func(to *town) { to.spec().Config = config("min-replicas-to-write", "2"); replicas(to, 2) }, "min-replicas-to-write is 2, and with 1 replica a master…"},
+		"a newcomer": {func(to *town) {
+			newcomer(to, func(r *fleet.Report) {
+				data := &fleet.Dataset{Present: true}
+				r.Cores, r.Instances = 1, []fleet.InstanceReport{{Group: "other", Dataset: data}, {Group: at.Group, GroupID: at.GroupID, Dataset: data}, {Group: at.Group}, {Group: at.Group, Dataset: &fleet.Dataset{}}}
+			})
+			to.spec().Config = config("maxmemory", "9gb")
+		}, replaced},
+		"with data": {func(to *town) {
+			newcomer(to, func(r *fleet.Report) {
+				r.Instances = []fleet.InstanceReport{{ID: "x", Group: at.Group, Dataset: &fleet.Dataset{Present: true}}}
+			})
+		}, "n7 holds data of another group of that name, in the folder x: move it away first"},
+		"an old agent": {func(to *town) { newcomer(to, func(r *fleet.Report) { r.Cores = 0 }) }, "the agent on n7 is of an older release: it runs no cluster; upgrade it"},
+		"another engine": {func(to *town) {
+			newcomer(to, func(r *fleet.Report) { r.Engines = []fleet.EngineReport{{Name: fleet.EngineRedis, Version: "9.9.9"}} })
+		}, "n7 has redis 9.9.9, and n6 has…"},
+		"a drained newcomer": {func(to *town) { newcomer(to, func(*fleet.Report) {}); to.drain("n7") }, "n7 is drained, and nothing new starts there; redfleet undrain n7 first"},
+	} {
+		to := newTown(t, 6, 3, 1)
+		to.spec().Shards = 4
+		c.edit(to)
+		p := scaling.Scale(to.w, *to.spec())
+		got := shown(p)
+		if start, open := strings.CutSuffix(c.want, "…"); got != c.want && (!open || !strings.HasPrefix(got, start)) || p.Changes() != (len(p.Refused) == 0 && got != same) {
+			t.Errorf("%s:\n%s\nwant\n%s", name, got, c.want)
+		}
+	}
+}
+
+func TestWhichShardsLeave(t *testing.T) {
+	for want, c := range map[string]struct {
+		edit   func(*town)
+		shards int
+		leave  []int
+	}{
+		"all keys have to fit 4 shards with maxmemory 1 each; beyond that keys are evicted, or slots cannot move, 3276>4096, 3277>4096, 3277>4096, 3277>4096, 3277>0 -n5:6379 leaves": {func(to *town) { to.spec().Config = config("maxmemory", "1") }, 4, nil},
+		"no master that runs has the slots 6553-9829; the slots that move are chosen anew when that is over, 3276>4096, 3277>4096, 0>1638, 3277>3277, 3277>0 -n5:6379 leaves":         {func(to *town) { at.StopSeat(to.w, at.Seat(to.w, 3, 0)) }, 4, nil},
+		"9830>9830, 0>0, 0>0 -n3:6379 leaves, 3277>3277, 3277>3277":                 {func(to *town) { to.empty(2); to.empty(3) }, 4, nil},
+		"9830>9830, 0>0 -n2:6379 leaves, 0>0, 3277>3277, 3277>3277":                 {func(to *town) { to.empty(2); to.empty(3) }, 4, []int{2}},
+		"9830>9830, 0>0 -n2:6379 leaves, 0>0 -n3:6379 leaves, 3277>3277, 3277>3277": {func(to *town) { to.empty(2); to.empty(3) }, 3, []int{3}},
+		"6553>3277, 0>3276, 3277>3277, 3277>3277, 3277>3277":                        {func(to *town) { to.empty(2); at.Layout(to.w).Shards[1].Leaves = true }, 5, nil},
+		"cluster main has no shard 9; its shards are 1, 2, 3, 4 and 5":              {func(*town) {}, 4, []int{9}},
+		"shard 2 may still own slots: no master that runs has the slots 3276-6552":  {func(to *town) { at.StopSeat(to.w, at.Seat(to.w, 2, 0)) }, 4, []int{2}},
+		"shard 2 still owns 3277 slots; move them first (redfleet cluster move main --slots 3276-6552 --to SHARD), or have the last shard emptied and taken out: redfleet cluster scale main --shards N": {func(*town) {}, 4, []int{2}},
+	} {
+		to := newTown(t, 5, 5, 0)
+		to.spec().Shards = c.shards
+		c.edit(to)
+		if p := scaling.Scale(to.w, *to.spec(), c.leave...); shown(p) != want || len(p.Refused) == 0 && !p.Changes() {
+			t.Errorf("%s\nwant\n%s", shown(p), want)
+		}
+	}
+}
+
+func TestSlotsAreEvenedWhereTheLastScaleDidNotGetToThat(t *testing.T) {
+	some := []fleet.SlotMove{{}}
+	for _, c := range []struct {
+		phase fleet.RequestPhase
+		moves []fleet.SlotMove
+		evens bool
+	}{{fleet.RequestJoining, some, true}, {fleet.RequestMoving, some, true}, {fleet.RequestDone, some, false}, {fleet.RequestJoining, nil, false}} {
+		to := newTown(t, 6, 3, 1)
+		at.MoveSlots(to.w, slotsOf("0"), 2)
+		at.Layout(to.w).Request, to.w.Requests["a"] = "a", fleet.Request{Phase: c.phase, Cluster: fleet.ClusterRequest{Moves: c.moves}}
+		if p := scaling.Scale(to.w, *to.spec()); p.Changes() != c.evens || !slices.Equal(p.Shards[0].Stay, []string{"n1:6379", "n4:6379"}) {
+			t.Errorf("%+v: %+v", c, p)
+		}
+	}
+}
+
+func TestReshard(t *testing.T) {
+	for want, c := range map[string]struct {
+		slots string
+		to    int
+		edit  func(*town)
+	}{
+		"5461>5460, 5461>5464, 5462>5460":                    {"5460-5462,16382-16383", 2, nil},
+		"5461>1, 5461>10921, 5462>5462":                      {"1-5460", 2, nil},
+		"fewer than 3 masters would own slots…":              {"0-5460", 2, nil},
+		"10922>10922, 0>0, 5462>5462":                        {"0", 1, func(to *town) { to.empty(2) }},
+		"cluster main has no shard 9…":                       {"0", 9, nil},
+		"group main is no cluster…":                          {"0", 2, func(to *town) { to.spec().Topology = fleet.Sentinel }},
+		"it is being scaled; wait for that, or bring it to…": {"0", 2, func(to *town) { at.Layout(to.w).Shards[2].Seats[1].Leaves = true }},
+	} {
+		to := newTown(t, 6, 3, 1)
+		if c.edit != nil {
+			c.edit(to)
+		}
+		got := shown(scaling.Reshard(to.w, at.Group, func(o scaling.Owners) []fleet.SlotMove { return o.To(c.to, slotsOf(c.slots)) }))
+		if !strings.HasPrefix(got, strings.TrimSuffix(want, "…")) {
+			t.Errorf("%s\nwant\n%s", got, want)
+		}
+	}
+}
+
+// TestEven: from any number of shards to any other, no slot more moves than has to.
+func TestEven(t *testing.T) {
+	owners := scaling.Owners{1: fleet.AllSlots()}
+	for _, stay := range []int{3, 4, 7, 7, 6, 11, 3} {
+		l := &fleet.Layout{}
+		for n := range 11 {
+			l.Shards = append(l.Shards, fleet.Shard{Number: n + 1, Leaves: n >= stay})
+		}
+		moves := scaling.Even(l, owners)
+		then, gained := owners.After(moves), 0
+		for _, s := range l.Shards {
+			has := then[s.Number].Count()
+			gained += max(0, has-owners[s.Number].Count())
+			if more := has - fleet.SlotCount/stay; s.Leaves && has > 0 || !s.Leaves && more != 0 && more != 1 {
+				t.Errorf("of %d shards %d has %d", stay, s.Number, has)
+			}
+		}
+		if scaling.Count(moves) != gained || slices.ContainsFunc(moves, func(m fleet.SlotMove) bool { return len(m.Slots) == 0 }) {
+			t.Errorf("to %d shards: %v", stay, moves)
+		}
+		owners = then
+	}
+}
+
+func TestBalance(t *testing.T) {
+	weights := func(parts ...any) scaling.Weights {
+		w := scaling.Weights{}
+		for part := range slices.Chunk(parts, 2) {
+			for slot := range slotsOf(part[0].(string)).All() {
+				w[slot] = float64(part[1].(int))
+			}
+		}
+		return w
+	}
+	owners := scaling.Owners{1: slotsOf("0-4999"), 2: slotsOf("5000-9999"), 3: slotsOf("10000-16383")}
+	for want, w := range map[string]scaling.Weights{
+		"[{400-699 1 2} {100-399 1 3}]":     weights("100-999", 1),
+		"[]":                                weights("0-101,5000-5100,10000-10096", 1),
+		"[{0-2 1 3}]":                       weights("0-102,5000-5099,10000-10096", 1),
+		"[{5050-5099 2 1} {5000-5049 2 3}]": weights("5000-5199", 1, "0-49,10000-10049", 1),
+		"[{0-64,129 1 3}]":                  weights("0,64,129,200-202,5000-5002", 1),
+		"[{0,2 1 3}]":                       weights("0,2", 1, "1", 4, "5000", 3),
+		"[{5000-5049 2 3}]":                 weights("0", 1000, "5000-5099", 1),
+		" []":                               weights("7", 1),
+	} {
+		if got := fmt.Sprint(owners.Balance(w)); got != strings.TrimSpace(want) {
+			t.Errorf("%s, want %s", got, want)
+		}
+	}
+}
+
+// TestBalanceEndsNearTheMean for one hot range, wherever it is.
+func TestBalanceEndsNearTheMean(t *testing.T) {
+	for shards := 3; shards < 9; shards++ {
+		l, w := &fleet.Layout{}, scaling.Weights{}
+		for n := range shards {
+			l.Shards = append(l.Shards, fleet.Shard{Number: n + 1})
+		}
+		owners := scaling.Owners{1: fleet.AllSlots()}
+		owners = owners.After(scaling.Even(l, owners))
+		for slot := range 500 {
+			w[shards*1300+slot] = float64(1 + slot*7%13)
+		}
+		for number, own := range owners.After(owners.Balance(w)) {
+			if share := w.Of(own) * float64(shards) / w.Of(fleet.AllSlots()); math.Abs(share-1) > 0.05 {
+				t.Errorf("shard %d of %d has %.2f of the mean", number, shards, share)
+			}
+		}
+	}
+}

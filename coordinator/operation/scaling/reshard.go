@@ -1,0 +1,74 @@
+package scaling
+
+import (
+	"slices"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Reshard plans to move the slots that choose names, which is asked only where it is known who owns which.
+func Reshard(w fleet.World, group string, choose func(Owners) []fleet.SlotMove) Plan {
+	p := newPlan(group)
+	v, why := look(w, group)
+	if why == "" {
+		why = v.unready()
+	}
+	if why == "" {
+		p.Moves = append(p.Moves, choose(v.owners())...)
+		why = v.misled(p.Moves)
+	}
+	if why != "" {
+		return newPlan(group).refuse("%s", why)
+	}
+	p.show(v, v.rec.Cluster)
+	return p
+}
+
+// unready says why no slots can be chosen now.
+func (v view) unready() string {
+	if slices.ContainsFunc(v.rec.Cluster.Seats(), func(seat fleet.Seat) bool { return seat.Leaves }) {
+		return "it is being scaled; wait for that, or bring it to its end: redfleet cluster scale " + v.rec.Name
+	}
+	return v.unsettled()
+}
+
+// misled says why moves do not fit the cluster as it is.
+func (v view) misled(moves []fleet.SlotMove) string {
+	owners := v.owners()
+	for _, m := range moves {
+		if _, known := owners[m.To]; !known {
+			return v.noShard(m.To)
+		}
+		if gone := m.Slots.Without(owners[m.From].With(owners[m.To])); len(gone) > 0 {
+			return "the slots " + gone.Brief() + " have another owner by now; ask again"
+		}
+	}
+	voters := 0
+	for _, own := range owners.After(moves) {
+		voters += min(1, len(own))
+	}
+	if len(moves) > 0 && voters < fleet.LeastShards {
+		return "fewer than 3 masters would own slots, and only those vote: nothing could fail over; leave the shard a slot, or add another first"
+	}
+	return ""
+}
+
+func (c run) reshard() (operation.Step, bool) {
+	stuck := c.r.Cluster.Failures > 0 || !operation.Begun(c.r) && c.unready() != ""
+	for _, r := range c.others(fleet.RequestScale) { // it may be what takes a dead machine out
+		if stuck && !operation.Begun(r) {
+			return operation.Finish(c.w, c.r, true, "it did not get on, and gave way to operation "+r.ID)
+		}
+	}
+	if operation.Begun(c.r) {
+		return c.move(func() (operation.Step, bool) { return c.finish("cluster " + c.rec.Name + " has its slots as asked") })
+	}
+	if stuck {
+		return c.wait(c.unready())
+	}
+	if why := c.misled(c.r.Cluster.Moves); why != "" {
+		return operation.Finish(c.w, c.r, true, why)
+	}
+	return c.begin(fleet.RequestMoving, fleet.RequestReshard), true
+}

@@ -1,0 +1,94 @@
+package scaling
+
+import (
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redisconf"
+	"github.com/redfleet/redfleet/internal/topology"
+	"github.com/redfleet/redfleet/internal/topology/cluster"
+)
+
+// machines are the nodes of a spec, as they are now.
+func (v view) machines(want fleet.GroupSpec) (out []cluster.Machine) {
+	for _, node := range want.Nodes {
+		m, has := cluster.Machine{Name: node, Zone: v.w.Reports[node].Report.Zone, Taken: v.taken(node)}, 0
+		for _, s := range v.now.Shards {
+			for _, i := range s.Servers {
+				if i.Node != node {
+					continue
+				}
+				if has++; i == s.Master {
+					m.Masters = append(m.Masters, i.Addr.Port)
+				} else if !i.Up {
+					m.Down = append(m.Down, i.Addr.Port)
+				}
+			}
+		}
+		m.Room = v.room(want, node, has)
+		out = append(out, m)
+	}
+	return out
+}
+
+// room is how many instances a node may run. Where the spec does not say, each server on it needs a core, and its maxmemory.
+func (v view) room(want fleet.GroupSpec, node string, has int) int {
+	switch {
+	case !v.heard(node) || v.w.Drained(node):
+		return has
+	case want.Instances > 0:
+		return want.Instances
+	}
+	r := v.w.Reports[node].Report
+	cores, memory := r.Cores, r.Memory
+	for _, i := range v.w.Goals[node].Instances {
+		if i.Kind == fleet.KindRedis && i.GroupID != v.rec.ID && !i.Removed {
+			cores, memory = cores-1, memory-maxmemory(i.Config)
+		}
+	}
+	if each := maxmemory(want.Config); each > 0 && r.Memory > 0 {
+		cores = min(cores, int(memory/each))
+	}
+	return min(max(cores, has, 1), fleet.MostSeatsOnNode)
+}
+
+func maxmemory(config fleet.Directives) int64 {
+	size, _ := redisconf.Size(config.Value("maxmemory")) // not set: 0
+	return size
+}
+
+func moreRoom(want fleet.GroupSpec) string {
+	if want.Instances > 0 {
+		return "a node that is drained or does not report gets no more; bring it back, add nodes, or raise instances"
+	}
+	return fmt.Sprintf("each server needs a core and its maxmemory, on a node that reports and is not drained; add nodes, or say how many each may run: instances = %d (--instances %[1]d)", want.PerNode())
+}
+
+// taken are the ports on a node that its goal or its report still has, or that the spec gives to another group.
+func (v view) taken(node string) (ports []int) {
+	r := v.w.Reports[node].Report
+	for _, i := range v.w.Goals[node].Instances {
+		if ports = append(ports, i.Addr.Port); i.Cluster != nil {
+			ports = append(ports, i.Addr.Port+fleet.BusOffset)
+		}
+	}
+	for _, i := range r.Instances {
+		ports = append(ports, i.Addr.Port)
+	}
+	for _, f := range r.Foreign {
+		ports = append(ports, f.Addr.Port)
+	}
+	for _, g := range v.w.Spec.Spec.WithDefaults().Groups {
+		for _, part := range topology.Of(g.Topology).Parts(g) {
+			if g.Name != v.rec.Name && slices.Contains(part.Nodes, node) {
+				ports = append(ports, part.Port)
+			}
+		}
+	}
+	_, http, _ := net.SplitHostPort(r.HTTP)
+	port, _ := strconv.Atoi(http)
+	return append(ports, port)
+}

@@ -1,0 +1,190 @@
+package scaling
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/health"
+	"github.com/redfleet/redfleet/internal/topology/cluster"
+)
+
+// mostRetired keeps the goals small. One that was away for longer forgets the earlier ids because they do not answer.
+const mostRetired = 64
+
+// linger is how long those that leave answer MOVED after the last job. A client that finds its master gone instead may
+// not ask for the slots again for a minute.
+const linger = 10 * time.Second
+
+// scale has those that come in step before a slot moves, and before anybody goes (promise one-at-a-time).
+func (c run) scale() (operation.Step, bool) {
+	if !operation.Begun(c.r) {
+		return c.relay()
+	}
+	for _, newer := range c.others(fleet.RequestScale) { // it may wait for one that waits for this
+		if s, _ := (run{c.view, newer, c.o}).relay(); !operation.Begun(newer) && newer.Paused == "" && len(s.Groups) > 0 {
+			return s, true
+		}
+	}
+	switch c.r.Phase {
+	case fleet.RequestJoining:
+		return c.join()
+	case fleet.RequestMoving:
+		return c.move(func() (operation.Step, bool) { return c.advance(fleet.RequestParting) })
+	}
+	return c.part()
+}
+
+// relay writes the next layout. While something speaks against it the operation has not begun, and can be aborted.
+func (c run) relay() (operation.Step, bool) {
+	spec := c.w.Spec.Spec.WithDefaults()
+	want, _ := spec.Group(c.rec.Name)
+	p := c.plan(want, c.r.ID, c.r.Cluster.Shards)
+	if len(p.Refused) > 0 {
+		return c.wait(p.Refused[0])
+	}
+	c.r.Cluster.Moves, c.rec.Cluster = p.Moves, p.layout
+	s := c.begin(fleet.RequestJoining, fleet.RequestScale, fleet.RequestReshard)
+	s.Groups = []fleet.Group{c.rec}
+	s.Events = []fleet.Event{operation.Event(c.w, c.rec.Name, c.r, "the cluster is to have "+c.size(), "an operator asked for it: operation "+c.r.ID)}
+	return s, true
+}
+
+func (c run) size() string {
+	g := c.rec.Cluster.Into(fleet.GroupSpec{})
+	return fmt.Sprintf("%s with %s each, on %s", health.Count(g.Shards, "shard"), health.Count(g.Copies()-1, "replica"), strings.Join(g.Nodes, ", "))
+}
+
+func (c run) advance(to fleet.RequestPhase) (operation.Step, bool) {
+	c.r.Cluster.Failures = 0
+	return operation.Advance(c.w, c.r, to, "")
+}
+
+// join ends with the moves, by the slots as they are by then.
+func (c run) join() (operation.Step, bool) {
+	unsettled := c.unsettled()
+	// Nobody is promoted in a shard without slots: its replicas have to be told that their master is gone.
+	if gone := c.leavers(func(s health.Shard) bool { return unsettled == "" && s.Master == nil && !s.Leaves }); len(gone) > 0 {
+		return c.unseat(gone)
+	}
+	if why := cmp.Or(c.unwhole(), unsettled); why != "" {
+		return c.wait(why)
+	}
+	if len(c.r.Cluster.Moves) > 0 || c.leaversOwn() {
+		c.r.Cluster.Moves, c.r.Cluster.Progress = Even(c.rec.Cluster, c.owners()), fleet.SlotProgress{}
+	}
+	if len(c.r.Cluster.Moves) == 0 {
+		return c.advance(fleet.RequestParting)
+	}
+	return c.advance(fleet.RequestMoving)
+}
+
+func (c run) leaversOwn() bool {
+	return slices.ContainsFunc(c.now.Shards, func(s health.Shard) bool { return s.Leaves && len(slots(s)) > 0 })
+}
+
+// leavers are the seats that leave, of such shards.
+func (c run) leavers(such func(health.Shard) bool) (out []fleet.Seat) {
+	for _, s := range c.now.Shards {
+		for _, seat := range s.Seats {
+			if seat.Leaves && such(s) {
+				out = append(out, seat)
+			}
+		}
+	}
+	return out
+}
+
+func (c run) part() (operation.Step, bool) {
+	if len(c.leavers(func(health.Shard) bool { return true })) == 0 {
+		return c.forget()
+	}
+	if why := cmp.Or(c.unwhole(), c.unsettled()); why != "" {
+		return c.wait(why)
+	}
+	if c.leaversOwn() {
+		return c.advance(fleet.RequestJoining)
+	}
+	for _, s := range c.now.Shards {
+		if len(slots(s)) > 0 && !slices.Contains(stay(s), s.Master) {
+			heir := c.heir(s)
+			return c.job(operation.TaskFailover, heir.ID, fmt.Sprintf("%s takes over from %s, the master of shard %d", name(heir), name(s.Master), s.Number))
+		}
+	}
+	if c.r.Cluster.Failures == 0 && c.since() < cmp.Or(c.o.Gap, linger) {
+		return c.wait("those that leave send their last clients on")
+	}
+	if spare := c.leavers(func(s health.Shard) bool { return !s.Leaves || s.Master == nil }); len(spare) > 0 {
+		return c.unseat(spare)
+	}
+	return c.job(operation.TaskProveEmpty, "", "the shards that leave are shown to be empty")
+}
+
+// heir is the replica that can win an election now (hazard R4), on the machine with the fewest masters.
+func (c run) heir(s health.Shard) *health.Instance {
+	burden := func(i *health.Instance) (n int) {
+		for _, other := range c.now.Shards {
+			if len(slots(other)) > 0 && other.Master.Node == i.Node {
+				n++
+			}
+		}
+		if cluster.Says(i).Stood || c.w.Drained(i.Node) {
+			n += len(c.now.Shards)
+		}
+		return n
+	}
+	return slices.MinFunc(stay(s), func(a, b *health.Instance) int { return burden(a) - burden(b) })
+}
+
+// unseat takes seats out of the layout, and with its last one a shard.
+func (c run) unseat(seats []fleet.Seat) (operation.Step, bool) {
+	l := c.rec.Cluster.Clone()
+	l.Change++
+	var names []string
+	for _, seat := range seats {
+		l.Retired, names = append(l.Retired, seat.ID), append(names, seat.Name())
+	}
+	for i := range l.Shards {
+		s := &l.Shards[i]
+		if s.Seats = slices.DeleteFunc(s.Seats, func(seat fleet.Seat) bool { return slices.Contains(l.Retired, seat.ID) }); len(s.Seats) == 0 {
+			l.Numbered = max(l.Numbered, s.Number)
+		}
+	}
+	l.Shards = slices.DeleteFunc(l.Shards, func(s fleet.Shard) bool { return len(s.Seats) == 0 })
+	l.Retired = l.Retired[max(0, len(l.Retired)-max(mostRetired, len(seats))):]
+	c.rec.Cluster = l
+	return operation.Step{Requests: []fleet.Request{c.r}, Groups: []fleet.Group{c.rec},
+		Events: []fleet.Event{operation.Event(c.w, c.rec.Name, c.r, "out of the cluster: "+health.List(names), "operation "+c.r.ID+"; the folders are put aside")}}, true
+}
+
+// forget waits for the nodes that report: who left is stopped, and nobody knows it any more (hazard R5).
+func (c run) forget() (operation.Step, bool) {
+	for _, node := range slices.Sorted(maps.Keys(c.w.Goals)) {
+		for _, i := range c.w.Reports[node].Report.Instances {
+			if why := c.remembers(node, i); why != "" && i.GroupID == c.rec.ID && c.heard(node) {
+				return c.wait(why)
+			}
+		}
+	}
+	return c.finish("cluster " + c.rec.Name + " has " + c.size())
+}
+
+func (c run) remembers(node string, i fleet.InstanceReport) string {
+	if i.Redis == nil || i.Redis.Cluster == nil {
+		return ""
+	}
+	says, seat := i.Redis.Cluster, fleet.Seat{Node: node, Port: i.Addr.Port}
+	retired := func(id string) bool { return slices.Contains(c.rec.Cluster.Retired, id) }
+	switch {
+	case retired(says.ID):
+		return "waits until " + seat.Name() + " is stopped"
+	case c.behind(node) || slices.ContainsFunc(says.Strangers, retired):
+		return "waits until " + seat.Name() + " has forgotten those that left"
+	}
+	return ""
+}

@@ -1,0 +1,86 @@
+// Package scaling has the operations that change a cluster while it serves: one brings it to the shards, replicas and nodes
+// of the spec, the other moves the slots that an operator named. Of each it has what it would do, for the operator who is
+// asked first, and what the coordinator writes next.
+package scaling
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/health"
+)
+
+// Kinds are the two.
+func Kinds() operation.Kinds {
+	return operation.Kinds{{
+		Name: fleet.RequestScale, Phases: []fleet.RequestPhase{fleet.RequestJoining, fleet.RequestMoving, fleet.RequestParting},
+		Next: ofCluster(run.scale), Inherits: true, Undo: fleet.GroupSpec.WithSizeOf,
+		Words: func(r fleet.Request) string {
+			return "cluster " + strings.Join(r.Groups, ", ") + " gets the shards, replicas and nodes of the spec"
+		},
+	}, {
+		Name: fleet.RequestReshard, Phases: []fleet.RequestPhase{fleet.RequestMoving}, Next: ofCluster(run.reshard), KeepsSpec: true,
+		Words: func(r fleet.Request) string {
+			return fmt.Sprintf("cluster %s moves %s", strings.Join(r.Groups, ", "), health.Count(Count(r.Cluster.Moves), "slot"))
+		},
+	}}
+}
+
+// run is one look at an operation.
+type run struct {
+	view
+	r fleet.Request
+	o operation.Options
+}
+
+// ofCluster has a kind go on while its cluster is there and no job runs in it.
+func ofCluster(next func(run) (operation.Step, bool)) func(fleet.World, fleet.Request, operation.Options) (operation.Step, bool) {
+	return func(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+		v, why := look(w, strings.Join(r.Groups, ", "))
+		if why != "" {
+			return operation.Finish(w, r, true, why)
+		}
+		switch done, busy := o.Job(r); {
+		case done != nil:
+			return run{v, r, o}.takeUp(*done)
+		case busy:
+			return operation.Step{}, false
+		}
+		return next(run{v, r, o})
+	}
+}
+
+// others are the open operations of a kind on the same cluster, oldest first.
+func (c run) others(kind fleet.RequestKind) []fleet.Request {
+	return slices.DeleteFunc(operation.Open(c.w), func(r fleet.Request) bool {
+		return r.Kind != kind || r.ID == c.r.ID || !slices.Equal(r.Groups, c.r.Groups)
+	})
+}
+
+// begin goes to the first phase, and ends those of some kinds that have begun: what they meant to do is out of date.
+func (c run) begin(phase fleet.RequestPhase, ends ...fleet.RequestKind) operation.Step {
+	s, _ := operation.Advance(c.w, c.r, phase, "")
+	for _, kind := range ends {
+		for _, other := range c.others(kind) {
+			if operation.Begun(other) {
+				ended, _ := operation.Finish(c.w, other, true, "operation "+c.r.ID+" took over")
+				s.Requests = append(s.Requests, ended.Requests...)
+			}
+		}
+	}
+	return s
+}
+
+func (c run) wait(why string) (operation.Step, bool) { return operation.Wait(c.r, why) }
+
+func (c run) finish(outcome string) (operation.Step, bool) {
+	if p := c.r.Cluster.Progress; p.Slots > 0 {
+		outcome += fmt.Sprintf("; %s moved in %s (keys: %d)", health.Count(p.Slots, "slot"), seconds(p.Took), p.Keys)
+	}
+	s, due := operation.Finish(c.w, c.r, false, "done: "+outcome)
+	s.Events = []fleet.Event{operation.Event(c.w, c.rec.Name, c.r, "operation "+c.r.ID+" is done", outcome)}
+	return s, due
+}

@@ -1,0 +1,159 @@
+package scaling_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	at "github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/scaling"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// town is a cluster whose reports say what the test has them say.
+type town struct {
+	t *testing.T
+	w fleet.World
+	// job is the one that runs, done what came of it.
+	job  *operation.Job
+	done *operation.Done
+	told []string
+}
+
+func newTown(t *testing.T, nodes, shards, replicas int) *town {
+	to := &town{t: t, w: at.HealthyCluster(nodes, shards, replicas)}
+	to.w.Requests = map[string]fleet.Request{}
+	return to
+}
+
+func (to *town) spec() *fleet.GroupSpec { return &to.w.Spec.Spec.Groups[0] }
+
+func (to *town) ask(id string, kind fleet.RequestKind, c fleet.ClusterRequest) {
+	r := operation.New(id, "test", to.w.Now, kind, []string{at.Group})
+	r.Cluster = c
+	to.w.Requests[id] = r
+}
+
+// scale asks for shards, on other nodes where some are named.
+func (to *town) scale(id string, shards int, nodes ...string) {
+	if to.spec().Shards = shards; len(nodes) > 0 {
+		to.spec().Nodes = nodes
+	}
+	to.ask(id, fleet.RequestScale, fleet.ClusterRequest{})
+}
+
+func (to *town) edit(id string, edit func(*fleet.Request)) {
+	r := to.w.Requests[id]
+	edit(&r)
+	to.w.Requests[id] = r
+}
+
+// step writes the next one, and tells whether there was one.
+func (to *town) step() bool {
+	to.t.Helper()
+	before, _ := json.Marshal(to.w)
+	s, due := scaling.Kinds().Next(to.w, operation.Options{Job: func(r fleet.Request) (*operation.Done, bool) {
+		if to.done != nil && to.job.For.ID == r.ID && to.job.For.Cluster.Round == r.Cluster.Round {
+			return to.done, false
+		}
+		return nil, to.job != nil && to.done == nil
+	}})
+	if after, _ := json.Marshal(to.w); string(before) != string(after) {
+		to.t.Fatal("a step changed the records that it was given")
+	}
+	if !due {
+		return false
+	}
+	for _, r := range s.Requests {
+		to.w.Requests[r.ID] = r
+	}
+	for _, g := range s.Groups {
+		to.w.Groups[g.Name] = g
+	}
+	for _, e := range s.Events {
+		to.told = append(to.told, e.What)
+	}
+	if s.Job != nil {
+		to.job, to.done = s.Job, nil
+	}
+	return true
+}
+
+// is takes all steps that are due, and wants an operation to stand so then. A job that runs is named in brackets.
+func (to *town) is(id, want string) {
+	to.t.Helper()
+	for n := 0; to.step(); n++ {
+		if n > 20 {
+			to.t.Fatalf("no end of steps: %+v", to.w.Requests)
+		}
+	}
+	r := to.w.Requests[id]
+	got := fmt.Sprintf("%s: %s%s", r.Phase, r.Waits, r.Outcome)
+	if to.job != nil && to.done == nil {
+		seat, _, _ := at.Layout(to.w).Seat(to.job.To)
+		got += strings.Replace(fmt.Sprintf(" [%s %s]", to.job.Task, seat.Name()), " :0", "", 1)
+	}
+	if start, open := strings.CutSuffix(want, "…"); got != want && (!open || !strings.HasPrefix(got, start)) {
+		to.t.Fatalf("%s is\n%s\nwant\n%s", id, got, want)
+	}
+}
+
+// follow has the agents carry the layout out.
+func (to *town) follow() { at.Relayout(to.w, at.Layout(to.w)) }
+
+func (to *town) end(err string, result any) {
+	b, _ := json.Marshal(result)
+	to.done = &operation.Done{Task: to.job.Task, Err: err, Result: b}
+}
+
+// endMoves has the job move all slots, and the reports show that.
+func (to *town) endMoves() {
+	n := scaling.Count(to.job.For.Cluster.Moves)
+	to.end("", fleet.SlotProgress{Slots: n, Of: n, Keys: 7, Took: fleet.Duration(2400 * time.Millisecond)})
+	to.showMoves()
+}
+
+func (to *town) showMoves() {
+	for _, m := range to.job.For.Cluster.Moves {
+		at.MoveSlots(to.w, m.Slots, m.To)
+	}
+}
+
+func (to *town) later(d time.Duration) { to.w.Now = to.w.Now.Add(d) }
+
+func (to *town) says(shard, seat int) *fleet.ClusterReport {
+	return at.Says(to.w, at.Seat(to.w, shard, seat))
+}
+
+func (to *town) report(node string, edit func(*fleet.Report)) {
+	at.Edit(to.w, node, func(r *fleet.ReportRecord) { edit(&r.Report) })
+}
+
+func (to *town) silence(node string) {
+	at.Edit(to.w, node, func(r *fleet.ReportRecord) { r.Alive = false })
+}
+
+func (to *town) drain(node string) {
+	goal := to.w.Goals[node]
+	goal.Drained = &fleet.Drain{}
+	to.w.Goals[node] = goal
+}
+
+// empty gives all slots of a shard to the first one.
+func (to *town) empty(shard int) { at.MoveSlots(to.w, at.Says(to.w, at.Master(to.w, shard)).Slots, 1) }
+
+func (to *town) tells(want ...string) {
+	to.t.Helper()
+	if !slices.Equal(to.told, want) {
+		to.t.Errorf("events: %q", to.told)
+	}
+}
+
+func slotsOf(text string) fleet.Slots {
+	s, _ := fleet.ParseSlots(text)
+	return s
+}

@@ -1,0 +1,109 @@
+package change
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Scale is a cluster that serves and whose shards, replicas, instances or nodes change.
+type Scale struct {
+	// Was is the cluster as it runs.
+	Group, Was fleet.GroupSpec
+	// Does is what JudgeScales found that it comes to.
+	Does Scaling
+	// Rolled is as that of a Reshape.
+	Rolled bool
+}
+
+// Scaling is what a change of a cluster's size does. Instances are named as in n1:6380.
+type Scaling struct {
+	Refused  []string
+	Come, Go []string
+	// Slots is how many move, Failovers how many masters.
+	Slots, Failovers int
+}
+
+// anewCluster ends the refusal of what cannot be changed of a running cluster.
+const anewCluster = "that cannot change while the cluster serves. Make a second group beside it, copy the keys there, and remove this one: redfleet group remove"
+
+// fixedInCluster says why a cluster, or a group that is to be one, cannot get a shape in place; empty where it can.
+func fixedInCluster(is, next fleet.GroupSpec) string {
+	if is.Topology != next.Topology {
+		return fmt.Sprintf("topology is %s, not %s: the servers of a cluster keep their keys by slots, and clients speak to them in another way. "+
+			"Make a second group beside it, copy the keys there, and remove this one: redfleet group remove", is.Topology, next.Topology)
+	}
+	kept := is
+	kept.Port, kept.Service, kept.Cluster = next.Port, next.Service, next.Cluster
+	if why := Differences(is, kept); len(why) > 0 {
+		return strings.Join(why, "; ") + "; " + anewCluster
+	}
+	return ""
+}
+
+// scale notes a change of a cluster's size: from how it runs, which the spec in Consul may be ahead of. It tells whether
+// the group is refused.
+func (p *Plan) scale(w fleet.World, old, is, next fleet.GroupSpec) (refused bool) {
+	if why := fixedInCluster(is, next); why != "" {
+		p.refuse(next.Name, why)
+		return true
+	}
+	l := w.Groups[next.Name].Cluster
+	unfinished := l != nil && slices.ContainsFunc(l.Seats(), func(s fleet.Seat) bool { return s.Leaves }) // also where its operation was lost
+	switch {
+	case old.SameSize(next) && len(openIn(w, next.Name, fleet.RequestScale)) > 0:
+	case !is.SameSize(next) || unfinished:
+		p.Scale = append(p.Scale, Scale{Group: next, Was: is, Rolled: w.RolledOut(next.Name)})
+	case !old.SameSize(next):
+		p.Restated = true
+	}
+	return false
+}
+
+// JudgeScales holds each change of size against the cluster as it is now.
+func (p *Plan) JudgeScales(foresee func(want fleet.GroupSpec) Scaling) {
+	for i, s := range p.Scale {
+		if p.Scale[i].Does = foresee(s.Group); len(p.Scale[i].Does.Refused) > 0 {
+			p.refuse(s.Group.Name, strings.Join(p.Scale[i].Does.Refused, "; "))
+		}
+	}
+	p.Scale = slices.DeleteFunc(p.Scale, func(s Scale) bool {
+		return slices.ContainsFunc(p.refusals, func(l Line) bool { return l.Group == s.Group.Name })
+	})
+}
+
+// ScaleLines are those of one group; none where its size stays.
+func (p Plan) ScaleLines(group string) []Line {
+	if at := slices.IndexFunc(p.Scale, func(s Scale) bool { return s.Group.Name == group }); at >= 0 {
+		return p.Scale[at].Lines()
+	}
+	return nil
+}
+
+// Lines are the keys that change, each with all that the change does.
+func (s Scale) Lines() []Line {
+	lines := Diff(s.Was, s.Was.WithSizeOf(s.Group))
+	if len(lines) == 0 {
+		lines = []Line{{Group: s.Group.Name, To: "a change that had begun comes to its end"}}
+	}
+	var does []string
+	add := func(n int, text string) {
+		if n > 0 {
+			does = append(does, text)
+		}
+	}
+	add(len(s.Does.Come), "new: "+strings.Join(s.Does.Come, " "))
+	add(s.Does.Slots, fmt.Sprintf("%d slots move with their keys", s.Does.Slots))
+	add(s.Does.Failovers, fmt.Sprintf("planned failovers: %d", s.Does.Failovers))
+	add(len(s.Does.Go), "stopped, their folders kept: "+strings.Join(s.Does.Go, " "))
+	effect := MovesData
+	if len(does) == 0 {
+		effect, does = Live, []string{"no instance comes or goes"}
+	}
+	for i := range lines {
+		lines[i].Nodes, lines[i].Effect, lines[i].Reason = nodesOf(s.Group), effect, strings.Join(does, "; ")
+	}
+	return lines
+}

@@ -1,0 +1,12 @@
+package fleet
+
+// WithSizeOf gives a cluster with the shards, replicas and nodes of another.
+func (g GroupSpec) WithSizeOf(other GroupSpec) GroupSpec {
+	g.Nodes, g.Shards, g.Replicas, g.Instances = other.Nodes, other.Shards, other.Replicas, other.Instances
+	return g
+}
+
+// SameSize tells whether two clusters have the same of these.
+func (g GroupSpec) SameSize(other GroupSpec) bool {
+	return SameNames(g.Nodes, other.Nodes) && g.Shards == other.Shards && g.Copies() == other.Copies() && g.Instances == other.Instances
+}

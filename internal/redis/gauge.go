@@ -1,0 +1,217 @@
+package redis
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Gauge measures what each slot costs one master of a cluster.
+type Gauge struct {
+	Addr     fleet.Addr
+	Password string
+	// Slots are those that it owns.
+	Slots fleet.Slots
+	// For is how long the load is looked at.
+	For time.Duration
+}
+
+// ErrNotCounted: the engine has no such figure for its slots, or was not told to keep it.
+var ErrNotCounted = errors.New("the engine does not count that by slot")
+
+const (
+	gaugeTimeout = 10 * time.Second
+	// slotsAtOnce are asked about in one round trip, and keysOfSlot of each are sized.
+	slotsAtOnce, keysOfSlot = 64, 32
+	// mostSeen bounds what MONITOR costs a busy master.
+	mostSeen = 100000
+)
+
+func (g Gauge) dial() *Server { return DialTimeout(g.Addr, g.Password, gaugeTimeout) }
+
+// CountedMemory is the bytes of each slot, as the engine counts them.
+func (g Gauge) CountedMemory(ctx context.Context) (map[int]float64, error) {
+	return g.counted(ctx, "memory-bytes")
+}
+
+// CountedLoad is the processor time that each slot takes meanwhile.
+func (g Gauge) CountedLoad(ctx context.Context) (map[int]float64, error) {
+	before, err := g.counted(ctx, "cpu-usec")
+	if err != nil {
+		return nil, err
+	}
+	select {
+	case <-time.After(g.For):
+	case <-ctx.Done():
+	}
+	after, err := g.counted(ctx, "cpu-usec")
+	for slot := range after {
+		after[slot] = max(0, after[slot]-before[slot])
+	}
+	return after, err
+}
+
+func (g Gauge) counted(ctx context.Context, metric string) (map[int]float64, error) {
+	s := g.dial()
+	defer s.Close()
+	replies, err := s.pipeline(ctx, command("CLUSTER", "SLOT-STATS", "SLOTSRANGE", 0, fleet.SlotCount-1))
+	if err != nil {
+		return nil, err
+	}
+	rows, _ := replies[0].Slice() // none where it does not know the command
+	out := map[int]float64{}
+	for _, row := range rows {
+		if pair, _ := row.([]any); len(pair) == 2 {
+			slot, _ := pair[0].(int64)
+			stats, _ := pair[1].([]any)
+			for stat := range slices.Chunk(stats, 2) {
+				if n, isNumber := stat[len(stat)-1].(int64); isNumber && stat[0] == metric {
+					out[int(slot)] = float64(n)
+				}
+			}
+		}
+	}
+	if len(out) == 0 {
+		return nil, ErrNotCounted
+	}
+	return out, nil
+}
+
+// SampledMemory is the bytes of each slot, by its number of keys and the size of some.
+func (g Gauge) SampledMemory(ctx context.Context) (map[int]float64, error) {
+	s := g.dial()
+	defer s.Close()
+	out := map[int]float64{}
+	for slots := range slices.Chunk(slices.Collect(g.Slots.All()), slotsAtOnce) {
+		var asks, sizes [][]any
+		for _, slot := range slots {
+			asks = append(asks, command("CLUSTER", "COUNTKEYSINSLOT", slot), command("CLUSTER", "GETKEYSINSLOT", slot, keysOfSlot))
+		}
+		replies, err := s.pipeline(ctx, asks...)
+		if err != nil {
+			return nil, err
+		}
+		stands := map[string]float64{} // for how many keys
+		for i := range slots {
+			count, errCount := replies[2*i].Int64()
+			keys, errKeys := replies[2*i+1].StringSlice()
+			if err := errors.Join(errCount, errKeys); err != nil {
+				return nil, s.fail("CLUSTER GETKEYSINSLOT", err)
+			}
+			for _, key := range keys {
+				sizes, stands[key] = append(sizes, command("MEMORY", "USAGE", key)), float64(count)/float64(len(keys))
+			}
+		}
+		if replies, err = s.pipeline(ctx, sizes...); err != nil {
+			return nil, err
+		}
+		for i, reply := range replies {
+			key := fmt.Sprint(sizes[i][2])
+			size, _ := reply.Int64() // none where the key is gone by now
+			out[fleet.SlotOf(key)] += float64(size) * stands[key]
+		}
+	}
+	return out, nil
+}
+
+// SampledLoad is the commands a second of each slot, as MONITOR shows them. Nothing else of them is kept.
+func (g Gauge) SampledLoad(ctx context.Context) (map[int]float64, error) {
+	firstKey, err := g.firstKeys(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c, err := (&net.Dialer{Timeout: gaugeTimeout}).DialContext(ctx, "tcp", g.Addr.String())
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
+	_ = c.SetDeadline(time.Now().Add(gaugeTimeout))
+	fmt.Fprintf(c, "*2\r\n$4\r\nAUTH\r\n$%d\r\n%s\r\nMONITOR\r\n", len(g.Password), g.Password) // the reads tell of a failure
+	in := bufio.NewReader(c)
+	for range 2 {
+		if line, err := lineStart(in); err != nil || line != "+OK" {
+			return nil, fmt.Errorf("MONITOR on %s was not begun: %s", g.Addr, cmp.Or(line, fmt.Sprint(err)))
+		}
+	}
+	began, out := time.Now(), map[int]float64{}
+	_ = c.SetDeadline(began.Add(g.For))
+	for range mostSeen {
+		line, err := lineStart(in)
+		if errors.Is(err, os.ErrDeadlineExceeded) {
+			break
+		} else if err != nil {
+			return nil, fmt.Errorf("MONITOR on %s: %w", g.Addr, cmp.Or(ctx.Err(), err))
+		}
+		if key, has := keyOf(line, firstKey); has && g.Slots.Has(fleet.SlotOf(key)) {
+			out[fleet.SlotOf(key)]++
+		}
+	}
+	took := time.Since(began).Seconds()
+	for slot := range out {
+		out[slot] /= took
+	}
+	return out, nil
+}
+
+// firstKeys says of each command which of its words is its first key; 0 where that varies, or it has none.
+func (g Gauge) firstKeys(ctx context.Context) (map[string]int, error) {
+	s := g.dial()
+	defer s.Close()
+	reply, err := s.do(ctx, "COMMAND")
+	all, _ := reply.([]any)
+	out := map[string]int{}
+	for _, one := range all {
+		if info, _ := one.([]any); len(info) > 3 {
+			first, _ := info[3].(int64)
+			out[fmt.Sprint(info[0])] = int(first)
+		}
+	}
+	return out, err
+}
+
+// lineStart reads a line, and gives as much of it as the buffer holds: a value can be large.
+func lineStart(in *bufio.Reader) (string, error) {
+	b, more, err := in.ReadLine()
+	line := string(b)
+	for more && err == nil {
+		_, more, err = in.ReadLine()
+	}
+	return line, err
+}
+
+// keyOf finds the first key in a line of MONITOR. What a script does has lines of its own.
+func keyOf(line string, firstKey map[string]int) (key string, has bool) {
+	_, rest, _ := strings.Cut(line, `] "`)
+	var words []string
+	for rest = `"` + rest; ; {
+		quoted, err := strconv.QuotedPrefix(rest)
+		if err != nil {
+			break
+		}
+		word, _ := strconv.Unquote(quoted)
+		words, rest = append(words, word), strings.TrimPrefix(rest[len(quoted):], " ")
+	}
+	if len(words) == 0 {
+		return "", false
+	}
+	name := strings.ToLower(words[0])
+	at := firstKey[name]
+	if strings.HasPrefix(name, "xread") {
+		at = 1 + slices.IndexFunc(words, func(word string) bool { return strings.EqualFold(word, "streams") })
+	}
+	if at <= 0 || at >= len(words) {
+		return "", false
+	}
+	return words[at], true
+}
