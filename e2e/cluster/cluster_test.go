@@ -1,0 +1,97 @@
+//go:build long
+
+package cluster
+
+import (
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestClusterEveryChangeLong: no acknowledged write is lost by any change, and the servers themselves say that it was made.
+func TestClusterEveryChangeLong(t *testing.T) {
+	t.Parallel()
+	keys, large, size, pause := 5000, 2, 1<<20, 5*time.Millisecond
+	if full() {
+		keys, large, size, pause = 200000, 4, 50<<20, 0
+	}
+	const group = `nodes = ["n1", "n2", "n3", "n4", "n5", "n6"]` + "\ninstances = 2\n"
+	s := newSite(t, 6, group)
+	app := s.application(keys, large, size, pause)
+
+	app.during("scale-3-4", anyKey, func() { s.do("cluster scale main --shards 4") })
+	s.has(8, 4)
+	app.during("scale-4-6", anyKey, func() {
+		spec := s.spec(group + "shards = 6")
+		if plan := s.run("plan", spec); !strings.Contains(plan, "moves data") {
+			t.Errorf("the plan does not say that data moves:\n%s", plan)
+		}
+		s.do("apply " + spec)
+		s.run("plan", spec, "--detailed-exitcode")
+	})
+	s.has(12, 6)
+	app.during("scale-6-3", anyKey, func() { s.do("cluster scale main --shards 3") })
+	s.has(6, 3)
+
+	var hot []int
+	slots := s.view(s.Cluster().Shards[0].Master).Self().Slots.Lowest(2000)
+	for i, e := range app.entries[:keys] {
+		if slots.Has(fleet.SlotOf(e.name)) {
+			hot = append(hot, i)
+		}
+	}
+	app.during("rebalance", func(int) int { return hot[rand.IntN(len(hot))] }, func() { s.do("cluster rebalance main --by load --sample 5s") })
+	for _, shard := range s.Cluster().Shards {
+		own := s.view(shard.Master).Self().Slots
+		others := slices.DeleteFunc(slices.Clone(hot), func(i int) bool { return !own.Has(fleet.SlotOf(app.entries[i].name)) })
+		if share := float64(3*len(others)) / float64(len(hot)); share < 0.9 || share > 1.1 {
+			t.Errorf("shard %d has %.2f of its share of the hot keys", shard.Number, share)
+		}
+	}
+}
+
+// TestClusterNodesComeAndGoLong: out to a new node, a dead machine replaced, one shard emptied and taken out; and what is refused.
+func TestClusterNodesComeAndGoLong(t *testing.T) {
+	t.Parallel()
+	const group = `nodes = ["n1", "n2", "n3"]` + "\ninstances = 2\ncluster = { node_timeout = \"2s\" }\n"
+	s := newSite(t, 5, group)
+	app := s.application(2000, 0, 0, 10*time.Millisecond)
+	for line, words := range map[string]string{
+		"cluster scale main --shards 2":              "3 at least",
+		"cluster scale main --replicas 3":            "need 4 machines",
+		"cluster scale main --shards 6":              "do not fit",
+		"cluster scale main --nodes n1,n2,n3,n9":     "no agent reports from n9",
+		"cluster remove main 2":                      "still owns 5461 slots",
+		"cluster move main --slots 0-5460 --to 2":    "fewer than 3 masters",
+		"cluster move main --slots 1 --to 9":         "no shard 9",
+		"node remove n3":                             "3 nodes or more",
+		"apply " + s.spec(group+`service = "other"`): "cannot change while the cluster serves",
+	} {
+		s.refused(words, append(strings.Fields(line), "--yes")...)
+	}
+
+	app.during("scale-out", anyKey, func() { s.do("cluster scale main --shards 4 --nodes n1,n2,n3,n4") })
+	s.has(8, 4)
+
+	s.powerOff(3)
+	s.WaitFor(time.Minute, "masters elsewhere", func(a fleet.Assessment) bool {
+		return a.State == fleet.GroupDegraded && !slices.ContainsFunc(a.Shards, func(s fleet.ShardStatus) bool { return s.Master == nil || s.Master.Node == "n3" })
+	})
+	app.client.ReloadState(t.Context()) // by itself it asks a machine that refuses it again for up to a minute
+	app.during("replace-dead", anyKey, func() { s.do("node remove n3 --replace-with n5") })
+	s.has(8, 4)
+
+	app.during("shard-less", anyKey, func() {
+		s.do("cluster move main --to 1 --slots " + s.view(s.Cluster().Shards[1].Master).Self().Slots.String())
+		s.do("cluster remove main 2")
+		s.do("cluster rebalance main --by memory")
+		s.do("cluster rebalance main")
+	})
+	s.has(6, 3)
+	app.during("node-less", anyKey, func() { s.do("node remove " + s.Cluster().Shards[0].Master.Node) })
+	s.has(6, 3)
+}
