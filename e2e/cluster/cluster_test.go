@@ -5,6 +5,7 @@ package cluster
 import (
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -52,6 +53,23 @@ func TestClusterEveryChangeLong(t *testing.T) {
 			t.Errorf("shard %d has %.2f of its share of the hot keys", shard.Number, share)
 		}
 	}
+
+	before := s.runs()
+	app.during("restart", anyKey, func() { s.do("restart main --soak 1s") })
+	for addr, id := range s.runs() {
+		if before[addr] == id {
+			t.Errorf("%s was not restarted", addr)
+		}
+	}
+	app.during("failover", anyKey, func() {
+		for n := range 3 {
+			s.run("verify", "--wait")
+			shard := s.Cluster().Shards[n]
+			if s.run("failover", "main", "--shard", strconv.Itoa(shard.Number), "--yes"); !s.view(shard.Master).Self().Replica {
+				t.Errorf("%s is still the master of shard %d", shard.Master.Addr, shard.Number)
+			}
+		}
+	})
 }
 
 // TestClusterNodesComeAndGoLong: out to a new node, a dead machine replaced, one shard emptied and taken out; and what is refused.

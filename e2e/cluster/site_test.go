@@ -3,6 +3,7 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -11,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/e2e/fleettest"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -144,4 +147,19 @@ func (s *site) powerOff(node int) {
 			}
 		}
 	}
+}
+
+// runs tells each server's process from the next one.
+func (s *site) runs() map[fleet.Addr]string {
+	s.t.Helper()
+	out := map[fleet.Addr]string{}
+	for _, i := range s.Cluster().Servers {
+		c := goredis.NewClient(&goredis.Options{Addr: i.Addr.String(), Password: s.Password()})
+		info := c.InfoMap(s.t.Context(), "server")
+		if err := errors.Join(info.Err(), c.Close()); err != nil {
+			s.t.Fatal(err)
+		}
+		out[i.Addr] = info.Item("Server", "run_id")
+	}
+	return out
 }

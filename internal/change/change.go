@@ -166,7 +166,7 @@ func (p *Plan) compare(w fleet.World, old fleet.GroupSpec, made map[string]fleet
 	case onlySettings(old, next):
 		p.Set = append(p.Set, Set{Group: next, was: was})
 	default:
-		p.refuse(next.Name, strings.Join(differs, "; ")+"; "+Anew)
+		p.refuse(next.Name, strings.Join(differs, "; ")+"; "+anew(next))
 	}
 }
 

@@ -29,6 +29,13 @@ type Scaling struct {
 // anewCluster ends the refusal of what cannot be changed of a running cluster.
 const anewCluster = "that cannot change while the cluster serves. Make a second group beside it, copy the keys there, and remove this one: redfleet group remove"
 
+func anew(g fleet.GroupSpec) string {
+	if g.Topology == fleet.Cluster {
+		return anewCluster
+	}
+	return Anew
+}
+
 // fixedInCluster says why a cluster, or a group that is to be one, cannot get a shape in place; empty where it can.
 func fixedInCluster(is, next fleet.GroupSpec) string {
 	if is.Topology != next.Topology {
@@ -36,7 +43,7 @@ func fixedInCluster(is, next fleet.GroupSpec) string {
 			"Make a second group beside it, copy the keys there, and remove this one: redfleet group remove", is.Topology, next.Topology)
 	}
 	kept := is
-	kept.Port, kept.Service, kept.Cluster = next.Port, next.Service, next.Cluster
+	kept.Port, kept.Service, kept.Cluster.Announce = next.Port, next.Service, next.Cluster.Announce
 	if why := Differences(is, kept); len(why) > 0 {
 		return strings.Join(why, "; ") + "; " + anewCluster
 	}

@@ -2,9 +2,9 @@ package scaling
 
 import (
 	"fmt"
-	"net"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redisconf"
@@ -88,7 +88,6 @@ func (v view) taken(node string) (ports []int) {
 			}
 		}
 	}
-	_, http, _ := net.SplitHostPort(r.HTTP)
-	port, _ := strconv.Atoi(http)
+	port, _ := strconv.Atoi(r.HTTP[strings.LastIndexByte(r.HTTP, ':')+1:])
 	return append(ports, port)
 }
