@@ -270,6 +270,9 @@ func (c *clients) apply(kind Kind) {
 
 // specOf is the spec that the operator applies.
 func specOf(s Schedule, more bool) fleet.Spec {
+	if s.Cluster > 0 {
+		return s.clusterSpec()
+	}
 	var nodes []string
 	for i := range nodeCount {
 		nodes = append(nodes, fmt.Sprintf("n%d", i+1))

@@ -52,7 +52,7 @@ var evidenceLabels = []effect.Label{
 // killAndRestart kills a server, and has its unit started again after a while.
 func (w *World) killAndRestart(e Event, self *process) (undo func(), happened bool) {
 	s := w.systemd[w.nodeOf(e, self).host]
-	p := s.find("redis-main")
+	p := s.find(string(w.instanceOf(e)))
 	if p == nil {
 		return nil, false
 	}

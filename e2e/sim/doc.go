@@ -39,5 +39,6 @@
 //	folders.go     … by what the groups' folders say then
 //	minority.go    whose sentinels still know the master
 //	excused.go     what a run lost, and what is not held to it therefore
+//	cluster_*.go   a cluster in the place of the group: schedules, seats, clients, the ledger of its keys, its end
 //	coverage.go    how often each fault, label and transition came up
 package sim

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // carryOut does what an event says, and undoes it after its time, at the latest
@@ -33,6 +35,7 @@ func (w *World) carryOut(e Event, self *process) {
 		w.waits.Go(func() { w.recoverFleet(e) })
 		return
 	}
+	w.ledger.look()
 	undo, happened := w.do(e, self)
 	if !happened {
 		w.trace("fault", "%s finds nothing", e)
@@ -68,6 +71,8 @@ func (w *World) do(e Event, self *process) (undo func(), happened bool) {
 		return w.hitNode(e, self)
 	case KillRestart:
 		return w.killAndRestart(e, self)
+	case LoseNodesConf:
+		return nil, w.loseNodesConf(e, w.nodeOf(e, self))
 	case EndInSync:
 		return nil, w.endInSync(e)
 	case RestoreDump:
@@ -103,6 +108,9 @@ func (w *World) hitDaemon(e Event, self *process) (func(), bool) {
 
 // nodeOf finds the node that an event means.
 func (w *World) nodeOf(e Event, self *process) *node {
+	if s, found := w.aimedAt(e); found {
+		return s.node
+	}
 	name := e.Target
 	switch {
 	case name == "self" && self != nil:
@@ -122,6 +130,8 @@ func (w *World) hitInstance(e Event, self *process) (func(), bool) {
 	kind := "redis-"
 	if e.Kind == KillSentinel {
 		kind = "sentinel-"
+	} else if w.schedule.Cluster > 0 {
+		kind = string(w.instanceOf(e))
 	}
 	n := w.nodeOf(e, self)
 	p := w.systemd[n.host].find(kind)
@@ -130,6 +140,7 @@ func (w *World) hitInstance(e Event, self *process) (func(), bool) {
 	}
 	switch e.Kind {
 	case StopRedis:
+		w.ledger.terminates(n, fleet.InstanceID(kind))
 		p.PingReplicas()
 		p.Signal(syscall.SIGTERM)
 	case StopAbort:
@@ -245,6 +256,9 @@ func (w *World) powerOff(n *node) {
 			p.kill()
 		}
 	}
+	if w.schedule.Cluster > 0 {
+		w.systemd[n.host].endFences()
+	}
 }
 
 func (w *World) powerOn(n *node) {
@@ -290,10 +304,10 @@ func (w *World) clockOf(name string) func() (string, time.Duration, error) {
 // hitNode is what happens to a node's disk: while it is off, where it is one that
 // is replaced.
 func (w *World) hitNode(e Event, self *process) (func(), bool) {
-	n := w.nodeOf(e, self)
+	n, id := w.nodeOf(e, self), w.instanceOf(e)
 	switch e.Kind {
 	case ReadOnly:
-		dir := n.folder("redis-main-6379")
+		dir := n.folder(id)
 		w.redis.ReadOnly(dir, true)
 		w.clients.syncsNothing(n.name, true)
 		return func() {
@@ -308,15 +322,16 @@ func (w *World) hitNode(e Event, self *process) (func(), bool) {
 	}
 	w.powerOff(n)
 	w.judge.lost(n)
+	w.ledger.wiped(n, id, e.Kind == LoseDisk)
 	return func() {
-		w.loseFiles(e, n)
+		w.loseFiles(e, n, id)
 		w.powerOn(n)
 	}, true
 }
 
 // loseFiles replaces a disk, or takes an instance's data off it, while the machine
 // is off.
-func (w *World) loseFiles(e Event, n *node) {
+func (w *World) loseFiles(e Event, n *node, id fleet.InstanceID) {
 	if e.Kind == LoseDisk {
 		unaware := behind(w.members())
 		for _, dir := range []string{n.dataDir(), n.stateDir()} {
@@ -330,7 +345,7 @@ func (w *World) loseFiles(e Event, n *node) {
 		}
 	} else {
 		for _, name := range []string{"dump.rdb", "appendonlydir"} {
-			_ = os.RemoveAll(filepath.Join(n.folder("redis-main-6379"), name))
+			_ = os.RemoveAll(filepath.Join(n.folder(id), name))
 		}
 	}
 }

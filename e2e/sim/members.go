@@ -48,7 +48,7 @@ func (w *World) members() []*node {
 
 func (w *World) membersOf(g fleet.Group) []*node {
 	if g.Members == nil {
-		return slices.Clone(w.nodes[:nodeCount])
+		return slices.Clone(w.nodes[:max(nodeCount, w.schedule.Cluster)])
 	}
 	var out []*node
 	for _, n := range w.nodes {

@@ -15,7 +15,7 @@ import (
 // no test that runs with it.
 func unlike(t *testing.T, seed uint64) string {
 	t.Helper()
-	first, second := run(t, NewSchedule(seed), true), run(t, NewSchedule(seed), true)
+	first, second := run(t, scheduleOf(seed), true), run(t, scheduleOf(seed), true)
 	if first.Hash == second.Hash && first.Steps == second.Steps {
 		return ""
 	}

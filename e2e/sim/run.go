@@ -48,7 +48,11 @@ func Run(s Schedule, dir string, keepTrace bool) (Result, error) {
 	}
 	w.start(ctx)
 	w.play(ctx)
-	w.settle(ctx)
+	if s.Cluster > 0 {
+		w.settleCluster(ctx)
+	} else {
+		w.settle(ctx)
+	}
 	cancel()
 	w.waits.Wait()
 	w.consul.server.Close()
@@ -67,6 +71,9 @@ func newWorld(ctx context.Context, s Schedule, dir string, keepTrace bool) (*Wor
 		bound: map[string]*process{}, keepTrace: keepTrace, labels: map[labelAt]int{}, cuts: map[string]int{},
 	}
 	w.roster = newRoster()
+	if s.Cluster > 0 {
+		w.ledger = newLedger(w)
+	}
 	w.judge, w.clients = newJudge(ctx, w), &clients{w: w, safe: map[int]*copies{}, stuck: map[string]stuck{}}
 	var err error
 	if w.key, err = secret.GenerateKey(); err != nil {
@@ -121,9 +128,14 @@ func (w *World) delay(_, _ string, at float64) time.Duration {
 // start begins every daemon, each at a moment of its own.
 func (w *World) start(ctx context.Context) {
 	w.waits.Go(func() { w.redis.Run(ctx) })
-	w.waits.Go(func() { w.clients.run(ctx) })
-	w.watchMembers(ctx)
-	w.watchMasters(ctx)
+	if w.schedule.Cluster > 0 {
+		w.waits.Go(func() { w.clients.writeToCluster(ctx) })
+		w.waits.Go(func() { w.ledger.watch(ctx) })
+	} else {
+		w.waits.Go(func() { w.clients.run(ctx) })
+		w.watchMembers(ctx)
+		w.watchMasters(ctx)
+	}
 	begin := func(name, at string, run func(ctx context.Context, p *process) error) {
 		w.waits.Go(func() {
 			pause(ctx, w.chance.between(0, 700*time.Millisecond, "begin", name))
@@ -176,7 +188,7 @@ func (w *World) runAgent(ctx context.Context, p *process, n *node) error {
 		Config: w.agentConfig(n), Log: w.logger(p), Hook: p.hook,
 		Outside: agent.Outside{
 			Network: p, FindEngine: redismodel.FindEngine, Consul: p, Supervisor: by, Units: units, Random: &p.stream, Jitter: p.jitter,
-			MachineID: n.host, Clock: w.clockOf(n.host),
+			MachineID: n.host, Clock: w.clockOf(n.host), Size: agent.Size{Cores: 8, Memory: 16 << 30},
 			Preflight: func(context.Context, fleet.Goal) preflight.Document { return preflight.Document{OK: true} },
 		},
 	})

@@ -83,7 +83,9 @@ type Schedule struct {
 	Persist bool
 	// Evidence: down-after is long enough for a failover on evidence.
 	Evidence bool
-	Events   []Event
+	// Cluster is on how many machines the group is a cluster; 0 where it is none. Evidence gives it the longer node timeout.
+	Cluster int
+	Events  []Event
 }
 
 // times of a run.
@@ -202,6 +204,9 @@ func drawAtLabel(r *rand.Rand) Event {
 func (s Schedule) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d plain=%t persist=%t evidence=%t\n", s.Seed, s.Plain, s.Persist, s.Evidence)
+	if s.Cluster > 0 {
+		fmt.Fprintf(&b, "cluster nodes=%d\n", s.Cluster)
+	}
 	for _, e := range s.Events {
 		fmt.Fprintln(&b, e)
 	}
@@ -229,6 +234,9 @@ func ParseSchedule(text string) (Schedule, error) {
 			if _, err := fmt.Sscanf(line, "seed %d plain=%t persist=%t evidence=%t", &s.Seed, &s.Plain, &s.Persist, &s.Evidence); err != nil {
 				return s, fmt.Errorf("%q: %w", line, err)
 			}
+			continue
+		}
+		if _, err := fmt.Sscanf(line, "cluster nodes=%d", &s.Cluster); err == nil {
 			continue
 		}
 		e, err := parseEvent(line)

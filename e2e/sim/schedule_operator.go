@@ -21,6 +21,9 @@ func (s Schedule) operated() bool {
 
 // nodes is how many machines there are.
 func (s Schedule) nodes() int {
+	if s.Cluster > 0 {
+		return s.Cluster
+	}
 	if slices.ContainsFunc(s.Events, func(e Event) bool { return e.Target == spare || e.Other == spare }) {
 		return nodeCount + 1
 	}
@@ -30,6 +33,9 @@ func (s Schedule) nodes() int {
 // end is when all that is broken is mended: later where an operator changes the
 // nodes, which takes its time (hazard S5).
 func (s Schedule) end() time.Duration {
+	if s.Cluster > 0 {
+		return clusterEnd
+	}
 	if s.operated() {
 		return 2 * faultsEnd
 	}

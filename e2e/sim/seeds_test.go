@@ -36,7 +36,7 @@ func TestSeeds(t *testing.T) {
 func TestWorker(t *testing.T) {
 	for i := range max(*seedsFlag, 1) {
 		seed := *firstFlag + uint64(i)**everyFlag
-		if *withFlag != "" && !strings.Contains(NewSchedule(seed).String(), ": "+*withFlag) {
+		if *withFlag != "" && !strings.Contains(scheduleOf(seed).String(), ": "+*withFlag) {
 			continue
 		}
 		l := runSeed(t, seed)
@@ -52,7 +52,7 @@ func TestWorker(t *testing.T) {
 }
 
 func runSeed(t *testing.T, seed uint64) Line {
-	s := NewSchedule(seed)
+	s := scheduleOf(seed)
 	r := run(t, s, false)
 	l := Line{Seed: seed, Steps: r.Steps, Violations: r.Violations, Coverage: r.Coverage}
 	if len(r.Violations) == 0 || *noShrinkFlag {

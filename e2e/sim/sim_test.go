@@ -16,8 +16,17 @@ var (
 	withFlag     = flag.String("sim.with", "", "only the seeds whose schedules have a fault whose name begins so")
 	dirFlag      = flag.String("sim.dir", "", "make the folders of the runs here")
 	noShrinkFlag = flag.Bool("sim.no-shrink", false, "do not shrink what fails")
+	topologyFlag = flag.String("sim.topology", "", "cluster: the seeds are those of a cluster")
 	fileFlag     = flag.String("sim.schedule", "", "run the schedule in this file and print all that happens")
 )
+
+// scheduleOf is what a seed stands for in the topology that was asked for.
+func scheduleOf(seed uint64) Schedule {
+	if *topologyFlag == "cluster" {
+		return NewClusterSchedule(seed)
+	}
+	return NewSchedule(seed)
+}
 
 // run runs one schedule in a bubble of its own.
 func run(t *testing.T, s Schedule, keepTrace bool) Result {
@@ -42,7 +51,7 @@ func run(t *testing.T, s Schedule, keepTrace bool) Result {
 
 // TestOne runs one seed or one schedule and prints what happened.
 func TestOne(t *testing.T) {
-	s := NewSchedule(*seedFlag)
+	s := scheduleOf(*seedFlag)
 	switch {
 	case *fileFlag != "":
 		text, err := os.ReadFile(*fileFlag)
@@ -53,7 +62,7 @@ func TestOne(t *testing.T) {
 			t.Fatal(err)
 		}
 	case *seedFlag == 0:
-		s = NewSchedule(1)
+		s = scheduleOf(1)
 	}
 	r := run(t, s, true)
 	for _, line := range r.Trace {

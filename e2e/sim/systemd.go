@@ -190,6 +190,7 @@ func (s *systemd) exited(id fleet.InstanceID, invocation int, e redismodel.Exit)
 	}
 	s.mu.Unlock()
 	s.w.judge.exit(s.node, id)
+	s.w.ledger.ended(s.node, id, e)
 	s.tell(id)
 	if again {
 		s.w.waits.Go(func() { s.bring(u, time.Second) })

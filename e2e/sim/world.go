@@ -41,6 +41,8 @@ type World struct {
 	nodes   []*node
 	clients *clients
 	roster  *roster
+	// ledger is nil where the group is no cluster.
+	ledger *ledger
 
 	mu        sync.Mutex
 	lives     map[string]int

@@ -2,6 +2,7 @@
 // what it came to:
 //
 //	go run ./e2e/simulate --seeds 10000
+//	go run ./e2e/simulate --topology cluster  the seeds of a cluster
 //	go run ./e2e/simulate --seed 123          one seed, with all that happens
 //	go run ./e2e/simulate --schedule file     a schedule that a failing seed printed
 //	go run ./e2e/simulate --bugs --seeds 2000 whether each planted bug is found
@@ -28,6 +29,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/sim"
 	"github.com/redfleet/redfleet/e2e/sim/bugs"
+	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 const pkg = "./e2e/sim"
@@ -40,17 +42,20 @@ func main() {
 	schedule := flag.String("schedule", "", "this schedule alone, with all that happens")
 	withBugs := flag.Bool("bugs", false, "plant each bug and look for it")
 	only := flag.String("only", "", "with --bugs: those whose name contains this")
+	topology := flag.String("topology", string(fleet.Sentinel), "sentinel or cluster; each has seeds of its own")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	var err error
 	switch {
+	case *topology != string(fleet.Sentinel) && *topology != string(fleet.Cluster):
+		err = fmt.Errorf("topology %q is not simulated; use sentinel or cluster", *topology)
 	case *seed != 0 || *schedule != "":
-		err = replay(*seed, *schedule)
+		err = replay(*topology, *seed, *schedule)
 	case *withBugs:
 		err = findBugs(ctx, *only, *first, *seeds)
 	default:
-		err = many(ctx, *first, *seeds, strings.Split(*known, ","))
+		err = many(ctx, *topology, *first, *seeds, strings.Split(*known, ","))
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "sim:", err)
@@ -58,8 +63,8 @@ func main() {
 	}
 }
 
-func replay(seed uint64, schedule string) error {
-	args := []string{"test", pkg, "-count=1", "-run=^TestOne$", "-v", "-args", fmt.Sprintf("-sim.seed=%d", seed)}
+func replay(topology string, seed uint64, schedule string) error {
+	args := []string{"test", pkg, "-count=1", "-run=^TestOne$", "-v", "-args", "-sim.topology=" + topology, fmt.Sprintf("-sim.seed=%d", seed)}
 	if schedule != "" {
 		abs, err := filepath.Abs(schedule)
 		if err != nil {
@@ -96,8 +101,9 @@ type total struct {
 
 // search is which seeds are run.
 type search struct {
-	first uint64
-	seeds int
+	topology string
+	first    uint64
+	seeds    int
 	// with: only those of them whose schedules have a fault whose name begins so.
 	with string
 	// each, where set, hears of each seed with what there is so far.
@@ -161,7 +167,7 @@ func work(ctx context.Context, program, runs string, s search, worker, workers i
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	cmd := exec.CommandContext(ctx, program, "-test.run=^TestWorker$", "-test.timeout=0", "-sim.dir="+runs, fmt.Sprintf("-sim.first=%d", s.first+uint64(worker)),
-		fmt.Sprintf("-sim.every=%d", workers), fmt.Sprintf("-sim.seeds=%d", (s.seeds+workers-1)/workers), "-sim.with="+s.with)
+		fmt.Sprintf("-sim.every=%d", workers), fmt.Sprintf("-sim.seeds=%d", (s.seeds+workers-1)/workers), "-sim.with="+s.with, "-sim.topology="+s.topology)
 	if s.enough != nil {
 		cmd.Args = append(cmd.Args, "-sim.no-shrink")
 	} else {
@@ -205,7 +211,7 @@ const progressEvery = 1000
 
 // many runs seeds and prints what they came to; one that is interrupted prints what
 // there is.
-func many(ctx context.Context, first uint64, seeds int, known []string) error {
+func many(ctx context.Context, topology string, first uint64, seeds int, known []string) error {
 	dir, err := os.MkdirTemp("", "redfleet-sim-")
 	if err != nil {
 		return err
@@ -216,7 +222,7 @@ func many(ctx context.Context, first uint64, seeds int, known []string) error {
 		return err
 	}
 	began := time.Now()
-	t, err := runSeeds(ctx, program, search{first: first, seeds: seeds, each: func(t *total, l sim.Line) {
+	t, err := runSeeds(ctx, program, search{topology: topology, first: first, seeds: seeds, each: func(t *total, l sim.Line) {
 		if len(l.Violations) > 0 {
 			fmt.Printf("\nseed %d broke:\n  %s\nthe shrunk schedule, to replay with make sim SCHEDULE=file:\n%s", l.Seed, strings.Join(l.Violations, "\n  "), l.Schedule)
 		}
@@ -232,12 +238,12 @@ func many(ctx context.Context, first uint64, seeds int, known []string) error {
 		fmt.Printf("\nseed %d gave another run the second time:\n%s", l.Seed, l.Unlike)
 	}
 	fmt.Printf("sim seeds=%d steps=%d violations=%d seeds_per_s=%.1f\n", t.seeds, t.steps, len(t.bad), float64(t.seeds)/time.Since(began).Seconds())
-	return t.judge(seeds, known)
+	return t.judge(topology, seeds, known)
 }
 
 // judge is everything that is wrong with a run of that many seeds, but for what the
 // seeds that are named broke.
-func (t total) judge(seeds int, known []string) error {
+func (t total) judge(topology string, seeds int, known []string) error {
 	var errs []error
 	if t.seeds < seeds {
 		errs = append(errs, fmt.Errorf("only %d of %d seeds were run", t.seeds, seeds))
@@ -249,7 +255,11 @@ func (t total) judge(seeds int, known []string) error {
 	if len(t.unlike) > 0 {
 		errs = append(errs, fmt.Errorf("%d seeds gave two different runs, so a seed that fails may not fail again", len(t.unlike)))
 	}
-	if missing := t.cover.Missing(seeds); len(missing) > 0 {
+	missing := t.cover.Missing(seeds)
+	if topology == string(fleet.Cluster) {
+		missing = t.cover.MissingInClusters(seeds)
+	}
+	if len(missing) > 0 {
 		errs = append(errs, fmt.Errorf("never came up in %d seeds: %s", seeds, strings.Join(missing, "; ")))
 	}
 	return errors.Join(errs...)
@@ -311,8 +321,12 @@ func findBug(ctx context.Context, b bugs.Bug, root, asItIs string, first uint64,
 		return nil, 0, fmt.Errorf("%s: %w", b.Name, err)
 	}
 	var errs error
-	t, err := runSeeds(ctx, program, search{first: first, seeds: seeds, with: b.With, enough: func(l sim.Line) bool {
-		without, err := runSeeds(ctx, asItIs, search{first: l.Seed, seeds: 1, enough: func(sim.Line) bool { return true }})
+	topology, with := fleet.Sentinel, b.With
+	if with == bugs.InCluster {
+		topology, with = fleet.Cluster, ""
+	}
+	t, err := runSeeds(ctx, program, search{topology: string(topology), first: first, seeds: seeds, with: with, enough: func(l sim.Line) bool {
+		without, err := runSeeds(ctx, asItIs, search{topology: string(topology), first: l.Seed, seeds: 1, enough: func(sim.Line) bool { return true }})
 		errs = errors.Join(errs, err)
 		return err == nil && without.seeds > 0 && len(without.bad) == 0
 	}})

@@ -22,10 +22,13 @@ type Bug struct {
 	// Name says what is wrong; Breaks names the promises that it can break.
 	Name, Breaks string
 	// With, where set, begins the name of the fault that brings the bug out: of the
-	// seeds those are run whose schedules have one.
+	// seeds those are run whose schedules have one. InCluster takes the seeds of a cluster.
 	With  string
 	Edits []Edit
 }
+
+// InCluster is the With of a bug that only a cluster has.
+const InCluster = "cluster"
 
 // All are all of them.
 func All() []Bug {

@@ -1,0 +1,73 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// keysAtOnce is how many keys a client writes to a cluster in each round.
+const keysAtOnce = 8
+
+// writeToCluster writes new keys until ctx ends. Each round begins at another instance.
+func (c *clients) writeToCluster(ctx context.Context) {
+	for n := 1; ctx.Err() == nil; n++ {
+		pause(ctx, c.w.chance.between(300*time.Millisecond, 700*time.Millisecond, "client", strconv.Itoa(n)))
+		seats := c.w.seated()
+		if c.secret() == "" || len(seats) == 0 || c.w.now() > c.w.schedule.end()+writesOn {
+			continue
+		}
+		var commands []string
+		for i := range keysAtOnce {
+			commands = append(commands, fmt.Sprintf("SET k%d v", n*keysAtOnce+i))
+		}
+		limited, cancel := context.WithTimeout(ctx, time.Second)
+		answers := c.route(limited, seats[n%len(seats)].addr.String(), commands)
+		cancel()
+		var refusals []string
+		for _, command := range commands {
+			if answers[command] == "OK" {
+				c.w.ledger.acknowledged(strings.Fields(command)[1])
+			} else {
+				refusals = append(refusals, answers[command])
+			}
+		}
+		if len(refusals) > 0 {
+			c.w.trace("client", "%d: %d writes fail: %s", n, len(refusals), refusals[0])
+		}
+	}
+}
+
+// writesOn is for how long clients go on after the last fault.
+const writesOn = 10 * time.Second
+
+// route sends commands as a cluster client does, which follows MOVED and ASK, and gives the last answer to each.
+func (c *clients) route(ctx context.Context, first string, commands []string) map[string]string {
+	const mostHops = 4
+	answers, next := map[string]string{}, map[string][]string{first: commands}
+	for range mostHops {
+		now := next
+		next = map[string][]string{}
+		for _, addr := range slices.Sorted(maps.Keys(now)) {
+			replies, err := c.talk(ctx, addr, now[addr]...)
+			for i, command := range now[addr] {
+				if err != nil {
+					answers[command] = err.Error()
+					continue
+				}
+				answers[command], _ = replies[i].(string)
+				switch words := strings.Fields(answers[command]); {
+				case len(words) == 3 && words[0] == "ASK":
+					next[words[2]] = append(next[words[2]], "ASKING", command)
+				case len(words) == 3 && words[0] == "MOVED":
+					next[words[2]] = append(next[words[2]], command)
+				}
+			}
+		}
+	}
+	return answers
+}

@@ -1,0 +1,112 @@
+package sim
+
+import (
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// LoseNodesConf kills an instance of a cluster, and leaves half of its nodes.conf or, with For, none of it.
+const LoseNodesConf Kind = "lose-nodes-conf"
+
+const (
+	clusterShards = 3
+	// clusterEnd is when all that is broken in a cluster is mended.
+	clusterEnd = 40 * time.Second
+)
+
+// drawnInClusters says how often each kind is drawn there.
+var drawnInClusters = []Kind{
+	KillRedis, KillRedis, KillRedis, KillRestart, KillRestart, StopRedis, FreezeRedis, FreezeHost, PowerOff, PowerOff, PowerOff, PowerOffAll,
+	Cut, CutOneWay, Isolate, Isolate, Slow, LoseData, LoseDisk, LoseNodesConf, ReadOnly, KillAgent, FreezeAgent, KillCoordinator, FreezeLeader,
+	ConsulRefused, ConsulNoLeader, ConsulLost, ConsulMute, ConsulLate, ConsulAll, ExpireAgent, ExpireLease, Rollback, LoseConsul,
+}
+
+// ClusterLabels are those that only a run with a cluster comes by.
+func ClusterLabels() []effect.Label { return apply.ClusterLabels() }
+
+// NewClusterSchedule draws what a seed stands for where the group "main" is a cluster: of three machines with two
+// instances each, or of six with one.
+func NewClusterSchedule(seed uint64) Schedule {
+	r := chance(seed).source("cluster")
+	s := Schedule{Seed: seed, Cluster: 3 + 3*r.IntN(2), Plain: r.IntN(4) == 0, Persist: r.IntN(5) != 0, Evidence: r.IntN(2) == 0}
+	s.Events = append(s.Events, Event{At: 500*time.Millisecond + random(r, time.Second), Kind: Apply, Target: "main"})
+	for range 1 + r.IntN(6) {
+		s.Events = append(s.Events, s.drawInCluster(r))
+	}
+	for range r.IntN(4) {
+		e := drawAtLabel(r)
+		if labels := ClusterLabels(); r.IntN(2) == 0 {
+			e.Label, e.Nth = labels[r.IntN(len(labels))], 1+r.IntN(2)
+		}
+		if e.Label == apply.LabelNodes { // each instance writes one at its first start, and under systemd two
+			e.Nth = 1 + r.IntN(16)
+		}
+		s.Events = append(s.Events, e)
+	}
+	s.sort()
+	return s
+}
+
+func (s Schedule) drawInCluster(r *rand.Rand) Event {
+	e := Event{At: 6*time.Second + random(r, clusterEnd-14*time.Second), Kind: drawnInClusters[r.IntN(len(drawnInClusters))], For: 200*time.Millisecond + random(r, 15*time.Second)}
+	if r.IntN(5) == 0 { // while it forms
+		e.At = time.Second + random(r, 4*time.Second)
+	}
+	two := r.Perm(s.Cluster)
+	e.Target, e.Other = "n"+strconv.Itoa(1+two[0]), "n"+strconv.Itoa(1+two[1])
+	switch e.Kind {
+	case KillRedis, KillRestart, StopRedis, FreezeRedis, PowerOff, Isolate, LoseData, LoseDisk, LoseNodesConf, ReadOnly:
+		// The first shard comes up most, so that one shard meets several faults.
+		e.Target, e.Other = []string{theMaster, theMaster, aReplica}[r.IntN(3)], strconv.Itoa(max(1, r.IntN(clusterShards+1)))
+	case FreezeLeader, KillCoordinator:
+		e.Target = "c" + strconv.Itoa(1+r.IntN(coordinatorCount))
+	}
+	if e.Kind == KillRestart {
+		e.For = []time.Duration{2 * time.Millisecond, 50 * time.Millisecond, 300 * time.Millisecond}[r.IntN(3)]
+	}
+	if e.Kind == LoseNodesConf && r.IntN(2) == 0 {
+		e.For = 0
+	}
+	return e
+}
+
+// clusterSpec is the spec that the operator applies.
+func (s Schedule) clusterSpec() fleet.Spec {
+	g := fleet.GroupSpec{Name: "main", Topology: fleet.Cluster, Shards: clusterShards, Port: 6379, Config: fleet.Directives{"appendonly": {"yes"}}}
+	for i := range s.Cluster {
+		g.Nodes = append(g.Nodes, "n"+strconv.Itoa(i+1))
+	}
+	if g.Cluster.NodeTimeout = fleet.Duration(2 * time.Second); s.Evidence {
+		g.Cluster.NodeTimeout = fleet.DefaultNodeTimeout
+	}
+	if !s.Persist {
+		g.Config = fleet.Directives{"appendonly": {"no"}, "save": {""}}
+	}
+	spec := fleet.Spec{Groups: []fleet.GroupSpec{g}}
+	spec.Fleet.Name = fleetName
+	return spec.WithDefaults()
+}
+
+// MissingInClusters names the faults and the labels of a cluster's own that should have come up in that many seeds, and never did.
+func (c *Coverage) MissingInClusters(seeds int) (out []string) {
+	if seeds < seedsForMost {
+		return nil
+	}
+	for _, k := range slices.Compact(slices.Sorted(slices.Values(drawnInClusters))) {
+		if c.Faults[k] == 0 {
+			out = append(out, "fault "+string(k))
+		}
+	}
+	for _, l := range ClusterLabels() {
+		if c.Labels[string(effect.After)+" "+string(l)] == 0 {
+			out = append(out, "label "+string(l))
+		}
+	}
+	return out
+}

@@ -1,0 +1,102 @@
+package sim
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"syscall"
+
+	"github.com/redfleet/redfleet/e2e/redismodel"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/nodesconf"
+)
+
+// Whom an event can hit in a cluster beside a node: an instance of the shard that its Other names, or either side of a
+// migration, whoever that is then.
+const (
+	theMaster = "master"
+	aReplica  = "replica"
+	theSource = "source"
+	theTarget = "target"
+)
+
+// seated is one seat of the cluster "main" as it is now, seen from inside.
+type seated struct {
+	node     *node
+	instance fleet.InstanceID
+	id, name string
+	addr     fleet.Addr
+	shard    int
+	runs     bool
+	is       redismodel.Seat
+}
+
+// seated are the seats that Consul was told of last.
+func (w *World) seated() (all []seated) {
+	w.roster.mu.Lock()
+	layout := w.roster.record.Cluster
+	w.roster.mu.Unlock()
+	if layout == nil {
+		return nil
+	}
+	for _, shard := range layout.Shards {
+		for _, seat := range shard.Seats {
+			n := w.nodes[slices.IndexFunc(w.nodes, func(n *node) bool { return n.name == seat.Node })]
+			s := seated{node: n, instance: seat.Instance("main"), id: seat.ID, name: seat.Name(), addr: fleet.Addr{Host: n.host, Port: seat.Port}, shard: shard.Number}
+			if p := w.systemd[n.host].find(string(s.instance)); p != nil {
+				s.is, s.runs = p.Seat()
+			}
+			all = append(all, s)
+		}
+	}
+	return all
+}
+
+// aimedAt is the seat that an event means; false where it names a node, or where there is no such seat now.
+func (w *World) aimedAt(e Event) (seated, bool) {
+	for _, s := range w.seated() {
+		ofShard, gives := strconv.Itoa(s.shard) == e.Other, len(s.is.Open.Common(s.is.Slots)) > 0
+		if map[string]bool{
+			theMaster: ofShard && len(s.is.Slots) > 0, aReplica: ofShard && s.is.Follows != "",
+			theSource: gives, theTarget: len(s.is.Open) > 0 && !gives,
+		}[e.Target] {
+			return s, true
+		}
+	}
+	return seated{}, false
+}
+
+// instanceOf is the server of the group "main" that an event means on its node.
+func (w *World) instanceOf(e Event) fleet.InstanceID {
+	if s, found := w.aimedAt(e); found {
+		return s.instance
+	}
+	return "redis-main-6379"
+}
+
+// loseNodesConf is what a crash can leave of a file that the engine writes in place, or a hand that deleted it.
+func (w *World) loseNodesConf(e Event, n *node) bool {
+	id := w.instanceOf(e)
+	p, path := w.systemd[n.host].find(string(id)), filepath.Join(n.folder(id), nodesconf.File)
+	info, err := os.Stat(path)
+	if p == nil || err != nil {
+		return false
+	}
+	p.Signal(syscall.SIGKILL)
+	if e.For > 0 {
+		return os.Remove(path) == nil
+	}
+	return os.Truncate(path, info.Size()/2) == nil
+}
+
+// endFences ends the boot fences of a machine that has lost its power: it can have several.
+func (s *systemd) endFences() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, id := range s.ids() {
+		if p := s.units[id].fence; p != nil {
+			p.kill()
+		}
+	}
+}

@@ -1,0 +1,108 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// settleCluster waits until the cluster is whole after the last fault, and says what is wrong when it is not. Where
+// Consul lost its state nobody is left to bring masters apart, and no verdict is asked for.
+func (w *World) settleCluster(ctx context.Context) {
+	if !w.hasSpec() {
+		w.clients.apply(ApplyAgain)
+	}
+	w.judge.mu.Lock()
+	excused := w.judge.lostConsul
+	w.judge.mu.Unlock()
+	most, beyond := settleMost, w.judge.beyond() || len(w.ledger.bereft()) > 0
+	if beyond {
+		most = 20 * time.Second
+	}
+	why := "nobody has looked"
+	for why != "" && w.now() < w.schedule.end()+most && ctx.Err() == nil {
+		pause(ctx, time.Second)
+		if why = whole(w.seated()); why == "" && !excused {
+			why = w.unfinished()
+		}
+	}
+	w.noteRequests()
+	switch {
+	case why != "" && beyond:
+		w.cover.rule("a cluster that is not expected back")
+	case why != "":
+		w.fail("resumable", "not whole %v after the last fault: %s; status: %s", most, why, w.verdict())
+	default:
+		w.trace("judge", "settled at %v", w.now())
+		w.cover.rule("a cluster that is whole at the end")
+		w.keptInCluster(ctx)
+	}
+}
+
+// whole says what is not so: all seats serve, each shard has one master and linked replicas, and each slot has one
+// owner and is not open.
+func whole(seats []seated) string {
+	var owned fleet.Slots
+	for _, s := range seats {
+		master := slices.IndexFunc(seats, func(o seated) bool { return o.shard == s.shard && len(o.is.Slots) > 0 })
+		switch {
+		case !s.is.Serves:
+			return s.name + " does not serve"
+		case s.is.ID != s.id:
+			return s.name + " has another id than its seat"
+		case len(s.is.Open) > 0:
+			return s.name + " has the open slots " + s.is.Open.Brief()
+		case len(owned.Common(s.is.Slots)) > 0:
+			return s.name + " claims slots that another one claims"
+		case master >= 0 && seats[master].id != s.id && (s.is.Follows != seats[master].id || !s.is.Linked):
+			return s.name + " has no link to " + seats[master].name
+		}
+		owned = owned.With(s.is.Slots)
+	}
+	if rest := fleet.AllSlots().Without(owned); len(rest) > 0 {
+		return "nobody owns the slots " + rest.Brief()
+	}
+	return ""
+}
+
+// unfinished says what the coordinator has left to do: masters that are together, an operation, a check that fails.
+func (w *World) unfinished() string {
+	on, masters := map[*node]int{}, 0
+	for _, s := range w.seated() {
+		if len(s.is.Slots) > 0 {
+			on[s.node]++
+			masters++
+		}
+	}
+	for _, n := range w.nodes {
+		if 2*on[n] >= masters {
+			return fmt.Sprintf("%s has %d of %d masters", n.name, on[n], masters)
+		}
+	}
+	for _, r := range w.requests() {
+		if r.Phase != fleet.RequestDone && operation.Begun(r) {
+			return kinds.All().InWords(r)
+		}
+	}
+	return w.verdict()
+}
+
+// keptInCluster reads each settled key as a client does (data-wins).
+func (w *World) keptInCluster(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	var commands []string
+	for _, key := range w.ledger.settled() {
+		commands = append(commands, "GET "+key)
+	}
+	w.cover.safe(len(commands))
+	answers := w.clients.route(ctx, w.seated()[0].addr.String(), commands)
+	if gone := slices.DeleteFunc(slices.Clone(commands), func(c string) bool { return answers[c] == "v" }); len(gone) > 0 {
+		w.fail("data-wins", "%d of %d keys that every server of their shard had are gone: %s gives %q", len(gone), len(commands), gone[0], answers[gone[0]])
+	}
+}
