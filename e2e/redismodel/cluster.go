@@ -75,6 +75,7 @@ var clusterDefaults = map[string]string{
 	"cluster-config-file": nodesconf.File, "cluster-node-timeout": "15000", "cluster-replica-validity-factor": "10",
 	"cluster-require-full-coverage": "yes", "cluster-allow-replica-migration": "yes", "cluster-replica-no-failover": "no",
 	"cluster-allow-reads-when-down": "no", "cluster-announce-ip": "", "cluster-announce-hostname": "", "cluster-preferred-endpoint-type": "ip",
+	"proto-max-bulk-len": "536870912", "client-query-buffer-limit": "1073741824", // what bounds a key that moves
 }
 
 const (

@@ -279,7 +279,7 @@ func (c *cluster) handOver(slot int, to *member) value {
 // keysOf are the keys that a command names.
 func keysOf(name string, args []string) []string {
 	switch name {
-	case "DEL", "EXISTS", "MGET":
+	case "DEL", "UNLINK", "EXISTS", "MGET":
 		return args[1:]
 	case "GET", "SET", "SETNX", "INCR", "APPEND", "STRLEN", restoreAsking:
 		return args[1:2]

@@ -20,7 +20,7 @@ const (
 
 // commandFlags are all commands that a server of the model knows.
 var commandFlags = map[string]int{
-	"SET": writes, "DEL": writes, "INCR": writes, "APPEND": writes, "FLUSHALL": writes, "SETNX": writes,
+	"SET": writes, "DEL": writes, "UNLINK": writes, "INCR": writes, "APPEND": writes, "FLUSHALL": writes, "SETNX": writes,
 	"GET": 0, "EXISTS": 0, "DBSIZE": 0, "KEYS": 0, "STRLEN": 0, "MGET": 0,
 	"PING": 0, "ECHO": whenLoading, "SELECT": whenLoading, "INFO": whenLoading, "ROLE": whenLoading, "CONFIG": whenLoading,
 	"ACL": whenLoading, "CLIENT": whenLoading, "TIME": whenLoading, "LASTSAVE": whenLoading,
@@ -140,7 +140,7 @@ func arity(name string) int {
 		return 4
 	case "SET", "APPEND", "WAIT", "PUBLISH", "REPLICAOF", "SLAVEOF", "PSYNC", "SETNX":
 		return 3
-	case "GET", "DEL", "EXISTS", "INCR", "KEYS", "CONFIG", "ACL", "CLIENT", "SELECT", "SUBSCRIBE", "STRLEN", "MGET", "ECHO", "CLUSTER":
+	case "GET", "DEL", "UNLINK", "EXISTS", "INCR", "KEYS", "CONFIG", "ACL", "CLIENT", "SELECT", "SUBSCRIBE", "STRLEN", "MGET", "ECHO", "CLUSTER":
 		return 2
 	}
 	return 1

@@ -29,7 +29,7 @@ func (s *server) dataCommand(name string, args []string) (v value, changed int64
 		return s.keys(args[1]), 0
 	case "SET", "SETNX":
 		return s.setKey(name, args)
-	case "DEL":
+	case "DEL", "UNLINK":
 		return s.del(args[1:])
 	case restoreAsking:
 		return s.restore(args)

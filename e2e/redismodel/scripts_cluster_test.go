@@ -174,6 +174,9 @@ func openSlot(s *stage) {
 	s.serving(1, 2, 3, 4)
 	s.see("%s", s.view(4))
 	s.say(2, "CLUSTER BUMPEPOCH")
+	s.say(2, "UNLINK "+keyA)
+	s.say(2, "CONFIG GET proto-max-bulk-len")
+	s.say(2, "CONFIG GET client-query-buffer-limit")
 }
 
 func lostSlot(s *stage) {

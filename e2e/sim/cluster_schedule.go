@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/coordinator/keeper"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -28,7 +29,7 @@ var drawnInClusters = []Kind{
 }
 
 // ClusterLabels are those that only a run with a cluster comes by.
-func ClusterLabels() []effect.Label { return apply.ClusterLabels() }
+func ClusterLabels() []effect.Label { return append(apply.ClusterLabels(), keeper.LabelFailover) }
 
 // NewClusterSchedule draws what a seed stands for where the group "main" is a cluster: of three machines with two
 // instances each, or of six with one.

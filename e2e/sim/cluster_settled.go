@@ -6,10 +6,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/kinds"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
+
+const wholeAtLast = "a cluster that is whole at the end"
 
 // settleCluster waits until the cluster is whole after the last fault, and says what is wrong when it is not. Where
 // Consul lost its state nobody is left to bring masters apart, and no verdict is asked for.
@@ -33,13 +34,15 @@ func (w *World) settleCluster(ctx context.Context) {
 	}
 	w.noteRequests()
 	switch {
+	case why != "" && w.judge.beyond():
+		w.cover.rule("a cluster that is not expected back: Consul lost what it was to be")
 	case why != "" && beyond:
-		w.cover.rule("a cluster that is not expected back")
+		w.cover.rule("a cluster that is not expected back: a shard lost every copy")
 	case why != "":
 		w.fail("resumable", "not whole %v after the last fault: %s; status: %s", most, why, w.verdict())
 	default:
 		w.trace("judge", "settled at %v", w.now())
-		w.cover.rule("a cluster that is whole at the end")
+		w.cover.rule(wholeAtLast)
 		w.keptInCluster(ctx)
 	}
 }
@@ -85,7 +88,7 @@ func (w *World) unfinished() string {
 		}
 	}
 	for _, r := range w.requests() {
-		if r.Phase != fleet.RequestDone && operation.Begun(r) {
+		if r.Phase != fleet.RequestDone {
 			return kinds.All().InWords(r)
 		}
 	}
