@@ -20,9 +20,10 @@ type Cluster struct {
 	w fleet.World
 }
 
-// Look gives a cluster; it has no shards where the group is none, or does not serve yet.
+// Look gives a cluster; it has no shards where the group is none, or still starts. One that is verified for the first time
+// counts: a failover may have brought masters together, and it would never pass.
 func Look(w fleet.World, group string) Cluster {
-	if rec := w.Groups[group]; rec.Cluster == nil || rec.Phase != fleet.PhaseServing {
+	if rec := w.Groups[group]; rec.Cluster == nil || rec.Phase == fleet.PhaseStarting {
 		return Cluster{}
 	}
 	return Cluster{assess.Cluster(w, group), w}
