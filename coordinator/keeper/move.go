@@ -1,6 +1,7 @@
 package keeper
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -107,8 +108,8 @@ func (m *moving) work(ctx context.Context) error {
 	}
 	m.until = time.Now().Add(moveFor)
 	for _, w := range left {
-		if err == nil && (w.Halfway || time.Now().Before(m.until)) {
-			err = m.between(ctx, w)
+		if err == nil && time.Now().Before(m.until) || w.Halfway { // one may fail for a slot that the next one mends
+			err = cmp.Or(err, m.between(ctx, w))
 		}
 	}
 	_ = await(ctx, agreeWithin, "", func(ctx context.Context) (bool, error) { // for the progress alone

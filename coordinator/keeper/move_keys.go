@@ -1,6 +1,7 @@
 package keeper
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -80,6 +81,8 @@ func (p *pair) send(ctx context.Context, keys []string, replace bool) (int, erro
 		return n, nil
 	case strings.Contains(err.Error(), "BUSYKEY") && !replace:
 		return n, p.act(ctx, LabelSlotDrop, answerWithin, func(ctx context.Context) error { return p.source.DropKey(ctx, keys[0]) })
+	case strings.Contains(err.Error(), "IOERR"):
+		return 0, cmp.Or(p.tooLarge(ctx, keys[:n]), err)
 	}
 	return 0, p.room.Refused(keys, err)
 }

@@ -3,6 +3,7 @@ package keeper
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -25,7 +26,8 @@ type pair struct {
 	// sizes are those of the batch's keys, where one of them might not fit.
 	sizes map[string]int64
 	// handed are the slots that the target has taken.
-	handed fleet.Slots
+	handed         fleet.Slots
+	lacksFunctions bool
 }
 
 // between does it: all that is half-way, and of the rest what the job has time for.
@@ -46,8 +48,10 @@ func (m *moving) between(ctx context.Context, w slotmove.Work) error {
 	return inTurn(
 		func() error { return p.findLinked(ctx, w.From) },
 		func() error { return p.findLinked(ctx, w.To) },
-		func() error { return p.prepare(ctx) },
+		func() error { return p.measure(ctx) },
+		func() error { return p.functions(ctx) },
 		func() error { return m.closeSlots(ctx, w.To, parts.Target.With(parts.Both).Common(to.Open())) },
+		func() error { return m.mark(ctx, LabelSlotGive, p.target.AssignSlots, parts.Unknown, w.From) },
 		func() error { return p.finishTaken(ctx, parts.Both) },
 		func() error { return p.portions(ctx, parts.Source) },
 		func() error { return p.adopt(ctx, parts.Nobody) },
@@ -69,8 +73,8 @@ func (p *pair) findLinked(ctx context.Context, master string) error {
 	return nil
 }
 
-// prepare finds what the target can take, and gives it the functions that clients call on the keys.
-func (p *pair) prepare(ctx context.Context) error {
+// measure finds what the target can take.
+func (p *pair) measure(ctx context.Context) error {
 	source, err := bounded(ctx, p.source.Observe)
 	if err != nil {
 		return err
@@ -91,7 +95,13 @@ func (p *pair) prepare(ctx context.Context) error {
 		Free: target.MaxMemory - target.UsedMemory + target.Uncounted, Bounded: target.MaxMemory > 0 && target.Policy == "noeviction"}
 	p.held = source.UsedMemory
 	p.average = max(0, source.UsedMemory-source.Backlog) / max(1, source.Keys)
-	if source.Libraries == 0 || target.Libraries > 0 || p.Halfway {
+	p.lacksFunctions = source.Libraries > 0 && target.Libraries == 0
+	return nil
+}
+
+// functions gives a target that has none those which clients call on the keys.
+func (p *pair) functions(ctx context.Context) error {
+	if !p.lacksFunctions || p.Halfway {
 		return nil
 	}
 	return p.act(ctx, LabelSlotFunctions, answerWithin, func(ctx context.Context) error { return p.target.CopyFunctions(ctx, p.source) })
@@ -124,15 +134,22 @@ func (p *pair) weigh(ctx context.Context, slots fleet.Slots) error {
 		return err
 	}
 	for some := range slices.Chunk(slices.Concat(keys...), atOnce) {
-		sizes, err := bounded(ctx, func(ctx context.Context) (map[string]int64, error) { return p.source.KeySizes(ctx, some) })
+		sizes, err := bounded(ctx, func(ctx context.Context) (map[string]int64, error) { return p.source.KeySizes(ctx, some, false) })
 		if err != nil {
 			return err
 		}
-		for key, size := range sizes {
-			p.sizes[key] = size
-		}
+		maps.Copy(p.sizes, sizes)
 	}
 	return p.room.Refuses(slots, p.sizes)
+}
+
+// tooLarge looks for the reason why a target hung up, which it does without a word on a value above its limits.
+func (p *pair) tooLarge(ctx context.Context, keys []string) error {
+	sizes, err := bounded(ctx, func(ctx context.Context) (map[string]int64, error) { return p.source.KeySizes(ctx, keys, true) })
+	if err != nil || p.measure(ctx) != nil {
+		return nil //nolint:nilerr // then that is the reason
+	}
+	return p.room.Refuses(fleet.SlotsOf(fleet.SlotOf(keys[0])), sizes)
 }
 
 func (p *pair) size(key string) int64 {

@@ -131,12 +131,16 @@ type Parts struct {
 	Source, Both fleet.Slots
 	// Target are the target's alone; Nobody claims the rest.
 	Target, Nobody fleet.Slots
+	// Unknown are those of Source that the target does not know as such. Redis heeds no news of a slot that it imports: after a
+	// failover of the source it has no owner for it, and serves no key at all.
+	Unknown fleet.Slots
 }
 
 // Part refuses slots that a third shard owns.
 func Part(l *fleet.Layout, slots fleet.Slots, from, to nodesconf.View) (Parts, error) {
 	source, target := slots.Common(from.Self().Slots), slots.Common(to.Self().Slots)
-	p := Parts{source.Without(target), source.Common(target), target.Without(source), slots.Without(source).Without(target)}
+	p := Parts{Source: source.Without(target), Both: source.Common(target), Target: target.Without(source), Nobody: slots.Without(source).Without(target)}
+	p.Unknown = p.Source.Without(Owned(to, from.Myself))
 	if from.Self().Replica || to.Self().Replica || from.Myself == to.Myself {
 		return p, fmt.Errorf("%s and %s are not two masters", from.Self().Addr, to.Self().Addr)
 	}

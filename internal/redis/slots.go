@@ -96,11 +96,13 @@ func (m Mover) KeysIn(ctx context.Context, slots fleet.Slots, most int64) (keys 
 	return keys, err
 }
 
-// KeySizes is the memory that each key takes, as the engine estimates it. A key that is not served here has none.
-func (m Mover) KeySizes(ctx context.Context, keys []string) (map[string]int64, error) {
+// KeySizes is the memory that each key takes, exact or by samples. A key that is not served here has none.
+func (m Mover) KeySizes(ctx context.Context, keys []string, exact bool) (map[string]int64, error) {
 	commands := make([][]any, len(keys))
 	for i, key := range keys {
-		commands[i] = command("MEMORY", "USAGE", key)
+		if commands[i] = command("MEMORY", "USAGE", key); exact {
+			commands[i] = append(commands[i], "SAMPLES", 0)
+		}
 	}
 	replies, err := m.pipeline(ctx, commands...)
 	sizes := make(map[string]int64, len(keys))

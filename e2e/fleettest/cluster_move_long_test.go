@@ -1,0 +1,325 @@
+//go:build long
+
+package fleettest
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/keeper"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/slotmove"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/nodesconf"
+)
+
+var errMoveCut = errors.New("cut by the test")
+
+// moveEngines runs a test on the installed engine, and with REDFLEET_CLUSTER_FULL=1 on the newest ones too.
+func moveEngines(t *testing.T, test func(t *testing.T, engine string)) {
+	t.Helper()
+	t.Parallel()
+	engines := []string{""}
+	if os.Getenv("REDFLEET_CLUSTER_FULL") != "" {
+		engines = append(engines, "redis-7.4.7", "redis-8.8.0", "valkey-9.1.0")
+	}
+	for _, engine := range engines {
+		t.Run("on-"+engine, func(t *testing.T) { test(t, engine) })
+	}
+}
+
+func (r *moveRig) kill(id string) error {
+	seat, _, _ := r.layout.Seat(id)
+	n, _ := strconv.Atoi(seat.Node[1:])
+	return r.Units(n).Kill(r.t.Context(), seat.Instance("main"))
+}
+
+func (r *moveRig) restartAgent(id string) {
+	seat, _, _ := r.layout.Seat(id)
+	n, _ := strconv.Atoi(seat.Node[1:])
+	r.must(r.agents[seat.Node].Stop())
+	r.agents[seat.Node] = r.StartAgent(n, nil)
+}
+
+// failOver gives a master's shard to its replica.
+func (r *moveRig) failOver(master string) {
+	r.t.Helper()
+	heir := slotmove.Followers(r.keeper(nil).Look(r.t.Context()), master)[0]
+	r.must(r.say(heir, "CLUSTER", "FAILOVER", "TAKEOVER").Err())
+	r.until("the old master follows", func() error {
+		if !slices.Contains(slotmove.Followers(r.keeper(nil).Look(r.t.Context()), heir), master) {
+			return errors.New("it does not")
+		}
+		return nil
+	})
+}
+
+// TestClusterMoveCutLong: at each step the job ends, or the agents of both masters do, while a client writes.
+func TestClusterMoveCutLong(t *testing.T) {
+	moveEngines(t, func(t *testing.T, engine string) {
+		r := newMoveRig(t, engine, 10_000)
+		for _, label := range keeper.MoveLabels()[:6] {
+			for _, point := range []effect.Point{effect.Before, effect.After} {
+				request, from, to := r.next(80)
+				stop := r.count(request.Moves[0].Slots, 10, 2000)
+				hook, reached := moveAt(label, point, func() error {
+					if point == effect.After {
+						r.restartAgent(from.Myself)
+						r.restartAgent(to.Myself)
+					}
+					return errMoveCut
+				})
+				if err := r.job(t.Context(), request, hook); !errors.Is(err, errMoveCut) || !*reached {
+					t.Fatalf("%s %s: %v", point, label, err)
+				}
+				r.jobs(request, nil)
+				stop()
+				r.check(request)
+			}
+		}
+		// A coordinator that has lost its lease does nothing more.
+		request, _, _ := r.next(80)
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		hook, _ := moveAt(keeper.LabelSlotImport, effect.Before, func() error { cancel(); return nil })
+		if err := r.job(ctx, request, hook); !errors.Is(err, context.Canceled) {
+			t.Errorf("without its lease: %v", err)
+		}
+		r.closed()
+	})
+}
+
+// TestClusterMoveKilledLong: the source or the target gets SIGKILL after each step, and its agent does what it does.
+func TestClusterMoveKilledLong(t *testing.T) {
+	moveEngines(t, func(t *testing.T, engine string) {
+		for i, who := range []string{"source", "target"} {
+			t.Run(who, func(t *testing.T) {
+				t.Parallel()
+				r := newMoveRig(t, engine, 10_000)
+				for _, label := range keeper.MoveLabels()[:6] {
+					request, from, to := r.next(80)
+					hook, reached := moveAt(label, effect.After, func() error { return r.kill([]string{from.Myself, to.Myself}[i]) })
+					began := time.Now()
+					r.jobs(request, hook)
+					t.Logf("killed after %s: finished in %s", label, time.Since(began))
+					if r.check(request); !*reached {
+						t.Errorf("%s was not reached", label)
+					}
+				}
+			})
+		}
+	})
+}
+
+// TestClusterMoveHalfwayLong: a job is cut, and something else happens before the next one.
+func TestClusterMoveHalfwayLong(t *testing.T) {
+	moveEngines(t, func(t *testing.T, engine string) {
+		r := newMoveRig(t, engine, 10_000)
+		type sides struct {
+			from, to string
+			slots    fleet.Slots
+		}
+		disown := func(s sides) {
+			for _, v := range r.keeper(nil).Look(t.Context()) {
+				r.say(v.Myself, "CLUSTER", "DELSLOTS", s.slots[0].First)
+			}
+			r.say(s.from, "CLUSTER", "DELSLOTS", s.slots[0].First)
+		}
+		for _, c := range []struct {
+			name  string
+			after effect.Label
+			then  func(sides)
+		}{
+			{"the source fails over", keeper.LabelSlotKeys, func(s sides) { r.failOver(s.from) }},
+			{"the target fails over", keeper.LabelSlotKeys, func(s sides) { r.failOver(s.to) }},
+			{"both fail over", keeper.LabelSlotKeys, func(s sides) { r.failOver(s.from); r.failOver(s.to) }},
+			{"the target has an old copy", keeper.LabelSlotImport, func(s sides) {
+				key := moveKeys("twice-", s.slots.Lowest(1), 1)[0]
+				r.put(map[string]string{key: "seen"})
+				r.must(r.say(s.to, "ASKING", ";", "SET", key, "old").Err())
+			}},
+			{"nobody owns a slot with keys on the source", keeper.LabelSlotEpoch, func(s sides) {
+				r.put(map[string]string{moveKeys("left-", s.slots.Lowest(1), 1)[0]: "left"})
+				disown(s)
+			}},
+			{"the source has keys of a slot that it gave", keeper.LabelSlotGive, func(s sides) {
+				keys := moveKeys("astray-", s.slots.Lowest(1), 2)
+				r.put(map[string]string{keys[0]: "seen"})
+				r.must(r.say(s.from, "CLUSTER", "SETSLOT", s.slots[0].First, "IMPORTING", s.to).Err())
+				for _, key := range keys {
+					r.must(r.say(s.from, "ASKING", ";", "SET", key, "astray").Err())
+				}
+				r.want[keys[1]] = "astray"
+			}},
+		} {
+			t.Log(c.name)
+			request, from, to := r.next(80)
+			r.put(map[string]string{moveKeys("first-", request.Moves[0].Slots.Lowest(1), 1)[0]: c.name})
+			hook, _ := moveAt(c.after, effect.After, func() error { return errMoveCut })
+			if err := r.job(t.Context(), request, hook); !errors.Is(err, errMoveCut) {
+				t.Fatal(err)
+			}
+			r.masters()
+			c.then(sides{from.Myself, to.Myself, request.Moves[0].Slots})
+			request.ByKeys = false
+			r.finish(request, nil)
+		}
+
+		// MoveKeys takes open slots on, or back.
+		for _, back := range []bool{false, true} {
+			request, from, to := r.next(10)
+			hook, _ := moveAt(keeper.LabelSlotKeys, effect.After, func() error { return errMoveCut })
+			if err := r.job(t.Context(), request, hook); !errors.Is(err, errMoveCut) {
+				t.Fatal(err)
+			}
+			if m := &request.Moves[0]; back {
+				from, to, m.From, m.To = to, from, m.To, m.From
+			}
+			r.must(r.keeper(nil).MoveKeys(t.Context(), request.Moves[0].Slots, from.Myself, to.Myself))
+			r.closed()
+			r.finish(request, nil)
+		}
+	})
+}
+
+// TestClusterMoveRefusedLong: keys that cannot be moved stay within reach, and move once the way on was taken.
+func TestClusterMoveRefusedLong(t *testing.T) {
+	moveEngines(t, func(t *testing.T, engine string) {
+		r := newMoveRig(t, engine, 10_000)
+		for _, agent := range r.agents {
+			r.must(agent.Stop()) // they would undo the settings
+		}
+		noise := make([]byte, 2<<20)
+		_, _ = rand.Read(noise)
+		for _, c := range []struct {
+			setting, low, high string
+			// late: it is set when the slots are open.
+			late bool
+			says string
+		}{
+			{"proto-max-bulk-len", "1mb", "512mb", false, "raise proto-max-bulk-len"},
+			{"client-query-buffer-limit", "1mb", "1gb", false, "client-query-buffer-limit"},
+			{"maxmemory", "1", "0", false, "maxmemory"},
+			{"maxmemory", "1", "0", true, "is out of memory"},
+			{"proto-max-bulk-len", "1mb", "512mb", true, "raise proto-max-bulk-len"},
+		} {
+			request, _, to := r.next(80)
+			big := moveKeys("big-", request.Moves[0].Slots.Lowest(1), 1)[0]
+			for key := range r.want {
+				if fleet.SlotOf(key) == fleet.SlotOf(big) {
+					r.must(r.client.Del(t.Context(), key).Err())
+					delete(r.want, key)
+				}
+			}
+			r.put(map[string]string{big: string(noise)})
+			lower := func() error { return r.say(to.Myself, "CONFIG", "SET", c.setting, c.low, "maxmemory-policy", "noeviction").Err() }
+			hook, _ := moveAt(keeper.LabelSlotExport, effect.After, lower)
+			if !c.late {
+				r.must(lower())
+			}
+			err := r.job(t.Context(), request, hook)
+			if t.Log(err); err == nil || !strings.HasPrefix(err.Error(), "cannot be moved: ") || !strings.Contains(err.Error(), c.says) || strings.Contains(err.Error(), r.pw.Reveal()) {
+				t.Fatalf("%+v: %v", c, err)
+			}
+			r.closed()
+			r.reachable()
+			r.must(r.say(to.Myself, "CONFIG", "SET", c.setting, c.high).Err())
+			r.finish(request, nil)
+		}
+	})
+}
+
+// TestClusterMoveEmptiesLong: all slots of a shard go, at first under a throttle, with a value of 50 MB and a function.
+func TestClusterMoveEmptiesLong(t *testing.T) {
+	moveEngines(t, func(t *testing.T, engine string) {
+		r := newMoveRig(t, engine, 10_000)
+		masters := r.masters()
+		r.layout.Shards[2].Leaves = true
+		prove := func() error {
+			_, err := r.keeper(nil).Do(t.Context(), operation.Job{Task: operation.TaskProveEmpty})
+			return err
+		}
+		if err := prove(); err == nil || !strings.Contains(err.Error(), "shard 3 still has slots") {
+			t.Errorf("with its slots: %v", err)
+		}
+		all := masters[3].Self().Slots
+		r.put(map[string]string{moveKeys("big-", all.Without(all.Lowest(5000)), 1)[0]: strings.Repeat(rand.Text(), 2<<20)})
+		r.must(r.say(masters[3].Myself, "FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('one', function() return 1 end)").Err())
+		request := &fleet.ClusterRequest{KeysPerSecond: 200, Moves: []fleet.SlotMove{{Slots: all.Lowest(2000), From: 3, To: 1}, {Slots: all.Without(all.Lowest(2000)), From: 3, To: 2}}}
+		r.must(r.job(t.Context(), request, nil))
+		r.closed()
+		p := request.Progress
+		if p.Keys == 0 || float64(p.Keys) > 201*p.Took.Std().Seconds() || p.Slots == 0 || p.Of != all.Count() || p.KeysOf < 3000 || p.KeysOf > 3700 || p.Bytes == 0 || p.Left < p.Took {
+			t.Errorf("after one job at 200 keys a second: %+v", p)
+		}
+		request.KeysPerSecond = 0
+		r.finish(request, nil)
+		if n, err := r.say(masters[2].Myself, "FCALL", "one", 0).Int(); n != 1 {
+			t.Errorf("the function did not follow its keys: %v", err)
+		}
+		r.must(prove())
+		key := moveKeys("astray-", all.Lowest(1), 1)[0]
+		r.must(r.say(masters[3].Myself, "CLUSTER", "SETSLOT", all[0].First, "IMPORTING", masters[1].Myself).Err())
+		r.must(r.say(masters[3].Myself, "ASKING", ";", "SET", key, "x").Err())
+		r.must(r.say(masters[3].Myself, "CLUSTER", "SETSLOT", all[0].First, "STABLE").Err())
+		if err := prove(); err == nil || !strings.Contains(err.Error(), "still 1 keys") {
+			t.Errorf("with a key: %v", err)
+		}
+	})
+}
+
+// TestClusterMoveBusyLong: a client writes 50,000 times a second into the slots that move, or as fast as the machine lets it.
+func TestClusterMoveBusyLong(t *testing.T) {
+	moveEngines(t, func(t *testing.T, engine string) {
+		r := newMoveRig(t, engine, 20_000)
+		request, _, _ := r.next(1024)
+		request.ByKeys = false
+		stop := r.count(request.Moves[0].Slots, 500, 50_000)
+		r.jobs(request, nil)
+		t.Logf("%d slots moved in %s under %.0f writes a second", request.Progress.Slots, request.Progress.Took, stop())
+		r.check(request)
+	})
+}
+
+// TestClusterMoveWholeLong: the engines that move whole slots do, open none, and are left for the old way where they fail.
+func TestClusterMoveWholeLong(t *testing.T) {
+	t.Parallel()
+	for _, engine := range []string{"redis-8.8.0", "valkey-9.1.0"} {
+		t.Run(engine, func(t *testing.T) {
+			t.Parallel()
+			r := newMoveRig(t, engine, 10_000)
+			run := func(name string, byKeys bool, then func(from, to nodesconf.View) error) {
+				request, from, to := r.next(200)
+				request.ByKeys = false
+				passed := map[effect.Label]int{}
+				hook, reached := moveAt(keeper.LabelSlotWhole, effect.After, func() error { return then(from, to) })
+				r.finish(request, func(ctx context.Context, l effect.Label, at effect.Point) error {
+					passed[l]++
+					return hook(ctx, l, at)
+				})
+				if t.Logf("%s: %v in %s", name, passed, request.Progress.Took); !*reached || byKeys != (passed[keeper.LabelSlotKeys] > 0) {
+					t.Errorf("%s: it passed %v", name, passed)
+				}
+			}
+			run("undisturbed", false, func(_, _ nodesconf.View) error { return nil })
+			run("cut", false, func(_, _ nodesconf.View) error { return errMoveCut })
+			run("source killed", false, func(from, _ nodesconf.View) error { return r.kill(from.Myself) })
+			run("target killed", false, func(_, to nodesconf.View) error { return r.kill(to.Myself) })
+			if os.Getenv("REDFLEET_CLUSTER_FULL") == "" {
+				return
+			}
+			// A snapshot that takes an hour holds up the fork that each task needs.
+			_, from, _ := r.next(1)
+			r.must(r.say(from.Myself, "CONFIG", "SET", "rdb-key-save-delay", 1_000_000, ";", "BGSAVE").Err())
+			run("tasks that never end", true, func(_, _ nodesconf.View) error { return nil })
+		})
+	}
+}

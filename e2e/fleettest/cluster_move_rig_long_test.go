@@ -1,0 +1,304 @@
+//go:build long
+
+package fleettest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/coordinator/keeper"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/slotmove"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/nodesconf"
+	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/secret"
+)
+
+// moveRig is a cluster with its agents. The test does the coordinator's jobs, so that no repair hides what they leave.
+type moveRig struct {
+	*Fleet
+	t      *testing.T
+	layout *fleet.Layout
+	pw     secret.Password
+	agents map[string]*Daemon
+	client *goredis.ClusterClient
+	// want are all keys with their values.
+	want map[string]string
+}
+
+// newMoveRig runs the installed engine, or one that .ci/engines has fetched.
+func newMoveRig(t *testing.T, engine string, keys int) *moveRig {
+	t.Helper()
+	_, addr := StandIn(t)
+	r := &moveRig{Fleet: New(t, &nets, addr), t: t, agents: map[string]*Daemon{}, want: map[string]string{}}
+	r.Apply(fleet.SpecRecord{Spec: r.ClusterSpec(6, func(g *fleet.GroupSpec) {
+		if engine != "" {
+			g.Engine, g.EngineVersion, _ = strings.Cut(engine, "-")
+		}
+	})})
+	c := r.StartCoordinator(1, nil)
+	for i := 1; i <= 6; i++ {
+		if engine != "" {
+			r.PutEngine(i, engine)
+		}
+		r.agents[fmt.Sprint("n", i)] = r.StartAgent(i, nil)
+	}
+	r.WaitServing(servingIn)
+	w, err := r.World(t.Context())
+	r.must(errors.Join(err, c.Stop()))
+	e, _, err := r.Client.Get(t.Context(), r.Keys.Secret("main"))
+	r.must(err)
+	sealed, err := records.Decode[fleet.Secret](e.Key, e.Value)
+	r.must(err)
+	r.pw, err = r.Key.Open(sealed.Sealed, sealed.Recipient)
+	r.must(err)
+	r.layout, r.client = w.Cluster("main"), clusterClient(t, r.Fleet)
+	for i := range keys {
+		r.want["kept-"+strconv.Itoa(i)] = strconv.Itoa(i)
+	}
+	r.put(r.want)
+	return r
+}
+
+func (r *moveRig) must(err error) {
+	r.t.Helper()
+	if err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+func (r *moveRig) put(values map[string]string) {
+	r.t.Helper()
+	_, err := r.client.Pipelined(r.t.Context(), func(p goredis.Pipeliner) error {
+		for key, value := range values {
+			p.Set(r.t.Context(), key, value, 0)
+		}
+		return nil
+	})
+	r.must(err)
+	maps.Copy(r.want, values)
+}
+
+func (r *moveRig) keeper(hook effect.Hook) *keeper.Keeper {
+	k := keeper.Open(keeper.Options{Layout: r.layout, Password: r.pw, Network: redis.Network{}, Effects: effect.New(hook)})
+	r.t.Cleanup(k.Close)
+	return k
+}
+
+func (r *moveRig) until(what string, ok func() error) {
+	r.t.Helper()
+	for began := time.Now(); ; time.Sleep(25 * time.Millisecond) {
+		err := ok()
+		if err == nil {
+			return
+		}
+		if time.Since(began) > failoverIn {
+			r.t.Fatalf("waiting until %s: %v", what, err)
+		}
+	}
+}
+
+// masters waits until each has its replica, and all serve.
+func (r *moveRig) masters() (masters slotmove.Masters) {
+	r.t.Helper()
+	k := r.keeper(nil)
+	r.until("each master has its replica", func() (err error) {
+		views := k.Look(r.t.Context())
+		if masters, err = slotmove.FindMasters(r.layout, views, nil); err != nil {
+			return err
+		}
+		for _, v := range masters {
+			info, _ := r.say(v.Myself, "CLUSTER", "INFO").Text()
+			acks, _ := r.say(v.Myself, "WAIT", 1, 100).Int()
+			if !strings.Contains(info, "cluster_state:ok") || acks != 1 || len(slotmove.Followers(views, v.Myself)) != 1 {
+				return fmt.Errorf("%s has %d replicas: %s", v.Self().Addr, acks, info)
+			}
+		}
+		return nil
+	})
+	return masters
+}
+
+// say sends commands that ";" keeps apart to one instance, and gives the last reply.
+func (r *moveRig) say(id string, args ...any) *goredis.Cmd {
+	seat, _, _ := r.layout.Seat(id)
+	c := goredis.NewClient(&goredis.Options{Addr: seat.Addr().String(), Password: r.pw.Reveal(), Protocol: 2, MaxRetries: -1, PoolSize: 1, DisableIdentity: true})
+	defer func() { _ = c.Close() }()
+	if i := slices.Index(args, any(";")); i >= 0 {
+		c.Do(r.t.Context(), args[:i]...)
+		args = args[i+1:]
+	}
+	return c.Do(r.t.Context(), args...)
+}
+
+// job is one; the request takes up its progress.
+func (r *moveRig) job(ctx context.Context, request *fleet.ClusterRequest, hook effect.Hook) error {
+	k := r.keeper(hook)
+	defer k.Close()
+	result, err := k.Do(ctx, operation.Job{Task: operation.TaskMove, For: fleet.Request{Cluster: *request}})
+	request.Progress = result.(fleet.SlotProgress)
+	return err
+}
+
+// finish does jobs until all slots have moved, and checks what came of it.
+func (r *moveRig) finish(request *fleet.ClusterRequest, hook effect.Hook) {
+	r.t.Helper()
+	r.jobs(request, hook)
+	r.check(request)
+}
+
+func (r *moveRig) jobs(request *fleet.ClusterRequest, hook effect.Hook) {
+	r.t.Helper()
+	r.until("the slots have moved", func() error {
+		if err := r.job(r.t.Context(), request, hook); err != nil || request.Progress.Slots == request.Progress.Of {
+			return err
+		}
+		return fmt.Errorf("%+v", request.Progress)
+	})
+}
+
+func (r *moveRig) check(request *fleet.ClusterRequest) {
+	r.t.Helper()
+	masters := r.masters()
+	for _, m := range request.Moves {
+		for _, v := range masters {
+			if missing := m.Slots.Without(slotmove.Owned(v, masters[m.To].Myself)); len(missing) > 0 {
+				r.t.Fatalf("%s does not give slots %s to shard %d", v.Self().Addr, missing, m.To)
+			}
+		}
+	}
+	r.closed()
+	r.reachable()
+	var keys int64
+	for _, v := range masters {
+		in, err := r.At(v.Self().Addr).Observe(r.t.Context())
+		r.must(err)
+		keys += in.Keys - in.Expiring - in.Libraries
+	}
+	if keys != int64(len(r.want)) {
+		r.t.Fatalf("the masters have %d keys, and %d were written", keys, len(r.want))
+	}
+}
+
+func (r *moveRig) closed() {
+	r.t.Helper()
+	k := r.keeper(nil)
+	for _, v := range k.Look(r.t.Context()) {
+		if len(v.Open()) > 0 && !v.Self().Replica {
+			r.t.Fatalf("%s has slots %s open", v.Self().Addr, v.Open())
+		}
+	}
+}
+
+// reachable reads all keys as a new client.
+func (r *moveRig) reachable() {
+	r.t.Helper()
+	c := goredis.NewClusterClient(&goredis.ClusterOptions{Addrs: r.client.Options().Addrs, Password: r.pw.Reveal()})
+	defer func() { _ = c.Close() }()
+	keys := slices.Collect(maps.Keys(r.want))
+	replies, _ := c.Pipelined(r.t.Context(), func(p goredis.Pipeliner) error {
+		for _, key := range keys {
+			p.Get(r.t.Context(), key)
+		}
+		return nil
+	})
+	for i, key := range keys {
+		if got := replies[i].(*goredis.StringCmd); got.Val() != r.want[key] {
+			r.t.Fatalf("%s in slot %d is %.20q, not %.20q: %v", key, fleet.SlotOf(key), got.Val(), r.want[key], got.Err())
+		}
+	}
+}
+
+// next is a move of n slots from shard 1 to 2 or the other way: to the one with the lower epoch, which has to raise it.
+func (r *moveRig) next(n int) (request *fleet.ClusterRequest, from, to nodesconf.View) {
+	masters, m := r.masters(), fleet.SlotMove{From: 1, To: 2}
+	if masters[1].Self().Epoch < masters[2].Self().Epoch {
+		m.From, m.To = 2, 1
+	}
+	m.Slots = masters[m.From].Self().Slots.Lowest(n)
+	return &fleet.ClusterRequest{Moves: []fleet.SlotMove{m}, ByKeys: true}, masters[m.From], masters[m.To]
+}
+
+// moveKeys makes n names of keys in these slots.
+func moveKeys(prefix string, slots fleet.Slots, n int) (keys []string) {
+	for i := 0; len(keys) < n; i++ {
+		if key := prefix + strconv.Itoa(i); slots.Has(fleet.SlotOf(key)) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+// count has an untuned client count keys of the slots up, so many in one pipeline, at a rate. A write that is lost shows in the sum.
+func (r *moveRig) count(slots fleet.Slots, atOnce, perSecond int) (stop func() (rate float64)) {
+	const writers = 2
+	keys := moveKeys("count-", slots, writers*atOnce*4)
+	sums := make([]int, len(keys))
+	for i, key := range keys {
+		sums[i], _ = strconv.Atoi(r.want[key])
+	}
+	var stopped atomic.Bool
+	var acked atomic.Int64
+	var running sync.WaitGroup
+	began, ctx := time.Now(), r.t.Context()
+	for w := range writers {
+		running.Go(func() {
+			for round := 0; !stopped.Load(); round++ {
+				first := (w*4 + round%4) * atOnce
+				replies, _ := r.client.Pipelined(ctx, func(p goredis.Pipeliner) error {
+					for _, key := range keys[first : first+atOnce] {
+						p.Incr(ctx, key)
+					}
+					return nil
+				})
+				for i, reply := range replies {
+					if err := reply.Err(); err == nil {
+						sums[first+i]++
+						acked.Add(1)
+					} else if text := err.Error(); !strings.HasPrefix(text, "ASK") && !strings.HasPrefix(text, "MOVED") && ctx.Err() == nil {
+						r.t.Errorf("a client got: %v", err)
+						return
+					}
+				}
+				time.Sleep(slotmove.Due(acked.Load(), perSecond) - time.Since(began))
+			}
+		})
+	}
+	end := func() { stopped.Store(true); running.Wait() }
+	r.t.Cleanup(end)
+	return func() float64 {
+		end()
+		for i, key := range keys {
+			if sums[i] > 0 {
+				r.want[key] = strconv.Itoa(sums[i])
+			}
+		}
+		return float64(acked.Load()) / time.Since(began).Seconds()
+	}
+}
+
+// moveAt is a hook that does something at one place, the first time.
+func moveAt(label effect.Label, point effect.Point, do func() error) (hook effect.Hook, reached *bool) {
+	reached = new(bool)
+	return func(_ context.Context, l effect.Label, at effect.Point) error {
+		if l != label || at != point || *reached {
+			return nil
+		}
+		*reached = true
+		return do()
+	}, reached
+}
