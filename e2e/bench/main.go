@@ -10,6 +10,7 @@
 //	bench fleet       a fleet of 10, 100, 1,000 agents: the real daemons and a real
 //	                  Consul, with models of Redis and Sentinel
 //	bench masters     the masters of many groups of real servers are killed at once
+//	bench cluster     a cluster is made, and slots move under a client, beside redis-cli
 //
 // It runs the built bin/redfleet, starts a real Consul of its own, and leaves
 // nothing behind: every process is ended by its pid and every folder removed,
@@ -36,7 +37,8 @@ const usage = `usage: bench bringup [--nodes 3,5] [--rounds 5] [--plain-rounds 3
        bench clients [--rounds 20] [--only planned,crash,shutdown,sentinel-failover,refusal,silence] [--with go-redis,redis-py…] [--redfleet bin/redfleet]
        bench footprint [--window 2m] [--redfleet bin/redfleet]
        bench fleet [--agents 10,100,1000] [--window 2m] [--limit 5m] [--redfleet bin/redfleet]
-       bench masters [--groups 30] [--redfleet bin/redfleet]`
+       bench masters [--groups 30] [--redfleet bin/redfleet]
+       bench cluster [--rounds 3] [--net 127.0.0] [--redfleet bin/redfleet]`
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
@@ -83,6 +85,16 @@ func run(ctx context.Context, args []string) error {
 			return err
 		}
 		return withMachine(ctx, *binary, func(m *machine) error { return benchCrash(ctx, m, *rounds) })
+	case "cluster":
+		rounds := flags.Int("rounds", 3, "rounds of redfleet and of redis-cli")
+		network := flags.String("net", "127.0.0", "first three numbers of the loopback addresses")
+		if err := flags.Parse(args[1:]); err != nil {
+			return err
+		}
+		return withMachine(ctx, *binary, func(m *machine) error {
+			m.net = *network
+			return benchCluster(ctx, m, max(1, *rounds))
+		})
 	case "clients":
 		rounds := flags.Int("rounds", 20, "how often the master moves in each way")
 		only := flags.String("only", "", "the ways, with commas between; all, where it is empty")
