@@ -1,0 +1,502 @@
+//go:build long
+
+package fleettest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/coordinator"
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/internal/change"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/engine"
+	"github.com/redfleet/redfleet/internal/engine/enginetest"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/health"
+	"github.com/redfleet/redfleet/internal/redisconf"
+	"github.com/redfleet/redfleet/internal/secret"
+)
+
+// changing is a cluster of three nodes with two instances each, whose daemons can be cut.
+type changing struct {
+	*story
+	t *testing.T
+	// spec is the last one that was applied.
+	spec fleet.Spec
+}
+
+// newChanging has these engines beside the machine's own.
+func newChanging(t *testing.T, beside ...string) *changing {
+	t.Helper()
+	_, addr := StandIn(t)
+	f := New(t, &nets, addr)
+	f.LeaseTTL = cutTTL
+	c := &changing{story: newStory(f, nil), t: t, spec: f.ClusterSpec(3, nil)}
+	f.Apply(fleet.SpecRecord{Spec: c.spec})
+	c.coordinator(1)
+	for i := 1; i <= 3; i++ {
+		for _, name := range beside {
+			f.PutEngine(i, name)
+		}
+		c.agent(i)
+	}
+	f.WaitFor(servingIn, "verified", assess.Verified)
+	return c
+}
+
+// changingFull skips what takes too long for every run.
+func changingFull(t *testing.T) {
+	t.Helper()
+	if os.Getenv("REDFLEET_CLUSTER_FULL") == "" {
+		t.Skip("set REDFLEET_CLUSTER_FULL=1")
+	}
+}
+
+// plan is what apply makes of the spec with an edit.
+func (c *changing) plan(edit func(*fleet.GroupSpec)) (fleet.Spec, change.Plan) {
+	next, own := c.spec, enginetest.Installed(c.t)
+	next.Groups = slices.Clone(next.Groups)
+	edit(&next.Groups[0])
+	w := upgradeWorld(c.t, c.f)
+	p := change.Compare(next, w, plan.Made(w))
+	p.JudgeSettings(c.t.Context(), w,
+		func(ctx context.Context, _ string, configs ...fleet.Directives) ([]engine.Verdict, error) {
+			return own.Judge(ctx, configs...)
+		},
+		func(ctx context.Context, _ string) (map[string]string, error) { return own.Defaults(ctx) })
+	return next, p
+}
+
+// apply wants the edit to take an operation of this kind, and asks for that.
+func (c *changing) apply(kind fleet.RequestKind, edit func(*fleet.GroupSpec)) string {
+	c.t.Helper()
+	next, p := c.plan(edit)
+	if len(p.Set) != 1 || p.Set[0].Rolls != (kind == fleet.RequestRollout) {
+		c.t.Fatalf("it takes no %s: %+v", kind, p)
+	}
+	c.t.Log(p.Lines(upgradeWorld(c.t, c.f), nil))
+	c.spec = next
+	putRecord(c.t, c.f, c.f.Keys.Spec(), fleet.SpecRecord{Format: fleet.Format, Spec: next})
+	return c.ask(kind)
+}
+
+func (c *changing) ask(kind fleet.RequestKind) string {
+	r := operation.New(ulid.Make().String(), "test", time.Now(), kind, []string{"main"})
+	r.Rollout = fleet.Rollout{Soak: fleet.Duration(time.Second), Deadline: fleet.Duration(rolloutIn), MaxUnavailable: 1,
+		SkipGates: []fleet.Gate{fleet.GateLatency, fleet.GateFsync}} // here they would measure the tests that run beside this one
+	putRecord(c.t, c.f, c.f.Keys.Request(r.ID), r)
+	return r.ID
+}
+
+// comes waits until an operation is so.
+func (c *changing) comes(id string, so func(fleet.Request) bool) (r fleet.Request) {
+	c.t.Helper()
+	last := ""
+	c.until(c.t, rolloutIn, "operation "+id+" goes on", func() bool {
+		r = upgradeWorld(c.t, c.f).Requests[id]
+		if now := fmt.Sprint(r.Phase, " ", r.Waits, r.Outcome); now != last {
+			last = now
+			c.t.Log(time.Now().Format(time.TimeOnly), now)
+		}
+		if !so(r) && (r.Halted || r.Refused) {
+			c.t.Fatal("it has not ended well")
+		}
+		return so(r)
+	})
+	return r
+}
+
+// ends waits for an operation, and then until every check holds.
+func (c *changing) ends(id string) {
+	c.t.Helper()
+	c.comes(id, func(r fleet.Request) bool { return r.Phase == fleet.RequestDone && !r.Refused })
+	c.verified()
+}
+
+func (c *changing) verified() {
+	c.t.Helper()
+	c.f.WaitFor(failoverIn, "verified", assess.Verified)
+}
+
+// starts counts them for each instance, by its log. None may have been stopped as a master.
+func (c *changing) starts() (counts []int) {
+	c.t.Helper()
+	for _, i := range c.f.Cluster().Servers {
+		log, err := os.ReadFile(filepath.Join(seatDir(c.f, i), "redis.log"))
+		if err != nil {
+			c.t.Fatal(err)
+		}
+		for line := range strings.Lines(string(log)) {
+			if strings.Contains(line, "is now ready to exit") && !strings.Contains(line, ":S ") {
+				c.t.Errorf("%s was stopped as a master: %s", i.Addr, line)
+			}
+		}
+		counts = append(counts, strings.Count(string(log), "just started"))
+	}
+	slices.Sort(counts)
+	return counts
+}
+
+func (c *changing) started(want ...int) {
+	c.t.Helper()
+	if got := c.starts(); !slices.Equal(got, want) {
+		c.t.Errorf("the instances were started %v times, want %v", got, want)
+	}
+}
+
+// have wants a directive on each instance, and in its file.
+func (c *changing) have(name, want string) {
+	c.t.Helper()
+	for _, i := range c.f.Cluster().Servers {
+		live, errLive := c.f.At(i.Addr).ConfigGet(c.t.Context(), name)
+		text, errFile := os.ReadFile(filepath.Join(seatDir(c.f, i), "redis.conf"))
+		conf, errConf := redisconf.Parse(text)
+		if err := errors.Join(errLive, errFile, errConf); err != nil {
+			c.t.Fatal(err)
+		}
+		if filed := strings.Join(slices.Concat(conf.Get(name)...), " "); live[name] != want || filed != want {
+			c.t.Errorf("%s has %s %q, and %q in its file; want %q", i.Addr, name, live[name], filed, want)
+		}
+	}
+}
+
+// run wants each instance to say itself that it runs the version.
+func (c *changing) run(version string) {
+	c.t.Helper()
+	for _, i := range c.f.Cluster().Servers {
+		if info := cli(c.t, c.f, seatNode(i), i.Addr.Port, "INFO server"); !strings.Contains(info, version) {
+			c.t.Errorf("%s does not say %s:\n%s", i.Addr, version, info)
+		}
+	}
+}
+
+// oneDown looks until the test's end that one instance of each shard listens.
+func (c *changing) oneDown() {
+	ctx, cancel := context.WithCancel(c.t.Context())
+	var work sync.WaitGroup
+	c.t.Cleanup(func() { cancel(); work.Wait() })
+	listens := func(at fleet.Addr) bool {
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", at.String())
+		return err != nil && ctx.Err() != nil || err == nil && conn.Close() == nil
+	}
+	shards := c.f.Cluster().Shards
+	work.Go(func() {
+		for ; ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
+			for _, s := range shards {
+				if !listens(s.Servers[0].Addr) && !listens(s.Servers[1].Addr) {
+					c.t.Errorf("both instances of shard %d are down", s.Number)
+					return
+				}
+			}
+		}
+	})
+}
+
+// write has an application write with the defaults of go-redis, which logs in anew all the time with the password that use
+// gave last. done ends that, and looks for each write that was acknowledged.
+func (c *changing) write(kind string) (use func(string), done func()) {
+	var password atomic.Value
+	password.Store(c.f.Password())
+	o := &goredis.ClusterOptions{ConnMaxLifetime: time.Second, CredentialsProvider: func() (string, string) { return "", fmt.Sprint(password.Load()) }}
+	for _, i := range c.f.Cluster().Servers {
+		o.Addrs = append(o.Addrs, i.Addr.String())
+	}
+	client := goredis.NewClusterClient(o)
+	ctx, cancel := context.WithCancel(c.t.Context())
+	var work sync.WaitGroup
+	c.t.Cleanup(func() { cancel(); work.Wait(); _ = client.Close() })
+	var mu sync.Mutex
+	var acked []string
+	var errs []error
+	var stall time.Duration
+	for writer := range 8 {
+		work.Go(func() {
+			for n, last := 0, time.Now(); ctx.Err() == nil; n++ {
+				key := fmt.Sprintf("%s-%d-%d", kind, writer, n)
+				err := client.Set(ctx, key, key, 0).Err()
+				mu.Lock()
+				if err == nil {
+					acked, stall, last = append(acked, key), max(stall, time.Since(last)), time.Now()
+				} else if ctx.Err() == nil {
+					errs = append(errs, err)
+				}
+				mu.Unlock()
+				time.Sleep(20 * time.Millisecond)
+			}
+		})
+	}
+	return func(p string) { password.Store(p) }, func() {
+		c.t.Helper()
+		cancel()
+		work.Wait()
+		replies, err := clusterClient(c.t, c.f).Pipelined(c.t.Context(), func(p goredis.Pipeliner) error {
+			for _, key := range acked {
+				p.Get(c.t.Context(), key)
+			}
+			return nil
+		})
+		lost := len(acked)
+		for i, r := range replies {
+			if r.(*goredis.StringCmd).Val() == acked[i] {
+				lost--
+			}
+		}
+		c.t.Logf("change kind=%s acked=%d lost=%d errors=%d longest_stall_ms=%d %v", kind, len(acked), lost, len(errs), stall.Milliseconds(), errs[:min(3, len(errs))])
+		if lost > 0 || len(acked) == 0 {
+			c.t.Errorf("%d of %d acknowledged writes are lost (%v)", lost, len(acked), err)
+		}
+		if i := slices.IndexFunc(errs, goredis.IsAuthError); i >= 0 {
+			c.t.Errorf("a login failed: %v", errs[i])
+		}
+	}
+}
+
+// TestClusterRolloutLong: a directive that only a start brings comes to each instance by one start, as a replica, while
+// whoever does a step is killed at it. Afterwards the masters are apart.
+func TestClusterRolloutLong(t *testing.T) {
+	t.Parallel()
+	c := newChanging(t)
+	_, done := c.write("restart")
+	c.oneDown()
+	c.arm([]effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, apply.LabelRestart, apply.LabelStart})
+	c.ends(c.apply(fleet.RequestRollout, func(g *fleet.GroupSpec) { g.Config = fleet.Directives{"tcp-backlog": {"100"}} }))
+	done()
+	c.have("tcp-backlog", "100")
+	c.started(2, 2, 2, 2, 2, 2)
+	for _, cut := range c.cuts {
+		if !cut.taken.Load() {
+			t.Errorf("%q was never cut at the point %s", cut.label, cut.at)
+		}
+	}
+}
+
+// TestClusterRolloutHaltsLong: a directive with which no server starts touches one node, and the spec from before brings
+// that one back.
+func TestClusterRolloutHaltsLong(t *testing.T) {
+	t.Parallel()
+	c := newChanging(t)
+	_, done := c.write("revert")
+	c.oneDown()
+	id := c.apply(fleet.RequestRollout, func(g *fleet.GroupSpec) {
+		g.Config = fleet.Directives{"unixsocket": {filepath.Join(t.TempDir(), "gone", "socket")}}
+	})
+	if r := c.comes(id, func(r fleet.Request) bool { return r.Halted }); !strings.Contains(r.Waits, fleet.EndsAtStart) {
+		t.Error("it does not say why")
+	}
+	c.ends(c.apply(fleet.RequestRollout, func(g *fleet.GroupSpec) { g.Config = nil }))
+	done()
+	if got := c.starts(); got[3] != 1 || got[4] == 1 {
+		t.Errorf("the instances were started %v times; want those of one node to be touched", got)
+	}
+}
+
+// TestClusterSettingsLong: directives and the node timeout change without a start, and what a hand changes is told, or set back.
+func TestClusterSettingsLong(t *testing.T) {
+	t.Parallel()
+	c := newChanging(t)
+	_, done := c.write("settings")
+	id := c.apply(fleet.RequestSettings, func(g *fleet.GroupSpec) {
+		g.Config = fleet.Directives{"maxclients": {"900"}, "cluster-allow-reads-when-down": {"yes"}}
+		g.Cluster.NodeTimeout = fleet.Duration(3 * time.Second)
+	})
+	c.ends(id)
+	c.have("maxclients", "900")
+	c.have("cluster-allow-reads-when-down", "yes")
+	c.have("cluster-node-timeout", "3000")
+	c.ends(c.apply(fleet.RequestSettings, func(g *fleet.GroupSpec) { g.Cluster.NodeTimeout = fleet.Duration(4 * time.Second) }))
+	c.have("cluster-node-timeout", "4000")
+
+	i := c.f.Cluster().Shards[0].Servers[1]
+	cli(t, c.f, seatNode(i), i.Addr.Port, "CONFIG SET cluster-node-timeout 9000", "CONFIG SET cluster-replica-no-failover yes")
+	a := c.f.WaitFor(failoverIn, "drift", func(a fleet.Assessment) bool {
+		return slices.ContainsFunc(a.Checks, func(k fleet.Check) bool {
+			return k.Name == assess.CheckDrift && strings.Contains(k.Seen, "cluster-node-timeout") && strings.Contains(k.Seen, "cluster-replica-no-failover")
+		})
+	})
+	t.Log(a.Reason)
+	c.spec.Groups[0].OnDrift = fleet.OnDriftRevert
+	putRecord(t, c.f, c.f.Keys.Spec(), fleet.SpecRecord{Format: fleet.Format, Spec: c.spec})
+	c.verified()
+	c.have("cluster-node-timeout", "4000")
+	if got := cli(t, c.f, seatNode(i), i.Addr.Port, "CONFIG GET cluster-replica-no-failover"); !strings.HasSuffix(got, "\nno\n") {
+		t.Errorf("it is not set back: %s", got)
+	}
+	done()
+	c.started(1, 1, 1, 1, 1, 1)
+}
+
+// TestClusterRotationLong: the password changes while slots move, and then the fleet's key. A master that is killed
+// afterwards comes back with both.
+func TestClusterRotationLong(t *testing.T) {
+	t.Parallel()
+	c := newChanging(t)
+	f, old := c.f, c.f.Password()
+	kept := fillCluster(t, f, 6000)
+	use, done := c.write("rotate")
+	move := operation.New(ulid.Make().String(), "test", time.Now(), fleet.RequestReshard, []string{"main"})
+	move.Cluster = fleet.ClusterRequest{Moves: []fleet.SlotMove{{Slots: f.Cluster().Shards[0].Begins.Common(changingSlots(t, "0-3999")), From: 1, To: 2}}, KeysPerSecond: 100}
+	putRecord(t, f, f.Keys.Request(move.ID), move)
+	c.comes(move.ID, func(r fleet.Request) bool { return r.Cluster.Progress.Slots > 0 })
+
+	id, password := rotationBegin(t, f, rotationGrace)
+	c.comes(id, func(r fleet.Request) bool { return r.Phase == fleet.RequestGrace })
+	use(password)
+	c.comes(rotationAsk(t, f, fleet.RequestRotate, fleet.Rotation{}), func(r fleet.Request) bool { return r.Phase == fleet.RequestWatching })
+	r := upgradeWorld(t, f).Requests[move.ID]
+	if r.Phase != fleet.RequestMoving {
+		t.Fatalf("the slots do not move any more: %+v", r)
+	}
+	r = c.comes(move.ID, func(now fleet.Request) bool { return now.Cluster.Progress.Keys > r.Cluster.Progress.Keys })
+	r.Cluster.KeysPerSecond = 0
+	putRecord(t, f, f.Keys.Request(r.ID), r)
+	c.ends(move.ID)
+	done()
+	for _, i := range f.Cluster().Servers {
+		if got := cliTry(t, f, seatNode(i), i.Addr.Port, old, "PING"); !strings.Contains(got, "WRONGPASS") {
+			t.Errorf("%s takes the old password: %s", i.Addr, got)
+		}
+	}
+
+	both, err := f.Key.Renewed()
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.give(both)
+	c.ends(rotationAsk(t, f, fleet.RequestRekey, fleet.Rotation{Recipient: both.Newest()}))
+	c.give(both.For(both.Newest()).Alone())
+	kept = fillCluster(t, f, 6000) // which waits for the replicas
+	master := f.Cluster().Shards[0].Master
+	killSeat(t, f, master)
+	f.WaitFor(failoverIn, "it is back", func(a fleet.Assessment) bool { return wholeCluster(a) && a.Shards[0].Replicas[0].Addr == master.Addr })
+	kept()
+	c.started(1, 1, 1, 1, 1, 2)
+}
+
+func changingSlots(t *testing.T, text string) fleet.Slots {
+	t.Helper()
+	slots, err := fleet.ParseSlots(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return slots
+}
+
+// give starts all daemons anew with a key.
+func (c *changing) give(key secret.Key) {
+	c.f.stopDaemons(3)
+	c.f.Key = key
+	if err := errors.Join(os.Remove(c.f.KeyFile()), key.WriteKey(c.f.KeyFile())); err != nil {
+		c.t.Fatal(err)
+	}
+	c.coordinator(1)
+	for i := range 3 {
+		c.agent(i + 1)
+	}
+	c.verified()
+}
+
+// TestClusterUpgradeLong: each instance gets a newer Redis by one start. The way back is refused then.
+func TestClusterUpgradeLong(t *testing.T) {
+	t.Parallel()
+	c := newChanging(t, "redis-8.8.0")
+	_, done := c.write("upgrade")
+	c.oneDown()
+	c.ends(c.apply(fleet.RequestRollout, func(g *fleet.GroupSpec) { g.EngineVersion = "8.8" }))
+	done()
+	c.run("redis_version:8.8.0")
+	c.started(2, 2, 2, 2, 2, 2)
+	if _, p := c.plan(func(g *fleet.GroupSpec) { g.EngineVersion = "" }); len(p.Refused) != 1 || !strings.Contains(p.Refused[0], "runs redis 8.8.0, whose data") {
+		t.Errorf("the way back is refused with %q", p.Refused)
+	}
+}
+
+// TestClusterEngineLong: the first node goes to Valkey and back, over files that Redis cannot read. Then all go to Valkey.
+func TestClusterEngineLong(t *testing.T) {
+	changingFull(t)
+	t.Parallel()
+	c := newChanging(t, "valkey-9.1.0")
+	_, done := c.write("engine")
+	c.oneDown()
+	valkey := func(g *fleet.GroupSpec) { g.Engine, g.EngineVersion = fleet.EngineValkey, "9.1" }
+	id := c.apply(fleet.RequestRollout, valkey)
+	c.comes(id, func(r fleet.Request) bool { return r.Phase == fleet.RequestWaves })
+	back := c.apply(fleet.RequestRollout, func(g *fleet.GroupSpec) { g.Engine, g.EngineVersion = fleet.EngineRedis, "" })
+	c.ends(back)
+	c.run("redis_version:" + enginetest.Installed(t).Version.String())
+	c.started(1, 1, 1, 1, 3, 3)
+	c.ends(c.apply(fleet.RequestRollout, valkey))
+	done()
+	c.run("valkey_version:9.1.0")
+	c.started(2, 2, 2, 2, 4, 4)
+}
+
+// TestClusterRemoveLong: a cluster whose second port is taken on one node never serves, and is corrected. Then it is
+// removed, which keeps each write; no new one is made over that until it is purged.
+func TestClusterRemoveLong(t *testing.T) {
+	t.Parallel()
+	_, addr := StandIn(t)
+	f := New(t, &nets, addr)
+	c := &changing{story: newStory(f, nil), t: t}
+	taken, err := new(net.ListenConfig).Listen(t.Context(), "tcp", net.JoinHostPort(f.Host(2), "7001"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer taken.Close()
+	f.Apply(fleet.SpecRecord{Spec: f.ClusterSpec(3, func(g *fleet.GroupSpec) { g.Port = 7000 })})
+	c.coordinator(1)
+	for i := range 3 {
+		c.agent(i + 1)
+	}
+	f.WaitFor(servingIn, "the port is in use", func(a fleet.Assessment) bool { return strings.Contains(a.Reason, "in use") })
+	eventually(t, servingIn, "the others run, and their masters have written", func() bool {
+		return 2 <= len(slices.DeleteFunc(f.Cluster().Servers, func(i *health.Instance) bool { return !i.Up || i.Report.Redis.ProbeSeen == "" }))
+	})
+	c.ends(correct(t, f, f.ClusterSpec(3, nil)))
+
+	kept, was := fillCluster(t, f, 300), f.Cluster()
+	kept()
+	none := fleet.SpecRecord{Format: fleet.Format, Spec: fleet.Spec{Fleet: fleet.FleetSpec{Name: f.Name}, Groups: []fleet.GroupSpec{}}}
+	done := func(r fleet.Request) bool { return r.Phase == fleet.RequestDone && !r.Refused }
+	c.comes(take(t, f, none, fleet.RequestRemove, "main"), done)
+	eventually(t, servingIn, "nothing is left but its data", func() bool {
+		w := upgradeWorld(t, f)
+		return len(w.Services) == 0 && !w.Has("main") && len(w.Left("main")) == 3
+	})
+	keys := 0
+	for _, s := range was.Shards {
+		logs, _ := filepath.Glob(filepath.Join(seatDir(f, s.Master), "appendonlydir", "*.incr.aof"))
+		for _, path := range logs {
+			text, _ := os.ReadFile(path)
+			keys += strings.Count(string(text), "kept-")
+		}
+	}
+	if keys != 300 {
+		t.Errorf("the masters' folders keep %d of 300 keys", keys)
+	}
+	f.Apply(fleet.SpecRecord{Spec: f.ClusterSpec(3, nil)})
+	f.WaitFor(servingIn, "it stops", func(a fleet.Assessment) bool { return strings.Contains(a.Reason, "redfleet group purge main") })
+	c.comes(take(t, f, none, fleet.RequestRemake, "main"), done)
+	c.comes(c.ask(fleet.RequestPurge), done)
+	f.Apply(fleet.SpecRecord{Spec: f.ClusterSpec(3, nil)})
+	c.verified()
+	if n, err := clusterClient(t, f).Exists(t.Context(), "kept-0").Result(); n != 0 || err != nil {
+		t.Errorf("the new cluster has a key of the old one: %v", err)
+	}
+}
