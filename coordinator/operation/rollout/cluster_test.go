@@ -1,0 +1,227 @@
+package rollout_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/rollout"
+	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// shards is a cluster whose agents restart replicas as their goals say, at once, and whose failovers succeed.
+type shards struct {
+	t *testing.T
+	w fleet.World
+	// did are the starts, as "n1:6379", and the failovers, as "from n1", in their order.
+	did  []string
+	told []fleet.Event
+	// edit changes what the agent says of a server; a deaf one does not start it anew.
+	edit func(at string, r *fleet.InstanceReport)
+	deaf string
+}
+
+func newShards(t *testing.T, nodes, replicas int, edit func(*fleet.GroupSpec, *fleet.Rollout)) *shards {
+	t.Helper()
+	c := &shards{t: t, w: assesstest.HealthyCluster(nodes, 3, replicas)}
+	for node := range c.w.Reports {
+		assesstest.Edit(c.w, node, func(r *fleet.ReportRecord) { r.Report.Beside = []fleet.EngineReport{{Name: "redis", Version: "8.0.2"}} })
+	}
+	for _, seat := range assesstest.Layout(c.w).Seats() {
+		assesstest.At(c.w, seat).Redis.Version = "7.0.15"
+	}
+	c.w.Requests = map[string]fleet.Request{}
+	c.ask("r", edit)
+	return c
+}
+
+func (c *shards) ask(id string, edit func(*fleet.GroupSpec, *fleet.Rollout)) {
+	r := operation.New(id, "test", c.w.Now, fleet.RequestRollout, []string{"main"})
+	r.Rollout = fleet.Rollout{Soak: fleet.Duration(soak), Deadline: fleet.Duration(deadline), MaxUnavailable: 1}
+	edit(&c.w.Spec.Spec.Groups[0], &r.Rollout)
+	c.w.Requests[id] = r
+}
+
+func again(_ *fleet.GroupSpec, r *fleet.Rollout) { r.Again = true }
+
+func toRedis8(g *fleet.GroupSpec, _ *fleet.Rollout) { g.EngineVersion = "8.0" }
+
+// pass is five seconds, and one step.
+func (c *shards) pass() {
+	c.w.Now = c.w.Now.Add(5 * time.Second)
+	s, _ := operation.Kinds{rollout.Kind()}.Next(c.w, operation.Options{ID: func() string { return fmt.Sprint("m", len(c.did)) }})
+	c.told = append(c.told, s.Events...)
+	for _, r := range s.Requests {
+		if r.Kind == fleet.RequestShardFailover {
+			c.move(r.Node)
+			r.Phase, r.Since = fleet.RequestDone, c.w.Now
+		}
+		c.w.Requests[r.ID] = r
+	}
+	for _, g := range s.Groups {
+		c.w.Groups[g.Name] = g
+	}
+	p := plan.Next(c.w, func() string { return "new" })
+	for _, g := range p.Goals {
+		c.w.Goals[g.Node], c.w.Control.Committed = g, p.Epoch
+	}
+	for i := range len(c.w.Goals) {
+		c.agent(fmt.Sprint("n", i+1))
+	}
+}
+
+func (c *shards) move(from string) {
+	c.did = append(c.did, "from "+from)
+	for _, s := range assesstest.Layout(c.w).Shards {
+		if assesstest.Master(c.w, s.Number).Node == from {
+			assesstest.MoveMaster(c.w, s.Seats[slices.IndexFunc(s.Seats, func(seat fleet.Seat) bool { return seat.Node != from })])
+		}
+	}
+}
+
+func (c *shards) agent(node string) {
+	assesstest.Edit(c.w, node, func(r *fleet.ReportRecord) { r.Report.Epoch = c.w.Goals[node].Epoch })
+	report, goals := c.w.Reports[node].Report, slices.Clone(c.w.Goals[node].Instances)
+	slices.SortFunc(goals, func(a, b fleet.InstanceGoal) int { return a.Addr.Port - b.Addr.Port })
+	for _, g := range goals {
+		r, at := report.Instance(g.ID), fmt.Sprint(node, ":", g.Addr.Port)
+		if r.Redis == nil {
+			continue
+		}
+		if g.Restart > r.Redis.Settings && r.Redis.Role != fleet.RoleMaster && at != c.deaf {
+			c.did, r.Redis.Settings, r.Redis.Link = append(c.did, at), g.Restart, "up"
+			r.Redis.Version, _ = report.Engine(g.EngineSpec())
+		}
+		if g.Restart <= r.Redis.Settings {
+			r.Redis.Settings = g.Settings
+		}
+		r.Redis.Vitals = &fleet.Vitals{}
+		if c.edit != nil {
+			c.edit(at, r)
+		}
+	}
+}
+
+// says passes until an operation says this, and wants these starts and failovers by then.
+func (c *shards) says(id, what, did string) {
+	c.t.Helper()
+	for range 60 {
+		c.pass()
+		if r := c.w.Requests[id]; strings.Contains(r.Waits+r.Outcome, what) {
+			if got := strings.Join(c.did, ", "); got != did {
+				c.t.Fatalf("it did %s; want %s", got, did)
+			}
+			return
+		}
+	}
+	c.t.Fatalf("it does not say %q, but %q, after %q", what, c.w.Requests[id].Waits+c.w.Requests[id].Outcome, c.did)
+}
+
+const (
+	firstNode = "from n1, n1:6379, n1:6380"
+	allNodes  = firstNode + ", from n3, n3:6379, n3:6380, from n2, n2:6379, n2:6380"
+)
+
+// TestAClusterGoesNodeByNode: those with few masters first, and each server once.
+func TestAClusterGoesNodeByNode(t *testing.T) {
+	c := newShards(t, 3, 1, func(g *fleet.GroupSpec, r *fleet.Rollout) {
+		g.Cluster.NodeTimeout, r.Again, r.MastersTogether = fleet.Duration(time.Minute), true, fleet.Duration(time.Minute)
+	})
+	c.says("r", "the server on n1 has to stay well", firstNode)
+	c.says("r", ended, allNodes)
+	if got := assesstest.Layout(c.w).Cluster.NodeTimeout.Std(); got != time.Minute {
+		t.Errorf("the node timeout is %s", got)
+	}
+	newShards(t, 6, 1, again).says("r", ended, "n4:6379, n5:6379, n6:6379, from n1, n1:6379, from n2, n2:6379, from n3, n3:6379")
+}
+
+// TestEachServerOfANodeCounts: the trouble is that of one server, which is not the first of its kind.
+func TestEachServerOfANodeCounts(t *testing.T) {
+	const halted = "halted: main: "
+	for name, tc := range map[string]struct {
+		at string
+		// after is how much was done when it begins.
+		after     int
+		edit      func(*fleet.InstanceReport)
+		says, did string
+	}{
+		"it saves":             {"n1:6380", 0, func(r *fleet.InstanceReport) { r.Redis.Vitals.Saving = true }, "the server on n1:6380 writes a snapshot", ""},
+		"its master saves":     {"n3:6379", 0, func(r *fleet.InstanceReport) { r.Redis.Vitals.Saving = true }, "the server on n3:6379 writes a snapshot", ""},
+		"another master saves": {"n2:6379", 0, func(r *fleet.InstanceReport) { r.Redis.Vitals.Saving = true }, "the server on n1 has to stay well", firstNode},
+		"it is slow":           {"n1:6380", 3, func(r *fleet.InstanceReport) { r.Redis.Vitals.Fsync = fleet.Duration(time.Second) }, "the gate fsync is closed: the server on n1:6380", firstNode},
+		"a master fails":       {"n3:6379", 3, func(r *fleet.InstanceReport) { r.Redis.Vitals.Errors = 50 }, "the gate errors is closed: the server on n3:6379", firstNode},
+		"it failed before":     {"n2:6379", 0, func(r *fleet.InstanceReport) { r.Redis.Vitals.Errors = 50 }, "the server on n1 has to stay well", firstNode},
+		"it is not in step":    {"n1:6379", 2, func(r *fleet.InstanceReport) { r.Redis.ReplicaPriority = 0 }, "the server on n1:6379 is not in step yet", firstNode},
+		"it refuses":           {"n1:6380", 3, func(r *fleet.InstanceReport) { r.Redis.SettingsError = "no" }, halted + "the server on n1:6380 refuses a setting", firstNode},
+		"a slot is open":       {"n2:6379", 0, func(r *fleet.InstanceReport) { r.Redis.Cluster.Open = fleet.AllSlots() }, "the check slots fails", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newShards(t, 3, 1, again)
+			c.edit = func(at string, r *fleet.InstanceReport) {
+				if at == tc.at && len(c.did) >= tc.after {
+					tc.edit(r)
+				}
+			}
+			c.says("r", tc.says, tc.did)
+		})
+	}
+}
+
+func seatAt(w fleet.World, name string) fleet.Seat {
+	seats := assesstest.Layout(w).Seats()
+	return seats[slices.IndexFunc(seats, func(s fleet.Seat) bool { return s.Name() == name })]
+}
+
+func TestTheCanaryIsANode(t *testing.T) {
+	for _, name := range []string{"n1:6379", "n1:6380"} {
+		c := newShards(t, 3, 1, again)
+		c.says("r", "has to stay well", firstNode)
+		assesstest.At(c.w, seatAt(c.w, name)).Unit.Invocation = "another"
+		c.says("r", "the server on n1 has ended once more", firstNode)
+	}
+}
+
+// TestAServerIsPromotedInItsNodesTurn: its fellow restarts, and it does so after another failover.
+func TestAServerIsPromotedInItsNodesTurn(t *testing.T) {
+	c := newShards(t, 3, 1, again)
+	c.deaf = "n1:6380"
+	c.says("r", "the server on n1:6380 does not run with the new settings yet", "from n1, n1:6379")
+	assesstest.MoveMaster(c.w, seatAt(c.w, c.deaf))
+	c.deaf = ""
+	c.says("r", "has to stay well", "from n1, n1:6379, from n1, n1:6380")
+}
+
+// TestUpgradeOfACluster: the first failover is one among old servers. The second is the point of no return.
+func TestUpgradeOfACluster(t *testing.T) {
+	c := newShards(t, 3, 1, toRedis8)
+	c.says("r", "the point of no return is next: the master moves from n3", firstNode)
+	if why := c.w.NoReturn("main", "n3"); !strings.Contains(why, "cannot read the data of redis 8.0.2 on n1") {
+		t.Errorf("a failover by hand is told %q", why)
+	}
+	c.says("r", ended, allNodes)
+	if n := len(slices.DeleteFunc(c.told, func(e fleet.Event) bool { return !strings.Contains(e.What, "point of no return") })); n != 1 {
+		t.Errorf("it was told %d times", n)
+	}
+}
+
+// TestAShardOvertakesTheUpgrade: a failover that nobody planned leaves an old replica that cannot sync. It restarts at once,
+// though its node has a master, and there is no way back.
+func TestAShardOvertakesTheUpgrade(t *testing.T) {
+	overtaken := func() *shards {
+		c := newShards(t, 3, 1, toRedis8)
+		c.says("r", "has to stay well", firstNode)
+		assesstest.MoveMaster(c.w, seatAt(c.w, "n1:6379"))
+		assesstest.At(c.w, seatAt(c.w, "n2:6380")).Redis.Link = "down"
+		return c
+	}
+	overtaken().says("r", "the point of no return", firstNode+", n2:6380, from n2, n2:6379")
+
+	c := overtaken()
+	c.ask("s", func(g *fleet.GroupSpec, _ *fleet.Rollout) { g.EngineVersion = "7.0" })
+	c.says("s", "its master on n1 runs redis 8.0.2 by now", firstNode)
+}

@@ -1,0 +1,62 @@
+package plan_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// withChange carries the next plan out, and names the seats whose goals have the first change of settings.
+func withChange(w fleet.World) (seats []string) {
+	p := plan.Next(w, func() string { return "new" })
+	for _, g := range p.Goals {
+		w.Goals[g.Node], w.Control.Committed = g, p.Epoch
+	}
+	for node, goal := range w.Goals {
+		for _, i := range goal.Instances {
+			if i.Settings == 1 {
+				seats = append(seats, fleet.Seat{Node: node, Port: i.Addr.Port}.Name())
+			}
+		}
+	}
+	slices.Sort(seats)
+	return seats
+}
+
+// TestSettingsOnANodeWithBothRoles: each server has its own turn.
+func TestSettingsOnANodeWithBothRoles(t *testing.T) {
+	masters, replicas := []string{"n1:6379", "n2:6379", "n3:6379"}, []string{"n1:6380", "n2:6380", "n3:6380"}
+	for masterFirst, first := range map[bool][]string{true: masters, false: replicas} {
+		w := assesstest.HealthyCluster(3, 3, 1)
+		w.Requests = map[string]fleet.Request{"r": {Since: w.Now}}
+		assesstest.EditGroup(w, func(g *fleet.Group) { g.Settings = &fleet.Settings{Change: 1, Request: "r", MasterFirst: masterFirst} })
+		for range 2 {
+			if got := withChange(w); !slices.Equal(got, first) {
+				t.Errorf("%q have them first, want %q", got, first)
+			}
+		}
+		for _, seat := range assesstest.Layout(w).Seats() {
+			if slices.Contains(first, seat.Name()) {
+				assesstest.At(w, seat).Redis.Settings = 1
+			}
+		}
+		if got := withChange(w); len(got) != 6 {
+			t.Errorf("%q have them in the end", got)
+		}
+	}
+}
+
+// TestANewSeatSharesItsNodesTurn: it does not begin with directives for which a rollout may have halted.
+func TestANewSeatSharesItsNodesTurn(t *testing.T) {
+	w := assesstest.HealthyCluster(3, 3, 1)
+	assesstest.EditGroup(w, func(g *fleet.Group) {
+		g.Settings = &fleet.Settings{Change: 1, Rolling: &fleet.Rolling{Given: []string{"n1"}}}
+		g.Cluster.Shards = append(g.Cluster.Shards, fleet.Shard{Number: 4, Seats: []fleet.Seat{{Node: "n1", Port: 6381, ID: "a"}, {Node: "n2", Port: 6381, ID: "b"}}})
+	})
+	if got, want := withChange(w), []string{"n1:6379", "n1:6380", "n1:6381"}; !slices.Equal(got, want) {
+		t.Errorf("%q have them, want %q", got, want)
+	}
+}
