@@ -44,6 +44,8 @@ func TestPlanOfARunningCluster(t *testing.T) {
 		}, []string{"its master on n3 runs redis 8.8.0, whose data redis 8.0.2 cannot read"}},
 		"writes need the replica": {3, 1, func(w fleet.World, g *fleet.GroupSpec, r *fleet.Rollout) {
 			g.Config = fleet.Directives{"min-replicas-to-write": {"1"}}
+			w.Spec.Spec.Groups[0].Config = g.Config
+			assesstest.EditGroup(w, func(rec *fleet.Group) { rec.Settings = &fleet.Settings{Config: g.Config} })
 			redis8(w, g, r)
 		}, []string{"refuses writes while a replica restarts"}},
 	} {

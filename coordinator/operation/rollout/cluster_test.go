@@ -219,9 +219,13 @@ func TestAShardOvertakesTheUpgrade(t *testing.T) {
 		assesstest.At(c.w, seatAt(c.w, "n2:6380")).Redis.Link = "down"
 		return c
 	}
-	overtaken().says("r", "the point of no return", firstNode+", n2:6380, from n2, n2:6379")
-
 	c := overtaken()
+	c.says("r", ended, firstNode+", n2:6380, from n2, n2:6379, from n3, n3:6379, n3:6380")
+	if c.w.Groups["main"].Settings.Upgrade.Told {
+		t.Error("the point of no return was announced when it had been passed")
+	}
+
+	c = overtaken()
 	c.ask("s", func(g *fleet.GroupSpec, _ *fleet.Rollout) { g.EngineVersion = "7.0" })
 	c.says("s", "its master on n1 runs redis 8.0.2 by now", firstNode)
 }

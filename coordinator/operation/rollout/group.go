@@ -10,6 +10,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/failover"
+	"github.com/redfleet/redfleet/coordinator/operation/shardfailover"
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/topology/cluster"
@@ -223,7 +224,7 @@ func (g group) move(o operation.Options, from string) verdict {
 func (g group) failover(o operation.Options, from string) fleet.Request {
 	ask := operation.New(o.ID(), "operation "+g.r.ID, g.w.Now, fleet.RequestFailover, []string{g.rec.Name})
 	if g.rec.Cluster != nil {
-		ask.Kind = fleet.RequestShardFailover
+		ask = shardfailover.New(ask.ID, ask.By, ask.At, g.rec.Name)
 	}
 	ask.Node, ask.Within, ask.Force = from, fleet.Duration(movedWithin), []string{assess.CheckDrift, fleet.ForceNoReturn}
 	return ask

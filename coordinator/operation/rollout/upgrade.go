@@ -98,10 +98,10 @@ func (g group) byData(a fleet.Assessment, left []string) (_ verdict, decided boo
 		}
 	}
 	node, hasMaster := due(left, masters)
-	if !hasMaster {
+	old, _ := g.w.Runs(node, g.rec.Name)
+	if passed := slices.ContainsFunc(masters, func(m instance) bool { return !old.Reads(g.runs(m)) }); passed || !hasMaster {
 		return verdict{}, false
 	}
-	old, _ := g.w.Runs(node, g.rec.Name)
 	return g.noReturn(node, old)
 }
 

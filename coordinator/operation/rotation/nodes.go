@@ -80,7 +80,7 @@ func outside(nodes, without []string) []string {
 // awaited says what a rotation waits for before its next step.
 func awaited(w fleet.World, r fleet.Request, group string) string {
 	for _, other := range operation.Open(w) {
-		if other.Kind == fleet.RequestFailover && operation.Begun(other) && slices.Contains(other.Groups, group) {
+		if (other.Kind == fleet.RequestFailover || other.Kind == fleet.RequestShardFailover) && operation.Begun(other) && slices.Contains(other.Groups, group) {
 			return "waits for the failover " + other.ID // which has logged in with the password of now
 		}
 	}

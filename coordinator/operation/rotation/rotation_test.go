@@ -83,6 +83,7 @@ func TestWhomItWaitsFor(t *testing.T) {
 		"an agent that was downgraded":     {first, nil, "upgrade redfleet there"},
 		"a node without a report":          {func(to *town) { to.Dead["n3"] = true; delete(to.W.Reports, "n3") }, nil, notHeard},
 		"a failover":                       {failover(fleet.RequestBegun, fleet.RequestFailover, "main"), nil, "waits for the failover f"},
+		"that of a shard":                  {failover(fleet.RequestBegun, fleet.RequestShardFailover, "main"), nil, "waits for the failover f"},
 		"a failover that has not begun":    {failover(fleet.RequestMade, fleet.RequestFailover, "main"), nil, ""},
 		"a failover elsewhere":             {failover(fleet.RequestBegun, fleet.RequestFailover, "more"), nil, ""},
 		"a rollout":                        {failover(fleet.RequestWaves, fleet.RequestRollout, "main"), nil, ""},
