@@ -294,9 +294,9 @@ func TestClusterRolloutHaltsLong(t *testing.T) {
 	c := newChanging(t)
 	_, done := c.write("revert")
 	c.oneDown()
-	id := c.apply(fleet.RequestRollout, func(g *fleet.GroupSpec) {
-		g.Config = fleet.Directives{"unixsocket": {filepath.Join(t.TempDir(), "gone", "socket")}}
-	})
+	c.spec.Groups[0].Config = fleet.Directives{"databases": {"0"}} // past apply, which would ask the engine
+	putRecord(t, c.f, c.f.Keys.Spec(), fleet.SpecRecord{Format: fleet.Format, Spec: c.spec})
+	id := c.ask(fleet.RequestRollout)
 	if r := c.comes(id, func(r fleet.Request) bool { return r.Halted }); !strings.Contains(r.Waits, fleet.EndsAtStart) {
 		t.Error("it does not say why")
 	}
