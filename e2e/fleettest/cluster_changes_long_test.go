@@ -351,7 +351,7 @@ func TestClusterRotationLong(t *testing.T) {
 	kept := fillCluster(t, f, 6000)
 	use, done := c.write("rotate")
 	move := operation.New(ulid.Make().String(), "test", time.Now(), fleet.RequestReshard, []string{"main"})
-	move.Cluster = fleet.ClusterRequest{Moves: []fleet.SlotMove{{Slots: f.Cluster().Shards[0].Begins.Common(changingSlots(t, "0-3999")), From: 1, To: 2}}, KeysPerSecond: 100}
+	move.Cluster = fleet.ClusterRequest{Moves: []fleet.SlotMove{{Slots: changingSlots(t, "0-2999"), From: 1, To: 2}}, KeysPerSecond: 100}
 	putRecord(t, f, f.Keys.Request(move.ID), move)
 	c.comes(move.ID, func(r fleet.Request) bool { return r.Cluster.Progress.Slots > 0 })
 
@@ -368,6 +368,7 @@ func TestClusterRotationLong(t *testing.T) {
 	putRecord(t, f, f.Keys.Request(r.ID), r)
 	c.ends(move.ID)
 	done()
+	kept()
 	for _, i := range f.Cluster().Servers {
 		if got := cliTry(t, f, seatNode(i), i.Addr.Port, old, "PING"); !strings.Contains(got, "WRONGPASS") {
 			t.Errorf("%s takes the old password: %s", i.Addr, got)
@@ -381,7 +382,6 @@ func TestClusterRotationLong(t *testing.T) {
 	c.give(both)
 	c.ends(rotationAsk(t, f, fleet.RequestRekey, fleet.Rotation{Recipient: both.Newest()}))
 	c.give(both.For(both.Newest()).Alone())
-	kept = fillCluster(t, f, 6000) // which waits for the replicas
 	master := f.Cluster().Shards[0].Master
 	killSeat(t, f, master)
 	f.WaitFor(failoverIn, "it is back", func(a fleet.Assessment) bool { return wholeCluster(a) && a.Shards[0].Replicas[0].Addr == master.Addr })
