@@ -131,13 +131,34 @@ func TestClusterIsRefusedOrWarnedOf(t *testing.T) {
 	}
 }
 
+// Of several faults of one instance, that is told which the others may come from.
+func TestFirstFaultOfAnInstance(t *testing.T) {
+	w := adopttest.Cluster(7000)
+	p := unitOf(w, "n2", 0)
+	for _, step := range []struct {
+		harm func()
+		want string
+	}{
+		{func() { p.Redis.Cluster.Slots = nil }, "without slots"},
+		{func() { p.Redis.Cluster.OK = false }, "CLUSTERDOWN"},
+		{func() { p.Redis.Cluster.Open = fleet.SlotsOf(1) }, "open slots"},
+		{func() { p.Redis.Cluster.NodeTimeout++ }, "cluster-node-timeout"},
+		{func() { p.Version = "7.2.4" }, "an older engine"},
+	} {
+		step.harm()
+		if refused := Find(w, carts()).Refused; !strings.Contains(refused[0], step.want) {
+			t.Errorf("%q, want %q", refused, step.want)
+		}
+	}
+}
+
 func TestWhichGroupIsMeant(t *testing.T) {
 	two := func() fleet.World { return beside(adopttest.Cluster(7000), adopttest.Cluster(8000)) }
 	mixed := func() fleet.World { return beside(adopttest.Cluster(7000), byHand()) }
 	unread := adopttest.Cluster(7000)
 	unitOf(unread, "n1", 0).Redis, unitOf(unread, "n1", 0).Refused = nil, []string{"it does not answer"}
 	watched := byHand()
-	unitOf(watched, "n2", 0).Redis.Cluster = &fleet.ForeignCluster{}
+	unitOf(watched, "n1", 0).Redis.Cluster, unitOf(watched, "n1", 0).Redis.Role = &fleet.ForeignCluster{}, fleet.RoleReplica
 	for _, tc := range []struct {
 		w            fleet.World
 		master       string
@@ -153,7 +174,7 @@ func TestWhichGroupIsMeant(t *testing.T) {
 		{w: mixed(), server: 6379, port: 6379},
 		{w: mixed(), server: 7000, port: 7000},
 		{w: unread, server: 7000, refused: "on n1: it does not answer"},
-		{w: watched, port: 6379, refused: "on n2 is part of a Redis Cluster"},
+		{w: watched, port: 6379, refused: "on n1 is part of a Redis Cluster"},
 	} {
 		ask := carts()
 		if ask.MasterName = tc.master; tc.server != 0 {

@@ -145,13 +145,15 @@ func (v *view) withoutLayout() (fleet.GroupState, string) {
 // unplaced is a cluster without a record.
 func (v *view) unplaced() (fleet.GroupState, string) {
 	_, err := elect.Cluster(v.w, v.g, "")
-	switch {
-	case errors.Is(err, elect.ErrMissing):
-		return fleet.GroupForming, err.Error() + "."
-	case errors.Is(err, elect.ErrIdentity):
-		return v.servesStill(), err.Error() + "."
-	case err != nil:
-		return fleet.GroupElecting, err.Error() + "."
+	if err == nil {
+		return fleet.GroupElecting, fmt.Sprintf("all nodes are in; its %d shards are due to be placed.", v.g.Shards)
 	}
-	return fleet.GroupElecting, fmt.Sprintf("all nodes are in; its %d shards are due to be placed.", v.g.Shards)
+	state := fleet.GroupElecting
+	if errors.Is(err, elect.ErrMissing) {
+		state = fleet.GroupForming
+	}
+	if errors.Is(err, elect.ErrIdentity) {
+		state = v.servesStill()
+	}
+	return state, err.Error() + "."
 }

@@ -106,6 +106,9 @@ func TestClusterVerdicts(t *testing.T) {
 			"degraded: every slot is served, but shard 2: n3's link to n2 is down. No replica is in step in shard 2. It would not survive the loss of n2."},
 		"a shard is dead": {crossed, func(w fleet.World) { at.StopSeat(w, at.Seat(w, 2, 0)); at.StopSeat(w, at.Seat(w, 2, 1)) },
 			"down: the slots 5461-10921 are not served, and no server runs in shard 2: " + repair},
+		"two machines are lost": {crossed, func(w fleet.World) { at.KillNode(w, "n1", "n2") }, "down: the slots 0-10921 are not served, and no server runs in shard 1: " + repair},
+		"a machine with three is lost": {func() fleet.World { return at.HealthyCluster(3, 3, 2) }, func(w fleet.World) { at.KillNode(w, "n1"); at.MoveMaster(w, at.Seat(w, 1, 1)) },
+			"but n1 with its 3 instances is gone (seen down by n2, n3) (also failing: masters). It would not survive the loss of n2."},
 		"a first shard is not reported": {six, func(w fleet.World) { delete(w.Reports, "n1"); delete(w.Reports, "n4") }, "and no server runs in shard 1: " + repair},
 		"two masters are dead": {crossed, func(w fleet.World) { at.StopSeat(w, at.Seat(w, 1, 0)); at.StopSeat(w, at.Seat(w, 2, 0)) },
 			"down: the slots 0-10921 are not served: no master runs in shards 1 and 2, and too few are left to vote for a replica; " + repair},
@@ -318,6 +321,13 @@ func TestClusterWithoutARecord(t *testing.T) {
 		if got := string(a.State) + ": " + a.Reason; !strings.HasPrefix(got, want) || strings.Contains(got, "due to") != strings.Contains(want, "due to") || a.Fatal != nil {
 			t.Errorf("%s, and would not survive %v; want %s", got, a.Fatal, want)
 		}
+	}
+}
+
+// Until it has a layout, the instances that are missed are those that its spec can come to.
+func TestInstancesOfAClusterThatIsNotPlaced(t *testing.T) {
+	if seen := assess.Group(at.FreshCluster(3, 3, 1), at.Group).Checks[1].Seen; strings.Count(seen, "is not reported") != 6 || !strings.Contains(seen, "redis-main-6380 on n3") {
+		t.Error(seen)
 	}
 }
 

@@ -75,3 +75,28 @@ func TestClusterIsRefused(t *testing.T) {
 		}
 	}
 }
+
+// Of several faults of one node, that is told which takes most to mend.
+func TestFirstFaultOfANode(t *testing.T) {
+	w := at.FreshCluster(3, 3, 1)
+	g, r := w.Spec.Spec.Groups[0], w.Reports["n2"].Report
+	for _, step := range []struct {
+		harm func()
+		want string
+	}{
+		{func() { r.Foreign = []fleet.Foreign{{Addr: fleet.Addr{Port: 16379}}} }, "the cluster bus"},
+		{func() {
+			r.Foreign = append(r.Foreign, fleet.Foreign{Addr: at.Server("n2"), Redis: &fleet.ForeignRedis{Cluster: &fleet.ForeignCluster{}}})
+		}, "another cluster"},
+		{func() { g.Cluster.Announce = fleet.AnnounceHostname }, "announce_hostname"},
+		{func() { r.Engines[0].Version = "7.2.4" }, "an older engine"},
+		{func() { r.Engines[0].Version = "6.2.6" }, "7.0 or later"},
+		{func() { r.Cores = 0 }, "an older release"},
+	} {
+		step.harm()
+		w.Reports["n2"] = fleet.ReportRecord{Report: r}
+		if err := elect.Unfit(w, g, []string{"n2"}); err == nil || !strings.Contains(err.Error(), step.want) {
+			t.Errorf("%v, want %q", err, step.want)
+		}
+	}
+}

@@ -75,6 +75,10 @@ func TestOnlyTheLayoutChangesAClustersGoals(t *testing.T) {
 	if got := plan.Made(w)[at.Group].Copies(); got != 3 {
 		t.Errorf("it is on its way to %d copies", got)
 	}
+	at.EditGroup(w, func(g *fleet.Group) { g.Cluster = nil })
+	if got := plan.Made(w)[at.Group]; got.Shards != 3 {
+		t.Errorf("by its goals alone it is made as %+v", got)
+	}
 }
 
 func TestSeatThatIsGoneIsStopped(t *testing.T) {

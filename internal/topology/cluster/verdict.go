@@ -52,11 +52,12 @@ func numbers(shards []health.Shard) string {
 
 func whyLost(g health.Group) string {
 	slots, without := unserved(g).Brief(), headless(g)
+	if len(without) == 0 {
+		return "nobody owns the slots " + slots + "; the coordinator gives them to a shard."
+	}
 	dead := slices.DeleteFunc(slices.Clone(without), func(s health.Shard) bool { return len(health.Live(s.Servers)) > 0 })
 	way := "bring a machine back; redfleet cluster repair " + g.Spec.Name + " says what else can be done."
 	switch {
-	case len(without) == 0:
-		return "nobody owns the slots " + slots + "; the coordinator gives them to a shard."
 	case len(dead) > 0:
 		return fmt.Sprintf("the slots %s are not served, and no server runs in %s: %s", slots, numbers(dead), way)
 	case len(voters(g)) <= len(without):
