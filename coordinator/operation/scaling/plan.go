@@ -64,7 +64,7 @@ func Scale(w fleet.World, want fleet.GroupSpec, leave ...int) Plan {
 
 func (v view) plan(want fleet.GroupSpec, request string, leave []int) Plan {
 	p, owners, old := newPlan(want.Name), v.owners(), v.rec.Cluster
-	if why := cmp.Or(v.stillOwn(leave), v.stopsWrites(want), v.absent(want)); why != "" {
+	if why := cmp.Or(v.unmoved(), v.stillOwn(leave), v.stopsWrites(want), v.absent(want)); why != "" {
 		return p.refuse("%s", why)
 	}
 	want.Port, want.Cluster = old.Port, old.Cluster
