@@ -96,6 +96,7 @@ type term struct {
 	moves    moves
 	mover    mover
 	jobs     jobs
+	faults   map[string]fault
 	read     records.Known
 	// updates are all records, with each change, unless there is a mirror. unwatch ends
 	// what is watched.
@@ -184,7 +185,7 @@ func (t *term) loop(ctx context.Context, silent <-chan map[string]fleet.Silence)
 			t.doubt, wait = true, retryGap
 		case newest(entries) < t.written && t.mirror == nil:
 			wait = mirror.CatchUp
-		case t.requests, t.mirror != nil && t.mirror.Unsure():
+		case t.requests, len(t.faults) > 0, t.mirror != nil && t.mirror.Unsure():
 			wait = requestLook
 		case settled:
 			if err := sleep(ctx, restGap); err != nil {

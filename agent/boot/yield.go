@@ -29,7 +29,7 @@ var ErrNotYielded = errors.New("it is still the master")
 
 // Yield waits, before systemd ends a server, until another one is the master, and says what it
 // found. The agent reports that the unit is stopping, and the coordinator moves the master
-// (coordinator/operation/failover); clients are served here until then. After o.Wait, or where
+// (coordinator/operation/failover, shardfailover); clients are served here until then. After o.Wait, or where
 // no replica could take over or no agent runs, the error is ErrNotYielded: the server then ends as
 // the master, and its agent has another one promoted as after a crash.
 func Yield(ctx context.Context, o Options) (string, error) {
@@ -37,7 +37,7 @@ func Yield(ctx context.Context, o Options) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if m.instance.Assigned != fleet.Running || m.instance.Monitor == nil {
+	if m.instance.Assigned != fleet.Running || m.instance.Monitor == nil && m.instance.Cluster == nil {
 		return "nobody takes over here", nil
 	}
 	server := redis.Network{}.Server(m.instance.Addr, m.password.Reveal())

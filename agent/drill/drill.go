@@ -34,8 +34,8 @@ const (
 // Labels are all of them.
 func Labels() []effect.Label { return []effect.Label{LabelKill, LabelDeadMan, LabelCut} }
 
-// Instance is the group's server on this machine, as the agent's last goal has it.
-func Instance(cfg specfile.AgentConfig, group string) (fleet.InstanceGoal, error) {
+// Instance is the group's server on this machine, as the agent's last goal has it. In a cluster it is that of a shard.
+func Instance(cfg specfile.AgentConfig, group string, shard int) (fleet.InstanceGoal, error) {
 	store, err := state.OpenExisting(cfg.StateDir)
 	if err != nil {
 		return fleet.InstanceGoal{}, err
@@ -45,9 +45,21 @@ func Instance(cfg specfile.AgentConfig, group string) (fleet.InstanceGoal, error
 		return fleet.InstanceGoal{}, err
 	}
 	for _, g := range goal.Instances {
-		if found && g.Group == group && g.Kind == fleet.KindRedis {
+		if !found || g.Group != group || g.Kind != fleet.KindRedis {
+			continue
+		}
+		var own fleet.Shard
+		if g.Cluster != nil {
+			if _, own = g.Cluster.Own(); shard == 0 {
+				return fleet.InstanceGoal{}, fmt.Errorf("group %q is a cluster: say which server, with --shard N; nothing was done", group)
+			}
+		}
+		if own.Number == shard && (g.Cluster == nil || !g.Cluster.Left) {
 			return g, nil
 		}
+	}
+	if shard != 0 {
+		return fleet.InstanceGoal{}, fmt.Errorf("the agent on %s has no server of shard %d of %q; nothing was done", cfg.Node, shard, group)
 	}
 	return fleet.InstanceGoal{}, fmt.Errorf("the agent on %s has no server of group %q; nothing was done", cfg.Node, group)
 }
@@ -107,7 +119,13 @@ func running(g fleet.InstanceGoal, status func() (fleet.UnitStatus, error)) (fle
 // peersOf are the addresses of the group's other machines, and the ports that the
 // group uses anywhere. Names are resolved.
 func peersOf(ctx context.Context, cfg specfile.AgentConfig, g fleet.InstanceGoal) (peers []net.IP, ports []int, err error) {
-	for _, m := range slices.Concat(g.Servers, g.Sentinels) {
+	members := slices.Concat(g.Servers, g.Sentinels)
+	if g.Cluster != nil {
+		for _, s := range g.Cluster.Seats() {
+			members = append(members, fleet.Member{Node: s.Node, Addr: s.Addr()}, fleet.Member{Node: s.Node, Addr: fleet.Addr{Host: s.Host, Port: s.Port + fleet.BusOffset}})
+		}
+	}
+	for _, m := range members {
 		if !slices.Contains(ports, m.Addr.Port) {
 			ports = append(ports, m.Addr.Port)
 		}

@@ -52,7 +52,7 @@ func TestNothingIsDone(t *testing.T) {
 			t.Errorf("the error is %v, want %q", err, want)
 		}
 	}
-	_, err := Instance(cfg, "main")
+	_, err := Instance(cfg, "main", 0)
 	said(err, `no server of group "main"; nothing was done`)
 	g := fleet.InstanceGoal{ID: "redis-main-6379", Group: "main", Servers: []fleet.Member{{Node: "n1", Addr: fleet.Addr{Host: "10.0.0.1", Port: 6379}}}}
 	_, err = Kill(t.Context(), cfg, g, effect.New(nil))

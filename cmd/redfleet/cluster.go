@@ -10,5 +10,6 @@ func newCluster() *cobra.Command {
   redfleet cluster repair shop`,
 	})
 	cmd.AddCommand(newClusterScale(), newClusterRebalance(), newClusterMove(), newClusterRemove())
+	cmd.AddCommand(newClusterRepair())
 	return cmd
 }

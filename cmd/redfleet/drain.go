@@ -51,7 +51,7 @@ alone. Its replicas and sentinels go on, and come back after a reboot.
 
 It is refused where a group would lose the quorum of its sentinels, its master, or the replicas that it needs to
 take writes. Other nodes that are drained count as gone. --skip GROUP accepts that for one group, whose master is
-then not moved.
+then not moved. In a cluster each shard is judged so; its masters can still elect a replica on the node after a crash.
 
 It asks nothing, and can be run again. The coordinator does it, so that this command may end before.
 
@@ -68,6 +68,7 @@ func newUndrain() *cobra.Command {
 		Short: "Take a drain back, and wait until the node's groups can count on it",
 		Long: `Lets the servers of a drained node be promoted again, and waits until they are in step and its sentinels are
 reached. Then the next node can be drained. No master is moved back; redfleet failover GROUP --to NODE does that.
+The masters of a cluster are brought apart again by the coordinator.
 
 Exit codes: 0 its groups can count on it; with --wait=false only: asked for · 6 not back within --deadline, no
 coordinator leads, or Consul cannot be reached.`,

@@ -28,6 +28,9 @@ type drillFlags struct {
 	force        []string
 	yes          bool
 	from, to     string
+	shard        int
+	shards       []int
+	all          bool
 	svg, history string
 }
 
@@ -40,10 +43,13 @@ that its peers cannot reach. Two clients of the drill's own write 50 numbers a s
 under keys that begin with redfleet:drill and are removed at the end. It reports for how long no write was
 acknowledged, which acknowledged ones were lost, and when the group was whole again.
 
+In a cluster it is about the master of one shard (--shard), and the clients write into that shard.
+
 The group's own clients see the failure too.`,
 		Example: `  redfleet drill failover sessions
   redfleet drill kill sessions --via 'ssh root@{node}'
-  redfleet drill isolate sessions --for 20s`,
+  redfleet drill isolate sessions --for 20s
+  redfleet drill kill shop --shard 2`,
 	})
 	for _, kind := range drill.Kinds() {
 		cmd.AddCommand(newDrillOf(kind))
@@ -84,6 +90,7 @@ must hold did not · 5 a drill or failover is under way · 6 not whole in time, 
 	}
 	f.usual(cmd)
 	flags := cmd.Flags()
+	flags.IntVar(&f.shard, "shard", 0, "`NUMBER` of the shard that it is about, in a cluster")
 	flags.StringVar(&f.svg, "svg", "", "`FILE` to draw the course of it into")
 	flags.StringVar(&f.history, "history", "", "`FILE` for all that was recorded, as JSON")
 	if kind.OnMachine() {
@@ -123,6 +130,9 @@ func (f *drillFlags) run(cmd *cobra.Command, kind drill.Kind, group string) erro
 	if err := w.group(group); err != nil {
 		return err
 	}
+	if err := f.checkShard(cmd, w, group); err != nil {
+		return err
+	}
 	found, err := f.fit(cmd, o)
 	if err != nil {
 		return err
@@ -131,6 +141,9 @@ func (f *drillFlags) run(cmd *cobra.Command, kind drill.Kind, group string) erro
 		return err
 	}
 	o.Move = func(ctx context.Context, o rehearsal.Options) (drill.Switched, error) {
+		if o.Shard != 0 {
+			return f.moveShard(cmd, w, o)
+		}
 		return moveMaster(ctx, o, cmd.ErrOrStderr())
 	}
 	out, err := rehearsal.Run(cmd.Context(), o)
@@ -159,7 +172,11 @@ func (f *drillFlags) agreed(cmd *cobra.Command, o *rehearsal.Options, found rehe
 	if f.yes {
 		return nil
 	}
-	fmt.Fprintf(cmd.ErrOrStderr(), "The master of %s is on %s (%s). %s\n", o.Group, found.Master.Node, found.Master.Addr, foretold(*o, found.Ask.Node))
+	of := o.Group
+	if o.Shard != 0 {
+		of = fmt.Sprintf("shard %d of %s", o.Shard, o.Group)
+	}
+	fmt.Fprintf(cmd.ErrOrStderr(), "The master of %s is on %s (%s). %s\n", of, found.Master.Node, found.Master.Addr, foretold(*o, found.Ask.Node))
 	if !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), "Do this?") {
 		return &exitError{exitPending, errors.New("nothing was done; --yes does it without asking")}
 	}
@@ -171,6 +188,9 @@ func foretold(o rehearsal.Options, asked string) string {
 	const wait = " Its clients get no write through until another server is master, or this one is back."
 	switch o.Kind {
 	case drill.Failover:
+		if o.Shard != 0 {
+			return "Its writes are held, and a replica takes over." + wait
+		}
 		if o.To != "" {
 			return "Once the sentinels prefer " + o.To + " its writes are held, and that server takes over." + wait
 		}
@@ -179,13 +199,17 @@ func foretold(o rehearsal.Options, asked string) string {
 		return "The master's process is killed." + wait
 	case drill.Isolate:
 	}
+	if o.Shard != 0 {
+		return fmt.Sprintf("The master's machine is cut off from the cluster's other machines for %s, with all its instances. Clients still reach it, and "+
+			"what it takes until the node timeout is over is lost once another server is master.", o.Cut)
+	}
 	return fmt.Sprintf("The master's machine is cut off from its peers for %s. Clients still reach it, and what it takes from then on is lost "+
 		"once another server is master: with durability = \"fast\" it takes writes until some 10 s after the cut has ended, else until max_lag "+
 		"after it began.", o.Cut)
 }
 
 func (f *drillFlags) options(cmd *cobra.Command, kind drill.Kind, group string) (rehearsal.Options, error) {
-	o := rehearsal.Options{Group: group, Kind: kind, To: f.to, Cut: f.cut, Timeout: f.timeout, Force: f.force, Via: strings.Fields(f.via), Who: who(), Effects: effect.New(nil)}
+	o := rehearsal.Options{Group: group, Kind: kind, Shard: f.shard, To: f.to, Cut: f.cut, Timeout: f.timeout, Force: f.force, Via: strings.Fields(f.via), Who: who(), Effects: effect.New(nil)}
 	if f.out.json() && !f.yes {
 		return o, usagef("it asks before it does anything, which -o json leaves no room for; give --yes too")
 	}

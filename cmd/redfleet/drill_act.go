@@ -17,6 +17,7 @@ func newDrillAct() *cobra.Command {
 	var config string
 	var cut time.Duration
 	var yes bool
+	var shard int
 	cmd := &cobra.Command{
 		Use:   "act kill|isolate GROUP",
 		Short: "Do a drill's part on this machine, as root",
@@ -44,7 +45,7 @@ Exit codes: 0 done · 1 refused, or it went wrong · 2 not agreed to.`,
 			if err != nil {
 				return err
 			}
-			g, err := machine.Instance(cfg, args[1])
+			g, err := machine.Instance(cfg, args[1], shard)
 			if err != nil {
 				return err
 			}
@@ -68,6 +69,7 @@ Exit codes: 0 done · 1 refused, or it went wrong · 2 not agreed to.`,
 	}
 	configFlag(cmd, &config, "/etc/redfleet/agent.toml")
 	cmd.Flags().DurationVar(&cut, "for", drill.UsualCut, "how long isolate lasts")
+	cmd.Flags().IntVar(&shard, "shard", 0, "`NUMBER` of the server's shard, in a cluster")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
 	return cmd
 }

@@ -42,11 +42,15 @@ Where it cannot be done so, nothing is changed: a check of redfleet verify fails
 most sentinels do not agree, one is in TILT, a replica that could be promoted lags or does not answer, or
 down_after is below 3 s.
 
+In a cluster say which masters move: --shard N, --from NODE for those of a node, or --all. They move one after the
+other, and only a coordinator does it. A shard that has just failed over waits for up to four node timeouts.
+
 Exit codes: 0 done, and whole again, or nothing to do · 1 refused, nothing was changed, or not led to --to ·
 2 shown, and not agreed to · 3 writes may have been lost, or Sentinel decides · 5 a drill or failover is under
 way · 6 not whole in time, interrupted while it goes on, or Consul cannot be reached.`,
 		Example: `  redfleet failover sessions
   redfleet failover sessions --to n2
+  redfleet failover shop --shard 2
   redfleet failover sessions --from n1 --yes && ssh root@n1 systemctl reboot`,
 		Args:              args("GROUP"),
 		ValidArgsFunction: completeGroups(&f.conn),
@@ -55,6 +59,8 @@ way · 6 not whole in time, interrupted while it goes on, or Consul cannot be re
 	f.usual(cmd)
 	cmd.Flags().StringVar(&f.from, "from", "", "`NODE` that the master moves away from; nothing is done where it is elsewhere")
 	cmd.Flags().StringVar(&f.to, "to", "", "`NODE` that the master moves to; nothing is done where it is there")
+	cmd.Flags().IntSliceVar(&f.shards, "shard", nil, "`NUMBER` of a cluster's shard whose master moves; repeatable")
+	cmd.Flags().BoolVar(&f.all, "all", false, "move the master of every shard of a cluster")
 	for _, name := range []string{"from", "to"} {
 		_ = cmd.RegisterFlagCompletionFunc(name, completeServers(&f.conn)) // fails only for a flag that is not there
 	}
@@ -72,6 +78,12 @@ func (f *drillFlags) failover(cmd *cobra.Command, group string) error {
 	defer o.Client.Close()
 	defer lostOutput()()
 	w, err := f.conn.loadGroup(cmd.Context(), group)
+	if err == nil && w.isCluster(group) {
+		return f.failoverShards(cmd, o, w)
+	}
+	if err == nil && w.group(group) == nil && (f.all || len(f.shards) > 0) {
+		return usagef("group %s is no cluster, and has one master; leave --shard and --all out", group)
+	}
 	if f.conn.filed && err == nil {
 		return f.byFolder(cmd, o, w)
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
+	"strconv"
 	"strings"
 	"time"
 
@@ -64,6 +65,9 @@ func (c *course) failover(ctx context.Context, begins func()) error {
 // Command is what is run on the master's machine, as root.
 func Command(o Options) []string {
 	argv := []string{"redfleet", "drill", "act", string(o.Kind), o.Group, "--yes"}
+	if o.Shard != 0 {
+		argv = append(argv, "--shard", strconv.Itoa(o.Shard))
+	}
 	if o.Kind == drill.Isolate {
 		argv = append(argv, "--for", o.Cut.String())
 	}
@@ -109,7 +113,7 @@ func (c *course) awaitEffect(ctx context.Context, start time.Duration) (time.Dur
 		if first, failed := c.r.FailedSince(start); failed {
 			return first, nil
 		}
-		if now, is := drill.NewMaster(c.f.Target, sentinels(ctx, c.o.Network, c.f.Target, c.password, false)); is && now != c.f.Master.Addr {
+		if now, is := c.master(ctx); is && now != c.f.Master.Addr {
 			return c.r.Now(), nil
 		}
 		if time.Now().After(deadline) {

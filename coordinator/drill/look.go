@@ -32,6 +32,9 @@ func Look(ctx context.Context, o Options) (Finding, error) {
 	if halt := verdict.Foreign(w); w.Control == nil && halt != "" {
 		return Finding{}, fmt.Errorf("%w: %s", ErrRefused, halt)
 	}
+	if o.Shard != 0 {
+		return lookAtShard(ctx, o, w)
+	}
 	t, found := drill.TargetOf(w, o.Fleet, o.Group, o.Kind)
 	if !found {
 		return Finding{}, fmt.Errorf("%w: group %q has no sentinels, or no server runs yet; there is nobody to take over; see: redfleet status", ErrRefused, o.Group)

@@ -52,6 +52,8 @@ type Options struct {
 	Fleet  string
 	Group  string
 	Kind   drill.Kind
+	// Shard is that of a cluster; 0 for another group.
+	Shard int
 	// From is the node that the master must be on; empty for any. What was shown to a
 	// person, and agreed to, must still be so when it is done.
 	From string

@@ -122,6 +122,12 @@ func recording(t drill.Target, password secret.Password) record.Options {
 	for _, m := range t.Sentinels {
 		o.Sentinels = append(o.Sentinels, m.Addr.String())
 	}
+	for _, addr := range t.Shard.Cluster {
+		o.Cluster = append(o.Cluster, addr.String())
+	}
+	if t.Shard.Tag != "" {
+		o.Prefix += ":{" + t.Shard.Tag + "}"
+	}
 	return o
 }
 
@@ -130,7 +136,7 @@ func recording(t drill.Target, password secret.Password) record.Options {
 func (c *course) named(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lookIn)
 	defer cancel()
-	now, is := drill.NewMaster(c.f.Target, sentinels(ctx, c.o.Network, c.f.Target, c.password, false))
+	now, is := c.master(ctx)
 	if !is {
 		return ""
 	}
@@ -139,7 +145,7 @@ func (c *course) named(ctx context.Context) string {
 
 // move begins a document: the master is where it was.
 func move(o Options, f Finding, at time.Time) drill.Move {
-	m := drill.Move{Fleet: o.Fleet, Group: o.Group, MasterBefore: f.Master.Node, At: at.UTC().Round(time.Second), Forced: []string{}}
+	m := drill.Move{Fleet: o.Fleet, Group: o.Group, Shard: o.Shard, MasterBefore: f.Master.Node, At: at.UTC().Round(time.Second), Forced: []string{}}
 	for _, r := range f.Refusals {
 		if r.Forced {
 			m.Forced = append(m.Forced, r.Name)

@@ -9,6 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/drill"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/topology/cluster"
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
@@ -66,12 +67,12 @@ func (c *course) missing(ctx context.Context) string {
 // should be on a node, empty for any: a master by most sentinels, another one after a
 // failover, the agents' word that it is, and what verify asks for.
 func (c *course) unsettled(ctx context.Context, master string) string {
-	now, is := drill.NewMaster(c.f.Target, sentinels(ctx, c.o.Network, c.f.Target, c.password, false))
+	now, is := c.master(ctx)
 	switch {
 	case !is:
-		return "most sentinels do not agree on a master"
+		return "most " + c.voters() + " do not agree on a master"
 	case c.o.Kind == drill.Failover && now == c.f.Master.Addr:
-		return "the sentinels still name " + c.f.Master.Node
+		return "the " + c.voters() + " still name " + c.f.Master.Node
 	}
 	w, err := records.LoadGroup(ctx, c.o.Client, c.o.Fleet, c.o.Group, time.Now())
 	if err != nil {
@@ -79,7 +80,7 @@ func (c *course) unsettled(ctx context.Context, master string) string {
 	}
 	a := assess.Group(w, c.o.Group)
 	// Reports may be of before it, and all was well then.
-	if a.Master == nil || a.Master.Addr != now || master != "" && a.Master.Node != master {
+	if m := c.reported(a); m == nil || m.Addr != now || master != "" && m.Node != master {
 		return "the agents do not report the new master yet"
 	}
 	return c.failing(w, a)
@@ -87,7 +88,8 @@ func (c *course) unsettled(ctx context.Context, master string) string {
 
 // failing is the first check of these records that does not hold and that nobody forced.
 func (c *course) failing(w fleet.World, a fleet.Assessment) string {
-	forced := map[string]bool{}
+	// After a failover that was asked for, masters that are together stay so for a minute.
+	forced := map[string]bool{cluster.CheckMasters: c.o.Kind == drill.Failover}
 	for _, name := range c.o.Force {
 		forced[name] = true
 	}

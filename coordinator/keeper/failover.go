@@ -13,7 +13,7 @@ import (
 )
 
 // LabelFailover is the effect of a planned failover.
-const LabelFailover effect.Label = "cluster: ask a replica to take over"
+const LabelFailover effect.Label = "cluster.fail-over"
 
 const (
 	// fitWithin is how long a shard may take to be fit for a failover, while its writes go on.

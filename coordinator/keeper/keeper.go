@@ -52,6 +52,8 @@ func (k *Keeper) Do(ctx context.Context, job operation.Job) (any, error) {
 	switch job.Task {
 	case operation.TaskFailover:
 		return k.failover(ctx, job.To)
+	case operation.TaskRepair:
+		return k.repair(ctx, job.For.Cluster.Choice)
 	case operation.TaskMove:
 		return k.move(ctx, job.For.Cluster)
 	case operation.TaskProveEmpty:

@@ -109,6 +109,8 @@ type Options struct {
 	Moved func(id string) (m *Moved, busy bool)
 	// Job tells what came of the job of an operation's present round; nil before its end. busy: one runs in its cluster.
 	Job func(fleet.Request) (done *Done, busy bool)
+	// Shown tells for how long this coordinator has been told the same fault of a group; an empty text is none.
+	Shown func(group, fault string) time.Duration
 	// Late is set by the engine: the phase has taken as long as Kind.Limit allows.
 	Late bool
 	// ID names an operation that the coordinator begins by itself.

@@ -51,6 +51,8 @@ type Target struct {
 	// Unmoved are the nodes whose servers run under the units from which they were adopted.
 	Unmoved  []string
 	NoReturn []Final
+	// Shard is there in a cluster; Servers are its own then.
+	Shard Shard
 }
 
 // Final is a node from which a move of the master could not be taken back.

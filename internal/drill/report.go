@@ -11,6 +11,8 @@ import (
 type Move struct {
 	Fleet string `json:"fleet"`
 	Group string `json:"group"`
+	// Shard is there in a cluster.
+	Shard int `json:"shard,omitempty"`
 	// MasterBefore and MasterAfter are nodes: the same one where nothing was changed;
 	// MasterAfter is empty where most sentinels named none at the end.
 	MasterBefore string    `json:"master_before"`

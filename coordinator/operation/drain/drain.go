@@ -74,6 +74,9 @@ func drain(w fleet.World, r fleet.Request, o operation.Options) (operation.Step,
 	case due != nil && len(slices.DeleteFunc(moves, done)) < movesAtOnce:
 		ask := operation.New(o.ID(), by(r), w.Now, fleet.RequestFailover, []string{due.name})
 		ask.Node, ask.Within, ask.Force = r.Node, fleet.Duration(movedWithin), failover.Soft()
+		if due.isCluster() {
+			ask.Kind = fleet.RequestShardFailover
+		}
 		return operation.Step{Requests: []fleet.Request{r, ask}}, true // with r, so that none is made where it was paused just now
 	}
 	return operation.Wait(r, told(waits))
@@ -129,7 +132,9 @@ func lossy(move fleet.Request) bool {
 func outcome(r fleet.Request, groups []group, moves []fleet.Request) string {
 	var moved, alone []string
 	for _, g := range groups {
-		if last := lastMove(moves, g.name); last != nil {
+		if last := lastMove(moves, g.name); last != nil && g.isCluster() {
+			moved = append(moved, "those of "+g.name)
+		} else if last != nil {
 			moved = append(moved, g.name+" to "+g.a.Master.Node)
 		}
 		if g.a.Quorum != nil && g.heirs() == 0 {

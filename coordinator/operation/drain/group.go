@@ -7,6 +7,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/failover"
+	"github.com/redfleet/redfleet/coordinator/operation/shardfailover"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/topology/sentinel"
 )
@@ -17,6 +18,7 @@ type group struct {
 	name, node         string
 	a                  fleet.Assessment
 	servers, sentinels []failover.Instance
+	cluster            shardfailover.Cluster
 }
 
 // groupsOn are those of a node but for some, by name.
@@ -24,7 +26,7 @@ func groupsOn(w fleet.World, node string, skip []string) (out []group) {
 	parts := w.Parts()
 	for _, name := range GroupsOn(w, node) {
 		if own := parts.Of(name); !slices.Contains(skip, name) {
-			out = append(out, group{w: own, name: name, node: node, a: assess.Group(own, name),
+			out = append(out, group{w: own, name: name, node: node, a: assess.Group(own, name), cluster: shardfailover.Look(own, name),
 				servers: failover.Instances(own, name, fleet.KindRedis), sentinels: failover.Instances(own, name, fleet.KindSentinel)})
 		}
 	}
@@ -69,7 +71,7 @@ func (g group) pending(moves []fleet.Request) (why string, move bool) {
 	if other := g.atWork(); other != "" {
 		return "waits for operation " + other, false
 	}
-	if g.a.Master.Node != g.node {
+	if !g.leads() {
 		return g.unsettled(), false
 	}
 	why = "its master is on " + g.node + " still"
@@ -101,6 +103,9 @@ func (g group) atWork() string {
 // disturbedBy: a rollout gives no turn beside a drained node, so of that only the one counts that it has given.
 // Nor does a change of members take anybody out there, so that counts only while the sentinels learn or forget.
 func (g group) disturbedBy(r fleet.Request) bool {
+	if r.Kind != fleet.RequestRollout && g.isCluster() {
+		return r.Paused == "" && !r.Rotates()
+	}
 	if r.Kind != fleet.RequestRollout {
 		learning := slices.ContainsFunc(g.a.Checks, func(c fleet.Check) bool {
 			return !c.OK && (c.Name == sentinel.CheckPeers || c.Name == sentinel.CheckReplicas)
@@ -116,6 +121,9 @@ func (g group) disturbedBy(r fleet.Request) bool {
 
 // unsettled says what still could bring the master back to the node, or leave a failover half done.
 func (g group) unsettled() string {
+	if g.isCluster() {
+		return ""
+	}
 	server := g.here(g.servers)
 	if server != nil && server.Redis != nil && server.Redis.ReplicaPriority != 0 {
 		return "the server on " + g.node + " could still be promoted"

@@ -31,17 +31,26 @@ func (g group) objection() string {
 	switch {
 	case g.w.Groups[g.name].Phase != fleet.PhaseServing:
 		return "it does not serve yet"
+	case g.isCluster():
+		return g.shardLost()
 	case g.a.Master == nil:
 		return "no server is known to be its master"
 	}
 	if why := cmp.Or(g.quorumLost(), g.copiesLost()); why != "" {
 		return why + g.alsoDrained()
 	}
-	if why := g.w.NoReturn(g.name, g.node); why != "" && g.a.Master.Node == g.node {
-		return why + "; let the upgrade go on first, or take it back"
+	if why := g.noReturn(); why != "" && g.leads() {
+		return why
 	}
 	if server := g.here(g.servers); server != nil {
 		return server.Fixed
+	}
+	return ""
+}
+
+func (g group) noReturn() string {
+	if why := g.w.NoReturn(g.name, g.node); why != "" {
+		return why + "; let the upgrade go on first, or take it back"
 	}
 	return ""
 }
@@ -92,7 +101,10 @@ func (g group) copiesLost() string {
 		}
 		replicas--
 	}
-	config := server.Goal.Config
+	return tooFew(server.Goal.Config, replicas)
+}
+
+func tooFew(config fleet.Directives, replicas int) string {
 	if need, _ := strconv.Atoi(cmp.Or(config.Value("min-replicas-to-write"), config.Value("min-slaves-to-write"))); replicas < need {
 		return fmt.Sprintf("its master would refuse writes: %d replicas would be left, and its durability or min-replicas-to-write wants %d", replicas, need)
 	}

@@ -34,6 +34,8 @@ func undrain(w fleet.World, r fleet.Request, _ operation.Options) (operation.Ste
 func (g group) away() string {
 	server := g.here(g.servers)
 	switch {
+	case g.isCluster():
+		return g.shardAway()
 	case slices.ContainsFunc(g.a.Sentinels, func(s fleet.SentinelStatus) bool { return s.Node == g.node && !s.OK }):
 		return "the sentinel on " + g.node + " does not run, or is not reached"
 	case server == nil:

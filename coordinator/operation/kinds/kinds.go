@@ -9,6 +9,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation/drain"
 	"github.com/redfleet/redfleet/coordinator/operation/failover"
 	"github.com/redfleet/redfleet/coordinator/operation/removal"
+	"github.com/redfleet/redfleet/coordinator/operation/repair"
 	"github.com/redfleet/redfleet/coordinator/operation/replace"
 	"github.com/redfleet/redfleet/coordinator/operation/rollout"
 	"github.com/redfleet/redfleet/coordinator/operation/rotation"
@@ -19,6 +20,6 @@ import (
 
 // All are the kinds that this release carries out.
 func All() operation.Kinds {
-	return slices.Concat(removal.Kinds(), drain.Kinds(), scaling.Kinds(), rotation.Kinds(), operation.Kinds{shardfailover.Kind()},
+	return slices.Concat(removal.Kinds(), drain.Kinds(), scaling.Kinds(), rotation.Kinds(), operation.Kinds{repair.Kind(), shardfailover.Kind()},
 		operation.Kinds{removal.Purge(), failover.Kind(), settings.Kind(), rollout.Kind(), replace.Kind(), replace.Reshape(), adoption.Kind(), adoption.Unshare()})
 }

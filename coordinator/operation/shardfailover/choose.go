@@ -130,6 +130,9 @@ func (c Cluster) Plan(r fleet.Request, number int) (m Move, lasts time.Duration)
 	case len(cluster.Says(s.Master).Open) > 0:
 		return not("it has open slots: " + cluster.Says(s.Master).Open.Brief()), 0
 	}
+	if why := c.w.NoReturn(c.Spec.Name, s.Master.Node); why != "" && !slices.Contains(r.Force, fleet.ForceNoReturn) {
+		return not(why), 0
+	}
 	to, why := c.heir(r, s)
 	if why != "" {
 		return not(why), 0

@@ -73,7 +73,7 @@ func (c Cluster) yields() (fleet.Request, bool) {
 			continue
 		}
 		r := New("", bySystemd+s.Master.Node+", which is to stop "+string(s.Master.Report.ID), c.w.Now, c.Spec.Name, s.Number)
-		if r.Node = s.Master.Node; c.can(r) {
+		if r.Node, r.Force = s.Master.Node, []string{fleet.ForceNoReturn}; c.can(r) {
 			return r, true
 		}
 	}
@@ -118,9 +118,10 @@ func (c Cluster) recalls() (chosen map[int]string, waits bool) {
 	return chosen, waits || c.w.Now.Before(until)
 }
 
-// calm: every slot is served, all masters agree, and nobody else is at work. A rotation can wait for days, and does not count.
+// calm: every slot is served, all masters agree, and nobody else is at work. A rotation can wait for days, and so
+// can what has halted: these do not count.
 func (c Cluster) calm() bool {
-	if slices.ContainsFunc(operation.Open(c.w), func(r fleet.Request) bool { return slices.Contains(r.Groups, c.Spec.Name) && !r.Rotates() }) {
+	if slices.ContainsFunc(operation.Open(c.w), func(r fleet.Request) bool { return slices.Contains(r.Groups, c.Spec.Name) && !r.Rotates() && !r.Halted }) {
 		return false
 	}
 	rest, seen := fleet.AllSlots(), map[string]bool{}

@@ -1,0 +1,235 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+	"github.com/spf13/cobra"
+
+	rehearsal "github.com/redfleet/redfleet/coordinator/drill"
+	"github.com/redfleet/redfleet/coordinator/operation/shardfailover"
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/drill"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/topology/cluster"
+	"github.com/redfleet/redfleet/internal/verdict"
+)
+
+// shardsSwitched is the document of a failover in a cluster.
+type shardsSwitched struct {
+	Fleet string `json:"fleet"`
+	Group string `json:"group"`
+	// Operation is empty where nothing had to be done.
+	Operation string               `json:"operation"`
+	Shards    []shardfailover.Move `json:"shards"`
+	Whole     bool                 `json:"whole"`
+	Why       string               `json:"why"`
+	Warnings  []string             `json:"warnings"`
+}
+
+// failoverShards is failover for a cluster. Only a coordinator does it.
+func (f *drillFlags) failoverShards(cmd *cobra.Command, o rehearsal.Options, w world) error {
+	if f.conn.filed {
+		return fmt.Errorf("%w: a failover in a cluster needs the token of an operator of the whole fleet", rehearsal.ErrRefused)
+	}
+	c := shardfailover.Look(w.world, o.Group)
+	if len(c.Shards) == 0 {
+		return fmt.Errorf("%w: the cluster does not serve yet; see: redfleet status %s", rehearsal.ErrRefused, o.Group)
+	}
+	r, err := f.shardRequest(o, w.world.Groups[o.Group].Cluster, c)
+	if err != nil {
+		return err
+	}
+	if why := f.unwell(w, o.Group); why != "" {
+		return fmt.Errorf("%w, group %q is not fit for it (--force CHECK goes on all the same):\n  %s", rehearsal.ErrRefused, o.Group, why)
+	}
+	d := shardsSwitched{Fleet: o.Fleet, Group: o.Group, Shards: []shardfailover.Move{}, Whole: true, Warnings: []string{}}
+	if len(c.Due(r)) == 0 {
+		return f.showShards(cmd, d)
+	}
+	if err := f.agreedShards(cmd, c, r); err != nil {
+		return err
+	}
+	if r, err = askCoordinator(cmd, &f.conn, w, r, o.Timeout+time.Duration(len(c.Due(r)))*movesIn); r.Result == nil {
+		return err
+	}
+	d.Operation, d.Shards = r.ID, shardfailover.Moves(r)
+	if err == nil {
+		err = f.awaitShards(cmd.Context(), o, &d)
+	} else {
+		d.Whole, d.Why = false, "not every master was moved"
+	}
+	return errors.Join(f.showShards(cmd, d), err)
+}
+
+// shardRequest reads the flags.
+func (f *drillFlags) shardRequest(o rehearsal.Options, l *fleet.Layout, c shardfailover.Cluster) (fleet.Request, error) {
+	r := shardfailover.New(ulid.Make().String(), o.Who, time.Now(), o.Group, slices.Compact(slices.Sorted(slices.Values(f.shards)))...)
+	r.Node, r.To, r.Force = f.from, f.to, o.Force
+	switch {
+	case f.all && len(f.shards) > 0:
+		return r, usagef("give --shard or --all, not both")
+	case !f.all && len(f.shards) == 0 && f.from == "":
+		return r, usagef("%s is a cluster: say which masters move, with --shard N, with --from NODE for those of a node, or with --all; redfleet status %[1]s shows the shards", o.Group)
+	case f.to != "" && !slices.Contains(l.Seated(), f.to):
+		return r, usagef("--to %s: group %s has no server on a node of that name; it has them on %s", f.to, o.Group, strings.Join(l.Seated(), ", "))
+	}
+	for _, n := range f.shards {
+		if err := knownShard(l, o.Group, "shard", n); err != nil {
+			return r, err
+		}
+	}
+	for _, s := range c.Shards {
+		if f.all && (s.Master == nil || shardfailover.Owns(s)) {
+			r.Cluster.Shards = append(r.Cluster.Shards, s.Number)
+		}
+	}
+	return r, f.knowsFrom(o.Group, l.Seated())
+}
+
+func knownShard(l *fleet.Layout, group, flag string, number int) error {
+	if _, known := l.Shard(number); known {
+		return nil
+	}
+	var numbers []string
+	for _, s := range l.Shards {
+		numbers = append(numbers, strconv.Itoa(s.Number))
+	}
+	return usagef("--%s %d: %s has no such shard; it has %s", flag, number, group, strings.Join(numbers, ", "))
+}
+
+// agreedShards refuses what no wait helps, says what will be done, and asks.
+func (f *drillFlags) agreedShards(cmd *cobra.Command, c shardfailover.Cluster, r fleet.Request) error {
+	var lines []string
+	for _, number := range c.Due(r) {
+		switch m, lasts := c.Plan(r, number); {
+		case m.Error == "":
+			lines = append(lines, fmt.Sprintf("  shard %d: from %s to %s", number, m.From, m.To))
+		case lasts > 0:
+			lines = append(lines, fmt.Sprintf("  shard %d: within %s, since %s", number, lasts, m.Error))
+		default:
+			return fmt.Errorf("%w: shard %d: %s", rehearsal.ErrRefused, number, m.Error)
+		}
+	}
+	question := fmt.Sprintf("These masters of %s move, one after the other. The writes of each shard wait meanwhile.\n%s\nDo this?", c.Spec.Name, strings.Join(lines, "\n"))
+	if !f.yes && !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), question) {
+		return &exitError{exitPending, errors.New("nothing was done; --yes does it without asking")}
+	}
+	return nil
+}
+
+// unwell are the checks that fail and that nobody forced. Where the masters are is what a failover changes.
+func (f *drillFlags) unwell(w world, group string) string {
+	var lines []string
+	for _, c := range verdict.New(w.world, w.groups, group).Failed() {
+		if c.Name != cluster.CheckMasters && !slices.Contains(f.force, c.Name) {
+			lines = append(lines, fmt.Sprintf("%s: %s; wanted: %s", c.Name, c.Seen, c.Want))
+		}
+	}
+	return strings.Join(lines, "\n  ")
+}
+
+// awaitShards waits until the cluster is whole, and warns of masters that are together then.
+func (f *drillFlags) awaitShards(ctx context.Context, o rehearsal.Options, d *shardsSwitched) error {
+	for end := time.Now().Add(o.Timeout); ; time.Sleep(250 * time.Millisecond) {
+		w, err := f.conn.loadGroup(ctx, o.Group)
+		if err != nil {
+			return err
+		}
+		if d.Why = f.unwell(w, o.Group); d.Why != "" && time.Now().Before(end) {
+			continue
+		}
+		if d.Whole = d.Why == ""; !d.Whole {
+			return switchedAs(drill.Switched{Move: drill.Move{Group: o.Group}, Why: d.Why}, nil)
+		}
+		for _, c := range verdict.New(w.world, w.groups, o.Group).Failed() {
+			if c.Name == cluster.CheckMasters {
+				d.Warnings = append(d.Warnings, c.Seen+" now; after a minute the coordinator brings them apart, and redfleet drain keeps them off a node")
+			}
+		}
+		return nil
+	}
+}
+
+func (f *drillFlags) showShards(cmd *cobra.Command, d shardsSwitched) error {
+	if f.out.json() {
+		return writeJSON(cmd.OutOrStdout(), d)
+	}
+	var lines []string
+	for _, m := range d.Shards {
+		if m.Moved {
+			lines = append(lines, fmt.Sprintf("%s; writes were held for %d ms at most", m, m.Held.Std().Milliseconds()))
+		}
+	}
+	if d.Operation == "" {
+		lines = []string{"no master has to move; nothing was done"}
+	}
+	for _, line := range append(lines, d.Warnings...) {
+		fmt.Fprintln(cmd.OutOrStdout(), line)
+	}
+	return nil
+}
+
+// moveShard is a drill's way to move the master of a shard.
+func (f *drillFlags) moveShard(cmd *cobra.Command, w world, o rehearsal.Options) (drill.Switched, error) {
+	r := shardfailover.New(ulid.Make().String(), o.Who, time.Now(), o.Group, o.Shard)
+	r.Node, r.Force = o.From, o.Force
+	_, err := askCoordinator(cmd, &f.conn, w, r, o.Timeout+movesIn)
+	return drill.Switched{}, err
+}
+
+// askCoordinator makes a request, and follows it to its end. One that nobody has begun by then is taken back.
+func askCoordinator(cmd *cobra.Command, conn *connection, w world, r fleet.Request, timeout time.Duration) (fleet.Request, error) {
+	if leader := w.world.Leader; leader != nil && *leader == "" {
+		return r, &exitError{exitUnreachable, errors.New("no coordinator leads, and only one can do this; nothing was done: start one")}
+	}
+	client, err := conn.client()
+	if err != nil {
+		return r, err
+	}
+	defer client.Close()
+	made, err := records.Encode(r)
+	if err == nil {
+		_, err = client.Txn(cmd.Context(), consul.Create(fleet.KeysOf(w.name).Request(r.ID), made))
+	}
+	if err != nil {
+		return r, err
+	}
+	r, err = followRequest(cmd.Context(), client, w.name, r, timeout, func(r fleet.Request, words string) {
+		if r.Waits != "" {
+			fmt.Fprintln(cmd.ErrOrStderr(), words)
+		}
+	}, func(fleet.Request) bool { return false })
+	if r.Phase == fleet.RequestMade && withdraw(context.WithoutCancel(cmd.Context()), rehearsal.Options{Client: client, Fleet: w.name}, r) == nil {
+		return r, &exitError{exitUnreachable, errors.New("no coordinator has begun with it, and it was taken back; nothing was changed")}
+	}
+	return r, err
+}
+
+func (w world) isCluster(group string) bool {
+	if w.world.Spec == nil {
+		return false
+	}
+	g, _ := w.world.Spec.Spec.Group(group)
+	return g.Topology == fleet.Cluster
+}
+
+// checkShard wants the shard of a drill where the group is a cluster, and else none.
+func (f *drillFlags) checkShard(cmd *cobra.Command, w world, group string) error {
+	switch given, l := cmd.Flags().Changed("shard"), w.world.Groups[group].Cluster; {
+	case given && l != nil:
+		return knownShard(l, group, "shard", f.shard)
+	case l != nil:
+		return usagef("%s is a cluster: say which master it is about, with --shard N; redfleet status %[1]s shows the shards", group)
+	case given:
+		return usagef("group %s is no cluster, or is not made yet; leave --shard out", group)
+	}
+	return nil
+}

@@ -1,0 +1,75 @@
+package drill
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/internal/drill"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/nodesconf"
+	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/verdict"
+)
+
+// lookAtShard is Look for a shard of a cluster.
+func lookAtShard(ctx context.Context, o Options, w fleet.World) (Finding, error) {
+	t, found := drill.ShardOf(w, assess.Group(w, o.Group), o.Fleet, o.Shard, o.Kind)
+	if !found {
+		return Finding{}, fmt.Errorf("%w: shard %d of %q has no master with slots; see: redfleet status %[3]s", ErrRefused, o.Shard, o.Group)
+	}
+	password, err := openSecret(ctx, o)
+	if err != nil {
+		return Finding{}, err
+	}
+	facts := drill.Facts{Verdict: verdict.New(w, assess.Fleet(w), o.Group)}
+	for _, r := range drill.InTheWay(o.Kind, o.Group, operation.Open(w)) {
+		facts.OpenRequests = append(facts.OpenRequests, kinds.All().InWords(r))
+	}
+	return Finding{Target: t, Judgement: drill.JudgeShard(t, facts, views(ctx, o, t, password), o.Force)}, nil
+}
+
+// views asks each instance of a cluster at the same time, and gives those that answer.
+func views(ctx context.Context, o Options, t drill.Target, password secret.Password) []nodesconf.View {
+	out := make([]nodesconf.View, len(t.Shard.Cluster))
+	var all sync.WaitGroup
+	for i, addr := range t.Shard.Cluster {
+		all.Go(func() {
+			c := o.Network.Server(addr, password.Reveal())
+			defer func() { _ = c.Close() }()
+			out[i], _, _ = c.Cluster(ctx) // one that does not answer has no say
+		})
+	}
+	all.Wait()
+	return slices.DeleteFunc(out, func(v nodesconf.View) bool { return v.Myself == "" })
+}
+
+// master is the one that most sentinels name now, or most instances of a cluster.
+func (c *course) master(ctx context.Context) (fleet.Addr, bool) {
+	if c.o.Shard != 0 {
+		return drill.ShardMaster(c.f.Target, views(ctx, c.o, c.f.Target, c.password))
+	}
+	return drill.NewMaster(c.f.Target, sentinels(ctx, c.o.Network, c.f.Target, c.password, false))
+}
+
+// voters is what those are called.
+func (c *course) voters() string {
+	if c.o.Shard != 0 {
+		return "instances"
+	}
+	return "sentinels"
+}
+
+// reported is the master by the agents' word; nil for none.
+func (c *course) reported(a fleet.Assessment) *fleet.MasterStatus {
+	for _, s := range a.Shards {
+		if s.Shard == c.o.Shard {
+			return s.Master
+		}
+	}
+	return a.Master
+}

@@ -1,0 +1,183 @@
+package keeper
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/operation/repair"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
+)
+
+// LabelTakeover is the effect of a repair that promotes a replica without votes.
+const LabelTakeover effect.Label = "cluster.take-over"
+
+const (
+	// repairRounds bounds how often a repair acts and looks again.
+	repairRounds = 10
+	// spreadsWithin is how long gossip gets after each round.
+	spreadsWithin = 3 * time.Second
+	// allKeys is more than any slot has.
+	allKeys = 1 << 30
+)
+
+// repair is TaskRepair. What is still found after its acts were done is left.
+func (k *Keeper) repair(ctx context.Context, choice fleet.RepairChoice) (result repair.Result, err error) {
+	m := k.moving(fleet.ClusterRequest{})
+	defer m.end()
+	k.Layout = k.Layout.Clone()
+	for round := 0; ; round++ {
+		seen, err := m.examine(ctx)
+		if err != nil {
+			return result, err
+		}
+		result.Left = repair.Find(seen, choice)
+		due := slices.DeleteFunc(slices.Clone(result.Left), func(f repair.Finding) bool {
+			return len(f.Acts) == 0 || slices.ContainsFunc(result.Mended, func(done repair.Finding) bool { return done.What == f.What })
+		})
+		if len(due) == 0 || round == repairRounds {
+			result.Mended = slices.DeleteFunc(result.Mended, func(done repair.Finding) bool {
+				return slices.ContainsFunc(result.Left, func(f repair.Finding) bool { return done.What == f.What })
+			})
+			return result, nil
+		}
+		for _, f := range due {
+			for _, act := range f.Acts {
+				if err := m.mend(ctx, act, &result); err != nil {
+					result.Left = []repair.Finding{f}
+					return result, err
+				}
+			}
+			result.Mended = append(result.Mended, f)
+		}
+		soon(ctx, spreadsWithin, func() bool { return m.agree(ctx) })
+	}
+}
+
+// agree: all that answer see the same owners.
+func (m *moving) agree(ctx context.Context) bool {
+	seen := map[string]bool{}
+	for _, v := range m.Look(ctx) {
+		seen[v.Map()] = true
+	}
+	return len(seen) == 1
+}
+
+// examine asks all instances what they know, and what they hold.
+func (m *moving) examine(ctx context.Context) (repair.Seen, error) {
+	m.views = m.Look(ctx)
+	seen := repair.Seen{Layout: m.Layout, Views: m.views, Holds: map[string]fleet.Slots{}, Copies: map[string]repair.Copy{}}
+	for id, v := range m.views {
+		if !v.Self().Replica {
+			continue
+		}
+		in, err := bounded(ctx, m.movers[id].Observe)
+		if err != nil {
+			return seen, err
+		}
+		seen.Copies[id] = repair.Copy{Keys: in.Keys, Offset: in.Offset}
+	}
+	for _, master := range repair.Masters(m.Layout, m.views) {
+		counts, err := m.keyCounts(ctx, master.ID, fleet.AllSlots())
+		if err != nil {
+			return seen, err
+		}
+		var slots []int
+		for slot, n := range counts {
+			if n > 0 {
+				slots = append(slots, slot)
+			}
+		}
+		holds := fleet.SlotsOf(slots...)
+		for other, its := range seen.Holds {
+			if err := m.twice(ctx, holds.Common(its), master.ID, other, func(slot int, _ []string) error {
+				seen.Twice = seen.Twice.With(fleet.SlotsOf(slot))
+				return nil
+			}); err != nil {
+				return seen, err
+			}
+		}
+		seen.Holds[master.ID] = holds
+	}
+	return seen, nil
+}
+
+// twice calls f for each slot of which two masters have the same keys.
+func (m *moving) twice(ctx context.Context, slots fleet.Slots, a, b string, f func(slot int, keys []string) error) error {
+	for slot := range slots.All() {
+		var sides [2][]string
+		for i, id := range []string{a, b} {
+			found, err := m.keysIn(ctx, id, fleet.SlotsOf(slot), allKeys)
+			if err != nil {
+				return err
+			}
+			sides[i] = slices.Concat(found...)
+		}
+		slices.Sort(sides[1])
+		same := slices.DeleteFunc(sides[0], func(key string) bool { _, has := slices.BinarySearch(sides[1], key); return !has })
+		if len(same) > 0 {
+			if err := f(slot, same); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (m *moving) mend(ctx context.Context, act repair.Act, result *repair.Result) error {
+	switch act.Deed {
+	case repair.Move:
+		return m.MoveKeys(ctx, act.Slots, act.From, act.To)
+	case repair.Close:
+		return m.closeSlots(ctx, act.From, act.Slots)
+	case repair.Assign:
+		return m.assign(ctx, act.Slots, act.To)
+	case repair.Drop:
+		return m.twice(ctx, act.Slots, act.From, act.To, func(_ int, keys []string) error { return m.drop(ctx, act.From, keys) })
+	case repair.Promote:
+		return m.takeOver(ctx, act.To)
+	case repair.Retire:
+		m.Layout.Retired, result.Retire = append(m.Layout.Retired, act.From), append(result.Retire, act.From)
+	}
+	return nil
+}
+
+func (m *moving) drop(ctx context.Context, id string, keys []string) error {
+	for _, key := range keys {
+		if err := m.act(ctx, LabelSlotDrop, answerWithin, func(ctx context.Context) error { return m.movers[id].DropKey(ctx, key) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// assign tells the masters that know the owner. Replicas take no such command: they believe the higher epoch.
+func (m *moving) assign(ctx context.Context, slots fleet.Slots, owner string) error {
+	if err := inTurn(
+		func() error { return m.act(ctx, LabelSlotEpoch, answerWithin, m.movers[owner].RaiseEpoch) },
+		func() error { return m.mark(ctx, LabelSlotTake, m.movers[owner].AssignSlots, slots, owner) },
+	); err != nil {
+		return err
+	}
+	for _, other := range repair.Masters(m.Layout, m.views) {
+		if n, knows := m.views[other.ID].Node(owner); knows && !n.Replica && other.ID != owner {
+			if err := m.mark(ctx, LabelSlotGive, m.movers[other.ID].AssignSlots, slots, owner); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (m *moving) takeOver(ctx context.Context, id string) error {
+	if err := m.act(ctx, LabelTakeover, answerWithin, func(ctx context.Context) error { return m.movers[id].Promote(ctx, redis.Takeover) }); err != nil {
+		return err
+	}
+	return await(ctx, answerWithin, fmt.Sprintf("%s has not taken over; its log says why", m.name(id)), func(ctx context.Context) (bool, error) {
+		v, err := m.view(ctx, id)
+		return len(v.Self().Slots) > 0, err
+	})
+}

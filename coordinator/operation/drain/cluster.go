@@ -1,0 +1,63 @@
+package drain
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/redfleet/redfleet/coordinator/operation/shardfailover"
+	"github.com/redfleet/redfleet/internal/health"
+	"github.com/redfleet/redfleet/internal/topology/cluster"
+)
+
+// shards are those of a cluster that have an instance on the node, and keys to serve.
+func (g group) shards() []health.Shard {
+	return slices.DeleteFunc(slices.Clone(g.cluster.Shards), func(s health.Shard) bool {
+		idle := !shardfailover.Owns(s) && (s.Master != nil || s.Leaves)
+		return idle || !slices.ContainsFunc(s.Servers, func(i *health.Instance) bool { return i.Node == g.node })
+	})
+}
+
+// shardLost says which shard cannot do without the node. Where each can, all masters stay, and so does their majority.
+func (g group) shardLost() string {
+	for _, s := range g.shards() {
+		if s.Master == nil {
+			return fmt.Sprintf("shard %d has no master", s.Number)
+		}
+		replicas := len(slices.DeleteFunc(g.cluster.Heirs(s), func(i *health.Instance) bool { return i.Node == g.node }))
+		if !g.stays(s.Master.Node) { // one of them has to take its place
+			replicas--
+		}
+		if replicas < 0 {
+			return fmt.Sprintf("shard %d has no replica in step that could take the place of its master on %s%s", s.Number, s.Master.Node, g.alsoDrained())
+		}
+		if why := tooFew(g.servers[0].Goal.Config, replicas); why != "" {
+			return fmt.Sprintf("shard %d: %s%s", s.Number, why, g.alsoDrained())
+		}
+		if s.Master.Node == g.node && g.noReturn() != "" {
+			return g.noReturn()
+		}
+	}
+	return ""
+}
+
+// leads: the node has a master of the group.
+func (g group) leads() bool {
+	if g.isCluster() {
+		return slices.ContainsFunc(g.shards(), func(s health.Shard) bool { return s.Master.Node == g.node })
+	}
+	return g.a.Master.Node == g.node
+}
+
+func (g group) isCluster() bool { return len(g.cluster.Shards) > 0 }
+
+// shardAway says which shard cannot count on the node yet.
+func (g group) shardAway() string {
+	for _, s := range g.shards() {
+		for _, i := range s.Servers {
+			if i.Node == g.node && i != s.Master && !cluster.InStep(s, i) {
+				return fmt.Sprintf("the server of shard %d on %s is not in step yet", s.Number, g.node)
+			}
+		}
+	}
+	return ""
+}

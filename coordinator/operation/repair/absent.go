@@ -1,0 +1,126 @@
+package repair
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/health"
+	"github.com/redfleet/redfleet/internal/nodesconf"
+)
+
+// absent finds slots whose owner does not answer, or has no seat. A master that answers has a slot only where nobody
+// knows of a claim under a higher epoch.
+func (f finder) absent() (found []Finding) {
+	owned := map[string]fleet.Slots{}
+	for _, n := range f.others() {
+		slots := n.Slots
+		for _, m := range f.masters {
+			if m.Epoch >= n.Epoch {
+				slots = slots.Without(m.Slots)
+			}
+		}
+		if len(slots) > 0 {
+			owned[n.ID] = owned[n.ID].With(slots)
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(owned)) {
+		found = append(found, f.without(id, owned[id]))
+	}
+	slices.SortFunc(found, func(a, b Finding) int { return cmp.Compare(a.What, b.What) })
+	return found
+}
+
+// without is about one such owner.
+func (f finder) without(id string, slots fleet.Slots) Finding {
+	s := f.shardOf(id)
+	if s.Number == 0 {
+		out := Finding{What: fmt.Sprintf("%s has no seat in this cluster, and owns the slots %s", f.name(id), slots.Brief())}
+		if slices.Contains(f.choice.Forget, id) {
+			return f.giveAway(out, slots)
+		}
+		out.Ways = []Way{{"--forget " + f.name(id), "all keys of these slots, which go to the other masters, empty; to keep them, move the slots to a shard by hand"}}
+		return out
+	}
+	out := Finding{What: fmt.Sprintf("shard %d: its master %s, with the slots %s, does not answer", s.Number, f.name(id), slots.Brief())}
+	if slices.ContainsFunc(f.others(), func(n nodesconf.Node) bool { return n.ID == id && !n.Failing }) {
+		out.What += " the coordinator, and not all instances count it as failed: look again after the node timeout"
+		return out
+	}
+	if heirs := f.heirs(id); len(heirs) > 0 {
+		return f.promote(out, id, heirs)
+	}
+	if slices.Contains(f.choice.GiveUp, s.Number) {
+		return f.giveAway(out, slots)
+	}
+	out.What += ", nor does a replica of it"
+	out.Ways = []Way{giveUp(s, "all keys of these slots, which go to the other masters, empty")}
+	return out
+}
+
+func giveUp(s fleet.Shard, loses string) Way {
+	return Way{fmt.Sprintf("--give-up %d", s.Number), loses}
+}
+
+func (f finder) giveAway(out Finding, slots fleet.Slots) Finding {
+	if len(f.claimed) == 0 {
+		out.What += "; no master with slots is left that could take them"
+		return out
+	}
+	return f.assign(out, slots)
+}
+
+// heirs are the replicas of a master that answer, the one that has come furthest first.
+func (f finder) heirs(master string) (ids []string) {
+	for _, seat := range f.shardOf(master).Seats {
+		if f.Views[seat.ID].Self().Follows == master {
+			ids = append(ids, seat.ID)
+		}
+	}
+	slices.SortStableFunc(ids, func(a, b string) int { return cmp.Compare(f.Copies[b].Offset, f.Copies[a].Offset) })
+	return ids
+}
+
+// promote never has one take over that would take slots from another master, which deletes their keys then.
+func (f finder) promote(out Finding, master string, heirs []string) Finding {
+	var ways []Way
+	for _, id := range heirs {
+		believed, _ := f.Views[id].Node(master)
+		if moved := believed.Slots.Common(f.claimed); len(moved) > 0 {
+			out.What += fmt.Sprintf("; %s must not take over: it would claim the slots %s, which have moved", f.name(id), moved.Brief())
+			continue
+		}
+		if slices.Contains(f.choice.Promote, id) {
+			out.Mend, out.Acts = f.name(id)+" took over without votes", []Act{{Deed: Promote, To: id}}
+			return out
+		}
+		loses := fmt.Sprintf("the writes that it had not got (it has %s), and all that %s takes if it still runs, cut off", health.Count(int(f.Copies[id].Keys), "key"), f.name(master))
+		if behind := f.Copies[heirs[0]].Offset - f.Copies[id].Offset; behind > 0 {
+			loses += fmt.Sprintf("; it is %d bytes behind %s", behind, f.name(heirs[0]))
+		}
+		ways = append(ways, Way{"--promote " + f.name(id), loses})
+	}
+	out.Ways = ways
+	return out
+}
+
+// strangers are instances without a seat that the agents leave alone, since they answer.
+func (f finder) strangers() (found []Finding) {
+	var told []string
+	for _, n := range f.others() {
+		if f.shardOf(n.ID).Number != 0 || n.Failing || n.NoAddr || slices.Contains(f.Layout.Retired, n.ID) || slices.Contains(told, n.ID) {
+			continue
+		}
+		told = append(told, n.ID)
+		out := Finding{What: fmt.Sprintf("%s at %s has no seat in this cluster, and answers", f.name(n.ID), n.Addr)}
+		if slices.Contains(f.choice.Forget, n.ID) {
+			out.Mend, out.Acts = "all forget it", []Act{{Deed: Retire, From: n.ID}}
+		} else {
+			out.Ways = []Way{{"--forget " + f.name(n.ID), "no key that is served; clients are no longer told of it, and it goes on running"}}
+		}
+		found = append(found, out)
+	}
+	return found
+}

@@ -1,0 +1,71 @@
+package repair
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/nodesconf"
+)
+
+// open finds slots that a move has left half-way, and keys on a master that does not own their slots. Each slot has one
+// owner by now, and is in one finding at most.
+func (f finder) open() (found []Finding) {
+	var taken fleet.Slots
+	for _, m := range f.masters {
+		towards := map[string]fleet.Slots{}
+		for slot, to := range f.Views[m.ID].Migrating {
+			if m.Slots.Has(slot) {
+				towards[to] = towards[to].With(fleet.SlotsOf(slot))
+			}
+		}
+		for _, to := range slices.Sorted(maps.Keys(towards)) {
+			found, taken = append(found, f.migrating(m, to, towards[to])...), taken.With(towards[to])
+		}
+	}
+	for _, m := range f.masters {
+		for _, owner := range f.masters {
+			if astray := f.Holds[m.ID].Without(m.Slots).Common(owner.Slots).Without(taken); len(astray) > 0 {
+				what := fmt.Sprintf("%s has keys that no client reaches, since %s owns", f.name(m.ID), f.name(owner.ID))
+				found, taken = append(found, f.merge(what, astray, m.ID, owner.ID, owner.ID)...), taken.With(astray)
+			}
+		}
+	}
+	for _, m := range f.masters {
+		if stale := f.Views[m.ID].Open().Without(taken); len(stale) > 0 {
+			found = append(found, f.closed(m.ID, stale))
+		}
+	}
+	return found
+}
+
+func (f finder) closed(id string, slots fleet.Slots) Finding {
+	return Finding{What: fmt.Sprintf("the slots %s are open on %s alone", slots.Brief(), f.name(id)), Mend: "they are closed", Acts: []Act{{Deed: Close, Slots: slots, From: id}}}
+}
+
+// migrating is about slots whose owner sends clients on. They go forward where the other side takes clients in, or has keys;
+// it may have failed over since. A key that both have is the owner's, whose copy the clients see.
+func (f finder) migrating(owner nodesconf.Node, to string, slots fleet.Slots) (found []Finding) {
+	s := f.shardOf(to)
+	target, answers := f.masterOf(s)
+	if !answers && !slices.Contains(f.choice.GiveUp, s.Number) && !slices.Contains(f.choice.Forget, to) {
+		way := giveUp(s, "the keys of these slots that had moved")
+		if s.Number == 0 {
+			way.Flag = "--forget " + f.name(to)
+		}
+		return []Finding{{What: fmt.Sprintf("the slots %s were moving from %s to %s, which is no master of this cluster that answers", slots.Brief(), f.name(owner.ID), f.name(to)), Ways: []Way{way}}}
+	}
+	begun := slots.Common(f.Holds[target.ID].With(f.Views[target.ID].Open()))
+	if target.ID == owner.ID {
+		begun = nil
+	}
+	if len(begun) > 0 {
+		found = append(found, Finding{What: fmt.Sprintf("the slots %s were left half-way from %s to %s", begun.Brief(), f.name(owner.ID), f.name(target.ID)),
+			Mend: "they have moved", Acts: []Act{{Move, begun, owner.ID, target.ID}}})
+	}
+	if stale := slots.Without(begun); len(stale) > 0 {
+		found = append(found, f.closed(owner.ID, stale))
+	}
+	return found
+}

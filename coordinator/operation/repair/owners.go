@@ -1,0 +1,130 @@
+package repair
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/health"
+	"github.com/redfleet/redfleet/internal/nodesconf"
+)
+
+// contested finds slots that two masters claim. The one with the lower epoch deletes its keys when it hears of the other, so
+// they are brought over first.
+func (f finder) contested() []Finding {
+	for i, low := range f.masters {
+		for _, high := range f.masters[:i] {
+			both := low.Slots.Common(high.Slots)
+			if len(both) == 0 {
+				continue
+			}
+			if low.Epoch > high.Epoch {
+				low, high = high, low
+			}
+			what := fmt.Sprintf("both %s and %s claim", f.name(low.ID), f.name(high.ID))
+			if f.shardOf(low.ID).Has(high.ID) {
+				return []Finding{{What: fmt.Sprintf("%s the slots of shard %d: the first gives way when they reach each other on the bus", what, f.shardOf(low.ID).Number)}}
+			}
+			return f.merge(what, both, low.ID, high.ID, low.ID)
+		}
+	}
+	return nil
+}
+
+// merge moves keys to the master that is to have their slots. Where both have the same ones, that waits for a choice;
+// counts is the one of the two whose copies a move keeps.
+func (f finder) merge(what string, slots fleet.Slots, from, to, counts string) (found []Finding) {
+	if safe := slots.Without(f.Twice); len(safe) > 0 {
+		found = append(found, Finding{What: what + " the slots " + safe.Brief(), Mend: "their keys are on " + f.name(to) + " now", Acts: []Act{{Move, safe, from, to}}})
+	}
+	twice := slots.Common(f.Twice)
+	if len(twice) == 0 {
+		return found
+	}
+	out := Finding{What: fmt.Sprintf("%s and %s have keys of the same names in the slots %s", f.name(from), f.name(to), twice.Brief())}
+	for _, pair := range [][2]string{{to, from}, {from, to}} {
+		kept, other := pair[0], pair[1]
+		number := f.shardOf(kept).Number
+		if number != f.choice.Keep {
+			out.Ways = append(out.Ways, Way{fmt.Sprintf("--keep %d", number), "the values that " + f.name(other) + " has for these keys; all other keys are kept"})
+			continue
+		}
+		if kept != counts {
+			out.Acts = []Act{{Drop, twice, other, kept}}
+		}
+		out.Ways, out.Mend, out.Acts = nil, "those of "+f.name(kept)+" are kept, on "+f.name(to), append(out.Acts, Act{Move, twice, from, to})
+		break
+	}
+	return append(found, out)
+}
+
+// unowned finds slots that nobody has. A shard without a master may have their keys.
+func (f finder) unowned() []Finding {
+	slots := fleet.AllSlots().Without(f.claimed)
+	if len(slots) == 0 {
+		return nil
+	}
+	out := Finding{What: "nobody owns the slots " + slots.Brief()}
+	for _, s := range f.Layout.Shards {
+		if _, has := f.masterOf(s); !has && !slices.Contains(f.choice.GiveUp, s.Number) {
+			out.What += fmt.Sprintf(", and shard %d, which may have their keys, has no master that answers", s.Number)
+			out.Ways = []Way{giveUp(s, "the keys that it has of these slots")}
+			return []Finding{out}
+		}
+	}
+	if len(f.masters) == 0 {
+		return []Finding{out}
+	}
+	return []Finding{f.assign(out, slots)}
+}
+
+// assign gives each slot to a master that has keys of it, else to the one that some still take for its owner, else to a neighbour.
+func (f finder) assign(out Finding, slots fleet.Slots) Finding {
+	gets := map[string]fleet.Slots{}
+	give := func(id string, some fleet.Slots) {
+		gets[id], slots = gets[id].With(slots.Common(some)), slots.Without(some)
+	}
+	for _, m := range f.masters {
+		give(m.ID, f.Holds[m.ID])
+	}
+	for _, m := range f.masters {
+		for _, v := range f.Views {
+			n, _ := v.Node(m.ID)
+			give(m.ID, n.Slots)
+		}
+	}
+	for _, r := range slots {
+		at := slices.IndexFunc(f.masters, func(m nodesconf.Node) bool {
+			has := m.Slots.With(gets[m.ID])
+			return has.Has(r.First-1) || has.Has(r.Last+1)
+		})
+		give(f.masters[max(at, 0)].ID, fleet.Slots{r})
+	}
+	var names []string
+	for _, m := range f.masters {
+		if len(gets[m.ID]) > 0 {
+			names, out.Acts = append(names, f.name(m.ID)), append(out.Acts, Act{Deed: Assign, Slots: gets[m.ID], To: m.ID})
+		}
+	}
+	out.Mend = "they went to " + health.List(names)
+	return out
+}
+
+// disagreed finds instances that take another for the owner of a slot than the one that claims it.
+func (f finder) disagreed() (found []Finding) {
+	for _, m := range f.masters {
+		var slots fleet.Slots
+		var names []string
+		for _, id := range slices.Sorted(maps.Keys(f.Views)) {
+			if n, knows := f.Views[id].Node(m.ID); knows && len(m.Slots.Without(n.Slots)) > 0 {
+				slots, names = slots.With(m.Slots.Without(n.Slots)), append(names, f.name(id))
+			}
+		}
+		if slices.Sort(names); len(names) > 0 {
+			found = append(found, Finding{What: fmt.Sprintf("that %s owns the slots %s is not known to %s", f.name(m.ID), slots.Brief(), health.List(names)),
+				Mend: "all were told", Acts: []Act{{Deed: Assign, Slots: slots, To: m.ID}}})
+		}
+	}
+	return found
+}

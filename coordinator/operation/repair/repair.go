@@ -1,0 +1,93 @@
+// Package repair is the operation that mends a cluster: at once what can lose no data, and else what an operator chose.
+// Find decides from what the live servers say; the coordinator begins it by itself where the reports show a need.
+package repair
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// patience is how long one may wait for its turn.
+const patience = 2 * time.Minute
+
+// Kind mends a cluster. It is brief, and so comes between two jobs of any other operation.
+func Kind() operation.Kind {
+	return operation.Kind{
+		Name: fleet.RequestRepair, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Own: own, Brief: true, KeepsSpec: true, Patience: patience,
+		Words: func(r fleet.Request) string { return "the cluster " + strings.Join(r.Groups, ", ") + " is repaired" },
+	}
+}
+
+// New asks for a repair.
+func New(id, by string, now time.Time, group string, choice fleet.RepairChoice) fleet.Request {
+	r := operation.New(id, by, now, fleet.RequestRepair, []string{group})
+	r.Cluster.Choice = choice
+	return r
+}
+
+// Result is what a repair found; it is its job's and its request's.
+type Result struct {
+	Mended []Finding `json:"mended"`
+	Left   []Finding `json:"left"`
+	// Retire are the ids that all are to forget.
+	Retire []string `json:"retire,omitempty"`
+	// Error says why it broke off.
+	Error string `json:"error,omitempty"`
+}
+
+// ResultOf is empty for one that has not looked.
+func ResultOf(r fleet.Request) (result Result) {
+	_ = json.Unmarshal(r.Result, &result) // there is none before the end
+	return result
+}
+
+func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+	rec := w.Groups[strings.Join(r.Groups, ",")]
+	if rec.Cluster == nil || rec.Phase != fleet.PhaseServing {
+		return operation.Finish(w, r, true, "it is about no cluster that has served; nothing was changed")
+	}
+	switch done, busy := o.Job(r); {
+	case done != nil:
+		return finish(w, r, rec, *done)
+	case busy && operation.Begun(r):
+		return operation.Step{}, false
+	case busy:
+		return operation.Wait(r, "waits for the end of what is being done in the cluster")
+	}
+	s, due := operation.Advance(w, r, fleet.RequestBegun, "")
+	s.Job = &operation.Job{For: s.Requests[0], Task: operation.TaskRepair}
+	return s, due
+}
+
+func finish(w fleet.World, r fleet.Request, rec fleet.Group, done operation.Done) (operation.Step, bool) {
+	r.Result = done.Result
+	result := ResultOf(r)
+	result.Error = done.Err
+	r.Result, _ = json.Marshal(result) // texts alone
+	r.Cluster.Round++
+	var told []string
+	var events []fleet.Event
+	for _, f := range result.Mended {
+		told = append(told, f.What+": "+f.Mend)
+		events = append(events, operation.Event(w, rec.Name, r, "repaired: "+f.What+": "+f.Mend, "asked for by "+r.By+": operation "+r.ID))
+	}
+	for _, f := range result.Left {
+		told = append(told, "not mended: "+f.What)
+	}
+	if done.Err != "" {
+		told = append(told, done.Err)
+	}
+	s, due := operation.Finish(w, r, len(told) > len(events), cmp.Or(strings.Join(told, "; "), "nothing was wrong"))
+	if s.Events = events; len(result.Retire) > 0 {
+		rec.Cluster = rec.Cluster.Clone()
+		rec.Cluster.Retired = slices.Concat(rec.Cluster.Retired, result.Retire)
+		s.Groups = []fleet.Group{rec}
+	}
+	return s, due
+}

@@ -1,0 +1,77 @@
+package drill
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/nodesconf"
+)
+
+// Shard is the part of a cluster that a drill is about.
+type Shard struct {
+	Number int
+	// Tag is a hash tag of one of its slots.
+	Tag string
+	// Cluster are the addresses of all instances.
+	Cluster []fleet.Addr
+}
+
+// ShardOf finds a shard in a cluster's assessment; false where it has no master with slots.
+func ShardOf(w fleet.World, a fleet.Assessment, name string, number int, kind Kind) (Target, bool) {
+	l := w.Cluster(a.Name)
+	at := slices.IndexFunc(a.Shards, func(s fleet.ShardStatus) bool { return s.Shard == number && len(s.Slots) > 0 })
+	if l == nil || at < 0 {
+		return Target{}, false
+	}
+	spec, _ := w.Spec.Spec.Group(a.Name)
+	t := Target{Fleet: name, Group: a.Name, Kind: kind, Durability: string(spec.Durability), Shard: Shard{Number: number}}
+	for n := 0; t.Shard.Tag == ""; n++ {
+		if tag := strconv.Itoa(n); a.Shards[at].Slots.Has(fleet.SlotOf(tag)) {
+			t.Shard.Tag = tag
+		}
+	}
+	for _, s := range l.Shards {
+		for _, seat := range s.Seats {
+			if t.Shard.Cluster = append(t.Shard.Cluster, seat.Addr()); s.Number == number {
+				t.Servers = append(t.Servers, fleet.Member{Node: seat.Node, Addr: seat.Addr(), ID: seat.ID})
+			}
+		}
+	}
+	return t, true
+}
+
+// ShardMaster is the server that most of these views give the shard's slot to; false where none has that many.
+func ShardMaster(t Target, views []nodesconf.View) (fleet.Addr, bool) {
+	for _, m := range t.Servers {
+		naming := slices.DeleteFunc(slices.Clone(views), func(v nodesconf.View) bool {
+			n, _ := v.Node(m.ID)
+			return !n.Slots.Has(fleet.SlotOf(t.Shard.Tag))
+		})
+		if len(naming) >= fleet.Majority(len(views)) {
+			return m.Addr, true
+		}
+	}
+	return fleet.Addr{}, false
+}
+
+// JudgeShard is Judge for a shard: each check good, a master that most instances name, and a replica of it.
+func JudgeShard(t Target, f Facts, views []nodesconf.View, force []string) (j Judgement) {
+	for _, c := range f.Verdict.Failed() {
+		j.Refusals = append(j.Refusals, Refusal{Name: c.Name, Why: c.Seen + "; wanted: " + c.Want, Forced: slices.Contains(force, c.Name)})
+	}
+	if len(f.OpenRequests) > 0 {
+		j.Refusals = append(j.Refusals, Refusal{Name: ReasonRequest, Why: "not done yet: " + strings.Join(f.OpenRequests, ", ")})
+	}
+	master, is := ShardMaster(t, views)
+	if !is {
+		j.Refusals = append(j.Refusals, Refusal{Name: ReasonMaster, Why: "most instances do not name one master of the shard; can this machine reach them?"})
+		return j
+	}
+	j.Master = t.Servers[slices.IndexFunc(t.Servers, func(m fleet.Member) bool { return m.Addr == master })]
+	if !slices.ContainsFunc(views, func(v nodesconf.View) bool { return v.Self().Follows == j.Master.ID }) {
+		j.Refusals = append(j.Refusals, Refusal{Name: ReasonReplica, Why: "the shard has no replica that answers"})
+	}
+	return j
+}
