@@ -1,0 +1,217 @@
+//go:build long
+
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	machine "github.com/redfleet/redfleet/agent/drill"
+	"github.com/redfleet/redfleet/e2e/fleettest"
+	"github.com/redfleet/redfleet/internal/drill"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/health"
+	"github.com/redfleet/redfleet/internal/redistest"
+)
+
+// ailing is a cluster that a test harms, with its operator.
+type ailing struct {
+	*fleettest.Fleet
+	t      *testing.T
+	consul string
+	agents map[string]*fleettest.Daemon
+}
+
+func newAiling(t *testing.T, nodes int) *ailing {
+	t.Helper()
+	_, addr := fleettest.StandIn(t)
+	c := &ailing{Fleet: fleettest.New(t, &fleettest.Nets{}, addr), t: t, consul: addr, agents: map[string]*fleettest.Daemon{}}
+	c.Apply(fleet.SpecRecord{Spec: c.ClusterSpec(nodes, nil)})
+	c.StartCoordinator(1, nil)
+	for i := 1; i <= nodes; i++ {
+		c.agents[fmt.Sprint("n", i)] = c.StartAgent(i, nil)
+	}
+	c.well()
+	return c
+}
+
+func (c *ailing) run(line string, more ...string) outcome {
+	o := redfleet(c.t, append(append(strings.Fields(line), more...), "--consul", c.consul, "--fleet", c.Name)...)
+	c.t.Logf("$ redfleet %s: %d\n%s%s", line, o.code, o.stderr, o.stdout)
+	return o
+}
+
+func (c *ailing) well() {
+	c.t.Helper()
+	redfleet(c.t, "verify", "--wait", "--consul", c.consul, "--fleet", c.Name).want(c.t, exitGood, "", "")
+}
+
+func ailingNode(node string) int { return int(node[1] - '0') }
+
+// do sends commands to one instance, over one connection, and gives the last reply.
+func (c *ailing) do(i *health.Instance, lines ...string) (reply any) {
+	c.t.Helper()
+	client := goredis.NewClient(&goredis.Options{Addr: i.Addr.String(), Password: c.Password(), PoolSize: 1})
+	defer func() { _ = client.Close() }()
+	for _, line := range lines {
+		var words []any
+		for _, word := range strings.Fields(line) {
+			words = append(words, word)
+		}
+		var err error
+		if reply, err = client.Do(c.t.Context(), words...).Result(); err != nil {
+			c.t.Fatalf("%s: %v", line, err)
+		}
+	}
+	return reply
+}
+
+// off is the loss of the machines of some instances.
+func (c *ailing) off(all ...*health.Instance) {
+	c.t.Helper()
+	for _, i := range all {
+		_ = c.agents[i.Node].Stop()
+	}
+	for _, i := range all {
+		if err := c.Units(ailingNode(i.Node)).Kill(c.t.Context(), i.Report.ID); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+}
+
+// offers waits until a repair names some ways.
+func (c *ailing) offers(flags ...string) {
+	c.t.Helper()
+	for end := time.Now().Add(time.Minute); ; time.Sleep(time.Second) {
+		o, all := c.run("cluster repair main"), true
+		for _, flag := range flags {
+			all = all && strings.Contains(o.stdout, "  "+flag)
+		}
+		if all && o.code == exitPending {
+			return
+		}
+		if time.Now().After(end) {
+			c.t.Fatalf("no repair offers %q", flags)
+		}
+	}
+}
+
+func (c *ailing) has(i *health.Instance, key, value string) {
+	c.t.Helper()
+	c.WaitFor(time.Minute, "serving", func(fleet.Assessment) bool { _, ok, _ := c.At(i.Addr).Cluster(c.t.Context()); return ok })
+	if got := c.do(i, "GET "+key); got != value {
+		c.t.Errorf("%s is %v, and not %s", key, got, value)
+	}
+}
+
+// TestClusterChoicesLong: each way of a repair that can lose data. The tags b, c and a are of the shards 1, 2 and 3.
+func TestClusterChoicesLong(t *testing.T) {
+	t.Parallel()
+	c := newAiling(t, 6)
+	s := c.Cluster().Shards
+	name := func(i *health.Instance) string { return fleet.Seat{Node: i.Node, Port: i.Addr.Port}.Name() }
+	c.run("cluster repair main").want(t, exitGood, "each slot of main has one owner", "")
+	c.run("cluster repair main --give-up 7").want(t, exitUsage, "", "it has 1, 2, 3")
+	c.run("cluster repair main --promote n9").want(t, exitUsage, "", "NODE:PORT")
+	c.run("cluster repair main --forget abc").want(t, exitUsage, "", "without a seat")
+
+	for keep, value := range map[int]string{1: "owner", 2: "other"} {
+		c.do(s[0].Master, "SET {b}twice owner", "SET {b}own 1")
+		c.do(s[1].Master, fmt.Sprintf("CLUSTER SETSLOT %d IMPORTING %s", fleet.SlotOf("b"), s[0].Master.ID), "ASKING", "SET {b}twice other", "ASKING", "SET {b}"+value+" 1")
+		c.offers("--keep 1", "--keep 2")
+		c.run("cluster repair main --keep 3 --yes").want(t, exitOther, "", "--keep 3 is no way out")
+		c.run(fmt.Sprint("cluster repair main --keep ", keep)).want(t, exitPending, "", "--yes")
+		c.run(fmt.Sprint("cluster repair main --yes --keep ", keep)).want(t, exitGood, "are kept", "loses the values")
+		c.has(s[0].Master, "{b}twice", value)
+		c.has(s[0].Master, "{b}own", "1")
+		c.has(s[0].Master, "{b}"+value, "1")
+	}
+
+	stranger, dir := fleet.Addr{Host: c.Host(9), Port: 6379}, t.TempDir()
+	conf := fmt.Appendf(nil, "bind %s\nbind-source-addr %[1]s\ndir %s\ncluster-enabled yes\nprotected-mode no\n", stranger.Host, dir)
+	id := redistest.Start(t, redistest.Write(t, dir, "stranger.conf", conf), stranger.String(), "").Do("CLUSTER", "MYID").(string)[:8]
+	c.do(s[0].Master, fmt.Sprintf("CLUSTER MEET %s %d", stranger.Host, stranger.Port))
+	c.offers("--forget " + id)
+	c.WaitFor(time.Minute, "the stranger reported", func(a fleet.Assessment) bool { return a.State == fleet.GroupDegraded })
+	c.run("cluster repair main --yes --forget "+id).want(t, exitGood, "all forget it", "")
+	c.well()
+
+	c.do(s[0].Master, "SET b 1", "WAIT 1 2000")
+	c.do(s[1].Master, "SET c 2", "WAIT 1 2000")
+	c.off(s[0].Master, s[1].Master)
+	promote := []string{"--promote " + name(s[0].Servers[1]), "--promote " + name(s[1].Servers[1])}
+	c.offers(promote...)
+	c.run("cluster repair main --give-up 1 --yes").want(t, exitOther, "", "no way out")
+	c.run("cluster repair main --yes "+strings.Join(promote, " ")).want(t, exitGood, "took over without votes", "")
+	c.has(s[0].Servers[1], "b", "1")
+	c.has(s[1].Servers[1], "c", "2")
+
+	c.off(s[1].Servers[1])
+	c.offers("--give-up 2")
+	var report repairReport
+	if o := c.run("cluster repair main --give-up 2 --yes -o json"); json.Unmarshal([]byte(o.stdout), &report) != nil || o.code != exitGood || len(report.Mended) == 0 {
+		t.Fatalf("%+v", o)
+	}
+	c.has(s[0].Servers[1], "b", "1")
+	c.do(s[0].Servers[1], "SET c anew")
+}
+
+// TestClusterMaintenanceLong: failover, drain, undrain and drills, on three nodes with two instances each.
+func TestClusterMaintenanceLong(t *testing.T) {
+	t.Parallel()
+	c := newAiling(t, 3)
+	c.run("failover main").want(t, exitUsage, "", "--shard N")
+	c.run("failover main --shard 4").want(t, exitUsage, "", "it has 1, 2, 3")
+	c.run("failover main --shard 1 --all").want(t, exitUsage, "", "not both")
+	c.run("failover main --shard 1 --to n3 --yes").want(t, exitOther, "", "it has no replica at n3")
+	c.run("failover main --shard 1 --to n1").want(t, exitGood, "nothing was done", "")
+	c.run("failover main --shard 1").want(t, exitPending, "", "shard 1: from n1:6379 to n2:6380")
+
+	c.run("drain n1").want(t, exitGood, "n1 may go down; masters moved: those of main", "")
+	c.run("drain n2").want(t, exitOther, "", "drained already: n1")
+	c.run("failover main --shard 1 --to n1 --yes").want(t, exitOther, "", "n1 is drained")
+	c.run("undrain n1").want(t, exitGood, "can count on it", "")
+	c.well()
+	c.WaitFor(time.Minute, "at rest", func(fleet.Assessment) bool { return !strings.Contains(c.run("operations").stdout, "fails over") })
+
+	c.run("drill kill main --key", c.KeyFile()).want(t, exitUsage, "", "--shard N")
+	asked := filepath.Join(t.TempDir(), "asked")
+	if err := os.WriteFile(asked+".sh", []byte(`echo "$@" >`+asked+".new; mv "+asked+".new "+asked), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var hand sync.WaitGroup
+	hand.Go(func() {
+		for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+			if said, err := os.ReadFile(asked); err == nil {
+				cfg := c.AgentConfig(ailingNode(string(said)))
+				g, err := machine.Instance(cfg, "main", 2)
+				if err == nil {
+					_, err = machine.Kill(t.Context(), cfg, g, effect.New(nil))
+				}
+				if err != nil || !strings.Contains(string(said), "drill act kill main --yes --shard 2") {
+					t.Errorf("%s: %v", said, err)
+				}
+				return
+			}
+		}
+	})
+	c.run("drill kill main --shard 2 --yes --key", c.KeyFile(), "--via", "sh "+asked+".sh {node}").want(t, exitGood, "whole again", "")
+	hand.Wait()
+	c.WaitFor(time.Minute, "at rest", func(fleet.Assessment) bool { return !strings.Contains(c.run("operations").stdout, "fails over") })
+
+	var report drill.Report
+	o := c.run("drill failover main --shard 3 --yes -o json --key", c.KeyFile())
+	if json.Unmarshal([]byte(o.stdout), &report) != nil || o.code != exitGood || report.Shard != 3 || report.Lost > 0 || report.Acknowledged == 0 || report.MasterAfter == report.MasterBefore {
+		t.Errorf("%+v", o)
+	}
+	c.run("failover main --all --yes").want(t, exitGood, "the master of shard 3 moved", "")
+}

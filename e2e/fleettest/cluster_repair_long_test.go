@@ -1,0 +1,232 @@
+//go:build long
+
+package fleettest
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/keeper"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/repair"
+	"github.com/redfleet/redfleet/coordinator/operation/shardfailover"
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/health"
+	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/topology/cluster"
+)
+
+func mendAsk(t *testing.T, f *Fleet, r fleet.Request) {
+	t.Helper()
+	b, err := records.Encode(r)
+	if err == nil {
+		_, err = f.Client.Txn(t.Context(), consul.Create(fleet.KeysOf(f.Name).Request(r.ID), b))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// mendAwait gives the first request that is done and is such a one.
+func mendAwait(t *testing.T, f *Fleet, what string, such func(fleet.Request) bool) (found fleet.Request) {
+	t.Helper()
+	var all map[string]fleet.Request
+	for end := time.Now().Add(failoverIn); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+		w, _ := f.World(t.Context())
+		all = w.Requests
+		for _, r := range all {
+			if r.Phase == fleet.RequestDone && such(r) {
+				t.Log(r.Outcome)
+				return r
+			}
+		}
+	}
+	for _, r := range all {
+		t.Log(r.Kind, r.Phase, r.Waits, r.Outcome)
+	}
+	t.Fatalf("no operation ended with %s", what)
+	return found
+}
+
+// TestClusterSpreadLong: each master is killed in turn; a replica takes over, it comes back, and the masters are apart again.
+func TestClusterSpreadLong(t *testing.T) {
+	t.Parallel()
+	for _, n := range []int{3, 6} {
+		t.Run(fmt.Sprintf("%d nodes", n), func(t *testing.T) {
+			t.Parallel()
+			f := bringCluster(t, n, nil)
+			kept := fillCluster(t, f, 1000)
+			for shard := range 3 {
+				f.WaitFor(failoverIn, "free to vote", func(a fleet.Assessment) bool {
+					return assess.Verified(a) && !slices.ContainsFunc(f.Cluster().Shards[shard].Servers, func(i *health.Instance) bool {
+						return cluster.Says(i).Stood || cluster.Says(i).Replaced
+					})
+				})
+				old, began := f.Cluster().Shards[shard].Master, time.Now()
+				killSeat(t, f, old)
+				f.WaitFor(failoverIn, "another master", func(a fleet.Assessment) bool {
+					return a.Shards[shard].Master != nil && a.Shards[shard].Master.Addr != old.Addr
+				})
+				f.WaitFor(failoverIn, "one master on each machine", func(a fleet.Assessment) bool {
+					w, _ := f.World(t.Context())
+					return assess.Verified(a) && len(a.Fatal) == 0 && len(operation.Open(w)) == 0
+				})
+				t.Logf("shard %d: apart again after %s", shard+1, time.Since(began).Round(time.Millisecond))
+				kept()
+			}
+			w, _ := f.World(t.Context())
+			for _, r := range w.Requests {
+				if r.Refused || n == 6 || r.Kind != fleet.RequestShardFailover {
+					t.Errorf("%s by %s: %s", r.Kind, r.By, r.Outcome)
+				}
+			}
+		})
+	}
+}
+
+// TestClusterShardFailoverLong: every shard fails over while a client writes, and the coordinator is cut after it has asked one.
+func TestClusterShardFailoverLong(t *testing.T) {
+	t.Parallel()
+	_, addr := StandIn(t)
+	f := New(t, &nets, addr)
+	f.Apply(fleet.SpecRecord{Spec: f.ClusterSpec(3, nil)})
+	asked := make(chan struct{})
+	first := f.StartCoordinator(1, func(ctx context.Context, l effect.Label, at effect.Point) error {
+		if l == keeper.LabelFailover && at == effect.After {
+			close(asked)
+			<-ctx.Done()
+			return ctx.Err()
+		}
+		return nil
+	})
+	for i := range 3 {
+		f.StartAgent(i+1, nil)
+	}
+	before := f.WaitFor(servingIn, "verified", assess.Verified)
+	c := clusterClient(t, f)
+	ctx, stop := context.WithCancel(t.Context())
+	var acked []string
+	var writes sync.WaitGroup
+	defer writes.Wait()
+	defer stop()
+	writes.Go(func() {
+		for n := 0; ctx.Err() == nil; n++ {
+			if key := "w" + strconv.Itoa(n); c.Set(ctx, key, 1, 0).Err() == nil {
+				acked = append(acked, key)
+			}
+		}
+	})
+	r := shardfailover.New(ulid.Make().String(), "a test", time.Now(), "main", 1, 2, 3)
+	mendAsk(t, f, r)
+	select {
+	case <-asked:
+	case <-time.After(failoverIn):
+		t.Fatal("no replica was asked")
+	}
+	_ = first.Stop()
+	f.StartCoordinator(2, nil)
+	r = mendAwait(t, f, "its id", func(done fleet.Request) bool { return done.ID == r.ID })
+	stop()
+	writes.Wait()
+	after := f.WaitFor(failoverIn, "verified", assess.Verified)
+	for i, s := range after.Shards {
+		if r.Refused || s.Master.Addr != before.Shards[i].Replicas[0].Addr {
+			t.Errorf("shard %d has the master %v: %s", s.Shard, s.Master, r.Outcome)
+		}
+	}
+	replies, err := clusterClient(t, f).Pipelined(t.Context(), func(p goredis.Pipeliner) error {
+		for _, key := range acked {
+			p.Get(t.Context(), key)
+		}
+		return nil
+	})
+	if t.Logf("%d writes; %s", len(replies), r.Result); err != nil || len(replies) == 0 {
+		t.Errorf("of %d acknowledged writes: %v", len(acked), err)
+	}
+}
+
+// TestClusterMendsItselfLong: what can lose no data is mended without anybody asking, also beside a paused operation that moves slots.
+func TestClusterMendsItselfLong(t *testing.T) {
+	t.Parallel()
+	f := bringCluster(t, 3, nil)
+	kept := fillCluster(t, f, 1000)
+	paused := operation.New(ulid.Make().String(), "a test", time.Now(), fleet.RequestReshard, []string{"main"})
+	paused.Phase, paused.Paused = fleet.RequestMoving, "a test"
+	mendAsk(t, f, paused)
+	var ms []*health.Instance
+	for _, s := range f.Cluster().Shards {
+		ms = append(ms, s.Master)
+	}
+	say := func(shard int, format string, args ...any) {
+		t.Helper()
+		line := fmt.Sprintf(format, args...)
+		if reply := cli(t, f, seatNode(ms[shard]), ms[shard].Addr.Port, line); !strings.HasSuffix(strings.TrimSpace(reply), "OK") || strings.Contains(reply, "ERR") {
+			t.Fatalf("%.30s: %s", line, reply)
+		}
+	}
+	send := func(from, to int, key string) {
+		say(from, `MIGRATE %s %d "" 0 5000 AUTH %s KEYS %s`, ms[to].Addr.Host, ms[to].Addr.Port, f.Password(), key)
+	}
+	var keys []string // of shard 1, each in a slot of its own
+	for n := 0; len(keys) < 5; n++ {
+		if key := "kept-" + strconv.Itoa(n); fleet.SlotOf(key) < 5000 {
+			keys = append(keys, key)
+		}
+	}
+	slot := func(n int) int { return fleet.SlotOf(keys[n]) }
+	mended := func(words ...string) {
+		t.Helper()
+		mendAwait(t, f, words[0], func(r fleet.Request) bool { return !r.Refused && holds(r.Outcome, words...) })
+		f.WaitFor(failoverIn, "verified", assess.Verified)
+		kept()
+	}
+
+	say(0, "SET {%s}stays 1", keys[0])
+	say(1, "CLUSTER SETSLOT %d IMPORTING %s", slot(0), ms[0].ID)
+	say(0, "CLUSTER SETSLOT %d MIGRATING %s", slot(0), ms[1].ID)
+	send(0, 1, keys[0])
+	say(2, "CLUSTER SETSLOT %d IMPORTING %s", slot(1), ms[0].ID) // as after a failover of the source
+	send(0, 2, keys[1])
+	say(0, "CLUSTER SETSLOT %d MIGRATING %s", slot(2), ms[2].ID)
+	mended(fmt.Sprintf("%d were left half-way", slot(0)), "has keys that no client reaches", fmt.Sprintf("%d are open on", slot(2)))
+	if n, err := clusterClient(t, f).Exists(t.Context(), "{"+keys[0]+"}stays").Result(); n != 1 || !cluster.Says(f.Cluster().Shards[1].Master).Slots.Has(slot(0)) {
+		t.Errorf("the slot has not moved with all its keys: %d, %v", n, err)
+	}
+
+	for shard := range ms {
+		say(2-shard, "CLUSTER DELSLOTS %d 16383", slot(3))
+	}
+	mended("nobody owns")
+
+	cli(t, f, seatNode(ms[0]), ms[0].Addr.Port, "CLUSTER BUMPEPOCH")
+	eventually(t, servingIn, "the epoch is heard", func() bool {
+		own, _, _ := f.At(ms[0].Addr).Cluster(t.Context())
+		v, _, _ := f.At(ms[1].Addr).Cluster(t.Context())
+		n, _ := v.Node(ms[0].ID)
+		return n.Epoch == own.Self().Epoch
+	})
+	say(1, "CLUSTER SETSLOT 16000 NODE %s", ms[0].ID)
+	eventually(t, failoverIn, "the masters agree", func() bool { // by gossip, from Redis 7.2 on
+		v, _, _ := f.At(ms[1].Addr).Cluster(t.Context())
+		n, _ := v.Node(ms[2].ID)
+		return n.Slots.Has(16000)
+	})
+	r := repair.New(ulid.Make().String(), "a test", time.Now(), "main", fleet.RepairChoice{})
+	mendAsk(t, f, r)
+	if r = mendAwait(t, f, "its id", func(done fleet.Request) bool { return done.ID == r.ID }); r.Refused {
+		t.Error(r.Outcome)
+	}
+	kept()
+}
