@@ -45,6 +45,11 @@ func Yield(ctx context.Context, o Options) (string, error) {
 	asked := ctx
 	ctx, cancel := context.WithTimeout(ctx, o.Wait)
 	defer cancel()
+	if m.instance.Cluster != nil {
+		if v, _, err := server.Cluster(ctx); err == nil && !v.Self().Replica && len(v.Self().Slots) == 0 {
+			return "it owns no slots", nil
+		}
+	}
 	reports, waited := agentRuns(ctx, o.Config.HTTP), false
 	for ; ; waited = true {
 		in, err := server.Observe(ctx)

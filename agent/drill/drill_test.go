@@ -77,3 +77,14 @@ func TestKernelTakesTheRules(t *testing.T) {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
+
+// TestPeersOfACluster: all other machines, and the bus too.
+func TestPeersOfACluster(t *testing.T) {
+	t.Parallel()
+	seats := []fleet.Seat{{Node: "n1", Host: "127.0.0.1", Port: 6379}, {Node: "n2", Host: "127.0.0.2", Port: 6380}}
+	g := fleet.InstanceGoal{Cluster: &fleet.ClusterGoal{Layout: fleet.Layout{Shards: []fleet.Shard{{Seats: seats[:1]}, {Seats: seats[1:]}}}}}
+	peers, ports, err := peersOf(t.Context(), specfile.AgentConfig{Node: "n1"}, g)
+	if got := join(peers, "") + "; " + join(ports, ""); err != nil || got != "127.0.0.2; 6379, 16379, 6380, 16380" {
+		t.Errorf("%s, %v", got, err)
+	}
+}

@@ -163,6 +163,16 @@ func TestClusterChoicesLong(t *testing.T) {
 	}
 	c.has(s[0].Servers[1], "b", "1")
 	c.do(s[0].Servers[1], "SET c anew")
+
+	for _, i := range []*health.Instance{s[0].Master, s[1].Servers[1], s[1].Master} {
+		c.StartAgent(ailingNode(i.Node), nil)
+	}
+	c.WaitFor(time.Minute, "all back, with no slot open", func(a fleet.Assessment) bool {
+		return len(health.Live(c.Cluster().Servers)) == 6 && c.run("cluster repair main --keep 1 --yes").code == exitGood
+	})
+	c.has(s[0].Servers[1], "c", "anew")
+	c.has(s[0].Servers[1], "b", "1")
+	c.run("status main")
 }
 
 // TestClusterMaintenanceLong: failover, drain, undrain and drills, on three nodes with two instances each.

@@ -164,8 +164,10 @@ func (f *drillFlags) showShards(cmd *cobra.Command, d shardsSwitched) error {
 	}
 	var lines []string
 	for _, m := range d.Shards {
-		if m.Moved {
+		if m.Moved && m.Held > 0 {
 			lines = append(lines, fmt.Sprintf("%s; writes were held for %d ms at most", m, m.Held.Std().Milliseconds()))
+		} else if m.Moved {
+			lines = append(lines, m.String())
 		}
 	}
 	if d.Operation == "" {

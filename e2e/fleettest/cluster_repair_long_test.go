@@ -218,7 +218,10 @@ func TestClusterMendsItselfLong(t *testing.T) {
 		return n.Epoch == own.Self().Epoch
 	})
 	say(1, "CLUSTER SETSLOT 16000 NODE %s", ms[0].ID)
-	eventually(t, failoverIn, "the masters agree", func() bool { // by gossip, from Redis 7.2 on
+	if strings.Contains(cli(t, f, seatNode(ms[0]), ms[0].Addr.Port, "INFO server"), "redis_version:7.0.") { // later ones mend that by gossip
+		mended("owns the slots 16000 is not known to")
+	}
+	eventually(t, failoverIn, "the masters agree", func() bool {
 		v, _, _ := f.At(ms[1].Addr).Cluster(t.Context())
 		n, _ := v.Node(ms[2].ID)
 		return n.Slots.Has(16000)

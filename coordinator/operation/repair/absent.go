@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/health"
 	"github.com/redfleet/redfleet/internal/nodesconf"
 )
 
@@ -96,7 +95,7 @@ func (f finder) promote(out Finding, master string, heirs []string) Finding {
 			out.Mend, out.Acts = f.name(id)+" took over without votes", []Act{{Deed: Promote, To: id}}
 			return out
 		}
-		loses := fmt.Sprintf("the writes that it had not got (it has %s), and all that %s takes if it still runs, cut off", health.Count(int(f.Copies[id].Keys), "key"), f.name(master))
+		loses := fmt.Sprintf("the writes that it had not got (keys that it has: %d), and all that %s takes if it still runs, cut off", f.Copies[id].Keys, f.name(master))
 		if behind := f.Copies[heirs[0]].Offset - f.Copies[id].Offset; behind > 0 {
 			loses += fmt.Sprintf("; it is %d bytes behind %s", behind, f.name(heirs[0]))
 		}

@@ -102,7 +102,7 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 	case asked: // by a coordinator that is gone
 		return operation.Step{Job: &operation.Job{For: r, Task: operation.TaskFailover, To: last.ID}}, true
 	case last.Moved && !c.shows(last) && w.Now.Sub(r.Since) < toldWithin:
-		return operation.Wait(r, "waits until the reports name "+last.To)
+		return operation.Step{}, false // whoever goes on after it goes by the reports
 	}
 	for _, number := range c.Due(r) {
 		if !slices.ContainsFunc(moves, func(m Move) bool { return m.Shard == number }) {

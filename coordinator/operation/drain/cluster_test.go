@@ -1,0 +1,83 @@
+package drain_test
+
+import (
+	"strings"
+	"testing"
+
+	at "github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/drain"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestClusterRefusals: n1 has the master of shard 1, and the replica of shard 3, whose master is on n3.
+func TestClusterRefusals(t *testing.T) {
+	unlink := func(w fleet.World, shard int) { at.At(w, at.Seat(w, shard, 1)).Redis.Link = "down" }
+	upgrade := func(w fleet.World) {
+		at.EditGroup(w, func(g *fleet.Group) {
+			g.Settings = &fleet.Settings{Upgrade: &fleet.Upgrade{}, Rolling: &fleet.Rolling{}}
+		})
+		for _, seat := range at.Layout(w).Seats() {
+			at.At(w, seat).Redis.Version = map[bool]string{true: "7.0.15", false: "8.0.2"}[seat.Node == "n1"]
+		}
+	}
+	for i, c := range []struct {
+		edit func(fleet.World)
+		want string
+	}{
+		{func(w fleet.World) { unlink(w, 3); at.StopSeat(w, at.Seat(w, 2, 0)) }, ""},
+		{func(w fleet.World) { unlink(w, 1) }, "shard 1 has no replica in step that could take the place of its master on n1"},
+		{func(w fleet.World) { unlink(w, 1); at.MoveSlots(w, at.Says(w, at.Seat(w, 1, 0)).Slots, 2) }, ""},
+		{func(w fleet.World) { at.StopSeat(w, at.Seat(w, 3, 0)) }, "shard 3 has no master"},
+		{func(w fleet.World) {
+			at.Layout(w).Shards[2].Leaves = true
+			at.Relayout(w, at.Layout(w))
+			at.StopSeat(w, at.Seat(w, 3, 0))
+		}, ""},
+		{func(w fleet.World) { goal := w.Goals["n3"]; goal.Drained = &fleet.Drain{}; w.Goals["n3"] = goal }, "of its master on n3"},
+		{func(w fleet.World) {
+			for i := range w.Goals["n1"].Instances {
+				w.Goals["n1"].Instances[i].Config = fleet.Directives{"min-replicas-to-write": {"1"}}
+			}
+		}, "shard 1: its master would refuse writes"},
+		{upgrade, "point of no return"},
+		{func(w fleet.World) { upgrade(w); at.MoveMaster(w, at.Seat(w, 1, 1)) }, ""},
+	} {
+		w := at.HealthyCluster(3, 3, 1)
+		c.edit(w)
+		if got := strings.Join(drain.Refusals(w, "n1", nil), ""); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("case %d: %q, want %q", i, got, c.want)
+		}
+	}
+}
+
+func TestClusterIsDrainedAndUndrained(t *testing.T) {
+	w := at.HealthyCluster(3, 3, 1)
+	w.Requests = map[string]fleet.Request{}
+	step := func(kind fleet.RequestKind, want string) operation.Step {
+		t.Helper()
+		k, _ := drain.Kinds().Of(kind)
+		s, _ := k.Next(w, fleet.Request{ID: "d", Kind: kind, Node: "n1", Phase: fleet.RequestBegun, Since: w.Now, Within: fleet.Duration(deadline)}, operation.Options{ID: func() string { return "f" }})
+		if got := s.Requests[0].Waits + s.Requests[0].Outcome; got != want {
+			t.Fatalf("%q, want %q", got, want)
+		}
+		return s
+	}
+	other := fleet.Request{ID: "o", Kind: fleet.RequestScale, Phase: fleet.RequestMoving, Groups: []string{at.Group}}
+	w.Requests["o"] = other
+	step(fleet.RequestDrain, "main: waits for operation o")
+	for _, idle := range []fleet.Request{{Kind: fleet.RequestScale, Paused: "ann"}, {Kind: fleet.RequestRotate}, {Kind: fleet.RequestRollout}} {
+		other.Kind, other.Paused = idle.Kind, idle.Paused
+		w.Requests["o"] = other
+		ask := step(fleet.RequestDrain, "").Requests[1]
+		if ask.Kind != fleet.RequestShardFailover || ask.Node != "n1" {
+			t.Fatalf("%+v", ask)
+		}
+	}
+	step(fleet.RequestUndrain, "n1 is not drained, and its groups can count on it")
+	w.Requests["f"] = fleet.Request{ID: "f", By: "operation d", Phase: fleet.RequestDone, Groups: other.Groups}
+	at.MoveMaster(w, at.Seat(w, 1, 1))
+	step(fleet.RequestDrain, "n1 may go down; masters moved: those of main")
+	at.At(w, at.Seat(w, 3, 1)).Redis.Link = "down"
+	step(fleet.RequestUndrain, "main: the server of shard 3 on n1 is not in step yet")
+}

@@ -1,0 +1,67 @@
+package shardfailover
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/nodesconf"
+)
+
+// live has the masters a, b and c; r follows a, and s follows b.
+func live() (*fleet.Layout, Views) {
+	nodes := []nodesconf.Node{{ID: "a", Slots: fleet.SlotsOf(1)}, {ID: "r", Replica: true, Follows: "a", Reached: true},
+		{ID: "b", Slots: fleet.SlotsOf(2)}, {ID: "c", Slots: fleet.SlotsOf(3)}, {ID: "s", Replica: true, Follows: "b"}}
+	views := Views{}
+	for _, n := range nodes {
+		views[n.ID] = nodesconf.View{Myself: n.ID, Nodes: slices.Clone(nodes), Migrating: map[int]string{}, Importing: map[int]string{}}
+	}
+	return &fleet.Layout{Shards: []fleet.Shard{{Seats: []fleet.Seat{{ID: "a"}, {ID: "r", Node: "n2", Port: 1}}}}}, views
+}
+
+func TestObstacle(t *testing.T) {
+	for i, c := range []struct {
+		edit func(Views)
+		want string
+	}{
+		{func(Views) {}, ""},
+		{func(v Views) { delete(v, "c"); v["b"].Importing[3] = "c" }, ""},
+		{func(v Views) { delete(v, "r") }, "n2:1 does not answer"},
+		{func(v Views) { delete(v, "a") }, "follows no master"},
+		{func(v Views) { v["r"].Nodes[1].Follows = "b" }, "follows no master"},
+		{func(v Views) { v["a"].Migrating[1] = "b" }, "open slots: 1"},
+		{func(v Views) { v["b"].Importing[1] = "a" }, "another master has open"},
+		{func(v Views) { v["b"].Migrating[2] = "a" }, "another master has open"},
+		{func(v Views) { delete(v, "c"); v["b"].Nodes[1].Reached = false }, "1 of the 3 masters would vote for n2:1, and it needs 2"},
+		{func(v Views) { delete(v, "c"); v["b"].Nodes[1].Follows = "" }, "1 of the 3"},
+		{func(v Views) { v["r"].Nodes[0].Slots = fleet.SlotsOf(1, 7) }, "0 of the 3"},
+	} {
+		l, views := live()
+		c.edit(views)
+		if got := Obstacle(l, views, "r"); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("case %d: %q, want %q", i, got, c.want)
+		}
+	}
+}
+
+func TestLeads(t *testing.T) {
+	l, views := live()
+	learns := func(id string, want bool) {
+		t.Helper()
+		views[id].Nodes[0], views[id].Nodes[1] = nodesconf.Node{ID: "a", Replica: true}, nodesconf.Node{ID: "r", Slots: fleet.SlotsOf(1)}
+		if Leads(l, views, "r") != want {
+			t.Errorf("once %s knows it: %v", id, !want)
+		}
+	}
+	if Leads(l, Views{"b": views["b"]}, "r") {
+		t.Error("one that does not answer leads")
+	}
+	learns("r", false)
+	learns("a", false)
+	learns("b", false)
+	learns("c", true)
+	if views["a"].Nodes[0].Replica = false; Leads(l, views, "r") {
+		t.Error("it leads beside the old master")
+	}
+}

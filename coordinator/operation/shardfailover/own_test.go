@@ -1,0 +1,115 @@
+package shardfailover
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	at "github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// was adds a failover that ended some time ago.
+func (to *town) was(by string, refused bool, ago time.Duration, moves ...Move) {
+	r := with(New(fmt.Sprintf("%02d", len(to.Requests)), by, to.Now, at.Group), moves)
+	r.Phase, r.Refused, r.Since = fleet.RequestDone, refused, to.Now.Add(-ago)
+	to.Requests[r.ID] = r
+}
+
+func (to *town) open(r fleet.Request) {
+	if r.Groups == nil {
+		r.Groups = []string{at.Group}
+	}
+	r.ID, r.Phase = "open", fleet.RequestBegun
+	to.Requests[r.ID] = r
+}
+
+func (to *town) own() string {
+	to.Spec.Spec.Groups = append([]fleet.GroupSpec{{Name: "first"}}, to.Spec.Spec.Groups...)
+	s, due := own(to.World, to.options())
+	if !due {
+		return ""
+	}
+	r := s.Requests[0]
+	return fmt.Sprintf("%s %v %s>%s", r.ID, r.Cluster.Shards, r.Node, r.To)
+}
+
+// TestApart: shard 1 has failed over, so that n2 has two masters.
+func TestApart(t *testing.T) {
+	const back, chain = "new [1] >n1", "new [3] >n1"
+	chose := func(ago time.Duration) func(*town) {
+		return func(to *town) { to.was("ann", false, ago, Move{Shard: 1, ID: to.seat(1, 1).ID}) }
+	}
+	failed := func(n int, ago time.Duration) func(*town) {
+		return func(to *town) {
+			to.was(byApart, true, time.Hour)
+			to.was(byApart, false, time.Hour)
+			for range n {
+				to.was(byApart, true, ago)
+			}
+		}
+	}
+	for i, c := range []struct {
+		edit func(*town)
+		want string
+	}{
+		{func(*town) {}, back},
+		{func(to *town) { to.move(1, 0) }, ""},
+		{func(to *town) { to.drain("n1") }, ""},
+		{func(to *town) { to.says(1, 0).Stood = true }, ""},
+		{func(to *town) { to.at(1, 0).Redis.Link = "down" }, chain},
+		{func(to *town) { to.says(3, 0).OK = false }, ""},
+		{func(to *town) { to.says(3, 0).Open = fleet.SlotsOf(1) }, ""},
+		{func(to *town) { to.says(3, 0).Map = "other" }, ""},
+		{func(to *town) { at.StopSeat(to.World, to.seat(3, 0)) }, ""},
+		{func(to *town) { at.MoveSlots(to.World, to.says(2, 0).Slots, 3) }, ""},
+		{func(to *town) { to.open(fleet.Request{Kind: fleet.RequestScale, Paused: "ann"}) }, ""},
+		{func(to *town) { to.open(fleet.Request{Kind: fleet.RequestRollout, Halted: true}) }, back},
+		{func(to *town) { to.open(fleet.Request{Kind: fleet.RequestRotate}) }, back},
+		{func(to *town) {
+			to.open(fleet.Request{Kind: fleet.RequestShardFailover, Groups: []string{"first"}, Since: to.Now})
+		}, back},
+		{func(to *town) { to.was("operation 1", false, 0); to.was("systemd on n1", true, 0) }, back},
+		{func(to *town) { chose(time.Minute - 1)(to); chose(time.Hour)(to) }, ""},
+		{chose(time.Minute), chain},
+		{func(to *town) { chose(time.Minute)(to); to.at(3, 1).Redis.Link = "down" }, back},
+		{failed(1, 30*time.Second), back}, {failed(1, 30*time.Second-1), ""},
+		{failed(2, time.Minute), back}, {failed(2, time.Minute-1), ""},
+		{failed(9, 16*time.Minute), back}, {failed(9, 16*time.Minute-1), ""},
+	} {
+		to := newTown(1)
+		to.move(1, 1)
+		c.edit(to)
+		if got := to.own(); got != c.want {
+			t.Errorf("case %d: %q, want %q", i, got, c.want)
+		}
+	}
+}
+
+// TestYields: systemd is to stop the master of shard 2.
+func TestYields(t *testing.T) {
+	const away = "new [2] n2>"
+	for i, c := range []struct {
+		edit func(*town)
+		want string
+	}{
+		{func(*town) {}, away},
+		{func(to *town) {
+			at.StopSeat(to.World, to.seat(1, 0))
+			to.open(fleet.Request{Kind: fleet.RequestRollout})
+		}, away},
+		{func(to *town) { to.upgrade(); to.at(2, 0).Redis.Version, to.at(3, 0).Redis.Version = "7.0.15", "8.0.2" }, away},
+		{func(to *town) { to.at(2, 0).Redis.Ending = true }, ""},
+		{func(to *town) { to.at(2, 1).Unit.Stopping = true }, ""},
+		{func(to *town) { to.open(fleet.Request{Kind: fleet.RequestShardFailover}) }, ""},
+		{func(to *town) { to.was("ann", true, toldWithin-1) }, ""},
+		{func(to *town) { to.was("ann", true, toldWithin); to.was("ann", false, 0) }, away},
+	} {
+		to := newTown(1)
+		to.at(2, 0).Unit.Stopping = true
+		c.edit(to)
+		if got := to.own(); got != c.want {
+			t.Errorf("case %d: %q, want %q", i, got, c.want)
+		}
+	}
+}
