@@ -4,6 +4,7 @@ package fleettest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -15,6 +16,7 @@ import (
 	"github.com/oklog/ulid/v2"
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/redfleet/redfleet/agent/boot"
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/keeper"
 	"github.com/redfleet/redfleet/coordinator/operation"
@@ -232,4 +234,22 @@ func TestClusterMendsItselfLong(t *testing.T) {
 		t.Error(r.Outcome)
 	}
 	kept()
+}
+
+// TestClusterYieldLong: what is run before a master of a cluster is stopped waits until a replica has taken over.
+func TestClusterYieldLong(t *testing.T) {
+	t.Parallel()
+	f := bringCluster(t, 3, nil)
+	f.WaitFor(servingIn, "verified", assess.Verified)
+	s := f.Cluster().Shards[1]
+	yields := func(wait time.Duration) (string, error) {
+		return boot.Yield(t.Context(), boot.Options{Config: f.AgentConfig(seatNode(s.Master)), Instance: s.Master.Report.ID, Wait: wait})
+	}
+	if _, err := yields(time.Second); !errors.Is(err, boot.ErrNotYielded) {
+		t.Errorf("while nobody moves it: %v", err)
+	}
+	mendAsk(t, f, shardfailover.New(ulid.Make().String(), "a test", time.Now(), "main", s.Number))
+	if said, err := yields(failoverIn); err != nil || said != "it follows "+s.Servers[1].Addr.String() {
+		t.Errorf("%q, %v", said, err)
+	}
 }

@@ -48,13 +48,16 @@ func (f finder) without(id string, slots fleet.Slots) Finding {
 		out.What += " the coordinator, and not all instances count it as failed: look again after the node timeout"
 		return out
 	}
-	if heirs := f.heirs(id); len(heirs) > 0 {
-		return f.promote(out, id, heirs)
+	heirs := f.heirs(id)
+	if out = f.promote(out, id, heirs); len(out.Ways)+len(out.Acts) > 0 {
+		return out
 	}
 	if slices.Contains(f.choice.GiveUp, s.Number) {
 		return f.giveAway(out, slots)
 	}
-	out.What += ", nor does a replica of it"
+	if len(heirs) == 0 {
+		out.What += ", nor does a replica of it"
+	}
 	out.Ways = []Way{giveUp(s, "all keys of these slots, which go to the other masters, empty")}
 	return out
 }
@@ -84,7 +87,6 @@ func (f finder) heirs(master string) (ids []string) {
 
 // promote never has one take over that would take slots from another master, which deletes their keys then.
 func (f finder) promote(out Finding, master string, heirs []string) Finding {
-	var ways []Way
 	for _, id := range heirs {
 		believed, _ := f.Views[id].Node(master)
 		if moved := believed.Slots.Common(f.claimed); len(moved) > 0 {
@@ -92,16 +94,15 @@ func (f finder) promote(out Finding, master string, heirs []string) Finding {
 			continue
 		}
 		if slices.Contains(f.choice.Promote, id) {
-			out.Mend, out.Acts = f.name(id)+" took over without votes", []Act{{Deed: Promote, To: id}}
+			out.Ways, out.Mend, out.Acts = nil, f.name(id)+" took over without votes", []Act{{Deed: Promote, To: id}}
 			return out
 		}
 		loses := fmt.Sprintf("the writes that it had not got (keys that it has: %d), and all that %s takes if it still runs, cut off", f.Copies[id].Keys, f.name(master))
 		if behind := f.Copies[heirs[0]].Offset - f.Copies[id].Offset; behind > 0 {
 			loses += fmt.Sprintf("; it is %d bytes behind %s", behind, f.name(heirs[0]))
 		}
-		ways = append(ways, Way{"--promote " + f.name(id), loses})
+		out.Ways = append(out.Ways, Way{"--promote " + f.name(id), loses})
 	}
-	out.Ways = ways
 	return out
 }
 

@@ -102,6 +102,7 @@ func absences() []sight {
 			s.choice.Promote = []string{"b3"}
 			s.edit("a1", func(n *nodesconf.Node) { n.Epoch = 9 })
 		}},
+		{"the only replica is out of date", func(s *scene) { s.kill("b1", "b2"); s.owns("b1", "100-200", "b3") }},
 		{"two shards are lost", func(s *scene) { s.kill("b1", "b2", "b3", "a1", "a3"); s.choice.GiveUp = []int{3} }},
 		{"give up", func(s *scene) { s.kill("b1", "b2", "b3"); s.choice.GiveUp = []int{2} }},
 		{"give up, and no master is left", func(s *scene) { s.kill("a1", "b1", "b2", "b3", "c1"); s.choice.GiveUp = []int{2} }},
