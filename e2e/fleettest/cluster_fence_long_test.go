@@ -475,3 +475,48 @@ func TestClusterNewAddressesLong(t *testing.T) {
 		kept()
 	}
 }
+
+// TestClusterShardWithoutSlotsLong: a shard whose slots were all taken gets its own master again. When that imports
+// its first slot and is killed, without AOF, its replica keeps the key that has come.
+func TestClusterShardWithoutSlotsLong(t *testing.T) {
+	t.Parallel()
+	f := bringCluster(t, 4, func(g *fleet.GroupSpec) { g.Shards, g.Config = 4, fleet.Directives{"appendonly": {"no"}} })
+	c := &fenced{Fleet: f, t: t}
+	source, _ := c.pair(0)
+	target, replica := c.pair(3)
+	shards := c.Cluster().Shards
+	key := "{" + shards[0].Probe + "}moved"
+	eventually(t, servingIn, "the probe is cleared", func() bool { return strings.HasSuffix(c.say(target, "DBSIZE"), "\n0\n") })
+	c.stopDaemons(0) // the coordinator, which would close the slot
+	c.say(source, "SET "+key+" here")
+	take := fmt.Sprintf("SLOTSRANGE %d %d", fleet.SlotCount-shards[3].Begins.Count(), fleet.SlotCount-1)
+	c.say(source, "MULTI", "CLUSTER BUMPEPOCH", "CLUSTER DEL"+take, "CLUSTER ADD"+take, "EXEC")
+	self := func(i *health.Instance) nodesconf.Node {
+		v, _, _ := c.At(i.Addr).Cluster(t.Context())
+		return v.Self()
+	}
+	linked := func() bool {
+		return holds(c.say(replica, "INFO replication"), "master_link_status:up", "master_host:"+target.Addr.Host, fmt.Sprint("master_port:", target.Addr.Port))
+	}
+	eventually(t, servingIn, "the slots are gone", func() bool { return len(self(target).Slots) == 0 })
+	c.say(replica, "CLUSTER REPLICATE "+source.ID)
+	c.say(target, "CLUSTER REPLICATE "+source.ID)
+	eventually(t, servingIn, "the shard is by itself again", func() bool {
+		v, ok, _ := c.At(source.Addr).Cluster(t.Context())
+		seen, _ := v.Node(target.ID)
+		return ok && !seen.Replica && linked() && holds(c.say(target, "CLUSTER INFO"), "cluster_state:ok", "cluster_known_nodes:8")
+	})
+
+	slot := fleet.SlotOf(key)
+	c.say(target, fmt.Sprintf("CLUSTER SETSLOT %d IMPORTING %s", slot, source.ID))
+	c.say(source, fmt.Sprintf("CLUSTER SETSLOT %d MIGRATING %s", slot, target.ID),
+		fmt.Sprintf("MIGRATE %s %d %s 0 5000 AUTH %s", target.Addr.Host, target.Addr.Port, key, c.Password()))
+	one := func(i *health.Instance) bool { return strings.HasSuffix(c.say(i, "DBSIZE"), "\n1\n") }
+	eventually(t, servingIn, "the replica has the key", func() bool { return one(replica) })
+	killSeat(t, f, target)
+	target, replica = replica, target
+	eventually(t, failoverIn, "the replica has taken over", func() bool { return self(replica).Follows == target.ID && linked() })
+	if !one(target) || !one(replica) {
+		t.Error("the key is lost")
+	}
+}
