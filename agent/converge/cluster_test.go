@@ -91,6 +91,15 @@ func TestClusterSteps(t *testing.T) {
 	}
 }
 
+// TestOwnPortIsNamedBeforeTheBus: a server that was started by hand has both.
+func TestOwnPortIsNamedBeforeTheBus(t *testing.T) {
+	t.Parallel()
+	_, because := starting(&seatedGoal().Instances[0], Instance{PortOwner: "pid 7", Cluster: &Cluster{BusOwner: "pid 7"}}, Facts{}, fleet.Transition{})
+	if !strings.HasPrefix(because.reason, "port 6379 ") {
+		t.Error(because.reason)
+	}
+}
+
 // TestSeatThatLeft: its whole folder is put aside. That of a removed cluster stays for the next group of its name.
 func TestSeatThatLeft(t *testing.T) {
 	t.Parallel()

@@ -509,9 +509,12 @@ func TestClusterShardWithoutSlotsLong(t *testing.T) {
 
 	slot := fleet.SlotOf(key)
 	c.say(target, fmt.Sprintf("CLUSTER SETSLOT %d IMPORTING %s", slot, source.ID))
-	c.say(source, fmt.Sprintf("CLUSTER SETSLOT %d MIGRATING %s", slot, target.ID),
+	said := c.say(source, fmt.Sprintf("CLUSTER SETSLOT %d MIGRATING %s", slot, target.ID),
 		fmt.Sprintf("MIGRATE %s %d %s 0 5000 AUTH %s", target.Addr.Host, target.Addr.Port, key, c.Password()))
-	one := func(i *health.Instance) bool { return strings.HasSuffix(c.say(i, "DBSIZE"), "\n1\n") }
+	if said != "OK\nOK\nOK\n" {
+		t.Fatalf("the key was not moved: %s", said)
+	}
+	one := func(i *health.Instance) bool { return holds(c.say(i, "INFO keyspace"), "db0:keys=1,") }
 	eventually(t, servingIn, "the replica has the key", func() bool { return one(replica) })
 	killSeat(t, f, target)
 	target, replica = replica, target

@@ -113,12 +113,13 @@ func Parse(text string) (View, error) {
 
 func (v *View) takeVars(words []string) (err error) {
 	for pair := range slices.Chunk(words, 2) {
-		switch {
-		case len(pair) < 2:
-			err = errors.New("a variable has no value")
-		case pair[0] == "currentEpoch":
+		if len(pair) < 2 {
+			return errors.New("a variable has no value")
+		}
+		switch pair[0] {
+		case "currentEpoch":
 			v.CurrentEpoch, err = strconv.ParseUint(pair[1], 10, 64)
-		case pair[0] == "lastVoteEpoch":
+		case "lastVoteEpoch":
 			v.LastVote, err = strconv.ParseUint(pair[1], 10, 64)
 		}
 		if err != nil {

@@ -37,10 +37,11 @@ func Tend(goal *fleet.ClusterGoal, v nodesconf.View, keys bool) Care {
 	master, found := leader(shard, v)
 	follows, _ := v.Node(self.Follows)
 	astray := self.Replica && (!shard.Has(self.Follows) || len(follows.Slots) == 0 && master.ID != follows.ID)
-	switch {
-	case !found:
+	if !found {
 		spare := !keys || len(follows.Slots) > 0 // what it has, its master has
 		return Care{Reset: spare && shard.Seats[0].ID == self.ID && withoutMaster(shard, v), Reason: fmt.Sprintf("shard %d has no slots and no master", shard.Number)}
+	}
+	switch {
 	case master.ID == self.ID, master.Failing, self.Replica && !astray:
 		return Care{}
 	case keys && !self.Replica:

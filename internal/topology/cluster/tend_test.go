@@ -33,6 +33,7 @@ func TestTend(t *testing.T) {
 		"while it imports":                  {a2, "a2", "a2 [1<b1 " + ownerA, true, ""},
 		"a second owner":                    {a2, "a2", "a2=0 a1:1=1-99" + others, true, ""},
 		"its master is failing":             {a2, "a2", "a2 a1:1=0-99?" + others, false, ""},
+		"and it has keys":                   {a2, "a2", "a2 a1:1=0-99?" + others, true, ""},
 		"it follows another shard":          {a2, "a2", "a2>b1 " + ownerA, true, "replicate a1"},
 		"it follows one without slots":      {seatGoal("a2", "a3"), "a2", "a2>a3 a3 " + ownerA, true, "replicate a1"},
 		"it follows the older owner":        {seatGoal("a2", "a3"), "a2", "a2>a3 a3=0 a1:1=1-99" + others, true, ""},
