@@ -35,6 +35,9 @@ func TestJudge(t *testing.T) {
 		{"a cluster without its layout", func(_ *state.Node, _ *fleet.Control, g *fleet.Goal) {
 			g.Instances = []fleet.InstanceGoal{{Topology: fleet.Cluster}}
 		}, state.Refuse, "of an older release"},
+		{"that, and behind this node", func(n *state.Node, _ *fleet.Control, g *fleet.Goal) {
+			n.Epoch, g.Instances = 6, []fleet.InstanceGoal{{Topology: fleet.Cluster}}
+		}, state.Refuse, "older than goal 6"},
 		{"instances that need no layout, or have it", func(_ *state.Node, _ *fleet.Control, g *fleet.Goal) {
 			g.Instances = []fleet.InstanceGoal{{Topology: fleet.Sentinel}, {Topology: fleet.Cluster, Removed: true}, {Topology: fleet.Cluster, Cluster: &fleet.ClusterGoal{}}}
 		}, state.Take, ""},
