@@ -122,7 +122,7 @@ func (c *clusterChange) carryOut(cmd *cobra.Command, e *editor, doc scalingDocum
 	}
 	switch {
 	case len(doc.Refused) > 0:
-		return errors.Join(fmt.Errorf("nothing was changed: %s", strings.Join(doc.Refused, "; ")), c.tell(cmd, doc, ""))
+		return fmt.Errorf("nothing was changed: %s", strings.Join(doc.Refused, "; "))
 	case doc.needless != "":
 		return c.tell(cmd, doc, doc.needless+"; nothing to change")
 	case c.dryRun:

@@ -110,6 +110,16 @@ func TestClusterNodesComeAndGoLong(t *testing.T) {
 		s.do("cluster rebalance main")
 	})
 	s.has(6, 3)
+	if full() {
+		app.during("replicas-1-2", anyKey, func() { s.do("cluster scale main --replicas 2 --instances 3") })
+		s.has(9, 3)
+		app.during("taken-over", anyKey, func() {
+			s.run("cluster", "scale", "main", "--shards", "4", "--keys-per-second", "20", "--yes")
+			s.WaitFor(time.Minute, "some slots moved", func(a fleet.Assessment) bool { return len(a.Shards) == 4 && len(a.Shards[3].Slots) > 0 })
+			s.do("cluster scale main --shards 3 --replicas 1 --instances 2")
+		})
+		s.has(6, 3)
+	}
 	app.during("node-less", anyKey, func() { s.do("node remove " + s.Cluster().Shards[0].Master.Node) })
 	s.has(6, 3)
 }
