@@ -87,16 +87,16 @@ func (o Owners) Balance(w Weights) (moves []fleet.SlotMove) {
 		order := o.numbers()
 		slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(weight[b], weight[a]) })
 		to := order[len(order)-1]
-		if weight[order[0]]-weight[to] <= mean*tolerance {
-			break
-		}
 		for _, from := range order {
+			if weight[from]-weight[to] <= mean*tolerance {
+				break
+			}
 			// Where one slot outweighs the mean the others cannot reach it, and meet halfway.
 			amount := (weight[from] - weight[to]) / 2
 			if over := weight[from] - mean; over > mean*tolerance/2 {
 				amount = min(over, mean-weight[to])
 			}
-			if part := w.part(o[from], amount); len(part) > 0 && weight[from]-weight[to] > mean*tolerance {
+			if part := w.part(o[from], amount); len(part) > 0 {
 				o = o.After([]fleet.SlotMove{{Slots: part, From: from, To: to}})
 				break
 			}
@@ -114,14 +114,13 @@ func (w Weights) part(own fleet.Slots, amount float64) fleet.Slots {
 	from := -1 // since this slot none with a weight was passed over
 	for slot := range own.All() {
 		switch {
-		case w[slot] == 0:
-		case w[slot] >= 2*amount:
-			from = -1
-		default:
+		case w[slot] > 0 && w[slot] < 2*amount:
 			if from < 0 || slot-from > gap {
 				from = slot
 			}
 			ranges, from, amount = append(ranges, fleet.SlotRange{First: from, Last: slot}), slot, amount-w[slot]
+		case w[slot] > 0:
+			from = -1
 		}
 	}
 	return ranges.With(nil).Common(own)

@@ -123,11 +123,11 @@ func (v view) stillOwn(leave []int) string {
 		switch {
 		case !known:
 			return v.noShard(number)
+		case v.unsettled() != "":
+			return fmt.Sprintf("shard %d may still own slots: %s", number, v.unsettled())
 		case len(own) > 0:
 			return fmt.Sprintf("shard %d still owns %s; move them first (redfleet cluster move %s --slots %s --to SHARD), or have the last shard emptied and taken out: redfleet cluster scale %[3]s --shards N",
 				number, health.Count(own.Count(), "slot"), v.rec.Name, own)
-		case v.unsettled() != "":
-			return fmt.Sprintf("shard %d may still own slots: %s", number, v.unsettled())
 		}
 	}
 	return ""

@@ -128,6 +128,7 @@ func TestPlans(t *testing.T) {
 		"another engine": {func(to *town) {
 			newcomer(to, func(r *fleet.Report) { r.Engines = []fleet.EngineReport{{Name: fleet.EngineRedis, Version: "9.9.9"}} })
 		}, "n7 has redis 9.9.9, and n6 has…"},
+		"a silent newcomer":  {func(to *town) { newcomer(to, func(*fleet.Report) {}); to.drain("n7"); to.silence("n7") }, "no agent reports from n7…"},
 		"a drained newcomer": {func(to *town) { newcomer(to, func(*fleet.Report) {}); to.drain("n7") }, "n7 is drained, and nothing new starts there; redfleet undrain n7 first"},
 	} {
 		to := newTown(t, 6, 3, 1)
@@ -153,8 +154,9 @@ func TestWhichShardsLeave(t *testing.T) {
 		"9830>9830, 0>0 -n2:6379 leaves, 0>0, 3277>3277, 3277>3277":                 {func(to *town) { to.empty(2); to.empty(3) }, 4, []int{2}},
 		"9830>9830, 0>0 -n2:6379 leaves, 0>0 -n3:6379 leaves, 3277>3277, 3277>3277": {func(to *town) { to.empty(2); to.empty(3) }, 3, []int{3}},
 		"6553>3277, 0>3276, 3277>3277, 3277>3277, 3277>3277":                        {func(to *town) { to.empty(2); at.Layout(to.w).Shards[1].Leaves = true }, 5, nil},
-		"cluster main has no shard 9; its shards are 1, 2, 3, 4 and 5":              {func(*town) {}, 4, []int{9}},
+		"cluster main has no shard 9; its shards are 1, 2, 3, 4 and 5":              {func(to *town) { to.says(1, 0).Map = "other" }, 4, []int{9}},
 		"shard 2 may still own slots: no master that runs has the slots 3276-6552":  {func(to *town) { at.StopSeat(to.w, at.Seat(to.w, 2, 0)) }, 4, []int{2}},
+		"shard 2 may still own slots: n1:6379 has the open slots 1":                 {func(to *town) { to.says(1, 0).Open = slotsOf("1") }, 4, []int{2}},
 		"shard 2 still owns 3277 slots; move them first (redfleet cluster move main --slots 3276-6552 --to SHARD), or have the last shard emptied and taken out: redfleet cluster scale main --shards N": {func(*town) {}, 4, []int{2}},
 	} {
 		to := newTown(t, 5, 5, 0)
@@ -247,7 +249,8 @@ func TestBalance(t *testing.T) {
 		"[]":                                weights("0-101,5000-5100,10000-10096", 1),
 		"[{0-2 1 3}]":                       weights("0-102,5000-5099,10000-10096", 1),
 		"[{5050-5099 2 1} {5000-5049 2 3}]": weights("5000-5199", 1, "0-49,10000-10049", 1),
-		"[{0-64,129 1 3}]":                  weights("0,64,129,200-202,5000-5002", 1),
+		"[{10-74,139 1 3}]":                 weights("10,74,139,200-202,5000-5002", 1),
+		"[{0-5 1 3}]":                       weights("0-204,5000-5202,10000-10191", 1),
 		"[{0,2 1 3}]":                       weights("0,2", 1, "1", 4, "5000", 3),
 		"[{5000-5049 2 3}]":                 weights("0", 1000, "5000-5099", 1),
 		" []":                               weights("7", 1),

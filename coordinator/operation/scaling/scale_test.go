@@ -47,16 +47,23 @@ func TestJoiningWaits(t *testing.T) {
 			at.StopSeat(to.w, at.Seat(to.w, 4, 1))
 			at.At(to.w, at.Seat(to.w, 4, 1)).Reason = "no disk"
 		},
-		"waits until n6:6379 runs: its node does not report; where it is gone for good: redfleet node remove n6": func(to *town) { at.KillNode(to.w, "n6"); to.silence("n6") },
-		"waits until the agent on n2 has its goal":                                                               func(to *town) { to.report("n2", func(r *fleet.Report) { r.Epoch-- }) },
-		"waits until the agent on n1 has its goal":                                                               func(to *town) { at.Layout(to.w).Change++ },
-		"waits until n2:6379 has met n1:6379 on the bus, at the port plus 10000":                                 func(to *town) { to.says(2, 0).Missing = []string{at.Seat(to.w, 1, 0).ID} },
-		"waits until n2:6379 has met n5:6380 on the bus, at the port plus 10000":                                 func(to *town) { to.says(2, 0).Unreached = []string{at.Seat(to.w, 4, 1).ID} },
-		"waits until n4:6380 takes commands":                                                                     func(to *town) { to.says(4, 0).OK = false },
-		"waits until n5:6380 is a replica in step with the master of shard 4":                                    func(to *town) { at.At(to.w, at.Seat(to.w, 4, 1)).Redis.Link = "down" },
-		"n2:6379 has the open slots 7":                                                                           func(to *town) { to.says(2, 0).Open = slotsOf("7") },
-		"the masters do not agree on who owns the slots":                                                         func(to *town) { to.says(2, 0).Map = "other" },
-		"no master that runs has the slots 5461":                                                                 func(to *town) { to.says(2, 0).Slots = slotsOf("5462-10921") },
+		"waits until n6:6379 runs: its node does not report; where it is gone for good: redfleet node remove n6": func(to *town) {
+			at.KillNode(to.w, "n6")
+			to.silence("n6")
+			at.At(to.w, at.Seat(to.w, 3, 1)).Reason = "of long ago"
+		},
+		"waits until the agent on n2 has its goal": func(to *town) {
+			to.report("n2", func(r *fleet.Report) { r.Epoch-- })
+			to.says(2, 0).Missing = []string{at.Seat(to.w, 1, 0).ID}
+		},
+		"waits until the agent on n1 has its goal":                               func(to *town) { at.Layout(to.w).Change++ },
+		"waits until n2:6379 has met n1:6379 on the bus, at the port plus 10000": func(to *town) { to.says(2, 0).Missing = []string{at.Seat(to.w, 1, 0).ID} },
+		"waits until n2:6379 has met n5:6380 on the bus, at the port plus 10000": func(to *town) { to.says(2, 0).Unreached, to.says(2, 0).OK = []string{at.Seat(to.w, 4, 1).ID}, false },
+		"waits until n5:6380 takes commands":                                     func(to *town) { to.says(4, 1).OK, to.says(4, 1).Follows = false, "" },
+		"waits until n5:6380 is a replica in step with the master of shard 4":    func(to *town) { at.At(to.w, at.Seat(to.w, 4, 1)).Redis.Link = "down" },
+		"n2:6379 has the open slots 7":                                           func(to *town) { to.says(2, 0).Open = slotsOf("7") },
+		"the masters do not agree on who owns the slots":                         func(to *town) { to.says(2, 0).Map = "other" },
+		"no master that runs has the slots 5461":                                 func(to *town) { to.says(2, 0).Slots = slotsOf("5462-10921") },
 	} {
 		to := newTown(t, 6, 3, 1)
 		to.scale("a", 4)
@@ -148,6 +155,7 @@ func TestScaleIn(t *testing.T) {
 	to.report(left[0].Node, func(r *fleet.Report) {
 		r.Instances = append(r.Instances, fleet.InstanceReport{GroupID: at.GroupID}, fleet.InstanceReport{GroupID: at.GroupID, Redis: &fleet.RedisReport{}}, stays)
 	})
+	at.Says(to.w, left[0]).Strangers = []string{left[1].ID}
 	to.is("a", "parting: waits until "+left[0].Name()+" is stopped")
 	at.At(to.w, left[0]).GroupID = "another"
 	to.says(2, 0).Strangers, to.says(3, 0).Strangers = []string{left[1].ID}, []string{"no business of it"}
@@ -168,6 +176,7 @@ func TestMastersLeaveByFailover(t *testing.T) {
 		l := at.Layout(to.w)
 		l.Shards[0].Seats = []fleet.Seat{l.Shards[0].Seats[0], {Node: "n2", Port: 7000, ID: "x"}, {Node: "n4", Port: 7000, ID: "y"}}
 		l.Shards[0].Seats[0].Leaves = true
+		l.Shards = append(l.Shards, fleet.Shard{Number: 4, Seats: []fleet.Seat{{Node: "n4", Port: 7001, ID: "z"}}})
 		to.follow()
 		edit(to)
 		to.ask("a", fleet.RequestScale, fleet.ClusterRequest{})
@@ -183,7 +192,7 @@ func TestMastersLeaveByFailover(t *testing.T) {
 		to.later(10 * time.Second)
 		to.step()
 		to.follow()
-		if to.is("a", "done: done: cluster main has 3 shards with 1 replica each, on n1, n2, n3, n4"); len(at.Layout(to.w).Shards[0].Seats) != 2 || at.Layout(to.w).Numbered != 0 {
+		if to.is("a", "done: done: cluster main has 4 shards with 1 replica each, on n1, n2, n3, n4"); len(at.Layout(to.w).Shards[0].Seats) != 2 || at.Layout(to.w).Numbered != 0 {
 			t.Errorf("%+v", at.Layout(to.w))
 		}
 	}
@@ -310,10 +319,15 @@ func TestMoveSlots(t *testing.T) {
 	}
 	to.says(1, 0).Open = nil
 	to.is("a", "moving: 0 of 11 slots [move]")
+	to.end("n1 is silent", nil)
+	to.is("a", "moving: n1 is silent (tried 1 time, and goes on trying)")
+	to.later(time.Second)
+	to.step()
 	to.end("cannot be moved: a key", nil)
 	at.MoveSlots(to.w, slotsOf("0-3"), 2)
 	to.is("a", "moving: halted…")
 	to.ask("b", fleet.RequestReshard, moves)
+	to.showMoves()
 	to.is("a", "done: operation b took over [move]")
 	to.endMoves()
 	to.is("b", "done: done: cluster main has its slots as asked; 11 slots moved in 2s (keys: 7)")
