@@ -83,6 +83,11 @@ e2e-change: deps consul ## every kind of change while 16 connections write, a li
 	@REDFLEET_CHANGE_FULL=1 go test -tags long -count=1 -vet=off -p=1 -timeout=30m -v -run '^TestChange(Everything|ManyGroups)Long$$' ./e2e/change ./e2e/fleettest | \
 		sed -uE 's/^ +[a-z_]+\.go:[0-9]+: (change kind=)/\1/'
 
+.PHONY: e2e-cluster
+e2e-cluster: deps ## a cluster with 200,000 keys is scaled, rebalanced, restarted and failed over while a client writes, a line for each
+	@REDFLEET_CLUSTER_FULL=1 go test -tags long -count=1 -vet=off -parallel=1 -timeout=30m -v ./e2e/cluster | \
+		sed -uE 's/^ +[a-z_]+\.go:[0-9]+: (change kind=)/\1/'
+
 .PHONY: e2e-matrix
 e2e-matrix: ## each engine on each Debian: bring-up, failover, rejoin, as a table; needs root
 	@.ci/e2e ./e2e/matrix

@@ -205,9 +205,12 @@ func (p *Plan) refuse(group, why string) {
 }
 
 // Refuse adds a group to those that cannot be changed.
-func (p *Plan) Refuse(group, why string) {
-	p.Keep = slices.DeleteFunc(p.Keep, func(g fleet.GroupSpec) bool { return g.Name == group })
-	p.refuse(group, why+"; "+Anew)
+func (p *Plan) Refuse(group fleet.GroupSpec, why string) {
+	p.Keep = slices.DeleteFunc(p.Keep, func(g fleet.GroupSpec) bool { return g.Name == group.Name })
+	if group.Topology != fleet.Cluster {
+		why += "; " + Anew
+	}
+	p.refuse(group.Name, why)
 }
 
 // missing are the nodes of new groups on which no agent lives.

@@ -91,7 +91,7 @@ func (p *Plan) ComparePasswords(w fleet.World, key Key) error {
 			return fmt.Errorf("comparing the password of group %q: %w", g.Name, err)
 		case same:
 		case serves:
-			p.Refuse(g.Name, g.Password.File+" holds another password than the one in use; redfleet credentials rotate "+g.Name+" --password-file "+g.Password.File+" changes it")
+			p.Refuse(g, g.Password.File+" holds another password than the one in use; redfleet credentials rotate "+g.Name+" --password-file "+g.Password.File+" changes it")
 		default:
 			p.remake(w, g)
 		}
