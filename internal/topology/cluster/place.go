@@ -51,13 +51,10 @@ func Relay(salt string, old *fleet.Layout, g fleet.GroupSpec, machines []Machine
 	l := old.Clone()
 	l.Change++
 	l.Nodes, l.Port, l.Replicas, l.Instances, l.Cluster = slices.Clone(g.Nodes), g.Port, g.Copies()-1, g.Instances, g.Cluster
-	p := placing{l: l, machines: machines, copies: g.Copies(), tries: mostTries}
+	p := placing{l: l, machines: machines, copies: g.Copies()}
 	p.countShards(g.Shards, leave)
 	p.dropSeats()
-	if !p.fill() {
-		p.crowds = true
-		p.fill()
-	}
+	p.fill()
 	for p.even() {
 	}
 	if at := slices.IndexFunc(machines, p.crowded); at >= 0 {
@@ -72,17 +69,11 @@ func Relay(salt string, old *fleet.Layout, g fleet.GroupSpec, machines []Machine
 // ErrNoRoom: more nodes, or more instances on each, would help.
 var ErrNoRoom = errors.New("the instances do not fit on the nodes")
 
-// mostTries bounds the search. The first choice for each seat is nearly always right.
-const mostTries = 300
-
 // placing is a layout on its way.
 type placing struct {
 	l        *fleet.Layout
 	machines []Machine
 	copies   int
-	tries    int
-	// crowds: a machine gets more than it has room for, until that is evened out.
-	crowds bool
 }
 
 func (p *placing) countShards(want int, leave []int) {
@@ -190,50 +181,29 @@ func staying(s fleet.Shard) []fleet.Seat {
 	return slices.DeleteFunc(slices.Clone(s.Seats), func(seat fleet.Seat) bool { return seat.Leaves })
 }
 
-// fill gives the shard with the fewest copies one more, and so all masters come before the replicas.
-func (p *placing) fill() bool {
-	var next *fleet.Shard
-	fewest := p.copies
-	for i := range p.l.Shards {
-		if s := &p.l.Shards[i]; !s.Leaves && len(staying(*s)) < fewest {
-			next, fewest = s, len(staying(*s))
+// fill gives each shard its first copy, then each its second, and so on. A machine can be crowded after it.
+func (p *placing) fill() {
+	for has := range p.copies {
+		for i := range p.l.Shards {
+			s := &p.l.Shards[i]
+			if s.Leaves || len(staying(*s)) > has {
+				continue
+			}
+			free := slices.DeleteFunc(slices.Clone(p.machines), func(m Machine) bool { return on(s.Seats, m.Name) >= 0 })
+			best := slices.MinFunc(free, func(a, b Machine) int { return slices.Compare(p.rank(*s, a), p.rank(*s, b)) })
+			s.Seats = append(s.Seats, fleet.Seat{Node: best.Name})
 		}
 	}
-	if next == nil {
-		return true
-	}
-	for _, m := range p.candidates(*next) {
-		if p.tries--; p.tries < 0 && !p.crowds {
-			return false
-		}
-		if next.Seats = append(next.Seats, fleet.Seat{Node: m.Name}); p.fill() {
-			return true
-		}
-		next.Seats = next.Seats[:len(next.Seats)-1]
-	}
-	return false
 }
 
-// candidates are the machines for one more copy of a shard, the best first. No zone gets a second one before each has its first.
-func (p *placing) candidates(s fleet.Shard) []Machine {
-	free := slices.DeleteFunc(slices.Clone(p.machines), func(m Machine) bool { return on(s.Seats, m.Name) >= 0 })
-	least, ranks := p.copies, map[string][]int{}
-	for _, m := range free {
-		least, ranks[m.Name] = min(least, p.inZone(s, m.Zone)), p.rank(s, m)
-	}
-	free = slices.DeleteFunc(free, func(m Machine) bool { return p.inZone(s, m.Zone) > least || !p.crowds && p.seatsOn(m.Name) >= m.Room })
-	slices.SortStableFunc(free, func(a, b Machine) int { return slices.Compare(ranks[a.Name], ranks[b.Name]) })
-	return free
-}
-
-// rank is less for a better place. A master goes where there are few, by machine and then by zone. A replica goes
-// to an empty machine, and else to the next one after its master's, so that the replicas are crossed.
+// rank is less for a better place. A master goes where there are few, by machine and then by zone. A replica goes to another
+// zone, to an empty machine, and else to the next one after its master's, so that the replicas are crossed.
 func (p *placing) rank(s fleet.Shard, m Machine) []int {
-	own := staying(s)
+	own, seats := staying(s), p.seatsOn(m.Name)
 	if len(own) == 0 {
-		return []int{p.homes(func(o Machine) bool { return o.Name == m.Name }), p.homes(func(o Machine) bool { return o.Zone == m.Zone }), p.seatsOn(m.Name)}
+		return []int{p.homes(func(o Machine) bool { return o.Name == m.Name }), p.homes(func(o Machine) bool { return o.Zone == m.Zone }), seats}
 	}
-	return []int{p.seatsOn(m.Name), (p.index(m.Name) - p.index(own[0].Node) + len(p.machines)) % len(p.machines)}
+	return []int{p.inZone(s, m.Zone), seats, (p.index(m.Name) - p.index(own[0].Node) + len(p.machines)) % len(p.machines)}
 }
 
 func (p *placing) index(node string) int {
