@@ -196,12 +196,12 @@ func (p *placing) fill() {
 	}
 }
 
-// rank is less for a better place. A master goes where there are few, by machine and then by zone. A replica goes to another
+// rank is less for a better place. A master goes where there is room and few are, by machine and then by zone. A replica goes to another
 // zone, to an empty machine, and else to the next one after its master's, so that the replicas are crossed.
 func (p *placing) rank(s fleet.Shard, m Machine) []int {
 	own, seats := staying(s), p.seatsOn(m.Name)
 	if len(own) == 0 {
-		return []int{p.homes(func(o Machine) bool { return o.Name == m.Name }), p.homes(func(o Machine) bool { return o.Zone == m.Zone }), seats}
+		return []int{one(seats >= m.Room), p.homes(func(o Machine) bool { return o.Name == m.Name }), p.homes(func(o Machine) bool { return o.Zone == m.Zone }), seats}
 	}
 	return []int{p.inZone(s, m.Zone), seats, (p.index(m.Name) - p.index(own[0].Node) + len(p.machines)) % len(p.machines)}
 }
