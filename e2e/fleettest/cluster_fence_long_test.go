@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -310,6 +311,23 @@ func TestClusterWithoutAOFLong(t *testing.T) {
 	})
 	killSeat(t, c.Fleet, stale)
 	c.whole("a master with an old snapshot")
+}
+
+// TestClusterUnheardEpochLong: a master ends with an epoch in its file of which nobody has heard, as when it was just given a slot.
+func TestClusterUnheardEpochLong(t *testing.T) {
+	t.Parallel()
+	c := newFenced(t, 6, nil)
+	old, heir := c.pair(0)
+	c.dark(func(dir string) error {
+		path := filepath.Join(dir, nodesconf.File)
+		text, err := os.ReadFile(path)
+		own := regexp.MustCompile(`(myself,master - \d+ \d+) \d+`)
+		return errors.Join(err, os.WriteFile(path, own.ReplaceAll(text, []byte("$1 9")), 0o600))
+	}, old)
+	c.whole("an epoch that nobody has heard of")
+	if now, _ := c.pair(0); now.Addr != heir.Addr {
+		t.Errorf("the master of shard 1 is %s", now.Addr)
+	}
 }
 
 // TestClusterHoldsLong: an instance stays down for a taken bus port and for another cluster's files, and starts when that is over.

@@ -143,6 +143,7 @@ func TestClusterFence(t *testing.T) {
 		turned    = asMade + " d1>d2 d2"
 		patience  = 20 * time.Second
 		gaveAway  = "a1:1=0-98 a2>a1 b1:4=99-199 b2>b1 c1:3=" + slotsC + " c2>c1"
+		bumped    = "a1:5=" + slotsA + " a2>a1" + others
 		threefold = "a1:1=" + slotsA + " a2>a1 a3>a1" + others
 	)
 	var (
@@ -160,6 +161,9 @@ func TestClusterFence(t *testing.T) {
 		cutOff        = func(d time.Duration) change { return server("a2", func(s *fence.ServerView) { s.LinkDownFor = d }) }
 		has           = func(id string, offset, keys int64) change {
 			return server(id, func(s *fence.ServerView) { s.Offset, s.Keys = offset, keys })
+		}
+		succeeds = func(c *fence.Case) {
+			c.Self.ReplID, c.Servers[0].ReplID2, c.Servers[0].Role = "before", "before", fleet.RoleMaster
 		}
 		snapshot = func(c *fence.Case) { c.Self.Volatile, c.Self.ReplID = true, "history" }
 	)
@@ -186,7 +190,13 @@ func TestClusterFence(t *testing.T) {
 		"replaced by one with fewer slots":       {downCase(a1, asMade, answer("a2:4=0-98", "a2")), false, "follow a2", "a1>a2 a2:4=0-98" + others},
 		"a replica of whom stale words say more": {downCase(a1, "a1>a2 a2:4=0-98"+others, answer(asMade, "b2")), false, "follow a2",
 			"a1>a2 a2:4=0-98" + others},
-		"two masters made by hand": {downCase(a1, "a1:1=0-98 a2:4=99"+others, voters), false, "as-it-was", "a1:1=0-98 a2:4=99" + others},
+		"replaced under its own last epoch": {downCase(a1, "a1:4="+slotsA+" a2>a1"+others, answer("a1:4 a2:4="+slotsA+others, "b1")), false, "follow a2", failedOver},
+		"replaced under a lower one":        {downCase(a1, bumped, answer(failedOver, "a2"), succeeds), false, "follow a2", failedOver},
+		"but the others know the higher":    {downCase(a1, bumped, answer(failedOver, "a2"), answer(bumped, "b1"), succeeds), false, "as-it-was", bumped},
+		"beside a master from before it":    {downCase(a1, bumped, answer(failedOver, "a2")), false, "as-it-was", bumped},
+		"beside one with other slots":       {downCase(a1, "a1:4=0-98 a2:4=99"+others, voters), false, "as-it-was", "a1:4=0-98 a2:4=99" + others},
+		"another shard has the same epoch":  {downCase(a1, "a1:2=0-100 a2>a1"+others, voters), false, "as-it-was", "a1:2=0-100 a2>a1 b1:2=101-199 b2>b1 c1:3=" + slotsC + " c2>c1"},
+		"two masters made by hand":          {downCase(a1, "a1:1=0-98 a2:4=99"+others, voters), false, "as-it-was", "a1:1=0-98 a2:4=99" + others},
 		"promoted, and its file does not say so": {downCase(a1, failedOver, answer("a1:5="+slotsA+" a2>a1"+others, "b1", "c1")), false, "as-it-was",
 			"a1:5=" + slotsA + " a2>a1" + others},
 		"a replica by memory alone": {downCase(a1, "a1>a2 a2:4="+slotsA, remembered), false, "follow a2", "a1>a2 a2:4=" + slotsA + " b1 b2>b1 c1 c2>c1"},

@@ -75,7 +75,23 @@ func wordsOf(c fence.Case) (words []nodesconf.Node) {
 		}
 	}
 	slices.SortStableFunc(words, func(a, b nodesconf.Node) int { return cmp.Compare(b.Epoch, a.Epoch) })
+	if slices.ContainsFunc(words, func(n nodesconf.Node) bool { return tookOver(c, n) }) {
+		return slices.DeleteFunc(words, func(n nodesconf.Node) bool { return n.ID == own.Myself })
+	}
 	return words
+}
+
+// tookOver tells of another seat that it has replaced the instance, though not under a higher epoch than the own file's.
+// A master that is given a slot raises its epoch by itself, and can end before anybody has heard of that.
+func tookOver(c fence.Case, n nodesconf.Node) bool {
+	was := c.Cluster.Own.Self()
+	_, shard := c.Cluster.Goal.Own()
+	_, promoted := fence.Succeeded(c)
+	heard := slices.ContainsFunc(c.Cluster.Peers, func(v nodesconf.View) bool {
+		own, _ := v.Node(was.ID)
+		return own.Epoch > n.Epoch
+	})
+	return n.ID != was.ID && shard.Has(n.ID) && len(n.Slots.Common(was.Slots)) > 0 && !heard && (promoted || n.Epoch == was.Epoch)
 }
 
 func viewOf(views []nodesconf.View, id string) (nodesconf.View, bool) {
