@@ -28,7 +28,7 @@ var drawnInClusters = []Kind{
 	ConsulRefused, ConsulNoLeader, ConsulLost, ConsulMute, ConsulLate, ConsulAll, ExpireAgent, ExpireLease, Rollback, LoseConsul,
 }
 
-// ClusterLabels are those that only a run with a cluster comes by.
+// ClusterLabels are those that only a run with a cluster comes by, without those of slots that move.
 func ClusterLabels() []effect.Label { return append(apply.ClusterLabels(), keeper.LabelFailover) }
 
 // NewClusterSchedule draws what a seed stands for where the group "main" is a cluster: of three machines with two
@@ -50,8 +50,24 @@ func NewClusterSchedule(seed uint64) Schedule {
 		}
 		s.Events = append(s.Events, e)
 	}
+	s.blows()
+	s.scales()
 	s.sort()
 	return s
+}
+
+// blows draws, for some seeds, a second and a third fault that hit a shard before it has got over the first.
+func (s *Schedule) blows() {
+	r := chance(s.Seed).source("blows")
+	if r.IntN(3) != 0 {
+		return
+	}
+	kinds := []Kind{KillRedis, KillRedis, KillRestart, StopRedis, FreezeRedis, PowerOff, PowerOff, Isolate, LoseData, LoseDisk, LoseNodesConf}
+	at := 8*time.Second + random(r, 16*time.Second)
+	for range 2 + r.IntN(2) {
+		s.Events = append(s.Events, Event{At: at, Kind: kinds[r.IntN(len(kinds))], Target: []string{theMaster, aReplica}[r.IntN(2)], Other: "1", For: random(r, 8*time.Second)})
+		at += random(r, []time.Duration{50 * time.Millisecond, 2 * time.Second, 6 * time.Second}[r.IntN(3)])
+	}
 }
 
 func (s Schedule) drawInCluster(r *rand.Rand) Event {
@@ -99,12 +115,12 @@ func (c *Coverage) MissingInClusters(seeds int) (out []string) {
 	if seeds < seedsForMost {
 		return nil
 	}
-	for _, k := range slices.Compact(slices.Sorted(slices.Values(drawnInClusters))) {
+	for _, k := range slices.Compact(slices.Sorted(slices.Values(append([]Kind{ScaleCluster}, drawnInClusters...)))) {
 		if c.Faults[k] == 0 {
 			out = append(out, "fault "+string(k))
 		}
 	}
-	for _, l := range ClusterLabels() {
+	for _, l := range append(ClusterLabels(), moveLabels()...) {
 		if c.Labels[string(effect.After)+" "+string(l)] == 0 {
 			out = append(out, "label "+string(l))
 		}

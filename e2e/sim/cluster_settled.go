@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -92,7 +93,7 @@ func (w *World) unfinished() string {
 			return kinds.All().InWords(r)
 		}
 	}
-	return w.verdict()
+	return cmp.Or(w.unscaled(), w.verdict())
 }
 
 // keptInCluster reads each settled key as a client does (data-wins).

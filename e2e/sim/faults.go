@@ -25,6 +25,9 @@ func (w *World) carryOut(e Event, self *process) {
 	case slices.Contains(groupKinds(), e.Kind), e.Kind == RollOut:
 		w.waits.Go(func() { w.changeGroup(e) })
 		return
+	case e.Kind == ScaleCluster:
+		w.waits.Go(func() { w.insist(e, w.scale(e)) })
+		return
 	case e.Kind == AdoptGroup:
 		w.waits.Go(func() { w.insist(e, w.adoption) })
 		return

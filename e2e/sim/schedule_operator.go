@@ -22,6 +22,9 @@ func (s Schedule) operated() bool {
 // nodes is how many machines there are.
 func (s Schedule) nodes() int {
 	if s.Cluster > 0 {
+		if s.has(ScaleCluster) {
+			return max(s.Cluster, nodeCount+1)
+		}
 		return s.Cluster
 	}
 	if slices.ContainsFunc(s.Events, func(e Event) bool { return e.Target == spare || e.Other == spare }) {

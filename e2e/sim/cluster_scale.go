@@ -1,0 +1,95 @@
+package sim
+
+import (
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator"
+	"github.com/redfleet/redfleet/coordinator/keeper"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/scaling"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// ScaleCluster is `redfleet cluster scale` to the number of shards in Target, with the throttle in Other. A cluster of
+// three machines gets a fourth for that.
+const ScaleCluster Kind = "scale-cluster"
+
+// moveLabels are those that each move key by key passes.
+func moveLabels() []effect.Label {
+	return []effect.Label{keeper.LabelSlotImport, keeper.LabelSlotExport, keeper.LabelSlotKeys, keeper.LabelSlotTake, keeper.LabelSlotGive}
+}
+
+// scales draws, for some seeds, a fourth shard, its removal, and what goes wrong while slots move. It leaves those alone
+// in which Consul loses the spec: their operator knows only the first one.
+func (s *Schedule) scales() {
+	r := chance(s.Seed).source("scales")
+	if r.IntN(3) != 0 || s.has(Rollback) || s.has(LoseConsul) {
+		return
+	}
+	out := Event{At: 8*time.Second + random(r, 8*time.Second), Kind: ScaleCluster, Target: "4", Other: []string{"0", "20"}[r.IntN(2)], For: 15 * time.Second}
+	s.Events = append(s.Events, out)
+	if back := out; r.IntN(2) == 0 {
+		back.At, back.Target = out.At+2*time.Second+random(r, 10*time.Second), "3"
+		s.Events = append(s.Events, back)
+	}
+	for range 1 + r.IntN(2) {
+		s.Events = append(s.Events, drawInMove(r))
+	}
+}
+
+func drawInMove(r *rand.Rand) Event {
+	labels := append(moveLabels(), coordinator.LabelRequest)
+	kinds := []Kind{KillSelf, FreezeSelf, ExpireLease, KillRedis, KillRedis, KillRestart, StopRedis, FreezeRedis, PowerOff, Isolate, LoseDisk}
+	e := Event{Label: labels[r.IntN(len(labels))], Point: []effect.Point{effect.Before, effect.After}[r.IntN(2)], Nth: 1 + r.IntN(20),
+		Kind: kinds[r.IntN(len(kinds))], Target: []string{theSource, theTarget}[r.IntN(2)], For: 200*time.Millisecond + random(r, 12*time.Second)}
+	switch e.Kind {
+	case KillSelf, ExpireLease:
+		e.Target, e.For = "self", 0
+	case FreezeSelf: // often longer than its lease
+		e.Target, e.For = "self", 3*e.For
+	case KillRestart:
+		e.For = 50 * time.Millisecond
+	}
+	return e
+}
+
+// scale is the verb: the spec with another size, and its request.
+func (w *World) scale(e Event) verb {
+	return func(now fleet.World, id string) (fleet.Request, *fleet.SpecRecord, error) {
+		r := operation.New(id, operatorName, time.Now(), fleet.RequestScale, []string{"main"})
+		if now.Spec == nil {
+			return r, nil, errors.New("there is no spec")
+		}
+		rec := *now.Spec
+		rec.Spec.Groups = slices.Clone(rec.Spec.Groups)
+		g := &rec.Spec.Groups[0]
+		g.Nodes = nil
+		for _, n := range w.nodes {
+			g.Nodes = append(g.Nodes, n.name)
+		}
+		g.Shards, _ = strconv.Atoi(e.Target)
+		r.Cluster.KeysPerSecond, _ = strconv.Atoi(e.Other)
+		if refused := scaling.Scale(now, *g).Refused; len(refused) > 0 {
+			return r, nil, errors.New(strings.Join(refused, "; "))
+		}
+		return r, &rec, nil
+	}
+}
+
+// unscaled says how the cluster differs from the size that the spec has.
+func (w *World) unscaled() string {
+	now, _ := w.records()
+	if now.Spec == nil {
+		return "there is no spec"
+	}
+	if seats, want := w.seated(), now.Spec.Spec.Groups[0].Shards; len(seats) != want*clusterCopies {
+		return "it has " + strconv.Itoa(len(seats)) + " seats, for " + strconv.Itoa(want) + " shards"
+	}
+	return ""
+}
