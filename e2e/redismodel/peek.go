@@ -123,6 +123,8 @@ type Seat struct {
 	// Follows is a replica's master, and Linked whether it gets its writes.
 	Follows string
 	Linked  bool
+	// Unlinked: it is a replica that has had no link since its start, and does not stand for election.
+	Unlinked bool
 	// Serves: it answers commands on keys.
 	Serves bool
 	Keys   map[string]string
@@ -140,7 +142,7 @@ func (p *Process) Seat() (Seat, bool) {
 	seat := Seat{ID: me.id, Slots: me.slots, Open: slotsOf(c.migrating).With(slotsOf(c.importing)), Epoch: me.epoch,
 		Linked: s.link.phase == linkUp, Serves: c.ok && !p.frozen() && !s.loading(), Keys: maps.Clone(s.data)}
 	if me.follows != nil {
-		seat.Follows = me.follows.id
+		seat.Follows, seat.Unlinked = me.follows.id, !seat.Linked && s.link.downSince.IsZero()
 	}
 	return seat, true
 }

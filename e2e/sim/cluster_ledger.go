@@ -13,7 +13,7 @@ import (
 
 // ledger follows each key that clients wrote to a cluster, by what its servers hold. A key is settled once every
 // server of its shard had it. From then on it may be lost only where faults took as many copies as a shard has, or
-// where a loss of power took one while no server had it in memory. A nil ledger does nothing.
+// where a loss of power took one while no server that could take over had it in memory. A nil ledger does nothing.
 type ledger struct {
 	w  *World
 	mu sync.Mutex
@@ -199,7 +199,7 @@ func (l *ledger) take(s seated, kept map[string]bool, torn bool, seats []seated)
 		}
 	}
 	maps.DeleteFunc(l.keys, func(key string, e *entry) bool {
-		return len(e.taken) >= clusterCopies || e.torn && !slices.ContainsFunc(seats, func(o seated) bool { return o.is.Keys[key] != "" && !l.w.isOff(o.node.host) })
+		return len(e.taken) >= clusterCopies || e.torn && !slices.ContainsFunc(seats, func(o seated) bool { return o.is.Keys[key] != "" && !o.is.Unlinked && !l.w.isOff(o.node.host) })
 	})
 }
 
