@@ -95,6 +95,9 @@ func All() []Bug {
 		{"a synced replica starts with its append-only file of before", "data-wins", "end-in-sync", []Edit{
 			{"internal/rdb/load.go", "return t != nil && !t.ModTime()", "return false && t != nil && !t.ModTime()"},
 		}},
+		{"a master of a cluster starts again without a look at its data or its replicas", "no-empty-master", InCluster, []Edit{
+			{"internal/topology/cluster/fence.go", "asOwner(c, v)", `fence.Start("as-it-was", fleet.Addr{}, "the fence is skipped")`},
+		}},
 		{"the election overwrites, and is repeated without a look after a lost answer", "one-election", "consul-answers-lost", []Edit{
 			{"coordinator/write.go", "consul.Create(t.keys.Group(g.Name), b), consul.Create(t.keys.Secret(g.Name), sealed)", "consul.Set(t.keys.Group(g.Name), b), consul.Set(t.keys.Secret(g.Name), sealed)"},
 			{"coordinator/write.go", "ops = append(ops, consul.Create(t.keys.Control(), b))", "ops = append(ops, consul.Set(t.keys.Control(), b))"},
