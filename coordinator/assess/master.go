@@ -68,6 +68,10 @@ func (v *view) twoMasters() string {
 	for i, m := range others {
 		at[i] = fmt.Sprintf("%s (%s)", m.node, m.addr)
 	}
+	if v.g.Topology == fleet.Cluster {
+		return fmt.Sprintf("%s each say they are master, and %s counts, by its slots and its epoch. What clients write to %s since the failover "+
+			"is lost when it becomes a replica", health.List(nodesOf(v.claims)), v.master.node, health.List(at))
+	}
 	return fmt.Sprintf("%s each say they are master, and %s counts: most sentinels name it. What clients write to %s since the failover "+
 		"is lost when the sentinels make it a replica", health.List(nodesOf(v.claims)), v.master.node, health.List(at))
 }

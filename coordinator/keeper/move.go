@@ -95,6 +95,7 @@ func (m *moving) work(ctx context.Context) error {
 	for _, v := range masters {
 		ids = append(ids, v.Myself)
 	}
+	slices.Sort(ids)
 	if waited, err := m.endTasks(ctx, leftTaskWithin, ids...); err != nil {
 		return err
 	} else if waited {

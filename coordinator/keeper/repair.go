@@ -3,6 +3,7 @@ package keeper
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -70,8 +71,8 @@ func (m *moving) agree(ctx context.Context) bool {
 func (m *moving) examine(ctx context.Context) (repair.Seen, error) {
 	m.views = m.Look(ctx)
 	seen := repair.Seen{Layout: m.Layout, Views: m.views, Holds: map[string]fleet.Slots{}, Copies: map[string]repair.Copy{}}
-	for id, v := range m.views {
-		if !v.Self().Replica {
+	for _, id := range slices.Sorted(maps.Keys(m.views)) {
+		if !m.views[id].Self().Replica {
 			continue
 		}
 		in, err := bounded(ctx, m.movers[id].Observe)

@@ -35,6 +35,7 @@ type cluster struct {
 
 	election election
 	manual   manual
+	index    index
 
 	ticks int
 	// due: beforeSleep is to run; unsaved: and to write nodes.conf.

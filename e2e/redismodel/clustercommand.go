@@ -91,24 +91,24 @@ func (c *cluster) info() string {
 		c.state(), assigned, len(c.members), c.size, c.epoch, c.myself.lead().epoch)
 }
 
-func (c *cluster) keysIn(slot int) (keys []string) {
-	for key := range c.s.data {
-		if c.s.p.w.slotOf(key) == slot {
-			keys = append(keys, key)
-		}
-	}
-	slices.Sort(keys)
-	return keys
+// index has the keys by their slots, as they were at one moment: a pipeline asks for thousands of slots at once.
+type index struct {
+	at    time.Time
+	dirty int64
+	count int
+	keys  map[int][]string
 }
 
-// slotOf remembers: a migration asks for the keys of thousands of slots.
-func (w *World) slotOf(key string) int {
-	slot, known := w.slots[key]
-	if !known {
-		slot = fleet.SlotOf(key)
-		w.slots[key] = slot
+func (c *cluster) keysIn(slot int) []string {
+	if x := c.index; !x.at.Equal(time.Now()) || x.dirty != c.s.dirty || x.count != len(c.s.data) {
+		c.index = index{time.Now(), c.s.dirty, len(c.s.data), map[int][]string{}}
+		for key := range c.s.data {
+			in := fleet.SlotOf(key)
+			c.index.keys[in] = append(c.index.keys[in], key)
+		}
 	}
-	return slot
+	slices.Sort(c.index.keys[slot])
+	return c.index.keys[slot]
 }
 
 func (c *cluster) meet(addr fleet.Addr) value {

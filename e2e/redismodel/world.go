@@ -49,7 +49,6 @@ type World struct {
 	ids   int64
 	pids  int
 	chaos map[string]*rand.Rand
-	slots map[string]int
 }
 
 // host is one machine. A host that nobody named is on and not frozen.
@@ -74,7 +73,7 @@ func New(opt Options) *World {
 	return &World{
 		opt: opt, wake: make(chan struct{}, 1),
 		hosts: map[string]*host{}, bound: map[fleet.Addr]*Process{}, paths: map[way]*pathState{},
-		disk: newDisk(), chaos: map[string]*rand.Rand{}, slots: map[string]int{},
+		disk: newDisk(), chaos: map[string]*rand.Rand{},
 	}
 }
 

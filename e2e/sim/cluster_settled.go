@@ -5,9 +5,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/coordinator/operation/repair"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -32,6 +34,7 @@ func (w *World) settleCluster(ctx context.Context) {
 		if why = whole(w.seated()); why == "" && !excused {
 			why = w.unfinished()
 		}
+		w.keepOwners()
 	}
 	w.noteRequests()
 	switch {
@@ -45,6 +48,31 @@ func (w *World) settleCluster(ctx context.Context) {
 		w.trace("judge", "settled at %v", w.now())
 		w.cover.rule(wholeAtLast)
 		w.keptInCluster(ctx)
+	}
+}
+
+// keepOwners does what an operator does where a repair has stopped at keys that two masters have: a source that lost its
+// power before its disk had their removal comes back with them. He keeps those of the slot's owner.
+func (w *World) keepOwners() {
+	requests := w.requests()
+	if len(requests) == 0 || w.now() < w.schedule.end()+10*time.Second {
+		return
+	}
+	if last := requests[len(requests)-1]; last.Kind != fleet.RequestRepair || !strings.Contains(kinds.All().InWords(last), "not mended") ||
+		!strings.Contains(kinds.All().InWords(last), "keys of the same names") {
+		return
+	}
+	seats := w.seated()
+	for _, owner := range seats {
+		if !slices.ContainsFunc(seats, func(s seated) bool { return s.id != owner.id && len(s.is.Open.Common(owner.is.Slots)) > 0 }) {
+			continue
+		}
+		err := w.runVerb(func(_ fleet.World, id string) (fleet.Request, *fleet.SpecRecord, error) {
+			return repair.New(id, operatorName, time.Now(), "main", fleet.RepairChoice{Keep: owner.shard}), nil, nil
+		})
+		w.trace(operatorName, "cluster repair --keep %d: %v", owner.shard, err)
+		w.cover.rule("keys that two masters have, chosen by hand")
+		return
 	}
 }
 

@@ -4,13 +4,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redfleet/redfleet/coordinator/keeper"
 	"github.com/redfleet/redfleet/e2e/redismodel"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // TestClusterSeeds runs some seeds; `make sim TOPOLOGY=cluster` runs many.
 func TestClusterSeeds(t *testing.T) {
-	n := 6
+	n := 4
 	if raceEnabled {
 		n = 1
 	}
@@ -90,5 +91,35 @@ func TestWhole(t *testing.T) {
 		if edit(&seats[0].is, &seats[1].is); whole(seats) != want {
 			t.Errorf("%q, want %q", whole(seats), want)
 		}
+	}
+}
+
+// TestClusterSchedules are runs that showed something once, each with what has to come up in it.
+func TestClusterSchedules(t *testing.T) {
+	for name, c := range map[string]struct{ schedule, shows string }{
+		"a failover while it forms leaves masters together": {shows: string(keeper.LabelFailover), schedule: `seed 3 plain=true persist=true evidence=true
+			cluster nodes=3
+			on "agent: write redis.conf" after 3: freeze-self target=self other= for=9.325821486s
+			at 1.224914807s: apply target=main other= for=0s`},
+		"a scale takes over from one that was cut with open slots": {shows: "the cluster main is repaired", schedule: `seed 12 plain=false persist=true evidence=false
+			cluster nodes=3
+			on "slots.export" after 2: kill-self target=self other= for=0s
+			at 1.3s: apply target=main other= for=0s
+			at 8s: scale-cluster target=4 other=0 for=15s
+			at 14s: scale-cluster target=3 other=0 for=15s`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, err := ParseSchedule(c.schedule)
+			if err != nil {
+				t.Fatal(err)
+			}
+			r := run(t, s, true)
+			if len(r.Violations) > 0 || r.Coverage.Rules[wholeAtLast] == 0 {
+				t.Errorf("it is not whole: %q", r.Violations)
+			}
+			if !strings.Contains(strings.Join(r.Trace, "\n"), c.shows) {
+				t.Errorf("%q did not come up", c.shows)
+			}
+		})
 	}
 }
