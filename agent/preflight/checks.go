@@ -34,7 +34,7 @@ func checks() []check {
 			by(gatherConsul, judgeConsul)},
 		{"rights", "A right that is missing shows only when it is needed, which can be in a failover.",
 			by(gatherRights, judgeRights)},
-		{"reachable", "Between the nodes each server and sentinel must reach each other. A firewall that drops shows in the first failover.",
+		{"reachable", "Between the nodes each server and sentinel must reach each other, in a cluster also on the bus, at the port plus 10000. A firewall that drops shows in the first failover.",
 			by(gatherReachable, judgeReachable)},
 		{"clock", "Keys expire by each server's own clock: after a failover those of a node that is ahead are gone too early. " +
 			"Times in events and reports do not fit together.",

@@ -58,7 +58,7 @@ func finds(ctx context.Context, t *testing.T, f *machinetest.Fleet, n *machine.N
 	}
 	for _, c := range d.Checks {
 		if c.Name == name && c.Status == status && strings.Contains(c.Found, found) {
-			t.Logf("%s: %+v", n.Name, c)
+			t.Logf("%s: %s: %s", n.Name, c.Status, c.Found)
 			return
 		}
 	}

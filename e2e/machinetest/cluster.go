@@ -156,7 +156,7 @@ func (c *Cluster) master(ctx context.Context, seats []Seat) (Seat, string) {
 }
 
 // KillMaster is kill -9 of a shard's master, by its index. It waits until the replica has taken over, and
-// gives the time of that; then until the old master follows it.
+// gives the time of that; then until the shard is whole again.
 func (c *Cluster) KillMaster(ctx context.Context, t testing.TB, shard int) (failover time.Duration) {
 	t.Helper()
 	old, heir := c.Shards[shard][0], c.Shards[shard][1]
@@ -167,9 +167,6 @@ func (c *Cluster) KillMaster(ctx context.Context, t testing.TB, shard int) (fail
 		return says["role"] == "master"
 	})
 	failover = time.Since(began)
-	Eventually(ctx, t, FailoverLimit, fmt.Sprintf("%s follows %s", old, heir), func() bool {
-		says, _ := c.Info(ctx, old, "INFO", "replication")
-		return says["master_host"]+":"+says["master_port"] == heir.Addr()
-	})
+	c.Masters(ctx, t)
 	return failover
 }
