@@ -90,14 +90,15 @@ e2e-cluster: deps ## a cluster with 200,000 keys is scaled, rebalanced, restarte
 
 .PHONY: e2e-matrix
 e2e-matrix: ## each engine on each Debian: bring-up, failover, rejoin, as a table; needs root
-	@.ci/e2e ./e2e/matrix
+	@.ci/engines --fetch redis-8.8.0 valkey-9.1.0
+	@E2E_TIMEOUT=30m .ci/e2e ./e2e/matrix
 
 # A schedule comes from its seed; the usual 60 faults are of all kinds.
 SEED ?= 1
 FAULTS ?= 60
 
 .PHONY: chaos
-chaos: ## faults on machines while clients write: SEED=1 FAULTS=60, or KINDS='kill master,loss'; table, history and timeline in dist/; needs root
+chaos: ## faults on machines while clients write: SEED=1 FAULTS=60, or KINDS='kill master,loss'; TOPOLOGY=cluster; table, history and timeline in dist/; needs root
 	@mkdir -p dist
 	@rm -f dist/power.* dist/consul.* dist/chaos.*
 	@status=0; SEED=$(SEED) FAULTS=$(FAULTS) $(if $(KINDS),KINDS='$(KINDS)' E2E_RUN='^TestChaos$$') E2E_TIMEOUT=60m CHAOS_DIR=$(CURDIR)/dist .ci/e2e ./e2e/chaos || status=$$?; \
