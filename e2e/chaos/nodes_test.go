@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
@@ -143,7 +144,11 @@ func (r *run) plannedFailover(g group) *fault {
 			if err != nil {
 				return err
 			}
-			result, err := r.redfleet(ctx, n, "drill", "failover", g.inSpec(), "--yes")
+			args := []string{"drill", "failover", g.inSpec(), "--yes"}
+			if g.shard > 0 {
+				args = append(args, "--shard", strconv.Itoa(g.shard))
+			}
+			result, err := r.redfleet(ctx, n, args...)
 			if err == nil && result.Code != 0 {
 				err = fmt.Errorf("redfleet drill failover %s: exit status %d: %s%s", g.name, result.Code, result.Stdout, result.Stderr)
 			}
