@@ -4,6 +4,7 @@ import (
 	"math/bits"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/observe"
@@ -12,6 +13,10 @@ import (
 
 // leastLag is the lag below which a replica counts as abreast.
 const leastLag = 64 << 10
+
+// rejoinedAfter is when the restart of a sentinel counts as done. Its peers connect again after a second, and their
+// agents look once a second: until then their reports can be from before it ended.
+const rejoinedAfter = 3 * time.Second
 
 // mostRules is how much of an ACL's rules a report has room for.
 const mostRules = 200
@@ -64,7 +69,9 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, reason stri
 		rep.Forgot, rep.Drift = s.Facts.Memory.Forgot, sentinelDrift(g.Monitor, s.Sentinel.Master)
 		rep.Change, rep.DownAfter = s.Facts.Memory.Change, fleet.Duration(s.Sentinel.Master.DownAfter)
 		r.Sentinel = &rep
-		rep.Restarted = s.Facts.Memory.Restarted
+		if s.Sentinel.Uptime >= rejoinedAfter {
+			rep.Restarted = s.Facts.Memory.Restarted
+		}
 	case g.Kind == fleet.KindRedis:
 		data := s.Facts.Disk.Dataset
 		r.Dataset = &data
