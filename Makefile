@@ -128,7 +128,7 @@ sim-bugs: ## puts bugs back on purpose and shows that the simulation finds each 
 	@go run ./e2e/simulate --bugs --seeds 2000
 
 .PHONY: bench
-bench: bench-bringup bench-crash bench-clients bench-footprint bench-fleet bench-masters ## all benches
+bench: bench-bringup bench-crash bench-clients bench-footprint bench-fleet bench-masters bench-cluster ## all benches
 
 .PHONY: bench-bringup
 bench-bringup: deps build ## from nothing to verified, and a failover, each beside the same by hand
@@ -150,6 +150,10 @@ bench-footprint: deps build ## what an agent at rest costs
 .PHONY: bench-fleet
 bench-fleet: deps build ## 10, 100 and 1,000 agents on one Consul, with Redis modelled: coming up, one change, and at rest
 	go run ./e2e/bench fleet
+
+.PHONY: bench-cluster
+bench-cluster: deps build ## a cluster is made, and 4,096 slots move, each beside redis-cli
+	go run ./e2e/bench cluster
 
 .PHONY: bench-masters
 bench-masters: deps build ## the masters of 30 groups of real servers are killed at once

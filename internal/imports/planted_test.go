@@ -23,6 +23,7 @@ func sound() fstest.MapFS {
 		"coordinator/assess/assess.go":         file("assess", own("coordinator/elect")),
 		"coordinator/elect/elect.go":           file("elect", own("internal/fleet"), `"slices"`),
 		"coordinator/rebuild/rebuild.go":       file("rebuild", own("coordinator/plan")),
+		"coordinator/slotmove/slotmove.go":     file("slotmove"),
 		"internal/drill/drill.go":              file("drill"),
 		"internal/fence/fence.go":              file("fence", own("internal/fleet")),
 		"internal/health/health.go":            file("health", own("internal/fleet")),
