@@ -151,9 +151,12 @@ func (c *benchedCluster) byRedisCLI(ctx context.Context) (t clusterTimes, err er
 	return t, err
 }
 
-// cli runs redis-cli --cluster. The password is that of a lab which has ended.
+// cli runs redis-cli --cluster.
 func (c *benchedCluster) cli(ctx context.Context, args ...string) error {
-	_, err := command(ctx, "redis-cli", append(append([]string{"--no-auth-warning", "-a", c.password, "--cluster"}, args...), "--cluster-yes")...)
+	if err := os.Setenv("REDISCLI_AUTH", c.password); err != nil {
+		return err
+	}
+	_, err := command(ctx, "redis-cli", append(append([]string{"--cluster"}, args...), "--cluster-yes")...)
 	return err
 }
 

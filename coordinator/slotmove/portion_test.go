@@ -1,0 +1,80 @@
+package slotmove
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+func same(t *testing.T, want string, got ...any) {
+	t.Helper()
+	if text := strings.TrimSpace(fmt.Sprintln(got...)); text != want {
+		t.Errorf("%s, want %s", text, want)
+	}
+}
+
+func TestPortions(t *testing.T) {
+	same(t, "{64 4096} {64 1} {64 101} {64 4096}", Batch(0), Batch(1), Batch(1000), Batch(1e6))
+	chunk := func(r fleet.ClusterRequest, failures int) string { return fmt.Sprint(Chunk(r, failures)) }
+	same(t, "{1024 200000} true", chunk(fleet.ClusterRequest{Failures: 1}, 0))
+	same(t, "{128 25000} true", chunk(fleet.ClusterRequest{}, 1))
+	same(t, "{128 25000} true", chunk(fleet.ClusterRequest{Failures: 2}, 0))
+	same(t, "{0 0} false", chunk(fleet.ClusterRequest{Failures: 2}, 1))
+	same(t, "{0 0} false", chunk(fleet.ClusterRequest{ByKeys: true}, 0))
+	same(t, "{0 0} false", chunk(fleet.ClusterRequest{KeysPerSecond: 1}, 0))
+	of := func(p Portion) string { return fmt.Sprintln(p.Of(slots("1-3,7"), map[int]int64{1: 5, 2: 5, 3: 1})) }
+	same(t, "1 5", of(Portion{9, 1}))
+	same(t, "1 5", of(Portion{9, 9}))
+	same(t, "1-2 10", of(Portion{9, 10}))
+	same(t, "1-3 11", of(Portion{3, 99}))
+	same(t, "0s 1.5s", Due(5, 0), Due(3, 2))
+}
+
+func TestSend(t *testing.T) {
+	send := func(n int, size int64) string {
+		return fmt.Sprint(Send(slices.Repeat([]string{"k"}, n), func(string) int64 { return size }))
+	}
+	same(t, "3 30", send(3, 10))
+	same(t, "100 1000", send(101, 10))
+	same(t, "2 1048576", send(3, 1<<19))
+	same(t, "1 50000000", send(3, 50e6))
+}
+
+func TestProgress(t *testing.T) {
+	first := Tally{Slots: 10, Of: 40, Found: 100, Keys: 50, Bytes: 7, Took: 2 * time.Second}.After(fleet.SlotProgress{})
+	same(t, "{10 40 50 100 7 2s 6s}", first)
+	same(t, "{39 40 60 100 8 3s 2s}", Tally{Slots: 39, Of: 40, Found: 50, Keys: 10, Bytes: 1, Took: time.Second}.After(first))
+	same(t, "{40 40 50 100 7 2s 0s}", Tally{Slots: 40, Of: 40}.After(first))
+	same(t, "{20 40 120 120 7 2s 2s}", Tally{Slots: 20, Of: 40, Keys: 70}.After(first))
+	same(t, "{0 40 0 9 0 1s 0s}", Tally{Of: 40, Found: 9, Took: time.Second}.After(fleet.SlotProgress{}))
+}
+
+func TestRoom(t *testing.T) {
+	r := Room{Target: "n2:6379", Value: 10, Free: 15, Bounded: true}
+	same(t, "true false true false", r.Takes(10), r.Takes(11), r.Holds(15), r.Holds(16))
+	same(t, "true false", Room{Value: 10}.Takes(10), Room{Value: 10, Bounded: true}.Takes(10))
+	full := Room{Target: "n2:6379", Value: 10, Free: -3, Bounded: true}
+	same(t, "<nil> <nil>", r.Refuses(slots("1"), map[string]int64{"a": 10, "b": 5}), full.Refuses(slots("1"), nil))
+	for want, err := range map[string]error{
+		`key "a" in slot 15495 takes 11 bytes, and n2:6379 accepts 10 at most: raise proto`: r.Refuses(slots("1"), map[string]int64{"a": 11}),
+		"slots 1 take 16 bytes, and n2:6379 has 15 left: raise the group's maxmemory":       r.Refuses(slots("1"), map[string]int64{"a": 10, "b": 6}),
+		"slots 1 take 1 bytes, and n2:6379 has 0 left":                                      full.Refuses(slots("1"), map[string]int64{"a": 1}),
+		`slot 15495 (key "a" and others): n2:6379 is out of memory: raise`:                  r.Refused([]string{"a", "b"}, errors.New("replied with error: OOM command not allowed")),
+		`slot 15495 (key "a" and others): n2:6379 has an older engine`:                      r.Refused([]string{"a"}, errors.New("ERR DUMP payload version or checksum are wrong")),
+	} {
+		if !errors.Is(err, ErrCannot) || !strings.HasPrefix(err.Error(), "cannot be moved: "+want) {
+			t.Errorf("%v, want %s", err, want)
+		}
+	}
+	same(t, "LOADING", r.Refused([]string{"a"}, errors.New("LOADING")))
+}
+
+func TestSort(t *testing.T) {
+	on, back, split := Sort(slots("1-4"), map[int]int64{3: 1, 4: 1}, map[int]int64{2: 1, 4: 1})
+	same(t, "1-2 3 4", on, back, split)
+}
