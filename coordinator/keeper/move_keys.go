@@ -96,7 +96,7 @@ func (p *pair) handOver(ctx context.Context, slots fleet.Slots) error {
 		func() error { return p.copied(ctx, p.To) },
 		func() error { return p.copied(ctx, p.From) },
 		func() error { return p.outrank(ctx) },
-		func() error { return p.mark(ctx, LabelSlotTake, p.target.AssignSlots, slots, p.To) },
+		func() error { return p.mark(ctx, LabelSlotTake, p.take, slots, p.To) },
 		func() error {
 			p.handed = p.handed.With(slots)
 			return p.mark(ctx, LabelSlotGive, p.source.AssignSlots, slots, p.To)
@@ -155,7 +155,7 @@ func (p *pair) adopt(ctx context.Context, slots fleet.Slots) error {
 	return inTurn(
 		func() error { return p.outrank(ctx) },
 		func() error { return p.mark(ctx, LabelSlotImport, p.target.ImportSlots, slots, p.From) },
-		func() error { return p.mark(ctx, LabelSlotTake, p.target.AssignSlots, slots, p.To) },
+		func() error { return p.mark(ctx, LabelSlotTake, p.take, slots, p.To) },
 	)
 }
 

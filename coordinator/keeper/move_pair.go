@@ -26,7 +26,11 @@ type pair struct {
 	// sizes are those of the batch's keys, where one of them might not fit.
 	sizes map[string]int64
 	// handed are the slots that the target has taken.
-	handed         fleet.Slots
+	handed fleet.Slots
+
+	// take is the target's way to end an import.
+	take func(context.Context, fleet.Slots, string) error
+	// lacksFunctions: the source has some, and the target none.
 	lacksFunctions bool
 }
 
@@ -95,6 +99,9 @@ func (p *pair) measure(ctx context.Context) error {
 		Free: target.MaxMemory - target.UsedMemory + target.Uncounted, Bounded: target.MaxMemory > 0 && target.Policy == "noeviction"}
 	p.held = source.UsedMemory
 	p.average = max(0, source.UsedMemory-source.Backlog) / max(1, source.Keys)
+	if p.take = p.target.AssignSlots; target.Engine == fleet.EngineRedis {
+		p.take = p.target.TakeSlots
+	}
 	p.lacksFunctions = source.Libraries > 0 && target.Libraries == 0
 	return nil
 }

@@ -3,6 +3,7 @@ package redis
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -61,6 +62,30 @@ func (m Mover) AssignSlots(ctx context.Context, slots fleet.Slots, owner string)
 	return m.setSlots(ctx, slots, "NODE", owner)
 }
 
+// TakeSlots is AssignSlots for a Redis that imports the slots itself. Redis tells all instances of each slot whose import
+// ends so, which takes a seventh of a move's work. Here it tells of the first and the last, and with that of all. Valkey waits for
+// its replicas in each SETSLOT, which it cannot do in a transaction.
+func (m Mover) TakeSlots(ctx context.Context, slots fleet.Slots, own string) error {
+	commands := [][]any{command("MULTI")}
+	for slot := range slots.All() {
+		if slot != slots[0].First && slot != slots[len(slots)-1].Last {
+			commands = append(commands, command("CLUSTER", "SETSLOT", slot, "STABLE"))
+		}
+		commands = append(commands, command("CLUSTER", "SETSLOT", slot, "NODE", own))
+	}
+	replies, err := m.all(ctx, "CLUSTER SETSLOT", append(commands, command("EXEC")))
+	if err != nil {
+		return err
+	}
+	each, _ := replies[len(commands)].Slice()
+	for _, reply := range each {
+		if err, failed := reply.(error); failed {
+			return m.fail("CLUSTER SETSLOT", err)
+		}
+	}
+	return nil
+}
+
 // CloseSlots ends importing and migrating, and changes no owner.
 func (m Mover) CloseSlots(ctx context.Context, slots fleet.Slots) error {
 	return m.setSlots(ctx, slots, "STABLE")
@@ -87,13 +112,19 @@ func (m Mover) KeyCounts(ctx context.Context, slots fleet.Slots) (map[int]int64,
 
 // KeysIn gives the keys of each slot that has some, up to a number for each.
 func (m Mover) KeysIn(ctx context.Context, slots fleet.Slots, most int64) (keys [][]string, err error) {
-	replies, err := m.all(ctx, "CLUSTER GETKEYSINSLOT", forSlots("GETKEYSINSLOT", slots, most))
-	for _, r := range replies {
-		if names := words(r.Val()); len(names) > 0 {
-			keys = append(keys, names)
+	const atOnce = 16 // clients wait meanwhile
+	for commands := range slices.Chunk(forSlots("GETKEYSINSLOT", slots, most), atOnce) {
+		replies, err := m.all(ctx, "CLUSTER GETKEYSINSLOT", commands)
+		if err != nil {
+			return nil, err
+		}
+		for _, r := range replies {
+			if names := words(r.Val()); len(names) > 0 {
+				keys = append(keys, names)
+			}
 		}
 	}
-	return keys, err
+	return keys, nil
 }
 
 // KeySizes is the memory that each key takes, exact or by samples. A key that is not served here has none.
