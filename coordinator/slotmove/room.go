@@ -52,7 +52,7 @@ func (r Room) Refused(keys []string, err error) error {
 	for _, known := range [][3]string{
 		{"error: OOM", "is out of memory", makeRoom},
 		{"Protocol error", "accepts no value as large as one of its keys", raiseLimits},
-		{"payload version", "has an older engine, which cannot read its keys", "bring all nodes to one version: redfleet upgrade"},
+		{"payload version", "has an older engine, which cannot read its keys", "bring all nodes to one version of the engine"},
 		{"Bad data format", "cannot read one of its keys", "give all nodes the same engine and modules"},
 	} {
 		if strings.Contains(err.Error(), known[0]) {

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/oklog/ulid/v2"
+
 	"github.com/redfleet/redfleet/coordinator/keeper"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/slotmove"
@@ -322,4 +324,33 @@ func TestClusterMoveWholeLong(t *testing.T) {
 			run("tasks that never end", true, func(_, _ nodesconf.View) error { return nil })
 		})
 	}
+}
+
+// TestClusterMoveCoordinatorsLong: one operation is carried by seven coordinators, of which each but the last gets SIGKILL after
+// another step, while a client writes.
+func TestClusterMoveCoordinatorsLong(t *testing.T) {
+	t.Parallel()
+	r := newMoveRig(t, "", 10_000)
+	r.LeaseTTL = cutTTL
+	request, _, _ := r.next(500)
+	stop := r.count(request.Moves[0].Slots, 10, 500)
+	asked := operation.New(ulid.Make().String(), "test", time.Now(), fleet.RequestReshard, []string{"main"})
+	asked.Cluster = *request
+	putRecord(t, r.Fleet, r.Keys.Request(asked.ID), asked)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*failoverIn)
+	defer cancel()
+	config := r.coordinatorConfig(1)
+	for _, label := range keeper.MoveLabels()[:6] {
+		process, err := (&killed{f: r.Fleet, ctx: ctx}).start(order{Coordinator: &config, Label: label, At: effect.After})
+		r.must(err)
+		if err := errors.Join(wantKilled(process.Wait()), ctx.Err()); err != nil {
+			t.Fatalf("%s: %v", label, err)
+		}
+	}
+	r.StartCoordinator(1, nil)
+	if done := gatesAwait(t, r.Fleet, asked.ID, failoverIn, func(r fleet.Request) bool { return r.Phase == fleet.RequestDone }); done.Refused {
+		t.Fatal(done.Outcome)
+	}
+	stop()
+	r.check(request)
 }
