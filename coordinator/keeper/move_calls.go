@@ -3,6 +3,8 @@ package keeper
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/effect"
@@ -56,6 +58,19 @@ func (m *moving) keyCounts(ctx context.Context, id string, slots fleet.Slots) (m
 
 func (m *moving) keysIn(ctx context.Context, id string, slots fleet.Slots, most int64) ([][]string, error) {
 	return bounded(ctx, func(ctx context.Context) ([][]string, error) { return m.movers[id].KeysIn(ctx, slots, most) })
+}
+
+// mayHaveKeys are those of the slots of which a master has keys, though it does not own them; all, where it does not say.
+func (m *moving) mayHaveKeys(ctx context.Context, id string, slots fleet.Slots) (fleet.Slots, error) {
+	if len(slots) == 0 {
+		return nil, nil
+	}
+	if hides, err := bounded(ctx, m.movers[id].HidesKeys); hides || err != nil {
+		return slots, err
+	}
+	counts, err := m.keyCounts(ctx, id, slots)
+	maps.DeleteFunc(counts, func(_ int, n int64) bool { return n == 0 })
+	return fleet.SlotsOf(slices.Collect(maps.Keys(counts))...), err
 }
 
 // await asks until something holds, ever more slowly; after the time it fails with the words of otherwise.

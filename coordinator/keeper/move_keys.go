@@ -110,7 +110,7 @@ func (p *pair) retreat(ctx context.Context, slots fleet.Slots, cause error) erro
 		return cause
 	}
 	var on, back, split fleet.Slots
-	sort := func(slots fleet.Slots) error {
+	sort := func() error {
 		source, err := p.keyCounts(ctx, p.From, slots)
 		if err != nil {
 			return err
@@ -122,10 +122,14 @@ func (p *pair) retreat(ctx context.Context, slots fleet.Slots, cause error) erro
 	err := inTurn(
 		func() error { return p.mark(ctx, LabelSlotImport, p.target.ImportSlots, slots, p.From) },
 		func() error { return p.mark(ctx, LabelSlotExport, p.source.ExportSlots, slots, p.To) },
-		func() error { return sort(slots) },
+		sort,
 		func() error { return p.closeSlots(ctx, p.To, back) }, // from here on no client makes a key of them there
-		func() error { return sort(slots) },
-		func() error { return p.mark(ctx, LabelSlotImport, p.target.ImportSlots, on.With(split), p.From) },
+		func() error {
+			late, err := p.mayHaveKeys(ctx, p.To, back)
+			back, split = back.Without(late), split.With(late)
+			return err
+		},
+		func() error { return p.mark(ctx, LabelSlotImport, p.target.ImportSlots, split, p.From) },
 		func() error { return p.closeSlots(ctx, p.From, back) },
 		func() error { return p.handOver(ctx, on) },
 	)
@@ -162,13 +166,9 @@ func (p *pair) adopt(ctx context.Context, slots fleet.Slots) error {
 // gather tells the source that slots are the target's, and moves keys that it has of them, which no client reaches. It can send
 // keys of a slot that it does not own only while it imports that.
 func (p *pair) gather(ctx context.Context, slots, open fleet.Slots) error {
-	found, err := p.keysIn(ctx, p.From, slots, 1)
+	astray, err := p.mayHaveKeys(ctx, p.From, slots)
 	if err != nil {
 		return err
-	}
-	var astray fleet.Slots
-	for _, keys := range found {
-		astray = astray.With(fleet.SlotsOf(fleet.SlotOf(keys[0])))
 	}
 	return inTurn(
 		func() error { return p.mark(ctx, LabelSlotGive, p.source.AssignSlots, slots, p.To) },

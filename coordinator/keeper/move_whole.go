@@ -3,8 +3,6 @@ package keeper
 import (
 	"context"
 	"errors"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/slotmove"
@@ -27,8 +25,8 @@ func (p *pair) whole(ctx context.Context, slots fleet.Slots, counts map[int]int6
 		return nil, false, nil
 	}
 	slots, keys := chunk.Of(slots, counts)
-	there, err := p.keyCounts(ctx, p.To, slots)
-	if err != nil || slices.Max(slices.Collect(maps.Values(there))) > 0 || !p.room.Holds(2*keys*p.average) {
+	there, err := p.mayHaveKeys(ctx, p.To, slots)
+	if err != nil || len(there) > 0 || !p.room.Holds(2*keys*p.average) {
 		return nil, false, err // the engine would delete the keys that are there, and it heeds no maxmemory
 	}
 	asked := p.source

@@ -199,6 +199,9 @@ func TestClusterMoveRefusedLong(t *testing.T) {
 		for _, agent := range r.agents {
 			r.must(agent.Stop()) // they would undo the settings
 		}
+		for _, s := range r.layout.Shards {
+			r.must(r.client.Del(t.Context(), fleet.ProbeKey(s.Probe)).Err()) // and had not removed these yet
+		}
 		noise := make([]byte, 2<<20)
 		_, _ = rand.Read(noise)
 		for _, c := range []struct {
@@ -264,10 +267,11 @@ func TestClusterMoveEmptiesLong(t *testing.T) {
 		}
 		request.KeysPerSecond = 0
 		r.finish(request, nil)
-		if n, err := r.say(masters[2].Myself, "FCALL", "one", 0).Int(); n != 1 {
+		if n, err := r.say(r.masters()[2].Myself, "FCALL", "one", 0).Int(); n != 1 {
 			t.Errorf("the function did not follow its keys: %v", err)
 		}
 		r.must(prove())
+		masters = r.masters()
 		key := moveKeys("astray-", all.Lowest(1), 1)[0]
 		r.must(r.say(masters[3].Myself, "CLUSTER", "SETSLOT", all[0].First, "IMPORTING", masters[1].Myself).Err())
 		r.must(r.say(masters[3].Myself, "ASKING", ";", "SET", key, "x").Err())

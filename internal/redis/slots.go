@@ -110,6 +110,22 @@ func (m Mover) KeyCounts(ctx context.Context, slots fleet.Slots) (map[int]int64,
 	return counts, nil
 }
 
+// HidesKeys tells whether it has keys that KeyCounts and KeysIn leave out: Redis 8.4 does so with those of slots that it
+// neither owns nor imports.
+func (m Mover) HidesKeys(ctx context.Context) (bool, error) {
+	replies, err := m.all(ctx, "DBSIZE", [][]any{command("MULTI"), command("DBSIZE"), command("INFO", "keyspace"), command("EXEC")})
+	if err != nil {
+		return false, err
+	}
+	both, _ := replies[3].Slice()
+	if len(both) != 2 {
+		return false, fmt.Errorf("DBSIZE on %s: unexpected reply %v", m.addr, both)
+	}
+	var in Info
+	lines(text(both[1]), in.take)
+	return in.Keys > number(both[0]), nil
+}
+
 // KeysIn gives the keys of each slot that has some, up to a number for each.
 func (m Mover) KeysIn(ctx context.Context, slots fleet.Slots, most int64) (keys [][]string, err error) {
 	const atOnce = 16 // clients wait meanwhile
