@@ -172,7 +172,7 @@ func TestClusterChoicesLong(t *testing.T) {
 	})
 	c.has(s[0].Servers[1], "c", "anew")
 	c.has(s[0].Servers[1], "b", "1")
-	c.run("status main")
+	c.well()
 }
 
 // TestClusterMaintenanceLong: failover, drain, undrain and drills, on three nodes with two instances each.

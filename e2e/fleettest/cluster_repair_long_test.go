@@ -27,6 +27,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/health"
 	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/topology/cluster"
 )
 
@@ -212,21 +213,21 @@ func TestClusterMendsItselfLong(t *testing.T) {
 	}
 	mended("nobody owns")
 
-	cli(t, f, seatNode(ms[0]), ms[0].Addr.Port, "CLUSTER BUMPEPOCH")
-	eventually(t, servingIn, "the epoch is heard", func() bool {
-		own, _, _ := f.At(ms[0].Addr).Cluster(t.Context())
-		v, _, _ := f.At(ms[1].Addr).Cluster(t.Context())
-		n, _ := v.Node(ms[0].ID)
-		return n.Epoch == own.Self().Epoch
-	})
-	say(1, "CLUSTER SETSLOT 16000 NODE %s", ms[0].ID)
-	if strings.Contains(cli(t, f, seatNode(ms[0]), ms[0].Addr.Port, "INFO server"), "redis_version:7.0.") { // later ones mend that by gossip
-		mended("owns the slots 16000 is not known to")
+	// Gossip mends a wrong owner within a second where the bus works, so the job is done at once, from here.
+	w, err := f.World(t.Context())
+	if err != nil {
+		t.Fatal(err)
 	}
-	eventually(t, failoverIn, "the masters agree", func() bool {
-		v, _, _ := f.At(ms[1].Addr).Cluster(t.Context())
-		n, _ := v.Node(ms[2].ID)
-		return n.Slots.Has(16000)
+	password, err := secret.NewPassword(f.Password())
+	if err != nil {
+		t.Fatal(err)
+	}
+	k := keeper.Open(keeper.Options{Layout: w.Cluster("main"), Password: password})
+	defer k.Close()
+	eventually(t, failoverIn, "a repair tells all who owns a slot", func() bool {
+		say(1, "CLUSTER SETSLOT 16000 NODE %s", ms[0].ID)
+		result, err := k.Do(t.Context(), operation.Job{Task: operation.TaskRepair})
+		return err == nil && slices.ContainsFunc(result.(repair.Result).Mended, func(f repair.Finding) bool { return holds(f.What, "slots 16000 is not known to") })
 	})
 	r := repair.New(ulid.Make().String(), "a test", time.Now(), "main", fleet.RepairChoice{})
 	mendAsk(t, f, r)

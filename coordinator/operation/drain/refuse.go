@@ -28,11 +28,12 @@ func Refusals(w fleet.World, node string, skip []string) (lines []string) {
 
 // objection says why the group cannot do without the node; empty where it can.
 func (g group) objection() string {
+	if g.isCluster() {
+		return g.shardLost()
+	}
 	switch {
 	case g.w.Groups[g.name].Phase != fleet.PhaseServing:
 		return "it does not serve yet"
-	case g.isCluster():
-		return g.shardLost()
 	case g.a.Master == nil:
 		return "no server is known to be its master"
 	}

@@ -32,10 +32,11 @@ func undrain(w fleet.World, r fleet.Request, _ operation.Options) (operation.Ste
 
 // away says why the group cannot count on the node yet; empty where it can.
 func (g group) away() string {
+	if g.isCluster() {
+		return g.shardAway()
+	}
 	server := g.here(g.servers)
 	switch {
-	case g.isCluster():
-		return g.shardAway()
 	case slices.ContainsFunc(g.a.Sentinels, func(s fleet.SentinelStatus) bool { return s.Node == g.node && !s.OK }):
 		return "the sentinel on " + g.node + " does not run, or is not reached"
 	case server == nil:

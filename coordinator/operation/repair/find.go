@@ -96,7 +96,7 @@ func Find(seen Seen, choice fleet.RepairChoice) []Finding {
 	return append(found, f.strangers()...)
 }
 
-// Masters are the instances that claim slots, and of a shard without one its first master.
+// Masters are the instances that claim slots, and of a shard without one all masters.
 func Masters(l *fleet.Layout, views map[string]nodesconf.View) (masters []nodesconf.Node) {
 	for _, s := range l.Shards {
 		var owners, others []nodesconf.Node
@@ -104,7 +104,7 @@ func Masters(l *fleet.Layout, views map[string]nodesconf.View) (masters []nodesc
 			switch v, answers := views[seat.ID]; {
 			case len(v.Self().Slots) > 0:
 				owners = append(owners, v.Self())
-			case answers && !v.Self().Replica && others == nil:
+			case answers && !v.Self().Replica:
 				others = append(others, v.Self())
 			}
 		}
@@ -116,14 +116,14 @@ func Masters(l *fleet.Layout, views map[string]nodesconf.View) (masters []nodesc
 	return masters
 }
 
-// masterOf is that of a shard; false where none answers.
-func (f finder) masterOf(s fleet.Shard) (nodesconf.Node, bool) {
+// masterOf is that of an instance's shard, and the instance itself where it is one; false where none answers.
+func (f finder) masterOf(id string) (master nodesconf.Node, found bool) {
 	for _, m := range f.masters {
-		if s.Has(m.ID) {
-			return m, true
+		if m.ID == id || !found && f.shardOf(id).Has(m.ID) {
+			master, found = m, true
 		}
 	}
-	return nodesconf.Node{}, false
+	return master, found
 }
 
 func (f finder) shardOf(id string) fleet.Shard {

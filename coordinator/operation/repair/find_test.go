@@ -192,6 +192,7 @@ func openings() []sight {
 			s.master("b1", "", 2)
 			s.master("b2", "", 0)
 			s.Views["a1"].Migrating[1], s.Views["b1"].Importing[1] = "b1", "a1"
+			s.Views["a1"].Migrating[2], s.Views["b2"].Importing[2] = "b2", "a1"
 		}},
 		{"a master without slots beside the owner", func(s *scene) { s.master("a1", "", 1); s.master("a2", "0-99", 4); s.Holds["a1"] = set("1") }},
 		{"astray", astray},

@@ -26,10 +26,9 @@ func (f finder) open() (found []Finding) {
 	}
 	for _, m := range f.masters {
 		for _, owner := range f.masters {
-			if astray := f.Holds[m.ID].Without(m.Slots).Common(owner.Slots).Without(taken); len(astray) > 0 {
-				what := fmt.Sprintf("%s has keys that no client reaches, since %s owns", f.name(m.ID), f.name(owner.ID))
-				found, taken = append(found, f.merge(what, astray, m.ID, owner.ID, owner.ID)...), taken.With(astray)
-			}
+			astray := f.Holds[m.ID].Without(m.Slots).Common(owner.Slots).Without(taken)
+			what := fmt.Sprintf("%s has keys that no client reaches, since %s owns", f.name(m.ID), f.name(owner.ID))
+			found, taken = append(found, f.merge(what, astray, m.ID, owner.ID, owner.ID)...), taken.With(astray)
 		}
 	}
 	for _, m := range f.masters {
@@ -48,7 +47,7 @@ func (f finder) closed(id string, slots fleet.Slots) Finding {
 // it may have failed over since. A key that both have is the owner's, whose copy the clients see.
 func (f finder) migrating(owner nodesconf.Node, to string, slots fleet.Slots) (found []Finding) {
 	s := f.shardOf(to)
-	target, answers := f.masterOf(s)
+	target, answers := f.masterOf(to)
 	if !answers && !slices.Contains(f.choice.GiveUp, s.Number) && !slices.Contains(f.choice.Forget, to) {
 		way := giveUp(s, "the keys of these slots that had moved")
 		if s.Number == 0 {

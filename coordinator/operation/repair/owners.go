@@ -67,7 +67,7 @@ func (f finder) unowned() []Finding {
 	}
 	out := Finding{What: "nobody owns the slots " + slots.Brief()}
 	for _, s := range f.Layout.Shards {
-		if _, has := f.masterOf(s); !has && !slices.Contains(f.choice.GiveUp, s.Number) {
+		if _, has := f.masterOf(s.Seats[0].ID); !has && !slices.Contains(f.choice.GiveUp, s.Number) {
 			out.What += fmt.Sprintf(", and shard %d, which may have their keys, has no master that answers", s.Number)
 			out.Ways = []Way{giveUp(s, "the keys that it has of these slots")}
 			return []Finding{out}

@@ -108,6 +108,10 @@ func TestOwn(t *testing.T) {
 		{func(w fleet.World) { open(w); at.EditGroup(w, func(g *fleet.Group) { g.Phase = fleet.PhaseStarting }) }, false},
 		{func(w fleet.World) { open(w); at.EditGroup(w, func(g *fleet.Group) { g.Cluster = nil }) }, false},
 		{func(w fleet.World) { open(w); w.Requests["1"] = New("1", "ann", w.Now, at.Group, fleet.RepairChoice{}) }, false},
+		{func(w fleet.World) {
+			open(w)
+			w.Requests["1"] = fleet.Request{Kind: fleet.RequestRepair, Groups: []string{at.Group}, Result: mended}
+		}, false},
 		{after("vvmo", 3*time.Second), true}, {after("m", 3*time.Second-1), false},
 		{after("mvr", 12*time.Second), true}, {after("mvr", 12*time.Second-1), false},
 		{after("vvvvvvvv", 192*time.Second), true}, {after("vvvvvvvv", 192*time.Second-1), false},

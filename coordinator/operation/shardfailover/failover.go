@@ -91,16 +91,11 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 	if len(moves) > 0 {
 		last = moves[len(moves)-1]
 	}
-	asked := last.ID != "" && !last.Moved
 	switch {
-	case done != nil && asked:
-		return takeUp(w, r, moves, *done)
-	case busy && asked:
-		return operation.Step{}, false
+	case last.ID != "" && !last.Moved:
+		return follow(w, r, moves, done, busy)
 	case busy:
 		return operation.Wait(r, "waits for the end of what is being done in the cluster")
-	case asked: // by a coordinator that is gone
-		return operation.Step{Job: &operation.Job{For: r, Task: operation.TaskFailover, To: last.ID}}, true
 	case last.Moved && !c.shows(last) && w.Now.Sub(r.Since) < toldWithin:
 		return operation.Step{}, false // whoever goes on after it goes by the reports
 	}
@@ -128,9 +123,15 @@ func begin(c Cluster, r fleet.Request, moves []Move, number int) (operation.Step
 	return s, due
 }
 
-// takeUp notes what came of a job. After one that failed no other shard is tried: each vain try holds writes.
-func takeUp(w fleet.World, r fleet.Request, moves []Move, done operation.Done) (operation.Step, bool) {
+// follow notes what came of the last job. After one that failed no other shard is tried: each vain try holds writes.
+func follow(w fleet.World, r fleet.Request, moves []Move, done *operation.Done, busy bool) (operation.Step, bool) {
 	m := &moves[len(moves)-1]
+	switch {
+	case busy:
+		return operation.Step{}, false
+	case done == nil: // the coordinator that began it is gone
+		return operation.Step{Job: &operation.Job{For: r, Task: operation.TaskFailover, To: m.ID}}, true
+	}
 	r.Cluster.Round++
 	if m.Error = done.Err; m.Error != "" {
 		return finish(w, with(r, moves), moves)

@@ -80,6 +80,14 @@ func TestPlan(t *testing.T) {
 		{1, func(to *town, r *fleet.Request) { to.at(1, 1).Redis.Link, r.To = "down", "n2" }, "n2:6380 is not in step"},
 		{1, func(to *town, r *fleet.Request) { to.at(1, 1).Unit.Stopping, r.To = true, "n2" }, "being stopped"},
 		{1, func(to *town, r *fleet.Request) { to.drain("n2"); r.To = "n2" }, "n2 is drained"},
+		{1, func(to *town, r *fleet.Request) {
+			to.drain("n2")
+			r.To, to.at(1, 1).Redis.Link, to.says(1, 0).Replaced = "n2", "down", true
+		}, "n2 is drained"},
+		{1, func(to *town, r *fleet.Request) {
+			r.To, to.at(1, 1).Redis.Link, to.at(1, 1).Unit.Stopping = "n2", "down", true
+		}, "not in step"},
+		{1, func(to *town, _ *fleet.Request) { to.says(1, 0).Slots, to.says(1, 0).Open = nil, fleet.SlotsOf(7) }, "owns no slots"},
 		{1, func(_ *town, r *fleet.Request) { r.To = "n3" }, "no replica at n3"},
 		{1, func(to *town, _ *fleet.Request) { to.says(1, 1).Stood = true }, "election yet 20s"},
 		{1, func(to *town, _ *fleet.Request) { to.says(1, 0).Replaced = true }, "election yet 20s"},
@@ -110,7 +118,7 @@ func TestDue(t *testing.T) {
 		return fmt.Sprint(Look(to.World, at.Group).Due(r), " ", words(r))
 	}
 	for got, want := range map[string]string{
-		due("n2", "", ""):                   "[1 2] the masters of main move away from n2",
+		due("n2", "n1", ""):                 "[1 2] the masters of main move away from n2",
 		due("n3", "", "", 2, 3, 4):          "[3 4] shard 2, 3 and 4 of main fails over",
 		due("", "n3", "", 2, 3):             "[2] shard 2 and 3 of main fails over to n3",
 		due("", "", to.seat(1, 1).ID, 1, 2): "[2] shard 1 and 2 of main fails over",
@@ -147,6 +155,12 @@ func TestOneAfterTheOther(t *testing.T) {
 		t.Fatalf("%+v", s)
 	}
 	want("old reports", to.step(&r, toldWithin-1), "", "")
+	beside := r
+	to.busy = true
+	if to.step(&beside, 0); beside.Waits == "" {
+		t.Error("it does not say that another job runs")
+	}
+	to.busy = false
 	late := r
 	want("reports that stay so", to.step(&late, toldWithin), to.seat(2, 1).ID, "")
 	at.StopSeat(to.World, to.seat(1, 0))
@@ -162,7 +176,9 @@ func TestOneAfterTheOther(t *testing.T) {
 func TestWaitsForTheEngineAndGoesOn(t *testing.T) {
 	to, r := newTown(1), New("r", "ann", at.Now(), at.Group, 1, 2)
 	to.says(1, 1).Stood = true
-	to.step(&r, time.Hour)
+	if to.step(&r, 0); r.Phase != fleet.RequestBegun {
+		t.Fatalf("its wait has no beginning: %+v", r)
+	}
 	if to.step(&r, 25*time.Second-1); !strings.Contains(r.Waits, "shard 1: it failed over a moment ago") {
 		t.Fatalf("%+v", r)
 	}
