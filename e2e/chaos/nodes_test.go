@@ -130,7 +130,11 @@ func frozenNode(n *machine.Node, hold time.Duration, claim func(group) history.C
 // replica of the new one (hazard S13), so that none is lost, and never two servers take
 // writes. The drill's own clients find out too.
 func (r *run) plannedFailover(g group) *fault {
-	return &fault{target: g.name, heal: nothing,
+	within := wholeLimit
+	if g.shard > 0 {
+		within += time.Minute // for so long a cluster's masters stay where an operator put them
+	}
+	return &fault{target: g.name, heal: nothing, within: within,
 		claim: func(of group) history.Claim {
 			c := planned(of)
 			if of.inSpec() != g.inSpec() {
