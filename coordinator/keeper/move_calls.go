@@ -10,6 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/nodesconf"
+	"github.com/redfleet/redfleet/internal/redis"
 )
 
 // act is one effect, within a time. A coordinator that has lost its lease begins none.
@@ -60,17 +61,20 @@ func (m *moving) keysIn(ctx context.Context, id string, slots fleet.Slots, most 
 	return bounded(ctx, func(ctx context.Context) ([][]string, error) { return m.movers[id].KeysIn(ctx, slots, most) })
 }
 
-// mayHaveKeys are those of the slots of which a master has keys, though it does not own them; all, where it does not say.
-func (m *moving) mayHaveKeys(ctx context.Context, id string, slots fleet.Slots) (fleet.Slots, error) {
-	if len(slots) == 0 {
-		return nil, nil
-	}
-	if hides, err := bounded(ctx, m.movers[id].HidesKeys); hides || err != nil {
-		return slots, err
-	}
+// withKeys are those of the slots of which a master has keys, though it does not own them. It may close the others there.
+func (m *moving) withKeys(ctx context.Context, id, other string, slots fleet.Slots) (fleet.Slots, error) {
 	counts, err := m.keyCounts(ctx, id, slots)
 	maps.DeleteFunc(counts, func(_ int, n int64) bool { return n == 0 })
-	return fleet.SlotsOf(slices.Collect(maps.Keys(counts))...), err
+	found := fleet.SlotsOf(slices.Collect(maps.Keys(counts))...)
+	if err != nil || m.way(id) != redis.ByTarget {
+		return found, err
+	}
+	err = m.mark(ctx, LabelSlotClose, func(ctx context.Context, slots fleet.Slots, other string) error {
+		hidden, err := m.movers[id].HiddenKeys(ctx, slots, other)
+		found = found.With(hidden)
+		return err
+	}, slots.Without(found), other)
+	return found, err
 }
 
 // await asks until something holds, ever more slowly; after the time it fails with the words of otherwise.

@@ -125,7 +125,7 @@ func (p *pair) retreat(ctx context.Context, slots fleet.Slots, cause error) erro
 		sort,
 		func() error { return p.closeSlots(ctx, p.To, back) }, // from here on no client makes a key of them there
 		func() error {
-			late, err := p.mayHaveKeys(ctx, p.To, back)
+			late, err := p.withKeys(ctx, p.To, p.From, back)
 			back, split = back.Without(late), split.With(late)
 			return err
 		},
@@ -166,7 +166,7 @@ func (p *pair) adopt(ctx context.Context, slots fleet.Slots) error {
 // gather tells the source that slots are the target's, and moves keys that it has of them, which no client reaches. It can send
 // keys of a slot that it does not own only while it imports that.
 func (p *pair) gather(ctx context.Context, slots, open fleet.Slots) error {
-	astray, err := p.mayHaveKeys(ctx, p.From, slots)
+	astray, err := p.withKeys(ctx, p.From, p.To, slots)
 	if err != nil {
 		return err
 	}

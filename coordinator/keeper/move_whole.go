@@ -25,7 +25,7 @@ func (p *pair) whole(ctx context.Context, slots fleet.Slots, counts map[int]int6
 		return nil, false, nil
 	}
 	slots, keys := chunk.Of(slots, counts)
-	there, err := p.mayHaveKeys(ctx, p.To, slots)
+	there, err := p.withKeys(ctx, p.To, p.From, slots)
 	if err != nil || len(there) > 0 || !p.room.Holds(2*keys*p.average) {
 		return nil, false, err // the engine would delete the keys that are there, and it heeds no maxmemory
 	}

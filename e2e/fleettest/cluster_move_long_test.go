@@ -217,9 +217,11 @@ func TestClusterMoveRefusedLong(t *testing.T) {
 			{"proto-max-bulk-len", "1mb", "512mb", true, "raise proto-max-bulk-len"},
 		} {
 			request, _, to := r.next(80)
-			big := moveKeys("big-", request.Moves[0].Slots.Lowest(1), 1)[0]
+			// The first slot is empty, and is handed over; the next one has only the key that does not fit.
+			two := request.Moves[0].Slots.Lowest(2)
+			big := moveKeys("big-", two.Without(two.Lowest(1)), 1)[0]
 			for key := range r.want {
-				if fleet.SlotOf(key) == fleet.SlotOf(big) {
+				if two.Has(fleet.SlotOf(key)) {
 					r.must(r.client.Del(t.Context(), key).Err())
 					delete(r.want, key)
 				}

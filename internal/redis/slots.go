@@ -34,6 +34,24 @@ func (c conn) all(ctx context.Context, what string, commands [][]any) ([]*goredi
 	return replies, err
 }
 
+// atOnce is a transaction of which each command has to go well.
+func (c conn) atOnce(ctx context.Context, what string, commands [][]any) ([]any, error) {
+	replies, err := c.all(ctx, what, slices.Concat([][]any{command("MULTI")}, commands, [][]any{command("EXEC")}))
+	if err != nil {
+		return nil, err
+	}
+	each, _ := replies[len(replies)-1].Slice()
+	for _, reply := range each {
+		if err, failed := reply.(error); failed {
+			return nil, c.fail(what, err)
+		}
+	}
+	if len(each) != len(commands) {
+		return nil, fmt.Errorf("%s on %s: %d replies to %d commands", what, c.addr, len(each), len(commands))
+	}
+	return each, nil
+}
+
 // forSlots makes one CLUSTER command for each slot.
 func forSlots(verb string, slots fleet.Slots, more ...any) (commands [][]any) {
 	for slot := range slots.All() {
@@ -63,27 +81,21 @@ func (m Mover) AssignSlots(ctx context.Context, slots fleet.Slots, owner string)
 }
 
 // TakeSlots is AssignSlots for a Redis that imports the slots itself. Redis tells all instances of each slot whose import
-// ends so, which takes a seventh of a move's work. Here it tells of the first and the last, and with that of all. Valkey waits for
+// ends so, which keeps all of them busy. Here it tells of the first and the last, and with that of all. Valkey waits for
 // its replicas in each SETSLOT, which it cannot do in a transaction.
 func (m Mover) TakeSlots(ctx context.Context, slots fleet.Slots, own string) error {
-	commands := [][]any{command("MULTI")}
+	var commands [][]any
 	for slot := range slots.All() {
 		if slot != slots[0].First && slot != slots[len(slots)-1].Last {
 			commands = append(commands, command("CLUSTER", "SETSLOT", slot, "STABLE"))
 		}
 		commands = append(commands, command("CLUSTER", "SETSLOT", slot, "NODE", own))
 	}
-	replies, err := m.all(ctx, "CLUSTER SETSLOT", append(commands, command("EXEC")))
-	if err != nil {
-		return err
+	_, err := m.atOnce(ctx, "CLUSTER SETSLOT", commands)
+	if err != nil && strings.Contains(err.Error(), "OOM") { // Redis 7.0 begins no transaction without memory
+		return m.AssignSlots(ctx, slots, own)
 	}
-	each, _ := replies[len(commands)].Slice()
-	for _, reply := range each {
-		if err, failed := reply.(error); failed {
-			return m.fail("CLUSTER SETSLOT", err)
-		}
-	}
-	return nil
+	return err
 }
 
 // CloseSlots ends importing and migrating, and changes no owner.
@@ -110,20 +122,21 @@ func (m Mover) KeyCounts(ctx context.Context, slots fleet.Slots) (map[int]int64,
 	return counts, nil
 }
 
-// HidesKeys tells whether it has keys that KeyCounts and KeysIn leave out: Redis 8.4 does so with those of slots that it
-// neither owns nor imports.
-func (m Mover) HidesKeys(ctx context.Context) (bool, error) {
-	replies, err := m.all(ctx, "DBSIZE", [][]any{command("MULTI"), command("DBSIZE"), command("INFO", "keyspace"), command("EXEC")})
+// HiddenKeys are those of the slots of which it has keys. Redis 8.4 shows none of a slot that it neither owns nor imports, so
+// each is imported from a master for the length of a transaction, and closed afterwards.
+func (m Mover) HiddenKeys(ctx context.Context, slots fleet.Slots, master string) (fleet.Slots, error) {
+	replies, err := m.atOnce(ctx, "CLUSTER SETSLOT", slices.Concat(
+		forSlots("SETSLOT", slots, "IMPORTING", master), forSlots("COUNTKEYSINSLOT", slots), forSlots("SETSLOT", slots, "STABLE")))
 	if err != nil {
-		return false, err
+		return nil, err
 	}
-	both, _ := replies[3].Slice()
-	if len(both) != 2 {
-		return false, fmt.Errorf("DBSIZE on %s: unexpected reply %v", m.addr, both)
+	var found []int
+	for i, slot := range slices.Collect(slots.All()) {
+		if number(replies[slots.Count()+i]) > 0 {
+			found = append(found, slot)
+		}
 	}
-	var in Info
-	lines(text(both[1]), in.take)
-	return in.Keys > number(both[0]), nil
+	return fleet.SlotsOf(found...), nil
 }
 
 // KeysIn gives the keys of each slot that has some, up to a number for each.
