@@ -101,7 +101,7 @@ func TestPlans(t *testing.T) {
 
 // The bus of a Redis Cluster is ten thousand above the port (hazard R3).
 func TestClusterBus(t *testing.T) {
-	if diff := cmp.Diff([]int{7000, 17000}, portsOf(cluster, fleet.KindRedis, 7000)); diff != "" {
+	if diff := cmp.Diff([]int{7000, 17000}, portsOf(fleet.Cluster, fleet.KindRedis, 7000)); diff != "" {
 		t.Error(diff)
 	}
 	if diff := cmp.Diff([]int{26379}, portsOf(fleet.Sentinel, fleet.KindSentinel, 26379)); diff != "" {

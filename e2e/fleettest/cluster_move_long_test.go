@@ -227,7 +227,9 @@ func TestClusterMoveRefusedLong(t *testing.T) {
 				}
 			}
 			r.put(map[string]string{big: string(noise)})
-			lower := func() error { return r.say(to.Myself, "CONFIG", "SET", c.setting, c.low, "maxmemory-policy", "noeviction").Err() }
+			lower := func() error {
+				return r.say(to.Myself, "CONFIG", "SET", c.setting, c.low, "maxmemory-policy", "noeviction").Err()
+			}
 			hook, _ := moveAt(keeper.LabelSlotExport, effect.After, lower)
 			if !c.late {
 				r.must(lower())
