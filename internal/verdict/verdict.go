@@ -46,6 +46,8 @@ type Request struct {
 	Groups []string           `json:"groups"`
 	Phase  fleet.RequestPhase `json:"phase"`
 	Waits  string             `json:"waits"`
+	// Cluster is for the words of the table.
+	Cluster fleet.ClusterRequest `json:"-"`
 }
 
 // WithFleet adds what belongs to no group: the requests, and who leads.
@@ -54,7 +56,7 @@ func (s Status) WithFleet(w fleet.World) Status {
 	for _, id := range slices.Sorted(maps.Keys(w.Requests)) {
 		if r := w.Requests[id]; r.Phase != fleet.RequestDone {
 			s.Requests = append(s.Requests, Request{ID: r.ID, Kind: r.Kind, Node: r.Node, With: r.With, To: r.To,
-				Groups: append([]string{}, r.Groups...), Phase: r.Phase, Waits: r.Waits})
+				Groups: append([]string{}, r.Groups...), Phase: r.Phase, Waits: r.Waits, Cluster: r.Cluster})
 		}
 	}
 	return s
