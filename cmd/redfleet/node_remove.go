@@ -202,7 +202,7 @@ func (f *removeFlags) moves(cmd *cobra.Command, client *consul.Client, name, nod
 
 // followMoves follows the failovers until the node is the master of nothing. The coordinator does
 // them and removes the node then, whatever becomes of this terminal. Where one is refused the
-// nodeRemoval is taken back.
+// removal is taken back.
 func (f *removeFlags) followMoves(cmd *cobra.Command, moves []rehearsal.Options, requests []fleet.Request, r fleet.Request) error {
 	defer lostOutput()()
 	for i, o := range moves {
