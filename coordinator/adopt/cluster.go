@@ -82,7 +82,7 @@ func (s *search) judgeMember(p, first placed) {
 	switch {
 	case strings.HasPrefix(p.Version, "6."):
 		s.refuse("%s runs %s %s, and a cluster of redfleet's needs 7.0 or later: upgrade it first", who, p.Engine, p.Version)
-	case p.Engine != first.Engine || series(p.Version) != series(first.Version):
+	case p.Engine != first.Engine || fleet.Series(p.Version) != fleet.Series(first.Version):
 		s.refuse("%s runs %s %s, and %s on %s %s %s; an older engine cannot read the keys of a newer one: bring all to the same first", who, p.Engine, p.Version, first.Unit, first.node, first.Engine, first.Version)
 	case c.NodeTimeout != first.Redis.Cluster.NodeTimeout:
 		s.refuse("cluster-node-timeout differs between the instances; make it the same with CONFIG SET and CONFIG REWRITE")
@@ -97,9 +97,6 @@ func (s *search) judgeMember(p, first placed) {
 		s.refuse("%s has no link to a master of the cluster; adopt a cluster that is whole", who)
 	}
 }
-
-// series is 7.0. of 7.0.15.
-func series(version string) string { return version[:strings.LastIndexByte(version, '.')+1] }
 
 // judgeView: it knows exactly the others, where their agents have them, and the same owner of each slot.
 func (s *search) judgeView(p, first placed) {

@@ -63,7 +63,7 @@ func Unfit(w fleet.World, g fleet.GroupSpec, nodes []string) error {
 			stop.Found, stop.Why, stop.Do = "the agent on "+node+" is of an older release", "it runs no cluster", "upgrade it"
 		case strings.HasPrefix(version, "6."):
 			stop.Found, stop.Why, stop.Do = fmt.Sprintf("%s has %s %s", node, g.Engine, version), "a cluster needs 7.0 or later", "install that, or name it as the group's engine"
-		case series(version) != series(first):
+		case fleet.Series(version) != fleet.Series(first):
 			stop.Found = fmt.Sprintf("%s has %s %s, and %s has %s", node, g.Engine, version, g.Nodes[0], first)
 			stop.Why, stop.Do = "an older engine cannot read the keys of a newer one, so neither a replica nor a slot could go there", "install the same on all, or name its version as the group's engine"
 		case g.Cluster.Announce == fleet.AnnounceHostname && r.Hostname == "":
@@ -84,9 +84,6 @@ func Unfit(w fleet.World, g fleet.GroupSpec, nodes []string) error {
 
 // takes: an instance of the cluster would listen there.
 func takes(g fleet.GroupSpec, port int) bool { return port >= g.Port && port < g.Port+g.PerNode() }
-
-// series is 7.0 of 7.0.15.
-func series(version string) string { return version[:strings.LastIndexByte(version, '.')+1] }
 
 // Placed is the decision that goes with a layout.
 func Placed(w fleet.World, g fleet.GroupSpec, l *fleet.Layout) fleet.Decision {

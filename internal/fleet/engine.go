@@ -170,6 +170,9 @@ func DataFormat(name, version string) int {
 	return series
 }
 
+// Series is a version without its last number: "7.0." of "7.0.15".
+func Series(version string) string { return version[:strings.LastIndexByte(version, '.')+1] }
+
 // Reads tells whether an engine can load the data of another one, from a disk or in a full sync. Both are given with
 // their whole versions.
 func (e EngineReport) Reads(writer EngineReport) bool {

@@ -105,3 +105,6 @@ func (f *Finding) Rest(on ...*Instance) { f.Rests = append(f.Rests, on...) }
 
 // Fail adds one thing that is not as it should be.
 func (f *Finding) Fail(parts ...string) { f.Bad = append(f.Bad, strings.Join(parts, " ")) }
+
+// Name is how people call an instance of a cluster, as in n1:6380.
+func (i *Instance) Name() string { return fleet.Seat{Node: i.Node, Port: i.Addr.Port}.Name() }

@@ -22,9 +22,6 @@ const (
 	movesAtOnce = 5
 	// moveAgain lies between two failovers of a group: until then the reports can have the master where it was.
 	moveAgain = 5 * time.Second
-	// movedWithin is how long a failover waits for its group, which until then is told as one whose master
-	// moves, and not as down.
-	movedWithin = 3 * time.Second
 )
 
 // Kinds are a drain and its end.
@@ -51,8 +48,8 @@ func drain(w fleet.World, r fleet.Request, o operation.Options) (operation.Step,
 		}
 		return begin(w, r, groups, fleet.RequestUndrain, r.Node+" is drained")
 	}
-	moves := movesOf(w, r)
-	if i := slices.IndexFunc(moves, lossy); i >= 0 {
+	moves := failover.AskedBy(w, r)
+	if i := slices.IndexFunc(moves, failover.Lossy); i >= 0 {
 		return fail(w, r, Result{Lossy: true}, fmt.Sprintf("a failover of %s may have lost writes (%s); %s", moves[i].Groups[0], moves[i].Outcome, stays(r)))
 	}
 	var waits []string
@@ -72,11 +69,8 @@ func drain(w fleet.World, r fleet.Request, o operation.Options) (operation.Step,
 	case overdue(w, r):
 		return fail(w, r, Result{Late: true}, fmt.Sprintf("after %s %s must not go down yet: %s; %s", r.Within, r.Node, told(waits), stays(r)))
 	case due != nil && len(slices.DeleteFunc(moves, done)) < movesAtOnce:
-		ask := operation.New(o.ID(), by(r), w.Now, fleet.RequestFailover, []string{due.name})
-		ask.Node, ask.Within, ask.Force = r.Node, fleet.Duration(movedWithin), failover.Soft()
-		if due.isCluster() {
-			ask.Kind = fleet.RequestShardFailover
-		}
+		ask := failover.For(w, r, o.ID(), due.name, r.Node, failover.Soft()...)
+		ask.Within = failover.Briefly
 		return operation.Step{Requests: []fleet.Request{r, ask}}, true // with r, so that none is made where it was paused just now
 	}
 	return operation.Wait(r, told(waits))
@@ -106,27 +100,7 @@ func fail(w fleet.World, r fleet.Request, result Result, why string) (operation.
 
 func stays(r fleet.Request) string { return "it stays drained until redfleet undrain " + r.Node }
 
-// by is who asks for the failovers of a drain.
-func by(r fleet.Request) string { return "operation " + r.ID }
-
-// movesOf are the failovers that a drain has asked for, oldest first.
-func movesOf(w fleet.World, r fleet.Request) (moves []fleet.Request) {
-	for _, other := range w.Requests {
-		if other.By == by(r) {
-			moves = append(moves, other)
-		}
-	}
-	slices.SortFunc(moves, func(a, b fleet.Request) int { return strings.Compare(a.ID, b.ID) })
-	return moves
-}
-
 func done(r fleet.Request) bool { return r.Phase == fleet.RequestDone }
-
-func lossy(move fleet.Request) bool {
-	var result failover.Result
-	_ = json.Unmarshal(move.Result, &result) // there is none where nobody had begun
-	return result.Lossy
-}
 
 // outcome tells of a drain that is done.
 func outcome(r fleet.Request, groups []group, moves []fleet.Request) string {

@@ -2,9 +2,7 @@ package replace
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -93,19 +91,16 @@ func (g shape) unfit() string {
 
 // move asks for a planned failover, as an operation of its own.
 func (g shape) move(from string) *verdict {
-	by := "operation " + g.r.ID
 	tries := 0
 	var last fleet.Request
-	for _, id := range slices.Sorted(maps.Keys(g.w.Requests)) {
-		if r := g.w.Requests[id]; r.By == by && slices.Contains(r.Groups, g.rec.Name) && !r.At.Before(g.r.Since) {
+	for _, r := range failover.AskedBy(g.w, g.r) {
+		if slices.Contains(r.Groups, g.rec.Name) && !r.At.Before(g.r.Since) {
 			tries, last = tries+1, r
 		}
 	}
-	var result failover.Result
-	_ = json.Unmarshal(last.Result, &result) // there is none where nobody had begun
 	switch why := g.unfit(); {
-	case result.Lossy:
-		return &verdict{failed: "a failover may have lost writes (" + last.Outcome + ")"}
+	case failover.Lossy(last):
+		return &verdict{failed: failover.Loss(last)}
 	case g.w.Now.Sub(last.Since) < moveAgain:
 		return &verdict{waits: "waits until the master has moved away from " + from}
 	case tries >= mostMoves:
@@ -113,8 +108,7 @@ func (g shape) move(from string) *verdict {
 	case why != "":
 		return &verdict{waits: "its master cannot be moved away from " + from + " yet: " + why}
 	}
-	ask := operation.New(g.o.ID(), by, g.w.Now, fleet.RequestFailover, []string{g.rec.Name})
-	ask.Node, ask.Force = from, []string{assess.CheckDrift}
+	ask := failover.For(g.w, g.r, g.o.ID(), g.rec.Name, from, assess.CheckDrift)
 	return &verdict{step: operation.Step{Requests: []fleet.Request{ask}}}
 }
 

@@ -2,7 +2,6 @@ package rollout
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
@@ -10,7 +9,6 @@ import (
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/failover"
-	"github.com/redfleet/redfleet/coordinator/operation/shardfailover"
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/topology/cluster"
@@ -21,9 +19,6 @@ const (
 	rest = 3 * time.Second
 	// moveAgain lies between two failovers: until then the reports can have the master where it was.
 	moveAgain = 10 * time.Second
-	// movedWithin is how long a failover waits for its group, which until then is told as one whose master moves, and
-	// not as down. All of the rollout stands still meanwhile.
-	movedWithin = 3 * time.Second
 )
 
 const noMaster = "no server is known to be the master"
@@ -208,8 +203,8 @@ func unfit(a fleet.Assessment) (why, detail string) {
 func (g group) move(o operation.Options, from string) verdict {
 	rolling := *g.rec.Settings.Rolling
 	last, asked := g.w.Requests[rolling.Move]
-	if resultOf(last).Lossy && last.Since.After(g.r.Since) {
-		return verdict{failed: lossy(last)}
+	if failover.Lossy(last) && last.Since.After(g.r.Since) {
+		return verdict{failed: failover.Loss(last)}
 	}
 	if v := g.wait("the master has not moved away from "+from, last.Outcome); v.failed != "" || asked && g.w.Now.Sub(last.Since) < moveAgain {
 		return v
@@ -222,21 +217,9 @@ func (g group) move(o operation.Options, from string) verdict {
 }
 
 func (g group) failover(o operation.Options, from string) fleet.Request {
-	ask := operation.New(o.ID(), "operation "+g.r.ID, g.w.Now, fleet.RequestFailover, []string{g.rec.Name})
-	if g.rec.Cluster != nil {
-		ask = shardfailover.New(ask.ID, ask.By, ask.At, g.rec.Name)
-	}
-	ask.Node, ask.Within, ask.Force = from, fleet.Duration(movedWithin), []string{assess.CheckDrift, fleet.ForceNoReturn}
+	ask := failover.For(g.w, g.r, o.ID(), g.rec.Name, from, assess.CheckDrift, fleet.ForceNoReturn)
+	ask.Within = failover.Briefly
 	return ask
-}
-
-func resultOf(move fleet.Request) (result failover.Result) {
-	_ = json.Unmarshal(move.Result, &result) // there is none where nobody had begun
-	return result
-}
-
-func lossy(move fleet.Request) string {
-	return "a failover may have lost writes (" + move.Outcome + ")"
 }
 
 // wait fails after the deadline, which counts anew when the rollout is resumed. Only then the detail is told: it

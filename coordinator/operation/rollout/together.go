@@ -9,6 +9,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/failover"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -68,8 +69,8 @@ func together(w fleet.World, r fleet.Request, o operation.Options, win fleet.Win
 	for _, g := range parked {
 		a := assess.Group(g.w, g.rec.Name)
 		last, asked := moves[g.rec.Name]
-		if resultOf(last).Lossy {
-			lost = append(lost, g.rec.Name+": "+lossy(last))
+		if failover.Lossy(last) {
+			lost = append(lost, g.rec.Name+": "+failover.Loss(last))
 		}
 		if g.moved(a) {
 			continue
@@ -111,7 +112,7 @@ func over(r fleet.Request, moves map[string]fleet.Request) fleet.Request {
 	var at []time.Time
 	for _, move := range moves {
 		if !move.Refused {
-			at = append(at, cmp.Or(resultOf(move).At, move.Since)) // a coordinator that died did not tell when
+			at = append(at, cmp.Or(failover.ResultOf(move).At, move.Since)) // a coordinator that died did not tell when
 		}
 	}
 	r.Windows, r.Waits = slices.Clone(r.Windows), ""

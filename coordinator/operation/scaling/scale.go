@@ -113,7 +113,7 @@ func (c run) part() (operation.Step, bool) {
 	for _, s := range c.now.Shards {
 		if len(slots(s)) > 0 && !slices.Contains(stay(s), s.Master) {
 			heir := c.heir(s)
-			return c.job(operation.TaskFailover, heir.ID, fmt.Sprintf("%s takes over from %s, the master of shard %d", name(heir), name(s.Master), s.Number))
+			return c.job(operation.TaskFailover, heir.ID, fmt.Sprintf("%s takes over from %s, the master of shard %d", heir.Name(), s.Master.Name(), s.Number))
 		}
 	}
 	if c.r.Cluster.Failures == 0 && c.since() < cmp.Or(c.o.Gap, linger) {

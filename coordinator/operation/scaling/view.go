@@ -44,15 +44,13 @@ func (v view) owners() Owners {
 
 func slots(s health.Shard) fleet.Slots { return cluster.Says(s.Master).Slots }
 
-func name(i *health.Instance) string { return fleet.Seat{Node: i.Node, Port: i.Addr.Port}.Name() }
-
 // unsettled says why the masters' reports do not tell who owns each slot; empty where they do.
 func (v view) unsettled() string {
 	rest, view := fleet.AllSlots(), ""
 	for _, s := range v.now.Shards {
 		switch says := cluster.Says(s.Master); {
 		case len(says.Open) > 0:
-			return fmt.Sprintf("%s has the open slots %s", name(s.Master), says.Open.Brief())
+			return fmt.Sprintf("%s has the open slots %s", s.Master.Name(), says.Open.Brief())
 		case len(says.Slots) == 0:
 		case view != "" && says.Map != view:
 			return "the masters do not agree on who owns the slots"
@@ -89,7 +87,7 @@ func (v view) unwhole() string {
 	all := v.staying()
 	for _, i := range all {
 		if !i.Up {
-			return "waits until " + name(i) + " runs" + v.whyDown(i)
+			return "waits until " + i.Name() + " runs" + v.whyDown(i)
 		}
 	}
 	for _, s := range v.now.Shards {
@@ -101,11 +99,11 @@ func (v view) unwhole() string {
 			case v.behind(i.Node):
 				return "waits until the agent on " + i.Node + " has its goal"
 			case at >= 0:
-				return fmt.Sprintf("waits until %s has met %s on the bus, at the port plus %d", name(i), name(all[at]), fleet.BusOffset)
+				return fmt.Sprintf("waits until %s has met %s on the bus, at the port plus %d", i.Name(), all[at].Name(), fleet.BusOffset)
 			case !says.OK:
-				return "waits until " + name(i) + " takes commands"
+				return "waits until " + i.Name() + " takes commands"
 			case i != s.Master && !cluster.InStep(s, i):
-				return fmt.Sprintf("waits until %s is a replica in step with the master of shard %d", name(i), s.Number)
+				return fmt.Sprintf("waits until %s is a replica in step with the master of shard %d", i.Name(), s.Number)
 			}
 		}
 	}

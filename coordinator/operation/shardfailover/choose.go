@@ -29,8 +29,6 @@ func Look(w fleet.World, group string) Cluster {
 	return Cluster{assess.Cluster(w, group), w}
 }
 
-func name(i *health.Instance) string { return fleet.Seat{Node: i.Node, Port: i.Addr.Port}.Name() }
-
 func (c Cluster) shard(number int) health.Shard {
 	for _, s := range c.Shards {
 		if s.Number == number {
@@ -92,9 +90,9 @@ func (c Cluster) unfit(s health.Shard, i *health.Instance) string {
 	case c.w.Drained(i.Node):
 		return fmt.Sprintf("%s is drained; redfleet undrain %[1]s takes that back", i.Node)
 	case !cluster.InStep(s, i):
-		return name(i) + " is not in step with its master"
+		return i.Name() + " is not in step with its master"
 	case i.Report.Unit.Stopping:
-		return name(i) + " is being stopped"
+		return i.Name() + " is being stopped"
 	}
 	return ""
 }
@@ -140,5 +138,5 @@ func (c Cluster) Plan(r fleet.Request, number int) (m Move, lasts time.Duration)
 	if cluster.Says(to).Stood || cluster.Says(s.Master).Replaced {
 		return not("it failed over a moment ago, and the engine allows no other election yet"), standsAgain * c.Spec.Cluster.NodeTimeout.Std()
 	}
-	return Move{Shard: number, From: name(s.Master), To: name(to), ID: to.ID}, 0
+	return Move{Shard: number, From: s.Master.Name(), To: to.Name(), ID: to.ID}, 0
 }

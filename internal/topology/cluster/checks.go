@@ -37,14 +37,12 @@ func Says(i *health.Instance) fleet.ClusterReport {
 	return *i.Report.Redis.Cluster
 }
 
-func name(i *health.Instance) string { return fleet.Seat{Node: i.Node, Port: i.Addr.Port}.Name() }
-
 // names calls instances by their seats, and those without one by the beginning of their ids.
 func names(g health.Group, ids []string) string {
 	var out []string
 	for _, id := range ids {
 		if at := slices.IndexFunc(g.Servers, func(i *health.Instance) bool { return i.ID == id }); at >= 0 {
-			out = append(out, name(g.Servers[at]))
+			out = append(out, g.Servers[at].Name())
 		} else {
 			out = append(out, id[:min(8, len(id))])
 		}
@@ -98,10 +96,10 @@ func checkSlots(g health.Group, f *health.Finding) {
 	for _, i := range g.Servers {
 		says := Says(i)
 		if twice := claimed.Common(says.Slots); len(twice) > 0 {
-			f.Fail(name(i), "claims slots that another master claims too:", twice.Brief())
+			f.Fail(i.Name(), "claims slots that another master claims too:", twice.Brief())
 		}
 		if claimed = claimed.With(says.Slots); len(says.Open) > 0 {
-			f.Fail(name(i), "has open slots:", says.Open.Brief())
+			f.Fail(i.Name(), "has open slots:", says.Open.Brief())
 		}
 	}
 }
@@ -127,15 +125,15 @@ func checkAgreement(g health.Group, f *health.Finding) {
 		f.Rest(i)
 		says := Says(i)
 		if says.ID != i.ID {
-			f.Fail(name(i), "has another id than its seat")
+			f.Fail(i.Name(), "has another id than its seat")
 			continue
 		}
 		views[says.Map] = append(views[says.Map], i.ID)
 		if missing := live(g, says.Missing); len(missing) > 0 {
-			f.Fail(name(i), "does not know", names(g, missing))
+			f.Fail(i.Name(), "does not know", names(g, missing))
 		}
 		if len(says.Strangers) > 0 {
-			f.Fail(name(i), "knows", names(g, says.Strangers)+", without a seat in this cluster")
+			f.Fail(i.Name(), "knows", names(g, says.Strangers)+", without a seat in this cluster")
 		}
 	}
 	if len(views) > 1 && !g.Moving {
@@ -154,7 +152,7 @@ func checkBus(g health.Group, f *health.Finding) {
 	for _, i := range up {
 		f.Rest(i)
 		if silent := live(g, slices.Concat(Says(i).Failing, Says(i).Unreached)); len(silent) > 0 {
-			f.Fail(name(i), "gets no answer from", names(g, silent), fmt.Sprintf("on the bus, at the port plus %d", fleet.BusOffset))
+			f.Fail(i.Name(), "gets no answer from", names(g, silent), fmt.Sprintf("on the bus, at the port plus %d", fleet.BusOffset))
 		}
 	}
 }

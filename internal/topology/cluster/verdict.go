@@ -16,7 +16,7 @@ func (Topology) Verdict(g health.Group, failing []fleet.Check) (fleet.GroupState
 	}
 	if at := slices.IndexFunc(voters(g), func(s health.Shard) bool { return !Says(s.Master).OK }); at >= 0 {
 		s := voters(g)[at]
-		return fleet.GroupDown, fmt.Sprintf("%s, the master of shard %d, refuses commands (CLUSTERDOWN): it has just started, or does not reach the other masters.", name(s.Master), s.Number)
+		return fleet.GroupDown, fmt.Sprintf("%s, the master of shard %d, refuses commands (CLUSTERDOWN): it has just started, or does not reach the other masters.", s.Master.Name(), s.Number)
 	}
 	if len(failing) > 0 {
 		return fleet.GroupDegraded, "every slot is served, but " + health.Summary(failing) + risks(g)
