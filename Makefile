@@ -20,7 +20,7 @@ test test-long: export GORACE := atexit_sleep_ms=50
 
 .PHONY: help
 help: ## list what you can make
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: build
 build: ## bin/redfleet, one static binary
@@ -87,6 +87,12 @@ e2e-change: deps consul ## every kind of change while 16 connections write, a li
 e2e-cluster: deps ## a cluster with 200,000 keys is scaled, rebalanced, restarted and failed over while a client writes, a line for each
 	@REDFLEET_CLUSTER_FULL=1 go test -tags long -count=1 -vet=off -parallel=1 -timeout=30m -v ./e2e/cluster | \
 		sed -uE 's/^ +[a-z_]+\.go:[0-9]+: (change kind=)/\1/'
+
+.PHONY: e2e-slots
+e2e-slots: deps ## slots move on four engines, with a kill at each step, and under 50,000 writes a second
+	@.ci/engines --fetch redis-7.4.7 redis-8.8.0 valkey-9.1.0
+	@REDFLEET_CLUSTER_FULL=1 go test -tags long -count=1 -vet=off -parallel=4 -timeout=30m -run '^TestClusterMove.+Long$$' -skip Busy ./e2e/fleettest
+	@REDFLEET_CLUSTER_FULL=1 go test -tags long -count=1 -vet=off -v -run '^TestClusterMoveBusyLong$$' ./e2e/fleettest
 
 .PHONY: e2e-matrix
 e2e-matrix: ## each engine on each Debian: bring-up, failover, rejoin, as a table; needs root

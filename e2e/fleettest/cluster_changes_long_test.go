@@ -61,14 +61,6 @@ func newChanging(t *testing.T, beside ...string) *changing {
 	return c
 }
 
-// changingFull skips what takes too long for every run.
-func changingFull(t *testing.T) {
-	t.Helper()
-	if os.Getenv("REDFLEET_CLUSTER_FULL") == "" {
-		t.Skip("set REDFLEET_CLUSTER_FULL=1")
-	}
-}
-
 // plan is what apply makes of the spec with an edit.
 func (c *changing) plan(edit func(*fleet.GroupSpec)) (fleet.Spec, change.Plan) {
 	next, own := c.spec, enginetest.Installed(c.t)
@@ -429,7 +421,6 @@ func TestClusterUpgradeLong(t *testing.T) {
 
 // TestClusterEngineLong: the first node goes to Valkey and back, over files that Redis cannot read. Then all go to Valkey.
 func TestClusterEngineLong(t *testing.T) {
-	changingFull(t)
 	t.Parallel()
 	c := newChanging(t, "valkey-9.1.0")
 	_, done := c.write("engine")
