@@ -91,7 +91,9 @@ func (o *Observer) cluster(ctx context.Context, g fleet.InstanceGoal, w *watched
 // clusterDown gathers what the fence needs of an instance of a cluster, beside the other servers of its shard.
 func (o *Observer) clusterDown(ctx context.Context, g fleet.InstanceGoal, w *watched, s *Seen) {
 	dir := apply.Dir(o.DataDir, g.ID)
-	c := &fence.Cluster{Goal: g.Cluster, Own: s.Facts.Memory.Seat.View(g.Cluster.ID), Unwritten: o.Now().Sub(s.Facts.Disk.Dataset.Newest)}
+	was := s.Facts.Memory.Seat
+	c := &fence.Cluster{Goal: g.Cluster, Own: was.View(g.Cluster.ID), Unwritten: o.Now().Sub(s.Facts.Disk.Dataset.Newest),
+		Promoted: was.Stood || was.Follows != ""} // the latter, where it ended before it was seen as a master
 	text, err := safefile.Read(filepath.Join(dir, nodesconf.File))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) && s.Facts.Problem == "" {
 		s.Facts.Problem = err.Error()

@@ -330,6 +330,31 @@ func TestClusterUnheardEpochLong(t *testing.T) {
 	}
 }
 
+// TestClusterCrashAfterFailoversLong: a master ends right after it took over from a replica that was elected a moment before.
+// Asked for an election, that one would count its old votes, and lose the slots again for its old epoch (hazard R4).
+func TestClusterCrashAfterFailoversLong(t *testing.T) {
+	t.Parallel()
+	c := newFenced(t, 6, func(g *fleet.GroupSpec) { g.Cluster.NodeTimeout = fleet.Duration(15 * time.Second) })
+	old, heir := c.pair(0)
+	for _, next := range []*health.Instance{heir, old} {
+		eventually(t, failoverIn, "the voters know it as a replica", func() bool {
+			return !slices.ContainsFunc(c.Cluster().Shards, func(s health.Shard) bool {
+				v, _, _ := c.At(s.Master.Addr).Cluster(t.Context())
+				n, _ := v.Node(next.ID)
+				return !n.Replica
+			})
+		})
+		c.say(next, "CLUSTER FAILOVER")
+		eventually(t, failoverIn, "a planned failover", func() bool { return strings.Contains(c.say(next, "INFO replication"), "role:master") })
+		c.whole("a planned failover")
+	}
+	killSeat(t, c.Fleet, old)
+	c.whole("the crash")
+	if now, _ := c.pair(0); now.Addr != heir.Addr {
+		t.Errorf("the master of shard 1 is %s", now.Addr)
+	}
+}
+
 // TestClusterHoldsLong: an instance stays down for a taken bus port and for another cluster's files, and starts when that is over.
 func TestClusterHoldsLong(t *testing.T) {
 	t.Parallel()

@@ -181,6 +181,8 @@ type Cluster struct {
 	Peers []nodesconf.View
 	// Unwritten is how long ago its data files were last changed.
 	Unwritten time.Duration
+	// Promoted: it became a master so recently that a replica may have won an election just before.
+	Promoted bool
 }
 
 // RuleQuickRestart is the rule by which a master that crashed starts again as the

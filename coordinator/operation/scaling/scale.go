@@ -113,6 +113,9 @@ func (c run) part() (operation.Step, bool) {
 	for _, s := range c.now.Shards {
 		if len(slots(s)) > 0 && !slices.Contains(stay(s), s.Master) {
 			heir := c.heir(s)
+			if cluster.Says(heir).Stood || cluster.Says(s.Master).Replaced {
+				return c.wait(fmt.Sprintf("shard %d failed over a moment ago, and the engine allows no other election yet", s.Number))
+			}
 			return c.job(operation.TaskFailover, heir.ID, fmt.Sprintf("%s takes over from %s, the master of shard %d", heir.Name(), s.Master.Name(), s.Number))
 		}
 	}

@@ -181,6 +181,12 @@ func TestMastersLeaveByFailover(t *testing.T) {
 		edit(to)
 		to.ask("a", fleet.RequestScale, fleet.ClusterRequest{})
 		to.edit("a", func(r *fleet.Request) { r.Phase = fleet.RequestParting })
+		for _, recent := range []*bool{&to.says(1, 0).Replaced, &to.says(1, 1).Stood} {
+			was, stood := *recent, to.says(1, 2).Stood
+			*recent, to.says(1, 2).Stood = true, true
+			to.is("a", "parting: shard 1 failed over a moment ago, and the engine allows no other election yet")
+			*recent, to.says(1, 2).Stood = was, stood
+		}
 		says := "parting: " + heir + ":7000 takes over from n1:6379, the master of shard 1"
 		to.is("a", says+" [failover "+heir+":7000]")
 		to.end("", nil)

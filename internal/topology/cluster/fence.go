@@ -124,7 +124,8 @@ func hasKeys(s fence.ServerView) bool { return s.Keys > 0 }
 
 // promote names the replica that takes over from a master that is held. It needs no votes where they cannot be had, or did
 // not come: the master is known to be down, and so only a second replica could be a second master. The voters would
-// also have refused one that claims slots which its shard has given away.
+// also have refused one that claims slots which its shard has given away. A replica that was elected a moment ago would count
+// those votes again, and take over under an epoch that is too low (hazard R4).
 func promote(d fence.Decision, c fence.Case, v nodesconf.View, fit func(fence.ServerView) bool) fence.Decision {
 	says, found := heir(c, fit)
 	if !found {
@@ -132,7 +133,7 @@ func promote(d fence.Decision, c fence.Case, v nodesconf.View, fit func(fence.Se
 	}
 	seat, _, _ := c.Cluster.Goal.Seat(says.Myself)
 	claims, _ := says.Node(v.Myself)
-	votes := len(claims.Slots) > 0 && c.DownFor < votesWithin && mostShards(c, v, func(p nodesconf.View) bool { return len(p.Self().Slots) > 0 })
+	votes := len(claims.Slots) > 0 && c.DownFor < votesWithin && !c.Cluster.Promoted && mostShards(c, v, func(p nodesconf.View) bool { return len(p.Self().Slots) > 0 })
 	d.Promote, d.Takeover = seat.Addr(), !votes && allAnswer(c) && len(claims.Slots.Without(v.Self().Slots)) == 0
 	return d
 }
