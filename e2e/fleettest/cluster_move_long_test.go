@@ -286,13 +286,21 @@ func TestClusterMoveEmptiesLong(t *testing.T) {
 	})
 }
 
-// TestClusterMoveBusyLong: a client writes 50,000 times a second into the slots that move, or as fast as the machine lets it.
+// TestClusterMoveBusyLong: a client writes 50,000 times a second and more into the slots that move, or as fast as the machine lets it.
 func TestClusterMoveBusyLong(t *testing.T) {
 	moveEngines(t, func(t *testing.T, engine string) {
-		r := newMoveRig(t, engine, 20_000)
-		request, _, _ := r.next(1024)
+		keys, slots, rate := 20_000, 1024, 50_000
+		if os.Getenv("REDFLEET_CLUSTER_FULL") != "" {
+			keys, slots, rate = 100_000, 4096, 80_000
+		}
+		r := newMoveRig(t, engine, keys)
+		request, _, _ := r.next(slots)
 		request.ByKeys = false
-		stop := r.count(request.Moves[0].Slots, 500, 50_000)
+		atOnce := 1000
+		if strings.HasPrefix(engine, fleet.EngineValkey) {
+			atOnce = 250 // hazard E5
+		}
+		stop := r.count(request.Moves[0].Slots, atOnce, rate)
 		r.jobs(request, nil)
 		t.Logf("%d slots moved in %s under %.0f writes a second", request.Progress.Slots, request.Progress.Took, stop())
 		r.check(request)

@@ -14,6 +14,7 @@ const (
 	figurePrefix        = "e2e nodes="
 	vagrantFigurePrefix = "vagrant nodes="
 	tablePrefix         = "|"
+	clusterPrefix       = "cluster_" // lines that are shown as they are, as a table's
 )
 
 func isFigure(line string) bool {
@@ -60,7 +61,7 @@ func (r *e2eRun) take(e event) {
 	switch {
 	case e.Action == "output" && isFigure(e.Output):
 		r.figures = append(r.figures, figure{e.Package + " " + top(e.Test), strings.TrimSpace(e.Output)})
-	case e.Action == "output" && strings.HasPrefix(e.Output, tablePrefix):
+	case e.Action == "output" && (strings.HasPrefix(e.Output, tablePrefix) || strings.HasPrefix(e.Output, clusterPrefix)):
 		r.table = append(r.table, strings.TrimSpace(e.Output))
 	case e.Action != "pass" && e.Action != "fail" && e.Action != "skip":
 	case e.Test == "":
