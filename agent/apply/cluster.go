@@ -52,13 +52,14 @@ func (a *Applier) writeNodes(ctx context.Context, g fleet.InstanceGoal, v *nodes
 }
 
 func (a *Applier) promote(ctx context.Context, s converge.Step, t Target) error {
-	how := redis.Forced
-	if s.Takeover {
-		how = redis.Takeover
-	}
 	heir := a.Network.Server(s.Master, t.Password.Reveal())
 	defer heir.Close()
-	return a.Effects.Do(ctx, LabelPromote, func(ctx context.Context) error { return heir.Promote(ctx, how) })
+	return a.Effects.Do(ctx, LabelPromote, func(ctx context.Context) error {
+		if s.Takeover {
+			return heir.TakeOver(ctx, s.Migrating)
+		}
+		return heir.Promote(ctx, redis.Forced)
+	})
 }
 
 func (a *Applier) tend(ctx context.Context, s converge.Step, t Target) error {

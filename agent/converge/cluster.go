@@ -76,7 +76,8 @@ func promote(g *fleet.InstanceGoal, in Instance, d fence.Decision, now time.Time
 	if d.Promote == (fleet.Addr{}) || now.Sub(in.Cluster.Asked) < askAgain {
 		return nil
 	}
-	return []Step{{Kind: Promote, Instance: g.ID, Master: d.Promote, Takeover: d.Takeover, Again: in.Cluster.Asked.After(in.DownSince), Reason: d.Reason}}
+	return []Step{{Kind: Promote, Instance: g.ID, Master: d.Promote, Takeover: d.Takeover, Migrating: d.Migrating,
+		Again: in.Cluster.Asked.After(in.DownSince), Reason: d.Reason}}
 }
 
 // tend keeps a running instance in its seat.

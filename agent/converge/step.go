@@ -110,6 +110,8 @@ type Step struct {
 	// Nodes is the nodes.conf to start with. Takeover: Promote waits for no votes. Again: it was asked for before.
 	Nodes           *nodesconf.View
 	Takeover, Again bool
+	// Migrating are the open slots that go with a Takeover.
+	Migrating map[int]string
 	// Quick: it starts by the rule quick-restart.
 	Quick bool
 	// GaveUp is the marker that the decision saw; a start goes only with that one.

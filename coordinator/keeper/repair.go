@@ -10,7 +10,6 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation/repair"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/redis"
 )
 
 // LabelTakeover is the effect of a repair that promotes a replica without votes.
@@ -174,7 +173,7 @@ func (m *moving) assign(ctx context.Context, slots fleet.Slots, owner string) er
 }
 
 func (m *moving) takeOver(ctx context.Context, id string) error {
-	if err := m.act(ctx, LabelTakeover, answerWithin, func(ctx context.Context) error { return m.movers[id].Promote(ctx, redis.Takeover) }); err != nil {
+	if err := m.act(ctx, LabelTakeover, answerWithin, func(ctx context.Context) error { return m.movers[id].TakeOver(ctx, nil) }); err != nil {
 		return err
 	}
 	return await(ctx, answerWithin, fmt.Sprintf("%s has not taken over; its log says why", m.name(id)), func(ctx context.Context) (bool, error) {

@@ -355,6 +355,24 @@ func TestClusterCrashAfterFailoversLong(t *testing.T) {
 	}
 }
 
+// TestClusterSourceWithoutAOFLong: the replica that takes over from a source knows the open slot, and sends clients on for a key that has moved.
+func TestClusterSourceWithoutAOFLong(t *testing.T) {
+	t.Parallel()
+	c := newFenced(t, 6, func(g *fleet.GroupSpec) { g.Config = fleet.Directives{"appendonly": {"no"}} })
+	source, heir := c.pair(0)
+	target, _ := c.pair(1)
+	slot := fleet.SlotOf("b")
+	c.say(source, "SET b moved", "SET {b}stays 1")
+	c.say(target, fmt.Sprintf("CLUSTER SETSLOT %d IMPORTING %s", slot, source.ID))
+	c.say(source, fmt.Sprintf("CLUSTER SETSLOT %d MIGRATING %s", slot, target.ID),
+		fmt.Sprintf(`MIGRATE %s %d b 0 5000 AUTH %s`, target.Addr.Host, target.Addr.Port, c.Password()), "WAIT 1 2000")
+	killSeat(t, c.Fleet, source)
+	eventually(t, failoverIn, "the replica takes over", func() bool { return strings.Contains(c.say(heir, "INFO replication"), "role:master") })
+	if reply := c.say(heir, "GET b"); !strings.Contains(reply, fmt.Sprintf(" %d %s", slot, target.Addr)) {
+		t.Errorf("a client that asks for the key gets %q", reply)
+	}
+}
+
 // TestClusterHoldsLong: an instance stays down for a taken bus port and for another cluster's files, and starts when that is over.
 func TestClusterHoldsLong(t *testing.T) {
 	t.Parallel()

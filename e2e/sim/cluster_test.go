@@ -101,6 +101,18 @@ func TestClusterSchedules(t *testing.T) {
 			cluster nodes=3
 			on "agent: write redis.conf" after 3: freeze-self target=self other= for=9.325821486s
 			at 1.224914807s: apply target=main other= for=0s`},
+		"a master ends before its files are whole, beside the one before it": {shows: "lack what came since its last full sync", schedule: `seed 100 plain=true persist=true evidence=true
+			cluster nodes=3
+			on "agent: write the identity of an instance" before 3: consul-late target=self other= for=2.33s
+			at 1.427568152s: apply target=main other= for=0s
+			at 12.724895699s: kill-redis target=master other=1 for=3.963s
+			at 18.517663721s: lose-nodes-conf target=master other=1 for=3.505s
+			at 19.133262091s: kill-redis target=master other=1 for=3.296s`},
+		"a source without files ends while keys have moved": {shows: "failover TAKEOVER", schedule: `seed 246 plain=true persist=false evidence=false
+			cluster nodes=3
+			on "slots.send-keys" after 17: stop-redis target=source other= for=1.199s
+			at 1.116642008s: apply target=main other= for=0s
+			at 12.126721892s: scale-cluster target=4 other=0 for=7.5s`},
 		"a scale takes over from one that was cut with open slots": {shows: "the cluster main is repaired", schedule: `seed 12 plain=false persist=true evidence=false
 			cluster nodes=3
 			on "slots.export" after 2: kill-self target=self other= for=0s

@@ -198,9 +198,11 @@ type Decision struct {
 	Reason string
 	// Nodes is the nodes.conf with which an instance of a cluster starts.
 	Nodes *nodesconf.View
-	// Promote is the replica that is to take over from one that is held; Takeover: without votes.
-	Promote  fleet.Addr
-	Takeover bool
+	// Promote is the replica that is to take over from one that is held; Takeover: without votes. Migrating are the
+	// slots that it has to go on with, as in a view.
+	Promote   fleet.Addr
+	Takeover  bool
+	Migrating map[int]string
 }
 
 // Rules are what a topology adds to the rules of this package.

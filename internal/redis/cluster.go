@@ -3,7 +3,9 @@ package redis
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -86,11 +88,10 @@ func (s *Server) ResetReplica(ctx context.Context) error {
 // Promotion is how a replica of a cluster takes over.
 type Promotion string
 
-// Planned holds the master's writes until the replica has them all. Forced does without the master, Takeover without votes too.
+// Planned holds the master's writes until the replica has them all. Forced does without the master.
 const (
-	Planned  Promotion = ""
-	Forced   Promotion = "FORCE"
-	Takeover Promotion = "TAKEOVER"
+	Planned Promotion = ""
+	Forced  Promotion = "FORCE"
 )
 
 // Promote asks a replica to become its shard's master. OK comes before anything has happened (hazard R4).
@@ -101,6 +102,20 @@ func (s *Server) Promote(ctx context.Context, how Promotion) error {
 	}
 	_, err := s.do(ctx, args...)
 	return err
+}
+
+// TakeOver makes a replica its shard's master at once, without votes. In the same pipeline, so that no client comes between,
+// it is told which slots its master was moving, each with the id of the target. It refuses those that have moved by now.
+func (s *Server) TakeOver(ctx context.Context, migrating map[int]string) error {
+	commands := [][]any{command("CLUSTER", "FAILOVER", "TAKEOVER")}
+	for _, slot := range slices.Sorted(maps.Keys(migrating)) {
+		commands = append(commands, command("CLUSTER", "SETSLOT", slot, "MIGRATING", migrating[slot]))
+	}
+	replies, err := s.pipeline(ctx, commands...)
+	if err != nil {
+		return err
+	}
+	return s.fail("CLUSTER FAILOVER", replies[0].Err())
 }
 
 // getHere reads a key that a replica in a cluster has. One of a slot that its shard does not own is not there.

@@ -107,11 +107,17 @@ func asOwner(c fence.Case, v nodesconf.View) fence.Decision {
 		return s.LinkDownFor >= 0 && s.LinkDownFor-linkMargin <= c.Cluster.Unwritten
 	}
 	_, able := heir(c, inStep)
+	other, unsure := fence.MayHaveMore(c)
 	switch {
 	case len(c.Cluster.Own.Open()) > 0 && !c.Self.Volatile && !c.Self.Rebooted && !failed(c):
 		return fence.Start("open-slots", fleet.Addr{}, "slots were moving when it ended; its files have every key and say which slots, and a replica may have neither")
 	case able && (c.Self.Volatile || c.DownFor < 2*c.Cluster.Goal.Cluster.NodeTimeout.Std()+failoverWithin):
 		return promote(fence.Hold("await-failover", "it was its shard's master, and a replica that was in step takes over"), c, v, inStep)
+	case unsure && len(shard.Seats) == 2: // its files are a copy of what that one had
+		return promote(fence.Hold("newer-data", fmt.Sprintf("its files lack what came since its last full sync: waiting until %s is master", other)), c, v, hasKeys)
+	case unsure:
+		return fence.Hold("maybe-newer-data", fmt.Sprintf("its files lack what came since its last full sync, and %s has data that may be newer: "+
+			"have a replica take over (redfleet cluster repair), or stop them until this one has started", other))
 	case c.Seed != nil && !c.Self.Ran:
 		return fence.Start("seed", fleet.Addr{}, fmt.Sprintf("placed as the first master of shard %d", shard.Number))
 	case !allAnswer(c) && !mostShards(c, v, covered):
@@ -125,7 +131,8 @@ func hasKeys(s fence.ServerView) bool { return s.Keys > 0 }
 // promote names the replica that takes over from a master that is held. It needs no votes where they cannot be had, or did
 // not come: the master is known to be down, and so only a second replica could be a second master. The voters would
 // also have refused one that claims slots which its shard has given away. A replica that was elected a moment ago would count
-// those votes again, and take over under an epoch that is too low (hazard R4).
+// those votes again, and take over under an epoch that is too low (hazard R4). And only one that does not wait for votes can be
+// told of open slots before a client asks for a key that has moved.
 func promote(d fence.Decision, c fence.Case, v nodesconf.View, fit func(fence.ServerView) bool) fence.Decision {
 	says, found := heir(c, fit)
 	if !found {
@@ -133,8 +140,10 @@ func promote(d fence.Decision, c fence.Case, v nodesconf.View, fit func(fence.Se
 	}
 	seat, _, _ := c.Cluster.Goal.Seat(says.Myself)
 	claims, _ := says.Node(v.Myself)
-	votes := len(claims.Slots) > 0 && c.DownFor < votesWithin && !c.Cluster.Promoted && mostShards(c, v, func(p nodesconf.View) bool { return len(p.Self().Slots) > 0 })
+	votes := len(claims.Slots) > 0 && c.DownFor < votesWithin && !c.Cluster.Promoted && len(v.Migrating) == 0 &&
+		mostShards(c, v, func(p nodesconf.View) bool { return len(p.Self().Slots) > 0 })
 	d.Promote, d.Takeover = seat.Addr(), !votes && allAnswer(c) && len(claims.Slots.Without(v.Self().Slots)) == 0
+	d.Migrating = v.Migrating
 	return d
 }
 

@@ -165,6 +165,9 @@ func TestClusterFence(t *testing.T) {
 		succeeds = func(c *fence.Case) {
 			c.Self.ReplID, c.Servers[0].ReplID2, c.Servers[0].Role = "before", "before", fleet.RoleMaster
 		}
+		behind = func(c *fence.Case) {
+			c.Self.Volatile, c.Self.Behind, c.Servers[0].Role = true, true, fleet.RoleReplica
+		}
 		snapshot = func(c *fence.Case) { c.Self.Volatile, c.Self.ReplID = true, "history" }
 	)
 	for name, c := range map[string]struct {
@@ -228,11 +231,13 @@ func TestClusterFence(t *testing.T) {
 		"its data is gone":          {downCase(a1, asMade, all, empty, cutOff(-time.Second)), false, "no-empty-master a2", ""},
 		"an empty replica no heir":  {downCase(three, threefold, answer(threefold, "a2"), has("a2", 0, 0), empty), false, "no-empty-master", ""},
 		"its snapshot is old":       {downCase(a1, asMade, all, snapshot, cutOff(-time.Second)), false, "newer-data a2", ""},
+		"its files are behind":      {downCase(a1, asMade, all, behind, cutOff(-time.Second)), false, "newer-data a2", ""},
+		"so, with two replicas":     {downCase(three, threefold, answer(threefold, "a2"), behind, cutOff(-time.Second)), false, "maybe-newer-data", ""},
 		"the only one, unmounted":   {downCase(a1, "", voters, empty, func(c *fence.Case) { c.Servers, c.Self.NoRole = nil, true }), false, "no-data", ""},
 		"slots were moving":         {downCase(a1, asMade+" [5>b1 [100<b1", all), false, "open-slots", asMade + " [5>b1 [100<b1"},
-		"moving, without AOF":       {downCase(a1, asMade+" [5>b1", all, volatile), false, "await-failover a2", ""},
-		"moving, after power loss":  {downCase(a1, asMade+" [5>b1", all, rebooted), false, "await-failover a2", ""},
-		"moving, counted as failed": {downCase(a1, asMade+" [5>b1", all, answer("b2>b1 a1!", "b2")), false, "await-failover a2", ""},
+		"moving, without AOF":       {downCase(a1, asMade+" [5>b1", all, volatile), false, "await-failover a2 takeover map[5:b1]", ""},
+		"moving, after power loss":  {downCase(a1, asMade+" [5>b1", all, rebooted), false, "await-failover a2 takeover map[5:b1]", ""},
+		"moving, counted as failed": {downCase(a1, asMade+" [5>b1", all, answer("b2>b1 a1!", "b2")), false, "await-failover a2 takeover map[5:b1]", ""},
 		"marks that are over or lead nowhere": {downCase(a1, asMade+" [5>b1 [6>x [100>b1 [7<b1 [101<x", answer(asMade+" [102>a1 [103>c1", "b1")), false, "open-slots",
 			asMade + " [5>b1 [102<b1"},
 
@@ -259,6 +264,9 @@ func TestClusterFence(t *testing.T) {
 		got, nodes := strings.TrimSpace(d.Rule+" "+d.Follow.Host+d.Promote.Host), ""
 		if d.Takeover {
 			got += " takeover"
+		}
+		if len(d.Migrating) > 0 {
+			got += fmt.Sprint(" ", d.Migrating)
 		}
 		if d.Nodes != nil {
 			nodes = written(*d.Nodes)

@@ -166,7 +166,7 @@ func decideNamed(c fence.Case, need int) fence.Decision {
 			"it was the master; %s answers, and only %d of %d sentinels are not in TILT: one that is judges nobody for up to 30 s, so that it promotes nobody now proves nothing",
 			other, awake(c.Sentinels), len(c.Sentinels)))
 	}
-	if other, ok := mayHaveMore(c); ok {
+	if other, ok := fence.MayHaveMore(c); ok {
 		return fence.Hold("maybe-newer-data", fmt.Sprintf("it was the master, and its files lack what came since its last full sync; %s answers with data "+
 			"that may be newer, and cannot be promoted: have that one promoted, or stop it until this one has started", other))
 	}
@@ -285,23 +285,6 @@ func mayBeFurther(c fence.Case) (fleet.Addr, bool) {
 		if c.Self.Volatile && !s.Answered && slices.ContainsFunc(c.Sentinels, func(v fence.SentinelView) bool {
 			return v.Answered && slices.Contains(v.Alive, s.Addr)
 		}) {
-			return s.Addr, true
-		}
-	}
-	return fleet.Addr{}, false
-}
-
-// mayHaveMore: this server crashed as the master while it wrote its append-only file after a full sync, and
-// a replica has data from its own disk, as the master before has. That tells no history, so nobody knows
-// which is newer, and a start would wipe it (promise data-wins). After a loss of power the group goes on
-// without an operator, as docs/guarantees.md says.
-func mayHaveMore(c fence.Case) (fleet.Addr, bool) {
-	if !c.Self.Behind || c.Self.Rebooted || c.Seed != nil {
-		return fleet.Addr{}, false
-	}
-	for _, s := range c.Servers {
-		older := s.ReplID == c.Self.Lineage // else newerElsewhere had found it
-		if s.Answered && s.Role == fleet.RoleReplica && s.LinkDownFor < 0 && (s.Keys > 0 || s.Loading) && !older {
 			return s.Addr, true
 		}
 	}
