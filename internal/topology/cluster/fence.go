@@ -107,23 +107,31 @@ func asOwner(c fence.Case, v nodesconf.View) fence.Decision {
 		return s.LinkDownFor >= 0 && s.LinkDownFor-linkMargin <= c.Cluster.Unwritten
 	}
 	_, able := heir(c, inStep)
-	other, unsure := fence.MayHaveMore(c)
 	switch {
 	case len(c.Cluster.Own.Open()) > 0 && !c.Self.Volatile && !c.Self.Rebooted && !failed(c):
 		return fence.Start("open-slots", fleet.Addr{}, "slots were moving when it ended; its files have every key and say which slots, and a replica may have neither")
 	case able && (c.Self.Volatile || c.DownFor < 2*c.Cluster.Goal.Cluster.NodeTimeout.Std()+failoverWithin):
 		return promote(fence.Hold("await-failover", "it was its shard's master, and a replica that was in step takes over"), c, v, inStep)
-	case unsure && len(shard.Seats) == 2: // its files are a copy of what that one had
-		return promote(fence.Hold("newer-data", fmt.Sprintf("its files lack what came since its last full sync: waiting until %s is master", other)), c, v, hasKeys)
-	case unsure:
-		return fence.Hold("maybe-newer-data", fmt.Sprintf("its files lack what came since its last full sync, and %s has data that may be newer: "+
-			"have a replica take over (redfleet cluster repair), or stop them until this one has started", other))
 	case c.Seed != nil && !c.Self.Ran:
 		return fence.Start("seed", fleet.Addr{}, fmt.Sprintf("placed as the first master of shard %d", shard.Number))
 	case !allAnswer(c) && !mostShards(c, v, covered):
 		return fence.Hold("no-majority", "it was its shard's master, and a replica that does not answer may have taken over: bring that back, or an instance of most shards")
 	}
+	if other, may := fence.MayHaveMore(c); may {
+		return behind(c, v, other)
+	}
 	return fence.Start("as-it-was", fleet.Addr{}, "it was its shard's master, and no replica can take over")
+}
+
+// behind holds a master whose files lack what came since its last full sync. Where it has one replica, they are a copy of
+// what that had.
+func behind(c fence.Case, v nodesconf.View, other fleet.Addr) fence.Decision {
+	const lacks = "its files lack what came since its last full sync"
+	if _, shard := c.Cluster.Goal.Own(); len(shard.Seats) == 2 {
+		return promote(fence.Hold("newer-data", fmt.Sprintf("%s: waiting until %s is master", lacks, other)), c, v, hasKeys)
+	}
+	return fence.Hold("maybe-newer-data", fmt.Sprintf("%s, and %s has data that may be newer: have a replica take over (redfleet cluster repair), "+
+		"or stop them until this one has started", lacks, other))
 }
 
 func hasKeys(s fence.ServerView) bool { return s.Keys > 0 }

@@ -165,7 +165,8 @@ func TestClusterFence(t *testing.T) {
 		succeeds = func(c *fence.Case) {
 			c.Self.ReplID, c.Servers[0].ReplID2, c.Servers[0].Role = "before", "before", fleet.RoleMaster
 		}
-		behind = func(c *fence.Case) {
+		cutOffToo = server("a3", func(s *fence.ServerView) { s.LinkDownFor = -time.Second })
+		behind    = func(c *fence.Case) {
 			c.Self.Volatile, c.Self.Behind, c.Servers[0].Role = true, true, fleet.RoleReplica
 		}
 		snapshot = func(c *fence.Case) { c.Self.Volatile, c.Self.ReplID = true, "history" }
@@ -232,7 +233,7 @@ func TestClusterFence(t *testing.T) {
 		"an empty replica no heir":  {downCase(three, threefold, answer(threefold, "a2"), has("a2", 0, 0), empty), false, "no-empty-master", ""},
 		"its snapshot is old":       {downCase(a1, asMade, all, snapshot, cutOff(-time.Second)), false, "newer-data a2", ""},
 		"its files are behind":      {downCase(a1, asMade, all, behind, cutOff(-time.Second)), false, "newer-data a2", ""},
-		"so, with two replicas":     {downCase(three, threefold, answer(threefold, "a2"), behind, cutOff(-time.Second)), false, "maybe-newer-data", ""},
+		"so, with two replicas":     {downCase(three, threefold, answer(threefold, "a2", "a3"), cutOffToo, behind, cutOff(-time.Second)), false, "maybe-newer-data", ""},
 		"the only one, unmounted":   {downCase(a1, "", voters, empty, func(c *fence.Case) { c.Servers, c.Self.NoRole = nil, true }), false, "no-data", ""},
 		"slots were moving":         {downCase(a1, asMade+" [5>b1 [100<b1", all), false, "open-slots", asMade + " [5>b1 [100<b1"},
 		"moving, without AOF":       {downCase(a1, asMade+" [5>b1", all, volatile), false, "await-failover a2 takeover map[5:b1]", ""},
