@@ -107,10 +107,11 @@ func asOwner(c fence.Case, v nodesconf.View) fence.Decision {
 		return s.LinkDownFor >= 0 && s.LinkDownFor-linkMargin <= c.Cluster.Unwritten
 	}
 	_, able := heir(c, inStep)
+	waits := c.DownFor < 2*c.Cluster.Goal.Cluster.NodeTimeout.Std()+failoverWithin
 	switch {
 	case len(c.Cluster.Own.Open()) > 0 && !c.Self.Volatile && !c.Self.Rebooted && !failed(c):
 		return fence.Start("open-slots", fleet.Addr{}, "slots were moving when it ended; its files have every key and say which slots, and a replica may have neither")
-	case able && (c.Self.Volatile || c.DownFor < 2*c.Cluster.Goal.Cluster.NodeTimeout.Std()+failoverWithin):
+	case able && (c.Self.Volatile || waits):
 		return promote(fence.Hold("await-failover", "it was its shard's master, and a replica that was in step takes over"), c, v, inStep)
 	case c.Seed != nil && !c.Self.Ran:
 		return fence.Start("seed", fleet.Addr{}, fmt.Sprintf("placed as the first master of shard %d", shard.Number))
@@ -120,13 +121,17 @@ func asOwner(c fence.Case, v nodesconf.View) fence.Decision {
 	if other, may := fence.MayHaveMore(c); may {
 		return behind(c, v, other)
 	}
+	if c.Self.Behind && !c.Self.Rebooted && !allAnswer(c) && waits {
+		return fence.Hold("maybe-newer-data", lacks+": waiting a while for a replica that does not answer")
+	}
 	return fence.Start("as-it-was", fleet.Addr{}, "it was its shard's master, and no replica can take over")
 }
+
+const lacks = "its files lack what came since its last full sync"
 
 // behind holds a master whose files lack what came since its last full sync. Where it has one replica, they are a copy of
 // what that had.
 func behind(c fence.Case, v nodesconf.View, other fleet.Addr) fence.Decision {
-	const lacks = "its files lack what came since its last full sync"
 	if _, shard := c.Cluster.Goal.Own(); len(shard.Seats) == 2 {
 		return promote(fence.Hold("newer-data", fmt.Sprintf("%s: waiting until %s is master", lacks, other)), c, v, hasKeys)
 	}
