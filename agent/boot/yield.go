@@ -22,6 +22,8 @@ const (
 	// yieldRest is how long it goes on once it has yielded: whoever moved the master still has to
 	// end the connections of its clients, who would get READONLY, and at a shutdown may run here.
 	yieldRest = 500 * time.Millisecond
+	// yieldHears is how long a master in a cluster may be without its replica before it hears that this has taken over.
+	yieldHears = 500 * time.Millisecond
 )
 
 // ErrNotYielded: the server is still the master.
@@ -51,8 +53,13 @@ func Yield(ctx context.Context, o Options) (string, error) {
 		}
 	}
 	reports, waited := agentRuns(ctx, o.Config.HTTP), false
+	hears := time.Now().Add(yieldHears)
 	for ; ; waited = true {
 		in, err := server.Observe(ctx)
+		followed := slices.ContainsFunc(in.Replicas, func(r redis.Replica) bool { return r.State == "online" })
+		if followed {
+			hears = time.Now().Add(yieldHears)
+		}
 		switch {
 		case errors.Is(err, syscall.ECONNREFUSED):
 			return "it has ended already", nil
@@ -63,7 +70,7 @@ func Yield(ctx context.Context, o Options) (string, error) {
 				time.Sleep(yieldRest)
 			}
 			return fmt.Sprintf("it follows %s", in.Master), nil
-		case err == nil && !slices.ContainsFunc(in.Replicas, func(r redis.Replica) bool { return r.State == "online" }):
+		case err == nil && !followed && (m.instance.Cluster == nil || time.Now().After(hears)):
 			return "", fmt.Errorf("%w, and no replica follows it", ErrNotYielded)
 		case err == nil && !reports:
 			return "", fmt.Errorf("%w, and no agent runs here that could tell a coordinator", ErrNotYielded)

@@ -376,7 +376,11 @@ func TestClusterRotationLong(t *testing.T) {
 	c.give(both.For(both.Newest()).Alone())
 	master := f.Cluster().Shards[0].Master
 	killSeat(t, f, master)
-	f.WaitFor(failoverIn, "it is back", func(a fleet.Assessment) bool { return wholeCluster(a) && a.Shards[0].Replicas[0].Addr == master.Addr })
+	f.WaitFor(failoverIn, "it is back", func(a fleet.Assessment) bool { // as a replica, or as the master again to bring them apart
+		return wholeCluster(a) && slices.ContainsFunc(f.Cluster().Servers, func(i *health.Instance) bool {
+			return i.Addr == master.Addr && i.Up && i.Report.Unit.Invocation != master.Report.Unit.Invocation
+		})
+	})
 	kept()
 	c.started(1, 1, 1, 1, 1, 2)
 }
