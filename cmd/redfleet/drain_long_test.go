@@ -53,6 +53,7 @@ func TestMaintenanceLong(t *testing.T) {
 		t.Errorf("a second node: %+v", o)
 	}
 	to("n1").want(t, exitOther, "", "n1 is drained")
+	team("verify", "main", "--wait").want(t, exitGood, "", "") // its folder is filed a moment after the records
 	team("failover", "main", "--to", "n1", "--yes").want(t, exitOther, "", "n1 is drained")
 	whole("undrain", "n1").want(t, exitGood, "its groups can count on it", "")
 
