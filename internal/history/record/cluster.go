@@ -14,7 +14,7 @@ func (r *Recorder) throughCluster() *through {
 	first := slices.Min(slices.Collect(maps.Keys(r.o.Servers)))
 	t := &through{first: r.client(r.o.Servers[first], 0, nil), node: first}
 	t.Client = t.first
-	t.cluster = goredis.NewClusterClient(&goredis.ClusterOptions{Addrs: r.o.Cluster,
+	t.cluster = goredis.NewClusterClient(&goredis.ClusterOptions{Addrs: slices.Clone(r.o.Cluster), // it appends to them
 		NewClient: func(o *goredis.Options) *goredis.Client { return r.client(o.Addr, 0, nil) }})
 	return t
 }
