@@ -103,6 +103,19 @@ func (k Keys) History(group string) string { return k.Folder(group) + "events" }
 // Ask is written by who may operate the group; the lease holder makes a request of it.
 func (k Keys) Ask(group, id string) string { return k.Folder(group) + "failover/" + id }
 
+// Route is written by the lease holder, for the proxies. It lies among the folders and in none of a group,
+// so that a group's own operators cannot lead a proxy astray.
+func (k Keys) Route(group string) string { return k.Routes() + group }
+
+// Routes is the folder of the routes. No group's name begins with a dot.
+func (k Keys) Routes() string { return k.Folders() + ".routes/" }
+
+// Proxy is written by that proxy, and held by its session.
+func (k Keys) Proxy(name string) string { return k.Proxies() + name }
+
+// Proxies is the folder of the proxies' reports.
+func (k Keys) Proxies() string { return k.prefix + "proxy/" }
+
 // Revisions is the folder of the last specs, written by the operator. It lies beside the fleet's records too.
 func (k Keys) Revisions() string { return strings.TrimSuffix(k.prefix, "/") + ".revisions/" }
 

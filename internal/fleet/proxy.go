@@ -1,0 +1,93 @@
+package fleet
+
+import "time"
+
+// The ports of a proxy, where its file names no others.
+const (
+	// ProxyOffset and ProxyReadOffset are added to a group's port: on a node of the fleet that one is the server's.
+	ProxyOffset, ProxyReadOffset = 1000, 2000
+	// ProxyHTTPPort answers /ready and /metrics.
+	ProxyHTTPPort = 6481
+)
+
+// ProxyService is the name under which all proxies of a fleet stand in Consul's catalog. A proxy has two entries
+// for each group, of which one has the group's name as its tag, and the other that name with "-read".
+func ProxyService(fleet string) string { return fleet + "-proxy" }
+
+// Route is all that a proxy has to know of a group in order to find its master: whom to ask. It names no
+// master and no password. The lease holder alone writes it, once the group has served.
+type Route struct {
+	Format   int      `json:"format"`
+	Group    string   `json:"group"`
+	GroupID  string   `json:"group_id"`
+	Topology Topology `json:"topology"`
+	// Service and Port are the group's own.
+	Service string `json:"service"`
+	Port    int    `json:"port"`
+	// Servers are all of the group, in a cluster those of all shards. Alias is there the host name that one announces.
+	Servers []Member `json:"servers"`
+	// Sentinels are those that vote now, of which most have to name a master. Without any, the servers' own word counts.
+	Sentinels  []Member `json:"sentinels,omitempty"`
+	MasterName string   `json:"master_name,omitempty"`
+	// Open: the sentinels ask for no password.
+	Open bool `json:"open,omitempty"`
+}
+
+// ProxyState is what a proxy says of itself.
+type ProxyState string
+
+// The states of a proxy.
+const (
+	ProxyServing ProxyState = "serving"
+	// ProxyLeaving: it was told to end, and sends its clients to others.
+	ProxyLeaving ProxyState = "leaving"
+	ProxyStopped ProxyState = "stopped"
+)
+
+// ProxyReport is what a proxy tells of itself, each time that this changes. Its session holds the record.
+type ProxyReport struct {
+	Format  int        `json:"format"`
+	Name    string     `json:"name"`
+	Version string     `json:"version"`
+	State   ProxyState `json:"state"`
+	// Started is when its program began to run.
+	Started time.Time `json:"started"`
+	Reach
+	// Local: it serves its own machine alone, so no client is sent to it.
+	Local bool `json:"local,omitempty"`
+	// Virtual is the address that it shares with other proxies.
+	Virtual string       `json:"virtual,omitempty"`
+	Groups  []ProxyGroup `json:"groups"`
+}
+
+// Reach is where clients find a proxy: from inside of its network, and from outside where that differs.
+type Reach struct {
+	Address         string `json:"address"`
+	Hostname        string `json:"hostname,omitempty"`
+	Outside         string `json:"outside,omitempty"`
+	OutsideHostname string `json:"outside_hostname,omitempty"`
+}
+
+// Leading is how a proxy serves one group.
+type Leading string
+
+// The ways in which it does.
+const (
+	// Leads: commands go to the group's masters.
+	Leads Leading = "leads"
+	// Idle: the servers answer, and no client has logged in yet. A proxy learns the password from its first client.
+	Idle Leading = "idle"
+	// Astray: it has no master to lead to, or cannot listen.
+	Astray Leading = "astray"
+)
+
+// ProxyGroup is one group at one proxy.
+type ProxyGroup struct {
+	Group    string  `json:"group"`
+	Port     int     `json:"port"`
+	ReadPort int     `json:"read_port"`
+	State    Leading `json:"state"`
+	// Masters are those that it leads to: one, or one for each shard. Why says what makes it Astray.
+	Masters []Addr `json:"masters,omitempty"`
+	Why     string `json:"why,omitempty"`
+}
