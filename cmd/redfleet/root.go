@@ -32,7 +32,7 @@ keeps the credentials the same everywhere and verifies what came up. Consul keep
 	root.SetOut(stdout)
 	root.SetErr(stderr)
 	root.AddCommand(
-		newAgent(), newFence(), newYield(), newPreflight(), newCoordinator(), newDevConsul(), newLab(),
+		newAgent(), newFence(), newYield(), newPreflight(), newCoordinator(), newProxy(), newDevConsul(), newLab(),
 		newStatus(), newVerify(), newNodes(), newDrain(), newUndrain(), newOperations(), newEvents(), newAdopt(), newTakeover(),
 		newInit(), newJoin(), newSpec(), newPlan(), newApply(), newRestart(), newFleet(), newNode(), newGroup(), newCluster(), newCredentials(), newKey(), newRecover(), newFailover(), newDrill(), newMan(), newVersion(),
 	)

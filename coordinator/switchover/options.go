@@ -31,6 +31,7 @@ var (
 
 // The effects of a planned failover, in their order.
 const (
+	LabelProxies effect.Label = "switchover: tell the proxies"
 	LabelPause   effect.Label = "switchover: hold the master's writes"
 	LabelAsk     effect.Label = "switchover: ask one sentinel for a failover"
 	LabelFollow  effect.Label = "switchover: have the other replicas follow the new master"

@@ -88,6 +88,7 @@ func (r *run) all(ctx context.Context) error {
 	if why := r.ready(ctx); why != "" {
 		return fmt.Errorf("%w: %s", ErrUnchanged, why)
 	}
+	defer r.holdProxies(ctx)()
 	r.first = time.Now()
 	if err := r.begin(ctx); err != nil {
 		r.out.Held = since(r.first)

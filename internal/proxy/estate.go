@@ -1,0 +1,149 @@
+package proxy
+
+import (
+	"bytes"
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/proxy/parcel"
+	"github.com/redfleet/redfleet/internal/proxy/poll"
+	"github.com/redfleet/redfleet/internal/proxy/relay"
+	"github.com/redfleet/redfleet/internal/proxy/watch"
+)
+
+// will is what one run of a proxy leaves to the next, beside the sockets, which it names by their places. It holds
+// passwords, and touches no disk. Gob keeps any bytes as they are, and passes over fields that another release has.
+type will struct {
+	Listeners map[string]uint64
+	Groups    []heirloom
+}
+
+type heirloom struct {
+	Route   fleet.Route
+	Knew    watch.Knowledge
+	Clients relay.Frozen
+}
+
+// estate is a will with the sockets that nobody has claimed yet.
+type estate struct {
+	will
+	sockets []int
+	claimed int
+}
+
+// settleIn is how long the servers may take to answer what is open when a run ends.
+const settleIn = 3 * time.Second
+
+// bequeath ends all groups, and packs their sockets.
+func (p *proxy) bequeath() (*os.File, error) {
+	e := estate{will: will{Listeners: map[string]uint64{}, Groups: make([]heirloom, len(p.groups))}}
+	var mu sync.Mutex
+	keep := func(fd int) uint64 {
+		mu.Lock()
+		defer mu.Unlock()
+		e.sockets = append(e.sockets, fd)
+		return uint64(len(e.sockets) - 1)
+	}
+	p.publisher.finish()
+	listeners := []*listener{p.web}
+	for _, g := range p.groups {
+		for _, d := range g.doors {
+			if d.listener != nil {
+				listeners = append(listeners, d.listener)
+			}
+		}
+	}
+	for _, l := range listeners {
+		if fd, err := poll.Duplicate(l.Listener); err == nil { // else the next run listens anew
+			e.Listeners[l.name] = keep(fd)
+		}
+		l.close()
+	}
+	var all sync.WaitGroup
+	for i, g := range p.groups {
+		all.Go(func() {
+			clients := g.relay.Freeze(settleIn, func(s poll.Socket) uint64 { return keep(s.Detach()) })
+			e.Groups[i] = heirloom{g.route, g.watcher.Knowledge(), clients}
+			g.stop()
+		})
+	}
+	all.Wait()
+	var note bytes.Buffer
+	err := gob.NewEncoder(&note).Encode(e.will)
+	packed, failed := parcel.Pack(note.Bytes(), e.sockets)
+	if err := errors.Join(err, failed); err != nil {
+		return nil, fmt.Errorf("the clients' connections could not be kept, and are closed: %w", err)
+	}
+	return packed, nil
+}
+
+// inherit opens what bequeath has packed. What cannot be read is closed, and its clients connect anew.
+func inherit(packed *os.File, log logrus.FieldLogger) *estate {
+	e := &estate{}
+	if packed == nil {
+		return e
+	}
+	note, sockets, err := parcel.Open(packed)
+	if e.sockets = sockets; err == nil && note != nil {
+		err = gob.NewDecoder(bytes.NewReader(note)).Decode(&e.will)
+	}
+	if err != nil {
+		log.WithError(err).Error("the connections of the proxy's last run cannot be taken over, and are closed")
+		e.close()
+	}
+	return e
+}
+
+func (e *estate) group(route fleet.Route) heirloom {
+	for _, g := range e.Groups {
+		if g.Route.GroupID == route.GroupID && g.Route.Group == route.Group {
+			e.claimed += len(g.Clients.Sessions)
+			return g
+		}
+	}
+	return heirloom{}
+}
+
+// claim has something made of a socket, once.
+func claim[T any](e *estate, place uint64, of func(*os.File) (T, error)) (made T) {
+	if place < uint64(len(e.sockets)) && e.sockets[place] >= 0 {
+		f := os.NewFile(uintptr(e.sockets[place]), "inherited")
+		defer f.Close()
+		e.sockets[place] = -1
+		made, _ = of(f) // it is as if it had ended
+	}
+	return made
+}
+
+func (e *estate) conn(place uint64) net.Conn { return claim(e, place, net.FileConn) }
+
+func (e *estate) listener(name string) net.Listener {
+	if place, ok := e.Listeners[name]; ok {
+		return claim(e, place, net.FileListener)
+	}
+	return nil
+}
+
+// taken says what it has given, for an event.
+func (e *estate) taken() string {
+	if len(e.Listeners) == 0 {
+		return "it was started"
+	}
+	return fmt.Sprintf("it has taken over the connections of its last run: %d", e.claimed)
+}
+
+// close ends what nobody has claimed.
+func (e *estate) close() {
+	for place := range e.sockets {
+		claim(e, uint64(place), func(*os.File) (none struct{}, _ error) { return none, nil })
+	}
+	*e = estate{}
+}

@@ -1,0 +1,176 @@
+package proxy
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"reflect"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/proxy/poll"
+	"github.com/redfleet/redfleet/internal/proxy/relay"
+	"github.com/redfleet/redfleet/internal/proxy/watch"
+	"github.com/redfleet/redfleet/internal/secret"
+)
+
+// group is one that the proxy serves.
+type group struct {
+	p       *proxy
+	Log     logrus.FieldLogger
+	name    string
+	route   fleet.Route
+	relay   *relay.Relay
+	watcher *watch.Watcher
+	// stop ends both, which running waits for.
+	stop    context.CancelFunc
+	running sync.WaitGroup
+	doors   []*door
+	peers   []relay.Peer
+	// told are the errors that an event has counted, at toldAt.
+	told   relay.Stats
+	toldAt time.Time
+
+	mu    sync.Mutex
+	shown fleet.ProxyGroup
+	// astray is since when it has been; deaf says that it cannot listen.
+	astray time.Time
+	deaf   bool
+}
+
+// door is one place where a group's clients come in.
+type door struct {
+	network, address string
+	reads            bool
+	*listener
+}
+
+// begin is nil where the machine is out of file descriptors.
+func (p *proxy) begin(ctx context.Context, route fleet.Route) *group {
+	c, own := p.Config, p.Config.Group[route.Group]
+	g := &group{p: p, Log: p.Log.WithField("group", route.Group), name: route.Group, route: route}
+	poller, err := poll.NewEpoll()
+	if err != nil {
+		g.Log.WithError(err).Error("the group cannot be served")
+		return nil
+	}
+	g.shown = fleet.ProxyGroup{Group: g.name, Port: cmp.Or(own.Port, route.Port+fleet.ProxyOffset), ReadPort: cmp.Or(own.ReadPort, route.Port+fleet.ProxyReadOffset)}
+	g.doors = append(p.doors(g.shown.Port, own.Socket, false), p.doors(g.shown.ReadPort, own.ReadSocket, true)...)
+	heirloom := p.estate.group(route)
+	g.watcher = watch.New(watch.Options{Log: g.Log, Changed: p.wake, Knew: heirloom.Knew}, route)
+	g.relay = relay.New(relay.Options{Name: c.Name, Cluster: route.Topology == fleet.Cluster, Clients: &p.clients, Poller: poller,
+		Limits: relay.Limits{Clients: c.MaxClients, ClientBuffer: c.ClientBufferMB << 20, GroupBuffer: c.GroupBufferMB << 20, Wait: c.Wait.Std()},
+		Dial:   new(net.Dialer).DialContext, Watcher: g.watcher, Log: g.Log})
+	if own.PasswordFile != "" {
+		if password, err := secret.ReadPasswordFile(own.PasswordFile); err != nil {
+			g.Log.WithError(err).Warn("password_file is passed over; the proxy learns the password from a client that logs in with it")
+		} else {
+			g.watcher.Learn(password.Reveal())
+		}
+	}
+	ctx, g.stop = context.WithCancel(ctx)
+	g.running.Go(func() { g.relay.Run(ctx) })
+	g.relay.SetPeers(g.self(), nil)
+	g.relay.Thaw(heirloom.Clients, p.estate.conn)
+	g.running.Go(func() { g.watcher.Run(ctx, g.relay) })
+	return g
+}
+
+func (p *proxy) doors(port int, socket string, reads bool) (doors []*door) {
+	for _, host := range p.hosts() {
+		doors = append(doors, &door{network: "tcp", address: net.JoinHostPort(host, strconv.Itoa(port)), reads: reads})
+	}
+	if socket != "" {
+		doors = append(doors, &door{network: "unix", address: socket, reads: reads})
+	}
+	return doors
+}
+
+func (g *group) self() relay.Peer {
+	return relay.Peer{Name: g.p.Config.Name, Reach: g.p.reach(), Port: g.shown.Port, ReadPort: g.shown.ReadPort}
+}
+
+// arrange passes news on, opens the doors that are not open yet, and notes how it is.
+func (g *group) arrange(route fleet.Route) {
+	if !reflect.DeepEqual(route, g.route) {
+		g.route = route
+		g.watcher.SetGroup(route)
+	}
+	if peers := g.p.peers(g.name); !g.p.Config.Local && !reflect.DeepEqual(peers, g.peers) {
+		g.peers = peers
+		g.relay.SetPeers(g.self(), peers)
+	}
+	status, deaf := g.watcher.Status(), false
+	if err := g.listen(); err != nil {
+		status, deaf = watch.Status{State: fleet.Astray, Why: fmt.Sprintf("%v; give it another port under [group.%s] in proxy.toml", err, g.name)}, true
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if deaf && status.Why != g.shown.Why {
+		g.Log.Error(status.Why)
+	}
+	g.shown.State, g.shown.Masters, g.shown.Why, g.deaf = status.State, status.Masters, status.Why, deaf
+	if status.State != fleet.Astray {
+		g.astray = time.Time{}
+	} else if g.astray.IsZero() {
+		g.astray = time.Now()
+	}
+}
+
+func (g *group) listen() (first error) {
+	for _, d := range g.doors {
+		if d.listener != nil {
+			continue
+		}
+		l, err := g.p.listen(d.network, d.address)
+		if first = cmp.Or(first, err); err == nil {
+			d.listener = l
+			l.accept(g.Log, func(conn net.Conn) { g.relay.Accept(conn, d.reads) })
+		}
+	}
+	return first
+}
+
+func (g *group) astrayFor() time.Duration {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.astray.IsZero() {
+		return 0
+	}
+	return time.Since(g.astray)
+}
+
+func (g *group) status() (s fleet.ProxyGroup, ready bool) {
+	// A failover leaves all proxies without a master, and clients are to wait in them meanwhile.
+	patient := g.astrayFor() < g.p.Config.Wait.Std()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.shown, patient && !g.deaf
+}
+
+// tellOfErrors makes an event of the commands that have failed in the proxy, once a minute at most.
+func (g *group) tellOfErrors() {
+	now := g.relay.Stats()
+	doubted, unsent, evicted := now.InDoubt-g.told.InDoubt, now.Unsent-g.told.Unsent, now.Evicted-g.told.Evicted
+	if doubted+unsent+evicted == 0 || time.Since(g.toldAt) < time.Minute {
+		return
+	}
+	g.told, g.toldAt = now, time.Now()
+	g.p.publisher.tell(g.name, fmt.Sprintf("clients of proxy %s got errors", g.p.Config.Name),
+		fmt.Sprintf("commands in doubt: %d, commands that found no server: %d, clients closed for their memory: %d", doubted, unsent, evicted))
+}
+
+func (g *group) end() {
+	for _, d := range g.doors {
+		if d.listener != nil {
+			d.close()
+		}
+	}
+	g.stop()
+	g.running.Wait()
+}

@@ -1,0 +1,103 @@
+package lead
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/nodesconf"
+)
+
+// View is the last answer of a server that was asked for its cluster.
+type View struct {
+	Answer
+	nodesconf.View
+	// Serves: it does not say that the cluster is down.
+	Serves bool
+}
+
+// Shard is a master of a cluster, which is zero where it does not answer, with the replicas that can be read from.
+type Shard struct {
+	Master   fleet.Addr
+	Replicas []fleet.Addr
+	Slots    fleet.Slots
+}
+
+// Map is where a proxy leads to in a cluster.
+type Map struct {
+	// Shards are in the order of their first slots. Members are all instances, also those without any.
+	Shards  []Shard
+	Members []fleet.Addr
+	Why     string
+	Locked  bool
+}
+
+// Cluster decides for a cluster, by the view that has seen the most failovers. It takes no lease: a master that is
+// cut off stops by itself, and one that was replaced redirects.
+func Cluster(m Memory, f Facts, views []View) (Memory, Map) {
+	answered := slices.DeleteFunc(slices.Clone(views), func(v View) bool { return !v.ok() })
+	if len(answered) == 0 {
+		out := Map{Why: "no server of the cluster answers"}
+		if i := slices.IndexFunc(views, func(v View) bool { return v.Error != "" }); i >= 0 {
+			out.Why += ": " + views[i].Error
+		}
+		out.Locked = slices.ContainsFunc(views, func(v View) bool { return v.Locked })
+		return m, out
+	}
+	best := slices.MaxFunc(answered, func(a, b View) int {
+		return cmp.Or(cmp.Compare(a.epoch(), b.epoch()), cmp.Compare(a.rank(), b.rank()), a.Asked.Compare(b.Asked))
+	})
+	out, replIDs := Map{}, map[fleet.Addr]string{}
+	for _, n := range best.Nodes {
+		if n.Handshake || n.NoAddr {
+			continue
+		}
+		if out.Members = append(out.Members, n.Addr); n.Replica || len(n.Slots) == 0 {
+			continue
+		}
+		sh, s := Shard{Master: n.Addr, Slots: n.Slots}, f.server(n.Addr)
+		if n.Failed || s.Error != "" {
+			sh.Master, out.Why, out.Locked = fleet.Addr{}, cmp.Or(s.Error, "the master "+n.Addr.String()+" has failed"), s.Locked
+		}
+		if replIDs[n.Addr] = m.ReplIDs[n.Addr]; s.master() {
+			replIDs[n.Addr] = s.ReplID
+		}
+		sh.Replicas = replicasOf(best, n, f, sh.Master == fleet.Addr{})
+		out.Shards = append(out.Shards, sh)
+	}
+	slices.SortFunc(out.Shards, func(a, b Shard) int { return cmp.Compare(a.Slots[0].First, b.Slots[0].First) })
+	if len(out.Shards) == 0 {
+		out.Why = "no master of the cluster has a slot"
+	}
+	if m.Lineage == 0 || slices.ContainsFunc(slices.Collect(maps.Keys(m.ReplIDs)), func(a fleet.Addr) bool { return m.ReplIDs[a] != "" && m.ReplIDs[a] != replIDs[a] }) {
+		m.Lineage++
+	}
+	m.ReplIDs = replIDs
+	return m, out
+}
+
+func replicasOf(v View, master nodesconf.Node, f Facts, headless bool) (replicas []fleet.Addr) {
+	for _, n := range v.Nodes {
+		if s := f.server(n.Addr); n.Follows == master.ID && readable(s) && s.Follows == master.Addr && (s.LinkUp || headless && s.Offset > 1) {
+			replicas = append(replicas, n.Addr)
+		}
+	}
+	slices.SortFunc(replicas, func(a, b fleet.Addr) int { return cmp.Compare(a.String(), b.String()) })
+	return replicas
+}
+
+// epoch grows with each failover, and with each slot that moves to a master that had not the highest.
+func (v View) epoch() (highest uint64) {
+	for _, n := range v.Nodes {
+		highest = max(highest, n.Epoch)
+	}
+	return highest
+}
+
+func (v View) rank() int {
+	if v.Serves {
+		return 1
+	}
+	return 0
+}

@@ -1,0 +1,112 @@
+package proxy
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/sirupsen/logrus"
+	"golang.org/x/sys/unix"
+)
+
+// listener has a goroutine that takes its connections.
+type listener struct {
+	net.Listener
+	// name is by what the next run finds it.
+	name      string
+	accepting sync.WaitGroup
+}
+
+// hosts are the addresses to listen on. One that stands for all takes in the virtual one.
+func (p *proxy) hosts() []string {
+	c := p.Config
+	covers := func(host string) bool {
+		ip, _ := netip.ParseAddr(host)
+		return host == c.VirtualAddress || ip.IsUnspecified()
+	}
+	if c.VirtualAddress == "" || slices.ContainsFunc(c.Bind, covers) {
+		return c.Bind
+	}
+	return append(slices.Clone(c.Bind), c.VirtualAddress)
+}
+
+// listen goes on with the last run's listener, where there is one: what has come meanwhile waits there.
+func (p *proxy) listen(network, address string) (*listener, error) {
+	l := &listener{name: network + " " + address}
+	if l.Listener = p.estate.listener(l.name); l.Listener != nil {
+		return l, nil
+	}
+	var config net.ListenConfig
+	if host, _, _ := net.SplitHostPort(address); network == "tcp" && host == p.Config.VirtualAddress {
+		config.Control = freeBind
+	}
+	if network == "unix" {
+		removeStale(address)
+	}
+	var err error
+	if l.Listener, err = config.Listen(context.Background(), network, address); err != nil {
+		return nil, err
+	}
+	if socket, ok := l.Listener.(*net.UnixListener); ok {
+		socket.SetUnlinkOnClose(false)
+		// As at a port, it is the password that keeps others out.
+		if err := os.Chmod(address, 0o666); err != nil {
+			return nil, errors.Join(err, l.Close())
+		}
+	}
+	return l, nil
+}
+
+// freeBind lets a socket listen at an address that another machine has now.
+func freeBind(_, _ string, raw syscall.RawConn) (err error) {
+	failed := raw.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.SOL_IP, unix.IP_FREEBIND, 1) })
+	return errors.Join(failed, err)
+}
+
+// removeStale removes a socket at which nobody listens, and no other file.
+func removeStale(path string) {
+	if info, err := os.Lstat(path); err != nil || info.Mode().Type() != fs.ModeSocket {
+		return
+	}
+	conn, err := new(net.Dialer).DialContext(context.Background(), "unix", path)
+	if errors.Is(err, syscall.ECONNREFUSED) {
+		_ = os.Remove(path) // else listening says so
+	} else if err == nil {
+		_ = conn.Close()
+	}
+}
+
+// acceptAgain is the pause after a failure, which mostly is that no file descriptor is left.
+const acceptAgain = 100 * time.Millisecond
+
+func (l *listener) accept(log logrus.FieldLogger, take func(net.Conn)) {
+	l.accepting.Go(func() {
+		var told time.Time
+		for {
+			conn, err := l.Accept()
+			switch {
+			case err == nil:
+				take(conn)
+				continue
+			case errors.Is(err, net.ErrClosed):
+				return
+			case time.Since(told) > time.Minute:
+				told = time.Now()
+				log.WithError(err).Warnf("clients wait at %s; raise the proxy's limit of open files, or lower max_clients", l.Addr())
+			}
+			time.Sleep(acceptAgain)
+		}
+	})
+}
+
+func (l *listener) close() {
+	_ = l.Close()
+	l.accepting.Wait()
+}

@@ -1,0 +1,99 @@
+package proxy
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/proxy/relay"
+	"github.com/redfleet/redfleet/internal/records"
+)
+
+func (p *proxy) reach() fleet.Reach {
+	c := p.Config
+	return fleet.Reach{Address: c.Address, Hostname: c.Hostname, Outside: c.OutsideAddress, OutsideHostname: c.OutsideHostname}
+}
+
+// report is what the proxy says of itself now.
+func (p *proxy) report() fleet.ProxyReport {
+	r := fleet.ProxyReport{Format: fleet.Format, Name: p.Config.Name, Version: p.Version, State: p.state, Started: p.started.UTC().Truncate(time.Millisecond),
+		Reach: p.reach(), Local: p.Config.Local, Virtual: p.Config.VirtualAddress, Groups: []fleet.ProxyGroup{}}
+	for _, g := range p.groups {
+		status, _ := g.status()
+		r.Groups = append(r.Groups, status)
+	}
+	for _, name := range p.Config.Groups {
+		if _, known := p.known[name]; !known {
+			r.Groups = append(r.Groups, fleet.ProxyGroup{Group: name, State: fleet.Astray,
+				Why: "it has no route for this group: the group has not served yet, or no coordinator that knows proxies has led since"})
+		}
+	}
+	return r
+}
+
+func statusLine(r fleet.ProxyReport) string {
+	if i := slices.IndexFunc(r.Groups, func(g fleet.ProxyGroup) bool { return g.State == fleet.Astray }); i >= 0 {
+		return fmt.Sprintf("group %s: %s", r.Groups[i].Group, r.Groups[i].Why)
+	}
+	return fmt.Sprintf("groups served: %d", len(r.Groups))
+}
+
+func (p *proxy) takeReports(entries []consul.Entry) {
+	var others []fleet.ProxyReport
+	for _, e := range entries {
+		r, err := records.Decode[fleet.ProxyReport](e.Key, e.Value)
+		if err == nil && e.Session != "" && r.State == fleet.ProxyServing && !r.Local && r.Name == fleet.Base(e.Key) && r.Name != p.Config.Name {
+			others = append(others, r)
+		}
+	}
+	p.mu.Lock()
+	p.others = others
+	p.mu.Unlock()
+	p.wake()
+}
+
+// peers are the other proxies to which a group's clients may go: those that have a master, unless none has.
+func (p *proxy) peers(group string) (peers []relay.Peer) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var astray []relay.Peer
+	for _, r := range p.others {
+		for _, g := range r.Groups {
+			switch peer := (relay.Peer{Name: r.Name, Reach: r.Reach, Port: g.Port, ReadPort: g.ReadPort}); {
+			case g.Group != group || g.Port == 0:
+			case g.State == fleet.Astray:
+				astray = append(astray, peer)
+			default:
+				peers = append(peers, peer)
+			}
+		}
+	}
+	if len(peers) == 0 {
+		return astray
+	}
+	return peers
+}
+
+// answering leaves out those that take no connection: Consul needs half a minute to miss one.
+func answering(ctx context.Context, peers []relay.Peer) []relay.Peer {
+	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+	defer cancel()
+	var all sync.WaitGroup
+	for i, peer := range peers {
+		all.Go(func() {
+			conn, err := new(net.Dialer).DialContext(ctx, "tcp", fleet.Addr{Host: peer.Address, Port: peer.Port}.String())
+			if err != nil {
+				peers[i].Port = 0
+				return
+			}
+			_ = conn.Close()
+		})
+	}
+	all.Wait()
+	return slices.DeleteFunc(peers, func(peer relay.Peer) bool { return peer.Port == 0 })
+}

@@ -1,0 +1,172 @@
+package poll
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"syscall"
+	"time"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// Epoll is the kernel's poller.
+type Epoll struct {
+	fd, wake int
+	sockets  map[int32]*socket
+	raw      []unix.EpollEvent
+	events   []Event
+}
+
+// atOnce is how many sockets one Wait tells of.
+const atOnce = 256
+
+// NewEpoll makes one without sockets.
+func NewEpoll() (*Epoll, error) {
+	fd, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
+	if err != nil {
+		return nil, fmt.Errorf("epoll: %w", err)
+	}
+	p := &Epoll{fd: fd, sockets: map[int32]*socket{}, raw: make([]unix.EpollEvent, atOnce)}
+	if p.wake, err = unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK); err == nil {
+		err = p.control(unix.EPOLL_CTL_ADD, p.wake, unix.EPOLLIN)
+	}
+	if err != nil {
+		p.Close()
+		return nil, fmt.Errorf("epoll: %w", err)
+	}
+	return p, nil
+}
+
+func (p *Epoll) control(op, fd int, events uint32) error {
+	return unix.EpollCtl(p.fd, op, fd, &unix.EpollEvent{Events: events, Fd: int32(fd)})
+}
+
+// Duplicate gives another file descriptor of a connection or a listener, which stays open when that is closed.
+func Duplicate(of any) (fd int, err error) {
+	conn, ok := of.(syscall.Conn)
+	if !ok {
+		return -1, fmt.Errorf("a %T has no file descriptor", of)
+	}
+	raw, err := conn.SyscallConn()
+	if err != nil {
+		return -1, err
+	}
+	failed := raw.Control(func(own uintptr) { fd, err = unix.FcntlInt(own, unix.F_DUPFD_CLOEXEC, 0) })
+	return fd, errors.Join(failed, err)
+}
+
+// Attach takes the connection out of the hands of Go's own poller.
+func (p *Epoll) Attach(conn net.Conn, h Handler) (Socket, error) {
+	fd, err := Duplicate(conn)
+	if err := errors.Join(err, conn.Close()); err != nil {
+		return nil, err
+	}
+	s := &socket{poller: p, fd: fd, handler: h, wants: unix.EPOLLIN | unix.EPOLLRDHUP}
+	if err := p.control(unix.EPOLL_CTL_ADD, fd, s.wants); err != nil {
+		return nil, errors.Join(err, unix.Close(fd))
+	}
+	p.sockets[int32(fd)] = s
+	return s, nil
+}
+
+// Wait is Poller's.
+func (p *Epoll) Wait(d time.Duration) []Event {
+	n, _ := unix.EpollWait(p.fd, p.raw, int(d.Milliseconds())) // only a signal fails it
+	p.events = p.events[:0]
+	for _, e := range p.raw[:max(n, 0)] {
+		s := p.sockets[e.Fd]
+		if s == nil {
+			var count [8]byte
+			_, _ = unix.Read(p.wake, count[:])
+			continue
+		}
+		broken := e.Events&(unix.EPOLLHUP|unix.EPOLLERR) != 0
+		p.events = append(p.events, Event{Handler: s.handler, Read: e.Events&unix.EPOLLIN != 0, Write: e.Events&unix.EPOLLOUT != 0,
+			Ended: broken || e.Events&unix.EPOLLRDHUP != 0, Broken: broken})
+	}
+	return p.events
+}
+
+// Wake is Poller's.
+func (p *Epoll) Wake() { _, _ = unix.Write(p.wake, []byte{1, 0, 0, 0, 0, 0, 0, 1}) } // it fails only where it is awake
+
+// Close closes no socket.
+func (p *Epoll) Close() { _, _ = unix.Close(p.fd), unix.Close(p.wake) }
+
+type socket struct {
+	poller  *Epoll
+	fd      int
+	handler Handler
+	wants   uint32
+	ended   bool
+}
+
+// transfer reads or writes. Neither waits, so the scheduler need not know.
+func (s *socket) transfer(call uintptr, b []byte, flags uintptr) (int, unix.Errno) {
+	n, _, errno := unix.RawSyscall6(call, uintptr(s.fd), uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)), flags|unix.MSG_DONTWAIT, 0, 0)
+	return int(n), errno
+}
+
+func (s *socket) Read(b []byte) (int, error) {
+	switch n, errno := s.transfer(unix.SYS_RECVFROM, b, 0); {
+	case errno == unix.EAGAIN, errno == unix.EINTR:
+		return 0, nil
+	case errno != 0:
+		s.ended = true
+		return 0, errno
+	case n == 0:
+		s.ended = true
+		return 0, io.EOF
+	default:
+		return n, nil
+	}
+}
+
+func (s *socket) Write(b []byte) (int, error) {
+	switch n, errno := s.transfer(unix.SYS_SENDTO, b, unix.MSG_NOSIGNAL); errno {
+	case 0:
+		return n, nil
+	case unix.EAGAIN, unix.EINTR:
+		return 0, nil
+	default:
+		return 0, errno
+	}
+}
+
+func (s *socket) Want(read, write bool) {
+	var wants uint32
+	if !s.ended {
+		wants = unix.EPOLLRDHUP
+	}
+	if read && !s.ended {
+		wants |= unix.EPOLLIN
+	}
+	if write {
+		wants |= unix.EPOLLOUT
+	}
+	if wants != s.wants && s.poller.control(unix.EPOLL_CTL_MOD, s.fd, wants) == nil {
+		s.wants = wants
+	}
+}
+
+func (s *socket) Undelivered() bool {
+	n, err := unix.IoctlGetInt(s.fd, unix.SIOCOUTQ)
+	return err == nil && n > 0
+}
+
+func (s *socket) Close() { _ = unix.Close(s.Detach()) }
+
+func (s *socket) Abort() {
+	_ = unix.SetsockoptLinger(s.fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1})
+	s.Close()
+}
+
+// Detach also takes it out of the poller, which closing does not where another process has it open too.
+func (s *socket) Detach() int {
+	_ = s.poller.control(unix.EPOLL_CTL_DEL, s.fd, 0)
+	delete(s.poller.sockets, int32(s.fd))
+	return s.fd
+}

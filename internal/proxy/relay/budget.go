@@ -1,0 +1,40 @@
+package relay
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/resp"
+)
+
+// charge counts what is kept for the session now.
+func (s *session) charge() int {
+	size := len(s.in) + s.backlog.size + s.kept + s.out.size
+	if s.Transaction != nil {
+		size += len(s.Transaction.Commands)
+	}
+	for _, l := range s.links {
+		size += len(l.partial)
+	}
+	s.relay.stats.Buffered += size - s.charged
+	s.charged = size
+	return size
+}
+
+// keepBudget ends the largest sessions while all together take too much.
+func (r *Relay) keepBudget() {
+	for r.stats.Buffered > r.Limits.GroupBuffer {
+		slices.MaxFunc(all[*session](&r.sessions), func(a, b *session) int { return cmp.Compare(a.charged, b.charged) }).evict("group_buffer_mb")
+	}
+}
+
+// evict ends a session for its memory. It is told why, unless that would be taken for the reply to an earlier command.
+func (s *session) evict(limit string) {
+	s.relay.stats.Evicted++
+	s.relay.Log.WithField("client", s.Name).WithField("bytes", s.charged).
+		Warnf("a client was closed, since more was kept for it than %s allows: it reads no replies, or sends too much at once", limit)
+	if s.socket != nil && s.out.size == 0 && s.open == 0 {
+		_, _ = s.socket.Write(resp.Error("ERR redfleet proxy: more is kept for this client than " + limit + " allows; the connection is closed"))
+	}
+	s.close()
+}

@@ -1,0 +1,196 @@
+package relay
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/resp"
+)
+
+// call is a command that is being read. Its parts are good until the next one is.
+type call struct {
+	name string
+	raw  []byte
+	args [][]byte
+}
+
+// sub is its subcommand, in lower case.
+func (c call) sub() string {
+	if len(c.args) < 2 {
+		return ""
+	}
+	return strings.ToLower(string(c.args[1]))
+}
+
+// handler makes requests of a command, or is false where that has to wait.
+type handler func(*session, call) bool
+
+// handlerOf gives that of a command which changes a connection or needs one of its own; nil for all others,
+// of which a server does not mind whose they are. inTurn: it waits until all before it are answered.
+func handlerOf(name []byte) (h handler, inTurn bool) {
+	switch string(name) {
+	case "auth":
+		return (*session).auth, true
+	case "hello":
+		return (*session).hello, true
+	case "select":
+		return (*session).choose, true
+	case "reset":
+		return (*session).reset, true
+	case "quit":
+		return (*session).leave, false
+	case "client":
+		return (*session).client, true
+	case "monitor":
+		return (*session).monitor, true
+	case "multi":
+		return (*session).multi, false
+	case "exec", "discard":
+		return (*session).withoutMulti, false
+	case "watch":
+		return (*session).watchKeys, true
+	case "unwatch":
+		return (*session).unwatch, true
+	case "subscribe", "psubscribe", "ssubscribe":
+		return (*session).subscribe, true
+	case "unsubscribe", "punsubscribe", "sunsubscribe":
+		return (*session).unsubscribe, true
+	case "blpop", "brpop", "brpoplpush", "blmove", "blmpop", "bzpopmin", "bzpopmax", "bzmpop", "xread", "xreadgroup":
+		return (*session).block, false
+	case "wait", "waitaof":
+		return (*session).confirm, true
+	case "eval", "eval_ro", "script", "function":
+		return (*session).script, false
+	case "publish", "spublish":
+		return (*session).publish, false
+	case "sync", "psync", "replconf":
+		return (*session).replicate, false
+	case "post", "host:":
+		return (*session).dismiss, false
+	}
+	return nil, false
+}
+
+// longestName is more than that of any command.
+const longestName = 64
+
+// interpret makes requests of a command, or is false where that has to wait.
+func (s *session) interpret(raw []byte) bool {
+	r := s.relay
+	r.args = resp.Args(r.args[:0], raw, 1)
+	r.name = r.name[:0]
+	for _, c := range r.args[0][:min(len(r.args[0]), longestName)] {
+		if 'A' <= c && c <= 'Z' {
+			c += 'a' - 'A'
+		}
+		r.name = append(r.name, c)
+	}
+	h, inTurn := handlerOf(r.name)
+	s.mutes = s.Replies != replyOn
+	skips, caches := s.Replies == replySkip, s.Caching != nil && string(r.name) != "client"
+	if h == nil && s.Login.In && s.Transaction == nil && !r.Cluster && !s.Reads && !s.listensOnly() {
+		s.forward(raw, anySlot, 0) // what nearly all commands of a group come to
+	} else {
+		r.args = resp.Args(r.args[:0], raw, -1)
+		taken := s.consider(call{string(r.name), raw, r.args}, h, inTurn)
+		if r.args = emptied(r.args); cap(r.args) > mostQueued {
+			r.args = nil
+		}
+		if !taken {
+			return false
+		}
+	}
+	if r.stats.Commands++; skips && s.Replies == replySkip {
+		s.Replies = replyOn
+	}
+	if caches && s.Transaction == nil {
+		s.Caching = nil
+	}
+	return true
+}
+
+// consider has the state of the connection decide what becomes of a command.
+func (s *session) consider(c call, h handler, inTurn bool) bool {
+	switch c.name {
+	case "quit", "reset", "post", "host:":
+	default:
+		switch {
+		case !s.Login.In && c.name != "auth" && c.name != "hello":
+			return s.refuse("NOAUTH Authentication required.")
+		case s.Transaction != nil:
+			return s.transact(c)
+		case s.listensOnly() && !strings.HasSuffix(c.name, "subscribe"):
+			return s.whileListening(c)
+		case s.Reads && s.relay.writes(c):
+			return s.refuse(readOnly)
+		}
+	}
+	if s.deliver(); inTurn && s.head != nil {
+		return false
+	}
+	if h == nil {
+		h = (*session).pass
+	}
+	return h(s, c)
+}
+
+const readOnly = "READONLY You can't write against a read only replica."
+
+// pass sends a command on as it is.
+func (s *session) pass(c call) bool {
+	if s.relay.Cluster {
+		if h := clusterHandlerOf(c); h != nil {
+			return h(s, c)
+		}
+	}
+	s.forward(c.raw, s.relay.slotOf(c), s.unchecked(c))
+	return true
+}
+
+// writes tells whether the servers say so of a command.
+func (r *Relay) writes(c call) bool {
+	known := r.route.Commands[c.name]
+	if known.Container {
+		known = r.route.Commands[c.name+"|"+c.sub()]
+	}
+	return known.Writes
+}
+
+// unchecked is the flag for a command of which only a replica can tell whether it writes.
+func (s *session) unchecked(c call) flags {
+	if s.Reads && (len(s.relay.route.Commands) == 0 || c.name == "eval" || c.name == "evalsha" || c.name == "fcall") {
+		return unchecked
+	}
+	return 0
+}
+
+func (s *session) refuse(text string) bool {
+	s.answer(resp.Error(text))
+	return true
+}
+
+func (s *session) wrongArity(name string) bool {
+	return s.refuse(fmt.Sprintf("ERR wrong number of arguments for '%s' command", name))
+}
+
+func (s *session) leave(call) bool {
+	s.probe()
+	s.ok()
+	s.closing = true
+	return true
+}
+
+// dismiss ends the connection of a browser that some page has sent here. A server would end the link.
+func (s *session) dismiss(call) bool {
+	s.closing = true
+	return true
+}
+
+func (s *session) replicate(c call) bool {
+	return s.refuse(fmt.Sprintf("ERR redfleet proxy: %s is for a server's own port; redfleet status names it", strings.ToUpper(c.name)))
+}
+
+func (s *session) publish(c call) bool {
+	s.forward(c.raw, s.relay.slotOf(c), publishes)
+	return true
+}

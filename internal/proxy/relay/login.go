@@ -1,0 +1,190 @@
+package relay
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/resp"
+)
+
+// login is what sessions that share a link have in common.
+type login struct {
+	In bool
+	// User and Password are empty for the default user, whose links use the route's password: as with Redis, a
+	// client that is logged in stays so when the password changes.
+	User, Password string
+	DB             int
+	Protocol       resp.Version
+}
+
+func (as login) sameUser(other login) bool {
+	return as.In == other.In && as.User == other.User && as.Password == other.Password
+}
+
+// adjust changes a link from one login to another.
+func (l *link) adjust(from, to login) {
+	switch {
+	case from.sameUser(to):
+	case to.User == "" && !from.In:
+		l.insist(resp.Command("AUTH", l.relay.route.Password))
+	case to.User == "":
+		l.insist(resp.Command("AUTH", "default", l.relay.route.Password))
+	default:
+		l.insist(resp.Command("AUTH", to.User, to.Password))
+	}
+	if from.Protocol != to.Protocol {
+		l.insist(resp.Command("HELLO", strconv.Itoa(int(to.Protocol))))
+	}
+	if from.DB != to.DB {
+		l.insist(resp.Command("SELECT", strconv.Itoa(to.DB)))
+	}
+	l.key.login = to
+}
+
+// become changes the session's login, and that of its own links.
+func (s *session) become(as login) {
+	if !s.Login.sameUser(as) {
+		s.MayTransact = false
+	}
+	s.Login = as
+	for _, l := range slices.Clone(s.links) {
+		if l.ready && (l.Subscriptions == 0 || l.key.login.Protocol == as.Protocol) {
+			l.adjust(l.key.login, as)
+		} else {
+			l.close()
+		}
+	}
+}
+
+// logOut ends the sessions of a user whom no new link would get in for. Their clients log in anew.
+func (r *Relay) logOut(as login) {
+	for _, s := range all[*session](&r.sessions) {
+		if s.Login.sameUser(as) {
+			s.close()
+		}
+	}
+}
+
+// check has a server judge a password each time, and so the proxy needs none of its own.
+func (s *session) check(raw []byte, user, password string, then func() []byte) {
+	s.forward(raw, anySlot, checks|harmless|alone).finish = func(reply []byte) []byte {
+		if resp.Failed(reply) {
+			return reply
+		}
+		as := s.Login
+		if as.In, as.User, as.Password = true, user, password; user == "default" {
+			as.User, as.Password = "", ""
+			s.relay.Watcher.Learn(password)
+		}
+		s.become(as)
+		return then()
+	}
+}
+
+func (s *session) auth(c call) bool {
+	switch ok := func() []byte { return []byte(resp.OK) }; len(c.args) {
+	case 1:
+		return s.wrongArity(c.name)
+	case 2:
+		s.check(c.raw, "default", string(c.args[1]), ok)
+	case 3:
+		s.check(c.raw, string(c.args[1]), string(c.args[2]), ok)
+	default:
+		return s.refuse("ERR syntax error")
+	}
+	return true
+}
+
+// greeting is what HELLO asks for.
+type greeting struct {
+	protocol resp.Version
+	auth     []string
+	name     *string
+}
+
+// greetingOf reads HELLO, or gives the error of Redis.
+func greetingOf(c call, protocol resp.Version) (g greeting, fault string) {
+	if g.protocol = protocol; len(c.args) == 1 {
+		return g, ""
+	}
+	version, err := strconv.Atoi(string(c.args[1]))
+	if g.protocol = resp.Version(version); err != nil {
+		return g, "ERR Protocol version is not an integer or out of range"
+	} else if g.protocol != resp.V2 && g.protocol != resp.V3 {
+		return g, "NOPROTO unsupported protocol version"
+	}
+	for rest := c.args[2:]; len(rest) > 0; {
+		switch option := string(rest[0]); {
+		case strings.EqualFold(option, "auth") && len(rest) > 2:
+			g.auth, rest = []string{"AUTH", string(rest[1]), string(rest[2])}, rest[3:]
+		case strings.EqualFold(option, "setname") && len(rest) > 1:
+			if g.name, rest = new(string(rest[1])), rest[2:]; !plainName(*g.name) {
+				return g, badName
+			}
+		default:
+			return g, "ERR Syntax error in HELLO option '" + option + "'"
+		}
+	}
+	return g, ""
+}
+
+func (s *session) hello(c call) bool {
+	g, fault := greetingOf(c, s.Login.Protocol)
+	greet := func() []byte {
+		as := s.Login
+		if as.Protocol = g.protocol; g.name != nil {
+			s.rename(*g.name)
+		}
+		if as.Protocol == resp.V2 {
+			s.Endpoint = "" // a push would end its connection
+		}
+		s.become(as)
+		s.forward(resp.Command("HELLO", strconv.Itoa(int(g.protocol))), anySlot, harmless|alone)
+		return nil
+	}
+	switch {
+	case fault != "":
+		return s.refuse(fault)
+	case g.auth != nil:
+		s.check(resp.Command(g.auth...), g.auth[1], g.auth[2], greet)
+	case s.Login.In:
+		greet()
+	default:
+		return s.refuse("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> " +
+			"option can be used to authenticate the client and select the RESP protocol version at the same time")
+	}
+	return true
+}
+
+// choose has a server judge SELECT, on a link that is as before afterwards.
+func (s *session) choose(c call) bool {
+	if len(c.args) != 2 {
+		return s.wrongArity(c.name)
+	}
+	db, _ := strconv.Atoi(string(c.args[1]))
+	r := s.forward(append(resp.Command(c.args...), resp.Command("SELECT", strconv.Itoa(s.Login.DB))...), anySlot, harmless|alone)
+	r.replies, r.finish = 2, func(reply []byte) []byte {
+		if as := s.Login; !resp.Failed(reply) {
+			as.DB = db
+			s.become(as)
+		}
+		return reply
+	}
+	return true
+}
+
+func (s *session) reset(c call) bool {
+	if len(c.args) != 1 {
+		return s.wrongArity(c.name)
+	}
+	if s.probe() {
+		return false
+	}
+	s.state = state{Reads: s.Reads, Outside: s.Outside, Home: s.Home, Spoke: true, Login: login{Protocol: resp.V2}, Library: s.Library, LibVersion: s.LibVersion,
+		Lineage: s.Lineage, Touched: s.Touched}
+	s.subscriptions, s.subscribed, s.mutes = nil, [3]int{}, false
+	s.closeLinks()
+	s.answer([]byte("+RESET\r\n"))
+	return true
+}

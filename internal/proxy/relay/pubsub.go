@@ -1,0 +1,197 @@
+package relay
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/resp"
+)
+
+// subscription is one of a client. The relay confirms each by itself, since they can be on several links.
+type subscription struct {
+	Kind channelKind
+	Name string
+}
+
+type channelKind uint8
+
+const (
+	channel channelKind = iota
+	pattern
+	shardChannel
+)
+
+// kindOf is that of a command which subscribes or unsubscribes.
+func kindOf(name string) channelKind {
+	switch strings.TrimSuffix(strings.TrimSuffix(name, "subscribe"), "un") {
+	case "p":
+		return pattern
+	case "s":
+		return shardChannel
+	}
+	return channel
+}
+
+func (k channelKind) command() string { return [...]string{"subscribe", "psubscribe", "ssubscribe"}[k] }
+
+func (sub subscription) slot() int {
+	if sub.Kind == shardChannel {
+		return fleet.SlotOf(sub.Name)
+	}
+	return anySlot
+}
+
+// listensOnly: in RESP2 a reply could not be told from a message.
+func (s *session) listensOnly() bool { return len(s.subscriptions) > 0 && s.Login.Protocol == resp.V2 }
+
+func (s *session) whileListening(c call) bool {
+	switch {
+	case c.name != "ping":
+		return s.refuse("ERR Can't execute '" + c.name + "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context")
+	case len(c.args) > 2:
+		return s.wrongArity(c.name)
+	}
+	s.answer(resp.Command([]byte("pong"), slices.Concat(c.args[1:]...)))
+	return true
+}
+
+// confirmation tells a client how many subscriptions it has after a change of one.
+func (s *session) confirmation(b []byte, command string, sub subscription) []byte {
+	n := s.subscribed[channel] + s.subscribed[pattern]
+	if sub.Kind == shardChannel {
+		n = s.subscribed[shardChannel]
+	}
+	return resp.AppendHead(resp.AppendBulk(resp.AppendBulk(s.Login.Protocol.Push(b, 3), command), sub.Name), ':', n)
+}
+
+func (s *session) subscribe(c call) bool {
+	if len(c.args) < 2 {
+		return s.wrongArity(c.name)
+	}
+	var asked []subscription
+	words, seen := []string{c.name}, map[subscription]bool{}
+	for _, name := range c.args[1:] {
+		sub := subscription{kindOf(c.name), string(name)}
+		if _, has := s.subscriptions[sub]; !has && !seen[sub] {
+			words, seen[sub] = append(words, sub.Name), true
+		}
+		asked = append(asked, sub)
+	}
+	var r *request
+	if len(words) == 1 {
+		r = s.answer(nil)
+	} else {
+		r = s.forward(resp.Command(words...), subscription{kindOf(c.name), words[1]}.slot(), own|alone|harmless|listens|subscribes)
+		r.replies, r.last = len(words)-1, len(words)-1
+	}
+	r.finish = func(reply []byte) (confirmed []byte) {
+		if resp.Failed(reply) {
+			return reply
+		}
+		for _, sub := range asked {
+			if _, has := s.subscriptions[sub]; !has {
+				s.note(sub, r.link)
+			}
+			confirmed = s.confirmation(confirmed, c.name, sub)
+		}
+		return confirmed
+	}
+	r.flags &^= muted // as with Redis
+	return true
+}
+
+// note adds a subscription; its link is nil where it has none.
+func (s *session) note(sub subscription, l *link) {
+	if s.subscriptions == nil {
+		s.subscriptions = map[subscription]*link{}
+	}
+	s.subscriptions[sub] = l
+	s.subscribed[sub.Kind]++
+	if l != nil {
+		l.Subscriptions++
+	}
+}
+
+// listed are its subscriptions, in an order that is always the same.
+func (s *session) listed() []subscription {
+	return slices.SortedFunc(maps.Keys(s.subscriptions), func(a, b subscription) int {
+		return cmp.Or(cmp.Compare(a.Kind, b.Kind), strings.Compare(a.Name, b.Name))
+	})
+}
+
+func (s *session) unsubscribe(c call) bool {
+	var leaving []subscription
+	for _, name := range c.args[1:] {
+		leaving = append(leaving, subscription{kindOf(c.name), string(name)})
+	}
+	if len(leaving) == 0 {
+		leaving = slices.DeleteFunc(s.listed(), func(sub subscription) bool { return sub.Kind != kindOf(c.name) })
+	}
+	var confirmed []byte
+	for _, sub := range leaving {
+		if l, has := s.subscriptions[sub]; has {
+			delete(s.subscriptions, sub)
+			s.subscribed[sub.Kind]--
+			s.withdraw(c.name, sub, l)
+		}
+		confirmed = s.confirmation(confirmed, c.name, sub)
+	}
+	if len(leaving) == 0 {
+		none := s.confirmation(nil, c.name, subscription{Kind: kindOf(c.name)})
+		confirmed = []byte(strings.Replace(string(none), "$0\r\n\r\n", string(s.Login.Protocol.Null('$')), 1))
+	}
+	s.answer(confirmed).flags = alone
+	return true
+}
+
+// withdraw ends a subscription at its server. Until that has answered, its messages go on.
+func (s *session) withdraw(command string, sub subscription, l *link) {
+	if l == nil {
+		return
+	}
+	r := s.forward(resp.Command(command, sub.Name), anySlot, pinned|subscribes|muted)
+	r.link, r.finish = l, func(reply []byte) []byte {
+		if l.Subscriptions--; resp.Failed(reply) {
+			l.close()
+		}
+		return nil
+	}
+}
+
+// overhear passes on what a server sends of its own accord, and tells whether it was such.
+func (l *link) overhear(frame []byte) bool {
+	s := l.owner
+	switch kind := frame[0]; {
+	case kind == '+' && l.Monitors && '0' <= frame[1] && frame[1] <= '9':
+	case kind != '>' && (kind != '*' || l.Subscriptions == 0 || l.key.login.Protocol == resp.V3):
+		return false
+	case !strings.HasSuffix(resp.First(frame), "subscribe"):
+	case l.head != nil && l.head.is(subscribes):
+		return false
+	default: // in a cluster the channel's slot has moved
+		l.relay.look = true
+		l.retire()
+		s.lost(l)
+		return true
+	}
+	s.push(frame)
+	s.stir()
+	return true
+}
+
+func (s *session) monitor(c call) bool {
+	if len(c.args) != 1 {
+		return s.wrongArity(c.name)
+	}
+	r := s.forward(c.raw, anySlot, own|alone|harmless)
+	r.finish = func(reply []byte) []byte {
+		if !resp.Failed(reply) {
+			s.Monitors, r.link.Monitors = true, true
+		}
+		return reply
+	}
+	return true
+}

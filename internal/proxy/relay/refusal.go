@@ -1,0 +1,172 @@
+package relay
+
+import (
+	"bytes"
+	"net"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/resp"
+)
+
+// refusal is why a request that was given to a link has not been carried out.
+type refusal uint8
+
+const (
+	none refusal = iota
+	// broken: the link broke before all of it was written, or it is harmless.
+	broken
+	// demoted: the server has become a replica.
+	demoted
+	// redirected: in a cluster its key is elsewhere.
+	redirected
+	// early: the server cannot do it yet.
+	early
+)
+
+// judge reads an error of a server. These are all given before a command, or a script, has changed anything.
+func (s *session) judge(r *request, reply []byte) refusal {
+	text := strings.TrimPrefix(resp.Text(reply), "EXECABORT Transaction discarded because of: ")
+	code, rest, _ := strings.Cut(text, " ")
+	switch cluster := s.relay.Cluster; {
+	case code == "LOADING", code == "MASTERDOWN", cluster && (code == "TRYAGAIN" || code == "CLUSTERDOWN"):
+		return early
+	case cluster && (code == "MOVED" || code == "ASK"):
+		return s.redirect(r, code == "ASK", rest)
+	case strings.HasPrefix(text, "UNBLOCKED force unblock") && (cluster || s.Reads):
+		return early
+	case strings.HasPrefix(text, "UNBLOCKED force unblock"), strings.HasPrefix(text, "READONLY You can't write against a read only replica") && !s.Reads && !cluster:
+		return demoted
+	}
+	return none
+}
+
+// redirect follows a server's word, but to no server that is not the cluster's: a script can say anything.
+func (s *session) redirect(r *request, once bool, where string) refusal {
+	relay := s.relay
+	number, address, _ := strings.Cut(where, " ")
+	slot, err := strconv.Atoi(number)
+	colon := strings.LastIndexByte(address, ':')
+	if err != nil || slot < 0 || slot >= fleet.SlotCount || colon < 0 {
+		return none
+	}
+	var named fleet.Addr
+	_ = named.UnmarshalText([]byte(net.JoinHostPort(address[:colon], address[colon+1:]))) // else it is nobody's
+	to := relay.server(relay.route.Servers[named])
+	relay.look = relay.look || !once || to == nil
+	switch r.slot, r.ask = slot, nil; {
+	case to == nil:
+		return early
+	case once:
+		r.ask = to
+	default:
+		relay.correct(slot, to)
+	}
+	if r.refusal != none { // two servers may send it to each other for a while
+		return early
+	}
+	return redirected
+}
+
+// receive takes one of a request's replies.
+func (s *session) receive(r *request, reply []byte) {
+	if r.got == 0 {
+		s.hold(r, nil)
+	}
+	index, failed := r.got, resp.Failed(reply)
+	if r.got++; failed && r.is(subscribes) {
+		r.got = r.replies
+	}
+	if failed && r.state == sent && !r.is(checks|pinned) {
+		if why := s.judge(r, reply); why != none {
+			r.state, r.refusal = refused, why
+		}
+	}
+	s.largest = max(len(reply), s.largest-s.largest/8)
+	last := r.got == r.replies
+	switch {
+	case index < r.first || index >= r.last:
+	case last && r == s.head && r.state == sent && r.reply == nil && r.finish == nil && !r.is(muted):
+		s.push(reply)
+	default:
+		s.hold(r, append(r.reply, reply...))
+	}
+	if last {
+		s.settle(r)
+	}
+}
+
+// settle takes note that a link has done with a request.
+func (s *session) settle(r *request) {
+	s.open--
+	s.stir()
+	if r.state == sent {
+		r.state, s.since = answered, time.Time{}
+		s.deliver()
+		return
+	}
+	s.refused++
+	if r.refusal == demoted {
+		s.relay.route.Until, s.relay.leased, s.relay.look = s.relay.now, false, true
+	}
+}
+
+// lose is settle for a request whose link broke.
+func (s *session) lose(r *request, written bool) {
+	switch {
+	case r.is(pinned):
+	case r.state == refused: // a transaction that is aborted
+		s.hold(r, nil)
+	case !written || r.is(harmless) || s.Reads && !r.is(publishes|unchecked):
+		r.state, r.refusal = refused, broken
+		s.hold(r, nil)
+	default:
+		s.fail(r, []byte(inDoubt))
+		r.state = sent
+	}
+	s.settle(r)
+}
+
+// reconsider has refused requests wait again, once none is open.
+func (s *session) reconsider() {
+	var replica *link
+	for r := s.head; r != nil; r = r.next {
+		switch {
+		case r.state == refused && r.refusal == early && r.overtaken():
+			r.state = answered
+			continue
+		case r.state == refused:
+		case r.state == answered && replica != nil && r.link == replica && !r.is(publishes):
+			// A replica has answered it, so it has changed nothing, and has not seen what was refused before it.
+			r.refusal = demoted
+			s.hold(r, nil)
+		default:
+			continue
+		}
+		switch r.state = waiting; r.refusal {
+		case demoted:
+			replica = r.link
+		case early:
+			s.rests = s.relay.now.Add(retryEvery)
+		case broken:
+			r.ask = nil
+		}
+		s.relay.stats.Again++
+	}
+	s.refused, s.unsent = 0, s.head
+}
+
+// overtaken: a later request that may be about the same keys was carried out, so this one would come out of its order.
+func (r *request) overtaken() bool {
+	for later := r.next; later != nil; later = later.next {
+		if later.state == answered && later.link != nil && later.slot == r.slot && !r.session.Reads {
+			return true
+		}
+	}
+	return false
+}
+
+// doubted tells whether a reply ends as one that was lost.
+func doubted(reply []byte) bool { return bytes.HasSuffix(reply, []byte(inDoubt)) }

@@ -1,0 +1,183 @@
+package relay
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/resp"
+)
+
+// send passes the waiting requests on, in their order, and tells whether none is left.
+func (s *session) send() bool {
+	if s.refused > 0 {
+		if s.open > 0 {
+			return false
+		}
+		s.reconsider()
+	}
+	for ; s.unsent != nil && !s.closed; s.unsent = s.unsent.next {
+		if r := s.unsent; r.state == waiting && !s.dispatch(r) {
+			s.deliver()
+			return false
+		}
+	}
+	s.deliver()
+	if s.head == nil && len(s.in) == 0 && s.backlog.size == 0 {
+		s.since = time.Time{}
+	}
+	return !s.closed
+}
+
+// dispatch sends a request or answers it, and is false where it has to wait.
+func (s *session) dispatch(r *request) bool {
+	if r.is(pinned) {
+		if r.link.closed {
+			r.state = answered
+		} else {
+			r.link.send(r)
+		}
+		return true
+	}
+	to := s.serverFor(r)
+	if to == nil {
+		s.relay.look = true
+		return s.giveUp(r, nil)
+	}
+	if s.forestalled(r, to) {
+		return true
+	}
+	l := s.linkTo(to, r)
+	switch {
+	case s.open > 0 && s.overtakes(r, l):
+		return false
+	case l == nil || !l.ready || l.crowded() || s.relay.now.Before(s.rests):
+		return s.giveUp(r, to)
+	}
+	if r.refusal == none || r.is(blocks) {
+		s.since = time.Time{}
+	}
+	if s.open == 0 {
+		s.era = s.relay.era
+	}
+	s.last = l
+	s.prepare(r, l)
+	l.send(r)
+	return true
+}
+
+func (s *session) serverFor(r *request) *server {
+	switch {
+	case r.is(checks):
+		return s.relay.server(s.relay.route.Login)
+	case r.only != nil, r.ask != nil:
+		return cmp.Or(r.only, r.ask)
+	}
+	to := s.target(r.slot, r.is(listens))
+	if r.refusal == demoted && to == r.link.server {
+		return nil
+	}
+	return to
+}
+
+// forestalled answers a request that this server must not get.
+func (s *session) forestalled(r *request, to *server) bool {
+	switch {
+	case r.is(watched) && (s.watch == nil || s.watch.server != to):
+		s.closeWatch()
+		s.fail(r, s.Login.Protocol.Null('*'))
+	case r.only != nil && !to.master:
+		s.Lineage = brokenLineage
+		s.fail(r, []byte(":0\r\n"))
+	case r.is(unchecked) && to.master:
+		s.fail(r, resp.Error("READONLY redfleet proxy: this port reads from replicas, and there is none now that could tell whether this command writes"))
+	default:
+		return false
+	}
+	return true
+}
+
+// overtakes: on this link a request could be carried out before one that the session has sent earlier. Between
+// the masters of a cluster that does no harm, as long as each key's commands go to one of them.
+func (s *session) overtakes(r *request, l *link) bool {
+	if !s.relay.Cluster || r.refusal != none {
+		return l != s.last || s.era != s.relay.era
+	}
+	return l == nil || l.owner != s.last.owner || s.era != s.relay.era
+}
+
+// prepare sends what has to come right before a request.
+func (s *session) prepare(r *request, l *link) {
+	s.touch(r, l)
+	if r.is(blocks) {
+		s.shorten(r)
+	}
+	if r.is(confirms) {
+		s.mark(l)
+	}
+	if r.ask != nil {
+		l.tell(resp.Command("ASKING"))
+	} else if r.caching != nil {
+		l.tell(r.caching)
+	}
+}
+
+// giveUp has the session wait, or fails the request where it has done so for too long.
+func (s *session) giveUp(r *request, to *server) bool {
+	if !s.overdue() {
+		return false
+	}
+	why := s.relay.route.Why
+	if to != nil {
+		why = fmt.Sprintf("%s: %s", to.addr, cmp.Or(to.why, "it is too busy"))
+	}
+	s.relay.stats.Unsent++
+	if len(r.reply) > 0 { // the server's own refusal says more
+		r.state = answered
+	} else {
+		s.fail(r, s.relay.unsent(why))
+	}
+	return true
+}
+
+// overdue tells that the session has waited for long enough, and else has it wait.
+func (s *session) overdue() bool {
+	r := s.relay
+	if s.since.IsZero() {
+		s.since = r.now
+	}
+	if r.now.Sub(s.since) >= r.Limits.Wait {
+		return true
+	}
+	s.wait()
+	return false
+}
+
+func (s *session) wait() {
+	if !s.waits {
+		s.waits, s.relay.waiting = true, append(s.relay.waiting, s)
+	}
+}
+
+// unsent is the error of a command that no server got. Clients try again upon its code.
+func (r *Relay) unsent(why string) []byte {
+	return resp.Error(fmt.Sprintf("MASTERDOWN redfleet proxy: the command was not sent, since no server could take it in time (%s)",
+		cmp.Or(why, "most sentinels have not answered lately")))
+}
+
+// inDoubt is that of one whose reply is lost. No client knows its code, so none tries again by itself.
+const inDoubt = "-INDOUBT redfleet proxy: the command was sent and the server has not answered; it may or may not have been carried out\r\n"
+
+// fail answers a request in the server's place.
+func (s *session) fail(r *request, reply []byte) {
+	each := reply
+	if r.is(executes) {
+		each = []byte(queued)
+	}
+	if r.is(subscribes) {
+		each = nil
+	}
+	s.hold(r, append(bytes.Repeat(each, r.last-r.first-1), reply...))
+	r.state = answered
+}

@@ -1,0 +1,225 @@
+package relay
+
+import (
+	"bytes"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/resp"
+)
+
+// transaction is what a client has queued since MULTI. It stays in the proxy until EXEC, and then goes to a server
+// in one piece, which needs no link of its own and is never half on a master that gives way.
+//
+// A client that waits for QUEUED gets a server's word all the same: the commands are queued there, and discarded.
+type transaction struct {
+	// Commands are Count of them. The client has been answered the first Told, which take ToldBytes.
+	Commands               []byte
+	Count, Told, ToldBytes int
+	Slot                   int
+	// Failed: a command was refused. Crosses: they are not all of one slot.
+	Failed, Crosses bool
+	// Selects are the databases that SELECT asks for, by its place.
+	Selects   map[int]int
+	Unchecked bool
+}
+
+const (
+	multi   = "*1\r\n$5\r\nMULTI\r\n"
+	exec    = "*1\r\n$4\r\nEXEC\r\n"
+	discard = "*1\r\n$7\r\nDISCARD\r\n"
+	crosses = "CROSSSLOT Keys in request don't hash to the same slot"
+)
+
+func (s *session) multi(c call) bool {
+	switch {
+	case len(c.args) != 1:
+		return s.wrongArity(c.name)
+	case s.Login.User == "" || s.MayTransact:
+		s.Transaction = &transaction{Slot: anySlot}
+		s.ok()
+	default: // where MULTI is refused, what follows it is carried out at once
+		r := s.forward([]byte(multi+discard), anySlot, common|harmless|alone)
+		r.replies, r.finish = 2, func(reply []byte) []byte {
+			if s.MayTransact = !resp.Failed(reply); s.MayTransact {
+				s.Transaction = &transaction{Slot: anySlot}
+			}
+			return reply
+		}
+	}
+	return true
+}
+
+func (s *session) withoutMulti(c call) bool {
+	return s.refuse("ERR " + strings.ToUpper(c.name) + " without MULTI")
+}
+
+// transact takes a command after MULTI.
+func (s *session) transact(c call) bool {
+	t, fault := s.Transaction, ""
+	switch c.name {
+	case "exec", "discard":
+		return s.conclude(c)
+	case "multi":
+		s.probe()
+		return s.refuse("ERR MULTI calls can not be nested")
+	case "watch":
+		s.probe()
+		return s.refuse("ERR WATCH inside MULTI is not allowed")
+	case "auth", "hello", "monitor", "wait", "waitaof", "sync", "psync", "replconf", "readonly", "readwrite", "asking",
+		"subscribe", "psubscribe", "ssubscribe", "unsubscribe", "punsubscribe", "sunsubscribe":
+		fault = "ERR Command not allowed inside a transaction"
+	case "client":
+		if !slices.Contains([]string{"id", "info", "list", "pause", "unpause", "unblock", "help"}, c.sub()) {
+			fault = "ERR Command not allowed inside a transaction"
+		}
+	}
+	if s.Reads && s.relay.writes(c) {
+		fault = readOnly
+	}
+	if fault != "" {
+		s.probe()
+		t.Failed = true
+		return s.refuse(fault)
+	}
+	s.queue(t, c)
+	return true
+}
+
+func (s *session) queue(t *transaction, c call) {
+	if slot := s.relay.slotOf(c); slot != anySlot {
+		if t.Slot != anySlot && t.Slot != slot {
+			s.probe()
+			t.Crosses = true
+		}
+		t.Slot = slot
+	}
+	if c.name == "select" && len(c.args) == 2 {
+		if t.Selects == nil {
+			t.Selects = map[int]int{}
+		}
+		t.Selects[t.Count], _ = strconv.Atoi(string(c.args[1]))
+	}
+	t.Commands, t.Count, t.Unchecked = append(t.Commands, c.raw...), t.Count+1, t.Unchecked || s.unchecked(c) != 0
+}
+
+// probe has a server answer the queued commands that the client has no answer to, and tells whether there were any.
+// A link of the session's own would lose its WATCH by that.
+func (s *session) probe() bool {
+	t := s.Transaction
+	if t == nil || t.Told == t.Count {
+		return false
+	}
+	r, n := s.forward(slices.Concat([]byte(multi), t.Commands[t.ToldBytes:], []byte(discard)), t.Slot, common|harmless), t.Count-t.Told
+	t.Told, t.ToldBytes = t.Count, len(t.Commands)
+	r.replies, r.first, r.last = n+2, 1, n+1
+	r.finish = func(reply []byte) []byte {
+		t.Failed = t.Failed || len(reply) != n*len(queued) || bytes.Count(reply, []byte(queued)) != n
+		return reply
+	}
+	return true
+}
+
+const queued = "+QUEUED\r\n"
+
+// conclude takes EXEC or DISCARD.
+func (s *session) conclude(c call) bool {
+	t := s.Transaction
+	if c.name == "discard" && len(c.args) != 1 {
+		s.probe()
+		t.Failed = true
+		return s.wrongArity(c.name)
+	}
+	if s.watch != nil && t.Slot != anySlot && s.relay.Cluster && s.WatchSlot != t.Slot {
+		t.Crosses = true
+	}
+	if c.name == "discard" || len(c.args) != 1 || t.Failed || t.Crosses {
+		s.probe()
+	}
+	if s.deliver(); s.head != nil && (t.Told > 0 || s.Watches || t.Selects != nil) {
+		return false
+	}
+	s.Transaction = nil
+	switch {
+	case c.name == "discard":
+		s.ok()
+	case len(c.args) != 1:
+		s.refuse("EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command")
+	case t.Failed:
+		s.refuse("EXECABORT Transaction discarded because of previous errors.")
+	case t.Crosses:
+		s.refuse(crosses)
+	default:
+		s.execute(t)
+		return true
+	}
+	s.closeWatch()
+	return true
+}
+
+func (s *session) execute(t *transaction) {
+	f, slot := executes, t.Slot
+	if t.Unchecked {
+		f |= unchecked
+	}
+	if s.Watches {
+		f, slot = f|watched|own|alone, s.WatchSlot
+	}
+	if t.Selects != nil {
+		f |= own | alone
+	}
+	r := s.forward(slices.Concat([]byte(multi), t.Commands, []byte(exec)), slot, f)
+	r.replies, r.first, r.last = t.Count+2, 1+t.Told, t.Count+2
+	if !r.is(alone) {
+		return
+	}
+	r.finish = func(reply []byte) []byte {
+		s.closeWatch()
+		as := s.Login
+		for i, result := range resp.Items(bytes.TrimLeft(reply, queued)) {
+			if db, selects := t.Selects[i]; selects && !resp.Failed(result) {
+				as.DB, r.link.key.login.DB = db, db
+			}
+		}
+		s.become(as)
+		return reply
+	}
+}
+
+// watchKeys needs a link that stays until EXEC. Where that link is lost, EXEC answers as if a key had changed.
+func (s *session) watchKeys(c call) bool {
+	slot := s.relay.slotOf(c)
+	if s.Watches && slot != s.WatchSlot {
+		return s.refuse(crosses)
+	}
+	r := s.forward(c.raw, slot, own|alone|harmless)
+	r.finish = func(reply []byte) []byte {
+		switch {
+		case resp.Failed(reply):
+		case !s.Watches:
+			s.Watches, s.WatchSlot, s.watch = true, slot, r.link
+		case s.watch != r.link:
+			s.tellAll(resp.Command("UNWATCH"), nil)
+			s.watch = nil
+		}
+		return reply
+	}
+	return true
+}
+
+func (s *session) unwatch(c call) bool {
+	if len(c.args) != 1 {
+		return s.wrongArity(c.name)
+	}
+	s.closeWatch()
+	s.ok()
+	return true
+}
+
+func (s *session) closeWatch() {
+	if s.Watches {
+		s.tellAll(resp.Command("UNWATCH"), nil)
+	}
+	s.Watches, s.watch = false, nil
+}

@@ -1,0 +1,83 @@
+package relay
+
+import (
+	"slices"
+	"strconv"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/resp"
+)
+
+// brokenLineage is none that a route has.
+const brokenLineage = ^uint64(0)
+
+// touch remembers where the session may have written since its last WAIT.
+func (s *session) touch(r *request, l *link) {
+	if r.is(harmless) || s.Reads {
+		return
+	}
+	if s.Lineage == 0 {
+		s.Lineage = s.relay.route.Lineage
+	}
+	if s.relay.Cluster && !slices.Contains(s.Touched, l.server.addr) {
+		s.Touched = append(s.Touched, l.server.addr)
+	}
+}
+
+// confirm takes WAIT and WAITAOF, which ask about all that a connection has written. Each master that may have got
+// some is asked, and the least counts. Where some of it may be lost with a master, no replica counts.
+func (s *session) confirm(c call) bool {
+	var parts []*request
+	for i := range max(1, len(s.Touched)) {
+		r := s.forward(c.raw, anySlot, own|blocks|harmless|confirms)
+		if r.began, parts = s.relay.now, append(parts, r); len(s.Touched) > 0 {
+			r.only = s.relay.server(s.Touched[i])
+		}
+	}
+	nobody := []byte(":0\r\n")
+	if c.name == "waitaof" {
+		nobody = []byte("*2\r\n:0\r\n:0\r\n")
+	}
+	s.gather(parts, func(replies [][]byte) []byte {
+		whole := s.Lineage == 0 || s.Lineage == s.relay.route.Lineage
+		if s.Lineage, s.Touched = 0, nil; !whole {
+			return nobody
+		}
+		return least(replies)
+	}).flags |= alone
+	return true
+}
+
+// mark makes a link stand for what its session has written through others. From Redis 7.2 on WAIT waits for the
+// connection's own last write, and so for nothing on a new one. In a cluster messages are not replicated.
+func (s *session) mark(l *link) {
+	if l.Marked || s.Lineage == 0 {
+		return
+	}
+	var marks *request
+	if s.relay.Cluster {
+		key := keyIn(0) // which a master without slots refuses
+		if i := slices.IndexFunc(s.relay.shards, func(sh *shard) bool { return sh.master == l.server }); i >= 0 {
+			key = keyIn(s.relay.shards[i].slot)
+		}
+		marks = l.tell(slices.Concat([]byte(multi), resp.Command("SET", key, ""), resp.Command("DEL", key), []byte(exec)))
+		marks.replies = 4
+	} else {
+		marks = l.tell(resp.Command("PUBLISH", "__redfleet__:wait", ""))
+	}
+	marks.finish = func(reply []byte) []byte {
+		if l.Marked = !resp.Failed(reply); !l.Marked {
+			s.Lineage = brokenLineage
+		}
+		return nil
+	}
+}
+
+// keyIn is a key of redfleet's own in a slot.
+func keyIn(slot int) string {
+	for n := 0; ; n++ {
+		if tag := strconv.Itoa(n); fleet.SlotOf(tag) == slot {
+			return "redfleet:{" + tag + "}:wait"
+		}
+	}
+}

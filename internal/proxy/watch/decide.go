@@ -1,0 +1,170 @@
+package watch
+
+import (
+	"cmp"
+	"context"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/proxy/lead"
+	"github.com/redfleet/redfleet/internal/proxy/relay"
+)
+
+// decide gives the relay the route that follows from the last answers.
+func (w *Watcher) decide(ctx context.Context) {
+	f, views := w.facts()
+	var memory lead.Memory
+	var locked bool
+	before := w.route
+	if w.cluster() {
+		var m lead.Map
+		memory, m = lead.Cluster(w.memory, f, views)
+		w.mapOut(m, views)
+		locked = m.Locked
+	} else {
+		var v lead.Verdict
+		if memory, v = lead.Next(w.memory, f); v.Soon {
+			w.hurry(f.Now)
+		}
+		w.route.Shards, w.route.Why, locked = []relay.Shard{{Master: v.Master, Replicas: v.Replicas}}, v.Why, v.Locked
+		w.route.Until = cmp.Or(v.Until, before.Until, f.Now)
+	}
+	w.mu.Lock()
+	w.memory = memory
+	w.mu.Unlock()
+	passwords, _ := w.keys.all()
+	w.route.Lineage, w.route.Locked = memory.Lineage, locked && w.triedAll(passwords)
+	witness := w.witness()
+	if w.route.Login = witness.Addr; witness.Error == "" {
+		w.route.Password = cmp.Or(witness.password, w.route.Password)
+		w.followRotation(witness)
+		w.learnCommands(ctx, witness)
+	}
+	if w.cluster() {
+		w.route.Gate = relay.Open
+	} else {
+		w.attend(ctx, w.route.Shards[0].Master)
+	}
+	w.relay.Follow(w.route)
+	w.report(len(passwords) == 0 && witness.Locked)
+}
+
+func (w *Watcher) facts() (f lead.Facts, views []lead.View) {
+	f.Now, f.Last = time.Now(), w.last
+	for _, e := range w.eyes {
+		switch s := e.seen; e.key.question {
+		case whoIsMaster:
+			f.Sentinels = append(f.Sentinels, lead.Sentinel{Answer: s.Answer, Master: fleet.Unalias(w.group.Servers, s.named)})
+		case whatAreYou:
+			s.Follows = fleet.Unalias(w.group.Servers, s.Follows)
+			f.Servers = append(f.Servers, s.Server)
+		case whatIsYourCluster:
+			views = append(views, s.view)
+		}
+	}
+	return f, views
+}
+
+// triedAll: no refusal is of the time before the proxy had a password.
+func (w *Watcher) triedAll(passwords []string) bool {
+	return len(passwords) > 0 && !slices.ContainsFunc(w.eyes, func(e *eye) bool { return e.seen.Locked && e.seen.password == "" })
+}
+
+// mapOut takes a cluster's map over, and has other servers asked where those that are know nothing.
+func (w *Watcher) mapOut(m lead.Map, views []lead.View) {
+	useless := func(v lead.View) bool { return !v.Asked.IsZero() && !v.Locked && (v.Error != "" || len(v.Nodes) < 2) }
+	if len(views) > 0 && useless(views[0]) && time.Since(w.turned) >= usedEvery {
+		w.viewed, w.turned = w.viewed+1, time.Now()
+	}
+	if w.route.Why = m.Why; len(m.Shards) == 0 {
+		return // the map of before is the best that there is
+	}
+	w.route.Shards, w.route.Servers = nil, map[fleet.Addr]fleet.Addr{}
+	for _, sh := range m.Shards {
+		w.route.Shards = append(w.route.Shards, relay.Shard(sh))
+	}
+	w.members = slices.SortedFunc(slices.Values(m.Members), func(a, b fleet.Addr) int { return cmp.Or(cmp.Compare(a.Port, b.Port), cmp.Compare(a.Host, b.Host)) })
+	for _, addr := range w.members {
+		w.route.Servers[addr] = addr
+	}
+	for _, s := range w.group.Servers {
+		if s.Alias != "" {
+			w.route.Servers[fleet.Addr{Host: s.Alias, Port: s.Addr.Port}] = s.Addr
+		}
+	}
+}
+
+// witness is the server that knows best which passwords are valid: a master, else any that answers.
+func (w *Watcher) witness() (best sight) {
+	rank := func(s sight) int {
+		switch {
+		case s.Asked.IsZero(), s.Error != "" && !s.Locked:
+			return 0
+		case s.Locked:
+			return 1
+		case slices.ContainsFunc(w.route.Shards, func(sh relay.Shard) bool { return sh.Master == s.Addr }):
+			return 3
+		}
+		return 2
+	}
+	for _, e := range w.eyes {
+		if e.key.question == whatAreYou && rank(e.seen) > rank(best) {
+			best = e.seen
+		}
+	}
+	return best
+}
+
+// followRotation has the password tried first that a master has begun to show.
+func (w *Watcher) followRotation(s sight) {
+	if s.masterAuth != w.shown && s.masterAuth != "" && s.Role == fleet.RoleMaster {
+		w.shown = s.masterAuth
+		w.keys.add(s.masterAuth, true)
+	}
+}
+
+// learnCommands asks each new master, which may be of another version, beside all else.
+func (w *Watcher) learnCommands(ctx context.Context, s sight) {
+	const again = 10 * time.Second
+	if s.Asked.IsZero() || s.Addr == w.commandsOf && (w.route.Commands != nil || time.Since(w.commandsAt) < again) {
+		return
+	}
+	w.commandsOf, w.commandsAt = s.Addr, time.Now()
+	w.tasks.Go(func() {
+		server := w.network().Server(s.Addr, s.password)
+		defer server.Close()
+		if known, err := server.Commands(ctx); err == nil {
+			w.tell(ctx, func() { w.route.Commands = known; w.decide(ctx) })
+		}
+	})
+}
+
+// report keeps the status. idle: servers answer, and there is no password to ask them with.
+func (w *Watcher) report(idle bool) {
+	s := Status{State: fleet.Leads}
+	for _, sh := range w.route.Shards {
+		if sh.Master != (fleet.Addr{}) {
+			s.Masters = append(s.Masters, sh.Master)
+		}
+	}
+	switch {
+	case idle:
+		s = Status{State: fleet.Idle}
+	case w.route.Why != "":
+		s.State, s.Why = fleet.Astray, w.route.Why
+	}
+	w.mu.Lock()
+	before := w.status
+	w.status = s
+	w.mu.Unlock()
+	if reflect.DeepEqual(before, s) {
+		return
+	}
+	if s.State == fleet.Leads && !slices.Equal(s.Masters, w.told) {
+		w.told = s.Masters
+		w.Log.WithField("masters", s.Masters).Info("leads to")
+	}
+	w.Changed()
+}

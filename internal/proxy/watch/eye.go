@@ -1,0 +1,152 @@
+package watch
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/proxy/lead"
+	"github.com/redfleet/redfleet/internal/redis"
+)
+
+// eye asks one instance one question, each time that it is told to. Each has a goroutine, so that one that is silent
+// holds up no other.
+type eye struct {
+	w    *Watcher
+	key  eyeKey
+	kick chan struct{}
+	stop context.CancelFunc
+	// seen is the watcher's goroutine's; the rest the eye's own.
+	seen sight
+
+	server   *redis.Server
+	sentinel *redis.SentinelClient
+	password string
+	renewed  int
+	// refused are the passwords that it has refused, all of them at refusedAt.
+	refused   []string
+	refusedAt time.Time
+	last      sight
+}
+
+type eyeKey struct {
+	question question
+	addr     fleet.Addr
+	// masterName and open are a sentinel's.
+	masterName string
+	open       bool
+}
+
+type question int
+
+const (
+	whoIsMaster question = iota
+	whatAreYou
+	whatIsYourCluster
+)
+
+// sight is an answer.
+type sight struct {
+	eye *eye
+	lead.Server
+	named fleet.Addr
+	view  lead.View
+	// password has logged in there, and masterAuth is the one that the server shows to others.
+	password, masterAuth string
+}
+
+// refusedFor keeps a server's log from filling with failed logins.
+const refusedFor = 2 * time.Second
+
+func (e *eye) run(ctx context.Context) {
+	defer e.hangUp()
+	for {
+		s := e.look(ctx)
+		select {
+		case e.w.sights <- s:
+		case <-ctx.Done():
+			return
+		}
+		select {
+		case <-e.kick:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (e *eye) hangUp() {
+	if e.server != nil {
+		_ = e.server.Close()
+	}
+	if e.sentinel != nil {
+		_ = e.sentinel.Close()
+	}
+	e.server, e.sentinel = nil, nil
+}
+
+// look tries the passwords in their order, unless it is logged in. Without any it finds out whether there is an answer.
+func (e *eye) look(ctx context.Context) sight {
+	passwords, renewed := e.w.keys.all()
+	if len(passwords) == 0 || e.key.open {
+		passwords = []string{""}
+	}
+	if slices.Equal(passwords, e.refused) && time.Since(e.refusedAt) < refusedFor {
+		return e.last
+	}
+	if renewed != e.renewed || !slices.Contains(passwords, e.password) {
+		e.hangUp()
+		e.password, e.renewed = passwords[0], renewed
+	}
+	s := e.ask(ctx)
+	for _, password := range slices.DeleteFunc(slices.Clone(passwords), func(p string) bool { return p == s.password }) {
+		if s.Locked {
+			e.hangUp()
+			e.password = password
+			s = e.ask(ctx)
+		}
+	}
+	if e.last, e.refused = s, nil; s.Locked {
+		e.refused, e.refusedAt = passwords, time.Now()
+	}
+	return s
+}
+
+func (e *eye) ask(ctx context.Context) sight {
+	s := sight{eye: e, password: e.password}
+	asked := time.Now()
+	var err error
+	switch via := e.w.network(); {
+	case e.key.question == whoIsMaster && e.sentinel == nil:
+		e.sentinel = via.Sentinel(e.key.addr, e.password)
+	case e.key.question != whoIsMaster && e.server == nil:
+		e.server = via.Server(e.key.addr, e.password)
+	}
+	switch e.key.question {
+	case whoIsMaster:
+		s.named, err = e.sentinel.GetMasterAddr(ctx, e.key.masterName)
+	case whatIsYourCluster:
+		s.view.View, s.view.Serves, err = e.server.Cluster(ctx)
+	default:
+		var in redis.Info
+		in, s.masterAuth, err = e.server.Standing(ctx)
+		if s.Server = standingOf(in); redis.Busy(err) && e.last.Role != "" { // it is what it was, and SCRIPT KILL has to get there
+			s.Server, err = e.last.Server, nil
+		} else if err != nil { // for the case that it is busy next
+			s.Server = e.last.Server
+		}
+	}
+	if s.Answer = (lead.Answer{Addr: e.key.addr, Asked: asked}); err != nil {
+		s.Error, s.Gone, s.Locked = err.Error(), errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, redis.ErrAuth)
+	}
+	s.view.Answer = s.Answer
+	return s
+}
+
+func standingOf(in redis.Info) lead.Server {
+	return lead.Server{Role: in.Role, Loading: in.Loading, Follows: in.Master, LinkUp: in.LinkUp, Followed: len(in.Replicas) > 0, Short: in.RefusesWrites(),
+		ReplID: in.ReplID, ReplID2: in.ReplID2, Offset: in.Offset, SecondOffset: in.SecondOffset}
+}

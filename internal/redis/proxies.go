@@ -1,0 +1,125 @@
+package redis
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/resp"
+)
+
+// The proxies of a group meet at its master, so that a planned failover reaches them without Consul, and wherever
+// they run. Each listens to noticeChannel, and to writersChannel for as long as it may send commands there.
+const (
+	noticeChannel  = "__redfleet__:notice"
+	writersChannel = "__redfleet__:writers"
+	holdNotice     = "hold %d %d"
+	releaseNotice  = "go"
+)
+
+// Proxies counts those that may send commands to this server.
+func (s *Server) Proxies(ctx context.Context) (int, error) {
+	reply, err := s.do(ctx, "PUBSUB", "NUMSUB", writersChannel)
+	if pair, _ := reply.([]any); len(pair) == 2 {
+		n, _ := pair[1].(int64)
+		return int(n), nil
+	}
+	return 0, err
+}
+
+// HoldProxies has the proxies send nothing new for so long at most. They are so many.
+func (s *Server) HoldProxies(ctx context.Context, d time.Duration, proxies int) error {
+	_, err := s.do(ctx, "PUBLISH", noticeChannel, fmt.Sprintf(holdNotice, d.Milliseconds(), proxies))
+	return err
+}
+
+// ReleaseProxies has them go on.
+func (s *Server) ReleaseProxies(ctx context.Context) error {
+	_, err := s.do(ctx, "PUBLISH", noticeChannel, releaseNotice)
+	return err
+}
+
+// Hold is what HoldProxies said; the zero value what ReleaseProxies did.
+type Hold struct {
+	For     time.Duration
+	Proxies int
+}
+
+// Presence is a proxy's connection to those channels. go-redis's own would connect again by itself, and log that.
+type Presence struct {
+	conn   net.Conn
+	unread []byte
+}
+
+// Attend has a proxy count at a master.
+func (n Network) Attend(ctx context.Context, master fleet.Addr, password string) (*Presence, error) {
+	conn, _ := n.dialOnce(ctx, "tcp", master.String())
+	p := &Presence{conn: conn}
+	deadline, _ := ctx.Deadline()
+	_ = conn.SetDeadline(deadline)
+	_, err := conn.Write(slices.Concat(resp.Command("AUTH", password), resp.Command("SUBSCRIBE", noticeChannel, writersChannel)))
+	for i := 0; i < 3 && err == nil; i++ {
+		_, err = p.frame()
+	}
+	if err != nil {
+		p.Close()
+		return nil, fmt.Errorf("SUBSCRIBE on %s: %w", master, err)
+	}
+	_ = conn.SetDeadline(time.Time{})
+	return p, nil
+}
+
+func (p *Presence) frame() ([]byte, error) {
+	var replies resp.Replies
+	for {
+		n, err := replies.Next(p.unread)
+		if frame := p.unread[:n]; n > 0 {
+			if p.unread = p.unread[n:]; resp.Failed(frame) {
+				return nil, fmt.Errorf("%s", resp.Text(frame))
+			}
+			return frame, nil
+		}
+		if err != nil || len(p.unread) > bufferSize {
+			return nil, resp.ErrReply
+		}
+		more := make([]byte, 256)
+		if n, err = p.conn.Read(more); err != nil {
+			return nil, err
+		}
+		p.unread = append(p.unread, more[:n]...)
+	}
+}
+
+// Next waits for the next notice, or for the end of the connection.
+func (p *Presence) Next() (h Hold, err error) {
+	for {
+		frame, err := p.frame()
+		if err != nil {
+			return h, err
+		}
+		items := resp.Items(frame)
+		if len(items) != 3 || resp.Text(items[0]) != "message" {
+			continue
+		}
+		said := resp.Text(items[2])
+		if _, err := fmt.Sscanf(said, holdNotice, &h.For, &h.Proxies); err == nil || said == releaseNotice {
+			h.For *= time.Millisecond
+			return h, nil
+		}
+	}
+}
+
+// Writes says whether the proxy may send commands there. Where the connection is lost, Next tells.
+func (p *Presence) Writes(may bool) {
+	command := "UNSUBSCRIBE"
+	if may {
+		command = "SUBSCRIBE"
+	}
+	_, _ = p.conn.Write(resp.Command(command, writersChannel))
+}
+
+// Close ends it.
+func (p *Presence) Close() { _ = p.conn.Close() }

@@ -1,0 +1,66 @@
+package redis
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Standing is the little of Observe that a proxy asks several times a second: what Info has of replication,
+// Loading, and MinReplicas. masterAuth is the password that the server shows to others, which is the group's newest.
+func (s *Server) Standing(ctx context.Context) (in Info, masterAuth string, err error) {
+	replies, err := s.pipeline(ctx, command("INFO", "replication"), command("PING"),
+		command("CONFIG", "GET", "min-replicas-to-write"), command("CONFIG", "GET", "masterauth"))
+	if err != nil {
+		return in, "", err
+	}
+	section, err := replies[0].Text()
+	if err != nil {
+		return in, "", s.fail("INFO", err)
+	}
+	in.GoodReplicas, in.Loading = notCounted, errors.Is(s.fail("PING", replies[1].Err()), ErrLoading)
+	lines(section, in.take)
+	in.MinReplicas, _ = strconv.Atoi(directive(replies[2]))
+	in.settle()
+	return in, directive(replies[3]), nil
+}
+
+// Busy tells the error of a server on which a script has run for too long. It answers little but SCRIPT KILL.
+func Busy(err error) bool { return isReply(err) && strings.Contains(err.Error(), ": BUSY ") }
+
+// Command is what a server says of one of its commands.
+type Command struct {
+	Writes bool
+	// FirstKey is the place of its first key; 0 where it has none, or none at a fixed place.
+	FirstKey int
+	// Container: its subcommands stand by themselves, as "object|encoding".
+	Container bool
+}
+
+// Commands are all of a server, those of modules too, by their names in lower case.
+func (s *Server) Commands(ctx context.Context) (map[string]Command, error) {
+	reply, err := s.do(ctx, "COMMAND")
+	known := map[string]Command{}
+	takeCommands(known, reply)
+	return known, err
+}
+
+func takeCommands(known map[string]Command, reply any) {
+	const name, flags, firstKey, subcommands = 0, 2, 3, 9
+	list, _ := reply.([]any)
+	for _, item := range list {
+		entry, _ := item.([]any)
+		if len(entry) <= firstKey {
+			continue
+		}
+		words, _ := entry[flags].([]any)
+		first, _ := entry[firstKey].(int64)
+		before := len(known)
+		if len(entry) > subcommands {
+			takeCommands(known, entry[subcommands])
+		}
+		known[strings.ToLower(text(entry[name]))] = Command{Writes: slices.Contains(words, "write"), FirstKey: int(first), Container: len(known) > before}
+	}
+}
