@@ -5,6 +5,8 @@
 // the group's own operators ask for there. Nothing is decided by what lies in a folder: who may write
 // one can mislead its readers, and have that group's master moved, and no more.
 //
+// Beside the folders it files each group's route, which is all that a proxy reads of it.
+//
 // The clerk works beside the coordinator's loop, which it never holds up.
 package clerk
 

@@ -177,7 +177,7 @@ func TestOnlyWhatChangesIsFiled(t *testing.T) {
 		"the other group is gone": {func(o *office) {
 			spec := o.w.Spec.Of(o.w.Spec.Spec.Groups[0])
 			o.w.Spec, o.w.Groups = &spec, map[string]fleet.Group{"main1": o.w.Groups["main1"]}
-		}, []string{"main2/events", "main2/records"}, true},
+		}, []string{".routes/main2", "main2/events", "main2/records"}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -369,7 +369,7 @@ func TestAFolderIsNeverEmpty(t *testing.T) {
 		}
 		transactions := 0
 		o.cut = func(context.Context, effect.Label, effect.Point) error {
-			if transactions++; len(o.indexes()) != 1+2*9 {
+			if transactions++; len(o.indexes()) != 1+3*9 {
 				t.Errorf("there are %d keys", len(o.indexes()))
 			}
 			return nil
@@ -474,7 +474,7 @@ func TestClerkIsCut(t *testing.T) {
 			o.cut = nil
 			o.work()
 			o.sameVerdict("main1")
-			if keys, requests := len(o.indexes()), len(o.list(o.Keys.Requests())); keys != 5 || requests != 1 {
+			if keys, requests := len(o.indexes()), len(o.list(o.Keys.Requests())); keys != 7 || requests != 1 {
 				t.Errorf("cut at %d: %d keys in the folders, %d requests", nth, keys, requests)
 			}
 		})

@@ -41,6 +41,14 @@ func (c *Clerk) file(ctx context.Context, r Records, parts fleet.Parts, groups [
 		if c.rests(r.World, group) {
 			continue
 		}
+		if route, ok := parts.Route(group); ok && !reflect.DeepEqual(c.filed[c.Keys.Route(group)], route) {
+			value, err := records.Encode(route)
+			if err != nil {
+				return err
+			}
+			key := c.Keys.Route(group) // held by nobody: proxies go by it while no coordinator leads
+			due = append(due, filing{key, route, []consul.Op{consul.Set(key, value)}, len(value)})
+		}
 		if key, h := c.Keys.History(group), histories[group]; !reflect.DeepEqual(c.filed[key], h) {
 			value, err := encodeHistory(h)
 			if err != nil {

@@ -38,6 +38,8 @@ func (c *Clerk) tidy(ctx context.Context, w fleet.World, groups []string) (err e
 		switch {
 		case key == c.Keys.Folders(), len(key) > longestKey, known && (key == c.Keys.Excerpt(group) || key == c.Keys.History(group)):
 			return false
+		case key == c.Keys.Route(fleet.Base(key)) && c.routed(w, fleet.Base(key)):
+			return false
 		case known && key == c.Keys.Ask(group, fleet.Base(key)) && isID(fleet.Base(key)):
 			if asked[group] || moves(w, group) {
 				return false // one at a time
@@ -55,6 +57,12 @@ func (c *Clerk) tidy(ctx context.Context, w fleet.World, groups []string) (err e
 		err = errors.Join(err, c.write(ctx, LabelFile, some))
 	}
 	return err
+}
+
+// routed: the group serves, or may do so while its record cannot be read. One that is made anew has no route
+// until it serves again.
+func (c *Clerk) routed(w fleet.World, group string) bool {
+	return w.Groups[group].Phase == fleet.PhaseServing || w.Problems[c.Keys.Group(group)] != ""
 }
 
 func isID(name string) bool {

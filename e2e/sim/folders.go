@@ -20,6 +20,10 @@ func (w *World) misfiled() string {
 		if holder := w.consul.sessionOf(keys.Excerpt(group)); holder == "" || holder != w.consul.sessionOf(keys.Lease()) || !read(w, keys.Excerpt(group), &e) {
 			return "nobody keeps the folder of group " + group
 		}
+		var filed fleet.Route
+		if route, ok := now.Parts().Route(group); ok && (!read(w, keys.Route(group), &filed) || !cmp.Equal(route, filed, cmpopts.EquateEmpty())) {
+			return fmt.Sprintf("the route of group %s is not that of the records:\n%s", group, cmp.Diff(route, filed))
+		}
 		diff := cmp.Diff(assess.Group(now, group), assess.Group(e.World(time.Now()), group), cmpopts.IgnoreFields(fleet.Check{}, "AgeS"))
 		if diff != "" {
 			return fmt.Sprintf("the folder of group %s gives another verdict than the records:\n%s", group, diff)

@@ -112,6 +112,10 @@ func ownName(record any) (string, bool) {
 		return r.Name, true
 	case *fleet.Secret:
 		return r.Group, true
+	case *fleet.Route:
+		return r.Group, true
+	case *fleet.ProxyReport:
+		return r.Name, true
 	case *fleet.Request:
 		return r.ID, true
 	}

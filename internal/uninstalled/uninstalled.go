@@ -67,7 +67,7 @@ func Look(ctx context.Context, client *consul.Client, name string) (*Left, error
 	return l, nil
 }
 
-// leftOf sorts the records. Whoever lives holds a key with a session: an agent its
+// leftOf sorts the records. Whoever lives holds a key with a session: an agent or a proxy its
 // report, a coordinator the lease, a verb its lock.
 func leftOf(name string, entries []consul.Entry) *Left {
 	keys := fleet.KeysOf(name)
@@ -88,6 +88,8 @@ func leftOf(name string, entries []consul.Entry) *Left {
 			}
 		case e.Session == "" || strings.HasPrefix(e.Key, keys.Claims()) || strings.HasPrefix(e.Key, keys.Newsroom()): // an agent's, which is named already
 		case strings.HasPrefix(e.Key, keys.Folders()): // the coordinator's, likewise
+		case strings.HasPrefix(e.Key, keys.Proxies()):
+			l.Lives = append(l.Lives, "the proxy "+fleet.Base(e.Key))
 		case e.Key == keys.Lease():
 			l.Lives = append(l.Lives, fmt.Sprintf("the coordinator %s", e.Value))
 		default:
@@ -105,7 +107,7 @@ func (l *Left) Refusal() error {
 	if len(l.Lives) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: %s is still there. Stop redfleet-agent and redfleet-coordinator on every machine first "+
+	return fmt.Errorf("%w: %s is still there. Stop redfleet-agent, redfleet-coordinator and redfleet-proxy on every machine first "+
 		"(README.md, Uninstalling); Consul takes up to 4 minutes to notice that one has ended", ErrLives, strings.Join(l.Lives, ", "))
 }
 

@@ -1,0 +1,64 @@
+package clerk
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
+)
+
+// TestARouteIsFiledAndKept: proxies lose a group with its route, so that goes only when the group does.
+func TestARouteIsFiledAndKept(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		change  func(o *office)
+		touched []string
+		there   bool
+	}{
+		"a machine is lost": {func(o *office) { o.report("m1n1", func(r *fleet.ReportRecord) { r.Alive = false }) }, nil, true},
+		"a sentinel leaves": {func(o *office) {
+			goal := o.w.Goals["m1n2"]
+			goal.Epoch, goal.Instances = goal.Epoch+1, slices.Clone(goal.Instances[:1])
+			goal.Instances[0].Sentinels = goal.Instances[0].Sentinels[1:]
+			o.w.Goals["m1n2"], o.w.Control = goal, &fleet.Control{Format: 1, FleetID: assesstest.FleetID, Committed: goal.Epoch}
+		}, []string{".routes/main1"}, true},
+		"no goal counts":      {func(o *office) { o.w.Control = nil }, nil, true},
+		"somebody removes it": {func(o *office) { o.put(consul.Delete(o.Keys.Route("main1"))) }, []string{".routes/main1"}, true},
+		"somebody leaves others": {func(o *office) {
+			o.put(consul.Set(o.Keys.Route("x"), nil), consul.Set(o.Keys.Route("x/main1"), nil))
+		}, []string{".routes/x", ".routes/x/main1"}, true},
+		"its record cannot be read": {func(o *office) {
+			delete(o.w.Groups, "main1")
+			o.w.Problems = map[string]string{o.Keys.Group("main1"): "garbage"}
+		}, nil, true},
+		"it is made anew": {func(o *office) { delete(o.w.Groups, "main1") }, []string{".routes/main1"}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			inOffice(t, func(o *office) {
+				o.work()
+				c.change(o)
+				touched := slices.DeleteFunc(o.work(), func(key string) bool { return !strings.HasPrefix(key, ".routes/") })
+				if diff := cmp.Diff(c.touched, touched, cmpopts.EquateEmpty()); diff != "" {
+					t.Error(diff)
+				}
+				found := o.list(o.Keys.Route("main1"))
+				if (len(found) == 1) != c.there {
+					t.Fatalf("%d routes", len(found))
+				}
+				for _, e := range found {
+					if r, err := records.Decode[fleet.Route](e.Key, e.Value); err != nil || e.Session != "" || len(r.Servers) != 3 {
+						t.Errorf("held by %q: %+v, %v", e.Session, r, err)
+					}
+				}
+			})
+		})
+	}
+}
