@@ -42,7 +42,7 @@ part of it. What belongs to other nodes is never touched.`,
 		},
 	}
 	flags.flags(cmd)
-	cmd.Flags().StringVar(&only, "only", "", "one `PART`: redis, sentinel, agent or coordinator")
+	cmd.Flags().StringVar(&only, "only", "", "one `PART`: redis, sentinel, agent, coordinator or proxy")
 	_ = cmd.RegisterFlagCompletionFunc("only", cobra.FixedCompletions(lab.Parts(), cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }

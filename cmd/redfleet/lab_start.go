@@ -12,9 +12,9 @@ func newLabStart() *cobra.Command {
 	var flags labFlags
 	cmd := &cobra.Command{
 		Use:   "start NODE",
-		Short: "Start the agent and coordinator of a node again",
-		Long: `Starts the agent and, where the node has one, the coordinator again. The agent brings Redis and
-Sentinel back as its goal says: a master that was replaced returns as a replica.`,
+		Short: "Start the agent, coordinator and proxy of a node again",
+		Long: `Starts the agent and, where the node has them, the coordinator and the proxy again. The agent brings
+Redis and Sentinel back as its goal says: a master that was replaced returns as a replica.`,
 		Example:           `  redfleet lab start n1`,
 		Args:              args("NODE"),
 		ValidArgsFunction: flags.completeNodes,

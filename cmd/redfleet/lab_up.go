@@ -33,6 +33,7 @@ func newLabUp() *cobra.Command {
 On a lab that runs it only looks; on one that was stopped it goes on with the same data.
 After a reboot of this machine the groups are those of the last lab up, or lab down --keep-data.`,
 		Example: `  redfleet lab up
+  redfleet lab up --proxy                      # one address that always leads to the master
   redfleet lab up --nodes 5 --sentinels 5 --coordinators 2
   redfleet lab up --topology replication --dir /tmp/replicas
   redfleet lab up --topology cluster --nodes 6
@@ -88,6 +89,7 @@ After a reboot of this machine the groups are those of the last lab up, or lab d
 	f.IntVar(&asked.Nodes, "nodes", 0, "how many nodes (default 3)")
 	f.IntVar(&asked.Sentinels, "sentinels", 0, "how many of them run a sentinel (default 3)")
 	f.IntVar(&asked.Coordinators, "coordinators", 0, "how many coordinators (default 1)")
+	f.BoolVar(&asked.Proxy, "proxy", false, "run a proxy on each of the first three nodes; a lab that runs can get them")
 	f.StringVar((*string)(&asked.Topology), "topology", "", "sentinel, replication or cluster (default sentinel)")
 	f.IntVar(&asked.Instances, "instances", 0, "how many instances of a cluster each node runs (default 1, and 2 on fewer than 6 nodes)")
 	f.IntVar(&asked.Shards, "shards", 0, "how many shards a cluster has, each with one replica (default: half of all instances)")
@@ -127,12 +129,13 @@ type labUpDocument struct {
 	Started bool           `json:"started"`
 	TookS   float64        `json:"took_s"`
 	Status  verdict.Status `json:"status"`
+	Proxies []lab.Proxy    `json:"proxies,omitempty"`
 }
 
 func newLabUpDocument(r lab.Result) labUpDocument {
 	return labUpDocument{
 		Dir: r.Lab.Dir, Env: r.Lab.EnvFile(), Fleet: lab.Fleet, Group: lab.Group, Consul: r.Lab.ConsulAddr(),
-		Started: r.Took > 0, TookS: r.Took.Seconds(), Status: r.Status,
+		Started: r.Took > 0, TookS: r.Took.Seconds(), Status: r.Status, Proxies: r.Lab.Plan.Proxies(),
 	}
 }
 
@@ -148,6 +151,11 @@ func printLab(w io.Writer, r lab.Result) error {
 	}
 	if err := view.Status(w, r.Status, s); err != nil {
 		return err
+	}
+	if all := r.Lab.Plan.Proxies(); len(all) > 0 {
+		if _, err := fmt.Fprintf(w, "\nconnect to %s, which always leads to the master; %s reads from replicas\n", all[0].Address, all[0].ReadAddress); err != nil {
+			return err
+		}
 	}
 	_, err := fmt.Fprintf(w, "\n%s\n", view.Hints(hints(r), s))
 	return err
@@ -174,6 +182,10 @@ func hints(r lab.Result) []view.Hint {
 		list = append(list,
 			view.Hint{Command: me + " credentials show " + lab.Group, What: "the password, to paste below"},
 			view.Hint{Command: fmt.Sprintf("redis-cli -c -h %s -p %d --askpass set hello world", m.Addr.Host, m.Addr.Port), What: "a write, sent on to its shard"})
+	}
+	if all := r.Lab.Plan.Proxies(); len(all) > 0 {
+		at := all[0].Address
+		list = append(list, view.Hint{Command: fmt.Sprintf("redis-cli -h %s -p %d --askpass set hello world", at.Host, at.Port), What: "a write through a proxy"})
 	}
 	for _, n := range r.Status.Groups[0].Sentinels {
 		list = append(list, view.Hint{

@@ -57,7 +57,7 @@ func (l *Lab) writeRecords(ctx context.Context, client *consul.Client) error {
 // to processes that are gone by then.
 func lasting(key string) bool {
 	keys := fleet.KeysOf(Fleet)
-	return key != keys.Lease() && !strings.HasPrefix(key, keys.Reports())
+	return key != keys.Lease() && !strings.HasPrefix(key, keys.Reports()) && !strings.HasPrefix(key, keys.Proxies())
 }
 
 // saveRecords keeps what the stand-in holds. Passwords are sealed in it.
@@ -138,7 +138,7 @@ func (l *Lab) removeRecords(ctx context.Context, client *consul.Client) error {
 	}
 	own := l.Plan.spec().Groups[0].Service
 	for id, s := range services {
-		if s.Name != own {
+		if s.Name != own && s.Name != fleet.ProxyService(Fleet) {
 			continue
 		}
 		if err := client.Deregister(ctx, id); err != nil {

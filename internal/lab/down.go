@@ -17,8 +17,8 @@ import (
 const patience = 5 * time.Second
 
 // Down ends every process of the lab and, unless keepData is set, removes
-// everything that it made: files, and records in a real Consul. Agents and
-// coordinators go first, so that none starts again what is ended after them;
+// everything that it made: files, and records in a real Consul. Agents,
+// coordinators and proxies go first, so that none starts again what is ended after them;
 // then sentinels, so that none fails over; then Redis, then the stand-in.
 //
 // With keepData the next Up goes on with the same data and identity.

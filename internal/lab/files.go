@@ -34,6 +34,11 @@ func (l *Lab) writeFiles() error {
 		if err := writeTOML(l.path(node, "agent.toml"), l.agentConfig(i)); err != nil {
 			return err
 		}
+		if i < l.Plan.proxies() {
+			if err := errors.Join(os.MkdirAll(l.path(node, "proxy"), 0o700), writeTOML(l.path(node, "proxy.toml"), l.proxyConfig(i))); err != nil {
+				return err
+			}
+		}
 		if i < l.Plan.Coordinators {
 			if err := writeTOML(l.path(fmt.Sprintf("coordinator%d.toml", i+1)), l.coordinatorConfig(i)); err != nil {
 				return err

@@ -39,6 +39,8 @@ type Plan struct {
 	// Instances on each node and Shards are a cluster's, as they were asked for.
 	Instances int `json:"instances,omitempty"`
 	Shards    int `json:"shards,omitempty"`
+	// Proxy: its first nodes run a proxy each.
+	Proxy bool `json:"proxy,omitempty"`
 	// Consul is the address of a real Consul; empty for the stand-in.
 	Consul string `json:"consul,omitempty"`
 	// TokenFile is the token for a real Consul; empty for none.
@@ -70,7 +72,7 @@ func (p Plan) withDefaults() Plan {
 
 // over lets the fields that were asked for stand over those of an existing
 // lab. A lab does not change its shape: what differs is an error that names it. Its engine can be
-// another program.
+// another program, and it can get proxies.
 func (p Plan) over(kept Plan) (Plan, error) {
 	var differs []string
 	note := func(name string, asked, has any, zero bool) {
@@ -92,7 +94,7 @@ func (p Plan) over(kept Plan) (Plan, error) {
 		return Plan{}, fmt.Errorf("there is a lab already, of another shape: %s; choose another --dir, or run `redfleet lab down` first, which removes its data",
 			strings.Join(differs, ", "))
 	}
-	kept.RedisServer = cmp.Or(p.RedisServer, kept.RedisServer)
+	kept.RedisServer, kept.Proxy = cmp.Or(p.RedisServer, kept.RedisServer), p.Proxy || kept.Proxy
 	return kept, nil
 }
 

@@ -31,6 +31,11 @@ func (l *Lab) listeners() map[netip.AddrPort]string {
 				add(l.Plan.address(i), port+fleet.BusOffset, "the cluster bus on "+node)
 			}
 		}
+		if i < l.Plan.proxies() {
+			for _, port := range []int{redisPort + fleet.ProxyOffset, redisPort + fleet.ProxyReadOffset, fleet.ProxyHTTPPort} {
+				add(l.Plan.address(i), port, "the proxy on "+node)
+			}
+		}
 		if i < l.Plan.Sentinels {
 			add(l.Plan.address(i), sentinelPort, "the sentinel on "+node)
 		}

@@ -49,3 +49,15 @@ func TestCheckPorts(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckPortsOfProxies(t *testing.T) {
+	l := &Lab{Plan: Plan{Net: testNetwork()}.withDefaults()}
+	listen(t, l.Plan.Net+".13:8379")
+	if err := l.checkPorts(nil); err != nil {
+		t.Fatalf("a lab without proxies: %v", err)
+	}
+	l.Plan.Proxy = true
+	if err := l.checkPorts(nil); err == nil || !strings.Contains(err.Error(), ".13:8379, for the proxy on n3") {
+		t.Errorf("a port in use: %v", err)
+	}
+}

@@ -17,6 +17,7 @@ const standInUnit fleet.InstanceID = "devconsul"
 
 func agentUnit(node string) fleet.InstanceID       { return fleet.InstanceID("agent-" + node) }
 func coordinatorUnit(node string) fleet.InstanceID { return fleet.InstanceID("coordinator-" + node) }
+func proxyUnit(node string) fleet.InstanceID       { return fleet.InstanceID("proxy-" + node) }
 
 // standIn is the unit of the stand-in for Consul.
 func (l *Lab) standIn() fleet.Unit {
@@ -38,6 +39,12 @@ func (l *Lab) daemons(i int) []fleet.Unit {
 			Name: coordinatorUnit(node),
 			Argv: []string{l.Program, "coordinator", "--config", l.path(fmt.Sprintf("coordinator%d.toml", i+1))},
 			Dir:  l.path(node), Log: l.path(node, "log", "coordinator.log"),
+		})
+	}
+	if i < l.Plan.proxies() {
+		units = append(units, fleet.Unit{
+			Name: proxyUnit(node), Argv: []string{l.Program, "proxy", "--config", l.path(node, "proxy.toml")},
+			Dir: l.path(node), Log: l.path(node, "log", "proxy.log"),
 		})
 	}
 	return units
@@ -64,12 +71,13 @@ const (
 	PartSentinel    Part = "sentinel"
 	PartAgent       Part = "agent"
 	PartCoordinator Part = "coordinator"
+	PartProxy       Part = "proxy"
 	partStandIn     Part = "devconsul"
 )
 
 // Parts are all parts of a node, in the order of help texts.
 func Parts() []string {
-	return []string{string(PartRedis), string(PartSentinel), string(PartAgent), string(PartCoordinator)}
+	return []string{string(PartRedis), string(PartSentinel), string(PartAgent), string(PartCoordinator), string(PartProxy)}
 }
 
 // part of a unit is the first word of its name.

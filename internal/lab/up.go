@@ -68,6 +68,11 @@ func Up(ctx context.Context, o Options, asked Plan) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+	if l.Plan.Proxy {
+		if err := l.awaitProxies(ctx, client); err != nil {
+			return Result{}, err
+		}
+	}
 	r := Result{Lab: l, Status: verdict.NewStatus(Fleet, l.Assess(w))}
 	if !started.IsZero() {
 		r.Took = time.Since(started)
