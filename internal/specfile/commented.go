@@ -68,15 +68,21 @@ func agentNotes() []note {
 }
 
 func coordinatorNotes() []note {
-	return []note{
+	return append([]note{
 		{"fleet", "The fleet to coordinate. Required.", `"shop"`},
 		{"name", "What this coordinator is called in the lease and the events. Required.", `"n1"`},
 		{"key_file", "The fleet's key, which seals and opens the passwords. It must be root's alone.", `"/etc/redfleet/fleet.key"`},
 		{"lease_ttl", "How long a coordinator that is gone keeps its lease: 10s to 60s. Another one leads\nafter that time, at the latest after twice as long.", `"15s"`},
 		{"log_level", "What it logs: debug, info, warn or error; as text or json.", `"info"`},
 		{"log_format", "", `"text"`},
+	}, consulNotes("coordinator")...)
+}
+
+// consulNotes are those of a daemon that has a token of its own name.
+func consulNotes(daemon string) []note {
+	return []note{
 		{"consul.address", "Consul: the agent on this machine, as host:port or a URL (http, https, unix).", `"127.0.0.1:8500"`},
-		{"consul.token_file", "The file with the coordinator's ACL token, which other users may not read.", `"/etc/redfleet/coordinator.token"`},
+		{"consul.token_file", "The file with the " + daemon + "'s ACL token, which other users may not read.", `"/etc/redfleet/` + daemon + `.token"`},
 		{"consul.auth_file", "Where a proxy before Consul asks for a user and a password: the file with them, as\nuser:password, which other users may not read.", `"/etc/redfleet/consul.auth"`},
 		{"consul.ca_file", "Where Consul's certificate is signed by an authority of your own: its certificate. Where\nConsul asks for a certificate too: the daemon's own, with its key. Where the name in\nConsul's certificate is not that of its address: that name.", `"/etc/redfleet/consul-ca.pem"`},
 		{"consul.cert_file", "", `"/etc/redfleet/consul-client.pem"`},

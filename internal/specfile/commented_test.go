@@ -23,8 +23,10 @@ func TestCommentedFilesExplainEachKey(t *testing.T) {
 		config reflect.Type
 		notes  []note
 	}{
-		"agent":       {reflect.TypeFor[AgentConfig](), agentNotes()},
-		"coordinator": {reflect.TypeFor[CoordinatorConfig](), coordinatorNotes()},
+		"agent":         {reflect.TypeFor[AgentConfig](), agentNotes()},
+		"coordinator":   {reflect.TypeFor[CoordinatorConfig](), coordinatorNotes()},
+		"proxy":         {reflect.TypeFor[ProxyConfig](), append(proxyNotes(), note{key: "group"})},
+		"proxy's group": {reflect.TypeFor[ProxyGroupConfig](), proxyGroupNotes()},
 	} {
 		var explained []string
 		for _, n := range tt.notes {
@@ -82,7 +84,8 @@ func TestCommentedFilesAreReadBack(t *testing.T) {
 	if d := cmp.Diff(coordinator.WithDefaults(), gotC); d != "" {
 		t.Errorf("the coordinator's file (-written +read):\n%s", d)
 	}
-	for name, text := range map[string]string{"agent": CommentedAgent(AgentConfig{}), "coordinator": CommentedCoordinator(CoordinatorConfig{})} {
+	for name, text := range map[string]string{"agent": CommentedAgent(AgentConfig{}), "coordinator": CommentedCoordinator(CoordinatorConfig{}),
+		"proxy": CommentedProxy(ProxyConfig{})} {
 		set := map[string]any{}
 		if _, err := toml.Decode(strings.ReplaceAll(text, "\n[consul]", ""), &set); err != nil || len(set) > 0 {
 			t.Errorf("the empty file of the %s sets %v (%v)", name, set, err)

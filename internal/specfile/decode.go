@@ -46,7 +46,11 @@ func (d *decoder) assign(path string, v reflect.Value, raw any) {
 	case reflect.Slice:
 		d.list(path, v, raw)
 	case reflect.Map:
-		d.strings(path, v, raw)
+		if v.Type().Elem().Kind() == reflect.Struct {
+			d.tables(path, v, raw)
+		} else {
+			d.strings(path, v, raw)
+		}
 	default:
 		d.scalar(path, v, raw)
 	}
@@ -112,6 +116,25 @@ func (d *decoder) list(path string, v reflect.Value, raw any) {
 	v.Set(reflect.MakeSlice(v.Type(), in.Len(), in.Len()))
 	for i := range in.Len() {
 		d.assign(element(path, i), v.Index(i), in.Index(i).Interface())
+	}
+}
+
+// tables takes tables by their names, as in [group.sessions].
+func (d *decoder) tables(path string, v reflect.Value, raw any) {
+	all, ok := raw.(map[string]any)
+	if !ok {
+		d.problemf(path, "wants a table for each name, as in [%s.NAME], found %s", path, found(raw))
+		return
+	}
+	v.Set(reflect.MakeMap(v.Type()))
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if _, ok := all[name].(map[string]any); !ok {
+			d.problemf(child(path, name), "wants to be in a table with a name, as in [%s.NAME]", path)
+			continue
+		}
+		one := reflect.New(v.Type().Elem()).Elem()
+		d.table(child(path, name), one, all[name])
+		v.SetMapIndex(reflect.ValueOf(name), one)
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 var update = flag.Bool("update", false, "write what the reader says now into testdata")
 
 // TestBadInput holds each file of testdata/bad against the exact messages
-// beside it. A file's name begins with its kind: agent, coordinator or spec.
+// beside it. A file's name begins with its kind: agent, coordinator, proxy or spec.
 // These pairs are the documentation of bad input.
 func TestBadInput(t *testing.T) {
 	t.Parallel()
@@ -55,6 +55,8 @@ func messages(t *testing.T, file string) string {
 		_, err = ReadAgent(file)
 	case strings.HasPrefix(base, "coordinator"):
 		_, err = ReadCoordinator(file, "")
+	case strings.HasPrefix(base, "proxy"):
+		_, err = ReadProxy(file, "")
 	default:
 		_, warnings, err = ReadSpec(file)
 	}

@@ -60,6 +60,9 @@ func homeOf(key string, table reflect.Type, path string) string {
 		if inner.Kind() == reflect.Slice {
 			inner, brackets = inner.Elem(), "["+brackets+"]"
 		}
+		if inner.Kind() == reflect.Map {
+			inner, brackets = inner.Elem(), "["+child(at, name)+".NAME]"
+		}
 		if inner.Kind() != reflect.Struct {
 			continue
 		}

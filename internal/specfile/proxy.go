@@ -3,6 +3,8 @@ package specfile
 import (
 	"cmp"
 	"net"
+	"net/netip"
+	"slices"
 	"strconv"
 	"time"
 
@@ -64,11 +66,19 @@ type ProxyGroupConfig struct {
 // WithDefaults fills in all that the file left out.
 func (c ProxyConfig) WithDefaults() ProxyConfig {
 	c.Consul = c.Consul.withDefaults()
-	c.Address = fleet.Host(c.Address)
-	if len(c.Bind) == 0 {
-		c.Bind = []string{c.Address}
+	for _, host := range []*string{&c.Address, &c.Hostname, &c.OutsideAddress, &c.OutsideHostname, &c.VirtualAddress} {
+		*host = fleet.Host(*host)
 	}
-	setDefault(&c.HTTP, net.JoinHostPort(c.Address, strconv.Itoa(fleet.ProxyHTTPPort)))
+	c.Bind = slices.Clone(c.Bind)
+	for i, a := range c.Bind {
+		c.Bind[i] = fleet.Host(a)
+	}
+	if _, err := netip.ParseAddr(c.Address); err == nil { // else nothing follows from it
+		if c.Bind == nil { // an empty list is somebody's mistake
+			c.Bind = []string{c.Address}
+		}
+		setDefault(&c.HTTP, net.JoinHostPort(c.Address, strconv.Itoa(fleet.ProxyHTTPPort)))
+	}
 	setDefault(&c.StateDir, "/var/lib/redfleet-proxy")
 	setDefault(&c.LogLevel, defaultLogLevel)
 	setDefault(&c.LogFormat, defaultLogFormat)
@@ -88,17 +98,13 @@ func ReadProxy(path, credentials string) (ProxyConfig, error) {
 	c.Consul.TokenFile = credential(credentials, c.Consul.TokenFile)
 	c.Consul.AuthFile = credential(credentials, c.Consul.AuthFile)
 	c.Consul.KeyFile = credential(credentials, c.Consul.KeyFile)
+	for name, g := range c.Group {
+		g.PasswordFile = credential(credentials, g.PasswordFile)
+		c.Group[name] = g
+	}
 	if err := f.verdict(c.problems()); err != nil {
 		return ProxyConfig{}, err
 	}
+	c.Bind, c.Groups = distinct(c.Bind), distinct(c.Groups)
 	return c, nil
-}
-
-func (c ProxyConfig) problems() checks {
-	var k checks
-	k.name("fleet", "the fleet to serve", c.Fleet)
-	k.name("name", "this proxy", c.Name)
-	k.consul("consul", c.Consul)
-	k.logging(c.LogLevel, c.LogFormat)
-	return k
 }

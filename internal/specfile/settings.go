@@ -17,6 +17,12 @@ func CoordinatorSettings(path string) (c CoordinatorConfig, any bool, err error)
 	return c, any, err
 }
 
+// ProxySettings is AgentSettings for a proxy's file.
+func ProxySettings(path string) (c ProxyConfig, any bool, err error) {
+	any, err = settings(path, &c)
+	return c, any, err
+}
+
 func settings(path string, into any) (bool, error) {
 	f, err := read(path, into)
 	if err != nil {

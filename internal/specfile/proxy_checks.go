@@ -1,0 +1,128 @@
+package specfile
+
+import (
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+const (
+	// LongestNotice is what the proxy's unit leaves it for its end, less the time to hand its sockets over.
+	LongestNotice = fleet.Duration(time.Minute)
+	longestWait   = fleet.Duration(time.Hour)
+	mostClients   = 1_000_000
+	mostBufferMB  = 1 << 20
+	// longestSocket is what fits into sun_path, unix(7).
+	longestSocket = 107
+)
+
+func (c ProxyConfig) problems() checks {
+	var k checks
+	k.name("fleet", "the fleet to serve", c.Fleet)
+	k.name("name", "this proxy", c.Name)
+	k.reach(c)
+	k.binds("bind", c.Bind)
+	if c.HTTP != "" && !isHostPort(c.HTTP) {
+		k.addf("http", "%q is not host:port, as in 10.0.0.11:%d", c.HTTP, fleet.ProxyHTTPPort)
+	}
+	k.served(c)
+	k.within("max_clients", c.MaxClients, mostClients)
+	fits := k.within("client_buffer_mb", c.ClientBufferMB, mostBufferMB)
+	if k.within("group_buffer_mb", c.GroupBufferMB, mostBufferMB) && fits && c.GroupBufferMB < c.ClientBufferMB {
+		k.addf("group_buffer_mb", "%d is less than client_buffer_mb, %d, which is one client's part of it; raise this one or lower that", c.GroupBufferMB, c.ClientBufferMB)
+	}
+	if c.Wait < 0 || c.Wait > longestWait {
+		k.addf("wait", "%s is out of range; use up to %s", c.Wait, longestWait)
+	}
+	if c.Notice < 0 || c.Notice > LongestNotice {
+		k.addf("notice", "%s is out of range; use up to %s, for which systemd waits", c.Notice, LongestNotice)
+	}
+	k.absolute("state_dir", c.StateDir)
+	k.consul("consul", c.Consul)
+	k.logging(c.LogLevel, c.LogFormat)
+	return k
+}
+
+func (k *checks) within(path string, n, most int) bool {
+	if n < 1 || n > most {
+		k.addf(path, "%d is out of range; use 1 to %d", n, most)
+	}
+	return n >= 1 && n <= most
+}
+
+// reach: these are what clients are sent to.
+func (k *checks) reach(c ProxyConfig) {
+	if c.Address == "" {
+		k.addf("address", "missing: the IP address at which clients reach this proxy")
+	}
+	k.forClients("address", c.Address, " (a host name goes into hostname)")
+	k.forClients("outside_address", c.OutsideAddress, " (a host name goes into outside_hostname)")
+	k.forClients("virtual_address", c.VirtualAddress, ", without a prefix length")
+	k.hostname("hostname", c.Hostname)
+	k.hostname("outside_hostname", c.OutsideHostname)
+	switch {
+	case c.VirtualAddress == "":
+	case c.VirtualAddress == c.Address:
+		k.addf("virtual_address", "%s is this proxy's own address, and a virtual one moves between machines; use one that no machine has", c.Address)
+	case c.Local:
+		k.addf("virtual_address", "with local = true it serves its own machine alone, and shares no address; take one of the two lines out")
+	}
+}
+
+func (k *checks) forClients(path, address, hint string) {
+	switch ip, err := netip.ParseAddr(address); {
+	case address == "":
+	case err != nil:
+		k.addf(path, "%q is no IP address; write one as in 10.0.0.11%s", address, hint)
+	case ip.IsUnspecified() || ip.IsMulticast() || ip.Zone() != "":
+		k.addf(path, "clients are sent to %s, and cannot connect to it; write an address as in 10.0.0.11 (where it listens goes into bind)", address)
+	}
+}
+
+// served: each port and socket is there once.
+func (k *checks) served(c ProxyConfig) {
+	if c.Groups != nil && len(c.Groups) == 0 {
+		k.addf("groups", "the list is empty; name groups, or take the line out to serve all")
+	}
+	for i, name := range c.Groups {
+		k.name(element("groups", i), "a group", name)
+	}
+	taken := map[string]string{}
+	if _, port, err := net.SplitHostPort(c.HTTP); err == nil {
+		taken[port] = "http"
+	}
+	once := func(path, what string) {
+		if other := taken[what]; other != "" {
+			k.addf(path, "%s is that of %s too; each needs one of its own", what, other)
+		}
+		taken[what] = path
+	}
+	port := func(path string, n int) {
+		if n != 0 && k.within(path, n, 65535) {
+			once(path, strconv.Itoa(n))
+		}
+	}
+	socket := func(path, file string) {
+		if len(file) > longestSocket {
+			k.addf(path, "the path has %d bytes, and that of a unix socket at most %d", len(file), longestSocket)
+		} else if file != "" && k.absolute(path, file) {
+			once(path, file)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.Group)) {
+		g, at := c.Group[name], child("group", name)
+		if k.name(at, "a group", name); fleet.ValidName(name) && len(c.Groups) > 0 && !slices.Contains(c.Groups, name) {
+			k.addf(at, "groups does not name it, so it is not served; add it there, or take this table out")
+		}
+		port(child(at, "port"), g.Port)
+		port(child(at, "read_port"), g.ReadPort)
+		socket(child(at, "socket"), g.Socket)
+		socket(child(at, "read_socket"), g.ReadSocket)
+		k.secretFile(child(at, "password_file"), g.PasswordFile)
+	}
+}

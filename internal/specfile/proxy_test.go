@@ -1,0 +1,50 @@
+package specfile
+
+import (
+	"path/filepath"
+	"regexp"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestAProxysFileIsReadBack, with the secrets that systemd has handed over.
+func TestAProxysFileIsReadBack(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	write(t, filepath.Join(dir, "proxy.token"), "token")
+	write(t, filepath.Join(dir, "a.password"), "password")
+	c := ProxyConfig{Fleet: "shop", Name: "app1", Address: "2001:DB8::1", Hostname: "App1.example.com.", Bind: []string{"::1", "0::1"}, Local: true,
+		Notice: fleet.Duration(time.Minute), Consul: ConsulConfig{TokenFile: "/etc/redfleet/proxy.token"},
+		Group: map[string]ProxyGroupConfig{"a": {Port: 6379, PasswordFile: "/etc/redfleet/a.password"}, "b-2": {Socket: "/run/b"}}}
+	path := filepath.Join(dir, "proxy.toml")
+	write(t, path, CommentedProxy(c))
+	if set, any, err := ProxySettings(path); err != nil || !any || !cmp.Equal(c, set) {
+		t.Errorf("it sets %+v (%v)", set, err)
+	}
+	got, err := ReadProxy(path, dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := c.WithDefaults()
+	want.Address, want.Hostname, want.Bind, want.HTTP = "2001:db8::1", "app1.example.com", []string{"::1"}, "[2001:db8::1]:6481"
+	want.Consul.TokenFile, want.Group["a"] = filepath.Join(dir, "proxy.token"), ProxyGroupConfig{Port: 6379, PasswordFile: filepath.Join(dir, "a.password")}
+	if d := cmp.Diff(want, got); d != "" {
+		t.Error(d)
+	}
+}
+
+// TestAProxysExamplesCanBeUsed: uncommented, nothing is wrong with them but the files that they name.
+func TestAProxysExamplesCanBeUsed(t *testing.T) {
+	t.Parallel()
+	text := regexp.MustCompile(`(?m)^# ([a-z_]+ = .*|\[group.*)$`).ReplaceAllString(CommentedProxy(ProxyConfig{}), "$1")
+	text = regexp.MustCompile(`(?m)^[a-z]+_file = .*$`).ReplaceAllString(text, "")
+	path := filepath.Join(t.TempDir(), "proxy.toml")
+	write(t, path, text)
+	if c, err := ReadProxy(path, ""); err != nil || c.Group["sessions"].ReadPort != 8379 || c.VirtualAddress == "" {
+		t.Errorf("%v in:\n%s", err, text)
+	}
+}
