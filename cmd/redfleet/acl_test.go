@@ -180,6 +180,16 @@ func personWithout(t *testing.T, acl *consultest.ACL, root *consul.Client, role 
 			under(t, acl, p, "group", "remove", "b", "--yes").want(t, exitGood, "is made", "not kept for redfleet spec history")
 			return
 		}
+	case keys.Proxies():
+		report := fleet.ProxyReport{Format: fleet.Format, Name: "app1", State: fleet.ProxyStopped, Groups: []fleet.ProxyGroup{{Group: "main"}}}
+		putProxy(t, root, name, report, "")
+		if commands = [][]string{{"proxy", "forget", "app1"}}; role == policy.RoleViewer { // status goes on, and shows none
+			under(t, acl, policy.Viewer(name), "status").want(t, exitGood, "app1", "")
+			if got := under(t, acl, p, "status"); got.code != exitGood || strings.Contains(got.stdout, "app1") {
+				t.Errorf("without the right: %+v", got)
+			}
+			return
+		}
 	case keys.Lease(): // status goes on, and does not say who leads
 		if got := under(t, acl, p, "status", "-o", "json"); got.code != exitGood || strings.Contains(got.stdout, `"leader"`) {
 			t.Errorf("without the right: exit code %d, %s", got.code, got.stdout)

@@ -41,7 +41,7 @@ func (a *application) verified(ctx context.Context, asked []fleet.Request, group
 	if err != nil {
 		return err
 	}
-	v, err := verified(bounded, a.conn, now, a.ask, groups...)
+	v, err := verified(bounded, a.conn, now, false, a.ask, groups...)
 	switch {
 	case err != nil || v.OK:
 		return err

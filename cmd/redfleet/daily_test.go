@@ -90,7 +90,7 @@ func TestWaitForAGroupThatGoes(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	time.AfterFunc(100*time.Millisecond, func() { _, _ = c.Txn(ctx, consul.Delete(fleet.KeysOf("shop").Spec())) })
-	if v, err := verified(ctx, conn, w, io.Discard, "main"); err == nil || !strings.Contains(err.Error(), `no group "main"`) {
+	if v, err := verified(ctx, conn, w, false, io.Discard, "main"); err == nil || !strings.Contains(err.Error(), `no group "main"`) {
 		t.Errorf("%v, %+v", err, v)
 	}
 }

@@ -9,7 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/lab"
+	"github.com/redfleet/redfleet/internal/verdict"
 	"github.com/redfleet/redfleet/internal/view"
 )
 
@@ -48,7 +50,8 @@ func (l *labFlags) options(cmd *cobra.Command) (lab.Options, error) {
 	log.SetLevel(logrus.WarnLevel)
 	s := style(cmd.ErrOrStderr())
 	return lab.Options{
-		Dir: cmp.Or(l.dir, os.Getenv("REDFLEET_LAB_DIR"), ".lab"), Program: program, Log: log, Assess: assess.Fleet,
+		Dir: cmp.Or(l.dir, os.Getenv("REDFLEET_LAB_DIR"), ".lab"), Program: program, Log: log,
+		Assess:   func(w fleet.World) []fleet.Assessment { return verdict.WithProxies(w, assess.Fleet(w)) },
 		Progress: func(text string) { fmt.Fprintln(cmd.ErrOrStderr(), view.Progress(text, s)) },
 	}, nil
 }

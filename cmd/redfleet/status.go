@@ -23,8 +23,8 @@ func newStatus() *cobra.Command {
 		Use:   "status [GROUP]",
 		Short: "Show the groups of a fleet: state, master, replicas, sentinels",
 		Long: `Shows each group of a fleet as the records in Consul tell: its state with the reason, who is master,
-how the replicas follow, which sentinels are there; of a cluster each shard with its slots. It computes
-this itself, so it works with every coordinator down, and it writes nothing.
+how the replicas follow, which sentinels and proxies are there; of a cluster each shard with its slots. It
+computes this itself, so it works with every coordinator down, and it writes nothing.
 
 With GROUP it shows that one. Then a token is enough that opens this group alone (redfleet group policy).`,
 		Example: `  redfleet status
@@ -44,9 +44,14 @@ With GROUP it shows that one. Then a token is enough that opens this group alone
 			if watch {
 				return watchStatus(cmd.Context(), &conn, w, out.output, cmd.OutOrStdout())
 			}
-			w = w.only(conn.group)
+			w = w.only(conn.group).withProxies()
 			for _, problem := range w.world.Problems {
 				fmt.Fprintln(cmd.ErrOrStderr(), "warning:", problem)
+			}
+			for name, p := range w.world.Proxies {
+				if p.Problem != "" {
+					fmt.Fprintf(cmd.ErrOrStderr(), "warning: %s; where that proxy runs no more: redfleet proxy forget %s\n", p.Problem, name)
+				}
 			}
 			st := verdict.NewStatus(w.name, w.groups).WithFleet(w.world)
 			if out.json() {
@@ -85,7 +90,7 @@ func showStatus(w io.Writer, st verdict.Status) error {
 func watchStatus(ctx context.Context, conn *connection, first world, out output, w io.Writer) error {
 	last := ""
 	err := conn.watch(ctx, first, func(now world) error {
-		now = now.only(conn.group)
+		now = now.only(conn.group).withProxies()
 		st := verdict.NewStatus(now.name, now.groups).WithFleet(now.world)
 		line, err := json.Marshal(st)
 		if err != nil || string(line) == last {

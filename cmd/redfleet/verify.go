@@ -18,8 +18,8 @@ func newVerify() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "verify [GROUP]",
 		Short: "Check that a fleet, or one group of it, is as it should be",
-		Long: `Checks each group by name: roles, links, one lineage of data, the sentinels' views, quorum, passwords.
-Each check says what was seen and how old that is. It writes nothing. With --wait it goes on until all hold.
+		Long: `Checks each group by name: roles, links, one lineage of data, the sentinels' views, quorum, passwords,
+proxies. Each check says what was seen and how old that is. It writes nothing. With --wait it goes on until all hold.
 
 Exit codes: 0 all hold · 3 a check failed · 6 Consul cannot be read.`,
 		Example: `  redfleet verify
@@ -35,11 +35,11 @@ Exit codes: 0 all hold · 3 a check failed · 6 Consul cannot be read.`,
 			if err != nil {
 				return err
 			}
-			v := verdict.New(w.world, w.groups, args...)
+			v := verdict.New(w.world, w.withProxies().groups, args...)
 			if p.wait && !v.OK {
 				ctx, cancel := context.WithTimeout(cmd.Context(), p.timeout)
 				defer cancel()
-				if v, err = verified(ctx, &conn, w, cmd.ErrOrStderr(), args...); err != nil {
+				if v, err = verified(ctx, &conn, w, true, cmd.ErrOrStderr(), args...); err != nil {
 					return err
 				}
 			}

@@ -47,7 +47,8 @@ var errHolds = errors.New("every check holds")
 
 // verified follows the fleet from first on until every check of the groups holds, or ctx
 // ends, by its time or by ^C, and gives the last verdict. Without names it is about all groups.
-func verified(ctx context.Context, conn *connection, first world, progress io.Writer, groups ...string) (v verdict.Verdict, err error) {
+// proxies: their check counts too.
+func verified(ctx context.Context, conn *connection, first world, proxies bool, progress io.Writer, groups ...string) (v verdict.Verdict, err error) {
 	last := ""
 	err = conn.watch(ctx, first, func(w world) error {
 		for _, name := range groups { // it can be removed meanwhile
@@ -55,7 +56,11 @@ func verified(ctx context.Context, conn *connection, first world, progress io.Wr
 				return err
 			}
 		}
-		if v = verdict.New(w.world, w.groups, groups...); v.OK {
+		judged := w
+		if proxies {
+			judged = w.withProxies()
+		}
+		if v = verdict.New(w.world, judged.groups, groups...); v.OK {
 			return errHolds
 		}
 		now := missing(v, w.groups, groups)
@@ -79,8 +84,11 @@ func verified(ctx context.Context, conn *connection, first world, progress io.Wr
 func missing(v verdict.Verdict, all []fleet.Assessment, only []string) string {
 	var b strings.Builder
 	for _, c := range v.Failed() {
-		if c.Group == "" {
+		switch {
+		case c.Group == "":
 			fmt.Fprintf(&b, "%s: %s\n", c.Name, c.Seen)
+		case c.Name == verdict.CheckProxies: // the group's own reason does not tell of them
+			fmt.Fprintf(&b, "%s: %s: %s\n", c.Group, c.Name, c.Seen)
 		}
 	}
 	for _, g := range all {

@@ -12,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/verdict"
 )
 
 // world is a fleet as it is now, with the verdicts on its groups.
@@ -101,6 +102,12 @@ func (w world) group(name string) error {
 		known = append(known, g.Name)
 	}
 	return usagef("fleet %q has no group %q%s", w.name, name, didYouMean(name, known))
+}
+
+// withProxies is for the verbs that only look. What a proxy says holds up no other.
+func (w world) withProxies() world {
+	w.groups = verdict.WithProxies(w.world, w.groups)
+	return w
 }
 
 // only leaves out the other groups, and the requests that are about them; without a name nothing.

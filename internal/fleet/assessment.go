@@ -42,7 +42,9 @@ type Assessment struct {
 	// Adopted says of a group that was built by hand how far it has moved; nil for
 	// any other.
 	Adopted *AdoptedStatus `json:"adopted,omitempty"`
-	Checks  []Check        `json:"-"`
+	// Proxies are those that serve it, for people: the coordinator's own verdict has none.
+	Proxies []ProxyStatus `json:"proxies,omitempty"`
+	Checks  []Check       `json:"-"`
 }
 
 // AdoptedStatus is how far an adopted group has moved to redfleet's own units.
@@ -118,6 +120,9 @@ type World struct {
 	Groups  map[string]Group
 	Goals   map[string]Goal
 	Reports map[string]ReportRecord
+	// Proxies are the proxies' reports, by name; nil where there are none, or the reader may not see them.
+	// A coordinator does not keep them up to date, and decides nothing by them.
+	Proxies map[string]ProxyRecord
 	// Requests are the operators' requests, by id.
 	Requests map[string]Request
 	// Services are the fleet's entries in Consul's catalog; nil when not read.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,9 +21,9 @@ const lookAgain = 5 * time.Millisecond
 // tellAgain is how long a state may last before its reason is worth a line.
 const tellAgain = 2 * time.Second
 
-// await returns the fleet as soon as verify holds. It watches the records, so
-// it sees each change within a request's time.
-func (l *Lab) await(ctx context.Context, client *consul.Client) (fleet.World, error) {
+// await returns the fleet as soon as verify holds, and these proxies have said that they lead. It
+// watches the records, so it sees each change within a request's time.
+func (l *Lab) await(ctx context.Context, client *consul.Client, proxies []Proxy) (fleet.World, error) {
 	watching, stop := context.WithCancel(ctx)
 	changes, ended := make(chan []consul.Entry, 1), make(chan struct{})
 	go func() {
@@ -38,7 +39,7 @@ func (l *Lab) await(ctx context.Context, client *consul.Client) (fleet.World, er
 	}()
 	defer func() { stop(); <-ended }()
 
-	wait := &waiting{lab: l, client: client}
+	wait := &waiting{lab: l, client: client, proxies: proxies}
 	for {
 		var again <-chan time.Time
 		if wait.onServices {
@@ -67,6 +68,9 @@ type waiting struct {
 	toldAt  time.Time
 	group   fleet.Assessment
 	verdict verdict.Verdict
+	// proxies are to lead; silent is one that has not said so.
+	proxies []Proxy
+	silent  string
 	// onServices: everything is good as far as the records tell.
 	onServices bool
 }
@@ -90,12 +94,19 @@ func (s *waiting) judge(w fleet.World) bool {
 	groups := s.lab.Assess(w)
 	s.verdict = verdict.New(w, groups)
 	serving := len(groups) > 0
+	s.silent = ""
 	for _, g := range groups {
+		for _, p := range s.proxies {
+			leads := func(is fleet.ProxyStatus) bool { return is.Name == p.Name && is.State == string(fleet.Leads) }
+			if g.Name == Group && !slices.ContainsFunc(g.Proxies, leads) {
+				s.silent = p.Name
+			}
+		}
 		s.group = g
 		serving = serving && g.State == fleet.GroupServing
 		s.tell(g)
 	}
-	return serving && s.verdict.OK
+	return serving && s.verdict.OK && s.silent == ""
 }
 
 // tell reports each new state, and of a state that lasts what it waits for.
@@ -122,6 +133,9 @@ func (s *waiting) missing(cause error) error {
 	}
 	for _, c := range s.verdict.Failed() {
 		lines = append(lines, fmt.Sprintf("  %s: %s; wanted: %s", c.Name, c.Seen, c.Want))
+	}
+	if s.silent != "" {
+		lines = append(lines, "  the proxy of "+s.silent+" has not reported that it leads")
 	}
 	return fmt.Errorf("%w in the time given (--timeout); everything stays as it is. %s\nlook into it with: . %s; redfleet status; and the logs below %s",
 		ErrNotVerified, strings.Join(lines, "\n"), s.lab.EnvFile(), s.lab.Dir)

@@ -38,7 +38,7 @@ type Options struct {
 	Log     logrus.FieldLogger
 	// Progress hears in a few words what is going on; nil for nobody.
 	Progress func(string)
-	// Assess is the coordinator's own verdict on the groups of a fleet.
+	// Assess is the verdict of `redfleet verify` on the groups of a fleet.
 	Assess func(fleet.World) []fleet.Assessment
 }
 

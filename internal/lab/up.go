@@ -64,12 +64,15 @@ func Up(ctx context.Context, o Options, asked Plan) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	w, err := l.await(ctx, client)
+	w, err := l.await(ctx, client, nil)
 	if err != nil {
 		return Result{}, err
 	}
 	if l.Plan.Proxy {
 		if err := l.awaitProxies(ctx, client); err != nil {
+			return Result{}, err
+		}
+		if w, err = l.await(ctx, client, l.Plan.Proxies()); err != nil {
 			return Result{}, err
 		}
 	}

@@ -23,7 +23,7 @@ type Rule struct {
 
 // Policy is what one role may do in Consul.
 type Policy struct {
-	// Role is agent, coordinator, operator, viewer or recovery; Node is set for an agent.
+	// Role is agent, coordinator, proxy, operator, viewer or recovery; Node is set for an agent and a proxy.
 	Role string
 	Node string
 	// Fleet is the fleet whose records the policy is about, and Group the one group of it; empty for all.
@@ -36,6 +36,7 @@ type Policy struct {
 const (
 	RoleAgent       = "agent"
 	RoleCoordinator = "coordinator"
+	RoleProxy       = "proxy"
 	RoleOperator    = "operator"
 	RoleViewer      = "viewer"
 	RoleRecovery    = "recovery"
@@ -93,6 +94,20 @@ func Coordinator(name string, nodes ...Node) Policy {
 	return p
 }
 
+// Proxy is for one proxy, which may stand on an application's machine: it reads no spec, goal or secret.
+func Proxy(name string, proxy Node) Policy {
+	k := fleet.KeysOf(name)
+	return Policy{Role: RoleProxy, Node: proxy.Name, Fleet: name, Rules: []Rule{
+		keys(k.Routes(), read, "whom to ask for each group's master"),
+		keys(k.Proxies(), read, "the other proxies, to which it sends its clients when it ends"),
+		key(k.Proxy(proxy.Name), write, "its report, under a session that guards its name"),
+		keys(k.Events(), write, "the fleet's history"),
+		{consul.Right{Resource: "session", Name: proxy.Consul, Access: write}, "the session that guards its name"},
+		{consul.Right{Resource: "service", Name: fleet.ProxyService(name), Access: write}, "its ports in Consul's catalog"},
+		{consul.Right{Resource: "agent", Name: proxy.Consul, Access: read}, "the address that Consul advertises, which redfleet join takes"},
+	}}
+}
+
 func consulNames(nodes []Node) []string {
 	var out []string
 	for _, n := range nodes {
@@ -113,6 +128,7 @@ func Operator(name string, nodes ...Node) Policy {
 		keys(k.Requests(), write, "redfleet node remove"),
 		key(k.Drill(), write, "redfleet drill: one at a time"),
 		keys(k.Events(), write, "who asked for a failover"),
+		keys(k.Proxies(), write, "redfleet proxy forget"),
 		key(k.Folders(), read, "redfleet fleet migrate: whether the coordinator that leads knows records by group"),
 	}, catalog(name)...)}
 	for _, node := range consulNames(nodes) {
@@ -152,6 +168,7 @@ func Viewer(name string) Policy {
 		keys(k.Groups(), read, "the election of each group and how far it has come"),
 		keys(k.Goals(), read, "what is asked of each node"),
 		keys(k.Reports(), read, "what each agent saw"),
+		keys(k.Proxies(), read, "where each proxy leads"),
 		keys(k.Requests(), read, "what operators asked for, and how far it has come"),
 		keys(k.Events(), read, "the fleet's history"),
 		keys(k.Revisions(), read, "what was wanted before"),
@@ -223,7 +240,7 @@ func (p Policy) Description() string {
 	who := map[string]string{
 		RoleAgent: "the agent of node " + p.Node, RoleCoordinator: "the coordinators",
 		RoleOperator: "who runs the fleet", RoleViewer: "who looks at the fleet and changes nothing",
-		RoleRecovery: "redfleet recover, where Consul lost its records",
+		RoleRecovery: "redfleet recover, where Consul lost its records", RoleProxy: "the proxy " + p.Node,
 	}
 	if p.Group != "" {
 		who[p.Role] = strings.Replace(who[p.Role], "the fleet", "its group "+p.Group, 1)

@@ -130,6 +130,8 @@ func (k *Known) WorldOf(name string, entries []consul.Entry, now time.Time) flee
 		case strings.HasPrefix(e.Key, keys.Reports()):
 			rep, err := k.reports.read(e)
 			addReport(&w, e, rep, err)
+		case e.Key == keys.Proxy(fleet.Base(e.Key)):
+			addProxy(&w, e)
 		case strings.HasPrefix(e.Key, keys.Requests()):
 			if r, ok := decode[fleet.Request](&w, e); ok {
 				w.Requests[r.ID] = r
@@ -216,4 +218,17 @@ func addReport(w *fleet.World, e consul.Entry, rep fleet.Report, err error) {
 	default:
 		w.Reports[node] = fleet.ReportRecord{Report: rep, Alive: e.Session != "", Index: e.Index}
 	}
+}
+
+// addProxy makes no Problem of a report that cannot be read: that would stop the coordinator.
+func addProxy(w *fleet.World, e consul.Entry) {
+	report, err := Decode[fleet.ProxyReport](e.Key, e.Value)
+	if errors.Is(err, ErrEmpty) || !fleet.ValidName(fleet.Base(e.Key)) {
+		return
+	}
+	rec := fleet.ProxyRecord{Report: report, Alive: e.Session != ""}
+	if err != nil {
+		rec.Problem = err.Error()
+	}
+	w.Proxies = with(w.Proxies, map[string]fleet.ProxyRecord{fleet.Base(e.Key): rec})
 }

@@ -42,15 +42,20 @@ func (p Plan) Grant(ctx context.Context, c ACL, policies []policy.Policy) ([]Gra
 	var out []Grant
 	for _, pol := range policies {
 		g := Grant{Policy: pol, File: p.TokenFile(pol.Title())}
-		if err := g.policy(ctx, c); err != nil {
-			return out, err
-		}
-		if err := g.token(ctx, c); err != nil {
+		if err := g.Make(ctx, c); err != nil {
 			return out, err
 		}
 		out = append(out, g)
 	}
 	return out, nil
+}
+
+// Make is that for one policy, whose token goes into g.File.
+func (g *Grant) Make(ctx context.Context, c ACL) error {
+	if err := g.policy(ctx, c); err != nil {
+		return err
+	}
+	return g.token(ctx, c)
 }
 
 func (g *Grant) policy(ctx context.Context, c ACL) error {

@@ -81,8 +81,10 @@ func group(w io.Writer, fleetName string, g fleet.Assessment, s Style) error {
 	if g.Adopted != nil {
 		lines += "\n  " + adopted(*g.Adopted, s)
 	}
-	_, err := fmt.Fprintln(w, lines)
-	return err
+	if _, err := fmt.Fprintln(w, lines); err != nil || len(g.Proxies) == 0 {
+		return err
+	}
+	return write(w, "  ", proxies(g.Proxies, s))
 }
 
 // members is the table of a group with one master.

@@ -1,0 +1,71 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/policy"
+	"github.com/redfleet/redfleet/internal/setup"
+)
+
+func newProxyPolicy() *cobra.Command {
+	var conn connection
+	var consulNode, create string
+	cmd := &cobra.Command{
+		Use:   "policy NAME",
+		Short: "Print the policy for Consul's ACL that one proxy needs, or make its token",
+		Long: `Prints the policy for the proxy of that name. It opens the groups' routes and the proxies' reports, and
+no spec, goal or password. Printing asks Consul nothing.
+
+With --create it makes that policy and a token in Consul where they are missing, and writes the token into
+a file for redfleet join --proxy-token-file. That needs a management token in --token-file.`,
+		Example: `  redfleet proxy policy app1 --fleet shop | consul acl policy create -name proxy-app1 -rules -
+  redfleet proxy policy app1 --fleet shop --create proxy-app1.token --token-file management.token`,
+		Args:              args("NAME"),
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			name, err := conn.fleetName()
+			if err != nil {
+				return err
+			}
+			if err := proxyName(args[0]); err != nil {
+				return err
+			}
+			p := policy.Proxy(name, policy.Node{Name: args[0], Consul: cmp.Or(consulNode, args[0])})
+			if create == "" {
+				_, err = io.WriteString(cmd.OutOrStdout(), p.HCL())
+				return err
+			}
+			client, err := conn.client()
+			if err != nil {
+				return err
+			}
+			defer client.Close()
+			g := setup.Grant{Policy: p, File: create}
+			if err := g.Make(cmd.Context(), client); err != nil {
+				return err
+			}
+			if g.Differs {
+				conn.tell(fmt.Sprintf("warning: Consul has a policy %s with other rules, which was left alone; to renew it, give what this prints "+
+					"without --create to: consul acl policy update -name %[1]s -rules -", p.Name()))
+			}
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s holds a token with the policy %s\n", create, p.Name())
+			return err
+		},
+	}
+	conn.flags(cmd)
+	cmd.Flags().StringVar(&consulNode, "consul-node", "", "`NAME` of the Consul agent that the proxy speaks to (default: the proxy's name)")
+	cmd.Flags().StringVar(&create, "create", "", "make policy and token in Consul, and write the token into `FILE`")
+	return cmd
+}
+
+func proxyName(name string) error {
+	if !fleet.ValidName(name) {
+		return usagef("%q cannot be the name of a proxy; names are lower-case letters, digits and hyphens", name)
+	}
+	return nil
+}

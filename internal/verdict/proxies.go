@@ -1,0 +1,103 @@
+package verdict
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// CheckProxies is there for each group that some proxy serves.
+const CheckProxies = "proxies"
+
+// WithProxies adds to each assessment its proxies, and the check of them. They are no part of the coordinator's
+// verdict, by which operations go: a proxy stands on any machine, and must hold up nothing.
+func WithProxies(w fleet.World, groups []fleet.Assessment) []fleet.Assessment {
+	groups, names := slices.Clone(groups), slices.Sorted(maps.Keys(w.Proxies))
+	for i := range groups {
+		a, misleads := &groups[i], false
+		for _, name := range names {
+			rec := w.Proxies[name]
+			if at := slices.IndexFunc(rec.Report.Groups, func(g fleet.ProxyGroup) bool { return g.Group == a.Name }); at >= 0 {
+				p, wrong := proxyStatus(rec, rec.Report.Groups[at], masters(*a))
+				a.Proxies, misleads = append(a.Proxies, p), misleads || wrong
+			}
+		}
+		if len(a.Proxies) > 0 {
+			a.Checks = append(slices.Clip(a.Checks), proxiesCheck(*a, misleads))
+		}
+	}
+	return groups
+}
+
+// masters are those that the records name; none where they do not name all.
+func masters(a fleet.Assessment) (out []fleet.Addr) {
+	if a.Master != nil {
+		return []fleet.Addr{a.Master.Addr}
+	}
+	for _, s := range a.Shards {
+		if s.Master == nil {
+			return nil
+		}
+		out = append(out, s.Master.Addr)
+	}
+	return out
+}
+
+func proxyStatus(rec fleet.ProxyRecord, g fleet.ProxyGroup, masters []fleet.Addr) (_ fleet.ProxyStatus, misleads bool) {
+	r := rec.Report
+	p := fleet.ProxyStatus{Name: r.Name, Address: fleet.Addr{Host: printable(r.Address), Port: g.Port}, ReadAddress: fleet.Addr{Host: printable(r.Address), Port: g.ReadPort},
+		State: printable(string(r.State)), Local: r.Local, Virtual: printable(r.Virtual), Outside: printable(r.Outside), Version: printable(r.Version)}
+	switch {
+	case r.State == fleet.ProxyStopped:
+		return p, false
+	case !rec.Alive:
+		p.State, p.Why = string(fleet.ProxyGone), "its session in Consul has ended"
+		return p, false
+	case r.State == fleet.ProxyServing:
+		p.State, p.Why, p.OK = printable(string(g.State)), printable(g.Why), g.State == fleet.Leads || g.State == fleet.Idle
+	}
+	p.Masters = g.Masters
+	for _, m := range g.Masters {
+		if g.State == fleet.Leads && len(masters) > 0 && !slices.Contains(masters, m) {
+			p.OK, p.Why = false, printable(fmt.Sprintf("to %s, which is no master by the records", m))
+			return p, true
+		}
+	}
+	return p, false
+}
+
+// printable: a report comes from an application's machine, and goes to an operator's terminal.
+func printable(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsPrint(r) {
+			return r
+		}
+		return ' '
+	}, text)
+}
+
+func proxiesCheck(a fleet.Assessment, misleads bool) fleet.Check {
+	c := fleet.Check{Name: CheckProxies, Group: a.Name, Want: "a living proxy that leads to the master, and none that leads to another server"}
+	var seen []string
+	ended := false
+	for _, p := range a.Proxies {
+		c.OK = c.OK || p.OK && !misleads
+		ended = ended || p.State == string(fleet.ProxyGone) || p.State == string(fleet.ProxyStopped)
+		switch {
+		case p.State == string(fleet.Leads):
+			seen = append(seen, strings.TrimSpace(p.Name+" leads "+p.Why))
+		case p.Why != "":
+			seen = append(seen, fmt.Sprintf("%s is %s (%s)", p.Name, p.State, p.Why))
+		default:
+			seen = append(seen, p.Name+" is "+p.State)
+		}
+	}
+	if c.Seen = strings.Join(seen, ", "); ended {
+		c.Want += "; for one that is not to come back: redfleet proxy forget NAME"
+	}
+	return c
+}

@@ -1,0 +1,47 @@
+package verdict
+
+import (
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+func TestProxies(t *testing.T) {
+	one, two, three := fleet.Addr{Host: "10.0.0.1", Port: 6379}, fleet.Addr{Host: "10.0.0.2", Port: 6379}, fleet.Addr{Host: "10.0.0.3", Port: 6379}
+	proxy := func(alive bool, state fleet.ProxyState, leading fleet.Leading, why string, masters ...fleet.Addr) fleet.ProxyRecord {
+		return fleet.ProxyRecord{Alive: alive, Report: fleet.ProxyReport{State: state, Groups: []fleet.ProxyGroup{{Group: "main", State: leading, Why: why, Masters: masters}}}}
+	}
+	leads := func(masters ...fleet.Addr) fleet.ProxyRecord {
+		return proxy(true, fleet.ProxyServing, fleet.Leads, "", masters...)
+	}
+	main := fleet.Assessment{Name: "main", Master: &fleet.MasterStatus{Addr: one}}
+	cluster := fleet.Assessment{Name: "main", Shards: []fleet.ShardStatus{{Master: &fleet.MasterStatus{Addr: one}}, {Master: &fleet.MasterStatus{Addr: two}}}}
+	for _, c := range []struct {
+		group fleet.Assessment
+		a, b  fleet.ProxyRecord
+		ok    bool
+		seen  string
+	}{
+		{main, leads(one), proxy(true, fleet.ProxyServing, fleet.Idle, ""), true, "a leads, b is idle"},
+		{main, fleet.ProxyRecord{Alive: true, Problem: "garbage"}, proxy(true, fleet.ProxyServing, fleet.Idle, ""), true, "b is idle"},
+		{main, leads(one), proxy(false, fleet.ProxyServing, fleet.Leads, "", two), true, "a leads, b is gone (its session in Consul has ended)"},
+		{main, leads(one), proxy(true, fleet.ProxyServing, fleet.Astray, "no\x1bmaster"), true, "a leads, b is astray (no master)"},
+		{main, leads(one), leads(two), false, "a leads, b leads to 10.0.0.2:6379, which is no master by the records"},
+		{main, proxy(true, fleet.ProxyLeaving, fleet.Leads, "", one), proxy(false, fleet.ProxyStopped, fleet.Leads, "", one), false, "a is leaving, b is stopped"},
+		{cluster, leads(two, one), leads(one), true, "a leads, b leads"},
+		{cluster, leads(one, three), leads(one, two), false, "a leads to 10.0.0.3:6379, which is no master by the records, b leads"},
+		{fleet.Assessment{Name: "main"}, leads(one), leads(one), true, "a leads, b leads"},
+	} {
+		c.a.Report.Name, c.b.Report.Name = "a", "b"
+		groups := []fleet.Assessment{c.group, {Name: "other"}}
+		got := WithProxies(fleet.World{Proxies: map[string]fleet.ProxyRecord{"a": c.a, "b": c.b}}, groups)
+		if checks := got[0].Checks; len(checks) != 1 || checks[0].OK != c.ok || checks[0].Seen != c.seen {
+			t.Errorf("got %+v, want %t with %q", checks, c.ok, c.seen)
+		}
+		if !cmp.Equal(groups[0], c.group) || !cmp.Equal(got[1], groups[1]) {
+			t.Errorf("what was given is changed, or a group without proxies: %+v, %+v", groups[0], got[1])
+		}
+	}
+}

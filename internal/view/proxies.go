@@ -1,0 +1,36 @@
+package view
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// proxies is the table of those that serve a group.
+func proxies(all []fleet.ProxyStatus, s Style) table.Writer {
+	t := newTable(s, "proxy", "address", "read port", "state")
+	for _, p := range all {
+		words := []string{s.either(p.OK, p.State)}
+		if p.State == string(fleet.Idle) {
+			p.Why = cmp.Or(p.Why, "no client has logged in yet")
+		}
+		if p.Why != "" {
+			words[0] += ": " + p.Why
+		}
+		if p.Local {
+			words = append(words, s.dim("for its own machine"))
+		}
+		if p.Virtual != "" {
+			words = append(words, s.dim("shares "+p.Virtual))
+		}
+		if p.Outside != "" {
+			words = append(words, s.dim("from outside "+p.Outside))
+		}
+		t.AppendRow(table.Row{p.Name, p.Address.String(), strconv.Itoa(p.ReadAddress.Port), strings.Join(words, "; ")})
+	}
+	return t
+}
