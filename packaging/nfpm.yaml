@@ -35,6 +35,7 @@ suggests:
   - redis-server | valkey-server
   - consul
   - ca-certificates
+  - keepalived
 
 contents:
   - src: ${STAGE}/redfleet
@@ -74,6 +75,11 @@ contents:
     file_info: {mode: 0644}
   - src: ${STAGE}/etc/coordinator.toml
     dst: /etc/redfleet/coordinator.toml
+    expand: true
+    type: config|noreplace
+    file_info: {mode: 0644}
+  - src: ${STAGE}/etc/proxy.toml
+    dst: /etc/redfleet/proxy.toml
     expand: true
     type: config|noreplace
     file_info: {mode: 0644}

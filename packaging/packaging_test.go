@@ -60,7 +60,7 @@ func TestVersionsRise(t *testing.T) {
 	}
 }
 
-// needrestart restarts neither Redis nor Sentinel of redfleet, and may restart all
+// needrestart restarts no Redis, Sentinel or proxy of redfleet, and may restart all
 // else (hazard M1). It reads its files as Perl code, and looks for each service's
 // name among the patterns, as below.
 func TestNeedrestartLeavesInstancesAlone(t *testing.T) {
@@ -77,6 +77,7 @@ for my $service (@ARGV) {
 		restart int
 	}{
 		{"redfleet-redis@main-6379.service", 0}, {"redfleet-sentinel@main-26379.service", 0},
+		{"redfleet-proxy.service", 0}, {"redfleet-address.service", 0},
 		{"redfleet-agent.service", 1}, {"redfleet-coordinator.service", 1}, {"redis-server.service", 1},
 	} {
 		args = append(args, service.name)

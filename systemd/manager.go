@@ -68,6 +68,15 @@ func (m *Manager) Daemon(ctx context.Context, unit string) (Daemon, error) {
 // unit files as they are now. It does not wait until the unit is ready: what
 // became of it is for Daemon to say.
 func (m *Manager) Run(ctx context.Context, unit string) error {
+	return m.run(ctx, unit, m.conn.RestartUnitContext)
+}
+
+// RunOrReload is Run for a unit that is only reloaded where it runs already.
+func (m *Manager) RunOrReload(ctx context.Context, unit string) error {
+	return m.run(ctx, unit, m.conn.ReloadOrRestartUnitContext)
+}
+
+func (m *Manager) run(ctx context.Context, unit string, start func(context.Context, string, string, chan<- string) (int, error)) error {
 	call, cancel := bounded(ctx, reloadTimeout)
 	defer cancel()
 	if err := m.conn.ReloadContext(call); err != nil {
@@ -76,7 +85,7 @@ func (m *Manager) Run(ctx context.Context, unit string) error {
 	if _, _, err := m.conn.EnableUnitFilesContext(call, []string{unit}, false, false); err != nil {
 		return fmt.Errorf("systemd cannot enable %s: %w", unit, masked(unit, err))
 	}
-	if _, err := m.conn.RestartUnitContext(call, unit, "replace", nil); err != nil {
+	if _, err := start(call, unit, "replace", nil); err != nil {
 		return fmt.Errorf("systemd refuses to start %s: %w", unit, masked(unit, err))
 	}
 	return nil

@@ -16,7 +16,8 @@ func TestFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := []string{"redfleet-agent.service", "redfleet-coordinator.service", "redfleet-handover.service", "redfleet-redis@.service", "redfleet-sentinel@.service"}
+	want := []string{"redfleet-address.service", "redfleet-agent.service", "redfleet-coordinator.service", "redfleet-handover.service",
+		"redfleet-proxy.service", "redfleet-redis@.service", "redfleet-sentinel@.service"}
 	if diff := cmp.Diff(want, slices.Sorted(maps.Keys(got))); diff != "" {
 		t.Error(diff)
 	}

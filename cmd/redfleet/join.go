@@ -23,6 +23,7 @@ import (
 // joinFlags are what the verb can be told.
 type joinFlags struct {
 	options       join.Options
+	proxy         joinProxyFlags
 	engine        string
 	installEngine bool
 	yes           bool
@@ -33,8 +34,8 @@ type joinFlags struct {
 func newJoin() *cobra.Command {
 	var j joinFlags
 	cmd := &cobra.Command{
-		Use:   "join --key FILE",
-		Short: "Make this machine a member of a fleet",
+		Use:   "join --key FILE | --proxy",
+		Short: "Make this machine a member of a fleet, or give it a proxy",
 		Long: `Makes this machine a member of a fleet, in one command, as root: looks at the key, Consul, the token's rights,
 the name and the address, and at the machine itself (redfleet preflight), before it writes anything; installs
 key, token, agent.toml and, with --coordinator, coordinator.toml into /etc/redfleet; starts the daemons, and
@@ -47,16 +48,25 @@ beside. Settings of agent.toml that join does not touch stay. Run again, it goes
 A machine without Redis or Valkey: --install-engine has apt install it, in a systemd unit of its own, with the
 distribution's own Redis units masked so that nothing starts on 6379.
 
+With --proxy the machine runs a proxy too. Without --key that is all it gets: an application's machine has no
+key and no agent. --virtual-address has keepalived give one address to one of several such machines at a time;
+its file is /etc/redfleet/keepalived.conf, and /etc/keepalived is left alone.
+
 For a Consul behind TLS or a proxy set its own variables: CONSUL_CACERT, CONSUL_CLIENT_CERT, CONSUL_CLIENT_KEY,
 CONSUL_TLS_SERVER_NAME, CONSUL_HTTP_AUTH.
 
 Exit codes: 0 the machine is a member · 1 refused · 3 preflight found an error · 5 another machine has the name
-· 6 Consul cannot be reached, or the agent did not report in time.`,
+· 6 Consul cannot be reached, or a daemon did not report in time.`,
 		Example: `  redfleet join --key fleet.key --consul 127.0.0.1:8500
   redfleet join --key fleet.key --token-file agent-n1.token --node n1 --address 10.0.0.11 --install-engine
-  redfleet join --key fleet.key --coordinator --coordinator-token-file coordinator.token --token-file agent-n1.token`,
+  redfleet join --key fleet.key --coordinator --coordinator-token-file coordinator.token --token-file agent-n1.token
+  redfleet join --key fleet.key --proxy --virtual-address 10.0.0.10 --install-keepalived
+  redfleet join --proxy --fleet shop --local --group sessions --proxy-token-file proxy-app1.token`,
 		Args: args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := j.settleProxy(cmd); err != nil {
+				return err
+			}
 			if err := j.settle(); err != nil {
 				return err
 			}
@@ -72,6 +82,7 @@ Exit codes: 0 the machine is a member · 1 refused · 3 preflight found an error
 
 func (j *joinFlags) bind(cmd *cobra.Command) {
 	f, o := cmd.Flags(), &j.options
+	j.proxy.bind(cmd)
 	f.StringVar(&o.KeyFile, "key", "", "`FILE` with the fleet's key, as redfleet init made it")
 	f.StringVar(&o.Consul, "consul", "", "`ADDRESS` of Consul, host:port or URL (default 127.0.0.1:8500)")
 	f.StringVar(&o.TokenFile, "token-file", "", "`FILE` with the Consul token of this node's agent")
@@ -84,8 +95,8 @@ func (j *joinFlags) bind(cmd *cobra.Command) {
 	f.BoolVar(&j.installEngine, "install-engine", false, "install the engine through apt where it is missing")
 	f.StringArrayVar(&j.ignore, "ignore", nil, "`NAME` of a preflight check whose error does not count; repeatable")
 	f.BoolVar(&o.Force, "force", false, "replace files that say something else, and keep them beside")
-	f.BoolVar(&j.yes, "yes", false, "do not ask: install the engine where it is missing")
-	f.DurationVar(&j.timeout, "timeout", time.Minute, "how long to wait for the agent's first report, `TIME` as in 30s")
+	f.BoolVar(&j.yes, "yes", false, "do not ask: install the engine, and keepalived, where they are missing")
+	f.DurationVar(&j.timeout, "timeout", time.Minute, "how long to wait for the daemons' first reports, `TIME` as in 30s")
 	_ = cmd.RegisterFlagCompletionFunc("engine", cobra.FixedCompletions(fleet.Engines(), cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("ignore", cobra.FixedCompletions(preflight.Names(), cobra.ShellCompDirectiveNoFileComp))
 }
@@ -93,7 +104,7 @@ func (j *joinFlags) bind(cmd *cobra.Command) {
 // settle looks at the flags before anything else happens.
 func (j *joinFlags) settle() error {
 	switch {
-	case j.options.KeyFile == "":
+	case j.options.KeyFile == "" && !j.proxy.wanted:
 		return usagef("which fleet to join is not known: name its key with --key FILE (redfleet init makes one)")
 	case j.engine != "" && !slices.Contains(fleet.Engines(), j.engine):
 		return usagef("unknown engine %q%s; known are %s", j.engine, didYouMean(j.engine, fleet.Engines()), strings.Join(fleet.Engines(), ", "))
@@ -164,6 +175,21 @@ func (r joining) run(ctx context.Context) error {
 	if err := plan.Installed(ctx, units); err != nil {
 		return err
 	}
+	keepalived, err := r.keepalivedToInstall(plan)
+	if err == nil && !plan.Alone {
+		err = r.readyNode(ctx, plan, units)
+	}
+	if err == nil && keepalived {
+		err = join.InstallKeepalived(ctx, units, r.tell)
+	}
+	if err != nil {
+		return err
+	}
+	return r.carryOut(ctx, plan, units)
+}
+
+// readyNode sees to it that the machine can carry instances.
+func (r joining) readyNode(ctx context.Context, plan *join.Plan, units *systemd.Manager) error {
 	missing, err := r.engineToInstall(ctx, plan)
 	if err != nil {
 		return err
@@ -178,7 +204,7 @@ func (r joining) run(ctx context.Context) error {
 		}
 		r.tell("installed " + found.String())
 	}
-	return r.carryOut(ctx, plan, units)
+	return nil
 }
 
 // carryOut writes, starts, and waits for the fleet to see the machine.
@@ -201,6 +227,11 @@ func (r joining) carryOut(ctx context.Context, plan *join.Plan, units *systemd.M
 	defer cancel()
 	if err := plan.Await(limited, units, r.tell); err != nil {
 		return err
+	}
+	if plan.Proxy != nil {
+		if _, err := io.WriteString(r.out, served(plan)); err != nil || plan.Alone {
+			return err
+		}
 	}
 	a := plan.Agent
 	_, err := fmt.Fprintf(r.out, "node %s is a member of fleet %s, at %s\n", a.Node, a.Fleet, a.Address)

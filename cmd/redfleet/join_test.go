@@ -13,3 +13,16 @@ func TestSudoKeepsTheWayToConsul(t *testing.T) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }
+
+// A flag for a daemon that is not asked for is not passed over.
+func TestJoinRefusesFlagsOfOtherDaemons(t *testing.T) {
+	t.Parallel()
+	for want, flags := range map[string][]string{
+		"add --proxy":                   {"--key", "fleet.key", "--virtual-address", "10.0.0.10"},
+		"in --proxy-token-file":         {"--proxy", "--token-file", "a.token"},
+		"--coordinator is about a node": {"--proxy", "--coordinator"},
+		"--key is empty":                {"--proxy", "--key", ""},
+	} {
+		redfleet(t, append([]string{"join", "--consul", noConsul}, flags...)...).want(t, exitUsage, "", want)
+	}
+}

@@ -51,7 +51,8 @@ func (f *Fleet) explain(t testing.TB) {
 	defer cancel()
 	for _, n := range f.Nodes {
 		r, err := n.Run(ctx, "journalctl", "--no-pager", "--quiet", "--output=short-precise", "--lines=25",
-			"--unit=redfleet-agent", "--unit=redfleet-coordinator", "--unit=redfleet-redis@*", "--unit=redfleet-sentinel@*")
+			"--unit=redfleet-agent", "--unit=redfleet-coordinator", "--unit=redfleet-proxy", "--unit=redfleet-address",
+			"--unit=redfleet-redis@*", "--unit=redfleet-sentinel@*")
 		if err != nil {
 			t.Logf("the journal of %s cannot be had: %v", n.Name, err)
 			continue

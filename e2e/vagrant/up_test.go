@@ -38,6 +38,13 @@ func TestUp(t *testing.T) {
 	master, err := l.master(ctx, "n3")
 	check(t, err)
 	write(ctx, t, l, master, "before", "1")
+	for _, node := range nodes() {
+		get := `REDISCLI_AUTH=$(redfleet credentials show --fleet lab main) redis-cli -h "$(hostname -i)" -p 7379 GET before`
+		machinetest.Eventually(ctx, t, 30*time.Second, "the proxy on "+node+" leads to the master", func() bool {
+			out, err := l.ssh(ctx, node, get)
+			return err == nil && out == "1"
+		})
+	}
 	provisionAgain(ctx, t, l, master)
 
 	failover, next := haltMaster(ctx, t, l, master)

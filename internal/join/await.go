@@ -9,6 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/specfile"
 	"github.com/redfleet/redfleet/systemd"
 )
 
@@ -16,22 +17,34 @@ import (
 const (
 	AgentUnit       = "redfleet-agent.service"
 	CoordinatorUnit = "redfleet-coordinator.service"
+	ProxyUnit       = "redfleet-proxy.service"
+	AddressUnit     = "redfleet-address.service"
 )
 
 // Units is the part of systemd that joining needs.
 type Units interface {
 	Daemon(ctx context.Context, unit string) (systemd.Daemon, error)
 	Run(ctx context.Context, unit string) error
+	RunOrReload(ctx context.Context, unit string) error
 }
 
 var _ Units = (*systemd.Manager)(nil)
 
 // Daemons are the units that the machine is to run.
-func (p *Plan) Daemons() []string {
-	if p.Coordinator == nil {
-		return []string{AgentUnit}
+func (p *Plan) Daemons() (units []string) {
+	if !p.Alone {
+		units = append(units, AgentUnit)
 	}
-	return []string{AgentUnit, CoordinatorUnit}
+	if p.Coordinator != nil {
+		units = append(units, CoordinatorUnit)
+	}
+	if p.Proxy != nil {
+		units = append(units, ProxyUnit)
+	}
+	if p.Address {
+		units = append(units, AddressUnit)
+	}
+	return units
 }
 
 // Installed makes sure that systemd knows the units, before anything is written.
@@ -52,7 +65,11 @@ func (p *Plan) Installed(ctx context.Context, u Units) error {
 // no instance is touched by that (promise fail-static).
 func (p *Plan) Start(ctx context.Context, u Units) error {
 	for _, unit := range p.Daemons() {
-		if err := u.Run(ctx, unit); err != nil {
+		run := u.Run
+		if unit == AddressUnit { // a restart would move the address, and break the connections to it
+			run = u.RunOrReload
+		}
+		if err := run(ctx, unit); err != nil {
 			return err
 		}
 	}
@@ -69,17 +86,34 @@ const (
 	tellEvery = 3 * time.Second
 )
 
-// Await waits until a new run of the agent has reported, and the coordinator runs,
+// Await waits until all daemons run, and new runs of the agent and the proxy have reported,
 // until ctx ends. tell hears every few seconds what is waited for.
 func (p *Plan) Await(ctx context.Context, u Units, tell func(string)) error {
-	client, err := consul.New(p.Agent.Consul.Options())
+	if !p.Alone {
+		if err := p.await(ctx, u, tell, AgentUnit, p.Agent.Consul, p.agentMissing); err != nil {
+			return err
+		}
+	}
+	if p.Proxy == nil {
+		return nil
+	}
+	return p.await(ctx, u, tell, ProxyUnit, p.Proxy.Consul, p.proxyMissing)
+}
+
+// await is that for the report of one unit, which is read with its own token.
+func (p *Plan) await(ctx context.Context, u Units, tell func(string), unit string, access specfile.ConsulConfig,
+	missing func(context.Context, *consul.Client) (string, error)) error {
+	client, err := consul.New(access.Options())
 	if err != nil {
 		return err
 	}
 	defer client.Close()
 	began, told := time.Now(), time.Now()
 	for {
-		waits, err := p.missing(ctx, u, client)
+		waits, err := p.unitsMissing(ctx, u)
+		if err == nil && waits == "" {
+			waits, err = missing(ctx, client)
+		}
 		if err != nil || waits == "" {
 			return err
 		}
@@ -90,15 +124,15 @@ func (p *Plan) Await(ctx context.Context, u Units, tell func(string)) error {
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("%s; gave up after %.0f s: %w; journalctl -u %s says more, and the same redfleet join can be run again",
-				waits, time.Since(began).Seconds(), context.Cause(ctx), AgentUnit)
+				waits, time.Since(began).Seconds(), context.Cause(ctx), unit)
 		case <-time.After(lookEvery):
 		}
 	}
 }
 
-// missing is what is still waited for; empty when all is there. An error is what
+// unitsMissing is what is still waited for; empty when all is there. An error is what
 // waiting does not mend.
-func (p *Plan) missing(ctx context.Context, u Units, client *consul.Client) (string, error) {
+func (p *Plan) unitsMissing(ctx context.Context, u Units) (string, error) {
 	for _, unit := range p.Daemons() {
 		d, err := u.Daemon(ctx, unit)
 		if err != nil {
@@ -111,6 +145,11 @@ func (p *Plan) missing(ctx context.Context, u Units, client *consul.Client) (str
 			return fmt.Sprintf("waiting for %s, which is %s (%s)", unit, d.Active, d.Sub), nil
 		}
 	}
+	return "", nil
+}
+
+// agentMissing is that of the agent's report.
+func (p *Plan) agentMissing(ctx context.Context, client *consul.Client) (string, error) {
 	key := fleet.KeysOf(p.Agent.Fleet).Report(p.Agent.Node)
 	entry, found, err := client.Get(ctx, key)
 	switch {

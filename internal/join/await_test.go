@@ -29,6 +29,10 @@ func (u *units) Run(_ context.Context, unit string) error {
 	return nil
 }
 
+func (u *units) RunOrReload(ctx context.Context, unit string) error {
+	return u.Run(ctx, "reload "+unit)
+}
+
 // TestAwait: it ends when a new run of the agent has reported, when the daemon does
 // not stay up, and at the latest when its time is over; it says what it waits for.
 func TestAwait(t *testing.T) {

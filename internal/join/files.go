@@ -2,6 +2,7 @@ package join
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 
@@ -35,6 +37,12 @@ var ErrDiffers = errors.New("it says something else")
 // files compares what is wanted with what is there. A file that says the same, in
 // whatever words, stays as it is.
 func (m *maker) files() error {
+	if m.plan.Alone {
+		if err := m.accessFiles(); err != nil {
+			return err
+		}
+		return m.proxyFiles()
+	}
 	key, err := secret.ReadPrivate(m.o.KeyFile)
 	if err != nil {
 		return err
@@ -42,7 +50,22 @@ func (m *maker) files() error {
 	if err := m.keyFile(m.plan.Agent.WithDefaults().KeyFile, key); err != nil {
 		return err
 	}
-	for _, t := range []struct{ from, to string }{{m.o.TokenFile, "consul.token"}, {m.o.CoordinatorToken, "coordinator.token"}} {
+	if err := m.accessFiles(); err != nil {
+		return err
+	}
+	if err := m.agentFile(); err != nil {
+		return err
+	}
+	if err := m.coordinatorFile(key); err != nil {
+		return err
+	}
+	return m.proxyFiles()
+}
+
+// accessFiles are those with which the daemons reach Consul.
+func (m *maker) accessFiles() error {
+	proxy := cmp.Or(m.o.Proxy, &ProxyOptions{})
+	for _, t := range []struct{ from, to string }{{m.o.TokenFile, "consul.token"}, {m.o.CoordinatorToken, "coordinator.token"}, {proxy.TokenFile, proxyToken}} {
 		if t.from == "" {
 			continue
 		}
@@ -59,10 +82,7 @@ func (m *maker) files() error {
 			return err
 		}
 	}
-	if err := m.agentFile(); err != nil {
-		return err
-	}
-	return m.coordinatorFile(key)
+	return nil
 }
 
 // keyFile: two files with the same key are the same, whatever their comments say.
@@ -126,17 +146,22 @@ func (m *maker) handOver(c *specfile.CoordinatorConfig, key []byte) error {
 			return err
 		}
 	}
+	return m.handOverSecrets(&c.Consul, "the coordinator", "consul.token")
+}
+
+// handOverSecrets is that for the secrets with which a daemon reaches Consul; token is the name of its token's copy.
+func (m *maker) handOverSecrets(c *specfile.ConsulConfig, daemon, token string) error {
 	for _, f := range []struct {
 		path *string
 		name string
-	}{{&c.Consul.TokenFile, "consul.token"}, {&c.Consul.AuthFile, authFile}, {&c.Consul.KeyFile, keyFile}} {
+	}{{&c.TokenFile, token}, {&c.AuthFile, authFile}, {&c.KeyFile, keyFile}} {
 		at := filepath.Join(m.o.Etc, f.name)
-		if *f.path == "" || *f.path == at || *f.path == filepath.Join(m.o.Etc, "coordinator.token") {
+		if *f.path == "" || *f.path == at || token != proxyToken && *f.path == filepath.Join(m.o.Etc, "coordinator.token") {
 			continue
 		}
 		content, err := textfile.Read(*f.path)
 		if err != nil {
-			return fmt.Errorf("the coordinator needs a copy of what agent.toml names: %w", err)
+			return fmt.Errorf("%s needs a copy of what its settings name: %w", daemon, err)
 		}
 		if err := m.want(at, content, 0o600, "it differs from "+*f.path); err != nil {
 			return err
@@ -171,7 +196,9 @@ func (m *maker) want(path string, content []byte, mode fs.FileMode, why string) 
 	default:
 		f.Backup = path + ".before-join-" + time.Now().UTC().Format("20060102T150405")
 	}
-	m.plan.Files = append(m.plan.Files, f)
+	if !slices.ContainsFunc(m.plan.Files, func(planned File) bool { return planned.Path == path }) { // two daemons can need one
+		m.plan.Files = append(m.plan.Files, f)
+	}
 	return nil
 }
 

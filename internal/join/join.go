@@ -1,7 +1,7 @@
 // Package join makes a machine a member of a fleet: it looks at everything that can
 // be wrong before it writes anything, installs the key, the token and the daemons'
-// files, and waits until the fleet sees the machine. Each step can be cut off and
-// done again (promise resumable).
+// files, and waits until the fleet sees the machine; an application's machine gets a
+// proxy alone, and no key. Each step can be cut off and done again (promise resumable).
 package join
 
 import (
@@ -12,6 +12,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -22,9 +23,9 @@ import (
 // Etc is where the daemons' files are.
 const Etc = "/etc/redfleet"
 
-// Options are what the operator says; all but KeyFile may be empty.
+// Options are what the operator says; all may be empty, but not both KeyFile and Proxy.
 type Options struct {
-	// KeyFile is the fleet's key.
+	// KeyFile is the fleet's key. Without it the machine gets a proxy alone.
 	KeyFile string
 	// Consul is its address; TokenFile holds the agent's token.
 	Consul, TokenFile string
@@ -34,6 +35,8 @@ type Options struct {
 	// else with the agent's.
 	Coordinator      bool
 	CoordinatorToken string
+	// Proxy is nil where the machine is to run none.
+	Proxy *ProxyOptions
 	// Environment is what the operator's shell says of Consul; the daemons get it too.
 	Environment consul.Environment
 	// Etc is the folder of the daemons' files, Etc where it is empty.
@@ -50,6 +53,13 @@ type Options struct {
 // Plan is what joining will do; nothing is done yet.
 type Plan struct {
 	Agent specfile.AgentConfig
+	// Alone: a proxy is all that is set up. Agent then only says who the machine is, and where Consul is.
+	Alone bool
+	// Proxy is nil where the machine runs none. Address: keepalived moves its virtual address.
+	Proxy   *specfile.ProxyConfig
+	Address bool
+	// Served are the proxy's groups, once Await has seen its report.
+	Served []fleet.ProxyGroup
 	// Coordinator is nil where the machine runs none.
 	Coordinator *specfile.CoordinatorConfig
 	// Access is how the agent will reach Consul, with the operator's files: its own are
@@ -67,6 +77,9 @@ type Plan struct {
 
 	// boot is the run of an earlier agent that reported from here.
 	boot string
+	// proxyStarted is that of an earlier proxy, and routed are the groups that the new one finds at once.
+	proxyStarted time.Time
+	routed       []string
 }
 
 // maker gathers what a Plan is made of.
@@ -78,6 +91,10 @@ type maker struct {
 	had    specfile.AgentConfig
 	hadAny bool
 	client *consul.Client
+	// hadProxy, hadProxyAny and proxyClient are the same for the proxy.
+	hadProxy    specfile.ProxyConfig
+	hadProxyAny bool
+	proxyClient *consul.Client
 	// copies are files of the operator that the daemons need as well.
 	copies []File
 }
@@ -89,7 +106,7 @@ type maker struct {
 // otherwise say what to do.
 func Prepare(ctx context.Context, o Options) (*Plan, error) {
 	o.Etc = cmp.Or(o.Etc, Etc)
-	m := &maker{o: o, plan: &Plan{}}
+	m := &maker{o: o, plan: &Plan{Alone: o.KeyFile == "" && o.Proxy != nil}}
 	if err := m.names(); err != nil {
 		return nil, err
 	}
@@ -98,7 +115,20 @@ func Prepare(ctx context.Context, o Options) (*Plan, error) {
 		return nil, err
 	}
 	defer m.client.Close()
-	for _, step := range []func(context.Context) error{m.reach, m.rights, m.address, m.free, m.keyFits} {
+	steps := []func(context.Context) error{m.reach, m.rights, m.address, m.free, m.keyFits}
+	if o.Proxy != nil {
+		access := m.plan.Access
+		access.TokenFile = m.proxyTokenSource()
+		if m.proxyClient, err = consul.New(access); err != nil {
+			return nil, err
+		}
+		defer m.proxyClient.Close()
+		if steps = append(steps, m.proxyRights); m.plan.Alone {
+			m.client, steps = m.proxyClient, []func(context.Context) error{m.reach, m.proxyRights, m.address}
+		}
+		steps = append(steps, m.proxySettings, m.proxyFree, m.proxyRoutes)
+	}
+	for _, step := range steps {
 		if err := consul.Patiently(ctx, o.Tell, step); err != nil {
 			return nil, err
 		}
@@ -109,10 +139,15 @@ func Prepare(ctx context.Context, o Options) (*Plan, error) {
 // names finds out what needs no Consul: the fleet, the node, where Consul is.
 func (m *maker) names() error {
 	var err error
-	if m.key, err = secret.LoadKey(m.o.KeyFile); err != nil {
-		return err
+	if !m.plan.Alone {
+		if m.key, err = secret.LoadKey(m.o.KeyFile); err != nil {
+			return err
+		}
 	}
 	if err := m.existing(); err != nil {
+		return err
+	}
+	if err := m.existingProxy(); err != nil {
 		return err
 	}
 	a := &m.plan.Agent
@@ -156,6 +191,8 @@ func (m *maker) fleet() (string, error) {
 	}
 	name := cmp.Or(given, inKey, m.had.Fleet)
 	switch {
+	case name == "" && m.plan.Alone:
+		return "", errors.New("which fleet the proxy is to serve is not known; name it with --fleet")
 	case name == "":
 		return "", fmt.Errorf("which fleet is not known: %s does not say; name it with --fleet", m.o.KeyFile)
 	case !fleet.ValidName(name):

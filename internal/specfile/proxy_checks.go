@@ -1,6 +1,8 @@
 package specfile
 
 import (
+	"errors"
+	"fmt"
 	"maps"
 	"net"
 	"net/netip"
@@ -20,6 +22,15 @@ const (
 	// longestSocket is what fits into sun_path, unix(7).
 	longestSocket = 107
 )
+
+// Check is what ReadProxy would say of settings that are in no file yet, but for how Consul is reached.
+func (c ProxyConfig) Check() (err error) {
+	c.Consul = ConsulConfig{}
+	for _, p := range c.WithDefaults().problems() {
+		err = errors.Join(err, fmt.Errorf("the proxy's %s: %s", p.Path, p.Message))
+	}
+	return err
+}
 
 func (c ProxyConfig) problems() checks {
 	var k checks

@@ -1,4 +1,4 @@
-// Command conffiles writes agent.toml and coordinator.toml into a folder as the
+// Command conffiles writes the daemons' files into a folder as the
 // packages ship them: every key explained, none of them set.
 package main
 
@@ -28,6 +28,7 @@ func write(dir string) error {
 	for name, text := range map[string]string{
 		"agent.toml":       specfile.CommentedAgent(specfile.AgentConfig{}),
 		"coordinator.toml": specfile.CommentedCoordinator(specfile.CoordinatorConfig{}),
+		"proxy.toml":       specfile.CommentedProxy(specfile.ProxyConfig{}),
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
 			return err

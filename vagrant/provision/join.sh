@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Makes a machine of the lab a member of the fleet, with a coordinator too on the first
-# three. It may run again at any time.
+# Makes a machine of the lab a member of the fleet, with a proxy, and with a coordinator
+# too on the first three. It may run again at any time.
 #
 # Joining needs a Consul that has a leader, and so two of the first three machines.
 # Where machines come up one after the other the first has to wait for the next, which
@@ -15,7 +15,7 @@ no_consul=6 # redfleet's exit code
 limit=600
 
 main() {
-  local join=(redfleet join --key /root/lab/fleet.key --install-engine --yes) names=() machine first code
+  local join=(redfleet join --key /root/lab/fleet.key --proxy --install-engine --yes) names=() machine first code
   for machine in $MACHINES; do
     names+=("${machine%%=*}")
   done

@@ -1,0 +1,91 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/join"
+)
+
+// joinProxyFlags are those of join that are about a proxy.
+type joinProxyFlags struct {
+	wanted, installKeepalived bool
+	options                   join.ProxyOptions
+}
+
+func (p *joinProxyFlags) bind(cmd *cobra.Command) {
+	f, o := cmd.Flags(), &p.options
+	f.BoolVar(&p.wanted, "proxy", false, "run a proxy on this machine; without --key nothing else")
+	f.StringVar(&o.TokenFile, "proxy-token-file", "", "`FILE` with the proxy's Consul token (redfleet proxy policy --create)")
+	f.StringSliceVar(&o.Groups, "group", nil, "`NAME` of a group that the proxy serves; repeatable (default: all)")
+	f.StringVar(&o.Outside, "outside-address", "", "`ADDRESS` at which clients behind a NAT reach the proxy")
+	f.StringVar(&o.Virtual, "virtual-address", "", "a free `ADDRESS` of this network that keepalived gives to one of the proxies at a time")
+	f.BoolVar(&o.Local, "local", false, "the proxy serves this machine alone, at 127.0.0.1")
+	f.BoolVar(&p.installKeepalived, "install-keepalived", false, "install keepalived through apt where --virtual-address needs it")
+}
+
+// settleProxy refuses the flags of a daemon that is not asked for.
+func (j *joinFlags) settleProxy(cmd *cobra.Command) error {
+	given := func(names ...string) string {
+		if i := slices.IndexFunc(names, cmd.Flags().Changed); i >= 0 {
+			return "--" + names[i]
+		}
+		return ""
+	}
+	if !j.proxy.wanted {
+		if flag := given("proxy-token-file", "group", "outside-address", "virtual-address", "local", "install-keepalived"); flag != "" {
+			return usagef("%s is about a proxy; add --proxy", flag)
+		}
+		return nil
+	}
+	j.options.Proxy = &j.proxy.options
+	switch flag := given("key", "token-file", "coordinator", "coordinator-token-file", "engine", "install-engine", "ignore"); {
+	case j.options.KeyFile != "" || flag == "":
+		return nil
+	case flag == "--key": // a script's variable that was not set
+		return usagef("--key is empty; name the fleet's key, or leave it out for a proxy alone")
+	case flag == "--token-file":
+		return usagef("--token-file is the agent's, and without --key none runs here; give the proxy's in --proxy-token-file")
+	default:
+		return usagef("%s is about a node of the fleet, and without --key this machine runs a proxy alone; add --key FILE, or leave it out", flag)
+	}
+}
+
+// keepalivedToInstall tells whether apt is to install it.
+func (r joining) keepalivedToInstall(plan *join.Plan) (bool, error) {
+	if _, err := os.Stat(join.Keepalived); !plan.Address || err == nil {
+		return false, nil
+	}
+	switch {
+	case r.flags.proxy.installKeepalived, r.flags.yes:
+		return true, nil
+	case !isTerminal(r.in):
+		return false, fmt.Errorf("keepalived moves the virtual address, and this machine has no %s: add --install-keepalived to have apt install it", join.Keepalived)
+	}
+	r.tell("keepalived moves the virtual address, and is not installed on this machine. Install it through apt now? [y/N]")
+	if !saidYes(r.in) {
+		return false, errors.New("keepalived is not installed; nothing was changed")
+	}
+	return true, nil
+}
+
+// served says where applications connect.
+func served(plan *join.Plan) string {
+	c := plan.Proxy
+	text, host := fmt.Sprintf("proxy %s serves fleet %s, at %s\n", c.Name, c.Fleet, c.Address), c.Address
+	if plan.Address {
+		host = c.VirtualAddress
+	}
+	for _, g := range plan.Served {
+		text += fmt.Sprintf("  %s: %s takes writes, %s reads from replicas\n", g.Group, fleet.Addr{Host: host, Port: g.Port}, fleet.Addr{Host: host, Port: g.ReadPort})
+		if g.State == fleet.Astray {
+			text += "    not now: " + g.Why + "\n"
+		}
+	}
+	return text
+}

@@ -1,0 +1,133 @@
+package join
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/systemd"
+)
+
+const (
+	// Keepalived is the program that AddressUnit runs.
+	Keepalived = "/usr/sbin/keepalived"
+	// keepalivedUnit is the transient unit in which apt installs it.
+	keepalivedUnit = "redfleet-keepalived-install.service"
+)
+
+// keepalivedConf takes the address, the interface and the router's id.
+const keepalivedConf = `# The proxies' virtual address, for redfleet-address.service. redfleet join wrote this, and leaves it
+# alone while it names that address. After a change: systemctl reload redfleet-address.
+global_defs {
+  vrrp_version 3
+  enable_script_security
+  script_user redfleet-proxy
+}
+
+# A restart of the proxy is over before three checks have failed. With a weight the address stays
+# somewhere while no proxy is ready, as when one of several groups has no master.
+vrrp_script proxy_ready {
+  script "/usr/bin/redfleet proxy --ready"
+  interval 1
+  timeout 2
+  fall 3
+  rise 1
+  weight 50
+  init_fail
+}
+
+# All machines have one priority, so one that comes back does not take the address away.
+vrrp_instance redfleet {
+  state BACKUP
+  interface %[2]s
+  # The same on all of these machines, and another one than any other VRRP in their network has.
+  virtual_router_id %[3]d
+  priority 100
+  advert_int 0.5
+  # In a network without multicast, name the other machines: unicast_peer { 10.0.0.12 10.0.0.13 }
+  virtual_ipaddress {
+    %[1]s
+  }
+  track_script {
+    proxy_ready
+  }
+}
+`
+
+// keepalivedFile plans a file of redfleet's own: /etc/keepalived is the operator's.
+func (m *maker) keepalivedFile(virtual netip.Addr) error {
+	m.plan.Address = true
+	path := filepath.Join(m.o.Etc, "keepalived.conf")
+	if old, err := os.ReadFile(path); err == nil && !m.o.Force && names(string(old), virtual) { //nolint:gosec // below /etc/redfleet
+		return nil
+	}
+	device, err := deviceOf(virtual)
+	if err != nil {
+		return err
+	}
+	last := virtual.As16()[15] // so that the addresses of one network get different ids, and none gets 0
+	return m.want(path, fmt.Appendf(nil, keepalivedConf, virtual, device, cmp.Or(last, 255)), 0o644, "it is for another address")
+}
+
+// names: the address stands in a line that is no comment.
+func names(conf string, address netip.Addr) bool {
+	for line := range strings.Lines(conf) {
+		line, _, _ = strings.Cut(line, "#")
+		if slices.Contains(strings.Fields(strings.ReplaceAll(line, "/", " ")), address.String()) {
+			return true
+		}
+	}
+	return false
+}
+
+// deviceOf is the interface in whose network an address lies.
+func deviceOf(virtual netip.Addr) (string, error) {
+	devices, err := net.Interfaces()
+	if err != nil {
+		return "", fmt.Errorf("this machine's interfaces: %w", err)
+	}
+	var networks []string
+	for _, d := range devices {
+		addrs, err := d.Addrs()
+		if err != nil {
+			return "", fmt.Errorf("the addresses of %s: %w", d.Name, err)
+		}
+		for _, a := range addrs {
+			network, err := netip.ParsePrefix(a.String())
+			if err != nil {
+				continue
+			}
+			if network.Contains(virtual) {
+				return d.Name, nil
+			}
+			if network.Addr().IsGlobalUnicast() {
+				networks = append(networks, network.Masked().String())
+			}
+		}
+	}
+	return "", fmt.Errorf("the virtual address %s lies in no network of this machine (%s), and it moves only within one; take a free address there",
+		virtual, cmp.Or(strings.Join(networks, ", "), "it has none"))
+}
+
+// keepalivedScript is installScript without the question of the version.
+const keepalivedScript = `export LC_ALL=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
+apt-get -q update || echo "redfleet: the package lists could not be renewed; going on with those that are there" >&2
+exec apt-get -q -y -o DPkg::Lock::Timeout=300 --no-install-recommends install keepalived`
+
+// InstallKeepalived is InstallEngine for keepalived. Its own unit is not masked: that starts only where
+// the operator has written a file for it.
+func InstallKeepalived(ctx context.Context, j Jobs, tell func(string)) error {
+	tell("installing keepalived through apt; journalctl -fu " + keepalivedUnit + " shows it")
+	job := systemd.Job{Unit: keepalivedUnit, Description: "apt installs keepalived for redfleet", Argv: []string{"/bin/sh", "-c", keepalivedScript}}
+	if err := j.RunJob(ctx, job, func(time.Duration) {}); err != nil {
+		return fmt.Errorf("installing keepalived: %w", err)
+	}
+	return nil
+}

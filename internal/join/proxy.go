@@ -1,0 +1,215 @@
+package join
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/netip"
+	"path/filepath"
+	"reflect"
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/health"
+	"github.com/redfleet/redfleet/internal/policy"
+	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/specfile"
+)
+
+const (
+	proxyToken = "proxy.token"
+	// localAddress is that of a proxy for its own machine.
+	localAddress = "127.0.0.1"
+)
+
+// ProxyOptions are what the operator says of a proxy; what is empty stays as its file has it.
+type ProxyOptions struct {
+	// TokenFile holds its own token: it never gets the agent's.
+	TokenFile string
+	// Groups, Outside, Virtual and Local are the settings of those names.
+	Groups           []string
+	Outside, Virtual string
+	Local            bool
+}
+
+// existingProxy reads the proxy's file as it is now. For a proxy alone that says who the machine is, and
+// an agent's file what it leaves out.
+func (m *maker) existingProxy() error {
+	if m.o.Proxy == nil {
+		return nil
+	}
+	var err error
+	m.hadProxy, m.hadProxyAny, err = specfile.ProxySettings(filepath.Join(m.o.Etc, "proxy.toml"))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if !m.o.Force {
+			return fmt.Errorf("the proxy's file is there and cannot be read: %w", err)
+		}
+		m.hadProxy, m.hadProxyAny = specfile.ProxyConfig{}, true // it is kept beside
+	}
+	if !m.plan.Alone {
+		return nil
+	}
+	had, agent := m.hadProxy, m.had
+	if m.local() {
+		agent.Address, m.o.loopback = localAddress, true
+	}
+	agent.Consul.TokenFile = ""
+	m.had = specfile.AgentConfig{Fleet: cmp.Or(had.Fleet, agent.Fleet), Node: cmp.Or(had.Name, agent.Node),
+		Address: cmp.Or(had.Address, agent.Address), Consul: cmp.Or(had.Consul, agent.Consul)}
+	return nil
+}
+
+func (m *maker) local() bool { return m.o.Proxy.Local || m.hadProxy.Local }
+
+// proxyTokenSource is the file to read the proxy's token from now.
+func (m *maker) proxyTokenSource() string {
+	return cmp.Or(m.o.Proxy.TokenFile, m.hadProxy.Consul.TokenFile)
+}
+
+// proxyName is its own where a proxy beside an agent was given one.
+func (m *maker) proxyName() string {
+	if m.plan.Alone {
+		return m.plan.Agent.Node
+	}
+	return cmp.Or(m.hadProxy.Name, m.plan.Agent.Node)
+}
+
+// proxyRights is rights for the proxy's token.
+func (m *maker) proxyRights(ctx context.Context) error {
+	self, err := m.proxyClient.Self(ctx)
+	var denied *consul.DeniedError
+	if errors.As(err, &denied) {
+		return m.proxyLacks(denied.Rights)
+	} else if err != nil {
+		return err
+	}
+	m.plan.ConsulNode = self.Node
+	missing, err := m.proxyClient.Missing(ctx, policy.Proxy(m.plan.Agent.Fleet, policy.Node{Name: m.proxyName(), Consul: self.Node}).Rights())
+	if len(missing) > 0 {
+		return m.proxyLacks(missing)
+	}
+	return err
+}
+
+func (m *maker) proxyLacks(missing []consul.Right) error {
+	which, at := "no token was given for the proxy, and Consul asks for one", ""
+	if file := m.proxyTokenSource(); file != "" {
+		which = "the token in " + file + " is not enough"
+	}
+	if node := m.plan.ConsulNode; node != "" && node != m.proxyName() {
+		at = " --consul-node " + node
+	}
+	return fmt.Errorf("%w; give the proxy's in --proxy-token-file: `redfleet proxy policy %s --fleet %s%s --create FILE` makes it, with a management token",
+		&TokenError{Which: which, DeniedError: &consul.DeniedError{Rights: missing}}, m.proxyName(), m.plan.Agent.Fleet, at)
+}
+
+// proxySettings: what the operator set besides stays set.
+func (m *maker) proxySettings(context.Context) error {
+	a, o, c := m.plan.Agent, m.o.Proxy, m.hadProxy
+	c.Fleet, c.Name, c.Local = a.Fleet, m.proxyName(), m.local()
+	switch {
+	case m.plan.Alone, m.o.Address != "" && !c.Local:
+		c.Address = a.Address
+	case c.Local:
+		c.Address = cmp.Or(c.Address, localAddress)
+	default:
+		c.Address = cmp.Or(c.Address, a.Address)
+	}
+	c.OutsideAddress, c.VirtualAddress = cmp.Or(fleet.Host(o.Outside), c.OutsideAddress), cmp.Or(fleet.Host(o.Virtual), c.VirtualAddress)
+	if len(o.Groups) > 0 && !fleet.SameNames(o.Groups, c.Groups) {
+		c.Groups = o.Groups
+	}
+	c.Consul = a.Consul
+	if c.Consul.TokenFile = m.hadProxy.Consul.TokenFile; o.TokenFile != "" {
+		c.Consul.TokenFile = filepath.Join(m.o.Etc, proxyToken)
+	}
+	m.plan.Proxy = &c
+	return c.Check()
+}
+
+// proxyFree refuses a name that another living proxy has.
+func (m *maker) proxyFree(ctx context.Context) error {
+	c := m.plan.Proxy
+	e, _, err := m.proxyClient.Get(ctx, fleet.KeysOf(c.Fleet).Proxy(c.Name))
+	if err != nil {
+		return err
+	}
+	report, unread := records.Decode[fleet.ProxyReport](e.Key, e.Value)
+	own := func(address string) bool { return address != "" && fleet.Host(address) == report.Address }
+	if unread == nil && e.Session != "" && !own(c.Address) && !own(m.hadProxy.Address) {
+		return fmt.Errorf("%w: a proxy at %s reports as %q, and this one is at %s: give this one another name with --node, or stop that one",
+			ErrTaken, report.Address, c.Name, c.Address)
+	}
+	m.plan.proxyStarted = report.Started
+	return nil
+}
+
+// proxyRoutes finds the groups that it can serve at once. Without a key nothing else shows a slip in a name.
+func (m *maker) proxyRoutes(ctx context.Context) error {
+	c := m.plan.Proxy
+	keys, err := m.proxyClient.Keys(ctx, fleet.KeysOf(c.Fleet).Routes())
+	if err != nil {
+		return err
+	}
+	var routed []string
+	for _, key := range keys {
+		routed = append(routed, fleet.Base(key))
+	}
+	m.plan.routed = slices.DeleteFunc(slices.Clone(routed), func(group string) bool { return len(c.Groups) > 0 && !slices.Contains(c.Groups, group) })
+	unknown := slices.DeleteFunc(slices.Clone(c.Groups), func(group string) bool { return slices.Contains(routed, group) })
+	switch {
+	case len(routed) == 0 && m.plan.Alone:
+		m.plan.Notes = append(m.plan.Notes, fmt.Sprintf("Consul has no route of fleet %s: no group of it has served yet, its coordinators are of a release "+
+			"without proxies, or the fleet has another name. The proxy serves each group once there is one", c.Fleet))
+	case len(routed) > 0 && len(unknown) > 0:
+		m.plan.Notes = append(m.plan.Notes, fmt.Sprintf("the proxy waits for %s; so far fleet %s has only %s", health.List(unknown), c.Fleet, health.List(routed)))
+	}
+	return nil
+}
+
+func (m *maker) proxyFiles() error {
+	want, had := m.plan.Proxy, m.hadProxy
+	if want == nil {
+		return nil
+	}
+	same := func() bool { return m.hadProxyAny && reflect.DeepEqual(had.WithDefaults(), want.WithDefaults()) }
+	if m.o.Force || !same() { // else a drop-in may hand them over
+		if err := m.handOverSecrets(&want.Consul, "the proxy", proxyToken); err != nil {
+			return err
+		}
+	}
+	if !same() {
+		if err := m.settings("proxy.toml", specfile.CommentedProxy(*want), m.hadProxyAny, differences(had, *want)); err != nil {
+			return err
+		}
+	}
+	// One that only the file names may be moved by something else.
+	if virtual, err := netip.ParseAddr(fleet.Host(m.o.Proxy.Virtual)); err == nil {
+		return m.keepalivedFile(virtual)
+	}
+	return nil
+}
+
+// proxyMissing is what is still waited for of the proxy's report; empty when a new run has told of its groups.
+func (p *Plan) proxyMissing(ctx context.Context, client *consul.Client) (string, error) {
+	e, _, err := client.Get(ctx, fleet.KeysOf(p.Proxy.Fleet).Proxy(p.Proxy.Name))
+	if errors.Is(err, consul.ErrDenied) {
+		return "", err
+	} else if err != nil {
+		return "waiting for Consul: " + err.Error(), nil
+	}
+	report, unread := records.Decode[fleet.ProxyReport](e.Key, e.Value)
+	if unread != nil || e.Session == "" || report.State != fleet.ProxyServing || report.Started.Equal(p.proxyStarted) {
+		return "waiting for the proxy's report in Consul", nil //nolint:nilerr // a report of before is no error
+	}
+	for _, group := range p.routed {
+		if !slices.ContainsFunc(report.Groups, func(g fleet.ProxyGroup) bool { return g.Group == group }) {
+			return "waiting for the proxy to take up group " + group, nil
+		}
+	}
+	p.Served = report.Groups
+	return "", nil
+}

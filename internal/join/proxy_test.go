@@ -1,0 +1,166 @@
+package join
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/policy"
+	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/systemd"
+)
+
+// withProxy has the machine ask for one; alone: and for nothing else.
+func (m *machine) withProxy(alone bool) *machine {
+	m.o.Proxy = &ProxyOptions{TokenFile: m.acl.TokenFile(m.t, policy.Proxy("shop", n1()).HCL())}
+	if alone {
+		m.o.KeyFile, m.o.TokenFile, m.o.Fleet = "", "", "shop"
+	}
+	return m
+}
+
+func (m *machine) writes(want ...string) {
+	m.t.Helper()
+	if got := m.join(); !slices.Equal(got, want) {
+		m.t.Errorf("it wrote %v, want %v", got, want)
+	}
+}
+
+func (m *machine) proxy() specfile.ProxyConfig {
+	m.t.Helper()
+	c, err := specfile.ReadProxy(filepath.Join(m.o.Etc, "proxy.toml"), "")
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	return c
+}
+
+// TestAProxyAlone gets no key and no agent, and needs no flag a second time.
+func TestAProxyAlone(t *testing.T) {
+	t.Parallel()
+	m := newMachine(t, consultest.StartACL(t)).withProxy(true)
+	m.o.Address, m.o.loopback, m.o.Proxy.Local, m.o.Proxy.Groups = "", false, true, []string{"main"}
+	m.writes("proxy.token", "proxy.toml")
+	if c := m.proxy(); c.Fleet != "shop" || c.Name != "n1" || c.Address != "127.0.0.1" || !c.Local || len(c.Groups) != 1 || filepath.Base(c.Consul.TokenFile) != "proxy.token" {
+		t.Errorf("proxy.toml is %+v", c)
+	}
+	m.o = Options{Etc: m.o.Etc, Proxy: &ProxyOptions{}}
+	m.writes()
+	plan, err := Prepare(t.Context(), m.o)
+	if err != nil || !slices.Equal(plan.Daemons(), []string{ProxyUnit}) || len(plan.Notes) != 1 || !strings.Contains(plan.Notes[0], "no route of fleet shop") {
+		t.Errorf("it plans %+v, %v", plan, err)
+	}
+	m.o.Proxy.Groups = []string{"other"}
+	m.refused("- groups = [main]")
+}
+
+// TestAProxyBesideAnAgent has a token of its own, also where it comes later and without the key.
+func TestAProxyBesideAnAgent(t *testing.T) {
+	t.Parallel()
+	acl := consultest.StartACL(t)
+	newMachine(t, acl).withProxy(false).writes("fleet.key", "consul.token", "proxy.token", "agent.toml", "proxy.toml")
+	m := newMachine(t, acl)
+	m.join()
+	m.o = Options{Etc: m.o.Etc, Proxy: &ProxyOptions{}, loopback: true}
+	m.refused("no token was given for the proxy")
+	m.withProxy(false).writes("proxy.token", "proxy.toml")
+	if c := m.proxy(); c.Fleet != "shop" || c.Name != "n1" || c.Consul.Address != acl.Addr || filepath.Base(c.Consul.TokenFile) != "proxy.token" {
+		t.Errorf("proxy.toml is %+v", c)
+	}
+}
+
+func TestAProxyIsRefused(t *testing.T) {
+	t.Parallel()
+	acl := consultest.StartACL(t)
+	for want, change := range map[string]func(*machine){
+		"name it with --fleet": func(m *machine) { m.o.Fleet = "" },
+		"redfleet proxy policy n2 --fleet shop --consul-node " + consultest.NodeName: func(m *machine) { m.o.Node = "n2" },
+		`groups[0]: "Main" cannot be a name`:                                         func(m *machine) { m.o.Proxy.Groups = []string{"Main"} },
+		"without a prefix length":                                                    func(m *machine) { m.o.Proxy.Virtual = "127.0.0.9/8" },
+		"is this proxy's own address":                                                func(m *machine) { m.o.Proxy.Virtual = "127.0.0.1" },
+		"lies in no network of this machine":                                         func(m *machine) { m.o.Proxy.Virtual = "203.0.113.9" },
+	} {
+		m := newMachine(t, acl).withProxy(true)
+		change(m)
+		m.refused(want)
+	}
+}
+
+// TestAVirtualAddress: keepalived's file is written once, and is the operator's from then on.
+func TestAVirtualAddress(t *testing.T) {
+	t.Parallel()
+	m := newMachine(t, consultest.StartACL(t)).withProxy(true)
+	m.o.Proxy.Virtual = "127.0.0.9"
+	m.writes("proxy.token", "proxy.toml", "keepalived.conf")
+	path := filepath.Join(m.o.Etc, "keepalived.conf")
+	text, err := os.ReadFile(path)
+	if err != nil || !strings.Contains(string(text), "interface lo\n") || !strings.Contains(string(text), "virtual_router_id 9\n") {
+		t.Fatalf("%v in:\n%s", err, text)
+	}
+	if err := os.WriteFile(path, []byte(strings.Replace(string(text), "router_id 9", "router_id 77", 1)), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	m.writes()
+	plan, err := Prepare(t.Context(), m.o)
+	u := &units{}
+	if err != nil || plan.Start(t.Context(), u) != nil || !slices.Equal(u.asked, []string{ProxyUnit, "reload " + AddressUnit}) {
+		t.Errorf("it asked for %v (%v)", u.asked, err)
+	}
+	m.o.Proxy.Virtual = "127.0.0.90"
+	m.refused("- virtual_address = 127.0.0.9")
+	m.o.Force = true
+	m.writes("proxy.toml", "keepalived.conf")
+}
+
+// TestAProxysReport: another one's takes the name, and only that of a new run with its groups ends the wait.
+func TestAProxysReport(t *testing.T) {
+	t.Parallel()
+	m := newMachine(t, consultest.StartACL(t)).withProxy(true)
+	keys := fleet.KeysOf("shop")
+	session, err := m.root.CreateSession(t.Context(), "n1", time.Minute, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := fleet.ProxyReport{Format: fleet.Format, Name: "n1", State: fleet.ProxyServing, Started: time.Now(), Reach: fleet.Reach{Address: "10.0.0.7"}}
+	report := func() {
+		t.Helper()
+		if _, err := m.root.Txn(t.Context(), consul.Lock(keys.Proxy("n1"), encode(t, r), session), consul.Set(keys.Route("main"), nil)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	report()
+	if err := m.refused("a proxy at 10.0.0.7"); !errors.Is(err, ErrTaken) {
+		t.Errorf("%v is not of a name that is taken", err)
+	}
+	r.Address = "127.0.0.1"
+	report()
+	plan, err := Prepare(t.Context(), m.o)
+	if err != nil || plan.Write(t.Context()) != nil {
+		t.Fatal(err)
+	}
+	waits := func(want string) {
+		t.Helper()
+		report()
+		if got, err := plan.proxyMissing(t.Context(), m.root); err != nil || !strings.Contains(got, want) {
+			t.Errorf("it says %q, %v; want %q", got, err, want)
+		}
+	}
+	waits("the proxy's report")
+	r.Started = r.Started.Add(time.Second)
+	waits("group main")
+	r.Groups = []fleet.ProxyGroup{{Group: "main"}}
+	report()
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	if err := plan.Await(ctx, &units{state: systemd.Daemon{Active: "active"}}, func(string) {}); err != nil || len(plan.Served) != 1 {
+		t.Errorf("it serves %v (%v)", plan.Served, err)
+	}
+}
