@@ -58,13 +58,14 @@ func TestTrixie(t *testing.T) {
 // security holds each unit, as it is loaded with its drop-ins, to its limit of
 // systemd-analyze, which must also understand every line of it.
 func security(ctx context.Context, t *testing.T, n *machine.Node) {
-	r, err := n.Run(ctx, "systemd-analyze", "verify", "--man=no", agentUnit, coordinatorUnit, "redfleet-handover.service", machinetest.RedisUnit(), machinetest.SentinelUnit())
+	r, err := n.Run(ctx, "systemd-analyze", "verify", "--man=no", agentUnit, coordinatorUnit, "redfleet-handover.service", "redfleet-proxy.service",
+		machinetest.RedisUnit(), machinetest.SentinelUnit())
 	if check(t, err); r.Code != 0 || strings.Contains(r.Stderr, "redfleet-") {
 		t.Errorf("systemd-analyze verify: exit status %d: %s", r.Code, r.Stderr)
 	}
 	limits := map[string]float64{
 		machinetest.RedisUnit(): 2.5, machinetest.SentinelUnit(): 2.5,
-		coordinatorUnit: 1.5, agentUnit: 3.0,
+		coordinatorUnit: 1.5, "redfleet-proxy.service": 1.5, agentUnit: 3.0,
 	}
 	for unit, limit := range limits {
 		out := machinetest.Run(ctx, t, n, "systemd-analyze", "security", "--no-pager", unit)

@@ -1,0 +1,126 @@
+//go:build e2e
+
+package proxied
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"net"
+	"sync"
+	"testing"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/maintnotifications"
+
+	"github.com/redfleet/redfleet/e2e/machinetest"
+)
+
+// patience is how long a command may take.
+const patience = 5 * time.Second
+
+// counter adds one to a key of its own all the time, until a command fails, is lost or is doubled.
+type counter struct {
+	name string
+
+	mu      sync.Mutex
+	count   int64
+	longest time.Duration
+	failed  error
+}
+
+func startCounter(ctx context.Context, t *testing.T, name string, incr func() (int64, error)) *counter {
+	t.Helper()
+	c := &counter{name: name}
+	ctx, stop := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() {
+		for want, err := int64(1), error(nil); ctx.Err() == nil && err == nil; want++ {
+			began := time.Now()
+			var got int64
+			if got, err = incr(); err == nil && got != want {
+				err = fmt.Errorf("INCR number %d gave %d", want, got)
+			}
+			c.mu.Lock()
+			c.count, c.longest, c.failed = want, max(c.longest, time.Since(began)), err
+			c.mu.Unlock()
+			time.Sleep(2 * time.Millisecond)
+		}
+	})
+	t.Cleanup(func() { stop(); running.Wait() })
+	c.goesOn(ctx, t)
+	return c
+}
+
+// goesOn wants more commands to succeed, and none to have failed. It gives the longest one since the last call.
+func (c *counter) goesOn(ctx context.Context, t *testing.T) (longest time.Duration) {
+	t.Helper()
+	var want int64
+	machinetest.Eventually(ctx, t, time.Minute, "more commands of "+c.name, func() bool {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if c.failed != nil {
+			t.Fatalf("command %d of %s: %v", c.count, c.name, c.failed)
+		}
+		if want == 0 {
+			want = c.count + 100
+		}
+		longest, c.longest = max(longest, c.longest), 0
+		return c.count >= want
+	})
+	return longest
+}
+
+// hearing is go-redis with notifications, which tries no command twice.
+func (s *site) hearing(ctx context.Context, t *testing.T, addr string) *counter {
+	t.Helper()
+	client := goredis.NewClient(&goredis.Options{
+		Addr: addr, Password: s.password, Protocol: 3, Dialer: s.Lab.Dial, MaxRetries: -1, ReadTimeout: patience,
+		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeEnabled},
+	})
+	t.Cleanup(func() { _ = client.Close() })
+	return startCounter(ctx, t, "go-redis", func() (int64, error) { return client.Incr(ctx, t.Name()+":go-redis").Result() })
+}
+
+// deaf has one connection of RESP2, and never makes another.
+func (s *site) deaf(ctx context.Context, t *testing.T, addr string) *counter {
+	t.Helper()
+	conn, err := s.Lab.Dial(ctx, "tcp", addr)
+	check(t, err)
+	t.Cleanup(func() { _ = conn.Close() })
+	replies := bufio.NewReader(conn)
+	if reply, err := ask(conn, replies, patience, "AUTH", s.password); reply != "+OK\r\n" {
+		t.Fatalf("logging in at %s: %q, %v", addr, reply, err)
+	}
+	return startCounter(ctx, t, "the plain client", func() (n int64, err error) {
+		reply, err := ask(conn, replies, patience, "INCR", t.Name()+":plain")
+		if _, unread := fmt.Sscanf(reply, ":%d", &n); err == nil && unread != nil {
+			err = fmt.Errorf("the reply is %q", reply)
+		}
+		return n, err
+	})
+}
+
+// ask is for commands whose reply is one line.
+func ask(conn net.Conn, replies *bufio.Reader, within time.Duration, words ...string) (string, error) {
+	command := fmt.Sprintf("*%d\r\n", len(words))
+	for _, w := range words {
+		command += fmt.Sprintf("$%d\r\n%s\r\n", len(w), w)
+	}
+	if err := conn.SetDeadline(time.Now().Add(within)); err != nil {
+		return "", err
+	}
+	if _, err := conn.Write([]byte(command)); err != nil {
+		return "", err
+	}
+	return replies.ReadString('\n')
+}
+
+// connects tells whether a new connection is taken within a moment.
+func (s *site) connects(ctx context.Context, addr string) bool {
+	ctx, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
+	defer cancel()
+	conn, err := s.Lab.Dial(ctx, "tcp", addr)
+	return err == nil && conn.Close() == nil
+}
