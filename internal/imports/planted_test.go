@@ -27,6 +27,8 @@ func sound() fstest.MapFS {
 		"internal/drill/drill.go":              file("drill"),
 		"internal/fence/fence.go":              file("fence", own("internal/fleet")),
 		"internal/health/health.go":            file("health", own("internal/fleet")),
+		"internal/proxy/lead/lead.go":          file("lead"),
+		"internal/resp/reply.go":               file("resp"),
 		"internal/switchover/next.go":          file("switchover"),
 		"internal/consul/client.go":            file("consul", own("internal/fleet"), `"github.com/hashicorp/consul/api"`),
 		"internal/process/start.go":            file("process", own("internal/fleet"), `"os/exec"`),

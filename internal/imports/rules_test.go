@@ -174,7 +174,7 @@ func pure() []string {
 	return []string{
 		"agent/converge", "agent/evidence",
 		"coordinator/adopt", "coordinator/assess", "coordinator/elect", "coordinator/plan", "coordinator/operation/kinds", "coordinator/rebuild", "coordinator/slotmove",
-		"internal/drill", "internal/fence", "internal/health", "internal/switchover", "internal/topology",
+		"internal/drill", "internal/fence", "internal/health", "internal/proxy/lead", "internal/resp", "internal/switchover", "internal/topology",
 	}
 }
 

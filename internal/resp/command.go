@@ -13,9 +13,10 @@ import (
 
 // What Redis itself takes (networking.c): of one line, and of a client that has not logged in.
 const (
-	longestLine    = 64 << 10
-	strangerArgs   = 10
-	strangerLength = 16 << 10
+	longestLine  = 64 << 10
+	strangerArgs = 10
+	// StrangerLength is that of one argument.
+	StrangerLength = 16 << 10
 )
 
 // ProtocolError is input that is no command, in the words of Redis. The connection ends with it.
@@ -62,7 +63,7 @@ func (c *Commands) Next(input []byte, most int, stranger bool) (command []byte, 
 		switch {
 		case !ok || length < 0 || length > most:
 			return nil, 0, ProtocolError("invalid bulk length")
-		case stranger && length > strangerLength:
+		case stranger && length > StrangerLength:
 			return nil, 0, ProtocolError("unauthenticated bulk length")
 		case end == 0 || end+length+2 > len(input):
 			return nil, 0, nil

@@ -70,6 +70,7 @@ func targets() []target {
 	return append(out,
 		target{dir: "internal/fence", depths: rules},
 		target{dir: "internal/topology/cluster", files: []string{"fence.go", "known.go", "place.go", "tend.go"}, depths: []depth{unit("internal/topology/cluster")}},
+		target{dir: "internal/proxy/lead", depths: []depth{unit("internal/proxy/lead")}},
 		target{dir: "internal/nodesconf", depths: []depth{unit("internal/nodesconf")}},
 		target{dir: "internal/topology/cluster", files: []string{"apart.go"}, depths: []depth{unit("internal/topology/cluster")}},
 		target{dir: "coordinator/operation/shardfailover", depths: []depth{unit("coordinator/operation/shardfailover")}},

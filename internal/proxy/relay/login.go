@@ -68,6 +68,10 @@ func (r *Relay) logOut(as login) {
 
 // check has a server judge a password each time, and so the proxy needs none of its own.
 func (s *session) check(raw []byte, user, password string, then func() []byte) {
+	if max(len(user), len(password)) > resp.StrangerLength { // the server would end the link
+		s.refuse("WRONGPASS invalid username-password pair or user is disabled.")
+		return
+	}
 	s.forward(raw, anySlot, checks|harmless|alone).finish = func(reply []byte) []byte {
 		if resp.Failed(reply) {
 			return reply

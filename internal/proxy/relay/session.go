@@ -169,7 +169,7 @@ func (s *session) advance() {
 	if s.lacks && !s.closed {
 		s.restore()
 	}
-	for !s.closed && s.send() && s.take() {
+	for !s.closed && s.send() && (s.take() || s.unsent != nil) {
 	}
 	s.stirred = false
 }

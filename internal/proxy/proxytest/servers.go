@@ -1,0 +1,92 @@
+package proxytest
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redistest"
+)
+
+// Host is where everything here listens.
+const Host = "127.0.0.1"
+
+// Server is a real one, or a sentinel.
+type Server struct {
+	*redistest.Proc
+	Addr fleet.Addr
+}
+
+// Start runs a server with more lines in its file.
+func Start(t testing.TB, lines ...string) Server {
+	t.Helper()
+	return start(t, "redis.conf", append([]string{"masterauth " + Password, `save ""`, "repl-diskless-sync-delay 0"}, lines...))
+}
+
+func start(t testing.TB, file string, lines []string, args ...string) Server {
+	t.Helper()
+	addr := fleet.Addr{Host: Host, Port: redistest.FreePort(t, Host)}
+	conf := fmt.Sprintf("bind %s\nport %d\nrequirepass %s\n%s\n", Host, addr.Port, Password, strings.Join(lines, "\n"))
+	return Server{redistest.Start(t, redistest.Write(t, t.TempDir(), file, []byte(conf)), addr.String(), Password, args...), addr}
+}
+
+// Follow makes it a replica that gets each write.
+func (s Server) Follow(t testing.TB, master Server) Server {
+	t.Helper()
+	s.Do("REPLICAOF", master.Addr.Host, master.Addr.Port)
+	s.AwaitInStep(t, master)
+	return s
+}
+
+// AwaitInStep waits until it has all that its master has now.
+func (s Server) AwaitInStep(t testing.TB, master Server) {
+	t.Helper()
+	redistest.Until(t, "the replica is linked", func() bool { return s.Info("master_link_status") == "up" })
+	master.Do("PUBLISH", "in-step", "")
+	redistest.Until(t, "the replica is in step", func() bool { return s.Info("master_repl_offset") == master.Info("master_repl_offset") })
+}
+
+// Sentinel runs one that never fails over by itself. It calls its master "main".
+func Sentinel(t testing.TB, master Server) Server {
+	t.Helper()
+	return start(t, "sentinel.conf", []string{fmt.Sprintf("sentinel monitor main %s %d 9", Host, master.Addr.Port)}, "--sentinel")
+}
+
+// Name has a sentinel name another master.
+func (s Server) Name(master Server) {
+	s.Do("SENTINEL", "REMOVE", "main")
+	s.Do("SENTINEL", "MONITOR", "main", Host, master.Addr.Port, 9)
+}
+
+// Cluster runs so many masters, which share the slots evenly.
+func Cluster(t testing.TB, masters int) (servers []Server) {
+	t.Helper()
+	bus := make([]int, masters)
+	for i := range masters {
+		bus[i] = redistest.FreePort(t, Host)
+		s := Start(t, "cluster-enabled yes", fmt.Sprint("cluster-port ", bus[i]))
+		s.Do("CLUSTER", "ADDSLOTSRANGE", i*fleet.SlotCount/masters, (i+1)*fleet.SlotCount/masters-1)
+		s.Do("CLUSTER", "SET-CONFIG-EPOCH", i+1)
+		for j, other := range servers {
+			s.Do("CLUSTER", "MEET", Host, other.Addr.Port, bus[j])
+		}
+		servers = append(servers, s)
+	}
+	for _, s := range servers {
+		redistest.Until(t, "the cluster serves", func() bool { return strings.Contains(fmt.Sprint(s.Do("CLUSTER", "INFO")), "cluster_state:ok") })
+	}
+	return servers
+}
+
+// RouteOf is the route of a group "main".
+func RouteOf(topology fleet.Topology, servers, sentinels []Server) fleet.Route {
+	r := fleet.Route{Format: fleet.Format, Group: "main", GroupID: "1", Topology: topology, Port: fleet.DefaultPort, MasterName: "main"}
+	for _, s := range servers {
+		r.Servers = append(r.Servers, fleet.Member{Addr: s.Addr})
+	}
+	for _, s := range sentinels {
+		r.Sentinels = append(r.Sentinels, fleet.Member{Addr: s.Addr})
+	}
+	return r
+}

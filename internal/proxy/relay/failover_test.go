@@ -1,0 +1,251 @@
+package relay_test
+
+import (
+	"fmt"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/proxy/proxytest"
+	"github.com/redfleet/redfleet/internal/proxy/relay"
+	"github.com/redfleet/redfleet/internal/redistest"
+)
+
+// TestAPlannedFailover: each kind of client is in the middle of its thing.
+func TestAPlannedFailover(t *testing.T) {
+	t.Parallel()
+	r := newPair(t)
+	pipeline, multi, watcher, popper, reader, scripter, subscriber, selected, waiter := r.client(), r.client(), r.client(), r.client(), r.client(), r.client(),
+		r.client(), r.client(), r.client()
+	multi.Send("MULTI", "INCR m")
+	multi.Gets("+OK", "+QUEUED")
+	watcher.Want("WATCH w", "+OK")
+	popper.Send("BLPOP l 0", "ECHO after")
+	reader.Send("XREAD BLOCK 0 STREAMS x $")
+	sha := scripter.Do(`SCRIPT LOAD "return redis.call('incr', 's')"`)
+	subscriber.Want("SUBSCRIBE news", "[subscribe news :1]")
+	subscriber.Want("PSUBSCRIBE n*", "[psubscribe n* :2]")
+	selected.Want("SELECT 5", "+OK")
+	selected.Want("SET d 5", "+OK")
+	waiter.Want("SET v 1", "+OK")
+	r.awaitBlocked(r.master, 2)
+
+	r.failOver(func() {
+		pipeline.Send("INCR p", "GET p", "INCR p", "PUBLISH news 1", "XADD x 1-1 f v", "RPUSH l a b")
+		scripter.Send("EVALSHA " + sha + " 0")
+		multi.Send("INCR m", "EXEC")
+		pipeline.Waits()
+	})
+
+	pipeline.Gets(":1", "1", ":2", ":2", "1-1", ":2")
+	multi.Gets("+QUEUED", "[:1 :2]")
+	watcher.Send("MULTI", "SET w 1", "EXEC", "GET w", "WATCH w", "MULTI", "SET w 2", "EXEC")
+	watcher.Gets("+OK", "+QUEUED", "nil", "nil", "+OK", "+OK", "+QUEUED", "[+OK]")
+	popper.Gets("[l a]", "after")
+	reader.Gets("[[x [[1-1 [f v]]]]]")
+	scripter.Gets(":1")
+	subscriber.Gets("[message news 1]", "[pmessage n* news 1]")
+	subscriber.Want("UNSUBSCRIBE", "[unsubscribe news :1]")
+	selected.Want("GET d", "5")
+	waiter.Want("WAIT 1 9000", ":1")
+	pipeline.Want("LRANGE l 0 -1", "[b]")
+}
+
+// TestAFailoverThatNobodyToldOf: what the old master refuses goes to the new one, and so do the reads after it.
+func TestAFailoverThatNobodyToldOf(t *testing.T) {
+	t.Parallel()
+	r := newPair(t)
+	c := r.client()
+	c.Want("SET n 0", "+OK")
+	r.swap(func() {
+		c.Send("GET n", "INCR n", "GET n", "MULTI", "INCR n", "EXEC", "GET n", `EVAL "return redis.call('incr', 'n')" 0`, "GET n")
+		c.Gets("0")
+		r.awaitBlocked(r.master, 1)
+	})
+	c.Waits()
+	r.lead(r.master, relay.Open)
+	c.Gets(":1", "1", "+OK", "+QUEUED", "[:2]", "2", ":3", "3")
+}
+
+// TestACrash: what was sent is in doubt and goes nowhere else, what was not waits.
+func TestACrash(t *testing.T) {
+	t.Parallel()
+	r := newPair(t)
+	sent, multi, popper, unsent, impatient, waiter := r.client(), r.client(), r.client(), r.client(), r.client(), r.client()
+	waiter.Want("SET v 1", "+OK")
+	popper.Send("BLPOP l 0")
+	r.awaitBlocked(r.master, 1)
+	r.master.Do("CLIENT", "PAUSE", 20000, "WRITE")
+	sent.Send("INCR n", "INCR n")
+	multi.Send("MULTI", "INCR n", "INCR n", "EXEC")
+	multi.Gets("+OK")
+	r.awaitBlocked(r.master, 2)
+	sent.Waits()
+	r.master.Stop(syscall.SIGKILL)
+	sent.Gets("-INDOUBT…", "-INDOUBT…")
+	multi.Gets("+QUEUED", "+QUEUED", "-INDOUBT…")
+	popper.Gets("-INDOUBT…")
+
+	unsent.Send("INCR u", "INCR u")
+	impatient.Send("INCR i")
+	impatient.Waits()
+	_ = impatient.Close() // as a library does that then sends it again
+	redistest.Until(t, "the client is gone", func() bool { return r.Stats().Clients == 5 })
+	r.replica.Do("REPLICAOF", "NO", "ONE")
+	r.route.Lineage++
+	r.lead(r.replica, relay.Open)
+	unsent.Gets(":1", ":2")
+	sent.Want("MGET n i", "[nil nil]")
+
+	proxytest.Start(t).Follow(t, r.replica)
+	waiter.Want("WAIT 1 9000", ":0") // its write may be lost, whatever the new master's replicas have
+	waiter.Want("SET v 2", "+OK")
+	waiter.Want("WAIT 1 9000", ":1")
+	if stats := r.Stats(); stats.InDoubt != 4 {
+		t.Errorf("%+v", stats)
+	}
+}
+
+// TestWaitCountsWritesOnASharedLink: on a new link a server from 7.2 on would wait for nothing.
+func TestWaitCountsWritesOnASharedLink(t *testing.T) {
+	t.Parallel()
+	r := newPair(t)
+	c, other := r.client(), r.client()
+	r.replica.Do("CLIENT", "PAUSE", 20000, "WRITE") // it takes nothing of its master either
+	c.Want("SET a 1", "+OK")
+	c.Send("WAIT 1 300")
+	other.Want("PING", "+PONG")
+	c.Gets(":0")
+	r.replica.Do("CLIENT", "UNPAUSE")
+	c.Want("WAIT 1 9000", ":1")
+}
+
+func TestNoMasterForTooLong(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, relay.Limits{Wait: 300 * time.Millisecond})
+	c := r.client()
+	r.route.Why = "the sentinels differ"
+	r.lead(r.master, relay.Closed)
+	began := time.Now()
+	c.Send("INCR n", "INCR n", "MULTI", "INCR n", "EXEC")
+	unsent := "-MASTERDOWN redfleet proxy: the command was not sent, since no server could take it in time (the sentinels differ)"
+	if c.Gets(unsent, unsent, "+OK", "+QUEUED", unsent); time.Since(began) < 300*time.Millisecond {
+		t.Errorf("it gave up after %s", time.Since(began))
+	}
+	c.Send("INCR n")
+	c.Waits()
+	r.lead(r.master, relay.Open)
+	c.Gets(":1")
+}
+
+// TestARouteEnds: with its time, although nobody says so.
+func TestARouteEnds(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, relay.Limits{})
+	c := r.client()
+	c.Want("INCR n", ":1")
+	r.route.Until = time.Now().Add(50 * time.Millisecond)
+	r.lead(r.master, relay.Open)
+	time.Sleep(time.Until(r.route.Until))
+	c.Send("INCR n")
+	if c.Waits(); calls(r.master, "incr") != 1 {
+		t.Fatal("a write has reached the master")
+	}
+	r.route.Until = time.Now().Add(time.Hour)
+	r.lead(r.master, relay.Open)
+	c.Gets(":2")
+}
+
+// TestABlockedCommandKeepsItsLimit: its client's own timeout goes by that.
+func TestABlockedCommandKeepsItsLimit(t *testing.T) {
+	t.Parallel()
+	r := newPair(t)
+	c := r.client()
+	r.replica.Do("CONFIG", "SET", "slowlog-log-slower-than", 0)
+	c.Send("BLPOP l 60")
+	r.awaitBlocked(r.master, 1)
+	r.failOver(c.Waits)
+	r.awaitBlocked(r.master, 1)
+	r.master.Do("RPUSH", "l", "a")
+	c.Gets("[l a]")
+	left := 0.0
+	for _, entry := range r.master.Do("SLOWLOG", "GET", 100).([]any) {
+		_, _ = fmt.Sscanf(fmt.Sprint(entry.([]any)[3]), "[BLPOP l %f]", &left)
+	}
+	if left < 30 || left > 59.9 {
+		t.Errorf("the new master was to wait for %v s", left)
+	}
+}
+
+// TestABlockedClientThatLeaves takes nothing.
+func TestABlockedClientThatLeaves(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, relay.Limits{})
+	c := r.client()
+	c.Send("BLPOP l 0")
+	r.awaitBlocked(r.master, 1)
+	_ = c.Close()
+	r.awaitBlocked(r.master, 0)
+}
+
+// TestAClientThatDoesNotWait for its replies is served, as by a server.
+func TestAClientThatDoesNotWait(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, relay.Limits{})
+	c := proxytest.Connect(t, r.Writes)
+	c.Send("AUTH "+proxytest.Password, "SELECT 0", "INCR n", "INCR n")
+	_ = c.Close()
+	redistest.Until(t, "both are carried out", func() bool { return calls(r.master, "incr") == 2 && r.Stats().Clients == 0 })
+}
+
+func TestThePasswordChanges(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, relay.Limits{})
+	c := r.client()
+	r.master.Do("CONFIG", "SET", "requirepass", "new")
+	c.Send("INCR n")
+	redistest.Until(t, "the watcher hears of it", func() bool { return r.refusals.Load() > 0 })
+	r.route.Password = "new"
+	r.lead(r.master, relay.Open)
+	c.Gets(":1") // who is logged in stays so
+	proxytest.Connect(t, r.Writes).Want("AUTH "+proxytest.Password, "-WRONGPASS…")
+	r.route.Locked = true
+	r.lead(r.master, relay.Closed)
+	c.Gets("closed")
+}
+
+func TestNotifications(t *testing.T) {
+	t.Parallel()
+	r := newPair(t)
+	hears := func(kind string) *proxytest.Client {
+		c := r.client()
+		c.Want("CLIENT MAINT_NOTIFICATIONS ON", "-ERR…")
+		c.Want("HELLO 3", "%7…")
+		c.Want("CLIENT MAINT_NOTIFICATIONS ON moving-endpoint-type "+kind, "+OK")
+		return c
+	}
+	deaf, clients := r.client(), map[string]*proxytest.Client{"10.0.0.2:7379": hears("internal-ip"), "p2.example.com:7379": hears("internal-fqdn"),
+		"192.0.2.2:7379": hears("external-fqdn"), "nil": hears("none")}
+	r.failOver(func() {})
+	peer := relay.Peer{Name: "p2", Port: 7379}
+	peer.Address, peer.Hostname, peer.Outside = "10.0.0.2", "p2.example.com", "192.0.2.2"
+	left := make(chan struct{})
+	go func() { r.Leave([]relay.Peer{peer}, time.Minute); close(left) }()
+	for endpoint, c := range clients {
+		var begins, ends, moves int
+		_, _ = fmt.Sscanf(c.Next(), `>[FAILING_OVER :%d :15 ["1"]]`, &begins)
+		_, _ = fmt.Sscanf(c.Next(), `>[FAILED_OVER :%d ["1"]]`, &ends)
+		if _, err := fmt.Sscanf(c.Next(), ">[MOVING :%d :60 "+endpoint+"]", &moves); err != nil || begins == 0 || ends <= begins || moves <= ends {
+			t.Errorf("%s: notices %d, %d and %d: %v", endpoint, begins, ends, moves, err)
+		}
+		c.Want("PING", "+PONG") // it is served until it has gone
+	}
+	late := hears("internal-ip")
+	late.Gets(">[MOVING…")
+	for _, c := range clients {
+		_ = c.Close()
+	}
+	_ = late.Close()
+	<-left
+	deaf.Want("PING", "+PONG")
+}

@@ -1,0 +1,128 @@
+package relay_test
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/proxy/proxytest"
+	"github.com/redfleet/redfleet/internal/proxy/relay"
+	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/resp"
+)
+
+const mb = 1 << 20
+
+// TestAClientThatNeverReads is held up, then closed, and costs no more than its limit.
+func TestAClientThatNeverReads(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, relay.Limits{ClientBuffer: 8 * mb})
+	r.master.Do("SET", "large", strings.Repeat("x", 32<<10))
+	c, other := r.client(), r.client()
+	gets := []byte(strings.Repeat("GET large\r\n", 20000))
+	for err := error(nil); err == nil; {
+		_ = c.SetWriteDeadline(time.Now().Add(redistest.Patience))
+		_, err = c.Write(gets)
+		if other.Want("PING", "+PONG"); r.Stats().Buffered > 10*mb {
+			t.Fatalf("%+v", r.Stats())
+		}
+	}
+	if stats := r.Stats(); stats.Evicted != 1 || stats.Buffered != 0 || calls(r.master, "get") > 1000 {
+		t.Errorf("%+v after %d commands", stats, calls(r.master, "get"))
+	}
+}
+
+// TestALongPipeline whose client reads only when it has written all, of replies that are far more than its limit.
+func TestALongPipeline(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, relay.Limits{ClientBuffer: 8 * mb})
+	value := strings.Repeat("x", 20<<10)
+	r.master.Do("SET", "large", value)
+	c := r.client()
+	c.Send(slices.Repeat([]string{"GET large", "STRLEN " + strings.Repeat("k", 2000)}, 2000)...)
+	c.Gets(slices.Repeat([]string{value, ":0"}, 2000)...)
+}
+
+func TestTooLarge(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, relay.Limits{ClientBuffer: 4 * mb})
+	c, other := r.client(), r.client()
+	large := strings.Repeat("x", 3*mb)
+	_, _ = c.Write(resp.Command("SET", "a", large))
+	c.Gets("+OK")
+	c.Want("GET a", large)
+	other.Send("MGET a a a", "STRLEN a")
+	other.Gets("-ERR redfleet proxy: the command was carried out, and its reply is larger than client_buffer_mb (4)", fmt.Sprint(":", 3*mb))
+	_, _ = c.Write([]byte("*3\r\n$3\r\nSET\r\n$1\r\na\r\n$2147483648\r\n"))
+	c.Gets("-ERR Protocol error: invalid bulk length", "closed")
+	other.Want("PING", "+PONG")
+}
+
+// TestTheLargestClientGoes where all together take too much.
+func TestTheLargestClientGoes(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, relay.Limits{ClientBuffer: 4 * mb, GroupBuffer: 4 * mb})
+	half := func(size int) *proxytest.Client {
+		c, before := r.client(), r.Stats()
+		_, _ = c.Write(resp.Command("SET", "a", strings.Repeat("x", size))[:size])
+		redistest.Until(t, "it has come", func() bool { now := r.Stats(); return now.Buffered == before.Buffered+size || now.Evicted > 0 })
+		return c
+	}
+	large, small := half(3*mb), half(2*mb)
+	large.Gets("-ERR redfleet proxy: more is kept for this client than group_buffer_mb allows…", "closed")
+	small.Waits()
+}
+
+func TestTooManyClients(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, relay.Limits{Clients: 2})
+	first := r.client()
+	r.client()
+	proxytest.Connect(t, r.Reads).Gets("-ERR max number of clients reached", "closed")
+	first.Want("QUIT", "+OK", "closed")
+	r.client()
+}
+
+func TestTLSIsToldFromClear(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, relay.Limits{})
+	err := tls.Client(proxytest.Connect(t, r.Writes), &tls.Config{ServerName: "p1"}).HandshakeContext(t.Context())
+	if err == nil || !strings.Contains(err.Error(), "handshake failure") || r.Stats().Encrypted != 1 {
+		t.Errorf("%v, %+v", err, r.Stats())
+	}
+}
+
+// TestNoHerd: of 200 clients that each need a link, few make one at a time.
+func TestNoHerd(t *testing.T) {
+	t.Parallel()
+	var dials atomic.Int32
+	open := make(chan struct{})
+	r := &rig{t: t, master: proxytest.Start(t), route: relay.Route{Password: proxytest.Password}}
+	r.Relay = proxytest.Run(t, relay.Options{Watcher: r, Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+		if dials.Add(1) > 1 { // the first has passwords judged
+			<-open
+		}
+		return new(net.Dialer).DialContext(ctx, network, address)
+	}})
+	r.lead(r.master, relay.Closed)
+	var clients []*proxytest.Client
+	for range 200 {
+		clients = append(clients, r.client())
+		clients[len(clients)-1].Send("SUBSCRIBE a")
+	}
+	r.lead(r.master, relay.Open)
+	clients[0].Waits()
+	n := dials.Load() - 1
+	if close(open); n != 32 {
+		t.Errorf("%d links are being made at once", n)
+	}
+	for _, c := range clients {
+		c.Gets("[subscribe a :1]")
+	}
+}

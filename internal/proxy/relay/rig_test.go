@@ -1,0 +1,112 @@
+package relay_test
+
+import (
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"go.uber.org/goleak"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/proxy/proxytest"
+	"github.com/redfleet/redfleet/internal/proxy/relay"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/redistest"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// rig is a relay before real servers, whose routes the test gives.
+type rig struct {
+	proxytest.Relay
+	t               *testing.T
+	master, replica proxytest.Server
+	route           relay.Route
+	refusals        atomic.Int32
+}
+
+func (*rig) Look()        {}
+func (*rig) Learn(string) {}
+func (r *rig) Refused()   { r.refusals.Add(1) }
+
+func newRig(t *testing.T, limits relay.Limits) *rig {
+	t.Helper()
+	r := &rig{t: t, master: proxytest.Start(t)}
+	r.Relay = proxytest.Run(t, relay.Options{Watcher: r, Limits: limits})
+	r.route = relay.Route{Password: proxytest.Password, Lineage: 1, Commands: commandsOf(t, r.master)}
+	r.lead(r.master, relay.Open)
+	return r
+}
+
+// newPair has a replica too.
+func newPair(t *testing.T) *rig {
+	t.Helper()
+	r := newRig(t, relay.Limits{})
+	r.replica = proxytest.Start(t).Follow(t, r.master)
+	return r
+}
+
+func commandsOf(t *testing.T, s proxytest.Server) map[string]redis.Command {
+	t.Helper()
+	server := redis.DialTimeout(s.Addr, proxytest.Password, redistest.Patience)
+	defer server.Close()
+	known, err := server.Commands(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return known
+}
+
+func (r *rig) lead(master proxytest.Server, gate relay.Gate, replicas ...fleet.Addr) {
+	r.route.Shards, r.route.Gate, r.route.Login = []relay.Shard{{Master: master.Addr, Replicas: replicas}}, gate, master.Addr
+	r.Follow(r.route)
+	r.Stats() // so it has come
+}
+
+func (r *rig) client() *proxytest.Client {
+	r.t.Helper()
+	return proxytest.LogIn(r.t, r.Writes)
+}
+
+// swap does to the servers what a planned failover does, with something more while the old master's writes are held.
+func (r *rig) swap(meanwhile func()) {
+	r.t.Helper()
+	old := r.master
+	r.replica.AwaitInStep(r.t, old)
+	old.Do("CLIENT", "PAUSE", 20000, "WRITE")
+	meanwhile()
+	r.replica.Do("REPLICAOF", "NO", "ONE")
+	old.Do("REPLICAOF", r.replica.Addr.Host, r.replica.Addr.Port)
+	old.Do("CLIENT", "UNPAUSE")
+	r.master, r.replica = r.replica, old
+}
+
+// failOver is a planned failover of which the relay is told.
+func (r *rig) failOver(meanwhile func()) {
+	r.t.Helper()
+	r.lead(r.master, relay.Closed)
+	if !r.AwaitQuiet(redistest.Patience) {
+		r.t.Fatal("the relay does not come to rest")
+	}
+	r.swap(meanwhile)
+	r.replica.Do("CLIENT", "KILL", "TYPE", "normal")
+	r.replica.Do("CLIENT", "KILL", "TYPE", "pubsub")
+	r.lead(r.master, relay.Listening)
+	if !r.AwaitListeners(redistest.Patience) {
+		r.t.Fatal("not all who listen have come to the new master")
+	}
+	r.lead(r.master, relay.Open)
+}
+
+func (r *rig) awaitBlocked(s proxytest.Server, n int) {
+	r.t.Helper()
+	redistest.Until(r.t, fmt.Sprint(n, " clients are blocked"), func() bool { return s.Info("blocked_clients") == fmt.Sprint(n) })
+}
+
+// calls is how often a server has carried a command out.
+func calls(s proxytest.Server, command string) (n int) {
+	_, rest, _ := strings.Cut(fmt.Sprint(s.Do("INFO", "commandstats")), "cmdstat_"+command+":")
+	_, _ = fmt.Sscanf(rest, "calls=%d", &n)
+	return n
+}

@@ -1,0 +1,209 @@
+package relay_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/internal/proxy/proxytest"
+	"github.com/redfleet/redfleet/internal/proxy/relay"
+	"github.com/redfleet/redfleet/internal/redistest"
+)
+
+// conversations have their commands between semicolons. One with a number before it has so many replies.
+func conversations() map[string]string {
+	return map[string]string{
+		"data of all kinds": `SET a 1; INCR a; GET a; GET none; HSET h f v; HGETALL h; SADD s x; SMEMBERS s; ZADD z 1.5 m; ZSCORE z m; ` +
+			`SET b "\x00\r\n\xff"; get b; LPUSH a x; nosuch 1; MGET a none; EXISTS a a`,
+		"a transaction":        "MULTI; SET a 1; INCR a; LPUSH a x; GET a; EXEC; MULTI; EXEC; GET a",
+		"one that is refused":  "MULTI; SET a 1; nosuch; GET; SET b 1; EXEC; MGET a b",
+		"one that is given up": "MULTI; SET a 1; DISCARD; GET a; EXEC; DISCARD",
+		"one that blocks not":  "MULTI; BLPOP l 0; PING; EXEC",
+		"one that selects":     "MULTI; SET a 0; SELECT 3; SET a 3; SELECT 99; EXEC; GET a; SELECT 0; GET a",
+		"watching":             "WATCH a; GET a; MULTI; SET a 1; EXEC; WATCH a; SET a 2; MULTI; SET a 3; EXEC; GET a; MULTI; INCR a; EXEC",
+		"watching no more":     "WATCH a; SET a 1; UNWATCH; MULTI; INCR a; EXEC; WATCH a; SET a 5; MULTI; DISCARD; MULTI; INCR a; EXEC",
+		"watching elsewhere":   "WATCH a; SELECT 1; SET a 1; MULTI; INCR a; EXEC",
+		"databases":            "SET a 0; SELECT 1; GET a; SET a 1; SELECT 99; GET a; SELECT 0; GET a",
+		"blocking":             "RPUSH l a; BLPOP l 1; BLPOP l 0.02; BLPOP l -1; BLPOP; GET a; XADD x 1-1 f v; XREAD BLOCK 10 STREAMS x 0; XREAD BLOCK 10 STREAMS x $; XREAD STREAMS block 0",
+		"scripts":              `SCRIPT LOAD "return 1"; EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0; EVAL "return KEYS" 1 k; SCRIPT FLUSH; SCRIPT EXISTS e0e1f9fabfc9d4800c877a703b823ac0578ff8db`,
+		"subscriptions": "3 SUBSCRIBE a b a; PSUBSCRIBE p*; PING; PING x; 2 UNSUBSCRIBE a c; UNSUBSCRIBE; PUNSUBSCRIBE; UNSUBSCRIBE; PUNSUBSCRIBE x; " +
+			"GET a; PUBSUB NUMSUB a b; PING",
+		"names":          `CLIENT GETNAME; CLIENT SETNAME me; CLIENT GETNAME; CLIENT SETNAME "a b"; CLIENT SETNAME ""; CLIENT GETNAME`,
+		"no replies":     "0 CLIENT REPLY OFF; 0 INCR a; 0 nosuch; CLIENT REPLY ON; 0 CLIENT REPLY SKIP; 0 INCR a; INCR a",
+		"logging in":     "AUTH wrong; GET a; AUTH default " + proxytest.Password + "; AUTH nobody x; AUTH a b c; HELLO 4; HELLO x; HELLO 3 AUTH default wrong; GET a",
+		"beginning anew": "SELECT 1; SET a 1; CLIENT SETNAME me; MULTI; SET a 2; RESET; GET a; AUTH " + proxytest.Password + "; GET a; CLIENT GETNAME",
+		"another user": "ACL SETUSER app reset on >pw ~app:* +get +set +exec; AUTH app pw; SET app:a 1; GET app:a; AUTH default " + proxytest.Password +
+			"; GET app:a",
+		"waiting for no replica": "SET a 1; WAIT 0 0; WAIT 1 10; WAIT x 1; GET a",
+	}
+}
+
+// talk gives all replies as they came.
+func talk(t *testing.T, address, conversation string, protocol int, pipelined bool) (all []string) {
+	t.Helper()
+	c := proxytest.LogIn(t, address)
+	defer c.Close()
+	c.Want("FLUSHALL", "+OK")
+	c.Do(fmt.Sprint("HELLO ", protocol))
+	read := func(n int) {
+		for range n {
+			reply, err := c.Raw(redistest.Patience)
+			if all = append(all, string(reply)); err != nil {
+				t.Fatalf("%v after %q", err, all)
+			}
+		}
+	}
+	var lines []string
+	due := 0
+	for line := range strings.SplitSeq(conversation+"; ECHO end", "; ") {
+		n := 1
+		if line[0] <= '9' {
+			n, line = int(line[0]-'0'), line[2:]
+		}
+		if lines, due = append(lines, line), due+n; !pipelined {
+			c.Send(line)
+			read(n)
+		}
+	}
+	if pipelined {
+		c.Send(lines...)
+		read(due)
+	}
+	return all
+}
+
+// TestAsAServerWould: the relay's replies are those of a server, byte for byte.
+func TestAsAServerWould(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, relay.Limits{})
+	for name, conversation := range conversations() {
+		for _, protocol := range []int{2, 3} {
+			for _, pipelined := range []bool{false, true} {
+				want, got := talk(t, r.master.Addr.String(), conversation, protocol, pipelined), talk(t, r.Writes, conversation, protocol, pipelined)
+				for i := range want {
+					if got[i] != want[i] {
+						t.Errorf("%s, RESP%d, pipelined %v: reply %d is %q, a server's %q", name, protocol, pipelined, i+1, got[i], want[i])
+					}
+				}
+			}
+		}
+	}
+}
+
+// TestClientsShareALink: what one of them makes of its connection is nothing to the others.
+func TestClientsShareALink(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, relay.Limits{})
+	var clients []*proxytest.Client
+	for range 50 {
+		c := r.client()
+		c.Want("CLIENT SETNAME app", "+OK")
+		clients = append(clients, c)
+	}
+	clients[0].Want("MULTI", "+OK")
+	clients[0].Want("INCR n", "+QUEUED")
+	for round := range 20 {
+		for i, c := range clients[1:] {
+			c.Send(fmt.Sprint("ECHO ", i), fmt.Sprint("INCR ", i))
+		}
+		for i, c := range clients[1:] {
+			c.Gets(fmt.Sprint(i), fmt.Sprint(":", round+1))
+		}
+	}
+	if links := r.Stats().Links; links != 2 { // and one that has passwords judged
+		t.Errorf("50 clients have %d links", links)
+	}
+	for _, rude := range []string{"POST / HTTP/1.1\r\n", "*1\r\n$01\r\nx\r\n", "QUIT\r\nINCR n\r\n"} {
+		c := r.client()
+		_, _ = c.Write([]byte(rude))
+		for c.Next() != "closed" {
+		}
+	}
+	clients[1].Want("SELECT 2", "+OK")
+	clients[2].Want("SYNC", "-ERR redfleet proxy: SYNC is for a server's own port…")
+	clients[3].Want("MULTI", "+OK")
+	clients[3].Want("SUBSCRIBE a", "-ERR Command not allowed inside a transaction")
+	clients[3].Want("EXEC", "-EXECABORT…")
+	clients[0].Want("EXEC", "[:1]")
+	clients[4].Want("GET 1", "20")
+	if stats := r.Stats(); stats.Again+stats.InDoubt > 0 {
+		t.Errorf("%+v", stats)
+	}
+}
+
+// TestAStrangerGetsNothing: the link that others have logged in on is not its.
+func TestAStrangerGetsNothing(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, relay.Limits{})
+	r.client().Want("SET a 1", "+OK")
+	c := proxytest.Connect(t, r.Writes)
+	for _, line := range []string{"GET a", "MULTI", "SUBSCRIBE a", "CLIENT ID", "HELLO 3", "SELECT 1"} {
+		c.Want(line, "-NOAUTH…")
+	}
+	c.Want("AUTH wrong", "-WRONGPASS…")
+	c.Want("HELLO 3 AUTH default wrong", "-WRONGPASS…")
+	c.Want("GET a", "-NOAUTH…")
+	c.Want("HELLO 3 AUTH default "+proxytest.Password+" SETNAME me", "%7…")
+	c.Want("CLIENT GETNAME", "me")
+	c.Want("HGETALL none", "%0")
+}
+
+// TestAUserWithoutMulti: its commands would be carried out when they are queued.
+func TestAUserWithoutMulti(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, relay.Limits{})
+	r.master.Do("ACL", "SETUSER", "app", "on", ">pw", "~*", "+@all", "-multi")
+	c := proxytest.Connect(t, r.Writes)
+	c.Want("AUTH app pw", "+OK")
+	c.Want("MULTI", "-NOPERM…")
+	c.Want("INCR a", ":1")
+	r.master.Do("ACL", "SETUSER", "app", "+multi")
+	c.Send("MULTI", "INCR a", "EXEC")
+	c.Gets("+OK", "+QUEUED", "[:2]")
+	r.master.Do("ACL", "DELUSER", "app")
+	redistest.Until(t, "the user's link has ended", func() bool { return r.Stats().Links == 0 })
+	c.Want("GET a", "closed")
+}
+
+func TestMonitorAndTracking(t *testing.T) {
+	t.Parallel()
+	r := newPair(t)
+	monitor, cache, writer := r.client(), r.client(), r.client()
+	monitor.Want("MONITOR", "+OK")
+	cache.Want("HELLO 3", "%7…")
+	cache.Want("CLIENT TRACKING ON OPTIN", "+OK")
+	cache.Want("CLIENT CACHING YES", "+OK")
+	r.failOver(func() {})
+	cache.Gets(">[invalidate nil]") // the new master knows nothing of what it has read
+	cache.Want("GET a", "nil")
+	writer.Want("SET a 1", "+OK")
+	cache.Gets(">[invalidate [a]]")
+	for !strings.HasSuffix(monitor.Next(), `"SET" "a" "1"`) {
+		if monitor.Send("PING"); t.Context().Err() != nil || r.Stats().Clients < 3 {
+			t.Fatal("the monitor has ended")
+		}
+	}
+}
+
+// TestThePortThatReads: no write gets through it, also where the master has to stand in.
+func TestThePortThatReads(t *testing.T) {
+	t.Parallel()
+	r := newPair(t)
+	r.client().Want("SET a 1", "+OK")
+	r.replica.AwaitInStep(t, r.master)
+	c := proxytest.LogIn(t, r.Reads)
+	for _, replicas := range []int{1, 0} {
+		if r.lead(r.master, relay.Open); replicas > 0 {
+			r.lead(r.master, relay.Closed, r.replica.Addr)
+		}
+		c.Want("GET a", "1")
+		c.Want("SET a 2", "-READONLY…")
+		c.Want("XGROUP CREATE x g $ MKSTREAM", "-READONLY…")
+		c.Send("MULTI", "GET a", "DEL a", "EXEC")
+		c.Gets("+OK", "+QUEUED", "-READONLY…", "-EXECABORT…")
+		c.Want(`EVAL "return redis.call('del', 'a')" 0`, "-…")
+	}
+	if onMaster, onReplica := calls(r.master, "get"), calls(r.replica, "get"); onMaster != 1 || onReplica != 1 || r.master.Do("GET", "a") != "1" {
+		t.Errorf("%d reads on the master and %d on the replica", onMaster, onReplica)
+	}
+}

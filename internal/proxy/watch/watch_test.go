@@ -1,0 +1,267 @@
+package watch_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"go.uber.org/goleak"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/proxy/lead"
+	"github.com/redfleet/redfleet/internal/proxy/proxytest"
+	"github.com/redfleet/redfleet/internal/proxy/relay"
+	"github.com/redfleet/redfleet/internal/proxy/watch"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/redistest"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// proxy is a relay with its watcher, which can be cut off from instances.
+type proxy struct {
+	proxytest.Relay
+	*watch.Watcher
+	mu    sync.Mutex
+	cut   []string
+	conns []net.Conn
+}
+
+func (p *proxy) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if slices.Contains(p.cut, address) {
+		return nil, errors.New("no route to host")
+	}
+	conn, err := new(net.Dialer).DialContext(ctx, network, address)
+	if err == nil {
+		p.conns = append(p.conns, conn)
+	}
+	return conn, err
+}
+
+func (p *proxy) cutFrom(servers ...proxytest.Server) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.cut = nil
+	for _, s := range servers {
+		p.cut = append(p.cut, s.Addr.String())
+	}
+	for _, conn := range p.conns {
+		if slices.Contains(p.cut, conn.RemoteAddr().String()) {
+			_ = conn.Close()
+		}
+	}
+}
+
+func start(t *testing.T, route fleet.Route) *proxy {
+	t.Helper()
+	p := &proxy{}
+	p.Watcher = watch.New(watch.Options{Dialer: p, Log: proxytest.Quiet(), Changed: func() {}}, route)
+	p.Relay = proxytest.Run(t, relay.Options{Watcher: p.Watcher, Cluster: route.Topology == fleet.Cluster})
+	var running sync.WaitGroup
+	running.Go(func() { p.Watcher.Run(t.Context(), p.Relay.Relay) })
+	t.Cleanup(running.Wait)
+	return p
+}
+
+func (p *proxy) await(t *testing.T, state fleet.Leading, masters ...proxytest.Server) {
+	t.Helper()
+	redistest.Until(t, fmt.Sprint("the proxy says ", state), func() bool {
+		s := p.Status()
+		return s.State == state && slices.EqualFunc(s.Masters, masters, func(a fleet.Addr, m proxytest.Server) bool { return a == m.Addr })
+	})
+}
+
+type group struct {
+	master, replica proxytest.Server
+	sentinels       []proxytest.Server
+	route           fleet.Route
+}
+
+func newGroup(t *testing.T) group {
+	t.Helper()
+	g := group{master: proxytest.Start(t)}
+	g.replica = proxytest.Start(t).Follow(t, g.master)
+	for range 3 {
+		g.sentinels = append(g.sentinels, proxytest.Sentinel(t, g.master))
+	}
+	g.route = proxytest.RouteOf(fleet.Sentinel, []proxytest.Server{g.master, g.replica}, g.sentinels)
+	return g
+}
+
+// promote has two of the sentinels name the replica.
+func (g group) promote() {
+	g.replica.Do("REPLICAOF", "NO", "ONE")
+	g.sentinels[1].Name(g.replica)
+	g.sentinels[2].Name(g.replica)
+}
+
+// TestAPartition leaves one proxy with the old master and a sentinel, and another with the rest.
+func TestAPartition(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t)
+	inside, outside := start(t, g.route), start(t, g.route)
+	inside.await(t, fleet.Idle)
+	a, b := proxytest.LogIn(t, inside.Writes), proxytest.LogIn(t, outside.Writes)
+	a.Want("INCR n", ":1")
+	b.Want("INCR n", ":2")
+	inside.cutFrom(g.replica, g.sentinels[1], g.sentinels[2])
+	outside.cutFrom(g.master, g.sentinels[0])
+	inside.await(t, fleet.Astray)
+	outside.await(t, fleet.Astray)
+	a.Send("INCR a")
+	b.Send("INCR b")
+	promoted := time.Now()
+	g.promote()
+	if b.Gets(":1"); time.Since(promoted) < lead.Fence {
+		t.Errorf("the new master was opened after %s", time.Since(promoted))
+	}
+	a.Waits()
+	inside.cutFrom()
+	a.Gets(":1")
+	if old, now := g.master.Do("EXISTS", "a", "b"), g.replica.Do("EXISTS", "a", "b"); old != int64(0) || now != int64(2) {
+		t.Errorf("the old master has %v of the writes, the new one %v", old, now)
+	}
+}
+
+// TestACrash needs no wait for other proxies. The new master is one that the route does not know.
+func TestACrash(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t)
+	g.route.Servers = g.route.Servers[:1]
+	p := start(t, g.route)
+	c := proxytest.LogIn(t, p.Writes)
+	c.Want("INCR n", ":1")
+	g.master.Stop(syscall.SIGKILL)
+	p.await(t, fleet.Astray)
+	c.Send("INCR after")
+	g.promote()
+	promoted := time.Now()
+	if c.Gets(":1"); time.Since(promoted) >= lead.Lease {
+		t.Errorf("it went on after %s", time.Since(promoted))
+	}
+	proxytest.Start(t).Follow(t, g.replica)
+	c.Want("WAIT 1 9000", ":0")
+}
+
+// TestTheNoticeOfAPlannedFailover, given up once and then carried out.
+func TestTheNoticeOfAPlannedFailover(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t)
+	one, other := start(t, g.route), start(t, g.route)
+	writer, subscriber := proxytest.LogIn(t, one.Writes), proxytest.LogIn(t, other.Writes)
+	subscriber.Want("SUBSCRIBE news", "[subscribe news :1]")
+	master := redis.Dial(g.master.Addr, proxytest.Password)
+	defer master.Close()
+	count := func(want int) {
+		t.Helper()
+		redistest.Until(t, fmt.Sprint(want, " proxies may write"), func() bool { n, err := master.Proxies(t.Context()); return err == nil && n == want })
+	}
+	hold := func(d time.Duration) {
+		t.Helper()
+		count(2)
+		if err := master.HoldProxies(t.Context(), d, 2); err != nil {
+			t.Fatal(err)
+		}
+		count(0)
+		writer.Send("INCR n")
+		writer.Waits()
+	}
+	hold(time.Minute)
+	if err := master.ReleaseProxies(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if got := writer.Within(2 * time.Second); got != ":1" {
+		t.Fatalf("after the release: %s", got)
+	}
+	hold(time.Second) // by somebody who then dies
+	writer.Gets(":2")
+
+	hold(time.Minute)
+	writer.Send("PUBLISH news first")
+	g.replica.AwaitInStep(t, g.master)
+	g.promote()
+	g.master.Do("REPLICAOF", g.replica.Addr.Host, g.replica.Addr.Port)
+	writer.Gets(":3", ":1")
+	subscriber.Gets("[message news first]")
+	writer.Want("WAIT 1 9000", ":1")
+}
+
+// TestARotation is followed without any client that shows the new password.
+func TestARotation(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t)
+	p := start(t, g.route)
+	c := proxytest.LogIn(t, p.Writes)
+	c.Want("INCR n", ":1")
+	all := append([]proxytest.Server{g.master, g.replica}, g.sentinels...)
+	for _, s := range all {
+		s.Do("ACL", "SETUSER", "default", ">new")
+	}
+	g.master.Do("CONFIG", "SET", "masterauth", "new")
+	redistest.Until(t, "the proxy has it", func() bool { return p.Knowledge().Passwords[0] == "new" })
+	for _, s := range all {
+		s.Do("ACL", "SETUSER", "default", "<"+proxytest.Password)
+		s.Do("CLIENT", "KILL", "TYPE", "normal")
+	}
+	redistest.Until(t, "its links have ended", func() bool { return p.Stats().Links == 0 })
+	c.Want("INCR n", ":2")
+
+	// One that is changed by hand it cannot know. Its clients log in anew, and show it.
+	for _, s := range all {
+		s.Do("ACL", "SETUSER", "default", "resetpass", ">by-hand")
+		s.Do("CLIENT", "KILL", "TYPE", "normal")
+	}
+	c.Gets("closed")
+	c = proxytest.Connect(t, p.Writes)
+	c.Send("AUTH by-hand", "INCR n")
+	c.Gets("+OK", ":3")
+}
+
+func TestReplicasAreRead(t *testing.T) {
+	t.Parallel()
+	master := proxytest.Start(t)
+	replica := proxytest.Start(t).Follow(t, master)
+	p := start(t, proxytest.RouteOf(fleet.Replication, []proxytest.Server{master, replica}, nil))
+	reader := proxytest.LogIn(t, p.Reads)
+	proxytest.LogIn(t, p.Writes).Want("SET a 1", "+OK")
+	reader.Want("ROLE", "[slave…")
+	replica.Stop(syscall.SIGKILL)
+	reader.Want("GET a", "1")
+	reader.Want("SET a 2", "-READONLY…")
+}
+
+// TestABusyMaster gets SCRIPT KILL.
+func TestABusyMaster(t *testing.T) {
+	t.Parallel()
+	master := proxytest.Start(t, "lua-time-limit 1500")
+	p := start(t, proxytest.RouteOf(fleet.Replication, []proxytest.Server{master}, nil))
+	looper, rescuer := proxytest.LogIn(t, p.Writes), proxytest.LogIn(t, p.Writes)
+	looper.Send(`EVAL "while true do end" 0`)
+	p.await(t, fleet.Astray)
+	rescuer.Want("SCRIPT KILL", "+OK")
+	looper.Gets("-ERR…")
+}
+
+// TestACluster is found through one of its servers, and goes on for the shards that are there.
+func TestACluster(t *testing.T) {
+	t.Parallel()
+	servers := proxytest.Cluster(t, 3)
+	p := start(t, proxytest.RouteOf(fleet.Cluster, servers[:1], nil))
+	c, waits := proxytest.LogIn(t, p.Writes), proxytest.LogIn(t, p.Writes)
+	c.Want("MSET a 1 b 2 c 3", "+OK")
+	p.await(t, fleet.Leads, servers...)
+	servers[0].Stop(syscall.SIGKILL)
+	p.await(t, fleet.Astray, servers[1:]...)
+	waits.Send("GET b")
+	c.Want("MGET a c", "[1 3]")
+	proxytest.LogIn(t, p.Writes).Want("GET a", "1")
+	waits.Waits()
+}
