@@ -158,7 +158,10 @@ func TestALifeOfAProxy(t *testing.T) {
 	proxytest.LogIn(t, config.Group["main"].Socket).Want("INCR n", ":5")
 	saved, _ := os.ReadFile(filepath.Join(config.StateDir, "routes.json"))
 	events, _ := s.consul.List(t.Context(), s.keys.Prefix())
-	if all := fmt.Sprintf("%s %s", saved, events); strings.Contains(all, proxytest.Password) || !strings.Contains(all, "taken over the connections of its last run: 30") {
+	for _, e := range events {
+		saved = append(saved, e.Value...)
+	}
+	if all := string(saved); strings.Contains(all, proxytest.Password) || !strings.Contains(all, "taken over the connections of its last run: 30") {
 		t.Errorf("the password is written down, or no event tells of the connections: %s", all)
 	}
 }

@@ -2,6 +2,9 @@ package redis
 
 import (
 	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"net"
 	"slices"
@@ -16,8 +19,9 @@ import (
 const (
 	noticeChannel  = "__redfleet__:notice"
 	writersChannel = "__redfleet__:writers"
-	holdNotice     = "hold %d %d"
-	releaseNotice  = "go"
+	// A notice says for how many milliseconds how many proxies are to hold, and when it was given. Any user who may
+	// publish could stop all of them, so it is signed with the group's password.
+	noticeFormat = "hold %d %d %d"
 )
 
 // Proxies counts those that may send commands to this server.
@@ -32,20 +36,31 @@ func (s *Server) Proxies(ctx context.Context) (int, error) {
 
 // HoldProxies has the proxies send nothing new for so long at most. They are so many.
 func (s *Server) HoldProxies(ctx context.Context, d time.Duration, proxies int) error {
-	_, err := s.do(ctx, "PUBLISH", noticeChannel, fmt.Sprintf(holdNotice, d.Milliseconds(), proxies))
+	text := fmt.Sprintf(noticeFormat, d.Milliseconds(), proxies, time.Now().UnixMicro())
+	_, err := s.do(ctx, "PUBLISH", noticeChannel, text+" "+sign(s.digest, text))
 	return err
 }
 
 // ReleaseProxies has them go on.
-func (s *Server) ReleaseProxies(ctx context.Context) error {
-	_, err := s.do(ctx, "PUBLISH", noticeChannel, releaseNotice)
-	return err
+func (s *Server) ReleaseProxies(ctx context.Context) error { return s.HoldProxies(ctx, 0, 0) }
+
+func sign(key digest, text string) string {
+	mac := hmac.New(sha256.New, key[:])
+	mac.Write([]byte(text))
+	return hex.EncodeToString(mac.Sum(nil))
 }
 
-// Hold is what HoldProxies said; the zero value what ReleaseProxies did.
+// Hold is what HoldProxies said, and when by the clock of who did.
 type Hold struct {
-	For     time.Duration
-	Proxies int
+	For             time.Duration
+	Proxies         int
+	At              time.Time
+	text, signature string
+}
+
+// SignedWith tells whether who gave it has a password.
+func (h Hold) SignedWith(password string) bool {
+	return hmac.Equal([]byte(h.signature), []byte(sign(digestOf(password), h.text)))
 }
 
 // Presence is a proxy's connection to those channels. go-redis's own would connect again by itself, and log that.
@@ -104,9 +119,9 @@ func (p *Presence) Next() (h Hold, err error) {
 		if len(items) != 3 || resp.Text(items[0]) != "message" {
 			continue
 		}
-		said := resp.Text(items[2])
-		if _, err := fmt.Sscanf(said, holdNotice, &h.For, &h.Proxies); err == nil || said == releaseNotice {
-			h.For *= time.Millisecond
+		var ms, at int64
+		if _, err := fmt.Sscanf(resp.Text(items[2]), noticeFormat+" %s", &ms, &h.Proxies, &at, &h.signature); err == nil {
+			h.For, h.At, h.text = time.Duration(ms)*time.Millisecond, time.UnixMicro(at), fmt.Sprintf(noticeFormat, ms, h.Proxies, at)
 			return h, nil
 		}
 	}

@@ -32,7 +32,8 @@ func Busy(err error) bool { return isReply(err) && strings.Contains(err.Error(),
 
 // Command is what a server says of one of its commands.
 type Command struct {
-	Writes bool
+	// Writes and Reads are its flags "write" and "readonly". Some have neither.
+	Writes, Reads bool
 	// FirstKey is the place of its first key; 0 where it has none, or none at a fixed place.
 	FirstKey int
 	// Container: its subcommands stand by themselves, as "object|encoding".
@@ -61,6 +62,7 @@ func takeCommands(known map[string]Command, reply any) {
 		if len(entry) > subcommands {
 			takeCommands(known, entry[subcommands])
 		}
-		known[strings.ToLower(text(entry[name]))] = Command{Writes: slices.Contains(words, "write"), FirstKey: int(first), Container: len(known) > before}
+		known[strings.ToLower(text(entry[name]))] = Command{Writes: slices.Contains(words, "write"), Reads: slices.Contains(words, "readonly"),
+			FirstKey: int(first), Container: len(known) > before}
 	}
 }

@@ -67,8 +67,10 @@ func (c *Commands) Next(input []byte, most int, stranger bool) (command []byte, 
 			return nil, 0, ProtocolError("unauthenticated bulk length")
 		case end == 0 || end+length+2 > len(input):
 			return nil, 0, nil
+		case input[end+length] != '\r' || input[end+length+1] != '\n':
+			return nil, 0, ProtocolError("invalid CRLF in request")
 		}
-		c.at = end + length + 2 // as for Redis, any two bytes end it
+		c.at = end + length + 2
 	}
 	used, c.at = c.at, 0
 	return input[:used], used, nil

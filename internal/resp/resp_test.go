@@ -51,6 +51,7 @@ func TestCommands(t *testing.T) {
 		{name: "half a line end", input: "*1\rx", fault: "invalid multibulk length"},
 		{name: "the most arguments", input: "*2147483647\r\n"},
 		{name: "too many", input: "*2147483648\r\n", fault: "invalid multibulk length"},
+		{name: "a length that is wrong", input: "*1\r\n$1\r\nxy\r\n", fault: "invalid CRLF in request"},
 		{name: "no string", input: "*1\r\n:1\r\n", fault: "expected '$', got ':'"},
 		{name: "quotes that do not close", input: "get \"a\n", fault: "unbalanced quotes in request"},
 		{name: "the longest line", input: strings.Repeat("a", longestLine)},

@@ -10,7 +10,7 @@ import (
 
 // limitOf is the place of the argument that says for how long a command may block, and its unit; 0 where it does not.
 func limitOf(args [][]byte) (at int, unit time.Duration) {
-	switch strings.ToLower(string(args[0])) {
+	switch word(args[0]) {
 	case "blmpop", "bzmpop":
 		return min(1, len(args)-1), time.Second
 	case "wait", "waitaof":
@@ -25,10 +25,10 @@ func limitOf(args [][]byte) (at int, unit time.Duration) {
 }
 
 // streamOption is the place of a word of XREAD or XREADGROUP that has something after it, up to STREAMS; else 0.
-func streamOption(args [][]byte, word string) int {
+func streamOption(args [][]byte, name string) int {
 	for i := 1; i < len(args)-1; i++ {
-		switch option := strings.ToLower(string(args[i])); option {
-		case word:
+		switch word(args[i]) {
+		case name:
 			return i
 		case "streams":
 			return 0
@@ -54,7 +54,7 @@ func (s *session) block(c call) bool {
 
 // blocking are the flags of such a command. XREAD takes nothing away, and misses what is added before it comes.
 func blocking(command []byte) flags {
-	if strings.EqualFold(string(resp.Args(nil, command, 1)[0]), "xread") {
+	if word(resp.Args(nil, command, 1)[0]) == "xread" {
 		return own | alone | blocks | harmless | listens
 	}
 	return own | alone | blocks

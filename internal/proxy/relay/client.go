@@ -135,6 +135,10 @@ func (s *session) setMode(c call) {
 	case has("bcast"):
 		how = broadcast
 	}
+	if how == elsewhere && s.relay.Cluster {
+		s.refuse("ERR redfleet proxy: in a cluster tracking cannot be redirected, since an id is of one server; use RESP3")
+		return
+	}
 	r := s.forward(command, anySlot, own|alone|harmless)
 	r.finish = func(reply []byte) []byte {
 		if resp.Failed(reply) {

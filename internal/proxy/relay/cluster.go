@@ -70,7 +70,7 @@ func (s *session) split(c call) bool {
 		step, merge = 2, same
 	}
 	if len(c.args) <= 1+step || (len(c.args)-1)%step != 0 {
-		s.forward(c.raw, s.relay.slotOf(c), s.unchecked(c))
+		s.forward(c.raw, s.relay.slotOf(c), s.nature(c))
 		return true
 	}
 	var slots, partOf []int
@@ -86,7 +86,7 @@ func (s *session) split(c call) bool {
 	}
 	var parts []*request
 	for i, slot := range slots {
-		parts = append(parts, s.forward(resp.Command(commands[i]...), slot, s.unchecked(c)))
+		parts = append(parts, s.forward(resp.Command(commands[i]...), slot, s.nature(c)))
 	}
 	if c.name == "mget" {
 		merge = func(replies [][]byte) []byte { return inOrder(replies, partOf) }
@@ -99,18 +99,19 @@ func (s *session) split(c call) bool {
 func everywhere(merge func([][]byte) []byte) handler {
 	return func(s *session, c call) bool {
 		if len(s.relay.shards) == 0 {
-			return s.awaitShards()
+			return s.awaitRoute()
 		}
 		var parts []*request
 		for _, sh := range s.relay.shards {
-			parts = append(parts, s.forward(c.raw, sh.slot, s.unchecked(c)))
+			parts = append(parts, s.forward(c.raw, sh.slot, s.nature(c)))
 		}
 		s.gather(parts, merge)
 		return true
 	}
 }
 
-func (s *session) awaitShards() bool {
+// awaitRoute has a command wait that cannot be read without one.
+func (s *session) awaitRoute() bool {
 	if s.relay.look = true; !s.overdue() {
 		return false
 	}
@@ -122,7 +123,7 @@ func (s *session) awaitShards() bool {
 func (s *session) scan(c call) bool {
 	shards := s.relay.shards
 	if len(shards) == 0 {
-		return s.awaitShards()
+		return s.awaitRoute()
 	}
 	if len(c.args) < 2 {
 		return s.wrongArity(c.name)
@@ -133,7 +134,7 @@ func (s *session) scan(c call) bool {
 		return s.refuse("ERR invalid cursor")
 	}
 	c.args[1] = strconv.AppendUint(nil, cursor/fleet.MostSeats, 10)
-	s.forward(resp.Command(c.args...), shards[at].slot, s.unchecked(c)).finish = func(reply []byte) []byte {
+	s.forward(resp.Command(c.args...), shards[at].slot, s.nature(c)).finish = func(reply []byte) []byte {
 		items := resp.Items(reply)
 		if len(items) != 2 {
 			return reply

@@ -9,6 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/proxy/proxytest"
 	"github.com/redfleet/redfleet/internal/proxy/relay"
+	"github.com/redfleet/redfleet/internal/redistest"
 )
 
 // The keys b, c and a are of the first, second and third of three masters.
@@ -43,6 +44,10 @@ func TestAClusterAsOneServer(t *testing.T) {
 		{"MULTI", "+OK"}, {"INCR a", "+QUEUED"}, {"INCR b", "+QUEUED"}, {"EXEC", crosses},
 		{"WATCH c", "+OK"}, {"WATCH a", crosses}, {"GET a", "2"}, {"MULTI", "+OK"}, {"INCR c", "+QUEUED"}, {"EXEC", "[:4]"},
 		{"WATCH c", "+OK"}, {"MULTI", "+OK"}, {"INCR a", "+QUEUED"}, {"EXEC", crosses},
+		{"MULTI", "+OK"}, {"FLUSHDB", "-ERR redfleet proxy: this command is about all masters…"}, {"EXEC", "-EXECABORT…"},
+		{"PSUBSCRIBE __keyevent@*", "-ERR redfleet proxy: in a cluster each master tells…"}, {"CLIENT TRACKING ON REDIRECT 5", "-ERR redfleet proxy…"},
+		{`EVAL "redis.call('del', KEYS[1]) return redis.error_reply('TRYAGAIN locked')" 1 none`, "-TRYAGAIN locked"},
+		{`EVAL "return redis.error_reply('MOVED 1 127.0.0.1:1')" 1 none`, "-MOVED 1 127.0.0.1:1"},
 		{"WAIT 0 0", ":0"}, {"DEL a b none", ":2"}, {"UNLINK {a}x", ":1"}, {"RANDOMKEY", "c"}, {"FLUSHALL", "+OK"}, {"DBSIZE", ":0"}, {"RANDOMKEY", "nil"},
 	} {
 		c.Want(step[0], step[1])
@@ -100,7 +105,7 @@ func TestASlotMoves(t *testing.T) {
 	}
 	c.Want("RPUSH {a}l 1", ":1")
 	popper.Gets("[{a}l 1]")
-	r.AwaitListeners(10e9)
+	r.AwaitListeners(redistest.Patience)
 	c.Want("SPUBLISH a 1", ":1")
 	c.Want("SPUBLISH c 2", ":1")
 	subscriber.Gets("[smessage a 1]", "[smessage c 2]")
@@ -112,11 +117,28 @@ func TestAScriptCannotLeadTheRelayAstray(t *testing.T) {
 	r, _ := newCluster(t)
 	stranger, c := proxytest.Start(t), r.client()
 	before := stranger.Info("total_connections_received")
-	c.Send(fmt.Sprintf(`EVAL "return redis.error_reply('MOVED 15495 %s')" 0`, stranger.Addr))
+	c.Send(fmt.Sprintf(`EVAL "return redis.error_reply('MOVED 15495 %s')" 1 a`, stranger.Addr))
 	c.Waits()
 	if r.client().Want("INCR a", ":1"); stranger.Info("total_connections_received") != before {
 		t.Error("the relay has gone there")
 	}
+}
+
+// TestAValueComesBeforeItsEnd: the word that a key has changed waits with the reply that has its old value.
+func TestAValueComesBeforeItsEnd(t *testing.T) {
+	t.Parallel()
+	r, servers := newCluster(t)
+	c := r.client()
+	c.Want("HELLO 3", "%7…")
+	c.Want("CLIENT TRACKING ON", "+OK")
+	c.Want("MSET a 1 b old", "+OK")
+	servers[2].Do("CLIENT", "PAUSE", 20000, "WRITE")
+	c.Send("INCR a", "GET b")
+	redistest.Until(t, "b is read", func() bool { return calls(servers[0], "get") == 1 })
+	servers[0].Do("SET", "b", "new")
+	c.Waits()
+	servers[2].Do("CLIENT", "UNPAUSE")
+	c.Gets(":2", "old", ">[invalidate [b]]")
 }
 
 func TestATopologyOfProxies(t *testing.T) {

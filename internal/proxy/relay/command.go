@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/resp"
 )
 
@@ -19,7 +20,13 @@ func (c call) sub() string {
 	if len(c.args) < 2 {
 		return ""
 	}
-	return strings.ToLower(string(c.args[1]))
+	return word(c.args[1])
+}
+
+// word is an argument as a server compares it with its own words: in any case, and up to a zero byte.
+func word(arg []byte) string {
+	text, _, _ := strings.Cut(string(arg[:min(len(arg), longestName)]), "\x00")
+	return strings.ToLower(text)
 }
 
 // handler makes requests of a command, or is false where that has to wait.
@@ -80,6 +87,9 @@ func (s *session) interpret(raw []byte) bool {
 	r.args = resp.Args(r.args[:0], raw, 1)
 	r.name = r.name[:0]
 	for _, c := range r.args[0][:min(len(r.args[0]), longestName)] {
+		if c == 0 {
+			break
+		}
 		if 'A' <= c && c <= 'Z' {
 			c += 'a' - 'A'
 		}
@@ -117,6 +127,8 @@ func (s *session) consider(c call, h handler, inTurn bool) bool {
 		switch {
 		case !s.Login.In && c.name != "auth" && c.name != "hello":
 			return s.refuse("NOAUTH Authentication required.")
+		case s.Reads && s.Login.In && s.relay.route.Commands == nil:
+			return s.awaitRoute()
 		case s.Transaction != nil:
 			return s.transact(c)
 		case s.listensOnly() && !strings.HasSuffix(c.name, "subscribe"):
@@ -143,25 +155,36 @@ func (s *session) pass(c call) bool {
 			return h(s, c)
 		}
 	}
-	s.forward(c.raw, s.relay.slotOf(c), s.unchecked(c))
+	s.forward(c.raw, s.relay.slotOf(c), s.nature(c))
 	return true
 }
 
-// writes tells whether the servers say so of a command.
-func (r *Relay) writes(c call) bool {
-	known := r.route.Commands[c.name]
+// known is what the servers say of a command.
+func (r *Relay) known(c call) (redis.Command, bool) {
+	known, ok := r.route.Commands[c.name]
 	if known.Container {
 		known = r.route.Commands[c.name+"|"+c.sub()]
 	}
+	return known, ok
+}
+
+func (r *Relay) writes(c call) bool {
+	known, _ := r.known(c)
 	return known.Writes
 }
 
-// unchecked is the flag for a command of which only a replica can tell whether it writes.
-func (s *session) unchecked(c call) flags {
-	if s.Reads && (len(s.relay.route.Commands) == 0 || c.name == "eval" || c.name == "evalsha" || c.name == "fcall") {
-		return unchecked
+// nature are the flags that follow from what a command is.
+func (s *session) nature(c call) (f flags) {
+	if known, _ := s.relay.known(c); known.Reads {
+		f = onlyReads
 	}
-	return 0
+	if strings.HasPrefix(c.name, "eval") || strings.HasPrefix(c.name, "fcall") {
+		f |= scripted
+	}
+	if s.Reads && (len(s.relay.route.Commands) == 0 || f&scripted != 0 && !strings.HasSuffix(c.name, "_ro")) {
+		f |= unchecked
+	}
+	return f
 }
 
 func (s *session) refuse(text string) bool {

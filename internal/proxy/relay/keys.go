@@ -33,10 +33,7 @@ func (r *Relay) firstKey(c call) int {
 	case "xread", "xreadgroup":
 		return streamOption(c.args, "streams") + 1
 	}
-	known, ok := r.route.Commands[c.name]
-	if known.Container {
-		known = r.route.Commands[c.name+"|"+c.sub()]
-	}
+	known, ok := r.known(c)
 	if !ok {
 		return 1
 	}

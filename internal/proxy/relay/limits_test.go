@@ -38,6 +38,19 @@ func TestAClientThatNeverReads(t *testing.T) {
 	}
 }
 
+// TestAStrangerThatNeverReads is closed long before that.
+func TestAStrangerThatNeverReads(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, relay.Limits{})
+	c, pings := proxytest.Connect(t, r.Writes), []byte(strings.Repeat("PING\r\n", 10000))
+	for err := error(nil); err == nil; {
+		_ = c.SetWriteDeadline(time.Now().Add(redistest.Patience))
+		if _, err = c.Write(pings); r.Stats().Buffered > mb {
+			t.Fatalf("%+v", r.Stats())
+		}
+	}
+}
+
 // TestALongPipeline whose client reads only when it has written all, of replies that are far more than its limit.
 func TestALongPipeline(t *testing.T) {
 	t.Parallel()

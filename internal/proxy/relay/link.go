@@ -4,6 +4,7 @@ import (
 	"container/list"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/proxy/poll"
@@ -97,7 +98,7 @@ func (l *link) flush() {
 		return
 	}
 	if l.writes {
-		if l.relay.setTime(); !l.relay.leased {
+		if l.relay.setTime(); !l.relay.leased || !l.retired.IsZero() {
 			l.socket.Want(true, false)
 			return
 		}
@@ -183,7 +184,7 @@ func (l *link) take(reply []byte) {
 		}
 		reply = resp.Error(fmt.Sprintf("ERR redfleet proxy: the command was carried out, and its reply is larger than client_buffer_mb (%d)", l.relay.Limits.ClientBuffer>>20))
 	}
-	if l.owner != nil && l.overhear(reply) {
+	if l.owner == nil && reply[0] == '>' || l.owner != nil && l.overhear(reply) { // a client can have its pushes redirected to any link
 		return
 	}
 	r := l.head
@@ -197,16 +198,19 @@ func (l *link) take(reply []byte) {
 			l.tail = nil
 		}
 	}
+	spoiled := r.is(undoes) && l.head != r && resp.Failed(reply) && strings.HasPrefix(resp.Text(reply), "NOPERM")
 	switch s := r.session; {
 	case s != nil && !s.closed:
 		blocked := r.is(blocks)
-		if s.receive(r, reply); blocked && s.refused > 0 {
-			l.close() // a server ends the connection of a client that it has unblocked
-		}
+		s.receive(r, reply)
+		spoiled = spoiled || blocked && s.refused > 0 // a server ends the connection of a client that it has unblocked
 	case r.finish != nil && s == nil && l.head != r:
 		r.finish(reply)
 	default:
 		r.got++
+	}
+	if spoiled {
+		l.close()
 	}
 }
 

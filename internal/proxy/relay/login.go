@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"bytes"
 	"slices"
 	"strconv"
 	"strings"
@@ -45,7 +46,7 @@ func (l *link) adjust(from, to login) {
 // become changes the session's login, and that of its own links.
 func (s *session) become(as login) {
 	if !s.Login.sameUser(as) {
-		s.MayTransact = false
+		s.MayTransact, s.NoDiscard = false, false
 	}
 	s.Login = as
 	for _, l := range slices.Clone(s.links) {
@@ -144,7 +145,7 @@ func (s *session) hello(c call) bool {
 			s.Endpoint = "" // a push would end its connection
 		}
 		s.become(as)
-		s.forward(resp.Command("HELLO", strconv.Itoa(int(g.protocol))), anySlot, harmless|alone)
+		s.forward(resp.Command("HELLO", strconv.Itoa(int(g.protocol))), anySlot, harmless|alone).finish = withoutID
 		return nil
 	}
 	switch {
@@ -161,16 +162,34 @@ func (s *session) hello(c call) bool {
 	return true
 }
 
-// choose has a server judge SELECT, on a link that is as before afterwards.
+// withoutID puts 0 for the id in the reply to HELLO, which is that of a link that others may share.
+func withoutID(reply []byte) []byte {
+	before, rest, found := bytes.Cut(reply, []byte("$2\r\nid\r\n:"))
+	if !found {
+		return reply
+	}
+	return slices.Concat(before, []byte("$2\r\nid\r\n:0"), bytes.TrimLeft(rest, "0123456789"))
+}
+
+// choose has a server judge SELECT, on a link that is as before afterwards. A user with a name may lack the right to
+// go back, and needs a link of its own.
 func (s *session) choose(c call) bool {
 	if len(c.args) != 2 {
 		return s.wrongArity(c.name)
 	}
 	db, _ := strconv.Atoi(string(c.args[1]))
-	r := s.forward(append(resp.Command(c.args...), resp.Command("SELECT", strconv.Itoa(s.Login.DB))...), anySlot, harmless|alone)
-	r.replies, r.finish = 2, func(reply []byte) []byte {
+	var r *request
+	if s.Login.User == "" {
+		r = s.forward(slices.Concat(c.raw, resp.Command("SELECT", strconv.Itoa(s.Login.DB))), anySlot, harmless|alone|undoes)
+		r.replies = 2
+	} else {
+		r = s.forward(c.raw, anySlot, harmless|alone|own)
+	}
+	r.finish = func(reply []byte) []byte {
 		if as := s.Login; !resp.Failed(reply) {
-			as.DB = db
+			if as.DB = db; r.is(own) {
+				r.link.key.login.DB = db
+			}
 			s.become(as)
 		}
 		return reply

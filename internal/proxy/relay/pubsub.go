@@ -75,6 +75,9 @@ func (s *session) subscribe(c call) bool {
 	words, seen := []string{c.name}, map[subscription]bool{}
 	for _, name := range c.args[1:] {
 		sub := subscription{kindOf(c.name), string(name)}
+		if s.relay.Cluster && strings.HasPrefix(sub.Name, "__key") {
+			return s.refuse("ERR redfleet proxy: in a cluster each master tells of its own keys alone; subscribe at each master's own port")
+		}
 		if _, has := s.subscriptions[sub]; !has && !seen[sub] {
 			words, seen[sub] = append(words, sub.Name), true
 		}
@@ -177,8 +180,18 @@ func (l *link) overhear(frame []byte) bool {
 		s.lost(l)
 		return true
 	}
-	s.push(frame)
 	s.stir()
+	var before *request // a key's old value must not come after the word that it has changed
+	for r := s.head; r != nil; r = r.next {
+		if r.link == l && r.state == answered {
+			before = r
+		}
+	}
+	if before == nil {
+		s.push(frame)
+	} else {
+		before.trailer, s.kept = append(before.trailer, frame...), s.kept+len(frame)
+	}
 	return true
 }
 

@@ -26,18 +26,28 @@ const (
 	early
 )
 
-// judge reads an error of a server. These are all given before a command, or a script, has changed anything.
+// judge reads an error of a server. These are given before a command has changed anything. It goes by their whole
+// text, since a script can write, and then return an error of its own with such a code.
 func (s *session) judge(r *request, reply []byte) refusal {
-	text := strings.TrimPrefix(resp.Text(reply), "EXECABORT Transaction discarded because of: ")
+	text, cluster := strings.TrimPrefix(resp.Text(reply), "EXECABORT Transaction discarded because of: "), s.relay.Cluster
 	code, rest, _ := strings.Cut(text, " ")
-	switch cluster := s.relay.Cluster; {
-	case code == "LOADING", code == "MASTERDOWN", cluster && (code == "TRYAGAIN" || code == "CLUSTERDOWN"):
+	unblocked := r.is(blocks) && code == "UNBLOCKED" && strings.HasPrefix(rest, "force unblock")
+	switch text {
+	case "LOADING Redis is loading the dataset in memory", "LOADING Valkey is loading the dataset in memory",
+		"MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.":
 		return early
+	case "TRYAGAIN Multiple keys request during rehashing of slot", "CLUSTERDOWN The cluster is down", "CLUSTERDOWN Hash slot not served",
+		"CLUSTERDOWN The cluster is down and only accepts read commands":
+		if cluster {
+			return early
+		}
+	}
+	switch {
 	case cluster && (code == "MOVED" || code == "ASK"):
 		return s.redirect(r, code == "ASK", rest)
-	case strings.HasPrefix(text, "UNBLOCKED force unblock") && (cluster || s.Reads):
+	case unblocked && (cluster || s.Reads):
 		return early
-	case strings.HasPrefix(text, "UNBLOCKED force unblock"), strings.HasPrefix(text, "READONLY You can't write against a read only replica") && !s.Reads && !cluster:
+	case unblocked, strings.HasPrefix(text, readOnly) && !s.Reads && !cluster: // it goes to another server only
 		return demoted
 	}
 	return none
@@ -49,7 +59,7 @@ func (s *session) redirect(r *request, once bool, where string) refusal {
 	number, address, _ := strings.Cut(where, " ")
 	slot, err := strconv.Atoi(number)
 	colon := strings.LastIndexByte(address, ':')
-	if err != nil || slot < 0 || slot >= fleet.SlotCount || colon < 0 {
+	if err != nil || slot < 0 || slot >= fleet.SlotCount || colon < 0 || r.is(scripted) && slot != r.slot {
 		return none
 	}
 	var named fleet.Addr
@@ -58,14 +68,13 @@ func (s *session) redirect(r *request, once bool, where string) refusal {
 	relay.look = relay.look || !once || to == nil
 	switch r.slot, r.ask = slot, nil; {
 	case to == nil:
-		return early
 	case once:
 		r.ask = to
 	default:
 		relay.correct(slot, to)
 	}
-	if r.refusal != none { // two servers may send it to each other for a while
-		return early
+	if to == nil || r.refusal != none { // two servers may send it to each other for a while
+		s.rests = relay.now.Add(retryEvery)
 	}
 	return redirected
 }
@@ -137,6 +146,9 @@ func (s *session) reconsider() {
 		case r.state == refused && r.refusal == early && r.overtaken():
 			r.state = answered
 			continue
+		case r.state == refused && r.refusal == redirected && r.ask == nil && r.overtaken():
+			s.fail(r, resp.Error("TRYAGAIN redfleet proxy: the command was not carried out, since its slot has moved and a later one has passed it"))
+			continue
 		case r.state == refused:
 		case r.state == answered && replica != nil && r.link == replica && !r.is(publishes):
 			// A replica has answered it, so it has changed nothing, and has not seen what was refused before it.
@@ -150,6 +162,8 @@ func (s *session) reconsider() {
 			replica = r.link
 		case early:
 			s.rests = s.relay.now.Add(retryEvery)
+		case redirected:
+			s.hold(r, nil) // which is nothing for a client
 		case broken:
 			r.ask = nil
 		}
@@ -161,7 +175,7 @@ func (s *session) reconsider() {
 // overtaken: a later request that may be about the same keys was carried out, so this one would come out of its order.
 func (r *request) overtaken() bool {
 	for later := r.next; later != nil; later = later.next {
-		if later.state == answered && later.link != nil && later.slot == r.slot && !r.session.Reads {
+		if later.state == answered && later.link == r.link && later.slot == r.slot && !r.session.Reads {
 			return true
 		}
 	}

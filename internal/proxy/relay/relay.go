@@ -231,7 +231,7 @@ func (r *Relay) Accept(conn net.Conn, reads bool) {
 			return
 		}
 		r.stats.Accepted++
-		r.admit(conn, state{Reads: reads, Login: login{Protocol: resp.V2}, Outside: outside(conn.RemoteAddr()), Home: home(conn.RemoteAddr())})
+		r.admit(conn, state{Reads: reads, Login: login{Protocol: resp.V2}, Outside: outside(conn.RemoteAddr()), Home: r.home(conn.RemoteAddr())})
 	})
 	if !taken {
 		_ = conn.Close()

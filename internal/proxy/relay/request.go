@@ -25,6 +25,8 @@ type request struct {
 	only *server
 	// finish makes the client's reply of the server's. It is called once, when all before it are answered.
 	finish func(reply []byte) []byte
+	// trailer are the pushes that came right after its reply.
+	trailer []byte
 	// caching is the CLIENT CACHING that is for it.
 	caching []byte
 	// began is when a command that blocks has come.
@@ -41,7 +43,7 @@ const (
 	answered
 )
 
-type flags uint16
+type flags uint32
 
 const (
 	// own: it needs a link that is the session's alone. common: it must not use that.
@@ -70,6 +72,11 @@ const (
 	publishes
 	// unchecked: it came to the port that reads and may write, so no master gets it.
 	unchecked
+	// scripted: its reply is a script's. onlyReads: it is known to write nothing.
+	scripted
+	onlyReads
+	// undoes: its last command makes the link what it was.
+	undoes
 	// muted: the client wants no reply.
 	muted
 )
@@ -150,7 +157,7 @@ func (s *session) hold(r *request, reply []byte) {
 func (s *session) deliver() {
 	for r := s.head; r != nil && r.state == answered; r = s.head {
 		reply := r.reply
-		if s.head, s.queued, s.kept = r.next, s.queued-1, s.kept-len(r.raw)-len(r.reply); s.head == nil {
+		if s.head, s.queued, s.kept = r.next, s.queued-1, s.kept-len(r.raw)-len(r.reply)-len(r.trailer); s.head == nil {
 			s.tail = nil
 		}
 		if doubted(reply) {
@@ -162,6 +169,7 @@ func (s *session) deliver() {
 		if !r.is(muted) {
 			s.push(reply)
 		}
+		s.push(r.trailer)
 		if r.caching != nil && r.ask != nil { // a server takes either ASKING or CLIENT CACHING before a command
 			s.invalidate()
 		}

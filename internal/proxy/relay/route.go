@@ -37,7 +37,7 @@ type Route struct {
 	Locked   bool
 	// Lineage changes when writes that were acknowledged may be lost.
 	Lineage uint64
-	// Commands are those of the servers, by name; nil where they are not known.
+	// Commands are those of the servers, by name; nil until a server has answered, and none where it does not tell.
 	Commands map[string]redis.Command
 	// Why says what commands wait for.
 	Why string
@@ -201,7 +201,7 @@ func (s *session) target(slot int, listens bool) *server {
 	switch sh := r.shard(slot); {
 	case sh == nil:
 	case s.Reads && len(sh.readers) > 0:
-		return sh.readers[s.number%len(sh.readers)]
+		return sh.readers[s.Home%len(sh.readers)] // the same for a whole pool, since a cursor of SCAN is of one server
 	case !s.Reads && r.leased && (r.route.Gate == Open || r.route.Gate == Listening && listens):
 		return sh.master
 	}

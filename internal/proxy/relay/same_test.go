@@ -18,14 +18,16 @@ func conversations() map[string]string {
 		"a transaction":        "MULTI; SET a 1; INCR a; LPUSH a x; GET a; EXEC; MULTI; EXEC; GET a",
 		"one that is refused":  "MULTI; SET a 1; nosuch; GET; SET b 1; EXEC; MGET a b",
 		"one that is given up": "MULTI; SET a 1; DISCARD; GET a; EXEC; DISCARD",
-		"one that blocks not":  "MULTI; BLPOP l 0; PING; EXEC",
-		"one that selects":     "MULTI; SET a 0; SELECT 3; SET a 3; SELECT 99; EXEC; GET a; SELECT 0; GET a",
-		"watching":             "WATCH a; GET a; MULTI; SET a 1; EXEC; WATCH a; SET a 2; MULTI; SET a 3; EXEC; GET a; MULTI; INCR a; EXEC",
-		"watching no more":     "WATCH a; SET a 1; UNWATCH; MULTI; INCR a; EXEC; WATCH a; SET a 5; MULTI; DISCARD; MULTI; INCR a; EXEC",
-		"watching elsewhere":   "WATCH a; SELECT 1; SET a 1; MULTI; INCR a; EXEC",
-		"databases":            "SET a 0; SELECT 1; GET a; SET a 1; SELECT 99; GET a; SELECT 0; GET a",
-		"blocking":             "RPUSH l a; BLPOP l 1; BLPOP l 0.02; BLPOP l -1; BLPOP; GET a; XADD x 1-1 f v; XREAD BLOCK 10 STREAMS x 0; XREAD BLOCK 10 STREAMS x $; XREAD STREAMS block 0",
-		"scripts":              `SCRIPT LOAD "return 1"; EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0; EVAL "return KEYS" 1 k; SCRIPT FLUSH; SCRIPT EXISTS e0e1f9fabfc9d4800c877a703b823ac0578ff8db`,
+		"one that blocks not":  "CLIENT SETNAME me; MULTI; BLPOP l 0; PING; WAIT 1 0; CLIENT GETNAME; EXEC",
+		"a script's own errors": `EVAL "redis.call('incr', 'n') return redis.error_reply('LOADING my cache')" 0; GET n; ` +
+			`EVAL "redis.call('incr', 'n') return redis.error_reply('UNBLOCKED force unblock')" 0; GET n`,
+		"one that selects":   "MULTI; SET a 0; SELECT 3; SET a 3; SELECT 99; EXEC; GET a; SELECT 0; GET a",
+		"watching":           "WATCH a; GET a; MULTI; SET a 1; EXEC; WATCH a; SET a 2; MULTI; SET a 3; EXEC; GET a; MULTI; INCR a; EXEC",
+		"watching no more":   "WATCH a; SET a 1; UNWATCH; MULTI; INCR a; EXEC; WATCH a; SET a 5; MULTI; DISCARD; MULTI; INCR a; EXEC",
+		"watching elsewhere": "WATCH a; SELECT 1; SET a 1; MULTI; INCR a; EXEC",
+		"databases":          "SET a 0; SELECT 1; GET a; SET a 1; SELECT 99; GET a; SELECT 0; GET a",
+		"blocking":           "RPUSH l a; BLPOP l 1; BLPOP l 0.02; BLPOP l -1; BLPOP; GET a; XADD x 1-1 f v; XREAD BLOCK 10 STREAMS x 0; XREAD BLOCK 10 STREAMS x $; XREAD STREAMS block 0",
+		"scripts":            `SCRIPT LOAD "return 1"; EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0; EVAL "return KEYS" 1 k; SCRIPT FLUSH; SCRIPT EXISTS e0e1f9fabfc9d4800c877a703b823ac0578ff8db`,
 		"subscriptions": "3 SUBSCRIBE a b a; PSUBSCRIBE p*; PING; PING x; 2 UNSUBSCRIBE a c; UNSUBSCRIBE; PUNSUBSCRIBE; UNSUBSCRIBE; PUNSUBSCRIBE x; " +
 			"GET a; PUBSUB NUMSUB a b; PING",
 		"names":          `CLIENT GETNAME; CLIENT SETNAME me; CLIENT GETNAME; CLIENT SETNAME "a b"; CLIENT SETNAME ""; CLIENT GETNAME`,
@@ -148,21 +150,71 @@ func TestAStrangerGetsNothing(t *testing.T) {
 	c.Want("HGETALL none", "%0")
 }
 
-// TestAUserWithoutMulti: its commands would be carried out when they are queued.
-func TestAUserWithoutMulti(t *testing.T) {
+// TestUsersWithFewRights: what the relay asks of a server on their behalf needs none that they lack, and leaves a
+// link that they share as it was.
+func TestUsersWithFewRights(t *testing.T) {
+	t.Parallel()
+	r := newPair(t)
+	user := func(name string, rights ...any) (*proxytest.Client, *proxytest.Client) {
+		r.master.Do(append([]any{"ACL", "SETUSER", name, "on", ">pw", "~*", "+@all"}, rights...)...)
+		a, b := proxytest.Connect(t, r.Writes), proxytest.Connect(t, r.Writes)
+		a.Want("AUTH "+name+" pw", "+OK")
+		b.Want("AUTH "+name+" pw", "+OK")
+		return a, b
+	}
+	a, _ := user("no-multi", "-multi")
+	a.Want("MULTI", "-NOPERM…")
+	a.Want("INCR n", ":1")
+
+	a, b := user("no-discard", "-discard")
+	a.Want("MULTI", "+OK")
+	a.Want("INCR n", "+QUEUED")
+	b.Want("GET n", "1")
+	a.Want("EXEC", "[:2]")
+
+	a, b = user("one-way", "-select", "+select|1")
+	a.Want("SELECT 1", "+OK")
+	a.Want("GET n", "nil")
+	b.Want("GET n", "2")
+
+	a, _ = user("no-channels", "resetchannels", "-publish", "-del")
+	a.Want("INCR n", ":3")
+	a.Want("WAIT 1 9000", ":1")
+	a.Want("DEL n", "-NOPERM…")
+	before := r.Stats().Links
+	r.master.Do("ACL", "DELUSER", "no-channels")
+	redistest.Until(t, "the user's links have ended", func() bool { return r.Stats().Links <= before-3 })
+	a.Want("GET n", "closed")
+}
+
+// TestNobodyGetsAtASharedLink by its id, or by a name that only a server knows for a command.
+func TestNobodyGetsAtASharedLink(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})
-	r.master.Do("ACL", "SETUSER", "app", "on", ">pw", "~*", "+@all", "-multi")
-	c := proxytest.Connect(t, r.Writes)
-	c.Want("AUTH app pw", "+OK")
-	c.Want("MULTI", "-NOPERM…")
-	c.Want("INCR a", ":1")
-	r.master.Do("ACL", "SETUSER", "app", "+multi")
-	c.Send("MULTI", "INCR a", "EXEC")
-	c.Gets("+OK", "+QUEUED", "[:2]")
-	r.master.Do("ACL", "DELUSER", "app")
-	redistest.Until(t, "the user's link has ended", func() bool { return r.Stats().Links == 0 })
-	c.Want("GET a", "closed")
+	a, b := r.client(), r.client()
+	if hello := a.Do("HELLO 3"); !strings.Contains(hello, " id :0 ") {
+		t.Error(hello)
+	}
+	var id string
+	for line := range strings.Lines(fmt.Sprint(r.master.Do("CLIENT", "LIST"))) {
+		if strings.Contains(line, "name=redfleet-proxy-p1") {
+			id = strings.TrimPrefix(strings.Fields(line)[0], "id=")
+		}
+	}
+	b.Want("CLIENT TRACKING ON BCAST REDIRECT "+id, "+OK")
+	a.Send("SET x 1", "ECHO a")
+	a.Gets("+OK", "a")
+	a.Want("ECHO b", "b")
+
+	b = r.client()
+	b.Want("HELLO 3", "%7…")
+	for i := range 2000 {
+		b.Do(fmt.Sprintf(`"select\x00%d" 5`, i))
+	}
+	a.Want("GET x", "1")
+	b.Send(`XREAD "block\x00" 0 STREAMS s $`)
+	r.awaitBlocked(r.master, 1)
+	a.Want("PING", "+PONG")
 }
 
 func TestMonitorAndTracking(t *testing.T) {

@@ -20,8 +20,8 @@ type state struct {
 	// Spoke: it has sent something.
 	Spoke bool
 	Login login
-	// MayTransact: its user is known to have the right to MULTI.
-	MayTransact               bool
+	// MayTransact: its user is known to have the right to MULTI. NoDiscard: and to lack that to DISCARD.
+	MayTransact, NoDiscard    bool
 	Name, Library, LibVersion string
 	// Modes are the CLIENT commands that each link of its own has to get.
 	Modes [][]byte
@@ -46,9 +46,8 @@ type state struct {
 // session is one client.
 type session struct {
 	state
-	relay  *Relay
-	place  *list.Element
-	number int
+	relay *Relay
+	place *list.Element
 	// socket is nil once the client is gone. What it had sent is still carried out, as by Redis.
 	socket poll.Socket
 	// ended: it sends no more. closing: it gets the replies that are due, and no more.
@@ -95,7 +94,7 @@ const (
 )
 
 func (r *Relay) admit(conn net.Conn, st state) *session {
-	s := &session{state: st, relay: r, number: r.stats.Accepted, largest: firstReply}
+	s := &session{state: st, relay: r, largest: firstReply}
 	var err error
 	if s.socket, err = r.Poller.Attach(conn, s); err != nil {
 		r.stats.Rejected++
@@ -224,6 +223,8 @@ func (s *session) flush() {
 	case s.gaveUp, s.ended && s.head != nil && s.head.is(blocks):
 		s.close() // its client may send the same again by another connection
 	case (s.ended || s.closing) && s.head == nil && s.out.size == 0 && !resumes && !s.waits:
+		s.close()
+	case !s.Login.In && s.out.size > resp.StrangerLength:
 		s.close()
 	case s.charge() > s.relay.Limits.ClientBuffer+s.relay.Limits.ClientBuffer/4:
 		s.evict("client_buffer_mb")

@@ -33,11 +33,11 @@ func outside(client net.Addr) bool {
 }
 
 // home is the same for all connections of one machine.
-func home(client net.Addr) int {
-	if tcp, ok := client.(*net.TCPAddr); ok {
+func (r *Relay) home(client net.Addr) int {
+	if tcp, ok := client.(*net.TCPAddr); ok && !tcp.IP.IsLoopback() {
 		return fleet.SlotOf(tcp.IP.String())
 	}
-	return 0
+	return fleet.SlotOf(r.Name)
 }
 
 // addr is where a session's client finds a proxy, by an address of the kind that it has asked for.
@@ -106,7 +106,7 @@ func (s *session) cluster(c call) bool {
 	case "info", "keyslot", "help", "":
 		s.forward(c.raw, anySlot, 0)
 	default:
-		return s.replicate(call{name: "cluster " + sub[:min(len(sub), longestName)]})
+		return s.replicate(call{name: "cluster " + sub})
 	}
 	return true
 }

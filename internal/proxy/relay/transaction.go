@@ -21,8 +21,9 @@ type transaction struct {
 	// Failed: a command was refused. Crosses: they are not all of one slot.
 	Failed, Crosses bool
 	// Selects are the databases that SELECT asks for, by its place.
-	Selects   map[int]int
-	Unchecked bool
+	Selects map[int]int
+	// Unchecked and Own are the flags of those names.
+	Unchecked, Own bool
 }
 
 const (
@@ -39,13 +40,14 @@ func (s *session) multi(c call) bool {
 	case s.Login.User == "" || s.MayTransact:
 		s.Transaction = &transaction{Slot: anySlot}
 		s.ok()
-	default: // where MULTI is refused, what follows it is carried out at once
-		r := s.forward([]byte(multi+discard), anySlot, common|harmless|alone)
-		r.replies, r.finish = 2, func(reply []byte) []byte {
-			if s.MayTransact = !resp.Failed(reply); s.MayTransact {
+	default: // where MULTI is refused, what follows it is carried out at once; and EXEC ends it in any case
+		r := s.forward([]byte(multi+discard+exec), anySlot, common|harmless|alone)
+		r.replies, r.last, r.finish = 3, 2, func(replies []byte) []byte {
+			n, _ := new(resp.Replies).Next(replies)
+			if s.MayTransact, s.NoDiscard = !resp.Failed(replies), resp.Failed(replies[n:]); s.MayTransact {
 				s.Transaction = &transaction{Slot: anySlot}
 			}
-			return reply
+			return replies[:n]
 		}
 	}
 	return true
@@ -67,13 +69,20 @@ func (s *session) transact(c call) bool {
 	case "watch":
 		s.probe()
 		return s.refuse("ERR WATCH inside MULTI is not allowed")
-	case "auth", "hello", "monitor", "wait", "waitaof", "sync", "psync", "replconf", "readonly", "readwrite", "asking",
+	case "auth", "hello", "monitor", "sync", "psync", "replconf", "readonly", "readwrite", "asking",
 		"subscribe", "psubscribe", "ssubscribe", "unsubscribe", "punsubscribe", "sunsubscribe":
 		fault = "ERR Command not allowed inside a transaction"
 	case "client":
-		if !slices.Contains([]string{"id", "info", "list", "pause", "unpause", "unblock", "help"}, c.sub()) {
+		if t.Own = true; !slices.Contains([]string{"id", "getname", "info", "list", "kill", "pause", "unpause", "unblock", "help"}, c.sub()) {
 			fault = "ERR Command not allowed inside a transaction"
 		}
+	case "script":
+		if c.sub() == "debug" {
+			fault = "ERR Command not allowed inside a transaction"
+		}
+	}
+	if s.relay.Cluster && clusterHandlerOf(c) != nil && s.relay.slotOf(c) == anySlot {
+		fault = "ERR redfleet proxy: this command is about all masters of the cluster, and a transaction is one master's"
 	}
 	if s.Reads && s.relay.writes(c) {
 		fault = readOnly
@@ -101,7 +110,7 @@ func (s *session) queue(t *transaction, c call) {
 		}
 		t.Selects[t.Count], _ = strconv.Atoi(string(c.args[1]))
 	}
-	t.Commands, t.Count, t.Unchecked = append(t.Commands, c.raw...), t.Count+1, t.Unchecked || s.unchecked(c) != 0
+	t.Commands, t.Count, t.Unchecked = append(t.Commands, c.raw...), t.Count+1, t.Unchecked || s.nature(c)&unchecked != 0
 }
 
 // probe has a server answer the queued commands that the client has no answer to, and tells whether there were any.
@@ -111,8 +120,12 @@ func (s *session) probe() bool {
 	if t == nil || t.Told == t.Count {
 		return false
 	}
-	r, n := s.forward(slices.Concat([]byte(multi), t.Commands[t.ToldBytes:], []byte(discard)), t.Slot, common|harmless), t.Count-t.Told
-	t.Told, t.ToldBytes = t.Count, len(t.Commands)
+	untold, n := t.Commands[t.ToldBytes:], t.Count-t.Told
+	if t.Told, t.ToldBytes = t.Count, len(t.Commands); s.NoDiscard {
+		s.answer(bytes.Repeat([]byte(queued), n))
+		return true
+	}
+	r := s.forward(slices.Concat([]byte(multi), untold, []byte(discard)), t.Slot, common|harmless|undoes)
 	r.replies, r.first, r.last = n+2, 1, n+1
 	r.finish = func(reply []byte) []byte {
 		t.Failed = t.Failed || len(reply) != n*len(queued) || bytes.Count(reply, []byte(queued)) != n
@@ -166,7 +179,7 @@ func (s *session) execute(t *transaction) {
 	if s.Watches {
 		f, slot = f|watched|own|alone, s.WatchSlot
 	}
-	if t.Selects != nil {
+	if t.Selects != nil || t.Own {
 		f |= own | alone
 	}
 	r := s.forward(slices.Concat([]byte(multi), t.Commands, []byte(exec)), slot, f)

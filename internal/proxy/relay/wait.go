@@ -13,7 +13,7 @@ const brokenLineage = ^uint64(0)
 
 // touch remembers where the session may have written since its last WAIT.
 func (s *session) touch(r *request, l *link) {
-	if r.is(harmless) || s.Reads {
+	if r.is(harmless|onlyReads) || s.Reads {
 		return
 	}
 	if s.Lineage == 0 {
@@ -53,6 +53,10 @@ func (s *session) confirm(c call) bool {
 func (s *session) mark(l *link) {
 	if l.Marked || s.Lineage == 0 {
 		return
+	}
+	if as := l.key.login; as.User != "" { // it may lack the rights; nothing but WAIT follows
+		l.adjust(as, login{In: true, DB: as.DB, Protocol: as.Protocol})
+		defer l.adjust(l.key.login, as)
 	}
 	var marks *request
 	if s.relay.Cluster {

@@ -2,6 +2,7 @@ package watch
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -13,6 +14,8 @@ import (
 const (
 	// longestHold is the most that a notice can ask for.
 	longestHold = 5 * time.Second
+	// clocksDiffer is how old a notice may seem.
+	clocksDiffer = time.Hour
 	// quietIn is how long the master may take to answer what it was sent before a notice.
 	quietIn = 250 * time.Millisecond
 	// listenersIn is how long writes wait until this proxy's subscribers are at a new master, and then until
@@ -31,6 +34,8 @@ type attendance struct {
 	// held is until when nothing new is sent there, by a notice to so many proxies.
 	held    time.Time
 	proxies int
+	// heard are the times of the last notices.
+	heard []time.Time
 	// last is the master as it was once it had answered all.
 	last lead.Server
 }
@@ -107,6 +112,9 @@ func (w *Watcher) absent() {
 // hear takes a notice, or the end of the connection, which is the first sign of a crash.
 func (w *Watcher) hear(ctx context.Context, hold redis.Hold, err error) {
 	now := time.Now()
+	if err == nil && !w.believes(hold, now) {
+		return
+	}
 	switch w.hurry(now); {
 	case err != nil:
 		w.absent()
@@ -120,6 +128,17 @@ func (w *Watcher) hear(ctx context.Context, hold redis.Hold, err error) {
 			w.letGo(ctx)
 		}
 	}
+}
+
+// believes: a notice is from somebody who has the group's password, and is not being repeated by somebody else.
+func (w *Watcher) believes(hold redis.Hold, now time.Time) bool {
+	passwords, _ := w.keys.all()
+	stale := func(at time.Time) bool { return now.Sub(at).Abs() > clocksDiffer }
+	if stale(hold.At) || slices.ContainsFunc(w.heard, hold.At.Equal) || !slices.ContainsFunc(passwords, hold.SignedWith) {
+		return false
+	}
+	w.heard = append(slices.DeleteFunc(w.heard, stale), hold.At)
+	return true
 }
 
 // letGo notes how far the master has come with all that this proxy has written, and says that it writes no more.

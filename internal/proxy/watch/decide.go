@@ -3,6 +3,7 @@ package watch
 import (
 	"cmp"
 	"context"
+	"errors"
 	"reflect"
 	"slices"
 	"time"
@@ -10,11 +11,20 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/proxy/lead"
 	"github.com/redfleet/redfleet/internal/proxy/relay"
+	"github.com/redfleet/redfleet/internal/redis"
 )
+
+// firstAnswersIn is how long the first route waits for all servers. Clients that were handed over have links to some,
+// which a route without those would end.
+const firstAnswersIn = 100 * time.Millisecond
 
 // decide gives the relay the route that follows from the last answers.
 func (w *Watcher) decide(ctx context.Context) {
 	f, views := w.facts()
+	if f.Now.Sub(w.began) < firstAnswersIn && slices.ContainsFunc(f.Servers, func(s lead.Server) bool { return s.Asked.IsZero() }) {
+		w.hurry(f.Now)
+		return
+	}
 	var memory lead.Memory
 	var locked bool
 	before := w.route
@@ -127,7 +137,7 @@ func (w *Watcher) followRotation(s sight) {
 
 // learnCommands asks each new master, which may be of another version, beside all else.
 func (w *Watcher) learnCommands(ctx context.Context, s sight) {
-	const again = 10 * time.Second
+	const again = time.Second
 	if s.Asked.IsZero() || s.Addr == w.commandsOf && (w.route.Commands != nil || time.Since(w.commandsAt) < again) {
 		return
 	}
@@ -135,7 +145,7 @@ func (w *Watcher) learnCommands(ctx context.Context, s sight) {
 	w.tasks.Go(func() {
 		server := w.network().Server(s.Addr, s.password)
 		defer server.Close()
-		if known, err := server.Commands(ctx); err == nil {
+		if known, err := server.Commands(ctx); err == nil || redis.Refused(err) && !redis.Busy(err) && !errors.Is(err, redis.ErrAuth) {
 			w.tell(ctx, func() { w.route.Commands = known; w.decide(ctx) })
 		}
 	})

@@ -58,6 +58,7 @@ type Watcher struct {
 	memory lead.Memory
 
 	relay *relay.Relay
+	began time.Time
 	group fleet.Route
 	eyes  []*eye
 	// viewed turns the servers of a cluster that are asked for it. members are those that it has named.
@@ -131,7 +132,7 @@ func (w *Watcher) network() redis.Network { return redis.Network{Dialer: w.Diale
 
 // Run gives the relay its routes until ctx ends.
 func (w *Watcher) Run(ctx context.Context, r *relay.Relay) {
-	w.relay = r
+	w.relay, w.began = r, time.Now()
 	defer func() { w.absent(); w.tasks.Wait() }()
 	timer := time.NewTimer(0)
 	defer timer.Stop()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -20,6 +21,7 @@ import (
 	"github.com/redfleet/redfleet/internal/proxy/watch"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/resp"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -174,12 +176,25 @@ func TestTheNoticeOfAPlannedFailover(t *testing.T) {
 		writer.Send("INCR n")
 		writer.Waits()
 	}
+	count(2)
+	stranger := proxytest.LogIn(t, g.master.Addr.String())
+	stranger.Want("SUBSCRIBE __redfleet__:notice", "[subscribe…")
 	hold(time.Minute)
 	if err := master.ReleaseProxies(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if got := writer.Within(2 * time.Second); got != ":1" {
 		t.Fatalf("after the release: %s", got)
+	}
+	count(2)
+	heard, _ := stranger.Raw(redistest.Patience)
+	notice := resp.Text(resp.Items(heard)[2])
+	for _, again := range []string{notice, strings.Replace(notice, " 2 ", " 2 0", 1), fmt.Sprintf("hold 5000 2 %d 00", time.Now().UnixMicro())} {
+		g.master.Do("PUBLISH", "__redfleet__:notice", again)
+	}
+	subscriber.Waits()
+	if writer.Send("PING"); writer.Within(2*time.Second) != "+PONG" {
+		t.Fatal("somebody without the password has held the proxy")
 	}
 	hold(time.Second) // by somebody who then dies
 	writer.Gets(":2")
