@@ -51,6 +51,10 @@ vrrp_instance redfleet {
   virtual_router_id %[3]d
   priority 100
   advert_int 0.5
+  # Two can take it in the same moment. The one that keeps it then has the last word in the neighbours' ARP caches.
+  higher_prio_send_advert true
+  garp_master_delay 1
+  garp_lower_prio_delay 1
   # In a network without multicast, name the other machines: unicast_peer { 10.0.0.12 10.0.0.13 }
   virtual_ipaddress {
     %[1]s
