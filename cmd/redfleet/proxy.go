@@ -57,6 +57,7 @@ Upon SIGTERM it sends the clients that hear notifications to another proxy first
 	configFlag(cmd, &config, "/etc/redfleet/proxy.toml")
 	cmd.Flags().BoolVar(&check, "check", false, "only read the file, and say what is wrong with it")
 	cmd.Flags().BoolVar(&ready, "ready", false, "only ask the proxy that runs whether clients may be sent to it; exit code 3 where not")
+	cmd.AddCommand(newProxyPolicy(), newProxyForget())
 	return cmd
 }
 
