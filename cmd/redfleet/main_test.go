@@ -25,7 +25,7 @@ import (
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 {
 		switch os.Args[1] {
-		case "agent", "coordinator", "devconsul", "drill":
+		case "agent", "coordinator", "proxy", "devconsul", "drill":
 			ctx, stop := signal.NotifyContext(context.Background(), ends()...)
 			code := run(ctx, os.Args[1:], os.Stdout, os.Stderr)
 			stop()

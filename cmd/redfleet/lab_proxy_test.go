@@ -1,0 +1,123 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/policy"
+	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/specfile"
+)
+
+func (l *labSite) password() string {
+	l.t.Helper()
+	return strings.TrimSpace(l.verb("credentials", "show", "main", "--key", filepath.Join(l.dir, "fleet.key")).stdout)
+}
+
+// proxiesLead wants a PONG through each of three, at once.
+func (l *labSite) proxiesLead(doc labUpDocument) {
+	l.t.Helper()
+	if len(doc.Proxies) != 3 || doc.Proxies[1].Address.String() != l.net+".12:7379" || len(doc.Status.Groups[0].Proxies) != 3 {
+		l.t.Fatalf("lab up said %+v", doc)
+	}
+	for _, p := range doc.Proxies {
+		for _, at := range []fleet.Addr{p.Address, p.ReadAddress} {
+			if err := redis.Probe(l.t.Context(), at, l.password()); err != nil {
+				l.t.Errorf("the proxy at %s: %v", at, err)
+			}
+		}
+	}
+	l.verb("verify").want(l.t, exitGood, "n1 leads, n2 leads, n3 leads", "")
+}
+
+// TestLabGetsProxies while it runs, and keeps them. Without any that lives, only verify minds.
+func TestLabGetsProxies(t *testing.T) {
+	t.Parallel()
+	l := newLabSite(t, 3)
+	if doc := l.up(); doc.Proxies != nil {
+		t.Errorf("it has the proxies %v", doc.Proxies)
+	}
+	l.proxiesLead(l.up("--proxy"))
+	l.run("up").want(t, exitGood, "redis-cli -h "+l.net+".11 -p 7379 ", "")
+	l.run("kill", "n2", "--only", "proxy").want(t, exitGood, "killed proxy-n2", "")
+	l.run("start", "n2").want(t, exitGood, "started proxy-n2", "")
+	l.proxiesLead(l.up())
+
+	for _, node := range []string{"n1", "n2", "n3"} {
+		l.run("kill", node, "--only", "proxy").want(t, exitGood, "killed proxy-"+node, "")
+		e, _, err := l.client().Get(t.Context(), fleet.KeysOf("lab").Proxy(node))
+		if err != nil || l.client().DestroySession(t.Context(), e.Session) != nil {
+			t.Fatalf("the session of %s: %q, %v", node, e.Session, err)
+		}
+	}
+	if _, err := l.client().Txn(t.Context(), consul.Set(fleet.KeysOf("lab").Proxy("app1"), []byte("garbage"))); err != nil {
+		t.Fatal(err)
+	}
+	l.verb("verify").want(t, exitCheckFailed, "n1 is gone", "")
+	l.verb("failover", "main", "--yes").want(t, exitGood, "", "")
+	l.verb("apply", filepath.Join(l.dir, "spec.toml"), "--wait", "--key", filepath.Join(l.dir, "fleet.key")).want(t, exitGood, "", "")
+}
+
+func TestLabProxiesOfOtherTopologies(t *testing.T) {
+	t.Parallel()
+	for i, topology := range []string{"replication", "cluster"} {
+		t.Run(topology, func(t *testing.T) {
+			l := newLabSite(t, 4+i)
+			l.proxiesLead(l.up("--proxy", "--topology", topology))
+		})
+	}
+}
+
+// TestAProxyUnderItsPolicy does all that it does in Consul with exactly those rights, where all else is denied.
+func TestAProxyUnderItsPolicy(t *testing.T) {
+	t.Parallel()
+	l, acl := newLabSite(t, 6), consultest.StartACL(t)
+	l.up("--topology", "replication")
+	root, keys := acl.Root(t), fleet.KeysOf("lab")
+	consultest.Eventually(t, 10*time.Second, func() (bool, string) {
+		e, found, _ := l.client().Get(t.Context(), keys.Route("main"))
+		_, err := root.Txn(t.Context(), consul.Set(keys.Route("main"), e.Value))
+		return found && err == nil, "the lab has no route"
+	})
+	p := policy.Proxy("lab", policy.Node{Name: "app1", Consul: consultest.NodeName})
+	config := file(t, "proxy.toml", specfile.CommentedProxy(specfile.ProxyConfig{Fleet: "lab", Name: "app1", Address: l.net + ".20", StateDir: t.TempDir(),
+		Consul: specfile.ConsulConfig{Address: acl.Addr, TokenFile: acl.TokenFile(t, p.HCL())}}))
+	var log strings.Builder
+	daemon := exec.CommandContext(t.Context(), os.Args[0], "proxy", "--config", config)
+	daemon.Stderr = &log
+	if err := daemon.Start(); err != nil {
+		t.Fatal(err)
+	}
+	ended := sync.OnceValue(daemon.Wait)
+	t.Cleanup(func() { _ = ended() })
+	says := func() string {
+		e, _, _ := root.Get(t.Context(), keys.Proxy("app1"))
+		r, _ := records.Decode[fleet.ProxyReport](e.Key, e.Value)
+		services, _ := root.AgentServices(t.Context())
+		events, _ := root.Keys(t.Context(), keys.Events())
+		leads := slices.ContainsFunc(r.Groups, func(g fleet.ProxyGroup) bool { return g.State == fleet.Leads })
+		return fmt.Sprintf("%s held=%t services=%d events=%t leads=%t", r.State, e.Session != "", len(services), len(events) > 0, leads)
+	}
+	password := l.password()
+	consultest.Eventually(t, 20*time.Second, func() (bool, string) {
+		err, now := redis.Probe(t.Context(), fleet.Addr{Host: l.net + ".20", Port: 7379}, password), says()
+		return err == nil && now == "serving held=true services=2 events=true leads=true", fmt.Sprint(now, err)
+	})
+	err := errors.Join(daemon.Process.Signal(syscall.SIGTERM), ended())
+	if now := says(); err != nil || strings.Contains(log.String(), "missing right") || !strings.HasPrefix(now, "stopped held=false services=0") {
+		t.Errorf("after its end: %s (%v):\n%s", now, err, &log)
+	}
+}
