@@ -82,6 +82,10 @@ func served(plan *join.Plan) string {
 		host = c.VirtualAddress
 	}
 	for _, g := range plan.Served {
+		if g.Port == 0 {
+			text += fmt.Sprintf("  %s: %s\n", g.Group, g.Why)
+			continue
+		}
 		text += fmt.Sprintf("  %s: %s takes writes, %s reads from replicas\n", g.Group, fleet.Addr{Host: host, Port: g.Port}, fleet.Addr{Host: host, Port: g.ReadPort})
 		if g.State == fleet.Astray {
 			text += "    not now: " + g.Why + "\n"

@@ -86,15 +86,9 @@ func (s *site) hearing(ctx context.Context, t *testing.T, addr string) *counter 
 // deaf has one connection of RESP2, and never makes another.
 func (s *site) deaf(ctx context.Context, t *testing.T, addr string) *counter {
 	t.Helper()
-	conn, err := s.Lab.Dial(ctx, "tcp", addr)
-	check(t, err)
-	t.Cleanup(func() { _ = conn.Close() })
-	replies := bufio.NewReader(conn)
-	if reply, err := ask(conn, replies, patience, "AUTH", s.password); reply != "+OK\r\n" {
-		t.Fatalf("logging in at %s: %q, %v", addr, reply, err)
-	}
+	conn, replies := s.logIn(ctx, t, addr)
 	return startCounter(ctx, t, "the plain client", func() (n int64, err error) {
-		reply, err := ask(conn, replies, patience, "INCR", t.Name()+":plain")
+		reply, err := ask(conn, replies, "INCR", t.Name()+":plain")
 		if _, unread := fmt.Sscanf(reply, ":%d", &n); err == nil && unread != nil {
 			err = fmt.Errorf("the reply is %q", reply)
 		}
@@ -102,13 +96,42 @@ func (s *site) deaf(ctx context.Context, t *testing.T, addr string) *counter {
 	})
 }
 
+// idle makes connections that say nothing more until they are asked whether they are all there.
+func (s *site) idle(ctx context.Context, t *testing.T, addr string, n int) (stillThere func()) {
+	t.Helper()
+	all := map[net.Conn]*bufio.Reader{}
+	for range n {
+		conn, replies := s.logIn(ctx, t, addr)
+		all[conn] = replies
+	}
+	return func() {
+		for conn, replies := range all {
+			if reply, err := ask(conn, replies, "EXISTS", "nothing"); reply != ":0\r\n" {
+				t.Fatalf("an idle connection gets %q, %v", reply, err)
+			}
+		}
+	}
+}
+
+func (s *site) logIn(ctx context.Context, t *testing.T, addr string) (net.Conn, *bufio.Reader) {
+	t.Helper()
+	conn, err := s.Lab.Dial(ctx, "tcp", addr)
+	check(t, err)
+	t.Cleanup(func() { _ = conn.Close() })
+	replies := bufio.NewReader(conn)
+	if reply, err := ask(conn, replies, "AUTH", s.password); reply != "+OK\r\n" {
+		t.Fatalf("logging in at %s: %q, %v", addr, reply, err)
+	}
+	return conn, replies
+}
+
 // ask is for commands whose reply is one line.
-func ask(conn net.Conn, replies *bufio.Reader, within time.Duration, words ...string) (string, error) {
+func ask(conn net.Conn, replies *bufio.Reader, words ...string) (string, error) {
 	command := fmt.Sprintf("*%d\r\n", len(words))
 	for _, w := range words {
 		command += fmt.Sprintf("$%d\r\n%s\r\n", len(w), w)
 	}
-	if err := conn.SetDeadline(time.Now().Add(within)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(patience)); err != nil {
 		return "", err
 	}
 	if _, err := conn.Write([]byte(command)); err != nil {

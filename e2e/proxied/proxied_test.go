@@ -5,7 +5,6 @@ package proxied
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -32,7 +31,7 @@ func at(host any) string { return fmt.Sprintf("%s:%d", host, machinetest.RedisPo
 
 func newSite(ctx context.Context, t *testing.T) *site {
 	t.Helper()
-	f := machinetest.New(ctx, t, machinetest.Options{Nodes: 4, Suite: os.Getenv("FS_SUITE"), Packages: []string{"keepalived"},
+	f := machinetest.New(ctx, t, machinetest.Options{Nodes: 4, Packages: []string{"keepalived"},
 		Create: func(_ string, o *machine.CreateOptions) { o.NetAdmin = true }})
 	s := &site{Fleet: f, nodes: f.Nodes[:3], app: f.Nodes[3]}
 	f.Install(ctx, t)
@@ -149,7 +148,9 @@ func (s *site) socketAnswers(ctx context.Context, t *testing.T) {
 
 func (s *site) restart(ctx context.Context, t *testing.T) {
 	before, _ := program(ctx, t, s.app)
+	stillThere := s.idle(ctx, t, at(s.app.Address), 2000)
 	s.unnoticed(ctx, t, func() { sh(ctx, t, s.app, "systemctl restart "+join.ProxyUnit) })
+	stillThere()
 	if after, _ := program(ctx, t, s.app); after == before {
 		t.Error("it is the same process")
 	}
@@ -194,7 +195,9 @@ func (s *site) holder(ctx context.Context, t *testing.T) *machine.Node {
 	t.Helper()
 	var have []*machine.Node
 	machinetest.Eventually(ctx, t, 20*time.Second, "one machine has the virtual address", func() bool {
-		have = slices.DeleteFunc(slices.Clone(s.nodes), func(n *machine.Node) bool { return !n.On() || sh(ctx, t, n, "ip -brief address show to "+virtual) == "" })
+		have = slices.DeleteFunc(slices.Clone(s.nodes), func(n *machine.Node) bool {
+			return !n.On() || sh(ctx, t, n, "ip -brief address show to "+virtual) == ""
+		})
 		return len(have) == 1 && s.connects(ctx, at(virtual))
 	})
 	return have[0]

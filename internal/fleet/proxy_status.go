@@ -15,7 +15,7 @@ const ProxyGone ProxyState = "gone"
 // ProxyStatus is one proxy of a group in an assessment.
 type ProxyStatus struct {
 	Name string `json:"name"`
-	// Address takes writes, and ReadAddress reads from replicas.
+	// Address takes writes, and ReadAddress reads from replicas; both are empty while it has no route of the group.
 	Address     Addr `json:"address"`
 	ReadAddress Addr `json:"read_address"`
 	// State is a Leading of one that serves, else a ProxyState.

@@ -32,7 +32,7 @@ global_defs {
 }
 
 # A restart of the proxy is over before three checks have failed. With a weight the address stays
-# somewhere while no proxy is ready, as when one of several groups has no master.
+# somewhere while no proxy is ready, so that clients hear an error and no silence.
 vrrp_script proxy_ready {
   script "/usr/bin/redfleet proxy --ready"
   interval 1

@@ -206,7 +206,7 @@ func (p *Plan) proxyMissing(ctx context.Context, client *consul.Client) (string,
 		return "waiting for the proxy's report in Consul", nil //nolint:nilerr // a report of before is no error
 	}
 	for _, group := range p.routed {
-		if !slices.ContainsFunc(report.Groups, func(g fleet.ProxyGroup) bool { return g.Group == group }) {
+		if !slices.ContainsFunc(report.Groups, func(g fleet.ProxyGroup) bool { return g.Group == group && g.Port != 0 }) {
 			return "waiting for the proxy to take up group " + group, nil
 		}
 	}

@@ -156,7 +156,9 @@ func TestAProxysReport(t *testing.T) {
 	waits("the proxy's report")
 	r.Started = r.Started.Add(time.Second)
 	waits("group main")
-	r.Groups = []fleet.ProxyGroup{{Group: "main"}}
+	r.Groups = []fleet.ProxyGroup{{Group: "main", Why: "it has no route yet"}}
+	waits("group main")
+	r.Groups[0].Port = 7379
 	report()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()

@@ -49,8 +49,11 @@ func masters(a fleet.Assessment) (out []fleet.Addr) {
 
 func proxyStatus(rec fleet.ProxyRecord, g fleet.ProxyGroup, masters []fleet.Addr) (_ fleet.ProxyStatus, misleads bool) {
 	r := rec.Report
-	p := fleet.ProxyStatus{Name: r.Name, Address: fleet.Addr{Host: printable(r.Address), Port: g.Port}, ReadAddress: fleet.Addr{Host: printable(r.Address), Port: g.ReadPort},
-		State: printable(string(r.State)), Local: r.Local, Virtual: printable(r.Virtual), Outside: printable(r.Outside), Version: printable(r.Version)}
+	p := fleet.ProxyStatus{Name: r.Name, State: printable(string(r.State)), Local: r.Local,
+		Virtual: printable(r.Virtual), Outside: printable(r.Outside), Version: printable(r.Version)}
+	if host := printable(r.Address); g.Port != 0 { // it has none before it knows the group's own
+		p.Address, p.ReadAddress = fleet.Addr{Host: host, Port: g.Port}, fleet.Addr{Host: host, Port: g.ReadPort}
+	}
 	switch {
 	case r.State == fleet.ProxyStopped:
 		return p, false

@@ -11,7 +11,7 @@ import (
 func TestProxies(t *testing.T) {
 	one, two, three := fleet.Addr{Host: "10.0.0.1", Port: 6379}, fleet.Addr{Host: "10.0.0.2", Port: 6379}, fleet.Addr{Host: "10.0.0.3", Port: 6379}
 	proxy := func(alive bool, state fleet.ProxyState, leading fleet.Leading, why string, masters ...fleet.Addr) fleet.ProxyRecord {
-		return fleet.ProxyRecord{Alive: alive, Report: fleet.ProxyReport{State: state, Groups: []fleet.ProxyGroup{{Group: "main", State: leading, Why: why, Masters: masters}}}}
+		return fleet.ProxyRecord{Alive: alive, Report: fleet.ProxyReport{State: state, Reach: fleet.Reach{Address: "10.0.1.1"}, Groups: []fleet.ProxyGroup{{Group: "main", State: leading, Why: why, Masters: masters}}}}
 	}
 	leads := func(masters ...fleet.Addr) fleet.ProxyRecord {
 		return proxy(true, fleet.ProxyServing, fleet.Leads, "", masters...)
@@ -39,6 +39,9 @@ func TestProxies(t *testing.T) {
 		got := WithProxies(fleet.World{Proxies: map[string]fleet.ProxyRecord{"a": c.a, "b": c.b}}, groups)
 		if checks := got[0].Checks; len(checks) != 1 || checks[0].OK != c.ok || checks[0].Seen != c.seen {
 			t.Errorf("got %+v, want %t with %q", checks, c.ok, c.seen)
+		}
+		if p := got[0].Proxies[0]; p.Address != (fleet.Addr{}) {
+			t.Errorf("without a port it is at %s", p.Address)
 		}
 		if !cmp.Equal(groups[0], c.group) || !cmp.Equal(got[1], groups[1]) {
 			t.Errorf("what was given is changed, or a group without proxies: %+v, %+v", groups[0], got[1])

@@ -30,7 +30,11 @@ func proxies(all []fleet.ProxyStatus, s Style) table.Writer {
 		if p.Outside != "" {
 			words = append(words, s.dim("from outside "+p.Outside))
 		}
-		t.AppendRow(table.Row{p.Name, p.Address.String(), strconv.Itoa(p.ReadAddress.Port), strings.Join(words, "; ")})
+		reads := ""
+		if p.ReadAddress.Port != 0 {
+			reads = strconv.Itoa(p.ReadAddress.Port)
+		}
+		t.AppendRow(table.Row{p.Name, orDash(p.Address.String()), orDash(reads), strings.Join(words, "; ")})
 	}
 	return t
 }
