@@ -93,7 +93,8 @@ type Memory struct {
 
 // Verdict is where a proxy leads to.
 type Verdict struct {
-	// Master may be written to until Until. Where it is zero, Why says why.
+	// Master may be written to; where it is zero, Why says why. Until is the end of a new lease, which a master that is
+	// slow to answer gets too: what is on its way there is no danger.
 	Master fleet.Addr
 	Until  time.Time
 	Why    string
@@ -195,15 +196,15 @@ func open(m Memory, f Facts, s Server, asked time.Time) (Memory, Verdict) {
 		v.Why, v.Soon = fenced(m, f, s), true
 	}
 	if v.Why != "" {
+		if s.Addr == m.Master {
+			v.Until = asked.Add(Lease)
+		}
 		return m, v
 	}
 	if whole := f.Last.ok() && s.ReplID2 == f.Last.ReplID && f.Last.ReplID == m.ReplID && s.SecondOffset > f.Last.Offset; !known && !whole {
 		m.Lineage++
 	}
 	m.Master, m.ReplID, m.Former, m.Blind = s.Addr, s.ReplID, nil, false
-	if s.Asked.Before(asked) {
-		asked = s.Asked
-	}
 	return m, Verdict{Master: s.Addr, Until: asked.Add(Lease)}
 }
 

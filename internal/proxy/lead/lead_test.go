@@ -70,7 +70,7 @@ func said(m Memory, v Verdict) string {
 	} else if v.Master != (fleet.Addr{}) {
 		return "a master, and a reason for none"
 	}
-	for word, so := range map[string]bool{"soon": v.Soon, "locked": v.Locked} {
+	for word, so := range map[string]bool{"soon": v.Soon, "locked": v.Locked, "leased": v.Why != "" && !v.Until.IsZero()} {
 		if so {
 			words = append(words, word)
 		}
@@ -90,7 +90,6 @@ func TestNext(t *testing.T) {
 		{"all is well", []Facts{led}, "n1 until 1000, lineage 1"},
 		{"the lease is as old as the last sentinel that it takes", []Facts{led, whole(1, 900).with(sentinel(1, func(s *Sentinel) { s.Asked = at(100) }),
 			sentinel(3, func(s *Sentinel) { s.Asked = at(500) }))}, "n1 until 1500, lineage 1"},
-		{"or as the master's own word", []Facts{led, whole(1, 900).with(server(1, func(s *Server) { s.Asked = at(300) }))}, "n1 until 1300, lineage 1"},
 		{"one sentinel is silent", []Facts{led, whole(1, 250).with(mute(1))}, "n1 until 1250, lineage 1"},
 		{"one names another", []Facts{led, whole(1, 250).with(sentinel(3, func(s *Sentinel) { s.Master = addr(2) }))}, "n1 until 1250, lineage 1"},
 		{"two are silent", []Facts{led, whole(1, 250).with(mute(1), mute(3))}, "1 of 3 sentinels answer, and it takes 2 that name one master: timeout"},
@@ -99,10 +98,10 @@ func TestNext(t *testing.T) {
 		{"they differ", []Facts{whole(1, 0).with(mute(1), sentinel(3, func(s *Sentinel) { s.Master = addr(2) }))}, "2 of 3 sentinels answer, and it takes 2 that name one master: timeout"},
 		{"the password would make a majority", []Facts{whole(1, 0).with(locked(1), mute(2))}, "1 of 3 sentinels answer, and it takes 2 that name one master: password; locked"},
 		{"it would not", []Facts{whole(1, 0).with(locked(1), mute(2), mute(3))}, "0 of 3 sentinels answer, and it takes 2 that name one master: password"},
-		{"the master refuses it", []Facts{led, whole(1, 250).with(server(1, func(s *Server) { s.Error, s.Locked = "password", true }))}, "the master does not answer: password; locked"},
-		{"the master is dead", []Facts{led, whole(1, 250).with(dead(1))}, "the master does not answer: refused"},
-		{"it loads", []Facts{led, whole(1, 250).with(server(1, func(s *Server) { s.Loading = true }))}, "the master n1:6379 loads its data"},
-		{"it is a replica", []Facts{led, whole(1, 250).with(server(1, func(s *Server) { s.Role = fleet.RoleReplica }))}, "n1:6379 is named as the master, and says that it is a replica"},
+		{"the master refuses it", []Facts{led, whole(1, 250).with(server(1, func(s *Server) { s.Error, s.Locked = "password", true }))}, "the master does not answer: password; leased; locked"},
+		{"the master is dead", []Facts{led, whole(1, 250).with(dead(1))}, "the master does not answer: refused; leased"},
+		{"it loads", []Facts{led, whole(1, 250).with(server(1, func(s *Server) { s.Loading = true }))}, "the master n1:6379 loads its data; leased"},
+		{"it is a replica", []Facts{led, whole(1, 250).with(server(1, func(s *Server) { s.Role = fleet.RoleReplica }))}, "n1:6379 is named as the master, and says that it is a replica; leased"},
 		{"it was started anew", []Facts{led, whole(1, 250).with(silent(2), server(1, func(s *Server) { s.ReplID = "other" }))}, "n1 until 1250, lineage 2"},
 		{"it has too few replicas, and is no new one", []Facts{led, whole(1, 250).with(server(1, func(s *Server) { s.Short = true }))}, "n1 until 1250, lineage 1"},
 		{"one is named that nobody has asked", []Facts{led, whole(2, 250).with(func(f *Facts) { f.Servers = f.Servers[:1] })}, "the master does not answer: n2:6379; soon"},
@@ -121,7 +120,7 @@ func TestNext(t *testing.T) {
 		{"nor one that has not before that", []Facts{led, whole(1, 2000).with(dead(1)), whole(2, 2250).with(dead(1), silent(3))}, fence + "n3:6379; soon"},
 		{"the wait begins anew after such a while", []Facts{led, whole(2, 250).with(silent(1)), whole(2, 2000).with(silent(1))}, fence + "n1:6379; soon"},
 		{"the same master after a while", []Facts{led, whole(1, 5000).with(silent(3))}, "n1 until 6000, lineage 1"},
-		{"another at its address", []Facts{whole(2, 0), whole(2, 5000).with(silent(3), server(2, func(s *Server) { s.ReplID = "other" }))}, fence + "n3:6379; soon"},
+		{"another at its address", []Facts{whole(2, 0), whole(2, 5000).with(silent(3), server(2, func(s *Server) { s.ReplID = "other" }))}, fence + "n3:6379; leased; soon"},
 		{"the new one lacks replicas", []Facts{led, whole(2, 250).with(server(2, func(s *Server) { s.Short = true }))},
 			"n2:6379 is the new master, and has too few replicas yet to take writes; soon"},
 		{"for too long", []Facts{led, whole(2, 250).with(server(2, func(s *Server) { s.Short = true })), whole(2, 1250).with(server(2, func(s *Server) { s.Short = true }))},
@@ -200,7 +199,7 @@ func TestTwoProxiesNeverWriteToTwoMasters(t *testing.T) {
 			}
 			var v Verdict
 			switch memory[p], v = Next(memory[p], *f); {
-			case v.Master == addr(1) && v.Until.After(lastOld):
+			case memory[p].Master == addr(1) && v.Until.After(lastOld):
 				lastOld = v.Until
 			case v.Master == addr(2) && f.Now.Before(firstNew):
 				firstNew, opened = f.Now, opened+1

@@ -27,8 +27,8 @@ func newCluster(t *testing.T) (*rig, []proxytest.Server) {
 	return r, servers
 }
 
-// TestAClusterAsOneServer, for a client that knows none. No command is sent to the wrong master first.
-func TestAClusterAsOneServer(t *testing.T) {
+// TestClusterAsOneServer, for a client that knows none. No command is sent to the wrong master first.
+func TestClusterAsOneServer(t *testing.T) {
 	t.Parallel()
 	r, servers := newCluster(t)
 	c := r.client()
@@ -69,8 +69,8 @@ func TestAClusterAsOneServer(t *testing.T) {
 	}
 }
 
-// TestASlotMoves key by key, and the route is never told.
-func TestASlotMoves(t *testing.T) {
+// TestClusterSlotMoves key by key, and the route is never told.
+func TestClusterSlotMoves(t *testing.T) {
 	t.Parallel()
 	r, servers := newCluster(t)
 	from, to, slot := servers[2], servers[0], fleet.SlotOf("a")

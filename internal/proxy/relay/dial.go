@@ -15,13 +15,6 @@ const (
 	mostGreeting = 32
 	// greetIn is how long a server may take to take a link.
 	greetIn = 3 * time.Second
-	// idleFor is how long a link is kept that has no use.
-	idleFor = 10 * time.Second
-	// answerIn is how long a server that has lost its part may take to answer what it was sent before.
-	answerIn = 200 * time.Millisecond
-	// Late is how long after the end of its route the last write can reach a master: what its machine has not
-	// acknowledged within answerIn is dropped.
-	Late = answerIn + 2*tidyEvery
 )
 
 // linkTo is the session's link for a request; nil where none can be made now. A session that has links of its own
@@ -29,18 +22,36 @@ const (
 func (s *session) linkTo(to *server, r *request) *link {
 	switch {
 	case r.is(checks):
-		return s.relay.sharedLink(linkKey{server: to})
+		return s.relay.judgeOf(to)
 	case !r.is(common) && (r.is(own) || len(s.links) > 0 || len(s.Modes) > 0):
 		return s.ownLink(to)
 	}
-	key := linkKey{to, s.Login, s.Reads}
+	key := s.keyTo(to)
 	if l := s.last; l != nil && l.key == key && l.owner == nil && l.usable() {
 		return l
 	}
 	return s.relay.sharedLink(key)
 }
 
+// judges is how many links have passwords judged side by side.
+const judges = 8
+
+// judgeOf is a link that has no password to be judged. Newer versions of Redis give a wrong one no reply where another
+// reply waits to be written, and so would be taken for the next, which may be right (hazard E6).
+func (r *Relay) judgeOf(to *server) *link {
+	for lane := range judges {
+		if l := r.sharedLink(linkKey{server: to, lane: lane}); l == nil || l.head == nil {
+			return l
+		}
+	}
+	return nil
+}
+
 func (l *link) usable() bool { return !l.closed && l.retired.IsZero() }
+
+func (s *session) keyTo(to *server) linkKey {
+	return linkKey{server: to, login: s.Login, reads: s.Reads}
+}
 
 func (r *Relay) sharedLink(key linkKey) *link {
 	if l := r.shared[key]; l != nil {
@@ -59,7 +70,7 @@ func (s *session) ownLink(to *server) *link {
 			return l
 		}
 	}
-	l := s.relay.dial(linkKey{to, s.Login, s.Reads}, s)
+	l := s.relay.dial(s.keyTo(to), s)
 	if l != nil {
 		s.links = append(s.links, l)
 	}
@@ -136,10 +147,10 @@ func (l *link) greeted() {
 	r.greeting--
 }
 
-// insist sends a command without which the link is of no use.
+// insist sends a command without which the link is of no use. Its reply is OK, or a map; any other is not its own.
 func (l *link) insist(command []byte) {
 	l.tell(command).finish = func(reply []byte) []byte {
-		if !resp.Failed(reply) {
+		if string(reply) == resp.OK || reply[0] == '%' || reply[0] == '*' {
 			return nil
 		}
 		text, as := resp.Text(reply), l.key.login
@@ -153,42 +164,4 @@ func (l *link) insist(command []byte) {
 		}
 		return nil
 	}
-}
-
-// tidy ends the links that are of no use, and those by which a write could reach a master late.
-func (r *Relay) tidy() {
-	r.tidied = r.now
-	lapsed := !r.leased && r.now.Sub(r.route.Until) >= answerIn
-	for _, l := range all[*link](&r.links) {
-		switch idle := r.now.Sub(l.used); {
-		case l.closed:
-		case !l.ready && idle >= greetIn:
-			l.breaks(errors.New("it does not answer"))
-		case !l.retired.IsZero() && r.now.Sub(l.retired) >= answerIn:
-			l.close()
-		case l.ready && l.head != nil && lapsed && idle >= answerIn && !l.key.reads && l.key.login.In && l.socket.Undelivered():
-			l.close()
-		case l.writes:
-			l.unclog()
-		case l.head != nil && !l.key.login.In && l.server.addr != r.route.Login && r.route.Login.Port != 0:
-			l.close() // another server judges passwords
-		case l.head == nil && idle >= idleFor && !l.needed():
-			l.close()
-		}
-	}
-}
-
-// unclog goes on with writes that the end of a route has held up, or takes them back where that lasts.
-func (l *link) unclog() {
-	if l.relay.leased {
-		l.stir()
-	} else if l.head.end > l.written {
-		l.close()
-	}
-}
-
-// needed: something would be lost with it.
-func (l *link) needed() bool {
-	s := l.owner
-	return s != nil && (l.Subscriptions > 0 || l.Monitors || l.Named || s.watch == l || s.Tracks != untracked)
 }

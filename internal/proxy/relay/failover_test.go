@@ -2,10 +2,14 @@ package relay_test
 
 import (
 	"fmt"
+	"slices"
+	"strconv"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/internal/proxy/lead"
 	"github.com/redfleet/redfleet/internal/proxy/proxytest"
 	"github.com/redfleet/redfleet/internal/proxy/relay"
 	"github.com/redfleet/redfleet/internal/redistest"
@@ -65,6 +69,20 @@ func TestAFailoverThatNobodyToldOf(t *testing.T) {
 	c.Waits()
 	r.lead(r.master, relay.Open)
 	c.Gets(":1", "1", "+OK", "+QUEUED", "[:2]", "2", ":3", "3")
+}
+
+// TestAPause: all of a long pipeline is answered after it (hazard E5).
+func TestAPause(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, relay.Limits{})
+	c := r.client()
+	for round := range 3 {
+		if round > 0 { // by now it may have many commands on their way
+			r.master.Do("CLIENT", "PAUSE", 200, "WRITE")
+		}
+		c.Send(slices.Repeat([]string{"SET a " + strings.Repeat("x", 100)}, 1000)...)
+		c.Gets(slices.Repeat([]string{"+OK"}, 1000)...)
+	}
 }
 
 // TestACrash: what was sent is in doubt and goes nowhere else, what was not waits.
@@ -154,6 +172,30 @@ func TestARouteEnds(t *testing.T) {
 	r.route.Until = time.Now().Add(time.Hour)
 	r.lead(r.master, relay.Open)
 	c.Gets(":2")
+}
+
+// TestNothingArrivesLate: what the master's machine has not taken when the route ends is dropped, and not delivered
+// when it goes on.
+func TestNothingArrivesLate(t *testing.T) {
+	t.Parallel()
+	if lead.Lease+relay.Late > lead.Fence {
+		t.Errorf("a write can arrive %s after a lease of %s, and other proxies wait for %s", relay.Late, lead.Lease, lead.Fence)
+	}
+	r := newRig(t, relay.Limits{})
+	c := r.client()
+	c.Want("PING", "+PONG")
+	pid, _ := strconv.Atoi(r.master.Info("process_id"))
+	_ = syscall.Kill(pid, syscall.SIGSTOP)
+	c.Send("SET a "+strings.Repeat("x", 900<<10), "SET late 1") // more than its kernel takes
+	c.Waits()
+	r.route.Until = time.Now()
+	r.lead(r.master, relay.Open)
+	c.Gets("-INDOUBT…", "-INDOUBT…")
+	_ = syscall.Kill(pid, syscall.SIGCONT)
+	redistest.Until(t, "the server has missed the link", func() bool { return !strings.Contains(fmt.Sprint(r.master.Do("CLIENT", "LIST")), "redfleet-proxy") })
+	if n := r.master.Do("DBSIZE"); n != int64(0) {
+		t.Errorf("%v writes have arrived", n)
+	}
 }
 
 // TestABlockedCommandKeepsItsLimit: its client's own timeout goes by that.

@@ -150,7 +150,7 @@ func (s *session) thaw(f frozenSession, find func(uint64) net.Conn) {
 	for _, fl := range f.Links {
 		to := r.server(fl.Server)
 		to.master, to.read = to.master || !s.Reads, to.read || s.Reads
-		l := &link{relay: r, key: linkKey{to, s.Login, s.Reads}, server: to, owner: s, ready: true, used: r.now, use: fl.Use}
+		l := &link{relay: r, key: s.keyTo(to), server: to, owner: s, ready: true, used: r.now, use: fl.Use}
 		l.place, s.links, l.Subscriptions = r.links.PushBack(l), append(s.links, l), 0
 		l.resume(fl)
 		if conn := find(fl.Socket); conn != nil {

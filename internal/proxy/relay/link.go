@@ -52,6 +52,7 @@ type linkKey struct {
 	server *server
 	login  login
 	reads  bool
+	lane   int
 }
 
 // mostPending and mostUnwritten bound what a server gets at once, as when it has just become master.
@@ -121,7 +122,7 @@ func (l *link) Ready(e poll.Event) {
 	if e.Write {
 		l.stir()
 	}
-	crowded := l.crowded()
+	crowded := l.crowded() || !l.key.login.In
 	for more := e.Read || e.Ended; more && !l.closed; {
 		more = l.read() && e.Ended
 	}

@@ -47,6 +47,7 @@ func (l *link) adjust(from, to login) {
 func (s *session) become(as login) {
 	if !s.Login.sameUser(as) {
 		s.MayTransact, s.NoDiscard = false, false
+		s.closeLinks()
 	}
 	s.Login = as
 	for _, l := range slices.Clone(s.links) {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/proxy/proxytest"
 	"github.com/redfleet/redfleet/internal/proxy/relay"
 	"github.com/redfleet/redfleet/internal/redistest"
@@ -80,8 +81,8 @@ func TestAsAServerWould(t *testing.T) {
 	r := newRig(t, relay.Limits{})
 	for name, conversation := range conversations() {
 		for _, protocol := range []int{2, 3} {
-			for _, pipelined := range []bool{false, true} {
-				want, got := talk(t, r.master.Addr.String(), conversation, protocol, pipelined), talk(t, r.Writes, conversation, protocol, pipelined)
+			for _, pipelined := range []bool{false, true} { // a server is asked one by one (hazard E6)
+				want, got := talk(t, r.master.Addr.String(), conversation, protocol, false), talk(t, r.Writes, conversation, protocol, pipelined)
 				for i := range want {
 					if got[i] != want[i] {
 						t.Errorf("%s, RESP%d, pipelined %v: reply %d is %q, a server's %q", name, protocol, pipelined, i+1, got[i], want[i])
@@ -148,6 +149,26 @@ func TestAStrangerGetsNothing(t *testing.T) {
 	c.Want("HELLO 3 AUTH default "+proxytest.Password+" SETNAME me", "%7…")
 	c.Want("CLIENT GETNAME", "me")
 	c.Want("HGETALL none", "%0")
+}
+
+// TestLoginsAtOnce: each gets the answer to its own password (hazard E6).
+func TestLoginsAtOnce(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, relay.Limits{})
+	var clients []*proxytest.Client
+	for range 100 {
+		clients = append(clients, proxytest.Connect(t, r.Writes))
+	}
+	r.route.Login = fleet.Addr{}
+	r.Follow(r.route)
+	for i, c := range clients {
+		c.Send("AUTH " + []string{proxytest.Password, "wrong"}[i%2])
+	}
+	redistest.Until(t, "all wait", func() bool { return r.Stats().Waiting == len(clients) })
+	r.lead(r.master, relay.Open)
+	for i, c := range clients {
+		c.Gets([]string{"+OK", "-WRONGPASS…"}[i%2])
+	}
 }
 
 // TestUsersWithFewRights: what the relay asks of a server on their behalf needs none that they lack, and leaves a

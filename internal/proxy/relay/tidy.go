@@ -1,0 +1,64 @@
+package relay
+
+import (
+	"errors"
+	"time"
+)
+
+const (
+	// idleFor is how long a link is kept that has no use.
+	idleFor = 10 * time.Second
+	// answerIn is how long a server that has lost its part may take to answer what it was sent before.
+	answerIn = 200 * time.Millisecond
+	// Late is how long after the end of its route the last write can reach a master: what its machine has not
+	// acknowledged within answerIn is dropped.
+	Late = answerIn + 2*tidyEvery
+)
+
+// tidy ends the links that are of no use, and those by which a write could reach a master late.
+func (r *Relay) tidy() {
+	r.tidied = r.now
+	lapsed := !r.leased && r.now.Sub(r.route.Until) >= answerIn
+	for _, l := range all[*link](&r.links) {
+		switch idle := r.now.Sub(l.used); {
+		case l.closed:
+		case !l.ready && idle >= greetIn:
+			l.breaks(errors.New("it does not answer"))
+		case !l.retired.IsZero() && r.now.Sub(l.retired) >= answerIn:
+			l.close()
+		case l.ready && l.head != nil && lapsed && idle >= answerIn && !l.key.reads && l.key.login.In && l.socket.Undelivered():
+			l.close()
+		case l.writes:
+			l.unclog()
+		case l.head != nil && !l.key.login.In && l.server.addr != r.route.Login && r.route.Login.Port != 0:
+			l.close() // another server judges passwords
+		case l.pending > 1 && l.ready && r.leased && l.out.size == 0 && idle >= tidyEvery:
+			l.nudge()
+		case l.head == nil && idle >= idleFor && !l.needed():
+			l.close()
+		}
+	}
+}
+
+// nudge sends an empty line, which has no reply. After a pause Valkey 9.1 looks at the rest of a long pipeline only
+// when more comes (hazard E5).
+func (l *link) nudge() {
+	l.out.add(&l.relay.spare, []byte("\r\n"))
+	l.given += 2
+	l.stir()
+}
+
+// unclog goes on with writes that the end of a route has held up, or takes them back where that lasts.
+func (l *link) unclog() {
+	if l.relay.leased {
+		l.stir()
+	} else if l.head.end > l.written {
+		l.close()
+	}
+}
+
+// needed: something would be lost with it.
+func (l *link) needed() bool {
+	s := l.owner
+	return s != nil && (l.Subscriptions > 0 || l.Monitors || l.Named || s.watch == l || s.Tracks != untracked)
+}
