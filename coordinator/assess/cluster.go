@@ -126,7 +126,7 @@ func (v *view) addShards(a *fleet.Assessment) {
 	if v.g.Topology != fleet.Cluster {
 		return
 	}
-	a.Master, a.Replicas, a.Fatal = nil, []fleet.ReplicaStatus{}, cluster.Fatal(v.now)
+	a.Master, a.Replicas, a.Indispensable = nil, []fleet.ReplicaStatus{}, cluster.Indispensable(v.now)
 	for i, s := range v.shards {
 		one := fleet.ShardStatus{Shard: s.Number, Slots: cluster.Says(v.now.Shards[i].Master).Slots, Replicas: s.replicas(), Leaves: s.Leaves}
 		if s.master != nil {

@@ -176,8 +176,8 @@ func TestClusterVerdicts(t *testing.T) {
 		if got := string(a.State) + ": " + a.Reason; !strings.HasSuffix(got, tc.want) {
 			t.Errorf("%s:\n got %s\nwant %s", name, got, tc.want)
 		}
-		if a.State == fleet.GroupDown && strings.Contains(a.Reason, "slots") && a.Fatal != nil {
-			t.Errorf("%s: it is down, and would not survive %v", name, a.Fatal)
+		if a.State == fleet.GroupDown && strings.Contains(a.Reason, "slots") && a.Indispensable != nil {
+			t.Errorf("%s: it is down, and would not survive %v", name, a.Indispensable)
 		}
 	}
 }
@@ -318,8 +318,8 @@ func TestClusterWithoutARecord(t *testing.T) {
 		}),
 	} {
 		a := assess.Group(w, at.Group)
-		if got := string(a.State) + ": " + a.Reason; !strings.HasPrefix(got, want) || strings.Contains(got, "due to") != strings.Contains(want, "due to") || a.Fatal != nil {
-			t.Errorf("%s, and would not survive %v; want %s", got, a.Fatal, want)
+		if got := string(a.State) + ": " + a.Reason; !strings.HasPrefix(got, want) || strings.Contains(got, "due to") != strings.Contains(want, "due to") || a.Indispensable != nil {
+			t.Errorf("%s, and would not survive %v; want %s", got, a.Indispensable, want)
 		}
 	}
 }

@@ -337,6 +337,7 @@ func TestClusterMoveWholeLong(t *testing.T) {
 			// A snapshot that takes an hour holds up the fork that each task needs.
 			_, from, _ := r.next(1)
 			r.must(r.say(from.Myself, "CONFIG", "SET", "rdb-key-save-delay", 1_000_000, ";", "BGSAVE").Err())
+			defer r.say(from.Myself, "FLUSHALL") // which ends its child; a kill would leave that
 			run("tasks that never end", true, func(_, _ nodesconf.View) error { return nil })
 		})
 	}

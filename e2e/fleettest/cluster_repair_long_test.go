@@ -84,7 +84,7 @@ func TestClusterSpreadLong(t *testing.T) {
 				})
 				f.WaitFor(failoverIn, "one master on each machine", func(a fleet.Assessment) bool {
 					w, _ := f.World(t.Context())
-					return assess.Verified(a) && len(a.Fatal) == 0 && len(operation.Open(w)) == 0
+					return assess.Verified(a) && len(a.Indispensable) == 0 && len(operation.Open(w)) == 0
 				})
 				t.Logf("shard %d: apart again after %s", shard+1, time.Since(began).Round(time.Millisecond))
 				kept()

@@ -113,8 +113,8 @@ func TestClusterBringUp(t *testing.T) {
 			t.Parallel()
 			f := bringCluster(t, n, nil)
 			a := f.WaitFor(servingIn, "verified", assess.Verified)
-			if len(a.Shards) != 3 || len(a.Fatal) > 0 {
-				t.Errorf("shards %+v; it would not survive %v", a.Shards, a.Fatal)
+			if len(a.Shards) != 3 || len(a.Indispensable) > 0 {
+				t.Errorf("shards %+v; it would not survive %v", a.Shards, a.Indispensable)
 			}
 			for _, s := range a.Shards {
 				if len(s.Replicas) != 1 || s.Replicas[0].Node == s.Master.Node || s.Slots.Count() < 5461 {

@@ -68,7 +68,7 @@ func (c *Cluster) Verified(ctx context.Context, t testing.TB) fleet.Assessment {
 	t.Helper()
 	var a fleet.Assessment
 	if why := poll(ctx, ServingLimit, func() (why string) {
-		if a, why = c.serving(ctx); why == "" && len(a.Fatal) > 0 {
+		if a, why = c.serving(ctx); why == "" && len(a.Indispensable) > 0 {
 			return a.Reason
 		}
 		return why

@@ -30,10 +30,10 @@ type Assessment struct {
 	Sentinels          []SentinelStatus `json:"sentinels"`
 	Quorum             *QuorumStatus    `json:"quorum"`
 	CredentialsVersion int              `json:"credentials_version"`
-	// Shards are a cluster's, which has no Master and no Replicas of its own. Fatal are the machines and zones
+	// Shards are a cluster's, which has no Master and no Replicas of its own. Indispensable are the machines and zones
 	// whose loss it would not survive now.
-	Shards []ShardStatus `json:"shards,omitempty"`
-	Fatal  []string      `json:"would_not_survive,omitempty"`
+	Shards        []ShardStatus `json:"shards,omitempty"`
+	Indispensable []string      `json:"would_not_survive,omitempty"`
 	// Unheard are the nodes of the group of whose instances nobody tells now: neither
 	// their agents nor a peer.
 	Unheard []string `json:"unheard,omitempty"`

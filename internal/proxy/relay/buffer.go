@@ -6,10 +6,11 @@ type buffer struct {
 	pieces [][]byte
 	from   int
 	size   int
+	// small is its own piece, for when there is little.
+	small []byte
 }
 
 const (
-	// piece is the size of a large one. A small one is kept when the buffer is empty.
 	piece, smallPiece = 64 << 10, 512
 	// sparePieces and spareBytes bound what is kept for later use, of pieces and of requests.
 	sparePieces, spareBytes = 64, 4 << 20
@@ -37,7 +38,10 @@ func (b *buffer) add(p *spare, data []byte) {
 		last := len(b.pieces) - 1
 		switch {
 		case last < 0 && len(data) <= smallPiece:
-			b.pieces = append(b.pieces, make([]byte, 0, smallPiece))
+			if b.small == nil {
+				b.small = make([]byte, 0, smallPiece)
+			}
+			b.pieces = append(b.pieces, b.small)
 		case last < 0, cap(b.pieces[last]) == piece && len(b.pieces[last]) == piece:
 			b.pieces = append(b.pieces, p.piece())
 		case cap(b.pieces[last]) < piece && len(b.pieces[last])+len(data) > smallPiece:
@@ -59,11 +63,7 @@ func (b *buffer) drop(p *spare, n int) {
 	if b.from < len(used) {
 		return
 	}
-	if b.from = 0; cap(used) < piece {
-		b.pieces[0] = used[:0]
-		return
-	}
-	if len(p.pieces) < sparePieces {
+	if b.from = 0; cap(used) == piece && len(p.pieces) < sparePieces {
 		p.pieces = append(p.pieces, used[:0])
 	}
 	if b.pieces[0] = nil; len(b.pieces) == 1 {

@@ -32,7 +32,7 @@ func risks(g health.Group) (text string) {
 	if len(alone) > 0 {
 		text = " No replica is in step in " + numbers(alone) + "."
 	}
-	if places := Fatal(g); len(places) > 0 {
+	if places := Indispensable(g); len(places) > 0 {
 		text += " It would not survive the loss of " + health.Either(places) + "."
 	}
 	return text
@@ -66,9 +66,9 @@ func whyLost(g health.Group) string {
 	return fmt.Sprintf("the slots %s are not served: no master runs in %s; a replica is to take over.", slots, numbers(without))
 }
 
-// Fatal are the machines, and then the zones, after whose loss a slot would not be served by itself again.
+// Indispensable are the machines, and then the zones, after whose loss a slot would not be served by itself again.
 // There are none while a slot is not served anyway, or the shards are not known.
-func Fatal(g health.Group) (places []string) {
+func Indispensable(g health.Group) (places []string) {
 	if lost(g) || len(g.Shards) == 0 {
 		return nil
 	}

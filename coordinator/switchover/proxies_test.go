@@ -1,0 +1,60 @@
+package switchover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/redis"
+)
+
+// TestProxiesAreToldFirst: no write is held before the one that answers has let go. One that is silent holds the
+// failover up for a moment only. Where nothing comes of it they are told to go on.
+func TestProxiesAreToldFirst(t *testing.T) {
+	t.Parallel()
+	g := newPatientGroup(t)
+	var told []string
+	var o Options
+	o = g.options(func(ctx context.Context, l effect.Label, at effect.Point) error {
+		if l != LabelPause || at != effect.Before {
+			return nil
+		}
+		master := redis.Dial(o.Master.Addr, o.Password.Reveal())
+		defer master.Close()
+		if n, err := master.Proxies(ctx); n != 1 {
+			t.Errorf("%d proxies may write when the master is paused: %v", n, err)
+		}
+		return errors.New("cut")
+	})
+	o.Tell = func(format string, args ...any) { told = append(told, fmt.Sprintf(format, args...)) }
+	attend := func() *redis.Presence {
+		p, err := redis.Network{}.Attend(t.Context(), o.Master.Addr, o.Password.Reveal())
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(p.Close)
+		return p
+	}
+	attend()
+	answering, heard := attend(), make(chan redis.Hold, 2)
+	go func() {
+		defer close(heard)
+		for range 2 {
+			hold, _ := answering.Next()
+			answering.Writes(false)
+			heard <- hold
+		}
+	}()
+	if _, err := Run(t.Context(), o); !errors.Is(err, ErrUnchanged) || !slices.ContainsFunc(told, func(line string) bool { return strings.HasPrefix(line, "1 of 2 proxies") }) {
+		t.Fatalf("%v; it told %q", err, told)
+	}
+	defer time.AfterFunc(5*time.Second, answering.Close).Stop()
+	if hold, release := <-heard, <-heard; hold.For <= 0 || hold.Proxies != 2 || release.For != 0 || !release.SignedWith(o.Password.Reveal()) || hold.SignedWith("other") {
+		t.Errorf("it heard %+v and %+v", hold, release)
+	}
+}

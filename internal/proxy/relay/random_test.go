@@ -1,0 +1,79 @@
+package relay_test
+
+import (
+	"io"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/redfleet/redfleet/internal/proxy/proxytest"
+	"github.com/redfleet/redfleet/internal/proxy/relay"
+	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/resp"
+)
+
+// conversation draws commands of all kinds in any order, but for those that a relay refuses inside MULTI.
+func conversation(t *rapid.T) (all []byte) {
+	anywhere := []string{"INCR a", "INCR a", "GET a", "RPUSH l x", "BLPOP l 0.001", "nosuch", "GET", "PING", "MULTI", "EXEC", "EXEC", "DISCARD", "WATCH a", "UNWATCH",
+		"SELECT 1", "SELECT 0", "SELECT 99", "WAIT 0 0", "CLIENT GETNAME", "HGETALL h", "RESET"}
+	outside := []string{"SUBSCRIBE c", "UNSUBSCRIBE c", "UNSUBSCRIBE c", "CLIENT SETNAME me", "CLIENT NO-EVICT ON"}
+	multi := false
+	for range rapid.IntRange(1, 30).Draw(t, "commands") {
+		pool := anywhere
+		if !multi {
+			pool = append(outside, anywhere...)
+		}
+		line := rapid.SampledFrom(pool).Draw(t, "command")
+		if all = append(all, resp.Command(strings.Fields(line)...)...); line == "RESET" {
+			all = append(all, resp.Command("AUTH", proxytest.Password)...)
+		}
+		multi = line == "MULTI" || multi && line != "EXEC" && line != "DISCARD" && line != "RESET"
+	}
+	return append(all, resp.Command("QUIT")...)
+}
+
+// TestAnyConversation, in any pieces, has the replies that a server gives.
+func TestAnyConversation(test *testing.T) {
+	test.Parallel()
+	r := newRig(test, relay.Limits{})
+	r.master.Do("CONFIG", "SET", "hz", 500) // so that it ends a short wait soon
+	rapid.Check(test, func(t *rapid.T) {
+		input, hello, size := conversation(t), rapid.SampledFrom([]string{"HELLO 2", "HELLO 3"}).Draw(t, "hello"), rapid.IntRange(10, 400).Draw(t, "size")
+		replies := func(address string) string {
+			r.master.Do("FLUSHALL")
+			c := proxytest.LogIn(test, address)
+			defer c.Close()
+			c.Do(hello)
+			for rest := input; len(rest) > 0; rest = rest[min(size, len(rest)):] {
+				_, _ = c.Write(rest[:min(size, len(rest))])
+				r.Stats()
+			}
+			_ = c.SetReadDeadline(time.Now().Add(redistest.Patience))
+			all, _ := io.ReadAll(c)
+			return regexp.MustCompile(`-(ERR|EXECABORT .*because of:) .*`).ReplaceAllString(string(all), "-ERR") // of two faults it may name the other
+		}
+		if want, got := replies(r.master.Addr.String()), replies(r.Writes); got != want {
+			t.Fatalf("\n got %q\nwant %q", got, want)
+		}
+	})
+}
+
+// BenchmarkPipeline counts what a command allocates in the relay: the client here allocates nothing.
+func BenchmarkPipeline(b *testing.B) {
+	r := &rig{master: proxytest.Start(b), route: relay.Route{Password: proxytest.Password}}
+	r.Relay = proxytest.Run(b, relay.Options{Watcher: r})
+	r.lead(r.master, relay.Open)
+	c := proxytest.LogIn(b, r.Writes)
+	_ = c.SetDeadline(time.Time{})
+	commands, replies := []byte(strings.Repeat(string(resp.Command("SET", "a", strings.Repeat("x", 64))), 16)), make([]byte, 16*len(resp.OK))
+	b.ReportAllocs()
+	for b.Loop() {
+		_, _ = c.Write(commands)
+		if _, err := io.ReadFull(c, replies); err != nil {
+			b.Fatal(err)
+		}
+	}
+}
