@@ -71,6 +71,7 @@ func runProxy(ctx context.Context, cfg specfile.ProxyConfig, log logrus.FieldLog
 	}
 	signals, replace := make(chan os.Signal, 1), make(chan struct{})
 	signal.Notify(signals, syscall.SIGUSR2)
+	defer func() { signal.Stop(signals); close(signals) }()
 	o := proxy.Options{Config: cfg, Version: thisBuild().Version, Log: log, Inherited: systemd.Kept(), Replace: replace}
 	if fd, err := strconv.Atoi(os.Getenv(inheritedVariable)); err == nil {
 		o.Inherited, _ = os.NewFile(uintptr(fd), "inherited"), os.Unsetenv(inheritedVariable)

@@ -5,7 +5,8 @@ import "time"
 // The ports of a proxy, where its file names no others.
 const (
 	// ProxyOffset and ProxyReadOffset are added to a group's port: on a node of the fleet that one is the server's.
-	ProxyOffset, ProxyReadOffset = 1000, 2000
+	ProxyOffset     = 1000
+	ProxyReadOffset = 2000
 	// ProxyHTTPPort answers /ready and /metrics.
 	ProxyHTTPPort = 6481
 )
@@ -52,6 +53,8 @@ type ProxyReport struct {
 	State   ProxyState `json:"state"`
 	// Started is when its program began to run.
 	Started time.Time `json:"started"`
+	// Machine is its host name, which tells two at 127.0.0.1 apart.
+	Machine string `json:"machine,omitempty"`
 	Reach
 	// Local: it serves its own machine alone, so no client is sent to it.
 	Local bool `json:"local,omitempty"`

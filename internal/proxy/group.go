@@ -59,6 +59,9 @@ func (p *proxy) begin(ctx context.Context, route fleet.Route) *group {
 		g.Log.WithError(err).Error("the group cannot be served")
 		return nil
 	}
+	if route.Service == fleet.ProxyService(c.Fleet) {
+		g.Log.Warnf("the group has the proxies' own name in Consul, %s, which so leads to both; give it another `service` in the spec", route.Service)
+	}
 	g.shown = fleet.ProxyGroup{Group: g.name, Port: cmp.Or(own.Port, route.Port+fleet.ProxyOffset), ReadPort: cmp.Or(own.ReadPort, route.Port+fleet.ProxyReadOffset)}
 	g.doors = append(p.doors(g.shown.Port, own.Socket, false), p.doors(g.shown.ReadPort, own.ReadSocket, true)...)
 	heirloom := p.estate.group(route)

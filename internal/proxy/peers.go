@@ -22,7 +22,7 @@ func (p *proxy) reach() fleet.Reach {
 // report is what the proxy says of itself now.
 func (p *proxy) report() fleet.ProxyReport {
 	r := fleet.ProxyReport{Format: fleet.Format, Name: p.Config.Name, Version: p.Version, State: p.state, Started: p.started.UTC().Truncate(time.Millisecond),
-		Reach: p.reach(), Local: p.Config.Local, Virtual: p.Config.VirtualAddress, Groups: []fleet.ProxyGroup{}}
+		Machine: p.machine, Reach: p.reach(), Local: p.Config.Local, Virtual: p.Config.VirtualAddress, Groups: []fleet.ProxyGroup{}}
 	for _, g := range p.groups {
 		status, _ := g.status()
 		r.Groups = append(r.Groups, status)

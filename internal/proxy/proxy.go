@@ -34,6 +34,7 @@ type Options struct {
 type proxy struct {
 	Options
 	keys    fleet.Keys
+	machine string
 	started time.Time
 	client  *consul.Client
 	clients atomic.Int64
@@ -63,6 +64,7 @@ const lookEvery = 2 * time.Second
 // its goroutines to end, of which some may be asking a server that is silent.
 func Run(ctx context.Context, o Options) (*os.File, error) {
 	p := &proxy{Options: o, keys: fleet.KeysOf(o.Config.Fleet), started: time.Now(), changed: make(chan struct{}, 1), state: fleet.ProxyServing}
+	p.machine, _ = os.Hostname()
 	p.estate = inherit(o.Inherited, o.Log)
 	defer p.estate.close()
 	access := o.Config.Consul.Options()

@@ -116,7 +116,7 @@ func TestALifeOfAProxy(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	config := s.config("p1")
-	stop, replace := s.run(config, nil)
+	_, replace := s.run(config, nil)
 	s.await("p1", "serving, held true, 2 services, main idle")
 	c, local := proxytest.LogIn(t, addressOf(config)), proxytest.LogIn(t, config.Group["main"].Socket)
 	c.Want("INCR n", ":1")
@@ -136,7 +136,7 @@ func TestALifeOfAProxy(t *testing.T) {
 	c.Send("INCR n")
 	newcomer := proxytest.Connect(t, addressOf(config))
 	newcomer.Send("AUTH " + proxytest.Password)
-	stop, _ = s.run(config, left)
+	stop, _ := s.run(config, left)
 	c.Gets(":2")
 	newcomer.Gets("+OK")
 	local.Want("INCR n", ":3")
@@ -210,4 +210,18 @@ func TestWhatKeepsAProxyFromServing(t *testing.T) {
 	if _, err := proxy.Run(t.Context(), proxy.Options{Config: config, Log: proxytest.Quiet()}); err == nil || !strings.Contains(err.Error(), "does another proxy run here?") {
 		t.Errorf("a second one: %v", err)
 	}
+}
+
+// TestTwoOfOneName: the second serves, and leaves the first one's report alone.
+func TestTwoOfOneName(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	first, second := s.config("p1"), s.config("p1")
+	second.Address = "127.0.0.2"
+	s.run(first, nil)
+	s.await("p1", "serving, held true, 2 services, main idle")
+	stop, _ := s.run(second, nil)
+	s.awaitReady(second)
+	_ = stop().Close()
+	s.await("p1", "serving, held true, 2 services, main idle")
 }

@@ -150,8 +150,8 @@ func (u *publisher) begin(ctx context.Context, report fleet.ProxyReport) (err er
 		u.renewed = time.Now()
 		return err
 	}
-	if other, err := records.Decode[fleet.ProxyReport](e.Key, e.Value); err != nil || other.Address != report.Address {
-		return fmt.Errorf("%w: a proxy at %s is called %s too; give one of them another name in proxy.toml", errTaken, other.Address, report.Name)
+	if other, err := records.Decode[fleet.ProxyReport](e.Key, e.Value); err != nil || other.Address != report.Address || other.Machine != report.Machine {
+		return fmt.Errorf("%w: a proxy at %s on %s is called %s too; give one of them another name in proxy.toml", errTaken, other.Address, other.Machine, report.Name)
 	}
 	u.session, u.renewed = e.Session, time.Time{}
 	return nil
