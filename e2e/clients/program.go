@@ -50,33 +50,43 @@ func Names() []string {
 	return names
 }
 
+func kindOf(client string) (kind, bool) {
+	for _, k := range kinds() {
+		if k.client == client {
+			return k, true
+		}
+	}
+	return kind{}, false
+}
+
 // Program is a client's program, ready to run.
 type Program struct {
-	dir  string
-	run  []string
-	site Site
+	dir string
+	run []string
+	env []string
 }
 
 // Build makes the program of a client in a folder below dir. root is the repository's.
 func Build(ctx context.Context, root, dir, client string, site Site) (*Program, error) {
-	for _, k := range kinds() {
-		if k.client == client {
-			p := &Program{dir: filepath.Join(dir, client), run: k.run, site: site}
-			return p, p.build(ctx, root, k)
-		}
+	k, found := kindOf(client)
+	if !found {
+		return nil, fmt.Errorf("there is no program for the client %s; there are %s", client, strings.Join(Names(), ", "))
 	}
-	return nil, fmt.Errorf("there is no program for the client %s; there are %s", client, strings.Join(Names(), ", "))
-}
-
-func (p *Program) build(ctx context.Context, root string, k kind) error {
 	page, err := os.ReadFile(filepath.Join(root, "docs", "clients.md"))
 	if err != nil {
-		return err
+		return nil, err
 	}
-	code, err := snippet(string(page), k.client, p.site)
+	code, err := snippet(string(page), client, site)
 	if err != nil {
-		return err
+		return nil, err
 	}
+	p := &Program{dir: filepath.Join(dir, client), env: []string{"REDIS_PASSWORD=" + site.Password}}
+	return p, p.build(ctx, root, k, code)
+}
+
+// build puts code in the place that the program's source has for it.
+func (p *Program) build(ctx context.Context, root string, k kind, code string) error {
+	p.run = k.run
 	here := filepath.Join(root, "e2e", "clients")
 	source, err := os.ReadFile(filepath.Join(here, "programs", k.source))
 	if err != nil {
@@ -133,7 +143,7 @@ type Writer struct {
 // Start runs the program. It ends with Close, or with whoever started it.
 func (p *Program) Start() (*Writer, error) {
 	cmd := exec.Command(p.run[0], p.run[1:]...)
-	cmd.Dir, cmd.Env = p.dir, append(os.Environ(), "REDIS_PASSWORD="+p.site.Password)
+	cmd.Dir, cmd.Env = p.dir, append(os.Environ(), p.env...)
 	log, err := os.Create(filepath.Join(p.dir, "log"))
 	if err != nil {
 		return nil, err

@@ -9,4 +9,4 @@ for line in sys.stdin:
         on_master(lambda master: master.rpush(key, value))
         print("ok", flush=True)
     except Exception as error:
-        print("error", repr(error), flush=True)
+        print("error", type(error).__name__, repr(str(error)), flush=True)
