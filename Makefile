@@ -94,6 +94,16 @@ e2e-slots: deps ## slots move on four engines, with a kill at each step, and und
 	@REDFLEET_CLUSTER_FULL=1 go test -tags long -count=1 -vet=off -parallel=4 -timeout=30m -run '^TestClusterMove.+Long$$' -skip Busy ./e2e/fleettest
 	@REDFLEET_CLUSTER_FULL=1 go test -tags long -count=1 -vet=off -v -run '^TestClusterMoveBusyLong$$' ./e2e/fleettest
 
+.PHONY: e2e-proxy
+e2e-proxy: deps build ## failover, drain, restart, crash, and a proxy's upgrade and move, under nine clients that know one address
+	@.ci/install clients
+	go run ./e2e/bench proxied
+
+.PHONY: e2e-suite
+e2e-suite: deps build ## Redis's own tests at a server and through a proxy: those that fail only there
+	@.ci/install clients
+	go run ./e2e/bench suite
+
 .PHONY: e2e-matrix
 e2e-matrix: ## each engine on each Debian: bring-up, failover, rejoin, as a table; needs root
 	@.ci/engines --fetch redis-8.8.0 valkey-9.1.0
@@ -134,7 +144,7 @@ sim-bugs: ## puts bugs back on purpose and shows that the simulation finds each 
 	@go run ./e2e/simulate --bugs --seeds 2000
 
 .PHONY: bench
-bench: bench-bringup bench-crash bench-clients bench-footprint bench-fleet bench-masters bench-cluster ## all benches
+bench: bench-bringup bench-crash bench-clients bench-footprint bench-fleet bench-masters bench-cluster bench-proxy ## all benches
 
 .PHONY: bench-bringup
 bench-bringup: deps build ## from nothing to verified, and a failover, each beside the same by hand
@@ -160,6 +170,11 @@ bench-fleet: deps build ## 10, 100 and 1,000 agents on one Consul, with Redis mo
 .PHONY: bench-cluster
 bench-cluster: deps build ## a cluster is made, and 4,096 slots move, each beside redis-cli
 	go run ./e2e/bench cluster
+
+.PHONY: bench-proxy
+bench-proxy: deps build ## the proxy beside HAProxy and no proxy; with 10,000 idle connections; beside clients that misbehave
+	@.ci/install clients
+	go run ./e2e/bench proxy
 
 .PHONY: bench-masters
 bench-masters: deps build ## the masters of 30 groups of real servers are killed at once

@@ -28,13 +28,7 @@ type change struct {
 
 func changes() []change {
 	signal := func(sig syscall.Signal) func(context.Context, *lab, *group, int) error {
-		return func(_ context.Context, l *lab, _ *group, master int) error {
-			pid, err := runsIn(filepath.Dir(l.conf(masterName, master, 0)))
-			if err != nil {
-				return err
-			}
-			return syscall.Kill(pid, sig)
-		}
+		return func(_ context.Context, l *lab, _ *group, master int) error { return l.signalServer(master, sig) }
 	}
 	node := func(sig syscall.Signal) func(l *lab, master int) error {
 		return func(l *lab, master int) error {
@@ -72,6 +66,14 @@ func changes() []change {
 			return node(syscall.SIGCONT)(l, master)
 		}, hangs: "rueidis"},
 	}
+}
+
+func (l *lab) signalServer(node int, sig syscall.Signal) error {
+	pid, err := runsIn(filepath.Dir(l.conf(masterName, node, 0)))
+	if err != nil {
+		return err
+	}
+	return syscall.Kill(pid, sig)
 }
 
 // refuseWrites has the master answer NOREPLICAS for a second.

@@ -37,6 +37,8 @@ type application struct {
 type saw struct {
 	gap    time.Duration // the longest time without an acknowledged write
 	errors []string
+	failed []int // the numbers whose writes got those errors
+	acks   []time.Time
 }
 
 func (s saw) String() string {
@@ -58,7 +60,7 @@ func (a *application) write(ctx context.Context) error {
 		switch {
 		case errors.As(err, &refused):
 			a.mu.Lock()
-			a.seen.errors = append(a.seen.errors, err.Error())
+			a.seen.errors, a.seen.failed = append(a.seen.errors, err.Error()), append(a.seen.failed, n)
 			a.mu.Unlock()
 		case ctx.Err() != nil:
 			return nil // it was ended
@@ -79,7 +81,7 @@ func (a *application) acknowledged(key string, n int) {
 	if !a.last.IsZero() { // the first one connects
 		a.seen.gap = max(a.seen.gap, now.Sub(a.last))
 	}
-	a.last = now
+	a.last, a.seen.acks = now, append(a.seen.acks, now)
 	if key == a.key {
 		a.acked = append(a.acked, n)
 	}
@@ -126,7 +128,14 @@ func (b clientsBench) run(ctx context.Context, m *machine) (err error) {
 	}
 	g := dialGroup(failoverNodes, password, m.host)
 	defer g.close()
-	return m.withApplications(ctx, password, b.with, func(ctx context.Context, apps []*application) error {
+	site := clients.Site{Hosts: [3]string{m.host(1), m.host(2), m.host(3)}, MasterName: masterName, Password: password}
+	programs, err := buildPrograms(clients.Names(), b.with, func(name string) (*clients.Program, error) {
+		return clients.Build(ctx, m.root, filepath.Join(m.temp, "clients"), name, site)
+	})
+	if err != nil {
+		return err
+	}
+	return withApplications(ctx, programs, func(ctx context.Context, apps []*application) error {
 		for _, c := range changes() {
 			if !among(b.only, c.name) {
 				continue
@@ -150,9 +159,31 @@ func among(list, name string) bool {
 	return list == "" || slices.Contains(strings.Split(list, ","), name)
 }
 
-// withApplications builds and starts them, and ends them after f.
-func (m *machine) withApplications(ctx context.Context, password, with string, f func(context.Context, []*application) error) error {
-	site := clients.Site{Hosts: [3]string{m.host(1), m.host(2), m.host(3)}, MasterName: masterName, Password: password}
+// program is that of one client.
+type program struct {
+	client string
+	*clients.Program
+}
+
+// buildPrograms builds those of the clients that are among with.
+func buildPrograms(names []string, with string, build func(name string) (*clients.Program, error)) ([]program, error) {
+	var programs []program
+	for _, name := range names {
+		if !among(with, name) {
+			continue
+		}
+		progress("building the program with %s", name)
+		built, err := build(name)
+		if err != nil {
+			return nil, err
+		}
+		programs = append(programs, program{name, built})
+	}
+	return programs, nil
+}
+
+// withApplications starts them, and ends them after f.
+func withApplications(ctx context.Context, programs []program, f func(context.Context, []*application) error) error {
 	writing, stop := context.WithCancel(ctx)
 	all, writing := errgroup.WithContext(writing)
 	var apps []*application
@@ -163,20 +194,12 @@ func (m *machine) withApplications(ctx context.Context, password, with string, f
 		}
 		return all.Wait()
 	}
-	for _, name := range clients.Names() {
-		if !among(with, name) {
-			continue
-		}
-		progress("building the program with %s", name)
-		program, err := clients.Build(ctx, m.root, filepath.Join(m.temp, "clients"), name, site)
+	for _, p := range programs {
+		writer, err := p.Start()
 		if err != nil {
 			return errors.Join(err, end())
 		}
-		writer, err := program.Start()
-		if err != nil {
-			return errors.Join(err, end())
-		}
-		a := &application{client: name, writer: writer, key: "bench:" + name}
+		a := &application{client: p.client, writer: writer, key: "bench:" + p.client}
 		apps = append(apps, a)
 		all.Go(func() error { return a.write(writing) })
 	}
@@ -250,10 +273,11 @@ func (c change) rounds(ctx context.Context, l *lab, g *group, apps []*applicatio
 	}
 	for i, a := range apps {
 		key, acked := a.begin("bench:" + a.client)
-		results[i].acked = len(acked)
-		if results[i].lost, err = missing(ctx, g.servers[master-1].Addr().String(), password, key, acked); err != nil {
+		has, err := takeList(ctx, g.servers[master-1].Addr().String(), password, key)
+		if err != nil {
 			return nil, err
 		}
+		results[i].acked, results[i].lost = len(acked), has.lacks(acked)
 	}
 	return results, nil
 }
@@ -293,9 +317,14 @@ func (c change) round(ctx context.Context, l *lab, g *group, apps []*application
 
 // writeOn waits until each application has a write acknowledged a second from now or later.
 func writeOn(ctx context.Context, apps []*application) error {
+	return writeFor(ctx, apps, time.Second)
+}
+
+// writeFor is writeOn for another time.
+func writeFor(ctx context.Context, apps []*application, d time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	from := time.Now().Add(time.Second)
+	from := time.Now().Add(d)
 	return pollFor(ctx, "every client writes", func() (bool, error) {
 		for _, a := range apps {
 			a.mu.Lock()
@@ -309,22 +338,37 @@ func writeOn(ctx context.Context, apps []*application) error {
 	})
 }
 
-// missing counts the acknowledged numbers that the master lacks, and removes the list.
-func missing(ctx context.Context, master, password, key string, acked []int) (lost int, err error) {
+// tally says how often a list has each number.
+type tally map[string]int
+
+// takeList reads a list at the master, and removes it.
+func takeList(ctx context.Context, master, password, key string) (tally, error) {
 	client := goredis.NewClient(&goredis.Options{Addr: master, Password: password})
 	defer func() { _ = client.Close() }()
 	list, err := client.LRange(ctx, key, 0, -1).Result()
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
-	has := map[string]bool{}
+	has := tally{}
 	for _, n := range list {
-		has[n] = true
+		has[n]++
 	}
-	for _, n := range acked {
-		if !has[strconv.Itoa(n)] {
-			lost++
+	return has, client.Del(ctx, key).Err()
+}
+
+// lacks counts those of the numbers that are not there.
+func (t tally) lacks(numbers []int) (count int) {
+	for _, n := range numbers {
+		if t[strconv.Itoa(n)] == 0 {
+			count++
 		}
 	}
-	return lost, client.Del(ctx, key).Err()
+	return count
+}
+
+func (t tally) doubled() (count int) {
+	for _, times := range t {
+		count += times - 1
+	}
+	return count
 }

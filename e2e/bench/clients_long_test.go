@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/e2e/clients"
-	"github.com/redfleet/redfleet/e2e/fleettest"
 )
 
 // TestSnippetsOutlastFailoversLong: a program with each snippet of docs/clients.md goes on
@@ -16,7 +15,6 @@ import (
 // refuses writes, and a machine's silence that Sentinel needs 14 s to take for its end. None is started anew, and none sees more than
 // one error.
 func TestSnippetsOutlastFailoversLong(t *testing.T) {
-	binary := builtHere(t)
 	seen := map[string][]string{}
 	b := clientsBench{rounds: 1, only: "planned,crash,refusal,silence", lab: []string{"--down-after", "14s"}, tell: func(r result) {
 		t.Log(r)
@@ -30,13 +28,7 @@ func TestSnippetsOutlastFailoversLong(t *testing.T) {
 			t.Errorf("%s, %s: %d writes were acknowledged, and %d of them are lost", r.change, r.client, r.acked, r.lost)
 		}
 	}}
-	network := strings.TrimSuffix((&fleettest.Nets{}).Take(t), ".")
-	if err := withMachine(t.Context(), binary, func(m *machine) error {
-		m.net = network
-		return b.run(t.Context(), m)
-	}); err != nil {
-		t.Fatal(err)
-	}
+	onOwnNet(t, b.run)
 	for _, c := range changes() {
 		want := slices.DeleteFunc(clients.Names(), func(name string) bool { return name == c.hangs || !among(b.only, c.name) })
 		if !slices.Equal(seen[c.name], want) {

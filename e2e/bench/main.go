@@ -11,6 +11,10 @@
 //	                  Consul, with models of Redis and Sentinel
 //	bench masters     the masters of many groups of real servers are killed at once
 //	bench cluster     a cluster is made, and slots move under a client, beside redis-cli
+//	bench proxied     the master moves and proxies are replaced, under applications
+//	                  that know one address
+//	bench proxy       the proxy's speed and memory, beside HAProxy and no proxy
+//	bench suite       Redis's own tests at a server and through a proxy
 //
 // It runs the built bin/redfleet, starts a real Consul of its own, and leaves
 // nothing behind: every process is ended by its pid and every folder removed,
@@ -38,7 +42,10 @@ const usage = `usage: bench bringup [--nodes 3,5] [--rounds 5] [--plain-rounds 3
        bench footprint [--window 2m] [--redfleet bin/redfleet]
        bench fleet [--agents 10,100,1000] [--window 2m] [--limit 5m] [--redfleet bin/redfleet]
        bench masters [--groups 30] [--redfleet bin/redfleet]
-       bench cluster [--rounds 3] [--net 127.0.0] [--redfleet bin/redfleet]`
+       bench cluster [--rounds 3] [--net 127.0.0] [--redfleet bin/redfleet]
+       bench proxied [--rounds N] [--only failover,drain,restart,crash,upgrade,move] [--with go-redis,redis-py…] [--net 127.0.0] [--redfleet bin/redfleet]
+       bench proxy [--only speed,idle,abuse] [--p 1,16] [--conns 1,50,1000] [--op get,set] [--size 64,16384] [--rounds 3] [--window 800ms] [--idle 10000] [--net 127.0.0] [--redfleet bin/redfleet]
+       bench suite [--only unit/multi,unit/type/list…] [--net 127.0.0] [--redfleet bin/redfleet]`
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
@@ -111,6 +118,16 @@ func run(ctx context.Context, args []string) error {
 		}}
 		err := withMachine(ctx, *binary, func(m *machine) error { return b.run(ctx, m) })
 		return errors.Join(append(missed, err)...)
+	case "proxied", "proxy", "suite":
+		network := flags.String("net", "127.0.0", "first three numbers of the loopback addresses")
+		bench, err := proxyBench(flags, args[1:])
+		if err != nil {
+			return err
+		}
+		return withMachine(ctx, *binary, func(m *machine) error {
+			m.net = *network
+			return bench(ctx, m)
+		})
 	case "footprint":
 		window := flags.Duration("window", 2*time.Minute, "how long to look")
 		if err := flags.Parse(args[1:]); err != nil {

@@ -1,0 +1,67 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"time"
+)
+
+// idleClients measures what a new proxy keeps for connections that have logged in, asked once and
+// say no more. The kernel's memory for their sockets is not in that.
+func (b speedBench) idleClients(ctx context.Context, s *stand) error {
+	line := fmt.Sprintf("proxy idle=%d", b.idle)
+	err := s.withProxy(ctx, func(e *endpoint) error {
+		rss, each, err := b.hold(ctx, s, e, b.idle)
+		line += fmt.Sprintf(" rss_mb=%.1f bytes_each=%d", mb(rss), each)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return s.withHAProxy(ctx, func(e *endpoint) error {
+		conns := min(b.idle, haproxyConns-100)
+		rss, each, err := b.hold(ctx, s, e, conns)
+		if err == nil {
+			b.tell(line + fmt.Sprintf(" haproxy_idle=%d haproxy_rss_mb=%.1f haproxy_bytes_each=%d", conns, mb(rss), each))
+		}
+		return err
+	})
+}
+
+// hold gives the resident memory with that many connections, and by how much it grew for each.
+func (b speedBench) hold(ctx context.Context, s *stand, e *endpoint, n int) (rss, each int64, err error) {
+	before, err := usageOf(e.pid())
+	if err != nil {
+		return 0, 0, err
+	}
+	var conns []net.Conn
+	defer func() {
+		for _, conn := range conns {
+			_ = conn.Close()
+		}
+	}()
+	ask := func(conn net.Conn) error { return exchange(conn, request("GET", "bench:none"), "$-1\r\n") }
+	for range n {
+		conn, err := logIn(ctx, e.addr, s.password)
+		if err == nil {
+			conns, err = append(conns, conn), ask(conn)
+		}
+		if err != nil {
+			return 0, 0, fmt.Errorf("%s, after %d connections: %w", e.name, len(conns), err)
+		}
+	}
+	if err := sleep(ctx, max(time.Second, 3*b.window)); err != nil {
+		return 0, 0, err
+	}
+	after, err := usageOf(e.pid())
+	if err != nil {
+		return 0, 0, err
+	}
+	for _, conn := range conns {
+		if err := ask(conn); err != nil {
+			return 0, 0, fmt.Errorf("%s did not keep an idle connection: %w", e.name, err)
+		}
+	}
+	return after.rss, (after.rss - before.rss) / int64(n), nil
+}

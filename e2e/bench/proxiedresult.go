@@ -1,0 +1,117 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/e2e/clients"
+)
+
+const (
+	// waitGoal is the most that a planned change may keep an application waiting at the median, and
+	// that a waiting write may go on later than a new master is there.
+	waitGoal = 500 * time.Millisecond
+	// waitWish is the next goal for a planned failover.
+	waitWish = 300 * time.Millisecond
+)
+
+// proxiedSaw is what an application behind a proxy saw of one round.
+type proxiedSaw struct {
+	saw
+	// reconnected: a connection that it had before is gone.
+	reconnected bool
+	// resume is from a new master's first write after a crash to the application's.
+	resume time.Duration
+}
+
+func (s proxiedSaw) String() string {
+	if s.reconnected {
+		return s.saw.String() + " reconnected"
+	}
+	return s.saw.String()
+}
+
+// proxiedResult is what one application saw of all rounds of a change.
+type proxiedResult struct {
+	change, client       string
+	seen                 []proxiedSaw
+	acked, lost, doubled int
+	// unanswered are the writes that were done, and for which the application got an error.
+	unanswered int
+}
+
+// proxiedSum is that, summed up.
+type proxiedSum struct {
+	errors                  []string
+	mostErrors, reconnects  int
+	longest, median, resume time.Duration
+}
+
+func (r proxiedResult) sum() proxiedSum {
+	var sum proxiedSum
+	var gaps, resumes []time.Duration
+	for _, s := range r.seen {
+		gaps, resumes = append(gaps, s.gap), append(resumes, s.resume)
+		sum.errors, sum.mostErrors = append(sum.errors, s.errors...), max(sum.mostErrors, len(s.errors))
+		if s.reconnected {
+			sum.reconnects++
+		}
+	}
+	sum.longest, sum.median, sum.resume = slices.Max(gaps), median(gaps), slices.Max(resumes)
+	return sum
+}
+
+func (r proxiedResult) String() string {
+	s := r.sum()
+	line := fmt.Sprintf("proxy change=%s client=%s rounds=%d errors=%d lost=%d doubled=%d longest_ms=%d median_ms=%d",
+		r.change, r.client, len(r.seen), len(s.errors), r.lost, r.doubled, s.longest.Milliseconds(), s.median.Milliseconds())
+	switch r.change {
+	case "crash":
+		line += fmt.Sprintf(" resume_ms=%d", s.resume.Milliseconds())
+	case "upgrade", "move":
+		line += fmt.Sprintf(" reconnects=%d", s.reconnects)
+	}
+	return line
+}
+
+// wrong says what the application was promised and did not get, whatever the machine's speed; empty for nothing.
+func (r proxiedResult) wrong() string {
+	s := r.sum()
+	allowed := 0
+	if r.change == "move" && !clients.Hears(r.client) {
+		allowed = 1
+	}
+	switch {
+	case r.acked == 0:
+		return "no write was acknowledged"
+	case r.doubled > 0:
+		return fmt.Sprintf("%d writes were done twice", r.doubled)
+	case r.change == "crash":
+		return ""
+	case r.lost > 0:
+		return fmt.Sprintf("%d acknowledged writes are lost", r.lost)
+	case s.mostErrors > allowed:
+		return fmt.Sprintf("the application was told of %d errors in one round, and %d are allowed; the first of all: %s", s.mostErrors, allowed, s.errors[0])
+	case r.unanswered > 0:
+		return fmt.Sprintf("a connection was closed within a command: %d writes were done and not answered", r.unanswered)
+	case r.change != "move" && s.reconnects > 0:
+		return fmt.Sprintf("a connection broke in %d rounds", s.reconnects)
+	}
+	return ""
+}
+
+// misses says which goal the result misses; empty for none.
+func (r proxiedResult) misses() string {
+	s, why := r.sum(), r.wrong()
+	switch {
+	case why != "":
+	case r.change == "crash" && s.resume > waitGoal:
+		why = fmt.Sprintf("it wrote on %s after the new master was there, and %s is the goal", s.resume.Round(time.Millisecond), waitGoal)
+	case r.change != "crash" && s.median > waitGoal:
+		why = fmt.Sprintf("no write for %s at the median, and %s is the goal", s.median.Round(time.Millisecond), waitGoal)
+	default:
+		return ""
+	}
+	return fmt.Sprintf("%s, %s: %s", r.change, r.client, why)
+}

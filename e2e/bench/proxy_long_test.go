@@ -1,0 +1,60 @@
+//go:build long
+
+package main
+
+import (
+	"context"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/e2e/clients"
+	"github.com/redfleet/redfleet/e2e/fleettest"
+)
+
+// TestProxiedLong: behind a proxy, every client gets through each change as it was promised. The
+// times are left to `make e2e-proxy`.
+func TestProxiedLong(t *testing.T) {
+	results := 0
+	onOwnNet(t, proxiedBench{rounds: 1, tell: func(r proxiedResult) {
+		t.Log(r)
+		results++
+		if why := r.wrong(); why != "" {
+			t.Errorf("%s, %s: %s", r.change, r.client, why)
+		}
+	}}.run)
+	if want := len(proxiedChanges()) * len(clients.PlainNames()); results != want {
+		t.Errorf("%d results, want %d", results, want)
+	}
+}
+
+// TestProxySpeedLong: the shortest form of `make bench-proxy` has all kinds of lines, with figures.
+func TestProxySpeedLong(t *testing.T) {
+	var lines []string
+	onOwnNet(t, speedBench{pipelines: []int{16}, conns: []int{5}, sizes: []int{16384}, rounds: 1, window: 100 * time.Millisecond, idle: 100,
+		tell: func(line string) { lines = append(lines, line) }}.run)
+	want := regexp.MustCompile(`^(proxy p=16 conns=5 op=[gs]et size=16384( \w+_rps=[1-9]\d*){3} ratio_direct=\S+ ratio_haproxy=\S+ p99_us=[1-9].*\n){2}` +
+		`proxy idle=100 rss_mb=[1-9].*\n(proxy abuse=\S+ p99_us=[1-9]\d* calm_p99_us=[1-9]\d* longest_ms=\S+ rss_mb=[1-9].*\n){3}$`)
+	if got := strings.Join(lines, "\n") + "\n"; !want.MatchString(got) {
+		t.Errorf("got:\n%s", got)
+	}
+}
+
+// TestProxySuiteLong: those of Redis's own tests that are about connections and their state.
+func TestProxySuiteLong(t *testing.T) {
+	onOwnNet(t, suiteBench{only: "unit/protocol,unit/multi,unit/quit,unit/pubsub,unit/tracking", tell: func(line string) { t.Log(line) }}.run)
+}
+
+// onOwnNet runs a bench on addresses that no other test has.
+func onOwnNet(t *testing.T, bench func(context.Context, *machine) error) {
+	t.Helper()
+	binary := builtHere(t)
+	network := strings.TrimSuffix((&fleettest.Nets{}).Take(t), ".")
+	if err := withMachine(t.Context(), binary, func(m *machine) error {
+		m.net = network
+		return bench(t.Context(), m)
+	}); err != nil {
+		t.Fatal(err)
+	}
+}

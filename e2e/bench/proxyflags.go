@@ -1,0 +1,91 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/e2e/clients"
+)
+
+// proxyBench reads the flags of the bench of the proxy that they are named after.
+func proxyBench(flags *flag.FlagSet, args []string) (func(context.Context, *machine) error, error) {
+	switch flags.Name() {
+	case "proxied":
+		return proxiedFlags(flags, args)
+	case "proxy":
+		return speedFlags(flags, args)
+	}
+	b := suiteBench{tell: func(line string) { fmt.Println(line) }}
+	flags.StringVar(&b.only, "only", "", "the units, with commas between; all, where it is empty")
+	if err := flags.Parse(args); err != nil {
+		return nil, err
+	}
+	return b.run, known("--only", b.only, suiteUnits())
+}
+
+func proxiedFlags(flags *flag.FlagSet, args []string) (func(context.Context, *machine) error, error) {
+	var missed []error
+	b := proxiedBench{tell: func(r proxiedResult) {
+		fmt.Println(r)
+		if why := r.misses(); why != "" {
+			missed = append(missed, errors.New(why))
+		} else if r.change == "failover" && r.sum().median > waitWish {
+			progress("%s, %s: the next goal, %s at the median, is not reached", r.change, r.client, waitWish)
+		}
+	}}
+	flags.IntVar(&b.rounds, "rounds", 0, "how often each change happens; with 0 a failover 20 times, and the others less often")
+	flags.StringVar(&b.only, "only", "", "the changes, with commas between; all, where it is empty")
+	flags.StringVar(&b.with, "with", "", "the clients, with commas between; all, where it is empty")
+	if err := flags.Parse(args); err != nil {
+		return nil, err
+	}
+	if b.rounds < 0 {
+		return nil, fmt.Errorf("--rounds %d: it is a number from 0 on", b.rounds)
+	}
+	var names []string
+	for _, c := range proxiedChanges() {
+		names = append(names, c.name)
+	}
+	return func(ctx context.Context, m *machine) error {
+		err := b.run(ctx, m)
+		return errors.Join(append(missed, err)...)
+	}, errors.Join(known("--only", b.only, names), known("--with", b.with, clients.PlainNames()))
+}
+
+func speedFlags(flags *flag.FlagSet, args []string) (func(context.Context, *machine) error, error) {
+	b := speedBench{tell: func(line string) { fmt.Println(line) }}
+	flags.StringVar(&b.only, "only", "", "the parts, with commas between; all, where it is empty")
+	flags.StringVar(&b.ops, "op", "", "get or set; both, where it is empty")
+	flags.IntVar(&b.rounds, "rounds", 3, "rounds of each way under each load")
+	flags.DurationVar(&b.window, "window", 800*time.Millisecond, "how long one of them is")
+	flags.IntVar(&b.idle, "idle", 10_000, "how many idle connections")
+	pipelines := flags.String("p", "1,16", "how many commands a connection sends at once")
+	conns := flags.String("conns", "1,50,1000", "how many connections")
+	sizes := flags.String("size", "64,16384", "the bytes of a value")
+	if err := flags.Parse(args); err != nil {
+		return nil, err
+	}
+	if b.rounds < 1 || b.idle < 1 || b.window <= 0 {
+		return nil, errors.New("--rounds, --idle and --window are more than 0")
+	}
+	var errs [3]error
+	b.pipelines, errs[0] = parseSizes("--p", *pipelines, 1, 1000)
+	b.conns, errs[1] = parseSizes("--conns", *conns, 1, 9000)
+	b.sizes, errs[2] = parseSizes("--size", *sizes, 1, largeSize)
+	return b.run, errors.Join(append(errs[:], known("--only", b.only, speedParts()), known("--op", b.ops, speedOps()))...)
+}
+
+// known is an error where a flag's list has a word that is not one of the names.
+func known(flag, list string, names []string) error {
+	for word := range strings.SplitSeq(list, ",") {
+		if list != "" && !slices.Contains(names, word) {
+			return fmt.Errorf("%s %s: there are %s", flag, word, strings.Join(names, ", "))
+		}
+	}
+	return nil
+}

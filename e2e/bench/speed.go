@@ -1,0 +1,159 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// speedBench measures the same load at the server, through HAProxy and through redfleet's proxy.
+type speedBench struct {
+	pipelines, conns, sizes []int
+	// ops and only are lists with commas, of which an empty one names all: get and set, and speedParts.
+	ops, only string
+	rounds    int
+	// window is how long one way is measured in one round.
+	window time.Duration
+	idle   int
+	tell   func(line string)
+}
+
+func speedParts() []string { return []string{"speed", "idle", "abuse"} }
+
+func speedOps() []string { return []string{"get", "set"} }
+
+// speedCase is one kind of load.
+type speedCase struct {
+	pipeline, conns, size int
+	op                    string
+}
+
+// wire gives what a connection sends at once, and what it has to get for that. All use one key, which has a value of the size.
+func (c speedCase) wire() (pipeline, replies []byte) {
+	command, reply := request("GET", c.key()), bulk(c.value())
+	if c.op == "set" {
+		command, reply = request("SET", c.key(), c.value()), replyOK
+	}
+	return bytes.Repeat(command, c.pipeline), bytes.Repeat([]byte(reply), c.pipeline)
+}
+
+func (c speedCase) key() string { return fmt.Sprintf("bench:%d", c.size) }
+
+func (c speedCase) value() string { return strings.Repeat("v", c.size) }
+
+func (b speedBench) cases() (cases []speedCase) {
+	for _, size := range b.sizes {
+		for _, pipeline := range b.pipelines {
+			for _, conns := range b.conns {
+				for _, op := range speedOps() {
+					if among(b.ops, op) {
+						cases = append(cases, speedCase{pipeline: pipeline, conns: conns, size: size, op: op})
+					}
+				}
+			}
+		}
+	}
+	return cases
+}
+
+func (b speedBench) run(ctx context.Context, m *machine) error {
+	parts := map[string]func() error{
+		"speed": func() error { return m.withStand(ctx, func(s *stand) error { return b.speed(ctx, s) }) },
+		"idle":  func() error { return m.withStand(ctx, func(s *stand) error { return b.idleClients(ctx, s) }) },
+		"abuse": func() error { return b.abuse(ctx, m) },
+	}
+	for _, part := range speedParts() {
+		if !among(b.only, part) {
+			continue
+		}
+		if err := parts[part](); err != nil {
+			return fmt.Errorf("%s: %w", part, err)
+		}
+	}
+	return nil
+}
+
+func (b speedBench) speed(ctx context.Context, s *stand) error {
+	return s.withHAProxy(ctx, func(haproxy *endpoint) error {
+		return s.withProxy(ctx, func(proxy *endpoint) error {
+			for _, c := range b.cases() {
+				ways := []*way{{endpoint: s.server}, {endpoint: haproxy}, {endpoint: proxy}}
+				if err := b.compare(ctx, s, c, ways); err != nil {
+					return fmt.Errorf("%+v: %w", c, err)
+				}
+				b.tell(c.line(ways[0], ways[1], ways[2]))
+			}
+			return nil
+		})
+	})
+}
+
+// compare has the ways take turns, with another one first in each round.
+func (b speedBench) compare(ctx context.Context, s *stand, c speedCase, ways []*way) error {
+	if err := s.set(ctx, c.key(), c.value()); err != nil {
+		return err
+	}
+	for round := range b.rounds {
+		for i := range ways {
+			w := ways[(round+i)%len(ways)]
+			if err := w.measure(ctx, s.password, c, b.window); err != nil {
+				return fmt.Errorf("%s: %w", w.name, err)
+			}
+		}
+	}
+	return nil
+}
+
+// way is what one endpoint did under one kind of load, by round.
+type way struct {
+	*endpoint
+	rates    []float64
+	p50, p99 []time.Duration
+	// requests and cpu are those of all rounds together, since the kernel counts in hundredths of a second.
+	requests int
+	cpu      time.Duration
+}
+
+func (w *way) measure(ctx context.Context, password string, c speedCase, window time.Duration) error {
+	pipeline, replies := c.wire()
+	return withLoad(ctx, w.addr, password, c.conns, pipeline, replies, func(l *load) error {
+		if _, err := l.run(ctx, window/10); err != nil { // buffers grow
+			return err
+		}
+		before, err := usageOf(w.pid())
+		if err != nil {
+			return err
+		}
+		done, err := l.run(ctx, window)
+		if err != nil {
+			return err
+		}
+		after, err := usageOf(w.pid())
+		requests := len(done.waits) * c.pipeline
+		w.rates = append(w.rates, float64(requests)/done.took.Seconds())
+		w.p50, w.p99 = append(w.p50, done.quantile(0.5)), append(w.p99, done.quantile(0.99))
+		w.requests, w.cpu = w.requests+requests, w.cpu+after.cpu-before.cpu
+		return err
+	})
+}
+
+func (w *way) rate() float64 {
+	s := slices.Sorted(slices.Values(w.rates))
+	return (s[(len(s)-1)/2] + s[len(s)/2]) / 2
+}
+
+func (c speedCase) line(direct, haproxy, ours *way) string {
+	line := fmt.Sprintf("proxy p=%d conns=%d op=%s size=%d direct_rps=%.0f haproxy_rps=%.0f redfleet_rps=%.0f ratio_direct=%.2f ratio_haproxy=%.2f p99_us=%d",
+		c.pipeline, c.conns, c.op, c.size, direct.rate(), haproxy.rate(), ours.rate(),
+		ours.rate()/direct.rate(), ours.rate()/haproxy.rate(), median(ours.p99).Microseconds())
+	for _, w := range []*way{direct, haproxy, ours} {
+		line += fmt.Sprintf(" %[1]s_p50_us=%[2]d %[1]s_p99_us=%[3]d", w.name, median(w.p50).Microseconds(), median(w.p99).Microseconds())
+	}
+	for _, w := range []*way{haproxy, ours} {
+		line += fmt.Sprintf(" %s_cpu_ms_per_100k=%.0f", w.name, float64(w.cpu.Milliseconds())*100_000/float64(w.requests))
+	}
+	return line
+}

@@ -1,0 +1,147 @@
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/redis"
+)
+
+const (
+	standFleet  = "stand"
+	haproxyPort = 9379
+	// haproxyConns is what fits into 20,000 open files, at two for each.
+	haproxyConns = 9500
+)
+
+// stand is one plain server, with no replica, file or agent, and a route in Consul by which a proxy
+// finds it. So what differs between two ways to it is the way alone.
+type stand struct {
+	m        *machine
+	dir      string
+	password string
+	server   *endpoint
+}
+
+// endpoint is a process that takes commands for the stand's server.
+type endpoint struct {
+	name string
+	addr fleet.Addr
+	*daemon
+}
+
+func (e *endpoint) pid() int { return e.cmd.Process.Pid }
+
+// withStand starts a new server, and ends it after f.
+func (m *machine) withStand(ctx context.Context, f func(*stand) error) (err error) {
+	s := &stand{m: m, password: rand.Text()}
+	if s.dir, err = os.MkdirTemp(m.temp, "stand-"); err != nil {
+		return err
+	}
+	config := fmt.Sprintf(`bind %s
+port %d
+dir %q
+requirepass %s
+save ""
+maxclients 12000
+tcp-backlog 4096
+# Replies that nobody reads must not take all of the machine's memory.
+client-output-buffer-limit normal 2gb 0 0
+# For Redis's own tests.
+enable-debug-command yes
+enable-protected-configs yes
+`, m.host(1), fleet.DefaultPort, s.dir, s.password)
+	return s.with(ctx, "direct", fleet.DefaultPort, config, []string{"redis-server"}, func(server *endpoint) error {
+		s.server = server
+		if err := s.fileRoute(ctx); err != nil {
+			return err
+		}
+		return f(s)
+	})
+}
+
+func (s *stand) fileRoute(ctx context.Context) error {
+	route, err := records.Encode(fleet.Route{Format: fleet.Format, Group: masterName, GroupID: filepath.Base(s.dir), Topology: fleet.Replication,
+		Service: standFleet + "-" + masterName, Port: fleet.DefaultPort, Servers: []fleet.Member{{Node: nodeName(1), Addr: s.server.addr}}})
+	if err != nil {
+		return err
+	}
+	client, err := consul.New(consul.Options{Address: s.m.consul.addr})
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	_, err = client.Txn(ctx, consul.Set(fleet.KeysOf(standFleet).Route(masterName), route))
+	return err
+}
+
+// withProxy starts a new proxy of redfleet's with its defaults, and ends it after f. Each has a name
+// of its own, since the session of the one before still holds its record.
+func (s *stand) withProxy(ctx context.Context, f func(*endpoint) error) error {
+	state, err := os.MkdirTemp(s.dir, "p")
+	if err != nil {
+		return err
+	}
+	config := fmt.Sprintf("fleet = %q\nname = %q\naddress = %q\nstate_dir = %q\n[consul]\naddress = %q\n",
+		standFleet, filepath.Base(state), s.m.host(1), state, s.m.consul.addr)
+	return s.with(ctx, "redfleet", proxyPort, config, []string{s.m.redfleet, "proxy", "--config"}, f)
+}
+
+// withHAProxy is withProxy for HAProxy with its own defaults: a thread for each core, and no log.
+func (s *stand) withHAProxy(ctx context.Context, f func(*endpoint) error) error {
+	config := fmt.Sprintf(`global
+    maxconn %d
+listen redis
+    mode tcp
+    bind %s:%d
+    timeout connect 5s
+    timeout client 1h
+    timeout server 1h
+    server n1 %s
+`, haproxyConns, s.m.host(1), haproxyPort, s.server.addr)
+	// Debian has it in a folder that is not in every user's PATH.
+	argv := []string{"env", "PATH=" + os.Getenv("PATH") + ":/usr/sbin", "haproxy", "-db", "-f"}
+	return s.with(ctx, "haproxy", haproxyPort, config, argv, f)
+}
+
+// with runs a program, whose last argument is a file with config, and calls f once the server answers at its port.
+func (s *stand) with(ctx context.Context, name string, port int, config string, argv []string, f func(*endpoint) error) (err error) {
+	file, log := filepath.Join(s.dir, name+".conf"), filepath.Join(s.dir, name+".log")
+	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
+		return err
+	}
+	// Go gives a child the soft limit of open files with which it was started itself, often 1,024.
+	raised := append([]string{"-c", `ulimit -n "$(ulimit -Hn)" && exec "$@"`, name}, argv...)
+	e := &endpoint{name: name, addr: fleet.Addr{Host: s.m.host(1), Port: port}}
+	if e.daemon, err = startDaemon(log, "bash", append(raised, file)...); err != nil {
+		return err
+	}
+	defer func() {
+		if died := e.lives(); died != nil {
+			said, _ := os.ReadFile(log)
+			err = errors.Join(err, fmt.Errorf("%s: %w:\n%s", name, died, said[max(0, len(said)-3000):]))
+		}
+		err = errors.Join(err, e.stop())
+	}()
+	waiting, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	err = poll(waiting, 20*time.Millisecond, name+" answers at port "+strconv.Itoa(port), func() error {
+		if e.lives() != nil {
+			cancel()
+		}
+		return redis.Probe(waiting, e.addr, s.password)
+	})
+	if err != nil {
+		return err
+	}
+	return f(e)
+}

@@ -1,0 +1,121 @@
+package main
+
+import (
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+var (
+	//go:embed suite.txt
+	suiteExceptions string
+	//go:embed login.tcl
+	suiteLogin string
+)
+
+// suiteUnits are those of Redis's suite that have tests for a server which they did not start.
+func suiteUnits() []string {
+	var units []string
+	for _, name := range strings.Fields(`dump protocol keyspace scan info-command type/string type/incr type/list
+		type/set type/zset type/hash type/stream type/stream-cgroups sort expire other multi quit latency-monitor
+		pubsub slowlog scripting functions introspection introspection-2 bitops bitfield geo hyperloglog lazyfree
+		pause tracking replybufsize`) {
+		units = append(units, "unit/"+name)
+	}
+	return units
+}
+
+// suiteBench runs Redis's own tests at a server and through a proxy, and fails on each test that
+// passes only at the server and is not in suite.txt.
+type suiteBench struct {
+	only string // the units, as in clientsBench
+	tell func(line string)
+}
+
+func (b suiteBench) run(ctx context.Context, m *machine) error {
+	dir := filepath.Join(m.temp, "suite")
+	if err := copySuite(ctx, dir); err != nil {
+		return err
+	}
+	excepted := readExceptions(suiteExceptions)
+	var passed, through, named int
+	var unnamed []error
+	for _, unit := range suiteUnits() {
+		if !among(b.only, unit) {
+			continue
+		}
+		u := suiteUnit{m: m, dir: dir, name: unit, exceptions: excepted[unit]}
+		direct, proxied, differ, err := u.compare(ctx)
+		if err != nil {
+			return fmt.Errorf("%s: %w", unit, err)
+		}
+		progress("%s: %d pass and %d fail at the server; %d of the first do not pass through the proxy", unit, len(direct.passed), len(direct.failed), len(differ))
+		passed, through = passed+len(direct.passed), through+len(direct.passed)-len(differ)
+		for _, test := range differ {
+			why, is := u.why[test]
+			if is {
+				named++
+			} else {
+				why = "NOT NAMED"
+				unnamed = append(unnamed, fmt.Errorf("%s: %s\n    %s", unit, test, proxied.why(test)))
+			}
+			b.tell(fmt.Sprintf("suite unit=%s test=%q why=%q", unit, test, why))
+		}
+	}
+	b.tell(fmt.Sprintf("suite direct=%d proxy=%d named=%d not_named=%d", passed, through, named, len(unnamed)))
+	if passed == 0 {
+		return errors.New("no test passes at the server itself")
+	}
+	return errors.Join(unnamed...)
+}
+
+// exceptions are the tests of one unit in suite.txt.
+type exceptions struct {
+	why map[string]string
+	// notRun are left out through the proxy.
+	notRun []string
+}
+
+// readExceptions gives them by unit.
+func readExceptions(text string) map[string]exceptions {
+	units, why := map[string]exceptions{}, ""
+	for line := range strings.SplitSeq(text, "\n") {
+		line, isTest := strings.CutPrefix(line, "\t")
+		if !isTest {
+			why = line
+			continue
+		}
+		line, notRun := strings.CutPrefix(line, "! ")
+		unit, test, _ := strings.Cut(line, ": ")
+		e := units[unit]
+		if e.why == nil {
+			e.why = map[string]string{}
+		}
+		if notRun {
+			e.notRun = append(e.notRun, test)
+		}
+		e.why[test], units[unit] = why, e
+	}
+	return units
+}
+
+// copySuite makes the copy of the suite that logs in, and into which that may write.
+func copySuite(ctx context.Context, dir string) error {
+	source, err := command(ctx, ".ci/redis-suite")
+	if err != nil {
+		return err
+	}
+	if err := os.CopyFS(dir, os.DirFS(strings.TrimSpace(source))); err != nil {
+		return err
+	}
+	file := filepath.Join(dir, "tests", "support", "redis.tcl")
+	client, err := os.ReadFile(file)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(file, append(client, suiteLogin...), 0o600)
+}

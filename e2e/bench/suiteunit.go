@@ -1,0 +1,115 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"syscall"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+const (
+	// suiteSilence is after how many seconds without a word the suite takes a test for hung.
+	suiteSilence = 20
+	// suiteTries: some tests write on two connections and count on the order in which the server
+	// reads them, which no proxy keeps every time.
+	suiteTries = 3
+)
+
+// suiteUnit is one file of Redis's suite, which is in dir.
+type suiteUnit struct {
+	m         *machine
+	dir, name string
+	exceptions
+}
+
+// compare gives the tests that pass at the server and in no try through a proxy.
+func (u suiteUnit) compare(ctx context.Context) (direct, proxied outcome, differ []string, err error) {
+	if direct, err = u.run(ctx, false); err != nil {
+		return direct, proxied, nil, err
+	}
+	for try := range suiteTries {
+		if proxied, err = u.run(ctx, true); err != nil {
+			break
+		}
+		lost := direct.lostIn(proxied)
+		if try == 0 {
+			differ = lost
+		}
+		differ = slices.DeleteFunc(differ, func(test string) bool {
+			passed := !slices.Contains(lost, test)
+			if passed {
+				progress("%s: %q passes through the proxy at try %d", u.name, test, try+1)
+			}
+			return passed
+		})
+		if !slices.ContainsFunc(differ, func(test string) bool { return u.why[test] == "" }) {
+			break
+		}
+	}
+	return direct, proxied, differ, err
+}
+
+// run has a new server, and a new proxy where it goes through one. A test that hangs ends
+// the unit, so that this is run again without it.
+func (u suiteUnit) run(ctx context.Context, proxied bool) (o outcome, err error) {
+	var skip, hung []string
+	if proxied {
+		skip = u.notRun
+	}
+	for {
+		err = u.m.withStand(ctx, func(s *stand) error {
+			run := func(e *endpoint) error {
+				out, err := u.tcl(ctx, e.addr, s.password, slices.Concat(skip, hung))
+				o = readOutcome(out)
+				return err
+			}
+			if proxied {
+				return s.withProxy(ctx, run)
+			}
+			return run(s.server)
+		})
+		if err != nil {
+			return o, err
+		}
+		if o.hung == "" || slices.Contains(hung, o.hung) {
+			break
+		}
+		progress("%s: %q hangs; once more without it", u.name, o.hung)
+		hung = append(hung, o.hung)
+	}
+	for _, test := range hung {
+		o.failed[test] = "it hangs"
+	}
+	return o, nil
+}
+
+// tcl gives what the suite printed. That tests fail is no error.
+func (u suiteUnit) tcl(ctx context.Context, addr fleet.Addr, password string, skip []string) (string, error) {
+	port := strconv.Itoa(addr.Port)
+	args := []string{"tests/test_helper.tcl", "--host", addr.Host, "--port", port, "--single", u.name, "--durable", "--no-latency",
+		"--timeout", strconv.Itoa(suiteSilence),
+		// A proxy refuses SYNC, and leads to no server that was made a replica. RESET logs a connection out.
+		"--tags", "-needs:repl -needs:reset",
+		// These take minutes to try the server's own structures and timers.
+		"--tags", "-slow", "--skiptest", "/(?i)fuzz|stress|#4906|MIGRATE cached",
+		// It moves a server that is not at 127.0.0.1 to another port.
+		"--skiptest", "CONFIG SET rollback on apply error",
+	}
+	for _, test := range skip {
+		args = append(args, "--skiptest", test)
+	}
+	cmd := exec.CommandContext(ctx, "tclsh", args...)
+	cmd.Dir, cmd.Env = u.dir, append(os.Environ(), "TERM=dumb", "SUITE_PORT="+port, "SUITE_PASSWORD="+password)
+	cmd.SysProcAttr, cmd.WaitDelay = &syscall.SysProcAttr{Setpgid: true}, time.Second
+	out, err := cmd.CombinedOutput()
+	if exit := (*exec.ExitError)(nil); errors.As(err, &exit) || errors.Is(err, exec.ErrWaitDelay) {
+		err = ctx.Err()
+	}
+	return string(out), errors.Join(err, endAllUnder(u.dir))
+}

@@ -1,0 +1,68 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+const (
+	replyOK = "+OK\r\n"
+	// wireLimit is how long a server or a proxy may be silent before a bench gives it up.
+	wireLimit = 30 * time.Second
+)
+
+// request is a command as a client sends it.
+func request(words ...string) []byte {
+	out := fmt.Appendf(nil, "*%d\r\n", len(words))
+	for _, word := range words {
+		out = append(out, bulk(word)...)
+	}
+	return out
+}
+
+func bulk(text string) string { return fmt.Sprintf("$%d\r\n%s\r\n", len(text), text) }
+
+// logIn gives a connection that has logged in, and from which nothing else was read.
+func logIn(ctx context.Context, addr fleet.Addr, password string) (*net.TCPConn, error) {
+	conn, err := (&net.Dialer{Timeout: wireLimit}).DialContext(ctx, "tcp", addr.String())
+	if err != nil {
+		return nil, err
+	}
+	if err := exchange(conn, request("AUTH", password), replyOK); err != nil {
+		return nil, errors.Join(fmt.Errorf("logging in at %s: %w", addr, err), conn.Close())
+	}
+	return conn.(*net.TCPConn), nil
+}
+
+// exchange sends a command, whose reply has to be this one.
+func exchange(conn net.Conn, command []byte, want string) error {
+	_ = conn.SetDeadline(time.Now().Add(wireLimit))
+	defer func() { _ = conn.SetDeadline(time.Time{}) }()
+	if _, err := conn.Write(command); err != nil {
+		return err
+	}
+	got := make([]byte, len(want))
+	n, err := io.ReadFull(conn, got)
+	if err == nil && string(got) != want {
+		err = errors.New("another reply")
+	}
+	if err != nil {
+		return fmt.Errorf("%w: got %.80q, want %.80q", err, got[:n], want)
+	}
+	return nil
+}
+
+// set gives a key its value at the server itself.
+func (s *stand) set(ctx context.Context, key, value string) error {
+	conn, err := logIn(ctx, s.server.addr, s.password)
+	if err != nil {
+		return err
+	}
+	return errors.Join(exchange(conn, request("SET", key, value), replyOK), conn.Close())
+}
