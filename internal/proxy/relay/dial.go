@@ -117,10 +117,7 @@ func (l *link) connect(conn net.Conn, err error) {
 func (l *link) greet() {
 	r, as := l.relay, l.key.login
 	if as.In {
-		l.adjust(login{Protocol: resp.V2}, as)
-		if l.key.reads && r.Cluster {
-			l.insist(resp.Command("READONLY"))
-		}
+		l.logIn(as)
 		if l.owner != nil {
 			l.owner.dress(l)
 		} else {

@@ -43,6 +43,23 @@ func (l *link) adjust(from, to login) {
 	l.key.login = to
 }
 
+// logIn is adjust for a new link. A user with a name may lack the rights to what its client did as another one, or
+// never had to do, so the default user does that. Its own password comes first too, to be refused in words (hazard E6).
+func (l *link) logIn(as login) {
+	now, replica := login{Protocol: resp.V2}, l.key.reads && l.relay.Cluster
+	step := func(to login) { l.adjust(now, to); now = to }
+	if as.User != "" && (as.DB != 0 || replica) {
+		step(login{In: true, User: as.User, Password: as.Password, Protocol: resp.V2})
+		step(login{In: true, DB: as.DB, Protocol: resp.V2})
+	} else {
+		step(as)
+	}
+	if replica {
+		l.insist(resp.Command("READONLY"))
+	}
+	step(as)
+}
+
 // become changes the session's login, and that of its own links.
 func (s *session) become(as login) {
 	if !s.Login.sameUser(as) {
@@ -51,7 +68,7 @@ func (s *session) become(as login) {
 	}
 	s.Login = as
 	for _, l := range slices.Clone(s.links) {
-		if l.ready && (l.Subscriptions == 0 || l.key.login.Protocol == as.Protocol) {
+		if l.ready {
 			l.adjust(l.key.login, as)
 		} else {
 			l.close()
@@ -146,7 +163,7 @@ func (s *session) hello(c call) bool {
 			s.Endpoint = "" // a push would end its connection
 		}
 		s.become(as)
-		s.forward(resp.Command("HELLO", strconv.Itoa(int(g.protocol))), anySlot, harmless|alone).finish = withoutID
+		s.forward(resp.Command("HELLO", strconv.Itoa(int(g.protocol))), anySlot, common|harmless|alone).finish = withoutID
 		return nil
 	}
 	switch {

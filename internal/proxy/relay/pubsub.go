@@ -171,6 +171,8 @@ func (l *link) overhear(frame []byte) bool {
 	case kind == '+' && l.Monitors && '0' <= frame[1] && frame[1] <= '9':
 	case kind != '>' && (kind != '*' || l.Subscriptions == 0 || l.key.login.Protocol == resp.V3):
 		return false
+	case kind == '*' && resp.First(frame) == "server": // the reply to HELLO 2
+		return false
 	case !strings.HasSuffix(resp.First(frame), "subscribe"):
 	case l.head != nil && l.head.is(subscribes):
 		return false

@@ -93,6 +93,18 @@ func TestAsAServerWould(t *testing.T) {
 	}
 }
 
+func TestASubscriberChangesItsProtocol(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, relay.Limits{})
+	c := r.client()
+	c.Want("HELLO 3", "%7…")
+	c.Want("SUBSCRIBE a", ">[subscribe a :1]")
+	c.Want("HELLO 2", "[server…")
+	redistest.Until(t, "its link has followed", func() bool { return !strings.Contains(fmt.Sprint(r.master.Do("CLIENT", "LIST", "TYPE", "pubsub")), "resp=3") })
+	r.master.Do("PUBLISH", "a", 1)
+	c.Gets("[message a 1]")
+}
+
 // TestClientsShareALink: what one of them makes of its connection is nothing to the others.
 func TestClientsShareALink(t *testing.T) {
 	t.Parallel()
@@ -197,6 +209,13 @@ func TestUsersWithFewRights(t *testing.T) {
 	a.Want("SELECT 1", "+OK")
 	a.Want("GET n", "nil")
 	b.Want("GET n", "2")
+
+	user("no-select", "-select")
+	a = r.client()
+	a.Want("SELECT 1", "+OK")
+	a.Want("AUTH no-select pw", "+OK")
+	a.Want("GET n", "nil")
+	a.Want("ACL WHOAMI", "no-select")
 
 	a, _ = user("no-channels", "resetchannels", "-publish", "-del")
 	a.Want("INCR n", ":3")
