@@ -45,9 +45,9 @@ func figures(base string, seed uint64, h history.History, r history.Result, took
 			}
 		}
 	}
-	return fmt.Sprintf("%s faults=%d acked=%d lost=%d lost_planned=%d lost_waited=%d dual_master_ms=%d cut_bounded_ms=%d unasked_restarts=%d violations=%d seed=%d took_s=%.0f",
+	return fmt.Sprintf("%s faults=%d acked=%d lost=%d lost_planned=%d lost_waited=%d dual_master_ms=%d cut_bounded_ms=%d unasked_restarts=%d %s violations=%d seed=%d took_s=%.0f",
 		base, len(h.Faults), r.Total.Acknowledged, r.Total.Lost, r.LostAgainstClaim(), r.Total.LostWaited, r.Total.Dual.Milliseconds(),
-		cut.Milliseconds(), r.Total.Unasked, len(r.Violations), seed, took.Seconds())
+		cut.Milliseconds(), r.Total.Unasked, proxyFigures(r), len(r.Violations), seed, took.Seconds())
 }
 
 // history ends the recording.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/machine"
 	"github.com/redfleet/redfleet/internal/history"
+	"github.com/redfleet/redfleet/internal/proxy/lead"
 )
 
 // kind is a kind of fault.
@@ -47,8 +48,10 @@ type fault struct {
 	// seen is what start and heal measured, in words.
 	seen []string
 	// within is how long it may take until everything is whole; 0 for wholeLimit.
-	within   time.Duration
-	touches  []history.Touch
+	within  time.Duration
+	touches []history.Touch
+	// takes are machines whose proxies it takes away, besides those that it touches as a whole.
+	takes    []string
 	isolated string
 	claim    func(g group) history.Claim
 }
@@ -75,12 +78,13 @@ const (
 
 // harmless: no client may notice.
 func harmless(g group) history.Claim {
-	return history.Claim{Group: g.name, Gap: healthyGap, Isolated: history.Unclaimed, Reason: "nothing that clients need is touched"}
+	return history.Claim{Group: g.name, Gap: healthyGap, Isolated: history.Unclaimed, Unnoticed: true, Reason: "nothing that clients need is touched"}
 }
 
 // planned: what is done in good order loses nothing, but takes a failover.
 func planned(g group) history.Claim {
-	return history.Claim{Group: g.name, Gap: history.Unclaimed, Isolated: history.Unclaimed, Reason: "a server that is stopped in order hands over all writes first"}
+	return history.Claim{Group: g.name, Gap: history.Unclaimed, Isolated: history.Unclaimed, Unnoticed: true,
+		Reason: "a server that is stopped in order hands over all writes first"}
 }
 
 // crash: replication is asynchronous, so a plain write may be lost, and one that was
@@ -107,10 +111,11 @@ func stalled(g group) history.Claim {
 // parted: an old master that clients reach and its replicas do not takes writes as
 // long as that lasts, and until Sentinel has made it a replica; where the group
 // bounds its losses it ends L + 1 s after the cut, and the new one cannot be there
-// before down-after.
+// before down-after. Through a proxy it ends with the proxy's lease, of which a cluster has none.
 func parted(hold time.Duration) func(g group) history.Claim {
 	return func(g group) history.Claim {
 		c := crash(g)
+		c.Fenced = lead.Fence
 		c.Dual, c.Reason = hold+sentinelRepair, "as long as the cut lasts, and until Sentinel has made it a replica"
 		if g.bounds() {
 			c.Dual, c.Isolated = maxLag+time.Second+countsLate-downAfter, maxLag+time.Second+countsLate
@@ -118,6 +123,7 @@ func parted(hold time.Duration) func(g group) history.Claim {
 		}
 		if g.shard > 0 {
 			c.Dual, c.Isolated, c.Reason = minorityEnds-nodeTimeout, minorityEnds, "the node timeout after its next ping; no other is elected before the node timeout"
+			c.Fenced = c.Isolated
 		}
 		return c
 	}
@@ -148,7 +154,7 @@ func (r *run) inject(ctx context.Context, number int, k kind) bool {
 	if err != nil {
 		r.t.Fatalf("fault %d (%s): %v", number, k.name, err)
 	}
-	h := history.Fault{Number: number, Kind: k.name, Target: f.target, Touches: f.touches, Isolated: f.isolated, Start: r.now()}
+	h := history.Fault{Number: number, Kind: k.name, Target: f.target, Touches: f.touches, Takes: f.taken(), Isolated: f.isolated, Start: r.now()}
 	for _, g := range r.groups {
 		h.Claims = append(h.Claims, f.claim(g.group))
 	}
@@ -160,6 +166,7 @@ func (r *run) inject(ctx context.Context, number int, k kind) bool {
 	if err == nil && f.during != nil {
 		h.Broken = append(h.Broken, f.during(ctx)...)
 	}
+	h.Healing = r.now()
 	if healed := f.heal(ctx); err == nil {
 		err = healed
 	}

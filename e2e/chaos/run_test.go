@@ -41,7 +41,7 @@ type watched struct {
 	sentinels []*goredis.SentinelClient // in the order of the fleet's nodes; a shard has none
 }
 
-// start brings three machines with three groups, or a cluster, to verified, and starts to record.
+// start brings three machines with three groups, or a cluster, to verified, gives each a proxy, and starts to record.
 func start(ctx context.Context, t *testing.T, seed uint64) *run {
 	f := machinetest.New(ctx, t, machinetest.Options{Create: func(_ string, o *machine.CreateOptions) {
 		o.BlockDisks = map[string]int64{dataDir: dataDirSize}
@@ -58,6 +58,7 @@ func start(ctx context.Context, t *testing.T, seed uint64) *run {
 	if why := r.await(ctx, bringUpLimit, func() string { return r.verified(ctx) }); why != "" {
 		t.Fatalf("the groups do not serve: %s", why)
 	}
+	r.joinProxies(ctx)
 	r.epoch = time.Now()
 	for _, g := range all() {
 		r.groups = append(r.groups, r.watch(ctx, g))
@@ -74,14 +75,15 @@ func (r *run) watch(ctx context.Context, g group) *watched {
 	}
 	password := strings.TrimRight(shown.Stdout, "\n")
 	w := &watched{group: g, servers: map[*machine.Node]*goredis.Client{}}
-	o := record.Options{Group: g.name, Durability: g.durability(), Servers: map[string]string{}, Password: password, Dial: r.Lab.Dial,
-		Epoch: r.epoch, Writers: 1, WaitWriters: 1, WritePause: 20 * time.Millisecond, ProbePause: 50 * time.Millisecond, ReadPause: 200 * time.Millisecond}
+	o := record.Options{Group: g.name, Durability: g.durability(), Servers: map[string]string{}, Proxies: map[string]string{}, Password: password,
+		Dial: r.Lab.Dial, Epoch: r.epoch, Writers: 1, WaitWriters: 1, WritePause: 20 * time.Millisecond, ProbePause: 50 * time.Millisecond, ReadPause: 200 * time.Millisecond}
 	for _, n := range r.Nodes {
 		server, sentinel := fmt.Sprintf("%s:%d", n.Address, g.portOn(n)), fmt.Sprintf("%s:%d", n.Address, g.sentinel)
 		options := func(address string) *goredis.Options {
 			return &goredis.Options{Addr: address, Password: password, Dialer: r.Lab.Dial, Protocol: 2, DisableIdentity: true,
 				DialTimeout: time.Second, ReadTimeout: time.Second, MaxRetries: -1, DialerRetries: 1, PoolSize: 4, PipelinePoolSize: -1}
 		}
+		o.Proxies[n.Name] = g.proxyOn(n)
 		if g.portOn(n) != 0 {
 			o.Servers[n.Name], w.servers[n] = server, goredis.NewClient(options(server))
 		}

@@ -15,7 +15,7 @@ import (
 
 // kinds are all there are.
 func kinds() []kind {
-	return slices.Concat(processKinds(), powerKinds(), networkKinds(), diskKinds(), fileKinds(), consulKinds())
+	return slices.Concat(processKinds(), powerKinds(), networkKinds(), diskKinds(), fileKinds(), consulKinds(), proxyKinds())
 }
 
 // schedule is which kinds come in a run, in which order: each at least once where

@@ -17,6 +17,7 @@ import (
 const (
 	agentUnit       = "redfleet-agent.service"
 	coordinatorUnit = "redfleet-coordinator.service"
+	proxyUnit       = "redfleet-proxy.service"
 	consulUnit      = "consul.service"
 )
 
@@ -27,7 +28,7 @@ func (r *run) sampleUnits(ctx context.Context) error {
 		if !n.On() {
 			return nil
 		}
-		argv := []string{"systemctl", "show", "--property=Id,InvocationID,ActiveState", agentUnit, coordinatorUnit, consulUnit}
+		argv := []string{"systemctl", "show", "--property=Id,InvocationID,ActiveState", agentUnit, coordinatorUnit, proxyUnit, consulUnit}
 		for _, p := range append(r.serversOn(n), r.sentinelsOn(n)...) {
 			argv = append(argv, p.unit)
 		}

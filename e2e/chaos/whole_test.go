@@ -16,7 +16,7 @@ import (
 
 // whole says what is not in order in the fleet; empty where everything is: every
 // group has one master, its replicas in sync, all sentinels name it and none fails
-// over, clients write, `redfleet verify` holds, and every server has all that was
+// over, clients write, also through each proxy, `redfleet verify` holds, and every server has all that was
 // acknowledged until now (or it is recorded as lost).
 func (r *run) whole(ctx context.Context, since time.Duration) string {
 	objections := make([]string, len(r.groups))
@@ -97,6 +97,9 @@ func (w *watched) whole(ctx context.Context, nodes []*machine.Node, since time.D
 	}
 	if _, last := w.recorder.Acknowledged(); last <= since {
 		return "no client has written since"
+	}
+	if writer := w.recorder.Stuck(since); writer != "" {
+		return "client " + writer + " has not written since"
 	}
 	return ""
 }

@@ -57,21 +57,23 @@ type Found struct {
 	// Unasked is how many units were restarted without need; it is counted in Row.All
 	// and the total alone, since a unit may belong to no group.
 	Unasked int `json:"unasked_restarts"`
+	// Proxied is apart from all above: a client that waits in a proxy hides no gap of the others.
+	Proxied Proxied `json:"proxied,omitzero"`
 }
 
 // Check counts what a history shows and holds it against its claims.
 func Check(h History) Result {
 	var r Result
 	windows := windowsOf(h)
-	gone := map[string][]map[string][]Write{}
+	gone, proxied := map[string][]map[string][]Write{}, map[string][]Proxied{}
 	for _, g := range h.Groups {
-		gone[g.Name] = lost(g, windows)
+		gone[g.Name], proxied[g.Name] = lost(g, windows), proxiedIn(g, windows)
 	}
 	for i, w := range windows {
 		row := Row{Fault: w.fault, From: w.from, To: w.to, Groups: map[string]Found{}}
 		row.Restarts = unasked(h.Units, w)
 		for _, g := range h.Groups {
-			var found Found
+			found := Found{Proxied: proxied[g.Name][i]}
 			countWrites(g, w, &found)
 			countProbes(g, w, &found)
 			countReads(g, w, &found)
@@ -121,14 +123,15 @@ func (f *Found) add(o Found) {
 	f.Gap = max(f.Gap, o.Gap)
 	f.Isolated = max(f.Isolated, o.Isolated)
 	f.Stale = max(f.Stale, o.Stale)
+	f.Proxied.add(o.Proxied)
 }
 
 // violations are the claims of the window that do not hold. A calm window has the
 // strictest ones: nothing is lost, nothing restarted, no two masters.
 func (r Row) violations() (bad []string) {
-	name, claims := "before the first fault", calm(r)
+	name := "before the first fault"
 	if f := r.Fault; f != nil {
-		name, claims = fmt.Sprintf("fault %d (%s, %s)", f.Number, f.Kind, f.Target), f.Claims
+		name = fmt.Sprintf("fault %d (%s, %s)", f.Number, f.Kind, f.Target)
 		if f.Whole == 0 && f.Why == "" {
 			bad = append(bad, name+": it was not whole again, and nobody said why")
 		}
@@ -136,7 +139,7 @@ func (r Row) violations() (bad []string) {
 			bad = append(bad, name+": "+b)
 		}
 	}
-	for _, c := range claims {
+	for _, c := range r.claims() {
 		for _, b := range c.broken(r.Groups[c.Group]) {
 			bad = append(bad, fmt.Sprintf("%s: group %s: %s", name, c.Group, b))
 		}
@@ -147,9 +150,12 @@ func (r Row) violations() (bad []string) {
 	return bad
 }
 
-func calm(r Row) (claims []Claim) {
+func (r Row) claims() (claims []Claim) {
+	if r.Fault != nil {
+		return r.Fault.Claims
+	}
 	for _, name := range sortedKeys(r.Groups) {
-		claims = append(claims, Claim{Group: name, Isolated: Unclaimed, Gap: Unclaimed})
+		claims = append(claims, Claim{Group: name, Isolated: Unclaimed, Gap: Unclaimed, Unnoticed: true})
 	}
 	return claims
 }
@@ -173,5 +179,14 @@ func (c Claim) broken(f Found) (bad []string) {
 	span("two servers took writes at once", f.Dual, c.Dual)
 	span("a server that its peers do not reach took writes", f.Isolated, c.Isolated)
 	span("clients had no master", f.Gap, c.Gap)
+	p := f.Proxied
+	count("writes through a proxy were lost", p.Lost, c.Lost)
+	count("writes through a proxy were lost that every replica had (WAIT)", p.LostWaited, c.LostWaited)
+	count("numbers through a proxy are there twice", p.Twice, 0)
+	count("writes are there that a proxy said it had not sent", p.Unsent, 0)
+	if c.Unnoticed {
+		count("writes through a proxy failed", p.Noticed, 0)
+	}
+	span("the proxy of a machine that its peers do not reach acknowledged writes", p.Isolated, c.Fenced)
 	return bad
 }

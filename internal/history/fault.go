@@ -12,8 +12,10 @@ type Fault struct {
 	Start time.Duration `json:"start_ns"`
 	// Made is when what makes it had come to its end, so that it was there for certain;
 	// 0 where that is not known, and Start stands for it.
-	Made   time.Duration `json:"made_ns,omitempty"`
-	Healed time.Duration `json:"healed_ns"`
+	Made time.Duration `json:"made_ns,omitempty"`
+	// Healing is when what takes it back began; 0 where that is not known, and Healed stands for it.
+	Healing time.Duration `json:"healing_ns,omitempty"`
+	Healed  time.Duration `json:"healed_ns"`
 	// Whole is when everything was found in order again; 0 where it never was, and
 	// Why then says what was found.
 	Whole time.Duration `json:"whole_ns,omitempty"`
@@ -24,6 +26,8 @@ type Fault struct {
 	// Touches are the units that the fault itself ends, or may: their restart was
 	// asked for.
 	Touches []Touch `json:"touches,omitempty"`
+	// Takes are the nodes whose proxies it takes from their clients.
+	Takes []string `json:"takes,omitempty"`
 	// Claims are what must hold in its window, a claim for each group.
 	Claims []Claim `json:"claims,omitempty"`
 	// Broken is what the one who made the fault found not to hold, in words.
@@ -56,6 +60,10 @@ type Claim struct {
 	Isolated time.Duration `json:"isolated_ns"`
 	// Gap is for how long clients may be without a master.
 	Gap time.Duration `json:"gap_ns"`
+	// Unnoticed: no write through a proxy may fail, unless the fault takes that proxy away.
+	Unnoticed bool `json:"unnoticed,omitempty"`
+	// Fenced is Isolated for writes through the isolated node's proxy.
+	Fenced time.Duration `json:"fenced_ns"`
 	// Reason says what bounds it, for the reader.
 	Reason string `json:"reason,omitempty"`
 }

@@ -37,6 +37,9 @@ type Group struct {
 	Probes []Probe `json:"probes"`
 	Roles  []Role  `json:"roles"`
 	Kept   []Kept  `json:"kept"`
+	// Proxied has the Writers that go through proxies, with their Writes and what was Kept of them; nil for none.
+	// The Node of such a write is its proxy's.
+	Proxied *Group `json:"proxied,omitempty"`
 }
 
 // Writer is one client that writes through Sentinel: the numbers 0, 1, 2 … at the
@@ -66,6 +69,8 @@ const (
 	Moved       Class = "moved"       // in a cluster: another server has the slot
 	ClusterDown Class = "clusterdown" // the server does not reach most masters, or a slot has none
 	Credentials Class = "credentials" // the password was refused
+	Unsent      Class = "unsent"      // a proxy found no server for it: it has not happened
+	InDoubt     Class = "indoubt"     // a proxy got no answer to it: it may have happened
 	Other       Class = "other"
 )
 

@@ -18,6 +18,9 @@ func classify(err error) history.Class {
 		return history.OK
 	}
 	for cause := err; cause != nil; cause = errors.Unwrap(cause) {
+		if strings.HasPrefix(cause.Error(), "MASTERDOWN redfleet proxy: the command was not sent") {
+			return history.Unsent
+		}
 		word, _, _ := strings.Cut(cause.Error(), " ")
 		if class, known := replies()[word]; known {
 			return class
@@ -60,6 +63,7 @@ func replies() map[string]history.Class {
 		"NOREPLICAS":  history.NoReplicas,
 		"LOADING":     history.Loading,
 		"MASTERDOWN":  history.MasterDown,
+		"INDOUBT":     history.InDoubt,
 		"MISCONF":     history.NotWritable,
 		"MOVED":       history.Moved,
 		"CLUSTERDOWN": history.ClusterDown,

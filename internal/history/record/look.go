@@ -24,21 +24,34 @@ func (r *Recorder) Look(ctx context.Context) error {
 	if err := r.barrier(ctx); err != nil {
 		return err
 	}
-	var all []history.Kept
+	direct, err := r.keptOf(ctx, r.writers, now)
+	if err != nil {
+		return err
+	}
+	proxied, err := r.keptOf(ctx, r.proxiedWriters(), now)
+	if err != nil {
+		return err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.group.Kept = append(r.group.Kept, direct...); r.group.Proxied != nil {
+		r.group.Proxied.Kept = append(r.group.Proxied.Kept, proxied...)
+	}
+	return nil
+}
+
+func (r *Recorder) keptOf(ctx context.Context, writers []history.Writer, now time.Duration) (all []history.Kept, err error) {
 	for _, node := range slices.Sorted(maps.Keys(r.servers)) {
-		for _, w := range r.writers {
+		for _, w := range writers {
 			kept, err := r.kept(ctx, node, w.Name)
 			if err != nil {
-				return fmt.Errorf("what %s has of %s: %w", node, w.Name, err)
+				return nil, fmt.Errorf("what %s has of %s: %w", node, w.Name, err)
 			}
 			kept.Time = now
 			all = append(all, kept)
 		}
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.group.Kept = append(r.group.Kept, all...)
-	return nil
+	return all, nil
 }
 
 func (r *Recorder) kept(ctx context.Context, node, writer string) (history.Kept, error) {
@@ -123,7 +136,7 @@ func (r *Recorder) Clean(ctx context.Context) error {
 		err = errors.Join(errors.New("no server says that it is master"), silent)
 	}
 	keys := []string{r.probeKey()}
-	for _, w := range r.writers {
+	for _, w := range slices.Concat(r.writers, r.proxiedWriters()) {
 		keys = append(keys, r.list(w.Name))
 	}
 	for _, master := range masters {

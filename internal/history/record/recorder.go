@@ -31,6 +31,8 @@ type Options struct {
 	// Cluster, in the place of Sentinels, are addresses of a cluster of which the servers are one shard. Prefix
 	// then has a hash tag of a slot that stays in that shard.
 	Cluster []string
+	// Proxies are the addresses of the group's proxies by node; each gets a writer of its own.
+	Proxies map[string]string
 	// Password is the group's. It is nowhere in the history. OpenSentinels: the
 	// sentinels ask for none.
 	Password      string
@@ -52,6 +54,9 @@ type Options struct {
 	WritePause, ProbePause, ReadPause time.Duration
 	// Limit is how long one call may take (500 ms).
 	Limit time.Duration
+	// ProxyPause and ProxyLimit are WritePause and Limit for the writers through proxies (50 ms, and 20 s, which is
+	// longer than a proxy has a command wait).
+	ProxyPause, ProxyLimit time.Duration
 	// Life is after how long without a write the numbers go by themselves, should
 	// nobody come to Clean; 0 for never.
 	Life time.Duration
@@ -80,7 +85,8 @@ func (o *Options) defaults() error {
 		value *time.Duration
 		usual time.Duration
 	}{{&o.WaitLimit, 500 * time.Millisecond}, {&o.WritePause, 10 * time.Millisecond}, {&o.ProbePause, 25 * time.Millisecond},
-		{&o.ReadPause, 100 * time.Millisecond}, {&o.Limit, 500 * time.Millisecond}} {
+		{&o.ReadPause, 100 * time.Millisecond}, {&o.Limit, 500 * time.Millisecond},
+		{&o.ProxyPause, 50 * time.Millisecond}, {&o.ProxyLimit, 20 * time.Second}} {
 		if *d.value == 0 {
 			*d.value = d.usual
 		}
@@ -103,6 +109,8 @@ type Recorder struct {
 	acknowledged int
 	last         time.Duration
 	failed       []time.Duration // the starts of failed writes
+	// passed is when the last acknowledged write of each writer through a proxy began.
+	passed map[string]time.Duration
 }
 
 // Start begins to record. The recorder goes on when the group does not answer, or
@@ -127,6 +135,7 @@ func Start(ctx context.Context, o Options) (*Recorder, error) {
 		r.writers = append(r.writers, history.Writer{Name: fmt.Sprintf("wait%d", i+1), Wait: len(o.Servers) - 1})
 	}
 	r.group.Writers = r.writers
+	r.startProxied(ctx)
 	for _, w := range r.writers {
 		r.all.Go(func() { r.write(ctx, w) })
 	}
