@@ -46,6 +46,9 @@ func statusLine(r fleet.ProxyReport) string {
 func (p *proxy) takeReports(entries []consul.Entry) {
 	var others []fleet.ProxyReport
 	for _, e := range entries {
+		if e.Key == p.keys.Proxy(p.Config.Name) {
+			p.publisher.see(e.Value)
+		}
 		r, err := records.Decode[fleet.ProxyReport](e.Key, e.Value)
 		if err == nil && e.Session != "" && r.State == fleet.ProxyServing && !r.Local && r.Name == fleet.Base(e.Key) && r.Name != p.Config.Name {
 			others = append(others, r)

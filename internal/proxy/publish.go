@@ -36,6 +36,8 @@ type publisher struct {
 	mu     sync.Mutex
 	report fleet.ProxyReport
 	events []fleet.Event
+	// seen is the report as Consul has shown it since the last round; nil where it has not.
+	seen []byte
 
 	session string
 	written []byte
@@ -49,6 +51,9 @@ func newPublisher(p *proxy) *publisher {
 }
 
 func (u *publisher) show(r fleet.ProxyReport) { u.note(func() { u.report = r }) }
+
+// see takes what Consul has as the report. A write that timed out can get there after a newer one.
+func (u *publisher) see(value []byte) { u.note(func() { u.seen = value }) }
 
 func (u *publisher) tell(group, what, why string) {
 	u.p.Log.WithField("why", why).Info(what)
@@ -96,6 +101,10 @@ func (u *publisher) run(ctx context.Context) {
 func (u *publisher) round(ctx context.Context) error {
 	u.mu.Lock()
 	report := u.report
+	if u.seen != nil && !bytes.Equal(u.seen, u.written) {
+		u.written = nil
+	}
+	u.seen = nil
 	u.mu.Unlock()
 	if err := u.hold(ctx, report); err != nil {
 		u.compared = time.Time{}
