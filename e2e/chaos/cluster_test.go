@@ -21,6 +21,10 @@ const (
 	// minorityEnds is when a master that is cut off stops taking writes: the node timeout after a ping, which it
 	// sends to each peer at least each half of that. Its timer, which turns each 100 ms, has to see both.
 	minorityEnds = nodeTimeout*3/2 + 200*time.Millisecond + countsLate
+	// deafEnds is that for one that still hears its peers. Each pings it once more, up to half a node timeout and a turn
+	// after the cut, and tells when it has heard of the others. The master takes that for an answer of theirs, and so
+	// puts its own ping off (clusterProcessGossipSection; TestCutOffInACluster in e2e/redismodel).
+	deafEnds = minorityEnds + nodeTimeout/2 + 100*time.Millisecond
 )
 
 // clustered tells whether TOPOLOGY asks for a cluster.

@@ -141,6 +141,10 @@ func deaf(hold time.Duration) func(g group) history.Claim {
 			c.Dual, c.Isolated = maxLag+2*time.Second+countsLate-downAfter, maxLag+2*time.Second+countsLate
 			c.Reason = "L + 1 s after its replicas' last acknowledgement, which may come 1 s after the cut"
 		}
+		if g.shard > 0 {
+			c.Dual, c.Isolated, c.Fenced = deafEnds-nodeTimeout, deafEnds, deafEnds
+			c.Reason = "the node timeout after its next ping, which its peers' last word of each other puts off"
+		}
 		return c
 	}
 }

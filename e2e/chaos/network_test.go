@@ -27,7 +27,11 @@ func networkKinds() []kind {
 		}},
 		{"cut one way from master", sometimes, func(ctx context.Context, r *run) (*fault, error) {
 			n, err := r.aBoundedMaster(ctx)
-			return &fault{target: n.Name + " to its peers", hold: isolatedFor, isolated: n.Name, claim: deaf(isolatedFor), heal: n.Heal,
+			hold := isolatedFor
+			if r.groups[0].shard > 0 {
+				hold = deafEnds + time.Second
+			}
+			return &fault{target: n.Name + " to its peers", hold: hold, isolated: n.Name, claim: deaf(hold), heal: n.Heal,
 				start: func(ctx context.Context) error { return r.cutFrom(ctx, n) }}, err
 		}},
 		{"cut one way to master", sometimes, func(ctx context.Context, r *run) (*fault, error) {
