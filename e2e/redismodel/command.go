@@ -24,7 +24,7 @@ var commandFlags = map[string]int{
 	"GET": 0, "EXISTS": 0, "DBSIZE": 0, "KEYS": 0, "STRLEN": 0, "MGET": 0,
 	"PING": 0, "ECHO": whenLoading, "SELECT": whenLoading, "INFO": whenLoading, "ROLE": whenLoading, "CONFIG": whenLoading,
 	"ACL": whenLoading, "CLIENT": whenLoading, "TIME": whenLoading, "LASTSAVE": whenLoading,
-	"SUBSCRIBE": whenLoading, "UNSUBSCRIBE": whenLoading, "PUBLISH": whenLoading | mayFeed,
+	"SUBSCRIBE": whenLoading, "UNSUBSCRIBE": whenLoading, "PUBLISH": whenLoading | mayFeed, "PUBSUB": whenLoading,
 	"MULTI": whenLoading | atOnce, "EXEC": whenLoading | atOnce, "DISCARD": whenLoading | atOnce,
 	"REPLICAOF": whenLoading, "SLAVEOF": whenLoading, "REPLCONF": whenLoading, "PSYNC": 0, "WAIT": 0,
 	"SHUTDOWN": whenLoading, "SAVE": 0, "BGSAVE": 0, "BGREWRITEAOF": 0,
@@ -140,7 +140,7 @@ func arity(name string) int {
 		return 4
 	case "SET", "APPEND", "WAIT", "PUBLISH", "REPLICAOF", "SLAVEOF", "PSYNC", "SETNX":
 		return 3
-	case "GET", "DEL", "UNLINK", "EXISTS", "INCR", "KEYS", "CONFIG", "ACL", "CLIENT", "SELECT", "SUBSCRIBE", "STRLEN", "MGET", "ECHO", "CLUSTER":
+	case "GET", "DEL", "UNLINK", "EXISTS", "INCR", "KEYS", "CONFIG", "ACL", "CLIENT", "SELECT", "SUBSCRIBE", "STRLEN", "MGET", "ECHO", "CLUSTER", "PUBSUB":
 		return 2
 	}
 	return 1
@@ -271,6 +271,8 @@ func (s *server) plain(client *session, name string, args []string) value {
 		n := s.publish(args[1], args[2])
 		s.feed(args)
 		return num(n)
+	case "PUBSUB":
+		return s.pubsub(args[1], args[2:])
 	case "SAVE", "BGSAVE":
 		return s.saveCommand(name)
 	case "BGREWRITEAOF":
@@ -286,6 +288,9 @@ func (s *server) plain(client *session, name string, args []string) value {
 		s.dirty += changed
 		s.aof.write(s, args)
 		s.feed(args)
+		if witness := s.p.w.opt.Witness; witness != nil {
+			witness.Wrote(s.p.addr, args)
+		}
 	}
 	return v
 }

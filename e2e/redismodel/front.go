@@ -58,6 +58,9 @@ type front struct {
 	out      []byte // written by the client, no whole command yet
 	eof      bool
 	deadline time.Time
+	// unheard: the last write went out while nothing could come back. tell is Notify's.
+	unheard bool
+	tell    func()
 }
 
 func (f *front) answer(err error) { f.once.Do(func() { f.connected <- err }) }
@@ -78,6 +81,9 @@ func (f *front) received(m message) {
 }
 
 func (f *front) notify() {
+	if f.tell != nil {
+		f.tell()
+	}
 	select {
 	case f.changed <- struct{}{}:
 	default:
@@ -138,7 +144,7 @@ func (f *front) Write(b []byte) (int, error) {
 		}
 		return 0, net.ErrClosed
 	}
-	f.out = append(f.out, b...)
+	f.out, f.unheard = append(f.out, b...), f.deaf()
 	used := 0
 	for {
 		args, n, err := readCommand(f.out[used:])

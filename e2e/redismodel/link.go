@@ -194,6 +194,7 @@ func (c *conn) arrive(m message) {
 		c.drop()
 		c.tell()
 	case c.owner != nil:
+		c.witness(m)
 		c.do(func() {
 			if !c.gone {
 				c.owner.body.received(c, m)

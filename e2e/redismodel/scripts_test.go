@@ -13,6 +13,7 @@ func scripts() []script {
 		{name: "kill the master", why: "one replica is promoted, and the files say so", run: killMaster},
 		{name: "replies of a master", why: "auth, refusals, CONFIG, ACL", run: masterReplies},
 		{name: "replies of a replica", why: "S9, READONLY, the link's state", run: replicaReplies},
+		{name: "what a proxy asks", why: "PUBSUB NUMSUB, and UNSUBSCRIBE of one channel", run: proxyQuestions},
 		{name: "a master that goes on after all", why: "SHUTDOWN ABORT, and a pause over it", run: goesOnAfterAll},
 		{name: "histories", why: "replication ids and offsets through restarts and promotions", run: histories},
 		{name: "replies of a sentinel", why: "S3, S5, S7, S21, hello", run: sentinelReplies},

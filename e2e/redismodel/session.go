@@ -198,8 +198,7 @@ func (d *desk) common(s *session, args []string) (value, bool) {
 	case "SUBSCRIBE":
 		return d.subscribe(s, args[1:]), true
 	case "UNSUBSCRIBE":
-		s.subs = nil
-		return items(str("unsubscribe"), nothing(), num(0)), true
+		return d.unsubscribe(s, args[1:]), true
 	}
 	return value{}, false
 }
@@ -215,6 +214,35 @@ func (d *desk) subscribe(s *session, channels []string) (last value) {
 		}
 	}
 	return last
+}
+
+// unsubscribe without a channel leaves all.
+func (d *desk) unsubscribe(s *session, channels []string) value {
+	if len(channels) == 0 {
+		channels = slices.Clone(s.subs)
+	}
+	last := items(str("unsubscribe"), nothing(), num(0))
+	for i, ch := range channels {
+		s.subs = slices.DeleteFunc(s.subs, func(sub string) bool { return sub == ch })
+		last = items(str("unsubscribe"), str(ch), num(int64(len(s.subs))))
+		if i < len(channels)-1 {
+			s.reply(last)
+		}
+	}
+	return last
+}
+
+// pubsub knows NUMSUB.
+func (d *desk) pubsub(sub string, channels []string) value {
+	if !strings.EqualFold(sub, "NUMSUB") {
+		return fail("ERR unknown subcommand '" + sub + "'. Try PUBSUB HELP.")
+	}
+	counts := items()
+	for _, ch := range channels {
+		listeners := slices.DeleteFunc(slices.Clone(d.sessions), func(s *session) bool { return !slices.Contains(s.subs, ch) })
+		counts.list = append(counts.list, str(ch), num(int64(len(listeners))))
+	}
+	return counts
 }
 
 // publish hands a message to the local subscribers.

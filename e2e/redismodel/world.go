@@ -30,6 +30,8 @@ type Options struct {
 	NoTilt bool
 	// Trace is told what instances do, one line each; nil for nobody.
 	Trace func(at time.Time, who, what string)
+	// Witness is nil for nobody.
+	Witness Witness
 }
 
 // World is a simulated network with its hosts, processes and connections. All

@@ -48,6 +48,7 @@ func (w *World) settleCluster(ctx context.Context) {
 		w.trace("judge", "settled at %v", w.now())
 		w.cover.rule(wholeAtLast)
 		w.keptInCluster(ctx)
+		w.passage.lead(ctx)
 	}
 }
 

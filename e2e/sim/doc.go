@@ -40,5 +40,7 @@
 //	minority.go    whose sentinels still know the master
 //	excused.go     what a run lost, and what is not held to it therefore
 //	cluster_*.go   a cluster in the place of the group: schedules, seats, clients, the ledger of its keys, its end
+//	proxy*.go      two proxies in some seeds: their lives, their clients, what becomes of each write, where they lead
+//	poller.go      how a relay waits for the modelled network; pipe.go is the way to its clients
 //	coverage.go    how often each fault, label and transition came up
 package sim

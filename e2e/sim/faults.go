@@ -254,7 +254,7 @@ func (w *World) powerOff(n *node) {
 	w.mu.Unlock()
 	w.clients.lostPower(n)
 	w.redis.PowerOff(n.host)
-	for _, kind := range []string{"/agent", "/fence"} {
+	for _, kind := range []string{"/agent", "/fence", "/proxy"} {
 		for _, p := range w.running(n.name + kind) {
 			p.kill()
 		}

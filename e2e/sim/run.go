@@ -82,8 +82,13 @@ func newWorld(ctx context.Context, s Schedule, dir string, keepTrace bool) (*Wor
 	if err := w.key.WriteKey(w.keyFile); err != nil {
 		return nil, err
 	}
+	var witness redismodel.Witness
+	if s.Proxy != "" {
+		w.passage = newPassage(w)
+		witness = w.passage
+	}
 	w.redis = redismodel.New(redismodel.Options{
-		Seed: s.Seed, Delay: w.delay, SaveTime: func(a fleet.Addr, _ int) time.Duration { return w.saveTime(a.Host) },
+		Seed: s.Seed, Witness: witness, Delay: w.delay, SaveTime: func(a fleet.Addr, _ int) time.Duration { return w.saveTime(a.Host) },
 		Trace: func(_ time.Time, who, what string) {
 			w.trace(who, "%s", what)
 			w.failovers.told(who, what)
@@ -147,6 +152,16 @@ func (w *World) start(ctx context.Context) {
 	}
 	for i := range coordinatorCount {
 		begin(fmt.Sprintf("c%d", i+1), coordinatorHost(i+1), w.runCoordinator)
+	}
+	if w.passage == nil {
+		return
+	}
+	w.passage.proxies = w.newProxies()
+	for _, x := range w.passage.proxies {
+		begin(x.name, x.host, x.run)
+	}
+	if w.schedule.Cluster == 0 {
+		w.waits.Go(func() { w.passage.watch(ctx) })
 	}
 }
 

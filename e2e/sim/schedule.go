@@ -85,7 +85,9 @@ type Schedule struct {
 	Evidence bool
 	// Cluster is on how many machines the group is a cluster; 0 where it is none. Evidence gives it the longer node timeout.
 	Cluster int
-	Events  []Event
+	// Proxy is where the first of two proxies runs: beside a node, or apart, as the second does. Empty for no proxies.
+	Proxy  string
+	Events []Event
 }
 
 // times of a run.
@@ -124,6 +126,7 @@ func NewSchedule(seed uint64) Schedule {
 	s.resyncs()
 	s.planned()
 	s.groups()
+	s.proxies()
 	s.sort()
 	return s
 }
@@ -207,6 +210,9 @@ func (s Schedule) String() string {
 	if s.Cluster > 0 {
 		fmt.Fprintf(&b, "cluster nodes=%d\n", s.Cluster)
 	}
+	if s.Proxy != "" {
+		fmt.Fprintf(&b, "proxies first=%s\n", s.Proxy)
+	}
 	for _, e := range s.Events {
 		fmt.Fprintln(&b, e)
 	}
@@ -237,6 +243,9 @@ func ParseSchedule(text string) (Schedule, error) {
 			continue
 		}
 		if _, err := fmt.Sscanf(line, "cluster nodes=%d", &s.Cluster); err == nil {
+			continue
+		}
+		if _, err := fmt.Sscanf(line, "proxies first=%s", &s.Proxy); err == nil {
 			continue
 		}
 		e, err := parseEvent(line)

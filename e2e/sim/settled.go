@@ -73,6 +73,7 @@ func (w *World) settle(ctx context.Context) {
 	}
 	w.trace("judge", "settled at %v: %s", w.now(), verdict)
 	w.kept(ctx)
+	w.passage.lead(ctx)
 }
 
 func (w *World) hasSpec() bool {

@@ -13,7 +13,7 @@ var (
 	firstFlag    = flag.Uint64("sim.first", 1, "begin with this seed")
 	everyFlag    = flag.Uint64("sim.every", 1, "and from there every such")
 	repeatFlag   = flag.Int("sim.repeat", 0, "run that many of the seeds twice and compare")
-	withFlag     = flag.String("sim.with", "", "only the seeds whose schedules have a fault whose name begins so")
+	withFlag     = flag.String("sim.with", "", "only the seeds whose schedules have a fault whose name begins so, or proxies; several with commas")
 	dirFlag      = flag.String("sim.dir", "", "make the folders of the runs here")
 	noShrinkFlag = flag.Bool("sim.no-shrink", false, "do not shrink what fails")
 	topologyFlag = flag.String("sim.topology", "", "cluster: the seeds are those of a cluster")

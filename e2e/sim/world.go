@@ -43,6 +43,8 @@ type World struct {
 	roster  *roster
 	// ledger is nil where the group is no cluster.
 	ledger *ledger
+	// passage is nil where there are no proxies.
+	passage *passage
 
 	mu        sync.Mutex
 	lives     map[string]int

@@ -1,0 +1,43 @@
+package redismodel
+
+import (
+	"bufio"
+	"io"
+	"strings"
+	"time"
+)
+
+// proxyQuestions are those by which proxies count at a master, and hear of a planned failover.
+func proxyQuestions(s *stage) {
+	s.serverConf(1)
+	s.up(s.redis(1))
+	c, err := s.g.dial(s.t.Context(), s.redis(1).String())
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	defer c.Close()
+	_ = c.SetDeadline(time.Now().Add(30 * time.Second))
+	r := bufio.NewReader(c)
+	listener := func(line string, replies int) {
+		if line != "" {
+			_, _ = io.WriteString(c, wire(strings.Fields(line)...))
+		}
+		for range replies {
+			v, err := readValue(r)
+			s.see("the listener: %s %v", v.plain(), err)
+		}
+		s.tell(1, "PUBSUB NUMSUB notice writers")
+	}
+	listener("AUTH "+s.password, 1)
+	listener("SUBSCRIBE notice writers", 2)
+	s.tell(1, "PUBLISH notice hold", "CLIENT PAUSE 60000 WRITE")
+	listener("", 1)
+	listener("UNSUBSCRIBE writers", 1)
+	listener("UNSUBSCRIBE writers other", 2)
+	listener("SUBSCRIBE writers", 1)
+	s.tell(1, "CLIENT UNPAUSE")
+	listener("UNSUBSCRIBE notice", 1)
+	listener("UNSUBSCRIBE", 1)
+	listener("UNSUBSCRIBE", 1)
+	s.tell(1, "PUBSUB NUMSUB", "PUBSUB", "PUBSUB NONSENSE", "CONFIG GET masterauth", "CONFIG GET min-replicas-to-write")
+}

@@ -1,0 +1,117 @@
+package sim
+
+import (
+	"net"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/e2e/redismodel"
+	"github.com/redfleet/redfleet/internal/proxy/poll"
+)
+
+// poller is a relay's, over the modelled network and over pipes.
+type poller struct {
+	p *process
+	// late is how long the relay takes to get a core. It keeps the relay's timers apart from the watcher's.
+	late    time.Duration
+	stirred chan struct{}
+	sockets []*socket
+}
+
+func newPoller(p *process) *poller {
+	return &poller{p: p, late: p.w.chance.between(20*time.Microsecond, 80*time.Microsecond, "poller", p.name), stirred: make(chan struct{}, 1)}
+}
+
+// Attach is poll.Poller's.
+func (o *poller) Attach(conn net.Conn, h poll.Handler) (poll.Socket, error) {
+	s := &socket{poller: o, conn: conn, handler: h, reads: true}
+	if own, is := conn.(*processConn); is {
+		conn = own.Conn
+	}
+	s.Socket = conn.(redismodel.Socket)
+	s.Notify(o.Wake)
+	o.sockets = append(o.sockets, s)
+	return s, nil
+}
+
+// Wait is poll.Poller's. Here a relay stands still while its process does.
+func (o *poller) Wait(d time.Duration) []poll.Event {
+	if d > 0 && len(o.events()) == 0 {
+		timer := time.NewTimer(d)
+		select {
+		case <-o.stirred:
+		case <-timer.C:
+		}
+		timer.Stop()
+	}
+	dead := o.p.gate()
+	if time.Sleep(o.late); dead != nil {
+		return nil
+	}
+	select {
+	case <-o.stirred:
+	default:
+	}
+	return o.events()
+}
+
+func (o *poller) events() (events []poll.Event) {
+	for _, s := range o.sockets {
+		readable, ended := s.Readable()
+		e := poll.Event{Handler: s.handler, Read: readable && s.reads && !s.ended, Write: s.writes, Ended: ended && !s.ended}
+		if e.Read || e.Write || e.Ended {
+			events = append(events, e)
+		}
+	}
+	return events
+}
+
+// Wake is poll.Poller's.
+func (o *poller) Wake() { stir(o.stirred) }
+
+// Close is poll.Poller's.
+func (o *poller) Close() {}
+
+func stir(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// socket is a poll.Socket that always has room.
+type socket struct {
+	redismodel.Socket
+	poller               *poller
+	conn                 net.Conn
+	handler              poll.Handler
+	reads, writes, ended bool
+}
+
+func (s *socket) Read(b []byte) (int, error) {
+	if readable, _ := s.Readable(); !readable {
+		return 0, nil
+	}
+	n, err := s.conn.Read(b)
+	s.ended = err != nil
+	return n, err
+}
+
+func (s *socket) Write(b []byte) (int, error) { return s.conn.Write(b) }
+
+func (s *socket) Want(read, write bool) { s.reads, s.writes = read, write }
+
+func (s *socket) Close() {
+	s.Detach()
+	_ = s.conn.Close()
+}
+
+func (s *socket) Abort() {
+	s.Socket.Abort()
+	s.Close()
+}
+
+func (s *socket) Detach() int {
+	s.poller.sockets = slices.DeleteFunc(s.poller.sockets, func(other *socket) bool { return other == s })
+	return -1
+}

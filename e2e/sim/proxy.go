@@ -1,0 +1,113 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/proxy/relay"
+	"github.com/redfleet/redfleet/internal/proxy/watch"
+	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/specfile"
+)
+
+// apart is the place of a proxy that has a machine of its own. No cut and no loss of power hits that.
+const apart = "apart"
+
+// proxies draws, apart from all else, whether a seed has two proxies, and where. One beside a node is cut off with
+// it. Two apart both reach a master that the other nodes do not, which is when a new one has to wait for the fence.
+func (s *Schedule) proxies() {
+	r := chance(s.Seed).source("proxies")
+	if r.IntN(4) != 0 {
+		return
+	}
+	s.Proxy = "n" + strconv.Itoa(1+r.IntN(nodeCount))
+	if s.has(Isolate) && r.IntN(2) == 0 {
+		s.Proxy = apart
+	}
+}
+
+// proxy is one of the group "main": the real relay and watcher, with as little of the daemon as they need.
+type proxy struct {
+	w          *World
+	name, host string
+	// known is the route as its disk has it; nil before it has heard of one.
+	known atomic.Pointer[fleet.Route]
+}
+
+func (w *World) newProxies() (all []*proxy) {
+	for i, place := range []string{w.schedule.Proxy, apart} {
+		x := &proxy{w: w, name: fmt.Sprintf("p%d/proxy", i+1), host: fmt.Sprintf("10.0.0.%d", 31+i)}
+		if at := slices.IndexFunc(w.nodes, func(n *node) bool { return n.name == place }); at >= 0 {
+			x.name, x.host = place+"/proxy", w.nodes[at].host
+		}
+		all = append(all, x)
+	}
+	return all
+}
+
+// run is one life. Its clients are on its machine, and end with it.
+func (x *proxy) run(ctx context.Context, p *process) error {
+	client, err := consul.New(consul.Options{Transport: p, Jitter: p.jitter})
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	ctx, end := context.WithCancel(ctx)
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	defer end()
+	news := make(chan struct{}, 1)
+	tasks.Go(func() {
+		_ = client.WatchPrefix(ctx, keys.Routes(), func(entries []consul.Entry) { x.learn(entries); stir(news) }, keys.Routes())
+	})
+	var watcher *watch.Watcher
+	for group := ""; ctx.Err() == nil; {
+		switch route := x.known.Load(); {
+		case route == nil:
+		case watcher == nil:
+			watcher, group = x.serve(ctx, p, *route, &tasks), route.GroupID
+		case route.GroupID != group:
+			p.kill()
+		default:
+			watcher.SetGroup(*route)
+		}
+		select {
+		case <-news:
+		case <-ctx.Done():
+		}
+	}
+	return nil
+}
+
+func (x *proxy) learn(entries []consul.Entry) {
+	for _, e := range entries {
+		if route, err := records.Decode[fleet.Route](e.Key, e.Value); err == nil && route.Group == "main" {
+			x.known.Store(&route)
+		}
+	}
+}
+
+func (x *proxy) serve(ctx context.Context, p *process, route fleet.Route, tasks *sync.WaitGroup) *watch.Watcher {
+	c, log := specfile.ProxyConfig{}.WithDefaults(), x.w.logger(p)
+	watcher := watch.New(watch.Options{Dialer: lateDialer{p}, Log: log, Changed: func() {}}, route)
+	r := relay.New(relay.Options{Name: "sim", Cluster: route.Topology == fleet.Cluster, Clients: new(atomic.Int64), Poller: newPoller(p),
+		Limits: relay.Limits{Clients: c.MaxClients, ClientBuffer: c.ClientBufferMB << 20, GroupBuffer: c.GroupBufferMB << 20, Wait: proxyWait},
+		Dial:   p.DialContext, Watcher: watcher, Log: log})
+	tasks.Go(func() { r.Run(ctx) })
+	tasks.Go(func() { watcher.Run(ctx, r) })
+	for i := range writersOfProxy {
+		c := &writer{x: x, p: p, relay: r, name: fmt.Sprintf("%s.%d.%d", x.name, p.life, i+1)}
+		tasks.Go(func() { c.run(ctx) })
+	}
+	return watcher
+}
+
+// proxyWait is how long a command waits for a master: less than many faults last, so that some are given up.
+const proxyWait = 5 * time.Second

@@ -1,0 +1,76 @@
+package sim
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/proxy/relay"
+	"github.com/redfleet/redfleet/internal/resp"
+)
+
+const (
+	writersOfProxy = 2
+	// proxiedKeys is how many keys all writers share, each of which begins with proxiedKey.
+	proxiedKeys, proxiedKey = 6, "proxied:"
+)
+
+// writer is a client that knows nothing but its proxy. It sends pipelines of writes, each with a value of its own,
+// and none again.
+type writer struct {
+	x     *proxy
+	p     *process
+	relay *relay.Relay
+	name  string
+	sent  int
+}
+
+func (c *writer) run(ctx context.Context) {
+	w := c.x.w
+	r := w.chance.source("writer", c.name)
+	rest := func() { pause(ctx, 20*time.Millisecond+random(r, 300*time.Millisecond)) }
+	for rest(); ctx.Err() == nil; rest() {
+		conn, other := newPipe()
+		stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
+		c.relay.Accept(other, false)
+		replies := bufio.NewReader(conn)
+		_, _ = conn.Write(resp.Command("AUTH", w.clients.secret()))
+		got, err := reply(replies)
+		for got == "OK" && err == nil {
+			rest()
+			err = c.write(conn, replies, 1+r.IntN(3), r.IntN(proxiedKeys))
+		}
+		if ctx.Err() == nil {
+			w.passage.failed(c.name, fmt.Sprintf("its connection ends, after %v to AUTH", got))
+		}
+		stop()
+		_ = conn.Close()
+	}
+}
+
+// write sends so many writes to one key at once, and reads what became of them.
+func (c *writer) write(conn *pipe, replies *bufio.Reader, n, key int) error {
+	if err := c.p.gate(); err != nil {
+		return err
+	}
+	var pipeline []byte
+	var writes []*write
+	for range n {
+		c.sent++
+		one := c.x.w.passage.begin(c, c.sent)
+		writes, pipeline = append(writes, one), append(pipeline, resp.Command("SET", proxiedKey+strconv.Itoa(key), one.value)...)
+	}
+	if _, err := conn.Write(pipeline); err != nil {
+		return err
+	}
+	for _, one := range writes {
+		got, err := reply(replies)
+		if err != nil {
+			return err
+		}
+		c.x.w.passage.answered(one, fmt.Sprint(got))
+	}
+	return nil
+}

@@ -1,0 +1,35 @@
+package sim
+
+import (
+	"context"
+	"net"
+	"time"
+)
+
+// lateDialer is a watcher's. Its questions time out after a whole number of its rounds, and which of two timers of
+// one instant goes first is not the same in each run. So each error comes a moment late.
+type lateDialer struct{ p *process }
+
+// DialContext is the process's.
+func (d lateDialer) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
+	late := d.p.w.chance.between(time.Microsecond, 20*time.Microsecond, "error", d.p.name, addr, d.p.w.now().String())
+	c, err := d.p.DialContext(ctx, network, addr)
+	if err != nil {
+		time.Sleep(late)
+		return nil, err
+	}
+	return lateConn{c, late}, nil
+}
+
+type lateConn struct {
+	net.Conn
+	late time.Duration
+}
+
+func (c lateConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if err != nil {
+		time.Sleep(c.late)
+	}
+	return n, err
+}

@@ -1,0 +1,134 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/proxy/lead"
+)
+
+const (
+	// lookAtSentinels is how often it is noted whom they name.
+	lookAtSentinels = 20*time.Millisecond + 13*time.Nanosecond
+	// proxiesIn is how long the proxies may take until they lead to the master of a group that is at rest.
+	proxiesIn = 5 * time.Second
+)
+
+// What the runs with proxies have to come to.
+const (
+	proxiesMoved = "through a proxy: writes reach another master"
+	proxiesLead  = "through a proxy: both lead to the master in the end"
+)
+
+// naming is a master as most sentinels name it: those that a proxy knows and reaches, or, without one, the group's.
+type naming struct {
+	to     *proxy
+	master fleet.Addr
+}
+
+// arrival is a write at a master's host.
+type arrival struct {
+	*write
+	master fleet.Addr
+	when   time.Duration
+}
+
+// watch looks at the sentinels until ctx ends.
+func (s *passage) watch(ctx context.Context) {
+	for ; ctx.Err() == nil; pause(ctx, lookAtSentinels) {
+		for _, x := range s.proxies {
+			if route := x.known.Load(); route != nil {
+				s.look(x, x.host, route)
+			}
+		}
+		// No fault lies between Consul and the proxy that is apart, but those that hit all.
+		if route := s.proxies[1].known.Load(); route != nil {
+			s.look(nil, "", route)
+		}
+		s.judgeArrivals()
+	}
+}
+
+func (s *passage) look(to *proxy, host string, route *fleet.Route) {
+	votes := map[fleet.Addr]int{}
+	for _, m := range route.Sentinels {
+		master := s.w.redis.Names(host, m.Addr, route.MasterName)
+		if votes[master]++; votes[master] == fleet.Majority(len(route.Sentinels)) {
+			s.mu.Lock()
+			s.named[naming{to, master}] = s.w.now()
+			s.mu.Unlock()
+		}
+	}
+}
+
+// judgeArrivals follows a look, since a proxy can be at a new master sooner than the next one.
+func (s *passage) judgeArrivals() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, a := range s.arrivals {
+		if late := a.when - s.named[naming{a.by.x, a.master}] - lookAtSentinels; late > lead.Fence {
+			s.w.fail("proxy-lease", "%s reaches %s %v after most sentinels named that to its proxy", a.value, a.master, late)
+		}
+		switch {
+		case a.master == s.master:
+		case s.named[naming{nil, a.master}] < s.since: // else the sentinels have come to it, or back to it
+			s.w.fail("proxy-fence", "%s reaches %s, %v after a write reached its successor %s", a.value, a.master, a.when-s.since, s.master)
+		default:
+			if s.w.trace("judge", "writes through proxies reach %s", a.master); s.since > 0 {
+				s.w.cover.rule(proxiesMoved)
+			}
+			s.master, s.since = a.master, a.when
+		}
+	}
+	s.arrivals = s.arrivals[:0]
+}
+
+// lead wants a new write through each proxy carried out by a master. The group is at rest. A nil passage wants nothing.
+func (s *passage) lead(ctx context.Context) {
+	if s == nil {
+		return
+	}
+	if slices.ContainsFunc(s.proxies, func(x *proxy) bool { return x.known.Load() == nil }) && s.w.verdict() != "" {
+		s.w.cover.rule("through a proxy: nothing, since Consul never had the group as one that serves")
+		return
+	}
+	since := s.w.now()
+	for why := s.astray(since); why != ""; why = s.astray(since) {
+		if s.w.now() > since+proxiesIn {
+			s.w.fail("proxy-leads", "%v after the group came to rest %s", proxiesIn, why)
+			return
+		}
+		pause(ctx, 100*time.Millisecond)
+	}
+	s.w.cover.rule(proxiesLead)
+}
+
+func (s *passage) astray(since time.Duration) string {
+	for _, x := range s.proxies {
+		s.mu.Lock()
+		var last write
+		if s.passed[x] != nil {
+			last = *s.passed[x]
+		}
+		s.mu.Unlock()
+		if last.began <= since {
+			return "no write has gone through " + x.name
+		}
+		if !s.w.takesWritesAt(last.at) {
+			return fmt.Sprintf("%s leads to %s, which is not the master", x.name, last.at)
+		}
+	}
+	return ""
+}
+
+// takesWritesAt: it is a server of the group "main" that takes writes.
+func (w *World) takesWritesAt(at fleet.Addr) bool {
+	if w.schedule.Cluster == 0 && !slices.ContainsFunc(w.members(), func(n *node) bool { return n.host == at.Host }) {
+		return false
+	}
+	p := w.systemd[at.Host].serverAt(at.Port)
+	return p != nil && p.TakesWrites()
+}
