@@ -201,6 +201,19 @@ func TestDualIsTheOverlap(t *testing.T) {
 	})
 }
 
+// TestDualTakesAnOrder: two servers took writes at once only where the old one was asked after the new one had answered.
+func TestDualTakesAnOrder(t *testing.T) {
+	for lastStart, want := range map[time.Duration]time.Duration{940 * ms: 0, 1002 * ms: 0, 1003 * ms: 5 * ms} {
+		old := Probe{Node: "n1", From: ms, FirstEnd: 2 * ms, LastStart: lastStart, To: 1005 * ms}
+		next := Probe{Node: "n2", From: 1000 * ms, FirstEnd: 1002 * ms, LastStart: 2000 * ms, To: 2001 * ms}
+		for _, probes := range [][]Probe{{old, next}, {next, old}} {
+			if got := dual(probes, window{to: time.Minute}); got != want {
+				t.Errorf("the old one was last asked at %s: %s, want %s", lastStart, got, want)
+			}
+		}
+	}
+}
+
 // TestSpans: what goes in can be looked up, and nothing else.
 func TestSpans(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {

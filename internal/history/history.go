@@ -114,6 +114,9 @@ type Probe struct {
 	From  time.Duration `json:"s"`
 	To    time.Duration `json:"e"`
 	Tries int           `json:"tries"`
+	// FirstEnd is the end of the first try, LastStart the start of the last one; 0 where they are not known.
+	FirstEnd  time.Duration `json:"first_end,omitempty"`
+	LastStart time.Duration `json:"last_start,omitempty"`
 }
 
 // Accepted tells whether the server took the writes.

@@ -31,7 +31,7 @@ func dual(probes []Probe, w window) (sum time.Duration) {
 	}
 	for i, a := range accepted {
 		for _, b := range accepted[i+1:] {
-			if a.Node == b.Node {
+			if a.Node == b.Node || a.mayPrecede(b) || b.mayPrecede(a) {
 				continue
 			}
 			from, to := max(a.From, b.From), min(a.To, b.To)
@@ -40,6 +40,10 @@ func dual(probes []Probe, w window) (sum time.Duration) {
 	}
 	return sum
 }
+
+// mayPrecede: its last try was sent before the other row's first was answered, so all its writes may have come first.
+// A planned failover in a cluster can take less time than a busy prober takes to read an answer.
+func (p Probe) mayPrecede(o Probe) bool { return p.LastStart > 0 && p.LastStart <= o.FirstEnd }
 
 // overlap is how long two spans of time have in common.
 func overlap(a, b, from, to time.Duration) time.Duration {

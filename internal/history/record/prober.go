@@ -28,9 +28,9 @@ func (r *Recorder) probe(ctx context.Context, node string) {
 		defer r.mu.Unlock()
 		if probe < 0 || r.group.Probes[probe].Class != class {
 			probe = len(r.group.Probes)
-			r.group.Probes = append(r.group.Probes, history.Probe{Node: node, Class: class, From: start})
+			r.group.Probes = append(r.group.Probes, history.Probe{Node: node, Class: class, From: start, FirstEnd: end})
 		}
-		r.group.Probes[probe].To = end
+		r.group.Probes[probe].LastStart, r.group.Probes[probe].To = start, end
 		r.group.Probes[probe].Tries++
 		if role < 0 || r.group.Roles[role].Role != is {
 			role = len(r.group.Roles)
