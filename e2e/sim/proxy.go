@@ -33,6 +33,18 @@ func (s *Schedule) proxies() {
 	}
 }
 
+// NewProxySchedule draws one cut around the first master of a group with proxies, which few of the usual seeds have.
+func NewProxySchedule(seed uint64) Schedule {
+	r := chance(seed).source("proxies")
+	s := Schedule{Seed: seed, Persist: true, Proxy: []string{apart, "n1", "n2"}[r.IntN(3)]}
+	cut := Event{At: 8*time.Second + random(r, 2*time.Second), Kind: Isolate, Target: "n1", Other: "n2", For: 2*time.Second + random(r, 6*time.Second)}
+	if s.Proxy == "n2" && r.IntN(2) == 0 {
+		cut.Kind = CutOneWay
+	}
+	s.Events = []Event{{At: time.Second, Kind: Apply, Target: "main"}, cut}
+	return s
+}
+
 // proxy is one of the group "main": the real relay and watcher, with as little of the daemon as they need.
 type proxy struct {
 	w          *World

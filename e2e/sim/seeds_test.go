@@ -36,7 +36,7 @@ func TestSeeds(t *testing.T) {
 func TestWorker(t *testing.T) {
 	for i := range max(*seedsFlag, 1) {
 		seed := *firstFlag + uint64(i)**everyFlag
-		if !scheduleOf(seed).with(*withFlag) {
+		if *withFlag != "" && !strings.Contains(scheduleOf(seed).String(), ": "+*withFlag) {
 			continue
 		}
 		l := runSeed(t, seed)
@@ -49,16 +49,6 @@ func TestWorker(t *testing.T) {
 		}
 		fmt.Fprintf(os.Stdout, "%s%s\n", LinePrefix, b)
 	}
-}
-
-// with: it has all that a list with commas names, which are beginnings of faults' names, or of "proxies first=n1".
-func (s Schedule) with(list string) bool {
-	for name := range strings.SplitSeq(list, ",") {
-		if text := s.String(); !strings.Contains(text, ": "+name) && !strings.Contains(text, "\n"+name) {
-			return false
-		}
-	}
-	return true
 }
 
 func runSeed(t *testing.T, seed uint64) Line {

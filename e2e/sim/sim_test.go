@@ -13,17 +13,20 @@ var (
 	firstFlag    = flag.Uint64("sim.first", 1, "begin with this seed")
 	everyFlag    = flag.Uint64("sim.every", 1, "and from there every such")
 	repeatFlag   = flag.Int("sim.repeat", 0, "run that many of the seeds twice and compare")
-	withFlag     = flag.String("sim.with", "", "only the seeds whose schedules have a fault whose name begins so, or proxies; several with commas")
+	withFlag     = flag.String("sim.with", "", "only the seeds whose schedules have a fault whose name begins so")
 	dirFlag      = flag.String("sim.dir", "", "make the folders of the runs here")
 	noShrinkFlag = flag.Bool("sim.no-shrink", false, "do not shrink what fails")
-	topologyFlag = flag.String("sim.topology", "", "cluster: the seeds are those of a cluster")
+	topologyFlag = flag.String("sim.topology", "", "cluster: the seeds are those of a cluster; proxies: those of NewProxySchedule")
 	fileFlag     = flag.String("sim.schedule", "", "run the schedule in this file and print all that happens")
 )
 
 // scheduleOf is what a seed stands for in the topology that was asked for.
 func scheduleOf(seed uint64) Schedule {
-	if *topologyFlag == "cluster" {
+	switch *topologyFlag {
+	case "cluster":
 		return NewClusterSchedule(seed)
+	case "proxies":
+		return NewProxySchedule(seed)
 	}
 	return NewSchedule(seed)
 }

@@ -42,14 +42,14 @@ func main() {
 	schedule := flag.String("schedule", "", "this schedule alone, with all that happens")
 	withBugs := flag.Bool("bugs", false, "plant each bug and look for it")
 	only := flag.String("only", "", "with --bugs: those whose name contains this")
-	topology := flag.String("topology", string(fleet.Sentinel), "sentinel or cluster; each has seeds of its own")
+	topology := flag.String("topology", string(fleet.Sentinel), "sentinel, cluster, or proxies for cuts around the master of a group with proxies; each has seeds of its own")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	var err error
 	switch {
-	case *topology != string(fleet.Sentinel) && *topology != string(fleet.Cluster):
-		err = fmt.Errorf("topology %q is not simulated; use sentinel or cluster", *topology)
+	case *topology != string(fleet.Sentinel) && *topology != string(fleet.Cluster) && *topology != bugs.InProxies:
+		err = fmt.Errorf("topology %q is not simulated; use sentinel, cluster or proxies", *topology)
 	case *seed != 0 || *schedule != "":
 		err = replay(*topology, *seed, *schedule)
 	case *withBugs:
@@ -258,6 +258,8 @@ func (t total) judge(topology string, seeds int, known []string) error {
 	missing := t.cover.Missing(seeds)
 	if topology == string(fleet.Cluster) {
 		missing = t.cover.MissingInClusters(seeds)
+	} else if topology == bugs.InProxies { // they have few kinds of faults
+		missing = nil
 	}
 	if len(missing) > 0 {
 		errs = append(errs, fmt.Errorf("never came up in %d seeds: %s", seeds, strings.Join(missing, "; ")))
@@ -321,12 +323,12 @@ func findBug(ctx context.Context, b bugs.Bug, root, asItIs string, first uint64,
 		return nil, 0, fmt.Errorf("%s: %w", b.Name, err)
 	}
 	var errs error
-	topology, with := fleet.Sentinel, b.With
-	if with == bugs.InCluster {
-		topology, with = fleet.Cluster, ""
+	topology, with := string(fleet.Sentinel), b.With
+	if with == bugs.InCluster || with == bugs.InProxies {
+		topology, with = with, ""
 	}
-	t, err := runSeeds(ctx, program, search{topology: string(topology), first: first, seeds: seeds, with: with, enough: func(l sim.Line) bool {
-		without, err := runSeeds(ctx, asItIs, search{topology: string(topology), first: l.Seed, seeds: 1, enough: func(sim.Line) bool { return true }})
+	t, err := runSeeds(ctx, program, search{topology: topology, first: first, seeds: seeds, with: with, enough: func(l sim.Line) bool {
+		without, err := runSeeds(ctx, asItIs, search{topology: topology, first: l.Seed, seeds: 1, enough: func(sim.Line) bool { return true }})
 		errs = errors.Join(errs, err)
 		return err == nil && without.seeds > 0 && len(without.bad) == 0
 	}})

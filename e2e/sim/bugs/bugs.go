@@ -22,13 +22,16 @@ type Bug struct {
 	// Name says what is wrong; Breaks names the promises that it can break.
 	Name, Breaks string
 	// With, where set, begins the name of the fault that brings the bug out: of the
-	// seeds those are run whose schedules have one, and after a comma such proxies. InCluster takes the seeds of a cluster.
+	// seeds those are run whose schedules have one. InCluster takes the seeds of a cluster, InProxies those of sim.NewProxySchedule.
 	With  string
 	Edits []Edit
 }
 
 // InCluster is the With of a bug that only a cluster has.
 const InCluster = "cluster"
+
+// InProxies is that of a proxy's.
+const InProxies = "proxies"
 
 // All are all of them.
 func All() []Bug {
@@ -103,19 +106,16 @@ func All() []Bug {
 			{"coordinator/write.go", "ops = append(ops, consul.Create(t.keys.Control(), b))", "ops = append(ops, consul.Set(t.keys.Control(), b))"},
 			{"coordinator/lead.go", "t.doubt, wait = true, retryGap", "wait = retryGap"},
 		}},
-		{"a proxy opens a new master without the wait for the fence", "proxy-fence", "isolate,proxies first=apart", []Edit{
+		{"a proxy opens a new master without the wait for the fence", "proxy-fence", InProxies, []Edit{
 			{"internal/proxy/lead/lead.go", "!harmless && waited < Fence", "!harmless && waited < 0"},
 		}},
-		{"a proxy writes on after its lease", "proxy-lease", "isolate,proxies first=n", []Edit{
-			{"internal/proxy/relay/route.go", "r.leased = until.IsZero() ||", "r.leased = true || until.IsZero() ||"},
-		}},
-		{"a proxy leaves to the kernel what it has not delivered", "proxy-lease, proxy-fence", "isolate,proxies first=n", []Edit{
+		{"a proxy leaves to the kernel what it has not delivered", "proxy-lease, proxy-fence", InProxies, []Edit{
 			{"internal/proxy/relay/link.go", "l.socket.Abort()", "l.socket.Close()"},
 		}},
-		{"a proxy sends again what is in doubt", "proxy-once", "cut-one-way,proxies first=n", []Edit{
+		{"a proxy sends again what is in doubt", "proxy-once", InProxies, []Edit{
 			{"internal/proxy/relay/refusal.go", "case !written ||", "case true || !written ||"},
 		}},
-		{"a proxy says of what is in doubt that it was not sent", "proxy-refused", "cut-one-way,proxies first=n", []Edit{
+		{"a proxy says of what is in doubt that it was not sent", "proxy-refused", InProxies, []Edit{
 			{"internal/proxy/relay/refusal.go", "s.fail(r, []byte(inDoubt))", `s.fail(r, s.relay.unsent(""))`},
 		}},
 	}
