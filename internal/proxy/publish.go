@@ -111,7 +111,7 @@ func (u *publisher) round(ctx context.Context) error {
 		return err
 	}
 	err := errors.Join(u.register(ctx, report), u.record(ctx))
-	if report.State == fleet.ProxyStopped {
+	if report.State == fleet.ProxyStopped && u.session != "" {
 		err, u.session = errors.Join(err, u.p.client.DestroySession(ctx, u.session)), ""
 	}
 	return err

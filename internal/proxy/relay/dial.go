@@ -95,6 +95,9 @@ func (r *Relay) dial(key linkKey, owner *session) *link {
 }
 
 func (l *link) connect(conn net.Conn, err error) {
+	if tcp, ok := conn.(*net.TCPConn); ok {
+		_ = tcp.SetLinger(0) // so the kernel delivers nothing late for a proxy that was killed
+	}
 	switch {
 	case err == nil && l.closed:
 		_ = conn.Close()
