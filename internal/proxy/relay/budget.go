@@ -9,12 +9,12 @@ import (
 
 // charge counts what is kept for the session now.
 func (s *session) charge() int {
-	size := len(s.in) + s.backlog.size + s.kept + s.out.size
+	size := max(len(s.in), cap(s.inPiece)) + s.backlog.size + s.kept + s.out.size
 	if s.Transaction != nil {
 		size += len(s.Transaction.Commands)
 	}
 	for _, l := range s.links {
-		size += len(l.partial)
+		size += max(len(l.partial), cap(l.partialPiece))
 	}
 	s.relay.stats.Buffered += size - s.charged
 	s.charged = size

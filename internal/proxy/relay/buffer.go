@@ -13,10 +13,10 @@ type buffer struct {
 const (
 	piece, smallPiece = 64 << 10, 512
 	// sparePieces and spareBytes bound what is kept for later use, of pieces and of requests.
-	sparePieces, spareBytes = 64, 4 << 20
+	sparePieces, spareBytes = 256, 32 << 20
 )
 
-// spare is what is not in use at the moment.
+// spare is what is not in use at the moment. A relay that has nothing to do drops it.
 type spare struct {
 	pieces   [][]byte
 	requests *request
@@ -30,6 +30,26 @@ func (p *spare) piece() (b []byte) {
 	}
 	b, p.pieces = p.pieces[n-1], p.pieces[:n-1]
 	return b
+}
+
+func (p *spare) keepPiece(b []byte) {
+	if cap(b) == piece && len(p.pieces) < sparePieces {
+		p.pieces = append(p.pieces, b[:0])
+	}
+}
+
+// rest copies the beginning of a command or a reply out of the relay's buffer. A stream of large ones has one after
+// each read, so that goes into a piece, which is given back when there is none.
+func (p *spare) rest(held *[]byte, data []byte) []byte {
+	if len(data) <= smallPiece || len(data) > piece {
+		p.keepPiece(*held)
+		*held = nil
+		return append([]byte(nil), data...)
+	}
+	if *held == nil {
+		*held = p.piece()
+	}
+	return append(*held, data...)
 }
 
 func (b *buffer) add(p *spare, data []byte) {
@@ -63,9 +83,8 @@ func (b *buffer) drop(p *spare, n int) {
 	if b.from < len(used) {
 		return
 	}
-	if b.from = 0; cap(used) == piece && len(p.pieces) < sparePieces {
-		p.pieces = append(p.pieces, used[:0])
-	}
+	b.from = 0
+	p.keepPiece(used)
 	if b.pieces[0] = nil; len(b.pieces) == 1 {
 		b.pieces = b.pieces[:0]
 	} else {

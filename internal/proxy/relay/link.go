@@ -34,8 +34,8 @@ type link struct {
 	pending    int
 	replies    resp.Replies
 	// partial is the beginning of a reply; oversize says that some of it was dropped.
-	partial  []byte
-	oversize bool
+	partial, partialPiece []byte
+	oversize              bool
 	use
 }
 
@@ -134,17 +134,22 @@ func (l *link) Ready(e poll.Event) {
 
 // read tells whether there was anything.
 func (l *link) read() bool {
-	data := l.relay.buffer()
-	n, err := l.socket.Read(data)
+	data, begun := l.relay.buffer(), 0
+	if len(l.partial) <= piece {
+		begun = len(l.partial)
+	}
+	n, err := l.socket.Read(data[begun:])
 	if err != nil {
 		l.breaks(err)
 	}
-	if data = data[:n]; n == 0 {
+	if n == 0 {
 		return false
 	}
-	continued := len(l.partial) > 0
-	if continued {
+	continued := len(l.partial) > begun
+	if data = data[:begun+n]; continued {
 		data = append(l.partial, data...)
+	} else {
+		copy(data, l.partial)
 	}
 	for len(data) > 0 && !l.closed {
 		length, err := l.replies.Next(data)
@@ -167,9 +172,9 @@ func (l *link) keep(data []byte, owned bool) {
 		data, owned = data[l.replies.Forget(len(data)):], false
 	}
 	if l.partial = data; !owned {
-		l.partial = append([]byte(nil), data...)
+		l.partial = l.relay.spare.rest(&l.partialPiece, data)
 	}
-	if l.owner != nil && len(data) > 0 {
+	if l.owner != nil { // which is charged with it
 		l.owner.stir()
 	}
 }

@@ -86,6 +86,8 @@ type Relay struct {
 	input, name []byte
 	args        [][]byte
 	spare       spare
+	// counted are the commands when it last tidied.
+	counted int
 }
 
 // Stats are what a relay has done, and has in hand.
@@ -156,11 +158,7 @@ func (r *Relay) round() {
 		r.tidy()
 	}
 	if len(r.waiting) > 0 && (r.changed || r.now.Sub(r.retried) >= retryEvery) {
-		for _, s := range r.waiting {
-			s.waits = false
-			s.stir()
-		}
-		r.waiting, r.retried = emptied(r.waiting), r.now
+		r.resume()
 	}
 	r.changed = false
 	for i := 0; i < len(r.stirred); i++ {
@@ -182,6 +180,19 @@ func (r *Relay) round() {
 	if r.look {
 		r.look = false
 		r.Watcher.Look()
+	}
+}
+
+// resume has those that wait go first, in their order: else those that were just answered would keep a full link full.
+func (r *Relay) resume() {
+	for _, s := range r.stirred {
+		if !s.waits {
+			r.waiting = append(r.waiting, s)
+		}
+	}
+	r.stirred, r.waiting, r.retried = r.waiting, emptied(r.stirred), r.now
+	for _, s := range r.stirred {
+		s.waits, s.stirred = false, true
 	}
 }
 

@@ -100,7 +100,9 @@ func TestASubscriberChangesItsProtocol(t *testing.T) {
 	c.Want("HELLO 3", "%7…")
 	c.Want("SUBSCRIBE a", ">[subscribe a :1]")
 	c.Want("HELLO 2", "[server…")
-	redistest.Until(t, "its link has followed", func() bool { return !strings.Contains(fmt.Sprint(r.master.Do("CLIENT", "LIST", "TYPE", "pubsub")), "resp=3") })
+	redistest.Until(t, "its link has followed", func() bool {
+		return !strings.Contains(fmt.Sprint(r.master.Do("CLIENT", "LIST", "TYPE", "pubsub")), "resp=3")
+	})
 	r.master.Do("PUBLISH", "a", 1)
 	c.Gets("[message a 1]")
 }

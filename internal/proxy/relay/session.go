@@ -1,7 +1,6 @@
 package relay
 
 import (
-	"bytes"
 	"container/list"
 	"net"
 	"time"
@@ -58,6 +57,7 @@ type session struct {
 
 	// in is what is being read as commands, and backlog what comes after that.
 	in       []byte
+	inPiece  []byte
 	commands resp.Commands
 	backlog  buffer
 	out      buffer
@@ -88,7 +88,7 @@ type session struct {
 const (
 	// A session has no more than so many requests and bytes of them on their way, and no more requests than
 	// would bring replyWindow with replies as large as its last ones. Those of a new one count as firstReply.
-	mostQueued, mostKept, replyWindow, firstReply = 1024, 1 << 20, 2 << 20, 64 << 10
+	mostQueued, mostKept, replyWindow, firstReply = 256, 1 << 20, 2 << 20, 512 << 10
 	// tlsHandshake is the first byte of TLS, and tlsRefusal the alert "handshake failure".
 	tlsHandshake, tlsRefusal = 0x16, "\x15\x03\x03\x00\x02\x02\x28"
 )
@@ -125,7 +125,11 @@ func (s *session) Ready(e poll.Event) {
 
 // read tells whether there was anything.
 func (s *session) read() bool {
-	input := s.relay.buffer()[:clientRead]
+	all, begun := s.relay.buffer(), 0
+	if len(s.in) <= piece && s.backlog.size == 0 {
+		begun = len(s.in)
+	}
+	input := all[begun : begun+clientRead]
 	n, err := s.socket.Read(input)
 	if err != nil {
 		s.ended, s.gaveUp = true, !s.since.IsZero() && s.relay.now.Sub(s.since) >= retryEvery
@@ -138,13 +142,14 @@ func (s *session) read() bool {
 		s.push([]byte(tlsRefusal))
 		s.closing = true
 	case s.closing:
-	case len(s.in) > 0 || s.backlog.size > 0:
+	case len(s.in) > begun || s.backlog.size > 0:
 		s.backlog.add(&s.relay.spare, input[:n])
 	default: // whole commands are copied once, into their requests
-		s.in = input[:n]
+		copy(all, s.in)
+		s.in = all[:begun+n]
 		for s.take() {
 		}
-		s.in = bytes.Clone(s.in)
+		s.in = s.relay.spare.rest(&s.inPiece, s.in)
 	}
 	s.Spoke = true
 	return true
@@ -211,6 +216,9 @@ func (s *session) clogged() bool { return s.out.size >= s.relay.Limits.ClientBuf
 func (s *session) flush() {
 	if s.closed {
 		return
+	}
+	if s.in == nil {
+		s.relay.spare.rest(&s.inPiece, nil)
 	}
 	clogged := s.clogged()
 	if s.socket != nil {

@@ -17,7 +17,10 @@ const (
 
 // tidy ends the links that are of no use, and those by which a write could reach a master late.
 func (r *Relay) tidy() {
-	r.tidied = r.now
+	if r.tidied = r.now; r.stats.Commands == r.counted {
+		r.spare = spare{}
+	}
+	r.counted = r.stats.Commands
 	lapsed := !r.leased && r.now.Sub(r.route.Until) >= answerIn
 	for _, l := range all[*link](&r.links) {
 		switch idle := r.now.Sub(l.used); {
