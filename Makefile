@@ -132,7 +132,7 @@ vagrant-test: ## a real `vagrant up` to verified, halt of the master, return, de
 
 SEEDS ?= 1000
 .PHONY: sim
-sim: ## the simulation: SEEDS=10000 many, SEED=123 one with all that happens, SCHEDULE=file one again, TOPOLOGY=cluster
+sim: ## the simulation: SEEDS=10000 many, SEED=123 one with all that happens, SCHEDULE=file one again, TOPOLOGY=cluster or proxies
 	@go run ./e2e/simulate --seeds $(SEEDS) $(if $(TOPOLOGY),--topology $(TOPOLOGY)) $(if $(KNOWN),--known $(KNOWN)) $(if $(filter command environment,$(origin SEED)),--seed $(SEED)) $(if $(SCHEDULE),--schedule $(SCHEDULE))
 
 .PHONY: sim-cuts
