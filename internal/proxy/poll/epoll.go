@@ -74,7 +74,12 @@ func (p *Epoll) Attach(conn net.Conn, h Handler) (Socket, error) {
 
 // Wait is Poller's.
 func (p *Epoll) Wait(d time.Duration) []Event {
-	n, _ := unix.EpollWait(p.fd, p.raw, int(d.Milliseconds())) // only a signal fails it
+	// Under load something is ready at once, and then the scheduler need not know. Only a signal fails either call.
+	ready, _, _ := unix.RawSyscall6(unix.SYS_EPOLL_PWAIT, uintptr(p.fd), uintptr(unsafe.Pointer(&p.raw[0])), atOnce, 0, 0, 0)
+	n := int(ready)
+	if n <= 0 && d > 0 {
+		n, _ = unix.EpollWait(p.fd, p.raw, int(d.Milliseconds()))
+	}
 	p.events = p.events[:0]
 	for _, e := range p.raw[:max(n, 0)] {
 		s := p.sockets[e.Fd]
