@@ -102,6 +102,8 @@ func TestNext(t *testing.T) {
 		{"the master is dead", []Facts{led, whole(1, 250).with(dead(1))}, "the master does not answer: refused; leased"},
 		{"it loads", []Facts{led, whole(1, 250).with(server(1, func(s *Server) { s.Loading = true }))}, "the master n1:6379 loads its data; leased"},
 		{"it is a replica", []Facts{led, whole(1, 250).with(server(1, func(s *Server) { s.Role = fleet.RoleReplica }))}, "n1:6379 is named as the master, and says that it is a replica; leased"},
+		{"it is a replica that loads", []Facts{led, whole(1, 250).with(server(1, func(s *Server) { s.Role, s.Loading = fleet.RoleReplica, true }))}, "n1:6379 is named as the master, and says that it is a replica; leased"},
+		{"it was started anew, and loads", []Facts{led, whole(1, 250).with(server(1, func(s *Server) { s.ReplID, s.Loading = "other", true }))}, "the master n1:6379 loads its data; leased"},
 		{"it was started anew", []Facts{led, whole(1, 250).with(silent(2), server(1, func(s *Server) { s.ReplID = "other" }))}, "n1 until 1250, lineage 2"},
 		{"it has too few replicas, and is no new one", []Facts{led, whole(1, 250).with(server(1, func(s *Server) { s.Short = true }))}, "n1 until 1250, lineage 1"},
 		{"one is named that nobody has asked", []Facts{led, whole(2, 250).with(func(f *Facts) { f.Servers = f.Servers[:1] })}, "the master does not answer: n2:6379; soon"},

@@ -107,8 +107,9 @@ func TestClusterSlotMoves(t *testing.T) {
 	popper.Gets("[{a}l 1]")
 	r.AwaitListeners(redistest.Patience)
 	c.Want("SPUBLISH a 1", ":1")
+	subscriber.Gets("[smessage a 1]") // one at a time: two masters' messages have no order
 	c.Want("SPUBLISH c 2", ":1")
-	subscriber.Gets("[smessage a 1]", "[smessage c 2]")
+	subscriber.Gets("[smessage c 2]")
 }
 
 // TestAScriptCannotLeadTheRelayAstray, where it would show the password.
