@@ -233,7 +233,7 @@ func (a *adoptFlags) mark(ctx context.Context, e *editor, found []adopt.Finding)
 				return asked, err
 			}
 			next := adopt.Record(rec, e.name, f, sealed)
-			rec, requests = &next, append(requests, adoption.Made(ulid.Make().String(), who(), time.Now(), f.Group))
+			rec, requests = &next, append(requests, adoption.Made(ulid.Make().String(), who(ctx), time.Now(), f.Group))
 		}
 		if err := e.write(ctx, *rec, requests...); err != nil {
 			return asked, err

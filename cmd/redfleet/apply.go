@@ -167,7 +167,7 @@ func (a *application) carryOut(cmd *cobra.Command, p planned) error {
 	if err := a.agreed(p.Plan); err != nil {
 		return err
 	}
-	asked := requestsOf(p.Plan, a.asked.Rollout)
+	asked := requestsOf(who(ctx), p.Plan, a.asked.Rollout)
 	if err := a.writeWhileForming(ctx, p.record, asked); err != nil {
 		return err
 	}
@@ -197,27 +197,27 @@ func groupsOf(p change.Plan, rolls bool) (names []string) {
 
 // requestsOf are the requests that go with a plan: what the coordinator has to take down
 // before it makes the groups that are in the spec, and what it changes of those that serve.
-func requestsOf(p change.Plan, how fleet.Rollout) []fleet.Request {
+func requestsOf(by string, p change.Plan, how fleet.Rollout) []fleet.Request {
 	anew := slices.Clone(p.Drop)
 	for _, g := range p.Remake {
 		anew = append(anew, g.Name)
 	}
 	var out []fleet.Request
 	for groups := range slices.Chunk(anew, perRequest) {
-		out = append(out, operation.New(ulid.Make().String(), who(), time.Now(), fleet.RequestRemake, groups))
+		out = append(out, operation.New(ulid.Make().String(), by, time.Now(), fleet.RequestRemake, groups))
 	}
 	for groups := range slices.Chunk(groupsOf(p, false), perRequest) {
-		out = append(out, operation.New(ulid.Make().String(), who(), time.Now(), fleet.RequestSettings, groups))
+		out = append(out, operation.New(ulid.Make().String(), by, time.Now(), fleet.RequestSettings, groups))
 	}
-	out = append(out, reshapesOf(p, false)...) // before the rollout, which then has the new members
+	out = append(out, reshapesOf(by, p, false)...) // before the rollout, which then has the new members
 	if groups := groupsOf(p, true); len(groups) > 0 {
-		out = append(out, newRollout(groups, how))
+		out = append(out, newRollout(by, groups, how))
 	}
-	return append(out, reshapesOf(p, true)...)
+	return append(out, reshapesOf(by, p, true)...)
 }
 
 // reshapesOf are the requests for the groups whose shape or size changes, and that a rollout has already, or has not.
-func reshapesOf(p change.Plan, rolled bool) (out []fleet.Request) {
+func reshapesOf(by string, p change.Plan, rolled bool) (out []fleet.Request) {
 	var names []string
 	for _, r := range p.Reshape {
 		if r.Rolled == rolled {
@@ -225,11 +225,11 @@ func reshapesOf(p change.Plan, rolled bool) (out []fleet.Request) {
 		}
 	}
 	for groups := range slices.Chunk(names, perRequest) {
-		out = append(out, operation.New(ulid.Make().String(), who(), time.Now(), fleet.RequestReshape, groups))
+		out = append(out, operation.New(ulid.Make().String(), by, time.Now(), fleet.RequestReshape, groups))
 	}
 	for _, s := range p.Scale {
 		if s.Rolled == rolled {
-			out = append(out, clusterRequest(fleet.RequestScale, s.Group.Name))
+			out = append(out, clusterRequest(by, fleet.RequestScale, s.Group.Name))
 		}
 	}
 	return out

@@ -53,7 +53,7 @@ func TestMembersAndRolloutsInOrder(t *testing.T) {
 	a, b := fleet.GroupSpec{Name: "a"}, fleet.GroupSpec{Name: "b"}
 	p := change.Plan{Set: []change.Set{{Group: a, Rolls: true}, {Group: b, Rolls: true}}, Reshape: []change.Reshape{{Group: a, Rolled: true}, {Group: b}}}
 	var got []string
-	for _, r := range requestsOf(p, fleet.Rollout{}) {
+	for _, r := range requestsOf("ann", p, fleet.Rollout{}) {
 		got = append(got, string(r.Kind)+" "+strings.Join(r.Groups, ","))
 	}
 	if diff := cmp.Diff([]string{"change-group b", "rollout a,b", "change-group a"}, got); diff != "" {

@@ -204,7 +204,7 @@ func TestManyGroupsInOneApply(t *testing.T) {
 		p.Set = append(p.Set, change.Set{Group: fleet.GroupSpec{Name: fmt.Sprint("s", i)}})
 	}
 	groups := 0
-	for _, r := range requestsOf(p, fleet.Rollout{}) {
+	for _, r := range requestsOf("ann", p, fleet.Rollout{}) {
 		if len(r.Groups) > 31 { // 128 operations, four for a group
 			t.Errorf("a request has %d groups", len(r.Groups))
 		}

@@ -110,8 +110,8 @@ func clusterNamed(e *editor, name string) (fleet.GroupSpec, error) {
 	return fleet.GroupSpec{}, usagef("fleet %q has no group %q%s", e.name, name, didYouMean(name, known))
 }
 
-func clusterRequest(kind fleet.RequestKind, group string) fleet.Request {
-	return operation.New(ulid.Make().String(), who(), time.Now(), kind, []string{group})
+func clusterRequest(by string, kind fleet.RequestKind, group string) fleet.Request {
+	return operation.New(ulid.Make().String(), by, time.Now(), kind, []string{group})
 }
 
 func (c *clusterChange) carryOut(cmd *cobra.Command, e *editor, doc scalingDocument) (err error) {
@@ -131,7 +131,7 @@ func (c *clusterChange) carryOut(cmd *cobra.Command, e *editor, doc scalingDocum
 		return &exitError{exitPending, errors.New("nothing was changed; --yes agrees without being asked")}
 	}
 	r := doc.request
-	r.Cluster.KeysPerSecond, r.Cluster.ByKeys = c.throttle, c.byKeys
+	r.By, r.Cluster.KeysPerSecond, r.Cluster.ByKeys = who(cmd.Context()), c.throttle, c.byKeys
 	if err := e.ask(cmd, doc.spec, r); err != nil {
 		return err
 	}

@@ -50,7 +50,7 @@ func newClusterMove() *cobra.Command {
 
 // resharded plans to move what choose names; needless says why where that is nothing.
 func resharded(now fleet.World, g fleet.GroupSpec, needless string, choose func(scaling.Owners) []fleet.SlotMove) scalingDocument {
-	doc := scalingDocument{Plan: scaling.Reshard(now, g.Name, choose), request: clusterRequest(fleet.RequestReshard, g.Name)}
+	doc := scalingDocument{Plan: scaling.Reshard(now, g.Name, choose), request: clusterRequest("", fleet.RequestReshard, g.Name)}
 	for _, r := range operation.Open(now) {
 		if (r.Kind == fleet.RequestScale || r.Kind == fleet.RequestReshard && !r.Halted) && r.Groups[0] == g.Name {
 			doc.Shards, doc.Refused = []scaling.ShardPlan{}, []string{fmt.Sprintf("operation %s changes the slots of %s; wait for its end: redfleet operations --watch", r.ID, g.Name)}

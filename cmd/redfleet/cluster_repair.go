@@ -104,7 +104,7 @@ func (f *repairFlags) run(cmd *cobra.Command, group string) error {
 
 // mend has one repair done, and adds it to the report.
 func (f *repairFlags) mend(cmd *cobra.Command, w world, report *repairReport, choice fleet.RepairChoice) error {
-	r, err := askCoordinator(cmd, &f.conn, w, repair.New(ulid.Make().String(), who(), time.Now(), report.Group, choice), f.timeout)
+	r, err := askCoordinator(cmd, &f.conn, w, repair.New(ulid.Make().String(), who(cmd.Context()), time.Now(), report.Group, choice), f.timeout)
 	if r.Result == nil {
 		return err
 	}

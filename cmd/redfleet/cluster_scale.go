@@ -92,7 +92,7 @@ slots: "redfleet cluster move" takes them elsewhere. Its instances are stopped a
 // scaled plans to bring a cluster to a size, with the spec that says so.
 func scaled(now fleet.World, want fleet.GroupSpec, leave ...int) scalingDocument {
 	rec := withSize(*now.Spec, want)
-	doc := scalingDocument{Plan: scaling.Scale(now, want, leave...), spec: &rec, request: clusterRequest(fleet.RequestScale, want.Name)}
+	doc := scalingDocument{Plan: scaling.Scale(now, want, leave...), spec: &rec, request: clusterRequest("", fleet.RequestScale, want.Name)}
 	doc.request.Cluster.Shards = leave
 	if wrong := operation.NewlyWrong(now.Spec.Spec.WithDefaults(), rec.Spec.WithDefaults()); wrong != "" && len(doc.Refused) == 0 {
 		doc.Shards, doc.Refused = []scaling.ShardPlan{}, []string{"the spec would be wrong: " + wrong}

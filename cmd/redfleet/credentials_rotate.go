@@ -74,7 +74,7 @@ func (r *rotator) ofGroup(cmd *cobra.Command, grace time.Duration, prepare func(
 		if why := rotation.Refused(e.now, sec, r.how); why != "" {
 			return errors.New("nothing was changed: " + why)
 		}
-		return r.ask(cmd, e, question, r.request(fleet.RequestRotate, args), nil)
+		return r.ask(cmd, e, question, r.request(who(cmd.Context()), fleet.RequestRotate, args), nil)
 	}
 	return cmd
 }
@@ -211,8 +211,8 @@ func newPassword(conn *connection, e *editor, sec fleet.Secret, file string) (st
 	return secret.Seal(key.For(sec.Recipient).Recipient(), next)
 }
 
-func (r *rotator) request(kind fleet.RequestKind, groups []string) fleet.Request {
-	made := operation.New(ulid.Make().String(), who(), time.Now(), kind, groups)
+func (r *rotator) request(by string, kind fleet.RequestKind, groups []string) fleet.Request {
+	made := operation.New(ulid.Make().String(), by, time.Now(), kind, groups)
 	made.Rotation = r.how
 	return made
 }

@@ -140,7 +140,7 @@ func (f *drainFlags) carryOut(cmd *cobra.Command, w world, node string) (fleet.R
 		return fleet.Request{}, err
 	}
 	defer client.Close()
-	r := operation.New(ulid.Make().String(), who(), time.Now(), f.kind, nil)
+	r := operation.New(ulid.Make().String(), who(cmd.Context()), time.Now(), f.kind, nil)
 	r.Node, r.Skip, r.Within = node, f.skip, fleet.Duration(f.deadline)
 	made, err := records.Encode(r)
 	if err == nil {

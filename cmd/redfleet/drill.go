@@ -209,7 +209,7 @@ func foretold(o rehearsal.Options, asked string) string {
 }
 
 func (f *drillFlags) options(cmd *cobra.Command, kind drill.Kind, group string) (rehearsal.Options, error) {
-	o := rehearsal.Options{Group: group, Kind: kind, Shard: f.shard, To: f.to, Cut: f.cut, Timeout: f.timeout, Force: f.force, Via: strings.Fields(f.via), Who: who(), Effects: effect.New(nil)}
+	o := rehearsal.Options{Group: group, Kind: kind, Shard: f.shard, To: f.to, Cut: f.cut, Timeout: f.timeout, Force: f.force, Via: strings.Fields(f.via), Who: who(cmd.Context()), Effects: effect.New(nil)}
 	if f.out.json() && !f.yes {
 		return o, usagef("it asks before it does anything, which -o json leaves no room for; give --yes too")
 	}

@@ -93,7 +93,7 @@ func (f *groupRemoveFlags) purge(cmd *cobra.Command, group string) (purged, erro
 			return p, &exitError{exitPending, errors.New("the group was not named, and nothing was changed; without a terminal give --yes")}
 		}
 	}
-	r := operation.New(ulid.Make().String(), who(), time.Now(), fleet.RequestPurge, []string{group})
+	r := operation.New(ulid.Make().String(), who(cmd.Context()), time.Now(), fleet.RequestPurge, []string{group})
 	made, err := records.Encode(r)
 	if err == nil {
 		_, err = e.client.Txn(cmd.Context(), consul.Create(fleet.KeysOf(e.name).Request(r.ID), made))

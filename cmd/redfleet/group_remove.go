@@ -81,7 +81,7 @@ func (f *groupRemoveFlags) run(cmd *cobra.Command, group string) error {
 	if e.now.Spec != nil {
 		spec = *e.now.Spec
 	}
-	r := operation.New(ulid.Make().String(), who(), time.Now(), fleet.RequestRemove, []string{group})
+	r := operation.New(ulid.Make().String(), who(cmd.Context()), time.Now(), fleet.RequestRemove, []string{group})
 	if err := e.write(cmd.Context(), removal.WithoutGroup(spec, group), r); err != nil {
 		return err
 	}

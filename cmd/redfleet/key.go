@@ -165,7 +165,7 @@ func (r *rotator) rekey(cmd *cobra.Command) error {
 		return err
 	}
 	question := fmt.Sprintf("The passwords of %s are sealed for the key %s. Do this?", count(len(secrets), "group"), key.Newest())
-	return r.ask(cmd, e, question, r.request(fleet.RequestRekey, slices.Sorted(maps.Keys(e.now.Groups))), spec)
+	return r.ask(cmd, e, question, r.request(who(cmd.Context()), fleet.RequestRekey, slices.Sorted(maps.Keys(e.now.Groups))), spec)
 }
 
 // openedBy reads the secrets of all groups, and refuses a key that does not open each.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os/user"
 	"slices"
 	"strings"
 	"time"
@@ -149,11 +148,11 @@ func (f *removeFlags) ask(cmd *cobra.Command, e *editor, p replace.Plan, cluster
 		first = append(first, failoverOf(o))
 	}
 	if len(p.Groups) > 0 {
-		made = append(made, replace.Made(ulid.Make().String(), who(), time.Now(), p))
+		made = append(made, replace.Made(ulid.Make().String(), who(cmd.Context()), time.Now(), p))
 	}
 	rec := replace.NewSpec(*e.now.Spec, p)
 	for _, c := range clusters {
-		rec, made = withSize(rec, c.want), append(made, clusterRequest(fleet.RequestScale, c.want.Name))
+		rec, made = withSize(rec, c.want), append(made, clusterRequest(who(cmd.Context()), fleet.RequestScale, c.want.Name))
 	}
 	if err := e.write(cmd.Context(), rec, slices.Concat(first, made)...); err != nil {
 		return err
@@ -194,7 +193,7 @@ func (f *removeFlags) moves(cmd *cobra.Command, client *consul.Client, name, nod
 	var out []rehearsal.Options
 	for _, group := range groups {
 		out = append(out, rehearsal.Options{Client: client, Fleet: name, Group: group, Kind: drill.Failover, From: node, Key: key,
-			Timeout: failoverWait, Who: who(), Effects: effect.New(nil),
+			Timeout: failoverWait, Who: who(cmd.Context()), Effects: effect.New(nil),
 			Tell: func(format string, args ...any) { fmt.Fprintf(cmd.ErrOrStderr(), format+"\n", args...) }})
 	}
 	return out, nil
@@ -267,15 +266,6 @@ func reshaping(now fleet.World, p replace.Plan) error {
 		}
 	}
 	return nil
-}
-
-// who is the operator, for the record.
-func who() string {
-	u, err := user.Current()
-	if err != nil {
-		return ""
-	}
-	return u.Username
 }
 
 func (f *removeFlags) tell(w io.Writer, doc nodeRemoval, r fleet.Request) error {

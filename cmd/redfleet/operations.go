@@ -93,8 +93,8 @@ func watchOperations(ctx context.Context, conn *connection, first world, out out
 func newPause() *cobra.Command {
 	return newHold("pause", "paused", "Have an operation do nothing more until it is resumed", `The coordinator takes no further step of it. What an agent was told already it still does, and everything that was done
 stays. Other operations that touch the same groups wait behind it, but for those that end by themselves soon.`,
-		func(_ fleet.World, r fleet.Request) (fleet.Request, *fleet.SpecRecord, error) {
-			r, err := kinds.All().Pause(r, who())
+		func(_ fleet.World, r fleet.Request, by string) (fleet.Request, *fleet.SpecRecord, error) {
+			r, err := kinds.All().Pause(r, by)
 			return r, nil, err
 		})
 }
@@ -103,7 +103,7 @@ func newResume() *cobra.Command {
 	var skip []fleet.Gate
 	cmd := newHold("resume", "goes on", "Have an operation go on that was paused, or has halted", `It goes on where it was, from what the coordinator sees then. With --skip-gate a rollout passes over that gate from
 now on, also one that only waits for it.`,
-		func(_ fleet.World, r fleet.Request) (fleet.Request, *fleet.SpecRecord, error) {
+		func(_ fleet.World, r fleet.Request, _ string) (fleet.Request, *fleet.SpecRecord, error) {
 			r, err := rollout.Resume(r, skip)
 			return r, nil, err
 		})
@@ -117,13 +117,13 @@ change is no state to leave a group in. Pause it, or ask for the next change; th
 		abort)
 }
 
-func abort(w fleet.World, r fleet.Request) (fleet.Request, *fleet.SpecRecord, error) {
-	r, spec, err := kinds.All().Abort(w, r, who())
+func abort(w fleet.World, r fleet.Request, by string) (fleet.Request, *fleet.SpecRecord, error) {
+	r, spec, err := kinds.All().Abort(w, r, by)
 	return r, &spec, err
 }
 
 // hold changes an operation, and the spec's record where that goes with it.
-type hold func(fleet.World, fleet.Request) (fleet.Request, *fleet.SpecRecord, error)
+type hold func(w fleet.World, r fleet.Request, by string) (fleet.Request, *fleet.SpecRecord, error)
 
 func newHold(verb, done, short, long string, change hold) *cobra.Command {
 	var conn connection
@@ -200,7 +200,7 @@ func holdOnce(ctx context.Context, conn *connection, e *editor, id, done string,
 	if err != nil {
 		return r, err
 	}
-	next, spec, err := change(w, r)
+	next, spec, err := change(w, r, who(ctx))
 	if err != nil {
 		return r, err
 	}
@@ -211,7 +211,7 @@ func holdOnce(ctx context.Context, conn *connection, e *editor, id, done string,
 		return err
 	}
 	err = add(keys.Request(r.ID), next)
-	told := fleet.Event{At: w.Now, Who: who(), Group: strings.Join(r.Groups, ","), Node: r.Node, What: done + ": " + kinds.All().Words(next), Why: "an operator asked for it: operation " + r.ID}
+	told := fleet.Event{At: w.Now, Who: who(ctx), Group: strings.Join(r.Groups, ","), Node: r.Node, What: done + ": " + kinds.All().Words(next), Why: "an operator asked for it: operation " + r.ID}
 	err = errors.Join(err, add(keys.Event(ulid.Make().String()), told))
 	if err != nil {
 		return r, err

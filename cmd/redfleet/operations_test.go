@@ -27,10 +27,10 @@ func TestOperations(t *testing.T) {
 	s.run("operations", "pause", "a", "b").want(t, exitUsage, "", "usage: redfleet operations pause [ID]")
 	s.run("operations", "resume").want(t, exitOther, "", id+" is not paused")
 	s.run("operations", "pause", strings.ToLower(id)).want(t, exitGood, "paused: n3 leaves ("+id+")", "")
-	if r := onlyRequest(t, s); r.Paused != who() {
+	if r := onlyRequest(t, s); r.Paused != who(t.Context()) {
 		t.Errorf("the request is %+v", r)
 	}
-	s.run("operations").want(t, exitGood, "n3 leaves: made, paused by "+who(), "")
+	s.run("operations").want(t, exitGood, "n3 leaves: made, paused by "+who(t.Context()), "")
 	s.run("operations", "pause").want(t, exitOther, "", "paused already")
 	s.run("operations", "resume").want(t, exitGood, "goes on: n3 leaves ("+id+")", "")
 	s.run("operations", "abort").want(t, exitGood, "aborted: n3 leaves", "")
@@ -41,7 +41,7 @@ func TestOperations(t *testing.T) {
 	s.run("operations", "abort", id).want(t, exitOther, "", id+" is done")
 	var l operation.List
 	out := s.run("operations", "--all", "-o", "json")
-	if err := json.Unmarshal([]byte(out.stdout), &l); err != nil || len(l.Operations) != 1 || !l.Operations[0].Refused || l.Operations[0].By != who() {
+	if err := json.Unmarshal([]byte(out.stdout), &l); err != nil || len(l.Operations) != 1 || !l.Operations[0].Refused || l.Operations[0].By != who(t.Context()) {
 		t.Errorf("%v: %+v", err, out)
 	}
 	s.run("events").want(t, exitGood, "aborted: n3 leaves", "")

@@ -65,7 +65,7 @@ func (a *application) restart(cmd *cobra.Command, groups []string) error {
 		return err
 	}
 	a.asked.Rollout.Again = true
-	r := newRollout(groups, a.asked.Rollout)
+	r := newRollout(who(cmd.Context()), groups, a.asked.Rollout)
 	if !a.yes && !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), "In fleet "+a.name+" "+kinds.All().Words(r)+", and each master is moved first. Do this?") {
 		return &exitError{exitPending, errors.New("nothing was changed; --yes agrees without being asked")}
 	}
@@ -108,8 +108,8 @@ func restartable(name string, w fleet.World, groups []string, how fleet.Rollout)
 	return slices.DeleteFunc(known, func(group string) bool { return len(groups) > 0 && !slices.Contains(groups, group) }), nil
 }
 
-func newRollout(groups []string, how fleet.Rollout) fleet.Request {
-	r := operation.New(ulid.Make().String(), who(), time.Now(), fleet.RequestRollout, groups)
+func newRollout(by string, groups []string, how fleet.Rollout) fleet.Request {
+	r := operation.New(ulid.Make().String(), by, time.Now(), fleet.RequestRollout, groups)
 	r.Rollout = how
 	return r
 }

@@ -174,7 +174,7 @@ func (e *editor) put(ctx context.Context, rec fleet.SpecRecord, along ...consul.
 	if err != nil {
 		return err
 	}
-	if err := revisions.Keep(ctx, e.client, e.stored.Record.Spec, revisions.Revision{At: time.Now(), By: who(), Verb: e.verb, Spec: rec.Spec}, index); err != nil {
+	if err := revisions.Keep(ctx, e.client, e.stored.Record.Spec, revisions.Revision{At: time.Now(), By: who(ctx), Verb: e.verb, Spec: rec.Spec}, index); err != nil {
 		renew := ""
 		if errors.Is(err, consul.ErrDenied) {
 			renew = "; `redfleet init --consul ADDRESS` prints how to renew the policies"

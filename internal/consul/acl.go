@@ -85,6 +85,20 @@ func (c *Client) CreateToken(ctx context.Context, description, policy string) (t
 	return t, err
 }
 
+// OwnToken describes the client's token, without its secret. ErrDenied: Consul does not know it, or it has
+// ended. ErrNoACL: Consul has its ACLs switched off.
+func (c *Client) OwnToken(ctx context.Context) (t Token, err error) {
+	err = c.call(ctx, "asking Consul whose token this is", func(ctx context.Context) error {
+		own, _, err := c.api.ACL().TokenReadSelf(query(ctx))
+		if err == nil {
+			t = tokenOf(own)
+			t.Secret = ""
+		}
+		return err
+	})
+	return t, err
+}
+
 func tokenOf(t *api.ACLToken) Token {
 	out := Token{Accessor: t.AccessorID, Secret: t.SecretID, Description: t.Description}
 	for _, p := range t.Policies {

@@ -20,6 +20,9 @@ type question struct {
 	Allow                     bool `json:",omitempty"`
 }
 
+// MaxRights is how many rights Consul answers for at once.
+const MaxRights = 64
+
 // Missing asks Consul which of these rights the client's token lacks, without
 // using any of them. A right to a prefix is asked for the prefix as a name. Where
 // the ACLs are switched off nothing is missing. ErrDenied: the token itself is

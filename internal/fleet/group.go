@@ -108,7 +108,20 @@ type Event struct {
 	Group string    `json:"group,omitempty"`
 	What  string    `json:"what"`
 	Why   string    `json:"why,omitempty"`
+	// Kind is for programs that choose among events; most have none.
+	Kind EventKind `json:"kind,omitempty"`
 }
+
+// EventKind says what an event is about.
+type EventKind string
+
+// The kinds of events.
+const (
+	// EventFailover: a group's or a shard's master has moved. `redfleet replay` shows how.
+	EventFailover EventKind = "failover"
+	// EventSentinel: a sentinel's own word, such as +sdown.
+	EventSentinel EventKind = "sentinel"
+)
 
 // Groups are those that it names: an operation can be about several.
 func (e Event) Groups() []string {

@@ -24,6 +24,12 @@ func (v *validator) uniqueAmongGroups(groups []GroupSpec) {
 // AgentPort is where an agent answers Consul, unless its file names another address.
 const AgentPort = 6480
 
+// PagePort is where a coordinator serves the page and the API, and MetricsPort its metrics, unless its file names others.
+const (
+	PagePort    = 6482
+	MetricsPort = 6483
+)
+
 // agentsPort warns only: the agents' files are not known here. Where they are,
 // `redfleet apply` refuses the port.
 func (v *validator) agentsPort(path string, port int) {

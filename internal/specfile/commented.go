@@ -73,6 +73,8 @@ func coordinatorNotes() []note {
 		{"name", "What this coordinator is called in the lease and the events. Required.", `"n1"`},
 		{"key_file", "The fleet's key, which seals and opens the passwords. It must be root's alone.", `"/etc/redfleet/fleet.key"`},
 		{"lease_ttl", "How long a coordinator that is gone keeps its lease: 10s to 60s. Another one leads\nafter that time, at the latest after twice as long.", `"15s"`},
+		{"http", "Where it serves the page and the API, or \"off\". Unless Consul's ACL keeps strangers from\nchanging the fleet, it takes this port of 127.0.0.1 instead.", `"127.0.0.1:6482"`},
+		{"metrics", "Where it serves the fleet's metrics to anybody who asks, or \"off\".", `"127.0.0.1:6483"`},
 		{"log_level", "What it logs: debug, info, warn or error; as text or json.", `"info"`},
 		{"log_format", "", `"text"`},
 	}, consulNotes("coordinator")...)

@@ -109,7 +109,11 @@ type CoordinatorConfig struct {
 	Consul  ConsulConfig `toml:"consul,omitempty"`
 	// LeaseTTL is how long the lease outlives its last renewal: 10 s (Consul's
 	// least, hazard K1) to 60 s, default 15 s.
-	LeaseTTL  fleet.Duration `toml:"lease_ttl,omitzero"`
-	LogLevel  string         `toml:"log_level,omitempty"`
-	LogFormat string         `toml:"log_format,omitempty"`
+	LeaseTTL fleet.Duration `toml:"lease_ttl,omitzero"`
+	// HTTP is host:port of the page and the API, Metrics that of the fleet's metrics, or Off. Both are on
+	// 127.0.0.1 by default.
+	HTTP      string `toml:"http,omitempty"`
+	Metrics   string `toml:"metrics,omitempty"`
+	LogLevel  string `toml:"log_level,omitempty"`
+	LogFormat string `toml:"log_format,omitempty"`
 }

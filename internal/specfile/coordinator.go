@@ -1,8 +1,12 @@
 package specfile
 
 import (
+	"cmp"
+	"net"
 	"os"
 	"path/filepath"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/consul"
@@ -49,6 +53,7 @@ func (c CoordinatorConfig) WithDefaults() CoordinatorConfig {
 		c.LeaseTTL = defaultLeaseTTL
 	}
 	setDefault(&c.KeyFile, defaultKeyFile)
+	c.HTTP, c.Metrics = served(c.HTTP, fleet.PagePort), served(c.Metrics, fleet.MetricsPort)
 	setDefault(&c.LogLevel, defaultLogLevel)
 	setDefault(&c.LogFormat, defaultLogFormat)
 	return c
@@ -64,8 +69,36 @@ func (c CoordinatorConfig) problems() checks {
 		k.addf("lease_ttl", "%s is out of range; use %s (Consul takes no less) to %s (a lost coordinator is missed for up to twice as long)",
 			c.LeaseTTL, minLeaseTTL, maxLeaseTTL)
 	}
+	for _, l := range []struct {
+		key, address string
+		port         int
+	}{{"http", c.HTTP, fleet.PagePort}, {"metrics", c.Metrics, fleet.MetricsPort}} {
+		if l.address != Off && !isHostPort(l.address) {
+			k.addf(l.key, "%q is not host:port, as in 10.0.0.11:%d, nor %q", l.address, l.port, Off)
+		}
+	}
+	if c.HTTP == c.Metrics && c.HTTP != Off {
+		k.addf("metrics", "%s is the address of the page, which asks for a token; give the metrics another port", c.HTTP)
+	}
 	k.logging(c.LogLevel, c.LogFormat)
 	return k
+}
+
+// Off stands for an address at which nothing is to be served.
+const Off = "off"
+
+// served gives an address in its one form.
+func served(address string, port int) string {
+	if address == "" {
+		return net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
+	}
+	if strings.EqualFold(address, Off) {
+		return Off
+	}
+	if host, port, err := net.SplitHostPort(address); err == nil {
+		return net.JoinHostPort(fleet.Host(cmp.Or(host, "0.0.0.0")), port)
+	}
+	return address
 }
 
 func (c ConsulConfig) withDefaults() ConsulConfig {

@@ -72,7 +72,7 @@ func TestReadCoordinator(t *testing.T) {
 	}
 	want := CoordinatorConfig{
 		Fleet: "shop", Name: "c1", KeyFile: "/etc/redfleet/fleet.key", Consul: ConsulConfig{Address: "127.0.0.1:8500"},
-		LeaseTTL: fleet.Duration(15 * time.Second), LogLevel: "info", LogFormat: "text",
+		LeaseTTL: fleet.Duration(15 * time.Second), HTTP: "127.0.0.1:6482", Metrics: "127.0.0.1:6483", LogLevel: "info", LogFormat: "text",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)

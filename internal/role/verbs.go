@@ -1,0 +1,66 @@
+package role
+
+// Verb is a command that speaks to a fleet, on the command line and in the API.
+type Verb struct {
+	// Name is as it is typed after `redfleet`.
+	Name string
+	// Needs is the least role that may give it, and OfGroup says that this role in the group that it names is enough.
+	Needs   Role
+	OfGroup bool
+	// Reads: it changes nothing.
+	Reads bool
+}
+
+// Verbs are those that a coordinator offers. The others need the machine at which they are typed, or the fleet's key.
+func Verbs() []Verb {
+	return []Verb{
+		{Name: "status", Needs: Viewer, OfGroup: true, Reads: true},
+		{Name: "verify", Needs: Viewer, OfGroup: true, Reads: true},
+		{Name: "events", Needs: Viewer, OfGroup: true, Reads: true},
+		{Name: "nodes", Needs: Viewer, Reads: true},
+		{Name: "operations", Needs: Viewer, Reads: true},
+		{Name: "spec show", Needs: Viewer, Reads: true},
+		{Name: "spec history", Needs: Viewer, Reads: true},
+		{Name: "spec diff", Needs: Viewer, Reads: true},
+
+		{Name: "failover", Needs: Operator, OfGroup: true},
+		{Name: "restart", Needs: Operator},
+		{Name: "drain", Needs: Operator},
+		{Name: "undrain", Needs: Operator},
+		{Name: "operations pause", Needs: Operator},
+		{Name: "operations resume", Needs: Operator},
+
+		{Name: "plan", Needs: Admin, Reads: true},
+		{Name: "apply", Needs: Admin},
+		{Name: "spec revert", Needs: Admin},
+		{Name: "operations abort", Needs: Admin},
+		{Name: "node remove", Needs: Admin},
+		{Name: "group remove", Needs: Admin},
+		{Name: "group purge", Needs: Admin},
+		{Name: "cluster scale", Needs: Admin},
+		{Name: "cluster rebalance", Needs: Admin},
+		{Name: "cluster move", Needs: Admin},
+		{Name: "cluster remove", Needs: Admin},
+		{Name: "cluster repair", Needs: Admin},
+		{Name: "credentials rotate", Needs: Admin},
+		{Name: "credentials finish", Needs: Admin},
+		{Name: "credentials revert", Needs: Admin},
+		{Name: "key rotate", Needs: Admin},
+		{Name: "adopt", Needs: Admin},
+		{Name: "fleet migrate", Needs: Admin},
+		{Name: "proxy forget", Needs: Admin},
+	}
+}
+
+// May tells whether the holder's role is enough for a verb about these groups; none stands for the whole fleet.
+func (h Holder) May(v Verb, groups ...string) bool {
+	if h.Fleet.Covers(v.Needs) {
+		return true
+	}
+	for _, group := range groups {
+		if !v.OfGroup || !h.In(group).Covers(v.Needs) {
+			return false
+		}
+	}
+	return len(groups) > 0
+}
