@@ -178,7 +178,7 @@ func (a *adoptFlags) readPasswords(e *editor) (err error) {
 	}
 	for _, file := range a.files {
 		var p givenPassword
-		if p.word, err = secret.ReadPasswordFile(file); err != nil {
+		if p.word, err = filesOf(a.conn.context()).Password(file); err != nil {
 			return err
 		}
 		if p.file, err = filepath.Abs(file); err != nil {

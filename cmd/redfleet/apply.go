@@ -15,7 +15,6 @@ import (
 	"github.com/redfleet/redfleet/internal/change"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/speccheck"
-	"github.com/redfleet/redfleet/internal/textfile"
 	"github.com/redfleet/redfleet/internal/view"
 )
 
@@ -59,7 +58,7 @@ just now, or since the plan · 6 Consul cannot be reached.`,
 		Args: args("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			defer a.close()
-			text, err := textfile.Read(args[0])
+			text, err := readFile(cmd.Context(), args[0])
 			if err != nil {
 				return fmt.Errorf("read the file: %w", err)
 			}
@@ -167,6 +166,7 @@ func (a *application) carryOut(cmd *cobra.Command, p planned) error {
 	if err := a.agreed(p.Plan); err != nil {
 		return err
 	}
+	notePlan(ctx, p.saved)
 	asked := requestsOf(who(ctx), p.Plan, a.asked.Rollout)
 	if err := a.writeWhileForming(ctx, p.record, asked); err != nil {
 		return err

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -33,6 +34,16 @@ type connection struct {
 	// group is the one that a verb is about. filed: the token opens its folder, and not the fleet.
 	group string
 	filed bool
+	// cmd is the verb, where it has the flags.
+	cmd *cobra.Command
+}
+
+// context is that of the verb, once it runs.
+func (c *connection) context() context.Context {
+	if c.cmd == nil || c.cmd.Context() == nil {
+		return context.Background()
+	}
+	return c.cmd.Context()
 }
 
 // agentFile is there on a machine of a fleet.
@@ -52,6 +63,7 @@ func (c *connection) member() (specfile.AgentConfig, error) {
 // flags of every verb that reads Consul. The environment stands in for a flag
 // that is not given, so that `. DIR/env` is enough.
 func (c *connection) flags(cmd *cobra.Command) {
+	c.cmd = cmd
 	f := cmd.Flags()
 	f.StringVar(&c.fleet, "fleet", "", "`NAME` of the fleet ($REDFLEET_FLEET, else the one in agent.toml)")
 	f.StringVar(&c.consul, "consul", "", "`ADDRESS` of Consul, host:port or URL ($CONSUL_HTTP_ADDR, else the one in agent.toml, else 127.0.0.1:8500)")
@@ -66,6 +78,12 @@ func (c *connection) keyFlag(cmd *cobra.Command) {
 
 // fleetName is the fleet that the operator means.
 func (c *connection) fleetName() (string, error) {
+	if call := calledBy(c.context()); call != nil {
+		if c.fleet != "" && c.fleet != call.Fleet {
+			return "", usagef("this coordinator is of fleet %q, and not of %q", call.Fleet, c.fleet)
+		}
+		return call.Fleet, nil
+	}
 	name := cmp.Or(c.fleet, os.Getenv("REDFLEET_FLEET"))
 	if name == "" {
 		m, err := c.member()
@@ -92,6 +110,16 @@ func (c *connection) client() (_ *consul.Client, err error) {
 	if c.opened != nil {
 		return c.opened, nil
 	}
+	if c.opened, err = c.connect(); err == nil {
+		noteWrites(c.context(), c.opened)
+	}
+	return c.opened, err
+}
+
+func (c *connection) connect() (*consul.Client, error) {
+	if call := calledBy(c.context()); call != nil {
+		return call.Client, nil
+	}
 	o := consul.Options{Address: c.consul, TokenFile: c.tokenFile}
 	named := cmp.Or(c.consul, os.Getenv("CONSUL_HTTP_ADDR"))
 	m, err := c.member()
@@ -106,13 +134,13 @@ func (c *connection) client() (_ *consul.Client, err error) {
 		o.Address = m.Consul.Address
 		o.TLS, o.AuthFile = beneathEnvironment(m.Consul)
 	}
-	c.opened, err = consul.New(o)
+	client, err := consul.New(o)
 	var file *fs.PathError
 	if errors.As(err, &file) && slices.Contains([]string{o.CAFile, o.CertFile, o.KeyFile, o.AuthFile}, file.Path) {
 		err = fmt.Errorf("%w; %s names that file: run this as root, or name Consul with --consul and what is your own in CONSUL_CACERT, CONSUL_CLIENT_CERT, CONSUL_CLIENT_KEY and CONSUL_HTTP_AUTH",
 			err, c.agentFile())
 	}
-	return c.opened, err
+	return client, err
 }
 
 func sameConsul(a, b string) bool {
@@ -153,6 +181,9 @@ func beneathEnvironment(c specfile.ConsulConfig) (t consul.TLS, authFile string)
 }
 
 func (c *connection) loadKey() (secret.Key, error) {
+	if call := calledBy(c.context()); call != nil {
+		return secret.LoadKey(call.keyFile)
+	}
 	return secret.LoadKey(cmp.Or(c.key, os.Getenv("REDFLEET_KEY_FILE"), "/etc/redfleet/fleet.key"))
 }
 

@@ -1,11 +1,21 @@
 package main
 
 import (
+	"context"
 	"os"
+	"sync"
 
+	"github.com/sirupsen/logrus"
 	"github.com/spf13/cobra"
 
 	"github.com/redfleet/redfleet/coordinator"
+	"github.com/redfleet/redfleet/coordinator/api"
+	"github.com/redfleet/redfleet/coordinator/metrics"
+	"github.com/redfleet/redfleet/coordinator/page"
+	"github.com/redfleet/redfleet/coordinator/picture"
+	"github.com/redfleet/redfleet/internal/audit"
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
@@ -15,7 +25,7 @@ func newCoordinator() *cobra.Command {
 		Use:   "coordinator --config FILE",
 		Short: "Run a coordinator of a fleet",
 		Long: `Runs a coordinator in the foreground. Any number of them can run side by side: one holds the lease
-in Consul and leads, and another takes over when it is gone.`,
+in Consul and leads, and another takes over when it is gone. Each serves the page, the API and the fleet's metrics.`,
 		Example: `  redfleet coordinator --config /etc/redfleet/coordinator.toml`,
 		Args:    args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -27,9 +37,37 @@ in Consul and leads, and another takes over when it is gone.`,
 			if err != nil {
 				return err
 			}
+			stop, err := besideCoordinator(cmd, cfg, log)
+			if err != nil {
+				return err
+			}
+			defer stop()
 			return coordinator.Run(cmd.Context(), coordinator.Options{Config: cfg, Log: log})
 		},
 	}
 	configFlag(cmd, &config, "/etc/redfleet/coordinator.toml")
 	return cmd
+}
+
+// besideCoordinator starts what every coordinator does for people, whether it leads or not. That has
+// connections to Consul of its own, and nothing that leads waits for it.
+func besideCoordinator(cmd *cobra.Command, cfg specfile.CoordinatorConfig, log logrus.FieldLogger) (stop func(), _ error) {
+	client, err := consul.New(cfg.Consul.Options())
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithCancel(cmd.Context())
+	var running sync.WaitGroup
+	pictures := picture.Follow(client, cfg.Fleet)
+	running.Go(func() { pictures.Run(ctx) })
+	running.Go(func() { audit.Keep(ctx, client, fleet.KeysOf(cfg.Fleet), log) })
+	if cfg.HTTP != specfile.Off {
+		server := api.New(api.Options{Fleet: cfg.Fleet, Coordinator: cfg.Name, Version: thisBuild().Version, Client: client, Pictures: pictures, Page: page.Handler(), Log: log,
+			Verbs: offered(cmd.Root()), Run: apiCall{keyFile: cfg.KeyFile, witness: cfg.Name, own: client}.run})
+		running.Go(func() { server.Serve(ctx, cfg.HTTP) })
+	}
+	if cfg.Metrics != specfile.Off {
+		running.Go(func() { api.ServeMetrics(ctx, cfg.Metrics, metrics.Handler(cfg.Fleet, cfg.Name, pictures.Now), log) })
+	}
+	return func() { cancel(); running.Wait(); client.Close() }, nil
 }

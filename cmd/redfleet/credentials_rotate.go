@@ -200,7 +200,7 @@ func newPassword(conn *connection, e *editor, sec fleet.Secret, file string) (st
 	}
 	next, err := secret.GeneratePassword(rand.Reader)
 	if file != "" {
-		next, err = secret.ReadPasswordFile(file)
+		next, err = filesOf(conn.context()).Password(file)
 	}
 	if err != nil {
 		return "", err

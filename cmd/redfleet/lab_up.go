@@ -126,6 +126,7 @@ type labUpDocument struct {
 	Fleet   string         `json:"fleet"`
 	Group   string         `json:"group"`
 	Consul  string         `json:"consul"`
+	Page    string         `json:"page"`
 	Started bool           `json:"started"`
 	TookS   float64        `json:"took_s"`
 	Status  verdict.Status `json:"status"`
@@ -134,7 +135,7 @@ type labUpDocument struct {
 
 func newLabUpDocument(r lab.Result) labUpDocument {
 	return labUpDocument{
-		Dir: r.Lab.Dir, Env: r.Lab.EnvFile(), Fleet: lab.Fleet, Group: lab.Group, Consul: r.Lab.ConsulAddr(),
+		Dir: r.Lab.Dir, Env: r.Lab.EnvFile(), Fleet: lab.Fleet, Group: lab.Group, Consul: r.Lab.ConsulAddr(), Page: r.Lab.Page(),
 		Started: r.Took > 0, TookS: r.Took.Seconds(), Status: r.Status, Proxies: r.Lab.Plan.Proxies(),
 	}
 }
@@ -157,7 +158,7 @@ func printLab(w io.Writer, r lab.Result) error {
 			return err
 		}
 	}
-	_, err := fmt.Fprintf(w, "\n%s\n", view.Hints(hints(r), s))
+	_, err := fmt.Fprintf(w, "\nthe page: %s\n\n%s\n", r.Lab.Page(), view.Hints(hints(r), s))
 	return err
 }
 

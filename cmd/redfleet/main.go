@@ -44,14 +44,12 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	root := newRoot(stdout, stderr)
 	root.SetArgs(args)
 	cmd, err := root.ExecuteContextC(ctx)
-	if err == nil {
-		return exitGood
+	end := endOf(cmd, err)
+	if end.Error != "" {
+		fmt.Fprintf(stderr, "%s: %s\n", cmd.CommandPath(), end.Error)
 	}
-	if text := err.Error(); text != "" {
-		fmt.Fprintf(stderr, "%s: %s\n", cmd.CommandPath(), text)
+	if end.Do != "" {
+		fmt.Fprintln(stderr, "next:", end.Do)
 	}
-	if next := wayOn(cmd, err); next != "" {
-		fmt.Fprintln(stderr, next)
-	}
-	return exitCode(err)
+	return end.Exit
 }

@@ -54,7 +54,7 @@ Exit codes: 0 it can be applied, or there is nothing to change · 1 refused · 6
 			if err := notTheSpec(file, args[0]); err != nil {
 				return err
 			}
-			text, err := textfile.Read(args[0])
+			text, err := readFile(cmd.Context(), args[0])
 			if err != nil {
 				return fmt.Errorf("read the file: %w", err)
 			}
@@ -160,6 +160,9 @@ func (a *application) checked(cmd *cobra.Command, source string, text []byte) (f
 	if !r.OK() {
 		return r.Spec, fmt.Errorf("%s cannot be used: %s; nothing was changed", source, count(len(r.Errors), "error"))
 	}
+	if s := calledBy(cmd.Context()); s != nil && s.Fleet != name {
+		return r.Spec, usagef("this coordinator is of fleet %q, but %s is the spec of fleet %q", s.Fleet, source, name)
+	}
 	if a.conn.fleet != "" && a.conn.fleet != name {
 		return r.Spec, usagef("--fleet is %q, but %s is the spec of fleet %q", a.conn.fleet, source, name)
 	}
@@ -171,6 +174,7 @@ func (a *application) plan(cmd *cobra.Command, source string, text []byte) (p pl
 	if err := checkRollout(a.asked.Rollout); err != nil {
 		return p, err
 	}
+	a.where.Files = filesOf(cmd.Context())
 	next, err := a.checked(cmd, source, text)
 	if err != nil {
 		return p, err
@@ -195,6 +199,7 @@ func (a *application) plan(cmd *cobra.Command, source string, text []byte) (p pl
 	}
 	made := plan.Made(now)
 	p.Plan = change.Compare(next, now, made, a.asked.Settings...)
+	p.Files = a.where.Files
 	engines := a.where.Engines()
 	p.JudgeSettings(ctx, now, engines.Judge, engines.Usual)
 	p.JudgeRollout(a.asked.Rollout)

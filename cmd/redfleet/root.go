@@ -33,9 +33,10 @@ keeps the credentials the same everywhere and verifies what came up. Consul keep
 	root.SetErr(stderr)
 	root.AddCommand(
 		newAgent(), newFence(), newYield(), newPreflight(), newCoordinator(), newProxy(), newDevConsul(), newLab(),
-		newStatus(), newVerify(), newNodes(), newDrain(), newUndrain(), newOperations(), newEvents(), newAdopt(), newTakeover(),
+		newStatus(), newVerify(), newNodes(), newDrain(), newUndrain(), newOperations(), newEvents(), newAudit(), newAdopt(), newTakeover(),
 		newInit(), newJoin(), newSpec(), newPlan(), newApply(), newRestart(), newFleet(), newNode(), newGroup(), newCluster(), newCredentials(), newKey(), newRecover(), newFailover(), newDrill(), newMan(), newVersion(),
 	)
+	offer(root)
 	root.SetFlagErrorFunc(flagError)
 	root.InitDefaultCompletionCmd()
 	root.InitDefaultHelpCmd()

@@ -138,7 +138,7 @@ One that says neither who nor when was written by something that keeps none, suc
 			}
 			w := cmd.OutOrStdout()
 			if out.json() {
-				return writeJSON(w, map[string]any{"fleet": list[len(list)-1].Spec.Fleet.Name, "revisions": list})
+				return writeJSON(w, historyDocument{Fleet: list[len(list)-1].Spec.Fleet.Name, Revisions: list})
 			}
 			return view.Revisions(w, list, time.Local, style(w))
 		},
@@ -146,6 +146,12 @@ One that says neither who nor when was written by something that keeps none, suc
 	conn.flags(cmd)
 	out.flag(cmd)
 	return cmd
+}
+
+// historyDocument is what `redfleet spec history -o json` writes.
+type historyDocument struct {
+	Fleet     string               `json:"fleet"`
+	Revisions []revisions.Revision `json:"revisions"`
 }
 
 // difference is what `redfleet spec diff -o json` writes.

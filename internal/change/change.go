@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/secret"
 )
 
 // Anew ends the refusal of what cannot be changed of a running group.
@@ -43,6 +44,8 @@ type Plan struct {
 	Refused []string
 	// Missing are nodes of new groups whose agent has not reported yet.
 	Missing []string
+	// Files has the passwords that the spec names.
+	Files secret.Files
 
 	judged   []Set
 	refusals []Line

@@ -50,19 +50,19 @@ func Record(old *fleet.SpecRecord, next fleet.Spec, p Plan, initial map[string]s
 		if g.Password.File == "" {
 			continue
 		}
-		if rec.Passwords[g.Name], err = seal(g, key); err != nil {
+		if rec.Passwords[g.Name], err = seal(g, key, p.Files); err != nil {
 			return fleet.SpecRecord{}, false, err
 		}
 	}
 	return rec, changed, nil
 }
 
-func seal(g fleet.GroupSpec, key Key) (string, error) {
+func seal(g fleet.GroupSpec, key Key, files secret.Files) (string, error) {
 	k, err := key()
 	if err != nil {
 		return "", fmt.Errorf("sealing the password of group %q: %w", g.Name, err)
 	}
-	password, err := secret.ReadPasswordFile(g.Password.File)
+	password, err := files.Password(g.Password.File)
 	if err != nil {
 		return "", fmt.Errorf("the password of group %q: %w", g.Name, err)
 	}
@@ -85,7 +85,7 @@ func (p *Plan) ComparePasswords(w fleet.World, key Key) error {
 		if !given || g.Password.File == "" {
 			continue
 		}
-		same, err := samePassword(g, sealed, key)
+		same, err := samePassword(g, sealed, key, p.Files)
 		switch serves := !neverServed(w, g.Name); {
 		case err != nil && (serves || !errors.Is(err, secret.ErrWrongKey) || !fleetsKey(w, key)):
 			return fmt.Errorf("comparing the password of group %q: %w", g.Name, err)
@@ -105,12 +105,12 @@ func fleetsKey(w fleet.World, key Key) bool {
 	return err == nil && (w.Control == nil || w.Control.Recipient == "" || k.Holds(w.Control.Recipient))
 }
 
-func samePassword(g fleet.GroupSpec, sealed string, key Key) (bool, error) {
+func samePassword(g fleet.GroupSpec, sealed string, key Key, files secret.Files) (bool, error) {
 	k, err := key()
 	if err != nil {
 		return false, err
 	}
-	is, err := secret.ReadPasswordFile(g.Password.File)
+	is, err := files.Password(g.Password.File)
 	if err != nil {
 		return false, err
 	}

@@ -19,6 +19,8 @@ const savedFormat = 1
 type Saved struct {
 	Format int    `json:"plan_format"`
 	Fleet  string `json:"fleet"`
+	// ID is the same for the same change of the same state. The audit log names it.
+	ID string `json:"id"`
 	// Changes: applying it would write something.
 	Changes bool   `json:"changes"`
 	Lines   []Line `json:"lines"`
@@ -46,7 +48,11 @@ type Asked struct {
 // Save puts a plan beside the state that it was made for.
 func Save(name string, p Plan, w fleet.World, initial map[string]string, asked Asked, changes bool) Saved {
 	lines := p.Lines(w, initial)
-	return Saved{Format: savedFormat, Fleet: name, Changes: changes, Lines: lines, ByHand: p.ByHand(w), WaitsFor: append([]string{}, p.Missing...), Asked: asked, State: stateOf(w, lines)}
+	s := Saved{Format: savedFormat, Fleet: name, Changes: changes, Lines: lines, ByHand: p.ByHand(w), WaitsFor: append([]string{}, p.Missing...), Asked: asked, State: stateOf(w, lines)}
+	text, _ := json.Marshal([]any{s.Asked, s.State}) // texts and numbers alone
+	sum := sha256.Sum256(text)
+	s.ID = fmt.Sprintf("%x", sum[:6])
+	return s
 }
 
 // stateOf is the fleet's identity and its whole spec, and of the groups that the lines change their identities and

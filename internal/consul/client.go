@@ -9,6 +9,7 @@
 package consul
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -86,6 +87,7 @@ type Client struct {
 	onError   func(what string, err error)
 	onBack    func()
 	rounds    rounds
+	onWrite   func(context.Context, []Op)
 }
 
 // New makes a client. It sends nothing yet: an address that nobody answers
@@ -178,7 +180,32 @@ func newTransport() *http.Transport {
 
 // Close drops the idle connections. Calls and watches that still run keep theirs
 // until they end.
-func (c *Client) Close() { c.transport.CloseIdleConnections() }
+func (c *Client) Close() {
+	if c.transport != nil {
+		c.transport.CloseIdleConnections()
+	}
+}
+
+// Anonymous is the token of who has none. A request without any would get the rights of the Consul agent's own.
+const Anonymous = "anonymous"
+
+// As speaks with somebody else's token, over this client's connections.
+func (c *Client) As(token string) (*Client, error) {
+	cfg := *c.settled
+	var err error
+	if cfg.Token, err = checkToken("the token", token); err != nil {
+		return nil, err
+	}
+	cfg.Token, cfg.TokenFile = cmp.Or(cfg.Token, Anonymous), ""
+	client, err := api.NewClient(&cfg)
+	if err != nil {
+		return nil, fmt.Errorf("setting up the Consul client for %s: %w", cfg.Address, err)
+	}
+	return &Client{api: client, settled: &cfg, timeout: c.timeout, wait: c.wait, jitter: c.jitter, onError: func(string, error) {}}, nil
+}
+
+// OnWrite has fn hear of each transaction that Consul has carried out. It is set before the client is used.
+func (c *Client) OnWrite(fn func(context.Context, []Op)) { c.onWrite = fn }
 
 // Leader gives the address of Consul's own leader. It is the cheapest proof that
 // Consul can take writes: without a leader the error is ErrOut.

@@ -51,6 +51,11 @@ func Lock(key string, val []byte, session string) Op {
 // Key is the key that the step is about.
 func (o Op) Key() string { return o.kv.Key }
 
+// Changes tells that it is no mere check.
+func (o Op) Changes() bool {
+	return o.kv.Verb != api.KVCheckIndex && o.kv.Verb != api.KVCheckNotExists && !o.isFence()
+}
+
 // String names verb and key, and never the value.
 func (o Op) String() string { return string(o.kv.Verb) + " " + o.kv.Key }
 

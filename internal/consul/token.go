@@ -1,15 +1,26 @@
 package consul
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"strings"
 
 	"github.com/google/uuid"
+	"github.com/hashicorp/consul/api"
 
 	"github.com/redfleet/redfleet/internal/textfile"
 )
+
+// OwnSecret is the token that a client would have: that in the file, else the one that Consul's variables name; empty for none.
+func OwnSecret(file string) (string, error) {
+	if file = cmp.Or(file, os.Getenv(api.HTTPTokenFileEnvName)); file != "" {
+		return readToken(file)
+	}
+	return checkToken("the token (CONSUL_HTTP_TOKEN)", os.Getenv(api.HTTPTokenEnvName))
+}
 
 // readToken reads an ACL token from a file; a file without one gives none. What
 // `consul acl token create` prints is no token: sent as one, each request would fail

@@ -51,6 +51,9 @@ func (c *Client) Txn(ctx context.Context, ops ...Op) ([]Entry, error) {
 	if err != nil || len(ops) == 0 {
 		return nil, err
 	}
+	if c.onWrite != nil {
+		c.onWrite(ctx, ops)
+	}
 	return alignResults(ops, results), nil
 }
 

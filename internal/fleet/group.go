@@ -110,6 +110,8 @@ type Event struct {
 	Why   string    `json:"why,omitempty"`
 	// Kind is for programs that choose among events; most have none.
 	Kind EventKind `json:"kind,omitempty"`
+	// Audit is there for one of kind audit.
+	Audit *Audit `json:"audit,omitempty"`
 }
 
 // EventKind says what an event is about.
@@ -121,6 +123,8 @@ const (
 	EventFailover EventKind = "failover"
 	// EventSentinel: a sentinel's own word, such as +sdown.
 	EventSentinel EventKind = "sentinel"
+	// EventAudit carries an entry of the audit log. It is no part of the history that `redfleet events` shows.
+	EventAudit EventKind = "audit"
 )
 
 // Groups are those that it names: an operation can be about several.

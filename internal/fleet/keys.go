@@ -119,12 +119,21 @@ func (k Keys) Proxies() string { return k.prefix + "proxy/" }
 // Revisions is the folder of the last specs, written by the operator. It lies beside the fleet's records too.
 func (k Keys) Revisions() string { return strings.TrimSuffix(k.prefix, "/") + ".revisions/" }
 
+// Audit is the folder of the audit log, written by the coordinators alone. It lies beside the fleet's records too.
+func (k Keys) Audit() string { return strings.TrimSuffix(k.prefix, "/") + ".audit/" }
+
 // All are the folders that have anything of the fleet.
-func (k Keys) All() []string { return []string{k.Prefix(), k.Folders(), k.Revisions()} }
+func (k Keys) All() []string { return []string{k.Prefix(), k.Folders(), k.Revisions(), k.Audit()} }
 
 // Open are the keys and folders that a verdict needs: all but the sealed secrets.
 func (k Keys) Open() []string {
 	return []string{k.Spec(), k.Control(), k.Groups(), k.Goals(), k.Reports(), k.Requests(), k.Events()}
+}
+
+// NameIn is the fleet that a key belongs to.
+func NameIn(key string) string {
+	name := strings.TrimPrefix(key, "redfleet/")
+	return name[:strings.IndexAny(name+"/", "./")]
 }
 
 // Base is the last element of a key: the node's or the group's name.

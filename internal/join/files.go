@@ -7,15 +7,18 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/google/renameio/v2"
 
+	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/specfile"
 	"github.com/redfleet/redfleet/internal/textfile"
@@ -122,6 +125,14 @@ func (m *maker) coordinatorFile(key []byte) error {
 		any = true // it is kept beside
 	}
 	want.LeaseTTL, want.LogLevel, want.LogFormat = had.LeaseTTL, had.LogLevel, had.LogFormat
+	if want.HTTP, want.Metrics = had.HTTP, had.Metrics; !any {
+		want.HTTP, want.Metrics = at(m.plan.Agent.Address, fleet.PagePort), at(m.plan.Agent.Address, fleet.MetricsPort)
+	}
+	for _, address := range []*string{&want.HTTP, &want.Metrics} { // a machine with a new address takes them along
+		if host, port, err := net.SplitHostPort(*address); err == nil && host == m.had.Address {
+			*address = net.JoinHostPort(m.plan.Agent.Address, port)
+		}
+	}
 	if m.o.Force || !reflect.DeepEqual(had.WithDefaults(), want.WithDefaults()) { // else a drop-in may hand them over
 		if err := m.handOver(want, key); err != nil {
 			return err
@@ -136,6 +147,8 @@ func (m *maker) coordinatorFile(key []byte) error {
 	}
 	return m.settings("coordinator.toml", specfile.CommentedCoordinator(*want), any, why)
 }
+
+func at(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }
 
 // handOver copies the secrets that agent.toml has elsewhere to where the coordinator's unit takes
 // them from: its user can read no file of root's.

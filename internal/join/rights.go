@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -55,6 +56,10 @@ func (m *maker) coordinatorRights(ctx context.Context, node policy.Node) error {
 	missing, err := client.Missing(ctx, policy.Coordinator(m.plan.Agent.Fleet, node).Rights())
 	if err != nil {
 		return err
+	}
+	if i := slices.IndexFunc(missing, func(r consul.Right) bool { return r.Name == fleet.KeysOf(m.plan.Agent.Fleet).Audit() }); i >= 0 {
+		missing = slices.Delete(missing, i, i+1)
+		m.plan.Notes = append(m.plan.Notes, "the coordinator's policy is older than the audit log, and it keeps none; `redfleet init --consul ADDRESS` prints how to renew it")
 	}
 	if len(missing) > 0 {
 		return m.lacks(policy.RoleCoordinator, source, missing)

@@ -88,10 +88,14 @@ func (l *Lab) consulConfig() specfile.ConsulConfig {
 	return specfile.ConsulConfig{Address: l.Plan.consulAddr(), TokenFile: l.Plan.TokenFile}.WithTLS(l.Plan.TLS)
 }
 
+// Page is where the first coordinator serves the page and the API.
+func (l *Lab) Page() string { return "http://" + l.coordinatorConfig(0).HTTP + "/" }
+
 func (l *Lab) coordinatorConfig(i int) specfile.CoordinatorConfig {
 	return specfile.CoordinatorConfig{
 		Fleet: Fleet, Name: "c" + l.Plan.nodes()[i][1:], KeyFile: l.KeyFile(),
 		Consul: l.consulConfig(),
+		HTTP:   fmt.Sprintf("%s:%d", l.Plan.address(i), fleet.PagePort), Metrics: fmt.Sprintf("%s:%d", l.Plan.address(i), fleet.MetricsPort),
 		// The least that Consul takes (hazard K1): a killed coordinator is then
 		// soon replaced.
 		LeaseTTL: fleet.Duration(10 * time.Second),

@@ -36,6 +36,10 @@ func (l *Lab) listeners() map[netip.AddrPort]string {
 				add(l.Plan.address(i), port, "the proxy on "+node)
 			}
 		}
+		if i < l.Plan.Coordinators {
+			add(l.Plan.address(i), fleet.PagePort, "the page on "+node)
+			add(l.Plan.address(i), fleet.MetricsPort, "the fleet's metrics on "+node)
+		}
 		if i < l.Plan.Sentinels {
 			add(l.Plan.address(i), sentinelPort, "the sentinel on "+node)
 		}

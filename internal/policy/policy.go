@@ -86,6 +86,7 @@ func Coordinator(name string, nodes ...Node) Policy {
 		keys(k.Recoveries(), write, "to remove what agents offered to an emptied Consul"),
 		key(k.Drill(), write, "planned failovers: one at a time"),
 		keys(k.Folders(), write, "the groups' folders, for tokens that open one group alone"),
+		keys(k.Audit(), write, "the audit log"),
 	}}
 	p.Rules = append(p.Rules, catalog(name)...)
 	for _, node := range consulNames(nodes) {
@@ -125,6 +126,7 @@ func Operator(name string, nodes ...Node) Policy {
 		keys(k.Prefix(), read, "all records of the fleet"),
 		keys(k.Spec(), write, "redfleet apply"),
 		keys(k.Revisions(), write, "redfleet spec history and revert"),
+		keys(k.Audit(), read, "redfleet audit"),
 		keys(k.Requests(), write, "redfleet node remove"),
 		key(k.Drill(), write, "redfleet drill: one at a time"),
 		keys(k.Events(), write, "who asked for a failover"),
@@ -172,6 +174,7 @@ func Viewer(name string) Policy {
 		keys(k.Requests(), read, "what operators asked for, and how far it has come"),
 		keys(k.Events(), read, "the fleet's history"),
 		keys(k.Revisions(), read, "what was wanted before"),
+		keys(k.Audit(), read, "who did what"),
 	}, catalog(name)...)}
 }
 

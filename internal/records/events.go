@@ -21,7 +21,7 @@ func Events(keys fleet.Keys, group string, entries []consul.Entry) map[string]fl
 			maps.Copy(out, filed.Events)
 		case strings.HasPrefix(entry.Key, keys.Events()):
 			e, err := Decode[fleet.Event](entry.Key, entry.Value)
-			if err == nil && (group == "" || slices.Contains(e.Groups(), group)) {
+			if err == nil && e.Kind != fleet.EventAudit && (group == "" || slices.Contains(e.Groups(), group)) {
 				out[fleet.Base(entry.Key)] = e
 			}
 		}

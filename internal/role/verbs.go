@@ -19,6 +19,7 @@ func Verbs() []Verb {
 		{Name: "events", Needs: Viewer, OfGroup: true, Reads: true},
 		{Name: "nodes", Needs: Viewer, Reads: true},
 		{Name: "operations", Needs: Viewer, Reads: true},
+		{Name: "audit", Needs: Viewer, Reads: true},
 		{Name: "spec show", Needs: Viewer, Reads: true},
 		{Name: "spec history", Needs: Viewer, Reads: true},
 		{Name: "spec diff", Needs: Viewer, Reads: true},

@@ -14,8 +14,17 @@ import (
 // ReadPasswordFile reads a password that an operator put into a file. Newlines at
 // the end are no part of it; a blank there can be one, of a password that no file of
 // Redis would carry, so it is refused. The file must be its owner's alone.
-func ReadPasswordFile(path string) (Password, error) {
-	b, err := ReadPrivate(path)
+func ReadPasswordFile(path string) (Password, error) { return Files(nil).Password(path) }
+
+// Files gives the content of files that somebody names; nil for those of this machine.
+type Files func(path string) ([]byte, error)
+
+// Password is ReadPasswordFile for one of them.
+func (read Files) Password(path string) (Password, error) {
+	if read == nil {
+		read = ReadPrivate
+	}
+	b, err := read(path)
 	if errors.Is(err, fs.ErrNotExist) && !strings.Contains(path, "/") { // not repeated: it may be the password
 		return Password{}, errors.New("password file: there is none of this name here; name a file that holds the password, and not the password itself")
 	}

@@ -6,11 +6,16 @@ import (
 
 	"github.com/redfleet/redfleet/internal/engine"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/templates"
 )
 
 // Options say where the engines are; empty means in PATH.
-type Options struct{ RedisServer, ValkeyServer string }
+type Options struct {
+	RedisServer, ValkeyServer string
+	// Files has the passwords that the spec names.
+	Files secret.Files
+}
 
 // Engines are those of this machine, each found once. A fleet's own may be others:
 // who judges values says which engine he asked.

@@ -59,7 +59,7 @@ func Text(ctx context.Context, name string, text []byte, o Options) (Result, err
 		return r, err
 	}
 	for i, g := range spec.Groups {
-		r.Errors = append(r.Errors, specfile.InGroup(i, passwordProblems(g))...)
+		r.Errors = append(r.Errors, specfile.InGroup(i, passwordProblems(g, o.Files))...)
 		r.Warnings = append(r.Warnings, specfile.InGroup(i, memoryWarnings(g))...)
 		r.Warnings = append(r.Warnings, specfile.InGroup(i, portWarnings(g))...)
 		r.add(i, needs(g))
@@ -134,11 +134,11 @@ func several(what string, names []string) string {
 }
 
 // passwordProblems reads a password file as apply would.
-func passwordProblems(g fleet.GroupSpec) []fleet.Problem {
+func passwordProblems(g fleet.GroupSpec, files secret.Files) []fleet.Problem {
 	if g.Password.File == "" {
 		return nil
 	}
-	if _, err := secret.ReadPasswordFile(g.Password.File); err != nil {
+	if _, err := files.Password(g.Password.File); err != nil {
 		return []fleet.Problem{{Path: "password.file", Message: err.Error()}}
 	}
 	return nil

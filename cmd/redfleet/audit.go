@@ -1,0 +1,60 @@
+package main
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/redfleet/redfleet/internal/audit"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/view"
+)
+
+func newAudit() *cobra.Command {
+	var conn connection
+	var out output
+	var since time.Duration
+	cmd := &cobra.Command{
+		Use:   "audit [GROUP]",
+		Short: "Show who changed a fleet: when, from where, by which verb and plan",
+		Long: `Shows the audit log, oldest first: each verb that has written something, whether it was given on the page, through
+the API or on the command line. With GROUP it shows those that were about this group. It writes nothing.`,
+		Example: `  redfleet audit --since 24h
+  redfleet audit sessions -o json | jq -r '.entries[] | [.at, .who, .verb] | @tsv'`,
+		Args:              usage(cobra.MaximumNArgs(1)),
+		ValidArgsFunction: completeGroups(&conn),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			name, err := conn.fleetName()
+			if err != nil {
+				return err
+			}
+			client, err := conn.client()
+			if err != nil {
+				return err
+			}
+			defer client.Close()
+			var log audit.Log
+			if err := conn.patiently(cmd.Context(), func(ctx context.Context) (err error) {
+				log, err = audit.Read(ctx, client, name)
+				return err
+			}); err != nil {
+				return err
+			}
+			group := strings.Join(args, "")
+			log.Entries = slices.DeleteFunc(log.Entries, func(a fleet.Audit) bool {
+				return group != "" && !slices.Contains(a.Groups, group) || since != 0 && time.Since(a.At) > since.Abs()
+			})
+			if out.json() {
+				return writeJSON(cmd.OutOrStdout(), log)
+			}
+			return view.Audit(cmd.OutOrStdout(), log.Entries, time.Local, style(cmd.OutOrStdout()))
+		},
+	}
+	conn.flags(cmd)
+	out.flag(cmd)
+	cmd.Flags().DurationVar(&since, "since", 0, "only what was done in this time, as in 10m or 24h")
+	return cmd
+}

@@ -1,0 +1,176 @@
+package main
+
+import (
+	"bufio"
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/redfleet/redfleet/coordinator/api"
+	"github.com/redfleet/redfleet/internal/change"
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/textfile"
+)
+
+// apiOf is the coordinator through which a verb is to go; empty for none. A flag counts before the environment.
+func apiOf(cmd *cobra.Command) string {
+	switch {
+	case calledBy(cmd.Context()) != nil:
+		return ""
+	case cmd.Flags().Changed("api"), cmd.Flags().Changed("consul"):
+		return flagText(cmd, "api")
+	}
+	return os.Getenv("REDFLEET_API")
+}
+
+func flagText(cmd *cobra.Command, name string) string {
+	if f := cmd.Flags().Lookup(name); f != nil {
+		return f.Value.String()
+	}
+	return ""
+}
+
+// throughAPI has a coordinator run the verb, with its output and its questions here.
+func throughAPI(cmd *cobra.Command, address string, v api.Verb, args []string) error {
+	token, err := consul.OwnSecret(flagText(cmd, "token-file"))
+	if err != nil {
+		return err
+	}
+	client, err := api.NewClient(address, token)
+	if err != nil {
+		return usagef("--api: %w", err)
+	}
+	given, err := givenTo(cmd, v, args)
+	if err != nil {
+		return err
+	}
+	if name := cmp.Or(flagText(cmd, "fleet"), os.Getenv("REDFLEET_FLEET")); name != "" {
+		self, end := client.Self(cmd.Context())
+		if end.Exit != exitGood {
+			return errorOf(end)
+		}
+		if self.Fleet != name {
+			return usagef("the coordinator at %s is of fleet %q, and not of %q; name one of that fleet", address, self.Fleet, name)
+		}
+	}
+	in := bufio.NewReader(cmd.InOrStdin())
+	return errorOf(client.Follow(cmd.Context(), v, given, cmd.OutOrStdout(), cmd.ErrOrStderr(), func() (string, error) { return answerFrom(in) }))
+}
+
+// answerFrom reads one line; after ^C there is none.
+func answerFrom(in *bufio.Reader) (string, error) {
+	lines := make(chan string, 1)
+	if err := textfile.Waiting(func() error {
+		line, _ := in.ReadString('\n')
+		lines <- line
+		return nil
+	}); err != nil {
+		return "", err
+	}
+	return <-lines, nil
+}
+
+// givenTo gathers arguments and flags, and the files that they name.
+func givenTo(cmd *cobra.Command, v api.Verb, args []string) (g api.Given, err error) {
+	g = api.Given{Values: map[string][]string{}, Files: map[string]string{}}
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		switch list, is := f.Value.(pflag.SliceValue); {
+		case slices.Contains([]string{"api", "fleet", "token-file", "key"}, f.Name): // the coordinator has the key
+		case local(f):
+			err = usagef("--%s is about this machine, and a coordinator runs the verb; leave it out%s", f.Name, map[string]string{"out": ", and save the plan with -o json > FILE"}[f.Name])
+		case is:
+			g.Values[f.Name] = list.GetSlice()
+		default:
+			g.Values[f.Name] = []string{f.Value.String()}
+		}
+	})
+	for _, p := range v.Params {
+		if n := len(args); p.Arg && n > 0 {
+			if !p.List {
+				n = 1
+			}
+			g.Values[p.Name], args = args[:n], args[n:]
+		}
+		for i := 0; p.File && err == nil && i < len(g.Values[p.Name]); i++ {
+			if p.Arg {
+				err = addSpec(g.Files, g.Values[p.Name][i])
+			} else {
+				g.Values[p.Name][i], err = addPassword(g.Files, g.Values[p.Name][i])
+			}
+		}
+	}
+	if len(args) > 0 && err == nil {
+		err = usagef("%q is one argument too many; usage: %s", args[0], cmd.UseLine())
+	}
+	return g, err
+}
+
+// addSpec adds a spec or a plan, and the passwords that it names. What is wrong with its text the coordinator says.
+func addSpec(files map[string]string, name string) error {
+	text, err := textfile.Read(name)
+	if err != nil {
+		return fmt.Errorf("read the file: %w", err)
+	}
+	files[name] = string(text)
+	if saved, err := change.ReadSaved(name, text); err == nil {
+		text = []byte(saved.Asked.Spec)
+	}
+	spec, _, _ := specfile.ParseSpec(name, text)
+	for _, g := range spec.Groups {
+		if file := g.Password.File; file != "" {
+			content, err := secret.ReadPrivate(file)
+			if err != nil {
+				return fmt.Errorf("the password of group %q: %w", g.Name, err)
+			}
+			files[file] = string(content)
+		}
+	}
+	return nil
+}
+
+// addPassword gives the file's name from / on, since a spec may get it.
+func addPassword(files map[string]string, name string) (string, error) {
+	if _, err := secret.ReadPasswordFile(name); err != nil {
+		return "", err
+	}
+	content, err := secret.ReadPrivate(name)
+	if err != nil {
+		return "", err
+	}
+	whole, err := filepath.Abs(textfile.Path(name))
+	files[whole] = string(content)
+	return whole, err
+}
+
+// toldEnd is how a verb has ended at a coordinator, which has said what to do too.
+type toldEnd struct{ api.End }
+
+func (e toldEnd) Error() string { return e.End.Error }
+
+func errorOf(end api.End) error {
+	if end.Exit == exitGood {
+		return nil
+	}
+	return &exitError{end.Exit, toldEnd{end}}
+}
+
+// endOf is how a verb has ended, for a terminal and for the API.
+func endOf(cmd *cobra.Command, err error) api.End {
+	var told toldEnd
+	switch {
+	case err == nil:
+		return api.End{}
+	case errors.As(err, &told):
+		return told.End
+	}
+	return api.End{Exit: exitCode(err), Error: err.Error(), Do: strings.TrimPrefix(wayOn(cmd, err), "next: "), Denied: errors.Is(err, consul.ErrDenied)}
+}

@@ -1,0 +1,217 @@
+package api
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/role"
+)
+
+// Call is one run of a verb.
+type Call struct {
+	// Words are as after `redfleet`; Files are all that it may read.
+	Words []string
+	Files map[string]string
+	// Client has the caller's token, and is this call's alone.
+	Client *consul.Client
+	Fleet  string
+	// Holder is who calls, From from where, and Via how: "page", "api" or "command line".
+	Holder    role.Holder
+	From, Via string
+
+	In       io.Reader
+	Out, Err io.Writer
+}
+
+// End is how a verb has ended.
+type End struct {
+	Exit int
+	// Error is empty where the output says it all.
+	Error, Do string
+	// Denied: Consul has refused the token something.
+	Denied bool
+}
+
+// ViaHeader lets the page and the command line say that it is they who call.
+const ViaHeader = "Redfleet-Via"
+
+// ExitHeader has the verb's exit code.
+const ExitHeader = "Redfleet-Exit"
+
+func (s *Server) call(w http.ResponseWriter, r *http.Request, c caller, v Verb) *Problem {
+	if p := s.allowed(r, c, v, nil); p != nil { // before its body takes any room
+		return p
+	}
+	g, p := givenIn(w, r)
+	if p != nil {
+		return p
+	}
+	if p := s.allowed(r, c, v, &g); p != nil {
+		return p
+	}
+	followed := strings.Contains(r.Header.Get("Accept"), typeLines)
+	if _, has := v.param("output"); has && !followed && g.last("output") == "" {
+		g.Values["output"] = []string{"json"}
+	}
+	call := Call{Files: g.Files, Fleet: s.o.Fleet, Holder: c.Holder, Via: "api"}
+	if call.Words, p = v.words(g); p != nil {
+		return p
+	}
+	watches := g.says("watch")
+	if watches && !followed {
+		return problemf(http.StatusBadRequest, "send Accept: "+typeLines+", or use /v1/stream", "an answer with watch has no end")
+	}
+	call.From, _, _ = net.SplitHostPort(r.RemoteAddr)
+	if via := r.Header.Get(ViaHeader); via == "page" || via == "command line" {
+		call.Via = via
+	}
+	call.Client, _ = s.o.Client.As(c.token) // it took this token before
+	leave, p := s.enter(r.Context(), v, watches || g.says("wait"))
+	if p != nil {
+		return p
+	}
+	defer leave()
+	if followed {
+		s.follow(w, r, c, call)
+		return nil
+	}
+	return s.once(r.Context(), w, call, g.last("output"))
+}
+
+// allowed spares Consul what it would refuse, and says which role is missing. Before anything is given, and for
+// a verb that finds its groups by itself, a role in any group will do.
+func (s *Server) allowed(r *http.Request, c caller, v Verb, g *Given) *Problem {
+	_, names := v.param("group")
+	var groups []string
+	if g != nil && names {
+		groups = g.Values["group"]
+	} else {
+		for group := range c.Groups {
+			if c.May(v.Verb, group) {
+				return nil
+			}
+		}
+	}
+	if c.May(v.Verb, groups...) {
+		return nil
+	}
+	where, do := "the whole fleet", fmt.Sprintf("use a token that has it: redfleet role policy %s --create FILE", v.Needs)
+	if v.OfGroup && len(groups) > 0 {
+		where = "group " + strings.Join(groups, " and ")
+	} else if v.OfGroup && names && len(c.Groups) > 0 {
+		do = "name a group in which this token has it, or " + do
+	}
+	if !v.Reads {
+		s.o.Log.WithFields(logrus.Fields{"who": c.Name, "accessor": c.Accessor, "from": r.RemoteAddr}).Warnf("refused %s: it needs the role %s", v.Name, v.Needs)
+	}
+	status := http.StatusForbidden
+	if c.anonymous() {
+		status = http.StatusUnauthorized
+	}
+	return problemf(status, do, "%s needs the role %s in %s, and this token does not have it", v.Name, v.Needs, where)
+}
+
+func (s *Server) enter(ctx context.Context, v Verb, waits bool) (func(), *Problem) {
+	switch {
+	case v.Needs != role.Viewer:
+		return s.acts.enter(ctx, "verbs that act")
+	case waits:
+		return s.watches.enter(ctx, "verbs that watch")
+	}
+	return s.looks.enter(ctx, "verbs that look")
+}
+
+// transcript is what a verb prints where nobody follows it. To a question it has no answer.
+type transcript struct {
+	mu       sync.Mutex
+	out, all bytes.Buffer
+	question string
+	// text: stdout is for people too.
+	text bool
+}
+
+type writer func([]byte)
+
+func (w writer) Write(b []byte) (int, error) {
+	w(b)
+	return len(b), nil
+}
+
+func (t *transcript) to(stdout bool) writer {
+	return func(b []byte) {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if stdout {
+			t.out.Write(b)
+		}
+		if !stdout || t.text {
+			t.all.Write(b)
+		}
+	}
+}
+
+func (t *transcript) Read([]byte) (int, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.question = cmp.Or(t.question, strings.TrimSpace(t.all.String()))
+	return 0, io.EOF
+}
+
+// once runs a verb to its end, and answers with its document.
+func (s *Server) once(ctx context.Context, w http.ResponseWriter, call Call, output string) *Problem {
+	t := &transcript{text: output != "json"}
+	call.In, call.Out, call.Err = t, t.to(true), t.to(false)
+	end := s.o.Run(ctx, call)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	w.Header().Set(ExitHeader, strconv.Itoa(end.Exit))
+	switch {
+	case end.Error != "":
+		return t.problem(end)
+	case output == "":
+		sendJSON(w, http.StatusOK, Text{t.all.String()})
+	case output == "svg":
+		send(w, http.StatusOK, "image/svg+xml", t.out.Bytes())
+	case output == "json":
+		send(w, http.StatusOK, typeJSON, t.out.Bytes())
+	default:
+		send(w, http.StatusOK, "text/plain; charset=utf-8", t.out.Bytes())
+	}
+	return nil
+}
+
+// Text is the document of a verb that has no other.
+type Text struct {
+	Text string `json:"text"`
+}
+
+func (t *transcript) problem(end End) *Problem {
+	p := &Problem{Error: end.Error, Exit: end.Exit, Question: t.question, Text: t.all.String(), status: http.StatusConflict, Do: "mend what the error names, and send it again"}
+	if !t.text && json.Valid(t.out.Bytes()) {
+		p.Result = json.RawMessage(t.out.Bytes())
+	}
+	switch {
+	case t.question != "":
+		p.status, p.Text, p.Do = http.StatusPreconditionRequired, "", `send it again with "yes": true or what else the error names; or follow it with Accept: `+typeLines+", and answer"
+	case end.Denied:
+		p.status = http.StatusForbidden
+	case end.Exit == exitUsage:
+		p.status, p.Do = http.StatusBadRequest, "GET /v1/openapi.json has its parameters, which are named as its flags"
+	case end.Exit == exitUnreachable:
+		p.status, p.Do = http.StatusServiceUnavailable, "GET /v1/operations says whether anything goes on; else send it again"
+	}
+	p.Do = cmp.Or(end.Do, p.Do)
+	return p
+}

@@ -1,0 +1,178 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"maps"
+	"net"
+	"net/http"
+	"net/netip"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/singleflight"
+
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/role"
+)
+
+// caller is who has sent a request, as Consul knows its token.
+type caller struct {
+	role.Holder
+	token  string
+	client *consul.Client
+	// askedAt is when Consul said so.
+	askedAt time.Time
+}
+
+// anonymous: it has shown nothing that a stranger could not show.
+func (c caller) anonymous() bool { return c.token == consul.Anonymous || c.Accessor == "" }
+
+const nameToken = "send a Consul token as Authorization: Bearer TOKEN; `redfleet role policy ROLE --create FILE` makes one"
+
+func tokenOf(r *http.Request) string {
+	token := r.Header.Get("X-Consul-Token")
+	if scheme, rest, _ := strings.Cut(strings.TrimSpace(r.Header.Get("Authorization")), " "); strings.EqualFold(scheme, "Bearer") {
+		token = rest
+	}
+	return cmp.Or(strings.TrimSpace(token), consul.Anonymous)
+}
+
+// caller finds who it is, and refuses who has no role at all.
+func (s *Server) caller(r *http.Request) (caller, *Problem) {
+	c, err := s.tokens.holder(r.Context(), tokenOf(r))
+	if errors.Is(err, consul.ErrOut) && s.hadThisPicture(r.Context(), c) {
+		err = nil
+	}
+	switch {
+	case errors.Is(err, consul.ErrDenied):
+		return c, problemf(http.StatusUnauthorized, nameToken, "Consul does not know this token, or it has ended")
+	case errors.Is(err, errNoToken):
+		return c, problemf(http.StatusUnauthorized, nameToken, "%v", err)
+	case err != nil:
+		return c, problemf(http.StatusServiceUnavailable, "try again when Consul is back; Redis and Sentinel go on without it", "whose token this is cannot be found out: %v", err)
+	case c.Stranger() && c.anonymous():
+		return c, problemf(http.StatusUnauthorized, nameToken, "the call has no token, and without one nothing of fleet %q is shown", s.o.Fleet)
+	case c.Stranger():
+		return c, problemf(http.StatusForbidden, nameToken, "this token has no role in fleet %q", s.o.Fleet)
+	case c.anonymous() && acts(c.Holder):
+		return c, fromThisMachine(r)
+	}
+	return c, nil
+}
+
+// acts: it may do more than look, somewhere.
+func acts(h role.Holder) bool {
+	for group := range h.Groups {
+		if h.In(group).Covers(role.Operator) {
+			return true
+		}
+	}
+	return h.Fleet.Covers(role.Operator)
+}
+
+// fromThisMachine is all that guards a fleet which anybody may change. A foreign page can have its own
+// name stand for 127.0.0.1, and the browser then takes this for the page's own server.
+func fromThisMachine(r *http.Request) *Problem {
+	if from, err := netip.ParseAddrPort(r.RemoteAddr); err != nil || !from.Addr().IsLoopback() {
+		return problemf(http.StatusForbidden, "call it on the coordinator's machine, or through ssh -L", "Consul's ACL lets anybody change this fleet, so the API serves this machine alone")
+	}
+	host, _, err := net.SplitHostPort(r.Host)
+	if err != nil {
+		host = strings.Trim(r.Host, "[]")
+	}
+	if _, err := netip.ParseAddr(host); err != nil && !strings.EqualFold(host, "localhost") {
+		return problemf(http.StatusForbidden, "call it by its IP address, or as localhost", "Consul's ACL lets anybody change this fleet, so the API does not answer to the name %q", host)
+	}
+	return nil
+}
+
+// hadThisPicture: Consul is away, and had let the token see the fleet about as it is still shown. It can change nothing meanwhile.
+func (s *Server) hadThisPicture(ctx context.Context, c caller) bool {
+	if c.askedAt.IsZero() {
+		return false
+	}
+	if c.Accessor == "" {
+		return true
+	}
+	p, err := s.o.Pictures.Now(ctx)
+	return err == nil && p.AsOf.Sub(c.askedAt) < 2*askAgain
+}
+
+const (
+	// believed is how long Consul's word on a token counts for new calls, and askAgain for a stream. Consul itself judges each read and write of a verb.
+	believed = time.Second
+	askAgain = 5 * time.Second
+	// mostAsked at once: Consul takes 200 connections from one address, and the coordinator needs some.
+	mostAsked = 8
+	// mostTokens are remembered; more than there can be streams.
+	mostTokens = 2 * mostStreams
+)
+
+var errNoToken = errors.New("what the call has as its token cannot be one: a token is one word of letters, digits and hyphens")
+
+// tokens remembers what Consul has said of them.
+type tokens struct {
+	client *consul.Client
+	fleet  string
+	asking singleflight.Group
+	room   room
+
+	mu    sync.Mutex
+	known map[[sha256.Size]byte]caller
+}
+
+func newTokens(client *consul.Client, fleet string) *tokens {
+	return &tokens{client: client, fleet: fleet, room: make(room, mostAsked), known: map[[sha256.Size]byte]caller{}}
+}
+
+// holder gives what was known before along with an ErrOut.
+func (t *tokens) holder(ctx context.Context, token string) (caller, error) {
+	key := sha256.Sum256([]byte(token))
+	t.mu.Lock()
+	before := t.known[key]
+	t.mu.Unlock()
+	if time.Since(before.askedAt) < believed {
+		return before, nil
+	}
+	c, err, _ := t.asking.Do(string(key[:]), func() (any, error) {
+		c, err := t.ask(context.WithoutCancel(ctx), token) // others wait for it too
+		if !errors.Is(err, consul.ErrOut) {
+			t.remember(key, c, err == nil)
+		}
+		return c, err
+	})
+	if errors.Is(err, consul.ErrOut) {
+		return before, err
+	}
+	found, _ := c.(caller)
+	return found, err
+}
+
+func (t *tokens) ask(ctx context.Context, token string) (c caller, err error) {
+	if c.client, err = t.client.As(token); err != nil {
+		return c, errNoToken
+	}
+	leave, full := t.room.enter(ctx, "questions to Consul")
+	if full != nil {
+		return c, errors.Join(consul.ErrOut, errors.New(full.Error))
+	}
+	defer leave()
+	c.Holder, err = role.Of(ctx, c.client, t.fleet)
+	c.token, c.askedAt = token, time.Now()
+	return c, err
+}
+
+func (t *tokens) remember(key [sha256.Size]byte, c caller, good bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.known) >= mostTokens {
+		maps.DeleteFunc(t.known, func(_ [sha256.Size]byte, c caller) bool { return time.Since(c.askedAt) > 2*askAgain })
+	}
+	if delete(t.known, key); good && len(t.known) < mostTokens {
+		t.known[key] = c
+	}
+}

@@ -1,0 +1,147 @@
+package api
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Client gives verbs to a coordinator.
+type Client struct {
+	base, token string
+	http        *http.Client
+}
+
+// NewClient takes a coordinator's address as people write it: a host, host:port, or a URL.
+func NewClient(address, token string) (*Client, error) {
+	address = strings.TrimSpace(address)
+	bare := !strings.Contains(address, "://")
+	if bare {
+		address = "http://" + address
+	}
+	u, err := url.Parse(address)
+	if err != nil || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https" {
+		return nil, fmt.Errorf("this is no address of a coordinator, as 10.0.0.11:%d or https://redfleet.example.com", fleet.PagePort)
+	}
+	if bare && u.Port() == "" {
+		u.Host = fmt.Sprintf("%s:%d", u.Host, fleet.PagePort)
+	}
+	u.Path, u.RawQuery, u.Fragment = strings.TrimSuffix(strings.TrimSuffix(u.Path, "/"), "/v1"), "", ""
+	return &Client{base: u.String(), token: token, http: &http.Client{
+		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}}, nil
+}
+
+// silent is how long a coordinator may say nothing before it counts as gone.
+const silent = 4 * quietest
+
+// Self asks who the token is, and of which fleet the coordinator is.
+func (c *Client) Self(ctx context.Context) (self Self, end End) {
+	ctx, cancel := context.WithTimeout(ctx, silent)
+	defer cancel()
+	body, end := c.send(ctx, http.MethodGet, "/v1/self", nil)
+	if body == nil {
+		return self, end
+	}
+	defer func() { _ = body.Close() }()
+	if json.NewDecoder(body).Decode(&self) != nil || self.Fleet == "" {
+		return self, c.stranger("something else")
+	}
+	return self, End{}
+}
+
+// Follow runs a verb as if it ran here. ask gives the answer to what it has printed last.
+func (c *Client) Follow(ctx context.Context, v Verb, g Given, stdout, stderr io.Writer, ask func() (string, error)) End {
+	path, fields := v.Path(), map[string]any{}
+	if v.Method() == http.MethodGet {
+		path += "?" + url.Values(g.Values).Encode()
+	}
+	for name, values := range g.Values {
+		fields[name] = values
+	}
+	fields["files"] = g.Files
+	calling, cancel := context.WithCancel(ctx)
+	defer cancel()
+	gone := time.AfterFunc(silent, cancel)
+	defer gone.Stop()
+	body, end := c.send(calling, v.Method(), path, fields)
+	if body == nil {
+		return end
+	}
+	defer func() { _ = body.Close() }()
+	for lines := json.NewDecoder(bufio.NewReader(body)); ; gone.Reset(silent) {
+		var l Line
+		switch err := lines.Decode(&l); {
+		case err != nil && ctx.Err() != nil && g.says("watch"):
+			return End{}
+		case err != nil:
+			return End{Exit: exitUnreachable, Error: "the verb was not followed to its end; what the coordinator has begun goes on", Do: "redfleet operations"}
+		case l.Exit != nil:
+			return End{Exit: *l.Exit, Error: l.Error, Do: l.Do}
+		}
+		gone.Stop()
+		_, _ = io.WriteString(stdout, l.Out)
+		_, _ = io.WriteString(stderr, l.Err)
+		if l.Question == "" {
+			continue
+		}
+		answer, _ := ask() // none is no yes
+		if end := c.answer(ctx, l.Question, answer); end.Exit != 0 {
+			return end
+		}
+	}
+}
+
+func (c *Client) answer(ctx context.Context, id, answer string) End {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), silent)
+	defer cancel()
+	body, end := c.send(ctx, http.MethodPost, answersPath+url.PathEscape(id), Answer{answer})
+	if body != nil {
+		_ = body.Close()
+	}
+	return end
+}
+
+// send gives the body of an answer that is no error, or else nil.
+func (c *Client) send(ctx context.Context, method, path string, doc any) (io.ReadCloser, End) {
+	var body io.Reader
+	if method == http.MethodPost {
+		body = bytes.NewReader(mustJSON(doc))
+	}
+	req, err := http.NewRequestWithContext(ctx, method, c.base+path, body)
+	if err != nil {
+		return nil, End{Exit: exitOther, Error: err.Error()}
+	}
+	req.Header = http.Header{"Content-Type": {typeJSON}, "Accept": {typeLines}, ViaHeader: {"command line"}, "X-Consul-Token": {cmp.Or(c.token, consul.Anonymous)}}
+	resp, err := c.http.Do(req)
+	if err != nil {
+		return nil, End{Exit: exitUnreachable, Error: fmt.Sprintf("the coordinator at %s cannot be reached: %v", req.URL.Host, errors.Unwrap(err)),
+			Do: "name another one; without Consul's ACL a coordinator serves its own machine alone"}
+	}
+	if resp.StatusCode == http.StatusOK {
+		return resp.Body, End{}
+	}
+	defer func() { _ = resp.Body.Close() }()
+	var p Problem
+	if json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&p) != nil || p.Exit == 0 {
+		return nil, c.stranger(resp.Status)
+	}
+	return nil, End{Exit: p.Exit, Error: p.Error, Do: p.Do}
+}
+
+func (c *Client) stranger(answer string) End {
+	return End{Exit: exitUnreachable, Error: "what is at this address is no coordinator of redfleet: it answers " + answer, Do: fmt.Sprintf("name a coordinator, which listens at port %d", fleet.PagePort)}
+}

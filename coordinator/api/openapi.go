@@ -1,0 +1,130 @@
+package api
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"reflect"
+	"strings"
+
+	"github.com/google/jsonschema-go/jsonschema"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+type object = map[string]any
+
+// describe makes the OpenAPI description from the verbs and the types of their documents, so that it cannot differ from them.
+func describe(version string, verbs []Verb) ([]byte, error) {
+	d := &describer{schemas: object{}}
+	events := func(id, summary, description string, data any) object {
+		return d.operation(id, summary, description, object{typeEvents: object{"schema": d.schema(data)}})
+	}
+	paths := object{
+		"/v1/self":          object{"get": d.operation("self", "Say who the caller is, and what its role allows", "", d.content(Self{}))},
+		"/v1/stream":        object{"get": events("stream", "The fleet, and each change", "Server-sent events named picture; the schema is that of their data.", Picture{})},
+		"/v1/events/stream": object{"get": events("events-stream", "Each event", "Server-sent events named event; Last-Event-ID goes on after one.", fleet.Event{})},
+		answersPath + "{id}": object{"post": with(with(d.operation("answer", "Answer the question of a verb that is followed", "", d.content(struct{}{})),
+			"parameters", []object{{"name": "id", "in": "path", "required": true, "schema": object{"type": "string"}}}),
+			"requestBody", object{"required": true, "content": d.content(Answer{})})},
+	}
+	for _, v := range verbs {
+		paths[v.Path()] = object{strings.ToLower(v.Method()): d.verb(v)}
+	}
+	doc, err := json.MarshalIndent(object{
+		"openapi": "3.1.0",
+		"info":    object{"title": "redfleet", "version": version, "description": "The verbs of the command line, run with the caller's own Consul token. New fields may come."},
+		"paths":   paths, "security": []object{{"token": []string{}}, {}},
+		"components": object{"schemas": d.schemas, "securitySchemes": object{"token": object{"type": "http", "scheme": "bearer", "description": "A Consul token."}}},
+	}, "", "  ")
+	return doc, errors.Join(d.err, err)
+}
+
+func with(o object, key string, value any) object {
+	o[key] = value
+	return o
+}
+
+// describer gathers the schemas that operations refer to.
+type describer struct {
+	schemas object
+	err     error
+}
+
+func (d *describer) operation(id, summary, description string, content object) object {
+	return object{"operationId": id, "summary": summary, "description": description, "responses": object{
+		"200":     object{"description": "Done.", "content": content},
+		"default": object{"description": "What was found, and what to do.", "content": d.content(Problem{})},
+	}}
+}
+
+func (d *describer) verb(v Verb) object {
+	content := d.content(v.Documents...)
+	content[typeLines] = object{"schema": d.schema(Line{})}
+	needs := fmt.Sprintf("Needs the role %s in the fleet", v.Needs)
+	if v.OfGroup {
+		needs += ", or in the group that it is about"
+	}
+	op := d.operation(strings.ReplaceAll(v.Name, " ", "-"), v.Summary, needs+".\n\n"+v.Description, content)
+	query, fields, required := []object{}, object{}, []string{}
+	for _, p := range v.Params {
+		schema := object{"type": p.Type}
+		if p.List {
+			schema = object{"type": "array", "items": schema}
+		}
+		query = append(query, object{"name": p.Name, "in": "query", "required": p.Required, "schema": schema})
+		if fields[p.Name] = with(schema, "description", p.Help); p.Required {
+			required = append(required, p.Name)
+		}
+	}
+	if v.Method() == http.MethodGet {
+		return with(op, "parameters", query)
+	}
+	fields["files"] = object{"type": "object", "additionalProperties": object{"type": "string"}, "description": "the text of each file that the call or its spec names, by that name"}
+	return with(op, "requestBody", object{"content": object{typeJSON: object{"schema": object{"type": "object", "properties": fields, "required": required, "additionalProperties": false}}}})
+}
+
+// content is JSON of one of these types, or Text where there is none.
+func (d *describer) content(documents ...any) object {
+	schema := d.schema(Text{})
+	if len(documents) == 1 {
+		schema = d.schema(documents[0])
+	} else if len(documents) > 1 {
+		var each []object
+		for _, doc := range documents {
+			each = append(each, d.schema(doc))
+		}
+		schema = object{"anyOf": each}
+	}
+	return object{typeJSON: object{"schema": schema}}
+}
+
+func (d *describer) schema(doc any) object {
+	t, text := reflect.TypeOf(doc), &jsonschema.Schema{Type: "string"}
+	if t.Name() == "" {
+		return object{"type": "object"}
+	}
+	s, err := jsonschema.ForType(t, &jsonschema.ForOptions{TypeSchemas: map[reflect.Type]*jsonschema.Schema{
+		reflect.TypeFor[fleet.Addr](): text, reflect.TypeFor[fleet.Duration](): text, reflect.TypeFor[fleet.Slots](): text, reflect.TypeFor[json.RawMessage](): {},
+	}})
+	name := strings.TrimPrefix(t.String(), "main.")
+	d.schemas[name], d.err = open(s), errors.Join(d.err, err)
+	return object{"$ref": "#/components/schemas/" + name}
+}
+
+// open allows the fields that later releases add.
+func open(s *jsonschema.Schema) *jsonschema.Schema {
+	if s == nil {
+		return nil
+	}
+	if s.AdditionalProperties != nil && s.AdditionalProperties.Not != nil {
+		s.AdditionalProperties = nil
+	}
+	open(s.AdditionalProperties)
+	open(s.Items)
+	for _, field := range s.Properties {
+		open(field)
+	}
+	return s
+}

@@ -1,0 +1,182 @@
+// Package api is what a coordinator serves over HTTP: the verbs of the command line, and a stream of the
+// fleet as it changes. A verb runs with the caller's own Consul token, so the server can do no more
+// than its caller. docs/api.md is its manual.
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"strings"
+	"sync"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/redfleet/redfleet/coordinator/picture"
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/role"
+)
+
+// Options is what the API needs.
+type Options struct {
+	Fleet, Coordinator, Version string
+	// Client is the coordinator's own. Callers' tokens go over its connections.
+	Client   *consul.Client
+	Pictures *picture.Follower
+	Verbs    []Verb
+	// Run carries a verb out.
+	Run func(context.Context, Call) End
+	// Page answers all that is not below /v1/.
+	Page http.Handler
+	Log  logrus.FieldLogger
+}
+
+// How many of each kind run at once. Those who only look cannot take the room of those who act.
+const (
+	mostStreams = 2000
+	mostLooks   = 8
+	mostWatches = 32
+	mostActs    = 64
+)
+
+// Server is the API of one coordinator.
+type Server struct {
+	o         Options
+	foreign   *http.CrossOriginProtection
+	tokens    *tokens
+	sheets    *sheets
+	questions questions
+	openAPI   func() ([]byte, error)
+
+	streams, looks, watches, acts room
+}
+
+// New makes one.
+func New(o Options) *Server {
+	s := &Server{o: o, foreign: http.NewCrossOriginProtection(), tokens: newTokens(o.Client, o.Fleet), sheets: &sheets{fleet: o.Fleet, coordinator: o.Coordinator},
+		streams: make(room, mostStreams), looks: make(room, mostLooks), watches: make(room, mostWatches), acts: make(room, mostActs)}
+	s.openAPI = sync.OnceValues(func() ([]byte, error) { return describe(o.Version, o.Verbs) })
+	return s
+}
+
+// route is what answers below one path.
+type route struct {
+	method string
+	serve  func(http.ResponseWriter, *http.Request, caller) *Problem
+}
+
+const answersPath = "/v1/answers/"
+
+func (s *Server) routes() map[string]route {
+	all := map[string]route{
+		"/v1/self":          {http.MethodGet, s.self},
+		"/v1/stream":        {http.MethodGet, s.streamPictures},
+		"/v1/events/stream": {http.MethodGet, s.streamEvents},
+		answersPath:         {http.MethodPost, s.answer},
+	}
+	for _, v := range s.o.Verbs {
+		all[v.Path()] = route{v.Method(), func(w http.ResponseWriter, r *http.Request, c caller) *Problem { return s.call(w, r, c, v) }}
+	}
+	return all
+}
+
+// Handler answers the page's requests too.
+func (s *Server) Handler() http.Handler {
+	routes := s.routes()
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		patience(w)
+		if r.URL.Path != "/v1" && !strings.HasPrefix(r.URL.Path, "/v1/") {
+			s.o.Page.ServeHTTP(w, r)
+			return
+		}
+		h := w.Header()
+		h.Set("Cache-Control", "no-store")
+		h.Set("X-Content-Type-Options", "nosniff")
+		h.Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'; sandbox")
+		if p := s.serve(w, r, routes); p != nil {
+			p.send(w)
+		}
+	})
+}
+
+func (s *Server) serve(w http.ResponseWriter, r *http.Request, routes map[string]route) *Problem {
+	path := strings.TrimSuffix(r.URL.Path, "/")
+	if path == "/v1/openapi.json" {
+		return s.describe(w)
+	}
+	if strings.HasPrefix(path, answersPath) {
+		path = answersPath
+	}
+	to, known := routes[path]
+	switch {
+	case !known:
+		return notFound(path, routes)
+	case r.Method != to.method:
+		w.Header().Set("Allow", to.method)
+		return problemf(http.StatusMethodNotAllowed, "send it as a "+to.method, "%s takes no %s", path, r.Method)
+	case s.foreign.Check(r) != nil:
+		return problemf(http.StatusForbidden, "use the coordinator's own page", "the call comes from a page of another site")
+	}
+	c, p := s.caller(r)
+	if p != nil {
+		return p
+	}
+	return to.serve(w, r, c)
+}
+
+func notFound(path string, routes map[string]route) *Problem {
+	var paths []string
+	for known := range routes {
+		paths = append(paths, known)
+	}
+	do := "GET /v1/openapi.json lists what there is"
+	if near, ok := fleet.Nearest(path, paths); ok {
+		do = "did you mean " + near + "? " + do
+	}
+	return problemf(http.StatusNotFound, do, "there is no %s", path)
+}
+
+func (s *Server) describe(w http.ResponseWriter) *Problem {
+	doc, err := s.openAPI()
+	if err != nil {
+		return problemf(http.StatusInternalServerError, "report this", "describing the API: %v", err)
+	}
+	send(w, http.StatusOK, typeJSON, doc)
+	return nil
+}
+
+// Self is the document of /v1/self.
+type Self struct {
+	Fleet       string `json:"fleet"`
+	Coordinator string `json:"coordinator"`
+	ACL         bool   `json:"acl"`
+	role.Holder
+	// Verbs are what it may do in the whole fleet, and GroupVerbs in each of Holder.Groups.
+	Verbs      []string            `json:"verbs"`
+	GroupVerbs map[string][]string `json:"group_verbs"`
+}
+
+func (s *Server) self(w http.ResponseWriter, _ *http.Request, c caller) *Problem {
+	may := func(groups ...string) []string {
+		names := []string{}
+		for _, v := range s.o.Verbs {
+			if c.May(v.Verb, groups...) {
+				names = append(names, v.Name)
+			}
+		}
+		return names
+	}
+	doc := Self{Fleet: s.o.Fleet, Coordinator: s.o.Coordinator, ACL: c.Accessor != "", Holder: c.Holder, Verbs: may(), GroupVerbs: map[string][]string{}}
+	for group := range c.Groups {
+		doc.GroupVerbs[group] = may(group)
+	}
+	sendJSON(w, http.StatusOK, doc)
+	return nil
+}
+
+// mustJSON is for texts, numbers and times alone.
+func mustJSON(v any) []byte {
+	b, _ := json.Marshal(v)
+	return b
+}

@@ -1,0 +1,99 @@
+package api
+
+import (
+	"context"
+	"maps"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/picture"
+)
+
+// pulse is the longest silence of a stream.
+const pulse = 2 * time.Second
+
+// streamPictures sends the whole picture, and then what changes.
+func (s *Server) streamPictures(w http.ResponseWriter, r *http.Request, c caller) *Problem {
+	return s.stream(w, r, c, func(now, before *sheet) error {
+		head := now.fleet
+		head.Now = time.Now()
+		// The large part is shared by all streams, and not copied.
+		if _, err := w.Write(slices.Concat([]byte("event: picture\ndata: {\"fleet\":"), mustJSON(head))); err != nil {
+			return err
+		}
+		if err := writeOn(w, now.since(before)); err != nil {
+			return err
+		}
+		return write(w, []byte("\n\n"))
+	})
+}
+
+// streamEvents sends the history, or what follows the event that the client has seen last, and then each new event.
+func (s *Server) streamEvents(w http.ResponseWriter, r *http.Request, c caller) *Problem {
+	after := r.Header.Get("Last-Event-ID")
+	return s.stream(w, r, c, func(now, before *sheet) error {
+		text, events := []byte(":\n\n"), now.parts["events"]
+		for _, id := range slices.Sorted(maps.Keys(events)) {
+			if before == nil && id > after || before != nil && before.parts["events"][id] == nil {
+				text = slices.Concat(text, []byte("event: event\nid: "+printable(id)+"\ndata: "), events[id], []byte("\n\n"))
+			}
+		}
+		return write(w, text)
+	})
+}
+
+// printable keeps a key that somebody wrote by hand within its line.
+func printable(id string) string {
+	quoted := mustJSON(id)
+	return string(quoted[1 : len(quoted)-1])
+}
+
+// stream calls send with each sheet that the caller may see. A slow client gets the newest, and none in between.
+func (s *Server) stream(w http.ResponseWriter, r *http.Request, c caller, send func(now, before *sheet) error) *Problem {
+	leave, full := s.streams.enter(r.Context(), "streams")
+	if full != nil {
+		return full
+	}
+	defer leave()
+	w.Header().Set("Content-Type", typeEvents)
+	w.Header().Set("X-Accel-Buffering", "no")
+	var p *picture.Picture
+	var before *sheet
+	for asked := time.Now(); ; {
+		if p = s.next(r.Context(), p); r.Context().Err() != nil {
+			return nil
+		}
+		// While Consul is away the picture stands still, and nobody learns anything new.
+		if time.Since(asked) >= askAgain && p.Away == "" {
+			now, problem := s.caller(r)
+			if problem != nil {
+				_ = write(w, slices.Concat([]byte("event: error\ndata: "), mustJSON(problem), []byte("\n\n")))
+				return nil
+			}
+			if now.Fleet != c.Fleet || !maps.Equal(now.Groups, c.Groups) {
+				before = nil
+			}
+			c, asked = now, time.Now()
+		}
+		now := s.sheets.sheet(p, scope(c.Holder))
+		patience(w)
+		if send(now, before) != nil {
+			return nil
+		}
+		before = now
+	}
+}
+
+// next gives the same picture again where no newer one comes in time.
+func (s *Server) next(ctx context.Context, last *picture.Picture) *picture.Picture {
+	if last != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, pulse)
+		defer cancel()
+	}
+	if p, err := s.o.Pictures.Next(ctx, last); err == nil {
+		return p
+	}
+	return last
+}

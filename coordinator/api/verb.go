@@ -1,0 +1,204 @@
+package api
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"mime"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/role"
+	"github.com/redfleet/redfleet/internal/textfile"
+)
+
+// Verb is one of the command line, as far as the API offers it.
+type Verb struct {
+	role.Verb
+	Summary, Description string
+	// Params are its arguments, in their order, and its flags.
+	Params []Param
+	// Documents are values of the types that it writes with -o json.
+	Documents []any
+}
+
+// Param is an argument or a flag.
+type Param struct {
+	Name, Help string
+	// Type is string, boolean or integer.
+	Type                string
+	List, Arg, Required bool
+	// File: it names one of the call's files.
+	File bool
+}
+
+// Path is where it is offered.
+func (v Verb) Path() string { return "/v1/" + strings.ReplaceAll(v.Name, " ", "/") }
+
+// Method is POST for what changes something, or takes a file.
+func (v Verb) Method() string {
+	if v.Reads && !v.takesFiles() {
+		return http.MethodGet
+	}
+	return http.MethodPost
+}
+
+func (v Verb) takesFiles() bool {
+	return slices.ContainsFunc(v.Params, func(p Param) bool { return p.File })
+}
+
+func (v Verb) param(name string) (Param, bool) {
+	i := slices.IndexFunc(v.Params, func(p Param) bool { return p.Name == name })
+	if i < 0 {
+		return Param{}, false
+	}
+	return v.Params[i], true
+}
+
+// Given is what a caller gives a verb: the values of its parameters, and the files that they name.
+type Given struct {
+	Values map[string][]string
+	Files  map[string]string
+}
+
+func (g Given) last(name string) string {
+	if all := g.Values[name]; len(all) > 0 {
+		return all[len(all)-1]
+	}
+	return ""
+}
+
+// says reads a switch, which is on where it has no value, as in ?all.
+func (g Given) says(name string) bool {
+	yes, _ := strconv.ParseBool(cmp.Or(g.last(name), "true"))
+	return yes && len(g.Values[name]) > 0
+}
+
+// largestCall has room for a spec of the largest size with its line ends escaped, and for passwords.
+const largestCall = 2 * textfile.MaxSize
+
+func givenIn(w http.ResponseWriter, r *http.Request) (Given, *Problem) {
+	g := Given{Values: r.URL.Query()}
+	if r.Method == http.MethodGet {
+		return g, nil
+	}
+	if len(g.Values) > 0 {
+		return g, problemf(http.StatusBadRequest, "send the parameters as one JSON object", "a POST takes no query")
+	}
+	var fields map[string]json.RawMessage
+	if p := readBody(w, r, &fields); p != nil {
+		return g, p
+	}
+	for name, raw := range fields {
+		var err error
+		if name == "files" {
+			err = json.Unmarshal(raw, &g.Files)
+		} else {
+			g.Values[name], err = valuesOf(raw)
+		}
+		if err != nil {
+			return g, problemf(http.StatusBadRequest, `a parameter is a text, a number, true, false or a list of them; "files" has a text for each name`, "%q cannot be read", name)
+		}
+	}
+	return g, nil
+}
+
+// readBody takes no form: that is all that a foreign page can send without asking.
+func readBody(w http.ResponseWriter, r *http.Request, into any) *Problem {
+	if kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); kind != typeJSON {
+		return problemf(http.StatusUnsupportedMediaType, "send it with Content-Type: "+typeJSON, "the body is not said to be JSON")
+	}
+	control := http.NewResponseController(w)
+	_ = control.SetReadDeadline(time.Now().Add(slowest))
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, largestCall))
+	if large := new(http.MaxBytesError); errors.As(err, &large) {
+		return problemf(http.StatusRequestEntityTooLarge, "give so large a file to the command line, straight to Consul", "the call has more than %d MiB", largestCall>>20)
+	}
+	if err != nil {
+		return problemf(http.StatusBadRequest, "send it again", "the call did not come whole within %s", slowest)
+	}
+	_ = control.SetReadDeadline(time.Time{}) // else the verb would end with it
+	if body, err = textfile.Text(body); err == nil && len(bytes.TrimSpace(body)) > 0 {
+		err = json.Unmarshal(body, into)
+	}
+	if err != nil {
+		return problemf(http.StatusBadRequest, `send one JSON object, as in {"group": "sessions"}`, "the body cannot be read: %v", err)
+	}
+	return nil
+}
+
+// valuesOf gives a parameter as it would be typed.
+func valuesOf(raw json.RawMessage) (values []string, _ error) {
+	var list []json.RawMessage
+	if json.Unmarshal(raw, &list) != nil {
+		list = []json.RawMessage{raw}
+	}
+	for _, one := range list {
+		text := string(one)
+		switch one[0] {
+		case '{', '[', 'n':
+			return nil, errors.ErrUnsupported
+		case '"':
+			if err := json.Unmarshal(one, &text); err != nil {
+				return nil, err
+			}
+		}
+		values = append(values, text)
+	}
+	return values, nil
+}
+
+// words are what would be typed after `redfleet`. No value can be taken for a flag.
+func (v Verb) words(g Given) ([]string, *Problem) {
+	words := strings.Fields(v.Name)
+	for _, name := range slices.Sorted(maps.Keys(g.Values)) {
+		p, known := v.param(name)
+		switch values := g.Values[name]; {
+		case !known:
+			return nil, v.unknown(name)
+		case len(values) > 1 && !p.List:
+			return nil, problemf(http.StatusBadRequest, "give it once", "%q has %d values", name, len(values))
+		case !p.Arg:
+			for _, value := range values {
+				if p.Type == "boolean" {
+					value = cmp.Or(value, "true")
+				}
+				words = append(words, "--"+name+"="+value)
+			}
+		}
+	}
+	words = append(words, "--")
+	before := ""
+	for _, p := range v.Params {
+		switch values := g.Values[p.Name]; {
+		case !p.Arg:
+		case len(values) == 0:
+			before = p.Name
+		case before != "":
+			return nil, problemf(http.StatusBadRequest, fmt.Sprintf("give %q too", before), "%q comes after %q, which is missing", p.Name, before)
+		default:
+			words = append(words, values...)
+		}
+	}
+	return words, nil
+}
+
+func (v Verb) unknown(name string) *Problem {
+	var names []string
+	for _, p := range v.Params {
+		names = append(names, p.Name)
+	}
+	do := "it takes " + strings.Join(names, ", ")
+	if near, ok := fleet.Nearest(name, names); ok {
+		do = fmt.Sprintf("did you mean %q? %s", near, do)
+	}
+	return problemf(http.StatusBadRequest, do, "%s takes no %q through the API", v.Name, name)
+}

@@ -1,0 +1,90 @@
+package picture
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/consul"
+)
+
+// linger is how long the records are followed after the last look: longer than Prometheus waits between two.
+const linger = 3 * time.Minute
+
+// Follower makes the pictures. It asks Consul for nothing while nobody looks.
+type Follower struct {
+	client *consul.Client
+	fleet  string
+	wanted chan struct{}
+
+	mu sync.Mutex
+	// newest is nil while nobody looks; changed is closed when there is a newer one.
+	newest   *Picture
+	changed  chan struct{}
+	lookedAt time.Time
+	made     uint64
+}
+
+// Follow makes a follower, which does nothing until it runs.
+func Follow(client *consul.Client, fleet string) *Follower {
+	return &Follower{client: client, fleet: fleet, wanted: make(chan struct{}, 1), changed: make(chan struct{})}
+}
+
+// Now gives the newest picture; the first one it waits for. The error is ctx's.
+func (f *Follower) Now(ctx context.Context) (*Picture, error) { return f.Next(ctx, nil) }
+
+// Next waits for a picture that is newer than the one given. The error is ctx's.
+func (f *Follower) Next(ctx context.Context, after *Picture) (*Picture, error) {
+	for {
+		f.mu.Lock()
+		p, changed := f.newest, f.changed
+		f.lookedAt = time.Now()
+		f.mu.Unlock()
+		if p != nil && p != after {
+			return p, nil
+		}
+		select {
+		case f.wanted <- struct{}{}:
+		default:
+		}
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-changed:
+		}
+	}
+}
+
+// Run follows the records whenever somebody looks, until ctx ends.
+func (f *Follower) Run(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-f.wanted:
+		}
+		r := newReader(f.client, f.fleet)
+		for ctx.Err() == nil && f.show(r.next(ctx)) {
+		}
+		r.close()
+	}
+}
+
+// show hands a picture out, unless nobody has looked for long.
+func (f *Follower) show(p *Picture) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if time.Since(f.lookedAt) > linger {
+		select {
+		case <-f.wanted: // of the last one who looked
+		default:
+		}
+		f.newest = nil
+		return false
+	}
+	f.made++
+	p.Number = f.made
+	close(f.changed)
+	f.newest, f.changed = p, make(chan struct{})
+	return true
+}

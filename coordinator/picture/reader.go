@@ -1,0 +1,257 @@
+package picture
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/mirror"
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/verdict"
+)
+
+const (
+	// beat is how often Consul is asked who leads, which also tells that it is there: a watch would be silent either way.
+	beat = time.Second
+	// breath is the least time between two pictures. A large fleet's are further apart, so that they take a third of a core at most.
+	breath = 50 * time.Millisecond
+)
+
+// reader makes one picture after the other. It is one goroutine's, but for what its watches leave in heard.
+type reader struct {
+	client *consul.Client
+	name   string
+	keys   fleet.Keys
+	known  records.Known
+	last   *Picture
+	took   time.Duration
+
+	// entries are the records, of which mirror keeps a copy, or else a watch brings all; nil before they are read.
+	entries []consul.Entry
+	mirror  *mirror.Mirror
+	// beside are the lease and the proxies' reports, which no mirror keeps; beatAt is when they were read.
+	beside []consul.Entry
+	beatAt time.Time
+	// said is the index at which each report last said something new.
+	said map[string]uint64
+
+	heard                    *heard
+	records, checks, proxies *watches
+}
+
+// heard is what the watches have left.
+type heard struct {
+	wake chan struct{}
+
+	mu               sync.Mutex
+	entries, proxies []consul.Entry
+	silent           map[string]fleet.Silence
+}
+
+func (h *heard) note(edit func()) {
+	h.mu.Lock()
+	edit()
+	h.mu.Unlock()
+	select {
+	case h.wake <- struct{}{}:
+	default:
+	}
+}
+
+// watches run until they are stopped; nil stands for none.
+type watches struct {
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+}
+
+func watch(ctx context.Context, requests ...func(context.Context)) *watches {
+	w := &watches{}
+	ctx, w.cancel = context.WithCancel(ctx)
+	for _, request := range requests {
+		w.running.Go(func() { request(ctx) })
+	}
+	return w
+}
+
+func (w *watches) stop() {
+	if w != nil {
+		w.cancel()
+		w.running.Wait()
+	}
+}
+
+func newReader(client *consul.Client, name string) *reader {
+	return &reader{client: client, name: name, keys: fleet.KeysOf(name), heard: &heard{wake: make(chan struct{}, 1)}}
+}
+
+// close ends the watches. The next picture is read anew.
+func (r *reader) close() {
+	r.records.stop()
+	r.checks.stop()
+	r.proxies.stop()
+	r.records, r.checks, r.proxies, r.mirror, r.entries = nil, nil, nil, nil, nil
+	r.heard.entries, r.heard.proxies = nil, nil
+}
+
+// next waits for a change or the next beat. While Consul is away the picture stays as it was: judged anew, every agent would seem gone.
+func (r *reader) next(ctx context.Context) *Picture {
+	if r.last != nil {
+		r.wait(ctx)
+	}
+	if err := r.read(ctx); err != nil {
+		r.close()
+		away := Picture{}
+		if r.last != nil {
+			away = *r.last
+		}
+		away.Away, r.last = err.Error(), &away
+		return r.last
+	}
+	began := time.Now()
+	r.last = r.judge(ctx, began)
+	r.took = time.Since(began)
+	return r.last
+}
+
+func (r *reader) wait(ctx context.Context) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(max(breath, 2*r.took)):
+	}
+	select {
+	case <-ctx.Done():
+	case <-r.heard.wake:
+	case <-r.mirror.Changed():
+	case <-time.After(time.Until(r.beatAt.Add(beat))):
+	}
+}
+
+func (r *reader) read(ctx context.Context) (err error) {
+	if r.entries == nil || time.Since(r.beatAt) >= beat {
+		if err := r.readBeside(ctx); err != nil {
+			return err
+		}
+	}
+	if r.mirror != nil {
+		if r.entries, err = r.mirror.Look(ctx, time.Now()); errors.Is(err, consul.ErrOut) {
+			return err
+		}
+	}
+	if r.entries == nil {
+		return r.readAll(ctx)
+	}
+	r.heard.mu.Lock()
+	if r.mirror == nil && r.heard.entries != nil {
+		r.entries = r.heard.entries
+	}
+	r.heard.mu.Unlock()
+	return nil
+}
+
+// readBeside watches the proxies' folder only once it has a key: an empty one would wake with every write (hazard K4).
+func (r *reader) readBeside(ctx context.Context) (err error) {
+	folders := []string{r.keys.Lease()}
+	if r.proxies == nil {
+		folders = append(folders, r.keys.Proxies())
+	}
+	r.beatAt = time.Now()
+	if r.beside, err = r.client.Read(ctx, nil, folders); err != nil {
+		return err
+	}
+	if first := slices.IndexFunc(r.beside, r.ofProxy); first >= 0 {
+		r.beside, r.heard.proxies = r.beside[:first], r.beside[first:]
+		r.proxies = watch(ctx, func(ctx context.Context) {
+			_ = r.client.WatchPrefix(ctx, r.keys.Proxies(), func(e []consul.Entry) { r.heard.note(func() { r.heard.proxies = e }) })
+		})
+	}
+	return nil
+}
+
+func (r *reader) ofProxy(e consul.Entry) bool { return strings.HasPrefix(e.Key, r.keys.Proxies()) }
+
+// firstChecks is how long a first picture waits for Consul's checks, without which a dead machine would seem well.
+const firstChecks = 300 * time.Millisecond
+
+func (r *reader) readAll(ctx context.Context) error {
+	checked := make(chan struct{})
+	if r.checks == nil {
+		first := sync.OnceFunc(func() { close(checked) })
+		r.checks = watch(ctx, func(ctx context.Context) {
+			_ = r.client.WatchSilent(ctx, r.name, func(s map[string]fleet.Silence) {
+				r.heard.note(func() { r.heard.silent = s })
+				first()
+			})
+		})
+	} else {
+		close(checked)
+	}
+	patience := time.After(firstChecks)
+	entries, err := r.client.List(ctx, r.keys.Prefix(), r.keys.Open()...)
+	if err != nil {
+		return err
+	}
+	r.records.stop()
+	r.entries, r.mirror, r.records = append([]consul.Entry{}, entries...), nil, nil
+	select {
+	case <-checked:
+	case <-patience:
+	}
+	return nil
+}
+
+// follow chooses how the records are read from now on: only what changes, where that can be done.
+func (r *reader) follow(ctx context.Context, w fleet.World) {
+	switch fits := mirror.Fits(r.keys, r.entries, w); {
+	case fits && r.mirror == nil:
+		r.records.stop()
+		r.mirror = mirror.New(r.client, r.keys, r.entries, w.Now)
+		r.records = watch(ctx, r.mirror.Watches()...)
+	case !fits && (r.mirror != nil || r.records == nil):
+		r.records.stop()
+		r.mirror = nil
+		r.heard.note(func() { r.heard.entries = nil })
+		r.records = watch(ctx, func(ctx context.Context) {
+			_ = r.client.WatchPrefix(ctx, r.keys.Prefix(), func(e []consul.Entry) { r.heard.note(func() { r.heard.entries = append([]consul.Entry{}, e...) }) })
+		})
+	}
+	if r.mirror != nil {
+		r.mirror.Expect(w)
+	}
+}
+
+func (r *reader) judge(ctx context.Context, now time.Time) *Picture {
+	entries := slices.DeleteFunc(slices.Clone(r.entries), func(e consul.Entry) bool { return e.Key == r.keys.Lease() || r.ofProxy(e) })
+	r.heard.mu.Lock()
+	entries, silent := slices.Concat(entries, r.beside, r.heard.proxies), r.heard.silent
+	r.heard.mu.Unlock()
+	w := r.known.WorldOf(r.name, entries, now)
+	if w.Silent = silent; w.Leader == nil {
+		w.Leader = new(string)
+	}
+	p := &Picture{Events: records.Events(r.keys, "", entries), Said: r.saidAt(w), AsOf: r.beatAt}
+	if r.mirror != nil {
+		r.mirror.Sign(w)
+	}
+	r.follow(ctx, w)
+	p.World, p.Groups = w, verdict.WithProxies(w, assess.Fleet(w))
+	return p
+}
+
+// saidAt passes over signs of life.
+func (r *reader) saidAt(w fleet.World) map[string]time.Time {
+	at, said := make(map[string]time.Time, len(w.Reports)), make(map[string]uint64, len(w.Reports))
+	for node, rec := range w.Reports {
+		at[node], said[node] = rec.Report.At, rec.Said
+		if rec.Said != 0 && rec.Said == r.said[node] {
+			at[node] = r.last.Said[node]
+		}
+	}
+	r.said = said
+	return at
+}

@@ -1,0 +1,73 @@
+package audit
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
+)
+
+// rest is how long the keeper waits after each look: an entry stays among the events for much longer, and a burst of them is read once.
+const rest = time.Second
+
+// Keep copies what commands tell to the log, and keeps that short, until ctx ends. Every coordinator does, since an entry is written once.
+func Keep(ctx context.Context, c *consul.Client, keys fleet.Keys, log logrus.FieldLogger) {
+	copied, warned := map[string]fleet.Audit{}, false
+	_ = c.WatchPrefix(ctx, keys.Events(), func(events []consul.Entry) { // it ends with ctx alone
+		now := told(events, time.Now())
+		fresh := maps.Clone(now)
+		maps.DeleteFunc(fresh, func(id string, _ fleet.Audit) bool { return copied[id].ID != "" })
+		for err := add(ctx, c, keys, fresh); ctx.Err() == nil; err = add(ctx, c, keys, fresh) {
+			if errors.Is(err, consul.ErrDenied) && !warned {
+				warned = true
+				log.WithError(err).Warn("the audit log is not kept, and has only what the newest events tell; `redfleet init --consul ADDRESS` prints how to renew the policies")
+			}
+			select {
+			case <-ctx.Done():
+			case <-time.After(rest):
+			}
+			if !errors.Is(err, consul.ErrOut) && !errors.Is(err, consul.ErrConflict) {
+				break
+			}
+		}
+		copied = now
+	})
+}
+
+// add writes those that the log lacks. ErrConflict: another coordinator was at it too.
+func add(ctx context.Context, c *consul.Client, keys fleet.Keys, entries map[string]fleet.Audit) error {
+	if len(entries) == 0 {
+		return nil
+	}
+	has, err := c.Keys(ctx, keys.Audit())
+	if err != nil {
+		return err
+	}
+	var ops []consul.Op
+	for id, a := range entries {
+		if key := keys.Audit() + id; !slices.Contains(has, key) {
+			value, err := records.Encode(a)
+			if err != nil {
+				return err
+			}
+			ops, has = append(ops, consul.Create(key, value)), append(has, key)
+		}
+	}
+	slices.Sort(has)
+	for _, key := range has[:max(0, len(has)-Kept)] {
+		ops = append(ops, consul.Delete(key))
+	}
+	for some := range slices.Chunk(ops, consul.MaxTxnBytes/(2*largest)) {
+		if _, err := c.Txn(ctx, some...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
