@@ -87,7 +87,17 @@ func (s *Server) call(w http.ResponseWriter, r *http.Request, c caller, v Verb) 
 		s.follow(w, r, c, call)
 		return nil
 	}
-	return s.once(r.Context(), w, call, g.last("output"))
+	output := g.last("output")
+	t, end := s.once(r.Context(), call, output)
+	if _, asks := v.param("yes"); asks && !g.says("yes") && end.Exit == exitUsage && output == "json" {
+		// Some verbs will not ask beside a document. Without one they show their question, and get no answer.
+		g.Values["output"] = []string{"table"}
+		call.Words, _ = v.words(g)
+		if again, ended := s.once(r.Context(), call, "table"); ended.Error != "" {
+			t, end = again, ended
+		}
+	}
+	return t.send(w, end, output)
 }
 
 // allowed spares Consul what it would refuse, and says which role is missing. Before anything is given, and for
@@ -169,11 +179,15 @@ func (t *transcript) Read([]byte) (int, error) {
 	return 0, io.EOF
 }
 
-// once runs a verb to its end, and answers with its document.
-func (s *Server) once(ctx context.Context, w http.ResponseWriter, call Call, output string) *Problem {
+// once runs a verb to its end.
+func (s *Server) once(ctx context.Context, call Call, output string) (*transcript, End) {
 	t := &transcript{text: output != "json"}
 	call.In, call.Out, call.Err = t, t.to(true), t.to(false)
-	end := s.o.Run(ctx, call)
+	return t, s.o.Run(ctx, call)
+}
+
+// send answers with the verb's document.
+func (t *transcript) send(w http.ResponseWriter, end End, output string) *Problem {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	w.Header().Set(ExitHeader, strconv.Itoa(end.Exit))
