@@ -142,7 +142,7 @@ func (t *trail) first(ops []consul.Op) (a fleet.Audit, keys fleet.Keys, first bo
 			continue
 		}
 		t.written = true
-		if e, _, _ := op.After(consul.Entry{}); strings.HasPrefix(op.Key(), keys.Requests()) {
+		if e, _, _ := op.After(consul.Entry{Key: op.Key()}); strings.HasPrefix(op.Key(), keys.Requests()) {
 			r, _ := records.Decode[fleet.Request](e.Key, e.Value) // it was encoded just now
 			a.Operations, a.Groups = append(a.Operations, r.ID), slices.Concat(a.Groups, r.Groups)
 		}

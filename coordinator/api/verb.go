@@ -138,7 +138,7 @@ func readBody(w http.ResponseWriter, r *http.Request, into any) *Problem {
 // valuesOf gives a parameter as it would be typed.
 func valuesOf(raw json.RawMessage) (values []string, _ error) {
 	var list []json.RawMessage
-	if json.Unmarshal(raw, &list) != nil {
+	if json.Unmarshal(raw, &list) != nil || list == nil {
 		list = []json.RawMessage{raw}
 	}
 	for _, one := range list {

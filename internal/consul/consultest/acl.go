@@ -98,10 +98,25 @@ func (a *ACL) StopSync(t testing.TB) {
 	a.put(t, "/v1/acl/token", fmt.Sprintf(`{"SecretID": %q, "Policies": [{"Name": "global-management"}]}`, late))
 }
 
-// put sends a request that the client has no call for.
+// Revoke deletes a token.
+func (a *ACL) Revoke(t testing.TB, secret string) {
+	t.Helper()
+	token, err := a.client(t, secret).OwnToken(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	a.send(t, http.MethodDelete, "/v1/acl/token/"+token.Accessor, "")
+}
+
 func (a *ACL) put(t testing.TB, path, body string) {
 	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodPut, "http://"+a.Addr+path, strings.NewReader(body))
+	a.send(t, http.MethodPut, path, body)
+}
+
+// send sends a request that the client has no call for.
+func (a *ACL) send(t testing.TB, method, path, body string) {
+	t.Helper()
+	req, err := http.NewRequestWithContext(t.Context(), method, "http://"+a.Addr+path, strings.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,7 +127,7 @@ func (a *ACL) put(t testing.TB, path, body string) {
 	}
 	_ = resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		t.Fatalf("PUT %s: %s", path, resp.Status)
+		t.Fatalf("%s %s: %s", method, path, resp.Status)
 	}
 }
 

@@ -1,0 +1,115 @@
+package main
+
+import (
+	"bufio"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sirupsen/logrus/hooks/test"
+
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/policy"
+	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/specfile"
+)
+
+// guardedAPI serves with a token that may do everything, so that only the caller's own can refuse anything. It is
+// called at 127.0.0.2, which stands for the machine's other addresses.
+func guardedAPI(t *testing.T, acl *consultest.ACL) (base string) {
+	t.Helper()
+	_, port, _ := net.SplitHostPort(consultest.FreeAddr(t))
+	root := newRoot(io.Discard, io.Discard)
+	root.SetContext(t.Context())
+	log, _ := test.NewNullLogger()
+	stop, err := besideCoordinator(root, specfile.CoordinatorConfig{Fleet: "shop", Name: "c1", KeyFile: newSite(t).keyFile, HTTP: "0.0.0.0:" + port, Metrics: specfile.Off,
+		Consul: specfile.ConsulConfig{Address: acl.Addr, TokenFile: acl.RootFile(t)}}, log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(stop)
+	consultest.Eventually(t, 10*time.Second, func() (bool, string) {
+		c, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", "127.0.0.2:"+port)
+		return err == nil && c.Close() == nil, "it does not listen beyond 127.0.0.1"
+	})
+	return "http://127.0.0.2:" + port + "/v1/"
+}
+
+func TestAPIDoesNoMoreThanItsCaller(t *testing.T) {
+	t.Parallel()
+	acl, root := guarded(t)
+	keys, base := fleet.KeysOf("shop"), guardedAPI(t, acl)
+	token := func(rules string) string {
+		secret, err := consul.OwnSecret(acl.TokenFile(t, rules))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return secret
+	}
+	type fields = map[string]any
+	viewer, admin := token(policy.Viewer("shop").HCL()), token(policy.Operator("shop").HCL())
+	callAPI(t, base+"status", "", nil).want(t, http.StatusUnauthorized, "has no token")
+	callAPI(t, base+"status", "11111111-2222-3333-4444-000000000000", nil).want(t, http.StatusUnauthorized, "does not know this token")
+	callAPI(t, base+"stream", token(policy.Viewer("other").HCL()), nil).want(t, http.StatusForbidden, "no role")
+	callAPI(t, base+"status", viewer, nil).want(t, http.StatusOK, `"main"`)
+	callAPI(t, base+"drain", viewer, fields{"node": "n1"}).want(t, http.StatusForbidden, "needs the role operator")
+
+	t.Run("Consul has the last word", func(t *testing.T) {
+		spec, err := os.ReadFile(moreGroups(t, "shop"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		apply := fields{"file": "a", "files": fields{"a": string(spec)}}
+		noHistory := token(policy.Operator("shop").HCL() + `key_prefix "redfleet/shop.revisions/" { policy = "deny" }`)
+		callAPI(t, base+"spec/history", noHistory, nil).want(t, http.StatusForbidden, "shop.revisions")
+		callAPI(t, base+"apply", admin, apply).want(t, http.StatusOK, "applied")
+		callAPI(t, base+"audit", viewer, nil).want(t, http.StatusOK, `"who": "TestAPIDoesNoMoreThanItsCaller-`)
+	})
+
+	t.Run("no file of the coordinator's", func(t *testing.T) {
+		own := file(t, "own", "the-coordinators-own-secret\n")
+		spec := strings.Replace(shopSpec, `"main"`, `"new"`, 1) + "port = 7100\npassword = { file = \"" + own + "\" }\n[group.sentinel]\nport = 27100\n"
+		const refusal = "opens none of its own"
+		callAPI(t, base+"plan", admin, fields{"file": own}).want(t, http.StatusConflict, refusal)
+		callAPI(t, base+"plan", admin, fields{"file": "a", "files": fields{"a": spec}}).want(t, http.StatusConflict, refusal)
+		callAPI(t, base+"adopt", admin, fields{"group": "new", "password-file": own, "dry-run": true}).want(t, http.StatusConflict, refusal)
+		for _, flag := range []string{"key", "out", "token-file", "consul", "api", "redis-server", "fleet"} {
+			callAPI(t, base+"plan", admin, fields{"file": "a", flag: own}).want(t, http.StatusBadRequest, "takes no")
+		}
+		other := strings.Replace(shopSpec, `"shop"`, `"other"`, 1)
+		callAPI(t, base+"apply", admin, fields{"file": "a", "files": fields{"a": other}}).want(t, http.StatusBadRequest, "this coordinator is of fleet")
+	})
+
+	t.Run("a stream shows one group, and ends with its token", func(t *testing.T) {
+		for key, record := range map[string]any{
+			keys.Excerpt("b"): fleet.Excerpt{Format: fleet.Format, Name: "b"},
+			keys.Event("02"):  fleet.Event{Group: "b,main", What: "paused: a rollout of b and main"},
+			keys.Event("03"):  fleet.Event{Group: "main", What: "a failover"},
+		} {
+			value, _ := records.Encode(record)
+			if _, err := root.Txn(t.Context(), consul.Set(key, value)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		team := token(policy.GroupViewer("shop", "b", "shop-b").HCL())
+		callAPI(t, base+"status", team, nil).want(t, http.StatusForbidden, "name a group")
+		resp := openAPICall(t, base+"stream", team, nil)
+		defer func() { _ = resp.Body.Close() }()
+		stream := bufio.NewReader(resp.Body)
+		_, _ = stream.ReadString('\n')
+		if first, _ := stream.ReadString('\n'); !strings.Contains(first, `"name":"b"`) || !strings.Contains(first, `"what":"paused`) || strings.Contains(first, "main") || strings.Contains(first, "it began") {
+			t.Errorf("a viewer of b sees:\n%s", first)
+		}
+		acl.Revoke(t, team)
+		defer time.AfterFunc(30*time.Second, func() { _ = resp.Body.Close() }).Stop()
+		if rest, err := io.ReadAll(stream); err != nil || !strings.Contains(string(rest), "event: error\ndata: {\"error\":\"Consul does not know this token") {
+			t.Errorf("after its token was taken back: %v\n%s", err, rest)
+		}
+	})
+}

@@ -1,0 +1,337 @@
+package api
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/sirupsen/logrus/hooks/test"
+
+	"github.com/redfleet/redfleet/coordinator/picture"
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/devconsul"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/role"
+)
+
+// site is the API of a fleet "shop" on a Consul without ACL. Its one verb prints its words, and asks unless it is told yes.
+type site struct {
+	t      *testing.T
+	stand  *devconsul.Server
+	client *consul.Client
+	server *Server
+	base   string
+}
+
+func newSite(t *testing.T) *site {
+	t.Helper()
+	s := &site{t: t, stand: devconsul.New(devconsul.Options{})}
+	stand := httptest.NewServer(s.stand.Handler())
+	var err error
+	if s.client, err = consul.New(consul.Options{Address: stand.URL}); err != nil {
+		t.Fatal(err)
+	}
+	log, _ := test.NewNullLogger()
+	pictures := picture.Follow(s.client, "shop")
+	s.server = New(Options{Fleet: "shop", Coordinator: "c1", Client: s.client, Pictures: pictures, Page: http.NotFoundHandler(), Log: log, Run: echo,
+		Verbs: []Verb{{Verb: role.Verb{Name: "do it", Needs: role.Operator}, Params: []Param{
+			{Name: "group", Arg: true}, {Name: "node", Arg: true, List: true}, {Name: "yes", Type: "boolean"}, {Name: "skip", List: true}}}}})
+	address := consultest.FreeAddr(t)
+	s.base = "http://" + address
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() { pictures.Run(ctx) })
+	running.Go(func() { s.server.Serve(ctx, address) })
+	t.Cleanup(func() { cancel(); running.Wait(); s.client.Close(); s.stand.Close(); stand.Close() })
+	consultest.Eventually(t, 10*time.Second, func() (bool, string) { return answers(t, address), "it does not listen" })
+	return s
+}
+
+func answers(t *testing.T, address string) bool {
+	c, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", address)
+	return err == nil && c.Close() == nil
+}
+
+func echo(_ context.Context, c Call) End {
+	fmt.Fprint(c.Out, strings.Join(c.Words, "|"))
+	if strings.Contains(strings.Join(c.Words, " "), "--yes=true") {
+		return End{}
+	}
+	fmt.Fprint(c.Err, " Sure?")
+	if answer, _ := bufio.NewReader(c.In).ReadString('\n'); answer != "y\n" {
+		return End{Exit: 2, Error: "nothing was done"}
+	}
+	return End{}
+}
+
+func (s *site) do(method, path, body string, header ...string) *http.Response {
+	s.t.Helper()
+	req, err := http.NewRequestWithContext(s.t.Context(), method, s.base+path, strings.NewReader(body))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	req.Header.Set("Content-Type", typeJSON)
+	for i := 0; i < len(header); i += 2 {
+		if req.Header.Set(header[i], header[i+1]); header[i] == "Host" {
+			req.Host = header[i+1]
+		}
+	}
+	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.t.Cleanup(func() { _ = resp.Body.Close() })
+	return resp
+}
+
+func (s *site) put(key string, record any) {
+	s.t.Helper()
+	value, err := records.Encode(record)
+	if err == nil {
+		_, err = s.client.Txn(s.t.Context(), consul.Set(key, value))
+	}
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *site) tell(id, what string) {
+	s.t.Helper()
+	s.put(fleet.KeysOf("shop").Event(id), fleet.Event{At: time.Now(), Who: "n1", What: what})
+}
+
+func TestCalls(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	const yes = `{"yes": true}`
+	for name, c := range map[string]struct {
+		method, path, body string
+		header             []string
+		status             int
+		has                string
+	}{
+		"words":                  {"POST", "/v1/do/it", `{"group": "a", "node": ["n1", 2], "yes": true, "skip": "b"}`, nil, 200, `do|it|--skip=b|--yes=true|--|a|n1|2"`},
+		"a value is no flag":     {"POST", "/v1/do/it", `{"group": "--key=/etc/x", "yes": true}`, nil, 200, `|--|--key=/etc/x"`},
+		"saved on Windows":       {"POST", "/v1/do/it/", "\ufeff{\"yes\": true}\r\n", []string{"Content-Type", "Application/JSON; charset=utf-8"}, 200, "--yes=true"},
+		"a question":             {"POST", "/v1/do/it", ``, nil, 428, `"question":"do|it|-- Sure?"`},
+		"unknown parameter":      {"POST", "/v1/do/it", `{"grop": "a"}`, nil, 400, `did you mean \"group\"`},
+		"two values":             {"POST", "/v1/do/it", `{"group": ["a", "b"]}`, nil, 400, "has 2 values"},
+		"an argument is left":    {"POST", "/v1/do/it", `{"node": "n1"}`, nil, 400, `give \"group\" too`},
+		"null":                   {"POST", "/v1/do/it", `{"group": null}`, nil, 400, "cannot be read"},
+		"no object":              {"POST", "/v1/do/it", `[1]`, nil, 400, "one JSON object"},
+		"a query":                {"POST", "/v1/do/it?yes=true", ``, nil, 400, "takes no query"},
+		"too large":              {"POST", "/v1/do/it", strings.Repeat(" ", largestCall+1), nil, 413, "more than 8 MiB"},
+		"a link changes nothing": {"GET", "/v1/do/it?yes=true", ``, nil, 405, "send it as a POST"},
+		"unknown path":           {"GET", "/v1/slef", ``, nil, 404, "did you mean /v1/self"},
+		"a form":                 {"POST", "/v1/do/it", yes, []string{"Content-Type", "text/plain"}, 415, "not said to be JSON"},
+		"a foreign page":         {"POST", "/v1/do/it", yes, []string{"Sec-Fetch-Site", "cross-site"}, 403, "another site"},
+		"in an older browser":    {"POST", "/v1/do/it", yes, []string{"Origin", "http://127.0.0.1:1"}, 403, "another site"},
+		"a name that was bent":   {"GET", "/v1/self", ``, []string{"Host", "shop.example:6482"}, 403, "does not answer to the name"},
+		"localhost":              {"GET", "/v1/self", ``, []string{"Host", "LocalHost:6482"}, 200, `"role":"admin"`},
+		"no token at all":        {"GET", "/v1/self", ``, []string{"Authorization", `Bearer "a b"`}, 401, "one word"},
+	} {
+		resp := s.do(c.method, c.path, c.body, c.header...) //nolint:bodyclose // do has it closed
+		body, _ := io.ReadAll(resp.Body)
+		var p Problem
+		if resp.StatusCode != c.status || !strings.Contains(string(body), c.has) || json.Unmarshal(body, &p) != nil || c.status != 200 && (p.Error == "" || p.Do == "" || p.Exit == 0) {
+			t.Errorf("%s: %d %s; want %d with %s, and of an error what to do", name, resp.StatusCode, body, c.status, c.has)
+		}
+	}
+	far := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://127.0.0.1/v1/self", nil)
+	far.RemoteAddr = "198.51.100.7:4711"
+	got := httptest.NewRecorder()
+	if s.server.Handler().ServeHTTP(got, far); got.Code != http.StatusForbidden {
+		t.Errorf("a call from another machine, without ACL: %d", got.Code)
+	}
+}
+
+func TestQuestions(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	client, err := NewClient(s.base+"/v1/", "ann")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for answer, want := range map[string]End{"y\n": {}, "n\ny\n": {Exit: 2, Error: "nothing was done"}, "": {Exit: 2, Error: "nothing was done"}} {
+		var out strings.Builder
+		end := client.Follow(t.Context(), s.server.o.Verbs[0], Given{Values: map[string][]string{"group": {"a"}}}, &out, &out, func() (string, error) {
+			s.server.questions.open.Range(func(q, _ any) bool {
+				if resp := s.do("POST", answersPath+q.(question).id, `{"answer": "y"}`, "X-Consul-Token", "bob"); resp.StatusCode != http.StatusNotFound { //nolint:bodyclose,forcetypeassert // do has it closed
+					t.Errorf("another token has answered: %d", resp.StatusCode)
+				}
+				return true
+			})
+			return answer, nil
+		})
+		if end != want || out.String() != "do|it|--|a Sure?" {
+			t.Errorf("answer %q: %+v after %q", answer, end, out.String())
+		}
+	}
+	left := s.do("POST", "/v1/do/it", "", "Accept", typeLines)
+	for lines, l := json.NewDecoder(left.Body), (Line{}); l.Question == ""; {
+		if err := lines.Decode(&l); err != nil {
+			t.Fatal(err)
+		}
+	}
+	_ = left.Body.Close()
+	consultest.Eventually(t, 10*time.Second, func() (bool, string) { return len(s.server.acts) == 0, "a verb waits for somebody who has left" })
+}
+
+// pictures reads a stream.
+type pictures struct{ *bufio.Reader }
+
+func (s *site) stream() pictures {
+	s.t.Helper()
+	return pictures{bufio.NewReader(s.do("GET", "/v1/stream", "").Body)} //nolint:bodyclose // do has it closed
+}
+
+func (p pictures) until(enough func(Picture) bool) (Picture, error) {
+	for began := time.Now(); time.Since(began) < time.Minute; {
+		line, err := p.ReadString('\n')
+		if err != nil {
+			return Picture{}, err
+		}
+		var got Picture
+		if data, is := strings.CutPrefix(line, "data: "); is {
+			if err := json.Unmarshal([]byte(data), &got); err != nil || enough(got) {
+				return got, err
+			}
+		}
+	}
+	return Picture{}, context.DeadlineExceeded
+}
+
+func (p pictures) want(t *testing.T, enough func(Picture) bool) Picture {
+	t.Helper()
+	got, err := p.until(enough)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return got
+}
+
+func TestStream(t *testing.T) {
+	t.Parallel()
+	s, keys := newSite(t), fleet.KeysOf("shop")
+	s.tell("01", "one")
+	s.put(keys.Report("n1"), fleet.Report{Format: fleet.Format, Node: "n1", Address: "10.0.0.11"})
+	p := s.stream()
+	if first := p.want(t, func(Picture) bool { return true }); !first.Whole || first.Events["01"].What != "one" || first.Nodes["n1"].Address != "10.0.0.11" || len(first.Fleet.Failed) != 1 {
+		t.Errorf("the first picture: %+v", first)
+	}
+	s.tell("02", "two")
+	if next := p.want(t, func(p Picture) bool { return p.Events != nil }); next.Whole || len(next.Events) != 1 || next.Events["02"].What != "two" || next.Nodes != nil {
+		t.Errorf("a change: %+v", next)
+	}
+	events := bufio.NewReader(s.do("GET", "/v1/events/stream", "", "Last-Event-ID", "01").Body) //nolint:bodyclose // do has it closed
+	if text, _ := events.ReadString('}'); !strings.Contains(text, "id: 02\n") || !strings.Contains(text, `"two"`) {
+		t.Errorf("the events after 01 begin with %q", text)
+	}
+	if _, err := s.client.Txn(t.Context(), consul.Delete(keys.Event("01"))); err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(map[string]*fleet.Event{"01": nil}, p.want(t, func(p Picture) bool { return p.Events != nil }).Events); diff != "" {
+		t.Error(diff)
+	}
+
+	s.stand.SetError(http.StatusInternalServerError)
+	away := p.want(t, func(p Picture) bool { return p.Fleet.Away != "" })
+	later := s.stream().want(t, func(p Picture) bool { return p.Whole })
+	if later.Fleet.Away == "" || !later.Fleet.AsOf.Equal(away.Fleet.AsOf) || later.Events["02"] == nil {
+		t.Errorf("while Consul is away a new stream begins with %+v; want the picture of %s", later, away.Fleet.AsOf)
+	}
+	s.stand.SetError(0)
+	s.tell("03", "three")
+	if back := p.want(t, func(p Picture) bool { return p.Events["03"] != nil }); back.Fleet.Away != "" || !back.Fleet.AsOf.After(away.Fleet.AsOf) {
+		t.Errorf("after Consul is back: %+v", back.Fleet)
+	}
+}
+
+// TestManyAndSlowClients: 1,000 streams hear of a change, while some clients read nothing and others never finish their calls.
+func TestManyAndSlowClients(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	streams := make([]pictures, 1000)
+	for i := range streams {
+		streams[i] = s.stream()
+	}
+	s.tell("01", "news")
+	began := time.Now()
+	for i, p := range streams {
+		if _, err := p.until(func(p Picture) bool { return p.Events["01"] != nil }); err != nil {
+			t.Fatalf("stream %d: %v", i, err)
+		}
+	}
+	t.Logf("%d streams had a change after %s", len(streams), time.Since(began).Round(time.Millisecond))
+
+	s = newSite(t)
+	for i := range 40 { // more than a socket takes
+		s.tell(fmt.Sprint("1", i), strings.Repeat("x", 200<<10))
+	}
+	slow := map[string]net.Conn{}
+	for name, text := range map[string]string{
+		"reads nothing": "GET /v1/stream HTTP/1.1\r\nHost: localhost\r\n\r\n",
+		"half a head":   "GET /v1/self HTTP/1.1\r\nHo",
+		"half a body":   "POST /v1/do/it HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 99\r\n\r\n{",
+	} {
+		c, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", strings.TrimPrefix(s.base, "http://"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = c.Close() }()
+		if _, err := io.WriteString(c, text); err != nil {
+			t.Fatal(err)
+		}
+		slow[name] = c
+	}
+	consultest.Eventually(t, 10*time.Second, func() (bool, string) { return len(s.server.streams) == 1, "the slow stream has not begun" })
+	if resp := s.do("POST", "/v1/do/it", `{"yes": true}`); resp.StatusCode != http.StatusOK { //nolint:bodyclose // do has it closed
+		t.Errorf("a call beside slow ones: %d", resp.StatusCode)
+	}
+	consultest.Eventually(t, 4*slowest, func() (bool, string) { return len(s.server.streams) == 0, "a client that reads nothing keeps its stream" })
+	for name, c := range slow {
+		_ = c.SetReadDeadline(time.Now().Add(2 * slowest))
+		if _, err := io.Copy(io.Discard, c); err != nil {
+			t.Errorf("%s: the connection was not closed: %v", name, err)
+		}
+	}
+}
+
+// TestLoopbackWithoutACL: 127.0.0.2 stands for the machine's other addresses.
+func TestLoopbackWithoutACL(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	_, port, _ := net.SplitHostPort(consultest.FreeAddr(t))
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	defer func() { cancel(); running.Wait() }()
+	running.Go(func() { s.server.Serve(ctx, "0.0.0.0:"+port) })
+	consultest.Eventually(t, 10*time.Second, func() (bool, string) { return answers(t, "127.0.0.1:"+port), "it does not listen" })
+	if answers(t, "127.0.0.2:"+port) {
+		t.Error("it listens at every address, and anybody may change the fleet")
+	}
+}
+
+func TestAddresses(t *testing.T) {
+	t.Parallel()
+	for given, want := range map[string]string{
+		"10.0.0.11": "http://10.0.0.11:6482", " n1:80 ": "http://n1:80", "[fd00::11]": "http://[fd00::11]:6482", "HTTPS://r.example/shop/v1/": "https://r.example/shop",
+		"http://10.0.0.11:6482/#/group/a": "http://10.0.0.11:6482", "ftp://n1": "", "http://": "",
+	} {
+		if c, err := NewClient(given, ""); (err != nil) != (want == "") || err == nil && c.base != want {
+			t.Errorf("%q: %+v, %v; want %q", given, c, err, want)
+		}
+	}
+}
