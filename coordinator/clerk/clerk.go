@@ -3,7 +3,10 @@
 // Consul's rules go by the beginning of a key, and a machine has one goal and one report for all its
 // groups. So the coordinator files under each group what the records say of it, and takes over what
 // the group's own operators ask for there. Nothing is decided by what lies in a folder: who may write
-// one can mislead its readers, and have that group's master moved, and no more.
+// one can mislead its readers, and operate that group, and no more.
+//
+// The fleet's operators and each group's admins have a desk beside the folders. Where an ask lies proves the
+// role of who wrote it, and vet.go takes of it what that role may ask for.
 //
 // Beside the folders it files each group's route, which is all that a proxy reads of it.
 //
@@ -73,6 +76,8 @@ type Clerk struct {
 	filed map[string]any
 	// forming is when each group that never served was filed last.
 	forming map[string]time.Time
+	// answered is when each answer was written that may still lie there.
+	answered map[string]time.Time
 	// done are the records by which all is filed.
 	done *Records
 	// mark is the index of the key that has the folders' name, 0 until this term holds it. Each write
@@ -84,7 +89,7 @@ type Clerk struct {
 
 // New gives a clerk that has filed nothing.
 func New(o Options) *Clerk {
-	return &Clerk{Options: o, wake: make(chan struct{}, 1), changed: true}
+	return &Clerk{Options: o, wake: make(chan struct{}, 1), changed: true, answered: map[string]time.Time{}}
 }
 
 // Hand gives it newer records, which nobody changes from then on.

@@ -3,54 +3,61 @@ package clerk
 import (
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/oklog/ulid/v2"
 
 	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/kinds"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
 )
 
 const (
-	// largestAsk is far more than the command writes.
-	largestAsk = 1 << 10
-	// longestBy is how much of who asks goes into the fleet's records.
-	longestBy = 64
-	// longestWithin is the most that `redfleet failover --timeout` takes.
-	longestWithin = fleet.Duration(time.Hour)
+	// largestAsk has room for a group's spec twice. One of the fleet's operators can name all groups, and is up to largestOfFleet.
+	largestAsk     = 32 << 10
+	largestOfFleet = 128 << 10
 	// longestKey is removed in any transaction. A longer one is left to who made it.
 	longestKey = 1 << 10
+	// answerStays is how long an answer is kept that nobody fetches.
+	answerStays = time.Minute
+	// perDesk is how many asks of one desk are read in a round.
+	perDesk = 8
 )
 
 // tidy takes over what was asked for, and removes the folders of groups that are gone and whatever
 // else somebody has left there. What fails in one folder holds up no other.
 func (c *Clerk) tidy(ctx context.Context, w fleet.World, groups []string) (err error) {
 	var stray []consul.Op
-	asked := map[string]bool{}
+	read, taken := map[fleet.Desk]int{}, map[fleet.Desk]bool{}
+	maps.DeleteFunc(c.answered, func(_ string, at time.Time) bool { return w.Now.Sub(at).Abs() > answerStays })
+	known := func(group string) bool { _, found := slices.BinarySearch(groups, group); return found }
 	c.names = slices.DeleteFunc(c.names, func(key string) (done bool) {
 		group, _, _ := strings.Cut(strings.TrimPrefix(key, c.Keys.Folders()), "/")
-		_, known := slices.BinarySearch(groups, group)
+		desk, onDesk := c.Keys.DeskOf(key)
 		switch {
-		case key == c.Keys.Folders(), len(key) > longestKey, known && (key == c.Keys.Excerpt(group) || key == c.Keys.History(group)):
+		case key == c.Keys.Folders(), len(key) > longestKey, known(group) && (key == c.Keys.Excerpt(group) || key == c.Keys.History(group)):
 			return false
 		case key == c.Keys.Route(fleet.Base(key)) && c.routed(w, fleet.Base(key)):
 			return false
-		case known && key == c.Keys.Ask(group, fleet.Base(key)) && isID(fleet.Base(key)):
-			if asked[group] || moves(w, group) {
-				return false // one at a time
-			}
-			asked[group], err = true, errors.Join(err, c.take(ctx, group, key, w.Now))
 		case w.Spec == nil: // it is not known which groups there are
 			return false
-		default:
-			stray = append(stray, consul.Delete(key))
-			delete(c.filed, key)
+		case onDesk && (desk == fleet.Desk{} || known(desk.Group)) && isID(fleet.Base(key)):
+			if !c.answered[key].IsZero() || taken[desk] || read[desk] == perDesk {
+				return false // one at a time: the next is judged by records that have this one
+			}
+			read[desk]++
+			waits, failed := c.take(ctx, w, desk, key)
+			taken[desk], err = !waits, errors.Join(err, failed)
+			return false
 		}
+		stray = append(stray, consul.Delete(key))
+		delete(c.filed, key)
 		return true
 	})
 	for some := range slices.Chunk(stray, 2*atOnce) {
@@ -77,39 +84,162 @@ func moves(w fleet.World, group string) bool {
 	})
 }
 
-// take makes a request of what was asked for, and removes the ask, in one step. What is no ask, or one
-// of another term, is only removed.
-func (c *Clerk) take(ctx context.Context, group, key string, now time.Time) error {
+// refusal is an answer to who asked, and no failure of the clerk's.
+type refusal struct{ error }
+
+// taking is one ask on its way.
+type taking struct {
+	fleet.Ask
+	desk  fleet.Desk
+	entry consul.Entry
+	w     fleet.World
+}
+
+// take writes what was asked for, and the answer in place of the ask, in one step. What is no ask, or one of
+// another term, is only removed. A failover waits while its group has another.
+func (c *Clerk) take(ctx context.Context, w fleet.World, desk fleet.Desk, key string) (waits bool, _ error) {
 	e, found, err := c.Client.Get(ctx, key)
 	if err != nil || !found {
+		return err == nil, err
+	}
+	t := taking{desk: desk, entry: e, w: w}
+	t.Ask, err = records.Decode[fleet.Ask](key, e.Value)
+	switch {
+	case err != nil || t.Term != c.Held.Session() || len(e.Value) > largestOfFleet || desk.Group != "" && len(e.Value) > largestAsk:
+		err = c.write(ctx, LabelTake, []consul.Op{consul.DeleteCAS(key, e.Index)})
+	case t.Hold != nil:
+		err = c.takeHold(ctx, t)
+	default:
+		r, refused := requestOf(w, desk, t.Ask, ulid.Make().String())
+		if err = (refusal{refused}); refused == nil {
+			if r.Kind == fleet.RequestFailover && moves(w, r.Groups[0]) {
+				return true, nil
+			}
+			err = c.takeRequest(ctx, t, r)
+		}
+	}
+	if errors.As(err, &refusal{}) {
+		err = c.answer(t, fleet.Answer{Refused: printable(err.Error(), longestKey)}, nil, c.taker(ctx))
+	}
+	if failedAt(err) == key {
+		return false, nil // the watch tells of that write
+	}
+	return false, err
+}
+
+func (c *Clerk) taker(ctx context.Context) func([]consul.Op) error {
+	return func(ops []consul.Op) error { return c.write(ctx, LabelTake, ops) }
+}
+
+// answer writes it along with ops. All fails where the ask is gone: who asked may have taken it back just now.
+func (c *Clerk) answer(t taking, a fleet.Answer, ops []consul.Op, write func([]consul.Op) error) error {
+	a.Format = fleet.Format
+	value, err := records.Encode(a)
+	if err != nil {
 		return err
 	}
-	// Unlike a removal the check fails for a key that is gone: who asked may have taken it back just now.
-	ops := []consul.Op{consul.CheckIndex(key, e.Index), consul.Delete(key)}
-	if r, ok := requestOf(e, group, c.Held.Session(), now); ok {
-		made, err := records.Encode(r)
-		if err != nil {
-			return err
-		}
-		ops = append(ops, consul.Create(c.Keys.Request(r.ID), made))
+	if t.Request == nil && t.Hold == nil { // the release before the roles fetches no answer
+		return write(append(ops, consul.CheckIndex(t.entry.Key, t.entry.Index), consul.Delete(t.entry.Key)))
 	}
-	err = c.write(ctx, LabelTake, ops)
-	if failedAt(err) == key {
-		return nil // the watch tells of that write
+	if err = write(append(ops, consul.CAS(t.entry.Key, value, t.entry.Index))); err == nil {
+		c.answered[t.entry.Key] = t.w.Now
 	}
 	return err
 }
 
-// requestOf believes nothing of an ask but what a failover of this one group needs. Its id is the
-// coordinator's: ids give the requests of all groups their order.
-func requestOf(e consul.Entry, group, term string, now time.Time) (fleet.Request, bool) {
-	ask, err := records.Decode[fleet.Ask](e.Key, e.Value)
-	if err != nil || len(e.Value) > largestAsk || ask.Term != term || !fleet.ValidName(ask.From) || ask.To != "" && !fleet.ValidName(ask.To) {
-		return fleet.Request{}, false
+// grant writes a request over the one at that index, with the events that tell who asked for it.
+func (c *Clerk) grant(t taking, r fleet.Request, index uint64, write func([]consul.Op) error, told ...fleet.Event) error {
+	var ops []consul.Op
+	var errs []error
+	add := func(key string, record any, index uint64) {
+		value, err := records.Encode(record)
+		ops, errs = append(ops, consul.CAS(key, value, index)), append(errs, err)
 	}
-	by := slices.DeleteFunc([]rune(ask.By), func(r rune) bool { return !unicode.IsPrint(r) })
-	r := operation.New(ulid.Make().String(), string(by[:min(len(by), longestBy)]), now, fleet.RequestFailover, []string{group})
-	r.Ask, r.Node, r.To, r.Within = fleet.Base(e.Key), ask.From, ask.To, min(max(ask.Within, 0), longestWithin)
-	r.Force = slices.DeleteFunc(ask.Force, func(check string) bool { return !fleet.ValidName(check) })
-	return r, true
+	entry := auditOf(t.Ask, r, ulid.Make().String(), t.w.Now)
+	add(c.Keys.Request(r.ID), r, index)
+	add(c.Keys.Event(entry.ID), entry.Event(), 0)
+	for _, e := range told {
+		add(c.Keys.Event(ulid.Make().String()), e, 0)
+	}
+	if err := errors.Join(errs...); err != nil {
+		return err
+	}
+	return c.answer(t, fleet.Answer{Request: r.ID, Audit: entry.ID}, ops, write)
+}
+
+func (c *Clerk) takeRequest(ctx context.Context, t taking, r fleet.Request) error {
+	r.Ask = fleet.Base(t.entry.Key)
+	if t.Settings != nil {
+		return c.takeSettings(ctx, t, r)
+	}
+	if r.Kind == fleet.RequestRollout { // so that an admin can abort it
+		upon := operation.Upon(*t.w.Spec, *t.w.Spec, r)
+		if value, err := records.Encode(upon); err == nil && len(value) <= largestOfFleet {
+			r = upon
+		}
+	}
+	return c.grant(t, r, 0, c.taker(ctx))
+}
+
+// takeHold goes by the operation as it is now, which can take a step at any time.
+func (c *Clerk) takeHold(ctx context.Context, t taking) error {
+	unknown := refusal{errors.New("there is no such operation")}
+	if !isID(t.Hold.ID) {
+		return unknown
+	}
+	key, by := c.Keys.Request(t.Hold.ID), printable(t.By, longestBy)
+	for try := 1; ; try++ {
+		e, _, err := c.Client.Get(ctx, key)
+		if err != nil {
+			return err
+		}
+		r, err := records.Decode[fleet.Request](key, e.Value)
+		if err != nil {
+			return unknown
+		}
+		if r, err = held(t.desk, r, *t.Hold, by); err != nil {
+			return refusal{err}
+		}
+		err = c.grant(t, r, e.Index, c.taker(ctx), kinds.All().Held(r, map[bool]string{false: "paused", true: "goes on"}[t.Hold.Resume], by, t.w.Now))
+		if failedAt(err) != key || try == perDesk {
+			return err
+		}
+	}
+}
+
+// takeSettings is the one place where a coordinator writes the spec.
+func (c *Clerk) takeSettings(ctx context.Context, t taking, r fleet.Request) error {
+	entries, err := c.Client.List(ctx, c.Keys.Spec())
+	if err != nil {
+		return err
+	}
+	stored, err := records.SpecOf(fleet.NameIn(c.Keys.Spec()), entries)
+	if err != nil || t.w.Groups[t.desk.Group].Phase != fleet.PhaseServing {
+		return refusal{fmt.Errorf("group %s does not serve, or its spec cannot be read", t.desk.Group)}
+	}
+	next, err := withSettings(stored.Record, t.desk.Group, *t.Settings)
+	if err != nil {
+		return refusal{err}
+	}
+	change, err := stored.Change(next, strings.ToLower(r.ID))
+	if err != nil {
+		return err
+	}
+	err = c.grant(t, operation.Upon(stored.Record, next, r), 0, func(ops []consul.Op) error {
+		return c.Effects.Do(ctx, LabelTake, func(ctx context.Context) error {
+			guard, err := c.Held.Guard()
+			if err == nil {
+				_, err = change.Write(ctx, c.Client, append(ops, guard)...)
+			}
+			return err
+		})
+	})
+	switch {
+	case errors.Is(err, consul.ErrDenied):
+		c.Log.WithError(err).Warn("the admin of a group has asked for other settings; `redfleet init --consul ADDRESS` prints how to renew the policies")
+		return refusal{errors.New("the coordinators' policy is older than the roles, and does not let them write the spec; `redfleet init --consul ADDRESS` prints how to renew it")}
+	case errors.Is(err, consul.ErrTooLarge):
+		return refusal{errors.New("the spec would be too large for one record; the fleet's admin can have it kept by group: redfleet fleet migrate")}
+	}
+	return err
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -36,6 +38,11 @@ func Resume(r fleet.Request) (fleet.Request, error) {
 	}
 	r.Paused, r.Waits, r.Halted, r.Resumed = "", "", false, r.Halted
 	return r, nil
+}
+
+// Held is the event that tells what somebody has done to an operation.
+func (k Kinds) Held(r fleet.Request, done, by string, now time.Time) fleet.Event {
+	return fleet.Event{At: now, Who: by, Group: strings.Join(r.Groups, ","), Node: r.Node, What: done + ": " + k.Words(r), Why: "an operator asked for it: operation " + r.ID}
 }
 
 // Abort ends an operation that has changed nothing yet, and gives the spec's record without it. One

@@ -237,18 +237,3 @@ type History struct {
 	Format int              `json:"format"`
 	Events map[string]Event `json:"events"`
 }
-
-// Ask is how somebody who may write one group's folder, and nothing else, asks for a planned failover
-// of that group. The coordinator makes a Request of it.
-type Ask struct {
-	Format int `json:"format"`
-	// Term is the session that held the excerpt. A later coordinator drops the ask: who made it has
-	// stopped waiting by then.
-	Term string `json:"term"`
-	By   string `json:"by"`
-	// From, To, Force and Within are the Request's Node, To, Force and Within.
-	From   string   `json:"from"`
-	To     string   `json:"to,omitempty"`
-	Force  []string `json:"force,omitempty"`
-	Within Duration `json:"within,omitempty"`
-}

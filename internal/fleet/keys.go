@@ -100,8 +100,32 @@ func (k Keys) Excerpt(group string) string { return k.Folder(group) + "records" 
 // History is written by the lease holder: the group's events.
 func (k Keys) History(group string) string { return k.Folder(group) + "events" }
 
-// Ask is written by who may operate the group; the lease holder makes a request of it.
+// Ask is written by who may operate the group; the lease holder makes a request of it. The name is from
+// the release in which nothing else could be asked for.
 func (k Keys) Ask(group, id string) string { return k.Folder(group) + "failover/" + id }
+
+// Desk is the folder of a desk's asks. That of a group's admins lies outside of the group's folder, all of which its operators may write.
+func (k Keys) Desk(d Desk) string {
+	switch {
+	case d.Group == "":
+		return k.Folders() + ".operator/"
+	case d.Admin:
+		return k.Folders() + ".admin/" + d.Group + "/"
+	}
+	return k.Ask(d.Group, "")
+}
+
+// DeskOf is the desk on which a key lies.
+func (k Keys) DeskOf(key string) (Desk, bool) {
+	first, rest, _ := strings.Cut(strings.TrimPrefix(key, k.Folders()), "/")
+	second, _, _ := strings.Cut(rest, "/")
+	for _, d := range []Desk{{}, {Group: first}, {Group: second, Admin: true}} {
+		if key == k.Desk(d)+Base(key) {
+			return d, true
+		}
+	}
+	return Desk{}, false
+}
 
 // Route is written by the lease holder, for the proxies. It lies among the folders and in none of a group,
 // so that a group's own operators cannot lead a proxy astray.

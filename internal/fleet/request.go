@@ -103,7 +103,7 @@ type Request struct {
 	Within Duration `json:"within,omitempty"`
 	// Drill is the session with which the drill that asks for a failover holds the fleet's lock.
 	Drill string `json:"drill,omitempty"`
-	// Ask is the name under which it was asked for in its group's folder.
+	// Ask is the name under which it was asked for at a desk.
 	Ask string `json:"ask,omitempty"`
 	// Cluster is there for an operation on a cluster.
 	Cluster ClusterRequest `json:"cluster,omitzero"`

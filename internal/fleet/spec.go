@@ -212,7 +212,7 @@ func (s *Spec) Group(name string) (GroupSpec, bool) {
 	return GroupSpec{}, false
 }
 
-// SpecRecord is the Spec as it stands in Consul, written by the operator alone.
+// SpecRecord is the Spec as it stands in Consul, written by an admin's verb, or by the lease holder for a group's admin.
 type SpecRecord struct {
 	Format int  `json:"format"`
 	Spec   Spec `json:"spec"`

@@ -30,6 +30,8 @@ type Policy struct {
 	Fleet string
 	Group string
 	Rules []Rule
+	// Person: it is one of `redfleet role policy`. Its Role is viewer, operator or admin then.
+	Person bool
 }
 
 // The roles.
@@ -85,7 +87,8 @@ func Coordinator(name string, nodes ...Node) Policy {
 		keys(k.Events(), write, "the fleet's history, which it also keeps short"),
 		keys(k.Recoveries(), write, "to remove what agents offered to an emptied Consul"),
 		key(k.Drill(), write, "planned failovers: one at a time"),
-		keys(k.Folders(), write, "the groups' folders, for tokens that open one group alone"),
+		keys(k.Folders(), write, "the groups' folders, for tokens that open one group alone, and what operators ask for"),
+		keys(k.Spec(), write, "the settings that the admin of one group asks for"),
 	}}
 	p.Rules = append(p.Rules, catalog(name)...)
 	for _, node := range consulNames(nodes) {
@@ -118,7 +121,7 @@ func consulNames(nodes []Node) []string {
 }
 
 // Operator is for the people who run the fleet, on any of these nodes: they give it
-// its spec and read all of it, the sealed secrets too.
+// its spec and read all of it, the sealed secrets too. The name is older than the roles: it gives the role admin.
 func Operator(name string, nodes ...Node) Policy {
 	k := fleet.KeysOf(name)
 	p := Policy{Role: RoleOperator, Fleet: name, Rules: append([]Rule{
@@ -185,7 +188,7 @@ func GroupViewer(name, group, service string) Policy {
 	}}
 }
 
-// GroupOperator may also move that group's master, and read its sealed password.
+// GroupOperator may also operate that group, and read its sealed password.
 func GroupOperator(name, group, service string) Policy {
 	k, p := fleet.KeysOf(name), GroupViewer(name, group, service)
 	p.Role, p.Rules[0] = RoleOperator, keys(k.Folder(group), write, "the group's folder: status, verify, events and failover")
@@ -233,7 +236,13 @@ func (p Policy) Title() string {
 }
 
 // Name is the policy's name in Consul.
-func (p Policy) Name() string { return "redfleet-" + p.Fleet + "-" + p.Title() }
+// That of a person's role has underscores, which no fleet and no group has in its name.
+func (p Policy) Name() string {
+	if p.Person {
+		return strings.TrimSuffix("redfleet-"+p.Fleet+"_role-"+p.Role+"_"+p.Group, "_")
+	}
+	return "redfleet-" + p.Fleet + "-" + p.Title()
+}
 
 // Description tells people in Consul's own lists what it is for.
 func (p Policy) Description() string {
@@ -241,6 +250,9 @@ func (p Policy) Description() string {
 		RoleAgent: "the agent of node " + p.Node, RoleCoordinator: "the coordinators",
 		RoleOperator: "who runs the fleet", RoleViewer: "who looks at the fleet and changes nothing",
 		RoleRecovery: "redfleet recover, where Consul lost its records", RoleProxy: "the proxy " + p.Node,
+	}
+	if p.Person {
+		who[p.Role] = "the role " + p.Role + " in the fleet"
 	}
 	if p.Group != "" {
 		who[p.Role] = strings.Replace(who[p.Role], "the fleet", "its group "+p.Group, 1)

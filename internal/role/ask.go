@@ -27,14 +27,13 @@ func Of(ctx context.Context, c *consul.Client, name string) (Holder, error) {
 	for _, key := range k.Open() {
 		looks = append(looks, right(key, "read"))
 	}
-	operates := append(slices.Clone(looks), right(k.Requests(), "write"))
-	changes := append(slices.Clone(operates), right(k.Spec(), "write"))
-	missing, err := c.Missing(ctx, changes)
+	operates, changes := []consul.Right{right(k.Desk(fleet.Desk{}), "write")}, Changes(name)
+	missing, err := c.Missing(ctx, slices.Concat(looks, operates, changes))
 	if err != nil {
 		return h, err
 	}
-	for i, needs := range [][]consul.Right{looks, operates, changes} {
-		if !slices.ContainsFunc(needs, func(r consul.Right) bool { return slices.Contains(missing, r) }) {
+	for i, needs := range [][]consul.Right{nil, operates, changes} {
+		if !slices.ContainsFunc(slices.Concat(looks, needs), func(r consul.Right) bool { return slices.Contains(missing, r) }) {
 			h.Fleet = All()[i]
 		}
 	}
@@ -56,19 +55,21 @@ func (h Holder) inGroups(ctx context.Context, c *consul.Client, k fleet.Keys) er
 			groups = append(groups, group)
 		}
 	}
-	for some := range slices.Chunk(groups, consul.MaxRights) {
+	for some := range slices.Chunk(groups, consul.MaxRights/2) {
 		var rights []consul.Right
 		for _, group := range some {
-			rights = append(rights, right(k.Ask(group, ""), "write"))
+			rights = append(rights, right(k.Desk(fleet.Desk{Group: group}), "write"), right(k.Desk(fleet.Desk{Group: group, Admin: true}), "write"))
 		}
 		missing, err := c.Missing(ctx, rights)
 		if err != nil {
 			return err
 		}
 		for i, group := range some {
-			r := Operator
-			if slices.Contains(missing, rights[i]) {
+			r := Admin
+			if slices.Contains(missing, rights[2*i]) {
 				r = Viewer
+			} else if slices.Contains(missing, rights[2*i+1]) {
+				r = Operator
 			}
 			if !h.Fleet.Covers(r) {
 				h.Groups[group] = r
@@ -76,6 +77,12 @@ func (h Holder) inGroups(ctx context.Context, c *consul.Client, k fleet.Keys) er
 		}
 	}
 	return nil
+}
+
+// Changes are the rights that make a fleet's admin. Who may write a request can write one of any kind, so all other roles ask at a desk.
+func Changes(name string) []consul.Right {
+	k := fleet.KeysOf(name)
+	return []consul.Right{right(k.Spec(), "write"), right(k.Requests(), "write")}
 }
 
 func right(key, access string) consul.Right {

@@ -1,5 +1,7 @@
 package role
 
+import "github.com/redfleet/redfleet/internal/fleet"
+
 // Verb is a command that speaks to a fleet, on the command line and in the API.
 type Verb struct {
 	// Name is as it is typed after `redfleet`.
@@ -18,20 +20,20 @@ func Verbs() []Verb {
 		{Name: "verify", Needs: Viewer, OfGroup: true, Reads: true},
 		{Name: "events", Needs: Viewer, OfGroup: true, Reads: true},
 		{Name: "nodes", Needs: Viewer, Reads: true},
-		{Name: "operations", Needs: Viewer, Reads: true},
-		{Name: "spec show", Needs: Viewer, Reads: true},
+		{Name: "operations", Needs: Viewer, OfGroup: true, Reads: true},
+		{Name: "spec show", Needs: Viewer, OfGroup: true, Reads: true},
 		{Name: "spec history", Needs: Viewer, Reads: true},
 		{Name: "spec diff", Needs: Viewer, Reads: true},
 
 		{Name: "failover", Needs: Operator, OfGroup: true},
-		{Name: "restart", Needs: Operator},
+		{Name: "restart", Needs: Operator, OfGroup: true},
 		{Name: "drain", Needs: Operator},
 		{Name: "undrain", Needs: Operator},
-		{Name: "operations pause", Needs: Operator},
-		{Name: "operations resume", Needs: Operator},
+		{Name: "operations pause", Needs: Operator, OfGroup: true},
+		{Name: "operations resume", Needs: Operator, OfGroup: true},
 
-		{Name: "plan", Needs: Admin, Reads: true},
-		{Name: "apply", Needs: Admin},
+		{Name: "plan", Needs: Admin, OfGroup: true, Reads: true},
+		{Name: "apply", Needs: Admin, OfGroup: true},
 		{Name: "spec revert", Needs: Admin},
 		{Name: "operations abort", Needs: Admin},
 		{Name: "node remove", Needs: Admin},
@@ -42,9 +44,9 @@ func Verbs() []Verb {
 		{Name: "cluster move", Needs: Admin},
 		{Name: "cluster remove", Needs: Admin},
 		{Name: "cluster repair", Needs: Admin},
-		{Name: "credentials rotate", Needs: Admin},
-		{Name: "credentials finish", Needs: Admin},
-		{Name: "credentials revert", Needs: Admin},
+		{Name: "credentials rotate", Needs: Admin, OfGroup: true},
+		{Name: "credentials finish", Needs: Admin, OfGroup: true},
+		{Name: "credentials revert", Needs: Admin, OfGroup: true},
 		{Name: "key rotate", Needs: Admin},
 		{Name: "adopt", Needs: Admin},
 		{Name: "fleet migrate", Needs: Admin},
@@ -63,4 +65,22 @@ func (h Holder) May(v Verb, groups ...string) bool {
 		}
 	}
 	return len(groups) > 0
+}
+
+// Named finds a verb.
+func Named(name string) (Verb, bool) {
+	for _, v := range Verbs() {
+		if v.Name == name {
+			return v, true
+		}
+	}
+	return Verb{}, false
+}
+
+// Desk is where a holder that is not the fleet's admin asks for a verb that it may give about a group.
+func (h Holder) Desk(v Verb, group string) fleet.Desk {
+	if h.Fleet.Covers(v.Needs) {
+		return fleet.Desk{}
+	}
+	return fleet.Desk{Group: group, Admin: v.Needs == Admin}
 }

@@ -1,0 +1,219 @@
+package clerk
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/coordinator/operation/rollout"
+	"github.com/redfleet/redfleet/internal/change"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+const (
+	// longestBy is how much of who asks goes into the fleet's records, and mostListed how many checks or arguments.
+	longestBy  = 64
+	mostListed = 32
+	// longestWithin is the most that `redfleet failover --timeout` takes.
+	longestWithin = fleet.Duration(time.Hour)
+	// mostOpen keeps a group's own people from filling the records that every coordinator reads.
+	mostOpen = 10
+)
+
+// printable is a text of who asks, as it may go into the records.
+func printable(text string, most int) string {
+	kept := slices.DeleteFunc([]rune(text), func(r rune) bool { return !unicode.IsPrint(r) })
+	return string(kept[:min(len(kept), most)])
+}
+
+// those are the first names that pass.
+func those[T any](all []T, ok func(T) bool) (out []T) {
+	for _, v := range all {
+		if ok(v) && len(out) < mostListed {
+			out = append(out, v)
+		}
+	}
+	return out
+}
+
+func knownGate(g fleet.Gate) bool { return slices.Contains(fleet.Gates(), g) }
+
+// requestOf believes nothing of an ask but the fields of a kind that its desk may ask for. The id is the
+// coordinator's: ids give the requests of all groups their order.
+func requestOf(w fleet.World, d fleet.Desk, ask fleet.Ask, id string) (fleet.Request, error) {
+	asked := fleet.Request{Kind: fleet.RequestFailover, Groups: []string{d.Group}, Node: ask.From, To: ask.To, Force: ask.Force, Within: ask.Within}
+	if ask.Request != nil {
+		asked = *ask.Request
+	}
+	r := operation.New(id, printable(ask.By, longestBy), w.Now, asked.Kind, slices.Compact(slices.Sorted(slices.Values(asked.Groups))))
+	if err := within(w, d, r); err != nil {
+		return r, err
+	}
+	one := len(r.Groups) == 1
+	switch kind := asked.Kind; {
+	case ask.Settings != nil && (!d.Admin || kind != fleet.RequestSettings && kind != fleet.RequestRollout):
+		return r, errors.New("other settings need the role admin")
+	case kind == fleet.RequestFailover && one, kind == fleet.RequestShardFailover && one:
+		return failoverOf(w, r, asked)
+	case kind == fleet.RequestRollout && len(r.Groups) > 0:
+		r.Rollout = asked.Rollout
+		r.Rollout.Again, r.Rollout.SkipGates = ask.Settings == nil, those(asked.Rollout.SkipGates, knownGate)
+		return r, canRoll(w, d, r)
+	case kind == fleet.RequestSettings && ask.Settings != nil:
+		return r, shared(w, d)
+	case kind == fleet.RequestRotate && d.Admin:
+		how := asked.Rotation
+		r.Rotation = fleet.Rotation{Sealed: how.Sealed, Back: how.Back, Grace: max(how.Grace, 0), Without: those(how.Without, fleet.ValidName)}
+		return r, nil
+	case (kind == fleet.RequestDrain || kind == fleet.RequestUndrain) && d.Group == "":
+		if !slices.Contains(w.KnownNodes(), asked.Node) {
+			return r, errors.New("the fleet has no such node")
+		}
+		r.Groups, r.Node, r.Within = nil, asked.Node, max(asked.Within, 0)
+		r.Skip = slices.DeleteFunc(asked.Skip, func(group string) bool { return !fleet.ValidName(group) })
+		return r, nil
+	}
+	return r, fmt.Errorf("this role cannot ask for an operation of the kind %q", printable(string(asked.Kind), longestBy))
+}
+
+// within refuses a request that is about other groups than its desk is, or one too many.
+func within(w fleet.World, d fleet.Desk, r fleet.Request) error {
+	if d.Group != "" && !slices.Equal(r.Groups, []string{d.Group}) {
+		return fmt.Errorf("a role in group %s can ask for nothing but what is about that group alone", d.Group)
+	}
+	if slices.ContainsFunc(r.Groups, func(group string) bool { _, known := w.Groups[group]; return !known }) {
+		return errors.New("the fleet has no such group, or has not made it yet")
+	}
+	open := those(operation.Open(w), func(other fleet.Request) bool { return other.Ask != "" && slices.Equal(other.Groups, r.Groups) })
+	if d.Group != "" && len(open) >= mostOpen {
+		return fmt.Errorf("%d operations of group %s are not done yet; see: redfleet operations", len(open), d.Group)
+	}
+	return nil
+}
+
+func failoverOf(w fleet.World, r, asked fleet.Request) (fleet.Request, error) {
+	r.Node, r.To, r.Force, r.Within = asked.Node, asked.To, those(asked.Force, fleet.ValidName), min(max(asked.Within, 0), longestWithin)
+	layout := w.Groups[r.Groups[0]].Cluster
+	if (layout != nil) != (r.Kind == fleet.RequestShardFailover) {
+		return r, errors.New("a cluster fails over shard by shard, and no other group does")
+	}
+	if layout != nil {
+		for _, s := range layout.Shards {
+			if slices.Contains(asked.Cluster.Shards, s.Number) {
+				r.Cluster.Shards = append(r.Cluster.Shards, s.Number)
+			}
+		}
+	}
+	if !fleet.ValidName(r.Node) && (r.Node != "" || len(r.Cluster.Shards) == 0) || r.To != "" && !fleet.ValidName(r.To) {
+		return r, errors.New("it does not say which master is to move, or names what is no node")
+	}
+	return r, nil
+}
+
+func canRoll(w fleet.World, d fleet.Desk, r fleet.Request) error {
+	if how := r.Rollout; min(how.Soak, how.MastersTogether, how.Notice) < 0 || how.Deadline <= 0 || how.MaxFailures < 0 || how.MaxUnavailable < 1 || how.MaxUnavailable > fleet.MostUnavailable {
+		return errors.New("its times or numbers are none that a rollout can have")
+	}
+	for _, g := range w.Spec.Spec.WithDefaults().Groups {
+		if _, asked := slices.BinarySearch(r.Groups, g.Name); !asked || !r.Rollout.Again {
+			continue
+		}
+		if why := change.CannotRestart(w, g); why != "" {
+			return fmt.Errorf("group %q: %s", g.Name, why)
+		}
+	}
+	return shared(w, d)
+}
+
+// shared keeps a group's own people from taking it out of a change of several groups, and so past that one's canary.
+func shared(w fleet.World, d fleet.Desk) error {
+	for _, r := range operation.Open(w) {
+		if len(r.Groups) > 1 && slices.Contains(r.Groups, d.Group) && !r.Rotates() {
+			return fmt.Errorf("operation %s has group %s among others; ask again when it is done", r.ID, d.Group)
+		}
+	}
+	return nil
+}
+
+// held is an operation, paused or resumed.
+func held(d fleet.Desk, r fleet.Request, h fleet.Hold, by string) (fleet.Request, error) {
+	ofFleet := r.Kind == fleet.RequestReplace || r.Kind == fleet.RequestRekey || r.Part != "" || r.Drill != ""
+	if d.Group != "" && (ofFleet || !slices.Equal(r.Groups, []string{d.Group})) {
+		return r, fmt.Errorf("operation %s is not about group %s alone; that needs the role operator in the whole fleet", r.ID, d.Group)
+	}
+	if h.Resume {
+		return rollout.Resume(r, those(h.SkipGates, knownGate))
+	}
+	if by == "" { // it stands still for as long as it names somebody
+		by = "somebody"
+	}
+	return kinds.All().Pause(r, by)
+}
+
+// withSettings is the spec with what a group's admin may change of that group.
+func withSettings(rec fleet.SpecRecord, group string, asked fleet.AskedSettings) (fleet.SpecRecord, error) {
+	i := slices.IndexFunc(rec.Spec.Groups, func(g fleet.GroupSpec) bool { return g.Name == group })
+	if i < 0 {
+		return rec, fmt.Errorf("the spec has no group %s", group)
+	}
+	next := rec
+	next.Spec = rec.Spec.WithDefaults()
+	next.Spec.Groups = slices.Clone(next.Spec.Groups)
+	is := next.Spec.Groups[i]
+	if len(change.Diff(is, asked.Was)) > 0 {
+		return rec, fmt.Errorf("the spec of group %s is not the one that was planned upon; plan again", group)
+	}
+	why := change.BeyondGroup(is, asked.Next)
+	next.Spec.Groups[i] = change.WithOwn(is, asked.Next)
+	if wrong := operation.NewlyWrong(rec.Of(is).Spec, rec.Of(next.Spec.Groups[i]).Spec); wrong != "" {
+		why = append(why, wrong)
+	}
+	if len(why) > 0 {
+		return rec, errors.New(strings.Join(why, "; "))
+	}
+	return next, nil
+}
+
+// auditOf is the entry for what was done upon an ask. Its verb, groups and operation are the coordinator's word, the rest that of who asked.
+func auditOf(ask fleet.Ask, r fleet.Request, id string, now time.Time) fleet.Audit {
+	a := fleet.Audit{ID: id, At: now, Who: printable(ask.By, longestBy), Via: "command line", Verb: verbOf(ask, r),
+		Args: []string{}, Groups: append([]string{}, r.Groups[:min(len(r.Groups), mostListed)]...), Operations: []string{r.ID}}
+	said := ask.Audit
+	if said == nil {
+		return a
+	}
+	short := func(text string) string { return printable(text, longestBy) }
+	a.Who, a.Accessor, a.From, a.Via, a.Plan = short(said.Who), short(said.Accessor), short(said.From), short(said.Via), short(said.Plan)
+	for _, arg := range said.Args[:min(len(said.Args), mostListed)] {
+		a.Args = append(a.Args, short(arg))
+	}
+	if s := ask.Settings; s != nil && ask.Hold == nil {
+		lines := change.Diff(s.Was, s.Next)
+		for _, l := range lines[:min(len(lines), mostListed)] {
+			a.Changes = append(a.Changes, short(r.Groups[0]+": "+l.Change()))
+		}
+	}
+	return a
+}
+
+func verbOf(ask fleet.Ask, r fleet.Request) string {
+	switch {
+	case ask.Hold != nil && ask.Hold.Resume:
+		return "operations resume"
+	case ask.Hold != nil:
+		return "operations pause"
+	case ask.Settings != nil:
+		return "apply"
+	case r.Rotation.Sealed != "":
+		return "credentials rotate"
+	case r.Rotation.Back:
+		return "credentials revert"
+	}
+	return map[fleet.RequestKind]string{fleet.RequestFailover: "failover", fleet.RequestShardFailover: "failover", fleet.RequestRollout: "restart",
+		fleet.RequestDrain: "drain", fleet.RequestUndrain: "undrain", fleet.RequestRotate: "credentials finish"}[r.Kind]
+}

@@ -1,0 +1,46 @@
+package change
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// ownDirective are those that the admin of one group may set. They are listed, and not the others: each release of an
+// engine has new ones. None names a file, a program or a port, or shares out a machine's memory, cores or disk.
+var ownDirective = regexp.MustCompile(`^(maxmemory-(policy|samples|eviction-tenacity)|lfu-(log-factor|decay-time)|lazyfree-lazy-[a-z-]+|active-expire-effort|` +
+	`timeout|tcp-keepalive|notify-keyspace-events|busy-reply-threshold|lua-time-limit|slowlog-(log-slower-than|max-len)|latency-monitor-threshold|` +
+	`(hash|list|set|zset|stream-node)-max-[a-z-]+|list-compress-depth|hll-sparse-max-bytes)$`)
+
+// oneWord cannot be taken for more than one value, wherever it is written.
+var oneWord = regexp.MustCompile(`^([A-Za-z0-9$_.-]*|"")$`)
+
+// BeyondGroup says what of a change is not for the admin of that group alone to make; nothing where all is.
+func BeyondGroup(was, next fleet.GroupSpec) (why []string) {
+	var keys []string
+	for _, l := range Diff(WithOwn(was, next), next) {
+		keys = append(keys, l.Key)
+	}
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(was.Config.Names(), next.Config.Names())))) {
+		switch values := next.Config[name]; {
+		case slices.Equal(was.Config[name], values):
+		case !ownDirective.MatchString(strings.ToLower(name)):
+			keys = append(keys, "config."+name)
+		case len(values) > 1 || len(values) == 1 && !oneWord.MatchString(values[0]):
+			why = append(why, fmt.Sprintf("config.%s takes one word or number", name))
+		}
+	}
+	if len(keys) > 0 {
+		why = append(why, "to change "+strings.Join(keys, ", ")+" needs the role admin in the whole fleet")
+	}
+	return why
+}
+
+// WithOwn is a group with those keys of another that its own admin may change.
+func WithOwn(g, other fleet.GroupSpec) fleet.GroupSpec {
+	g.Config, g.Durability, g.MaxLag = other.Config, other.Durability, other.MaxLag
+	return g
+}
