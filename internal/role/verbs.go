@@ -84,3 +84,14 @@ func (h Holder) Desk(v Verb, group string) fleet.Desk {
 	}
 	return fleet.Desk{Group: group, Admin: v.Needs == Admin}
 }
+
+// Verbs names those that the holder may give about these groups; none stands for the whole fleet.
+func (h Holder) Verbs(groups ...string) []string {
+	names := []string{}
+	for _, v := range Verbs() {
+		if h.May(v, groups...) {
+			names = append(names, v.Name)
+		}
+	}
+	return names
+}

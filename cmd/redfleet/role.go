@@ -1,0 +1,190 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/spf13/cobra"
+
+	"github.com/redfleet/redfleet/internal/policy"
+	"github.com/redfleet/redfleet/internal/role"
+	"github.com/redfleet/redfleet/internal/setup"
+)
+
+func newRole() *cobra.Command {
+	cmd := family(&cobra.Command{
+		Use:   "role",
+		Short: "Give people the role viewer, operator or admin, and see which one a token has",
+		Example: `  redfleet role policy operator --create ann.token --name Ann --token-file management.token
+  redfleet role show --token-file ann.token`,
+	})
+	cmd.AddCommand(newRolePolicy(), newRoleShow())
+	return cmd
+}
+
+func roleNames() (names []string) {
+	for _, r := range role.All() {
+		names = append(names, string(r))
+	}
+	return names
+}
+
+func newRolePolicy() *cobra.Command {
+	var conn connection
+	var group string
+	var grant setup.Grant
+	cmd := &cobra.Command{
+		Use:   "policy ROLE",
+		Short: "Print the policy for Consul's ACL that gives a role, or make a token with it",
+		Long: `Prints the policy of a role, for the whole fleet or with --group for one group.
+
+  viewer    looks
+  operator  also moves masters, restarts servers, pauses and resumes operations; in the whole fleet drains nodes too
+  admin     also changes the spec and the passwords; in one group its password and those settings that reach no other
+
+With --create it makes that policy in Consul where it is missing, and a token, which it writes into a file. That needs
+a management token in --token-file. With --name the token is a new one for that person, by whose name the audit log
+goes; else it is one that all share.`,
+		Example: `  redfleet role policy viewer | consul acl policy create -name shop-viewers -rules -
+  redfleet role policy operator --create ann.token --name Ann --token-file management.token
+  redfleet role policy admin --group sessions --create bob.token --name Bob --token-file management.token`,
+		Args:      args("ROLE"),
+		ValidArgs: roleNames(),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			r := strings.ToLower(args[0])
+			switch grant.Person = strings.TrimSpace(grant.Person); {
+			case !slices.Contains(roleNames(), r):
+				return usagef("there is no role %q%s; there are %s", args[0], didYouMean(r, roleNames()), strings.Join(roleNames(), ", "))
+			case cmd.Flags().Changed("group") && group == "": // a script's variable that was not set must not open the fleet
+				return usagef("--group is empty; give it the name of a group, or leave it out for the whole fleet")
+			case cmd.Flags().Changed("name") && (grant.File == "" || grant.Person == "" || strings.ContainsFunc(grant.Person, unicode.IsControl)):
+				return usagef("--name takes one line of text, which names who gets the token of --create FILE")
+			}
+			if grant.Policy, err = conn.rolePolicy(cmd.Context(), role.Role(r), group); err != nil {
+				return err
+			}
+			return printOrGrant(cmd, &conn, grant)
+		},
+	}
+	conn.flags(cmd)
+	cmd.Flags().StringVar(&group, "group", "", "the one `GROUP` in which it has the role")
+	cmd.Flags().StringVar(&grant.File, "create", "", "make policy and token in Consul, and write the token into `FILE`")
+	cmd.Flags().StringVar(&grant.Person, "name", "", "`WHO` gets the token")
+	_ = cmd.RegisterFlagCompletionFunc("group", completeNames(&conn, func(w world, _ []string) []cobra.Completion { return w.world.Parts().Groups() })) // the flag is there
+	return cmd
+}
+
+// rolePolicy asks Consul where the rules name a group's service, or the machines on which an admin runs a drill.
+func (c *connection) rolePolicy(ctx context.Context, r role.Role, group string) (policy.Policy, error) {
+	name, err := c.fleetName()
+	if err != nil || group == "" && r != role.Admin {
+		return policy.OfFleet(name, r), err
+	}
+	w, err := c.loadGroup(ctx, group)
+	if err != nil || group != "" {
+		return policy.OfGroup(name, group, w.service(group), r), err
+	}
+	known, err := c.opened.Nodes(ctx)
+	var nodes []policy.Node
+	for node, rec := range w.world.Reports {
+		at, _ := netip.ParseAddr(string(rec.Report.Address)) // a name is none that Consul has
+		nodes = append(nodes, policy.Node{Name: node, Consul: cmp.Or(known[at], node)})
+	}
+	return policy.OfFleet(name, r, nodes...), err
+}
+
+// printOrGrant prints a policy or, where a file is named, makes it with a token.
+func printOrGrant(cmd *cobra.Command, conn *connection, g setup.Grant) error {
+	if g.File == "" {
+		_, err := io.WriteString(cmd.OutOrStdout(), g.Policy.HCL())
+		return err
+	}
+	client, err := conn.client()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	if err := g.Make(cmd.Context(), client); err != nil {
+		return err
+	}
+	if g.Differs {
+		conn.tell(fmt.Sprintf("warning: Consul has a policy %s with other rules, which was left alone; to renew it, give what this prints "+
+			"without --create to: consul acl policy update -name %[1]s -rules -", g.Policy.Name()))
+	}
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s holds a token with the policy %s\n", g.File, g.Policy.Name())
+	return err
+}
+
+// roleDocument is the JSON of `role show`.
+type roleDocument struct {
+	Fleet string `json:"fleet"`
+	ACL   bool   `json:"acl"`
+	role.Holder
+	Verbs      []string            `json:"verbs"`
+	GroupVerbs map[string][]string `json:"group_verbs"`
+}
+
+func newRoleShow() *cobra.Command {
+	var conn connection
+	var out output
+	cmd := &cobra.Command{
+		Use:   "show",
+		Short: "Say whose token this is, and what it may do",
+		Long:  `Asks Consul for the token's name and rights, and prints its role in the fleet and in single groups, each with its verbs.`,
+		Example: `  redfleet role show --token-file ann.token
+  redfleet role show -o json | jq -r .role`,
+		Args: args(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			name, err := conn.fleetName()
+			if err != nil {
+				return err
+			}
+			client, err := conn.client()
+			if err != nil {
+				return err
+			}
+			defer client.Close()
+			h, err := role.Of(cmd.Context(), client, name)
+			if err != nil {
+				return err
+			}
+			doc := roleDocument{Fleet: name, ACL: h.Accessor != "", Holder: h, Verbs: h.Verbs(), GroupVerbs: map[string][]string{}}
+			for group := range h.Groups {
+				doc.GroupVerbs[group] = h.Verbs(group)
+			}
+			if out.json() {
+				return writeJSON(cmd.OutOrStdout(), doc)
+			}
+			_, err = io.WriteString(cmd.OutOrStdout(), doc.text())
+			return err
+		},
+	}
+	conn.flags(cmd)
+	out.flag(cmd)
+	return cmd
+}
+
+func (d roleDocument) text() string {
+	if !d.ACL {
+		return fmt.Sprintf("Consul's ACL is off: whoever reaches it is admin of fleet %s\n", d.Fleet)
+	}
+	text := fmt.Sprintf("token %q, accessor %s\n", d.Name, d.Accessor)
+	if d.Stranger() {
+		return text + fmt.Sprintf("no role in fleet %s; a token with one is made by: %s\n", d.Fleet, howToGet("ROLE", ""))
+	}
+	if d.Holder.Fleet != role.None {
+		text += fmt.Sprintf("%s of fleet %s: %s\n", d.Holder.Fleet, d.Fleet, strings.Join(d.Verbs, ", "))
+	}
+	for _, group := range slices.Sorted(maps.Keys(d.Groups)) {
+		more := slices.DeleteFunc(slices.Clone(d.GroupVerbs[group]), func(verb string) bool { return slices.Contains(d.Verbs, verb) })
+		text += fmt.Sprintf("%s of group %s: %s\n", d.Groups[group], group, strings.Join(more, ", "))
+	}
+	return text
+}
