@@ -1,0 +1,135 @@
+//go:build long
+
+package roles
+
+import (
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/oklog/ulid/v2"
+
+	"github.com/redfleet/redfleet/internal/audit"
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// ownSpec is main's part of the spec, with one more directive.
+func (s *site) ownSpec(directive string) string {
+	text := s.wants(s.person("viewer", "main"), 0, `name = "main"`, "spec", "show")
+	if strings.Contains(text, "other") {
+		s.t.Errorf("the viewer of main is shown\n%s", text)
+	}
+	text, _, _ = strings.Cut(text, "[group.config]")
+	return text + "\n[group.config]\n" + directive + "\n"
+}
+
+// ownGroup: what the people of one group ask for reaches its servers, and the audit log names them.
+func (s *site) ownGroup() {
+	admin, operator := s.person("admin", "main"), s.person("operator", "shards")
+	s.wants(admin, 0, "admin of group main: status,", "role", "show")
+	s.wants(admin, 1, "config.maxmemory needs the role admin in the whole fleet", "apply", s.file("more.toml", s.ownSpec(`maxmemory = "1gb"`)), "--yes")
+	s.wants(admin, 0, "is verified: main", "apply", s.file("own.toml", s.ownSpec(`timeout = "66"`)), "--yes", "--wait")
+	if got, err := s.Redis(1).ConfigGet(s.t.Context(), "timeout"); err != nil || got["timeout"] != "66" {
+		s.t.Errorf("the server on n1 has %v: %v", got, err)
+	}
+	s.must("apply", s.file("all.toml", strings.Replace(s.must("spec", "show"), "66", "55", 1)+"\n"), "--yes", "--wait") // for spec diff and revert
+	s.wants(operator, 0, "shard 2", "failover", "shards", "--shard", "2", "--yes")
+	s.wants(s.person("operator", "main"), 0, "", "restart", "main", "--yes", "--soak", "0", "--skip-gate", "fsync,latency,disk,memory", "--wait")
+
+	var log audit.Log
+	s.check(json.Unmarshal([]byte(s.must("audit", "-o", "json")), &log))
+	for who, verb := range map[string]string{admin.name: "apply", operator.name: "failover", "operator of main": "restart"} {
+		named := slices.DeleteFunc(slices.Clone(log.Entries), func(a fleet.Audit) bool { return !strings.Contains(a.Who, who) })
+		if len(named) != 1 || named[0].Verb != verb || len(named[0].Operations) != 1 {
+			s.t.Errorf("of %s the audit log has %+v", who, named)
+		}
+	}
+}
+
+// forgeries: what a lesser token writes by hand is refused by Consul or by the coordinator, and changes nothing.
+func (s *site) forgeries() {
+	s.rest()
+	ctx, k := s.t.Context(), s.Keys
+	w, err := s.World(ctx)
+	s.check(err)
+	lease, _, err := s.Client.Get(ctx, k.Lease())
+	s.check(err)
+	was, _ := w.Spec.Spec.Group("main")
+	asks := func(kind fleet.RequestKind, groups ...string) fleet.Ask {
+		how := fleet.Rollout{Deadline: fleet.Duration(time.Minute), MaxUnavailable: 1}
+		return fleet.Ask{Format: fleet.Format, Term: lease.Session, Request: &fleet.Request{Kind: kind, Groups: groups, Node: "n2", Rollout: how, Rotation: fleet.Rotation{Back: true}}}
+	}
+	sets := func(edit func(*fleet.GroupSpec)) fleet.Ask {
+		ask := asks(fleet.RequestSettings, "main")
+		ask.Settings = &fleet.AskedSettings{Was: was, Next: was}
+		edit(&ask.Settings.Next)
+		return ask
+	}
+	never := []fleet.Ask{asks(fleet.RequestRemove, "main"), asks(fleet.RequestReplace, "main"), asks(fleet.RequestRekey), asks(fleet.RequestRepair, "shards"),
+		sets(func(g *fleet.GroupSpec) { g.Config = fleet.Directives{"enable-module-command": {"yes"}} }), sets(func(g *fleet.GroupSpec) { g.Port++ })}
+	ofAdmin := []fleet.Ask{asks(fleet.RequestRotate, "main"), sets(func(g *fleet.GroupSpec) { g.Config = fleet.Directives{"timeout": {"1"}} })}
+	ofFleet := []fleet.Ask{asks(fleet.RequestDrain), asks(fleet.RequestRollout, "shards"), asks(fleet.RequestRotate, "other")}
+	operators, own, admins := fleet.Desk{}, fleet.Desk{Group: "main"}, fleet.Desk{Group: "main", Admin: true}
+	before := s.state()
+	for _, c := range []struct {
+		holder
+		desks map[fleet.Desk][]fleet.Ask
+	}{
+		{s.person("viewer", ""), nil},
+		{s.person("viewer", "main"), nil},
+		{s.person("operator", ""), map[fleet.Desk][]fleet.Ask{operators: slices.Concat(never, ofAdmin)}},
+		{s.person("operator", "main"), map[fleet.Desk][]fleet.Ask{own: slices.Concat(never, ofAdmin, ofFleet)}},
+		{s.person("admin", "main"), map[fleet.Desk][]fleet.Ask{own: ofAdmin, admins: slices.Concat(never, ofFleet)}},
+	} {
+		client, err := s.Client.As(c.secret)
+		s.check(err)
+		id := ulid.Make().String()
+		keys := []string{k.Spec(), k.SpecPart("main/x"), k.Request(id), k.Secret("main"), k.Group("main"), k.Goal("n1"), k.Control(), k.Lease(), k.Drill(), k.Claim("main"),
+			k.Route("main"), k.Proxy("app1"), k.Audit() + id, k.Revisions() + "1", k.Folders(), k.Excerpt("other")}
+		for _, d := range []fleet.Desk{operators, own, admins, {Group: "other"}, {Group: "other", Admin: true}} {
+			if c.desks[d] == nil {
+				keys = append(keys, k.Desk(d)+id)
+			}
+		}
+		for _, key := range keys {
+			if _, err := client.Txn(ctx, consul.Set(key, []byte("{}"))); !errors.Is(err, consul.ErrDenied) {
+				s.t.Fatalf("%s writes %s: %v", c.name, key, err)
+			}
+		}
+		if _, _, err := client.Get(ctx, k.Secret("main")); errors.Is(err, consul.ErrDenied) == (c.name == "admin of main") {
+			s.t.Errorf("%s reads the sealed password: %v", c.name, err)
+		}
+		s.refuses(client, c.name, c.desks)
+	}
+	if after := s.state(); !maps.Equal(before, after) {
+		s.t.Errorf("forgeries have changed Consul:\n%s", cmp.Diff(before, after))
+	}
+}
+
+// refuses leaves asks on desks, and wants a refusal for each.
+func (s *site) refuses(client *consul.Client, who string, desks map[fleet.Desk][]fleet.Ask) {
+	left := map[string]string{}
+	for desk, asks := range desks {
+		for _, ask := range asks {
+			key := s.Keys.Desk(desk) + ulid.Make().String()
+			value, _ := json.Marshal(ask) // a record
+			_, err := client.Txn(s.t.Context(), consul.Set(key, value))
+			s.check(err)
+			left[key] = string(value)
+		}
+	}
+	for key, ask := range left {
+		consultest.Eventually(s.t, time.Minute, func() (bool, string) {
+			var answer fleet.Answer
+			e, _, err := client.Get(s.t.Context(), key)
+			return errors.Join(err, json.Unmarshal(e.Value, &answer)) == nil && answer.Refused != "", who + " has asked " + ask + ", and there lies " + string(e.Value)
+		})
+		s.write(consul.Delete(key))
+	}
+}

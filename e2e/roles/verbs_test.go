@@ -1,0 +1,147 @@
+//go:build long
+
+package roles
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/e2e/page/pagetest"
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
+)
+
+// trial is one verb, as it is tried. What names a group is about main, or about the cluster.
+type trial struct {
+	verb string
+	// params are its arguments, then its flags, as the API names them.
+	params []string
+	args   int
+	// refused is a word of the fleet's own reason against it. Without one it has to end well where it may.
+	refused string
+	// shows is what a verb that names no group has to print of main.
+	shows string
+	// view is where the page has it, and there the selector of its button, or of what it shows.
+	view, button, sight string
+	// before makes it possible once more.
+	before func()
+}
+
+// held is an operation of main that has not begun. In front of it each group has one that is paused, so that what the verbs ask for stays where it can be taken away.
+const held = "01000000000000000000000009"
+
+func (s *site) holdUp() {
+	for i, group := range []string{"main", "other", "shards"} {
+		r := operation.New(fmt.Sprintf("%s%d", held[:25], i), "test", time.Now(), fleet.RequestRollout, []string{group})
+		r.Paused = "test"
+		s.put(s.Keys.Request(r.ID), r)
+	}
+}
+
+// again takes away all that was asked for since holdUp, gives the fleet its spec back, and makes held.
+func (s *site) again(spec, paused string) func() {
+	return func() {
+		w, err := s.World(s.t.Context())
+		s.check(err)
+		ops := []consul.Op{consul.Set(s.Keys.Spec(), []byte(spec))}
+		for _, r := range operation.Open(w) {
+			if r.ID > held {
+				ops = append(ops, consul.Delete(s.Keys.Request(r.ID)))
+			}
+		}
+		s.write(ops...)
+		r := operation.Upon(*w.Spec, *w.Spec, operation.New(held, "test", time.Now(), fleet.RequestRollout, []string{"main"}))
+		r.Paused = paused
+		s.put(s.Keys.Request(held), r)
+		s.rest()
+		consultest.Eventually(s.t, time.Minute, func() (bool, string) {
+			f, err := records.LoadFolder(s.t.Context(), s.Client, s.Name, "main", time.Now())
+			filed := f.World.Requests[held]
+			return err == nil && filed.At.Equal(r.At) && len(operation.Open(f.World)) == 2, "the folder of main is behind"
+		})
+	}
+}
+
+func (s *site) well() { s.must("verify", "main", "--wait") }
+
+// live are the verbs that are carried out on the servers.
+func (s *site) live() []trial {
+	main, node := []string{"group=main"}, []string{"node=n4"}
+	return []trial{
+		{verb: "failover", params: append(main, "yes=true"), args: 1, view: "#/group/main", button: pagetest.Button("failover") + ":not([data-to])", before: s.well},
+		{verb: "drain", params: node, args: 1, view: "#/node/n4", button: pagetest.Button("drain"), before: func() { s.must("undrain", "n4") }},
+		{verb: "undrain", params: node, args: 1, view: "#/node/n4", button: pagetest.Button("undrain"), before: func() { s.must("drain", "n4") }},
+		{verb: "cluster repair", params: []string{"group=shards"}, args: 1, before: func() { s.must("undrain", "n4") }},
+	}
+}
+
+// rotation are three verbs that follow upon each other.
+func (s *site) rotation() []trial {
+	params, n := []string{"group=main", "yes=true", "wait=true"}, 0
+	return []trial{
+		{verb: "credentials rotate", params: append(params, "password-file=new.pass"), args: 1, before: func() {
+			n++
+			s.file("new.pass", fmt.Sprintf("a-new-password-of-the-test-%d\n", n))
+		}},
+		{verb: "credentials revert", params: params, args: 1},
+		{verb: "credentials finish", params: params, args: 1},
+	}
+}
+
+// waiting are the verbs that look, and those whose operation waits behind holdUp's.
+func (s *site) waiting(own string) []trial {
+	spec := s.state()[s.Keys.Spec()]
+	fresh, main, shards := s.again(spec, ""), []string{"group=main", "yes=true"}, []string{"group=shards", "yes=true"}
+	id, of := []string{"id=" + held}, fmt.Sprintf("[data-operation=%q]", held)
+	s.file("old.pass", "the-password-of-no-server\n")
+	s.file("own.toml", own)
+	return []trial{
+		{verb: "status", params: main[:1], args: 1, view: "#/group/main", sight: "[data-master]", before: fresh},
+		{verb: "verify", params: main[:1], args: 1},
+		{verb: "events", params: main[:1], args: 1},
+		{verb: "replay", params: main[:1], args: 1},
+		{verb: "nodes", view: "#/nodes", sight: `[data-node="n4"]`},
+		{verb: "operations", shows: held, view: "#/operations", sight: of},
+		{verb: "audit", view: "#/audit", sight: "[data-audit]"},
+		{verb: "spec show", shows: `"main"`},
+		{verb: "spec history"},
+		{verb: "spec diff"},
+		{verb: "restart", params: main, args: 1, view: "#/group/main", button: pagetest.Button("restart"), before: fresh},
+		{verb: "operations pause", params: id, args: 1, view: "#/operations", button: of + " " + pagetest.Button("operations pause"), before: fresh},
+		{verb: "operations resume", params: id, args: 1, view: "#/operations", button: of + " " + pagetest.Button("operations resume"), before: s.again(spec, "test")},
+		{verb: "operations abort", params: id, args: 1, view: "#/operations", button: of + " " + pagetest.Button("operations abort"), before: fresh},
+		{verb: "plan", params: []string{"file=own.toml"}, args: 1, before: fresh},
+		{verb: "apply", params: []string{"file=own.toml", "yes=true"}, args: 1, before: fresh},
+		{verb: "spec revert", params: []string{"yes=true"}, before: fresh},
+		{verb: "node remove", params: []string{"node=n1", "yes=true"}, args: 1, refused: "n1"},
+		{verb: "group remove", params: main, args: 1, before: fresh},
+		{verb: "group purge", params: main, args: 1, refused: "main", before: fresh},
+		{verb: "cluster scale", params: append(shards, "shards=4"), args: 1, before: fresh},
+		{verb: "cluster rebalance", params: shards, args: 1, before: fresh},
+		{verb: "cluster move", params: append(shards, "slots=1", "to=2"), args: 1, before: fresh},
+		{verb: "cluster remove", params: []string{"group=shards", "shard=3", "yes=true"}, args: 2, refused: "shard", before: fresh},
+		{verb: "key rotate", params: []string{"yes=true"}, refused: "key"},
+		{verb: "adopt", params: []string{"group=found", "password-file=old.pass", "yes=true"}, args: 1, refused: "found"},
+		{verb: "fleet migrate", params: []string{"name=shop", "back=true", "yes=true"}, args: 1},
+		{verb: "proxy forget", params: []string{"name=app1"}, args: 1, before: func() {
+			s.put(s.Keys.Proxy("app1"), fleet.ProxyReport{Format: fleet.Format, Name: "app1", State: fleet.ProxyStopped})
+		}},
+	}
+}
+
+// words are the trial as it is typed.
+func (t trial) words() []string {
+	words := strings.Fields(t.verb)
+	for i, p := range t.params {
+		if _, value, _ := strings.Cut(p, "="); i < t.args {
+			words = append(words, value)
+		} else {
+			words = append(words, "--"+p)
+		}
+	}
+	return words
+}
