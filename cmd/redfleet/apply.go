@@ -44,6 +44,9 @@ A group that never served is made anew as the spec says now, or taken down where
 it holds all the same is kept, and counts when a group of that name is made again; then its name has to be typed, or
 given with --remake. A group that served is removed by name: redfleet group remove.
 
+The admin of one group applies a spec that has this group alone, as redfleet spec show prints it for that token. Only
+its durability and those directives can change that reach nothing beyond it.
+
 Where an election stopped because it could not decide, --initial-master names the node to begin with.
 
 Exit codes: 0 written, or nothing to change, with --wait verified too · 1 refused · 2 it asked, and nobody agreed ·
@@ -168,7 +171,7 @@ func (a *application) carryOut(cmd *cobra.Command, p planned) error {
 		return err
 	}
 	asked := requestsOf(who(ctx), p.Plan, a.asked.Rollout)
-	if err := a.writeWhileForming(ctx, p.record, asked); err != nil {
+	if err := a.writeOrAsk(ctx, p.record, asked); err != nil {
 		return err
 	}
 	if !a.patience.wait {

@@ -33,8 +33,7 @@ func followRequest(ctx context.Context, client *consul.Client, name string, r fl
 	keys := fleet.KeysOf(name)
 	last := ""
 	var bad error
-	err := watchKeys(ctx, client, []string{keys.Lease(), keys.Request(r.ID)}, func(entries []consul.Entry) {
-		w := records.WorldOf(name, entries, time.Now())
+	err := watchRequest(ctx, client, name, r, func(w fleet.World) {
 		if problem := w.Problems[keys.Request(r.ID)]; problem != "" {
 			bad = errors.New(problem)
 			cancel()
@@ -71,6 +70,26 @@ func followRequest(ctx context.Context, client *consul.Client, name string, r fl
 		err = &exitError{exitUnreachable, fmt.Errorf("%s is not waited for any longer, and goes on: redfleet operations", r.ID)}
 	}
 	return r, err
+}
+
+// watchRequest calls fn with records that have the request, until ctx ends. A token for one group finds it in that one's folder.
+func watchRequest(ctx context.Context, client *consul.Client, name string, r fleet.Request, fn func(fleet.World)) error {
+	keys := fleet.KeysOf(name)
+	if r.Ask != "" && len(r.Groups) == 1 {
+		_, _, err := client.Get(ctx, keys.Request(r.ID))
+		for errors.Is(err, consul.ErrDenied) && ctx.Err() == nil {
+			if f, err := records.LoadFolder(ctx, client, name, r.Groups[0], time.Now()); err == nil {
+				fn(f.World)
+			} else if errors.Is(err, consul.ErrDenied) {
+				return err
+			}
+			select {
+			case <-ctx.Done():
+			case <-time.After(folderEvery):
+			}
+		}
+	}
+	return watchKeys(ctx, client, []string{keys.Lease(), keys.Request(r.ID)}, func(entries []consul.Entry) { fn(records.WorldOf(name, entries, time.Now())) })
 }
 
 // watchKeys calls fn with what is known of some keys, one call at a time, until ctx ends. One that is

@@ -33,6 +33,7 @@ type connection struct {
 	// group is the one that a verb is about. filed: the token opens its folder, and not the fleet.
 	group string
 	filed bool
+	standing
 }
 
 // agentFile is there on a machine of a fleet.

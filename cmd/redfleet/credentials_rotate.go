@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -58,6 +59,7 @@ func (r *rotator) ofGroup(cmd *cobra.Command, grace time.Duration, prepare func(
 		if r.how.Grace < 0 {
 			return usagef("--grace is %s; give it 0 or more, as in 1h", r.how.Grace)
 		}
+		r.conn.group = args[0]
 		e, err := r.open(cmd)
 		if err != nil {
 			return err
@@ -190,8 +192,17 @@ func newPassword(conn *connection, e *editor, sec fleet.Secret, file string) (st
 		return "", fmt.Errorf("nothing was changed: the spec takes the password of group %q from %s; write the new one into that file, and name it with --password-file",
 			sec.Group, g.Password.File)
 	}
+	if conn.filed && file != "" { // the admin of one group needs no key, which would open the others' passwords too
+		next, err := filesOf(conn.context()).Password(file)
+		if err != nil {
+			return "", err
+		}
+		return secret.Seal(sec.Recipient, next)
+	}
 	key, err := conn.loadKey()
-	if err != nil {
+	if err != nil && conn.filed {
+		return "", fmt.Errorf("without the fleet's key you could not read a generated password; name the new one with --password-file: %w", err)
+	} else if err != nil {
 		return "", err
 	}
 	now, err := key.Open(sec.Sealed, sec.Recipient)
@@ -222,16 +233,7 @@ func (r *rotator) ask(cmd *cobra.Command, e *editor, question string, made fleet
 	if !r.yes && !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), question) {
 		return &exitError{exitPending, errors.New("nothing was changed; --yes agrees without being asked")}
 	}
-	b, err := records.Encode(made)
-	if err != nil {
-		return err
-	}
-	create := consul.Create(fleet.KeysOf(e.name).Request(made.ID), b)
-	if spec == nil {
-		_, err = e.client.Txn(cmd.Context(), create)
-	} else if err = e.put(cmd.Context(), *spec, create); errors.Is(err, consul.ErrConflict) {
-		err = &exitError{exitLocked, errors.New("somebody else changed the spec just now; nothing was changed; try again")}
-	}
+	made, err := r.write(cmd.Context(), e, made, spec)
 	if err != nil {
 		return err
 	}
@@ -252,6 +254,20 @@ func (r *rotator) ask(cmd *cobra.Command, e *editor, question string, made fleet
 		_, err = fmt.Fprintln(cmd.OutOrStdout(), made.Outcome)
 	}
 	return err
+}
+
+func (r *rotator) write(ctx context.Context, e *editor, made fleet.Request, spec *fleet.SpecRecord) (fleet.Request, error) {
+	if spec == nil {
+		return r.conn.request(ctx, e.name, made)
+	}
+	b, err := records.Encode(made)
+	if err != nil {
+		return made, err
+	}
+	if err = e.put(ctx, *spec, consul.Create(fleet.KeysOf(e.name).Request(made.ID), b)); errors.Is(err, consul.ErrConflict) {
+		err = &exitError{exitLocked, errors.New("somebody else changed the spec just now; nothing was changed; try again")}
+	}
+	return made, err
 }
 
 func (r *rotator) follow(cmd *cobra.Command, e *editor, made fleet.Request) (fleet.Request, error) {

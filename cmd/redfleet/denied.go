@@ -12,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/join"
 	"github.com/redfleet/redfleet/internal/policy"
+	"github.com/redfleet/redfleet/internal/role"
 )
 
 // wayOn is what to do about a call that Consul refused: the shipped policy that has
@@ -22,6 +23,10 @@ func wayOn(cmd *cobra.Command, err error) string {
 	if !errors.Is(err, consul.ErrDenied) || errors.As(err, &token) { // the latter says it itself
 		return ""
 	}
+	var lacking *roleError
+	if errors.As(err, &lacking) {
+		return "next: who has Consul's management token makes one with that role: " + howToGet(lacking.verb.Needs, lacking.group)
+	}
 	var d *consul.DeniedError
 	if !errors.As(err, &d) {
 		return "next: name a file with a token that this Consul knows in --token-file; `redfleet init --consul ADDRESS` makes one for each role"
@@ -30,9 +35,14 @@ func wayOn(cmd *cobra.Command, err error) string {
 		return "next: give a management token in --token-file, or leave --consul out to have the consul commands printed for somebody who has one"
 	}
 	name := fleetOf(cmd, d.Rights)
-	if len(d.Rights) > 0 && strings.Contains(d.Rights[0].Name, ".groups/") && !strings.HasSuffix(d.Rights[0].Name, "/") {
-		return "next: `redfleet group policy GROUP --operator` prints the policy that has this right"
+	if v, known := verbOf(cmd); known && v.Needs == role.Viewer {
+		return byPolicy(name, d) + fmt.Sprintf("\n      This needs the role viewer; a person gets it by: %s", howToGet(v.Needs, ""))
 	}
+	return byPolicy(name, d)
+}
+
+// byPolicy names the policy of redfleet init that has the missing right.
+func byPolicy(name string, d *consul.DeniedError) string {
 	p, found := policy.Least(name, policy.Node{}, d.Rights...)
 	if !found || p.Role == policy.RoleAgent || p.Role == policy.RoleCoordinator {
 		return "next: `redfleet init --consul ADDRESS` makes a policy and a token for each role; use the one that is meant for this"

@@ -17,7 +17,6 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation/drain"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/records"
 )
 
 // drainFlags are what drain and undrain can be told.
@@ -142,11 +141,7 @@ func (f *drainFlags) carryOut(cmd *cobra.Command, w world, node string) (fleet.R
 	defer client.Close()
 	r := operation.New(ulid.Make().String(), who(cmd.Context()), time.Now(), f.kind, nil)
 	r.Node, r.Skip, r.Within = node, f.skip, fleet.Duration(f.deadline)
-	made, err := records.Encode(r)
-	if err == nil {
-		_, err = client.Txn(cmd.Context(), consul.Create(fleet.KeysOf(w.name).Request(r.ID), made))
-	}
-	if err != nil {
+	if r, err = f.conn.request(cmd.Context(), w.name, r); err != nil {
 		return fleet.Request{}, err
 	}
 	if !f.wait {

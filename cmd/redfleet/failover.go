@@ -32,7 +32,7 @@ seen that, which takes up to 10 s in which writes go on. NODE must have a replic
 drained. Where it has the master already there is nothing to do.
 
 The coordinator does it, so that this command may end before. Where none leads the command does it itself, but
-for --to. A token that opens this group alone is enough while one leads (redfleet group policy --operator), and
+for --to. While one leads the role operator is enough, also in this group alone (redfleet role policy), and
 needs no key.
 
 With --from NODE it does so only where the master is on NODE. Where it is on another one already, and the group
@@ -84,11 +84,11 @@ func (f *drillFlags) failover(cmd *cobra.Command, group string) error {
 	if err == nil && w.group(group) == nil && (f.all || len(f.shards) > 0) {
 		return usagef("group %s is no cluster, and has one master; leave --shard and --all out", group)
 	}
-	if f.conn.filed && err == nil {
-		return f.byFolder(cmd, o, w)
+	if err == nil && f.conn.holder != nil {
+		return f.byCoordinator(cmd, o, w)
 	}
 	var noKey error
-	if !f.conn.filed {
+	if f.conn.holder == nil {
 		o.Key, noKey = f.conn.loadKey()
 	}
 	var found rehearsal.Finding
@@ -98,11 +98,11 @@ func (f *drillFlags) failover(cmd *cobra.Command, group string) error {
 	if err == nil {
 		found, err = f.fit(cmd, o)
 	}
-	// A token can show the whole fleet, and let one operate this group alone.
-	if w.group(group) == nil && (noKey != nil || errors.Is(err, consul.ErrDenied)) {
+	// A token that may write the group's folder too can do without key and secret.
+	if f.conn.holder == nil && w.group(group) == nil && (noKey != nil || errors.Is(err, consul.ErrDenied)) {
 		f.conn.filed = true
 		if w, err := f.conn.loadNow(cmd.Context()); err == nil {
-			return f.byFolder(cmd, o, w)
+			return f.byCoordinator(cmd, o, w)
 		}
 	}
 	if err != nil {

@@ -14,10 +14,8 @@ import (
 
 	rehearsal "github.com/redfleet/redfleet/coordinator/drill"
 	"github.com/redfleet/redfleet/coordinator/operation/shardfailover"
-	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/drill"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/records"
 	"github.com/redfleet/redfleet/internal/topology/cluster"
 	"github.com/redfleet/redfleet/internal/verdict"
 )
@@ -36,9 +34,6 @@ type shardsSwitched struct {
 
 // failoverShards is failover for a cluster. Only a coordinator does it.
 func (f *drillFlags) failoverShards(cmd *cobra.Command, o rehearsal.Options, w world) error {
-	if f.conn.filed {
-		return fmt.Errorf("%w: a failover in a cluster needs the token of an operator of the whole fleet", rehearsal.ErrRefused)
-	}
 	c := shardfailover.Look(w.world, o.Group)
 	if len(c.Shards) == 0 {
 		return fmt.Errorf("%w: the cluster does not serve yet; see: redfleet status %s", rehearsal.ErrRefused, o.Group)
@@ -197,11 +192,7 @@ func askCoordinator(cmd *cobra.Command, conn *connection, w world, r fleet.Reque
 		return r, err
 	}
 	defer client.Close()
-	made, err := records.Encode(r)
-	if err == nil {
-		_, err = client.Txn(cmd.Context(), consul.Create(fleet.KeysOf(w.name).Request(r.ID), made))
-	}
-	if err != nil {
+	if r, err = conn.request(cmd.Context(), w.name, r); err != nil {
 		return r, err
 	}
 	r, err = followRequest(cmd.Context(), client, w.name, r, timeout, func(r fleet.Request, words string) {

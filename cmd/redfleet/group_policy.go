@@ -15,8 +15,8 @@ func newGroupPolicy() *cobra.Command {
 		Use:   "policy GROUP",
 		Short: "Print a policy for Consul's ACL that opens one group, and no other",
 		Long: `Prints the policy for people who may look at one group: redfleet status, verify and events, each with the group's
-name. With --operator they may also move its master (redfleet failover) and read its sealed password. It changes
-nothing.
+name. With --operator they also have the role operator in it, and may read its sealed password. It changes
+nothing. redfleet role policy has all roles, and makes tokens too.
 
 Such a token reads the group's folder in Consul, which the coordinator that leads keeps up to date. Where none
 leads it shows nothing, while a token for the whole fleet still does.`,
@@ -33,15 +33,19 @@ leads it shows nothing, while a token for the whole fleet still does.`,
 			if operator {
 				of = policy.GroupOperator
 			}
-			service := w.name + "-" + args[0] // of a group that is being removed
-			if spec := w.world.Parts().Of(args[0]).Spec; spec != nil && len(spec.Spec.Groups) > 0 {
-				service = spec.Spec.Groups[0].Service
-			}
-			_, err = io.WriteString(cmd.OutOrStdout(), of(w.name, args[0], service).HCL())
+			_, err = io.WriteString(cmd.OutOrStdout(), of(w.name, args[0], w.service(args[0])).HCL())
 			return err
 		},
 	}
 	conn.flags(cmd)
-	cmd.Flags().BoolVar(&operator, "operator", false, "also move the master, and read the sealed password")
+	cmd.Flags().BoolVar(&operator, "operator", false, "also operate the group, and read the sealed password")
 	return cmd
+}
+
+// service is a group's name in Consul's catalog.
+func (w world) service(group string) string {
+	if spec := w.world.Parts().Of(group).Spec; spec != nil && len(spec.Spec.Groups) > 0 {
+		return spec.Spec.Groups[0].Service
+	}
+	return w.name + "-" + group // of a group that is being removed
 }

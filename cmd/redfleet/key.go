@@ -140,6 +140,9 @@ disk. It refuses until each agent holds that key, and waits until the coordinato
 }
 
 func (r *rotator) rekey(cmd *cobra.Command) error {
+	if err := r.conn.admit(nil); err != nil {
+		return err
+	}
 	key, err := r.conn.loadKey()
 	if err != nil {
 		return err

@@ -40,6 +40,7 @@ coordinator carries them out, one at a time for each group, so no terminal has t
 			if len(args) > 0 {
 				return usagef("unknown verb %q%s; see: %s --help", args[0], didYouMean(args[0], []string{"pause", "resume", "abort"}), cmd.CommandPath())
 			}
+			conn.anyGroup = true
 			w, err := conn.load(cmd.Context())
 			if err != nil {
 				return err
@@ -96,25 +97,25 @@ stays. Other operations that touch the same groups wait behind it, but for those
 		func(_ fleet.World, r fleet.Request, by string) (fleet.Request, *fleet.SpecRecord, error) {
 			r, err := kinds.All().Pause(r, by)
 			return r, nil, err
-		})
+		}, &fleet.Hold{})
 }
 
 func newResume() *cobra.Command {
-	var skip []fleet.Gate
+	ask := &fleet.Hold{Resume: true}
 	cmd := newHold("resume", "goes on", "Have an operation go on that was paused, or has halted", `It goes on where it was, from what the coordinator sees then. With --skip-gate a rollout passes over that gate from
 now on, also one that only waits for it.`,
 		func(_ fleet.World, r fleet.Request, _ string) (fleet.Request, *fleet.SpecRecord, error) {
-			r, err := rollout.Resume(r, skip)
+			r, err := rollout.Resume(r, ask.SkipGates)
 			return r, nil, err
-		})
-	skipGateFlag(cmd, &skip)
+		}, ask)
+	skipGateFlag(cmd, &ask.SkipGates)
 	return cmd
 }
 
 func newAbort() *cobra.Command {
 	return newHold("abort", "aborted", "End an operation that has changed nothing yet", `The spec in Consul says again what it said before. An operation that has begun is brought to its end: half of a
 change is no state to leave a group in. Pause it, or ask for the next change; that takes over what is left.`,
-		abort)
+		abort, nil)
 }
 
 func abort(w fleet.World, r fleet.Request, by string) (fleet.Request, *fleet.SpecRecord, error) {
@@ -125,8 +126,9 @@ func abort(w fleet.World, r fleet.Request, by string) (fleet.Request, *fleet.Spe
 // hold changes an operation, and the spec's record where that goes with it.
 type hold func(w fleet.World, r fleet.Request, by string) (fleet.Request, *fleet.SpecRecord, error)
 
-func newHold(verb, done, short, long string, change hold) *cobra.Command {
-	var conn connection
+// newHold makes a verb. ask is how it asks the coordinator for the same; nil where only an admin may.
+func newHold(verb, done, short, long string, change hold, ask *fleet.Hold) *cobra.Command {
+	conn := connection{standing: standing{anyGroup: ask != nil}}
 	var out output
 	cmd := &cobra.Command{
 		Use:   verb + " [ID]",
@@ -139,7 +141,7 @@ Exit codes: 0 done · 1 refused · 64 there is none of that ID, or several · 6 
 		Example: fmt.Sprintf("  redfleet operations %s\n  redfleet operations %[1]s 01JG3Z9V7Q8W2N5T4M6R1X0YAB", verb),
 		Args:    usage(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r, err := held(cmd, &conn, strings.Join(args, ""), done, change)
+			r, err := held(cmd, &conn, strings.Join(args, ""), done, change, ask)
 			if err != nil {
 				return err
 			}
@@ -167,7 +169,7 @@ Exit codes: 0 done · 1 refused · 64 there is none of that ID, or several · 6 
 const holdTries = 5
 
 // held writes the change over the record that was read, and an event that tells of it.
-func held(cmd *cobra.Command, conn *connection, id, done string, change hold) (fleet.Request, error) {
+func held(cmd *cobra.Command, conn *connection, id, done string, change hold, ask *fleet.Hold) (fleet.Request, error) {
 	name, err := conn.fleetName()
 	if err != nil {
 		return fleet.Request{}, err
@@ -178,52 +180,68 @@ func held(cmd *cobra.Command, conn *connection, id, done string, change hold) (f
 	}
 	defer client.Close()
 	for try := 1; ; try++ {
-		r, err := holdOnce(cmd.Context(), conn, &editor{name: name, client: client, verb: "operations " + cmd.Name(), warn: cmd.ErrOrStderr()}, id, done, change)
+		r, err := holdOnce(cmd.Context(), &editor{conn: conn, name: name, client: client, verb: "operations " + cmd.Name(), warn: cmd.ErrOrStderr()}, id, done, change, ask)
 		if !errors.Is(err, consul.ErrConflict) || try == holdTries {
 			return r, err
 		}
 	}
 }
 
-func holdOnce(ctx context.Context, conn *connection, e *editor, id, done string, change hold) (fleet.Request, error) {
-	name, client, keys := e.name, e.client, fleet.KeysOf(e.name)
+func holdOnce(ctx context.Context, e *editor, id, done string, change hold, ask *fleet.Hold) (fleet.Request, error) {
+	conn, keys := e.conn, fleet.KeysOf(e.name)
 	var entries []consul.Entry
-	err := conn.patiently(ctx, func(ctx context.Context) (err error) {
-		entries, err = client.List(ctx, keys.Prefix(), keys.Open()...)
-		return err
+	err := conn.patiently(ctx, func(ctx context.Context) error {
+		return conn.orFolder(func() (err error) {
+			entries, err = e.client.List(ctx, keys.Prefix(), keys.Open()...)
+			e.now = records.WorldOf(e.name, entries, time.Now())
+			return err
+		}, func() (err error) {
+			e.now, err = conn.folders(ctx, e.client, e.name)
+			return err
+		})
 	})
 	if err != nil {
 		return fleet.Request{}, err
 	}
-	w := records.WorldOf(name, entries, time.Now())
-	r, err := pick(w, id)
+	r, err := pick(e.now, id)
+	if v, _ := verbOf(conn.cmd); err != nil && id != "" && conn.filed {
+		return r, fmt.Errorf("%s is no operation of %s; for any other, %w", id, strings.Join(conn.own, " or "), lacks(*conn.holder, e.name, v, "", nil))
+	} else if err != nil {
+		return r, err
+	}
+	next, spec, err := change(e.now, r, who(ctx))
 	if err != nil {
 		return r, err
 	}
-	next, spec, err := change(w, r, who(ctx))
-	if err != nil {
-		return r, err
+	if ask != nil {
+		ask.ID = r.ID
 	}
+	return conn.submit(ctx, e.name, next, fleet.Ask{Hold: ask}, func() error {
+		return e.hold(ctx, entries, next, spec, kinds.All().Held(next, done, who(ctx), e.now.Now))
+	})
+}
+
+// hold writes an operation over the one among entries, with the event that tells of it.
+func (e *editor) hold(ctx context.Context, entries []consul.Entry, next fleet.Request, spec *fleet.SpecRecord, told fleet.Event) error {
 	var ops []consul.Op
 	add := func(key string, record any) error {
 		b, err := records.Encode(record)
 		ops = append(ops, consul.CAS(key, b, indexOf(entries, key)))
 		return err
 	}
-	err = add(keys.Request(r.ID), next)
-	told := fleet.Event{At: w.Now, Who: who(ctx), Group: strings.Join(r.Groups, ","), Node: r.Node, What: done + ": " + kinds.All().Words(next), Why: "an operator asked for it: operation " + r.ID}
-	err = errors.Join(err, add(keys.Event(ulid.Make().String()), told))
+	keys := fleet.KeysOf(e.name)
+	err := errors.Join(add(keys.Request(next.ID), next), add(keys.Event(ulid.Make().String()), told))
 	if err != nil {
-		return r, err
+		return err
 	}
-	if spec == nil || w.Spec == nil {
-		_, err = client.Txn(ctx, ops...)
-		return next, err
+	if spec == nil || e.now.Spec == nil {
+		_, err = e.client.Txn(ctx, ops...)
+		return err
 	}
-	if e.stored, err = records.SpecOf(name, entries); err != nil {
-		return r, err
+	if e.stored, err = records.SpecOf(e.name, entries); err != nil {
+		return err
 	}
-	return next, e.put(ctx, *spec, ops...)
+	return e.put(ctx, *spec, ops...)
 }
 
 func indexOf(entries []consul.Entry, key string) uint64 {

@@ -153,6 +153,9 @@ func (a *application) checked(cmd *cobra.Command, source string, text []byte) (f
 		return r.Spec, err
 	}
 	name := r.Spec.Fleet.Name
+	if len(r.Spec.Groups) == 1 {
+		a.conn.group = r.Spec.Groups[0].Name
+	}
 	if name != "" && (!r.OK() || len(r.Asked) > 0) && a.open(cmd, name) == nil {
 		r.Beside(a.now)
 	}
@@ -186,7 +189,11 @@ func (a *application) plan(cmd *cobra.Command, source string, text []byte) (p pl
 	if halt := verdict.Foreign(now); now.Control == nil && halt != "" {
 		return p, fmt.Errorf("nothing was changed: %s", halt)
 	}
-	if err := a.passwordsInUse(ctx, next, now); err != nil {
+	if a.conn.filed {
+		if err := ownSettings(change.InUse(next, now, specfile.NamingSentinels(text)).Groups[0], now); err != nil {
+			return p, err
+		}
+	} else if err := a.passwordsInUse(ctx, next, now); err != nil {
 		return p, err
 	}
 	next = change.InUse(next, now, specfile.NamingSentinels(text))

@@ -48,6 +48,9 @@ func forgetProxy(ctx context.Context, conn *connection, proxy string) (done stri
 		return "", err
 	}
 	defer client.Close()
+	if err := conn.admit(nil); err != nil {
+		return "", err
+	}
 	var e consul.Entry
 	var found bool
 	err = conn.patiently(ctx, func(ctx context.Context) (err error) {

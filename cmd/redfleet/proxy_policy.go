@@ -2,8 +2,6 @@ package main
 
 import (
 	"cmp"
-	"fmt"
-	"io"
 
 	"github.com/spf13/cobra"
 
@@ -36,25 +34,7 @@ a file for redfleet join --proxy-token-file. That needs a management token in --
 				return err
 			}
 			p := policy.Proxy(name, policy.Node{Name: args[0], Consul: cmp.Or(consulNode, args[0])})
-			if create == "" {
-				_, err = io.WriteString(cmd.OutOrStdout(), p.HCL())
-				return err
-			}
-			client, err := conn.client()
-			if err != nil {
-				return err
-			}
-			defer client.Close()
-			g := setup.Grant{Policy: p, File: create}
-			if err := g.Make(cmd.Context(), client); err != nil {
-				return err
-			}
-			if g.Differs {
-				conn.tell(fmt.Sprintf("warning: Consul has a policy %s with other rules, which was left alone; to renew it, give what this prints "+
-					"without --create to: consul acl policy update -name %[1]s -rules -", p.Name()))
-			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s holds a token with the policy %s\n", create, p.Name())
-			return err
+			return printOrGrant(cmd, &conn, setup.Grant{Policy: p, File: create})
 		},
 	}
 	conn.flags(cmd)

@@ -57,6 +57,9 @@ func (a *application) restart(cmd *cobra.Command, groups []string) error {
 	if err := checkRollout(a.asked.Rollout); err != nil {
 		return err
 	}
+	if len(groups) == 1 { // a role in single groups restarts one at a time
+		a.conn.group = groups[0]
+	}
 	if err := a.open(cmd, ""); err != nil {
 		return err
 	}
@@ -69,7 +72,8 @@ func (a *application) restart(cmd *cobra.Command, groups []string) error {
 	if !a.yes && !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), "In fleet "+a.name+" "+kinds.All().Words(r)+", and each master is moved first. Do this?") {
 		return &exitError{exitPending, errors.New("nothing was changed; --yes agrees without being asked")}
 	}
-	if err := a.write(cmd.Context(), a.stored.Record, r); err != nil {
+	ctx, made := cmd.Context(), r
+	if r, err = a.conn.submit(ctx, a.name, made, fleet.Ask{Request: &made}, func() error { return a.write(ctx, a.stored.Record, made) }); err != nil {
 		return err
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "operation %s is made; follow it with: redfleet operations --fleet %s --watch\n", r.ID, a.name)

@@ -34,7 +34,7 @@ keeps the credentials the same everywhere and verifies what came up. Consul keep
 	root.AddCommand(
 		newAgent(), newFence(), newYield(), newPreflight(), newCoordinator(), newProxy(), newDevConsul(), newLab(),
 		newStatus(), newVerify(), newNodes(), newDrain(), newUndrain(), newOperations(), newEvents(), newAdopt(), newTakeover(),
-		newInit(), newJoin(), newSpec(), newPlan(), newApply(), newRestart(), newFleet(), newNode(), newGroup(), newCluster(), newCredentials(), newKey(), newRecover(), newFailover(), newDrill(), newMan(), newVersion(),
+		newInit(), newJoin(), newSpec(), newPlan(), newApply(), newRestart(), newFleet(), newNode(), newGroup(), newRole(), newCluster(), newCredentials(), newKey(), newRecover(), newFailover(), newDrill(), newMan(), newVersion(),
 	)
 	root.SetFlagErrorFunc(flagError)
 	root.InitDefaultCompletionCmd()

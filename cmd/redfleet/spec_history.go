@@ -28,7 +28,7 @@ func newSpecShow() *cobra.Command {
 		Short: "Print the spec that Consul has, or an earlier one, as a file for redfleet apply",
 		Long: `Prints the spec that the fleet goes by, with every default written out. Applied again it changes nothing. A password
 that came from a file stays sealed in Consul, and the spec has the file's name alone: apply needs that file, with the
-same password in it.`,
+same password in it. A token for single groups is shown those.`,
 		Example: `  redfleet spec show > spec.toml
   redfleet spec show 12
   redfleet spec show -o json | jq -r '.groups[].nodes[]'`,
@@ -57,6 +57,7 @@ same password in it.`,
 // specAt is the spec of the revision that args name, or the one that the fleet has.
 func specAt(cmd *cobra.Command, conn *connection, args []string) (fleet.Spec, error) {
 	if len(args) == 0 {
+		conn.anyGroup = cmd.Name() == "show"
 		w, err := conn.load(cmd.Context())
 		if err != nil {
 			return fleet.Spec{}, err

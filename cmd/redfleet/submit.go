@@ -45,11 +45,8 @@ func (c *connection) submit(ctx context.Context, name string, r fleet.Request, a
 	a := asking{client: client, name: name, keys: fleet.KeysOf(name), desk: c.holder.Desk(v, group), id: ulid.Make().String()}
 	entry := handOver(ctx, *c.holder)
 	ask.Format, ask.By, ask.Audit = fleet.Format, who(ctx), entry
-	if ask.Hold == nil && r.Kind == fleet.RequestFailover {
+	if ask.Hold == nil && r.Kind == fleet.RequestFailover { // as a coordinator from before the roles takes it
 		ask.From, ask.To, ask.Force, ask.Within = r.Node, r.To, r.Force, r.Within
-		if entry != nil { // a coordinator from before the roles reads no more than 1 KiB
-			ask.Request = &fleet.Request{Kind: r.Kind, Groups: r.Groups, Node: r.Node, To: r.To, Force: r.Force, Within: r.Within}
-		}
 	}
 	answer, err := a.ask(ctx, ask)
 	switch {

@@ -20,8 +20,6 @@ type world struct {
 	name   string
 	world  fleet.World
 	groups []fleet.Assessment
-	// term is set where it comes from one group's folder: the session of the coordinator that keeps that.
-	term string
 }
 
 // load reads all of a fleet at once. It only reads (hazard K6), and waits for a Consul
@@ -65,24 +63,55 @@ func (c *connection) loadNow(ctx context.Context) (world, error) {
 		return world{}, err
 	}
 	defer client.Close()
-	var f records.Folder
+	var w fleet.World
 	err = c.orFolder(func() (err error) {
-		f.World, err = records.LoadWorld(ctx, client, name, time.Now(), true)
+		w, err = records.LoadWorld(ctx, client, name, time.Now(), true)
 		return err
 	}, func() (err error) {
-		f, err = records.LoadFolder(ctx, client, name, c.group, time.Now())
+		w, err = c.folders(ctx, client, name)
 		return err
 	})
-	return world{name: name, world: f.World, groups: assess.Fleet(f.World), term: f.Term}, err
+	return world{name: name, world: w, groups: assess.Fleet(w)}, err
 }
 
-// orFolder reads the fleet's records or, where the token may not, the folder of the verb's group.
+// folders is the verb's group as its folder tells. Of several, only their specs and their operations are put together.
+func (c *connection) folders(ctx context.Context, client *consul.Client, name string) (all fleet.World, _ error) {
+	groups := c.own
+	if !c.anyGroup {
+		groups = []string{c.group}
+	}
+	for i, group := range groups {
+		f, err := records.LoadFolder(ctx, client, name, group, time.Now())
+		if i == 0 || err != nil {
+			if all = f.World; err != nil {
+				return all, err
+			}
+			continue
+		}
+		maps.Copy(all.Requests, f.World.Requests)
+		if all.Spec != nil && f.World.Spec != nil {
+			all.Spec.Spec.Groups = append(all.Spec.Spec.Groups, f.World.Spec.Spec.Groups...)
+		}
+	}
+	return all, nil
+}
+
+// orFolder reads the fleet's records or, where the token's role is one in the verb's group, the folder of that.
 func (c *connection) orFolder(whole, folder func() error) error {
 	if c.filed {
 		return folder()
 	}
 	err := whole()
-	if !errors.Is(err, consul.ErrDenied) || !fleet.ValidName(c.group) {
+	if err != nil && !errors.Is(err, consul.ErrDenied) {
+		return err
+	}
+	if refused := c.admit(err); refused != nil {
+		return refused
+	}
+	if c.filed {
+		return folder()
+	}
+	if err == nil || c.admitted || !fleet.ValidName(c.group) {
 		return err
 	}
 	if own := folder(); !errors.Is(own, consul.ErrDenied) {

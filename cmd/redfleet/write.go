@@ -20,6 +20,7 @@ import (
 
 // editor is a fleet that a verb has read in order to write its spec anew.
 type editor struct {
+	conn   *connection
 	name   string
 	client *consul.Client
 	now    fleet.World
@@ -31,8 +32,8 @@ type editor struct {
 
 // edit reads a fleet, which is that of the flags where the name is empty. The caller closes the client.
 func (c *connection) edit(cmd *cobra.Command, name string) (_ *editor, err error) {
-	e := &editor{name: name, verb: strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" "), warn: cmd.ErrOrStderr()}
-	if name == "" {
+	e := &editor{conn: c, name: name, verb: strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" "), warn: cmd.ErrOrStderr()}
+	if c.named = name; name == "" {
 		if e.name, err = c.fleetName(); err != nil {
 			return nil, err
 		}
@@ -111,6 +112,13 @@ const perRequest = 25
 // read reads the fleet and, for the write over it, the spec as it is stored. A spec that
 // cannot be read is never written over.
 func (e *editor) read(ctx context.Context) error {
+	return e.conn.orFolder(func() error { return e.readWhole(ctx) }, func() (err error) {
+		e.now, err = e.conn.folders(ctx, e.client, e.name)
+		return err
+	})
+}
+
+func (e *editor) readWhole(ctx context.Context) error {
 	keys := fleet.KeysOf(e.name)
 	entries, err := e.client.List(ctx, keys.Prefix(), keys.Open()...)
 	if err != nil {

@@ -126,7 +126,7 @@ func (s *site) waiting(own string) []trial {
 		{verb: "cluster remove", params: []string{"group=shards", "shard=3", "yes=true"}, args: 2, refused: "shard", before: fresh},
 		{verb: "key rotate", params: []string{"yes=true"}, refused: "key"},
 		{verb: "adopt", params: []string{"group=found", "password-file=old.pass", "yes=true"}, args: 1, refused: "found"},
-		{verb: "fleet migrate", params: []string{"name=shop", "back=true", "yes=true"}, args: 1},
+		{verb: "fleet migrate", params: []string{"fleet=shop", "back=true", "yes=true"}, args: 1},
 		{verb: "proxy forget", params: []string{"name=app1"}, args: 1, before: func() {
 			s.put(s.Keys.Proxy("app1"), fleet.ProxyReport{Format: fleet.Format, Name: "app1", State: fleet.ProxyStopped})
 		}},

@@ -95,6 +95,15 @@ func (c *Client) Keys(ctx context.Context, prefix string) ([]string, error) {
 	return out, nil
 }
 
+// OpenKeys is Keys without those that are hidden from the token.
+func (c *Client) OpenKeys(ctx context.Context, prefix string) (keys []string, err error) {
+	err = c.call(ctx, "listing the names under "+prefix, func(ctx context.Context) (err error) {
+		keys, _, err = c.api.KV().Keys(prefix, "", current(ctx))
+		return err
+	})
+	return keys, err
+}
+
 // ofConsul tells an answer of Consul, which has an index also where it found nothing,
 // from the "not found" of another server: that would make a fleet look empty.
 func ofConsul(meta *api.QueryMeta) error {

@@ -45,7 +45,7 @@ func Of(ctx context.Context, c *consul.Client, name string) (Holder, error) {
 
 // inGroups finds the folders that the token opens: Consul leaves the others out of a list.
 func (h Holder) inGroups(ctx context.Context, c *consul.Client, k fleet.Keys) error {
-	keys, err := c.Keys(ctx, k.Folders())
+	keys, err := c.OpenKeys(ctx, k.Folders())
 	if err != nil {
 		return err
 	}

@@ -32,6 +32,8 @@ type Grant struct {
 	Differs bool
 	// File holds the token.
 	File string
+	// Person gets a new token by that name. Without one the policy has one token, which is found again.
+	Person string
 }
 
 // Grant makes the policies and a token for each of them in Consul, where they are
@@ -55,7 +57,27 @@ func (g *Grant) Make(ctx context.Context, c ACL) error {
 	if err := g.policy(ctx, c); err != nil {
 		return err
 	}
+	if g.Person != "" {
+		return g.personal(ctx, c)
+	}
 	return g.token(ctx, c)
+}
+
+// personal makes the file first: a token that could not be written would be nobody's.
+func (g *Grant) personal(ctx context.Context, c ACL) error {
+	f, err := os.OpenFile(g.File, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return fmt.Errorf("no token was made, since it goes into a new file: %w", err)
+	}
+	token, err := c.CreateToken(ctx, g.Person, g.Policy.Name())
+	if err == nil {
+		_, err = f.WriteString(token.Secret + "\n")
+	}
+	if err = errors.Join(err, f.Close()); err != nil {
+		return errors.Join(err, os.Remove(g.File))
+	}
+	g.NewToken = true
+	return nil
 }
 
 func (g *Grant) policy(ctx context.Context, c ACL) error {

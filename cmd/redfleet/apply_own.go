@@ -1,0 +1,37 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/change"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/role"
+)
+
+// ownSettings refuses what the coordinator would refuse to the admin of one group.
+func ownSettings(next fleet.GroupSpec, now fleet.World) error {
+	if now.Spec == nil || len(now.Spec.Spec.Groups) == 0 || now.Groups[next.Name].Phase != fleet.PhaseServing {
+		return fmt.Errorf("nothing was changed: group %s does not serve, and until then its spec needs the role admin in the whole fleet", next.Name)
+	}
+	if why := change.BeyondGroup(now.Spec.Spec.Groups[0], next); len(why) > 0 {
+		return fmt.Errorf("nothing was changed: %s; such a token is made by: %s", strings.Join(why, "; "), howToGet(role.Admin, ""))
+	}
+	return nil
+}
+
+// writeOrAsk writes a spec with its requests. For the admin of one group the coordinator does, and the request gets its id from that.
+func (a *application) writeOrAsk(ctx context.Context, rec fleet.SpecRecord, asked []fleet.Request) (err error) {
+	write := func() error { return a.writeWhileForming(ctx, rec, asked) }
+	switch {
+	case !a.conn.filed:
+		return write()
+	case len(asked) != 1:
+		return errors.New("nothing was changed: this is no change of the group's settings alone, and needs the role admin in the whole fleet")
+	}
+	r, settings := asked[0], fleet.AskedSettings{Was: a.now.Spec.Spec.Groups[0], Next: rec.Spec.Groups[0]}
+	asked[0], err = a.conn.submit(ctx, a.name, r, fleet.Ask{Request: &r, Settings: &settings}, write)
+	return err
+}

@@ -1,0 +1,129 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/policy"
+	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/role"
+)
+
+// withFolders is guarded with the folders of main and b, as a coordinator keeps them.
+func withFolders(t *testing.T) (*consultest.ACL, *consul.Client) {
+	t.Helper()
+	acl, root := guarded(t)
+	keys := fleet.KeysOf("shop")
+	keepsFolders(t, root, "c1", keys.Excerpt("main"), keys.Excerpt("b"))
+	w, err := records.LoadWorld(t.Context(), root, "shop", time.Now(), false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, group := range []string{"main", "b"} {
+		value, err := records.Encode(w.Parts().Excerpt(keys, group, "c1"))
+		if _, failed := root.Txn(t.Context(), consul.Set(keys.Excerpt(group), value)); err != nil || failed != nil {
+			t.Fatal(err, failed)
+		}
+	}
+	return acl, root
+}
+
+func shown(t *testing.T, got outcome) string {
+	t.Helper()
+	var doc roleDocument
+	if err := json.Unmarshal([]byte(got.stdout), &doc); err != nil {
+		t.Fatalf("%+v", got)
+	}
+	return fmt.Sprint(doc.Holder.Fleet, doc.Groups)
+}
+
+// TestRoles: each policy gives its role, those from before the roles too, and each rule of a role is needed.
+func TestRoles(t *testing.T) {
+	t.Parallel()
+	acl, _ := withFolders(t)
+	keys := fleet.KeysOf("shop")
+	without := func(p policy.Policy, name string) policy.Policy {
+		p.Rules = slices.DeleteFunc(slices.Clone(p.Rules), func(r policy.Rule) bool { return r.Name == name })
+		return p
+	}
+	ofMain := func(r role.Role) policy.Policy { return policy.OfGroup("shop", "main", "shop-main", r) }
+	both := policy.OfFleet("shop", role.Operator)
+	both.Rules = slices.Concat(both.Rules, ofMain(role.Admin).Rules[:1], ofMain(role.Admin).Rules[3:])
+	for _, c := range []struct {
+		policy.Policy
+		want string
+	}{
+		{without(policy.Viewer("shop"), keys.Audit()), "viewermap[]"},
+		{without(policy.Operator("shop"), keys.Audit()), "adminmap[]"},
+		{policy.GroupViewer("shop", "main", "shop-main"), "map[main:viewer]"},
+		{policy.GroupOperator("shop", "main", "shop-main"), "map[main:operator]"},
+		{policy.Agent("shop", policy.Node{Name: "n1", Consul: "n1"}), "map[]"},
+		{policy.OfFleet("shop", role.Viewer), "viewermap[]"},
+		{policy.OfFleet("shop", role.Operator), "operatormap[]"},
+		{policy.OfFleet("shop", role.Admin), "adminmap[]"},
+		{ofMain(role.Viewer), "map[main:viewer]"},
+		{ofMain(role.Operator), "map[main:operator]"},
+		{ofMain(role.Admin), "map[main:admin]"},
+		{both, "operatormap[main:admin]"},
+		{without(policy.OfFleet("shop", role.Operator), keys.Desk(fleet.Desk{})), "viewermap[]"},
+		{without(ofMain(role.Admin), keys.Desk(fleet.Desk{Group: "main", Admin: true})), "map[main:operator]"},
+		{without(ofMain(role.Operator), keys.Folder("main")), "map[]"},
+	} {
+		if got := shown(t, under(t, acl, c.Policy, "role", "show", "-o", "json")); got != c.want {
+			t.Errorf("%s with %d rules is %s, want %s", c.Name(), len(c.Rules), got, c.want)
+		}
+	}
+	under(t, acl, without(ofMain(role.Admin), keys.Secret("main")), "credentials", "finish", "main").want(t, exitOther, "", `missing right key "`+keys.Secret("main"))
+	under(t, acl, ofMain(role.Viewer), "status", "main", "-o", "json").want(t, exitGood, "", "")
+	for _, p := range []policy.Policy{policy.OfFleet("shop", role.Viewer), policy.OfFleet("shop", role.Operator)} { // the viewer's are taken away one by one elsewhere
+		for _, r := range p.Rules {
+			if own := r.Name == keys.Events() || r.Name == keys.Desk(fleet.Desk{}); !policy.Viewer("shop").Grants(r.Right) && (!own || p.Role == policy.RoleViewer) {
+				t.Errorf("%s has %v", p.Name(), r.Right)
+			}
+		}
+	}
+
+	operator := policy.OfFleet("shop", role.Operator)
+	got := under(t, acl, operator, "group", "remove", "main")
+	got.want(t, exitOther, "", "needs the role admin in the whole fleet, where this token has operator")
+	got.want(t, exitOther, "", "redfleet role policy admin --create FILE")
+	under(t, acl, ofMain(role.Viewer), "restart", "main").want(t, exitOther, "", "redfleet role policy operator --group main --create FILE")
+	under(t, acl, ofMain(role.Operator), "restart", "--all").want(t, exitOther, "", "needs the role operator in the whole fleet")
+	under(t, acl, policy.Viewer("shop"), "plan", moreGroups(t, "shop")).want(t, exitGood, "b", "")
+	under(t, acl, operator, "undrain", "n1").want(t, exitUnreachable, "", "no coordinator leads")
+}
+
+// TestRolePolicyMakesTokens: one for each person, under a policy whose name is not that of redfleet init's.
+func TestRolePolicyMakesTokens(t *testing.T) {
+	t.Parallel()
+	acl, _ := withFolders(t)
+	dir, management := t.TempDir(), acl.RootFile(t)
+	with := func(token string, args ...string) outcome {
+		return redfleet(t, append(args, "--consul", acl.Addr, "--fleet", "shop", "--token-file", token)...)
+	}
+	ann, bob := filepath.Join(dir, "ann"), filepath.Join(dir, "bob")
+	with(management, "role", "policy", "operator", "--create", ann, "--name", "Ann Ö").want(t, exitGood, "policy redfleet-shop_role-operator\n", "")
+	with(ann, "role", "show").want(t, exitGood, `token "Ann Ö"`, "")
+	with(ann, "role", "policy", "admin", "--create", bob, "--name", "Ann Ö").want(t, exitOther, "", "management token")
+	with(management, "role", "policy", "admin", "--create", ann, "--name", "Ann Ö").want(t, exitOther, "", "no token was made")
+	with(management, "role", "policy", "Admin", "--group", "main", "--create", bob, "--name", "Ann Ö").want(t, exitGood, "redfleet-shop_role-admin_main", "")
+	if got := with(bob, "role", "show"); !strings.Contains(got.stdout, "admin of group main: status") || strings.Contains(got.stdout, "drain") {
+		t.Errorf("%+v", got)
+	}
+	if info, err := os.Stat(bob); err != nil || info.Mode().Perm() != 0o600 {
+		t.Errorf("the token's file: %v, %v", info, err)
+	}
+	with(management, "role", "policy", "admin").want(t, exitGood, `session "n1"`, "")
+	for args, text := range map[string]string{"opertor": `did you mean "operator"`, "admin --group=": "--group is empty", "admin --group mian": `did you mean "main"`, "viewer --name Ann": "--create FILE"} {
+		with(management, append([]string{"role", "policy"}, strings.Fields(args)...)...).want(t, exitUsage, "", text)
+	}
+}

@@ -1,0 +1,207 @@
+package clerk
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/oklog/ulid/v2"
+
+	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
+)
+
+func (o *office) set(key string, record any) {
+	o.t.Helper()
+	value, err := records.Encode(record)
+	if err != nil {
+		o.t.Fatal(err)
+	}
+	o.put(consul.Set(key, value))
+}
+
+// asked gives the answer to an ask, and the records as they are then. A refusal must leave them alone.
+func (o *office) asked(d fleet.Desk, ask fleet.Ask) (answer fleet.Answer, w fleet.World) {
+	o.t.Helper()
+	key, before := o.Keys.Desk(d)+ulid.Make().String(), o.list(o.Keys.Prefix())
+	ask.Format, ask.Term, ask.By = fleet.Format, o.Held.Session(), "ann"
+	o.set(key, ask)
+	o.work()
+	o.work() // an answer stays
+	if left := o.list(key); len(left) != 1 || json.Unmarshal(left[0].Value, &answer) != nil {
+		o.t.Fatalf("on the desk lies %v", left)
+	}
+	after := o.list(o.Keys.Prefix())
+	if same := cmp.Equal(before, after); same != (answer.Refused != "") {
+		o.t.Errorf("the answer is %+v, and the records are as before: %t", answer, same)
+	}
+	return answer, records.WorldOf(assesstest.Fleet, after, o.w.Now)
+}
+
+func desks() map[string]fleet.Desk {
+	return map[string]fleet.Desk{"fleet": {}, "operator": {Group: "main1"}, "admin": {Group: "main1", Admin: true}}
+}
+
+// TestEachDeskTakesItsKinds, and of each nothing but its own fields.
+func TestEachDeskTakesItsKinds(t *testing.T) {
+	t.Parallel()
+	how, one := fleet.Rollout{Again: true, Deadline: 1, MaxUnavailable: 1}, []string{"main1"}
+	for name, c := range map[string]struct {
+		want fleet.Request
+		at   string
+	}{
+		"failover":            {fleet.Request{Kind: fleet.RequestFailover, Groups: one, Node: "m1n1"}, "fleet operator admin"},
+		"failover of another": {fleet.Request{Kind: fleet.RequestFailover, Groups: []string{"main2"}, Node: "m2n1"}, "fleet"},
+		"of a shard":          {fleet.Request{Kind: fleet.RequestShardFailover, Groups: one, Node: "m1n1"}, ""},
+		"restart":             {fleet.Request{Kind: fleet.RequestRollout, Groups: one, Rollout: how}, "fleet operator admin"},
+		"restart of two":      {fleet.Request{Kind: fleet.RequestRollout, Groups: []string{"main1", "main2"}, Rollout: how}, "fleet"},
+		"restart of none":     {fleet.Request{Kind: fleet.RequestRollout, Groups: []string{"main3"}, Rollout: how}, ""},
+		"restart in no time":  {fleet.Request{Kind: fleet.RequestRollout, Groups: one}, ""},
+		"drain":               {fleet.Request{Kind: fleet.RequestDrain, Node: "m1n1", Skip: one}, "fleet"},
+		"undrain":             {fleet.Request{Kind: fleet.RequestUndrain, Node: "m1n1"}, "fleet"},
+		"drain of no node":    {fleet.Request{Kind: fleet.RequestDrain, Node: "x"}, ""},
+		"rotation":            {fleet.Request{Kind: fleet.RequestRotate, Groups: one, Rotation: fleet.Rotation{Sealed: "x", Grace: 1}}, "admin"},
+		"no settings":         {fleet.Request{Kind: fleet.RequestSettings, Groups: one}, ""},
+		"removal":             {fleet.Request{Kind: fleet.RequestRemove, Groups: one}, ""},
+		"another key":         {fleet.Request{Kind: fleet.RequestRekey, Groups: one}, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			inOffice(t, func(o *office) {
+				restartable(o)
+				for at, d := range desks() {
+					forged := c.want
+					forged.ID, forged.By, forged.Phase, forged.With, forged.Drill, forged.Part, forged.Added = "0", "root", fleet.RequestBegun, "x", "x", "x", one
+					forged.Rotation.Recipient, forged.Cluster.Choice.GiveUp, forged.Rollout.Again = "age1x", []int{1}, false
+					answer, w := o.asked(d, fleet.Ask{Request: &forged})
+					if (answer.Refused == "") != strings.Contains(c.at, at) {
+						t.Errorf("%s: %+v", at, answer)
+					}
+					if answer.Refused != "" {
+						continue
+					}
+					got, want := w.Requests[answer.Request], c.want
+					want.Format, want.ID, want.By, want.At, want.Phase, want.Ask = fleet.Format, answer.Request, "ann", o.w.Now, fleet.RequestMade, got.Ask
+					if want.Kind == fleet.RequestRollout {
+						want.Before, want.Marks = got.Before, got.Marks
+					}
+					if diff := cmp.Diff(want, got); diff != "" {
+						t.Errorf("%s: %s", at, diff)
+					}
+					if told := o.list(o.Keys.Event(answer.Audit)); len(told) != 1 || !strings.Contains(string(told[0].Value), `"operations":["`+got.ID) {
+						t.Errorf("%s: the audit log is told %v", at, told)
+					}
+				}
+			})
+		})
+	}
+}
+
+func restartable(o *office) {
+	for node := range o.w.Reports {
+		o.report(node, func(r *fleet.ReportRecord) { r.Report.Can = fleet.Abilities() })
+	}
+}
+
+// TestAGroupHoldsItsOwnOperations alone, and cannot take itself out of one of several groups.
+func TestAGroupHoldsItsOwnOperations(t *testing.T) {
+	t.Parallel()
+	inOffice(t, func(o *office) {
+		restartable(o)
+		own := desks()["operator"]
+		for _, c := range []struct {
+			kind   fleet.RequestKind
+			groups string
+			may    bool
+		}{{fleet.RequestRollout, "main1", true}, {fleet.RequestRollout, "main2", false}, {fleet.RequestReplace, "main1", false}, {fleet.RequestDrain, "", false}, {fleet.RequestRollout, "main1 main2", false}} {
+			r := operation.New(ulid.Make().String(), "root", o.w.Now, c.kind, strings.Fields(c.groups))
+			o.set(o.Keys.Request(r.ID), r)
+			answer, w := o.asked(own, fleet.Ask{Hold: &fleet.Hold{ID: r.ID}})
+			if (w.Requests[r.ID].Paused == "ann") != c.may {
+				t.Errorf("%+v: %+v", c, answer)
+			}
+			if answer, w = o.asked(fleet.Desk{}, fleet.Ask{Hold: &fleet.Hold{ID: r.ID, Resume: c.may}}); (w.Requests[r.ID].Paused == "") != c.may {
+				t.Errorf("%+v, by the fleet's operator: %+v", c, answer)
+			}
+			o.w.Requests = w.Requests
+		}
+		restart := fleet.Ask{Request: &fleet.Request{Kind: fleet.RequestRollout, Groups: []string{"main1"}, Rollout: fleet.Rollout{Deadline: 1, MaxUnavailable: 1}}}
+		if answer, _ := o.asked(own, restart); !strings.Contains(answer.Refused, "among others") {
+			t.Errorf("a restart during the fleet's rollout: %+v", answer)
+		}
+		o.w.Requests = map[string]fleet.Request{}
+		for i := range mostOpen + 1 {
+			answer, w := o.asked(own, restart)
+			if (answer.Refused == "") != (i < mostOpen) {
+				t.Fatalf("restart %d: %+v", i, answer)
+			}
+			o.w.Requests[answer.Request] = w.Requests[answer.Request]
+		}
+		o.w.Now = o.w.Now.Add(answerStays + time.Second)
+		for range 2 * mostOpen {
+			o.work()
+		}
+		if left := o.list(o.Keys.Desk(own)); len(left) > 0 {
+			t.Errorf("%d answers that nobody has fetched are left", len(left))
+		}
+	})
+}
+
+// TestTheSettingsOfAGroupsAdmin are written into the spec, in either form, and nothing else is.
+func TestTheSettingsOfAGroupsAdmin(t *testing.T) {
+	t.Parallel()
+	directive := func(name string, values ...string) func(*fleet.AskedSettings) {
+		return func(s *fleet.AskedSettings) { s.Next.Config = fleet.Directives{name: values} }
+	}
+	for name, c := range map[string]struct {
+		edit    func(*fleet.AskedSettings)
+		refused string
+	}{
+		"a directive":       {directive("Maxmemory-Policy", "allkeys-lru"), ""},
+		"its durability":    {func(s *fleet.AskedSettings) { s.Next.Durability = fleet.Fast; s.Next.MaxLag = 0 }, ""},
+		"its memory":        {directive("maxmemory", "1tb"), "config.maxmemory needs the role admin"},
+		"code":              {directive("enable-module-command", "yes"), "needs the role admin"},
+		"a second line":     {directive("timeout", "1\nloadmodule x"), "one word"},
+		"a second value":    {directive("timeout", "1", "2"), "one word"},
+		"no value":          {directive("timeout", []string{}...), "empty list"},
+		"a node":            {func(s *fleet.AskedSettings) { s.Next.Nodes = []string{"m2n1"} }, "nodes needs the role admin"},
+		"another group":     {func(s *fleet.AskedSettings) { s.Next.Name = "main2" }, "name needs the role admin"},
+		"its engine":        {func(s *fleet.AskedSettings) { s.Next.EngineVersion = "9.0" }, "engine needs the role admin"},
+		"upon another spec": {func(s *fleet.AskedSettings) { s.Was.Port++ }, "plan again"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			for _, byGroup := range []bool{false, true} {
+				inOffice(t, func(o *office) {
+					stored, _ := records.SpecOf(assesstest.Fleet, nil)
+					stored.ByGroup = byGroup
+					first, err := stored.Change(*o.w.Spec, "first")
+					if _, failed := first.Write(t.Context(), o.Client); err != nil || failed != nil {
+						t.Fatal(err, failed)
+					}
+					want := o.w.Spec.Spec.WithDefaults()
+					s := fleet.AskedSettings{Was: want.Groups[0], Next: want.Groups[0]}
+					c.edit(&s)
+					ask := fleet.Ask{Request: &fleet.Request{Kind: fleet.RequestSettings, Groups: []string{"main1"}}, Settings: &s}
+					for _, at := range []string{"fleet", "operator"} {
+						if answer, _ := o.asked(desks()[at], ask); answer.Refused == "" {
+							t.Errorf("%s: %+v", at, answer)
+						}
+					}
+					answer, w := o.asked(desks()["admin"], ask)
+					if answer.Refused == "" {
+						want.Groups[0] = s.Next
+					}
+					if (answer.Refused == "") != (c.refused == "") || !strings.Contains(answer.Refused, c.refused) || !cmp.Equal(w.Spec.Spec, want) {
+						t.Errorf("%+v\n%s", answer, cmp.Diff(want, w.Spec.Spec))
+					}
+				})
+			}
+		})
+	}
+}
