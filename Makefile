@@ -88,6 +88,10 @@ e2e-cluster: deps ## a cluster with 200,000 keys is scaled, rebalanced, restarte
 	@REDFLEET_CLUSTER_FULL=1 go test -tags long -count=1 -vet=off -parallel=1 -timeout=30m -v ./e2e/cluster | \
 		sed -uE 's/^ +[a-z_]+\.go:[0-9]+: (change kind=)/\1/'
 
+.PHONY: e2e-roles
+e2e-roles: deps consul ## each role against each verb, by command line, API and page: the table of docs/roles.md
+	@go test -tags long -count=1 -vet=off -timeout=15m -v ./e2e/roles
+
 .PHONY: e2e-slots
 e2e-slots: deps ## slots move on four engines, with a kill at each step, and under 50,000 writes a second
 	@.ci/engines --fetch redis-7.4.7 redis-8.8.0 valkey-9.1.0

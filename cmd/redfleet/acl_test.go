@@ -88,7 +88,7 @@ func TestViewerLooksAndChangesNothing(t *testing.T) {
 
 	got := under(t, acl, viewer, "apply", moreGroups(t, "shop"))
 	got.want(t, exitOther, "", `missing right key "redfleet/shop/spec" write`)
-	got.want(t, exitOther, "", "-append-policy-name redfleet-shop-operator")
+	got.want(t, exitOther, "", "redfleet role policy admin --create")
 
 	before := all(t, root)
 	client := acl.Client(t, viewer.HCL())

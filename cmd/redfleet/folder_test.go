@@ -45,11 +45,11 @@ func TestOneRuleOpensOneGroup(t *testing.T) {
 		t.Errorf("status says\n%+v\nand with a token for the fleet\n%+v", own, all)
 	}
 	viewer("events", "main").want(t, exitGood, "main", "")
-	for _, args := range [][]string{{"status"}, {"status", "main-b"}, {"verify", "main-b"}, {"events", "main-b"}, {"nodes"}, {"spec", "show"},
+	for _, args := range [][]string{{"status"}, {"status", "main-b"}, {"verify", "main-b"}, {"events", "main-b"}, {"nodes"}, {"spec", "history"},
 		{"failover", "main-b", "--yes", "--key", f.KeyFile()}, {"credentials", "show", "main", "--key", f.KeyFile()}, {"group", "remove", "main", "--yes"}} {
 		operator(args...).want(t, exitOther, "", "missing right")
 	}
-	viewer("failover", "main", "--yes").want(t, exitOther, "", "group policy GROUP --operator")
+	viewer("failover", "main", "--yes").want(t, exitOther, "", "role policy operator --group main")
 
 	operator("failover", "main").want(t, exitPending, "", "The master of main is on "+master)
 	var moved drill.Switched

@@ -104,7 +104,7 @@ func TestEachDeskTakesItsKinds(t *testing.T) {
 
 func restartable(o *office) {
 	for node := range o.w.Reports {
-		o.report(node, func(r *fleet.ReportRecord) { r.Report.Can = fleet.Abilities() })
+		o.report(node, func(r *fleet.ReportRecord) { r.Report.HTTP = "10.0.0.1:6480" })
 	}
 }
 

@@ -98,7 +98,7 @@ func withoutRule(t *testing.T, acl *consultest.ACL, role string, i int, sentinel
 		r.Node = "n1"
 		putRecord(t, f, f.Keys.Request("1"), r)
 	}
-	killed := false
+	killed, asked := false, false
 	eventually(t, servingIn, "a refusal for want of "+dropped.String(), func() bool {
 		// An agent has something to tell once an instance came back.
 		if a, err := f.Assessment(t.Context()); err == nil && a.State == fleet.GroupServing && !killed {
@@ -109,8 +109,26 @@ func withoutRule(t *testing.T, acl *consultest.ACL, role string, i int, sentinel
 				loseControl(t, f) // there is something to offer
 			}
 		}
+		if dropped.Name == f.Keys.Spec() && killed && !asked {
+			asked = true
+			askForSettings(t, f)
+		}
 		return slices.ContainsFunc(refused(f.Log.String()+told(t, f)), dropped.Grants)
 	})
+}
+
+// askForSettings is what the admin of the group does.
+func askForSettings(t *testing.T, f *Fleet) {
+	t.Helper()
+	w, err := f.World(t.Context())
+	lease, _, unread := f.Client.Get(t.Context(), f.Keys.Lease())
+	if err != nil || unread != nil {
+		t.Fatal(err, unread)
+	}
+	s := fleet.AskedSettings{Was: w.Spec.Spec.Groups[0], Next: w.Spec.Spec.Groups[0]}
+	s.Next.Config = fleet.Directives{"timeout": {"5"}}
+	putRecord(t, f, f.Keys.Desk(fleet.Desk{Group: "main", Admin: true})+"01000000000000000000000000",
+		fleet.Ask{Format: fleet.Format, Term: lease.Session, Settings: &s, Request: &fleet.Request{Kind: fleet.RequestSettings, Groups: []string{"main"}}})
 }
 
 func loseControl(t *testing.T, f *Fleet) {

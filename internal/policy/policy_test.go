@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/role"
 )
 
 func TestGrants(t *testing.T) {
@@ -58,7 +59,7 @@ func TestLeast(t *testing.T) {
 // every rule says why it is there.
 func TestRulesAreUnderTheFleet(t *testing.T) {
 	t.Parallel()
-	for _, p := range append(All("shop", []Node{{"n1", "n1"}, {"n2", "c2"}}), Proxy("shop", Node{"app1", "c3"})) {
+	for _, p := range append(All("shop", []Node{{"n1", "n1"}, {"n2", "c2"}}), Proxy("shop", Node{"app1", "c3"}), OfFleet("shop", role.Operator), OfGroup("shop", "main", "shop-main", role.Admin)) {
 		for _, r := range p.Rules {
 			own := strings.HasPrefix(r.Name, "redfleet/shop/") || strings.HasPrefix(r.Name, "redfleet/shop.") // no name has a dot
 			if r.Resource == "key" && !own || r.Why == "" {
