@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -20,6 +21,7 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/metrics"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/specfile"
@@ -51,6 +53,7 @@ type agent struct {
 	roles    *roles
 	gate     *gate
 	foreign  *foreign
+	exported exported
 
 	node      state.Node
 	goal      *fleet.Goal
@@ -105,7 +108,7 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	defer a.close()
-	server, err := a.roles.listen(ctx, a.outside.Network, a.cfg.HTTP)
+	server, err := a.roles.listen(ctx, a.outside.Network, a.cfg.HTTP, metrics.Handler(a.collect))
 	if err != nil {
 		return err
 	}
@@ -130,6 +133,7 @@ func prepare(ctx context.Context, o Options) (*agent, error) {
 		reigns: map[fleet.InstanceID]reign{}, followed: map[fleet.InstanceID]fleet.Addr{}, succeeded: map[fleet.InstanceID]succeeded{}, doubted: map[fleet.InstanceID]doubted{}, gaveWay: map[fleet.InstanceID]string{},
 	}
 	a.claims, a.byHand = newClaims(a.offers.wakeUp), map[fleet.InstanceID]byHand{}
+	a.exported.version, a.exported.instances.Network = o.Version, redis.Network{Dialer: a.outside.Network}
 	boot, err := ulid.New(ulid.Timestamp(a.now()), a.outside.Random)
 	if err != nil {
 		return nil, err
@@ -214,6 +218,9 @@ func (a *agent) remembered(ctx context.Context) error {
 // the node's session may be gone: Consul forgets a server of its own that fails, with
 // all that was on it (hazard K5).
 func (a *agent) hearConsul(what string, err error) {
+	if strings.HasSuffix(what, a.keys.Goal(a.cfg.Node)) { // the one watch that never ends
+		a.exported.hearsConsul.Store(err == nil)
+	}
 	if err == nil {
 		a.log.Infof("%s works again", what)
 		a.pub.Recheck()
@@ -227,6 +234,7 @@ func (a *agent) close() {
 	a.gate.close()
 	a.claims.close()
 	a.observer.Close()
+	a.exported.instances.Set(nil)
 	if err := a.units.Close(); err != nil {
 		a.log.WithError(err).Warn("the supervisor did not close cleanly")
 	}

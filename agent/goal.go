@@ -52,6 +52,7 @@ func (a *agent) watches(ctx context.Context) error {
 	done, changed := make(chan error, 2), make(chan struct{}, 1)
 	go func() {
 		done <- a.client.WatchKey(ctx, a.keys.Goal(a.cfg.Node), func(e consul.Entry, found bool) {
+			a.exported.hearsConsul.Store(true)
 			if !found {
 				a.pub.Recheck() // Consul may have lost its state, the session with it (K5)
 			}

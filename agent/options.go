@@ -36,6 +36,8 @@ type Options struct {
 	// units reads too; empty for the usual place.
 	ConfigFile string
 	Log        logrus.FieldLogger
+	// Version is the program's, for the metrics.
+	Version string
 	// Hook is asked at each labelled effect; tests cut there. Nil in production.
 	Hook    effect.Hook
 	Outside Outside

@@ -41,6 +41,7 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, reasons map[flee
 	a.notify.Status(statusLine(r, len(assigned)))
 	r.Instances = append(r.Instances, a.leftovers(assigned)...)
 	r.Foreign = a.foreign.but(a.goal)
+	a.export(seen)
 	a.pub.Offer(a.recovery())
 	a.pub.Publish(r, a.services(seen, reasons))
 }

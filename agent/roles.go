@@ -51,7 +51,7 @@ func (r *roles) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	}
 }
 
-// roleServer serves the role checks on one address.
+// roleServer serves the role checks and the metrics on one address.
 type roleServer struct {
 	listener net.Listener
 	server   *http.Server
@@ -59,13 +59,14 @@ type roleServer struct {
 
 // listen takes the agent's own address. One agent per address: the port is also
 // what keeps a second agent from this machine.
-func (r *roles) listen(ctx context.Context, via Network, addr string) (*roleServer, error) {
+func (r *roles) listen(ctx context.Context, via Network, addr string, metrics http.Handler) (*roleServer, error) {
 	l, err := listenSoon(ctx, via, addr)
 	if err != nil {
 		return nil, refusedAddress(addr, err)
 	}
 	mux := http.NewServeMux()
 	mux.Handle("GET /role/{instance}", r)
+	mux.Handle("GET /metrics", metrics)
 	mux.HandleFunc("GET "+preflight.ClockPath, tellClock)
 	return &roleServer{listener: l, server: &http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: time.Minute}}, nil
 }

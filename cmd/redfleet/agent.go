@@ -29,7 +29,7 @@ starts and watches the instances, and reports. Instances outlive it.`,
 			if err := lean.Apply(); err != nil {
 				log.WithError(err).Debug("the agent uses some more processor time than it could")
 			}
-			return agent.Run(cmd.Context(), agent.Options{Config: cfg, ConfigFile: config, Log: log})
+			return agent.Run(cmd.Context(), agent.Options{Config: cfg, ConfigFile: config, Log: log, Version: thisBuild().Version})
 		},
 	}
 	configFlag(cmd, &config, "/etc/redfleet/agent.toml")

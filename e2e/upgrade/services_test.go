@@ -20,6 +20,7 @@ func (s *site) registered() map[string]string {
 	out := map[string]string{}
 	for id, x := range services {
 		delete(x.Meta, "renewed")
+		delete(x.Meta, "metrics") // the first release has none
 		out[id] = fmt.Sprintf("%s at %s, meta %v", x.Name, x.Addr, x.Meta)
 	}
 	return out

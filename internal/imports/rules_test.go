@@ -131,6 +131,7 @@ func speakers() map[string][]string {
 		"github.com/spf13/cobra":       {"cmd/redfleet"},
 		"github.com/coreos/go-systemd": {"systemd"},
 		"github.com/godbus/dbus":       {"systemd"},
+		"github.com/prometheus":        {"internal/metrics"},
 		"filippo.io/age":               {"internal/secret"},
 	}
 }

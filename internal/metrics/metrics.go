@@ -86,6 +86,16 @@ func (s Samples) Counter(name, help string, value float64) {
 	s.say(prometheus.NewConstMetric(s.describe(name, help), prometheus.CounterValue, value))
 }
 
+// Histogram says how many of count observations were at most each bound.
+func (s Samples) Histogram(name, help string, count uint64, sum float64, buckets map[float64]uint64) {
+	s.say(prometheus.NewConstHistogram(s.describe(name, help), count, sum, buckets))
+}
+
+// Summary says the quantiles of count observations.
+func (s Samples) Summary(name, help string, count uint64, sum float64, quantiles map[float64]float64) {
+	s.say(prometheus.NewConstSummary(s.describe(name, help), count, sum, quantiles))
+}
+
 func (s Samples) describe(name, help string) *prometheus.Desc {
 	return prometheus.NewDesc(name, help, nil, s.labels)
 }

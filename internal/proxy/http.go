@@ -1,14 +1,17 @@
 package proxy
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"net/http"
 	"net/netip"
+	"runtime"
 	"slices"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/metrics"
 	"github.com/redfleet/redfleet/internal/proxy/relay"
 	"github.com/redfleet/redfleet/internal/specfile"
 )
@@ -29,7 +32,7 @@ func (p *proxy) serveHTTP() (err error) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /ready", p.ready)
 	mux.HandleFunc("GET /ready/{group}", p.ready)
-	mux.HandleFunc("GET /metrics", p.metrics)
+	mux.Handle("GET /metrics", metrics.Handler(p.collect))
 	server := &http.Server{Handler: mux, ReadTimeout: 5 * time.Second, WriteTimeout: 5 * time.Second}
 	server.SetKeepAlivesEnabled(false)
 	p.web.accepting.Go(func() { _ = server.Serve(p.web.Listener) }) // it ends with the listener
@@ -59,43 +62,29 @@ func (p *proxy) ready(w http.ResponseWriter, r *http.Request) {
 	http.Error(w, why, http.StatusServiceUnavailable)
 }
 
-// metrics are in the text format of Prometheus.
-func (p *proxy) metrics(w http.ResponseWriter, _ *http.Request) {
-	groups := p.served()
-	stats := make([]relay.Stats, len(groups))
-	for i, g := range groups {
-		stats[i] = g.relay.Stats()
+// collect is a scrape. The label node is the proxy's name too: join gives it that of its machine.
+func (p *proxy) collect(_ context.Context, out metrics.Samples) {
+	out = out.With("fleet", p.Config.Fleet, "proxy", p.Config.Name, "node", p.Config.Name)
+	out.With("version", p.Version, "goversion", runtime.Version()).Gauge("redfleet_proxy_build_info", "Always 1; the labels say which program runs.", 1)
+	for _, g := range p.served() {
+		out := out.With("group", g.name)
+		status, _ := g.status()
+		out.Flag("redfleet_proxy_astray", "1 while it has no master to lead to.", status.State == fleet.Astray)
+		sayStats(out, g.relay.Stats())
 	}
-	w.Header().Set("Content-Type", "text/plain; version=0.0.4")
-	each := func(name, kind, help string, value func(g *group, s relay.Stats) int) {
-		fmt.Fprintf(w, "# HELP redfleet_proxy_%s %s\n# TYPE redfleet_proxy_%[1]s %[3]s\n", name, help, kind)
-		for i, g := range groups {
-			fmt.Fprintf(w, "redfleet_proxy_%s{fleet=%q,proxy=%q,group=%q} %d\n", name, p.Config.Fleet, p.Config.Name, g.name, value(g, stats[i]))
-		}
-	}
-	each("astray", "gauge", "1 while it has no master to lead to.", func(g *group, _ relay.Stats) int {
-		if status, _ := g.status(); status.State == fleet.Astray {
-			return 1
-		}
-		return 0
-	})
-	for _, m := range []struct {
-		name, kind, help string
-		of               func(relay.Stats) int
-	}{
-		{"clients", "gauge", "Connections of clients.", func(s relay.Stats) int { return s.Clients }},
-		{"server_connections", "gauge", "Connections to servers.", func(s relay.Stats) int { return s.Links }},
-		{"waiting_clients", "gauge", "Clients that wait for a server.", func(s relay.Stats) int { return s.Waiting }},
-		{"buffered_bytes", "gauge", "Commands and replies in memory.", func(s relay.Stats) int { return s.Buffered }},
-		{"clients_accepted_total", "counter", "Connections that were taken.", func(s relay.Stats) int { return s.Accepted }},
-		{"clients_rejected_total", "counter", "Connections beyond max_clients.", func(s relay.Stats) int { return s.Rejected }},
-		{"clients_evicted_total", "counter", "Connections that were closed for their memory.", func(s relay.Stats) int { return s.Evicted }},
-		{"clients_tls_total", "counter", "Connections that began with TLS, which is refused.", func(s relay.Stats) int { return s.Encrypted }},
-		{"commands_total", "counter", "Commands of clients.", func(s relay.Stats) int { return s.Commands }},
-		{"commands_resent_total", "counter", "Commands that were not carried out, and sent again.", func(s relay.Stats) int { return s.Again }},
-		{"commands_unsent_total", "counter", "Commands that found no server in time.", func(s relay.Stats) int { return s.Unsent }},
-		{"commands_in_doubt_total", "counter", "Commands whose reply was lost.", func(s relay.Stats) int { return s.InDoubt }},
-	} {
-		each(m.name, m.kind, m.help, func(_ *group, s relay.Stats) int { return m.of(s) })
-	}
+}
+
+func sayStats(out metrics.Samples, s relay.Stats) {
+	out.Gauge("redfleet_proxy_clients", "Connections of clients.", float64(s.Clients))
+	out.Gauge("redfleet_proxy_server_connections", "Connections to servers.", float64(s.Links))
+	out.Gauge("redfleet_proxy_waiting_clients", "Clients that wait for a server.", float64(s.Waiting))
+	out.Gauge("redfleet_proxy_buffered_bytes", "Commands and replies in memory.", float64(s.Buffered))
+	out.Counter("redfleet_proxy_clients_accepted_total", "Connections that were taken.", float64(s.Accepted))
+	out.Counter("redfleet_proxy_clients_rejected_total", "Connections beyond max_clients.", float64(s.Rejected))
+	out.Counter("redfleet_proxy_clients_evicted_total", "Connections that were closed for their memory.", float64(s.Evicted))
+	out.Counter("redfleet_proxy_clients_tls_total", "Connections that began with TLS, which is refused.", float64(s.Encrypted))
+	out.Counter("redfleet_proxy_commands_total", "Commands of clients.", float64(s.Commands))
+	out.Counter("redfleet_proxy_commands_resent_total", "Commands that were not carried out, and sent again.", float64(s.Again))
+	out.Counter("redfleet_proxy_commands_unsent_total", "Commands that found no server in time.", float64(s.Unsent))
+	out.Counter("redfleet_proxy_commands_in_doubt_total", "Commands whose reply was lost.", float64(s.InDoubt))
 }

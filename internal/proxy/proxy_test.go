@@ -121,7 +121,7 @@ func TestALifeOfAProxy(t *testing.T) {
 	c, local := proxytest.LogIn(t, addressOf(config)), proxytest.LogIn(t, config.Group["main"].Socket)
 	c.Want("INCR n", ":1")
 	s.await("p1", "serving, held true, 2 services, main leads")
-	if _, text := get(config, "/metrics"); !strings.Contains(text, "\n"+`redfleet_proxy_clients{fleet="shop",proxy="p1",group="main"} 2`+"\n") {
+	if _, text := get(config, "/metrics"); !strings.Contains(text, "\n"+`redfleet_proxy_clients{fleet="shop",group="main",node="p1",proxy="p1"} 2`+"\n") {
 		t.Error(text)
 	}
 	if status, _ := get(config, "/ready/other"); status != http.StatusServiceUnavailable {

@@ -1,0 +1,52 @@
+package export
+
+import (
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/metrics"
+	"github.com/redfleet/redfleet/internal/redis"
+)
+
+// sayCommands gives calls and times of each command that the server has run.
+func sayCommands(out metrics.Samples, s redis.Stats) {
+	spent := map[string]float64{} // in microseconds
+	for field, value := range s.Info {
+		name, ok := strings.CutPrefix(field, "cmdstat_")
+		if !ok {
+			continue
+		}
+		c, out := redis.FieldsOf(value), out.With("cmd", name)
+		spent[name] = amount(c["usec"])
+		out.Counter("redis_commands_total", "Calls of a command.", amount(c["calls"]))
+		out.Counter("redis_commands_duration_seconds_total", "How long they took together.", spent[name]/1e6)
+		out.Counter("redis_commands_rejected_calls_total", "Calls that were refused before they ran.", amount(c["rejected_calls"]))
+		out.Counter("redis_commands_failed_calls_total", "Calls that ran and failed.", amount(c["failed_calls"]))
+		percentiles := map[float64]float64{}
+		for p, usec := range redis.FieldsOf(s.Info["latency_percentiles_usec_"+name]) {
+			percentiles[amount(strings.TrimPrefix(p, "p"))] = amount(usec)
+		}
+		if len(percentiles) > 0 {
+			out.Summary("redis_latency_percentiles_usec", "How long a command took since the start, by percentile.", uint64(amount(c["calls"])), spent[name], percentiles)
+		}
+	}
+	for name, buckets := range s.Latencies {
+		var calls uint64
+		for _, count := range buckets {
+			calls = max(calls, count)
+		}
+		out.With("cmd", name).Histogram("redis_commands_latencies_usec", "How long the calls of a command took.", calls, spent[name], buckets)
+	}
+}
+
+func saySlow(out metrics.Samples, s redis.Stats) {
+	if s.Slow != nil {
+		out.Gauge("redis_slowlog_length", "Entries of the slow log.", float64(s.Slow.Length))
+		out.Gauge("redis_slowlog_last_id", "The number of its newest entry.", float64(s.Slow.LastID))
+		out.Gauge("redis_last_slow_execution_duration_seconds", "How long that command took.", s.Slow.LastTook.Seconds())
+	}
+	for _, spike := range s.Spikes {
+		out := out.With("event_name", spike.Event)
+		out.Gauge("redis_latency_spike_last", "When the latency monitor saw an event last, in Unix time.", float64(spike.At.Unix()))
+		out.Gauge("redis_latency_spike_duration_seconds", "How long it took then.", spike.Took.Seconds())
+	}
+}

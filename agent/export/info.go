@@ -1,0 +1,183 @@
+package export
+
+import (
+	"cmp"
+	"errors"
+	"strconv"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/metrics"
+	"github.com/redfleet/redfleet/internal/redis"
+)
+
+// say gives all metrics of one instance. Of one that did not answer it gives none but that.
+func (a answer) say(out metrics.Samples) {
+	out.Flag("redis_up", "1 where the instance answered this scrape.", a.err == nil)
+	out.With("err", why(a.err)).Flag("redis_exporter_last_scrape_error", "1 where it did not, with the reason.", a.err != nil)
+	out.Gauge("redis_exporter_last_scrape_duration_seconds", "How long its answers took.", a.took.Seconds())
+	if a.err != nil {
+		return
+	}
+	info := a.stats.Info
+	for field, value := range info {
+		sayField(out, field, value)
+	}
+	for _, r := range renamed() {
+		gauge(out, "redis_"+r[1], "INFO's "+r[0]+".", info[r[0]])
+	}
+	out.Gauge("redis_start_time_seconds", "When the process started, in Unix time.", float64(a.at.Unix())-amount(info["uptime_in_seconds"]))
+	if fork, ok := numberOf(info["latest_fork_usec"]); ok {
+		out.Gauge("redis_latest_fork_seconds", "How long the last fork took.", fork/1e6)
+	}
+	sayIdentity(out, info)
+	sayLink(out, info)
+	sayErrors(out, info)
+	sayCommands(out, a.stats)
+	sayDatabases(out, a.stats)
+	sayConfig(out, a.stats.Config)
+	saySlow(out, a.stats)
+	for _, w := range a.stats.Watched {
+		sayWatched(out, w)
+	}
+}
+
+// why is one of a few texts: each other one would be another series, and a reply can quote what it was sent.
+func why(err error) string {
+	if err == nil {
+		return ""
+	}
+	for _, class := range []error{redis.ErrAuth, redis.ErrUnreachable} {
+		if errors.Is(err, class) {
+			return class.Error()
+		}
+	}
+	return "refused"
+}
+
+// sayField gives what one line of INFO says alone.
+func sayField(out metrics.Samples, field, value string) {
+	if name := gaugeOf(field); name != "" {
+		gauge(out, "redis_"+name, "INFO's "+field+".", value)
+	} else if name := counterOf(field); name != "" {
+		out.Counter("redis_"+name, "INFO's "+field+".", amount(value))
+	} else if numbered(field, "slave") {
+		r := redis.FieldsOf(value)
+		out := out.With("slave_ip", r["ip"], "slave_port", r["port"], "slave_state", r["state"])
+		gauge(out, "redis_connected_slave_offset_bytes", "How far a replica has confirmed the stream.", r["offset"])
+		gauge(out, "redis_connected_slave_lag_seconds", "How long ago a replica confirmed last.", r["lag"])
+	} else if numbered(field, "master") {
+		sayMaster(out, redis.FieldsOf(value))
+	} else if thread, ok := strings.CutPrefix(field, "used_active_time_io_thread_"); ok {
+		out.With("thread", thread).Counter("redis_active_time_io_thread_seconds_total", "How long an I/O thread has worked.", amount(value))
+	}
+}
+
+func sayIdentity(out metrics.Samples, info redis.Fields) {
+	labels := []string{"redis_mode", cmp.Or(info["redis_mode"], info["server_mode"])} // the latter is Valkey's word
+	for _, field := range []string{"role", "redis_version", "redis_build_id", "valkey_version", "valkey_release_stage",
+		"os", "maxmemory_policy", "tcp_port", "run_id", "process_id", "master_replid"} {
+		if info[field] != "" {
+			labels = append(labels, field, info[field])
+		}
+	}
+	out.With(labels...).Gauge("redis_instance_info", "Always 1; the labels say what the instance is.", 1)
+}
+
+// sayLink gives a replica's view of its master.
+func sayLink(out metrics.Samples, info redis.Fields) {
+	if info["role"] != "slave" {
+		return
+	}
+	out = out.With("master_host", info["master_host"], "master_port", info["master_port"])
+	out.With("read_only", info["slave_read_only"]).Gauge("redis_slave_info", "Always 1; the labels say whom a replica follows.", 1)
+	out.Flag("redis_master_link_up", "1 while a replica's link to its master is up.", info["master_link_status"] == "up")
+	for _, field := range []string{"master_last_io_seconds_ago", "master_sync_in_progress", "slave_repl_offset"} {
+		gauge(out, "redis_"+field, "INFO's "+field+".", info[field])
+	}
+}
+
+// sayErrors counts replies by their first word. A script chooses that word, and may take a key or a value for
+// it, so what does not look like an error's code is counted as "other".
+func sayErrors(out metrics.Samples, info redis.Fields) {
+	counts := map[string]float64{}
+	for field, value := range info {
+		if code, ok := strings.CutPrefix(field, "errorstat_"); ok {
+			if len(code) > 24 || strings.Trim(code, "ABCDEFGHIJKLMNOPQRSTUVWXYZ_") != "" {
+				code = "other"
+			}
+			counts[code] += amount(redis.FieldsOf(value)["count"])
+		}
+	}
+	for code, count := range counts {
+		out.With("err", code).Counter("redis_errors_total", "Replies that were errors.", count)
+	}
+}
+
+// mostEmpty is how many databases are told of although they are empty: a server can have a million.
+const mostEmpty = 16
+
+func sayDatabases(out metrics.Samples, s redis.Stats) {
+	all, there := map[string]redis.Fields{}, min(mostEmpty, int(amount(s.Config["databases"])))
+	if s.Info["cluster_enabled"] == "1" {
+		there = min(there, 1)
+	}
+	for n := range there {
+		all["db"+strconv.Itoa(n)] = nil
+	}
+	for field, value := range s.Info {
+		if numbered(field, "db") {
+			all[field] = redis.FieldsOf(value)
+		}
+	}
+	for name, db := range all {
+		out := out.With("db", name)
+		out.Gauge("redis_db_keys", "Keys of a database.", amount(db["keys"]))
+		out.Gauge("redis_db_keys_expiring", "Keys of a database that have a time to live.", amount(db["expires"]))
+		if db != nil {
+			out.Gauge("redis_db_avg_ttl_seconds", "Their mean time to live, as the server estimates it.", amount(db["avg_ttl"])/1e3)
+		}
+	}
+}
+
+func sayConfig(out metrics.Samples, config redis.Fields) {
+	for _, name := range []string{"io-threads", "maxclients", "maxmemory", "repl-backlog-size"} {
+		gauge(out, "redis_config_"+strings.ReplaceAll(name, "-", "_"), "The setting "+name+".", config[name])
+	}
+	const name, help = "redis_config_client_output_buffer_limit", "The setting client-output-buffer-limit."
+	for words := strings.Fields(config["client-output-buffer-limit"]); len(words) >= 4; words = words[4:] {
+		hard, soft := out.With("class", words[0], "limit", "hard"), out.With("class", words[0], "limit", "soft")
+		gauge(hard, name+"_bytes", help, words[1])
+		gauge(soft, name+"_bytes", help, words[2])
+		gauge(soft, name+"_overcome_seconds", help, words[3])
+	}
+}
+
+// gauge says a value where there is one.
+func gauge(out metrics.Samples, name, help, value string) {
+	if n, ok := numberOf(value); ok {
+		out.Gauge(name, help, n)
+	}
+}
+
+func numberOf(value string) (float64, bool) {
+	switch value {
+	case "ok":
+		return 1, true
+	case "err", "fail":
+		return 0, true
+	}
+	n, err := strconv.ParseFloat(value, 64)
+	return n, err == nil
+}
+
+// amount is 0 for what is no number.
+func amount(value string) float64 {
+	n, _ := numberOf(value)
+	return n
+}
+
+// numbered: the field is the word with a number, as db0.
+func numbered(field, word string) bool {
+	number, ok := strings.CutPrefix(field, word)
+	return ok && number != "" && strings.Trim(number, "0123456789") == ""
+}
