@@ -81,6 +81,7 @@ func renamed() [][2]string {
 		{"loading", "loading_dump_file"},
 		{"maxclients", "max_clients"},
 		{"maxmemory", "memory_max_bytes"},
+		{"mem_fragmentation_ratio", "memory_fragmentation_ratio"}, // a second name, from before the exporter's 1.0; its mixin asks for it
 		{"mem_not_counted_for_evict", "mem_not_counted_for_eviction_bytes"},
 		{"rdb_last_load_keys_expired", "rdb_last_load_expired_keys"},
 		{"rdb_last_load_keys_loaded", "rdb_last_load_loaded_keys"},

@@ -1,0 +1,51 @@
+# Has Prometheus find redfleet's agents and proxies in Consul. Copy the jobs into prometheus.yml, or, from
+# Prometheus 2.43 on, name a copy of this file under scrape_config_files. Put your coordinators' addresses in.
+scrape_configs:
+  - job_name: redfleet-agent
+    # An agent says itself which instance a series is of.
+    honor_labels: true
+    consul_sd_configs: &consul
+      - server: 127.0.0.1:8500
+        # With ACLs, a token with the rule policy = "read" for service_prefix "", node_prefix "" and agent_prefix "":
+        # authorization: {credentials_file: /etc/prometheus/consul.token}
+    relabel_configs:
+      # All services of a node name the same agent, and targets that come out the same are scraped once.
+      # So take no label from a service that tells of a group.
+      - source_labels: [__meta_consul_service_metadata_fleet, __meta_consul_service_metadata_node, __meta_consul_service_metadata_metrics]
+        regex: .+;.+;http://.+/metrics
+        action: keep
+      - source_labels: [__meta_consul_service_metadata_metrics]
+        regex: http://(.+)/metrics
+        target_label: __address__
+      - regex: __meta_consul_service_metadata_(fleet|node)
+        action: labelmap
+    metric_relabel_configs:
+      # Dashboards for redis_exporter choose by namespace first. Sentinels, which have few of their figures, get their own.
+      - source_labels: [kind, fleet, group]
+        regex: redis;(.+);(.+)
+        target_label: namespace
+        replacement: $1/$2
+      - source_labels: [kind, fleet, group]
+        regex: sentinel;(.+);(.+)
+        target_label: namespace
+        replacement: $1/$2/sentinels
+
+  - job_name: redfleet-proxy
+    honor_labels: true
+    consul_sd_configs: *consul
+    relabel_configs:
+      - source_labels: [__meta_consul_service_metadata_fleet, __meta_consul_service_metadata_proxy, __meta_consul_service_metadata_ready]
+        regex: .+;.+;http://.+/ready
+        action: keep
+      - source_labels: [__meta_consul_service_metadata_ready]
+        regex: http://(.+)/ready
+        target_label: __address__
+      - regex: __meta_consul_service_metadata_(fleet|proxy)
+        action: labelmap
+      - source_labels: [proxy]
+        target_label: node
+
+  - job_name: redfleet-coordinator
+    honor_labels: true
+    static_configs:
+      - targets: ["10.0.0.11:6483", "10.0.0.12:6483", "10.0.0.13:6483"]
