@@ -99,6 +99,11 @@ e2e-proxy: deps build ## failover, drain, restart, crash, and a proxy's upgrade 
 	@.ci/install clients
 	go run ./e2e/bench proxied
 
+.PHONY: e2e-dashboards
+e2e-dashboards: deps consul ## real Prometheus on a lab: each query of the dashboards has data; then the metrics beside redis_exporter's
+	@.ci/install clients
+	@go test -tags long -count=1 -vet=off -v ./e2e/dashboards | sed -uE 's/^ +[a-z_]+\.go:[0-9]+: (dashboard|exporter) /\1 /'
+
 .PHONY: e2e-suite
 e2e-suite: deps build ## Redis's own tests at a server and through a proxy: those that fail only there
 	@.ci/install clients

@@ -99,6 +99,12 @@ contents:
     dst: /usr/share/fish/vendor_completions.d/redfleet.fish
     expand: true
     file_info: {mode: 0644}
+  - src: packaging/prometheus/scrape*.yml
+    dst: /usr/share/redfleet/prometheus/
+    file_info: {mode: 0644}
+  - src: packaging/grafana/redfleet.json
+    dst: /usr/share/redfleet/grafana/redfleet.json
+    file_info: {mode: 0644}
   - src: ${STAGE}/copyright
     dst: /usr/share/doc/redfleet/copyright
     expand: true

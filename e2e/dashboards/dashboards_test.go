@@ -1,0 +1,81 @@
+//go:build long
+
+package dashboards
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+// TestDashboardsLong: Prometheus finds each daemon once, in both ways; then dashboards are opened on it.
+// REDFLEET_DASHBOARDS names the files of more of them.
+func TestDashboardsLong(t *testing.T) {
+	contrib := filepath.Join(exporterModule(t), "contrib")
+	s := newSite(t)
+	// Only n1 has a coordinator.
+	addresses := []string{`"10.0.0.11:6483", "10.0.0.12:6483", "10.0.0.13:6483"`, fmt.Sprintf("%q", s.at(1, 6483)), "10.0.0.", s.net, "shop", "lab"}
+	token := s.consul.TokenFile(t, `service_prefix "" { policy = "read" }
+node_prefix "" { policy = "read" }
+agent_prefix "" { policy = "read" }`)
+	static := startPrometheus(t, "prometheus", "scrape-static.yml", addresses...)
+	byConsul := startPrometheus(t, output(t, nil, root+"/.ci/prometheus"), "scrape.yml",
+		append(addresses, "127.0.0.1:8500", s.consul.Addr, "# authorization", "authorization", "/etc/prometheus/consul.token", token)...)
+	s.findsAll(static)
+	s.findsAll(byConsul)
+
+	for _, group := range []string{"main", "carts"} {
+		s.run("credentials", "rotate", group, "--password-file", write(t, "password", password), "--grace", "0", "--yes", "--wait")
+	}
+	s.load()
+	// Two scrapes since, so that the last was begun after the old password was gone.
+	static.await(t, fmt.Sprintf("count(timestamp(redis_up) > %d)", time.Now().Add(interval).Unix()), nil, "12")
+	static.await(t, "count(min_over_time(redis_up[10m]) == 1)", nil, "12")
+	s.run("failover", "main", "--yes")
+
+	ours := root + "/packaging/grafana/redfleet.json"
+	for _, namespace := range []string{"lab/main", "lab/carts"} {
+		hasData(t, static, filepath.Join(contrib, "grafana_prometheus_redis_dashboard.json"), map[string]string{"namespace": namespace})
+	}
+	hasData(t, byConsul, filepath.Join(contrib, "grafana_prometheus_redis_dashboard.json"), nil)
+	hasData(t, static, filepath.Join(contrib, "redis-mixin/dashboards/redis-overview.json"), nil)
+	hasData(t, static, ours, nil)
+	hasData(t, byConsul, ours, nil)
+	for _, file := range strings.Fields(os.Getenv("REDFLEET_DASHBOARDS")) {
+		hasData(t, static, file, nil)
+	}
+}
+
+// findsAll waits until a Prometheus has each agent, proxy and instance, with its labels.
+func (s *site) findsAll(p prometheus) {
+	s.t.Helper()
+	var daemons, instances []string
+	for i := 1; i <= 3; i++ {
+		daemons = append(daemons, fmt.Sprintf("redfleet-agent lab n%d %s 1", i, s.at(i, 6480)), fmt.Sprintf("redfleet-proxy lab n%d %s 1", i, s.at(i, 6481)))
+		for port, namespace := range map[int]string{6379: "main lab/main", 26379: "main lab/main/sentinels", 6400: "carts lab/carts", 6401: "carts lab/carts"} {
+			instances = append(instances, fmt.Sprintf("lab n%d %s %s 1", i, s.at(i, port), namespace))
+		}
+	}
+	p.await(s.t, `up{job!="redfleet-coordinator"}`, []string{"job", "fleet", "node", "instance"}, daemons...)
+	p.await(s.t, "redis_up", []string{"fleet", "node", "instance", "group", "namespace"}, instances...)
+	p.await(s.t, `count by (group, shard) (redis_cluster_state)`, []string{"group", "shard"}, "carts 1 2", "carts 2 2", "carts 3 2")
+	p.await(s.t, "redfleet_agent_consul_up", []string{"node"}, "n1 1", "n2 1", "n3 1")
+	p.await(s.t, "count by (group) (redfleet_proxy_astray)", []string{"group"}, "main 3", "carts 3")
+}
+
+// hasData waits until each query of a dashboard has: rates need some scrapes.
+func hasData(t *testing.T, p prometheus, file string, chosen map[string]string) {
+	t.Helper()
+	b, deadline := readBoard(t, file), time.Now().Add(10*interval)
+	queries, empty := b.open(p, chosen)
+	for ; len(empty) > 0 && time.Now().Before(deadline); queries, empty = b.open(p, chosen) {
+		time.Sleep(interval)
+	}
+	t.Logf("dashboard file=%s queries=%d empty=%d", filepath.Base(file), queries, len(empty))
+	if len(empty) > 0 || queries < 10 {
+		t.Errorf("of %d queries of %s these have no data:\n%s", queries, file, strings.Join(empty, "\n"))
+	}
+}
