@@ -29,7 +29,7 @@ func TestAgentInTroubleLong(t *testing.T) {
 	f.StartAgent(2, nil)
 	f.StartAgent(3, nil)
 	f.WaitServing(time.Minute)
-	password, url := f.Password(), "http://" + f.Host(1) + ":6480"
+	password, url := f.Password(), "http://"+f.Host(1)+":6480"
 	tells := func(series, value string) string {
 		t.Helper()
 		var found []string
