@@ -46,7 +46,14 @@ test: deps consul ## the tests of every change, on real Redis, Sentinel and Cons
 .PHONY: test-long
 test-long: deps consul ## the tests that wait for Sentinel's own times, or repeat a thing many times
 	@.ci/install clients
+	@.ci/install page
 	@.ci/long
+
+.PHONY: test-page
+test-page: deps consul ## the page in Chromium, on real labs: a line for each thing that it follows; renews the screenshots in docs/
+	@.ci/install page
+	@REDFLEET_PAGE_SHOTS=$(CURDIR)/docs go test -tags long -count=1 -vet=off -parallel=1 -timeout=15m -v ./e2e/page | \
+		sed -uE 's/^ +[a-z_]+\.go:[0-9]+: (page )/\1/'
 
 .PHONY: test-engines
 test-engines: deps consul ## what depends on the engine, on Redis 6.2 to 8.8 and Valkey 9.1 from conda-forge
@@ -166,6 +173,12 @@ bench-footprint: deps build ## what an agent at rest costs
 .PHONY: bench-fleet
 bench-fleet: deps build ## 10, 100 and 1,000 agents on one Consul, with Redis modelled: coming up, one change, and at rest
 	go run ./e2e/bench fleet
+
+.PHONY: bench-page
+bench-page: deps consul ## the page on 1,000 modelled nodes: its first picture, a change, and what the coordinator needs for it
+	@.ci/install page
+	@REDFLEET_PAGE_AGENTS=1000 go test -tags long -count=1 -vet=off -timeout=30m -v -run '^TestPageLong$$' ./e2e/bench | \
+		sed -uE 's/^ +[a-z_]+\.go:[0-9]+: (page )/\1/'
 
 .PHONY: bench-cluster
 bench-cluster: deps build ## a cluster is made, and 4,096 slots move, each beside redis-cli

@@ -1,0 +1,64 @@
+// What stands around each view: the bar at the top, and the banners that say how far the picture can be trusted.
+import { token } from './api.js';
+import { h } from './dom.js';
+import { byTone, groupTone, nodeTone, underWay } from './health.js';
+import { signIn } from './live.js';
+import { mark, status } from './parts.js';
+import { may, now, state } from './state.js';
+import { clock, known, number, sentence, span } from './words.js';
+
+export const stale = () => Boolean(state.lost || state.fleet?.away);
+
+export function bar(current) {
+  return h('header.bar',
+    h('button.skip', { type: 'button', onclick: () => document.querySelector('h1')?.focus() }, 'Skip to the content'),
+    h('a.brand', { href: '#/' }, h('img', { src: 'icon.svg', alt: '', width: 18, height: 18 }), h('span.dim', 'redfleet'), h('span', state.self?.fleet)),
+    state.fleet && tabs(current),
+    state.self && h('div.session', pulse(), who()));
+}
+
+function tabs(current) {
+  const sickOf = (part, toneOf) => {
+    const { bad, warn } = byTone(part.values(), toneOf);
+    return bad.length + warn.length > 0 && status(bad.length ? 'bad' : 'warn', number(bad.length + warn.length));
+  };
+  const running = [...state.operations.values()].filter(underWay);
+  const tab = (path, label, badge) => h('a', { key: path, href: `#/${path}`, 'aria-current': path === current && 'page' }, label, badge);
+  return h('nav', { 'aria-label': 'Views' },
+    tab('', 'Fleet', sickOf(state.groups, groupTone)),
+    tab('nodes', 'Nodes', sickOf(state.nodes, nodeTone)),
+    tab('operations', 'Operations', running.length > 0 && status(running.some((o) => o.halted) ? 'bad' : 'busy', number(running.length))),
+    tab('events', 'Events'),
+    may('spec show') && tab('settings', 'Settings'),
+    may('audit') && tab('audit', 'Audit'));
+}
+
+function pulse() {
+  if (!state.fleet) return null;
+  return h('span.pulse', { title: `Served by coordinator ${state.fleet.coordinator}` }, stale() ? status('warn', 'not live') : status('good', 'live'));
+}
+
+function who() {
+  const { acl, name, role } = state.self;
+  if (!acl) return h('span.who.dim', { title: 'Consul has no ACL: whoever reaches this page may do everything' }, 'no ACL');
+  return [
+    h('span.who', { title: name }, token.get() ? name : 'anonymous'),
+    h('span.tag', role || 'some groups'),
+    token.get() ? h('button.small', { id: 'sign-out', type: 'button', onclick: () => signIn(null) }, 'Sign out') : h('a.button.small', { href: '#/sign-in' }, 'Sign in'),
+  ];
+}
+
+export function banners() {
+  const { fleet, lost } = state;
+  // Only the first words are announced: the age changes each second.
+  const banner = (name, tone, title, ...text) => h('p.banner', { key: name, class: tone, 'data-banner': name },
+    mark(tone), h('span', h('strong', { role: 'alert' }, title), text.map((t) => t && ` ${t}`)));
+  const age = known(fleet?.as_of) && `This picture is ${span(now() - Date.parse(fleet.as_of))} old, from ${clock(fleet.as_of, now())}.`;
+  if (lost?.resting) return now() - Date.parse(fleet.as_of) > 5000 && banner('lost', 'busy', 'Connecting again.', age);
+  if (lost) return banner('lost', 'warn', sentence(lost.message), age, sentence(lost.advice), 'The page keeps trying; every other coordinator serves it too.');
+  if (fleet?.away) return banner('away', 'warn', 'Consul is away.', age, 'Redis and its failovers go on without it.', `(${fleet.away})`);
+  return [
+    fleet?.leader === '' && banner('leader', 'warn', 'No coordinator leads.', age, 'Operations wait until one does. Redis and its failovers go on.'),
+    fleet?.halted && banner('halted', 'bad', 'The coordinators write nothing.', sentence(fleet.halted)),
+  ];
+}

@@ -1,0 +1,76 @@
+// Keeps the state up to date: asks who the caller is, reads the stream, and begins anew where it ends.
+import { get, pictures, token, Refusal } from './api.js';
+import { state, take, forget, changed } from './state.js';
+
+// A picture comes every 2 s. A connection that is silent for this long leads nowhere.
+const silence = 7000;
+const retry = 1000;
+
+let running;
+
+export function connect() {
+  running?.abort();
+  running = new AbortController();
+  keep(running.signal);
+}
+
+export function signIn(secret) {
+  token.set(secret);
+  forget();
+  connect();
+}
+
+// A browser opens six connections to a host, so tabs that nobody sees give theirs back.
+document.addEventListener('visibilitychange', () => {
+  if (document.hidden) return running?.abort();
+  if (state.refused) return;
+  if (state.fleet && !state.lost) state.lost = { resting: true };
+  changed();
+  connect();
+});
+
+async function keep(ended) {
+  while (!ended.aborted) {
+    const why = await read(ended).catch((error) => error);
+    if (ended.aborted) return;
+    if (why.status === 401 || why.status === 403) {
+      const hadToken = Boolean(token.get());
+      token.set(null);
+      forget();
+      state.refused = hadToken ? why : {};
+      return;
+    }
+    state.lost = why;
+    changed();
+    await new Promise((wake) => { setTimeout(wake, retry); });
+  }
+}
+
+/** read gives the reason for which it ended. */
+async function read(ended) {
+  const attempt = new AbortController();
+  const end = () => attempt.abort();
+  let timer;
+  const heard = () => {
+    clearTimeout(timer);
+    timer = setTimeout(end, silence);
+  };
+  const ask = async () => { state.self = await (await get('self', null, attempt.signal)).json(); };
+  ended.addEventListener('abort', end);
+  try {
+    heard();
+    await ask();
+    let first = true;
+    for await (const picture of pictures(attempt.signal, heard)) {
+      if (picture.whole && !first) await ask(); // the role has changed
+      if (ended.aborted) break;
+      first = false;
+      take(picture);
+    }
+    return new Refusal(0, { error: 'the coordinator does not answer' });
+  } finally {
+    clearTimeout(timer);
+    ended.removeEventListener('abort', end);
+    end();
+  }
+}

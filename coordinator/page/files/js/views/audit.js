@@ -1,0 +1,22 @@
+// Who did what.
+import { get } from '../api.js';
+import { h } from '../dom.js';
+import { fetched, filter, filtered, heading, paged, status, table, time } from '../parts.js';
+import { newestEvent } from './events.js';
+
+const command = (a) => [a.verb, ...(a.args ?? [])].join(' ');
+
+export function auditView() {
+  const read = async () => (await (await get('audit')).json()).entries.sort((a, b) => (a.id < b.id ? 1 : -1));
+  const show = (all) => paged('audit', filtered(all, (a) => [command(a), a.who, a.accessor, a.from, a.via, a.groups, a.operations, a.plan]), entries, 'Nobody has changed anything yet.');
+  return [heading('Audit log', filter('entries')), fetched('audit', newestEvent(), read, show)];
+}
+
+function details(a) {
+  const made = [a.plan && `plan ${a.plan}`, ...(a.operations ?? []).map((id) => `operation ${id}`)].filter(Boolean).join(' · ');
+  return [a.refused && h('p', status('warn', 'refused'), a.refused !== true && ` ${a.refused}`), [...(a.changes ?? []), made].map((line) => line && h('p.reason', line))];
+}
+
+const entries = (some) => table(['When.tight', 'What.lead', 'Who', 'From', 'Through.tight'], some.map((a) => ({
+  key: a.id, 'data-audit': a.verb, cells: [time(a.at), [h('code', command(a)), details(a)], h('span', { title: a.accessor }, a.who), h('span.addr', a.from), a.via],
+})));

@@ -1,0 +1,36 @@
+// What happened, the newest first.
+import { h } from '../dom.js';
+import { groupsOf } from '../health.js';
+import { address, empty, filter, filtered, heading, link, links, paged, section, time } from '../parts.js';
+import { changed, state } from '../state.js';
+
+let withSentinels = true;
+
+/** eventsView shows those of all groups, or of one. */
+export function eventsView(group) {
+  const chosen = state.events.all().filter((e) => (withSentinels || e.kind !== 'sentinel') && (!group || groupsOf(e).includes(group)));
+  const onchange = (e) => {
+    withSentinels = e.target.checked;
+    changed();
+  };
+  return [
+    heading(group ? `Events of ${group}` : 'Events',
+      h('div.actions', h('label.check', h('input', { id: 'sentinels', type: 'checkbox', checked: withSentinels, onchange }), 'Sentinels’ own'), filter('events'))),
+    paged('events', filtered(chosen, (e) => [e.what, e.why, e.who, e.node, e.group, e.kind]), (some) => eventList(some, group), 'Nothing has happened yet.'),
+  ];
+}
+
+export function recentEvents(about, group) {
+  const events = state.events.all().filter((e) => e.kind !== 'sentinel' && about(e)).slice(0, 6);
+  return section('Recent events', h('a', { href: group ? address('events', group) : address('events') }, 'All events'),
+    events.length ? eventList(events, group) : empty('None are kept.'));
+}
+
+/** eventList leaves out the name of the group whose view it is in. */
+export const eventList = (events, group) => h('ul.events.panel', events.map((e) => h('li', { key: e.id, 'data-event': e.id, 'data-kind': e.kind },
+  time(e.at),
+  h('p.where', !group && e.group && h('span', links('group', groupsOf(e), 2)), e.node && link('node', e.node), e.who !== e.node && h('span.dim', e.who)),
+  h('div.what', h('p', e.what, e.kind === 'failover' && [' ', h('a.replay', { href: address('replay', e.group, e.id) }, 'Replay')]), e.why && h('p.dim.why', { title: e.why }, e.why)))));
+
+/** newestEvent changes when a verb or a daemon did something, so that documents are read again. */
+export const newestEvent = () => state.events.all().find((e) => e.kind !== 'sentinel')?.id ?? '';

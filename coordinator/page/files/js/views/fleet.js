@@ -1,0 +1,84 @@
+// The whole fleet: sums, and its groups with the sick ones first.
+import { h } from '../dom.js';
+import { byTone, groupTone, mastersOf, nodeHealth, nodeTone, nodesOf, replicasOf, shardsOf, sick, underWay } from '../health.js';
+import { address, ago, checks, filter, filtered, heading, link, links, paged, section, status, table } from '../parts.js';
+import { state } from '../state.js';
+import { bytes, count, number, sentence } from '../words.js';
+import { recentEvents } from './events.js';
+import { operationList } from './operations.js';
+
+export function fleetView() {
+  const groups = byTone(state.groups.all(), groupTone);
+  const nodes = byTone(state.nodes.all(), nodeTone);
+  const running = state.operations.all().filter(underWay);
+  const unwell = [...nodes.bad, ...nodes.warn];
+  const listed = filtered(Object.values(groups).flat(), (g) => [g.name, g.state, g.topology, nodesOf(g)]);
+  return [
+    heading(headline(groups, unwell)),
+    h('div.sums.panel',
+      sum('Groups', groups, { bad: 'down', warn: 'degraded', busy: 'coming up', good: 'serving' }),
+      sum('Nodes', nodes, { bad: 'failing', warn: 'with an instance down', idle: 'drained', good: 'ok' }),
+      lastFailover()),
+    h('div.columns',
+      h('div',
+        state.fleet.failed?.length > 0 && section('Failed checks', null, checks(state.fleet.failed)),
+        section('Groups', filter('groups'), paged('groups', listed, groupTable, 'There is no group yet. redfleet apply FILE makes the first.'))),
+      h('div',
+        unwell.length > 0 && section('Nodes to look at', more('nodes', unwell), h('ul.list.panel', unwell.slice(0, few).map(sickNode))),
+        running.length > 0 && section('Under way', more('operations', running), operationList(running.slice(0, few))),
+        recentEvents(() => true))),
+  ];
+}
+
+const few = 4;
+
+const more = (view, things) => things.length > few && h('a', { href: address(view) }, `All ${number(things.length)}`);
+
+function headline(groups, unwell) {
+  const all = state.groups.size;
+  const some = (list, one, many) => (all === 1 ? `${list[0].name} ${one}` : `${number(list.length)} of ${count(all, 'group')} ${list.length === 1 ? one : many}`);
+  if (groups.bad.length) return some(groups.bad, 'is down', 'are down');
+  if (groups.warn.length) return some(groups.warn, 'is degraded', 'are degraded');
+  if (groups.busy.length) return some(groups.busy, 'is coming up', 'are coming up');
+  if (!all) return 'No groups';
+  const serves = all === 1 ? `${groups.good[0].name} is serving` : `All ${number(all)} groups are serving`;
+  return unwell.length ? `${serves}; ${count(unwell.length, 'node needs', 'nodes need')} a look` : serves;
+}
+
+function sum(title, sorted, words) {
+  const shares = Object.entries(words).map(([tone, word]) => ({ tone, word, n: sorted[tone].length })).filter((s) => s.n);
+  return h('div.sum', { 'data-sum': title },
+    h('p', h('span.figure', number(shares.reduce((all, s) => all + s.n, 0))), h('span.dim', title)),
+    h('div.meter', { 'aria-hidden': 'true' }, shares.map((s) => h('span', { key: s.tone, class: s.tone, '--share': s.n }))),
+    h('p.legend', shares.map((s) => status(s.tone, `${number(s.n)} ${s.word}`))));
+}
+
+function lastFailover() {
+  const e = state.events.all().find((event) => event.kind === 'failover');
+  return h('div.sum.last',
+    h('p', h('span.figure', e ? ago(e.at) : 'None'), h('span.dim', 'Last failover')),
+    h('p.legend', e ? [link('group', e.group), h('a', { href: address('replay', e.group, e.id) }, 'Replay')] : h('span.dim', 'among the events that are kept')));
+}
+
+const sickNode = (n) => h('li', { key: n.name }, h('p.line', link('node', n.name), status(nodeHealth(n).tone, nodeHealth(n).word)), h('p.dim', sentence(n.problem)));
+
+const groupTable = (groups) => table(['Group.lead', 'State.plain', 'Master', 'Replicas', 'Sentinels', 'Lag.end'], groups.map(groupRow));
+
+function groupRow(g) {
+  const tone = groupTone(g);
+  const replicas = replicasOf(g);
+  const lag = Math.max(0, ...replicas.map((r) => r.lag_bytes));
+  const share = (well, all) => (all > 0 && well < all ? status('warn', `${well} of ${all}`) : h('span', { class: !all && 'dim' }, all ? `${well} of ${all}` : '–'));
+  const master = g.topology === 'cluster' ? [share(mastersOf(g).length, shardsOf(g).length), ' shards'] : links('node', mastersOf(g).map((m) => m.node));
+  return {
+    key: g.name, 'data-group': g.name, 'data-state': g.state, class: sick(tone) && tone,
+    cells: [
+      [link('group', g.name), tone !== 'good' && h('p.reason', g.reason)],
+      status(tone, g.state),
+      g.master || g.topology === 'cluster' ? master : h('span.dim', 'none'),
+      share(replicas.filter((r) => r.link === 'up').length, replicas.length),
+      share(g.sentinels.filter((s) => s.ok).length, g.sentinels.length),
+      lag ? bytes(lag) : h('span.dim', '0'),
+    ],
+  };
+}

@@ -1,0 +1,41 @@
+// One group: its verdict, its topology, its machines, and what happened to it.
+import { moveMaster, restart } from '../actions.js';
+import { h } from '../dom.js';
+import { groupTone, groupsOf, nodeTone, nodesOf, sickFirst, underWay } from '../health.js';
+import { checks, empty, facts, heading, paged, section, status } from '../parts.js';
+import { state } from '../state.js';
+import { eventList, recentEvents } from './events.js';
+import { nodeTable } from './nodes.js';
+import { operationList } from './operations.js';
+import { topology } from './topology.js';
+
+export function groupView(name) {
+  const g = state.groups.get(name);
+  if (!g) return [heading(name), empty('The fleet has no such group, or your token does not open it.')];
+  const about = (e) => groupsOf(e).includes(name);
+  const running = state.operations.all().filter((o) => underWay(o) && o.groups.includes(name));
+  const failovers = state.events.all().filter((e) => e.kind === 'failover' && about(e));
+  const nodes = sickFirst(nodesOf(g).map((node) => state.nodes.get(node)).filter(Boolean), nodeTone);
+  return [
+    heading(name, h('span.pill', { class: groupTone(g), 'data-state': g.state }, status(groupTone(g), g.state)), h('div.actions', moveMaster(g), restart(g))),
+    h('p.verdict', g.reason),
+    h('div.columns',
+      h('div',
+        section('Topology', h('span.dim', [g.topology, g.spec?.engine].filter(Boolean).join(' · ')), topology(g)),
+        g.failed?.length > 0 && section('Failed checks', null, checks(g.failed)),
+        section('What each machine last said', null, paged('nodes', nodes, (some) => nodeTable(some, name), 'No machine has reported.', 20)),
+        g.spec && section('Settings', null, facts(settings(g.spec).filter(([key]) => key !== 'name')))),
+      h('div',
+        running.length > 0 && section('Under way', null, operationList(running)),
+        failovers.length > 0 && section('Failovers', null, paged('failovers', failovers, (some) => eventList(some, name), '', 3)),
+        recentEvents((e) => about(e) && e.kind !== 'failover', name))),
+  ];
+}
+
+/** settings are the values of a spec by their keys in the file, as sentinel.down_after. */
+function settings(table, prefix = '') {
+  return Object.entries(table).flatMap(([key, value]) => {
+    if (Array.isArray(value)) return [[prefix + key, value.join(', ') || '""']];
+    return value?.constructor === Object ? settings(value, `${prefix}${key}.`) : [[prefix + key, String(value ?? '')]];
+  });
+}

@@ -1,0 +1,63 @@
+// The machines, and one of them.
+import { drain } from '../actions.js';
+import { h } from '../dom.js';
+import { nodeHealth, nodeTone, sick, sickFirst } from '../health.js';
+import { ago, empty, facts, filter, filtered, heading, link, paged, section, status, table } from '../parts.js';
+import { state } from '../state.js';
+import { count, sentence } from '../words.js';
+import { recentEvents } from './events.js';
+
+const labelsOf = (n) => Object.entries(n.labels ?? {}).map(([name, value]) => `${name}=${value}`);
+
+export function nodesView() {
+  const nodes = filtered(sickFirst(state.nodes.all(), nodeTone),
+    (n) => [n.name, n.address, n.zone, nodeHealth(n).word, n.problem, labelsOf(n), n.instances.map((i) => `${i.group} ${i.role ?? ''}`)]);
+  return [heading(count(state.nodes.size, 'node'), filter('nodes')), paged('nodes', nodes, nodeTable, 'No machine has reported. redfleet join adds one.')];
+}
+
+/** nodeTable tells of all that the machines run, or of one group's instances. */
+export function nodeTable(nodes, group) {
+  const columns = ['Node.lead', 'State.plain', ...(group ? [] : ['Address', 'Zone']), 'Runs.wide', 'Said.tight', '.end'];
+  return table(columns, nodes.map((n) => {
+    const { tone, word } = nodeHealth(n);
+    const instances = n.instances.filter((i) => !group || i.group === group);
+    return {
+      key: n.name, 'data-node': n.name, 'data-state': word, class: sick(tone) && tone,
+      cells: [
+        [link('node', n.name), n.problem && h('p.reason', sentence(n.problem))],
+        status(tone, word),
+        ...(group ? [] : [h('span.addr', n.address), n.zone]),
+        h('span.runs', { class: !n.ok && 'dim' }, instances.slice(0, 6).map((i) => runs(i, !group)), instances.length > 6 && h('span.dim', `+${instances.length - 6}`)),
+        ago(n.said_at),
+        drain(n, 'small'),
+      ],
+    };
+  }));
+}
+
+const roleOf = (i) => (i.role === 'slave' ? 'replica' : i.role || (i.kind === 'redis' ? 'server' : i.kind));
+
+const runs = (i, named) => h('span.tag', { key: i.id, title: i.id, class: i.state === 'held' ? 'warn' : i.role === 'master' && 'strong' },
+  named && `${i.group} `, roleOf(i), i.state !== 'running' && `: ${i.state}`);
+
+export function nodeView(name) {
+  const n = state.nodes.get(name);
+  if (!n) return [heading(name), empty('The fleet has no such node, or your token does not open it.')];
+  const { tone, word } = nodeHealth(n);
+  const instances = (some) => table(['Instance.lead', 'Group', 'Role', 'State.plain'], some.map((i) => ({
+    key: i.id, cells: [h('span.name', i.id), link('group', i.group), roleOf(i), status(!n.ok ? 'idle' : { running: 'good', held: 'warn' }[i.state] ?? 'busy', n.ok ? i.state : `was ${i.state}`)],
+  })));
+  return [
+    heading(name, h('span.pill', { class: tone, 'data-state': word }, status(tone, word)), h('div.actions', drain(n))),
+    n.problem && h('p.verdict', sentence(n.problem)),
+    h('div.columns',
+      h('div',
+        section('What it last said', h('span.dim', ago(n.said_at)), paged('instances', n.instances, instances, 'It runs nothing.')),
+        section('Machine', null, facts([
+          ['address', n.address], ['zone', n.zone], ['drained', n.drained && [`by ${n.drained.by}, `, ago(n.drained.at)]],
+          ['engines', n.engines.map((e) => [e.name, e.version, e.problem].filter(Boolean).join(' ')).join(', ')],
+          ...Object.entries(n.labels ?? {}).map(([label, value]) => [`labels.${label}`, value || '""']),
+        ]))),
+      h('div', recentEvents((e) => e.node === name || e.who === name))),
+  ];
+}

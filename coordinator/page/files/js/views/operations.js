@@ -1,0 +1,41 @@
+// What the coordinator carries out, and what it has.
+import { hold } from '../actions.js';
+import { h } from '../dom.js';
+import { operationHealth, underWay } from '../health.js';
+import { ago, filter, filtered, heading, links, paged, section, status, table, time } from '../parts.js';
+import { now, state } from '../state.js';
+import { capital, sentence, span } from '../words.js';
+
+export function operationsView() {
+  const all = filtered(state.operations.all(), (o) => [o.id, o.kind, o.what, o.by, o.groups, o.outcome, operationHealth(o).word]);
+  return [
+    heading('Operations', filter('operations')),
+    section('Under way', null, paged('running', all.filter(underWay), operationList, 'Nothing is under way.', 20)),
+    section('Ended', null, paged('ended', all.filter((o) => !underWay(o)), ended, 'None has ended yet.')),
+  ];
+}
+
+export const operationList = (operations) => h('ul.list.panel', operations.map(running));
+
+const marked = (o) => ({ key: o.id, 'data-operation': o.id, 'data-kind': o.kind, 'data-phase': o.phase, 'data-state': operationHealth(o).word });
+
+function running(o) {
+  const { tone, word } = operationHealth(o);
+  const phases = ['made', ...o.phases];
+  const reached = phases.indexOf(o.phase);
+  const window = o.windows?.find((w) => !w.over);
+  return h('li.operation', marked(o),
+    h('div.line', status(tone, o.paused ? `paused by ${o.paused}` : word), h('div.actions', hold(o))),
+    h('p.name', capital(o.what)),
+    h('ol.phases', { class: tone }, phases.map((phase, i) => h('li', { class: i < reached && 'past', 'aria-current': i === reached && 'step' },
+      phase, i === reached && h('span.dim', ` ${span(now() - Date.parse(o.since))}`)))),
+    o.waits && h('p', sentence(o.waits)),
+    window && h('p', 'Masters switch between ', time(window.opens), ' and ', time(window.closes), '.'),
+    h('p.dim.fine', links('group', o.groups), o.groups.length > 0 && ' · ', `by ${o.by}, `, ago(o.at)));
+}
+
+const ended = (operations) => table(['Operation.lead', 'State.plain', 'Groups', 'By', 'Asked.tight', 'Took.end'], operations.map((o) => ({
+  ...marked(o),
+  cells: [[h('span.name', capital(o.what)), h('p.reason', o.outcome)], status(operationHealth(o).tone, operationHealth(o).word),
+    o.groups.length > 0 && links('group', o.groups), o.by, time(o.at), span(Date.parse(o.since) - Date.parse(o.at))],
+})));

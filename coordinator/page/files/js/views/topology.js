@@ -1,0 +1,84 @@
+// A group as it is wired now: proxies, each master with its replicas and their links, and the sentinels.
+import { makeMaster } from '../actions.js';
+import { h } from '../dom.js';
+import { groupTone, shardsOf, sickFirst } from '../health.js';
+import { link, paged, status } from '../parts.js';
+import { state } from '../state.js';
+import { bytes, count, number } from '../words.js';
+
+const allSlots = 16384;
+
+export function topology(g) {
+  return h('div.topology.panel',
+    g.proxies?.length > 0 && band('Proxies', null, g.proxies.map(proxy)),
+    g.topology === 'cluster' ? cluster(g) : h('div.band', tree(g, shardsOf(g)[0])),
+    g.sentinels.length > 0 && band('Sentinels', quorum(g.quorum), g.sentinels.map((s) => sentinel(g, s))));
+}
+
+const band = (title, beside, cards) => h('div.band', { key: title }, h('div.caption', h('h3', title), beside), h('ul.cards', cards));
+
+const unheard = (g, node) => g.unheard?.includes(node);
+
+// While a group comes up, what is not there yet is no fault.
+const missing = (g, word) => (groupTone(g) === 'busy' ? ['busy', 'not yet'] : ['bad', word]);
+
+function tags(g, node) {
+  const zone = state.nodes.get(node)?.zone;
+  return [zone && h('span.tag', `zone ${zone}`), g.drained?.includes(node) && h('span.tag', 'drained')];
+}
+
+function tree(g, shard) {
+  const m = shard.master;
+  const [tone, word] = missing(g, 'no master');
+  return h('div.tree',
+    m ? h('div.card.master', { 'data-master': m.node }, h('p.role', 'master'), h('p.line', link('node', m.node), tags(g, m.node)), h('p.addr', m.addr))
+      : h('div.card.absent', { class: tone }, h('p.role', 'master'), h('p.line', status(tone, word))),
+    h('ul.replicas', (shard.replicas ?? []).map((r) => replica(g, shard, r))));
+}
+
+function replica(g, shard, r) {
+  const up = r.link === 'up';
+  const [tone, word] = up ? (r.lag_bytes ? ['warn', `${bytes(r.lag_bytes)} behind`] : ['good', 'in step']) : missing(g, unheard(g, r.node) ? 'not heard' : 'link down');
+  return h('li', { key: r.addr, class: !up && 'cut', 'data-replica': r.node, 'data-link': r.link },
+    h('span.wire', { class: tone }, status(tone, word)),
+    h('div.card', { class: !up && `absent ${tone}` },
+      h('div', h('p.role', 'replica'), h('p.line', link('node', r.node), tags(g, r.node)), h('p.addr', r.addr)),
+      up && shard.master && !g.drained?.includes(r.node) && makeMaster(g, shard, r.node)));
+}
+
+function sentinel(g, s) {
+  const [tone, word] = s.ok ? ['good', 'ok'] : missing(g, unheard(g, s.node) ? 'not heard' : 'down');
+  return h('li.card', { key: s.addr, class: !s.ok && `absent ${tone}`, 'data-sentinel': s.node }, h('p.line', link('node', s.node), status(tone, word)), h('p.addr', s.addr));
+}
+
+const quorum = (q) => q && h('p.line',
+  h('span.dim', `${q.reachable} reachable · quorum ${q.required} · majority ${q.majority}`), q.ok ? status('good', 'can fail over') : status('bad', 'cannot fail over'));
+
+function proxy(p) {
+  const tone = p.ok ? 'good' : { stopped: 'idle', leaving: 'busy' }[p.state] ?? 'bad';
+  return h('li.card', { key: p.name, class: tone === 'bad' && 'absent bad', 'data-proxy': p.name },
+    h('p.line', h('span.name', p.name), status(tone, p.state)), h('p.addr', p.address), p.why && h('p.dim', p.why));
+}
+
+const shardTone = (s) => (!s.master ? 'bad' : (s.replicas ?? []).some((r) => r.link !== 'up') ? 'warn' : 'good');
+
+/** ranges reads slots as "0-99,4000". */
+const ranges = (s) => (s.slots ? s.slots.split(',').map((range) => range.split('-').map(Number)).map(([from, to = from]) => ({ from, size: to - from + 1 })) : []);
+
+function cluster(g) {
+  const shards = shardsOf(g);
+  const slots = (s) => ranges(s).reduce((all, r) => all + r.size, 0);
+  const served = shards.filter((s) => s.master).reduce((all, s) => all + slots(s), 0);
+  const one = (s) => h('div.band', { key: s.shard, 'data-shard': s.shard },
+    h('div.caption', h('h3', `Shard ${s.shard}`, s.leaves && h('span.tag', 'leaves')), h('span.dim.slots', { title: s.slots }, `${count(slots(s), 'slot')}${s.slots ? `: ${s.slots}` : ''}`)),
+    tree(g, s));
+  return [
+    h('div.band',
+      h('div.caption', h('h3', 'Slots'), status(served === allSlots ? 'good' : missing(g)[0], `${number(served)} of ${number(allSlots)} have a master`)),
+      h('div.slotmap', { 'aria-hidden': 'true' }, shards.flatMap((s) => ranges(s).filter((r) => r.size >= 16).map((r) => h('span', {
+        class: shardTone(s), '--from': r.from / allSlots, '--size': r.size / allSlots,
+      }, r.size > allSlots / 25 && s.shard)))),
+      g.would_not_survive?.length > 0 && h('p.dim', `It would not survive the loss of: ${g.would_not_survive.join(', ')}.`)),
+    paged('shards', sickFirst(shards, shardTone), (some) => some.map(one), 'It has no shards yet.', 12),
+  ];
+}

@@ -1,0 +1,33 @@
+// Numbers and times as people say them.
+
+export const number = (n) => n.toLocaleString('en');
+
+export const count = (n, one, many = `${one}s`) => `${number(n)} ${n === 1 ? one : many}`;
+
+export function span(ms) {
+  const s = Math.max(0, Math.floor(ms / 1000));
+  if (s < 120) return `${s} s`;
+  if (s < 2 * 3600) return `${Math.floor(s / 60)} min`;
+  return s < 2 * 86400 ? `${Math.floor(s / 3600)} h` : `${Math.floor(s / 86400)} days`;
+}
+
+export function bytes(n) {
+  const power = Math.min(3, Math.floor(Math.log2(Math.max(n, 1)) / 10));
+  return `${Math.round(n / 1024 ** power)} ${['B', 'KiB', 'MiB', 'GiB'][power]}`;
+}
+
+/** known: Go writes the year 1 for a time that is not set. */
+export const known = (at) => Date.parse(at) > 0;
+
+const hour = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' });
+const day = new Intl.DateTimeFormat('en-GB', { day: 'numeric', month: 'short' });
+
+/** clock is in this device's zone, and names the day unless it is today. */
+export function clock(at, now) {
+  const then = new Date(at);
+  return then.toDateString() === new Date(now).toDateString() ? hour.format(then) : `${day.format(then)} ${hour.format(then)}`;
+}
+
+export const capital = (text) => text.charAt(0).toUpperCase() + text.slice(1);
+
+export const sentence = (text) => (text ? capital(text.trim()).replace(/([^.?!])$/, '$1.') : '');

@@ -1,0 +1,50 @@
+// Package page is the page that each coordinator serves: plain files, which speak to the API and to nothing else.
+package page
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/sha256"
+	"embed"
+	"fmt"
+	"net/http"
+	"path"
+	"strings"
+	"time"
+)
+
+//go:embed files
+var files embed.FS
+
+// policy has the browser refuse other hosts, inline code, frames around the page, and each way to make markup of a text.
+const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' blob:; connect-src 'self'; " +
+	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
+
+// Handler serves its files. They hold nothing of a fleet, so they need no token.
+func Handler() http.Handler {
+	// Not by the machine's table of types: with nosniff a wrong entry there would stop the page.
+	types := map[string]string{
+		".html": "text/html; charset=utf-8", ".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml",
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		h := w.Header()
+		h.Set("Content-Security-Policy", policy)
+		h.Set("X-Content-Type-Options", "nosniff")
+		h.Set("Referrer-Policy", "no-referrer")
+		name := cmp.Or(strings.TrimPrefix(r.URL.Path, "/"), "index.html")
+		content, err := files.ReadFile("files/" + name)
+		switch {
+		case err != nil:
+			http.Error(w, "there is no such file; the page is at /, and the API at /v1/", http.StatusNotFound)
+		case r.Method != http.MethodGet && r.Method != http.MethodHead:
+			h.Set("Allow", "GET, HEAD")
+			http.Error(w, "the page is only read; the API is at /v1/", http.StatusMethodNotAllowed)
+		default:
+			h.Set("Content-Type", types[path.Ext(name)])
+			// The browser asks each time, so that it mixes no files of two releases.
+			h.Set("Cache-Control", "no-cache")
+			h.Set("ETag", fmt.Sprintf(`"%.12x"`, sha256.Sum256(content)))
+			http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(content))
+		}
+	})
+}
