@@ -1,0 +1,60 @@
+package page
+
+import (
+	"io/fs"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+func ask(t *testing.T, method, path, etag string) *httptest.ResponseRecorder {
+	t.Helper()
+	r, w := httptest.NewRequestWithContext(t.Context(), method, path, nil), httptest.NewRecorder()
+	r.Header.Set("If-None-Match", etag)
+	Handler().ServeHTTP(w, r)
+	if h := w.Header(); !strings.Contains(h.Get("Content-Security-Policy"), "frame-ancestors 'none'") || h.Get("X-Content-Type-Options") != "nosniff" {
+		t.Errorf("%s %s has the headers %v", method, path, h)
+	}
+	return w
+}
+
+// TestEachFile is served with its type and a tag of its own, makes no markup of a text, and names nothing by an absolute address.
+func TestEachFile(t *testing.T) {
+	forbidden := regexp.MustCompile(`innerHTML|outerHTML|insertAdjacentHTML|document\.write|document\.cookie|localStorage|https?://[^w]|(from |src=|href=|url\(|fetch\()["'\x60]?/`)
+	tags := map[string]string{}
+	err := fs.WalkDir(files, "files", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		path := strings.TrimPrefix(name, "files")
+		got := ask(t, http.MethodGet, path, "")
+		tag := got.Header().Get("ETag")
+		if got.Code != http.StatusOK || got.Header().Get("Content-Type") == "" || tags[tag] != "" {
+			t.Errorf("%s: %d %v", path, got.Code, got.Header())
+		}
+		tags[tag] = path
+		if again := ask(t, http.MethodGet, path, tag); again.Code != http.StatusNotModified {
+			t.Errorf("%s with its tag: %d", path, again.Code)
+		}
+		if found := forbidden.FindString(got.Body.String()); found != "" {
+			t.Errorf("%s has %q", path, found)
+		}
+		return nil
+	})
+	if index := tags[ask(t, http.MethodGet, "/", "").Header().Get("ETag")]; err != nil || index != "/index.html" {
+		t.Errorf("/ is %q; %v", index, err)
+	}
+}
+
+func TestNothingElseIsServed(t *testing.T) {
+	for _, path := range []string{"/js", "/js/", "/page.go", "/../page.go", "/files/index.html", "//index.html"} {
+		if got := ask(t, http.MethodGet, path, ""); got.Code != http.StatusNotFound {
+			t.Errorf("%s: %d", path, got.Code)
+		}
+	}
+	if got := ask(t, http.MethodPost, "/", ""); got.Code != http.StatusMethodNotAllowed {
+		t.Errorf("a POST: %d", got.Code)
+	}
+}

@@ -1,0 +1,109 @@
+//go:build long
+
+package page
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/e2e/page/pagetest"
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/lab"
+	"github.com/redfleet/redfleet/internal/policy"
+)
+
+// markup would be an element, in a text and in an attribute, if anything took it for HTML.
+const markup = `"'><img/src=x/onerror=alert(1)><b>bold</b>&amp;`
+
+// staysText: a view shows it letter by letter, and has no element of it.
+func staysText(t *testing.T, p *pagetest.Page, where string) {
+	t.Helper()
+	p.Await(pagetest.Says(where, markup))
+	holds(t, p, "no markup in "+where, "!"+pagetest.Has("b, img:not(.brand img)"))
+}
+
+// TestWithACLLong has a real Consul decide who sees which buttons.
+func TestWithACLLong(t *testing.T) {
+	t.Parallel()
+	acl := consultest.StartACL(t)
+	s := newSite(t, 4, "--consul", acl.Addr, "--token-file", acl.RootFile(t))
+	token := func(p policy.Policy) string {
+		root := acl.Root(t)
+		if err := root.CreatePolicy(t.Context(), consul.Policy{Name: p.Name(), Rules: p.HCL()}); err != nil {
+			t.Fatal(err)
+		}
+		made, err := root.CreateToken(t.Context(), markup, p.Name())
+		if err != nil {
+			t.Fatal(err)
+		}
+		return made.Secret
+	}
+	s.Await(pagetest.Has("#token:focus"))
+	for _, wrong := range []string{"00000000-1111-2222-3333-444444444444", "two wörds"} {
+		if s.SignIn(wrong) {
+			t.Errorf("%q was let in", wrong)
+		}
+		s.Visit(s.url)
+	}
+
+	s.run("apply", s.add("spec.toml", fmt.Sprintf("[[group]]\nname = \"other\"\ntopology = \"replication\"\nnodes = [\"n1\", \"n2\"]\nport = 6380\nconfig = { syslog-ident = %s }", strconv.Quote(markup))), "--yes", "--wait")
+	s.run("restart", "main", "--yes", "--soak", "1h") // so that an operation has buttons
+	views := []string{"#/", "#/group/main", "#/nodes", "#/node/n1", "#/operations", "#/events", "#/settings", "#/audit"}
+	offers := func(who, secret string, want ...string) {
+		t.Helper()
+		if !s.SignIn(" " + secret + " ") {
+			t.Fatalf("%s was not let in: %s", who, s.Text("main"))
+		}
+		s.Go("#/group/main")
+		s.Await(pagetest.Has(`[data-master]`) + "&&" + pagetest.Has(`[data-phase="soak"]`))
+		if got := s.Verbs(views...); !slices.Equal(got, want) {
+			t.Errorf("%s has buttons for %q, want %q", who, got, want)
+		}
+		t.Logf("page role=%s buttons=%q", who, want)
+	}
+	offers("viewer", token(policy.Viewer(lab.Fleet)))
+	staysText(t, s.Page, ".who")
+	offers("operator-of-main", token(policy.GroupOperator(lab.Fleet, lab.Group, lab.Group)), "failover")
+	s.Go("#/")
+	holds(t, s.Page, "it sees its group alone", "!"+pagetest.Says("body", "other"))
+	secret, err := os.ReadFile(acl.RootFile(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	offers("admin", strings.TrimSpace(string(secret)), "drain", "failover", "operations pause", "restart")
+
+	s.SignIn(token(policy.Operator(lab.Fleet)))
+	s.usersText()
+	s.Visit(s.url)
+	s.Await(pagetest.Has("nav")) // the token outlasts a reload
+	holds(t, s.Page, "the token is kept in the tab alone", "document.cookie === '' && localStorage.length === 0 && sessionStorage.length === 1")
+	s.Click("#sign-out")
+	s.Await(pagetest.Has("#token"))
+	holds(t, s.Page, "nothing is left", "sessionStorage.length === 0 && !"+pagetest.Says("body", "main"))
+}
+
+// usersText follows a token's description, a setting, a label and an error to where they are shown.
+func (s *site) usersText() {
+	s.Go("#/operations")
+	s.press(pagetest.Button("operations pause"), "paused")
+	staysText(s.t, s.Page, ".operation")
+	for view, where := range map[string]string{"#/audit": `[data-audit="operations pause"]`, "#/events": ".events", "#/group/other": ".facts"} {
+		s.Go(view)
+		staysText(s.t, s.Page, where)
+	}
+	holds(s.t, s.Page, "the audit log names the page", "("+`fetch('v1/audit', {headers: {Authorization: 'Bearer ' + sessionStorage.getItem(sessionStorage.key(0))}})`+
+		".then((r) => r.json()).then((log) => log.entries.some((e) => e.via === 'page')))")
+	s.Go("#/settings")
+	s.Await(pagetest.Says(".spec", "<b>bold</b>"))
+
+	s.run("lab", "kill", "n3", "--only", "agent")
+	s.add("n3/agent.toml", "[labels]\nrack = "+strconv.Quote(markup))
+	s.run("lab", "start", "n3")
+	s.Go("#/node/n3")
+	staysText(s.t, s.Page, ".facts")
+}
