@@ -104,6 +104,9 @@ func (m *machine) newModelFleet(agents int) (f *modelFleet, err error) {
 
 func (f *modelFleet) keyFile() string { return filepath.Join(f.dir, "fleet.key") }
 
+// page is where the coordinator serves it.
+func (f *modelFleet) page() string { return fmt.Sprintf("%s.1:%d", f.m.net, fleet.PagePort) }
+
 func (f *modelFleet) startCoordinator() error {
 	addr, proxy, err := f.coordinators.serve(f.m.consul.addr)
 	if err != nil {
@@ -111,7 +114,7 @@ func (f *modelFleet) startCoordinator() error {
 	}
 	f.proxy = proxy
 	config := filepath.Join(f.dir, "coordinator.toml")
-	text := fmt.Sprintf("fleet = %q\nname = \"c1\"\nkey_file = %q\n[consul]\naddress = %q\n", modelFleetName, f.keyFile(), addr)
+	text := fmt.Sprintf("fleet = %q\nname = \"c1\"\nkey_file = %q\nhttp = %q\n[consul]\naddress = %q\n", modelFleetName, f.keyFile(), f.page(), addr)
 	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
 		return err
 	}

@@ -1,0 +1,135 @@
+//go:build long
+
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"runtime/debug"
+	"slices"
+	"strconv"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/redfleet/redfleet/e2e/page/pagetest"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
+)
+
+// TestPageLong measures the page on a modelled fleet. It is a test, and no verb of the bench, since the browser is
+// driven as in the page's tests. `make bench-page` gives it 1,000 agents.
+func TestPageLong(t *testing.T) {
+	agents, err := strconv.Atoi(cmp.Or(os.Getenv("REDFLEET_PAGE_AGENTS"), "9"))
+	if err != nil || agents < 3*perGroup {
+		t.Fatalf("REDFLEET_PAGE_AGENTS is to be a number from %d on", 3*perGroup)
+	}
+	b := pageBench{t: t, fleetBench: fleetBench{window: min(30*time.Second, time.Duration(agents)*100*time.Millisecond), limit: 10 * time.Minute}}
+	b.must(withMachine(t.Context(), builtHere(t), func(m *machine) error {
+		m.net = fmt.Sprintf("127.170.%d", os.Getpid()%250)
+		b.f, err = m.newModelFleet(agents)
+		b.must(err)
+		defer func() { b.must(b.f.close()) }()
+		defer debug.SetGCPercent(debug.SetGCPercent(gcPercent))
+		ctx, end := context.WithCancel(t.Context())
+		daemons, ctx := errgroup.WithContext(ctx)
+		defer func() { end(); b.must(daemons.Wait()) }()
+		b.f.startAgents(ctx, daemons)
+		b.bringUp(ctx)
+		b.look(ctx)
+		return nil
+	}))
+}
+
+type pageBench struct {
+	fleetBench
+	t *testing.T
+	f *modelFleet
+}
+
+func (b pageBench) must(errs ...error) {
+	b.t.Helper()
+	if err := cmp.Or(errs...); err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+func (b pageBench) bringUp(ctx context.Context) {
+	spec := modelSpec(len(b.f.nodes))
+	b.must(b.await(ctx, "all agents have reported", func() error { return b.f.ready(ctx) }))
+	b.must(b.f.migrate(ctx))
+	b.must(b.f.apply(ctx, spec))
+	b.must(b.await(ctx, "all groups serve", func() error { _, err := b.f.serving(ctx, len(spec.Groups)); return err }))
+	b.must(sleep(ctx, min(settle, b.window)))
+}
+
+func (b pageBench) look(ctx context.Context) {
+	b.rest(ctx, "closed")
+	address := "http://" + b.f.page() + "/"
+	p := pagetest.Open(b.t, address+"icon.svg") // the browser's own start is not the page's
+	load := func() float64 {
+		p.Visit(address)
+		shown := p.Expect(pagetest.Has("[data-group]"))()
+		return float64(shown.UnixMilli()) - pagetest.Eval[float64](p, "performance.timeOrigin")
+	}
+	first, again := load(), load()
+	if nodes := pagetest.Eval[string](p, `document.querySelector('[data-sum="Nodes"] .figure').innerText.replace(',', '')`); nodes != strconv.Itoa(len(b.f.nodes)) {
+		b.t.Errorf("the page shows %s nodes", nodes)
+	}
+	b.rest(ctx, "open")
+	var delays []time.Duration
+	for group := range 3 {
+		delays = append(delays, b.killMaster(ctx, p, group))
+	}
+	slices.Sort(delays)
+	b.t.Logf("page nodes=%d first_picture_ms=%.0f reload_ms=%.0f change_median_ms=%d change_most_ms=%d",
+		len(b.f.nodes), first, again, delays[1].Milliseconds(), delays[2].Milliseconds())
+}
+
+// rest tells what the coordinator needs while nothing happens.
+func (b pageBench) rest(ctx context.Context, page string) {
+	s, err := b.f.spend(func() error { return sleep(ctx, b.window) })
+	b.must(err)
+	now, err := usageOf(b.f.coordinator.cmd.Process.Pid)
+	b.must(err)
+	b.t.Logf("page nodes=%d page=%s coordinator_rss_mb=%.1f coordinator_cpu_pct=%.2f coordinator_read_kb_per_s=%.1f",
+		len(b.f.nodes), page, mb(now.rss), 100*s.coordinator.cpu.Seconds()/s.took.Seconds(), float64(s.read)/1e3/s.took.Seconds())
+}
+
+// killMaster gives the time from the new master's report in Consul until the page shows that report.
+func (b pageBench) killMaster(ctx context.Context, p *pagetest.Page, group int) time.Duration {
+	p.Go(fmt.Sprintf("#/group/g%d", group+1))
+	p.Await(pagetest.Has(`.pill[data-state="serving"]`))
+	old := pagetest.Eval[string](p, "document.querySelector('[data-master]').dataset.master")
+	shown := p.Expect(pagetest.Says(fmt.Sprintf("[data-node]:not([data-node=%q]) .tag", old), "master"))
+	var others []string
+	for _, n := range b.f.nodes[group*perGroup : (group+1)*perGroup] {
+		if n.config.Node == old {
+			n.units.server().Signal(syscall.SIGKILL)
+		} else {
+			others = append(others, n.config.Node)
+		}
+	}
+	var reported time.Time
+	bounded, cancel := context.WithTimeout(ctx, b.limit)
+	defer cancel()
+	b.must(poll(bounded, 20*time.Millisecond, "another node reports a master", func() error {
+		reported = time.Now()
+		for _, node := range others {
+			e, _, err := b.f.client.Get(ctx, b.f.keys.Report(node))
+			b.must(err)
+			report, err := records.Decode[fleet.Report](e.Key, e.Value)
+			b.must(err)
+			if slices.ContainsFunc(report.Instances, func(i fleet.InstanceReport) bool { return i.Redis != nil && i.Redis.Role == fleet.RoleMaster }) {
+				return nil
+			}
+		}
+		return errors.New("none does")
+	}))
+	return max(0, shown().Sub(reported))
+}
