@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 )
@@ -70,7 +71,18 @@ func (p *Page) Click(selector string) {
 // Type presses keys, wherever the focus is.
 func (p *Page) Type(keys string) {
 	p.t.Helper()
-	run(p, chromedp.KeyEvent(keys))
+	for _, key := range keys {
+		events := kb.Encode(key)
+		if len(events) == 3 { // the letter goes with the key, as on a keyboard: a page that takes the key gets no letter
+			events[0].Text = events[1].Text
+			events = slices.Delete(events, 1, 2)
+		}
+		for _, e := range events {
+			if _, err := chromedp.Call(p.tab, input.DispatchKeyEvent, *e); err != nil {
+				p.t.Fatal(err)
+			}
+		}
+	}
 }
 
 // drawn: the page has had two frames to draw what it was told.
