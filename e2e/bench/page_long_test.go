@@ -71,7 +71,7 @@ func (b pageBench) bringUp(ctx context.Context) {
 func (b pageBench) look(ctx context.Context) {
 	b.rest(ctx, "closed")
 	address := "http://" + b.f.page() + "/"
-	p := pagetest.Open(b.t, address+"icon.svg") // the browser's own start is not the page's
+	p := pagetest.Open(b.t, "about:blank") // the browser's own start is not the page's
 	load := func() float64 {
 		p.Visit(address)
 		shown := p.Expect(pagetest.Has("[data-group]"))()

@@ -104,7 +104,7 @@ func TestTenThousandNodesLong(t *testing.T) {
 		whole.Groups[group] = modelGroup(group, fleet.GroupServing, nodes...)
 	}
 	m := newModel(t, whole)
-	p := pagetest.Open(t, m.url+"icon.svg") // the browser's own start is not the page's
+	p := pagetest.Open(t, "about:blank") // the browser's own start is not the page's
 	p.Visit(m.url)
 	p.Await(pagetest.Says("h1", "All 2,500 groups are serving"))
 	first := pagetest.Eval[float64](p, "performance.now()")

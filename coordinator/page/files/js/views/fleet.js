@@ -1,9 +1,9 @@
 // The whole fleet: sums, and its groups with the sick ones first.
 import { h } from '../dom.js';
 import { byTone, groupTone, mastersOf, nodeHealth, nodeTone, nodesOf, replicasOf, shardsOf, sick, underWay } from '../health.js';
-import { address, ago, checks, filter, filtered, heading, link, links, paged, section, status, table } from '../parts.js';
-import { state } from '../state.js';
-import { bytes, count, number, sentence } from '../words.js';
+import { address, checks, filter, filtered, heading, link, links, paged, section, status, table } from '../parts.js';
+import { now, state } from '../state.js';
+import { bytes, count, number, sentence, span } from '../words.js';
 import { recentEvents } from './events.js';
 import { operationList } from './operations.js';
 
@@ -48,7 +48,7 @@ function headline(groups, unwell) {
 function sum(title, sorted, words) {
   const shares = Object.entries(words).map(([tone, word]) => ({ tone, word, n: sorted[tone].length })).filter((s) => s.n);
   return h('div.sum', { 'data-sum': title },
-    h('p', h('span.figure', number(shares.reduce((all, s) => all + s.n, 0))), h('span.dim', title)),
+    h('p', h('span.figure', number(shares.reduce((all, s) => all + s.n, 0))), h('span.dim', title.toLowerCase())),
     h('div.meter', { 'aria-hidden': 'true' }, shares.map((s) => h('span', { key: s.tone, class: s.tone, '--share': s.n }))),
     h('p.legend', shares.map((s) => status(s.tone, `${number(s.n)} ${s.word}`))));
 }
@@ -56,19 +56,19 @@ function sum(title, sorted, words) {
 function lastFailover() {
   const e = state.events.all().find((event) => event.kind === 'failover');
   return h('div.sum.last',
-    h('p', h('span.figure', e ? ago(e.at) : 'None'), h('span.dim', 'Last failover')),
-    h('p.legend', e ? [link('group', e.group), h('a', { href: address('replay', e.group, e.id) }, 'Replay')] : h('span.dim', 'among the events that are kept')));
+    h('p', h('span.figure', e ? span(now() - Date.parse(e.at)) : 'No'), h('span.dim', e ? 'since the last failover' : 'failover among the recent events')),
+    e && h('p.legend', h('span', link('group', e.group), `: ${e.what}`), h('a.replay', { href: address('replay', e.group, e.id) }, 'Replay')));
 }
 
 const sickNode = (n) => h('li', { key: n.name }, h('p.line', link('node', n.name), status(nodeHealth(n).tone, nodeHealth(n).word)), h('p.dim', sentence(n.problem)));
 
-const groupTable = (groups) => table(['Group.lead', 'State.plain', 'Master', 'Replicas', 'Sentinels', 'Lag.end'], groups.map(groupRow));
+const groupTable = (groups) => table(['Group.lead', 'State.state', 'Master', 'Replicas', 'Sentinels', 'Lag.end'], groups.map(groupRow));
 
 function groupRow(g) {
   const tone = groupTone(g);
   const replicas = replicasOf(g);
   const lag = Math.max(0, ...replicas.map((r) => r.lag_bytes));
-  const share = (well, all) => (all > 0 && well < all ? status('warn', `${well} of ${all}`) : h('span', { class: !all && 'dim' }, all ? `${well} of ${all}` : '–'));
+  const share = (well, all) => all > 0 && (well < all ? status(tone === 'busy' ? tone : 'warn', `${well} of ${all}`) : `${well} of ${all}`);
   const master = g.topology === 'cluster' ? [share(mastersOf(g).length, shardsOf(g).length), ' shards'] : links('node', mastersOf(g).map((m) => m.node));
   return {
     key: g.name, 'data-group': g.name, 'data-state': g.state, class: sick(tone) && tone,
@@ -78,7 +78,7 @@ function groupRow(g) {
       g.master || g.topology === 'cluster' ? master : h('span.dim', 'none'),
       share(replicas.filter((r) => r.link === 'up').length, replicas.length),
       share(g.sentinels.filter((s) => s.ok).length, g.sentinels.length),
-      lag ? bytes(lag) : h('span.dim', '0'),
+      lag > 0 && bytes(lag),
     ],
   };
 }

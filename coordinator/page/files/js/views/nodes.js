@@ -17,7 +17,7 @@ export function nodesView() {
 
 /** nodeTable tells of all that the machines run, or of one group's instances. */
 export function nodeTable(nodes, group) {
-  const columns = ['Node.lead', 'State.plain', ...(group ? [] : ['Address', 'Zone']), 'Runs.wide', 'Said.tight', '.end'];
+  const columns = ['Node.lead', 'State.state', ...(group ? [] : ['Address', 'Zone']), 'Runs.wide', 'Said.tight', '.end'];
   return table(columns, nodes.map((n) => {
     const { tone, word } = nodeHealth(n);
     const instances = n.instances.filter((i) => !group || i.group === group);
@@ -27,7 +27,7 @@ export function nodeTable(nodes, group) {
         [link('node', n.name), n.problem && h('p.reason', sentence(n.problem))],
         status(tone, word),
         ...(group ? [] : [h('span.addr', n.address), n.zone]),
-        h('span.runs', { class: !n.ok && 'dim' }, instances.slice(0, 6).map((i) => runs(i, !group)), instances.length > 6 && h('span.dim', `+${instances.length - 6}`)),
+        h('span.runs', { class: !n.ok && 'dim' }, !n.ok && instances.length > 0 && h('span.fine', 'was'), instances.slice(0, 6).map((i) => runs(i, !group)), instances.length > 6 && h('span.dim', `+${instances.length - 6}`)),
         ago(n.said_at),
         drain(n, 'small'),
       ],
@@ -44,7 +44,7 @@ export function nodeView(name) {
   const n = state.nodes.get(name);
   if (!n) return [heading(name), empty('The fleet has no such node, or your token does not open it.')];
   const { tone, word } = nodeHealth(n);
-  const instances = (some) => table(['Instance.lead', 'Group', 'Role', 'State.plain'], some.map((i) => ({
+  const instances = (some) => table(['Instance.lead', 'Group', 'Role', 'State.state'], some.map((i) => ({
     key: i.id, cells: [h('span.name', i.id), link('group', i.group), roleOf(i), status(!n.ok ? 'idle' : { running: 'good', held: 'warn' }[i.state] ?? 'busy', n.ok ? i.state : `was ${i.state}`)],
   })));
   return [
@@ -58,6 +58,6 @@ export function nodeView(name) {
           ['engines', n.engines.map((e) => [e.name, e.version, e.problem].filter(Boolean).join(' ')).join(', ')],
           ...Object.entries(n.labels ?? {}).map(([label, value]) => [`labels.${label}`, value || '""']),
         ]))),
-      h('div', recentEvents((e) => e.node === name || e.who === name))),
+      h('div', recentEvents((e) => e.node === name || e.who === `agent ${name}`))),
   ];
 }

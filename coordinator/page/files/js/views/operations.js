@@ -34,7 +34,7 @@ function running(o) {
     h('p.dim.fine', links('group', o.groups), o.groups.length > 0 && ' · ', `by ${o.by}, `, ago(o.at)));
 }
 
-const ended = (operations) => table(['Operation.lead', 'State.plain', 'Groups', 'By', 'Asked.tight', 'Took.end'], operations.map((o) => ({
+const ended = (operations) => table(['Operation.lead', 'State.state', 'Groups', 'By', 'Asked.tight', 'Took.end'], operations.map((o) => ({
   ...marked(o),
   cells: [[h('span.name', capital(o.what)), h('p.reason', o.outcome)], status(operationHealth(o).tone, operationHealth(o).word),
     o.groups.length > 0 && links('group', o.groups), o.by, time(o.at), span(Date.parse(o.since) - Date.parse(o.at))],

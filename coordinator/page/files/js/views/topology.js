@@ -1,4 +1,4 @@
-// A group as it is wired now: proxies, each master with its replicas and their links, and the sentinels.
+// A group as it is wired now: each master with its replicas and their links, the sentinels, and the proxies.
 import { makeMaster } from '../actions.js';
 import { h } from '../dom.js';
 import { groupTone, shardsOf, sickFirst } from '../health.js';
@@ -10,9 +10,9 @@ const allSlots = 16384;
 
 export function topology(g) {
   return h('div.topology.panel',
-    g.proxies?.length > 0 && band('Proxies', null, g.proxies.map(proxy)),
     g.topology === 'cluster' ? cluster(g) : h('div.band', tree(g, shardsOf(g)[0])),
-    g.sentinels.length > 0 && band('Sentinels', quorum(g.quorum), g.sentinels.map((s) => sentinel(g, s))));
+    g.sentinels.length > 0 && band('Sentinels', quorum(g.quorum), g.sentinels.map((s) => sentinel(g, s))),
+    g.proxies?.length > 0 && band('Proxies', null, g.proxies.map(proxy)));
 }
 
 const band = (title, beside, cards) => h('div.band', { key: title }, h('div.caption', h('h3', title), beside), h('ul.cards', cards));
@@ -29,10 +29,10 @@ function tags(g, node) {
 
 function tree(g, shard) {
   const m = shard.master;
-  const [tone, word] = missing(g, 'no master');
+  const [tone, word] = [missing(g)[0], 'no master'];
   return h('div.tree',
-    m ? h('div.card.master', { 'data-master': m.node }, h('p.role', 'master'), h('p.line', link('node', m.node), tags(g, m.node)), h('p.addr', m.addr))
-      : h('div.card.absent', { class: tone }, h('p.role', 'master'), h('p.line', status(tone, word))),
+    m ? h('div.card.master', { 'data-master': m.node }, h('p.line', link('node', m.node), h('span.role', 'master'), tags(g, m.node)), h('p.addr', m.addr))
+      : h('div.card.absent', { class: tone }, status(tone, word)),
     h('ul.replicas', (shard.replicas ?? []).map((r) => replica(g, shard, r))));
 }
 
@@ -42,13 +42,13 @@ function replica(g, shard, r) {
   return h('li', { key: r.addr, class: !up && 'cut', 'data-replica': r.node, 'data-link': r.link },
     h('span.wire', { class: tone }, status(tone, word)),
     h('div.card', { class: !up && `absent ${tone}` },
-      h('div', h('p.role', 'replica'), h('p.line', link('node', r.node), tags(g, r.node)), h('p.addr', r.addr)),
+      h('div', h('p.line', link('node', r.node), h('span.role', 'replica'), tags(g, r.node)), h('p.addr', r.addr)),
       up && shard.master && !g.drained?.includes(r.node) && makeMaster(g, shard, r.node)));
 }
 
 function sentinel(g, s) {
   const [tone, word] = s.ok ? ['good', 'ok'] : missing(g, unheard(g, s.node) ? 'not heard' : 'down');
-  return h('li.card', { key: s.addr, class: !s.ok && `absent ${tone}`, 'data-sentinel': s.node }, h('p.line', link('node', s.node), status(tone, word)), h('p.addr', s.addr));
+  return h('li.card', { key: s.addr, class: !s.ok && `absent ${tone}`, 'data-sentinel': s.node }, h('p', link('node', s.node)), status(tone, word), h('p.addr', s.addr));
 }
 
 const quorum = (q) => q && h('p.line',
@@ -57,7 +57,7 @@ const quorum = (q) => q && h('p.line',
 function proxy(p) {
   const tone = p.ok ? 'good' : { stopped: 'idle', leaving: 'busy' }[p.state] ?? 'bad';
   return h('li.card', { key: p.name, class: tone === 'bad' && 'absent bad', 'data-proxy': p.name },
-    h('p.line', h('span.name', p.name), status(tone, p.state)), h('p.addr', p.address), p.why && h('p.dim', p.why));
+    h('p.name', p.name), status(tone, p.state), h('p.addr', p.address), p.why && h('p.dim.fine', p.why));
 }
 
 const shardTone = (s) => (!s.master ? 'bad' : (s.replicas ?? []).some((r) => r.link !== 'up') ? 'warn' : 'good');
