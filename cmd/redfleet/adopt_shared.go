@@ -109,10 +109,10 @@ func (a *adoptFlags) showShared(l leavingShared) error {
 
 func (a *adoptFlags) agree(ctx context.Context, e *editor, id string) (fleet.Request, error) {
 	for try := 1; ; try++ {
-		r, err := holdOnce(ctx, &a.conn, e, id, "agreed", func(_ fleet.World, r fleet.Request, by string) (fleet.Request, *fleet.SpecRecord, error) {
+		r, err := holdOnce(ctx, e, id, "agreed", func(_ fleet.World, r fleet.Request, by string) (fleet.Request, *fleet.SpecRecord, error) {
 			r.Agreed, r.Waits = by, ""
 			return r, nil, nil
-		})
+		}, nil)
 		if !errors.Is(err, consul.ErrConflict) || try == holdTries {
 			return r, err
 		}

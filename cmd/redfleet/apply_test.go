@@ -218,7 +218,7 @@ func TestManyGroupsInOneApply(t *testing.T) {
 // editor has read the fleet as it is now.
 func (s *site) editor() *editor {
 	s.t.Helper()
-	e := &editor{name: "shop", client: s.client, warn: io.Discard}
+	e := &editor{conn: &connection{}, name: "shop", client: s.client, warn: io.Discard}
 	if err := e.read(s.t.Context()); err != nil {
 		s.t.Fatal(err)
 	}

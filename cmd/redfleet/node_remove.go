@@ -213,7 +213,7 @@ func (f *removeFlags) followMoves(cmd *cobra.Command, moves []rehearsal.Options,
 			for j := i + 1; j < len(moves); j++ {
 				_ = withdraw(cmd.Context(), moves[j], requests[j]) // one that has begun goes on, which harms nobody
 			}
-			_, aborted := held(cmd, &f.conn, r.ID, "aborted", abort)
+			_, aborted := held(cmd, &f.conn, r.ID, "aborted", abort, nil)
 			return errors.Join(err, aborted)
 		}
 	}
