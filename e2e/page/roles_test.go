@@ -68,7 +68,7 @@ func TestWithACLLong(t *testing.T) {
 	}
 	offers("viewer", token(policy.Viewer(lab.Fleet)))
 	staysText(t, s.Page, ".who")
-	offers("operator-of-main", token(policy.GroupOperator(lab.Fleet, lab.Group, lab.Group)), "failover")
+	offers("operator-of-main", token(policy.GroupOperator(lab.Fleet, lab.Group, lab.Group)), "failover", "operations pause", "restart")
 	s.Go("#/")
 	holds(t, s.Page, "it sees its group alone", "!"+pagetest.Says("body", "other"))
 	secret, err := os.ReadFile(acl.RootFile(t))

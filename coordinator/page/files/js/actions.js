@@ -19,7 +19,7 @@ export function makeMaster(g, shard, to) {
     title: `Move the master of ${cluster ? `shard ${shard.shard} of ` : ''}${g.name} to ${to}`,
     command: `redfleet failover ${g.name}${cluster ? ` --shard ${shard.shard}` : ''} --to ${to}`,
     body: { group: g.name, to, ...(cluster && { shard: [shard.shard] }) },
-  }, cluster ? undefined : g.name, { class: 'small', 'data-to': to }); // a cluster needs an operator of the whole fleet
+  }, g.name, { class: 'small', 'data-to': to });
 }
 
 export const restart = (g) => button({
@@ -37,7 +37,7 @@ export function drain(n, kind) {
 export function hold(o) {
   const one = (word, label, says) => button({
     verb: `operations ${word}`, label, says, title: `${label}: ${o.what}`, command: `redfleet operations ${word} ${o.id}`, body: { id: o.id },
-  }, undefined, { class: 'small' });
+  }, o.groups?.length === 1 ? o.groups[0] : undefined, { class: 'small' });
   return [
     o.paused || o.halted
       ? one('resume', 'Resume', 'It goes on where it was, from what the coordinator sees then.')
