@@ -88,7 +88,7 @@ func (f *drillFlags) failover(cmd *cobra.Command, group string) error {
 		return f.byCoordinator(cmd, o, w)
 	}
 	var noKey error
-	if f.conn.holder == nil {
+	if !errors.Is(err, consul.ErrDenied) {
 		o.Key, noKey = f.conn.loadKey()
 	}
 	var found rehearsal.Finding

@@ -37,7 +37,7 @@ func withFolders(t *testing.T) (*consultest.ACL, *consul.Client) {
 	return acl, root
 }
 
-func shown(t *testing.T, got outcome) string {
+func roleIn(t *testing.T, got outcome) string {
 	t.Helper()
 	var doc roleDocument
 	if err := json.Unmarshal([]byte(got.stdout), &doc); err != nil {
@@ -78,7 +78,7 @@ func TestRoles(t *testing.T) {
 		{without(ofMain(role.Admin), keys.Desk(fleet.Desk{Group: "main", Admin: true})), "map[main:operator]"},
 		{without(ofMain(role.Operator), keys.Folder("main")), "map[]"},
 	} {
-		if got := shown(t, under(t, acl, c.Policy, "role", "show", "-o", "json")); got != c.want {
+		if got := roleIn(t, under(t, acl, c.Policy, "role", "show", "-o", "json")); got != c.want {
 			t.Errorf("%s with %d rules is %s, want %s", c.Name(), len(c.Rules), got, c.want)
 		}
 	}
@@ -92,6 +92,9 @@ func TestRoles(t *testing.T) {
 		}
 	}
 
+	redfleet(t, "role", "show", "--fleet", "shop", "--consul", acl.Addr).want(t, exitGood, "no role in fleet shop", "")
+	redfleet(t, "role", "show", "--fleet", "shop", "--consul", acl.Addr, "--token-file", file(t, "token", "99999999-2222-3333-4444-555555555555\n")).
+		want(t, exitOther, "", "does not know this token")
 	operator := policy.OfFleet("shop", role.Operator)
 	got := under(t, acl, operator, "group", "remove", "main")
 	got.want(t, exitOther, "", "needs the role admin in the whole fleet, where this token has operator")

@@ -40,6 +40,7 @@ func (s *site) ownGroup() {
 	}
 	s.must("apply", s.file("all.toml", strings.Replace(s.must("spec", "show"), "66", "55", 1)+"\n"), "--yes", "--wait") // for spec diff and revert
 	s.wants(operator, 0, "shard 2", "failover", "shards", "--shard", "2", "--yes")
+	s.must("failover", "shards", "--shard", "2", "--yes") // back, or the coordinator brings the masters apart in the midst of the table
 	s.wants(s.person("operator", "main"), 0, "", "restart", "main", "--yes", "--soak", "0", "--skip-gate", "fsync,latency,disk,memory", "--wait")
 
 	var log audit.Log

@@ -27,9 +27,9 @@ type table struct {
 	*site
 	holders []holder
 	page    *pagetest.Page
-	// signed is whose token the page has, and in whether that was let in.
+	// signed is whose token the page has, and out those whom it has not let in.
 	signed string
-	in     bool
+	out    map[string]bool
 	cells  map[[2]string]string
 	onPage map[string]bool
 	tried  int
@@ -41,7 +41,7 @@ type table struct {
 func TestRolesLong(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	tb := &table{site: s, cells: map[[2]string]string{}, onPage: map[string]bool{}, page: pagetest.Open(t, "http://"+s.api+"/"),
+	tb := &table{site: s, cells: map[[2]string]string{}, onPage: map[string]bool{}, out: map[string]bool{}, page: pagetest.Open(t, "http://"+s.api+"/"),
 		holders: []holder{{name: "none"}, s.holder("wrong", s.file("wrong.token", "99999999-2222-3333-4444-555555555555")), s.ended()}}
 	for _, group := range []string{"other", "main", ""} {
 		for _, r := range role.All() {
@@ -158,14 +158,17 @@ func (tb *table) byAPI(h holder, tr trial) bool {
 // byPage waits for what the API has just allowed, and looks once for what it has not.
 func (tb *table) byPage(h holder, tr trial) bool {
 	p, selector := tb.page, cmp.Or(tr.button, tr.sight)
-	if tb.signed != h.name {
-		pagetest.Eval[bool](p, "sessionStorage.clear(), true")
-		p.Visit("http://" + tb.api + "/")
-		p.Await(pagetest.Has("#token"))
-		tb.signed, tb.in = h.name, h.secret != "" && p.SignIn(h.secret)
+	if !tb.out[h.name] && tb.signed != h.name {
+		if h.secret == "" { // the first of all
+			p.Await(pagetest.Has("#token, nav"))
+			tb.out[h.name] = !pagetest.Eval[bool](p, pagetest.Has("nav"))
+		} else if tb.out[h.name] = !p.SignIn(h.secret); tb.out[h.name] {
+			p.Visit("http://" + tb.api + "/")
+		}
+		tb.signed = h.name
 	}
-	if !tb.in {
-		return pagetest.Eval[bool](p, pagetest.Has("nav"))
+	if tb.out[h.name] {
+		return false
 	}
 	if p.Go(tr.view); strings.Contains(tb.cells[[2]string{tr.verb, h.name}], "A") {
 		p.Await(pagetest.Has(selector))

@@ -10,6 +10,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
+// anonymous is the accessor that every Consul has for who has no token.
+const anonymous = "00000000-0000-0000-0000-000000000002"
+
 // Of asks Consul who the client's token is in a fleet. consul.ErrDenied: Consul does not know it, or it has ended.
 func Of(ctx context.Context, c *consul.Client, name string) (Holder, error) {
 	h := Holder{Groups: map[string]Role{}}
@@ -17,6 +20,9 @@ func Of(ctx context.Context, c *consul.Client, name string) (Holder, error) {
 	if errors.Is(err, consul.ErrNoACL) {
 		h.Fleet = Admin
 		return h, nil
+	}
+	if errors.Is(err, consul.ErrDenied) { // Consul describes none to who sends none; one that it does not know fails below
+		token, err = consul.Token{Description: "Anonymous Token", Accessor: anonymous}, nil
 	}
 	if err != nil {
 		return h, err
