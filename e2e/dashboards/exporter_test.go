@@ -43,8 +43,8 @@ const (
 const (
 	// byScrapes are series that come and go with the times of a scrape's own commands.
 	byScrapes = `^redis_(commands_latencies|latency_percentiles)_usec`
-	// unsteady values go up and down by themselves, or by being asked for.
-	unsteady = `^redis_(exporter_|instantaneous_|client_recent_|io_threads_active|allocator_(frag|rss|muzzy)|mem_clients|mem_fragmentation_bytes|` +
+	// unsteady values go up and down by themselves, as the hz of a sentinel, or by being asked for.
+	unsteady = `^redis_(exporter_|hz|instantaneous_|client_recent_|io_threads_active|allocator_(frag|rss|muzzy)|mem_clients|mem_fragmentation_bytes|` +
 		`sentinel_master_last_ok|master_last_io|connected_slave_lag|db_avg_ttl|memory_used_dataset)`
 	// Memory in use is roughly the same; the exporter's own connection and its clock make two values differ by one.
 	roughly = `^redis_(mem_|memory_used|allocator_)`
