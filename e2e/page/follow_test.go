@@ -81,8 +81,8 @@ func TestFollowsALostNodeLong(t *testing.T) {
 func (s *site) replays() {
 	s.Screen(1280, 800, "light")
 	s.Click(".sum.last a[href^='#/replay/main/']")
-	s.Await("document.querySelector('.picture img[src^=\"blob:\"]')?.naturalWidth > 0 || " + pagetest.Has(".note"))
-	holds(s.t, s.Page, "the replay is drawn", pagetest.Has(".picture img"))
+	s.Await("document.querySelector('img.picture[src^=\"blob:\"]')?.naturalWidth > 0 || " + pagetest.Has(".note"))
+	holds(s.t, s.Page, "the replay is drawn", pagetest.Has("img.picture"))
 	s.shoot("replay")
 }
 

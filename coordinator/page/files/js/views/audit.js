@@ -1,10 +1,10 @@
 // Who did what.
 import { get } from '../api.js';
 import { h } from '../dom.js';
-import { fetched, filter, filtered, heading, paged, status, table, time } from '../parts.js';
+import { fetched, filter, filtered, heading, paged, table, time } from '../parts.js';
 import { newestEvent } from './events.js';
 
-const command = (a) => [a.verb, ...(a.args ?? [])].join(' ');
+const command = (a) => [a.verb, ...a.args].join(' ');
 
 export function auditView() {
   const read = async () => (await (await get('audit')).json()).entries.sort((a, b) => (a.id < b.id ? 1 : -1));
@@ -13,8 +13,8 @@ export function auditView() {
 }
 
 function details(a) {
-  const made = [a.plan && `plan ${a.plan}`, ...(a.operations ?? []).map((id) => `operation ${id}`)].filter(Boolean).join(' · ');
-  return [a.refused && h('p', status('warn', 'refused'), a.refused !== true && ` ${a.refused}`), [...(a.changes ?? []), made].map((line) => line && h('p.reason', line))];
+  const made = [a.plan && `plan ${a.plan}`, ...a.operations.filter(Boolean).map((id) => `operation ${id}`)].filter(Boolean).join(' · ');
+  return [...(a.changes ?? []), made].map((line) => line && h('p.reason', line));
 }
 
 const entries = (some) => table(['When.tight', 'What.lead', 'Who', 'From', 'Through.tight'], some.map((a) => ({

@@ -27,10 +27,12 @@ export function recentEvents(about, group) {
 }
 
 /** eventList leaves out the name of the group whose view it is in. */
-export const eventList = (events, group) => h('ul.events.panel', events.map((e) => h('li', { key: e.id, 'data-event': e.id, 'data-kind': e.kind },
+export const eventList = (events, group, current) => h('ul.events.panel', events.map((e) => h('li', { key: e.id, 'data-kind': e.kind, 'aria-current': e.id === current && 'true' },
   time(e.at),
   h('p.where', !group && e.group && h('span', links('group', groupsOf(e), 2)), e.node && link('node', e.node), e.who !== `agent ${e.node}` && h('span.dim', e.who)),
   h('div.what', h('p', e.what, e.kind === 'failover' && [' ', h('a.replay', { href: address('replay', e.group, e.id) }, 'Replay')]), e.why && h('p.dim.why', { title: e.why }, e.why)))));
+
+export const failoversOf = (group) => state.events.all().filter((e) => e.kind === 'failover' && e.group === group);
 
 /** newestEvent changes when a verb or a daemon did something, so that documents are read again. */
 export const newestEvent = () => state.events.all().find((e) => e.kind !== 'sentinel')?.id ?? '';

@@ -4,7 +4,7 @@ import { h } from '../dom.js';
 import { groupTone, groupsOf, nodeTone, nodesOf, sickFirst, underWay } from '../health.js';
 import { checks, empty, facts, heading, paged, section, status } from '../parts.js';
 import { state } from '../state.js';
-import { eventList, recentEvents } from './events.js';
+import { eventList, failoversOf, recentEvents } from './events.js';
 import { nodeTable } from './nodes.js';
 import { operationList } from './operations.js';
 import { topology } from './topology.js';
@@ -14,7 +14,7 @@ export function groupView(name) {
   if (!g) return [heading(name), empty('The fleet has no such group, or your token does not open it.')];
   const about = (e) => groupsOf(e).includes(name);
   const running = state.operations.all().filter((o) => underWay(o) && o.groups.includes(name));
-  const failovers = state.events.all().filter((e) => e.kind === 'failover' && about(e));
+  const failovers = failoversOf(name);
   const nodes = sickFirst(nodesOf(g).map((node) => state.nodes.get(node)).filter(Boolean), nodeTone);
   return [
     heading(name, h('span.pill', { class: groupTone(g), 'data-state': g.state }, status(groupTone(g), g.state)), h('div.actions', moveMaster(g), restart(g))),

@@ -45,7 +45,8 @@ export function nodeView(name) {
   if (!n) return [heading(name), empty('The fleet has no such node, or your token does not open it.')];
   const { tone, word } = nodeHealth(n);
   const instances = (some) => table(['Instance.lead', 'Group', 'Role', 'State.state'], some.map((i) => ({
-    key: i.id, cells: [h('span.name', i.id), link('group', i.group), roleOf(i), status(!n.ok ? 'idle' : { running: 'good', held: 'warn' }[i.state] ?? 'busy', n.ok ? i.state : `was ${i.state}`)],
+    key: i.id, cells: [h('span.name', i.id), link('group', i.group), roleOf(i),
+      n.ok ? status({ running: 'good', held: 'warn' }[i.state] ?? 'busy', i.state) : h('span.dim', `was ${i.state}`)],
   })));
   return [
     heading(name, h('span.pill', { class: tone, 'data-state': word }, status(tone, word)), h('div.actions', drain(n))),

@@ -1,8 +1,9 @@
 // One failover on one time line. The coordinator draws it; as an image it can run nothing.
 import { get } from '../api.js';
 import { h } from '../dom.js';
-import { fetched, heading, link, time } from '../parts.js';
+import { fetched, heading, link, paged, section } from '../parts.js';
 import { now, state } from '../state.js';
+import { eventList, failoversOf } from './events.js';
 
 // What the sentinels and proxies saw is told for a while after the failover.
 const lateNews = 60_000;
@@ -17,14 +18,14 @@ export function replayView(group, event) {
     image = URL.createObjectURL(new Blob([svg], { type: 'image/svg+xml' }));
     return image;
   };
-  const stamp = e && now() - Date.parse(e.at) < lateNews ? state.events.all()[0].id : '';
+  const stamp = e && now() - Date.parse(e.at) < lateNews ? state.events.all().find((other) => other.group === group)?.id ?? '' : '';
   const told = async () => (await get('replay', { group, ...(event && { event }), output: 'table' })).text();
   return [
-    heading('Replay of a failover'),
-    h('p.verdict', link('group', group), e && [' at ', time(e.at), `: ${e.what}`]),
-    fetched('image', stamp, read, (src) => [
-      h('div.picture.panel', { tabindex: 0 }, h('img', { src, alt: `The time line of this failover of ${group}; the same in words follows` })),
-      h('details', h('summary', 'In words'), fetched('words', stamp, told, (text) => h('pre.spec.panel', text))),
-    ]),
+    heading(['A failover of ', link('group', group)]),
+    h('div.columns.replayed',
+      h('div', section('Replay', null, fetched('image', stamp, read, (src) => h('img.picture.panel', { src, alt: 'Its time line; the same follows in words' })))),
+      h('div',
+        section('Failovers', null, paged('failovers', failoversOf(group), (some) => eventList(some, group, event), 'None are kept.', 6)),
+        h('details', h('summary', 'The replay in words'), fetched('words', stamp, told, (text) => h('pre.spec.panel', text))))),
   ];
 }
