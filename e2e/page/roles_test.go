@@ -13,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/page/pagetest"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/lab"
 	"github.com/redfleet/redfleet/internal/policy"
 )
@@ -43,7 +44,7 @@ func TestWithACLLong(t *testing.T) {
 		}
 		return made.Secret
 	}
-	s.Await(pagetest.Has("#token:focus"))
+	s.Await("document.activeElement.id === 'token'")
 	for _, wrong := range []string{"00000000-1111-2222-3333-444444444444", "two wörds"} {
 		if s.SignIn(wrong) {
 			t.Errorf("%q was let in", wrong)
@@ -96,8 +97,9 @@ func (s *site) usersText() {
 		s.Go(view)
 		staysText(s.t, s.Page, where)
 	}
-	holds(s.t, s.Page, "the audit log names the page", "("+`fetch('v1/audit', {headers: {Authorization: 'Bearer ' + sessionStorage.getItem(sessionStorage.key(0))}})`+
-		".then((r) => r.json()).then((log) => log.entries.some((e) => e.via === 'page')))")
+	visit(s.Page, "#/audit")
+	holds(s.t, s.Page, "the audit log names the page", pagetest.Says(`[data-audit="operations pause"] [data-title="Through"]`, "page"))
+	holds(s.t, s.Page, "it names the operation", pagetest.Says(`[data-audit="restart"]`, "operation "+s.operations(fleet.RequestRollout)[0].ID))
 	s.Go("#/settings")
 	s.Await(pagetest.Says(".spec", "<b>bold</b>"))
 

@@ -13,7 +13,7 @@ export function auditView() {
 }
 
 function details(a) {
-  const made = [a.plan && `plan ${a.plan}`, ...a.operations.filter(Boolean).map((id) => `operation ${id}`)].filter(Boolean).join(' · ');
+  const made = [a.plan && `plan ${a.plan}`, ...a.operations.map((id) => `operation ${id}`)].filter(Boolean).join(' · ');
   return [...(a.changes ?? []), made].map((line) => line && h('p.reason', line));
 }
 
