@@ -95,6 +95,10 @@ e2e-cluster: deps ## a cluster with 200,000 keys is scaled, rebalanced, restarte
 	@REDFLEET_CLUSTER_FULL=1 go test -tags long -count=1 -vet=off -parallel=1 -timeout=30m -v ./e2e/cluster | \
 		sed -uE 's/^ +[a-z_]+\.go:[0-9]+: (change kind=)/\1/'
 
+.PHONY: e2e-roles
+e2e-roles: deps consul ## each role against each verb, by command line, API and page: the table of docs/roles.md
+	@go test -tags long -count=1 -vet=off -timeout=15m -v ./e2e/roles
+
 .PHONY: e2e-slots
 e2e-slots: deps ## slots move on four engines, with a kill at each step, and under 50,000 writes a second
 	@.ci/engines --fetch redis-7.4.7 redis-8.8.0 valkey-9.1.0
@@ -105,6 +109,11 @@ e2e-slots: deps ## slots move on four engines, with a kill at each step, and und
 e2e-proxy: deps build ## failover, drain, restart, crash, and a proxy's upgrade and move, under nine clients that know one address
 	@.ci/install clients
 	go run ./e2e/bench proxied
+
+.PHONY: e2e-dashboards
+e2e-dashboards: deps consul ## real Prometheus on a lab: each query of the dashboards has data; then the metrics beside redis_exporter's
+	@.ci/install clients
+	@go test -tags long -count=1 -vet=off -v ./e2e/dashboards | sed -uE 's/^ +[a-z_]+\.go:[0-9]+: (dashboard|exporter) /\1 /'
 
 .PHONY: e2e-suite
 e2e-suite: deps build ## Redis's own tests at a server and through a proxy: those that fail only there
