@@ -27,8 +27,8 @@ port = 6381
 `
 
 // TestFollowsALostNodeLong: groups come up, a master is moved by its button, and then dies with its node.
+// It runs alone, as most do that measure a time.
 func TestFollowsALostNodeLong(t *testing.T) {
-	t.Parallel()
 	s := newSite(t, 0, "--nodes", "4", "--proxy")
 	s.Await(pagetest.Says("h1", "main is serving"))
 	s.follows("bring-up", pagetest.Has(`[data-group="sessions"][data-state="serving"]`),
@@ -127,9 +127,8 @@ func TestFollowsARolloutLong(t *testing.T) {
 	}
 }
 
-// TestClusterLong: its shards have all slots, and the master of one of them moves by its button.
-func TestClusterLong(t *testing.T) {
-	t.Parallel()
+// TestShardsLong: those of a cluster have all slots, and the master of one of them moves by its button.
+func TestShardsLong(t *testing.T) {
 	s := newSite(t, 2, "--topology", "cluster")
 	s.Go("#/group/main")
 	s.Await(pagetest.Says(".topology", "16,384 of 16,384 have a master"))

@@ -93,7 +93,6 @@ func modelNode(name, group, problem string) *api.Node {
 
 // TestTenThousandNodesLong: the page draws the sick ones and a page of the rest, and a change leaves focus and scrolling alone.
 func TestTenThousandNodesLong(t *testing.T) {
-	t.Parallel()
 	whole := api.Picture{Whole: true, Fleet: api.Fleet{Name: "large"}, Groups: map[string]*api.Group{}, Nodes: map[string]*api.Node{}}
 	for i := range 2500 {
 		group, nodes := fmt.Sprint("g", i), make([]string, 4)

@@ -16,6 +16,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/lab"
 	"github.com/redfleet/redfleet/internal/policy"
+	"github.com/redfleet/redfleet/internal/role"
 )
 
 // markup would be an element, in a text and in an attribute, if anything took it for HTML.
@@ -67,9 +68,9 @@ func TestWithACLLong(t *testing.T) {
 		}
 		t.Logf("page role=%s buttons=%q", who, want)
 	}
-	offers("viewer", token(policy.Viewer(lab.Fleet)))
+	offers("viewer", token(policy.OfFleet(lab.Fleet, role.Viewer)))
 	staysText(t, s.Page, ".who")
-	offers("operator-of-main", token(policy.GroupOperator(lab.Fleet, lab.Group, lab.Group)), "failover", "operations pause", "restart")
+	offers("operator-of-main", token(policy.OfGroup(lab.Fleet, lab.Group, lab.Fleet+"-"+lab.Group, role.Operator)), "failover", "operations pause", "restart")
 	s.Go("#/")
 	holds(t, s.Page, "it sees its group alone", "!"+pagetest.Says("body", "other"))
 	secret, err := os.ReadFile(acl.RootFile(t))
@@ -78,7 +79,7 @@ func TestWithACLLong(t *testing.T) {
 	}
 	offers("admin", strings.TrimSpace(string(secret)), "drain", "failover", "operations pause", "restart")
 
-	s.SignIn(token(policy.Operator(lab.Fleet)))
+	s.SignIn(token(policy.OfFleet(lab.Fleet, role.Operator)))
 	s.usersText()
 	s.Visit(s.url)
 	s.Await(pagetest.Has("nav")) // the token outlasts a reload

@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 	dir, err := os.MkdirTemp("", "redfleet-page-")
 	var out []byte
 	if err == nil {
-		build := exec.CommandContext(context.Background(), "go", "build", "-buildvcs=false", "-o", dir, "github.com/redfleet/redfleet/cmd/redfleet")
+		build := exec.CommandContext(context.Background(), "go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", dir, "github.com/redfleet/redfleet/cmd/redfleet")
 		out, err = build.CombinedOutput()
 	}
 	if err == nil {
