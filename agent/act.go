@@ -8,6 +8,7 @@ import (
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/observe"
+	"github.com/redfleet/redfleet/agent/witness"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -36,6 +37,7 @@ func (a *agent) do(ctx context.Context, s converge.Step) error {
 		a.otherAt = time.Time{} // which engine it is decides on what it reads
 		a.renewEngines(ctx, true)
 	}
+	began := a.now()
 	err = unwritable(a.applier.Do(ctx, s, t), a.cfg.DataDir)
 	if err == nil && s.Fenced && !a.applier.UnitsFence && !a.series[g.ID] { // else it was systemd, see tellHeld
 		a.pub.Tell(fleet.Event{Group: g.Group, What: started(g, s), Why: s.Reason})
@@ -51,6 +53,9 @@ func (a *agent) do(ctx context.Context, s converge.Step) error {
 		return nil // reported as a check of its own
 	case converge.Promote:
 		a.observer.AskedHeir(s.Instance)
+		if err == nil && !s.Again {
+			a.mark(g, witness.AskedHeir(&g, s.Master, began))
+		}
 	case converge.TryWrite:
 		a.observer.TriedWrite(s.Instance, err == nil)
 	}

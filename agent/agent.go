@@ -51,6 +51,7 @@ type agent struct {
 	roles    *roles
 	gate     *gate
 	foreign  *foreign
+	ears     *ears
 
 	node      state.Node
 	goal      *fleet.Goal
@@ -129,6 +130,7 @@ func prepare(ctx context.Context, o Options) (*agent, error) {
 		passwords: map[string]opened{}, logins: map[fleet.InstanceID]logins{}, failed: map[fleet.InstanceID]failure{}, held: map[fleet.InstanceID]string{}, series: map[fleet.InstanceID]bool{}, said: map[fleet.InstanceID]said{}, troubles: map[string]trouble{}, lastRole: map[fleet.InstanceID]fleet.Role{},
 		reigns: map[fleet.InstanceID]reign{}, followed: map[fleet.InstanceID]fleet.Addr{}, succeeded: map[fleet.InstanceID]succeeded{}, doubted: map[fleet.InstanceID]doubted{}, gaveWay: map[fleet.InstanceID]string{},
 	}
+	a.ears = newEars(a.cfg.Node)
 	a.claims, a.byHand = newClaims(a.offers.wakeUp), map[fleet.InstanceID]byHand{}
 	boot, err := ulid.New(ulid.Timestamp(a.now()), a.outside.Random)
 	if err != nil {
@@ -226,6 +228,7 @@ func (a *agent) hearConsul(what string, err error) {
 func (a *agent) close() {
 	a.gate.close()
 	a.claims.close()
+	a.ears.work.Wait()
 	a.observer.Close()
 	if err := a.units.Close(); err != nil {
 		a.log.WithError(err).Warn("the supervisor did not close cleanly")

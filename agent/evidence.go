@@ -225,6 +225,7 @@ func (x *succession) request(ctx context.Context, d evidence.Decision) error {
 		return &leftError{"no-sentinel", d.Sentinel + " runs no sentinel of the group"}
 	}
 	via := redis.Network{Dialer: x.a.outside.Network}
+	asked := fleet.Mark{At: x.a.now(), Word: fleet.MarkAsked, Of: x.a.cfg.Node, To: d.Sentinel}
 	err := x.a.effects.Do(ctx, LabelAsk, func(ctx context.Context) error {
 		// As late as can be: a machine that stood still since the last look may find the
 		// sentinels at a failover of their own (hazard S18).
@@ -242,6 +243,7 @@ func (x *succession) request(ctx context.Context, d evidence.Decision) error {
 	case redis.Refused(err):
 		return &leftError{"refused", err.Error()}
 	}
+	x.a.mark(x.g, asked)
 	why := d.Reason
 	if err != nil {
 		why += "; its answer was lost: " + err.Error()

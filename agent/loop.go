@@ -113,6 +113,7 @@ func (a *agent) pass(ctx context.Context) (time.Duration, error) {
 		return 0, err
 	}
 	a.heedClaims(ctx, seen)
+	a.tellMarks()
 	a.publish(seen, outcome.Reasons)
 	a.depose(ctx, seen) // it asks the whole group, and Consul's tag is not to wait for that
 	if a.alert(seen) {
@@ -184,7 +185,9 @@ func (a *agent) look(ctx context.Context) (map[fleet.InstanceID]observe.Seen, co
 			seen[g.ID], facts.Instances[g.ID] = s, s.Facts
 			continue
 		}
+		began := a.now()
 		s := a.observer.Look(ctx, g, password)
+		a.witness(ctx, g, password, began, s)
 		a.remember(ctx, g, &s)
 		a.seePasswords(ctx, g, &s)
 		a.seeDrift(g, &s, a.drift(ctx, g, s, password))

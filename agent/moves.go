@@ -42,7 +42,11 @@ func (a *agent) tellRoles(ctx context.Context, seen map[fleet.InstanceID]observe
 		case before == "":
 		case g.Cluster != nil && info.Role == fleet.RoleMaster:
 			seat, shard := g.Cluster.Own()
-			a.pub.Tell(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s is the master of shard %d now", seat.Name(), shard.Number), Why: "it was a replica, and has taken over"})
+			e := fleet.Move{From: a.followedBy(g), To: seat.Name(), Shard: shard.Number}.Event(g.Group, "it was a replica, and has taken over")
+			if c := seen[g.ID].Cluster; c != nil && c.Slots.Count() == 0 { // it was reset, and replaces nobody
+				e.Kind, e.Move = "", nil
+			}
+			a.pub.Tell(e)
 		case info.Role == fleet.RoleMaster && known:
 			a.tellMove(ctx, g, from, info.Uptime, a.countedOut(g, from.Addr, seen))
 		default:
@@ -70,7 +74,7 @@ func (a *agent) countedOut(g fleet.InstanceGoal, addr fleet.Addr, seen map[fleet
 // tellMove tells of a master's move once it knows why. The group does not wait for that.
 // uptime is the new master's.
 func (a *agent) tellMove(ctx context.Context, g fleet.InstanceGoal, from fleet.Member, uptime time.Duration, countedOut bool) {
-	e := fleet.Event{Group: g.Group, What: fleet.Moved(a.cfg.Node, from.Node)}
+	e := fleet.Move{From: from.Node, To: a.cfg.Node}.Event(g.Group, "")
 	claim, _, held := a.claims.inForce(g)
 	if held && claim.Master == from.Addr {
 		e.Why = fmt.Sprintf("%s on %s had ended, and its agent asked the sentinel on %s", g.ID, from.Node, claim.Sentinel)

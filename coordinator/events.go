@@ -2,7 +2,6 @@ package coordinator
 
 import (
 	"context"
-	"strings"
 
 	"github.com/oklog/ulid/v2"
 
@@ -10,9 +9,6 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
 )
-
-// keepEvents bounds the history.
-const keepEvents = 300
 
 // tell logs events.
 func (t *term) tell(events []fleet.Event) {
@@ -64,21 +60,15 @@ func (t *term) record(ctx context.Context, events []fleet.Event) error {
 	return nil
 }
 
-// prune drops the oldest events above the bound, whoever wrote them. It goes by
+// prune drops the events above the bounds, whoever wrote them. It goes by
 // what is there, so that a prune that was cut is made up for.
 func (t *term) prune(ctx context.Context, entries []consul.Entry) error {
-	var keys []string
-	for _, e := range entries {
-		if strings.HasPrefix(e.Key, t.keys.Events()) {
-			keys = append(keys, e.Key)
-		}
-	}
-	if len(keys) <= keepEvents {
+	old := t.history.surplus(t.keys, entries)
+	if len(old) == 0 {
 		return nil
 	}
-	old := keys[:min(len(keys)-keepEvents, opsPerTxn)]
 	var ops []consul.Op
-	for _, k := range old {
+	for _, k := range old[:min(len(old), opsPerTxn)] {
 		ops = append(ops, consul.Delete(k))
 	}
 	return t.do(ctx, LabelPrune, ops)

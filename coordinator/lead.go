@@ -94,6 +94,7 @@ type term struct {
 	// requests: one is not done yet.
 	requests bool
 	moves    moves
+	history  history
 	mover    mover
 	jobs     jobs
 	faults   map[string]fault

@@ -1,6 +1,8 @@
 package coordinator
 
 import (
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -26,26 +28,44 @@ func (m *moves) note(a fleet.Assessment, forms bool, now time.Time) {
 	if forms {
 		delete(m.master, a.Name)
 	}
-	if forms || a.Master == nil {
+	if !forms && a.Master != nil && len(a.Shards) == 0 {
+		m.see(a.Name, a.Name, a.Master.Node, fleet.Move{To: a.Master.Node}, now)
+	}
+	for _, s := range a.Shards {
+		key := fmt.Sprintf("%s/%d", a.Name, s.Shard)
+		switch {
+		case forms || s.Leaves || s.Slots.Count() == 0: // its number may be another shard's later
+			delete(m.master, key)
+		case s.Master != nil:
+			m.see(key, a.Name, s.Master.Node, fleet.Move{To: fleet.Seat{Node: s.Master.Node, Port: s.Master.Addr.Port}.Name(), Shard: s.Shard}, now)
+		}
+	}
+}
+
+// see takes the master of a group or a shard.
+func (m *moves) see(key, group, node string, move fleet.Move, now time.Time) {
+	move.From, m.master[key] = m.master[key], move.To
+	if move.From == "" || move.From == move.To {
 		return
 	}
-	before := m.master[a.Name]
-	m.master[a.Name] = a.Master.Node
-	if before != "" && before != a.Master.Node {
-		m.untold[a.Name] = fleet.Event{At: now, Group: a.Name, Node: a.Master.Node, What: fleet.Moved(a.Master.Node, before),
-			Why: "the servers and sentinels say so; the agent of " + a.Master.Node + " did not tell why"}
+	who := "the servers and sentinels"
+	if move.Shard > 0 {
+		who = "the servers"
 	}
+	e := move.Event(group, who+" say so; the agent of "+node+" did not tell why")
+	e.At, e.Node = now, node
+	m.untold[key] = e
 }
 
 // due are the moves that nobody else is going to tell.
 func (m *moves) due(keys fleet.Keys, entries []consul.Entry, now time.Time) []fleet.Event {
 	var out []fleet.Event
-	for group, e := range m.untold {
-		switch {
+	for _, key := range slices.Sorted(maps.Keys(m.untold)) {
+		switch e := m.untold[key]; {
 		case told(keys, entries, e):
-			delete(m.untold, group)
+			delete(m.untold, key)
 		case now.Sub(e.At) >= agentTells:
-			delete(m.untold, group)
+			delete(m.untold, key)
 			out = append(out, e)
 		}
 	}

@@ -2,6 +2,7 @@ package publish
 
 import (
 	"context"
+	"slices"
 
 	"github.com/oklog/ulid/v2"
 
@@ -24,6 +25,39 @@ func (p *Publisher) writeEvents(ctx context.Context) error {
 		p.mu.Lock()
 		p.events = append(events, p.events...)
 		p.mu.Unlock()
+	}
+	return err
+}
+
+// Events of marks wait apart from the others, so many at most, and chatterAtOnce are written at a time.
+const keepChatter, chatterAtOnce = 120, 30
+
+// Chat hands over an event of marks, which keeps its own time.
+func (p *Publisher) Chat(e fleet.Event) {
+	e.Who, e.Node = "agent "+p.Node, p.Node
+	p.mu.Lock()
+	p.chatter = append(p.chatter[max(0, len(p.chatter)+1-keepChatter):], e)
+	p.mu.Unlock()
+	p.wakeUp()
+}
+
+// writeChatter comes after all else, and leaves what is too much to the next round.
+func (p *Publisher) writeChatter(ctx context.Context) error {
+	p.mu.Lock()
+	n := min(len(p.chatter), chatterAtOnce)
+	events := slices.Clone(p.chatter[:n])
+	p.chatter = p.chatter[n:]
+	p.mu.Unlock()
+	if n == 0 {
+		return nil
+	}
+	err := p.recordEvents(ctx, events)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err != nil {
+		p.chatter = append(events, p.chatter...)
+	} else if len(p.chatter) > 0 {
+		p.wakeUp()
 	}
 	return err
 }

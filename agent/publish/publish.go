@@ -95,6 +95,7 @@ type Publisher struct {
 	report   *fleet.Report
 	services []Service
 	events   []fleet.Event
+	chatter  []fleet.Event
 	recovery *fleet.Recovery
 	// live is session, for those outside of Run.
 	live string
@@ -368,7 +369,10 @@ func (p *Publisher) write(ctx context.Context) error {
 	if err := p.writeEvents(ctx); err != nil {
 		return err
 	}
-	return p.writeRecovery(ctx, recovery)
+	if err := p.writeRecovery(ctx, recovery); err != nil {
+		return err
+	}
+	return p.writeChatter(ctx)
 }
 
 // sameReport compares what they say.

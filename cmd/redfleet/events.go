@@ -20,8 +20,14 @@ import (
 
 // eventsDocument is the JSON of `events`; docs/json.md describes it.
 type eventsDocument struct {
-	Fleet  string        `json:"fleet"`
-	Events []fleet.Event `json:"events"`
+	Fleet  string       `json:"fleet"`
+	Events []shownEvent `json:"events"`
+}
+
+// shownEvent has its id, by which `replay` finds it.
+type shownEvent struct {
+	ID string `json:"id"`
+	fleet.Event
 }
 
 func newEvents() *cobra.Command {
@@ -55,25 +61,9 @@ With GROUP it shows the events that name this group. Then a token is enough that
 			if since != 0 {
 				p.from = time.Now().Add(-since.Abs()) // journalctl has it with a minus
 			}
-			var entries []consul.Entry
-			var source string
-			read := func(ctx context.Context, key string) func() error {
-				return func() (err error) {
-					source = key
-					entries, err = client.List(ctx, key)
-					return err
-				}
-			}
-			err = conn.patiently(cmd.Context(), func(ctx context.Context) error {
-				return conn.orFolder(read(ctx, p.keys.Events()), read(ctx, p.keys.History(p.group)))
-			})
+			entries, source, err := conn.history(cmd.Context(), client, p.keys)
 			if err != nil {
 				return err
-			}
-			if len(args) > 0 && len(records.Events(p.keys, p.group, entries)) == 0 { // a group that is gone has a history too
-				if _, err := conn.loadGroup(cmd.Context(), p.group); err != nil {
-					return err
-				}
 			}
 			if out.json() && !watch {
 				return writeJSON(p.w, eventsDocument{Fleet: name, Events: p.fresh(entries)})
@@ -91,6 +81,24 @@ With GROUP it shows the events that name this group. Then a token is enough that
 	return cmd
 }
 
+// history reads the fleet's events or, where the token may not, those in the folder of the verb's group; source says which.
+func (c *connection) history(ctx context.Context, client *consul.Client, keys fleet.Keys) (entries []consul.Entry, source string, err error) {
+	read := func(ctx context.Context, key string) func() error {
+		return func() (err error) {
+			source = key
+			entries, err = client.List(ctx, key)
+			return err
+		}
+	}
+	err = c.patiently(ctx, func(ctx context.Context) error {
+		return c.orFolder(read(ctx, keys.Events()), read(ctx, keys.History(c.group)))
+	})
+	if err == nil && c.group != "" && len(records.Events(keys, c.group, entries)) == 0 { // a group that is gone has a history too
+		_, err = c.loadGroup(ctx, c.group)
+	}
+	return entries, source, err
+}
+
 // eventPrinter prints each event once. Keys are ULIDs, so they sort by when they
 // were written.
 type eventPrinter struct {
@@ -105,25 +113,29 @@ type eventPrinter struct {
 
 // fresh are the events that were not seen before, by when they happened: keys
 // tell when they were written, and what happened first may be written last.
-func (p *eventPrinter) fresh(entries []consul.Entry) []fleet.Event {
-	events := []fleet.Event{}
+func (p *eventPrinter) fresh(entries []consul.Entry) []shownEvent {
+	events := []shownEvent{}
 	all := records.Events(p.keys, p.group, entries)
 	for _, id := range slices.Sorted(maps.Keys(all)) {
 		if id <= p.last {
 			continue
 		}
 		if p.last = id; !all[id].At.Before(p.from) {
-			events = append(events, all[id])
+			events = append(events, shownEvent{id, all[id]})
 		}
 	}
-	slices.SortStableFunc(events, func(a, b fleet.Event) int { return a.At.Compare(b.At) })
+	slices.SortStableFunc(events, func(a, b shownEvent) int { return a.At.Compare(b.At) })
 	return events
 }
 
 func (p *eventPrinter) print(entries []consul.Entry) error {
 	events := p.fresh(entries)
 	if !p.out.json() {
-		return view.Events(p.w, events, time.Local, style(p.w))
+		var bare []fleet.Event
+		for _, e := range events {
+			bare = append(bare, e.Event)
+		}
+		return view.Events(p.w, bare, time.Local, style(p.w))
 	}
 	enc := json.NewEncoder(p.w)
 	for _, e := range events {

@@ -64,14 +64,18 @@ With GROUP it shows that one. Then a token is enough that opens this group alone
 		},
 	}
 	conn.flags(cmd)
-	cmd.Flags().VarP(&out, "output", "o", "table, json, or svg for a drawing")
-	_ = cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json", "svg"}, cobra.ShellCompDirectiveNoFileComp))
+	out.flag(cmd)
 	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "go on and show each change (with -o json one document per line)")
 	return cmd
 }
 
 // drawn is an output that can be a drawing too.
 type drawn struct{ output }
+
+func (d *drawn) flag(cmd *cobra.Command) {
+	cmd.Flags().VarP(d, "output", "o", "table, json, or svg for a drawing")
+	_ = cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json", "svg"}, cobra.ShellCompDirectiveNoFileComp))
+}
 
 // Set takes table, json or svg.
 func (d *drawn) Set(s string) error {

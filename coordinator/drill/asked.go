@@ -8,27 +8,51 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
+	"github.com/redfleet/redfleet/coordinator/switchover"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// LabelAsked is the effect of noteAsked.
+// LabelAsked is the effect of noteAsked and noteHeld.
 const LabelAsked effect.Label = "drill: record who asked for a failover"
 
 // noteAsked leaves an event that says who is about to have the master moved. An older
 // token of an operator may not write it, and then the history says less.
 func noteAsked(ctx context.Context, o Options, from string) {
-	now := time.Now()
-	b, err := records.Encode(fleet.PlannedFailover(now, o.Who, o.verb(), o.Group, from))
+	if err := note(ctx, o, fleet.PlannedFailover(time.Now(), o.Who, o.verb(), o.Group, from)); err != nil && !errors.Is(err, context.Canceled) {
+		o.Tell("the history will not say who asked for this: %v", err)
+	}
+}
+
+// noteIn bounds the wait for Consul after a failover.
+const noteIn = 2 * time.Second
+
+// noteHeld leaves for `redfleet replay` how long a failover held the writes. A replay without it says so.
+func noteHeld(ctx context.Context, o Options, out switchover.Outcome, failed error) {
+	if out.To.Node == "" {
+		return
+	}
+	m := fleet.Mark{At: out.HeldAt, Word: fleet.MarkHeld, Of: out.From.Node, To: out.To.Node, For: fleet.Duration(out.Held.Round(time.Millisecond))}
+	if failed != nil && !errors.Is(failed, switchover.ErrAstray) {
+		m.Text = failed.Error()
+	}
+	ctx, cancel := context.WithTimeout(ctx, noteIn)
+	defer cancel()
+	_ = note(ctx, o, fleet.Event{At: m.At, Who: o.Who, Group: o.Group, Node: m.Of, Kind: fleet.EventTrace,
+		What: "the writes of " + m.Of + " were held for " + m.For.String(), Why: m.Text, Marks: []fleet.Mark{m}})
+}
+
+func note(ctx context.Context, o Options, e fleet.Event) error {
+	b, err := records.Encode(e)
 	if err == nil {
 		random := o.Random
 		if random == nil {
 			random = rand.Reader
 		}
 		var id ulid.ULID
-		if id, err = ulid.New(ulid.Timestamp(now), random); err == nil {
+		if id, err = ulid.New(ulid.Timestamp(time.Now()), random); err == nil {
 			err = o.Effects.Do(ctx, LabelAsked, func(ctx context.Context) error {
 				keys := fleet.KeysOf(o.Fleet)
 				ops := []consul.Op{consul.Create(keys.Event(id.String()), b)}
@@ -40,9 +64,7 @@ func noteAsked(ctx context.Context, o Options, from string) {
 			})
 		}
 	}
-	if err != nil && !errors.Is(err, context.Canceled) {
-		o.Tell("the history will not say who asked for this: %v", err)
-	}
+	return err
 }
 
 func (o Options) verb() string {

@@ -28,7 +28,8 @@ func Failover(ctx context.Context, o Options) (d drill.Switched, err error) {
 	o.Kind = drill.Failover
 	var c *course
 	var began time.Time
-	var to string
+	var out switchover.Outcome
+	var failed error
 	err = judged(ctx, o, func(ctx context.Context, f Finding, password secret.Password) error {
 		if o.Lease == "" && o.To != "" && len(f.Target.Servers) > 2 {
 			return fmt.Errorf("%w: only a coordinator can have %s preferred to the other replicas, and none took it up; start one, or leave --to out", ErrRefused, o.To)
@@ -38,10 +39,9 @@ func Failover(ctx context.Context, o Options) (d drill.Switched, err error) {
 			o.begins()
 		}
 		c, began = &course{o: o, f: f, password: password}, time.Now()
-		out, err := switchover.Run(ctx, switchover.Options{Via: o.Network, Target: f.Target, Password: password, Master: f.Master, Ask: f.Ask, To: o.To, Effects: o.Effects, Tell: o.Tell})
+		out, failed = switchover.Run(ctx, switchover.Options{Via: o.Network, Target: f.Target, Password: password, Master: f.Master, Ask: f.Ask, To: o.To, Effects: o.Effects, Tell: o.Tell})
 		d = drill.Switched{Move: move(o, f, began), HeldMS: out.Held.Milliseconds(), Warnings: append([]string{}, out.Warnings...)}
-		to = out.To.Node
-		return err
+		return failed
 	})
 	if c == nil {
 		return d, err
@@ -49,9 +49,10 @@ func Failover(ctx context.Context, o Options) (d drill.Switched, err error) {
 	if o.Moved != nil {
 		o.Moved()
 	}
+	noteHeld(ctx, o, out, failed)
 	if o.Drill == "" && !errors.Is(err, switchover.ErrUnchanged) { // a drill waits by itself
 		o.Tell("waiting until the group is whole again")
-		err = errors.Join(err, c.settle(ctx, &d, to, began))
+		err = errors.Join(err, c.settle(ctx, &d, out.To.Node, began))
 	}
 	d.MasterAfter = c.named(ctx)
 	return d, err

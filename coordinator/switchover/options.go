@@ -71,6 +71,8 @@ type Outcome struct {
 	// Held is for how long the old master's writes were held, or at least until this
 	// ended where it is not known to have become a replica.
 	Held time.Duration
+	// HeldAt is when that began.
+	HeldAt time.Time
 	// Warnings are what did not go well and harms no write.
 	Warnings []string
 }

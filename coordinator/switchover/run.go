@@ -90,6 +90,7 @@ func (r *run) all(ctx context.Context) error {
 	}
 	defer r.holdProxies(ctx)()
 	r.first = time.Now()
+	r.out.HeldAt = r.first
 	if err := r.begin(ctx); err != nil {
 		r.out.Held = since(r.first)
 		return errors.Join(fmt.Errorf("%w: %w", ErrUnchanged, err), r.release(ctx))

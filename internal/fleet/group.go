@@ -110,6 +110,9 @@ type Event struct {
 	Why   string    `json:"why,omitempty"`
 	// Kind is for programs that choose among events; most have none.
 	Kind EventKind `json:"kind,omitempty"`
+	// Move is there in an EventFailover. Marks are what `redfleet replay` goes by.
+	Move  *Move  `json:"move,omitempty"`
+	Marks []Mark `json:"marks,omitempty"`
 }
 
 // EventKind says what an event is about.
@@ -121,6 +124,8 @@ const (
 	EventFailover EventKind = "failover"
 	// EventSentinel: a sentinel's own word, such as +sdown.
 	EventSentinel EventKind = "sentinel"
+	// EventTrace: what an agent, a proxy or a planned failover measured, where no sentinel had a word in it.
+	EventTrace EventKind = "trace"
 )
 
 // Groups are those that it names: an operation can be about several.

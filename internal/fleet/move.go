@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"fmt"
 	"strings"
 	"time"
 )
@@ -24,3 +25,20 @@ func Moved(to, from string) string { return "master is " + to + ", was " + from 
 
 // PreferredPriority is the replica-priority of a server that a planned failover has to lead to.
 const PreferredPriority = 1
+
+// Move is where a master went: from node to node, or in a cluster's shard from instance to instance, as in n1:6380.
+type Move struct {
+	// From is empty where it is not known.
+	From  string `json:"from,omitempty"`
+	To    string `json:"to"`
+	Shard int    `json:"shard,omitempty"`
+}
+
+// Event is the one that tells of the move.
+func (m Move) Event(group, why string) Event {
+	what := Moved(m.To, m.From)
+	if m.Shard > 0 {
+		what = fmt.Sprintf("%s is the master of shard %d now", m.To, m.Shard)
+	}
+	return Event{Group: group, What: what, Why: why, Kind: EventFailover, Move: &m}
+}

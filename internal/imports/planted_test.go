@@ -28,6 +28,8 @@ func sound() fstest.MapFS {
 		"internal/fence/fence.go":              file("fence", own("internal/fleet")),
 		"internal/health/health.go":            file("health", own("internal/fleet")),
 		"internal/proxy/lead/lead.go":          file("lead"),
+		"agent/witness/tape.go":                file("witness"),
+		"internal/replay/replay.go":            file("replay"),
 		"internal/resp/reply.go":               file("resp"),
 		"internal/switchover/next.go":          file("switchover"),
 		"internal/consul/client.go":            file("consul", own("internal/fleet"), `"github.com/hashicorp/consul/api"`),

@@ -172,9 +172,9 @@ func fleetAlone(m module) (broken []string) {
 // that is one of them.
 func pure() []string {
 	return []string{
-		"agent/converge", "agent/evidence",
+		"agent/converge", "agent/evidence", "agent/witness",
 		"coordinator/adopt", "coordinator/assess", "coordinator/elect", "coordinator/plan", "coordinator/operation/kinds", "coordinator/rebuild", "coordinator/slotmove",
-		"internal/drill", "internal/fence", "internal/health", "internal/proxy/lead", "internal/resp", "internal/switchover", "internal/topology",
+		"internal/drill", "internal/fence", "internal/health", "internal/proxy/lead", "internal/replay", "internal/resp", "internal/switchover", "internal/topology",
 	}
 }
 

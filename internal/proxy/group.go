@@ -35,6 +35,7 @@ type group struct {
 	// told are the errors that an event has counted, at toldAt.
 	told   relay.Stats
 	toldAt time.Time
+	course course
 
 	mu    sync.Mutex
 	shown fleet.ProxyGroup
@@ -109,6 +110,7 @@ func (g *group) arrange(route fleet.Route) {
 		g.relay.SetPeers(g.self(), peers)
 	}
 	status, deaf := g.watcher.Status(), false
+	g.course.note(status, time.Now())
 	if err := g.listen(); err != nil {
 		status, deaf = watch.Status{State: fleet.Astray, Why: fmt.Sprintf("%v; give it another port under [group.%s] in proxy.toml", err, g.name)}, true
 	}

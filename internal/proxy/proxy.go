@@ -115,6 +115,7 @@ func (p *proxy) loop(ctx, serving context.Context) (replaced bool) {
 		case <-tick.C:
 			for _, g := range p.groups {
 				g.tellOfErrors() // a relay that is stuck holds this up, and so the watchdog
+				g.tellOfMove()
 			}
 			p.notify.Alive()
 		case <-p.changed:

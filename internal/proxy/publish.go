@@ -22,7 +22,8 @@ const (
 	gather = 50 * time.Millisecond
 	// lastWordsIn is how long the end of a proxy waits for Consul.
 	lastWordsIn = 2 * time.Second
-	mostEvents  = 20
+	// mostEvents wait for Consul, and apart from them mostTraces; one transaction holds both.
+	mostEvents, mostTraces = 20, 40
 )
 
 // publisher tells Consul of the proxy, and holds nothing up where that is out.
@@ -33,9 +34,9 @@ type publisher struct {
 	finishing, done chan struct{}
 	fault           func(what string, err error)
 
-	mu     sync.Mutex
-	report fleet.ProxyReport
-	events []fleet.Event
+	mu             sync.Mutex
+	report         fleet.ProxyReport
+	events, traces []fleet.Event
 	// seen is the report as Consul has shown it since the last round; nil where it has not.
 	seen []byte
 
@@ -60,6 +61,13 @@ func (u *publisher) tell(group, what, why string) {
 	u.note(func() {
 		u.events = append(u.events[max(0, len(u.events)-mostEvents):], fleet.Event{At: time.Now(), Who: "proxy " + u.p.Config.Name, Group: group, What: what, Why: why})
 	})
+}
+
+// trace hands over an event of marks.
+func (u *publisher) trace(e fleet.Event) {
+	e.Who = "proxy " + u.p.Config.Name
+	u.p.Log.WithField("group", e.Group).WithField("why", e.Why).Info(e.What)
+	u.note(func() { u.traces = append(u.traces[max(0, len(u.traces)-mostTraces):], e) })
 }
 
 func (u *publisher) note(edit func()) {
@@ -170,8 +178,8 @@ var errTaken = errors.New("the name is taken")
 
 func (u *publisher) record(ctx context.Context) error {
 	u.mu.Lock()
-	events := u.events
-	u.events = nil
+	events := append(u.events, u.traces...)
+	u.events, u.traces = nil, nil
 	u.mu.Unlock()
 	var ops []consul.Op
 	for _, e := range events {

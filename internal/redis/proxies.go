@@ -64,7 +64,10 @@ func (h Hold) SignedWith(password string) bool {
 }
 
 // Presence is a proxy's connection to those channels. go-redis's own would connect again by itself, and log that.
-type Presence struct {
+type Presence struct{ frames }
+
+// frames reads what comes on a connection that has subscribed.
+type frames struct {
 	conn   net.Conn
 	unread []byte
 }
@@ -72,7 +75,7 @@ type Presence struct {
 // Attend has a proxy count at a master.
 func (n Network) Attend(ctx context.Context, master fleet.Addr, password string) (*Presence, error) {
 	conn, _ := n.dialOnce(ctx, "tcp", master.String())
-	p := &Presence{conn: conn}
+	p := &Presence{frames{conn: conn}}
 	deadline, _ := ctx.Deadline()
 	_ = conn.SetDeadline(deadline)
 	_, err := conn.Write(slices.Concat(resp.Command("AUTH", password), resp.Command("SUBSCRIBE", noticeChannel, writersChannel)))
@@ -87,7 +90,7 @@ func (n Network) Attend(ctx context.Context, master fleet.Addr, password string)
 	return p, nil
 }
 
-func (p *Presence) frame() ([]byte, error) {
+func (p *frames) frame() ([]byte, error) {
 	var replies resp.Replies
 	for {
 		n, err := replies.Next(p.unread)
@@ -137,4 +140,4 @@ func (p *Presence) Writes(may bool) {
 }
 
 // Close ends it.
-func (p *Presence) Close() { _ = p.conn.Close() }
+func (p *frames) Close() { _ = p.conn.Close() }

@@ -55,7 +55,7 @@ func askers(list string) (hosts []string) {
 		if err != nil { // over a socket
 			host = "localhost"
 		}
-		if !strings.HasPrefix(of["name"], "sentinel-") && !slices.Contains([]string{"acl", "client", "hello", "auth", "NULL"}, last) {
+		if !strings.HasPrefix(of["name"], "sentinel-") && of["name"] != earName && !slices.Contains([]string{"acl", "client", "hello", "auth", "NULL"}, last) {
 			hosts = append(hosts, fleet.Host(host))
 		}
 	}

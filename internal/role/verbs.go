@@ -17,6 +17,7 @@ func Verbs() []Verb {
 		{Name: "status", Needs: Viewer, OfGroup: true, Reads: true},
 		{Name: "verify", Needs: Viewer, OfGroup: true, Reads: true},
 		{Name: "events", Needs: Viewer, OfGroup: true, Reads: true},
+		{Name: "replay", Needs: Viewer, OfGroup: true, Reads: true},
 		{Name: "nodes", Needs: Viewer, Reads: true},
 		{Name: "operations", Needs: Viewer, Reads: true},
 		{Name: "spec show", Needs: Viewer, Reads: true},

@@ -139,7 +139,9 @@ func follow(w fleet.World, r fleet.Request, moves []Move, done *operation.Done, 
 	m.Moved = true
 	_ = json.Unmarshal(done.Result, &m.Held) // there is none where it was the master already
 	s, due := operation.Advance(w, with(r, moves), fleet.RequestBegun, "")
-	s.Events = []fleet.Event{operation.Event(w, r.Groups[0], r, m.String(), "asked for by "+r.By+": operation "+r.ID)}
+	e := operation.Event(w, r.Groups[0], r, m.String(), "asked for by "+r.By+": operation "+r.ID)
+	e.Marks = []fleet.Mark{{At: r.Since, Word: fleet.MarkPlanned, Of: m.From, To: m.To, Shard: m.Shard, For: m.Held, Text: "operation " + r.ID + ", by " + r.By}}
+	s.Events = []fleet.Event{e}
 	return s, due
 }
 

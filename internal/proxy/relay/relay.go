@@ -82,6 +82,7 @@ type Relay struct {
 	notices
 	scripts scripts
 	stats   Stats
+	felt    Felt
 
 	input, name []byte
 	args        [][]byte

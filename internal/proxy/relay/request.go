@@ -29,8 +29,10 @@ type request struct {
 	trailer []byte
 	// caching is the CLIENT CACHING that is for it.
 	caching []byte
-	// began is when a command that blocks has come.
-	began time.Time
+	// began is when a command that blocks has come, and came when any other has.
+	began, came time.Time
+	// failed: its reply is an error for want of a server.
+	failed bool
 }
 
 type progress uint8
@@ -111,7 +113,7 @@ func (s *session) forward(raw []byte, slot int, f flags) *request {
 		f |= own
 	}
 	r := s.enqueue(s.relay.spare.request(raw, slot, f))
-	if !r.is(common) {
+	if r.came = s.relay.now; !r.is(common) {
 		r.caching = s.Caching
 	}
 	if s.unsent == nil {
@@ -162,6 +164,13 @@ func (s *session) deliver() {
 		}
 		if doubted(reply) {
 			s.relay.stats.InDoubt++
+			r.failed = true
+		}
+		switch {
+		case !r.came.IsZero() && !r.is(blocks):
+			s.relay.feel(r.came, r.failed)
+		case r.failed:
+			s.relay.feel(s.relay.now, true)
 		}
 		if r.finish != nil {
 			reply = r.finish(reply)

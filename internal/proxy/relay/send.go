@@ -133,6 +133,7 @@ func (s *session) giveUp(r *request, to *server) bool {
 		why = fmt.Sprintf("%s: %s", to.addr, cmp.Or(to.why, "it is too busy"))
 	}
 	s.relay.stats.Unsent++
+	r.failed = true
 	if len(r.reply) > 0 { // the server's own refusal says more
 		r.state = answered
 	} else {

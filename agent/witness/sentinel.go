@@ -1,0 +1,123 @@
+package witness
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Words are the events of a sentinel that are listened to. What it says while it learns of its group is not among them.
+func Words() []string {
+	return []string{
+		"+sdown", "-sdown", "+odown", "-odown", "+new-epoch", "+try-failover", "+vote-for-leader", "+elected-leader", "+selected-slave",
+		"+failover-state-wait-promotion", "+promoted-slave", "+slave-reconf-done", "+switch-master", "+failover-end", "+failover-end-for-timeout",
+		"-failover-abort-not-elected", "-failover-abort-no-good-slave", "-failover-abort-slave-timeout",
+		"+convert-to-slave", "+fix-slave-config", "+tilt", "-tilt",
+	}
+}
+
+// sentinel is what its events leave out.
+type sentinel struct {
+	// epoch is its current one, and tried that of its own last try.
+	epoch, tried uint64
+	// answered is when master last answered it, and unanswered when it sent the PING that waits.
+	master               fleet.Addr
+	answered, unanswered time.Time
+}
+
+// overdue is the age from which a PING is taken for one that is not just on its way.
+const overdue = 100 * time.Millisecond
+
+func (t *Tape) sentinel(id fleet.InstanceID) *sentinel {
+	if t.sentinels[id] == nil {
+		t.sentinels[id] = &sentinel{}
+	}
+	return t.sentinels[id]
+}
+
+// Pings is what a look at a sentinel tells of its master: the ages of the last answer, and of the PING that waits.
+type Pings struct {
+	Began, Ended    time.Time
+	Master          fleet.Addr
+	Answer, Pending time.Duration
+}
+
+// SeePings keeps them for the case that the master is called down.
+func (t *Tape) SeePings(id fleet.InstanceID, p Pings) {
+	s := t.sentinel(id)
+	s.master, s.answered, s.unanswered = p.Master, time.Time{}, time.Time{}
+	if p.Answer > p.Pending || p.Pending == 0 { // else both count from when it first heard of this master
+		s.answered = p.Began.Add(-p.Answer)
+	}
+	if p.Pending >= overdue {
+		s.unanswered = p.Ended.Add(-p.Pending)
+	}
+}
+
+// Hear takes one event of the sentinel g. Those about another master, which an adopted sentinel may watch too, are left out.
+func (t *Tape) Hear(g *fleet.InstanceGoal, now time.Time, word, text string) {
+	s, f := t.sentinel(g.ID), strings.Fields(text)
+	m := fleet.Mark{At: now, Word: word}
+	switch {
+	case word == "+tilt", word == "-tilt":
+	case word == "+new-epoch" && len(f) > 0:
+		s.epoch = number(f[len(f)-1])
+		return
+	case word == "+vote-for-leader" && len(f) > 1:
+		m.Of, m.Epoch = voted(g, f[len(f)-2]), number(f[len(f)-1])
+	case word == "+switch-master" && len(f) == 5 && f[0] == g.Monitor.MasterName:
+		m.Of, m.To = name(g, address(f[1:])), name(g, address(f[3:]))
+	case len(f) >= 4 && f[0] == "master" && f[1] == g.Monitor.MasterName:
+		m.Of, m.Role = name(g, address(f[2:])), "master"
+		if at := slices.Index(f, "#quorum"); at > 0 && at+1 < len(f) {
+			m.Text = f[at+1]
+		}
+		if word == "+sdown" && s.master == address(f[2:]) {
+			t.Add(g, now, s.signs(m.Of)...)
+		}
+	case len(f) >= 8 && f[4] == "@" && f[5] == g.Monitor.MasterName:
+		m.Of, m.Role = name(g, address(f[2:])), strings.Replace(f[0], "slave", "replica", 1)
+	default:
+		return
+	}
+	if word == "+try-failover" {
+		s.tried = s.epoch
+	}
+	if word == "+try-failover" || word == "+elected-leader" {
+		m.Epoch = s.tried
+	}
+	t.Add(g, now, m)
+}
+
+func (s *sentinel) signs(master string) (marks []fleet.Mark) {
+	if !s.answered.IsZero() {
+		marks = append(marks, fleet.Mark{At: s.answered, Word: fleet.MarkLastAnswer, Of: master})
+	}
+	if !s.unanswered.IsZero() {
+		marks = append(marks, fleet.Mark{At: s.unanswered, Word: fleet.MarkUnanswered, Of: master})
+	}
+	return marks
+}
+
+// voted is the node of the sentinel with this id.
+func voted(g *fleet.InstanceGoal, id string) string {
+	for _, m := range g.Sentinels {
+		if m.ID == id {
+			return m.Node
+		}
+	}
+	return id
+}
+
+func address(hostPort []string) fleet.Addr {
+	port, _ := strconv.Atoi(hostPort[1])
+	return fleet.Addr{Host: fleet.Host(hostPort[0]), Port: port}
+}
+
+func number(s string) uint64 {
+	n, _ := strconv.ParseUint(s, 10, 64)
+	return n
+}

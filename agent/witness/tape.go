@@ -1,0 +1,125 @@
+// Package witness makes marks of what a node's sentinels say and of what its agent sees around a failover, and
+// gathers them into few events. It is pure, and at rest it gives nothing.
+package witness
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/replay"
+)
+
+const (
+	// A burst is over when it has been quiet for a while, or has gone on for longest.
+	quiet, longest = 900 * time.Millisecond, 5 * time.Second
+	// A group has saved events at once, and then one each earnEvery. A master's move is always told.
+	saved, earnEvery = 6, time.Minute
+	// mostMarks are in one event; the newest stay.
+	mostMarks = 40
+)
+
+// Tape is one node's. It is not safe for concurrent use.
+type Tape struct {
+	node      string
+	bursts    map[string]*burst
+	servers   map[fleet.InstanceID]*server
+	sentinels map[fleet.InstanceID]*sentinel
+}
+
+// burst is what was not told of a group yet.
+type burst struct {
+	marks       []fleet.Mark
+	dropped     int
+	first, last time.Time
+	moved       bool
+	// paid is when all events so far will have been earned.
+	paid time.Time
+}
+
+// New gives the tape of a node.
+func New(node string) *Tape {
+	return &Tape{node: node, bursts: map[string]*burst{}, servers: map[fleet.InstanceID]*server{}, sentinels: map[fleet.InstanceID]*sentinel{}}
+}
+
+// Add notes marks, which may be of earlier moments than now. Those of a group that forms are left out.
+func (t *Tape) Add(g *fleet.InstanceGoal, now time.Time, marks ...fleet.Mark) {
+	if len(marks) == 0 || g.Seed != nil {
+		return
+	}
+	b := t.bursts[g.Group]
+	if b == nil {
+		b = &burst{}
+		t.bursts[g.Group] = b
+	}
+	if b.last = now; len(b.marks) == 0 {
+		b.first = now
+	}
+	for _, m := range marks {
+		b.moved = b.moved || m.Word == "+switch-master" || m.Word == fleet.MarkPromoted
+		b.marks = append(b.marks, m)
+	}
+	if over := len(b.marks) - mostMarks; over > 0 {
+		b.marks, b.dropped = slices.Delete(b.marks, 0, over), b.dropped+over
+	}
+}
+
+// Due gives an event for each burst that is over.
+func (t *Tape) Due(now time.Time) (events []fleet.Event) {
+	for _, group := range slices.Sorted(maps.Keys(t.bursts)) {
+		b := t.bursts[group]
+		owed := max(0, b.paid.Sub(now))
+		switch {
+		case len(b.marks) == 0 && owed == 0:
+			delete(t.bursts, group)
+		case len(b.marks) == 0, now.Sub(b.last) < quiet && now.Sub(b.first) < longest:
+		case b.moved:
+			events = append(events, t.event(group, b))
+			*b = burst{} // and so is what follows from it
+		case owed <= (saved-1)*earnEvery:
+			events = append(events, t.event(group, b))
+			*b = burst{paid: now.Add(owed + earnEvery)}
+		}
+	}
+	return events
+}
+
+func (t *Tape) event(group string, b *burst) fleet.Event {
+	slices.SortStableFunc(b.marks, func(x, y fleet.Mark) int { return x.At.Compare(y.At) })
+	if b.dropped > 0 {
+		b.marks = slices.Insert(b.marks, 0, fleet.Mark{At: b.marks[0].At, Word: fleet.MarkDropped, Count: b.dropped})
+	}
+	e := replay.Told(group, t.node, b.marks)
+	e.At = b.first
+	return e
+}
+
+// Keep forgets the instances that are not in the goal any more.
+func (t *Tape) Keep(instances []fleet.InstanceGoal) {
+	gone := func(id fleet.InstanceID) bool {
+		return !slices.ContainsFunc(instances, func(g fleet.InstanceGoal) bool { return g.ID == id })
+	}
+	maps.DeleteFunc(t.servers, func(id fleet.InstanceID, _ *server) bool { return gone(id) })
+	maps.DeleteFunc(t.sentinels, func(id fleet.InstanceID, _ *sentinel) bool { return gone(id) })
+}
+
+// name is what marks call the server or sentinel at an address; one that the goal does not know keeps its address.
+func name(g *fleet.InstanceGoal, addr fleet.Addr) string {
+	if g.Cluster != nil {
+		for _, seat := range g.Cluster.Seats() {
+			if seat.Addr() == addr || seat.Hostname == addr.Host && seat.Port == addr.Port {
+				return seat.Name()
+			}
+		}
+	}
+	addr = fleet.Unalias(g.Servers, addr)
+	node := ""
+	for _, m := range slices.Concat(g.Servers, g.Sentinels) {
+		if m.Addr == addr {
+			node = m.Node
+		}
+	}
+	return cmp.Or(node, addr.String())
+}

@@ -1,0 +1,146 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/replay"
+	"github.com/redfleet/redfleet/internal/view"
+)
+
+// failoversDocument is the JSON of `replay --list`; docs/replay.md describes it.
+type failoversDocument struct {
+	Fleet     string            `json:"fleet"`
+	Group     string            `json:"group"`
+	Failovers []replay.Failover `json:"failovers"`
+}
+
+func newReplay() *cobra.Command {
+	var conn connection
+	out := drawn{"table"}
+	var event, at string
+	var list bool
+	cmd := &cobra.Command{
+		Use:   "replay GROUP",
+		Short: "Show a failover on one time line: who saw what, who decided, what clients felt",
+		Long: `Shows the group's newest failover, or another one that the history still has, step by step: the old master's last
+sign, who asked, each sentinel's word and vote, the promotion, the replicas. It says for how long no master took
+writes, what may be lost, what the proxies' clients felt, and what is not known. It writes nothing.
+
+A token is enough that opens this group alone.`,
+		Example: `  redfleet replay sessions
+  redfleet replay sessions --list
+  redfleet replay sessions --at 03:12 -o svg > failover.svg`,
+		Args:              usage(cobra.ExactArgs(1)),
+		ValidArgsFunction: completeGroups(&conn),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			now, w := time.Now(), cmd.OutOrStdout()
+			switch {
+			case event != "" && at != "", list && event+at != "":
+				return usagef("give one of --event, --at and --list")
+			case list && out.output == "svg":
+				return usagef("-o svg draws one failover; leave --list out")
+			case args[0] == "":
+				return usagef("the group's name is empty; redfleet status shows the groups")
+			}
+			when, err := moment(at, now)
+			if err != nil {
+				return err
+			}
+			name, err := conn.fleetName()
+			if err != nil {
+				return err
+			}
+			client, err := conn.client()
+			if err != nil {
+				return err
+			}
+			defer client.Close()
+			conn.group = args[0]
+			keys := fleet.KeysOf(name)
+			entries, _, err := conn.history(cmd.Context(), client, keys)
+			if err != nil {
+				return err
+			}
+			events := records.Events(keys, conn.group, entries)
+			all := replay.List(events)
+			switch {
+			case list && out.json():
+				return writeJSON(w, failoversDocument{name, conn.group, all})
+			case len(all) == 0 && list:
+				_, err := fmt.Fprintf(w, "the history has no failover of group %s\n", conn.group)
+				return err
+			case len(all) == 0:
+				return fmt.Errorf("the history has no failover of group %s; redfleet events %[1]s shows what it has", conn.group)
+			case list:
+				return view.Failovers(w, all, time.Local, style(w))
+			}
+			f, err := chooseFailover(all, conn.group, event, when)
+			if err != nil {
+				return err
+			}
+			return showReplay(w, out.output, replay.Build(name, conn.group, events, f, now))
+		},
+	}
+	conn.flags(cmd)
+	out.flag(cmd)
+	cmd.Flags().StringVar(&event, "event", "", "the failover that the event with this `ID` tells of")
+	cmd.Flags().StringVar(&at, "at", "", "the failover nearest to this `TIME`, as in 03:12, \"2026-01-02 03:12\" or 2h (ago)")
+	cmd.Flags().BoolVar(&list, "list", false, "list the group's failovers")
+	return cmd
+}
+
+func chooseFailover(all []replay.Failover, group, event string, when time.Time) (replay.Failover, error) {
+	id := strings.ToUpper(strings.TrimSpace(event))
+	switch i := slices.IndexFunc(all, func(f replay.Failover) bool { return f.Is(id) }); {
+	case i >= 0:
+		return all[i], nil
+	case event != "":
+		return replay.Failover{}, fmt.Errorf("no failover of group %s in the history has the event %q; redfleet replay %[1]s --list shows them", group, event)
+	case !when.IsZero():
+		return replay.Nearest(all, when), nil
+	}
+	return all[len(all)-1], nil
+}
+
+func showReplay(w io.Writer, out output, r replay.Replay) error {
+	switch out {
+	case "json":
+		return writeJSON(w, r)
+	case "svg":
+		return replay.SVG(w, r, time.Local)
+	}
+	return view.Replay(w, r, time.Local, style(w))
+}
+
+// moment reads a time as `events` prints it, in the zone of now, a part of that, or how long ago it was. A time of day
+// is the last such one. Without a text it is zero.
+func moment(text string, now time.Time) (time.Time, error) {
+	if text = strings.TrimSpace(text); text == "" {
+		return time.Time{}, nil
+	}
+	if ago, err := time.ParseDuration(strings.TrimSuffix(text, " ago")); err == nil {
+		return now.Add(-ago.Abs()), nil
+	}
+	for _, layout := range []string{"2006-01-02 15:04:05Z07:00", time.DateTime, "2006-01-02 15:04", time.DateOnly} {
+		if t, err := time.ParseInLocation(layout, strings.Replace(text, "T", " ", 1), now.Location()); err == nil {
+			return t, nil
+		}
+	}
+	for _, layout := range []string{time.DateTime, "2006-01-02 15:04"} {
+		if t, err := time.ParseInLocation(layout, now.Format(time.DateOnly)+" "+text, now.Location()); err == nil {
+			if t.Sub(now) > time.Minute {
+				t = t.AddDate(0, 0, -1)
+			}
+			return t, nil
+		}
+	}
+	return time.Time{}, usagef("--at %q is no time; write it as 03:12, \"2026-01-02 03:12:45\", 2026-01-02T03:12:45Z, or 2h for two hours ago", text)
+}

@@ -1,0 +1,41 @@
+package redis
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/resp"
+)
+
+// earName is that of the connection on which an agent hears its sentinel.
+const earName = "redfleet-events"
+
+// Hear calls heard with each of these events of a sentinel, until ctx or the connection ends. Nothing is sent
+// meanwhile.
+func (n Network) Hear(ctx context.Context, sentinel fleet.Addr, password string, words []string, heard func(word, text string)) error {
+	soon, cancel := context.WithTimeout(ctx, DefaultTimeout)
+	defer cancel()
+	conn, _ := n.dialOnce(soon, "tcp", sentinel.String())
+	in := frames{conn: conn}
+	defer in.Close()
+	defer context.AfterFunc(ctx, in.Close)()
+	hello := slices.Concat(resp.Command("CLIENT", "SETNAME", earName), resp.Command(append([]string{"SUBSCRIBE"}, words...)...))
+	if password != "" {
+		hello = append(resp.Command("AUTH", password), hello...)
+	}
+	_ = conn.SetWriteDeadline(time.Now().Add(DefaultTimeout))
+	_, err := conn.Write(hello)
+	for err == nil {
+		var frame []byte
+		if frame, err = in.frame(); err != nil || frame[0] != '*' {
+			continue
+		}
+		if items := resp.Items(frame); len(items) == 3 && resp.Text(items[0]) == "message" {
+			heard(resp.Text(items[1]), resp.Text(items[2]))
+		}
+	}
+	return fmt.Errorf("SUBSCRIBE on %s: %w", sentinel, err)
+}

@@ -1,0 +1,182 @@
+package replay
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Clients is what they felt. What was not measured is nil.
+type Clients struct {
+	// Gap is the time without a master that takes writes.
+	Gap *Gap `json:"gap"`
+	// HeldMS is for how long a planned failover held the writes.
+	HeldMS  *int64  `json:"held_ms"`
+	Lost    *Lost   `json:"lost"`
+	Proxies []Proxy `json:"proxies"`
+}
+
+// Gap lies between two looks at each end, and so has two lengths.
+type Gap struct {
+	// From is the old master's last sign, or the begin of the hold, and Until when the new one was seen to take writes.
+	From   time.Time `json:"from"`
+	Until  time.Time `json:"until"`
+	MostMS int64     `json:"most_ms"`
+	// LeastMS is from the first sign of the failure to the order to take over; 0 where one of them was not seen.
+	LeastMS int64 `json:"least_ms"`
+}
+
+// Lost is how much of the old master's replication stream the new one lacks: at least so much, unless it is Exact.
+type Lost struct {
+	Bytes int64 `json:"bytes"`
+	Exact bool  `json:"exact"`
+}
+
+// Proxy is what the clients of one felt.
+type Proxy struct {
+	Name      string `json:"name"`
+	Waited    int    `json:"waited"`
+	LongestMS int64  `json:"longest_ms"`
+	Errors    int    `json:"errors"`
+}
+
+func (s *scene) clients() Clients {
+	c := Clients{Gap: s.gap(), Lost: s.lost(), Proxies: []Proxy{}}
+	if held := cmp.Or(s.held.For, s.planned.For).Std().Milliseconds(); held > 0 {
+		c.HeldMS = &held
+	}
+	for _, m := range s.waited() {
+		c.Proxies = append(c.Proxies, Proxy{Name: m.Of, Waited: m.Count, LongestMS: m.For.Std().Milliseconds(), Errors: m.Errors})
+	}
+	return c
+}
+
+// waited is the first word of each proxy.
+func (s *scene) waited() (out marks) {
+	for _, m := range s.marks.since(s.moved.Add(-late)).until(s.moved.Add(aftermath)) {
+		if m.Word == fleet.MarkWaited && len(out.of(m.Of, m.Word)) == 0 {
+			out = append(out, m)
+		}
+	}
+	return out
+}
+
+// serves is the first moment at which the new master is known to have taken writes.
+func (s *scene) serves() time.Time {
+	seen := s.marks.since(s.moved).of(s.To, fleet.MarkServes).first()
+	if !seen.known() || s.promoted.Count > 0 || !seen.At.Equal(s.promoted.At) {
+		return seen.At
+	}
+	// It needs no replica for that, and so has since anybody saw it as a master.
+	if end := s.held.At.Add(s.held.For.Std()); s.held.known() && end.Before(s.moved) {
+		return end
+	}
+	return s.moved
+}
+
+func (s *scene) gap() *Gap {
+	from, gone, until := cmp.Or(s.held, s.sign), cmp.Or(s.held, s.gone), s.serves()
+	if !from.known() || until.Before(from.At) {
+		return nil
+	}
+	g := &Gap{From: from.At, Until: until, MostMS: until.Sub(from.At).Milliseconds()}
+	ordered := s.sent
+	if s.Shard > 0 {
+		ordered = cmp.Or(s.asked, s.marks.until(s.moved).of(s.From, fleet.MarkSuspected).first())
+	}
+	if ordered.known() {
+		g.LeastMS = min(max(0, ordered.At.Sub(gone.At).Milliseconds()), g.MostMS)
+	}
+	return g
+}
+
+// lastOffset is the old master's last look as one that tells its place in the stream.
+func (s *scene) lastOffset() mark {
+	until := s.marks.of(s.From, fleet.MarkDemoted, fleet.MarkEnded).first()
+	return cmp.Or(s.marks.until(cmp.Or(until.At, s.moved.Add(early))).of(s.From, fleet.MarkLastSeen, fleet.MarkEnding).last(), s.seen)
+}
+
+func (s *scene) lost() *Lost {
+	if s.held.known() && s.held.Text == "" { // it asks nobody before each replica has all
+		return &Lost{Exact: true}
+	}
+	last := s.lastOffset()
+	if !last.known() || s.promoted.Offset == 0 {
+		return nil
+	}
+	return &Lost{Bytes: max(0, last.Offset-s.promoted.Offset), Exact: last.Word == fleet.MarkEnding && last.Offset <= s.promoted.Offset}
+}
+
+func ms(n int64) string { return length(time.Duration(n) * time.Millisecond) }
+
+func (s *scene) summary(r Replay) []Fact {
+	facts := []Fact{}
+	add := func(about, format string, args ...any) {
+		facts = append(facts, Fact{about, fmt.Sprintf(format, args...)})
+	}
+	add("why", "%s", cmp.Or(s.planned.Text, r.Why))
+	switch d := r.Decided; {
+	case d != nil && d.Asked:
+		add("decided", "the sentinel on %s in epoch %d; it was asked to, and needed no votes", d.Sentinel, d.Epoch)
+	case d != nil:
+		add("decided", "the sentinel on %s in epoch %d, with the votes of %s", d.Sentinel, d.Epoch, strings.Join(d.Votes, ", "))
+	case s.asked.known() && r.Shard > 0:
+		add("decided", "the cluster in epoch %d, after the agent on %s asked %s to take over", s.promoted.Epoch, s.asked.lane, s.asked.To)
+	case s.promoted.Epoch > 0:
+		add("decided", "the cluster in epoch %d", s.promoted.Epoch)
+	}
+	c := r.Clients
+	switch g := c.Gap; {
+	case g != nil && g.LeastMS > 0:
+		add("writes", "no master took any for %s to %s", ms(g.LeastMS), ms(g.MostMS))
+	case g != nil:
+		add("writes", "no master took any for %s at most", ms(g.MostMS))
+	}
+	if s.held.known() {
+		add("held", "writes to %s waited for %s", r.From, length(s.held.For.Std()))
+	} else if c.HeldMS != nil {
+		add("held", "writes to %s waited for %s at most", r.From, ms(*c.HeldMS))
+	}
+	if last := s.lastOffset(); s.held.Text != "" {
+		add("warning", "%s", s.held.Text)
+	} else if !s.held.known() && last.Word == fleet.MarkLastSeen && last.At.After(s.moved) {
+		add("warning", "%s was seen as a master %s after the promotion; what clients wrote there meanwhile is lost", r.From, length(last.At.Sub(s.moved)))
+	}
+	switch l := c.Lost; {
+	case l == nil:
+	case l.Exact:
+		add("lost", "nothing: %s has all that %s acknowledged", r.To, r.From)
+	case l.Bytes > 0:
+		add("lost", "%d bytes or more of the replication stream of %s, which holds writes and the servers' own messages", l.Bytes, r.From)
+	default:
+		add("lost", "nothing that %s had at its agent's last look", r.From)
+	}
+	for _, m := range s.waited() {
+		add("proxy", "%s: %s", m.Of, Waits(m.Mark))
+	}
+	return facts
+}
+
+func (s *scene) unknown(r Replay) (out []string) {
+	add := func(lacks bool, format string, args ...any) {
+		if lacks {
+			out = append(out, fmt.Sprintf(format, args...))
+		}
+	}
+	c, old := r.Clients, cmp.Or(r.From, "the old master")
+	add(len(s.marks) == 0, "No machine's account of it is in the history: it is too long ago, or the agents are of an older release.")
+	add(r.Decided == nil && r.Shard == 0, "Which sentinel decided: its agent has not told.")
+	add(r.Shard > 0, "Which masters voted: a cluster does not tell.")
+	add(c.Gap == nil && c.HeldMS == nil && s.gone.known(), "For how long no master took writes: one end of that time was not seen.")
+	add(c.Gap == nil && c.HeldMS == nil && !s.gone.known(), "Whether there was a time without a master: nobody saw %s fail.", old)
+	add(c.Lost == nil, "Whether writes were lost: not both servers' places in the replication stream were seen.")
+	add(c.Lost != nil && !c.Lost.Exact, "What %s took after its agent's last look, and whether that reached %s.", old, r.To)
+	add(len(c.Proxies) == 0, "What clients themselves saw: no proxy has told. They also need time to find the new master.")
+	add(!s.returned().known(), "Whether %s is back: it was not seen to follow %s.", old, r.To)
+	add(slices.ContainsFunc(r.Steps, func(s Step) bool { return s.Word == fleet.MarkDropped }), "Some marks: a machine had too many to tell.")
+	return append(out, "How far the clocks differ: each time is by the clock of the machine that saw it.")
+}

@@ -1,0 +1,252 @@
+package replay
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+const (
+	// late is how long after the event of a move a sentinel may see the promotion, and early how long before it that can be.
+	late, early = 3 * time.Second, 2 * time.Minute
+	// stale is the age at which a sign of life says nothing about the failure that follows.
+	stale = 2 * time.Minute
+	// aftermath is how long after a promotion all marks belong to it. Later only the old master's return does.
+	aftermath = 30 * time.Second
+)
+
+// mark is one with its lane. The zero one stands for none.
+type mark struct {
+	fleet.Mark
+	lane string
+}
+
+func (m mark) known() bool { return m.Word != "" }
+
+// marks are in the order of their times.
+type marks []mark
+
+func (ms marks) where(keep func(mark) bool) (out marks) {
+	for _, m := range ms {
+		if keep(m) {
+			out = append(out, m)
+		}
+	}
+	return out
+}
+
+// of are those about a server, with one of these words.
+func (ms marks) of(server string, words ...string) marks {
+	return ms.where(func(m mark) bool { return m.Of == server && m.Role != "sentinel" && slices.Contains(words, m.Word) })
+}
+
+func (ms marks) in(lane string) marks { return ms.where(func(m mark) bool { return m.lane == lane }) }
+
+func (ms marks) since(t time.Time) marks {
+	return ms.where(func(m mark) bool { return !m.At.Before(t) })
+}
+
+func (ms marks) until(t time.Time) marks {
+	return ms.where(func(m mark) bool { return !m.At.After(t) })
+}
+
+func (ms marks) first() mark {
+	if len(ms) == 0 {
+		return mark{}
+	}
+	return ms[0]
+}
+
+func (ms marks) last() mark {
+	if len(ms) == 0 {
+		return mark{}
+	}
+	return ms[len(ms)-1]
+}
+
+// marksOf are those of a shard, or of a group without shards. An event that was written twice counts once.
+func marksOf(group string, events map[string]fleet.Event, shard int) (all marks) {
+	seen := map[mark]bool{}
+	for _, id := range slices.Sorted(maps.Keys(events)) {
+		e := events[id]
+		if e.Planned(group, e.Node) {
+			e.Marks = []fleet.Mark{{At: e.At, Word: fleet.MarkPlanned, Of: e.Node, Text: e.Why}}
+		}
+		for _, one := range e.Marks {
+			m := mark{one, e.Node}
+			switch m.At = m.At.UTC(); m.Word {
+			case fleet.MarkPlanned:
+				m.lane = LaneOperator
+			case fleet.MarkHeld, fleet.MarkWaited:
+				m.lane = LaneClients
+			}
+			if (m.Shard == shard || m.Shard == 0) && m.known() && !seen[m] {
+				seen[m], all = true, append(all, m)
+			}
+		}
+	}
+	slices.SortStableFunc(all, func(a, b mark) int { return a.At.Compare(b.At) })
+	return all
+}
+
+// scene is the marks of one failover, and those among them by which it is measured.
+type scene struct {
+	Failover
+	marks marks
+	// began is its first moment, and moved the first at which the new master was seen as one.
+	began, moved time.Time
+	// sign is the old master's last sign of life and gone the first of its failure, where it failed.
+	sign, gone mark
+	// seen is its agent's last look at it before the promotion.
+	seen mark
+	// planned and held are of a planned failover, asked of an agent that asked.
+	planned, held, asked mark
+	// sent is the order to be master, and promoted the look that found it carried out.
+	elected, sent, promoted mark
+}
+
+// sceneOf cuts a failover's marks from those before and after it: each one's begin where it is first noticed.
+func sceneOf(group string, events map[string]fleet.Event, f Failover) scene {
+	all := marksOf(group, events, f.Shard)
+	var own scene
+	var floor time.Time
+	for _, one := range List(events) {
+		if one.Shard != f.Shard {
+			continue
+		}
+		s := find(one, all.since(floor))
+		if own.Event != "" {
+			own.marks = own.marks.where(func(m mark) bool { return m.At.Before(s.began) || !m.At.After(own.moved) })
+			break
+		}
+		if floor = s.moved; one.Event == f.Event {
+			own = s
+		}
+	}
+	return own
+}
+
+// find takes the marks since the failover before.
+func find(f Failover, ms marks) scene {
+	s := scene{Failover: f, moved: f.At}
+	near := ms.since(f.At.Add(-early)).until(f.At.Add(late))
+	s.promoted, s.sent = near.of(f.To, fleet.MarkPromoted).last(), near.of(f.To, "+failover-state-wait-promotion").last()
+	s.moved = earliest(s.moved, s.promoted, near.of(f.To, "+promoted-slave").last())
+	s.elected = near.of(f.From, "+elected-leader").where(func(m mark) bool { return !s.sent.known() || m.lane == s.sent.lane }).last()
+	s.held = near.of(f.From, fleet.MarkHeld).last()
+	if m := near.until(s.moved).of(f.From, fleet.MarkPlanned).last(); s.held.known() || m.Text == f.Why || m.To == f.To {
+		s.planned = m
+	}
+	if !s.planned.known() && !s.held.known() {
+		s.failure(ms.until(s.moved))
+	}
+	var tried mark
+	if s.elected.known() {
+		tried = near.until(s.elected.At).in(s.elected.lane).of(f.From, "+try-failover").last()
+	}
+	s.began = earliest(s.moved, s.sign, s.gone, s.planned, s.held, tried, s.sent)
+	s.marks, s.seen = ms.since(s.began), ms.since(s.began.Add(-late)).until(s.moved).of(f.From, fleet.MarkLastSeen).last()
+	s.asked = s.marks.until(s.moved).of(f.From, fleet.MarkAsked).last()
+	return s
+}
+
+// failure finds when the old master failed, where it did.
+func (s *scene) failure(before marks) {
+	signs := before.of(s.From, fleet.MarkServes, fleet.MarkLastSeen, fleet.MarkLastAnswer, fleet.MarkLastStream, "-sdown", fleet.MarkCleared)
+	// One that takes no writes can still answer and send.
+	served := before.of(s.From, fleet.MarkServes).last()
+	if end := before.since(served.At).of(s.From, fleet.MarkEnded, fleet.MarkEnding, fleet.MarkRefuses).first(); end.known() {
+		signs = signs.until(end.At)
+	}
+	sign := signs.last()
+	after := before.since(sign.At)
+	proof := after.of(s.From, fleet.MarkEnded, fleet.MarkEnding, fleet.MarkRefuses, fleet.MarkSilent, "+sdown", fleet.MarkSuspected, fleet.MarkFailed).first()
+	if !proof.known() {
+		return
+	}
+	s.gone = after.where(func(m mark) bool {
+		return m == proof || m.Word == fleet.MarkUnanswered && m.Of == s.From || m.Word == fleet.MarkLinkLost && m.To == s.From && proof.At.Sub(m.At) < stale
+	}).first()
+	if s.gone.At.Sub(sign.At) < stale {
+		s.sign = sign
+	}
+}
+
+func earliest(t time.Time, ms ...mark) time.Time {
+	for _, m := range ms {
+		if m.known() && m.At.Before(t) {
+			t = m.At
+		}
+	}
+	return t
+}
+
+// machine is that of a server, as in n1 or n1:6380.
+func machine(server string) string {
+	node, _, _ := strings.Cut(server, ":")
+	return node
+}
+
+func (s *scene) decision() *Decision {
+	if !s.elected.known() {
+		return nil
+	}
+	own := s.marks.in(s.elected.lane).until(s.elected.At)
+	d := &Decision{Sentinel: s.elected.lane, Epoch: s.elected.Epoch, Votes: []string{}, Asked: own.of(s.From, "+odown", "-odown").last().Word != "+odown"}
+	for _, m := range s.marks.of(d.Sentinel, "+vote-for-leader") {
+		if m.Epoch == d.Epoch {
+			d.Votes = append(d.Votes, m.lane)
+		}
+	}
+	slices.Sort(d.Votes)
+	return d
+}
+
+// returned is when the old master followed the new one.
+func (s *scene) returned() mark {
+	return s.marks.since(s.moved).of(s.From, fleet.MarkFollows).first()
+}
+
+func (s *scene) steps() []Step {
+	steps := []Step{}
+	add := func(m mark, text string) {
+		steps = append(steps, Step{At: m.At, MS: m.At.Sub(s.began).Milliseconds(), Lane: m.lane, Word: m.Word, Of: m.Of, Text: text})
+	}
+	told, returned := s.marks, s.returned()
+	if !s.promoted.known() { // the event of the move stands for it
+		told = append(slices.Clone(told), mark{fleet.Mark{At: s.At, Word: fleet.MarkPromoted, Of: s.To}, machine(s.To)})
+		slices.SortStableFunc(told, func(a, b mark) int { return a.At.Compare(b.At) })
+	}
+	for _, m := range told {
+		text, n := say(m.Mark), len(steps)
+		switch {
+		case !s.shown(m, returned):
+		case m.Word == fleet.MarkServes && n > 0 && steps[n-1].Word == fleet.MarkPromoted && steps[n-1].At.Equal(m.At):
+			steps[n-1].Text += ", and takes writes"
+		case m.BySentinel() && m.Word != "+odown" && m.Word != "-odown":
+			add(m, "sentinel "+text)
+		default:
+			add(m, text)
+		}
+	}
+	return steps
+}
+
+// shown leaves out what says nothing new, and what is long after.
+func (s *scene) shown(m, returned mark) bool {
+	switch {
+	case m == s.sign, m == s.gone:
+		return true
+	case m.Word == fleet.MarkLastAnswer, m.Word == fleet.MarkUnanswered, m.Word == fleet.MarkLastStream:
+		return false
+	case m.Word == "+sdown" && m.Role == "replica" && m.Of == s.From: // each sentinel says so again after the switch
+		return false
+	case m.Word == fleet.MarkPlanned:
+		return m == s.planned
+	}
+	return m.At.Sub(s.moved) <= aftermath || m.Of == s.From && m.Role != "sentinel" && !m.At.After(cmp.Or(returned.At, s.moved))
+}
