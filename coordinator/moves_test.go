@@ -50,3 +50,20 @@ func TestMovesAreToldOnce(t *testing.T) {
 		}
 	}
 }
+
+// TestAShardsMoveIsTold as a group's is.
+func TestAShardsMoveIsTold(t *testing.T) {
+	t.Parallel()
+	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+	m := moves{master: map[string]string{}, untold: map[string]fleet.Event{}}
+	shard := func(number int, node string) fleet.ShardStatus {
+		return fleet.ShardStatus{Shard: number, Slots: fleet.Slots{{First: number, Last: number}}, Master: &fleet.MasterStatus{Node: node, Addr: fleet.Addr{Port: 6380}}}
+	}
+	for _, node := range []string{"n2", "n3"} {
+		m.note(fleet.Assessment{Name: "main", Shards: []fleet.ShardStatus{shard(1, "n1"), shard(2, node)}}, false, now)
+	}
+	got := m.due(fleet.KeysOf("shop"), nil, now.Add(agentTells))
+	if len(got) != 1 || got[0].Kind != fleet.EventFailover || *got[0].Move != (fleet.Move{From: "n2:6380", To: "n3:6380", Shard: 2}) {
+		t.Errorf("told %+v", got)
+	}
+}

@@ -85,8 +85,8 @@ func (s *scene) gap() *Gap {
 	}
 	g := &Gap{From: from.At, Until: until, MostMS: until.Sub(from.At).Milliseconds()}
 	ordered := s.sent
-	if s.Shard > 0 {
-		ordered = cmp.Or(s.asked, s.marks.until(s.moved).of(s.From, fleet.MarkSuspected).first())
+	if s.Shard > 0 { // the last look that found it a replica still
+		ordered = s.marks.of(s.From, fleet.MarkAsked, fleet.MarkSuspected, fleet.MarkFailed).where(func(m mark) bool { return m.To == s.To && m.At.Before(s.moved) }).last()
 	}
 	if ordered.known() {
 		g.LeastMS = min(max(0, ordered.At.Sub(gone.At).Milliseconds()), g.MostMS)
@@ -143,7 +143,7 @@ func (s *scene) summary(r Replay) []Fact {
 	}
 	if last := s.lastOffset(); s.held.Text != "" {
 		add("warning", "%s", s.held.Text)
-	} else if !s.held.known() && last.Word == fleet.MarkLastSeen && last.At.After(s.moved) {
+	} else if !s.held.known() && !s.planned.known() && last.Word == fleet.MarkLastSeen && last.At.After(s.moved) {
 		add("warning", "%s was seen as a master %s after the promotion; what clients wrote there meanwhile is lost", r.From, length(last.At.Sub(s.moved)))
 	}
 	switch l := c.Lost; {

@@ -136,6 +136,7 @@ func find(f Failover, ms marks) scene {
 	near := ms.since(f.At.Add(-early)).until(f.At.Add(late))
 	s.promoted, s.sent = near.of(f.To, fleet.MarkPromoted).last(), near.of(f.To, "+failover-state-wait-promotion").last()
 	s.moved = earliest(s.moved, s.promoted, near.of(f.To, "+promoted-slave").last())
+	s.moved = earliest(s.moved, near.since(s.sent.At).of(f.From, "+switch-master").where(func(m mark) bool { return m.To == f.To && s.moved.Sub(m.At) < late }).first())
 	s.elected = near.of(f.From, "+elected-leader").where(func(m mark) bool { return !s.sent.known() || m.lane == s.sent.lane }).last()
 	s.held = near.of(f.From, fleet.MarkHeld).last()
 	if m := near.until(s.moved).of(f.From, fleet.MarkPlanned).last(); s.held.known() || m.Text == f.Why || m.To == f.To {
@@ -227,8 +228,8 @@ func (s *scene) steps() []Step {
 		case !s.shown(m, returned):
 		case m.Word == fleet.MarkServes && n > 0 && steps[n-1].Word == fleet.MarkPromoted && steps[n-1].At.Equal(m.At):
 			steps[n-1].Text += ", and takes writes"
-		case m.BySentinel() && m.Word != "+odown" && m.Word != "-odown":
-			add(m, "sentinel "+text)
+		case m.BySentinel():
+			add(m, "sentinel "+m.lane+" "+text)
 		default:
 			add(m, text)
 		}
@@ -244,6 +245,10 @@ func (s *scene) shown(m, returned mark) bool {
 	case m.Word == fleet.MarkLastAnswer, m.Word == fleet.MarkUnanswered, m.Word == fleet.MarkLastStream:
 		return false
 	case m.Word == "+sdown" && m.Role == "replica" && m.Of == s.From: // each sentinel says so again after the switch
+		return false
+	case m.Word == fleet.MarkLastSeen && s.marks.since(m.At).of(m.Of, fleet.MarkServes).until(m.At.Add(late)).first().known(): // of the same look
+		return false
+	case m.Word == "-sdown" && m.Role == "sentinel":
 		return false
 	case m.Word == fleet.MarkPlanned:
 		return m == s.planned

@@ -20,10 +20,11 @@ const (
 	margin, line, rowGap  = 16, 17, 6
 	timeWidth, laneWidth  = 66, 26
 	textWidth, aboutWidth = 310, 66
+	rowMiddle             = 12
 	// letter is a generous width of one, of a bold one too.
 	letter = 7.2
 	// pause is the time between two steps from which it is drawn.
-	pause = 500 * time.Millisecond
+	pause = time.Second
 )
 
 // The colours are attributes for the light, so that it needs no style sheet, and classes for the dark.
@@ -70,16 +71,17 @@ func SVG(w io.Writer, r Replay, zone *time.Location) error {
 		d.text(margin, d.y+line, dim(), "", f.About)
 		d.paragraph(margin+aboutWidth, ink(), "", f.Text)
 	}
+	d.scale()
 	d.heads()
 	d.timeLine()
-	d.legend()
+	d.legend(d.laneColours())
 	d.y += line / 2
 	d.paragraph(margin, dim(), ` font-weight="bold"`, "Not known")
 	for _, words := range r.Unknown {
 		d.text(margin, d.y+line, dim(), "", "•")
 		d.paragraph(margin+12, dim(), "", words)
 	}
-	_, err := fmt.Fprintf(w, svgHead+"<rect width=\"100%%\" height=\"100%%\" %[4]s/>\n%[5]s%[6]s</svg>\n",
+	_, err := fmt.Fprintf(w, svgHead+"<rect width=\"100%%\" height=\"100%%\" %[4]s/>\n<g shape-rendering=\"crispEdges\">\n%[5]s</g>\n%[6]s</svg>\n",
 		d.width, d.y+margin, escape(r.Title()), paper(), d.back.String(), d.front.String())
 	return err
 }
@@ -148,13 +150,13 @@ func (d *drawing) timeLine() {
 			d.paragraph(x, dim(), ` font-style="italic" font-size="12"`, length(s.At.Sub(at))+" later")
 			d.y += rowGap + 2
 		}
-		y := d.y + line - 4
+		y := d.y + rowMiddle + 1
 		d.lanes(from, y, at)
 		from, at = y, s.At
 		p, key := toneOf(s)
 		d.text(margin+timeWidth-4, d.y+line, dim(), ` font-size="12" text-anchor="end"`, s.Offset())
 		d.dot(laneX(slices.Index(d.Lanes, s.Lane)), y, p)
-		if key {
+		if key && !slices.ContainsFunc(d.Steps[:i], func(b Step) bool { return b.Word == s.Word }) {
 			d.paragraph(x, p, ` font-weight="bold"`, s.Text)
 		} else {
 			d.paragraph(x, ink(), "", s.Text)
@@ -169,8 +171,8 @@ func (d *drawing) timeLine() {
 func (d *drawing) lanes(top, bottom int, at time.Time) {
 	g := d.Clients.Gap
 	without := g != nil && !at.Before(g.From) && at.Before(g.Until)
-	if without {
-		rect(&d.back, 0, top, d.width, bottom-top, band())
+	if without { // it begins and ends between two rows
+		rect(&d.back, 0, top-rowMiddle, d.width, bottom-top, band())
 	}
 	for i, lane := range d.Lanes {
 		p := d.role(lane, at)
@@ -194,16 +196,20 @@ func (d *drawing) role(lane string, at time.Time) paint {
 		server, p = d.From, good()
 	} else if lane != machine(d.To) {
 		return p
+	} else if g := d.Clients.Gap; g != nil && !at.Before(g.Until) {
+		return good()
 	}
 	for _, s := range d.Steps {
-		if s.At.After(at) || s.Of != server && s.Word != fleet.MarkLinkLost {
+		if s.At.After(at) || s.Of != server || server == d.To && d.Clients.Gap != nil {
 			continue
 		}
 		switch s.Word {
 		case fleet.MarkServes, fleet.MarkPromoted, "+promoted-slave":
 			p = good()
 		case fleet.MarkHeld:
-			p = wait()
+			if p = wait(); d.Clients.HeldMS != nil && at.Sub(s.At).Milliseconds() > *d.Clients.HeldMS {
+				p = idle()
+			}
 		case fleet.MarkEnded, fleet.MarkEnding, fleet.MarkSilent, fleet.MarkRefuses, fleet.MarkUnanswered, fleet.MarkSuspected, fleet.MarkFailed:
 			p = bad()
 		case fleet.MarkDemoted, fleet.MarkFollows:
@@ -235,25 +241,4 @@ func toneOf(s Step) (p paint, key bool) {
 		return bad(), true
 	}
 	return dim(), false
-}
-
-func (d *drawing) legend() {
-	type entry struct {
-		paint
-		words string
-	}
-	all := []entry{{good(), "takes writes"}, {bad(), "does not"}}
-	if slices.ContainsFunc(d.Steps, func(s Step) bool { return s.Word == fleet.MarkHeld }) {
-		all = append(all, entry{wait(), "held"})
-	}
-	if d.Clients.Gap != nil {
-		all = append(all, entry{band(), "no master, at most"})
-	}
-	d.y += line + rowGap
-	x := margin
-	for _, e := range all {
-		rect(&d.front, x, d.y-10, 14, 11, e.paint)
-		d.text(x+19, d.y, dim(), ` font-size="12"`, e.words)
-		x += 30 + int(float64(len(e.words))*letter*0.9)
-	}
 }

@@ -46,7 +46,7 @@ func say(m fleet.Mark) string {
 		if m.Shard > 0 {
 			return "the agent asks " + m.To + " to take over"
 		}
-		return "the agent asks the sentinel on " + m.To + " for a failover"
+		return "the agent asks sentinel " + m.To + " for a failover"
 	case fleet.MarkPlanned:
 		return "a planned failover is asked for: " + m.Text
 	case fleet.MarkHeld:
@@ -76,12 +76,12 @@ func say(m fleet.Mark) string {
 
 func sentinelSays(m fleet.Mark) string {
 	if m.Role == "sentinel" {
-		m.Of = "the sentinel on " + m.Of
+		m.Of = "sentinel " + m.Of
 	}
 	switch m.Word {
 	case "+odown":
 		if have, need, ok := strings.Cut(m.Text, "/"); ok {
-			return fmt.Sprintf("%s agree that %s is down, quorum %s", have, m.Of, need)
+			return fmt.Sprintf("has a quorum against %s: %s agree, of %s needed", m.Of, have, need)
 		}
 	case "+try-failover":
 		return fmt.Sprintf("begins a failover in epoch %d", m.Epoch)
@@ -93,8 +93,8 @@ func sentinelSays(m fleet.Mark) string {
 	return fill(m, map[string]string{
 		"+sdown":                         "counts OF as down",
 		"-sdown":                         "hears OF again",
-		"+odown":                         "a quorum agrees that OF is down",
-		"-odown":                         "no quorum counts OF as down any more",
+		"+odown":                         "has a quorum against OF",
+		"-odown":                         "has no quorum against OF any more",
 		"+selected-slave":                "chooses OF",
 		"+failover-state-wait-promotion": "tells OF to be master",
 		"+promoted-slave":                "sees OF as master",

@@ -1,0 +1,52 @@
+package coordinator
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
+)
+
+// TestChatterHasItsOwnBound: a sentinel that flaps for a day pushes out neither redfleet's own events, nor the marks of a
+// failover, nor those of one that is under way.
+func TestChatterHasItsOwnBound(t *testing.T) {
+	t.Parallel()
+	now, keys := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), fleet.KeysOf("shop")
+	var h history
+	var entries []consul.Entry
+	n := 0
+	add := func(group string, kind fleet.EventKind) string {
+		b, err := records.Encode(fleet.Event{At: now, Group: group, Kind: kind})
+		if err != nil {
+			t.Fatal(err)
+		}
+		n++
+		entries = append(entries, consul.Entry{Key: keys.Event(fmt.Sprintf("%05d", n)), Value: b})
+		for _, old := range h.surplus(keys, entries) {
+			entries = slices.DeleteFunc(entries, func(e consul.Entry) bool { return e.Key == old })
+		}
+		return keys.Event(fmt.Sprintf("%05d", n))
+	}
+	has := func(key string) bool {
+		return slices.ContainsFunc(entries, func(e consul.Entry) bool { return e.Key == key })
+	}
+	kept := []string{add("a", ""), add("a", fleet.EventSentinel), add("a", fleet.EventTrace), add("a", fleet.EventFailover)}
+	for range 3 * keepChatter {
+		now = now.Add(time.Minute)
+		add("b", fleet.EventSentinel)
+	}
+	if len(entries) != keepChatter+2 || slices.ContainsFunc(kept, func(key string) bool { return !has(key) }) {
+		t.Errorf("%d events, the first of them %v", len(entries), entries[:4])
+	}
+	for range keepEvents {
+		add("c", fleet.EventFailover)
+		add("c", fleet.EventSentinel)
+	}
+	if begins := add("d", fleet.EventSentinel); len(entries) != keepEvents+keepChatter || has(kept[0]) || !has(begins) {
+		t.Errorf("%d events; the oldest is there: %t, the newest: %t", len(entries), has(kept[0]), has(begins))
+	}
+}

@@ -1,0 +1,176 @@
+package fleettest
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/replay"
+)
+
+// scribe writes to each of some servers all the time, and so finds a new master as soon as any client can.
+type scribe struct {
+	mu sync.Mutex
+	// first and last are the times of each server's acknowledgements.
+	first, last map[string]time.Time
+}
+
+func newScribe(t *testing.T, f *Fleet, key string, servers map[string]fleet.Addr) *scribe {
+	s := &scribe{first: map[string]time.Time{}, last: map[string]time.Time{}}
+	ctx, stop := context.WithCancel(t.Context())
+	var all sync.WaitGroup
+	t.Cleanup(func() { stop(); all.Wait() })
+	for name, addr := range servers {
+		c := goredis.NewClient(&goredis.Options{Addr: addr.String(), Password: f.Password(), MaxRetries: -1, DialerRetries: 1})
+		context.AfterFunc(ctx, func() { _ = c.Close() })
+		all.Go(func() {
+			for ; ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
+				if c.Incr(ctx, key).Err() == nil {
+					s.mu.Lock()
+					if s.last[name] = time.Now(); s.first[name].IsZero() {
+						s.first[name] = s.last[name]
+					}
+					s.mu.Unlock()
+				}
+			}
+		})
+	}
+	eventually(t, servingIn, "a write is taken", func() bool {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return len(s.last) > 0
+	})
+	return s
+}
+
+// other waits until another server than that of a node takes a write.
+func (s *scribe) other(t *testing.T, old int) (master int) {
+	t.Helper()
+	eventually(t, failoverIn, "another server takes a write", func() bool {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		for node := range s.first {
+			if i := index(t, node); i != old {
+				master = i
+			}
+		}
+		return master != 0
+	})
+	return master
+}
+
+func threeServers(f *Fleet) map[string]fleet.Addr {
+	return map[string]fleet.Addr{"n1": addrOf(f, 1), "n2": addrOf(f, 2), "n3": addrOf(f, 3)}
+}
+
+// unhurried is what the scribe's pace and a busy machine can add to a time.
+const unhurried = 300 * time.Millisecond
+
+// felt holds the replay's gap to the scribe's, and wants it no wider than two of an agent's looks make it.
+func (s *scribe) felt(t *testing.T, r replay.Replay) {
+	t.Helper()
+	s.mu.Lock()
+	felt := s.first[r.To].Sub(s.last[r.From])
+	s.mu.Unlock()
+	g := r.Clients.Gap
+	least, most := time.Duration(g.LeastMS)*time.Millisecond, time.Duration(g.MostMS)*time.Millisecond
+	t.Logf("the client could not write for %s; the replay says %s to %s", felt.Round(time.Millisecond), least, most)
+	if felt < least-unhurried || felt > most+unhurried || most > felt+2*masterLook {
+		t.Errorf("the client could not write for %s, and the replay says %s to %s:\n%s", felt, least, most, retold(r))
+	}
+}
+
+func retold(r replay.Replay) string {
+	var b strings.Builder
+	for _, s := range r.Steps {
+		fmt.Fprintln(&b, s.Offset(), s.Lane, s.Word, s.Text)
+	}
+	return fmt.Sprint(b.String(), r.Summary, r.Unknown)
+}
+
+// replayed waits until the newest failover has a gap, and steps with these words. It reads what a group's token may.
+func replayed(t *testing.T, f *Fleet, words ...string) (r replay.Replay) {
+	t.Helper()
+	for began := time.Now(); time.Since(began) < failoverIn; time.Sleep(100 * time.Millisecond) {
+		filed, _, err := f.Client.Get(t.Context(), f.Keys.History("main"))
+		events := records.Events(f.Keys, "main", []consul.Entry{filed})
+		all := replay.List(events)
+		if err != nil || len(all) == 0 {
+			continue
+		}
+		r = replay.Build(f.Name, "main", events, all[len(all)-1], time.Now())
+		lacks := slices.ContainsFunc(words, func(want string) bool {
+			return !slices.ContainsFunc(r.Steps, func(s replay.Step) bool { return s.Word == want || s.Lane+" "+s.Word == want })
+		})
+		if !lacks && (r.Clients.Gap != nil || r.Clients.HeldMS != nil && r.Shard > 0) {
+			t.Log("\n" + retold(r))
+			return r
+		}
+	}
+	t.Fatalf("no replay with a gap and %q:\n%s", words, retold(r))
+	return r
+}
+
+// decidedAsLogged holds who decided, in which epoch and with whose votes, to the sentinels' own logs.
+func decidedAsLogged(t *testing.T, f *Fleet, r replay.Replay) {
+	t.Helper()
+	if r.Decided == nil {
+		t.Fatalf("nobody decided:\n%s", retold(r))
+	}
+	id := regexp.MustCompile(`[0-9a-f]{40}`).FindString(cli(t, f, index(t, r.Decided.Sentinel), sentinelPort, "SENTINEL MYID"))
+	var voters []string
+	for i := 1; i <= 3; i++ {
+		node := fmt.Sprintf("n%d", i)
+		logs, _ := filepath.Glob(filepath.Join(folder(f, i, fleet.KindSentinel), "*.log"))
+		if len(logs) != 1 {
+			t.Fatalf("the sentinel on %s has the logs %q", node, logs)
+		}
+		log := read(t, logs[0])
+		if strings.Contains(log, fmt.Sprintf("+vote-for-leader %s %d\n", id, r.Decided.Epoch)) {
+			voters = append(voters, node)
+		}
+		chose := regexp.MustCompile(`\+selected-slave slave ` + regexp.QuoteMeta(addrOf(f, index(t, r.To)).String()))
+		if led := chose.MatchString(log); led != (node == r.Decided.Sentinel) {
+			t.Errorf("the replay says that %s decided; the log of %s says %t of it:\n%s", r.Decided.Sentinel, node, led, log)
+		}
+	}
+	if len(voters) == 0 || !slices.Equal(voters, r.Decided.Votes) {
+		t.Errorf("the replay says %+v, and by the logs %q voted so", r.Decided, voters)
+	}
+}
+
+// TestReplayOfAFrozenMaster: the sentinels decide by themselves, and the old master comes back.
+func TestReplayOfAFrozenMaster(t *testing.T) {
+	t.Parallel()
+	f := bring(t, 3, nil)
+	old := index(t, f.WaitServing(servingIn).Master.Node)
+	s := newScribe(t, f, "n", threeServers(f))
+	time.Sleep(masterLook)
+	if told := toldEvents(t, f); strings.Contains(told, " says ") || strings.Contains(told, "seen on") {
+		t.Errorf("a bring-up is no news:\n%s", told)
+	}
+	signal(t, f, old, fleet.KindRedis, syscall.SIGSTOP)
+	r := replayed(t, f, "n1 +switch-master", "n2 +switch-master", "n3 +switch-master", "+sdown", "+odown", "+elected-leader", fleet.MarkSilent, fleet.MarkFollows)
+	if r.From != fmt.Sprintf("n%d", old) || r.To != fmt.Sprintf("n%d", s.other(t, old)) {
+		t.Errorf("it moved from n%d, and the replay says %+v", old, r.Move)
+	}
+	decidedAsLogged(t, f, r)
+	s.felt(t, r)
+	if r.Decided.Asked || len(r.Decided.Votes) < 2 {
+		t.Errorf("decided: %+v", r.Decided)
+	}
+	signal(t, f, old, fleet.KindRedis, syscall.SIGCONT)
+	replayed(t, f, r.From+" "+fleet.MarkDemoted)
+}

@@ -1,0 +1,96 @@
+package replay
+
+import (
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// phase is a part of the time without a master.
+type phase struct {
+	name string
+	paint
+	until time.Time
+}
+
+// phases are nil where the steps do not tell when the failover was begun.
+func (d *drawing) phases() []phase {
+	g := d.Clients.Gap
+	if g == nil {
+		return nil
+	}
+	last := func(words ...string) (at time.Time) {
+		for _, s := range d.Steps {
+			if slices.Contains(words, s.Word) && s.At.After(g.From) && s.At.Before(g.Until) {
+				at = s.At
+			}
+		}
+		return at
+	}
+	first := phase{"noticing", bad(), last("+try-failover")}
+	if d.Clients.HeldMS != nil {
+		first.name, first.paint = "catching up", wait()
+	}
+	sent := last("+failover-state-wait-promotion")
+	if d.Shard > 0 {
+		first.until = last(fleet.MarkAsked, fleet.MarkFailed)
+	}
+	switch {
+	case first.until.IsZero():
+		return nil
+	case sent.Before(first.until):
+		return []phase{first, {"taking over", good(), g.Until}}
+	}
+	return []phase{first, {"deciding", vote(), sent}, {"taking over", good(), g.Until}}
+}
+
+// scale draws the time without a master to scale, which the steps are not.
+func (d *drawing) scale() {
+	phases := d.phases()
+	if phases == nil {
+		return
+	}
+	const least = 3
+	g, room := d.Clients.Gap, d.width-2*margin-least*len(phases)
+	d.y += line
+	var entries []entry
+	x, from := margin, g.From
+	for _, p := range phases {
+		took := p.until.Sub(from)
+		width := least + int(float64(room)*took.Seconds()/g.Until.Sub(g.From).Seconds())
+		rect(&d.front, x, d.y, width-1, 12, p.paint)
+		entries = append(entries, entry{p.paint, p.name + " " + length(took)})
+		x, from = x+width, p.until
+	}
+	d.y += 8
+	d.legend(entries)
+}
+
+// entry is one of a legend.
+type entry struct {
+	paint
+	words string
+}
+
+func (d *drawing) legend(entries []entry) {
+	d.y += line + rowGap
+	x := margin
+	for _, e := range entries {
+		rect(&d.front, x, d.y-10, 14, 11, e.paint)
+		d.text(x+19, d.y, dim(), ` font-size="12"`, e.words)
+		x += 32 + int(float64(len(e.words))*letter*0.9)
+	}
+}
+
+// laneColours explains those that are in use.
+func (d *drawing) laneColours() []entry {
+	all := []entry{{good(), "takes writes"}, {bad(), "does not"}}
+	if slices.ContainsFunc(d.Steps, func(s Step) bool { return s.Word == fleet.MarkHeld }) {
+		all = append(all, entry{wait(), "held"})
+	}
+	if d.Clients.Gap != nil {
+		all = append(all, entry{band(), "without a master"})
+	}
+	return all
+}
