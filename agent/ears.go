@@ -115,7 +115,7 @@ func (a *agent) tellMarks() {
 			}
 		}
 	}
-	a.ears.tape.Keep(a.goal.Instances)
+	a.ears.tape.Only(a.goal.Instances)
 	for _, e := range a.ears.tape.Due(a.now()) {
 		a.pub.Chat(e)
 	}

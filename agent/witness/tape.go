@@ -96,8 +96,8 @@ func (t *Tape) event(group string, b *burst) fleet.Event {
 	return e
 }
 
-// Keep forgets the instances that are not in the goal any more.
-func (t *Tape) Keep(instances []fleet.InstanceGoal) {
+// Only forgets the instances that are not in the goal any more.
+func (t *Tape) Only(instances []fleet.InstanceGoal) {
 	gone := func(id fleet.InstanceID) bool {
 		return !slices.ContainsFunc(instances, func(g fleet.InstanceGoal) bool { return g.ID == id })
 	}

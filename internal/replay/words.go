@@ -99,7 +99,7 @@ func sentinelSays(m fleet.Mark) string {
 		"+failover-state-wait-promotion": "tells OF to be master",
 		"+promoted-slave":                "sees OF as master",
 		"+slave-reconf-done":             "sees OF follow the new master",
-		"+switch-master":                 "names TO as master, was OF",
+		"+switch-master":                 "names TO as master in place of OF",
 		"+failover-end":                  "ends the failover",
 		"+failover-end-for-timeout":      "waits no longer for the replicas",
 		"-failover-abort-not-elected":    "gives up: it was not elected",
