@@ -59,11 +59,25 @@ func (t *Tape) Add(g *fleet.InstanceGoal, now time.Time, marks ...fleet.Mark) {
 	}
 	for _, m := range marks {
 		b.moved = b.moved || m.Word == "+switch-master" || m.Word == fleet.MarkPromoted
-		b.marks = append(b.marks, m)
+		b.add(m)
 	}
 	if over := len(b.marks) - mostMarks; over > 0 {
 		b.marks, b.dropped = slices.Delete(b.marks, 0, over), b.dropped+over
 	}
+}
+
+// add keeps of what is said again and again the last two times.
+func (b *burst) add(m fleet.Mark) {
+	var same []int
+	for i, before := range b.marks {
+		if before.Word == m.Word && before.Of == m.Of && before.To == m.To && before.Role == m.Role && before.Epoch == m.Epoch {
+			same = append(same, i)
+		}
+	}
+	if len(same) > 1 {
+		b.marks, b.dropped = slices.Delete(b.marks, same[0], same[0]+1), b.dropped+1
+	}
+	b.marks = append(b.marks, m)
 }
 
 // Due gives an event for each burst that is over.

@@ -115,13 +115,19 @@ func encodeExcerpt(e fleet.Excerpt) ([]byte, error) {
 	return value, err
 }
 
-// encodeHistory gives the newest events that fit.
+// encodeHistory gives the newest events that fit; those of marks go first.
 func encodeHistory(events map[string]fleet.Event) ([]byte, error) {
 	h := fleet.History{Format: fleet.Format, Events: maps.Clone(events)}
-	for ids := slices.Sorted(maps.Keys(events)); ; ids = ids[(len(ids)+1)/2:] {
-		maps.DeleteFunc(h.Events, func(id string, _ fleet.Event) bool { return !slices.Contains(ids, id) })
+	for {
 		if value, err := records.Encode(h); len(value) <= largest {
 			return value, err
+		}
+		ids := slices.Sorted(maps.Keys(h.Events))
+		if chatter := slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return !events[id].Chatter() }); len(chatter) > 0 {
+			ids = chatter
+		}
+		for _, id := range ids[:(len(ids)+1)/2] {
+			delete(h.Events, id)
 		}
 	}
 }
