@@ -1,17 +1,20 @@
 package redis_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/redistest"
 )
 
 // TestOnePeerIsForgotten: for one master, also in the file. The other peer, the replica and the other master stay.
@@ -51,6 +54,42 @@ func TestOnePeerIsForgotten(t *testing.T) {
 	if err := c.Remove(ctx, "one"); !errors.Is(err, redis.ErrNoMaster) {
 		t.Errorf("removed twice: %v", err)
 	}
+}
+
+// TestAnEarIsNoAsker: it hears what it listens to, and does not count as an application.
+func TestAnEarIsNoAsker(t *testing.T) {
+	t.Parallel()
+	p := launch(t, "redis-sentinel", freeAddr(t), "requirepass "+password, fmt.Sprintf("sentinel monitor one %s %d 2", host, freeAddr(t).Port))
+	c := dialSentinel(t, p.addr)
+	if err := (redis.Network{}).Hear(t.Context(), p.addr, "not "+password, []string{"+sdown"}, nil); err == nil || strings.Contains(err.Error(), password) {
+		t.Errorf("with a wrong password: %v", err)
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	heard, ended := make(chan string, 1), make(chan error, 1)
+	go func() {
+		ended <- redis.Network{}.Hear(ctx, p.addr, password, []string{"-monitor"}, func(word, text string) { heard <- word + " " + text })
+	}()
+	redistest.Until(t, "it listens", func() bool {
+		names, _ := c.OtherClients(ctx)
+		return slices.Contains(names, "redfleet-events")
+	})
+	if hosts, err := c.Askers(ctx); err != nil || len(hosts) > 0 {
+		t.Errorf("askers: %q, %v", hosts, err)
+	}
+	if err := c.Remove(ctx, "one"); err != nil {
+		t.Fatal(err)
+	}
+	select {
+	case got := <-heard:
+		if !strings.HasPrefix(got, "-monitor master one ") {
+			t.Errorf("it heard %q", got)
+		}
+	case <-time.After(redistest.Patience):
+		t.Error("it heard nothing")
+	}
+	stop()
+	<-ended
 }
 
 // TestAskers: an application counts, and a look of redfleet does not.

@@ -118,7 +118,11 @@ func (s *scene) summary(r Replay) []Fact {
 	add := func(about, format string, args ...any) {
 		facts = append(facts, Fact{about, fmt.Sprintf(format, args...)})
 	}
-	add("why", "%s", cmp.Or(s.planned.Text, r.Why))
+	if s.asked.known() && (r.Decided == nil || r.Decided.Asked) { // the agent beside the new master may have learnt of it too late
+		add("why", "the process of %s had ended or was ending, and its agent asked for a failover", r.From)
+	} else {
+		add("why", "%s", cmp.Or(s.planned.Text, r.Why))
+	}
 	switch d := r.Decided; {
 	case d != nil && d.Asked:
 		add("decided", "the sentinel on %s in epoch %d; it was asked to, and needed no votes", d.Sentinel, d.Epoch)

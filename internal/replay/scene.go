@@ -248,6 +248,10 @@ func (s *scene) shown(m, returned mark) bool {
 		return false
 	case m.Word == fleet.MarkLastSeen && s.marks.since(m.At).of(m.Of, fleet.MarkServes).until(m.At.Add(late)).first().known(): // of the same look
 		return false
+	case m.Word == fleet.MarkLastSeen && (s.held.known() || s.planned.known()): // its agent does not see the hold
+		return false
+	case m.Word == "-odown" && m.At.After(s.moved):
+		return false
 	case m.Word == "-sdown" && m.Role == "sentinel":
 		return false
 	case m.Word == fleet.MarkPlanned:

@@ -21,11 +21,13 @@ const (
 	timeWidth, laneWidth  = 66, 26
 	textWidth, aboutWidth = 310, 66
 	rowMiddle             = 12
-	// letter is a generous width of one, of a bold one too.
+	// letter is a generous width of one.
 	letter = 7.2
 	// pause is the time between two steps from which it is drawn.
 	pause = time.Second
 )
+
+const bold = ` font-weight="bold"`
 
 // The colours are attributes for the light, so that it needs no style sheet, and classes for the dark.
 const svgHead = `<svg xmlns="http://www.w3.org/2000/svg" width="%[1]d" height="%[2]d" viewBox="0 0 %[1]d %[2]d" font-family="system-ui, sans-serif" font-size="13" role="img">
@@ -50,17 +52,17 @@ func wait() paint  { return paint{"wait", "#9a6700"} }
 
 func (p paint) String() string { return fmt.Sprintf(`class="%s" fill="%s"`, p.class, p.light) }
 
-// drawing grows downwards from y. What is in back lies under the rest.
+// drawing grows downwards from y. Its layers lie on each other in their order.
 type drawing struct {
 	Replay
-	back, front strings.Builder
-	width, y    int
+	bands, back, front strings.Builder
+	width, y           int
 }
 
 // SVG draws the replay, with times of day in a zone.
 func SVG(w io.Writer, r Replay, zone *time.Location) error {
 	d := &drawing{Replay: r, y: margin, width: 2*margin + timeWidth + len(r.Lanes)*laneWidth + 8 + textWidth}
-	for _, words := range wrap(r.Title(), (d.width-2*margin)*13/17) {
+	for _, words := range wrap(r.Title(), (d.width-2*margin)*2/3) {
 		d.y += 21
 		d.text(margin, d.y, ink(), ` font-size="17" font-weight="bold"`, words)
 	}
@@ -76,13 +78,13 @@ func SVG(w io.Writer, r Replay, zone *time.Location) error {
 	d.timeLine()
 	d.legend(d.laneColours())
 	d.y += line / 2
-	d.paragraph(margin, dim(), ` font-weight="bold"`, "Not known")
+	d.paragraph(margin, dim(), bold, "Not known")
 	for _, words := range r.Unknown {
 		d.text(margin, d.y+line, dim(), "", "•")
 		d.paragraph(margin+12, dim(), "", words)
 	}
 	_, err := fmt.Fprintf(w, svgHead+"<rect width=\"100%%\" height=\"100%%\" %[4]s/>\n<g shape-rendering=\"crispEdges\">\n%[5]s</g>\n%[6]s</svg>\n",
-		d.width, d.y+margin, escape(r.Title()), paper(), d.back.String(), d.front.String())
+		d.width, d.y+margin, escape(r.Title()), paper(), d.bands.String()+d.back.String(), d.front.String())
 	return err
 }
 
@@ -108,7 +110,11 @@ func (d *drawing) text(x, y int, p paint, style, words string) {
 }
 
 func (d *drawing) paragraph(x int, p paint, style, words string) {
-	for _, l := range wrap(words, d.width-margin-x) {
+	room := d.width - margin - x
+	if style == bold {
+		room = room * 8 / 9
+	}
+	for _, l := range wrap(words, room) {
 		d.y += line
 		d.text(x, d.y, p, style, l)
 	}
@@ -157,7 +163,7 @@ func (d *drawing) timeLine() {
 		d.text(margin+timeWidth-4, d.y+line, dim(), ` font-size="12" text-anchor="end"`, s.Offset())
 		d.dot(laneX(slices.Index(d.Lanes, s.Lane)), y, p)
 		if key && !slices.ContainsFunc(d.Steps[:i], func(b Step) bool { return b.Word == s.Word }) {
-			d.paragraph(x, p, ` font-weight="bold"`, s.Text)
+			d.paragraph(x, p, bold, s.Text)
 		} else {
 			d.paragraph(x, ink(), "", s.Text)
 		}
@@ -172,7 +178,7 @@ func (d *drawing) lanes(top, bottom int, at time.Time) {
 	g := d.Clients.Gap
 	without := g != nil && !at.Before(g.From) && at.Before(g.Until)
 	if without { // it begins and ends between two rows
-		rect(&d.back, 0, top-rowMiddle, d.width, bottom-top, band())
+		rect(&d.bands, 0, top-rowMiddle, d.width, bottom-top, band())
 	}
 	for i, lane := range d.Lanes {
 		p := d.role(lane, at)

@@ -81,7 +81,7 @@ func sentinelSays(m fleet.Mark) string {
 	switch m.Word {
 	case "+odown":
 		if have, need, ok := strings.Cut(m.Text, "/"); ok {
-			return fmt.Sprintf("has a quorum against %s: %s agree, of %s needed", m.Of, have, need)
+			return fmt.Sprintf("finds that %s count %s as down, and %s are enough", have, m.Of, need)
 		}
 	case "+try-failover":
 		return fmt.Sprintf("begins a failover in epoch %d", m.Epoch)
@@ -93,13 +93,13 @@ func sentinelSays(m fleet.Mark) string {
 	return fill(m, map[string]string{
 		"+sdown":                         "counts OF as down",
 		"-sdown":                         "hears OF again",
-		"+odown":                         "has a quorum against OF",
-		"-odown":                         "has no quorum against OF any more",
+		"+odown":                         "finds that enough count OF as down",
+		"-odown":                         "no longer finds that enough count OF as down",
 		"+selected-slave":                "chooses OF",
 		"+failover-state-wait-promotion": "tells OF to be master",
 		"+promoted-slave":                "sees OF as master",
 		"+slave-reconf-done":             "sees OF follow the new master",
-		"+switch-master":                 "names TO as master in place of OF",
+		"+switch-master":                 "names TO as master",
 		"+failover-end":                  "ends the failover",
 		"+failover-end-for-timeout":      "waits no longer for the replicas",
 		"-failover-abort-not-elected":    "gives up: it was not elected",
