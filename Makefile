@@ -46,7 +46,14 @@ test: deps consul ## the tests of every change, on real Redis, Sentinel and Cons
 .PHONY: test-long
 test-long: deps consul ## the tests that wait for Sentinel's own times, or repeat a thing many times
 	@.ci/install clients
+	@.ci/install page
 	@.ci/long
+
+.PHONY: test-page
+test-page: deps consul ## the page in Chromium, on real labs: a line for each thing that it follows; renews the screenshots in docs/
+	@.ci/install page
+	@REDFLEET_PAGE_SHOTS=$(CURDIR)/docs go test -tags long -count=1 -vet=off -parallel=1 -timeout=15m -v ./e2e/page | \
+		sed -uE 's/^ +[a-z_]+\.go:[0-9]+: (page )/\1/'
 
 .PHONY: test-engines
 test-engines: deps consul ## what depends on the engine, on Redis 6.2 to 8.8 and Valkey 9.1 from conda-forge
@@ -88,6 +95,10 @@ e2e-cluster: deps ## a cluster with 200,000 keys is scaled, rebalanced, restarte
 	@REDFLEET_CLUSTER_FULL=1 go test -tags long -count=1 -vet=off -parallel=1 -timeout=30m -v ./e2e/cluster | \
 		sed -uE 's/^ +[a-z_]+\.go:[0-9]+: (change kind=)/\1/'
 
+.PHONY: e2e-roles
+e2e-roles: deps consul ## each role against each verb, by command line, API and page: the table of docs/roles.md
+	@go test -tags long -count=1 -vet=off -timeout=15m -v ./e2e/roles
+
 .PHONY: e2e-slots
 e2e-slots: deps ## slots move on four engines, with a kill at each step, and under 50,000 writes a second
 	@.ci/engines --fetch redis-7.4.7 redis-8.8.0 valkey-9.1.0
@@ -98,6 +109,11 @@ e2e-slots: deps ## slots move on four engines, with a kill at each step, and und
 e2e-proxy: deps build ## failover, drain, restart, crash, and a proxy's upgrade and move, under nine clients that know one address
 	@.ci/install clients
 	go run ./e2e/bench proxied
+
+.PHONY: e2e-dashboards
+e2e-dashboards: deps consul ## real Prometheus on a lab: each query of the dashboards has data; then the metrics beside redis_exporter's
+	@.ci/install clients
+	@go test -tags long -count=1 -vet=off -v ./e2e/dashboards | sed -uE 's/^ +[a-z_]+\.go:[0-9]+: (dashboard|exporter) /\1 /'
 
 .PHONY: e2e-suite
 e2e-suite: deps build ## Redis's own tests at a server and through a proxy: those that fail only there
@@ -166,6 +182,12 @@ bench-footprint: deps build ## what an agent at rest costs
 .PHONY: bench-fleet
 bench-fleet: deps build ## 10, 100 and 1,000 agents on one Consul, with Redis modelled: coming up, one change, and at rest
 	go run ./e2e/bench fleet
+
+.PHONY: bench-page
+bench-page: deps consul ## the page on 1,000 modelled nodes: its first picture, a change, and what the coordinator needs for it
+	@.ci/install page
+	@REDFLEET_PAGE_AGENTS=1000 go test -tags long -count=1 -vet=off -timeout=30m -v -run '^TestPageLong$$' ./e2e/bench | \
+		sed -uE 's/^ +[a-z_]+\.go:[0-9]+: (page )/\1/'
 
 .PHONY: bench-cluster
 bench-cluster: deps build ## a cluster is made, and 4,096 slots move, each beside redis-cli

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -20,6 +21,7 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/metrics"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/specfile"
@@ -52,6 +54,7 @@ type agent struct {
 	gate     *gate
 	foreign  *foreign
 	ears     *ears
+	exported exported
 
 	node      state.Node
 	goal      *fleet.Goal
@@ -106,7 +109,7 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	defer a.close()
-	server, err := a.roles.listen(ctx, a.outside.Network, a.cfg.HTTP)
+	server, err := a.roles.listen(ctx, a.outside.Network, a.cfg.HTTP, metrics.Handler(a.collect))
 	if err != nil {
 		return err
 	}
@@ -132,6 +135,7 @@ func prepare(ctx context.Context, o Options) (*agent, error) {
 	}
 	a.ears = newEars(a.cfg.Node)
 	a.claims, a.byHand = newClaims(a.offers.wakeUp), map[fleet.InstanceID]byHand{}
+	a.exported.version, a.exported.instances.Network = o.Version, redis.Network{Dialer: a.outside.Network}
 	boot, err := ulid.New(ulid.Timestamp(a.now()), a.outside.Random)
 	if err != nil {
 		return nil, err
@@ -216,6 +220,9 @@ func (a *agent) remembered(ctx context.Context) error {
 // the node's session may be gone: Consul forgets a server of its own that fails, with
 // all that was on it (hazard K5).
 func (a *agent) hearConsul(what string, err error) {
+	if strings.HasSuffix(what, a.keys.Goal(a.cfg.Node)) { // the one watch that never ends
+		a.exported.hearsConsul.Store(err == nil)
+	}
 	if err == nil {
 		a.log.Infof("%s works again", what)
 		a.pub.Recheck()
@@ -230,6 +237,7 @@ func (a *agent) close() {
 	a.claims.close()
 	a.ears.work.Wait()
 	a.observer.Close()
+	a.exported.instances.Set(nil)
 	if err := a.units.Close(); err != nil {
 		a.log.WithError(err).Warn("the supervisor did not close cleanly")
 	}

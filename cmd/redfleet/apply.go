@@ -15,7 +15,6 @@ import (
 	"github.com/redfleet/redfleet/internal/change"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/speccheck"
-	"github.com/redfleet/redfleet/internal/textfile"
 	"github.com/redfleet/redfleet/internal/view"
 )
 
@@ -44,6 +43,9 @@ A group that never served is made anew as the spec says now, or taken down where
 it holds all the same is kept, and counts when a group of that name is made again; then its name has to be typed, or
 given with --remake. A group that served is removed by name: redfleet group remove.
 
+The admin of one group applies a spec that has this group alone, as redfleet spec show prints it for that token. Only
+its durability and those directives can change that reach nothing beyond it.
+
 Where an election stopped because it could not decide, --initial-master names the node to begin with.
 
 Exit codes: 0 written, or nothing to change, with --wait verified too · 1 refused · 2 it asked, and nobody agreed ·
@@ -59,7 +61,7 @@ just now, or since the plan · 6 Consul cannot be reached.`,
 		Args: args("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			defer a.close()
-			text, err := textfile.Read(args[0])
+			text, err := readFile(cmd.Context(), args[0])
 			if err != nil {
 				return fmt.Errorf("read the file: %w", err)
 			}
@@ -167,8 +169,9 @@ func (a *application) carryOut(cmd *cobra.Command, p planned) error {
 	if err := a.agreed(p.Plan); err != nil {
 		return err
 	}
+	notePlan(ctx, p.saved)
 	asked := requestsOf(who(ctx), p.Plan, a.asked.Rollout)
-	if err := a.writeWhileForming(ctx, p.record, asked); err != nil {
+	if err := a.writeOrAsk(ctx, p.record, asked); err != nil {
 		return err
 	}
 	if !a.patience.wait {

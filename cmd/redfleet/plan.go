@@ -54,7 +54,7 @@ Exit codes: 0 it can be applied, or there is nothing to change · 1 refused · 6
 			if err := notTheSpec(file, args[0]); err != nil {
 				return err
 			}
-			text, err := textfile.Read(args[0])
+			text, err := readFile(cmd.Context(), args[0])
 			if err != nil {
 				return fmt.Errorf("read the file: %w", err)
 			}
@@ -153,12 +153,18 @@ func (a *application) checked(cmd *cobra.Command, source string, text []byte) (f
 		return r.Spec, err
 	}
 	name := r.Spec.Fleet.Name
+	if len(r.Spec.Groups) == 1 {
+		a.conn.group = r.Spec.Groups[0].Name
+	}
 	if name != "" && (!r.OK() || len(r.Asked) > 0) && a.open(cmd, name) == nil {
 		r.Beside(a.now)
 	}
 	printProblems(cmd.ErrOrStderr(), source, r)
 	if !r.OK() {
 		return r.Spec, fmt.Errorf("%s cannot be used: %s; nothing was changed", source, count(len(r.Errors), "error"))
+	}
+	if s := calledBy(cmd.Context()); s != nil && s.Fleet != name {
+		return r.Spec, usagef("this coordinator is of fleet %q, but %s is the spec of fleet %q", s.Fleet, source, name)
 	}
 	if a.conn.fleet != "" && a.conn.fleet != name {
 		return r.Spec, usagef("--fleet is %q, but %s is the spec of fleet %q", a.conn.fleet, source, name)
@@ -171,6 +177,7 @@ func (a *application) plan(cmd *cobra.Command, source string, text []byte) (p pl
 	if err := checkRollout(a.asked.Rollout); err != nil {
 		return p, err
 	}
+	a.where.Files = filesOf(cmd.Context())
 	next, err := a.checked(cmd, source, text)
 	if err != nil {
 		return p, err
@@ -186,7 +193,11 @@ func (a *application) plan(cmd *cobra.Command, source string, text []byte) (p pl
 	if halt := verdict.Foreign(now); now.Control == nil && halt != "" {
 		return p, fmt.Errorf("nothing was changed: %s", halt)
 	}
-	if err := a.passwordsInUse(ctx, next, now); err != nil {
+	if a.conn.filed {
+		if err := ownSettings(change.InUse(next, now, specfile.NamingSentinels(text)).Groups[0], now); err != nil {
+			return p, err
+		}
+	} else if err := a.passwordsInUse(ctx, next, now); err != nil {
 		return p, err
 	}
 	next = change.InUse(next, now, specfile.NamingSentinels(text))
@@ -195,6 +206,7 @@ func (a *application) plan(cmd *cobra.Command, source string, text []byte) (p pl
 	}
 	made := plan.Made(now)
 	p.Plan = change.Compare(next, now, made, a.asked.Settings...)
+	p.Files = a.where.Files
 	engines := a.where.Engines()
 	p.JudgeSettings(ctx, now, engines.Judge, engines.Usual)
 	p.JudgeRollout(a.asked.Rollout)

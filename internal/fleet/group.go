@@ -113,6 +113,8 @@ type Event struct {
 	// Move is there in an EventFailover. Marks are what `redfleet replay` goes by.
 	Move  *Move  `json:"move,omitempty"`
 	Marks []Mark `json:"marks,omitempty"`
+	// Audit is there for one of kind audit.
+	Audit *Audit `json:"audit,omitempty"`
 }
 
 // EventKind says what an event is about.
@@ -126,6 +128,8 @@ const (
 	EventSentinel EventKind = "sentinel"
 	// EventTrace: what an agent, a proxy or a planned failover measured, where no sentinel had a word in it.
 	EventTrace EventKind = "trace"
+	// EventAudit carries an entry of the audit log. It is no part of the history that `redfleet events` shows.
+	EventAudit EventKind = "audit"
 )
 
 // Groups are those that it names: an operation can be about several.

@@ -100,8 +100,32 @@ func (k Keys) Excerpt(group string) string { return k.Folder(group) + "records" 
 // History is written by the lease holder: the group's events.
 func (k Keys) History(group string) string { return k.Folder(group) + "events" }
 
-// Ask is written by who may operate the group; the lease holder makes a request of it.
+// Ask is written by who may operate the group; the lease holder makes a request of it. The name is from
+// the release in which nothing else could be asked for.
 func (k Keys) Ask(group, id string) string { return k.Folder(group) + "failover/" + id }
+
+// Desk is the folder of a desk's asks. That of a group's admins lies outside of the group's folder, all of which its operators may write.
+func (k Keys) Desk(d Desk) string {
+	switch {
+	case d.Group == "":
+		return k.Folders() + ".operator/"
+	case d.Admin:
+		return k.Folders() + ".admin/" + d.Group + "/"
+	}
+	return k.Ask(d.Group, "")
+}
+
+// DeskOf is the desk on which a key lies.
+func (k Keys) DeskOf(key string) (Desk, bool) {
+	first, rest, _ := strings.Cut(strings.TrimPrefix(key, k.Folders()), "/")
+	second, _, _ := strings.Cut(rest, "/")
+	for _, d := range []Desk{{}, {Group: first}, {Group: second, Admin: true}} {
+		if key == k.Desk(d)+Base(key) {
+			return d, true
+		}
+	}
+	return Desk{}, false
+}
 
 // Route is written by the lease holder, for the proxies. It lies among the folders and in none of a group,
 // so that a group's own operators cannot lead a proxy astray.
@@ -119,12 +143,21 @@ func (k Keys) Proxies() string { return k.prefix + "proxy/" }
 // Revisions is the folder of the last specs, written by the operator. It lies beside the fleet's records too.
 func (k Keys) Revisions() string { return strings.TrimSuffix(k.prefix, "/") + ".revisions/" }
 
+// Audit is the folder of the audit log, written by the coordinators alone. It lies beside the fleet's records too.
+func (k Keys) Audit() string { return strings.TrimSuffix(k.prefix, "/") + ".audit/" }
+
 // All are the folders that have anything of the fleet.
-func (k Keys) All() []string { return []string{k.Prefix(), k.Folders(), k.Revisions()} }
+func (k Keys) All() []string { return []string{k.Prefix(), k.Folders(), k.Revisions(), k.Audit()} }
 
 // Open are the keys and folders that a verdict needs: all but the sealed secrets.
 func (k Keys) Open() []string {
 	return []string{k.Spec(), k.Control(), k.Groups(), k.Goals(), k.Reports(), k.Requests(), k.Events()}
+}
+
+// NameIn is the fleet that a key belongs to.
+func NameIn(key string) string {
+	name := strings.TrimPrefix(key, "redfleet/")
+	return name[:strings.IndexAny(name+"/", "./")]
 }
 
 // Base is the last element of a key: the node's or the group's name.

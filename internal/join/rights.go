@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -55,6 +56,13 @@ func (m *maker) coordinatorRights(ctx context.Context, node policy.Node) error {
 	missing, err := client.Missing(ctx, policy.Coordinator(m.plan.Agent.Fleet, node).Rights())
 	if err != nil {
 		return err
+	}
+	keys := fleet.KeysOf(m.plan.Agent.Fleet)
+	for _, newer := range [][2]string{{keys.Audit(), "the audit log, and it keeps none"}, {keys.Spec(), "the roles, and it writes no settings for a group's admin"}} {
+		if i := slices.IndexFunc(missing, func(r consul.Right) bool { return r.Name == newer[0] }); i >= 0 {
+			missing = slices.Delete(missing, i, i+1)
+			m.plan.Notes = append(m.plan.Notes, "the coordinator's policy is older than "+newer[1]+"; `redfleet init --consul ADDRESS` prints how to renew it")
+		}
 	}
 	if len(missing) > 0 {
 		return m.lacks(policy.RoleCoordinator, source, missing)
