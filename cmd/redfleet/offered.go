@@ -16,6 +16,7 @@ import (
 	"github.com/redfleet/redfleet/internal/change"
 	"github.com/redfleet/redfleet/internal/drill"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/replay"
 	"github.com/redfleet/redfleet/internal/role"
 	"github.com/redfleet/redfleet/internal/verdict"
 )
@@ -98,6 +99,7 @@ func documents() map[string][]any {
 	entry, scaling := []any{operation.Entry{}}, []any{scalingDocument{}}
 	return map[string][]any{
 		"status": {verdict.Status{}}, "verify": {verdict.Verdict{}}, "events": {eventsDocument{}}, "nodes": {verdict.Nodes{}}, "audit": {audit.Log{}},
+		"replay":     {replay.Replay{}, failoversDocument{}},
 		"operations": {operation.List{}}, "operations pause": entry, "operations resume": entry, "operations abort": entry,
 		"spec show": {fleet.Spec{}}, "spec history": {historyDocument{}}, "spec diff": {difference{}}, "plan": {change.Saved{}},
 		"failover": {drill.Switched{}, shardsSwitched{}}, "drain": {drainReport{}}, "undrain": {drainReport{}},
