@@ -189,7 +189,7 @@ func TestAPIOfALab(t *testing.T) {
 		t.Errorf("the plan is %q, and the log has:\n%s", id, text)
 	}
 	l.verb("audit").want(t, exitGood, "main: config.timeout: not set → 300", "")
-	if events := decoded[eventsDocument](t, l.verb("events", "-o", "json").stdout).Events; slices.ContainsFunc(events, func(e fleet.Event) bool { return e.Audit != nil }) {
+	if events := decoded[eventsDocument](t, l.verb("events", "-o", "json").stdout).Events; slices.ContainsFunc(events, func(e shownEvent) bool { return e.Audit != nil }) {
 		t.Error("redfleet events shows the audit log")
 	}
 }

@@ -76,7 +76,7 @@ func TestJSONFields(t *testing.T) {
 			"": {"checks", "ok"}, "checks": {"age_s", "group", "name", "ok", "seen", "want"},
 		}},
 		"events": {[]string{"events"}, exitGood, map[string][]string{
-			"": {"events", "fleet"}, "events": {"at", "group", "node", "what", "who", "why"},
+			"": {"events", "fleet"}, "events": {"at", "group", "id", "node", "what", "who", "why"},
 		}},
 	}
 	for name, tc := range tests {
