@@ -16,7 +16,6 @@ import (
 
 	"github.com/redfleet/redfleet/internal/audit"
 	"github.com/redfleet/redfleet/internal/change"
-	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // TestOffered holds the API's calls to a list, which later releases keep. Whoever adds a flag to it makes
