@@ -16,7 +16,6 @@ import (
 
 	"github.com/redfleet/redfleet/internal/audit"
 	"github.com/redfleet/redfleet/internal/change"
-	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // TestOffered holds the API's calls to a list, which later releases keep. Whoever adds a flag to it makes
@@ -189,7 +188,7 @@ func TestAPIOfALab(t *testing.T) {
 		t.Errorf("the plan is %q, and the log has:\n%s", id, text)
 	}
 	l.verb("audit").want(t, exitGood, "main: config.timeout: not set → 300", "")
-	if events := decoded[eventsDocument](t, l.verb("events", "-o", "json").stdout).Events; slices.ContainsFunc(events, func(e fleet.Event) bool { return e.Audit != nil }) {
+	if events := decoded[eventsDocument](t, l.verb("events", "-o", "json").stdout).Events; slices.ContainsFunc(events, func(e shownEvent) bool { return e.Audit != nil }) {
 		t.Error("redfleet events shows the audit log")
 	}
 }
