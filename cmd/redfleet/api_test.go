@@ -7,15 +7,20 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
+	"time"
+	"weak"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/jsonschema-go/jsonschema"
 
+	"github.com/redfleet/redfleet/coordinator/api"
 	"github.com/redfleet/redfleet/internal/audit"
 	"github.com/redfleet/redfleet/internal/change"
+	"github.com/redfleet/redfleet/internal/consul/consultest"
 )
 
 // TestOffered holds the API's calls to a list, which later releases keep. Whoever adds a flag to it makes
@@ -191,4 +196,18 @@ func TestAPIOfALab(t *testing.T) {
 	if events := decoded[eventsDocument](t, l.verb("events", "-o", "json").stdout).Events; slices.ContainsFunc(events, func(e shownEvent) bool { return e.Audit != nil }) {
 		t.Error("redfleet events shows the audit log")
 	}
+}
+
+// TestACallLeavesNothing: a coordinator makes all verbs anew for each call, and lives for months.
+func TestACallLeavesNothing(t *testing.T) {
+	t.Parallel()
+	out := &bytes.Buffer{}
+	kept := weak.Make(out)
+	if end := (apiCall{}).run(t.Context(), api.Call{Words: []string{"status", "--help"}, Out: out, Err: io.Discard}); end.Exit != exitGood || out.Len() == 0 {
+		t.Fatalf("%+v", end)
+	}
+	consultest.Eventually(t, 10*time.Second, func() (bool, string) {
+		runtime.GC()
+		return kept.Value() == nil, "the call's output is still held"
+	})
 }

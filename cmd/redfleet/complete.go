@@ -5,12 +5,45 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/redfleet/redfleet/internal/drill"
 )
 
 // completionTime is how long a shell waits for names from Consul.
 const completionTime = time.Second
+
+// choices notes the values that a shell offers for a flag.
+func choices(cmd *cobra.Command, flag string, values []string) {
+	_ = cmd.Flags().SetAnnotation(flag, "choices", values) // fails only for a flag that is not there
+}
+
+// namesOf notes that a shell offers the fleet's "groups" for a flag, or the "servers" of one.
+func namesOf(cmd *cobra.Command, flag, what string) {
+	_ = cmd.Flags().SetAnnotation(flag, "names", []string{what}) // as above
+}
+
+// completeFlags hands to cobra what was noted. Cobra keeps that, and with it all verbs, as long as the process lives:
+// a coordinator, which makes them anew for each call, must not do this.
+func completeFlags(cmd *cobra.Command) {
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if values := f.Annotations["choices"]; values != nil {
+			_ = cmd.RegisterFlagCompletionFunc(f.Name, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)) // the flag is there
+		}
+		if what := f.Annotations["names"]; what != nil {
+			_ = cmd.RegisterFlagCompletionFunc(f.Name, func(cmd *cobra.Command, args []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
+				conn := &connection{fleet: flagText(cmd, "fleet"), consul: flagText(cmd, "consul"), tokenFile: flagText(cmd, "token-file")}
+				if what[0] == "groups" {
+					return completeGroups(conn)(cmd, nil, begun)
+				}
+				return completeServers(conn)(cmd, args, begun)
+			})
+		}
+	})
+	for _, sub := range cmd.Commands() {
+		completeFlags(sub)
+	}
+}
 
 // completeGroups offers the names of the fleet's groups as the first argument.
 func completeGroups(conn *connection) cobra.CompletionFunc {
@@ -40,10 +73,13 @@ func completeServers(conn *connection) cobra.CompletionFunc {
 	})
 }
 
-// completeNames offers what a function finds in the fleet. When Consul does not answer
-// it offers nothing.
+// completeNames offers what a function finds in the fleet. When Consul does not answer,
+// or is not to be asked, it offers nothing.
 func completeNames(conn *connection, of func(w world, args []string) []cobra.Completion) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		if apiOf(cmd) != "" {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
 		ctx, cancel := context.WithTimeout(cmd.Context(), completionTime)
 		defer cancel()
 		w, err := conn.loadNow(ctx)

@@ -225,7 +225,7 @@ type output string
 func (o *output) flag(cmd *cobra.Command) {
 	*o = "table"
 	cmd.Flags().VarP(o, "output", "o", "table or json")
-	_ = cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json"}, cobra.ShellCompDirectiveNoFileComp))
+	choices(cmd, "output", []string{"table", "json"})
 }
 
 // String, Set and Type make it a flag that takes only what it knows.

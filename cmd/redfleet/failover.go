@@ -62,7 +62,7 @@ way · 6 not whole in time, interrupted while it goes on, or Consul cannot be re
 	cmd.Flags().IntSliceVar(&f.shards, "shard", nil, "`NUMBER` of a cluster's shard whose master moves; repeatable")
 	cmd.Flags().BoolVar(&f.all, "all", false, "move the master of every shard of a cluster")
 	for _, name := range []string{"from", "to"} {
-		_ = cmd.RegisterFlagCompletionFunc(name, completeServers(&f.conn)) // fails only for a flag that is not there
+		namesOf(cmd, name, "servers")
 	}
 	return cmd
 }

@@ -16,7 +16,7 @@ type gateList []fleet.Gate
 func skipGateFlag(cmd *cobra.Command, gates *[]fleet.Gate) {
 	all := gateNames(fleet.Gates())
 	cmd.Flags().Var((*gateList)(gates), "skip-gate", "a `GATE` that a rollout passes over, or several with commas: "+strings.Join(all, ", "))
-	_ = cmd.RegisterFlagCompletionFunc("skip-gate", cobra.FixedCompletions(all, cobra.ShellCompDirectiveNoFileComp)) // the flag is there
+	choices(cmd, "skip-gate", all)
 }
 
 func gateNames(gates []fleet.Gate) (names []string) {

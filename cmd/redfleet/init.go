@@ -66,8 +66,8 @@ Exit codes: 0 all is there · 1 refused · 6 Consul cannot be reached.`,
 	f.StringVar(&plan.Dir, "dir", "", "`FOLDER` to make (default: the fleet's name)")
 	f.StringVar(&plan.Engine, "engine", fleet.EngineRedis, "the `ENGINE` of the first group: redis or valkey")
 	f.StringVar(&topology, "topology", string(fleet.Sentinel), "the first group's `TOPOLOGY`: sentinel, replication or cluster")
-	_ = cmd.RegisterFlagCompletionFunc("engine", cobra.FixedCompletions(fleet.Engines(), cobra.ShellCompDirectiveNoFileComp))
-	_ = cmd.RegisterFlagCompletionFunc("topology", cobra.FixedCompletions(fleet.Topologies(), cobra.ShellCompDirectiveNoFileComp))
+	choices(cmd, "engine", fleet.Engines())
+	choices(cmd, "topology", fleet.Topologies())
 	_ = cmd.MarkFlagDirname("dir")
 	return cmd
 }

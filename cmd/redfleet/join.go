@@ -97,8 +97,8 @@ func (j *joinFlags) bind(cmd *cobra.Command) {
 	f.BoolVar(&o.Force, "force", false, "replace files that say something else, and keep them beside")
 	f.BoolVar(&j.yes, "yes", false, "do not ask: install the engine, and keepalived, where they are missing")
 	f.DurationVar(&j.timeout, "timeout", time.Minute, "how long to wait for the daemons' first reports, `TIME` as in 30s")
-	_ = cmd.RegisterFlagCompletionFunc("engine", cobra.FixedCompletions(fleet.Engines(), cobra.ShellCompDirectiveNoFileComp))
-	_ = cmd.RegisterFlagCompletionFunc("ignore", cobra.FixedCompletions(preflight.Names(), cobra.ShellCompDirectiveNoFileComp))
+	choices(cmd, "engine", fleet.Engines())
+	choices(cmd, "ignore", preflight.Names())
 }
 
 // settle looks at the flags before anything else happens.

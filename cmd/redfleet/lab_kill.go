@@ -43,7 +43,7 @@ part of it. What belongs to other nodes is never touched.`,
 	}
 	flags.flags(cmd)
 	cmd.Flags().StringVar(&only, "only", "", "one `PART`: redis, sentinel, agent, coordinator or proxy")
-	_ = cmd.RegisterFlagCompletionFunc("only", cobra.FixedCompletions(lab.Parts(), cobra.ShellCompDirectiveNoFileComp))
+	choices(cmd, "only", lab.Parts())
 	return cmd
 }
 

@@ -99,7 +99,7 @@ After a reboot of this machine the groups are those of the last lab up, or lab d
 	f.StringVar(&asked.RedisServer, "redis-server", "", "`PATH` of redis-server or valkey-server (default: redis-server in PATH); a lab that is down can get another one of the same engine")
 	f.StringVar(&asked.Net, "net", "", "first three numbers of the loopback addresses, for a second lab (default 127.0.0)")
 	f.DurationVar(&timeout, "timeout", time.Minute, "give up waiting after this time; nothing is stopped then")
-	_ = cmd.RegisterFlagCompletionFunc("topology", cobra.FixedCompletions(fleet.Topologies(), cobra.ShellCompDirectiveNoFileComp))
+	choices(cmd, "topology", fleet.Topologies())
 	return cmd
 }
 

@@ -42,6 +42,7 @@ func lostOutput() func() {
 // run is the whole program: data goes to stdout, everything else to stderr.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	root := newRoot(stdout, stderr)
+	completeFlags(root)
 	root.SetArgs(args)
 	cmd, err := root.ExecuteContextC(ctx)
 	end := endOf(cmd, err)

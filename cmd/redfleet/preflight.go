@@ -78,7 +78,7 @@ func (p *preflightFlags) flags(cmd *cobra.Command) {
 	f.BoolVar(&p.fix, "fix", false, "show which kernel settings would be set, ask, and set them")
 	f.BoolVar(&p.yes, "yes", false, "do not ask")
 	_ = cmd.MarkFlagFilename("spec", "toml")
-	_ = cmd.RegisterFlagCompletionFunc("ignore", cobra.FixedCompletions(preflight.Names(), cobra.ShellCompDirectiveNoFileComp))
+	choices(cmd, "ignore", preflight.Names())
 	p.conn.flags(cmd)
 	p.out.flag(cmd)
 }

@@ -84,7 +84,7 @@ func givenTo(cmd *cobra.Command, v api.Verb, args []string) (g api.Given, err er
 	g = api.Given{Values: map[string][]string{}, Files: map[string]string{}}
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		switch list, is := f.Value.(pflag.SliceValue); {
-		case slices.Contains([]string{"api", "fleet", "token-file", "key"}, f.Name): // the coordinator has the key
+		case slices.Contains([]string{"api", "fleet", "token-file"}, f.Name):
 		case local(f):
 			err = usagef("--%s is about this machine, and a coordinator runs the verb; leave it out%s", f.Name, map[string]string{"out": ", and save the plan with -o json > FILE"}[f.Name])
 		case is:

@@ -77,7 +77,7 @@ goes; else it is one that all share.`,
 	cmd.Flags().StringVar(&group, "group", "", "the one `GROUP` in which it has the role")
 	cmd.Flags().StringVar(&grant.File, "create", "", "make policy and token in Consul, and write the token into `FILE`")
 	cmd.Flags().StringVar(&grant.Person, "name", "", "`WHO` gets the token")
-	_ = cmd.RegisterFlagCompletionFunc("group", completeNames(&conn, func(w world, _ []string) []cobra.Completion { return w.world.Parts().Groups() })) // the flag is there
+	namesOf(cmd, "group", "groups")
 	return cmd
 }
 

@@ -74,7 +74,7 @@ type drawn struct{ output }
 
 func (d *drawn) flag(cmd *cobra.Command) {
 	cmd.Flags().VarP(d, "output", "o", "table, json, or svg for a drawing")
-	_ = cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json", "svg"}, cobra.ShellCompDirectiveNoFileComp))
+	choices(cmd, "output", []string{"table", "json", "svg"})
 }
 
 // Set takes table, json or svg.

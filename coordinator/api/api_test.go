@@ -66,6 +66,9 @@ func answers(t *testing.T, address string) bool {
 
 func echo(_ context.Context, c Call) End {
 	fmt.Fprint(c.Out, strings.Join(c.Words, "|"))
+	for range len(c.Files["lines"]) {
+		fmt.Fprintln(c.Out)
+	}
 	if strings.Contains(strings.Join(c.Words, " "), "--yes=true") {
 		return End{}
 	}
@@ -178,6 +181,11 @@ func TestQuestions(t *testing.T) {
 		if end != want || out.String() != "do|it|--|a Sure?" {
 			t.Errorf("answer %q: %+v after %q", answer, end, out.String())
 		}
+	}
+	var long strings.Builder
+	given := Given{Values: map[string][]string{"yes": {"true"}}, Files: map[string]string{"lines": strings.Repeat(".", 20000)}}
+	if end := client.Follow(t.Context(), s.server.o.Verbs[0], given, &long, &long, nil); end != (End{}) || strings.Count(long.String(), "\n") != 20000 {
+		t.Errorf("of 20,000 lines %d came, and %+v", strings.Count(long.String(), "\n"), end)
 	}
 	left := s.do("POST", "/v1/do/it", "", "Accept", typeLines)
 	for lines, l := json.NewDecoder(left.Body), (Line{}); l.Question == ""; {
@@ -300,7 +308,9 @@ func TestManyAndSlowClients(t *testing.T) {
 	if resp := s.do("POST", "/v1/do/it", `{"yes": true}`); resp.StatusCode != http.StatusOK { //nolint:bodyclose // do has it closed
 		t.Errorf("a call beside slow ones: %d", resp.StatusCode)
 	}
-	consultest.Eventually(t, 4*slowest, func() (bool, string) { return len(s.server.streams) == 0, "a client that reads nothing keeps its stream" })
+	consultest.Eventually(t, 4*slowest, func() (bool, string) {
+		return len(s.server.streams) == 0, "a client that reads nothing keeps its stream"
+	})
 	for name, c := range slow {
 		_ = c.SetReadDeadline(time.Now().Add(2 * slowest))
 		if _, err := io.Copy(io.Discard, c); err != nil {

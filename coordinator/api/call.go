@@ -78,7 +78,7 @@ func (s *Server) call(w http.ResponseWriter, r *http.Request, c caller, v Verb) 
 		call.Via = via
 	}
 	call.Client, _ = s.o.Client.As(c.token) // it took this token before
-	leave, p := s.enter(r.Context(), v, watches || g.says("wait"))
+	leave, p := s.enter(r.Context(), c, v, watches || g.says("wait"))
 	if p != nil {
 		return p
 	}
@@ -133,8 +133,10 @@ func (s *Server) allowed(r *http.Request, c caller, v Verb, g *Given) *Problem {
 	return problemf(status, do, "%s needs the role %s in %s, and this token does not have it", v.Name, v.Needs, where)
 }
 
-func (s *Server) enter(ctx context.Context, v Verb, waits bool) (func(), *Problem) {
+func (s *Server) enter(ctx context.Context, c caller, v Verb, waits bool) (func(), *Problem) {
 	switch {
+	case !c.Fleet.Covers(v.Needs) && (v.Needs != role.Viewer || waits):
+		return s.ofGroups.enter(ctx, "verbs of single groups")
 	case v.Needs != role.Viewer:
 		return s.acts.enter(ctx, "verbs that act")
 	case waits:

@@ -33,19 +33,51 @@ const (
 	quietest = 5 * time.Second
 	// answeredIn is how long a question waits. What it is about may be out of date by then.
 	answeredIn = 10 * time.Minute
-	// unsent is how many lines may wait for a client that reads slowly. A verb never waits for it: it may hold a master's writes.
-	unsent = 4096
+	// mostUnsent is how many bytes may wait for a client that reads slowly. A verb never waits for it: it may hold a master's writes.
+	mostUnsent = 32 << 20
 )
+
+// outbox has the lines that are not sent yet. It takes none after the last one.
+type outbox struct {
+	wake chan struct{}
+
+	mu    sync.Mutex
+	text  []byte
+	ended bool
+}
+
+// put tells whether more may come.
+func (o *outbox) put(l Line) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.ended {
+		return false
+	}
+	if len(o.text) > mostUnsent {
+		l = Line{Exit: new(exitUnreachable), Error: "the output was read too slowly, and is not whole; the verb was interrupted", Do: "redfleet operations says whether anything goes on"}
+	}
+	o.text, o.ended = append(append(o.text, mustJSON(l)...), '\n'), l.Exit != nil
+	select {
+	case o.wake <- struct{}{}:
+	default:
+	}
+	return !o.ended
+}
+
+func (o *outbox) take() (text []byte, ended bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	text, o.text = o.text, nil
+	return text, o.ended
+}
 
 // follow runs a verb as a terminal would.
 func (s *Server) follow(w http.ResponseWriter, r *http.Request, c caller, call Call) {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	lines := make(chan Line, unsent)
+	box := &outbox{wake: make(chan struct{}, 1)}
 	say := func(l Line) {
-		select {
-		case lines <- l:
-		default:
+		if !box.put(l) {
 			cancel()
 		}
 	}
@@ -53,44 +85,37 @@ func (s *Server) follow(w http.ResponseWriter, r *http.Request, c caller, call C
 	call.In = &prompt{ask: func() (string, bool) { return s.questions.ask(ctx, c.token, say) }}
 	w.Header().Set("Content-Type", typeLines)
 	w.Header().Set("X-Accel-Buffering", "no")
-	ended, sent := make(chan Line, 1), make(chan struct{})
+	sent := make(chan struct{})
 	go func() {
 		defer close(sent)
 		defer cancel()
-		s.pass(w, r.WithContext(ctx), lines, ended)
+		s.pass(w, r, box)
 	}()
 	last := Line{Exit: new(exitOther), Error: "the verb broke off"}
-	defer func() { ended <- last; <-sent }()
+	defer func() { say(last); <-sent }()
 	end := s.o.Run(ctx, call)
 	last = Line{Exit: &end.Exit, Error: end.Error, Do: end.Do}
 }
 
 // pass sends the lines up to the last one, and gives up where the client is gone, or its token.
-func (s *Server) pass(w http.ResponseWriter, r *http.Request, lines, ended <-chan Line) {
+func (s *Server) pass(w http.ResponseWriter, r *http.Request, box *outbox) {
 	tick := time.NewTicker(quietest)
 	defer tick.Stop()
 	for {
-		var l Line
 		select {
-		case l = <-lines:
+		case <-box.wake:
 		case <-tick.C:
+			var l Line
 			if _, p := s.caller(r); p != nil && p.status != http.StatusServiceUnavailable {
 				l = Line{Exit: &p.Exit, Error: p.Error, Do: p.Do}
 			}
-		case l = <-ended:
-			for len(lines) > 0 {
-				if writeLine(w, <-lines) != nil {
-					return
-				}
-			}
+			box.put(l)
 		}
-		if writeLine(w, l) != nil || l.Exit != nil {
+		if text, ended := box.take(); write(w, text) != nil || ended {
 			return
 		}
 	}
 }
-
-func writeLine(w http.ResponseWriter, l Line) error { return write(w, append(mustJSON(l), '\n')) }
 
 // prompt is a verb's stdin: to read from it is to ask.
 type prompt struct {

@@ -32,12 +32,14 @@ type Options struct {
 	Log  logrus.FieldLogger
 }
 
-// How many of each kind run at once. Those who only look cannot take the room of those who act.
+// How many of each kind run at once. Those who only look cannot take the room of those who act, nor the people of single groups
+// that of the fleet's. A verb that waits has two requests open, and Consul takes 200 connections from one address.
 const (
-	mostStreams = 2000
-	mostLooks   = 8
-	mostWatches = 32
-	mostActs    = 64
+	mostStreams  = 2000
+	mostLooks    = 8
+	mostWatches  = 16
+	mostActs     = 24
+	mostOfGroups = 16
 )
 
 // Server is the API of one coordinator.
@@ -49,13 +51,13 @@ type Server struct {
 	questions questions
 	openAPI   func() ([]byte, error)
 
-	streams, looks, watches, acts room
+	streams, looks, watches, acts, ofGroups room
 }
 
 // New makes one.
 func New(o Options) *Server {
 	s := &Server{o: o, foreign: http.NewCrossOriginProtection(), tokens: newTokens(o.Client, o.Fleet), sheets: &sheets{fleet: o.Fleet, coordinator: o.Coordinator},
-		streams: make(room, mostStreams), looks: make(room, mostLooks), watches: make(room, mostWatches), acts: make(room, mostActs)}
+		streams: make(room, mostStreams), looks: make(room, mostLooks), watches: make(room, mostWatches), acts: make(room, mostActs), ofGroups: make(room, mostOfGroups)}
 	s.openAPI = sync.OnceValues(func() ([]byte, error) { return describe(o.Version, o.Verbs) })
 	return s
 }

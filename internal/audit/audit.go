@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/oklog/ulid/v2"
 
@@ -17,8 +16,14 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// Kept is how many entries the log has.
+// Kept is how many entries each of the log's two folders keeps. Whoever may write events can fill that of the
+// entries that were told, and pushes none out that a coordinator has seen.
 const Kept = 2000
+
+const (
+	seenFolder = "seen/"
+	toldFolder = "told/"
+)
 
 // largest is more than any entry of a command has: lists are cut short.
 const largest = 8 << 10
@@ -36,7 +41,7 @@ func Tell(ctx context.Context, c *consul.Client, keys fleet.Keys, a fleet.Audit)
 
 // Witness is for a coordinator that has served the call itself. One whose policy is older than the log can tell it all the same.
 func Witness(ctx context.Context, c *consul.Client, keys fleet.Keys, a fleet.Audit) error {
-	return errors.Join(write(ctx, c, keys.Audit()+a.ID, a), Tell(ctx, c, keys, a))
+	return errors.Join(write(ctx, c, keys.Audit()+seenFolder+a.ID, a), Tell(ctx, c, keys, a))
 }
 
 func write(ctx context.Context, c *consul.Client, key string, record any) error {
@@ -58,8 +63,8 @@ func Read(ctx context.Context, c *consul.Client, name string) (Log, error) {
 	if err != nil {
 		return out, err
 	}
-	all := told(events, time.Now())
-	for _, e := range logged {
+	all := told(events)
+	for _, e := range slices.Backward(logged) { // what was seen counts
 		if a, err := records.Decode[fleet.Audit](e.Key, e.Value); err == nil {
 			all[a.ID] = a
 		}
@@ -70,8 +75,8 @@ func Read(ctx context.Context, c *consul.Client, name string) (Log, error) {
 	return out, nil
 }
 
-// told are the entries among events. Nobody has witnessed them, whatever they say; and one from the future would outlast all others.
-func told(events []consul.Entry, now time.Time) map[string]fleet.Audit {
+// told are the entries among events. Nobody has witnessed them, whatever they say.
+func told(events []consul.Entry) map[string]fleet.Audit {
 	out := map[string]fleet.Audit{}
 	for _, entry := range events {
 		if len(entry.Value) > largest || !strings.Contains(string(entry.Value), `"audit"`) {
@@ -82,7 +87,7 @@ func told(events []consul.Entry, now time.Time) map[string]fleet.Audit {
 			continue
 		}
 		a := *e.Audit
-		if id, err := ulid.ParseStrict(a.ID); err == nil && id.Timestamp().Before(now.Add(24*time.Hour)) {
+		if _, err := ulid.ParseStrict(a.ID); err == nil {
 			a.Witness = ""
 			a.Args, a.Groups, a.Operations = append([]string{}, a.Args...), append([]string{}, a.Groups...), append([]string{}, a.Operations...)
 			out[a.ID] = a

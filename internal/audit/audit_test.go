@@ -18,7 +18,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestKeep: two coordinators keep a log that is full. Whoever may write events can neither change an entry nor pass for a coordinator.
+// TestKeep: two coordinators keep a log that is full. Whoever may write events can neither change an entry, nor pass for a coordinator,
+// nor push out what one has seen or what comes later.
 func TestKeep(t *testing.T) {
 	t.Parallel()
 	stand, keys := devconsul.New(devconsul.Options{}), fleet.KeysOf("shop")
@@ -34,19 +35,18 @@ func TestKeep(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	defer func() { cancel(); running.Wait(); c.Close(); stand.Close(); server.Close() }()
-	var old []consul.Op
-	for i := range Kept {
-		old = append(old, consul.Set(fmt.Sprintf("%s00%04d", keys.Audit(), i), fmt.Appendf(nil, `{"id": "00%04d"}`, i)))
-	}
-	for some := range slices.Chunk(old, consul.MaxTxnOps) {
-		_, err := c.Txn(ctx, some...)
-		must(err)
-	}
-	seen := fleet.Audit{ID: ulid.Make().String(), Who: "Ann", Witness: "c1"}
+	seen := fleet.Audit{ID: ulid.MustNewDefault(time.Now().Add(-time.Hour)).String(), Who: "Ann", Witness: "c1"}
 	must(Witness(ctx, c, keys, seen))
 	seen.Who = "somebody else"
 	must(Tell(ctx, c, keys, seen))
-	must(Tell(ctx, c, keys, fleet.Audit{ID: ulid.MustNewDefault(time.Now().AddDate(1, 0, 0)).String(), Who: "from the future"}))
+	var fillers []consul.Op
+	for i := range Kept + 100 {
+		fillers = append(fillers, consul.Set(fmt.Sprintf("%s7%04d", keys.Audit()+toldFolder, i), fmt.Appendf(nil, `{"id": "7%04d"}`, i))) // far in the future
+	}
+	for some := range slices.Chunk(fillers, consul.MaxTxnOps) {
+		_, err := c.Txn(ctx, some...)
+		must(err)
+	}
 	last := fleet.Audit{ID: ulid.Make().String(), Who: "Bob", Witness: "c1"}
 	must(Tell(ctx, c, keys, last))
 
@@ -54,17 +54,17 @@ func TestKeep(t *testing.T) {
 	running.Go(func() { Keep(ctx, c, keys, log) })
 	running.Go(func() { Keep(ctx, c, keys, log) })
 	consultest.Eventually(t, 20*time.Second, func() (bool, string) {
-		_, found, _ := c.Get(ctx, keys.Audit()+last.ID)
-		return found, "the entry is not copied"
+		has, _ := c.Keys(ctx, keys.Audit())
+		return len(has) == Kept+1, fmt.Sprintf("the log has %d entries", len(has))
 	})
 	_, err = c.Txn(ctx, consul.Delete(keys.Event(last.ID)))
 	must(err)
 	got, err := Read(ctx, c, "shop")
 	must(err)
-	if n := len(got.Entries); n != Kept {
-		t.Fatalf("%d entries, want %d", n, Kept)
+	if n := len(got.Entries); n != Kept+1 {
+		t.Fatalf("%d entries, want %d", n, Kept+1)
 	}
-	if oldest, ann, bob := got.Entries[0], got.Entries[Kept-2], got.Entries[Kept-1]; oldest.ID != "000002" || ann.Who != "Ann" || ann.Witness != "c1" || bob.Who != "Bob" || bob.Witness != "" {
-		t.Errorf("the log begins with %+v, and ends with %+v and %+v", oldest, ann, bob)
+	if oldest, ann, bob := got.Entries[2], got.Entries[0], got.Entries[1]; oldest.ID != "70101" || ann.Who != "Ann" || ann.Witness != "c1" || bob.Who != "Bob" || bob.Witness != "" {
+		t.Errorf("the log begins with %+v, %+v and %+v", ann, bob, oldest)
 	}
 }

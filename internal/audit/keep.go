@@ -1,10 +1,12 @@
 package audit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/sirupsen/logrus"
@@ -21,7 +23,7 @@ const rest = time.Second
 func Keep(ctx context.Context, c *consul.Client, keys fleet.Keys, log logrus.FieldLogger) {
 	copied, warned := map[string]fleet.Audit{}, false
 	_ = c.WatchPrefix(ctx, keys.Events(), func(events []consul.Entry) { // it ends with ctx alone
-		now := told(events, time.Now())
+		now := told(events)
 		fresh := maps.Clone(now)
 		maps.DeleteFunc(fresh, func(id string, _ fleet.Audit) bool { return copied[id].ID != "" })
 		for err := add(ctx, c, keys, fresh); ctx.Err() == nil; err = add(ctx, c, keys, fresh) {
@@ -51,19 +53,36 @@ func add(ctx context.Context, c *consul.Client, keys fleet.Keys, entries map[str
 		return err
 	}
 	var ops []consul.Op
-	for id, a := range entries {
-		if key := keys.Audit() + id; !slices.Contains(has, key) {
-			value, err := records.Encode(a)
+	for _, id := range slices.Sorted(maps.Keys(entries)) {
+		if key := keys.Audit() + toldFolder + id; !slices.Contains(has, key) && !slices.Contains(has, keys.Audit()+seenFolder+id) {
+			value, err := records.Encode(entries[id])
 			if err != nil {
 				return err
 			}
 			ops, has = append(ops, consul.Create(key, value)), append(has, key)
 		}
 	}
-	slices.Sort(has)
-	for _, key := range has[:max(0, len(has)-Kept)] {
-		ops = append(ops, consul.Delete(key))
+	return errors.Join(do(ctx, c, ops), trim(ctx, c, keys.Audit()+seenFolder, has), trim(ctx, c, keys.Audit()+toldFolder, has))
+}
+
+// trim goes by when they came, and not by the times that they name. It reads a folder once for each hundred entries.
+func trim(ctx context.Context, c *consul.Client, folder string, has []string) error {
+	if len(slices.DeleteFunc(slices.Clone(has), func(key string) bool { return !strings.HasPrefix(key, folder) })) <= Kept+100 {
+		return nil
 	}
+	entries, err := c.List(ctx, folder)
+	if err != nil {
+		return err
+	}
+	slices.SortStableFunc(entries, func(a, b consul.Entry) int { return cmp.Compare(a.Index, b.Index) })
+	var ops []consul.Op
+	for _, e := range entries[:max(0, len(entries)-Kept)] {
+		ops = append(ops, consul.Delete(e.Key))
+	}
+	return do(ctx, c, ops)
+}
+
+func do(ctx context.Context, c *consul.Client, ops []consul.Op) error {
 	for some := range slices.Chunk(ops, consul.MaxTxnBytes/(2*largest)) {
 		if _, err := c.Txn(ctx, some...); err != nil {
 			return err
