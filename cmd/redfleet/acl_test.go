@@ -172,6 +172,8 @@ func personWithout(t *testing.T, acl *consultest.ACL, root *consul.Client, role 
 	switch dropped.Name {
 	case keys.Folders():
 		commands = [][]string{{"fleet", "migrate", name}}
+	case keys.Audit():
+		commands = [][]string{{"audit"}}
 	case keys.Revisions(): // apply goes on, and says so
 		under(t, acl, policy.Operator(name), "apply", moreGroups(t, name)).want(t, exitGood, "applied", "")
 		under(t, acl, p, "spec", "history").want(t, exitOther, "", "with the policy redfleet-"+name+"-viewer ")
