@@ -68,10 +68,11 @@ func (s *site) again(spec, paused string) func() {
 
 func (s *site) well() { s.must("verify", "main", "--wait") }
 
-// live are the verbs that are carried out on the servers.
+// live are the verbs that are carried out on the servers, or want nothing held up.
 func (s *site) live() []trial {
 	main, node := []string{"group=main"}, []string{"node=n4"}
 	return []trial{
+		{verb: "verify", params: append(main, "wait=true"), args: 1},
 		{verb: "failover", params: append(main, "yes=true"), args: 1, view: "#/group/main", button: pagetest.Button("failover") + ":not([data-to])", before: s.well},
 		{verb: "drain", params: node, args: 1, view: "#/node/n4", button: pagetest.Button("drain"), before: func() { s.must("undrain", "n4") }},
 		{verb: "undrain", params: node, args: 1, view: "#/node/n4", button: pagetest.Button("undrain"), before: func() { s.must("drain", "n4") }},
@@ -101,7 +102,6 @@ func (s *site) waiting(own string) []trial {
 	s.file("own.toml", own)
 	return []trial{
 		{verb: "status", params: main[:1], args: 1, view: "#/group/main", sight: "[data-master]", before: fresh},
-		{verb: "verify", params: main[:1], args: 1},
 		{verb: "events", params: main[:1], args: 1},
 		{verb: "replay", params: main[:1], args: 1},
 		{verb: "nodes", view: "#/nodes", sight: `[data-node="n4"]`},
