@@ -61,6 +61,8 @@ func TestFollowsALostNodeLong(t *testing.T) {
 	s.Await(pagetest.Has(`[data-replica="n3"][data-link="down"]`) + "&&" + pagetest.Has(`[data-sentinel="n3"].absent`) + "&&" + pagetest.Has("[data-check]"))
 	s.Await(`document.querySelectorAll('[data-kind="failover"]').length === 2 && ` + pagetest.Has(`.pill[data-state="degraded"]`))
 	s.Await(pagetest.Has(`[data-node="n3"][data-state="failing"]:first-child`))
+	s.Await(`document.querySelectorAll('[data-link="up"]').length === 2 && document.querySelectorAll('[data-proxy] .status.good').length === 2`)
+	s.Await("!" + pagetest.Has(`[data-check="failover"], [data-check="sentinel-master"], [data-check="sentinel-replicas"]`))
 	s.shoot("group")
 	s.Screen(375, 740, "dark")
 	s.shoot("phone")

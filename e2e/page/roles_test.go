@@ -53,7 +53,7 @@ func TestWithACLLong(t *testing.T) {
 		s.Visit(s.url)
 	}
 
-	s.run("apply", s.add("spec.toml", fmt.Sprintf("[[group]]\nname = \"other\"\ntopology = \"replication\"\nnodes = [\"n1\", \"n2\"]\nport = 6380\nconfig = { syslog-ident = %s }", strconv.Quote(markup))), "--yes", "--wait")
+	s.run("apply", s.add("spec.toml", fmt.Sprintf("[[group]]\nname = \"other\"\ntopology = \"replication\"\nnodes = [\"n1\", \"n2\"]\nport = 6380\nconfig = { syslog-ident = %s }", strconv.Quote(strconv.Quote(markup)))), "--yes", "--wait")
 	s.run("restart", "main", "--yes", "--soak", "1h") // so that an operation has buttons
 	views := []string{"#/", "#/group/main", "#/nodes", "#/node/n1", "#/operations", "#/events", "#/settings", "#/audit"}
 	offers := func(who, secret string, want ...string) {

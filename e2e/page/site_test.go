@@ -201,13 +201,3 @@ func visit(p *pagetest.Page, view string) {
 	p.Go(view)
 	p.Await("!" + pagetest.Says(".empty", "Loading"))
 }
-
-// shoot writes a screenshot of the manual, where a folder is named for them.
-func (s *site) shoot(name string) {
-	s.t.Helper()
-	if dir := os.Getenv("REDFLEET_PAGE_SHOTS"); dir != "" {
-		if err := os.WriteFile(filepath.Join(dir, "page-"+name+".png"), s.Screenshot(), 0o644); err != nil {
-			s.t.Fatal(err)
-		}
-	}
-}

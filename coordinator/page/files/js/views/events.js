@@ -4,11 +4,14 @@ import { groupsOf } from '../health.js';
 import { address, empty, filter, filtered, heading, link, links, paged, section, time } from '../parts.js';
 import { changed, state } from '../state.js';
 
+// What sentinels and agents saw is many lines for each failover, and its replay is made of them.
+const sighting = (e) => e.kind === 'sentinel' || e.kind === 'trace';
+
 let withSentinels = true;
 
 /** eventsView shows those of all groups, or of one. */
 export function eventsView(group) {
-  const chosen = state.events.all().filter((e) => (withSentinels || e.kind !== 'sentinel') && (!group || groupsOf(e).includes(group)));
+  const chosen = state.events.all().filter((e) => (withSentinels || !sighting(e)) && (!group || groupsOf(e).includes(group)));
   const onchange = (e) => {
     withSentinels = e.target.checked;
     changed();
@@ -21,7 +24,7 @@ export function eventsView(group) {
 }
 
 export function recentEvents(about, group) {
-  const events = state.events.all().filter((e) => e.kind !== 'sentinel' && about(e)).slice(0, 6);
+  const events = state.events.all().filter((e) => !sighting(e) && about(e)).slice(0, 6);
   return section('Recent events', h('a', { href: group ? address('events', group) : address('events') }, 'All events'),
     events.length ? eventList(events, group) : empty('None are kept.'));
 }
@@ -35,4 +38,4 @@ export const eventList = (events, group, current) => h('ul.events.panel', events
 export const failoversOf = (group) => state.events.all().filter((e) => e.kind === 'failover' && e.group === group);
 
 /** newestEvent changes when a verb or a daemon did something, so that documents are read again. */
-export const newestEvent = () => state.events.all().find((e) => e.kind !== 'sentinel')?.id ?? '';
+export const newestEvent = () => state.events.all().find((e) => !sighting(e))?.id ?? '';
