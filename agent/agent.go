@@ -53,6 +53,7 @@ type agent struct {
 	roles    *roles
 	gate     *gate
 	foreign  *foreign
+	ears     *ears
 	exported exported
 
 	node      state.Node
@@ -132,6 +133,7 @@ func prepare(ctx context.Context, o Options) (*agent, error) {
 		passwords: map[string]opened{}, logins: map[fleet.InstanceID]logins{}, failed: map[fleet.InstanceID]failure{}, held: map[fleet.InstanceID]string{}, series: map[fleet.InstanceID]bool{}, said: map[fleet.InstanceID]said{}, troubles: map[string]trouble{}, lastRole: map[fleet.InstanceID]fleet.Role{},
 		reigns: map[fleet.InstanceID]reign{}, followed: map[fleet.InstanceID]fleet.Addr{}, succeeded: map[fleet.InstanceID]succeeded{}, doubted: map[fleet.InstanceID]doubted{}, gaveWay: map[fleet.InstanceID]string{},
 	}
+	a.ears = newEars(a.cfg.Node)
 	a.claims, a.byHand = newClaims(a.offers.wakeUp), map[fleet.InstanceID]byHand{}
 	a.exported.version, a.exported.instances.Network = o.Version, redis.Network{Dialer: a.outside.Network}
 	boot, err := ulid.New(ulid.Timestamp(a.now()), a.outside.Random)
@@ -233,6 +235,7 @@ func (a *agent) hearConsul(what string, err error) {
 func (a *agent) close() {
 	a.gate.close()
 	a.claims.close()
+	a.ears.work.Wait()
 	a.observer.Close()
 	a.exported.instances.Set(nil)
 	if err := a.units.Close(); err != nil {
