@@ -22,7 +22,7 @@ func ask(t *testing.T, method, path, etag string) *httptest.ResponseRecorder {
 
 // TestEachFile is served with its type and a tag of its own, makes no markup of a text, and names nothing by an absolute address.
 func TestEachFile(t *testing.T) {
-	forbidden := regexp.MustCompile(`innerHTML|outerHTML|insertAdjacentHTML|document\.write|document\.cookie|localStorage|https?://[^w]|(from |src=|href=|url\(|fetch\()["'\x60]?/`)
+	forbidden := regexp.MustCompile(`innerHTML|outerHTML|insertAdjacentHTML|document\.write|document\.cookie|localStorage|https?://[^w]|(from ['"]|src=|href=|url\(|fetch\()["'\x60]?/`)
 	tags := map[string]string{}
 	err := fs.WalkDir(files, "files", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {

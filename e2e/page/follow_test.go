@@ -102,7 +102,10 @@ func TestFollowsARolloutLong(t *testing.T) {
 	s.Go("#/group/main")
 	before := s.master("main")
 	phase := func(p fleet.RequestPhase) func() bool {
-		return func() bool { all := s.operations(fleet.RequestRollout); return len(all) > 0 && all[len(all)-1].Phase == p }
+		return func() bool {
+			all := s.operations(fleet.RequestRollout)
+			return len(all) > 0 && all[len(all)-1].Phase == p
+		}
 	}
 	s.follows("rollout-soak", pagetest.Has(`[data-kind="rollout"][data-phase="soak"]`),
 		func() { s.Ask(pagetest.Button("restart")); s.Answer("yes") }, phase("soak"))
