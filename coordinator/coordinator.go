@@ -34,6 +34,8 @@ const lockDelay = time.Second
 type Options struct {
 	Config specfile.CoordinatorConfig
 	Log    logrus.FieldLogger
+	// Journaled: its events reach the log by way of Consul, with those of all others (coordinator/notify).
+	Journaled bool
 	// Hook is asked at each labelled effect; tests cut there. Nil in production.
 	Hook effect.Hook
 	// The simulation replaces these. Nil means the network, crypto/rand and a random
@@ -80,7 +82,7 @@ func Run(ctx context.Context, o Options) error {
 	d := &daemon{
 		name: o.Config.Name, fleet: o.Config.Fleet, keys: fleet.KeysOf(o.Config.Fleet), client: client, key: key,
 		effects: effect.New(o.Hook), log: o.Log, now: time.Now, random: random, ids: ulid.Monotonic(random, 0),
-		forgetGap: o.ForgetGap, network: redis.Network{Dialer: o.Dialer},
+		journaled: o.Journaled, forgetGap: o.ForgetGap, network: redis.Network{Dialer: o.Dialer},
 		mint: func() string { return uuid.Must(uuid.NewRandomFromReader(random)).String() },
 	}
 	defer d.notify.Stopping()

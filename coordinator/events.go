@@ -16,6 +16,9 @@ const keepEvents = 300
 
 // tell logs events.
 func (t *term) tell(events []fleet.Event) {
+	if t.journaled {
+		return
+	}
 	for _, e := range events {
 		t.log.WithField("group", e.Group).Infof("%s: %s", e.What, e.Why)
 	}

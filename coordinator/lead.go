@@ -51,6 +51,8 @@ type daemon struct {
 	now     func() time.Time
 	mint    plan.Mint
 	random  io.Reader
+	// journaled is Options.Journaled.
+	journaled bool
 	// ids names events in the order of their times; it is the loop's own.
 	ids    ulid.MonotonicReader
 	notify systemd.Notifier

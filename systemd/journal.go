@@ -5,6 +5,8 @@ import (
 	"os/exec"
 	"time"
 
+	"github.com/coreos/go-systemd/v22/journal"
+
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -23,4 +25,32 @@ func Output(ctx context.Context, name fleet.InstanceID) []byte {
 		return nil
 	}
 	return out
+}
+
+// LogsToJournal tells that this process's standard error is the journal, as under a unit.
+func LogsToJournal() bool {
+	is, _ := journal.StderrIsJournalStream()
+	return is
+}
+
+// Priority is that of an entry of the journal.
+type Priority = journal.Priority
+
+// The priorities in use.
+const (
+	Warning = journal.PriWarning
+	Notice  = journal.PriNotice
+	Info    = journal.PriInfo
+)
+
+// Journal writes an entry with fields. A journald that hangs keeps the entry waiting, and the caller until ctx ends.
+func Journal(ctx context.Context, p Priority, message string, fields map[string]string) error {
+	done := make(chan error, 1)
+	go func() { done <- journal.Send(message, p, fields) }()
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }

@@ -38,7 +38,7 @@ func (c *Clerk) tidy(ctx context.Context, w fleet.World, groups []string) (err e
 		switch {
 		case key == c.Keys.Folders(), len(key) > longestKey, known && (key == c.Keys.Excerpt(group) || key == c.Keys.History(group)):
 			return false
-		case key == c.Keys.Route(fleet.Base(key)) && c.routed(w, fleet.Base(key)):
+		case key == c.Keys.Route(fleet.Base(key)) && c.routed(w, fleet.Base(key)), strings.HasPrefix(key, c.Keys.Receivers()):
 			return false
 		case known && key == c.Keys.Ask(group, fleet.Base(key)) && isID(fleet.Base(key)):
 			if asked[group] || moves(w, group) {

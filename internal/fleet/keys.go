@@ -110,6 +110,9 @@ func (k Keys) Route(group string) string { return k.Routes() + group }
 // Routes is the folder of the routes. No group's name begins with a dot.
 func (k Keys) Routes() string { return k.Folders() + ".routes/" }
 
+// Receivers has a folder for each receiver of notifications, which the coordinators write. The clerk leaves it alone.
+func (k Keys) Receivers() string { return k.Folders() + ".notify/" }
+
 // Proxy is written by that proxy, and held by its session.
 func (k Keys) Proxy(name string) string { return k.Proxies() + name }
 

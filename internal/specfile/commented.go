@@ -30,7 +30,7 @@ func CommentedAgent(c AgentConfig) string {
 func CommentedCoordinator(c CoordinatorConfig) string {
 	return "# A coordinator: it elects, plans and verifies. Any number of machines can run one;\n" +
 		"# one leads. After a change: systemctl restart redfleet-coordinator.\n" +
-		commented(reflect.ValueOf(c), coordinatorNotes())
+		commented(reflect.ValueOf(c), coordinatorNotes()) + commentedReceivers(c.Notify)
 }
 
 func agentNotes() []note {
@@ -77,6 +77,7 @@ func coordinatorNotes() []note {
 		{"metrics", "Where it serves the fleet's metrics to anybody who asks, or \"off\".", `"127.0.0.1:6483"`},
 		{"log_level", "What it logs: debug, info, warn or error; as text or json.", `"info"`},
 		{"log_format", "", `"text"`},
+		{"journal", "Under systemd each of the fleet's events goes to the journal, with fields such as\nREDFLEET_GROUP. With false it logs its own events alone, as plain lines.", "true"},
 	}, consulNotes("coordinator")...)
 }
 
@@ -159,6 +160,8 @@ func literal(v reflect.Value) string {
 	switch v.Kind() {
 	case reflect.String:
 		return quoted(v.String())
+	case reflect.Pointer:
+		return literal(v.Elem())
 	case reflect.Slice:
 		items := make([]string, v.Len())
 		for i := range items {

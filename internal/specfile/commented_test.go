@@ -24,7 +24,8 @@ func TestCommentedFilesExplainEachKey(t *testing.T) {
 		notes  []note
 	}{
 		"agent":         {reflect.TypeFor[AgentConfig](), agentNotes()},
-		"coordinator":   {reflect.TypeFor[CoordinatorConfig](), coordinatorNotes()},
+		"coordinator":   {reflect.TypeFor[CoordinatorConfig](), append(coordinatorNotes(), note{key: "notify"})},
+		"receiver":      {reflect.TypeFor[Receiver](), receiverNotes()},
 		"proxy":         {reflect.TypeFor[ProxyConfig](), append(proxyNotes(), note{key: "group"})},
 		"proxy's group": {reflect.TypeFor[ProxyGroupConfig](), proxyGroupNotes()},
 	} {

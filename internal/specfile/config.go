@@ -116,4 +116,8 @@ type CoordinatorConfig struct {
 	Metrics   string `toml:"metrics,omitempty"`
 	LogLevel  string `toml:"log_level,omitempty"`
 	LogFormat string `toml:"log_format,omitempty"`
+	// Journal has the fleet's events go to systemd's journal, where the log goes there. Default: true.
+	Journal *bool `toml:"journal,omitempty"`
+	// Notify are those who are told of the fleet's events.
+	Notify []Receiver `toml:"notify,omitempty"`
 }

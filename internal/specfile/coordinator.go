@@ -40,6 +40,12 @@ func ReadCoordinator(path, credentials string) (CoordinatorConfig, error) {
 	c.Consul.TokenFile = credential(credentials, c.Consul.TokenFile)
 	c.Consul.AuthFile = credential(credentials, c.Consul.AuthFile)
 	c.Consul.KeyFile = credential(credentials, c.Consul.KeyFile)
+	for i := range c.Notify {
+		r := &c.Notify[i]
+		for _, file := range []*string{&r.URLFile, &r.AuthorizationFile, &r.SecretFile} {
+			*file = credential(credentials, *file)
+		}
+	}
 	if err := f.verdict(c.problems()); err != nil {
 		return CoordinatorConfig{}, err
 	}
@@ -81,6 +87,7 @@ func (c CoordinatorConfig) problems() checks {
 		k.addf("metrics", "%s is the address of the page, which asks for a token; give the metrics another port", c.HTTP)
 	}
 	k.logging(c.LogLevel, c.LogFormat)
+	k.receivers("notify", c.Notify)
 	return k
 }
 

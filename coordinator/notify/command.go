@@ -1,0 +1,99 @@
+package notify
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/specfile"
+)
+
+// The exit codes of sysexits.h that say more than "failed".
+const (
+	exitRefused = 65
+	exitAway    = 75
+)
+
+// command runs a program for each event.
+type command struct {
+	specfile.Receiver
+	effects effect.Runner
+}
+
+func (c command) ready() error {
+	_, err := exec.LookPath(c.Command[0])
+	return err
+}
+
+func (c command) send(ctx context.Context, m message) error {
+	ctx, cancel := context.WithTimeout(ctx, c.Limit())
+	defer cancel()
+	var said tail
+	var err error
+	_ = c.effects.Do(ctx, labelCommand, func(ctx context.Context) error {
+		cmd := exec.CommandContext(ctx, c.Command[0], c.Command[1:]...)
+		cmd.Dir, cmd.Stdin, cmd.Stderr = "/", bytes.NewReader(m.body()), &said
+		cmd.Env = []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "LANG=C.UTF-8", "REDFLEET_TEXT=" + m.text()}
+		for name, value := range m.fields() {
+			cmd.Env = append(cmd.Env, name+"="+value)
+		}
+		err = runGroup(cmd)
+		return err
+	})
+	exit, ended := errors.AsType[*exec.ExitError](err)
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(ctx.Err(), context.DeadlineExceeded):
+		return fmt.Errorf("%s has not ended within %s, and was killed%s", c.Command[0], c.Limit(), said)
+	case !ended:
+		return fmt.Errorf("the program cannot be run: %w", err)
+	}
+	if err = fmt.Errorf("%s: %w%s", c.Command[0], err, said); exit.ExitCode() == exitAway {
+		return err
+	}
+	return noError{error: err, final: exit.ExitCode() == exitRefused}
+}
+
+// runGroup runs a command in a process group of its own, which ends with it.
+func runGroup(cmd *exec.Cmd) error {
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.WaitDelay = time.Second // for a child that has left the group, and kept a pipe
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	// Until it is waited for, its number is no other group's.
+	for errors.Is(unix.Waitid(unix.P_PID, cmd.Process.Pid, nil, unix.WEXITED|unix.WNOWAIT, nil), unix.EINTR) {
+		continue
+	}
+	_ = unix.Kill(-cmd.Process.Pid, unix.SIGKILL)
+	if err := cmd.Wait(); err != nil && (cmd.ProcessState == nil || !cmd.ProcessState.Success()) {
+		return err
+	}
+	return nil
+}
+
+// tail is the end of what a command wrote to its standard error.
+type tail []byte
+
+func (t *tail) Write(p []byte) (int, error) {
+	const kept = 300
+	*t = append(*t, p...)
+	*t = (*t)[max(0, len(*t)-kept):]
+	return len(p), nil
+}
+
+func (t tail) String() string {
+	if text := strings.TrimSpace(line(string(t))); text != "" {
+		return ": " + text
+	}
+	return ""
+}

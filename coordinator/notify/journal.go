@@ -1,0 +1,36 @@
+package notify
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/systemd"
+)
+
+// journal is this machine's. Its entries stand in place of the lines that a coordinator logs of its own events.
+type journal struct{ config specfile.CoordinatorConfig }
+
+func (journal) ready() error { return nil }
+
+func (j journal) send(ctx context.Context, m message) error {
+	priority := systemd.Notice
+	switch {
+	case m.Kind == fleet.EventFailover, m.Kind == kindDropped:
+		priority = systemd.Warning
+	case chatter(m.Event):
+		priority = systemd.Info
+	}
+	text, fields := m.text(), m.fields()
+	if j.config.LogFormat == "json" { // who reads the log expects that of each line
+		b, _ := json.Marshal(map[string]string{"time": m.At.Format(time.RFC3339Nano), "level": "info", "coordinator": j.config.Name,
+			"group": line(m.Group), "msg": line(m.What + ": " + m.Why)})
+		text = string(b)
+	}
+	maps.DeleteFunc(fields, func(_, value string) bool { return value == "" })
+	fields["SYSLOG_IDENTIFIER"] = "redfleet"
+	return systemd.Journal(ctx, priority, text, fields)
+}

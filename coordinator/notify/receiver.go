@@ -1,0 +1,238 @@
+package notify
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+const (
+	// lockDelay is the least that Consul takes: two senders at once only send something twice.
+	lockDelay = time.Millisecond
+	// lastNote is how long a coordinator that ends waits for Consul to take its progress.
+	lastNote = 2 * time.Second
+	// toldEvery is of how many tries that fail one is logged.
+	toldEvery = 10
+)
+
+// receiver is one coordinator's part in telling one.
+type receiver struct {
+	Options
+	name   string
+	target target
+	queue  *queue
+	// shared: other coordinators may have it too.
+	shared bool
+	// lock is held by the session of the one that sends, and note has its progress.
+	lock, note string
+	// denied hears that Consul has refused the token something.
+	denied  chan struct{}
+	client  *consul.Client
+	onError func(what string, err error)
+	effects effect.Runner
+}
+
+func newReceiver(o Options, name, folder string, t target, wants func(fleet.Event) bool) *receiver {
+	o.Log, folder = o.Log.WithField("receiver", name), fleet.KeysOf(o.Config.Fleet).Receivers()+folder
+	return &receiver{Options: o, name: name, target: t, lock: folder + "/sender", note: folder + "/progress", denied: make(chan struct{}, 1),
+		queue: &queue{fleet: o.Config.Fleet, wants: wants, limits: o.limits, filled: make(chan struct{}, 1), moved: make(chan struct{}, 1)}}
+}
+
+// recall reads where it is to go on; false where ctx ended first.
+func (r *receiver) recall(ctx context.Context, began time.Time) bool {
+	return r.patiently(ctx, "reading "+r.note, func() error {
+		e, found, err := r.client.Get(ctx, r.note)
+		switch {
+		case found:
+			r.queue.resume(progressOf(e), e.Index)
+		case err == nil, errors.Is(err, consul.ErrDenied):
+			r.queue.begin(began)
+		default:
+			return err
+		}
+		return nil
+	})
+}
+
+// progressOf takes a record that cannot be read for one by which nothing was sent.
+func progressOf(e consul.Entry) (p progress) {
+	if json.Unmarshal(e.Value, &p) != nil || p.Dropped < 0 {
+		return progress{}
+	}
+	return p
+}
+
+// patiently asks Consul until it answers; false where ctx ended first.
+func (r *receiver) patiently(ctx context.Context, what string, ask func() error) bool {
+	for failed := false; ; failed = true {
+		err := ask()
+		if ctx.Err() != nil {
+			return false
+		}
+		if err != nil || failed {
+			r.onError(what, err)
+		}
+		if err == nil {
+			return true
+		}
+		if !sleep(ctx, r.limits.firstWait) {
+			return false
+		}
+	}
+}
+
+// run sends with Consul's help for as long as the token has the right to that, and else without.
+func (r *receiver) run(ctx context.Context) {
+	if err := r.target.ready(); err != nil {
+		r.Log.WithError(err).Error("nothing can be sent to this receiver; its events wait")
+	}
+	for may := r.may(ctx); ctx.Err() == nil; may = !may {
+		mode, end := context.WithCancel(ctx)
+		var running sync.WaitGroup
+		running.Go(func() {
+			switch {
+			case !may:
+				r.Log.Warnf("the token may not write %s, so each coordinator sends by itself, and a restart forgets what waits; "+
+					"`redfleet init --consul …` prints the policies as they are now", r.note)
+				r.deliver(mode)
+			case r.shared:
+				r.share(mode)
+			default:
+				r.deliverAndNote(mode, r.client.Txn)
+			}
+		})
+		for r.doubts(ctx, may) && r.may(ctx) == may {
+			continue
+		}
+		end()
+		running.Wait()
+	}
+}
+
+// doubts waits for a reason to ask for the right again; false where ctx ended first.
+func (r *receiver) doubts(ctx context.Context, may bool) bool {
+	if !may {
+		return sleep(ctx, r.limits.deniedGap)
+	}
+	select {
+	case <-ctx.Done():
+		return false
+	case <-r.denied:
+		return true
+	}
+}
+
+func (r *receiver) may(ctx context.Context) (may bool) {
+	r.patiently(ctx, "asking for the right to "+r.note, func() error {
+		missing, err := r.client.Missing(ctx, []consul.Right{{Resource: "key", Name: r.note, Access: "write"}})
+		if may = err == nil && len(missing) == 0; errors.Is(err, consul.ErrOut) {
+			return err
+		}
+		return nil
+	})
+	return may
+}
+
+// share sends while it holds the lock, and else follows who does.
+func (r *receiver) share(ctx context.Context) {
+	var following sync.WaitGroup
+	defer following.Wait()
+	follow := func(e consul.Entry, found bool) {
+		if found {
+			r.queue.follow(progressOf(e))
+		}
+	}
+	following.Go(func() { _ = r.client.WatchKey(ctx, r.note, follow) }) // the first sender makes the key (hazard K4)
+	lease := r.client.Lease(r.lock, r.Config.Name, r.Config.LeaseTTL.Std(), lockDelay)
+	_ = r.effects.Do(ctx, labelLock, func(ctx context.Context) error {
+		return lease.Run(ctx, func(ctx context.Context, held *consul.Held) error {
+			r.client.LookAgain() // the last session may have ended with Consul's whole state (hazard K4)
+			if r.patiently(ctx, "reading "+r.note, func() error {
+				e, found, err := r.client.Get(ctx, r.note)
+				follow(e, found)
+				return err
+			}) {
+				r.Log.Info("this coordinator sends to the receiver")
+				r.deliverAndNote(ctx, held.Txn)
+			}
+			return nil
+		})
+	})
+}
+
+// deliverAndNote sends, and has the progress follow: no event waits for Consul to take that of the one before.
+func (r *receiver) deliverAndNote(ctx context.Context, write func(context.Context, ...consul.Op) ([]consul.Entry, error)) {
+	var noted *progress
+	note := func(ctx context.Context) error {
+		p := r.queue.progress()
+		if noted != nil && *noted == p {
+			return nil
+		}
+		record, _ := json.Marshal(p) // numbers and a string
+		return r.effects.Do(ctx, labelProgress, func(ctx context.Context) (err error) {
+			if _, err = write(ctx, consul.Set(r.note, record)); err == nil {
+				noted = &p
+			}
+			return err
+		})
+	}
+	var noting sync.WaitGroup
+	noting.Go(func() {
+		for r.patiently(ctx, "writing "+r.note, func() error { return note(ctx) }) && sleep(ctx, r.limits.noteGap) {
+			select {
+			case <-ctx.Done():
+			case <-r.queue.moved:
+			}
+		}
+	})
+	r.deliver(ctx)
+	noting.Wait()
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastNote)
+	defer cancel()
+	_ = note(last) // else the next sender repeats a little
+}
+
+// deliver sends one event after the other until ctx ends.
+func (r *receiver) deliver(ctx context.Context) {
+	r.queue.send(true)
+	defer r.queue.send(false)
+	t := newTries(r.limits)
+	for ctx.Err() == nil {
+		m, waits := r.queue.next(time.Now())
+		if !waits {
+			select {
+			case <-ctx.Done():
+			case <-r.queue.filled:
+			}
+			continue
+		}
+		err := r.target.send(ctx, m)
+		if err == nil {
+			r.queue.done(m, true)
+			if t.failed > 0 {
+				r.Log.Info("the receiver takes events again")
+			}
+			t = newTries(r.limits)
+			continue
+		}
+		if ctx.Err() != nil {
+			return
+		}
+		r.queue.failed()
+		log := r.Log.WithError(err).WithField("event", m.ID)
+		wait, again := t.after(err, time.Now())
+		if !again {
+			log.Warn("the receiver refuses an event, which is dropped")
+			r.queue.done(m, false)
+		} else if t.failed%toldEvery == 1 {
+			log.Warn("the receiver does not take an event; it is tried again, and those after it wait")
+		}
+		sleep(ctx, wait)
+	}
+}

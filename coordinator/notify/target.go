@@ -1,0 +1,31 @@
+package notify
+
+import (
+	"context"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/specfile"
+)
+
+// target is the way to a receiver. No error has a secret, or more of a URL than its host.
+type target interface {
+	// ready finds what is wrong before anything is sent.
+	ready() error
+	send(ctx context.Context, m message) error
+}
+
+func targetOf(c specfile.Receiver) target {
+	if len(c.Command) > 0 {
+		return command{Receiver: c}
+	}
+	return newWebhook(c)
+}
+
+// Try sends a receiver one event of the kind "test", once, and needs no Consul.
+func Try(ctx context.Context, fleetName, who string, c specfile.Receiver) error {
+	return targetOf(c).send(ctx, message{ID: ulid.Make().String(), Fleet: fleetName,
+		Event: fleet.Event{At: time.Now(), Who: who, Kind: kindTest, What: "this is a test of the receiver " + c.Name, Why: "redfleet notify test"}})
+}

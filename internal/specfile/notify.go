@@ -1,0 +1,173 @@
+package specfile
+
+import (
+	"cmp"
+	"errors"
+	"net/url"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Receiver is a webhook or a command that is told of the fleet's events.
+type Receiver struct {
+	// Name is required. Coordinators that have a receiver of one name take it for the same one.
+	Name string `toml:"name"`
+	// One of these three is required. URLFile holds a URL that is a secret.
+	URL     string   `toml:"url,omitempty"`
+	URLFile string   `toml:"url_file,omitempty"`
+	Command []string `toml:"command,omitempty"`
+	// AuthorizationFile holds the value of that header, and SecretFile the key that signs each request.
+	AuthorizationFile string `toml:"authorization_file,omitempty"`
+	SecretFile        string `toml:"secret_file,omitempty"`
+	// Groups and Kinds are those that it is told of; empty for all. ExceptKinds are left out.
+	Groups      []string `toml:"groups,omitempty"`
+	Kinds       []string `toml:"kinds,omitempty"`
+	ExceptKinds []string `toml:"except_kinds,omitempty"`
+	// Timeout bounds one try.
+	Timeout fleet.Duration `toml:"timeout,omitzero"`
+}
+
+// OtherKind stands, among a receiver's kinds, for the events that have none.
+const OtherKind = "other"
+
+const (
+	defaultNotifyTimeout = fleet.Duration(10 * time.Second)
+	minNotifyTimeout     = fleet.Duration(100 * time.Millisecond)
+	maxNotifyTimeout     = fleet.Duration(5 * time.Minute)
+)
+
+// Limit is how long one try may take.
+func (r Receiver) Limit() time.Duration { return cmp.Or(r.Timeout, defaultNotifyTimeout).Std() }
+
+// Wants tells whether the event passes its filters.
+func (r Receiver) Wants(e fleet.Event) bool {
+	kind := cmp.Or(string(e.Kind), OtherKind)
+	if slices.Contains(r.ExceptKinds, kind) || len(r.Kinds) > 0 && !slices.Contains(r.Kinds, kind) {
+		return false
+	}
+	return len(r.Groups) == 0 || slices.ContainsFunc(e.Groups(), func(g string) bool { return slices.Contains(r.Groups, g) })
+}
+
+// WebhookURL reads the URL of a webhook. Its errors repeat nothing of the text, which may be a secret.
+func WebhookURL(text string) (*url.URL, error) {
+	text = strings.TrimSpace(text)
+	u, err := url.Parse(text)
+	switch {
+	case strings.ContainsFunc(text, unicode.IsSpace):
+		return nil, errors.New("the URL has a blank or a second line in it; write one URL, with %20 for a blank")
+	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "":
+		return nil, errors.New("this is no URL of a webhook; write one as in https://hooks.example.com/redfleet")
+	case u.Port() != "" && !isHostPort(u.Host):
+		return nil, errors.New("the URL's port is not one of 1 to 65535")
+	}
+	return u, nil
+}
+
+// receivers does not ask whether files and programs are there: one that goes missing must not keep a
+// coordinator from starting.
+func (k *checks) receivers(path string, all []Receiver) {
+	for i, r := range all {
+		at := element(path, i)
+		k.name(at+".name", "this receiver", r.Name)
+		if r.Name != "" && slices.ContainsFunc(all[:i], func(other Receiver) bool { return other.Name == r.Name }) {
+			k.addf(at+".name", "another receiver is called %q too; give each a name of its own", r.Name)
+		}
+		k.target(at, r)
+		k.filters(at, r)
+		if r.Timeout != 0 && (r.Timeout < minNotifyTimeout || r.Timeout > maxNotifyTimeout) {
+			k.addf(at+".timeout", "%s is out of range; use %s to %s", r.Timeout, minNotifyTimeout, maxNotifyTimeout)
+		}
+	}
+}
+
+func (k *checks) target(at string, r Receiver) {
+	switch {
+	case r.URL == "" && r.URLFile == "" && r.Command == nil:
+		k.addf(at+".url", "missing: where the events go; write url, url_file or command")
+	case r.URL != "" && r.URLFile != "":
+		k.addf(at+".url_file", "url is there too; keep one of them")
+	case r.Command != nil && r.URL+r.URLFile != "":
+		k.addf(at+".command", "a receiver is a webhook or a command; give each a [[notify]] of its own")
+	case r.Command != nil:
+		k.command(at+".command", r.Command)
+	case r.URL != "":
+		if _, err := WebhookURL(r.URL); err != nil {
+			k.addf(at+".url", "%s", err)
+		}
+	}
+	for key, file := range map[string]string{"url_file": r.URLFile, "authorization_file": r.AuthorizationFile, "secret_file": r.SecretFile} {
+		switch {
+		case file == "":
+		case !filepath.IsAbs(file):
+			k.secretFile(at+"."+key, file)
+		case r.Command != nil && key != "url_file":
+			k.addf(at+"."+key, "this is for a webhook, and a command does not get it; take the line out")
+		}
+	}
+}
+
+func (k *checks) command(path string, argv []string) {
+	if len(argv) == 0 || argv[0] == "" {
+		k.addf(path, `no program is named; write it and its arguments, as in ["/usr/local/bin/page", "--team", "db"]`)
+		return
+	}
+	if _, err := os.Stat(argv[0]); err != nil && strings.ContainsFunc(argv[0], unicode.IsSpace) {
+		k.addf(path, `no shell reads this, so the program and each argument are strings of their own, as in ["/usr/local/bin/page", "--team", "db"]`)
+	} else if strings.Contains(argv[0], "/") {
+		k.absolute(path, argv[0])
+	}
+}
+
+func (k *checks) filters(at string, r Receiver) {
+	for i, group := range r.Groups {
+		k.name(element(at+".groups", i), "a group", group)
+	}
+	known := []string{string(fleet.EventFailover), "audit", string(fleet.EventSentinel), "trace", OtherKind}
+	for key, kinds := range map[string][]string{"kinds": r.Kinds, "except_kinds": r.ExceptKinds} {
+		for i, kind := range kinds {
+			k.oneOf(element(at+"."+key, i), kind, known)
+		}
+	}
+	for key, list := range map[string][]string{"groups": r.Groups, "kinds": r.Kinds} {
+		if list != nil && len(list) == 0 {
+			k.addf(at+"."+key, "the list is empty, so nothing would be sent; take the line out to have all")
+		}
+	}
+	if len(r.Kinds) > 0 && len(r.ExceptKinds) > 0 {
+		k.addf(at+".except_kinds", "kinds is there too, which leaves out all others; keep one of them")
+	}
+}
+
+func commentedReceivers(all []Receiver) string {
+	const intro = "\n# Who is told of the fleet's events: a table for each webhook or command.\n# Try them with: redfleet notify test\n"
+	if len(all) == 0 {
+		return intro + "# [[notify]]\n" + commented(reflect.ValueOf(Receiver{}), receiverNotes())
+	}
+	var b strings.Builder
+	for _, r := range all {
+		b.WriteString("\n[[notify]]\n" + commented(reflect.ValueOf(r), receiverNotes()))
+	}
+	return intro + b.String()[1:]
+}
+
+func receiverNotes() []note {
+	return []note{
+		{"name", "What it is called. Required. Of the coordinators that have this name, one sends.", `"chat"`},
+		{"url", "Where each event goes, as JSON; one of these three. Every user can read this file, so a\nURL that is a secret goes into url_file. A command runs without a shell.", `"https://hooks.example.com/redfleet"`},
+		{"url_file", "", `"/etc/redfleet/notify.url"`},
+		{"command", "", `["/usr/local/bin/page", "--team", "db"]`},
+		{"authorization_file", "The files with a webhook's Authorization header, and with the secret that signs each\nrequest (whsec_…). Other users may not read them.", `"/etc/redfleet/notify.authorization"`},
+		{"secret_file", "", `"/etc/redfleet/notify.secret"`},
+		{"groups", "Only the events that name one of these groups. Default: all events.", `["sessions"]`},
+		{"kinds", "Only these kinds, or all but these: failover, audit, sentinel, trace, other.", `["failover"]`},
+		{"except_kinds", "", `["sentinel", "trace"]`},
+		{"timeout", "How long one try may take: up to 5m.", `"10s"`},
+	}
+}
