@@ -1,0 +1,365 @@
+package notify
+
+import (
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/policy"
+	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/uninstalled"
+)
+
+const mayBeMissed = "events may have been missed here"
+
+func TestNotifications(t *testing.T) {
+	t.Parallel()
+	addr := consultest.StartReal(t)
+	for name, play := range map[string]func(*scene){
+		"each field, from now on":     eachField,
+		"in the order of Consul":      consulsOrder,
+		"filters":                     filters,
+		"once from two coordinators":  onceFromTwo,
+		"a restart":                   restart,
+		"the sender is killed":        senderKilled,
+		"the sender loses its lock":   lockLost,
+		"Consul is away":              consulAway,
+		"more than can wait":          overflow,
+		"nobody saw the history":      unseen,
+		"one that hangs":              hanging,
+		"refusals":                    refusals,
+		"Retry-After":                 retryAfter,
+		"fleet remove takes its keys": removed,
+	} {
+		t.Run(name, func(t *testing.T) { t.Parallel(); play(newScene(t, addr)) })
+	}
+}
+
+func eachField(s *scene) {
+	h := newHook(s.t, "chat")
+	s.tell("before the receiver")
+	s.start("c1", h.Receiver)
+	s.txn(consul.Set(s.keys.Event("01A"), []byte("no event")), consul.Set(s.keys.Event("01B"), []byte("null")),
+		consul.Set(s.keys.Event("01C"), []byte(`{"at": "2026-01-02T03:04:05Z", "who": "ann", "node": "n2", "group": "main", "what": "<!channel> &\n@here",
+			"why": "it was", "kind": "newer", "unknown": {"a": [1]}, "fleet": "another"}`)))
+	want := map[string]any{"id": "01C", "fleet": s.name, "at": "2026-01-02T03:04:05Z", "who": "ann", "node": "n2", "group": "main", "what": "<!channel> &\n@here",
+		"why": "it was", "kind": "newer", "unknown": map[string]any{"a": []any{1.0}}, "text": s.name + "/main: &lt;!channel> &amp; @\u2060here: it was (ann)"}
+	if d := cmp.Diff(want, h.want("<!channel> &\n@here")[0]); d != "" {
+		s.t.Error(d)
+	}
+}
+
+func consulsOrder(s *scene) {
+	h := newHook(s.t, "chat")
+	d := s.start("c1", h.Receiver)
+	d.awaitSending()
+	skewed := func() {
+		for _, skew := range []time.Duration{time.Hour, 0, -time.Hour} {
+			s.txn(s.op(fleet.Event{At: time.Now().Add(skew), What: skew.String()}))
+		}
+	}
+	skewed()
+	h.want("1h0m0s", "0s", "-1h0m0s")
+	d.awaitLast("")
+	d.stop()
+	skewed()
+	s.start("c1", h.Receiver)
+	h.want("1h0m0s", "0s", "-1h0m0s")
+}
+
+func filters(s *scene) {
+	team, quiet, moves := newHook(s.t, "team"), newHook(s.t, "quiet"), newHook(s.t, "moves")
+	team.Groups, quiet.ExceptKinds, moves.Kinds = []string{"b"}, []string{"sentinel"}, []string{"failover", "other"}
+	s.start("c1", team.Receiver, quiet.Receiver, moves.Receiver)
+	for _, e := range []fleet.Event{{What: "1", Group: "a", Kind: fleet.EventFailover}, {What: "2", Group: "b", Kind: fleet.EventSentinel},
+		{What: "3", Kind: "audit"}, {What: "4", Group: "a, b"}} {
+		e.At = time.Now()
+		s.txn(s.op(e))
+	}
+	team.want("2", "4")
+	quiet.want("1", "3", "4")
+	moves.want("1", "4")
+}
+
+// onceFromTwo: also where one of them has a receiver of its own, and hands over in good order.
+func onceFromTwo(s *scene) {
+	both, own := newHook(s.t, "both"), newHook(s.t, "own")
+	first := s.start("c1", both.Receiver)
+	first.awaitSending()
+	s.start("c2", both.Receiver, own.Receiver)
+	s.tell(numbered(0, 20)...)
+	both.want(numbered(0, 20)...)
+	first.awaitLast("")
+	first.stop()
+	s.tell("after")
+	both.want("after")
+	own.want(append(numbered(0, 20), "after")...)
+}
+
+// restart: in the middle of the events of one transaction.
+func restart(s *scene) {
+	h := newHook(s.t, "chat")
+	h.answers(func(what string, _ http.ResponseWriter) int {
+		return map[bool]int{true: http.StatusOK, false: http.StatusBadGateway}[what < "e2"]
+	})
+	d := s.start("c1", h.Receiver)
+	s.tell(numbered(0, 4)...)
+	h.want("e0", "e1")
+	s.await("e2 has failed", func() bool { return d.queue().count().failed > 0 })
+	d.stop()
+	s.tell("meanwhile")
+	h.back()
+	s.start("c1", h.Receiver)
+	h.want("e2", "e3", "meanwhile")
+}
+
+// senderKilled: the other one has all that waits, though the history has not.
+func senderKilled(s *scene) {
+	h := newHook(s.t, "chat")
+	first := s.start("c1", h.Receiver)
+	first.awaitSending()
+	second := s.start("c2", h.Receiver)
+	s.tell("sent")
+	h.want("sent")
+	first.awaitLast("")
+	first.awaitSending()
+	h.away()
+	s.tell(numbered(0, 200)...)
+	second.awaitLast("e199")
+	s.tell(numbered(200, 400)...)
+	second.awaitLast("e399")
+	s.prune()
+	first.kill()
+	h.back()
+	s.endSession("chat")
+	h.want(numbered(0, 400)...)
+}
+
+func lockLost(s *scene) {
+	h := newHook(s.t, "chat")
+	d := s.start("c1", h.Receiver)
+	d.awaitSending()
+	h.away()
+	s.tell("waits")
+	s.endSession("chat")
+	s.await("it has the lock again", func() bool { return strings.Count(d.log(), "sends to the receiver") == 2 })
+	h.back()
+	s.tell("next")
+	h.want("waits", "next")
+}
+
+func consulAway(s *scene) {
+	h := newHook(s.t, "chat")
+	d := s.start("c1", h.Receiver)
+	d.awaitSending()
+	d.cut()
+	s.tell("meanwhile")
+	s.await("it has noticed", func() bool { return strings.Contains(d.log(), "failed and is tried again") })
+	d.lead(s.addr)
+	s.tell("back")
+	h.want("meanwhile", "back")
+}
+
+// overflow: the count outlasts the sender.
+func overflow(s *scene) {
+	h := newHook(s.t, "chat")
+	h.away()
+	s.limits.events = 5
+	first := s.start("c1", h.Receiver)
+	first.awaitSending()
+	second := s.start("c2", h.Receiver)
+	s.tell(numbered(0, 12)...)
+	first.awaitLast("e11")
+	second.awaitLast("e11")
+	if got := metrics(s, first); got["dropped_total"] != 7 || got["waiting"] != 5 || got["sending"] != 1 || got["sent_total"] != 0 {
+		s.t.Errorf("the sender counts %v", got)
+	}
+	first.stop()
+	second.awaitSending()
+	second.stop()
+	h.back()
+	third := s.start("c3", h.Receiver)
+	if notice := h.want(append([]string{"7 events were dropped"}, numbered(7, 12)...)...)[0]; notice["dropped"] != 7.0 || notice["kind"] != "dropped" {
+		s.t.Errorf("the notice is %v", notice)
+	}
+	s.await("6 are counted as sent", func() bool { return metrics(s, third)["sent_total"] == 6 })
+}
+
+func metrics(s *scene, d *daemon) map[string]float64 {
+	registry := prometheus.NewPedanticRegistry()
+	registry.MustRegister(&d.counts)
+	families, err := registry.Gather()
+	s.must(err)
+	out := map[string]float64{}
+	for _, f := range families {
+		out[strings.TrimPrefix(f.GetName(), "redfleet_notify_")] = f.Metric[0].GetCounter().GetValue() + f.Metric[0].GetGauge().GetValue()
+	}
+	return out
+}
+
+// unseen: and the next start, which has missed nothing, says nothing.
+func unseen(s *scene) {
+	h := newHook(s.t, "chat")
+	h.Groups = []string{"another"}
+	d := s.start("c1", h.Receiver)
+	d.awaitSending()
+	d.stop()
+	s.tell(numbered(0, 310)...)
+	s.prune()
+	d = s.start("c1", h.Receiver)
+	h.want(mayBeMissed)
+	d.awaitLast("")
+	d.stop()
+	s.start("c1", h.Receiver)
+	s.txn(s.op(fleet.Event{At: time.Now(), Group: "another", What: "next"}))
+	h.want("next")
+}
+
+func hanging(s *scene) {
+	mute, err := net.Listen("tcp", "127.0.0.1:0")
+	s.must(err)
+	defer mute.Close()
+	h, long := newHook(s.t, "chat"), fleet.Duration(time.Minute)
+	d := s.start("c1", specfile.Receiver{Name: "mute", URL: "http://" + mute.Addr().String(), Timeout: long},
+		specfile.Receiver{Name: "asleep", Command: []string{"sleep", "60"}, Timeout: long}, h.Receiver)
+	d.awaitSending()
+	s.tell("a", "b")
+	h.want("a", "b")
+	began := time.Now()
+	if d.stop(); time.Since(began) > 5*time.Second {
+		s.t.Errorf("its end took %s", time.Since(began))
+	}
+}
+
+func refusals(s *scene) {
+	h := newHook(s.t, "chat")
+	s.limits.doubt = 200 * time.Millisecond
+	tries := map[string]int{}
+	h.answers(func(what string, _ http.ResponseWriter) int {
+		switch tries[what]++; {
+		case what == "bad", what == "1 event was dropped":
+			return http.StatusBadRequest
+		case what == "forbidden":
+			return http.StatusForbidden
+		}
+		return http.StatusOK
+	})
+	s.start("c1", h.Receiver)
+	s.tell("bad", "good", "forbidden", "last")
+	h.want("good", "2 events were dropped", "last")
+	if tries["bad"] != 1 || tries["forbidden"] < 2 {
+		s.t.Errorf("tries: %v", tries)
+	}
+}
+
+func retryAfter(s *scene) {
+	h := newHook(s.t, "chat")
+	var tries []time.Time
+	h.answers(func(_ string, w http.ResponseWriter) int {
+		if tries = append(tries, time.Now()); len(tries) > 1 {
+			return http.StatusOK
+		}
+		w.Header().Set("Retry-After", "1")
+		return http.StatusTooManyRequests
+	})
+	s.start("c1", h.Receiver)
+	s.tell("a")
+	if h.want("a"); tries[1].Sub(tries[0]) < time.Second {
+		s.t.Errorf("it came back after %s", tries[1].Sub(tries[0]))
+	}
+}
+
+func removed(s *scene) {
+	d := s.start("c1", newHook(s.t, "chat").Receiver)
+	d.awaitSending()
+	d.stop()
+	left, err := uninstalled.Look(s.t.Context(), s.client, s.name)
+	s.must(err)
+	s.must(left.Remove(s.t.Context(), s.client))
+	keys, err := s.client.Keys(s.t.Context(), "redfleet/"+s.name)
+	if s.must(err); len(keys) > 0 || len(left.Keys) != 2 {
+		s.t.Errorf("%v were removed, and %v are left", left.Keys, keys)
+	}
+}
+
+// TestRestoredConsul: what waited is sent although Consul has forgotten it, and by another coordinator; what was sent
+// is not sent again. Then Consul is a new one, whose indexes are lower.
+func TestRestoredConsul(t *testing.T) {
+	t.Parallel()
+	s, h := newScene(t, consultest.StartReal(t)), newHook(t, "chat")
+	first := s.start("c1", h.Receiver)
+	first.awaitSending()
+	second := s.start("c2", h.Receiver)
+	snapshot := s.ask(http.MethodGet, "/v1/snapshot", nil)
+	for _, what := range numbered(0, 50) {
+		s.tell(what)
+	}
+	h.want(numbered(0, 50)...)
+	second.awaitLast("")
+	h.away()
+	s.tell("forgotten")
+	second.awaitLast("forgotten")
+	first.kill()
+	s.ask(http.MethodPut, "/v1/snapshot", snapshot)
+	s.endSession("chat")
+	s.tell("restored")
+	h.back()
+	h.want("forgotten", "restored")
+
+	second.awaitLast("")
+	h.away()
+	s.tell("lost with Consul")
+	second.awaitLast("lost with Consul")
+	s.use(consultest.StartReal(t))
+	second.lead(s.addr)
+	s.tell("new", "newer")
+	second.awaitLast("newer")
+	h.answers(func(what string, _ http.ResponseWriter) int {
+		return map[bool]int{true: http.StatusOK, false: http.StatusBadGateway}[what == "lost with Consul"]
+	})
+	h.want("lost with Consul")
+	s.await("that is noted", func() bool { return second.queue().count().waiting == 2 })
+	second.awaitSending()
+	second.stop()
+	h.back()
+	s.start("c3", h.Receiver)
+	h.want("new", "newer")
+}
+
+// TestPolicies: the shipped one is enough. Under the first release's it goes on in memory, and says so once.
+func TestPolicies(t *testing.T) {
+	t.Parallel()
+	acl := consultest.StartACL(t)
+	s, h := newScene(t, acl.Addr), newHook(t, "chat")
+	s.client = acl.Root(t)
+	p := policy.Coordinator(s.name, policy.Node{Name: "n1", Consul: consultest.NodeName})
+	s.token = acl.TokenFile(t, p.HCL())
+	d := s.start("c1", h.Receiver)
+	d.awaitSending()
+	s.tell("noted")
+	h.want("noted")
+	if d.stop(); strings.Contains(d.log(), "level=warn") {
+		t.Error("it warns under the shipped policy")
+	}
+
+	p.Rules = slices.DeleteFunc(p.Rules, func(r policy.Rule) bool { return r.Name == s.keys.Folders() })
+	s.token = acl.TokenFile(t, p.HCL())
+	d = s.start("c1", h.Receiver)
+	h.away()
+	s.tell("in memory")
+	s.await("it has asked for the right again meanwhile", func() bool { return d.queue().count().failed > 4 })
+	h.back()
+	h.want("in memory")
+	if n := strings.Count(d.log(), "may not write"); n != 1 {
+		t.Errorf("it says so %d times", n)
+	}
+}

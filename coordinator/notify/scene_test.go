@@ -1,0 +1,295 @@
+package notify
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+	"github.com/sirupsen/logrus"
+
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/specfile"
+)
+
+const patience = 20 * time.Second
+
+func quick() *limits {
+	l := usualLimits()
+	l.firstWait, l.longestWait, l.noteGap, l.deniedGap = 10*time.Millisecond, 80*time.Millisecond, 10*time.Millisecond, 50*time.Millisecond
+	return l
+}
+
+// scene is a fleet of its own in a real Consul.
+type scene struct {
+	t      *testing.T
+	name   string
+	keys   fleet.Keys
+	addr   string
+	client *consul.Client
+	token  string
+	limits *limits
+}
+
+func newScene(t *testing.T, addr string) *scene {
+	t.Helper()
+	name := "f" + strings.ToLower(ulid.Make().String())
+	s := &scene{t: t, name: name, keys: fleet.KeysOf(name), limits: quick()}
+	s.use(addr)
+	return s
+}
+
+func (s *scene) use(addr string) {
+	client, err := consul.New(consul.Options{Address: addr})
+	s.must(err)
+	s.t.Cleanup(client.Close)
+	s.addr, s.client = addr, client
+}
+
+func (s *scene) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *scene) txn(ops ...consul.Op) {
+	s.t.Helper()
+	for some := range slices.Chunk(ops, consul.MaxTxnOps) {
+		_, err := s.client.Txn(s.t.Context(), some...)
+		s.must(err)
+	}
+}
+
+func (s *scene) op(e fleet.Event) consul.Op {
+	record, err := json.Marshal(e)
+	s.must(err)
+	return consul.Set(s.keys.Event(ulid.MustNew(ulid.Timestamp(e.At), ulid.DefaultEntropy()).String()), record)
+}
+
+// tell writes events in as few transactions as it takes.
+func (s *scene) tell(whats ...string) {
+	s.t.Helper()
+	var ops []consul.Op
+	for _, what := range whats {
+		ops = append(ops, s.op(fleet.Event{At: time.Now(), Who: "n1", Group: "main", What: what}))
+	}
+	s.txn(ops...)
+}
+
+// prune leaves the newest events, as the coordinator does.
+func (s *scene) prune() {
+	s.t.Helper()
+	keys, err := s.client.Keys(s.t.Context(), s.keys.Events())
+	s.must(err)
+	var ops []consul.Op
+	for _, key := range keys[:max(0, len(keys)-fullHistory)] {
+		ops = append(ops, consul.Delete(key))
+	}
+	s.txn(ops...)
+}
+
+func numbered(from, to int) (whats []string) {
+	for i := from; i < to; i++ {
+		whats = append(whats, fmt.Sprint("e", i))
+	}
+	return whats
+}
+
+func (s *scene) ask(method, path string, body []byte) []byte {
+	s.t.Helper()
+	req, err := http.NewRequestWithContext(s.t.Context(), method, "http://"+s.addr+path, bytes.NewReader(body))
+	s.must(err)
+	answer, err := http.DefaultClient.Do(req)
+	s.must(err)
+	defer answer.Body.Close()
+	body, err = io.ReadAll(answer.Body)
+	if s.must(err); answer.StatusCode != http.StatusOK {
+		s.t.Fatalf("%s: %s", path, body)
+	}
+	return body
+}
+
+func (s *scene) await(what string, holds func() bool) {
+	s.t.Helper()
+	consultest.Eventually(s.t, patience, func() (bool, string) { return holds(), what })
+}
+
+// endSession is what Consul does a while after the sender of a receiver has died.
+func (s *scene) endSession(receiver string) {
+	s.t.Helper()
+	e, _, err := s.client.Get(s.t.Context(), s.keys.Receivers()+receiver+"/sender")
+	s.must(err)
+	s.must(s.client.DestroySession(s.t.Context(), e.Session))
+}
+
+// daemon is one Run. It reaches Consul through a gate that the test can shut, or lead elsewhere.
+type daemon struct {
+	s      *scene
+	counts Counts
+	gate   *httptest.Server
+	to     atomic.Pointer[string]
+	stop   func()
+	mu     sync.Mutex
+	logged strings.Builder
+}
+
+func (s *scene) start(name string, receivers ...specfile.Receiver) *daemon {
+	s.t.Helper()
+	d := &daemon{s: s}
+	d.gate = httptest.NewServer(&httputil.ReverseProxy{
+		Rewrite:      func(r *httputil.ProxyRequest) { r.SetURL(&url.URL{Scheme: "http", Host: *d.to.Load()}) },
+		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) },
+	})
+	d.lead(s.addr)
+	log := logrus.New()
+	log.SetOutput(d)
+	ctx, cancel := context.WithCancel(context.Background())
+	ended := make(chan error)
+	go func() {
+		ended <- Run(ctx, Options{Log: log, Counts: &d.counts, limits: s.limits, Config: specfile.CoordinatorConfig{
+			Fleet: s.name, Name: name, Consul: specfile.ConsulConfig{Address: d.gate.URL, TokenFile: s.token}, Notify: receivers}.WithDefaults()})
+	}()
+	d.stop = sync.OnceFunc(func() {
+		if cancel(); <-ended != nil {
+			s.t.Error("Run has failed")
+		}
+		d.gate.Close()
+	})
+	s.t.Cleanup(func() {
+		if d.stop(); s.t.Failed() {
+			s.t.Logf("%s logged:\n%s", name, d.log())
+		}
+	})
+	s.await(name+" has seen the history", func() bool {
+		all := d.counts.receivers.Load()
+		return all != nil && !slices.ContainsFunc(*all, func(r *receiver) bool {
+			r.queue.mu.Lock()
+			defer r.queue.mu.Unlock()
+			return r.queue.due != nil || r.queue.newest == 0 && !r.queue.sending && len(r.queue.moved) == 0
+		})
+	})
+	return d
+}
+
+func (d *daemon) lead(addr string) {
+	d.to.Store(&addr)
+	d.gate.CloseClientConnections()
+}
+
+func (d *daemon) cut() { d.lead(consultest.FreeAddr(d.s.t)) }
+
+// kill ends it without a last word to Consul.
+func (d *daemon) kill() { d.cut(); d.stop() }
+
+func (d *daemon) Write(p []byte) (int, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.logged.Write(p)
+}
+
+func (d *daemon) log() string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.logged.String()
+}
+
+// queue is that of its first receiver.
+func (d *daemon) queue() *queue { return (*d.counts.receivers.Load())[0].queue }
+
+func (d *daemon) awaitSending() {
+	d.s.t.Helper()
+	d.s.await("it sends, and has noted that", func() bool {
+		e, _, _ := d.s.client.Get(d.s.t.Context(), (*d.counts.receivers.Load())[0].note)
+		return d.queue().count().sending && len(e.Value) > 0 && progressOf(e) == d.queue().progress()
+	})
+}
+
+// awaitLast waits until this event is the newest one in its queue; "" for an empty queue.
+func (d *daemon) awaitLast(what string) {
+	d.s.t.Helper()
+	d.s.await("its queue ends with "+what, func() bool {
+		q := d.queue()
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		if len(q.waiting) == 0 {
+			return what == ""
+		}
+		return q.waiting[len(q.waiting)-1].What == what
+	})
+}
+
+// hook is a webhook that keeps what it takes.
+type hook struct {
+	t *testing.T
+	specfile.Receiver
+	mu sync.Mutex
+	// answer gives the status for an event.
+	answer func(what string, w http.ResponseWriter) int
+	whats  []string
+	bodies []map[string]any
+}
+
+func newHook(t *testing.T, name string) *hook {
+	h := &hook{t: t}
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var body map[string]any
+		if json.NewDecoder(r.Body).Decode(&body) != nil {
+			return
+		}
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		what := fmt.Sprint(body["what"])
+		if h.answer != nil {
+			if status := h.answer(what, w); status != http.StatusOK {
+				w.WriteHeader(status)
+				return
+			}
+		}
+		h.whats, h.bodies = append(h.whats, what), append(h.bodies, body)
+	}))
+	t.Cleanup(server.Close)
+	h.Receiver = specfile.Receiver{Name: name, URL: server.URL}
+	return h
+}
+
+func (h *hook) answers(answer func(what string, w http.ResponseWriter) int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.answer = answer
+}
+
+func (h *hook) away() {
+	h.answers(func(string, http.ResponseWriter) int { return http.StatusServiceUnavailable })
+}
+
+func (h *hook) back() { h.answers(nil) }
+
+// want waits until it has taken exactly these since the last call, and gives their bodies.
+func (h *hook) want(whats ...string) (bodies []map[string]any) {
+	h.t.Helper()
+	consultest.Eventually(h.t, patience, func() (bool, string) {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		if !slices.Equal(h.whats, whats) {
+			return false, fmt.Sprintf("%s took %q, want %q", h.Name, h.whats, whats)
+		}
+		bodies, h.whats, h.bodies = h.bodies, nil, nil
+		return true, ""
+	})
+	return bodies
+}
