@@ -33,7 +33,7 @@ keeps the credentials the same everywhere and verifies what came up. Consul keep
 	root.SetErr(stderr)
 	root.AddCommand(
 		newAgent(), newFence(), newYield(), newPreflight(), newCoordinator(), newProxy(), newDevConsul(), newLab(),
-		newStatus(), newVerify(), newNodes(), newDrain(), newUndrain(), newOperations(), newEvents(), newAdopt(), newTakeover(),
+		newStatus(), newVerify(), newNodes(), newDrain(), newUndrain(), newOperations(), newEvents(), newNotify(), newAdopt(), newTakeover(),
 		newInit(), newJoin(), newSpec(), newPlan(), newApply(), newRestart(), newFleet(), newNode(), newGroup(), newCluster(), newCredentials(), newKey(), newRecover(), newFailover(), newDrill(), newMan(), newVersion(),
 	)
 	root.SetFlagErrorFunc(flagError)

@@ -480,3 +480,14 @@ func TestClerkIsCut(t *testing.T) {
 		})
 	}
 }
+
+func TestReceiversProgressIsLeftAlone(t *testing.T) {
+	t.Parallel()
+	inOffice(t, func(o *office) {
+		o.work()
+		o.put(consul.Set(o.Keys.Receivers()+"chat/progress", nil), consul.Set(o.Keys.Folders()+".other/chat", nil))
+		if touched := o.work(); !slices.Equal(touched, []string{".other/chat"}) {
+			t.Errorf("it touched %q", touched)
+		}
+	})
+}

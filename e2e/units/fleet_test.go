@@ -34,6 +34,7 @@ func TestFleet(t *testing.T) {
 	t.Run("hardened", func(t *testing.T) { hardened(ctx, t, f) })
 	t.Run("files", func(t *testing.T) { files(ctx, t, f.Nodes[0]) })
 	t.Run("status", func(t *testing.T) { statusText(ctx, t, f) })
+	t.Run("notifications", func(t *testing.T) { notifications(ctx, t, f) })
 	t.Run("watchdog", func(t *testing.T) { watchdog(ctx, t, f) })
 	t.Run("refuses to end", func(t *testing.T) { refusesToEnd(ctx, t, f.Nodes[2]) })
 }

@@ -75,7 +75,8 @@ func TestCommentedFilesAreReadBack(t *testing.T) {
 	if d := cmp.Diff(agent.WithDefaults(), got); d != "" {
 		t.Errorf("the agent's file (-written +read):\n%s", d)
 	}
-	coordinator := CoordinatorConfig{Fleet: "shop", Name: "n1", LeaseTTL: fleet.Duration(20 * time.Second)}
+	coordinator := CoordinatorConfig{Fleet: "shop", Name: "n1", LeaseTTL: fleet.Duration(20 * time.Second), Journal: new(false), Notify: []Receiver{
+		{Name: "chat", URLFile: token, Kinds: []string{"failover"}}, {Name: "pager", Command: []string{"page", "a b"}, Timeout: fleet.Duration(time.Minute)}}}
 	path = filepath.Join(dir, "coordinator.toml")
 	write(t, path, CommentedCoordinator(coordinator))
 	gotC, err := ReadCoordinator(path, "")

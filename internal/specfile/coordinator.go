@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -44,6 +45,9 @@ func ReadCoordinator(path, credentials string) (CoordinatorConfig, error) {
 		r := &c.Notify[i]
 		for _, file := range []*string{&r.URLFile, &r.AuthorizationFile, &r.SecretFile} {
 			*file = credential(credentials, *file)
+		}
+		if at := element("notify", i); slices.Contains(f.spoiled, at+".command") || slices.Contains(f.spoiled, at+".url_file") {
+			f.spoiled = append(f.spoiled, at+".url") // which is not missing then
 		}
 	}
 	if err := f.verdict(c.problems()); err != nil {
