@@ -1,11 +1,14 @@
 package main
 
 import (
+	"context"
 	"os"
+	"sync"
 
 	"github.com/spf13/cobra"
 
 	"github.com/redfleet/redfleet/coordinator"
+	"github.com/redfleet/redfleet/coordinator/notify"
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
@@ -27,7 +30,11 @@ in Consul and leads, and another takes over when it is gone.`,
 			if err != nil {
 				return err
 			}
-			return coordinator.Run(cmd.Context(), coordinator.Options{Config: cfg, Log: log})
+			ctx, cancel := context.WithCancel(cmd.Context())
+			var running sync.WaitGroup
+			defer func() { cancel(); running.Wait() }()
+			running.Go(func() { _ = notify.Run(ctx, notify.Options{Config: cfg, Log: log, Journal: notify.Journaled(cfg)}) })
+			return coordinator.Run(cmd.Context(), coordinator.Options{Config: cfg, Log: log, Journaled: notify.Journaled(cfg)})
 		},
 	}
 	configFlag(cmd, &config, "/etc/redfleet/coordinator.toml")

@@ -161,6 +161,16 @@ func TestWhatIsThereIsKept(t *testing.T) {
 			t.Errorf("a second run wrote %v", again)
 		}
 	})
+	t.Run("a coordinator's receivers are no difference", func(t *testing.T) {
+		t.Parallel()
+		m := newMachine(t, acl)
+		m.o.Coordinator, m.o.TokenFile = true, acl.TokenFile(t, policy.Agent("shop", n1()).HCL()+policy.Coordinator("shop", n1()).HCL())
+		m.join()
+		m.put("coordinator.toml", "journal = false\n"+m.read("coordinator.toml")+"[[notify]]\nname = 'pager'\ncommand = ['page']\n")
+		if again := m.join(); len(again) > 0 {
+			t.Errorf("a second run wrote %v", again)
+		}
+	})
 	t.Run("a file that says something else is refused with the difference, or kept beside", func(t *testing.T) {
 		t.Parallel()
 		m := newMachine(t, acl)
