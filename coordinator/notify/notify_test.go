@@ -81,7 +81,7 @@ func filters(s *scene) {
 	team.Groups, quiet.ExceptKinds, moves.Kinds = []string{"b"}, []string{"sentinel"}, []string{"failover", "other"}
 	s.start("c1", team.Receiver, quiet.Receiver, moves.Receiver)
 	for _, e := range []fleet.Event{{What: "1", Group: "a", Kind: fleet.EventFailover}, {What: "2", Group: "b", Kind: fleet.EventSentinel},
-		{What: "3", Kind: "audit"}, {What: "4", Group: "a, b"}} {
+		{What: "3", Kind: fleet.EventAudit}, {What: "4", Group: "a, b"}} {
 		e.At = time.Now()
 		s.txn(s.op(e))
 	}
