@@ -3,7 +3,7 @@ package notify
 import (
 	"sync/atomic"
 
-	"github.com/prometheus/client_golang/prometheus"
+	"github.com/redfleet/redfleet/internal/metrics"
 )
 
 // count is what this coordinator did for one receiver since it started.
@@ -21,28 +21,18 @@ func (c *Counts) of(receivers []*receiver) {
 	}
 }
 
-// Describe names nothing beforehand, which makes it an unchecked collector.
-func (*Counts) Describe(chan<- *prometheus.Desc) {}
-
-// Collect gives the counts of each receiver.
-func (c *Counts) Collect(out chan<- prometheus.Metric) {
+// Tell gives a scrape the counts of each receiver.
+func (c *Counts) Tell(s metrics.Samples) {
 	receivers := c.receivers.Load()
 	if receivers == nil {
 		return
 	}
 	for _, r := range *receivers {
-		labels := prometheus.Labels{"fleet": r.Config.Fleet, "coordinator": r.Config.Name, "receiver": r.name}
-		put := func(name, help string, kind prometheus.ValueType, value int) {
-			out <- prometheus.MustNewConstMetric(prometheus.NewDesc("redfleet_notify_"+name, help, nil, labels), kind, float64(value))
-		}
-		n, sending := r.queue.count(), 0
-		if n.sending {
-			sending = 1
-		}
-		put("sent_total", "Events that the receiver took from this coordinator.", prometheus.CounterValue, n.sent)
-		put("failed_total", "Tries that failed.", prometheus.CounterValue, n.failed)
-		put("dropped_total", "Events that the receiver refused, or that found no room to wait.", prometheus.CounterValue, n.dropped)
-		put("waiting", "Events that wait for the receiver; 0 where another coordinator sends.", prometheus.GaugeValue, n.waiting)
-		put("sending", "1 where this coordinator is the one that sends to the receiver.", prometheus.GaugeValue, sending)
+		s, n := s.With("receiver", r.name), r.queue.count()
+		s.Counter("redfleet_notify_sent_total", "Events that the receiver took from this coordinator.", float64(n.sent))
+		s.Counter("redfleet_notify_failed_total", "Tries that failed.", float64(n.failed))
+		s.Counter("redfleet_notify_dropped_total", "Events that the receiver refused, or that found no room to wait.", float64(n.dropped))
+		s.Gauge("redfleet_notify_waiting", "Events that wait for the receiver; 0 where another coordinator sends.", float64(n.waiting))
+		s.Flag("redfleet_notify_sending", "This coordinator is the one that sends to the receiver.", n.sending)
 	}
 }

@@ -1,19 +1,23 @@
 package notify
 
 import (
+	"context"
 	"net"
 	"net/http"
+	"net/http/httptest"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/metrics"
 	"github.com/redfleet/redfleet/internal/policy"
 	"github.com/redfleet/redfleet/internal/specfile"
 	"github.com/redfleet/redfleet/internal/uninstalled"
@@ -180,7 +184,7 @@ func overflow(s *scene) {
 	s.tell(numbered(0, 12)...)
 	first.awaitLast("e11")
 	second.awaitLast("e11")
-	if got := metrics(s, first); got["dropped_total"] != 7 || got["waiting"] != 5 || got["sending"] != 1 || got["sent_total"] != 0 {
+	if got := scrape(first); got["dropped_total"] != 7 || got["waiting"] != 5 || got["sending"] != 1 || got["sent_total"] != 0 {
 		s.t.Errorf("the sender counts %v", got)
 	}
 	first.stop()
@@ -191,17 +195,15 @@ func overflow(s *scene) {
 	if notice := h.want(append([]string{"7 events were dropped"}, numbered(7, 12)...)...)[0]; notice["dropped"] != 7.0 || notice["kind"] != "dropped" {
 		s.t.Errorf("the notice is %v", notice)
 	}
-	s.await("6 are counted as sent", func() bool { return metrics(s, third)["sent_total"] == 6 })
+	s.await("6 are counted as sent", func() bool { return scrape(third)["sent_total"] == 6 })
 }
 
-func metrics(s *scene, d *daemon) map[string]float64 {
-	registry := prometheus.NewPedanticRegistry()
-	registry.MustRegister(&d.counts)
-	families, err := registry.Gather()
-	s.must(err)
+func scrape(d *daemon) map[string]float64 {
+	page := httptest.NewRecorder()
+	metrics.Handler(func(_ context.Context, s metrics.Samples) { d.counts.Tell(s) }).ServeHTTP(page, httptest.NewRequest(http.MethodGet, "/metrics", nil))
 	out := map[string]float64{}
-	for _, f := range families {
-		out[strings.TrimPrefix(f.GetName(), "redfleet_notify_")] = f.Metric[0].GetCounter().GetValue() + f.Metric[0].GetGauge().GetValue()
+	for _, m := range regexp.MustCompile(`redfleet_notify_(\w+)\{receiver="chat"\} (\d+)`).FindAllStringSubmatch(page.Body.String(), -1) {
+		out[m[1]], _ = strconv.ParseFloat(m[2], 64)
 	}
 	return out
 }

@@ -29,7 +29,7 @@ command = ["systemd-cat", "--identifier=told"]
 name = "webhook"
 url_file = "/etc/redfleet/notify.url"
 authorization_file = "/etc/redfleet/notify.authorization"
-kinds = ["failover"]
+groups = ["main"]
 `
 
 // webhook keeps each request; systemd starts it for each connection.
@@ -71,7 +71,8 @@ func notifications(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 			return strings.Contains(all("cat", "/root/requests"), what) && strings.Contains(all("journalctl", "-o", "cat", "-t", "told"), what)
 		})
 		if i == 0 {
-			if got := all("cat", "/root/requests"); strings.Count(got, "POST /hunter2 ") != 1 || !strings.Contains(got, "Authorization: Bearer hunter2") {
+			if got := all("cat", "/root/requests"); strings.Count(got, `"what":"`+what) != 1 || !strings.Contains(got, "POST /hunter2 ") ||
+				!strings.Contains(got, "Authorization: Bearer hunter2") {
 				t.Errorf("the webhooks got:\n%s", got)
 			}
 			if !strings.Contains(all("systemctl", "status", "--lines=0", coordinatorUnit), "sleep 300") {
@@ -102,7 +103,8 @@ func journalFields(ctx context.Context, t *testing.T, n, master *machine.Node, w
 		}
 		return slices.ContainsFunc(entries, func(e map[string]any) bool {
 			return e["REDFLEET_WHAT"] == what && e["REDFLEET_FLEET"] == machinetest.FleetName && e["REDFLEET_GROUP"] == machinetest.GroupName &&
-				e["REDFLEET_NODE"] == master.Name && e["REDFLEET_KIND"] == "failover" && e["REDFLEET_WHO"] != nil && e["PRIORITY"] == "4"
+				e["REDFLEET_NODE"] == master.Name && e["REDFLEET_WHO"] == "agent "+master.Name &&
+				e["PRIORITY"] != nil && e["PRIORITY"] == map[any]any{"failover": "4", "other": "5"}[e["REDFLEET_KIND"]]
 		})
 	})
 	ids, elections := map[any]bool{}, 0
