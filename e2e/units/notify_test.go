@@ -58,14 +58,15 @@ func notifications(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	for i, when := range []string{"beside a receiver that hangs", "after kill -9 of the sender"} {
 		f.WaitServing(ctx, t)
 		from, w := f.Master(ctx, t), f.StartWriter(ctx, t)
-		to, began := f.Others(from)[i], time.Now()
-		r := f.Redfleet(ctx, t, from, "failover", machinetest.GroupName, "--to", to.Name, "--yes")
+		began := time.Now()
+		r := f.Redfleet(ctx, t, from, "failover", machinetest.GroupName, "--yes")
 		took := time.Since(began)
 		if w.WaitMore(ctx, t, 20); r.Code != 0 || took > machinetest.FailoverLimit {
 			t.Fatalf("%s the failover ends with %d after %s: %s", when, r.Code, took, r.Stderr)
 		}
 		w.Stop()
 		t.Logf("%s `redfleet failover` took %.1f s", when, took.Seconds())
+		to := f.WaitOtherMaster(ctx, t, from)
 		what := "master is " + to.Name + ", was " + from.Name
 		machinetest.Eventually(ctx, t, 45*time.Second, "the webhook and the command are told: "+what, func() bool {
 			return strings.Contains(all("cat", "/root/requests"), what) && strings.Contains(all("journalctl", "-o", "cat", "-t", "told"), what)
