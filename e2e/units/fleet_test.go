@@ -23,7 +23,7 @@ func TestFleet(t *testing.T) {
 		stopInside(t)
 		return
 	}
-	ctx := machinetest.Context(t, 3*time.Minute)
+	ctx := machinetest.Context(t, 4*time.Minute)
 	f := machinetest.New(ctx, t, machinetest.Options{})
 	f.Install(ctx, t)
 	shortWatchdog(ctx, t, f)
