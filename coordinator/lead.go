@@ -254,7 +254,7 @@ func (t *term) pass(ctx context.Context, entries []consul.Entry) (settled bool, 
 	if err := t.record(ctx, slices.Concat(t.verdicts(w), t.moves.due(t.keys, entries, t.now()), refused)); err != nil {
 		t.log.WithError(err).Warn("events were not recorded")
 	}
-	if err := errors.Join(t.prune(ctx, entries), t.removeOffered(ctx, entries, w)); err != nil {
+	if err := errors.Join(t.prune(ctx, byArrival(t.keys, entries)), t.removeOffered(ctx, entries, w)); err != nil {
 		return false, err
 	}
 	if err := t.pruneRequests(ctx, w); err != nil {

@@ -25,7 +25,7 @@ import (
 
 const mayBeMissed = "events may have been missed here"
 
-func TestNotifications(t *testing.T) {
+func TestReceivers(t *testing.T) {
 	t.Parallel()
 	addr := consultest.StartReal(t)
 	for name, play := range map[string]func(*scene){
