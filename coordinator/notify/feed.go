@@ -15,7 +15,7 @@ const (
 	// fullHistory is how many events the history has before one is removed.
 	fullHistory = 300
 	// remembered is how many ids are known again where a restore of Consul brings their events back.
-	remembered = 20_000
+	remembered = 5_000
 )
 
 // feed makes one stream of the lists of the history. Its order is Consul's, which all coordinators see alike:

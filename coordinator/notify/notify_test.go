@@ -2,9 +2,11 @@ package notify
 
 import (
 	"context"
+	"encoding/json"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"regexp"
 	"slices"
 	"strconv"
@@ -337,31 +339,46 @@ func TestRestoredConsul(t *testing.T) {
 	h.want("new", "newer")
 }
 
-// TestPolicies: the shipped one is enough. Under the first release's it goes on in memory, and says so once.
+// TestPolicies: under the first release's it goes on in memory, and says so once. The shipped one is enough,
+// and a change between them needs no restart.
 func TestPolicies(t *testing.T) {
 	t.Parallel()
 	acl := consultest.StartACL(t)
 	s, h := newScene(t, acl.Addr), newHook(t, "chat")
-	s.client = acl.Root(t)
-	p := policy.Coordinator(s.name, policy.Node{Name: "n1", Consul: consultest.NodeName})
-	s.token = acl.TokenFile(t, p.HCL())
-	d := s.start("c1", h.Receiver)
-	d.awaitSending()
-	s.tell("noted")
-	h.want("noted")
-	if d.stop(); strings.Contains(d.log(), "level=warn") {
-		t.Error("it warns under the shipped policy")
+	root, err := os.ReadFile(acl.RootFile(t))
+	s.must(err)
+	s.client, s.root = acl.Root(t), strings.TrimSpace(string(root))
+	shipped := policy.Coordinator(s.name, policy.Node{Name: "n1", Consul: consultest.NodeName})
+	old := shipped
+	old.Rules = slices.DeleteFunc(slices.Clone(old.Rules), func(r policy.Rule) bool { return r.Name == s.keys.Folders() })
+	write := func(path string, p policy.Policy) string {
+		body, _ := json.Marshal(map[string]string{"Name": "own", "Rules": p.HCL()})
+		var made struct{ ID string }
+		s.must(json.Unmarshal(s.ask(http.MethodPut, path, body), &made))
+		return "/v1/acl/policy/" + made.ID
 	}
-
-	p.Rules = slices.DeleteFunc(p.Rules, func(r policy.Rule) bool { return r.Name == s.keys.Folders() })
-	s.token = acl.TokenFile(t, p.HCL())
-	d = s.start("c1", h.Receiver)
+	path := write("/v1/acl/policy", old)
+	token, err := s.client.CreateToken(t.Context(), "c1", "own")
+	s.must(err)
+	s.token = private(t, token.Secret)
+	d := s.start("c1", h.Receiver)
 	h.away()
 	s.tell("in memory")
 	s.await("it has asked for the right again meanwhile", func() bool { return d.queue().count().failed > 4 })
 	h.back()
 	h.want("in memory")
-	if n := strings.Count(d.log(), "may not write"); n != 1 {
-		t.Errorf("it says so %d times", n)
+	d.awaitLast("")
+
+	write(path, shipped)
+	d.awaitSending()
+	s.tell("noted")
+	h.want("noted")
+	if d.awaitLast(""); strings.Count(d.log(), "may not write") != 1 {
+		t.Error("it does not say so once")
 	}
+
+	write(path, old)
+	s.await("it has found out", func() bool { return strings.Count(d.log(), "may not write") == 2 })
+	s.tell("in memory again")
+	h.want("in memory again")
 }

@@ -41,8 +41,9 @@ type scene struct {
 	keys   fleet.Keys
 	addr   string
 	client *consul.Client
-	token  string
-	limits *limits
+	// token is the file with that of the daemons, and root the test's own.
+	token, root string
+	limits      *limits
 }
 
 func newScene(t *testing.T, addr string) *scene {
@@ -114,6 +115,7 @@ func (s *scene) ask(method, path string, body []byte) []byte {
 	s.t.Helper()
 	req, err := http.NewRequestWithContext(s.t.Context(), method, "http://"+s.addr+path, bytes.NewReader(body))
 	s.must(err)
+	req.Header.Set("X-Consul-Token", s.root)
 	answer, err := http.DefaultClient.Do(req)
 	s.must(err)
 	defer answer.Body.Close()
