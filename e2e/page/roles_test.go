@@ -13,8 +13,10 @@ import (
 	"github.com/redfleet/redfleet/e2e/page/pagetest"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/lab"
 	"github.com/redfleet/redfleet/internal/policy"
+	"github.com/redfleet/redfleet/internal/role"
 )
 
 // markup would be an element, in a text and in an attribute, if anything took it for HTML.
@@ -43,7 +45,7 @@ func TestWithACLLong(t *testing.T) {
 		}
 		return made.Secret
 	}
-	s.Await(pagetest.Has("#token:focus"))
+	s.Await("document.activeElement.id === 'token'")
 	for _, wrong := range []string{"00000000-1111-2222-3333-444444444444", "two wörds"} {
 		if s.SignIn(wrong) {
 			t.Errorf("%q was let in", wrong)
@@ -66,9 +68,9 @@ func TestWithACLLong(t *testing.T) {
 		}
 		t.Logf("page role=%s buttons=%q", who, want)
 	}
-	offers("viewer", token(policy.Viewer(lab.Fleet)))
+	offers("viewer", token(policy.OfFleet(lab.Fleet, role.Viewer)))
 	staysText(t, s.Page, ".who")
-	offers("operator-of-main", token(policy.GroupOperator(lab.Fleet, lab.Group, lab.Group)), "failover", "operations pause", "restart")
+	offers("operator-of-main", token(policy.OfGroup(lab.Fleet, lab.Group, lab.Fleet+"-"+lab.Group, role.Operator)), "failover", "operations pause", "restart")
 	s.Go("#/")
 	holds(t, s.Page, "it sees its group alone", "!"+pagetest.Says("body", "other"))
 	secret, err := os.ReadFile(acl.RootFile(t))
@@ -77,7 +79,7 @@ func TestWithACLLong(t *testing.T) {
 	}
 	offers("admin", strings.TrimSpace(string(secret)), "drain", "failover", "operations pause", "restart")
 
-	s.SignIn(token(policy.Operator(lab.Fleet)))
+	s.SignIn(token(policy.OfFleet(lab.Fleet, role.Operator)))
 	s.usersText()
 	s.Visit(s.url)
 	s.Await(pagetest.Has("nav")) // the token outlasts a reload
@@ -96,8 +98,9 @@ func (s *site) usersText() {
 		s.Go(view)
 		staysText(s.t, s.Page, where)
 	}
-	holds(s.t, s.Page, "the audit log names the page", "("+`fetch('v1/audit', {headers: {Authorization: 'Bearer ' + sessionStorage.getItem(sessionStorage.key(0))}})`+
-		".then((r) => r.json()).then((log) => log.entries.some((e) => e.via === 'page')))")
+	visit(s.Page, "#/audit")
+	holds(s.t, s.Page, "the audit log names the page", pagetest.Says(`[data-audit="operations pause"] [data-title="Through"]`, "page"))
+	holds(s.t, s.Page, "it names the operation", pagetest.Says(`[data-audit="restart"]`, "operation "+s.operations(fleet.RequestRollout)[0].ID))
 	s.Go("#/settings")
 	s.Await(pagetest.Says(".spec", "<b>bold</b>"))
 
