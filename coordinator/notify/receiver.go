@@ -168,14 +168,17 @@ func (r *receiver) share(ctx context.Context) {
 
 // deliverAndNote sends, and has the progress follow: no event waits for Consul to take that of the one before.
 func (r *receiver) deliverAndNote(ctx context.Context, write func(context.Context, ...consul.Op) ([]consul.Entry, error)) {
+	// A note on its way is waited for: one that was broken off could still arrive, and after the last.
+	writing, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
 	var noted *progress
-	note := func(ctx context.Context) error {
+	note := func() error {
 		p := r.queue.progress()
 		if noted != nil && *noted == p {
 			return nil
 		}
 		record, _ := json.Marshal(p) // numbers and a string
-		return r.effects.Do(ctx, labelProgress, func(ctx context.Context) (err error) {
+		return r.effects.Do(writing, labelProgress, func(ctx context.Context) (err error) {
 			if _, err = write(ctx, consul.Set(r.note, record)); err == nil {
 				noted = &p
 			}
@@ -184,7 +187,7 @@ func (r *receiver) deliverAndNote(ctx context.Context, write func(context.Contex
 	}
 	var noting sync.WaitGroup
 	noting.Go(func() {
-		for r.patiently(ctx, "writing "+r.note, func() error { return note(ctx) }) && sleep(ctx, r.limits.noteGap) {
+		for r.patiently(ctx, "writing "+r.note, note) && sleep(ctx, r.limits.noteGap) {
 			select {
 			case <-ctx.Done():
 			case <-r.queue.moved:
@@ -192,10 +195,11 @@ func (r *receiver) deliverAndNote(ctx context.Context, write func(context.Contex
 		}
 	})
 	r.deliver(ctx)
+	defer time.AfterFunc(lastNote, cancel).Stop()
 	noting.Wait()
-	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastNote)
-	defer cancel()
-	_ = note(last) // else the next sender repeats a little
+	if err := note(); err != nil {
+		r.Log.WithError(err).Info("the last progress is not noted, so the next sender may repeat some events")
+	}
 }
 
 // deliver sends one event after the other until ctx ends.
