@@ -47,10 +47,10 @@ func (f *feed) read(entries []consul.Entry, now time.Time) (fresh []message, new
 		switch {
 		case err != nil || e.What == "": // as in `redfleet events`
 		case known:
-			joins = !chatter(e)
+			joins = !e.Chatter()
 		default:
 			fresh = append(fresh, message{ID: fleet.Base(entry.Key), Fleet: f.fleet, Event: e, record: entry.Value, index: entry.CreateIndex})
-			if !chatter(e) {
+			if !e.Chatter() {
 				own = append(own, entry.CreateIndex)
 			}
 		}
@@ -63,8 +63,6 @@ func (f *feed) read(entries []consul.Entry, now time.Time) (fresh []message, new
 	f.forget()
 	return fresh, newest
 }
-
-func chatter(e fleet.Event) bool { return e.Kind == fleet.EventSentinel || e.Kind == "trace" }
 
 // forget keeps the newer half of the keys where there are too many, and all of the last list.
 func (f *feed) forget() {

@@ -21,7 +21,7 @@ func (j journal) send(ctx context.Context, m message) error {
 	switch {
 	case m.Kind == fleet.EventFailover, m.Kind == kindDropped:
 		priority = systemd.Warning
-	case chatter(m.Event):
+	case m.Chatter():
 		priority = systemd.Info
 	}
 	text, fields := m.text(), m.fields()

@@ -129,7 +129,7 @@ func (k *checks) filters(at string, r Receiver) {
 	for i, group := range r.Groups {
 		k.name(element(at+".groups", i), "a group", group)
 	}
-	known := []string{string(fleet.EventFailover), string(fleet.EventAudit), string(fleet.EventSentinel), "trace", OtherKind}
+	known := []string{string(fleet.EventFailover), string(fleet.EventAudit), string(fleet.EventSentinel), string(fleet.EventTrace), OtherKind}
 	for key, kinds := range map[string][]string{"kinds": r.Kinds, "except_kinds": r.ExceptKinds} {
 		for i, kind := range kinds {
 			k.oneOf(element(at+"."+key, i), kind, known)
