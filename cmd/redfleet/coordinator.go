@@ -11,6 +11,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator"
 	"github.com/redfleet/redfleet/coordinator/api"
 	"github.com/redfleet/redfleet/coordinator/metrics"
+	"github.com/redfleet/redfleet/coordinator/notify"
 	"github.com/redfleet/redfleet/coordinator/page"
 	"github.com/redfleet/redfleet/coordinator/picture"
 	"github.com/redfleet/redfleet/internal/audit"
@@ -42,7 +43,7 @@ in Consul and leads, and another takes over when it is gone. Each serves the pag
 				return err
 			}
 			defer stop()
-			return coordinator.Run(cmd.Context(), coordinator.Options{Config: cfg, Log: log})
+			return coordinator.Run(cmd.Context(), coordinator.Options{Config: cfg, Log: log, Journaled: notify.Journaled(cfg)})
 		},
 	}
 	configFlag(cmd, &config, "/etc/redfleet/coordinator.toml")
@@ -61,6 +62,12 @@ func besideCoordinator(cmd *cobra.Command, cfg specfile.CoordinatorConfig, log l
 	pictures := picture.Follow(client, cfg.Fleet)
 	running.Go(func() { pictures.Run(ctx) })
 	running.Go(func() { audit.Keep(ctx, client, fleet.KeysOf(cfg.Fleet), log) })
+	var notified notify.Counts
+	running.Go(func() {
+		if err := notify.Run(ctx, notify.Options{Config: cfg, Log: log, Journal: notify.Journaled(cfg), Counts: &notified}); err != nil {
+			log.WithError(err).Error("nobody is notified")
+		}
+	})
 	if cfg.HTTP != specfile.Off {
 		server := api.New(api.Options{Fleet: cfg.Fleet, Coordinator: cfg.Name, Version: thisBuild().Version, Client: client, Pictures: pictures, Page: page.Handler(), Log: log,
 			Verbs: offered(cmd.Root()), Run: apiCall{keyFile: cfg.KeyFile, witness: cfg.Name, own: client}.run})
