@@ -99,7 +99,7 @@ contents:
     dst: /usr/share/fish/vendor_completions.d/redfleet.fish
     expand: true
     file_info: {mode: 0644}
-  - src: packaging/prometheus/scrape*.yml
+  - src: packaging/prometheus/*.yml
     dst: /usr/share/redfleet/prometheus/
     file_info: {mode: 0644}
   - src: packaging/grafana/redfleet.json

@@ -11,8 +11,8 @@ import (
 	"github.com/redfleet/redfleet/internal/health"
 )
 
-// maxLag is how far a replica may be behind and still count as following.
-const maxLag = 16 << 20
+// MaxLag is how far a replica may be behind and still count as following.
+const MaxLag = 16 << 20
 
 // checkRoles: one master, and every other server its replica, by the address
 // that the master announces (hazard S11).
@@ -73,7 +73,7 @@ func (v *view) checkOffsets(f *finding) {
 	for _, m := range v.liveReplicas() {
 		behind := v.behind(m)
 		most = max(most, behind)
-		if behind > maxLag {
+		if behind > MaxLag {
 			f.fail(m.node, "is", bytesText(behind), "behind")
 		}
 	}

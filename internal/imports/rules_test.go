@@ -174,7 +174,7 @@ func fleetAlone(m module) (broken []string) {
 func pure() []string {
 	return []string{
 		"agent/converge", "agent/evidence",
-		"coordinator/adopt", "coordinator/assess", "coordinator/elect", "coordinator/plan", "coordinator/operation/kinds", "coordinator/rebuild", "coordinator/slotmove",
+		"coordinator/adopt", "coordinator/assess", "coordinator/elect", "coordinator/plan", "coordinator/operation/kinds", "coordinator/rebuild", "coordinator/slotmove", "coordinator/trouble",
 		"internal/drill", "internal/fence", "internal/health", "internal/proxy/lead", "internal/resp", "internal/switchover", "internal/topology",
 	}
 }

@@ -159,16 +159,13 @@ func checkBus(g health.Group, f *health.Finding) {
 
 // checkMasters: the masters that are left when any one machine is lost are a majority (hazards R1, R2).
 func checkMasters(g health.Group, f *health.Finding) {
-	masters, on := voters(g), map[string]int{}
+	masters, on := voters(g), votersOn(g)
 	for _, s := range masters {
 		f.Rest(s.Master)
-		on[s.Master.Node]++
 	}
 	f.Want, f.Seen = "no machine has half of the masters, or two copies of a shard", fmt.Sprintf("%s on %s", health.Count(len(masters), "master"), health.Count(len(on), "machine"))
-	for _, node := range slices.Sorted(maps.Keys(on)) {
-		if on[node] > 1 && 2*on[node] >= len(masters) {
-			f.Fail(fmt.Sprintf("%s has %d of the %d masters", node, on[node], len(masters)))
-		}
+	for _, node := range Crowded(g) {
+		f.Fail(fmt.Sprintf("%s has %d of the %d masters", node, on[node], len(masters)))
 	}
 	for _, s := range g.Shards {
 		for n, i := range s.Servers {
@@ -177,6 +174,20 @@ func checkMasters(g health.Group, f *health.Finding) {
 			}
 		}
 	}
+}
+
+// Crowded are the machines that have several masters, and half of all.
+func Crowded(g health.Group) []string {
+	on, all := votersOn(g), len(voters(g))
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(on)), func(node string) bool { return on[node] < 2 || 2*on[node] < all })
+}
+
+func votersOn(g health.Group) map[string]int {
+	on := map[string]int{}
+	for _, s := range voters(g) {
+		on[s.Master.Node]++
+	}
+	return on
 }
 
 // voters are the shards whose masters run and own slots.

@@ -1,0 +1,72 @@
+// Package metrics gives a fleet's verdicts and troubles to Prometheus. Every coordinator does, whether it leads or not.
+package metrics
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/picture"
+	"github.com/redfleet/redfleet/coordinator/trouble"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/metrics"
+)
+
+const (
+	// old is the age from which a picture is not told any more: what it says may be over, and another coordinator may know better.
+	old = 7 * time.Second
+	// firstPicture is how long a scrape waits for one. It has to be answered also where Consul is silent.
+	firstPicture = 3 * time.Second
+)
+
+// Handler serves the newest picture that now gives.
+func Handler(fleet, coordinator string, now func(context.Context) (*picture.Picture, error)) http.Handler {
+	return metrics.Handler(func(ctx context.Context, s metrics.Samples) {
+		ctx, cancel := context.WithTimeout(ctx, firstPicture)
+		defer cancel()
+		p, err := now(ctx)
+		if err != nil {
+			p = &picture.Picture{}
+		}
+		s = s.With("fleet", fleet, "coordinator", coordinator)
+		age := time.Since(p.AsOf)
+		s.Flag("redfleet_consul_up", "Consul has answered this coordinator within 7 s. Without that it tells nothing of the fleet.", age < old)
+		if !p.AsOf.IsZero() {
+			s.Gauge("redfleet_picture_age_seconds", "The time since Consul last agreed with what this coordinator knows.", age.Seconds())
+		}
+		if age < old {
+			tell(s, coordinator, p)
+		}
+	})
+}
+
+func tell(s metrics.Samples, coordinator string, p *picture.Picture) {
+	w := p.World
+	s.Flag("redfleet_coordinator_leads", "This coordinator holds the lease.", w.Leader != nil && *w.Leader == coordinator)
+	for _, a := range p.Groups {
+		tellGroup(s.With("group", a.Name), w, a)
+	}
+	for _, node := range w.KnownNodes() {
+		s := s.With("node", node)
+		s.Flag("redfleet_node_up", "The node's agent is heard.", trouble.Heard(w, node))
+		s.Flag("redfleet_node_drained", "The node is drained.", w.Drained(node))
+	}
+	for _, r := range w.Requests {
+		if r.Phase != fleet.RequestDone {
+			s := s.With("operation", r.ID, "kind", string(r.Kind))
+			s.Gauge("redfleet_operation_age_seconds", "The time since an operation was asked for that is not done.", w.Now.Sub(r.At).Seconds())
+			s.Gauge("redfleet_operation_phase_age_seconds", "The time since its phase began.", w.Now.Sub(cmp.Or(r.Since, r.At)).Seconds())
+			s.Flag("redfleet_operation_halted", "It met a failure, and waits to be resumed.", r.Halted)
+			s.Flag("redfleet_operation_paused", "Somebody had it stand still.", r.Paused != "")
+		}
+	}
+	for _, t := range trouble.Find(w, p.Groups) {
+		byHand := ""
+		if t.ByHand {
+			byHand = "true"
+		}
+		s.With("trouble", string(t.Kind), "group", t.Group, "node", t.Node, "unit", t.Unit, "operation", t.Operation, "proxy", t.Proxy, "by_hand", byHand).
+			Gauge("redfleet_trouble", "A cause that needs a person if it lasts, and that no operation or drain explains.", 1)
+	}
+}

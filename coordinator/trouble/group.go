@@ -1,0 +1,209 @@
+package trouble
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/health"
+	"github.com/redfleet/redfleet/internal/topology/cluster"
+	"github.com/redfleet/redfleet/internal/verdict"
+)
+
+// group is one that has served.
+type group struct {
+	w    fleet.World
+	a    fleet.Assessment
+	now  health.Group
+	work work
+}
+
+// failing are the names of the checks that do not hold, but for that of the proxies.
+func (g *group) failing() (names []string) {
+	for _, c := range g.a.Checks {
+		if !c.OK && c.Name != verdict.CheckProxies {
+			names = append(names, c.Name)
+		}
+	}
+	return names
+}
+
+func (g *group) fails(check string) bool { return slices.Contains(g.failing(), check) }
+
+func (g *group) whole(kind Kind) []Trouble { return []Trouble{{Kind: kind, Group: g.a.Name}} }
+
+func (g *group) at(kind Kind, i *health.Instance) Trouble {
+	of := fleet.KindRedis
+	if slices.Contains(g.now.Sentinels, i) {
+		of = fleet.KindSentinel
+	}
+	id := fleet.NewInstanceID(of, g.a.Name, i.Addr.Port)
+	return Trouble{Kind: kind, Group: g.a.Name, Node: i.Node, Unit: "redfleet-" + strings.Replace(string(id), "-", "@", 1)}
+}
+
+// telling are the servers that run, and whose reports are of now.
+func (g *group) telling() []*health.Instance {
+	return slices.DeleteFunc(health.Live(g.now.Servers), func(i *health.Instance) bool { return !Heard(g.w, i.Node) })
+}
+
+// masterOf is the master of a server's group or shard, which can be itself; nil where there is none.
+func (g *group) masterOf(i *health.Instance) *health.Instance {
+	for _, s := range g.now.Shards {
+		if slices.Contains(s.Servers, i) {
+			return s.Master
+		}
+	}
+	return g.now.Master
+}
+
+func (g *group) unserved() []Trouble {
+	switch {
+	case g.a.Topology != fleet.Cluster && g.a.Master == nil:
+		return g.whole(NoMaster)
+	case g.a.Topology == fleet.Cluster && (g.a.State == fleet.GroupDown || len(health.Live(g.now.Servers)) == 0):
+		return g.whole(SlotsUnserved)
+	}
+	return nil
+}
+
+// quorumLost names each sentinel that is missed. Those that a group is only getting are not.
+func (g *group) quorumLost() (out []Trouble) {
+	if g.a.Quorum == nil || g.a.Quorum.OK {
+		return nil
+	}
+	for n, i := range g.now.Sentinels {
+		if !g.a.Sentinels[n].OK && !g.coming(i) {
+			out = append(out, g.at(QuorumLost, i))
+		}
+	}
+	return out
+}
+
+// coming: an operation adds it, and it has not run yet.
+func (g *group) coming(i *health.Instance) bool {
+	return g.work.open && Heard(g.w, i.Node) && (i.Report == nil || i.Report.State == fleet.Absent || i.Report.State == fleet.Prepared)
+}
+
+// storage is what no other trouble brings about, and no operation.
+func (g *group) storage() (out []Trouble) {
+	for _, i := range g.telling() {
+		switch r := i.Report.Redis; {
+		case r.AOFError || r.SaveError:
+			out = append(out, Trouble{Kind: PersistenceFailing, Group: g.a.Name, Node: i.Node})
+		case r.Full != nil && g.masterOf(i) == i:
+			out = append(out, Trouble{Kind: MemoryFull, Group: g.a.Name, Node: i.Node})
+		}
+	}
+	return out
+}
+
+func (g *group) writesRefused() (out []Trouble) {
+	for _, i := range g.telling() {
+		r := i.Report.Redis
+		alone := r.GoodReplicas < r.MinReplicas
+		if g.masterOf(i) == i && (alone || r.NoClients || r.Barred != "") {
+			out = append(out, Trouble{Kind: WritesRefused, Group: g.a.Name, Node: i.Node,
+				ByHand: alone && slices.Contains(r.Drift, "min-replicas-to-write") || r.NoClients && slices.Contains(r.Drift, "maxclients")})
+		}
+	}
+	return out
+}
+
+// members gives one trouble for a node that is gone, and else one for each instance that is not well.
+func (g *group) members() (out []Trouble) {
+	for _, i := range slices.Concat(g.now.Servers, g.now.Sentinels) {
+		gone := Trouble{Kind: NodeGone, Group: g.a.Name, Node: i.Node}
+		switch {
+		case slices.Contains(g.work.away, i.Node), slices.Contains(out, gone):
+		case !Heard(g.w, i.Node):
+			out = append(out, gone)
+		case slices.Contains(g.work.restarted, i.Node), g.coming(i):
+		default:
+			if kind := g.ailment(i); kind != "" {
+				out = append(out, g.at(kind, i))
+			}
+		}
+	}
+	return out
+}
+
+func (g *group) ailment(i *health.Instance) Kind {
+	if n := slices.Index(g.now.Sentinels, i); n >= 0 {
+		if !i.Up || !g.a.Sentinels[n].OK && !g.work.busy {
+			return SentinelDown
+		}
+		return ""
+	}
+	master := g.masterOf(i)
+	switch {
+	case loads(i):
+		return ""
+	case !i.Up:
+		return ServerDown
+	case master == nil || master == i || g.work.busy:
+		return ""
+	case i.Report.Redis.Link != "up" || i.Report.Redis.Master != master.Addr:
+		return ReplicaLinkDown
+	case master.Report.Redis.Behind[i.Addr.String()] > assess.MaxLag:
+		return ReplicaBehind
+	}
+	return ""
+}
+
+// loads: it is on its way back, and a restart would only have it begin again.
+func loads(i *health.Instance) bool {
+	return i.Report != nil && i.Report.Redis != nil && i.Report.Redis.Loading
+}
+
+func (g *group) openSlots() []Trouble {
+	if g.fails(cluster.CheckSlots) && !g.work.busy {
+		return g.whole(SlotsOpen)
+	}
+	return nil
+}
+
+func (g *group) drift() (out []Trouble) {
+	for _, i := range g.telling() {
+		if len(i.Report.Redis.Drift) > 0 && !g.work.open {
+			out = append(out, Trouble{Kind: Drift, Group: g.a.Name, Node: i.Node})
+		}
+	}
+	return out
+}
+
+// unsettled: the group is not meant to be whole now.
+func (g *group) unsettled() bool {
+	return g.work.open || len(g.work.away) > 0 || slices.ContainsFunc(g.now.Servers, loads)
+}
+
+// together names the machines that have half of a cluster's masters.
+func (g *group) together() (out []Trouble) {
+	if g.unsettled() || !g.fails(cluster.CheckMasters) {
+		return nil
+	}
+	for _, node := range cluster.Crowded(g.now) {
+		out = append(out, Trouble{Kind: MastersTogether, Group: g.a.Name, Node: node})
+	}
+	return out
+}
+
+func (g *group) otherChecks() []Trouble {
+	if g.unsettled() {
+		return nil
+	}
+	return g.whole(CheckFails)
+}
+
+func (g *group) proxies() (out []Trouble) {
+	for _, p := range g.a.Proxies {
+		switch {
+		case p.OK || !Expected(g.w, p):
+		case p.State == string(fleet.ProxyGone):
+			out = append(out, Trouble{Kind: ProxyGone, Group: g.a.Name, Proxy: p.Name})
+		default:
+			out = append(out, Trouble{Kind: ProxyAstray, Group: g.a.Name, Proxy: p.Name})
+		}
+	}
+	return out
+}
