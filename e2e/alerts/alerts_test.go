@@ -1,0 +1,194 @@
+//go:build long
+
+package alerts
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/e2e/fleettest"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+const (
+	// fullVariable has all of it happen to one fleet of 100 groups.
+	fullVariable = "REDFLEET_ALERTS_FULL"
+	// within is how soon a fault has to have its alert.
+	within = 30 * time.Second
+
+	// The nodes 1 to 4 stay up, and are shared. Who takes a machine down has one of its own, from 6 on.
+	spare   = 5
+	proxies = 2
+)
+
+// stage is something that is done to a fleet, with the groups that it needs.
+type stage struct {
+	name   string
+	groups []*group
+	play   func(*testing.T, *site)
+}
+
+// TestAlertsLong: no planned operation raises an alert. Each fault raises its own and no other, in time, and what the
+// alert says to do ends it. At the small size each stage has a fleet of its own, and they run side by side.
+func TestAlertsLong(t *testing.T) {
+	program, nets, score := filepath.Join(t.TempDir(), "redfleet"), &fleettest.Nets{}, &score{t: t, seen: map[string]bool{}}
+	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", program, "github.com/redfleet/redfleet/cmd/redfleet").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	stages := []stage{planned(), groupFaults(), fleetFaults()}
+	if os.Getenv(fullVariable) == "" {
+		all := map[string]func(*testing.T){}
+		for _, st := range stages {
+			all[st.name] = func(t *testing.T) { st.play(t, newSite(t, nets, program, score, st.groups)) }
+		}
+		together(t, all)
+	} else {
+		s := newSite(t, nets, program, score, hundred(stages))
+		for _, st := range stages {
+			t.Run(st.name, func(t *testing.T) { st.play(t, s) })
+		}
+	}
+	t.Logf("alerts faults=%d right=%d false=%d", score.faults, score.right, len(score.seen))
+}
+
+// hundred fills the stages' groups up. Each fourth has three servers and three sentinels, the others a master and a replica.
+func hundred(stages []stage) (groups []*group) {
+	for _, st := range stages {
+		groups = append(groups, st.groups...)
+	}
+	for i := 0; len(groups) < 100; i++ {
+		g := &group{name: fmt.Sprint("g", i), topology: fleet.Replication, nodes: []int{20 + i%10, 20 + (i+1)%10}}
+		if i%4 == 0 {
+			g.topology, g.nodes = fleet.Sentinel, append(g.nodes, 20+(i+2)%10)
+		}
+		groups = append(groups, g)
+	}
+	return groups
+}
+
+func watched(name string, nodes ...int) *group {
+	return &group{name: name, topology: fleet.Sentinel, nodes: nodes}
+}
+
+func sharded(name string, nodes ...int) *group {
+	return &group{name: name, topology: fleet.Cluster, nodes: nodes, more: "shards = 3\nreplicas = 1\ninstances = 2"}
+}
+
+// together runs subtests at once, whatever -parallel says: they mostly wait.
+func together(t *testing.T, tests map[string]func(*testing.T)) {
+	var all sync.WaitGroup
+	for name, test := range tests {
+		all.Go(func() { t.Run(name, test) })
+	}
+	all.Wait()
+}
+
+type score struct {
+	t             *testing.T
+	mu            sync.Mutex
+	faults, right int
+	// seen are the false alerts.
+	seen map[string]bool
+}
+
+func (s *score) wrong(a alert) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if key := fmt.Sprint(a.Labels, a.ActiveAt); !s.seen[key] {
+		s.seen[key] = true
+		s.t.Errorf("a false alert, pending since %s: %v", a.ActiveAt.Format(time.TimeOnly), a.Labels)
+	}
+}
+
+func (s *score) count(right bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.faults++; right {
+		s.right++
+	}
+}
+
+// fault is something that goes wrong, with the alert that it is to raise.
+type fault struct {
+	name, alert string
+	// group is nil for a fault of the whole fleet.
+	group *group
+	// prepare is done before the time counts.
+	prepare func(*testing.T, *site, *group)
+	// inject gives the nodes or proxies that the alert is to name, and how it is ended.
+	inject func(*testing.T, *site, *group) ([]string, remedy)
+}
+
+// remedy ends a fault by its alert, and says what it did.
+type remedy func(alert) string
+
+func (f fault) try(t *testing.T, s *site) {
+	right := false
+	defer func() { s.score.count(right && !t.Failed()) }()
+	want := wanted{name: "Redfleet" + f.alert}
+	if f.group != nil {
+		want.group = f.group.name
+	}
+	if f.prepare != nil {
+		f.prepare(t, s, f.group)
+	}
+	s.want(want, true)
+	where, mend := f.inject(t, s, f.group)
+	began := time.Now()
+	found := s.await(t, want, true)
+	fired := time.Since(began)
+	if fired > within {
+		t.Errorf("%s took %s", want.name, fired)
+	}
+	for _, a := range found {
+		at := a.Labels["node"] + a.Labels["proxy"]
+		if len(where) > 0 && !slices.Contains(where, at) {
+			t.Errorf("the alert is not of %v: %v", where, a.Labels)
+		}
+		for _, word := range []string{s.Name, want.group, at} {
+			if !strings.Contains(a.Annotations["summary"], word) {
+				t.Errorf("%q does not name %s", a.Annotations["summary"], word)
+			}
+		}
+	}
+	began = time.Now()
+	did := mend(found[0])
+	s.await(t, want, false)
+	s.want(want, false)
+	t.Logf("alerts fault=%s alert=%s fired_s=%.0f ended_s=%.0f %s", f.name, want.name, fired.Seconds(), time.Since(began).Seconds(), did)
+	right = true
+}
+
+// paste runs a command of the alert. It is given --yes in the place of the answer that a person types.
+func (s *site) paste(t *testing.T, annotation, yes string, env ...string) remedy {
+	return func(a alert) string {
+		s.spec.Lock()
+		defer s.spec.Unlock()
+		if out, err := s.shell(t.Context(), a.Annotations[annotation]+yes, env...); err != nil {
+			t.Fatalf("%s: %v\n%s", a.Annotations[annotation], err, out)
+		}
+		return fmt.Sprintf("verb=%q", a.Annotations[annotation]+yes)
+	}
+}
+
+// byHand is a remedy that is no verb of redfleet. Where the alert names a verb that tells the cause, that has to say so.
+func (s *site) byHand(t *testing.T, says, what string, mend func(alert)) remedy {
+	return func(a alert) string {
+		do := a.Annotations["do"]
+		if strings.HasPrefix(do, "redfleet ") {
+			do, _ = s.shell(t.Context(), do) // its exit code says that the group is not well
+		}
+		if !strings.Contains(do, says) {
+			t.Errorf("%q is missing in: %s", says, do)
+		}
+		mend(a)
+		return fmt.Sprintf("verb=%q by_hand=%q", a.Annotations["do"], what)
+	}
+}

@@ -1,0 +1,52 @@
+//go:build long
+
+package alerts
+
+import (
+	"syscall"
+	"testing"
+)
+
+// fleetFaults are those of the whole fleet, one after the other.
+func fleetFaults() stage {
+	faults := []fault{
+		{"consul-away", "ConsulAway", nil, nil, consulAway},
+		{"no-lease", "NoLeader", nil, nil, noLease},
+		{"coordinators-killed", "NoMetrics", nil, nil, coordinatorsKilled},
+	}
+	return stage{"fleet", []*group{watched("main", 1, 2, 3)}, func(t *testing.T, s *site) {
+		for _, f := range faults {
+			t.Run(f.name, func(t *testing.T) { f.try(t, s) })
+		}
+	}}
+}
+
+func consulAway(t *testing.T, s *site, _ *group) ([]string, remedy) {
+	shut := func(now bool) {
+		for _, g := range []*gate{s.agents, s.coordinators} {
+			g.shut.Store(now)
+			g.CloseClientConnections()
+		}
+	}
+	shut(true)
+	return nil, s.byHand(t, "consul", "bring Consul back", func(alert) { shut(false) })
+}
+
+// noLease is as if the coordinators' token had lost its right to sessions.
+func noLease(t *testing.T, s *site, _ *group) ([]string, remedy) {
+	s.coordinators.noSessions.Store(true)
+	lease, _, err := s.Client.Get(t.Context(), s.Keys.Lease())
+	if err == nil && lease.Session != "" {
+		err = s.Client.DestroySession(t.Context(), lease.Session)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return nil, s.byHand(t, "redfleet-coordinator", "give the right back", func(alert) { s.coordinators.noSessions.Store(false) })
+}
+
+func coordinatorsKilled(t *testing.T, s *site, _ *group) ([]string, remedy) {
+	s.end("c1", syscall.SIGKILL)
+	s.end("c2", syscall.SIGKILL)
+	return nil, s.byHand(t, "restart redfleet-coordinator", "start the coordinators", func(alert) { s.startCoordinators(t) })
+}
