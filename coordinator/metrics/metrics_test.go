@@ -1,0 +1,70 @@
+package metrics
+
+import (
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	at "github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/coordinator/picture"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// scrape leaves out the comments, and the labels that all samples have.
+func scrape(t *testing.T, w fleet.World, age time.Duration, err error) string {
+	t.Helper()
+	answer := httptest.NewRecorder()
+	Handler("shop", "c1", func(context.Context) (*picture.Picture, error) {
+		return &picture.Picture{World: w, Groups: assess.Fleet(w), AsOf: time.Now().Add(-age)}, err
+	}).ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/metrics", nil))
+	var text strings.Builder
+	for line := range strings.Lines(answer.Body.String()) {
+		if !strings.HasPrefix(line, "#") {
+			text.WriteString(line)
+		}
+	}
+	return strings.NewReplacer(`coordinator="c1",fleet="shop",`, "", `{coordinator="c1",fleet="shop"}`, "").Replace(text.String())
+}
+
+func has(t *testing.T, text string, lines ...string) {
+	t.Helper()
+	for _, line := range lines {
+		if !strings.Contains(text, "redfleet_"+line+"\n") {
+			t.Errorf("%s is missing in\n%s", line, text)
+		}
+	}
+}
+
+func lostN3() fleet.World {
+	w := at.Healthy(fleet.Sentinel, 3)
+	at.Kill(w, "n3")
+	at.Silence(w, "n3")
+	w.Leader, w.Requests = new("c1"), map[string]fleet.Request{"op": {ID: "op", Kind: fleet.RequestRollout, At: w.Now.Add(-time.Minute), Paused: "ann"}}
+	return w
+}
+
+func TestWhatIsTold(t *testing.T) {
+	has(t, scrape(t, lostN3(), 0, nil), `consul_up 1`, `coordinator_leads 1`,
+		`group_state{group="main",state="degraded"} 1`, `group_state{group="main",state="serving"} 0`,
+		`group_check_failed{check="reports",group="main"} 1`, `group_sentinels_reachable{group="main"} 2`,
+		`group_master{group="main",node="n1",shard=""} 1`, `replica_link_up{group="main",node="n3",shard=""} 0`,
+		`node_up{node="n2"} 1`, `node_up{node="n3"} 0`,
+		`operation_age_seconds{kind="rollout",operation="op"} 60`, `operation_paused{kind="rollout",operation="op"} 1`,
+		`trouble{by_hand="",group="main",node="n3",operation="",proxy="",trouble="NodeGone",unit=""} 1`)
+	has(t, scrape(t, at.HealthyCluster(3, 3, 1), 0, nil), `coordinator_leads 0`,
+		`group_shards{group="main"} 3`, `group_slots_served{group="main"} 16384`, `group_has_master{group="main",shard="2"} 1`)
+}
+
+func TestAnOldPictureIsNotTold(t *testing.T) {
+	text := scrape(t, lostN3(), old, nil)
+	if has(t, text, "consul_up 0"); strings.Count(text, "\n") != 2 || !strings.Contains(text, "redfleet_picture_age_seconds 7") {
+		t.Error(text)
+	}
+	if text := scrape(t, lostN3(), 0, context.DeadlineExceeded); text != "redfleet_consul_up 0\n" {
+		t.Errorf("without a picture: %s", text)
+	}
+}

@@ -1,0 +1,169 @@
+package trouble
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	at "github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/verdict"
+)
+
+type edit func(fleet.World)
+
+func off(nodes ...string) edit {
+	return func(w fleet.World) {
+		for _, node := range nodes {
+			at.Kill(w, node)
+		}
+		at.Silence(w, nodes...)
+	}
+}
+
+func held(node string) edit {
+	return func(w fleet.World) { i := at.Redis(w, node); i.State, i.Redis = fleet.Held, nil }
+}
+
+func sentinelHeld(node string) edit {
+	return func(w fleet.World) { i := at.SentinelOn(w, node); i.State, i.Sentinel = fleet.Held, nil }
+}
+
+func server(node string, change func(*fleet.RedisReport)) edit {
+	return func(w fleet.World) { change(at.Redis(w, node).Redis) }
+}
+
+func linkDown(node string) edit { return server(node, func(r *fleet.RedisReport) { r.Link = "down" }) }
+
+func drifts(node string) edit {
+	return server(node, func(r *fleet.RedisReport) { r.Drift = []string{"timeout"} })
+}
+
+func drained(node string) edit {
+	return func(w fleet.World) { goal := w.Goals[node]; goal.Drained = &fleet.Drain{}; w.Goals[node] = goal }
+}
+
+func asked(r fleet.Request) edit {
+	return func(w fleet.World) {
+		r.ID, r.Groups, r.At = "op", []string{at.Group}, w.Now
+		w.Requests[r.ID] = r
+	}
+}
+
+func restarts(node string) edit {
+	return func(w fleet.World) {
+		at.EditGroup(w, func(g *fleet.Group) {
+			g.Settings = &fleet.Settings{Request: "op", Rolling: &fleet.Rolling{Awaited: []string{node}}}
+		})
+	}
+}
+
+func proxy(name string, alive bool, state fleet.ProxyState, leading fleet.Leading) edit {
+	return func(w fleet.World) {
+		w.Proxies[name] = fleet.ProxyRecord{Alive: alive, Report: fleet.ProxyReport{Name: name, State: state, Groups: []fleet.ProxyGroup{{Group: at.Group, State: leading}}}}
+	}
+}
+
+type scene struct {
+	name  string
+	edits []edit
+	want  string
+}
+
+func play(t *testing.T, start func() fleet.World, scenes []scene) {
+	for _, s := range scenes {
+		t.Run(s.name, func(t *testing.T) {
+			w := start()
+			w.Services, w.Leader, w.Silent, w.Problems = nil, new("c1"), map[string]fleet.Silence{}, map[string]string{}
+			w.Requests, w.Proxies = map[string]fleet.Request{}, map[string]fleet.ProxyRecord{}
+			for _, edit := range s.edits {
+				edit(w)
+			}
+			var got []string
+			for _, f := range Find(w, verdict.WithProxies(w, assess.Fleet(w))) {
+				text := fmt.Sprintln(f.Kind, f.Group, f.Node, f.Unit, f.Operation, f.Proxy, map[bool]string{true: "by hand"}[f.ByHand])
+				got = append(got, strings.Join(strings.Fields(text), " "))
+			}
+			if got := strings.Join(got, "; "); got != s.want {
+				t.Errorf("got  %s\nwant %s", got, s.want)
+			}
+		})
+	}
+}
+
+func watched() fleet.World { return at.Healthy(fleet.Sentinel, 3) }
+
+func TestOneCause(t *testing.T) {
+	astray := proxy("p1", true, fleet.ProxyServing, fleet.Astray)
+	play(t, watched, []scene{
+		{"well", nil, ""},
+		{"a replica's machine", []edit{off("n3")}, "NodeGone main n3"},
+		{"an agent alone", []edit{func(w fleet.World) { at.Silence(w, "n1") }}, "NodeGone main n1"},
+		{"the master's machine", []edit{off("n1"), astray}, "NoMaster main"},
+		{"after the failover", []edit{off("n1"), func(w fleet.World) { at.Promote(w, "n2", "n1") }}, "NodeGone main n1"},
+		{"a server held", []edit{held("n2")}, "ServerDown main n2 redfleet-redis@main-6379"},
+		{"a server loads", []edit{func(w fleet.World) { i := at.Redis(w, "n2"); i.State, i.Redis.Loading = fleet.Held, true }}, ""},
+		{"a sentinel", []edit{sentinelHeld("n2")}, "SentinelDown main n2 redfleet-sentinel@main-26379"},
+		{"two sentinels", []edit{sentinelHeld("n2"), sentinelHeld("n3")},
+			"QuorumLost main n2 redfleet-sentinel@main-26379; QuorumLost main n3 redfleet-sentinel@main-26379"},
+		{"a link", []edit{linkDown("n2"), drifts("n2")}, "ReplicaLinkDown main n2 redfleet-redis@main-6379"},
+		{"lag", []edit{server("n1", func(r *fleet.RedisReport) { r.Behind = map[string]int64{at.Server("n3").String(): 32 << 20} })},
+			"ReplicaBehind main n3 redfleet-redis@main-6379"},
+		{"the disk", []edit{server("n1", func(r *fleet.RedisReport) { r.AOFError, r.RewriteError = true, "no space" })}, "PersistenceFailing main n1"},
+		{"memory", []edit{server("n1", func(r *fleet.RedisReport) { r.Full = &fleet.FullMemory{} })}, "MemoryFull main n1"},
+		{"two faults", []edit{off("n3"), server("n2", func(r *fleet.RedisReport) { r.SaveError = true })}, "PersistenceFailing main n2; NodeGone main n3"},
+		{"too few replicas", []edit{held("n2"), server("n1", func(r *fleet.RedisReport) { r.MinReplicas, r.GoodReplicas = 2, 1 })}, "WritesRefused main n1"},
+		{"too many wanted", []edit{server("n1", func(r *fleet.RedisReport) { r.MinReplicas, r.Drift = 5, []string{"min-replicas-to-write"} })}, "WritesRefused main n1 by hand"},
+		{"drift", []edit{drifts("n2")}, "Drift main n2"},
+		{"another check", []edit{server("n2", func(r *fleet.RedisReport) { r.PasswordOK = false })}, "CheckFails main"},
+		{"a proxy astray", []edit{astray}, "ProxyAstray main p1"},
+		{"a proxy gone", []edit{proxy("p1", false, fleet.ProxyServing, fleet.Leads)}, "ProxyGone main p1"},
+		{"a proxy with its machine", []edit{off("n3"), proxy("n3", false, fleet.ProxyServing, fleet.Leads)}, "NodeGone main n3"},
+		{"nobody leads", []edit{func(w fleet.World) { *w.Leader = "" }}, "NoLeader"},
+		{"a damaged record", []edit{func(w fleet.World) { w.Problems["redfleet/shop/request/x"] = "no JSON" }}, "RecordsWrong"},
+		{"not formed", []edit{func(w fleet.World) { clear(w.Groups) }}, "NotFormed main"},
+	})
+}
+
+func TestWhatPlansExplain(t *testing.T) {
+	rollout, halted := asked(fleet.Request{Kind: fleet.RequestRollout}), asked(fleet.Request{Kind: fleet.RequestRollout, Halted: true})
+	play(t, watched, []scene{
+		{"a drained machine", []edit{drained("n3"), off("n3"), proxy("n3", false, fleet.ProxyServing, fleet.Leads)}, ""},
+		{"but not another", []edit{drained("n3"), held("n2")}, "ServerDown main n2 redfleet-redis@main-6379"},
+		{"nor its master", []edit{drained("n1"), off("n1")}, "NoMaster main"},
+		{"a stopped proxy", []edit{proxy("p1", false, fleet.ProxyStopped, fleet.Leads)}, ""},
+		{"a rollout's server", []edit{rollout, restarts("n2"), held("n2"), drifts("n3")}, ""},
+		{"but not the next one", []edit{rollout, restarts("n2"), held("n3")}, "ServerDown main n3 redfleet-redis@main-6379"},
+		{"nor its machine", []edit{rollout, restarts("n2"), off("n2")}, "NodeGone main n2"},
+		{"nor a group whose turn has not come", []edit{rollout, linkDown("n2")}, "ReplicaLinkDown main n2 redfleet-redis@main-6379"},
+		{"a halted rollout alone", []edit{halted, restarts("n2"), held("n2")}, "OperationHalted main op"},
+		{"a failover's links", []edit{asked(fleet.Request{Kind: fleet.RequestFailover}), linkDown("n2")}, ""},
+		{"but not its lack of a master", []edit{asked(fleet.Request{Kind: fleet.RequestFailover}), off("n1")}, "NoMaster main"},
+		{"nor for ever", []edit{asked(fleet.Request{Kind: fleet.RequestReshape, Since: at.Now().Add(-2 * time.Hour)}), linkDown("n2")},
+			"ReplicaLinkDown main n2 redfleet-redis@main-6379"},
+		{"nor when it is done", []edit{asked(fleet.Request{Kind: fleet.RequestSettings, Phase: fleet.RequestDone}), drifts("n2")}, "Drift main n2"},
+		{"a rotation explains nothing", []edit{asked(fleet.Request{Kind: fleet.RequestRotate}), drifts("n2")}, "Drift main n2"},
+		{"a newcomer", []edit{asked(fleet.Request{Kind: fleet.RequestReshape}), held("n3"), func(w fleet.World) { at.Redis(w, "n3").State = fleet.Absent }}, ""},
+		{"a node that is taken out", []edit{asked(fleet.Request{Kind: fleet.RequestReplace, Node: "n3"}), off("n3")}, ""},
+		{"a group that is removed", []edit{held("n1"), func(w fleet.World) { w.Spec.Spec.Groups = nil }}, ""},
+	})
+}
+
+func TestTroublesOfACluster(t *testing.T) {
+	open := func(w fleet.World) { at.Says(w, at.Master(w, 1)).Open = fleet.AllSlots() }
+	moved := func(w fleet.World) { at.MoveMaster(w, at.Seat(w, 1, 1)) }
+	crossed := func() fleet.World { return at.HealthyCluster(3, 3, 1) }
+	replica := at.Seat(crossed(), 1, 1)
+	play(t, crossed, []scene{
+		{"well", nil, ""},
+		{"a master's machine", []edit{func(w fleet.World) { at.KillNode(w, "n1") }}, "SlotsUnserved main"},
+		{"a replica", []edit{func(w fleet.World) { at.StopSeat(w, replica) }}, fmt.Sprintf("ServerDown main %s redfleet-redis@main-%d", replica.Node, replica.Port)},
+		{"open slots", []edit{open}, "SlotsOpen main"},
+		{"a repair that stands", []edit{open, asked(fleet.Request{Kind: fleet.RequestRepair, Halted: true})}, "SlotsOpen main"},
+		{"slots that move", []edit{open, asked(fleet.Request{Kind: fleet.RequestReshard, Phase: fleet.RequestMoving})}, ""},
+		{"masters together", []edit{moved}, "MastersTogether main " + replica.Node},
+		{"by a drain", []edit{moved, drained("n1")}, ""},
+	})
+}
