@@ -99,6 +99,12 @@ e2e-proxy: deps build ## failover, drain, restart, crash, and a proxy's upgrade 
 	@.ci/install clients
 	go run ./e2e/bench proxied
 
+.PHONY: e2e-alerts
+e2e-alerts: deps consul ## real Prometheus on 100 groups: no alert for a planned operation, the right one for each fault
+	@.ci/install clients
+	@REDFLEET_ALERTS_FULL=1 go test -tags long -count=1 -vet=off -timeout=30m -v ./e2e/alerts | \
+		sed -uE -e '/^=== |--- PASS|^PASS$$|^ok /d' -e 's/^ +[a-z_]+\.go:[0-9]+: (alerts )/\1/'
+
 .PHONY: e2e-dashboards
 e2e-dashboards: deps consul ## real Prometheus on a lab: each query of the dashboards has data; then the metrics beside redis_exporter's
 	@.ci/install clients

@@ -1,0 +1,59 @@
+# For promtool: what takes too long on a real fleet, or is hard to bring about there.
+rule_files: [../../../packaging/prometheus/alerts.yml]
+evaluation_interval: 5s
+tests:
+  - name: those that wait, each once although two coordinators tell
+    interval: 5s
+    input_series:
+      - {series: 'redfleet_consul_up{fleet="a", coordinator="c1"}', values: 1x200}
+      - {series: 'redfleet_consul_up{fleet="a", coordinator="c2"}', values: 1x200}
+      - {series: 'redfleet_trouble{fleet="a", coordinator="c1", trouble="CheckFails", group="g1"}', values: 1x200}
+      - {series: 'redfleet_trouble{fleet="a", coordinator="c2", trouble="CheckFails", group="g1"}', values: 1x200}
+      - {series: 'redfleet_trouble{fleet="a", coordinator="c1", trouble="MastersTogether", group="g2", node="n1"}', values: 1x200}
+      - {series: 'redfleet_trouble{fleet="a", coordinator="c2", trouble="MastersTogether", group="g2", node="n1"}', values: 1x200}
+      - {series: 'redfleet_trouble{fleet="a", coordinator="c1", trouble="NotFormed", group="g3"}', values: 1x200}
+      - {series: 'redfleet_trouble{fleet="a", coordinator="c2", trouble="NotFormed", group="g3"}', values: 1x200}
+    promql_expr_test:
+      - {eval_time: 55s, expr: &firing 'count by (alertname, fleet) (ALERTS{alertstate="firing"})', exp_samples: []}
+      - eval_time: 5m
+        expr: *firing
+        exp_samples:
+          - &check {labels: '{alertname="RedfleetCheckFails", fleet="a"}', value: 1}
+          - &masters {labels: '{alertname="RedfleetMastersTogether", fleet="a"}', value: 1}
+      - {eval_time: 15m, expr: *firing, exp_samples: [*check, *masters, {labels: '{alertname="RedfleetNotFormed", fleet="a"}', value: 1}]}
+
+  - name: one coordinator without Consul and one that is gone hide nothing, and a fleet without any is named
+    interval: 5s
+    input_series:
+      - {series: 'redfleet_consul_up{fleet="a", coordinator="c1"}', values: 0x20}
+      - {series: 'redfleet_consul_up{fleet="a", coordinator="c2"}', values: 1x20}
+      - {series: 'redfleet_consul_up{fleet="a", coordinator="c3"}', values: 1 stale}
+      - {series: 'redfleet_trouble{fleet="a", coordinator="c2", trouble="RecordsWrong"}', values: 1x20}
+      - {series: 'redfleet_consul_up{fleet="b", coordinator="c1"}', values: 1 stale}
+    promql_expr_test:
+      - eval_time: 30s
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="RedfleetRecordsWrong", fleet="a"}', value: 1}
+          - {labels: '{alertname="RedfleetNoMetrics", fleet="b"}', value: 1}
+
+  - name: nothing was ever scraped
+    interval: 5s
+    promql_expr_test:
+      - {eval_time: 30s, expr: *firing, exp_samples: [{labels: '{alertname="RedfleetNoMetrics"}', value: 1}]}
+
+  - name: a full cache and a newcomer's sync are well, a nearly full store is not
+    interval: 5s
+    input_series:
+      - {series: 'redfleet_consul_up{fleet="a", coordinator="c1"}', values: 1x20}
+      - {series: 'redis_memory_used_bytes{job="redfleet-agent", fleet="a", group="cache", node="n1", instance="i1"}', values: 99x20}
+      - {series: 'redis_memory_max_bytes{job="redfleet-agent", fleet="a", group="cache", node="n1", instance="i1"}', values: 100x20}
+      - {series: 'redis_instance_info{fleet="a", instance="i1", role="master", maxmemory_policy="allkeys-lru"}', values: 1x20}
+      - {series: 'redis_memory_used_bytes{job="redfleet-agent", fleet="a", group="store", node="n1", instance="i2"}', values: 96x20}
+      - {series: 'redis_memory_max_bytes{job="redfleet-agent", fleet="a", group="store", node="n1", instance="i2"}', values: 100x20}
+      - {series: 'redis_instance_info{fleet="a", instance="i2", role="master", maxmemory_policy="noeviction"}', values: 1x20}
+      - {series: 'redfleet_trouble{fleet="a", coordinator="c1", trouble="ReplicaLinkDown", group="cache", node="n2"}', values: 1x20}
+      - {series: 'redis_master_sync_in_progress{fleet="a", group="cache", node="n2"}', values: 1x20}
+      - {series: 'redis_uptime_in_seconds{fleet="a", group="cache", node="n2"}', values: 0+5x20}
+    promql_expr_test:
+      - {eval_time: 30s, expr: *firing, exp_samples: [{labels: '{alertname="RedfleetMemoryFull", fleet="a"}', value: 1}]}
