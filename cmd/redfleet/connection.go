@@ -34,6 +34,7 @@ type connection struct {
 	// group is the one that a verb is about. filed: the token opens its folder, and not the fleet.
 	group string
 	filed bool
+	standing
 	// cmd is the verb, where it has the flags.
 	cmd *cobra.Command
 }

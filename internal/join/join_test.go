@@ -255,6 +255,10 @@ func TestEachRightIsLookedForBeforehand(t *testing.T) {
 				} else {
 					m.o.Coordinator, m.o.CoordinatorToken = true, acl.TokenFile(t, short.HCL())
 				}
+				if keys := fleet.KeysOf("shop"); rule.Name == keys.Spec() || rule.Name == keys.Audit() { // a policy from before these goes on working
+					m.join()
+					return
+				}
 				err := m.refused("missing right " + rule.String())
 				var denied *consul.DeniedError
 				if !errors.As(err, &denied) || !slices.ContainsFunc(denied.Rights, rule.Grants) {
