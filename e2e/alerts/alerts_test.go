@@ -42,7 +42,7 @@ func TestAlertsLong(t *testing.T) {
 	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", program, "github.com/redfleet/redfleet/cmd/redfleet").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	stages := []stage{planned(), groupFaults(), fleetFaults()}
+	stages := []stage{planned(), fleetFaults(), groupFaults()}
 	if os.Getenv(fullVariable) == "" {
 		all := map[string]func(*testing.T){}
 		for _, st := range stages {
@@ -171,9 +171,7 @@ func (s *site) paste(t *testing.T, annotation, yes string, env ...string) remedy
 	return func(a alert) string {
 		s.spec.Lock()
 		defer s.spec.Unlock()
-		if out, err := s.shell(t.Context(), a.Annotations[annotation]+yes, env...); err != nil {
-			t.Fatalf("%s: %v\n%s", a.Annotations[annotation], err, out)
-		}
+		s.insist(t, a.Annotations[annotation]+yes, env...)
 		return fmt.Sprintf("verb=%q", a.Annotations[annotation]+yes)
 	}
 }

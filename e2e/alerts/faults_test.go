@@ -47,7 +47,7 @@ func groupFaults() stage {
 	st := stage{name: "groups", play: func(t *testing.T, s *site) {
 		all := map[string]func(*testing.T){}
 		for _, f := range faults {
-			all[f.name] = func(t *testing.T) { f.try(t, s); s.settled(t, f.group) }
+			all[f.name] = func(t *testing.T) { f.try(t, s) }
 		}
 		together(t, all)
 		s.quiet(t)
@@ -87,7 +87,7 @@ func held(nth int) injection {
 
 func replicaHangs(t *testing.T, s *site, g *group) ([]string, remedy) {
 	s.signal(t, g.server(g.nodes[1]), syscall.SIGSTOP)
-	return names(g.nodes[1:]), s.byHand(t, "answer", "restart the unit", func(a alert) { s.restart(t, a) })
+	return names(g.nodes[1:]), s.byHand(t, fleet.NotReachable, "restart the unit", func(a alert) { s.restart(t, a) })
 }
 
 // sentinelsHang has the last ones stand still. Each gets an alert.
@@ -151,9 +151,10 @@ func setByHand(nth int, directive, value string) injection {
 	}
 }
 
+// canaryDies leaves a rollout that soaks, so nothing can be played after its stage.
 func canaryDies(t *testing.T, s *site, g *group) ([]string, remedy) {
 	s.spec.Lock()
-	s.run(t, "restart", g.name, "--soak 10s --yes")
+	s.run(t, "restart", g.name, "--soak 1h --yes")
 	s.spec.Unlock()
 	s.until(t, func(w fleet.World) (bool, string) {
 		for _, r := range w.Requests {

@@ -18,6 +18,7 @@ func fleetFaults() stage {
 		for _, f := range faults {
 			t.Run(f.name, func(t *testing.T) { f.try(t, s) })
 		}
+		s.quiet(t)
 	}}
 }
 

@@ -86,6 +86,7 @@ func planned() stage {
 			}
 			return true, ""
 		})
+		s.run(t, "proxy forget p1")
 		s.quiet(t)
 	}}
 }

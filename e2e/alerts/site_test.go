@@ -4,6 +4,7 @@ package alerts
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log"
@@ -193,15 +194,24 @@ func (s *site) shell(ctx context.Context, line string, env ...string) (string, e
 	return strings.TrimSpace(string(out)), err
 }
 
+// insist runs a line that has to succeed, and again where it says that somebody else was quicker.
+func (s *site) insist(t *testing.T, line string, env ...string) string {
+	t.Helper()
+	for end := time.Now().Add(within); ; time.Sleep(time.Second) {
+		out, err := s.shell(t.Context(), line, env...)
+		if err == nil {
+			return out
+		}
+		if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != 5 || time.Now().After(end) {
+			t.Fatalf("%s: %v\n%s", line, err, out)
+		}
+	}
+}
+
 // run types a verb, which has to succeed.
 func (s *site) run(t *testing.T, words ...string) string {
 	t.Helper()
-	line := "redfleet " + strings.Join(words, " ") + " --fleet " + s.Name
-	out, err := s.shell(t.Context(), line)
-	if err != nil {
-		t.Fatalf("%s: %v\n%s", line, err, out)
-	}
-	return out
+	return s.insist(t, "redfleet "+strings.Join(words, " ")+" --fleet "+s.Name)
 }
 
 // change types a verb that writes the spec; edit does the same to the site's own.
