@@ -24,6 +24,7 @@ func sound() fstest.MapFS {
 		"coordinator/elect/elect.go":           file("elect", own("internal/fleet"), `"slices"`),
 		"coordinator/rebuild/rebuild.go":       file("rebuild", own("coordinator/plan")),
 		"coordinator/slotmove/slotmove.go":     file("slotmove"),
+		"coordinator/trouble/trouble.go":       file("trouble"),
 		"internal/drill/drill.go":              file("drill"),
 		"internal/fence/fence.go":              file("fence", own("internal/fleet")),
 		"internal/health/health.go":            file("health", own("internal/fleet")),
