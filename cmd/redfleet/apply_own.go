@@ -6,9 +6,12 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/spf13/cobra"
+
 	"github.com/redfleet/redfleet/internal/change"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/role"
+	"github.com/redfleet/redfleet/internal/specfile"
 )
 
 // ownSettings refuses what the coordinator would refuse to the admin of one group.
@@ -20,6 +23,27 @@ func ownSettings(next fleet.GroupSpec, now fleet.World) error {
 		return fmt.Errorf("nothing was changed: %s; such a token is made by: %s", strings.Join(why, "; "), howToGet(role.Admin, ""))
 	}
 	return nil
+}
+
+// ownBeforeEngine lets a coordinator's engine judge nothing for the admin of one group that this role cannot change.
+func (a *application) ownBeforeEngine(cmd *cobra.Command, source string, text []byte) error {
+	s := calledBy(cmd.Context())
+	if s == nil || s.Holder.Fleet == role.Admin {
+		return nil
+	}
+	spec, _, err := specfile.ParseSpec(source, text)
+	if err != nil {
+		return nil //nolint:nilerr // no engine is asked then, and the check says where the fault is
+	}
+	if len(spec.Groups) != 1 || s.Holder.In(spec.Groups[0].Name) != role.Admin {
+		v, _ := verbOf(cmd)
+		return lacks(s.Holder, s.Fleet, v, "", nil)
+	}
+	a.conn.group = spec.Groups[0].Name
+	if err := a.open(cmd, spec.Fleet.Name); err != nil {
+		return err
+	}
+	return ownSettings(change.InUse(spec, a.now, specfile.NamingSentinels(text)).Groups[0], a.now)
 }
 
 // writeOrAsk writes a spec with its requests. For the admin of one group the coordinator does, and the request gets its id from that.

@@ -74,7 +74,9 @@ func besideCoordinator(cmd *cobra.Command, cfg specfile.CoordinatorConfig, log l
 		running.Go(func() { server.Serve(ctx, cfg.HTTP) })
 	}
 	if cfg.Metrics != specfile.Off {
-		running.Go(func() { api.ServeMetrics(ctx, cfg.Metrics, metrics.Handler(cfg.Fleet, cfg.Name, pictures.Now), log) })
+		running.Go(func() {
+			api.ServeMetrics(ctx, cfg.Metrics, metrics.Handler(cfg.Fleet, cfg.Name, pictures.Now, notified.Tell), log)
+		})
 	}
 	return func() { cancel(); running.Wait(); client.Close() }, nil
 }

@@ -192,17 +192,18 @@ func newPassword(conn *connection, e *editor, sec fleet.Secret, file string) (st
 		return "", fmt.Errorf("nothing was changed: the spec takes the password of group %q from %s; write the new one into that file, and name it with --password-file",
 			sec.Group, g.Password.File)
 	}
-	if conn.filed && file != "" { // the admin of one group needs no key, which would open the others' passwords too
+	if conn.filed { // the admin of one group has no key, which would open the others' passwords too
+		if file == "" {
+			return "", errors.New("without the fleet's key you could not read a generated password; name the new one with --password-file")
+		}
 		next, err := filesOf(conn.context()).Password(file)
 		if err != nil {
 			return "", err
 		}
-		return secret.Seal(sec.Recipient, next)
+		return secret.SealFor(sec.Recipient, sec.Group, next)
 	}
 	key, err := conn.loadKey()
-	if err != nil && conn.filed {
-		return "", fmt.Errorf("without the fleet's key you could not read a generated password; name the new one with --password-file: %w", err)
-	} else if err != nil {
+	if err != nil {
 		return "", err
 	}
 	now, err := key.Open(sec.Sealed, sec.Recipient)

@@ -18,6 +18,7 @@ import (
 // byCoordinator is failover for who cannot look at the servers, for want of their password. The coordinator judges whether
 // the group is fit for it, and there is nobody else to do it.
 func (f *drillFlags) byCoordinator(cmd *cobra.Command, o rehearsal.Options, w world) error {
+	w = w.only(o.Group)
 	a := w.groups[0]
 	if a.Master == nil {
 		return fmt.Errorf("%w: no server of group %q is known to be the master: %s", rehearsal.ErrRefused, o.Group, a.Reason)

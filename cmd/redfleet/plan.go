@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -148,6 +149,9 @@ func (a *application) open(cmd *cobra.Command, name string) error {
 // checked gives the spec of a text that can be used. What was found is held against the fleet as it is, where
 // Consul can tell it: what a group runs with already is no error, and its machines may have another engine.
 func (a *application) checked(cmd *cobra.Command, source string, text []byte) (fleet.Spec, error) {
+	if err := a.ownBeforeEngine(cmd, source, text); err != nil {
+		return fleet.Spec{}, err
+	}
 	r, err := speccheck.Text(cmd.Context(), source, text, a.where)
 	if err != nil {
 		return r.Spec, err
@@ -158,6 +162,9 @@ func (a *application) checked(cmd *cobra.Command, source string, text []byte) (f
 	}
 	if name != "" && (!r.OK() || len(r.Asked) > 0) && a.open(cmd, name) == nil {
 		r.Beside(a.now)
+	}
+	if a.conn.filed { // the admin of one group cannot change the password by its spec, and need not have that file
+		r.Errors = slices.DeleteFunc(r.Errors, func(p fleet.Problem) bool { return strings.HasSuffix(p.Path, "password.file") })
 	}
 	printProblems(cmd.ErrOrStderr(), source, r)
 	if !r.OK() {

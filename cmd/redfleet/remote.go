@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -128,6 +129,9 @@ func addSpec(files map[string]string, name string) error {
 	for _, g := range spec.Groups {
 		if file := g.Password.File; file != "" {
 			content, err := secret.ReadPrivate(file)
+			if errors.Is(err, fs.ErrNotExist) { // the coordinator says whether it is needed
+				continue
+			}
 			if err != nil {
 				return fmt.Errorf("the password of group %q: %w", g.Name, err)
 			}

@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"sync"
 	"time"
+
+	"github.com/redfleet/redfleet/internal/httpd"
 )
 
 // The kinds of bodies.
@@ -67,7 +69,7 @@ func send(w http.ResponseWriter, status int, kind string, body []byte) {
 
 const (
 	// slowest is how long a client may take to send its call, and to take each piece of the answer.
-	slowest = 10 * time.Second
+	slowest = httpd.Slowest
 	piece   = 64 << 10
 )
 

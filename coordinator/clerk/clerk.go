@@ -27,6 +27,7 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/secret"
 )
 
 // The labels of the clerk's effects.
@@ -48,7 +49,9 @@ type Options struct {
 	Held   *consul.Held
 	Keys   fleet.Keys
 	// Name is the coordinator's.
-	Name    string
+	Name string
+	// Key opens the password that a group's admin has chosen.
+	Key     secret.Key
 	Effects effect.Runner
 	Log     logrus.FieldLogger
 }

@@ -172,6 +172,17 @@ func (c *Clerk) takeRequest(ctx context.Context, t taking, r fleet.Request) erro
 	if t.Settings != nil {
 		return c.takeSettings(ctx, t, r)
 	}
+	if r.Rotation.Sealed != "" {
+		var recipient string
+		if t.w.Control != nil {
+			recipient = t.w.Control.Recipient
+		}
+		sealed, err := c.Key.SealAnew(r.Rotation.Sealed, c.Key.For(recipient).Recipient(), t.desk.Group)
+		if err != nil {
+			return refusal{err}
+		}
+		r.Rotation.Sealed = sealed
+	}
 	if r.Kind == fleet.RequestRollout { // so that an admin can abort it
 		upon := operation.Upon(*t.w.Spec, *t.w.Spec, r)
 		if value, err := records.Encode(upon); err == nil && len(value) <= largestOfFleet {

@@ -2,6 +2,7 @@ package clerk
 
 import (
 	"encoding/json"
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/secret"
 )
 
 func (o *office) set(key string, record any) {
@@ -65,7 +67,7 @@ func TestEachDeskTakesItsKinds(t *testing.T) {
 		"drain":               {fleet.Request{Kind: fleet.RequestDrain, Node: "m1n1", Skip: one}, "fleet"},
 		"undrain":             {fleet.Request{Kind: fleet.RequestUndrain, Node: "m1n1"}, "fleet"},
 		"drain of no node":    {fleet.Request{Kind: fleet.RequestDrain, Node: "x"}, ""},
-		"rotation":            {fleet.Request{Kind: fleet.RequestRotate, Groups: one, Rotation: fleet.Rotation{Sealed: "x", Grace: 1}}, "admin"},
+		"rotation":            {fleet.Request{Kind: fleet.RequestRotate, Groups: one, Rotation: fleet.Rotation{Back: true, Grace: 1}}, "admin"},
 		"no settings":         {fleet.Request{Kind: fleet.RequestSettings, Groups: one}, ""},
 		"removal":             {fleet.Request{Kind: fleet.RequestRemove, Groups: one}, ""},
 		"another key":         {fleet.Request{Kind: fleet.RequestRekey, Groups: one}, ""},
@@ -204,4 +206,27 @@ func TestTheSettingsOfAGroupsAdmin(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestAPasswordIsSealedForItsGroup: what a viewer can read of another group's, a group's admin cannot have opened on their own servers.
+func TestAPasswordIsSealedForItsGroup(t *testing.T) {
+	t.Parallel()
+	key, err := secret.GenerateKey()
+	password, err2 := secret.NewPassword("chosen-by-the-team")
+	plain, err3 := secret.Seal(key.Recipient(), password)
+	other, err4 := secret.SealFor(key.Recipient(), "main2", password)
+	own, err5 := secret.SealFor(key.Recipient(), "main1", password)
+	if err := errors.Join(err, err2, err3, err4, err5); err != nil {
+		t.Fatal(err)
+	}
+	inOffice(t, func(o *office) {
+		o.Key = key
+		for _, sealed := range []string{plain, other, own} {
+			answer, w := o.asked(desks()["admin"], fleet.Ask{Request: &fleet.Request{Kind: fleet.RequestRotate, Groups: []string{"main1"}, Rotation: fleet.Rotation{Sealed: sealed}}})
+			got, _ := key.Open(w.Requests[answer.Request].Rotation.Sealed, "")
+			if (answer.Refused == "") != (sealed == own) || got.Equal(password) != (sealed == own) {
+				t.Errorf("its own: %t; %+v", sealed == own, answer)
+			}
+		}
+	})
 }

@@ -21,7 +21,7 @@ const (
 )
 
 // Handler serves the newest picture that now gives.
-func Handler(fleet, coordinator string, now func(context.Context) (*picture.Picture, error)) http.Handler {
+func Handler(fleet, coordinator string, now func(context.Context) (*picture.Picture, error), more ...func(metrics.Samples)) http.Handler {
 	return metrics.Handler(func(ctx context.Context, s metrics.Samples) {
 		ctx, cancel := context.WithTimeout(ctx, firstPicture)
 		defer cancel()
@@ -30,6 +30,9 @@ func Handler(fleet, coordinator string, now func(context.Context) (*picture.Pict
 			p = &picture.Picture{}
 		}
 		s = s.With("fleet", fleet, "coordinator", coordinator)
+		for _, tell := range more {
+			tell(s)
+		}
 		age := time.Since(p.AsOf)
 		s.Flag("redfleet_consul_up", "Consul has answered this coordinator within 7 s. Without that it tells nothing of the fleet.", age < old)
 		if !p.AsOf.IsZero() {

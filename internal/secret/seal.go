@@ -18,7 +18,27 @@ var ErrWrongKey = errors.New("sealed with another fleet's key")
 var ErrDamaged = errors.New("the sealed secret is damaged")
 
 // Seal encrypts a password for the owner of a key: an age file in base64.
-func Seal(recipient string, password Password) (string, error) {
+func Seal(recipient string, password Password) (string, error) { return seal(recipient, "", password) }
+
+// SealFor is Seal by somebody who may choose the password of one group alone. It shows that they know it: else
+// they could hand in what was sealed for another group, and read it on their own servers. Key.SealAnew takes it.
+func SealFor(recipient, group string, password Password) (string, error) {
+	return seal(recipient, mark(group), password)
+}
+
+// mark is the beginning of no password.
+func mark(group string) string { return "for " + group + "\n" }
+
+// SealAnew makes of what SealFor gave for this group what Seal would have given.
+func (k Key) SealAnew(sealed, recipient, group string) (string, error) {
+	password, err := k.open(sealed, recipient, mark(group))
+	if err != nil {
+		return "", err
+	}
+	return Seal(recipient, password)
+}
+
+func seal(recipient, mark string, password Password) (string, error) {
 	to, err := age.ParseX25519Recipient(recipient)
 	if err != nil {
 		return "", fmt.Errorf("seal a password: recipient %q is no age public key", recipient)
@@ -31,7 +51,7 @@ func Seal(recipient string, password Password) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("seal a password: %w", err)
 	}
-	if _, err := io.WriteString(w, password.Reveal()); err != nil {
+	if _, err := io.WriteString(w, mark+password.Reveal()); err != nil {
 		return "", fmt.Errorf("seal a password: %w", err)
 	}
 	if err := w.Close(); err != nil {
@@ -43,7 +63,9 @@ func Seal(recipient string, password Password) (string, error) {
 // Open decrypts what Seal made. recipient is the public key that the record
 // names as the one it was sealed for; the error ErrWrongKey names both, and
 // ErrDamaged says that nothing can be opened from this text.
-func (k Key) Open(sealed, recipient string) (Password, error) {
+func (k Key) Open(sealed, recipient string) (Password, error) { return k.open(sealed, recipient, "") }
+
+func (k Key) open(sealed, recipient, mark string) (Password, error) {
 	if k.identity == nil {
 		return Password{}, fmt.Errorf("open a secret: %w", ErrNoKey)
 	}
@@ -64,11 +86,15 @@ func (k Key) Open(sealed, recipient string) (Password, error) {
 		// age's own text may repeat what it was given.
 		return Password{}, fmt.Errorf("open a secret: %w: no age file, or not all of it", ErrDamaged)
 	}
-	text, err := io.ReadAll(io.LimitReader(r, MaxLength+1))
+	text, err := io.ReadAll(io.LimitReader(r, int64(len(mark))+MaxLength+1))
 	if err != nil {
 		return Password{}, fmt.Errorf("open a secret: %w: its content was changed or cut", ErrDamaged)
 	}
-	p, err := NewPassword(string(text))
+	word, marked := strings.CutPrefix(string(text), mark)
+	if !marked {
+		return Password{}, errors.New("open a secret: it was not sealed for this group")
+	}
+	p, err := NewPassword(word)
 	if err != nil {
 		return Password{}, fmt.Errorf("open a secret: %w: %w", ErrDamaged, err)
 	}

@@ -1,0 +1,98 @@
+// Package httpd serves HTTP for a coordinator, whose own work neither a port nor a client may hold up.
+package httpd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"net"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"github.com/sirupsen/logrus"
+)
+
+const (
+	// Slowest is how long a client may take to send its request.
+	Slowest = 10 * time.Second
+
+	lookEvery = time.Minute
+	tryEvery  = 2 * time.Second
+	// mostConnections leaves the coordinator its own file descriptors.
+	mostConnections = 4000
+	// endsIn is for a failover that a verb does by itself; the unit gives 60 s.
+	endsIn = 50 * time.Second
+)
+
+// Serve listens wherever it is to. A port that is taken is tried again, and stops no coordinator.
+// where is asked again from time to time, and soon where it is not sure.
+func Serve(ctx context.Context, what string, h http.Handler, where func() (address string, sure bool), log logrus.FieldLogger) {
+	at, failed, stop := "", "", func() {}
+	defer func() { stop() }()
+	for ctx.Err() == nil {
+		want, sure := where()
+		if want != at {
+			stop()
+			at, stop = "", func() {}
+			l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", want)
+			switch {
+			case err == nil:
+				at, failed, stop = want, "", serveOn(ctx, l, h, log)
+				log.Infof("serving %s at http://%s/", what, want)
+			case err.Error() != failed && ctx.Err() == nil:
+				failed = err.Error()
+				log.WithError(err).Warnf("%s cannot be served, which is tried again; name another address in coordinator.toml, or \"off\"", what)
+			}
+		}
+		wait := lookEvery
+		if !sure || at == "" {
+			wait = tryEvery
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(wait):
+		}
+	}
+}
+
+// serveOn gives what ends it. That interrupts the requests that are open, and waits for them.
+func serveOn(ctx context.Context, l net.Listener, h http.Handler, logger logrus.FieldLogger) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var open atomic.Int64
+	server := &http.Server{Handler: h, ReadHeaderTimeout: Slowest / 2, ReadTimeout: Slowest, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10,
+		BaseContext: func(net.Listener) context.Context { return ctx },
+		ErrorLog:    log.New(warnings{logger}, "", 0),
+		ConnState: func(c net.Conn, state http.ConnState) {
+			switch {
+			case state == http.StateClosed:
+				open.Add(-1)
+			case state == http.StateNew && open.Add(1) > mostConnections:
+				_ = c.Close()
+			}
+		}}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+			logger.WithError(fmt.Errorf("serving at %s: %w", l.Addr(), err)).Error("nothing is served there any more")
+		}
+	}()
+	return func() {
+		cancel()
+		ending, end := context.WithTimeout(context.WithoutCancel(ctx), endsIn)
+		defer end()
+		_ = server.Shutdown(ending)
+		_ = server.Close()
+		<-done
+	}
+}
+
+// warnings logs what net/http has to say.
+type warnings struct{ logrus.FieldLogger }
+
+func (w warnings) Write(b []byte) (int, error) {
+	w.Warn(string(b))
+	return len(b), nil
+}
