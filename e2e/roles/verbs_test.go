@@ -120,7 +120,7 @@ func (s *site) waiting(own string) []trial {
 		{verb: "node remove", params: []string{"node=n1", "yes=true"}, args: 1, refused: "n1"},
 		{verb: "group remove", params: main, args: 1, before: fresh},
 		{verb: "group purge", params: main, args: 1, refused: "main", before: fresh},
-		{verb: "cluster scale", params: append(shards, "shards=4"), args: 1, before: fresh},
+		{verb: "cluster scale", params: append(shards, "shards=4"), args: 1, refused: "has half", before: fresh},
 		{verb: "cluster rebalance", params: shards, args: 1, before: fresh},
 		{verb: "cluster move", params: append(shards, "slots=1", "to=2"), args: 1, before: fresh},
 		{verb: "cluster remove", params: []string{"group=shards", "shard=3", "yes=true"}, args: 2, refused: "shard", before: fresh},
