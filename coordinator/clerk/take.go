@@ -43,7 +43,7 @@ func (c *Clerk) tidy(ctx context.Context, w fleet.World, groups []string) (err e
 		switch {
 		case key == c.Keys.Folders(), len(key) > longestKey, known(group) && (key == c.Keys.Excerpt(group) || key == c.Keys.History(group)):
 			return false
-		case key == c.Keys.Route(fleet.Base(key)) && c.routed(w, fleet.Base(key)):
+		case key == c.Keys.Route(fleet.Base(key)) && c.routed(w, fleet.Base(key)), strings.HasPrefix(key, c.Keys.Receivers()):
 			return false
 		case w.Spec == nil: // it is not known which groups there are
 			return false

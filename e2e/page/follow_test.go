@@ -61,6 +61,8 @@ func TestFollowsALostNodeLong(t *testing.T) {
 	s.Await(pagetest.Has(`[data-replica="n3"][data-link="down"]`) + "&&" + pagetest.Has(`[data-sentinel="n3"].absent`) + "&&" + pagetest.Has("[data-check]"))
 	s.Await(`document.querySelectorAll('[data-kind="failover"]').length === 2 && ` + pagetest.Has(`.pill[data-state="degraded"]`))
 	s.Await(pagetest.Has(`[data-node="n3"][data-state="failing"]:first-child`))
+	s.Await(`document.querySelectorAll('[data-link="up"]').length === 2 && document.querySelectorAll('[data-proxy] .status.good').length === 2`)
+	s.Await("!" + pagetest.Has(`[data-check="failover"], [data-check="sentinel-master"], [data-check="sentinel-replicas"]`))
 	s.shoot("group")
 	s.Screen(375, 740, "dark")
 	s.shoot("phone")
@@ -100,7 +102,10 @@ func TestFollowsARolloutLong(t *testing.T) {
 	s.Go("#/group/main")
 	before := s.master("main")
 	phase := func(p fleet.RequestPhase) func() bool {
-		return func() bool { all := s.operations(fleet.RequestRollout); return len(all) > 0 && all[len(all)-1].Phase == p }
+		return func() bool {
+			all := s.operations(fleet.RequestRollout)
+			return len(all) > 0 && all[len(all)-1].Phase == p
+		}
 	}
 	s.follows("rollout-soak", pagetest.Has(`[data-kind="rollout"][data-phase="soak"]`),
 		func() { s.Ask(pagetest.Button("restart")); s.Answer("yes") }, phase("soak"))

@@ -23,7 +23,7 @@ func TestFleet(t *testing.T) {
 		stopInside(t)
 		return
 	}
-	ctx := machinetest.Context(t, 3*time.Minute)
+	ctx := machinetest.Context(t, 4*time.Minute)
 	f := machinetest.New(ctx, t, machinetest.Options{})
 	f.Install(ctx, t)
 	shortWatchdog(ctx, t, f)
@@ -34,6 +34,7 @@ func TestFleet(t *testing.T) {
 	t.Run("hardened", func(t *testing.T) { hardened(ctx, t, f) })
 	t.Run("files", func(t *testing.T) { files(ctx, t, f.Nodes[0]) })
 	t.Run("status", func(t *testing.T) { statusText(ctx, t, f) })
+	t.Run("notifications", func(t *testing.T) { notifications(ctx, t, f) })
 	t.Run("watchdog", func(t *testing.T) { watchdog(ctx, t, f) })
 	t.Run("refuses to end", func(t *testing.T) { refusesToEnd(ctx, t, f.Nodes[2]) })
 }

@@ -175,7 +175,7 @@ func fleetAlone(m module) (broken []string) {
 func pure() []string {
 	return []string{
 		"agent/converge", "agent/evidence", "agent/witness",
-		"coordinator/adopt", "coordinator/assess", "coordinator/elect", "coordinator/plan", "coordinator/operation/kinds", "coordinator/rebuild", "coordinator/slotmove",
+		"coordinator/adopt", "coordinator/assess", "coordinator/elect", "coordinator/plan", "coordinator/operation/kinds", "coordinator/rebuild", "coordinator/slotmove", "coordinator/trouble",
 		"internal/drill", "internal/fence", "internal/health", "internal/proxy/lead", "internal/replay", "internal/resp", "internal/switchover", "internal/topology",
 	}
 }

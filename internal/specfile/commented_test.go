@@ -24,7 +24,8 @@ func TestCommentedFilesExplainEachKey(t *testing.T) {
 		notes  []note
 	}{
 		"agent":         {reflect.TypeFor[AgentConfig](), agentNotes()},
-		"coordinator":   {reflect.TypeFor[CoordinatorConfig](), coordinatorNotes()},
+		"coordinator":   {reflect.TypeFor[CoordinatorConfig](), append(coordinatorNotes(), note{key: "notify"})},
+		"receiver":      {reflect.TypeFor[Receiver](), receiverNotes()},
 		"proxy":         {reflect.TypeFor[ProxyConfig](), append(proxyNotes(), note{key: "group"})},
 		"proxy's group": {reflect.TypeFor[ProxyGroupConfig](), proxyGroupNotes()},
 	} {
@@ -74,7 +75,8 @@ func TestCommentedFilesAreReadBack(t *testing.T) {
 	if d := cmp.Diff(agent.WithDefaults(), got); d != "" {
 		t.Errorf("the agent's file (-written +read):\n%s", d)
 	}
-	coordinator := CoordinatorConfig{Fleet: "shop", Name: "n1", LeaseTTL: fleet.Duration(20 * time.Second)}
+	coordinator := CoordinatorConfig{Fleet: "shop", Name: "n1", LeaseTTL: fleet.Duration(20 * time.Second), Journal: new(false), Notify: []Receiver{
+		{Name: "chat", URLFile: token, Kinds: []string{"failover"}}, {Name: "pager", Command: []string{"page", "a b"}, Timeout: fleet.Duration(time.Minute)}}}
 	path = filepath.Join(dir, "coordinator.toml")
 	write(t, path, CommentedCoordinator(coordinator))
 	gotC, err := ReadCoordinator(path, "")
