@@ -53,6 +53,7 @@ func newSite(t *testing.T) *site {
 	main := spec.Groups[0]
 	spec.Groups = append(spec.Groups, fleet.GroupSpec{Name: "other", Engine: main.Engine, Topology: fleet.Replication, Nodes: []string{"n1"}, Port: 6400},
 		fleet.GroupSpec{Name: "shards", Engine: main.Engine, Topology: fleet.Cluster, Nodes: main.Nodes, Port: 7000, Instances: 3})
+	spec.Groups[0], spec.Groups[1] = spec.Groups[1], main // so that no verb gets by with taking the first
 	s.Apply(fleet.SpecRecord{Spec: spec.WithDefaults()})
 	s.startCoordinator()
 	for i := range 4 {
