@@ -102,11 +102,12 @@ func newSite(t *testing.T, nets *fleettest.Nets, program string, score *score, g
 	for _, node := range s.nodes {
 		s.startAgent(t, node)
 	}
-	s.watcher = watch(t, s, score)
 	s.apply(t, func() {}, firstMasters...)
 	for _, g := range groups {
 		s.settled(t, g)
 	}
+	// Not before: while 300 servers start at once on its two cores, Consul is away indeed. The planned stage makes a group too.
+	s.watcher = watch(t, s, score)
 	s.sees(t, fmt.Sprintf(`count(redfleet_group_state{state="serving"} == 1 and on (coordinator) redfleet:newest) == %d`, len(groups)))
 	s.sees(t, fmt.Sprintf(`count(up{job="redfleet-agent"} == 1) == %d`, len(s.nodes)))
 	return s
