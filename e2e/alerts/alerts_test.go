@@ -50,7 +50,11 @@ func TestAlertsLong(t *testing.T) {
 		}
 		together(t, all)
 	} else {
-		s := newSite(t, nets, program, score, hundred(stages))
+		s, count := newSite(t, nets, program, score, hundred(stages)), map[fleet.Topology]int{}
+		for _, g := range s.groups {
+			count[g.topology]++
+		}
+		t.Logf("alerts nodes=%d groups=%v", len(s.nodes), count)
 		for _, st := range stages {
 			t.Run(st.name, func(t *testing.T) { st.play(t, s) })
 		}
@@ -58,15 +62,16 @@ func TestAlertsLong(t *testing.T) {
 	t.Logf("alerts faults=%d right=%d false=%d", score.faults, score.right, len(score.seen))
 }
 
-// hundred fills the stages' groups up. Each fourth has three servers and three sentinels, the others a master and a replica.
+// hundred fills the stages' groups up. Each ninth has three servers and three sentinels, and the others one server:
+// with more, the processes at rest take the two cores that they share with Consul and Prometheus.
 func hundred(stages []stage) (groups []*group) {
 	for _, st := range stages {
 		groups = append(groups, st.groups...)
 	}
 	for i := 0; len(groups) < 100; i++ {
-		g := &group{name: fmt.Sprint("g", i), topology: fleet.Replication, nodes: []int{20 + i%10, 20 + (i+1)%10}}
-		if i%4 == 0 {
-			g.topology, g.nodes = fleet.Sentinel, append(g.nodes, 20+(i+2)%10)
+		g := &group{name: fmt.Sprint("g", i), topology: fleet.Replication, nodes: []int{20 + i%5}}
+		if i%9 == 0 {
+			g.topology, g.nodes = fleet.Sentinel, append(g.nodes, 20+(i+1)%5, 20+(i+2)%5)
 		}
 		groups = append(groups, g)
 	}

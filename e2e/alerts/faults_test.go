@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -45,11 +46,17 @@ func groupFaults() stage {
 		{"slot-left-open", "SlotsOpen", sharded("open", 1, 2, 3), nil, slotLeftOpen},
 	}
 	st := stage{name: "groups", play: func(t *testing.T, s *site) {
-		all := map[string]func(*testing.T){}
-		for _, f := range faults {
-			all[f.name] = func(t *testing.T) { f.try(t, s) }
+		atOnce := len(faults)
+		if len(s.groups) > len(faults) { // two cores have no time for all of them beside 100 groups
+			atOnce = 7
 		}
-		together(t, all)
+		for some := range slices.Chunk(faults, atOnce) {
+			all := map[string]func(*testing.T){}
+			for _, f := range some {
+				all[f.name] = func(t *testing.T) { f.try(t, s) }
+			}
+			together(t, all)
+		}
 		s.quiet(t)
 	}}
 	for _, f := range faults {

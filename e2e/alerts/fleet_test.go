@@ -5,6 +5,7 @@ package alerts
 import (
 	"syscall"
 	"testing"
+	"time"
 )
 
 // fleetFaults are those of the whole fleet, one after the other.
@@ -36,12 +37,15 @@ func consulAway(t *testing.T, s *site, _ *group) ([]string, remedy) {
 // noLease is as if the coordinators' token had lost its right to sessions.
 func noLease(t *testing.T, s *site, _ *group) ([]string, remedy) {
 	s.coordinators.noSessions.Store(true)
-	lease, _, err := s.Client.Get(t.Context(), s.Keys.Lease())
-	if err == nil && lease.Session != "" {
-		err = s.Client.DestroySession(t.Context(), lease.Session)
-	}
-	if err != nil {
-		t.Fatal(err)
+	// The other coordinator can have a session from before, and lead with it once the lock's delay of a second is over.
+	for free := time.Now(); time.Since(free) < 2*time.Second; time.Sleep(100 * time.Millisecond) {
+		lease, _, err := s.Client.Get(t.Context(), s.Keys.Lease())
+		if err == nil && lease.Session != "" {
+			free, err = time.Now(), s.Client.DestroySession(t.Context(), lease.Session)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
 	}
 	return nil, s.byHand(t, "redfleet-coordinator", "give the right back", func(alert) { s.coordinators.noSessions.Store(false) })
 }
