@@ -2,16 +2,19 @@ package main
 
 import (
 	"bufio"
+	"errors"
 	"io"
 	"net"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/sirupsen/logrus/hooks/test"
 
+	"github.com/redfleet/redfleet/internal/audit"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -70,6 +73,17 @@ func TestAPIDoesNoMoreThanItsCaller(t *testing.T) {
 		callAPI(t, base+"spec/history", noHistory, nil).want(t, http.StatusForbidden, "shop.revisions")
 		callAPI(t, base+"apply", admin, apply).want(t, http.StatusOK, "applied")
 		callAPI(t, base+"audit", viewer, nil).want(t, http.StatusOK, `"who": "TestAPIDoesNoMoreThanItsCaller-`)
+	})
+
+	t.Run("the audit log needs its rule", func(t *testing.T) {
+		p, entry := policy.Coordinator("shop"), fleet.Audit{ID: "01"}
+		if err := audit.Witness(t.Context(), acl.Client(t, p.HCL()), keys, entry); err != nil {
+			t.Error(err)
+		}
+		p.Rules = slices.DeleteFunc(p.Rules, func(r policy.Rule) bool { return r.Name == keys.Audit() })
+		if err := audit.Witness(t.Context(), acl.Client(t, p.HCL()), keys, entry); !errors.Is(err, consul.ErrDenied) {
+			t.Errorf("without it: %v", err)
+		}
 	})
 
 	t.Run("no file of the coordinator's", func(t *testing.T) {

@@ -60,8 +60,8 @@ func TestEachRightOfADaemonIsNeeded(t *testing.T) {
 	acl := consultest.StartACL(t)
 	for _, p := range []policy.Policy{policy.Agent("x", consulNode(1)), policy.Coordinator("x", consulNode(0))} {
 		for i, rule := range p.Rules {
-			if rule.Resource == "agent" {
-				continue // for redfleet join: internal/join tests it
+			if rule.Resource == "agent" || rule.Name == fleet.KeysOf("x").Audit() {
+				continue // for redfleet join, and for what runs beside the coordinator: internal/join and cmd/redfleet test them
 			}
 			t.Run(p.Role+" without "+strings.ReplaceAll(rule.String(), "/", "."), func(t *testing.T) {
 				t.Parallel()
