@@ -94,7 +94,7 @@ func (c *connection) rolePolicy(ctx context.Context, r role.Role, group string) 
 	known, err := c.opened.Nodes(ctx)
 	var nodes []policy.Node
 	for node, rec := range w.world.Reports {
-		at, _ := netip.ParseAddr(string(rec.Report.Address)) // a name is none that Consul has
+		at, _ := netip.ParseAddr(rec.Report.Address) // a name is none that Consul has
 		nodes = append(nodes, policy.Node{Name: node, Consul: cmp.Or(known[at], node)})
 	}
 	return policy.OfFleet(name, r, nodes...), err

@@ -145,7 +145,7 @@ func TestCalls(t *testing.T) {
 		"localhost":              {"GET", "/v1/self", ``, []string{"Host", "LocalHost:6482"}, 200, `"role":"admin"`},
 		"no token at all":        {"GET", "/v1/self", ``, []string{"Authorization", `Bearer "a b"`}, 401, "one word"},
 	} {
-		resp := s.do(c.method, c.path, c.body, c.header...) //nolint:bodyclose // do has it closed
+		resp := s.do(c.method, c.path, c.body, c.header...)
 		body, _ := io.ReadAll(resp.Body)
 		var p Problem
 		if resp.StatusCode != c.status || !strings.Contains(string(body), c.has) || json.Unmarshal(body, &p) != nil || c.status != 200 && (p.Error == "" || p.Do == "" || p.Exit == 0) {
@@ -171,7 +171,7 @@ func TestQuestions(t *testing.T) {
 		var out strings.Builder
 		end := client.Follow(t.Context(), s.server.o.Verbs[0], Given{Values: map[string][]string{"group": {"a"}}}, &out, &out, func() (string, error) {
 			s.server.questions.open.Range(func(q, _ any) bool {
-				if resp := s.do("POST", answersPath+q.(question).id, `{"answer": "y"}`, "X-Consul-Token", "bob"); resp.StatusCode != http.StatusNotFound { //nolint:bodyclose,forcetypeassert // do has it closed
+				if resp := s.do("POST", answersPath+q.(question).id, `{"answer": "y"}`, "X-Consul-Token", "bob"); resp.StatusCode != http.StatusNotFound {
 					t.Errorf("another token has answered: %d", resp.StatusCode)
 				}
 				return true
@@ -202,7 +202,7 @@ type pictures struct{ *bufio.Reader }
 
 func (s *site) stream() pictures {
 	s.t.Helper()
-	return pictures{bufio.NewReader(s.do("GET", "/v1/stream", "").Body)} //nolint:bodyclose // do has it closed
+	return pictures{bufio.NewReader(s.do("GET", "/v1/stream", "").Body)}
 }
 
 func (p pictures) until(enough func(Picture) bool) (Picture, error) {
@@ -243,7 +243,7 @@ func TestStream(t *testing.T) {
 	if next := p.want(t, func(p Picture) bool { return p.Events != nil }); next.Whole || len(next.Events) != 1 || next.Events["02"].What != "two" || next.Nodes != nil {
 		t.Errorf("a change: %+v", next)
 	}
-	events := bufio.NewReader(s.do("GET", "/v1/events/stream", "", "Last-Event-ID", "01").Body) //nolint:bodyclose // do has it closed
+	events := bufio.NewReader(s.do("GET", "/v1/events/stream", "", "Last-Event-ID", "01").Body)
 	if text, _ := events.ReadString('}'); !strings.Contains(text, "id: 02\n") || !strings.Contains(text, `"two"`) {
 		t.Errorf("the events after 01 begin with %q", text)
 	}
@@ -305,7 +305,7 @@ func TestManyAndSlowClients(t *testing.T) {
 		slow[name] = c
 	}
 	consultest.Eventually(t, 10*time.Second, func() (bool, string) { return len(s.server.streams) == 1, "the slow stream has not begun" })
-	if resp := s.do("POST", "/v1/do/it", `{"yes": true}`); resp.StatusCode != http.StatusOK { //nolint:bodyclose // do has it closed
+	if resp := s.do("POST", "/v1/do/it", `{"yes": true}`); resp.StatusCode != http.StatusOK {
 		t.Errorf("a call beside slow ones: %d", resp.StatusCode)
 	}
 	consultest.Eventually(t, 4*slowest, func() (bool, string) {
