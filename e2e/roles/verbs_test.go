@@ -117,7 +117,7 @@ func (s *site) waiting(own string) []trial {
 		{verb: "plan", params: []string{"file=own.toml"}, args: 1, before: fresh},
 		{verb: "apply", params: []string{"file=own.toml", "yes=true"}, args: 1, before: fresh},
 		{verb: "spec revert", params: []string{"yes=true"}, before: fresh},
-		{verb: "node remove", params: []string{"node=n1", "yes=true"}, args: 1, refused: "n1"},
+		{verb: "node remove", params: []string{"node=n1", "yes=true"}, args: 1, refused: "no server would be left"},
 		{verb: "group remove", params: main, args: 1, before: fresh},
 		{verb: "group purge", params: main, args: 1, refused: "main", before: fresh},
 		{verb: "cluster scale", params: append(shards, "shards=4"), args: 1, refused: "has half", before: fresh},
