@@ -87,7 +87,7 @@ func flatten(out map[string]any, path string, value any) {
 		}
 	case []any:
 		out[path] = "a list"
-		for i, element := range v {
+		for i, element := range slices.DeleteFunc(v, carriesAudit) {
 			flatten(out, fmt.Sprintf("%s[%s]", path, nameOf(i, element)), element)
 		}
 	default:
@@ -95,11 +95,18 @@ func flatten(out map[string]any, path string, value any) {
 	}
 }
 
+// carriesAudit tells an event that only a later release writes, and shows by `redfleet audit`. The release takes it for any other.
+func carriesAudit(element any) bool {
+	fields, _ := element.(map[string]any)
+	why, _ := fields["why"].(string)
+	return strings.HasPrefix(why, "by command line, from ")
+}
+
 func nameOf(i int, element any) string {
 	fields, _ := element.(map[string]any)
 	var names []string
 	for _, key := range named {
-		if text, ok := fields[key].(string); ok {
+		if text, ok := fields[key].(string); ok && (key != "id" || fields["at"] == nil) { // the release gives events no id
 			names = append(names, text)
 		}
 	}
