@@ -11,6 +11,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/kernel"
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
@@ -80,7 +81,7 @@ func (m *Meter) figures(info *redis.Info) *fleet.Vitals {
 		Errors:  percent(info.Errors-m.errors, info.Commands-m.commands),
 		Latency: median(m.pings, fleet.QuickAnswer), Fsync: median(m.fsyncs, fleet.QuickFsync),
 	}}
-	memory, memoryErr := freeMemory(m.Root, m.PID)
+	memory, memoryErr := kernel.FreeMemory(m.Root, m.PID)
 	disk, diskErr := freeDisk(m.Dir)
 	v.FreeMemory, v.FreeDisk = coarse(memory), coarse(disk)
 	for gate, err := range map[fleet.Gate]error{fleet.GateMemory: memoryErr, fleet.GateDisk: diskErr, fleet.GateFsync: m.disk.failed} {

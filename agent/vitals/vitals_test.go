@@ -12,6 +12,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/kernel"
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
@@ -126,7 +127,7 @@ func TestFreeMemory(t *testing.T) {
 		for file, text := range tc.files {
 			root[file], root["proc/7/cgroup"] = &fstest.MapFile{Data: []byte(text)}, &fstest.MapFile{Data: []byte("0::/system.slice/redis.service\n")}
 		}
-		if got, err := freeMemory(root, 7); got != tc.want || err != nil {
+		if got, err := kernel.FreeMemory(root, 7); got != tc.want || err != nil {
 			t.Errorf("%s: %d, %v; want %d", name, got, err, tc.want)
 		}
 	}

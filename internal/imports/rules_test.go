@@ -123,9 +123,9 @@ func speakers() map[string][]string {
 	return map[string][]string{
 		// devconsul answers in the types of the client that it stands in for.
 		"github.com/hashicorp/consul/api": {"internal/consul", "internal/devconsul"},
-		// engine asks a server that it has started itself, on a private unix socket;
+		// engine and scratch ask a server that they have started, on a private unix socket; keycopy moves data in bulk;
 		// machinetest, bench and the recorder of histories are applications that use a group.
-		"github.com/redis/go-redis": {"internal/redis", "internal/engine", "internal/redistest", "e2e/machinetest", "e2e/bench", "internal/history/record"},
+		"github.com/redis/go-redis": {"internal/redis", "internal/engine", "internal/keycopy", "internal/scratch", "internal/redistest", "e2e/machinetest", "e2e/bench", "internal/history/record"},
 		// lab writes the files that specfile reads.
 		"github.com/BurntSushi/toml":   {"internal/specfile", "internal/lab"},
 		"github.com/spf13/cobra":       {"cmd/redfleet"},

@@ -283,3 +283,17 @@ func leading(s string) int64 {
 	}
 	return number(s[:digits])
 }
+
+// Listed are the files that the engine loads by a manifest: the base, where there is one, and the increments in their order.
+func Listed(manifest string) (base string, increments []string, err error) {
+	listed, err := readManifest(manifest)
+	for _, e := range listed {
+		switch path := filepath.Join(filepath.Dir(manifest), e.name); e.kind {
+		case "b":
+			base = path
+		case "i":
+			increments = append(increments, path)
+		}
+	}
+	return base, increments, err
+}

@@ -1,4 +1,4 @@
-package vitals
+package kernel
 
 import (
 	"errors"
@@ -9,9 +9,9 @@ import (
 	"strings"
 )
 
-// freeMemory is what a process can still get without swap: MemAvailable of proc(5), or less where its
+// FreeMemory is what a process can still get without swap: MemAvailable of proc(5), or less where its
 // control group (version 2) has a limit, or one above that.
-func freeMemory(root fs.FS, pid int) (int64, error) {
+func FreeMemory(root fs.FS, pid int) (int64, error) {
 	text, err := fs.ReadFile(root, "proc/meminfo")
 	if err != nil {
 		return 0, err

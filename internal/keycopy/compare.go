@@ -1,0 +1,212 @@
+package keycopy
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+// Diff is the result of a comparison. A key that changes meanwhile can count as different.
+type Diff struct {
+	// Equal keys have the same type, value and expiry on both sides.
+	Equal int64 `json:"equal"`
+	// Missing are on the first side alone, Extra on the second alone; Other are on both, and differ.
+	Missing int64 `json:"missing"`
+	Extra   int64 `json:"extra"`
+	Other   int64 `json:"other"`
+	// Keys names those that are not equal: the first maxNamed that were found.
+	Keys []Difference `json:"keys,omitempty"`
+}
+
+// Difference is a key, and how it differs.
+type Difference struct {
+	Key Key    `json:"key"`
+	How string `json:"how"`
+}
+
+// How a key differs.
+const (
+	Missing     = "missing"
+	Extra       = "extra"
+	OtherValue  = "another value"
+	OtherExpiry = "another expiry"
+)
+
+const (
+	maxNamed = 1000
+	// slack is how far two expiries may be apart of which one was computed from a time to live, in milliseconds. A key that
+	// is so near its expiry may be gone on one side already.
+	slack = 1000
+)
+
+// Differing is the number of keys that are not equal.
+func (d Diff) Differing() int64 { return d.Missing + d.Extra + d.Other }
+
+// Add adds the result of another part of the keys.
+func (d *Diff) Add(more Diff) {
+	d.Equal, d.Missing, d.Extra, d.Other = d.Equal+more.Equal, d.Missing+more.Missing, d.Extra+more.Extra, d.Other+more.Other
+	d.Keys = append(d.Keys, more.Keys[:min(len(more.Keys), maxNamed-len(d.Keys))]...)
+}
+
+// String gives the numbers, and names a few keys.
+func (d Diff) String() string {
+	var named []string
+	for _, k := range d.Keys[:min(len(d.Keys), 5)] {
+		named = append(named, fmt.Sprintf("%s (%s)", k.Key, k.How))
+	}
+	if len(named) == 0 {
+		return fmt.Sprintf("%d keys are equal", d.Equal)
+	}
+	return fmt.Sprintf("%d keys are equal, %d missing, %d extra, %d different: %s", d.Equal, d.Missing, d.Extra, d.Other, strings.Join(named, ", "))
+}
+
+func (d *Diff) note(k Key, how string) {
+	switch how {
+	case "":
+		d.Equal++
+		return
+	case Missing:
+		d.Missing++
+	case Extra:
+		d.Extra++
+	default:
+		d.Other++
+	}
+	d.Keys = append(d.Keys, Difference{k, how})
+}
+
+// Compare compares all keys of both sides.
+func Compare(ctx context.Context, a, b *Side) (Diff, error) {
+	d, err := Within(ctx, a, b)
+	if err != nil {
+		return d, err
+	}
+	extra, err := gather(ctx, b.all, a, batch.extra)
+	d.Add(extra)
+	return d, err
+}
+
+// Within looks for each key of a in b. It passes over those of slots that b has no shard for.
+func Within(ctx context.Context, a, b *Side) (Diff, error) {
+	return gather(ctx, a.all, b, batch.compare)
+}
+
+// CompareKeys compares some keys. One that is on neither side is not counted.
+func CompareKeys(ctx context.Context, a, b *Side, keys []Key) (Diff, error) {
+	return gather(ctx, a.listed(keys), b, batch.compare)
+}
+
+// gather splits each batch by the other side's shards, and adds up what look finds.
+func gather(ctx context.Context, w walk, other *Side, look func(batch, context.Context, *shard) (Diff, error)) (all Diff, err error) {
+	var mu sync.Mutex
+	err = run(ctx, w, func(ctx context.Context, b batch) error {
+		names := map[*shard][]string{}
+		for _, name := range b.names {
+			if sh := other.of(name); sh != nil {
+				names[sh] = append(names[sh], name)
+			}
+		}
+		for sh, own := range names {
+			d, err := look(batch{b.from, b.db, own}, ctx, sh)
+			if err != nil {
+				return err
+			}
+			mu.Lock()
+			all.Add(d)
+			mu.Unlock()
+		}
+		return nil
+	})
+	slices.SortFunc(all.Keys, func(a, b Difference) int { return strings.Compare(a.Key.Name, b.Key.Name) })
+	return all, err
+}
+
+// at is the batch's values on another shard; none where that has no such database.
+func (b batch) at(ctx context.Context, other *shard) ([]value, error) {
+	if b.db != 0 && isReply(other.client(b.db).Ping(ctx).Err()) {
+		return make([]value, len(b.names)), nil
+	}
+	return batch{other, b.db, b.names}.read(ctx)
+}
+
+func (b batch) extra(ctx context.Context, other *shard) (d Diff, err error) {
+	if b.db == 0 || !isReply(other.client(b.db).Ping(ctx).Err()) {
+		commands := make([]command, len(b.names))
+		for i, name := range b.names {
+			commands[i] = command{"EXISTS", name}
+		}
+		replies, err := other.pipeline(ctx, b.db, commands...)
+		if err != nil {
+			return d, err
+		}
+		var lacking []string
+		for i, r := range replies {
+			if n, err := r.Int64(); err != nil {
+				return d, other.fail(ctx, "EXISTS", err)
+			} else if n == 0 {
+				lacking = append(lacking, b.names[i])
+			}
+		}
+		b.names = lacking
+	}
+	values, err := b.read(ctx)
+	for i, v := range values {
+		if v.payload != "" && !v.ending(time.Now()) {
+			d.note(Key{b.db, b.names[i]}, Extra)
+		}
+	}
+	return d, err
+}
+
+func (v value) ending(now time.Time) bool { return v.expires != 0 && v.expires < now.UnixMilli()+slack }
+
+func (b batch) compare(ctx context.Context, other *shard) (d Diff, err error) {
+	here, err := b.read(ctx)
+	if err != nil {
+		return d, err
+	}
+	there, err := b.at(ctx, other)
+	if err != nil {
+		return d, err
+	}
+	apart, now := int64(slack), time.Now()
+	if b.from.absolute && other.absolute {
+		apart = 0
+	}
+	var doubtful []doubt
+	for i, name := range b.names {
+		k, v, w := Key{b.db, name}, here[i], there[i]
+		switch {
+		case v.payload == "" && (w.payload == "" || w.ending(now)), w.payload == "" && v.ending(now):
+		case w.payload == "":
+			d.note(k, Missing)
+		case v.payload == "":
+			d.note(k, Extra)
+		case max(v.expires-w.expires, w.expires-v.expires) > apart:
+			d.note(k, OtherExpiry)
+		case v.payload[:len(v.payload)-footer] == w.payload[:len(w.payload)-footer]:
+			d.note(k, "")
+		default:
+			doubtful = append(doubtful, doubt{name, max(v.payload[0], w.payload[0]) >= firstFieldExpiry, v})
+		}
+	}
+	ours, err := b.from.digests(ctx, b.db, doubtful)
+	if err != nil {
+		return d, err
+	}
+	theirs, err := other.digests(ctx, b.db, doubtful)
+	if err != nil {
+		return d, err
+	}
+	for i, k := range doubtful {
+		if ours[i] != nil && slices.Equal(ours[i], theirs[i]) {
+			d.note(Key{b.db, k.name}, "")
+		} else if !k.ending(time.Now()) {
+			d.note(Key{b.db, k.name}, OtherValue)
+		}
+	}
+	return d, nil
+}

@@ -1,0 +1,159 @@
+package keycopy
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"sync"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/maintnotifications"
+)
+
+const (
+	// workers is how many batches are under way at once, and so the connections to a server.
+	workers = 4
+	// patience is for one pipeline, which can be one value of 512 MB.
+	patience     = time.Minute
+	dialPatience = 5 * time.Second
+)
+
+// link is the way to one server. Each database has its own connections: after a SELECT that failed in a pipeline, the
+// rest would go to another database.
+type link struct {
+	server Server
+
+	mu      sync.Mutex
+	clients map[int]*goredis.Client
+	closed  bool
+}
+
+type command []any
+
+func newLink(s Server) *link { return &link{server: s, clients: map[int]*goredis.Client{}} }
+
+func (l *link) client(db int) *goredis.Client {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.clients[db] == nil {
+		l.clients[db] = goredis.NewClient(&goredis.Options{
+			Addr: l.server.Addr, Username: l.server.User, Password: l.server.Password, DB: db, Dialer: l.dial,
+			Protocol: 2, DisableIdentity: true, MaxRetries: -1, DialerRetries: 1, PoolSize: 4 * workers, PipelinePoolSize: -1,
+			ReadTimeout: patience, WriteTimeout: patience, PoolTimeout: patience, ContextTimeoutEnabled: true,
+			MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
+			OnConnect: func(ctx context.Context, c *goredis.Conn) error {
+				_ = c.ReadOnly(ctx) // a cluster's replica is read only after it; other servers refuse it
+				return nil
+			},
+		})
+		if l.closed {
+			_ = l.clients[db].Close()
+		}
+	}
+	return l.clients[db]
+}
+
+// dial hides a failure in the connection: go-redis's pool would log it to stderr, and dial on by itself.
+func (l *link) dial(ctx context.Context, _, addr string) (c net.Conn, err error) {
+	plain := &net.Dialer{Timeout: dialPatience}
+	switch {
+	case strings.HasPrefix(addr, "/"):
+		c, err = plain.DialContext(ctx, "unix", addr)
+	case l.server.TLS != nil:
+		c, err = (&tls.Dialer{NetDialer: plain, Config: l.server.TLS}).DialContext(ctx, "tcp", addr)
+	default:
+		c, err = plain.DialContext(ctx, "tcp", addr)
+	}
+	if err != nil {
+		c, _ = net.Pipe()
+		return failedConn{c, err}, nil
+	}
+	return c, nil
+}
+
+type failedConn struct {
+	net.Conn
+	err error
+}
+
+func (c failedConn) Read([]byte) (int, error)  { return 0, c.err }
+func (c failedConn) Write([]byte) (int, error) { return 0, c.err }
+
+func (l *link) close() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.closed = true
+	for _, c := range l.clients {
+		_ = c.Close()
+	}
+}
+
+// pipeline sends commands in one round trip. Each keeps its own error; the one returned is a failure to speak to the server.
+func (l *link) pipeline(ctx context.Context, db int, commands ...command) ([]*goredis.Cmd, error) {
+	if len(commands) == 0 {
+		return nil, nil
+	}
+	pipe := l.client(db).Pipeline()
+	replies := make([]*goredis.Cmd, len(commands))
+	for i, c := range commands {
+		replies[i] = pipe.Do(ctx, c...)
+	}
+	_, err := pipe.Exec(ctx)
+	// A refused login is a reply too, and leaves the commands without one.
+	answered := err == nil
+	for _, r := range replies {
+		if r.Err() != nil && !isReply(r.Err()) {
+			return nil, l.fail(ctx, commands[0][0], r.Err())
+		}
+		answered = answered || r.Err() != nil
+	}
+	if !answered || err != nil && !isReply(err) {
+		return nil, l.fail(ctx, commands[0][0], err)
+	}
+	return replies, nil
+}
+
+// do sends one command, which has to succeed.
+func (l *link) do(ctx context.Context, c ...any) (any, error) {
+	reply, err := l.client(0).Do(ctx, c...).Result()
+	if err != nil && !errors.Is(err, goredis.Nil) {
+		return nil, l.fail(ctx, c[0], err)
+	}
+	return reply, nil
+}
+
+func (l *link) info(ctx context.Context) (info, error) {
+	reply, err := l.do(ctx, "INFO")
+	text, _ := reply.(string)
+	return parseInfo(text), err
+}
+
+func isReply(err error) bool {
+	var reply goredis.Error
+	return errors.As(err, &reply)
+}
+
+// unknown: the server has no such command, as one before 7.0 has no FUNCTION.
+func unknown(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "ERR unknown command")
+}
+
+// fail says who answered what, and gives the error its class.
+func (l *link) fail(ctx context.Context, what any, err error) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	code, _, _ := strings.Cut(err.Error(), " ")
+	switch code {
+	case "READONLY", "MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "MASTERDOWN", "LOADING", "NOREPLICAS", "UNBLOCKED":
+	default:
+		if isReply(err) {
+			return fmt.Errorf("%v on %s: %w", what, l.server, err)
+		}
+	}
+	return fmt.Errorf("%w: %v on %s: %w", ErrChanged, what, l.server, err)
+}

@@ -1,0 +1,84 @@
+package keycopy
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+)
+
+const (
+	settleEvery = 10 * time.Millisecond
+	// stalled is how long a replica may stay where it is, while it neither syncs nor loads.
+	stalled = 30 * time.Second
+)
+
+// Settle returns once every replica has all that its master has now. The error is ErrChanged where a master is not the
+// one that it was when the side was opened, or a replica has become one: a failover can lose what was acknowledged.
+// It fails too where a master has evicted keys since.
+func (s *Side) Settle(ctx context.Context) error {
+	return s.each(ctx, func(ctx context.Context, sh *shard) error {
+		now, err := sh.unchanged(ctx)
+		if err != nil {
+			return err
+		}
+		for _, r := range sh.replicas {
+			if err := sh.await(ctx, r, now.number("master_repl_offset")); err != nil {
+				return err
+			}
+		}
+		_, err = sh.unchanged(ctx)
+		return err
+	})
+}
+
+// unchanged goes by the id of the replication stream, which is another after a restart, and after a failover there and back.
+func (sh *shard) unchanged(ctx context.Context) (info, error) {
+	now, err := sh.info(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if now["role"] != "master" || now["master_replid"] != sh.began["master_replid"] {
+		return nil, fmt.Errorf("%w: %s has not been master all the time", ErrChanged, sh.server)
+	}
+	if evicted := now.number("evicted_keys") - sh.began.number("evicted_keys"); evicted > 0 {
+		return nil, fmt.Errorf("%s has evicted %d keys meanwhile: its maxmemory of %s is too small for the data", sh.server, evicted, now["maxmemory_human"])
+	}
+	return now, nil
+}
+
+func (sh *shard) await(ctx context.Context, replica *link, offset int64) error {
+	reached, since := int64(-1), time.Now()
+	for {
+		now, err := replica.info(ctx)
+		if err != nil {
+			return err
+		}
+		if now["role"] == "master" {
+			return fmt.Errorf("%w: the replica %s has become a master", ErrChanged, replica.server)
+		}
+		at := now.number("slave_repl_offset")
+		if now["master_link_status"] == "up" && now["master_replid"] == sh.began["master_replid"] && at >= offset {
+			return nil
+		}
+		if at != reached || now["master_sync_in_progress"] == "1" {
+			reached, since = at, time.Now()
+		}
+		if time.Since(since) > stalled {
+			return fmt.Errorf("%w: the replica %s has not followed %s for %s", ErrChanged, replica.server, sh.server, stalled)
+		}
+		if _, err := sh.unchanged(ctx); err != nil {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-time.After(settleEvery):
+		}
+	}
+}
+
+// full: the server refuses a write since it has reached its maxmemory.
+func full(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "OOM command not allowed")
+}

@@ -1,0 +1,147 @@
+package scratch
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/rdb"
+)
+
+// stampMark begins the line that the engine writes before the first command of each second (aof-timestamp-enabled).
+const stampMark = "#TS:"
+
+// cutAt finds where the first write after a second begins: in which increment, and at which byte. The length is -1 where
+// there is none.
+func (f Files) cutAt(to time.Time) (increment int, length int64, err error) {
+	head, err := rdb.ReadAux(f.Base)
+	if len(f.Increments) == 0 || f.Base != "" && (err != nil || head.Created.IsZero()) {
+		return 0, 0, errors.New("only an append-only folder whose base is a snapshot can be cut at a time: leave --to out")
+	}
+	if head.Created.Unix() > to.Unix() {
+		return 0, 0, fmt.Errorf("the files begin at %s, when they were last rewritten, and have nothing of an earlier time",
+			head.Created.In(to.Location()).Format(time.DateTime+" MST"))
+	}
+	for i, path := range f.Increments {
+		err := reading(path, func(in io.Reader) (err error) {
+			length, err = firstAfter(in, to.Unix())
+			return err
+		})
+		if err != nil || length >= 0 {
+			return i, length, err
+		}
+	}
+	return len(f.Increments) - 1, -1, nil
+}
+
+var errUnstamped = errors.New("it has writes without time stamps, so it cannot be cut at that time: its server had no `aof-timestamp-enabled yes`; leave --to out")
+
+// firstAfter is the byte at which the first write after a second begins, or -1. A transaction that runs into a later
+// second is left out whole.
+func firstAfter(in io.Reader, second int64) (int64, error) {
+	log := &commands{in: bufio.NewReaderSize(in, 1<<16)}
+	stamped, unstamped, transaction := false, false, int64(-1)
+	for {
+		at := log.at
+		word, err := log.next(io.Discard)
+		stamp, isStamp := strings.CutPrefix(word, stampMark)
+		when, _ := strconv.ParseInt(stamp, 10, 64)
+		switch {
+		case err != nil && !errors.Is(err, io.EOF):
+			return 0, err
+		case (err != nil || isStamp && when > second) && unstamped:
+			return 0, errUnstamped
+		case err != nil:
+			return -1, nil
+		case isStamp && when > second && transaction >= 0:
+			return transaction, nil
+		case isStamp && when > second:
+			return at, nil
+		case isStamp:
+			stamped, unstamped = true, false
+		case word == "MULTI":
+			transaction = at
+		case word == "EXEC":
+			transaction = -1
+		case !stamped && !strings.HasPrefix(word, "#"):
+			unstamped = true
+		}
+	}
+}
+
+func withoutStamps(to io.Writer, in io.Reader) error {
+	log, out := &commands{in: bufio.NewReaderSize(in, 1<<16)}, bufio.NewWriter(to)
+	for {
+		if _, err := log.next(out); errors.Is(err, io.EOF) {
+			return out.Flush()
+		} else if err != nil {
+			return err
+		}
+	}
+}
+
+// commands reads an append-only file, and keeps no value in memory.
+type commands struct {
+	in *bufio.Reader
+	at int64
+}
+
+// next copies a command and gives its name in capitals, or gives a line that begins with # and copies nothing.
+func (c *commands) next(out io.Writer) (word string, err error) {
+	if _, err := c.in.Peek(1); err != nil {
+		return "", err
+	}
+	began := c.at
+	torn := func() (string, error) {
+		return "", fmt.Errorf("%w: the command at byte %d is torn or is none", ErrRefused, began)
+	}
+	line, count := c.head('*')
+	if bytes.HasPrefix(line, []byte("#")) {
+		return string(bytes.TrimSpace(line)), nil
+	}
+	if count < 1 {
+		return torn()
+	}
+	if _, err := out.Write(line); err != nil {
+		return "", err
+	}
+	for i := range count {
+		line, length := c.head('$')
+		if length < 0 {
+			return torn()
+		}
+		if _, err := out.Write(line); err != nil {
+			return "", err
+		}
+		if i == 0 {
+			name, _ := c.in.Peek(int(min(length, 32)))
+			word = strings.ToUpper(string(name))
+		}
+		if _, err := io.CopyN(out, c.in, length+2); errors.Is(err, io.EOF) {
+			return torn()
+		} else if err != nil {
+			return "", err
+		}
+		c.at += length + 2
+	}
+	return word, nil
+}
+
+// head is the next line, and its number where it is of that kind; else -1.
+func (c *commands) head(kind byte) ([]byte, int64) {
+	line, err := c.in.ReadSlice('\n')
+	c.at += int64(len(line))
+	if err != nil {
+		return nil, -1
+	}
+	n, err := strconv.ParseInt(string(bytes.TrimSpace(line[1:])), 10, 48)
+	if err != nil || line[0] != kind {
+		return line, -1
+	}
+	return line, n
+}
