@@ -27,11 +27,7 @@ the API or on the command line. With GROUP it shows those that were about this g
 		Args:              usage(cobra.MaximumNArgs(1)),
 		ValidArgsFunction: completeGroups(&conn),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			name, err := conn.fleetName()
-			if err != nil {
-				return err
-			}
-			client, err := conn.client()
+			name, client, err := conn.open()
 			if err != nil {
 				return err
 			}

@@ -102,6 +102,16 @@ func (c *connection) fleetName() (string, error) {
 	return name, nil
 }
 
+// open gives the fleet's name and the client.
+func (c *connection) open() (string, *consul.Client, error) {
+	name, err := c.fleetName()
+	if err != nil {
+		return "", nil, err
+	}
+	client, err := c.client()
+	return name, client, err
+}
+
 // client speaks to Consul. Address and token come from the flags, else from Consul's own
 // environment variables, else the address is that of the agent's file on a machine of a
 // fleet. With that address go its certificates, where the environment names none; its token

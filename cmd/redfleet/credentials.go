@@ -1,15 +1,11 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/records"
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
@@ -37,39 +33,19 @@ instance accepts: the new one from the time when all do.`,
 		Args:              args("GROUP"),
 		ValidArgsFunction: completeGroups(&conn),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			name, err := conn.fleetName()
-			if err != nil {
+			if _, err := conn.fleetName(); err != nil {
 				return err
 			}
 			key, err := conn.loadKey()
 			if err != nil {
 				return err
 			}
-			client, err := conn.client()
+			password, found, err := conn.password(cmd.Context(), key, args[0])
 			if err != nil {
 				return err
-			}
-			defer client.Close()
-			at := fleet.KeysOf(name).Secret(args[0])
-			var entry consul.Entry
-			var found bool
-			err = conn.patiently(cmd.Context(), func(ctx context.Context) (err error) {
-				entry, found, err = client.Get(ctx, at)
-				return err
-			})
-			if err != nil {
-				return fmt.Errorf("reading the secret of group %q: %w", args[0], err)
 			}
 			if !found {
 				return noSecret(cmd, &conn, args[0])
-			}
-			rec, err := records.Decode[fleet.Secret](at, entry.Value)
-			if err != nil {
-				return err
-			}
-			password, err := key.Open(rec.Sealed, rec.Recipient)
-			if err != nil {
-				return fmt.Errorf("the password of group %q: %w", args[0], err)
 			}
 			_, err = fmt.Fprintln(cmd.OutOrStdout(), password.Reveal())
 			return err

@@ -47,11 +47,7 @@ With GROUP it shows the events that name this group. Then a token is enough that
 		Args:              usage(cobra.MaximumNArgs(1)),
 		ValidArgsFunction: completeGroups(&conn),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			name, err := conn.fleetName()
-			if err != nil {
-				return err
-			}
-			client, err := conn.client()
+			name, client, err := conn.open()
 			if err != nil {
 				return err
 			}

@@ -59,11 +59,7 @@ meanwhile; run it again · 6 Consul cannot be reached.`,
 
 func removeFleet(cmd *cobra.Command, conn *connection, out output, yes bool) error {
 	ctx, w := cmd.Context(), cmd.OutOrStdout()
-	name, err := conn.fleetName()
-	if err != nil {
-		return err
-	}
-	client, err := conn.client()
+	name, client, err := conn.open()
 	if err != nil {
 		return err
 	}

@@ -170,11 +170,7 @@ const holdTries = 5
 
 // held writes the change over the record that was read, and an event that tells of it.
 func held(cmd *cobra.Command, conn *connection, id, done string, change hold, ask *fleet.Hold) (fleet.Request, error) {
-	name, err := conn.fleetName()
-	if err != nil {
-		return fleet.Request{}, err
-	}
-	client, err := conn.client()
+	name, client, err := conn.open()
 	if err != nil {
 		return fleet.Request{}, err
 	}

@@ -54,11 +54,7 @@ A token is enough that opens this group alone.`,
 			if err != nil {
 				return err
 			}
-			name, err := conn.fleetName()
-			if err != nil {
-				return err
-			}
-			client, err := conn.client()
+			name, client, err := conn.open()
 			if err != nil {
 				return err
 			}

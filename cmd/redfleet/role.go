@@ -142,11 +142,7 @@ func newRoleShow() *cobra.Command {
   redfleet role show -o json | jq -r .role`,
 		Args: args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			name, err := conn.fleetName()
-			if err != nil {
-				return err
-			}
-			client, err := conn.client()
+			name, client, err := conn.open()
 			if err != nil {
 				return err
 			}

@@ -54,11 +54,7 @@ func (c *connection) patiently(ctx context.Context, read func(context.Context) e
 
 // loadNow is load, without waiting.
 func (c *connection) loadNow(ctx context.Context) (world, error) {
-	name, err := c.fleetName()
-	if err != nil {
-		return world{}, err
-	}
-	client, err := c.client()
+	name, client, err := c.open()
 	if err != nil {
 		return world{}, err
 	}

@@ -1,0 +1,73 @@
+package main
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/shards"
+)
+
+// liveGroup is a group that serves, for the verbs that speak to its servers themselves.
+type liveGroup struct {
+	world
+	spec    fleet.GroupSpec
+	record  fleet.Group
+	key     secret.Key
+	servers shards.Servers
+}
+
+// openGroup needs the fleet's key, and a token that may read the group's sealed password.
+func (c *connection) openGroup(ctx context.Context, group string) (g liveGroup, err error) {
+	if g.world, err = c.loadGroup(ctx, group); err != nil {
+		return g, err
+	}
+	w := g.world.world
+	if g.key, err = c.sealingKey(g.name, w); err != nil {
+		return g, err
+	}
+	if g.record = w.Groups[group]; g.record.Phase != fleet.PhaseServing || w.Spec == nil {
+		return g, fmt.Errorf("group %q does not serve yet; see: redfleet status %s", group, group)
+	}
+	spec := w.Spec.Spec.WithDefaults()
+	g.spec, _ = spec.Group(group)
+	password, found, err := c.password(ctx, g.key, group)
+	if err == nil && !found {
+		err = fmt.Errorf("group %q has no password in Consul; see: redfleet status %s", group, group)
+	}
+	g.servers = shards.Of(w, group, password.Reveal())
+	return g, err
+}
+
+// password opens the one that every instance of a group accepts.
+func (c *connection) password(ctx context.Context, key secret.Key, group string) (_ secret.Password, found bool, _ error) {
+	name, client, err := c.open()
+	if err != nil {
+		return secret.Password{}, false, err
+	}
+	defer client.Close()
+	at := fleet.KeysOf(name).Secret(group)
+	var entry consul.Entry
+	err = c.patiently(ctx, func(ctx context.Context) (err error) {
+		entry, found, err = client.Get(ctx, at)
+		return err
+	})
+	if err != nil {
+		return secret.Password{}, false, fmt.Errorf("reading the secret of group %q: %w", group, err)
+	}
+	if !found {
+		return secret.Password{}, false, nil
+	}
+	rec, err := records.Decode[fleet.Secret](at, entry.Value)
+	if err != nil {
+		return secret.Password{}, false, err
+	}
+	password, err := key.Open(rec.Sealed, rec.Recipient)
+	if err != nil {
+		return secret.Password{}, false, fmt.Errorf("the password of group %q: %w", group, err)
+	}
+	return password, true, nil
+}

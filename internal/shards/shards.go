@@ -1,0 +1,155 @@
+// Package shards finds out who holds the data of a group or a cluster at this moment, by asking its servers.
+package shards
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/nodesconf"
+	"github.com/redfleet/redfleet/internal/redis"
+)
+
+// ErrUnsettled: there is no master, or there are two. A failover may be under way, so it is worth asking again.
+var ErrUnsettled = errors.New("it is not clear who is master")
+
+// Servers is the way to a group or a cluster.
+type Servers struct {
+	Network redis.Network
+	// Addrs are all servers of a group, or at least one of a cluster.
+	Addrs    []fleet.Addr
+	Password string
+	Cluster  bool
+}
+
+// String keeps the password out of what is printed.
+func (s Servers) String() string { return fmt.Sprint(s.Addrs) }
+
+// Shard is a master with its replicas. A group that is no cluster is one shard with all slots.
+type Shard struct {
+	Master fleet.Addr
+	// Replicas follow it. How far behind they are is for the caller to ask.
+	Replicas []fleet.Addr
+	Slots    fleet.Slots
+	// Moving are the slots that it migrates or imports.
+	Moving fleet.Slots
+}
+
+// Find gives the shards in the order of their slots.
+func (s Servers) Find(ctx context.Context) ([]Shard, error) {
+	if s.Cluster {
+		return s.cluster(ctx)
+	}
+	answers := each(s, s.Addrs, func(server *redis.Server) (redis.Role, error) { return server.Role(ctx) })
+	shard, err := ofGroup(answers)
+	if err != nil {
+		return nil, err
+	}
+	return []Shard{shard}, nil
+}
+
+// answer is what one server said.
+type answer[T any] struct {
+	addr fleet.Addr
+	said T
+	err  error
+}
+
+// each asks all at once: one that is silent takes its whole timeout.
+func each[T any](s Servers, addrs []fleet.Addr, ask func(*redis.Server) (T, error)) []answer[T] {
+	answers := make([]answer[T], len(addrs))
+	var wg sync.WaitGroup
+	for i, addr := range addrs {
+		wg.Go(func() {
+			server := s.Network.Server(addr, s.Password)
+			defer server.Close()
+			answers[i].addr = addr
+			answers[i].said, answers[i].err = ask(server)
+		})
+	}
+	wg.Wait()
+	return answers
+}
+
+func ofGroup(answers []answer[redis.Role]) (Shard, error) {
+	var masters []fleet.Addr
+	var silent error
+	shard := Shard{Slots: fleet.AllSlots()}
+	for _, a := range answers {
+		switch {
+		case a.err != nil:
+			silent = cmp.Or(silent, a.err)
+		case a.said.Role == fleet.RoleMaster:
+			masters = append(masters, a.addr)
+		default:
+			shard.Replicas = append(shard.Replicas, a.addr)
+		}
+	}
+	switch {
+	case len(masters) > 1:
+		return Shard{}, fmt.Errorf("%w: both %s and %s say that they are", ErrUnsettled, masters[0], masters[1])
+	case len(masters) == 0 && silent != nil:
+		return Shard{}, fmt.Errorf("%w: %w", ErrUnsettled, silent)
+	case len(masters) == 0:
+		return Shard{}, fmt.Errorf("%w: all servers say that they are replicas", ErrUnsettled)
+	}
+	shard.Master = masters[0]
+	return shard, nil
+}
+
+// cluster takes the masters from any server's view, and what each owns from that one itself.
+func (s Servers) cluster(ctx context.Context) ([]Shard, error) {
+	ask := func(server *redis.Server) (nodesconf.View, error) {
+		view, _, err := server.Cluster(ctx)
+		return view, err
+	}
+	var masters []fleet.Addr
+	var silent error
+	for _, a := range each(s, s.Addrs, ask) {
+		silent = cmp.Or(silent, a.err)
+		for _, n := range a.said.Nodes {
+			if n.ID == a.said.Myself && n.Addr.Host == "" { // one that has met nobody does not know its address
+				n.Addr = a.addr
+			}
+			if !n.Replica && len(n.Slots) > 0 && !slices.Contains(masters, n.Addr) {
+				masters = append(masters, n.Addr)
+			}
+		}
+	}
+	if len(masters) == 0 && silent != nil {
+		return nil, fmt.Errorf("%w: %w", ErrUnsettled, silent)
+	}
+	return ofCluster(each(s, masters, ask))
+}
+
+func ofCluster(answers []answer[nodesconf.View]) (all []Shard, _ error) {
+	var owned fleet.Slots
+	var silent error
+	for _, a := range answers {
+		silent = cmp.Or(silent, a.err)
+		self := a.said.Self()
+		if a.err != nil || self.Replica || len(self.Slots) == 0 {
+			continue
+		}
+		if twice := owned.Common(self.Slots); len(twice) > 0 {
+			return nil, fmt.Errorf("%w: %s and another master both own slots %s", ErrUnsettled, a.addr, twice.Brief())
+		}
+		owned = owned.With(self.Slots)
+		shard := Shard{Master: a.addr, Slots: self.Slots, Moving: a.said.Open()}
+		for _, n := range a.said.Nodes {
+			if n.Replica && n.Follows == self.ID && !n.Failed {
+				shard.Replicas = append(shard.Replicas, n.Addr)
+			}
+		}
+		all = append(all, shard)
+	}
+	if open := fleet.AllSlots().Without(owned); len(open) > 0 {
+		return nil, fmt.Errorf("%w of slots %s: %w", ErrUnsettled, open.Brief(), cmp.Or(silent, errors.New("no server says that it owns them")))
+	}
+	slices.SortFunc(all, func(a, b Shard) int { return cmp.Compare(a.Slots[0].First, b.Slots[0].First) })
+	return all, nil
+}
