@@ -1,0 +1,25 @@
+package keycopy
+
+import (
+	"context"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/shards"
+)
+
+// OpenGroup opens the masters that a group or a cluster has now. The error is shards.ErrUnsettled during a failover.
+func OpenGroup(ctx context.Context, servers shards.Servers) (*Side, error) {
+	found, err := servers.Find(ctx)
+	if err != nil {
+		return nil, err
+	}
+	at := func(addr fleet.Addr) Server { return Server{Addr: addr.String(), Password: servers.Password} }
+	all := make([]Shard, len(found))
+	for i, sh := range found {
+		all[i] = Shard{Master: at(sh.Master), Slots: sh.Slots}
+		for _, r := range sh.Replicas {
+			all[i].Replicas = append(all[i].Replicas, at(r))
+		}
+	}
+	return Open(ctx, all...)
+}
