@@ -1,0 +1,127 @@
+package fleet
+
+import (
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// BackupSpec says where a group's backups go, when they are made, and how long they stay. It has no defaults
+// that are written into it: the methods say what a field means that is left out.
+type BackupSpec struct {
+	// To is the store, as ParseStore reads it.
+	To string `toml:"to,omitempty" json:"to,omitempty"`
+	// Every is the time between two backups, At the time of day of one of them. With neither there is no schedule.
+	Every Period `toml:"every,omitzero" json:"every,omitempty"`
+	At    string `toml:"at,omitempty" json:"at,omitempty"`
+	// A backup stays while it is one of the newest Keep, or younger than KeepFor.
+	Keep    int    `toml:"keep,omitzero" json:"keep,omitempty"`
+	KeepFor Period `toml:"keep_for,omitzero" json:"keep_for,omitempty"`
+	// Rate is the most that is read of the servers; 0 is no limit.
+	Rate Rate `toml:"rate,omitzero" json:"rate,omitempty"`
+	// Log: every write is kept too, for a restore to the second.
+	Log bool `toml:"log,omitempty" json:"log,omitempty"`
+	// Prove is ProveEach, which is what none means, ProveNever, or the time between two proofs.
+	Prove string `toml:"prove,omitempty" json:"prove,omitempty"`
+}
+
+// How often a backup is proven by a restore.
+const (
+	ProveEach  = "each"
+	ProveNever = "never"
+)
+
+// DefaultKeep is how many backups stay where the spec says nothing of it.
+const DefaultKeep = 7
+
+const day = 24 * time.Hour
+
+// Interval is the time between two backups; 0 where there is no schedule.
+func (b BackupSpec) Interval() time.Duration {
+	if b.Every == 0 && b.At != "" {
+		return day
+	}
+	return b.Every.Std()
+}
+
+// Retention is how many backups stay at least, and for how long each.
+func (b BackupSpec) Retention() (count int, age time.Duration) {
+	if b.Keep == 0 && b.KeepFor == 0 {
+		return DefaultKeep, 0
+	}
+	return max(b.Keep, 1), b.KeepFor.Std()
+}
+
+// Period is a length of time that can have days, as in "7d" or "1d12h".
+type Period time.Duration
+
+// UnmarshalText reads Go's notation, with whole days before it.
+func (p *Period) UnmarshalText(b []byte) error {
+	wrong := fmt.Errorf("%q is no length of time; write it as 30m, 6h or 7d", b)
+	text := strings.ToLower(strings.ReplaceAll(string(b), " ", ""))
+	var sum time.Duration
+	if days, rest, found := strings.Cut(text, "d"); found {
+		n, err := strconv.ParseUint(days, 10, 16)
+		if err != nil {
+			return wrong
+		}
+		sum, text = time.Duration(n)*day, rest+"0s"
+		if rest != "" {
+			text = rest
+		}
+	}
+	d, err := time.ParseDuration(text)
+	if err != nil || d < 0 || sum+d < 0 {
+		return wrong
+	}
+	*p = Period(sum + d)
+	return nil
+}
+
+// MarshalText writes what String gives.
+func (p Period) MarshalText() ([]byte, error) { return []byte(p.String()), nil }
+
+// String has no units that are zero.
+func (p Period) String() string {
+	days, rest := p.Std()/day, Duration(p.Std()%day)
+	switch {
+	case days == 0:
+		return rest.String()
+	case rest == 0:
+		return fmt.Sprintf("%dd", days)
+	}
+	return fmt.Sprintf("%dd%s", days, rest)
+}
+
+// Std is p as the standard library's type.
+func (p Period) Std() time.Duration { return time.Duration(p) }
+
+// Rate is so many bytes in a second. Files write it as "50MB" or "50 MB/s"; as in redis.conf, a MB has 1024 × 1024 bytes.
+type Rate int64
+
+// UnmarshalText reads a number with KB, MB or GB.
+func (r *Rate) UnmarshalText(b []byte) error {
+	text := strings.TrimSuffix(strings.ToLower(strings.ReplaceAll(string(b), " ", "")), "/s")
+	number := strings.TrimRight(text, "kmgib")
+	unit := map[string]float64{"b": 1, "kb": 1 << 10, "kib": 1 << 10, "mb": 1 << 20, "mib": 1 << 20, "gb": 1 << 30, "gib": 1 << 30}[text[len(number):]]
+	n, err := strconv.ParseFloat(number, 64)
+	if bytes := n * unit; err != nil || unit == 0 || math.IsNaN(bytes) || bytes < 0 || bytes > 1<<50 {
+		return fmt.Errorf("%q is no rate; write the bytes of a second as 500KB, 50MB or 1GB", b)
+	}
+	*r = Rate(n * unit)
+	return nil
+}
+
+// MarshalText writes what String gives.
+func (r Rate) MarshalText() ([]byte, error) { return []byte(r.String()), nil }
+
+// String has the largest unit that leaves no rest.
+func (r Rate) String() string {
+	units := []string{"B", "KB", "MB", "GB"}
+	for len(units) > 1 && r != 0 && r%1024 == 0 {
+		r, units = r/1024, units[1:]
+	}
+	return strconv.FormatInt(int64(r), 10) + units[0]
+}

@@ -1,0 +1,111 @@
+package fleet
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"net/url"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// The kinds of stores for backups.
+const (
+	StoreFolder = "folder"
+	StoreS3     = "s3"
+	StoreSSH    = "ssh"
+)
+
+// StoreAddress is where backups are kept.
+type StoreAddress struct {
+	Kind string
+	// Path is the folder, here or on the other machine; in S3 what the names begin with, without slashes around it.
+	Path string
+	// Host is host:port of the ssh server, or S3's endpoint, which is empty for Amazon's own.
+	Host string
+	User string
+	// Bucket and Region are S3's. Plain: the endpoint speaks http.
+	Bucket, Region string
+	Plain          bool
+}
+
+const storeForms = "write /a/folder, s3://bucket/folder or ssh://user@host/a/folder"
+
+// ParseStore reads where backups are kept. Its errors repeat no more of the text than cannot be a secret.
+func ParseStore(text string) (StoreAddress, error) {
+	text = strings.TrimSpace(text)
+	scheme, rest, isURL := strings.Cut(text, "://")
+	switch scheme = strings.ToLower(scheme); {
+	case text == "":
+		return StoreAddress{}, errors.New("no store is named; " + storeForms)
+	case strings.HasPrefix(text, "/"):
+		return StoreAddress{Kind: StoreFolder, Path: path.Clean(text)}, nil
+	case !isURL:
+		return StoreAddress{}, errors.New("the store is neither a path that begins with / nor a URL; " + storeForms)
+	case scheme == "file" && strings.HasPrefix(rest, "/"):
+		return ParseStore(rest)
+	case scheme == "http" || scheme == "https":
+		return StoreAddress{}, errors.New("the store is a web address; for an S3 server write s3://bucket/folder?endpoint=https://host")
+	case scheme != StoreS3 && scheme != StoreSSH && scheme != "sftp":
+		return StoreAddress{}, errors.New("the store is of no kind that redfleet knows; " + storeForms)
+	}
+	u, err := url.Parse(text)
+	switch {
+	case err != nil || u.Hostname() == "" || strings.Contains(text, "#"):
+		return StoreAddress{}, errors.New("the store cannot be read as a URL; " + storeForms + ", without a password")
+	case scheme == StoreS3:
+		return parseS3(u)
+	}
+	return parseSSH(u)
+}
+
+func parseS3(u *url.URL) (StoreAddress, error) {
+	const noSecret = "the store's URL has credentials, which everybody who reads the spec would see; put them into a file as AWS's tools have it"
+	if u.User != nil {
+		return StoreAddress{}, errors.New(noSecret)
+	}
+	if strings.Contains(u.Host, ":") {
+		return StoreAddress{}, errors.New("s3:// is followed by the bucket, not by the server; write s3://bucket/folder?endpoint=https://host:port")
+	}
+	query, err := url.ParseQuery(u.RawQuery)
+	if err != nil || slices.ContainsFunc(slices.Collect(maps.Keys(query)), func(k string) bool { return k != "endpoint" && k != "region" }) {
+		return StoreAddress{}, errors.New("the store's URL takes ?endpoint=https://host&region=name and nothing else; credentials belong in a file")
+	}
+	a := StoreAddress{Kind: StoreS3, Bucket: u.Host, Path: strings.Trim(path.Clean("/"+u.Path), "/"), Region: query.Get("region")}
+	endpoint := query.Get("endpoint")
+	if endpoint == "" {
+		return a, nil
+	}
+	if !strings.Contains(endpoint, "://") {
+		endpoint = "https://" + endpoint
+	}
+	e, err := url.Parse(endpoint)
+	switch {
+	case err == nil && e.User != nil:
+		return StoreAddress{}, errors.New(noSecret)
+	case err != nil || e.Hostname() == "" || e.Scheme != "http" && e.Scheme != "https" || strings.Trim(e.Path, "/") != "" || e.RawQuery != "":
+		return StoreAddress{}, errors.New("the store's endpoint is not https://host or https://host:port; the bucket comes after s3://")
+	}
+	a.Host, a.Plain = e.Host, e.Scheme == "http"
+	return a, nil
+}
+
+func parseSSH(u *url.URL) (StoreAddress, error) {
+	if _, has := u.User.Password(); has {
+		return StoreAddress{}, errors.New("the store's URL has a password, which everybody who reads the spec would see; redfleet logs in by a key")
+	}
+	if u.User.Username() == "" || u.Path == "" || u.RawQuery != "" {
+		return StoreAddress{}, errors.New("the store's URL is not ssh://user@host/a/folder or ssh://user@host:port/a/folder")
+	}
+	port := u.Port()
+	if port == "" {
+		port = "22"
+	}
+	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
+		return StoreAddress{}, fmt.Errorf("the store's URL has the port %s; use one from 1 to 65535", port)
+	}
+	return StoreAddress{Kind: StoreSSH, User: u.User.Username(), Host: net.JoinHostPort(u.Hostname(), port), Path: path.Clean(u.Path)}, nil
+}

@@ -1,0 +1,257 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// A file is written under a name that begins with tempPrefix, and gets its own when it is whole. One that has not grown
+// for abandoned is of a writer that was killed, and goes with the next removal beside it.
+const (
+	tempPrefix = ".part-"
+	abandoned  = time.Hour
+)
+
+// folder is a store on a file system of this machine.
+type folder struct {
+	root, fstab string
+
+	once   sync.Once
+	device uint64
+
+	sweeper sweeper
+}
+
+// check comes before each call: a disk can be unmounted at any time, and what lies under its mount point is not the store.
+func (f *folder) check(context.Context) error {
+	info, err := os.Stat(f.root)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return fmt.Errorf("there is no folder %s; mount its disk, or make it for a new store", f.root)
+	case err != nil:
+		return advise(err)
+	case !info.IsDir():
+		return fmt.Errorf("%s is a file; name a folder", f.root)
+	}
+	if point := unmounted(f.fstab, f.root); point != "" {
+		return fmt.Errorf("%s has a disk for %s, and none is mounted there; run `mount %s`", f.fstab, point, point)
+	}
+	f.once.Do(func() { f.device = device(info) })
+	if device(info) != f.device {
+		return fmt.Errorf("%s is on another disk than it was; mount its disk again", f.root)
+	}
+	return nil
+}
+
+func device(info fs.FileInfo) uint64 {
+	st, _ := info.Sys().(*syscall.Stat_t)
+	return st.Dev
+}
+
+// unmounted is a mount point of fstab(5) above the folder at which nothing is mounted.
+func unmounted(fstab, dir string) string {
+	points := func(file string, column int) (found []string) {
+		text, _ := os.ReadFile(file) //nolint:gosec // a machine need not have one
+		for line := range strings.Lines(string(text)) {
+			if fields := strings.Fields(line); len(fields) > column && !strings.HasPrefix(fields[0], "#") {
+				found = append(found, path.Clean(strings.ReplaceAll(fields[column], `\040`, " ")))
+			}
+		}
+		return found
+	}
+	for _, point := range points(fstab, 1) {
+		if !strings.HasPrefix(dir+"/", point+"/") {
+			continue
+		}
+		real, err := filepath.EvalSymlinks(point)
+		if mounted := points("/proc/self/mountinfo", 4); err == nil && len(mounted) > 0 && !slices.Contains(mounted, real) {
+			return point
+		}
+	}
+	return ""
+}
+
+// advise adds what to do to an error of the file system.
+func advise(err error) error {
+	switch {
+	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
+		return fmt.Errorf("%w; make room there, or keep fewer backups", err)
+	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS):
+		return fmt.Errorf("%w; let this user read and write the folder (for a coordinator see docs/backup-schedule.md)", err)
+	}
+	return err
+}
+
+func (f *folder) put(ctx context.Context, name string, content io.Reader, _ int64) error {
+	if err := f.check(ctx); err != nil {
+		return err
+	}
+	file := path.Join(f.root, name)
+	temp, err := f.create(path.Dir(file))
+	if errors.Is(err, fs.ErrNotExist) { // a removal has taken the empty folder away meanwhile
+		temp, err = f.create(path.Dir(file))
+	}
+	if err != nil {
+		return advise(err)
+	}
+	if _, err = io.CopyBuffer(struct{ io.Writer }{temp}, content, make([]byte, 256<<10)); err == nil {
+		err = temp.Sync()
+	}
+	if err = cmp.Or(err, temp.Close(), ctx.Err()); err == nil {
+		err = os.Rename(temp.Name(), file)
+	}
+	if err != nil {
+		_ = os.Remove(temp.Name())
+		return advise(err)
+	}
+	return advise(syncFolder(path.Dir(file)))
+}
+
+func (f *folder) create(dir string) (*os.File, error) {
+	root, err := os.Stat(f.root)
+	if err != nil {
+		return nil, err
+	}
+	if err := f.makeFolder(dir, root.Mode()); err != nil {
+		return nil, err
+	}
+	file, err := os.OpenFile(path.Join(dir, tempPrefix+rand.Text()), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600) //nolint:gosec // in the store
+	if err == nil {
+		_ = file.Chmod(root.Mode().Perm() & 0o664) // some file systems know no modes
+	}
+	return file, err
+}
+
+// makeFolder makes those below the root with the root's mode, whatever the umask: so a coordinator and a person can share a store
+// through its group.
+func (f *folder) makeFolder(dir string, mode fs.FileMode) error {
+	if _, err := os.Stat(dir); dir == f.root || !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := f.makeFolder(path.Dir(dir), mode); err != nil {
+		return err
+	}
+	if err := os.Mkdir(dir, mode.Perm()); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	if made, err := os.Stat(dir); err == nil && made.Mode().Perm() != mode.Perm() {
+		_ = os.Chmod(dir, mode&(fs.ModePerm|fs.ModeSetgid)) // a sandbox may forbid it; then its umask decides
+	}
+	return syncFolder(path.Dir(dir))
+}
+
+func syncFolder(dir string) error {
+	d, err := os.Open(dir) //nolint:gosec // in the store
+	if err != nil {
+		return err
+	}
+	defer d.Close()
+	if err := d.Sync(); !errors.Is(err, syscall.EINVAL) { // as on SMB, which has no need of it
+		return err
+	}
+	return nil
+}
+
+func (f *folder) get(ctx context.Context, name string) (io.ReadCloser, error) {
+	if err := f.check(ctx); err != nil {
+		return nil, err
+	}
+	file, err := os.Open(path.Join(f.root, name)) //nolint:gosec // in the store
+	if err != nil {
+		return nil, advise(err)
+	}
+	return file, nil
+}
+
+func (f *folder) list(ctx context.Context, dir string, found func(Object)) error {
+	if err := f.check(ctx); err != nil {
+		return err
+	}
+	return advise(walk(dir, func(dir string) ([]fs.FileInfo, error) { return readDir(path.Join(f.root, dir)) }, found))
+}
+
+func readDir(dir string) ([]fs.FileInfo, error) {
+	d, err := os.Open(dir) //nolint:gosec // in the store
+	if err != nil {
+		return nil, err
+	}
+	defer d.Close()
+	return d.Readdir(0)
+}
+
+// walk finds the objects below a folder.
+func walk(dir string, read func(dir string) ([]fs.FileInfo, error), found func(Object)) error {
+	entries, err := read(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for _, e := range entries {
+		switch name := path.Join(dir, e.Name()); {
+		case err != nil:
+		case e.IsDir():
+			err = walk(name, read, found)
+		case e.Mode().IsRegular() && !strings.HasPrefix(e.Name(), tempPrefix):
+			found(Object{Name: name, Size: e.Size(), Written: e.ModTime()})
+		}
+	}
+	return err
+}
+
+func (f *folder) remove(ctx context.Context, name string) error {
+	if err := f.check(ctx); err != nil {
+		return err
+	}
+	if err := os.Remove(path.Join(f.root, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return advise(err)
+	}
+	// Whoever removes a manifest before the pieces that it names counts on that order.
+	if err := syncFolder(path.Dir(path.Join(f.root, name))); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	f.sweeper.tidy(f.root, name, readDir, os.Remove)
+	return nil
+}
+
+func (f *folder) close() {}
+
+// sweeper removes what a removal leaves without a use: abandoned files beside the object, and empty folders above it.
+type sweeper struct {
+	mu sync.Mutex
+	// last is the folder that was swept last, and when: many objects of one folder go in a row.
+	last string
+	when time.Time
+}
+
+func (s *sweeper) tidy(root, name string, read func(string) ([]fs.FileInfo, error), remove func(string) error) {
+	dir := path.Dir(path.Join(root, name))
+	s.mu.Lock()
+	due := dir != s.last || time.Since(s.when) > abandoned
+	if due {
+		s.last, s.when = dir, time.Now()
+	}
+	s.mu.Unlock()
+	if due {
+		entries, _ := read(dir)
+		for _, e := range entries {
+			if strings.HasPrefix(e.Name(), tempPrefix) && time.Since(e.ModTime()) > abandoned {
+				_ = remove(path.Join(dir, e.Name()))
+			}
+		}
+	}
+	for dir != root && remove(dir) == nil {
+		dir = path.Dir(dir)
+	}
+}
