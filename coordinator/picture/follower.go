@@ -8,14 +8,19 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 )
 
-// linger is how long the records are followed after the last look: longer than Prometheus waits between two.
-const linger = 3 * time.Minute
+const (
+	// linger is how long each change makes a picture after the last look: longer than Prometheus waits between two.
+	linger = 3 * time.Minute
+	// doze is how often the records are read while nobody looks. To read a large fleet from nothing takes a second.
+	doze = 30 * time.Second
+)
 
-// Follower makes the pictures. It asks Consul for nothing while nobody looks.
+// Follower makes the pictures.
 type Follower struct {
-	client *consul.Client
-	fleet  string
-	wanted chan struct{}
+	client       *consul.Client
+	fleet        string
+	linger, doze time.Duration
+	wanted       chan struct{}
 
 	mu sync.Mutex
 	// newest is nil while nobody looks; changed is closed when there is a newer one.
@@ -27,7 +32,7 @@ type Follower struct {
 
 // Follow makes a follower, which does nothing until it runs.
 func Follow(client *consul.Client, fleet string) *Follower {
-	return &Follower{client: client, fleet: fleet, wanted: make(chan struct{}, 1), changed: make(chan struct{})}
+	return &Follower{client: client, fleet: fleet, linger: linger, doze: doze, wanted: make(chan struct{}, 1), changed: make(chan struct{})}
 }
 
 // Now gives the newest picture; the first one it waits for. The error is ctx's.
@@ -55,18 +60,23 @@ func (f *Follower) Next(ctx context.Context, after *Picture) (*Picture, error) {
 	}
 }
 
-// Run follows the records whenever somebody looks, until ctx ends.
+// Run follows the records until ctx ends.
 func (f *Follower) Run(ctx context.Context) {
+	r := newReader(f.client, f.fleet)
+	defer r.close()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-f.wanted:
+		case <-time.After(f.doze):
 		}
-		r := newReader(f.client, f.fleet)
-		for ctx.Err() == nil && f.show(r.next(ctx)) {
+		for ctx.Err() == nil && f.show(r.look(ctx)) {
+			r.wait(ctx)
 		}
-		r.close()
+		if r.mirror == nil { // its watch would bring all records with each write
+			r.close()
+		}
 	}
 }
 
@@ -74,7 +84,7 @@ func (f *Follower) Run(ctx context.Context) {
 func (f *Follower) show(p *Picture) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if time.Since(f.lookedAt) > linger {
+	if time.Since(f.lookedAt) > f.linger {
 		select {
 		case <-f.wanted: // of the last one who looked
 		default:

@@ -99,11 +99,8 @@ func (r *reader) close() {
 	r.heard.entries, r.heard.proxies = nil, nil
 }
 
-// next waits for a change or the next beat. While Consul is away the picture stays as it was: judged anew, every agent would seem gone.
-func (r *reader) next(ctx context.Context) *Picture {
-	if r.last != nil {
-		r.wait(ctx)
-	}
+// look makes a picture. While Consul is away it stays as it was: judged anew, every agent would seem gone.
+func (r *reader) look(ctx context.Context) *Picture {
 	if err := r.read(ctx); err != nil {
 		r.close()
 		away := Picture{}
@@ -119,6 +116,7 @@ func (r *reader) next(ctx context.Context) *Picture {
 	return r.last
 }
 
+// wait waits for a change or the next beat.
 func (r *reader) wait(ctx context.Context) {
 	select {
 	case <-ctx.Done():

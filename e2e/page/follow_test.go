@@ -96,8 +96,8 @@ func (s *site) hidesSentinels() {
 }
 
 // TestFollowsARolloutLong: it is begun, paused and resumed by buttons, and one that waits behind it is aborted.
+// It runs alone: its phases are short, and other browsers would keep this one from the cores for longer.
 func TestFollowsARolloutLong(t *testing.T) {
-	t.Parallel()
 	s := newSite(t, 1)
 	s.Go("#/group/main")
 	before := s.master("main")

@@ -1,0 +1,46 @@
+package picture
+
+import (
+	"context"
+	"net/http/httptest"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/devconsul"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestWhoLooksAfterADozeGetsNoOldPicture: what was read while nobody looked saves time, and is not shown as it is.
+func TestWhoLooksAfterADozeGetsNoOldPicture(t *testing.T) {
+	stand := devconsul.New(devconsul.Options{})
+	server := httptest.NewServer(stand.Handler())
+	client, err := consul.New(consul.Options{Address: server.URL})
+	if err != nil {
+		t.Fatal(err)
+	}
+	f := Follow(client, "shop")
+	f.linger, f.doze = 100*time.Millisecond, 10*time.Millisecond
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { f.Run(ctx) })
+	defer func() { cancel(); running.Wait(); client.Close(); stand.Close(); server.Close() }()
+
+	for _, id := range []string{"first", "second"} {
+		consultest.Eventually(t, 10*time.Second, func() (bool, string) {
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			return f.newest == nil, "it makes pictures for nobody"
+		})
+		if _, err := client.Txn(ctx, consul.Set(fleet.KeysOf("shop").Control(), []byte(`{"format":1,"fleet_id":"`+id+`"}`))); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * f.doze)
+		p, err := f.Now(ctx)
+		if err != nil || p.World.Control == nil || p.World.Control.FleetID != id {
+			t.Fatalf("the picture lacks the %s write: %+v, %v", id, p, err)
+		}
+	}
+}
