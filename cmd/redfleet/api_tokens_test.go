@@ -20,6 +20,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/policy"
 	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/role"
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
@@ -126,4 +127,22 @@ func TestAPIDoesNoMoreThanItsCaller(t *testing.T) {
 			t.Errorf("after its token was taken back: %v\n%s", err, rest)
 		}
 	})
+}
+
+// TestAPIForTheAdminOfOneGroup: the coordinator lends them neither its key nor its engine.
+func TestAPIForTheAdminOfOneGroup(t *testing.T) {
+	t.Parallel()
+	acl, _ := withFolders(t)
+	base := guardedAPI(t, acl)
+	token, err := consul.OwnSecret(acl.TokenFile(t, policy.OfGroup("shop", "main", "shop-main", role.Admin).HCL()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	type fields = map[string]any
+	plan := func(spec string) fields { return fields{"file": "a", "files": fields{"a": spec}} }
+	callAPI(t, base+"plan", token, plan(shopSpec+"config = { timeout = 321 }\n")).want(t, http.StatusOK, "321")
+	// The engine would have said that it knows no such directive.
+	callAPI(t, base+"plan", token, plan(shopSpec+"config = { no-such-thing = 1 }\n")).want(t, http.StatusConflict, "needs the role admin in the whole fleet")
+	callAPI(t, base+"plan", token, plan(strings.Replace(shopSpec, `"main"`, `"b"`, 1))).want(t, http.StatusForbidden, "needs the role admin")
+	callAPI(t, base+"credentials/rotate", token, fields{"group": "main"}).want(t, http.StatusConflict, "name the new one with --password-file")
 }
