@@ -299,10 +299,13 @@ func tail(s string) string {
 	return strings.Join(lines[max(0, len(lines)-40):], "\n")
 }
 
-// Password opens the group's password with the fleet's key.
-func (f *Fleet) Password() string {
+// Password is that of group main.
+func (f *Fleet) Password() string { return f.PasswordOf("main") }
+
+// PasswordOf opens a group's password with the fleet's key.
+func (f *Fleet) PasswordOf(group string) string {
 	f.t.Helper()
-	e, found, err := f.Client.Get(f.t.Context(), f.Keys.Secret("main"))
+	e, found, err := f.Client.Get(f.t.Context(), f.Keys.Secret(group))
 	if err != nil || !found {
 		f.t.Fatalf("the group's secret: found %v, %v", found, err)
 	}

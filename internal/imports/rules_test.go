@@ -125,7 +125,7 @@ func speakers() map[string][]string {
 		"github.com/hashicorp/consul/api": {"internal/consul", "internal/devconsul"},
 		// engine and scratch ask a server that they have started, on a private unix socket; keycopy moves data in bulk;
 		// machinetest, bench and the recorder of histories are applications that use a group.
-		"github.com/redis/go-redis": {"internal/redis", "internal/engine", "internal/keycopy", "internal/scratch", "internal/redistest", "e2e/machinetest", "e2e/bench", "internal/history/record"},
+		"github.com/redis/go-redis": {"internal/redis", "internal/engine", "internal/keycopy", "internal/keycopy/keytest", "internal/scratch", "internal/redistest", "e2e/machinetest", "e2e/bench", "internal/history/record"},
 		// lab writes the files that specfile reads.
 		"github.com/BurntSushi/toml":   {"internal/specfile", "internal/lab"},
 		"github.com/spf13/cobra":       {"cmd/redfleet"},
