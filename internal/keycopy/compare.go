@@ -78,7 +78,7 @@ func (d *Diff) note(k Key, how string) {
 	d.Keys = append(d.Keys, Difference{k, how})
 }
 
-// Compare compares all keys of both sides.
+// Compare compares all keys of both sides, as far as the other has a shard for their slots.
 func Compare(ctx context.Context, a, b *Side) (Diff, error) {
 	d, err := Within(ctx, a, b)
 	if err != nil {
@@ -102,12 +102,17 @@ func CompareKeys(ctx context.Context, a, b *Side, keys []Key) (Diff, error) {
 // gather splits each batch by the other side's shards, and adds up what look finds.
 func gather(ctx context.Context, w walk, other *Side, look func(batch, context.Context, *shard) (Diff, error)) (all Diff, err error) {
 	var mu sync.Mutex
-	err = run(ctx, w, func(ctx context.Context, b batch) error {
+	served := func(ctx context.Context, take func(batch) error) error {
+		return w(ctx, func(b batch) error {
+			b.names = slices.DeleteFunc(b.names, func(name string) bool { return other.of(name) == nil })
+			return take(b)
+		})
+	}
+	err = run(ctx, served, func(ctx context.Context, b batch) error {
 		names := map[*shard][]string{}
 		for _, name := range b.names {
-			if sh := other.of(name); sh != nil {
-				names[sh] = append(names[sh], name)
-			}
+			sh := other.of(name)
+			names[sh] = append(names[sh], name)
 		}
 		for sh, own := range names {
 			d, err := look(batch{b.from, b.db, own}, ctx, sh)

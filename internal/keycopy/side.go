@@ -27,6 +27,8 @@ var (
 	ErrChanged = errors.New("a master or its slots changed")
 	// ErrNewer: the target's engine cannot read what the source's writes.
 	ErrNewer = errors.New("the data is of a newer engine")
+	// ErrClaimed: see Claim.
+	ErrClaimed = errors.New("another run of redfleet is filling this group")
 )
 
 // Server is one server, and how to log in there.

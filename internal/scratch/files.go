@@ -147,7 +147,7 @@ func (f *Folder) manifest() string {
 	return filepath.Join(f.Path, names.AOFDir, names.AOF+".manifest")
 }
 
-// Put lays files into the folder, with the writes up to and in the second to; with all of them where that is zero. Only a
+// Put lays files into the folder, with the writes before the second to; with all of them where that is zero. Only a
 // file that is cut is copied.
 func (f *Folder) Put(files Files, to time.Time) error {
 	last, length := len(files.Increments)-1, int64(-1)

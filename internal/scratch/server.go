@@ -93,6 +93,12 @@ func (s *Server) At() keycopy.Server {
 	return keycopy.Server{Addr: fmt.Sprintf("/proc/self/fd/%d/s", s.folder.held.Fd()), Name: "the scratch server"}
 }
 
+// DropFiles removes what it has loaded from the disk, where it lies in clear.
+func (s *Server) DropFiles() error {
+	names := rdb.DefaultNames()
+	return errors.Join(os.RemoveAll(filepath.Join(s.folder.Path, names.AOFDir)), os.RemoveAll(filepath.Join(s.folder.Path, names.AOF)))
+}
+
 // Stop ends the server. It has nothing to save.
 func (s *Server) Stop() {
 	s.kill()
@@ -193,6 +199,9 @@ func (s *Server) refusal(head rdb.Aux) error {
 			writer = "valkey"
 		}
 		return fmt.Errorf("%w: %s %s wrote it in format %d, which %s cannot read", keycopy.ErrNewer, writer, head.Server, head.Version, s.Engine)
+	}
+	if strings.Contains(reason, "Out Of Memory") {
+		return fmt.Errorf("%w: %s says: %s", ErrNoRoom, s.Engine, reason)
 	}
 	if reason == "" {
 		return fmt.Errorf("%s ended while it loaded the files: %w", s.Engine, s.exit)

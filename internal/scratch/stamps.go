@@ -16,20 +16,20 @@ import (
 // stampMark begins the line that the engine writes before the first command of each second (aof-timestamp-enabled).
 const stampMark = "#TS:"
 
-// cutAt finds where the first write after a second begins: in which increment, and at which byte. The length is -1 where
+// cutAt finds where the first write since a second begins: in which increment, and at which byte. The length is -1 where
 // there is none.
 func (f Files) cutAt(to time.Time) (increment int, length int64, err error) {
 	head, err := rdb.ReadAux(f.Base)
 	if len(f.Increments) == 0 || f.Base != "" && (err != nil || head.Created.IsZero()) {
 		return 0, 0, errors.New("only an append-only folder whose base is a snapshot can be cut at a time: leave --to out")
 	}
-	if head.Created.Unix() > to.Unix() {
-		return 0, 0, fmt.Errorf("the files begin at %s, when they were last rewritten, and have nothing of an earlier time",
+	if head.Created.Unix() >= to.Unix() {
+		return 0, 0, fmt.Errorf("the files were last rewritten at %s, and lead only to seconds after that",
 			head.Created.In(to.Location()).Format(time.DateTime+" MST"))
 	}
 	for i, path := range f.Increments {
 		err := reading(path, func(in io.Reader) (err error) {
-			length, err = firstAfter(in, to.Unix())
+			length, err = firstSince(in, to.Unix())
 			return err
 		})
 		if err != nil || length >= 0 {
@@ -41,9 +41,9 @@ func (f Files) cutAt(to time.Time) (increment int, length int64, err error) {
 
 var errUnstamped = errors.New("it has writes without time stamps, so it cannot be cut at that time: its server had no `aof-timestamp-enabled yes`; leave --to out")
 
-// firstAfter is the byte at which the first write after a second begins, or -1. A transaction that runs into a later
-// second is left out whole.
-func firstAfter(in io.Reader, second int64) (int64, error) {
+// firstSince is the byte at which the first write of that second or a later one begins, or -1. A transaction that runs into
+// the second is left out whole.
+func firstSince(in io.Reader, second int64) (int64, error) {
 	log := &commands{in: bufio.NewReaderSize(in, 1<<16)}
 	stamped, unstamped, transaction := false, false, int64(-1)
 	for {
@@ -54,13 +54,13 @@ func firstAfter(in io.Reader, second int64) (int64, error) {
 		switch {
 		case err != nil && !errors.Is(err, io.EOF):
 			return 0, err
-		case (err != nil || isStamp && when > second) && unstamped:
+		case (err != nil || isStamp && when >= second) && unstamped:
 			return 0, errUnstamped
 		case err != nil:
 			return -1, nil
-		case isStamp && when > second && transaction >= 0:
+		case isStamp && when >= second && transaction >= 0:
 			return transaction, nil
-		case isStamp && when > second:
+		case isStamp && when >= second:
 			return at, nil
 		case isStamp:
 			stamped, unstamped = true, false

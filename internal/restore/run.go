@@ -1,0 +1,107 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/keycopy"
+)
+
+// The effects.
+const (
+	LabelMark   effect.Label = "restore: mark the group as unfinished"
+	LabelClear  effect.Label = "restore: remove the group's keys"
+	LabelCopy   effect.Label = "restore: copy a shard's keys"
+	LabelFinish effect.Label = "restore: take the mark away"
+)
+
+// Labels are all of them.
+func Labels() []effect.Label { return []effect.Label{LabelMark, LabelClear, LabelCopy, LabelFinish} }
+
+var (
+	// ErrNotNamed: the group has data that would be lost, and nothing was changed.
+	ErrNotNamed = errors.New("the group has data that the restore would remove")
+	// ErrCut: the group was changed, and holds only a part of the source.
+	ErrCut = errors.New("the restore is not finished, and the group holds only a part of the data")
+)
+
+// Result is how the group is after a restore.
+type Result struct {
+	// Keys is its number of keys. Expired are those of the source whose time had run out, or was about to.
+	Keys    int64 `json:"keys"`
+	Expired int64 `json:"expired"`
+	// Compared is of each key with the source's. What differs was written by clients meanwhile.
+	Compared keycopy.Diff `json:"compared"`
+}
+
+// Run makes the group hold what the source does. Unless overwrite is true it removes nothing, and refuses where anything
+// would be lost. A run that is cut leaves a mark in the group, and is finished by another.
+func (r *Restore) Run(ctx context.Context, overwrite bool) (done Result, err error) {
+	began := false
+	mark := fmt.Sprintf("a restore of %s, begun at %s", r.Source, time.Now().UTC().Format(time.RFC3339))
+	err = r.despiteFailovers(ctx, func(ctx context.Context) error {
+		if !began && !overwrite {
+			now, _, err := r.held(ctx)
+			if err != nil {
+				return err
+			}
+			if r.Lost.Any() || now > r.Held {
+				return ErrNotNamed
+			}
+		}
+		began = true
+		err := r.o.Effects.Do(ctx, LabelMark, func(ctx context.Context) error { return r.target.Mark(ctx, mark) })
+		if err == nil && overwrite {
+			r.o.tell("removing the group's keys", 0)
+			err = r.o.Effects.Do(ctx, LabelClear, func(ctx context.Context) error { return r.target.Clear(ctx, mark) })
+		}
+		if err == nil {
+			done, err = r.fill(ctx)
+		}
+		if err != nil {
+			return err
+		}
+		return r.o.Effects.Do(ctx, LabelFinish, func(ctx context.Context) (err error) {
+			if err := r.target.Mark(ctx, ""); err != nil {
+				return err
+			}
+			done.Keys, _, err = r.held(ctx)
+			return errors.Join(err, r.target.Settle(ctx))
+		})
+	})
+	if err != nil && began {
+		err = fmt.Errorf("%w: %w", ErrCut, err)
+	}
+	return done, err
+}
+
+// fill returns once the replicas have all too.
+func (r *Restore) fill(ctx context.Context) (done Result, _ error) {
+	for i := range r.parts {
+		l, err := r.part(ctx, i)
+		if err != nil {
+			return done, err
+		}
+		err = r.o.Effects.Do(ctx, LabelCopy, func(ctx context.Context) error {
+			_, err := keycopy.Copy(ctx, l.Side, r.target, func(d keycopy.Done) {
+				r.o.tell("copying"+r.source.of(i), float64(d.Keys)/float64(max(l.count.Keys, d.Keys, 1)))
+			})
+			return err
+		})
+		if err != nil {
+			return done, err
+		}
+		r.o.tell("comparing"+r.source.of(i), 0)
+		d, err := keycopy.Compare(ctx, l.Side, r.target)
+		if err != nil {
+			return done, err
+		}
+		done.Compared.Add(d)
+	}
+	done.Expired = max(0, r.Keys-done.Compared.Equal-done.Compared.Missing-done.Compared.Other)
+	r.o.tell("waiting for the replicas", 0)
+	return done, r.target.Settle(ctx)
+}

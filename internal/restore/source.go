@@ -1,0 +1,235 @@
+// Package restore brings the data of a backup or of data files into a group, and proves backups.
+//
+// A scratch server loads each shard of the source, and its keys are copied into the group's masters. So any source fits any
+// topology, and what cannot be loaded is known before the group is touched.
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/Masterminds/semver/v3"
+
+	"github.com/redfleet/redfleet/internal/backup"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/engine"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/keycopy"
+	"github.com/redfleet/redfleet/internal/scratch"
+)
+
+// Options say with what it is done. The zero value takes what the machine has.
+type Options struct {
+	// Engines are those that a scratch server can be; nil is Installed.
+	Engines []engine.Engine
+	// Temp holds the unpacked files of one shard at a time; empty is $TMPDIR or /var/tmp.
+	Temp string
+	// Progress is told often what goes on, in words, with the share of it that is done where that is known.
+	Progress func(what string, share float64)
+	Effects  effect.Runner
+}
+
+func (o Options) tell(what string, share float64) {
+	if o.Progress != nil {
+		o.Progress(what, share)
+	}
+}
+
+// Installed are the engines in PATH, and those that lie beside them.
+func Installed(ctx context.Context) []engine.Engine {
+	all, _ := engine.Beside(ctx, engine.Find, engine.Programs(""))
+	for _, name := range fleet.Engines() {
+		if e, err := engine.Find(ctx, name, ""); err == nil {
+			all = append(all, e)
+		}
+	}
+	return all
+}
+
+// engines are in the order in which they are tried for one such as "redis 7.0.15".
+func (o Options) engines(ctx context.Context, like string) ([]engine.Engine, error) {
+	all := slices.Clone(o.Engines)
+	if all == nil {
+		all = Installed(ctx)
+	}
+	if len(all) == 0 {
+		return nil, fmt.Errorf("%w: the data is loaded by a server on this machine, and there is neither redis-server nor valkey-server "+
+			"in PATH or in %s; install one like %s", engine.ErrMissing, engine.UsualFolder, like)
+	}
+	slices.SortStableFunc(all, func(a, b engine.Engine) int {
+		return cmp.Or(cmp.Compare(distance(a, like), distance(b, like)), b.Version.Compare(a.Version))
+	})
+	return all, nil
+}
+
+// How an engine stands to another, the nearest first. Releases that differ in their third number read and write the same.
+const (
+	same = iota
+	newer
+	older
+	foreign
+)
+
+func distance(e engine.Engine, like string) int {
+	name, text, _ := strings.Cut(like, " ")
+	version, err := semver.NewVersion(text)
+	if err != nil || name != e.Name {
+		return foreign
+	}
+	return [...]int{older, same, newer}[1+cmp.Or(cmp.Compare(e.Version.Major(), version.Major()), cmp.Compare(e.Version.Minor(), version.Minor()))]
+}
+
+// Source is data of one moment.
+type Source struct {
+	// Name says what it is, for people.
+	Name string
+	At   time.Time
+
+	parts []part
+}
+
+// part is what one server loads.
+type part struct {
+	slots fleet.Slots
+	put   func(context.Context, *scratch.Folder) error
+	// counted is what it has to hold, where that is known.
+	counted *backup.Shard
+}
+
+// OfBackup is what Repo.Find gave.
+func OfBackup(repo *backup.Repo, found backup.Found) Source {
+	m := found.Manifest
+	s := Source{Name: fmt.Sprintf("backup %s of %s/%s", m.ID, m.Fleet, m.Group), At: found.At}
+	if found.Logged {
+		s.Name += " with its log"
+	}
+	for i, shard := range m.Shards {
+		p := part{slots: shard.Slots, put: func(ctx context.Context, f *scratch.Folder) error {
+			var size int64
+			for _, piece := range slices.Concat(shard.Base, shard.Tail) {
+				size += piece.Plain
+			}
+			if err := f.Fits(size); err != nil {
+				return err
+			}
+			return repo.Unpack(ctx, found, i, f.Path)
+		}}
+		if !found.Logged {
+			p.counted = &shard
+		}
+		s.parts = append(s.parts, p)
+	}
+	return s
+}
+
+// OfFiles is data files, with the writes before a second; with all where that is zero.
+func OfFiles(name string, files scratch.Files, to time.Time) Source {
+	at := files.Written()
+	if !to.IsZero() && to.Before(at) {
+		at = to
+	}
+	return Source{Name: name, At: at, parts: []part{{put: func(_ context.Context, f *scratch.Folder) error { return f.Put(files, to) }}}}
+}
+
+// of ends the words for work on a part.
+func (s Source) of(part int) string {
+	if len(s.parts) == 1 {
+		return ""
+	}
+	return fmt.Sprintf(" shard %d of %d", part+1, len(s.parts))
+}
+
+// errCount: what was loaded is not what the backup says that it holds.
+var errCount = errors.New("its keys are not those that were counted when it was taken")
+
+// loaded is a part in a scratch server.
+type loaded struct {
+	*keycopy.Side
+	folder *scratch.Folder
+	server *scratch.Server
+	count  keycopy.Count
+}
+
+// load tries one engine after the other, as long as the data is too new for it or it is too new for fits.
+func (s Source) load(ctx context.Context, i int, engines []engine.Engine, o Options, fits func(*loaded) error) (_ *loaded, err error) {
+	l, p := &loaded{}, s.parts[i]
+	if l.folder, err = scratch.NewFolder(o.Temp); err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			l.close()
+		}
+	}()
+	o.tell("reading"+s.of(i), 0)
+	if err := p.put(ctx, l.folder); err != nil {
+		return nil, err
+	}
+	var first error
+	for _, e := range engines {
+		err := l.start(ctx, e, p, func(share float64) { o.tell("loading"+s.of(i)+" in a scratch server", share) })
+		if err == nil {
+			err = fits(l)
+		}
+		if err == nil {
+			return l, l.server.DropFiles()
+		}
+		if l.stop(); !errors.Is(err, keycopy.ErrNewer) {
+			return nil, &loadError{e, err}
+		}
+		first = cmp.Or(first, err)
+	}
+	return nil, first
+}
+
+// loadError keeps the engine that had an error.
+type loadError struct {
+	engine engine.Engine
+	error
+}
+
+func (e *loadError) Unwrap() error { return e.error }
+
+func (l *loaded) start(ctx context.Context, e engine.Engine, p part, progress func(float64)) (err error) {
+	if l.server, err = scratch.Start(ctx, e, l.folder, progress); err != nil {
+		return err
+	}
+	if l.Side, err = keycopy.Open(ctx, keycopy.Shard{Master: l.server.At(), Slots: p.slots}); err != nil {
+		return err
+	}
+	if l.count, err = l.Count(ctx); err != nil || p.counted == nil {
+		return err
+	}
+	return counted(l.count, *p.counted)
+}
+
+// counted holds what a server that expires nothing has loaded against what the master had. Only a hash can be gone, all
+// of whose fields have expired.
+func counted(c keycopy.Count, want backup.Shard) error {
+	lasting, expiring := want.Keys-want.Expiring-(c.Keys-c.Expiring), want.Expiring-c.Expiring
+	if lasting < 0 || expiring < 0 || lasting+expiring > want.Fading {
+		return fmt.Errorf("%w: slots %s have %d keys, %d of them with an expiry, and its manifest says %d and %d",
+			errCount, want.Slots.Brief(), c.Keys, c.Expiring, want.Keys, want.Expiring)
+	}
+	return nil
+}
+
+func (l *loaded) stop() {
+	if l.Side != nil {
+		l.Close()
+	}
+	if l.server != nil {
+		l.server.Stop()
+	}
+	l.Side, l.server = nil, nil
+}
+
+func (l *loaded) close() {
+	l.stop()
+	_ = l.folder.Remove() // the next run takes what is left
+}
