@@ -26,6 +26,8 @@ type Aux struct {
 	// which the data stands. A master that never had a replica writes none.
 	ReplID string
 	Offset int64
+	// DB is the database that the replication stream had selected there.
+	DB int
 	// Created is when the file was begun; UsedMem the memory in use then.
 	Created time.Time
 	UsedMem int64
@@ -65,6 +67,9 @@ func ReadAux(path string) (Aux, error) {
 	}
 	return a, nil
 }
+
+// Head is ReadAux for the first bytes of a snapshot; it cannot tell Complete.
+func Head(begin []byte) (Aux, error) { return readHead(bufio.NewReader(bytes.NewReader(begin))) }
 
 // hasEnd looks for the end mark in front of the checksum, which is there since
 // version 5 of the format.
@@ -143,6 +148,8 @@ func (a *Aux) set(name, value string) {
 		if n, err := strconv.ParseInt(value, 10, 64); err == nil && n >= 0 {
 			a.Offset = n
 		}
+	case "repl-stream-db":
+		a.DB, _ = strconv.Atoi(value)
 	case "ctime":
 		if n, err := strconv.ParseInt(value, 10, 64); err == nil {
 			a.Created = time.Unix(n, 0)

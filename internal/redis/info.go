@@ -282,7 +282,9 @@ func (in *Info) takeReplication(key, value string) {
 func (in *Info) takeNumbered(key, value string) {
 	switch {
 	case numbered(key, "slave"):
-		in.Replicas = append(in.Replicas, parseReplica(value))
+		if r := parseReplica(value); r.Addr.Host != BackupHost {
+			in.Replicas = append(in.Replicas, r)
+		}
 	case numbered(key, "db"):
 		fields(value, func(k, v string) {
 			switch k {

@@ -33,16 +33,21 @@ func (m Mover) SlotTasks(ctx context.Context) (tasks SlotTasks, err error) {
 			continue
 		}
 		tasks.Way = []WholeSlots{BySource, ByTarget}[i]
-		for _, task := range list {
-			pairs, _ := task.([]any)
-			for pair := range slices.Chunk(pairs, 2) {
-				if text(pair[0]) == "state" && !ended(tasks.Way, text(pair[len(pair)-1])) {
-					tasks.Busy = true
-				}
+		tasks.Busy = tasks.Busy || unended(tasks.Way, list)
+	}
+	return tasks, err
+}
+
+func unended(way WholeSlots, tasks []any) bool {
+	for _, task := range tasks {
+		pairs, _ := task.([]any)
+		for pair := range slices.Chunk(pairs, 2) {
+			if text(pair[0]) == "state" && !ended(way, text(pair[len(pair)-1])) {
+				return true
 			}
 		}
 	}
-	return tasks, err
+	return false
 }
 
 // ended: Redis tries a task that failed again, until it is cancelled.

@@ -1,0 +1,162 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"path"
+	"slices"
+	"time"
+)
+
+// chain is the log as a store has it. It has gaps, and branches where two followed the group at once.
+type chain struct {
+	repo *Repo
+	// parts are in the order of their ends.
+	parts          []*part
+	begins, ending map[knot][]*part
+	heads          map[*part]*head
+	// problem is why a part that was needed could not be read.
+	problem error
+}
+
+func (r *Repo) chain(ctx context.Context) (*chain, error) {
+	objects, err := r.store.List(ctx, r.name(logFolder))
+	if err != nil {
+		return nil, err
+	}
+	c := &chain{repo: r, begins: map[knot][]*part{}, ending: map[knot][]*part{}, heads: map[*part]*head{}}
+	for _, o := range objects {
+		if p, ok := parsePart(path.Base(o.Name)); ok && o.Name == r.name(logFolder, p.name) {
+			p.size = o.Size
+			c.parts = append(c.parts, &p)
+			c.begins[p.from], c.ending[p.to] = append(c.begins[p.from], &p), append(c.ending[p.to], &p)
+		}
+	}
+	slices.SortStableFunc(c.parts, func(a, b *part) int { return cmp.Or(cmp.Compare(a.end, b.end), cmp.Compare(a.to.sum, b.to.sum)) })
+	return c, nil
+}
+
+// head is nil for a part that cannot be read.
+func (c *chain) head(ctx context.Context, p *part) (*head, error) {
+	h, known := c.heads[p]
+	if known {
+		return h, nil
+	}
+	switch err := c.repo.getSigned(ctx, c.repo.name(logFolder, p.name), &h); {
+	case unreadable(err):
+		h, c.problem = nil, cmp.Or(c.problem, err)
+	case err != nil:
+		return nil, err
+	}
+	c.heads[p] = h
+	return h, nil
+}
+
+// reach has the parts that a backup leads to, each with the one before it; nil for the first.
+type reach map[*part]*part
+
+func (c *chain) reach(ctx context.Context, m *Manifest) (reach, error) {
+	at, found := m.point(), reach{}
+	sum := at.knot().sum
+	for _, p := range c.parts {
+		if p.from.sum > sum || sum > p.to.sum {
+			continue
+		}
+		// A mark is no instant of a whole cluster, so the backup may lie before it in one shard, and after it in another.
+		for _, first := range append([]*part{p}, c.ending[p.from]...) {
+			way, err := c.through(ctx, at, []*part{first}, nil)
+			if err != nil {
+				return nil, err
+			}
+			if way != nil {
+				c.spread(found, way)
+				break
+			}
+		}
+	}
+	return found, nil
+}
+
+// through lengthens a way until each shard has gone through the point; nil where none does.
+func (c *chain) through(ctx context.Context, at point, way []*part, passed []int) ([]*part, error) {
+	const longest = 3
+	last := way[len(way)-1]
+	h, err := c.head(ctx, last)
+	if h == nil || !h.From.sameSlots(at) {
+		return nil, err
+	}
+	for i, position := range at.Shards {
+		switch {
+		case slices.Contains(passed, i):
+		case h.holds(i, position):
+			passed = append(slices.Clip(passed), i)
+		case position.Offset <= h.To.Shards[i].Offset || len(way) == longest:
+			return nil, nil
+		}
+	}
+	if len(passed) == len(at.Shards) {
+		return way, nil
+	}
+	for _, next := range c.begins[last.to] {
+		if longer, err := c.through(ctx, at, append(slices.Clip(way), next), passed); longer != nil || err != nil {
+			return longer, err
+		}
+	}
+	return nil, nil
+}
+
+// spread adds a way, and all that follows it.
+func (c *chain) spread(found reach, way []*part) {
+	var before *part
+	for _, p := range way {
+		if _, known := found[p]; !known {
+			found[p] = before
+		}
+		before = p
+	}
+	for open := []*part{before}; len(open) > 0; open = open[1:] {
+		for _, next := range c.begins[open[0].to] {
+			if _, known := found[next]; !known {
+				found[next], open = open[0], append(open, next)
+			}
+		}
+	}
+}
+
+// way leads from the backup to a part.
+func (found reach) way(to *part) (way []*part) {
+	for p := to; p != nil; p = found[p] {
+		way = append(way, p)
+	}
+	slices.Reverse(way)
+	return way
+}
+
+// Window is a row of seconds that a group can be restored to, both ends included.
+type Window struct {
+	From time.Time `json:"from"`
+	To   time.Time `json:"to"`
+}
+
+// windows are those after the backup's moment, in no order.
+func (found reach) windows(m *Manifest) (all []Window) {
+	for p := range found {
+		if first := max(p.end-p.exact, m.At.Unix()) + 1; first <= p.end {
+			all = append(all, Window{time.Unix(first, 0).UTC(), time.Unix(p.end, 0).UTC()})
+		}
+	}
+	return all
+}
+
+func merged(windows []Window) []Window {
+	slices.SortFunc(windows, func(a, b Window) int { return a.From.Compare(b.From) })
+	all := []Window{}
+	for _, w := range windows {
+		if n := len(all) - 1; n < 0 || w.From.Sub(all[n].To) > time.Second {
+			all = append(all, w)
+		} else if w.To.After(all[n].To) {
+			all[n].To = w.To
+		}
+	}
+	return all
+}

@@ -1,0 +1,164 @@
+package backup
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+// Keep says which backups stay: the newest Count good ones, and all that are younger than For. The zero value keeps all.
+type Keep struct {
+	Count int
+	For   time.Duration
+}
+
+const (
+	// deadAfter: a run that has sent nothing for so long is dead. One that is not sends again what it misses.
+	deadAfter = 24 * time.Hour
+	// logMargin is the log that stays before the oldest backup, for one whose place in it cannot be read.
+	logMargin = time.Minute
+)
+
+// goes decides of backups, the oldest first. One that is not good counts for nothing, and goes when a good one in its
+// place would. The last good one and the last proven one never do.
+func (k Keep) goes(backups []Entry, now time.Time) []bool {
+	goes := make([]bool, len(backups))
+	good, proven, proof := 0, false, false
+	for i, e := range slices.Backward(backups) {
+		// A proof under another key may be the last one.
+		unread := e.Manifest == nil && e.has(proofFile)
+		last := !proven && (e.Proven() || unread && !proof)
+		goes[i] = k != Keep{} && good >= max(1, k.Count) && now.Sub(e.At) >= k.For && !last
+		if e.Good() {
+			good++
+		}
+		proven, proof = proven || e.Proven(), proof || unread
+	}
+	return goes
+}
+
+// Expired is what retention removes.
+type Expired struct {
+	Backups []string `json:"backups"`
+	// Unfinished are the remains of runs that died, and LogParts the parts of the log that no backup needs.
+	Unfinished []string `json:"unfinished"`
+	LogParts   int      `json:"log_parts"`
+	Size       int64    `json:"size"`
+	// Kept is how many backups stay.
+	Kept int `json:"kept"`
+
+	// The manifests go first, so that no backup is ever there in part.
+	manifests, others []string
+}
+
+// Empty: there is nothing to remove.
+func (x Expired) Empty() bool { return len(x.manifests)+len(x.others) == 0 }
+
+// Expire removes what Expiring names.
+func (r *Repo) Expire(ctx context.Context, k Keep, now time.Time) (Expired, error) {
+	x, err := r.Expiring(ctx, k, now)
+	if err != nil {
+		return x, err
+	}
+	return x, r.Remove(ctx, x)
+}
+
+// Expiring tells what is to go, and changes nothing.
+func (r *Repo) Expiring(ctx context.Context, k Keep, now time.Time) (Expired, error) {
+	x := Expired{Backups: []string{}, Unfinished: []string{}}
+	backups, unfinished, err := r.folders(ctx)
+	if err != nil {
+		return x, err
+	}
+	var kept []Entry
+	for i, goes := range k.goes(backups, now) {
+		if e := backups[i]; goes {
+			x.Backups = append(x.Backups, e.ID)
+			x.add(e)
+		} else {
+			kept = append(kept, e)
+		}
+	}
+	x.Kept = len(kept)
+	// A backup that is on its way will need the log too.
+	oldest := now.Add(-deadAfter)
+	if len(kept) > 0 {
+		oldest = kept[0].At
+	}
+	for _, e := range unfinished {
+		if now.Sub(e.written()) >= deadAfter {
+			x.Unfinished = append(x.Unfinished, e.ID)
+			x.add(e)
+		} else if e.At.Before(oldest) {
+			oldest = e.At
+		}
+	}
+	err = r.expiringLog(ctx, &x, kept, oldest.Add(-logMargin))
+	return x, err
+}
+
+func (e Entry) written() (last time.Time) {
+	for _, o := range e.files {
+		if o.Written.After(last) {
+			last = o.Written
+		}
+	}
+	return last
+}
+
+func (x *Expired) add(e Entry) {
+	x.Size += e.Size
+	for _, file := range slices.Sorted(maps.Keys(e.files)) {
+		if file == manifestFile {
+			x.manifests = append(x.manifests, e.files[file].Name)
+		} else {
+			x.others = append(x.others, e.files[file].Name)
+		}
+	}
+}
+
+// expiringLog goes by time, and then by offsets too, since the clocks of who took a backup and who followed may differ.
+func (r *Repo) expiringLog(ctx context.Context, x *Expired, kept []Entry, before time.Time) error {
+	c, err := r.chain(ctx)
+	if err != nil {
+		return err
+	}
+	old := slices.DeleteFunc(slices.Clone(c.parts), func(p *part) bool { return p.end >= before.Unix() })
+	for _, e := range kept {
+		if e.Manifest == nil || len(old) == 0 {
+			continue
+		}
+		found, err := c.reach(ctx, e.Manifest)
+		if err != nil {
+			return err
+		}
+		old = slices.DeleteFunc(old, func(p *part) bool { _, needed := found[p]; return needed })
+	}
+	for _, p := range old {
+		x.others, x.LogParts, x.Size = append(x.others, r.name(logFolder, p.name)), x.LogParts+1, x.Size+p.size
+	}
+	return nil
+}
+
+// Remove takes away what Expiring named.
+func (r *Repo) Remove(ctx context.Context, x Expired) error {
+	for _, names := range [][]string{x.manifests, x.others} {
+		all, ctx := errgroup.WithContext(ctx)
+		all.SetLimit(readers)
+		for _, name := range names {
+			all.Go(func() error {
+				if ctx.Err() != nil {
+					return ctx.Err()
+				}
+				return r.Effects.Do(ctx, LabelRemove, func(ctx context.Context) error { return r.store.Remove(ctx, name) })
+			})
+		}
+		if err := all.Wait(); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,180 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Found is a backup, and the log from there to a moment.
+type Found struct {
+	Manifest Manifest
+	// At is the moment: the backup's own, or the beginning of a second.
+	At time.Time
+	// Logged: it is a second of the log, so the manifest's counts of keys are not of it.
+	Logged bool
+	// Every write that was answered before At is there, and none that was sent later than Slack after At. That is how long
+	// the masters took to say where they were: about a millisecond, and MostSlack at most.
+	Slack time.Duration
+
+	way     []*part
+	offsets []int64
+}
+
+// Latest names the newest backup, as an empty id does.
+const Latest = "latest"
+
+// Find tells what serves a moment, or why nothing does. With a zero time that is the backup's own moment. Else it is the
+// beginning of that second, from the newest good backup that leads there, or from the one that is named.
+// The beginning of an id is enough.
+func (r *Repo) Find(ctx context.Context, id string, to time.Time) (Found, error) {
+	backups, unfinished, err := r.folders(ctx)
+	if err != nil {
+		return Found{}, err
+	}
+	if id != "" && id != Latest {
+		e, err := r.named(backups, unfinished, id)
+		if err != nil {
+			return Found{}, err
+		}
+		e.Proof = nil // who names it may try again
+		backups = []Entry{e}
+	}
+	if len(backups) == 0 {
+		return Found{}, fmt.Errorf("%w of %s/%s is in %s", ErrNone, r.fleet, r.group, r.store)
+	}
+	newest := backups[len(backups)-1]
+	good := slices.DeleteFunc(slices.Clone(backups), func(e Entry) bool { return !e.Good() })
+	switch {
+	case len(good) == 0:
+		return Found{}, newest.refusal()
+	case !to.IsZero():
+		return r.second(ctx, backups, to.Truncate(time.Second).UTC())
+	case !newest.Good():
+		return Found{}, fmt.Errorf("%w; the newest good backup is %s", newest.refusal(), good[len(good)-1].ID)
+	}
+	return Found{Manifest: *newest.Manifest, At: newest.At}, nil
+}
+
+func (e Entry) refusal() error {
+	if e.problem != nil {
+		return e.problem
+	}
+	return damaged("backup "+e.ID, "its proof failed: "+e.Proof.Problem)
+}
+
+func (r *Repo) named(backups, unfinished []Entry, id string) (Entry, error) {
+	other := func(e Entry) bool {
+		return !strings.HasPrefix(strings.ToLower(e.ID), strings.ToLower(strings.TrimSpace(id)))
+	}
+	switch backups, unfinished = slices.DeleteFunc(backups, other), slices.DeleteFunc(unfinished, other); {
+	case len(backups) == 1:
+		return backups[0], nil
+	case len(backups) > 1:
+		return Entry{}, fmt.Errorf("%d backups begin with %q, from %s to %s; name one", len(backups), id, backups[0].ID, backups[len(backups)-1].ID)
+	case len(unfinished) > 0:
+		return Entry{}, damaged(r.name(backupsFolder, unfinished[0].ID, manifestFile), "it is missing, so that backup was not finished, or a part of it was removed")
+	}
+	return Entry{}, fmt.Errorf("%w %q of %s/%s is in %s; see: redfleet backup list %s", ErrNone, id, r.fleet, r.group, r.store, r.group)
+}
+
+func (r *Repo) second(ctx context.Context, backups []Entry, to time.Time) (Found, error) {
+	c, err := r.chain(ctx)
+	if err != nil {
+		return Found{}, err
+	}
+	var windows []Window
+	var passed error
+	for _, e := range slices.Backward(backups) {
+		if !e.Good() {
+			if passed == nil && e.At.Before(to) {
+				passed = e.refusal()
+			}
+			continue
+		}
+		found, err := c.reach(ctx, e.Manifest)
+		if err != nil {
+			return Found{}, err
+		}
+		if f, ok, err := c.second(ctx, e.Manifest, found, to); ok || err != nil {
+			return f, err
+		}
+		windows = merged(append(windows, found.windows(e.Manifest)...))
+	}
+	for _, problem := range []error{c.problem, passed} {
+		if problem != nil {
+			return Found{}, fmt.Errorf("%w leads to %s: %w; %s", ErrNone, to.Format(time.RFC3339), problem, nearest(backups, windows, to))
+		}
+	}
+	return Found{}, fmt.Errorf("%w leads to %s: %s; %s", ErrNone, to.Format(time.RFC3339), c.lacks(backups, to), nearest(backups, windows, to))
+}
+
+func (c *chain) second(ctx context.Context, m *Manifest, found reach, to time.Time) (Found, bool, error) {
+	for _, p := range c.parts {
+		if _, reached := found[p]; !reached || !p.has(to.Unix()) || !to.After(m.At) {
+			continue
+		}
+		h, err := c.head(ctx, p)
+		if err != nil {
+			return Found{}, false, err
+		}
+		if h == nil {
+			continue
+		}
+		at := h.Marks[to.Unix()-h.Marks[0].Second]
+		// Two clocks need not agree on what was first.
+		if slices.EqualFunc(m.Shards, at.Offsets, func(s Shard, offset int64) bool { return s.Offset <= offset }) {
+			return Found{Manifest: *m, At: to, Logged: true, Slack: at.Slack, way: found.way(p), offsets: at.Offsets}, true, nil
+		}
+	}
+	return Found{}, false, nil
+}
+
+// lacks says why a second cannot be restored.
+func (c *chain) lacks(backups []Entry, to time.Time) string {
+	switch {
+	case !to.After(backups[0].At):
+		return "that is before backup " + backups[0].ID
+	case len(c.parts) == 0:
+		return "the store has no log of this group"
+	case c.parts[len(c.parts)-1].end < to.Unix():
+		return "the log ends before that"
+	case slices.ContainsFunc(c.parts, func(p *part) bool { return p.has(to.Unix()) }):
+		return "the log has a gap between the last backup and that second, or a part of it is missing"
+	}
+	return "the log does not know where that second began: nobody followed the group then, or a master did not answer in time"
+}
+
+// nearest names the moments on both sides that can be restored.
+func nearest(backups []Entry, windows []Window, to time.Time) string {
+	var before, after time.Time
+	names := map[time.Time]string{}
+	note := func(at time.Time, name string) {
+		if names[at] = name; at.Before(to) && at.After(before) {
+			before = at
+		} else if at.After(to) && (after.IsZero() || at.Before(after)) {
+			after = at
+		}
+	}
+	for _, w := range windows {
+		note(w.From, w.From.Format(time.RFC3339))
+		note(w.To, w.To.Format(time.RFC3339))
+	}
+	for _, e := range backups {
+		if e.Good() {
+			note(e.At, "backup "+e.ID+" as it is")
+		}
+	}
+	var both []string
+	for i, at := range []time.Time{before, after} {
+		if !at.IsZero() {
+			both = append(both, []string{"the nearest before it is ", "the nearest after it is "}[i]+names[at])
+		}
+	}
+	if len(both) == 0 {
+		return "leave the time out"
+	}
+	return strings.Join(both, ", and ")
+}

@@ -1,0 +1,231 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/shards"
+)
+
+// MostSlack is how late the masters may say where they are, for a second to count as known.
+const MostSlack = 100 * time.Millisecond
+
+// FollowOptions say how the log is kept. Only Spool is needed.
+type FollowOptions struct {
+	// Spool is a folder of the local disk, as for Take. Room is how much of the log may wait there for a store that is
+	// away; 0 is 1 GiB. With more the group is left alone until the store is back.
+	Spool string
+	Room  int64
+	// Every is how often a part goes to the store, in whole seconds; 0 is 5 s.
+	Every time.Duration
+	// State hears of each change, from one goroutine at a time. It must not wait.
+	State func(LogState)
+}
+
+// LogState is how the log does.
+type LogState struct {
+	// Until is the last second that this run has put into the store.
+	Until time.Time
+	// Problem says why the group is not followed now, or why the store takes nothing; empty where all is well.
+	Problem string
+	// NeedsBase is when the log began anew with no backup that leads into it; zero where there is one. It is of use only
+	// from a backup on whose At is later. This does not change when that backup is taken.
+	NeedsBase time.Time
+}
+
+// Follow keeps the log until the context ends, and tries again whatever fails. It goes on where the store's log ends, or
+// else at the newest backup, as far as a replica's backlog reaches; it never has a server fork. Servers is asked anew after
+// each failure, since members and passwords change. Two that follow at once do no harm.
+func (r *Repo) Follow(ctx context.Context, servers func(context.Context) (shards.Servers, error), o FollowOptions) error {
+	s, err := r.openSpool(ctx, o.Spool, logFolder, func() {})
+	if err != nil {
+		return err
+	}
+	defer s.close()
+	if err := r.Effects.Do(ctx, LabelClear, s.clear); err != nil {
+		return err
+	}
+	f := &follower{Repo: r, o: o, spool: s, outbox: outbox{wake: make(chan struct{}, 1)}}
+	sending, stop := context.WithCancel(context.WithoutCancel(ctx))
+	var sender sync.WaitGroup
+	sender.Go(func() { f.send(sending) })
+	for wait := shortestWait; ctx.Err() == nil; wait = min(2*wait, longestWait) {
+		began := time.Now()
+		if err := f.session(ctx, servers); ctx.Err() == nil {
+			f.note(func() { f.groupProblem = err })
+		}
+		if time.Since(began) > longestWait+catchUp {
+			wait = shortestWait
+		}
+		_ = sleep(ctx, wait) // the loop ends with the context
+	}
+	// What is not sent by then, the next one takes from a backlog.
+	giveUp := time.AfterFunc(2*time.Second, stop)
+	close(f.outbox.wake)
+	sender.Wait()
+	giveUp.Stop()
+	stop()
+	_ = r.Effects.Do(ctx, LabelClear, s.clear) // else the next run does
+	return ctx.Err()
+}
+
+// The waits between two tries.
+const (
+	shortestWait = 100 * time.Millisecond
+	longestWait  = time.Second
+)
+
+type follower struct {
+	*Repo
+	o      FollowOptions
+	spool  *spool
+	outbox outbox
+	// starts are where the log could go on, the best first; nil before the store was asked.
+	starts   []start
+	sessions int
+
+	mu                         sync.Mutex
+	state                      LogState
+	groupProblem, storeProblem error
+}
+
+// start is a point, and whether a backup leads there.
+type start struct {
+	point
+	based bool
+}
+
+func (f *follower) note(change func()) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	before := f.state
+	change()
+	f.state.Problem = ""
+	for _, err := range []error{f.groupProblem, f.storeProblem} {
+		if err != nil {
+			f.state.Problem = err.Error()
+		}
+	}
+	if f.state != before && f.o.State != nil {
+		f.o.State(f.state)
+	}
+}
+
+// storedStarts gives the end of the store's log, and the newest backup. Where no backup leads to that end, it comes second.
+func (f *follower) storedStarts(ctx context.Context) ([]start, error) {
+	backups, err := f.Backups(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c, err := f.chain(ctx)
+	if err != nil {
+		return nil, err
+	}
+	backups = slices.DeleteFunc(backups, func(e Entry) bool { return !e.Good() })
+	starts := []start{}
+	if len(backups) > 0 {
+		starts = append(starts, start{backups[len(backups)-1].Manifest.point(), true})
+	}
+	if len(c.parts) == 0 {
+		return starts, nil
+	}
+	last := c.parts[len(c.parts)-1]
+	h, err := c.head(ctx, last)
+	if h == nil {
+		return starts, err
+	}
+	for _, e := range slices.Backward(backups) {
+		found, err := c.reach(ctx, e.Manifest)
+		if err != nil {
+			return nil, err
+		}
+		if _, reached := found[last]; reached {
+			return slices.Insert(starts, 0, start{h.To, true}), nil
+		}
+	}
+	return append(starts, start{h.To, false}), nil
+}
+
+// session follows until anything changes or fails. The next one goes on from the last point that it reached.
+func (f *follower) session(ctx context.Context, servers func(context.Context) (shards.Servers, error)) (err error) {
+	if f.starts == nil {
+		if f.starts, err = f.storedStarts(ctx); err != nil {
+			return fmt.Errorf("reading where the log ends: %w", err)
+		}
+	}
+	if f.outbox.full(f.o.Room) {
+		return errFull
+	}
+	way, err := servers(ctx)
+	if err != nil {
+		return err
+	}
+	g, err := find(ctx, way)
+	if err != nil {
+		return err
+	}
+	defer g.close()
+	sources, points, err := g.sources(ctx)
+	if err != nil {
+		return err
+	}
+	from, chosen := choose(f.starts, g.point(time.Now().Unix(), points), sources)
+	if chosen == nil {
+		return errors.New("no replica has a backlog yet")
+	}
+	f.sessions++
+	s := &session{follower: f, group: g, head: head{From: from.point, To: from.point}}
+	defer s.close()
+	if err := s.connect(ctx, chosen); err != nil {
+		return err
+	}
+	goesOn := len(f.starts) > 0 && f.starts[0].knot() == from.knot()
+	f.note(func() {
+		if f.groupProblem = nil; from.based {
+			f.state.NeedsBase = time.Time{}
+		} else if !goesOn || f.state.NeedsBase.IsZero() {
+			f.state.NeedsBase = time.Now()
+		}
+	})
+	f.starts = []start{from}
+	return s.run(ctx)
+}
+
+// choose takes the first start that a replica of each shard can go on from; the last one tried is now.
+func choose(starts []start, now point, sources [][]candidate) (start, []candidate) {
+	for _, s := range append(slices.Clip(starts), start{point: now}) {
+		if !s.sameSlots(now) {
+			continue
+		}
+		var chosen []candidate
+		for i, position := range s.Shards {
+			if n := slices.IndexFunc(sources[i], func(c candidate) bool { return c.continues(position) }); n >= 0 {
+				chosen = append(chosen, sources[i][n])
+			}
+		}
+		if len(chosen) == len(sources) {
+			return s, chosen
+		}
+	}
+	return start{}, nil
+}
+
+// continues is the engine's own rule (replication.c, masterTryPartialResynchronization). To ask and be refused would make it fork.
+func (c candidate) continues(p Position) bool {
+	return p.Offset <= c.shares(p.ReplID) && c.Oldest > 0 && p.Offset+1 >= c.Oldest
+}
+
+// shares is up to where its stream is that of a replication id; below 0 where nowhere.
+func (c candidate) shares(replID string) int64 {
+	switch replID {
+	case c.ReplID:
+		return c.Offset
+	case c.ReplID2:
+		return c.SecondOffset - 1
+	}
+	return -1
+}

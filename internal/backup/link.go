@@ -1,0 +1,239 @@
+package backup
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/resp"
+)
+
+const (
+	// silence is how long a source may say nothing. One that prepares a snapshot sends a newline each second.
+	silence = 30 * time.Second
+	// watchEvery is also how long a source that is told to end waits for this link at most.
+	watchEvery = 200 * time.Millisecond
+	linkBuffer = 256 << 10
+)
+
+// link poses as a replica of a replica.
+type link struct {
+	stream
+	source *redis.Server
+	conn   net.Conn
+	// ctx ends with the reason why the link does.
+	ctx     context.Context
+	leave   context.CancelCauseFunc
+	watcher sync.WaitGroup
+	// streaming: the snapshot is over, and what is still to come depends on the source's master.
+	streaming atomic.Bool
+	replID    string
+}
+
+// connect goes on from a position, or asks for a snapshot where that is the zero one.
+func (g *live) connect(ctx context.Context, source *redis.Server, from Position) (_ *link, err error) {
+	var dialer redis.Dialer = &net.Dialer{Timeout: silence}
+	if g.servers.Network.Dialer != nil {
+		dialer = g.servers.Network.Dialer
+	}
+	conn, err := dialer.DialContext(ctx, "tcp", source.Addr().String())
+	if err != nil {
+		return nil, err
+	}
+	l := &link{source: source, conn: conn, stream: stream{in: bufio.NewReaderSize(patient{conn}, linkBuffer)}}
+	l.ctx, l.leave = context.WithCancelCause(ctx)
+	context.AfterFunc(l.ctx, func() { _ = conn.Close() })
+	if err := l.greet(g.servers.Password, from); err != nil {
+		err = l.fail(err)
+		l.close()
+		return nil, err
+	}
+	return l, nil
+}
+
+func (l *link) greet(password string, from Position) error {
+	if password != "" {
+		if _, err := l.ask("AUTH", password); err != nil {
+			return err
+		}
+	}
+	// A report with port 0 could not be read, and an agent may put this address into its own.
+	if _, err := l.ask("REPLCONF", "listening-port", "1", "ip-address", redis.BackupHost, "capa", "eof", "capa", "psync2"); err != nil {
+		return err
+	}
+	// No command is for a replica only, so this look is as late as it can be.
+	switch p, err := l.source.Point(l.ctx, 0); {
+	case err != nil:
+		return err
+	case p.Role != fleet.RoleReplica:
+		return errPromoted
+	}
+	psync := resp.Command("PSYNC", "?", "-1")
+	if from.ReplID != "" {
+		psync = resp.Command("PSYNC", from.ReplID, strconv.FormatInt(from.Offset+1, 10))
+		l.streaming.Store(true)
+	}
+	if _, err := l.conn.Write(psync); err != nil {
+		return err
+	}
+	l.watcher.Go(l.watch)
+	reply, err := l.reply()
+	if err != nil {
+		return fmt.Errorf("PSYNC: %w", err)
+	}
+	want := "+CONTINUE %s"
+	into := []any{&l.replID}
+	if l.offset = from.Offset; from.ReplID == "" {
+		want, into = "+FULLRESYNC %s %d", append(into, &l.offset)
+	}
+	if _, err := fmt.Sscanf(reply, want, into...); err != nil {
+		return fmt.Errorf("PSYNC was answered with %.80q", reply)
+	}
+	return nil
+}
+
+func (l *link) ask(args ...string) (string, error) {
+	if _, err := l.conn.Write(resp.Command(args...)); err != nil {
+		return "", err
+	}
+	reply, err := l.reply()
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", args[0], err)
+	}
+	return reply, nil
+}
+
+func (l *link) reply() (string, error) {
+	for {
+		line, err := l.in.ReadSlice('\n')
+		switch text := strings.TrimSpace(string(line)); {
+		case err != nil:
+			return "", err
+		case strings.HasPrefix(text, "-"):
+			return "", fmt.Errorf("refused: %.200s", text[1:])
+		case text != "":
+			return text, nil
+		}
+	}
+}
+
+var errPromoted = errors.New("it was made master meanwhile, and nothing is taken from a master")
+
+// watch keeps the link alive, and ends it as soon as the source must be left alone. The engine ends it too when it is
+// promoted, but not where that was just before the PSYNC.
+func (l *link) watch() {
+	for heard := time.Now(); ; {
+		l.acknowledge()
+		p, err := l.source.Point(l.ctx, 0)
+		switch {
+		case err != nil && time.Since(heard) > silence:
+			l.leave(err)
+		case err != nil: // it may be forking
+		case p.Role != fleet.RoleReplica:
+			l.leave(errPromoted)
+		case p.Ending:
+			l.leave(errors.New("it is being stopped"))
+		case !p.LinkUp && l.streaming.Load():
+			l.leave(errors.New("its link to its master went down"))
+		default:
+			heard = time.Now()
+		}
+		if sleep(l.ctx, watchEvery) != nil {
+			return
+		}
+	}
+}
+
+// acknowledge names no offset, so that no WAIT can ever count a backup as a copy. Who reads notices a failure.
+func (l *link) acknowledge() { _, _ = l.conn.Write(resp.Command("REPLCONF", "ACK", "0")) }
+
+// snapshot passes on the answer to a full sync, which comes with its length or with a mark at its end.
+func (l *link) snapshot(to io.Writer) error {
+	line, err := l.reply()
+	if err != nil {
+		return err
+	}
+	if mark, ok := strings.CutPrefix(line, "$EOF:"); ok && len(mark) == 40 {
+		err = copyUntil(to, l.in, []byte(mark))
+	} else if length, bad := strconv.ParseInt(strings.TrimPrefix(line, "$"), 10, 64); bad == nil {
+		_, err = io.CopyN(to, l.in, length)
+	} else {
+		err = fmt.Errorf("its snapshot begins with %.80q", line)
+	}
+	l.streaming.Store(true)
+	l.acknowledge() // the stream begins with that
+	return err
+}
+
+// copyUntil leaves what follows the mark unread.
+func copyUntil(to io.Writer, in *bufio.Reader, mark []byte) error {
+	for {
+		if _, err := in.Peek(len(mark)); err != nil {
+			return err
+		}
+		have, _ := in.Peek(in.Buffered())
+		sure, _, found := bytes.Cut(have, mark)
+		if !found {
+			sure = have[:len(have)-len(mark)+1]
+		}
+		if _, err := to.Write(sure); err != nil {
+			return err
+		}
+		_, _ = in.Discard(len(sure)) // they are there
+		if found {
+			_, err := in.Discard(len(mark))
+			return err
+		}
+	}
+}
+
+// fail says why the link failed, which a read from it does not know.
+func (l *link) fail(err error) error {
+	if err == nil || errors.Is(err, errLocal) {
+		return err
+	}
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		err = errors.New("it ended the connection; its log says why")
+		if p, failed := l.source.Point(l.ctx, 0); failed == nil && p.Role != fleet.RoleReplica {
+			err = errPromoted
+		}
+	}
+	return fmt.Errorf("the replica at %s: %w", l.source.Addr(), cmp.Or(context.Cause(l.ctx), err))
+}
+
+func (l *link) close() {
+	l.leave(nil)
+	_ = l.conn.Close() // nothing that counts was written to it
+	l.watcher.Wait()
+}
+
+// patient reads until the other side has been silent for too long.
+type patient struct{ conn net.Conn }
+
+func (p patient) Read(b []byte) (int, error) {
+	if err := p.conn.SetReadDeadline(time.Now().Add(silence)); err != nil {
+		return 0, err
+	}
+	return p.conn.Read(b)
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(d):
+		return nil
+	}
+}

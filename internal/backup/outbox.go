@@ -1,0 +1,116 @@
+package backup
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"os"
+	"sync"
+	"time"
+)
+
+var errFull = errors.New("the log that waits for the store has filled its room on the local disk")
+
+// outbox has the parts of the log that wait for the store, so that who reads from a replica never does.
+type outbox struct {
+	wake chan struct{}
+
+	mu    sync.Mutex
+	heads []head
+	size  int64
+}
+
+// weight counts a head as a block, so that there is an end to those of an idle group too.
+func (h *head) weight() int64 {
+	size := int64(4 << 10)
+	for _, p := range h.Pieces {
+		size += p.Size
+	}
+	return size
+}
+
+func (o *outbox) add(h head) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.heads, o.size = append(o.heads, h), o.size+h.weight()
+	select {
+	case o.wake <- struct{}{}:
+	default:
+	}
+}
+
+func (o *outbox) full(room int64) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.size >= cmp.Or(room, 1<<30)
+}
+
+func (o *outbox) first() (head, bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if len(o.heads) == 0 {
+		return head{}, false
+	}
+	return o.heads[0], true
+}
+
+func (o *outbox) sent() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.heads, o.size = o.heads[1:], o.size-o.heads[0].weight()
+}
+
+// send keeps the order, so that the store's log has no hole at any time. It ends when wake is closed and all is sent.
+func (f *follower) send(ctx context.Context) {
+	for range f.outbox.wake {
+		for h, ok := f.outbox.first(); ok; h, ok = f.outbox.first() {
+			err := f.Effects.Do(ctx, LabelLog, func(ctx context.Context) error { return f.put(ctx, h) })
+			// Somebody has emptied the spool: the part is lost, and what follows must not wait for it.
+			lost := errors.Is(err, errLocal) && errors.Is(err, os.ErrNotExist)
+			f.note(func() {
+				if f.storeProblem = err; err == nil {
+					f.state.Until = time.Unix(h.To.Second, 0).UTC()
+				} else if lost {
+					f.state.NeedsBase = time.Now()
+				}
+			})
+			if err == nil || lost {
+				f.outbox.sent()
+				f.discard(h.Pieces)
+			} else if sleep(ctx, longestWait) != nil {
+				return
+			}
+		}
+	}
+}
+
+func (f *follower) put(ctx context.Context, h head) error {
+	name := f.name(logFolder, h.name())
+	line, err := f.sign(name, h)
+	if err != nil {
+		return err
+	}
+	content, size := []io.Reader{bytes.NewReader(line)}, int64(len(line))
+	for _, p := range h.Pieces {
+		if p.Size == 0 {
+			continue
+		}
+		file, err := os.Open(f.spool.path(p.Name))
+		if err != nil {
+			return local(err)
+		}
+		defer file.Close()
+		content, size = append(content, file), size+p.Size
+	}
+	return f.store.Put(ctx, name, io.MultiReader(content...), size)
+}
+
+func (f *follower) discard(pieces []Piece) {
+	for _, p := range pieces {
+		if p.Name != "" {
+			_ = os.Remove(f.spool.path(p.Name)) // else it goes at the next start
+		}
+	}
+}

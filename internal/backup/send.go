@@ -1,0 +1,124 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"syscall"
+	"time"
+
+	"github.com/cenkalti/backoff/v5"
+)
+
+// send brings the pieces that the store lacks there, and then the manifest.
+func (r *Repo) send(ctx context.Context, s *spool, m Manifest, stage Stage, o TakeOptions) error {
+	err := r.sendPieces(ctx, s, m, stage, o)
+	if err == nil {
+		err = r.Effects.Do(ctx, LabelManifest, func(ctx context.Context) error {
+			return retry(ctx, o, func() error { return r.putSigned(ctx, r.name(backupsFolder, m.ID, manifestFile), m) })
+		})
+	}
+	if err != nil {
+		return fmt.Errorf("backup %s is not whole in %s: %w; it waits in %s, and the next backup sends the rest", m.ID, r.store, err, s.dir)
+	}
+	return nil
+}
+
+// sendPieces goes on until the store lists them all: one who took a slow run for a dead one may have cleared some away.
+func (r *Repo) sendPieces(ctx context.Context, s *spool, m Manifest, stage Stage, o TakeOptions) error {
+	total, _ := m.Size()
+	for range 3 {
+		sizes, err := r.stored(ctx, m.ID, o)
+		if err != nil {
+			return err
+		}
+		done, whole := int64(0), true
+		for _, p := range m.pieces() {
+			if sizes[p.Name] != p.Size {
+				whole = false
+				tell := func(n int64) { o.tell(stage, done+n, total) }
+				err = r.Effects.Do(ctx, LabelPiece, func(ctx context.Context) error {
+					return retry(ctx, o, func() error { return r.sendPiece(ctx, s, m.ID, p, o.Rate, tell) })
+				})
+			}
+			if done += p.Size; err != nil {
+				return err
+			}
+		}
+		if whole {
+			return nil
+		}
+	}
+	return errors.New("the store takes the pieces, and does not list them")
+}
+
+func (r *Repo) sendPiece(ctx context.Context, s *spool, id string, p Piece, rate int64, tell func(int64)) error {
+	f, err := os.Open(s.path(p.Name))
+	if err != nil {
+		return local(err)
+	}
+	defer f.Close()
+	return r.store.Put(ctx, r.name(backupsFolder, id, p.Name), &paced{ctx: ctx, from: f, rate: rate, began: time.Now(), tell: tell}, p.Size)
+}
+
+// stored gives the sizes of what the store has of a backup.
+func (r *Repo) stored(ctx context.Context, id string, o TakeOptions) (map[string]int64, error) {
+	sizes := map[string]int64{}
+	return sizes, retry(ctx, o, func() error {
+		objects, err := r.store.List(ctx, r.name(backupsFolder, id))
+		for _, object := range objects {
+			sizes[path.Base(object.Name)] = object.Size
+		}
+		return err
+	})
+}
+
+// retry gives up at once where a person is needed.
+func retry(ctx context.Context, o TakeOptions, try func() error) error {
+	waits := backoff.NewExponentialBackOff()
+	waits.InitialInterval, waits.MaxInterval = 100*time.Millisecond, 10*time.Second
+	var failed time.Time // not the beginning: one try can take longer than all patience
+	for {
+		err := try()
+		if err == nil || errors.Is(err, errLocal) || errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.ENOSPC) {
+			return err
+		}
+		if failed.IsZero() {
+			failed = time.Now()
+		}
+		if time.Since(failed) >= cmp.Or(o.Patience, time.Minute) || ctx.Err() != nil {
+			return err
+		}
+		if o.tell(Retrying, 0, 0); sleep(ctx, waits.NextBackOff()) != nil {
+			return err
+		}
+	}
+}
+
+// paced reads at so many bytes a second; at 0 as fast as it is asked.
+type paced struct {
+	ctx        context.Context
+	from       io.Reader
+	rate, done int64
+	began      time.Time
+	tell       func(done int64)
+}
+
+func (p *paced) Read(b []byte) (int, error) {
+	if p.rate > 0 {
+		b = b[:min(int64(len(b)), p.rate/10+1)]
+		due := time.Duration(float64(p.done) / float64(p.rate) * float64(time.Second))
+		if err := sleep(p.ctx, due-time.Since(p.began)); err != nil {
+			return 0, err
+		}
+	}
+	n, err := p.from.Read(b)
+	p.done += int64(n)
+	p.tell(p.done)
+	return n, err
+}

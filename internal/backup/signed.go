@@ -1,0 +1,110 @@
+package backup
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/secret"
+)
+
+// format is that of all that a store has of a group.
+const format = 1
+
+// longestSigned keeps a wrong file out of memory; the manifest of a terabyte has 3 MB.
+const longestSigned = 64 << 20
+
+// errNewer: a later redfleet wrote it.
+var errNewer = errors.New("upgrade redfleet to read it")
+
+// signed is one line of JSON that anybody can read, and that nobody without the key can change or give another name.
+type signed struct {
+	Format    int             `json:"format"`
+	Key       string          `json:"key"`
+	Signature string          `json:"signature"`
+	Content   json.RawMessage `json:"content"`
+}
+
+func (r *Repo) sign(name string, content any) ([]byte, error) {
+	text, err := json.Marshal(content)
+	if err != nil {
+		return nil, err
+	}
+	line, err := json.Marshal(signed{Format: format, Key: r.key.Recipient(), Signature: r.key.Sign(name, text), Content: text})
+	return append(line, '\n'), err
+}
+
+// readSigned reads the first line of an object.
+func (r *Repo) readSigned(name string, from *bufio.Reader, into any) error {
+	var line []byte
+	err := bufio.ErrBufferFull
+	for errors.Is(err, bufio.ErrBufferFull) && len(line) < longestSigned {
+		var part []byte
+		part, err = from.ReadSlice('\n')
+		line = append(line, part...)
+	}
+	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, bufio.ErrBufferFull) {
+		return fmt.Errorf("reading %s: %w", name, err)
+	}
+	var s signed
+	switch {
+	case json.Unmarshal(line, &s) != nil || s.Format < 1:
+		return damaged(name, "it was cut short or changed")
+	case s.Format > format:
+		return fmt.Errorf("%s has format %d, and this is format %d: %w", name, s.Format, format, errNewer)
+	case !r.key.Holds(s.Key):
+		return fmt.Errorf("%s is %w, or with this one's before a rotation: it needs %q, and the key here is %s; name the file of that key with --old-key",
+			name, secret.ErrWrongKey, s.Key, strings.Join(r.key.Recipients(), " and "))
+	case !r.key.Signed(s.Key, name, s.Content, s.Signature) || json.Unmarshal(s.Content, into) != nil:
+		return damaged(name, "it was changed, or was written under another name")
+	}
+	return nil
+}
+
+func damaged(name, why string) error { return fmt.Errorf("%s is %w: %s", name, ErrDamaged, why) }
+
+// unreadable tells what is wrong with an object from what is wrong with the way to it.
+func unreadable(err error) bool {
+	return errors.Is(err, ErrDamaged) || errors.Is(err, secret.ErrWrongKey) || errors.Is(err, errNewer)
+}
+
+func (r *Repo) get(ctx context.Context, name string) (io.ReadCloser, error) {
+	object, err := r.store.Get(ctx, name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, damaged(name, "it is missing")
+	}
+	return object, err
+}
+
+func (r *Repo) getSigned(ctx context.Context, name string, into any) error {
+	object, err := r.get(ctx, name)
+	if err != nil {
+		return err
+	}
+	defer object.Close()
+	return r.readSigned(name, bufio.NewReader(object), into)
+}
+
+func (r *Repo) putSigned(ctx context.Context, name string, content any) error {
+	line, err := r.sign(name, content)
+	if err != nil {
+		return err
+	}
+	return r.store.Put(ctx, name, bytes.NewReader(line), int64(len(line)))
+}
+
+// Prove files a proof beside its backup, in the place of an earlier one.
+func (r *Repo) Prove(ctx context.Context, p Proof) error {
+	if _, ok := begun(p.Backup); !ok {
+		return fmt.Errorf("%w %q that a proof could be of", ErrNone, p.Backup)
+	}
+	return r.Effects.Do(ctx, LabelProof, func(ctx context.Context) error {
+		return r.putSigned(ctx, r.name(backupsFolder, p.Backup, proofFile), p)
+	})
+}

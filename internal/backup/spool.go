@@ -1,0 +1,94 @@
+package backup
+
+import (
+	"bufio"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// spool is a folder of the local disk that one run has to itself. All data in it is sealed.
+type spool struct {
+	dir  string
+	lock *os.File
+}
+
+// openSpool waits for a run that has it. There is one for each group, store and kind of run.
+func (r *Repo) openSpool(ctx context.Context, top, kind string, waiting func()) (*spool, error) {
+	if top == "" {
+		return nil, errors.New("a backup needs a folder on the local disk")
+	}
+	where := sha256.Sum256([]byte(r.store.String()))
+	dir := filepath.Join(top, fmt.Sprintf("%s.%s.%x.%s", r.fleet, r.group, where[:4], kind))
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, local(err)
+	}
+	lock, err := os.Open(dir) //nolint:gosec // the operator names the folder
+	if err != nil {
+		return nil, local(err)
+	}
+	for {
+		err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB)
+		if err == nil {
+			return &spool{dir: dir, lock: lock}, nil
+		}
+		if errors.Is(err, unix.EWOULDBLOCK) {
+			waiting()
+			err = sleep(ctx, 100*time.Millisecond)
+		}
+		if err != nil {
+			return nil, errors.Join(err, lock.Close())
+		}
+	}
+}
+
+func (s *spool) close() { _ = s.lock.Close() }
+
+func (s *spool) path(name string) string { return filepath.Join(s.dir, name) }
+
+func (s *spool) clear(context.Context) error {
+	entries, err := os.ReadDir(s.dir)
+	for _, e := range entries {
+		err = errors.Join(err, os.Remove(s.path(e.Name())))
+	}
+	return local(err)
+}
+
+// ready notes that the pieces are a whole backup.
+func (r *Repo) ready(s *spool, m Manifest) error {
+	line, err := r.sign(manifestFile, m)
+	if err != nil {
+		return err
+	}
+	return local(os.WriteFile(s.path(manifestFile), line, 0o600))
+}
+
+// spooled is the backup that an earlier run left, where all of it has survived.
+func (r *Repo) spooled(s *spool) (m Manifest, ok bool) {
+	read := func(name string, use func(io.Reader) error) bool {
+		f, err := os.Open(s.path(name))
+		if err != nil {
+			return false
+		}
+		defer f.Close()
+		return use(f) == nil
+	}
+	// Its pieces have to be sealed for the key that will sign it.
+	alone := Open(r.store, r.fleet, r.group, r.key.Alone())
+	ok = read(manifestFile, func(f io.Reader) error { return alone.readSigned(manifestFile, bufio.NewReader(f), &m) })
+	for _, p := range m.pieces() {
+		ok = ok && read(p.Name, func(f io.Reader) error {
+			sum := newSumming()
+			_, err := io.Copy(sum, f)
+			return errors.Join(err, sum.check(p.Name, p))
+		})
+	}
+	return m, ok
+}

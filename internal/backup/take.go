@@ -1,0 +1,218 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"runtime"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/rdb"
+	"github.com/redfleet/redfleet/internal/shards"
+)
+
+// Group is what a backup is taken of.
+type Group struct {
+	Spec    fleet.GroupSpec
+	ID      string
+	Servers shards.Servers
+}
+
+// TakeOptions say how. Only Spool is needed.
+type TakeOptions struct {
+	// Spool is a folder of the local disk with room for the whole backup, compressed. All groups can have the same.
+	Spool string
+	// Rate is how many bytes a second go to the store at most; 0 is no limit.
+	Rate int64
+	// Patience is how long a store that fails is tried again; 0 is a minute.
+	Patience time.Duration
+	// PieceSize is how much a piece holds; 0 is 64 MiB.
+	PieceSize int64
+	// Gently has the threads that compress run only on a core that nobody else wants. It is not for a daemon: on a
+	// busy machine its garbage collector would wait for these threads, and all else with it.
+	Gently bool
+	// Progress is called often, also by several goroutines at once.
+	Progress func(Progress)
+}
+
+// Progress is how far a backup has come, in bytes. Total is 0 where it is not known.
+type Progress struct {
+	Stage       Stage
+	Done, Total int64
+}
+
+// Stage is what a backup is doing, in words.
+type Stage string
+
+// The stages.
+const (
+	Waiting  Stage = "waiting for another backup of this group on this machine"
+	Resuming Stage = "sending the rest of an earlier backup"
+	Reading  Stage = "reading from replicas"
+	Sending  Stage = "sending"
+	Retrying Stage = "the store fails; trying again"
+)
+
+func (o TakeOptions) tell(stage Stage, done, total int64) {
+	if o.Progress != nil {
+		o.Progress(Progress{stage, done, total})
+	}
+}
+
+// Take makes a backup of a moment after it was called. One that an earlier run had not sent whole is sent first.
+//
+// It is whole on the local disk before any of it is sent, so the store has no say in how long a replica's fork lives.
+func (r *Repo) Take(ctx context.Context, g Group, o TakeOptions) (Manifest, error) {
+	s, err := r.openSpool(ctx, o.Spool, "backup", func() { o.tell(Waiting, 0, 0) })
+	if err != nil {
+		return Manifest{}, err
+	}
+	defer s.close()
+	if earlier, ok := r.spooled(s); ok {
+		if err := r.send(ctx, s, earlier, Resuming, o); err != nil {
+			return Manifest{}, err
+		}
+	}
+	if err := r.Effects.Do(ctx, LabelClear, s.clear); err != nil {
+		return Manifest{}, err
+	}
+	m := Manifest{ID: newID(time.Now()), Fleet: r.fleet, Group: r.group, GroupID: g.ID, Spec: public(g.Spec)}
+	// Nobody forks for a store that is not there.
+	if _, err := r.stored(ctx, m.ID, o); err != nil {
+		return Manifest{}, err
+	}
+	if err = r.capture(ctx, g.Servers, s.dir, &m, o); err == nil {
+		err = r.Effects.Do(ctx, LabelReady, func(context.Context) error { return r.ready(s, m) })
+	}
+	if err != nil {
+		_ = r.Effects.Do(ctx, LabelClear, s.clear) // else the next run does
+		return Manifest{}, err
+	}
+	if err := r.send(ctx, s, m, Sending, o); err != nil {
+		return Manifest{}, err
+	}
+	return m, r.Effects.Do(ctx, LabelClear, s.clear)
+}
+
+// capture has all replicas begin their snapshots, and then sets the moment: each shard's stream leads to it.
+func (r *Repo) capture(ctx context.Context, servers shards.Servers, dir string, m *Manifest, o TakeOptions) error {
+	g, err := find(ctx, servers)
+	if err != nil {
+		return err
+	}
+	defer g.close()
+	sources, _, err := g.sources(ctx)
+	if err != nil {
+		return err
+	}
+	m.Shards = make([]Shard, len(sources))
+	c := &capture{Repo: r, o: o, group: g, dir: dir, begun: make(chan struct{}, len(sources)), known: make(chan struct{})}
+	all, ctx := errgroup.WithContext(ctx)
+	for i := range sources {
+		all.Go(func() error { return c.shard(ctx, i, sources[i][0], &m.Shards[i]) })
+	}
+	all.Go(func() error { return c.moment(ctx, m) })
+	return all.Wait()
+}
+
+type capture struct {
+	*Repo
+	o     TakeOptions
+	group *live
+	dir   string
+	read  atomic.Int64
+	// begun hears of each snapshot. Known is closed when the manifest has the moment.
+	begun, known chan struct{}
+}
+
+func (c *capture) moment(ctx context.Context, m *Manifest) error {
+	for range m.Shards {
+		select {
+		case <-c.begun:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return c.Effects.Do(ctx, LabelPause, func(ctx context.Context) error {
+		points, at, err := c.group.instant(ctx)
+		if err != nil {
+			return err
+		}
+		m.At = at.UTC()
+		for i, position := range c.group.point(0, points).Shards {
+			s := &m.Shards[i]
+			s.Position, s.Keys, s.Expiring, s.Fading = position, points[i].Keys, points[i].Expiring, points[i].Fading
+		}
+		close(c.known)
+		return nil
+	})
+}
+
+func (c *capture) shard(ctx context.Context, i int, source candidate, s *Shard) error {
+	var l *link
+	err := c.Effects.Do(ctx, LabelSync, func(ctx context.Context) (err error) {
+		l, err = c.group.connect(ctx, source.server, Position{})
+		return err
+	})
+	if l != nil {
+		defer l.close()
+	}
+	if err != nil {
+		return err
+	}
+	c.begun <- struct{}{}
+	s.Source, s.Engine, s.Version, s.BaseOffset = source.server.Addr(), source.Engine, source.Version, l.offset
+	return c.Effects.Do(ctx, LabelSpool, func(ctx context.Context) error {
+		if err := c.base(l, i, s); err != nil {
+			return l.fail(err)
+		}
+		select {
+		case <-c.known:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		if s.ReplID != l.replID || s.Offset < l.offset {
+			return fmt.Errorf("%w: %s does not follow the one that was asked for the moment", shards.ErrUnsettled, s.Source)
+		}
+		tail := sieve{out: c.packer(i, "tail")}
+		sifted := tail.sift(&l.stream, s.Offset)
+		s.Tail, err = tail.take()
+		return l.fail(cmp.Or(sifted, err))
+	})
+}
+
+func (c *capture) packer(shard int, kind string) *packer {
+	return &packer{key: c.key, dir: c.dir, name: fmt.Sprintf("%d.%s", shard, kind), most: cmp.Or(c.o.PieceSize, 64<<20)}
+}
+
+func (c *capture) base(l *link, i int, s *Shard) error {
+	if c.o.Gently {
+		// The thread ends with this goroutine. As the snapshot comes no faster than it is read, the fork yields too.
+		runtime.LockOSThread()
+		_ = unix.SchedSetAttr(0, &unix.SchedAttr{Policy: unix.SCHED_IDLE}, 0) // it is as good a backup without
+	}
+	const longestHead = 4 << 10
+	var head []byte
+	out := c.packer(i, "base")
+	copied := l.snapshot(writer(func(b []byte) (int, error) {
+		head = append(head, b[:min(len(b), longestHead-len(head))]...)
+		c.o.tell(Reading, c.read.Add(int64(len(b))), 0)
+		return out.Write(b)
+	}))
+	pieces, err := out.take()
+	if err = cmp.Or(copied, err); err != nil {
+		return err
+	}
+	aux, err := rdb.Head(head)
+	s.Base, s.RDB, s.DB = pieces, aux.Version, aux.DB
+	return err
+}
+
+type writer func([]byte) (int, error)
+
+func (w writer) Write(b []byte) (int, error) { return w(b) }

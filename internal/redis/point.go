@@ -1,0 +1,75 @@
+package redis
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// BackupHost is the address that a backup announces when it poses as a replica. No such name resolves, so no sentinel
+// takes it for a server (sentinel.c, createSentinelAddr), and Info leaves it out of Replicas.
+const BackupHost = "redfleet-backup.invalid"
+
+// Point is a server in one instant, since it is all from one INFO.
+type Point struct {
+	// Info has nothing of the server's settings.
+	Info
+	// Oldest is the offset of the first byte in the backlog; 0 without one.
+	Oldest int64
+	// Fading are the keys with fields that expire.
+	Fading int64
+}
+
+// Point looks at the server. With a pause above 0 it is PauseWrites first, in the same round trip.
+func (s *Server) Point(ctx context.Context, pause time.Duration) (Point, error) {
+	commands := [][]any{command("CLIENT", "PAUSE", pause.Milliseconds(), "WRITE"), command("INFO")}
+	if pause <= 0 {
+		commands = commands[1:]
+	}
+	replies, err := s.pipeline(ctx, commands...)
+	if err != nil {
+		return Point{}, err
+	}
+	var all string
+	for i, r := range replies {
+		if all, err = r.Text(); err != nil {
+			return Point{}, s.fail(text(commands[i][0]), err)
+		}
+	}
+	p := Point{Info: Info{GoodReplicas: notCounted}}
+	lines(all, func(key, value string) {
+		p.take(key, value)
+		if key == "repl_backlog_first_byte_offset" {
+			p.Oldest = number(value)
+		}
+		if numbered(key, "db") {
+			of := FieldsOf(value)
+			p.Fading += number(of["subexpiry"]) + number(of["keys_with_volatile_items"])
+		}
+	})
+	p.settle()
+	return p, nil
+}
+
+// Owns gives the slots of a master in a cluster, and whether any come or go. The point tells its engine: a question
+// that it does not know would count among its errors.
+func (s *Server) Owns(ctx context.Context, p Point) (slots fleet.Slots, moving bool, err error) {
+	view, _, err := s.Cluster(ctx)
+	if err != nil || len(view.Open()) > 0 {
+		return view.Self().Slots, true, err
+	}
+	major, rest, _ := strings.Cut(p.Version, ".")
+	minor, _, _ := strings.Cut(rest, ".")
+	way, question := BySource, command("CLUSTER", "GETSLOTMIGRATIONS")
+	if p.Engine == fleet.EngineRedis {
+		way, question = ByTarget, command("CLUSTER", "MIGRATION", "STATUS", "ALL")
+	}
+	if number(major) >= 9 || way == ByTarget && number(major) == 8 && number(minor) >= 4 {
+		var reply any
+		reply, err = s.do(ctx, question...)
+		moving = unended(way, items(reply))
+	}
+	return view.Self().Slots, moving, err
+}
