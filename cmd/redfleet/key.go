@@ -22,12 +22,17 @@ const copyKey = `each machine of the fleet, and to wherever operators keep the k
   systemctl try-restart redfleet-agent redfleet-coordinator
 `
 
+// keepOldKey is said wherever the old key is about to go: a store is not the fleet's to seal anew.
+const keepOldKey = "backups made so far stay sealed for the old key: keep a file with it for as long as you keep them, and name it with --old-key"
+
 func newKey() *cobra.Command {
 	cmd := family(&cobra.Command{
 		Use:   "key",
 		Short: "Rotate the fleet's key",
 		Long: `The fleet's key opens the groups' passwords. It is rotated in three steps, and after the first and the last one you copy
-a file to each machine: redfleet never sends a key anywhere. No server or sentinel is touched, and no password changes.`,
+a file to each machine: redfleet never sends a key anywhere. No server or sentinel is touched, and no password changes.
+
+Backups stay sealed for the key of their time. Keep the old key for as long as you keep them.`,
 		Example: `  redfleet key new both.key                  # copy it to each machine
   redfleet key rotate --key both.key --wait
   redfleet key drop new.key --key both.key   # copy it to each machine`,
@@ -112,7 +117,7 @@ func newKeyDrop() *cobra.Command {
 		Long: `Writes the new key alone into FILE. It refuses while a secret in Consul, or one on a node's disk, may be sealed for the
 old key. Nothing of the fleet is changed.`,
 		Example: `  redfleet key drop new.key`,
-	}, "only the new key", "who has the old key may have the passwords: redfleet credentials rotate GROUP", func(e *editor, key secret.Key, secrets []fleet.Secret, without []string) (secret.Key, error) {
+	}, "only the new key", keepOldKey+"\nwho has the old key may have the passwords: redfleet credentials rotate GROUP", func(e *editor, key secret.Key, secrets []fleet.Secret, without []string) (secret.Key, error) {
 		if len(key.Recipients()) == 1 {
 			return key, errors.New("the key file holds one key; name the one that redfleet key new wrote with --key")
 		}
@@ -167,6 +172,7 @@ func (r *rotator) rekey(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+	fmt.Fprintln(cmd.ErrOrStderr(), "note: "+keepOldKey)
 	question := fmt.Sprintf("The passwords of %s are sealed for the key %s. Do this?", count(len(secrets), "group"), key.Newest())
 	return r.ask(cmd, e, question, r.request(who(cmd.Context()), fleet.RequestRekey, slices.Sorted(maps.Keys(e.now.Groups))), spec)
 }

@@ -19,7 +19,7 @@ type BackupSpec struct {
 	// A backup stays while it is one of the newest Keep, or younger than KeepFor.
 	Keep    int    `toml:"keep,omitzero" json:"keep,omitempty"`
 	KeepFor Period `toml:"keep_for,omitzero" json:"keep_for,omitempty"`
-	// Rate is the most that is read of the servers; 0 is no limit.
+	// Rate is the most that is sent to the store; 0 is no limit.
 	Rate Rate `toml:"rate,omitzero" json:"rate,omitempty"`
 	// Log: every write is kept too, for a restore to the second.
 	Log bool `toml:"log,omitempty" json:"log,omitempty"`

@@ -1,0 +1,137 @@
+package main
+
+import (
+	"cmp"
+	"encoding"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/redfleet/redfleet/internal/backup"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/view"
+)
+
+// backupFlags are those of `redfleet backup GROUP`.
+type backupFlags struct {
+	conn      connection
+	out       output
+	to, spool string
+	rate      fleet.Rate
+}
+
+func newBackup() *cobra.Command {
+	var f backupFlags
+	cmd := &cobra.Command{
+		Use:   "backup GROUP",
+		Short: "Back a group up; list, prove and expire its backups",
+		Long: `Takes the group's data from replicas that are in step, and puts it into a store: compressed, and sealed with the fleet's
+key. No master forks, so a group without such a replica is refused. All shards of a cluster are taken at one moment,
+for which their writes wait for some hundredths of a second.
+
+The backup is whole on this machine's disk before it is sent. Where sending is cut, the next run sends the rest first.
+
+Exit codes: 0 it is in the store · 1 it is not · 6 Consul cannot be reached.`,
+		Example: `  redfleet backup main                     # into the store that the spec names
+  redfleet backup main --to /mnt/backups
+  redfleet backup main --to s3://backups/redis --rate 20MB
+  redfleet backup list main`,
+		Args:              args("GROUP"),
+		ValidArgsFunction: completeGroups(&f.conn),
+		RunE:              func(cmd *cobra.Command, args []string) error { return f.run(cmd, args[0]) },
+	}
+	f.conn.flags(cmd)
+	f.conn.keyFlag(cmd)
+	f.out.flag(cmd)
+	cmd.Flags().StringVar(&f.to, "to", "", "`STORE` that it goes to: "+storeForms)
+	cmd.Flags().Var(textValue{&f.rate}, "rate", "send at most so many `BYTES` a second, as 20MB (else what the spec says)")
+	cmd.Flags().StringVar(&f.spool, "spool", "", "`DIR` where it waits until it is sent (else redfleet/spool in your cache folder)")
+	cmd.AddCommand(newBackupList(), newBackupExpire())
+	return cmd
+}
+
+func (f *backupFlags) run(cmd *cobra.Command, group string) error {
+	ctx, began := cmd.Context(), time.Now()
+	g, err := f.conn.openGroup(ctx, group)
+	if err != nil {
+		return err
+	}
+	where := cmp.Or(f.to, g.spec.Backup.To)
+	if where == "" {
+		return usagef("the spec names no store for group %q; name one with --to: %s", group, storeKinds)
+	}
+	if !cmd.Flags().Changed("rate") {
+		f.rate = g.spec.Backup.Rate
+	}
+	if f.spool == "" {
+		cache, err := os.UserCacheDir()
+		if err != nil {
+			return usagef("%w; name a folder where the backup can wait until it is sent with --spool", err)
+		}
+		f.spool = filepath.Join(cache, "redfleet", "spool")
+	}
+	s, err := openStore(ctx, where)
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	m, err := backup.Open(s, g.name, group, g.key).Take(ctx, backup.Group{Spec: g.spec, ID: string(g.record.ID), Servers: g.servers},
+		backup.TakeOptions{Spool: f.spool, Rate: int64(f.rate), Gently: true, Progress: backupProgress(cmd.ErrOrStderr())})
+	if err != nil {
+		return fmt.Errorf("no backup was made: %w", err)
+	}
+	if f.out.json() {
+		return writeJSON(cmd.OutOrStdout(), m)
+	}
+	return view.Backup(cmd.OutOrStdout(), m, s.String(), time.Since(began))
+}
+
+// backupProgress says at once what is not usual, and then every few seconds how far it is.
+func backupProgress(w io.Writer) func(backup.Progress) {
+	const every = 3 * time.Second
+	var mu sync.Mutex
+	said, told := time.Now(), map[backup.Stage]bool{backup.Reading: true, backup.Sending: true}
+	return func(p backup.Progress) {
+		mu.Lock()
+		defer mu.Unlock()
+		if told[p.Stage] && time.Since(said) < every {
+			return
+		}
+		said, told[p.Stage] = time.Now(), true
+		switch {
+		case p.Total > 0:
+			fmt.Fprintf(w, "%s: %s of %s\n", p.Stage, view.Bytes(p.Done), view.Bytes(p.Total))
+		case p.Done > 0:
+			fmt.Fprintf(w, "%s: %s\n", p.Stage, view.Bytes(p.Done))
+		default:
+			fmt.Fprintln(w, p.Stage)
+		}
+	}
+}
+
+// textValue is a flag that is written as the spec writes it.
+type textValue struct {
+	value interface {
+		encoding.TextUnmarshaler
+		fmt.Stringer
+	}
+}
+
+// String is empty for a value that is zero, so that the help names no default.
+func (v textValue) String() string {
+	if text := v.value.String(); text[0] != '0' {
+		return text
+	}
+	return ""
+}
+
+// Set reads it.
+func (v textValue) Set(text string) error { return v.value.UnmarshalText([]byte(text)) }
+
+// Type is the word in the help text.
+func (textValue) Type() string { return "string" }

@@ -1,0 +1,104 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/redfleet/redfleet/internal/backup"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/store"
+)
+
+const (
+	storeKinds = "a folder, s3://… or ssh://…"
+	storeForms = storeKinds + " (else the one in the spec)"
+)
+
+// openStore also takes a folder as a shell has it, from the current one on.
+func openStore(ctx context.Context, where string) (_ store.Store, err error) {
+	if !strings.Contains(where, ":") && !filepath.IsAbs(strings.TrimSpace(where)) {
+		if where, err = filepath.Abs(where); err != nil {
+			return nil, err
+		}
+	}
+	return store.Open(ctx, where, store.Access{})
+}
+
+// archive is the way to a group's backups, for the verbs that read them. With --from it needs no Consul.
+type archive struct {
+	conn    connection
+	from    string
+	oldKeys []string
+}
+
+func (a *archive) flags(cmd *cobra.Command) {
+	a.conn.flags(cmd)
+	a.conn.keyFlag(cmd)
+	cmd.ValidArgsFunction = completeGroups(&a.conn)
+	cmd.Flags().StringVar(&a.from, "from", "", "`STORE` of the backups: "+storeForms)
+	cmd.Flags().StringArrayVar(&a.oldKeys, "old-key", nil, "`FILE` with a key that the fleet had before, for backups of that time; can be repeated")
+}
+
+// groupBackups is what a store has of a group. Close the store.
+type groupBackups struct {
+	*backup.Repo
+	store store.Store
+	fleet string
+}
+
+func (a *archive) open(ctx context.Context, group string) (b groupBackups, err error) {
+	if !fleet.ValidName(group) {
+		return b, usagef("%q cannot be the name of a group; names are lower-case letters, digits and hyphens", group)
+	}
+	key, err := a.key()
+	if err != nil {
+		return b, err
+	}
+	if b.fleet, err = a.conn.fleetName(); err != nil {
+		return b, err
+	}
+	where := a.from
+	if where == "" {
+		spec, err := a.spec(ctx, group)
+		if err != nil {
+			return b, fmt.Errorf("%w; with --from no spec is needed", err)
+		}
+		if where = spec.To; where == "" {
+			return b, usagef("the spec names no store for group %q; name one with --from: %s", group, storeKinds)
+		}
+	}
+	if b.store, err = openStore(ctx, where); err != nil {
+		return b, err
+	}
+	b.Repo = backup.Open(b.store, b.fleet, group, key)
+	return b, nil
+}
+
+// key is the fleet's, with the old ones.
+func (a *archive) key() (secret.Key, error) {
+	key, err := a.conn.loadKey()
+	for _, path := range a.oldKeys {
+		if err != nil {
+			break
+		}
+		var old secret.Key
+		old, err = secret.LoadKey(path)
+		key = key.With(old)
+	}
+	return key, err
+}
+
+// spec is what the fleet's spec says of the group's backups.
+func (a *archive) spec(ctx context.Context, group string) (fleet.BackupSpec, error) {
+	w, err := a.conn.loadGroup(ctx, group)
+	if err != nil || w.world.Spec == nil {
+		return fleet.BackupSpec{}, err
+	}
+	g, _ := w.world.Spec.Spec.Group(group)
+	return g.Backup, nil
+}

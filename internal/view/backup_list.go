@@ -1,0 +1,58 @@
+package view
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+
+	"github.com/redfleet/redfleet/internal/backup"
+)
+
+// Backup tells of one that was just made.
+func Backup(w io.Writer, m backup.Manifest, store string, took time.Duration) error {
+	var sources []string
+	for _, s := range m.Shards {
+		sources = append(sources, s.Source.String())
+	}
+	stored, plain := m.Size()
+	_, err := fmt.Fprintf(w, "backup %s of %s/%s is in %s, after %s\n  %s as of %s, %s (%s unpacked), from %s\n", m.ID, m.Fleet, m.Group, store, Age(took),
+		counted(int(m.Keys()), "key"), m.At.Format(time.RFC3339), Bytes(stored), Bytes(plain), strings.Join(sources, ", "))
+	return err
+}
+
+// Backups writes what a store has of a group.
+func Backups(w io.Writer, group, store string, l backup.Listing, now time.Time, s Style) error {
+	if len(l.Backups) == 0 {
+		_, err := fmt.Fprintf(w, "%s has no backup of %s\n", store, group)
+		return err
+	}
+	t := newTable(s, "backup", "moment", "age", "keys", "shards", "size", "engine", "state")
+	var problems []string
+	for _, e := range l.Backups {
+		row := table.Row{e.ID, e.At.Format(time.RFC3339), Age(now.Sub(e.At)), "", "", Bytes(e.Size), "", "not proven"}
+		if m := e.Manifest; m != nil {
+			row[3], row[4], row[6] = fmt.Sprint(m.Keys()), fmt.Sprint(len(m.Shards)), m.Shards[0].Engine+" "+m.Shards[0].Version
+		}
+		switch {
+		case e.Problem != "":
+			row[7], problems = s.bad("unusable"), append(problems, e.Problem)
+		case e.Proven():
+			row[7] = s.good("proven " + Age(now.Sub(e.Proof.At)) + " ago")
+		case e.Proof != nil:
+			row[7], problems = s.bad("proof failed"), append(problems, e.ID+": "+e.Proof.Problem)
+		}
+		t.AppendRow(row)
+	}
+	lines := append([]string{fmt.Sprintf("%s in %s", s.bold(group), store), t.Render()}, problems...)
+	if len(l.Windows) == 0 {
+		return writeLines(w, "", strings.Join(append(lines, "", "no log goes on from these: each restores its own moment only"), "\n"))
+	}
+	windows := newTable(s, "from", "to", "length")
+	for _, span := range l.Windows {
+		windows.AppendRow(table.Row{span.From.Format(time.RFC3339), span.To.Format(time.RFC3339), (span.To.Sub(span.From) + time.Second).String()})
+	}
+	return writeLines(w, "", strings.Join(append(lines, "", "the log ("+Bytes(l.LogSize)+") restores each second", windows.Render()), "\n"))
+}
