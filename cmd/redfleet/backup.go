@@ -51,7 +51,7 @@ Exit codes: 0 it is in the store · 1 it is not · 6 Consul cannot be reached.`,
 	cmd.Flags().StringVar(&f.to, "to", "", "`STORE` that it goes to: "+storeForms)
 	cmd.Flags().Var(textValue{&f.rate}, "rate", "send at most so many `BYTES` a second, as 20MB (else what the spec says)")
 	cmd.Flags().StringVar(&f.spool, "spool", "", "`DIR` where it waits until it is sent (else redfleet/spool in your cache folder)")
-	cmd.AddCommand(newBackupList(), newBackupExpire())
+	cmd.AddCommand(newBackupList(), newBackupVerify(), newBackupExpire())
 	return cmd
 }
 

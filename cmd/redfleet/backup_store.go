@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
@@ -34,6 +35,8 @@ type archive struct {
 	conn    connection
 	from    string
 	oldKeys []string
+	// fleet is whose backups they are, where that is another one.
+	fleet string
 }
 
 func (a *archive) flags(cmd *cobra.Command) {
@@ -62,6 +65,7 @@ func (a *archive) open(ctx context.Context, group string) (b groupBackups, err e
 	if b.fleet, err = a.conn.fleetName(); err != nil {
 		return b, err
 	}
+	b.fleet = cmp.Or(a.fleet, b.fleet)
 	where := a.from
 	if where == "" {
 		spec, err := a.spec(ctx, group)

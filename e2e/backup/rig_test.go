@@ -51,7 +51,7 @@ func report(t *testing.T, name string, lost int, format string, args ...any) {
 	}
 }
 
-// rig is a fleet on the nodes n1 to n3, an empty folder for its backups, and its operator.
+// rig is a fleet on the nodes n1 to n3, and n4 where a group has it, an empty folder for its backups, and its operator.
 type rig struct {
 	*fleettest.Fleet
 	t           *testing.T
@@ -68,10 +68,11 @@ func sentinelGroup(name string, port int) string {
 		name, port, port+20000)
 }
 
-// clusterGroup has one replica for each shard, and takes up to five ports from this one on.
+// clusterGroup has three or four shards on as many nodes, each with a replica. It takes this port and the next.
 func clusterGroup(name string, port, shards int) string {
-	return fmt.Sprintf("[[group]]\nname = %q\ntopology = \"cluster\"\nnodes = [\"n1\", \"n2\", \"n3\"]\nport = %d\nshards = %d\ninstances = 5\ncluster = { node_timeout = \"2s\" }\n",
-		name, port, shards)
+	nodes := strings.Join([]string{`"n1"`, `"n2"`, `"n3"`, `"n4"`}[:shards], ", ")
+	return fmt.Sprintf("[[group]]\nname = %q\ntopology = \"cluster\"\nnodes = [%s]\nport = %d\nshards = %d\ninstances = 2\ncluster = { node_timeout = \"2s\" }\n",
+		name, nodes, port, shards)
 }
 
 // newRig returns once the groups are verified.
@@ -80,8 +81,10 @@ func newRig(t *testing.T, groups ...string) *rig {
 	_, consul := fleettest.StandIn(t)
 	r := &rig{Fleet: fleettest.New(t, &nets, consul), t: t, store: t.TempDir(), temp: t.TempDir(), agents: map[int]*fleettest.Daemon{}}
 	r.coordinator = r.StartCoordinator(1, nil)
-	for i := 1; i <= 3; i++ {
-		r.agents[i] = r.StartAgent(i, nil)
+	for i := 1; i <= 4; i++ {
+		if i < 4 || strings.Contains(strings.Join(groups, ""), `"n4"`) {
+			r.agents[i] = r.StartAgent(i, nil)
+		}
 	}
 	r.apply(groups...)
 	return r

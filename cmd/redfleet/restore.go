@@ -1,0 +1,215 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+	"github.com/spf13/cobra"
+
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/keycopy"
+	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/restore"
+	"github.com/redfleet/redfleet/internal/view"
+)
+
+// restoreFlags are those of `redfleet restore`.
+type restoreFlags struct {
+	archive
+	scratchFlags
+	out                   output
+	of, id, to, overwrite string
+	nodes                 []string
+	yes, dryRun           bool
+}
+
+// restoreDocument is what it writes with -o json.
+type restoreDocument struct {
+	Group string `json:"group"`
+	restore.Plan
+	// Result is there once the group is restored.
+	Result *restore.Result `json:"result,omitempty"`
+}
+
+func newRestore() *cobra.Command {
+	var f restoreFlags
+	cmd := &cobra.Command{
+		Use:   "restore GROUP",
+		Short: "Bring a backup, a second of its log, or data files into a group",
+		Long: `Has a scratch server on this machine load the data, and copies its keys into the group's masters. So a backup fits any
+topology and any number of shards. --from is a store, an RDB file, or an append-only file or folder.
+
+All is checked before the group is touched: checksums, that it loads, that the group's engine reads it, that its maxmemory
+holds it. A group that has anything which the restore would remove has to be named once more: by typing its name, or with
+--overwrite. Stop its clients first: meanwhile they see only a part of the data, and their writes can be overwritten.
+
+A restore that was cut is finished by running it again. It ends by comparing every key.
+
+Exit codes: 0 restored, or shown by --dry-run · 1 refused, or cut · 2 the group was not named · 3 restored, and keys differ
+from the backup's · 5 another restore or import fills the group · 6 Consul cannot be reached.`,
+		Example: `  redfleet restore copy --of main --to 12:03:17 --nodes n1,n2,n3   # into a new group, made like main
+  redfleet restore main --to "2026-12-26 12:03:17" --dry-run        # what would be lost?
+  redfleet restore main --backup 20261226T0300 --overwrite main
+  redfleet restore main --from s3://backups/redis --of shop/main --old-key shop.key
+  redfleet restore main --from dump.rdb`,
+		Args: args("GROUP"),
+	}
+	cmd.RunE = audited(func(cmd *cobra.Command, args []string) error { return f.run(cmd, args[0]) })
+	f.archive.flags(cmd)
+	engineFlags(cmd, &f.where)
+	f.out.flag(cmd)
+	flags := cmd.Flags()
+	flags.Lookup("from").Usage = "`WHERE` the data is: an RDB file, an append-only file or folder, or a store: " + storeForms
+	flags.Lookup("old-key").Usage = "`FILE` with the key that sealed the backup: another fleet's, or an earlier one; can be repeated"
+	flags.StringVar(&f.of, "of", "", "`[FLEET/]GROUP` whose backup it is (else the group that is restored)")
+	flags.StringVar(&f.id, "backup", "", "`ID` of the backup, or its beginning (else the newest that serves)")
+	flags.StringVar(&f.to, "to", "", "`TIME` before which all writes are kept, as 12:03:17 or \"2026-12-26 12:03:17 UTC\" (else the backup's own moment)")
+	flags.StringVar(&f.overwrite, "overwrite", "", "`GROUP` once more: its data is to be removed")
+	flags.StringSliceVar(&f.nodes, "nodes", nil, "`NODES` on which the group is made like the backup's, where the spec lacks it")
+	flags.BoolVar(&f.yes, "yes", false, "make that group without asking; it does not agree to the loss of data")
+	flags.BoolVar(&f.dryRun, "dry-run", false, "check everything, show what would be lost, and change nothing")
+	return cmd
+}
+
+func (f *restoreFlags) run(cmd *cobra.Command, group string) error {
+	ctx, began, say := cmd.Context(), time.Now(), cmd.ErrOrStderr()
+	if f.overwrite != "" && f.overwrite != group {
+		return usagef("--overwrite names %q, and the group that is restored is %q", f.overwrite, group)
+	}
+	defer lostOutput()()
+	o, err := f.options(cmd)
+	if err != nil {
+		return err
+	}
+	source, err := f.source(cmd, group)
+	if err != nil {
+		return unchanged(err)
+	}
+	defer source.close()
+	if err := f.ensure(cmd, group, source.spec); err != nil {
+		return err
+	}
+	g, err := f.conn.openGroup(ctx, group)
+	if err != nil {
+		return err
+	}
+	r, err := restore.Prepare(ctx, source.Source, g.servers, o)
+	if err != nil {
+		return unchanged(err)
+	}
+	defer r.Close()
+	doc, shown := restoreDocument{Group: group, Plan: r.Plan}, cmd.OutOrStdout()
+	if f.out.json() {
+		shown = say
+	}
+	view.RestorePlan(shown, group, r.Plan, time.Now().In(source.zone))
+	if f.dryRun {
+		fmt.Fprintln(shown, "nothing was changed: --dry-run")
+		return f.document(cmd, doc)
+	}
+	named := f.overwrite != ""
+	if !named && r.Lost.Any() {
+		if named = f.askName(cmd, group); !named {
+			return errors.Join(f.document(cmd, doc), notNamed(restore.ErrNotNamed, group))
+		}
+	}
+	what := fmt.Sprintf("%s, as of %s", r.Source, r.At.UTC().Format(time.RFC3339))
+	if err := f.event(ctx, group, "a restore begins", what); err != nil {
+		return unchanged(err)
+	}
+	done, err := r.Run(ctx, named)
+	if err != nil {
+		return f.failed(cmd, group, what, err)
+	}
+	if err := f.event(ctx, group, fmt.Sprintf("restored: %s", count(int(done.Keys), "key")), what); err != nil {
+		fmt.Fprintf(say, "warning: it is done, and missing in redfleet events: %v\n", err)
+	}
+	doc.Result = &done
+	view.Restored(shown, group, done, time.Since(began))
+	if err := f.document(cmd, doc); err != nil || done.Compared.Differing() == 0 {
+		return err
+	}
+	return &exitError{exitCheckFailed, fmt.Errorf("every key was written, and %d differ by now, as when clients write meanwhile; "+
+		"for exactly the backup's data stop them, and restore with --overwrite %s", done.Compared.Differing(), group)}
+}
+
+func (f *restoreFlags) failed(cmd *cobra.Command, group, what string, err error) error {
+	switch {
+	case errors.Is(err, restore.ErrNotNamed):
+		_ = f.event(cmd.Context(), group, "the restore was refused: clients have written since it was checked", what) // the refusal says it too
+		return notNamed(fmt.Errorf("%w: clients have written just now", err), group)
+	case !errors.Is(err, restore.ErrCut):
+		_ = f.event(cmd.Context(), group, "the restore ended before it changed anything", what)
+		return unchanged(err)
+	}
+	_ = f.event(cmd.Context(), group, "the restore was cut: the group holds only a part of the data", what)
+	return fmt.Errorf("%w; run the same command again to finish it", err)
+}
+
+func unchanged(err error) error {
+	if errors.Is(err, keycopy.ErrClaimed) {
+		err = &exitError{exitLocked, err}
+	}
+	return fmt.Errorf("nothing was changed: %w", err)
+}
+
+func notNamed(err error, group string) error {
+	return &exitError{exitPending, fmt.Errorf("nothing was changed: %w; agree to that with --overwrite %s, or restore into a new group "+
+		"beside it: redfleet restore NEW --of %s --nodes …", err, group, group)}
+}
+
+// askName asks nobody who has said not to be asked.
+func (f *restoreFlags) askName(cmd *cobra.Command, group string) bool {
+	if f.yes || f.out.json() {
+		return false
+	}
+	fmt.Fprint(cmd.ErrOrStderr(), "Type the group's name to remove its data: ")
+	named := typed(bufio.NewReader(cmd.InOrStdin()), group)
+	if !isTerminal(cmd.InOrStdin()) {
+		fmt.Fprintln(cmd.ErrOrStderr())
+	}
+	return named
+}
+
+func (f *restoreFlags) document(cmd *cobra.Command, doc restoreDocument) error {
+	if !f.out.json() {
+		return nil
+	}
+	return writeJSON(cmd.OutOrStdout(), doc)
+}
+
+// event is written after ^C too.
+func (f *restoreFlags) event(ctx context.Context, group, what, why string) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
+	defer cancel()
+	name, client, err := f.conn.open()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	value, err := records.Encode(fleet.Event{At: time.Now(), Who: who(ctx), Group: group, What: what, Why: why})
+	if err == nil {
+		_, err = client.Txn(ctx, consul.Create(fleet.KeysOf(name).Event(ulid.Make().String()), value))
+	}
+	return err
+}
+
+// stages says every few seconds what goes on.
+func stages(w io.Writer) func(what string, share float64) {
+	said := time.Now()
+	return func(what string, share float64) {
+		if time.Since(said) < 3*time.Second {
+			return
+		}
+		if said = time.Now(); share > 0 {
+			what += fmt.Sprintf(": %.0f%%", 100*share)
+		}
+		fmt.Fprintln(w, what)
+	}
+}

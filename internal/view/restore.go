@@ -1,0 +1,57 @@
+package view
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/restore"
+)
+
+// RestorePlan says what is restored, in now's zone, and what the group would lose.
+func RestorePlan(w io.Writer, group string, p restore.Plan, now time.Time) {
+	fmt.Fprintf(w, "%s: %s as of %s, %s ago\n", p.Source, keys(p.Keys), p.At.In(now.Location()).Format(restore.Shown), Age(now.Sub(p.At)))
+	if p.Partial != "" {
+		fmt.Fprintf(w, "  warning: it was written during %s, and holds only a part of that\n", p.Partial)
+	}
+	if p.Unfinished != "" {
+		fmt.Fprintf(w, "group %s is in the middle of %s\n", group, p.Unfinished)
+	}
+	switch lost := p.Lost; {
+	case lost.Any():
+		fmt.Fprintf(w, "group %s has %s; what it got since that moment would be lost:\n", group, keys(p.Held))
+		if lost.Absent+lost.Changed > 0 {
+			var some []string
+			for _, k := range lost.Examples {
+				some = append(some, k.String())
+			}
+			fmt.Fprintf(w, "  %s would be removed, and %d set back, among them %s\n", keys(lost.Absent), lost.Changed, strings.Join(some, ", "))
+		}
+		if len(lost.Functions) > 0 {
+			fmt.Fprintf(w, "  these libraries of functions would be removed or set back: %q\n", lost.Functions)
+		}
+	case p.Held > 0:
+		fmt.Fprintf(w, "group %s has %s, and nothing that would be lost\n", group, keys(p.Held))
+	default:
+		fmt.Fprintf(w, "group %s is empty\n", group)
+	}
+	if p.Writes > 0 {
+		fmt.Fprintf(w, "  warning: clients are writing to it (%d changes just now); what they write during the restore can be overwritten\n", p.Writes)
+	}
+}
+
+// Restored says how a restore ended.
+func Restored(w io.Writer, group string, r restore.Result, took time.Duration) {
+	fmt.Fprintf(w, "restored in %s: group %s has %s, and so have its replicas\n  compared: %s\n", Age(took), group, keys(r.Keys), r.Compared)
+	if r.Expired > 0 {
+		fmt.Fprintf(w, "  %s had expired since\n", keys(r.Expired))
+	}
+}
+
+func keys(n int64) string {
+	if n == 1 {
+		return "1 key"
+	}
+	return fmt.Sprintf("%d keys", n)
+}
