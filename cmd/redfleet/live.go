@@ -3,6 +3,9 @@ package main
 import (
 	"context"
 	"fmt"
+	"time"
+
+	"github.com/oklog/ulid/v2"
 
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -40,6 +43,20 @@ func (c *connection) openGroup(ctx context.Context, group string) (g liveGroup, 
 	}
 	g.servers = shards.Of(w, group, password.Reveal())
 	return g, err
+}
+
+// note puts what a verb does to a group's data into the fleet's history, and so into the audit log.
+func (c *connection) note(ctx context.Context, group, what string) error {
+	name, client, err := c.open()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	event, err := records.Encode(fleet.Event{At: time.Now(), Who: who(ctx), Group: group, What: what})
+	if err == nil {
+		_, err = client.Txn(ctx, consul.Create(fleet.KeysOf(name).Event(ulid.Make().String()), event))
+	}
+	return err
 }
 
 // password opens the one that every instance of a group accepts.

@@ -13,7 +13,15 @@ func OpenGroup(ctx context.Context, servers shards.Servers) (*Side, error) {
 	if err != nil {
 		return nil, err
 	}
-	at := func(addr fleet.Addr) Server { return Server{Addr: addr.String(), Password: servers.Password} }
+	return OpenShards(ctx, found, Server{Password: servers.Password})
+}
+
+// OpenShards opens those that were found, each with the same login.
+func OpenShards(ctx context.Context, found []shards.Shard, login Server) (*Side, error) {
+	at := func(addr fleet.Addr) Server {
+		login.Addr = addr.String()
+		return login
+	}
 	all := make([]Shard, len(found))
 	for i, sh := range found {
 		all[i] = Shard{Master: at(sh.Master), Slots: sh.Slots}

@@ -41,8 +41,10 @@ type Dialer interface {
 
 // Network is the way to the instances. Its zero value is the machine's own.
 type Network struct {
-	// Dialer, when set, makes the connections: the simulation's.
+	// Dialer, when set, makes the connections: the simulation's, or those with TLS.
 	Dialer Dialer
+	// User logs in, where it is not the user default.
+	User string
 }
 
 // conn is what Server and SentinelClient share.
@@ -59,6 +61,7 @@ func (n Network) dial(addr fleet.Addr, password string, timeout time.Duration) c
 		digest: digestOf(password),
 		client: goredis.NewClient(&goredis.Options{
 			Addr:                  addr.String(),
+			Username:              n.User,
 			Password:              password,
 			Protocol:              2,
 			DisableIdentity:       true,

@@ -1,0 +1,173 @@
+package main
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/redfleet/redfleet/internal/importer"
+	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/textfile"
+)
+
+type importFlags struct {
+	conn                             connection
+	out                              output
+	from, passwordFile, caFile, over string
+	cutOver                          bool
+	how                              importer.CutOver
+}
+
+// imported is what `import -o json` writes.
+type imported struct {
+	Group string `json:"group"`
+	importer.Result
+}
+
+func newImport() *cobra.Command {
+	var f importFlags
+	cmd := &cobra.Command{
+		Use:   "import GROUP",
+		Short: "Carry the keys of another Redis into a group while it serves, and cut over",
+		Long: `With --from it copies all keys of a server, a Sentinel group or a cluster into an empty group, and keeps the group in
+step until the cut-over. Keep applications away from the group until then.
+
+--cut-over holds the source's writes for a moment, copies the last changes, and has the source refuse writes from then
+on. Without --from it tells the import that runs; with it, it is done as soon as the group is in step.
+
+Exit codes: 0 cut over · 1 refused or ended, and the source is as it was.`,
+		Example: `  redfleet import cart --from redis://10.0.9.1:26379/mymaster --password-file old.password
+  redfleet import cart --cut-over
+  redfleet import cart --from rediss://app@cache.example.com:6380 --password-file p --cut-over --writers-stopped
+  redfleet import cart --from dump.rdb`,
+		Args:              args("GROUP"),
+		ValidArgsFunction: completeGroups(&f.conn),
+		RunE:              audited(func(cmd *cobra.Command, args []string) error { return f.run(cmd, args[0]) }),
+	}
+	f.conn.flags(cmd)
+	f.conn.keyFlag(cmd)
+	f.out.flag(cmd)
+	flags := cmd.Flags()
+	flags.StringVar(&f.from, "from", "", "`SOURCE`: redis://HOST:PORT, redis://SENTINEL:PORT/MASTER-NAME, rediss://USER@HOST:PORT, or the path of an RDB file")
+	flags.StringVar(&f.passwordFile, "password-file", "", "`FILE` with the source's password")
+	flags.StringVar(&f.caFile, "ca-file", "", "`FILE` with the CA of a source with TLS, where this machine does not know it")
+	flags.StringVar(&f.over, "over", "", "the `GROUP`'s name once more: remove the keys that it holds")
+	flags.BoolVar(&f.cutOver, "cut-over", false, "end the import: the group gets the last changes, and the source refuses writes")
+	flags.DurationVar(&f.how.Pause, "pause", 2*time.Second, "how long the cut-over may hold the source's writes")
+	flags.BoolVar(&f.how.WritersStopped, "writers-stopped", false, "nobody writes to the source any more: cut over without telling it anything")
+	return cmd
+}
+
+func (f *importFlags) run(cmd *cobra.Command, group string) error {
+	switch {
+	case f.from == "" && !f.cutOver:
+		return usagef("name the source with --from, or end an import that runs with --cut-over")
+	case f.over != "" && f.over != group:
+		return usagef("--over names %q, and the group is %q; nothing was changed", f.over, group)
+	case f.how.Pause < time.Millisecond:
+		return usagef("--pause is %s; give it a time above 0, as in 2s", f.how.Pause)
+	case !f.cutOver && (f.how.WritersStopped || cmd.Flags().Changed("pause")):
+		return usagef("--pause and --writers-stopped say how to cut over; give them with --cut-over")
+	case namesAFile(f.from):
+		return usagef("a file is loaded by: redfleet restore %s --from %s", group, f.from)
+	}
+	from, err := f.source()
+	if err != nil {
+		return err
+	}
+	g, err := f.conn.openGroup(cmd.Context(), group)
+	if err != nil {
+		return err
+	}
+	var r importer.Result
+	if f.from == "" {
+		r, err = importer.Ask(cmd.Context(), g.servers, f.how)
+	} else {
+		r, err = f.carry(cmd, g, from)
+	}
+	if err != nil {
+		return err
+	}
+	if f.out.json() {
+		return writeJSON(cmd.OutOrStdout(), imported{group, r})
+	}
+	return printImported(cmd.OutOrStdout(), group, r)
+}
+
+// namesAFile goes by the text alone, so that a slip in a path is not looked up as a host.
+func namesAFile(from string) bool {
+	return !strings.Contains(from, "://") && (strings.HasSuffix(strings.ToLower(from), ".rdb") || strings.IndexAny(from, "/.~") == 0)
+}
+
+func (f *importFlags) source() (from importer.From, err error) {
+	if f.from == "" {
+		return from, nil
+	}
+	if from, err = importer.ParseFrom(f.from); err != nil {
+		return from, usagef("--from: %w", err)
+	}
+	if f.passwordFile != "" {
+		text, err := secret.ReadPrivate(f.passwordFile) // somebody else's can hold what none of redfleet's may
+		if err != nil {
+			return from, fmt.Errorf("--password-file: %w", err)
+		}
+		from.Password = strings.TrimRight(string(text), "\r\n")
+	}
+	if f.caFile == "" {
+		return from, nil
+	}
+	if from.TLS == nil {
+		return from, usagef("--ca-file is for a source with TLS; write --from with rediss://")
+	}
+	pem, err := textfile.Read(f.caFile)
+	if from.TLS.RootCAs = x509.NewCertPool(); err == nil && !from.TLS.RootCAs.AppendCertsFromPEM(pem) {
+		err = fmt.Errorf("%s has no certificate in PEM form", f.caFile)
+	}
+	return from, err
+}
+
+func (f *importFlags) carry(cmd *cobra.Command, g liveGroup, from importer.From) (importer.Result, error) {
+	group, begun := g.spec.Name, false
+	o := importer.Options{From: from, To: g.servers, Over: f.over != "", Progress: f.conn.tell, Begun: func(ctx context.Context) error {
+		err := f.conn.note(ctx, group, "an import from "+from.String()+" has begun")
+		begun = err == nil
+		return err
+	}}
+	if f.cutOver {
+		o.CutOver = &f.how
+	}
+	r, err := importer.Run(cmd.Context(), o)
+	switch {
+	case errors.As(err, &importer.HoldsData{}):
+		return r, fmt.Errorf("group %s is not empty: %w; nothing was changed. To remove them, add: --over %s", group, err, group)
+	case err != nil && !begun:
+		return r, fmt.Errorf("%w; nothing was changed", err)
+	case errors.Is(err, context.Canceled):
+		return r, fmt.Errorf("the import was ended before its cut-over, and the source serves as before; to begin anew, add: --over %s", group)
+	case err != nil:
+		return r, fmt.Errorf("%w; the source serves as before; to begin anew, add: --over %s", err, group)
+	}
+	if err := f.conn.note(cmd.Context(), group, fmt.Sprintf("the import from %s is cut over, with %d keys", from, r.Keys)); err != nil {
+		r.Warnings = append(r.Warnings, "the history lacks it: "+err.Error())
+	}
+	return r, nil
+}
+
+func printImported(w io.Writer, group string, r importer.Result) error {
+	var b strings.Builder
+	fmt.Fprintf(&b, "%s has the %s of %s.", group, count(int(r.Keys), "key"), r.From)
+	if len(r.Fenced) > 0 {
+		fmt.Fprintf(&b, " Writes were held for %d ms.\nThese refuse writes now: %s.", r.PausedMS, strings.Join(r.Fenced, ", "))
+	}
+	for _, warning := range r.Warnings {
+		fmt.Fprintf(&b, "\nwarning: %s", warning)
+	}
+	_, err := fmt.Fprintf(w, "%s\nGive the applications the group's address, and its password: redfleet credentials show %s\n", b.String(), group)
+	return err
+}

@@ -1,0 +1,189 @@
+package importer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/keycopy"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/shards"
+)
+
+// errRefused: the source takes writes as before, and the import can go on.
+var errRefused = errors.New("not cut over")
+
+const (
+	// mostRounds are made to come close to the source before its writes are held.
+	mostRounds = 20
+	// quiet is for how long a source has to be without a write whose writers are said to be stopped.
+	quiet = time.Second
+)
+
+// cutOver leaves, wherever it is cut, a source that takes writes or a group that has them all.
+func (p *pass) cutOver(ctx context.Context, how CutOver) error {
+	if err := p.near(ctx, how.Pause/4); err != nil {
+		return err
+	}
+	if how.WritersStopped {
+		return p.afterWriters(ctx)
+	}
+	was := make([]map[string]string, len(p.sources))
+	for i, s := range p.sources {
+		var err error
+		if was[i], err = s.fence(ctx); err != nil {
+			return err
+		}
+	}
+	began := time.Now()
+	err := p.held(ctx, how.Pause, was)
+	// Not with the caller's context: clients wait.
+	_ = p.effects.Do(context.WithoutCancel(ctx), LabelResume, func(ctx context.Context) error {
+		for _, s := range p.sources {
+			_ = s.server.Unpause(ctx) // it ends by itself
+		}
+		return nil
+	})
+	if p.result.PausedMS = time.Since(began).Milliseconds(); err == nil {
+		p.fenceReplicas(ctx)
+	}
+	return err
+}
+
+// near makes rounds until one is short, and looks whether both sides still have the masters that they had.
+func (p *pass) near(ctx context.Context, short time.Duration) error {
+	found, err := p.known.Find(ctx)
+	if err != nil {
+		return err
+	}
+	if !slices.EqualFunc(found, p.sources, func(now shards.Shard, s *source) bool {
+		return now.Master == s.Master && slices.Equal(now.Slots, s.Slots) && len(now.Moving) == 0
+	}) {
+		return fmt.Errorf("%w: the source has other masters or slots now", errAnew)
+	}
+	for range mostRounds {
+		began := time.Now()
+		if _, err := p.round(ctx, false); err != nil {
+			return err
+		}
+		if err := p.to.Settle(ctx); err != nil || time.Since(began) < short {
+			return err
+		}
+	}
+	return nil
+}
+
+// held is the cut-over from the pause to the fence.
+func (p *pass) held(ctx context.Context, pause time.Duration, was []map[string]string) error {
+	end := time.Now().Add(pause)
+	err := p.effects.Do(ctx, LabelPause, func(ctx context.Context) error {
+		for _, s := range p.sources {
+			if err := s.server.PauseWrites(ctx, pause); err != nil && !passes(err) {
+				return fmt.Errorf("%w: the source's writes cannot be held (%v); stop its writers yourself, and cut over with --writers-stopped", errRefused, err) //nolint:errorlint // its class is another
+			} else if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err == nil {
+		err = p.effects.Do(ctx, LabelLast, p.last)
+	}
+	late := fmt.Errorf("%w: the last changes took more than the %s for which writes were held; try it at a quieter time, or with a longer --pause", errRefused, pause)
+	if time.Now().After(end) && (err == nil || errors.Is(err, errCounts)) {
+		return late
+	}
+	if err != nil {
+		return err
+	}
+	return p.effects.Do(ctx, LabelFence, func(ctx context.Context) (err error) {
+		for _, s := range p.sources {
+			err = errors.Join(err, refuseWrites(ctx, s.server))
+		}
+		if err == nil && time.Now().After(end) { // a write may have come in between
+			err = late
+		}
+		for i, s := range p.sources {
+			if err == nil {
+				p.result.Fenced = append(p.result.Fenced, s.Master.String())
+				continue
+			}
+			for name, value := range was[i] {
+				if stays := s.server.ConfigSet(context.WithoutCancel(ctx), name, value); stays != nil {
+					p.Progress(fmt.Sprintf("warning: %s may refuse writes until it gets CONFIG SET %s %s: %v", s.Master, name, value, stays))
+				}
+			}
+		}
+		return err
+	})
+}
+
+func refuseWrites(ctx context.Context, s redis.Source) error {
+	if err := s.ConfigSet(ctx, replicasLag, "10"); err != nil { // 0 would turn it off
+		return err
+	}
+	return s.ConfigSet(ctx, wantsReplicas, tooMany)
+}
+
+// fenceReplicas keeps a failover at the source from opening it again.
+func (p *pass) fenceReplicas(ctx context.Context) {
+	for _, s := range p.sources {
+		for _, addr := range s.Replicas {
+			replica := p.known.Network.Source(addr, p.known.Password)
+			if err := refuseWrites(ctx, replica); err != nil {
+				p.result.Warnings = append(p.result.Warnings, fmt.Sprintf("%s would take writes if it became master: %v", addr, err))
+			} else {
+				p.result.Fenced = append(p.result.Fenced, addr.String())
+			}
+			_ = replica.Close()
+		}
+	}
+}
+
+// afterWriters is the cut-over of a source that cannot be told anything.
+func (p *pass) afterWriters(ctx context.Context) error {
+	if _, err := p.round(ctx, false); err != nil {
+		return err
+	}
+	if err := sleep(ctx, quiet); err != nil {
+		return err
+	}
+	before := p.result.Again // a key that has expired is told too, and is not copied
+	if _, err := p.round(ctx, false); err != nil {
+		return err
+	}
+	if written := p.result.Again - before; written > 0 {
+		return fmt.Errorf("%w: %d keys of the source were written within %s; stop all its writers first", errRefused, written, quiet)
+	}
+	p.result.Warnings = append(p.result.Warnings, "the source still takes writes, and none of them is carried over any more")
+	return p.effects.Do(ctx, LabelLast, p.last)
+}
+
+// errCounts: the sides differ though nothing changes at the source.
+var errCounts = errors.New("somebody else has written to the group")
+
+// last brings the group to what a source has that stands still, on its replicas too.
+func (p *pass) last(ctx context.Context) error {
+	if _, err := p.round(ctx, true); err != nil {
+		return err
+	}
+	if err := keycopy.CopyFunctions(ctx, p.from, p.to); err != nil {
+		return err
+	}
+	if err := errors.Join(p.unchanged(ctx), p.to.Settle(ctx)); err != nil {
+		return err
+	}
+	there, err := p.from.Count(ctx)
+	if err != nil {
+		return err
+	}
+	here, err := p.to.Count(ctx)
+	// A key that has expired is counted until its server removes it.
+	if want, has := there.Keys-there.Expiring, here.Keys-here.Expiring; err == nil && want != has {
+		return fmt.Errorf("%w: it has %d keys without an expiry, and the source %d; keep clients away from it until the cut-over", errCounts, has, want)
+	}
+	p.result.Keys = here.Keys
+	return err
+}

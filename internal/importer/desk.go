@@ -1,0 +1,174 @@
+package importer
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/shards"
+)
+
+// An import listens on a channel of the group's first master, and answers on another. So it can be asked from any
+// machine, and is known for as long as it lives, and no longer.
+const (
+	asks    = "__redfleet__:import"
+	answers = "__redfleet__:imported"
+)
+
+// ask without a pause only looks whether its answer is heard.
+type ask struct {
+	ID string `json:"id"`
+	CutOver
+}
+
+type answer struct {
+	ID     string  `json:"id"`
+	Result *Result `json:"result,omitempty"`
+	Error  string  `json:"error,omitempty"`
+}
+
+// desk is where an import is asked for its cut-over.
+type desk struct {
+	master redis.Source
+	// inStep: all keys are copied, so that it takes asks.
+	inStep atomic.Bool
+	asked  chan ask
+	stop   context.CancelFunc
+	ended  chan struct{}
+}
+
+// listen hears a channel until the desk is closed.
+func listen(ctx context.Context, group shards.Servers, master fleet.Addr, channel string, heard func(*desk, string)) *desk {
+	d := &desk{master: group.Network.Source(master, group.Password), asked: make(chan ask, 1), ended: make(chan struct{})}
+	ctx, d.stop = context.WithCancel(ctx)
+	go func() {
+		defer close(d.ended)
+		_ = group.Network.Hear(ctx, master, group.Password, []string{channel}, func(_, text string) { heard(d, text) })
+	}()
+	return d
+}
+
+func openDesk(ctx context.Context, group shards.Servers, master fleet.Addr) (*desk, error) {
+	d := listen(ctx, group, master, asks, func(d *desk, text string) {
+		var a ask
+		switch {
+		case json.Unmarshal([]byte(text), &a) != nil:
+		case !d.inStep.Load():
+			d.answer(ctx, a, Result{}, errors.New("the import still copies keys; ask again when it says that it is in step"))
+		case a.Pause <= 0:
+			_, _ = d.publish(ctx, answers, answer{ID: a.ID})
+		default:
+			select {
+			case d.asked <- a:
+			default:
+				d.answer(ctx, a, Result{}, errors.New("somebody else has asked for the cut-over"))
+			}
+		}
+	})
+	// It counts the listeners once it is one of them: of two imports that begin together, one at most goes on.
+	own := "is anybody there? " + rand.Text()
+	for range 100 {
+		listeners, err := d.master.Publish(ctx, asks, own)
+		if err == nil && listeners == 0 {
+			err = sleep(ctx, breath/2)
+		} else if err == nil {
+			if err = sleep(ctx, breath); err == nil {
+				listeners, err = d.master.Publish(ctx, asks, own)
+			}
+		}
+		switch {
+		case err != nil:
+			d.close()
+			return nil, err
+		case listeners > 1:
+			d.close()
+			return nil, errors.New("another import into this group runs; end it first")
+		case listeners == 1:
+			return d, nil
+		}
+	}
+	d.close()
+	return nil, fmt.Errorf("%w: %s takes no subscriber", redis.ErrUnreachable, master)
+}
+
+func (d *desk) close() {
+	d.stop()
+	<-d.ended
+	_ = d.master.Close()
+}
+
+func (d *desk) publish(ctx context.Context, channel string, message any) (int64, error) {
+	text, err := json.Marshal(message)
+	if err != nil {
+		return 0, err
+	}
+	return d.master.Publish(ctx, channel, string(text))
+}
+
+func (d *desk) answer(ctx context.Context, to ask, r Result, err error) {
+	a := answer{ID: to.ID, Result: &r}
+	if err != nil {
+		a.Result, a.Error = nil, err.Error()
+	}
+	_, _ = d.publish(context.WithoutCancel(ctx), answers, a) // who asked notices that the import is gone
+}
+
+// Ask has the import that runs into a group cut over, and gives its result.
+func Ask(ctx context.Context, group shards.Servers, how CutOver) (Result, error) {
+	found, err := group.Find(ctx)
+	if err != nil {
+		return Result{}, err
+	}
+	hello, cut := ask{ID: rand.Text()}, ask{ID: rand.Text(), CutOver: how}
+	heard := make(chan answer, 64)
+	d := listen(ctx, group, found[0].Master, answers, func(_ *desk, text string) {
+		var a answer
+		if json.Unmarshal([]byte(text), &a) == nil && len(heard) < cap(heard) {
+			heard <- a
+		}
+	})
+	defer d.close()
+	for next, sent, gone := hello, false, false; ; {
+		listeners, err := d.publish(ctx, asks, next)
+		switch {
+		case err != nil:
+			return Result{}, err
+		case listeners == 0 && !sent:
+			return Result{}, errors.New("no import into this group runs; begin one with --from")
+		case gone && len(heard) == 0:
+			return Result{}, errors.New("the import has ended without an answer; its own output says whether it has cut over")
+		}
+		next, gone = hello, listeners == 0
+		if a, ok := await(ctx, heard, hello.ID, cut.ID, sent); ctx.Err() != nil {
+			return Result{}, context.Cause(ctx)
+		} else if a.Error != "" {
+			return Result{}, errors.New(a.Error)
+		} else if a.Result != nil {
+			return *a.Result, nil
+		} else if ok {
+			next, sent = cut, true
+		}
+	}
+}
+
+// await gives the answer to the hello, or once the cut-over is asked for, to that.
+func await(ctx context.Context, heard <-chan answer, hello, cut string, sent bool) (answer, bool) {
+	for late := time.After(retry / 2); ; {
+		select {
+		case <-ctx.Done():
+			return answer{}, false
+		case <-late:
+			return answer{}, false
+		case a := <-heard:
+			if sent && a.ID == cut || !sent && a.ID == hello {
+				return a, true
+			}
+		}
+	}
+}

@@ -1,0 +1,273 @@
+package importer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/keycopy"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/shards"
+)
+
+// pass is the import for as long as the masters on both sides stay what they are.
+type pass struct {
+	*importer
+	sources  []*source
+	targets  []shards.Shard
+	from, to *keycopy.Side
+	desk     *desk
+	// databases are those of the source that had a key at some time.
+	databases map[int]bool
+	// copied: each key was copied once.
+	copied bool
+}
+
+// open checks all that can be known beforehand, and changes nothing.
+func (i *importer) open(ctx context.Context) (_ *pass, err error) {
+	p := &pass{importer: i, databases: map[int]bool{}}
+	defer func() {
+		if err != nil {
+			p.close()
+		}
+	}()
+	found, err := i.find(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("the source: %w", err)
+	}
+	if p.targets, err = i.To.Find(ctx); err != nil {
+		return nil, fmt.Errorf("the group: %w", err)
+	}
+	for _, sh := range slices.Concat(found, p.targets) {
+		if len(sh.Moving) > 0 {
+			return nil, fmt.Errorf("%w: the slots %s of %s are being moved; import when that is done", errAnew, sh.Moving.Brief(), sh.Master)
+		}
+	}
+	for _, sh := range found {
+		s, err := track(ctx, i.known, sh)
+		if err != nil {
+			return nil, err
+		}
+		p.sources = append(p.sources, s)
+	}
+	if p.from, err = keycopy.OpenShards(ctx, found, keycopy.Server{User: i.From.User, Password: i.From.Password, TLS: i.From.TLS}); err != nil {
+		return nil, err
+	}
+	if p.to, err = keycopy.OpenShards(ctx, p.targets, keycopy.Server{Password: i.To.Password}); err != nil {
+		return nil, err
+	}
+	if err := p.check(ctx); err != nil {
+		return nil, err
+	}
+	p.desk, err = openDesk(ctx, i.To, p.targets[0].Master)
+	return p, err
+}
+
+// find gives the source's shards. After a failover the server that was named may be gone, or a replica.
+func (i *importer) find(ctx context.Context) ([]shards.Shard, error) {
+	servers, err := i.From.servers(ctx)
+	if err == nil {
+		i.known = servers
+	} else if !i.begun {
+		return nil, err
+	}
+	found, err := i.known.Find(ctx)
+	if err == nil && i.known.Cluster {
+		i.known.Addrs = nil
+		for _, sh := range found {
+			i.known.Addrs = append(append(i.known.Addrs, sh.Master), sh.Replicas...)
+		}
+	}
+	return found, err
+}
+
+func (p *pass) check(ctx context.Context) error {
+	for _, sh := range p.targets {
+		info, err := infoOf(ctx, p.To.Network.Source(sh.Master, p.To.Password))
+		if err != nil {
+			return err
+		}
+		if slices.ContainsFunc(p.sources, func(s *source) bool { return s.history == info["master_replid"] }) {
+			return fmt.Errorf("%s is this group itself", p.From)
+		}
+	}
+	if p.CutOver != nil && !p.CutOver.WritersStopped {
+		for _, s := range p.sources {
+			if _, err := s.fence(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	return keycopy.Check(ctx, p.from, p.to)
+}
+
+func (p *pass) close() {
+	if p.desk != nil {
+		p.desk.close()
+	}
+	for _, s := range p.sources {
+		s.close()
+	}
+	for _, side := range []*keycopy.Side{p.from, p.to} {
+		if side != nil {
+			side.Close()
+		}
+	}
+}
+
+func (p *pass) run(ctx context.Context) error {
+	if err := p.begin(ctx); err != nil {
+		return err
+	}
+	if err := p.effects.Do(ctx, LabelClear, p.to.Clear); err != nil {
+		return err
+	}
+	if err := p.effects.Do(ctx, LabelCopy, p.copyAll); err != nil {
+		return err
+	}
+	p.copied = true
+	if p.CutOver != nil {
+		return p.cutOver(ctx, *p.CutOver)
+	}
+	return p.follow(ctx)
+}
+
+func (p *pass) begin(ctx context.Context) error {
+	if p.begun {
+		return nil
+	}
+	held, err := p.to.Count(ctx)
+	if err != nil {
+		return err
+	}
+	if held.Keys > 0 && !p.Over {
+		return HoldsData{held.Keys}
+	}
+	err = p.Begun(ctx)
+	p.begun = err == nil
+	return err
+}
+
+// tellEvery is the time between two lines of progress while all keys are copied, and followEvery afterwards.
+const (
+	tellEvery   = 2 * time.Second
+	followEvery = time.Minute
+)
+
+func (p *pass) copyAll(ctx context.Context) error {
+	all, err := p.count(ctx)
+	if err != nil {
+		return err
+	}
+	p.Progress(fmt.Sprintf("copying %d keys from %s", all.Keys, p.From))
+	toldAt := time.Now()
+	_, err = keycopy.Copy(ctx, p.from, p.to, func(done keycopy.Done) {
+		if time.Since(toldAt) >= tellEvery {
+			toldAt = time.Now()
+			p.Progress(fmt.Sprintf("copied %d of about %d keys", done.Keys, all.Keys))
+		}
+	})
+	for _, s := range p.sources {
+		for db := range p.databases {
+			if err == nil {
+				err = s.noteStreams(ctx, db)
+			}
+		}
+	}
+	return err
+}
+
+// count is the source's, and notes its databases.
+func (p *pass) count(ctx context.Context) (keycopy.Count, error) {
+	c, err := p.from.Count(ctx)
+	for db := range c.Databases {
+		p.databases[db] = true
+	}
+	return c, err
+}
+
+// round copies each key that has changed until now, in each database, since that is not told. With streams it also
+// copies all of those: their consumer groups change without a word.
+func (p *pass) round(ctx context.Context, streams bool) (changed int, _ error) {
+	names := make([][]string, len(p.sources))
+	for i, s := range p.sources {
+		if err := s.tracker.Sync(ctx); err != nil {
+			return 0, err
+		}
+		names[i] = s.take()
+		changed += len(names[i])
+	}
+	if _, err := p.count(ctx); err != nil {
+		return 0, err
+	}
+	var keys []keycopy.Key
+	for i, s := range p.sources {
+		for db := range p.databases {
+			for some := range slices.Chunk(names[i], 1000) {
+				if err := s.noteStreams(ctx, db, some...); err != nil {
+					return 0, err
+				}
+			}
+			for _, name := range names[i] {
+				keys = append(keys, keycopy.Key{DB: db, Name: name})
+			}
+		}
+		for key := range s.streams {
+			if streams {
+				keys = append(keys, key)
+			}
+		}
+	}
+	done, err := keycopy.CopyKeys(ctx, p.from, p.to, keys)
+	p.result.Again += done.Keys
+	return changed, err
+}
+
+// breath is the time between two rounds.
+const breath = 100 * time.Millisecond
+
+// follow keeps the group in step until somebody asks for the cut-over.
+func (p *pass) follow(ctx context.Context) error {
+	p.desk.inStep.Store(true)
+	var toldAt time.Time
+	for {
+		began := time.Now()
+		changed, err := p.round(ctx, false)
+		if err == nil {
+			err = p.unchanged(ctx)
+		}
+		if err != nil {
+			return err
+		}
+		if time.Since(toldAt) >= followEvery {
+			toldAt = time.Now()
+			p.Progress(fmt.Sprintf("in step: the last %d changed keys took %s; waiting for the cut-over", changed, time.Since(began).Round(time.Millisecond)))
+		}
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-p.desk.ended:
+			return fmt.Errorf("%w: the connection to %s has ended", redis.ErrUnreachable, p.targets[0].Master)
+		case asked := <-p.desk.asked:
+			err := p.cutOver(ctx, asked.CutOver)
+			p.desk.answer(ctx, asked, p.result, err)
+			if !errors.Is(err, errRefused) {
+				return err
+			}
+			p.Progress(err.Error())
+		case <-time.After(breath):
+		}
+	}
+}
+
+// unchanged fails where the source is not what is tracked any more.
+func (p *pass) unchanged(ctx context.Context) error {
+	for _, s := range p.sources {
+		if err := s.unchanged(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,83 @@
+package redis
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// bulkTimeout is for servers that are busy with a copy, and may be far away.
+const bulkTimeout = 10 * time.Second
+
+// Source is a server of an import. It may be anybody's, and refuse what Observe asks.
+type Source struct{ *Server }
+
+// Source makes a client for one.
+func (n Network) Source(addr fleet.Addr, password string) Source {
+	return Source{&Server{n.dial(addr, password, bulkTimeout)}}
+}
+
+// Info has the fields of a section of INFO. A sentinel answers too.
+func (s Source) Info(ctx context.Context, section string) (Fields, error) {
+	reply, err := s.do(ctx, "INFO", section)
+	f := Fields{}
+	lines(text(reply), f.set)
+	return f, err
+}
+
+// Streams are the keys of that type in a database: all of them, or where names are given, those among these.
+func (s Source) Streams(ctx context.Context, db int, names ...string) (streams []string, err error) {
+	if len(names) > 0 {
+		commands := make([][]any, len(names))
+		for i, name := range names {
+			commands[i] = command("TYPE", name)
+		}
+		replies, err := s.in(ctx, db, commands...)
+		for i, reply := range replies {
+			if reply == "stream" {
+				streams = append(streams, names[i])
+			}
+		}
+		return streams, err
+	}
+	for cursor := ""; cursor != "0"; {
+		replies, err := s.in(ctx, db, command("SCAN", cmp.Or(cursor, "0"), "COUNT", 1000, "TYPE", "stream"))
+		if err != nil {
+			return nil, err
+		}
+		page, _ := replies[0].([]any)
+		if len(page) != 2 {
+			return nil, fmt.Errorf("SCAN on %s: unexpected reply %v", s.addr, replies[0])
+		}
+		found, _ := page[1].([]any)
+		for _, name := range found {
+			streams = append(streams, text(name))
+		}
+		cursor = text(page[0])
+	}
+	return streams, nil
+}
+
+// in sends commands to a database, and leaves the connection in database 0.
+func (s Source) in(ctx context.Context, db int, commands ...[]any) ([]any, error) {
+	replies, err := s.pipeline(ctx, append(append([][]any{command("SELECT", db)}, commands...), command("SELECT", 0))...)
+	if err != nil {
+		return nil, err
+	}
+	values := make([]any, len(commands))
+	for i, r := range replies[1 : 1+len(commands)] {
+		if values[i] = r.Val(); r.Err() != nil {
+			return nil, s.fail(text(commands[i][0]), r.Err())
+		}
+	}
+	return values, nil
+}
+
+// Publish sends a message, and says how many listen on this server.
+func (s Source) Publish(ctx context.Context, channel, message string) (int64, error) {
+	reply, err := s.do(ctx, "PUBLISH", channel, message)
+	return number(reply), err
+}
