@@ -144,8 +144,8 @@ func (f *importFlags) carry(cmd *cobra.Command, g liveGroup, from importer.From)
 	}
 	r, err := importer.Run(cmd.Context(), o)
 	switch {
-	case errors.As(err, &importer.HoldsData{}):
-		return r, fmt.Errorf("group %s is not empty: %w; nothing was changed. To remove them, add: --over %s", group, err, group)
+	case errors.Is(err, importer.ErrNotEmpty):
+		return r, fmt.Errorf("%w; nothing was changed; to remove them, add: --over %s", err, group)
 	case err != nil && !begun:
 		return r, fmt.Errorf("%w; nothing was changed", err)
 	case errors.Is(err, context.Canceled):

@@ -8,7 +8,6 @@ package importer
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/effect"
@@ -69,10 +68,8 @@ type Result struct {
 	Warnings []string `json:"warnings"`
 }
 
-// HoldsData is the error of a group that is not empty.
-type HoldsData struct{ Keys int64 }
-
-func (e HoldsData) Error() string { return fmt.Sprintf("it holds %d keys", e.Keys) }
+// ErrNotEmpty: the group holds keys, and Over is not set.
+var ErrNotEmpty = errors.New("the group is not empty")
 
 // errAnew: what was copied may be wrong in keys that nobody can name.
 var errAnew = errors.New("not all changes are known")

@@ -143,7 +143,7 @@ func (p *pass) begin(ctx context.Context) error {
 		return err
 	}
 	if held.Keys > 0 && !p.Over {
-		return HoldsData{held.Keys}
+		return fmt.Errorf("%w (keys: %d)", ErrNotEmpty, held.Keys)
 	}
 	err = p.Begun(ctx)
 	p.begun = err == nil
