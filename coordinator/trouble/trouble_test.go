@@ -55,10 +55,12 @@ func asked(r fleet.Request) edit {
 func restarts(node string) edit {
 	return func(w fleet.World) {
 		at.EditGroup(w, func(g *fleet.Group) {
-			g.Settings = &fleet.Settings{Request: "op", Rolling: &fleet.Rolling{Awaited: []string{node}}}
+			g.Settings = &fleet.Settings{Request: "op", Rolling: &fleet.Rolling{Awaited: []string{node}, Since: w.Now}}
 		})
 	}
 }
+
+func longAgo(w fleet.World) { w.Groups[at.Group].Settings.Rolling.Since = w.Now.Add(-2 * time.Hour) }
 
 func proxy(name string, alive bool, state fleet.ProxyState, leading fleet.Leading) edit {
 	return func(w fleet.World) {
@@ -129,12 +131,15 @@ func TestOneCause(t *testing.T) {
 
 func TestWhatPlansExplain(t *testing.T) {
 	rollout, halted := asked(fleet.Request{Kind: fleet.RequestRollout}), asked(fleet.Request{Kind: fleet.RequestRollout, Halted: true})
+	paused := asked(fleet.Request{Kind: fleet.RequestRollout, Paused: "ann"})
 	play(t, watched, []scene{
 		{"a drained machine", []edit{drained("n3"), off("n3"), proxy("n3", false, fleet.ProxyServing, fleet.Leads)}, ""},
 		{"but not another", []edit{drained("n3"), held("n2")}, "ServerDown main n2 redfleet-redis@main-6379"},
 		{"nor its master", []edit{drained("n1"), off("n1")}, "NoMaster main"},
 		{"a stopped proxy", []edit{proxy("p1", false, fleet.ProxyStopped, fleet.Leads)}, ""},
 		{"a rollout's server", []edit{rollout, restarts("n2"), held("n2"), drifts("n3")}, ""},
+		{"also in a pause", []edit{paused, restarts("n2"), held("n2")}, ""},
+		{"but not for ever", []edit{paused, restarts("n2"), longAgo, held("n2")}, "ServerDown main n2 redfleet-redis@main-6379"},
 		{"but not the next one", []edit{rollout, restarts("n2"), held("n3")}, "ServerDown main n3 redfleet-redis@main-6379"},
 		{"nor its machine", []edit{rollout, restarts("n2"), off("n2")}, "NodeGone main n2"},
 		{"nor a group whose turn has not come", []edit{rollout, linkDown("n2")}, "ReplicaLinkDown main n2 redfleet-redis@main-6379"},

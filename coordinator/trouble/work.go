@@ -31,7 +31,8 @@ func workIn(w fleet.World, name string, open []fleet.Request) (out work) {
 		goes := r.Paused == "" && !r.Halted
 		if r.Kind == fleet.RequestRollout {
 			out.open = true
-			if turn := rolling(w, name, r); turn != nil {
+			// One that goes on halts by itself, and a halt is told. A paused one would hide a dead server for ever.
+			if turn := rolling(w, name, r); turn != nil && (r.Paused == "" || w.Now.Sub(turn.Since) < patience) {
 				out.busy, out.restarted = out.busy || goes, append(out.restarted, turn.Awaited...)
 			}
 			continue

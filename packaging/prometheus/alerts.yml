@@ -122,7 +122,7 @@ groups:
         expr: |
           redfleet:trouble{trouble="ReplicaLinkDown"}
           # A server that has just come back is given time for its full sync.
-          unless on (fleet, group, node) (redis_master_sync_in_progress == 1 and redis_uptime_in_seconds < 1800)
+          unless on (fleet, group, node) (redis_master_sync_in_progress == 1 and on (fleet, instance) redis_uptime_in_seconds < 1800)
         for: 10s
         labels: {severity: warning}
         annotations:

@@ -53,7 +53,7 @@ tests:
       - {series: 'redis_memory_max_bytes{job="redfleet-agent", fleet="a", group="store", node="n1", instance="i2"}', values: 100x20}
       - {series: 'redis_instance_info{fleet="a", instance="i2", role="master", maxmemory_policy="noeviction"}', values: 1x20}
       - {series: 'redfleet_trouble{fleet="a", coordinator="c1", trouble="ReplicaLinkDown", group="cache", node="n2"}', values: 1x20}
-      - {series: 'redis_master_sync_in_progress{fleet="a", group="cache", node="n2"}', values: 1x20}
-      - {series: 'redis_uptime_in_seconds{fleet="a", group="cache", node="n2"}', values: 0+5x20}
+      - {series: 'redis_master_sync_in_progress{fleet="a", group="cache", node="n2", instance="i3", master_host="h1", master_port="6379"}', values: 1x20}
+      - {series: 'redis_uptime_in_seconds{fleet="a", group="cache", node="n2", instance="i3"}', values: 0+5x20}
     promql_expr_test:
       - {eval_time: 30s, expr: *firing, exp_samples: [{labels: '{alertname="RedfleetMemoryFull", fleet="a"}', value: 1}]}
