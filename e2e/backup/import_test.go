@@ -134,7 +134,8 @@ func (r *rig) lostSince(group, pattern string, last []int64) (lost int) {
 
 // TestImportLong: a Sentinel group moves into a cluster, and that into another Sentinel group, over a failover on each side.
 func TestImportLong(t *testing.T) {
-	r := newRig(t, sentinelGroup("old", 6400), clusterGroup("wide", 7000, 3), sentinelGroup("back", 6401))
+	patient := strings.NewReplacer(`"2s"`, `"5s"`).Replace // a pause has to be shorter than down-after
+	r := newRig(t, patient(sentinelGroup("old", 6400)), patient(clusterGroup("wide", 7000, 3)), patient(sentinelGroup("back", 6401)))
 	keys := sized(5000, 200_000)
 	r.fill("old", "k", keys)
 
