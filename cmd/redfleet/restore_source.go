@@ -18,7 +18,6 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/restore"
 	"github.com/redfleet/redfleet/internal/scratch"
-	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
@@ -88,9 +87,6 @@ func (f *restoreFlags) files(group string) (_ scratch.Files, found bool, err err
 
 // explainMissing adds what helps where a store does not give the backup.
 func explainMissing(cmd *cobra.Command, b groupBackups, group string, to time.Time, err error) error {
-	if errors.Is(err, secret.ErrWrongKey) && !strings.Contains(err.Error(), "--old-key") {
-		return fmt.Errorf("%w; name the file of that key with --old-key", err)
-	}
 	if !errors.Is(err, backup.ErrNone) {
 		return err
 	}
