@@ -1,0 +1,372 @@
+//go:build long
+
+package backup
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/backup"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/restore"
+	"github.com/redfleet/redfleet/internal/shards"
+	"github.com/redfleet/redfleet/internal/store"
+)
+
+// repoOf is what the rig's store has of a group.
+func (r *rig) repoOf(group string) *backup.Repo {
+	r.t.Helper()
+	s, err := store.Open(r.t.Context(), r.store, store.Access{})
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	r.t.Cleanup(func() { _ = s.Close() })
+	return backup.Open(s, r.Name, group, r.Key)
+}
+
+// exits types a command, which has to end with a code and say some words.
+func (r *rig) exits(code int, words string, args ...string) {
+	r.t.Helper()
+	out, said, err := r.try(args...)
+	var exit *exec.ExitError
+	if !errors.As(err, &exit) || exit.ExitCode() != code || !strings.Contains(out+said, words) {
+		r.t.Fatalf("redfleet %s does not end with %d and %q: %v\n%s%s", strings.Join(args, " "), code, words, err, said, out)
+	}
+}
+
+// TestRestoreToTheSecondLong: each write is a key of its own, and its writer notes when it was sent and answered.
+func TestRestoreToTheSecondLong(t *testing.T) {
+	t.Parallel()
+	for name, group := range map[string]string{"group": sentinelGroup("main", 6379), "cluster": clusterGroup("main", 6379, 3)} {
+		t.Run(name, func(t *testing.T) {
+			r, restores := newRig(t, group, sentinelGroup("copy", 6400)), sized(3, 20)
+			r.fill("main", "k", 200)
+			r.run("backup", "main", "--to", r.store)
+			repo, servers, client := r.repoOf("main"), r.servers("main"), r.client("main")
+			ctx, stop := context.WithCancel(t.Context())
+			var running sync.WaitGroup
+			defer func() { stop(); running.Wait() }()
+			running.Go(func() {
+				_ = repo.Follow(ctx, func(context.Context) (shards.Servers, error) { return servers, nil }, backup.FollowOptions{Spool: filepath.Join(r.temp, "log"), Every: time.Second})
+			})
+			type write struct{ sent, answered time.Time }
+			var writes []write
+			running.Go(func() {
+				for ; ctx.Err() == nil; time.Sleep(2 * time.Millisecond) {
+					w := write{sent: time.Now()}
+					if client.Set(ctx, fmt.Sprint("w", len(writes)), w.sent.UnixMicro(), 0).Err() == nil {
+						w.answered = time.Now()
+					}
+					writes = append(writes, w)
+				}
+			})
+			// seconds waits until the log has so many after a moment.
+			seconds := func(after time.Time, n int) (all []time.Time) {
+				for until := time.Now().Add(2 * time.Minute); len(all) < n; time.Sleep(300 * time.Millisecond) {
+					l, err := repo.List(ctx)
+					if all = nil; err != nil || time.Now().After(until) {
+						t.Fatalf("the log has no %d seconds after %s: %+v, %v", n, after, l.Windows, err)
+					}
+					for _, w := range l.Windows {
+						for at := w.From; !at.After(w.To); at = at.Add(time.Second) {
+							if at.After(after) {
+								all = append(all, at)
+							}
+						}
+					}
+				}
+				rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+				return all[:n]
+			}
+			began := time.Now()
+			time.Sleep(time.Duration(sized(0, 15)) * time.Second)
+			moments := seconds(began, restores/2)
+			r.run(append([]string{"failover", "main", "--yes"}, map[string][]string{"cluster": {"--shard", "1"}}[name]...)...)
+			moved := time.Now()
+			time.Sleep(time.Duration(sized(0, 15)) * time.Second)
+			moments = append(moments, seconds(moved, restores-len(moments))...)
+			stop()
+			running.Wait()
+
+			missing, later, slack := 0, 0, time.Duration(0)
+			for _, at := range moments {
+				found, err := repo.Find(t.Context(), "", at)
+				if err != nil {
+					t.Fatal(err)
+				}
+				r.run("restore", "copy", "--of", "main", "--from", r.store, "--to", at.UTC().Format(time.DateTime), "--overwrite", "copy")
+				got := r.contents("copy")
+				for i, w := range writes {
+					switch _, there := got[fmt.Sprint("w", i)]; {
+					case !there && !w.answered.IsZero() && w.answered.Before(at):
+						missing++
+					case there && w.sent.After(at.Add(found.Slack)):
+						later++
+					}
+				}
+				if slack = max(slack, found.Slack); len(got) <= 200 {
+					t.Errorf("%s has %d keys", at, len(got))
+				}
+			}
+			report(t, "to-the-second-"+name, missing+later, "restores=%d writes=%d missing=%d later=%d failovers=1 slack_ms=%d", len(moments), len(writes), missing, later, slack.Milliseconds())
+		})
+	}
+}
+
+// TestRestoreAcrossTopologiesLong: the same data goes round, and each group is backed up for the next.
+func TestRestoreAcrossTopologiesLong(t *testing.T) {
+	t.Parallel()
+	r, keys := newRig(t, clusterGroup("three", 7000, 3), clusterGroup("four", 7010, 4), sentinelGroup("main", 6379)), sized(3000, 200000)
+	r.fill("three", "k", keys)
+	const library = "#!lua name=lib\nredis.register_function('one', function() return 1 end)"
+	for _, sh := range r.shards("three") {
+		if err := r.server("three", sh.Master).FunctionLoad(t.Context(), library).Err(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	want := r.contents("three")
+	step := func(from, into string, more ...string) {
+		t.Helper()
+		r.run("backup", from, "--to", r.store)
+		if out := r.run("backup", "verify", from, "--from", r.store); !strings.Contains(out, fmt.Sprintf("has loaded %d keys", keys)) {
+			t.Error(out)
+		}
+		began := time.Now()
+		var doc struct{ Result restore.Result }
+		out := r.run(append([]string{"restore", into, "--of", from, "--from", r.store, "-o", "json"}, more...)...)
+		took := time.Since(began)
+		if err := json.Unmarshal([]byte(strings.ReplaceAll(out, `"examples"`, `"other"`)), &doc); err != nil || doc.Result.Keys != int64(keys) || doc.Result.Compared.Equal != int64(keys) {
+			t.Errorf("%v\n%s", err, out)
+		}
+		if err := r.client(into).FCall(t.Context(), "one", []string{"k"}).Err(); err != nil {
+			t.Error(err)
+		}
+		report(t, from+"-into-"+into, differing(t, want, r.contents(into)), "keys=%d restore_s=%.1f", keys, took.Seconds())
+	}
+	step("three", "four")
+	step("four", "main")
+
+	client := r.client("three")
+	client.Set(t.Context(), "newer", 1, 0)
+	client.Set(t.Context(), "k1", "changed", 0)
+	changed := r.contents("three")
+	r.run("backup", "main", "--to", r.store)
+	over := []string{"restore", "three", "--of", "main", "--from", r.store}
+	r.exits(2, `1 key would be removed, and 1 set back, among them`, append(over, "--yes")...)
+	r.exits(64, "--overwrite names", append(over, "--overwrite", "main")...)
+	r.run(append(over, "--overwrite", "three", "--dry-run")...)
+	differing(t, changed, r.contents("three"))
+	step("main", "three", "--overwrite", "three")
+	if events, audit := r.run("events", "three"), r.run("audit", "three"); !strings.Contains(events, "restored: ") || !strings.Contains(audit, "restore") {
+		t.Errorf("it has left no trace:\n%s%s", events, audit)
+	}
+
+	r.exits(64, "--nodes", "restore", "new", "--of", "main", "--from", r.store)
+	r.run("restore", "new", "--of", "main", "--from", r.store, "--nodes", "n2,n3,n4", "--yes")
+	report(t, "main-into-new", differing(t, want, r.contents("new")), "keys=%d", keys)
+}
+
+// TestRestoreRefusesLong: each restore has the group's name, and would remove its keys.
+func TestRestoreRefusesLong(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, sentinelGroup("main", 6379), sentinelGroup("small", 6400)+"config = { maxmemory = \"16mb\", repl-backlog-size = \"1mb\" }\n", clusterGroup("three", 7000, 3))
+	r.fill("main", "k", 500)
+	r.run("backup", "main", "--to", r.store)
+	master := r.server("main", r.shards("main")[0].Master)
+	master.Set(t.Context(), "newer", 1, 0)
+	refuses := func(name, group, words string, args ...string) {
+		t.Helper()
+		r.fill(group, name, 8)
+		before := r.contents(group)
+		r.exits(1, words, append([]string{"restore", group, "--overwrite", group}, args...)...)
+		report(t, "refused-"+name, differing(t, before, r.contents(group)), "keys=%d", len(before))
+	}
+	// folder is a copy of a backup's files as a server has them.
+	found, err := r.repoOf("main").Find(t.Context(), "", time.Time{})
+	folder := func() string {
+		dir := t.TempDir()
+		if err := errors.Join(err, r.repoOf("main").Unpack(t.Context(), found, 0, dir)); err != nil {
+			t.Fatal(err)
+		}
+		return filepath.Join(dir, "appendonlydir")
+	}
+	dir := folder()
+	os.Remove(filepath.Join(dir, "appendonly.aof.manifest"))
+	refuses("no-manifest", "main", "no manifest", "--from", dir)
+	dir = folder()
+	os.Truncate(filepath.Join(dir, "appendonly.aof.1.base.rdb"), 2000)
+	refuses("torn-file", "main", "cannot be loaded", "--from", dir)
+
+	other := newRig(t, sentinelGroup("main", 6379))
+	other.fill("main", "theirs", 100)
+	other.run("backup", "main", "--to", other.store)
+	theirs := other.contents("main")
+	refuses("another-key", "main", "another fleet's key", "--from", other.store)
+
+	newer := "engine = { name = \"redis\", version = \"8.8\" }\n"
+	for i := 1; i <= 3; i++ {
+		other.PutEngine(i, "redis-8.8.0")
+	}
+	server := filepath.Join(other.AgentConfig(1).EnginesDir, "redis-8.8.0", "bin", "redis-server")
+	other.WaitFor(time.Minute, "the agents see the engine", func(fleet.Assessment) bool { return strings.Count(other.run("nodes"), "8.8.0") >= 3 })
+	other.apply(sentinelGroup("main", 6379), sentinelGroup("newer", 6400)+newer)
+	other.fill("newer", "k", 100)
+	other.run("backup", "newer", "--to", other.store)
+	from := []string{"--from", other.store, "--of", "test/newer", "--old-key", other.KeyFile()}
+	refuses("newer-engine", "main", "redis 8.8.0 wrote it in format", from...)
+	refuses("newer-engine-here", "main", "cannot read the values of redis 8.8.0", append(from, "--redis-server", server)...)
+	other.exits(1, "could not be tried", "backup", "verify", "newer", "--from", other.store)
+	other.run("backup", "verify", "newer", "--from", other.store, "--redis-server", server)
+	other.run("restore", "newer", "--of", "main", "--from", other.store, "--overwrite", "newer")
+	report(t, "into-newer-engine", differing(t, theirs, other.contents("newer")), "keys=%d", len(theirs))
+
+	master.SetRange(t.Context(), "large", 20<<20, "x")
+	master.Move(t.Context(), "newer", 3)
+	r.run("backup", "main", "--to", r.store)
+	refuses("maxmemory", "small", "its maxmemory leaves room", "--from", r.store, "--of", "main")
+	refuses("databases", "three", "only database 0", "--from", r.store, "--of", "main")
+
+	pieces, _ := filepath.Glob(filepath.Join(r.store, "test/main/backups", found.Manifest.ID, found.Manifest.Shards[0].Base[0].Name))
+	piece, _ := os.ReadFile(pieces[0])
+	piece[len(piece)/2]++
+	os.WriteFile(pieces[0], piece, 0o600)
+	refuses("changed-piece", "main", "damaged", "--from", r.store, "--backup", found.Manifest.ID)
+	r.exits(3, "is bad", "backup", "verify", "main", "--from", r.store, "--backup", found.Manifest.ID)
+	if all, err := r.repoOf("main").Backups(t.Context()); err != nil || all[0].Proof == nil || all[0].Proof.OK {
+		t.Errorf("no failed proof was filed: %+v, %v", all, err)
+	}
+
+	r.run("restore", "main", "--from", other.store, "--old-key", other.KeyFile(), "--overwrite", "main")
+	report(t, "from-another-fleet", differing(t, theirs, r.contents("main")), "keys=%d", len(theirs))
+	dir = t.TempDir()
+	if err := other.repoOf("main").Unpack(t.Context(), mustFind(t, other.repoOf("main")), 0, dir); err != nil {
+		t.Fatal(err)
+	}
+	r.run("restore", "three", "--from", dir, "--overwrite", "three")
+	r.run("restore", "small", "--from", filepath.Join(dir, "appendonlydir", "appendonly.aof.1.base.rdb"), "--overwrite", "small")
+	report(t, "from-files", differing(t, theirs, r.contents("three"))+differing(t, theirs, r.contents("small")), "keys=%d", len(theirs))
+}
+
+func mustFind(t *testing.T, repo *backup.Repo) backup.Found {
+	t.Helper()
+	found, err := repo.Find(t.Context(), "", time.Time{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return found
+}
+
+// TestRestoreIsCutLong: at each labelled step, by kill -9, and by the end of the group's master.
+func TestRestoreIsCutLong(t *testing.T) {
+	t.Parallel()
+	r, keys := newRig(t, clusterGroup("three", 7000, 3), sentinelGroup("main", 6379)), sized(3000, 50000)
+	r.fill("three", "k", keys)
+	r.run("backup", "three", "--to", r.store)
+	want, repo, again := r.contents("three"), r.repoOf("three"), []string{"restore", "main", "--of", "three", "--from", r.store}
+	client := r.client("main")
+	// hooked restores in this process.
+	hooked := func(overwrite bool, hook effect.Hook) (restore.Result, error) {
+		run, err := restore.Prepare(t.Context(), restore.OfBackup(repo, mustFind(t, repo)), r.servers("main"), restore.Options{Temp: r.temp, Effects: effect.New(hook)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer run.Close()
+		return run.Run(t.Context(), overwrite)
+	}
+	lost, cuts, crash := 0, 0, errors.New("crash")
+	for _, label := range restore.Labels() {
+		for _, point := range []effect.Point{effect.Before, effect.After} {
+			client.FlushAll(t.Context())
+			r.fill("main", "old", 20)
+			old := r.contents("main")
+			_, err := hooked(true, func(_ context.Context, l effect.Label, at effect.Point) error {
+				if l == label && at == point {
+					return crash
+				}
+				return nil
+			})
+			if cuts++; !errors.Is(err, crash) {
+				t.Fatalf("%s %s: %v", point, label, err)
+			}
+			switch now, out := r.contents("main"), r.run(append(again, "--overwrite", "main")...); {
+			case strings.Contains(out, "is in the middle of a restore"):
+			case len(now) == len(old):
+				lost += differing(t, old, now)
+			default:
+				lost += differing(t, want, now)
+			}
+			lost += differing(t, want, r.contents("main"))
+		}
+	}
+	report(t, "restore-cut", lost, "cuts=%d", cuts)
+
+	// Into an empty group the command needs no name, nor does it the second time.
+	client.FlushAll(t.Context())
+	cmd := r.command(again...)
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	for until := time.Now().Add(time.Minute); client.DBSize(t.Context()).Val() == 0 && time.Now().Before(until); {
+		time.Sleep(time.Millisecond)
+	}
+	cmd.Process.Signal(syscall.SIGSTOP)
+	r.exits(5, "another run of redfleet", again...)
+	cmd.Process.Kill()
+	cmd.Wait()
+	had := client.DBSize(t.Context()).Val()
+	if out := r.run(again...); !strings.Contains(out, "is in the middle of a restore") {
+		t.Errorf("with %d keys it says:\n%s", had, out)
+	}
+	if left, _ := filepath.Glob(filepath.Join(r.temp, "redfleet-scratch-*")); len(left) > 0 {
+		t.Errorf("%s is left", left)
+	}
+	report(t, "restore-killed", differing(t, want, r.contents("main")), "keys_at_kill=%d", had)
+
+	written := false
+	done, err := hooked(false, func(ctx context.Context, l effect.Label, at effect.Point) error {
+		if l == restore.LabelCopy && at == effect.Before && !written {
+			written = client.Set(ctx, "meanwhile", 1, 0).Err() == nil
+		}
+		return nil
+	})
+	if err != nil || done.Compared.Differing() != 1 || done.Compared.Keys[0].Key.Name != "meanwhile" {
+		t.Errorf("a client's write: %+v, %v", done, err)
+	}
+
+	// The replicas get nothing of the first shard, so the one that is promoted lacks keys that were acknowledged.
+	copies := 0
+	_, err = hooked(true, func(ctx context.Context, l effect.Label, at effect.Point) error {
+		if l != restore.LabelCopy {
+			return nil
+		}
+		switch copies++; copies {
+		case 1:
+			master := r.server("main", r.shards("main")[0].Master)
+			return errors.Join(master.Do(ctx, "ACL", "SETUSER", "default", "-psync", "-sync").Err(), master.ClientKillByFilter(ctx, "TYPE", "replica").Err())
+		case 2:
+			pid, _ := strconv.Atoi(r.server("main", r.shards("main")[0].Master).InfoMap(ctx, "server").Item("Server", "process_id"))
+			if pid <= 0 {
+				return errors.New("the master does not tell its process")
+			}
+			return syscall.Kill(pid, syscall.SIGKILL)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	report(t, "restore-over-a-failover", differing(t, want, r.contents("main")), "keys=%d", keys)
+}

@@ -1,0 +1,106 @@
+package restore
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+	_ "time/tzdata"
+
+	"github.com/Masterminds/semver/v3"
+
+	"github.com/redfleet/redfleet/internal/backup"
+	"github.com/redfleet/redfleet/internal/engine"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/keycopy"
+	"github.com/redfleet/redfleet/internal/scratch"
+)
+
+func TestParseMoment(t *testing.T) {
+	berlin, err := time.LoadLocation("Europe/Berlin")
+	if err != nil {
+		t.Fatal(err)
+	}
+	now := time.Date(2026, 12, 26, 14, 0, 0, 5e8, berlin)
+	for text, want := range map[string]string{
+		"12:03:17":                   "2026-12-26 12:03:17 +01:00",
+		" 9:03 ":                     "2026-12-26 09:03:00 +01:00",
+		"12:03:17 utc":               "2026-12-26 12:03:17 +00:00",
+		"12:03:17 CET":               "2026-12-26 12:03:17 +01:00",
+		"00:30:00 +12:00":            "2026-12-27 00:30:00 +12:00",
+		"2026-07-01  12:03:17":       "2026-07-01 12:03:17 +02:00",
+		"2026-12-26T12:03:17.9Z":     "2026-12-26 12:03:17 +00:00",
+		"2026-12-25 12:03:17 -0500":  "2026-12-25 12:03:17 -05:00",
+		"2026-10-25 02:30:00 +02:00": "2026-10-25 02:30:00 +02:00",
+		"1h 10m ago":                 "2026-12-26 12:50:00 +01:00",
+		"2026-10-25 02:30:00":        "was twice",
+		"14:00:01":                   "still to come",
+		"-5m ago":                    "still to come",
+		"2026-12-25 12:03:17 EST":    "is no time",
+		"2026-12-25":                 "is no time",
+		"":                           "is no time",
+	} {
+		at, err := ParseMoment(text, now)
+		got := at.Format(Shown)
+		if err != nil {
+			got = err.Error()
+		}
+		if !strings.Contains(got, want) || (err == nil) != strings.HasPrefix(want, "2026") || err == nil && at.Nanosecond() != 0 {
+			t.Errorf("%q: %s, want %s", text, got, want)
+		}
+	}
+}
+
+func TestCounted(t *testing.T) {
+	for c, good := range map[[2]int64]bool{{10, 4}: true, {9, 4}: true, {9, 3}: true, {8, 3}: false, {11, 4}: false, {10, 5}: false, {10, 3}: false} {
+		if err := counted(keycopy.Count{Keys: c[0], Expiring: c[1]}, backup.Shard{Keys: 10, Expiring: 4, Fading: 1}); (err == nil) != good {
+			t.Errorf("%v: %v", c, err)
+		}
+	}
+}
+
+func named(text string) engine.Engine {
+	name, version, _ := strings.Cut(text, " ")
+	return engine.Engine{Name: name, Version: semver.MustParse(version)}
+}
+
+func TestWhichEngine(t *testing.T) {
+	o := Options{Engines: []engine.Engine{named("valkey 7.2.5"), named("redis 6.2.6"), named("redis 8.8.0"), named("redis 7.2.1")}}
+	if got, _ := o.engines(t.Context(), "redis 7.2.11"); fmt.Sprint(got) != "[redis 7.2.1 redis 8.8.0 redis 6.2.6 valkey 7.2.5]" {
+		t.Error(got)
+	}
+	if _, err := (Options{Engines: []engine.Engine{}}).engines(t.Context(), "redis 7.2.11"); !errors.Is(err, engine.ErrMissing) {
+		t.Error(err)
+	}
+}
+
+// TestBlames: a good backup that is called bad is passed over by restores, and goes sooner.
+func TestBlames(t *testing.T) {
+	for err, want := range map[error]bool{
+		backup.ErrDamaged: true, errors.New("the store is away"): false, keycopy.ErrNewer: false,
+		&loadError{named("redis 7.2.1"), scratch.ErrRefused}: true, &loadError{named("redis 8.8.0"), errCount}: true,
+		&loadError{named("redis 7.0.15"), scratch.ErrRefused}: false, &loadError{named("valkey 9.1.0"), errCount}: false,
+		&loadError{named("redis 7.2.1"), scratch.ErrNoRoom}:                                             false,
+		&loadError{named("redis 7.2.1"), fmt.Errorf("%w: no matching module type", scratch.ErrRefused)}: false,
+	} {
+		if blames(err, "redis 7.2.11") != want {
+			t.Errorf("%v: want %v", err, want)
+		}
+	}
+}
+
+func TestGroupLike(t *testing.T) {
+	nodes := []string{"n1", "n2", "n3"}
+	in := fleet.Spec{Fleet: fleet.FleetSpec{Name: "shop"}, Groups: []fleet.GroupSpec{
+		{Name: "main", Nodes: nodes, Prefer: "n1", Config: fleet.Directives{"maxmemory": {"1gb"}}, Backup: fleet.BackupSpec{To: "/mnt"}},
+		{Name: "cluster", Topology: fleet.Cluster, Nodes: nodes, Port: 6389, Instances: 2},
+	}}.WithDefaults()
+	for _, was := range append(in.Groups, fleet.GroupSpec{}) {
+		g := GroupLike(was, "copy", nodes, in)
+		if _, errs := (fleet.Spec{Fleet: in.Fleet, Groups: append(in.Groups[:2:2], g)}).Validate(); len(errs) > 0 || g.Port != 6399 || g.Backup.To != "" ||
+			g.Service == was.Service || len(g.Config) != len(was.Config) || was.Name != "" && g.Topology != was.Topology {
+			t.Errorf("like %q: %+v, %v", was.Name, g, errs)
+		}
+	}
+}
