@@ -129,16 +129,21 @@ func gather(ctx context.Context, w walk, other *Side, look func(batch, context.C
 	return all, err
 }
 
+// lacks: the server has no such database.
+func (sh *shard) lacks(ctx context.Context, db int) bool {
+	return db != 0 && isReply(sh.client(db).Ping(ctx).Err())
+}
+
 // at is the batch's values on another shard; none where that has no such database.
 func (b batch) at(ctx context.Context, other *shard) ([]value, error) {
-	if b.db != 0 && isReply(other.client(b.db).Ping(ctx).Err()) {
+	if other.lacks(ctx, b.db) {
 		return make([]value, len(b.names)), nil
 	}
 	return batch{other, b.db, b.names}.read(ctx)
 }
 
 func (b batch) extra(ctx context.Context, other *shard) (d Diff, err error) {
-	if b.db == 0 || !isReply(other.client(b.db).Ping(ctx).Err()) {
+	if !other.lacks(ctx, b.db) {
 		commands := make([]command, len(b.names))
 		for i, name := range b.names {
 			commands[i] = command{"EXISTS", name}
@@ -157,10 +162,10 @@ func (b batch) extra(ctx context.Context, other *shard) (d Diff, err error) {
 		}
 		b.names = lacking
 	}
-	values, err := b.read(ctx)
-	for i, v := range values {
-		if v.payload != "" && !v.ending(time.Now()) {
-			d.note(Key{b.db, b.names[i]}, Extra)
+	lacking, err := b.compare(ctx, other) // it passes over what has expired
+	for _, k := range lacking.Keys {
+		if k.How == Missing {
+			d.note(k.Key, Extra)
 		}
 	}
 	return d, err
@@ -186,6 +191,10 @@ func (b batch) compare(ctx context.Context, other *shard) (d Diff, err error) {
 		k, v, w := Key{b.db, name}, here[i], there[i]
 		switch {
 		case v.payload == "" && (w.payload == "" || w.ending(now)), w.payload == "" && v.ending(now):
+		case w.payload == "" && v.fading():
+			doubtful = append(doubtful, doubt{name, true, Missing})
+		case v.payload == "" && w.fading():
+			doubtful = append(doubtful, doubt{name, true, Extra})
 		case w.payload == "":
 			d.note(k, Missing)
 		case v.payload == "":
@@ -194,23 +203,23 @@ func (b batch) compare(ctx context.Context, other *shard) (d Diff, err error) {
 			d.note(k, OtherExpiry)
 		case v.payload[:len(v.payload)-footer] == w.payload[:len(w.payload)-footer]:
 			d.note(k, "")
-		default:
-			doubtful = append(doubtful, doubt{name, max(v.payload[0], w.payload[0]) >= firstFieldExpiry, v})
+		case !v.ending(now):
+			doubtful = append(doubtful, doubt{name, v.fading() || w.fading(), OtherValue})
 		}
 	}
-	ours, err := b.from.digests(ctx, b.db, doubtful)
+	ours, err := b.from.digests(ctx, b.db, doubtful, now)
 	if err != nil {
 		return d, err
 	}
-	theirs, err := other.digests(ctx, b.db, doubtful)
+	theirs, err := other.digests(ctx, b.db, doubtful, now)
 	if err != nil {
 		return d, err
 	}
 	for i, k := range doubtful {
-		if ours[i] != nil && slices.Equal(ours[i], theirs[i]) {
+		if ours[i] == unread || ours[i] != theirs[i] {
+			d.note(Key{b.db, k.name}, k.how)
+		} else if ours[i] != gone {
 			d.note(Key{b.db, k.name}, "")
-		} else if !k.ending(time.Now()) {
-			d.note(Key{b.db, k.name}, OtherValue)
 		}
 	}
 	return d, nil

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	goredis "github.com/redis/go-redis/v9"
 )
@@ -17,16 +18,29 @@ import (
 // firstFieldExpiry: from this number on, a payload's first byte can stand for a hash whose fields expire (rdb.h).
 const firstFieldExpiry = 22
 
+func (v value) fading() bool { return v.payload[0] >= firstFieldExpiry }
+
 // doubt is a key whose payloads differ. Its values can be equal all the same: in a set or hash the order is each server's
 // own, and an encoding depends on history, settings and version.
 type doubt struct {
-	name         string
-	fieldsExpire bool
-	value
+	name   string
+	fading bool
+	// how it differs, if it does.
+	how string
 }
 
-// digests stand for the values of some keys as commands give them. One is nil for a module's type, which no command here reads.
-func (sh *shard) digests(ctx context.Context, db int, keys []doubt) ([][]byte, error) {
+// Digests that are of no value: a module's type is read by no command here.
+const (
+	gone   = "gone"
+	unread = ""
+)
+
+// digests stand for the values of some keys as commands give them.
+func (sh *shard) digests(ctx context.Context, db int, keys []doubt, now time.Time) ([]string, error) {
+	digests := make([]string, len(keys))
+	if len(keys) == 0 || sh.lacks(ctx, db) {
+		return digests, nil
+	}
 	commands := make([]command, len(keys))
 	for i, k := range keys {
 		commands[i] = command{"TYPE", k.name}
@@ -44,36 +58,55 @@ func (sh *shard) digests(ctx context.Context, db int, keys []doubt) ([][]byte, e
 	if err != nil {
 		return nil, err
 	}
-	digests := make([][]byte, len(keys))
 	for i, k := range keys {
 		kind := text(types[i].Val())
 		reply, err := replies[i].Result()
 		switch {
-		case commands[i][0] == "TYPE" && err == nil, errors.Is(err, goredis.Nil), goredis.HasErrorPrefix(err, "WRONGTYPE"), goredis.HasErrorPrefix(err, "no such key"):
+		case kind == "none", errors.Is(err, goredis.Nil), goredis.HasErrorPrefix(err, "no such key"):
+			digests[i] = gone
+			continue
+		case commands[i][0] == "TYPE" && err == nil, goredis.HasErrorPrefix(err, "WRONGTYPE"):
 			continue
 		case err != nil:
 			return nil, sh.fail(ctx, fmt.Sprint(commands[i][0], " of ", Key{db, k.name}), err)
 		}
-		h := sha256.New()
-		feed(h, []any{kind, canonical(kind, reply)})
-		if names := slices.Sorted(maps.Keys(fields(reply))); kind == "hash" && k.fieldsExpire && len(names) > 0 {
-			ask := command{"HPEXPIRETIME", k.name, "FIELDS", len(names)}
-			for _, name := range names {
-				ask = append(ask, name)
-			}
-			expiries, err := sh.pipeline(ctx, db, ask)
-			if err != nil {
+		if reply = canonical(kind, reply); kind == "hash" && k.fading {
+			if reply, err = sh.lasting(ctx, Key{db, k.name}, list(reply), now); err != nil {
 				return nil, err
 			}
-			for n, when := range list(expiries[0].Val()) { // none on an engine without the command
-				if when != int64(-1) {
-					feed(h, []any{names[n], when})
-				}
-			}
 		}
-		digests[i] = h.Sum(nil)
+		if items, is := reply.([]any); is && len(items) == 0 {
+			digests[i] = gone
+			continue
+		}
+		h := sha256.New()
+		feed(h, []any{kind, reply})
+		digests[i] = string(h.Sum(nil))
 	}
 	return digests, nil
+}
+
+// lasting gives a hash's fields and values with their expiries, without those that are about to expire.
+func (sh *shard) lasting(ctx context.Context, k Key, pairs []any, now time.Time) (kept []any, _ error) {
+	ask := command{"HPEXPIRETIME", k.Name, "FIELDS", len(pairs) / 2}
+	for pair := range slices.Chunk(pairs, 2) {
+		ask = append(ask, pair[0])
+	}
+	replies, err := sh.pipeline(ctx, k.DB, ask)
+	if err != nil {
+		return nil, err
+	}
+	expiries := list(replies[0].Val()) // none on an engine without the command
+	for i := range len(pairs) / 2 {
+		when := int64(-1)
+		if i < len(expiries) {
+			when, _ = expiries[i].(int64)
+		}
+		if when == -1 || !(value{expires: when}).ending(now) {
+			kept = append(kept, pairs[2*i], pairs[2*i+1], when)
+		}
+	}
+	return kept, nil
 }
 
 // reading is the command that gives all of a key.

@@ -156,6 +156,33 @@ func TestCompareNames(t *testing.T) {
 	}
 }
 
+// TestCopyWhatHasExpired: a replica, as a scratch server is, still holds it.
+func TestCopyWhatHasExpired(t *testing.T) {
+	t.Parallel()
+	a, b := start(t), start(t)
+	a.Do("HSET", "some", "brief", 1, "lasting", 2)
+	a.Do("HSET", "all", "brief", 1)
+	a.Do("HSET", "later", "f", 1, "g", 2)
+	a.Do("SET", "brief", 1, "PX", 500)
+	want := 3
+	if a.has("hpexpire") {
+		a.Do("HPEXPIRE", "some", 500, "FIELDS", 1, "brief")
+		a.Do("HPEXPIRE", "all", 500, "FIELDS", 1, "brief")
+		a.Do("HEXPIRE", "later", 5000, "FIELDS", 1, "f")
+		want = 2
+	}
+	a.Do("REPLICAOF", "127.0.0.1", 0)
+	time.Sleep(500 * time.Millisecond)
+	from, to := a.side(t), b.side(t)
+	copyAll(t, from, to)
+	for range 2 { // before and after the target has removed the fields
+		if d, err := Compare(t.Context(), from, to); err != nil || d.Differing() != 0 {
+			t.Errorf("%s, %v", d, err)
+		}
+		redistest.Until(t, "what has expired is gone", func() bool { return b.Do("DBSIZE") == int64(want) })
+	}
+}
+
 func TestCopyBySlot(t *testing.T) {
 	t.Parallel()
 	a, low, high := start(t), start(t), start(t)

@@ -37,6 +37,8 @@ func FindFiles(path string) (Files, error) {
 		return Files{}, err
 	case stat.IsDir():
 		return findIn(path)
+	case !stat.Mode().IsRegular():
+		return Files{}, fmt.Errorf("%s is no regular file, and is read more than once: save it to a file first", path)
 	case strings.HasSuffix(path, ".manifest"):
 		return listedBy(path)
 	case strings.HasSuffix(path, ".incr.aof"):
@@ -129,9 +131,16 @@ func checkHead(path string) error {
 	return nil
 }
 
+// headOf is zero for a file that is no snapshot, or is damaged there: it is for the engine to say so.
+func headOf(path string) rdb.Aux {
+	path, _ = filepath.EvalSymlinks(path)
+	head, _ := rdb.ReadAux(path)
+	return head
+}
+
 // Written is when the files were last written to, as far as that can be told.
 func (f Files) Written() (last time.Time) {
-	if head, err := rdb.ReadAux(f.Base); err == nil && len(f.Increments) == 0 && !strings.HasSuffix(f.Base, ".aof") && !head.Created.IsZero() {
+	if head := headOf(f.Base); len(f.Increments) == 0 && !strings.HasSuffix(f.Base, ".aof") && !head.Created.IsZero() {
 		return head.Created
 	}
 	for _, path := range f.all() {

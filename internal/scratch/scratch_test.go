@@ -140,7 +140,7 @@ func TestRefuses(t *testing.T) {
 		"a command fails":   {files: folder(command("SELECT", "5000") + set), is: ErrRefused, words: "out of range"},
 		"no stamps":         {files: folder(set), to: written.Add(time.Hour), words: "aof-timestamp-enabled"},
 		"a snapshot, cut":   {files: map[string]string{"dump.rdb": base}, to: written.Add(time.Hour), words: "leave --to out"},
-		"newer":             {files: map[string]string{"dump.rdb": base[:head-2] + "99" + base[head:]}, is: keycopy.ErrNewer},
+		"newer":             {files: map[string]string{"dump.rdb": base[:head-2] + "99" + base[head:]}, is: keycopy.ErrNewer, words: "99, which"},
 		"empty":             {files: map[string]string{"dump.rdb": ""}, is: ErrRefused, words: "empty"},
 		"compressed":        {files: map[string]string{"dump.rdb": "\x1f\x8b\x08"}, words: "unpack it"},
 		"text":              {files: map[string]string{"dump.rdb": "# notes\n"}, words: "neither"},

@@ -67,7 +67,7 @@ func Start(ctx context.Context, e engine.Engine, f *Folder, progress func(share 
 	if err != nil {
 		return nil, err
 	}
-	head, _ := rdb.ReadAux(base) // a base can be commands too
+	head := headOf(base) // a base can be commands too
 	if free := freeMemory(); head.UsedMem > free {
 		return nil, fmt.Errorf("%w: it took %s of memory where it was written, and here %s can be spared; use a machine with more",
 			ErrNoRoom, mib(head.UsedMem), mib(free))

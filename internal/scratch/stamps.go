@@ -9,8 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/redfleet/redfleet/internal/rdb"
 )
 
 // stampMark begins the line that the engine writes before the first command of each second (aof-timestamp-enabled).
@@ -19,8 +17,8 @@ const stampMark = "#TS:"
 // cutAt finds where the first write since a second begins: in which increment, and at which byte. The length is -1 where
 // there is none.
 func (f Files) cutAt(to time.Time) (increment int, length int64, err error) {
-	head, err := rdb.ReadAux(f.Base)
-	if len(f.Increments) == 0 || f.Base != "" && (err != nil || head.Created.IsZero()) {
+	head := headOf(f.Base)
+	if len(f.Increments) == 0 || f.Base != "" && head.Created.IsZero() {
 		return 0, 0, errors.New("only an append-only folder whose base is a snapshot can be cut at a time: leave --to out")
 	}
 	if head.Created.Unix() >= to.Unix() {
