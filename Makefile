@@ -47,6 +47,7 @@ test: deps consul ## the tests of every change, on real Redis, Sentinel and Cons
 test-long: deps consul ## the tests that wait for Sentinel's own times, or repeat a thing many times
 	@.ci/install clients
 	@.ci/install page
+	@.ci/install stores
 	@.ci/long
 
 .PHONY: test-page

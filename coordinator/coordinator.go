@@ -82,9 +82,10 @@ func Run(ctx context.Context, o Options) error {
 	d := &daemon{
 		name: o.Config.Name, fleet: o.Config.Fleet, keys: fleet.KeysOf(o.Config.Fleet), client: client, key: key,
 		effects: effect.New(o.Hook), log: o.Log, now: time.Now, random: random, ids: ulid.Monotonic(random, 0),
-		journaled: o.Journaled, forgetGap: o.ForgetGap, network: redis.Network{Dialer: o.Dialer},
+		journaled: o.Journaled, forgetGap: o.ForgetGap, network: redis.Network{Dialer: o.Dialer}, stores: o.Config.Backup,
 		mint: func() string { return uuid.Must(uuid.NewRandomFromReader(random)).String() },
 	}
+	defer d.beside.Wait()
 	defer d.notify.Stopping()
 	d.notify.Ready()
 	stop := d.feedWhileWaiting(ctx)

@@ -16,6 +16,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/backups"
 	"github.com/redfleet/redfleet/coordinator/clerk"
 	"github.com/redfleet/redfleet/coordinator/drill"
 	"github.com/redfleet/redfleet/coordinator/mirror"
@@ -27,6 +28,7 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/specfile"
 	"github.com/redfleet/redfleet/systemd"
 )
 
@@ -62,6 +64,9 @@ type daemon struct {
 	// network is the way to the servers, for moves.
 	network redis.Network
 	horizon horizon
+	// stores is how backups get to theirs. beside are the goroutines for that: a new term does not wait for those of the last.
+	stores specfile.BackupConfig
+	beside sync.WaitGroup
 }
 
 // term is one time of leading: from getting the lease to losing it.
@@ -109,14 +114,17 @@ type term struct {
 	// silent are the instances behind which nobody answers Consul's checks.
 	silent map[string]fleet.Silence
 	// clerk keeps the groups' folders.
-	clerk *clerk.Clerk
+	clerk   *clerk.Clerk
+	backups *backups.Schedule
 }
 
 // begin is a term that has seen nothing yet.
 func (d *daemon) begin(held *consul.Held) *term {
-	return &term{daemon: d, held: held, seen: map[string]fleet.Assessment{}, refused: map[string]string{}, tokens: map[string]time.Time{},
+	t := &term{daemon: d, held: held, seen: map[string]fleet.Assessment{}, refused: map[string]string{}, tokens: map[string]time.Time{},
 		moves: moves{master: map[string]string{}, untold: map[string]fleet.Event{}}, mover: mover{ended: make(chan struct{}, 1), moves: map[string]operation.Moved{}, lock: drill.NewShared()},
 		clerk: clerk.New(clerk.Options{Client: d.client, Held: held, Keys: d.keys, Name: d.name, Key: d.key, Effects: d.effects, Log: d.log})}
+	t.backups = backups.New(backups.Options{Fleet: d.fleet, Config: d.stores, Log: d.log, Effects: d.effects, Wake: t.mover.wake, Running: &d.beside})
+	return t
 }
 
 // lead plans and writes until ctx ends, which it does before the lease can.
@@ -240,6 +248,7 @@ func (t *term) pass(ctx context.Context, entries []consul.Entry) (settled bool, 
 		t.follow(ctx, entries, w)
 	}
 	t.clerk.Hand(clerk.Records{World: w, Entries: entries})
+	t.handBackups(ctx, entries, w)
 	t.requests = len(operation.Open(w)) > 0
 	if p.Halt == "" && p.Empty() { // what a request changed is planned and written before it goes on
 		if wrote, err := t.carryOut(ctx, entries, w); wrote || err != nil {
@@ -252,7 +261,7 @@ func (t *term) pass(ctx context.Context, entries []consul.Entry) (settled bool, 
 	if err := t.makeKeys(ctx, entries, w, p); err != nil {
 		return false, err
 	}
-	if err := t.record(ctx, slices.Concat(t.verdicts(w), t.moves.due(t.keys, entries, t.now()), refused)); err != nil {
+	if err := t.record(ctx, slices.Concat(t.verdicts(w), t.moves.due(t.keys, entries, t.now()), refused, t.backups.Events())); err != nil {
 		t.log.WithError(err).Warn("events were not recorded")
 	}
 	if err := errors.Join(t.prune(ctx, byArrival(t.keys, entries)), t.removeOffered(ctx, entries, w)); err != nil {
@@ -261,7 +270,10 @@ func (t *term) pass(ctx context.Context, entries []consul.Entry) (settled bool, 
 	if err := t.pruneRequests(ctx, w); err != nil {
 		return false, err
 	}
-	return p.Empty() && allServing(w), nil
+	if !p.Empty() {
+		return false, nil
+	}
+	return allServing(w), t.noteBackups(ctx, entries, w)
 }
 
 func indexOf(entries []consul.Entry, key string) uint64 {

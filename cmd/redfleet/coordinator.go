@@ -1,8 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"os"
+	"path/filepath"
 	"sync"
 
 	"github.com/sirupsen/logrus"
@@ -33,6 +35,10 @@ in Consul and leads, and another takes over when it is gone. Each serves the pag
 			cfg, err := specfile.ReadCoordinator(config, os.Getenv("CREDENTIALS_DIRECTORY"))
 			if err != nil {
 				return err
+			}
+			cfg.Backup.SpoolDir = cmp.Or(cfg.Backup.SpoolDir, os.Getenv("CACHE_DIRECTORY"))
+			if cache, err := os.UserCacheDir(); err == nil { // where no unit gives it a folder
+				cfg.Backup.SpoolDir = cmp.Or(cfg.Backup.SpoolDir, filepath.Join(cache, "redfleet", "coordinator-"+cfg.Name))
 			}
 			log, err := newLog(cmd.ErrOrStderr(), cfg.LogLevel, cfg.LogFormat, "coordinator", cfg.Name)
 			if err != nil {

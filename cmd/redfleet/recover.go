@@ -41,8 +41,8 @@ identities and the sealed passwords, and offer them to a Consul that has no reco
 shows what they offer, what is missing and what it would write, and asks. Then the coordinators and agents go
 on as before: identities, passwords and goals are the old ones, and no Redis is restarted.
 
-The spec is rebuilt as far as the goals tell it: which file a password came from, and which master was
-preferred at first, they do not. With --spec FILE the operator's own is written; it must not say anything else.
+The spec is rebuilt as far as the goals tell it: which file a password came from, which master was preferred
+at first, and [group.backup], they do not. With --spec FILE the operator's own is written; it must not say anything else.
 
 A node that a group names and that offers nothing is waited for, unless --without names it. A run that was cut
 can be made again. Coordinators need not be stopped: they write nothing before the fleet's records are there.
@@ -104,6 +104,9 @@ func (r *recoverFlags) run(cmd *cobra.Command) error {
 		return err
 	}
 	doc.Written = true
+	if o.Spec == nil {
+		_, _ = fmt.Fprintln(cmd.ErrOrStderr(), "agents know nothing of backups: where your spec has [group.backup], apply it again, or none is made")
+	}
 	if r.out.json() {
 		return writeJSON(stdout, doc)
 	}

@@ -43,6 +43,7 @@ func Group(w fleet.World, name string) fleet.Assessment {
 		a.CredentialsVersion = v.rec.CredentialsVersion
 		a.Adopted = v.adopted()
 	}
+	a.Backup = g.Backup.Status(w.Groups[name], w.Now)
 	v.addShards(&a)
 	a.State, a.Reason = v.state(checks)
 	return a

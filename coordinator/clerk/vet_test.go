@@ -174,6 +174,7 @@ func TestTheSettingsOfAGroupsAdmin(t *testing.T) {
 		"a node":            {func(s *fleet.AskedSettings) { s.Next.Nodes = []string{"m2n1"} }, "nodes needs the role admin"},
 		"another group":     {func(s *fleet.AskedSettings) { s.Next.Name = "main2" }, "name needs the role admin"},
 		"its engine":        {func(s *fleet.AskedSettings) { s.Next.EngineVersion = "9.0" }, "engine needs the role admin"},
+		"its store":         {func(s *fleet.AskedSettings) { s.Next.Backup.To = "/tmp" }, "backup.to needs the role admin"},
 		"upon another spec": {func(s *fleet.AskedSettings) { s.Was.Port++ }, "plan again"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"strconv"
+	"time"
 
 	"github.com/redfleet/redfleet/coordinator/trouble"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -32,6 +33,9 @@ func tellGroup(s metrics.Samples, w fleet.World, a fleet.Assessment) {
 		s.Flag("redfleet_group_proxy_ok", "A client of this proxy comes to the group's master.", p.OK)
 		s.Flag("redfleet_group_proxy_expected", "The proxy was not stopped, and its node is neither drained nor gone.", trouble.Expected(w, p))
 	}
+	if a.Backup != nil {
+		tellBackups(s, w.Now, *a.Backup)
+	}
 	if a.Topology != fleet.Cluster {
 		tellServers(s, "", a.Master, a.Replicas)
 		return
@@ -45,6 +49,22 @@ func tellGroup(s metrics.Samples, w fleet.World, a fleet.Assessment) {
 	}
 	s.Gauge("redfleet_group_shards", "The shards of a cluster.", float64(len(a.Shards)))
 	s.Gauge("redfleet_group_slots_served", "The slots, of 16384, that a master claims which runs.", float64(served.Count()))
+}
+
+func tellBackups(s metrics.Samples, now time.Time, b fleet.BackupStatus) {
+	s.Gauge("redfleet_backups", "The whole backups in the group's store.", float64(b.Count))
+	s.Flag("redfleet_backup_late", "The newest proven backup is older than the schedule allows.", b.Late)
+	s.Flag("redfleet_backup_failing", "The last try at a backup, its proof, its log or its removal has failed.", b.Error != "")
+	if b.Last != nil {
+		s.Gauge("redfleet_backup_age_seconds", "The time since the moment that the newest backup holds.", now.Sub(b.Last.At).Seconds())
+		s.Gauge("redfleet_backup_bytes", "What the newest backup takes in the store.", float64(b.Last.Bytes))
+	}
+	if b.Proven != nil {
+		s.Gauge("redfleet_backup_proven_age_seconds", "The time since the moment that the newest proven backup holds.", now.Sub(b.Proven.At).Seconds())
+	}
+	if !b.LogUntil.IsZero() {
+		s.Gauge("redfleet_backup_log_age_seconds", "The time since the moment that the log is known to reach; up to 5 minutes while it is followed.", now.Sub(b.LogUntil).Seconds())
+	}
 }
 
 func tellServers(s metrics.Samples, shard string, master *fleet.MasterStatus, replicas []fleet.ReplicaStatus) {

@@ -55,6 +55,14 @@ func TestWhatIsTold(t *testing.T) {
 		`node_up{node="n2"} 1`, `node_up{node="n3"} 0`,
 		`operation_age_seconds{kind="rollout",operation="op"} 60`, `operation_paused{kind="rollout",operation="op"} 1`,
 		`trouble{by_hand="",group="main",node="n3",operation="",proxy="",trouble="NodeGone",unit=""} 1`)
+	w := at.Healthy(fleet.Sentinel, 3)
+	g := w.Groups[at.Group]
+	g.Backups = &fleet.Backups{To: "/b", Count: 2, Last: &fleet.BackupNote{At: w.Now.Add(-time.Hour), Bytes: 9},
+		Proven: &fleet.BackupNote{At: w.Now.Add(-2 * time.Hour)}, LogUntil: w.Now.Add(-time.Minute)}
+	w.Groups[at.Group], w.Spec.Spec.Groups[0].Backup = g, fleet.BackupSpec{To: "/b", Every: fleet.Period(time.Hour)}
+	has(t, scrape(t, w, 0, nil), `backups{group="main"} 2`, `backup_age_seconds{group="main"} 3600`, `backup_proven_age_seconds{group="main"} 7200`,
+		`backup_log_age_seconds{group="main"} 60`, `backup_bytes{group="main"} 9`, `backup_late{group="main"} 1`, `backup_failing{group="main"} 0`,
+		`group_state{group="main",state="serving"} 1`)
 	has(t, scrape(t, at.HealthyCluster(3, 3, 1), 0, nil), `coordinator_leads 0`,
 		`group_shards{group="main"} 3`, `group_slots_served{group="main"} 16384`, `group_has_master{group="main",shard="2"} 1`)
 }

@@ -140,7 +140,7 @@ func (f *Finding) hold(given fleet.Spec, what string) (differs bool) {
 }
 
 // differences compares two specs but for what no goal tells: where the password came
-// from, and which master was preferred.
+// from, which master was preferred, and its backups.
 func differences(goals, given fleet.Spec) []string {
 	byName := map[string]fleet.GroupSpec{}
 	for _, g := range given.WithDefaults().Groups {
@@ -154,7 +154,7 @@ func differences(goals, given fleet.Spec) []string {
 			out = append(out, fmt.Sprintf("group %s is not in it", g.Name))
 			continue
 		}
-		other.Password, other.Prefer = g.Password, g.Prefer
+		other.Password, other.Prefer, other.Backup = g.Password, g.Prefer, g.Backup
 		g, other = change.Folded(g), change.Folded(other)
 		for _, d := range change.Differences(g, other) {
 			out = append(out, fmt.Sprintf("group %s: %s", g.Name, d))

@@ -255,9 +255,10 @@ func TestGivenSpec(t *testing.T) {
 	given := told
 	given.Groups = slices.Clone(told.Groups)
 	given.Groups[0].Prefer, given.Groups[0].Password = node(1), fleet.PasswordSpec{File: "password.txt"}
+	given.Groups[0].Backup.To = "/mnt/backups"
 	l.o.Spec = &given
 	f := l.look()
-	if len(f.Refused) > 0 || f.Spec.Spec.Groups[0].Prefer != node(1) || f.Spec.Passwords["main"] != f.Plan.Secrets[0].Sealed {
+	if len(f.Refused) > 0 || f.Spec.Spec.Groups[0].Backup.To == "" || f.Spec.Spec.Groups[0].Prefer != node(1) || f.Spec.Passwords["main"] != f.Plan.Secrets[0].Sealed {
 		t.Errorf("refused %q, spec %+v", f.Refused, f.Spec)
 	}
 	given.Groups[0].Port = 7000

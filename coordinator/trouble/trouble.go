@@ -40,6 +40,8 @@ const (
 	CheckFails         Kind = "CheckFails"
 	ProxyGone          Kind = "ProxyGone"
 	ProxyAstray        Kind = "ProxyAstray"
+	BackupFailing      Kind = "BackupFailing"
+	BackupLate         Kind = "BackupLate"
 )
 
 // Trouble has names alone, and no sentence: it stays the same for as long as its cause does.
@@ -73,6 +75,7 @@ func Find(w fleet.World, groups []fleet.Assessment) (out []Trouble) {
 	for _, a := range groups {
 		if _, wanted := w.Spec.Spec.Group(a.Name); wanted { // else it is being removed
 			out = append(out, ofGroup(w, parts, a, open)...)
+			out = append(out, backups(a)...)
 		}
 	}
 	return append(out, halted(w, open, out)...)
@@ -96,6 +99,18 @@ func ofGroup(w fleet.World, parts fleet.Parts, a fleet.Assessment, open []fleet.
 		out = first(g.openSlots, g.drift, g.together, g.otherChecks)
 	}
 	return append(out, g.proxies()...)
+}
+
+// backups are a cause of their own, whatever else is wrong in the group: that is when they are needed.
+func backups(a fleet.Assessment) []Trouble {
+	switch b := a.Backup; {
+	case b == nil || b.Every == 0:
+	case b.Late:
+		return []Trouble{{Kind: BackupLate, Group: a.Name}}
+	case b.Error != "":
+		return []Trouble{{Kind: BackupFailing, Group: a.Name}}
+	}
+	return nil
 }
 
 func first(looks ...func() []Trouble) []Trouble {

@@ -97,6 +97,15 @@ func play(t *testing.T, start func() fleet.World, scenes []scene) {
 
 func watched() fleet.World { return at.Healthy(fleet.Sentinel, 3) }
 
+// backedUp gives the group a store, whose last proven backup has an age.
+func backedUp(every, age time.Duration, failure string) edit {
+	return func(w fleet.World) {
+		g := w.Groups[at.Group]
+		g.Backups = &fleet.Backups{To: "/b", Proven: &fleet.BackupNote{At: w.Now.Add(-age)}, Error: failure}
+		w.Groups[at.Group], w.Spec.Spec.Groups[0].Backup = g, fleet.BackupSpec{To: "/b", Every: fleet.Period(every)}
+	}
+}
+
 func TestOneCause(t *testing.T) {
 	astray := proxy("p1", true, fleet.ProxyServing, fleet.Astray)
 	play(t, watched, []scene{
@@ -123,6 +132,10 @@ func TestOneCause(t *testing.T) {
 		{"a proxy astray", []edit{astray}, "ProxyAstray main p1"},
 		{"a proxy gone", []edit{proxy("p1", false, fleet.ProxyServing, fleet.Leads)}, "ProxyGone main p1"},
 		{"a proxy with its machine", []edit{off("n3"), proxy("n3", false, fleet.ProxyServing, fleet.Leads)}, "NodeGone main n3"},
+		{"backups in time", []edit{backedUp(time.Hour, time.Hour, "")}, ""},
+		{"that fail", []edit{backedUp(time.Hour, time.Hour, "no room")}, "BackupFailing main"},
+		{"and are late, beside another fault", []edit{backedUp(time.Hour, 2*time.Hour, "no room"), off("n3")}, "NodeGone main n3; BackupLate main"},
+		{"a store without a schedule", []edit{backedUp(0, 2*time.Hour, "no keys")}, ""},
 		{"nobody leads", []edit{func(w fleet.World) { *w.Leader = "" }}, "NoLeader"},
 		{"a damaged record", []edit{func(w fleet.World) { w.Problems["redfleet/shop/request/x"] = "no JSON" }}, "RecordsWrong"},
 		{"not formed", []edit{func(w fleet.World) { clear(w.Groups) }}, "NotFormed main"},

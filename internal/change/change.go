@@ -70,9 +70,9 @@ func Compare(next fleet.Spec, w fleet.World, made map[string]fleet.GroupSpec, ag
 		case removed(w, g.Name):
 			p.refuse(g.Name, "it is being removed; apply the spec again when redfleet status does not name it any more")
 		case (known || recorded) && neverServed(w, g.Name) && !adopting(w, g.Name):
-			p.correct(w, old, made, g)
+			p.correct(w, old, made, p.onBackup(old, g))
 		case known:
-			p.compare(w, old, made, p.onDrift(w, old, g))
+			p.compare(w, old, made, p.onDrift(w, old, p.onBackup(old, g)))
 		case recorded && runs && runsSo(is, g):
 			p.Keep, p.Restated = append(p.Keep, g), true
 		case recorded:
@@ -99,9 +99,9 @@ func Compare(next fleet.Spec, w fleet.World, made map[string]fleet.GroupSpec, ag
 }
 
 // runsSo: a group that no spec names runs as this one says. Goals do not tell which node
-// was preferred, nor where the password came from.
+// was preferred, nor where the password came from, nor anything of backups.
 func runsSo(is, g fleet.GroupSpec) bool {
-	is.Prefer, is.Password = g.Prefer, g.Password
+	is.Prefer, is.Password, is.Backup = g.Prefer, g.Password, g.Backup
 	return len(Differences(Folded(is), Folded(g))) == 0
 }
 

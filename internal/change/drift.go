@@ -32,7 +32,7 @@ func (p Plan) ByHand(w fleet.World) (out []ByHand) {
 		groups[s.Group.Name], set[s.Group.Name] = s.Group, true
 	}
 	for _, l := range p.policies {
-		if g, stays := groups[l.Group]; stays {
+		if g, stays := groups[l.Group]; stays && l.Key == "on_drift" {
 			g.OnDrift = l.To
 			groups[l.Group] = g
 		}

@@ -42,6 +42,8 @@ type Assessment struct {
 	// Adopted says of a group that was built by hand how far it has moved; nil for
 	// any other.
 	Adopted *AdoptedStatus `json:"adopted,omitempty"`
+	// Backup is there where the spec names a store. It has no part in State.
+	Backup *BackupStatus `json:"backup,omitempty"`
 	// Proxies are those that serve it, for people: the coordinator's own verdict has none.
 	Proxies []ProxyStatus `json:"proxies,omitempty"`
 	Checks  []Check       `json:"-"`

@@ -51,6 +51,8 @@ type Group struct {
 	Adopted *Adoption `json:"adopted,omitempty"`
 	// Settings are its directives since `redfleet apply` changed some.
 	Settings *Settings `json:"settings,omitempty"`
+	// Backups is what the lease holder last found in the store that the spec names.
+	Backups *Backups `json:"backups,omitempty"`
 }
 
 // Settings are the directives of a group that serves, as they were last changed.

@@ -133,6 +133,8 @@ func speakers() map[string][]string {
 		"github.com/godbus/dbus":       {"systemd"},
 		"github.com/prometheus":        {"internal/metrics"},
 		"filippo.io/age":               {"internal/secret"},
+		"github.com/minio":             {"internal/store", "internal/store/storetest"},
+		"github.com/pkg/sftp":          {"internal/store"},
 		"github.com/chromedp":          {"e2e/page/pagetest"},
 	}
 }

@@ -68,7 +68,7 @@ func agentNotes() []note {
 }
 
 func coordinatorNotes() []note {
-	return append([]note{
+	return slices.Concat([]note{
 		{"fleet", "The fleet to coordinate. Required.", `"shop"`},
 		{"name", "What this coordinator is called in the lease and the events. Required.", `"n1"`},
 		{"key_file", "The fleet's key, which seals and opens the passwords. It must be root's alone.", `"/etc/redfleet/fleet.key"`},
@@ -78,7 +78,12 @@ func coordinatorNotes() []note {
 		{"log_level", "What it logs: debug, info, warn or error; as text or json.", `"info"`},
 		{"log_format", "", `"text"`},
 		{"journal", "Under systemd each of the fleet's events goes to the journal, with fields such as\nREDFLEET_GROUP. With false it logs its own events alone, as plain lines.", "true"},
-	}, consulNotes("coordinator")...)
+	}, consulNotes("coordinator"), []note{
+		{"backup.s3_credentials_file", "For groups whose spec has their backups go to S3: a file as ~/.aws/credentials.", `"/etc/redfleet/backup.s3"`},
+		{"backup.ssh_key_file", "For those that go by ssh: a private key without a passphrase, and the keys of the hosts.", `"/etc/redfleet/backup.key"`},
+		{"backup.known_hosts_file", "", `"/etc/redfleet/known_hosts"`},
+		{"backup.spool_dir", "Where a backup lies on its way to the store, and unpacked while it is proven.", `"/var/cache/redfleet-coordinator"`},
+	})
 }
 
 // consulNotes are those of a daemon that has a token of its own name.
@@ -110,7 +115,11 @@ func commented(v reflect.Value, notes []note) string {
 			name = key
 			if t != table {
 				table = t
-				fmt.Fprintf(&b, "\n[%s]", t)
+				if t == "backup" && fieldAt(v, t).IsZero() { // a release from before it would refuse even the empty table
+					b.WriteString("\n# [" + t + "]")
+				} else {
+					fmt.Fprintf(&b, "\n[%s]", t)
+				}
 			}
 		}
 		b.WriteString(explained(n.text))

@@ -119,5 +119,16 @@ type CoordinatorConfig struct {
 	// Journal has the fleet's events go to systemd's journal, where the log goes there. Default: true.
 	Journal *bool `toml:"journal,omitempty"`
 	// Notify are those who are told of the fleet's events.
-	Notify []Receiver `toml:"notify,omitempty"`
+	Notify []Receiver   `toml:"notify,omitempty"`
+	Backup BackupConfig `toml:"backup,omitempty"`
+}
+
+// BackupConfig is what a coordinator needs for the backups that the spec has it make.
+type BackupConfig struct {
+	// S3CredentialsFile, SSHKeyFile and KnownHostsFile open the stores, as store.Access says.
+	S3CredentialsFile string `toml:"s3_credentials_file,omitempty"`
+	SSHKeyFile        string `toml:"ssh_key_file,omitempty"`
+	KnownHostsFile    string `toml:"known_hosts_file,omitempty"`
+	// SpoolDir holds what is on its way to a store, and a backup while it is proven. Default: the unit's cache folder.
+	SpoolDir string `toml:"spool_dir,omitempty"`
 }

@@ -41,6 +41,8 @@ func ReadCoordinator(path, credentials string) (CoordinatorConfig, error) {
 	c.Consul.TokenFile = credential(credentials, c.Consul.TokenFile)
 	c.Consul.AuthFile = credential(credentials, c.Consul.AuthFile)
 	c.Consul.KeyFile = credential(credentials, c.Consul.KeyFile)
+	c.Backup.S3CredentialsFile = credential(credentials, c.Backup.S3CredentialsFile)
+	c.Backup.SSHKeyFile = credential(credentials, c.Backup.SSHKeyFile)
 	for i := range c.Notify {
 		r := &c.Notify[i]
 		for _, file := range []*string{&r.URLFile, &r.AuthorizationFile, &r.SecretFile} {
@@ -92,6 +94,13 @@ func (c CoordinatorConfig) problems() checks {
 	}
 	k.logging(c.LogLevel, c.LogFormat)
 	k.receivers("notify", c.Notify)
+	// Not whether they are there: a store that cannot be opened must not keep a coordinator from starting.
+	for _, f := range [][2]string{{"s3_credentials_file", c.Backup.S3CredentialsFile}, {"ssh_key_file", c.Backup.SSHKeyFile},
+		{"known_hosts_file", c.Backup.KnownHostsFile}, {"spool_dir", c.Backup.SpoolDir}} {
+		if f[1] != "" {
+			k.absolute("backup."+f[0], f[1])
+		}
+	}
 	return k
 }
 

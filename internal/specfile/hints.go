@@ -81,6 +81,8 @@ func (d *decoder) wrongType(path string, want reflect.Type, raw any) {
 	message := fmt.Sprintf("wants %s, found %s", wanted(want), is)
 	if fix := fixOf(want, raw); fix != "" {
 		message += "; " + fix
+	} else if strings.HasSuffix(path, ".backup.keep") {
+		message += "; a length of time is for keep_for"
 	}
 	d.problemf(path, "%s", message)
 }
@@ -90,6 +92,10 @@ func wanted(t reflect.Type) string {
 	switch t {
 	case reflect.TypeFor[fleet.Duration]():
 		return `a length of time as a string, as in "500ms", "5s" or "1m30s"`
+	case reflect.TypeFor[fleet.Period]():
+		return `a length of time as a string, as in "6h" or "7d"`
+	case reflect.TypeFor[fleet.Rate]():
+		return `the bytes of a second as a string, as in "50MB"`
 	case reflect.TypeFor[fleet.PasswordSpec]():
 		return `a table: { generate = true } or { file = "/path" }`
 	}

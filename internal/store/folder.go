@@ -29,8 +29,8 @@ const (
 type folder struct {
 	root, fstab string
 
-	once   sync.Once
-	device uint64
+	once  sync.Once
+	point string
 
 	sweeper sweeper
 }
@@ -49,11 +49,21 @@ func (f *folder) check(context.Context) error {
 	if point := unmounted(f.fstab, f.root); point != "" {
 		return fmt.Errorf("%s has a disk for %s, and none is mounted there; run `mount %s`", f.fstab, point, point)
 	}
-	f.once.Do(func() { f.device = device(info) })
-	if device(info) != f.device {
-		return fmt.Errorf("%s is on another disk than it was; mount its disk again", f.root)
+	point := mountPoint(f.root, info)
+	if f.once.Do(func() { f.point = point }); len(point) < len(f.point) {
+		return fmt.Errorf("nothing is mounted at %s any more; mount its disk again", f.point)
 	}
 	return nil
+}
+
+// mountPoint is the topmost folder of the same file system. The number of that can be another after each mount.
+func mountPoint(dir string, of fs.FileInfo) string {
+	for ; dir != "/"; dir = path.Dir(dir) {
+		if above, err := os.Stat(path.Dir(dir)); err != nil || device(above) != device(of) {
+			break
+		}
+	}
+	return dir
 }
 
 func device(info fs.FileInfo) uint64 {
@@ -95,7 +105,7 @@ func advise(err error) error {
 	return err
 }
 
-func (f *folder) put(ctx context.Context, name string, content io.Reader, _ int64) error {
+func (f *folder) put(ctx context.Context, name string, content *source, _ int64) error {
 	if err := f.check(ctx); err != nil {
 		return err
 	}

@@ -32,8 +32,13 @@ func Open(ctx context.Context, where string, access Access) (Store, error) {
 	switch address.Kind {
 	case fleet.StoreFolder:
 		s.place = &folder{root: address.Path, fstab: "/etc/fstab"}
+	case fleet.StoreS3:
+		s.place, err = newBucket(address, access)
 	default:
-		return nil, fmt.Errorf("%s: only a folder can be a store yet", s.name)
+		s.place, err = newRemote(address, access)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("the store %s: %w", s.name, err)
 	}
 	if err := s.run(ctx, "open", func(ctx context.Context, _ *pulse) error { return s.place.check(ctx) }); err != nil {
 		_ = s.Close()

@@ -16,7 +16,7 @@ import (
 type place interface {
 	// check tells whether the store is there and lets us in.
 	check(ctx context.Context) error
-	put(ctx context.Context, name string, content io.Reader, size int64) error
+	put(ctx context.Context, name string, content *source, size int64) error
 	// get's reader works while ctx lasts.
 	get(ctx context.Context, name string) (io.ReadCloser, error)
 	list(ctx context.Context, folder string, found func(Object)) error
@@ -32,6 +32,10 @@ type watched struct {
 	patience time.Duration
 }
 
+var errSilent = errors.New("no answer")
+
+const seeMachine = "see whether the store's machine runs and can be reached"
+
 // pulse is the timer of one call.
 type pulse struct {
 	timer    *time.Timer
@@ -44,7 +48,7 @@ func (p *pulse) beat() { p.timer.Reset(p.patience) }
 func (s *watched) watch(ctx context.Context) (context.Context, *pulse, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	p := &pulse{patience: s.patience, timer: time.AfterFunc(s.patience, func() {
-		cancel(fmt.Errorf("no answer for %s; see whether the store's machine runs and can be reached", s.patience))
+		cancel(fmt.Errorf("%w for %s; %s", errSilent, s.patience, seeMachine))
 	})}
 	return ctx, p, func() { p.timer.Stop(); cancel(nil) }
 }

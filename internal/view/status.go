@@ -81,6 +81,9 @@ func group(w io.Writer, fleetName string, g fleet.Assessment, s Style) error {
 	if g.Adopted != nil {
 		lines += "\n  " + adopted(*g.Adopted, s)
 	}
+	if g.Backup != nil {
+		lines += "\n  " + strings.ReplaceAll(backupStatus(*g.Backup, s), "\n", "\n  ")
+	}
 	if _, err := fmt.Fprintln(w, lines); err != nil || len(g.Proxies) == 0 {
 		return err
 	}

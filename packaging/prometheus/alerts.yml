@@ -223,6 +223,27 @@ groups:
             The group serves, and no other alert tells the cause. The command names the check and what it saw.
           do: 'redfleet verify {{ $labels.group }} --fleet {{ $labels.fleet }}'
 
+      - alert: RedfleetBackupLate
+        expr: redfleet:trouble{trouble="BackupLate"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'the last proven backup of {{ $labels.fleet }}/{{ $labels.group }} is older than its schedule allows'
+          description: >-
+            The first command says how old it is, and what fails. The second makes a backup and proves it, with the fleet's key.
+          do: 'redfleet status {{ $labels.group }} --fleet {{ $labels.fleet }}'
+          or: 'redfleet backup {{ $labels.group }} --fleet {{ $labels.fleet }} && redfleet backup verify {{ $labels.group }} --fleet {{ $labels.fleet }}'
+
+      - alert: RedfleetBackupFailing
+        expr: redfleet:trouble{trouble="BackupFailing"}
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'the backups of {{ $labels.fleet }}/{{ $labels.group }} fail'
+          description: >-
+            The coordinator cannot make or prove a backup, follow the log, or remove old ones. The command says why, and what to do.
+          do: 'redfleet status {{ $labels.group }} --fleet {{ $labels.fleet }}'
+
       - alert: RedfleetNotFormed
         expr: redfleet:trouble{trouble="NotFormed"}
         for: 15m

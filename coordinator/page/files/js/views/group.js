@@ -2,7 +2,7 @@
 import { moveMaster, restart } from '../actions.js';
 import { h } from '../dom.js';
 import { groupTone, groupsOf, nodeTone, nodesOf, sickFirst, underWay } from '../health.js';
-import { checks, empty, facts, heading, paged, section, status } from '../parts.js';
+import { ago, checks, empty, facts, heading, paged, section, status } from '../parts.js';
 import { state } from '../state.js';
 import { eventList, failoversOf, recentEvents } from './events.js';
 import { nodeTable } from './nodes.js';
@@ -27,8 +27,19 @@ export function groupView(name) {
         g.spec && section('Settings', null, facts(settings(g.spec).filter(([key]) => key !== 'name')))),
       h('div',
         running.length > 0 && section('Under way', null, operationList(running)),
+        g.backup && section('Backups', g.backup.late && status('bad', 'late'), facts(backups(g.backup))),
         failovers.length > 0 && section('Failovers', null, paged('failovers', failovers, (some) => eventList(some, name), '', 3)),
         recentEvents((e) => about(e) && e.kind !== 'failover', name))),
+  ];
+}
+
+function backups(b) {
+  return [
+    ['last', ago(b.last?.at)],
+    ['last proven one', ago(b.proven?.at)],
+    ['log', b.log_followed ? 'is followed' : b.log_until && h('span', 'stopped ', ago(b.log_until))],
+    ['in the store', String(b.count)],
+    ['failing', b.error && status('bad', b.error)],
   ];
 }
 

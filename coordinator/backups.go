@@ -1,0 +1,72 @@
+package coordinator
+
+import (
+	"context"
+	"reflect"
+	"slices"
+
+	"github.com/redfleet/redfleet/coordinator/backups"
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/shards"
+)
+
+// handBackups tells the schedule of the groups that have a store. Records that cannot be relied on change nothing of it.
+func (t *term) handBackups(ctx context.Context, entries []consul.Entry, w fleet.World) {
+	if t.halted != "" || w.Spec == nil {
+		return
+	}
+	groups, key, keys, network := map[string]backups.Group{}, t.keyOf(w), t.keys, t.network
+	for _, g := range w.Spec.Spec.Groups {
+		rec := w.Groups[g.Name]
+		if g.Backup.To == "" || rec.Phase != fleet.PhaseServing {
+			continue
+		}
+		groups[g.Name] = backups.Group{Spec: w.Spec.Of(g).Spec.WithDefaults().Groups[0], Record: rec, Key: key, Servers: func() (shards.Servers, error) {
+			at, value := keys.Secret(g.Name), []byte(nil)
+			if i := slices.IndexFunc(entries, func(e consul.Entry) bool { return e.Key == at }); i >= 0 {
+				value = entries[i].Value
+			}
+			sealed, err := records.Decode[fleet.Secret](at, value)
+			if err != nil {
+				return shards.Servers{}, err
+			}
+			password, err := key.Open(sealed.Sealed, sealed.Recipient)
+			servers := shards.Of(w, g.Name, password.Reveal())
+			servers.Network = network
+			return servers, err
+		}}
+	}
+	t.backups.Hand(ctx, groups)
+}
+
+// noteBackups brings the groups' records up to what the schedule knows. It comes last in a pass that wrote no plan.
+func (t *term) noteBackups(ctx context.Context, entries []consul.Entry, w fleet.World) error {
+	if t.halted != "" || w.Spec == nil {
+		return nil
+	}
+	var ops []consul.Op
+	for _, g := range w.Spec.Spec.Groups {
+		rec, recorded := w.Groups[g.Name]
+		standing := t.backups.Standing(g.Name)
+		if !recorded || reflect.DeepEqual(rec.Backups, standing) || len(ops) == opsPerTxn {
+			continue
+		}
+		rec.Backups = standing
+		b, err := records.Encode(rec)
+		if err != nil {
+			return err
+		}
+		key := t.keys.Group(g.Name)
+		ops = append(ops, consul.CAS(key, b, indexOf(entries, key)))
+	}
+	if len(ops) == 0 {
+		return nil
+	}
+	batches, err := t.batches(ops)
+	if err != nil {
+		return err
+	}
+	return t.do(ctx, backups.LabelNote, batches[0]) // the next pass has the rest
+}

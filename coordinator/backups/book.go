@@ -1,0 +1,140 @@
+package backups
+
+import (
+	"fmt"
+	"reflect"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/backup"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+const (
+	// logPatience is how long the log may fail before that is told: it does in each failover.
+	logPatience = 30 * time.Second
+	// noteEvery is how often the record learns of what changes all the time: the end of the log, and the words of an error.
+	noteEvery = 5 * time.Minute
+	// longestError keeps a store's words from filling a record.
+	longestError = 500
+)
+
+// book decides what a group's record and events say of its backups. What goes well makes no event but the first time: it would
+// push all else out of the fleet's history.
+type book struct {
+	// written is what the record was last told, at writtenAt, and cause what kind of thing failed then.
+	written   fleet.Backups
+	writtenAt time.Time
+	cause     string
+	// logUntil is how far a backup and the log lead. logFails is since when it has a problem, and gap the last one that was told.
+	logUntil, logFails, gap time.Time
+}
+
+// openBook goes on from the record, unless that is of another store.
+func openBook(g Group, now time.Time) book {
+	b := book{written: fleet.Backups{To: g.Spec.Backup.To, Since: now.UTC(), Every: fleet.Period(g.Spec.Backup.Interval())}, writtenAt: now}
+	if known := g.Record.Backups; known != nil && known.To == b.written.To {
+		b.written, b.logUntil = *known, known.LogUntil
+	}
+	return b
+}
+
+// note gives what the record is to say, or nil where it can stay as it is. log is nil while that has not said a word.
+func (b *book) note(f facts, log *backup.LogState, now time.Time) (_ *fleet.Backups, events []fleet.Event) {
+	was, s := b.written, b.written
+	if s.Every = fleet.Period(f.spec.Interval()); was.Every == 0 && s.Every > 0 {
+		s.Since = now.UTC()
+	}
+	if _, blind := f.failed[look]; f.looked.IsZero() && !blind {
+		return nil, nil // it is about to
+	} else if !blind {
+		s.Last, s.Proven, s.Count = noteOf(newest(f.own, backup.Entry.Good)), noteOf(newest(f.own, backup.Entry.Proven)), 0
+		for _, e := range f.own {
+			if e.Good() {
+				s.Count++
+			}
+		}
+	}
+	if f.lacksBase() && len(f.own) > 0 && !f.needsBase.Equal(b.gap) && !b.logUntil.IsZero() {
+		b.gap = f.needsBase
+		events = append(events, fleet.Event{What: "the log of its backups has a gap", Why: fmt.Sprintf(
+			"it could not go on from %s, and does with a new backup; a larger repl-backlog-size bridges more", b.logUntil.UTC().Format(time.DateTime+" MST"))})
+	}
+	b.hear(f, log, now)
+	cause, why := b.failing(f, log, now)
+	s.LogUntil, s.Followed = b.logUntil, log != nil && cause != logCause && !f.lacksBase() && !b.logUntil.IsZero()
+	if s.Error = cause + ": " + string([]rune(why)[:min(len([]rune(why)), longestError)]); cause == "" {
+		s.Error, s.Failing = "", time.Time{}
+	} else if s.Failing.IsZero() {
+		s.Failing = now.UTC()
+	}
+	quiet := s
+	quiet.Error, quiet.LogUntil = was.Error, was.LogUntil
+	if reflect.DeepEqual(s, was) || reflect.DeepEqual(quiet, was) && cause == b.cause && s.LogUntil.IsZero() == was.LogUntil.IsZero() && now.Sub(b.writtenAt) < noteEvery {
+		return nil, events
+	}
+	b.written, b.writtenAt, b.cause = s, now, cause
+	return &s, append(events, changes(was, s)...)
+}
+
+func (b *book) hear(f facts, log *backup.LogState, now time.Time) {
+	switch {
+	case !f.spec.Log:
+		b.logUntil, b.logFails = time.Time{}, time.Time{}
+	case log == nil:
+	case log.Problem == "":
+		if b.logFails = (time.Time{}); !f.lacksBase() && log.Until.After(b.logUntil) {
+			b.logUntil = log.Until
+		}
+	case b.logFails.IsZero():
+		b.logFails = now
+	}
+}
+
+const logCause = "following the log"
+
+// failing is the worst of what fails.
+func (b *book) failing(f facts, log *backup.LogState, now time.Time) (cause, why string) {
+	for _, t := range []task{look, take, prove, expire} {
+		if failed, has := f.failed[t]; has {
+			return string(t), failed.why
+		}
+	}
+	// One that is not proven yet does not make up for a bad one before it.
+	if e := newest(f.own, func(e backup.Entry) bool { return !e.Good() || e.Proven() || f.spec.Prove == fleet.ProveNever }); e != nil && !e.Good() {
+		if why = e.Problem; why == "" {
+			why = e.Proof.Problem
+		}
+		return "backup " + e.ID + " cannot be restored", why
+	}
+	if log != nil && !b.logFails.IsZero() && now.Sub(b.logFails) >= logPatience {
+		return logCause, log.Problem
+	}
+	return "", ""
+}
+
+func noteOf(e *backup.Entry) *fleet.BackupNote {
+	if e == nil {
+		return nil
+	}
+	stored, _ := e.Manifest.Size()
+	return &fleet.BackupNote{ID: e.ID, At: e.At.UTC(), Bytes: stored}
+}
+
+func changes(was, is fleet.Backups) (events []fleet.Event) {
+	if was.Last == nil && is.Last != nil {
+		events = append(events, fleet.Event{What: "it has a backup", Why: is.Last.ID + " in " + is.To})
+	}
+	if was.Proven == nil && is.Proven != nil {
+		events = append(events, fleet.Event{What: "it has a proven backup", Why: is.Proven.ID + " was restored into a scratch server"})
+	}
+	if was.Last != nil && is.Last == nil {
+		events = append(events, fleet.Event{What: "it has no backup any more", Why: is.To + " holds none that can be restored with the fleet's key"})
+	}
+	switch {
+	case was.Error == "" && is.Error != "":
+		events = append(events, fleet.Event{What: "its backups fail", Why: is.Error})
+	case was.Error != "" && is.Error == "":
+		events = append(events, fleet.Event{What: "its backups work again", Why: "they had failed since " + was.Failing.Format(time.DateTime+" MST")})
+	}
+	return events
+}

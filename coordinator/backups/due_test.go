@@ -1,0 +1,158 @@
+package backups
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/backup"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+const hour = fleet.Period(time.Hour)
+
+// noon is a Sunday's.
+func noon() time.Time { return time.Date(2030, 1, 20, 12, 0, 0, 0, time.UTC) }
+
+func made(ago time.Duration) backup.Entry {
+	at := noon().Add(-ago)
+	return backup.Entry{ID: ago.String(), At: at, Manifest: &backup.Manifest{GroupID: "id", At: at}}
+}
+
+func proven(ago time.Duration) backup.Entry {
+	e := made(ago)
+	e.Proof = &backup.Proof{At: e.At, OK: true}
+	return e
+}
+
+func bad(ago time.Duration) backup.Entry {
+	e := made(ago)
+	e.Proof = &backup.Proof{At: e.At, Problem: "keys are missing"}
+	return e
+}
+
+// rested has just looked, and just removed.
+func rested(own ...backup.Entry) facts {
+	return facts{spec: fleet.BackupSpec{To: "/b", Every: hour}, own: own, looked: noon(), expired: noon(), failed: map[task]failure{}}
+}
+
+func TestWhatIsDue(t *testing.T) {
+	const minute = time.Minute
+	now := noon()
+	for _, c := range []struct {
+		name string
+		f    facts
+		edit func(*facts)
+		want task
+		in   time.Duration
+	}{
+		{"nothing known", rested(), func(f *facts) { f.looked = time.Time{} }, look, 0},
+		{"an empty store", rested(), nil, take, 0},
+		{"no schedule", rested(), func(f *facts) { f.spec.Every = 0 }, none, minute},
+		{"many take longer to read", rested(proven(minute)), func(f *facts) { f.listed = 30 }, none, 2 * minute},
+		{"soon", rested(proven(time.Hour - time.Second)), nil, none, time.Second},
+		{"long ago", rested(proven(9 * time.Hour)), nil, take, 0},
+		{"a proof comes first", rested(made(9 * time.Hour)), nil, prove, 0},
+		{"then retention", rested(proven(9 * time.Hour)), func(f *facts) { f.expired = time.Time{} }, expire, 0},
+		{"nothing goes without a good one", rested(bad(2*minute), bad(minute)), func(f *facts) { f.expired = time.Time{} }, none, minute},
+		{"no proofs", rested(made(minute)), func(f *facts) { f.spec.Prove = fleet.ProveNever }, none, minute},
+		{"a proof each day", rested(proven(23*time.Hour), made(minute)), func(f *facts) { f.spec.Prove = "1d" }, none, minute},
+		{"and that day", rested(proven(24*time.Hour), made(minute)), func(f *facts) { f.spec.Prove = "1d" }, prove, 0},
+		{"a bad one is made again", rested(proven(time.Hour), bad(minute)), nil, take, 0},
+		{"once", rested(proven(time.Hour), bad(2*minute), bad(minute)), nil, none, minute},
+		{"the first waits for the log", rested(), func(f *facts) { f.logBegun = now }, none, logStart},
+		{"a gap", rested(proven(minute)), func(f *facts) { f.needsBase = now }, take, 0},
+		{"that has its base", rested(proven(minute)), func(f *facts) { f.needsBase = now.Add(-2 * minute) }, none, minute},
+		{"and the next gap", rested(proven(minute)), func(f *facts) { f.needsBase, f.based = now, now.Add(time.Second-baseGap) }, none, time.Second},
+		{"a failure", rested(), func(f *facts) { f.failed[take] = failure{times: 3, at: now} }, none, 8 * time.Second},
+		{"a thousand", rested(), func(f *facts) { f.failed[take] = failure{times: 1000, at: now.Add(-longestRetry)} }, take, 0},
+		{"a proof that fails stops no backup", rested(made(time.Hour)), func(f *facts) { f.failed[prove] = failure{times: 1, at: now} }, take, 0},
+		{"a store that is away does", rested(), func(f *facts) { f.failed[look] = failure{times: 1000, at: now} }, none, minute},
+	} {
+		if c.edit != nil {
+			c.edit(&c.f)
+		}
+		if got, at := c.f.next(now); got != c.want || at.Sub(now) != c.in {
+			t.Errorf("%s: %q in %s, want %q in %s", c.name, got, at.Sub(now), c.want, c.in)
+		}
+	}
+}
+
+func TestTimeOfDay(t *testing.T) {
+	for b, want := range map[fleet.BackupSpec]string{
+		{At: "03:00"}:                       "Mon 03:00",
+		{At: "12:01"}:                       "Sun 12:01",
+		{At: "12:00"}:                       "Mon 12:00",
+		{At: "01:00+02:00"}:                 "Sun 23:00",
+		{At: "03:30", Every: 6 * hour}:      "Sun 15:30",
+		{At: "03:00", Every: 3 * 24 * hour}: "Wed 03:00",
+		{Every: 7 * hour}:                   "Sun 19:00",
+	} {
+		if got := following(b, noon()).Format("Mon 15:04"); got != want {
+			t.Errorf("%+v: the next is due %s, want %s", b, got, want)
+		}
+	}
+}
+
+func TestOnlyItsOwnBackupsCount(t *testing.T) {
+	earlier := proven(time.Hour)
+	earlier.Manifest.GroupID = "another"
+	own := ownOf([]backup.Entry{made(2 * time.Hour), earlier, {ID: "of another key", Problem: "x"}, proven(-time.Hour)}, "id", noon())
+	if len(own) != 1 || own[0].ID != "2h0m0s" {
+		t.Errorf("its own are %+v", own)
+	}
+}
+
+// TestTheRecordIsSeldomWritten goes through an hour of a followed log, whose store is away for twelve minutes with ever other words.
+func TestTheRecordIsSeldomWritten(t *testing.T) {
+	f := rested(proven(time.Minute))
+	f.spec.Log = true
+	b := openBook(Group{Spec: fleet.GroupSpec{Backup: f.spec}}, noon())
+	var writes int
+	var told []string
+	for second := range 3600 {
+		now := noon().Add(time.Duration(second) * time.Second)
+		log := backup.LogState{Until: now}
+		switch {
+		case second >= 100 && second < 110: // a failover
+			log.Problem = "no master"
+		case second >= 1200 && second < 1920:
+			log.Problem = fmt.Sprint("refused at port ", second)
+		}
+		written, events := b.note(f, &log, now)
+		if written != nil {
+			writes++
+		}
+		for _, e := range events {
+			told = append(told, fmt.Sprint(second, " ", e.What))
+		}
+		if away := second >= 1230 && second < 1920; b.written.Followed == away || (b.written.Error != "") != away || !away && now.Sub(b.written.LogUntil) > noteEvery+logPatience {
+			t.Fatalf("after %d s the record says %+v", second, b.written)
+		}
+	}
+	if got := strings.Join(told, ", "); writes > 15 || got != "0 it has a backup, 0 it has a proven backup, 1230 its backups fail, 1920 its backups work again" {
+		t.Errorf("%d writes, and these events: %s", writes, got)
+	}
+}
+
+func TestANewLeaderGoesOnFromTheRecord(t *testing.T) {
+	f := rested(proven(time.Hour), bad(2*time.Minute), made(time.Minute))
+	g := Group{Spec: fleet.GroupSpec{Backup: f.spec}}
+	first := openBook(g, noon())
+	g.Record.Backups, _ = first.note(f, nil, noon())
+	if s := g.Record.Backups; s.Count != 2 || s.Last.ID != "1m0s" || s.Proven.ID != "1h0m0s" || s.Error != "backup 2m0s cannot be restored: keys are missing" {
+		t.Fatalf("the record says %+v", s)
+	}
+	later := noon().Add(time.Minute)
+	second, blind := openBook(g, later), rested()
+	blind.looked, blind.failed[look] = time.Time{}, failure{why: strings.Repeat("é", 9000)}
+	s, events := second.note(blind, nil, later)
+	if s.Count != 2 || s.Proven == nil || !s.Since.Equal(noon()) || !s.Failing.Equal(noon()) || len(s.Error) > 3*longestError || len(events) > 0 {
+		t.Errorf("without the store the record says %+v, with the events %v", s, events)
+	}
+	g.Spec.Backup.To = "/new"
+	if s := openBook(g, later).written; s.Count != 0 || !s.Since.Equal(later) {
+		t.Errorf("of another store it says %+v", s)
+	}
+}

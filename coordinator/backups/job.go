@@ -1,0 +1,147 @@
+package backups
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/backup"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/restore"
+	"github.com/redfleet/redfleet/internal/store"
+)
+
+// heirloom is how long a new schedule removes no backup of an earlier group of its name, or of another key. After a disaster
+// these are the ones with the data, and the group is empty until somebody has restored one.
+const heirloom = 7 * day
+
+// job is a task with all that it needs of its worker, which goes on meanwhile.
+type job struct {
+	*Schedule
+	task  task
+	group Group
+	repo  *backup.Repo
+	own   []backup.Entry
+	known fleet.Backups
+}
+
+type outcome struct {
+	task  task
+	group Group
+	err   error
+	// said is for the log.
+	said string
+	// A look gives the backups, and the store where it has opened that.
+	backups []backup.Entry
+	store   store.Store
+	repo    *backup.Repo
+}
+
+func (w *worker) job(t task, g Group) job {
+	return job{Schedule: w.Schedule, task: t, group: g, repo: w.repo, own: w.own, known: w.book.written}
+}
+
+func (j job) do(ctx context.Context) outcome {
+	o := outcome{task: j.task, group: j.group}
+	if turn := j.turns[j.task]; turn != nil {
+		select {
+		case turn <- struct{}{}:
+			defer func() { <-turn }()
+		case <-ctx.Done():
+			o.err = ctx.Err()
+			return o
+		}
+	}
+	switch j.task {
+	case take:
+		o.said, o.err = j.take(ctx)
+	case prove:
+		o.said, o.err = j.prove(ctx)
+	case expire:
+		o.said, o.err = j.expire(ctx)
+	default:
+		o.err = j.look(ctx, &o)
+	}
+	return o
+}
+
+func (j job) look(ctx context.Context, o *outcome) (err error) {
+	g, c := j.group.Spec, j.o.Config
+	s, repo := store.Store(nil), j.repo
+	if repo == nil {
+		if s, err = store.Open(ctx, g.Backup.To, store.Access{S3Credentials: c.S3CredentialsFile, SSHKey: c.SSHKeyFile, KnownHosts: c.KnownHostsFile}); err != nil {
+			return err
+		}
+		repo = backup.Open(s, j.o.Fleet, g.Name, j.group.Key)
+		repo.Effects = j.o.Effects
+	}
+	o.backups, err = repo.Backups(ctx)
+	if address, _ := fleet.ParseStore(g.Backup.To); err == nil && len(o.backups) == 0 && j.known.Count > 0 && address.Kind != fleet.StoreS3 {
+		err = fmt.Errorf("%s has none of the backups that were there; mount its disk, on each coordinator's machine, or begin anew with: redfleet backup %s", g.Backup.To, g.Name)
+	}
+	if err == nil {
+		o.store, o.repo = s, repo
+	} else if s != nil {
+		_ = s.Close()
+	}
+	return err
+}
+
+func (j job) take(ctx context.Context) (string, error) {
+	servers, err := j.group.Servers()
+	if err != nil {
+		return "", err
+	}
+	// The schedule tries again itself, and meanwhile another group has the turn.
+	m, err := j.repo.Take(ctx, backup.Group{Spec: j.group.Spec, ID: j.group.Record.ID, Servers: servers},
+		backup.TakeOptions{Spool: j.o.Config.SpoolDir, Rate: int64(j.group.Spec.Backup.Rate), Patience: 5 * time.Second})
+	if err != nil {
+		return "", err
+	}
+	return fmt.Sprintf("backup %s is made, with %d keys", m.ID, m.Keys()), j.shown(ctx, m.ID, func(e backup.Entry) bool { return e.Manifest != nil })
+}
+
+func (j job) prove(ctx context.Context) (string, error) {
+	// The scratch folder is made in the spool, which a leader that has made no backup yet does not have.
+	if err := j.o.Effects.Do(ctx, backup.LabelSpool, func(context.Context) error { return os.MkdirAll(j.o.Config.SpoolDir, 0o700) }); err != nil {
+		return "", err
+	}
+	id := newest(j.own, backup.Entry.Good).ID
+	proof, err := restore.Verify(ctx, j.repo, id, restore.Options{Temp: j.o.Config.SpoolDir, Effects: j.o.Effects})
+	if err != nil {
+		return "", err
+	}
+	said := fmt.Sprintf("backup %s is proven, with %d keys", id, proof.Keys)
+	if !proof.OK {
+		said = fmt.Sprintf("backup %s has failed its proof: %s", id, proof.Problem)
+	}
+	return said, j.shown(ctx, id, func(e backup.Entry) bool { return e.Proof != nil })
+}
+
+// shown makes a failure of work that the store does not show, which would else be done again and again without a pause.
+func (j job) shown(ctx context.Context, id string, as func(backup.Entry) bool) error {
+	all, err := j.repo.Backups(ctx)
+	if err == nil && !slices.ContainsFunc(all, func(e backup.Entry) bool { return e.ID == id && as(e) }) {
+		return fmt.Errorf("the store does not show what was just written for backup %s; see whether something else removes files there", id)
+	}
+	return err
+}
+
+func (j job) expire(ctx context.Context) (string, error) {
+	count, age := j.group.Spec.Backup.Retention()
+	now := time.Now()
+	x, err := j.repo.Expiring(ctx, backup.Keep{Count: count, For: age}, now)
+	foreign := func(id string) bool {
+		return !slices.ContainsFunc(j.own, func(e backup.Entry) bool { return e.ID == id })
+	}
+	if err != nil || x.Empty() {
+		return "", err
+	}
+	if until := j.known.Since.Add(heirloom); now.Before(until) && slices.ContainsFunc(x.Backups, foreign) {
+		return "no backup is removed before " + until.Format(time.DateOnly) + ": the store has some of an earlier group of this name, or of another key", nil
+	}
+	return fmt.Sprintf("removed are %d parts of the log and these backups: [%s]", x.LogParts, strings.Join(x.Backups, " ")), j.repo.Remove(ctx, x)
+}

@@ -1,0 +1,174 @@
+package backups
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/backup"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/shards"
+	"github.com/redfleet/redfleet/internal/store"
+)
+
+// worker looks after one group in one store. One task runs at a time, in a goroutine of its own, and the log beside it.
+type worker struct {
+	*Schedule
+	stop     func()
+	poked    chan struct{}
+	group    atomic.Pointer[Group]
+	standing atomic.Pointer[fleet.Backups]
+	// heard is the last word of the log.
+	heard atomic.Pointer[backup.LogState]
+
+	// The rest is run's own.
+	facts
+	book  book
+	store store.Store
+	repo  *backup.Repo
+	// unfollow is there while the log is followed, and returns when that has ended.
+	unfollow func()
+}
+
+func newWorker(s *Schedule, g Group, stop func()) *worker {
+	w := &worker{Schedule: s, stop: stop, poked: make(chan struct{}, 1), facts: facts{failed: map[task]failure{}}, book: openBook(g, time.Now())}
+	w.group.Store(&g)
+	first := w.book.written
+	w.standing.Store(&first)
+	return w
+}
+
+func (w *worker) poke() {
+	select {
+	case w.poked <- struct{}{}:
+	default:
+	}
+}
+
+func (w *worker) run(ctx context.Context) {
+	var working sync.WaitGroup
+	defer func() {
+		working.Wait()
+		w.follow(ctx, false)
+		if w.store != nil {
+			_ = w.store.Close()
+		}
+	}()
+	ended, busy := make(chan outcome, 1), false
+	for {
+		g, now := *w.group.Load(), time.Now()
+		if g.Spec.Backup != w.spec { // who changes it may have mended what failed
+			w.spec, w.looked, w.expired = g.Spec.Backup, time.Time{}, time.Time{}
+			for t, f := range w.failed {
+				w.failed[t] = failure{times: 1, why: f.why}
+			}
+		}
+		w.follow(ctx, w.spec.Log && w.repo != nil)
+		w.publish(now)
+		t, wake := w.next(now)
+		if t != none && !busy {
+			job := w.job(t, g)
+			working.Go(func() { ended <- job.do(ctx) })
+			busy = true
+		}
+		wait := logPatience / 3
+		if !busy && (w.unfollow == nil || wake.Sub(now) < wait) {
+			wait = wake.Sub(now)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case o := <-ended:
+			busy = false
+			w.learn(ctx, o, time.Now())
+		case <-w.poked:
+		case <-time.After(wait):
+		}
+	}
+}
+
+// learn takes in what came of a task.
+func (w *worker) learn(ctx context.Context, o outcome, now time.Time) {
+	log := w.o.Log.WithField("group", o.group.Spec.Name)
+	if o.store != nil {
+		w.store, w.repo = o.store, o.repo
+	}
+	if ctx.Err() != nil {
+		return
+	}
+	if o.err != nil {
+		if _, before := w.failed[o.task]; !before {
+			log.WithError(o.err).Warnf("%s has failed, and is tried again", o.task)
+		}
+		w.failed[o.task] = failure{times: w.failed[o.task].times + 1, at: now, why: o.err.Error()}
+		w.looked = time.Time{}
+		return
+	}
+	delete(w.failed, o.task)
+	if o.said != "" {
+		log.Info(o.said)
+	}
+	switch o.task {
+	case look:
+		w.own, w.listed, w.looked = ownOf(o.backups, o.group.Record.ID, now), len(o.backups), now
+		for t := range w.failed { // a command may have done it
+			if at, ever := w.due(t); !ever || at.After(now) || w.spec.Interval() == 0 {
+				delete(w.failed, t)
+			}
+		}
+	case expire:
+		w.looked, w.expired = time.Time{}, now
+	default:
+		if o.task == take && w.lacksBase() && len(w.own) > 0 {
+			w.based = now
+		}
+		w.looked, w.expired = time.Time{}, time.Time{}
+	}
+}
+
+// follow starts or ends the log, and takes in its last word.
+func (w *worker) follow(ctx context.Context, wanted bool) {
+	switch {
+	case wanted && w.unfollow == nil:
+		ctx, stop := context.WithCancel(ctx)
+		var following sync.WaitGroup
+		following.Go(func() { w.keepLog(ctx) })
+		w.unfollow, w.logBegun = func() { stop(); following.Wait() }, time.Now()
+	case !wanted && w.unfollow != nil:
+		w.unfollow()
+		w.unfollow, w.logBegun, w.needsBase = nil, time.Time{}, time.Time{}
+		w.heard.Store(nil)
+	}
+	if state := w.heard.Load(); state != nil && state.Problem == "" {
+		w.logBegun, w.needsBase = time.Time{}, state.NeedsBase
+	}
+}
+
+func (w *worker) keepLog(ctx context.Context) {
+	hear := func(state backup.LogState) { w.heard.Store(&state); w.poke() }
+	servers := func(context.Context) (shards.Servers, error) { return w.group.Load().Servers() }
+	for {
+		err := w.repo.Follow(ctx, servers, backup.FollowOptions{Spool: w.o.Config.SpoolDir, State: hear})
+		if ctx.Err() == nil { // it gives up on the spool alone
+			hear(backup.LogState{Problem: err.Error()})
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(logPatience):
+		}
+	}
+}
+
+func (w *worker) publish(now time.Time) {
+	standing, events := w.book.note(w.facts, w.heard.Load(), now)
+	for _, e := range events {
+		e.At, e.Group = now, w.group.Load().Spec.Name
+		w.tell(e)
+	}
+	if standing != nil {
+		w.standing.Store(standing)
+		w.o.Wake()
+	}
+}

@@ -1,0 +1,249 @@
+//go:build long
+
+package backup
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/backup"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/store"
+	"github.com/redfleet/redfleet/internal/store/storetest"
+)
+
+// scheduled is a rig whose coordinators are processes, which can be killed, and have the keys of a store.
+type scheduled struct {
+	*rig
+	access store.Access
+}
+
+func newScheduled(t *testing.T, access store.Access, groups ...string) scheduled {
+	s := scheduled{newRig(t, groups...), access}
+	s.must(s.coordinator.Stop())
+	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", access.S3Credentials) // for the commands
+	return s
+}
+
+func (s scheduled) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s scheduled) spool(i int) string { return filepath.Join(s.Dir, fmt.Sprint("spool", i)) }
+
+func (s scheduled) startCoordinator(i int) (kill func()) {
+	config := fmt.Sprintf("fleet = %q\nname = \"c%d\"\nkey_file = %q\nlease_ttl = \"10s\"\nhttp = \"off\"\nmetrics = \"%s:%d\"\nconsul.address = %q\nbackup.spool_dir = %q\n",
+		s.Name, i, s.KeyFile(), s.Host(i), fleet.MetricsPort, s.Consul, s.spool(i))
+	for key, file := range map[string]string{"s3_credentials_file": s.access.S3Credentials, "ssh_key_file": s.access.SSHKey, "known_hosts_file": s.access.KnownHosts} {
+		if file != "" {
+			config += fmt.Sprintf("backup.%s = %q\n", key, file)
+		}
+	}
+	file := filepath.Join(s.Dir, fmt.Sprintf("c%d.toml", i))
+	s.must(os.WriteFile(file, []byte(config), 0o600))
+	var log strings.Builder
+	cmd := exec.Command(program, "coordinator", "--config", file)
+	cmd.Env, cmd.Stderr, cmd.SysProcAttr = []string{"PATH=" + os.Getenv("PATH")}, &log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	s.must(cmd.Start())
+	kill = func() { _, _ = cmd.Process.Kill(), cmd.Wait() }
+	s.t.Cleanup(func() {
+		if kill(); s.t.Failed() || os.Getenv("REDFLEET_BACKUP_SHOW") != "" {
+			s.t.Logf("coordinator c%d:\n%s", i, &log)
+		}
+	})
+	return kill
+}
+
+func (s scheduled) until(what string, ok func() bool) {
+	s.t.Helper()
+	for deadline := time.Now().Add(90 * time.Second); !ok(); time.Sleep(100 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			s.t.Fatalf("this does not come about: %s\n%s", what, s.run("status"))
+		}
+	}
+}
+
+// standing waits until the verdict on the group main says something of its backups.
+func (s scheduled) standing(what string, ok func(fleet.BackupStatus) bool) (b fleet.BackupStatus) {
+	s.t.Helper()
+	s.until(what, func() bool {
+		a, err := s.Assessment(s.t.Context())
+		if err == nil && a.Backup != nil {
+			b = *a.Backup
+		}
+		return b.To != "" && ok(b)
+	})
+	return b
+}
+
+func (s scheduled) listed(from ...string) (l backup.Listing) {
+	s.t.Helper()
+	s.must(json.Unmarshal([]byte(s.run(append([]string{"backup", "list", "main", "-o", "json"}, from...)...)), &l))
+	return l
+}
+
+func (s scheduled) shows(text string, words ...string) {
+	s.t.Helper()
+	for _, w := range words {
+		if !strings.Contains(strings.Join(strings.Fields(text), " "), w) {
+			s.t.Errorf("%q is not in:\n%s", w, text)
+		}
+	}
+}
+
+func (s scheduled) metrics(i int) string {
+	answer, err := http.Get(fmt.Sprintf("http://%s:%d/metrics", s.Host(i), fleet.MetricsPort))
+	s.must(err)
+	defer answer.Body.Close()
+	text, err := io.ReadAll(answer.Body)
+	s.must(err)
+	return string(text)
+}
+
+// masterIs tells the master's process, and how often it has forked.
+func (s scheduled) masterIs() string {
+	c := s.server("main", s.shards("main")[0].Master)
+	return c.InfoMap(s.t.Context()).Item("Server", "run_id") + " " + c.InfoMap(s.t.Context()).Item("Stats", "total_forks")
+}
+
+// TestScheduleLong: backups are made, proven and removed in S3, which is away for a while.
+func TestScheduleLong(t *testing.T) {
+	s3 := storetest.S3(t, t.TempDir())
+	main, copied := sentinelGroup("main", 6379), sentinelGroup("copy", 6380)
+	s := newScheduled(t, s3.Access, main, copied)
+	s.startCoordinator(2)
+	s.fill("main", "a", 2000)
+	master := s.masterIs()
+	s.apply(main+fmt.Sprintf("[group.backup]\nto = %q\nevery = \"5s\"\nkeep = 2\n", s3.Where), copied)
+	var proven []string
+	s.standing("three backups are proven, and the first is gone", func(b fleet.BackupStatus) bool {
+		if b.Proven != nil && !slices.Contains(proven, b.Proven.ID) {
+			proven = append(proven, b.Proven.ID)
+		}
+		return len(proven) >= 3 && b.Count == 2
+	})
+	if slices.ContainsFunc(s.listed().Backups, func(e backup.Entry) bool { return e.ID == proven[0] }) {
+		t.Errorf("backup %s is still there", proven[0])
+	}
+	s.shows(s.run("status", "main"), "backups: last ", "proven", "every 5s, to s3://backups/redfleet")
+	s.shows(s.run("spec", "show"), "[group.backup]", `every = "5s"`)
+	s.shows(s.metrics(2), "redfleet_backup_proven_age_seconds{")
+
+	s3.Cut()
+	away := s.standing("the store is missed", func(b fleet.BackupStatus) bool { return b.Error != "" })
+	s.shows(s.run("status", "main"), "main serving", "failing for ", "can be reached")
+	s.until("the alert's cause is told", func() bool { return strings.Contains(s.metrics(2), `trouble="BackupFailing"`) })
+	s.fill("main", "b", 500)
+	back := time.Now()
+	s3.Mend()
+	last := s.standing("it goes on", func(b fleet.BackupStatus) bool { return b.Error == "" && b.Proven.At.After(back) })
+	s.shows(s.run("events"), "it has a proven backup", "its backups fail", "its backups work again")
+	if is := s.masterIs(); is != master || away.Proven == nil {
+		t.Errorf("the master and its forks were %s, and are %s; without the store %+v was known", master, is, away)
+	}
+
+	// Without a schedule nothing is removed any more, and what commands do counts.
+	s.apply(main+fmt.Sprintf("[group.backup]\nto = %q\n", s3.Where), copied)
+	s.standing("the schedule has ended", func(b fleet.BackupStatus) bool {
+		w, err := s.World(t.Context())
+		return err == nil && w.Groups["main"].Backups.Every == 0
+	})
+	s.run("restore", "copy", "--from", s3.Where, "--of", "main", "--yes")
+	report(t, "schedule-s3", differing(t, s.contents("main"), s.contents("copy")), "proven=%d kept=%d store_away=1 master_forks=0", len(proven)+1, last.Count)
+	typed := time.Now()
+	s.run("backup", "main")
+	s.run("backup", "verify", "main")
+	s.apply(main+fmt.Sprintf("[group.backup]\nto = %q\nkeep = 9\n", s3.Where), copied) // or it would look within a minute
+	s.standing("a command's backup counts", func(b fleet.BackupStatus) bool { return b.Proven.At.After(typed) })
+	s.apply(main, copied)
+	s.until("the record tells of no backups", func() bool {
+		w, err := s.World(t.Context())
+		return err == nil && w.Groups["main"].Backups == nil
+	})
+}
+
+// TestScheduleLosesMachinesLong: the first backup, by ssh, loses its source and then its coordinator. The log goes on over a failover
+// and over the loss of another coordinator.
+func TestScheduleLosesMachinesLong(t *testing.T) {
+	folder := t.TempDir()
+	ssh := storetest.SSH(t, folder)
+	main, copied := sentinelGroup("main", 6379), sentinelGroup("copy", 6380)
+	s := newScheduled(t, ssh.Access, main, copied)
+	killFirst := s.startCoordinator(2)
+	client := s.client("main")
+	for i := range 200 {
+		noise := make([]byte, 8<<10)
+		_, _ = rand.Read(noise)
+		s.must(client.Set(t.Context(), fmt.Sprint("noise", i), noise, 0).Err())
+	}
+	replicas := s.shards("main")[0].Replicas
+	for _, r := range replicas {
+		s.must(s.server("main", r).ConfigSet(t.Context(), "rdb-key-save-delay", "15000").Err())
+	}
+	s.apply(main+fmt.Sprintf("[group.backup]\nto = %q\nevery = \"1d\"\nrate = \"500KB\"\nlog = true\n", ssh.Where), copied)
+
+	var source int
+	s.until("a replica writes its snapshot", func() bool {
+		for _, r := range replicas {
+			if c := s.server("main", r); c.InfoMap(t.Context()).Item("Persistence", "rdb_bgsave_in_progress") == "1" {
+				source = slices.Index([]string{"", s.Host(1), s.Host(2), s.Host(3)}, r.Host)
+			}
+		}
+		return source > 0
+	})
+	s.must(s.agents[source].Stop())
+	units := s.Units(source)
+	names, err := units.List()
+	s.must(err)
+	for _, name := range names {
+		s.must(units.Kill(t.Context(), name))
+	}
+	s.standing("the backup has failed", func(b fleet.BackupStatus) bool { return b.Error != "" && b.Count == 0 })
+	s.until("the next is on its way to the store", func() bool {
+		parts, _ := filepath.Glob(filepath.Join(folder, s.Name, "main", "backups", "*", ".part-*"))
+		return len(parts) > 0
+	})
+	killFirst()
+	halves := len(s.listed("--from", folder).Backups)
+	s.agents[source] = s.StartAgent(source, nil)
+	killSecond := s.startCoordinator(3)
+	first := s.standing("the next leader has a proven backup", func(b fleet.BackupStatus) bool { return b.Proven != nil && b.Followed && b.Error == "" })
+	report(t, "schedule-machines-gone", halves, "source_gone=1 coordinator_gone=1 backups=%d", first.Count)
+
+	s.run("verify", "--wait")
+	s.fill("main", "before-", 100)
+	s.run("failover", "main", "--yes")
+	s.fill("main", "after-", 100)
+	killSecond()
+	s.fill("main", "leaderless-", 100)
+	s.startCoordinator(1)
+	want, since := s.contents("main"), time.Now().Add(time.Second)
+	var moment time.Time
+	s.until("the log reaches beyond all that", func() bool {
+		time.Sleep(time.Second)
+		if windows := s.listed("--from", folder).Windows; len(windows) > 0 {
+			moment = windows[len(windows)-1].To
+		}
+		return moment.After(since)
+	})
+	s.fill("main", "later-", 100)
+	if all := s.listed("--from", folder).Backups; len(all) != first.Count {
+		t.Errorf("the log needed another backup: there were %d, and are %d", first.Count, len(all))
+	}
+	s.run("restore", "copy", "--from", folder, "--of", "main", "--to", moment.Format(time.RFC3339), "--yes")
+	report(t, "schedule-log", differing(t, want, s.contents("copy")), "failovers=1 leaders=2 keys=%d", len(want))
+}

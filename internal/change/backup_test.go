@@ -1,0 +1,47 @@
+package change
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestBackupsChangeTheSpecAlone: no operation and no goal comes of it, also while the group forms, and the plan says what is at stake.
+func TestBackupsChangeTheSpecAlone(t *testing.T) {
+	const every = fleet.Period(time.Hour)
+	was := fleet.BackupSpec{To: "/a", Every: every}
+	for next, want := range map[fleet.BackupSpec]string{
+		was:                               "",
+		{To: "/a", Every: every, Keep: 8}: `backup.keep: not set → 8 live: the coordinator goes by it`,
+		{To: "/a", Every: every, Keep: 6}: `backup.keep: not set → 6 live: backups beyond that are removed`,
+		{To: "/b", Every: every}:          `backup.to: "/a" → "/b" live: the backups in the old store stay`,
+		{}:                                `backup.every: "1h" → not set live: no more backups`,
+	} {
+		for _, phase := range []fleet.Phase{fleet.PhaseServing, fleet.PhaseStarting} {
+			w := assesstest.Healthy(fleet.Sentinel, 3)
+			for _, g := range w.Goals {
+				for i := range g.Instances {
+					g.Instances[i].Engine, g.Instances[i].Service = fleet.EngineRedis, w.Spec.Spec.Groups[0].Service
+				}
+			}
+			rec := w.Groups[assesstest.Group]
+			rec.Phase = phase
+			w.Groups[rec.Name], w.Spec.Spec.Groups[0].Backup = rec, was
+			spec := w.Spec.Spec.WithDefaults()
+			spec.Groups[0].Backup = next
+			p := Compare(spec, w, plan.Made(w))
+			got := ""
+			for _, l := range p.Lines(w, nil) {
+				got += fmt.Sprintf("%s %s: %s\n", l.Change(), l.Effect, l.Reason)
+			}
+			if !strings.HasPrefix(got, want) || (got == "") != (want == "") || p.Restated != (want != "") || len(p.Keep) != 1 || len(p.Set)+len(p.Remake)+len(p.Refused) > 0 {
+				t.Errorf("%s, %+v: the lines are\n%sof %+v", phase, next, got, p)
+			}
+		}
+	}
+}

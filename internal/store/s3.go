@@ -1,0 +1,180 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"net/url"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+
+	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/textfile"
+)
+
+// partSize is the largest object that goes in one request, and is held in memory for a second try.
+const partSize = 80 << 20
+
+// bucket is a store in S3.
+type bucket struct {
+	client    minio.Core
+	transport *http.Transport
+	name      string
+	// prefix is empty or ends with a slash.
+	prefix string
+	// login says where the credentials are from.
+	login string
+}
+
+func newBucket(a fleet.StoreAddress, access Access) (*bucket, error) {
+	creds, login, err := s3Credentials(access.S3Credentials)
+	if err != nil {
+		return nil, err
+	}
+	transport, err := minio.DefaultTransport(!a.Plain)
+	if err != nil {
+		return nil, err
+	}
+	client, err := minio.NewCore(cmp.Or(a.Host, "s3.amazonaws.com"), &minio.Options{Creds: creds, Secure: !a.Plain, Region: a.Region, Transport: transport, MaxRetries: 3})
+	if err != nil {
+		return nil, err
+	}
+	return &bucket{client: *client, transport: transport, name: a.Bucket, prefix: strings.TrimPrefix(a.Path+"/", "/"), login: login}, nil
+}
+
+// s3Credentials takes keys that are written down, and no others: the library's own reader would also run programs and ask servers.
+func s3Credentials(file string) (_ *credentials.Credentials, from string, _ error) {
+	profile := "default"
+	if file == "" {
+		if id, key := os.Getenv("AWS_ACCESS_KEY_ID"), os.Getenv("AWS_SECRET_ACCESS_KEY"); id != "" && key != "" {
+			return credentials.NewStaticV4(id, key, os.Getenv("AWS_SESSION_TOKEN")), "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", nil
+		}
+		profile = cmp.Or(os.Getenv("AWS_PROFILE"), profile)
+		file = cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), filepath.Join("/", os.Getenv("HOME"), ".aws", "credentials"))
+		if _, err := os.Stat(file); err != nil { //nolint:gosec // the user's own
+			return nil, "", fmt.Errorf("there are no credentials for S3; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY or write %s, "+
+				"or for a coordinator name s3_credentials_file under [backup] in its file", file)
+		}
+	}
+	text, err := textfile.Read(file)
+	if err != nil {
+		return nil, "", fmt.Errorf("the credentials for S3: %w", err)
+	}
+	keys := section(string(text), profile)
+	id, key := keys["aws_access_key_id"], keys["aws_secret_access_key"]
+	if id == "" || key == "" {
+		return nil, "", fmt.Errorf("%s has no keys under [%s]; write the lines aws_access_key_id = … and aws_secret_access_key = … there", file, profile)
+	}
+	return credentials.NewStaticV4(id, key, keys["aws_session_token"]), file, nil
+}
+
+// section reads one of a file as ~/.aws/credentials. Lines before the first are the default's, so a file of a shell's variables will do too.
+func section(text, name string) map[string]string {
+	keys, in := map[string]string{}, "default"
+	for line := range strings.Lines(strings.TrimPrefix(text, "\ufeff")) {
+		line = strings.TrimSpace(line)
+		if head, is := strings.CutPrefix(line, "["); is {
+			in, _, _ = strings.Cut(head, "]")
+		} else if key, value, is := strings.Cut(strings.TrimPrefix(line, "export "), "="); is && strings.TrimSpace(in) == name {
+			keys[strings.ToLower(strings.TrimSpace(key))] = strings.Trim(value, " \t\"'")
+		}
+	}
+	return keys
+}
+
+// advise adds what to do.
+func (b *bucket) advise(err error) error {
+	var said minio.ErrorResponse
+	var certificate *tls.CertificateVerificationError
+	switch {
+	case err == nil:
+		return nil
+	case errors.As(err, &certificate):
+		return fmt.Errorf("%w; add the store's CA to this machine's certificates, or name it in SSL_CERT_FILE", err)
+	case errors.Is(err, http.ErrSchemeMismatch):
+		return fmt.Errorf("%w; write http:// before the endpoint", err)
+	case errors.As(err, new(*url.Error)), unreachable(err):
+		return fmt.Errorf("%w; %s", err, seeMachine)
+	case !errors.As(err, &said):
+		return err
+	}
+	switch said.Code {
+	case "NoSuchKey":
+		return fs.ErrNotExist
+	case "NoSuchBucket":
+		return fmt.Errorf("there is no bucket %s; correct its name, or make it for a new store", b.name)
+	case "InvalidAccessKeyId", "SignatureDoesNotMatch", "ExpiredToken", "InvalidToken":
+		return fmt.Errorf("the credentials are refused (%s); correct those in %s", said.Code, b.login)
+	case "AccessDenied":
+		return fmt.Errorf("access is denied; see that the credentials in %s are right, and may list, read, write and delete in the bucket", b.login)
+	case "RequestTimeTooSkewed":
+		return errors.New("this machine's clock and the store's are too far apart; set them")
+	}
+	if said.StatusCode >= http.StatusInternalServerError || strings.Contains(said.Code, "Quota") {
+		return fmt.Errorf("the server fails (%s: %w); see whether it has room, and its log", said.Code, err)
+	}
+	return fmt.Errorf("the server refuses (%s: %w); see that endpoint and region are right", said.Code, err)
+}
+
+// check lists: a key for one folder of a bucket may do that, and the answer says why not, which that to a HEAD does not.
+func (b *bucket) check(ctx context.Context) error {
+	for o := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix, MaxKeys: 1}) {
+		return b.advise(o.Err)
+	}
+	return ctx.Err()
+}
+
+// progress is told by the library of what it has sent.
+type progress struct{ pulse *pulse }
+
+func (p progress) Read(sent []byte) (int, error) {
+	p.pulse.beat()
+	return len(sent), nil
+}
+
+func (b *bucket) put(ctx context.Context, name string, content *source, size int64) error {
+	// Some servers make a bucket that is missing with its first object.
+	if err := b.check(ctx); err != nil {
+		return err
+	}
+	_, err := b.client.Client.PutObject(ctx, b.name, b.prefix+name, content, size, minio.PutObjectOptions{
+		ContentType: "application/octet-stream", PartSize: partSize, SendContentMd5: true, DisableContentSha256: true, Progress: progress{content.pulse}})
+	return b.advise(err)
+}
+
+func (b *bucket) get(ctx context.Context, name string) (io.ReadCloser, error) {
+	body, _, _, err := b.client.GetObject(ctx, b.name, b.prefix+name, minio.GetObjectOptions{})
+	return body, b.advise(err)
+}
+
+func (b *bucket) list(ctx context.Context, dir string, found func(Object)) error {
+	below := strings.TrimPrefix(path.Join(b.prefix, dir)+"/", "/")
+	for o := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: below, Recursive: true}) {
+		if o.Err != nil {
+			return b.advise(o.Err)
+		}
+		if !strings.HasSuffix(o.Key, "/") { // what some programs make for a folder
+			found(Object{Name: strings.TrimPrefix(o.Key, b.prefix), Size: o.Size, Written: o.LastModified})
+		}
+	}
+	return ctx.Err() // with which the list ends without a word
+}
+
+func (b *bucket) remove(ctx context.Context, name string) error {
+	if err := b.advise(b.client.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{})); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+func (b *bucket) close() { b.transport.CloseIdleConnections() }

@@ -1,0 +1,156 @@
+// Package storetest runs the servers of stores for tests, on loopback: SeaweedFS for S3, and OpenSSH.
+package storetest
+
+import (
+	"context"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/store"
+)
+
+const host = "127.0.0.1"
+
+// Server is a store behind a wire that a test can cut.
+type Server struct {
+	// Where and Access are what store.Open takes.
+	Where  string
+	Access store.Access
+	*Wire
+}
+
+// run starts a server that ends with the test. Its log is shown where that fails.
+func run(t testing.TB, dir, program string, args ...string) {
+	t.Helper()
+	log, err := os.Create(filepath.Join(dir, "log"))
+	must(t, err)
+	defer log.Close()
+	cmd := exec.Command(program, args...)
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, []string{"HOME=" + dir, "TMPDIR=" + dir}, log, log
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	must(t, cmd.Start())
+	t.Cleanup(func() {
+		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
+		_ = cmd.Wait()
+		if text, _ := os.ReadFile(log.Name()); t.Failed() {
+			t.Logf("the end of the log of %s:\n%s", filepath.Base(program), text[max(0, len(text)-1500):])
+		}
+	})
+}
+
+func await(t testing.TB, try func(context.Context) error) {
+	t.Helper()
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		err := try(ctx)
+		cancel()
+		if err == nil {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("the store's server does not come up: %v", err)
+		}
+	}
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func port(t testing.TB) string { return strconv.Itoa(redistest.FreePort(t, host)) }
+
+// Wire passes connections on to a server.
+type Wire struct {
+	addr string
+
+	mu       sync.Mutex
+	cut, mum bool
+	conns    []net.Conn
+}
+
+func newWire(t testing.TB, to string) *Wire {
+	t.Helper()
+	listener, err := net.Listen("tcp", host+":0")
+	must(t, err)
+	w := &Wire{addr: listener.Addr().String()}
+	t.Cleanup(func() { _ = listener.Close(); w.Cut() })
+	go func() {
+		for {
+			in, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			w.connect(in, to)
+		}
+	}()
+	return w
+}
+
+func (w *Wire) connect(in net.Conn, to string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	out, err := net.Dial("tcp", to)
+	if err != nil {
+		_ = in.Close()
+		return
+	}
+	w.conns = append(w.conns, in, out)
+	for _, pair := range [][2]net.Conn{{in, out}, {out, in}} {
+		go func() {
+			_, _ = io.Copy(end{w, pair[0]}, pair[1])
+			_ = pair[0].Close()
+		}()
+	}
+	if w.cut {
+		_, _ = in.Close(), out.Close()
+	}
+}
+
+type end struct {
+	wire *Wire
+	to   net.Conn
+}
+
+func (e end) Write(b []byte) (int, error) {
+	e.wire.mu.Lock()
+	lost := e.wire.mum
+	e.wire.mu.Unlock()
+	if lost {
+		return len(b), nil
+	}
+	return e.to.Write(b)
+}
+
+func (w *Wire) set(cut, mum bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.cut, w.mum = cut, mum
+	if mum {
+		return
+	}
+	for _, c := range w.conns {
+		_ = c.Close()
+	}
+	w.conns = nil
+}
+
+// Cut ends every connection, and each new one.
+func (w *Wire) Cut() { w.set(true, false) }
+
+// Silence lets nothing through, and ends no connection.
+func (w *Wire) Silence() { w.set(false, true) }
+
+// Mend lets new connections through.
+func (w *Wire) Mend() { w.set(false, false) }

@@ -1,0 +1,46 @@
+package view
+
+import (
+	"strings"
+	"time"
+
+	"github.com/jedib0t/go-pretty/v6/text"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// backupStatus are the lines of `status` on a group's backups.
+func backupStatus(b fleet.BackupStatus, s Style) string {
+	ago := func(t time.Time) string { return Age(b.Now.Sub(t)) + " ago" }
+	var said []string
+	switch {
+	case b.Since.IsZero():
+		said = append(said, "no coordinator has looked into the store yet")
+	case b.Last == nil:
+		said = append(said, "none yet")
+	case b.Proven == nil:
+		said = append(said, "last "+ago(b.Last.At), "none proven")
+	case b.Proven.ID == b.Last.ID:
+		said = append(said, "last "+ago(b.Last.At), "proven")
+	default:
+		said = append(said, "last "+ago(b.Last.At), "last proven one "+ago(b.Proven.At))
+	}
+	if b.Followed {
+		said = append(said, "the log is followed")
+	} else if !b.LogUntil.IsZero() {
+		said = append(said, s.warn("the log stopped "+ago(b.LogUntil)))
+	}
+	schedule := "no schedule"
+	if b.Every > 0 {
+		schedule = "every " + b.Every.String()
+	}
+	head := "backups: "
+	if b.Late {
+		head = s.bad("backups are late") + ": "
+	}
+	lines := head + strings.Join(said, ", ") + s.dim("; "+schedule+", to "+b.To)
+	if b.Error != "" {
+		lines += "\n  " + strings.ReplaceAll(text.WrapSoft(s.warn("failing")+" for "+Age(b.Now.Sub(b.Failing))+": "+b.Error, s.room(4)), "\n", "\n  ")
+	}
+	return lines
+}
