@@ -107,6 +107,7 @@ func (d *describer) schema(doc any) object {
 	}
 	s, err := jsonschema.ForType(t, &jsonschema.ForOptions{TypeSchemas: map[reflect.Type]*jsonschema.Schema{
 		reflect.TypeFor[fleet.Addr](): text, reflect.TypeFor[fleet.Duration](): text, reflect.TypeFor[fleet.Slots](): text, reflect.TypeFor[json.RawMessage](): {},
+		reflect.TypeFor[fleet.Period](): text, reflect.TypeFor[fleet.Rate](): text,
 	}})
 	name := strings.TrimPrefix(t.String(), "main.")
 	d.schemas[name], d.err = open(s), errors.Join(d.err, err)
