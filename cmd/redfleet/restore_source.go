@@ -48,7 +48,7 @@ func (f *restoreFlags) source(cmd *cobra.Command, group string) (s restoreSource
 		group = cmp.Or(f.of, group)
 	}
 	if files, found, err := f.files(group); found {
-		s.Source = restore.OfFiles(filepath.Base(f.from), files, to)
+		s.Source = restore.OfFiles(f.from, files, to)
 		return s, err
 	}
 	if f.fleet != "" && f.from == "" {

@@ -4,6 +4,8 @@ package backup
 
 import (
 	"fmt"
+	"maps"
+	"strings"
 	"testing"
 
 	goredis "github.com/redis/go-redis/v9"
@@ -48,7 +50,9 @@ func (r *rig) contents(group string) keytest.Contents {
 	for _, sh := range r.shards(group) {
 		masters = append(masters, r.server(group, sh.Master))
 	}
-	return keytest.Read(r.t, masters...)
+	all := keytest.Read(r.t, masters...)
+	maps.DeleteFunc(all, func(name, _ string) bool { return strings.HasSuffix(name, "}:probe") }) // a new group has it for a moment
+	return all
 }
 
 // differing is the number of keys that are missing, extra or different. It fails the test for them, and names some.

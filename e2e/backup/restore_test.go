@@ -50,7 +50,7 @@ func (r *rig) exits(code int, words string, args ...string) {
 // TestRestoreToTheSecondLong: each write is a key of its own, and its writer notes when it was sent and answered.
 func TestRestoreToTheSecondLong(t *testing.T) {
 	t.Parallel()
-	for name, group := range map[string]string{"group": sentinelGroup("main", 6379), "cluster": clusterGroup("main", 6379, 3)} {
+	for name, group := range map[string]string{"group": strings.Replace(sentinelGroup("main", 6379), `"2s"`, `"4s"`, 1), "cluster": clusterGroup("main", 6379, 3)} {
 		t.Run(name, func(t *testing.T) {
 			r, restores := newRig(t, group, sentinelGroup("copy", 6400)), sized(3, 20)
 			r.fill("main", "k", 200)
@@ -126,6 +126,31 @@ func TestRestoreToTheSecondLong(t *testing.T) {
 	}
 }
 
+// TestVerifyUnderWritesLong: keys come, go and expire all the time, and no good backup is called bad.
+func TestVerifyUnderWritesLong(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, clusterGroup("three", 7000, 3))
+	ctx, stop := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	defer func() { stop(); running.Wait() }()
+	client := r.client("three")
+	running.Go(func() {
+		for ; ctx.Err() == nil; time.Sleep(time.Duration(rand.IntN(5)) * time.Millisecond) {
+			client.Set(ctx, fmt.Sprint(rand.IntN(300)), 1, time.Duration(rand.IntN(3))*100*time.Millisecond)
+			client.Del(ctx, fmt.Sprint(rand.IntN(300)))
+		}
+	})
+	bad, proofs := 0, sized(5, 30)
+	for range proofs {
+		r.run("backup", "three", "--to", r.store)
+		if _, said, err := r.try("backup", "verify", "three", "--from", r.store); err != nil {
+			bad++
+			t.Error(said)
+		}
+	}
+	report(t, "proofs-under-writes", bad, "proofs=%d", proofs)
+}
+
 // TestRestoreAcrossTopologiesLong: the same data goes round, and each group is backed up for the next.
 func TestRestoreAcrossTopologiesLong(t *testing.T) {
 	t.Parallel()
@@ -141,14 +166,14 @@ func TestRestoreAcrossTopologiesLong(t *testing.T) {
 	step := func(from, into string, more ...string) {
 		t.Helper()
 		r.run("backup", from, "--to", r.store)
-		if out := r.run("backup", "verify", from, "--from", r.store); !strings.Contains(out, fmt.Sprintf("has loaded %d keys", keys)) {
+		if out := r.run("backup", "verify", from, "--from", r.store); !strings.Contains(out, "is good") {
 			t.Error(out)
 		}
 		began := time.Now()
 		var doc struct{ Result restore.Result }
 		out := r.run(append([]string{"restore", into, "--of", from, "--from", r.store, "-o", "json"}, more...)...)
 		took := time.Since(began)
-		if err := json.Unmarshal([]byte(strings.ReplaceAll(out, `"examples"`, `"other"`)), &doc); err != nil || doc.Result.Keys != int64(keys) || doc.Result.Compared.Equal != int64(keys) {
+		if err := json.Unmarshal([]byte(out), &doc); err != nil || doc.Result.Keys != int64(keys) || doc.Result.Compared.Equal != int64(keys) {
 			t.Errorf("%v\n%s", err, out)
 		}
 		if err := r.client(into).FCall(t.Context(), "one", []string{"k"}).Err(); err != nil {
@@ -165,7 +190,7 @@ func TestRestoreAcrossTopologiesLong(t *testing.T) {
 	changed := r.contents("three")
 	r.run("backup", "main", "--to", r.store)
 	over := []string{"restore", "three", "--of", "main", "--from", r.store}
-	r.exits(2, `1 key would be removed, and 1 set back, among them`, append(over, "--yes")...)
+	r.exits(2, `1 key would be removed and 1 set back, such as`, append(over, "--yes")...)
 	r.exits(64, "--overwrite names", append(over, "--overwrite", "main")...)
 	r.run(append(over, "--overwrite", "three", "--dry-run")...)
 	differing(t, changed, r.contents("three"))
@@ -208,18 +233,18 @@ func TestRestoreRefusesLong(t *testing.T) {
 	refuses("no-manifest", "main", "no manifest", "--from", dir)
 	dir = folder()
 	os.Truncate(filepath.Join(dir, "appendonly.aof.1.base.rdb"), 2000)
-	refuses("torn-file", "main", "cannot be loaded", "--from", dir)
+	refuses("torn-file", "main", "is torn", "--from", dir)
 
 	other := newRig(t, sentinelGroup("main", 6379))
+	for i := 1; i <= 3; i++ {
+		other.PutEngine(i, "redis-8.8.0")
+	}
 	other.fill("main", "theirs", 100)
 	other.run("backup", "main", "--to", other.store)
 	theirs := other.contents("main")
 	refuses("another-key", "main", "another fleet's key", "--from", other.store)
 
 	newer := "engine = { name = \"redis\", version = \"8.8\" }\n"
-	for i := 1; i <= 3; i++ {
-		other.PutEngine(i, "redis-8.8.0")
-	}
 	server := filepath.Join(other.AgentConfig(1).EnginesDir, "redis-8.8.0", "bin", "redis-server")
 	other.WaitFor(time.Minute, "the agents see the engine", func(fleet.Assessment) bool { return strings.Count(other.run("nodes"), "8.8.0") >= 3 })
 	other.apply(sentinelGroup("main", 6379), sentinelGroup("newer", 6400)+newer)

@@ -113,7 +113,7 @@ func (r *rig) try(args ...string) (out, said string, err error) {
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	b, err := cmd.Output()
-	if os.Getenv("REDFLEET_BACKUP_SHOW") != "" {
+	if os.Getenv("REDFLEET_BACKUP_SHOW") != "" && args[0] != "apply" {
 		r.t.Logf("$ redfleet %s\n%s%s", strings.Join(args, " "), &stderr, b)
 	}
 	return string(b), stderr.String(), err

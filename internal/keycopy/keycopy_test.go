@@ -276,8 +276,9 @@ func TestMarkClearClaim(t *testing.T) {
 	if mark, err := second.Marked(ctx); mark != "half" || err != nil || a.Do("DBSIZE") != int64(1) {
 		t.Errorf("the mark is %q, %v", mark, err)
 	}
-	if done := copyAll(t, first, b.side(t)); done.Keys != 0 {
-		t.Error("the mark was copied")
+	a.Do("SET", fleet.ProbeKey("main"), 1)
+	if n, err := first.Own(ctx); n != 2 || err != nil || copyAll(t, first, b.side(t)).Keys != 0 {
+		t.Errorf("of its %d own keys some were copied: %v", n, err)
 	}
 	third := a.side(t)
 	if err := third.Claim(ctx, "two"); !errors.Is(err, ErrClaimed) {

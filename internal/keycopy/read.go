@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	goredis "github.com/redis/go-redis/v9"
 	"golang.org/x/sync/errgroup"
@@ -43,7 +42,7 @@ func (s *Side) all(ctx context.Context, take func(batch) error) error {
 				if names, cursor, err = sh.client(db).Scan(ctx, cursor, "", batchKeys).Result(); err != nil {
 					return sh.fail(ctx, "SCAN", err)
 				}
-				names = slices.DeleteFunc(names, func(name string) bool { return strings.HasPrefix(name, ownPrefix) })
+				names = slices.DeleteFunc(names, own)
 				if err := take(batch{sh, db, names}); err != nil {
 					return err
 				}
@@ -66,7 +65,7 @@ func (s *Side) listed(keys []Key) walk {
 			if p.sh == nil {
 				return fmt.Errorf("%w: no server of the source has the slot of %s", ErrChanged, k)
 			}
-			if !strings.HasPrefix(k.Name, ownPrefix) {
+			if !own(k.Name) {
 				names[p] = append(names[p], k.Name)
 			}
 		}

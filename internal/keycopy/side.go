@@ -160,8 +160,30 @@ func (s *Side) each(ctx context.Context, do func(context.Context, *shard) error)
 	return g.Wait()
 }
 
-// ownPrefix begins the keys that this package uses itself. They are not copied and not compared.
+// ownPrefix begins the keys that this package uses itself.
 const ownPrefix = "redfleet:copy:"
+
+// own keys are redfleet's, and are neither copied nor compared: this package's, and the probe that a group has for a moment
+// after it has formed (fleet.ProbeKey).
+func own(name string) bool {
+	return strings.HasPrefix(name, ownPrefix) || strings.HasPrefix(name, "redfleet:{") && strings.HasSuffix(name, "}:probe")
+}
+
+// Own is the number of redfleet's own keys, which Count has too.
+func (s *Side) Own(ctx context.Context) (n int64, _ error) {
+	for _, sh := range s.shards {
+		names := sh.client(0).Scan(ctx, 0, "redfleet:*", 4*batchKeys).Iterator()
+		for names.Next(ctx) {
+			if own(names.Val()) {
+				n++
+			}
+		}
+		if err := names.Err(); err != nil {
+			return 0, sh.fail(ctx, "SCAN", err)
+		}
+	}
+	return n, nil
+}
 
 // ownKey names a key that lies in the shard's slots.
 func (sh *shard) ownKey(what string) string {

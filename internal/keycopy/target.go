@@ -22,7 +22,7 @@ func (s *Side) Mark(ctx context.Context, text string) (err error) {
 	return err
 }
 
-// Marked is the text of Mark. It counts as a key in Count.
+// Marked is the text of Mark.
 func (s *Side) Marked(ctx context.Context) (string, error) {
 	sh := s.of(markKey)
 	if sh == nil {

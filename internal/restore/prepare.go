@@ -180,7 +180,10 @@ func (r *Restore) part(ctx context.Context, i int) (_ *loaded, err error) {
 
 func (r *Restore) check(ctx context.Context) (err error) {
 	p := Plan{Source: r.Source, At: r.At}
-	if p.Held, p.Unfinished, err = r.held(ctx); err != nil {
+	if p.Held, err = held(ctx, r.target); err != nil {
+		return err
+	}
+	if p.Unfinished, err = r.target.Marked(ctx); err != nil {
 		return err
 	}
 	functions, err := r.target.Functions(ctx)
@@ -200,9 +203,11 @@ func (r *Restore) check(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
-		if p.Keys += l.count.Keys; partial != "" {
-			p.Keys, p.Partial = p.Keys-1, partial
+		keys, err := held(ctx, l.Side)
+		if err != nil {
+			return err
 		}
+		p.Keys, p.Partial = p.Keys+keys, cmp.Or(p.Partial, partial)
 		shares, err := keycopy.Shares(ctx, l.Side, r.target)
 		if err != nil {
 			return err
@@ -234,16 +239,21 @@ func (r *Restore) check(ctx context.Context) (err error) {
 	return roomy(rooms, needs)
 }
 
-// held is the number of the group's keys, and its mark.
-func (r *Restore) held(ctx context.Context) (keys int64, mark string, err error) {
-	c, err := r.target.Count(ctx)
-	if err != nil {
-		return 0, "", err
+// held is the number of a side's keys, without redfleet's own.
+func held(ctx context.Context, side *keycopy.Side) (int64, error) {
+	for { // a probe can go between the two questions
+		own, err := side.Own(ctx)
+		if err != nil {
+			return 0, err
+		}
+		c, err := side.Count(ctx)
+		if err != nil || own == 0 {
+			return c.Keys, err
+		}
+		if still, err := side.Own(ctx); err != nil || still == own {
+			return c.Keys - own, err
+		}
 	}
-	if mark, err = r.target.Marked(ctx); mark != "" {
-		c.Keys--
-	}
-	return c.Keys, mark, err
 }
 
 // roomy wants a twentieth to spare, since no two servers take quite the same memory for the same keys.

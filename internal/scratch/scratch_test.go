@@ -133,7 +133,7 @@ func TestRefuses(t *testing.T) {
 	}{
 		"no manifest":       {files: map[string]string{"appendonlydir/a.1.base.rdb": base, "dump.rdb": base}, words: "no manifest"},
 		"a file is missing": {files: map[string]string{"a.manifest": manifest, "a.1.base.rdb": base}, words: "a.1.incr.aof"},
-		"torn snapshot":     {files: map[string]string{"dump.rdb": base[:len(base)/2]}, is: ErrRefused},
+		"torn snapshot":     {files: map[string]string{"dump.rdb": base[:len(base)/2]}, is: ErrRefused, words: "end is missing"},
 		"a changed byte":    {files: map[string]string{"dump.rdb": strings.Replace(base, "brief", "grief", 1)}, is: ErrRefused, words: "checksum"},
 		"torn log":          {files: folder(set + set[:len(set)-3]), is: ErrRefused},
 		"open transaction":  {files: folder(command("MULTI") + set), is: ErrRefused},

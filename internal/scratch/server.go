@@ -206,6 +206,9 @@ func (s *Server) refusal(head rdb.Aux) error {
 	if reason == "" {
 		return fmt.Errorf("%s ended while it loaded the files: %w", s.Engine, s.exit)
 	}
+	if head.Version != 0 && !head.Complete && strings.Contains(reason, "RDB") {
+		return fmt.Errorf("%w: the snapshot is torn, its end is missing; %s says: %s", ErrRefused, s.Engine, reason)
+	}
 	return fmt.Errorf("%w: %s says: %s", ErrRefused, s.Engine, reason)
 }
 

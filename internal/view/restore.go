@@ -26,7 +26,7 @@ func RestorePlan(w io.Writer, group string, p restore.Plan, now time.Time) {
 			for _, k := range lost.Examples {
 				some = append(some, k.String())
 			}
-			fmt.Fprintf(w, "  %s would be removed, and %d set back, among them %s\n", keys(lost.Absent), lost.Changed, strings.Join(some, ", "))
+			fmt.Fprintf(w, "  %s would be removed and %d set back, such as %s\n", keys(lost.Absent), lost.Changed, strings.Join(some, ", "))
 		}
 		if len(lost.Functions) > 0 {
 			fmt.Fprintf(w, "  these libraries of functions would be removed or set back: %q\n", lost.Functions)
