@@ -172,7 +172,7 @@ sim-bugs: ## puts bugs back on purpose and shows that the simulation finds each 
 	@go run ./e2e/simulate --bugs --seeds 2000
 
 .PHONY: bench
-bench: bench-bringup bench-crash bench-clients bench-footprint bench-fleet bench-masters bench-cluster bench-proxy ## all benches
+bench: bench-bringup bench-crash bench-clients bench-footprint bench-fleet bench-masters bench-cluster bench-proxy bench-backup ## all benches
 
 .PHONY: bench-bringup
 bench-bringup: deps build ## from nothing to verified, and a failover, each beside the same by hand
@@ -209,6 +209,10 @@ bench-cluster: deps build ## a cluster is made, and 4,096 slots move, each besid
 bench-proxy: deps build ## the proxy beside HAProxy and no proxy; with 10,000 idle connections; beside clients that misbehave
 	@.ci/install clients
 	go run ./e2e/bench proxy
+
+.PHONY: bench-backup
+bench-backup: deps build ## a backup of 2 GB (GB=0.2: less) under load, beside redis-cli --rdb; what clients feel of it
+	go run ./e2e/bench backup $(if $(GB),--gb $(GB))
 
 .PHONY: bench-masters
 bench-masters: deps build ## the masters of 30 groups of real servers are killed at once

@@ -65,12 +65,11 @@ func (g *live) connect(ctx context.Context, source *redis.Server, from Position)
 
 func (l *link) greet(password string, from Position) error {
 	if password != "" {
-		if _, err := l.ask("AUTH", password); err != nil {
+		if err := l.ask("AUTH", password); err != nil {
 			return err
 		}
 	}
-	// A report with port 0 could not be read, and an agent may put this address into its own.
-	if _, err := l.ask("REPLCONF", "listening-port", "1", "ip-address", redis.BackupHost, "capa", "eof", "capa", "psync2"); err != nil {
+	if err := l.ask(introduction()...); err != nil {
 		return err
 	}
 	// No command is for a replica only, so this look is as late as it can be.
@@ -104,15 +103,19 @@ func (l *link) greet(password string, from Position) error {
 	return nil
 }
 
-func (l *link) ask(args ...string) (string, error) {
+// introduction has a port, since an older agent puts this address into its report, which could not be read with port 0.
+func introduction() []string {
+	return []string{"REPLCONF", "listening-port", "1", "ip-address", redis.BackupHost, "capa", "eof", "capa", "psync2"}
+}
+
+func (l *link) ask(args ...string) error {
 	if _, err := l.conn.Write(resp.Command(args...)); err != nil {
-		return "", err
+		return err
 	}
-	reply, err := l.reply()
-	if err != nil {
-		return "", fmt.Errorf("%s: %w", args[0], err)
+	if _, err := l.reply(); err != nil {
+		return fmt.Errorf("%s: %w", args[0], err)
 	}
-	return reply, nil
+	return nil
 }
 
 func (l *link) reply() (string, error) {

@@ -4,12 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"runtime"
+	"io"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
-	"golang.org/x/sys/unix"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/rdb"
@@ -33,7 +32,7 @@ type TakeOptions struct {
 	Patience time.Duration
 	// PieceSize is how much a piece holds; 0 is 64 MiB.
 	PieceSize int64
-	// Gently has the threads that compress run only on a core that nobody else wants. It is not for a daemon: on a
+	// Gently has the threads that compress prefer a core that nobody else wants. It is not for a daemon: on a
 	// busy machine its garbage collector would wait for these threads, and all else with it.
 	Gently bool
 	// Progress is called often, also by several goroutines at once.
@@ -191,18 +190,19 @@ func (c *capture) packer(shard int, kind string) *packer {
 }
 
 func (c *capture) base(l *link, i int, s *Shard) error {
-	if c.o.Gently {
-		// The thread ends with this goroutine. As the snapshot comes no faster than it is read, the fork yields too.
-		runtime.LockOSThread()
-		_ = unix.SchedSetAttr(0, &unix.SchedAttr{Policy: unix.SCHED_IDLE}, 0) // it is as good a backup without
-	}
 	const longestHead = 4 << 10
 	var head []byte
 	out := c.packer(i, "base")
+	var pack io.Writer = out
+	if c.o.Gently {
+		g := gently(out, c.known)
+		defer g.close()
+		pack = g
+	}
 	copied := l.snapshot(writer(func(b []byte) (int, error) {
 		head = append(head, b[:min(len(b), longestHead-len(head))]...)
 		c.o.tell(Reading, c.read.Add(int64(len(b))), 0)
-		return out.Write(b)
+		return pack.Write(b)
 	}))
 	pieces, err := out.take()
 	if err = cmp.Or(copied, err); err != nil {

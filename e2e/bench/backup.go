@@ -1,0 +1,220 @@
+package main
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/shards"
+)
+
+const (
+	// backupValue is the size of a value. It is random hex digits, which shrink to a half.
+	backupValue   = 1000
+	backupClients = 8
+	// backupRest is how long the clients are timed alone, before each backup.
+	backupRest = 5 * time.Second
+)
+
+// backupBench is a group of three that holds gb of values, and clients that send load commands a second: GET and SET in turn.
+type backupBench struct {
+	gb           float64
+	rounds, load int
+
+	lab      *lab
+	password string
+	shard    shards.Shard
+	master   *goredis.Client
+}
+
+func benchBackup(ctx context.Context, flags *flag.FlagSet, args []string, binary *string) error {
+	var b backupBench
+	flags.Float64Var(&b.gb, "gb", 2, "the size of all values; it takes four times that of memory")
+	flags.IntVar(&b.rounds, "rounds", 3, "rounds of redfleet and of redis-cli")
+	flags.IntVar(&b.load, "load", 10_000, "the commands of all clients in a second")
+	network := flags.String("net", "127.0.0", "first three numbers of the loopback addresses")
+	if err := flags.Parse(args); err != nil {
+		return err
+	}
+	if b.keys() < 1 || b.rounds < 1 || b.load < 1 {
+		return errors.New("--gb, --rounds and --load are numbers above 0")
+	}
+	return withMachine(ctx, *binary, func(m *machine) (err error) {
+		m.net = *network
+		b.lab, _, err = m.labUp(ctx, 3, m.consul.addr)
+		defer func() { err = errors.Join(err, b.lab.down()) }()
+		if err == nil {
+			err = b.connect(ctx)
+		}
+		if err != nil {
+			return err
+		}
+		defer b.master.Close()
+		if err := b.fill(ctx); err != nil {
+			return err
+		}
+		return b.measure(ctx)
+	})
+}
+
+func (b *backupBench) keys() int { return int(b.gb * 1e9 / backupValue) }
+
+// connect also has the servers keep nothing on disk: they would fork for that by themselves.
+func (b *backupBench) connect(ctx context.Context) (err error) {
+	if b.password, err = b.lab.password(ctx); err != nil {
+		return err
+	}
+	servers := shards.Servers{Password: b.password}
+	for node := 1; node <= b.lab.nodes; node++ {
+		addr := fleet.Addr{Host: b.lab.m.host(node), Port: fleet.DefaultPort}
+		server := redis.Dial(addr, b.password)
+		servers.Addrs = append(servers.Addrs, addr)
+		if err := errors.Join(server.ConfigSet(ctx, "appendonly", "no"), server.ConfigSet(ctx, "save", ""), server.Close()); err != nil {
+			return err
+		}
+	}
+	found, err := servers.Find(ctx)
+	if err != nil {
+		return err
+	}
+	b.shard = found[0]
+	b.master = goredis.NewClient(&goredis.Options{Addr: b.shard.Master.String(), Password: b.password, Protocol: 2, PoolSize: backupClients, ReadTimeout: time.Minute})
+	return nil
+}
+
+func hexValue(random *rand.ChaCha8) string {
+	var raw [backupValue / 2]byte
+	_, _ = random.Read(raw[:]) // it never fails
+	return hex.EncodeToString(raw[:])
+}
+
+func (b *backupBench) fill(ctx context.Context) error {
+	progress("writing %d keys", b.keys())
+	random := rand.NewChaCha8([32]byte{})
+	pipe := b.master.Pipeline()
+	for key := range b.keys() {
+		pipe.Set(ctx, strconv.Itoa(key), hexValue(random), 0)
+		if pipe.Len() < 5000 && key < b.keys()-1 {
+			continue
+		}
+		pipe.Do(ctx, "WAIT", len(b.shard.Replicas), 30_000) // else one could fall behind, and be synced anew
+		if _, err := pipe.Exec(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// under gives how long f took, and the clients' 99th percentile meanwhile. A command counts from when it was due, where
+// that is before the last one was answered: one that is held up holds up those behind it.
+func (b *backupBench) under(ctx context.Context, f func() error) (took, p99 time.Duration, err error) {
+	clients, done := errgroup.Group{}, make(chan struct{})
+	times := make([][]time.Duration, backupClients)
+	every, began := time.Second*backupClients/time.Duration(b.load), time.Now()
+	for i := range times {
+		clients.Go(func() error {
+			random := rand.NewChaCha8([32]byte{byte(i), 1})
+			var behind time.Duration
+			for n := 0; ; n++ {
+				select {
+				case <-done:
+					return nil
+				case <-time.After(time.Until(began.Add(every*time.Duration(n) + every*time.Duration(i)/backupClients))):
+				}
+				args := []any{"GET", int(random.Uint64()>>1) % b.keys()}
+				if n%2 == 0 {
+					args = []any{"SET", args[1], hexValue(random)}
+				}
+				sent := time.Now()
+				if err := b.master.Do(ctx, args...).Err(); err != nil {
+					return err
+				}
+				waited := behind + time.Since(sent)
+				times[i], behind = append(times[i], waited), max(0, waited-every)
+			}
+		})
+	}
+	err, took = f(), time.Since(began)
+	close(done)
+	if err = errors.Join(err, clients.Wait()); err != nil {
+		return 0, 0, err
+	}
+	all := slices.Concat(times...)
+	if slices.Sort(all); len(all) == 0 {
+		return 0, 0, errors.New("no client has got an answer meanwhile; give more with --gb")
+	}
+	return took, all[len(all)*99/100], nil
+}
+
+func (b *backupBench) forks(ctx context.Context) (int, error) {
+	info := b.master.InfoMap(ctx, "stats")
+	if info.Err() != nil {
+		return 0, info.Err()
+	}
+	return strconv.Atoi(info.Item("Stats", "total_forks"))
+}
+
+func (b *backupBench) measure(ctx context.Context) error {
+	before, err := b.forks(ctx)
+	if err != nil {
+		return err
+	}
+	dir := filepath.Join(b.lab.m.temp, "store")
+	rest := func() error { time.Sleep(backupRest); return ctx.Err() }
+	ours := func() error {
+		_, err := b.lab.ask(ctx, "backup", masterName, "--to", dir, "--spool", filepath.Join(b.lab.m.temp, "spool"))
+		return err
+	}
+	theirs := func() error {
+		source := b.shard.Replicas[0]
+		cli := exec.CommandContext(ctx, "redis-cli", "-h", source.Host, "-p", strconv.Itoa(source.Port), "--rdb", filepath.Join(dir, "dump.rdb"))
+		cli.Env = append(os.Environ(), "REDISCLI_AUTH="+b.password)
+		if out, err := cli.CombinedOutput(); err != nil {
+			return fmt.Errorf("redis-cli --rdb: %w: %s", err, out)
+		}
+		return nil
+	}
+	took, p99 := map[string][]time.Duration{}, map[string][]time.Duration{}
+	for range b.rounds {
+		for _, step := range []struct {
+			name string
+			run  func() error
+		}{{"rest", rest}, {"redfleet", ours}, {"rest", rest}, {"redis-cli", theirs}} {
+			if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err != nil {
+				return err
+			}
+			t, p, err := b.under(ctx, step.run)
+			if err != nil {
+				return err
+			}
+			progress("%-9s %5.1f s, p99 %s", step.name, t.Seconds(), p)
+			took[step.name], p99[step.name] = append(took[step.name], t), append(p99[step.name], p)
+		}
+	}
+	after, err := b.forks(ctx)
+	if err != nil {
+		return err
+	}
+	alone := median(p99["rest"]).Seconds()
+	fmt.Printf("backup gb=%g redfleet_s=%.1f redis_cli_s=%.1f p99_ratio=%.2f master_forks=%d redis_cli_p99_ratio=%.2f p99_alone_ms=%.2f load=%d\n", b.gb,
+		median(took["redfleet"]).Seconds(), median(took["redis-cli"]).Seconds(), median(p99["redfleet"]).Seconds()/alone, after-before,
+		median(p99["redis-cli"]).Seconds()/alone, alone*1000, b.load)
+	if after != before {
+		return errors.New("the master has forked")
+	}
+	return nil
+}
