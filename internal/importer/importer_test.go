@@ -1,0 +1,308 @@
+package importer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/keycopy/keytest"
+	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/shards"
+)
+
+const password = "a-password"
+
+func server(t *testing.T) (*goredis.Client, fleet.Addr) {
+	t.Helper()
+	addr := fleet.Addr{Host: "127.0.0.1", Port: redistest.FreePort(t, "127.0.0.1")}
+	conf := redistest.Write(t, t.TempDir(), "redis.conf", fmt.Appendf(nil, "bind 127.0.0.1\nport %d\nsave \"\"\nrequirepass %s\n", addr.Port, password))
+	redistest.Start(t, conf, addr.String(), password)
+	return inDatabase(t, addr, 0), addr
+}
+
+func inDatabase(t *testing.T, addr fleet.Addr, db int) *goredis.Client {
+	c := goredis.NewClient(&goredis.Options{Addr: addr.String(), Password: password, DB: db, Protocol: 2, MaxRetries: -1, ReadTimeout: time.Minute})
+	t.Cleanup(func() { _ = c.Close() })
+	return c
+}
+
+// scene is a source with some keys, and an empty target.
+type scene struct {
+	t        *testing.T
+	old, new *goredis.Client
+	Options
+	inStep chan struct{}
+}
+
+func newScene(t *testing.T) *scene {
+	t.Helper()
+	s := &scene{t: t, inStep: make(chan struct{}, 16)}
+	var to fleet.Addr
+	s.old, s.From.Addr = server(t)
+	s.new, to = server(t)
+	s.From.Password, s.To = password, shards.Servers{Addrs: []fleet.Addr{to}, Password: password}
+	s.Begun = func(context.Context) error { return nil }
+	s.Progress = func(line string) {
+		if strings.HasPrefix(line, "in step") {
+			s.inStep <- struct{}{}
+		}
+	}
+	keytest.Fill(t, s.old, "k", 200)
+	return s
+}
+
+var usual = CutOver{Pause: 10 * time.Second}
+
+// follow returns when the import is in step.
+func (s *scene) follow() {
+	s.t.Helper()
+	var running sync.WaitGroup
+	failed := make(chan error, 1)
+	running.Go(func() { _, err := Run(s.t.Context(), s.Options); failed <- err })
+	s.t.Cleanup(running.Wait)
+	select {
+	case <-s.inStep:
+	case err := <-failed:
+		s.t.Fatal(err)
+	}
+}
+
+func (s *scene) do(args ...any) {
+	s.t.Helper()
+	if err := s.old.Do(s.t.Context(), args...).Err(); err != nil {
+		s.t.Fatal(args, err)
+	}
+}
+
+func (s *scene) cutOver(how CutOver) Result {
+	s.t.Helper()
+	r, err := Ask(s.t.Context(), s.To, how)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.equal(s.old, s.new)
+	return r
+}
+
+func (s *scene) equal(old, now *goredis.Client) {
+	s.t.Helper()
+	if differ := keytest.Differing(keytest.Read(s.t, old), keytest.Read(s.t, now)); len(differ) > 0 {
+		s.t.Errorf("%d keys differ: %.300q", len(differ), fmt.Sprint(differ))
+	}
+}
+
+// write counts up until the source refuses, or stop is called, which gives the last number that was acknowledged.
+func (s *scene) write() (stop func() int64) {
+	var last atomic.Int64
+	var ended atomic.Bool
+	var running sync.WaitGroup
+	running.Go(func() {
+		for !ended.Load() {
+			n, err := s.old.Incr(context.Background(), "counter").Result()
+			if err != nil {
+				return
+			}
+			last.Store(n)
+			time.Sleep(100 * time.Microsecond)
+		}
+	})
+	stop = func() int64 { ended.Store(true); running.Wait(); return last.Load() }
+	s.t.Cleanup(func() { stop() })
+	redistest.Until(s.t, "it writes", func() bool { return last.Load() > 0 })
+	return stop
+}
+
+func refusedWith(t *testing.T, err error, words string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), words) {
+		t.Fatalf("want an error with %q, got %v", words, err)
+	}
+}
+
+func TestWhatTheSourceDoesNotTell(t *testing.T) {
+	t.Parallel()
+	s := newScene(t)
+	s.do("XADD", "jobs", "*", "a", "1")
+	s.follow()
+	s.do("XADD", "later", "*", "a", "1")
+	s.do("SET", "moved", "1")
+	s.do("MOVE", "moved", 5)
+	s.do("FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('one', function() return 1 end)")
+	redistest.Until(t, "the stream is there", func() bool { return s.new.Exists(t.Context(), "later").Val() == 1 })
+	for _, stream := range []string{"jobs", "later"} {
+		s.do("XGROUP", "CREATE", stream, "workers", "0")
+		s.do("XREADGROUP", "GROUP", "workers", "ann", "STREAMS", stream, ">")
+	}
+	if r := s.cutOver(usual); r.Restarts != 0 || len(r.Fenced) != 1 {
+		t.Errorf("%+v", r)
+	}
+	s.equal(inDatabase(t, s.From.Addr, 5), inDatabase(t, s.To.Addrs[0], 5))
+	for _, stream := range []string{"jobs", "later"} {
+		if pending, err := s.new.XPending(t.Context(), stream, "workers").Result(); err != nil || pending.Count != 1 {
+			t.Errorf("the consumers of %s: %+v, %v", stream, pending, err)
+		}
+	}
+	if one, err := s.new.FCall(t.Context(), "one", nil).Int(); one != 1 {
+		t.Errorf("the function: %v", err)
+	}
+	refusedWith(t, s.old.Set(t.Context(), "late", 1, 0).Err(), "NOREPLICAS")
+}
+
+func TestItBeginsAnew(t *testing.T) {
+	t.Parallel()
+	for _, harm := range [][]any{{"FLUSHDB"}, {"SWAPDB", 0, 1}, {"CLIENT", "KILL", "TYPE", "normal"}} {
+		t.Run(fmt.Sprint(harm[0]), func(t *testing.T) {
+			t.Parallel()
+			s := newScene(t)
+			s.follow()
+			s.do(harm...)
+			s.do("SET", "after", "1")
+			<-s.inStep
+			if r := s.cutOver(usual); r.Restarts != 1 {
+				t.Errorf("%+v", r)
+			}
+		})
+	}
+}
+
+// TestImportIsCut: afterwards the source takes writes, or the group has all that the source took.
+func TestImportIsCut(t *testing.T) {
+	t.Parallel()
+	for _, label := range Labels() {
+		for _, point := range []effect.Point{effect.Before, effect.After} {
+			t.Run(fmt.Sprint(point, " ", label), func(t *testing.T) {
+				t.Parallel()
+				s, cut := newScene(t), false
+				stop := s.write()
+				s.CutOver = &CutOver{Pause: time.Second}
+				s.Hook = func(_ context.Context, l effect.Label, at effect.Point) error {
+					if cut = cut || l == label && at == point; cut {
+						return errors.New("killed")
+					}
+					return nil
+				}
+				for !cut { // a busy machine can miss the pause
+					if _, err := Run(t.Context(), s.Options); !cut && !errors.Is(err, errRefused) {
+						t.Fatalf("it was not cut: %v", err)
+					}
+					s.Over = true
+				}
+				if s.old.Set(t.Context(), "probe", 1, 0).Err() == nil {
+					s.Hook, s.CutOver = nil, &usual
+					if _, err := Run(t.Context(), s.Options); err != nil {
+						t.Fatal(err)
+					}
+				}
+				last := stop()
+				if has, _ := s.new.Get(t.Context(), "counter").Int64(); has != last {
+					t.Errorf("the source acknowledged %d, and the group has %d", last, has)
+				}
+				s.equal(s.old, s.new)
+			})
+		}
+	}
+}
+
+func TestAPauseThatRunsOut(t *testing.T) {
+	t.Parallel()
+	for _, slow := range []effect.Label{LabelLast, LabelFence} {
+		s, once := newScene(t), true
+		stop := s.write()
+		s.Hook = func(_ context.Context, l effect.Label, at effect.Point) error {
+			if once && l == slow && at == effect.Before {
+				once = false
+				time.Sleep(800 * time.Millisecond)
+			}
+			return nil
+		}
+		s.follow()
+		_, err := Ask(t.Context(), s.To, CutOver{Pause: 500 * time.Millisecond})
+		refusedWith(t, err, "longer --pause")
+		s.do("SET", "still", "open")
+		s.cutOver(usual)
+		stop()
+	}
+}
+
+func TestASourceThatCannotBeTold(t *testing.T) {
+	t.Parallel()
+	s := newScene(t)
+	s.do("ACL", "SETUSER", "app", "on", `>pass "word"`, "~*", "+@all", "-config", "-client|pause", "-psync", "-sync", "-memory")
+	s.From.User, s.From.Password = "app", `pass "word"`
+	stop := s.write()
+	s.CutOver = &usual
+	_, err := Run(t.Context(), s.Options)
+	refusedWith(t, err, "--writers-stopped")
+	s.CutOver = nil
+	s.follow()
+	_, err = Ask(t.Context(), s.To, usual)
+	refusedWith(t, err, "--writers-stopped")
+	_, err = Ask(t.Context(), s.To, CutOver{Pause: time.Second, WritersStopped: true})
+	refusedWith(t, err, "stop all its writers first")
+	stop()
+	if r := s.cutOver(CutOver{Pause: time.Second, WritersStopped: true}); len(r.Fenced) != 0 || len(r.Warnings) != 1 {
+		t.Errorf("%+v", r)
+	}
+}
+
+func TestRefusals(t *testing.T) {
+	t.Parallel()
+	s := newScene(t)
+	run := func(edit func(*Options)) error {
+		o := s.Options
+		edit(&o)
+		_, err := Run(t.Context(), o)
+		return err
+	}
+	_, err := Ask(t.Context(), s.To, usual)
+	refusedWith(t, err, "no import into this group runs")
+	s.new.Set(t.Context(), "own", 1, 0)
+	refusedWith(t, run(func(*Options) {}), "not empty (keys: 1)")
+	refusedWith(t, run(func(o *Options) { o.Over, o.From.Addr = true, s.To.Addrs[0] }), "this group itself")
+	refusedWith(t, run(func(o *Options) { o.Over, o.From.Password = true, "wrong" }), "--password-file")
+	refusedWith(t, run(func(o *Options) { o.Over, o.From.MasterName = true, "3" }), "is no sentinel")
+	if s.new.Exists(t.Context(), "own").Val() != 1 {
+		t.Fatal("a refusal removed a key")
+	}
+	s.Over = true
+	s.follow()
+	refusedWith(t, run(func(*Options) {}), "another import")
+	s.new.Set(t.Context(), "stray", 1, 0)
+	_, err = Ask(t.Context(), s.To, usual)
+	refusedWith(t, err, "somebody else has written")
+	s.do("SET", "still", "open")
+}
+
+func TestParseFrom(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]string{
+		"10.0.0.1":                          "10.0.0.1:6379  false",
+		" Cache.Example.com:7000\n":         "cache.example.com:7000  false",
+		"REDISS://app@[FD00::1]:6380/":      "[fd00::1]:6380 app true",
+		"redis://10.0.0.1:26379/MyMaster":   "10.0.0.1:26379/MyMaster  false",
+		"valkey://10.0.0.1":                 "10.0.0.1:6379  false",
+		"redis://:hunter2@10.0.0.1":         "holds a password",
+		"redis://app:hunter2%@10.0.0.1":     "no address",
+		"redis://10.0.0.1?password=hunter2": "no address",
+		"http://10.0.0.1":                   "is not known",
+		"10.0.0.1:70000":                    "from 1 to 65535",
+	} {
+		f, err := ParseFrom(text)
+		got := fmt.Sprint(f, " ", f.User, " ", f.TLS != nil)
+		if err != nil {
+			got = err.Error()
+		}
+		if !strings.Contains(got, want) || strings.Contains(got, "hunter2") {
+			t.Errorf("%q: %s, want %s", text, got, want)
+		}
+	}
+}
