@@ -60,7 +60,7 @@ func sayField(out metrics.Samples, field, value string) {
 		gauge(out, "redis_"+name, "INFO's "+field+".", value)
 	} else if name := counterOf(field); name != "" {
 		out.Counter("redis_"+name, "INFO's "+field+".", amount(value))
-	} else if numbered(field, "slave") {
+	} else if numbered(field, "slave") && !strings.Contains(value, redis.BackupHost) { // a backup confirms no offset
 		r := redis.FieldsOf(value)
 		out := out.With("slave_ip", r["ip"], "slave_port", r["port"], "slave_state", r["state"])
 		gauge(out, "redis_connected_slave_offset_bytes", "How far a replica has confirmed the stream.", r["offset"])

@@ -169,13 +169,12 @@ func (f *follower) session(ctx context.Context, servers func(context.Context) (s
 		return err
 	}
 	defer g.close()
-	sources, points, err := g.sources(ctx)
+	from, chosen, err := f.start(ctx, g, false)
+	if err == nil && !f.goesOn(from) { // a replica that is a moment behind may have the longer backlog
+		from, chosen, err = f.start(ctx, g, true)
+	}
 	if err != nil {
 		return err
-	}
-	from, chosen := choose(f.starts, g.point(time.Now().Unix(), points), sources)
-	if chosen == nil {
-		return errors.New("no replica has a backlog yet")
 	}
 	f.sessions++
 	s := &session{follower: f, group: g, head: head{From: from.point, To: from.point}}
@@ -183,11 +182,10 @@ func (f *follower) session(ctx context.Context, servers func(context.Context) (s
 	if err := s.connect(ctx, chosen); err != nil {
 		return err
 	}
-	goesOn := len(f.starts) > 0 && f.starts[0].knot() == from.knot()
 	f.note(func() {
 		if f.groupProblem = nil; from.based {
 			f.state.NeedsBase = time.Time{}
-		} else if !goesOn || f.state.NeedsBase.IsZero() {
+		} else if !f.goesOn(from) || f.state.NeedsBase.IsZero() {
 			f.state.NeedsBase = time.Now()
 		}
 	})
@@ -195,9 +193,18 @@ func (f *follower) session(ctx context.Context, servers func(context.Context) (s
 	return s.run(ctx)
 }
 
-// choose takes the first start that a replica of each shard can go on from; the last one tried is now.
-func choose(starts []start, now point, sources [][]candidate) (start, []candidate) {
-	for _, s := range append(slices.Clip(starts), start{point: now}) {
+func (f *follower) goesOn(from start) bool {
+	return len(f.starts) > 0 && f.starts[0].knot() == from.knot()
+}
+
+// start takes the first one that a replica of each shard can go on from; the last one tried is now.
+func (f *follower) start(ctx context.Context, g *live, eachReplica bool) (start, []candidate, error) {
+	sources, points, err := g.sources(ctx, eachReplica)
+	if err != nil {
+		return start{}, nil, err
+	}
+	now := g.point(time.Now().Unix(), points)
+	for _, s := range append(slices.Clip(f.starts), start{point: now}) {
 		if !s.sameSlots(now) {
 			continue
 		}
@@ -208,10 +215,10 @@ func choose(starts []start, now point, sources [][]candidate) (start, []candidat
 			}
 		}
 		if len(chosen) == len(sources) {
-			return s, chosen
+			return s, chosen, nil
 		}
 	}
-	return start{}, nil
+	return start{}, nil, errors.New("no replica's backlog reaches back to where its master was a moment ago; raise repl-backlog-size")
 }
 
 // continues is the engine's own rule (replication.c, masterTryPartialResynchronization). To ask and be refused would make it fork.

@@ -126,9 +126,9 @@ type candidate struct {
 	redis.Point
 }
 
-// inStep waits for the first replica that is as far as its master was, and gives all that are then.
+// inStep waits for the first replica that is as far as its master was, or for each, and gives all that are then.
 // Those that have no child at work come first.
-func (s liveShard) inStep(ctx context.Context, master redis.Point) ([]candidate, error) {
+func (s liveShard) inStep(ctx context.Context, master redis.Point, each bool) ([]candidate, error) {
 	for deadline := time.Now().Add(catchUp); ; {
 		var idle, busy []candidate
 		var reasons []string
@@ -145,12 +145,12 @@ func (s liveShard) inStep(ctx context.Context, master redis.Point) ([]candidate,
 				idle = append(idle, candidate{server, p})
 			}
 		}
-		switch {
-		case len(idle)+len(busy) > 0:
+		switch over := time.Now().After(deadline); {
+		case len(idle)+len(busy) > 0 && (!each || over || len(reasons) == 0):
 			return append(idle, busy...), nil
 		case len(s.replicas) == 0:
 			return nil, fmt.Errorf("%w: the master at %s has none that answers", ErrNoReplica, s.master.Addr())
-		case time.Now().After(deadline):
+		case over:
 			return nil, fmt.Errorf("%w: %s", ErrNoReplica, strings.Join(reasons, "; "))
 		}
 		if err := sleep(ctx, 10*time.Millisecond); err != nil {
@@ -178,14 +178,14 @@ func outOfStep(p, master redis.Point) string {
 }
 
 // sources gives the replicas in step of each shard, and where the masters were before.
-func (g *live) sources(ctx context.Context) ([][]candidate, []redis.Point, error) {
+func (g *live) sources(ctx context.Context, each bool) ([][]candidate, []redis.Point, error) {
 	points, _, err := g.look(ctx, 0)
 	if err != nil {
 		return nil, nil, err
 	}
 	all := make([][]candidate, len(g.shards))
 	return all, points, g.each(func(i int, s liveShard) (err error) {
-		all[i], err = s.inStep(ctx, points[i])
+		all[i], err = s.inStep(ctx, points[i], each)
 		return err
 	})
 }

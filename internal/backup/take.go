@@ -105,7 +105,7 @@ func (r *Repo) capture(ctx context.Context, servers shards.Servers, dir string, 
 		return err
 	}
 	defer g.close()
-	sources, _, err := g.sources(ctx)
+	sources, _, err := g.sources(ctx, false)
 	if err != nil {
 		return err
 	}

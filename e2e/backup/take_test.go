@@ -1,0 +1,115 @@
+//go:build long
+
+package backup
+
+import (
+	"context"
+	"encoding/json"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/backup"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/shards"
+	"github.com/redfleet/redfleet/internal/store"
+)
+
+func TestTakingBackupsLong(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, sentinelGroup("main", 6379))
+	r.fill("main", "k", 2000)
+	listed := func() (l backup.Listing) {
+		t.Helper()
+		if err := json.Unmarshal([]byte(r.run("backup", "list", "main", "--from", r.store, "-o", "json")), &l); err != nil {
+			t.Fatal(err)
+		}
+		return l
+	}
+	r.refused("name one with --to", "backup", "main")
+	r.refused("is no rate", "backup", "main", "--to", r.store, "--rate", "fast")
+	master := r.server("main", r.shards("main")[0].Master)
+	forks := func() string { return master.InfoMap(t.Context(), "stats").Item("Stats", "total_forks") }
+	before := forks()
+
+	// The command is killed while it sends, and the next one sends the rest.
+	slow := r.command("backup", "main", "--to", r.store, "--rate", "1KB")
+	if err := slow.Start(); err != nil {
+		t.Fatal(err)
+	}
+	redistest.Until(t, "it sends", func() bool {
+		begun, _ := filepath.Glob(filepath.Join(r.store, r.Name, "main", "backups", "*"))
+		return len(begun) > 0
+	})
+	_, _ = slow.Process.Kill(), slow.Wait()
+	if l := listed(); len(l.Backups) > 0 {
+		t.Fatalf("half a backup counts: %+v", l.Backups)
+	}
+	if _, said, err := r.try("backup", "main", "--to", r.store); err != nil || !strings.Contains(said, "the rest of an earlier backup") || len(listed().Backups) != 2 {
+		t.Fatalf("%v: %s%+v", err, said, listed())
+	}
+	r.refused("nothing was removed", "backup", "expire", "main", "--from", r.store, "--keep", "1")
+	r.run("backup", "expire", "main", "--from", r.store, "--keep", "1", "--yes")
+	if l := listed(); len(l.Backups) != 1 || l.Backups[0].Manifest.Keys() != 2000 || forks() != before {
+		t.Errorf("%+v; the master had forked %s times, and now %s", l.Backups, before, forks())
+	}
+	r.run("backup", "verify", "main", "--from", r.store)
+	report(t, "killed-while-sending", 2000-int(listed().Backups[0].Proof.Keys), "backups=%d", len(listed().Backups))
+
+	r.wellWhileFollowed(listed)
+
+	// Nothing of the fleet is needed but its name and its key, which may be an old one by then.
+	newer, err := secret.GenerateKey()
+	if err == nil {
+		err = newer.WriteKey(filepath.Join(r.temp, "new.key"))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	nobody := fleet.Addr{Host: r.Host(1), Port: redistest.FreePort(t, r.Host(1))}
+	for words, more := range map[string][]string{newer.Recipient(): nil, "restores each second": {"--old-key", r.KeyFile()}} {
+		list := exec.CommandContext(t.Context(), program, append([]string{"backup", "list", "main", "--from", r.store, "--fleet", r.Name,
+			"--consul", nobody.String(), "--key", filepath.Join(r.temp, "new.key")}, more...)...)
+		if out, err := list.CombinedOutput(); err != nil || !strings.Contains(string(out), words) {
+			t.Errorf("it does not say %q: %v\n%s", words, err, out)
+		}
+	}
+}
+
+// wellWhileFollowed has the group verified, failed over and restarted while its log is kept, which goes on from one backup.
+func (r *rig) wellWhileFollowed(listed func() backup.Listing) {
+	t := r.t
+	s, err := store.Open(t.Context(), r.store, store.Access{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	ctx, stop := context.WithCancel(t.Context())
+	var follower sync.WaitGroup
+	defer follower.Wait()
+	defer stop()
+	servers := r.servers("main")
+	follower.Go(func() {
+		_ = backup.Open(s, r.Name, "main", r.Key).Follow(ctx, func(context.Context) (shards.Servers, error) { return servers, nil },
+			backup.FollowOptions{Spool: r.temp, Every: time.Second})
+	})
+	for _, verb := range [][]string{{"verify"}, {"failover", "main"}, {"restart", "main", "--yes", "--wait"}} {
+		r.run(verb...)
+		after := time.Now()
+		redistest.Until(t, "the log goes on after "+verb[0], func() bool {
+			w := listed().Windows
+			return len(w) > 0 && w[len(w)-1].To.After(after)
+		})
+		r.run("verify", "--wait")
+	}
+	if all := r.run("status", "-o", "json") + r.run("events"); strings.Contains(all, redis.BackupHost) {
+		t.Errorf("the fleet takes a backup for a replica: %s", all)
+	}
+	t.Log(r.run("backup", "list", "main", "--from", r.store))
+}
