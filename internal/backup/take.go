@@ -145,7 +145,7 @@ func (c *capture) moment(ctx context.Context, m *Manifest) error {
 		m.At = at.UTC()
 		for i, position := range c.group.point(0, points).Shards {
 			s := &m.Shards[i]
-			s.Position, s.Keys, s.Expiring, s.Fading = position, points[i].Keys, points[i].Expiring, points[i].Fading
+			s.Position, s.Keys, s.Expiring, s.Fading = position, points[i].Keys-points[i].Libraries, points[i].Expiring, points[i].Fading
 		}
 		close(c.known)
 		return nil
