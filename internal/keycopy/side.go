@@ -56,8 +56,8 @@ type Shard struct {
 
 // Key is a key's name, of any bytes, in its database.
 type Key struct {
-	DB   int
-	Name string
+	DB   int    `json:"db"`
+	Name string `json:"name"`
 }
 
 // String can be shown, whatever the name has.
@@ -71,9 +71,6 @@ func (k Key) String() string {
 	}
 	return text
 }
-
-// MarshalText is String.
-func (k Key) MarshalText() ([]byte, error) { return []byte(k.String()), nil }
 
 // Side is the source or the target of a copy. Several goroutines can use one.
 type Side struct {

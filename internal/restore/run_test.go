@@ -1,0 +1,67 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/engine"
+	"github.com/redfleet/redfleet/internal/engine/enginetest"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/resp"
+	"github.com/redfleet/redfleet/internal/scratch"
+	"github.com/redfleet/redfleet/internal/shards"
+)
+
+// TestShardsTakeTurns: the machine has room for one of two shards, and a client writes between the check and the run.
+func TestShardsTakeTurns(t *testing.T) {
+	dir, o := t.TempDir(), Options{Temp: t.TempDir(), Engines: []engine.Engine{enginetest.Installed(t)}}
+	at := fleet.Addr{Host: "127.0.0.1", Port: redistest.FreePort(t, "127.0.0.1")}
+	group := redistest.Start(t, redistest.Write(t, dir, "redis.conf", fmt.Appendf(nil, "port %d\nbind %s\nsave \"\"\n", at.Port, at.Host)), at.String(), "")
+	folders := func() int {
+		found, _ := filepath.Glob(filepath.Join(o.Temp, "*"))
+		return len(found)
+	}
+	var source Source
+	lower := fleet.AllSlots().Lowest(8192)
+	for name, slots := range map[string]fleet.Slots{"b": lower, "a": fleet.AllSlots().Without(lower)} {
+		files := scratch.Files{Base: redistest.Write(t, dir, name+".aof", resp.Command("SET", name, "restored"))}
+		source.parts = append(source.parts, part{slots: slots, put: func(_ context.Context, f *scratch.Folder) error {
+			if folders() > 1 {
+				return scratch.ErrNoRoom
+			}
+			return f.Put(files, time.Time{})
+		}})
+	}
+	prepare := func() *Restore {
+		r, err := Prepare(t.Context(), source, shards.Servers{Addrs: []fleet.Addr{at}}, o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(r.Close)
+		return r
+	}
+	r := prepare()
+	group.Do("MSET", "a", "newer", "c", "newer")
+	if _, err := r.Run(t.Context(), false); !errors.Is(err, ErrNotNamed) || r.Keys != 2 || r.Lost.Any() || group.Do("GET", "a") != "newer" {
+		t.Fatalf("%+v, %v", r.Plan, err)
+	}
+	r.Close()
+	redistest.Until(t, "its claim has ended", func() bool { return !strings.Contains(fmt.Sprint(group.Do("CLIENT", "LIST")), "name=redfleet") })
+
+	r = prepare()
+	if _, err := r.Run(t.Context(), false); !errors.Is(err, ErrNotNamed) || r.Lost.Absent != 1 || r.Lost.Changed != 1 {
+		t.Fatalf("%+v, %v", r.Plan, err)
+	}
+	if done, err := r.Run(t.Context(), true); err != nil || done.Keys != 2 || done.Compared.Equal != 2 || fmt.Sprint(group.Do("MGET", "a", "b", "c")) != "[restored restored <nil>]" {
+		t.Fatalf("%+v, %v", done, err)
+	}
+	if r.Close(); folders() != 0 {
+		t.Error("a folder is left")
+	}
+}
