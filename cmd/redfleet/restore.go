@@ -127,7 +127,7 @@ func (f *restoreFlags) run(cmd *cobra.Command, group string) error {
 	if err != nil {
 		return f.failed(cmd, group, what, err)
 	}
-	if err := f.event(ctx, group, fmt.Sprintf("restored: %s", count(int(done.Keys), "key")), what); err != nil {
+	if err := f.event(ctx, group, "restored, with "+count(int(done.Keys), "key"), what); err != nil {
 		fmt.Fprintf(say, "warning: it is done, and missing in redfleet events: %v\n", err)
 	}
 	doc.Result = &done

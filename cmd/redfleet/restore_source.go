@@ -113,6 +113,7 @@ func explainMissing(cmd *cobra.Command, b groupBackups, group string, to time.Ti
 func (f *restoreFlags) ensure(cmd *cobra.Command, group string, like fleet.GroupSpec) error {
 	a := &application{conn: &f.conn, unseen: true, yes: f.yes, where: f.where, patience: patience{wait: true, timeout: 5 * time.Minute},
 		out: cmd.ErrOrStderr(), ask: cmd.ErrOrStderr()}
+	rolloutFlags(&cobra.Command{}, &a.asked.Rollout) // for their defaults
 	defer a.close()
 	if err := a.open(cmd, ""); err != nil {
 		return err

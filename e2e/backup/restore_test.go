@@ -195,7 +195,7 @@ func TestRestoreAcrossTopologiesLong(t *testing.T) {
 	r.run(append(over, "--overwrite", "three", "--dry-run")...)
 	differing(t, changed, r.contents("three"))
 	step("main", "three", "--overwrite", "three")
-	if events, audit := r.run("events", "three"), r.run("audit", "three"); !strings.Contains(events, "restored: ") || !strings.Contains(audit, "restore") {
+	if events, audit := r.run("events", "three"), r.run("audit", "three"); !strings.Contains(events, "restored, with ") || !strings.Contains(audit, "restore") {
 		t.Errorf("it has left no trace:\n%s%s", events, audit)
 	}
 
