@@ -8,6 +8,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 )
 
 const (
@@ -81,10 +82,11 @@ func (s *Side) listed(keys []Key) walk {
 	}
 }
 
-// run has several goroutines work on the batches of a walk, each cut to batchBytes.
+// run has several goroutines work on the batches of a walk, each cut to batchBytes. Very large values go one at a time:
+// each keeps a master busy, and several in a row could have it counted as down.
 func run(ctx context.Context, w walk, work func(context.Context, batch) error) error {
 	g, ctx := errgroup.WithContext(ctx)
-	batches := make(chan batch, workers)
+	batches, room := make(chan batch, workers), semaphore.NewWeighted(workers*batchBytes)
 	g.Go(func() error {
 		defer close(batches)
 		return w(ctx, func(b batch) error {
@@ -104,9 +106,15 @@ func run(ctx context.Context, w walk, work func(context.Context, batch) error) e
 					return err
 				}
 				for _, names := range cut(b.names, sizes) {
-					if err := work(ctx, batch{b.from, b.db, names}); err != nil {
+					size := min(sizes[0], workers*batchBytes) // that of a large value, which is the only one of its part
+					if err := room.Acquire(ctx, size); err != nil {
 						return err
 					}
+					err := work(ctx, batch{b.from, b.db, names})
+					if room.Release(size); err != nil {
+						return err
+					}
+					sizes = sizes[len(names):]
 				}
 			}
 			return nil
