@@ -43,6 +43,10 @@ func (a *agent) do(ctx context.Context, s converge.Step) error {
 		a.pub.Tell(fleet.Event{Group: g.Group, What: started(g, s), Why: s.Reason})
 	}
 	a.tellMembers(g, s, err)
+	if err == nil && s.Kind == converge.ForSite {
+		s.Site.Reason = s.Reason
+		a.tellSite(g, s.Site)
+	}
 	if err == nil && s.Kind == converge.MaskOrigin {
 		a.pub.Tell(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s has moved from %s to redfleet's own unit", g.ID, a.cfg.Node, g.Adopted.Unit),
 			Why: "it was restarted after the adoption; " + g.Adopted.Unit + " is out of service"})
@@ -97,6 +101,8 @@ func started(g fleet.InstanceGoal, s converge.Step) string {
 	switch {
 	case g.Kind == fleet.KindSentinel:
 		return string(g.ID) + " started again"
+	case s.Site.Memory.Detached:
+		return string(g.ID) + " started again, and follows nobody yet"
 	case s.Follow != (fleet.Addr{}):
 		return string(g.ID) + " started again as a replica of " + s.Follow.String()
 	default:

@@ -90,6 +90,9 @@ func (a *agent) consider(ctx context.Context) {
 	}
 	goal := o.goal.record
 	verdict, reason := state.Judge(a.cfg.Node, a.node, o.control.record, goal)
+	if verdict == state.Take && a.losesSite(goal) {
+		verdict, reason = state.Refuse, "the goal says nothing of a group's two sites: the coordinator that leads is of an older release; upgrade it; nothing is changed here"
+	}
 	switch verdict {
 	case state.Refuse:
 		a.refuse(reason)

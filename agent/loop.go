@@ -156,7 +156,7 @@ func (a *agent) nextLook(acted bool, seen map[fleet.InstanceID]observe.Seen, out
 // link is to be its final priority.
 func returning(seen map[fleet.InstanceID]observe.Seen) bool {
 	for _, s := range seen {
-		if s.Facts.Memory.RaisePriority && s.Info != nil && s.Info.Uptime < trustedAfter {
+		if s.Facts.Memory.RaisePriority && s.Info != nil && s.Info.Uptime < trustedAfter && !s.Facts.Asleep() {
 			return true
 		}
 	}
@@ -189,6 +189,7 @@ func (a *agent) look(ctx context.Context) (map[fleet.InstanceID]observe.Seen, co
 		s := a.observer.Look(ctx, g, password)
 		a.witness(ctx, g, password, began, s)
 		a.remember(ctx, g, &s)
+		a.rememberSite(ctx, g, &s)
 		a.seePasswords(ctx, g, &s)
 		a.seeDrift(g, &s, a.drift(ctx, g, s, password))
 		s.Vitals = a.measure(ctx, g, s)
@@ -246,7 +247,7 @@ func (a *agent) drift(ctx context.Context, g fleet.InstanceGoal, s observe.Seen,
 		e = expectation{values: values, at: a.now(), partial: err != nil, wait: max(expectAgain, 2*e.wait)}
 		a.expected[g.ID] = e
 	}
-	return a.observer.Drift(ctx, g.ID, e.values)
+	return withoutSite(s, a.observer.Drift(ctx, g.ID, e.values))
 }
 
 // expectation is what a server's CONFIG GET should answer. It is partial where the engine
@@ -361,7 +362,7 @@ func (a *agent) act(ctx context.Context, steps []converge.Step) (acted bool, err
 		switch {
 		case err == nil:
 			acted = true
-		case errors.Is(err, systemd.ErrUnderWay): // the next look tells how far it is
+		case errors.Is(err, systemd.ErrUnderWay), errors.Is(err, apply.ErrSaving): // the next look tells how far it is
 		case ctx.Err() != nil, errors.Is(err, context.Canceled):
 			return acted, nil
 		default:

@@ -52,7 +52,7 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, reason stri
 		State: converge.StateOf(g.Kind, s.Facts), Unit: s.Facts.Unit, SecretVersion: a.secretVersion(g, s), FailedLogins: a.logins[g.ID].reported(),
 		Reason: firstOf(a.failed[g.ID].text, s.Facts.Problem, silence(g, s), reason), Retired: converge.Retired(&g, s.Facts),
 	}
-	r.Shared = s.Facts.Shared
+	r.Shared, r.Site = s.Facts.Shared, siteReport(s, firstOf(a.failed[g.ID].text, reason))
 	if r.Moved = g.Adopted != nil && s.Facts.Memory.Moved; s.Unmoved {
 		r.Under = g.Adopted.Unit
 	}

@@ -36,8 +36,8 @@ func (a *agent) services(seen map[fleet.InstanceID]observe.Seen, reasons map[fle
 	var out []publish.Service
 	for _, g := range a.goal.Instances {
 		s := seen[g.ID]
-		if s.Facts.Identity == "" || g.Assigned != fleet.Running {
-			continue // nothing was installed yet, or the node left the group
+		if s.Facts.Identity == "" || g.Assigned != fleet.Running || g.Kind == fleet.KindSentinel && s.Facts.Asleep() {
+			continue // nothing was installed yet, the node left the group, or its site is dormant
 		}
 		tag, serves := a.tagOf(g, s, seen)
 		if serves {
@@ -60,7 +60,7 @@ func (a *agent) tagOf(g fleet.InstanceGoal, s observe.Seen, seen map[fleet.Insta
 		return "", false
 	case s.Info.Role == fleet.RoleReplica:
 		return tagReplica, true
-	case a.deposed(g, seen):
+	case a.deposed(g, seen), s.Facts.Asleep():
 		return "", true // without a tag nobody is led to it, and its check stays passing
 	default:
 		return tagMaster, true

@@ -123,6 +123,8 @@ func (a *Applier) Do(ctx context.Context, s converge.Step, t Target) error {
 		return a.adopt(ctx, s, t)
 	case converge.LeaveShared, converge.ForgetShared:
 		return a.part(ctx, s, t)
+	case converge.ForSite:
+		return a.forSite(ctx, s.Site, t)
 	case converge.Promote:
 		return a.promote(ctx, s, t)
 	case converge.Meet, converge.ForgetNode, converge.Replicate, converge.ResetReplica:

@@ -92,6 +92,7 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 		f.Set("appendonly", cmp.Or(appendonly, wanted(t.Goal.Config)))
 		portable(t.Goal, f)
 		t.withPasswords(f)
+		a.siteConf(&t.Goal, s.Site.Memory, f)
 	})
 	if err != nil {
 		return err
@@ -111,6 +112,10 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 		m.LoadedAOF, m.LoadedRDB = s.AOFFirst, appendonly == "no" && t.Goal.Config.Persistent()
 		m.Lineages = m.Lineages.With(s.Lineage)
 		m.Starts++
+		if t.Goal.Site != nil {
+			m.Site = m.Site.With(s.Site.Memory.Site)
+			m.Site.Yielded = false
+		}
 		// What was taken out of the config is in an old file still, until the server runs.
 		if t.Goal.Settings > m.Settings && errors.Is(errConf, fs.ErrNotExist) {
 			m.Settings, m.SettingsError = t.Goal.Settings, ""
@@ -171,12 +176,15 @@ func (a *Applier) startSentinel(ctx context.Context, s converge.Step, t Target) 
 	err = a.writeConf(ctx, LabelSentinel, conf, rendered, templates.MergeOwned(fleet.KindSentinel, nil), func(f *redisconf.File) {
 		portable(t.Goal, f)
 		t.withPasswords(f)
+		if !s.Fenced {
+			promotedConf(&t.Goal, s.Site.Memory, f)
+		}
 	})
 	if err != nil {
 		return err
 	}
 	if err := a.remember(ctx, t.Goal.ID, func(m *converge.Memory) {
-		m.Restarted = converge.NextStart(&t.Goal, *m)
+		m.Restarted, m.Site.Detached = converge.NextStart(&t.Goal, *m), false
 		m.Started, m.Retired, m.Tries = true, false, m.Tries.Another(s.Asked)
 	}); err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fence"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/site"
 )
 
 // Facts are what the agent observed on its node, at Now.
@@ -34,6 +35,8 @@ type Instance struct {
 	Shared *fleet.SentinelReport
 	// Cluster is there for an instance of one that answers, or is to start.
 	Cluster *Cluster
+	// Site is there for a group that has a twin in another fleet.
+	Site *site.Case
 	// Passwords is what a rotation goes by.
 	Passwords Passwords
 	// Redis and Sentinel are there when the process answers.
@@ -133,6 +136,8 @@ type Memory struct {
 	PasswordsOf string `json:"passwords_of,omitempty"`
 	// Seat is there for an instance of a cluster.
 	Seat Seat `json:"seat,omitzero"`
+	// Site is there for an instance of a group with two sites.
+	Site site.Memory `json:"site,omitzero"`
 	// Moved: an adopted instance has redfleet's unit and folder now.
 	Moved bool `json:"moved,omitempty"`
 }

@@ -36,7 +36,7 @@ func answers(kind fleet.Kind, in Instance) bool {
 // that stops or reconfigures a process that runs, but for the probe key, CONFIG
 // REWRITE, a change of replica-priority, AOF after a start from a snapshot, the end of
 // an instance that cannot find back by itself (EndStranded), and what an operator's change of
-// the group's members, addresses, settings or password asks for by name in the goal (promise fail-static).
+// the group's members, addresses, settings or password asks for by name in the goal, and what two sites need (promise fail-static).
 func Plan(goal fleet.Goal, f Facts) Outcome {
 	out := Outcome{Reasons: map[fleet.InstanceID]string{}, Rules: map[fleet.InstanceID]string{}}
 	for i := range goal.Instances {
@@ -78,6 +78,9 @@ func planInstance(g *fleet.InstanceGoal, in Instance, f Facts) ([]Step, why) {
 	if steps, because, first := renumber(g, in, f.Now); first {
 		return steps, because
 	}
+	if steps, stays := dismissed(g, in); stays {
+		return steps, why{}
+	}
 	if g.Assigned == fleet.Running && in.Unit.State == fleet.UnitActive && !answers(g.Kind, in) {
 		return nil, why{reason: "the process runs and does not answer yet"}
 	}
@@ -89,7 +92,7 @@ func planInstance(g *fleet.InstanceGoal, in Instance, f Facts) ([]Step, why) {
 	case fleet.StepRetire:
 		return retire(g, in, row), why{}
 	case fleet.StepKeep:
-		return append(append(maskOrigin(g, in), keep(g, in, f)...), setBack(g, in)...), why{}
+		return withSite(g, in, append(append(maskOrigin(g, in), keep(g, in, f)...), setBack(g, in)...))
 	case fleet.StepInstall:
 		return []Step{{Kind: Install, Instance: g.ID, Reason: row.Reason}}, why{reason: row.Reason}
 	default:
@@ -141,5 +144,8 @@ func starting(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transition)
 		start = startSentinel
 	}
 	steps, because := start(g, in, f, row)
+	if len(steps) > 0 && in.Site != nil {
+		steps[0].Site.Memory = in.Site.Memory
+	}
 	return unlessPausing(in, f.Now, steps, because)
 }

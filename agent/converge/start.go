@@ -22,17 +22,12 @@ func startRedis(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transitio
 	if awaits(g, row) {
 		return nil, why{ruleLooking, g.Seed.Await}
 	}
-	c, rules := fenceCase(g, in, f.Now), topology.Of(g.Topology)
-	var d fence.Decision
-	if row.Step == fleet.StepStart {
-		d = fence.First(rules, c)
-	} else {
-		d = fence.Return(rules, c)
-	}
+	c := fenceCase(g, in, f.Now)
+	d := fenced(g, in, c, row)
 	if !d.Start {
 		return promote(g, in, d, f.Now), why{d.Rule, d.Reason}
 	}
-	if d.Follow != (fleet.Addr{}) && g.Seed != nil && waitFor(in, f, d.Follow) {
+	if d.Follow != (fleet.Addr{}) && g.Seed != nil && !in.Detached() && waitFor(in, f, d.Follow) {
 		return nil, why{"await-master", "waiting until the master " + d.Follow.String() + " listens"}
 	}
 	s := Step{Kind: StartRedis, Instance: g.ID, Reason: d.Reason, Follow: d.Follow, Asked: in.Asked, Nodes: d.Nodes,
@@ -42,7 +37,7 @@ func startRedis(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transitio
 	if i := slices.IndexFunc(in.Servers, func(v fence.ServerView) bool { return v.Answered && v.Addr == d.Follow }); i >= 0 {
 		s.Lineage, s.Synced = in.Servers[i].ReplID, in.Servers[i].Keys > 0
 	}
-	if d.Follow != (fleet.Addr{}) && g.Cluster == nil && !besideNone(g, in, d.Follow) && (lacksData(g, in) || leftBehind(g, in, c, d.Follow)) {
+	if d.Follow != (fleet.Addr{}) && g.Cluster == nil && !besideNone(g, in, d.Follow) && (lacksData(g, in) || leftBehind(g, in, c, d.Follow)) || in.Detached() {
 		s.Priority = 0
 	}
 	if d.Follow == (fleet.Addr{}) && g.Seed == nil {
@@ -201,6 +196,12 @@ func startSentinel(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transi
 	s := Step{Kind: StartSentinel, Instance: g.ID, Reason: row.Reason, Asked: in.Asked}
 	if row.Step == fleet.StepReturn && !in.Disk.NoRole {
 		s.Fenced = true
+		return []Step{s}, why{reason: row.Reason}
+	}
+	if master, starting := firstMaster(in); starting {
+		if s.Follow = master; master == (fleet.Addr{}) {
+			return nil, why{ruleSite, "its site is being promoted, and has no master yet"}
+		}
 		return []Step{s}, why{reason: row.Reason}
 	}
 	if g.Seed != nil {

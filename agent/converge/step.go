@@ -5,6 +5,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/nodesconf"
+	"github.com/redfleet/redfleet/internal/site"
 )
 
 // Kind names what a step does.
@@ -126,6 +127,8 @@ type Step struct {
 	Fenced bool
 	// Invocation is the process that SetPasswords is for; empty for the file of one that is down.
 	Invocation string
+	// Site is what ForSite does; at a start, its Memory is where the site stands.
+	Site site.Step
 	// Peer is whom to introduce.
 	Peer fleet.Member
 	// Peers are whom to introduce again after Forget, and Master, there and at
@@ -149,7 +152,7 @@ func (s Step) Stale(now time.Time) bool {
 // disk that is slow need not take what was written once more.
 func (s Step) SameStart(now Step) bool {
 	return s.Kind == now.Kind && s.Follow == now.Follow && s.Priority == now.Priority && (s.SnapshotFirst || !now.SnapshotFirst) && s.AOFFirst == now.AOFFirst &&
-		now.GaveUp == GaveUp{} && !now.Quick && sameNodes(s.Nodes, now.Nodes)
+		s.Site.Memory.Site == now.Site.Memory.Site && now.GaveUp == GaveUp{} && !now.Quick && sameNodes(s.Nodes, now.Nodes)
 }
 
 // Outcome is what Plan decided: steps in order, and for each instance that is

@@ -51,6 +51,9 @@ func (o *Observer) down(ctx context.Context, g fleet.InstanceGoal, w *watched, s
 		s.Facts.Problem = err.Error()
 	}
 	s.Facts.Disk = disk
+	if g.Kind == fleet.KindSentinel && s.Facts.Asleep() {
+		return s
+	}
 	s.Facts.PortOwner = o.portOwner(ctx, g.Addr, apply.Dir(o.DataDir, g.ID))
 	if g.Seed != nil {
 		s.Facts.Listening = o.listening(ctx, g.Addr, slices.Concat(g.Servers, g.Sentinels))
@@ -59,7 +62,7 @@ func (o *Observer) down(ctx context.Context, g fleet.InstanceGoal, w *watched, s
 		o.clusterDown(ctx, g, w, &s)
 		return s
 	}
-	if asksNobody(g, s.Facts) {
+	if asksNobody(g, s.Facts) || g.Kind == fleet.KindRedis && s.Facts.Detached() {
 		return s
 	}
 	if g.Kind == fleet.KindSentinel && s.Facts.Memory.Started && !s.Facts.Disk.NoRole {

@@ -38,7 +38,11 @@ type Observer struct {
 	// StrandedFor is the constant of that name but in tests.
 	StrandedFor time.Duration
 
+	// Patient: a look waits for the other site's answers, as the boot fence's does.
+	Patient bool
+
 	watched map[fleet.InstanceID]*watched
+	sites   map[string]*sites
 }
 
 // watched is what the observer keeps of one instance between looks.
@@ -112,13 +116,17 @@ type Seen struct {
 
 // New gives an Observer without connections.
 func New(dataDir string, store *state.Store, units Units, now func() time.Time) *Observer {
-	return &Observer{DataDir: dataDir, Store: store, Units: units, Now: now, Network: Machine{}, StrandedFor: StrandedFor, watched: map[fleet.InstanceID]*watched{}}
+	return &Observer{DataDir: dataDir, Store: store, Units: units, Now: now, Network: Machine{}, StrandedFor: StrandedFor, watched: map[fleet.InstanceID]*watched{},
+		sites: map[string]*sites{}}
 }
 
 // Close closes the connections and ends the probes.
 func (o *Observer) Close() {
 	for _, w := range o.watched {
 		w.close()
+	}
+	for _, s := range o.sites {
+		s.close()
 	}
 }
 
@@ -147,6 +155,7 @@ func (o *Observer) Look(ctx context.Context, g fleet.InstanceGoal, password secr
 	s := o.files(g, w)
 	o.addresses(ctx, g, password, &s)
 	s.Facts.Shared = o.shared(ctx, &g, password)
+	s.Facts.Site = o.site(ctx, &g, password, s.Facts.Memory)
 	unit, err := o.unit(ctx, g, &s)
 	if err != nil {
 		s.Facts.Problem = err.Error()

@@ -26,6 +26,9 @@ func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, w *watched,
 	if !s.Unmoved { // an adopted instance gets no command that does anything
 		o.stream(ctx, g, w, &info)
 	}
+	if s.Facts.Site != nil {
+		o.siteSelf(ctx, &g, w, s.Facts.Site)
+	}
 	w.past.lag(o.Now(), &info)
 	info.Refuses = w.past.refuses(o.Now(), &info)
 	s.Info, s.Full = &info, w.past.look(o.Now(), &info)
@@ -49,13 +52,13 @@ func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, w *watched,
 	if !info.AOF && g.Config.Persistent() {
 		s.Facts.Disk, _ = o.disk(g, converge.Memory{}) // whether it was started from a snapshot
 	}
-	if s.Facts.Memory.RaisePriority && info.Role == fleet.RoleReplica && info.LinkUp {
+	if s.Facts.Memory.RaisePriority && info.Role == fleet.RoleReplica && info.LinkUp && !s.Facts.Detached() {
 		s.Facts.Redis.CaughtUp = o.caughtUp(ctx, info, w.password.Reveal())
 	}
 	s.Facts.Redis.BranchedOff = o.branchedOff(ctx, g, w, info)
 	s.Facts.Redis.CutOff = g.Upgrade > s.Facts.Memory.Restarted && o.cutOff(ctx, g, w, info)
-	s.LacksKeys = o.lacksKeys(ctx, w, &info)
-	s.Facts.Redis.Stranded = o.stranded(ctx, g, w, s.Facts)
+	s.LacksKeys = !s.Facts.Detached() && o.lacksKeys(ctx, w, &info)
+	s.Facts.Redis.Stranded = !s.Facts.Detached() && o.stranded(ctx, g, w, s.Facts)
 	if s.Facts.Redis.RewriteDue && !info.Loading {
 		s.FileLineage = o.fileLineage(g)
 	}

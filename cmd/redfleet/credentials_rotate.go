@@ -96,6 +96,9 @@ password back. A node that is away is waited for.`,
 		Example: `  redfleet credentials rotate sessions --grace 2h --wait
   redfleet credentials rotate sessions --password-file /root/sessions.pass --yes`,
 	}, 24*time.Hour, func(e *editor, sec fleet.Secret) (_ string, err error) {
+		if s := e.now.Site(sec.Group); s != nil && len(s.Spec.Servers) > 0 && (file == "" || r.how.Grace == 0) {
+			return "", fmt.Errorf("nothing was changed: group %s shares its password with another site; rotate it at both with the same --password-file, at the second within the --grace of the first", sec.Group)
+		}
 		r.how.Sealed, err = newPassword(&r.conn, e, sec, file)
 		return fmt.Sprintf("Group %s gets a new password, and the old one is taken away %s. Do this?", sec.Group, afterGrace(r.how.Grace)), err
 	})

@@ -34,6 +34,7 @@ func Group(w fleet.World, name string) fleet.Assessment {
 		Quorum:    v.quorum(),
 		Unheard:   v.unheardNodes(),
 		Drained:   w.DrainedIn(g.Name),
+		Site:      v.siteStatus(),
 		Checks:    checks,
 	}
 	if v.master != nil {

@@ -93,7 +93,7 @@ func (v *view) checkOffsets(f *finding) {
 // or where no master tells.
 func (v *view) behind(m *member) int64 {
 	if v.master == nil {
-		return 0
+		return m.site().Behind
 	}
 	return v.master.inst.Redis.Behind[m.addr.String()]
 }
@@ -235,6 +235,9 @@ func (v *view) checkWritePath(f *finding) {
 		return
 	case v.rec.Adopted != nil:
 		f.seen = "not tried: the group served already when it was adopted; links and offsets tell"
+		return
+	case v.site != nil && v.rec.Probe == "":
+		f.seen = "not tried: the group began as a standby; links and offsets tell"
 		return
 	case v.rec.Probe == "":
 		f.fail("never proved")

@@ -91,7 +91,7 @@ func (v *view) unformed() (fleet.GroupState, string) {
 	if v.g.Topology == fleet.Cluster {
 		return v.unplaced()
 	}
-	d, err := elect.Initial(v.g, elect.Candidates(v.g, elect.Reports(v.w, v.g)), v.w.Spec.InitialMaster[v.g.Name])
+	d, err := elect.Initial(v.g, elect.Candidates(v.g, elect.Reports(v.w, v.g)), v.w.Spec.Override(v.g.Name))
 	switch {
 	case errors.Is(err, elect.ErrMissing):
 		return fleet.GroupForming, err.Error() + "."
@@ -136,6 +136,9 @@ func (v *view) lostRecord() string {
 
 // formed is a group that served once.
 func (v *view) formed(checks []fleet.Check) (fleet.GroupState, string) {
+	if v.site.Dormant() {
+		return v.dormant(checks)
+	}
 	if nodes := v.notTakenUp(); len(nodes) > 0 {
 		return fleet.GroupForming, "it is adopted as it runs; waiting for " + health.List(nodes) + " to take it up."
 	}

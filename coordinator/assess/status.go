@@ -16,7 +16,7 @@ func (v *view) replicas() []fleet.ReplicaStatus {
 		r := fleet.ReplicaStatus{Node: m.node, Addr: m.addr, Link: "down"}
 		if m.up && m.inst.Redis.Role == fleet.RoleReplica {
 			r.LagBytes = v.behind(m)
-			if m.inst.Redis.Link == "up" {
+			if m.inst.Redis.Link == "up" && (!v.site.Dormant() || m.site().Link) {
 				r.Link = "up"
 			}
 		}

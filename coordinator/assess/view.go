@@ -28,6 +28,8 @@ type view struct {
 	claims []*member
 	// shards are those of a cluster, which has no master of its own.
 	shards []shard
+	// site is there for a group that has a twin.
+	site *fleet.SiteGoal
 	// now is all this as the topology's own checks look at it.
 	now health.Group
 }
@@ -59,7 +61,11 @@ type member struct {
 }
 
 func newView(w fleet.World, g fleet.GroupSpec) *view {
-	v := &view{w: w, g: g, votes: topology.Has(g.Topology, fleet.KindSentinel)}
+	site := w.Site(g.Name)
+	if site.Dormant() { // no sentinel runs
+		g.Topology, g.Sentinel = fleet.Replication, fleet.SentinelSpec{Announce: g.Sentinel.Announce}
+	}
+	v := &view{w: w, g: g, site: site, votes: topology.Has(g.Topology, fleet.KindSentinel)}
 	if rec, ok := w.Groups[g.Name]; ok {
 		v.rec = &rec
 	}

@@ -150,6 +150,8 @@ func outReason(g fleet.GroupSpec, node string, r fleet.ReportRecord, found bool)
 		return r.Report.Problem
 	case r.Report.Address == "":
 		return "its report names no address"
+	case g.Site != nil && !r.Report.TellsSettings():
+		return "its agent is of the first release, which knows no second site: upgrade it"
 	}
 	if g.EngineVersion != "" {
 		return r.Report.Lacks(g.EngineSpec())

@@ -14,6 +14,10 @@ func tellGroup(s metrics.Samples, w fleet.World, a fleet.Assessment) {
 		fleet.GroupServing, fleet.GroupDegraded, fleet.GroupDown} {
 		s.With("state", string(state)).Flag("redfleet_group_state", "The group is in this state.", a.State == state)
 	}
+	if a.Site != nil {
+		s.With("state", string(fleet.GroupStandby)).Flag("redfleet_group_state", "The group is in this state.", a.State == fleet.GroupStandby)
+		s.With("state", string(a.Site.State)).Gauge("redfleet_group_site_epoch", "The site epoch of a group with two sites, and the part that this one plays.", float64(a.Site.Epoch))
+	}
 	failed := 0
 	for _, c := range a.Checks {
 		if !c.OK {

@@ -50,6 +50,9 @@ func (k Kinds) next(w fleet.World, r fleet.Request, open []fleet.Request, o Opti
 	case kind.Patience > 0 && !Begun(r) && o.Known != nil && o.Known(r.ID) > kind.Patience:
 		return Finish(w, r, true, fmt.Sprintf("its turn did not come within %s; nothing was changed", kind.Patience))
 	}
+	if why := w.NeedsMaster(r); why != "" && !Begun(r) {
+		return Finish(w, r, true, why)
+	}
 	if before := k.before(r, open); before != nil {
 		return Wait(r, fmt.Sprintf("waits for %s (%s)", before.ID, k.Words(*before)))
 	}
@@ -118,6 +121,9 @@ func (k Kinds) before(r fleet.Request, open []fleet.Request) *fleet.Request {
 
 func touches(a, b fleet.Request) bool {
 	if a.Rotates() || b.Rotates() { // a grace can last for days, and the node that it waits for may have to be replaced
+		return false
+	}
+	if (a.Kind == fleet.RequestSite) != (b.Kind == fleet.RequestSite) { // a promotion waits for nothing, and can wait long itself
 		return false
 	}
 	return slices.ContainsFunc(a.Groups, func(group string) bool { return slices.Contains(b.Groups, group) })

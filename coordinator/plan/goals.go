@@ -17,7 +17,10 @@ func addGroup(goals map[string]*fleet.Goal, w fleet.World, g fleet.GroupSpec, re
 		Group: g.Name, GroupID: rec.ID, Topology: g.Topology, Engine: g.Engine, Service: g.Service,
 		Assigned: fleet.Running, SecretVersion: rec.CredentialsVersion, Seed: seedOf(w, rec), Servers: []fleet.Member{},
 	}
-	base.OnDrift = g.OnDrift
+	base.OnDrift, base.Site = g.OnDrift, w.Site(g.Name)
+	if base.Site == nil && g.Site != nil { // its record is made by this plan
+		base.Site = g.Site.Begins()
+	}
 	if g.Topology == fleet.Cluster {
 		return addCluster(goals, w, g, rec, base)
 	}

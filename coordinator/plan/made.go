@@ -49,6 +49,9 @@ func standingSpec(w fleet.World, g fleet.GroupSpec, rec fleet.Group) fleet.Group
 	}
 	if g.Topology == "" { // no spec names it; one that does says alone what becomes of drift
 		g.OnDrift = inst.OnDrift
+		if inst.Site != nil && len(inst.Site.Spec.Servers) > 0 {
+			g.Site = &inst.Site.Spec
+		}
 	}
 	g.Topology, g.Service = inst.Topology, inst.Service
 	if inst.Engine != "" {

@@ -112,6 +112,11 @@ func advance(w, own fleet.World, g fleet.GroupSpec, mint Mint, p *Plan) (fleet.G
 	if rec.Phase == fleet.PhaseServing {
 		return withMoved(own, rec, p), true
 	}
+	if own.Site(g.Name).Dormant() { // there is no master to wait for, and no seed is to name one
+		rec.Phase, rec.Since, rec.Looking, rec.Probe = fleet.PhaseServing, w.Now, "", ""
+		p.Update = append(p.Update, rec)
+		return rec, true
+	}
 	if settled, moved := settle(w, g, rec, p); moved || settled.Looking != "" {
 		return settled, true
 	}
@@ -158,7 +163,7 @@ func wroteWhileForming(w fleet.World, rec fleet.Group) bool {
 func electGroup(w fleet.World, g fleet.GroupSpec, mint Mint, p *Plan) (fleet.Group, bool) {
 	candidates := elect.Candidates(g, elect.Reports(w, g))
 	p.countMasters(w, g.Name, candidates)
-	d, err := elect.Initial(g, candidates, w.Spec.InitialMaster[g.Name])
+	d, err := elect.Initial(g, candidates, w.Spec.Override(g.Name))
 	if err != nil {
 		return fleet.Group{}, false
 	}
@@ -168,7 +173,11 @@ func electGroup(w fleet.World, g fleet.GroupSpec, mint Mint, p *Plan) (fleet.Gro
 		Fresh: noData(candidates), Looking: lookAgain,
 	}
 	p.Create = append(p.Create, rec)
-	p.Events = append(p.Events, fleet.Event{At: w.Now, Group: g.Name, Node: d.Node, What: "initial master is " + d.Node, Why: d.Reason})
+	e := fleet.Event{At: w.Now, Group: g.Name, Node: d.Node, What: "initial master is " + d.Node, Why: d.Reason}
+	if g.Site != nil && g.Site.Standby {
+		e = fleet.Event{At: w.Now, Group: g.Name, What: "group " + g.Name + " is made as a standby", Why: "its spec says so"}
+	}
+	p.Events = append(p.Events, e)
 	return rec, true
 }
 

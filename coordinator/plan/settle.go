@@ -37,7 +37,7 @@ func settle(w fleet.World, g fleet.GroupSpec, rec fleet.Group, p *Plan) (next fl
 			candidates[i].GroupIDs = slices.DeleteFunc(candidates[i].GroupIDs, func(id string) bool { return id == rec.ID })
 		}
 		p.countMasters(w, g.Name, candidates)
-		d, err := elect.Initial(g, candidates, w.Spec.InitialMaster[g.Name])
+		d, err := elect.Initial(g, candidates, w.Spec.Override(g.Name))
 		switch {
 		case errors.Is(err, elect.ErrMissing):
 			return rec, false

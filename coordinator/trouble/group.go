@@ -57,8 +57,12 @@ func (g *group) masterOf(i *health.Instance) *health.Instance {
 	return g.now.Master
 }
 
+// follows: it is a standby, and is meant to have no master.
+func (g *group) follows() bool { return g.a.Site != nil && g.a.Site.State.Follows() }
+
 func (g *group) unserved() []Trouble {
 	switch {
+	case g.follows():
 	case g.a.Topology != fleet.Cluster && g.a.Master == nil:
 		return g.whole(NoMaster)
 	case g.a.Topology == fleet.Cluster && (g.a.State == fleet.GroupDown || len(health.Live(g.now.Servers)) == 0):
@@ -141,6 +145,10 @@ func (g *group) ailment(i *health.Instance) Kind {
 		return ""
 	case !i.Up:
 		return ServerDown
+	case g.follows() && i.Report.Site != nil && !i.Report.Site.Link && !g.work.open:
+		return ReplicaLinkDown
+	case g.follows() && i.Report.Site != nil && i.Report.Site.Behind > assess.MaxLag:
+		return ReplicaBehind
 	case master == nil || master == i || g.work.busy:
 		return ""
 	case i.Report.Redis.Link != "up" || i.Report.Redis.Master != master.Addr:

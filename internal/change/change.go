@@ -72,7 +72,7 @@ func Compare(next fleet.Spec, w fleet.World, made map[string]fleet.GroupSpec, ag
 		case (known || recorded) && neverServed(w, g.Name) && !adopting(w, g.Name):
 			p.correct(w, old, made, g)
 		case known:
-			p.compare(w, old, made, p.onDrift(w, old, g))
+			p.compare(w, old, made, p.site(w, old, p.onDrift(w, old, g)))
 		case recorded && runs && runsSo(is, g):
 			p.Keep, p.Restated = append(p.Keep, g), true
 		case recorded:

@@ -46,6 +46,7 @@ func Record(old *fleet.SpecRecord, next fleet.Spec, p Plan, initial map[string]s
 			rec.InitialMaster[group] = node
 		}
 	}
+	markStandbys(&rec, anew)
 	for _, g := range anew {
 		if g.Password.File == "" {
 			continue

@@ -14,6 +14,8 @@ const (
 	GroupServing   GroupState = "serving"
 	GroupDegraded  GroupState = "degraded"
 	GroupDown      GroupState = "down"
+	// GroupStandby is in the place of serving for a group that follows another site.
+	GroupStandby GroupState = "standby"
 )
 
 // Assessment is the verdict on one group. It is computed from the records and
@@ -42,6 +44,8 @@ type Assessment struct {
 	// Adopted says of a group that was built by hand how far it has moved; nil for
 	// any other.
 	Adopted *AdoptedStatus `json:"adopted,omitempty"`
+	// Site is there for a group that has a twin in another fleet.
+	Site *SiteStatus `json:"site,omitempty"`
 	// Proxies are those that serve it, for people: the coordinator's own verdict has none.
 	Proxies []ProxyStatus `json:"proxies,omitempty"`
 	Checks  []Check       `json:"-"`

@@ -64,6 +64,8 @@ type InstanceGoal struct {
 	Monitor *Monitor `json:"monitor,omitempty"`
 	// Cluster is there for an instance of a cluster, whose Servers are those of its shard.
 	Cluster *ClusterGoal `json:"cluster,omitempty"`
+	// Site is there for a group that has, or had, a twin in another fleet.
+	Site *SiteGoal `json:"site,omitempty"`
 	// Config is what the spec sets beside the directives that redfleet owns.
 	Config Directives `json:"config,omitempty"`
 	// OnDrift is the spec's.

@@ -51,6 +51,8 @@ type Group struct {
 	Adopted *Adoption `json:"adopted,omitempty"`
 	// Settings are its directives since `redfleet apply` changed some.
 	Settings *Settings `json:"settings,omitempty"`
+	// Site is where a promotion or a demotion has brought it; World.Site says where it stands.
+	Site Site `json:"site,omitzero"`
 }
 
 // Settings are the directives of a group that serves, as they were last changed.

@@ -84,6 +84,8 @@ type InstanceReport struct {
 	Sentinel      *SentinelReport `json:"sentinel,omitempty"`
 	// Shared is what the shared sentinel beside this one says of the group; nil where none answers.
 	Shared *SentinelReport `json:"shared,omitempty"`
+	// Site is there where its goal has one.
+	Site *SiteReport `json:"site,omitempty"`
 	// Retired: its node left the group, and its unit is stopped and will not be
 	// started by anything but a later goal.
 	Retired bool `json:"retired,omitempty"`

@@ -107,6 +107,8 @@ type Request struct {
 	Ask string `json:"ask,omitempty"`
 	// Cluster is there for an operation on a cluster.
 	Cluster ClusterRequest `json:"cluster,omitzero"`
+	// Site is there for a promotion or a demotion.
+	Site SiteRequest `json:"site,omitzero"`
 	// Rotation is how a rotation was asked for.
 	Rotation Rotation `json:"rotation,omitzero"`
 	// Rollout is how a rollout was asked for, Canary its first server while that soaks.

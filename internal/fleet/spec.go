@@ -48,6 +48,8 @@ type GroupSpec struct {
 	Instances int         `toml:"instances,omitzero" json:"instances,omitempty"`
 	Cluster   ClusterSpec `toml:"cluster,omitempty" json:"cluster,omitzero"`
 	Config    Directives  `toml:"config,omitempty" json:"config,omitempty"`
+	// Site is there for a group that has a twin in another fleet.
+	Site *SiteSpec `toml:"site,omitempty" json:"site,omitempty"`
 	// EngineVersion and EngineInstall are the rest of an EngineSpec, which a file writes as a table.
 	EngineVersion string `toml:"-" json:"engine_version,omitempty"`
 	EngineInstall string `toml:"-" json:"engine_install,omitempty"`

@@ -51,6 +51,7 @@ func (v *validator) group(path, fleet string, g GroupSpec) {
 	v.sentinel(path+".sentinel", g)
 	v.cluster(path, g)
 	v.durability(path, g)
+	v.site(path+".site", g)
 	v.config(path+".config", g)
 }
 

@@ -103,7 +103,7 @@ func (s *waiting) judge(w fleet.World) bool {
 			}
 		}
 		s.group = g
-		serving = serving && g.State == fleet.GroupServing
+		serving = serving && (g.State == fleet.GroupServing || g.State == fleet.GroupStandby)
 		s.tell(g)
 	}
 	return serving && s.verdict.OK && s.silent == ""

@@ -9,6 +9,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/site"
 )
 
 // Info is what one look at a server tells.
@@ -282,7 +283,9 @@ func (in *Info) takeReplication(key, value string) {
 func (in *Info) takeNumbered(key, value string) {
 	switch {
 	case numbered(key, "slave"):
-		in.Replicas = append(in.Replicas, parseReplica(value))
+		if r := parseReplica(value); r.Addr.Host != site.HiddenHost { // another site's is no replica of the group
+			in.Replicas = append(in.Replicas, r)
+		}
 	case numbered(key, "db"):
 		fields(value, func(k, v string) {
 			switch k {
@@ -316,6 +319,9 @@ func parseReplica(list string) Replica {
 func (in *Info) settle() {
 	if in.Engine == "" {
 		in.Engine = fleet.EngineRedis
+	}
+	if in.Master == site.Nowhere() {
+		in.Master = fleet.Addr{}
 	}
 	if in.GoodReplicas == notCounted {
 		in.GoodReplicas, in.MinReplicas = 0, 0

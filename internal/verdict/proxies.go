@@ -26,7 +26,7 @@ func WithProxies(w fleet.World, groups []fleet.Assessment) []fleet.Assessment {
 				a.Proxies, misleads = append(a.Proxies, p), misleads || wrong
 			}
 		}
-		if len(a.Proxies) > 0 {
+		if len(a.Proxies) > 0 && (a.Site == nil || a.Site.State.Serves()) { // a dormant site has nobody to lead to
 			a.Checks = append(slices.Clip(a.Checks), proxiesCheck(*a, misleads))
 		}
 	}

@@ -78,6 +78,9 @@ func group(w io.Writer, fleetName string, g fleet.Assessment, s Style) error {
 	for _, node := range g.Drained {
 		lines += "\n  " + s.warn(node+" is drained") + s.dim(": nothing is promoted there until redfleet undrain "+node)
 	}
+	if g.Site != nil {
+		lines += "\n  " + s.dim(fmt.Sprintf("site: %s under epoch %d; %d of the other site's %d servers answer", g.Site.State, g.Site.Epoch, g.Site.Reached, g.Site.Servers))
+	}
 	if g.Adopted != nil {
 		lines += "\n  " + adopted(*g.Adopted, s)
 	}
@@ -92,7 +95,7 @@ func members(g fleet.Assessment, s Style) table.Writer {
 	t := newTable(s, "role", "node", "address", "state")
 	if g.Master != nil {
 		t.AppendRow(table.Row{"master", g.Master.Node, g.Master.Addr.String(), ""})
-	} else {
+	} else if g.Site == nil || !g.Site.State.Follows() {
 		t.AppendRow(table.Row{"master", s.warn("none"), "", ""})
 	}
 	for _, r := range g.Replicas {
@@ -133,6 +136,9 @@ func footer(g fleet.Assessment, s Style) string {
 	if g.Topology == fleet.Cluster {
 		return s.dim("cluster: most masters vote for a failover; " + credentials)
 	}
+	if g.Site != nil && !g.Site.State.Serves() {
+		return s.dim("no master and no failover until a promotion; " + credentials)
+	}
 	q := g.Quorum
 	if q == nil {
 		return s.dim(fmt.Sprintf("%s: no automatic failover; %s", g.Topology, credentials))
@@ -146,7 +152,7 @@ func footer(g fleet.Assessment, s Style) string {
 
 func state(st fleet.GroupState, s Style) string {
 	switch st {
-	case fleet.GroupServing:
+	case fleet.GroupServing, fleet.GroupStandby:
 		return s.good(string(st))
 	case fleet.GroupDegraded, fleet.GroupDown:
 		return s.bad(string(st))

@@ -34,6 +34,8 @@ func (g group) objection() string {
 	switch {
 	case g.w.Groups[g.name].Phase != fleet.PhaseServing:
 		return "it does not serve yet"
+	case g.w.Site(g.name).Dormant():
+		return "it is not the active site, and has no master to move; its other servers go on without this node"
 	case g.a.Master == nil:
 		return "no server is known to be its master"
 	}

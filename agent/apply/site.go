@@ -1,0 +1,274 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	"github.com/redfleet/redfleet/agent/converge"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/rdb"
+	"github.com/redfleet/redfleet/internal/redisconf"
+	"github.com/redfleet/redfleet/internal/site"
+)
+
+// The labels of what a group with two sites needs. They are not among Labels.
+const (
+	LabelSiteMark    effect.Label = "agent: have a server tell its site's epoch"
+	LabelSitePark    effect.Label = "agent: have a server follow nobody"
+	LabelSiteHide    effect.Label = "agent: keep a standby's server from sentinels"
+	LabelSiteSave    effect.Label = "agent: save what a sync will replace"
+	LabelSiteKeep    effect.Label = "agent: keep that snapshot"
+	LabelSiteAdmit   effect.Label = "agent: have an upstream admit a standby's server"
+	LabelSiteFollow  effect.Label = "agent: have a standby's server follow"
+	LabelSiteShow    effect.Label = "agent: make a server of a promoted site known again"
+	LabelSiteAttach  effect.Label = "agent: give a server of a promoted site its role"
+	LabelSiteFence   effect.Label = "agent: fence a server of the other site"
+	LabelSiteDismiss effect.Label = "agent: stop a sentinel of a dormant site"
+	LabelSiteFile    effect.Label = "agent: put that sentinel's file aside"
+)
+
+// ErrSaving: the step goes on when the server has written its snapshot.
+var ErrSaving = errors.New("its snapshot is being written")
+
+const (
+	// yieldPause outlasts a yield; yieldWait is its part for the last writes to cross. From Redis 7.0 on they do so afterwards too.
+	yieldPause = 5 * time.Second
+	yieldWait  = time.Second
+	yieldLook  = 5 * time.Millisecond
+)
+
+func (a *Applier) forSite(ctx context.Context, s site.Step, t Target) error {
+	switch s.Do {
+	case site.Dismiss:
+		return a.dismiss(ctx, t)
+	case site.Fence, site.Depose:
+		return a.Effects.Do(ctx, LabelSiteFence, func(ctx context.Context) error { return a.fenceOther(ctx, s, t) })
+	case site.Stop:
+		s.Memory.State = fleet.SiteStopped
+		return a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Site = m.Site.With(s.Memory.Site) })
+	}
+	if t.Redis == nil {
+		return nil // it ended since the decision
+	}
+	switch s.Do {
+	case site.SetMark:
+		return a.Effects.Do(ctx, LabelSiteMark, func(ctx context.Context) error {
+			return t.Redis.SetMark(ctx, s.Memory.Mark().User(t.Goal.Group), s.Self.Marks)
+		})
+	case site.Yield:
+		return a.yield(ctx, s, t)
+	case site.Hide:
+		if err := a.lower(ctx, t); err != nil {
+			return err
+		}
+		return a.announce(ctx, LabelSiteHide, t, "replica-announce-ip", site.Hidden, "masteruser", site.Login(a.Node))
+	case site.Keep:
+		return a.keepData(ctx, s, t)
+	case site.Follow:
+		return a.followSite(ctx, s, t)
+	case site.Attach:
+		return a.attach(ctx, s, t)
+	}
+	return a.Effects.Do(ctx, LabelSitePark, func(ctx context.Context) error { return t.Redis.ReplicaOf(ctx, site.Nowhere()) })
+}
+
+// announce sets directives, each a name and its value, in their order.
+func (a *Applier) announce(ctx context.Context, label effect.Label, t Target, pairs ...string) error {
+	return a.Effects.Do(ctx, label, func(ctx context.Context) (err error) {
+		for i := 0; i < len(pairs) && err == nil; i += 2 {
+			err = t.Redis.ConfigSet(ctx, pairs[i], pairs[i+1])
+		}
+		return err
+	})
+}
+
+// yield ends a master's writes. What is held meanwhile is refused afterwards, and its clients ask anew who the master is.
+func (a *Applier) yield(ctx context.Context, s site.Step, t Target) error {
+	// A disk that is full must not keep it a master.
+	noted := a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Site.Yielded = true })
+	return errors.Join(noted, a.Effects.Do(ctx, LabelSitePark, func(ctx context.Context) error {
+		if err := t.Redis.PauseWrites(ctx, yieldPause); err != nil {
+			return err
+		}
+		a.awaitHeirs(ctx, s.Heirs, t)
+		if err := t.Redis.ReplicaOf(ctx, site.Nowhere()); err != nil {
+			return err
+		}
+		return errors.Join(t.Redis.Unpause(ctx), t.Redis.EndClients(ctx))
+	}))
+}
+
+// awaitHeirs is for Redis 6.2, which drops its replicas when it becomes one.
+func (a *Applier) awaitHeirs(ctx context.Context, heirs site.Servers, t Target) {
+	heir, found := heirs.Any(func(s site.Server) bool { return s.Link })
+	if !found {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, yieldWait)
+	defer cancel()
+	c := a.Network.Server(heir.Addr, t.Password.Reveal())
+	defer c.Close()
+	for own := t.Redis.Site(ctx, t.Goal.Group); ctx.Err() == nil && !c.Site(ctx, t.Goal.Group).Continues(own.SiteData); {
+		time.Sleep(yieldLook)
+	}
+}
+
+// errChanged: a server is not any more as it was when the step was decided.
+var errChanged = errors.New("has changed since it was asked; it is decided anew")
+
+func (a *Applier) fenceOther(ctx context.Context, s site.Step, t Target) error {
+	c := a.Network.Server(s.To.Addr, t.Password.Reveal())
+	defer c.Close()
+	now := c.Site(ctx, t.Goal.Group)
+	if now.Mark != s.To.Mark {
+		return nil // its own agent was sooner, or a fellow's
+	}
+	if now.Mark.Epoch < s.Memory.Epoch {
+		if err := c.SetMark(ctx, site.Mark{Epoch: s.Memory.Epoch, State: fleet.SiteFenced}.User(t.Goal.Group), nil); err != nil {
+			return err
+		}
+	}
+	if s.Do == site.Fence || !now.Master {
+		return nil
+	}
+	if err := c.ReplicaOf(ctx, site.Nowhere()); err != nil {
+		return err
+	}
+	return c.EndClients(ctx)
+}
+
+// followSite admits the server to the very process that was judged.
+func (a *Applier) followSite(ctx context.Context, s site.Step, t Target) error {
+	err := a.Effects.Do(ctx, LabelSiteAdmit, func(ctx context.Context) error {
+		c := a.Network.Server(s.To.Addr, t.Password.Reveal())
+		defer c.Close()
+		if now := c.Site(ctx, t.Goal.Group); now.RunID != s.To.RunID || now.ReplID != s.To.ReplID {
+			return fmt.Errorf("%s %w", s.To.Addr, errChanged)
+		}
+		return c.Admit(ctx, site.Login(a.Node), t.Password.Reveal())
+	})
+	if err == nil {
+		err = a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Site.Own = false })
+	}
+	if err != nil {
+		return err
+	}
+	return a.Effects.Do(ctx, LabelSiteFollow, func(ctx context.Context) error { return t.Redis.ReplicaOf(ctx, s.To.Addr) })
+}
+
+// keepData has a parked server save, and gives that snapshot a second name, which the next one does not replace.
+func (a *Applier) keepData(ctx context.Context, s site.Step, t Target) error {
+	info, err := t.Redis.Observe(ctx)
+	switch {
+	case err != nil:
+		return err
+	case info.Snapshot, info.AOFRewrite:
+		return ErrSaving
+	case s.Memory.Saving != s.Self.Name() || !info.SaveOK:
+		if err := a.Effects.Do(ctx, LabelSiteSave, t.Redis.BeginSave); err != nil {
+			return err
+		}
+		if err := a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Site.Saving = s.Self.Name() }); err != nil {
+			return err
+		}
+		if !info.SaveOK {
+			return errors.New("its last snapshot could not be written, and it follows nobody before its data is kept: look at its disk")
+		}
+		return ErrSaving
+	}
+	if err := a.Effects.Do(ctx, LabelSiteKeep, func(context.Context) error { return keepSnapshot(Dir(a.DataDir, t.Goal.ID)) }); err != nil {
+		return err
+	}
+	return a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Site.Saving, m.Site.Kept = "", s.Self.Name() })
+}
+
+func keepSnapshot(dir string) error {
+	dump := filepath.Join(dir, rdb.DefaultNames().RDB)
+	saved, err := os.Lstat(dump)
+	for n := 1; err == nil; n++ {
+		to := filepath.Join(dir, fmt.Sprintf("kept-%d.rdb", n))
+		var there fs.FileInfo
+		if there, err = os.Lstat(to); errors.Is(err, fs.ErrNotExist) {
+			return os.Link(dump, to)
+		}
+		if err == nil && os.SameFile(saved, there) {
+			return nil
+		}
+	}
+	return err
+}
+
+// attach raises the priority before the link is up where the server lacks nothing but the newest: the sentinels, which
+// start at the same time, ask a replica with a link only every 10 s.
+func (a *Applier) attach(ctx context.Context, s site.Step, t Target) error {
+	if !t.Goal.Drained && s.Memory.State == fleet.SiteStarting && (!s.To.Answered || s.To.Continues(s.Self.SiteData)) {
+		if err := a.raise(ctx, t); err != nil {
+			return err
+		}
+	}
+	role := func() error {
+		return a.Effects.Do(ctx, LabelSiteAttach, func(ctx context.Context) error { return t.Redis.ReplicaOf(ctx, s.To.Addr) })
+	}
+	if !s.To.Answered { // it may still have a link to the other site, which must never see its address
+		if err := role(); err != nil {
+			return err
+		}
+	}
+	if err := a.announce(ctx, LabelSiteShow, t, "masteruser", "", "replica-announce-ip", t.Goal.Addr.Host); err != nil {
+		return err
+	}
+	if err := role(); err != nil {
+		return err
+	}
+	if err := a.Effects.Do(ctx, LabelRewrite, func(ctx context.Context) error { return a.rewrite(ctx, t, "masteruser", "replica-announce-ip") }); err != nil {
+		return err
+	}
+	return a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Site.Detached = false })
+}
+
+func (a *Applier) dismiss(ctx context.Context, t Target) error {
+	err := a.Effects.Do(ctx, LabelSiteDismiss, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, startPatience)
+		defer cancel()
+		return a.Starter.Retire(ctx, t.Goal.ID)
+	})
+	if err != nil {
+		return err
+	}
+	return a.Effects.Do(ctx, LabelSiteFile, func(context.Context) error { return putAside(a.confOf(&t.Goal)) })
+}
+
+// siteConf has a server tell its site from its first moment, and admit nobody whom an earlier process did.
+func (a *Applier) siteConf(g *fleet.InstanceGoal, m site.Memory, f *redisconf.File) {
+	if g.Site == nil {
+		return
+	}
+	users := f.Get("user")
+	f.Remove("user")
+	for _, user := range users {
+		if len(user) > 0 && !site.IsMark(user[0]) && !site.IsLogin(user[0]) {
+			f.Add("user", user...)
+		}
+	}
+	f.Add("user", site.Mark{Epoch: m.Epoch, State: m.State}.User(g.Group), "off")
+	if m.Detached {
+		f.Set("replica-announce-ip", site.Hidden)
+		f.Set("masteruser", site.Login(a.Node))
+	}
+}
+
+// promotedConf is for a sentinel that a promotion starts.
+func promotedConf(g *fleet.InstanceGoal, m site.Memory, f *redisconf.File) {
+	if m.State == fleet.SiteStarting {
+		epoch := strconv.Itoa(site.SentinelEpoch(m.Site))
+		f.Set("sentinel config-epoch", g.Monitor.MasterName, epoch)
+		f.Set("sentinel current-epoch", epoch)
+	}
+}

@@ -1,0 +1,80 @@
+package converge
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/fence"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/site"
+	"github.com/redfleet/redfleet/internal/topology"
+)
+
+// ForSite is a step of package site.
+const ForSite Kind = "site"
+
+// ruleSite is the fence's rule for a group that has a twin.
+const ruleSite = "site"
+
+// Detached: no role of the instance's counts, since its site is dormant, or was until now.
+func (in Instance) Detached() bool { return in.Site != nil && in.Site.Memory.Detached }
+
+// Asleep: it is an instance of a site that is dormant.
+func (in Instance) Asleep() bool { return in.Site != nil && !in.Site.Memory.State.Serves() }
+
+// dismissed keeps the sentinels of a dormant site down: one whose master is a replica would promote another. Its
+// file goes with it, since it names the master of an older epoch.
+func dismissed(g *fleet.InstanceGoal, in Instance) (steps []Step, stays bool) {
+	if g.Kind != fleet.KindSentinel || !in.Detached() || in.Identity == "" {
+		return nil, false
+	}
+	if in.Unit.State == fleet.UnitActive || in.Unit.State == fleet.UnitActivating || !in.Disk.NoRole {
+		reason := fmt.Sprintf("its site is %s under epoch %d", in.Site.Memory.State, in.Site.Memory.Epoch)
+		return []Step{{Kind: ForSite, Instance: g.ID, Reason: reason, Site: site.Step{Do: site.Dismiss}}}, true
+	}
+	return nil, in.Asleep()
+}
+
+// withSite puts the steps for the sites before the others on a server that runs. While it is detached its priority is theirs.
+func withSite(g *fleet.InstanceGoal, in Instance, others []Step) (steps []Step, _ why) {
+	if in.Site == nil || !in.Site.Self.Answered {
+		return others, why{}
+	}
+	own, waits := site.Next(*in.Site)
+	for _, s := range own {
+		steps = append(steps, Step{Kind: ForSite, Instance: g.ID, Reason: s.Reason, Site: s})
+	}
+	return append(steps, slices.DeleteFunc(others, func(s Step) bool {
+		return in.Detached() && slices.Contains([]Kind{RaisePriority, Prefer, Unprefer, EndStranded, WriteProbe, TryWrite, ClearProbe}, s.Kind)
+	})...), why{reason: waits}
+}
+
+// fenced asks the fence, between two rules of the sites: a server that is detached starts parked, which harms nobody, and
+// none starts as the master before the other site was asked. One that is silent keeps nobody down (promise fail-static).
+func fenced(g *fleet.InstanceGoal, in Instance, c fence.Case, row fleet.Transition) fence.Decision {
+	if in.Detached() {
+		return fence.Start(ruleSite, site.Nowhere(), fmt.Sprintf("its site is %s under epoch %d: it takes no writes, and its agent finds whom it follows", in.Site.Memory.State, in.Site.Memory.Epoch))
+	}
+	decide := fence.Return
+	if row.Step == fleet.StepStart {
+		decide = fence.First
+	}
+	d := decide(topology.Of(g.Topology), c)
+	if d.Start && d.Follow == (fleet.Addr{}) && in.Site != nil && !in.Site.Others.Asked() {
+		return fence.Hold(ruleSite, "the other site is being asked whether it was promoted")
+	}
+	return d
+}
+
+// firstMaster is whom the sentinels of a promotion watch. One that is silent may have become the master before it fell so.
+func firstMaster(in Instance) (master fleet.Addr, starting bool) {
+	if in.Site == nil || in.Site.Memory.State != fleet.SiteStarting {
+		return fleet.Addr{}, false
+	}
+	for _, s := range in.Site.Own {
+		if s.Node == in.Site.Memory.First && (s.Master || s.Asked && !s.Answered) {
+			return s.Addr, true
+		}
+	}
+	return fleet.Addr{}, true
+}

@@ -1,0 +1,151 @@
+package observe
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/redfleet/redfleet/agent/converge"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/site"
+)
+
+const (
+	// siteEvery is how often each server of both sites is asked at rest, a little less than the agent looks; siteSoon for
+	// siteSettles after something has changed, and during a promotion.
+	siteEvery   = 900 * time.Millisecond
+	siteSoon    = 50 * time.Millisecond
+	siteSettles = 3 * time.Second
+	// siteTimeout has room for a new connection over a long way. An answer counts for siteFresh from its question.
+	siteTimeout = 1500 * time.Millisecond
+	siteFresh   = 5 * time.Second
+)
+
+// sites asks the servers of a group and of its twin beside the looks, so that a site that is silent delays no failover.
+type sites struct {
+	password secret.Password
+	wg       sync.WaitGroup
+	mu       sync.Mutex
+	peers    map[fleet.Addr]*sitePeer
+	// was is what site.Case.Same is about, since when.
+	was   siteFacts
+	since time.Time
+}
+
+type siteFacts struct {
+	site         fleet.Site
+	follows      fleet.Addr
+	link, active bool
+}
+
+type sitePeer struct {
+	client *redis.Server
+	last   site.Server
+	// asked is when the question was put that last answers; began, the newest.
+	asked, began time.Time
+	running      bool
+}
+
+func (s *sites) close() {
+	for _, p := range s.peers {
+		_ = p.client.Close()
+	}
+	s.wg.Wait()
+}
+
+// sitesOf is nil for an instance that has nothing to do with sites.
+func (o *Observer) sitesOf(g *fleet.InstanceGoal, password secret.Password) *sites {
+	s := o.sites[g.Group]
+	if s != nil && (g.Removed || !s.password.Equal(password)) {
+		s.close()
+		delete(o.sites, g.Group)
+	}
+	if g.Site == nil || g.Assigned != fleet.Running {
+		return nil
+	}
+	if o.sites[g.Group] == nil {
+		o.sites[g.Group] = &sites{password: password, peers: map[fleet.Addr]*sitePeer{}}
+	}
+	return o.sites[g.Group]
+}
+
+// site gives what both sites said last, and asks again where that is due.
+func (o *Observer) site(ctx context.Context, g *fleet.InstanceGoal, password secret.Password, m converge.Memory) *site.Case {
+	s := o.sitesOf(g, password)
+	if s == nil {
+		return nil
+	}
+	now, every := m.Site.Newest(g.Site.Site), siteEvery
+	if o.Now().Sub(s.since) < siteSettles || now.State.Owns() && now.State != fleet.SiteActive {
+		every = siteSoon
+	}
+	c := &site.Case{Group: g.Group}
+	for _, member := range g.Servers {
+		c.Own = append(c.Own, site.Server{Node: member.Node, Addr: member.Addr})
+	}
+	for _, addr := range g.Others() {
+		c.Others = append(c.Others, site.Server{Addr: addr})
+	}
+	for _, v := range slices.Concat(c.Own, c.Others) {
+		o.askPeer(ctx, s, g.Group, v.Addr, every)
+	}
+	if o.Patient {
+		s.wg.Wait() // bounded by siteTimeout
+	}
+	s.fill(c.Own, o.Now())
+	s.fill(c.Others, o.Now())
+	c.Memory = m.Site.With(site.Learn(now, c.Own, c.Others))
+	return c
+}
+
+func (o *Observer) askPeer(ctx context.Context, s *sites, group string, addr fleet.Addr, every time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p := s.peers[addr]
+	if p == nil {
+		p = &sitePeer{client: o.redis().Server(addr, s.password.Reveal())}
+		s.peers[addr] = p
+	}
+	if p.running || o.Now().Sub(p.began) < every {
+		return
+	}
+	p.running, p.began = true, o.Now()
+	s.wg.Go(func() {
+		ctx, cancel := context.WithTimeout(ctx, siteTimeout)
+		defer cancel()
+		v := p.client.Site(ctx, group)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		p.last, p.asked, p.running = v, p.began, false
+	})
+}
+
+func (s *sites) fill(all site.Servers, now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i, v := range all {
+		if p := s.peers[v.Addr]; now.Sub(p.asked) < siteFresh {
+			all[i] = p.last
+			all[i].Node = v.Node
+		}
+	}
+}
+
+// siteSelf adds the server's own answer, which has to be of now.
+func (o *Observer) siteSelf(ctx context.Context, g *fleet.InstanceGoal, w *watched, c *site.Case) {
+	c.Self = w.server.Site(ctx, g.Group)
+	if i := slices.IndexFunc(c.Own, func(v site.Server) bool { return v.Addr == g.Addr }); i >= 0 {
+		c.Self.Node = c.Own[i].Node
+		c.Own[i] = c.Self
+	}
+	c.Memory = c.Memory.With(site.Learn(c.Memory.Site, c.Own, nil))
+	_, active := c.Others.Any(func(v site.Server) bool { return v.Active(c.Memory.Epoch) })
+	s := o.sites[g.Group]
+	if is := (siteFacts{c.Memory.Site, c.Self.Follows, c.Self.Link, active}); is != s.was {
+		s.was, s.since = is, o.Now()
+	}
+	c.Same = o.Now().Sub(s.since)
+}

@@ -1,0 +1,63 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/agent/converge"
+	"github.com/redfleet/redfleet/agent/observe"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redisconf"
+	"github.com/redfleet/redfleet/internal/site"
+)
+
+// rememberSite keeps where the site stands before anything is done for that.
+func (a *agent) rememberSite(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
+	if c := s.Facts.Site; c != nil && s.Facts.Problem == "" {
+		a.note(ctx, g, s, func(m *converge.Memory) { m.Site = m.Site.With(c.Memory.Site) })
+	}
+}
+
+// withoutSite leaves out of a server's drift what its agent has set itself.
+func withoutSite(s observe.Seen, drift []fleet.Drifted) []fleet.Drifted {
+	if !s.Facts.Detached() {
+		return drift
+	}
+	return slices.DeleteFunc(slices.Clone(drift), func(d fleet.Drifted) bool {
+		return slices.Contains([]string{"replica-announce-ip", "masteruser"}, redisconf.Canonical(d.Name))
+	})
+}
+
+func siteReport(s observe.Seen, waits string) *fleet.SiteReport {
+	if s.Facts.Site == nil {
+		return nil
+	}
+	r := site.Report(*s.Facts.Site)
+	r.Behind, r.Waits = roundLag(r.Behind), waits
+	return &r
+}
+
+// tellSite records what was done for the sites, where a person would ask for it.
+func (a *agent) tellSite(g fleet.InstanceGoal, s site.Step) {
+	a.observer.DriftAnew(g.ID)
+	a.log.WithField("instance", g.ID).Infof("site: %s: %s", s.Do, s.Reason)
+	what := map[site.Action]string{
+		site.Yield:  "takes no more writes",
+		site.Keep:   "has kept its data as kept-N.rdb in " + apply.Dir(a.cfg.DataDir, g.ID),
+		site.Stop:   "follows the other site no more, so that it is not wiped",
+		site.Depose: "has stopped the master of the other site",
+	}[s.Do]
+	if what != "" {
+		a.pub.Tell(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s %s", g.ID, a.cfg.Node, what), Why: s.Reason})
+	}
+}
+
+// losesSite: a goal says nothing of the sites of a group that has two. Its standby would begin to take writes.
+func (a *agent) losesSite(next fleet.Goal) bool {
+	return a.goal != nil && slices.ContainsFunc(next.Instances, func(g fleet.InstanceGoal) bool {
+		was, known := a.instance(g.ID)
+		return known && was.GroupID == g.GroupID && was.Site != nil && g.Site == nil && g.Assigned == fleet.Running
+	})
+}

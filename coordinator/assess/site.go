@@ -1,0 +1,111 @@
+package assess
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/health"
+)
+
+// CheckSite is there for a group that has a twin in another fleet.
+const CheckSite = "site"
+
+// withSite leaves of a dormant site's checks those that need no master.
+func (v *view) withSite(checks []health.Check) []health.Check {
+	if v.site.Dormant() {
+		checks = slices.DeleteFunc(checks, func(c health.Check) bool {
+			return slices.Contains([]string{CheckRoles, CheckLinks, CheckOffsets, CheckLineage, CheckWritePath, CheckWritable, CheckSpread}, c.Name)
+		})
+	}
+	if v.siteStatus() != nil {
+		checks = append(checks, health.Check{Name: CheckSite, Look: func(_ health.Group, f *health.Finding) { v.checkSite(f) }})
+	}
+	return checks
+}
+
+// site is what a server that is up tells of the sites.
+func (m *member) site() fleet.SiteReport {
+	if !m.up || m.inst.Site == nil {
+		return fleet.SiteReport{}
+	}
+	return *m.inst.Site
+}
+
+// siteStatus is nil for a group that has no other site.
+func (v *view) siteStatus() *fleet.SiteStatus {
+	if v.site == nil || len(v.site.Spec.Servers) == 0 && !v.site.Dormant() {
+		return nil
+	}
+	s := &fleet.SiteStatus{State: v.site.State, Epoch: v.site.Epoch, Servers: len(v.site.Spec.Servers)}
+	if s.State.Follows() {
+		s.Link = "down"
+	}
+	for _, m := range v.servers {
+		r := m.site()
+		if s.Reached = max(s.Reached, r.Reached); r.Link && s.State.Follows() && (s.Link == "down" || r.Behind < s.LagBytes) {
+			s.Link, s.LagBytes = "up", r.Behind
+		}
+	}
+	return s
+}
+
+// checkSite holds nothing against the active site that is the matter with its standby.
+func (v *view) checkSite(f *health.Finding) {
+	s := v.siteStatus()
+	f.Want = "one site active, and each server of the other in step with it"
+	f.Seen = fmt.Sprintf("%s under epoch %d; %d of the other site's %s answer", s.State, s.Epoch, s.Reached, health.Count(s.Servers, "server"))
+	f.Rest(health.Live(v.now.Servers)...)
+	if why := v.neitherSite(); why != "" {
+		f.Fail(why)
+		return
+	}
+	for _, m := range live(v.servers) {
+		switch r := m.site(); {
+		case m.inst.Site == nil:
+			f.Fail("the agent on", m.node, "tells nothing of the sites: it has not taken its goal, or is of an older release")
+		case r.Rival:
+			f.Fail("the other site is active under the same epoch, and both take writes: remove the group at one of them, and make it anew with standby = true")
+			return
+		case s.State.Serves() && r.Detached:
+			f.Fail(m.node, "has no role in the promoted site yet"+because(r.Waits))
+		case s.State.Serves():
+		case !r.Link:
+			f.Fail(m.node, "does not follow the other site"+because(r.Waits))
+			if s.Link == "down" {
+				return // the others would say the same
+			}
+		case r.Behind > MaxLag:
+			f.Fail(m.node, "is", bytesText(r.Behind), "behind the other site")
+		}
+	}
+}
+
+// neitherSite says of a group that neither serves nor follows why, and what comes next.
+func (v *view) neitherSite() string {
+	switch s := v.site; {
+	case s.State == fleet.SiteFenced:
+		return fmt.Sprintf("it is fenced, since the other site was promoted under epoch %d; to have it follow that one: redfleet site demote %s", s.Epoch, v.g.Name)
+	case s.State == fleet.SiteStopped:
+		return fmt.Sprintf("it follows no more, since the other site has lost most of its data; to go on with the data here: redfleet site promote %s; to give that up: redfleet site demote %[1]s", v.g.Name)
+	case s.Dormant() && s.State.Owns():
+		return fmt.Sprintf("it is being promoted under epoch %d (%s); see: redfleet operations", s.Epoch, s.State)
+	}
+	return ""
+}
+
+// dormant is the verdict on a group that is meant to have no master.
+func (v *view) dormant(checks []fleet.Check) (fleet.GroupState, string) {
+	if why := cmp.Or(v.neitherSite(), v.nobodyHeard()); why != "" {
+		return fleet.GroupDown, why + "."
+	}
+	if missing := failing(checks, aside); len(missing) > 0 {
+		return fleet.GroupDegraded, "it is the standby, but " + health.Summary(v.deadFirst(missing))
+	}
+	lag := "less than 64 KiB"
+	if s := v.siteStatus(); s.LagBytes > 0 {
+		lag = bytesText(s.LagBytes)
+	}
+	return fleet.GroupStandby, fmt.Sprintf("it follows the other site with %s, %s behind, and takes no writes.", health.Count(len(v.servers), "server"), lag)
+}

@@ -1,0 +1,223 @@
+// Package promotion is the operation that makes a group the active one of its two sites, or the standby. It only
+// moves the group's record from one state to the next: the agents do what each means (package site).
+package promotion
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/site"
+)
+
+const (
+	// lastWritesIn is how long a promotion that may lose writes waits for them all the same, where the other site answers.
+	lastWritesIn = 5 * time.Second
+	// serversIn is how long a phase waits for a server beside those that it cannot do without.
+	serversIn = 10 * time.Second
+)
+
+// Kind promotes or demotes. Its phases are the states that it brings the group to.
+func Kind() operation.Kind {
+	return operation.Kind{
+		Name: fleet.RequestSite, Next: next, Inherits: true, KeepsSpec: true,
+		Phases: []fleet.RequestPhase{phase(fleet.SiteClaiming), phase(fleet.SiteChoosing), phase(fleet.SiteStarting), phase(fleet.SiteDemoting)},
+		Words: func(r fleet.Request) string {
+			what := map[fleet.SiteState]string{fleet.SiteClaiming: " becomes the active site", fleet.SiteDemoting: " becomes the standby"}[r.Site.To.State]
+			return strings.Join(r.Groups, ", ") + cmp.Or(what, " changes its part between two sites")
+		},
+	}
+}
+
+func phase(s fleet.SiteState) fleet.RequestPhase { return fleet.RequestPhase(s) }
+
+// run is an operation with its group as that is now.
+type run struct {
+	w     fleet.World
+	r     fleet.Request
+	rec   fleet.Group
+	is    fleet.Site
+	since time.Duration
+}
+
+func next(w fleet.World, r fleet.Request, _ operation.Options) (operation.Step, bool) {
+	if len(r.Groups) != 1 || w.Site(r.Groups[0]) == nil {
+		return operation.Finish(w, r, true, "the fleet has no such group with two sites")
+	}
+	u := run{w: w, r: r, rec: w.Groups[r.Groups[0]], is: w.Site(r.Groups[0]).Site, since: w.Now.Sub(r.Since)}
+	switch {
+	case r.Phase == fleet.RequestMade && u.is != r.Site.From:
+		return operation.Finish(w, r, true, fmt.Sprintf("the group is %s under epoch %d by now; nothing was changed", u.is.State, u.is.Epoch))
+	case r.Phase == fleet.RequestMade:
+		return u.bring(r.Site.To)
+	case u.is.Turn != r.Site.To.Turn:
+		return operation.Finish(w, r, true, "a later promote or demote has taken over")
+	}
+	switch u.is.State {
+	case fleet.SiteClaiming:
+		return u.claim()
+	case fleet.SiteChoosing:
+		return u.choose()
+	case fleet.SiteStarting:
+		return u.start()
+	case fleet.SiteDemoting:
+		return u.demote()
+	case fleet.SiteActive, fleet.SiteStandby: // Consul was restored from before its end
+		return u.end(u.is.State, "the group is "+string(u.is.State))
+	default:
+		return operation.Finish(w, r, true, fmt.Sprintf("the group is %s under epoch %d by now", u.is.State, u.is.Epoch))
+	}
+}
+
+func (u run) bring(to fleet.Site) (operation.Step, bool) {
+	s, due := operation.Advance(u.w, u.r, phase(to.State), "")
+	return u.with(s, to, "an operator asked for it: operation "+u.r.ID), due
+}
+
+func (u run) end(state fleet.SiteState, outcome string) (operation.Step, bool) {
+	s, due := operation.Finish(u.w, u.r, false, "done: "+outcome)
+	return u.with(s, fleet.Site{Epoch: u.is.Epoch, Turn: u.is.Turn, State: state}, outcome), due
+}
+
+func (u run) with(s operation.Step, to fleet.Site, why string) operation.Step {
+	u.rec.Site = to
+	s.Groups = []fleet.Group{u.rec}
+	s.Events = []fleet.Event{operation.Event(u.w, u.rec.Name, u.r, fmt.Sprintf("group %s is %s under site epoch %d", u.rec.Name, to.State, to.Epoch), why)}
+	return s
+}
+
+// told is an instance whose agent knows of the present state.
+type told struct {
+	node string
+	*fleet.InstanceReport
+}
+
+// instances are those of a kind that have told, the nodes that are heard and have not, and how many the group has.
+func (u run) instances(kind fleet.Kind) (have []told, late []string, all int) {
+	for _, node := range slices.Sorted(maps.Keys(u.w.Goals)) {
+		for _, g := range u.w.Goals[node].Instances {
+			if g.GroupID != u.rec.ID || g.Kind != kind || g.Assigned != fleet.Running {
+				continue
+			}
+			all++
+			r := u.w.Reports[node]
+			switch in := r.Report.Instance(g.ID); {
+			case !r.Alive || u.w.Silence(node) != "":
+			case in != nil && in.Site != nil && in.Site.Site == u.is:
+				have = append(have, told{node, in})
+			default:
+				late = append(late, node)
+			}
+		}
+	}
+	return have, late, all
+}
+
+func (u run) claim() (operation.Step, bool) {
+	servers, _, _ := u.instances(fleet.KindRedis)
+	reached := len(servers) == 0
+	for _, s := range servers {
+		if reached = reached || s.Site.Reached > 0; s.Site.Whole && s.Site.Holds != nil {
+			u.r.Site.Whole, u.r.Site.Least = true, *s.Site.Holds
+		}
+	}
+	switch {
+	case u.r.Site.Whole:
+	case !u.r.Site.Loss:
+		return operation.Wait(u.r, "waits until the other site's master has stopped and its last writes are here; to go on without them: redfleet site promote "+u.rec.Name+" --accept-loss")
+	case reached && u.since < lastWritesIn:
+		return operation.Wait(u.r, "waits a moment for the other site's last writes")
+	}
+	u.is.State = fleet.SiteChoosing
+	return u.bring(u.is)
+}
+
+func (u run) choose() (operation.Step, bool) {
+	servers, late, _ := u.instances(fleet.KindRedis)
+	slices.SortStableFunc(servers, func(a, b told) int { return cmp.Compare(u.rank(a.node), u.rank(b.node)) })
+	var nodes []string
+	var data []fleet.SiteData
+	for _, s := range servers {
+		if s.Site.Holds != nil {
+			nodes, data = append(nodes, s.node), append(data, *s.Site.Holds)
+		} else if s.Unit.State == fleet.UnitActive {
+			late = append(late, s.node)
+		}
+	}
+	switch {
+	case len(data) == 0:
+		return operation.Wait(u.r, "waits until a server tells what it holds")
+	case len(late) > 0 && u.since < serversIn:
+		return operation.Wait(u.r, "waits until "+late[0]+" tells what it holds")
+	}
+	best, least := site.Furthest(data), u.r.Site.Least
+	if !data[best].Continues(least) {
+		return operation.Wait(u.r, fmt.Sprintf("no server that is heard holds what was announced (offset %d), and %s is the furthest (offset %d): "+
+			"bring the other one back, or run redfleet site promote %s again", least.Offset, nodes[best], data[best].Offset, u.rec.Name))
+	}
+	u.is.State, u.is.First, u.r.Site.Least = fleet.SiteStarting, nodes[best], data[best]
+	return u.bring(u.is)
+}
+
+// rank decides among servers that hold the same.
+func (u run) rank(node string) int {
+	switch g, _ := u.w.Spec.Spec.Group(u.rec.Name); {
+	case u.w.Drained(node):
+		return 2
+	case g.Prefer == node:
+		return 0
+	}
+	return 1
+}
+
+func (u run) start() (operation.Step, bool) {
+	servers, late, _ := u.instances(fleet.KindRedis)
+	master, waits := "", ""
+	for _, s := range servers {
+		switch {
+		case s.Redis == nil:
+		case s.Site.Detached:
+			late = append(late, s.node)
+		case s.Redis.Role == fleet.RoleMaster:
+			master = s.node
+		}
+		if s.node == u.is.First && s.Site.Waits != "" {
+			waits = ": " + s.Site.Waits
+		}
+	}
+	sentinels, _, all := u.instances(fleet.KindSentinel)
+	sentinels = slices.DeleteFunc(sentinels, func(s told) bool { return s.Sentinel == nil || s.Site.Detached })
+	switch {
+	case master == "":
+		return operation.Wait(u.r, "waits until "+u.is.First+" is the master"+waits)
+	case all > 0 && len(sentinels) < fleet.Majority(all):
+		return operation.Wait(u.r, "waits until most sentinels run")
+	case len(late) > 0 && u.since < serversIn:
+		return operation.Wait(u.r, "waits until "+late[0]+" follows "+master)
+	}
+	lost := "what the other site took beyond that is not here"
+	if u.r.Site.Whole {
+		lost = "nothing was lost"
+	}
+	return u.end(fleet.SiteActive, fmt.Sprintf("%s is the master, from offset %d; %s", master, u.r.Site.Least.Offset, lost))
+}
+
+// demote ends with the first server that follows: the others go by that one.
+func (u run) demote() (operation.Step, bool) {
+	servers, _, _ := u.instances(fleet.KindRedis)
+	waits := ""
+	for _, s := range servers {
+		if s.Site.Link {
+			return u.end(fleet.SiteStandby, s.node+" follows the other site")
+		}
+		if waits == "" && s.Site.Waits != "" {
+			waits = "; " + s.node + ": " + s.Site.Waits
+		}
+	}
+	return operation.Wait(u.r, "waits until a server follows the other site"+waits)
+}

@@ -1,0 +1,70 @@
+package change
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// site notes other servers of the other site, which are in the next goals and need no operation. It gives next without that change.
+func (p *Plan) site(w fleet.World, old, next fleet.GroupSpec) fleet.GroupSpec {
+	want, is := next.Site, w.Site(next.Name)
+	next.Site = old.Site
+	switch {
+	case reflect.DeepEqual(old.Site, want):
+	case want == nil && is.Dormant():
+		p.refuse(next.Name, "only the active site can do without [group.site]; "+w.Dormant(next.Name))
+	case want != nil && want.Standby && is == nil:
+		p.refuse(next.Name, "it serves, and a standby is made as one: redfleet group remove, then apply")
+	case want != nil && olderAgent(w, next) != "":
+		p.refuse(next.Name, "[group.site] is carried out by the agents, and the one on "+olderAgent(w, next)+" is of the first release: upgrade it first")
+	case want != nil && unmoved(w.Groups[next.Name]):
+		p.refuse(next.Name, "it was adopted, and can have a second site once all its instances have moved to redfleet's units")
+	default:
+		p.Restated = true
+		p.policies = append(p.policies, Line{Group: next.Name, Nodes: nodesOf(next), Key: "site", From: siteText(old.Site), To: siteText(want),
+			Effect: Live, Reason: "the agents go by it from now on; which site is active does not change"})
+	}
+	return next
+}
+
+func siteText(s *fleet.SiteSpec) string {
+	if s == nil {
+		return ""
+	}
+	text := strings.Join(s.Servers, " ")
+	if s.Standby {
+		text += " (made as the standby)"
+	}
+	return text
+}
+
+func olderAgent(w fleet.World, g fleet.GroupSpec) string {
+	for _, node := range nodesOf(g) {
+		if r, reports := w.Reports[node]; reports && !r.Report.TellsSettings() {
+			return node
+		}
+	}
+	return ""
+}
+
+func unmoved(rec fleet.Group) bool {
+	return rec.Adopted != nil && slices.ContainsFunc(rec.Adopted.Instances, func(i fleet.AdoptedInstance) bool { return !i.From.Moved })
+}
+
+// markStandbys keeps a coordinator that knows no sites from giving a new standby a master.
+func markStandbys(rec *fleet.SpecRecord, anew []fleet.GroupSpec) {
+	for _, g := range anew {
+		if g.Site == nil || !g.Site.Standby {
+			continue
+		}
+		if rec.InitialMaster == nil {
+			rec.InitialMaster = map[string]string{}
+		}
+		if rec.InitialMaster[g.Name] == "" {
+			rec.InitialMaster[g.Name] = fleet.NoInitialMaster
+		}
+	}
+}

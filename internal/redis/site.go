@@ -1,0 +1,75 @@
+package redis
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/site"
+)
+
+// neverFor is more than any link has been down: Redis 6.2 counts from 1970 for one that never was up.
+const neverFor = 20 * 365 * 24 * time.Hour
+
+// Site asks a server of a group what two sites go by, in one round trip.
+func (s *Server) Site(ctx context.Context, group string) site.Server {
+	v := site.Server{Addr: s.addr, Asked: true}
+	replies, err := s.pipeline(ctx, command("ACL", "USERS"), command("CONFIG", "GET", "masteruser"),
+		command("INFO", "server"), command("INFO", "persistence"), command("INFO", "replication"), command("INFO", "keyspace"), command("INFO", "memory"))
+	for _, r := range replies {
+		if err == nil && r.Err() != nil {
+			err = s.fail("INFO", r.Err())
+		}
+	}
+	if err != nil {
+		v.Error = err.Error()
+		return v
+	}
+	var in Info
+	for _, r := range replies[2:] {
+		section, _ := r.Text()
+		lines(section, in.take)
+		lines(section, func(key, value string) {
+			if key == "master_last_io_seconds_ago" {
+				v.Silent = seconds(value)
+			}
+		})
+	}
+	in.settle()
+	users, _ := replies[0].StringSlice()
+	v.Marks = slices.DeleteFunc(users, func(user string) bool { return !site.IsMark(user) })
+	v.Answered, v.RunID, v.Mark, v.Hidden = true, in.RunID, site.MarkOf(group, v.Marks), site.IsLogin(directive(replies[1]))
+	v.Master, v.Follows, v.Link, v.Syncing, v.Loading = in.Role == fleet.RoleMaster, in.Master, in.LinkUp, in.SyncInProgress, in.Loading
+	v.ReplID, v.ReplID2, v.Offset, v.SecondOffset, v.Keys = in.ReplID, in.ReplID2, in.Offset, in.SecondOffset, in.Keys
+	if !v.Link {
+		v.Silent = in.LinkDownFor
+	}
+	if v.Master || v.Silent > neverFor {
+		v.Silent = -1
+	}
+	return v
+}
+
+// SetMark gives a server a mark, and then takes the old ones away.
+func (s *Server) SetMark(ctx context.Context, user string, old []string) error {
+	_, err := s.do(ctx, "ACL", "SETUSER", user, "off")
+	for _, other := range old {
+		if err == nil && other != user {
+			_, err = s.do(ctx, "ACL", "DELUSER", other)
+		}
+	}
+	return err
+}
+
+// Admit makes a user that can do nothing but follow this server.
+func (s *Server) Admit(ctx context.Context, user, password string) error {
+	_, err := s.do(ctx, "ACL", "SETUSER", user, "on", "resetpass", PasswordRule(password), "+psync", "+replconf", "+ping")
+	return err
+}
+
+// BeginSave has a child write a snapshot; it is refused while another child is at work.
+func (s *Server) BeginSave(ctx context.Context) error {
+	_, err := s.do(ctx, "BGSAVE")
+	return err
+}

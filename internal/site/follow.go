@@ -1,0 +1,128 @@
+package site
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+const (
+	// stuckAfter is when a server that gets no link is judged anew: whom it follows may be another process by now.
+	stuckAfter = 5 * time.Second
+	// headStart is how long one that needs a full sync leaves that to a fellow before it, so that the data crosses once.
+	headStart = 3 * time.Second
+)
+
+// follow finds a standby's server its upstream. It never goes from one straight to another: it could be ahead of the new one
+// for a moment, which costs a full sync. So it is parked, and follows when the new one has all that it has.
+func (c Case) follow() ([]Step, string) {
+	if !c.Own.Asked() || !c.Others.Asked() {
+		return nil, "the other site is being asked"
+	}
+	best := c.upstreams()
+	if !c.Self.Parked() {
+		return c.stay(best)
+	}
+	if len(best) == 0 {
+		return nil, c.whyNone()
+	}
+	to, found := best.Any(func(s Server) bool { return !c.Self.Continues(s.SiteData) || s.Continues(c.Self.SiteData) })
+	if !found {
+		return nil, best[0].Addr.String() + " has not come as far as this server yet"
+	}
+	if lost := c.lostData(to); lost != "" {
+		return c.step(Stop, to, lost), ""
+	}
+	if steps := c.keep(to, c.Memory.Own || 2*to.Keys < c.Self.Keys); steps != nil {
+		return steps, "its data is being kept as a file"
+	}
+	if before := c.before(); to.Node == "" && !to.Continues(c.Self.SiteData) && len(before) > 0 &&
+		(c.Same < headStart || before.has(func(s Server) bool { return s.Syncing })) {
+		return nil, "a fellow fetches the data from the other site first"
+	}
+	return c.step(Follow, to, "its site is the standby, and "+to.Addr.String()+" has the other site's stream"), ""
+}
+
+// before are the fellows that it may follow: no circle can come of that.
+func (c Case) before() Servers {
+	return c.Own[:max(0, slices.IndexFunc(c.Own, func(s Server) bool { return s.Node == c.Self.Node }))]
+}
+
+// Active: a server is of a site that a standby with this epoch may follow.
+func (s Server) Active(epoch int) bool { return s.Mark.State.Serves() && s.Mark.Epoch >= epoch }
+
+// upstreams are the best that there are: a fellow that has the stream, else the other site's replicas, and its master
+// only where it has none.
+func (c Case) upstreams() Servers {
+	active := c.Others.Those(func(s Server) bool { return s.Active(c.Memory.Epoch) && !s.Loading })
+	for _, class := range []Servers{
+		c.before().Those(func(s Server) bool { return c.Fed(s) && !c.Own.has(func(f Server) bool { return f.Addr == s.Follows }) }),
+		active.Those(func(s Server) bool { return s.Link && !s.Hidden }),
+		active.Those(func(s Server) bool { return s.Master }),
+	} {
+		if len(class) > 0 {
+			return class
+		}
+	}
+	return nil
+}
+
+// stay decides for one that follows somebody. It leaves a link that works only for a better one: the other site may be
+// sending its last writes.
+func (c Case) stay(best Servers) ([]Step, string) {
+	self := c.Self
+	at := func(s Server) bool { return s.Addr == self.Follows }
+	up, answers := slices.Concat(c.before(), c.Others).Any(at)
+	name := self.Follows.String()
+	switch {
+	case self.Syncing && answers:
+		return nil, "it gets a full sync from " + name
+	case !slices.ContainsFunc(c.before(), at) && !slices.ContainsFunc(c.Others, at):
+		return c.park(name + " is not for it to follow"), ""
+	case !self.Link && !self.Syncing && (!answers || c.Same >= stuckAfter):
+		return c.park("it has no link to " + name), ""
+	case !self.Link:
+		return nil, "it has no link to " + name
+	case answers && !up.Master && !up.Link && self.Continues(up.SiteData):
+		return c.park(name + " has no link itself"), ""
+	case len(best) > 0 && !best.has(at) && c.Same >= time.Second: // what the others said can be from before it came here
+		return c.park(best[0].Addr.String() + " is better to follow than " + name), ""
+	case !c.Fed(self):
+		return nil, "nothing comes from " + name + ": " + c.whyNone()
+	}
+	return nil, ""
+}
+
+// lostData says that the other site has a history that no server here knows, and less than half of the keys (promise
+// data-wins). Its clients can fill it again at once, so whether it is empty would tell too little.
+func (c Case) lostData(up Server) string {
+	all := append(slices.Clone(c.Own), c.Self)
+	if c.Memory.State == fleet.SiteDemoting || all.has(func(s Server) bool { return up.Continues(s.SiteData) || s.ReplID == up.ReplID }) {
+		return ""
+	}
+	if more, found := all.Any(func(s Server) bool { return 2*up.Keys < s.Keys }); found {
+		return fmt.Sprintf("%s of the other site has %d keys of another history, and %s here has %d", up.Addr, up.Keys, more.Node, more.Keys)
+	}
+	return ""
+}
+
+// whyNone says why there is nobody to follow.
+func (c Case) whyNone() string {
+	answering := c.Others.Answering()
+	marked, found := answering.Any(func(s Server) bool { return s.Mark != Mark{} })
+	switch {
+	case len(c.Others) == 0:
+		return "[group.site] names no server but this group's own"
+	case len(answering) == 0:
+		return "no server of the other site answers (" + c.Others[0].Error + ")"
+	case !found:
+		return "the other site does not know of this one: give its group of the same name a [group.site] that names the servers here"
+	case answering.has(func(s Server) bool { return s.Active(c.Memory.Epoch) }):
+		return "the other site has no master whose stream could be had"
+	case marked.Mark.State == fleet.SiteActive:
+		return fmt.Sprintf("the other site is active under epoch %d, and this one has seen %d: it was made anew; promote this site, or make this group anew too", marked.Mark.Epoch, c.Memory.Epoch)
+	}
+	return fmt.Sprintf("the other site is not active (%s)", marked.Mark.State)
+}

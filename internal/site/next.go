@@ -1,0 +1,195 @@
+package site
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Action is what an agent does for the sites.
+type Action string
+
+// The actions.
+const (
+	// SetMark gives a server its mark.
+	SetMark Action = "mark"
+	// Yield parks a master. Its writes are held first, until one of Heirs has them or a moment is over.
+	Yield Action = "yield"
+	// Hide keeps a server from sentinels and from promotions.
+	Hide Action = "hide"
+	// Park has it follow Nowhere.
+	Park Action = "park"
+	// Keep saves its data as a file, which takes several steps.
+	Keep Action = "keep"
+	// Follow has a standby's server follow To.
+	Follow Action = "follow"
+	// Stop notes that the standby follows no more.
+	Stop Action = "stop"
+	// Attach makes it a part of a group that serves: a replica of To, or else the master.
+	Attach Action = "attach"
+	// Fence tells To, of the other site, of the higher epoch; Depose parks it too.
+	Fence  Action = "fence"
+	Depose Action = "depose"
+	// Dismiss stops a sentinel and puts its file aside.
+	Dismiss Action = "dismiss"
+)
+
+// Step is an action with what it needs.
+type Step struct {
+	Do       Action
+	Reason   string
+	Self, To Server
+	Heirs    Servers
+	// Memory is the one that it was decided upon.
+	Memory Memory
+}
+
+// Case is all that a decision rests on.
+type Case struct {
+	Group  string
+	Memory Memory
+	// Self is the server as it answers now. Own are all of its group in their order, and Others the other site's, as they
+	// answered a moment ago.
+	Self        Server
+	Own, Others Servers
+	// Same is for how long the site, whom it follows, its link and whether the other site is active have been as they are.
+	Same time.Duration
+}
+
+// Next gives the steps for a server that answers, and what it waits for.
+func Next(c Case) (steps []Step, waits string) {
+	if want := c.Memory.Mark(); !slices.Equal(c.Self.Marks, []string{want.User(c.Group)}) {
+		steps = c.step(SetMark, Server{}, fmt.Sprintf("its site is %s under epoch %d", want.State, want.Epoch))
+	}
+	own, waits := c.own()
+	return slices.Concat(steps, own, c.fence()), waits
+}
+
+func (c Case) step(do Action, to Server, reason string) []Step {
+	return []Step{{Do: do, Reason: reason, Self: c.Self, To: to, Memory: c.Memory}}
+}
+
+func (c Case) park(reason string) []Step {
+	switch {
+	case c.Self.Parked():
+		return nil
+	case !c.Self.Master:
+		return c.step(Park, Server{}, reason)
+	}
+	steps := c.step(Yield, Server{}, reason)
+	steps[0].Heirs = c.Others.Those(func(s Server) bool { return s.Mark.State == fleet.SiteClaiming })
+	return steps
+}
+
+func (c Case) own() ([]Step, string) {
+	state := c.Memory.State
+	because := fmt.Sprintf("its site is %s under epoch %d", state, c.Memory.Epoch)
+	switch {
+	case state.Serves() && !c.Memory.Detached:
+		return nil, ""
+	case state.Serves():
+		return c.attach()
+	case c.Self.Master:
+		return c.park(because), ""
+	case !c.Self.Hidden:
+		return c.step(Hide, Server{}, because), ""
+	case state.Follows():
+		return c.follow()
+	case state == fleet.SiteClaiming:
+		return nil, "it takes what the other site still has"
+	case state == fleet.SiteChoosing:
+		return c.park(because), "the coordinator chooses the master"
+	case state == fleet.SiteFenced && c.Self.Link: // the last writes cross by way of it
+		return nil, ""
+	}
+	return c.park(because), ""
+}
+
+// fence does not wait for the other site's agents, which may be dead, or may not reach this site. While it claims, they are
+// left to stop their master themselves, which loses nothing.
+func (c Case) fence() (steps []Step) {
+	m := c.Memory
+	if !m.State.Owns() {
+		return nil
+	}
+	for _, s := range c.Others.Answering() {
+		older := s.Mark.State.Owns() && s.Mark.Epoch < m.Epoch
+		told := s.Mark != Mark{} && !s.Mark.State.Owns() && s.Mark.Epoch <= m.Epoch
+		switch {
+		case s.Master && (older || told) && m.State != fleet.SiteClaiming:
+			steps = append(steps, c.step(Depose, s, fmt.Sprintf("%s of the other site takes writes, and this site has epoch %d", s.Addr, m.Epoch))...)
+		case older:
+			steps = append(steps, c.step(Fence, s, fmt.Sprintf("%s of the other site has epoch %d, and this site %d", s.Addr, s.Mark.Epoch, m.Epoch))...)
+		}
+	}
+	return steps
+}
+
+// attach gives a server its first role after a promotion. All later ones are the sentinels' (promise sentinel-owns-master).
+func (c Case) attach() ([]Step, string) {
+	if !c.Own.Asked() {
+		return nil, "its fellows are being asked"
+	}
+	masters := c.Own.Those(func(s Server) bool {
+		return s.Node != c.Self.Node && s.Master && s.Mark.State.Serves() && s.Mark.Epoch >= c.Memory.Epoch
+	})
+	switch first := c.Memory.First == c.Self.Node; {
+	case len(masters) == 1:
+		to := masters[0]
+		if steps := c.park("it is to follow " + to.Node); c.Self.Follows != to.Addr && steps != nil {
+			return steps, ""
+		}
+		if steps := c.keep(to, c.Self.Parked()); steps != nil {
+			return steps, "its data is being kept as a file"
+		}
+		return c.step(Attach, to, "its site was promoted, and "+to.Node+" is the master"), ""
+	case len(masters) > 0:
+	case first && c.Self.Keys == 0 && c.Self.Silent < 0 && c.Own.has(func(s Server) bool { return s.Keys > 0 }):
+		return nil, "it was chosen as the master and has lost its data since: run redfleet site promote again"
+	case first, c.Self.Master:
+		return c.step(Attach, Server{}, "its site was promoted, and it is the master"), ""
+	}
+	return c.park("its site was promoted"), fmt.Sprintf("%d of its fellows answer as the master", len(masters))
+}
+
+// keep gives the step that saves what a sync from another server would replace; none where that is done, or is not worth it.
+func (c Case) keep(from Server, worth bool) []Step {
+	if !worth || c.Self.Keys == 0 || from.Continues(c.Self.SiteData) || c.Memory.Kept == c.Self.Name() {
+		return nil
+	}
+	return c.step(Keep, from, "a full sync from "+from.Addr.String()+" will replace what it holds")
+}
+
+// Name tells the data of a parked server from any other.
+func (s Server) Name() string { return fmt.Sprintf("%s:%s:%d", s.RunID, s.ReplID, s.Offset) }
+
+// Report is what the coordinator is told, with Behind exact. Of an instance that is no server that answers Self is zero.
+func Report(c Case) fleet.SiteReport {
+	m, self := c.Memory, c.Self
+	r := fleet.SiteReport{Site: m.Site, Detached: m.Detached, Reached: len(c.Others.Answering())}
+	r.Rival = m.State.Owns() && c.Others.has(func(s Server) bool { return s.Mark.State.Owns() && s.Mark.Epoch == m.Epoch })
+	r.Link = m.State.Follows() && c.Fed(self)
+	for _, s := range c.Others.Those(func(s Server) bool { return r.Link && s.ReplID == self.ReplID }) {
+		r.Behind = max(r.Behind, s.Offset-self.Offset)
+	}
+	r.Whole = m.State == fleet.SiteClaiming && self.Answered && !c.Others.has(func(s Server) bool { return s.Master }) &&
+		c.Others.has(func(s Server) bool {
+			return s.Mark == Mark{m.Epoch, Yielded} && s.Parked() && self.Continues(s.SiteData)
+		})
+	if r.Whole || m.State == fleet.SiteChoosing && self.Parked() {
+		r.Holds = &self.SiteData
+	}
+	return r
+}
+
+// Fed: the stream of the other site's master comes to a server. A link alone says so for a minute after the network has gone.
+func (c Case) Fed(s Server) bool {
+	at := func(up Server) bool { return s.Link && up.Addr == s.Follows }
+	if fellow, chained := c.Own.Any(at); chained {
+		s = fellow
+	}
+	up, found := c.Others.Any(at)
+	return found && (up.Master || up.Link)
+}
