@@ -34,6 +34,12 @@ const (
 	LabelSiteFile    effect.Label = "agent: put that sentinel's file aside"
 )
 
+// SiteLabels are all of them.
+func SiteLabels() []effect.Label {
+	return []effect.Label{LabelSiteMark, LabelSitePark, LabelSiteHide, LabelSiteSave, LabelSiteKeep, LabelSiteAdmit, LabelSiteFollow,
+		LabelSiteShow, LabelSiteAttach, LabelSiteFence, LabelSiteDismiss, LabelSiteFile}
+}
+
 // ErrSaving: the step goes on when the server has written its snapshot.
 var ErrSaving = errors.New("its snapshot is being written")
 

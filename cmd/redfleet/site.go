@@ -142,6 +142,6 @@ promote or demote would lose now, and changes nothing.`,
 		if f.out.json() {
 			return writeJSON(cmd.OutOrStdout(), d)
 		}
-		return view.SiteStatus(cmd.OutOrStdout(), d, styleOf(cmd.OutOrStdout()))
+		return view.SiteStatus(cmd.OutOrStdout(), d, style(cmd.OutOrStdout()))
 	})
 }

@@ -146,6 +146,9 @@ func (e *editor) write(ctx context.Context, rec fleet.SpecRecord, requests ...fl
 func (e *editor) writeIf(ctx context.Context, rec fleet.SpecRecord, checks []consul.Op, requests ...fleet.Request) error {
 	ops, room := checks, min(mostBefore, mostAtOnce-e.stored.Size())
 	for _, r := range requests {
+		if why := e.now.NeedsMaster(r); why != "" {
+			return errors.New("nothing was changed: " + why)
+		}
 		made, err := records.Encode(r)
 		if err != nil {
 			return err

@@ -283,7 +283,7 @@ func (in *Info) takeReplication(key, value string) {
 func (in *Info) takeNumbered(key, value string) {
 	switch {
 	case numbered(key, "slave"):
-		if r := parseReplica(value); r.Addr.Host != site.HiddenHost { // another site's is no replica of the group
+		if r := parseReplica(value); r.Addr.Host != BackupHost && r.Addr.Host != site.HiddenHost {
 			in.Replicas = append(in.Replicas, r)
 		}
 	case numbered(key, "db"):
