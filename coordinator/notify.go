@@ -41,7 +41,7 @@ func (d *daemon) feedWhileWaiting(ctx context.Context) (stop func()) {
 func (t *term) statusLine() string {
 	serving := 0
 	for _, a := range t.seen {
-		if a.State == fleet.GroupServing {
+		if a.State == fleet.GroupServing || a.State == fleet.GroupStandby {
 			serving++
 		}
 	}

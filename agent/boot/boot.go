@@ -24,6 +24,7 @@ import (
 	"github.com/redfleet/redfleet/internal/engine"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/site"
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
@@ -77,6 +78,9 @@ func (s Start) String() string {
 	role := "as the master"
 	if s.Follow != (fleet.Addr{}) {
 		role = "as a replica of " + s.Follow.String()
+	}
+	if s.Follow == site.Nowhere() {
+		role = "as a replica of nobody"
 	}
 	return fmt.Sprintf("starts %s, by the rule %s: %s", role, s.Rule, s.Reason)
 }

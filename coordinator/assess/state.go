@@ -100,6 +100,9 @@ func (v *view) unformed() (fleet.GroupState, string) {
 	case err != nil:
 		return fleet.GroupElecting, err.Error() + "."
 	}
+	if v.g.Site != nil && v.g.Site.Standby {
+		return fleet.GroupElecting, "all nodes are in; it is due to be made as a standby."
+	}
 	return fleet.GroupElecting, fmt.Sprintf("all nodes are in; %s is due to become the initial master: %s", d.Node, d.Reason)
 }
 

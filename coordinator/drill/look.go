@@ -32,6 +32,9 @@ func Look(ctx context.Context, o Options) (Finding, error) {
 	if halt := verdict.Foreign(w); w.Control == nil && halt != "" {
 		return Finding{}, fmt.Errorf("%w: %s", ErrRefused, halt)
 	}
+	if why := w.Dormant(o.Group); why != "" {
+		return Finding{}, fmt.Errorf("%w: %s", ErrRefused, why)
+	}
 	if o.Shard != 0 {
 		return lookAtShard(ctx, o, w)
 	}

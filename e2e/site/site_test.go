@@ -16,9 +16,12 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/agent/boot"
+	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/site"
 )
 
 // TestSiteLostLong: a site is lost under load, the other is promoted, the old one comes back and is demoted, and all goes home again.
@@ -77,6 +80,10 @@ func TestSiteLostLong(t *testing.T) {
 
 	p.way.cut.Store(false)
 	l, stray := p.load(away), p.load(home)
+	// Under systemd the boot fence is the first to ask, without agent and Consul.
+	if start, err := boot.Fence(t.Context(), boot.Options{Config: home.AgentConfig(old), Instance: "redis-main-6379"}); err != nil || start.Follow != site.Nowhere() {
+		t.Errorf("the old master %s, %v", start, err)
+	}
 	home.start(home.all()...)
 	home.is(fleet.SiteFenced)
 	p.until("home's servers are back", func() bool {
@@ -228,7 +235,8 @@ func TestSitePartitionLong(t *testing.T) {
 	}
 	home.is(fleet.SiteStandby)
 	home.kept(old, lost)
-	p.step("partition-demoted", 0, 0, 3, fmt.Sprintf("past_fork_bytes=%d", past))
+	p.inStep(away, home, home.all()...)
+	p.step("partition-demoted", len(home.lacks(old, writes))-len(lost), 0, 3, fmt.Sprintf("past_fork_bytes=%d", past))
 	p.planned("partition-home-again", away, home)
 	for _, label := range apply.SiteLabels() {
 		if _, was := cut.Load(label); !was {
@@ -270,4 +278,35 @@ func TestSiteEmptyHomeLong(t *testing.T) {
 	home.switches("demote", "--discard", "main")
 	p.inStep(away, home, 1)
 	p.step("home-gets-its-data-back", len(home.lacks(1, writes)), 0, 1, "")
+}
+
+// TestSiteKeptLong: a standby gets other settings and a new password, and its Consul is lost. It goes on following, and can be promoted.
+func TestSiteKeptLong(t *testing.T) {
+	t.Parallel()
+	p := newPair(t, 2, noSentinels+"\non_drift = \"revert\"", nil)
+	home, away := p.home, p.away
+	away.apply()
+	away.write(noSentinels+"\non_drift = \"revert\"\nconfig = { maxmemory = \"200mb\" }", home, true)
+	away.apply()
+	p.fullSyncs(home)
+	p.fullSyncs(away)
+	l := p.load(home)
+	p.more(l, 100)
+
+	_ = away.coordinator.Stop()
+	if _, err := away.Client.Txn(t.Context(), consul.DeleteTree(away.Keys.Prefix())); err != nil {
+		t.Fatal(err)
+	}
+	p.until("the standby's records are made anew", func() bool { _, _, err := away.try("recover", "--yes"); return err == nil })
+	away.StartCoordinator(1, nil)
+	away.is(fleet.SiteStandby)
+	away.apply()
+	p.step("standby-recovered", p.behind(l), 0, 0, "")
+
+	for _, s := range []*place{home, away} {
+		s.run("credentials", "rotate", "main", "--password-file", s.file("next", "another-for-both-sites-0123456789"), "--grace", "1h", "--yes", "--wait")
+	}
+	home.is(fleet.SiteActive)
+	away.is(fleet.SiteStandby)
+	p.planned("rotated-and-switched", home, away)
 }

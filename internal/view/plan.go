@@ -16,6 +16,9 @@ func Plan(w io.Writer, fleetName string, p change.Plan, initial map[string]strin
 	t := newTable(s, "group", "topology", "nodes", "sentinels", "password", "begins with")
 	for _, g := range p.Make {
 		begin := "elected"
+		if g.Site != nil && g.Site.Standby {
+			begin = "no master: a standby"
+		}
 		if n := initial[g.Name]; n != "" {
 			begin = n
 		} else if g.Prefer != "" {

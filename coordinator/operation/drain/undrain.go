@@ -41,6 +41,11 @@ func (g group) away() string {
 		return "the sentinel on " + g.node + " does not run, or is not reached"
 	case server == nil:
 		return ""
+	case g.w.Site(g.name).Dormant():
+		if g.a.Site != nil && g.a.Site.Link == "up" && slices.ContainsFunc(g.a.Replicas, func(r fleet.ReplicaStatus) bool { return r.Node == g.node && r.Link != "up" }) {
+			return "the server on " + g.node + " is not in step yet"
+		}
+		return ""
 	case g.a.Master == nil:
 		return "no server is known to be its master"
 	case g.a.Master.Node == g.node:

@@ -34,6 +34,8 @@ func Foresee(w fleet.World, is, want fleet.GroupSpec) (refused []string, moves s
 		return refused, ""
 	}
 	switch a := assess.Group(w, is.Name); {
+	case w.Dormant(is.Name) != "":
+		refuse("%s", w.Dormant(is.Name))
 	case a.Master == nil:
 		refuse("no server is its master now (%s); it must serve first; %s", strings.TrimSuffix(a.Reason, "."), madeAgain(is.Name))
 	case slices.Contains(want.Nodes, a.Master.Node):

@@ -178,6 +178,9 @@ func (p *Plan) judge(w fleet.World, c Change) {
 	case len(c.After.Nodes) == 0:
 		refuse("no server would be left, and with it no data")
 		return
+	case w.Dormant(name) != "":
+		refuse("%s", w.Dormant(name))
+		return
 	case a.Master == nil:
 		refuse("no server is its master now (%s); it must serve first; %s", strings.TrimSuffix(a.Reason, "."), madeAgain(name))
 		return
