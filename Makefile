@@ -47,6 +47,7 @@ test: deps consul ## the tests of every change, on real Redis, Sentinel and Cons
 test-long: deps consul ## the tests that wait for Sentinel's own times, or repeat a thing many times
 	@.ci/install clients
 	@.ci/install page
+	@.ci/install stores
 	@.ci/long
 
 .PHONY: test-page
@@ -94,6 +95,11 @@ e2e-change: deps consul ## every kind of change while 16 connections write, a li
 e2e-cluster: deps ## a cluster with 200,000 keys is scaled, rebalanced, restarted and failed over while a client writes, a line for each
 	@REDFLEET_CLUSTER_FULL=1 go test -tags long -count=1 -vet=off -parallel=1 -timeout=30m -v ./e2e/cluster | \
 		sed -uE 's/^ +[a-z_]+\.go:[0-9]+: (change kind=)/\1/'
+
+.PHONY: e2e-site
+e2e-site: deps ## a site is lost under load, its standby promoted, the old one demoted, and all goes home again: a line for each step
+	@go test -tags long -count=1 -vet=off -parallel=1 -timeout=15m -v ./e2e/site | \
+		sed -uE 's/^ +[a-z_]+\.go:[0-9]+: (site step=)/\1/'
 
 .PHONY: e2e-backup
 e2e-backup: deps ## backups are taken, proven and restored, also to the second and into other topologies, and data is imported: a line for each case
@@ -172,7 +178,7 @@ sim-bugs: ## puts bugs back on purpose and shows that the simulation finds each 
 	@go run ./e2e/simulate --bugs --seeds 2000
 
 .PHONY: bench
-bench: bench-bringup bench-crash bench-clients bench-footprint bench-fleet bench-masters bench-cluster bench-proxy ## all benches
+bench: bench-bringup bench-crash bench-clients bench-footprint bench-fleet bench-masters bench-cluster bench-proxy bench-backup ## all benches
 
 .PHONY: bench-bringup
 bench-bringup: deps build ## from nothing to verified, and a failover, each beside the same by hand
@@ -209,6 +215,10 @@ bench-cluster: deps build ## a cluster is made, and 4,096 slots move, each besid
 bench-proxy: deps build ## the proxy beside HAProxy and no proxy; with 10,000 idle connections; beside clients that misbehave
 	@.ci/install clients
 	go run ./e2e/bench proxy
+
+.PHONY: bench-backup
+bench-backup: deps build ## a backup of 2 GB (GB=0.2: less) under load, beside redis-cli --rdb; what clients feel of it
+	go run ./e2e/bench backup $(if $(GB),--gb $(GB))
 
 .PHONY: bench-masters
 bench-masters: deps build ## the masters of 30 groups of real servers are killed at once

@@ -294,9 +294,16 @@ func TestSiteKeptLong(t *testing.T) {
 	p.more(l, 100)
 
 	_ = away.coordinator.Stop()
-	if _, err := away.Client.Txn(t.Context(), consul.DeleteTree(away.Keys.Prefix())); err != nil {
-		t.Fatal(err)
+	keys, err := away.Client.Keys(t.Context(), away.Keys.Prefix())
+	var gone []consul.Op
+	for _, key := range keys {
+		gone = append(gone, consul.Delete(key))
 	}
+	if _, errGone := away.Client.Txn(t.Context(), gone...); err != nil || errGone != nil {
+		t.Fatal(err, errGone)
+	}
+	away.stopAgents(away.all()...)
+	away.start(away.all()...)
 	p.until("the standby's records are made anew", func() bool { _, _, err := away.try("recover", "--yes"); return err == nil })
 	away.StartCoordinator(1, nil)
 	away.is(fleet.SiteStandby)

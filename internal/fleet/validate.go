@@ -53,6 +53,7 @@ func (v *validator) group(path, fleet string, g GroupSpec) {
 	v.durability(path, g)
 	v.site(path+".site", g)
 	v.config(path+".config", g)
+	v.backup(path+".backup", g)
 }
 
 // nameRule is what ValidName asks for.
