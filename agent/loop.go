@@ -362,7 +362,7 @@ func (a *agent) act(ctx context.Context, steps []converge.Step) (acted bool, err
 		switch {
 		case err == nil:
 			acted = true
-		case errors.Is(err, systemd.ErrUnderWay), errors.Is(err, apply.ErrSaving): // the next look tells how far it is
+		case errors.Is(err, systemd.ErrUnderWay), errors.Is(err, apply.ErrLater): // the next look tells how far it is
 		case ctx.Err() != nil, errors.Is(err, context.Canceled):
 			return acted, nil
 		default:

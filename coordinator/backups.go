@@ -20,7 +20,7 @@ func (t *term) handBackups(ctx context.Context, entries []consul.Entry, w fleet.
 	groups, key, keys, network := map[string]backups.Group{}, t.keyOf(w), t.keys, t.network
 	for _, g := range w.Spec.Spec.Groups {
 		rec := w.Groups[g.Name]
-		if g.Backup.To == "" || rec.Phase != fleet.PhaseServing {
+		if g.Backup.To == "" || rec.Phase != fleet.PhaseServing || w.Site(g.Name).Dormant() {
 			continue
 		}
 		groups[g.Name] = backups.Group{Spec: w.Spec.Of(g).Spec.WithDefaults().Groups[0], Record: rec, Key: key, Servers: func() (shards.Servers, error) {

@@ -40,8 +40,8 @@ func SiteLabels() []effect.Label {
 		LabelSiteShow, LabelSiteAttach, LabelSiteFence, LabelSiteDismiss, LabelSiteFile}
 }
 
-// ErrSaving: the step goes on when the server has written its snapshot.
-var ErrSaving = errors.New("its snapshot is being written")
+// ErrLater is no failure: a snapshot is being written, or another server has changed since it was asked.
+var ErrLater = errors.New("the next look decides anew")
 
 const (
 	// yieldPause outlasts a yield; yieldWait is its part for the last writes to cross. From Redis 7.0 on they do so afterwards too.
@@ -55,7 +55,7 @@ func (a *Applier) forSite(ctx context.Context, s site.Step, t Target) error {
 	case site.Dismiss:
 		return a.dismiss(ctx, t)
 	case site.Fence, site.Depose:
-		return a.Effects.Do(ctx, LabelSiteFence, func(ctx context.Context) error { return a.fenceOther(ctx, s, t) })
+		return a.fenceOther(ctx, s, t)
 	case site.Stop:
 		s.Memory.State = fleet.SiteStopped
 		return a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Site = m.Site.With(s.Memory.Site) })
@@ -126,28 +126,26 @@ func (a *Applier) awaitHeirs(ctx context.Context, heirs site.Servers, t Target) 
 	}
 }
 
-// errChanged: a server is not any more as it was when the step was decided.
-var errChanged = errors.New("has changed since it was asked; it is decided anew")
-
+// fenceOther takes the priority too: where no agent lives there, the sentinels would promote one server after the other.
 func (a *Applier) fenceOther(ctx context.Context, s site.Step, t Target) error {
 	c := a.Network.Server(s.To.Addr, t.Password.Reveal())
 	defer c.Close()
 	now := c.Site(ctx, t.Goal.Group)
-	if now.Mark != s.To.Mark {
-		return nil // its own agent was sooner, or a fellow's
+	if now.Mark != s.To.Mark || s.Do == site.Depose && !now.Master {
+		return ErrLater // its own agent was sooner, or a fellow's
 	}
-	if now.Mark.Epoch < s.Memory.Epoch {
-		if err := c.SetMark(ctx, site.Mark{Epoch: s.Memory.Epoch, State: fleet.SiteFenced}.User(t.Goal.Group), nil); err != nil {
+	return a.Effects.Do(ctx, LabelSiteFence, func(ctx context.Context) (err error) {
+		if now.Mark.Epoch < s.Memory.Epoch {
+			err = errors.Join(c.ConfigSet(ctx, "replica-priority", "0"), c.SetMark(ctx, site.Mark{Epoch: s.Memory.Epoch, State: fleet.SiteFenced}.User(t.Goal.Group), nil))
+		}
+		if err != nil || s.Do == site.Fence {
 			return err
 		}
-	}
-	if s.Do == site.Fence || !now.Master {
-		return nil
-	}
-	if err := c.ReplicaOf(ctx, site.Nowhere()); err != nil {
-		return err
-	}
-	return c.EndClients(ctx)
+		if err := c.ReplicaOf(ctx, site.Nowhere()); err != nil {
+			return err
+		}
+		return c.EndClients(ctx)
+	})
 }
 
 // followSite admits the server to the very process that was judged.
@@ -156,7 +154,7 @@ func (a *Applier) followSite(ctx context.Context, s site.Step, t Target) error {
 		c := a.Network.Server(s.To.Addr, t.Password.Reveal())
 		defer c.Close()
 		if now := c.Site(ctx, t.Goal.Group); now.RunID != s.To.RunID || now.ReplID != s.To.ReplID {
-			return fmt.Errorf("%s %w", s.To.Addr, errChanged)
+			return ErrLater
 		}
 		return c.Admit(ctx, site.Login(a.Node), t.Password.Reveal())
 	})
@@ -176,7 +174,7 @@ func (a *Applier) keepData(ctx context.Context, s site.Step, t Target) error {
 	case err != nil:
 		return err
 	case info.Snapshot, info.AOFRewrite:
-		return ErrSaving
+		return ErrLater
 	case s.Memory.Saving != s.Self.Name() || !info.SaveOK:
 		if err := a.Effects.Do(ctx, LabelSiteSave, t.Redis.BeginSave); err != nil {
 			return err
@@ -187,7 +185,7 @@ func (a *Applier) keepData(ctx context.Context, s site.Step, t Target) error {
 		if !info.SaveOK {
 			return errors.New("its last snapshot could not be written, and it follows nobody before its data is kept: look at its disk")
 		}
-		return ErrSaving
+		return ErrLater
 	}
 	if err := a.Effects.Do(ctx, LabelSiteKeep, func(context.Context) error { return keepSnapshot(Dir(a.DataDir, t.Goal.ID)) }); err != nil {
 		return err

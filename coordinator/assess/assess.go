@@ -44,7 +44,9 @@ func Group(w fleet.World, name string) fleet.Assessment {
 		a.CredentialsVersion = v.rec.CredentialsVersion
 		a.Adopted = v.adopted()
 	}
-	a.Backup = g.Backup.Status(w.Groups[name], w.Now)
+	if !v.site.Dormant() { // the active site takes them
+		a.Backup = g.Backup.Status(w.Groups[name], w.Now)
+	}
 	v.addShards(&a)
 	a.State, a.Reason = v.state(checks)
 	return a

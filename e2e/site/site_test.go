@@ -224,6 +224,11 @@ func TestSitePartitionLong(t *testing.T) {
 	healed := time.Now()
 	p.until("the old master stops", func() bool { return home.master() == 0 })
 	took, writes := time.Since(healed), l.stop()
+	for _, n := range home.all() {
+		c := redis.Dial(home.addr(n), password)
+		p.until("its sentinels can promote nobody", func() bool { info, err := c.Observe(t.Context()); return err == nil && info.ReplicaPriority == 0 })
+		_ = c.Close()
+	}
 	lost := away.lacks(away.master(), writes)
 	p.step("partition", len(lost), beyond(writes, said.Offset), 0, fmt.Sprintf("written=%d fenced_s=%.1f", len(writes), took.Seconds()))
 

@@ -178,7 +178,7 @@ func pure() []string {
 	return []string{
 		"agent/converge", "agent/evidence", "agent/witness",
 		"coordinator/adopt", "coordinator/assess", "coordinator/elect", "coordinator/plan", "coordinator/operation/kinds", "coordinator/rebuild", "coordinator/slotmove", "coordinator/trouble",
-		"internal/drill", "internal/fence", "internal/health", "internal/proxy/lead", "internal/replay", "internal/resp", "internal/site", "internal/switchover", "internal/topology",
+		"internal/drill", "internal/fence", "internal/health", "internal/proxy/lead", "internal/replay", "internal/resp", "internal/switchover", "internal/topology",
 	}
 }
 

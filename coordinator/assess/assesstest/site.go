@@ -1,0 +1,32 @@
+package assesstest
+
+import (
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// AtSite is a Healthy group with three sentinels, and with another site. Where it is dormant its servers are replicas, no sentinel runs, and
+// those of a standby are in step.
+func AtSite(is fleet.Site) fleet.World {
+	w := Healthy(fleet.Sentinel, 3)
+	w.Spec.Spec.Groups[0].Site = &fleet.SiteSpec{Servers: []string{"10.1.0.1", "10.1.0.2"}}
+	EditGroup(w, func(g *fleet.Group) { g.Site = is })
+	for node := range w.Reports {
+		server, sentinel := Redis(w, node), SentinelOn(w, node)
+		server.Site = &fleet.SiteReport{Site: is, Reached: 2, Detached: !is.State.Serves(), Link: is.State.Follows()}
+		sentinel.Site = &fleet.SiteReport{Site: is, Detached: !is.State.Serves()}
+		if !is.State.Serves() {
+			r := server.Redis
+			r.Role, r.Link, r.Master, r.Replicas = fleet.RoleReplica, "up", fleet.Addr{Host: "10.1.0.2", Port: fleet.DefaultPort}, nil
+			sentinel.State, sentinel.Sentinel, sentinel.Unit = fleet.Prepared, nil, fleet.UnitStatus{State: fleet.UnitInactive}
+		}
+	}
+	if !is.State.Serves() {
+		w.Services = slices.DeleteFunc(w.Services, func(e fleet.ServiceEntry) bool { return e.Addr.Port != fleet.DefaultPort })
+		for i := range w.Services {
+			w.Services[i].Tags = []string{string(fleet.RoleReplica)}
+		}
+	}
+	return w
+}

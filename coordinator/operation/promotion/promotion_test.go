@@ -1,0 +1,102 @@
+package promotion_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/drain"
+	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+func stands(state fleet.SiteState) fleet.Site { return fleet.Site{Epoch: 2, Turn: 1, State: state} }
+
+// TestPromotion takes each step from the records alone, as a coordinator does that has just taken over.
+func TestPromotion(t *testing.T) {
+	type edit func(*fleet.World, *fleet.Request)
+	site := func(w *fleet.World, node string) *fleet.SiteReport { return assesstest.Redis(*w, node).Site }
+	holds := func(offsets ...int64) edit {
+		return func(w *fleet.World, _ *fleet.Request) {
+			for i, offset := range offsets {
+				site(w, fmt.Sprintf("n%d", i+1)).Holds = &fleet.SiteData{ReplID: "a", Offset: offset}
+			}
+		}
+	}
+	var (
+		late edit = func(_ *fleet.World, r *fleet.Request) { r.Since = r.Since.Add(-10 * time.Second) }
+		loss edit = func(_ *fleet.World, r *fleet.Request) { r.Site.Loss = true }
+		made edit = func(_ *fleet.World, r *fleet.Request) {
+			r.Phase, r.Site.To = fleet.RequestMade, fleet.Site{Epoch: 3, Turn: 2, State: fleet.SiteClaiming}
+		}
+		gone edit = func(w *fleet.World, _ *fleet.Request) {
+			for node := range w.Reports {
+				site(w, node).Reached, site(w, node).Link = 0, false
+			}
+		}
+		other edit = func(w *fleet.World, _ *fleet.Request) {
+			w.Requests["00"] = fleet.Request{ID: "00", Kind: fleet.RequestSettings, Groups: []string{"main"}, Phase: fleet.RequestBegun, Paused: "x", Waits: "x paused it"}
+		}
+	)
+	for name, tc := range map[string]struct {
+		state fleet.SiteState
+		edits []edit
+		want  string
+	}{
+		"it begins":           {fleet.SiteStandby, []edit{made}, "claiming : claiming"},
+		"beside another":      {fleet.SiteStandby, []edit{made, other}, "claiming : claiming"},
+		"things have changed": {fleet.SiteStandby, []edit{made, func(_ *fleet.World, r *fleet.Request) { r.Site.From.Epoch = 1 }}, " : done; the group is standby under epoch 2 by now"},
+		"no loss was agreed":  {fleet.SiteClaiming, []edit{late, gone}, " : claiming; waits until the other site's master has stopped"},
+		"all is here":         {fleet.SiteClaiming, []edit{holds(9), func(w *fleet.World, _ *fleet.Request) { site(w, "n1").Whole = true }}, "choosing : choosing"},
+		"home answers":        {fleet.SiteClaiming, []edit{loss}, " : claiming; waits a moment"},
+		"but sends nothing":   {fleet.SiteClaiming, []edit{loss, late}, "choosing : choosing"},
+		"home is gone":        {fleet.SiteClaiming, []edit{loss, gone}, "choosing : choosing"},
+		"the furthest":        {fleet.SiteChoosing, []edit{holds(8, 9, 9)}, "starting n2: starting"},
+		"the preferred":       {fleet.SiteChoosing, []edit{holds(9, 9, 9), func(w *fleet.World, _ *fleet.Request) { w.Spec.Spec.Groups[0].Prefer = "n3" }}, "starting n3"},
+		"one has not told":    {fleet.SiteChoosing, []edit{holds(8, 9)}, " : choosing; waits until n3 tells"},
+		"for long":            {fleet.SiteChoosing, []edit{holds(8, 9), late}, "starting n2"},
+		"less than announced": {fleet.SiteChoosing, []edit{holds(7, 7), late}, " : choosing; no server that is heard holds what was announced"},
+		"it serves":           {fleet.SiteStarting, nil, "active : done; done: n1 is the master, from offset 8; what the other site took"},
+		"no master yet":       {fleet.SiteStarting, []edit{late, func(w *fleet.World, _ *fleet.Request) { site(w, "n1").Detached = true }}, " : starting; waits until"},
+		"too few sentinels": {fleet.SiteStarting, []edit{late, func(w *fleet.World, _ *fleet.Request) {
+			assesstest.SentinelOn(*w, "n1").Sentinel, assesstest.SentinelOn(*w, "n2").Site.Detached = nil, true
+		}}, " : starting; waits until most sentinels run"},
+		"fenced meanwhile": {fleet.SiteFenced, nil, " : done; the group is fenced"},
+		"taken over":       {fleet.SiteClaiming, []edit{func(_ *fleet.World, r *fleet.Request) { r.Site.To.Turn = 0 }}, " : done; a later promote"},
+		"it follows":       {fleet.SiteDemoting, nil, "standby : done"},
+		"not yet":          {fleet.SiteDemoting, []edit{gone}, " : demoting; waits until a server follows"},
+		"a failover":       {fleet.SiteStandby, []edit{made, func(_ *fleet.World, r *fleet.Request) { r.Kind = fleet.RequestFailover }}, " : done; group main is not the active site"},
+	} {
+		w := assesstest.AtSite(stands(tc.state))
+		r := operation.New("01", "me", w.Now, fleet.RequestSite, []string{"main"})
+		r.Phase, r.Since = fleet.RequestPhase(fleet.SiteClaiming), w.Now
+		if tc.state != fleet.SiteFenced {
+			r.Phase = fleet.RequestPhase(tc.state)
+		}
+		r.Site = fleet.SiteRequest{From: stands(tc.state), To: stands(fleet.SiteClaiming), Least: fleet.SiteData{ReplID: "a", Offset: 8}}
+		w.Requests = map[string]fleet.Request{}
+		for _, e := range tc.edits {
+			e(&w, &r)
+		}
+		w.Requests[r.ID] = r
+		s, due := kinds.All().Next(w, operation.Options{})
+		if !due {
+			t.Errorf("%s: no step", name)
+			continue
+		}
+		var to fleet.Site
+		for _, g := range s.Groups {
+			to = g.Site
+		}
+		_, words, _ := strings.Cut(kinds.All().InWords(s.Requests[0]), ": ")
+		if got := fmt.Sprintf("%s %s: %s", to.State, to.First, words); !strings.HasPrefix(got, tc.want) {
+			t.Errorf("%s: %s\nwant %s", name, got, tc.want)
+		}
+	}
+	if why := drain.Refusals(assesstest.AtSite(stands(fleet.SiteStandby)), "n1", nil); len(why) != 1 || !strings.Contains(why[0], "not the active site") {
+		t.Errorf("a drain of a standby's node: %q", why)
+	}
+}

@@ -1,0 +1,217 @@
+package site
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+func at(host string) fleet.Addr { return fleet.Addr{Host: host, Port: 6379} }
+
+// standby is n1 to n3, which follow h2 by way of n1, beside a home with the master h1. All are at one offset.
+func standby() Case {
+	c := Case{Group: "g", Memory: Memory{Site: fleet.Site{Epoch: 1, State: fleet.SiteStandby}, Detached: true}, Same: time.Minute}
+	data := fleet.SiteData{ReplID: "a", Offset: 1000, Keys: 100}
+	for i, follows := range []string{"h2", "n1", "n1"} {
+		node := fmt.Sprintf("n%d", i+1)
+		c.Own = append(c.Own, Server{Node: node, Addr: at(node), Asked: true, Answered: true, Mark: Mark{1, fleet.SiteStandby}, Follows: at(follows), Link: true, Hidden: true, SiteData: data})
+		c.Others = append(c.Others, Server{Addr: at(fmt.Sprintf("h%d", i+1)), Asked: true, Answered: true, Mark: Mark{1, fleet.SiteActive}, Follows: at("h1"), Link: true, SiteData: data})
+	}
+	master(&c.Others[0])
+	return c
+}
+
+func master(s *Server) { s.Master, s.Link, s.Follows = true, false, fleet.Addr{} }
+func parked(s *Server) { s.Master, s.Link, s.Follows = false, false, fleet.Addr{} }
+func silent(s *Server) { *s = Server{Node: s.Node, Addr: s.Addr, Asked: true, Error: "timeout"} }
+
+func each(all Servers, edits ...func(*Server)) {
+	for i := range all {
+		for _, edit := range edits {
+			edit(&all[i])
+		}
+	}
+}
+
+func marked(epoch int, state fleet.SiteState) func(*Server) {
+	return func(s *Server) { s.Mark = Mark{epoch, state} }
+}
+
+func history(id string, keys int64) func(*Server) {
+	return func(s *Server) { s.SiteData = fleet.SiteData{ReplID: id, Offset: 50, Keys: keys} }
+}
+
+func (c *Case) is(epoch int, state fleet.SiteState) {
+	c.Memory.Site = fleet.Site{Epoch: epoch, State: state}
+	each(c.Own, marked(epoch, state))
+}
+
+// promoted has all parked, and n1 chosen.
+func (c *Case) promoted() {
+	c.is(2, fleet.SiteStarting)
+	c.Memory.First = "n1"
+	each(c.Own, parked)
+	each(c.Others, silent)
+}
+
+func TestNext(t *testing.T) {
+	for name, tc := range map[string]struct {
+		self int
+		edit func(*Case)
+		want string
+	}{
+		"in step":                  {0, func(*Case) {}, "|"},
+		"in step behind a fellow":  {2, func(*Case) {}, "|"},
+		"it follows a replica":     {0, func(c *Case) { each(c.Own, parked) }, "follow h2|"},
+		"the master, where alone":  {0, func(c *Case) { each(c.Own, parked); each(c.Others[1:], silent) }, "follow h1|"},
+		"a fellow comes first":     {1, func(c *Case) { parked(&c.Own[1]) }, "follow n1|"},
+		"never a later fellow":     {0, func(c *Case) { parked(&c.Own[0]); c.Own[1].Follows = at("h3") }, "follow h2|"},
+		"its upstream is promoted": {0, func(c *Case) { master(&c.Others[1]); silent(&c.Others[0]) }, "park|"},
+		"its fellow is lost":       {1, func(c *Case) { silent(&c.Own[0]) }, "park|"},
+		"home is silent":           {0, func(c *Case) { each(c.Others, silent) }, "|nothing comes from h2:6379: no server of the other site answers (timeout)"},
+		"home sends its last":      {0, func(c *Case) { each(c.Others, marked(2, fleet.SiteFenced)); parked(&c.Others[0]) }, "|"},
+		"no link for long":         {0, func(c *Case) { c.Own[0].Link = false }, "park|"},
+		"no link yet":              {0, func(c *Case) { c.Own[0].Link, c.Same = false, 0 }, "|it has no link"},
+		"ahead of its upstream":    {0, func(c *Case) { each(c.Own, parked); c.Own[0].Offset++ }, "|h2:6379 has not come as far"},
+		"home knows no standby":    {0, func(c *Case) { each(c.Own, parked); each(c.Others, marked(0, "")) }, "|the other site does not know"},
+		"home was made anew":       {0, func(c *Case) { c.is(3, fleet.SiteStandby); each(c.Own, parked) }, "|the other site is active under epoch 1"},
+		"home started again":       {0, func(c *Case) { each(c.Own, parked); each(c.Others, history("b", 50)) }, "follow h2|"},
+		"home lost its data":       {0, func(c *Case) { each(c.Own, parked); each(c.Others, history("b", 49)) }, "stop h2|"},
+		"an empty one sees it too": {0, func(c *Case) { each(c.Own, parked); history("c", 0)(&c.Own[0]); each(c.Others, history("b", 1)) }, "stop h2|"},
+		"keys deleted at home":     {0, func(c *Case) { each(c.Own, parked); each(c.Others, func(s *Server) { s.Keys = 0 }) }, "follow h2|"},
+		"the data crosses once":    {1, func(c *Case) { each(c.Own, parked, history("b", 0)); c.Own[0].Syncing = true }, "|a fellow fetches"},
+		"demoted": {0, func(c *Case) {
+			c.is(1, fleet.SiteDemoting)
+			c.Memory.Own = true
+			each(c.Own, parked, history("b", 100))
+		}, "keep h2|its data"},
+		"demoted, and kept": {0, func(c *Case) {
+			c.is(1, fleet.SiteDemoting)
+			each(c.Own, parked, history("b", 900))
+			c.Memory.Own, c.Memory.Kept = true, c.Own[0].Name()
+		}, "follow h2|"},
+		"demoted, with nothing more": {0, func(c *Case) { c.is(1, fleet.SiteDemoting); c.Memory.Own = true; each(c.Own, parked) }, "follow h2|"},
+		"a fenced master":            {0, func(c *Case) { c.is(2, fleet.SiteFenced); master(&c.Own[0]) }, "yield|"},
+		"a fenced replica":           {1, func(c *Case) { c.is(2, fleet.SiteFenced); c.Own[1].Hidden = false }, "hide|"},
+		"it passes the last on":      {1, func(c *Case) { c.is(2, fleet.SiteFenced) }, "|"},
+		"a claim stops nobody":       {0, func(c *Case) { c.is(2, fleet.SiteClaiming) }, "fence h1,fence h2,fence h3|it takes"},
+		"later it does":              {0, func(c *Case) { c.is(2, fleet.SiteChoosing); each(c.Others, marked(2, fleet.SiteFenced)) }, "park,depose h1|the coordinator"},
+		"no stranger is touched":     {0, func(c *Case) { c.is(2, fleet.SiteChoosing); each(c.Others, marked(0, "")) }, "park|the coordinator"},
+		"the chosen one":             {0, (*Case).promoted, "attach|"},
+		"another waits for it":       {1, (*Case).promoted, "|0 of its fellows"},
+		"and follows it":             {1, func(c *Case) { c.promoted(); master(&c.Own[0]) }, "attach n1|"},
+		"not an old master":          {1, func(c *Case) { c.promoted(); master(&c.Own[2]); c.Own[2].Mark = Mark{1, fleet.SiteActive} }, "|0 of its fellows"},
+		"the chosen one comes late":  {0, func(c *Case) { c.promoted(); master(&c.Own[1]) }, "attach n2|"},
+		"it has lost its data":       {0, func(c *Case) { c.promoted(); c.Own[0].Keys, c.Own[0].Silent = 0, -1 }, "|it was chosen"},
+		"one that had more":          {1, func(c *Case) { c.promoted(); master(&c.Own[0]); c.Own[1].Offset++ }, "keep n1|its data"},
+		"attached":                   {1, func(c *Case) { c.promoted(); c.Memory.Detached = false }, "|"},
+	} {
+		c := standby()
+		tc.edit(&c)
+		c.Self = c.Own[tc.self]
+		c.Self.Marks = []string{c.Memory.Mark().User(c.Group)}
+		steps, waits := Next(c)
+		var did []string
+		for _, s := range steps {
+			did = append(did, strings.TrimSpace(string(s.Do)+" "+s.To.Addr.Host))
+		}
+		if got := strings.Join(did, ",") + "|" + waits; !strings.HasPrefix(got, tc.want) || strings.HasSuffix(tc.want, "|") && waits != "" {
+			t.Errorf("%s: %s, want %s", name, got, tc.want)
+		}
+	}
+}
+
+func TestLearn(t *testing.T) {
+	says := func(epoch int, state fleet.SiteState) Servers {
+		return Servers{{Answered: true, Mark: Mark{epoch, state}}}
+	}
+	active, fenced := fleet.Site{Epoch: 1, State: fleet.SiteActive}, fleet.Site{Epoch: 2, State: fleet.SiteFenced}
+	for name, tc := range map[string]struct {
+		is, want    fleet.Site
+		own, others Servers
+	}{
+		"the other claims":           {active, fenced, nil, says(2, fleet.SiteClaiming)},
+		"a fellow has heard":         {active, fenced, says(2, Yielded), nil},
+		"the same epoch":             {active, active, nil, says(1, fleet.SiteActive)},
+		"its own site is further":    {active, active, says(3, fleet.SiteActive), says(3, fleet.SiteStandby)},
+		"a standby stays what it is": {fleet.Site{State: fleet.SiteStandby}, fleet.Site{Epoch: 1, State: fleet.SiteStandby}, nil, says(1, fleet.SiteActive)},
+	} {
+		if got := Learn(tc.is, tc.own, tc.others); got != tc.want {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+	m := Memory{}.With(active)
+	if m.Detached || !m.Own || m.With(fenced).With(active).Site != fenced || !m.With(fleet.Site{Epoch: 3, State: fleet.SiteActive}).Detached {
+		t.Errorf("a fence does not last, or a turn that was missed counts for nothing: %+v", m)
+	}
+	if got := MarkOf("g", []string{Mark{2, Yielded}.User("g"), Mark{1, fleet.SiteActive}.User("g"), Mark{9, fleet.SiteActive}.User("g-2"), "default"}); got != (Mark{2, Yielded}) {
+		t.Errorf("the mark is %+v", got)
+	}
+}
+
+func TestWhole(t *testing.T) {
+	for name, edit := range map[string]func(*Case){
+		"":                        func(*Case) {},
+		"a byte is missing":       func(c *Case) { c.Others[0].Offset++ },
+		"the master is not heard": func(c *Case) { silent(&c.Others[0]) },
+		"it was started since":    func(c *Case) { c.Others[0].Mark.State = fleet.SiteFenced },
+		"another has taken over":  func(c *Case) { master(&c.Others[1]) },
+	} {
+		c := standby()
+		c.is(2, fleet.SiteClaiming)
+		parked(&c.Others[0])
+		c.Others[0].Mark, c.Self = Mark{2, Yielded}, c.Own[0]
+		edit(&c)
+		if r := Report(c); r.Whole != (name == "") {
+			t.Errorf("%s: %+v", name, r)
+		}
+	}
+}
+
+func TestFurthest(t *testing.T) {
+	for want, all := range [][]fleet.SiteData{
+		{{ReplID: "a", Offset: 5, Silent: time.Second}, {ReplID: "a", Offset: 5}, {ReplID: "old", Offset: 99, Silent: time.Hour}},
+		{{ReplID: "a", Offset: 5}, {ReplID: "b", Offset: 9, ReplID2: "a", SecondOffset: 6, Silent: time.Second}, {ReplID: "c", Keys: 99, Silent: -1}},
+		{{ReplID: "a", Keys: 1, Silent: -1}, {ReplID: "b", Keys: 2, Silent: -1}, {ReplID: "c", Keys: 3, Silent: -1}},
+	} {
+		if got := Furthest(all); got != want {
+			t.Errorf("%+v: %d, want %d", all, got, want)
+		}
+	}
+}
+
+func TestForecasts(t *testing.T) {
+	forked := func(c *Case) {
+		c.is(2, fleet.SiteFenced)
+		each(c.Others, marked(2, fleet.SiteActive), func(s *Server) { s.ReplID, s.ReplID2, s.SecondOffset = "b", "a", 1001 })
+	}
+	for name, tc := range map[string]struct {
+		edit            func(*Case)
+		promote, demote string
+	}{
+		"in step":          {func(c *Case) { c.Others[0].Offset += 7 }, "2 Nothing is lost. The other site's master is 7 bytes ahead", "the standby already"},
+		"home is gone":     {func(c *Case) { each(c.Others, silent); c.Own[2].Offset++ }, "2 n3 is the furthest, at offset 1001", "the standby already"},
+		"no link":          {func(c *Case) { each(c.Own, parked); c.Others[0].Offset += 7 }, "have 7 bytes more", "the standby already"},
+		"stuck":            {func(c *Case) { c.is(2, fleet.SiteClaiming); each(c.Others, silent) }, "2 n1", "promote the other site first"},
+		"active":           {func(c *Case) { c.is(1, fleet.SiteActive) }, "the active site already", "promote the other site first"},
+		"after a switch":   {func(c *Case) { forked(c); each(c.Own, parked) }, "3 n1", "false Nothing is lost"},
+		"past the fork":    {func(c *Case) { forked(c); c.Own[1].Offset += 30 }, "3 n2", "true n2 has 30 bytes past the fork at offset 1000"},
+		"started since":    {func(c *Case) { forked(c); history("c", 5)(&c.Own[1]) }, "3 n1", "true n2 has 5 keys of a history"},
+		"one is silent":    {func(c *Case) { forked(c); silent(&c.Own[1]) }, "3 n1", "true n2 does not tell"},
+		"nobody to follow": {func(c *Case) { forked(c); each(c.Others, silent) }, "3 n1", "no master to follow"},
+	} {
+		c := standby()
+		tc.edit(&c)
+		p, errP := Promote(c.Memory.Site, c.Own, c.Others)
+		d, errD := Demote(c.Memory.Site, c.Own, c.Others)
+		if got := fmt.Sprintf("%d %s %v", p.To.Epoch, p.Says, errP); !strings.Contains(got, tc.promote) || p.Planned != (name == "in step") {
+			t.Errorf("%s: promote: %s", name, got)
+		}
+		if got := fmt.Sprintf("%t %s %v", d.Discards, d.Says, errD); !strings.Contains(got, tc.demote) {
+			t.Errorf("%s: demote: %s", name, got)
+		}
+	}
+}
