@@ -67,7 +67,7 @@ func Start(ctx context.Context, e engine.Engine, f *Folder, progress func(share 
 	if err != nil {
 		return nil, err
 	}
-	head, _ := rdb.ReadAux(base) // a base can be commands too
+	head := headOf(base) // a base can be commands too
 	if free := freeMemory(); head.UsedMem > free {
 		return nil, fmt.Errorf("%w: it took %s of memory where it was written, and here %s can be spared; use a machine with more",
 			ErrNoRoom, mib(head.UsedMem), mib(free))
@@ -205,6 +205,9 @@ func (s *Server) refusal(head rdb.Aux) error {
 	}
 	if reason == "" {
 		return fmt.Errorf("%s ended while it loaded the files: %w", s.Engine, s.exit)
+	}
+	if head.Version != 0 && !head.Complete && strings.Contains(reason, "RDB") {
+		return fmt.Errorf("%w: the snapshot is torn, its end is missing; %s says: %s", ErrRefused, s.Engine, reason)
 	}
 	return fmt.Errorf("%w: %s says: %s", ErrRefused, s.Engine, reason)
 }
