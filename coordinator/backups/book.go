@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"time"
@@ -25,6 +26,8 @@ type book struct {
 	written   fleet.Backups
 	writtenAt time.Time
 	cause     string
+	// inherited: its error is an earlier leader's, and stands until this one has done better.
+	inherited bool
 	// logUntil is how far a backup and the log lead. logFails is since when it has a problem, and gap the last one that was told.
 	logUntil, logFails, gap time.Time
 }
@@ -33,7 +36,7 @@ type book struct {
 func openBook(g Group, now time.Time) book {
 	b := book{written: fleet.Backups{To: g.Spec.Backup.To, Since: now.UTC(), Every: fleet.Period(g.Spec.Backup.Interval())}, writtenAt: now}
 	if known := g.Record.Backups; known != nil && known.To == b.written.To {
-		b.written, b.logUntil = *known, known.LogUntil
+		b.written, b.logUntil, b.inherited = *known, known.LogUntil, known.Error != ""
 	}
 	return b
 }
@@ -62,10 +65,14 @@ func (b *book) note(f facts, log *backup.LogState, now time.Time) (_ *fleet.Back
 	b.hear(f, log, now)
 	cause, why := b.failing(f, log, now)
 	s.LogUntil, s.Followed = b.logUntil, log != nil && cause != logCause && !f.lacksBase() && !b.logUntil.IsZero()
-	if s.Error = cause + ": " + string([]rune(why)[:min(len([]rune(why)), longestError)]); cause == "" {
+	due, _ := f.next(now)
+	switch b.inherited = b.inherited && cause == "" && due != none && reflect.DeepEqual(s.Last, was.Last); {
+	case b.inherited:
+	case cause == "":
 		s.Error, s.Failing = "", time.Time{}
-	} else if s.Failing.IsZero() {
-		s.Failing = now.UTC()
+	default:
+		words := []rune(why)
+		s.Error, s.Failing = cause+": "+string(words[:min(len(words), longestError)]), cmp.Or(s.Failing, now.UTC())
 	}
 	quiet := s
 	quiet.Error, quiet.LogUntil = was.Error, was.LogUntil

@@ -151,6 +151,14 @@ func TestANewLeaderGoesOnFromTheRecord(t *testing.T) {
 	if s.Count != 2 || s.Proven == nil || !s.Since.Equal(noon()) || !s.Failing.Equal(noon()) || len(s.Error) > 3*longestError || len(events) > 0 {
 		t.Errorf("without the store the record says %+v, with the events %v", s, events)
 	}
+	g.Record.Backups = &fleet.Backups{To: "/b", Every: hour, Error: "making a backup: no room", Failing: noon()}
+	third := openBook(g, noon())
+	if s, events := third.note(rested(), nil, noon()); s != nil || len(events) > 0 {
+		t.Errorf("before it has tried, the record says %+v, with the events %v", s, events)
+	}
+	if s, _ := third.note(rested(made(0)), nil, noon()); s.Error != "" {
+		t.Errorf("with a new backup it says %+v", s)
+	}
 	g.Spec.Backup.To = "/new"
 	if s := openBook(g, later).written; s.Count != 0 || !s.Since.Equal(later) {
 		t.Errorf("of another store it says %+v", s)

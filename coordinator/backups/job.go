@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -143,5 +144,6 @@ func (j job) expire(ctx context.Context) (string, error) {
 	if until := j.known.Since.Add(heirloom); now.Before(until) && slices.ContainsFunc(x.Backups, foreign) {
 		return "no backup is removed before " + until.Format(time.DateOnly) + ": the store has some of an earlier group of this name, or of another key", nil
 	}
-	return fmt.Sprintf("removed are %d parts of the log and these backups: [%s]", x.LogParts, strings.Join(x.Backups, " ")), j.repo.Remove(ctx, x)
+	gone := cmp.Or(strings.Join(x.Backups, ", "), "no backup")
+	return fmt.Sprintf("retention has removed %s, and %d parts of the log; %d backups stay", gone, x.LogParts, x.Kept), j.repo.Remove(ctx, x)
 }

@@ -181,7 +181,7 @@ func TestScheduleLong(t *testing.T) {
 func TestScheduleLosesMachinesLong(t *testing.T) {
 	folder := t.TempDir()
 	ssh := storetest.SSH(t, folder)
-	main, copied := sentinelGroup("main", 6379), sentinelGroup("copy", 6380)
+	main, copied := strings.NewReplacer(`"2s"`, `"5s"`, `"5s"`, `"10s"`).Replace(sentinelGroup("main", 6379)), sentinelGroup("copy", 6380) // as a planned failover needs it
 	s := newScheduled(t, ssh.Access, main, copied)
 	killFirst := s.startCoordinator(2)
 	client := s.client("main")
