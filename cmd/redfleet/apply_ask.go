@@ -37,7 +37,7 @@ func typed(in *bufio.Reader, name string) bool {
 	return err == nil && strings.TrimSpace(line) == name
 }
 
-// agreed asks where the change of a setting can cost keys, or restarts servers, where members or a service change, and
+// agreed asks where the change of a setting can cost keys or backups, or restarts servers, where members or a service change, and
 // where the operator has not seen the spec.
 func (a *application) agreed(p change.Plan) error {
 	risky := a.unseen
@@ -67,6 +67,12 @@ func (a *application) agreed(p change.Plan) error {
 		if l := s.Lines()[0]; l.Effect == change.MovesData {
 			risky = true
 			fmt.Fprintf(a.ask, "Cluster %s is scaled while it serves (%s).\n", l.Group, l.Reason)
+		}
+	}
+	for _, l := range p.BackupLines("") {
+		if l.Reason == change.RemovesBackups {
+			risky = true
+			fmt.Fprintf(a.ask, "Group %s: %s (%s).\n", l.Group, l.Change(), l.Reason)
 		}
 	}
 	if !risky || a.yes || confirmed(a.in, a.ask, "Change it?") {

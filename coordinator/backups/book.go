@@ -66,7 +66,8 @@ func (b *book) note(f facts, log *backup.LogState, now time.Time) (_ *fleet.Back
 	cause, why := b.failing(f, log, now)
 	s.LogUntil, s.Followed = b.logUntil, log != nil && cause != logCause && !f.lacksBase() && !b.logUntil.IsZero()
 	due, _ := f.next(now)
-	switch b.inherited = b.inherited && cause == "" && due != none && reflect.DeepEqual(s.Last, was.Last); {
+	pending := due != none || s.Every > 0 && s.Last == nil
+	switch b.inherited = b.inherited && cause == "" && pending && reflect.DeepEqual(s.Last, was.Last); {
 	case b.inherited:
 	case cause == "":
 		s.Error, s.Failing = "", time.Time{}

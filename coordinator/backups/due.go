@@ -139,7 +139,7 @@ func (f facts) after(t task, due time.Time) time.Time {
 		}
 		due = time.Time{}
 	}
-	if again := failed.at.Add(min(firstRetry<<min(failed.times-1, 20), longest)); again.After(due) {
+	if again := failed.at.Add(min(firstRetry/2<<min(failed.times, 20), longest)); again.After(due) {
 		return again
 	}
 	return due

@@ -143,6 +143,10 @@ func TestScheduleLong(t *testing.T) {
 	s.shows(s.run("spec", "show"), "[group.backup]", `every = "5s"`)
 	s.shows(s.metrics(2), "redfleet_backup_proven_age_seconds{")
 
+	fewer := filepath.Join(s.Dir, "fewer.toml")
+	s.must(os.WriteFile(fewer, []byte(strings.Replace(s.run("spec", "show"), "keep = 2", "keep = 1", 1)), 0o600))
+	s.refused("are removed at once", "apply", fewer)
+
 	s3.Cut()
 	away := s.standing("the store is missed", func(b fleet.BackupStatus) bool { return b.Error != "" })
 	s.shows(s.run("status", "main"), "main serving", "failing for ", "can be reached")

@@ -1,6 +1,13 @@
 package change
 
-import "github.com/redfleet/redfleet/internal/fleet"
+import (
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// RemovesBackups is the reason of a line that apply asks about.
+const RemovesBackups = "backups that keep and keep_for do not cover are removed at once"
 
 // onBackup notes changes of the backups, which the coordinator reads from the spec: they need no operation. It gives next without them.
 func (p *Plan) onBackup(old, next fleet.GroupSpec) fleet.GroupSpec {
@@ -11,8 +18,8 @@ func (p *Plan) onBackup(old, next fleet.GroupSpec) fleet.GroupSpec {
 			l.Reason = "no more backups are made; those in the store stay"
 		case l.Key == "backup.to" && l.From != "":
 			l.Reason = "the backups in the old store stay there, and no longer count"
-		case (l.Key == "backup.keep" || l.Key == "backup.keep_for") && keepsLess(old.Backup, next.Backup):
-			l.Reason = "backups beyond that are removed at once"
+		case removes(l.Key, old.Backup, next.Backup):
+			l.Reason = RemovesBackups
 		}
 		p.policies, p.Restated = append(p.policies, l), true
 	}
@@ -20,8 +27,25 @@ func (p *Plan) onBackup(old, next fleet.GroupSpec) fleet.GroupSpec {
 	return next
 }
 
-func keepsLess(old, next fleet.BackupSpec) bool {
+// BackupLines are the changes of a group's backups, or of all where none is named.
+func (p Plan) BackupLines(group string) (lines []Line) {
+	for _, l := range p.policies {
+		if (group == "" || l.Group == group) && strings.HasPrefix(l.Key, "backup.") {
+			lines = append(lines, l)
+		}
+	}
+	return lines
+}
+
+// removes: by this key less is kept than before, or retention begins.
+func removes(key string, old, next fleet.BackupSpec) bool {
+	if old.To != next.To || next.Interval() == 0 {
+		return false
+	}
+	if old.Interval() == 0 {
+		return key == "backup.every" || key == "backup.at"
+	}
 	count, age := old.Retention()
 	nextCount, nextAge := next.Retention()
-	return old.To == next.To && next.Interval() > 0 && (nextCount < count || nextAge < age)
+	return strings.HasPrefix(key, "backup.keep") && (nextCount < count || nextAge < age)
 }

@@ -18,7 +18,7 @@ func TestBackupsChangeTheSpecAlone(t *testing.T) {
 	for next, want := range map[fleet.BackupSpec]string{
 		was:                               "",
 		{To: "/a", Every: every, Keep: 8}: `backup.keep: not set → 8 live: the coordinator goes by it`,
-		{To: "/a", Every: every, Keep: 6}: `backup.keep: not set → 6 live: backups beyond that are removed`,
+		{To: "/a", Every: every, Keep: 6}: `backup.keep: not set → 6 live: ` + RemovesBackups,
 		{To: "/b", Every: every}:          `backup.to: "/a" → "/b" live: the backups in the old store stay`,
 		{}:                                `backup.every: "1h" → not set live: no more backups`,
 	} {

@@ -96,6 +96,10 @@ func section(text, name string) map[string]string {
 func (b *bucket) advise(err error) error {
 	var said minio.ErrorResponse
 	var certificate *tls.CertificateVerificationError
+	var request *url.Error
+	if errors.As(err, &request) {
+		err = request.Err // without the request's long URL
+	}
 	switch {
 	case err == nil:
 		return nil
@@ -103,7 +107,7 @@ func (b *bucket) advise(err error) error {
 		return fmt.Errorf("%w; add the store's CA to this machine's certificates, or name it in SSL_CERT_FILE", err)
 	case errors.Is(err, http.ErrSchemeMismatch):
 		return fmt.Errorf("%w; write http:// before the endpoint", err)
-	case errors.As(err, new(*url.Error)), unreachable(err):
+	case request != nil, unreachable(err):
 		return fmt.Errorf("%w; %s", err, seeMachine)
 	case !errors.As(err, &said):
 		return err

@@ -40,7 +40,9 @@ func backupStatus(b fleet.BackupStatus, s Style) string {
 	}
 	lines := head + strings.Join(said, ", ") + s.dim("; "+schedule+", to "+b.To)
 	if b.Error != "" {
-		lines += "\n  " + strings.ReplaceAll(text.WrapSoft(s.warn("failing")+" for "+Age(b.Now.Sub(b.Failing))+": "+b.Error, s.room(4)), "\n", "\n  ")
+		for line := range strings.Lines(text.WrapSoft(s.warn("failing")+" for "+Age(b.Now.Sub(b.Failing))+": "+b.Error, s.room(4))) {
+			lines += "\n  " + strings.TrimSpace(line)
+		}
 	}
 	return lines
 }

@@ -3,6 +3,7 @@ package view
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/jedib0t/go-pretty/v6/table"
@@ -66,9 +67,9 @@ func Plan(w io.Writer, fleetName string, p change.Plan, initial map[string]strin
 	return waitingFor(w, p.Missing, s)
 }
 
-// reshaped words how the members of a group change, and its sentinels' settings.
+// reshaped words how the members of a group change, its sentinels' settings, and its backups.
 func reshaped(p change.Plan, group string) (changes []string) {
-	for _, l := range p.ScaleLines(group) {
+	for _, l := range slices.Concat(p.BackupLines(group), p.ScaleLines(group)) {
 		changes = append(changes, l.Change())
 	}
 	for _, r := range p.Reshape {

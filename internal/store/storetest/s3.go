@@ -38,7 +38,7 @@ func S3(t testing.TB, folder string) Server {
 	must(t, err)
 	await(t, func(ctx context.Context) error { return client.MakeBucket(ctx, "backups", minio.MakeBucketOptions{}) })
 	await(t, func(ctx context.Context) error {
-		_, err := client.PutObject(ctx, "backups", "beside", strings.NewReader("the store"), 9, minio.PutObjectOptions{})
+		_, err := client.PutObject(ctx, "backups", "beside", strings.NewReader(strings.Repeat("x", 1<<20)), 1<<20, minio.PutObjectOptions{})
 		return err
 	})
 	w := newWire(t, net.JoinHostPort(host, s3))

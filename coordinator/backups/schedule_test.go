@@ -1,0 +1,132 @@
+package backups
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/redfleet/redfleet/internal/backup"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/shards"
+	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/store"
+)
+
+// site is a master with a replica, and a folder for their backups.
+type site struct {
+	Group
+	t      *testing.T
+	master *redistest.Proc
+	told   []string
+}
+
+func newSite(t *testing.T) *site {
+	t.Parallel()
+	s, servers := &site{t: t}, shards.Servers{Password: "pw"}
+	for i := range 2 {
+		addr := fleet.Addr{Host: "127.0.0.1", Port: redistest.FreePort(t, "127.0.0.1")}
+		conf := fmt.Sprintf("bind 127.0.0.1\nport %d\nrequirepass pw\nmasterauth pw\nsave \"\"\nrepl-diskless-sync-delay 0\nrepl-backlog-size 16kb\n", addr.Port)
+		if i > 0 {
+			conf += fmt.Sprintf("replicaof 127.0.0.1 %d\n", servers.Addrs[0].Port)
+		}
+		p := redistest.Start(t, redistest.Write(t, t.TempDir(), "redis.conf", []byte(conf)), addr.String(), "pw")
+		if servers.Addrs = append(servers.Addrs, addr); i == 0 {
+			s.master = p
+		}
+	}
+	s.write(1)
+	key, err := secret.GenerateKey()
+	s.must(err)
+	s.Group = Group{Spec: fleet.GroupSpec{Name: "g", Backup: fleet.BackupSpec{To: t.TempDir(), Every: hour, Keep: 1}}, Record: fleet.Group{ID: "first"}, Key: key,
+		Servers: func() (shards.Servers, error) { return servers, nil }}
+	return s
+}
+
+func (s *site) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *site) write(kilobytes int) {
+	for range kilobytes {
+		s.master.Do("SET", "key", strings.Repeat("x", 1<<10))
+	}
+	s.master.Do("WAIT", 1, 2500)
+}
+
+// lead is one term, which lasts until the record says something and the worker has had time for more.
+func (s *site) lead(until func(fleet.Backups) bool) {
+	s.t.Helper()
+	var running sync.WaitGroup
+	defer running.Wait()
+	ctx, cancel := context.WithTimeout(s.t.Context(), 30*time.Second)
+	defer cancel()
+	log := logrus.New()
+	log.SetOutput(s.t.Output())
+	schedule := New(Options{Fleet: "f", Config: specfile.BackupConfig{SpoolDir: s.t.TempDir() + "/spool"}, Log: log, Wake: func() {}, Running: &running})
+	for schedule.Hand(ctx, map[string]Group{"g": s.Group}); !until(*schedule.Standing("g")); time.Sleep(10 * time.Millisecond) {
+		if ctx.Err() != nil {
+			s.t.Fatalf("the record stays at %+v", schedule.Standing("g"))
+		}
+	}
+	time.Sleep(300 * time.Millisecond)
+	s.Record.Backups = schedule.Standing("g")
+	for _, e := range schedule.Events() {
+		s.told = append(s.told, e.What)
+	}
+}
+
+func (s *site) stored() int {
+	folder, err := store.Open(s.t.Context(), s.Spec.Backup.To, store.Access{})
+	s.must(err)
+	all, err := backup.Open(folder, "f", "g", s.Key).Backups(s.t.Context())
+	s.must(err)
+	return len(all)
+}
+
+func isProven(b fleet.Backups) bool { return b.Proven != nil }
+
+// TestAnEmptyGroupDoesNotPushOutTheOldOnesBackups: the group is made anew, as after a disaster.
+func TestAnEmptyGroupDoesNotPushOutTheOldOnesBackups(t *testing.T) {
+	s := newSite(t)
+	s.lead(isProven)
+	s.Record = fleet.Group{ID: "second"}
+	s.lead(isProven)
+	if s.Record.Backups.Count != 1 || s.stored() != 2 {
+		t.Fatalf("the store has %d backups, and the record says %+v", s.stored(), s.Record.Backups)
+	}
+	s.Record.Backups.Since = time.Now().Add(-heirloom)
+	s.lead(func(fleet.Backups) bool { return s.stored() == 1 })
+}
+
+func TestAFolderThatLostItsBackupsIsNoNewStore(t *testing.T) {
+	s := newSite(t)
+	s.lead(isProven)
+	there, away := s.Spec.Backup.To+"/f", t.TempDir()+"/f"
+	s.must(os.Rename(there, away))
+	s.lead(func(b fleet.Backups) bool { return strings.Contains(b.Error, "mount its disk") })
+	s.must(os.Rename(away, there)) // which fails where something was written
+	s.lead(func(b fleet.Backups) bool { return b.Error == "" && b.Count == 1 })
+}
+
+func TestAGapGetsANewBase(t *testing.T) {
+	s := newSite(t)
+	s.Spec.Backup.Log, s.Spec.Backup.Keep = true, 9
+	s.lead(func(b fleet.Backups) bool { return isProven(b) && b.Followed })
+	s.write(200) // more than the backlog, while nobody leads
+	s.lead(func(b fleet.Backups) bool { return b.Count == 2 })
+	if s.stored() != 2 || !slices.Equal(s.told[2:], []string{"the log of its backups has a gap"}) {
+		t.Errorf("there are %d backups, and these events: %q", s.stored(), s.told)
+	}
+}
