@@ -99,6 +99,7 @@ e2e-cluster: deps ## a cluster with 200,000 keys is scaled, rebalanced, restarte
 .PHONY: e2e-backup
 e2e-backup: deps ## backups are taken, proven and restored, also to the second and into other topologies, and data is imported: a line for each case
 	@.ci/engines --fetch redis-8.8.0 valkey-9.1.0
+	@.ci/install stores
 	@REDFLEET_BACKUP_FULL=1 go test -tags long -count=1 -vet=off -parallel=1 -timeout=30m -v ./e2e/backup | \
 		sed -uE 's/^ +[a-z_]+\.go:[0-9]+: (backup case=)/\1/'
 
