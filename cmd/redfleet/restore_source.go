@@ -48,7 +48,7 @@ func (f *restoreFlags) source(cmd *cobra.Command, group string) (s restoreSource
 		group = cmp.Or(f.of, group)
 	}
 	if files, found, err := f.files(group); found {
-		s.Source = restore.OfFiles(filepath.Base(f.from), files, to)
+		s.Source = restore.OfFiles(f.from, files, to)
 		return s, err
 	}
 	if f.fleet != "" && f.from == "" {
@@ -113,6 +113,7 @@ func explainMissing(cmd *cobra.Command, b groupBackups, group string, to time.Ti
 func (f *restoreFlags) ensure(cmd *cobra.Command, group string, like fleet.GroupSpec) error {
 	a := &application{conn: &f.conn, unseen: true, yes: f.yes, where: f.where, patience: patience{wait: true, timeout: 5 * time.Minute},
 		out: cmd.ErrOrStderr(), ask: cmd.ErrOrStderr()}
+	rolloutFlags(&cobra.Command{}, &a.asked.Rollout) // for their defaults
 	defer a.close()
 	if err := a.open(cmd, ""); err != nil {
 		return err
