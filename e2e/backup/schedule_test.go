@@ -143,6 +143,10 @@ func TestScheduleLong(t *testing.T) {
 	s.shows(s.run("spec", "show"), "[group.backup]", `every = "5s"`)
 	s.shows(s.metrics(2), "redfleet_backup_proven_age_seconds{")
 
+	fewer := filepath.Join(s.Dir, "fewer.toml")
+	s.must(os.WriteFile(fewer, []byte(strings.Replace(s.run("spec", "show"), "keep = 2", "keep = 1", 1)), 0o600))
+	s.refused("are removed at once", "apply", fewer)
+
 	s3.Cut()
 	away := s.standing("the store is missed", func(b fleet.BackupStatus) bool { return b.Error != "" })
 	s.shows(s.run("status", "main"), "main serving", "failing for ", "can be reached")
@@ -181,7 +185,7 @@ func TestScheduleLong(t *testing.T) {
 func TestScheduleLosesMachinesLong(t *testing.T) {
 	folder := t.TempDir()
 	ssh := storetest.SSH(t, folder)
-	main, copied := sentinelGroup("main", 6379), sentinelGroup("copy", 6380)
+	main, copied := strings.NewReplacer(`"2s"`, `"5s"`, `"5s"`, `"10s"`).Replace(sentinelGroup("main", 6379)), sentinelGroup("copy", 6380) // as a planned failover needs it
 	s := newScheduled(t, ssh.Access, main, copied)
 	killFirst := s.startCoordinator(2)
 	client := s.client("main")
