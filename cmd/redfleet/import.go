@@ -17,11 +17,11 @@ import (
 )
 
 type importFlags struct {
-	conn                             connection
-	out                              output
-	from, passwordFile, caFile, over string
-	cutOver                          bool
-	how                              importer.CutOver
+	conn                                  connection
+	out                                   output
+	from, passwordFile, caFile, overwrite string
+	cutOver                               bool
+	how                                   importer.CutOver
 }
 
 // imported is what `import -o json` writes.
@@ -41,7 +41,7 @@ step until the cut-over. Keep applications away from the group until then.
 --cut-over holds the source's writes for a moment, copies the last changes, and has the source refuse writes from then
 on. Without --from it tells the import that runs; with it, it is done as soon as the group is in step.
 
-Exit codes: 0 cut over · 1 refused or ended, and the source is as it was.`,
+Exit codes: 0 cut over · 1 refused or ended, and the source is as it was · 5 another import or restore fills the group.`,
 		Example: `  redfleet import cart --from redis://10.0.9.1:26379/mymaster --password-file old.password
   redfleet import cart --cut-over
   redfleet import cart --from rediss://app@cache.example.com:6380 --password-file p --cut-over --writers-stopped
@@ -57,7 +57,7 @@ Exit codes: 0 cut over · 1 refused or ended, and the source is as it was.`,
 	flags.StringVar(&f.from, "from", "", "`SOURCE`: redis://HOST:PORT, redis://SENTINEL:PORT/MASTER-NAME, rediss://USER@HOST:PORT, or the path of an RDB file")
 	flags.StringVar(&f.passwordFile, "password-file", "", "`FILE` with the source's password")
 	flags.StringVar(&f.caFile, "ca-file", "", "`FILE` with the CA of a source with TLS, where this machine does not know it")
-	flags.StringVar(&f.over, "over", "", "the `GROUP`'s name once more: remove the keys that it holds")
+	flags.StringVar(&f.overwrite, "overwrite", "", "`GROUP` once more: its data is to be removed")
 	flags.BoolVar(&f.cutOver, "cut-over", false, "end the import: the group gets the last changes, and the source refuses writes")
 	flags.DurationVar(&f.how.Pause, "pause", 2*time.Second, "how long the cut-over may hold the source's writes")
 	flags.BoolVar(&f.how.WritersStopped, "writers-stopped", false, "nobody writes to the source any more: cut over without telling it anything")
@@ -68,15 +68,17 @@ func (f *importFlags) run(cmd *cobra.Command, group string) error {
 	switch {
 	case f.from == "" && !f.cutOver:
 		return usagef("name the source with --from, or end an import that runs with --cut-over")
-	case f.over != "" && f.over != group:
-		return usagef("--over names %q, and the group is %q; nothing was changed", f.over, group)
+	case f.overwrite != "" && f.overwrite != group:
+		return usagef("--overwrite names %q, and the group is %q; nothing was changed", f.overwrite, group)
 	case f.how.Pause < time.Millisecond:
 		return usagef("--pause is %s; give it a time above 0, as in 2s", f.how.Pause)
 	case !f.cutOver && (f.how.WritersStopped || cmd.Flags().Changed("pause")):
 		return usagef("--pause and --writers-stopped say how to cut over; give them with --cut-over")
 	case namesAFile(f.from):
-		return usagef("a file is loaded by: redfleet restore %s --from %s", group, f.from)
+		file := restoreFlags{archive: archive{conn: f.conn, from: f.from}, out: f.out, overwrite: f.overwrite}
+		return file.run(cmd, group)
 	}
+	defer lostOutput()()
 	from, err := f.source()
 	if err != nil {
 		return err
@@ -134,7 +136,7 @@ func (f *importFlags) source() (from importer.From, err error) {
 
 func (f *importFlags) carry(cmd *cobra.Command, g liveGroup, from importer.From) (importer.Result, error) {
 	group, begun := g.spec.Name, false
-	o := importer.Options{From: from, To: g.servers, Over: f.over != "", Progress: f.conn.tell, Begun: func(ctx context.Context) error {
+	o := importer.Options{From: from, To: g.servers, Overwrite: f.overwrite != "", Progress: f.conn.tell, Begun: func(ctx context.Context) error {
 		err := f.conn.note(ctx, group, "an import from "+from.String()+" has begun")
 		begun = err == nil
 		return err
@@ -145,13 +147,13 @@ func (f *importFlags) carry(cmd *cobra.Command, g liveGroup, from importer.From)
 	r, err := importer.Run(cmd.Context(), o)
 	switch {
 	case errors.Is(err, importer.ErrNotEmpty):
-		return r, fmt.Errorf("%w; nothing was changed; to remove them, add: --over %s", err, group)
+		return r, fmt.Errorf("%w; nothing was changed; to remove them, add: --overwrite %s", err, group)
 	case err != nil && !begun:
-		return r, fmt.Errorf("%w; nothing was changed", err)
+		return r, unchanged(err)
 	case errors.Is(err, context.Canceled):
-		return r, fmt.Errorf("the import was ended before its cut-over, and the source serves as before; to begin anew, add: --over %s", group)
+		return r, fmt.Errorf("the import was ended before its cut-over, and the source serves as before; to begin anew, add: --overwrite %s", group)
 	case err != nil:
-		return r, fmt.Errorf("%w; the source serves as before; to begin anew, add: --over %s", err, group)
+		return r, fmt.Errorf("%w; the source serves as before; to begin anew, add: --overwrite %s", err, group)
 	}
 	if err := f.conn.note(cmd.Context(), group, fmt.Sprintf("the import from %s is cut over, with %d keys", from, r.Keys)); err != nil {
 		r.Warnings = append(r.Warnings, "the history lacks it: "+err.Error())

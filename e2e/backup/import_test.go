@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -165,4 +166,16 @@ func TestImportLong(t *testing.T) {
 	last, writes = refused()
 	unequal = differing(t, r.contents("wide"), r.contents("back"))
 	report(t, "import-over-failovers", r.lostSince("back", "{%d}counter:0", last)+unequal, "unequal=%d transactions=%d paused_ms=%d", unequal, writes, paused)
+}
+
+func TestImportOfAFileLong(t *testing.T) {
+	r := newRig(t, sentinelGroup("old", 6400), sentinelGroup("new", 6401))
+	r.fill("old", "k", 500)
+	old := r.server("old", r.shards("old")[0].Master)
+	dir, err := old.ConfigGet(t.Context(), "dir").Result()
+	if err := errors.Join(err, old.Save(t.Context()).Err()); err != nil {
+		t.Fatal(err)
+	}
+	r.run("import", "new", "--from", filepath.Join(dir["dir"], "dump.rdb"))
+	report(t, "import-file", differing(t, r.contents("old"), r.contents("new")), "keys=500")
 }

@@ -71,26 +71,13 @@ func openDesk(ctx context.Context, group shards.Servers, master fleet.Addr) (*de
 			}
 		}
 	})
-	// It counts the listeners once it is one of them: of two imports that begin together, one at most goes on.
-	own := "is anybody there? " + rand.Text()
 	for range 100 {
-		listeners, err := d.master.Publish(ctx, asks, own)
-		if err == nil && listeners == 0 {
-			err = sleep(ctx, breath/2)
-		} else if err == nil {
-			if err = sleep(ctx, breath); err == nil {
-				listeners, err = d.master.Publish(ctx, asks, own)
-			}
-		}
-		switch {
-		case err != nil:
-			d.close()
-			return nil, err
-		case listeners > 1:
-			d.close()
-			return nil, errors.New("another import into this group runs; end it first")
-		case listeners == 1:
+		listeners, err := d.master.Publish(ctx, asks, "")
+		if listeners > 0 {
 			return d, nil
+		}
+		if err != nil || sleep(ctx, breath) != nil {
+			break
 		}
 	}
 	d.close()

@@ -7,6 +7,7 @@ package importer
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"time"
 
@@ -35,8 +36,8 @@ func Labels() []effect.Label {
 type Options struct {
 	From From
 	To   shards.Servers
-	// Over allows a group that holds keys. They are removed.
-	Over bool
+	// Overwrite allows a group that holds keys. They are removed.
+	Overwrite bool
 	// CutOver, where it is set, is done as soon as the group is in step. Else the import waits for Ask.
 	CutOver *CutOver
 	// Begun is called once, when all is checked and before the first change. Its error ends the import.
@@ -68,7 +69,7 @@ type Result struct {
 	Warnings []string `json:"warnings"`
 }
 
-// ErrNotEmpty: the group holds keys, and Over is not set.
+// ErrNotEmpty: the group holds keys, and Overwrite is not set.
 var ErrNotEmpty = errors.New("the group is not empty")
 
 // errAnew: what was copied may be wrong in keys that nobody can name.
@@ -82,7 +83,7 @@ const (
 
 // Run returns when it has cut over. After an error the source is as it was, and the group may hold a part of the keys.
 func Run(ctx context.Context, o Options) (Result, error) {
-	i := &importer{Options: o, effects: effect.New(o.Hook), result: Result{From: o.From.String(), Fenced: []string{}, Warnings: []string{}}}
+	i := &importer{Options: o, id: rand.Text(), effects: effect.New(o.Hook), result: Result{From: o.From.String(), Fenced: []string{}, Warnings: []string{}}}
 	for wellAt, told := time.Now(), ""; ; {
 		p, err := i.open(ctx)
 		if err == nil {
@@ -112,6 +113,8 @@ type importer struct {
 	Options
 	effects effect.Runner
 	result  Result
+	// id claims the group.
+	id string
 	// begun: the keys in the group are this import's.
 	begun bool
 	// known are the source's servers as they were last found, for the case that the one that was named is gone.

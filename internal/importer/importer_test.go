@@ -17,6 +17,7 @@ import (
 	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/keycopy"
 	"github.com/redfleet/redfleet/internal/keycopy/keytest"
 	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/shards"
@@ -197,7 +198,7 @@ func TestImportIsCut(t *testing.T) {
 					if _, err := Run(t.Context(), s.Options); !cut && !errors.Is(err, errRefused) {
 						t.Fatalf("it was not cut: %v", err)
 					}
-					s.Over = true
+					s.Overwrite = true
 				}
 				if s.old.Set(t.Context(), "probe", 1, 0).Err() == nil {
 					s.Hook, s.CutOver = nil, &usual
@@ -285,15 +286,15 @@ func TestRefusals(t *testing.T) {
 	refusedWith(t, err, "no import into this group runs")
 	s.new.Set(t.Context(), "own", 1, 0)
 	refusedWith(t, run(func(*Options) {}), "not empty (keys: 1)")
-	refusedWith(t, run(func(o *Options) { o.Over, o.From.Addr = true, s.To.Addrs[0] }), "this group itself")
-	refusedWith(t, run(func(o *Options) { o.Over, o.From.Password = true, "wrong" }), "--password-file")
-	refusedWith(t, run(func(o *Options) { o.Over, o.From.MasterName = true, "3" }), "is no sentinel")
+	refusedWith(t, run(func(o *Options) { o.Overwrite, o.From.Addr = true, s.To.Addrs[0] }), "this group itself")
+	refusedWith(t, run(func(o *Options) { o.Overwrite, o.From.Password = true, "wrong" }), "--password-file")
+	refusedWith(t, run(func(o *Options) { o.Overwrite, o.From.MasterName = true, "3" }), "is no sentinel")
 	if s.new.Exists(t.Context(), "own").Val() != 1 {
 		t.Fatal("a refusal removed a key")
 	}
-	s.Over = true
+	s.Overwrite = true
 	s.follow()
-	refusedWith(t, run(func(*Options) {}), "another import")
+	refusedWith(t, run(func(*Options) {}), keycopy.ErrClaimed.Error())
 	s.new.Set(t.Context(), "stray", 1, 0)
 	_, err = Ask(t.Context(), s.To, usual)
 	refusedWith(t, err, "somebody else has written")

@@ -84,6 +84,9 @@ func (i *importer) find(ctx context.Context) ([]shards.Shard, error) {
 }
 
 func (p *pass) check(ctx context.Context) error {
+	if err := p.to.Claim(ctx, p.id); err != nil {
+		return err
+	}
 	for _, sh := range p.targets {
 		info, err := infoOf(ctx, p.To.Network.Source(sh.Master, p.To.Password))
 		if err != nil {
@@ -121,7 +124,8 @@ func (p *pass) run(ctx context.Context) error {
 	if err := p.begin(ctx); err != nil {
 		return err
 	}
-	if err := p.effects.Do(ctx, LabelClear, p.to.Clear); err != nil {
+	mark := fmt.Sprintf("an import from %s, begun at %s", p.From, time.Now().UTC().Format(time.RFC3339))
+	if err := p.effects.Do(ctx, LabelClear, func(ctx context.Context) error { return p.to.Clear(ctx, mark) }); err != nil {
 		return err
 	}
 	if err := p.effects.Do(ctx, LabelCopy, p.copyAll); err != nil {
@@ -142,7 +146,7 @@ func (p *pass) begin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if held.Keys > 0 && !p.Over {
+	if held.Keys > 0 && !p.Overwrite {
 		return fmt.Errorf("%w (keys: %d)", ErrNotEmpty, held.Keys)
 	}
 	err = p.Begun(ctx)
@@ -169,14 +173,17 @@ func (p *pass) copyAll(ctx context.Context) error {
 			p.Progress(fmt.Sprintf("copied %d of about %d keys", done.Keys, all.Keys))
 		}
 	})
+	if err != nil {
+		return err
+	}
 	for _, s := range p.sources {
 		for db := range p.databases {
-			if err == nil {
-				err = s.noteStreams(ctx, db)
+			if err := s.noteStreams(ctx, db); err != nil {
+				return err
 			}
 		}
 	}
-	return err
+	return p.to.Mark(ctx, "")
 }
 
 // count is the source's, and notes its databases.

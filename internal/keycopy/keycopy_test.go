@@ -243,7 +243,7 @@ func TestMarkClearClaim(t *testing.T) {
 	a.Do("SETRANGE", "large", 8<<20, "x")
 	a.Do("CONFIG", "SET", "maxmemory", "4mb")
 	first, second := a.side(t), a.side(t)
-	if err := errors.Join(first.Claim(ctx, "one"), first.Mark(ctx, "half"), first.ClearMarked(ctx, "half")); err != nil {
+	if err := errors.Join(first.Claim(ctx, "one"), first.Mark(ctx, "half"), first.Clear(ctx, "half")); err != nil {
 		t.Fatal("a server that is full: ", err)
 	}
 	if mark, err := second.Marked(ctx); mark != "half" || err != nil || a.Do("DBSIZE") != int64(1) {

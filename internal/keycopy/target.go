@@ -32,11 +32,8 @@ func (s *Side) Marked(ctx context.Context) (string, error) {
 	return text(reply), err
 }
 
-// Clear removes all keys and functions. It returns once their memory is free.
-func (s *Side) Clear(ctx context.Context) error { return s.ClearMarked(ctx, "") }
-
-// ClearMarked is Clear, and Mark in the same breath.
-func (s *Side) ClearMarked(ctx context.Context, mark string) error {
+// Clear removes all keys and functions, and leaves a mark in the same breath. It returns once their memory is free.
+func (s *Side) Clear(ctx context.Context, mark string) error {
 	err := s.each(ctx, func(ctx context.Context, sh *shard) error {
 		commands := []command{{"FLUSHALL", "ASYNC"}, {"FUNCTION", "FLUSH"}}
 		if sh == s.of(markKey) && mark != "" {

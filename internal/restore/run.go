@@ -56,7 +56,7 @@ func (r *Restore) Run(ctx context.Context, overwrite bool) (done Result, err err
 		err := r.o.Effects.Do(ctx, LabelMark, func(ctx context.Context) error { return r.target.Mark(ctx, mark) })
 		if err == nil && overwrite {
 			r.o.tell("removing the group's keys", 0)
-			err = r.o.Effects.Do(ctx, LabelClear, func(ctx context.Context) error { return r.target.ClearMarked(ctx, mark) })
+			err = r.o.Effects.Do(ctx, LabelClear, func(ctx context.Context) error { return r.target.Clear(ctx, mark) })
 		}
 		if err == nil {
 			done, err = r.fill(ctx)
