@@ -23,7 +23,7 @@ import (
 
 func TestTakingBackupsLong(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, sentinelGroup("main", 6379))
+	r := newRig(t, strings.Replace(sentinelGroup("main", 6379), `"2s"`, `"5s"`, 1)) // a planned failover needs that long
 	r.fill("main", "k", 2000)
 	listed := func() (l backup.Listing) {
 		t.Helper()
@@ -99,7 +99,7 @@ func (r *rig) wellWhileFollowed(listed func() backup.Listing) {
 		_ = backup.Open(s, r.Name, "main", r.Key).Follow(ctx, func(context.Context) (shards.Servers, error) { return servers, nil },
 			backup.FollowOptions{Spool: r.temp, Every: time.Second})
 	})
-	for _, verb := range [][]string{{"verify"}, {"failover", "main"}, {"restart", "main", "--yes", "--wait"}} {
+	for _, verb := range [][]string{{"verify"}, {"failover", "main", "--yes"}, {"restart", "main", "--yes", "--wait"}} {
 		r.run(verb...)
 		after := time.Now()
 		redistest.Until(t, "the log goes on after "+verb[0], func() bool {

@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -111,6 +112,8 @@ func (r *Repo) folders(ctx context.Context) (backups, unfinished []Entry, err er
 		all.Go(func() error { return r.read(ctx, &backups[i]) })
 	}
 	err = all.Wait()
+	// Retention may have removed one since the store listed it.
+	backups = slices.DeleteFunc(backups, func(e Entry) bool { return e.Manifest == nil && errors.Is(e.problem, errMissing) })
 	slices.SortStableFunc(backups, func(a, b Entry) int { return a.At.Compare(b.At) })
 	return backups, unfinished, err
 }
@@ -126,7 +129,7 @@ func (r *Repo) read(ctx context.Context, e *Entry) error {
 		e.Manifest, e.At = &m, m.At
 		for _, p := range m.pieces() {
 			if name := r.name(backupsFolder, e.ID, p.Name); !e.has(p.Name) {
-				e.problem = cmp.Or(e.problem, damaged(name, "it is missing"))
+				e.problem = cmp.Or(e.problem, missing(name))
 			} else if size := e.files[p.Name].Size; size != p.Size {
 				e.problem = cmp.Or(e.problem, wrongSize(name, size, p.Size))
 			}

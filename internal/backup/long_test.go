@@ -161,7 +161,8 @@ func newCluster(t *testing.T) *rig {
 	}
 	for i, s := range r.servers[:2] {
 		redistest.Until(t, "the cluster stands", func() bool {
-			return strings.Contains(fmt.Sprint(s.Do("CLUSTER", "INFO")), "state:ok") && strings.Count(fmt.Sprint(s.Do("CLUSTER", "NODES")), "slave") == 2 &&
+			found, err := r.way().Find(t.Context())
+			return err == nil && len(found[i].Replicas) == 1 && strings.Contains(fmt.Sprint(s.Do("CLUSTER", "INFO")), "state:ok") &&
 				r.servers[2+i].Info("master_link_status") == "up"
 		})
 	}

@@ -69,6 +69,10 @@ func (r *Repo) readSigned(name string, from *bufio.Reader, into any) error {
 
 func damaged(name, why string) error { return fmt.Errorf("%s is %w: %s", name, ErrDamaged, why) }
 
+var errMissing = errors.New("it is missing")
+
+func missing(name string) error { return fmt.Errorf("%s is %w: %w", name, ErrDamaged, errMissing) }
+
 // unreadable tells what is wrong with an object from what is wrong with the way to it.
 func unreadable(err error) bool {
 	return errors.Is(err, ErrDamaged) || errors.Is(err, secret.ErrWrongKey) || errors.Is(err, errNewer)
@@ -77,7 +81,7 @@ func unreadable(err error) bool {
 func (r *Repo) get(ctx context.Context, name string) (io.ReadCloser, error) {
 	object, err := r.store.Get(ctx, name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, damaged(name, "it is missing")
+		return nil, missing(name)
 	}
 	return object, err
 }

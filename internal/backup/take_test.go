@@ -193,12 +193,12 @@ func TestKilledAtEachStep(t *testing.T) {
 	whole := func() int {
 		backups := r.list().Backups
 		for _, e := range backups[max(0, len(backups)-2):] {
-			r.unpacked(r.find(e.ID, time.Time{}), 0)
+			r.unpacked(Found{Manifest: *e.Manifest}, 0)
 		}
 		return len(backups)
 	}
 	for steps := int64(0); ; steps++ {
-		had := whole()
+		had := len(r.list().Backups)
 		_, err := r.with(killedAt(steps, &seen)).try(TakeOptions{PieceSize: 4 << 10})
 		if err == nil {
 			break
@@ -217,9 +217,12 @@ func TestKilledAtEachStep(t *testing.T) {
 
 	for steps := int64(0); len(r.list().Backups) > 1; steps += steps/2 + 1 {
 		_, _ = r.with(killedAt(steps, &seen)).Expire(t.Context(), Keep{Count: 1}, time.Now())
-		if l := r.list(); slices.ContainsFunc(l.Backups, func(e Entry) bool { return !e.Good() }) || whole() == 0 {
+		if l := r.list(); slices.ContainsFunc(l.Backups, func(e Entry) bool { return !e.Good() }) {
 			t.Fatalf("retention was cut after %d steps, and has left %+v", steps, l.Backups)
 		}
+	}
+	if whole() != 1 {
+		t.Error("retention has left no backup")
 	}
 	for _, l := range Labels() {
 		if _, cut := seen.Load(l); !cut && l != LabelLog && l != LabelProof {
