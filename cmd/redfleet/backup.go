@@ -41,7 +41,12 @@ Exit codes: 0 it is in the store · 1 it is not · 6 Consul cannot be reached.`,
   redfleet backup main --to /mnt/backups
   redfleet backup main --to s3://backups/redis --rate 20MB
   redfleet backup list main`,
-		Args:              args("GROUP"),
+		Args: func(cmd *cobra.Command, given []string) error {
+			if len(given) == 2 { // a verb that is misspelt, and its group
+				return family(&cobra.Command{}).RunE(cmd, given)
+			}
+			return args("GROUP")(cmd, given)
+		},
 		ValidArgsFunction: completeGroups(&f.conn),
 		RunE:              func(cmd *cobra.Command, args []string) error { return f.run(cmd, args[0]) },
 	}
@@ -80,7 +85,7 @@ func (f *backupFlags) run(cmd *cobra.Command, group string) error {
 		return err
 	}
 	defer s.Close()
-	m, err := backup.Open(s, g.name, group, g.key).Take(ctx, backup.Group{Spec: g.spec, ID: string(g.record.ID), Servers: g.servers},
+	m, err := backup.Open(s, g.name, group, g.key).Take(ctx, backup.Group{Spec: g.spec, ID: g.record.ID, Servers: g.servers},
 		backup.TakeOptions{Spool: f.spool, Rate: int64(f.rate), Gently: true, Progress: backupProgress(cmd.ErrOrStderr())})
 	if err != nil {
 		return fmt.Errorf("no backup was made: %w", err)
