@@ -99,7 +99,7 @@ func (r *rig) wellWhileFollowed(listed func() backup.Listing) {
 		_ = backup.Open(s, r.Name, "main", r.Key).Follow(ctx, func(context.Context) (shards.Servers, error) { return servers, nil },
 			backup.FollowOptions{Spool: r.temp, Every: time.Second})
 	})
-	for _, verb := range [][]string{{"verify"}, {"failover", "main", "--yes"}, {"restart", "main", "--yes", "--wait"}} {
+	for _, verb := range [][]string{{"verify"}, {"failover", "main", "--yes"}, {"restart", "main", "--yes", "--wait", "--soak", "1s"}} {
 		r.run(verb...)
 		after := time.Now()
 		redistest.Until(t, "the log goes on after "+verb[0], func() bool {
