@@ -137,7 +137,7 @@ func (f *importFlags) source() (from importer.From, err error) {
 func (f *importFlags) carry(cmd *cobra.Command, g liveGroup, from importer.From) (importer.Result, error) {
 	group, begun := g.spec.Name, false
 	o := importer.Options{From: from, To: g.servers, Overwrite: f.overwrite != "", Progress: f.conn.tell, Begun: func(ctx context.Context) error {
-		err := f.conn.note(ctx, group, "an import from "+from.String()+" has begun")
+		err := f.conn.note(ctx, group, "an import begins", "from "+from.String())
 		begun = err == nil
 		return err
 	}}
@@ -155,7 +155,7 @@ func (f *importFlags) carry(cmd *cobra.Command, g liveGroup, from importer.From)
 	case err != nil:
 		return r, fmt.Errorf("%w; the source serves as before; to begin anew, add: --overwrite %s", err, group)
 	}
-	if err := f.conn.note(cmd.Context(), group, fmt.Sprintf("the import from %s is cut over, with %d keys", from, r.Keys)); err != nil {
+	if err := f.conn.note(cmd.Context(), group, "imported: "+count(int(r.Keys), "key"), "from "+from.String()); err != nil {
 		r.Warnings = append(r.Warnings, "the history lacks it: "+err.Error())
 	}
 	return r, nil

@@ -45,14 +45,16 @@ func (c *connection) openGroup(ctx context.Context, group string) (g liveGroup, 
 	return g, err
 }
 
-// note puts what a verb does to a group's data into the fleet's history, and so into the audit log.
-func (c *connection) note(ctx context.Context, group, what string) error {
+// note puts what a verb does to a group's data into the fleet's history, and so into the audit log; also after ^C.
+func (c *connection) note(ctx context.Context, group, what, why string) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
+	defer cancel()
 	name, client, err := c.open()
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	event, err := records.Encode(fleet.Event{At: time.Now(), Who: who(ctx), Group: group, What: what})
+	event, err := records.Encode(fleet.Event{At: time.Now(), Who: who(ctx), Group: group, What: what, Why: why})
 	if err == nil {
 		_, err = client.Txn(ctx, consul.Create(fleet.KeysOf(name).Event(ulid.Make().String()), event))
 	}

@@ -2,19 +2,14 @@ package main
 
 import (
 	"bufio"
-	"context"
 	"errors"
 	"fmt"
 	"io"
 	"time"
 
-	"github.com/oklog/ulid/v2"
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/keycopy"
-	"github.com/redfleet/redfleet/internal/records"
 	"github.com/redfleet/redfleet/internal/restore"
 	"github.com/redfleet/redfleet/internal/view"
 )
@@ -120,14 +115,14 @@ func (f *restoreFlags) run(cmd *cobra.Command, group string) error {
 		}
 	}
 	what := fmt.Sprintf("%s, as of %s", r.Source, r.At.UTC().Format(time.RFC3339))
-	if err := f.event(ctx, group, "a restore begins", what); err != nil {
+	if err := f.conn.note(ctx, group, "a restore begins", what); err != nil {
 		return unchanged(err)
 	}
 	done, err := r.Run(ctx, named)
 	if err != nil {
 		return f.failed(cmd, group, what, err)
 	}
-	if err := f.event(ctx, group, "restored, with "+count(int(done.Keys), "key"), what); err != nil {
+	if err := f.conn.note(ctx, group, "restored, with "+count(int(done.Keys), "key"), what); err != nil {
 		fmt.Fprintf(say, "warning: it is done, and missing in redfleet events: %v\n", err)
 	}
 	doc.Result = &done
@@ -142,13 +137,13 @@ func (f *restoreFlags) run(cmd *cobra.Command, group string) error {
 func (f *restoreFlags) failed(cmd *cobra.Command, group, what string, err error) error {
 	switch {
 	case errors.Is(err, restore.ErrNotNamed):
-		_ = f.event(cmd.Context(), group, "the restore was refused: clients have written since it was checked", what) // the refusal says it too
+		_ = f.conn.note(cmd.Context(), group, "the restore was refused: clients have written since it was checked", what) // the refusal says it too
 		return notNamed(fmt.Errorf("%w: clients have written just now", err), group)
 	case !errors.Is(err, restore.ErrCut):
-		_ = f.event(cmd.Context(), group, "the restore ended before it changed anything", what)
+		_ = f.conn.note(cmd.Context(), group, "the restore ended before it changed anything", what)
 		return unchanged(err)
 	}
-	_ = f.event(cmd.Context(), group, "the restore was cut: the group holds only a part of the data", what)
+	_ = f.conn.note(cmd.Context(), group, "the restore was cut: the group holds only a part of the data", what)
 	return fmt.Errorf("%w; run the same command again to finish it", err)
 }
 
@@ -182,22 +177,6 @@ func (f *restoreFlags) document(cmd *cobra.Command, doc restoreDocument) error {
 		return nil
 	}
 	return writeJSON(cmd.OutOrStdout(), doc)
-}
-
-// event is written after ^C too.
-func (f *restoreFlags) event(ctx context.Context, group, what, why string) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
-	defer cancel()
-	name, client, err := f.conn.open()
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	value, err := records.Encode(fleet.Event{At: time.Now(), Who: who(ctx), Group: group, What: what, Why: why})
-	if err == nil {
-		_, err = client.Txn(ctx, consul.Create(fleet.KeysOf(name).Event(ulid.Make().String()), value))
-	}
-	return err
 }
 
 // stages says every few seconds what goes on.

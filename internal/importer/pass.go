@@ -142,12 +142,12 @@ func (p *pass) begin(ctx context.Context) error {
 	if p.begun {
 		return nil
 	}
-	held, err := p.to.Count(ctx)
+	held, err := p.to.Held(ctx)
 	if err != nil {
 		return err
 	}
-	if held.Keys > 0 && !p.Overwrite {
-		return fmt.Errorf("%w (keys: %d)", ErrNotEmpty, held.Keys)
+	if held > 0 && !p.Overwrite {
+		return fmt.Errorf("%w (keys: %d)", ErrNotEmpty, held)
 	}
 	err = p.Begun(ctx)
 	p.begun = err == nil

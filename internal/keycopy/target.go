@@ -143,3 +143,20 @@ func Shares(ctx context.Context, from, to *Side) ([]float64, error) {
 	}
 	return shares, err
 }
+
+// Held is the number of the side's keys, without redfleet's own.
+func (s *Side) Held(ctx context.Context) (int64, error) {
+	for { // a probe can go between the two questions
+		own, err := s.Own(ctx)
+		if err != nil {
+			return 0, err
+		}
+		c, err := s.Count(ctx)
+		if err != nil || own == 0 {
+			return c.Keys, err
+		}
+		if still, err := s.Own(ctx); err != nil || still == own {
+			return c.Keys - own, err
+		}
+	}
+}

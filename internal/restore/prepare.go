@@ -180,7 +180,7 @@ func (r *Restore) part(ctx context.Context, i int) (_ *loaded, err error) {
 
 func (r *Restore) check(ctx context.Context) (err error) {
 	p := Plan{Source: r.Source, At: r.At}
-	if p.Held, err = held(ctx, r.target); err != nil {
+	if p.Held, err = r.target.Held(ctx); err != nil {
 		return err
 	}
 	if p.Unfinished, err = r.target.Marked(ctx); err != nil {
@@ -203,7 +203,7 @@ func (r *Restore) check(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
-		keys, err := held(ctx, l.Side)
+		keys, err := l.Held(ctx)
 		if err != nil {
 			return err
 		}
@@ -237,23 +237,6 @@ func (r *Restore) check(ctx context.Context) (err error) {
 	}
 	r.Plan = p
 	return roomy(rooms, needs)
-}
-
-// held is the number of a side's keys, without redfleet's own.
-func held(ctx context.Context, side *keycopy.Side) (int64, error) {
-	for { // a probe can go between the two questions
-		own, err := side.Own(ctx)
-		if err != nil {
-			return 0, err
-		}
-		c, err := side.Count(ctx)
-		if err != nil || own == 0 {
-			return c.Keys, err
-		}
-		if still, err := side.Own(ctx); err != nil || still == own {
-			return c.Keys - own, err
-		}
-	}
 }
 
 // roomy wants a twentieth to spare, since no two servers take quite the same memory for the same keys.

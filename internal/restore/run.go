@@ -44,7 +44,7 @@ func (r *Restore) Run(ctx context.Context, overwrite bool) (done Result, err err
 	mark := fmt.Sprintf("a restore of %s, begun at %s", r.Source, time.Now().UTC().Format(time.RFC3339))
 	err = r.despiteFailovers(ctx, func(ctx context.Context) error {
 		if !began && !overwrite {
-			now, err := held(ctx, r.target)
+			now, err := r.target.Held(ctx)
 			if err != nil {
 				return err
 			}
@@ -68,7 +68,7 @@ func (r *Restore) Run(ctx context.Context, overwrite bool) (done Result, err err
 			if err := r.target.Mark(ctx, ""); err != nil {
 				return err
 			}
-			done.Keys, err = held(ctx, r.target)
+			done.Keys, err = r.target.Held(ctx)
 			return errors.Join(err, r.target.Settle(ctx))
 		})
 	})
