@@ -32,11 +32,8 @@ func (s *Side) Marked(ctx context.Context) (string, error) {
 	return text(reply), err
 }
 
-// Clear removes all keys and functions. It returns once their memory is free.
-func (s *Side) Clear(ctx context.Context) error { return s.ClearMarked(ctx, "") }
-
-// ClearMarked is Clear, and Mark in the same breath.
-func (s *Side) ClearMarked(ctx context.Context, mark string) error {
+// Clear removes all keys and functions, and leaves a mark in the same breath. It returns once their memory is free.
+func (s *Side) Clear(ctx context.Context, mark string) error {
 	err := s.each(ctx, func(ctx context.Context, sh *shard) error {
 		commands := []command{{"FLUSHALL", "ASYNC"}, {"FUNCTION", "FLUSH"}}
 		if sh == s.of(markKey) && mark != "" {
@@ -145,4 +142,21 @@ func Shares(ctx context.Context, from, to *Side) ([]float64, error) {
 		shares[i] = float64(bytes[sh]) / float64(total)
 	}
 	return shares, err
+}
+
+// Held is the number of the side's keys, without redfleet's own.
+func (s *Side) Held(ctx context.Context) (int64, error) {
+	for { // a probe can go between the two questions
+		own, err := s.Own(ctx)
+		if err != nil {
+			return 0, err
+		}
+		c, err := s.Count(ctx)
+		if err != nil || own == 0 {
+			return c.Keys, err
+		}
+		if still, err := s.Own(ctx); err != nil || still == own {
+			return c.Keys - own, err
+		}
+	}
 }
