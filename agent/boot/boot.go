@@ -24,6 +24,7 @@ import (
 	"github.com/redfleet/redfleet/internal/engine"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/site"
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
@@ -78,6 +79,9 @@ func (s Start) String() string {
 	if s.Follow != (fleet.Addr{}) {
 		role = "as a replica of " + s.Follow.String()
 	}
+	if s.Follow == site.Nowhere() {
+		role = "as a replica of nobody"
+	}
 	return fmt.Sprintf("starts %s, by the rule %s: %s", role, s.Rule, s.Reason)
 }
 
@@ -92,7 +96,7 @@ func Fence(ctx context.Context, o Options) (Start, error) {
 	}
 	effects := effect.New(o.Hook)
 	observer := observe.New(o.Config.DataDir, m.store, down{}, time.Now)
-	observer.DownSince = m.downSince
+	observer.DownSince, observer.Patient = m.downSince, true
 	observer.Address, observer.Hostname = o.Config.Address, o.Config.AnnounceHostname
 	if o.Network != nil {
 		observer.Network = o.Network

@@ -59,6 +59,7 @@ func (g *group) masterOf(i *health.Instance) *health.Instance {
 
 func (g *group) unserved() []Trouble {
 	switch {
+	case g.a.Site != nil && g.a.Site.State.Follows(): // a standby is meant to have none
 	case g.a.Topology != fleet.Cluster && g.a.Master == nil:
 		return g.whole(NoMaster)
 	case g.a.Topology == fleet.Cluster && (g.a.State == fleet.GroupDown || len(health.Live(g.now.Servers)) == 0):

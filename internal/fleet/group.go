@@ -53,6 +53,8 @@ type Group struct {
 	Settings *Settings `json:"settings,omitempty"`
 	// Backups is what the lease holder last found in the store that the spec names.
 	Backups *Backups `json:"backups,omitempty"`
+	// Site is where a promotion or a demotion has brought it; World.Site says where it stands.
+	Site Site `json:"site,omitzero"`
 }
 
 // Settings are the directives of a group that serves, as they were last changed.

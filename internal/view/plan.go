@@ -3,6 +3,7 @@ package view
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/jedib0t/go-pretty/v6/table"
@@ -16,6 +17,9 @@ func Plan(w io.Writer, fleetName string, p change.Plan, initial map[string]strin
 	t := newTable(s, "group", "topology", "nodes", "sentinels", "password", "begins with")
 	for _, g := range p.Make {
 		begin := "elected"
+		if g.Site != nil && g.Site.Standby {
+			begin = "no master: a standby"
+		}
 		if n := initial[g.Name]; n != "" {
 			begin = n
 		} else if g.Prefer != "" {
@@ -66,9 +70,9 @@ func Plan(w io.Writer, fleetName string, p change.Plan, initial map[string]strin
 	return waitingFor(w, p.Missing, s)
 }
 
-// reshaped words how the members of a group change, and its sentinels' settings.
+// reshaped words how the members of a group change, its sentinels' settings, and its backups.
 func reshaped(p change.Plan, group string) (changes []string) {
-	for _, l := range p.ScaleLines(group) {
+	for _, l := range slices.Concat(p.BackupLines(group), p.ScaleLines(group)) {
 		changes = append(changes, l.Change())
 	}
 	for _, r := range p.Reshape {

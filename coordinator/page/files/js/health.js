@@ -2,7 +2,7 @@
 
 const tones = ['bad', 'warn', 'busy', 'idle', 'good'];
 
-export const groupTone = (g) => ({ serving: 'good', degraded: 'warn', down: 'bad' })[g.state] ?? 'busy';
+export const groupTone = (g) => ({ serving: 'good', standby: 'good', degraded: 'warn', down: 'bad' })[g.state] ?? 'busy';
 
 export function nodeHealth(n) {
   if (!n.ok) return { tone: 'bad', word: 'failing' };

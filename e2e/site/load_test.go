@@ -1,0 +1,197 @@
+//go:build long
+
+package site
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"net"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/internal/resp"
+)
+
+// way passes bytes between the sites. While it is cut they vanish, and nobody is told.
+type way struct {
+	cut  atomic.Bool
+	mu   sync.Mutex
+	open []io.Closer
+	wg   sync.WaitGroup
+}
+
+func (w *way) keep(c io.Closer) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.open = append(w.open, c)
+}
+
+func (w *way) lead(t *testing.T, from, to string) {
+	l, err := net.Listen("tcp", from)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.keep(l)
+	w.wg.Go(func() {
+		for {
+			in, err := l.Accept()
+			if err != nil {
+				return
+			}
+			out, err := net.Dial("tcp", to)
+			if err != nil {
+				_ = in.Close()
+				continue
+			}
+			w.keep(in)
+			w.wg.Go(func() { w.pass(in, out) })
+			w.wg.Go(func() { w.pass(out, in) })
+		}
+	})
+}
+
+// pass ends a connection that has lost bytes once the way is back.
+func (w *way) pass(from, to net.Conn) {
+	defer from.Close()
+	defer to.Close()
+	b, lost := make([]byte, 32<<10), false
+	for {
+		n, err := from.Read(b)
+		cut := w.cut.Load()
+		if lost = lost || cut; err != nil || lost && !cut {
+			return
+		}
+		if !lost {
+			_, _ = to.Write(b[:n])
+		}
+	}
+}
+
+func (w *way) close() {
+	w.mu.Lock()
+	for _, c := range w.open {
+		_ = c.Close()
+	}
+	w.mu.Unlock()
+	w.wg.Wait()
+}
+
+// write is one that was acknowledged, with the offset at which it ends.
+type write struct {
+	key    string
+	offset int64
+	at     time.Time
+}
+
+// load writes a new key to every server of some sites, again and again: whichever takes it, it counts.
+type load struct {
+	mu     sync.Mutex
+	writes []write
+	stop   func() []write
+}
+
+var keyNumber atomic.Int64
+
+func (p *pair) load(at ...*place) *load {
+	l, done := &load{}, make(chan struct{})
+	var wg sync.WaitGroup
+	for _, s := range at {
+		for _, n := range s.all() {
+			wg.Go(func() {
+				for pause := time.Duration(0); ; pause = 20 * time.Millisecond {
+					select {
+					case <-done:
+						return
+					case <-time.After(pause):
+						l.session(s.addr(n).String(), done)
+					}
+				}
+			})
+		}
+	}
+	l.stop = sync.OnceValue(func() []write { close(done); wg.Wait(); return l.writes })
+	p.t.Cleanup(func() { l.stop() })
+	return l
+}
+
+var offsetIn = regexp.MustCompile(`master_repl_offset:(\d+)`)
+
+// session sends each write with an INFO behind it, so that nothing comes between the two.
+func (l *load) session(addr string, done <-chan struct{}) {
+	conn, err := net.Dial("tcp", addr)
+	if err != nil {
+		return
+	}
+	defer conn.Close()
+	_, _ = conn.Write(resp.Command("AUTH", password))
+	in := bufio.NewReader(conn)
+	line := func() string { text, _ := in.ReadString('\n'); return strings.TrimSpace(text) }
+	for line(); ; {
+		key := fmt.Sprintf("w:%d:", keyNumber.Add(1))
+		_, _ = conn.Write(slices.Concat(resp.Command("SET", key, "value"), resp.Command("INFO", "replication")))
+		if line() != "+OK" {
+			return
+		}
+		size, _ := strconv.Atoi(strings.TrimPrefix(line(), "$"))
+		info := make([]byte, size+2)
+		_, _ = io.ReadFull(in, info)
+		w := write{key: key, offset: 1 << 62, at: time.Now()} // where its server ended between the two
+		if m := offsetIn.FindSubmatch(info); m != nil {
+			w.offset, _ = strconv.ParseInt(string(m[1]), 10, 64)
+		}
+		l.mu.Lock()
+		l.writes = append(l.writes, w)
+		l.mu.Unlock()
+		select {
+		case <-done:
+			return
+		case <-time.After(time.Millisecond):
+		}
+	}
+}
+
+// more waits for so many more writes.
+func (p *pair) more(l *load, n int) {
+	p.t.Helper()
+	count := func() int { l.mu.Lock(); defer l.mu.Unlock(); return len(l.writes) }
+	want := count() + n
+	p.until("writes are taken", func() bool { return count() >= want })
+}
+
+// lacks are the writes that a server does not have.
+func (s *place) lacks(n int, writes []write) (lost []write) {
+	s.t.Helper()
+	c := goredis.NewClient(&goredis.Options{Addr: s.addr(n).String(), Password: password, Protocol: 2, DisableIdentity: true})
+	defer c.Close()
+	keys, err := c.Keys(s.t.Context(), "*").Result()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	slices.Sort(keys)
+	if i := slices.IndexFunc(keys, func(key string) bool { return !strings.HasPrefix(key, "w:") }); i >= 0 {
+		s.t.Errorf("%s holds the key %q, which no client wrote", s.name, keys[i])
+	}
+	return slices.DeleteFunc(slices.Clone(writes), func(w write) bool { _, has := slices.BinarySearch(keys, w.key); return has })
+}
+
+// beyond counts the writes that an announced offset leaves out.
+func beyond(writes []write, offset int64) int {
+	return len(slices.DeleteFunc(slices.Clone(writes), func(w write) bool { return w.offset <= offset }))
+}
+
+// pause is the longest time without a write.
+func pause(writes []write) (most time.Duration) {
+	for i := 1; i < len(writes); i++ {
+		most = max(most, writes[i].at.Sub(writes[i-1].at))
+	}
+	return most
+}
