@@ -261,6 +261,12 @@ func TestSettleNotices(t *testing.T) {
 		if err = errors.Join(err, to.Settle(t.Context())); err == nil || !strings.Contains(err.Error(), "evicted") {
 			t.Error(err)
 		}
+		a.Do("FLUSHALL")
+		a.Do("SET", "k", 1)
+		if err := to.Clear(t.Context(), "half"); err != nil {
+			t.Fatal(err)
+		}
+		copyAll(t, a.side(t), to) // what was evicted before it was cleared does not count
 	})
 }
 

@@ -41,7 +41,8 @@ func (sh *shard) unchanged(ctx context.Context) (info, error) {
 	if now["role"] != "master" || now["master_replid"] != sh.began["master_replid"] {
 		return nil, fmt.Errorf("%w: %s has not been master all the time", ErrChanged, sh.server)
 	}
-	if evicted := now.number("evicted_keys") - sh.began.number("evicted_keys"); evicted > 0 {
+	// What a full cache evicts before anything is copied to it is its own.
+	if evicted := now.number("evicted_keys") - sh.evicted.Load(); evicted > 0 && sh.pace.bytes.Load() > 0 {
 		return nil, fmt.Errorf("%s has evicted %d keys meanwhile: its maxmemory of %s is too small for the data", sh.server, evicted, now["maxmemory_human"])
 	}
 	return now, nil

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
@@ -88,6 +89,8 @@ type shard struct {
 	// absolute: it has PEXPIRETIME.
 	absolute bool
 	pace     pace
+	// evicted is its counter of evicted keys when it was opened or cleared.
+	evicted atomic.Int64
 }
 
 // Open connects, and notes what each server is now. The side is closed when ctx ends: no call then waits for a server.
@@ -112,6 +115,7 @@ func Open(ctx context.Context, shards ...Shard) (*Side, error) {
 		if sh.began, err = sh.info(ctx); err != nil {
 			return err
 		}
+		sh.evicted.Store(sh.began.number("evicted_keys"))
 		replies, err := sh.pipeline(ctx, 0, command{"PEXPIRETIME", sh.ownKey("probe")})
 		if err != nil {
 			return err

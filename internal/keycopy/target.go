@@ -51,6 +51,7 @@ func (s *Side) Clear(ctx context.Context, mark string) error {
 		for {
 			now, err := sh.info(ctx)
 			if err != nil || now.number("lazyfree_pending_objects") == 0 {
+				sh.evicted.Store(now.number("evicted_keys"))
 				return err
 			}
 			time.Sleep(settleEvery)
