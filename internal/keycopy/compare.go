@@ -84,26 +84,21 @@ func Compare(ctx context.Context, a, b *Side) (Diff, error) {
 	if err != nil {
 		return d, err
 	}
-	extra, err := gather(ctx, b.all, a, batch.extra)
+	extra, err := gather(ctx, b, a, batch.extra)
 	d.Add(extra)
 	return d, err
 }
 
 // Within looks for each key of a in b. It passes over those of slots that b has no shard for.
 func Within(ctx context.Context, a, b *Side) (Diff, error) {
-	return gather(ctx, a.all, b, batch.compare)
-}
-
-// CompareKeys compares some keys. One that is on neither side is not counted.
-func CompareKeys(ctx context.Context, a, b *Side, keys []Key) (Diff, error) {
-	return gather(ctx, a.listed(keys), b, batch.compare)
+	return gather(ctx, a, b, batch.compare)
 }
 
 // gather splits each batch by the other side's shards, and adds up what look finds.
-func gather(ctx context.Context, w walk, other *Side, look func(batch, context.Context, *shard) (Diff, error)) (all Diff, err error) {
+func gather(ctx context.Context, side, other *Side, look func(batch, context.Context, *shard) (Diff, error)) (all Diff, err error) {
 	var mu sync.Mutex
 	served := func(ctx context.Context, take func(batch) error) error {
-		return w(ctx, func(b batch) error {
+		return side.all(ctx, func(b batch) error {
 			b.names = slices.DeleteFunc(b.names, func(name string) bool { return other.of(name) == nil })
 			return take(b)
 		})
