@@ -70,7 +70,7 @@ func (a *application) agreed(p change.Plan) error {
 		}
 	}
 	for _, l := range p.BackupLines("") {
-		if l.Reason == change.RemovesBackups {
+		if strings.HasPrefix(l.Reason, change.RemovesBackups) {
 			risky = true
 			fmt.Fprintf(a.ask, "Group %s: %s (%s).\n", l.Group, l.Change(), l.Reason)
 		}

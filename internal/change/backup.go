@@ -6,7 +6,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// RemovesBackups is the reason of a line that apply asks about.
+// RemovesBackups begins the reason of a line that apply asks about.
 const RemovesBackups = "backups that keep and keep_for do not cover are removed at once"
 
 // onBackup notes changes of the backups, which the coordinator reads from the spec: they need no operation. It gives next without them.
@@ -16,10 +16,11 @@ func (p *Plan) onBackup(old, next fleet.GroupSpec) fleet.GroupSpec {
 		switch {
 		case next.Backup.To == "":
 			l.Reason = "no more backups are made; those in the store stay"
-		case l.Key == "backup.to" && l.From != "":
-			l.Reason = "the backups in the old store stay there, and no longer count"
 		case removes(l.Key, old.Backup, next.Backup):
 			l.Reason = RemovesBackups
+		}
+		if l.Key == "backup.to" && l.From != "" && next.Backup.To != "" {
+			l.Reason += "; those in the old store stay there, and no longer count"
 		}
 		p.policies, p.Restated = append(p.policies, l), true
 	}
@@ -39,10 +40,12 @@ func (p Plan) BackupLines(group string) (lines []Line) {
 
 // removes: by this key less is kept than before, or retention begins.
 func removes(key string, old, next fleet.BackupSpec) bool {
-	if old.To != next.To || next.Interval() == 0 {
+	switch {
+	case next.Interval() == 0:
 		return false
-	}
-	if old.Interval() == 0 {
+	case old.To != next.To: // it can hold backups that commands have made
+		return key == "backup.to"
+	case old.Interval() == 0:
 		return key == "backup.every" || key == "backup.at"
 	}
 	count, age := old.Retention()

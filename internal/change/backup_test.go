@@ -19,7 +19,7 @@ func TestBackupsChangeTheSpecAlone(t *testing.T) {
 		was:                               "",
 		{To: "/a", Every: every, Keep: 8}: `backup.keep: not set → 8 live: the coordinator goes by it`,
 		{To: "/a", Every: every, Keep: 6}: `backup.keep: not set → 6 live: ` + RemovesBackups,
-		{To: "/b", Every: every}:          `backup.to: "/a" → "/b" live: the backups in the old store stay`,
+		{To: "/b", Every: every}:          `backup.to: "/a" → "/b" live: ` + RemovesBackups + "; those in the old store stay",
 		{}:                                `backup.every: "1h" → not set live: no more backups`,
 	} {
 		for _, phase := range []fleet.Phase{fleet.PhaseServing, fleet.PhaseStarting} {

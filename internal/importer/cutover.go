@@ -15,6 +15,8 @@ import (
 // errRefused: the source takes writes as before, and the import can go on.
 var errRefused = errors.New("not cut over")
 
+const stopWriters = "stop its writers yourself, and cut over with --writers-stopped"
+
 const (
 	// mostRounds are made to come close to the source before its writes are held.
 	mostRounds = 20
@@ -23,13 +25,25 @@ const (
 )
 
 // cutOver leaves, wherever it is cut, a source that takes writes or a group that has them all.
-func (p *pass) cutOver(ctx context.Context, how CutOver) error {
-	if err := p.near(ctx, how.Pause/4); err != nil {
+func (p *pass) cutOver(ctx context.Context, how CutOver) (err error) {
+	switch err = p.near(ctx, how.Pause/4); {
+	case err != nil:
+	case how.WritersStopped:
+		err = p.afterWriters(ctx)
+	default:
+		err = p.underWriters(ctx, how.Pause)
+	}
+	if err != nil {
 		return err
 	}
-	if how.WritersStopped {
-		return p.afterWriters(ctx)
+	// From here on nothing may have it begin anew.
+	if err := p.to.Mark(context.WithoutCancel(ctx), ""); err != nil {
+		p.result.Warnings = append(p.result.Warnings, "the group keeps the key redfleet:copy:unfinished, which you can delete: "+err.Error())
 	}
+	return nil
+}
+
+func (p *pass) underWriters(ctx context.Context, pause time.Duration) error {
 	was := make([]map[string]string, len(p.sources))
 	for i, s := range p.sources {
 		var err error
@@ -38,7 +52,7 @@ func (p *pass) cutOver(ctx context.Context, how CutOver) error {
 		}
 	}
 	began := time.Now()
-	err := p.held(ctx, how.Pause, was)
+	err := p.held(ctx, pause, was)
 	// Not with the caller's context: clients wait.
 	_ = p.effects.Do(context.WithoutCancel(ctx), LabelResume, func(ctx context.Context) error {
 		for _, s := range p.sources {
@@ -81,7 +95,7 @@ func (p *pass) held(ctx context.Context, pause time.Duration, was []map[string]s
 	err := p.effects.Do(ctx, LabelPause, func(ctx context.Context) error {
 		for _, s := range p.sources {
 			if err := s.server.PauseWrites(ctx, pause); err != nil && !passes(err) {
-				return fmt.Errorf("%w: the source's writes cannot be held (%v); stop its writers yourself, and cut over with --writers-stopped", errRefused, err) //nolint:errorlint // its class is another
+				return fmt.Errorf("%w: the source's writes cannot be held (%v); %s", errRefused, err, stopWriters) //nolint:errorlint // its class is another
 			} else if err != nil {
 				return err
 			}
@@ -144,21 +158,34 @@ func (p *pass) fenceReplicas(ctx context.Context) {
 
 // afterWriters is the cut-over of a source that cannot be told anything.
 func (p *pass) afterWriters(ctx context.Context) error {
-	if _, err := p.round(ctx, false); err != nil {
+	before, err := p.writes(ctx)
+	if err == nil {
+		err = sleep(ctx, quiet)
+	}
+	if err != nil {
 		return err
 	}
-	if err := sleep(ctx, quiet); err != nil {
+	copied := p.effects.Do(ctx, LabelLast, p.last)
+	if after, err := p.writes(ctx); err != nil {
 		return err
+	} else if !slices.Equal(before, after) {
+		return fmt.Errorf("%w: the source is still written to; stop all its writers first", errRefused)
 	}
-	before := p.result.Again // a key that has expired is told too, and is not copied
-	if _, err := p.round(ctx, false); err != nil {
-		return err
+	if copied == nil {
+		p.result.Warnings = append(p.result.Warnings, "the source still takes writes, and none of them is carried over any more")
 	}
-	if written := p.result.Again - before; written > 0 {
-		return fmt.Errorf("%w: %d keys of the source were written within %s; stop all its writers first", errRefused, written, quiet)
+	return copied
+}
+
+func (p *pass) writes(ctx context.Context) (all []string, _ error) {
+	for _, s := range p.sources {
+		own, err := s.writes(ctx)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, own)
 	}
-	p.result.Warnings = append(p.result.Warnings, "the source still takes writes, and none of them is carried over any more")
-	return p.effects.Do(ctx, LabelLast, p.last)
+	return all, nil
 }
 
 // errCounts: the sides differ though nothing changes at the source.
@@ -180,6 +207,7 @@ func (p *pass) last(ctx context.Context) error {
 		return err
 	}
 	here, err := p.to.Count(ctx)
+	here.Keys-- // the mark
 	// A key that has expired is counted until its server removes it.
 	if want, has := there.Keys-there.Expiring, here.Keys-here.Expiring; err == nil && want != has {
 		return fmt.Errorf("%w: it has %d keys without an expiry, and the source %d; keep clients away from it until the cut-over", errCounts, has, want)

@@ -9,6 +9,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/effect"
@@ -84,6 +85,7 @@ const (
 // Run returns when it has cut over. After an error the source is as it was, and the group may hold a part of the keys.
 func Run(ctx context.Context, o Options) (Result, error) {
 	i := &importer{Options: o, id: rand.Text(), effects: effect.New(o.Hook), result: Result{From: o.From.String(), Fenced: []string{}, Warnings: []string{}}}
+	i.mark = fmt.Sprintf("an import from %s, begun at %s", o.From, time.Now().UTC().Format(time.RFC3339Nano))
 	for wellAt, told := time.Now(), ""; ; {
 		p, err := i.open(ctx)
 		if err == nil {
@@ -113,8 +115,8 @@ type importer struct {
 	Options
 	effects effect.Runner
 	result  Result
-	// id claims the group.
-	id string
+	// id claims the group, and mark stands there until the cut-over.
+	id, mark string
 	// begun: the keys in the group are this import's.
 	begun bool
 	// known are the source's servers as they were last found, for the case that the one that was named is gone.

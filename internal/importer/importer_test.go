@@ -159,6 +159,10 @@ func TestWhatTheSourceDoesNotTell(t *testing.T) {
 		t.Errorf("the function: %v", err)
 	}
 	refusedWith(t, s.old.Set(t.Context(), "late", 1, 0).Err(), "NOREPLICAS")
+	refusedWith(t, s.old.Eval(t.Context(), "return redis.call('incr', 'late')", nil).Err(), "NOREPLICAS")
+	s.Overwrite = true
+	_, err := Run(t.Context(), s.Options)
+	refusedWith(t, err, "cut over already")
 }
 
 func TestItBeginsAnew(t *testing.T) {
@@ -205,6 +209,8 @@ func TestImportIsCut(t *testing.T) {
 					if _, err := Run(t.Context(), s.Options); err != nil {
 						t.Fatal(err)
 					}
+				} else {
+					s.new.Del(t.Context(), "redfleet:copy:unfinished")
 				}
 				last := stop()
 				if has, _ := s.new.Get(t.Context(), "counter").Int64(); has != last {
@@ -214,6 +220,66 @@ func TestImportIsCut(t *testing.T) {
 			})
 		}
 	}
+}
+
+// TestAnImportThatSlept: meanwhile the group was filled by another, and is in use.
+func TestAnImportThatSlept(t *testing.T) {
+	t.Parallel()
+	s := newScene(t)
+	s.Overwrite = true
+	s.Progress = func(line string) {
+		if strings.HasPrefix(line, "in step") {
+			s.new.FlushAll(t.Context())
+			s.new.Set(t.Context(), "in-use", 1, 0)
+			s.do("CLIENT", "KILL", "TYPE", "normal")
+		}
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	_, err := Run(ctx, s.Options)
+	refusedWith(t, err, "not of this import")
+	if s.new.Exists(t.Context(), "in-use").Val() != 1 {
+		t.Error("it has emptied the group")
+	}
+}
+
+func TestASourceThatEndsIdleConnections(t *testing.T) {
+	t.Parallel()
+	s := newScene(t)
+	s.do("CONFIG", "SET", "timeout", 2)
+	s.CutOver = &usual
+	s.Hook = func(_ context.Context, l effect.Label, at effect.Point) error {
+		if l == LabelCopy && at == effect.After {
+			time.Sleep(3500 * time.Millisecond)
+		}
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if r, err := Run(ctx, s.Options); err != nil || r.Restarts != 0 {
+		t.Errorf("%+v, %v", r, err)
+	}
+}
+
+func TestAWorkerThatOnlyRemovesIsAWriter(t *testing.T) {
+	t.Parallel()
+	s := newScene(t)
+	s.do("SET", "job", 1)
+	s.Hook = func(_ context.Context, l effect.Label, _ effect.Point) error {
+		if l == LabelLast {
+			s.old.Del(t.Context(), "job")
+		}
+		return nil
+	}
+	s.follow()
+	_, err := Ask(t.Context(), s.To, CutOver{Pause: time.Second, WritersStopped: true})
+	refusedWith(t, err, "stop all its writers first")
+}
+
+func TestScriptsOfRedis6AreNotFenced(t *testing.T) {
+	t.Parallel()
+	_, err := (&source{version: "6.2.6"}).fence(t.Context())
+	refusedWith(t, err, "--writers-stopped")
 }
 
 func TestAPauseThatRunsOut(t *testing.T) {

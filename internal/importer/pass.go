@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/keycopy"
@@ -96,11 +97,13 @@ func (p *pass) check(ctx context.Context) error {
 			return fmt.Errorf("%s is this group itself", p.From)
 		}
 	}
-	if p.CutOver != nil && !p.CutOver.WritersStopped {
-		for _, s := range p.sources {
-			if _, err := s.fence(ctx); err != nil {
-				return err
-			}
+	for _, s := range p.sources {
+		err := s.open(ctx)
+		if err == nil && p.CutOver != nil && !p.CutOver.WritersStopped {
+			_, err = s.fence(ctx)
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return keycopy.Check(ctx, p.from, p.to)
@@ -124,30 +127,49 @@ func (p *pass) run(ctx context.Context) error {
 	if err := p.begin(ctx); err != nil {
 		return err
 	}
-	mark := fmt.Sprintf("an import from %s, begun at %s", p.From, time.Now().UTC().Format(time.RFC3339))
-	if err := p.effects.Do(ctx, LabelClear, func(ctx context.Context) error { return p.to.Clear(ctx, mark) }); err != nil {
-		return err
+	stop := p.keepTracking(ctx)
+	err := p.effects.Do(ctx, LabelClear, func(ctx context.Context) error { return p.to.Clear(ctx, p.mark) })
+	if err == nil {
+		err = p.effects.Do(ctx, LabelCopy, p.copyAll)
 	}
-	if err := p.effects.Do(ctx, LabelCopy, p.copyAll); err != nil {
+	if stop(); err != nil {
 		return err
 	}
 	p.copied = true
-	if p.CutOver != nil {
-		return p.cutOver(ctx, *p.CutOver)
+	if p.CutOver == nil {
+		return p.follow(ctx)
 	}
-	return p.follow(ctx)
+	for try := 1; ; try++ {
+		err := p.cutOver(ctx, *p.CutOver)
+		if !errors.Is(err, errRefused) || try == tries {
+			return err
+		}
+		p.Progress(err.Error())
+		if err := sleep(ctx, retry); err != nil {
+			return err
+		}
+	}
 }
 
+// tries is how often an import that nobody waits beside tries its cut-over.
+const tries = 5
+
+// begin says whether the group may be emptied. An import can have slept while another one was cut over.
 func (p *pass) begin(ctx context.Context) error {
-	if p.begun {
-		return nil
-	}
-	held, err := p.to.Held(ctx)
-	if err != nil {
+	mark, err := p.to.Marked(ctx)
+	if err != nil || mark == p.mark {
 		return err
 	}
-	if held > 0 && !p.Overwrite {
+	held, err := p.to.Held(ctx)
+	switch {
+	case err != nil:
+		return err
+	case held > 0 && p.begun:
+		return errors.New("the group has keys that are not of this import any more, and is left as it is")
+	case held > 0 && !p.Overwrite:
 		return fmt.Errorf("%w (keys: %d)", ErrNotEmpty, held)
+	case p.begun:
+		return nil
 	}
 	err = p.Begun(ctx)
 	p.begun = err == nil
@@ -183,7 +205,21 @@ func (p *pass) copyAll(ctx context.Context) error {
 			}
 		}
 	}
-	return p.to.Mark(ctx, "")
+	return nil
+}
+
+// keepTracking speaks to the sources until stop is called: one with a timeout ends a connection that is idle.
+func (p *pass) keepTracking(ctx context.Context) (stop func()) {
+	waiting, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() {
+		for sleep(waiting, retry/2) == nil {
+			for _, s := range p.sources {
+				_ = s.tracker.Sync(ctx) // the first round meets a failure
+			}
+		}
+	})
+	return func() { cancel(); running.Wait() }
 }
 
 // count is the source's, and notes its databases.

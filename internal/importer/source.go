@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/redfleet/redfleet/internal/keycopy"
@@ -19,6 +20,7 @@ type source struct {
 	tracker *redis.Tracker
 	// history is its replication id, and swaps its count of SWAPDB, when the tracking began.
 	history, swaps string
+	version        string
 	streams        map[keycopy.Key]bool
 
 	mu      sync.Mutex
@@ -30,6 +32,7 @@ func track(ctx context.Context, servers shards.Servers, sh shards.Shard) (*sourc
 	info, err := s.server.Info(ctx, "all")
 	if err == nil {
 		s.history, s.swaps = info["master_replid"], redis.FieldsOf(info["cmdstat_swapdb"])["calls"]
+		s.version = info["redis_version"]
 		s.tracker, err = servers.Network.Track(ctx, sh.Master, servers.Password, s.note)
 	}
 	if err != nil {
@@ -101,11 +104,28 @@ const (
 
 // fence reads what a fence would replace, and proves that it can be set.
 func (s *source) fence(ctx context.Context) (was map[string]string, err error) {
+	if strings.HasPrefix(s.version, "6.") {
+		return nil, fmt.Errorf("%w: Redis %s lets scripts write also where it refuses writes; %s", errRefused, s.version, stopWriters)
+	}
 	if was, err = s.server.ConfigGet(ctx, wantsReplicas, replicasLag); err == nil {
 		err = s.server.ConfigSet(ctx, wantsReplicas, was[wantsReplicas])
 	}
 	if err != nil && !passes(err) {
-		err = fmt.Errorf("%w: the source cannot be made to refuse writes (%v); stop its writers yourself, and cut over with --writers-stopped", errRefused, err) //nolint:errorlint // its class is another
+		err = fmt.Errorf("%w: the source cannot be made to refuse writes (%v); %s", errRefused, err, stopWriters) //nolint:errorlint // its class is another
 	}
 	return was, err
+}
+
+// open refuses a source that was cut over: its keys are older than those of the group that took over.
+func (s *source) open(ctx context.Context) error {
+	if now, _ := s.server.ConfigGet(ctx, wantsReplicas); now[wantsReplicas] == tooMany { // a cloud's does not tell
+		return fmt.Errorf("%s was cut over already, so its keys may be old; to import them all the same, first send it: CONFIG SET %s 0", s.Master, wantsReplicas)
+	}
+	return nil
+}
+
+// writes is another text after each write, also one that only removes a key or acknowledges a job, and after a snapshot.
+func (s *source) writes(ctx context.Context) (string, error) {
+	info, err := s.server.Info(ctx, "persistence")
+	return info["rdb_changes_since_last_save"], err
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -69,9 +70,14 @@ func (s Source) in(ctx context.Context, db int, commands ...[]any) ([]any, error
 	}
 	values := make([]any, len(commands))
 	for i, r := range replies[1 : 1+len(commands)] {
-		if values[i] = r.Val(); r.Err() != nil {
-			return nil, s.fail(text(commands[i][0]), r.Err())
+		if values[i] = r.Val(); r.Err() == nil {
+			continue
 		}
+		err := s.fail(text(commands[i][0]), r.Err())
+		if code, _, _ := strings.Cut(r.Err().Error(), " "); code == "ASK" || code == "TRYAGAIN" || code == "CLUSTERDOWN" {
+			err = fmt.Errorf("%w: %w", ErrMoved, err)
+		}
+		return nil, err
 	}
 	return values, nil
 }
