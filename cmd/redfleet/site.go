@@ -14,11 +14,11 @@ import (
 	"github.com/redfleet/redfleet/coordinator/trouble"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/site"
+	twin "github.com/redfleet/redfleet/internal/site"
 	"github.com/redfleet/redfleet/internal/view"
 )
 
-func newSite() *cobra.Command {
+func newSites() *cobra.Command {
 	cmd := family(&cobra.Command{
 		Use:   "site",
 		Short: "Look at a group's two sites, and switch between them",
@@ -61,7 +61,7 @@ type sites struct {
 	world
 	group       string
 	is          fleet.Site
-	own, others site.Servers
+	own, others twin.Servers
 }
 
 // siteAnswersIn has room for a long way.
@@ -79,13 +79,13 @@ func (c *connection) sites(ctx context.Context, group string) (s sites, err erro
 	}
 	s = sites{world: g.world, group: group, is: standing.Site}
 	for _, m := range goal.Servers {
-		s.own = append(s.own, site.Server{Node: m.Node, Addr: m.Addr})
+		s.own = append(s.own, twin.Server{Node: m.Node, Addr: m.Addr})
 	}
 	for _, addr := range (&fleet.InstanceGoal{Site: standing, Servers: goal.Servers}).Others() {
-		s.others = append(s.others, site.Server{Addr: addr})
+		s.others = append(s.others, twin.Server{Addr: addr})
 	}
 	var wg sync.WaitGroup
-	for _, all := range []site.Servers{s.own, s.others} {
+	for _, all := range []twin.Servers{s.own, s.others} {
 		for i, v := range all {
 			wg.Go(func() {
 				client := redis.DialTimeout(v.Addr, g.servers.Password, siteAnswersIn)
@@ -100,8 +100,8 @@ func (c *connection) sites(ctx context.Context, group string) (s sites, err erro
 }
 
 // promotion counts only servers whose agents are heard: no other can be made the master.
-func (s sites) promotion() (site.Promotion, error) {
-	return site.Promote(s.is, s.own.Those(func(v site.Server) bool { return trouble.Heard(s.world.world, v.Node) }), s.others)
+func (s sites) promotion() (twin.Promotion, error) {
+	return twin.Promote(s.is, s.own.Those(func(v twin.Server) bool { return trouble.Heard(s.world.world, v.Node) }), s.others)
 }
 
 func (s sites) document() view.Sites {
@@ -136,7 +136,7 @@ promote or demote would lose now, and changes nothing.`,
 		if p, err := s.promotion(); err == nil {
 			d.Promote = &p
 		}
-		if p, err := site.Demote(s.is, s.own, s.others); err == nil {
+		if p, err := twin.Demote(s.is, s.own, s.others); err == nil {
 			d.Demote = &p
 		}
 		if f.out.json() {

@@ -12,7 +12,7 @@ import (
 	rehearsal "github.com/redfleet/redfleet/coordinator/drill"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/site"
+	twin "github.com/redfleet/redfleet/internal/site"
 )
 
 // siteSwitch is what promote and demote share.
@@ -27,8 +27,8 @@ type siteSwitched struct {
 	Fleet string `json:"fleet"`
 	Group string `json:"group"`
 	// Promote or Demote is what was announced.
-	Promote *site.Promotion `json:"promote,omitempty"`
-	Demote  *site.Demotion  `json:"demote,omitempty"`
+	Promote *twin.Promotion `json:"promote,omitempty"`
+	Demote  *twin.Demotion  `json:"demote,omitempty"`
 	// Operation is empty where none was made.
 	Operation string `json:"operation"`
 	Done      bool   `json:"done"`
@@ -105,7 +105,7 @@ Exit codes: 0 a server follows · 1 refused · 2 not agreed to · 6 not done wit
 		if discard != "" && discard != s.group {
 			return usagef("--discard names %q, and the group is %q; nothing was changed", discard, s.group)
 		}
-		p, err := site.Demote(s.is, s.own, s.others)
+		p, err := twin.Demote(s.is, s.own, s.others)
 		if err != nil {
 			return fmt.Errorf("group %s is not demoted: %w", s.group, err)
 		}
