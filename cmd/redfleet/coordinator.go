@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"os"
-	"path/filepath"
 	"sync"
 
 	"github.com/sirupsen/logrus"
@@ -36,10 +35,8 @@ in Consul and leads, and another takes over when it is gone. Each serves the pag
 			if err != nil {
 				return err
 			}
-			cfg.Backup.SpoolDir = cmp.Or(cfg.Backup.SpoolDir, os.Getenv("CACHE_DIRECTORY"))
-			if cache, err := os.UserCacheDir(); err == nil { // where no unit gives it a folder
-				cfg.Backup.SpoolDir = cmp.Or(cfg.Backup.SpoolDir, filepath.Join(cache, "redfleet", "coordinator-"+cfg.Name))
-			}
+			// Where no unit gives it a folder, as in a lab, that is one where it runs.
+			cfg.Backup.SpoolDir = cmp.Or(cfg.Backup.SpoolDir, os.Getenv("CACHE_DIRECTORY"), "spool")
 			log, err := newLog(cmd.ErrOrStderr(), cfg.LogLevel, cfg.LogFormat, "coordinator", cfg.Name)
 			if err != nil {
 				return err

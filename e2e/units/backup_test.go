@@ -47,7 +47,7 @@ func TestBackupsInTheSandbox(t *testing.T) {
 	until("the store is asked", func(b fleet.BackupStatus) bool { return strings.Contains(b.Error, "connection refused") })
 
 	const folder = "[group.backup]\nto = \"/mnt/backups/redfleet\"\n"
-	if r := f.Redfleet(ctx, t, f.Node(t, f.Leader(ctx, t, f.Nodes[0])), "backup", machinetest.GroupName, "--to", "/mnt/backups/redfleet"); r.Code != 0 {
+	if r := f.Redfleet(ctx, t, f.Node(t, f.Leader(ctx, t, f.Nodes[0])), "backup", machinetest.GroupName, "--to", "/mnt/backups/redfleet", "--spool", "/root/spool"); r.Code != 0 {
 		t.Fatal(r.Stdout, r.Stderr)
 	}
 	made := time.Now()

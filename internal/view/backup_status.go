@@ -17,7 +17,7 @@ func backupStatus(b fleet.BackupStatus, s Style) string {
 	case b.Since.IsZero():
 		said = append(said, "no coordinator has looked into the store yet")
 	case b.Last == nil:
-		said = append(said, "none yet")
+		said = append(said, "none known")
 	case b.Proven == nil:
 		said = append(said, "last "+ago(b.Last.At), "none proven")
 	case b.Proven.ID == b.Last.ID:
