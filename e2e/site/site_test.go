@@ -1,0 +1,324 @@
+//go:build long
+
+package site
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/agent/boot"
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/site"
+)
+
+// TestSiteLostLong: a site is lost under load, the other is promoted, the old one comes back and is demoted, and all goes home again.
+func TestSiteLostLong(t *testing.T) {
+	t.Parallel()
+	p := newPair(t, 3, withSentinels, nil)
+	home, away := p.home, p.away
+	p.fullSyncs(home)
+	l := p.load(home, away)
+	p.more(l, 200)
+	away.apply()
+	away.is(fleet.SiteStandby)
+	if crossed := p.fullSyncs(home); crossed != 1 {
+		t.Errorf("the data crossed %d times, want once", crossed)
+	}
+	p.step("follows", p.behind(l), 0, 2, "")
+	p.standbyRefuses()
+
+	// The very replica that the standby follows becomes the master, and then the standby loses its first node.
+	l = p.load(home, away)
+	upstream := slices.IndexFunc(home.all(), func(n int) bool { return home.outside(n) == away.ask(1).Follows.String() }) + 1
+	if upstream == home.master() {
+		t.Errorf("the standby follows the master")
+	}
+	p.promotedByHand(upstream)
+	p.step("failover-at-home", p.behind(l), 0, 0, "")
+	l = p.load(home, away)
+	away.kill(1)
+	p.more(l, 200)
+	writes := l.stop()
+	p.inStep(home, away, 2, 3)
+	p.step("standby-loses-a-node", len(away.lacks(3, writes)), 0, 0, "")
+	away.start(1)
+	p.inStep(home, away, 1, 2, 3)
+	p.until("the data crosses once again", func() bool { return away.ask(2).Follows == away.addr(1) && away.ask(3).Follows == away.addr(1) })
+	p.fullSyncs(home) // an append-only file tells no history
+	p.fullSyncs(away)
+
+	l = p.load(home)
+	p.more(l, 300)
+	p.way.cut.Store(true)
+	p.more(l, 300)
+	old := home.master()
+	home.kill(home.all()...)
+	writes = l.stop()
+	away.says(false, "--accept-loss", "site", "promote", "main", "--yes")
+	began := time.Now()
+	said := away.switches("promote", "--accept-loss").Promote
+	took := time.Since(began)
+	away.is(fleet.SiteActive)
+	lost := away.lacks(away.master(), writes)
+	p.step("lost-and-promoted", len(lost), beyond(writes, said.Offset), 0, fmt.Sprintf("written=%d promote_s=%.1f", len(writes), took.Seconds()))
+	if len(lost) < 299 || said.Planned || said.HeardS == nil {
+		t.Errorf("%d writes are lost of the 300 that could not cross, after: %s", len(lost), said.Says)
+	}
+
+	p.way.cut.Store(false)
+	l, stray := p.load(away), p.load(home)
+	// Under systemd the boot fence is the first to ask, without agent and Consul.
+	if start, err := boot.Fence(t.Context(), boot.Options{Config: home.AgentConfig(old), Instance: "redis-main-6379"}); err != nil || start.Follow != site.Nowhere() {
+		t.Errorf("the old master %s, %v", start, err)
+	}
+	home.start(home.all()...)
+	home.is(fleet.SiteFenced)
+	p.until("home's servers are back", func() bool {
+		return !slices.ContainsFunc(home.all(), func(n int) bool { return !home.ask(n).Parked() || home.ask(n).Loading })
+	})
+	home.says(true, "redfleet site demote main", "site", "status", "main")
+	p.step("old-site-back", len(stray.stop()), 0, 0, "")
+	home.says(false, "--discard main", "site", "demote", "main", "--yes")
+	home.switches("demote", "--discard", "main")
+	home.is(fleet.SiteStandby)
+	writes = l.stop()
+	p.inStep(away, home, home.all()...)
+	home.kept(old, lost)
+	p.step("demoted", len(home.lacks(old, writes)), 0, 3, fmt.Sprintf("kept_in_a_file=%d", len(lost)))
+
+	p.planned("home-again", away, home)
+	home.says(false, "active site already", "site", "promote", "main", "--yes")
+	home.says(false, "promote the other site first", "site", "demote", "main", "--yes")
+
+	// Its new sentinels do their work.
+	home.kill(home.master())
+	p.until("a failover at home", func() bool { return home.master() > 0 })
+	l = p.load(home, away)
+	p.more(l, 100)
+	p.step("crash-at-home", p.behind(l), 0, 3, "")
+}
+
+// behind ends a load, and counts what the standby lacks of it once it is in step.
+func (p *pair) behind(l *load) (lost int) {
+	p.t.Helper()
+	writes := l.stop()
+	p.inStep(p.home, p.away, p.away.all()...)
+	for _, n := range p.away.all() {
+		lost = max(lost, len(p.away.lacks(n, writes)))
+	}
+	return lost
+}
+
+// promotedByHand keeps the standby on its upstream while that is the master and the sentinels look at it.
+func (p *pair) promotedByHand(upstream int) {
+	p.away.stopAgents(1)
+	p.home.run("failover", "main", "--to", fmt.Sprintf("n%d", upstream), "--yes")
+	p.inStep(p.home, p.away, 1)
+	linked := time.Now()
+	for _, n := range p.home.all() {
+		c := redis.DialSentinel(fleet.Addr{Host: p.home.Host(n), Port: 26379}, password)
+		p.until("a sentinel reads the master's replicas", func() bool {
+			m, err := c.Master(p.t.Context(), "main")
+			return err == nil && m.InfoAge < time.Since(linked)
+		})
+		if replicas, err := c.Replicas(p.t.Context(), "main"); err != nil || len(replicas) != 2 {
+			p.t.Errorf("a sentinel at home knows %+v, %v", replicas, err)
+		}
+		_ = c.Close()
+	}
+	p.home.is(fleet.SiteActive)
+	p.away.start(1)
+	p.until("the standby leaves the master", func() bool { s := p.away.ask(1); return s.Link && s.Follows.String() != p.home.outside(upstream) })
+}
+
+// standbyRefuses tries what needs a master, and what does not.
+func (p *pair) standbyRefuses() {
+	s := p.away
+	s.says(true, "standby it follows the other site", "status")
+	s.says(true, "site", "verify")
+	s.says(true, "Nothing is lost", "site", "status", "main")
+	for _, verb := range []string{"failover main --yes", "restart main --yes", "drain n1", "node remove n3 --yes"} {
+		s.says(false, "not the active site", strings.Fields(verb)...)
+	}
+	s.says(false, "at both", "credentials", "rotate", "main", "--yes")
+	s.says(true, "", "drain", "n1", "--skip", "main")
+	s.says(true, "", "undrain", "n1", "--deadline", "10s")
+	w, err := s.World(p.t.Context())
+	if err != nil || len(w.Services) != 3 || slices.ContainsFunc(w.Services, func(e fleet.ServiceEntry) bool { return !slices.Equal(e.Tags, []string{"replica"}) }) {
+		p.t.Errorf("the standby's Consul has %+v, %v", w.Services, err)
+	}
+}
+
+// kept: a node has a file with writes.
+func (s *place) kept(n int, writes []write) {
+	s.t.Helper()
+	b, err := os.ReadFile(filepath.Join(s.AgentConfig(n).DataDir, "redis-main-6379", "kept-1.rdb"))
+	if err != nil || slices.ContainsFunc(writes, func(w write) bool { return !bytes.Contains(b, []byte(w.key)) }) {
+		s.t.Errorf("what only n%d at %s had is not kept: %v", n, s.name, err)
+	}
+}
+
+// planned switches under a load on both sites, and has the old one follow.
+func (p *pair) planned(name string, from, to *place) {
+	p.t.Helper()
+	l := p.load(from, to)
+	p.more(l, 200)
+	if said := to.switches("promote").Promote; !said.Planned {
+		p.t.Errorf("it was announced so: %s", said.Says)
+	}
+	to.is(fleet.SiteActive)
+	p.more(l, 200)
+	from.is(fleet.SiteFenced)
+	if said := from.switches("demote").Demote; said.Discards {
+		p.t.Errorf("it was announced so: %s", said.Says)
+	}
+	from.is(fleet.SiteStandby)
+	writes := l.stop()
+	p.inStep(to, from, from.all()...)
+	p.step(name, len(from.lacks(1, writes))+len(to.lacks(to.master(), writes)), 0, 0, fmt.Sprintf("written=%d pause_s=%.1f", len(writes), pause(writes).Seconds()))
+}
+
+// TestSitePartitionLong: both sites live and take writes, and the old one has no agent when they meet again. Each effect of
+// the sites fails once, after it was done.
+func TestSitePartitionLong(t *testing.T) {
+	t.Parallel()
+	var cut sync.Map
+	hook := func(_ context.Context, l effect.Label, at effect.Point) error {
+		if at == effect.Before || !slices.Contains(apply.SiteLabels(), l) {
+			return nil
+		}
+		if _, before := cut.LoadOrStore(l, true); before {
+			return nil
+		}
+		return errors.New("cut")
+	}
+	p := newPair(t, 3, withSentinels, hook)
+	home, away := p.home, p.away
+	away.apply()
+	l := p.load(home)
+	p.more(l, 200)
+	p.inStep(home, away, away.all()...)
+	p.way.cut.Store(true)
+	p.more(l, 200)
+	away.WaitFor(patience, "the link is missed", func(a fleet.Assessment) bool { return a.State == fleet.GroupDegraded && a.Site.Link == "down" })
+	home.is(fleet.SiteActive)
+	p.fullSyncs(home)
+	p.fullSyncs(away)
+	said := away.switches("promote", "--accept-loss").Promote
+	old := home.master()
+	home.stopAgents(home.all()...)
+	p.way.cut.Store(false)
+	healed := time.Now()
+	p.until("the old master stops", func() bool { return home.master() == 0 })
+	took, writes := time.Since(healed), l.stop()
+	for _, n := range home.all() {
+		c := redis.Dial(home.addr(n), password)
+		p.until("its sentinels can promote nobody", func() bool { info, err := c.Observe(t.Context()); return err == nil && info.ReplicaPriority == 0 })
+		_ = c.Close()
+	}
+	lost := away.lacks(away.master(), writes)
+	p.step("partition", len(lost), beyond(writes, said.Offset), 0, fmt.Sprintf("written=%d fenced_s=%.1f", len(writes), took.Seconds()))
+
+	home.start(home.all()...)
+	home.is(fleet.SiteFenced)
+	past := home.ask(old).Offset - said.Offset
+	if d := home.switches("demote", "--discard", "main").Demote; d.Past == nil || *d.Past != past {
+		t.Errorf("%d bytes are past the fork; it says: %s", past, d.Says)
+	}
+	home.is(fleet.SiteStandby)
+	home.kept(old, lost)
+	p.inStep(away, home, home.all()...)
+	p.step("partition-demoted", len(home.lacks(old, writes))-len(lost), 0, 3, fmt.Sprintf("past_fork_bytes=%d", past))
+	p.planned("partition-home-again", away, home)
+	for _, label := range apply.SiteLabels() {
+		if _, was := cut.Load(label); !was {
+			t.Errorf("never cut: %s", label)
+		}
+	}
+}
+
+// TestSiteEmptyHomeLong: home keeps nothing on its disk and starts again, and is written to, while the standby has no agent.
+func TestSiteEmptyHomeLong(t *testing.T) {
+	t.Parallel()
+	p := newPair(t, 1, noSentinels+"\nconfig = { appendonly = \"no\", save = \"\" }", nil)
+	home, away := p.home, p.away
+	away.apply()
+	p.fullSyncs(home)
+	p.planned("one-server-there", home, away)
+	p.planned("one-server-back", away, home)
+	l := p.load(home)
+	p.more(l, 500)
+	writes := l.stop()
+	p.inStep(home, away, 1)
+
+	away.stopAgents(1)
+	home.kill(1)
+	home.start(1)
+	l = p.load(home)
+	p.more(l, 1)
+	l.stop()
+	c := redis.Dial(home.addr(1), password)
+	defer c.Close()
+	p.until("the standby tries home again", func() bool { hosts, _ := c.FailedLogins(t.Context(), time.Minute); return len(hosts) > 0 })
+	away.start(1)
+	away.is(fleet.SiteStopped)
+	away.says(false, "has lost most of its data", "verify")
+	away.switches("promote", "--accept-loss")
+	away.is(fleet.SiteActive)
+	p.step("home-comes-back-empty", len(away.lacks(1, writes)), 0, 0, "")
+	home.is(fleet.SiteFenced)
+	home.switches("demote", "--discard", "main")
+	p.inStep(away, home, 1)
+	p.step("home-gets-its-data-back", len(home.lacks(1, writes)), 0, 1, "")
+}
+
+// TestSiteKeptLong: a standby gets other settings and a new password, and its Consul is lost. It goes on following, and can be promoted.
+func TestSiteKeptLong(t *testing.T) {
+	t.Parallel()
+	p := newPair(t, 2, noSentinels+"\non_drift = \"revert\"", nil)
+	home, away := p.home, p.away
+	away.apply()
+	away.write(noSentinels+"\non_drift = \"revert\"\nconfig = { maxmemory = \"200mb\" }", home, true)
+	away.apply()
+	p.fullSyncs(home)
+	p.fullSyncs(away)
+	l := p.load(home)
+	p.more(l, 100)
+
+	_ = away.coordinator.Stop()
+	keys, err := away.Client.Keys(t.Context(), away.Keys.Prefix())
+	var gone []consul.Op
+	for _, key := range keys {
+		gone = append(gone, consul.Delete(key))
+	}
+	if _, errGone := away.Client.Txn(t.Context(), gone...); err != nil || errGone != nil {
+		t.Fatal(err, errGone)
+	}
+	away.stopAgents(away.all()...)
+	away.start(away.all()...)
+	p.until("the standby's records are made anew", func() bool { _, _, err := away.try("recover", "--yes"); return err == nil })
+	away.StartCoordinator(1, nil)
+	away.is(fleet.SiteStandby)
+	away.apply()
+	p.step("standby-recovered", p.behind(l), 0, 0, "")
+
+	for _, s := range []*place{home, away} {
+		s.run("credentials", "rotate", "main", "--password-file", s.file("next", "another-for-both-sites-0123456789"), "--grace", "1h", "--yes", "--wait")
+	}
+	home.is(fleet.SiteActive)
+	away.is(fleet.SiteStandby)
+	p.planned("rotated-and-switched", home, away)
+}
