@@ -166,6 +166,11 @@ func (a *Applier) serverPasswords(ctx context.Context, t Target, filed string) (
 		if err := t.Redis.AcceptOnly(ctx, t.valid()...); err != nil {
 			return err
 		}
+		if t.Goal.Site != nil {
+			if err := t.Redis.AdmitOnly(ctx, t.valid()...); err != nil {
+				return err
+			}
+		}
 		if len(t.valid()) == 1 { // it would take a second one away (hazard C1)
 			if err := t.Redis.ConfigSet(ctx, "requirepass", t.Password.Reveal()); err != nil {
 				return err

@@ -74,6 +74,9 @@ Exit codes: 0 promoted · 1 refused · 2 not agreed to · 6 not done within --ti
 		if err != nil {
 			return fmt.Errorf("group %s is not promoted: %w", s.group, err)
 		}
+		if loss {
+			p = p.Lossy()
+		}
 		fmt.Fprintln(cmd.ErrOrStderr(), p.Says)
 		d := siteSwitched{Promote: &p}
 		if !p.Planned && !loss {

@@ -321,4 +321,22 @@ func TestSiteKeptLong(t *testing.T) {
 	home.is(fleet.SiteActive)
 	away.is(fleet.SiteStandby)
 	p.planned("rotated-and-switched", home, away)
+
+	opens := func(s *place) (servers int) {
+		for _, n := range s.all() {
+			if (redis.Network{User: site.Login("n1")}).Probe(t.Context(), s.addr(n), password) == nil {
+				servers++
+			}
+		}
+		return servers
+	}
+	if opens(home) == 0 {
+		t.Error("the standby's login has lost the old password within the grace")
+	}
+	for _, s := range []*place{home, away} {
+		s.run("credentials", "finish", "main", "--yes", "--wait")
+		if n := opens(s); n > 0 {
+			t.Errorf("the old password still opens the standby's login on %d servers at %s", n, s.name)
+		}
+	}
 }

@@ -15,7 +15,7 @@ const neverFor = 20 * 365 * 24 * time.Hour
 // Site asks a server of a group what two sites go by, in one round trip.
 func (s *Server) Site(ctx context.Context, group string) site.Server {
 	v := site.Server{Addr: s.addr, Asked: true}
-	replies, err := s.pipeline(ctx, command("ACL", "USERS"), command("CONFIG", "GET", "masteruser"),
+	replies, err := s.pipeline(ctx, command("ACL", "USERS"), command("CONFIG", "GET", "masteruser"), command("CONFIG", "GET", "min-replicas-to-write"),
 		command("INFO", "server"), command("INFO", "persistence"), command("INFO", "replication"), command("INFO", "keyspace"), command("INFO", "memory"))
 	for _, r := range replies {
 		if err == nil && r.Err() != nil {
@@ -27,7 +27,7 @@ func (s *Server) Site(ctx context.Context, group string) site.Server {
 		return v
 	}
 	var in Info
-	for _, r := range replies[2:] {
+	for _, r := range replies[3:] {
 		section, _ := r.Text()
 		lines(section, in.take)
 		lines(section, func(key, value string) {
@@ -42,6 +42,7 @@ func (s *Server) Site(ctx context.Context, group string) site.Server {
 	v.Answered, v.RunID, v.Mark, v.Hidden = true, in.RunID, site.MarkOf(group, v.Marks), site.IsLogin(directive(replies[1]))
 	v.Master, v.Follows, v.Link, v.Syncing, v.Loading = in.Role == fleet.RoleMaster, in.Master, in.LinkUp, in.SyncInProgress, in.Loading
 	v.ReplID, v.ReplID2, v.Offset, v.SecondOffset, v.Keys = in.ReplID, in.ReplID2, in.Offset, in.SecondOffset, in.Keys
+	v.Counts = directive(replies[2]) != "0"
 	if !v.Link {
 		v.Silent = in.LinkDownFor
 	}
@@ -65,6 +66,18 @@ func (s *Server) SetMark(ctx context.Context, user string, old []string) error {
 // Admit makes a user that can do nothing but follow this server.
 func (s *Server) Admit(ctx context.Context, user, password string) error {
 	_, err := s.do(ctx, "ACL", "SETUSER", user, "on", "resetpass", PasswordRule(password), "+psync", "+replconf", "+ping")
+	return err
+}
+
+// AdmitOnly has the users that Admit made take these passwords, and no other.
+func (s *Server) AdmitOnly(ctx context.Context, passwords ...string) error {
+	reply, err := s.do(ctx, "ACL", "USERS")
+	users, _ := reply.([]any)
+	for _, user := range users {
+		if err == nil && site.IsLogin(text(user)) {
+			err = s.accept(ctx, command("ACL", "SETUSER", user, "resetpass"), passwords)
+		}
+	}
 	return err
 }
 

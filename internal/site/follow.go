@@ -54,13 +54,13 @@ func (c Case) before() Servers {
 func (s Server) Active(epoch int) bool { return s.Mark.State.Serves() && s.Mark.Epoch >= epoch }
 
 // upstreams are the best that there are: a fellow that has the stream, else the other site's replicas, and its master
-// only where it has none.
+// only where it has none. A master that counts its replicas may be cut off from them, and must not go on for a standby's sake.
 func (c Case) upstreams() Servers {
 	active := c.Others.Those(func(s Server) bool { return s.Active(c.Memory.Epoch) && !s.Loading })
 	for _, class := range []Servers{
 		c.before().Those(func(s Server) bool { return c.Fed(s) && !c.Own.has(func(f Server) bool { return f.Addr == s.Follows }) }),
 		active.Those(func(s Server) bool { return s.Link && !s.Hidden }),
-		active.Those(func(s Server) bool { return s.Master }),
+		active.Those(func(s Server) bool { return s.Master && !s.Counts }),
 	} {
 		if len(class) > 0 {
 			return class
@@ -77,6 +77,8 @@ func (c Case) stay(best Servers) ([]Step, string) {
 	up, answers := slices.Concat(c.before(), c.Others).Any(at)
 	name := self.Follows.String()
 	switch {
+	case answers && up.Master && up.Counts:
+		return c.park(name + " would count it for min-replicas-to-write"), ""
 	case self.Syncing && answers:
 		return nil, "it gets a full sync from " + name
 	case !slices.ContainsFunc(c.before(), at) && !slices.ContainsFunc(c.Others, at):
@@ -120,7 +122,7 @@ func (c Case) whyNone() string {
 	case !found:
 		return "the other site does not know of this one: give its group of the same name a [group.site] that names the servers here"
 	case answering.has(func(s Server) bool { return s.Active(c.Memory.Epoch) }):
-		return "the other site has no master whose stream could be had"
+		return "the other site has no server whose stream could be had"
 	case marked.Mark.State == fleet.SiteActive:
 		return fmt.Sprintf("the other site is active under epoch %d, and this one has seen %d: it was made anew; promote this site, or make this group anew too", marked.Mark.Epoch, c.Memory.Epoch)
 	}

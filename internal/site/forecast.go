@@ -18,7 +18,7 @@ type Promotion struct {
 	Planned bool `json:"planned"`
 	// Behind is how many bytes the other site's servers that answer have beyond that; nil where none tells.
 	Behind *int64 `json:"behind_bytes"`
-	// HeardS is how many seconds ago the link was last heard; nil where it has not been since the server's start.
+	// HeardS is how many seconds ago the link was last heard, or was given up; nil where it has not been since the server's start.
 	HeardS *float64 `json:"last_heard_s"`
 	Says   string   `json:"says"`
 
@@ -57,6 +57,9 @@ func Promote(is fleet.Site, own, others Servers) (p Promotion, err error) {
 	heard := "it has had no link since its start"
 	if seconds := best.Silent.Seconds(); seconds >= 0 {
 		p.HeardS, heard = &seconds, fmt.Sprintf("its link was last heard %s ago", best.Silent.Round(time.Second))
+		if !best.Link { // the engine counts from when it gave the link up
+			heard = fmt.Sprintf("its link has been down for %s; before that it can have been silent for repl-timeout, a minute as a rule", best.Silent.Round(time.Second))
+		}
 	}
 	master, serves := others.Any(func(s Server) bool { return s.Master })
 	p.Planned = serves && master.Mark != Mark{} && master.ReplID == best.ReplID && ready.has(Case{Own: own, Others: others}.Fed)
@@ -72,6 +75,18 @@ func Promote(is fleet.Site, own, others Servers) (p Promotion, err error) {
 		p.Says += fmt.Sprintf("The other site's servers that answer have %d bytes more, which are lost, as is what its master has taken beyond them.", *p.Behind)
 	}
 	return p, nil
+}
+
+// LastWritesIn is how long a promotion that may lose writes waits for them all the same, where the other site answers.
+const LastWritesIn = 5 * time.Second
+
+// Lossy is the promotion of somebody who accepts a loss.
+func (p Promotion) Lossy() Promotion {
+	if p.Planned {
+		p.Planned, p.Says = false, fmt.Sprintf("The other site's master is %d bytes ahead of %s. It is told to stop, and waited for %s: what has not crossed by then is lost.",
+			*p.Behind, p.Node, LastWritesIn)
+	}
+	return p
 }
 
 // Demotion is what having a site follow the other would do now.

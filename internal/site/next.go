@@ -146,12 +146,21 @@ func (c Case) attach() ([]Step, string) {
 		}
 		return c.step(Attach, to, "its site was promoted, and "+to.Node+" is the master"), ""
 	case len(masters) > 0:
-	case first && c.Self.Keys == 0 && c.Self.Silent < 0 && c.Own.has(func(s Server) bool { return s.Keys > 0 }):
-		return nil, "it was chosen as the master and has lost its data since: run redfleet site promote again"
+	case first && !c.Self.Master && c.fellBack():
+		return nil, "it was chosen as the master and has lost data since: run redfleet site promote again"
 	case first, c.Self.Master:
 		return c.step(Attach, Server{}, "its site was promoted, and it is the master"), ""
 	}
 	return c.park("its site was promoted"), fmt.Sprintf("%d of its fellows answer as the master", len(masters))
+}
+
+// fellBack: it was started anew, and a promotion would choose a fellow now.
+func (c Case) fellBack() bool {
+	data := []fleet.SiteData{c.Self.SiteData}
+	for _, s := range c.Own.Those(func(s Server) bool { return s.Node != c.Self.Node && s.Keys > 0 }) {
+		data = append(data, s.SiteData)
+	}
+	return c.Self.Silent < 0 && (Furthest(data) != 0 || c.Self.Keys == 0 && len(data) > 1)
 }
 
 // keep gives the step that saves what a sync from another server would replace; none where that is done, or is not worth it.

@@ -85,6 +85,8 @@ type Server struct {
 	Link, Syncing, Loading bool
 	// Hidden: it logs in as a standby does, which is set after what it announces.
 	Hidden bool
+	// Counts: as a master it takes writes only while enough replicas follow, and would count a standby's server among them.
+	Counts bool
 	fleet.SiteData
 }
 
@@ -155,9 +157,10 @@ type Memory struct {
 func (m Memory) With(s fleet.Site) Memory {
 	s = m.Newest(s)
 	missed := m.State != "" && (s.Epoch != m.Epoch || s.Turn != m.Turn)
-	m.Site = s
 	m.Detached = m.Detached || missed || !s.State.Serves()
-	m.Own = m.Own || !m.Detached
+	// A new standby can lie over an earlier group's files, and a stopped one holds the only copy.
+	m.Own = m.Own || !m.Detached || m.State == "" || s.State == fleet.SiteStopped
+	m.Site = s
 	m.Yielded = m.Yielded && s.State == fleet.SiteFenced
 	return m
 }

@@ -106,6 +106,10 @@ func TestNext(t *testing.T) {
 		"not an old master":          {1, func(c *Case) { c.promoted(); master(&c.Own[2]); c.Own[2].Mark = Mark{1, fleet.SiteActive} }, "|0 of its fellows"},
 		"the chosen one comes late":  {0, func(c *Case) { c.promoted(); master(&c.Own[1]) }, "attach n2|"},
 		"it has lost its data":       {0, func(c *Case) { c.promoted(); c.Own[0].Keys, c.Own[0].Silent = 0, -1 }, "|it was chosen"},
+		"or the last of it":          {0, func(c *Case) { c.promoted(); c.Own[0].Offset, c.Own[0].Silent = 900, -1 }, "|it was chosen"},
+		"started anew with all":      {0, func(c *Case) { c.promoted(); c.Own[0].Silent = -1 }, "attach|"},
+		"no master that counts":      {0, func(c *Case) { each(c.Own, parked); each(c.Others[1:], silent); c.Others[0].Counts = true }, "|the other site has no server"},
+		"such a one is left":         {0, func(c *Case) { c.Own[0].Follows = at("h1"); each(c.Others[1:], silent); c.Others[0].Counts = true }, "park|"},
 		"one that had more":          {1, func(c *Case) { c.promoted(); master(&c.Own[0]); c.Own[1].Offset++ }, "keep n1|its data"},
 		"attached":                   {1, func(c *Case) { c.promoted(); c.Memory.Detached = false }, "|"},
 	} {
@@ -213,5 +217,32 @@ func TestForecasts(t *testing.T) {
 		if got := fmt.Sprintf("%t %s %v", d.Discards, d.Says, errD); !strings.Contains(got, tc.demote) {
 			t.Errorf("%s: demote: %s", name, got)
 		}
+	}
+}
+
+func TestWhoseDataIsKeptBeforeASync(t *testing.T) {
+	follows := fleet.Site{Epoch: 1, State: fleet.SiteStandby}
+	synced := Memory{Site: follows, Detached: true}
+	if synced.With(follows).Own {
+		t.Error("a standby that follows has nothing of its own")
+	}
+	if !(Memory{}).With(follows).Own {
+		t.Error("a new standby may hold an earlier group's writes")
+	}
+	if !synced.With(fleet.Site{Epoch: 1, State: fleet.SiteStopped}).With(fleet.Site{Epoch: 1, Turn: 1, State: fleet.SiteDemoting}).Own {
+		t.Error("a standby that was stopped holds the only copy")
+	}
+}
+
+func TestAPromotionPromisesNoMoreThanItKeeps(t *testing.T) {
+	c := standby()
+	p, err := Promote(c.Memory.Site, c.Own, c.Others)
+	if lossy := p.Lossy(); err != nil || !p.Planned || lossy.Planned || !strings.Contains(lossy.Says, "waited for 5s: what has not crossed by then is lost") {
+		t.Errorf("%+v, %v", lossy, err)
+	}
+	each(c.Own, parked)
+	each(c.Others, silent)
+	if p, err = Promote(c.Memory.Site, c.Own, c.Others); err != nil || !strings.Contains(p.Says, "silent for repl-timeout") {
+		t.Errorf("%+v, %v", p, err)
 	}
 }

@@ -15,12 +15,8 @@ import (
 	"github.com/redfleet/redfleet/internal/site"
 )
 
-const (
-	// lastWritesIn is how long a promotion that may lose writes waits for them all the same, where the other site answers.
-	lastWritesIn = 5 * time.Second
-	// serversIn is how long a phase waits for a server beside those that it cannot do without.
-	serversIn = 10 * time.Second
-)
+// serversIn is how long a phase waits for a server beside those that it cannot do without.
+const serversIn = 10 * time.Second
 
 // Kind promotes or demotes. Its phases are the states that it brings the group to.
 func Kind() operation.Kind {
@@ -130,7 +126,7 @@ func (u run) claim() (operation.Step, bool) {
 	case u.r.Site.Whole:
 	case !u.r.Site.Loss:
 		return operation.Wait(u.r, "waits until the other site's master has stopped and its last writes are here; to go on without them: redfleet site promote "+u.rec.Name+" --accept-loss")
-	case reached && u.since < lastWritesIn:
+	case reached && u.since < site.LastWritesIn:
 		return operation.Wait(u.r, "waits a moment for the other site's last writes")
 	}
 	u.is.State = fleet.SiteChoosing
