@@ -5,6 +5,7 @@
 package site
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -178,7 +179,7 @@ func SentinelEpoch(s fleet.Site) int { return s.Epoch*1_000_000 + s.Turn*1_000 }
 // history, so that counts which was heard last; where all were started since, the keys.
 func Furthest(all []fleet.SiteData) (best int) {
 	for i, d := range all {
-		if b := all[best]; d.Silent >= 0 && (b.Silent < 0 || d.Silent < b.Silent) || d.Silent < 0 && b.Silent < 0 && d.Keys > b.Keys {
+		if b := all[best]; d.Silent >= 0 && (b.Silent < 0 || d.Silent < b.Silent) || d.Silent < 0 && b.Silent < 0 && cmp.Or(cmp.Compare(d.Keys, b.Keys), cmp.Compare(d.Offset, b.Offset)) > 0 {
 			best = i
 		}
 	}

@@ -175,7 +175,7 @@ func TestFurthest(t *testing.T) {
 	for want, all := range [][]fleet.SiteData{
 		{{ReplID: "a", Offset: 5, Silent: time.Second}, {ReplID: "a", Offset: 5}, {ReplID: "old", Offset: 99, Silent: time.Hour}},
 		{{ReplID: "a", Offset: 5}, {ReplID: "b", Offset: 9, ReplID2: "a", SecondOffset: 6, Silent: time.Second}, {ReplID: "c", Keys: 99, Silent: -1}},
-		{{ReplID: "a", Keys: 1, Silent: -1}, {ReplID: "b", Keys: 2, Silent: -1}, {ReplID: "c", Keys: 3, Silent: -1}},
+		{{ReplID: "a", Keys: 1, Silent: -1}, {ReplID: "b", Keys: 3, Silent: -1}, {ReplID: "c", Keys: 3, Offset: 9, Silent: -1}},
 	} {
 		if got := Furthest(all); got != want {
 			t.Errorf("%+v: %d, want %d", all, got, want)
