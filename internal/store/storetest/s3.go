@@ -48,9 +48,9 @@ func S3(t testing.TB, folder string) Server {
 
 func weed(t testing.TB) string {
 	t.Helper()
-	mod, err := exec.Command("go", "env", "GOMOD").Output()
+	mod, err := exec.CommandContext(t.Context(), "go", "env", "GOMOD").Output()
 	must(t, err)
-	fetch := exec.Command(filepath.Join(filepath.Dir(string(mod)), ".ci", "seaweedfs"))
+	fetch := exec.CommandContext(t.Context(), filepath.Join(filepath.Dir(string(mod)), ".ci", "seaweedfs"))
 	fetch.Stderr = os.Stderr
 	path, err := fetch.Output()
 	must(t, err)

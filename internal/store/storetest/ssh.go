@@ -42,8 +42,8 @@ DisableForwarding yes
 Subsystem sftp internal-sftp
 ForceCommand internal-sftp
 `, at, other, known, key, me.Username)))
-	await(t, func(context.Context) error {
-		conn, err := net.Dial("tcp", at)
+	await(t, func(ctx context.Context) error {
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", at)
 		if err == nil {
 			_ = conn.Close()
 		}
@@ -57,7 +57,7 @@ ForceCommand internal-sftp
 func Key(t testing.TB, kind string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "id_"+kind)
-	if out, err := exec.Command("ssh-keygen", "-q", "-t", kind, "-N", "", "-f", file).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), "ssh-keygen", "-q", "-t", kind, "-N", "", "-f", file).CombinedOutput(); err != nil {
 		t.Fatalf("ssh-keygen: %v: %s", err, out)
 	}
 	return file

@@ -34,7 +34,7 @@ func run(t testing.TB, dir, program string, args ...string) {
 	log, err := os.Create(filepath.Join(dir, "log"))
 	must(t, err)
 	defer log.Close()
-	cmd := exec.Command(program, args...)
+	cmd := exec.CommandContext(context.WithoutCancel(t.Context()), program, args...)
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, []string{"HOME=" + dir, "TMPDIR=" + dir}, log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	must(t, cmd.Start())
@@ -82,7 +82,7 @@ type Wire struct {
 
 func newWire(t testing.TB, to string) *Wire {
 	t.Helper()
-	listener, err := net.Listen("tcp", host+":0")
+	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", host+":0")
 	must(t, err)
 	w := &Wire{addr: listener.Addr().String()}
 	t.Cleanup(func() { _ = listener.Close(); w.Cut() })
@@ -92,16 +92,16 @@ func newWire(t testing.TB, to string) *Wire {
 			if err != nil {
 				return
 			}
-			w.connect(in, to)
+			w.connect(t.Context(), in, to)
 		}
 	}()
 	return w
 }
 
-func (w *Wire) connect(in net.Conn, to string) {
+func (w *Wire) connect(ctx context.Context, in net.Conn, to string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	out, err := net.Dial("tcp", to)
+	out, err := new(net.Dialer).DialContext(ctx, "tcp", to)
 	if err != nil {
 		_ = in.Close()
 		return
