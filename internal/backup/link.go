@@ -12,7 +12,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -37,8 +36,8 @@ type link struct {
 	ctx     context.Context
 	leave   context.CancelCauseFunc
 	watcher sync.WaitGroup
-	// streaming: the snapshot is over, and what is still to come depends on the source's master.
-	streaming atomic.Bool
+	// streaming: it gets what the source's master writes. Else it gets a snapshot, and nothing after that.
+	streaming bool
 	replID    string
 }
 
@@ -52,7 +51,7 @@ func (g *live) connect(ctx context.Context, source *redis.Server, from Position)
 	if err != nil {
 		return nil, err
 	}
-	l := &link{source: source, conn: conn, stream: stream{in: bufio.NewReaderSize(patient{conn}, linkBuffer)}}
+	l := &link{source: source, conn: conn, streaming: from.ReplID != "", stream: stream{in: bufio.NewReaderSize(patient{conn}, linkBuffer)}}
 	l.ctx, l.leave = context.WithCancelCause(ctx)
 	context.AfterFunc(l.ctx, func() { _ = conn.Close() })
 	if err := l.greet(g.servers.Password, from); err != nil {
@@ -72,17 +71,21 @@ func (l *link) greet(password string, from Position) error {
 	if err := l.ask(introduction()...); err != nil {
 		return err
 	}
+	psync := resp.Command("PSYNC", from.ReplID, strconv.FormatInt(from.Offset+1, 10))
+	if !l.streaming {
+		psync = resp.Command("PSYNC", "?", "-1")
+		if err := l.ask("REPLCONF", "rdb-only", "1"); err != nil {
+			return err
+		}
+	}
 	// No command is for a replica only, so this look is as late as it can be.
 	switch p, err := l.source.Point(l.ctx, 0); {
 	case err != nil:
 		return err
 	case p.Role != fleet.RoleReplica:
 		return errPromoted
-	}
-	psync := resp.Command("PSYNC", "?", "-1")
-	if from.ReplID != "" {
-		psync = resp.Command("PSYNC", from.ReplID, strconv.FormatInt(from.Offset+1, 10))
-		l.streaming.Store(true)
+	case l.streaming && !(candidate{Point: p}).continues(from):
+		return errors.New("its backlog does not reach back to what was written a moment ago; raise repl-backlog-size")
 	}
 	if _, err := l.conn.Write(psync); err != nil {
 		return err
@@ -94,7 +97,7 @@ func (l *link) greet(password string, from Position) error {
 	}
 	want := "+CONTINUE %s"
 	into := []any{&l.replID}
-	if l.offset = from.Offset; from.ReplID == "" {
+	if l.offset = from.Offset; !l.streaming {
 		want, into = "+FULLRESYNC %s %d", append(into, &l.offset)
 	}
 	if _, err := fmt.Sscanf(reply, want, into...); err != nil {
@@ -138,7 +141,11 @@ var errPromoted = errors.New("it was made master meanwhile, and nothing is taken
 // promoted, but not where that was just before the PSYNC.
 func (l *link) watch() {
 	for heard := time.Now(); ; {
-		l.acknowledge()
+		// It names no offset, so that no WAIT can ever count a backup as a copy. After a snapshot the source closes the
+		// connection, and a word to it then would cost what is not read yet.
+		if l.streaming {
+			_, _ = l.conn.Write(resp.Command("REPLCONF", "ACK", "0")) // who reads notices a failure
+		}
 		p, err := l.source.Point(l.ctx, 0)
 		switch {
 		case err != nil && time.Since(heard) > silence:
@@ -148,7 +155,7 @@ func (l *link) watch() {
 			l.leave(errPromoted)
 		case p.Ending:
 			l.leave(errors.New("it is being stopped"))
-		case !p.LinkUp && l.streaming.Load():
+		case !p.LinkUp && l.streaming:
 			l.leave(errors.New("its link to its master went down"))
 		default:
 			heard = time.Now()
@@ -158,9 +165,6 @@ func (l *link) watch() {
 		}
 	}
 }
-
-// acknowledge names no offset, so that no WAIT can ever count a backup as a copy. Who reads notices a failure.
-func (l *link) acknowledge() { _, _ = l.conn.Write(resp.Command("REPLCONF", "ACK", "0")) }
 
 // snapshot passes on the answer to a full sync, which comes with its length or with a mark at its end.
 func (l *link) snapshot(to io.Writer) error {
@@ -175,8 +179,6 @@ func (l *link) snapshot(to io.Writer) error {
 	} else {
 		err = fmt.Errorf("its snapshot begins with %.80q", line)
 	}
-	l.streaming.Store(true)
-	l.acknowledge() // the stream begins with that
 	return err
 }
 

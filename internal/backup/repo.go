@@ -25,7 +25,7 @@ var (
 const (
 	LabelSync     effect.Label = "backup: ask a replica for its data"
 	LabelPause    effect.Label = "backup: note the masters' offsets"
-	LabelSpool    effect.Label = "backup: write to the local disk"
+	LabelSpool    effect.Label = "backup: read a replica into the spool"
 	LabelReady    effect.Label = "backup: call it whole on the local disk"
 	LabelPiece    effect.Label = "backup: send a piece"
 	LabelManifest effect.Label = "backup: send the manifest"

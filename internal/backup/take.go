@@ -152,37 +152,50 @@ func (c *capture) moment(ctx context.Context, m *Manifest) error {
 	})
 }
 
+// shard takes the snapshot and the writes up to the moment on a link each. On one link the replica would keep all that is written
+// until the snapshot is read, and give up at its client-output-buffer-limit.
 func (c *capture) shard(ctx context.Context, i int, source candidate, s *Shard) error {
-	var l *link
+	both, ctx := errgroup.WithContext(ctx)
+	var base, tail *link
 	err := c.Effects.Do(ctx, LabelSync, func(ctx context.Context) (err error) {
-		l, err = c.group.connect(ctx, source.server, Position{})
+		if base, err = c.group.connect(ctx, source.server, Position{}); err == nil {
+			tail, err = c.group.connect(ctx, source.server, Position{ReplID: base.replID, Offset: base.offset})
+		}
 		return err
 	})
-	if l != nil {
-		defer l.close()
+	for _, l := range []*link{base, tail} {
+		if l != nil {
+			defer l.close()
+		}
 	}
 	if err != nil {
 		return err
 	}
 	c.begun <- struct{}{}
-	s.Source, s.Engine, s.Version, s.BaseOffset = source.server.Addr(), source.Engine, source.Version, l.offset
-	return c.Effects.Do(ctx, LabelSpool, func(ctx context.Context) error {
-		if err := c.base(l, i, s); err != nil {
-			return l.fail(err)
-		}
-		select {
-		case <-c.known:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-		if s.ReplID != l.replID || s.Offset < l.offset {
-			return fmt.Errorf("%w: %s does not follow the one that was asked for the moment", shards.ErrUnsettled, s.Source)
-		}
-		tail := sieve{out: c.packer(i, "tail")}
-		sifted := tail.sift(&l.stream, s.Offset)
-		s.Tail, err = tail.take()
-		return l.fail(cmp.Or(sifted, err))
+	s.Source, s.Engine, s.Version, s.BaseOffset = source.server.Addr(), source.Engine, source.Version, base.offset
+	return c.Effects.Do(ctx, LabelSpool, func(context.Context) error {
+		both.Go(func() error { return base.fail(c.base(base, i, s)) })
+		both.Go(func() error {
+			defer tail.close()
+			return c.tail(ctx, tail, i, s)
+		})
+		return both.Wait()
 	})
+}
+
+func (c *capture) tail(ctx context.Context, l *link, i int, s *Shard) (err error) {
+	select {
+	case <-c.known:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if s.ReplID != l.replID || s.Offset < l.offset {
+		return fmt.Errorf("%w: %s does not follow the one that was asked for the moment", shards.ErrUnsettled, s.Source)
+	}
+	kept := sieve{out: c.packer(i, "tail")}
+	sifted := kept.sift(&l.stream, s.Offset)
+	s.Tail, err = kept.take()
+	return l.fail(cmp.Or(sifted, err))
 }
 
 func (c *capture) packer(shard int, kind string) *packer {

@@ -330,3 +330,24 @@ func TestNoSecretIsInAManifest(t *testing.T) {
 		t.Errorf("%+v of %+v", got, spec)
 	}
 }
+
+// TestWritesDoNotOutrunASlowSnapshot: more is written meanwhile than the replica would keep for one of its own.
+func TestWritesDoNotOutrunASlowSnapshot(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 1, "repl-backlog-size 1mb", "rdb-key-save-delay 20000")
+	r.servers[0].fill(100)
+	r.servers[1].Do("CONFIG", "SET", "client-output-buffer-limit", "replica 1mb 0 0")
+	var writer sync.WaitGroup
+	defer writer.Wait()
+	m := r.at(LabelPause, effect.After, func() {
+		writer.Go(func() {
+			for range 100 {
+				r.servers[0].Do("SET", "large", strings.Repeat("x", 100_000))
+				time.Sleep(5 * time.Millisecond)
+			}
+		})
+	}).take()
+	if m.Shards[0].Keys != 100 {
+		t.Errorf("%+v", m.Shards[0])
+	}
+}
