@@ -23,7 +23,7 @@ type Found struct {
 	offsets []int64
 }
 
-// Latest names the newest backup, as an empty id does.
+// Latest names the newest backup, as an empty id does where there is no doubt.
 const Latest = "latest"
 
 // Find tells what serves a moment, or why nothing does. With a zero time that is the backup's own moment. Else it is the
@@ -55,7 +55,28 @@ func (r *Repo) Find(ctx context.Context, id string, to time.Time) (Found, error)
 	case !newest.Good():
 		return Found{}, fmt.Errorf("%w; the newest good backup is %s", newest.refusal(), good[len(good)-1].ID)
 	}
+	if id == "" {
+		if err := doubt(good); err != nil {
+			return Found{}, err
+		}
+	}
 	return Found{Manifest: *newest.Manifest, At: newest.At}, nil
+}
+
+// doubt: a group that is made anew after a disaster has its schedule back it up at once, before anybody has restored it.
+func doubt(good []Entry) error {
+	newest := good[len(good)-1].Manifest
+	for _, e := range slices.Backward(good) {
+		switch earlier := e.Manifest; {
+		case earlier.GroupID == newest.GroupID:
+		case 2*newest.Keys() < earlier.Keys():
+			return fmt.Errorf("the newest backup, %s, is of a group that was made anew, and has %d keys; %s of the group before has %d: name one with --backup",
+				newest.ID, newest.Keys(), earlier.ID, earlier.Keys())
+		default:
+			return nil
+		}
+	}
+	return nil
 }
 
 func (e Entry) refusal() error {

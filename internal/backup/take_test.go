@@ -351,3 +351,26 @@ func TestWritesDoNotOutrunASlowSnapshot(t *testing.T) {
 		t.Errorf("%+v", m.Shards[0])
 	}
 }
+
+func TestTheFirstBackupOfAGroupMadeAnewIsNotTakenForTheData(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 1)
+	anew := func() Manifest {
+		m, err := r.Take(t.Context(), Group{ID: "anew", Servers: r.way()}, TakeOptions{Spool: r.spool})
+		must(t, err)
+		return m
+	}
+	r.servers[0].fill(10)
+	before := r.take()
+	r.servers[0].Do("FLUSHALL")
+	empty := anew()
+	_, err := r.Find(t.Context(), "", time.Time{})
+	refused(t, err, "made anew", before.ID, empty.ID)
+	if got := r.find(Latest, time.Time{}).Manifest.ID; got != empty.ID {
+		t.Errorf("the latest is %s", got)
+	}
+	r.servers[0].fill(5)
+	if want, got := anew().ID, r.find("", time.Time{}).Manifest.ID; got != want {
+		t.Errorf("with its data back it is %s, want %s", got, want)
+	}
+}
