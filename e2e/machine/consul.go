@@ -30,11 +30,30 @@ const (
 const consulFile = "/etc/consul.d/10-lab.json"
 
 func (n *Node) consulConfig(role ConsulRole) string {
-	servers := n.lab.options.ConsulServers
 	var join []string
-	for i := range servers {
+	for i := range n.lab.options.ConsulServers {
 		join = append(join, address(i+1).String())
 	}
+	return n.consulConfigAmong(join, role)
+}
+
+// OwnConsul makes nodes that were created with ConsulServer, and have not booted yet,
+// the servers of a second Consul, which never meets the lab's.
+func OwnConsul(nodes []*Node) error {
+	var join []string
+	for _, n := range nodes {
+		join = append(join, n.Address.String())
+	}
+	for _, n := range nodes {
+		if err := n.writeUpper(consulFile, []byte(n.consulConfigAmong(join, ConsulServer)), 0o644); err != nil {
+			return fmt.Errorf("giving %s another Consul: %w", n.Name, err)
+		}
+	}
+	return nil
+}
+
+// consulConfigAmong is for the Consul whose servers have these addresses.
+func (n *Node) consulConfigAmong(join []string, role ConsulRole) string {
 	config := map[string]any{
 		"node_name": n.Name, "datacenter": "lab", "bind_addr": n.Address.String(), "client_addr": "0.0.0.0",
 		"retry_join": join, "retry_interval": "1s", "leave_on_terminate": false, "disable_update_check": true,
@@ -42,7 +61,7 @@ func (n *Node) consulConfig(role ConsulRole) string {
 		"ports": map[string]any{"grpc": -1, "grpc_tls": -1},
 	}
 	if role == ConsulServer {
-		config["server"], config["bootstrap_expect"] = true, servers
+		config["server"], config["bootstrap_expect"] = true, len(join)
 	}
 	text, _ := json.MarshalIndent(config, "", "  ") // maps of plain values: cannot fail
 	return string(text) + "\n"

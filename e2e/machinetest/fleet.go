@@ -82,17 +82,23 @@ func New(ctx context.Context, t testing.TB, o Options) *Fleet {
 	for i := range o.Nodes {
 		f.create(ctx, t, i)
 	}
+	f.boot(ctx, t)
+	return f
+}
+
+// boot starts the machines for the first time.
+func (f *Fleet) boot(ctx context.Context, t testing.TB) {
+	t.Helper()
 	// Before the machines are removed: what they say when something went wrong.
 	t.Cleanup(func() { f.explain(t) })
 	start := time.Now()
 	f.Each(t, f.Nodes, func(n *machine.Node) error { return n.Boot(ctx) })
 	f.Each(t, f.Nodes, func(n *machine.Node) error { return n.WaitRunning(ctx) })
-	if o.NoConsul {
-		return f
+	if f.options.NoConsul {
+		return
 	}
 	f.Each(t, f.Nodes, func(n *machine.Node) error { _, err := n.WaitConsulLeader(ctx); return err })
-	t.Logf("%d machines with Consul after %.1f s", o.Nodes, time.Since(start).Seconds())
-	return f
+	t.Logf("%d machines with Consul after %.1f s", len(f.Nodes), time.Since(start).Seconds())
 }
 
 func (f *Fleet) create(ctx context.Context, t testing.TB, i int) {
