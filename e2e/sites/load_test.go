@@ -1,0 +1,116 @@
+//go:build e2e
+
+package sites
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"math"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/e2e/machine"
+	"github.com/redfleet/redfleet/e2e/machinetest"
+	"github.com/redfleet/redfleet/internal/resp"
+)
+
+// write is one that was acknowledged, with the offset at which it ends.
+type write struct {
+	key    string
+	offset int64
+}
+
+// load writes a new key to every server of some sites, again and again: whichever takes it, it counts.
+type load struct {
+	*pair
+	stop func() []write
+
+	mu      sync.Mutex
+	writes  []write
+	refused map[*machine.Node]bool // it has answered READONLY
+}
+
+func (p *pair) load(ctx context.Context, t *testing.T, at ...*place) *load {
+	ctx, cancel := context.WithCancel(ctx)
+	l := &load{pair: p, refused: map[*machine.Node]bool{}}
+	var wg sync.WaitGroup
+	for _, s := range at {
+		for _, n := range s.Nodes {
+			wg.Go(func() {
+				for ; ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
+					l.session(ctx, n)
+				}
+			})
+		}
+	}
+	l.stop = sync.OnceValue(func() []write { cancel(); wg.Wait(); return l.writes })
+	t.Cleanup(func() { l.stop() })
+	return l
+}
+
+var offsetIn = regexp.MustCompile(`master_repl_offset:(\d+)`)
+
+// session sends each write with an INFO behind it, so that nothing comes between the two.
+func (l *load) session(ctx context.Context, n *machine.Node) {
+	soon, cancel := context.WithTimeout(ctx, 200*time.Millisecond) // a machine that boots is met at once
+	defer cancel()
+	conn, err := l.home.Lab.Dial(soon, "tcp", address(n))
+	if err != nil {
+		return
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	in := bufio.NewReader(conn)
+	line := func() string { text, _ := in.ReadString('\n'); return strings.TrimSpace(text) }
+	_, _ = conn.Write(resp.Command("AUTH", l.home.password))
+	for line(); ; time.Sleep(5 * time.Millisecond) {
+		w := write{key: fmt.Sprintf("w:%d:", l.keys.Add(1)), offset: math.MaxInt64} // where its server ends between the two
+		_, _ = conn.Write(slices.Concat(resp.Command("SET", w.key, "value"), resp.Command("INFO", "replication")))
+		if answer := line(); answer != "+OK" {
+			l.mu.Lock()
+			l.refused[n] = l.refused[n] || strings.HasPrefix(answer, "-READONLY")
+			l.mu.Unlock()
+			return
+		}
+		size, _ := strconv.Atoi(strings.TrimPrefix(line(), "$"))
+		info := make([]byte, size+2)
+		_, _ = io.ReadFull(in, info)
+		if m := offsetIn.FindSubmatch(info); m != nil {
+			w.offset, _ = strconv.ParseInt(string(m[1]), 10, 64)
+		}
+		l.mu.Lock()
+		l.writes = append(l.writes, w)
+		l.mu.Unlock()
+	}
+}
+
+// more waits for so many more writes.
+func (l *load) more(ctx context.Context, t *testing.T, n int) {
+	t.Helper()
+	count := func() int { l.mu.Lock(); defer l.mu.Unlock(); return len(l.writes) }
+	want := count() + n
+	machinetest.Eventually(ctx, t, patience, "writes are taken", func() bool { return count() >= want })
+}
+
+// refusedBy waits until each server of a site has refused a write.
+func (l *load) refusedBy(ctx context.Context, t *testing.T, s *place) {
+	t.Helper()
+	machinetest.Eventually(ctx, t, patience, "each server at "+s.name+" refuses a write", func() bool {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		return !slices.ContainsFunc(s.Nodes, func(n *machine.Node) bool { return !l.refused[n] })
+	})
+}
+
+// without are the writes whose keys are not among these.
+func without(writes []write, keys []string) []write {
+	slices.Sort(keys)
+	return slices.DeleteFunc(slices.Clone(writes), func(w write) bool { _, has := slices.BinarySearch(keys, w.key); return has })
+}
