@@ -35,6 +35,7 @@ func TestPlanAtASite(t *testing.T) {
 		"one that systemd starts":        {fleet.KindSentinel, fleet.SiteFenced, func(in *Instance) { in.Unit.State = fleet.UnitActivating; noFile(in) }, "site dismiss|"},
 		"one with an old file":           {fleet.KindSentinel, fleet.SiteStarting, func(*Instance) {}, "site dismiss|"},
 		"one at a standby":               {fleet.KindSentinel, fleet.SiteStandby, noFile, "|"},
+		"also if others name a master":   {fleet.KindSentinel, fleet.SiteStandby, func(in *Instance) { noFile(in); in.Sentinels = votes("n2") }, "|"},
 		"it is installed all the same":   {fleet.KindSentinel, fleet.SiteStandby, func(in *Instance) { in.Identity = "" }, "install|"},
 		"it waits for the master":        {fleet.KindSentinel, fleet.SiteStarting, firstIs(true, false), "|site"},
 		"and watches it":                 {fleet.KindSentinel, fleet.SiteStarting, firstIs(true, true), "start-sentinel 10.0.0.2:6379 0 starting|"},

@@ -58,3 +58,77 @@ func TestVerdictsOnSites(t *testing.T) {
 		t.Errorf("a group that has left the pair is judged as one of it: %+v", a)
 	}
 }
+
+// TestWhichGroupsTellOfSites: one that has left the pair does for as long as it has no master.
+func TestWhichGroupsTellOfSites(t *testing.T) {
+	for name, tc := range map[string]struct {
+		state           fleet.SiteState
+		left            bool
+		tells, backedUp bool
+	}{
+		"the active site":             {fleet.SiteActive, false, true, true},
+		"the standby":                 {fleet.SiteStandby, false, true, false},
+		"an active one that has left": {fleet.SiteActive, true, false, true},
+		"a standby that has left":     {fleet.SiteStandby, true, true, false},
+	} {
+		w := assesstest.AtSite(fleet.Site{Epoch: 2, State: tc.state})
+		g := &w.Spec.Spec.Groups[0]
+		g.Backup = fleet.BackupSpec{To: "/backups"}
+		if tc.left {
+			g.Site = nil
+		}
+		if a := assess.Group(w, "main"); (a.Site != nil) != tc.tells || (a.Backup != nil) != tc.backedUp {
+			t.Errorf("%s: of the sites it tells %+v, of backups %+v", name, a.Site, a.Backup)
+		}
+	}
+}
+
+// TestLinksAtASite: a standby's link is up only while the other site's stream comes through it.
+func TestLinksAtASite(t *testing.T) {
+	for name, tc := range map[string]struct {
+		state fleet.SiteState
+		edit  func(*fleet.InstanceReport)
+		want  string
+	}{
+		"a standby in step":          {fleet.SiteStandby, func(*fleet.InstanceReport) {}, "n1 up, n2 up, n3 up"},
+		"no stream comes":            {fleet.SiteStandby, func(i *fleet.InstanceReport) { i.Site.Link = false }, "n1 up, n2 down, n3 up"},
+		"its own link is down":       {fleet.SiteStandby, func(i *fleet.InstanceReport) { i.Redis.Link = "down" }, "n1 up, n2 down, n3 up"},
+		"the active site needs none": {fleet.SiteActive, func(i *fleet.InstanceReport) { i.Site.Link = false }, "n2 up, n3 up"},
+	} {
+		w := assesstest.AtSite(fleet.Site{Epoch: 2, State: tc.state})
+		tc.edit(assesstest.Redis(w, "n2"))
+		var links []string
+		for _, r := range assess.Group(w, "main").Replicas {
+			links = append(links, r.Node+" "+r.Link)
+		}
+		if got := strings.Join(links, ", "); got != tc.want {
+			t.Errorf("%s: %s, want %s", name, got, tc.want)
+		}
+	}
+}
+
+// TestWritePathAtASite: only a group that never had a probe is spared the proof.
+func TestWritePathAtASite(t *testing.T) {
+	for want, edit := range map[string]func(*fleet.Group){
+		"not tried: the group began as a standby": func(*fleet.Group) {},
+		"not tried: the group served already":     func(g *fleet.Group) { g.Adopted = &fleet.Adoption{} },
+		"the probe is not seen on n1":             func(g *fleet.Group) { g.Probe = assesstest.Probe },
+	} {
+		w := assesstest.AtSite(fleet.Site{Epoch: 2, State: fleet.SiteActive})
+		assesstest.EditGroup(w, func(g *fleet.Group) { g.WriteProved = false; edit(g) })
+		if c := check(t, assess.Group(w, "main"), assess.CheckWritePath); !strings.Contains(c.Seen, want) {
+			t.Errorf("%+v, want %q", c, want)
+		}
+	}
+}
+
+// TestAStandbyIsPromisedNoMaster before it is made.
+func TestAStandbyIsPromisedNoMaster(t *testing.T) {
+	for standby, want := range map[bool]string{true: "it is due to be made as a standby", false: "n1 is due to become the initial master"} {
+		w := assesstest.Fresh(fleet.Sentinel, 3)
+		w.Spec.Spec.Groups[0].Site = &fleet.SiteSpec{Servers: []string{"10.1.0.1"}, Standby: standby}
+		if a := assess.Group(w, "main"); a.State != fleet.GroupElecting || !strings.Contains(a.Reason, want) {
+			t.Errorf("%s: %s, want %q", a.State, a.Reason, want)
+		}
+	}
+}

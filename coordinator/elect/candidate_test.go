@@ -79,6 +79,29 @@ func TestWhyANodeIsOut(t *testing.T) {
 	}
 }
 
+// TestAnAgentThatKnowsNoSites would start a standby's server as a master. The first release tells no HTTP address.
+func TestAnAgentThatKnowsNoSites(t *testing.T) {
+	t.Parallel()
+	pair := &fleet.SiteSpec{Servers: []string{"10.1.0.1"}}
+	for name, c := range map[string]struct {
+		site *fleet.SiteSpec
+		edit func(*fleet.Report)
+		want string
+	}{
+		"in a group without sites": {nil, func(*fleet.Report) {}, ""},
+		"in one of a pair":         {pair, func(*fleet.Report) {}, "its agent is of the first release, which knows no second site: upgrade it"},
+		"after its upgrade":        {pair, func(r *fleet.Report) { r.HTTP = r.Address + ":6480" }, ""},
+		"without any address":      {pair, func(r *fleet.Report) { r.Address = "" }, "its report names no address"},
+	} {
+		g, r := group(), report("n1")
+		g.Site = c.site
+		c.edit(&r.Report)
+		if got := elect.Candidates(g, map[string]fleet.ReportRecord{"n1": r})[0].Out; got != c.want {
+			t.Errorf("%s: %q, want %q", name, got, c.want)
+		}
+	}
+}
+
 func TestSentinelNodesNeedNoEngineOfTheirOwnButMustBeIn(t *testing.T) {
 	t.Parallel()
 	g := group()

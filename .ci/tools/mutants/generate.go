@@ -113,3 +113,21 @@ func choose(all []*mutant, share, only string) ([]*mutant, error) {
 	}
 	return slices.Clip(out), nil
 }
+
+// among leaves of the chosen those that a file names, one in a line. A name that no
+// mutant has is refused: it would pass for one that was caught.
+func among(chosen, all []*mutant, file string) ([]*mutant, error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	listed := map[string]bool{}
+	for line := range strings.Lines(string(text)) {
+		name := strings.TrimSpace(line)
+		if name != "" && !slices.ContainsFunc(all, func(m *mutant) bool { return m.name == name }) {
+			return nil, fmt.Errorf("%s names a mutant that does not exist (any more): %s", file, name)
+		}
+		listed[name] = true
+	}
+	return slices.DeleteFunc(chosen, func(m *mutant) bool { return !listed[m.name] }), nil
+}

@@ -10,6 +10,7 @@
 //	mutants                  every mutant, through each depth until a test fails
 //	mutants -share 3/10      every tenth of them, from the third on
 //	mutants -only TEXT       those whose name holds the text
+//	mutants -among FILE      those whose names the file lists, as -list prints them
 //	mutants -list            their names, without a run
 //	mutants -depth sim       by the tests of this depth alone: which depth sees what
 //
@@ -34,6 +35,7 @@ func main() {
 	flag.StringVar(&o.root, "root", ".", "the module's `folder`")
 	flag.StringVar(&o.share, "share", "1/1", "which `part` of the mutants, as 3/10")
 	flag.StringVar(&o.only, "only", "", "only mutants whose name holds this `text`")
+	flag.StringVar(&o.among, "among", "", "only mutants whose names this `file` lists, as -list prints them")
 	flag.StringVar(&o.report, "report", "", "`file` for one line for each mutant: what caught it, at which depth")
 	flag.StringVar(&o.depth, "depth", "", "only the tests of this `depth`: unit, near or sim")
 	flag.BoolVar(&o.list, "list", false, "print the mutants' names and run nothing")
@@ -48,8 +50,8 @@ func main() {
 
 // options are what the command line says.
 type options struct {
-	root, share, only, report, depth string
-	list                             bool
+	root, share, only, among, report, depth string
+	list                                    bool
 }
 
 func run(ctx context.Context, o options) error {
@@ -80,6 +82,11 @@ func runTargets(ctx context.Context, w io.Writer, o options, root string, all []
 	chosen, err := choose(mutants, o.share, o.only)
 	if err != nil {
 		return err
+	}
+	if o.among != "" {
+		if chosen, err = among(chosen, mutants, o.among); err != nil {
+			return err
+		}
 	}
 	if o.list {
 		for _, m := range chosen {

@@ -171,3 +171,24 @@ func TestSharesAreTheWhole(t *testing.T) {
 		}
 	}
 }
+
+// TestAmong: a file chooses by whole names, and a slip in it is told.
+func TestAmong(t *testing.T) {
+	root, file := module(t, strong, excluded+reason), filepath.Join(t.TempDir(), "names")
+	for text, want := range map[string]string{
+		moved0 + "\r\n\n": moved0 + "\n",
+		"":                "",
+		"guard/guard.go":  file + " names a mutant that does not exist (any more): guard/guard.go",
+	} {
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		var got strings.Builder
+		if err := runTargets(t.Context(), &got, options{share: "1/1", among: file, list: true}, root, []target{{dir: "guard", depths: []depth{unit("guard")}}}); err != nil {
+			got.WriteString(err.Error())
+		}
+		if got.String() != want {
+			t.Errorf("%q: %q, want %q", text, &got, want)
+		}
+	}
+}

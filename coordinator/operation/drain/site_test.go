@@ -1,0 +1,52 @@
+package drain_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/drain"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestNoDrainAtAStandby: the refusal names the site, and not the master that it is meant to lack.
+func TestNoDrainAtAStandby(t *testing.T) {
+	for phase, why := range map[fleet.Phase]string{
+		fleet.PhaseServing:  "main: it is not the active site, and has no master to move; its other servers go on without this node",
+		fleet.PhaseStarting: "main: it does not serve yet",
+	} {
+		w := assesstest.AtSite(fleet.Site{Epoch: 2, State: fleet.SiteStandby})
+		assesstest.EditGroup(w, func(g *fleet.Group) { g.Phase = phase })
+		want(t, strings.Join(drain.Refusals(w, "n2", nil), "; "), why)
+	}
+}
+
+// TestUndrainAtAStandby waits for the node's own server, and only while there is a stream that it could follow.
+func TestUndrainAtAStandby(t *testing.T) {
+	const back = "n2 is not drained, and its groups can count on it"
+	for name, tc := range map[string]struct {
+		cut    string
+		server fleet.State
+		want   string
+	}{
+		"all are in step":        {"", fleet.Running, back},
+		"its server is not":      {"n2", fleet.Running, "main: the server on n2 is not in step yet"},
+		"another one is not":     {"n3", fleet.Running, back},
+		"the other site is gone": {"n1 n2 n3", fleet.Running, back},
+		"it is to run no server": {"n2", fleet.Held, back},
+	} {
+		w := assesstest.AtSite(fleet.Site{Epoch: 2, State: fleet.SiteStandby})
+		w.Goals["n2"].Instances[0].Assigned = tc.server
+		for node := range strings.FieldsSeq(tc.cut) {
+			assesstest.Redis(w, node).Site.Link = false
+		}
+		r := operation.New("r01", "ann", w.Now, fleet.RequestUndrain, nil)
+		r.Node, r.Phase, r.Since, r.Within = "n2", fleet.RequestBegun, w.Now, fleet.Duration(deadline)
+		kind, _ := drain.Kinds().Of(r.Kind)
+		s, _ := kind.Next(w, r, operation.Options{})
+		if got := s.Requests[0].Waits + s.Requests[0].Outcome; got != tc.want {
+			t.Errorf("%s: %q, want %q", name, got, tc.want)
+		}
+	}
+}

@@ -1,0 +1,40 @@
+package operation_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestTurnsAtASite: what needs a master does not begin at a standby, and a promotion takes turns with its like alone.
+func TestTurnsAtASite(t *testing.T) {
+	names := strings.NewReplacer("ROLLOUT", string(fleet.RequestRollout), "SITE", string(fleet.RequestSite))
+	for name, tc := range map[string]struct {
+		open []string
+		want string
+	}{
+		"a rollout at a standby":            {[]string{"a ROLLOUT made standby"}, "a done group standby is not the active site"},
+		"one that has begun goes on":        {[]string{"a ROLLOUT one standby"}, "a one waits for the crier"},
+		"one at the active site":            {[]string{"a ROLLOUT made active"}, "a one"},
+		"what needs no master":              {[]string{"a toy made standby"}, "a one"},
+		"a promotion waits for no other":    {[]string{"b toy one standby", "a SITE made standby"}, "a one"},
+		"no other waits for a promotion":    {[]string{"b SITE one standby", "a toy made standby"}, "a one"},
+		"a promotion waits for another one": {[]string{"b SITE one standby", "a SITE made standby"}, "a made waits for b (a toy goes through standby)"},
+	} {
+		crier := said("made")
+		rollout, promotion := toy(crier), toy(crier)
+		rollout.Name, promotion.Name = fleet.RequestRollout, fleet.RequestSite
+		for i, line := range tc.open {
+			tc.open[i] = names.Replace(line)
+		}
+		w := world(tc.open...)
+		w.Groups["standby"] = fleet.Group{Site: fleet.Site{Epoch: 2, State: fleet.SiteStandby}}
+		w.Groups["active"] = fleet.Group{Site: fleet.Site{Epoch: 2, State: fleet.SiteActive}}
+		s, _ := operation.Kinds{toy(crier), rollout, promotion}.Next(w, operation.Options{})
+		if got, _, _ := strings.Cut(tell(s), " (standby)"); got != tc.want {
+			t.Errorf("%s: %q, want %q", name, got, tc.want)
+		}
+	}
+}

@@ -1,0 +1,64 @@
+package plan_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestAGroupIsMadeAtASite: its very first goals say which site it is, and a standby waits for no master.
+func TestAGroupIsMadeAtASite(t *testing.T) {
+	for name, tc := range map[string]struct {
+		standby bool
+		site    fleet.Site
+		event   string
+		then    fleet.Phase
+	}{
+		"the active one": {false, fleet.Site{Epoch: 1, State: fleet.SiteActive}, "initial master is n1", fleet.PhaseStarting},
+		"the standby":    {true, fleet.Site{State: fleet.SiteStandby}, "group main is made as a standby", fleet.PhaseServing},
+	} {
+		w := assesstest.Fresh(fleet.Sentinel, 3)
+		spec := fleet.SiteSpec{Servers: []string{"10.1.0.1"}, Standby: tc.standby}
+		w.Spec.Spec.Groups[0].Site = &spec
+		p := plan.Next(w, counter())
+		if !slices.ContainsFunc(p.Events, func(e fleet.Event) bool { return e.What == tc.event }) {
+			t.Errorf("%s: the events are %+v", name, p.Events)
+		}
+		w = carryOut(w, p)
+		if diff := cmp.Diff(&fleet.SiteGoal{Site: tc.site, Spec: spec}, w.Goals["n1"].Instances[0].Site); diff != "" {
+			t.Errorf("%s: %s", name, diff)
+		}
+		w = carryOut(w, plan.Next(w, counter()))
+		if got := w.Groups["main"].Phase; got != tc.then {
+			t.Errorf("%s: it is %s, want %s", name, got, tc.then)
+		}
+		if p := plan.Next(w, counter()); !p.Empty() {
+			t.Errorf("%s does not come to rest: %+v", name, p)
+		}
+	}
+}
+
+// TestGoalsKeepTheSite: they say where the group has come to, and name the other site when no spec does.
+func TestGoalsKeepTheSite(t *testing.T) {
+	promoted := fleet.Site{Epoch: 2, Turn: 1, State: fleet.SiteActive}
+	for name, spec := range map[string]*fleet.SiteSpec{
+		"made as a standby": {Servers: []string{"10.1.0.1"}, Standby: true},
+		"has left the pair": nil,
+	} {
+		w := assesstest.AtSite(promoted)
+		w.Spec.Spec.Groups[0].Site = spec
+		w = carryOut(w, plan.Next(w, counter()))
+		if got := w.Goals["n1"].Instances[0].Site; got == nil || got.Site != promoted {
+			t.Errorf("%s: its goal says %+v", name, got)
+		}
+		w.Spec.Spec.Groups = nil
+		if diff := cmp.Diff(spec, plan.Made(w)["main"].Site); diff != "" {
+			t.Errorf("%s: %s", name, diff)
+		}
+	}
+}
