@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -16,6 +17,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
@@ -34,6 +36,9 @@ const (
 type backupBench struct {
 	gb           float64
 	rounds, load int
+	// shared: all runs on all cores. Else the replicas and the backup have theirs.
+	shared bool
+	theirs unix.CPUSet
 
 	lab      *lab
 	password string
@@ -46,6 +51,7 @@ func benchBackup(ctx context.Context, flags *flag.FlagSet, args []string, binary
 	flags.Float64Var(&b.gb, "gb", 2, "the size of all values; it takes four times that of memory")
 	flags.IntVar(&b.rounds, "rounds", 3, "rounds of redfleet and of redis-cli")
 	flags.IntVar(&b.load, "load", 10_000, "the commands of all clients in a second")
+	flags.BoolVar(&b.shared, "shared", false, "let master and clients share their cores with the replicas and the backup")
 	network := flags.String("net", "127.0.0", "first three numbers of the loopback addresses")
 	if err := flags.Parse(args); err != nil {
 		return err
@@ -65,6 +71,9 @@ func benchBackup(ctx context.Context, flags *flag.FlagSet, args []string, binary
 		}
 		defer b.master.Close()
 		if err := b.fill(ctx); err != nil {
+			return err
+		}
+		if err := b.part(ctx); err != nil {
 			return err
 		}
 		return b.measure(ctx)
@@ -94,6 +103,32 @@ func (b *backupBench) connect(ctx context.Context) (err error) {
 	b.shard = found[0]
 	b.master = goredis.NewClient(&goredis.Options{Addr: b.shard.Master.String(), Password: b.password, Protocol: 2, PoolSize: backupClients, ReadTimeout: time.Minute})
 	return nil
+}
+
+// part gives master and clients one half of the cores, as if they had a machine on which no backup runs.
+func (b *backupBench) part(ctx context.Context) error {
+	if b.shared {
+		return unix.SchedGetaffinity(0, &b.theirs)
+	}
+	own, theirs, err := halves()
+	if b.theirs = theirs; err != nil {
+		return err
+	}
+	for _, addr := range append(b.shard.Replicas, b.shard.Master) {
+		server, cores := redis.Network{}.Source(addr, b.password), theirs
+		if addr == b.shard.Master {
+			cores = own
+		}
+		info, err := server.Info(ctx, "server")
+		pid, bad := strconv.Atoi(info["process_id"])
+		if err = cmp.Or(err, bad, server.Close()); err == nil {
+			err = keepOn(cores, pid)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return keepOn(own, os.Getpid())
 }
 
 func hexValue(random *rand.ChaCha8) string {
@@ -197,7 +232,7 @@ func (b *backupBench) measure(ctx context.Context) error {
 			if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err != nil {
 				return err
 			}
-			t, p, err := b.under(ctx, step.run)
+			t, p, err := b.under(ctx, func() error { return startingOn(b.theirs, step.run) })
 			if err != nil {
 				return err
 			}
