@@ -3,6 +3,7 @@
 package site
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -21,6 +22,8 @@ func TestSiteMissedLong(t *testing.T) {
 	l := p.load(home, away)
 	p.more(l, 100)
 	p.inStep(home, away, 1, 2)
+	// A replica that Sentinel has not led to the new master yet would be two histories behind, and need a full sync.
+	p.inStep(home, home, slices.DeleteFunc(home.all(), func(n int) bool { return n == old })...)
 	p.fullSyncs(home)
 	p.fullSyncs(away)
 
