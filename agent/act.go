@@ -22,7 +22,7 @@ func (a *agent) do(ctx context.Context, s converge.Step) error {
 	if err != nil && !g.Removed {
 		return err
 	}
-	t := apply.Target{Goal: g, Password: password, Rotated: a.rotated(g)}
+	t := apply.Target{Goal: g, Password: password, Rotated: a.rotated(g), Issuer: a.passwords[g.GroupID].Issuer}
 	t.Redis, t.Sentinel = a.observer.Connections(g.ID)
 	if s.Kind == converge.SetBack {
 		return a.setBack(ctx, s, t)

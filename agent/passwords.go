@@ -61,6 +61,7 @@ func (a *agent) renewed(ctx context.Context, g fleet.InstanceGoal, p opened) ope
 	defer cancel()
 	next, err := a.fetchSecret(ctx, g)
 	if err == nil {
+		next.Issuer = p.Issuer.Follow(next.Issuer)
 		return opened{Passwords: next}
 	}
 	if err.Error() != p.why {

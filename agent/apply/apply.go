@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/redfleet/redfleet/internal/pki"
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/internal/effect"
@@ -39,6 +40,8 @@ type Applier struct {
 	Templates *templates.Set
 	Store     *state.Store
 	Starter   Starter
+	// Hosts are the machine's address and name, for certificates.
+	Hosts []string
 	// Beside are the engines that lie beside the machine's own, the newest first.
 	Beside []engine.Engine
 	// Adopter is nil where units of systemd are not to be had.
@@ -71,6 +74,8 @@ type Target struct {
 	Goal     fleet.InstanceGoal
 	Password secret.Password
 	Rotated  Rotated
+	// Issuer is nil in a group that has never had TLS.
+	Issuer *pki.Issuer
 	// Redis or Sentinel is the connection to it; nil while it is down.
 	Redis    *redis.Server
 	Sentinel *redis.SentinelClient

@@ -58,6 +58,9 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 			return err
 		}
 	}
+	if err := a.Certify(ctx, t); err != nil {
+		return err
+	}
 	appendonly, err := a.loadNewest(ctx, s, t)
 	if err != nil {
 		return err
@@ -154,6 +157,9 @@ func Filled(dataDir string, s converge.Step) bool {
 func (a *Applier) startSentinel(ctx context.Context, s converge.Step, t Target) error {
 	node, err := a.node(t)
 	if err != nil {
+		return err
+	}
+	if err := a.Certify(ctx, t); err != nil {
 		return err
 	}
 	data := templates.NewSentinelData(t.Goal, node, a.Node, s.Follow)

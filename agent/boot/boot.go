@@ -215,7 +215,7 @@ func (m machine) prepare(ctx context.Context, effects effect.Runner, s converge.
 		// A backup that root put there is to be the instance's. Without that user no unit starts anyway.
 		_ = a.UnderUnits(m.config.User, m.config.InstanceLog == specfile.LogFile)
 	}
-	return a.Prepare(ctx, s, apply.Target{Goal: m.instance, Password: m.password, Rotated: m.rotated})
+	return a.Prepare(ctx, s, apply.Target{Goal: m.instance, Password: m.password, Rotated: m.rotated, Issuer: m.issuer})
 }
 
 func (m machine) noteDown(ctx context.Context, effects effect.Runner) error {

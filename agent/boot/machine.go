@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redfleet/redfleet/internal/pki"
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/state"
@@ -29,6 +30,7 @@ type machine struct {
 	goal     fleet.Goal
 	password secret.Password
 	rotated  apply.Rotated
+	issuer *pki.Issuer
 	key      secret.Key
 	find     engine.Finder
 }
@@ -150,5 +152,6 @@ func (m machine) applier(ctx context.Context, effects effect.Runner) (*apply.App
 	return &apply.Applier{
 		Node: m.config.Node, DataDir: m.config.DataDir, Bind: m.config.Bind, Templates: set, Store: m.store,
 		Engines: map[string]engine.Engine{m.instance.Engine: found}, Effects: effects,
+		Hosts: []string{m.config.Address, m.config.AnnounceHostname},
 	}, nil
 }

@@ -19,5 +19,6 @@ func (m *machine) readPasswords() (changed bool, err error) {
 	}
 	changed = p.Changed != m.rotated.Changed
 	m.password, m.rotated = p.Shown, apply.Rotated{Second: p.Other, Changed: p.Changed}
+	m.issuer = m.issuer.Follow(p.Issuer)
 	return changed, nil
 }

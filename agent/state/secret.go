@@ -3,6 +3,7 @@ package state
 import (
 	"fmt"
 
+	"github.com/redfleet/redfleet/internal/pki"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/secret"
 )
@@ -13,6 +14,8 @@ type Passwords struct {
 	fleet.Secret
 	// Shown is the group's password. Other is valid too, during a rotation.
 	Shown, Other secret.Password
+	// Issuer is nil in a group that has never had TLS.
+	Issuer *pki.Issuer
 }
 
 // Passwords opens the group's sealed secret on disk, so that a start needs no Consul (promise
@@ -35,6 +38,9 @@ func OpenSecret(key secret.Key, sec fleet.Secret) (p Passwords, err error) {
 	}
 	if err != nil {
 		return Passwords{}, fmt.Errorf("the password of group %s: %w", sec.Group, err)
+	}
+	if p.Issuer, err = pki.Open(key, sec); err != nil {
+		return Passwords{}, err
 	}
 	return p, nil
 }

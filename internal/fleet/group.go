@@ -31,6 +31,8 @@ type Group struct {
 	CredentialsVersion int `json:"credentials_version"`
 	// TwoPasswords: that secret has a second one, which a rotation is to take away.
 	TwoPasswords bool `json:"two_passwords,omitempty"`
+	// Certified is there once that secret has an issuer.
+	Certified *Certified `json:"certified,omitempty"`
 	// Fresh: no node held data at the election.
 	Fresh bool `json:"fresh,omitempty"`
 	// Looking says why nobody starts yet: the nodes look at their disks once more, and the
@@ -102,6 +104,8 @@ type Secret struct {
 	Grace Duration `json:"grace,omitempty"`
 	// Changed is the last version with other passwords than the one before; 0 for none.
 	Changed int `json:"changed,omitempty"`
+	// TLS is there once the group's spec has asked for it.
+	TLS *Certificates `json:"tls,omitempty"`
 }
 
 // Event is one entry of the fleet's bounded history.

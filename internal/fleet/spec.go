@@ -50,6 +50,8 @@ type GroupSpec struct {
 	Config    Directives  `toml:"config,omitempty" json:"config,omitempty"`
 	// Backup is where its backups go, and their schedule.
 	Backup BackupSpec `toml:"backup,omitempty" json:"backup,omitzero"`
+	// Certificates count where the group has TLS.
+	Certificates CertificatesSpec `toml:"certificates,omitempty" json:"certificates,omitzero"`
 	// Site is there for a group that has a twin in another fleet.
 	Site *SiteSpec `toml:"site,omitempty" json:"site,omitempty"`
 	// EngineVersion and EngineInstall are the rest of an EngineSpec, which a file writes as a table.

@@ -1,0 +1,121 @@
+package fleet
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// How long the certificates of servers and of redfleet's own programs live.
+const (
+	DefaultCertificateLife = Period(14 * 24 * time.Hour)
+	LeastCertificateLife   = Period(time.Minute)
+	MostCertificateLife    = Period(365 * 24 * time.Hour)
+)
+
+// CertificatesSpec is what a group's spec says of its certificates.
+type CertificatesSpec struct {
+	// Life is how long one lives; 0 is DefaultCertificateLife.
+	Life Period `toml:"life,omitzero" json:"life,omitempty"`
+	// Names are host names and addresses that each has beside its machine's.
+	Names []string `toml:"names,omitempty" json:"names,omitempty"`
+}
+
+// Resolved is what the group's certificates are made by: with the names of its service in Consul's DNS.
+func (c CertificatesSpec) Resolved(service string) CertificatesSpec {
+	return CertificatesSpec{Life: cmp.Or(c.Life, DefaultCertificateLife),
+		Names: slices.Concat(c.Names, []string{service + ".service.consul", "*." + service + ".service.consul"})}
+}
+
+// Equal tells whether both say the same.
+func (c CertificatesSpec) Equal(d CertificatesSpec) bool {
+	return c.Life == d.Life && slices.Equal(c.Names, d.Names)
+}
+
+// Authority is the fleet's CA. The lease holder makes one when it is first needed; `redfleet tls use-ca` writes the user's.
+type Authority struct {
+	Format int `json:"format"`
+	// Fleet is how certificates name the fleet: with a tag, since two fleets can have one name.
+	Fleet string `json:"fleet"`
+	// Chain is its certificate in PEM, then those above it.
+	Chain string `json:"chain"`
+	// Key is sealed for Recipient, the fleet's key, and never for a machine's: it signs for every group.
+	Key       string `json:"key"`
+	Recipient string `json:"recipient"`
+}
+
+// Authority is written by the lease holder, and by an operator who brings a CA.
+func (k Keys) Authority() string { return k.prefix + "authority" }
+
+// Certificates are the part of a group's secret from which its certificates are made.
+type Certificates struct {
+	CertificatesSpec
+	// Authority has signed the issuers. It is a copy, from which a Consul that lost the fleet's gets it back.
+	Authority Authority `json:"authority"`
+	// Issuer signs. While it is replaced one more is trusted: Next before it signs, Former afterwards.
+	Issuer  Issuer              `json:"issuer"`
+	Next    Issuer              `json:"next,omitzero"`
+	Former  Issuer              `json:"former,omitzero"`
+	Clients []ClientCertificate `json:"clients,omitempty"`
+	// Changed is the last version of the secret that changed any of this. Withdrawn is the last that did
+	// more than add to whom the group trusts: a sentinel takes that only at its start.
+	Changed   int `json:"changed"`
+	Withdrawn int `json:"withdrawn"`
+}
+
+// Issuer is a CA of one group.
+type Issuer struct {
+	// Own is its certificate as it signed it itself, which the group trusts; Crossed as the fleet's CA did. Both are PEM.
+	Own     string `json:"own"`
+	Crossed string `json:"crossed"`
+	// Key is sealed as a password is.
+	Key string `json:"key"`
+}
+
+// ClientCertificate is one that the group trusts by itself, until it is revoked.
+type ClientCertificate struct {
+	PEM     string    `json:"pem"`
+	Revoked time.Time `json:"revoked,omitzero"`
+}
+
+// Issuers are those that the group trusts, the one that signs first.
+func (c *Certificates) Issuers() []*Issuer {
+	return slices.DeleteFunc([]*Issuer{&c.Issuer, &c.Next, &c.Former}, func(i *Issuer) bool { return i.Own == "" })
+}
+
+// Clone is a copy that may be changed; nil of nil.
+func (c *Certificates) Clone() *Certificates {
+	if c == nil {
+		return nil
+	}
+	d := *c
+	d.Clients = slices.Clone(c.Clients)
+	return &d
+}
+
+// Certified is what a group's record tells of the Certificates in its secret.
+type Certified struct {
+	CertificatesSpec
+	// Authority is the fingerprint of the fleet's CA that has signed its issuer, Ends when that signature or the CA does.
+	Authority string    `json:"authority"`
+	Ends      time.Time `json:"ends"`
+	Changed   int       `json:"changed"`
+	Withdrawn int       `json:"withdrawn"`
+	// TwoIssuers: one is being replaced.
+	TwoIssuers bool `json:"two_issuers,omitempty"`
+	// Clients is, by name, when the last certificate of each ends that is not revoked.
+	Clients map[string]time.Time `json:"clients,omitempty"`
+}
+
+// CertificateReport is the certificate that an instance shows to who connects.
+type CertificateReport struct {
+	// Version is the Changed of the secret that it was made from.
+	Version int       `json:"version,omitempty"`
+	Ends    time.Time `json:"ends,omitzero"`
+	// Refused says why the group's peers do not take it.
+	Refused string `json:"refused,omitempty"`
+	// Due: it is to get another one, which a sentinel does by a restart.
+	Due bool `json:"due,omitempty"`
+	// Problem says why it did not get one.
+	Problem string `json:"problem,omitempty"`
+}

@@ -1,0 +1,135 @@
+package pki
+
+import (
+	"crypto/sha1" //nolint:gosec // OpenSSL names files by it
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/asn1"
+	"encoding/binary"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/safefile"
+)
+
+// The files in an instance's folder. A sentinel is to have that folder as its tls-ca-cert-dir too: it reads
+// no file again while it runs, and OpenSSL looks there for a certificate that it does not know yet.
+const (
+	// OwnFile is tls-cert-file and tls-key-file: as one file the two always match.
+	OwnFile = "tls.pem"
+	// TrustFile is tls-ca-cert-file.
+	TrustFile = "tls-trust.pem"
+)
+
+// sentinelLife is long, since a sentinel takes another certificate only by a restart.
+const sentinelLife = 365 * day
+
+// Holder is an instance that has a certificate.
+type Holder struct {
+	Kind fleet.Kind
+	// Dir is its folder, Hosts the addresses and names of its machine.
+	Dir   string
+	Hosts []string
+}
+
+// Due tells whether an instance that shows this certificate is to get another one.
+func (t *Trust) Due(h Holder, c *x509.Certificate, now time.Time) bool {
+	least := t.record.Changed
+	if h.Kind == fleet.KindSentinel {
+		least = t.record.Withdrawn
+	}
+	lacks := func(host string) bool { return host != "" && c.VerifyHostname(host) != nil }
+	return Version(c) < least || worn(c, now) || slices.ContainsFunc(h.Hosts, lacks) || t.Judge(c, x509.ExtKeyUsageServerAuth, now) != nil
+}
+
+// Filed is the certificate in an instance's folder, where the files there are as they should be; else nil.
+func (t *Trust) Filed(h Holder, now time.Time) *x509.Certificate {
+	own, _ := safefile.Read(filepath.Join(h.Dir, OwnFile))
+	trusted, _ := safefile.Read(filepath.Join(h.Dir, TrustFile))
+	found, err := Parse(string(own))
+	if err != nil || string(trusted) != PEM(t.anchors()...) || Version(found[0]) != t.record.Changed || t.Due(h, found[0], now) {
+		return nil
+	}
+	return found[0]
+}
+
+// Write gives an instance its files. The certificate comes last and an engine reads it first, so that one which
+// shows it has the trust that goes with it, wherever this is cut.
+func (i *Issuer) Write(h Holder, now time.Time) error {
+	o := i.now.Load()
+	life := o.record.Life.Std()
+	if h.Kind == fleet.KindSentinel {
+		life = sentinelLife
+		if err := writeByName(h.Dir, o.anchors()); err != nil {
+			return err
+		}
+	}
+	made, err := o.leaf("redfleet "+string(h.Kind), h.Hosts, life, now)
+	if err != nil {
+		return err
+	}
+	text, err := keyPEM(made.PrivateKey)
+	if err != nil {
+		return err
+	}
+	own := []byte(text)
+	for _, der := range made.Certificate {
+		own = append(own, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
+	}
+	if err := safefile.Write(filepath.Join(h.Dir, TrustFile), []byte(PEM(o.anchors()...)), 0o600); err != nil {
+		return err
+	}
+	return safefile.Write(filepath.Join(h.Dir, OwnFile), own, 0o600)
+}
+
+// writeByName has the folder hold these certificates as a tls-ca-cert-dir does, and no others.
+func writeByName(dir string, anchors []*x509.Certificate) error {
+	wanted := map[string]string{}
+	for _, c := range anchors {
+		hash, err := nameHash(c)
+		if err != nil {
+			return err
+		}
+		n := 0
+		for wanted[fmt.Sprintf("%s.%d", hash, n)] != "" {
+			n++
+		}
+		wanted[fmt.Sprintf("%s.%d", hash, n)] = PEM(c)
+	}
+	there, err := os.ReadDir(dir)
+	hashed := regexp.MustCompile(`^[0-9a-f]{8}\.[0-9]$`)
+	for _, f := range there {
+		if hashed.MatchString(f.Name()) && wanted[f.Name()] == "" {
+			err = errors.Join(err, os.Remove(filepath.Join(dir, f.Name())))
+		}
+	}
+	for name, text := range wanted {
+		if have, _ := safefile.Read(filepath.Join(dir, name)); string(have) != text {
+			err = errors.Join(err, safefile.Write(filepath.Join(dir, name), []byte(text), 0o600))
+		}
+	}
+	return err
+}
+
+// nameHash is `openssl x509 -subject_hash`: of the subject's parts, in lower case and as UTF8String.
+func nameHash(c *x509.Certificate) (string, error) {
+	var canonical []byte
+	for _, part := range c.Subject.Names {
+		text := strings.ToLower(strings.Join(strings.Fields(fmt.Sprint(part.Value)), " "))
+		der, err := asn1.Marshal(pkix.RelativeDistinguishedNameSET{{Type: part.Type, Value: asn1.RawValue{Tag: asn1.TagUTF8String, Bytes: []byte(text)}}})
+		if err != nil {
+			return "", fmt.Errorf("the name of %q: %w", c.Subject, err)
+		}
+		canonical = append(canonical, der...)
+	}
+	sum := sha1.Sum(canonical) //nolint:gosec // as above
+	return fmt.Sprintf("%08x", binary.LittleEndian.Uint32(sum[:])), nil
+}
