@@ -71,7 +71,9 @@ func (v *vault) Reseal(s fleet.Secret, recipient string) (fleet.Secret, error) {
 	for i, sealed := range []*string{&s.Sealed, &s.Next, &s.Former} {
 		*sealed, errs[i] = v.t.key.For(recipient).Reseal(*sealed)
 	}
-	if err := errors.Join(errs[:]...); err != nil {
+	users, err := s.Users.Resealed(v.t.key.For(recipient).Reseal)
+	s.Users = users
+	if err := errors.Join(append(errs[:], err)...); err != nil {
 		return s, fmt.Errorf("the password of group %s: %w", s.Group, err)
 	}
 	s.Recipient = recipient

@@ -40,6 +40,7 @@ func (g GroupSpec) withDefaults(fleet string) GroupSpec {
 	if g.Password == (PasswordSpec{}) {
 		g.Password.Generate = true
 	}
+	g.Users = usersWithDefaults(g.Users)
 	// A group without automatic failover has no sentinels: what the operator
 	// wrote there stays as it is, for Validate to refuse.
 	if g.Topology == Sentinel {

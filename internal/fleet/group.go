@@ -31,6 +31,8 @@ type Group struct {
 	CredentialsVersion int `json:"credentials_version"`
 	// TwoPasswords: that secret has a second one, which a rotation is to take away.
 	TwoPasswords bool `json:"two_passwords,omitempty"`
+	// Roster are the users in that secret.
+	Roster Roster `json:"roster,omitzero"`
 	// Fresh: no node held data at the election.
 	Fresh bool `json:"fresh,omitempty"`
 	// Looking says why nobody starts yet: the nodes look at their disks once more, and the
@@ -98,9 +100,11 @@ type Secret struct {
 	Next   string `json:"next,omitempty"`
 	Former string `json:"former,omitempty"`
 	Back   bool   `json:"back,omitempty"`
+	// Users are there for a group that has, or had, any beside default.
+	Users *Users `json:"users,omitempty"`
 	// Grace is the rotation's, for the case that its operation is lost.
 	Grace Duration `json:"grace,omitempty"`
-	// Changed is the last version with other passwords than the one before; 0 for none.
+	// Changed is the last version with other passwords or users than the one before; 0 for none.
 	Changed int `json:"changed,omitempty"`
 }
 

@@ -89,6 +89,8 @@ type InstanceReport struct {
 	// Retired: its node left the group, and its unit is stopped and will not be
 	// started by anything but a later goal.
 	Retired bool `json:"retired,omitempty"`
+	// Users is there where its group has some, or is to get some.
+	Users *UsersReport `json:"users,omitempty"`
 	// FailedLogins are some hosts that failed to log in since a rotation.
 	FailedLogins []string `json:"failed_logins,omitempty"`
 }

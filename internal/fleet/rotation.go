@@ -29,6 +29,8 @@ const (
 type Rotation struct {
 	// Sealed is the new password, until the group's secret has it.
 	Sealed string `json:"sealed,omitempty"`
+	// User is whose it is, in a RequestRotateUser.
+	User string `json:"user,omitempty"`
 	// Back: the password from before the rotation is to be the group's again.
 	Back bool `json:"back,omitempty"`
 	// Grace is how long clients have to move.
@@ -40,7 +42,9 @@ type Rotation struct {
 }
 
 // Rotates: it changes secrets and nothing else, so that it goes on beside all other operations.
-func (r Request) Rotates() bool { return r.Kind == RequestRotate || r.Kind == RequestRekey }
+func (r Request) Rotates() bool {
+	return r.Kind == RequestRotate || r.Kind == RequestRekey || r.Kind == RequestUsers || r.Kind == RequestRotateUser
+}
 
 // Rotates: a rotation that is not done has the group.
 func (w World) Rotates(group string) bool {

@@ -48,6 +48,9 @@ type GroupSpec struct {
 	Instances int         `toml:"instances,omitzero" json:"instances,omitempty"`
 	Cluster   ClusterSpec `toml:"cluster,omitempty" json:"cluster,omitzero"`
 	Config    Directives  `toml:"config,omitempty" json:"config,omitempty"`
+	// Users are the applications'. OwnUsers says whether redfleet has some for itself, see WantsOwnUsers.
+	Users    []UserSpec `toml:"user,omitempty" json:"users,omitempty"`
+	OwnUsers *bool      `toml:"own_users,omitempty" json:"own_users,omitempty"`
 	// Backup is where its backups go, and their schedule.
 	Backup BackupSpec `toml:"backup,omitempty" json:"backup,omitzero"`
 	// Site is there for a group that has a twin in another fleet.
@@ -221,7 +224,7 @@ type SpecRecord struct {
 	Format int  `json:"format"`
 	Spec   Spec `json:"spec"`
 	// Passwords holds, for a group whose password comes from a file, that
-	// password sealed with the fleet's key (base64 of an age file).
+	// password sealed with the fleet's key (base64 of an age file); and a user's, by UserPassword.
 	Passwords map[string]string `json:"passwords,omitempty"`
 	// InitialMaster answers, by group, an election that could not decide.
 	InitialMaster map[string]string `json:"initial_master,omitempty"`

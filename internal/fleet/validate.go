@@ -52,6 +52,7 @@ func (v *validator) group(path, fleet string, g GroupSpec) {
 	v.cluster(path, g)
 	v.durability(path, g)
 	v.site(path+".site", g)
+	v.users(path, g)
 	v.config(path+".config", g)
 	v.backup(path+".backup", g)
 }

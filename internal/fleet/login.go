@@ -1,0 +1,59 @@
+package fleet
+
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+)
+
+// Purpose is what redfleet logs in for, and the name of the user that it has for that. The zero value is the user
+// default, with the group's password.
+type Purpose string
+
+// OwnPrefix begins the name of each user that redfleet makes for itself.
+const OwnPrefix = "redfleet"
+
+// The purposes.
+const (
+	// ForRedfleet: agent, fence and coordinator look at instances and steer them.
+	ForRedfleet Purpose = OwnPrefix
+	// ForReplication: a replica follows its master.
+	ForReplication Purpose = OwnPrefix + "-replication"
+	// ForSentinel: a sentinel watches the servers, and speaks to its peers.
+	ForSentinel Purpose = OwnPrefix + "-sentinel"
+	// ForMetrics: an agent reads an instance's figures.
+	ForMetrics Purpose = OwnPrefix + "-metrics"
+	// ForBackup: a backup is taken.
+	ForBackup Purpose = OwnPrefix + "-backup"
+)
+
+// Login gives user and password from a password of the group, so that its rotation covers them; that one cannot be
+// told from them. The user is empty for default, and for a sentinel that asks for no password.
+func (p Purpose) Login(group string) (user, password string) {
+	if p == "" || group == "" {
+		return "", group
+	}
+	mac := hmac.New(sha256.New, []byte(group))
+	mac.Write([]byte("login of " + p))
+	return string(p), hex.EncodeToString(mac.Sum(nil))
+}
+
+// OwnUsers says how far a group is with redfleet's own users. It goes up and down one step at a time.
+type OwnUsers int
+
+// The steps.
+const (
+	NoOwnUsers OwnUsers = iota
+	// OwnUsersMade: the instances get them, and nobody logs in as one yet.
+	OwnUsersMade
+	// OwnUsersUsed: all instances have them.
+	OwnUsersUsed
+)
+
+// As is the purpose with which to log in to the group now.
+func (o OwnUsers) As(p Purpose) Purpose {
+	if o != OwnUsersUsed {
+		return ""
+	}
+	return p
+}

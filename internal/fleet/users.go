@@ -1,0 +1,182 @@
+package fleet
+
+import (
+	"slices"
+	"strings"
+)
+
+// UserSpec is a user of Redis's ACL, as an application logs in. Its rules are in Redis's own words.
+type UserSpec struct {
+	Name string `toml:"name" json:"name"`
+	// Certificate: it has no password, and is whoever shows a certificate with its name.
+	Certificate bool         `toml:"certificate,omitempty" json:"certificate,omitempty"`
+	Password    PasswordSpec `toml:"password,omitempty" json:"password,omitzero"`
+	Commands    []string     `toml:"commands,omitempty" json:"commands,omitempty"`
+	Keys        []string     `toml:"keys,omitempty" json:"keys,omitempty"`
+	Channels    []string     `toml:"channels,omitempty" json:"channels,omitempty"`
+}
+
+// Rules are the words for ACL SETUSER.
+func (u UserSpec) Rules() []string {
+	return strings.Fields(strings.Join(slices.Concat(u.Keys, u.Channels, u.Commands), " "))
+}
+
+// SameUsers: two lists make the same servers, in whichever order and from whichever files.
+func SameUsers(a, b []UserSpec) bool {
+	return len(a) == len(b) && !slices.ContainsFunc(a, func(x UserSpec) bool {
+		return !slices.ContainsFunc(b, func(y UserSpec) bool {
+			return x.Name == y.Name && x.Certificate == y.Certificate && slices.Equal(x.Rules(), y.Rules())
+		})
+	})
+}
+
+// UserNames are the names of some, in their order.
+func UserNames(users []UserSpec) (names []string) {
+	for _, u := range users {
+		names = append(names, u.Name)
+	}
+	return names
+}
+
+// UserPassword is the key in SpecRecord.Passwords of a user whose password comes from a file.
+func UserPassword(group, user string) string { return group + "/" + user }
+
+// WithUsersOf is the group with the users of another.
+func (g GroupSpec) WithUsersOf(other GroupSpec) GroupSpec {
+	g.Users, g.OwnUsers = other.Users, other.OwnUsers
+	return g
+}
+
+// Users are those of a group, in its secret: so they lie on the agents' disks, and are there at each start. Nobody
+// changes a value that somebody else may hold.
+type Users struct {
+	All []User `json:"all,omitempty"`
+	// Gone are the names of those that were taken away, for an instance that has missed any number of changes.
+	Gone []string `json:"gone,omitempty"`
+	// Own says how far redfleet's own users are.
+	Own OwnUsers `json:"own,omitempty"`
+	// Change is the last version of the secret that changed any of these, and not by a rotation.
+	Change int `json:"change,omitempty"`
+	// Proposed are to be All once the engine of each node has judged them; Proposal is the version that brought them.
+	Proposed []UserSpec `json:"proposed,omitempty"`
+	Proposal int        `json:"proposal,omitempty"`
+}
+
+// User is one with its passwords, which are as those of a Secret.
+type User struct {
+	UserSpec
+	Sealed string   `json:"sealed,omitempty"`
+	Next   string   `json:"next,omitempty"`
+	Former string   `json:"former,omitempty"`
+	Back   bool     `json:"back,omitempty"`
+	Grace  Duration `json:"grace,omitempty"`
+}
+
+// Copy can be changed; that of nil is empty.
+func (u *Users) Copy() *Users {
+	if u == nil {
+		return &Users{}
+	}
+	out := *u
+	out.All, out.Gone = slices.Clone(u.All), slices.Clone(u.Gone)
+	return &out
+}
+
+// Find gives one by its name; nil where there is none.
+func (u *Users) Find(name string) *User {
+	for i := 0; u != nil && i < len(u.All); i++ {
+		if u.All[i].Name == name {
+			return &u.All[i]
+		}
+	}
+	return nil
+}
+
+// Resealed has each sealed password as reseal gives it.
+func (u *Users) Resealed(reseal func(sealed string) (string, error)) (_ *Users, err error) {
+	if u == nil {
+		return u, nil
+	}
+	u = u.Copy()
+	for i := range u.All {
+		for _, sealed := range []*string{&u.All[i].Sealed, &u.All[i].Next, &u.All[i].Former} {
+			if *sealed != "" && err == nil {
+				*sealed, err = reseal(*sealed)
+			}
+		}
+	}
+	return u, err
+}
+
+// OfUser is the secret with the passwords of a user in the place of the group's, so that both are rotated alike. For
+// no name it is the secret itself.
+func (s Secret) OfUser(name string) (_ Secret, found bool) {
+	u := s.Users.Find(name)
+	if u == nil || u.Sealed == "" {
+		return s, name == ""
+	}
+	s.Sealed, s.Next, s.Former, s.Back, s.Grace = u.Sealed, u.Next, u.Former, u.Back, u.Grace
+	return s, true
+}
+
+// WithUser takes back what OfUser gave and somebody has changed since.
+func (s Secret) WithUser(name string, changed Secret) Secret {
+	if name == "" {
+		return changed
+	}
+	s.Users, s.Version, s.Changed = s.Users.Copy(), changed.Version, changed.Changed
+	u := s.Users.Find(name)
+	u.Sealed, u.Next, u.Former, u.Back, u.Grace = changed.Sealed, changed.Next, changed.Former, changed.Back, changed.Grace
+	return s
+}
+
+// Roster is what a group's record tells of the users in its secret.
+type Roster struct {
+	Users []UserSpec `json:"users,omitempty"`
+	Own   OwnUsers   `json:"own,omitempty"`
+	// Rotating are those that have two passwords.
+	Rotating []string `json:"rotating,omitempty"`
+}
+
+// Roster is zero for a group without users.
+func (u *Users) Roster() (r Roster) {
+	if u == nil {
+		return r
+	}
+	r.Own = u.Own
+	for _, one := range u.All {
+		if r.Users = append(r.Users, one.UserSpec); one.Next+one.Former != "" {
+			r.Rotating = append(r.Rotating, one.Name)
+		}
+	}
+	return r
+}
+
+// Any: the group's instances have users beside default.
+func (r Roster) Any() bool { return len(r.Users) > 0 || r.Own != NoOwnUsers }
+
+// UsersReport is what an agent tells of an instance of a group with users.
+type UsersReport struct {
+	// Judged is the last proposal that the node's engine has judged, and Refused what it has against it.
+	Judged  int    `json:"judged,omitempty"`
+	Refused string `json:"refused,omitempty"`
+	// ByHand says of the first few users what somebody has done to them.
+	ByHand []string `json:"by_hand,omitempty"`
+}
+
+// The kinds of request for users. A coordinator that knows no users refuses them: it would take a user's password
+// for the group's.
+const (
+	// RequestUsers brings the users of the spec to all instances of one group, or to none.
+	RequestUsers RequestKind = "change-users"
+	// RequestRotateUser is RequestRotate for the password of a user.
+	RequestRotateUser RequestKind = "rotate-user"
+)
+
+// The phases of RequestUsers.
+const (
+	// RequestJudging: the engine of each node says whether it takes them.
+	RequestJudging RequestPhase = "judging"
+	// RequestSetting: the instances get them.
+	RequestSetting RequestPhase = "setting"
+)

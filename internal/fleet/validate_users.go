@@ -1,0 +1,89 @@
+package fleet
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+)
+
+// MostUsers keeps a group's secret small: each of its agents keeps it, and offers it for a recovery.
+const MostUsers = 100
+
+var userName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
+
+func usersWithDefaults(users []UserSpec) []UserSpec {
+	users = slices.Clone(users)
+	for i, u := range users {
+		if !u.Certificate && u.Password == (PasswordSpec{}) {
+			users[i].Password.Generate = true
+		}
+	}
+	return users
+}
+
+func (v *validator) users(path string, g GroupSpec) {
+	if len(g.Users) > MostUsers {
+		v.errorf(path+".user", "%d users are more than the %d that a group can have", len(g.Users), MostUsers)
+	}
+	for i, u := range g.Users {
+		at := fmt.Sprintf("%s.user[%d]", path, i)
+		switch {
+		case u.Name == "":
+			v.errorf(at+".name", "the user has no name; give it one, as in name = \"shop\"")
+		case !userName.MatchString(u.Name):
+			v.errorf(at+".name", "%q cannot be a user's name; use 1 to 63 letters, digits, dots, hyphens and underscores, a letter or digit first", u.Name)
+		case strings.EqualFold(u.Name, "default"):
+			v.errorf(at+".name", "the user default has the group's password and each right, and stays so; choose another name")
+		case strings.HasPrefix(strings.ToLower(u.Name), OwnPrefix):
+			v.errorf(at+".name", "names that begin with %s are for redfleet's own users; choose another one", OwnPrefix)
+		case slices.Contains(UserNames(g.Users[:i]), u.Name):
+			v.errorf(at+".name", "the group has a user %q already; each is written once, with all its rules", u.Name)
+		}
+		v.userLogin(at, u, g)
+		v.userRules(at, u)
+	}
+}
+
+func (v *validator) userLogin(at string, u UserSpec, g GroupSpec) {
+	v.password(at+".password", u.Password)
+	switch {
+	case u.Certificate && u.Password != PasswordSpec{}:
+		v.errorf(at+".certificate", "certificate and password are both set; keep one")
+	case g.Site != nil && u.Password.Generate:
+		v.warnf(at+".password", "the other site generates another password for this user; to have one at both, name a file: password = { file = \"/path\" }")
+	}
+}
+
+// userRules keeps each word to its list. Whether it is a rule is the engine's to say.
+func (v *validator) userRules(at string, u UserSpec) {
+	for _, list := range []struct {
+		key, marks, example string
+		words, rules        []string
+	}{
+		{"commands", "+-", `"+get", "+@read" or "-keys"`, []string{"allcommands", "nocommands"}, u.Commands},
+		{"keys", "~%", `"~cart:*", or "%R~price:*" to read only`, []string{"allkeys"}, u.Keys},
+		{"channels", "&", `"&news:*"`, []string{"allchannels"}, u.Channels},
+	} {
+		for n, entry := range list.rules {
+			path := fmt.Sprintf("%s.%s[%d]", at, list.key, n)
+			for _, rule := range strings.Fields(entry) {
+				switch {
+				case strings.ContainsAny(rule[:1], "><#!"): // it is not repeated
+					v.errorf(path, "this is a rule for a password, which must not be in a spec; write password = { file = \"/path\" }")
+				case strings.ContainsFunc(rule, func(r rune) bool { return r == '"' || r == '\'' || !unicode.IsPrint(r) }):
+					v.errorf(path, "%q holds a quote or a character that nobody sees, with which the engine could not read its own redis.conf; ? stands for any character", rule)
+				case !strings.ContainsAny(rule[:1], list.marks) && !slices.Contains(list.words, strings.ToLower(rule)):
+					v.errorf(path, "%q is no rule for %s; write it as Redis does: %s", rule, list.key, list.example)
+				}
+			}
+		}
+	}
+	switch {
+	case len(u.Commands) == 0:
+		v.errorf(at+".commands", "the user may run no command; name some, as in commands = [\"+@read\", \"+@write\", \"-@dangerous\"]")
+	case len(u.Keys)+len(u.Channels) == 0:
+		v.warnf(at, "user %q has neither keys nor channels, so each command that names one is refused; keys = [\"~*\"] is all of them", u.Name)
+	}
+}
