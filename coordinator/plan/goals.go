@@ -21,6 +21,9 @@ func addGroup(goals map[string]*fleet.Goal, w fleet.World, g fleet.GroupSpec, re
 	if base.Site == nil && g.Site != nil { // its record is made by this plan
 		base.Site = g.Site.Begins()
 	}
+	if base.TLS = rec.TLS; rec.TLS.Certified() && g.Topology == fleet.Sentinel {
+		base.TLS.SentinelPort = g.Sentinel.Port
+	}
 	if g.Topology == fleet.Cluster {
 		return addCluster(goals, w, g, rec, base)
 	}

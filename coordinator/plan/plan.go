@@ -170,7 +170,7 @@ func electGroup(w fleet.World, g fleet.GroupSpec, mint Mint, p *Plan) (fleet.Gro
 	rec := fleet.Group{
 		Format: fleet.Format, ID: mint(), Name: g.Name, Topology: g.Topology,
 		Decision: d, Phase: fleet.PhaseStarting, Since: w.Now, CredentialsVersion: 1, Probe: mint(),
-		Fresh: noData(candidates), Looking: lookAgain,
+		Fresh: noData(candidates), Looking: lookAgain, TLS: g.FirstWay(),
 	}
 	p.Create = append(p.Create, rec)
 	e := fleet.Event{At: w.Now, Group: g.Name, Node: d.Node, What: "initial master is " + d.Node, Why: d.Reason}

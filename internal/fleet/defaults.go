@@ -37,6 +37,9 @@ func (g GroupSpec) withDefaults(fleet string) GroupSpec {
 	if g.OnDrift == OnDriftLeave { // so that it is the same as a spec of the first release
 		g.OnDrift = ""
 	}
+	if g.TLS == TLSOff {
+		g.TLS = ""
+	}
 	if g.Password == (PasswordSpec{}) {
 		g.Password.Generate = true
 	}

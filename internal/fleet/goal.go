@@ -52,6 +52,8 @@ type InstanceGoal struct {
 	Fetch         EngineSpec `json:"fetch,omitzero"`
 	// Addr is what the instance announces.
 	Addr Addr `json:"addr"`
+	// TLS is how the group is reached, and what the instance is to listen for.
+	TLS Way `json:"tls,omitzero"`
 	// Arrived is when Addr became another one, for as long as the instance is to wait for its fellows to take that up.
 	Arrived time.Time `json:"arrived,omitzero"`
 	// SecretVersion is the version of the group's secret to use.

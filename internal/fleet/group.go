@@ -51,6 +51,8 @@ type Group struct {
 	Adopted *Adoption `json:"adopted,omitempty"`
 	// Settings are its directives since `redfleet apply` changed some.
 	Settings *Settings `json:"settings,omitempty"`
+	// TLS is where it stands between clear and TLS.
+	TLS Way `json:"tls,omitzero"`
 	// Backups is what the lease holder last found in the store that the spec names.
 	Backups *Backups `json:"backups,omitempty"`
 	// Site is where a promotion or a demotion has brought it; World.Site says where it stands.

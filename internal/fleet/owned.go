@@ -31,7 +31,7 @@ const (
 	insteadEndpoint  = "set announce in [group.cluster], and address or announce_hostname in the node's agent.toml instead"
 	insteadSeats     = "no key changes it: each replica stays in the shard for which it was placed"
 	insteadNoHeir    = notOffered + "each replica of a cluster has to be able to take over"
-	insteadTLS       = notOffered + "TLS is not supported yet"
+	insteadTLS       = "set tls and tls_port in the [[group]] instead"
 	insteadSocket    = notOffered + "no key of agent.toml makes a socket; clients connect to the node's address and bind"
 	insteadLog       = "set instance_log = \"file\" in the node's agent.toml instead, for a file beside the journal's"
 	insteadInclude   = notOffered + "a file that redfleet does not see would escape its checks; write the directives themselves into [group.config]"

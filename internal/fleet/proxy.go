@@ -32,6 +32,8 @@ type Route struct {
 	MasterName string   `json:"master_name,omitempty"`
 	// Open: the sentinels ask for no password.
 	Open bool `json:"open,omitempty"`
+	// TLS is how servers and sentinels are reached.
+	TLS Way `json:"tls,omitzero"`
 }
 
 // ProxyState is what a proxy says of itself.
@@ -93,4 +95,6 @@ type ProxyGroup struct {
 	// Masters are those that it leads to: one, or one for each shard. Why says what makes it Astray.
 	Masters []Addr `json:"masters,omitempty"`
 	Why     string `json:"why,omitempty"`
+	// TLSStep is the Step of the route's TLS by which it goes. A group's next stage waits for that.
+	TLSStep int `json:"tls_step,omitempty"`
 }

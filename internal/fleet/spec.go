@@ -32,6 +32,9 @@ type GroupSpec struct {
 	Password PasswordSpec `toml:"password,omitempty" json:"password"`
 	Service  string       `toml:"service,omitempty" json:"service"`
 	Prefer   string       `toml:"prefer,omitempty" json:"prefer,omitempty"`
+	// TLS is off, both or on; off is kept as none. TLSPort is the servers' second port, see SecondPort.
+	TLS     Stage `toml:"tls,omitempty" json:"tls,omitempty"`
+	TLSPort int   `toml:"tls_port,omitzero" json:"tls_port,omitempty"`
 	// OnCrash is what happens when the master's process dies; with sentinels only.
 	OnCrash string `toml:"on_crash,omitempty" json:"on_crash,omitempty"`
 	// OnDrift is what becomes of a setting that somebody changed by hand.

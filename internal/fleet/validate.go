@@ -43,6 +43,7 @@ func (v *validator) group(path, fleet string, g GroupSpec) {
 	v.engine(path+".engine", g.EngineSpec())
 	v.nodes(path+".nodes", "the group", g.Nodes)
 	v.port(path+".port", g.Port)
+	v.tls(path, g)
 	v.password(path+".password", g.Password)
 	v.service(path+".service", fleet, g)
 	v.prefer(path+".prefer", g)

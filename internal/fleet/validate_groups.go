@@ -81,6 +81,10 @@ func (v *validator) portsOnNodes(groups []GroupSpec) {
 				v.agentsPort(path+".port", g.Port+k)
 				claim(g.Nodes, g.Port+k, listener{path + ".port", fmt.Sprintf("the servers of group %q", g.Name)})
 			}
+			if g.UsesTLS() {
+				v.agentsPort(path+".tls_port", g.SecondPort()+k)
+				claim(g.Nodes, g.SecondPort()+k, listener{path + ".tls_port", fmt.Sprintf("TLS beside clear in group %q", g.Name)})
+			}
 			if g.Topology == Cluster {
 				claim(g.Nodes, g.Port+k+BusOffset, listener{path + ".port", fmt.Sprintf("the cluster bus of group %q", g.Name)})
 			}

@@ -89,11 +89,7 @@ func (n Network) dial(addr fleet.Addr, password string, timeout time.Duration) c
 // answer later calls from memory, and dial again by itself once a second: an
 // instance that has just come up would go unseen for that long.
 func (n Network) dialOnce(ctx context.Context, network, addr string) (net.Conn, error) {
-	d := n.Dialer
-	if d == nil {
-		d = &net.Dialer{}
-	}
-	c, err := d.DialContext(ctx, network, addr)
+	c, err := n.dialer().DialContext(ctx, network, addr)
 	if err != nil {
 		return failedConn{err: err}, nil
 	}

@@ -1,0 +1,114 @@
+package redis
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"syscall"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Over is the network to the instances of one group. Its Dialer takes the addresses that goals, routes and sentinels
+// name, and gives a *tls.Conn after its handshake where the way asks for one. config may be nil unless way.Secure().
+func (n Network) Over(way fleet.Way, config *tls.Config) Network {
+	if way.Secure() {
+		n.Dialer = secured{under: n.dialer(), way: way, config: config}
+	}
+	return n
+}
+
+func (n Network) dialer() Dialer {
+	if n.Dialer == nil {
+		return &net.Dialer{}
+	}
+	return n.Dialer
+}
+
+// secured never speaks clear to a server, and to a sentinel only before the stage on.
+type secured struct {
+	under  Dialer
+	way    fleet.Way
+	config *tls.Config
+}
+
+// DialContext chooses port and protocol.
+func (s secured) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
+	var to fleet.Addr
+	if err := to.UnmarshalText([]byte(addr)); err != nil {
+		return nil, err
+	}
+	switch sentinel := to.Port == s.way.SentinelPort; {
+	case s.way.Stage == fleet.TLSOn:
+	case !sentinel:
+		conn, err := s.handshake(ctx, network, s.way.Second(to))
+		if !s.way.Either() || !closed(err) {
+			return conn, err
+		}
+	case !s.way.Either():
+		return s.under.DialContext(ctx, network, addr)
+	default:
+		inClear, err := Network{Dialer: s.under}.SpeaksClear(ctx, to)
+		if err != nil {
+			return nil, err
+		}
+		if inClear {
+			return s.under.DialContext(ctx, network, addr)
+		}
+	}
+	return s.handshake(ctx, network, to)
+}
+
+// closed: nobody listens, or the listener went before it took the connection.
+func closed(err error) bool {
+	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET)
+}
+
+func (s secured) handshake(ctx context.Context, network string, to fleet.Addr) (net.Conn, error) {
+	if s.config == nil {
+		return nil, errors.New("the group speaks TLS, and there is no certificate for it here")
+	}
+	ctx, cancel := context.WithTimeout(ctx, handshakeIn)
+	defer cancel()
+	conn, err := s.under.DialContext(ctx, network, to.String())
+	if err != nil {
+		return nil, err
+	}
+	config := s.config
+	if config.ServerName == "" {
+		config = config.Clone()
+		config.ServerName = to.Host
+	}
+	secure := tls.Client(conn, config)
+	if err := secure.HandshakeContext(ctx); err != nil {
+		_ = conn.Close()
+		return nil, err
+	}
+	return secure, nil
+}
+
+// handshakeIn is for callers without a deadline: a port that speaks clear never answers a handshake.
+const handshakeIn = 5 * DefaultTimeout
+
+// SpeaksClear tells whether a port answers a command in clear; one with TLS ends the connection. No password is shown.
+func (n Network) SpeaksClear(ctx context.Context, addr fleet.Addr) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, DefaultTimeout)
+	defer cancel()
+	conn, err := n.dialer().DialContext(ctx, "tcp", addr.String())
+	if err != nil {
+		return false, err
+	}
+	defer conn.Close()
+	deadline, _ := ctx.Deadline()
+	_ = conn.SetDeadline(deadline)
+	var first [1]byte
+	if _, err = conn.Write([]byte("PING\r\n")); err == nil {
+		_, err = conn.Read(first[:])
+	}
+	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
+		return false, nil
+	}
+	return first[0] == '+' || first[0] == '-', err
+}
