@@ -91,6 +91,8 @@ type InstanceReport struct {
 	Retired bool `json:"retired,omitempty"`
 	// Certificate is there for one that runs and speaks TLS.
 	Certificate *CertificateReport `json:"certificate,omitempty"`
+	// Users is there where its group has some, or is to get some.
+	Users *UsersReport `json:"users,omitempty"`
 	// FailedLogins are some hosts that failed to log in since a rotation.
 	FailedLogins []string `json:"failed_logins,omitempty"`
 }
