@@ -172,7 +172,7 @@ func prepare(ctx context.Context, o Options) (*agent, error) {
 	engines := a.findEngines(ctx, nil, true)
 	a.missedAt = a.now()
 	a.applier = &apply.Applier{
-		Node: a.cfg.Node, DataDir: a.cfg.DataDir, Bind: a.cfg.Bind, Engines: engines,
+		Node: a.cfg.Node, DataDir: a.cfg.DataDir, Bind: a.cfg.Bind, Engines: engines, Hosts: []string{a.cfg.Address, a.cfg.AnnounceHostname},
 		Templates: set, Store: a.store, Effects: a.effects, Network: redis.Network{Dialer: a.outside.Network},
 	}
 	if err := a.supervise(o.ConfigFile); err != nil {

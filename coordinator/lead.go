@@ -116,6 +116,7 @@ type term struct {
 	// clerk keeps the groups' folders.
 	clerk   *clerk.Clerk
 	backups *backups.Schedule
+	ca authority
 }
 
 // begin is a term that has seen nothing yet.
@@ -241,6 +242,7 @@ func (t *term) pass(ctx context.Context, entries []consul.Entry) (settled bool, 
 	if t.horizon.look(w.Control, newest(entries)) {
 		t.log.Warn("Consul's committed epoch is lower than this coordinator saw it, or gone: Consul was restored from an older snapshot, or emptied")
 	}
+	t.readAuthority(entries, w)
 	formable, refused := t.formable(t.horizon.above(w))
 	p := plan.Next(formable, t.mint)
 	t.tellHalt(p.Halt)
@@ -250,6 +252,11 @@ func (t *term) pass(ctx context.Context, entries []consul.Entry) (settled bool, 
 	t.clerk.Hand(clerk.Records{World: w, Entries: entries})
 	t.handBackups(ctx, entries, w)
 	t.requests = len(operation.Open(w)) > 0
+	if p.Halt == "" {
+		if wrote, err := t.writeAuthority(ctx); wrote || err != nil {
+			return false, err
+		}
+	}
 	if p.Halt == "" && p.Empty() { // what a request changed is planned and written before it goes on
 		if wrote, err := t.carryOut(ctx, entries, w); wrote || err != nil {
 			return false, err

@@ -42,6 +42,11 @@ func (t *term) formable(w fleet.World) (fleet.World, []fleet.Event) {
 			}
 		}
 	}
+	for _, g := range w.Spec.Spec.Groups {
+		if _, formed := w.Groups[g.Name]; !formed && g.UsesTLS() && t.ca.err != nil && refused[g.Name] == "" {
+			refused[g.Name] = "the fleet's CA cannot sign its issuer: " + t.ca.err.Error()
+		}
+	}
 	for group, why := range refused {
 		if t.refused[group] != why {
 			events = append(events, fleet.Event{At: w.Now, Group: group, What: "the group is not formed", Why: why})

@@ -33,7 +33,7 @@ func (t *term) carryOut(ctx context.Context, entries []consul.Entry, w fleet.Wor
 	t.jobs.forget(operation.Open(w))
 	maps.DeleteFunc(t.faults, func(group string, _ fault) bool { return w.Groups[group].Cluster == nil })
 	secrets := &vault{t: t, w: w, entries: entries}
-	step, due := kinds.All().Next(w, operation.Options{Gap: t.forgetGap, Known: t.known, Moved: t.mover.moved, Job: t.jobs.of, Shown: t.shown, ID: t.newID, Secrets: secrets})
+	step, due := kinds.All().Next(w, operation.Options{Gap: t.forgetGap, Known: t.known, Moved: t.mover.moved, Job: t.jobs.of, Shown: t.shown, ID: t.newID, Secrets: secrets, Certifier: secrets})
 	if !due {
 		return false, nil
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/redfleet/redfleet/internal/pki"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -76,6 +77,9 @@ func (v *vault) Reseal(s fleet.Secret, recipient string) (fleet.Secret, error) {
 	if err := errors.Join(append(errs[:], err)...); err != nil {
 		return s, fmt.Errorf("the password of group %s: %w", s.Group, err)
 	}
+	if s.TLS, err = pki.Reseal(v.t.key.For(recipient), s.TLS); err != nil {
+		return s, fmt.Errorf("the certificates of group %s: %w", s.Group, err)
+	}
 	s.Recipient = recipient
 	return s, nil
 }
@@ -84,6 +88,11 @@ func (v *vault) Reseal(s fleet.Secret, recipient string) (fleet.Secret, error) {
 func (t *term) addSecrets(w fleet.World, step operation.Step, add func(key string, record any) error) error {
 	for _, s := range step.Secrets {
 		if err := add(t.keys.Secret(s.Group), s); err != nil {
+			return err
+		}
+	}
+	if step.Authority != nil {
+		if err := add(t.keys.Authority(), step.Authority); err != nil {
 			return err
 		}
 	}

@@ -186,6 +186,9 @@ func openedBy(cmd *cobra.Command, e *editor, key secret.Key) ([]fleet.Secret, er
 	}
 	var secrets []fleet.Secret
 	for _, entry := range entries {
+		if entry.Key == fleet.KeysOf(e.name).Authority() { // the coordinator seals it anew before any of them
+			continue
+		}
 		sec, err := records.Decode[fleet.Secret](entry.Key, entry.Value)
 		if err != nil {
 			return nil, err

@@ -72,6 +72,8 @@ type Step struct {
 	// Secrets are written over those that stand. Recipient becomes the fleet's key.
 	Secrets   []fleet.Secret
 	Recipient string
+	// Authority becomes the fleet's CA.
+	Authority *fleet.Authority
 	Events    []fleet.Event
 	// Move is done once the records are written.
 	Move *Move
@@ -117,6 +119,7 @@ type Options struct {
 	ID func() string
 	// Secrets are for rotations.
 	Secrets Secrets
+	Certifier Certifier
 }
 
 // AtOnce is how many groups one step changes, so that it fits a transaction with its events

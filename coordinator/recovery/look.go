@@ -159,7 +159,7 @@ func (f *Finding) compare(keys fleet.Keys, entries []consul.Entry) error {
 func isRecord(keys fleet.Keys, key string) bool {
 	for _, folder := range []string{keys.Groups(), keys.Goals(), keys.Secret("")} {
 		if strings.HasPrefix(key, folder) {
-			return true
+			return key != keys.Authority()
 		}
 	}
 	return false

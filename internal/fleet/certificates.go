@@ -1,6 +1,8 @@
 package fleet
 
 import (
+	"strings"
+	"net/netip"
 	"cmp"
 	"slices"
 	"time"
@@ -32,7 +34,7 @@ func (c CertificatesSpec) Equal(d CertificatesSpec) bool {
 	return c.Life == d.Life && slices.Equal(c.Names, d.Names)
 }
 
-// Authority is the fleet's CA. The lease holder makes one when it is first needed; `redfleet tls use-ca` writes the user's.
+// Authority is the fleet's CA. The lease holder makes one when it is first needed; `redfleet tls use-ca` brings the user's.
 type Authority struct {
 	Format int `json:"format"`
 	// Fleet is how certificates name the fleet: with a tag, since two fleets can have one name.
@@ -44,8 +46,8 @@ type Authority struct {
 	Recipient string `json:"recipient"`
 }
 
-// Authority is written by the lease holder, and by an operator who brings a CA.
-func (k Keys) Authority() string { return k.prefix + "authority" }
+// Authority is written by the lease holder. It lies among the secrets, under a name that no group can have.
+func (k Keys) Authority() string { return k.Secret(".authority") }
 
 // Certificates are the part of a group's secret from which its certificates are made.
 type Certificates struct {
@@ -56,6 +58,8 @@ type Certificates struct {
 	Issuer  Issuer              `json:"issuer"`
 	Next    Issuer              `json:"next,omitzero"`
 	Former  Issuer              `json:"former,omitzero"`
+	// Grace is that of the replacement, for the case that its operation is lost.
+	Grace Duration `json:"grace,omitempty"`
 	Clients []ClientCertificate `json:"clients,omitempty"`
 	// Changed is the last version of the secret that changed any of this. Withdrawn is the last that did
 	// more than add to whom the group trusts: a sentinel takes that only at its start.
@@ -74,7 +78,11 @@ type Issuer struct {
 
 // ClientCertificate is one that the group trusts by itself, until it is revoked.
 type ClientCertificate struct {
-	PEM     string    `json:"pem"`
+	// ID is its fingerprint. PEM is dropped when it is revoked, the rest once it has ended.
+	ID string `json:"id"`
+	Name string `json:"name"`
+	Ends time.Time `json:"ends"`
+	PEM     string    `json:"pem,omitempty"`
 	Revoked time.Time `json:"revoked,omitzero"`
 }
 
@@ -100,7 +108,6 @@ type Certified struct {
 	Authority string    `json:"authority"`
 	Ends      time.Time `json:"ends"`
 	Changed   int       `json:"changed"`
-	Withdrawn int       `json:"withdrawn"`
 	// TwoIssuers: one is being replaced.
 	TwoIssuers bool `json:"two_issuers,omitempty"`
 	// Clients is, by name, when the last certificate of each ends that is not revoked.
@@ -109,8 +116,8 @@ type Certified struct {
 
 // CertificateReport is the certificate that an instance shows to who connects.
 type CertificateReport struct {
-	// Version is the Changed of the secret that it was made from.
-	Version int       `json:"version,omitempty"`
+	// Has is the last Changed of its group's certificates that the instance goes by.
+	Has int       `json:"has,omitempty"`
 	Ends    time.Time `json:"ends,omitzero"`
 	// Refused says why the group's peers do not take it.
 	Refused string `json:"refused,omitempty"`
@@ -118,4 +125,48 @@ type CertificateReport struct {
 	Due bool `json:"due,omitempty"`
 	// Problem says why it did not get one.
 	Problem string `json:"problem,omitempty"`
+}
+
+// The kinds of request that change a group's certificates.
+const (
+	// RequestCertify changes whom it trusts, or how its certificates are made.
+	RequestCertify RequestKind = "certificates"
+	// RequestNewIssuer replaces its issuer, with two trusted ones in between. Its Rotation has Grace and Without.
+	RequestNewIssuer RequestKind = "rotate-issuer"
+)
+
+// Certify is what a RequestCertify asks for; nothing, in one that the coordinator began.
+type Certify struct {
+	Add ClientCertificate `json:"add,omitzero"`
+	// Revoke are ids.
+	Revoke []string `json:"revoke,omitempty"`
+	// Authority is the user's CA; its key stays only until the fleet's record has it.
+	Authority Authority `json:"authority,omitzero"`
+}
+
+// NoCertificates says that a group has never had TLS.
+func NoCertificates(group string) string {
+	return "group " + group + ` has no certificates; it gets them with tls = "both" or "on" in its spec`
+}
+
+// certificates judges what a spec says of them.
+func (v *validator) certificates(path string, c CertificatesSpec) {
+	if c.Life != 0 && (c.Life < LeastCertificateLife || c.Life > MostCertificateLife) {
+		v.errorf(path+".life", "a certificate lives from %s to %s, not %s", LeastCertificateLife, MostCertificateLife, c.Life)
+	}
+	for _, name := range c.Names {
+		if !CertifiableHost(name) {
+			v.errorf(path+".names", "%q is no address and no host name; write it as 10.0.0.50, redis.example.com or *.example.com, without a port", name)
+		}
+	}
+}
+
+// CertifiableHost: a certificate can be for it.
+func CertifiableHost(host string) bool {
+	if ip, err := netip.ParseAddr(host); err == nil {
+		return ip.Zone() == "" && !ip.IsUnspecified()
+	}
+	foreign := func(r rune) bool { return !strings.ContainsRune("abcdefghijklmnopqrstuvwxyz0123456789-_", r) }
+	labels := strings.Split(strings.TrimSuffix(strings.TrimPrefix(strings.ToLower(host), "*."), "."), ".")
+	return len(host) <= 253 && !slices.ContainsFunc(labels, func(l string) bool { return l == "" || len(l) > 63 || strings.ContainsFunc(l, foreign) })
 }

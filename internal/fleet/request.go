@@ -109,6 +109,8 @@ type Request struct {
 	Cluster ClusterRequest `json:"cluster,omitzero"`
 	// Site is there for a promotion or a demotion.
 	Site SiteRequest `json:"site,omitzero"`
+	// Certify is what is to change of a group's certificates.
+	Certify Certify `json:"certify,omitzero"`
 	// Rotation is how a rotation was asked for.
 	Rotation Rotation `json:"rotation,omitzero"`
 	// Rollout is how a rollout was asked for, Canary its first server while that soaks.

@@ -43,6 +43,9 @@ type Rotation struct {
 
 // Rotates: it changes secrets and nothing else, so that it goes on beside all other operations.
 func (r Request) Rotates() bool {
+	if r.Kind == RequestCertify || r.Kind == RequestNewIssuer {
+		return true
+	}
 	return r.Kind == RequestRotate || r.Kind == RequestRekey || r.Kind == RequestUsers || r.Kind == RequestRotateUser
 }
 

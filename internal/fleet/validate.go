@@ -44,6 +44,7 @@ func (v *validator) group(path, fleet string, g GroupSpec) {
 	v.nodes(path+".nodes", "the group", g.Nodes)
 	v.port(path+".port", g.Port)
 	v.tls(path, g)
+	v.certificates(path+".certificates", g.Certificates)
 	v.password(path+".password", g.Password)
 	v.service(path+".service", fleet, g)
 	v.prefer(path+".prefer", g)

@@ -17,22 +17,13 @@ type Trust struct {
 	// issuers are the trusted ones, the one that signs first. chain leads from that one to the fleet's CA, which ca is.
 	issuers, chain []*x509.Certificate
 	ca             *x509.Certificate
-	Clients        []Client
+	clients []*x509.Certificate
 }
-
-// Client is a certificate that was issued for an application.
-type Client struct {
-	*x509.Certificate
-	Revoked time.Time
-}
-
-// ErrNone: the group has never had TLS.
-var ErrNone = errors.New("it has no certificates; it gets them with tls = \"both\" or \"on\" in its spec")
 
 // Read takes it from a group's secret.
 func Read(sec fleet.Secret) (*Trust, error) {
 	if sec.TLS == nil {
-		return nil, fmt.Errorf("group %s: %w", sec.Group, ErrNone)
+		return nil, errors.New(fleet.NoCertificates(sec.Group))
 	}
 	var damaged error
 	parse := func(text string) []*x509.Certificate {
@@ -47,8 +38,8 @@ func Read(sec fleet.Secret) (*Trust, error) {
 		}
 	}
 	for _, c := range sec.TLS.Clients {
-		for _, found := range parse(c.PEM) {
-			t.Clients = append(t.Clients, Client{found, c.Revoked})
+		if c.Revoked.IsZero() {
+			t.clients = append(t.clients, parse(c.PEM)...)
 		}
 	}
 	above := parse(sec.TLS.Authority.Chain)
@@ -66,26 +57,18 @@ func selfSigned(c *x509.Certificate) bool { return slices.Equal(c.RawSubject, c.
 func (t *Trust) Issuers() []*x509.Certificate { return t.issuers }
 
 // anchors are all that the group's instances trust.
-func (t *Trust) anchors() []*x509.Certificate {
-	all := slices.Clone(t.issuers)
-	for _, c := range t.Clients {
-		if c.Revoked.IsZero() {
-			all = append(all, c.Certificate)
-		}
-	}
-	return all
-}
+func (t *Trust) anchors() []*x509.Certificate { return slices.Concat(t.issuers, t.clients) }
 
 // Summary is for the group's record.
 func (t *Trust) Summary() *fleet.Certified {
 	s := &fleet.Certified{CertificatesSpec: t.record.CertificatesSpec, Authority: Fingerprint(t.ca), Ends: ends(t.chain),
-		Changed: t.record.Changed, Withdrawn: t.record.Withdrawn, TwoIssuers: len(t.issuers) > 1}
-	for _, c := range t.Clients {
-		if name := c.Subject.CommonName; c.Revoked.IsZero() && c.NotAfter.After(s.Clients[name]) {
+		Changed: t.record.Changed, TwoIssuers: len(t.issuers) > 1}
+	for _, c := range t.record.Clients {
+		if c.Revoked.IsZero() && c.Ends.After(s.Clients[c.Name]) {
 			if s.Clients == nil {
 				s.Clients = map[string]time.Time{}
 			}
-			s.Clients[name] = c.NotAfter
+			s.Clients[c.Name] = c.Ends
 		}
 	}
 	return s
@@ -122,13 +105,10 @@ func refuse(why Reason, format string, a ...any) *Refusal {
 // Judge says why the group's instances refuse a certificate for this use; nil where they take it.
 // What a certificate says of itself only chooses the words of a refusal.
 func (t *Trust) Judge(c *x509.Certificate, use x509.ExtKeyUsage, now time.Time) *Refusal {
-	listed := slices.IndexFunc(t.Clients, func(client Client) bool { return client.Equal(c) })
 	issuer := slices.IndexFunc(t.issuers, func(i *x509.Certificate) bool { return c.CheckSignatureFrom(i) == nil })
 	switch {
-	case listed < 0 && issuer < 0:
+	case issuer < 0 && !slices.ContainsFunc(t.clients, c.Equal):
 		return t.stranger(c, now)
-	case listed >= 0 && !t.Clients[listed].Revoked.IsZero():
-		return refuse(Revoked, "was revoked at %s", stamp(t.Clients[listed].Revoked))
 	case now.After(c.NotAfter):
 		return refuse(Ended, "has ended, at %s", stamp(c.NotAfter))
 	case now.Before(c.NotBefore):
@@ -142,7 +122,10 @@ func (t *Trust) Judge(c *x509.Certificate, use x509.ExtKeyUsage, now time.Time) 
 }
 
 func (t *Trust) stranger(c *x509.Certificate, now time.Time) *Refusal {
+	listed := slices.IndexFunc(t.record.Clients, func(client fleet.ClientCertificate) bool { return client.ID == Fingerprint(c) })
 	switch of, group := owner(c); {
+	case listed >= 0:
+		return refuse(Revoked, "was revoked at %s", stamp(t.record.Clients[listed].Revoked))
 	case of == "":
 		return refuse(Unknown, "was not made by redfleet: its issuer is %.100q", c.Issuer)
 	case of != t.record.Authority.Fleet:

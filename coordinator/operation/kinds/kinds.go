@@ -21,6 +21,6 @@ import (
 
 // All are the kinds that this release carries out.
 func All() operation.Kinds {
-	return slices.Concat(removal.Kinds(), drain.Kinds(), scaling.Kinds(), rotation.Kinds(), operation.Kinds{repair.Kind(), shardfailover.Kind()},
+	return slices.Concat(removal.Kinds(), drain.Kinds(), scaling.Kinds(), rotation.Kinds(), rotation.CertificateKinds(), operation.Kinds{repair.Kind(), shardfailover.Kind()},
 		operation.Kinds{removal.Purge(), failover.Kind(), settings.Kind(), rollout.Kind(), replace.Kind(), replace.Reshape(), adoption.Kind(), adoption.Unshare(), promotion.Kind()})
 }

@@ -39,6 +39,9 @@ func takeBack(w fleet.World, o operation.Options) (operation.Step, bool) {
 		s := operation.Step{Events: []fleet.Event{{At: w.Now, Group: kept.Group, Node: node, What: "the secret of group " + kept.Group + " is taken back from " + node,
 			Why: "Consul had an older one: it was restored from a snapshot from before a rotation"}}}
 		put(&s, w, kept)
+		if kept.TLS != nil {
+			s.Groups[0].Certified, _ = o.Certifier.Summary(kept)
+		}
 		return s, true
 	}
 	return operation.Step{}, false

@@ -130,7 +130,7 @@ func phaseOf(sec fleet.Secret) fleet.RequestPhase {
 // of the key.
 func earlier(w fleet.World, kind fleet.RequestKind, groups []string) []fleet.Request {
 	return slices.DeleteFunc(operation.Open(w), func(r fleet.Request) bool {
-		return r.Kind != kind || !operation.Begun(r) || kind == fleet.RequestRotate && !slices.Equal(r.Groups, groups)
+		return r.Kind != kind || !operation.Begun(r) || kind != fleet.RequestRekey && !slices.Equal(r.Groups, groups)
 	})
 }
 

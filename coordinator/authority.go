@@ -1,0 +1,146 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/pki"
+	"github.com/redfleet/redfleet/internal/records"
+)
+
+// LabelAuthority is that of an effect in a fleet with TLS.
+const LabelAuthority effect.Label = "coordinator: record the fleet's CA"
+
+// authority is the fleet's CA as a pass goes by it; zero while nobody needs one.
+type authority struct {
+	*pki.Authority
+	// index is its record's, and unwritten: that is to be another one. err says why there is none.
+	index     uint64
+	unwritten bool
+	err       error
+}
+
+// readAuthority opens the CA. Where it is needed and Consul has none, it is the one that a group's secret
+// has kept, or a new one. It follows the fleet's key.
+func (t *term) readAuthority(entries []consul.Entry, w fleet.World) {
+	i := slices.IndexFunc(entries, func(e consul.Entry) bool { return e.Key == t.keys.Authority() })
+	switch {
+	case i >= 0 && entries[i].Index != t.ca.index:
+		t.ca = authority{index: entries[i].Index}
+		var record fleet.Authority
+		if record, t.ca.err = records.Decode[fleet.Authority](entries[i].Key, entries[i].Value); t.ca.err == nil {
+			t.ca.Authority, t.ca.err = pki.OpenAuthority(t.key, record)
+		}
+	case i < 0 && w.Spec != nil && slices.ContainsFunc(w.Spec.Spec.Groups, fleet.GroupSpec.UsesTLS):
+		t.ca = authority{unwritten: true}
+		t.ca.Authority, t.ca.err = t.firstAuthority(entries, w)
+	case i < 0:
+		t.ca = authority{}
+	}
+	if key := t.keyOf(w); t.ca.Authority != nil && t.staleKey(w) == "" && t.ca.Record.Recipient != key.Recipient() {
+		t.ca.unwritten = t.ca.Seal(key) == nil
+	}
+}
+
+func (t *term) firstAuthority(entries []consul.Entry, w fleet.World) (*pki.Authority, error) {
+	for _, e := range entries {
+		if !strings.HasPrefix(e.Key, t.keys.Secret("")) {
+			continue
+		}
+		if sec, err := records.Decode[fleet.Secret](e.Key, e.Value); err == nil && sec.TLS != nil {
+			return pki.OpenAuthority(t.key, sec.TLS.Authority)
+		}
+	}
+	if node, found := unheard(w, t.horizon.restored); found {
+		return nil, fmt.Errorf("Consul was restored from an older snapshot, and the agent of %s has not reported since", node)
+	}
+	if why := t.staleKey(w); why != "" {
+		return nil, errors.New(why)
+	}
+	return pki.NewAuthority(t.keyOf(w), pki.FleetName(t.fleet), t.now())
+}
+
+// writeAuthority comes before anything that it signs. It tells whether it wrote.
+func (t *term) writeAuthority(ctx context.Context) (bool, error) {
+	if !t.ca.unwritten || t.ca.Authority == nil {
+		return false, nil
+	}
+	b, err := records.Encode(t.ca.Record)
+	if err != nil {
+		return false, err
+	}
+	return true, t.do(ctx, LabelAuthority, []consul.Op{consul.CAS(t.keys.Authority(), b, t.ca.index)})
+}
+
+// Authority implements operation.Certifier.
+func (v *vault) Authority() (fingerprint string, err error) {
+	if v.t.ca.Authority == nil {
+		return "", fmt.Errorf("coordinator %s cannot sign with the fleet's CA: %w", v.t.name, v.t.ca.err)
+	}
+	return v.t.ca.Fingerprint(), nil
+}
+
+// Take implements operation.Certifier.
+func (v *vault) Take(given fleet.Authority) (_ fleet.Authority, err error) {
+	if v.t.ca.Authority != nil { // certificates that are out go on naming the fleet rightly
+		given.Fleet = v.t.ca.Record.Fleet
+	}
+	a, err := pki.OpenAuthority(v.t.key, given)
+	if err != nil {
+		return given, err
+	}
+	return a.Record, nil
+}
+
+// Sign implements operation.Certifier.
+func (v *vault) Sign(s fleet.Secret, another bool) (_ fleet.Secret, err error) {
+	if _, err := v.Authority(); err != nil {
+		return s, err
+	}
+	ca := v.t.ca.Authority
+	switch s.TLS = s.TLS.Clone(); {
+	case s.TLS == nil:
+		s.TLS = &fleet.Certificates{}
+		s.TLS.Issuer, err = ca.NewIssuer(s.Group, s.Recipient, v.t.now())
+	case another:
+		s.TLS.Next, err = ca.NewIssuer(s.Group, s.Recipient, v.t.now())
+	}
+	if err == nil && s.TLS.Authority.Chain != ca.Record.Chain {
+		err = ca.Adopt(s.TLS)
+	}
+	if err != nil {
+		return s, err
+	}
+	return v.Reseal(s, s.Recipient)
+}
+
+// Summary implements operation.Certifier.
+func (v *vault) Summary(s fleet.Secret) (*fleet.Certified, error) {
+	trust, err := pki.Read(s)
+	if err != nil {
+		return nil, err
+	}
+	return trust.Summary(), nil
+}
+
+// withIssuer gives the secret of a new group one where the spec asks for TLS, and notes that in its record.
+func (t *term) withIssuer(w fleet.World, g *fleet.Group, s fleet.Secret) (fleet.Secret, error) {
+	spec, _ := w.Spec.Spec.WithDefaults().Group(g.Name)
+	if !spec.UsesTLS() {
+		return s, nil
+	}
+	v := &vault{t: t, w: w}
+	s, err := v.Sign(s, false)
+	if err != nil {
+		return s, err
+	}
+	s.TLS.CertificatesSpec, s.TLS.Changed, s.TLS.Withdrawn = spec.Certificates.Resolved(spec.Service), s.Version, s.Version
+	g.Certified, err = v.Summary(s)
+	return s, err
+}

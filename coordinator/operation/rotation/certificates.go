@@ -1,0 +1,310 @@
+package rotation
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// CertificateKinds change the certificates in a group's secret.
+func CertificateKinds() operation.Kinds {
+	return operation.Kinds{{
+		Name: fleet.RequestCertify, Next: certify, Own: followSpec, Words: certifyWords, KeepsSpec: true, Phases: []fleet.RequestPhase{fleet.RequestBegun},
+	}, {
+		Name: fleet.RequestNewIssuer, Next: newIssuer, Own: resumeIssuer, KeepsSpec: true,
+		Phases: []fleet.RequestPhase{fleet.RequestAccepting, fleet.RequestSwitching, fleet.RequestClosing},
+		Words:  func(r fleet.Request) string { return "group " + strings.Join(r.Groups, ", ") + " gets a new issuer" },
+	}}
+}
+
+func certifyWords(r fleet.Request) string {
+	groups := strings.Join(r.Groups, ", ")
+	switch c := r.Certify; {
+	case c.Authority.Chain != "":
+		return "the fleet gets another CA"
+	case c.Add.PEM != "":
+		return "group " + groups + " trusts a new certificate of " + c.Add.Name
+	case len(c.Revoke) > 0:
+		return "group " + groups + " refuses the certificate " + strings.Join(c.Revoke, ", ")
+	}
+	return "group " + groups + " gets certificates as its spec and the fleet's CA say"
+}
+
+// secretOf gives a group's secret, to be changed, unless a node has a newer one.
+func secretOf(w fleet.World, group string, o operation.Options) (sec fleet.Secret, waits string) {
+	sec, err := o.Secrets.Of(group)
+	if err != nil {
+		return sec, err.Error()
+	}
+	sec.TLS = sec.TLS.Clone()
+	return sec, ahead(w, only(group))
+}
+
+// putCertificates writes the next version of a secret. withdraws: it does more than add to whom the group trusts.
+func putCertificates(s *operation.Step, w fleet.World, sec fleet.Secret, withdraws bool, o operation.Options) error {
+	sec.Version++
+	if sec.TLS.Changed = sec.Version; withdraws {
+		sec.TLS.Withdrawn = sec.Version
+	}
+	summary, err := o.Certifier.Summary(sec)
+	if err != nil {
+		return err
+	}
+	put(s, w, sec)
+	s.Groups[len(s.Groups)-1].Certified = summary
+	return nil
+}
+
+// followSpec gives a group its first issuer, and follows its spec and the fleet's CA from then on.
+func followSpec(w fleet.World, o operation.Options) (operation.Step, bool) {
+	for _, g := range w.Spec.Spec.Groups {
+		rec, made := w.Groups[g.Name]
+		if !made || !g.UsesTLS() && rec.Certified == nil {
+			continue
+		}
+		ca, err := o.Certifier.Authority()
+		wanted := g.Certificates.Resolved(w.Spec.Of(g).Spec.WithDefaults().Groups[0].Service)
+		if err != nil || rec.Certified != nil && rec.Certified.Authority == ca && rec.Certified.Equal(wanted) {
+			continue
+		}
+		if s, due := follow(w, rec, wanted, o); due {
+			return s, true
+		}
+	}
+	return operation.Step{}, false
+}
+
+func follow(w fleet.World, rec fleet.Group, wanted fleet.CertificatesSpec, o operation.Options) (s operation.Step, due bool) {
+	was, waits := secretOf(w, rec.Name, o)
+	if waits != "" {
+		return s, false
+	}
+	sec, err := o.Certifier.Sign(was, false)
+	if err != nil {
+		return s, false
+	}
+	sec.TLS.CertificatesSpec = wanted
+	withdraws := was.TLS == nil || was.TLS.Authority.Chain != sec.TLS.Authority.Chain || !slices.Equal(was.TLS.Names, wanted.Names)
+	if !withdraws && was.TLS.Equal(wanted) { // only the record did not say so
+		rec.Certified, err = o.Certifier.Summary(was)
+		return operation.Step{Groups: []fleet.Group{rec}}, err == nil
+	}
+	if rec.Phase == fleet.PhaseServing { // so that an instance which lacks this version for a moment is no fault
+		s, _ = operation.Advance(w, operation.New(o.ID(), "the coordinator", w.Now, fleet.RequestCertify, []string{rec.Name}), fleet.RequestBegun, "")
+	}
+	err = putCertificates(&s, w, sec, withdraws, o)
+	return s, err == nil
+}
+
+// certify makes its one change, and ends when the instances that can be heard have it.
+func certify(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+	switch {
+	case !operation.Begun(r) && r.Certify.Authority.Chain != "":
+		return takeAuthority(w, r, o)
+	case !operation.Begun(r):
+		return changeClients(w, r, o)
+	}
+	ca, err := o.Certifier.Authority()
+	var away []string
+	for _, group := range r.Groups {
+		if c := w.Groups[group].Certified; c != nil && err == nil && c.Authority != ca && serves(w, group) {
+			return operation.Wait(r, "waits for the CA to sign the issuer of group "+group)
+		}
+		for _, node := range lacking(w, group) {
+			if heard(w, node) {
+				return operation.Wait(r, waitsFor(w, group, node))
+			}
+			away = append(away, node)
+		}
+	}
+	outcome := "done: " + certifyWords(r)
+	if len(away) > 0 {
+		outcome += "; but not yet where the agent is not heard: " + some(slices.Compact(slices.Sorted(slices.Values(away))))
+	}
+	return operation.Finish(w, r, false, outcome)
+}
+
+func takeAuthority(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+	record, err := o.Certifier.Take(r.Certify.Authority)
+	if r.Certify.Authority.Key = ""; err != nil {
+		return operation.Finish(w, r, true, err.Error()+"; nothing was changed")
+	}
+	s, due := operation.Advance(w, r, fleet.RequestBegun, "")
+	s.Authority = &record
+	s.Events = append(s.Events, operation.Event(w, "", r, certifyWords(r), r.By+" asked for it: operation "+r.ID))
+	return s, due
+}
+
+func changeClients(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+	group := strings.Join(r.Groups, ", ")
+	if !serves(w, group) {
+		return operation.Finish(w, r, true, "group "+group+" does not serve")
+	}
+	sec, waits := secretOf(w, group, o)
+	if waits != "" {
+		return operation.Wait(r, waits)
+	}
+	if why := RefusedClients(sec, r.Certify, w); why != "" {
+		return operation.Finish(w, r, true, why+"; nothing was changed")
+	}
+	sec.TLS.Clients = slices.DeleteFunc(sec.TLS.Clients, func(c fleet.ClientCertificate) bool {
+		return w.Now.After(c.Ends) && !slices.Contains(r.Certify.Revoke, c.ID)
+	})
+	for i, c := range sec.TLS.Clients {
+		if slices.Contains(r.Certify.Revoke, c.ID) && c.Revoked.IsZero() {
+			sec.TLS.Clients[i].Revoked, sec.TLS.Clients[i].PEM = w.Now, ""
+		}
+	}
+	if r.Certify.Add.PEM != "" {
+		sec.TLS.Clients = append(sec.TLS.Clients, r.Certify.Add)
+	}
+	s, due := operation.Advance(w, r, fleet.RequestBegun, "")
+	if err := putCertificates(&s, w, sec, len(r.Certify.Revoke) > 0, o); err != nil {
+		return operation.Finish(w, r, true, err.Error()+"; nothing was changed")
+	}
+	s.Events = append(s.Events, operation.Event(w, group, r, certifyWords(r), r.By+" asked for it: operation "+r.ID))
+	return s, due
+}
+
+// mostClients keeps a secret small enough for an agent's report, and what it offers to an empty Consul.
+const mostClients = 100
+
+// RefusedClients says why a group with this secret cannot change its clients in this way; empty where it can.
+func RefusedClients(sec fleet.Secret, how fleet.Certify, w fleet.World) string {
+	if sec.TLS == nil {
+		return fleet.NoCertificates(sec.Group)
+	}
+	valid := 0
+	for _, c := range sec.TLS.Clients {
+		if c.Revoked.IsZero() && !w.Now.After(c.Ends) {
+			valid++
+		}
+	}
+	if how.Add.PEM != "" && valid >= mostClients {
+		return fmt.Sprintf("group %s has %d certificates of clients, which is the most; revoke one: redfleet tls list %s", sec.Group, valid, sec.Group)
+	}
+	return ""
+}
+
+// lacking are the nodes with an instance that does not go by the newest certificates of its group. One that is down
+// counts once its node has the secret, from which it gets its files before it starts.
+func lacking(w fleet.World, group string) []string {
+	c := w.Groups[group].Certified
+	return nodesWith(w, only(group), func(i instance) bool {
+		return c != nil && (i.seen.SecretVersion < c.Changed || i.seen.Certificate != nil && i.seen.Certificate.Has < c.Changed)
+	})
+}
+
+func waitsFor(w fleet.World, group, node string) string {
+	for _, i := range instances(w, only(group)) {
+		switch c := i.seen.Certificate; {
+		case i.node != node || c == nil:
+		case c.Problem != "":
+			return "waits for " + node + ": " + c.Problem
+		case c.Due && i.goal.Kind == fleet.KindSentinel:
+			return "waits for the sentinels, which restart one at a time while all of them run and no other operation is at work in the group"
+		}
+	}
+	return "waits for " + node
+}
+
+// newIssuer goes as a password's rotation does: all trust the new one, then all show it, then the old one
+// goes. A step is made when each instance has the one before, and the grace is over.
+func newIssuer(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+	group := strings.Join(r.Groups, ", ")
+	if !serves(w, group) {
+		return operation.Finish(w, r, true, "group "+group+" does not serve")
+	}
+	sec, waits := secretOf(w, group, o)
+	switch {
+	case waits != "":
+		return operation.Wait(r, waits)
+	case sec.TLS == nil:
+		return operation.Finish(w, r, true, fleet.NoCertificates(group))
+	case !operation.Begun(r):
+		return beginIssuer(w, r, sec, o)
+	}
+	if waits := awaitedIssuer(w, r, group); waits != "" {
+		return operation.Wait(r, waits)
+	}
+	c, phase := sec.TLS, fleet.RequestSwitching
+	switch until := r.Since.Add(r.Rotation.Grace.Std()); {
+	case len(c.Issuers()) == 1:
+		s, due := operation.Finish(w, r, false, "done: group "+group+" trusts its new issuer alone")
+		s.Events = append(s.Events, operation.Event(w, group, r, "operation "+r.ID+" is done", "group "+group+" trusts its new issuer alone"))
+		return s, due
+	case w.Now.Before(until):
+		return operation.Wait(r, "two issuers are trusted; the next step comes at "+until.UTC().Format("2006-01-02 15:04:05")+" UTC")
+	case c.Next.Own != "":
+		c.Issuer, c.Next, c.Former = c.Next, fleet.Issuer{}, c.Issuer
+	default:
+		c.Former, phase = fleet.Issuer{}, fleet.RequestClosing
+	}
+	s, due := operation.Advance(w, r, phase, "")
+	if err := putCertificates(&s, w, sec, true, o); err != nil {
+		return operation.Wait(r, err.Error())
+	}
+	return s, due
+}
+
+// beginIssuer takes over where one is being replaced already.
+func beginIssuer(w fleet.World, r fleet.Request, sec fleet.Secret, o operation.Options) (operation.Step, bool) {
+	asked := r
+	r, ended := takeOver(w, r)
+	phase := fleet.RequestAccepting
+	if sec.TLS.Former.Own != "" {
+		phase = fleet.RequestSwitching
+	}
+	s, due := operation.Advance(w, r, phase, "")
+	s.Requests = append(s.Requests, ended...)
+	if len(sec.TLS.Issuers()) > 1 {
+		return s, due
+	}
+	sec, err := o.Certifier.Sign(sec, true)
+	if err == nil {
+		sec.TLS.Grace = r.Rotation.Grace
+		err = putCertificates(&s, w, sec, false, o)
+	}
+	if err != nil {
+		return operation.Wait(asked, err.Error())
+	}
+	s.Events = append(s.Events, operation.Event(w, sec.Group, r, "group "+sec.Group+" gets a new issuer", r.By+" asked for it: operation "+r.ID))
+	return s, due
+}
+
+func awaitedIssuer(w fleet.World, r fleet.Request, group string) string {
+	for _, node := range lacking(w, group) {
+		switch {
+		case heard(w, node):
+			return waitsFor(w, group, node)
+		case !slices.Contains(r.Rotation.Without, node):
+			return fmt.Sprintf("waits for %s, whose agent is not heard; to go on without it: redfleet tls new-issuer %s --without %s", node, group, node)
+		case runs(assess.Group(w, group), node):
+			return "waits for " + node + ", which would be locked out: its instances run, and its agent is not heard; start that, or stop them"
+		}
+	}
+	return ""
+}
+
+// resumeIssuer goes on where the operation is lost, so that no second issuer stays.
+func resumeIssuer(w fleet.World, o operation.Options) (operation.Step, bool) {
+	two := map[string]bool{}
+	for name, rec := range w.Groups {
+		if rec.Certified != nil && rec.Certified.TwoIssuers && serves(w, name) && !w.Rotates(name) {
+			two[name] = true
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(two)) {
+		if sec, waits := secretOf(w, name, o); waits == "" && sec.TLS != nil && len(sec.TLS.Issuers()) > 1 {
+			r := operation.New(o.ID(), "the coordinator", w.Now, fleet.RequestNewIssuer, []string{name})
+			r.Rotation.Grace = sec.TLS.Grace
+			return beginIssuer(w, r, sec, o)
+		}
+	}
+	return operation.Step{}, false
+}
