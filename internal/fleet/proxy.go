@@ -95,6 +95,4 @@ type ProxyGroup struct {
 	// Masters are those that it leads to: one, or one for each shard. Why says what makes it Astray.
 	Masters []Addr `json:"masters,omitempty"`
 	Why     string `json:"why,omitempty"`
-	// TLSStep is the Step of the route's TLS by which it goes. A group's next stage waits for that.
-	TLSStep int `json:"tls_step,omitempty"`
 }
