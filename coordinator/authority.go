@@ -131,7 +131,7 @@ func (v *vault) Summary(s fleet.Secret) (*fleet.Certified, error) {
 
 // withIssuer gives the secret of a new group one where the spec asks for TLS, and notes that in its record.
 func (t *term) withIssuer(w fleet.World, g *fleet.Group, s fleet.Secret) (fleet.Secret, error) {
-	spec, _ := w.Spec.Spec.WithDefaults().Group(g.Name)
+	spec, _ := w.Spec.Spec.Group(g.Name)
 	if !spec.UsesTLS() {
 		return s, nil
 	}
@@ -140,7 +140,7 @@ func (t *term) withIssuer(w fleet.World, g *fleet.Group, s fleet.Secret) (fleet.
 	if err != nil {
 		return s, err
 	}
-	s.TLS.CertificatesSpec, s.TLS.Changed, s.TLS.Withdrawn = spec.Certificates.Resolved(spec.Service), s.Version, s.Version
+	s.TLS.CertificatesSpec, s.TLS.Changed, s.TLS.Withdrawn = w.Spec.CertificatesOf(spec), s.Version, s.Version
 	g.Certified, err = v.Summary(s)
 	return s, err
 }

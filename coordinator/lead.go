@@ -116,7 +116,7 @@ type term struct {
 	// clerk keeps the groups' folders.
 	clerk   *clerk.Clerk
 	backups *backups.Schedule
-	ca authority
+	ca      authority
 }
 
 // begin is a term that has seen nothing yet.

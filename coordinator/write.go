@@ -66,11 +66,18 @@ func (t *term) writeDecisions(ctx context.Context, w fleet.World, p plan.Plan) e
 }
 
 func (t *term) decisionOps(w fleet.World, g fleet.Group, events []fleet.Event) ([]consul.Op, error) {
+	sec, err := t.newSecret(w, g)
+	if err == nil {
+		sec, err = t.withIssuer(w, &g, sec)
+	}
+	if err != nil {
+		return nil, err
+	}
 	b, err := records.Encode(g)
 	if err != nil {
 		return nil, err
 	}
-	sealed, err := t.newSecret(w, g)
+	sealed, err := records.Encode(sec)
 	if err != nil {
 		return nil, err
 	}
@@ -80,26 +87,26 @@ func (t *term) decisionOps(w fleet.World, g fleet.Group, events []fleet.Event) (
 
 // newSecret gives the sealed password of a new group: the operator's, or a
 // generated one.
-func (t *term) newSecret(w fleet.World, g fleet.Group) ([]byte, error) {
+func (t *term) newSecret(w fleet.World, g fleet.Group) (fleet.Secret, error) {
 	rec := fleet.Secret{
 		Format: fleet.Format, Group: g.Name, GroupID: g.ID, Version: g.CredentialsVersion, Recipient: t.keyOf(w).Recipient(),
 	}
 	if given := w.Spec.Passwords[g.Name]; given != "" {
 		given, err := t.keyOf(w).Reseal(given)
 		if err != nil {
-			return nil, fmt.Errorf("the password that was applied for group %s: %w", g.Name, err)
+			return rec, fmt.Errorf("the password that was applied for group %s: %w", g.Name, err)
 		}
 		rec.Sealed = given
-		return records.Encode(rec)
+		return rec, nil
 	}
 	password, err := secret.GeneratePassword(t.random)
 	if err != nil {
-		return nil, err
+		return rec, err
 	}
 	if rec.Sealed, err = secret.Seal(rec.Recipient, password); err != nil {
-		return nil, err
+		return rec, err
 	}
-	return records.Encode(rec)
+	return rec, nil
 }
 
 // writeGoals writes the goals, the groups' new phases, and with the last batch

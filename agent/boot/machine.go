@@ -9,13 +9,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/pki"
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/engine"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/pki"
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/specfile"
 	"github.com/redfleet/redfleet/templates"
@@ -30,7 +30,7 @@ type machine struct {
 	goal     fleet.Goal
 	password secret.Password
 	rotated  apply.Rotated
-	issuer *pki.Issuer
+	issuer   *pki.Issuer
 	key      secret.Key
 	find     engine.Finder
 }

@@ -3,8 +3,8 @@ package state
 import (
 	"fmt"
 
-	"github.com/redfleet/redfleet/internal/pki"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/pki"
 	"github.com/redfleet/redfleet/internal/secret"
 )
 

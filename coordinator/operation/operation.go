@@ -118,7 +118,7 @@ type Options struct {
 	// ID names an operation that the coordinator begins by itself.
 	ID func() string
 	// Secrets are for rotations.
-	Secrets Secrets
+	Secrets   Secrets
 	Certifier Certifier
 }
 

@@ -1,10 +1,10 @@
 package fleet
 
 import (
-	"strings"
-	"net/netip"
 	"cmp"
+	"net/netip"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -23,8 +23,9 @@ type CertificatesSpec struct {
 	Names []string `toml:"names,omitempty" json:"names,omitempty"`
 }
 
-// Resolved is what the group's certificates are made by: with the names of its service in Consul's DNS.
-func (c CertificatesSpec) Resolved(service string) CertificatesSpec {
+// CertificatesOf is what a group's certificates are made by: with the names of its service in Consul's DNS, which come last.
+func (r SpecRecord) CertificatesOf(g GroupSpec) CertificatesSpec {
+	c, service := g.Certificates, r.Of(g).Spec.WithDefaults().Groups[0].Service
 	return CertificatesSpec{Life: cmp.Or(c.Life, DefaultCertificateLife),
 		Names: slices.Concat(c.Names, []string{service + ".service.consul", "*." + service + ".service.consul"})}
 }
@@ -55,11 +56,11 @@ type Certificates struct {
 	// Authority has signed the issuers. It is a copy, from which a Consul that lost the fleet's gets it back.
 	Authority Authority `json:"authority"`
 	// Issuer signs. While it is replaced one more is trusted: Next before it signs, Former afterwards.
-	Issuer  Issuer              `json:"issuer"`
-	Next    Issuer              `json:"next,omitzero"`
-	Former  Issuer              `json:"former,omitzero"`
+	Issuer Issuer `json:"issuer"`
+	Next   Issuer `json:"next,omitzero"`
+	Former Issuer `json:"former,omitzero"`
 	// Grace is that of the replacement, for the case that its operation is lost.
-	Grace Duration `json:"grace,omitempty"`
+	Grace   Duration            `json:"grace,omitempty"`
 	Clients []ClientCertificate `json:"clients,omitempty"`
 	// Changed is the last version of the secret that changed any of this. Withdrawn is the last that did
 	// more than add to whom the group trusts: a sentinel takes that only at its start.
@@ -79,9 +80,9 @@ type Issuer struct {
 // ClientCertificate is one that the group trusts by itself, until it is revoked.
 type ClientCertificate struct {
 	// ID is its fingerprint. PEM is dropped when it is revoked, the rest once it has ended.
-	ID string `json:"id"`
-	Name string `json:"name"`
-	Ends time.Time `json:"ends"`
+	ID      string    `json:"id"`
+	Name    string    `json:"name"`
+	Ends    time.Time `json:"ends"`
 	PEM     string    `json:"pem,omitempty"`
 	Revoked time.Time `json:"revoked,omitzero"`
 }
@@ -117,8 +118,8 @@ type Certified struct {
 // CertificateReport is the certificate that an instance shows to who connects.
 type CertificateReport struct {
 	// Has is the last Changed of its group's certificates that the instance goes by.
-	Has int       `json:"has,omitempty"`
-	Ends    time.Time `json:"ends,omitzero"`
+	Has  int       `json:"has,omitempty"`
+	Ends time.Time `json:"ends,omitzero"`
 	// Refused says why the group's peers do not take it.
 	Refused string `json:"refused,omitempty"`
 	// Due: it is to get another one, which a sentinel does by a restart.

@@ -69,12 +69,16 @@ func (i *Issuer) Trust() *Trust { return i.now.Load().Trust }
 // ClientConfig is for a connection to an instance of the group. As the instances do, it takes each of the group's
 // servers at any address, and nobody else: the error is a *Refusal then, and nothing was sent. Nil of nil.
 func (i *Issuer) ClientConfig() *tls.Config {
-	return i.Asking(func(c *x509.Certificate) error { return refusal(i.Trust().Judge(c, x509.ExtKeyUsageServerAuth, time.Now())) })
+	return i.Asking(func(c *x509.Certificate) error {
+		return refusal(i.Trust().Judge(c, x509.ExtKeyUsageServerAuth, time.Now()))
+	})
 }
 
 // RenewingConfig is ClientConfig for the agent that is to replace a certificate of the group which has ended.
 func (i *Issuer) RenewingConfig() *tls.Config {
-	return i.Asking(func(c *x509.Certificate) error { return refusal(i.Trust().Judge(c, x509.ExtKeyUsageServerAuth, c.NotAfter)) })
+	return i.Asking(func(c *x509.Certificate) error {
+		return refusal(i.Trust().Judge(c, x509.ExtKeyUsageServerAuth, c.NotAfter))
+	})
 }
 
 // Asking shows a certificate of the group, and leaves the peer's to judge.

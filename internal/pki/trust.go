@@ -17,7 +17,7 @@ type Trust struct {
 	// issuers are the trusted ones, the one that signs first. chain leads from that one to the fleet's CA, which ca is.
 	issuers, chain []*x509.Certificate
 	ca             *x509.Certificate
-	clients []*x509.Certificate
+	clients        []*x509.Certificate
 }
 
 // Read takes it from a group's secret.

@@ -68,7 +68,7 @@ func followSpec(w fleet.World, o operation.Options) (operation.Step, bool) {
 			continue
 		}
 		ca, err := o.Certifier.Authority()
-		wanted := g.Certificates.Resolved(w.Spec.Of(g).Spec.WithDefaults().Groups[0].Service)
+		wanted := w.Spec.CertificatesOf(g)
 		if err != nil || rec.Certified != nil && rec.Certified.Authority == ca && rec.Certified.Equal(wanted) {
 			continue
 		}
