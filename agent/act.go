@@ -24,13 +24,14 @@ func (a *agent) do(ctx context.Context, s converge.Step) error {
 	}
 	t := apply.Target{Goal: g, Password: password, Rotated: a.rotated(g), Issuer: a.passwords[g.GroupID].Issuer}
 	t.Redis, t.Sentinel = a.observer.Connections(g.ID)
+	t.Network = a.observer.Via(g)
 	if s.Kind == converge.SetBack {
 		return a.setBack(ctx, s, t)
 	}
 	switch s.Kind {
 	case converge.StartRedis, converge.StartSentinel, converge.RaisePriority, converge.LowerPriority, converge.Prefer, converge.Unprefer, converge.EnableAOF, converge.RenewAOF, converge.EndStranded, converge.Restart, converge.Retire, converge.Release, converge.SetConfig, converge.SetQuorum,
 		converge.Promote, converge.Meet, converge.ForgetNode, converge.Replicate, converge.ResetReplica,
-		converge.SetMonitor, converge.Renumber, converge.Repoint, converge.Forget, converge.SetPasswords, converge.GiveWay, converge.Move, converge.MaskOrigin:
+		converge.SetTLS, converge.EndClear, converge.SetMonitor, converge.Renumber, converge.Repoint, converge.Forget, converge.SetPasswords, converge.GiveWay, converge.Move, converge.MaskOrigin:
 		a.log.WithField("instance", s.Instance).Infof("%s: %s", s.Kind, s.Reason)
 	}
 	if s.Kind == converge.StartRedis && !s.Empty && !a.applier.UnitsFence { // a fence of its own asks for itself

@@ -22,6 +22,7 @@ import (
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/metrics"
+	"github.com/redfleet/redfleet/internal/pki"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/specfile"
@@ -135,7 +136,7 @@ func prepare(ctx context.Context, o Options) (*agent, error) {
 	}
 	a.ears = newEars(a.cfg.Node)
 	a.claims, a.byHand = newClaims(a.offers.wakeUp), map[fleet.InstanceID]byHand{}
-	a.exported.version, a.exported.instances.Network = o.Version, redis.Network{Dialer: a.outside.Network}
+	a.exported.version = o.Version
 	boot, err := ulid.New(ulid.Timestamp(a.now()), a.outside.Random)
 	if err != nil {
 		return nil, err
@@ -182,6 +183,7 @@ func prepare(ctx context.Context, o Options) (*agent, error) {
 	a.observer = observe.New(a.cfg.DataDir, a.store, a.units, a.now)
 	a.observer.Address, a.observer.Hostname = a.cfg.Address, a.cfg.AnnounceHostname
 	a.observer.Network, a.observer.StrandedFor = a.outside.Network, cmp.Or(o.StrandedFor, observe.StrandedFor)
+	a.observer.Issuer = func(g fleet.InstanceGoal) *pki.Issuer { return a.passwords[g.GroupID].Issuer }
 	a.pub = publish.New(publish.Options{
 		Client: a.client, Keys: a.keys, Fleet: a.cfg.Fleet, Node: a.cfg.Node, Address: a.cfg.Address, Boot: a.boot,
 		Session: session, Keep: a.store.SaveSession, Effects: a.effects, Log: a.log, Now: a.now,

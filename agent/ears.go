@@ -75,9 +75,10 @@ func (a *agent) listen(ctx context.Context, g fleet.InstanceGoal, password secre
 	ctx, stop := context.WithCancel(ctx)
 	e := &ear{goal: g, since: a.now(), stop: stop}
 	a.ears.of[g.ID] = e
+	via := a.observer.Via(g)
 	a.ears.work.Go(func() {
 		defer stop()
-		err := redis.Network{Dialer: a.outside.Network}.Hear(ctx, g.Addr, g.SentinelPassword(password.Reveal()), witness.Words(), func(word, text string) {
+		err := via.Hear(ctx, g.Addr, g.SentinelPassword(password.Reveal()), witness.Words(), func(word, text string) {
 			now := a.now()
 			a.ears.mu.Lock()
 			defer a.ears.mu.Unlock()

@@ -49,7 +49,7 @@ func (x *succession) back(ctx context.Context) bool {
 }
 
 func (x *succession) server() *redis.Server {
-	return redis.Network{Dialer: x.a.outside.Network}.Server(x.g.Addr, x.password.Reveal())
+	return x.via.Server(x.g.Addr, x.password.Reveal())
 }
 
 // hold keeps a master that is ending from taking writes should it go on. They go on by themselves

@@ -43,6 +43,7 @@ type succession struct {
 	g        fleet.InstanceGoal
 	r        reign
 	password secret.Password
+	via      redis.Network
 	claim    fleet.Claim
 	marker   converge.GaveUp
 	// held is why the writes of a master that is ending could not be held when it was last looked at.
@@ -56,7 +57,7 @@ func (a *agent) succeed(ctx context.Context, g fleet.InstanceGoal, r reign, s ob
 	if err != nil {
 		return
 	}
-	x := &succession{a: a, g: g, r: r, password: password}
+	x := &succession{a: a, g: g, r: r, password: password, via: a.observer.Via(g)}
 	found := evidence.Case{Sentinels: s.Facts.Sentinels, Servers: s.Facts.Servers, Listening: s.Facts.PortOwner != ""}
 	if r.ending { // the others are asked only about a server that is down
 		found = x.look(ctx)
@@ -224,7 +225,6 @@ func (x *succession) request(ctx context.Context, d evidence.Decision) error {
 	if !ok {
 		return &leftError{"no-sentinel", d.Sentinel + " runs no sentinel of the group"}
 	}
-	via := redis.Network{Dialer: x.a.outside.Network}
 	asked := fleet.Mark{At: x.a.now(), Word: fleet.MarkAsked, Of: x.a.cfg.Node, To: d.Sentinel}
 	err := x.a.effects.Do(ctx, LabelAsk, func(ctx context.Context) error {
 		// As late as can be: a machine that stood still since the last look may find the
@@ -234,7 +234,7 @@ func (x *succession) request(ctx context.Context, d evidence.Decision) error {
 		}
 		ctx, cancel := context.WithTimeout(ctx, askPatience)
 		defer cancel()
-		return via.AskFailover(ctx, sentinel.Addr, x.g.SentinelPassword(x.password.Reveal()), x.g.Monitor.MasterName)
+		return x.via.AskFailover(ctx, sentinel.Addr, x.g.SentinelPassword(x.password.Reveal()), x.g.Monitor.MasterName)
 	})
 	var left *leftError
 	switch {

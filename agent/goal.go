@@ -93,6 +93,9 @@ func (a *agent) consider(ctx context.Context) {
 	if verdict == state.Take && a.losesSite(goal) {
 		verdict, reason = state.Refuse, "the goal says nothing of a group's two sites: the coordinator that leads is of an older release; upgrade it; nothing is changed here"
 	}
+	if verdict == state.Take && a.losesTLS(goal) {
+		verdict, reason = state.Refuse, "the goal says nothing of a group's TLS: the coordinator that leads is of an older release; upgrade it; nothing is changed here"
+	}
 	switch verdict {
 	case state.Refuse:
 		a.refuse(reason)

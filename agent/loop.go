@@ -144,7 +144,7 @@ func (a *agent) nextLook(acted bool, seen map[fleet.InstanceID]observe.Seen, out
 		return lookForming
 	case forming: // soon, but not for ever: a node may stay away for hours
 		return min(max(lookForming, a.now().Sub(a.acted)/formingShare), lookWaiting)
-	case len(outcome.Reasons) > 0 || returning(seen) || unsettled(seen):
+	case len(outcome.Reasons) > 0 || returning(seen) || unsettled(seen) || switching(seen):
 		return lookWaiting
 	default:
 		return lookRest
@@ -190,6 +190,7 @@ func (a *agent) look(ctx context.Context) (map[fleet.InstanceID]observe.Seen, co
 		a.witness(ctx, g, password, began, s)
 		a.remember(ctx, g, &s)
 		a.rememberSite(ctx, g, &s)
+		a.rememberTLS(ctx, g, &s)
 		a.seePasswords(ctx, g, &s)
 		a.seeDrift(g, &s, a.drift(ctx, g, s, password))
 		s.Vitals = a.measure(ctx, g, s)

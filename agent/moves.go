@@ -85,6 +85,7 @@ func (a *agent) tellMove(ctx context.Context, g fleet.InstanceGoal, from fleet.M
 	if err != nil {
 		countedOut = true // nobody can be asked
 	}
+	via := a.observer.Via(g)
 	a.claims.work.Go(func() {
 		bounded, cancel := context.WithTimeout(ctx, explainIn)
 		defer cancel()
@@ -93,7 +94,7 @@ func (a *agent) tellMove(ctx context.Context, g fleet.InstanceGoal, from fleet.M
 			// Consul may have used up the time; the old master has its own.
 			asked, cancel := context.WithTimeout(ctx, explainIn)
 			defer cancel()
-			e.Why = sentinelsWhy(from, countedOut || a.wasDown(asked, from.Addr, password, uptime))
+			e.Why = sentinelsWhy(from, countedOut || wasDown(asked, via, from.Addr, password, uptime))
 		}
 		a.pub.Tell(e)
 	})
@@ -101,8 +102,8 @@ func (a *agent) tellMove(ctx context.Context, g fleet.InstanceGoal, from fleet.M
 
 // wasDown: the old master does not answer, or it was started anew a moment ago, long after
 // the new one: it may be back before anybody asks.
-func (a *agent) wasDown(ctx context.Context, old fleet.Addr, password secret.Password, uptime time.Duration) bool {
-	server := redis.Network{Dialer: a.outside.Network}.Server(old, password.Reveal())
+func wasDown(ctx context.Context, via redis.Network, old fleet.Addr, password secret.Password, uptime time.Duration) bool {
+	server := via.Server(old, password.Reveal())
 	defer func() { _ = server.Close() }()
 	info, err := server.Observe(ctx)
 	if err != nil { // it may have become a replica just now, which ends connections

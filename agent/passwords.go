@@ -102,7 +102,7 @@ func (a *agent) fetchSecret(ctx context.Context, g fleet.InstanceGoal) (none sta
 // rotated is what a step has to know beside the group's password.
 func (a *agent) rotated(g fleet.InstanceGoal) apply.Rotated {
 	p := a.passwords[g.GroupID]
-	return apply.Rotated{Second: p.Other, Changed: p.Changed, Network: redis.Network{Dialer: a.outside.Network}}
+	return apply.Rotated{Second: p.Other, Changed: p.Changed}
 }
 
 // seePasswords adds to a look what a rotation goes by.

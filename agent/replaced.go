@@ -41,7 +41,7 @@ func (a *agent) depose(ctx context.Context, seen map[fleet.InstanceID]observe.Se
 		if err != nil {
 			continue
 		}
-		group := a.open(g, password)
+		group := openGroup(a.observer.Via(g), g, password)
 		servers, sentinels := group.Look(ctx)
 		if by, yes := switchover.Replaced(g.Addr, servers, sentinels); yes {
 			log := a.log.WithField("instance", g.ID)

@@ -26,7 +26,7 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, reasons map[flee
 	r := fleet.Report{
 		Format: fleet.Format, Node: a.cfg.Node, Agent: a.node.Agent, Boot: a.boot, MachineID: a.outside.MachineID,
 		Address: a.cfg.Address, Hostname: a.cfg.AnnounceHostname, HTTP: a.cfg.HTTP, FleetID: a.node.FleetID, Epoch: a.node.Epoch,
-		Problem: a.problem, Zone: a.cfg.Zone, Labels: a.cfg.Labels, Priority: a.cfg.Priority, Engines: a.engines,
+		Problem: a.problem, Zone: a.cfg.Zone, Labels: a.cfg.Labels, Priority: a.cfg.Priority, Engines: a.engines, KnowsTLS: true,
 	}
 	r.Cores, r.Memory = a.outside.Size.Cores, a.outside.Size.Memory
 	r.Beside, r.Keys = a.besideReport(), a.key.Recipients()
@@ -57,7 +57,7 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, reason stri
 		r.Under = g.Adopted.Unit
 	}
 	r.Renumbers, r.Stranger = g.Assigned == fleet.Running && s.Facts.Memory.Renumbering.Due(), s.Facts.Stranger
-	r.ByHand = reportedByHand(g, s)
+	r.ByHand, r.TLS = reportedByHand(g, s), tlsReport(g, s, a.failed[g.ID].text)
 	if r.State == fleet.Running {
 		r.Reason = s.Facts.Problem // a file that cannot be read: the next start would be refused
 	}

@@ -27,9 +27,9 @@ const spreadIn = time.Second
 // lookSoon is between two looks at a replica that is about to be promoted: clients wait for it.
 const lookSoon = 5 * time.Millisecond
 
-// open gives the connections to an instance's whole group.
-func (a *agent) open(g fleet.InstanceGoal, password secret.Password) *herald.Group {
-	return herald.Open(redis.Network{Dialer: a.outside.Network}, herald.Target{
+// openGroup gives the connections to an instance's whole group.
+func openGroup(via redis.Network, g fleet.InstanceGoal, password secret.Password) *herald.Group {
+	return herald.Open(via, herald.Target{
 		Servers: g.Servers, Sentinels: g.Sentinels, MasterName: g.Monitor.MasterName, Open: g.Monitor.Open,
 	}, password)
 }
@@ -46,7 +46,7 @@ func (x *succession) spread(ctx context.Context) {
 	x.a.claims.work.Go(func() {
 		ctx, cancel := context.WithTimeout(ctx, spreadIn)
 		defer cancel()
-		g := x.a.open(x.g, x.password)
+		g := openGroup(x.via, x.g, x.password)
 		defer g.Close()
 		why := x.tellAll(ctx, g, asked)
 		x.a.log.WithField("instance", x.g.ID).Infof("leaves the rest of the failover to the sentinels: %s", why)

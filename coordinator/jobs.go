@@ -11,6 +11,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/keeper"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/pki"
 )
 
 // jobs are those on clusters. They are one term's, and end with it.
@@ -69,10 +70,15 @@ func (j *jobs) end(job operation.Job, result any, err error) {
 // job begins one.
 func (t *term) job(ctx context.Context, w fleet.World, secrets *vault, job operation.Job) {
 	group := job.For.Groups[0]
-	o := keeper.Options{Layout: w.Cluster(group), Network: t.network, Effects: t.effects}
+	o := keeper.Options{Layout: w.Cluster(group), Effects: t.effects}
 	sealed, err := secrets.Of(group)
 	if err == nil {
 		o.Password, err = t.key.Open(sealed.Sealed, sealed.Recipient)
+	}
+	if err == nil {
+		var issuer *pki.Issuer
+		issuer, err = pki.Open(t.key, sealed)
+		o.Network = t.network.Over(w.Way(group), issuer.ClientConfig())
 	}
 	if o.Layout == nil {
 		err = errors.New("no goal says where the cluster's instances are")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/coordinator/operation/ladder"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
@@ -120,6 +121,11 @@ func (t *term) learnTokens(w fleet.World) {
 	}
 	for _, r := range operation.Open(w) {
 		learn(r.ID)
+		if r.Kind == fleet.RequestTLS {
+			for _, name := range r.Groups {
+				learn(ladder.Token(w.Groups[name]))
+			}
+		}
 	}
 }
 

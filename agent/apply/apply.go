@@ -76,6 +76,8 @@ type Target struct {
 	Rotated  Rotated
 	// Issuer is nil in a group that has never had TLS.
 	Issuer *pki.Issuer
+	// Network is the way to the instances of its group.
+	Network redis.Network
 	// Redis or Sentinel is the connection to it; nil while it is down.
 	Redis    *redis.Server
 	Sentinel *redis.SentinelClient
@@ -118,6 +120,10 @@ func (a *Applier) Do(ctx context.Context, s converge.Step, t Target) error {
 		return a.repoint(ctx, s, t)
 	case converge.SetPasswords:
 		return a.setPasswords(ctx, s, t)
+	case converge.SetTLS:
+		return a.setTLS(ctx, s, t)
+	case converge.EndClear:
+		return a.endClear(ctx, s, t)
 	case converge.EndStranded:
 		return a.end(ctx, LabelStranded, t)
 	case converge.Restart:

@@ -47,12 +47,14 @@ func (a *Applier) writeNodes(ctx context.Context, g fleet.InstanceGoal, v *nodes
 				return err
 			}
 		}
-		return safefile.Write(path, []byte(v.Format(shardID)), 0o600)
+		file := *v
+		file.TLS = g.TLS.Certified()
+		return safefile.Write(path, []byte(file.Format(shardID)), 0o600)
 	})
 }
 
 func (a *Applier) promote(ctx context.Context, s converge.Step, t Target) error {
-	heir := a.Network.Server(s.Master, t.Password.Reveal())
+	heir := t.Network.Server(s.Master, t.Password.Reveal())
 	defer heir.Close()
 	return a.Effects.Do(ctx, LabelPromote, func(ctx context.Context) error {
 		if s.Takeover {

@@ -49,6 +49,7 @@ func (a *Applier) Expected(ctx context.Context, t Target) (map[string]string, er
 			out[name] = real // which the engine answers
 		}
 	}
+	a.expectTLS(&t.Goal, out)
 	set, err := a.judged(ctx, t, redisconf.OneName(t.Goal.Config))
 	known := map[string]bool{}
 	for _, s := range set {

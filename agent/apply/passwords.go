@@ -32,8 +32,6 @@ type Rotated struct {
 	Second secret.Password
 	// Changed is the secret's; 0 for a group that was never rotated.
 	Changed int
-	// Network is the way to an instance that does not take the group's password yet.
-	Network redis.Network
 }
 
 // valid are the passwords that the instance is to accept.
@@ -145,7 +143,7 @@ func login[C client](ctx context.Context, dial func(fleet.Addr, string) C, t Tar
 }
 
 func (a *Applier) serverPasswords(ctx context.Context, t Target, filed string) (err error) {
-	t.Redis, err = login(ctx, t.Rotated.Network.Server, t, filed)
+	t.Redis, err = login(ctx, t.Network.Server, t, filed)
 	defer t.Redis.Close()
 	if err != nil {
 		return err
@@ -181,7 +179,7 @@ func (a *Applier) serverPasswords(ctx context.Context, t Target, filed string) (
 }
 
 func (a *Applier) sentinelPasswords(ctx context.Context, t Target, path, filed string) (err error) {
-	t.Sentinel, err = login(ctx, t.Rotated.Network.Sentinel, t, filed)
+	t.Sentinel, err = login(ctx, t.Network.Sentinel, t, filed)
 	defer t.Sentinel.Close()
 	if err != nil {
 		return err

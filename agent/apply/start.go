@@ -58,7 +58,7 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 			return err
 		}
 	}
-	if err := a.Certify(ctx, t); err != nil {
+	if err := a.certified(ctx, t); err != nil {
 		return err
 	}
 	appendonly, err := a.loadNewest(ctx, s, t)
@@ -95,6 +95,7 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 		f.Set("appendonly", cmp.Or(appendonly, wanted(t.Goal.Config)))
 		portable(t.Goal, f)
 		t.withPasswords(f)
+		templates.SetTLS(f, &t.Goal, Certificates(a.DataDir, t.Goal.ID))
 		a.siteConf(&t.Goal, s.Site.Memory, f)
 	})
 	if err != nil {
@@ -159,7 +160,7 @@ func (a *Applier) startSentinel(ctx context.Context, s converge.Step, t Target) 
 	if err != nil {
 		return err
 	}
-	if err := a.Certify(ctx, t); err != nil {
+	if err := a.certified(ctx, t); err != nil {
 		return err
 	}
 	data := templates.NewSentinelData(t.Goal, node, a.Node, s.Follow)
@@ -182,6 +183,7 @@ func (a *Applier) startSentinel(ctx context.Context, s converge.Step, t Target) 
 	err = a.writeConf(ctx, LabelSentinel, conf, rendered, templates.MergeOwned(fleet.KindSentinel, nil), func(f *redisconf.File) {
 		portable(t.Goal, f)
 		t.withPasswords(f)
+		templates.SetTLS(f, &t.Goal, Certificates(a.DataDir, t.Goal.ID))
 		if !s.Fenced {
 			promotedConf(&t.Goal, s.Site.Memory, f)
 		}

@@ -23,7 +23,7 @@ import (
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/engine"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/pki"
 	"github.com/redfleet/redfleet/internal/site"
 	"github.com/redfleet/redfleet/internal/specfile"
 )
@@ -101,6 +101,7 @@ func Fence(ctx context.Context, o Options) (Start, error) {
 	if o.Network != nil {
 		observer.Network = o.Network
 	}
+	observer.Issuer = func(fleet.InstanceGoal) *pki.Issuer { return m.issuer }
 	defer observer.Close()
 	deadline := time.Now().Add(o.Wait)
 	var last Held
@@ -112,8 +113,8 @@ func Fence(ctx context.Context, o Options) (Start, error) {
 		step, held := m.decide(ctx, observer)
 		if step.Kind == converge.Promote {
 			// One that is refused is asked for again; the reason of the hold says what is waited for.
-			a := apply.Applier{Effects: effects, Network: redis.Network{Dialer: o.Network}}
-			_ = a.Do(ctx, step.Step, apply.Target{Goal: m.instance, Password: m.password})
+			a := apply.Applier{Effects: effects}
+			_ = a.Do(ctx, step.Step, apply.Target{Goal: m.instance, Password: m.password, Network: observer.Via(m.instance)})
 			observer.AskedHeir(o.Instance)
 		}
 		if held == nil {

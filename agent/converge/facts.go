@@ -37,6 +37,8 @@ type Instance struct {
 	Cluster *Cluster
 	// Site is there for a group that has a twin in another fleet.
 	Site *site.Case
+	// TLS is how it stands to its goal's stage.
+	TLS TLS
 	// Passwords is what a rotation goes by.
 	Passwords Passwords
 	// Redis and Sentinel are there when the process answers.
@@ -134,6 +136,10 @@ type Memory struct {
 	Passwords   int    `json:"passwords,omitempty"`
 	PasswordsAt int64  `json:"passwords_at,omitempty"`
 	PasswordsOf string `json:"passwords_of,omitempty"`
+	// TLS is the last stage that it was seen to have, in the group with the id TLSOf. Clear is there for a server that has switched.
+	TLS   fleet.Way `json:"tls,omitzero"`
+	TLSOf string    `json:"tls_of,omitempty"`
+	Clear Clear     `json:"clear,omitzero"`
 	// Seat is there for an instance of a cluster.
 	Seat Seat `json:"seat,omitzero"`
 	// Site is there for an instance of a group with two sites.

@@ -13,6 +13,9 @@ func keep(g *fleet.InstanceGoal, in Instance, f Facts) []Step {
 		return nil
 	}
 	if g.Kind == fleet.KindSentinel {
+		if steps := tls(g, in); len(steps) > 0 {
+			return steps
+		}
 		if steps := endWaiting(g, in.Sentinel); len(steps) > 0 {
 			return steps
 		}
@@ -50,7 +53,7 @@ func keep(g *fleet.InstanceGoal, in Instance, f Facts) []Step {
 		add(RaisePriority, "the replica has caught up")
 	}
 	// The settings come last: while its file cannot be written that fails, and what follows it waits.
-	return slices.Concat(steps, prefer(g, in), probe(g, r), endStranded(g, r), tend(g, in), settings(g, in))
+	return slices.Concat(steps, prefer(g, in), probe(g, r), endStranded(g, r), tend(g, in), tls(g, in), settings(g, in))
 }
 
 // settings brings the goal's directives to a server that runs. A goal can come late, so whom a rollout

@@ -36,7 +36,7 @@ func answers(kind fleet.Kind, in Instance) bool {
 // that stops or reconfigures a process that runs, but for the probe key, CONFIG
 // REWRITE, a change of replica-priority, AOF after a start from a snapshot, the end of
 // an instance that cannot find back by itself (EndStranded), and what an operator's change of
-// the group's members, addresses, settings or password asks for by name in the goal, and what two sites need (promise fail-static).
+// the group's members, addresses, settings, TLS or password asks for by name in the goal, and what two sites need (promise fail-static).
 func Plan(goal fleet.Goal, f Facts) Outcome {
 	out := Outcome{Reasons: map[fleet.InstanceID]string{}, Rules: map[fleet.InstanceID]string{}}
 	for i := range goal.Instances {

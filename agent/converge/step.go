@@ -125,8 +125,10 @@ type Step struct {
 	Drift []fleet.Drifted
 	// Fenced: an instance that ran before starts again, by the fence's word.
 	Fenced bool
-	// Invocation is the process that SetPasswords is for; empty for the file of one that is down.
+	// Invocation is the process that SetPasswords, SetTLS or EndClear is for; empty for the file of one that is down.
 	Invocation string
+	// Switches: SetTLS changes the server's own port between clear and TLS.
+	Switches bool
 	// Site is what ForSite does; at a start, its Memory is where the site stands.
 	Site site.Step
 	// Peer is whom to introduce.

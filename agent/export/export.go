@@ -29,16 +29,17 @@ type Target struct {
 	Shard    string
 	Addr     fleet.Addr
 	Password secret.Password
+	// Network leads to it by this Way; the zero value is the machine's own.
+	Network redis.Network
+	Way     fleet.Way
 }
 
 func (t Target) sameLogin(other Target) bool {
-	return t.Addr == other.Addr && t.Password.Reveal() == other.Password.Reveal()
+	return t.Addr == other.Addr && t.Way == other.Way && t.Password.Reveal() == other.Password.Reveal()
 }
 
-// Exporter is safe for several goroutines. Its zero value asks over the machine's network.
+// Exporter is safe for several goroutines.
 type Exporter struct {
-	Network redis.Network
-
 	mu      sync.Mutex
 	targets []Target
 	// idle has the connection of each instance's last scrape. It is kept because a server that has
@@ -111,7 +112,7 @@ func (e *Exporter) take(t Target) link {
 		delete(e.idle, t.Addr)
 		return l
 	}
-	return link{to: t, client: e.Network.Stats(t.Addr, t.Password.Reveal(), patience)}
+	return link{to: t, client: t.Network.Stats(t.Addr, t.Password.Reveal(), patience)}
 }
 
 func (e *Exporter) putBack(l link) {

@@ -21,10 +21,10 @@ const caughtUpWithin = 1 << 20
 // caughtUp asks the master of a replica whose link is up: it must answer as a
 // master, of the replica's own lineage, and be no further than caughtUpWithin
 // (hazard S19). A replica of a replica does not count.
-func (o *Observer) caughtUp(ctx context.Context, replica redis.Info, password string) bool {
+func (w *watched) caughtUp(ctx context.Context, replica redis.Info) bool {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	c := o.redis().Server(replica.Master, password)
+	c := w.via.Server(replica.Master, w.password.Reveal())
 	defer c.Close()
 	master, err := c.Observe(ctx)
 	return err == nil && master.Role == fleet.RoleMaster && master.ReplID == replica.ReplID &&
@@ -47,7 +47,7 @@ func (o *Observer) lacksKeys(ctx context.Context, w *watched, info *redis.Info) 
 	w.keysAt = o.Now()
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	c := o.redis().Server(info.Master, w.password.Reveal())
+	c := w.via.Server(info.Master, w.password.Reveal())
 	defer c.Close()
 	master, err := c.Observe(ctx)
 	if err != nil {
@@ -74,7 +74,7 @@ func (o *Observer) branchedOff(ctx context.Context, g fleet.InstanceGoal, w *wat
 		return false
 	}
 	w.branchesAt = o.Now()
-	return converge.BranchedOff(serverView(g.Addr, info), askServers(ctx, o.redis(), g, w.password.Reveal()))
+	return converge.BranchedOff(serverView(g.Addr, info), askServers(ctx, w.via, g, w.password.Reveal()))
 }
 
 // cutOff: a replica gets no link to a master that answers, as one whose engine cannot read that master's data.
@@ -82,7 +82,7 @@ func (o *Observer) cutOff(ctx context.Context, g fleet.InstanceGoal, w *watched,
 	if info.Role != fleet.RoleReplica || info.LinkUp {
 		return false
 	}
-	return slices.ContainsFunc(askServers(ctx, o.redis(), g, w.password.Reveal()), func(s fence.ServerView) bool {
+	return slices.ContainsFunc(askServers(ctx, w.via, g, w.password.Reveal()), func(s fence.ServerView) bool {
 		return s.Addr == info.Master && s.Role == fleet.RoleMaster
 	})
 }

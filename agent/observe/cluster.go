@@ -80,7 +80,7 @@ func (o *Observer) cluster(ctx context.Context, g fleet.InstanceGoal, w *watched
 	s.Facts.Redis.RefusesWrites = s.Facts.Redis.RefusesWrites || !ok
 	if strangers := cluster.Strangers(g.Cluster, v); len(strangers) > 0 && now.Sub(w.terms.met) >= meetEvery {
 		w.terms.met = now
-		for _, peer := range askSeats(ctx, o.redis(), strangers, w.password.Reveal()) {
+		for _, peer := range askSeats(ctx, w.via, strangers, w.password.Reveal()) {
 			seat, _, _ := g.Cluster.Seat(peer.Myself)
 			s.Facts.Cluster.Meet = append(s.Facts.Cluster.Meet, seat.Addr())
 		}
@@ -107,8 +107,8 @@ func (o *Observer) clusterDown(ctx context.Context, g fleet.InstanceGoal, w *wat
 	}
 	others := slices.DeleteFunc(g.Cluster.Seats(), func(seat fleet.Seat) bool { return seat.ID == g.Cluster.ID })
 	var asked sync.WaitGroup
-	asked.Go(func() { c.Peers = askSeats(ctx, o.redis(), others, w.password.Reveal()) })
-	s.Facts.Servers = askServers(ctx, o.redis(), g, w.password.Reveal())
+	asked.Go(func() { c.Peers = askSeats(ctx, w.via, others, w.password.Reveal()) })
+	s.Facts.Servers = askServers(ctx, w.via, g, w.password.Reveal())
 	asked.Wait()
 	s.Facts.Cluster = &converge.Cluster{Down: c, Asked: w.terms.asked,
 		BusOwner: o.portOwner(ctx, fleet.Addr{Host: g.Addr.Host, Port: g.Addr.Port + fleet.BusOffset}, dir)}

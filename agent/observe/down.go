@@ -103,8 +103,9 @@ func asksNobody(g fleet.InstanceGoal, f converge.Instance) bool {
 // Side by side, so that peers that are silent cost one askTimeout and not two.
 func (o *Observer) Group(ctx context.Context, g fleet.InstanceGoal, password secret.Password) (sentinels []fence.SentinelView, servers []fence.ServerView) {
 	var wg sync.WaitGroup
-	wg.Go(func() { sentinels = askSentinels(ctx, o.redis(), g, password.Reveal()) })
-	wg.Go(func() { servers = askServers(ctx, o.redis(), g, password.Reveal()) })
+	via := o.Via(g)
+	wg.Go(func() { sentinels = askSentinels(ctx, via, g, password.Reveal()) })
+	wg.Go(func() { servers = askServers(ctx, via, g, password.Reveal()) })
 	wg.Wait()
 	return sentinels, servers
 }

@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 
+	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/netport"
 	"github.com/redfleet/redfleet/internal/redis"
 )
@@ -33,5 +34,13 @@ func (Machine) Local(host netip.Addr) error { return netport.Local(host) }
 // Owner looks through /proc.
 func (Machine) Owner(addr netip.AddrPort) (netport.Process, bool) { return netport.Owner(addr) }
 
-// redis is the network as the Redis clients take it.
+// redis is the network to instances of others, which speak clear.
 func (o *Observer) redis() redis.Network { return redis.Network{Dialer: o.Network} }
+
+// Via is the network to the instances of a goal's group.
+func (o *Observer) Via(g fleet.InstanceGoal) redis.Network {
+	if !g.TLS.Secure() {
+		return o.redis()
+	}
+	return o.redis().Over(g.TLS, o.Issuer(g).ClientConfig())
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/pki"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/secret"
 )
@@ -33,6 +34,8 @@ type Observer struct {
 	DownSince func(fleet.InstanceID) time.Time
 	// Network is how instances and ports are asked.
 	Network Network
+	// Issuer is that of a group with TLS.
+	Issuer func(fleet.InstanceGoal) *pki.Issuer
 	// Address and Hostname are the node's own, by its agent.toml.
 	Address, Hostname string
 	// StrandedFor is the constant of that name but in tests.
@@ -52,6 +55,9 @@ type watched struct {
 	password secret.Password
 	addr     fleet.Addr
 	memory   state.Reread[converge.Memory]
+	// via leads to its group by way. listens is the last way that this process was seen to listen for.
+	via          redis.Network
+	way, listens fleet.Way
 
 	downSince  time.Time
 	invocation string
@@ -110,6 +116,8 @@ type Seen struct {
 	Lingers bool
 	// Unmoved: an adopted instance still runs under the unit that it was adopted from.
 	Unmoved bool
+	// AtStage: it has the TLS of its goal.
+	AtStage bool
 	// Answer says why the process gives no answer; empty when it does.
 	Answer string
 }
@@ -148,10 +156,11 @@ func (o *Observer) Look(ctx context.Context, g fleet.InstanceGoal, password secr
 		w = &watched{}
 		o.watched[g.ID] = w
 	}
-	if w.password.Reveal() != password.Reveal() || w.addr != g.Addr { // a goal can name another address
+	if w.password.Reveal() != password.Reveal() || w.addr != g.Addr || w.way != g.TLS { // a goal can name another address
 		w.close()
-		w.password, w.addr = password, g.Addr
+		w.password, w.addr, w.way = password, g.Addr, g.TLS
 	}
+	w.via = o.Via(g)
 	s := o.files(g, w)
 	o.addresses(ctx, g, password, &s)
 	s.Facts.Shared = o.shared(ctx, &g, password)
@@ -171,7 +180,7 @@ func (o *Observer) Look(ctx context.Context, g fleet.InstanceGoal, password secr
 	}
 	if w.invocation != unit.Invocation {
 		w.close()
-		*w = watched{password: password, addr: g.Addr, invocation: unit.Invocation, pid: unit.PID, downSince: w.downSince, terms: w.terms}
+		*w = watched{password: password, addr: g.Addr, way: g.TLS, via: w.via, invocation: unit.Invocation, pid: unit.PID, downSince: w.downSince, terms: w.terms}
 	}
 	s.Lingers = w.lingers(unit, o.Now())
 	if g.Kind == fleet.KindSentinel {
@@ -181,6 +190,7 @@ func (o *Observer) Look(ctx context.Context, g fleet.InstanceGoal, password secr
 	}
 	if s.Answer == "" {
 		w.downSince = time.Time{}
+		o.tls(ctx, g, w, &s)
 	}
 	return s
 }

@@ -14,7 +14,7 @@ func (o *Observer) addresses(ctx context.Context, g fleet.InstanceGoal, password
 		s.Facts.Stranger = g.Kind == fleet.KindRedis && o.open(ctx, g.Addr)
 	}
 	if s.Facts.Memory.Renumbering.Ambiguous(&g) {
-		s.Facts.Servers = askServers(ctx, o.redis(), g, password.Reveal())
+		s.Facts.Servers = askServers(ctx, o.Via(g), g, password.Reveal())
 	}
 }
 

@@ -15,7 +15,7 @@ const rewriteEvery = time.Minute
 
 func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, w *watched, s *Seen) {
 	if w.server == nil {
-		w.server = o.redis().Server(g.Addr, w.password.Reveal())
+		w.server = w.via.Server(g.Addr, w.password.Reveal())
 	}
 	info, err := w.server.Observe(ctx)
 	if err != nil {
@@ -53,7 +53,7 @@ func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, w *watched,
 		s.Facts.Disk, _ = o.disk(g, converge.Memory{}) // whether it was started from a snapshot
 	}
 	if s.Facts.Memory.RaisePriority && info.Role == fleet.RoleReplica && info.LinkUp && !s.Facts.Detached() {
-		s.Facts.Redis.CaughtUp = o.caughtUp(ctx, info, w.password.Reveal())
+		s.Facts.Redis.CaughtUp = w.caughtUp(ctx, info)
 	}
 	s.Facts.Redis.BranchedOff = o.branchedOff(ctx, g, w, info)
 	s.Facts.Redis.CutOff = g.Upgrade > s.Facts.Memory.Restarted && o.cutOff(ctx, g, w, info)
@@ -62,7 +62,7 @@ func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, w *watched,
 	if s.Facts.Redis.RewriteDue && !info.Loading {
 		s.FileLineage = o.fileLineage(g)
 	}
-	s.Probes = w.probes.look(ctx, o.redis(), o.Now(), g, w.password)
+	s.Probes = w.probes.look(ctx, w.via, o.Now(), g, w.password)
 	if err := o.cluster(ctx, g, w, s); err != nil {
 		s.Answer, s.Info, s.Facts.Redis = err.Error(), nil, nil
 	}
@@ -84,7 +84,7 @@ func (o *Observer) probeKey(ctx context.Context, g fleet.InstanceGoal, w *watche
 
 func (o *Observer) sentinel(ctx context.Context, g fleet.InstanceGoal, w *watched, s *Seen) {
 	if w.sentinel == nil {
-		w.sentinel = o.redis().Sentinel(g.Addr, g.SentinelPassword(w.password.Reveal()))
+		w.sentinel = w.via.Sentinel(g.Addr, g.SentinelPassword(w.password.Reveal()))
 	}
 	info, err := w.sentinel.Observe(ctx, g.Monitor.MasterName, true)
 	if err != nil {

@@ -30,7 +30,7 @@ func (o *Observer) stranded(ctx context.Context, g fleet.InstanceGoal, w *watche
 	}
 	st.asked = now
 	switch {
-	case o.isMaster(ctx, in.Redis.Master, w.password.Reveal()) || !o.outOfReach(ctx, g, w, in):
+	case w.isMaster(ctx, in.Redis.Master) || !o.outOfReach(ctx, g, w, in):
 		st.since = time.Time{}
 	case st.since.IsZero():
 		st.since = now
@@ -44,10 +44,10 @@ func (o *Observer) outOfReach(ctx context.Context, g fleet.InstanceGoal, w *watc
 }
 
 // isMaster: a server answers, as a master.
-func (o *Observer) isMaster(ctx context.Context, at fleet.Addr, password string) bool {
+func (w *watched) isMaster(ctx context.Context, at fleet.Addr) bool {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	c := o.redis().Server(at, password)
+	c := w.via.Server(at, w.password.Reveal())
 	defer c.Close()
 	info, err := c.Observe(ctx)
 	return err == nil && info.Role == fleet.RoleMaster

@@ -135,7 +135,7 @@ func (o *Observer) stream(ctx context.Context, g fleet.InstanceGoal, w *watched,
 		w.feed = feed{}
 		if w.joined.due(i) {
 			// Without it the replica acknowledges by itself within a second.
-			_ = o.redis().Acknowledge(ctx, g.Addr, w.password.Reveal())
+			_ = w.via.Acknowledge(ctx, g.Addr, w.password.Reveal())
 		}
 	}
 }
@@ -150,7 +150,7 @@ func (o *Observer) Hasten(ctx context.Context, id fleet.InstanceID, i *redis.Inf
 	for _, r := range i.Replicas {
 		if r.State == redis.Online {
 			// Without it the replica acknowledges by itself.
-			asked.Go(func() { _ = o.redis().Acknowledge(ctx, r.Addr, w.password.Reveal()) })
+			asked.Go(func() { _ = w.via.Acknowledge(ctx, r.Addr, w.password.Reveal()) })
 		}
 	}
 	asked.Wait()

@@ -36,6 +36,9 @@ sentinels. Who comes is in step before anybody goes, a master that leaves is mov
 first where members or the service change. A cluster with other shards, replicas, instances or nodes is scaled as by
 "redfleet cluster scale", and it asks first too.
 
+With another tls a group that serves goes from clear to TLS, or back, one stage at a time; it asks first. Before its
+port speaks TLS alone it waits until no client is connected in clear, and names those that are.
+
 A plan that "redfleet plan --out" has saved is applied as it was shown, without these questions. It is refused where
 the fleet has moved on since.
 
@@ -125,7 +128,7 @@ func (a *application) runSaved(cmd *cobra.Command, source string, text []byte) e
 	if err != nil {
 		return err
 	}
-	for _, name := range append(rolloutFlagNames(), "initial-master", "settings") {
+	for _, name := range append(rolloutFlagNames(), "initial-master", "settings", "end-clear-clients") {
 		if cmd.Flags().Changed(name) {
 			return usagef("--%s is part of the plan %s; give it to redfleet plan", name, source)
 		}
@@ -170,7 +173,7 @@ func (a *application) carryOut(cmd *cobra.Command, p planned) error {
 		return err
 	}
 	notePlan(ctx, p.saved)
-	asked := requestsOf(who(ctx), p.Plan, a.asked.Rollout)
+	asked := append(requestsOf(who(ctx), p.Plan, a.asked.Rollout), tlsRequests(who(ctx), p.Plan, a.asked.EndClearClients)...)
 	if err := a.writeOrAsk(ctx, p.record, asked); err != nil {
 		return err
 	}
@@ -184,7 +187,7 @@ func (a *application) carryOut(cmd *cobra.Command, p planned) error {
 // underWay are the rollouts and changes of shape that are not done: who applies their spec once more waits for them.
 func underWay(w fleet.World) []fleet.Request {
 	return slices.DeleteFunc(operation.Open(w), func(r fleet.Request) bool {
-		return r.Kind != fleet.RequestRollout && r.Kind != fleet.RequestReshape && r.Kind != fleet.RequestScale
+		return r.Kind != fleet.RequestRollout && r.Kind != fleet.RequestReshape && r.Kind != fleet.RequestScale && r.Kind != fleet.RequestTLS
 	})
 }
 
@@ -234,6 +237,21 @@ func reshapesOf(by string, p change.Plan, rolled bool) (out []fleet.Request) {
 		if s.Rolled == rolled {
 			out = append(out, clusterRequest(by, fleet.RequestScale, s.Group.Name))
 		}
+	}
+	return out
+}
+
+// tlsRequests are those for the groups that go towards TLS, or back.
+func tlsRequests(by string, p change.Plan, endClear bool) (out []fleet.Request) {
+	for lines := range slices.Chunk(p.TLS, perRequest) {
+		r := operation.New(ulid.Make().String(), by, time.Now(), fleet.RequestTLS, nil)
+		for _, l := range lines {
+			r.Groups = append(r.Groups, l.Group)
+		}
+		if endClear {
+			r.Force = []string{fleet.ForceClearClients}
+		}
+		out = append(out, r)
 	}
 	return out
 }

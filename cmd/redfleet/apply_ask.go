@@ -63,6 +63,10 @@ func (a *application) agreed(p change.Plan) error {
 			fmt.Fprintf(a.ask, "Group %s, on %s: %s (%s).\n", l.Group, strings.Join(l.Nodes, " "), l.Change(), l.Reason)
 		}
 	}
+	for _, l := range p.TLS {
+		risky = true
+		fmt.Fprintf(a.ask, "Group %s: %s (%s).\n", l.Group, l.Change(), l.Reason)
+	}
 	for _, s := range p.Scale {
 		if l := s.Lines()[0]; l.Effect == change.MovesData {
 			risky = true

@@ -34,6 +34,7 @@ On a lab that runs it only looks; on one that was stopped it goes on with the sa
 After a reboot of this machine the groups are those of the last lab up, or lab down --keep-data.`,
 		Example: `  redfleet lab up
   redfleet lab up --proxy                      # one address that always leads to the master
+  redfleet lab up --tls                        # nothing in clear
   redfleet lab up --nodes 5 --sentinels 5 --coordinators 2
   redfleet lab up --topology replication --dir /tmp/replicas
   redfleet lab up --topology cluster --nodes 6
@@ -90,6 +91,7 @@ After a reboot of this machine the groups are those of the last lab up, or lab d
 	f.IntVar(&asked.Sentinels, "sentinels", 0, "how many of them run a sentinel (default 3)")
 	f.IntVar(&asked.Coordinators, "coordinators", 0, "how many coordinators (default 1)")
 	f.BoolVar(&asked.Proxy, "proxy", false, "run a proxy on each of the first three nodes; a lab that runs can get them")
+	f.BoolVar(&asked.Secure, "tls", false, `make the group with tls = "on": clients, replicas and sentinels speak TLS alone`)
 	f.StringVar((*string)(&asked.Topology), "topology", "", "sentinel, replication or cluster (default sentinel)")
 	f.IntVar(&asked.Instances, "instances", 0, "how many instances of a cluster each node runs (default 1, and 2 on fewer than 6 nodes)")
 	f.IntVar(&asked.Shards, "shards", 0, "how many shards a cluster has, each with one replica (default: half of all instances)")

@@ -125,6 +125,7 @@ func (a *application) planFlags(cmd *cobra.Command) {
 	engineFlags(cmd, &a.where)
 	rolloutFlags(cmd, &a.asked.Rollout)
 	cmd.Flags().StringArrayVar(&a.asked.InitialMaster, "initial-master", nil, "`[GROUP=]NODE` that a new group begins with, where data does not decide")
+	cmd.Flags().BoolVar(&a.asked.EndClearClients, "end-clear-clients", false, `go to tls = "on" although clients are connected in clear, which locks them out`)
 	cmd.Flags().StringArrayVar(&a.asked.Settings, "settings", nil, "`GROUP` whose servers get its settings once more: what was changed by hand is taken back")
 }
 
@@ -213,6 +214,9 @@ func (a *application) plan(cmd *cobra.Command, source string, text []byte) (p pl
 	}
 	made := plan.Made(now)
 	p.Plan = change.Compare(next, now, made, a.asked.Settings...)
+	if a.asked.EndClearClients {
+		p.EndClearClients(now, next)
+	}
 	p.Files = a.where.Files
 	engines := a.where.Engines()
 	p.JudgeSettings(ctx, now, engines.Judge, engines.Usual)

@@ -13,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/switchover"
 	"github.com/redfleet/redfleet/internal/drill"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/pki"
 	"github.com/redfleet/redfleet/internal/records"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/secret"
@@ -42,11 +43,11 @@ func Look(ctx context.Context, o Options) (Finding, error) {
 	if !found {
 		return Finding{}, fmt.Errorf("%w: group %q has no sentinels, or no server runs yet; there is nobody to take over; see: redfleet status", ErrRefused, o.Group)
 	}
-	password, err := openSecret(ctx, o)
+	password, via, err := enter(ctx, o, w)
 	if err != nil {
 		return Finding{}, err
 	}
-	facts := drill.Facts{Verdict: verdict.New(w, assess.Fleet(w), o.Group), Sentinels: sentinels(ctx, o.Network, t, password, true)}
+	facts := drill.Facts{Verdict: verdict.New(w, assess.Fleet(w), o.Group), Sentinels: sentinels(ctx, via, t, password, true)}
 	for _, r := range drill.InTheWay(o.Kind, o.Group, operation.Open(w)) {
 		facts.OpenRequests = append(facts.OpenRequests, kinds.All().InWords(r))
 	}
@@ -57,7 +58,7 @@ func Look(ctx context.Context, o Options) (Finding, error) {
 	if claim.Session != "" {
 		facts.Claim = "an agent holds the claim on the group, since it saw the master crash"
 	}
-	return Finding{Target: t, Judgement: drill.Judge(t, facts, o.Force)}, nil
+	return Finding{Target: t, Judgement: drill.Judge(t, facts, o.Force), password: password, via: via}, nil
 }
 
 // Refused is nil where nothing stands against the drill.
@@ -114,23 +115,24 @@ func sentinels(ctx context.Context, via redis.Network, t drill.Target, password 
 	return out
 }
 
-// openSecret reads the group's sealed password and opens it with the fleet's key.
-func openSecret(ctx context.Context, o Options) (secret.Password, error) {
+// enter opens the group's sealed secret with the fleet's key, and gives its password and the way to it.
+func enter(ctx context.Context, o Options, w fleet.World) (password secret.Password, via redis.Network, _ error) {
 	at := fleet.KeysOf(o.Fleet).Secret(o.Group)
 	entry, found, err := o.Client.Get(ctx, at)
 	if err != nil {
-		return secret.Password{}, fmt.Errorf("reading the secret of group %q: %w", o.Group, err)
+		return password, via, fmt.Errorf("reading the secret of group %q: %w", o.Group, err)
 	}
 	if !found {
-		return secret.Password{}, fmt.Errorf("%w: group %q has no password yet; see: redfleet status", ErrRefused, o.Group)
+		return password, via, fmt.Errorf("%w: group %q has no password yet; see: redfleet status", ErrRefused, o.Group)
 	}
 	rec, err := records.Decode[fleet.Secret](at, entry.Value)
 	if err != nil {
-		return secret.Password{}, err
+		return password, via, err
 	}
-	password, err := o.Key.Open(rec.Sealed, rec.Recipient)
+	password, err = o.Key.Open(rec.Sealed, rec.Recipient)
 	if err != nil {
-		return secret.Password{}, fmt.Errorf("the password of group %q: %w", o.Group, err)
+		return password, via, fmt.Errorf("the password of group %q: %w", o.Group, err)
 	}
-	return password, nil
+	issuer, err := pki.Open(o.Key, rec)
+	return password, o.Network.Over(w.Way(o.Group), issuer.ClientConfig()), err
 }

@@ -103,6 +103,9 @@ type Finding struct {
 	drill.Judgement
 	// lock is the session under whose lock it was seen, if any.
 	lock string
+	// password and via are those with which it was seen.
+	password secret.Password
+	via      redis.Network
 }
 
 // Outcome is a drill that was carried out.

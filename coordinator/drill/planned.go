@@ -39,7 +39,7 @@ func Failover(ctx context.Context, o Options) (d drill.Switched, err error) {
 			o.begins()
 		}
 		c, began = &course{o: o, f: f, password: password}, time.Now()
-		out, failed = switchover.Run(ctx, switchover.Options{Via: o.Network, Target: f.Target, Password: password, Master: f.Master, Ask: f.Ask, To: o.To, Effects: o.Effects, Tell: o.Tell})
+		out, failed = switchover.Run(ctx, switchover.Options{Via: f.via, Target: f.Target, Password: password, Master: f.Master, Ask: f.Ask, To: o.To, Effects: o.Effects, Tell: o.Tell})
 		d = drill.Switched{Move: move(o, f, began), HeldMS: out.Held.Milliseconds(), Warnings: append([]string{}, out.Warnings...)}
 		return failed
 	})

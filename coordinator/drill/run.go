@@ -54,12 +54,8 @@ func judged(ctx context.Context, o Options, do func(ctx context.Context, f Findi
 		if err := f.Elsewhere(o.From); err != nil {
 			return err
 		}
-		password, err := openSecret(ctx, o)
-		if err != nil {
-			return err
-		}
 		f.lock = session
-		return do(ctx, f, password)
+		return do(ctx, f, f.password)
 	})
 }
 
@@ -76,7 +72,11 @@ type course struct {
 
 func carryOut(ctx context.Context, o Options, f Finding, password secret.Password) (Outcome, error) {
 	at := time.Now()
-	r, err := record.Start(ctx, recording(f.Target, password))
+	clients := recording(f.Target, password)
+	if f.via.Dialer != nil {
+		clients.Dial = f.via.Dialer.DialContext
+	}
+	r, err := record.Start(ctx, clients)
 	if err != nil {
 		return Outcome{}, err
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/drill"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/nodesconf"
+	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/verdict"
 )
@@ -22,7 +23,7 @@ func lookAtShard(ctx context.Context, o Options, w fleet.World) (Finding, error)
 	if !found {
 		return Finding{}, fmt.Errorf("%w: shard %d of %q has no master with slots; see: redfleet status %[3]s", ErrRefused, o.Shard, o.Group)
 	}
-	password, err := openSecret(ctx, o)
+	password, via, err := enter(ctx, o, w)
 	if err != nil {
 		return Finding{}, err
 	}
@@ -30,16 +31,16 @@ func lookAtShard(ctx context.Context, o Options, w fleet.World) (Finding, error)
 	for _, r := range drill.InTheWay(o.Kind, o.Group, operation.Open(w)) {
 		facts.OpenRequests = append(facts.OpenRequests, kinds.All().InWords(r))
 	}
-	return Finding{Target: t, Judgement: drill.JudgeShard(t, facts, views(ctx, o, t, password), o.Force)}, nil
+	return Finding{Target: t, Judgement: drill.JudgeShard(t, facts, views(ctx, via, t, password), o.Force), password: password, via: via}, nil
 }
 
 // views asks each instance of a cluster at the same time, and gives those that answer.
-func views(ctx context.Context, o Options, t drill.Target, password secret.Password) []nodesconf.View {
+func views(ctx context.Context, via redis.Network, t drill.Target, password secret.Password) []nodesconf.View {
 	out := make([]nodesconf.View, len(t.Shard.Cluster))
 	var all sync.WaitGroup
 	for i, addr := range t.Shard.Cluster {
 		all.Go(func() {
-			c := o.Network.Server(addr, password.Reveal())
+			c := via.Server(addr, password.Reveal())
 			defer func() { _ = c.Close() }()
 			out[i], _, _ = c.Cluster(ctx) // one that does not answer has no say
 		})
@@ -51,9 +52,9 @@ func views(ctx context.Context, o Options, t drill.Target, password secret.Passw
 // master is the one that most sentinels name now, or most instances of a cluster.
 func (c *course) master(ctx context.Context) (fleet.Addr, bool) {
 	if c.o.Shard != 0 {
-		return drill.ShardMaster(c.f.Target, views(ctx, c.o, c.f.Target, c.password))
+		return drill.ShardMaster(c.f.Target, views(ctx, c.f.via, c.f.Target, c.password))
 	}
-	return drill.NewMaster(c.f.Target, sentinels(ctx, c.o.Network, c.f.Target, c.password, false))
+	return drill.NewMaster(c.f.Target, sentinels(ctx, c.f.via, c.f.Target, c.password, false))
 }
 
 // voters is what those are called.

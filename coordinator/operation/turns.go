@@ -123,6 +123,9 @@ func touches(a, b fleet.Request) bool {
 	if a.Rotates() || b.Rotates() { // a grace can last for days, and the node that it waits for may have to be replaced
 		return false
 	}
+	if (a.Kind == fleet.RequestTLS) != (b.Kind == fleet.RequestTLS) { // it waits for clients and for nodes, and steps aside by itself
+		return false
+	}
 	if (a.Kind == fleet.RequestSite) != (b.Kind == fleet.RequestSite) { // a promotion waits for nothing, and can wait long itself
 		return false
 	}

@@ -13,9 +13,13 @@ import (
 // quorum of a group that runs (promises one-at-a-time and sentinel-owns-master).
 // Who its members are says the record, where they were ever changed.
 func AsMade(w fleet.World, g fleet.GroupSpec, rec fleet.Group) fleet.GroupSpec {
+	named := g.Topology != ""
 	g = withMembers(standingSpec(w, g, rec), rec.Members)
 	if rec.Cluster != nil {
 		g = rec.Cluster.Into(g)
+	}
+	if !named { // else the spec says where it is heading, and goals go by the record
+		g = rec.TLS.Into(g)
 	}
 	if rec.Settings != nil {
 		g.Config, g.Durability, g.MaxLag = rec.Settings.Config, fleet.Fast, 0

@@ -36,6 +36,8 @@ type Plan struct {
 	Reshape []Reshape
 	// Scale are clusters that serve and whose size changes. So are they.
 	Scale []Scale
+	// TLS are the groups that serve and go towards TLS or back, a line each. So are they.
+	TLS []Line
 	// Again are groups whose settings are brought to their servers once more, changed or not.
 	Again []string
 	// Restated: a group is again as it is made, and the spec in Consul says otherwise.
@@ -72,7 +74,7 @@ func Compare(next fleet.Spec, w fleet.World, made map[string]fleet.GroupSpec, ag
 		case (known || recorded) && neverServed(w, g.Name) && !adopting(w, g.Name):
 			p.correct(w, old, made, p.onBackup(old, g))
 		case known:
-			p.compare(w, old, made, p.site(w, old, p.onDrift(w, old, p.onBackup(old, g))))
+			p.compare(w, old, made, p.tls(w, old, p.site(w, old, p.onDrift(w, old, p.onBackup(old, g)))))
 		case recorded && runs && runsSo(is, g):
 			p.Keep, p.Restated = append(p.Keep, g), true
 		case recorded:
@@ -95,6 +97,7 @@ func Compare(next fleet.Spec, w fleet.World, made map[string]fleet.GroupSpec, ag
 	}
 	p.Missing = missing(slices.Concat(p.Make, p.Remake), w)
 	p.agentPorts(w)
+	p.newWithTLS(w)
 	return p
 }
 

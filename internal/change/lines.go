@@ -59,6 +59,7 @@ func (p Plan) Lines(w fleet.World, initial map[string]string) []Line {
 		now = *w.Spec
 	}
 	lines := append(append([]Line{}, p.refusals...), p.policies...)
+	lines = append(lines, p.TLS...)
 	for _, g := range p.Make {
 		lines = append(lines, p.made(w, g))
 	}

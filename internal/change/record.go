@@ -22,7 +22,7 @@ type Key func() (secret.Key, error)
 func Record(old *fleet.SpecRecord, next fleet.Spec, p Plan, initial map[string]string, key Key) (rec fleet.SpecRecord, changed bool, err error) {
 	rec = fleet.SpecRecord{Format: fleet.Format, Spec: next, Passwords: map[string]string{}, InitialMaster: maps.Clone(initial)}
 	anew := slices.Concat(p.Make, p.Remake)
-	changed = old == nil || len(anew)+len(p.Drop)+len(p.Set)+len(p.Reshape)+len(p.Scale) > 0 || p.Restated
+	changed = old == nil || len(anew)+len(p.Drop)+len(p.Set)+len(p.Reshape)+len(p.Scale)+len(p.TLS) > 0 || p.Restated
 	if old != nil {
 		maps.Copy(rec.Passwords, old.Passwords)
 		rec.InitialMaster = maps.Clone(old.InitialMaster)

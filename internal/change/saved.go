@@ -43,6 +43,8 @@ type Asked struct {
 	InitialMaster []string      `json:"initial_master,omitempty"`
 	Settings      []string      `json:"settings,omitempty"`
 	Rollout       fleet.Rollout `json:"rollout"`
+	// EndClearClients is the flag of that name.
+	EndClearClients bool `json:"end_clear_clients,omitempty"`
 }
 
 // Save puts a plan beside the state that it was made for.

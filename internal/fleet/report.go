@@ -32,6 +32,8 @@ type Report struct {
 	// Cores and Memory, in bytes, are the machine's. An agent that cannot run a cluster names neither.
 	Cores  int   `json:"cores,omitempty"`
 	Memory int64 `json:"memory,omitempty"`
+	// KnowsTLS: the agent is of a release that has TLS and users.
+	KnowsTLS bool `json:"knows_tls,omitempty"`
 	// Labels are those of the agent's own file.
 	Labels map[string]string `json:"labels,omitempty"`
 	// Priority breaks ties in the election: lower first, as in Redis.
@@ -68,6 +70,8 @@ type InstanceReport struct {
 	// Reason says why the state is not the assigned one.
 	Reason string     `json:"reason,omitempty"`
 	Unit   UnitStatus `json:"unit"`
+	// TLS is there once its group has had some.
+	TLS TLSReport `json:"tls,omitzero"`
 	// Renumbers: it still goes by addresses from before its goal.
 	Renumbers bool `json:"renumbers,omitempty"`
 	// Stranger: Addr is not this machine's any more, and a server that asks for no password is there.

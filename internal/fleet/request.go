@@ -143,7 +143,7 @@ type Request struct {
 
 // Lasts: it can stand still for days, or waits for a failover itself, and so keeps no failover away.
 func (r Request) Lasts() bool {
-	return r.Kind == RequestRollout || r.Kind == RequestReshape || r.Kind == RequestUnshare || r.Rotates()
+	return r.Kind == RequestRollout || r.Kind == RequestReshape || r.Kind == RequestUnshare || r.Kind == RequestTLS || r.Rotates()
 }
 
 // Marks are what a SpecRecord says of groups beside the spec, each by group.

@@ -50,6 +50,28 @@ func (g GroupSpec) UsesTLS() bool { return g.TLS.From(TLSPrepared) }
 // SecondPort is where a server has TLS while its own port speaks clear. In a cluster it is that of a node's first instance.
 func (g GroupSpec) SecondPort() int { return cmp.Or(g.TLSPort, g.Port+TLSOffset) }
 
+// WithTLSOf is the group with tls and tls_port as another has them.
+func (g GroupSpec) WithTLSOf(other GroupSpec) GroupSpec {
+	g.TLS, g.TLSPort = other.TLS, other.TLSPort
+	return g
+}
+
+// RequestTLS brings groups that serve to the tls of the spec.
+const RequestTLS RequestKind = "change-tls"
+
+// ForceClearClients lets it lock out the clients that are connected in clear.
+const ForceClearClients = "clear-clients"
+
+// TLSReport is how far an instance is.
+type TLSReport struct {
+	// Way is the last that it was seen to have.
+	Way
+	// Waits says why it does not have its goal's yet.
+	Waits string `json:"waits,omitempty"`
+	// ClearClients are some hosts that are connected to it in clear, at the stage ready.
+	ClearClients []string `json:"clear_clients,omitempty"`
+}
+
 // Way is how the instances of a group are reached. Their addresses are the same at every stage; redis.Network.Over
 // finds port and protocol. It is zero for a group that never had TLS.
 type Way struct {
@@ -82,6 +104,29 @@ func (w Way) Switched() bool { return w.Stage.From(TLSSwitched) }
 
 // Either: the group's own ports may speak one or the other just now.
 func (w Way) Either() bool { return w.Stage == TLSReady || w.Stage == TLSSwitched }
+
+// HasSecond: the second port is open, or may be.
+func (w Way) HasSecond() bool { return w.Certified() && w.Stage != TLSOn }
+
+// Recorded is what the group's record has of it.
+func (w Way) Recorded() Way {
+	w.SentinelPort = 0
+	return w
+}
+
+// Into is a spec that says what comes nearest to it.
+func (w Way) Into(g GroupSpec) GroupSpec {
+	switch {
+	case w.Switched():
+		g.TLS = TLSOn
+	case w.Certified():
+		g.TLS = TLSBoth
+	}
+	if w.Certified() && w.Shift != TLSOffset {
+		g.TLSPort = g.Port + w.Shift
+	}
+	return g
+}
 
 // Second is a server's address with its second port.
 func (w Way) Second(server Addr) Addr { return Addr{Host: server.Host, Port: server.Port + w.Shift} }

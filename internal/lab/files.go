@@ -110,6 +110,9 @@ func (l *Lab) specFile() any {
 	if l.Plan.Engine != "" {
 		group["engine"] = full.Engine
 	}
+	if full.UsesTLS() {
+		group["tls"] = string(full.TLS)
+	}
 	if l.Plan.votes() {
 		group["sentinel"] = map[string]any{"nodes": full.Sentinel.Nodes, "down_after": full.Sentinel.DownAfter.Std().String()}
 	}

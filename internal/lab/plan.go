@@ -41,6 +41,8 @@ type Plan struct {
 	Shards    int `json:"shards,omitempty"`
 	// Proxy: its first nodes run a proxy each.
 	Proxy bool `json:"proxy,omitempty"`
+	// Secure: its group is made with tls = "on".
+	Secure bool `json:"secure,omitempty"`
 	// Consul is the address of a real Consul; empty for the stand-in.
 	Consul string `json:"consul,omitempty"`
 	// TokenFile is the token for a real Consul; empty for none.
@@ -86,6 +88,7 @@ func (p Plan) over(kept Plan) (Plan, error) {
 	note("--topology", p.Topology, kept.Topology, p.Topology == "")
 	note("--instances", p.Instances, kept.perNode(), p.Instances == 0)
 	note("--shards", p.Shards, kept.spec().Groups[0].Shards, p.Shards == 0)
+	note("--tls", p.Secure, kept.Secure, !p.Secure)
 	note("--consul", p.Consul, kept.Consul, p.Consul == "")
 	note("--token-file", p.TokenFile, kept.TokenFile, p.TokenFile == "")
 	note("--down-after", p.DownAfter.Std(), kept.DownAfter.Std(), p.DownAfter == 0)
@@ -174,6 +177,9 @@ func (p Plan) spec() fleet.Spec {
 	g := fleet.GroupSpec{
 		Name: Group, Topology: p.Topology, Engine: p.engine(), Nodes: p.nodes(), Port: redisPort,
 		Password: fleet.PasswordSpec{Generate: true},
+	}
+	if p.Secure {
+		g.TLS = fleet.TLSOn
 	}
 	if p.votes() {
 		g.Sentinel = fleet.SentinelSpec{Nodes: names(p.Sentinels), Port: sentinelPort, DownAfter: p.DownAfter}

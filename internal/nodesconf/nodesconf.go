@@ -45,6 +45,8 @@ type View struct {
 	Migrating, Importing map[int]string
 	// CurrentEpoch and LastVote are in files only.
 	CurrentEpoch, LastVote uint64
+	// TLS is for Format: each instance has the same port for it as for clear.
+	TLS bool
 }
 
 // Node finds one by its id.
@@ -211,9 +213,12 @@ func (v View) Format(shardID func(master string) string) string {
 		if n.Replica {
 			flags, follows, master = "slave", cmp.Or(n.Follows, "-"), cmp.Or(n.Follows, n.ID)
 		}
-		more := ""
+		more, tlsPort := "", 0
+		if v.TLS {
+			tlsPort = n.Addr.Port
+		}
 		if shardID != nil {
-			more = ",,tls-port=0,shard-id=" + shardID(master)
+			more = fmt.Sprintf(",,tls-port=%d,shard-id=%s", tlsPort, shardID(master))
 		}
 		words := strings.FieldsFunc(n.Slots.String(), func(r rune) bool { return r == ',' })
 		if n.ID == v.Myself {

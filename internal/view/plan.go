@@ -75,6 +75,11 @@ func reshaped(p change.Plan, group string) (changes []string) {
 	for _, l := range slices.Concat(p.BackupLines(group), p.ScaleLines(group)) {
 		changes = append(changes, l.Change())
 	}
+	for _, l := range p.TLS {
+		if l.Group == group {
+			changes = append(changes, l.Change())
+		}
+	}
 	for _, r := range p.Reshape {
 		if r.Group.Name != group {
 			continue

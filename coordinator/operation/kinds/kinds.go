@@ -8,6 +8,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation/adoption"
 	"github.com/redfleet/redfleet/coordinator/operation/drain"
 	"github.com/redfleet/redfleet/coordinator/operation/failover"
+	"github.com/redfleet/redfleet/coordinator/operation/ladder"
 	"github.com/redfleet/redfleet/coordinator/operation/promotion"
 	"github.com/redfleet/redfleet/coordinator/operation/removal"
 	"github.com/redfleet/redfleet/coordinator/operation/repair"
@@ -21,6 +22,6 @@ import (
 
 // All are the kinds that this release carries out.
 func All() operation.Kinds {
-	return slices.Concat(removal.Kinds(), drain.Kinds(), scaling.Kinds(), rotation.Kinds(), rotation.CertificateKinds(), operation.Kinds{repair.Kind(), shardfailover.Kind()},
+	return slices.Concat(removal.Kinds(), drain.Kinds(), scaling.Kinds(), rotation.Kinds(), rotation.CertificateKinds(), operation.Kinds{repair.Kind(), shardfailover.Kind(), ladder.Kind()},
 		operation.Kinds{removal.Purge(), failover.Kind(), settings.Kind(), rollout.Kind(), replace.Kind(), replace.Reshape(), adoption.Kind(), adoption.Unshare(), promotion.Kind()})
 }

@@ -1,0 +1,129 @@
+package apply
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/agent/converge"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/pki"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/templates"
+)
+
+// The labels of the effects on the way between clear and TLS.
+const (
+	LabelListen   effect.Label = "agent: have a server listen for TLS, or for clear"
+	LabelEndClear effect.Label = "agent: end connections in clear"
+)
+
+// Certificates are where an instance has its own.
+func Certificates(dataDir string, id fleet.InstanceID) templates.Certificates {
+	dir := Dir(dataDir, id)
+	return templates.Certificates{Own: filepath.Join(dir, pki.OwnFile), Trusted: filepath.Join(dir, pki.TrustFile), Dir: dir}
+}
+
+// certified is Certify for an instance that cannot do without.
+func (a *Applier) certified(ctx context.Context, t Target) error {
+	if t.Goal.TLS.Certified() && t.Issuer == nil {
+		return fmt.Errorf("group %s has TLS, and its secret on this disk has no issuer yet; the agent fetches it from Consul", t.Goal.Group)
+	}
+	return a.Certify(ctx, t)
+}
+
+// setTLS leaves redis.conf alone: each start writes the goal's stage into it.
+func (a *Applier) setTLS(ctx context.Context, s converge.Step, t Target) error {
+	if err := a.certified(ctx, t); err != nil || t.Redis == nil {
+		return err
+	}
+	var pairs []any
+	for _, d := range templates.TLS(&t.Goal, Certificates(a.DataDir, t.Goal.ID)) {
+		pairs = append(pairs, d.Name, d.Value)
+	}
+	up := s.Switches && t.Goal.TLS.Switched()
+	if up { // where this is cut, rather too many connections count as clear
+		if err := a.noteClear(ctx, s, func(c *converge.Clear) { c.Upto = math.MaxInt64 }); err != nil {
+			return err
+		}
+	}
+	var last int64
+	err := a.Effects.Do(ctx, LabelListen, func(ctx context.Context) (err error) {
+		last, err = t.Redis.Relisten(ctx, pairs...)
+		return err
+	})
+	if err != nil || !s.Switches {
+		return err
+	}
+	return a.noteClear(ctx, s, func(c *converge.Clear) {
+		switch {
+		case up:
+			c.Upto = last
+		case c.Upto == 0:
+			c.After = last
+		default: // it turns back before they were ended
+			c.Upto = 0
+		}
+	})
+}
+
+func (a *Applier) noteClear(ctx context.Context, s converge.Step, edit func(*converge.Clear)) error {
+	return a.remember(ctx, s.Instance, func(m *converge.Memory) {
+		m.Clear = m.Clear.For(s.Invocation)
+		edit(&m.Clear)
+	})
+}
+
+// endClear ends the links of replicas one after the other: a master that needs one of them goes on taking writes.
+func (a *Applier) endClear(ctx context.Context, s converge.Step, t Target) error {
+	var m converge.Memory
+	if _, err := a.Store.Instance(t.Goal.ID, &m); err != nil || t.Redis == nil {
+		return err
+	}
+	all, err := t.Redis.Connections(ctx)
+	if err != nil {
+		return err
+	}
+	ending := slices.DeleteFunc(slices.Clone(all), func(c redis.Connection) bool { return c.Port != t.Goal.Addr.Port || !m.Clear.Has(c.ID) })
+	if len(ending) == 0 {
+		return a.noteClear(ctx, s, func(c *converge.Clear) { *c = converge.Clear{} })
+	}
+	if i := slices.IndexFunc(ending, func(c redis.Connection) bool { return c.Replica }); i >= 0 {
+		link := ending[i]
+		ending = slices.DeleteFunc(ending, func(c redis.Connection) bool { return c.Replica && c != link })
+	}
+	if err := a.Effects.Do(ctx, LabelEndClear, func(ctx context.Context) error { return t.Redis.End(ctx, ending...) }); err != nil {
+		return err
+	}
+	for until := time.Now().Add(reconnectsIn); time.Now().Before(until); time.Sleep(reconnectsIn / 50) {
+		if now, err := t.Redis.Connections(ctx); err != nil || links(now) >= links(all) {
+			break
+		}
+	}
+	return nil
+}
+
+func links(all []redis.Connection) (n int) {
+	for _, c := range all {
+		if c.Replica {
+			n++
+		}
+	}
+	return n
+}
+
+// expectTLS has what is expected of a server follow its stage. While its port may still have to switch, that is no drift.
+func (a *Applier) expectTLS(g *fleet.InstanceGoal, out map[string]string) {
+	for _, d := range templates.TLS(g, Certificates(a.DataDir, g.ID)) {
+		switch {
+		case g.TLS.Either():
+			delete(out, d.Name)
+		case g.TLS.Secure() && slices.Contains([]string{"port", "tls-replication", "tls-cluster", "tls-auth-clients"}, d.Name):
+			out[d.Name] = d.Value
+		}
+	}
+}

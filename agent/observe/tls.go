@@ -1,0 +1,95 @@
+package observe
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/agent/converge"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/templates"
+)
+
+// mostClients is how many hosts with clients in clear a report names.
+const mostClients = 5
+
+// tls holds an instance that answers against its goal's stage, until it is seen to have that.
+func (o *Observer) tls(ctx context.Context, g fleet.InstanceGoal, w *watched, s *Seen) {
+	if g.TLS.Step == 0 || g.Assigned != fleet.Running {
+		return
+	}
+	var t converge.TLS
+	var err error
+	switch {
+	case w.listens == g.TLS:
+	case g.Kind == fleet.KindRedis:
+		t, err = o.serverTLS(ctx, &g, w)
+	case g.TLS.Either(): // at any other stage it would not have answered
+		var inClear bool
+		inClear, err = redis.Network{Dialer: o.Network}.SpeaksClear(ctx, g.Addr)
+		t.Differs = inClear == g.TLS.Switched()
+		t.Switches = t.Differs
+	}
+	if err == nil && g.TLS.Stage == fleet.TLSReady && g.Kind == fleet.KindRedis && !t.Differs {
+		t.Clients, err = clearClients(ctx, &g, w.server, s.Facts.Memory.Clear.For(w.invocation))
+	}
+	if err != nil {
+		return // the next look asks again
+	}
+	if !t.Differs {
+		w.listens = g.TLS
+	}
+	t.MasterBehind = t.Switches && o.behind(ctx, &g, masterOf(s))
+	s.Facts.TLS = t
+	s.AtStage = converge.AtStage(&g, s.Facts)
+}
+
+func (o *Observer) serverTLS(ctx context.Context, g *fleet.InstanceGoal, w *watched) (t converge.TLS, _ error) {
+	want := templates.TLS(g, apply.Certificates(o.DataDir, g.ID))
+	var names []string
+	for _, d := range want {
+		names = append(names, d.Name)
+	}
+	live, err := w.server.ConfigGet(ctx, names...)
+	for _, d := range want {
+		got, known := live[d.Name]
+		// An engine that is built without TLS knows no word of it.
+		t.Differs = t.Differs || got != d.Value && (known || g.TLS.Certified() || !strings.HasPrefix(d.Name, "tls-"))
+	}
+	t.Switches = (live["port"] == "0") != g.TLS.Switched()
+	return t, err
+}
+
+// masterOf is zero for a master.
+func masterOf(s *Seen) fleet.Addr {
+	if s.Sentinel != nil {
+		return s.Sentinel.Report.Master
+	}
+	return s.Info.Master
+}
+
+// behind: a master answers as at the stage before.
+func (o *Observer) behind(ctx context.Context, g *fleet.InstanceGoal, master fleet.Addr) bool {
+	if master == (fleet.Addr{}) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	inClear, err := redis.Network{Dialer: o.Network}.SpeaksClear(ctx, master)
+	return err == nil && inClear == g.TLS.Switched()
+}
+
+// clearClients leaves out replicas and sentinels. redfleet itself and the proxies are on the second port.
+func clearClients(ctx context.Context, g *fleet.InstanceGoal, server *redis.Server, inClear converge.Clear) (hosts []string, _ error) {
+	all, err := server.Connections(ctx)
+	for _, c := range all {
+		if c.Port == g.Addr.Port && inClear.Has(c.ID) && !c.Replica && !c.Sentinel {
+			hosts = append(hosts, c.From.Host)
+		}
+	}
+	slices.Sort(hosts)
+	hosts = slices.Compact(hosts)
+	return hosts[:min(len(hosts), mostClients)], err
+}

@@ -1,0 +1,180 @@
+// Package ladder is the operation that brings groups that serve from clear to TLS, or back, one fleet.Stage at a time.
+package ladder
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Dwell is how long a stage lasts at least, so that the proxies have its route before the next one.
+const Dwell = 2 * time.Second
+
+// Kind heads for what the spec says now, so that a later spec turns it round.
+func Kind() operation.Kind {
+	return operation.Kind{
+		Name: fleet.RequestTLS, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Inherits: true, Undo: fleet.GroupSpec.WithTLSOf,
+		Words: func(r fleet.Request) string { return "the TLS of " + strings.Join(r.Groups, ", ") + " changes" },
+	}
+}
+
+// Token names a group's present stage for operation.Options.Known.
+func Token(rec fleet.Group) string { return fmt.Sprintf("tls %s %d", rec.ID, rec.TLS.Step) }
+
+func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+	spec := w.Spec.Spec.WithDefaults()
+	var s operation.Step
+	var waits, done []string
+	for _, name := range r.Groups {
+		g, named := spec.Group(name)
+		rec := w.Groups[name]
+		if !named || rec.Phase != fleet.PhaseServing {
+			continue // it was removed since
+		}
+		to := rec.TLS.Stage.Towards(g.TLS)
+		switch why := held(w, r, rec, to, o); {
+		case why != "":
+			waits = append(waits, fmt.Sprintf("%s is at the stage %s: %s", name, stage(rec.TLS), why))
+		case to == stage(rec.TLS):
+			done = append(done, fmt.Sprintf("%s has tls = %q", name, to))
+		default:
+			rec.TLS = stepped(rec.TLS, to, g)
+			s.Groups = append(s.Groups, rec)
+			s.Events = append(s.Events, operation.Event(w, name, r, fmt.Sprintf("the TLS of group %s goes to the stage %s", name, to), "an operator asked for it: operation "+r.ID))
+		}
+	}
+	switch {
+	case len(s.Groups) > 0:
+		begun, _ := operation.Advance(w, r, fleet.RequestBegun, "")
+		s.Requests = begun.Requests
+		return s, true
+	case len(waits) > 0:
+		return operation.Wait(r, waits[0])
+	case len(done) == 0:
+		return operation.Finish(w, r, true, "not serving by now: "+strings.Join(r.Groups, ", "))
+	}
+	return operation.Finish(w, r, false, "done: "+strings.Join(done, ", "))
+}
+
+func stage(way fleet.Way) fleet.Stage { return cmp.Or(way.Stage, fleet.TLSOff) }
+
+// stepped takes the spec's second port where none is open, and nobody looks for one.
+func stepped(way fleet.Way, to fleet.Stage, g fleet.GroupSpec) fleet.Way {
+	if !way.HasSecond() {
+		way.Shift = g.SecondPort() - g.Port
+	}
+	way.Stage, way.Step = to, way.Step+1
+	return way
+}
+
+// held says why a group stays at its stage for now, or is not known to have reached it where that is the last.
+func held(w fleet.World, r fleet.Request, rec fleet.Group, to fleet.Stage, o operation.Options) string {
+	all := instances(w, rec)
+	if why := behind(all, rec, to); why != "" || to == stage(rec.TLS) {
+		return why
+	}
+	if o.Known(Token(rec)) < Dwell && rec.TLS.Step > 0 {
+		return "the proxies get their routes"
+	}
+	if !rec.TLS.Certified() {
+		return cmp.Or(uncertified(all, rec), busy(w, r, rec.Name))
+	}
+	if to.From(fleet.TLSSwitched) == rec.TLS.Switched() || turnsBack(all, rec) {
+		return ""
+	}
+	if why := clearClients(all); why != "" && !slices.Contains(r.Force, fleet.ForceClearClients) {
+		return why
+	}
+	if a := assess.Group(w, rec.Name); a.State != fleet.GroupServing {
+		return "its ports switch when it is whole: " + a.Reason
+	}
+	return busy(w, r, rec.Name)
+}
+
+// instance is one that is to run, with the last that was heard of it.
+type instance struct {
+	name   string
+	report fleet.InstanceReport
+	away   bool
+}
+
+func instances(w fleet.World, rec fleet.Group) (all []instance) {
+	for _, node := range slices.Sorted(maps.Keys(w.Goals)) {
+		heard := w.Reports[node]
+		for _, g := range w.Goals[node].Instances {
+			if g.GroupID != rec.ID || g.Assigned != fleet.Running {
+				continue
+			}
+			i := instance{name: fmt.Sprintf("%s on %s", g.ID, node), away: !heard.Alive || w.Silence(node) != ""}
+			if rep := heard.Report.Instance(g.ID); rep != nil {
+				i.report = *rep
+			}
+			all = append(all, i)
+		}
+	}
+	return all
+}
+
+// behind names an instance that could be two stages from the others after the next step. One that never left
+// the stage to which the group turns back could not.
+func behind(all []instance, rec fleet.Group, to fleet.Stage) string {
+	for _, i := range all {
+		switch has := i.report.TLS; {
+		case has.Step == rec.TLS.Step, to != stage(rec.TLS) && stage(has.Way) == to:
+		case i.away:
+			return "waits for " + i.name + ", whose agent is not heard of; redfleet node remove takes out a machine that is gone"
+		default:
+			return strings.TrimSuffix("waits for "+i.name+": "+cmp.Or(has.Waits, i.report.Reason), ": ")
+		}
+	}
+	return ""
+}
+
+// turnsBack: not all have switched, and the group may not be whole before they are alike again.
+func turnsBack(all []instance, rec fleet.Group) bool {
+	return slices.ContainsFunc(all, func(i instance) bool { return i.report.TLS.Step != rec.TLS.Step })
+}
+
+// uncertified: a server whose goal has TLS does not start without the issuer, and may have to while Consul is away.
+func uncertified(all []instance, rec fleet.Group) string {
+	if rec.Certified == nil {
+		return "waits for the group's issuer; see redfleet events"
+	}
+	for _, i := range all {
+		if i.report.SecretVersion < rec.Certified.Changed {
+			return "waits until " + i.name + " has the group's issuer"
+		}
+	}
+	return ""
+}
+
+func clearClients(all []instance) string {
+	var found []string
+	for _, i := range all {
+		if hosts := i.report.TLS.ClearClients; len(hosts) > 0 {
+			found = append(found, i.name+" from "+strings.Join(hosts, ", "))
+		}
+	}
+	if len(found) == 0 {
+		return ""
+	}
+	return "clients are connected in clear, and would be locked out: to " + strings.Join(found[:min(len(found), 3)], "; to ") +
+		". Move them to TLS or to a proxy, or apply the spec with --end-clear-clients"
+}
+
+// busy names another operation that is at work in the group. None waits for this one, which may need a node replaced to go on.
+func busy(w fleet.World, r fleet.Request, group string) string {
+	for _, other := range operation.Open(w) {
+		if other.Kind != r.Kind && operation.Begun(other) && !other.Halted && other.Paused == "" && !other.Rotates() && slices.Contains(other.Groups, group) {
+			return "waits for operation " + other.ID
+		}
+	}
+	return ""
+}

@@ -1,0 +1,115 @@
+package change
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// tls notes a group that serves and is to go towards TLS or back, which is an operation of its own. It gives next without that change.
+func (p *Plan) tls(w fleet.World, old, next fleet.GroupSpec) fleet.GroupSpec {
+	rec, name := w.Groups[next.Name], next.Name
+	is, want := cmp.Or(rec.TLS.Stage, fleet.TLSOff), cmp.Or(next.TLS, fleet.TLSOff)
+	moving := len(openIn(w, name, fleet.RequestTLS)) > 0
+	line := Line{Group: name, Nodes: nodesOf(next), Key: "tls", From: string(is), To: string(want), Effect: Live}
+	switch why := cannotTLS(w, next); {
+	case rec.TLS.HasSecond() && next.UsesTLS() && next.SecondPort() != old.Port+rec.TLS.Shift && next.Port == old.Port:
+		p.refuse(name, fmt.Sprintf("its servers have TLS at port %d, and tls_port changes only while tls is off or on", old.Port+rec.TLS.Shift))
+	case is == want && (!moving || old.TLS == next.TLS), moving && old.TLS == next.TLS:
+		if old.TLS != next.TLS || old.TLSPort != next.TLSPort {
+			line.Reason = "only the spec changes: the group runs so"
+			if old.TLS == next.TLS {
+				line.Key, line.From, line.To = "tls_port", strconv.Itoa(old.SecondPort()), strconv.Itoa(next.SecondPort())
+			}
+			p.Restated, p.policies = true, append(p.policies, line)
+		}
+	case why != "" && !is.From(want):
+		p.refuse(name, why)
+	default:
+		line.Reason = meaning(is, next)
+		p.TLS = append(p.TLS, line)
+	}
+	return next.WithTLSOf(old)
+}
+
+// meaning says what a move is to the group's clients.
+func meaning(is fleet.Stage, g fleet.GroupSpec) string {
+	restarts := ""
+	if g.Topology == fleet.Sentinel {
+		restarts = "; the sentinels restart"
+	}
+	switch {
+	case g.TLS == fleet.TLSOn:
+		return fmt.Sprintf("port %d comes to speak TLS alone, once no client is connected in clear; clients of proxies notice nothing%s", g.Port, restarts)
+	case is.From(fleet.TLSSwitched):
+		return fmt.Sprintf("port %d comes to speak clear, and clients that speak TLS to it cannot connect again; clients of proxies notice nothing%s", g.Port, restarts)
+	case g.TLS == fleet.TLSBoth:
+		return fmt.Sprintf("the servers have TLS at port %d, and all else stays as it is", g.SecondPort())
+	}
+	return "the servers close their port for TLS, and clients that use it cannot connect again; clients of proxies notice nothing"
+}
+
+// cannotTLS says why a group cannot get it, as far as records and reports tell.
+func cannotTLS(w fleet.World, g fleet.GroupSpec) string {
+	rec := w.Groups[g.Name]
+	if unmoved(rec) || rec.Adopted != nil && sharesSentinels(w, g) {
+		return "it was adopted, and can have TLS once all its instances have moved to redfleet's units, with sentinels of its own"
+	}
+	var older, engines []string
+	for _, node := range nodesOf(g) {
+		r, reports := w.Reports[node]
+		if reports && !r.Report.KnowsTLS {
+			older = append(older, node)
+		}
+		if version, _ := r.Report.Engine(g.EngineSpec()); strings.HasPrefix(version, "6.") {
+			engines = append(engines, node)
+		}
+	}
+	switch {
+	case len(older) > 0:
+		return "TLS is carried out by the agents, and those on " + strings.Join(older, ", ") + " are of a release without it: upgrade them first"
+	case len(engines) > 0:
+		return "TLS needs Redis 7.0 or Valkey, which take a certificate and its ports in one step, and Redis 6 is on " + strings.Join(engines, ", ") + ": upgrade it first"
+	}
+	return ""
+}
+
+func sharesSentinels(w fleet.World, g fleet.GroupSpec) bool {
+	return slices.ContainsFunc(g.Nodes, func(node string) bool {
+		goal := w.InstanceGoal(node, g.Name, fleet.KindRedis)
+		return goal != nil && len(goal.Shared.Watching()) > 0
+	})
+}
+
+// newWithTLS refuses what would be made with a TLS that it cannot have, or get members that cannot.
+func (p *Plan) newWithTLS(w fleet.World) {
+	groups := slices.Concat(p.Make, p.Remake)
+	for _, r := range p.Reshape {
+		groups = append(groups, r.Group)
+	}
+	for _, s := range p.Scale {
+		groups = append(groups, s.Group)
+	}
+	for _, g := range groups {
+		if why := cannotTLS(w, g); g.UsesTLS() && why != "" {
+			p.refuse(g.Name, why)
+		}
+	}
+}
+
+// EndClearClients has the groups that are on their way to tls = "on" go there whoever is connected in clear.
+func (p *Plan) EndClearClients(w fleet.World, next fleet.Spec) {
+	for _, g := range next.Groups {
+		rec := w.Groups[g.Name]
+		if g.TLS != fleet.TLSOn || rec.Phase != fleet.PhaseServing || rec.TLS.Switched() {
+			continue
+		}
+		p.TLS = append(slices.DeleteFunc(p.TLS, func(l Line) bool { return l.Group == g.Name }), Line{Group: g.Name, Nodes: nodesOf(g), Key: "tls",
+			From: string(cmp.Or(rec.TLS.Stage, fleet.TLSOff)), To: string(g.TLS), Effect: Live,
+			Reason: fmt.Sprintf("port %d comes to speak TLS alone, and clients that are connected to it in clear are locked out", g.Port)})
+	}
+}
