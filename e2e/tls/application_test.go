@@ -1,0 +1,215 @@
+//go:build long || e2e
+
+package tls
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+type dialer = func(ctx context.Context, network, addr string) (net.Conn, error)
+
+// application is go-redis with no retries, so that each error shows. It knows nothing of redfleet.
+type application struct {
+	t        *testing.T
+	password string
+	dial     dialer
+	// proxy is a proxy's address. direct are those of the sentinels, of a cluster's instances, or of the one master.
+	proxy    string
+	direct   []string
+	topology fleet.Topology
+	// config gives what a client with TLS has.
+	config func() *tls.Config
+
+	writers map[kind]*writer
+	mu      sync.Mutex
+	written int
+	acked   map[string]time.Time
+	errors  []error
+}
+
+// kind is a sort of client.
+type kind struct{ proxied, secure bool }
+
+// kindsAt are the clients that a group serves at a stage.
+func kindsAt(stage fleet.Stage) []kind {
+	all := []kind{{proxied: true}, {secure: stage.From(fleet.TLSSwitched)}}
+	if stage.From(fleet.TLSPrepared) {
+		all = append(all, kind{proxied: true, secure: true})
+	}
+	return all
+}
+
+type writer struct {
+	client goredis.UniversalClient
+	stop   func()
+	// run counts its writes since the last error.
+	run int
+}
+
+func (a *application) client(k kind) goredis.UniversalClient {
+	o := goredis.UniversalOptions{Addrs: a.direct, Password: a.password, Dialer: a.dial, MaxRetries: -1, DialerRetries: 1, PoolSize: 1000}
+	if k.secure {
+		config := a.config()
+		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := a.dial(ctx, network, addr)
+			if err != nil {
+				return nil, err
+			}
+			own := config.Clone()
+			own.ServerName, _, _ = net.SplitHostPort(addr)
+			return tls.Client(conn, own), nil
+		}
+	}
+	switch {
+	case k.proxied:
+		o.Addrs = []string{a.proxy}
+	case a.topology == fleet.Sentinel:
+		o.MasterName, o.SentinelPassword = "main", a.password
+	case a.topology == fleet.Cluster:
+		o.ClusterStateReloadInterval = time.Second // a master that is gone sends no MOVED
+	}
+	return goredis.NewUniversalClient(&o)
+}
+
+// only stops the clients of all other kinds.
+func (a *application) only(kinds ...kind) {
+	for k, w := range a.writers {
+		if !slices.Contains(kinds, k) {
+			w.stop()
+			delete(a.writers, k)
+		}
+	}
+}
+
+// use has clients of these kinds write, and no others.
+func (a *application) use(kinds ...kind) {
+	a.t.Helper()
+	if a.writers == nil {
+		a.writers, a.acked = map[kind]*writer{}, map[string]time.Time{}
+		a.t.Cleanup(func() { a.only() })
+	}
+	a.only(kinds...)
+	for _, k := range kinds {
+		if a.writers[k] != nil {
+			continue
+		}
+		ctx, cancel := context.WithCancel(context.WithoutCancel(a.t.Context()))
+		var work sync.WaitGroup
+		w := &writer{client: a.client(k)}
+		w.stop = func() { cancel(); work.Wait(); _ = w.client.Close() }
+		work.Go(func() { a.write(ctx, k, w) })
+		a.writers[k] = w
+	}
+	if !a.goesOn() {
+		a.t.Fatalf("the clients %+v do not write: %v", kinds, a.failed())
+	}
+}
+
+func (a *application) write(ctx context.Context, k kind, w *writer) {
+	for ; ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
+		a.mu.Lock()
+		a.written++
+		key := fmt.Sprint("written:", a.written)
+		a.mu.Unlock()
+		err := w.client.Set(context.WithoutCancel(ctx), key, 1, 0).Err()
+		a.mu.Lock()
+		if w.run++; err == nil {
+			a.acked[key] = time.Now()
+		} else {
+			w.run, a.errors = 0, append(a.errors, fmt.Errorf("%s %+v: %w", time.Now().Format("15:04:05.000"), k, err))
+		}
+		a.mu.Unlock()
+	}
+}
+
+// goesOn waits until each client has had thirty more writes in a row acknowledged, which reach each shard of a cluster.
+func (a *application) goesOn() bool {
+	a.mu.Lock()
+	for _, w := range a.writers {
+		w.run = 0
+	}
+	a.mu.Unlock()
+	for until := time.Now().Add(time.Minute); time.Now().Before(until); time.Sleep(50 * time.Millisecond) {
+		a.mu.Lock()
+		slow := slices.ContainsFunc(slices.Collect(maps.Values(a.writers)), func(w *writer) bool { return w.run < 30 })
+		a.mu.Unlock()
+		if !slow {
+			return true
+		}
+	}
+	return false
+}
+
+// failed gives the errors since it was last called.
+func (a *application) failed() []error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	errs := a.errors
+	a.errors = nil
+	return errs
+}
+
+// crash runs what ends the master. Replication is asynchronous, so the writes of that very moment may be lost.
+func (a *application) crash(kill func()) {
+	from := time.Now().Add(-50 * time.Millisecond)
+	kill()
+	until := time.Now().Add(50 * time.Millisecond)
+	time.Sleep(time.Until(until))
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	maps.DeleteFunc(a.acked, func(_ string, at time.Time) bool { return at.After(from) && at.Before(until) })
+}
+
+// lost counts the acknowledged writes, since the first, that are not there.
+func (a *application) lost() (n int) {
+	a.t.Helper()
+	a.mu.Lock()
+	keys := slices.Collect(maps.Keys(a.acked))
+	a.mu.Unlock()
+	for some := range slices.Chunk(keys, 1000) {
+		pipe := a.writers[kind{proxied: true}].client.Pipeline()
+		var answers []*goredis.IntCmd
+		for _, key := range some {
+			answers = append(answers, pipe.Exists(a.t.Context(), key))
+		}
+		if _, err := pipe.Exec(a.t.Context()); err != nil {
+			a.t.Fatalf("the group does not answer: %v", err)
+		}
+		for _, there := range answers {
+			n += 1 - int(there.Val())
+		}
+	}
+	return n
+}
+
+// step prints the line of a stage that has just been reached, and fails the test for what is wrong in it. errors
+// are those on the way there; failOver then ends the master, and tells whether the group came to be whole again.
+func (a *application) step(stage fleet.Stage, failOver func() bool) {
+	a.t.Helper()
+	a.use(kindsAt(stage)...)
+	errs := a.failed()
+	ok := failOver() && a.goesOn()
+	a.failed()
+	lost := a.lost()
+	a.t.Logf("tls step=%s errors=%d lost=%d failover_ok=%t", stage, len(errs), lost, ok)
+	if len(errs) > 0 || lost > 0 || !ok {
+		a.t.Fatalf("the step to %s failed; the first errors: %v", stage, errs[:min(len(errs), 5)])
+	}
+}
+
+// shared are the clients that are served at both of two stages.
+func shared(from, to fleet.Stage) []kind {
+	return slices.DeleteFunc(kindsAt(from), func(k kind) bool { return !slices.Contains(kindsAt(to), k) })
+}

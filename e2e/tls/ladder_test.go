@@ -1,0 +1,236 @@
+//go:build long
+
+package tls
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"net/netip"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/agent"
+	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/agent/boot"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/redis"
+)
+
+// eachEngine runs a test on the machine's own engine, and with REDFLEET_TLS_FULL on those of .ci/engines too.
+func eachEngine(t *testing.T, test func(t *testing.T, engine string)) {
+	engines := []string{""}
+	if os.Getenv("REDFLEET_TLS_FULL") != "" {
+		engines = append(engines, "redis-8.8.0", "valkey-8.1.3", "valkey-9.1.0")
+	}
+	t.Parallel()
+	for _, engine := range engines {
+		t.Run(cmp.Or(engine, "own"), func(t *testing.T) { test(t, engine) })
+	}
+}
+
+// TestLadderLong goes from off to on and back, and ends the master's machine and the coordinator at each stage.
+func TestLadderLong(t *testing.T) {
+	eachEngine(t, func(t *testing.T, engine string) { newRig(t, fleet.Sentinel, engine).walk() })
+}
+
+func TestClusterLadderLong(t *testing.T) {
+	eachEngine(t, func(t *testing.T, engine string) { newRig(t, fleet.Cluster, engine).walk() })
+}
+
+func (r *rig) walk() {
+	r.apply(fleet.TLSOff, "--wait")
+	r.stepwise.Store(true)
+	app, at := r.application(fleet.TLSOff), fleet.TLSOff
+	for _, end := range []fleet.Stage{fleet.TLSBoth, fleet.TLSOn, fleet.TLSBoth, fleet.TLSOff} {
+		for first := true; at != end; first = false {
+			next := at.Towards(end)
+			app.only(shared(at, next)...)
+			if first {
+				r.apply(end)
+			} else {
+				r.run("operations", "resume")
+			}
+			r.reach(next)
+			app.step(next, func() bool { return r.failOver(app) })
+			at = next
+		}
+		r.run("operations", "resume")
+		r.apply(end, "--wait")
+		r.run("plan", r.spec(fmt.Sprintf("tls = %q", end)), "--detailed-exitcode")
+	}
+}
+
+// failOver ends the master's machine and the coordinator, and has them come back as after a reboot.
+func (r *rig) failOver(app *application) bool {
+	r.t.Helper()
+	old, node := r.master()
+	_ = r.coordinator.Stop()
+	app.crash(func() { r.kill(node) })
+	if !app.goesOn() {
+		r.t.Errorf("no writes without n%d: %v", node, app.failed()[0])
+		return false
+	}
+	start, err := boot.Fence(r.t.Context(), boot.Options{Config: r.AgentConfig(node), Instance: fleet.NewInstanceID(fleet.KindRedis, "main", old.Port), Wait: patience})
+	if err != nil || start.Follow == (fleet.Addr{}) {
+		r.t.Errorf("the fence on n%d: %v, %v", node, start, err)
+		return false
+	}
+	r.agents[node], r.coordinator = r.StartAgent(node, nil), r.StartCoordinator(1, r.pause)
+	r.WaitFor(patience, "another master", func(a fleet.Assessment) bool { return masterOf(a) != nil && masterOf(a).Addr != old })
+	now, _ := r.master()
+	return now != old
+}
+
+// waitsFor waits until the newest operation says so.
+func (r *rig) waitsFor(text string) {
+	r.t.Helper()
+	r.until("an operation that says "+text, func(w fleet.World) bool {
+		open := operation.Open(w)
+		return len(open) > 0 && strings.Contains(open[len(open)-1].Waits, text)
+	})
+}
+
+// TestClearEndsLong: a client in clear holds the move up until the operator says otherwise, and then no connection
+// from the time of clear is left, by the kernel's word.
+func TestClearEndsLong(t *testing.T) {
+	eachEngine(t, func(t *testing.T, engine string) {
+		for _, topology := range []fleet.Topology{fleet.Sentinel, fleet.Replication, fleet.Cluster} {
+			t.Run(string(topology), func(t *testing.T) { newRig(t, topology, engine).clearEnds() })
+		}
+	})
+}
+
+func (r *rig) clearEnds() {
+	r.apply(fleet.TLSBoth, "--wait")
+	app := r.application(fleet.TLSBoth)
+	r.apply(fleet.TLSOn)
+	r.waitsFor("clients are connected in clear")
+	app.only(shared(fleet.TLSReady, fleet.TLSSwitched)...)
+	master, _ := r.master()
+	if err := r.At(master).Ping(r.t.Context()); err != nil { // and it stays connected
+		r.t.Fatal(err)
+	}
+	before := r.connections()
+	r.apply(fleet.TLSOn, "--end-clear-clients", "--wait")
+	r.until("the end of the connections in clear", func(fleet.World) bool {
+		return !slices.ContainsFunc(r.connections(), func(c string) bool { return slices.Contains(before, c) })
+	})
+	for _, goal := range r.world().Goals {
+		for _, g := range goal.Instances {
+			inClear, err := redis.Network{}.SpeaksClear(r.t.Context(), g.Addr)
+			if _, second := (redis.Network{}).SpeaksClear(r.t.Context(), g.TLS.Second(g.Addr)); inClear || err != nil || second == nil {
+				r.t.Errorf("%s: speaks clear %t (%v); its second port: %v", g.Addr, inClear, err, second)
+			}
+		}
+	}
+	app.use(kindsAt(fleet.TLSOn)...)
+	if errs, lost := app.failed(), app.lost(); len(errs)+lost > 0 || len(before) < 3 {
+		r.t.Errorf("%d connections in clear, %d writes lost, errors: %v", len(before), lost, errs)
+	}
+	if r.topology != fleet.Replication {
+		r.run(append([]string{"failover", "main", "--yes"}, map[fleet.Topology][]string{fleet.Cluster: {"--shard", "1"}}[r.topology]...)...)
+	}
+}
+
+// connections are those that are established to the own ports of the fleet's servers, sentinels and bus.
+func (r *rig) connections() (all []string) {
+	table, err := os.ReadFile("/proc/net/tcp")
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	for line := range strings.Lines(string(table)) {
+		f := strings.Fields(line)
+		host, port, _ := strings.Cut(f[1], ":")
+		ip, _ := strconv.ParseUint(host, 16, 32)
+		number, _ := strconv.ParseUint(port, 16, 16)
+		local := netip.AddrFrom4([4]byte(binary.NativeEndian.AppendUint32(nil, uint32(ip)))).String()
+		if f[3] == "01" && strings.HasPrefix(local, r.Net) && slices.Contains([]uint64{6379, 6380, 16379, 16380, 26379}, number) {
+			all = append(all, f[1]+" "+f[2])
+		}
+	}
+	return all
+}
+
+// TestSwitchIsCutLong: agents are away, or end, in the one step at which the group's own ports change.
+func TestSwitchIsCutLong(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, fleet.Sentinel, "")
+	r.apply(fleet.TLSBoth, "--wait")
+	app := r.application(fleet.TLSBoth)
+	app.only(shared(fleet.TLSReady, fleet.TLSSwitched)...)
+	r.stepwise.Store(true)
+	r.apply(fleet.TLSOn)
+	r.reach(fleet.TLSReady)
+
+	// The master's agent is stuck before it switches: nobody else does, and nobody fails over.
+	old, node := r.master()
+	r.cutAt(node, effect.Before)
+	r.run("operations", "resume")
+	r.until("the others wait for the master", func(w fleet.World) bool {
+		all := w.Reports[fmt.Sprint("n", node%3+1)].Report.Instances
+		return !slices.ContainsFunc(all, func(i fleet.InstanceReport) bool { return i.TLS.Waits != "its master goes first" })
+	})
+	time.Sleep(4 * time.Second) // more than down-after
+	now, _ := r.master()
+	if errs := app.failed(); now != old || len(errs) > 0 {
+		t.Fatalf("the master is %s, and was %s; errors: %v", now, old, errs)
+	}
+	// Its machine dies: they switch, and fail over.
+	if !r.failOver(app) || !app.goesOn() {
+		t.Fatal("no failover")
+	}
+	app.failed()
+	r.reach(fleet.TLSSwitched)
+	r.stepwise.Store(false)
+	r.run("operations", "resume")
+	r.apply(fleet.TLSOn, "--wait")
+
+	// On the way back the master's agent ends right after it has switched.
+	recorded, _, _ := r.Client.Get(t.Context(), r.Keys.Group("main"))
+	_, node = r.master()
+	r.cutAt(node, effect.After)
+	r.apply(fleet.TLSBoth)
+	r.until("the others have followed", func(w fleet.World) bool {
+		way := w.Groups["main"].TLS
+		return way.Stage == fleet.TLSReady && reached(w, fmt.Sprint("n", node%3+1), way)
+	})
+	_ = r.agents[node].Stop()
+	r.agents[node] = r.StartAgent(node, nil)
+	r.apply(fleet.TLSBoth, "--wait")
+	if errs, lost := app.failed(), app.lost(); len(errs)+lost > 0 {
+		t.Errorf("%d writes lost, errors: %v", lost, errs)
+	}
+
+	// A record from before says another stage than the instances have.
+	is := r.world().Groups["main"].TLS
+	if was, err := records.Decode[fleet.Group](recorded.Key, recorded.Value); err != nil || was.TLS == is {
+		t.Fatalf("%+v, %v", was.TLS, err)
+	}
+	if _, err := r.Client.Txn(t.Context(), consul.Set(recorded.Key, recorded.Value)); err != nil {
+		t.Fatal(err)
+	}
+	r.until("the record has the stage again", func(w fleet.World) bool { return w.Groups["main"].TLS == is })
+}
+
+// cutAt has a node's agent stand still, until it is ended, where it would change its server's listeners.
+func (r *rig) cutAt(node int, point effect.Point) {
+	_ = r.agents[node].Stop()
+	r.agents[node] = r.StartAgent(node, func(o *agent.Options) {
+		o.Hook = func(ctx context.Context, l effect.Label, at effect.Point) error {
+			if l == apply.LabelListen && at == point {
+				<-ctx.Done()
+			}
+			return ctx.Err()
+		}
+	})
+}
