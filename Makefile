@@ -93,7 +93,7 @@ e2e-change: deps consul ## every kind of change while 16 connections write, a li
 
 .PHONY: e2e-tls
 e2e-tls: deps ## from clear to TLS and back while clients write, the master killed at each step, a line for each; on four engines
-	@.ci/engines --fetch redis-8.8.0 valkey-8.1.3 valkey-9.1.0
+	@.ci/engines --fetch redis-7.2.11 redis-8.8.0 valkey-9.1.0
 	@REDFLEET_TLS_FULL=1 go test -tags long -count=1 -vet=off -parallel=2 -timeout=60m -v ./e2e/tls | \
 		sed -uE 's/^ +[a-z_]+\.go:[0-9]+: (tls )/\1/'
 

@@ -30,7 +30,7 @@ import (
 func eachEngine(t *testing.T, test func(t *testing.T, engine string)) {
 	engines := []string{""}
 	if os.Getenv("REDFLEET_TLS_FULL") != "" {
-		engines = append(engines, "redis-8.8.0", "valkey-8.1.3", "valkey-9.1.0")
+		engines = append(engines, "redis-7.2.11", "redis-8.8.0", "valkey-9.1.0")
 	}
 	t.Parallel()
 	for _, engine := range engines {
