@@ -98,6 +98,9 @@ func (a *agent) service(g fleet.InstanceGoal, tag string, serves bool) consul.Se
 	if tag != "" {
 		s.Tags = []string{tag}
 	}
+	if t := g.TLS.Status(g.Addr.Port); t != nil && (g.Kind == fleet.KindRedis || g.TLS.Switched()) {
+		s.Meta["tls_port"] = strconv.Itoa(t.Port)
+	}
 	if g.Cluster != nil {
 		_, shard := g.Cluster.Own()
 		if s.Meta["shard"] = strconv.Itoa(shard.Number); tag != "" {

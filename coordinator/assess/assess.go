@@ -41,7 +41,7 @@ func Group(w fleet.World, name string) fleet.Assessment {
 		a.Master = &fleet.MasterStatus{Node: v.master.node, Addr: v.master.addr}
 	}
 	if v.rec != nil {
-		a.CredentialsVersion = v.rec.CredentialsVersion
+		a.CredentialsVersion, a.TLS = v.rec.CredentialsVersion, v.rec.TLS.Status(v.g.Port)
 		a.Adopted = v.adopted()
 	}
 	if !v.site.Dormant() { // the active site takes them

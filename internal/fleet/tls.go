@@ -114,6 +114,24 @@ func (w Way) Recorded() Way {
 	return w
 }
 
+// TLSStatus is a group's TLS in an assessment.
+type TLSStatus struct {
+	Stage Stage `json:"stage"`
+	// Port is where its servers speak it; in a cluster the first one of each node.
+	Port int `json:"port"`
+}
+
+// Status is that of a group at this port; nil where it has no TLS.
+func (w Way) Status(port int) *TLSStatus {
+	switch {
+	case w.Switched():
+		return &TLSStatus{w.Stage, port}
+	case w.Certified():
+		return &TLSStatus{w.Stage, port + w.Shift}
+	}
+	return nil
+}
+
 // Into is a spec that says what comes nearest to it.
 func (w Way) Into(g GroupSpec) GroupSpec {
 	switch {

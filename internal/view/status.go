@@ -136,6 +136,9 @@ func footer(g fleet.Assessment, s Style) string {
 	if g.CredentialsVersion > 0 {
 		credentials = fmt.Sprintf("credentials version %d", g.CredentialsVersion)
 	}
+	if g.TLS != nil {
+		credentials += fmt.Sprintf("; tls %s, at port %d", g.TLS.Stage, g.TLS.Port)
+	}
 	if g.Topology == fleet.Cluster {
 		return s.dim("cluster: most masters vote for a failover; " + credentials)
 	}

@@ -1,0 +1,116 @@
+package ladder_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/ladder"
+	"github.com/redfleet/redfleet/coordinator/operation/operationtest"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// town is a group whose instances all have a stage, and whose spec was given another.
+type town struct{ *operationtest.Town }
+
+func moving(t *testing.T, from, to fleet.Stage) town {
+	t.Helper()
+	tw := town{operationtest.New(t, fleet.Sentinel, 3)}
+	assesstest.EditGroup(tw.W, func(g *fleet.Group) {
+		g.Certified, g.TLS = &fleet.Certified{Changed: 1}, fleet.Way{Stage: from, Step: 7, Shift: 9}
+	})
+	tw.W.Spec.Spec.Groups[0].TLS = to
+	tw.W.Requests["r1"] = operation.New("r1", "test", tw.Now, fleet.RequestTLS, []string{"gone", assesstest.Group})
+	tw.follow()
+	return tw
+}
+
+func (tw town) way() fleet.Way { return tw.W.Groups[assesstest.Group].TLS }
+
+func (tw town) follow() {
+	tw.Plan()
+	tw.Report()
+	for node, r := range tw.W.Reports {
+		for i := range r.Report.Instances {
+			r.Report.Instances[i].TLS.Way = tw.W.Goals[node].Instances[i].TLS
+		}
+	}
+}
+
+func (tw town) step(known time.Duration) fleet.Request {
+	s, _ := ladder.Kind().Next(tw.W, tw.W.Requests["r1"], operation.Options{Known: func(string) time.Duration { return known }})
+	tw.Take(s)
+	return tw.W.Requests["r1"]
+}
+
+func TestEachStageIsPassed(t *testing.T) {
+	down := fleet.Stages()
+	slices.Reverse(down)
+	for _, want := range [][]fleet.Stage{fleet.Stages(), down} {
+		tw := moving(t, want[0], want[len(want)-1])
+		got := []fleet.Stage{tw.way().Stage}
+		for range len(want) - 1 {
+			tw.step(ladder.Dwell)
+			if got = append(got, tw.way().Stage); tw.step(ladder.Dwell).Waits == "" {
+				t.Errorf("at %v it does not wait for the instances", got)
+			}
+			tw.follow()
+		}
+		if r := tw.step(0); !slices.Equal(got, want) || r.Phase != fleet.RequestDone || r.Refused || tw.way().Shift != fleet.TLSOffset {
+			t.Errorf("%v to %+v: %+v", got, tw.way(), r)
+		}
+	}
+}
+
+func TestWhatHoldsAStage(t *testing.T) {
+	n2 := func(tw town) *fleet.InstanceReport { return assesstest.Redis(tw.W, "n2") }
+	inClear := func(tw town) { n2(tw).TLS.ClearClients = []string{"10.0.0.57"} }
+	stayed := func(tw town) {
+		n2(tw).TLS = fleet.TLSReport{Way: fleet.Way{Stage: fleet.TLSReady, Step: 6}, Waits: "it cannot"}
+		n2(tw).Redis.Link = "down"
+	}
+	other := func(kind fleet.RequestKind, paused string) func(town) {
+		return func(tw town) {
+			tw.W.Requests["r2"] = fleet.Request{ID: "r2", Kind: kind, Phase: fleet.RequestBegun, Groups: []string{assesstest.Group}, Paused: paused}
+		}
+	}
+	for name, tc := range map[string]struct {
+		from, to fleet.Stage
+		edit     func(town)
+		waits    string
+	}{
+		"no issuer":         {fleet.TLSOff, fleet.TLSOn, func(tw town) { assesstest.EditGroup(tw.W, func(g *fleet.Group) { g.Certified = nil }) }, "issuer"},
+		"an older secret":   {fleet.TLSOff, fleet.TLSOn, func(tw town) { n2(tw).SecretVersion = 0 }, "on n2 has the group's issuer"},
+		"a client in clear": {fleet.TLSReady, fleet.TLSOn, inClear, "on n2 from 10.0.0.57"},
+		"that, going back":  {fleet.TLSReady, fleet.TLSOff, inClear, ""},
+		"that, and told": {fleet.TLSReady, fleet.TLSOn, func(tw town) {
+			r := tw.W.Requests["r1"]
+			r.Force = []string{fleet.ForceClearClients}
+			tw.W.Requests["r1"] = r
+			inClear(tw)
+		}, ""},
+		"a machine is dead":      {fleet.TLSReady, fleet.TLSOn, func(tw town) { assesstest.Kill(tw.W, "n3") }, "when it is whole"},
+		"one has not switched":   {fleet.TLSSwitched, fleet.TLSOn, stayed, "on n2: it cannot"},
+		"that, and it turns":     {fleet.TLSSwitched, fleet.TLSOff, stayed, ""},
+		"a rollout":              {fleet.TLSSwitched, fleet.TLSOff, other(fleet.RequestRollout, ""), "operation r2"},
+		"one that is paused":     {fleet.TLSSwitched, fleet.TLSOff, other(fleet.RequestRollout, "somebody"), ""},
+		"a rollout, before that": {fleet.TLSBoth, fleet.TLSOn, other(fleet.RequestRollout, ""), ""},
+	} {
+		tw := moving(t, tc.from, tc.to)
+		tc.edit(tw)
+		r := tw.step(ladder.Dwell)
+		if moved := tw.way().Stage != tc.from; moved != (tc.waits == "") || !strings.Contains(r.Waits, tc.waits) {
+			t.Errorf("%s: at %s, %q", name, tw.way().Stage, r.Waits)
+		}
+	}
+	tw := moving(t, fleet.TLSBoth, fleet.TLSOn)
+	if r := tw.step(ladder.Dwell - 1); !strings.Contains(r.Waits, "proxies") {
+		t.Errorf("too soon: %+v", r)
+	}
+	if tw.step(ladder.Dwell); tw.way() != (fleet.Way{Stage: fleet.TLSReady, Step: 8, Shift: 9}) {
+		t.Errorf("the second port is open, and the way is %+v", tw.way())
+	}
+}

@@ -1,0 +1,55 @@
+package plan_test
+
+import (
+	"testing"
+
+	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestGoalsHaveTheLatestStage: that of the record, unless an instance of this very group has a later one.
+func TestGoalsHaveTheLatestStage(t *testing.T) {
+	both, on := fleet.Way{Stage: fleet.TLSBoth, Step: 2, Shift: 7}, fleet.Way{Stage: fleet.TLSOn, Step: 5, Shift: 7}
+	for name, tc := range map[string]struct {
+		record, report, want fleet.Way
+		other                bool
+	}{
+		"none":            {},
+		"the record":      {record: on, report: both, want: on},
+		"a report":        {record: both, report: on, want: on},
+		"the same step":   {record: both, report: fleet.Way{Stage: fleet.TLSOff, Step: 2}, want: both},
+		"another group's": {record: both, report: on, want: both, other: true},
+	} {
+		w := served(t)
+		assesstest.EditGroup(w, func(g *fleet.Group) { g.TLS = tc.record })
+		r := assesstest.Redis(w, "n2")
+		if r.TLS.Way = tc.report; tc.other {
+			r.GroupID = "another"
+		}
+		p := plan.Next(w, counter())
+		if (len(p.Update) == 1) != (tc.want != tc.record) {
+			t.Errorf("%s: updates %+v", name, p.Update)
+		}
+		w = carryOut(w, p)
+		if tc.want.Step > 0 {
+			tc.want.SentinelPort = fleet.DefaultSentinelPort
+		}
+		if got := w.Way(assesstest.Group); got != tc.want || w.Groups[assesstest.Group].TLS != tc.want.Recorded() {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}
+
+// TestTLSAsMade: a spec keeps its own word, and without one the record tells.
+func TestTLSAsMade(t *testing.T) {
+	w := served(t)
+	rec := w.Groups[assesstest.Group]
+	rec.TLS = fleet.Way{Stage: fleet.TLSSwitched, Step: 4, Shift: 7}
+	if g := plan.AsMade(w, fleet.GroupSpec{Name: rec.Name}, rec); g.TLS != fleet.TLSOn || g.TLSPort != g.Port+7 {
+		t.Errorf("without a spec: %q, %d", g.TLS, g.TLSPort)
+	}
+	if g := plan.AsMade(w, w.Spec.Spec.WithDefaults().Groups[0], rec); g.UsesTLS() {
+		t.Errorf("with one: %q", g.TLS)
+	}
+}

@@ -1,0 +1,142 @@
+//go:build e2e
+
+package tls
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/e2e/machine"
+	"github.com/redfleet/redfleet/e2e/machinetest"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+func TestMain(m *testing.M) { os.Exit(machinetest.Main(m)) }
+
+// TestOnMachines goes from off to on and back, and takes the power of the master's machine at each stage. With
+// REDFLEET_TLS_FULL it does so on each engine that Debian has.
+func TestOnMachines(t *testing.T) {
+	all := map[string]machinetest.Options{"redis-7.0": {}}
+	if os.Getenv("REDFLEET_TLS_FULL") != "" {
+		all["redis-8.0"] = machinetest.Options{Suite: "trixie"}
+		all["valkey-8.1"] = machinetest.Options{Suite: "trixie", Engine: fleet.EngineValkey}
+		all["valkey-9"] = machinetest.Options{Suite: "trixie", Engine: fleet.EngineValkey, Engines: machine.SidValkey}
+	}
+	for name, o := range all {
+		t.Run(name, func(t *testing.T) {
+			o.Nodes = 4
+			ctx := machinetest.Context(t, 15*time.Minute)
+			newMachines(ctx, t, o).walk(ctx)
+		})
+	}
+}
+
+// machines are three with the group, and a fourth with its proxy, from which the operator types.
+type machines struct {
+	*machinetest.Fleet
+	t    *testing.T
+	desk *machine.Node
+}
+
+func newMachines(ctx context.Context, t *testing.T, o machinetest.Options) *machines {
+	f := machinetest.New(ctx, t, o)
+	m := &machines{Fleet: f, t: t, desk: f.Nodes[3]}
+	f.Install(ctx, t)
+	f.Join(ctx, t)
+	m.apply(ctx, fleet.TLSOff)
+	f.WaitServing(ctx, t)
+	m.run(ctx, "join", "--proxy", "--key", "/root/fleet.key", "--ignore", "hugepages")
+	return m
+}
+
+func (m *machines) run(ctx context.Context, args ...string) string {
+	m.t.Helper()
+	r := m.Redfleet(ctx, m.t, m.desk, args...)
+	if r.Code != 0 {
+		m.t.Fatalf("redfleet %s: exit status %d:\n%s%s", strings.Join(args, " "), r.Code, r.Stdout, r.Stderr)
+	}
+	return r.Stdout
+}
+
+func (m *machines) apply(ctx context.Context, stage fleet.Stage, flags ...string) {
+	m.t.Helper()
+	spec := strings.Replace(m.Spec(""), `, "n4"]`, fmt.Sprintf("]\ntls = %q", stage), 1)
+	if err := m.desk.PutFile(ctx, "/root/fleet.toml", []byte(spec), 0o644); err != nil {
+		m.t.Fatal(err)
+	}
+	m.run(ctx, append([]string{"apply", "/root/fleet.toml", "--yes"}, flags...)...)
+}
+
+func (m *machines) walk(ctx context.Context) {
+	app := &application{t: m.t, password: m.Password(ctx, m.t), dial: m.Lab.Dial, topology: fleet.Sentinel,
+		proxy: fmt.Sprintf("%s:%d", m.desk.Address, machinetest.RedisPort+fleet.ProxyOffset), config: func() *tls.Config { return m.certificate(ctx) }}
+	for _, n := range m.Nodes[:3] {
+		app.direct = append(app.direct, fmt.Sprintf("%s:%d", n.Address, machinetest.SentinelPort))
+	}
+	at := fleet.TLSOff
+	app.use(kindsAt(at)...)
+	app.failed()
+	for _, end := range []fleet.Stage{fleet.TLSBoth, fleet.TLSOn, fleet.TLSBoth, fleet.TLSOff} {
+		for first := true; at != end; first = false {
+			next := at.Towards(end)
+			if app.only(shared(at, next)...); first {
+				m.apply(ctx, end)
+			} else {
+				m.run(ctx, "operations", "resume")
+			}
+			m.reach(ctx, next, end)
+			app.step(next, func() bool { return m.failOver(ctx, app) })
+			at = next
+		}
+	}
+}
+
+// reach pauses the move at a stage, which lasts two seconds, and waits until each instance has that.
+func (m *machines) reach(ctx context.Context, stage, end fleet.Stage) {
+	m.t.Helper()
+	keys := fleet.KeysOf(machinetest.FleetName)
+	read := func(key string, into any) bool {
+		value, err := m.Consul(ctx, m.desk, "GET", "/v1/kv/"+key+"?raw", nil)
+		return err == nil && json.Unmarshal(value, into) == nil
+	}
+	var rec fleet.Group
+	machinetest.Eventually(ctx, m.t, time.Minute, "the stage "+string(stage), func() bool {
+		return read(keys.Group(machinetest.GroupName), &rec) && rec.TLS.Stage == stage
+	})
+	if stage != end {
+		m.run(ctx, "operations", "pause")
+	}
+	for _, n := range m.Nodes[:3] {
+		machinetest.Eventually(ctx, m.t, time.Minute, n.Name+" at the stage "+string(stage), func() bool {
+			var r fleet.Report
+			return read(keys.Report(n.Name), &r) && r.Instances[0].TLS.Step == rec.TLS.Step && r.Instances[1].TLS.Step == rec.TLS.Step
+		})
+	}
+}
+
+func (m *machines) failOver(ctx context.Context, app *application) bool {
+	m.t.Helper()
+	m.WaitServing(ctx, m.t)
+	old := m.Master(ctx, m.t)
+	var err error
+	if app.crash(func() { err = old.PowerOff(ctx) }); err != nil {
+		m.t.Fatal(err)
+	}
+	served := app.goesOn()
+	if err := old.BootAgain(ctx); err != nil {
+		m.t.Fatal(err)
+	}
+	m.WaitServing(ctx, m.t)
+	return served && m.Master(ctx, m.t) != old
+}
+
+// certificate is one that the operator has issued to an application.
+func (m *machines) certificate(ctx context.Context) *tls.Config {
+	panic("TODO")
+}
