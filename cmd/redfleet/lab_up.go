@@ -173,26 +173,32 @@ func hints(r lab.Result) []view.Hint {
 	}
 	victim := "n1"
 	list := []view.Hint{{Command: ". " + shown(r.Lab.EnvFile()), What: "then redfleet's verbs speak to this lab"}}
+	cli := "redis-cli"
+	if t := r.Status.Groups[0].TLS; t != nil && t.Stage == fleet.TLSOn {
+		dir := shown(filepath.Join(r.Lab.Dir, "me"))
+		cli += fmt.Sprintf(" --tls --cacert %s/ca.pem --cert %[1]s/cert.pem --key %[1]s/key.pem", dir)
+		list = append(list, view.Hint{Command: me + " tls issue " + lab.Group + " me --wait --out " + dir, What: "a certificate for you"})
+	}
 	if m := r.Status.Groups[0].Master; m != nil {
 		victim = m.Node
 		list = append(list,
 			view.Hint{Command: me + " credentials show " + lab.Group, What: "the password, to paste below"},
-			view.Hint{Command: fmt.Sprintf("redis-cli -h %s --askpass info replication", m.Addr.Host), What: "the master"})
+			view.Hint{Command: cli + fmt.Sprintf(" -h %s --askpass info replication", m.Addr.Host), What: "the master"})
 	}
 	if all := r.Status.Groups[0].Shards; len(all) > 0 && all[0].Master != nil {
 		m := all[0].Master
 		victim = m.Node
 		list = append(list,
 			view.Hint{Command: me + " credentials show " + lab.Group, What: "the password, to paste below"},
-			view.Hint{Command: fmt.Sprintf("redis-cli -c -h %s -p %d --askpass set hello world", m.Addr.Host, m.Addr.Port), What: "a write, sent on to its shard"})
+			view.Hint{Command: cli + fmt.Sprintf(" -c -h %s -p %d --askpass set hello world", m.Addr.Host, m.Addr.Port), What: "a write, sent on to its shard"})
 	}
 	if all := r.Lab.Plan.Proxies(); len(all) > 0 {
 		at := all[0].Address
-		list = append(list, view.Hint{Command: fmt.Sprintf("redis-cli -h %s -p %d --askpass set hello world", at.Host, at.Port), What: "a write through a proxy"})
+		list = append(list, view.Hint{Command: cli + fmt.Sprintf(" -h %s -p %d --askpass set hello world", at.Host, at.Port), What: "a write through a proxy"})
 	}
 	for _, n := range r.Status.Groups[0].Sentinels {
 		list = append(list, view.Hint{
-			Command: fmt.Sprintf("redis-cli -h %s -p %d --askpass sentinel masters", n.Addr.Host, n.Addr.Port), What: "a sentinel"})
+			Command: cli + fmt.Sprintf(" -h %s -p %d --askpass sentinel masters", n.Addr.Host, n.Addr.Port), What: "a sentinel"})
 		break
 	}
 	return append(list,

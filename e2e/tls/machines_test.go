@@ -5,10 +5,12 @@ package tls
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"fmt"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -75,7 +77,7 @@ func (m *machines) apply(ctx context.Context, stage fleet.Stage, flags ...string
 
 func (m *machines) walk(ctx context.Context) {
 	app := &application{t: m.t, password: m.Password(ctx, m.t), dial: m.Lab.Dial, topology: fleet.Sentinel,
-		proxy: fmt.Sprintf("%s:%d", m.desk.Address, machinetest.RedisPort+fleet.ProxyOffset), config: func() *tls.Config { return m.certificate(ctx) }}
+		proxy: fmt.Sprintf("%s:%d", m.desk.Address, machinetest.RedisPort+fleet.ProxyOffset), config: sync.OnceValue(func() *tls.Config { return m.certificate(ctx) })}
 	for _, n := range m.Nodes[:3] {
 		app.direct = append(app.direct, fmt.Sprintf("%s:%d", n.Address, machinetest.SentinelPort))
 	}
@@ -138,5 +140,12 @@ func (m *machines) failOver(ctx context.Context, app *application) bool {
 
 // certificate is one that the operator has issued to an application.
 func (m *machines) certificate(ctx context.Context) *tls.Config {
-	panic("TODO")
+	m.run(ctx, "tls", "issue", machinetest.GroupName, "app", "--out", "/root/app", "--wait")
+	file := func(name string) []byte { return []byte(machinetest.Run(ctx, m.t, m.desk, "cat", "/root/app/"+name)) }
+	own, err := tls.X509KeyPair(file("cert.pem"), file("key.pem"))
+	roots := x509.NewCertPool()
+	if err != nil || !roots.AppendCertsFromPEM(file("ca.pem")) {
+		m.t.Fatalf("the application's files: %v", err)
+	}
+	return &tls.Config{Certificates: []tls.Certificate{own}, RootCAs: roots, MinVersion: tls.VersionTLS12}
 }
