@@ -43,6 +43,9 @@ func (a *agent) do(ctx context.Context, s converge.Step) error {
 		a.pub.Tell(fleet.Event{Group: g.Group, What: started(g, s), Why: s.Reason})
 	}
 	a.tellMembers(g, s, err)
+	if err == nil && s.Kind == converge.SetPasswords && s.Again {
+		a.tellUsers(g, s.Reason)
+	}
 	if err == nil && s.Kind == converge.ForSite {
 		s.Site.Reason = s.Reason
 		a.tellSite(g, s.Site)

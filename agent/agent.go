@@ -70,6 +70,7 @@ type agent struct {
 	// meters are of the servers that a rollout has measured.
 	meters map[fleet.InstanceID]meter
 	byHand map[fleet.InstanceID]byHand
+	users  map[fleet.InstanceID]users
 	// missedAt is when engines were last looked for that were missing, and otherAt when all were,
 	// since a server ran with another.
 	missedAt, otherAt time.Time
@@ -133,7 +134,7 @@ func prepare(ctx context.Context, o Options) (*agent, error) {
 		passwords: map[string]opened{}, logins: map[fleet.InstanceID]logins{}, failed: map[fleet.InstanceID]failure{}, held: map[fleet.InstanceID]string{}, series: map[fleet.InstanceID]bool{}, said: map[fleet.InstanceID]said{}, troubles: map[string]trouble{}, lastRole: map[fleet.InstanceID]fleet.Role{},
 		reigns: map[fleet.InstanceID]reign{}, followed: map[fleet.InstanceID]fleet.Addr{}, succeeded: map[fleet.InstanceID]succeeded{}, doubted: map[fleet.InstanceID]doubted{}, gaveWay: map[fleet.InstanceID]string{},
 	}
-	a.ears = newEars(a.cfg.Node)
+	a.ears, a.users = newEars(a.cfg.Node), map[fleet.InstanceID]users{}
 	a.claims, a.byHand = newClaims(a.offers.wakeUp), map[fleet.InstanceID]byHand{}
 	a.exported.version, a.exported.instances.Network = o.Version, redis.Network{Dialer: a.outside.Network}
 	boot, err := ulid.New(ulid.Timestamp(a.now()), a.outside.Random)

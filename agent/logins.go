@@ -29,7 +29,8 @@ func (l logins) reported() []string { return l.hosts[:min(len(l.hosts), mostRepo
 // watchLogins names, once, each host that fails to log in after a rotation.
 func (a *agent) watchLogins(ctx context.Context, g fleet.InstanceGoal, s observe.Seen) {
 	p, m, now := a.passwords[g.GroupID], s.Facts.Memory, a.now()
-	if p.Changed == 0 || p.Second() != "" || m.Passwords != p.Changed || now.Sub(time.Unix(m.PasswordsAt, 0)) > loginsFor {
+	rotated := p.Changed != 0 && (p.Users == nil || p.Users.Change != p.Changed)
+	if !rotated || p.Second() != "" || m.Passwords != p.Changed || now.Sub(time.Unix(m.PasswordsAt, 0)) > loginsFor {
 		delete(a.logins, g.ID)
 		return
 	}
@@ -50,7 +51,7 @@ func (a *agent) watchLogins(ctx context.Context, g fleet.InstanceGoal, s observe
 		if !slices.Contains(l.hosts, host) {
 			l.hosts = append(l.hosts, host)
 			a.pub.Tell(fleet.Event{Group: g.Group, What: fmt.Sprintf("a login from %s to %s on %s failed", host, g.ID, a.cfg.Node),
-				Why: "the group's password was rotated, and a client there may have the old one"})
+				Why: "a password of the group was rotated, and a client there may have the old one"})
 		}
 	}
 	a.logins[g.ID] = logins{hosts: l.hosts, asked: now}

@@ -100,8 +100,9 @@ func (a *agent) fetchSecret(ctx context.Context, g fleet.InstanceGoal) (none sta
 
 // rotated is what a step has to know beside the group's password.
 func (a *agent) rotated(g fleet.InstanceGoal) apply.Rotated {
-	p := a.passwords[g.GroupID]
-	return apply.Rotated{Second: p.Other, Changed: p.Changed, Network: redis.Network{Dialer: a.outside.Network}}
+	r := apply.RotatedBy(a.passwords[g.GroupID].Passwords)
+	r.Network = redis.Network{Dialer: a.outside.Network}
+	return r
 }
 
 // seePasswords adds to a look what a rotation goes by.
@@ -111,6 +112,7 @@ func (a *agent) seePasswords(ctx context.Context, g fleet.InstanceGoal, s *obser
 		FailsOver: s.Sentinel != nil && s.Sentinel.Master.Has("failover_in_progress"),
 	}
 	a.watchLogins(ctx, g, *s)
+	a.seeUsers(ctx, g, s)
 }
 
 // secretVersion is the one that the instance has, which a rotation waits for.

@@ -30,6 +30,7 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, reasons map[flee
 	}
 	r.Cores, r.Memory = a.outside.Size.Cores, a.outside.Size.Memory
 	r.Beside, r.Keys = a.besideReport(), a.key.Recipients()
+	r.KnowsUsers = true
 	assigned := map[fleet.InstanceID]bool{}
 	if a.goal != nil {
 		r.Newer = a.newerSecret()
@@ -57,7 +58,7 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, reason stri
 		r.Under = g.Adopted.Unit
 	}
 	r.Renumbers, r.Stranger = g.Assigned == fleet.Running && s.Facts.Memory.Renumbering.Due(), s.Facts.Stranger
-	r.ByHand = reportedByHand(g, s)
+	r.ByHand, r.Users = reportedByHand(g, s), a.usersReport(g.ID)
 	if r.State == fleet.Running {
 		r.Reason = s.Facts.Problem // a file that cannot be read: the next start would be refused
 	}

@@ -1,9 +1,11 @@
 package coordinator
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -18,13 +20,21 @@ func (t *term) formable(w fleet.World) (fleet.World, []fleet.Event) {
 	}
 	var events []fleet.Event
 	refused := map[string]string{}
-	for group, given := range w.Spec.Passwords {
+	for of, given := range w.Spec.Passwords {
+		group, _, _ := strings.Cut(of, fleet.UserPassword("", ""))
 		if _, formed := w.Groups[group]; formed || given == "" {
 			continue
 		}
 		if _, err := t.key.Open(given, "another key"); err != nil {
 			refused[group] = fmt.Sprintf("the password that was applied for it cannot be used: %v; "+
 				"start the coordinators with the key that sealed it", err)
+		}
+	}
+	for _, g := range w.Spec.Spec.Groups {
+		if _, formed := w.Groups[g.Name]; !formed && len(g.Users) > 0 {
+			if why := cmp.Or(w.CannotHaveUsers(g), w.Spec.Unsealed(g)); why != "" {
+				refused[g.Name] = why
+			}
 		}
 	}
 	if node, found := unheard(w, t.horizon.restored); found {

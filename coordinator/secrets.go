@@ -62,6 +62,15 @@ func (v *vault) Holds(recipient string) error {
 	return fmt.Errorf("coordinator %s does not hold the key %s; copy the key file to its machine, and restart it", v.t.name, recipient)
 }
 
+// Generate implements operation.Secrets.
+func (v *vault) Generate(s fleet.Secret) (string, error) {
+	password, err := secret.GeneratePassword(v.t.random)
+	if err != nil {
+		return "", err
+	}
+	return secret.Seal(s.Recipient, password)
+}
+
 // Reseal implements operation.Secrets.
 func (v *vault) Reseal(s fleet.Secret, recipient string) (fleet.Secret, error) {
 	if err := v.Holds(recipient); err != nil {

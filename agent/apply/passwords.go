@@ -32,6 +32,9 @@ type Rotated struct {
 	Second secret.Password
 	// Changed is the secret's; 0 for a group that was never rotated.
 	Changed int
+	// Users are the secret's, and OfUsers their valid passwords.
+	Users   *fleet.Users
+	OfUsers map[string][]secret.Password
 	// Network is the way to an instance that does not take the group's password yet.
 	Network redis.Network
 }
@@ -48,8 +51,9 @@ func (t Target) valid() []string {
 func (t Target) open() bool { return t.Goal.Kind == fleet.KindSentinel && t.Goal.Monitor.Open }
 
 // withPasswords writes the valid ones into the line of the default user, which counts at a start
-// whatever requirepass says. Its other rules stay.
+// whatever requirepass says. Its other rules stay. The group's users come along.
 func (t Target) withPasswords(f *redisconf.File) {
+	t.withUsers(f)
 	if t.Rotated.Changed == 0 || t.open() {
 		return
 	}
@@ -77,14 +81,15 @@ func (t Target) withPasswords(f *redisconf.File) {
 func (a *Applier) setPasswords(ctx context.Context, s converge.Step, t Target) error {
 	path := filepath.Join(Dir(a.DataDir, t.Goal.ID), string(t.Goal.Kind)+".conf")
 	conf, err := ReadConf(path)
+	var made Made
 	switch {
 	case err != nil:
 	case s.Invocation == "":
 		err = a.filePasswords(ctx, t, path, conf)
 	case t.Goal.Kind == fleet.KindSentinel:
-		err = a.sentinelPasswords(ctx, t, path, last(conf, "sentinel sentinel-pass"))
+		made, err = a.sentinelPasswords(ctx, t, path, last(conf, "sentinel sentinel-pass"))
 	default:
-		err = a.serverPasswords(ctx, t, last(conf, "masterauth"))
+		made, err = a.serverPasswords(ctx, t, last(conf, "masterauth"))
 	}
 	if err != nil {
 		return err
@@ -93,7 +98,7 @@ func (a *Applier) setPasswords(ctx context.Context, s converge.Step, t Target) e
 		if m.Passwords != t.Rotated.Changed {
 			m.PasswordsAt = time.Now().Unix()
 		}
-		m.Passwords, m.PasswordsOf = t.Rotated.Changed, s.Invocation
+		m.Passwords, m.PasswordsOf, m.Users = t.Rotated.Changed, s.Invocation, string(made)
 	})
 }
 
@@ -144,20 +149,27 @@ func login[C client](ctx context.Context, dial func(fleet.Addr, string) C, t Tar
 	return dial(t.Goal.Addr, password), nil
 }
 
-func (a *Applier) serverPasswords(ctx context.Context, t Target, filed string) (err error) {
+func (a *Applier) serverPasswords(ctx context.Context, t Target, filed string) (made Made, err error) {
 	t.Redis, err = login(ctx, t.Rotated.Network.Server, t, filed)
 	defer t.Redis.Close()
-	if err != nil {
-		return err
+	if err == nil {
+		made, err = a.setUsers(ctx, t, t.Redis)
 	}
+	if err != nil {
+		return made, err
+	}
+	return made, a.rotateServer(ctx, t)
+}
+
+func (a *Applier) rotateServer(ctx context.Context, t Target) error {
 	if err := a.Effects.Do(ctx, LabelAccept, func(ctx context.Context) error { return t.Redis.AcceptAlso(ctx, t.valid()...) }); err != nil {
 		return err
 	}
-	err = a.Effects.Do(ctx, LabelShow, func(ctx context.Context) error {
+	err := a.Effects.Do(ctx, LabelShow, func(ctx context.Context) error {
 		if err := t.Redis.ConfigSet(ctx, "masterauth", t.Password.Reveal()); err != nil {
 			return err
 		}
-		return a.rewrite(ctx, t, "masterauth", "requirepass", "user")
+		return a.rewrite(ctx, t, "masterauth", "requirepass", "user", fleet.CertificateLogin)
 	})
 	if err != nil {
 		return err
@@ -180,13 +192,20 @@ func (a *Applier) serverPasswords(ctx context.Context, t Target, filed string) (
 	})
 }
 
-func (a *Applier) sentinelPasswords(ctx context.Context, t Target, path, filed string) (err error) {
+func (a *Applier) sentinelPasswords(ctx context.Context, t Target, path, filed string) (made Made, err error) {
 	t.Sentinel, err = login(ctx, t.Rotated.Network.Sentinel, t, filed)
 	defer t.Sentinel.Close()
-	if err != nil {
-		return err
+	if err == nil {
+		made, err = a.setUsers(ctx, t, t.Sentinel)
 	}
-	err = a.Effects.Do(ctx, LabelAccept, func(ctx context.Context) error {
+	if err != nil {
+		return made, err
+	}
+	return made, a.rotateSentinel(ctx, t, path)
+}
+
+func (a *Applier) rotateSentinel(ctx context.Context, t Target, path string) error {
+	err := a.Effects.Do(ctx, LabelAccept, func(ctx context.Context) error {
 		if !t.open() {
 			if err := t.Sentinel.AcceptAlso(ctx, t.valid()...); err != nil {
 				return err

@@ -18,6 +18,6 @@ func (m *machine) readPasswords() (changed bool, err error) {
 			m.instance.Group, m.instance.SecretVersion)
 	}
 	changed = p.Changed != m.rotated.Changed
-	m.password, m.rotated = p.Shown, apply.Rotated{Second: p.Other, Changed: p.Changed}
+	m.password, m.rotated = p.Shown, apply.RotatedBy(p)
 	return changed, nil
 }

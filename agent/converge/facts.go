@@ -134,6 +134,8 @@ type Memory struct {
 	Passwords   int    `json:"passwords,omitempty"`
 	PasswordsAt int64  `json:"passwords_at,omitempty"`
 	PasswordsOf string `json:"passwords_of,omitempty"`
+	// Users stands for those that this process got with them.
+	Users string `json:"users,omitempty"`
 	// Seat is there for an instance of a cluster.
 	Seat Seat `json:"seat,omitzero"`
 	// Site is there for an instance of a group with two sites.

@@ -14,6 +14,8 @@ type Passwords struct {
 	Refused bool
 	// FailsOver: the sentinel leads a failover, for which it needs its connections.
 	FailsOver bool
+	// SetBack: somebody has changed its users, and the spec wants that undone.
+	SetBack bool
 }
 
 // passwords brings the secret on the disk to an instance: once for each change, and once for each
@@ -26,14 +28,18 @@ func passwords(g *fleet.InstanceGoal, in Instance, others []Step) []Step {
 	if in.Unit.State == fleet.UnitActive {
 		ends := slices.ContainsFunc(others, func(s Step) bool { return s.Kind == Restart || s.Kind == EndStranded })
 		listens := answers(g.Kind, in) || in.Passwords.Refused
-		due = (due || in.Memory.PasswordsOf != in.Unit.Invocation) && listens && !ends && !in.Passwords.FailsOver
+		due = (due || in.Passwords.SetBack || in.Memory.PasswordsOf != in.Unit.Invocation) && listens && !ends && !in.Passwords.FailsOver
 	} else { // a sentinel starts from its own file, also without the agent
 		due = due && len(others) == 0 && in.Unit.State != fleet.UnitActivating
 	}
 	if !due {
 		return nil
 	}
-	return []Step{{Kind: SetPasswords, Instance: g.ID, Invocation: invocation(in), Reason: "the group's passwords were changed"}}
+	s := Step{Kind: SetPasswords, Instance: g.ID, Invocation: invocation(in), Reason: "the group's passwords or users were changed"}
+	if s.Again = in.Passwords.SetBack; s.Again {
+		s.Reason = "they were changed by hand, and the spec says on_drift = \"revert\""
+	}
+	return []Step{s}
 }
 
 func invocation(in Instance) string {

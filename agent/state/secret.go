@@ -13,6 +13,8 @@ type Passwords struct {
 	fleet.Secret
 	// Shown is the group's password. Other is valid too, during a rotation.
 	Shown, Other secret.Password
+	// OfUsers are the valid ones of each user that has any.
+	OfUsers map[string][]secret.Password
 }
 
 // Passwords opens the group's sealed secret on disk, so that a start needs no Consul (promise
@@ -33,8 +35,28 @@ func OpenSecret(key secret.Key, sec fleet.Secret) (p Passwords, err error) {
 	if err == nil && sec.Second() != "" {
 		p.Other, err = key.Open(sec.Second(), sec.Recipient)
 	}
+	if err == nil && sec.Users != nil {
+		p.OfUsers, err = openUsers(key, sec)
+	}
 	if err != nil {
 		return Passwords{}, fmt.Errorf("the password of group %s: %w", sec.Group, err)
 	}
 	return p, nil
+}
+
+func openUsers(key secret.Key, sec fleet.Secret) (map[string][]secret.Password, error) {
+	all := map[string][]secret.Password{}
+	for _, u := range sec.Users.All {
+		for _, sealed := range []string{u.Sealed, u.Next + u.Former} {
+			if sealed == "" {
+				continue
+			}
+			p, err := key.Open(sealed, sec.Recipient)
+			if err != nil {
+				return nil, fmt.Errorf("user %s: %w", u.Name, err)
+			}
+			all[u.Name] = append(all[u.Name], p)
+		}
+	}
+	return all, nil
 }

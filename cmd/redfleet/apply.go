@@ -36,6 +36,9 @@ sentinels. Who comes is in step before anybody goes, a master that leaves is mov
 first where members or the service change. A cluster with other shards, replicas, instances or nodes is scaled as by
 "redfleet cluster scale", and it asks first too.
 
+Its users come to each server and sentinel, or to none where the engine of a node refuses a rule. A node that is away is
+waited for, unless --without names it. It asks first where a user goes.
+
 A plan that "redfleet plan --out" has saved is applied as it was shown, without these questions. It is refused where
 the fleet has moved on since.
 
@@ -125,7 +128,7 @@ func (a *application) runSaved(cmd *cobra.Command, source string, text []byte) e
 	if err != nil {
 		return err
 	}
-	for _, name := range append(rolloutFlagNames(), "initial-master", "settings") {
+	for _, name := range append(rolloutFlagNames(), "initial-master", "settings", "without") {
 		if cmd.Flags().Changed(name) {
 			return usagef("--%s is part of the plan %s; give it to redfleet plan", name, source)
 		}
@@ -170,7 +173,7 @@ func (a *application) carryOut(cmd *cobra.Command, p planned) error {
 		return err
 	}
 	notePlan(ctx, p.saved)
-	asked := requestsOf(who(ctx), p.Plan, a.asked.Rollout)
+	asked := append(usersOf(who(ctx), p.Plan, a.asked.Without), requestsOf(who(ctx), p.Plan, a.asked.Rollout)...)
 	if err := a.writeOrAsk(ctx, p.record, asked); err != nil {
 		return err
 	}
@@ -217,6 +220,16 @@ func requestsOf(by string, p change.Plan, how fleet.Rollout) []fleet.Request {
 		out = append(out, newRollout(by, groups, how))
 	}
 	return append(out, reshapesOf(by, p, true)...)
+}
+
+// usersOf are the requests for the groups whose users change.
+func usersOf(by string, p change.Plan, without []string) (out []fleet.Request) {
+	for _, group := range p.Users {
+		r := operation.New(ulid.Make().String(), by, time.Now(), fleet.RequestUsers, []string{group})
+		r.Rotation.Without = without
+		out = append(out, r)
+	}
+	return out
 }
 
 // reshapesOf are the requests for the groups whose shape or size changes, and that a rollout has already, or has not.

@@ -37,7 +37,7 @@ func typed(in *bufio.Reader, name string) bool {
 	return err == nil && strings.TrimSpace(line) == name
 }
 
-// agreed asks where the change of a setting can cost keys or backups, or restarts servers, where members or a service change, and
+// agreed asks where the change of a setting can cost keys, backups or a user, or restarts servers, where members or a service change, and
 // where the operator has not seen the spec.
 func (a *application) agreed(p change.Plan) error {
 	risky := a.unseen
@@ -73,6 +73,12 @@ func (a *application) agreed(p change.Plan) error {
 		if strings.HasPrefix(l.Reason, change.RemovesBackups) {
 			risky = true
 			fmt.Fprintf(a.ask, "Group %s: %s (%s).\n", l.Group, l.Change(), l.Reason)
+		}
+	}
+	for _, l := range p.UserLines("") {
+		if l.Reason == change.EndsUser {
+			risky = true
+			fmt.Fprintf(a.ask, "Group %s loses its user %s: %s.\n", l.Group, strings.TrimPrefix(l.Key, "user."), l.Reason)
 		}
 	}
 	if !risky || a.yes || confirmed(a.in, a.ask, "Change it?") {

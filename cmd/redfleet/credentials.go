@@ -3,9 +3,12 @@ package main
 import (
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
@@ -22,6 +25,7 @@ func newCredentials() *cobra.Command {
 
 func newCredentialsShow() *cobra.Command {
 	var conn connection
+	var user string
 	cmd := &cobra.Command{
 		Use:   "show GROUP",
 		Short: "Print a group's password on stdout",
@@ -29,6 +33,7 @@ func newCredentialsShow() *cobra.Command {
 Consul holds only the sealed one: without the key nobody can read it. During a rotation it is the one that every
 instance accepts: the new one from the time when all do.`,
 		Example: `  redfleet credentials show main
+  redfleet credentials show main --user shop
   redis-cli -h 10.0.0.11 --askpass         # and paste it: an argument would show it to every user`,
 		Args:              args("GROUP"),
 		ValidArgsFunction: completeGroups(&conn),
@@ -40,7 +45,7 @@ instance accepts: the new one from the time when all do.`,
 			if err != nil {
 				return err
 			}
-			password, found, err := conn.password(cmd.Context(), key, args[0])
+			password, found, err := conn.passwordOf(cmd.Context(), key, args[0], user)
 			if err != nil {
 				return err
 			}
@@ -53,7 +58,26 @@ instance accepts: the new one from the time when all do.`,
 	}
 	conn.flags(cmd)
 	conn.keyFlag(cmd)
+	userFlag(cmd, &user)
 	return cmd
+}
+
+func userFlag(cmd *cobra.Command, user *string) {
+	cmd.Flags().StringVar(user, "user", "", "`NAME` of the user whose password is meant; else it is the group's")
+}
+
+// ofUser is fleet.Secret.OfUser, with the reason where there is no such password.
+func ofUser(sec fleet.Secret, user string) (fleet.Secret, error) {
+	names := fleet.UserNames(sec.Users.Roster().Users)
+	switch its, found := sec.OfUser(user); {
+	case found || user == "":
+		return its, nil
+	case slices.Contains(names, user):
+		return sec, fmt.Errorf("user %q of group %q logs in by a certificate, and has no password", user, sec.Group)
+	case len(names) == 0:
+		return sec, usagef("--user: group %q has no users; [[group.user]] in the spec makes one", sec.Group)
+	}
+	return sec, usagef("--user: group %q has no user %q; it has %s", sec.Group, user, strings.Join(names, ", "))
 }
 
 // noSecret tells a group that does not exist from one that is still forming.

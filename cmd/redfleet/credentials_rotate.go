@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/oklog/ulid/v2"
@@ -55,6 +56,7 @@ func (r *rotator) ofGroup(cmd *cobra.Command, grace time.Duration, prepare func(
 	cmd.Args, cmd.ValidArgsFunction = args("GROUP"), completeGroups(&r.conn)
 	r.flags(cmd, untilGrace)
 	cmd.Flags().DurationVar((*time.Duration)(&r.how.Grace), "grace", grace, "how long both passwords stay valid, for clients to move")
+	userFlag(cmd, &r.how.User)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if r.how.Grace < 0 {
 			return usagef("--grace is %s; give it 0 or more, as in 1h", r.how.Grace)
@@ -65,18 +67,25 @@ func (r *rotator) ofGroup(cmd *cobra.Command, grace time.Duration, prepare func(
 			return err
 		}
 		defer e.client.Close()
+		if r.how.User != "" && r.conn.filed {
+			return errors.New("nothing was changed: the password of a user needs the role admin in the whole fleet")
+		}
 		sec, err := servingSecret(cmd, e, args[0])
 		if err != nil {
 			return err
 		}
-		question, err := prepare(e, sec)
+		its, err := ofUser(sec, r.how.User)
+		if err != nil {
+			return err
+		}
+		question, err := prepare(e, its)
 		if err != nil {
 			return err
 		}
 		if why := rotation.Refused(e.now, sec, r.how); why != "" {
 			return errors.New("nothing was changed: " + why)
 		}
-		return r.ask(cmd, e, question, r.request(who(cmd.Context()), fleet.RequestRotate, args), nil)
+		return r.ask(cmd, e, question, r.request(who(cmd.Context()), r.how.Kind(), args), nil)
 	}
 	return cmd
 }
@@ -94,13 +103,14 @@ new password, and clients move to it. At its end the old one is taken away, and 
 Within the grace redfleet credentials finish ends it sooner or later, and redfleet credentials revert brings the old
 password back. A node that is away is waited for.`,
 		Example: `  redfleet credentials rotate sessions --grace 2h --wait
-  redfleet credentials rotate sessions --password-file /root/sessions.pass --yes`,
+  redfleet credentials rotate sessions --password-file /root/sessions.pass --yes
+  redfleet credentials rotate sessions --user shop --wait`,
 	}, 24*time.Hour, func(e *editor, sec fleet.Secret) (_ string, err error) {
 		if s := e.now.Site(sec.Group); s != nil && len(s.Spec.Servers) > 0 && (file == "" || r.how.Grace == 0) {
 			return "", fmt.Errorf("nothing was changed: group %s shares its password with another site; rotate it at both with the same --password-file, at the second within the --grace of the first", sec.Group)
 		}
-		r.how.Sealed, err = newPassword(&r.conn, e, sec, file)
-		return fmt.Sprintf("Group %s gets a new password, and the old one is taken away %s. Do this?", sec.Group, afterGrace(r.how.Grace)), err
+		r.how.Sealed, err = newPassword(&r.conn, e, sec, r.how, file)
+		return fmt.Sprintf("%s gets a new password, and the old one is taken away %s. Do this?", capital(r.how.Whose(sec.Group)), afterGrace(r.how.Grace)), err
 	})
 	r.conn.keyFlag(cmd)
 	cmd.Flags().StringVar(&file, "password-file", "", "`FILE` with the new password; else one is generated")
@@ -121,7 +131,7 @@ instead. With --without a rotation goes on that waits for a node which is away.`
 		if sec.Back {
 			which = "new"
 		}
-		return fmt.Sprintf("The %s password of group %s is taken away %s. Do this?", which, sec.Group, afterGrace(r.how.Grace)), nil
+		return fmt.Sprintf("The %s password of %s is taken away %s. Do this?", which, r.how.Whose(sec.Group), afterGrace(r.how.Grace)), nil
 	})
 }
 
@@ -134,9 +144,11 @@ func newCredentialsRevert() *cobra.Command {
 clients that have moved to it, and is then taken away.`,
 		Example: `  redfleet credentials revert sessions --grace 1h --wait`,
 	}, 24*time.Hour, func(_ *editor, sec fleet.Secret) (string, error) {
-		return fmt.Sprintf("Group %s gets its old password back, and the new one is taken away %s. Do this?", sec.Group, afterGrace(r.how.Grace)), nil
+		return fmt.Sprintf("%s gets its old password back, and the new one is taken away %s. Do this?", capital(r.how.Whose(sec.Group)), afterGrace(r.how.Grace)), nil
 	})
 }
+
+func capital(words string) string { return strings.ToUpper(words[:1]) + words[1:] }
 
 func afterGrace(grace fleet.Duration) string {
 	if grace == 0 {
@@ -190,10 +202,14 @@ func servingSecret(cmd *cobra.Command, e *editor, group string) (fleet.Secret, e
 }
 
 // newPassword gives one from a file, or a generated one, sealed as the group's is.
-func newPassword(conn *connection, e *editor, sec fleet.Secret, file string) (string, error) {
-	if g, _ := e.now.Spec.Spec.Group(sec.Group); file == "" && g.Password.File != "" {
-		return "", fmt.Errorf("nothing was changed: the spec takes the password of group %q from %s; write the new one into that file, and name it with --password-file",
-			sec.Group, g.Password.File)
+func newPassword(conn *connection, e *editor, sec fleet.Secret, how fleet.Rotation, file string) (string, error) {
+	g, _ := e.now.Spec.Spec.Group(sec.Group)
+	from, whose := g.Password.File, fmt.Sprintf("group %q", sec.Group)
+	if u := sec.Users.Find(how.User); u != nil {
+		from, whose = u.Password.File, fmt.Sprintf("user %q", how.User)
+	}
+	if file == "" && from != "" {
+		return "", fmt.Errorf("nothing was changed: the spec takes the password of %s from %s; write the new one into that file, and name it with --password-file", whose, from)
 	}
 	if conn.filed { // the admin of one group has no key, which would open the others' passwords too
 		if file == "" {
@@ -221,7 +237,7 @@ func newPassword(conn *connection, e *editor, sec fleet.Secret, file string) (st
 		return "", err
 	}
 	if next.Equal(now) {
-		return "", fmt.Errorf("nothing was changed: %s holds the password that group %q has", file, sec.Group)
+		return "", fmt.Errorf("nothing was changed: %s holds the password that %s has", file, whose)
 	}
 	return secret.Seal(key.For(sec.Recipient).Recipient(), next)
 }
@@ -253,7 +269,7 @@ func (r *rotator) ask(cmd *cobra.Command, e *editor, question string, made fleet
 	case r.out.json():
 		return writeJSON(cmd.OutOrStdout(), kinds.All().Entry(made))
 	case made.Phase == fleet.RequestGrace:
-		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s; move the clients to the one that this prints: redfleet credentials show %s --fleet %s\n", made.Waits, made.Groups[0], e.name)
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s; move the clients to the one that this prints: redfleet credentials show %s --fleet %s\n", made.Waits, r.how.Args(made.Groups[0]), e.name)
 	case made.Outcome != "":
 		_, err = fmt.Fprintln(cmd.OutOrStdout(), made.Outcome)
 	}

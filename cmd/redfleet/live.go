@@ -63,6 +63,11 @@ func (c *connection) note(ctx context.Context, group, what, why string) error {
 
 // password opens the one that every instance of a group accepts.
 func (c *connection) password(ctx context.Context, key secret.Key, group string) (_ secret.Password, found bool, _ error) {
+	return c.passwordOf(ctx, key, group, "")
+}
+
+// passwordOf is that of one of its users; the group's own for no name.
+func (c *connection) passwordOf(ctx context.Context, key secret.Key, group, user string) (_ secret.Password, found bool, _ error) {
 	name, client, err := c.open()
 	if err != nil {
 		return secret.Password{}, false, err
@@ -81,6 +86,9 @@ func (c *connection) password(ctx context.Context, key secret.Key, group string)
 		return secret.Password{}, false, nil
 	}
 	rec, err := records.Decode[fleet.Secret](at, entry.Value)
+	if err == nil {
+		rec, err = ofUser(rec, user)
+	}
 	if err != nil {
 		return secret.Password{}, false, err
 	}

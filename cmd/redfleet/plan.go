@@ -126,6 +126,7 @@ func (a *application) planFlags(cmd *cobra.Command) {
 	rolloutFlags(cmd, &a.asked.Rollout)
 	cmd.Flags().StringArrayVar(&a.asked.InitialMaster, "initial-master", nil, "`[GROUP=]NODE` that a new group begins with, where data does not decide")
 	cmd.Flags().StringArrayVar(&a.asked.Settings, "settings", nil, "`GROUP` whose servers get its settings once more: what was changed by hand is taken back")
+	cmd.Flags().StringSliceVar(&a.asked.Without, "without", nil, "`NODE` that a change of users does not wait for while it is away; it gets them when it reaches Consul")
 }
 
 // planned is what applying a spec comes to.
@@ -228,12 +229,24 @@ func (a *application) plan(cmd *cobra.Command, source string, text []byte) (p pl
 		if p.record, changes, err = change.Record(now.Spec, next, p.Plan, p.initial, key); err != nil {
 			return p, err
 		}
+		if err := a.sealUsers(cmd, &p, key); err != nil {
+			return p, err
+		}
 	}
 	text, err = specfile.SpecText(next)
 	a.asked.Spec = string(text)
 	p.saved = change.Save(a.name, p.Plan, now, p.initial, a.asked, changes)
 	p.saved.Placement = choices
 	return p, err
+}
+
+// sealUsers is not for the admin of one group, who has no key and changes no users.
+func (a *application) sealUsers(cmd *cobra.Command, p *planned, key change.Key) error {
+	if a.conn.filed {
+		p.Users = nil
+		return nil
+	}
+	return p.SealUsers(&p.record, a.now, key, func(group string) (fleet.Secret, error) { return servingSecret(cmd, a.editor, group) })
 }
 
 // passwordsInUse adds to what the spec in Consul knows the sealed passwords of groups that made
@@ -276,6 +289,11 @@ func (a *application) known(next fleet.Spec, now fleet.World) error {
 		}
 		if rec, recorded := now.Groups[name]; recorded && rec.Phase != fleet.PhaseServing {
 			return fmt.Errorf("--settings %s: the group does not serve yet, and its servers get what the spec says; nothing was changed", name)
+		}
+	}
+	for _, node := range a.asked.Without {
+		if !slices.Contains(now.KnownNodes(), node) {
+			return usagef("--without: the fleet has no node %q%s", node, didYouMean(node, now.KnownNodes()))
 		}
 	}
 	if now.Spec != nil {

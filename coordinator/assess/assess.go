@@ -42,7 +42,7 @@ func Group(w fleet.World, name string) fleet.Assessment {
 	}
 	if v.rec != nil {
 		a.CredentialsVersion = v.rec.CredentialsVersion
-		a.Adopted = v.adopted()
+		a.Adopted, a.Users = v.adopted(), fleet.UserNames(v.rec.Roster.Users)
 	}
 	if !v.site.Dormant() { // the active site takes them
 		a.Backup = g.Backup.Status(w.Groups[name], w.Now)

@@ -281,6 +281,7 @@ func (v *view) checkDrift(f *finding) {
 		}
 	}
 	v.sentinelDrift(f)
+	v.usersDrift(f)
 }
 
 // sentinelDrift: what all sentinels were given by hand is the operator's wish.

@@ -157,7 +157,7 @@ func again[V any](now, was map[string]V, group string) map[string]V {
 func Without(rec fleet.SpecRecord, group string) fleet.SpecRecord {
 	rec.Spec.Groups = slices.DeleteFunc(slices.Clone(rec.Spec.Groups), func(g fleet.GroupSpec) bool { return g.Name == group })
 	rec.Passwords, rec.InitialMaster, rec.Adopt = maps.Clone(rec.Passwords), maps.Clone(rec.InitialMaster), maps.Clone(rec.Adopt)
-	delete(rec.Passwords, group)
+	maps.DeleteFunc(rec.Passwords, func(of, _ string) bool { return of == group || strings.HasPrefix(of, fleet.UserPassword(group, "")) })
 	delete(rec.InitialMaster, group)
 	delete(rec.Adopt, group)
 	return rec

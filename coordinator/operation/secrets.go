@@ -9,6 +9,8 @@ type Secrets interface {
 	Of(group string) (fleet.Secret, error)
 	// Holds says what to do where the coordinator lacks the key with this public half.
 	Holds(recipient string) error
+	// Generate gives a new password, sealed as those of a secret are.
+	Generate(s fleet.Secret) (string, error)
 	// Reseal gives one that is sealed for that key.
 	Reseal(s fleet.Secret, recipient string) (fleet.Secret, error)
 }

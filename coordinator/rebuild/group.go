@@ -157,6 +157,8 @@ func (p *Plan) secret(f Found, rec fleet.Group) {
 		p.Secrets = append(p.Secrets, best)
 		made := &p.Groups[len(p.Groups)-1]
 		made.CredentialsVersion, made.TwoPasswords = min(rec.CredentialsVersion, best.Version), best.Second() != ""
+		made.Roster = best.Users.Roster()
+		p.Spec.Groups[len(p.Spec.Groups)-1].Users = made.Roster.Users
 	}
 }
 

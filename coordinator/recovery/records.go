@@ -155,6 +155,7 @@ func differences(goals, given fleet.Spec) []string {
 			continue
 		}
 		other.Password, other.Prefer, other.Backup = g.Password, g.Prefer, g.Backup
+		other = other.WithUsersOf(g) // the secret has them, and verify says where the spec has others
 		g, other = change.Folded(g), change.Folded(other)
 		for _, d := range change.Differences(g, other) {
 			out = append(out, fmt.Sprintf("group %s: %s", g.Name, d))

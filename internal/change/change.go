@@ -38,6 +38,8 @@ type Plan struct {
 	Scale []Scale
 	// Again are groups whose settings are brought to their servers once more, changed or not.
 	Again []string
+	// Users are groups that serve and get the users of the spec. They are in Keep or in Set too.
+	Users []string
 	// Restated: a group is again as it is made, and the spec in Consul says otherwise.
 	Restated bool
 	// Refused says, a line for each group, what cannot be done.
@@ -72,7 +74,7 @@ func Compare(next fleet.Spec, w fleet.World, made map[string]fleet.GroupSpec, ag
 		case (known || recorded) && neverServed(w, g.Name) && !adopting(w, g.Name):
 			p.correct(w, old, made, p.onBackup(old, g))
 		case known:
-			p.compare(w, old, made, p.site(w, old, p.onDrift(w, old, p.onBackup(old, g))))
+			p.compare(w, old, made, p.site(w, old, p.users(w, old, p.onDrift(w, old, p.onBackup(old, g)))))
 		case recorded && runs && runsSo(is, g):
 			p.Keep, p.Restated = append(p.Keep, g), true
 		case recorded:
@@ -93,16 +95,21 @@ func Compare(next fleet.Spec, w fleet.World, made map[string]fleet.GroupSpec, ag
 				", which keeps its data and changes the spec in Consul too; where your file is older than that spec: redfleet spec show")
 		}
 	}
+	for _, g := range slices.Concat(p.Make, p.Remake) {
+		if why := w.CannotHaveUsers(g); len(g.Users) > 0 && why != "" {
+			p.refuse(g.Name, why)
+		}
+	}
 	p.Missing = missing(slices.Concat(p.Make, p.Remake), w)
 	p.agentPorts(w)
 	return p
 }
 
 // runsSo: a group that no spec names runs as this one says. Goals do not tell which node
-// was preferred, nor where the password came from, nor anything of backups.
+// was preferred, nor where the password came from, nor anything of backups or users.
 func runsSo(is, g fleet.GroupSpec) bool {
 	is.Prefer, is.Password, is.Backup = g.Prefer, g.Password, g.Backup
-	return len(Differences(Folded(is), Folded(g))) == 0
+	return len(Differences(Folded(is.WithUsersOf(g)), Folded(g))) == 0
 }
 
 // removed: an operator's request that takes the group out is not done yet.
@@ -260,6 +267,7 @@ func settings(g fleet.GroupSpec) map[string]string {
 	dec := json.NewDecoder(bytes.NewReader(data))
 	dec.UseNumber()
 	if dec.Decode(&tree) == nil {
+		byName(tree)
 		flatten(out, "", tree)
 	}
 	return out

@@ -43,6 +43,8 @@ type Asked struct {
 	InitialMaster []string      `json:"initial_master,omitempty"`
 	Settings      []string      `json:"settings,omitempty"`
 	Rollout       fleet.Rollout `json:"rollout"`
+	// Without are nodes for which a change of users does not wait.
+	Without []string `json:"without,omitempty"`
 }
 
 // Save puts a plan beside the state that it was made for.

@@ -32,6 +32,8 @@ type Assessment struct {
 	Sentinels          []SentinelStatus `json:"sentinels"`
 	Quorum             *QuorumStatus    `json:"quorum"`
 	CredentialsVersion int              `json:"credentials_version"`
+	// Users are the names of those that applications have.
+	Users []string `json:"users,omitempty"`
 	// Shards are a cluster's, which has no Master and no Replicas of its own. Indispensable are the machines and zones
 	// whose loss it would not survive now.
 	Shards        []ShardStatus `json:"shards,omitempty"`

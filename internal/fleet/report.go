@@ -45,6 +45,8 @@ type Report struct {
 	Foreign []Foreign `json:"foreign,omitempty"`
 	// Keys are the public halves of the fleet's keys that the agent holds; one that cannot rotate names none.
 	Keys []string `json:"keys,omitempty"`
+	// KnowsUsers: the agent gives instances the users of their group's secret.
+	KnowsUsers bool `json:"knows_users,omitempty"`
 	// Newer is a sealed secret on the node's disk that is newer than its goal says.
 	Newer *Secret `json:"newer,omitempty"`
 }

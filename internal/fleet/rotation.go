@@ -58,3 +58,27 @@ func (w World) Rotates(group string) bool {
 
 // Second is the other password that is valid during a rotation, sealed; empty where there is one only.
 func (s Secret) Second() string { return s.Next + s.Former }
+
+// Kind is that of the request for one password.
+func (r Rotation) Kind() RequestKind {
+	if r.User != "" {
+		return RequestRotateUser
+	}
+	return RequestRotate
+}
+
+// Whose words the owner of that password.
+func (r Rotation) Whose(group string) string {
+	if r.User != "" {
+		return "user " + r.User + " of group " + group
+	}
+	return "group " + group
+}
+
+// Args name that password to a verb.
+func (r Rotation) Args(group string) string {
+	if r.User != "" {
+		return group + " --user " + r.User
+	}
+	return group
+}

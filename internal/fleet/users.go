@@ -41,6 +41,16 @@ func UserNames(users []UserSpec) (names []string) {
 // UserPassword is the key in SpecRecord.Passwords of a user whose password comes from a file.
 func UserPassword(group, user string) string { return group + "/" + user }
 
+// Unsealed names a user of a new group whose password is to come from a file, and did not; empty where there is none.
+func (r *SpecRecord) Unsealed(g GroupSpec) string {
+	for _, u := range g.Users {
+		if u.Password.File != "" && r.Passwords[UserPassword(g.Name, u.Name)] == "" {
+			return "the password of user " + u.Name + " was not sealed with the spec; apply that again"
+		}
+	}
+	return ""
+}
+
 // WithUsersOf is the group with the users of another.
 func (g GroupSpec) WithUsersOf(other GroupSpec) GroupSpec {
 	g.Users, g.OwnUsers = other.Users, other.OwnUsers
@@ -124,7 +134,7 @@ func (s Secret) WithUser(name string, changed Secret) Secret {
 	if name == "" {
 		return changed
 	}
-	s.Users, s.Version, s.Changed = s.Users.Copy(), changed.Version, changed.Changed
+	s.Users = s.Users.Copy()
 	u := s.Users.Find(name)
 	u.Sealed, u.Next, u.Former, u.Back, u.Grace = changed.Sealed, changed.Next, changed.Former, changed.Back, changed.Grace
 	return s
@@ -180,3 +190,45 @@ const (
 	// RequestSetting: the instances get them.
 	RequestSetting RequestPhase = "setting"
 )
+
+// CertificateLogin is the directive by which an engine takes the name in a client's certificate for its user.
+const CertificateLogin = "tls-auth-clients-user"
+
+// HasUsers tells whether an engine of this version has rights for single subcommands, and sentinels that keep a new
+// password out of their log.
+func HasUsers(version string) bool { return !strings.HasPrefix(version, "6.") }
+
+// ChangesUsers: an operation is on its way to do that to the group.
+func (w World) ChangesUsers(group string) bool {
+	for _, r := range w.Requests {
+		if r.Kind == RequestUsers && r.Phase != RequestDone && slices.Contains(r.Groups, group) {
+			return true
+		}
+	}
+	return false
+}
+
+// CannotHaveUsers says what keeps a group from having any, as far as reports tell; empty where nothing does.
+func (w World) CannotHaveUsers(g GroupSpec) string {
+	var older, old []string
+	for _, node := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(g.Nodes, g.Sentinel.Nodes)))) {
+		r, reports := w.Reports[node]
+		if version, _ := r.Report.Engine(g.EngineSpec()); !HasUsers(version) {
+			old = append(old, node)
+		}
+		if reports && r.Problem == "" && !r.Report.KnowsUsers {
+			older = append(older, node)
+		}
+	}
+	switch adopted := w.Groups[g.Name].Adopted; {
+	case len(older) > 0:
+		return "users are made by the agents, and that on " + strings.Join(older, ", ") + " is of an older release: upgrade it first"
+	case len(old) > 0:
+		return "users need Redis 7.0 or Valkey, and Redis 6 is on " + strings.Join(old, ", ") + ": upgrade the engine first"
+	case adopted.Sharing() != nil:
+		return "sentinels that are not redfleet's watch it too, and would not get its users; first: redfleet adopt " + g.Name + " --leave-shared"
+	case adopted != nil && slices.ContainsFunc(adopted.Instances, func(i AdoptedInstance) bool { return !i.From.Moved }):
+		return "it was adopted, and can have users once all its instances have moved to redfleet's units"
+	}
+	return ""
+}

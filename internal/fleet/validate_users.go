@@ -51,6 +51,8 @@ func (v *validator) userLogin(at string, u UserSpec, g GroupSpec) {
 	switch {
 	case u.Certificate && u.Password != PasswordSpec{}:
 		v.errorf(at+".certificate", "certificate and password are both set; keep one")
+	case u.Certificate && !g.UsesTLS():
+		v.errorf(at+".certificate", "a certificate is shown by TLS, and the group has none; set tls = \"both\" or \"on\", or give the user a password")
 	case g.Site != nil && u.Password.Generate:
 		v.warnf(at+".password", "the other site generates another password for this user; to have one at both, name a file: password = { file = \"/path\" }")
 	}

@@ -74,6 +74,9 @@ func Text(ctx context.Context, name string, text []byte, o Options) (Result, err
 	for _, name := range slices.Compact(names) {
 		r.askEngine(ctx, engines, name)
 	}
+	for i := range spec.Groups {
+		r.users(ctx, engines, o.Files, i)
+	}
 	if ctx.Err() != nil { // it was interrupted, and says nothing of the spec
 		return r, ctx.Err()
 	}

@@ -46,7 +46,8 @@ type Request struct {
 	Groups []string           `json:"groups"`
 	Phase  fleet.RequestPhase `json:"phase"`
 	Waits  string             `json:"waits"`
-	// Cluster is for the words of the table.
+	// User and Cluster are for the words of the table.
+	User    string               `json:"-"`
 	Cluster fleet.ClusterRequest `json:"-"`
 }
 
@@ -55,7 +56,7 @@ func (s Status) WithFleet(w fleet.World) Status {
 	s.Leader, s.Halted = w.Leader, Foreign(w)
 	for _, id := range slices.Sorted(maps.Keys(w.Requests)) {
 		if r := w.Requests[id]; r.Phase != fleet.RequestDone {
-			s.Requests = append(s.Requests, Request{ID: r.ID, Kind: r.Kind, Node: r.Node, With: r.With, To: r.To,
+			s.Requests = append(s.Requests, Request{ID: r.ID, Kind: r.Kind, Node: r.Node, With: r.With, To: r.To, User: r.Rotation.User,
 				Groups: append([]string{}, r.Groups...), Phase: r.Phase, Waits: r.Waits, Cluster: r.Cluster})
 		}
 	}

@@ -50,7 +50,7 @@ func requests(w io.Writer, list []verdict.Request, s Style) error {
 
 // asked is what a request is for.
 func asked(r verdict.Request) string {
-	words := kinds.All().Words(fleet.Request{Kind: r.Kind, Node: r.Node, With: r.With, To: r.To, Groups: r.Groups, Cluster: r.Cluster})
+	words := kinds.All().Words(fleet.Request{Kind: r.Kind, Node: r.Node, With: r.With, To: r.To, Groups: r.Groups, Cluster: r.Cluster, Rotation: fleet.Rotation{User: r.User}})
 	if r.Kind == fleet.RequestReplace {
 		words += " in " + strings.Join(r.Groups, ", ")
 	}
@@ -77,6 +77,9 @@ func group(w io.Writer, fleetName string, g fleet.Assessment, s Style) error {
 	lines := "  " + footer(g, s)
 	for _, node := range g.Drained {
 		lines += "\n  " + s.warn(node+" is drained") + s.dim(": nothing is promoted there until redfleet undrain "+node)
+	}
+	if len(g.Users) > 0 {
+		lines += "\n  " + s.dim("users: "+strings.Join(g.Users, ", "))
 	}
 	if g.Site != nil {
 		lines += "\n  " + s.dim(fmt.Sprintf("site: %s under epoch %d; %d of the other site's %d servers answer", g.Site.State, g.Site.Epoch, g.Site.Reached, g.Site.Servers))

@@ -49,14 +49,20 @@ func takeBack(w fleet.World, o operation.Options) (operation.Step, bool) {
 func resume(w fleet.World, o operation.Options) (operation.Step, bool) {
 	two := map[string]bool{}
 	for name, rec := range w.Groups {
-		if rec.TwoPasswords && serves(w, name) && !w.Rotates(name) {
+		if (rec.TwoPasswords || len(rec.Roster.Rotating) > 0) && serves(w, name) && !w.Rotates(name) {
 			two[name] = true
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(two)) {
 		if sec, err := o.Secrets.Of(name); err == nil {
-			r := operation.New(o.ID(), "the coordinator", w.Now, fleet.RequestRotate, []string{name})
-			r.Rotation = fleet.Rotation{Back: sec.Back, Grace: sec.Grace}
+			var how fleet.Rotation
+			if rec := w.Groups[name]; !rec.TwoPasswords {
+				how.User = rec.Roster.Rotating[0]
+			}
+			sec, _ = sec.OfUser(how.User)
+			how.Back, how.Grace = sec.Back, sec.Grace
+			r := operation.New(o.ID(), "the coordinator", w.Now, how.Kind(), []string{name})
+			r.Rotation = how
 			return operation.Advance(w, r, phaseOf(sec), "")
 		}
 	}

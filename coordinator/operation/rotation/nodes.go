@@ -94,9 +94,11 @@ func awaited(w fleet.World, r fleet.Request, group string) string {
 			return "waits for " + node
 		case named:
 			return "waits for " + node + ", which would be locked out: its instances run, and its agent is not heard; start that, or stop them"
+		case r.Kind == fleet.RequestUsers:
+			return "waits for " + node + ", whose agent is not heard; to go on without it, apply the spec with --without " + node
 		default:
 			return fmt.Sprintf("waits for %s, whose agent is not heard; to go on without it: redfleet credentials finish %s --without %s --grace %s",
-				node, group, node, r.Rotation.Grace)
+				node, r.Rotation.Args(group), node, r.Rotation.Grace)
 		}
 	}
 	return ""
@@ -127,11 +129,15 @@ func logsPasswords(i instance) bool {
 // Refused says why a group with this secret cannot be rotated in this way; empty where it can.
 func Refused(w fleet.World, sec fleet.Secret, how fleet.Rotation) string {
 	group := sec.Group
+	sec, found := sec.OfUser(how.User)
+	if !found {
+		return "group " + group + " has no user " + how.User + " with a password"
+	}
 	if how.Sealed == "" {
-		return cannotGoOn(w, sec, how.Back)
+		return cannotGoOn(w, sec, how)
 	}
 	if sec.Second() != "" {
-		return "group " + group + " has two passwords already; first: redfleet credentials finish " + group
+		return how.Whose(group) + " has two passwords already; first: redfleet credentials finish " + how.Args(group)
 	}
 	if nodes := outside(nodesWith(w, only(group), func(i instance) bool { return older(w, i.node) }), how.Without); len(nodes) > 0 {
 		return "no agent that can rotate has reported from " + strings.Join(nodes, ", ") + "; upgrade redfleet there first, or name a node that is away with --without"
@@ -150,19 +156,19 @@ func Refused(w fleet.World, sec fleet.Secret, how fleet.Rotation) string {
 }
 
 // cannotGoOn says why there is no rotation to finish, or to take back.
-func cannotGoOn(w fleet.World, sec fleet.Secret, back bool) string {
-	group := sec.Group
+func cannotGoOn(w fleet.World, sec fleet.Secret, how fleet.Rotation) string {
+	whose, args := how.Whose(sec.Group), how.Args(sec.Group)
 	if sec.Second() != "" {
-		if back && sec.Back {
-			return "group " + group + " has its old password back already; redfleet credentials finish " + group + " takes the other one away"
+		if how.Back && sec.Back {
+			return whose + " has its old password back already; redfleet credentials finish " + args + " takes the other one away"
 		}
 		return ""
 	}
-	if back {
-		return "group " + group + " has one password, and an earlier one is kept nowhere; if you have it: redfleet credentials rotate " + group + " --password-file FILE"
+	if how.Back {
+		return whose + " has one password, and an earlier one is kept nowhere; if you have it: redfleet credentials rotate " + args + " --password-file FILE"
 	}
-	if len(earlier(w, fleet.RequestRotate, []string{group})) == 0 {
-		return "group " + group + " has one password, and no rotation is under way"
+	if len(earlier(w, how.Kind(), []string{sec.Group}, how.User)) == 0 {
+		return whose + " has one password, and no rotation is under way"
 	}
 	return ""
 }

@@ -17,11 +17,13 @@ import (
 // watchFor is how long a rotation looks for failed logins before it ends. Agents go on with that.
 const watchFor = 5 * time.Second
 
-// Kinds are the rotation of a password and that of the key.
+// Kinds are the rotation of a password and that of the key, and the change of users.
 func Kinds() operation.Kinds {
-	return operation.Kinds{{
-		Name: fleet.RequestRotate, Next: next, Own: own, Words: words, KeepsSpec: true,
-		Phases: []fleet.RequestPhase{fleet.RequestAccepting, fleet.RequestSwitching, fleet.RequestGrace, fleet.RequestClosing, fleet.RequestWatching},
+	phases := []fleet.RequestPhase{fleet.RequestAccepting, fleet.RequestSwitching, fleet.RequestGrace, fleet.RequestClosing, fleet.RequestWatching}
+	return operation.Kinds{usersKind(), {
+		Name: fleet.RequestRotate, Next: next, Own: own, Words: words, KeepsSpec: true, Phases: phases,
+	}, {
+		Name: fleet.RequestRotateUser, Next: next, Words: words, KeepsSpec: true, Phases: phases,
 	}, {
 		Name: fleet.RequestRekey, Next: rekey, KeepsSpec: true, Phases: []fleet.RequestPhase{fleet.RequestBegun},
 		Words: func(r fleet.Request) string { return "all secrets are sealed for the key " + r.Rotation.Recipient },
@@ -29,10 +31,11 @@ func Kinds() operation.Kinds {
 }
 
 func words(r fleet.Request) string {
+	whose := r.Rotation.Whose(strings.Join(r.Groups, ", "))
 	if r.Rotation.Back {
-		return "group " + strings.Join(r.Groups, ", ") + " gets its old password back"
+		return whose + " gets its old password back"
 	}
-	return "group " + strings.Join(r.Groups, ", ") + " gets a new password"
+	return whose + " gets a new password"
 }
 
 func serves(w fleet.World, group string) bool {
@@ -55,23 +58,28 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 	if !operation.Begun(r) {
 		return begin(w, r, sec, o)
 	}
+	whole := sec
+	sec, found := whole.OfUser(r.Rotation.User)
+	if !found {
+		return operation.Finish(w, r, false, r.Rotation.Whose(group)+" has no password any more")
+	}
 	if waits := awaited(w, r, group); waits != "" {
 		return operation.Wait(r, waits)
 	}
 	switch until := r.Since.Add(r.Rotation.Grace.Std()); {
 	case sec.Next != "":
 		sec.Sealed, sec.Next, sec.Former = sec.Next, "", sec.Sealed
-		return change(w, r, fleet.RequestSwitching, sec)
+		return change(w, r, fleet.RequestSwitching, whole.WithUser(r.Rotation.User, sec))
 	case sec.Former != "" && r.Phase != fleet.RequestGrace:
 		s, due := operation.Advance(w, r, fleet.RequestGrace, "")
-		s.Events = append(s.Events, operation.Event(w, group, r, "clients of group "+group+" have "+r.Rotation.Grace.String()+" to move to its password",
+		s.Events = append(s.Events, operation.Event(w, group, r, "clients of "+r.Rotation.Whose(group)+" have "+r.Rotation.Grace.String()+" to move to its password",
 			"each instance accepts two now: operation "+r.ID))
 		return s, due
 	case sec.Former != "" && w.Now.Before(until):
 		return operation.Wait(r, "two passwords are valid until "+until.UTC().Format(time.DateTime)+" UTC")
 	case sec.Former != "":
 		sec.Former, sec.Back, sec.Grace = "", false, 0
-		return change(w, r, fleet.RequestClosing, sec)
+		return change(w, r, fleet.RequestClosing, whole.WithUser(r.Rotation.User, sec))
 	case r.Phase != fleet.RequestWatching:
 		return operation.Advance(w, r, fleet.RequestWatching, "")
 	case w.Now.Sub(r.Since) < watchFor:
@@ -81,17 +89,18 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 }
 
 // begin takes over from the group's earlier rotation, if there is one.
-func begin(w fleet.World, r fleet.Request, sec fleet.Secret, o operation.Options) (operation.Step, bool) {
-	if why := Refused(w, sec, r.Rotation); why != "" {
+func begin(w fleet.World, r fleet.Request, whole fleet.Secret, o operation.Options) (operation.Step, bool) {
+	if why := Refused(w, whole, r.Rotation); why != "" {
 		return operation.Finish(w, withoutPassword(r), true, why+"; nothing was changed")
 	}
 	r, ended := takeOver(w, r)
+	sec, _ := whole.OfUser(r.Rotation.User)
 	sec.Grace = r.Rotation.Grace
 	s, _ := operation.Advance(w, r, phaseOf(sec), "")
 	switch {
 	case r.Rotation.Sealed != "":
 		sec.Next = r.Rotation.Sealed
-		sealed, err := o.Secrets.Reseal(sec, sec.Recipient) // the key can have been rotated since it was asked for
+		sealed, err := o.Secrets.Reseal(whole.WithUser(r.Rotation.User, sec), sec.Recipient) // the key can have been rotated since it was asked for
 		if err != nil {
 			return operation.Wait(r, err.Error())
 		}
@@ -101,7 +110,7 @@ func begin(w fleet.World, r fleet.Request, sec fleet.Secret, o operation.Options
 			sec.Sealed, sec.Next = sec.Former, sec.Sealed
 		}
 		sec.Next, sec.Former, sec.Back = "", sec.Next, true
-		s, _ = change(w, r, fleet.RequestSwitching, sec)
+		s, _ = change(w, r, fleet.RequestSwitching, whole.WithUser(r.Rotation.User, sec))
 	default:
 		s.Requests[0].Rotation.Back = sec.Back
 	}
@@ -126,17 +135,17 @@ func phaseOf(sec fleet.Secret) fleet.RequestPhase {
 	return fleet.RequestSwitching
 }
 
-// earlier are the rotations of a kind that have begun and are not done: of one group's password, or
+// earlier are the rotations of a kind that have begun and are not done: of one password, or
 // of the key.
-func earlier(w fleet.World, kind fleet.RequestKind, groups []string) []fleet.Request {
+func earlier(w fleet.World, kind fleet.RequestKind, groups []string, user string) []fleet.Request {
 	return slices.DeleteFunc(operation.Open(w), func(r fleet.Request) bool {
-		return r.Kind != kind || !operation.Begun(r) || kind == fleet.RequestRotate && !slices.Equal(r.Groups, groups)
+		return r.Kind != kind || !operation.Begun(r) || kind != fleet.RequestRekey && !slices.Equal(r.Groups, groups) || r.Rotation.User != user
 	})
 }
 
 // takeOver ends those, and gives r with the nodes that they went without.
 func takeOver(w fleet.World, r fleet.Request) (_ fleet.Request, ended []fleet.Request) {
-	for _, other := range earlier(w, r.Kind, r.Groups) {
+	for _, other := range earlier(w, r.Kind, r.Groups, r.Rotation.User) {
 		r.Rotation.Without = slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.Rotation.Without, other.Rotation.Without))))
 		s, _ := operation.Finish(w, other, false, "operation "+r.ID+" took over")
 		ended = append(ended, s.Requests...)
@@ -156,14 +165,14 @@ func change(w fleet.World, r fleet.Request, phase fleet.RequestPhase, sec fleet.
 // put writes a secret together with the record from which the goals get its version.
 func put(s *operation.Step, w fleet.World, sec fleet.Secret) {
 	rec := w.Groups[sec.Group]
-	rec.CredentialsVersion, rec.TwoPasswords = sec.Version, sec.Second() != ""
+	rec.CredentialsVersion, rec.TwoPasswords, rec.Roster = sec.Version, sec.Second() != "", sec.Users.Roster()
 	s.Groups, s.Secrets = append(s.Groups, rec), append(s.Secrets, sec)
 }
 
 func finish(w fleet.World, r fleet.Request, group string) (operation.Step, bool) {
-	outcome := "group " + group + " has one password; no login has failed since"
+	outcome := r.Rotation.Whose(group) + " has one password; no login has failed since"
 	if hosts := failedLogins(w, group); len(hosts) > 0 {
-		outcome = "group " + group + " has one password; logins have failed since from " + strings.Join(hosts, ", ")
+		outcome = r.Rotation.Whose(group) + " has one password; logins have failed since from " + strings.Join(hosts, ", ")
 	}
 	if away := behind(w, only(group)); len(away) > 0 {
 		outcome += "; left out until the agent there reaches Consul: " + strings.Join(away, ", ")

@@ -1,0 +1,98 @@
+package apply
+
+import (
+	"context"
+	"slices"
+
+	"github.com/redfleet/redfleet/agent/state"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/redisconf"
+)
+
+// LabelUsers comes only in a group that has users, and is not among Labels.
+const LabelUsers effect.Label = "agent: give an instance its group's users"
+
+// RotatedBy is what a secret says beside the group's password.
+func RotatedBy(p state.Passwords) Rotated {
+	return Rotated{Second: p.Other, Changed: p.Changed, Users: p.Users, OfUsers: p.OfUsers}
+}
+
+// users are those that the instance is to have, and gone those that it is not to have any more. On a sentinel an
+// application has the same login, and may only ask.
+func (t Target) users() (users []redis.User, gone []string) {
+	all := t.Rotated.Users.Copy()
+	for _, u := range all.All {
+		var passwords []string
+		for _, p := range t.Rotated.OfUsers[u.Name] {
+			passwords = append(passwords, p.Reveal())
+		}
+		rights := u.Rules()
+		if t.Goal.Kind == fleet.KindSentinel {
+			rights = redis.AsksSentinel()
+		}
+		users = append(users, redis.NewUser(u.Name, passwords, rights))
+	}
+	return users, all.Gone
+}
+
+// byCertificate is the value of fleet.CertificateLogin.
+func (t Target) byCertificate() string {
+	if slices.ContainsFunc(t.Rotated.Users.Roster().Users, func(u fleet.UserSpec) bool { return u.Certificate }) {
+		return "CN"
+	}
+	return "off"
+}
+
+// withUsers writes them into a file, so that a process has them before it listens. Those of somebody else stay.
+func (t Target) withUsers(f *redisconf.File) {
+	if t.Rotated.Users == nil {
+		return
+	}
+	users, written := t.users()
+	for _, u := range users {
+		written = append(written, u.Name)
+	}
+	lines := f.Get("user")
+	f.Remove("user")
+	for _, line := range lines {
+		if len(line) > 0 && !slices.Contains(written, line[0]) {
+			f.Add("user", line...)
+		}
+	}
+	for _, u := range users {
+		f.Add("user", append([]string{u.Name}, u.Rules...)...)
+	}
+	if f.Remove(fleet.CertificateLogin); t.byCertificate() != "off" { // an older engine does not know it
+		f.Add(fleet.CertificateLogin, t.byCertificate())
+	}
+}
+
+type acl interface {
+	SetUsers(ctx context.Context, users []redis.User, gone []string) error
+	Users(ctx context.Context) (map[string]string, error)
+}
+
+// setUsers gives them to an instance that runs, and tells how its engine words them. Whoever calls has the file written.
+func (a *Applier) setUsers(ctx context.Context, t Target, c acl) (made Made, err error) {
+	if t.Rotated.Users == nil {
+		return made, nil
+	}
+	users, gone := t.users()
+	err = a.Effects.Do(ctx, LabelUsers, func(ctx context.Context) error {
+		if err := c.SetUsers(ctx, users, gone); err != nil || t.Goal.Kind == fleet.KindSentinel {
+			return err
+		}
+		live, err := t.Redis.ConfigGet(ctx, fleet.CertificateLogin)
+		if is, known := live[fleet.CertificateLogin]; err != nil || !known || is == t.byCertificate() {
+			return err
+		}
+		return t.Redis.ConfigSet(ctx, fleet.CertificateLogin, t.byCertificate())
+	})
+	if err != nil {
+		return made, err
+	}
+	live, err := c.Users(ctx)
+	return madeOf(users, live), err
+}

@@ -1,0 +1,100 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/agent/observe"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// usersEvery is how often an instance's users are compared, and how soon an engine is asked again that gave no answer.
+const usersEvery = 5 * time.Second
+
+// users is what an agent has found of an instance's users.
+type users struct {
+	fleet.UsersReport
+	// of is what they were last compared with, at compared.
+	of              string
+	compared, asked time.Time
+}
+
+// seeUsers looks for what was changed by hand, and has the engine judge what is proposed.
+func (a *agent) seeUsers(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
+	all := a.passwords[g.GroupID].Users
+	if all == nil || g.Assigned != fleet.Running {
+		delete(a.users, g.ID)
+		return
+	}
+	u, m := a.users[g.ID], s.Facts.Memory
+	if u.Judged != all.Proposal && a.now().Sub(u.asked) >= usersEvery {
+		refused, err := a.judgeUsers(ctx, g, *s, all.Proposed)
+		if err == nil {
+			u.Judged, u.Refused = all.Proposal, refused
+		} else {
+			u.asked = a.now()
+			a.log.WithError(err).Warnf("the users that group %s is to get are not judged yet", g.Group)
+		}
+	}
+	of := fmt.Sprint(m.Passwords, m.PasswordsOf)
+	switch settled := m.Passwords == a.passwords[g.GroupID].Changed && m.PasswordsOf == s.Facts.Unit.Invocation; {
+	case !settled || !all.Roster().Any() || s.Info == nil && s.Sentinel == nil:
+		u.ByHand, u.of = nil, ""
+	case u.of != of || a.now().Sub(u.compared) >= usersEvery:
+		if live, err := a.liveUsers(ctx, g); err == nil { // that it does not answer is the next look's to tell
+			found, mends := apply.Made(m.Users).ByHand(live)
+			u.ByHand, u.of, u.compared = found[:min(len(found), mostDrifted)], of, a.now()
+			s.Facts.Passwords.SetBack = mends && g.OnDrift == fleet.OnDriftRevert
+		}
+	}
+	a.users[g.ID] = u
+}
+
+func (a *agent) liveUsers(ctx context.Context, g fleet.InstanceGoal) (map[string]string, error) {
+	server, sentinel := a.observer.Connections(g.ID)
+	if g.Kind == fleet.KindSentinel {
+		return sentinel.Users(ctx)
+	}
+	return server.Users(ctx)
+}
+
+// judgeUsers asks the engine of the instance's next start, and changes nothing. It says why the node cannot have them.
+func (a *agent) judgeUsers(ctx context.Context, g fleet.InstanceGoal, s observe.Seen, proposed []fleet.UserSpec) (string, error) {
+	if len(proposed) == 0 {
+		return "", nil
+	}
+	if s.Info != nil {
+		a.sameEngine(ctx, g, s.Info.Version) // which looks anew where it is not
+	}
+	e, found := a.applier.Engine(g)
+	switch {
+	case !found:
+		return "", fmt.Errorf("%s is not installed", g.EngineSpec())
+	case s.Info != nil && fleet.Series(s.Info.Version) != fleet.Series(e.Version.String()):
+		return fmt.Sprintf("it runs %s, and only %s is installed to judge them; first: redfleet restart %s", s.Info.Version, e, g.Group), nil
+	}
+	v, err := e.JudgeUsers(ctx, proposed, g.Topology)
+	if err != nil || len(v.Problems) == 0 {
+		return "", err
+	}
+	return v.Problems[0].Message, nil
+}
+
+// usersReport is nil where there is nothing to tell.
+func (a *agent) usersReport(id fleet.InstanceID) *fleet.UsersReport {
+	if u := a.users[id]; u.Judged != 0 || len(u.ByHand) > 0 {
+		return &u.UsersReport
+	}
+	return nil
+}
+
+// tellUsers records that users were set back, and has them compared anew.
+func (a *agent) tellUsers(g fleet.InstanceGoal, why string) {
+	u := a.users[g.ID]
+	a.pub.Tell(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s has its group's users again: %s", g.ID, a.cfg.Node, strings.Join(u.ByHand, "; ")), Why: why})
+	u.of = ""
+	a.users[g.ID] = u
+}

@@ -1,0 +1,35 @@
+package assess
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/health"
+)
+
+// usersDrift: each instance has the users of the spec, as they were made. That it has the group's secret, which names
+// them, is the check credentials.
+func (v *view) usersDrift(f *finding) {
+	if v.rec == nil {
+		return
+	}
+	switch has := v.rec.Roster; {
+	case v.w.ChangesUsers(v.g.Name):
+		f.fail("the users of the last apply are not on each instance yet")
+		return
+	case v.rec.Phase == fleet.PhaseServing && !fleet.SameUsers(has.Users, v.g.Users):
+		f.fail("its users are not those of the spec; redfleet operations --all says why, and redfleet apply tries again")
+	case has.Any():
+		f.seen += "; users alike on " + health.Count(len(live(v.servers))+len(live(v.sentinels)), "instance")
+	}
+	var found []string
+	for _, m := range slices.Concat(live(v.servers), live(v.sentinels)) {
+		if u := m.inst.Users; u != nil && len(u.ByHand) > 0 {
+			found = append(found, "by hand on "+string(m.id)+" on "+m.node+": "+strings.Join(u.ByHand, ", "))
+		}
+	}
+	if len(found) > 0 {
+		f.fail(strings.Join(found, "; "), "(redfleet apply --settings", v.g.Name, "sets users back, ACL DELUSER takes one away)")
+	}
+}

@@ -1,0 +1,149 @@
+package rotation
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// mostGone is how many names of users that were taken away a secret keeps.
+const mostGone = 5 * fleet.MostUsers
+
+// usersKind brings the users of the spec to a group. They are proposed in one version of its secret, which changes no
+// instance, and are the group's in the next, unless the engine of a node has refused them.
+func usersKind() operation.Kind {
+	return operation.Kind{
+		Name: fleet.RequestUsers, Phases: []fleet.RequestPhase{fleet.RequestJudging, fleet.RequestSetting}, Next: nextUsers, Undo: fleet.GroupSpec.WithUsersOf,
+		Words: func(r fleet.Request) string {
+			return "group " + strings.Join(r.Groups, ", ") + " gets the users of the spec"
+		},
+	}
+}
+
+func nextUsers(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+	group := strings.Join(r.Groups, ", ")
+	if !serves(w, group) {
+		return operation.Finish(w, r, true, "group "+group+" does not serve")
+	}
+	for _, other := range operation.Open(w) {
+		if other.Kind == r.Kind && other.ID > r.ID && slices.Equal(other.Groups, r.Groups) {
+			return operation.Finish(w, r, false, "operation "+other.ID+" took over")
+		}
+	}
+	sec, err := o.Secrets.Of(group)
+	if err != nil {
+		return operation.Wait(r, err.Error())
+	}
+	spec := w.Spec.Spec.WithDefaults()
+	want, _ := spec.Group(group)
+	if why := w.CannotHaveUsers(want); why != "" && !operation.Begun(r) {
+		return operation.Finish(w, r, true, why+"; nothing was changed")
+	}
+	if waits := ahead(w, only(group)); waits != "" {
+		return operation.Wait(r, waits)
+	}
+	if waits := awaited(w, r, group); waits != "" {
+		return operation.Wait(r, waits)
+	}
+	sec.Users = sec.Users.Copy()
+	switch r.Phase {
+	case fleet.RequestMade:
+		sec.Version++
+		sec.Users.Proposed, sec.Users.Proposal = want.Users, sec.Version
+		s, due := operation.Advance(w, r, fleet.RequestJudging, "")
+		put(&s, w, sec)
+		return s, due
+	case fleet.RequestJudging:
+		return decide(w, r, sec, o)
+	}
+	return finishUsers(w, r, sec)
+}
+
+// decide makes the proposed users the group's, or drops them.
+func decide(w fleet.World, r fleet.Request, sec fleet.Secret, o operation.Options) (operation.Step, bool) {
+	waits, refused := verdicts(w, sec)
+	if refused == "" && len(waits) > 0 {
+		return operation.Wait(r, "waits until the engine on "+waits[0]+" has judged them")
+	}
+	proposed := sec.Users.Proposed
+	sec.Users.Proposed, sec.Users.Proposal = nil, 0
+	next, err := WithUsers(sec, proposed, w.Spec.Passwords, o.Secrets)
+	if refused == "" && err != nil {
+		refused = err.Error()
+	}
+	if refused != "" {
+		s, due := operation.Finish(w, r, true, refused+"; no server was changed")
+		sec.Version++
+		put(&s, w, sec)
+		s.Events = append(s.Events, operation.Event(w, sec.Group, r, "group "+sec.Group+" keeps the users that it has", refused))
+		return s, due
+	}
+	next.Users.Change = next.Version + 1
+	return change(w, r, fleet.RequestSetting, next)
+}
+
+// verdicts are those of the nodes that have the proposal: the others were named to be left out.
+func verdicts(w fleet.World, sec fleet.Secret) (waits []string, refused string) {
+	if sec.Users.Proposal == 0 {
+		return nil, "Consul has lost what was proposed; apply the spec again"
+	}
+	var why []string
+	away := behind(w, only(sec.Group))
+	judged := func(i instance) bool { return i.seen.Users != nil && i.seen.Users.Judged == sec.Users.Proposal }
+	refuse := nodesWith(w, only(sec.Group), func(i instance) bool {
+		refuses := judged(i) && i.seen.Users.Refused != ""
+		if refuses {
+			why = append(why, i.node+": "+i.seen.Users.Refused)
+		}
+		return refuses
+	})
+	if len(refuse) > 0 {
+		refused = "the users are refused by " + some(refuse) + " (" + slices.Min(why) + ")"
+	}
+	return outside(nodesWith(w, only(sec.Group), func(i instance) bool { return !judged(i) }), away), refused
+}
+
+// WithUsers is a secret with these users. One that it has keeps its passwords; a new one gets that which was given, by
+// fleet.UserPassword, or a generated one.
+func WithUsers(sec fleet.Secret, users []fleet.UserSpec, given map[string]string, secrets operation.Secrets) (_ fleet.Secret, err error) {
+	was := sec.Users.Copy()
+	sec.Users = was.Copy()
+	sec.Users.All = nil
+	for _, spec := range users {
+		var u fleet.User
+		switch had := was.Find(spec.Name); {
+		case spec.Certificate:
+		case had != nil && had.Sealed != "":
+			u = *had
+		case spec.Password.File == "":
+			u.Sealed, err = secrets.Generate(sec)
+		default:
+			if u.Sealed = given[fleet.UserPassword(sec.Group, spec.Name)]; u.Sealed == "" {
+				err = fmt.Errorf("the password of user %s was not sealed with the spec; apply that again", spec.Name)
+			}
+		}
+		if u.UserSpec = spec; err != nil {
+			return sec, err
+		}
+		sec.Users.All = append(sec.Users.All, u)
+	}
+	gone := slices.DeleteFunc(slices.Concat(was.Gone, fleet.UserNames(was.Roster().Users)), func(name string) bool { return sec.Users.Find(name) != nil })
+	sec.Users.Gone = gone[max(0, len(gone)-mostGone):]
+	return secrets.Reseal(sec, sec.Recipient) // the key can have been rotated since one was given
+}
+
+func finishUsers(w fleet.World, r fleet.Request, sec fleet.Secret) (operation.Step, bool) {
+	outcome := "group " + sec.Group + " has no users of applications"
+	if names := fleet.UserNames(sec.Users.Roster().Users); len(names) > 0 {
+		outcome = "each instance of group " + sec.Group + " has the users " + some(names)
+	}
+	if away := behind(w, only(sec.Group)); len(away) > 0 {
+		outcome += "; left out until the agent there reaches Consul: " + strings.Join(away, ", ")
+	}
+	s, due := operation.Finish(w, r, false, "done: "+outcome)
+	s.Events = append(s.Events, operation.Event(w, sec.Group, r, "operation "+r.ID+" is done", outcome))
+	return s, due
+}

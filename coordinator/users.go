@@ -1,0 +1,17 @@
+package coordinator
+
+import (
+	"github.com/redfleet/redfleet/coordinator/operation/rotation"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// withUsers gives the secret of a new group the users of its spec, so that its first server has them.
+func (t *term) withUsers(w fleet.World, sec fleet.Secret) (fleet.Secret, error) {
+	spec := w.Spec.Spec.WithDefaults()
+	g, _ := spec.Group(sec.Group)
+	if len(g.Users) == 0 {
+		return sec, nil
+	}
+	sec.Changed, sec.Users = sec.Version, &fleet.Users{Change: sec.Version}
+	return rotation.WithUsers(sec, g.Users, w.Spec.Passwords, &vault{t: t, w: w})
+}

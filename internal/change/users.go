@@ -1,0 +1,139 @@
+package change
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/secret"
+)
+
+// EndsUser is the reason of a line that apply asks about.
+const EndsUser = "its connections end, and its password is forgotten"
+
+// users notes what becomes of the users of a group that serves, by those that it has. It gives next without that change.
+func (p *Plan) users(w fleet.World, old, next fleet.GroupSpec) fleet.GroupSpec {
+	has := w.Groups[next.Name].Roster
+	lines := userLines(fleet.GroupSpec{Users: has.Users, OwnUsers: old.OwnUsers}, next)
+	due := len(lines) > 0 || w.ChangesUsers(next.Name) || has.Any() && slices.Contains(p.Again, next.Name)
+	if why := w.CannotHaveUsers(next); due && why != "" {
+		p.refuse(next.Name, why)
+		return next.WithUsersOf(old)
+	}
+	if due {
+		p.Users = append(p.Users, next.Name)
+	}
+	switch restated := userLines(old, next); {
+	case len(lines) > 0:
+	case due:
+		lines = []Line{{Key: "user", From: "as they are", To: "as the spec says", Reason: "they are brought to each instance once more"}}
+	default:
+		for _, l := range restated {
+			l.Reason = "only the spec changes: the group runs so"
+			lines = append(lines, l)
+		}
+	}
+	for _, l := range lines {
+		l.Group, l.Nodes, l.Effect = next.Name, nodesOf(next), Live
+		p.policies, p.Restated = append(p.policies, l), true
+	}
+	return next.WithUsersOf(old)
+}
+
+// userLines has one line for a user that comes or goes, and one for each key that changes of another.
+func userLines(old, next fleet.GroupSpec) (lines []Line) {
+	const live = "ACL SETUSER on each instance or on none, and written down"
+	was := map[string]fleet.UserSpec{}
+	for _, u := range old.Users {
+		was[u.Name] = u
+	}
+	for _, u := range next.Users {
+		before, had := was[u.Name]
+		if delete(was, u.Name); !had {
+			lines = append(lines, Line{Key: "user." + u.Name, To: strings.Join(u.Rules(), " "), Reason: live})
+			continue
+		}
+		for _, l := range Diff(fleet.GroupSpec{Users: []fleet.UserSpec{before}}, fleet.GroupSpec{Users: []fleet.UserSpec{u}}) {
+			l.Reason = live
+			lines = append(lines, l)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(was)) {
+		lines = append(lines, Line{Key: "user." + name, From: strings.Join(was[name].Rules(), " "), Reason: EndsUser})
+	}
+	for _, l := range Diff(fleet.GroupSpec{OwnUsers: old.OwnUsers}, fleet.GroupSpec{OwnUsers: next.OwnUsers}) {
+		l.Reason = live
+		lines = append(lines, l)
+	}
+	return lines
+}
+
+// UserLines are the changes of a group's users, or of all where none is named.
+func (p Plan) UserLines(group string) (lines []Line) {
+	for _, l := range p.policies {
+		if (group == "" || l.Group == group) && (strings.HasPrefix(l.Key, "user") || l.Key == "own_users") {
+			lines = append(lines, l)
+		}
+	}
+	return lines
+}
+
+// byName has the users in the tree of a group under their names: their order says nothing.
+func byName(tree map[string]any) {
+	list, _ := tree["users"].([]any)
+	delete(tree, "users")
+	for _, one := range list {
+		u, _ := one.(map[string]any)
+		tree[fmt.Sprint("user.", u["name"])] = u
+		delete(u, "name")
+	}
+}
+
+// SealUsers gives a record the passwords of the users that are new and name a file, and keeps none of any other. It
+// refuses a file that holds another password than its user has. inUse reads the secret of a group that serves.
+func (p Plan) SealUsers(rec *fleet.SpecRecord, w fleet.World, key Key, inUse func(group string) (fleet.Secret, error)) error {
+	maps.DeleteFunc(rec.Passwords, func(of, _ string) bool { return strings.Contains(of, fleet.UserPassword("", "")) })
+	for _, g := range rec.Spec.Groups {
+		fromFiles := slices.DeleteFunc(slices.Clone(g.Users), func(u fleet.UserSpec) bool { return u.Password.File == "" })
+		var sec fleet.Secret
+		var err error
+		if len(fromFiles) > 0 && w.Groups[g.Name].Phase == fleet.PhaseServing {
+			if sec, err = inUse(g.Name); err != nil {
+				return err
+			}
+		}
+		for _, u := range fromFiles {
+			sealed, err := sealUser(u, sec, key, p.Files)
+			if err != nil {
+				return fmt.Errorf("nothing was changed: the password of user %q of group %q: %w", u.Name, g.Name, err)
+			}
+			if sealed != "" {
+				rec.Passwords[fleet.UserPassword(g.Name, u.Name)] = sealed
+			}
+		}
+	}
+	return nil
+}
+
+// sealUser gives nothing for one that has the password of its file.
+func sealUser(u fleet.UserSpec, sec fleet.Secret, key Key, files secret.Files) (string, error) {
+	k, err := key()
+	if err != nil {
+		return "", err
+	}
+	password, err := files.Password(u.Password.File)
+	if err != nil {
+		return "", err
+	}
+	its, has := sec.OfUser(u.Name)
+	if !has {
+		return secret.Seal(k.Recipient(), password)
+	}
+	is, err := k.Open(its.Sealed, its.Recipient)
+	if err == nil && !is.Equal(password) {
+		err = fmt.Errorf("%s holds another one than is in use; redfleet credentials rotate %s --user %s --password-file %[1]s changes it", u.Password.File, sec.Group, u.Name)
+	}
+	return "", err
+}

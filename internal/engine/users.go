@@ -1,0 +1,71 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// JudgeUsers lets the engine say what it makes of a group's users. The paths of the verdict begin with "user[n]". An
+// error means that it could not be asked.
+func (e Engine) JudgeUsers(ctx context.Context, users []fleet.UserSpec, topology fleet.Topology) (v Verdict, err error) {
+	if !fleet.HasUsers(e.Version.String()) {
+		v.Problems = []fleet.Problem{{Path: "user[0]", Message: e.String() + " cannot keep an application from commanding a sentinel, " +
+			"nor a key for reading alone; users need Redis 7.0 or Valkey"}}
+		return v, nil
+	}
+	err = e.try(ctx, nil, func(ctx context.Context, client *redis.Client) error {
+		known, err := client.ConfigGet(ctx, fleet.CertificateLogin).Result()
+		for i, u := range users {
+			at := fmt.Sprintf("user[%d]", i)
+			if u.Certificate && len(known) == 0 {
+				v.Problems = append(v.Problems, fleet.Problem{Path: at + ".certificate", Message: e.String() +
+					" logs nobody in by a certificate; that needs Redis 8.6 or Valkey 9.0, built with TLS; give the user a password"})
+			}
+			err = errors.Join(err, e.judgeUser(ctx, client, at, u, topology, &v))
+		}
+		return err
+	})
+	if err != nil {
+		return Verdict{}, fmt.Errorf("%s could not be asked about these users: %w", e, err)
+	}
+	return v, nil
+}
+
+// judgeUser gives the rules one after the other, so that each that is refused is named.
+func (e Engine) judgeUser(ctx context.Context, client *redis.Client, at string, u fleet.UserSpec, topology fleet.Topology, v *Verdict) error {
+	for _, list := range []struct {
+		key   string
+		rules []string
+	}{{"keys", u.Keys}, {"channels", u.Channels}, {"commands", u.Commands}} {
+		for n, entry := range list.rules {
+			for _, rule := range strings.Fields(entry) {
+				var refused redis.Error
+				if err := client.Do(ctx, "ACL", "SETUSER", u.Name, rule).Err(); errors.As(err, &refused) {
+					why := strings.TrimPrefix(refused.Error(), "ERR Error in ACL SETUSER modifier '"+rule+"': ")
+					v.Problems = append(v.Problems, fleet.Problem{Path: fmt.Sprintf("%s.%s[%d]", at, list.key, n), Message: fmt.Sprintf("%s refuses %q: %s", e, rule, why)})
+				} else if err != nil {
+					return err
+				}
+			}
+		}
+	}
+	may := func(args ...any) bool {
+		return client.Do(ctx, append([]any{"ACL", "DRYRUN", u.Name}, args...)...).Val() == "OK"
+	}
+	warn := func(text string) {
+		v.Warnings = append(v.Warnings, fleet.Problem{Path: at + ".commands", Message: fmt.Sprintf("user %q %s", u.Name, text)})
+	}
+	if may("CONFIG", "GET", "requirepass") || may("CONFIG", "SET", "requirepass", "x") || may("ACL", "SETUSER", u.Name) {
+		warn(`may run CONFIG or ACL SETUSER, by which it gets each right; end its commands with "-@admin"`)
+	}
+	if topology == fleet.Cluster && !may("CLUSTER", "SLOTS") && !may("CLUSTER", "SHARDS") && !may("CLUSTER", "NODES") {
+		warn(`may not ask where the slots are, which a client of a cluster does first; add "+cluster|slots", "+cluster|shards" and "+cluster|nodes"`)
+	}
+	return nil
+}
