@@ -7,6 +7,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/pki"
 	"github.com/redfleet/redfleet/internal/records"
 	"github.com/redfleet/redfleet/internal/secret"
 )
@@ -85,6 +86,9 @@ func (v *vault) Reseal(s fleet.Secret, recipient string) (fleet.Secret, error) {
 	if err := errors.Join(append(errs[:], err)...); err != nil {
 		return s, fmt.Errorf("the password of group %s: %w", s.Group, err)
 	}
+	if s.TLS, err = pki.Reseal(v.t.key.For(recipient), s.TLS); err != nil {
+		return s, fmt.Errorf("the certificates of group %s: %w", s.Group, err)
+	}
 	s.Recipient = recipient
 	return s, nil
 }
@@ -93,6 +97,11 @@ func (v *vault) Reseal(s fleet.Secret, recipient string) (fleet.Secret, error) {
 func (t *term) addSecrets(w fleet.World, step operation.Step, add func(key string, record any) error) error {
 	for _, s := range step.Secrets {
 		if err := add(t.keys.Secret(s.Group), s); err != nil {
+			return err
+		}
+	}
+	if step.Authority != nil {
+		if err := add(t.keys.Authority(), step.Authority); err != nil {
 			return err
 		}
 	}

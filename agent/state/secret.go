@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/pki"
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
@@ -15,6 +16,8 @@ type Passwords struct {
 	Shown, Other secret.Password
 	// OfUsers are the valid ones of each user that has any.
 	OfUsers map[string][]secret.Password
+	// Issuer is nil in a group that has never had TLS.
+	Issuer *pki.Issuer
 }
 
 // Passwords opens the group's sealed secret on disk, so that a start needs no Consul (promise
@@ -40,6 +43,9 @@ func OpenSecret(key secret.Key, sec fleet.Secret) (p Passwords, err error) {
 	}
 	if err != nil {
 		return Passwords{}, fmt.Errorf("the password of group %s: %w", sec.Group, err)
+	}
+	if p.Issuer, err = pki.Open(key, sec); err != nil {
+		return Passwords{}, err
 	}
 	return p, nil
 }

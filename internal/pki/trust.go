@@ -1,0 +1,141 @@
+package pki
+
+import (
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Trust is what anybody may know of a group's certificates. It needs no key.
+type Trust struct {
+	group  string
+	record *fleet.Certificates
+	// issuers are the trusted ones, the one that signs first. chain leads from that one to the fleet's CA, which ca is.
+	issuers, chain []*x509.Certificate
+	ca             *x509.Certificate
+	clients        []*x509.Certificate
+}
+
+// Read takes it from a group's secret.
+func Read(sec fleet.Secret) (*Trust, error) {
+	if sec.TLS == nil {
+		return nil, errors.New(fleet.NoCertificates(sec.Group))
+	}
+	var damaged error
+	parse := func(text string) []*x509.Certificate {
+		found, err := Parse(text)
+		damaged = errors.Join(damaged, err)
+		return found
+	}
+	t := &Trust{group: sec.Group, record: sec.TLS, issuers: parse(sec.TLS.Issuer.Own), chain: parse(sec.TLS.Issuer.Crossed)}
+	for _, i := range sec.TLS.Issuers() {
+		if i != &sec.TLS.Issuer {
+			t.issuers = append(t.issuers, parse(i.Own)...)
+		}
+	}
+	for _, c := range sec.TLS.Clients {
+		if c.Revoked.IsZero() {
+			t.clients = append(t.clients, parse(c.PEM)...)
+		}
+	}
+	above := parse(sec.TLS.Authority.Chain)
+	if damaged != nil {
+		return nil, fmt.Errorf("the certificates in the secret of group %s: %w", sec.Group, damaged)
+	}
+	t.ca = above[0]
+	t.chain = append(t.chain, slices.DeleteFunc(above, selfSigned)...)
+	return t, nil
+}
+
+func selfSigned(c *x509.Certificate) bool { return slices.Equal(c.RawSubject, c.RawIssuer) }
+
+// Issuers are the group's own CAs: who trusts only these takes no server of another group.
+func (t *Trust) Issuers() []*x509.Certificate { return t.issuers }
+
+// anchors are all that the group's instances trust.
+func (t *Trust) anchors() []*x509.Certificate { return slices.Concat(t.issuers, t.clients) }
+
+// Summary is for the group's record.
+func (t *Trust) Summary() *fleet.Certified {
+	s := &fleet.Certified{CertificatesSpec: t.record.CertificatesSpec, Authority: Fingerprint(t.ca), Ends: ends(t.chain),
+		Changed: t.record.Changed, TwoIssuers: len(t.issuers) > 1}
+	for _, c := range t.record.Clients {
+		if c.Revoked.IsZero() && c.Ends.After(s.Clients[c.Name]) {
+			if s.Clients == nil {
+				s.Clients = map[string]time.Time{}
+			}
+			s.Clients[c.Name] = c.Ends
+		}
+	}
+	return s
+}
+
+// Reason is why a certificate is refused, as a word for programs.
+type Reason string
+
+// The reasons.
+const (
+	Revoked    Reason = "revoked"
+	Ended      Reason = "ended"
+	NotYet     Reason = "not-yet-valid"
+	OtherGroup Reason = "other-group"
+	OtherFleet Reason = "other-fleet"
+	Unknown    Reason = "unknown"
+	WrongUse   Reason = "wrong-use"
+)
+
+// Refusal is why a group does not take a certificate.
+type Refusal struct {
+	Reason Reason
+	// Says goes on from "the certificate".
+	Says string
+}
+
+// Error is a sentence.
+func (r *Refusal) Error() string { return "the certificate " + r.Says }
+
+func refuse(why Reason, format string, a ...any) *Refusal {
+	return &Refusal{Reason: why, Says: fmt.Sprintf(format, a...)}
+}
+
+// Judge says why the group's instances refuse a certificate for this use; nil where they take it.
+// What a certificate says of itself only chooses the words of a refusal.
+func (t *Trust) Judge(c *x509.Certificate, use x509.ExtKeyUsage, now time.Time) *Refusal {
+	issuer := slices.IndexFunc(t.issuers, func(i *x509.Certificate) bool { return c.CheckSignatureFrom(i) == nil })
+	switch {
+	case issuer < 0 && !slices.ContainsFunc(t.clients, c.Equal):
+		return t.stranger(c, now)
+	case now.After(c.NotAfter):
+		return refuse(Ended, "has ended, at %s", stamp(c.NotAfter))
+	case now.Before(c.NotBefore):
+		return refuse(NotYet, "is valid only from %s; are the clocks right?", stamp(c.NotBefore))
+	case issuer >= 0 && now.After(t.issuers[issuer].NotAfter):
+		return refuse(Ended, "has ended with its issuer, at %s", stamp(t.issuers[issuer].NotAfter))
+	case !slices.Contains(c.ExtKeyUsage, use):
+		return refuse(WrongUse, "is of this group, and not for this end of a connection")
+	}
+	return nil
+}
+
+func (t *Trust) stranger(c *x509.Certificate, now time.Time) *Refusal {
+	listed := slices.IndexFunc(t.record.Clients, func(client fleet.ClientCertificate) bool { return client.ID == Fingerprint(c) })
+	switch of, group := owner(c); {
+	case listed >= 0:
+		return refuse(Revoked, "was revoked at %s", stamp(t.record.Clients[listed].Revoked))
+	case of == "":
+		return refuse(Unknown, "was not made by redfleet: its issuer is %.100q", c.Issuer)
+	case of != t.record.Authority.Fleet:
+		return refuse(OtherFleet, "is of another fleet: of %.80q, and this is %q", of, t.record.Authority.Fleet)
+	case group != t.group:
+		return refuse(OtherGroup, "is of another group: of %.80q, and this is %q", group, t.group)
+	case now.After(c.NotAfter): // the list forgets those
+		return refuse(Ended, "has ended, at %s", stamp(c.NotAfter))
+	case selfSigned(c):
+		return refuse(Unknown, "is not among those that were issued for the clients of group %s", t.group)
+	}
+	return refuse(Revoked, "was revoked with its issuer: group %s has another one", t.group)
+}
