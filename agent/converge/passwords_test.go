@@ -1,6 +1,7 @@
 package converge
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -58,6 +59,18 @@ func TestWhoGetsPasswords(t *testing.T) {
 		}
 		if has := HasPasswords(&w.g, w.in); step != c.step || has != c.has {
 			t.Errorf("%s: step %q, has them: %v", name, step, has)
+		}
+	}
+}
+
+func TestUsersAreSetBack(t *testing.T) {
+	t.Parallel()
+	g := fleet.InstanceGoal{Kind: fleet.KindRedis, Assigned: fleet.Running}
+	in := Instance{Unit: fleet.UnitStatus{State: fleet.UnitActive, Invocation: "i1"}, Redis: &Redis{}, Memory: Memory{Passwords: 3, PasswordsOf: "i1"}}
+	for _, p := range []Passwords{{Changed: 3, SetBack: true}, {Changed: 4}} {
+		in.Passwords = p
+		if steps := passwords(&g, in, nil); len(steps) != 1 || steps[0].Again != p.SetBack || strings.Contains(steps[0].Reason, "by hand") != p.SetBack {
+			t.Errorf("%+v: %+v", p, steps)
 		}
 	}
 }

@@ -1,0 +1,41 @@
+package assess_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+func TestVerdictsOnUsers(t *testing.T) {
+	other := func(w fleet.World) { w.Spec.Spec.Groups[0].Users = nil }
+	for want, edit := range map[string]func(fleet.World){
+		"serving true none; users alike on 6 instances":     func(fleet.World) {},
+		"serving false its users are not those of the spec": other,
+		"verifying true none; users alike": func(w fleet.World) {
+			other(w)
+			assesstest.EditGroup(w, func(g *fleet.Group) { g.Phase = fleet.PhaseVerifying })
+		},
+		"serving false the users of the last apply are not on each instance yet.": func(w fleet.World) {
+			w.Requests["r"] = fleet.Request{Kind: fleet.RequestUsers, Groups: []string{"main"}, Phase: fleet.RequestSetting}
+		},
+		"serving false by hand on redis-main-6379 on n2: one, two (redfleet apply --settings main": func(w fleet.World) {
+			assesstest.Redis(w, "n1").Users = &fleet.UsersReport{Judged: 2}
+			assesstest.Redis(w, "n2").Users = &fleet.UsersReport{ByHand: []string{"one", "two"}}
+		},
+	} {
+		w, users := assesstest.Healthy(fleet.Sentinel, 3), []fleet.UserSpec{{Name: "shop"}}
+		w.Spec.Spec.Groups[0].Users, w.Requests = users, map[string]fleet.Request{}
+		assesstest.EditGroup(w, func(g *fleet.Group) { g.Roster.Users = users })
+		edit(w)
+		a := assess.Group(w, "main")
+		c := a.Checks[slices.IndexFunc(a.Checks, func(c fleet.Check) bool { return c.Name == assess.CheckDrift })]
+		if got := fmt.Sprintf("%s %v %s.", a.State, c.OK, c.Seen); !strings.HasPrefix(got, want) || !slices.Equal(a.Users, []string{"shop"}) {
+			t.Errorf("%s, users %v\nwant %s", got, a.Users, want)
+		}
+	}
+}

@@ -1,0 +1,129 @@
+package rotation_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// withUsers is a town whose engines judge each proposal at once, and refuse it on the nodes of the map.
+func withUsers(t *testing.T) (*town, map[string]string) {
+	to, refuses := newTown(t), map[string]string{}
+	to.edit = func(r *fleet.Report) {
+		r.KnowsUsers = true
+		for i := range r.Instances {
+			if why := refuses[r.Node]; why != "silent" {
+				r.Instances[i].Users = &fleet.UsersReport{Judged: to.has[r.Node].Users.Copy().Proposal, Refused: why}
+			}
+		}
+	}
+	to.report()
+	return to, refuses
+}
+
+func (to *town) apply(without []string, users ...fleet.UserSpec) string {
+	to.W.Spec.Spec.Groups[0].Users, to.W.Spec.Spec.Groups[0].OwnUsers = users, new(false)
+	return to.ask(fleet.RequestUsers, fleet.Rotation{Without: without})
+}
+
+func user(name string) fleet.UserSpec { return fleet.UserSpec{Name: name, Commands: []string{"+get"}} }
+
+// hasUsers compares the names in the secret and in the record, and those that are to go.
+func (to *town) hasUsers(names, gone []string) *fleet.Users {
+	to.t.Helper()
+	u := to.secrets["main"].Users.Copy()
+	if !slices.Equal(fleet.UserNames(u.Roster().Users), names) || !slices.Equal(fleet.UserNames(to.W.Groups["main"].Roster.Users), names) || !slices.Equal(u.Gone, gone) {
+		to.t.Fatalf("the secret has %+v and the record %+v, want %v without %v", u, to.W.Groups["main"].Roster, names, gone)
+	}
+	return u
+}
+
+func TestUsersComeAndGo(t *testing.T) {
+	to, _ := withUsers(t)
+	filed, certified := user("filed"), user("certified")
+	filed.Password.File, certified.Certificate = "/f", true
+	to.rest(to.apply(nil, filed), fleet.RequestDone, "was not sealed with the spec; apply that again; no server was changed")
+	to.W.Spec.Passwords = map[string]string{"main/filed": "given@k1"}
+	to.rest(to.apply(nil, user("a"), filed, certified), fleet.RequestDone, "has the users a, filed, certified")
+	first := to.hasUsers([]string{"a", "filed", "certified"}, nil)
+	if first.All[0].Sealed == "" || first.All[1].Sealed != "given@k1" || first.All[2].Sealed != "" || first.Change != to.secrets["main"].Changed || first.Proposal != 0 {
+		t.Fatalf("%+v", first)
+	}
+	to.rest(to.apply(nil, user("a")), fleet.RequestDone, "has the users a")
+	if u := to.hasUsers([]string{"a"}, []string{"filed", "certified"}); u.All[0].Sealed != first.All[0].Sealed {
+		t.Errorf("a user that stays got the password %s", u.All[0].Sealed)
+	}
+	to.rest(to.apply(nil, user("filed")), fleet.RequestDone, "has the users filed")
+	to.hasUsers([]string{"filed"}, []string{"certified", "a"})
+	to.rest(to.apply(nil), fleet.RequestDone, "has no users of applications")
+}
+
+func TestUsersAreOnAllOrNone(t *testing.T) {
+	to, refuses := withUsers(t)
+	refuses["n3"] = "silent"
+	id := to.apply(nil, user("a"))
+	to.rest(id, fleet.RequestJudging, "waits until the engine on n3 has judged them")
+	refuses["n2"] = "no such command"
+	if r := to.rest(id, fleet.RequestDone, "refused by n2 (n2: no such command); no server was changed"); !r.Refused || to.secrets["main"].Changed != 0 {
+		t.Errorf("refused: %v; the secret: %+v", r.Refused, to.secrets["main"])
+	}
+	to.hasUsers(nil, nil)
+
+	clear(refuses)
+	id = to.apply(nil, user("a"))
+	to.step()
+	to.stuck["n2"] = true
+	to.rest(id, fleet.RequestSetting, "waits for n2")
+	to.stuck["n2"] = false
+	to.rest(id, fleet.RequestDone, "has the users a")
+}
+
+func TestUsersWaitForANodeThatIsAway(t *testing.T) {
+	to, _ := withUsers(t)
+	to.Dead["n3"] = true
+	to.rest(to.apply([]string{"n3"}, user("a")), fleet.RequestDone, "left out until the agent there reaches Consul: n3")
+	waiting := to.apply(nil, user("b"))
+	to.rest(waiting, fleet.RequestMade, "apply the spec with --without n3")
+	to.hasUsers([]string{"a"}, nil)
+	to.rest(to.apply([]string{"n3"}, user("b")), fleet.RequestDone, "reaches Consul: n3")
+	to.rest(waiting, fleet.RequestDone, "took over")
+}
+
+func TestUsersNeedNewAgents(t *testing.T) {
+	to := newTown(t)
+	to.rest(to.apply(nil, user("a")), fleet.RequestDone, "that on n1, n2, n3 is of an older release: upgrade it first; nothing was changed")
+}
+
+func TestAUserIsRotatedAlone(t *testing.T) {
+	to, _ := withUsers(t)
+	to.rest(to.apply(nil, user("a"), user("b")), fleet.RequestDone, "a, b")
+	old := to.secrets["main"].Users.All[0].Sealed
+	ask := func(how fleet.Rotation) string { return to.ask(how.Kind(), how) }
+	has := func(shown, former string) {
+		t.Helper()
+		s := to.secrets["main"]
+		if a := s.Users.Find("a"); a.Sealed != shown || a.Former != former || s.Sealed != "old@k1" || s.Second() != "" || (former != "") != slices.Contains(to.W.Groups["main"].Roster.Rotating, "a") {
+			t.Fatalf("%+v in %+v", a, s)
+		}
+	}
+	hour := fleet.Duration(time.Hour)
+	to.rest(ask(fleet.Rotation{User: "c", Sealed: "x@k1"}), fleet.RequestDone, "has no user c with a password; nothing was changed")
+	first := ask(fleet.Rotation{User: "a", Sealed: "new@k1", Grace: hour})
+	to.rest(first, fleet.RequestGrace, "UTC")
+	to.rest(ask(fleet.Rotation{User: "b", Sealed: "other@k1"}), fleet.RequestDone, "user b of group main has one password; no login has failed since")
+	to.rest(first, fleet.RequestGrace, "UTC")
+	has("new@k1", old)
+	back := ask(fleet.Rotation{User: "a", Back: true, Grace: hour})
+	to.rest(back, fleet.RequestGrace, "UTC")
+	has(old, "new@k1")
+
+	clear(to.W.Requests) // as after a recovery
+	to.step()
+	if r := to.rest("r0", fleet.RequestGrace, "UTC"); r.Kind != fleet.RequestRotateUser || r.Rotation.User != "a" || !r.Rotation.Back {
+		t.Fatalf("%+v", r)
+	}
+	to.rest(to.apply(nil, user("b")), fleet.RequestDone, "has the users b")
+	to.rest("r0", fleet.RequestDone, "user a of group main has no password any more")
+}

@@ -1,0 +1,244 @@
+//go:build long
+
+package users
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/e2e/fleettest"
+	"github.com/redfleet/redfleet/internal/devconsul"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/proxy"
+	"github.com/redfleet/redfleet/internal/specfile"
+)
+
+const patience = time.Minute
+
+// site is a fleet with the group main, and its operator.
+type site struct {
+	*fleettest.Fleet
+	t       *testing.T
+	program string
+	standIn *devconsul.Server
+	agents  map[int]*fleettest.Daemon
+	// engine, group and users are what the spec says, as TOML.
+	engine, group string
+	users         map[string]string
+}
+
+// newSite has four nodes, with these engines beside Debian's.
+func newSite(t *testing.T, nets *fleettest.Nets, engines ...string) *site {
+	standIn, address := fleettest.StandIn(t)
+	s := &site{Fleet: fleettest.New(t, nets, address), t: t, standIn: standIn, program: filepath.Join(t.TempDir(), "redfleet"), agents: map[int]*fleettest.Daemon{}, engine: `"redis"`}
+	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", s.program, "github.com/redfleet/redfleet/cmd/redfleet").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	s.ForgetGap = time.Second
+	s.StartCoordinator(1, nil)
+	for i := 1; i <= 4; i++ {
+		for _, name := range engines {
+			s.PutEngine(i, name)
+		}
+		s.agents[i] = s.StartAgent(i, nil)
+	}
+	return s
+}
+
+// inSpec is an engine of .ci/engines as a spec names it.
+func inSpec(engine string) string {
+	name, version, _ := strings.Cut(engine, "-")
+	return fmt.Sprintf("{ name = %q, version = %q }", name, version)
+}
+
+// try types a command, and gives what it printed, on stderr too where it failed.
+func (s *site) try(args ...string) (string, error) {
+	cmd := exec.CommandContext(s.t.Context(), s.program, append(args, "--fleet", s.Name, "--consul", s.Consul)...)
+	var said strings.Builder
+	cmd.Env, cmd.Stderr = append(os.Environ(), "REDFLEET_KEY_FILE="+s.KeyFile()), &said
+	out, err := cmd.Output()
+	if err != nil {
+		return string(out) + said.String(), err
+	}
+	return strings.TrimSpace(string(out)), nil
+}
+
+func (s *site) run(args ...string) string {
+	s.t.Helper()
+	out, err := s.try(args...)
+	if err != nil {
+		s.t.Fatalf("redfleet %s: %v\n%s", strings.Join(args, " "), err, out)
+	}
+	return out
+}
+
+// fails wants a command to fail with these words.
+func (s *site) fails(words string, args ...string) {
+	s.t.Helper()
+	if out, err := s.try(args...); err == nil || !strings.Contains(strings.Join(strings.Fields(out), " "), words) {
+		s.t.Fatalf("redfleet %s: %v; want it to fail with %q:\n%s", strings.Join(args, " "), err, words, out)
+	}
+}
+
+func (s *site) file(name, text string) string {
+	s.t.Helper()
+	path := filepath.Join(s.Dir, name)
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		s.t.Fatal(err)
+	}
+	return path
+}
+
+func (s *site) spec() string {
+	text := fmt.Sprintf("[fleet]\nname = %q\n[[group]]\nname = \"main\"\nengine = %s\n%s\n", s.Name, s.engine, s.group)
+	for _, name := range slices.Sorted(maps.Keys(s.users)) {
+		text += fmt.Sprintf("[[group.user]]\nname = %q\n%s\n", name, s.users[name])
+	}
+	return s.file("spec.toml", text)
+}
+
+// apply wants nothing to be left to do afterwards.
+func (s *site) apply(more ...string) {
+	s.t.Helper()
+	s.run(append([]string{"apply", s.spec(), "--yes", "--soak", "1s", "--wait", "--timeout", "3m"}, more...)...)
+	s.run("plan", s.spec(), "--detailed-exitcode")
+}
+
+type login struct{ user, password string }
+
+func (s *site) login(user string) login {
+	return login{user, s.run("credentials", "show", "main", "--user", user)}
+}
+
+func (s *site) root() login { return login{"default", s.Password()} }
+
+// ask gives an instance's own answer, or its error.
+func (s *site) ask(at fleet.Addr, as login, command ...any) string {
+	c := goredis.NewClient(&goredis.Options{Addr: at.String(), Username: as.user, Password: as.password, Protocol: 2, MaxRetries: -1, DialerRetries: 1, DisableIdentity: true})
+	defer c.Close()
+	answer, err := c.Do(s.t.Context(), command...).Result()
+	if err != nil {
+		return err.Error()
+	}
+	return fmt.Sprint(answer)
+}
+
+// says wants some instances to have a text in their answer.
+func (s *site) says(on []fleet.Addr, as login, text string, command ...any) {
+	s.t.Helper()
+	for _, at := range on {
+		if answer := s.ask(at, as, command...); !strings.Contains(answer, text) {
+			s.t.Fatalf("%s answers %v of %s without %q: %s", at, command, as.user, text, answer)
+		}
+	}
+}
+
+// instances are those of a kind that are to run.
+func (s *site) instances(kind fleet.Kind) (all []fleet.Addr) {
+	s.t.Helper()
+	w, err := s.World(s.t.Context())
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	for _, node := range slices.Sorted(maps.Keys(w.Goals)) {
+		for _, g := range w.Goals[node].Instances {
+			if g.Kind == kind && g.Assigned == fleet.Running {
+				all = append(all, g.Addr)
+			}
+		}
+	}
+	return all
+}
+
+func (s *site) servers() []fleet.Addr   { return s.instances(fleet.KindRedis) }
+func (s *site) sentinels() []fleet.Addr { return s.instances(fleet.KindSentinel) }
+
+// alike asks the instances themselves: all of a kind have the same users word for word, these are the spec's, and each
+// takes its password.
+func (s *site) alike(step string) {
+	s.t.Helper()
+	s.WaitServing(patience)
+	for _, all := range [][]fleet.Addr{s.servers(), s.sentinels()} {
+		for _, at := range all {
+			if first, list := s.ask(all[0], s.root(), "ACL", "LIST"), s.ask(at, s.root(), "ACL", "LIST"); inOrder(first) != inOrder(list) {
+				s.t.Fatalf("after %s %s has\n%s\nand %s has\n%s", step, all[0], first, at, list)
+			}
+			names := slices.DeleteFunc(strings.Fields(strings.Trim(s.ask(at, s.root(), "ACL", "USERS"), "[]")), func(name string) bool {
+				return name == "default" || strings.HasPrefix(name, fleet.OwnPrefix)
+			})
+			if want := slices.Sorted(maps.Keys(s.users)); !slices.Equal(names, want) {
+				s.t.Fatalf("after %s %s has the users %v, want %v", step, at, names, want)
+			}
+		}
+	}
+	all := slices.Concat(s.servers(), s.sentinels())
+	for name := range s.users {
+		s.says(all, s.login(name), "PONG", "PING")
+	}
+	s.t.Logf("users step=%s users=%d instances=%d same=true", step, len(s.users), len(all))
+}
+
+// inOrder leaves out what differs between a user from a file and one from a command: the order of its words, and a
+// flag that is the usual one.
+func inOrder(list string) string {
+	var users []string
+	for user := range strings.SplitSeq(strings.Trim(list, "[]"), "user ") {
+		words := slices.DeleteFunc(strings.Fields(user), func(word string) bool { return word == "sanitize-payload" })
+		users = append(users, strings.Join(slices.Sorted(slices.Values(words)), " "))
+	}
+	return strings.Join(users, "\n")
+}
+
+func (s *site) until(what string, ok func() bool) {
+	s.t.Helper()
+	for deadline := time.Now().Add(patience); !ok(); time.Sleep(50 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			s.t.Fatalf("not within %s: %s", patience, what)
+		}
+	}
+}
+
+// node is the number of the node with an address.
+func (s *site) node(at fleet.Addr) int {
+	return 1 + slices.Index([]string{s.Host(1), s.Host(2), s.Host(3), s.Host(4)}, at.Host)
+}
+
+func (s *site) kill(kind fleet.Kind, at fleet.Addr) {
+	s.t.Helper()
+	if err := s.Units(s.node(at)).Kill(s.t.Context(), fleet.NewInstanceID(kind, "main", at.Port)); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// recover has Consul lose all records, and makes them anew from what the agents keep.
+func (s *site) recover() {
+	s.t.Helper()
+	s.standIn.LoseAll()
+	s.until("the agents offer what they keep", func() bool { _, err := s.try("recover", "--yes"); return err == nil })
+}
+
+// proxy runs one, which is given the group's password since no client of it has that.
+func (s *site) proxy() fleet.Addr {
+	c := specfile.ProxyConfig{Fleet: s.Name, Name: "p1", Address: s.Host(9), StateDir: s.t.TempDir(), Consul: specfile.ConsulConfig{Address: s.Consul},
+		Notice: fleet.Duration(time.Millisecond), Group: map[string]specfile.ProxyGroupConfig{"main": {PasswordFile: s.file("main.pass", s.Password())}}}.WithDefaults()
+	ctx, cancel := context.WithCancel(s.t.Context())
+	ended := make(chan error, 1)
+	go func() {
+		_, err := proxy.Run(ctx, proxy.Options{Config: c, Log: s.Logger("proxy")})
+		ended <- err
+	}()
+	s.t.Cleanup(func() { cancel(); <-ended })
+	at := fleet.Addr{Host: c.Address, Port: fleet.DefaultPort + fleet.ProxyOffset}
+	s.until("the proxy listens", func() bool { return !strings.Contains(s.ask(at, login{}, "PING"), "refused") })
+	return at
+}
