@@ -101,9 +101,7 @@ func (a *agent) fetchSecret(ctx context.Context, g fleet.InstanceGoal) (none sta
 
 // rotated is what a step has to know beside the group's password.
 func (a *agent) rotated(g fleet.InstanceGoal) apply.Rotated {
-	r := apply.RotatedBy(a.passwords[g.GroupID].Passwords)
-	r.Network = redis.Network{Dialer: a.outside.Network}
-	return r
+	return apply.RotatedBy(a.passwords[g.GroupID].Passwords)
 }
 
 // seePasswords adds to a look what a rotation goes by.

@@ -35,8 +35,6 @@ type Rotated struct {
 	// Users are the secret's, and OfUsers their valid passwords.
 	Users   *fleet.Users
 	OfUsers map[string][]secret.Password
-	// Network is the way to an instance that does not take the group's password yet.
-	Network redis.Network
 }
 
 // valid are the passwords that the instance is to accept.
@@ -150,7 +148,7 @@ func login[C client](ctx context.Context, dial func(fleet.Addr, string) C, t Tar
 }
 
 func (a *Applier) serverPasswords(ctx context.Context, t Target, filed string) (made Made, err error) {
-	t.Redis, err = login(ctx, t.Rotated.Network.Server, t, filed)
+	t.Redis, err = login(ctx, t.Network.Server, t, filed)
 	defer t.Redis.Close()
 	if err == nil {
 		made, err = a.setUsers(ctx, t, t.Redis)
@@ -193,7 +191,7 @@ func (a *Applier) rotateServer(ctx context.Context, t Target) error {
 }
 
 func (a *Applier) sentinelPasswords(ctx context.Context, t Target, path, filed string) (made Made, err error) {
-	t.Sentinel, err = login(ctx, t.Rotated.Network.Sentinel, t, filed)
+	t.Sentinel, err = login(ctx, t.Network.Sentinel, t, filed)
 	defer t.Sentinel.Close()
 	if err == nil {
 		made, err = a.setUsers(ctx, t, t.Sentinel)

@@ -37,6 +37,8 @@ type Instance struct {
 	Cluster *Cluster
 	// Site is there for a group that has a twin in another fleet.
 	Site *site.Case
+	// TLS is how it stands to its goal's stage.
+	TLS TLS
 	// Passwords is what a rotation goes by.
 	Passwords Passwords
 	// Redis and Sentinel are there when the process answers.
@@ -136,6 +138,10 @@ type Memory struct {
 	PasswordsOf string `json:"passwords_of,omitempty"`
 	// Users stands for those that this process got with them.
 	Users string `json:"users,omitempty"`
+	// TLS is the last stage that it was seen to have, in the group with the id TLSOf. Clear is there for a server that has switched.
+	TLS   fleet.Way `json:"tls,omitzero"`
+	TLSOf string    `json:"tls_of,omitempty"`
+	Clear Clear     `json:"clear,omitzero"`
 	// Seat is there for an instance of a cluster.
 	Seat Seat `json:"seat,omitzero"`
 	// Site is there for an instance of a group with two sites.

@@ -36,6 +36,9 @@ sentinels. Who comes is in step before anybody goes, a master that leaves is mov
 first where members or the service change. A cluster with other shards, replicas, instances or nodes is scaled as by
 "redfleet cluster scale", and it asks first too.
 
+With another tls a group that serves goes from clear to TLS, or back, one stage at a time; it asks first. Before its
+port speaks TLS alone it waits until no client is connected in clear, and names those that are.
+
 Its users come to each server and sentinel, or to none where the engine of a node refuses a rule. A node that is away is
 waited for, unless --without names it. It asks first where a user goes.
 
@@ -128,7 +131,7 @@ func (a *application) runSaved(cmd *cobra.Command, source string, text []byte) e
 	if err != nil {
 		return err
 	}
-	for _, name := range append(rolloutFlagNames(), "initial-master", "settings", "without") {
+	for _, name := range append(rolloutFlagNames(), "initial-master", "settings", "end-clear-clients", "without") {
 		if cmd.Flags().Changed(name) {
 			return usagef("--%s is part of the plan %s; give it to redfleet plan", name, source)
 		}
@@ -173,7 +176,7 @@ func (a *application) carryOut(cmd *cobra.Command, p planned) error {
 		return err
 	}
 	notePlan(ctx, p.saved)
-	asked := append(usersOf(who(ctx), p.Plan, a.asked.Without), requestsOf(who(ctx), p.Plan, a.asked.Rollout)...)
+	asked := slices.Concat(usersOf(who(ctx), p.Plan, a.asked.Without), requestsOf(who(ctx), p.Plan, a.asked.Rollout), tlsRequests(who(ctx), p.Plan, a.asked.EndClearClients))
 	if err := a.writeOrAsk(ctx, p.record, asked); err != nil {
 		return err
 	}
@@ -187,7 +190,7 @@ func (a *application) carryOut(cmd *cobra.Command, p planned) error {
 // underWay are the rollouts and changes of shape that are not done: who applies their spec once more waits for them.
 func underWay(w fleet.World) []fleet.Request {
 	return slices.DeleteFunc(operation.Open(w), func(r fleet.Request) bool {
-		return r.Kind != fleet.RequestRollout && r.Kind != fleet.RequestReshape && r.Kind != fleet.RequestScale
+		return r.Kind != fleet.RequestRollout && r.Kind != fleet.RequestReshape && r.Kind != fleet.RequestScale && r.Kind != fleet.RequestTLS
 	})
 }
 
@@ -247,6 +250,21 @@ func reshapesOf(by string, p change.Plan, rolled bool) (out []fleet.Request) {
 		if s.Rolled == rolled {
 			out = append(out, clusterRequest(by, fleet.RequestScale, s.Group.Name))
 		}
+	}
+	return out
+}
+
+// tlsRequests are those for the groups that go towards TLS, or back.
+func tlsRequests(by string, p change.Plan, endClear bool) (out []fleet.Request) {
+	for lines := range slices.Chunk(p.TLS, perRequest) {
+		r := operation.New(ulid.Make().String(), by, time.Now(), fleet.RequestTLS, nil)
+		for _, l := range lines {
+			r.Groups = append(r.Groups, l.Group)
+		}
+		if endClear {
+			r.Force = []string{fleet.ForceClearClients}
+		}
+		out = append(out, r)
 	}
 	return out
 }

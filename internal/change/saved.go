@@ -45,6 +45,8 @@ type Asked struct {
 	Rollout       fleet.Rollout `json:"rollout"`
 	// Without are nodes for which a change of users does not wait.
 	Without []string `json:"without,omitempty"`
+	// EndClearClients is the flag of that name.
+	EndClearClients bool `json:"end_clear_clients,omitempty"`
 }
 
 // Save puts a plan beside the state that it was made for.

@@ -23,7 +23,7 @@ func withUsers(spec, has []fleet.UserSpec) fleet.World {
 			g.Instances[i].Engine, g.Instances[i].Service = fleet.EngineRedis, w.Spec.Spec.Groups[0].Service
 		}
 		r := w.Reports[node]
-		r.Report.KnowsUsers = true
+		r.Report.KnowsTLS = true
 		w.Reports[node] = r
 	}
 	w.Spec.Spec.Groups[0].Users, w.Spec.Spec.Groups[0].OwnUsers = spec, new(false)

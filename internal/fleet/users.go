@@ -216,7 +216,7 @@ func (w World) CannotHaveUsers(g GroupSpec) string {
 		if version, _ := r.Report.Engine(g.EngineSpec()); !HasUsers(version) {
 			old = append(old, node)
 		}
-		if reports && r.Problem == "" && !r.Report.KnowsUsers {
+		if reports && r.Problem == "" && !r.Report.KnowsTLS {
 			older = append(older, node)
 		}
 	}

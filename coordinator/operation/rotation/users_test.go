@@ -12,7 +12,7 @@ import (
 func withUsers(t *testing.T) (*town, map[string]string) {
 	to, refuses := newTown(t), map[string]string{}
 	to.edit = func(r *fleet.Report) {
-		r.KnowsUsers = true
+		r.KnowsTLS = true
 		for i := range r.Instances {
 			if why := refuses[r.Node]; why != "silent" {
 				r.Instances[i].Users = &fleet.UsersReport{Judged: to.has[r.Node].Users.Copy().Proposal, Refused: why}
