@@ -21,6 +21,7 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/httpd"
 	"github.com/redfleet/redfleet/internal/metrics"
 	"github.com/redfleet/redfleet/internal/pki"
 	"github.com/redfleet/redfleet/internal/redis"
@@ -69,8 +70,9 @@ type agent struct {
 	// purged are the operations for which it has deleted data.
 	purged []string
 	// meters are of the servers that a rollout has measured.
-	meters map[fleet.InstanceID]meter
-	byHand map[fleet.InstanceID]byHand
+	meters       map[fleet.InstanceID]meter
+	byHand       map[fleet.InstanceID]byHand
+	certificates map[fleet.InstanceID]certificate
 	// missedAt is when engines were last looked for that were missing, and otherAt when all were,
 	// since a server ran with another.
 	missedAt, otherAt time.Time
@@ -110,10 +112,11 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	defer a.close()
-	server, err := a.roles.listen(ctx, a.outside.Network, a.cfg.HTTP, metrics.Handler(a.collect))
+	server, err := a.roles.listen(ctx, a.outside.Network, a.cfg.HTTP, httpd.Secure(metrics.Handler(a.collect)))
 	if err != nil {
 		return err
 	}
+	server.listener = httpd.Either(server.listener, a.https())
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return server.serve(ctx) })
 	group.Go(func() error { return a.pub.Run(ctx) })
@@ -134,7 +137,7 @@ func prepare(ctx context.Context, o Options) (*agent, error) {
 		passwords: map[string]opened{}, logins: map[fleet.InstanceID]logins{}, failed: map[fleet.InstanceID]failure{}, held: map[fleet.InstanceID]string{}, series: map[fleet.InstanceID]bool{}, said: map[fleet.InstanceID]said{}, troubles: map[string]trouble{}, lastRole: map[fleet.InstanceID]fleet.Role{},
 		reigns: map[fleet.InstanceID]reign{}, followed: map[fleet.InstanceID]fleet.Addr{}, succeeded: map[fleet.InstanceID]succeeded{}, doubted: map[fleet.InstanceID]doubted{}, gaveWay: map[fleet.InstanceID]string{},
 	}
-	a.ears = newEars(a.cfg.Node)
+	a.ears, a.certificates = newEars(a.cfg.Node), map[fleet.InstanceID]certificate{}
 	a.claims, a.byHand = newClaims(a.offers.wakeUp), map[fleet.InstanceID]byHand{}
 	a.exported.version = o.Version
 	boot, err := ulid.New(ulid.Timestamp(a.now()), a.outside.Random)

@@ -192,6 +192,7 @@ func (a *agent) look(ctx context.Context) (map[fleet.InstanceID]observe.Seen, co
 		a.rememberSite(ctx, g, &s)
 		a.rememberTLS(ctx, g, &s)
 		a.seePasswords(ctx, g, &s)
+		a.seeCertificate(ctx, g, &s)
 		a.seeDrift(g, &s, a.drift(ctx, g, s, password))
 		s.Vitals = a.measure(ctx, g, s)
 		seen[g.ID], facts.Instances[g.ID] = s, s.Facts

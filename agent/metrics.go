@@ -12,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/metrics"
+	"github.com/redfleet/redfleet/internal/pki"
 )
 
 // exported is what a scrape reads. It is shared with the loop, and neither waits for the other.
@@ -22,6 +23,8 @@ type exported struct {
 	hearsConsul atomic.Bool
 	// looked is when the loop last ended a look, in Unix milliseconds.
 	looked atomic.Int64
+	// issuer makes the certificate for https.
+	issuer atomic.Pointer[pki.Issuer]
 }
 
 // export tells scrapes which instances are to run, and their passwords as of this look.
@@ -31,6 +34,7 @@ func (a *agent) export(seen map[fleet.InstanceID]observe.Seen) {
 		a.exported.instances.Set(nil)
 		return
 	}
+	a.exportIssuer()
 	targets := make([]export.Target, 0, len(a.goal.Instances))
 	for _, g := range a.goal.Instances {
 		// One that was never installed is not down.
@@ -64,6 +68,9 @@ func (a *agent) metricsURL() string {
 	host, port, _ := net.SplitHostPort(a.cfg.HTTP)
 	if ip, _ := netip.ParseAddr(host); host == "" || ip.IsUnspecified() {
 		host = a.cfg.Address
+	}
+	if a.cfg.HTTPS {
+		return "https://" + net.JoinHostPort(host, port) + "/metrics"
 	}
 	return "http://" + net.JoinHostPort(host, port) + "/metrics"
 }

@@ -56,6 +56,7 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, reason stri
 	if r.Moved = g.Adopted != nil && s.Facts.Memory.Moved; s.Unmoved {
 		r.Under = g.Adopted.Unit
 	}
+	r.Certificate = s.Facts.Certificate
 	r.Renumbers, r.Stranger = g.Assigned == fleet.Running && s.Facts.Memory.Renumbering.Due(), s.Facts.Stranger
 	r.ByHand, r.TLS = reportedByHand(g, s), tlsReport(g, s, a.failed[g.ID].text)
 	if r.State == fleet.Running {

@@ -37,7 +37,7 @@ func (t *term) readAuthority(entries []consul.Entry, w fleet.World) {
 		if record, t.ca.err = records.Decode[fleet.Authority](entries[i].Key, entries[i].Value); t.ca.err == nil {
 			t.ca.Authority, t.ca.err = pki.OpenAuthority(t.key, record)
 		}
-	case i < 0 && w.Spec != nil && slices.ContainsFunc(w.Spec.Spec.Groups, fleet.GroupSpec.UsesTLS):
+	case i < 0 && (t.https || w.Spec != nil && slices.ContainsFunc(w.Spec.Spec.Groups, fleet.GroupSpec.UsesTLS)):
 		t.ca = authority{unwritten: true}
 		t.ca.Authority, t.ca.err = t.firstAuthority(entries, w)
 	case i < 0:

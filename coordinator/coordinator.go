@@ -82,7 +82,7 @@ func Run(ctx context.Context, o Options) error {
 	d := &daemon{
 		name: o.Config.Name, fleet: o.Config.Fleet, keys: fleet.KeysOf(o.Config.Fleet), client: client, key: key,
 		effects: effect.New(o.Hook), log: o.Log, now: time.Now, random: random, ids: ulid.Monotonic(random, 0),
-		journaled: o.Journaled, forgetGap: o.ForgetGap, network: redis.Network{Dialer: o.Dialer}, stores: o.Config.Backup,
+		journaled: o.Journaled, forgetGap: o.ForgetGap, network: redis.Network{Dialer: o.Dialer}, stores: o.Config.Backup, https: o.Config.HTTPS,
 		mint: func() string { return uuid.Must(uuid.NewRandomFromReader(random)).String() },
 	}
 	defer d.beside.Wait()

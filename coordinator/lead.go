@@ -64,6 +64,8 @@ type daemon struct {
 	// network is the way to the servers, for moves.
 	network redis.Network
 	horizon horizon
+	// https: it needs the fleet's CA itself.
+	https bool
 	// stores is how backups get to theirs. beside are the goroutines for that: a new term does not wait for those of the last.
 	stores specfile.BackupConfig
 	beside sync.WaitGroup

@@ -3,6 +3,7 @@ package apply
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/effect"
@@ -10,8 +11,11 @@ import (
 	"github.com/redfleet/redfleet/internal/pki"
 )
 
-// LabelCertificate is that of an effect in a group with TLS.
-const LabelCertificate effect.Label = "agent: write an instance's certificate"
+// The labels of effects in a group with TLS.
+const (
+	LabelCertificate effect.Label = "agent: write an instance's certificate"
+	LabelLoad        effect.Label = "agent: have a server load its certificate"
+)
 
 // Holder is an instance as its certificate knows it.
 func (a *Applier) Holder(g fleet.InstanceGoal) pki.Holder {
@@ -30,5 +34,13 @@ func (a *Applier) Certify(ctx context.Context, t Target) error {
 			return fmt.Errorf("write the certificate of %s: %w", t.Goal.ID, err)
 		}
 		return nil
+	})
+}
+
+// LoadCertificate has a running server take what Certify wrote.
+func (a *Applier) LoadCertificate(ctx context.Context, t Target) error {
+	dir := Dir(a.DataDir, t.Goal.ID)
+	return a.Effects.Do(ctx, LabelLoad, func(ctx context.Context) error {
+		return t.Redis.LoadCertificate(ctx, filepath.Join(dir, pki.OwnFile), filepath.Join(dir, pki.TrustFile))
 	})
 }

@@ -39,6 +39,8 @@ type Instance struct {
 	Site *site.Case
 	// TLS is how it stands to its goal's stage.
 	TLS TLS
+	// Certificate is there while the process speaks TLS.
+	Certificate *fleet.CertificateReport
 	// Passwords is what a rotation goes by.
 	Passwords Passwords
 	// Redis and Sentinel are there when the process answers.

@@ -46,7 +46,7 @@ func Plan(goal fleet.Goal, f Facts) Outcome {
 			continue
 		}
 		steps, why := planInstance(g, in, f)
-		steps = upgrade(g, in, steps)
+		steps = upgrade(g, in, recertify(g, in, steps))
 		out.Steps = append(out.Steps, slices.Concat(steps, passwords(g, in, steps), parting(g, in))...)
 		if why.reason != "" {
 			out.Reasons[g.ID] = why.reason

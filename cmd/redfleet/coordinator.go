@@ -60,6 +60,11 @@ func besideCoordinator(cmd *cobra.Command, cfg specfile.CoordinatorConfig, log l
 	if err != nil {
 		return nil, err
 	}
+	secure, err := httpsOf(cfg, client)
+	if err != nil {
+		client.Close()
+		return nil, err
+	}
 	ctx, cancel := context.WithCancel(cmd.Context())
 	var running sync.WaitGroup
 	pictures := picture.Follow(client, cfg.Fleet)
@@ -72,13 +77,13 @@ func besideCoordinator(cmd *cobra.Command, cfg specfile.CoordinatorConfig, log l
 		}
 	})
 	if cfg.HTTP != specfile.Off {
-		server := api.New(api.Options{Fleet: cfg.Fleet, Coordinator: cfg.Name, Version: thisBuild().Version, Client: client, Pictures: pictures, Page: page.Handler(), Log: log,
+		server := api.New(api.Options{Fleet: cfg.Fleet, Coordinator: cfg.Name, Version: thisBuild().Version, Client: client, Pictures: pictures, Page: page.Handler(), Log: log, TLS: secure,
 			Verbs: offered(cmd.Root()), Run: apiCall{keyFile: cfg.KeyFile, witness: cfg.Name, own: client}.run})
 		running.Go(func() { server.Serve(ctx, cfg.HTTP) })
 	}
 	if cfg.Metrics != specfile.Off {
 		running.Go(func() {
-			api.ServeMetrics(ctx, cfg.Metrics, metrics.Handler(cfg.Fleet, cfg.Name, pictures.Now, notified.Tell), log)
+			api.ServeMetrics(ctx, cfg.Metrics, metrics.Handler(cfg.Fleet, cfg.Name, pictures.Now, notified.Tell), secure, log)
 		})
 	}
 	return func() { cancel(); running.Wait(); client.Close() }, nil

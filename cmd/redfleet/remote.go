@@ -46,7 +46,11 @@ func throughAPI(cmd *cobra.Command, address string, v api.Verb, args []string) e
 	if err != nil {
 		return err
 	}
-	client, err := api.NewClient(address, token)
+	roots, err := apiRoots()
+	if err != nil {
+		return err
+	}
+	client, err := api.NewClient(address, token, roots)
 	if err != nil {
 		return usagef("--api: %w", err)
 	}

@@ -34,7 +34,7 @@ keeps the credentials the same everywhere and verifies what came up. Consul keep
 	root.AddCommand(
 		newAgent(), newFence(), newYield(), newPreflight(), newCoordinator(), newProxy(), newDevConsul(), newLab(),
 		newStatus(), newVerify(), newNodes(), newDrain(), newUndrain(), newOperations(), newEvents(), newNotify(), newReplay(), newAudit(), newAdopt(), newTakeover(),
-		newInit(), newJoin(), newSpec(), newPlan(), newApply(), newRestart(), newFleet(), newNode(), newGroup(), newRole(), newCluster(), newCredentials(), newKey(), newBackup(), newRestore(), newImport(), newRecover(), newFailover(), newSites(), newDrill(), newMan(), newVersion(),
+		newInit(), newJoin(), newSpec(), newPlan(), newApply(), newRestart(), newFleet(), newNode(), newGroup(), newRole(), newCluster(), newCredentials(), newKey(), newTLS(), newBackup(), newRestore(), newImport(), newRecover(), newFailover(), newSites(), newDrill(), newMan(), newVersion(),
 	)
 	offer(root)
 	root.SetFlagErrorFunc(flagError)

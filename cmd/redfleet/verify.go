@@ -15,6 +15,7 @@ func newVerify() *cobra.Command {
 	var conn connection
 	var out output
 	var p patience
+	var certificate string
 	cmd := &cobra.Command{
 		Use:   "verify [GROUP]",
 		Short: "Check that a fleet, or one group of it, is as it should be",
@@ -31,6 +32,9 @@ Exit codes: 0 all hold · 3 a check failed · 6 Consul cannot be read.`,
 			if len(args) > 0 && args[0] == "" { // a script's variable that was not set
 				return usagef("the name of the group is empty")
 			}
+			if certificate != "" && len(args) == 0 {
+				return usagef("--certificate is judged for one group; name it: redfleet verify GROUP --certificate FILE")
+			}
 			w, err := conn.loadGroup(cmd.Context(), strings.Join(args, ""))
 			if err != nil {
 				return err
@@ -42,6 +46,13 @@ Exit codes: 0 all hold · 3 a check failed · 6 Consul cannot be read.`,
 				if v, err = verified(ctx, &conn, w, true, cmd.ErrOrStderr(), args...); err != nil {
 					return err
 				}
+			}
+			if certificate != "" {
+				check, err := conn.checkCertificate(cmd.Context(), args[0], certificate)
+				if err != nil {
+					return err
+				}
+				v.Checks, v.OK = append(v.Checks, check), v.OK && check.OK
 			}
 			if out.json() {
 				err = writeJSON(cmd.OutOrStdout(), v)
@@ -56,6 +67,7 @@ Exit codes: 0 all hold · 3 a check failed · 6 Consul cannot be read.`,
 	}
 	conn.flags(cmd)
 	out.flag(cmd)
+	cmd.Flags().StringVar(&certificate, "certificate", "", "also say whether the group takes the certificate in this `FILE` from a client, or why not")
 	p.flags(cmd, untilVerified, 5*time.Minute)
 	return cmd
 }

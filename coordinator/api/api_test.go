@@ -163,7 +163,7 @@ func TestCalls(t *testing.T) {
 func TestQuestions(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	client, err := NewClient(s.base+"/v1/", "ann")
+	client, err := NewClient(s.base+"/v1/", "ann", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -340,7 +340,7 @@ func TestAddresses(t *testing.T) {
 		"10.0.0.11": "http://10.0.0.11:6482", " n1:80 ": "http://n1:80", "[fd00::11]": "http://[fd00::11]:6482", "HTTPS://r.example/shop/v1/": "https://r.example/shop",
 		"http://10.0.0.11:6482/#/group/a": "http://10.0.0.11:6482", "ftp://n1": "", "http://": "",
 	} {
-		if c, err := NewClient(given, ""); (err != nil) != (want == "") || err == nil && c.base != want {
+		if c, err := NewClient(given, "", nil); (err != nil) != (want == "") || err == nil && c.base != want {
 			t.Errorf("%q: %+v, %v; want %q", given, c, err, want)
 		}
 	}

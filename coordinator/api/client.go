@@ -5,6 +5,8 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -25,7 +27,8 @@ type Client struct {
 }
 
 // NewClient takes a coordinator's address as people write it: a host, host:port, or a URL.
-func NewClient(address, token string) (*Client, error) {
+// With roots it speaks TLS alone, and trusts these in place of the machine's.
+func NewClient(address, token string, roots *x509.CertPool) (*Client, error) {
 	address = strings.TrimSpace(address)
 	bare := !strings.Contains(address, "://")
 	if bare {
@@ -35,12 +38,18 @@ func NewClient(address, token string) (*Client, error) {
 	if err != nil || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https" {
 		return nil, fmt.Errorf("this is no address of a coordinator, as 10.0.0.11:%d or https://redfleet.example.com", fleet.PagePort)
 	}
+	switch {
+	case roots != nil && bare:
+		u.Scheme = "https"
+	case roots != nil && u.Scheme == "http":
+		return nil, errors.New("REDFLEET_API_CA asks for TLS, and this address for none; write https:// before it")
+	}
 	if bare && u.Port() == "" {
 		u.Host = fmt.Sprintf("%s:%d", u.Host, fleet.PagePort)
 	}
 	u.Path, u.RawQuery, u.Fragment = strings.TrimSuffix(strings.TrimSuffix(u.Path, "/"), "/v1"), "", ""
 	return &Client{base: u.String(), token: token, http: &http.Client{
-		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true},
+		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}, nil
 }
@@ -127,6 +136,10 @@ func (c *Client) send(ctx context.Context, method, path string, doc any) (io.Rea
 	}
 	req.Header = http.Header{"Content-Type": {typeJSON}, "Accept": {typeLines}, ViaHeader: {"command line"}, "X-Consul-Token": {cmp.Or(c.token, consul.Anonymous)}}
 	resp, err := c.http.Do(req)
+	if unverified := (*tls.CertificateVerificationError)(nil); errors.As(err, &unverified) {
+		return nil, End{Exit: exitUnreachable, Error: fmt.Sprintf("the coordinator at %s is not trusted, and was sent nothing: %v", req.URL.Host, unverified.Err),
+			Do: "set REDFLEET_API_CA to a file with what redfleet tls ca prints; a host name has to be in the coordinator's https_names"}
+	}
 	if err != nil {
 		return nil, End{Exit: exitUnreachable, Error: fmt.Sprintf("the coordinator at %s cannot be reached: %v", req.URL.Host, errors.Unwrap(err)),
 			Do: "name another one; without Consul's ACL a coordinator serves its own machine alone"}
@@ -137,6 +150,9 @@ func (c *Client) send(ctx context.Context, method, path string, doc any) (io.Rea
 	defer func() { _ = resp.Body.Close() }()
 	var p Problem
 	if json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&p) != nil || p.Exit == 0 {
+		if resp.StatusCode == http.StatusBadRequest && resp.ProtoMinor == 0 && resp.TLS == nil { // Go's answer to clear on a port with TLS
+			return nil, End{Exit: exitUnreachable, Error: "what is at this address speaks TLS", Do: "set REDFLEET_API_CA to a file with what redfleet tls ca prints"}
+		}
 		return nil, c.stranger(resp.Status)
 	}
 	return nil, End{Exit: p.Exit, Error: p.Error, Do: p.Do}

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"crypto/tls"
 	"net"
 	"net/http"
 	"net/netip"
@@ -33,15 +34,15 @@ func (s *Server) Serve(ctx context.Context, address string) {
 			return loopback, true
 		}
 	}
-	httpd.Serve(ctx, "the page and the API", s.Handler(), where, s.o.Log)
+	httpd.Serve(ctx, "the page and the API", s.Handler(), s.o.TLS, where, s.o.Log)
 }
 
 // ServeMetrics serves them to anybody, until ctx ends.
-func ServeMetrics(ctx context.Context, address string, metrics http.Handler, log logrus.FieldLogger) {
+func ServeMetrics(ctx context.Context, address string, metrics http.Handler, secure *tls.Config, log logrus.FieldLogger) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(time.Minute))
 		metrics.ServeHTTP(w, r)
 	})
-	httpd.Serve(ctx, "the metrics", mux, func() (string, bool) { return address, true }, log)
+	httpd.Serve(ctx, "the metrics", mux, secure, func() (string, bool) { return address, true }, log)
 }

@@ -5,6 +5,7 @@ package api
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"net/http"
 	"strings"
@@ -30,6 +31,8 @@ type Options struct {
 	// Page answers all that is not below /v1/.
 	Page http.Handler
 	Log  logrus.FieldLogger
+	// TLS is nil for plain HTTP.
+	TLS *tls.Config
 }
 
 // How many of each kind run at once. Those who only look cannot take the room of those who act, nor the people of single groups

@@ -47,6 +47,7 @@ func Group(w fleet.World, name string) fleet.Assessment {
 	if !v.site.Dormant() { // the active site takes them
 		a.Backup = g.Backup.Status(w.Groups[name], w.Now)
 	}
+	a.Certificates = v.certificates()
 	v.addShards(&a)
 	a.State, a.Reason = v.state(checks)
 	return a

@@ -85,7 +85,7 @@ func CheckNames(name fleet.Topology) []string {
 // check runs all checks of the group.
 func (v *view) check() []fleet.Check {
 	var out []fleet.Check
-	for _, c := range v.withSite(checksOf(v.g.Topology)) {
+	for _, c := range v.withCertificates(v.withSite(checksOf(v.g.Topology))) {
 		if c.Name == CheckServices && v.w.Services == nil {
 			continue
 		}

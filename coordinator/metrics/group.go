@@ -37,6 +37,7 @@ func tellGroup(s metrics.Samples, w fleet.World, a fleet.Assessment) {
 		s.Flag("redfleet_group_proxy_ok", "A client of this proxy comes to the group's master.", p.OK)
 		s.Flag("redfleet_group_proxy_expected", "The proxy was not stopped, and its node is neither drained nor gone.", trouble.Expected(w, p))
 	}
+	tellCertificates(s, w.Now, a.Certificates)
 	if a.Backup != nil {
 		tellBackups(s, w.Now, *a.Backup)
 	}
@@ -53,6 +54,12 @@ func tellGroup(s metrics.Samples, w fleet.World, a fleet.Assessment) {
 	}
 	s.Gauge("redfleet_group_shards", "The shards of a cluster.", float64(len(a.Shards)))
 	s.Gauge("redfleet_group_slots_served", "The slots, of 16384, that a master claims which runs.", float64(served.Count()))
+}
+
+func tellCertificates(s metrics.Samples, now time.Time, all []fleet.CertificateStatus) {
+	for _, c := range all {
+		s.With("of", c.Of, "name", c.Name).Gauge("redfleet_certificate_left_seconds", "The time until a certificate ends.", c.Ends.Sub(now).Seconds())
+	}
 }
 
 func tellBackups(s metrics.Samples, now time.Time, b fleet.BackupStatus) {

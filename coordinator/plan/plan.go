@@ -65,6 +65,7 @@ func Next(w fleet.World, mint Mint) Plan {
 	p.keepOthers(goals, w, parts, leaving)
 	mark(goals, w)
 	arrivals(goals, w)
+	recertify(goals, w)
 	p.Goals, p.Epoch = changed(w, fleetID, goals)
 	return p
 }

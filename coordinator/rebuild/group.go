@@ -155,6 +155,9 @@ func (p *Plan) secret(f Found, rec fleet.Group) {
 			rec.Name, best.Version, of, rec.CredentialsVersion)
 	default:
 		p.Secrets = append(p.Secrets, best)
+		if best.TLS != nil {
+			p.Spec.Groups[len(p.Spec.Groups)-1].Certificates = best.TLS.AsSpecified()
+		}
 		made := &p.Groups[len(p.Groups)-1]
 		made.CredentialsVersion, made.TwoPasswords = min(rec.CredentialsVersion, best.Version), best.Second() != ""
 	}

@@ -42,6 +42,7 @@ const (
 	ProxyAstray        Kind = "ProxyAstray"
 	BackupFailing      Kind = "BackupFailing"
 	BackupLate         Kind = "BackupLate"
+	CertificateEnds    Kind = "CertificateEnds"
 )
 
 // Trouble has names alone, and no sentence: it stays the same for as long as its cause does.
@@ -76,6 +77,9 @@ func Find(w fleet.World, groups []fleet.Assessment) (out []Trouble) {
 		if _, wanted := w.Spec.Spec.Group(a.Name); wanted { // else it is being removed
 			out = append(out, ofGroup(w, parts, a, open)...)
 			out = append(out, backups(a)...)
+			if slices.ContainsFunc(a.Certificates, func(c fleet.CertificateStatus) bool { return c.Soon }) {
+				out = append(out, Trouble{Kind: CertificateEnds, Group: a.Name})
+			}
 		}
 	}
 	return append(out, halted(w, open, out)...)

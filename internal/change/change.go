@@ -72,9 +72,9 @@ func Compare(next fleet.Spec, w fleet.World, made map[string]fleet.GroupSpec, ag
 		case removed(w, g.Name):
 			p.refuse(g.Name, "it is being removed; apply the spec again when redfleet status does not name it any more")
 		case (known || recorded) && neverServed(w, g.Name) && !adopting(w, g.Name):
-			p.correct(w, old, made, p.onBackup(old, g))
+			p.correct(w, old, made, p.onBackup(old, p.onCertificates(old, g)))
 		case known:
-			p.compare(w, old, made, p.tls(w, old, p.site(w, old, p.onDrift(w, old, p.onBackup(old, g)))))
+			p.compare(w, old, made, p.tls(w, old, p.site(w, old, p.onDrift(w, old, p.onBackup(old, p.onCertificates(old, g))))))
 		case recorded && runs && runsSo(is, g):
 			p.Keep, p.Restated = append(p.Keep, g), true
 		case recorded:
@@ -104,7 +104,7 @@ func Compare(next fleet.Spec, w fleet.World, made map[string]fleet.GroupSpec, ag
 // runsSo: a group that no spec names runs as this one says. Goals do not tell which node
 // was preferred, nor where the password came from, nor anything of backups.
 func runsSo(is, g fleet.GroupSpec) bool {
-	is.Prefer, is.Password, is.Backup = g.Prefer, g.Password, g.Backup
+	is.Prefer, is.Password, is.Backup, is.Certificates = g.Prefer, g.Password, g.Backup, g.Certificates
 	return len(Differences(Folded(is), Folded(g))) == 0
 }
 

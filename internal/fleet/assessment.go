@@ -46,6 +46,8 @@ type Assessment struct {
 	Adopted *AdoptedStatus `json:"adopted,omitempty"`
 	// Backup is there where the spec names a store. It has no part in State.
 	Backup *BackupStatus `json:"backup,omitempty"`
+	// Certificates are there for a group with TLS, the first to end first.
+	Certificates []CertificateStatus `json:"certificates,omitempty"`
 	// Site is there for a group that has a twin in another fleet.
 	Site *SiteStatus `json:"site,omitempty"`
 	// Proxies are those that serve it, for people: the coordinator's own verdict has none.

@@ -30,6 +30,15 @@ func (r SpecRecord) CertificatesOf(g GroupSpec) CertificatesSpec {
 		Names: slices.Concat(c.Names, []string{service + ".service.consul", "*." + service + ".service.consul"})}
 }
 
+// AsSpecified takes that back.
+func (c CertificatesSpec) AsSpecified() (spec CertificatesSpec) {
+	if c.Life != DefaultCertificateLife {
+		spec.Life = c.Life
+	}
+	spec.Names = append(spec.Names, c.Names[:max(0, len(c.Names)-2)]...)
+	return spec
+}
+
 // Equal tells whether both say the same.
 func (c CertificatesSpec) Equal(d CertificatesSpec) bool {
 	return c.Life == d.Life && slices.Equal(c.Names, d.Names)
@@ -127,6 +136,23 @@ type CertificateReport struct {
 	// Problem says why it did not get one.
 	Problem string `json:"problem,omitempty"`
 }
+
+// CertificateStatus says when a certificate of a group ends.
+type CertificateStatus struct {
+	// Of is one of the words below. Name is the instance with its node, the client, or the CA's fingerprint.
+	Of   string    `json:"of"`
+	Name string    `json:"name"`
+	Ends time.Time `json:"ends"`
+	// Soon: somebody has to see to it.
+	Soon bool `json:"soon"`
+}
+
+// Whose a certificate is.
+const (
+	OfInstance  = "instance"
+	OfClient    = "client"
+	OfAuthority = "ca"
+)
 
 // The kinds of request that change a group's certificates.
 const (

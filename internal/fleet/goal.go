@@ -101,6 +101,8 @@ type InstanceGoal struct {
 	// Restart is the number of the last change that only a start brings. A server that was started
 	// before it is started anew, once it is a replica.
 	Restart int `json:"restart,omitempty"`
+	// Recertify: it is this sentinel's turn to restart, where it is due for another certificate.
+	Recertify bool `json:"recertify,omitempty"`
 	// Measure: a rollout goes by the server's vitals, which its agent reports meanwhile.
 	Measure bool `json:"measure,omitempty"`
 	// Unset are the directives that such changes took out of Config.

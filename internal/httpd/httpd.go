@@ -3,6 +3,7 @@ package httpd
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log"
@@ -27,8 +28,8 @@ const (
 )
 
 // Serve listens wherever it is to. A port that is taken is tried again, and stops no coordinator.
-// where is asked again from time to time, and soon where it is not sure.
-func Serve(ctx context.Context, what string, h http.Handler, where func() (address string, sure bool), log logrus.FieldLogger) {
+// With secure it speaks TLS alone. where is asked again from time to time, and soon where it is not sure.
+func Serve(ctx context.Context, what string, h http.Handler, secure *tls.Config, where func() (address string, sure bool), log logrus.FieldLogger) {
 	at, failed, stop := "", "", func() {}
 	defer func() { stop() }()
 	for ctx.Err() == nil {
@@ -39,8 +40,12 @@ func Serve(ctx context.Context, what string, h http.Handler, where func() (addre
 			l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", want)
 			switch {
 			case err == nil:
+				scheme := "http"
+				if secure != nil {
+					scheme, l = "https", tls.NewListener(l, secure)
+				}
 				at, failed, stop = want, "", serveOn(ctx, l, h, log)
-				log.Infof("serving %s at http://%s/", what, want)
+				log.Infof("serving %s at %s://%s/", what, scheme, want)
 			case err.Error() != failed && ctx.Err() == nil:
 				failed = err.Error()
 				log.WithError(err).Warnf("%s cannot be served, which is tried again; name another address in coordinator.toml, or \"off\"", what)

@@ -29,9 +29,6 @@ const (
 	TrustFile = "tls-trust.pem"
 )
 
-// sentinelLife is long, since a sentinel takes another certificate only by a restart.
-const sentinelLife = 365 * day
-
 // Holder is an instance that has a certificate.
 type Holder struct {
 	Kind fleet.Kind
@@ -48,6 +45,17 @@ func (t *Trust) Due(h Holder, c *x509.Certificate, now time.Time) bool {
 	}
 	lacks := func(host string) bool { return host != "" && c.VerifyHostname(host) != nil }
 	return Version(c) < least || worn(c, now) || slices.ContainsFunc(h.Hosts, lacks) || t.Judge(c, x509.ExtKeyUsageServerAuth, now) != nil
+}
+
+// Report tells of an instance that shows this certificate, and has its files.
+func (t *Trust) Report(h Holder, c *x509.Certificate, now time.Time) *fleet.CertificateReport {
+	r := &fleet.CertificateReport{Has: Version(c), Ends: c.NotAfter, Due: t.Due(h, c, now)}
+	if why := t.Judge(c, x509.ExtKeyUsageServerAuth, now); why != nil {
+		r.Has, r.Refused = 0, why.Says
+	} else if h.Kind == fleet.KindSentinel && r.Has >= t.record.Withdrawn { // what was added since it finds in its folder
+		r.Has = t.record.Changed
+	}
+	return r
 }
 
 // Filed is the certificate in an instance's folder, where the files there are as they should be; else nil.
@@ -67,7 +75,7 @@ func (i *Issuer) Write(h Holder, now time.Time) error {
 	o := i.now.Load()
 	life := o.record.Life.Std()
 	if h.Kind == fleet.KindSentinel {
-		life = sentinelLife
+		life = fleet.MostCertificateLife.Std() // it takes another one only by a restart
 		if err := writeByName(h.Dir, o.anchors()); err != nil {
 			return err
 		}

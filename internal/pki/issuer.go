@@ -143,10 +143,14 @@ func (i *Issuer) renewing(hosts []string) func() (*tls.Certificate, error) {
 	}
 }
 
-// worn: a third of its life is over. The rest is the time that there is to mend whatever keeps it from being renewed.
-func worn(c *x509.Certificate, now time.Time) bool {
+// RenewAt is when a third of its life is over. The rest is the time that there is to mend whatever keeps it from being renewed.
+func RenewAt(c *x509.Certificate) time.Time {
 	made := c.NotBefore.Add(early)
-	return now.Before(c.NotBefore) || now.Sub(made) >= c.NotAfter.Sub(made)/3
+	return made.Add(c.NotAfter.Sub(made) / 3)
+}
+
+func worn(c *x509.Certificate, now time.Time) bool {
+	return now.Before(c.NotBefore) || !now.Before(RenewAt(c))
 }
 
 // leaf is for both ends of a connection, as a server is a client of its master. Its name has a blank,

@@ -57,6 +57,8 @@ type AgentConfig struct {
 	// HTTP is host:port of the role checks that Consul makes. Default: port
 	// 6480 of Address.
 	HTTP string `toml:"http,omitempty"`
+	// HTTPS has the metrics there served by TLS alone.
+	HTTPS bool `toml:"https,omitempty"`
 	// Zone is where the machine stands; the election spreads over zones.
 	Zone string `toml:"zone,omitempty"`
 	// Priority breaks ties in the election, lower first as in Redis. 1 to
@@ -112,10 +114,13 @@ type CoordinatorConfig struct {
 	LeaseTTL fleet.Duration `toml:"lease_ttl,omitzero"`
 	// HTTP is host:port of the page and the API, Metrics that of the fleet's metrics, or Off. Both are on
 	// 127.0.0.1 by default.
-	HTTP      string `toml:"http,omitempty"`
-	Metrics   string `toml:"metrics,omitempty"`
-	LogLevel  string `toml:"log_level,omitempty"`
-	LogFormat string `toml:"log_format,omitempty"`
+	HTTP    string `toml:"http,omitempty"`
+	Metrics string `toml:"metrics,omitempty"`
+	// HTTPS has both served by TLS alone. HTTPSNames are in the certificate beside the address.
+	HTTPS      bool     `toml:"https,omitempty"`
+	HTTPSNames []string `toml:"https_names,omitempty"`
+	LogLevel   string   `toml:"log_level,omitempty"`
+	LogFormat  string   `toml:"log_format,omitempty"`
 	// Journal has the fleet's events go to systemd's journal, where the log goes there. Default: true.
 	Journal *bool `toml:"journal,omitempty"`
 	// Notify are those who are told of the fleet's events.

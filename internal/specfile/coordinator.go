@@ -92,6 +92,11 @@ func (c CoordinatorConfig) problems() checks {
 	if c.HTTP == c.Metrics && c.HTTP != Off {
 		k.addf("metrics", "%s is the address of the page, which asks for a token; give the metrics another port", c.HTTP)
 	}
+	for _, name := range c.HTTPSNames {
+		if !fleet.CertifiableHost(name) {
+			k.addf("https_names", "%q is no address and no host name; write it as redfleet.example.com, without a port", name)
+		}
+	}
 	k.logging(c.LogLevel, c.LogFormat)
 	k.receivers("notify", c.Notify)
 	// Not whether they are there: a store that cannot be opened must not keep a coordinator from starting.

@@ -72,7 +72,7 @@ func Plan(w io.Writer, fleetName string, p change.Plan, initial map[string]strin
 
 // reshaped words how the members of a group change, its sentinels' settings, and its backups.
 func reshaped(p change.Plan, group string) (changes []string) {
-	for _, l := range slices.Concat(p.BackupLines(group), p.ScaleLines(group)) {
+	for _, l := range slices.Concat(p.BackupLines(group), p.CertificateLines(group), p.ScaleLines(group)) {
 		changes = append(changes, l.Change())
 	}
 	for _, l := range p.TLS {

@@ -84,6 +84,9 @@ func group(w io.Writer, fleetName string, g fleet.Assessment, s Style) error {
 	if g.Adopted != nil {
 		lines += "\n  " + adopted(*g.Adopted, s)
 	}
+	if len(g.Certificates) > 0 {
+		lines += "\n  " + certificates(g.Certificates, s)
+	}
 	if g.Backup != nil {
 		lines += "\n  " + strings.ReplaceAll(backupStatus(*g.Backup, s), "\n", "\n  ")
 	}

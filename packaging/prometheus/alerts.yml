@@ -244,6 +244,16 @@ groups:
             The coordinator cannot make or prove a backup, follow the log, or remove old ones. The command says why, and what to do.
           do: 'redfleet status {{ $labels.group }} --fleet {{ $labels.fleet }}'
 
+      - alert: RedfleetCertificateEnds
+        expr: redfleet:trouble{trouble="CertificateEnds"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'a certificate of {{ $labels.fleet }}/{{ $labels.group }} ends soon'
+          description: >-
+            The command says whose it is. An instance's is renewed by its agent, a client's by redfleet tls issue, your own CA by redfleet tls use-ca.
+          do: 'redfleet status {{ $labels.group }} --fleet {{ $labels.fleet }}'
+
       - alert: RedfleetNotFormed
         expr: redfleet:trouble{trouble="NotFormed"}
         for: 15m

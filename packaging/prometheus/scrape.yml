@@ -4,6 +4,7 @@ scrape_configs:
   - job_name: redfleet-agent
     # An agent says itself which instance a series is of.
     honor_labels: true
+    # Where daemons have https = true, in each job: tls_config: {ca_file: /etc/prometheus/redfleet-ca.pem}
     consul_sd_configs: &consul
       - server: 127.0.0.1:8500
         # With ACLs, a token with the rule policy = "read" for service_prefix "", node_prefix "" and agent_prefix "":
@@ -12,11 +13,14 @@ scrape_configs:
       # All services of a node name the same agent, and targets that come out the same are scraped once.
       # So take no label from a service that tells of a group.
       - source_labels: [__meta_consul_service_metadata_fleet, __meta_consul_service_metadata_node, __meta_consul_service_metadata_metrics]
-        regex: .+;.+;http://.+/metrics
+        regex: .+;.+;https?://.+/metrics
         action: keep
       - source_labels: [__meta_consul_service_metadata_metrics]
-        regex: http://(.+)/metrics
+        regex: https?://(.+)/metrics
         target_label: __address__
+      - source_labels: [__meta_consul_service_metadata_metrics]
+        regex: (https?)://.+
+        target_label: __scheme__
       - regex: __meta_consul_service_metadata_(fleet|node)
         action: labelmap
     metric_relabel_configs:

@@ -48,6 +48,15 @@ tests:
       - {eval_time: 14m, expr: *firing, exp_samples: [&late {labels: '{alertname="RedfleetBackupLate", fleet="a"}', value: 1}]}
       - {eval_time: 15m, expr: *firing, exp_samples: [*late, {labels: '{alertname="RedfleetBackupFailing", fleet="a"}', value: 1}]}
 
+  - name: a certificate may be late for a moment
+    interval: 5s
+    input_series:
+      - {series: 'redfleet_consul_up{fleet="a", coordinator="c1"}', values: 1x200}
+      - {series: 'redfleet_trouble{fleet="a", coordinator="c1", trouble="CertificateEnds", group="g1"}', values: 1x200}
+    promql_expr_test:
+      - {eval_time: 4m, expr: *firing, exp_samples: []}
+      - {eval_time: 6m, expr: *firing, exp_samples: [{labels: '{alertname="RedfleetCertificateEnds", fleet="a"}', value: 1}]}
+
   - name: nothing was ever scraped
     interval: 5s
     promql_expr_test:

@@ -1,0 +1,32 @@
+package agent
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+
+	"github.com/redfleet/redfleet/internal/pki"
+)
+
+// https is for its own port; nil where its settings do not ask for that.
+func (a *agent) https() *tls.Config {
+	if !a.cfg.HTTPS {
+		return nil
+	}
+	return pki.WebConfig(func(context.Context) (pki.Signer, error) {
+		if issuer := a.exported.issuer.Load(); issuer != nil {
+			return issuer, nil
+		}
+		return nil, errors.New("no group on this machine has TLS")
+	}, a.cfg.Address, a.cfg.AnnounceHostname)
+}
+
+// exportIssuer hands over that of the first of its groups that has one.
+func (a *agent) exportIssuer() {
+	for _, g := range a.goal.Instances {
+		if issuer := a.passwords[g.GroupID].Issuer; issuer != nil {
+			a.exported.issuer.Store(issuer)
+			return
+		}
+	}
+}

@@ -1,0 +1,61 @@
+package main
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/pki"
+	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/textfile"
+)
+
+// authorityIn is how long a handshake waits for Consul.
+const authorityIn = 2 * time.Second
+
+// httpsOf is for a coordinator's ports; nil where its settings do not ask for that.
+func httpsOf(cfg specfile.CoordinatorConfig, client *consul.Client) (*tls.Config, error) {
+	if !cfg.HTTPS {
+		return nil, nil
+	}
+	key, err := secret.LoadKey(cfg.KeyFile)
+	if err != nil {
+		return nil, err
+	}
+	names := append([]string{"localhost"}, cfg.HTTPSNames...)
+	return pki.WebConfig(func(ctx context.Context) (pki.Signer, error) {
+		ctx, cancel := context.WithTimeout(ctx, authorityIn)
+		defer cancel()
+		record, err := authorityOf(ctx, client, cfg.Fleet)
+		if err != nil {
+			return nil, err
+		}
+		return pki.OpenAuthority(key, record)
+	}, names...), nil
+}
+
+// apiRoots are those of $REDFLEET_API_CA; nil, for the machine's own, without it.
+func apiRoots() (*x509.CertPool, error) {
+	file := os.Getenv("REDFLEET_API_CA")
+	if file == "" {
+		return nil, nil
+	}
+	text, err := textfile.Read(file)
+	if err != nil {
+		return nil, fmt.Errorf("REDFLEET_API_CA: %w", err)
+	}
+	found, err := pki.Parse(string(text))
+	if err != nil {
+		return nil, usagef("REDFLEET_API_CA: %s: %w", file, err)
+	}
+	roots := x509.NewCertPool()
+	for _, c := range found {
+		roots.AddCert(c)
+	}
+	return roots, nil
+}

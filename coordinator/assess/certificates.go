@@ -1,0 +1,82 @@
+package assess
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/health"
+)
+
+// CheckCertificates is that of a group with TLS.
+const CheckCertificates = "certificates"
+
+// How long before its end a certificate that people renew is said to end soon.
+const (
+	authoritySoon = 30 * 24 * time.Hour
+	clientSoon    = 7 * 24 * time.Hour
+)
+
+func (v *view) certified() bool {
+	return v.rec != nil && v.rec.Certified != nil && v.rec.TLS.Certified()
+}
+
+// showing are the instances that tell of their certificate. One that its own agent refuses is not up.
+func (v *view) showing() []*member {
+	return slices.DeleteFunc(slices.Concat(v.servers, v.sentinels), func(m *member) bool {
+		return m.inst == nil || m.inst.Certificate == nil || !m.heard() && m.gone != ""
+	})
+}
+
+func (v *view) withCertificates(checks []health.Check) []health.Check {
+	if !v.certified() {
+		return checks
+	}
+	return append(checks, health.Check{Name: CheckCertificates, Look: func(_ health.Group, f *health.Finding) { v.checkCertificates(f) }})
+}
+
+func (v *view) checkCertificates(f *health.Finding) {
+	showing := v.showing()
+	f.Want, f.Seen = "on each instance one that the group takes", "the group's on "+health.Count(len(showing), "instance")
+	for _, m := range showing {
+		switch c, of := m.inst.Certificate, fmt.Sprintf("the certificate of %s on %s ", m.id, m.node); {
+		case c.Refused != "":
+			f.Bad = append(f.Bad, of+c.Refused)
+		case v.w.Now.After(c.Ends):
+			f.Bad = append(f.Bad, of+"has ended, at "+c.Ends.UTC().Format(time.DateTime)+" UTC; start the agent there, which renews it")
+		case c.Problem != "":
+			f.Bad = append(f.Bad, of+"is not renewed: "+c.Problem)
+		}
+	}
+	if ends := v.rec.Certified.Ends; v.w.Now.After(ends) {
+		f.Bad = append(f.Bad, "the fleet's CA or the group's issuer has ended, at "+ends.UTC().Format(time.DateTime)+" UTC; see: redfleet tls --help")
+	}
+}
+
+// certificates says when each ends, the first one first.
+func (v *view) certificates() (all []fleet.CertificateStatus) {
+	if !v.certified() {
+		return nil
+	}
+	add := func(of, name string, ends time.Time, soon time.Duration) {
+		all = append(all, fleet.CertificateStatus{Of: of, Name: name, Ends: ends, Soon: ends.Sub(v.w.Now) < soon})
+	}
+	c := v.rec.Certified
+	for _, m := range v.showing() {
+		life := c.Life
+		if m.kind == fleet.KindSentinel {
+			life = fleet.MostCertificateLife
+		}
+		add(fleet.OfInstance, string(m.id)+" on "+m.node, m.inst.Certificate.Ends, life.Std()/2) // it is renewed with two thirds left
+	}
+	add(fleet.OfAuthority, c.Authority, c.Ends, authoritySoon)
+	for _, name := range slices.Sorted(maps.Keys(c.Clients)) {
+		if ends := c.Clients[name]; ends.After(v.w.Now) {
+			add(fleet.OfClient, name, ends, clientSoon)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b fleet.CertificateStatus) int { return a.Ends.Compare(b.Ends) })
+	return all
+}

@@ -1,0 +1,47 @@
+package plan
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// recertify gives one sentinel of a group at a time its turn to restart for another certificate (promise one-at-a-time).
+func recertify(goals map[string]*fleet.Goal, w fleet.World) {
+	turns := map[string]string{}
+	for node, goal := range goals {
+		for i := range goal.Instances {
+			g := &goal.Instances[i]
+			if g.Kind != fleet.KindSentinel || !g.TLS.Switched() || g.Assigned != fleet.Running {
+				continue
+			}
+			if _, known := turns[g.Group]; !known {
+				turns[g.Group] = turnOf(w, g)
+			}
+			g.Recertify = turns[g.Group] == node
+		}
+	}
+}
+
+// turnOf is nobody's while one of them is missing, the master is doubted, or another operation is at work. Who has it keeps it until it is done.
+func turnOf(w fleet.World, g *fleet.InstanceGoal) (node string) {
+	for _, m := range g.Sentinels {
+		r := w.Reports[m.Node]
+		seen := r.Report.Instance(g.ID)
+		if !r.Alive || w.Silence(m.Node) != "" || seen == nil || seen.Sentinel == nil || seen.Certificate == nil || strings.Contains(seen.Sentinel.MasterFlags, "down") {
+			return ""
+		}
+		had := w.InstanceGoal(m.Node, g.Group, fleet.KindSentinel)
+		if seen.Certificate.Due && seen.Certificate.Problem == "" && (node == "" || had != nil && had.Recertify) {
+			node = m.Node
+		}
+	}
+	for _, r := range w.Requests {
+		begun := r.Phase != fleet.RequestMade && r.Phase != fleet.RequestDone
+		if begun && !r.Rotates() && !r.Halted && r.Paused == "" && slices.Contains(r.Groups, g.Group) {
+			return ""
+		}
+	}
+	return node
+}

@@ -1,0 +1,74 @@
+package pki
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Signer is the fleet's CA or a group's issuer, as a daemon gets the certificate for its HTTP from it.
+type Signer interface {
+	web(hosts []string, now time.Time) (*tls.Certificate, error)
+	// above is the certificate that comes after that one.
+	above() *x509.Certificate
+}
+
+func webTemplate(fleet string) *x509.Certificate {
+	template := &x509.Certificate{Subject: subject(fleet, "", "redfleet https"), ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}
+	template.Subject.OrganizationalUnit = nil
+	return template
+}
+
+func (a *Authority) above() *x509.Certificate { return a.chain[0] }
+
+func (a *Authority) web(hosts []string, now time.Time) (*tls.Certificate, error) {
+	return leaf(webTemplate(a.Record.Fleet), hosts, fleet.DefaultCertificateLife.Std(), now, a.chain[0], a.key, slices.DeleteFunc(slices.Clone(a.chain), selfSigned))
+}
+
+func (i *Issuer) above() *x509.Certificate { return i.Trust().chain[0] }
+
+func (i *Issuer) web(hosts []string, now time.Time) (*tls.Certificate, error) {
+	o := i.now.Load()
+	return leaf(webTemplate(o.record.Authority.Fleet), hosts, fleet.DefaultCertificateLife.Std(), now, o.issuers[0], o.key, o.chain)
+}
+
+// askAgain is how long a daemon goes by the signer that it found.
+const askAgain = 10 * time.Second
+
+// WebConfig is for a daemon's own HTTP. Its certificate is for these names and for the address that was dialed, and
+// renews itself. Where find fails, the last signer that it gave goes on.
+func WebConfig(find func(context.Context) (Signer, error), names ...string) *tls.Config {
+	var (
+		mu     sync.Mutex
+		signer Signer
+		asked  time.Time
+		failed error
+		made   = map[string]*tls.Certificate{}
+	)
+	return &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: func(hello *tls.ClientHelloInfo) (_ *tls.Certificate, err error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if signer == nil || time.Since(asked) > askAgain {
+			var found Signer
+			if found, failed = find(hello.Context()); failed == nil {
+				signer = found
+			}
+			asked = time.Now()
+		}
+		if signer == nil {
+			return nil, failed
+		}
+		host, _, _ := net.SplitHostPort(hello.Conn.LocalAddr().String())
+		of := host + " " + Fingerprint(signer.above())
+		if c := made[of]; c == nil || worn(c.Leaf, time.Now()) {
+			made[of], err = signer.web(append([]string{host}, names...), time.Now())
+		}
+		return made[of], err
+	}}
+}
