@@ -136,6 +136,11 @@ func TestOneCause(t *testing.T) {
 		{"that fail", []edit{backedUp(time.Hour, time.Hour, "no room")}, "BackupFailing main"},
 		{"and are late, beside another fault", []edit{backedUp(time.Hour, 2*time.Hour, "no room"), off("n3")}, "NodeGone main n3; BackupLate main"},
 		{"a store without a schedule", []edit{backedUp(0, 2*time.Hour, "no keys")}, ""},
+		{"a client's certificate ends", []edit{func(w fleet.World) {
+			at.EditGroup(w, func(g *fleet.Group) {
+				g.TLS.Stage, g.Certified = fleet.TLSOn, &fleet.Certified{Ends: w.Now.AddDate(1, 0, 0), Clients: map[string]time.Time{"shop": w.Now.Add(time.Hour)}}
+			})
+		}}, "CertificateEnds main"},
 		{"nobody leads", []edit{func(w fleet.World) { *w.Leader = "" }}, "NoLeader"},
 		{"a damaged record", []edit{func(w fleet.World) { w.Problems["redfleet/shop/request/x"] = "no JSON" }}, "RecordsWrong"},
 		{"not formed", []edit{func(w fleet.World) { clear(w.Groups) }}, "NotFormed main"},

@@ -24,8 +24,9 @@ type town struct {
 	has   map[string]fleet.Secret
 	stuck map[string]bool
 	// keys are the coordinator's.
-	keys []string
-	edit func(*fleet.Report)
+	keys   []string
+	edit   func(*fleet.Report)
+	signer signer
 }
 
 func newTown(t *testing.T) *town {
@@ -96,7 +97,7 @@ func (to *town) rotate(grace time.Duration) string {
 func (to *town) step() operation.Step {
 	to.Now = to.Now.Add(time.Second)
 	to.W.Now = to.Now
-	s, due := kinds.All().Next(to.W, operation.Options{Secrets: to, ID: func() string { return fmt.Sprintf("r%d", len(to.W.Requests)) }})
+	s, due := kinds.All().Next(to.W, operation.Options{Secrets: to, Certifier: &to.signer, ID: func() string { return fmt.Sprintf("r%d", len(to.W.Requests)) }})
 	if !due {
 		s = operation.Step{}
 	}

@@ -1,0 +1,291 @@
+//go:build long
+
+package tls
+
+import (
+	"bufio"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/pki"
+	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/redis"
+)
+
+// issue gives what an application makes of the files of `redfleet tls issue`, and the path of its certificate.
+func (r *rig) issue(group, name string, flags ...string) (*tls.Config, string) {
+	r.t.Helper()
+	dir := filepath.Join(r.t.TempDir(), name)
+	r.run(append([]string{"tls", "issue", group, name, "--out", dir, "--wait"}, flags...)...)
+	pair, err := tls.LoadX509KeyPair(filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"))
+	ca, _ := os.ReadFile(filepath.Join(dir, "ca.pem"))
+	roots := x509.NewCertPool()
+	if err != nil || !roots.AppendCertsFromPEM(ca) {
+		r.t.Fatalf("the files in %s: %v", dir, err)
+	}
+	return &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: roots, MinVersion: tls.VersionTLS12}, filepath.Join(dir, "cert.pem")
+}
+
+// instances are the addresses of all servers, and then of all sentinels.
+func (r *rig) instances() (all []string) {
+	for _, port := range []string{"6379", "26379"} {
+		for node := 1; node <= 3; node++ {
+			all = append(all, net.JoinHostPort(r.Host(node), port))
+		}
+	}
+	return all
+}
+
+// line is a connection that is never made anew.
+type line struct {
+	*tls.Conn
+	in *bufio.Reader
+}
+
+func (r *rig) connect(addr string, config *tls.Config) (*line, error) {
+	conn, err := (&tls.Dialer{Config: config}).DialContext(r.t.Context(), "tcp", addr)
+	if err != nil {
+		return nil, err
+	}
+	r.t.Cleanup(func() { _ = conn.Close() })
+	l := &line{conn.(*tls.Conn), bufio.NewReader(conn)}
+	return l, l.say("AUTH " + r.Password())
+}
+
+func (l *line) say(command string) error {
+	_ = l.SetDeadline(time.Now().Add(patience))
+	_, _ = fmt.Fprintf(l, "%s\r\n", command)
+	answer, err := l.in.ReadString('\n')
+	if err == nil && answer[0] == '-' {
+		err = fmt.Errorf("the answer is %s", answer)
+	}
+	return err
+}
+
+// taken counts the instances that take a new connection.
+func (r *rig) taken(config *tls.Config) (n int) {
+	for _, addr := range r.instances() {
+		if _, err := r.connect(addr, config); err == nil {
+			n++
+		}
+	}
+	return n
+}
+
+// undisturbed opens connections, and gives what fails the test where one of them has broken, a server's process is
+// another one, or a replica has connected anew.
+func (r *rig) undisturbed(config *tls.Config, addrs []string) (check func()) {
+	r.t.Helper()
+	lines := map[string]*line{}
+	for _, addr := range addrs {
+		l, err := r.connect(addr, config)
+		if err != nil {
+			r.t.Fatalf("%s: %v", addr, err)
+		}
+		lines[addr] = l
+	}
+	master, _ := r.master()
+	syncs := func() (counts []string) {
+		l, err := r.connect(master.String(), r.issuer().ClientConfig())
+		if err == nil {
+			err = l.say("INFO stats")
+		}
+		for text := ""; err == nil && !strings.HasPrefix(text, "sync_partial_err"); {
+			if text, err = l.in.ReadString('\n'); strings.HasPrefix(text, "sync_") {
+				counts = append(counts, text)
+			}
+		}
+		if err != nil {
+			r.t.Fatal(err)
+		}
+		_ = l.Close()
+		return counts
+	}
+	before := syncs()
+	return func() {
+		r.t.Helper()
+		for addr, l := range lines {
+			if err := l.say("PING"); err != nil {
+				r.t.Fatalf("the connection to %s broke: %v", addr, err)
+			}
+		}
+		if now := syncs(); !slices.Equal(now, before) {
+			r.t.Fatalf("a replica has connected anew: %q, before %q", now, before)
+		}
+	}
+}
+
+// TestRenewalsLong: certificates that live a minute are renewed on each server under open connections, and without a coordinator.
+// REDFLEET_TLS_FULL has that happen 60 times, which takes 20 minutes.
+func TestRenewalsLong(t *testing.T) {
+	t.Parallel()
+	renewals := 4 // so that the first ones have ended
+	if os.Getenv("REDFLEET_TLS_FULL") != "" {
+		renewals = 60
+	}
+	r := newRig(t, fleet.Sentinel, "")
+	r.run("apply", r.spec("tls = \"on\"\ncertificates = { life = \"1m\", names = [\"redis.example.com\"] }"), "--yes", "--wait")
+	config, _ := r.issue("main", "checkout")
+	check := r.undisturbed(config, r.instances())
+	config.ServerName = "redis.example.com"
+	_ = r.coordinator.Stop()
+	seen, handshakes := map[string]map[string]bool{}, 0
+	for until := time.Now().Add(time.Duration(renewals)*20*time.Second + patience); ; time.Sleep(time.Second) {
+		least := renewals
+		for _, addr := range r.instances()[:3] {
+			l, err := r.connect(addr, config)
+			if err != nil || time.Now().After(until) {
+				t.Fatalf("%s after %d certificates: %v", addr, len(seen[addr]), err)
+			}
+			c := l.ConnectionState().PeerCertificates[0]
+			if _ = l.Close(); time.Until(c.NotAfter) > time.Minute {
+				t.Fatalf("the certificate of %s lives until %s", addr, c.NotAfter)
+			}
+			if seen[addr] == nil {
+				seen[addr] = map[string]bool{}
+			}
+			seen[addr][pki.Fingerprint(c)], handshakes = true, handshakes+1
+			least = min(least, len(seen[addr])-1)
+		}
+		if check(); least == renewals {
+			break
+		}
+	}
+	r.WaitServing(patience)
+	t.Logf("tls renewals=%d servers=3 new_connections=%d: none failed, and no open one broke", renewals, handshakes)
+}
+
+// TestCertificatesLong is an operator's day with them.
+func TestCertificatesLong(t *testing.T) {
+	eachEngine(t, func(t *testing.T, engine string) {
+		r := newRig(t, fleet.Sentinel, engine)
+		spec := r.spec("tls = \"on\"\n[[group]]\nname = \"other\"\ntopology = \"replication\"\nnodes = [\"n1\"]\nport = 6390\ntls = \"on\"\nengine = " + r.engine)
+		r.run("apply", spec, "--yes", "--wait")
+		stays, file := r.issue("main", "checkout")
+		check := r.undisturbed(stays, r.instances())
+		ended, endedFile := r.issue("main", "brief", "--for", "1s")
+		revoked, revokedFile := r.issue("main", "report")
+		stranger, strangerFile := r.issue("other", "checkout")
+		if n := r.taken(revoked); n != 6 {
+			t.Fatalf("%d instances take a new client", n)
+		}
+		check()
+
+		check, fewest := r.undisturbed(stays, r.instances()[:3]), r.fewestSentinels()
+		r.run("tls", "revoke", "main", "report", "--yes", "--wait")
+		r.WaitServing(patience)
+		r.run("verify", "main", "--certificate", file, "--wait")
+		for says, c := range map[string]struct {
+			config *tls.Config
+			file   string
+		}{"was revoked at": {revoked, revokedFile}, "has ended, at": {ended, endedFile}, "is of another group": {stranger, strangerFile}} {
+			out, err := r.try("verify", "main", "--certificate", c.file, "-o", "json")
+			if n := r.taken(c.config); n > 0 || err == nil || !strings.Contains(out, says) {
+				t.Errorf("one that %s: %d instances take it; verify: %v\n%s", says, n, err, out)
+			}
+		}
+
+		old := r.issuer()
+		anybody := old.Asking(func(*x509.Certificate) error { return nil })
+		r.run("tls", "new-issuer", "main", "--grace", "0", "--yes", "--wait")
+		r.WaitServing(patience)
+		if gone, kept := r.taken(anybody), r.taken(stays); gone > 0 || kept != 6 {
+			t.Errorf("after a new issuer %d instances take a machine with the old one, and %d the client", gone, kept)
+		}
+		if check(); fewest() != 2 {
+			t.Errorf("%d sentinels ran at one time", fewest())
+		}
+		r.foreign(old)
+	})
+}
+
+// fewestSentinels counts those that listen, all the time.
+func (r *rig) fewestSentinels() (fewest func() int) {
+	var least atomic.Int32
+	var counting sync.WaitGroup
+	least.Store(3)
+	counting.Go(func() {
+		for ; r.t.Context().Err() == nil; time.Sleep(10 * time.Millisecond) {
+			n := int32(0)
+			for _, addr := range r.instances()[3:] {
+				if c, err := net.Dial("tcp", addr); err == nil {
+					n++
+					_ = c.Close()
+				}
+			}
+			least.Store(min(least.Load(), n))
+		}
+	})
+	r.t.Cleanup(counting.Wait)
+	return func() int { return int(least.Load()) }
+}
+
+// foreign has a replica show certificates that the group refuses while its agent is away. One of its own that has ended is renewed.
+func (r *rig) foreign(former *pki.Issuer) {
+	r.t.Helper()
+	_, master := r.master()
+	node, own := master%3+1, r.issuer()
+	addr := fleet.Addr{Host: r.Host(node), Port: fleet.DefaultPort}
+	server := redis.Network{}.Over(r.world().Groups["main"].TLS, own.ClientConfig()).Server(addr, r.Password())
+	defer server.Close()
+	show := func(by *pki.Issuer, made time.Time) {
+		_ = r.agents[node].Stop()
+		h := pki.Holder{Kind: fleet.KindRedis, Dir: r.t.TempDir(), Hosts: []string{addr.Host}}
+		trusted := filepath.Join(r.AgentConfig(node).DataDir, "redis-main-6379", pki.TrustFile)
+		if err := errors.Join(by.Write(h, made), server.LoadCertificate(r.t.Context(), filepath.Join(h.Dir, pki.OwnFile), trusted)); err != nil {
+			r.t.Fatal(err)
+		}
+		r.agents[node] = r.StartAgent(node, nil)
+	}
+	for says, by := range map[string]*pki.Issuer{"was revoked with its issuer": former, "is of another group": r.issuerOf("other"), "is of another fleet": r.farIssuer()} {
+		show(by, time.Now())
+		r.until("verify says that it "+says, func(fleet.World) bool {
+			out, _ := r.try("verify", "main", "-o", "json")
+			return strings.Contains(out, fmt.Sprintf("the certificate of redis-main-6379 on n%d %s", node, says))
+		})
+	}
+	show(own, time.Now().Add(-2*fleet.DefaultCertificateLife.Std()))
+	r.run("verify", "--wait", "--timeout", patience.String())
+	if _, err := r.connect(addr.String(), own.ClientConfig()); err != nil {
+		r.t.Errorf("its agent has not renewed one that had ended: %v", err)
+	}
+}
+
+func (r *rig) issuerOf(group string) *pki.Issuer {
+	r.t.Helper()
+	e, _, errGet := r.Client.Get(r.t.Context(), r.Keys.Secret(group))
+	sealed, errDecode := records.Decode[fleet.Secret](e.Key, e.Value)
+	issuer, err := pki.Open(r.Key, sealed)
+	if err := errors.Join(errGet, errDecode, err); err != nil {
+		r.t.Fatal(err)
+	}
+	return issuer
+}
+
+// farIssuer is that of a group main in another fleet of the same name.
+func (r *rig) farIssuer() *pki.Issuer {
+	r.t.Helper()
+	ca, err := pki.NewAuthority(r.Key, pki.FleetName(r.Name), time.Now())
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	first, errNew := ca.NewIssuer("main", r.Key.Recipient(), time.Now())
+	c := &fleet.Certificates{CertificatesSpec: fleet.CertificatesSpec{Life: fleet.DefaultCertificateLife}, Authority: ca.Record, Issuer: first}
+	issuer, err := pki.Open(r.Key, fleet.Secret{Group: "main", TLS: c})
+	if err := errors.Join(errNew, err); err != nil {
+		r.t.Fatal(err)
+	}
+	return issuer
+}

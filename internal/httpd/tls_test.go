@@ -1,0 +1,40 @@
+package httpd
+
+import (
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"time"
+)
+
+func TestEither(t *testing.T) {
+	t.Parallel()
+	mux, well := http.NewServeMux(), http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
+	mux.Handle("/ready", well)
+	mux.Handle("/metrics", Secure(well))
+	lender := httptest.NewTLSServer(well)
+	defer lender.Close()
+	both, plain := httptest.NewUnstartedServer(mux), httptest.NewServer(mux)
+	defer plain.Close()
+	both.Listener = Either(both.Listener, lender.TLS)
+	both.Start()
+	defer both.Close()
+	at := both.Listener.Addr().String()
+	silent, err := net.Dial("tcp", at) // it holds up nobody
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	client := lender.Client()
+	client.Timeout = 10 * time.Second
+	for url, want := range map[string]int{"http://" + at + "/ready": 200, "https://" + at + "/ready": 200, "http://" + at + "/metrics": 400, "https://" + at + "/metrics": 200, plain.URL + "/metrics": 200} {
+		answer, err := client.Get(url)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _ = answer.Body.Close(); answer.StatusCode != want {
+			t.Errorf("%s: %s", url, answer.Status)
+		}
+	}
+}
