@@ -25,8 +25,10 @@ type certificate struct {
 	of     certificateCase
 	until  time.Time
 	report *fleet.CertificateReport
-	// unloaded is the certificate in the folder of a sentinel that showed another one.
-	unloaded *x509.Certificate
+	// unloaded is a certificate in a sentinel's folder that its process unloadedBy did not show. One restart is tried for it.
+	unloaded   *x509.Certificate
+	unloadedBy string
+	failure    string
 }
 
 // certificateCase is what such a look holds for.
@@ -49,20 +51,14 @@ func (a *agent) seeCertificate(ctx context.Context, g fleet.InstanceGoal, s *obs
 	now := certificateCase{issuer.Trust(), s.Facts.Unit.Invocation, g.Addr, g.TLS.Step, s.Info != nil || s.Sentinel != nil}
 	c := a.certificates[g.ID]
 	if c.of != now || !a.now().Before(c.until) {
-		was := c
-		c = a.renew(ctx, apply.Target{Goal: g, Password: a.passwords[g.GroupID].Shown, Issuer: issuer}, *s)
-		if c.of = now; c.unloaded != nil && c.unloaded.Equal(was.unloaded) && (was.of.invocation != now.invocation || was.report.Problem != "") {
-			c.report.Problem = "it was restarted, and does not show the certificate in its folder; see its tls-cert-file"
-		}
-		if c.report == nil && was.unloaded != nil { // it is between its two processes
-			c.unloaded, c.of.invocation = was.unloaded, was.of.invocation
-		}
+		c = a.renew(ctx, apply.Target{Goal: g, Password: a.passwords[g.GroupID].Shown, Issuer: issuer}, *s, c)
+		c.of = now
 		a.certificates[g.ID] = c
 	}
 	s.Facts.Certificate = c.report
 }
 
-func (a *agent) renew(ctx context.Context, t apply.Target, s observe.Seen) certificate {
+func (a *agent) renew(ctx context.Context, t apply.Target, s observe.Seen, was certificate) certificate {
 	trust, holder := t.Issuer.Trust(), a.applier.Holder(t.Goal)
 	err := a.applier.Certify(ctx, t)
 	shown, unseen := a.shownBy(ctx, t, s)
@@ -76,23 +72,38 @@ func (a *agent) renew(ctx context.Context, t apply.Target, s observe.Seen) certi
 			shown, unseen = a.shownBy(ctx, t, s)
 		}
 	}
-	c, filed := certificate{until: a.now().Add(certificateAgain)}, trust.Filed(holder, a.now())
+	c, filed := certificate{until: a.now().Add(certificateAgain), unloaded: was.unloaded, unloadedBy: was.unloadedBy}, trust.Filed(holder, a.now())
 	if err == nil && unseen == nil && filed != nil {
-		c.until = a.now().Add(min(certificateLook, pki.RenewAt(filed).Sub(a.now())))
-	}
-	if shown != nil {
-		c.report = trust.Report(holder, shown, a.now())
-		if c.report.Due && t.Goal.Kind == fleet.KindSentinel {
-			c.unloaded = filed
-		}
+		c.until = a.nextRenewal(filed, shown)
 	}
 	if err != nil {
-		a.log.WithError(err).WithField("instance", t.Goal.ID).Warn("its certificate is not renewed; that is tried again")
-		if c.report != nil {
-			c.report.Has, c.report.Problem = pki.Version(shown), err.Error()
+		if c.failure = err.Error(); c.failure != was.failure {
+			a.log.WithError(err).WithField("instance", t.Goal.ID).Warn("its certificate is not renewed; that is tried again")
 		}
 	}
+	if shown == nil {
+		return c
+	}
+	switch c.report = trust.Report(holder, shown, a.now()); {
+	case err != nil:
+		c.report.Has, c.report.Problem = pki.Version(shown), c.failure
+	case !c.report.Due || t.Goal.Kind != fleet.KindSentinel:
+	case !filed.Equal(c.unloaded):
+		c.unloaded, c.unloadedBy = filed, s.Facts.Unit.Invocation
+	case c.unloadedBy != s.Facts.Unit.Invocation:
+		c.report.Problem = "it was restarted, and does not show the certificate in its folder; see its tls-cert-file"
+	}
 	return c
+}
+
+func (a *agent) nextRenewal(certificates ...*x509.Certificate) time.Time {
+	wait := certificateLook
+	for _, c := range certificates {
+		if c != nil && pki.RenewAt(c).After(a.now()) {
+			wait = min(wait, pki.RenewAt(c).Sub(a.now()))
+		}
+	}
+	return a.now().Add(wait)
 }
 
 // shownBy gives nil for an instance that is down, or speaks clear.

@@ -37,7 +37,7 @@ func (t *term) readAuthority(entries []consul.Entry, w fleet.World) {
 		if record, t.ca.err = records.Decode[fleet.Authority](entries[i].Key, entries[i].Value); t.ca.err == nil {
 			t.ca.Authority, t.ca.err = pki.OpenAuthority(t.key, record)
 		}
-	case i < 0 && (t.https || w.Spec != nil && slices.ContainsFunc(w.Spec.Spec.Groups, fleet.GroupSpec.UsesTLS)):
+	case i < 0 && t.needsAuthority(w):
 		t.ca = authority{unwritten: true}
 		t.ca.Authority, t.ca.err = t.firstAuthority(entries, w)
 	case i < 0:
@@ -46,6 +46,14 @@ func (t *term) readAuthority(entries []consul.Entry, w fleet.World) {
 	if key := t.keyOf(w); t.ca.Authority != nil && t.staleKey(w) == "" && t.ca.Record.Recipient != key.Recipient() {
 		t.ca.unwritten = t.ca.Seal(key) == nil
 	}
+}
+
+// needsAuthority is false for an empty Consul, to which a recovery may yet bring the CA back.
+func (t *term) needsAuthority(w fleet.World) bool {
+	if w.Spec == nil {
+		return false
+	}
+	return t.https || slices.ContainsFunc(w.Spec.Spec.Groups, func(g fleet.GroupSpec) bool { return g.UsesTLS() || w.Groups[g.Name].Certified != nil })
 }
 
 func (t *term) firstAuthority(entries []consul.Entry, w fleet.World) (*pki.Authority, error) {
@@ -59,6 +67,11 @@ func (t *term) firstAuthority(entries []consul.Entry, w fleet.World) (*pki.Autho
 	}
 	if node, found := unheard(w, t.horizon.restored); found {
 		return nil, fmt.Errorf("Consul was restored from an older snapshot, and the agent of %s has not reported since", node)
+	}
+	for node, r := range w.Reports {
+		if r.Alive && r.Report.Newer != nil && r.Report.Newer.TLS != nil {
+			return nil, fmt.Errorf("%s has a secret with the fleet's CA, which Consul has lost", node)
+		}
 	}
 	if why := t.staleKey(w); why != "" {
 		return nil, errors.New(why)

@@ -117,7 +117,7 @@ func authorityOf(ctx context.Context, client *consul.Client, name string) (fleet
 		return fleet.Authority{}, fmt.Errorf("reading the CA of fleet %q: %w", name, err)
 	}
 	if !found {
-		return fleet.Authority{}, fmt.Errorf("fleet %q has no CA yet; it gets one with its first group that has tls, or when a coordinator with https = true leads", name)
+		return fleet.Authority{}, fmt.Errorf("fleet %q has no CA yet; it gets one with its first group that has tls, or with its first spec where a coordinator with https = true leads", name)
 	}
 	return records.Decode[fleet.Authority](at, entry.Value)
 }

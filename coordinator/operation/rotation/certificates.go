@@ -195,8 +195,15 @@ func RefusedClients(sec fleet.Secret, how fleet.Certify, w fleet.World) string {
 // counts once its node has the secret, from which it gets its files before it starts.
 func lacking(w fleet.World, group string) []string {
 	c := w.Groups[group].Certified
+	if c == nil {
+		return nil
+	}
 	return nodesWith(w, only(group), func(i instance) bool {
-		return c != nil && (i.seen.SecretVersion < c.Changed || i.seen.Certificate != nil && i.seen.Certificate.Has < c.Changed)
+		if i.seen.Certificate != nil {
+			return i.seen.Certificate.Has < c.Changed
+		}
+		shows := i.seen.Redis != nil && i.goal.TLS.Secure() || i.seen.Sentinel != nil && i.goal.TLS.Switched()
+		return shows || i.seen.SecretVersion < c.Changed
 	})
 }
 

@@ -236,3 +236,26 @@ func TestANewIssuerThatConsulHasLost(t *testing.T) {
 	}
 	to.holds("2-1 by own, 4/4")
 }
+
+// TestWhoTellsOfNoCertificate is waited for where it speaks TLS.
+func TestWhoTellsOfNoCertificate(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		stage fleet.Stage
+		kind  fleet.Kind
+		phase fleet.RequestPhase
+	}{{fleet.TLSBoth, fleet.KindRedis, fleet.RequestBegun}, {fleet.TLSBoth, fleet.KindSentinel, fleet.RequestDone}, {fleet.TLSOn, fleet.KindSentinel, fleet.RequestBegun}} {
+		to := certified(t)
+		rec := to.W.Groups["main"]
+		rec.TLS.Stage, to.W.Spec.Spec.Groups[0].TLS = c.stage, c.stage
+		to.W.Groups["main"] = rec
+		to.edit = func(r *fleet.Report) {
+			for i := range r.Instances {
+				if r.Instances[i].Kind != c.kind {
+					r.Instances[i].Certificate = &fleet.CertificateReport{Has: 99}
+				}
+			}
+		}
+		to.rest(to.certify(fleet.Certify{Revoke: []string{"a"}}), c.phase, "")
+	}
+}
