@@ -68,6 +68,10 @@ func (t *term) writeDecisions(ctx context.Context, w fleet.World, p plan.Plan) e
 func (t *term) decisionOps(w fleet.World, g fleet.Group, events []fleet.Event) ([]consul.Op, error) {
 	sec, err := t.newSecret(w, g)
 	if err == nil {
+		sec, err = t.withUsers(w, sec)
+		g.Roster = sec.Users.Roster()
+	}
+	if err == nil {
 		sec, err = t.withIssuer(w, &g, sec)
 	}
 	if err != nil {

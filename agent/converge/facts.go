@@ -39,6 +39,8 @@ type Instance struct {
 	Site *site.Case
 	// TLS is how it stands to its goal's stage.
 	TLS TLS
+	// Certificate is there while the process speaks TLS.
+	Certificate *fleet.CertificateReport
 	// Passwords is what a rotation goes by.
 	Passwords Passwords
 	// Redis and Sentinel are there when the process answers.
@@ -136,6 +138,8 @@ type Memory struct {
 	Passwords   int    `json:"passwords,omitempty"`
 	PasswordsAt int64  `json:"passwords_at,omitempty"`
 	PasswordsOf string `json:"passwords_of,omitempty"`
+	// Users stands for those that this process got with them.
+	Users string `json:"users,omitempty"`
 	// TLS is the last stage that it was seen to have, in the group with the id TLSOf. Clear is there for a server that has switched.
 	TLS   fleet.Way `json:"tls,omitzero"`
 	TLSOf string    `json:"tls_of,omitempty"`

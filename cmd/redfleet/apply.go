@@ -39,6 +39,9 @@ first where members or the service change. A cluster with other shards, replicas
 With another tls a group that serves goes from clear to TLS, or back, one stage at a time; it asks first. Before its
 port speaks TLS alone it waits until no client is connected in clear, and names those that are.
 
+Its users come to each server and sentinel, or to none where the engine of a node refuses a rule. A node that is away is
+waited for, unless --without names it. It asks first where a user goes.
+
 A plan that "redfleet plan --out" has saved is applied as it was shown, without these questions. It is refused where
 the fleet has moved on since.
 
@@ -128,7 +131,7 @@ func (a *application) runSaved(cmd *cobra.Command, source string, text []byte) e
 	if err != nil {
 		return err
 	}
-	for _, name := range append(rolloutFlagNames(), "initial-master", "settings", "end-clear-clients") {
+	for _, name := range append(rolloutFlagNames(), "initial-master", "settings", "end-clear-clients", "without") {
 		if cmd.Flags().Changed(name) {
 			return usagef("--%s is part of the plan %s; give it to redfleet plan", name, source)
 		}
@@ -173,7 +176,7 @@ func (a *application) carryOut(cmd *cobra.Command, p planned) error {
 		return err
 	}
 	notePlan(ctx, p.saved)
-	asked := append(requestsOf(who(ctx), p.Plan, a.asked.Rollout), tlsRequests(who(ctx), p.Plan, a.asked.EndClearClients)...)
+	asked := slices.Concat(usersOf(who(ctx), p.Plan, a.asked.Without), requestsOf(who(ctx), p.Plan, a.asked.Rollout), tlsRequests(who(ctx), p.Plan, a.asked.EndClearClients))
 	if err := a.writeOrAsk(ctx, p.record, asked); err != nil {
 		return err
 	}
@@ -220,6 +223,16 @@ func requestsOf(by string, p change.Plan, how fleet.Rollout) []fleet.Request {
 		out = append(out, newRollout(by, groups, how))
 	}
 	return append(out, reshapesOf(by, p, true)...)
+}
+
+// usersOf are the requests for the groups whose users change.
+func usersOf(by string, p change.Plan, without []string) (out []fleet.Request) {
+	for _, group := range p.Users {
+		r := operation.New(ulid.Make().String(), by, time.Now(), fleet.RequestUsers, []string{group})
+		r.Rotation.Without = without
+		out = append(out, r)
+	}
+	return out
 }
 
 // reshapesOf are the requests for the groups whose shape or size changes, and that a rollout has already, or has not.

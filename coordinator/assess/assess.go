@@ -42,11 +42,12 @@ func Group(w fleet.World, name string) fleet.Assessment {
 	}
 	if v.rec != nil {
 		a.CredentialsVersion, a.TLS = v.rec.CredentialsVersion, v.rec.TLS.Status(v.g.Port)
-		a.Adopted = v.adopted()
+		a.Adopted, a.Users = v.adopted(), fleet.UserNames(v.rec.Roster.Users)
 	}
 	if !v.site.Dormant() { // the active site takes them
 		a.Backup = g.Backup.Status(w.Groups[name], w.Now)
 	}
+	a.Certificates = v.certificates()
 	v.addShards(&a)
 	a.State, a.Reason = v.state(checks)
 	return a

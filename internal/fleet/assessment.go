@@ -32,6 +32,8 @@ type Assessment struct {
 	Sentinels          []SentinelStatus `json:"sentinels"`
 	Quorum             *QuorumStatus    `json:"quorum"`
 	CredentialsVersion int              `json:"credentials_version"`
+	// Users are the names of those that applications have.
+	Users []string `json:"users,omitempty"`
 	// Shards are a cluster's, which has no Master and no Replicas of its own. Indispensable are the machines and zones
 	// whose loss it would not survive now.
 	Shards        []ShardStatus `json:"shards,omitempty"`
@@ -48,6 +50,8 @@ type Assessment struct {
 	Backup *BackupStatus `json:"backup,omitempty"`
 	// TLS is there for a group that has some.
 	TLS *TLSStatus `json:"tls,omitempty"`
+	// Certificates are there for a group with TLS, the first to end first.
+	Certificates []CertificateStatus `json:"certificates,omitempty"`
 	// Site is there for a group that has a twin in another fleet.
 	Site *SiteStatus `json:"site,omitempty"`
 	// Proxies are those that serve it, for people: the coordinator's own verdict has none.
