@@ -26,7 +26,7 @@ func (v *view) certified() bool {
 // showing are the instances that tell of their certificate. One that its own agent refuses is not up.
 func (v *view) showing() []*member {
 	return slices.DeleteFunc(slices.Concat(v.servers, v.sentinels), func(m *member) bool {
-		return m.inst == nil || m.inst.Certificate == nil || !m.heard() && m.gone != ""
+		return m.inst == nil || m.inst.Certificate == nil || !m.heard() && !m.up && !m.unknown
 	})
 }
 

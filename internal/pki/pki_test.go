@@ -201,7 +201,7 @@ func TestTheUsersCA(t *testing.T) {
 		"want pathlen 1":           {below(func(c *x509.Certificate) { c.MaxPathLen, c.MaxPathLenZero = 0, true }), private},
 		"is valid from":            {below(func(c *x509.Certificate) { c.NotAfter = now.Add(-time.Hour) }), private},
 		"is not for servers":       {below(func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageCodeSigning} }), private},
-		"has not signed":           {good + g.ca.Record.Chain, private},
+		"has not signed":           {good + below(func(c *x509.Certificate) { c.MaxPathLen = 2 }), private},
 		"or not that of":           {PEM(root) + good, private},
 		"holds no certificate":     {private, good},
 		"has a passphrase":         {good, strings.ReplaceAll(private, "PRIVATE", "ENCRYPTED PRIVATE")},
