@@ -23,10 +23,10 @@ func (v *view) certified() bool {
 	return v.rec != nil && v.rec.Certified != nil && v.rec.TLS.Certified()
 }
 
-// showing are the instances that tell of their certificate. One that its own agent refuses is not up.
+// showing are the instances that tell of their certificate, and are not seen to be gone. One that its own agent refuses is not up, and counts.
 func (v *view) showing() []*member {
 	return slices.DeleteFunc(slices.Concat(v.servers, v.sentinels), func(m *member) bool {
-		return m.inst == nil || m.inst.Certificate == nil || !m.heard() && !m.up && !m.unknown
+		return m.inst == nil || m.inst.Certificate == nil || m.gone != ""
 	})
 }
 
