@@ -73,6 +73,7 @@ type agent struct {
 	meters       map[fleet.InstanceID]meter
 	byHand       map[fleet.InstanceID]byHand
 	certificates map[fleet.InstanceID]certificate
+	users        map[fleet.InstanceID]users
 	// missedAt is when engines were last looked for that were missing, and otherAt when all were,
 	// since a server ran with another.
 	missedAt, otherAt time.Time
@@ -139,7 +140,7 @@ func prepare(ctx context.Context, o Options) (*agent, error) {
 	}
 	a.ears, a.certificates = newEars(a.cfg.Node), map[fleet.InstanceID]certificate{}
 	a.claims, a.byHand = newClaims(a.offers.wakeUp), map[fleet.InstanceID]byHand{}
-	a.exported.version = o.Version
+	a.exported.version, a.users = o.Version, map[fleet.InstanceID]users{}
 	boot, err := ulid.New(ulid.Timestamp(a.now()), a.outside.Random)
 	if err != nil {
 		return nil, err

@@ -42,7 +42,7 @@ func Group(w fleet.World, name string) fleet.Assessment {
 	}
 	if v.rec != nil {
 		a.CredentialsVersion, a.TLS = v.rec.CredentialsVersion, v.rec.TLS.Status(v.g.Port)
-		a.Adopted = v.adopted()
+		a.Adopted, a.Users = v.adopted(), fleet.UserNames(v.rec.Roster.Users)
 	}
 	if !v.site.Dormant() { // the active site takes them
 		a.Backup = g.Backup.Status(w.Groups[name], w.Now)
