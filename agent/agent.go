@@ -21,6 +21,7 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/keystore"
 	"github.com/redfleet/redfleet/internal/metrics"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/secret"
@@ -141,7 +142,7 @@ func prepare(ctx context.Context, o Options) (*agent, error) {
 		return nil, err
 	}
 	a.boot = boot.String()
-	if a.key, err = secret.LoadKey(a.cfg.KeyFile); err != nil {
+	if a.key, err = keystore.Node(ctx, a.cfg.KeyFile, a.cfg.Node); err != nil {
 		return nil, err
 	}
 	set, err := templates.New(a.cfg.TemplatesDir)

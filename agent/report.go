@@ -29,7 +29,7 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, reasons map[flee
 		Problem: a.problem, Zone: a.cfg.Zone, Labels: a.cfg.Labels, Priority: a.cfg.Priority, Engines: a.engines,
 	}
 	r.Cores, r.Memory = a.outside.Size.Cores, a.outside.Size.Memory
-	r.Beside, r.Keys = a.besideReport(), a.key.Recipients()
+	r.Beside, r.Keys, r.OwnKey = a.besideReport(), a.key.Origins(), a.key.Machine() != ""
 	assigned := map[fleet.InstanceID]bool{}
 	if a.goal != nil {
 		r.Newer = a.newerSecret()

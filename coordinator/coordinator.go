@@ -20,8 +20,8 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/keystore"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
@@ -53,7 +53,7 @@ type Options struct {
 // returns an error only for what waiting cannot mend: a bad configuration or a
 // key that cannot be used.
 func Run(ctx context.Context, o Options) error {
-	key, err := secret.LoadKey(o.Config.KeyFile)
+	key, err := keystore.Fleet(ctx, o.Config.KeyFile)
 	if err != nil {
 		return err
 	}

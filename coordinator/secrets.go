@@ -69,7 +69,7 @@ func (v *vault) Reseal(s fleet.Secret, recipient string) (fleet.Secret, error) {
 	}
 	var errs [3]error
 	for i, sealed := range []*string{&s.Sealed, &s.Next, &s.Former} {
-		*sealed, errs[i] = v.t.key.For(recipient).Reseal(*sealed)
+		*sealed, errs[i] = v.t.key.For(recipient).Among(s.Machines).Reseal(*sealed)
 	}
 	if err := errors.Join(errs[:]...); err != nil {
 		return s, fmt.Errorf("the password of group %s: %w", s.Group, err)
@@ -78,9 +78,22 @@ func (v *vault) Reseal(s fleet.Secret, recipient string) (fleet.Secret, error) {
 	return s, nil
 }
 
+// shared is a secret as it is written: all that was put into it is sealed for its machines too. A coordinator that
+// lacks the key can have put nothing in.
+func (t *term) shared(s fleet.Secret) (fleet.Secret, error) {
+	if len(s.Machines) == 0 || !t.key.Holds(s.Recipient) {
+		return s, nil
+	}
+	return (&vault{t: t}).Reseal(s, s.Recipient)
+}
+
 // addSecrets hands add the secrets of a step, and the control record where the step changes the key.
 func (t *term) addSecrets(w fleet.World, step operation.Step, add func(key string, record any) error) error {
 	for _, s := range step.Secrets {
+		s, err := t.shared(s)
+		if err != nil {
+			return err
+		}
 		if err := add(t.keys.Secret(s.Group), s); err != nil {
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/redfleet/redfleet/coordinator/operation/rotation"
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/effect"
@@ -90,13 +91,21 @@ func (t *term) newSecret(w fleet.World, g fleet.Group) ([]byte, error) {
 			return nil, fmt.Errorf("the password that was applied for group %s: %w", g.Name, err)
 		}
 		rec.Sealed = given
-		return records.Encode(rec)
+		return t.encodeNew(w, rec)
 	}
 	password, err := secret.GeneratePassword(t.random)
 	if err != nil {
 		return nil, err
 	}
 	if rec.Sealed, err = secret.Seal(rec.Recipient, password); err != nil {
+		return nil, err
+	}
+	return t.encodeNew(w, rec)
+}
+
+func (t *term) encodeNew(w fleet.World, rec fleet.Secret) (_ []byte, err error) {
+	rec.Machines = rotation.Machines(w, rec.Group)
+	if rec, err = t.shared(rec); err != nil {
 		return nil, err
 	}
 	return records.Encode(rec)

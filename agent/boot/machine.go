@@ -15,6 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/engine"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/keystore"
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/specfile"
 	"github.com/redfleet/redfleet/templates"
@@ -67,7 +68,7 @@ func readAny(ctx context.Context, o Options) (machine, error) {
 	if m.find == nil {
 		m.find = engine.Find
 	}
-	key, err := secret.LoadKey(config.KeyFile)
+	key, err := keystore.Node(ctx, config.KeyFile, config.Node)
 	if err != nil {
 		return m, err
 	}

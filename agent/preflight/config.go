@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"strings"
 
-	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/keystore"
 )
 
 // configFacts say whether the agent's file and key can be used.
@@ -14,10 +14,10 @@ type configFacts struct {
 	fileErr, keyErr, ignoreErr error
 }
 
-func gatherConfig(_ context.Context, in *Input) (configFacts, error) {
+func gatherConfig(ctx context.Context, in *Input) (configFacts, error) {
 	f := configFacts{fileErr: in.ConfigErr, ignoreErr: CheckNames(in.Config.PreflightIgnore)}
 	if f.fileErr == nil {
-		_, f.keyErr = secret.LoadKey(in.Config.KeyFile)
+		_, f.keyErr = keystore.Node(ctx, in.Config.KeyFile, in.Config.Node)
 	}
 	return f, nil
 }
@@ -32,7 +32,7 @@ func judgeConfig(in *Input, f configFacts) Finding {
 	case f.ignoreErr != nil:
 		return fail("mend preflight_ignore in "+in.ConfigFile, "preflight_ignore: %v", f.ignoreErr)
 	case f.keyErr != nil:
-		return fail("copy the fleet's key there from another node, with mode 0600: "+in.Config.KeyFile, "%v", f.keyErr)
+		return fail("copy the fleet's key there from another node, or this machine's own, with mode 0600: "+in.Config.KeyFile, "%v", f.keyErr)
 	}
 	return ok("%s and %s can be used", in.ConfigFile, in.Config.KeyFile)
 }

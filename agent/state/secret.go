@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/secret"
@@ -32,6 +33,9 @@ func OpenSecret(key secret.Key, sec fleet.Secret) (p Passwords, err error) {
 	p.Shown, err = key.Open(sec.Sealed, sec.Recipient)
 	if err == nil && sec.Second() != "" {
 		p.Other, err = key.Open(sec.Second(), sec.Recipient)
+	}
+	if node := key.Machine(); err != nil && node != "" && !slices.Contains(sec.Machines, node) {
+		err = fmt.Errorf("%w; no coordinator has sealed it for the own key of %s yet", err, node)
 	}
 	if err != nil {
 		return Passwords{}, fmt.Errorf("the password of group %s: %w", sec.Group, err)

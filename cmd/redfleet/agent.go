@@ -1,6 +1,8 @@
 package main
 
 import (
+	"os"
+
 	"github.com/spf13/cobra"
 
 	"github.com/redfleet/redfleet/agent"
@@ -22,6 +24,7 @@ starts and watches the instances, and reports. Instances outlive it.`,
 			if err != nil {
 				return err
 			}
+			cfg.KeyFile = specfile.Handed(os.Getenv("CREDENTIALS_DIRECTORY"), cfg.KeyFile)
 			log, err := newLog(cmd.ErrOrStderr(), cfg.LogLevel, cfg.LogFormat, "agent", cfg.Node)
 			if err != nil {
 				return err

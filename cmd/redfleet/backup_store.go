@@ -11,6 +11,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/backup"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/keystore"
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/store"
 )
@@ -91,7 +92,7 @@ func (a *archive) key() (secret.Key, error) {
 			break
 		}
 		var old secret.Key
-		old, err = secret.LoadKey(path)
+		old, err = keystore.Fleet(a.conn.context(), path)
 		key = key.With(old)
 	}
 	return key, err

@@ -17,6 +17,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/keystore"
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/specfile"
 	"github.com/redfleet/redfleet/internal/view"
@@ -193,9 +194,9 @@ func beneathEnvironment(c specfile.ConsulConfig) (t consul.TLS, authFile string)
 
 func (c *connection) loadKey() (secret.Key, error) {
 	if call := calledBy(c.context()); call != nil {
-		return secret.LoadKey(call.keyFile)
+		return keystore.Fleet(c.context(), call.keyFile)
 	}
-	return secret.LoadKey(cmp.Or(c.key, os.Getenv("REDFLEET_KEY_FILE"), "/etc/redfleet/fleet.key"))
+	return keystore.Fleet(c.context(), cmp.Or(c.key, os.Getenv("REDFLEET_KEY_FILE"), "/etc/redfleet/fleet.key"))
 }
 
 // sealingKey refuses the key of another fleet, whose machines alone could open what is sealed

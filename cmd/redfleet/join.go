@@ -83,7 +83,7 @@ Exit codes: 0 the machine is a member · 1 refused · 3 preflight found an error
 func (j *joinFlags) bind(cmd *cobra.Command) {
 	f, o := cmd.Flags(), &j.options
 	j.proxy.bind(cmd)
-	f.StringVar(&o.KeyFile, "key", "", "`FILE` with the fleet's key, as redfleet init made it")
+	f.StringVar(&o.KeyFile, "key", "", "`FILE` with the fleet's key, as redfleet init made it, or with this machine's own (redfleet key machine)")
 	f.StringVar(&o.Consul, "consul", "", "`ADDRESS` of Consul, host:port or URL (default 127.0.0.1:8500)")
 	f.StringVar(&o.TokenFile, "token-file", "", "`FILE` with the Consul token of this node's agent")
 	f.StringVar(&o.Fleet, "fleet", "", "`NAME` of the fleet (default: as the key says)")

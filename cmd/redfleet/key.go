@@ -28,7 +28,7 @@ const keepOldKey = "backups made so far stay sealed for the old key: keep a file
 func newKey() *cobra.Command {
 	cmd := family(&cobra.Command{
 		Use:   "key",
-		Short: "Rotate the fleet's key",
+		Short: "Rotate the fleet's key, and give machines keys of their own",
 		Long: `The fleet's key opens the groups' passwords. It is rotated in three steps, and after the first and the last one you copy
 a file to each machine: redfleet never sends a key anywhere. No server or sentinel is touched, and no password changes.
 
@@ -37,7 +37,7 @@ Backups stay sealed for the key of their time. Keep the old key for as long as y
   redfleet key rotate --key both.key --wait
   redfleet key drop new.key --key both.key   # copy it to each machine`,
 	})
-	cmd.AddCommand(newKeyNew(), newKeyRotate(), newKeyDrop())
+	cmd.AddCommand(newKeyNew(), newKeyRotate(), newKeyDrop(), newKeyMachine())
 	return cmd
 }
 
@@ -84,10 +84,19 @@ func keyWriter(cmd *cobra.Command, holds, then string, next func(e *editor, key 
 		if out.json() {
 			return writeJSON(cmd.OutOrStdout(), keyFile{File: args[0], Keys: key.Recipients()})
 		}
-		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s holds %s %s\ncopy it to "+copyKey+"%s\n", args[0], holds, key.Newest(), args[0], then)
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s holds %s %s\ncopy it to "+copyKey+"%s%s\n", args[0], holds, key.Newest(), args[0], ownKeys(e.now, args[0]), then)
 		return err
 	}
 	return cmd
+}
+
+// ownKeys names the machines that are not to get a file with the fleet's key.
+func ownKeys(w fleet.World, file string) string {
+	nodes := slices.DeleteFunc(slices.Sorted(maps.Keys(w.Reports)), func(node string) bool { return !w.Reports[node].Report.OwnKey })
+	if len(nodes) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("but agents with keys of their own get new ones: redfleet key machine %s --key %s --dir %[2]s.machines\n", strings.Join(nodes, " "), file)
 }
 
 func newKeyNew() *cobra.Command {

@@ -70,6 +70,8 @@ type placed struct {
 	fleet.Foreign
 	node  string
 	alive bool
+	// ownKey: its digests are by another key than the fleet's.
+	ownKey bool
 }
 
 // watcher is a sentinel with what it says of the group's master.

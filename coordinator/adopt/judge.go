@@ -121,6 +121,8 @@ func (s *search) judgePasswords() {
 		switch {
 		case p.Password == "":
 			s.refuse("%s on %s asks for no password; set requirepass and masterauth on every server first (CONFIG SET, CONFIG REWRITE)", p.Unit, p.node)
+		case p.ownKey:
+			s.refuse("%s has a key of its own, so the password of %s cannot be compared with the others; give it the fleet's key until the group is adopted", p.node, p.Unit)
 		case p.Password != want && len(s.ask.Passwords) > 0:
 			s.refuse("the password of %s on %s is not the one that was given", p.Unit, p.node)
 		case p.Password != want:

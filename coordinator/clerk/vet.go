@@ -142,7 +142,7 @@ func shared(w fleet.World, d fleet.Desk) error {
 
 // held is an operation, paused or resumed.
 func held(d fleet.Desk, r fleet.Request, h fleet.Hold, by string) (fleet.Request, error) {
-	ofFleet := r.Kind == fleet.RequestReplace || r.Kind == fleet.RequestRekey || r.Part != "" || r.Drill != ""
+	ofFleet := r.Kind == fleet.RequestReplace || r.Kind == fleet.RequestRekey || r.Kind == fleet.RequestMachineKeys || r.Part != "" || r.Drill != ""
 	if d.Group != "" && (ofFleet || !slices.Equal(r.Groups, []string{d.Group})) {
 		return r, fmt.Errorf("operation %s is not about group %s alone; that needs the role operator in the whole fleet", r.ID, d.Group)
 	}

@@ -9,6 +9,6 @@ type Secrets interface {
 	Of(group string) (fleet.Secret, error)
 	// Holds says what to do where the coordinator lacks the key with this public half.
 	Holds(recipient string) error
-	// Reseal gives one that is sealed for that key.
+	// Reseal gives one that is sealed for that key, and for the keys of its Machines.
 	Reseal(s fleet.Secret, recipient string) (fleet.Secret, error)
 }

@@ -157,6 +157,7 @@ func (p *Plan) secret(f Found, rec fleet.Group) {
 		p.Secrets = append(p.Secrets, best)
 		made := &p.Groups[len(p.Groups)-1]
 		made.CredentialsVersion, made.TwoPasswords = min(rec.CredentialsVersion, best.Version), best.Second() != ""
+		made.Machines = best.Machines
 	}
 }
 

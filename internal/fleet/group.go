@@ -31,6 +31,8 @@ type Group struct {
 	CredentialsVersion int `json:"credentials_version"`
 	// TwoPasswords: that secret has a second one, which a rotation is to take away.
 	TwoPasswords bool `json:"two_passwords,omitempty"`
+	// Machines are those of that secret.
+	Machines []string `json:"machines,omitempty"`
 	// Fresh: no node held data at the election.
 	Fresh bool `json:"fresh,omitempty"`
 	// Looking says why nobody starts yet: the nodes look at their disks once more, and the
@@ -91,6 +93,8 @@ type Secret struct {
 	Version int    `json:"version"`
 	// Recipient is the public half of the fleet's key that sealed it.
 	Recipient string `json:"recipient"`
+	// Machines are the nodes whose own keys open it too, sorted.
+	Machines []string `json:"machines,omitempty"`
 	// Sealed is an age file in base64.
 	Sealed string `json:"sealed"`
 	// During a rotation one more password is valid, sealed likewise: Next before it is the group's,

@@ -45,6 +45,8 @@ type Report struct {
 	Foreign []Foreign `json:"foreign,omitempty"`
 	// Keys are the public halves of the fleet's keys that the agent holds; one that cannot rotate names none.
 	Keys []string `json:"keys,omitempty"`
+	// OwnKey: it has not these, but the machine's own keys that were made from them.
+	OwnKey bool `json:"own_key,omitempty"`
 	// Newer is a sealed secret on the node's disk that is newer than its goal says.
 	Newer *Secret `json:"newer,omitempty"`
 }

@@ -8,6 +8,8 @@ const (
 	RequestRotate RequestKind = "rotate-password"
 	// RequestRekey seals all secrets for another key.
 	RequestRekey RequestKind = "rotate-key"
+	// RequestMachineKeys seals the secrets of some nodes for their own keys, before they have these.
+	RequestMachineKeys RequestKind = "machine-keys"
 )
 
 // The phases of RequestRotate.
@@ -37,10 +39,14 @@ type Rotation struct {
 	Without []string `json:"without,omitempty"`
 	// Recipient is the public half of the key that RequestRekey seals for.
 	Recipient string `json:"recipient,omitempty"`
+	// Machines are the nodes of RequestMachineKeys.
+	Machines []string `json:"machines,omitempty"`
 }
 
 // Rotates: it changes secrets and nothing else, so that it goes on beside all other operations.
-func (r Request) Rotates() bool { return r.Kind == RequestRotate || r.Kind == RequestRekey }
+func (r Request) Rotates() bool {
+	return r.Kind == RequestRotate || r.Kind == RequestRekey || r.Kind == RequestMachineKeys
+}
 
 // Rotates: a rotation that is not done has the group.
 func (w World) Rotates(group string) bool {

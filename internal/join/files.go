@@ -97,6 +97,9 @@ func (m *maker) keyFile(path string, content []byte) error {
 	if err != nil && !errors.Is(err, secret.ErrNoKey) && !m.o.Force {
 		return err
 	}
+	if err == nil && there.Machine() == "" && m.key.Machine() != "" { // --force would keep that one beside
+		return fmt.Errorf("%s holds the fleet's key; to have the machine's own take its place: install -m 600 %s %s, then join again", path, m.o.KeyFile, path)
+	}
 	return m.want(path, content, 0o600, "it holds another key, "+there.Recipient())
 }
 

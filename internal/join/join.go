@@ -25,7 +25,7 @@ const Etc = "/etc/redfleet"
 
 // Options are what the operator says; all may be empty, but not both KeyFile and Proxy.
 type Options struct {
-	// KeyFile is the fleet's key. Without it the machine gets a proxy alone.
+	// KeyFile is the fleet's key, or the machine's own. Without it the machine gets a proxy alone.
 	KeyFile string
 	// Consul is its address; TokenFile holds the agent's token.
 	Consul, TokenFile string
@@ -202,7 +202,10 @@ func (m *maker) fleet() (string, error) {
 }
 
 func (m *maker) node() (string, error) {
-	if name := cmp.Or(m.o.Node, m.had.Node); name != "" {
+	if name := cmp.Or(m.o.Node, m.had.Node, m.key.Machine()); name != "" {
+		if own := m.key.Machine(); own != "" && own != name {
+			return "", fmt.Errorf("%s is the key of machine %s, and this is %s; make its own: redfleet key machine %s", m.o.KeyFile, own, name, name)
+		}
 		if !fleet.ValidName(name) {
 			return "", fmt.Errorf("%q cannot be the name of a node; names are lower-case letters, digits and hyphens", name)
 		}
@@ -229,6 +232,9 @@ func (m *maker) tokens() error {
 			return errors.New("a coordinator's token is of use with --coordinator only")
 		}
 		return nil
+	}
+	if m.key.Machine() != "" {
+		return fmt.Errorf("%s is a machine's own key, and a coordinator needs the fleet's; name that one, or leave --coordinator out", m.o.KeyFile)
 	}
 	c := &specfile.CoordinatorConfig{Fleet: a.Fleet, Name: a.Node, Consul: a.Consul, KeyFile: a.KeyFile}
 	if m.o.CoordinatorToken != "" {

@@ -149,9 +149,9 @@ func (m *maker) keyFits(ctx context.Context) error {
 		}
 	}
 	for _, r := range recipients {
-		if r != "" && !m.key.Holds(r) {
+		if r != "" && !slices.Contains(m.key.Origins(), r) {
 			return fmt.Errorf("%s is not the key of fleet %q: its public half is %s, the fleet's is %s; copy fleet.key from a machine of the fleet, or name the right fleet with --fleet",
-				m.o.KeyFile, m.plan.Agent.Fleet, m.key.Recipient(), r)
+				m.o.KeyFile, m.plan.Agent.Fleet, m.key.Origins()[0], r)
 		}
 	}
 	return nil

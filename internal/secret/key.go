@@ -20,6 +20,9 @@ type Key struct {
 	identity *age.X25519Identity
 	all      []*age.X25519Identity
 	fleet    string
+	// machine and madeFrom are those of a machine's own key, among the nodes that Reseal seals for too.
+	machine         string
+	madeFrom, among []string
 }
 
 // GenerateKey makes a new key.
@@ -67,22 +70,43 @@ var ErrNoKey = errors.New("the fleet's key is missing")
 // LoadKey reads a key file: age's own format, mode 0600. ErrNoKey when there is
 // none. No error holds any of the file's content.
 func LoadKey(path string) (Key, error) {
+	text, err := ReadKeyFile(path)
+	if err != nil {
+		return Key{}, err
+	}
+	return ParseKey(path, text)
+}
+
+// ReadKeyFile is the first half of LoadKey.
+func ReadKeyFile(path string) ([]byte, error) {
 	if strings.HasPrefix(strings.ToUpper(strings.TrimSpace(path)), "AGE-SECRET-KEY-") {
-		return Key{}, errors.New("this is the fleet's key itself; name the file that holds it, and take the key out of the shell's history")
+		return nil, errors.New("this is the fleet's key itself; name the file that holds it, and take the key out of the shell's history")
 	}
 	b, err := ReadPrivate(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return Key{}, fmt.Errorf("%w: %s; copy it from a machine of the fleet", ErrNoKey, path)
+		return nil, fmt.Errorf("%w: %s; copy it from a machine of the fleet", ErrNoKey, path)
 	}
 	if err != nil {
-		return Key{}, fmt.Errorf("fleet key: %w", err)
+		return nil, fmt.Errorf("fleet key: %w", err)
 	}
+	return b, nil
+}
+
+// ParseKey is the second half; path is for the errors.
+func ParseKey(path string, b []byte) (Key, error) {
 	var found []*age.X25519Identity
-	fleet := ""
+	var madeFrom []string
+	fleet, machine := "", ""
 	for line := range strings.Lines(string(b)) {
 		line = strings.TrimSpace(line)
 		if name, ok := strings.CutPrefix(line, fleetComment); ok {
 			fleet = strings.TrimSpace(name)
+		}
+		if name, ok := strings.CutPrefix(line, machineComment); ok {
+			machine = strings.TrimSpace(name)
+		}
+		if from, ok := strings.CutPrefix(line, madeFromComment); ok {
+			madeFrom = append(madeFrom, strings.TrimSpace(from))
 		}
 		if line == "" || strings.HasPrefix(line, "#") {
 			continue
@@ -97,7 +121,10 @@ func LoadKey(path string) (Key, error) {
 	if len(found) == 0 || len(found) > 2 {
 		return Key{}, fmt.Errorf("fleet key %s holds %d keys; want one line AGE-SECRET-KEY-1…, or two while the key is rotated", path, len(found))
 	}
-	return Key{identity: found[0], all: found, fleet: fleet}, nil
+	if (machine != "" || len(madeFrom) > 0) && (machine == "" || len(madeFrom) != len(found)) {
+		return Key{}, fmt.Errorf("machine key %s has lost some of its comments, which say whose it is; make it again: redfleet key machine NODE", path)
+	}
+	return Key{identity: found[0], all: found, fleet: fleet, machine: machine, madeFrom: madeFrom}, nil
 }
 
 // WriteKey writes the key to a new file of mode 0600, in age's own format. A
@@ -112,7 +139,13 @@ func (k Key) WriteKey(path string) error {
 		return fmt.Errorf("write the fleet's key: %w", err)
 	}
 	text := ""
-	for _, id := range k.all {
+	if k.machine != "" {
+		text = machineComment + k.machine + "\n"
+	}
+	for i, id := range k.all {
+		if k.machine != "" {
+			text += madeFromComment + k.madeFrom[i] + "\n"
+		}
 		text += fmt.Sprintf("# public key: %s\n%s\n", id.Recipient(), id)
 	}
 	if k.fleet != "" {

@@ -1,6 +1,7 @@
 package secret
 
 import (
+	"encoding/base64"
 	"fmt"
 	"slices"
 
@@ -43,15 +44,20 @@ func (k Key) Renewed() (Key, error) {
 	return k, err
 }
 
-// Reseal gives a sealed password as one for its Recipient: the same text where it is that already,
-// and nothing for nothing.
+// Reseal gives a sealed password as one for its Recipient, and the nodes that it is Among: the same text where it is
+// that already, and nothing for nothing.
 func (k Key) Reseal(sealed string) (string, error) {
-	if _, err := k.Alone().Open(sealed, ""); err == nil || sealed == "" {
+	file, _ := base64.StdEncoding.DecodeString(sealed) // Open says what is wrong
+	if _, err := k.Alone().Open(sealed, ""); err == nil && k.sealedAmong(file) || sealed == "" {
 		return sealed, nil
 	}
 	password, err := k.Open(sealed, "another key")
 	if err != nil {
 		return "", fmt.Errorf("seal it anew: %w", err)
 	}
-	return Seal(k.Recipient(), password)
+	to, err := k.recipients()
+	if err != nil {
+		return "", err
+	}
+	return sealTo("", password, to...)
 }

@@ -43,11 +43,15 @@ func seal(recipient, mark string, password Password) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("seal a password: recipient %q is no age public key", recipient)
 	}
+	return sealTo(mark, password, to)
+}
+
+func sealTo(mark string, password Password, to ...age.Recipient) (string, error) {
 	if err := password.Validate(); err != nil {
 		return "", fmt.Errorf("seal a password: %w", err)
 	}
 	var out bytes.Buffer
-	w, err := age.Encrypt(&out, to)
+	w, err := age.Encrypt(&out, to...)
 	if err != nil {
 		return "", fmt.Errorf("seal a password: %w", err)
 	}

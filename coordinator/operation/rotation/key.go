@@ -32,7 +32,11 @@ func Lacking(w fleet.World, recipient string, without []string) string {
 	if len(nodes) == 0 {
 		return ""
 	}
-	return "the new key is missing on " + some(nodes) + "; copy the key file there, and restart the agent"
+	how := ""
+	if own := keyed(w, nodes, nil); len(own) > 0 {
+		how = "; " + some(own) + " must not get that file, but what redfleet key machine makes from it"
+	}
+	return "the new key is missing on " + some(nodes) + "; copy the key file there, and restart the agent" + how
 }
 
 // Needed says who needs another key than that one; empty where nobody does.

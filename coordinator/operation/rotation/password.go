@@ -17,7 +17,7 @@ import (
 // watchFor is how long a rotation looks for failed logins before it ends. Agents go on with that.
 const watchFor = 5 * time.Second
 
-// Kinds are the rotation of a password and that of the key.
+// Kinds are the rotation of a password, that of the key, and the sealing for machines' own keys.
 func Kinds() operation.Kinds {
 	return operation.Kinds{{
 		Name: fleet.RequestRotate, Next: next, Own: own, Words: words, KeepsSpec: true,
@@ -25,6 +25,11 @@ func Kinds() operation.Kinds {
 	}, {
 		Name: fleet.RequestRekey, Next: rekey, KeepsSpec: true, Phases: []fleet.RequestPhase{fleet.RequestBegun},
 		Words: func(r fleet.Request) string { return "all secrets are sealed for the key " + r.Rotation.Recipient },
+	}, {
+		Name: fleet.RequestMachineKeys, Next: prepare, Own: ownShare, KeepsSpec: true, Phases: []fleet.RequestPhase{fleet.RequestBegun},
+		Words: func(r fleet.Request) string {
+			return "secrets are sealed for the own keys of " + some(r.Rotation.Machines)
+		},
 	}}
 }
 
@@ -156,7 +161,7 @@ func change(w fleet.World, r fleet.Request, phase fleet.RequestPhase, sec fleet.
 // put writes a secret together with the record from which the goals get its version.
 func put(s *operation.Step, w fleet.World, sec fleet.Secret) {
 	rec := w.Groups[sec.Group]
-	rec.CredentialsVersion, rec.TwoPasswords = sec.Version, sec.Second() != ""
+	rec.CredentialsVersion, rec.TwoPasswords, rec.Machines = sec.Version, sec.Second() != "", sec.Machines
 	s.Groups, s.Secrets = append(s.Groups, rec), append(s.Secrets, sec)
 }
 

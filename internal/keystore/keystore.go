@@ -1,0 +1,83 @@
+// Package keystore gets a key from where the operator keeps it. Whoever needs one names a file, which holds the key
+// itself, the key encrypted by systemd-creds, or its place in Vault.
+package keystore
+
+import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/secret"
+)
+
+// patience bounds the wait for Vault, or for a TPM.
+const patience = 20 * time.Second
+
+// Fleet gives the fleet's key, and refuses a machine's.
+func Fleet(ctx context.Context, path string) (secret.Key, error) {
+	key, err := load(ctx, path, fromVault)
+	if node := key.Machine(); node != "" {
+		return secret.Key{}, fmt.Errorf("%s is the own key of machine %s, which only its agent uses; this needs the fleet's key", path, node)
+	}
+	return key, err
+}
+
+// Node gives the key of a node's agent: its own, or the fleet's. It never asks Vault (promise fail-static).
+func Node(ctx context.Context, path, node string) (secret.Key, error) {
+	key, err := load(ctx, path, func(context.Context, string) ([]byte, error) {
+		return nil, fmt.Errorf("%s names a place in Vault, and a machine has to start its servers while Vault is away; give it a key of its own: redfleet key machine NODE", path)
+	})
+	if own := key.Machine(); own != "" && node != "" && own != node {
+		return secret.Key{}, fmt.Errorf("%s is the key of machine %s, and this is %s; make its own: redfleet key machine %s", path, own, node, node)
+	}
+	return key, err
+}
+
+func load(ctx context.Context, path string, vault func(ctx context.Context, path string) ([]byte, error)) (secret.Key, error) {
+	text, err := secret.ReadKeyFile(path)
+	if err != nil {
+		return secret.Key{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	switch {
+	case bytes.Contains(bytes.ToUpper(text), []byte("AGE-SECRET-KEY-")): // no other reader may see it, and repeat it in an error
+	case regexp.MustCompile(`(?m)^\s*\[\s*vault\s*\]`).Match(text):
+		text, err = vault(ctx, path)
+		path = "in Vault, which " + path + " names,"
+	case encrypted(text):
+		text, err = decrypt(ctx, path, text)
+	}
+	if err != nil {
+		return secret.Key{}, fmt.Errorf("fleet key: %w", err)
+	}
+	return secret.ParseKey(path, text)
+}
+
+// leastCredential is less than systemd's header and a key.
+const leastCredential = 128
+
+// encrypted: it may be what `systemd-creds encrypt` writes, which is base64 in lines.
+func encrypted(text []byte) bool {
+	raw, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(string(text)), ""))
+	return err == nil && len(raw) >= leastCredential
+}
+
+func decrypt(ctx context.Context, path string, text []byte) ([]byte, error) {
+	var said bytes.Buffer
+	name := filepath.Base(path)
+	cmd := exec.CommandContext(ctx, "systemd-creds", "decrypt", "--name="+name, "-", "-")
+	cmd.Stdin, cmd.Stderr = bytes.NewReader(text), &said
+	key, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("%s looks like a credential of systemd, and systemd-creds does not decrypt it (%w: %s); that takes root, "+
+			"the machine that encrypted it, and --name=%s then", path, err, strings.TrimSpace(said.String()), name)
+	}
+	return key, nil
+}

@@ -1,0 +1,98 @@
+package keystore
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/textfile"
+)
+
+// mostAnswer is more than a secret with a key needs.
+const mostAnswer = 1 << 20
+
+// fromVault reads one field of a secret in a key-value engine of version 2.
+func fromVault(ctx context.Context, path string) ([]byte, error) {
+	c, err := specfile.ReadVault(path)
+	if err != nil {
+		return nil, err
+	}
+	token, err := secret.ReadPrivate(c.TokenFile)
+	if err != nil {
+		return nil, fmt.Errorf("the token for Vault: %w", err)
+	}
+	client, err := vaultClient(c)
+	if err != nil {
+		return nil, err
+	}
+	defer client.CloseIdleConnections()
+	at, err := url.JoinPath(c.Address, "v1", c.Mount, "data", c.Path)
+	if err != nil {
+		return nil, err
+	}
+	ask, err := http.NewRequestWithContext(ctx, http.MethodGet, at, nil)
+	if err != nil {
+		return nil, err
+	}
+	ask.Header.Set("X-Vault-Token", strings.TrimSpace(string(token)))
+	if c.Namespace != "" {
+		ask.Header.Set("X-Vault-Namespace", c.Namespace)
+	}
+	answer, err := client.Do(ask)
+	if err != nil {
+		return nil, fmt.Errorf("Vault cannot be asked: %w; see address and ca_file in %s", err, path)
+	}
+	defer answer.Body.Close()
+	if answer.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("Vault at %s answers %s: %s", c.Address, answer.Status, advice(answer.StatusCode, c))
+	}
+	var body struct{ Data struct{ Data map[string]any } }
+	// The decoder's error may repeat a part of the answer.
+	_ = json.NewDecoder(io.LimitReader(answer.Body, mostAnswer)).Decode(&body)
+	key, found := body.Data.Data[c.Field].(string)
+	if !found {
+		return nil, fmt.Errorf("the secret in Vault has no field %q; %s", c.Field, putLine(c))
+	}
+	return []byte(key), nil
+}
+
+func putLine(c specfile.VaultConfig) string {
+	return fmt.Sprintf("put the key there: vault kv put -mount=%s %s %s=@fleet.key", c.Mount, c.Path, c.Field)
+}
+
+func advice(status int, c specfile.VaultConfig) string {
+	switch status {
+	case http.StatusForbidden:
+		return fmt.Sprintf("the token in %s has ended, or may not read %s/data/%s", c.TokenFile, c.Mount, c.Path)
+	case http.StatusNotFound:
+		return "it has no such secret in a key-value engine of version 2; " + putLine(c)
+	case http.StatusServiceUnavailable:
+		return "it is sealed, or has no leader"
+	case http.StatusTemporaryRedirect:
+		return "the token is sent to no other address; name the active server, or have the others forward requests"
+	}
+	return "see its log"
+}
+
+func vaultClient(c specfile.VaultConfig) (*http.Client, error) {
+	config := &tls.Config{MinVersion: tls.VersionTLS12}
+	if c.CAFile != "" {
+		pem, err := textfile.Read(c.CAFile)
+		if err != nil {
+			return nil, fmt.Errorf("the CA of Vault: %w", err)
+		}
+		if config.RootCAs = x509.NewCertPool(); !config.RootCAs.AppendCertsFromPEM(pem) {
+			return nil, fmt.Errorf("the CA of Vault: %s holds no certificate in PEM", c.CAFile)
+		}
+	}
+	return &http.Client{Transport: &http.Transport{TLSClientConfig: config},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}, nil
+}

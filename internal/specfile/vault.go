@@ -1,0 +1,64 @@
+package specfile
+
+import (
+	"net/netip"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/textfile"
+)
+
+// VaultConfig is the table [vault] of a file that stands in the place of the fleet's key.
+type VaultConfig struct {
+	Address   string `toml:"address"`
+	Namespace string `toml:"namespace,omitempty"`
+	// Mount is a key-value engine of version 2, Path a secret in it, and Field that which holds the key's file.
+	Mount     string `toml:"mount,omitempty"`
+	Path      string `toml:"path"`
+	Field     string `toml:"field,omitempty"`
+	TokenFile string `toml:"token_file,omitempty"`
+	CAFile    string `toml:"ca_file,omitempty"`
+}
+
+// ReadVault reads such a file. Where systemd has handed it over, so it has the token.
+func ReadVault(path string) (VaultConfig, error) {
+	var whole struct {
+		Vault VaultConfig `toml:"vault"`
+	}
+	f, err := read(path, &whole)
+	if err != nil {
+		return VaultConfig{}, err
+	}
+	c := whole.Vault
+	setDefault(&c.Mount, "secret")
+	setDefault(&c.Field, "key")
+	setDefault(&c.TokenFile, "~/.vault-token") // where `vault login` puts it
+	c.TokenFile, c.CAFile = textfile.Path(c.TokenFile), textfile.Path(c.CAFile)
+	if dir := filepath.Dir(path); dir == os.Getenv("CREDENTIALS_DIRECTORY") {
+		c.TokenFile = credential(dir, c.TokenFile)
+	}
+	var k checks
+	k.vaultAddress("vault.address", c.Address)
+	if strings.Trim(c.Path, "/") == "" {
+		k.addf("vault.path", "missing: the secret's path below its mount, as in redfleet/shop")
+	}
+	k.secretFile("vault.token_file", c.TokenFile)
+	k.file("vault.ca_file", c.CAFile)
+	return c, f.verdict(k)
+}
+
+func (k *checks) vaultAddress(path, address string) {
+	u, err := url.Parse(address)
+	if err != nil || u.Hostname() == "" || u.User != nil || u.Scheme != "https" && u.Scheme != "http" {
+		k.addf(path, "this is no address of Vault; write it as https://vault.example.com:8200") // not repeated: it may hold a password
+		return
+	}
+	if ip, _ := netip.ParseAddr(u.Hostname()); u.Scheme == "http" && !ip.IsLoopback() && u.Hostname() != "localhost" {
+		k.addf(path, "token and key would cross the network in clear; write https://, or name a Vault agent on this machine")
+	}
+}
+
+// Handed is the path under which systemd has handed a secret over; that of the file where it has not.
+func Handed(credentials, file string) string { return credential(credentials, file) }
