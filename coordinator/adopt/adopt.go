@@ -126,7 +126,7 @@ func (s *search) warn(format string, args ...any) {
 func foreigners(w fleet.World) (out []placed) {
 	for _, rec := range w.Reports {
 		for _, f := range rec.Report.Foreign {
-			out = append(out, placed{f, rec.Report.Node, rec.Alive})
+			out = append(out, placed{f, rec.Report.Node, rec.Alive, rec.Report.OwnKey})
 		}
 	}
 	slices.SortFunc(out, func(a, b placed) int { return cmp.Or(cmp.Compare(a.node, b.node), cmp.Compare(a.Unit, b.Unit)) })

@@ -37,9 +37,13 @@ func (g GroupSpec) withDefaults(fleet string) GroupSpec {
 	if g.OnDrift == OnDriftLeave { // so that it is the same as a spec of the first release
 		g.OnDrift = ""
 	}
+	if g.TLS == TLSOff {
+		g.TLS = ""
+	}
 	if g.Password == (PasswordSpec{}) {
 		g.Password.Generate = true
 	}
+	g.Users = usersWithDefaults(g.Users)
 	// A group without automatic failover has no sentinels: what the operator
 	// wrote there stays as it is, for Validate to refuse.
 	if g.Topology == Sentinel {

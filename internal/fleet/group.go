@@ -33,6 +33,8 @@ type Group struct {
 	TwoPasswords bool `json:"two_passwords,omitempty"`
 	// Machines are those of that secret.
 	Machines []string `json:"machines,omitempty"`
+	// Roster are the users in that secret.
+	Roster Roster `json:"roster,omitzero"`
 	// Fresh: no node held data at the election.
 	Fresh bool `json:"fresh,omitempty"`
 	// Looking says why nobody starts yet: the nodes look at their disks once more, and the
@@ -53,6 +55,8 @@ type Group struct {
 	Adopted *Adoption `json:"adopted,omitempty"`
 	// Settings are its directives since `redfleet apply` changed some.
 	Settings *Settings `json:"settings,omitempty"`
+	// TLS is where it stands between clear and TLS.
+	TLS Way `json:"tls,omitzero"`
 	// Backups is what the lease holder last found in the store that the spec names.
 	Backups *Backups `json:"backups,omitempty"`
 	// Site is where a promotion or a demotion has brought it; World.Site says where it stands.
@@ -102,9 +106,11 @@ type Secret struct {
 	Next   string `json:"next,omitempty"`
 	Former string `json:"former,omitempty"`
 	Back   bool   `json:"back,omitempty"`
+	// Users are there for a group that has, or had, any beside default.
+	Users *Users `json:"users,omitempty"`
 	// Grace is the rotation's, for the case that its operation is lost.
 	Grace Duration `json:"grace,omitempty"`
-	// Changed is the last version with other passwords than the one before; 0 for none.
+	// Changed is the last version with other passwords or users than the one before; 0 for none.
 	Changed int `json:"changed,omitempty"`
 }
 

@@ -32,6 +32,8 @@ type Route struct {
 	MasterName string   `json:"master_name,omitempty"`
 	// Open: the sentinels ask for no password.
 	Open bool `json:"open,omitempty"`
+	// TLS is how servers and sentinels are reached.
+	TLS Way `json:"tls,omitzero"`
 }
 
 // ProxyState is what a proxy says of itself.
