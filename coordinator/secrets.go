@@ -7,6 +7,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/pki"
 	"github.com/redfleet/redfleet/internal/records"
 	"github.com/redfleet/redfleet/internal/secret"
 )
@@ -67,14 +68,18 @@ func (v *vault) Reseal(s fleet.Secret, recipient string) (fleet.Secret, error) {
 	if err := v.Holds(recipient); err != nil {
 		return s, err
 	}
+	key := v.t.key.For(recipient).Among(s.Machines)
 	var errs [3]error
 	for i, sealed := range []*string{&s.Sealed, &s.Next, &s.Former} {
-		*sealed, errs[i] = v.t.key.For(recipient).Among(s.Machines).Reseal(*sealed)
+		*sealed, errs[i] = key.Reseal(*sealed)
 	}
-	users, err := s.Users.Resealed(v.t.key.For(recipient).Reseal)
+	users, err := s.Users.Resealed(key.Reseal)
 	s.Users = users
 	if err := errors.Join(append(errs[:], err)...); err != nil {
 		return s, fmt.Errorf("the password of group %s: %w", s.Group, err)
+	}
+	if s.TLS, err = pki.Reseal(key, s.TLS); err != nil {
+		return s, fmt.Errorf("the certificates of group %s: %w", s.Group, err)
 	}
 	s.Recipient = recipient
 	return s, nil
@@ -97,6 +102,11 @@ func (t *term) addSecrets(w fleet.World, step operation.Step, add func(key strin
 			return err
 		}
 		if err := add(t.keys.Secret(s.Group), s); err != nil {
+			return err
+		}
+	}
+	if step.Authority != nil {
+		if err := add(t.keys.Authority(), step.Authority); err != nil {
 			return err
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/redfleet/redfleet/internal/engine"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/keystore"
+	"github.com/redfleet/redfleet/internal/pki"
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/specfile"
 	"github.com/redfleet/redfleet/templates"
@@ -30,6 +31,7 @@ type machine struct {
 	goal     fleet.Goal
 	password secret.Password
 	rotated  apply.Rotated
+	issuer   *pki.Issuer
 	key      secret.Key
 	find     engine.Finder
 }
@@ -151,5 +153,6 @@ func (m machine) applier(ctx context.Context, effects effect.Runner) (*apply.App
 	return &apply.Applier{
 		Node: m.config.Node, DataDir: m.config.DataDir, Bind: m.config.Bind, Templates: set, Store: m.store,
 		Engines: map[string]engine.Engine{m.instance.Engine: found}, Effects: effects,
+		Hosts: []string{m.config.Address, m.config.AnnounceHostname},
 	}, nil
 }

@@ -37,7 +37,7 @@ Backups stay sealed for the key of their time. Keep the old key for as long as y
   redfleet key rotate --key both.key --wait
   redfleet key drop new.key --key both.key   # copy it to each machine`,
 	})
-	cmd.AddCommand(newKeyNew(), newKeyRotate(), newKeyDrop(), newKeyMachine())
+	cmd.AddCommand(newKeyNew(), newKeyRotate(), newKeyDrop(), newKeyMachine(), newKeyProxy())
 	return cmd
 }
 
@@ -177,6 +177,9 @@ func (r *rotator) rekey(cmd *cobra.Command) error {
 	if why := rotation.Lacking(e.now, key.Newest(), r.how.Without); why != "" {
 		return errors.New("nothing was changed: " + why)
 	}
+	if why := keylessProxies(e.now, key.Newest(), func(group string) bool { return e.now.Groups[group].TLS.Certified() }); why != "" {
+		return errors.New("nothing was changed: " + why + ", with the same --key")
+	}
 	spec, err := resealed(e, key.For(key.Newest()))
 	if err != nil {
 		return err
@@ -195,6 +198,9 @@ func openedBy(cmd *cobra.Command, e *editor, key secret.Key) ([]fleet.Secret, er
 	}
 	var secrets []fleet.Secret
 	for _, entry := range entries {
+		if entry.Key == fleet.KeysOf(e.name).Authority() { // the coordinator seals it anew before any of them
+			continue
+		}
 		sec, err := records.Decode[fleet.Secret](entry.Key, entry.Value)
 		if err != nil {
 			return nil, err

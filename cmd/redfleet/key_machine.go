@@ -71,11 +71,8 @@ func (m *machineKeys) run(cmd *cobra.Command, nodes []string) error {
 		return err
 	}
 	defer e.client.Close()
-	key, err := m.conn.sealingKey(e.name, e.now)
+	key, err := fleetsKey(cmd, e)
 	if err != nil {
-		return err
-	}
-	if _, err := openedBy(cmd, e, key); err != nil {
 		return err
 	}
 	if groups := rotation.Unready(e.now, nodes); len(groups) > 0 {
@@ -93,11 +90,15 @@ func (m *machineKeys) run(cmd *cobra.Command, nodes []string) error {
 	}
 	var written []machineKey
 	for _, node := range nodes {
-		one, err := writeMachineKey(key.ForFleet(e.name), node, m.dir)
+		own, err := key.OfMachine(node)
 		if err != nil {
 			return err
 		}
-		written = append(written, one)
+		file, err := writeDerived(own, filepath.Join(m.dir, node+".key"))
+		if err != nil {
+			return err
+		}
+		written = append(written, machineKey{node, file})
 	}
 	if m.out.json() {
 		return writeJSON(cmd.OutOrStdout(), map[string][]machineKey{"machines": written})
@@ -106,21 +107,27 @@ func (m *machineKeys) run(cmd *cobra.Command, nodes []string) error {
 	return err
 }
 
-// writeMachineKey leaves a file as it is that has just this key.
-func writeMachineKey(of secret.Key, node, dir string) (machineKey, error) {
-	key, err := of.OfMachine(node)
+// fleetsKey is the key that others are made from. It refuses one that does not open each secret.
+func fleetsKey(cmd *cobra.Command, e *editor) (secret.Key, error) {
+	key, err := e.conn.sealingKey(e.name, e.now)
 	if err == nil {
-		err = os.MkdirAll(dir, 0o700)
+		_, err = openedBy(cmd, e, key)
 	}
-	if err != nil {
-		return machineKey{}, err
+	return key.ForFleet(e.name), err
+}
+
+// writeDerived leaves a file as it is that has just this key.
+func writeDerived(key secret.Key, path string) (keyFile, error) {
+	out := keyFile{File: path, Keys: key.Recipients()}
+	err := os.MkdirAll(filepath.Dir(path), 0o700)
+	if err == nil {
+		err = key.WriteKey(path)
 	}
-	out := machineKey{Node: node, keyFile: keyFile{File: filepath.Join(dir, node+".key"), Keys: key.Recipients()}}
-	if err = key.WriteKey(out.File); !errors.Is(err, fs.ErrExist) {
+	if !errors.Is(err, fs.ErrExist) {
 		return out, err
 	}
-	if there, err := secret.LoadKey(out.File); err != nil || !slices.Equal(there.Recipients(), out.Keys) {
-		return out, fmt.Errorf("%s is there already and holds something else, and a key is never written over; name another folder with --dir", out.File)
+	if there, err := secret.LoadKey(path); err != nil || !slices.Equal(there.Recipients(), out.Keys) {
+		return out, fmt.Errorf("%s is there already and holds something else, and a key is never written over; name another place", path)
 	}
 	return out, nil
 }

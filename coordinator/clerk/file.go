@@ -6,6 +6,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/consul"
@@ -37,17 +38,17 @@ type filing struct {
 func (c *Clerk) file(ctx context.Context, r Records, parts fleet.Parts, groups []string) (err error) {
 	var due []filing
 	histories := c.events.byGroup(c.Keys, r.Entries)
+	entries := sync.OnceValue(func() map[string]consul.Entry { return byKey(r.Entries) })
 	for _, group := range groups {
 		if c.rests(r.World, group) {
 			continue
 		}
-		if route, ok := parts.Route(group); ok && !reflect.DeepEqual(c.filed[c.Keys.Route(group)], route) {
-			value, err := records.Encode(route)
+		if route, ok := parts.Route(group); ok {
+			routed, err := c.route(route, entries)
 			if err != nil {
 				return err
 			}
-			key := c.Keys.Route(group) // held by nobody: proxies go by it while no coordinator leads
-			due = append(due, filing{key, route, []consul.Op{consul.Set(key, value)}, len(value)})
+			due = append(due, routed...)
 		}
 		if key, h := c.Keys.History(group), histories[group]; !reflect.DeepEqual(c.filed[key], h) {
 			value, err := encodeHistory(h)

@@ -33,6 +33,8 @@ type Group struct {
 	TwoPasswords bool `json:"two_passwords,omitempty"`
 	// Machines are those of that secret.
 	Machines []string `json:"machines,omitempty"`
+	// Certified is there once that secret has an issuer.
+	Certified *Certified `json:"certified,omitempty"`
 	// Roster are the users in that secret.
 	Roster Roster `json:"roster,omitzero"`
 	// Fresh: no node held data at the election.
@@ -112,6 +114,8 @@ type Secret struct {
 	Grace Duration `json:"grace,omitempty"`
 	// Changed is the last version with other passwords or users than the one before; 0 for none.
 	Changed int `json:"changed,omitempty"`
+	// TLS is there once the group's spec has asked for it.
+	TLS *Certificates `json:"tls,omitempty"`
 }
 
 // Event is one entry of the fleet's bounded history.

@@ -34,6 +34,8 @@ type Route struct {
 	Open bool `json:"open,omitempty"`
 	// TLS is how servers and sentinels are reached.
 	TLS Way `json:"tls,omitzero"`
+	// Certificates are those of its secret, with no key but the issuer's, which is sealed for the group's proxies.
+	Certificates *Certificates `json:"certificates,omitempty"`
 }
 
 // ProxyState is what a proxy says of itself.
@@ -95,4 +97,6 @@ type ProxyGroup struct {
 	// Masters are those that it leads to: one, or one for each shard. Why says what makes it Astray.
 	Masters []Addr `json:"masters,omitempty"`
 	Why     string `json:"why,omitempty"`
+	// Keys are the public halves of the fleet's keys from which its own for this group was made; none where it has none.
+	Keys []string `json:"keys,omitempty"`
 }

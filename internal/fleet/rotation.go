@@ -47,7 +47,10 @@ type Rotation struct {
 
 // Rotates: it changes secrets and nothing else, so that it goes on beside all other operations.
 func (r Request) Rotates() bool {
-	return r.Kind == RequestRotate || r.Kind == RequestRekey || r.Kind == RequestUsers || r.Kind == RequestRotateUser || r.Kind == RequestMachineKeys
+	if r.Kind == RequestCertify || r.Kind == RequestNewIssuer || r.Kind == RequestMachineKeys {
+		return true
+	}
+	return r.Kind == RequestRotate || r.Kind == RequestRekey || r.Kind == RequestUsers || r.Kind == RequestRotateUser
 }
 
 // Rotates: a rotation that is not done has the group.

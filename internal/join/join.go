@@ -204,7 +204,7 @@ func (m *maker) fleet() (string, error) {
 func (m *maker) node() (string, error) {
 	if name := cmp.Or(m.o.Node, m.had.Node, m.key.Machine()); name != "" {
 		if own := m.key.Machine(); own != "" && own != name {
-			return "", fmt.Errorf("%s is the key of machine %s, and this is %s; make its own: redfleet key machine %s", m.o.KeyFile, own, name, name)
+			return "", fmt.Errorf("%s is the key of another machine (%s), and this is %s; make its own: redfleet key machine %s", m.o.KeyFile, own, name, name)
 		}
 		if !fleet.ValidName(name) {
 			return "", fmt.Errorf("%q cannot be the name of a node; names are lower-case letters, digits and hyphens", name)

@@ -22,8 +22,8 @@ const patience = 20 * time.Second
 // Fleet gives the fleet's key, and refuses a machine's.
 func Fleet(ctx context.Context, path string) (secret.Key, error) {
 	key, err := load(ctx, path, fromVault)
-	if node := key.Machine(); node != "" {
-		return secret.Key{}, fmt.Errorf("%s is the own key of machine %s, which only its agent uses; this needs the fleet's key", path, node)
+	if own := key.Machine(); own != "" {
+		return secret.Key{}, fmt.Errorf("%s is the own key of a machine (%s), and this needs the fleet's key", path, own)
 	}
 	return key, err
 }
@@ -33,8 +33,8 @@ func Node(ctx context.Context, path, node string) (secret.Key, error) {
 	key, err := load(ctx, path, func(context.Context, string) ([]byte, error) {
 		return nil, fmt.Errorf("%s names a place in Vault, and a machine has to start its servers while Vault is away; give it a key of its own: redfleet key machine NODE", path)
 	})
-	if own := key.Machine(); own != "" && node != "" && own != node {
-		return secret.Key{}, fmt.Errorf("%s is the key of machine %s, and this is %s; make its own: redfleet key machine %s", path, own, node, node)
+	if own := key.Machine(); own != "" && (node != "" || key.Proxy()) && own != node {
+		return secret.Key{}, fmt.Errorf("%s is the key of another machine (%s), and this is %s; make its own: redfleet key machine %s", path, own, node, node)
 	}
 	return key, err
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/pki"
 	"github.com/redfleet/redfleet/internal/proxy/poll"
 	"github.com/redfleet/redfleet/internal/proxy/relay"
 	"github.com/redfleet/redfleet/internal/proxy/watch"
@@ -36,10 +37,13 @@ type group struct {
 	told   relay.Stats
 	toldAt time.Time
 	course course
+	// issuer is nil until the group has one that opens here; uncertified says why the last one did not.
+	issuer      *pki.Issuer
+	uncertified error
 
 	mu    sync.Mutex
 	shown fleet.ProxyGroup
-	// astray is since when it has been; deaf says that it cannot listen.
+	// astray is since when it has been; deaf says that it cannot listen, or lacks a certificate.
 	astray time.Time
 	deaf   bool
 }
@@ -63,7 +67,7 @@ func (p *proxy) begin(ctx context.Context, route fleet.Route) *group {
 	if route.Service == fleet.ProxyService(c.Fleet) {
 		g.Log.Warnf("the group has the proxies' own name in Consul, %s, which so leads to both; give it another `service` in the spec", route.Service)
 	}
-	g.shown = fleet.ProxyGroup{Group: g.name, Port: cmp.Or(own.Port, route.Port+fleet.ProxyOffset), ReadPort: cmp.Or(own.ReadPort, route.Port+fleet.ProxyReadOffset)}
+	g.shown = fleet.ProxyGroup{Group: g.name, Keys: p.origins(g.name), Port: cmp.Or(own.Port, route.Port+fleet.ProxyOffset), ReadPort: cmp.Or(own.ReadPort, route.Port+fleet.ProxyReadOffset)}
 	g.doors = append(p.doors(g.shown.Port, own.Socket, false), p.doors(g.shown.ReadPort, own.ReadSocket, true)...)
 	heirloom := p.estate.group(route)
 	g.watcher = watch.New(watch.Options{Log: g.Log, Changed: p.wake, Knew: heirloom.Knew}, route)
@@ -79,6 +83,7 @@ func (p *proxy) begin(ctx context.Context, route fleet.Route) *group {
 	}
 	ctx, g.stop = context.WithCancel(ctx)
 	g.running.Go(func() { g.relay.Run(ctx) })
+	g.certify(route)
 	g.relay.SetPeers(g.self(), nil)
 	g.relay.Thaw(heirloom.Clients, p.estate.conn)
 	g.running.Go(func() { g.watcher.Run(ctx, g.relay) })
@@ -102,6 +107,7 @@ func (g *group) self() relay.Peer {
 // arrange passes news on, opens the doors that are not open yet, and notes how it is.
 func (g *group) arrange(route fleet.Route) {
 	if !reflect.DeepEqual(route, g.route) {
+		g.certify(route)
 		g.route = route
 		g.watcher.SetGroup(route)
 	}
@@ -111,6 +117,9 @@ func (g *group) arrange(route fleet.Route) {
 	}
 	status, deaf := g.watcher.Status(), false
 	g.course.note(status, time.Now())
+	if why := g.lacks(); why != "" {
+		status, deaf = watch.Status{State: fleet.Astray, Why: why}, true
+	}
 	if err := g.listen(); err != nil {
 		status, deaf = watch.Status{State: fleet.Astray, Why: fmt.Sprintf("%v; give it another port under [group.%s] in proxy.toml", err, g.name)}, true
 	}

@@ -118,11 +118,11 @@ func ParseKey(path string, b []byte) (Key, error) {
 		}
 		found = append(found, id)
 	}
-	if len(found) == 0 || len(found) > 2 {
+	if len(found) == 0 || len(found) > 2 && machine == "" {
 		return Key{}, fmt.Errorf("fleet key %s holds %d keys; want one line AGE-SECRET-KEY-1…, or two while the key is rotated", path, len(found))
 	}
 	if (machine != "" || len(madeFrom) > 0) && (machine == "" || len(madeFrom) != len(found)) {
-		return Key{}, fmt.Errorf("machine key %s has lost some of its comments, which say whose it is; make it again: redfleet key machine NODE", path)
+		return Key{}, fmt.Errorf("machine key %s has lost some of its comments, which say whose it is; make it again with redfleet key", path)
 	}
 	return Key{identity: found[0], all: found, fleet: fleet, machine: machine, madeFrom: madeFrom}, nil
 }

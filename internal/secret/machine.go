@@ -55,7 +55,7 @@ func (k Key) Machine() string { return k.machine }
 // Origins are the public halves of the fleet's keys that it is, or was made from; the older one first.
 func (k Key) Origins() []string {
 	if k.machine != "" {
-		return k.madeFrom
+		return k.madeFrom[:len(slices.Compact(slices.Sorted(slices.Values(k.madeFrom))))] // a proxy's has them for each group
 	}
 	return k.Recipients()
 }

@@ -34,6 +34,10 @@ type ProxyConfig struct {
 	Groups []string `toml:"groups,omitempty"`
 	// Group has what differs for single groups, by name.
 	Group map[string]ProxyGroupConfig `toml:"group,omitempty"`
+	// TLS is what it takes of clients: "both", the default, or "on" for TLS alone.
+	TLS fleet.Stage `toml:"tls,omitempty"`
+	// KeyFile is its key, which only groups with TLS need. Default: /etc/redfleet/proxy.key.
+	KeyFile string `toml:"key_file,omitempty"`
 	// MaxClients is how many connections it takes for all groups together. Default: 20,000.
 	MaxClients int `toml:"max_clients,omitzero"`
 	// ClientBufferMB is how much it keeps for one client, and so the largest command or reply; default 128.
@@ -61,6 +65,13 @@ type ProxyGroupConfig struct {
 	ReadSocket string `toml:"read_socket,omitempty"`
 	// PasswordFile has the group's password, for a proxy none of whose clients logs in with it.
 	PasswordFile string `toml:"password_file,omitempty"`
+	// TLS is in the place of the proxy's.
+	TLS fleet.Stage `toml:"tls,omitempty"`
+}
+
+// TLSOf is what it takes of a group's clients.
+func (c ProxyConfig) TLSOf(group string) fleet.Stage {
+	return cmp.Or(c.Group[group].TLS, c.TLS, fleet.TLSBoth)
 }
 
 // WithDefaults fills in all that the file left out.
@@ -79,6 +90,7 @@ func (c ProxyConfig) WithDefaults() ProxyConfig {
 		}
 		setDefault(&c.HTTP, net.JoinHostPort(c.Address, strconv.Itoa(fleet.ProxyHTTPPort)))
 	}
+	setDefault(&c.KeyFile, "/etc/redfleet/proxy.key")
 	setDefault(&c.StateDir, "/var/lib/redfleet-proxy")
 	setDefault(&c.LogLevel, defaultLogLevel)
 	setDefault(&c.LogFormat, defaultLogFormat)
@@ -95,6 +107,7 @@ func ReadProxy(path, credentials string) (ProxyConfig, error) {
 		return ProxyConfig{}, err
 	}
 	c = c.WithDefaults()
+	c.KeyFile = credential(credentials, c.KeyFile)
 	c.Consul.TokenFile = credential(credentials, c.Consul.TokenFile)
 	c.Consul.AuthFile = credential(credentials, c.Consul.AuthFile)
 	c.Consul.KeyFile = credential(credentials, c.Consul.KeyFile)

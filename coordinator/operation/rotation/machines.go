@@ -104,8 +104,17 @@ func share(w fleet.World, o operation.Options, about []string) (s operation.Step
 	return s, waits
 }
 
+// ownShare makes an operation of a new version, so that an instance which lacks it for a moment is no fault.
 func ownShare(w fleet.World, o operation.Options) (operation.Step, bool) {
 	s, _ := share(w, o, nil)
+	var groups []string
+	for _, sec := range s.Secrets {
+		groups = append(groups, sec.Group)
+	}
+	if len(groups) > 0 {
+		begun, _ := operation.Advance(w, operation.New(o.ID(), "the coordinator", w.Now, fleet.RequestMachineKeys, groups), fleet.RequestBegun, "")
+		s.Requests = begun.Requests
+	}
 	return s, len(s.Groups) > 0
 }
 
@@ -121,11 +130,23 @@ func prepare(w fleet.World, r fleet.Request, o operation.Options) (operation.Ste
 		return s, true
 	}
 	late := slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return len(Unready(w, []string{node})) == 0 })
+	for _, node := range behind(w, func(group string) bool { return slices.Contains(r.Groups, group) }) {
+		if heard(w, node) && !older(w, node) && !slices.Contains(late, node) {
+			late = append(late, node)
+		}
+	}
 	switch {
 	case len(late) == 0:
-		return operation.Finish(w, r, false, "done: the own keys of "+some(nodes)+" open the secrets on their disks")
+		return operation.Finish(w, r, false, "done: "+machineWords(r))
 	case waits == "":
 		waits = "waits for " + some(late)
 	}
 	return operation.Wait(r, waits)
+}
+
+func machineWords(r fleet.Request) string {
+	if len(r.Rotation.Machines) == 0 {
+		return "secrets are sealed for the machines that their groups have now"
+	}
+	return "secrets are sealed for the own keys of " + some(r.Rotation.Machines)
 }

@@ -27,9 +27,7 @@ func Kinds() operation.Kinds {
 		Words: func(r fleet.Request) string { return "all secrets are sealed for the key " + r.Rotation.Recipient },
 	}, {
 		Name: fleet.RequestMachineKeys, Next: prepare, Own: ownShare, KeepsSpec: true, Phases: []fleet.RequestPhase{fleet.RequestBegun},
-		Words: func(r fleet.Request) string {
-			return "secrets are sealed for the own keys of " + some(r.Rotation.Machines)
-		},
+		Words: machineWords,
 	}}
 }
 
@@ -135,7 +133,7 @@ func phaseOf(sec fleet.Secret) fleet.RequestPhase {
 // of the key.
 func earlier(w fleet.World, kind fleet.RequestKind, groups []string) []fleet.Request {
 	return slices.DeleteFunc(operation.Open(w), func(r fleet.Request) bool {
-		return r.Kind != kind || !operation.Begun(r) || kind == fleet.RequestRotate && !slices.Equal(r.Groups, groups)
+		return r.Kind != kind || !operation.Begun(r) || kind != fleet.RequestRekey && !slices.Equal(r.Groups, groups)
 	})
 }
 

@@ -79,6 +79,10 @@ type Relay struct {
 	retried, tidied  time.Time
 	awaited          []awaited
 	frozen           bool
+	// secure is that of tls.Way.
+	tls           TLS
+	secure        bool
+	toldOfShutOut time.Time
 	notices
 	scripts scripts
 	stats   Stats
@@ -95,8 +99,8 @@ type Relay struct {
 type Stats struct {
 	Clients, Links, Waiting, Buffered int
 	// Accepted are the connections that it took, Rejected those beyond the limit, Evicted those that it ended
-	// for their memory, and Encrypted those that began with TLS.
-	Accepted, Rejected, Evicted, Encrypted int
+	// for their memory, and Encrypted those that began with TLS. Uncertified were refused for their certificate, or for having none.
+	Accepted, Rejected, Evicted, Encrypted, Uncertified int
 	// Of all Commands some were sent Again, some failed Unsent, and some are InDoubt.
 	Commands, Again, Unsent, InDoubt int
 }
@@ -243,7 +247,7 @@ func (r *Relay) Accept(conn net.Conn, reads bool) {
 			return
 		}
 		r.stats.Accepted++
-		r.admit(conn, state{Reads: reads, Login: login{Protocol: resp.V2}, Outside: outside(conn.RemoteAddr()), Home: r.home(conn.RemoteAddr())})
+		r.admit(conn, state{Reads: reads, Socket: conn.LocalAddr().Network() == "unix", Login: login{Protocol: resp.V2}, Outside: outside(conn.RemoteAddr()), Home: r.home(conn.RemoteAddr())})
 	})
 	if !taken {
 		_ = conn.Close()

@@ -7,6 +7,7 @@ package watch
 
 import (
 	"context"
+	"crypto/tls"
 	"slices"
 	"sync"
 	"time"
@@ -54,6 +55,7 @@ type Watcher struct {
 
 	mu     sync.Mutex
 	given  fleet.Route
+	config *tls.Config
 	status Status
 	memory lead.Memory
 
@@ -89,6 +91,13 @@ func (w *Watcher) SetGroup(group fleet.Route) {
 	w.given = group
 	w.mu.Unlock()
 	w.Look()
+}
+
+// SetTLS gives it what it needs where the route's way is secure.
+func (w *Watcher) SetTLS(config *tls.Config) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.config = config
 }
 
 // Look is relay.Watcher's.
@@ -128,7 +137,22 @@ func (w *Watcher) Knowledge() (k Knowledge) {
 	return k
 }
 
-func (w *Watcher) network() redis.Network { return redis.Network{Dialer: w.Dialer} }
+// road is what a connection was made by.
+type road struct {
+	way    fleet.Way
+	config *tls.Config
+}
+
+func (w *Watcher) road() road {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return road{w.given.TLS, w.config}
+}
+
+func (w *Watcher) network() redis.Network {
+	r := w.road()
+	return redis.Network{Dialer: w.Dialer}.Over(r.way, r.config)
+}
 
 // Run gives the relay its routes until ctx ends.
 func (w *Watcher) Run(ctx context.Context, r *relay.Relay) {
@@ -201,8 +225,13 @@ func (w *Watcher) cluster() bool { return w.group.Topology == fleet.Cluster }
 // arrange opens and closes eyes.
 func (w *Watcher) arrange(ctx context.Context) {
 	w.mu.Lock()
+	was := w.group.TLS
 	w.group = w.given
 	w.mu.Unlock()
+	if was.Secure() != w.group.TLS.Secure() {
+		w.absent()
+		w.tried = time.Time{}
+	}
 	wanted, has := w.wanted(), map[eyeKey]*eye{}
 	if slices.EqualFunc(wanted, w.eyes, func(key eyeKey, e *eye) bool { return key == e.key }) {
 		return

@@ -1,0 +1,72 @@
+package main
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+func newKeyProxy() *cobra.Command {
+	var conn connection
+	var out output
+	var groups []string
+	cmd := &cobra.Command{
+		Use:   "proxy FILE",
+		Short: "Write the key that a proxy needs for groups with TLS",
+		Long: `With this key a proxy makes its own certificates, for the groups' servers and for its clients. It opens no password.
+It is for all groups, also those that come later, unless --group names some. Any number of proxies can have it.
+Nothing of the fleet is changed.`,
+		Example: `  redfleet key proxy proxy.key
+  redfleet key proxy app1.key --group sessions`,
+		Args: args("FILE"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if i := slices.IndexFunc(groups, func(group string) bool { return !fleet.ValidName(group) }); i >= 0 {
+				return usagef("%q cannot be the name of a group; names are lower-case letters, digits and hyphens", groups[i])
+			}
+			e, err := conn.edit(cmd, "")
+			if err != nil {
+				return err
+			}
+			defer e.client.Close()
+			key, err := fleetsKey(cmd, e)
+			if err == nil {
+				key, err = key.OfProxy(slices.Compact(slices.Sorted(slices.Values(groups))))
+			}
+			if err != nil {
+				return err
+			}
+			written, err := writeDerived(key, args[0])
+			if err != nil {
+				return err
+			}
+			if out.json() {
+				return writeJSON(cmd.OutOrStdout(), written)
+			}
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is the key of a %s; copy it to each such proxy's machine, and there:\n"+
+				"  install -m 600 %[1]s /etc/redfleet/proxy.key && systemctl try-restart redfleet-proxy\n", args[0], key.Machine())
+			return err
+		},
+	}
+	conn.flags(cmd)
+	conn.keyFlag(cmd)
+	out.flag(cmd)
+	cmd.Flags().StringSliceVar(&groups, "group", nil, "`NAME` of a group that it is for; repeatable (default: all)")
+	return cmd
+}
+
+// keylessProxies says which proxies that run could not reach those groups by TLS with the fleet's key of this public half; empty for none.
+func keylessProxies(w fleet.World, recipient string, uses func(group string) bool) string {
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(w.Proxies)), func(name string) bool {
+		p := w.Proxies[name]
+		return !p.Alive || !slices.ContainsFunc(p.Report.Groups, func(g fleet.ProxyGroup) bool { return uses(g.Group) && !slices.Contains(g.Keys, recipient) })
+	})
+	if len(names) == 0 {
+		return ""
+	}
+	return "proxy " + strings.Join(brief(names), ", ") + " could not speak TLS then: it lacks the key, or is of an older release; first: redfleet key proxy FILE"
+}

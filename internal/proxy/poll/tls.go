@@ -1,0 +1,170 @@
+package poll
+
+import (
+	"crypto/tls"
+	"errors"
+	"net"
+	"time"
+)
+
+// Wire is what a *tls.Conn has to be made on, for Attach. Until then it is the connection that it was made of, so
+// that any goroutine can do the handshake. The configuration must have DynamicRecordSizingDisabled.
+type Wire struct {
+	net.Conn
+	// Unread is what was read of the connection before.
+	Unread []byte
+
+	raw *socket
+	// drained: the kernel had no more, the last time. out is what it has not taken yet.
+	drained bool
+	out     []byte
+}
+
+// later is how a *tls.Conn is told that nothing has come: it keeps its state only upon a temporary error.
+type later struct{}
+
+func (later) Error() string   { return "nothing has come yet" }
+func (later) Timeout() bool   { return true }
+func (later) Temporary() bool { return true }
+
+func (w *Wire) Read(b []byte) (n int, err error) {
+	switch {
+	case len(w.Unread) > 0:
+		n = copy(b, w.Unread)
+		w.Unread = w.Unread[n:]
+		return n, nil
+	case w.raw == nil:
+		return w.Conn.Read(b)
+	case w.drained:
+		return 0, later{}
+	}
+	if n, err = w.raw.Read(b); n == 0 && err == nil {
+		return 0, later{}
+	}
+	w.drained = n < len(b)
+	return n, err
+}
+
+// Write takes all: a *tls.Conn does not go on after a part.
+func (w *Wire) Write(b []byte) (int, error) {
+	if w.raw == nil {
+		return w.Conn.Write(b)
+	}
+	w.out = append(w.out, b...)
+	return len(b), nil
+}
+
+// SetWriteDeadline is of no use where nothing waits.
+func (w *Wire) SetWriteDeadline(t time.Time) error {
+	if w.raw != nil {
+		return nil
+	}
+	return w.Conn.SetWriteDeadline(t)
+}
+
+// secured is a Socket with TLS.
+type secured struct {
+	*socket
+	conn *tls.Conn
+	wire *Wire
+	// held is the length of what Write has made a record of and not yet counted, unsent what the kernel lacks of it.
+	held, unsent int
+	// more: there may be something to read of which the kernel does not know. err is why nothing follows that.
+	more, reads bool
+	err         error
+}
+
+// Secure tells whether a socket has TLS, whose state no other process can take over.
+func Secure(s Socket) bool { _, is := s.(*secured); return is }
+
+func (p *Epoll) attachSecured(conn *tls.Conn, h Handler) (Socket, error) {
+	wire, ok := conn.NetConn().(*Wire)
+	if !ok {
+		return nil, errors.Join(errors.New("TLS was not begun on a Wire"), conn.Close())
+	}
+	raw, err := p.attach(wire.Conn, h)
+	if err != nil {
+		return nil, err
+	}
+	wire.raw = raw
+	s := &secured{socket: raw, conn: conn, wire: wire, reads: true}
+	s.setMore(true) // the first command can have come with the end of the handshake
+	return s, nil
+}
+
+func (s *secured) setMore(more bool) {
+	if more == s.more {
+		return
+	}
+	if s.more = more; more {
+		s.poller.more[s] = struct{}{}
+	} else {
+		delete(s.poller.more, s)
+	}
+}
+
+// unasked are the events of which the kernel knows nothing.
+func (p *Epoll) unasked() {
+	for s := range p.more {
+		if s.reads || s.err != nil {
+			p.events = append(p.events, Event{Handler: s.handler, Read: true, Ended: s.err != nil})
+		}
+	}
+}
+
+func (s *secured) Read(b []byte) (n int, _ error) {
+	for s.wire.drained = false; n < len(b) && s.err == nil; {
+		got, err := s.conn.Read(b[n:])
+		if n += got; err == (later{}) { //nolint:errorlint // it comes as it was given, once for each read
+			break
+		}
+		s.err = err
+	}
+	if len(s.wire.out) > s.unsent+mostRecord { // a peer that asks for new keys, and reads no answer
+		s.err = errors.New("the peer does not read")
+	}
+	if s.setMore(n == len(b) || n > 0 && s.err != nil); n > 0 || s.err == nil {
+		return n, nil
+	}
+	s.ended = true
+	return 0, s.err
+}
+
+// mostRecord is what one record of TLS holds.
+const mostRecord = 16 << 10
+
+// Write counts only what is in whole records that the kernel has taken: the peer reads no part of one. So what is not
+// counted was not carried out, and goes on only by the next call, which has to begin with it again.
+func (s *secured) Write(b []byte) (n int, _ error) {
+	for w := s.wire; n < len(b); n, s.held = n+s.held, 0 {
+		if s.held == 0 {
+			s.held = min(len(b)-n, mostRecord)
+			w.out = append(s.poller.record[:0], w.out...)
+			if _, err := s.conn.Write(b[n : n+s.held]); err != nil {
+				s.held, w.out = 0, nil
+				return n, err
+			}
+			s.poller.record, s.unsent = w.out, len(w.out)
+		}
+		sent, err := s.socket.Write(w.out[:s.unsent])
+		if w.out = append([]byte(nil), w.out[sent:]...); sent < s.unsent {
+			s.unsent -= sent
+			return n, err
+		}
+		s.unsent = 0
+	}
+	return n, nil
+}
+
+func (s *secured) Want(read, write bool) { s.reads = read; s.socket.Want(read, write) }
+
+// Close tells the peer that nothing was cut off, where that fits.
+func (s *secured) Close() {
+	if s.held == 0 && s.conn.CloseWrite() == nil {
+		_, _ = s.socket.Write(s.wire.out)
+	}
+	s.setMore(false)
+	s.socket.Close()
+}
+
+func (s *secured) Abort() { s.setMore(false); s.socket.Abort() }

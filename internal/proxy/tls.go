@@ -1,0 +1,92 @@
+package proxy
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/pki"
+	"github.com/redfleet/redfleet/internal/proxy/relay"
+	"github.com/redfleet/redfleet/internal/secret"
+)
+
+// certify has relay and watcher speak as a route says. An issuer that cannot be opened leaves the one from before.
+func (g *group) certify(route fleet.Route) {
+	if route.Certificates != nil && (g.issuer == nil || !reflect.DeepEqual(route.Certificates, g.route.Certificates)) {
+		issuer, err := g.p.issuerOf(route)
+		if g.uncertified = err; err != nil && route.TLS.Certified() {
+			g.Log.WithError(err).Error("the group's certificates cannot be made here")
+		} else if err == nil {
+			g.issuer = g.issuer.Follow(issuer)
+		}
+	}
+	t := relay.TLS{Way: route.TLS, ToServers: g.issuer.ClientConfig(), Only: g.p.Config.TLSOf(g.name) == fleet.TLSOn}
+	if g.issuer != nil {
+		t.ToClients = g.issuer.ServerConfig(g.p.names()...)
+	}
+	g.relay.SetTLS(t)
+	g.watcher.SetTLS(t.ToServers)
+}
+
+func (p *proxy) issuerOf(route fleet.Route) (*pki.Issuer, error) {
+	key, err := p.keyOf(route.Group)
+	if err != nil {
+		return nil, err
+	}
+	issuer, err := pki.Open(key, fleet.Secret{Group: route.Group, TLS: route.Certificates})
+	if errors.Is(err, secret.ErrWrongKey) {
+		err = fmt.Errorf("its key is of another fleet, or from before a new fleet key; %s", makeKey)
+	}
+	return issuer, err
+}
+
+const makeKey = "make one with redfleet key proxy, and restart the proxy"
+
+func (p *proxy) keyOf(group string) (secret.Key, error) {
+	if p.keyErr != nil {
+		return secret.Key{}, fmt.Errorf("it has no key (%w); %s", p.keyErr, makeKey)
+	}
+	return p.key.ForProxy(group)
+}
+
+// origins are the public halves of the fleet's keys from which it has that of a group.
+func (p *proxy) origins(group string) []string {
+	if _, err := p.keyOf(group); err != nil {
+		return nil
+	}
+	return p.key.Origins()
+}
+
+func loadKey(path string) (secret.Key, error) {
+	key, err := secret.LoadKey(path)
+	if errors.Is(err, secret.ErrNoKey) {
+		err = fmt.Errorf("%s is not there", path)
+	}
+	return key, err
+}
+
+// lacks says why the group cannot be served as it is to be; empty where it can.
+func (g *group) lacks() string {
+	switch {
+	case g.issuer != nil:
+	case g.uncertified != nil && (g.route.TLS.Secure() || g.p.Config.TLSOf(g.name) == fleet.TLSOn):
+		return "the group has TLS, and the proxy no certificate: " + g.uncertified.Error()
+	case g.route.TLS.Secure():
+		return "the group has TLS, and its route no certificates; see the log of the coordinator that leads"
+	case g.p.Config.TLSOf(g.name) == fleet.TLSOn:
+		return `proxy.toml says tls = "on", and the group has no certificates; give it tls in the spec`
+	}
+	return ""
+}
+
+// names are all by which a client may call this proxy.
+func (p *proxy) names() []string {
+	c, service := p.Config, fleet.ProxyService(p.Config.Fleet)+".service.consul"
+	names := slices.Concat(c.Bind, []string{c.Address, c.Hostname, c.OutsideAddress, c.OutsideHostname, c.VirtualAddress, service, "*." + service})
+	if c.Local {
+		names = append(names, "localhost")
+	}
+	return names
+}

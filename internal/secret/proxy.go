@@ -1,0 +1,71 @@
+package secret
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"filippo.io/age"
+)
+
+// A group's route has its issuer, sealed for a key that opens nothing else. That key is computed from the one of
+// all proxies, and this from the fleet's. No node can have these names.
+const allProxies, proxyOf = "proxy of all groups", "proxy of: "
+
+// OfProxy is the key of a proxy that serves these groups; all, where none is named.
+func (k Key) OfProxy(groups []string) (Key, error) {
+	all, err := k.OfMachine(allProxies)
+	if err != nil || len(groups) == 0 {
+		return all, err
+	}
+	some := Key{fleet: k.fleet, machine: proxyOf + strings.Join(groups, " ")}
+	for _, group := range groups {
+		one, err := all.ForProxy(group)
+		if err != nil {
+			return Key{}, err
+		}
+		some.identity, some.all, some.madeFrom = one.identity, append(some.all, one.all...), append(some.madeFrom, all.madeFrom...)
+	}
+	return some, nil
+}
+
+// Proxy: it is a proxy's.
+func (k Key) Proxy() bool { return k.machine == allProxies || strings.HasPrefix(k.machine, proxyOf) }
+
+// ForProxy is the key that opens the issuer in a group's route, and that Recipient seals it for.
+func (k Key) ForProxy(group string) (Key, error) {
+	if groups, some := strings.CutPrefix(k.machine, proxyOf); some {
+		if !slices.Contains(strings.Fields(groups), group) {
+			return Key{}, fmt.Errorf("its key is not for group %s, but for %s; make another with redfleet key proxy", group, groups)
+		}
+		return k, nil
+	}
+	steps := []string{group}
+	if k.machine == "" {
+		steps = []string{allProxies, group}
+	}
+	if k.identity == nil || k.machine != "" && k.machine != allProxies {
+		return Key{}, errors.New("its key is none of a proxy; make one with redfleet key proxy")
+	}
+	of := Key{machine: proxyOf + group, madeFrom: k.Origins()}
+	for _, from := range k.all {
+		id, err := descend(from, steps)
+		if err != nil {
+			return Key{}, err
+		}
+		if of.all = append(of.all, id); from == k.identity {
+			of.identity = id
+		}
+	}
+	return of, nil
+}
+
+func descend(id *age.X25519Identity, steps []string) (_ *age.X25519Identity, err error) {
+	for _, step := range steps {
+		if id, err = derive(id, step); err != nil {
+			return nil, err
+		}
+	}
+	return id, nil
+}
