@@ -23,7 +23,7 @@ func (t *term) handBackups(ctx context.Context, entries []consul.Entry, w fleet.
 		if g.Backup.To == "" || rec.Phase != fleet.PhaseServing || w.Site(g.Name).Dormant() {
 			continue
 		}
-		groups[g.Name] = backups.Group{Spec: w.Spec.Of(g).Spec.WithDefaults().Groups[0], Record: rec, Key: key, Servers: func() (shards.Servers, error) {
+		groups[g.Name] = backups.Group{Spec: w.Spec.Of(g).Spec.WithDefaults().Groups[0], Record: rec, Key: key, Secure: rec.TLS.Certified() && w.Way(g.Name).Secure(), Servers: func() (shards.Servers, error) {
 			at, value := keys.Secret(g.Name), []byte(nil)
 			if i := slices.IndexFunc(entries, func(e consul.Entry) bool { return e.Key == at }); i >= 0 {
 				value = entries[i].Value
@@ -32,10 +32,7 @@ func (t *term) handBackups(ctx context.Context, entries []consul.Entry, w fleet.
 			if err != nil {
 				return shards.Servers{}, err
 			}
-			password, err := key.Open(sealed.Sealed, sealed.Recipient)
-			servers := shards.Of(w, g.Name, password.Reveal())
-			servers.Network = network
-			return servers, err
+			return shards.Open(w, key, sealed, network)
 		}}
 	}
 	t.backups.Hand(ctx, groups)

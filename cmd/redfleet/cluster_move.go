@@ -16,7 +16,6 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/scaling"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/records"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/topology/cluster"
 )
@@ -136,23 +135,14 @@ func (c *clusterChange) weigh(ctx context.Context, e *editor, group string, load
 	if err != nil {
 		return nil, err
 	}
-	at := fleet.KeysOf(e.name).Secret(group)
-	entry, _, err := e.client.Get(ctx, at)
-	if err != nil {
-		return nil, err
-	}
-	sealed, err := records.Decode[fleet.Secret](at, entry.Value)
-	if err != nil {
-		return nil, err
-	}
-	password, err := key.Open(sealed.Sealed, sealed.Recipient)
+	servers, err := c.conn.servers(ctx, e.now, key, group)
 	if err != nil {
 		return nil, err
 	}
 	var gauges []redis.Gauge
 	for _, s := range assess.Cluster(e.now, group).Shards {
 		if slots := cluster.Says(s.Master).Slots; len(slots) > 0 {
-			gauges = append(gauges, redis.Gauge{Addr: s.Master.Addr, Password: password.Reveal(), Slots: slots, For: sample})
+			gauges = append(gauges, redis.Gauge{Network: servers.Network, Addr: s.Master.Addr, Password: servers.Password, Slots: slots, For: sample})
 		}
 	}
 	counted, sampled := redis.Gauge.CountedMemory, redis.Gauge.SampledMemory

@@ -10,6 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/shards"
 )
@@ -37,12 +38,20 @@ func (c *connection) openGroup(ctx context.Context, group string) (g liveGroup, 
 	}
 	spec := w.Spec.Spec.WithDefaults()
 	g.spec, _ = spec.Group(group)
-	password, found, err := c.password(ctx, g.key, group)
+	g.servers, err = c.servers(ctx, w, g.key, group)
+	return g, err
+}
+
+// servers is the way to those of a group that serves.
+func (c *connection) servers(ctx context.Context, w fleet.World, key secret.Key, group string) (shards.Servers, error) {
+	sec, found, err := c.sealedSecret(ctx, group)
 	if err == nil && !found {
 		err = fmt.Errorf("group %q has no password in Consul; see: redfleet status %s", group, group)
 	}
-	g.servers = shards.Of(w, group, password.Reveal())
-	return g, err
+	if err != nil {
+		return shards.Servers{}, err
+	}
+	return shards.Open(w, key, sec, redis.Network{})
 }
 
 // note puts what a verb does to a group's data into the fleet's history, and so into the audit log; also after ^C.
@@ -63,9 +72,21 @@ func (c *connection) note(ctx context.Context, group, what, why string) error {
 
 // password opens the one that every instance of a group accepts.
 func (c *connection) password(ctx context.Context, key secret.Key, group string) (_ secret.Password, found bool, _ error) {
+	rec, found, err := c.sealedSecret(ctx, group)
+	if err != nil || !found {
+		return secret.Password{}, false, err
+	}
+	password, err := key.Open(rec.Sealed, rec.Recipient)
+	if err != nil {
+		return secret.Password{}, false, fmt.Errorf("the password of group %q: %w", group, err)
+	}
+	return password, true, nil
+}
+
+func (c *connection) sealedSecret(ctx context.Context, group string) (rec fleet.Secret, found bool, _ error) {
 	name, client, err := c.open()
 	if err != nil {
-		return secret.Password{}, false, err
+		return rec, false, err
 	}
 	defer client.Close()
 	at := fleet.KeysOf(name).Secret(group)
@@ -75,18 +96,10 @@ func (c *connection) password(ctx context.Context, key secret.Key, group string)
 		return err
 	})
 	if err != nil {
-		return secret.Password{}, false, fmt.Errorf("reading the secret of group %q: %w", group, err)
+		return rec, false, fmt.Errorf("reading the secret of group %q: %w", group, err)
 	}
-	if !found {
-		return secret.Password{}, false, nil
+	if found {
+		rec, err = records.Decode[fleet.Secret](at, entry.Value)
 	}
-	rec, err := records.Decode[fleet.Secret](at, entry.Value)
-	if err != nil {
-		return secret.Password{}, false, err
-	}
-	password, err := key.Open(rec.Sealed, rec.Recipient)
-	if err != nil {
-		return secret.Password{}, false, fmt.Errorf("the password of group %q: %w", group, err)
-	}
-	return password, true, nil
+	return rec, found, err
 }

@@ -43,6 +43,8 @@ type Group struct {
 	Key    secret.Key
 	// Servers is asked before each piece of work.
 	Servers func() (shards.Servers, error)
+	// Secure: they are spoken to by TLS. When that changes, no connection from before is kept.
+	Secure bool
 }
 
 // Schedule is that of one term of a leader. Hand and Standing are for one goroutine.
@@ -66,7 +68,7 @@ func New(o Options) *Schedule {
 func (s *Schedule) Hand(ctx context.Context, groups map[string]Group) {
 	maps.DeleteFunc(s.workers, func(name string, w *worker) bool {
 		g, was := groups[name], *w.group.Load()
-		if g.Record.ID != was.Record.ID || g.Spec.Backup.To != was.Spec.Backup.To || g.Key.Recipient() != was.Key.Recipient() {
+		if g.Record.ID != was.Record.ID || g.Spec.Backup.To != was.Spec.Backup.To || g.Key.Recipient() != was.Key.Recipient() || g.Secure != was.Secure {
 			w.stop()
 			return true
 		}

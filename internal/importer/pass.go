@@ -53,10 +53,10 @@ func (i *importer) open(ctx context.Context) (_ *pass, err error) {
 		}
 		p.sources = append(p.sources, s)
 	}
-	if p.from, err = keycopy.OpenShards(ctx, found, keycopy.Server{User: i.From.User, Password: i.From.Password, TLS: i.From.TLS}); err != nil {
+	if p.from, err = keycopy.OpenShards(ctx, found, keycopy.Server{User: i.From.User, Password: i.From.Password, Dialer: i.From.network().Dialer}); err != nil {
 		return nil, err
 	}
-	if p.to, err = keycopy.OpenShards(ctx, p.targets, keycopy.Server{Password: i.To.Password}); err != nil {
+	if p.to, err = keycopy.OpenShards(ctx, p.targets, keycopy.Server{Password: i.To.Password, Dialer: i.To.Network.Dialer}); err != nil {
 		return nil, err
 	}
 	if err := p.check(ctx); err != nil {

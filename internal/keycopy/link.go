@@ -2,7 +2,6 @@ package keycopy
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -63,8 +62,10 @@ func (l *link) dial(ctx context.Context, _, addr string) (c net.Conn, err error)
 	switch {
 	case strings.HasPrefix(addr, "/"):
 		c, err = plain.DialContext(ctx, "unix", addr)
-	case l.server.TLS != nil:
-		c, err = (&tls.Dialer{NetDialer: plain, Config: l.server.TLS}).DialContext(ctx, "tcp", addr)
+	case l.server.Dialer != nil:
+		ctx, cancel := context.WithTimeout(ctx, dialPatience)
+		defer cancel()
+		c, err = l.server.Dialer.DialContext(ctx, "tcp", addr)
 	default:
 		c, err = plain.DialContext(ctx, "tcp", addr)
 	}

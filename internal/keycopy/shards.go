@@ -13,7 +13,7 @@ func OpenGroup(ctx context.Context, servers shards.Servers) (*Side, error) {
 	if err != nil {
 		return nil, err
 	}
-	return OpenShards(ctx, found, Server{Password: servers.Password})
+	return OpenShards(ctx, found, Server{Password: servers.Password, Dialer: servers.Network.Dialer})
 }
 
 // OpenShards opens those that were found, each with the same login.

@@ -7,7 +7,6 @@ package keycopy
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"maps"
@@ -19,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
 )
 
 // What can go wrong, for errors.Is.
@@ -37,7 +37,8 @@ type Server struct {
 	// Addr is host:port, or the path of a unix socket.
 	Addr           string
 	User, Password string
-	TLS            *tls.Config
+	// Dialer, where it is set, makes the connections to a port: those with TLS.
+	Dialer redis.Dialer
 	// Name stands for it in errors, where the address tells nobody anything.
 	Name string
 }

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"slices"
 	"strconv"
@@ -18,6 +17,7 @@ import (
 
 // Gauge measures what each slot costs one master of a cluster.
 type Gauge struct {
+	Network  Network
 	Addr     fleet.Addr
 	Password string
 	// Slots are those that it owns.
@@ -37,7 +37,7 @@ const (
 	mostSeen = 100000
 )
 
-func (g Gauge) dial() *Server { return DialTimeout(g.Addr, g.Password, gaugeTimeout) }
+func (g Gauge) dial() *Server { return &Server{conn: g.Network.dial(g.Addr, g.Password, gaugeTimeout)} }
 
 // CountedMemory is the bytes of each slot, as the engine counts them.
 func (g Gauge) CountedMemory(ctx context.Context) (map[int]float64, error) {
@@ -130,7 +130,9 @@ func (g Gauge) SampledLoad(ctx context.Context) (map[int]float64, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, err := (&net.Dialer{Timeout: gaugeTimeout}).DialContext(ctx, "tcp", g.Addr.String())
+	dialing, cancel := context.WithTimeout(ctx, gaugeTimeout)
+	defer cancel()
+	c, err := g.Network.dialer().DialContext(dialing, "tcp", g.Addr.String())
 	if err != nil {
 		return nil, err
 	}

@@ -1,10 +1,14 @@
 package shards
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/pki"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/secret"
 )
 
 // Of are the servers that a fleet's goals have run for a group.
@@ -18,4 +22,19 @@ func Of(w fleet.World, group, password string) Servers {
 		}
 	}
 	return s
+}
+
+// Open is Of by a group's sealed secret, and with TLS where the group has that.
+func Open(w fleet.World, key secret.Key, sec fleet.Secret, via redis.Network) (Servers, error) {
+	password, err := key.Open(sec.Sealed, sec.Recipient)
+	if err != nil {
+		return Servers{}, fmt.Errorf("the password of group %q: %w", sec.Group, err)
+	}
+	issuer, err := pki.Open(key, sec)
+	if err != nil {
+		return Servers{}, err
+	}
+	s := Of(w, sec.Group, password.Reveal())
+	s.Network = via.Over(w.Way(sec.Group), issuer.ClientConfig())
+	return s, nil
 }
