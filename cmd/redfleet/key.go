@@ -177,7 +177,7 @@ func (r *rotator) rekey(cmd *cobra.Command) error {
 	if why := rotation.Lacking(e.now, key.Newest(), r.how.Without); why != "" {
 		return errors.New("nothing was changed: " + why)
 	}
-	if why := keylessProxies(e.now, key.Newest(), func(group string) bool { return e.now.Groups[group].TLS.Certified() }); why != "" {
+	if why := e.now.KeylessProxies(key.Newest(), func(group string) bool { return e.now.Groups[group].TLS.Certified() }); why != "" {
 		return errors.New("nothing was changed: " + why + ", with the same --key")
 	}
 	spec, err := resealed(e, key.For(key.Newest()))

@@ -2,9 +2,7 @@ package main
 
 import (
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -59,14 +57,3 @@ Nothing of the fleet is changed.`,
 	return cmd
 }
 
-// keylessProxies says which proxies that run could not reach those groups by TLS with the fleet's key of this public half; empty for none.
-func keylessProxies(w fleet.World, recipient string, uses func(group string) bool) string {
-	names := slices.DeleteFunc(slices.Sorted(maps.Keys(w.Proxies)), func(name string) bool {
-		p := w.Proxies[name]
-		return !p.Alive || !slices.ContainsFunc(p.Report.Groups, func(g fleet.ProxyGroup) bool { return uses(g.Group) && !slices.Contains(g.Keys, recipient) })
-	})
-	if len(names) == 0 {
-		return ""
-	}
-	return "proxy " + strings.Join(brief(names), ", ") + " could not speak TLS then: it lacks the key, or is of an older release; first: redfleet key proxy FILE"
-}

@@ -59,6 +59,11 @@ func cannotTLS(w fleet.World, g fleet.GroupSpec) string {
 	if unmoved(rec) || rec.Adopted != nil && sharesSentinels(w, g) {
 		return "it was adopted, and can have TLS once all its instances have moved to redfleet's units, with sentinels of its own"
 	}
+	if w.Control != nil && !rec.TLS.Certified() {
+		if why := w.KeylessProxies(w.Control.Recipient, func(group string) bool { return group == g.Name }); why != "" {
+			return why
+		}
+	}
 	var older, engines []string
 	for _, node := range nodesOf(g) {
 		r, reports := w.Reports[node]

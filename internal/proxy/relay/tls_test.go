@@ -1,0 +1,184 @@
+package relay_test
+
+import (
+	"crypto/rand"
+	"crypto/tls"
+	"encoding/hex"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/proxy/proxytest"
+	"github.com/redfleet/redfleet/internal/proxy/relay"
+	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/resp"
+)
+
+// securedRig has TLS on both sides.
+type securedRig struct {
+	*rig
+	group proxytest.Certified
+	tls   relay.TLS
+}
+
+func newSecuredRig(t *testing.T, limits relay.Limits) securedRig {
+	t.Helper()
+	r := securedRig{rig: &rig{t: t}, group: proxytest.Certify(t)}
+	r.master, r.tls.Way = r.group.Start(t)
+	r.tls.ToServers, r.tls.ToClients = r.group.ClientConfig(), r.group.ServerConfig(proxytest.Host)
+	r.Relay = proxytest.Run(t, relay.Options{Watcher: r.rig, Limits: limits})
+	r.SetTLS(r.tls)
+	r.route = relay.Route{Password: proxytest.Password, Lineage: 1, Commands: commandsOf(t, r.master)}
+	r.lead(r.master, relay.Open)
+	return r
+}
+
+func (r securedRig) secured() *proxytest.Client {
+	r.t.Helper()
+	c := proxytest.Connect(r.t, r.Writes).Secure(r.group.ClientConfig())
+	c.Want("AUTH "+proxytest.Password, "+OK")
+	return c
+}
+
+// inClear counts the server's connections at its own port, but for the one that asks.
+func (r securedRig) inClear() int {
+	return strings.Count(fmt.Sprint(r.master.Do("CLIENT", "LIST")), fmt.Sprintf("laddr=%s ", r.master.Addr)) - 1
+}
+
+// TestTLSCarriesAll: sizes around a record and a read, and more than the kernel takes while nobody reads.
+func TestTLSCarriesAll(t *testing.T) {
+	t.Parallel()
+	r := newSecuredRig(t, relay.Limits{})
+	clients := []*proxytest.Client{r.secured(), r.client()}
+	old := r.group.ClientConfig()
+	old.MaxVersion = tls.VersionTLS12
+	clients = append(clients, proxytest.Connect(t, r.Writes).Secure(old))
+	clients[2].Want("AUTH "+proxytest.Password, "+OK")
+	for _, size := range []int{1, 16<<10 - 40, 16 << 10, 64<<10 - 30, 64<<10 + 1, 256<<10 + 1, 3 << 20} {
+		raw := make([]byte, size/2+1)
+		_, _ = rand.Read(raw)
+		value := hex.EncodeToString(raw)[:size]
+		for _, c := range clients {
+			_, _ = c.Write(resp.Command("SET", "k", value))
+			c.Send("GET k", "GET k", "GET k", "GET k")
+			c.Gets("+OK")
+			time.Sleep(10 * time.Millisecond) // the replies pile up
+			c.Gets(value, value, value, value)
+		}
+	}
+	if n := r.inClear(); n != 0 {
+		t.Errorf("%d links are in clear", n)
+	}
+	clients[0].Want("QUIT", "+OK", "closed")
+}
+
+// TestTLSToABusyServer: a command that the kernel takes only in parts arrives whole, and once.
+func TestTLSToABusyServer(t *testing.T) {
+	t.Parallel()
+	r := newSecuredRig(t, relay.Limits{})
+	c := r.secured()
+	c.Want("SET first 1", "+OK")
+	sleeper := proxytest.LogIn(t, r.master.Addr.String())
+	sleeper.Send(`EVAL "local from = redis.call('TIME'); repeat local t = redis.call('TIME') until (t[1]-from[1])*1e6+t[2]-from[2] > 3e5" 0`)
+	value := strings.Repeat("v", 12<<20)
+	_, _ = c.Write(resp.Command("APPEND", "k", value))
+	sleeper.Gets("nil")
+	c.Gets(fmt.Sprint(":", len(value)))
+	if n := calls(r.master, "append"); n != 1 {
+		t.Errorf("it was carried out %d times", n)
+	}
+}
+
+func TestTLSRefuses(t *testing.T) {
+	t.Parallel()
+	r := newSecuredRig(t, relay.Limits{Clients: 3})
+	strangers := proxytest.Certify(t)
+	other, none := r.group.ClientConfig(), r.group.ClientConfig()
+	other.GetClientCertificate, none.GetClientCertificate = strangers.ClientConfig().GetClientCertificate, nil
+	for _, config := range []*tls.Config{other, none} {
+		proxytest.Connect(t, r.Writes).Secure(config).Want("AUTH "+proxytest.Password, "closed")
+	}
+	redistest.Until(t, "both are counted", func() bool { return r.Stats().Uncertified == 2 })
+	if n := calls(r.master, "auth"); n > 2 { // those of the test's own connections
+		t.Errorf("the server has judged %d passwords", n)
+	}
+
+	r.tls.Only = true
+	r.SetTLS(r.tls)
+	proxytest.Connect(t, r.Writes).Want("PING", "-ERR redfleet proxy: this port takes TLS alone", "closed")
+	r.secured().Want("PING", "+PONG")
+
+	for n := range 2 { // who never ends a handshake counts as a client
+		_, _ = proxytest.Connect(t, r.Writes).Write([]byte{0x16})
+		redistest.Until(t, "it has begun", func() bool { return r.Stats().Encrypted == 4+n })
+	}
+	proxytest.Connect(t, r.Writes).Gets("-ERR max number of clients reached")
+}
+
+// TestAServerOfAnotherGroupIsShownNoPassword, and none in clear either.
+func TestAServerOfAnotherGroupIsShownNoPassword(t *testing.T) {
+	t.Parallel()
+	r := newSecuredRig(t, relay.Limits{Wait: 200 * time.Millisecond})
+	r.master, r.tls.Way = proxytest.Certify(t).Start(t)
+	r.SetTLS(r.tls)
+	r.lead(r.master, relay.Open)
+	before := calls(r.master, "auth")
+	if got := proxytest.Connect(t, r.Writes).Do("AUTH " + proxytest.Password); !strings.Contains(got, "is of another fleet") {
+		t.Errorf("got %s", got)
+	}
+	if n := calls(r.master, "auth"); n != before {
+		t.Errorf("it was shown %d passwords", n-before)
+	}
+}
+
+// TestLinksChangeBetweenClearAndTLS under a client that writes, one that blocks, one that watches and a subscriber.
+func TestLinksChangeBetweenClearAndTLS(t *testing.T) {
+	t.Parallel()
+	r := newSecuredRig(t, relay.Limits{})
+	secure := r.tls.Way
+	r.tls.Way.Stage = fleet.TLSPrepared
+	r.SetTLS(r.tls)
+	writer, popper, watcher, subscriber := r.secured(), r.client(), r.client(), r.client()
+	subscriber.Want("SUBSCRIBE c", "[subscribe c :1]")
+	watcher.Want("WATCH w", "+OK")
+	popper.Send("BLPOP l 0")
+	r.awaitBlocked(r.master, 1)
+	n := 0
+	writes := func(what string, until func() bool) {
+		t.Helper()
+		redistest.Until(t, what, func() bool {
+			n += 2
+			writer.Send("INCR n", "INCR n")
+			writer.Gets(fmt.Sprint(":", n-1), fmt.Sprint(":", n))
+			return until()
+		})
+	}
+	writes("all are in clear", func() bool { return r.inClear() >= 4 })
+	r.tls.Way = secure
+	r.SetTLS(r.tls)
+	writes("two are left in clear", func() bool { return r.inClear() == 2 })
+	writer.Want("RPUSH l x", ":1")
+	popper.Gets("[l x]")
+	watcher.Send("MULTI", "SET w 1", "EXEC")
+	watcher.Gets("+OK", "+QUEUED", "[+OK]")
+	writes("none is left in clear, and the subscriber is back", func() bool { return r.inClear() == 0 && writer.Do("PUBLISH c m") == ":1" })
+	subscriber.Gets("[message c m]")
+	r.tls.Way.Stage = fleet.TLSPrepared
+	r.SetTLS(r.tls)
+	writes("they are in clear again", func() bool { return r.inClear() >= 2 })
+}
+
+// TestHandingOverWithTLS: its state stays behind, so such a client ends between two commands. Others stay.
+func TestHandingOverWithTLS(t *testing.T) {
+	t.Parallel()
+	r := newSecuredRig(t, relay.Limits{})
+	secured, subscriber, writer := r.secured(), r.client(), r.client()
+	subscriber.Want("SUBSCRIBE c", "[subscribe c :1]")
+	r.replace(redistest.Patience, func() {})
+	r.SetTLS(r.tls)
+	secured.Gets("closed")
+	redistest.Until(t, "the subscriber is back by TLS", func() bool { return r.inClear() == 0 && writer.Do("PUBLISH c m") == ":1" })
+	subscriber.Gets("[message c m]")
+}
