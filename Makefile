@@ -179,7 +179,7 @@ sim-bugs: ## puts bugs back on purpose and shows that the simulation finds each 
 	@go run ./e2e/simulate --bugs --seeds 2000
 
 .PHONY: bench
-bench: bench-bringup bench-crash bench-clients bench-footprint bench-fleet bench-masters bench-cluster bench-proxy bench-backup ## all benches
+bench: bench-bringup bench-crash bench-clients bench-footprint bench-fleet bench-masters bench-cluster bench-proxy bench-backup bench-tls ## all benches
 
 .PHONY: bench-bringup
 bench-bringup: deps build ## from nothing to verified, and a failover, each beside the same by hand
@@ -220,6 +220,10 @@ bench-proxy: deps build ## the proxy beside HAProxy and no proxy; with 10,000 id
 .PHONY: bench-backup
 bench-backup: deps build ## a backup of 2 GB (GB=0.2: less) under load, beside redis-cli --rdb; what clients feel of it
 	go run ./e2e/bench backup $(if $(GB),--gb $(GB))
+
+.PHONY: bench-tls
+bench-tls: deps build ## TLS beside clear: GET and SET at a server and through a proxy, a bring-up, a failover
+	go run ./e2e/bench tls
 
 .PHONY: bench-masters
 bench-masters: deps build ## the masters of 30 groups of real servers are killed at once

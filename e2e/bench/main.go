@@ -15,6 +15,7 @@
 //	                  that know one address
 //	bench proxy       the proxy's speed and memory, beside HAProxy and no proxy
 //	bench backup      a backup under load, beside redis-cli --rdb
+//	bench tls         rates, p99, a bring-up and a failover with TLS, beside clear
 //	bench suite       Redis's own tests at a server and through a proxy
 //
 // It runs the built bin/redfleet, starts a real Consul of its own, and leaves
@@ -47,6 +48,7 @@ const usage = `usage: bench bringup [--nodes 3,5] [--rounds 5] [--plain-rounds 3
        bench proxied [--rounds N] [--only failover,drain,restart,crash,upgrade,move] [--with go-redis,redis-py…] [--net 127.0.0] [--redfleet bin/redfleet]
        bench proxy [--only speed,idle,abuse] [--p 1,16] [--conns 1,50,1000] [--op get,set] [--size 64,16384] [--rounds 3] [--window 800ms] [--idle 10000] [--net 127.0.0] [--redfleet bin/redfleet]
        bench backup [--gb 2] [--rounds 3] [--load 10000] [--net 127.0.0] [--redfleet bin/redfleet]
+       bench tls [--rounds 5] [--window 1s] [--net 127.0.0] [--redfleet bin/redfleet]
        bench suite [--only unit/multi,unit/type/list…] [--net 127.0.0] [--redfleet bin/redfleet]`
 
 func main() {
@@ -132,6 +134,8 @@ func run(ctx context.Context, args []string) error {
 		})
 	case "backup":
 		return benchBackup(ctx, flags, args[1:], binary)
+	case "tls":
+		return benchTLS(ctx, flags, args[1:], binary)
 	case "footprint":
 		window := flags.Duration("window", 2*time.Minute, "how long to look")
 		if err := flags.Parse(args[1:]); err != nil {

@@ -1,0 +1,136 @@
+//go:build long
+
+package tls
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
+)
+
+// capture has tcpdump record what goes to and from the rig's own addresses and its Consul. The function gives that.
+func (r *rig) capture() (end func() []byte) {
+	r.t.Helper()
+	dir := r.t.TempDir()
+	packets, errPackets := os.Create(filepath.Join(dir, "packets"))
+	said, errSaid := os.Create(filepath.Join(dir, "said"))
+	host, port, err := net.SplitHostPort(r.Consul)
+	if errPackets != nil || errSaid != nil || err != nil {
+		r.t.Fatal(errPackets, errSaid, err)
+	}
+	defer packets.Close()
+	defer said.Close()
+	ctx, stop := context.WithCancel(r.t.Context())
+	cmd := exec.CommandContext(ctx, "tcpdump", "-i", "lo", "-p", "-n", "-U", "-B", "65536", "-w", "-",
+		"net "+r.Net+"0/24 or (host "+host+" and tcp port "+port+")")
+	cmd.Stdout, cmd.Stderr, cmd.Cancel = packets, said, func() error { return cmd.Process.Signal(syscall.SIGTERM) }
+	if err := cmd.Start(); err != nil {
+		r.t.Fatalf("%v; .ci/install capture installs it", err)
+	}
+	ended := make(chan struct{})
+	go func() { _ = cmd.Wait(); close(ended) }()
+	r.t.Cleanup(func() { stop(); <-ended })
+	read := func(f *os.File) []byte { b, _ := os.ReadFile(f.Name()); return b }
+	// mark returns when all that was sent so far is in the file.
+	mark := func() {
+		word := rand.Text()
+		for until := time.Now().Add(patience); !bytes.Contains(read(packets), []byte(word)); {
+			_, _, _ = r.Client.Get(ctx, word)
+			select {
+			case <-ended:
+				r.t.Fatalf("tcpdump, which needs root or CAP_NET_RAW, has ended: %s", read(said))
+			case <-time.After(200 * time.Millisecond):
+			}
+			if time.Now().After(until) {
+				r.t.Fatalf("tcpdump records nothing: %s", read(said))
+			}
+		}
+	}
+	mark()
+	return func() []byte {
+		mark()
+		stop()
+		if <-ended; !bytes.Contains(read(said), []byte("\n0 packets dropped by kernel")) {
+			r.t.Fatalf("the capture is not whole: %s", read(said))
+		}
+		return read(packets)
+	}
+}
+
+// via leads to the group's ports and the proxy's, by TLS where the group has that alone.
+func (r *rig) via(stage fleet.Stage) redis.Network {
+	if stage != fleet.TLSOn {
+		return redis.Network{}
+	}
+	return redis.Network{}.Over(fleet.Way{Stage: stage}, r.issuer().ClientConfig())
+}
+
+// TestCaptureLong: a group comes up, is written to, fails over twice, gets a new password and is backed up. With TLS
+// none of its passwords and values is in any packet. In clear each is, which shows that the search finds them.
+func TestCaptureLong(t *testing.T) {
+	t.Parallel()
+	for _, stage := range []fleet.Stage{fleet.TLSOn, fleet.TLSOff} {
+		t.Run(string(stage), func(t *testing.T) {
+			t.Parallel()
+			r := newRig(t, fleet.Sentinel, "")
+			end := r.capture()
+			secrets := map[string]string{}
+			write := func(when string) {
+				t.Helper()
+				master, _ := r.master()
+				for how, at := range map[string]fleet.Addr{"at the master": master, "through the proxy": {Host: r.Host(9), Port: 7379}} {
+					server, value := r.via(stage).Server(at, r.Password()), rand.Text()[:16] // a longer one would be compressed in a snapshot
+					r.until("a write "+how+" "+when, func(fleet.World) bool { return server.Set(t.Context(), how+when, value) == nil })
+					_ = server.Close()
+					secrets["the value written "+how+" "+when] = value
+				}
+			}
+			r.apply(stage, "--wait")
+			secrets["the first password"] = r.Password()
+			write("after the bring-up")
+			r.run("failover", "main", "--yes")
+			write("after a planned failover")
+			_, node := r.master()
+			r.kill(node)
+			r.agents[node] = r.StartAgent(node, nil)
+			r.until("another master", func(fleet.World) bool {
+				a, err := r.Assessment(t.Context())
+				return err == nil && a.State == fleet.GroupServing && int(a.Master.Node[1]-'0') != node
+			})
+			write("after a crash")
+			r.run("credentials", "rotate", "main", "--grace", "0", "--yes", "--wait")
+			secrets["the second password"] = r.Password()
+			write("after a rotation")
+			if out := r.run("backup", "main", "--to", t.TempDir()); !strings.Contains(out, "8 keys") {
+				t.Errorf("the backup: %s", out)
+			}
+			packets, found := end(), 0
+			for what, text := range secrets {
+				seen := bytes.Contains(packets, []byte(text))
+				if seen {
+					found++
+				}
+				if seen != (stage == fleet.TLSOff) {
+					t.Errorf("%s is in the capture: %v", what, seen)
+				}
+			}
+			for _, word := range []string{"$4\r\nPING", "$5\r\nPSYNC", "__sentinel__:hello", "redis_version:"} {
+				if seen := bytes.Contains(packets, []byte(word)); seen != (stage == fleet.TLSOff) {
+					t.Errorf("%q is in the capture: %v", word, seen)
+				}
+			}
+			t.Logf("capture tls=%s bytes=%d secrets=%d in_clear=%d", stage, len(packets), len(secrets), found)
+		})
+	}
+}

@@ -1,0 +1,55 @@
+//go:build long
+
+package tls
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/proxy/proxytest"
+)
+
+// verbsFromOutside: those that speak to the servers themselves do so where nothing is clear.
+func verbsFromOutside(t *testing.T, topology fleet.Topology) *rig {
+	t.Helper()
+	r := newRig(t, topology, "")
+	r.apply(fleet.TLSOn, "--wait")
+	through := r.via(fleet.TLSOn).Server(fleet.Addr{Host: r.Host(9), Port: 7379}, r.Password())
+	defer through.Close()
+	has := func(key, want string) {
+		t.Helper()
+		r.until(key+" is "+want, func(fleet.World) bool { got, _, err := through.Get(t.Context(), key); return err == nil && got == want })
+	}
+	old, password, store := proxytest.Start(t), filepath.Join(t.TempDir(), "password"), t.TempDir()
+	if err := os.WriteFile(password, []byte(proxytest.Password), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	old.Do("MSET", "a", "imported", "b", "imported", "c", "imported")
+	r.run("import", "main", "--from", "redis://"+old.Addr.String(), "--password-file", password, "--cut-over")
+	has("b", "imported")
+	if out := r.run("backup", "main", "--to", store); !strings.Contains(out, "3 keys") {
+		t.Errorf("the backup: %s", out)
+	}
+	if err := through.Set(t.Context(), "b", "changed"); err != nil {
+		t.Fatal(err)
+	}
+	r.run("restore", "main", "--from", store, "--overwrite", "main")
+	has("b", "imported")
+	return r
+}
+
+func TestVerbsFromOutsideLong(t *testing.T) {
+	t.Parallel()
+	verbsFromOutside(t, fleet.Sentinel).run("drill", "failover", "main", "--yes")
+}
+
+func TestClusterVerbsFromOutsideLong(t *testing.T) {
+	t.Parallel()
+	r := verbsFromOutside(t, fleet.Cluster)
+	for _, by := range []string{"memory", "load"} {
+		r.run("cluster", "rebalance", "main", "--by", by, "--sample", "200ms", "--yes")
+	}
+}

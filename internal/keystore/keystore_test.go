@@ -1,0 +1,85 @@
+package keystore_test
+
+import (
+	"encoding/pem"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/redfleet/redfleet/internal/keystore"
+	"github.com/redfleet/redfleet/internal/secret"
+)
+
+func file(t *testing.T, text string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "file")
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func says(err error, want string) bool {
+	return want == "" && err == nil || want != "" && err != nil && strings.Contains(err.Error(), want)
+}
+
+func TestWhoseKeyItIs(t *testing.T) {
+	t.Parallel()
+	fleets, _ := secret.GenerateKey()
+	own, _ := fleets.OfMachine("n1")
+	proxys, _ := fleets.OfProxy(nil)
+	for _, c := range []struct {
+		key               secret.Key
+		node, agent, verb string
+	}{
+		{fleets, "n1", "", ""},
+		{own, "n1", "", "needs the fleet's"},
+		{own, "n2", "another machine (n1)", "needs the fleet's"},
+		{proxys, "n1", "another machine (proxy of all groups)", "needs the fleet's"},
+	} {
+		path := filepath.Join(t.TempDir(), "key")
+		if err := c.key.WriteKey(path); err != nil {
+			t.Fatal(err)
+		}
+		_, agent := keystore.Node(t.Context(), path, c.node)
+		if _, verb := keystore.Fleet(t.Context(), path); !says(agent, c.agent) || !says(verb, c.verb) {
+			t.Errorf("the key of %q on %s: %v; %v", c.key.Machine(), c.node, agent, verb)
+		}
+	}
+}
+
+// TestTheWayToVault: the token goes to no server that is not trusted, and after no redirect. e2e/keys has a real Vault.
+func TestTheWayToVault(t *testing.T) {
+	t.Parallel()
+	var asked atomic.Int32
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		asked.Add(1)
+		http.Redirect(w, r, "/elsewhere", http.StatusTemporaryRedirect)
+	}))
+	defer server.Close()
+	ca := file(t, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
+	const token = "hvs.not-to-be-shown"
+	head := fmt.Sprintf("[vault]\ntoken_file = %q\n", file(t, token))
+	at := fmt.Sprintf("address = %q\n", server.URL)
+	for _, c := range [][2]string{
+		{at + `path = "p"`, "unknown authority"},
+		{at + fmt.Sprintf("path = \"p\"\nca_file = %q", ca), "sent to no other address"},
+		{at + fmt.Sprintf("path = \"p\"\nca_file = %q", file(t, "none")), "holds no certificate"},
+		{at, "vault.path"},
+		{at + "path = \"p\"\ntoken = \"" + token + `"`, "token"},
+		{`address = "vault:8200"`, "no address of Vault"},
+		{`address = "http://vault.invalid:8200"`, "in clear"},
+	} {
+		if _, err := keystore.Fleet(t.Context(), file(t, head+c[0])); !says(err, c[1]) || strings.Contains(err.Error(), token) {
+			t.Errorf("%s: %v, want %q", c[0], err, c[1])
+		}
+	}
+	if asked.Load() != 1 {
+		t.Errorf("it was asked %d times", asked.Load())
+	}
+}
