@@ -3,6 +3,7 @@ package plan
 import (
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -52,7 +53,7 @@ func settle(w fleet.World, g fleet.GroupSpec, rec fleet.Group, p *Plan) (next fl
 		}
 		next.Fresh = noData(candidates)
 	}
-	if next == rec {
+	if reflect.DeepEqual(next, rec) {
 		return rec, false
 	}
 	p.Update = append(p.Update, next)
