@@ -69,7 +69,7 @@ func TestAMachinesKeyStaysTheSame(t *testing.T) {
 	t.Parallel()
 	fleets := given(secret.ParseKey("test", []byte("AGE-SECRET-KEY-1GFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPQ4EGAEX")))
 	got := given(fleets.OfMachine("n1")).Recipient() + " " + given(fleets.ForProxy("main")).Recipient()
-	if want := "PINNED"; got != want {
+	if want := "age1c7lrmz02x5rnjsuptyxsx09muceh5fj7ad6pcvz0uenj9wu5ycpqu8kcvs age1whqyejhseqwlaxek96zhdgau8kvynk00ahf7g7drwza0w549n9qsku3z0p"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
