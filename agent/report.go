@@ -59,6 +59,7 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, reason stri
 	r.Certificate = s.Facts.Certificate
 	r.Renumbers, r.Stranger = g.Assigned == fleet.Running && s.Facts.Memory.Renumbering.Due(), s.Facts.Stranger
 	r.ByHand, r.TLS = reportedByHand(g, s), tlsReport(g, s, a.failed[g.ID].text)
+	r.Users = a.usersReport(g.ID)
 	if r.State == fleet.Running {
 		r.Reason = s.Facts.Problem // a file that cannot be read: the next start would be refused
 	}

@@ -18,7 +18,7 @@ func (m *machine) readPasswords() (changed bool, err error) {
 			m.instance.Group, m.instance.SecretVersion)
 	}
 	changed = p.Changed != m.rotated.Changed
-	m.password, m.rotated = p.Shown, apply.Rotated{Second: p.Other, Changed: p.Changed}
+	m.password, m.rotated = p.Shown, apply.RotatedBy(p)
 	m.issuer = m.issuer.Follow(p.Issuer)
 	return changed, nil
 }

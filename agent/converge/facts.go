@@ -138,6 +138,8 @@ type Memory struct {
 	Passwords   int    `json:"passwords,omitempty"`
 	PasswordsAt int64  `json:"passwords_at,omitempty"`
 	PasswordsOf string `json:"passwords_of,omitempty"`
+	// Users stands for those that this process got with them.
+	Users string `json:"users,omitempty"`
 	// TLS is the last stage that it was seen to have, in the group with the id TLSOf. Clear is there for a server that has switched.
 	TLS   fleet.Way `json:"tls,omitzero"`
 	TLSOf string    `json:"tls_of,omitempty"`

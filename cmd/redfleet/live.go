@@ -72,7 +72,15 @@ func (c *connection) note(ctx context.Context, group, what, why string) error {
 
 // password opens the one that every instance of a group accepts.
 func (c *connection) password(ctx context.Context, key secret.Key, group string) (_ secret.Password, found bool, _ error) {
+	return c.passwordOf(ctx, key, group, "")
+}
+
+// passwordOf is that of one of its users; the group's own for no name.
+func (c *connection) passwordOf(ctx context.Context, key secret.Key, group, user string) (_ secret.Password, found bool, _ error) {
 	rec, found, err := c.sealedSecret(ctx, group)
+	if err == nil && found {
+		rec, err = ofUser(rec, user)
+	}
 	if err != nil || !found {
 		return secret.Password{}, false, err
 	}

@@ -161,6 +161,8 @@ func (p *Plan) secret(f Found, rec fleet.Group) {
 		made := &p.Groups[len(p.Groups)-1]
 		made.CredentialsVersion, made.TwoPasswords = min(rec.CredentialsVersion, best.Version), best.Second() != ""
 		made.Machines = best.Machines
+		made.Roster = best.Users.Roster()
+		p.Spec.Groups[len(p.Spec.Groups)-1].Users = made.Roster.Users
 	}
 }
 

@@ -51,6 +51,10 @@ func (to *town) Holds(key string) error {
 	return nil
 }
 
+func (to *town) Generate(s fleet.Secret) (string, error) {
+	return fmt.Sprintf("made%d@%s", s.Version, s.Recipient), nil
+}
+
 func (to *town) Reseal(s fleet.Secret, key string) (fleet.Secret, error) {
 	for _, sealed := range []*string{&s.Sealed, &s.Next, &s.Former} {
 		if text, was, there := strings.Cut(*sealed, "@"); there {
