@@ -22,6 +22,7 @@ import (
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/httpd"
+	"github.com/redfleet/redfleet/internal/keystore"
 	"github.com/redfleet/redfleet/internal/metrics"
 	"github.com/redfleet/redfleet/internal/pki"
 	"github.com/redfleet/redfleet/internal/redis"
@@ -146,7 +147,7 @@ func prepare(ctx context.Context, o Options) (*agent, error) {
 		return nil, err
 	}
 	a.boot = boot.String()
-	if a.key, err = secret.LoadKey(a.cfg.KeyFile); err != nil {
+	if a.key, err = keystore.Node(ctx, a.cfg.KeyFile, a.cfg.Node); err != nil {
 		return nil, err
 	}
 	set, err := templates.New(a.cfg.TemplatesDir)

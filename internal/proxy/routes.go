@@ -80,7 +80,12 @@ const goneAfter = time.Minute
 // learn takes over what Consul has.
 func (p *proxy) learn(filed map[string]fleet.Route) {
 	known := maps.Clone(p.known)
-	maps.Copy(known, filed)
+	for name, route := range filed {
+		if was := known[name]; route.TLS.Certified() && route.Certificates == nil && was.GroupID == route.GroupID { // its coordinator lacks the fleet's key
+			route.Certificates = was.Certificates
+		}
+		known[name] = route
+	}
 	for _, g := range p.groups {
 		if _, there := filed[g.route.Group]; there {
 			continue

@@ -40,7 +40,7 @@ const judges = 8
 // reply waits to be written, and so would be taken for the next, which may be right (hazard E6).
 func (r *Relay) judgeOf(to *server) *link {
 	for lane := range judges {
-		if l := r.sharedLink(linkKey{server: to, lane: lane}); l == nil || l.head == nil {
+		if l := r.sharedLink(linkKey{server: to, lane: lane, secure: r.secure}); l == nil || l.head == nil {
 			return l
 		}
 	}
@@ -50,7 +50,7 @@ func (r *Relay) judgeOf(to *server) *link {
 func (l *link) usable() bool { return !l.closed && l.retired.IsZero() }
 
 func (s *session) keyTo(to *server) linkKey {
-	return linkKey{server: to, login: s.Login, reads: s.Reads}
+	return linkKey{server: to, login: s.Login, reads: s.Reads, secure: s.relay.secure}
 }
 
 func (r *Relay) sharedLink(key linkKey) *link {
@@ -85,19 +85,17 @@ func (r *Relay) dial(key linkKey, owner *session) *link {
 	l := &link{relay: r, key: key, server: key.server, owner: owner, used: r.now}
 	l.place = r.links.PushBack(l)
 	r.greeting++
+	via := r.dialer()
 	r.dials.Go(func() {
 		ctx, cancel := context.WithTimeout(r.ctx, greetIn)
 		defer cancel()
-		conn, err := r.Dial(ctx, "tcp", key.server.addr.String())
+		conn, err := via.DialContext(ctx, "tcp", key.server.addr.String())
 		r.post(func() { l.connect(conn, err) })
 	})
 	return l
 }
 
 func (l *link) connect(conn net.Conn, err error) {
-	if tcp, ok := conn.(*net.TCPConn); ok {
-		_ = tcp.SetLinger(0) // so the kernel delivers nothing late for a proxy that was killed
-	}
 	switch {
 	case err == nil && l.closed:
 		_ = conn.Close()

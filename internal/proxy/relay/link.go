@@ -52,6 +52,7 @@ type linkKey struct {
 	server *server
 	login  login
 	reads  bool
+	secure bool
 	lane   int
 }
 
@@ -127,7 +128,7 @@ func (l *link) Ready(e poll.Event) {
 		more = l.read() && e.Ended
 	}
 	l.relay.changed = l.relay.changed || crowded
-	if !l.retired.IsZero() && l.head == nil {
+	if !l.retired.IsZero() && l.head == nil || l.outdated() {
 		l.close()
 	}
 }

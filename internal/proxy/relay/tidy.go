@@ -25,6 +25,8 @@ func (r *Relay) tidy() {
 	for _, l := range all[*link](&r.links) {
 		switch idle := r.now.Sub(l.used); {
 		case l.closed:
+		case l.outdated():
+			l.close()
 		case !l.ready && idle >= greetIn:
 			l.breaks(errors.New("it does not answer"))
 		case !l.retired.IsZero() && r.now.Sub(l.retired) >= answerIn:

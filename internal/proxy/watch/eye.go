@@ -26,6 +26,7 @@ type eye struct {
 	sentinel *redis.SentinelClient
 	password string
 	renewed  int
+	road     road
 	// refused are the passwords that it has refused, all of them at refusedAt.
 	refused   []string
 	refusedAt time.Time
@@ -96,6 +97,10 @@ func (e *eye) look(ctx context.Context) sight {
 	}
 	if slices.Equal(passwords, e.refused) && time.Since(e.refusedAt) < refusedFor {
 		return e.last
+	}
+	if road := e.w.road(); road != e.road {
+		e.hangUp()
+		e.road = road
 	}
 	if renewed != e.renewed || !slices.Contains(passwords, e.password) {
 		e.hangUp()
