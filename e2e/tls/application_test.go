@@ -78,7 +78,9 @@ func (a *application) client(k kind) goredis.UniversalClient {
 	case a.topology == fleet.Sentinel:
 		o.MasterName, o.SentinelPassword = "main", a.password
 	case a.topology == fleet.Cluster:
-		o.ClusterStateReloadInterval = time.Second // a master that is gone sends no MOVED
+		cluster := o.Cluster()
+		cluster.ClusterStateReloadInterval = time.Second // a master that is gone sends no MOVED
+		return goredis.NewClusterClient(cluster)
 	}
 	return goredis.NewUniversalClient(&o)
 }

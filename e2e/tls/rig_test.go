@@ -72,7 +72,7 @@ func newRig(t *testing.T, topology fleet.Topology, engine string) *rig {
 func (r *rig) proxyAddr() string { return net.JoinHostPort(r.Host(9), "7379") }
 
 func (r *rig) startProxy() {
-	config := specfile.ProxyConfig{Fleet: r.Name, Name: "p1", Address: r.Host(9), StateDir: filepath.Join(r.Dir, "proxy"), KeyFile: r.KeyFile(),
+	config := specfile.ProxyConfig{Fleet: r.Name, Name: "p1", Address: r.Host(9), StateDir: filepath.Join(r.Dir, "proxy"), KeyFile: r.KeyFile(), HTTPS: true,
 		Consul: specfile.ConsulConfig{Address: r.Consul}}
 	var running sync.WaitGroup
 	running.Go(func() {

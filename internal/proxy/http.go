@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/httpd"
 	"github.com/redfleet/redfleet/internal/metrics"
 	"github.com/redfleet/redfleet/internal/proxy/relay"
 	"github.com/redfleet/redfleet/internal/specfile"
@@ -32,10 +33,10 @@ func (p *proxy) serveHTTP() (err error) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /ready", p.ready)
 	mux.HandleFunc("GET /ready/{group}", p.ready)
-	mux.Handle("GET /metrics", metrics.Handler(p.collect))
+	mux.Handle("GET /metrics", httpd.Secure(metrics.Handler(p.collect)))
 	server := &http.Server{Handler: mux, ReadTimeout: 5 * time.Second, WriteTimeout: 5 * time.Second}
 	server.SetKeepAlivesEnabled(false)
-	p.web.accepting.Go(func() { _ = server.Serve(p.web.Listener) }) // it ends with the listener
+	p.web.accepting.Go(func() { _ = server.Serve(httpd.Either(p.web.Listener, p.https())) }) // it ends with the listener
 	return nil
 }
 

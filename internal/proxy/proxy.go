@@ -15,6 +15,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/pki"
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/specfile"
 	"github.com/redfleet/redfleet/systemd"
@@ -37,8 +38,10 @@ type proxy struct {
 	keys    fleet.Keys
 	machine string
 	// key is for groups with TLS alone; keyErr says why there is none.
-	key     secret.Key
-	keyErr  error
+	key    secret.Key
+	keyErr error
+	// signer makes the certificate for https.
+	signer  atomic.Pointer[pki.Issuer]
 	started time.Time
 	client  *consul.Client
 	clients atomic.Int64

@@ -1,6 +1,8 @@
 package proxy
 
 import (
+	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"reflect"
@@ -20,6 +22,7 @@ func (g *group) certify(route fleet.Route) {
 			g.Log.WithError(err).Error("the group's certificates cannot be made here")
 		} else if err == nil {
 			g.issuer = g.issuer.Follow(issuer)
+			g.p.signer.Store(g.issuer)
 		}
 	}
 	t := relay.TLS{Way: route.TLS, ToServers: g.issuer.ClientConfig(), Only: g.p.Config.TLSOf(g.name) == fleet.TLSOn}
@@ -89,4 +92,17 @@ func (p *proxy) names() []string {
 		names = append(names, "localhost")
 	}
 	return names
+}
+
+// https is for its HTTP port; nil where its settings do not ask for that.
+func (p *proxy) https() *tls.Config {
+	if !p.Config.HTTPS {
+		return nil
+	}
+	return pki.WebConfig(func(context.Context) (pki.Signer, error) {
+		if issuer := p.signer.Load(); issuer != nil {
+			return issuer, nil
+		}
+		return nil, errors.New("no group of this proxy has TLS")
+	}, p.names()...)
 }

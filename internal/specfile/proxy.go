@@ -30,6 +30,8 @@ type ProxyConfig struct {
 	Local bool `toml:"local,omitempty"`
 	// HTTP is host:port of /ready and /metrics. Default: port 6481 of Address.
 	HTTP string `toml:"http,omitempty"`
+	// HTTPS has the metrics there served by TLS alone.
+	HTTPS bool `toml:"https,omitempty"`
 	// Groups are those that it serves; empty for all.
 	Groups []string `toml:"groups,omitempty"`
 	// Group has what differs for single groups, by name.

@@ -36,6 +36,7 @@ func proxyNotes() []note {
 		{"virtual_address", "An address that one of several proxies has at a time; each listens there too.\nredfleet join --proxy --virtual-address sets keepalived up to move it.", `"10.0.0.10"`},
 		{"local", "It serves its own machine alone: it is not under the proxies' name in Consul, and no\nclient is sent to it.", "false"},
 		{"http", "Where it answers /ready and /metrics. Default: port 6481 of address.", `"10.0.0.11:6481"`},
+		{"https", "Serve the metrics there by TLS alone, under the fleet's CA. It needs a group with TLS.", "true"},
 		{"groups", "The groups that it serves. Default: all.", `["sessions"]`},
 		{"tls", "What it takes of clients, on the same ports: \"both\" is clear, and TLS where the group has\nthat; \"on\" is TLS alone, but at a unix socket.", `"both"`},
 		{"key_file", "Its key, which only groups with TLS need: redfleet key proxy makes it. A new one takes a\nrestart.", `"/etc/redfleet/proxy.key"`},
