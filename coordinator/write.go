@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/redfleet/redfleet/coordinator/operation/rotation"
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/effect"
@@ -73,6 +74,11 @@ func (t *term) decisionOps(w fleet.World, g fleet.Group, events []fleet.Event) (
 	}
 	if err == nil {
 		sec, err = t.withIssuer(w, &g, sec)
+	}
+	if err == nil {
+		sec.Machines = rotation.Machines(w, g.Name)
+		g.Machines = sec.Machines
+		sec, err = t.shared(sec)
 	}
 	if err != nil {
 		return nil, err

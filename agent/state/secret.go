@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/pki"
@@ -40,6 +41,9 @@ func OpenSecret(key secret.Key, sec fleet.Secret) (p Passwords, err error) {
 	}
 	if err == nil && sec.Users != nil {
 		p.OfUsers, err = openUsers(key, sec)
+	}
+	if node := key.Machine(); err != nil && node != "" && !slices.Contains(sec.Machines, node) {
+		err = fmt.Errorf("%w; no coordinator has sealed it for the own key of %s yet", err, node)
 	}
 	if err != nil {
 		return Passwords{}, fmt.Errorf("the password of group %s: %w", sec.Group, err)

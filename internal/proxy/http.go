@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/httpd"
 	"github.com/redfleet/redfleet/internal/metrics"
 	"github.com/redfleet/redfleet/internal/proxy/relay"
 	"github.com/redfleet/redfleet/internal/specfile"
@@ -32,10 +33,10 @@ func (p *proxy) serveHTTP() (err error) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /ready", p.ready)
 	mux.HandleFunc("GET /ready/{group}", p.ready)
-	mux.Handle("GET /metrics", metrics.Handler(p.collect))
+	mux.Handle("GET /metrics", httpd.Secure(metrics.Handler(p.collect)))
 	server := &http.Server{Handler: mux, ReadTimeout: 5 * time.Second, WriteTimeout: 5 * time.Second}
 	server.SetKeepAlivesEnabled(false)
-	p.web.accepting.Go(func() { _ = server.Serve(p.web.Listener) }) // it ends with the listener
+	p.web.accepting.Go(func() { _ = server.Serve(httpd.Either(p.web.Listener, p.https())) }) // it ends with the listener
 	return nil
 }
 
@@ -82,7 +83,8 @@ func sayStats(out metrics.Samples, s relay.Stats) {
 	out.Counter("redfleet_proxy_clients_accepted_total", "Connections that were taken.", float64(s.Accepted))
 	out.Counter("redfleet_proxy_clients_rejected_total", "Connections beyond max_clients.", float64(s.Rejected))
 	out.Counter("redfleet_proxy_clients_evicted_total", "Connections that were closed for their memory.", float64(s.Evicted))
-	out.Counter("redfleet_proxy_clients_tls_total", "Connections that began with TLS, which is refused.", float64(s.Encrypted))
+	out.Counter("redfleet_proxy_clients_tls_total", "Connections that began with TLS.", float64(s.Encrypted))
+	out.Counter("redfleet_proxy_clients_uncertified_total", "Connections that were refused for their certificate, or for speaking clear.", float64(s.Uncertified))
 	out.Counter("redfleet_proxy_commands_total", "Commands of clients.", float64(s.Commands))
 	out.Counter("redfleet_proxy_commands_resent_total", "Commands that were not carried out, and sent again.", float64(s.Again))
 	out.Counter("redfleet_proxy_commands_unsent_total", "Commands that found no server in time.", float64(s.Unsent))

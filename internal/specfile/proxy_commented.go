@@ -11,8 +11,8 @@ import (
 // CommentedProxy is CommentedAgent for a proxy's file.
 func CommentedProxy(c ProxyConfig) string {
 	var b strings.Builder
-	b.WriteString("# A proxy: one address that always leads to each group's master. It has no key and no\n" +
-		"# password. After a change: systemctl reload redfleet-proxy (no connection is broken).\n")
+	b.WriteString("# A proxy: one address that always leads to each group's master. It has no\n" +
+		"# password. After a change: systemctl reload redfleet-proxy (no connection in clear is broken).\n")
 	b.WriteString(commented(reflect.ValueOf(c), proxyNotes()))
 	if len(c.Group) == 0 {
 		b.WriteString("\n# What differs for one group, in a table with its name.\n# [group.sessions]\n")
@@ -36,7 +36,10 @@ func proxyNotes() []note {
 		{"virtual_address", "An address that one of several proxies has at a time; each listens there too.\nredfleet join --proxy --virtual-address sets keepalived up to move it.", `"10.0.0.10"`},
 		{"local", "It serves its own machine alone: it is not under the proxies' name in Consul, and no\nclient is sent to it.", "false"},
 		{"http", "Where it answers /ready and /metrics. Default: port 6481 of address.", `"10.0.0.11:6481"`},
+		{"https", "Serve the metrics there by TLS alone, under the fleet's CA. It needs a group with TLS.", "true"},
 		{"groups", "The groups that it serves. Default: all.", `["sessions"]`},
+		{"tls", "What it takes of clients, on the same ports: \"both\" is clear, and TLS where the group has\nthat; \"on\" is TLS alone, but at a unix socket.", `"both"`},
+		{"key_file", "Its key, which only groups with TLS need: redfleet key proxy makes it. A new one takes a\nrestart.", `"/etc/redfleet/proxy.key"`},
 		{"max_clients", "How many connections it takes, for all groups together.", "20000"},
 		{"client_buffer_mb", "How much it keeps for one client, which is also the largest command or reply, and for\nall clients of one group.", "128"},
 		{"group_buffer_mb", "", "1024"},
@@ -55,5 +58,6 @@ func proxyGroupNotes() []note {
 		{"socket", "Unix sockets that do the same. Its unit lets it make them in /run/redfleet-proxy.", `"/run/redfleet-proxy/sessions.sock"`},
 		{"read_socket", "", `"/run/redfleet-proxy/sessions-read.sock"`},
 		{"password_file", "The file with the group's password, where no client logs in with that. Hand it over by\nsystemctl edit redfleet-proxy, with this line under [Service]:\nLoadCredential=sessions.password:/etc/redfleet/sessions.password", `"/etc/redfleet/sessions.password"`},
+		{"tls", "What it takes of this group's clients.", `"both"`},
 	}
 }

@@ -17,7 +17,7 @@ import (
 // watchFor is how long a rotation looks for failed logins before it ends. Agents go on with that.
 const watchFor = 5 * time.Second
 
-// Kinds are the rotation of a password and that of the key, and the change of users.
+// Kinds are the rotation of a password and that of the key, the change of users, and the sealing for machines' own keys.
 func Kinds() operation.Kinds {
 	phases := []fleet.RequestPhase{fleet.RequestAccepting, fleet.RequestSwitching, fleet.RequestGrace, fleet.RequestClosing, fleet.RequestWatching}
 	return operation.Kinds{usersKind(), {
@@ -27,6 +27,9 @@ func Kinds() operation.Kinds {
 	}, {
 		Name: fleet.RequestRekey, Next: rekey, KeepsSpec: true, Phases: []fleet.RequestPhase{fleet.RequestBegun},
 		Words: func(r fleet.Request) string { return "all secrets are sealed for the key " + r.Rotation.Recipient },
+	}, {
+		Name: fleet.RequestMachineKeys, Next: prepare, Own: ownShare, KeepsSpec: true, Phases: []fleet.RequestPhase{fleet.RequestBegun},
+		Words: machineWords,
 	}}
 }
 
@@ -166,6 +169,7 @@ func change(w fleet.World, r fleet.Request, phase fleet.RequestPhase, sec fleet.
 func put(s *operation.Step, w fleet.World, sec fleet.Secret) {
 	rec := w.Groups[sec.Group]
 	rec.CredentialsVersion, rec.TwoPasswords, rec.Roster = sec.Version, sec.Second() != "", sec.Users.Roster()
+	rec.Machines = sec.Machines
 	s.Groups, s.Secrets = append(s.Groups, rec), append(s.Secrets, sec)
 }
 

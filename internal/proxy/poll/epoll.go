@@ -1,6 +1,7 @@
 package poll
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -18,6 +19,9 @@ type Epoll struct {
 	sockets  map[int32]*socket
 	raw      []unix.EpollEvent
 	events   []Event
+	// more are the sockets with TLS that have read ahead, and record is where each makes its next one.
+	more   map[*secured]struct{}
+	record []byte
 }
 
 // atOnce is how many sockets one Wait tells of.
@@ -29,7 +33,7 @@ func NewEpoll() (*Epoll, error) {
 	if err != nil {
 		return nil, fmt.Errorf("epoll: %w", err)
 	}
-	p := &Epoll{fd: fd, sockets: map[int32]*socket{}, raw: make([]unix.EpollEvent, atOnce)}
+	p := &Epoll{fd: fd, sockets: map[int32]*socket{}, more: map[*secured]struct{}{}, raw: make([]unix.EpollEvent, atOnce)}
 	if p.wake, err = unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK); err == nil {
 		err = p.control(unix.EPOLL_CTL_ADD, p.wake, unix.EPOLLIN)
 	}
@@ -58,8 +62,19 @@ func Duplicate(of any) (fd int, err error) {
 	return fd, errors.Join(failed, err)
 }
 
-// Attach takes the connection out of the hands of Go's own poller.
+// Attach takes the connection out of the hands of Go's own poller. A *tls.Conn has to be on a Wire.
 func (p *Epoll) Attach(conn net.Conn, h Handler) (Socket, error) {
+	if secure, is := conn.(*tls.Conn); is {
+		return p.attachSecured(secure, h)
+	}
+	s, err := p.attach(conn, h)
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+func (p *Epoll) attach(conn net.Conn, h Handler) (*socket, error) {
 	fd, err := Duplicate(conn)
 	if err := errors.Join(err, conn.Close()); err != nil {
 		return nil, err
@@ -77,10 +92,12 @@ func (p *Epoll) Wait(d time.Duration) []Event {
 	// Under load something is ready at once, and then the scheduler need not know. Only a signal fails either call.
 	ready, _, _ := unix.RawSyscall6(unix.SYS_EPOLL_PWAIT, uintptr(p.fd), uintptr(unsafe.Pointer(&p.raw[0])), atOnce, 0, 0, 0)
 	n := int(ready)
-	if n <= 0 && d > 0 {
+	if p.events = p.events[:0]; len(p.more) > 0 {
+		p.unasked()
+	}
+	if n <= 0 && d > 0 && len(p.events) == 0 {
 		n, _ = unix.EpollWait(p.fd, p.raw, int(d.Milliseconds()))
 	}
-	p.events = p.events[:0]
 	for _, e := range p.raw[:max(n, 0)] {
 		s := p.sockets[e.Fd]
 		if s == nil {

@@ -41,7 +41,7 @@ type frozenLink struct {
 }
 
 // Freeze ends the relay between two commands of each client. It reads no more commands, and waits so long for
-// the replies to the others. keep is given each socket that is to stay open, and names it.
+// the replies to the others. keep is given each socket that is to stay open, and names it. Those with TLS end.
 func (r *Relay) Freeze(limit time.Duration, keep func(poll.Socket) uint64) (f Frozen) {
 	r.post(func() { r.frozen = true })
 	r.await(limit, func() bool { return !slices.ContainsFunc(all[*session](&r.sessions), (*session).unsettled) })
@@ -49,7 +49,7 @@ func (r *Relay) Freeze(limit time.Duration, keep func(poll.Socket) uint64) (f Fr
 		r.done, f.Scripts, f.Sequence = true, r.scripts.bodies, r.sequence
 		for _, s := range all[*session](&r.sessions) {
 			s.settleAll()
-			if s.flush(); !s.closed && !s.ended && !s.closing {
+			if s.flush(); !s.closed && !s.ended && !s.closing && !poll.Secure(s.socket) {
 				f.Sessions = append(f.Sessions, s.freeze(keep))
 			}
 			s.close()
@@ -98,7 +98,7 @@ func (s *session) freeze(keep func(poll.Socket) uint64) frozenSession {
 		f.In, s.head, s.tail, held = held.raw, nil, nil, nil
 	}
 	for _, l := range slices.Clone(s.links) {
-		if !l.ready || !l.usable() || l.oversize || l.out.size > 0 || l.head != nil && (l.head != held || l.pending > 1) {
+		if !l.ready || !l.usable() || l.key.secure || l.oversize || l.out.size > 0 || l.head != nil && (l.head != held || l.pending > 1) {
 			l.head = nil
 			l.close()
 		}
@@ -152,6 +152,7 @@ func (s *session) thaw(f frozenSession, find func(uint64) net.Conn) {
 		to.master, to.read = to.master || !s.Reads, to.read || s.Reads
 		l := &link{relay: r, key: s.keyTo(to), server: to, owner: s, ready: true, used: r.now, use: fl.Use}
 		l.place, s.links, l.Subscriptions = r.links.PushBack(l), append(s.links, l), 0
+		l.key.secure = false // no other is handed over
 		l.resume(fl)
 		if conn := find(fl.Socket); conn != nil {
 			l.socket, _ = r.Poller.Attach(conn, l)

@@ -12,8 +12,8 @@ import (
 
 // state is what a client has made of its connection. It outlives links, and is handed to the next run of a proxy.
 type state struct {
-	// Reads: it came to the port that reads from replicas. Outside: from a public address.
-	Reads, Outside bool
+	// Reads: it came to the port that reads from replicas. Outside: from a public address. Socket: to a unix socket.
+	Reads, Outside, Socket bool
 	// Home is a number of its machine.
 	Home int
 	// Spoke: it has sent something.
@@ -89,8 +89,6 @@ const (
 	// A session has no more than so many requests and bytes of them on their way, and no more requests than
 	// would bring replyWindow with replies as large as its last ones. Those of a new one count as firstReply.
 	mostQueued, mostKept, replyWindow, firstReply = 256, 1 << 20, 2 << 20, 512 << 10
-	// tlsHandshake is the first byte of TLS, and tlsRefusal the alert "handshake failure".
-	tlsHandshake, tlsRefusal = 0x16, "\x15\x03\x03\x00\x02\x02\x28"
 )
 
 func (r *Relay) admit(conn net.Conn, st state) *session {
@@ -116,7 +114,7 @@ func (s *session) Ready(e poll.Event) {
 	}
 	s.stir()
 	for more := (e.Read || e.Ended) && !s.ended; more; {
-		more = s.read() && e.Ended // what waits has to know that nobody waits for it
+		more = s.read() && e.Ended && !s.closed // what waits has to know that nobody waits for it
 	}
 	if e.Broken {
 		s.hangUp()
@@ -137,11 +135,7 @@ func (s *session) read() bool {
 	switch {
 	case n == 0:
 		return false
-	case !s.Spoke && input[0] == tlsHandshake:
-		s.relay.stats.Encrypted++
-		s.push([]byte(tlsRefusal))
-		s.closing = true
-	case s.closing:
+	case s.closing, !s.Spoke && !s.begins(input[:n]):
 	case len(s.in) > begun || s.backlog.size > 0:
 		s.backlog.add(&s.relay.spare, input[:n])
 	default: // whole commands are copied once, into their requests
