@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -46,7 +47,7 @@ Nothing of the fleet is changed.`,
 				return writeJSON(cmd.OutOrStdout(), written)
 			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is the key of a %s; copy it to each such proxy's machine, and there:\n"+
-				"  install -m 600 %[1]s /etc/redfleet/proxy.key && systemctl try-restart redfleet-proxy\n", args[0], key.Machine())
+				"  install -m 600 %[1]s /etc/redfleet/proxy.key && systemctl try-restart redfleet-proxy\n", args[0], strings.Replace(key.Machine(), ":", "", 1))
 			return err
 		},
 	}

@@ -202,6 +202,10 @@ func TestMachinesLong(t *testing.T) {
 	s.run("verify", "--wait")
 
 	standIn.LoseAll()
+	s.until("each agent's offer", func(fleet.World) bool {
+		offers, _ := s.Client.Keys(t.Context(), s.Keys.Recoveries())
+		return len(offers) == len(s.agents)
+	})
 	s.run("recover", "--yes")
 	s.run("verify", "--wait")
 	s.opened("main", "n1 n2")

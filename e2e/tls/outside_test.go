@@ -49,7 +49,8 @@ func TestVerbsFromOutsideLong(t *testing.T) {
 func TestClusterVerbsFromOutsideLong(t *testing.T) {
 	t.Parallel()
 	r := verbsFromOutside(t, fleet.Cluster)
-	for _, by := range []string{"memory", "load"} {
-		r.run("cluster", "rebalance", "main", "--by", by, "--sample", "200ms", "--yes")
+	r.run("cluster", "rebalance", "main", "--by", "memory", "--yes")
+	if out, _ := r.try("cluster", "rebalance", "main", "--by", "load", "--sample", "200ms", "--yes"); !strings.Contains(out, "no slot has any load") {
+		t.Errorf("the load of a cluster at rest: %s", out)
 	}
 }
