@@ -14,9 +14,13 @@ import (
 	"time"
 
 	goredis "github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 )
+
+// go-redis would tell of each try at a master that is down. Its logger is one for all tests, and has no lock.
+func init() { logging.Disable() } //nolint:gochecknoinits // as above
 
 type dialer = func(ctx context.Context, network, addr string) (net.Conn, error)
 

@@ -18,7 +18,6 @@ import (
 	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/boot"
-	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -58,13 +57,13 @@ func (r *rig) walk() {
 			if first {
 				r.apply(end)
 			} else {
-				r.run("operations", "resume")
+				r.resume()
 			}
 			r.reach(next)
 			app.step(next, func() bool { return r.failOver(app) })
 			at = next
 		}
-		r.run("operations", "resume")
+		r.resume()
 		r.apply(end, "--wait")
 		r.run("plan", r.spec(fmt.Sprintf("tls = %q", end)), "--detailed-exitcode")
 	}
@@ -95,7 +94,7 @@ func (r *rig) failOver(app *application) bool {
 func (r *rig) waitsFor(text string) {
 	r.t.Helper()
 	r.until("an operation that says "+text, func(w fleet.World) bool {
-		open := operation.Open(w)
+		open := moves(w)
 		return len(open) > 0 && strings.Contains(open[len(open)-1].Waits, text)
 	})
 }
@@ -175,7 +174,7 @@ func TestSwitchIsCutLong(t *testing.T) {
 	// The master's agent is stuck before it switches: nobody else does, and nobody fails over.
 	old, node := r.master()
 	r.cutAt(node, effect.Before)
-	r.run("operations", "resume")
+	r.resume()
 	r.until("the others wait for the master", func(w fleet.World) bool {
 		all := w.Reports[fmt.Sprint("n", node%3+1)].Report.Instances
 		return !slices.ContainsFunc(all, func(i fleet.InstanceReport) bool { return i.TLS.Waits != "its master goes first" })
@@ -192,7 +191,7 @@ func TestSwitchIsCutLong(t *testing.T) {
 	app.failed()
 	r.reach(fleet.TLSSwitched)
 	r.stepwise.Store(false)
-	r.run("operations", "resume")
+	r.resume()
 	r.apply(fleet.TLSOn, "--wait")
 
 	// On the way back the master's agent ends right after it has switched.

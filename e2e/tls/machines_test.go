@@ -17,6 +17,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/machine"
 	"github.com/redfleet/redfleet/e2e/machinetest"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/verdict"
 )
 
 func TestMain(m *testing.M) { os.Exit(machinetest.Main(m)) }
@@ -44,6 +45,8 @@ type machines struct {
 	*machinetest.Fleet
 	t    *testing.T
 	desk *machine.Node
+	// move is the operation that changes tls.
+	move string
 }
 
 func newMachines(ctx context.Context, t *testing.T, o machinetest.Options) *machines {
@@ -66,13 +69,13 @@ func (m *machines) run(ctx context.Context, args ...string) string {
 	return r.Stdout
 }
 
-func (m *machines) apply(ctx context.Context, stage fleet.Stage, flags ...string) {
+func (m *machines) apply(ctx context.Context, stage fleet.Stage) {
 	m.t.Helper()
 	spec := strings.Replace(m.Spec(""), `, "n4"]`, fmt.Sprintf("]\ntls = %q", stage), 1)
 	if err := m.desk.PutFile(ctx, "/root/fleet.toml", []byte(spec), 0o644); err != nil {
 		m.t.Fatal(err)
 	}
-	m.run(ctx, append([]string{"apply", "/root/fleet.toml", "--yes"}, flags...)...)
+	m.run(ctx, "apply", "/root/fleet.toml", "--yes")
 }
 
 func (m *machines) walk(ctx context.Context) {
@@ -89,12 +92,26 @@ func (m *machines) walk(ctx context.Context) {
 			next := at.Towards(end)
 			if app.only(shared(at, next)...); first {
 				m.apply(ctx, end)
+				m.findMove(ctx)
 			} else {
-				m.run(ctx, "operations", "resume")
+				m.run(ctx, "operations", "resume", m.move)
 			}
 			m.reach(ctx, next, end)
 			app.step(next, func() bool { return m.failOver(ctx, app) })
 			at = next
+		}
+	}
+}
+
+func (m *machines) findMove(ctx context.Context) {
+	m.t.Helper()
+	var status verdict.Status
+	if err := json.Unmarshal([]byte(m.Redfleet(ctx, m.t, m.desk, "status", "-o", "json").Stdout), &status); err != nil {
+		m.t.Fatal(err)
+	}
+	for _, r := range status.Requests {
+		if r.Kind == fleet.RequestTLS {
+			m.move = r.ID
 		}
 	}
 }
@@ -112,7 +129,7 @@ func (m *machines) reach(ctx context.Context, stage, end fleet.Stage) {
 		return read(keys.Group(machinetest.GroupName), &rec) && rec.TLS.Stage == stage
 	})
 	if stage != end {
-		m.run(ctx, "operations", "pause")
+		m.run(ctx, "operations", "pause", m.move)
 	}
 	for _, n := range m.Nodes[:3] {
 		machinetest.Eventually(ctx, m.t, time.Minute, n.Name+" at the stage "+string(stage), func() bool {

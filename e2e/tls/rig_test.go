@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -171,13 +172,24 @@ func (r *rig) pause(ctx context.Context, l effect.Label, at effect.Point) error 
 	if err != nil || r.step.Swap(step) == step || !r.stepwise.Load() {
 		return err
 	}
-	for _, open := range operation.Open(w) {
+	for _, open := range moves(w) {
 		open.Paused = "the test"
 		value, errEncode := records.Encode(open)
 		_, errWrite := r.Client.Txn(ctx, consul.Set(r.Keys.Request(open.ID), value))
 		err = errors.Join(err, errEncode, errWrite)
 	}
 	return err
+}
+
+// moves are the changes of tls that are not done.
+func moves(w fleet.World) []fleet.Request {
+	return slices.DeleteFunc(operation.Open(w), func(r fleet.Request) bool { return r.Kind != fleet.RequestTLS })
+}
+
+// resume has the one that is paused go on.
+func (r *rig) resume() {
+	r.t.Helper()
+	r.run("operations", "resume", moves(r.world())[0].ID)
 }
 
 // issuer is the group's.
