@@ -248,7 +248,7 @@ func refused(now fleet.World, objections []string) error {
 		return fmt.Errorf("nothing was changed:\n  %s", strings.Join(objections, "\n  "))
 	}
 	for _, r := range operation.Open(now) {
-		if r.Phase == fleet.RequestMade && r.Kind != fleet.RequestAdopt && len(r.Cluster.Moves) == 0 && r.Kind != fleet.RequestScale { // which change no group that is the fleet's already, or give way
+		if r.Phase == fleet.RequestMade && r.Kind != fleet.RequestAdopt && len(r.Cluster.Moves) == 0 && r.Kind != fleet.RequestScale && r.Kind != fleet.RequestTLS { // which change no group that is the fleet's already, or give way
 			return &exitError{exitLocked, fmt.Errorf("operation %s (%s) has not begun; nothing was changed; see: redfleet operations", r.ID, kinds.All().InWords(r))}
 		}
 	}

@@ -25,7 +25,7 @@ func workIn(w fleet.World, name string, open []fleet.Request) (out work) {
 	out.away = w.DrainedIn(name)
 	for _, r := range open {
 		// A rotation stands for days, and takes nothing down. A repair is the answer to a fault, and no plan.
-		if !slices.Contains(r.Groups, name) || r.Rotates() || r.Kind == fleet.RequestRepair {
+		if !slices.Contains(r.Groups, name) || r.Rotates() || r.Kind == fleet.RequestRepair || r.Kind == fleet.RequestTLS {
 			continue
 		}
 		goes := r.Paused == "" && !r.Halted

@@ -48,7 +48,7 @@ func TestClusterLadderLong(t *testing.T) {
 
 func (r *rig) walk() {
 	r.apply(fleet.TLSOff, "--wait")
-	r.stepwise.Store(true)
+	r.byStage()
 	app, at := r.application(fleet.TLSOff), fleet.TLSOff
 	for _, end := range []fleet.Stage{fleet.TLSBoth, fleet.TLSOn, fleet.TLSBoth, fleet.TLSOff} {
 		for first := true; at != end; first = false {
@@ -87,7 +87,7 @@ func (r *rig) failOver(app *application) bool {
 	r.agents[node], r.coordinator = r.StartAgent(node, nil), r.StartCoordinator(1, r.pause)
 	r.WaitFor(patience, "another master", func(a fleet.Assessment) bool { return masterOf(a) != nil && masterOf(a).Addr != old })
 	now, _ := r.master()
-	return now != old
+	return now != old || r.topology == fleet.Cluster // whose masters are brought apart again
 }
 
 // waitsFor waits until the newest operation says so.
@@ -167,7 +167,7 @@ func TestSwitchIsCutLong(t *testing.T) {
 	r.apply(fleet.TLSBoth, "--wait")
 	app := r.application(fleet.TLSBoth)
 	app.only(shared(fleet.TLSReady, fleet.TLSSwitched)...)
-	r.stepwise.Store(true)
+	r.byStage()
 	r.apply(fleet.TLSOn)
 	r.reach(fleet.TLSReady)
 

@@ -181,6 +181,12 @@ func (r *rig) pause(ctx context.Context, l effect.Label, at effect.Point) error 
 	return err
 }
 
+// byStage has each change of tls paused from now on.
+func (r *rig) byStage() {
+	r.step.Store(int64(r.world().Groups["main"].TLS.Step))
+	r.stepwise.Store(true)
+}
+
 // moves are the changes of tls that are not done.
 func moves(w fleet.World) []fleet.Request {
 	return slices.DeleteFunc(operation.Open(w), func(r fleet.Request) bool { return r.Kind != fleet.RequestTLS })

@@ -104,7 +104,7 @@ func (g group) atWork() string {
 // Nor does a change of members take anybody out there, so that counts only while the sentinels learn or forget.
 func (g group) disturbedBy(r fleet.Request) bool {
 	if r.Kind != fleet.RequestRollout && g.isCluster() {
-		return r.Paused == "" && !r.Rotates()
+		return r.Paused == "" && !r.Rotates() && r.Kind != fleet.RequestTLS
 	}
 	if r.Kind != fleet.RequestRollout {
 		learning := slices.ContainsFunc(g.a.Checks, func(c fleet.Check) bool {

@@ -119,9 +119,11 @@ func (c Cluster) recalls() (chosen map[int]string, waits bool) {
 }
 
 // calm: every slot is served, all masters agree, and nobody else is at work. A rotation can wait for days, and so
-// can what has halted: these do not count.
+// can what has halted, and a change of TLS waits for masters that are apart: these do not count.
 func (c Cluster) calm() bool {
-	if slices.ContainsFunc(operation.Open(c.w), func(r fleet.Request) bool { return slices.Contains(r.Groups, c.Spec.Name) && !r.Rotates() && !r.Halted }) {
+	if slices.ContainsFunc(operation.Open(c.w), func(r fleet.Request) bool {
+		return slices.Contains(r.Groups, c.Spec.Name) && !r.Rotates() && !r.Halted && r.Kind != fleet.RequestTLS
+	}) {
 		return false
 	}
 	rest, seen := fleet.AllSlots(), map[string]bool{}

@@ -66,6 +66,7 @@ func TestApart(t *testing.T) {
 		{func(to *town) { to.open(fleet.Request{Kind: fleet.RequestScale, Paused: "ann"}) }, ""},
 		{func(to *town) { to.open(fleet.Request{Kind: fleet.RequestRollout, Halted: true}) }, back},
 		{func(to *town) { to.open(fleet.Request{Kind: fleet.RequestRotate}) }, back},
+		{func(to *town) { to.open(fleet.Request{Kind: fleet.RequestTLS}) }, back},
 		{func(to *town) {
 			to.open(fleet.Request{Kind: fleet.RequestShardFailover, Groups: []string{"first"}, Since: to.Now})
 		}, back},
