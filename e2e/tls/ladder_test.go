@@ -18,7 +18,6 @@ import (
 	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/boot"
-	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -49,7 +48,7 @@ func TestClusterLadderLong(t *testing.T) {
 
 func (r *rig) walk() {
 	r.apply(fleet.TLSOff, "--wait")
-	r.stepwise.Store(true)
+	r.byStage()
 	app, at := r.application(fleet.TLSOff), fleet.TLSOff
 	for _, end := range []fleet.Stage{fleet.TLSBoth, fleet.TLSOn, fleet.TLSBoth, fleet.TLSOff} {
 		for first := true; at != end; first = false {
@@ -58,13 +57,13 @@ func (r *rig) walk() {
 			if first {
 				r.apply(end)
 			} else {
-				r.run("operations", "resume")
+				r.resume()
 			}
 			r.reach(next)
 			app.step(next, func() bool { return r.failOver(app) })
 			at = next
 		}
-		r.run("operations", "resume")
+		r.resume()
 		r.apply(end, "--wait")
 		r.run("plan", r.spec(fmt.Sprintf("tls = %q", end)), "--detailed-exitcode")
 	}
@@ -88,14 +87,14 @@ func (r *rig) failOver(app *application) bool {
 	r.agents[node], r.coordinator = r.StartAgent(node, nil), r.StartCoordinator(1, r.pause)
 	r.WaitFor(patience, "another master", func(a fleet.Assessment) bool { return masterOf(a) != nil && masterOf(a).Addr != old })
 	now, _ := r.master()
-	return now != old
+	return now != old || r.topology == fleet.Cluster // whose masters are brought apart again
 }
 
 // waitsFor waits until the newest operation says so.
 func (r *rig) waitsFor(text string) {
 	r.t.Helper()
 	r.until("an operation that says "+text, func(w fleet.World) bool {
-		open := operation.Open(w)
+		open := moves(w)
 		return len(open) > 0 && strings.Contains(open[len(open)-1].Waits, text)
 	})
 }
@@ -168,14 +167,14 @@ func TestSwitchIsCutLong(t *testing.T) {
 	r.apply(fleet.TLSBoth, "--wait")
 	app := r.application(fleet.TLSBoth)
 	app.only(shared(fleet.TLSReady, fleet.TLSSwitched)...)
-	r.stepwise.Store(true)
+	r.byStage()
 	r.apply(fleet.TLSOn)
 	r.reach(fleet.TLSReady)
 
 	// The master's agent is stuck before it switches: nobody else does, and nobody fails over.
 	old, node := r.master()
 	r.cutAt(node, effect.Before)
-	r.run("operations", "resume")
+	r.resume()
 	r.until("the others wait for the master", func(w fleet.World) bool {
 		all := w.Reports[fmt.Sprint("n", node%3+1)].Report.Instances
 		return !slices.ContainsFunc(all, func(i fleet.InstanceReport) bool { return i.TLS.Waits != "its master goes first" })
@@ -192,7 +191,7 @@ func TestSwitchIsCutLong(t *testing.T) {
 	app.failed()
 	r.reach(fleet.TLSSwitched)
 	r.stepwise.Store(false)
-	r.run("operations", "resume")
+	r.resume()
 	r.apply(fleet.TLSOn, "--wait")
 
 	// On the way back the master's agent ends right after it has switched.
