@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -44,7 +43,7 @@ func (r *rotator) certifyFlags(cmd *cobra.Command, asks bool) {
 	}
 }
 
-// withCertificates runs a verb on a group that serves, and has some.
+// withCertificates runs a verb on a group that has some.
 func (r *rotator) withCertificates(run func(*cobra.Command, []string, *editor, fleet.Secret) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		e, err := r.open(cmd)
@@ -52,12 +51,9 @@ func (r *rotator) withCertificates(run func(*cobra.Command, []string, *editor, f
 			return err
 		}
 		defer e.client.Close()
-		sec, err := servingSecret(cmd, e, args[0])
+		sec, _, err := r.conn.trustOf(cmd.Context(), args[0])
 		if err != nil {
 			return err
-		}
-		if sec.TLS == nil {
-			return errors.New(fleet.NoCertificates(args[0]))
 		}
 		return run(cmd, args, e, sec)
 	}

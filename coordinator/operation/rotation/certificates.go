@@ -142,8 +142,11 @@ func takeAuthority(w fleet.World, r fleet.Request, o operation.Options) (operati
 
 func changeClients(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
 	group := strings.Join(r.Groups, ", ")
+	if _, made := w.Groups[group]; !made {
+		return operation.Finish(w, r, true, "the fleet has no group "+group)
+	}
 	if !serves(w, group) {
-		return operation.Finish(w, r, true, "group "+group+" does not serve")
+		return operation.Wait(r, "waits for group "+group+" to serve")
 	}
 	sec, waits := secretOf(w, group, o)
 	if waits != "" {

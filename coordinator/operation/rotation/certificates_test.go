@@ -259,3 +259,14 @@ func TestWhoTellsOfNoCertificate(t *testing.T) {
 		to.rest(to.certify(fleet.Certify{Revoke: []string{"a"}}), c.phase, "")
 	}
 }
+
+func TestCertificatesOfAGroupThatDoesNotServe(t *testing.T) {
+	t.Parallel()
+	to := certified(t)
+	to.W.Spec.Spec.Groups[0].Name = "other"
+	id := to.certify(fleet.Certify{Revoke: []string{"a"}})
+	to.rest(id, fleet.RequestMade, "waits for group main to serve")
+	to.rest(to.ask(fleet.RequestNewIssuer, fleet.Rotation{}), fleet.RequestDone, "does not serve")
+	delete(to.W.Groups, "main")
+	to.rest(id, fleet.RequestDone, "has no group main")
+}
