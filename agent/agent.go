@@ -185,6 +185,7 @@ func prepare(ctx context.Context, o Options) (*agent, error) {
 	}
 	a.applier.Starter = a.units
 	a.observer = observe.New(a.cfg.DataDir, a.store, a.units, a.now)
+	a.observer.OwnUsers = a.ownUsers
 	a.observer.Address, a.observer.Hostname = a.cfg.Address, a.cfg.AnnounceHostname
 	a.observer.Network, a.observer.StrandedFor = a.outside.Network, cmp.Or(o.StrandedFor, observe.StrandedFor)
 	a.observer.Issuer = func(g fleet.InstanceGoal) *pki.Issuer { return a.passwords[g.GroupID].Issuer }

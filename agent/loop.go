@@ -239,7 +239,7 @@ func (a *agent) drift(ctx context.Context, g fleet.InstanceGoal, s observe.Seen,
 	e := a.expected[g.ID]
 	if e.values == nil || e.partial && a.now().Sub(e.at) > e.wait && a.now().Sub(a.expectedAt) > expectAgain {
 		a.expectedAt = a.now()
-		values, err := a.applier.Expected(ctx, apply.Target{Goal: g, Password: password})
+		values, err := a.applier.Expected(ctx, apply.Target{Goal: g, Rotated: a.rotated(g), Password: password})
 		if values == nil {
 			return nil
 		}

@@ -41,7 +41,7 @@ func (a *agent) export(seen map[fleet.InstanceID]observe.Seen) {
 		if s := seen[g.ID]; g.Assigned != fleet.Running || s.Facts.Identity == "" && s.Facts.Problem == "" && !s.Unmoved {
 			continue
 		}
-		t := export.Target{Group: g.Group, Kind: g.Kind, Addr: g.Addr, Password: a.passwords[g.GroupID].Shown, Way: g.TLS, Network: a.observer.Via(g)}
+		t := export.Target{Group: g.Group, Kind: g.Kind, Addr: g.Addr, Password: a.passwords[g.GroupID].Shown, Way: g.TLS, Network: a.observer.Via(g).For(fleet.ForMetrics, a.ownUsers(g))}
 		if g.Cluster != nil {
 			_, shard := g.Cluster.Own()
 			t.Shard = strconv.Itoa(shard.Number)

@@ -98,3 +98,7 @@ func (a *agent) tellUsers(g fleet.InstanceGoal, why string) {
 	u.of = ""
 	a.users[g.ID] = u
 }
+
+func (a *agent) ownUsers(g fleet.InstanceGoal) fleet.OwnUsers {
+	return a.passwords[g.GroupID].OwnUsers()
+}

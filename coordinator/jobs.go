@@ -78,7 +78,7 @@ func (t *term) job(ctx context.Context, w fleet.World, secrets *vault, job opera
 	if err == nil {
 		var issuer *pki.Issuer
 		issuer, err = pki.Open(t.key, sealed)
-		o.Network = t.network.Over(w.Way(group), issuer.ClientConfig())
+		o.Network = t.network.Over(w.Way(group), issuer.ClientConfig()).For(fleet.ForRedfleet, sealed.OwnUsers())
 	}
 	if o.Layout == nil {
 		err = errors.New("no goal says where the cluster's instances are")

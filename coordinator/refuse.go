@@ -31,7 +31,7 @@ func (t *term) formable(w fleet.World) (fleet.World, []fleet.Event) {
 		}
 	}
 	for _, g := range w.Spec.Spec.Groups {
-		if _, formed := w.Groups[g.Name]; !formed && len(g.Users) > 0 {
+		if _, formed := w.Groups[g.Name]; !formed && g.NeedsUsers() {
 			if why := cmp.Or(w.CannotHaveUsers(g), w.Spec.Unsealed(g)); why != "" {
 				refused[g.Name] = why
 			}

@@ -9,9 +9,10 @@ import (
 func (t *term) withUsers(w fleet.World, sec fleet.Secret) (fleet.Secret, error) {
 	spec := w.Spec.Spec.WithDefaults()
 	g, _ := spec.Group(sec.Group)
-	if len(g.Users) == 0 {
+	own := w.WantsOwnUsers(g)
+	if len(g.Users) == 0 && own == fleet.NoOwnUsers {
 		return sec, nil
 	}
-	sec.Changed, sec.Users = sec.Version, &fleet.Users{Change: sec.Version}
+	sec.Changed, sec.Users = sec.Version, &fleet.Users{Change: sec.Version, Own: own}
 	return rotation.WithUsers(sec, g.Users, w.Spec.Passwords, &vault{t: t, w: w})
 }

@@ -80,6 +80,7 @@ func (a *Applier) others(ctx context.Context, t Target, rendered *redisconf.File
 		return err
 	}
 	seeds["repl-backlog-size"] = backlog                             // which goes with maxmemory
+	known["masteruser"] = t.Rotated.Users != nil                     // it goes with the passwords, and has their check
 	known["crash-memcheck-enabled"] = true                           // a server of an earlier release has the engine's own, and need not start again for it
 	known["databases"] = known["databases"] || t.Goal.Cluster != nil // which has one, whatever is set
 	config := fleet.Directives{}

@@ -35,6 +35,7 @@ type Rotated struct {
 	// Users are the secret's, and OfUsers their valid passwords.
 	Users   *fleet.Users
 	OfUsers map[string][]secret.Password
+	Own     fleet.OwnUsers
 }
 
 // valid are the passwords that the instance is to accept.
@@ -85,9 +86,9 @@ func (a *Applier) setPasswords(ctx context.Context, s converge.Step, t Target) e
 	case s.Invocation == "":
 		err = a.filePasswords(ctx, t, path, conf)
 	case t.Goal.Kind == fleet.KindSentinel:
-		made, err = a.sentinelPasswords(ctx, t, path, last(conf, "sentinel sentinel-pass"))
+		made, err = a.sentinelPasswords(ctx, t, path, a.filed(t, conf))
 	default:
-		made, err = a.serverPasswords(ctx, t, last(conf, "masterauth"))
+		made, err = a.serverPasswords(ctx, t, conf)
 	}
 	if err != nil {
 		return err
@@ -131,12 +132,17 @@ type client interface {
 	Close() error
 }
 
-// login goes by the password that the instance's own file shows, and else by the group's.
-func login[C client](ctx context.Context, dial func(fleet.Addr, string) C, t Target, filed string) (C, error) {
-	if filed != "" && !t.open() {
-		c := dial(t.Goal.Addr, filed)
+// login goes by the password that the instance's own file shows, and else by the group's, and tells which it was.
+// It is the user default's: one of redfleet's own may be what the instance lacks.
+func login[C client](ctx context.Context, dial func(redis.Network, fleet.Addr, string) C, t Target, filed []string) (C, string, error) {
+	t.Network.As = ""
+	for _, password := range filed {
+		if password == "" || t.open() {
+			continue
+		}
+		c := dial(t.Network, t.Goal.Addr, password)
 		if err := c.Ping(ctx); !errors.Is(err, redis.ErrAuth) {
-			return c, err
+			return c, password, err
 		}
 		_ = c.Close()
 	}
@@ -144,11 +150,12 @@ func login[C client](ctx context.Context, dial func(fleet.Addr, string) C, t Tar
 	if t.open() {
 		password = ""
 	}
-	return dial(t.Goal.Addr, password), nil
+	return dial(t.Network, t.Goal.Addr, password), password, nil
 }
 
-func (a *Applier) serverPasswords(ctx context.Context, t Target, filed string) (made Made, err error) {
-	t.Redis, err = login(ctx, t.Network.Server, t, filed)
+func (a *Applier) serverPasswords(ctx context.Context, t Target, conf *redisconf.File) (made Made, err error) {
+	var had string
+	t.Redis, had, err = login(ctx, redis.Network.Server, t, a.filed(t, conf))
 	defer t.Redis.Close()
 	if err == nil {
 		made, err = a.setUsers(ctx, t, t.Redis)
@@ -156,18 +163,26 @@ func (a *Applier) serverPasswords(ctx context.Context, t Target, filed string) (
 	if err != nil {
 		return made, err
 	}
-	return made, a.rotateServer(ctx, t)
+	show := func(ctx context.Context) error { return t.Redis.ConfigSet(ctx, "masterauth", t.Password.Reveal()) }
+	written := []string{"masterauth", "requirepass", "user", fleet.CertificateLogin}
+	if t.Rotated.Own != fleet.NoOwnUsers || last(conf, "masteruser") == string(fleet.ForReplication) {
+		show = func(ctx context.Context) error {
+			return t.Redis.ShowLogin(ctx, t.as(), t.Password.Reveal(), append(t.valid(), had)...)
+		}
+		written = append(written, "masteruser")
+	}
+	return made, a.rotateServer(ctx, t, show, written)
 }
 
-func (a *Applier) rotateServer(ctx context.Context, t Target) error {
+func (a *Applier) rotateServer(ctx context.Context, t Target, show func(context.Context) error, written []string) error {
 	if err := a.Effects.Do(ctx, LabelAccept, func(ctx context.Context) error { return t.Redis.AcceptAlso(ctx, t.valid()...) }); err != nil {
 		return err
 	}
 	err := a.Effects.Do(ctx, LabelShow, func(ctx context.Context) error {
-		if err := t.Redis.ConfigSet(ctx, "masterauth", t.Password.Reveal()); err != nil {
+		if err := show(ctx); err != nil {
 			return err
 		}
-		return a.rewrite(ctx, t, "masterauth", "requirepass", "user", fleet.CertificateLogin)
+		return a.rewrite(ctx, t, written...)
 	})
 	if err != nil {
 		return err
@@ -190,8 +205,8 @@ func (a *Applier) rotateServer(ctx context.Context, t Target) error {
 	})
 }
 
-func (a *Applier) sentinelPasswords(ctx context.Context, t Target, path, filed string) (made Made, err error) {
-	t.Sentinel, err = login(ctx, t.Network.Sentinel, t, filed)
+func (a *Applier) sentinelPasswords(ctx context.Context, t Target, path string, filed []string) (made Made, err error) {
+	t.Sentinel, _, err = login(ctx, redis.Network.Sentinel, t, filed)
 	defer t.Sentinel.Close()
 	if err == nil {
 		made, err = a.setUsers(ctx, t, t.Sentinel)
@@ -211,6 +226,9 @@ func (a *Applier) rotateSentinel(ctx context.Context, t Target, path string) err
 		}
 		return t.Sentinel.FlushConfig(ctx) // only its file tells what it shows
 	})
+	if err == nil {
+		err = a.keepPassword(ctx, t)
+	}
 	if err != nil {
 		return err
 	}
@@ -231,20 +249,27 @@ func (a *Applier) showOnSentinel(ctx context.Context, t Target, path string) err
 	if err != nil {
 		return err
 	}
-	password, master := t.Password.Reveal(), t.Goal.Monitor.MasterName
+	user, password := t.shows()
+	master, named := t.Goal.Monitor.MasterName, user+last(conf, "sentinel auth-user")+last(conf, "sentinel sentinel-user") != ""
 	servers, peers := last(conf, "sentinel auth-pass") != password, !t.open() && last(conf, "sentinel sentinel-pass") != password
 	if !servers && !peers {
 		return nil
 	}
 	before := disconnected(ctx, t)
 	err = a.Effects.Do(ctx, LabelShow, func(ctx context.Context) (err error) {
-		if peers {
+		switch {
+		case peers && named:
+			err = t.Sentinel.SetSentinelLogin(ctx, user, password)
+		case peers:
 			err = t.Sentinel.SetSentinelPass(ctx, password)
 		}
-		if servers && err == nil {
-			err = t.Sentinel.SetAuthPass(ctx, master, password)
+		switch {
+		case !servers || err != nil:
+			return err
+		case named:
+			return t.Sentinel.SetAuth(ctx, master, user, password)
 		}
-		return err
+		return t.Sentinel.SetAuthPass(ctx, master, password)
 	})
 	if err != nil {
 		return err

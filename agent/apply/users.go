@@ -16,7 +16,7 @@ const LabelUsers effect.Label = "agent: give an instance its group's users"
 
 // RotatedBy is what a secret says beside the group's password.
 func RotatedBy(p state.Passwords) Rotated {
-	return Rotated{Second: p.Other, Changed: p.Changed, Users: p.Users, OfUsers: p.OfUsers}
+	return Rotated{Second: p.Other, Changed: p.Changed, Users: p.Users, OfUsers: p.OfUsers, Own: p.OwnUsers()}
 }
 
 // users are those that the instance is to have, and gone those that it is not to have any more. On a sentinel an
@@ -34,7 +34,8 @@ func (t Target) users() (users []redis.User, gone []string) {
 		}
 		users = append(users, redis.NewUser(u.Name, passwords, rights))
 	}
-	return users, all.Gone
+	own, unused := t.ownUsers()
+	return append(users, own...), append(all.Gone, unused...)
 }
 
 // byCertificate is the value of fleet.CertificateLogin.
@@ -64,6 +65,7 @@ func (t Target) withUsers(f *redisconf.File) {
 	for _, u := range users {
 		f.Add("user", append([]string{u.Name}, u.Rules...)...)
 	}
+	t.withLogins(f)
 	if f.Remove(fleet.CertificateLogin); t.byCertificate() != "off" { // an older engine does not know it
 		f.Add(fleet.CertificateLogin, t.byCertificate())
 	}

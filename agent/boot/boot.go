@@ -101,6 +101,7 @@ func Fence(ctx context.Context, o Options) (Start, error) {
 	if o.Network != nil {
 		observer.Network = o.Network
 	}
+	observer.OwnUsers = func(fleet.InstanceGoal) fleet.OwnUsers { return m.rotated.Own }
 	observer.Issuer = func(fleet.InstanceGoal) *pki.Issuer { return m.issuer }
 	defer observer.Close()
 	deadline := time.Now().Add(o.Wait)

@@ -42,7 +42,7 @@ func Yield(ctx context.Context, o Options) (string, error) {
 	if m.instance.Assigned != fleet.Running || m.instance.Monitor == nil && m.instance.Cluster == nil {
 		return "nobody takes over here", nil
 	}
-	server := redis.Network{}.Over(m.instance.TLS, m.issuer.ClientConfig()).Server(m.instance.Addr, m.password.Reveal())
+	server := redis.Network{}.Over(m.instance.TLS, m.issuer.ClientConfig()).For(fleet.ForRedfleet, m.rotated.Own).Server(m.instance.Addr, m.password.Reveal())
 	defer func() { _ = server.Close() }()
 	asked := ctx
 	ctx, cancel := context.WithTimeout(ctx, o.Wait)

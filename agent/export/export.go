@@ -35,7 +35,7 @@ type Target struct {
 }
 
 func (t Target) sameLogin(other Target) bool {
-	return t.Addr == other.Addr && t.Way == other.Way && t.Password.Reveal() == other.Password.Reveal()
+	return t.Addr == other.Addr && t.Way == other.Way && t.Network.As == other.Network.As && t.Password.Reveal() == other.Password.Reveal()
 }
 
 // Exporter is safe for several goroutines.

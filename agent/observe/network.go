@@ -39,8 +39,12 @@ func (o *Observer) redis() redis.Network { return redis.Network{Dialer: o.Networ
 
 // Via is the network to the instances of a goal's group.
 func (o *Observer) Via(g fleet.InstanceGoal) redis.Network {
-	if !g.TLS.Secure() {
-		return o.redis()
+	via := o.redis()
+	if o.OwnUsers != nil {
+		via = via.For(fleet.ForRedfleet, o.OwnUsers(g))
 	}
-	return o.redis().Over(g.TLS, o.Issuer(g).ClientConfig())
+	if !g.TLS.Secure() {
+		return via
+	}
+	return via.Over(g.TLS, o.Issuer(g).ClientConfig())
 }

@@ -36,6 +36,8 @@ type Observer struct {
 	Network Network
 	// Issuer is that of a group with TLS.
 	Issuer func(fleet.InstanceGoal) *pki.Issuer
+	// OwnUsers says how far a group is with redfleet's own; nil: no group has any.
+	OwnUsers func(fleet.InstanceGoal) fleet.OwnUsers
 	// Address and Hostname are the node's own, by its agent.toml.
 	Address, Hostname string
 	// StrandedFor is the constant of that name but in tests.
@@ -156,11 +158,12 @@ func (o *Observer) Look(ctx context.Context, g fleet.InstanceGoal, password secr
 		w = &watched{}
 		o.watched[g.ID] = w
 	}
-	if w.password.Reveal() != password.Reveal() || w.addr != g.Addr || w.way != g.TLS { // a goal can name another address
+	via := o.Via(g)
+	if w.password.Reveal() != password.Reveal() || w.addr != g.Addr || w.way != g.TLS || w.via.As != via.As { // a goal can name another address
 		w.close()
 		w.password, w.addr, w.way = password, g.Addr, g.TLS
 	}
-	w.via = o.Via(g)
+	w.via = via
 	s := o.files(g, w)
 	o.addresses(ctx, g, password, &s)
 	s.Facts.Shared = o.shared(ctx, &g, password)

@@ -25,6 +25,9 @@ func (v *view) usersDrift(f *finding) {
 	}
 	var found []string
 	for _, m := range slices.Concat(live(v.servers), live(v.sentinels)) {
+		if v.rec.Roster.Any() && !m.rec.Report.KnowsTLS {
+			f.fail(string(m.id), "on", m.node, "has none of the group's users, since its agent is of an older release")
+		}
 		if u := m.inst.Users; u != nil && len(u.ByHand) > 0 {
 			found = append(found, "by hand on "+string(m.id)+" on "+m.node+": "+strings.Join(u.ByHand, ", "))
 		}

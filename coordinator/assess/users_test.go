@@ -11,11 +11,18 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
+func knows(w fleet.World, node string, users bool) {
+	r := w.Reports[node]
+	r.Report.KnowsTLS = users
+	w.Reports[node] = r
+}
+
 func TestVerdictsOnUsers(t *testing.T) {
 	other := func(w fleet.World) { w.Spec.Spec.Groups[0].Users = nil }
 	for want, edit := range map[string]func(fleet.World){
-		"serving true none; users alike on 6 instances":     func(fleet.World) {},
-		"serving false its users are not those of the spec": other,
+		"serving true none; users alike on 6 instances":                     func(fleet.World) {},
+		"serving false its users are not those of the spec":                 other,
+		"serving false redis-main-6379 on n3 has none of the group's users": func(w fleet.World) { knows(w, "n3", false) },
 		"verifying true none; users alike": func(w fleet.World) {
 			other(w)
 			assesstest.EditGroup(w, func(g *fleet.Group) { g.Phase = fleet.PhaseVerifying })
@@ -31,6 +38,9 @@ func TestVerdictsOnUsers(t *testing.T) {
 		w, users := assesstest.Healthy(fleet.Sentinel, 3), []fleet.UserSpec{{Name: "shop"}}
 		w.Spec.Spec.Groups[0].Users, w.Requests = users, map[string]fleet.Request{}
 		assesstest.EditGroup(w, func(g *fleet.Group) { g.Roster.Users = users })
+		for _, node := range []string{"n1", "n2", "n3"} {
+			knows(w, node, true)
+		}
 		edit(w)
 		a := assess.Group(w, "main")
 		c := a.Checks[slices.IndexFunc(a.Checks, func(c fleet.Check) bool { return c.Name == assess.CheckDrift })]

@@ -134,5 +134,5 @@ func enter(ctx context.Context, o Options, w fleet.World) (password secret.Passw
 		return password, via, fmt.Errorf("the password of group %q: %w", o.Group, err)
 	}
 	issuer, err := pki.Open(o.Key, rec)
-	return password, o.Network.Over(w.Way(o.Group), issuer.ClientConfig()), err
+	return password, o.Network.Over(w.Way(o.Group), issuer.ClientConfig()).For(fleet.ForRedfleet, rec.OwnUsers()), err
 }

@@ -161,7 +161,11 @@ func (p *Plan) secret(f Found, rec fleet.Group) {
 		made := &p.Groups[len(p.Groups)-1]
 		made.CredentialsVersion, made.TwoPasswords = min(rec.CredentialsVersion, best.Version), best.Second() != ""
 		made.Roster = best.Users.Roster()
-		p.Spec.Groups[len(p.Spec.Groups)-1].Users = made.Roster.Users
+		g := &p.Spec.Groups[len(p.Spec.Groups)-1]
+		g.Users = made.Roster.Users
+		if has := made.Roster.Own != fleet.NoOwnUsers; has != (fleet.World{}.WantsOwnUsers(*g) != fleet.NoOwnUsers) {
+			g.OwnUsers = &has
+		}
 	}
 }
 

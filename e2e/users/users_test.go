@@ -60,12 +60,17 @@ func TestUsersStayLong(t *testing.T) {
 			s.says(through, as, name, "GET", "cart:1")
 			s.says(append(s.servers(), through...), as, "NOPERM", "SET", "price:1", "0")
 			s.onlyAsks(as)
+			s.loggedIn()
 		}
 
 		was := s.WaitServing(patience).Master.Addr
 		s.kill(fleet.KindRedis, was)
 		s.WaitFor(patience, "another master", func(a fleet.Assessment) bool { return a.Master != nil && a.Master.Addr != was })
 		step("failover")
+
+		s.run("backup", "main", "--to", t.TempDir())
+		s.run("failover", "main", "--yes")
+		step("planned-failover")
 
 		s.run("restart", "main", "--yes", "--soak", "1s", "--wait")
 		step("restart")
@@ -143,7 +148,9 @@ func TestUsersChangeLong(t *testing.T) {
 	s.says(servers[1:2], s.root(), "OK", "ACL", "SETUSER", "shop", "+flushall")
 	s.says(all[5:], s.root(), "1", "ACL", "DELUSER", "audit")
 	s.says(servers[:1], s.root(), "OK", "ACL", "SETUSER", "guest")
-	s.until("status tells all three", func() bool { return strings.Count(strings.Join(strings.Fields(s.run("status")), " "), "by hand on") == 3 })
+	s.until("status tells all three", func() bool {
+		return strings.Count(strings.Join(strings.Fields(s.run("status")), " "), "by hand on") == 3
+	})
 	t.Log(s.run("status"))
 	for _, words := range []string{"on n2: user shop was changed to", "on n3: user audit was taken away", `on n1: user "guest" is not in the spec`} {
 		s.fails(words, "verify")
@@ -165,13 +172,15 @@ func TestUsersChangeLong(t *testing.T) {
 	s.users = map[string]string{"shop": shop, "late": reader}
 	s.run("apply", s.spec(), "--yes")
 	node := fmt.Sprint("n", s.node(away))
-	s.until("it waits", func() bool { return strings.Contains(strings.Join(strings.Fields(s.run("status")), " "), "--without "+node) })
+	s.until("it waits", func() bool {
+		return strings.Contains(strings.Join(strings.Fields(s.run("status")), " "), "--without "+node)
+	})
 	others := slices.DeleteFunc(slices.Clone(all), func(at fleet.Addr) bool { return at.Host == away.Host })
 	s.says(others, audit, "PONG", "PING")
 	s.run("apply", s.spec(), "--yes", "--without", node)
 	s.until("it goes on", func() bool { return strings.Contains(s.run("operations", "--all"), "left out") })
 	s.says(others, audit, "WRONGPASS", "PING")
-	s.StartAgent(s.node(away), nil)
+	s.agents[s.node(away)] = s.StartAgent(s.node(away), nil)
 	s.alike("node-away")
 
 	s.users = nil
@@ -200,6 +209,7 @@ func TestClusterUsersLong(t *testing.T) {
 				s.until("the application writes", func() bool { return app.Set(t.Context(), fmt.Sprint("cart:", i), name, 0).Err() == nil })
 			}
 			s.says(s.servers(), as, "NOPERM", "SET", "price:1", "0")
+			s.loggedIn()
 		}
 
 		s.users["audit"] = reader
@@ -213,6 +223,7 @@ func TestClusterUsersLong(t *testing.T) {
 
 		s.group = `nodes = ["n1", "n2", "n3", "n4"]` + "\nshards = 4\n" + cluster
 		s.apply()
+		s.run("backup", "main", "--to", t.TempDir())
 		step("scaled")
 
 		s.run("credentials", "rotate", "main", "--grace", "0", "--yes", "--wait")

@@ -17,6 +17,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/resp"
+	"github.com/redfleet/redfleet/internal/shards"
 )
 
 const (
@@ -54,7 +55,7 @@ func (g *live) connect(ctx context.Context, source *redis.Server, from Position)
 	l := &link{source: source, conn: conn, streaming: from.ReplID != "", stream: stream{in: bufio.NewReaderSize(patient{conn}, linkBuffer)}}
 	l.ctx, l.leave = context.WithCancelCause(ctx)
 	context.AfterFunc(l.ctx, func() { _ = conn.Close() })
-	if err := l.greet(g.servers.Password, from); err != nil {
+	if err := l.greet(g.servers, from); err != nil {
 		err = l.fail(err)
 		l.close()
 		return nil, err
@@ -62,9 +63,9 @@ func (g *live) connect(ctx context.Context, source *redis.Server, from Position)
 	return l, nil
 }
 
-func (l *link) greet(password string, from Position) error {
-	if password != "" {
-		if err := l.ask("AUTH", password); err != nil {
+func (l *link) greet(servers shards.Servers, from Position) error {
+	if servers.Password != "" {
+		if err := l.ask(servers.Network.Auth(servers.Password)...); err != nil {
 			return err
 		}
 	}

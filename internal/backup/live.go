@@ -38,6 +38,7 @@ type liveShard struct {
 }
 
 func find(ctx context.Context, servers shards.Servers) (*live, error) {
+	servers.Network = servers.Network.For(fleet.ForBackup, servers.Own)
 	found, err := servers.Find(ctx)
 	if err != nil {
 		return nil, err

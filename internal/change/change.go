@@ -98,7 +98,7 @@ func Compare(next fleet.Spec, w fleet.World, made map[string]fleet.GroupSpec, ag
 		}
 	}
 	for _, g := range slices.Concat(p.Make, p.Remake) {
-		if why := w.CannotHaveUsers(g); len(g.Users) > 0 && why != "" {
+		if why := w.CannotHaveUsers(g); g.NeedsUsers() && why != "" {
 			p.refuse(g.Name, why)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -13,19 +14,26 @@ import (
 // EndsUser is the reason of a line that apply asks about.
 const EndsUser = "its connections end, and its password is forgotten"
 
+const setsUsers = "ACL SETUSER on each instance or on none, and written down"
+
 // users notes what becomes of the users of a group that serves, by those that it has. It gives next without that change.
 func (p *Plan) users(w fleet.World, old, next fleet.GroupSpec) fleet.GroupSpec {
 	has := w.Groups[next.Name].Roster
-	lines := userLines(fleet.GroupSpec{Users: has.Users, OwnUsers: old.OwnUsers}, next)
+	lines := append(userLines(has.Users, next.Users), ownLines(has.Own, w.WantsOwnUsers(next))...)
 	due := len(lines) > 0 || w.ChangesUsers(next.Name) || has.Any() && slices.Contains(p.Again, next.Name)
-	if why := w.CannotHaveUsers(next); due && why != "" {
+	why := w.CannotHaveUsers(next)
+	switch elsewhere := !old.SameMembers(next) || old.EngineSpec() != next.EngineSpec(); {
+	case why != "" && (due && next.NeedsUsers() || elsewhere && has.Any()):
 		p.refuse(next.Name, why)
+		return next.WithUsersOf(old)
+	case next.Site != nil && has.Own != fleet.NoOwnUsers:
+		p.refuse(next.Name, "redfleet has users of its own there, which a second site would not know; first apply it with own_users = false, and without [group.site]")
 		return next.WithUsersOf(old)
 	}
 	if due {
 		p.Users = append(p.Users, next.Name)
 	}
-	switch restated := userLines(old, next); {
+	switch restated := append(userLines(old.Users, next.Users), Diff(fleet.GroupSpec{OwnUsers: old.OwnUsers}, fleet.GroupSpec{OwnUsers: next.OwnUsers})...); {
 	case len(lines) > 0:
 	case due:
 		lines = []Line{{Key: "user", From: "as they are", To: "as the spec says", Reason: "they are brought to each instance once more"}}
@@ -43,31 +51,34 @@ func (p *Plan) users(w fleet.World, old, next fleet.GroupSpec) fleet.GroupSpec {
 }
 
 // userLines has one line for a user that comes or goes, and one for each key that changes of another.
-func userLines(old, next fleet.GroupSpec) (lines []Line) {
-	const live = "ACL SETUSER on each instance or on none, and written down"
+func userLines(old, next []fleet.UserSpec) (lines []Line) {
 	was := map[string]fleet.UserSpec{}
-	for _, u := range old.Users {
+	for _, u := range old {
 		was[u.Name] = u
 	}
-	for _, u := range next.Users {
+	for _, u := range next {
 		before, had := was[u.Name]
 		if delete(was, u.Name); !had {
-			lines = append(lines, Line{Key: "user." + u.Name, To: strings.Join(u.Rules(), " "), Reason: live})
+			lines = append(lines, Line{Key: "user." + u.Name, To: strings.Join(u.Rules(), " "), Reason: setsUsers})
 			continue
 		}
 		for _, l := range Diff(fleet.GroupSpec{Users: []fleet.UserSpec{before}}, fleet.GroupSpec{Users: []fleet.UserSpec{u}}) {
-			l.Reason = live
+			l.Reason = setsUsers
 			lines = append(lines, l)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(was)) {
 		lines = append(lines, Line{Key: "user." + name, From: strings.Join(was[name].Rules(), " "), Reason: EndsUser})
 	}
-	for _, l := range Diff(fleet.GroupSpec{OwnUsers: old.OwnUsers}, fleet.GroupSpec{OwnUsers: next.OwnUsers}) {
-		l.Reason = live
-		lines = append(lines, l)
-	}
 	return lines
+}
+
+func ownLines(has, wants fleet.OwnUsers) []Line {
+	if has == wants {
+		return nil
+	}
+	own := wants == fleet.OwnUsersUsed
+	return []Line{{Key: "own_users", From: strconv.FormatBool(!own), To: strconv.FormatBool(own), Reason: "how redfleet, replicas and sentinels log in; they connect anew"}}
 }
 
 // UserLines are the changes of a group's users, or of all where none is named.

@@ -1,9 +1,11 @@
 package fleet
 
 import (
+	"cmp"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
+	"strings"
 )
 
 // Purpose is what redfleet logs in for, and the name of the user that it has for that. The zero value is the user
@@ -35,8 +37,11 @@ func (p Purpose) Login(group string) (user, password string) {
 	}
 	mac := hmac.New(sha256.New, []byte(group))
 	mac.Write([]byte("login of " + p))
-	return string(p), hex.EncodeToString(mac.Sum(nil))
+	return string(p), string(p) + "." + hex.EncodeToString(mac.Sum(nil))
 }
+
+// Gave tells a password that Login has given for this purpose.
+func (p Purpose) Gave(password string) bool { return strings.HasPrefix(password, string(p)+".") }
 
 // OwnUsers says how far a group is with redfleet's own users. It goes up and down one step at a time.
 type OwnUsers int
@@ -56,4 +61,31 @@ func (o OwnUsers) As(p Purpose) Purpose {
 		return ""
 	}
 	return p
+}
+
+// Towards is the next step on the way to another one.
+func (o OwnUsers) Towards(end OwnUsers) OwnUsers { return o + OwnUsers(cmp.Compare(end, o)) }
+
+// OwnUsers is the step at which the secret is.
+func (s Secret) OwnUsers() OwnUsers {
+	if s.Users == nil {
+		return NoOwnUsers
+	}
+	return s.Users.Own
+}
+
+// NeedsUsers: the spec cannot be had without any.
+func (g GroupSpec) NeedsUsers() bool { return len(g.Users) > 0 || g.OwnUsers != nil && *g.OwnUsers }
+
+// WantsOwnUsers is the step that a group is to be at. Unless its spec says, redfleet has users in one with TLS or with
+// users of applications, where it can. The agents of two sites log in at each other's servers, and know of no users there.
+func (w World) WantsOwnUsers(g GroupSpec) OwnUsers {
+	wants := g.Site == nil && (len(g.Users) > 0 || g.UsesTLS() && w.CannotHaveUsers(g) == "")
+	if g.OwnUsers != nil {
+		wants = *g.OwnUsers
+	}
+	if wants {
+		return OwnUsersUsed
+	}
+	return NoOwnUsers
 }

@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 )
@@ -213,7 +214,7 @@ func (w World) CannotHaveUsers(g GroupSpec) string {
 	var older, old []string
 	for _, node := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(g.Nodes, g.Sentinel.Nodes)))) {
 		r, reports := w.Reports[node]
-		if version, _ := r.Report.Engine(g.EngineSpec()); !HasUsers(version) {
+		if version, _ := r.Report.Engine(g.EngineSpec()); !HasUsers(cmp.Or(g.EngineVersion, version)) {
 			old = append(old, node)
 		}
 		if reports && r.Problem == "" && !r.Report.KnowsTLS {

@@ -27,6 +27,9 @@ func (v *validator) users(path string, g GroupSpec) {
 	if len(g.Users) > MostUsers {
 		v.errorf(path+".user", "%d users are more than the %d that a group can have", len(g.Users), MostUsers)
 	}
+	if g.Site != nil && g.OwnUsers != nil && *g.OwnUsers {
+		v.errorf(path+".own_users", "the agents of two sites log in at each other's servers with the group's password; take own_users or [group.site] out")
+	}
 	for i, u := range g.Users {
 		at := fmt.Sprintf("%s.user[%d]", path, i)
 		switch {

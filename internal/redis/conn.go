@@ -45,6 +45,8 @@ type Network struct {
 	Dialer Dialer
 	// User logs in, where it is not the user default.
 	User string
+	// As is set by For.
+	As fleet.Purpose
 }
 
 // conn is what Server and SentinelClient share.
@@ -53,16 +55,23 @@ type conn struct {
 	addr   fleet.Addr
 	// digest of the password: enough to compare with, nothing to leak.
 	digest digest
+	// masterUser and masterAuth are how a server of the group is to log in at its master.
+	masterUser string
+	masterAuth digest
 }
 
 func (n Network) dial(addr fleet.Addr, password string, timeout time.Duration) conn {
+	masterUser, masterAuth := "", password
+	if n.As != "" {
+		masterUser, masterAuth = fleet.ForReplication.Login(password)
+	}
+	user, shown := n.login(password)
 	return conn{
-		addr:   addr,
-		digest: digestOf(password),
+		addr: addr, digest: digestOf(password), masterUser: masterUser, masterAuth: digestOf(masterAuth),
 		client: goredis.NewClient(&goredis.Options{
 			Addr:                  addr.String(),
-			Username:              n.User,
-			Password:              password,
+			Username:              user,
+			Password:              shown,
 			Protocol:              2,
 			DisableIdentity:       true,
 			MaxRetries:            -1,

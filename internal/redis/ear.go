@@ -24,7 +24,7 @@ func (n Network) Hear(ctx context.Context, sentinel fleet.Addr, password string,
 	defer context.AfterFunc(ctx, in.Close)()
 	hello := slices.Concat(resp.Command("CLIENT", "SETNAME", earName), resp.Command(append([]string{"SUBSCRIBE"}, words...)...))
 	if password != "" {
-		hello = append(resp.Command("AUTH", password), hello...)
+		hello = append(resp.Command(n.Auth(password)...), hello...)
 	}
 	_ = conn.SetWriteDeadline(time.Now().Add(DefaultTimeout))
 	_, err := conn.Write(hello)

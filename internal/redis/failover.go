@@ -23,10 +23,8 @@ func (n Network) AskFailover(ctx context.Context, addr fleet.Addr, password, mas
 
 // resetting is this network with connections whose end is a reset.
 func (n Network) resetting() Network {
-	if n.Dialer == nil {
-		return Network{Dialer: resetting{&net.Dialer{}}}
-	}
-	return Network{Dialer: resetting{n.Dialer}}
+	n.Dialer = resetting{n.dialer()}
+	return n
 }
 
 // Refused: the server or sentinel itself said no, so nothing comes of the request.

@@ -91,7 +91,7 @@ type Info struct {
 	ReplicaReadOnly bool
 	ReplicaPriority int
 	// PasswordOK: clients must give the password of this client. MasterAuthOK:
-	// masterauth is that password.
+	// masterauth is that password, or the login that is derived from it.
 	PasswordOK   bool
 	MasterAuthOK bool
 	// Barred are the ACL rules that keep clients from writing; empty where none does.
@@ -131,6 +131,7 @@ const (
 	askStopWrites
 	askMasterAuth
 	askACL
+	askMasterUser // only in a group with redfleet's own users
 )
 
 // observation is one section per INFO, because Redis 6.2 takes no more than one.
@@ -157,7 +158,11 @@ func observation() [][]any {
 // Observe looks at the server in one round trip. While the dataset is loading
 // it answers too, with Loading set.
 func (s *Server) Observe(ctx context.Context) (Info, error) {
-	replies, err := s.pipeline(ctx, observation()...)
+	commands := observation()
+	if s.masterUser != "" {
+		commands = append(commands, command("CONFIG", "GET", "masteruser"))
+	}
+	replies, err := s.pipeline(ctx, commands...)
 	if err != nil {
 		return Info{}, err
 	}
@@ -176,7 +181,7 @@ func (s *Server) Observe(ctx context.Context) (Info, error) {
 	in.ReplicaReadOnly = directive(replies[askReadOnly]) == "yes"
 	in.ReplicaPriority, _ = strconv.Atoi(directive(replies[askPriority]))
 	in.SaveStops = directive(replies[askSave]) != "" && directive(replies[askStopWrites]) == "yes"
-	in.MasterAuthOK = digestOf(directive(replies[askMasterAuth])) == s.digest
+	in.MasterAuthOK = digestOf(directive(replies[askMasterAuth])) == s.masterAuth && (s.masterUser == "" || directive(replies[askMasterUser]) == s.masterUser)
 	acl, _ := replies[askACL].Slice()
 	in.PasswordOK, in.Barred = asksFor(acl, s.digest), barred(acl)
 	return in, nil

@@ -17,6 +17,7 @@ type Mover struct{ *Server }
 
 // Mover prepares one; the first call connects.
 func (n Network) Mover(addr fleet.Addr, password string) Mover {
+	n.As = "" // it reads and writes the applications' keys, which none of redfleet's own users may
 	return Mover{&Server{n.dial(addr, password, time.Hour)}}
 }
 

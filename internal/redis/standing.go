@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // Standing is the little of Observe that a proxy asks several times a second: what Info has of replication,
@@ -24,7 +26,11 @@ func (s *Server) Standing(ctx context.Context) (in Info, masterAuth string, err 
 	lines(section, in.take)
 	in.MinReplicas, _ = strconv.Atoi(directive(replies[2]))
 	in.settle()
-	return in, directive(replies[3]), nil
+	if masterAuth = directive(replies[3]); !fleet.ForReplication.Gave(masterAuth) {
+		return in, masterAuth, nil
+	}
+	config, err := s.ConfigGet(ctx, "requirepass") // see ShowLogin
+	return in, config["requirepass"], err
 }
 
 // Busy tells the error of a server on which a script has run for too long. It answers little but SCRIPT KILL.

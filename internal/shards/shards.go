@@ -24,6 +24,8 @@ type Servers struct {
 	Addrs    []fleet.Addr
 	Password string
 	Cluster  bool
+	// Own says whether the group has users for redfleet's purposes.
+	Own fleet.OwnUsers
 }
 
 // String keeps the password out of what is printed.

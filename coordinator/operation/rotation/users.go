@@ -39,7 +39,7 @@ func nextUsers(w fleet.World, r fleet.Request, o operation.Options) (operation.S
 	}
 	spec := w.Spec.Spec.WithDefaults()
 	want, _ := spec.Group(group)
-	if why := w.CannotHaveUsers(want); why != "" && !operation.Begun(r) {
+	if why := w.CannotHaveUsers(want); why != "" && want.NeedsUsers() && !operation.Begun(r) {
 		return operation.Finish(w, r, true, why+"; nothing was changed")
 	}
 	if waits := ahead(w, only(group)); waits != "" {
@@ -48,6 +48,7 @@ func nextUsers(w fleet.World, r fleet.Request, o operation.Options) (operation.S
 	if waits := awaited(w, r, group); waits != "" {
 		return operation.Wait(r, waits)
 	}
+	own := w.WantsOwnUsers(want)
 	sec.Users = sec.Users.Copy()
 	switch r.Phase {
 	case fleet.RequestMade:
@@ -57,13 +58,16 @@ func nextUsers(w fleet.World, r fleet.Request, o operation.Options) (operation.S
 		put(&s, w, sec)
 		return s, due
 	case fleet.RequestJudging:
-		return decide(w, r, sec, o)
+		return decide(w, r, sec, own, o)
+	}
+	if sec.Users.Own != own { // each instance has the step before
+		return setting(w, r, sec, own)
 	}
 	return finishUsers(w, r, sec)
 }
 
 // decide makes the proposed users the group's, or drops them.
-func decide(w fleet.World, r fleet.Request, sec fleet.Secret, o operation.Options) (operation.Step, bool) {
+func decide(w fleet.World, r fleet.Request, sec fleet.Secret, own fleet.OwnUsers, o operation.Options) (operation.Step, bool) {
 	waits, refused := verdicts(w, sec)
 	if refused == "" && len(waits) > 0 {
 		return operation.Wait(r, "waits until the engine on "+waits[0]+" has judged them")
@@ -81,8 +85,13 @@ func decide(w fleet.World, r fleet.Request, sec fleet.Secret, o operation.Option
 		s.Events = append(s.Events, operation.Event(w, sec.Group, r, "group "+sec.Group+" keeps the users that it has", refused))
 		return s, due
 	}
-	next.Users.Change = next.Version + 1
-	return change(w, r, fleet.RequestSetting, next)
+	return setting(w, r, next, own)
+}
+
+// setting has the instances get the users of a secret, with redfleet's own one step further.
+func setting(w fleet.World, r fleet.Request, sec fleet.Secret, own fleet.OwnUsers) (operation.Step, bool) {
+	sec.Users.Own, sec.Users.Change = sec.Users.Own.Towards(own), sec.Version+1
+	return change(w, r, fleet.RequestSetting, sec)
 }
 
 // verdicts are those of the nodes that have the proposal: the others were named to be left out.
@@ -139,6 +148,9 @@ func finishUsers(w fleet.World, r fleet.Request, sec fleet.Secret) (operation.St
 	outcome := "group " + sec.Group + " has no users of applications"
 	if names := fleet.UserNames(sec.Users.Roster().Users); len(names) > 0 {
 		outcome = "each instance of group " + sec.Group + " has the users " + some(names)
+	}
+	if sec.Users.Own == fleet.OwnUsersUsed {
+		outcome += "; redfleet logs in with users of its own"
 	}
 	if away := behind(w, only(sec.Group)); len(away) > 0 {
 		outcome += "; left out until the agent there reaches Consul: " + strings.Join(away, ", ")

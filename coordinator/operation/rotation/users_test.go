@@ -127,3 +127,26 @@ func TestAUserIsRotatedAlone(t *testing.T) {
 	to.rest(to.apply(nil, user("b")), fleet.RequestDone, "has the users b")
 	to.rest("r0", fleet.RequestDone, "user a of group main has no password any more")
 }
+
+// TestOwnUsersGoStepByStep: no node logs in as a user that another one lacks.
+func TestOwnUsersGoStepByStep(t *testing.T) {
+	to, _ := withUsers(t)
+	for _, c := range []struct {
+		own  bool
+		end  fleet.OwnUsers
+		says string
+	}{{true, fleet.OwnUsersUsed, "redfleet logs in with users of its own"}, {false, fleet.NoOwnUsers, "has no users of applications"}} {
+		id := to.apply(nil)
+		to.W.Spec.Spec.Groups[0].OwnUsers = &c.own
+		to.step()
+		to.stuck["n2"] = true
+		to.rest(id, fleet.RequestSetting, "waits for n2")
+		if own := to.secrets["main"].OwnUsers(); own != fleet.OwnUsersMade {
+			t.Fatalf("step %d while a node has %d", own, to.has["n2"].OwnUsers())
+		}
+		to.stuck["n2"] = false
+		if to.rest(id, fleet.RequestDone, c.says); to.W.Groups["main"].Roster.Own != c.end {
+			t.Fatalf("it ends at step %d", to.W.Groups["main"].Roster.Own)
+		}
+	}
+}

@@ -1,0 +1,194 @@
+//go:build long
+
+package users
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/internal/backup"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/shards"
+	"github.com/redfleet/redfleet/internal/store"
+)
+
+func works() []work {
+	return []work{
+		{fleet.ForRedfleet, fleet.KindRedis, fleet.Sentinel, steerServer},
+		{fleet.ForRedfleet, fleet.KindRedis, fleet.Cluster, steerCluster},
+		{fleet.ForRedfleet, fleet.KindSentinel, fleet.Sentinel, steerSentinel},
+		{fleet.ForReplication, fleet.KindRedis, fleet.Sentinel, follow},
+		{fleet.ForReplication, fleet.KindRedis, fleet.Cluster, moveSlot},
+		{fleet.ForSentinel, fleet.KindRedis, fleet.Sentinel, watchServers},
+		{fleet.ForSentinel, fleet.KindSentinel, fleet.Sentinel, askPeer},
+		{fleet.ForMetrics, fleet.KindRedis, fleet.Sentinel, func(b *bench) job { return measure(b, b.server("")) }},
+		{fleet.ForMetrics, fleet.KindRedis, fleet.Cluster, func(b *bench) job { return measure(b, b.server("cluster-enabled yes")) }},
+		{fleet.ForMetrics, fleet.KindSentinel, fleet.Sentinel, func(b *bench) job { return measure(b, b.sentinel(b.nowhere(), "")) }},
+		{fleet.ForBackup, fleet.KindRedis, fleet.Sentinel, takeBackup},
+		{fleet.ForBackup, fleet.KindRedis, fleet.Cluster, holdShard},
+	}
+}
+
+type job = func(context.Context) error
+
+func errOf[T any](_ T, err error) error { return err }
+
+// nowhere is an address of the bench's own at which nothing runs.
+func (b *bench) nowhere() fleet.Addr { return fleet.Addr{Host: b.net + "99", Port: fleet.DefaultPort} }
+
+// login is the user that is tried, as lines of a file with these two names.
+func (b *bench) login(userIs, passwordIs string) string {
+	user, password := b.purpose.Login(groupPassword)
+	return fmt.Sprintf("%s %s\n%s %s\n", userIs, user, passwordIs, password)
+}
+
+func steerServer(b *bench) job {
+	m, r := b.pair()
+	master, replica, key := b.dial(m), b.dial(r), fleet.ProbeKey("main")
+	return func(ctx context.Context) error {
+		_, _, err := master.Get(ctx, key)
+		return errors.Join(err, errOf(master.Observe(ctx)), errOf(master.Role(ctx)), errOf(master.Users(ctx)), errOf(master.FailedLogins(ctx, time.Second)),
+			master.Set(ctx, key, "x"), master.Del(ctx, key), master.Nudge(ctx, 0, 0), b.network().Acknowledge(ctx, r.addr, groupPassword),
+			errOf(master.Proxies(ctx)), master.ReleaseProxies(ctx), master.PauseWrites(ctx, time.Millisecond), master.RewriteAOF(ctx),
+			replica.ReplicaOf(ctx, fleet.Addr{}), replica.ConfigRewrite(ctx))
+	}
+}
+
+func steerCluster(b *bench) job {
+	owner, other := b.cluster("")
+	c := b.dial(other)
+	return func(ctx context.Context) error {
+		_, _, err := c.Get(ctx, fleet.ProbeKey("main"))
+		return errors.Join(err, errOf(c.Observe(ctx)), c.Replicate(ctx, fmt.Sprint(owner.Do("CLUSTER", "MYID"))), c.ResetReplica(ctx))
+	}
+}
+
+func steerSentinel(b *bench) job {
+	s := b.sentinel(b.nowhere(), "")
+	c := b.network().Sentinel(s.addr, groupPassword)
+	b.t.Cleanup(func() { _ = c.Close() })
+	return func(ctx context.Context) error {
+		hearing, heard := context.WithCancel(ctx)
+		defer heard()
+		_ = b.network().Hear(hearing, s.addr, groupPassword, []string{"+sdown"}, func(string, string) { heard() })
+		return errors.Join(ctx.Err(), errOf(c.Observe(ctx, "main", true)), errOf(c.Users(ctx)), errOf(c.FailedLogins(ctx, time.Second)), c.SetQuorum(ctx, "main", 3),
+			b.network().Tell(ctx, s.addr, groupPassword, redis.Hello{Addr: fleet.Addr{Host: b.nowhere().Host, Port: 1}, MyID: strings.Repeat("a", 40), MasterName: "main", Master: b.nowhere()}))
+	}
+}
+
+func follow(b *bench) job {
+	master, replica := b.server(""), b.server(b.login("masteruser", "masterauth"))
+	master.Do("SET", "a", "1")
+	if master.Info("valkey_version") != "" {
+		master.Do("CONFIG", "SET", "dual-channel-replication-enabled", "yes")
+		replica.Do("CONFIG", "SET", "dual-channel-replication-enabled", "yes")
+	}
+	replica.Do("REPLICAOF", master.addr.Host, master.addr.Port)
+	return func(ctx context.Context) error {
+		return until(ctx, func() bool {
+			return replica.Client.Get(ctx, "a").Val() == "1" && strings.Contains(master.Info("slave0"), "online")
+		})
+	}
+}
+
+// moveSlot: where the engine moves a slot whole, it logs in by itself.
+func moveSlot(b *bench) job {
+	owner, other := b.cluster(b.login("masteruser", "masterauth"))
+	owner.Do("SET", "a", "1")
+	const slotOfA = 15495
+	return func(ctx context.Context) error {
+		by := redis.Network{}.Mover(owner.addr, groupPassword)
+		defer by.Close()
+		tasks, err := by.SlotTasks(ctx)
+		if err != nil || tasks.Way == redis.NoWholeSlots {
+			return err
+		}
+		if tasks.Way == redis.ByTarget {
+			by = redis.Network{}.Mover(other.addr, groupPassword)
+			defer by.Close()
+		}
+		if err := by.BeginSlotTask(ctx, tasks.Way, fleet.Slots{{First: slotOfA, Last: slotOfA}}, fmt.Sprint(other.Do("CLUSTER", "MYID"))); err != nil {
+			return err
+		}
+		return until(ctx, func() bool { return other.Client.Get(ctx, "a").Val() == "1" })
+	}
+}
+
+func watchServers(b *bench) job {
+	master, replica := b.pair()
+	s := b.sentinel(master.addr, b.login("sentinel auth-user main", "sentinel auth-pass main"))
+	return func(ctx context.Context) error {
+		_ = until(ctx, func() bool { return strings.Contains(master.Client.Info(ctx, "commandstats").Val(), "cmdstat_publish") })
+		_ = until(ctx, func() bool { return s.Client.Do(ctx, "SENTINEL", "FAILOVER", "main").Err() == nil })
+		if err := until(ctx, func() bool { return strings.Contains(s.Info("master0"), replica.addr.String()) }); err != nil {
+			return err
+		}
+		// A server that runs a script shows no log, so that it is ended here where the sentinel has not.
+		ended := make(chan error, 1)
+		c := goredis.NewClient(&goredis.Options{Addr: replica.addr.String(), Password: groupPassword, ReadTimeout: patience, MaxRetries: -1})
+		defer c.Close()
+		go func() { ended <- c.Eval(ctx, "while true do end", nil).Err() }()
+		select {
+		case err := <-ended:
+			if strings.Contains(fmt.Sprint(err), "killed") {
+				return nil
+			}
+			return err
+		case <-time.After(8 * time.Second):
+			return errors.Join(errors.New("the script was not ended"), replica.Client.ScriptKill(ctx).Err(), <-ended)
+		}
+	}
+}
+
+func askPeer(b *bench) job {
+	login := b.login("sentinel sentinel-user", "sentinel sentinel-pass")
+	peer := b.sentinel(b.nowhere(), login)
+	s := b.sentinel(b.nowhere(), fmt.Sprintf("%ssentinel known-sentinel main %s %d %s", login, peer.addr.Host, peer.addr.Port, peer.Do("SENTINEL", "MYID")))
+	return func(ctx context.Context) error {
+		return until(ctx, func() bool {
+			return strings.Contains(s.Info("master0"), "odown") && strings.Contains(peer.Info("master0"), "sentinels=2")
+		})
+	}
+}
+
+func measure(b *bench, i instance) job {
+	return func(ctx context.Context) error {
+		c := b.network().Stats(i.addr, groupPassword, patience)
+		defer c.Close()
+		return errOf(c.Stats(ctx))
+	}
+}
+
+func takeBackup(b *bench) job {
+	master, replica := b.pair()
+	key, err := secret.GenerateKey()
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	to, err := store.Open(b.t.Context(), b.t.TempDir(), store.Access{})
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	servers := shards.Servers{Addrs: []fleet.Addr{master.addr, replica.addr}, Password: groupPassword, Own: fleet.OwnUsersUsed}
+	return func(ctx context.Context) error {
+		defer to.Close()
+		return errOf(backup.Open(to, "test", "main", key).Take(ctx, backup.Group{Servers: servers}, backup.TakeOptions{Spool: b.t.TempDir()}))
+	}
+}
+
+// holdShard is what a backup of a cluster does beside that.
+func holdShard(b *bench) job {
+	c := b.dial(b.server("cluster-enabled yes"))
+	return func(ctx context.Context) error {
+		p, err := c.Point(ctx, time.Millisecond)
+		_, _, owns := c.Owns(ctx, p)
+		return errors.Join(err, owns)
+	}
+}
