@@ -11,7 +11,7 @@ type Secrets interface {
 	Holds(recipient string) error
 	// Generate gives a new password, sealed as those of a secret are.
 	Generate(s fleet.Secret) (string, error)
-	// Reseal gives one that is sealed for that key.
+	// Reseal gives one that is sealed for that key, and for the keys of its Machines.
 	Reseal(s fleet.Secret, recipient string) (fleet.Secret, error)
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/specfile"
 	"github.com/redfleet/redfleet/systemd"
 )
@@ -35,6 +36,9 @@ type proxy struct {
 	Options
 	keys    fleet.Keys
 	machine string
+	// key is for groups with TLS alone; keyErr says why there is none.
+	key     secret.Key
+	keyErr  error
 	started time.Time
 	client  *consul.Client
 	clients atomic.Int64
@@ -65,6 +69,7 @@ const lookEvery = 2 * time.Second
 func Run(ctx context.Context, o Options) (*os.File, error) {
 	p := &proxy{Options: o, keys: fleet.KeysOf(o.Config.Fleet), started: time.Now(), changed: make(chan struct{}, 1), state: fleet.ProxyServing}
 	p.machine, _ = os.Hostname()
+	p.key, p.keyErr = loadKey(o.Config.KeyFile)
 	p.estate = inherit(o.Inherited, o.Log)
 	defer p.estate.close()
 	access := o.Config.Consul.Options()

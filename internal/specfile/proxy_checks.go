@@ -42,6 +42,8 @@ func (c ProxyConfig) problems() checks {
 		k.addf("http", "%q is not host:port, as in 10.0.0.11:%d", c.HTTP, fleet.ProxyHTTPPort)
 	}
 	k.served(c)
+	k.clients("tls", c.TLS)
+	k.absolute("key_file", c.KeyFile)
 	k.within("max_clients", c.MaxClients, mostClients)
 	fits := k.within("client_buffer_mb", c.ClientBufferMB, mostBufferMB)
 	if k.within("group_buffer_mb", c.GroupBufferMB, mostBufferMB) && fits && c.GroupBufferMB < c.ClientBufferMB {
@@ -57,6 +59,12 @@ func (c ProxyConfig) problems() checks {
 	k.consul("consul", c.Consul)
 	k.logging(c.LogLevel, c.LogFormat)
 	return k
+}
+
+func (k *checks) clients(path string, tls fleet.Stage) {
+	if tls != "" && tls != fleet.TLSBoth && tls != fleet.TLSOn {
+		k.addf(path, `%q is not known; write "both" for clients with and without TLS, or "on" for those with it alone`, tls)
+	}
 }
 
 func (k *checks) within(path string, n, most int) bool {
@@ -134,6 +142,7 @@ func (k *checks) served(c ProxyConfig) {
 		port(child(at, "read_port"), g.ReadPort)
 		socket(child(at, "socket"), g.Socket)
 		socket(child(at, "read_socket"), g.ReadSocket)
+		k.clients(child(at, "tls"), g.TLS)
 		k.secretFile(child(at, "password_file"), g.PasswordFile)
 	}
 }
