@@ -9,7 +9,7 @@ import (
 func (t *term) withUsers(w fleet.World, sec fleet.Secret) (fleet.Secret, error) {
 	spec := w.Spec.Spec.WithDefaults()
 	g, _ := spec.Group(sec.Group)
-	own := w.WantsOwnUsers(g)
+	own := g.WantsOwnUsers()
 	if len(g.Users) == 0 && own == fleet.NoOwnUsers {
 		return sec, nil
 	}

@@ -164,7 +164,7 @@ func (p *Plan) secret(f Found, rec fleet.Group) {
 		made.Roster = best.Users.Roster()
 		g := &p.Spec.Groups[len(p.Spec.Groups)-1]
 		g.Users = made.Roster.Users
-		if has := made.Roster.Own != fleet.NoOwnUsers; has != (fleet.World{}.WantsOwnUsers(*g) != fleet.NoOwnUsers) {
+		if has := made.Roster.Own != fleet.NoOwnUsers; has != (g.WantsOwnUsers() != fleet.NoOwnUsers) {
 			g.OwnUsers = &has
 		}
 	}

@@ -55,7 +55,7 @@ func TestEachRightIsNeededLong(t *testing.T) {
 					tried[key] = true
 					t.Run(fmt.Sprintf("%s on %s of %s without %s", w.purpose, w.kind, w.topology, without), func(t *testing.T) {
 						t.Parallel()
-						w.try(&bench{t: t, net: nets.Take(t), purpose: w.purpose, rights: slices.DeleteFunc(slices.Clone(rights), func(r string) bool { return r == without })}, without)
+						w.try(&bench{t: t, net: nets.Take(t), purpose: w.purpose, kind: w.kind, rights: slices.DeleteFunc(slices.Clone(rights), func(r string) bool { return r == without })}, without)
 					})
 				}
 			}
@@ -92,6 +92,7 @@ type bench struct {
 	t       *testing.T
 	net     string
 	purpose fleet.Purpose
+	kind    fleet.Kind
 	rights  []string
 	started []instance
 }
@@ -101,19 +102,20 @@ type instance struct {
 	addr fleet.Addr
 }
 
-// start runs one, with the user that is tried.
-func (b *bench) start(conf string, args ...string) instance {
+// start runs one, with the user that is tried where it is of that kind.
+func (b *bench) start(kind fleet.Kind, conf string, args ...string) instance {
 	at := fleet.Addr{Host: fmt.Sprint(b.net, 11+len(b.started)), Port: fleet.DefaultPort}
-	user, password := b.purpose.Login(groupPassword)
-	conf = fmt.Sprintf("bind %s\nport %d\nrequirepass %s\nuser %s %s\n%s\n", at.Host, at.Port, groupPassword, user,
-		strings.Join(redis.NewUser(user, []string{password}, b.rights).Rules, " "), strings.ReplaceAll(conf, "HOST", at.Host))
+	if user, password := b.purpose.Login(groupPassword); kind == b.kind {
+		conf += fmt.Sprintf("\nuser %s %s", user, strings.Join(redis.NewUser(user, []string{password}, b.rights).Rules, " "))
+	}
+	conf = fmt.Sprintf("bind %s\nport %d\nrequirepass %s\n%s\n", at.Host, at.Port, groupPassword, strings.ReplaceAll(conf, "HOST", at.Host))
 	i := instance{redistest.Start(b.t, redistest.Write(b.t, b.t.TempDir(), "redis.conf", []byte(conf)), at.String(), groupPassword, args...), at}
 	b.started = append(b.started, i)
 	return i
 }
 
 func (b *bench) server(conf string) instance {
-	return b.start("save \"\"\nrepl-diskless-sync-delay 0\nreplica-announce-ip HOST\nmasterauth " + groupPassword + "\n" + conf)
+	return b.start(fleet.KindRedis, "save \"\"\nrepl-diskless-sync-delay 0\nreplica-announce-ip HOST\nmasterauth " + groupPassword + "\n" + conf)
 }
 
 // pair is a master and a replica in step.
@@ -141,7 +143,7 @@ func (b *bench) cluster(conf string) (owner, other instance) {
 
 // sentinel watches a master, and needs another one for a failover that nobody asks for.
 func (b *bench) sentinel(master fleet.Addr, conf string) instance {
-	return b.start(fmt.Sprintf("sentinel announce-ip HOST\nsentinel monitor main %s %d 2\nsentinel down-after-milliseconds main 1000\n%s", master.Host, master.Port, conf), "--sentinel")
+	return b.start(fleet.KindSentinel, fmt.Sprintf("sentinel announce-ip HOST\nsentinel monitor main %s %d 2\nsentinel down-after-milliseconds main 1000\n%s", master.Host, master.Port, conf), "--sentinel")
 }
 
 // refused is the first entry of an ACL LOG; empty where all are.

@@ -4,6 +4,7 @@ package users
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"maps"
 	"os"
@@ -32,6 +33,8 @@ type site struct {
 	program string
 	standIn *devconsul.Server
 	agents  map[int]*fleettest.Daemon
+	// tls is how the test's own clients connect; nil for clear.
+	tls *tls.Config
 	// engine, group and users are what the spec says, as TOML.
 	engine, group string
 	users         map[string]string
@@ -124,7 +127,7 @@ func (s *site) root() login { return login{"default", s.Password()} }
 
 // ask gives an instance's own answer, or its error.
 func (s *site) ask(at fleet.Addr, as login, command ...any) string {
-	c := goredis.NewClient(&goredis.Options{Addr: at.String(), Username: as.user, Password: as.password, Protocol: 2, MaxRetries: -1, DialerRetries: 1, DisableIdentity: true})
+	c := goredis.NewClient(&goredis.Options{Addr: at.String(), Username: as.user, Password: as.password, Protocol: 2, MaxRetries: -1, DialerRetries: 1, DisableIdentity: true, TLSConfig: s.tls})
 	defer c.Close()
 	answer, err := c.Do(s.t.Context(), command...).Result()
 	if err != nil {

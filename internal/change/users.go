@@ -19,7 +19,7 @@ const setsUsers = "ACL SETUSER on each instance or on none, and written down"
 // users notes what becomes of the users of a group that serves, by those that it has. It gives next without that change.
 func (p *Plan) users(w fleet.World, old, next fleet.GroupSpec) fleet.GroupSpec {
 	has := w.Groups[next.Name].Roster
-	lines := append(userLines(has.Users, next.Users), ownLines(has.Own, w.WantsOwnUsers(next))...)
+	lines := append(userLines(has.Users, next.Users), ownLines(has.Own, next.WantsOwnUsers())...)
 	due := len(lines) > 0 || w.ChangesUsers(next.Name) || has.Any() && slices.Contains(p.Again, next.Name)
 	why := w.CannotHaveUsers(next)
 	switch elsewhere := !old.SameMembers(next) || old.EngineSpec() != next.EngineSpec(); {

@@ -37,6 +37,11 @@ func (e Engine) JudgeUsers(ctx context.Context, users []fleet.UserSpec, topology
 	return v, nil
 }
 
+// LogsInByCertificate tells, without asking it, whether one that was built with TLS knows fleet.CertificateLogin.
+func (e Engine) LogsInByCertificate() bool {
+	return e.Version.Major() >= 9 || e.Name == fleet.EngineRedis && e.Version.Major() == 8 && e.Version.Minor() >= 6
+}
+
 // judgeUser gives the rules one after the other, so that each that is refused is named.
 func (e Engine) judgeUser(ctx context.Context, client *redis.Client, at string, u fleet.UserSpec, topology fleet.Topology, v *Verdict) error {
 	for _, list := range []struct {

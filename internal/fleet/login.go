@@ -77,10 +77,10 @@ func (s Secret) OwnUsers() OwnUsers {
 // NeedsUsers: the spec cannot be had without any.
 func (g GroupSpec) NeedsUsers() bool { return len(g.Users) > 0 || g.OwnUsers != nil && *g.OwnUsers }
 
-// WantsOwnUsers is the step that a group is to be at. Unless its spec says, redfleet has users in one with TLS or with
-// users of applications, where it can. The agents of two sites log in at each other's servers, and know of no users there.
-func (w World) WantsOwnUsers(g GroupSpec) OwnUsers {
-	wants := g.Site == nil && (len(g.Users) > 0 || g.UsesTLS() && w.CannotHaveUsers(g) == "")
+// WantsOwnUsers is the step that a group is to be at. Unless its spec says, redfleet has users in one with
+// users of applications. The agents of two sites log in at each other's servers, and know of no users there.
+func (g GroupSpec) WantsOwnUsers() OwnUsers {
+	wants := g.Site == nil && len(g.Users) > 0
 	if g.OwnUsers != nil {
 		wants = *g.OwnUsers
 	}

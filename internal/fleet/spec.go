@@ -51,7 +51,7 @@ type GroupSpec struct {
 	Instances int         `toml:"instances,omitzero" json:"instances,omitempty"`
 	Cluster   ClusterSpec `toml:"cluster,omitempty" json:"cluster,omitzero"`
 	Config    Directives  `toml:"config,omitempty" json:"config,omitempty"`
-	// Users are the applications'. OwnUsers says whether redfleet has some for itself, see World.WantsOwnUsers.
+	// Users are the applications'. OwnUsers says whether redfleet has some for itself, see WantsOwnUsers.
 	Users    []UserSpec `toml:"user,omitempty" json:"users,omitempty"`
 	OwnUsers *bool      `toml:"own_users,omitempty" json:"own_users,omitempty"`
 	// Backup is where its backups go, and their schedule.

@@ -48,7 +48,7 @@ func nextUsers(w fleet.World, r fleet.Request, o operation.Options) (operation.S
 	if waits := awaited(w, r, group); waits != "" {
 		return operation.Wait(r, waits)
 	}
-	own := w.WantsOwnUsers(want)
+	own := want.WantsOwnUsers()
 	sec.Users = sec.Users.Copy()
 	switch r.Phase {
 	case fleet.RequestMade:
