@@ -97,6 +97,12 @@ e2e-users: deps ## users through failover, restart, replacement, recover and upg
 	@REDFLEET_USERS_FULL=1 go test -tags long -count=1 -vet=off -parallel=6 -timeout=30m -v ./e2e/users | \
 		sed -uE 's/^ +[a-z_]+\.go:[0-9]+: (users step=)/\1/'
 
+.PHONY: e2e-tls
+e2e-tls: deps ## from clear to TLS and back while clients write, the master killed at each step, a line for each; on four engines
+	@.ci/engines --fetch redis-7.2.11 redis-8.8.0 valkey-9.1.0
+	@REDFLEET_TLS_FULL=1 go test -tags long -count=1 -vet=off -parallel=2 -timeout=60m -v ./e2e/tls | \
+		sed -uE 's/^ +[a-z_]+\.go:[0-9]+: (tls )/\1/'
+
 .PHONY: e2e-cluster
 e2e-cluster: deps ## a cluster with 200,000 keys is scaled, rebalanced, restarted and failed over while a client writes, a line for each
 	@REDFLEET_CLUSTER_FULL=1 go test -tags long -count=1 -vet=off -parallel=1 -timeout=30m -v ./e2e/cluster | \

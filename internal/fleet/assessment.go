@@ -50,6 +50,8 @@ type Assessment struct {
 	Backup *BackupStatus `json:"backup,omitempty"`
 	// Certificates are there for a group with TLS, the first to end first.
 	Certificates []CertificateStatus `json:"certificates,omitempty"`
+	// TLS is there for a group that has some.
+	TLS *TLSStatus `json:"tls,omitempty"`
 	// Site is there for a group that has a twin in another fleet.
 	Site *SiteStatus `json:"site,omitempty"`
 	// Proxies are those that serve it, for people: the coordinator's own verdict has none.
