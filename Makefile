@@ -91,6 +91,12 @@ e2e-change: deps consul ## every kind of change while 16 connections write, a li
 	@REDFLEET_CHANGE_FULL=1 go test -tags long -count=1 -vet=off -p=1 -timeout=30m -v -run '^TestChange(Everything|ManyGroups)Long$$' ./e2e/change ./e2e/fleettest | \
 		sed -uE 's/^ +[a-z_]+\.go:[0-9]+: (change kind=)/\1/'
 
+.PHONY: e2e-users
+e2e-users: deps ## users through failover, restart, replacement, recover and upgrade on each engine, a line for each; each right of redfleet's own is taken away
+	@.ci/engines --fetch redis-8.8.0 valkey-9.1.0
+	@REDFLEET_USERS_FULL=1 go test -tags long -count=1 -vet=off -parallel=6 -timeout=30m -v ./e2e/users | \
+		sed -uE 's/^ +[a-z_]+\.go:[0-9]+: (users step=)/\1/'
+
 .PHONY: e2e-tls
 e2e-tls: deps ## from clear to TLS and back while clients write, the master killed at each step, a line for each; on four engines
 	@.ci/engines --fetch redis-7.2.11 redis-8.8.0 valkey-9.1.0
