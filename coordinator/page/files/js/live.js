@@ -74,3 +74,5 @@ async function read(ended) {
     end();
   }
 }
+
+connect();

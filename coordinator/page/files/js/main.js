@@ -2,7 +2,6 @@
 import { close } from './dialog.js';
 import { draw, h } from './dom.js';
 import { banners, bar, stale } from './frame.js';
-import { connect } from './live.js';
 import { empty, heading } from './parts.js';
 import { changed, onChange, state } from './state.js';
 import { auditView } from './views/audit.js';
@@ -67,5 +66,4 @@ addEventListener('keydown', (e) => {
   }
 });
 
-connect();
 changed();

@@ -78,6 +78,6 @@ export function changed() {
   due = true;
   requestAnimationFrame(() => {
     due = false;
-    drawer();
+    drawer?.();
   });
 }
