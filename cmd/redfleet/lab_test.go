@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -11,8 +12,11 @@ import (
 	"testing"
 	"time"
 
+	goredis "github.com/redis/go-redis/v9"
+
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/lab"
+	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
@@ -224,6 +228,22 @@ func (l *labSite) comesBackAsItWas() {
 	l.run("status").want(l.t, exitOther, "", "lab up --dir")
 }
 
+// comesBackEmptied: the last key goes right before the lab ends. Its replica's files do not count as data, for
+// which it would not follow a master that is back before it.
+func (l *labSite) comesBackEmptied(master fleet.Addr) {
+	l.t.Helper()
+	password := strings.TrimSpace(l.verb("credentials", "show", lab.Group, "--key", filepath.Join(l.dir, "fleet.key")).stdout)
+	c := goredis.NewClient(&goredis.Options{Addr: master.String(), Password: password})
+	defer func() { _ = c.Close() }()
+	if err := errors.Join(c.Set(l.t.Context(), "last", 1, 0).Err(), c.FlushAll(l.t.Context()).Err()); err != nil {
+		l.t.Fatal(err)
+	}
+	l.run("down", "--keep-data").want(l.t, exitGood, "", "")
+	l.run("start", "n1").want(l.t, exitGood, "", "")
+	redistest.Until(l.t, "the master is back", func() bool { return c.Ping(l.t.Context()).Err() == nil })
+	l.up()
+}
+
 func TestLabOfReplication(t *testing.T) {
 	t.Parallel()
 	l := newLabSite(t, 1)
@@ -242,6 +262,7 @@ func TestLabOfReplication(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.run("up", "--redis-server", other).want(t, exitOther, "", "lab down --keep-data")
+	l.comesBackEmptied(g.Master.Addr)
 	l.run("down", "--keep-data").want(t, exitGood, "", "")
 	l.up("--redis-server", other)
 	if text, err := os.ReadFile(filepath.Join(l.dir, "n1", "agent.toml")); err != nil || !strings.Contains(string(text), other) {

@@ -16,6 +16,10 @@ import (
 // patience is how long a process of the lab may take to end by itself.
 const patience = 5 * time.Second
 
+// lastLook is longer than an agent at rest takes from one look to the next. A server that it has not seen to lose
+// its last key counts as holding data, and would not follow an empty master.
+const lastLook = 1500 * time.Millisecond
+
 // Down ends every process of the lab and, unless keepData is set, removes
 // everything that it made: files, and records in a real Consul. Agents,
 // coordinators and proxies go first, so that none starts again what is ended after them;
@@ -29,6 +33,11 @@ func (l *Lab) Down(ctx context.Context, keepData bool) error {
 	}
 	defer client.Close()
 	if keepData {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(lastLook):
+		}
 		if err := l.saveIfUp(ctx, client); err != nil {
 			return err
 		}
