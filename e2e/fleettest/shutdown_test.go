@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -14,9 +15,27 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// endsIn is what three masters may need to end in all. Left alone each waits for what its
-// replicas acknowledge once a second, which makes two seconds together.
+// endsIn is how long three masters that end may wait for their replicas in all. Left alone each
+// waits for what they acknowledge once a second, which makes two seconds together.
 const endsIn = time.Second
+
+// lastWait is how long a master that has ended waited for its replicas, by its log. Its saving and
+// its exit take what disk and processors give, and say nothing of the agent.
+func lastWait(t *testing.T, log string) time.Duration {
+	t.Helper()
+	last := func(words string) time.Time {
+		lines := regexp.MustCompile(`(?m)^\d+:[MS] (.{24}) . .*`+words).FindAllStringSubmatch(log, -1)
+		if len(lines) == 0 {
+			t.Fatalf("no %q in its log:\n%s", words, log)
+		}
+		at, err := time.Parse("02 Jan 2006 15:04:05.000", lines[len(lines)-1][1])
+		if err != nil {
+			t.Fatal(err)
+		}
+		return at
+	}
+	return last("Calling fsync.. on the AOF file").Sub(last("User requested shutdown"))
+}
 
 // TestShutdownByHand: a master that somebody has end takes no more writes, and waits for its
 // replicas. They acknowledge at once, and another one takes over soon.
@@ -35,13 +54,12 @@ func TestShutdownByHand(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		began := time.Now()
 		signal(t, f, master, fleet.KindRedis, syscall.SIGTERM)
 		eventually(t, failoverIn, "it has ended", func() bool {
 			now, err := units.Status(t.Context(), redisID)
 			return err == nil && now.PID != was.PID
 		})
-		took := time.Since(began)
+		took := lastWait(t, read(t, filepath.Join(folder(f, master, fleet.KindRedis), "redis.log")))
 		t.Logf("round %d: %s", round+1, took)
 		all += took
 		w.stop()
@@ -51,7 +69,7 @@ func TestShutdownByHand(t *testing.T) {
 		l.check(t, f.client(t, now))
 	}
 	if all > endsIn {
-		t.Errorf("three masters needed %s to end", all)
+		t.Errorf("three masters waited %s for their replicas", all)
 	}
 }
 
