@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -40,13 +41,19 @@ func Start(t testing.TB, conf, addr, password string, args ...string) *Proc {
 	p.cmd = exec.Command("redis-server", append([]string{conf}, args...)...)
 	p.cmd.Dir = filepath.Dir(conf)
 	p.cmd.Stdout, p.cmd.Stderr = p.output, p.output
-	if err := p.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	p.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
+	started := make(chan error)
 	go func() {
 		defer close(p.exited)
-		_ = p.cmd.Wait()
+		runtime.LockOSThread() // Pdeathsig comes when this thread ends
+		err := p.cmd.Start()
+		if started <- err; err == nil {
+			_ = p.cmd.Wait()
+		}
 	}()
+	if err := <-started; err != nil {
+		t.Fatal(err)
+	}
 	p.Client = redis.NewClient(&redis.Options{
 		Addr: addr, Password: password, Protocol: 2, DisableIdentity: true, MaxRetries: -1, PoolSize: 1,
 	})
@@ -89,7 +96,9 @@ func (p *Proc) Stop(sig syscall.Signal) {
 	if p.gone() {
 		return
 	}
-	if err := p.cmd.Process.Signal(sig); err != nil && !errors.Is(err, os.ErrProcessDone) {
+	if sig == syscall.SIGKILL { // its forks too: before Redis 7.0 one that sends a snapshot would wait for ever
+		_ = syscall.Kill(-p.cmd.Process.Pid, sig)
+	} else if err := p.cmd.Process.Signal(sig); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		p.t.Errorf("signal redis-server: %v", err)
 	}
 	select {
