@@ -28,14 +28,15 @@ const (
 	// backupValue is the size of a value. It is random hex digits, which shrink to a half.
 	backupValue   = 1000
 	backupClients = 8
-	// backupRest is how long the clients are timed alone, before each backup.
-	backupRest = 5 * time.Second
+	// backupRest is how long the clients are timed alone, before and after each backup.
+	backupRest = 15 * time.Second
 )
 
-// backupBench is a group of three that holds gb of values, and clients that send load commands a second: GET and SET in turn.
+// backupBench is a group of three that holds gb of values, and clients that send GET and SET in turn, at each of loads a second.
 type backupBench struct {
-	gb           float64
-	rounds, load int
+	gb     float64
+	rounds int
+	loads  []int
 	// shared: all runs on all cores. Else the replicas and the backup have theirs.
 	shared bool
 	theirs unix.CPUSet
@@ -49,14 +50,17 @@ type backupBench struct {
 func benchBackup(ctx context.Context, flags *flag.FlagSet, args []string, binary *string) error {
 	var b backupBench
 	flags.Float64Var(&b.gb, "gb", 2, "the size of all values; it takes four times that of memory")
-	flags.IntVar(&b.rounds, "rounds", 3, "rounds of redfleet and of redis-cli")
-	flags.IntVar(&b.load, "load", 10_000, "the commands of all clients in a second")
+	flags.IntVar(&b.rounds, "rounds", 1, "rounds of redfleet and of redis-cli, for each load")
+	load := flags.Int("load", 0, "the commands of all clients in a second; else 2000, and then 10000")
 	flags.BoolVar(&b.shared, "shared", false, "let master and clients share their cores with the replicas and the backup")
 	network := flags.String("net", "127.0.0", "first three numbers of the loopback addresses")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	if b.keys() < 1 || b.rounds < 1 || b.load < 1 {
+	if b.loads = []int{2000, 10_000}; *load != 0 {
+		b.loads = []int{*load}
+	}
+	if b.keys() < 1 || b.rounds < 1 || *load < 0 {
 		return errors.New("--gb, --rounds and --load are numbers above 0")
 	}
 	return withMachine(ctx, *binary, func(m *machine) (err error) {
@@ -76,7 +80,12 @@ func benchBackup(ctx context.Context, flags *flag.FlagSet, args []string, binary
 		if err := b.part(ctx); err != nil {
 			return err
 		}
-		return b.measure(ctx)
+		for _, load := range b.loads {
+			if err := b.measure(ctx, load); err != nil {
+				return err
+			}
+		}
+		return nil
 	})
 }
 
@@ -154,12 +163,12 @@ func (b *backupBench) fill(ctx context.Context) error {
 	return nil
 }
 
-// under gives how long f took, and the clients' 99th percentile meanwhile. A command counts from when it was due, where
+// under gives how long f took, and how long each command took meanwhile. One counts from when it was due, where
 // that is before the last one was answered: one that is held up holds up those behind it.
-func (b *backupBench) under(ctx context.Context, f func() error) (took, p99 time.Duration, err error) {
+func (b *backupBench) under(ctx context.Context, load int, f func() error) (took time.Duration, all []time.Duration, err error) {
 	clients, done := errgroup.Group{}, make(chan struct{})
 	times := make([][]time.Duration, backupClients)
-	every, began := time.Second*backupClients/time.Duration(b.load), time.Now()
+	every, began := time.Second*backupClients/time.Duration(load), time.Now()
 	for i := range times {
 		clients.Go(func() error {
 			random := rand.NewChaCha8([32]byte{byte(i), 1})
@@ -186,13 +195,16 @@ func (b *backupBench) under(ctx context.Context, f func() error) (took, p99 time
 	err, took = f(), time.Since(began)
 	close(done)
 	if err = errors.Join(err, clients.Wait()); err != nil {
-		return 0, 0, err
+		return 0, nil, err
 	}
-	all := slices.Concat(times...)
-	if slices.Sort(all); len(all) == 0 {
-		return 0, 0, errors.New("no client has got an answer meanwhile; give more with --gb")
+	if all = slices.Concat(times...); len(all) == 0 {
+		return 0, nil, errors.New("no client has got an answer meanwhile; give more with --gb")
 	}
-	return took, all[len(all)*99/100], nil
+	return took, all, nil
+}
+
+func p99Of(times []time.Duration) time.Duration {
+	return slices.Sorted(slices.Values(times))[len(times)*99/100]
 }
 
 func (b *backupBench) forks(ctx context.Context) (int, error) {
@@ -203,7 +215,7 @@ func (b *backupBench) forks(ctx context.Context) (int, error) {
 	return strconv.Atoi(info.Item("Stats", "total_forks"))
 }
 
-func (b *backupBench) measure(ctx context.Context) error {
+func (b *backupBench) measure(ctx context.Context, load int) error {
 	before, err := b.forks(ctx)
 	if err != nil {
 		return err
@@ -223,7 +235,8 @@ func (b *backupBench) measure(ctx context.Context) error {
 		}
 		return nil
 	}
-	took, p99 := map[string][]time.Duration{}, map[string][]time.Duration{}
+	// The commands of all rests count as one heap: in the median of short ones the machine's own pauses would be missing.
+	took, commands := map[string][]time.Duration{}, map[string][]time.Duration{}
 	for range b.rounds {
 		for _, step := range []struct {
 			name string
@@ -232,22 +245,22 @@ func (b *backupBench) measure(ctx context.Context) error {
 			if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err != nil {
 				return err
 			}
-			t, p, err := b.under(ctx, func() error { return startingOn(b.theirs, step.run) })
+			t, each, err := b.under(ctx, load, func() error { return startingOn(b.theirs, step.run) })
 			if err != nil {
 				return err
 			}
-			progress("%-9s %5.1f s, p99 %s", step.name, t.Seconds(), p)
-			took[step.name], p99[step.name] = append(took[step.name], t), append(p99[step.name], p)
+			progress("%-9s %5.1f s, p99 %s", step.name, t.Seconds(), p99Of(each))
+			took[step.name], commands[step.name] = append(took[step.name], t), append(commands[step.name], each...)
 		}
 	}
 	after, err := b.forks(ctx)
 	if err != nil {
 		return err
 	}
-	alone := median(p99["rest"]).Seconds()
+	alone := p99Of(commands["rest"]).Seconds()
 	fmt.Printf("backup gb=%g redfleet_s=%.1f redis_cli_s=%.1f p99_ratio=%.2f master_forks=%d redis_cli_p99_ratio=%.2f p99_alone_ms=%.2f load=%d\n", b.gb,
-		median(took["redfleet"]).Seconds(), median(took["redis-cli"]).Seconds(), median(p99["redfleet"]).Seconds()/alone, after-before,
-		median(p99["redis-cli"]).Seconds()/alone, alone*1000, b.load)
+		median(took["redfleet"]).Seconds(), median(took["redis-cli"]).Seconds(), p99Of(commands["redfleet"]).Seconds()/alone, after-before,
+		p99Of(commands["redis-cli"]).Seconds()/alone, alone*1000, load)
 	if after != before {
 		return errors.New("the master has forked")
 	}
