@@ -60,7 +60,7 @@ func verified(ctx context.Context, conn *connection, first world, proxies bool, 
 		if proxies {
 			judged = w.withProxies()
 		}
-		if v = verdict.New(w.world, judged.groups, groups...); v.OK {
+		if v = verdict.New(w.world, judged.groups, groups...); v.OK && !aboutToServe(w.world, groups) {
 			return errHolds
 		}
 		now := missing(v, w.groups, groups)
@@ -77,6 +77,20 @@ func verified(ctx context.Context, conn *connection, first world, proxies bool, 
 		err = nil
 	}
 	return v, err
+}
+
+// aboutToServe: a coordinator has yet to record that one of the groups, or of all, has formed. The checks hold a moment
+// before that, and until then the verbs that need a group which serves refuse it.
+func aboutToServe(w fleet.World, only []string) bool {
+	if w.Leader == nil || *w.Leader == "" {
+		return false
+	}
+	for name, g := range w.Groups {
+		if g.Phase != fleet.PhaseServing && (len(only) == 0 || slices.Contains(only, name)) {
+			return true
+		}
+	}
+	return false
 }
 
 // missing says of each group that is not as it should be why, a line for each, after the
