@@ -32,6 +32,9 @@ type foreign struct {
 	found []fleet.Foreign
 	// shared are the sentinels that the goal's groups have yet to leave.
 	shared []fleet.Addr
+
+	// asking is held by a survey and by a preflight, which would take the survey's connection for a user of the unit.
+	asking sync.Mutex
 }
 
 func (f *foreign) set(found []fleet.Foreign) (changed bool) {
@@ -113,6 +116,8 @@ func (a *agent) survey(ctx context.Context) error {
 }
 
 func (a *agent) surveyOnce(ctx context.Context, look distro.Surveyor) ([]fleet.Foreign, error) {
+	a.foreign.asking.Lock()
+	defer a.foreign.asking.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 	return look.Look(ctx)

@@ -60,6 +60,8 @@ func (a *agent) newGate() *gate {
 }
 
 func (a *agent) preflight(ctx context.Context, goal fleet.Goal) preflight.Document {
+	a.foreign.asking.Lock()
+	defer a.foreign.asking.Unlock()
 	a.clearDistro(ctx, goal)
 	return preflight.Run(ctx, preflight.ForAgent(ctx, a.cfg, goal, a.client), a.cfg.PreflightIgnore)
 }
