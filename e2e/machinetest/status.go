@@ -30,11 +30,11 @@ func (f *Fleet) Spec(more string) string {
 }
 
 // Apply gives the fleet this spec, from its first node.
-func (f *Fleet) Apply(ctx context.Context, t testing.TB, spec string) {
+func (f *Fleet) Apply(ctx context.Context, t testing.TB, spec string, flags ...string) {
 	t.Helper()
 	n := f.Nodes[0]
 	check(t, n.PutFile(ctx, "/root/fleet.toml", []byte(spec), 0o644))
-	if r := f.Redfleet(ctx, t, n, "apply", "/root/fleet.toml"); r.Code != 0 {
+	if r := f.Redfleet(ctx, t, n, append([]string{"apply", "/root/fleet.toml"}, flags...)...); r.Code != 0 {
 		t.Fatalf("redfleet apply on %s: exit status %d:\n%s%s", n.Name, r.Code, r.Stdout, r.Stderr)
 	}
 }

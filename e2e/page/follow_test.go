@@ -146,7 +146,7 @@ func TestShardsLong(t *testing.T) {
 	if exit, text := s.End(); exit != 0 || *s.group("main").Shards[0].Master != *before[0].Master {
 		t.Errorf("exit code %d, or another shard's master has moved:\n%s", exit, text)
 	}
-	s.run("apply", s.add("spec.toml", fmt.Sprintf("[group.backup]\nto = %q\nevery = \"1d\"\nlog = true", t.TempDir())))
+	s.run("apply", s.add("spec.toml", fmt.Sprintf("[group.backup]\nto = %q\nevery = \"1d\"\nlog = true", t.TempDir())), "--yes")
 	s.Await(pagetest.Says(`[aria-label="Backups"]`, "is followed"))
 	s.Await(pagetest.Has(`[aria-label="Backups"] div:nth-child(2) time`)) // of the last proven one
 	fitsAPhone(t, s.Page, "#/group/main")

@@ -43,7 +43,7 @@ func TestBackupsInTheSandbox(t *testing.T) {
 	}
 
 	// Nothing listens there, but it takes credentials to find that out.
-	f.Apply(ctx, t, f.Spec("[group.backup]\nto = \"s3://backups?endpoint=http://127.0.0.1:8333\"\n"))
+	f.Apply(ctx, t, f.Spec("[group.backup]\nto = \"s3://backups?endpoint=http://127.0.0.1:8333\"\n"), "--yes")
 	until("the store is asked", func(b fleet.BackupStatus) bool { return strings.Contains(b.Error, "connection refused") })
 
 	const folder = "[group.backup]\nto = \"/mnt/backups/redfleet\"\n"
@@ -51,7 +51,7 @@ func TestBackupsInTheSandbox(t *testing.T) {
 		t.Fatal(r.Stdout, r.Stderr)
 	}
 	made := time.Now()
-	f.Apply(ctx, t, f.Spec(folder+"every = \"5s\"\nkeep = 1\nlog = true\n"))
+	f.Apply(ctx, t, f.Spec(folder+"every = \"5s\"\nkeep = 1\nlog = true\n"), "--yes")
 	until("a proven backup has taken the place of root's", func(b fleet.BackupStatus) bool {
 		return b.Proven != nil && b.Proven.At.After(made) && b.Count == 1 && b.Followed && b.Error == ""
 	})
