@@ -57,4 +57,3 @@ Nothing of the fleet is changed.`,
 	cmd.Flags().StringSliceVar(&groups, "group", nil, "`NAME` of a group that it is for; repeatable (default: all)")
 	return cmd
 }
-

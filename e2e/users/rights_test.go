@@ -115,7 +115,7 @@ func (b *bench) start(kind fleet.Kind, conf string, args ...string) instance {
 }
 
 func (b *bench) server(conf string) instance {
-	return b.start(fleet.KindRedis, "save \"\"\nrepl-diskless-sync-delay 0\nreplica-announce-ip HOST\nmasterauth " + groupPassword + "\n" + conf)
+	return b.start(fleet.KindRedis, "save \"\"\nrepl-diskless-sync-delay 0\nreplica-announce-ip HOST\nmasterauth "+groupPassword+"\n"+conf)
 }
 
 // pair is a master and a replica in step.
