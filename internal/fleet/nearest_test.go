@@ -86,7 +86,7 @@ func TestOwnedDirective(t *testing.T) {
 		{"cluster-node-timeout", "[group.cluster]", true},
 		{"cluster-announce-ip", "agent.toml", true},
 		{"cluster-require-full-coverage", "", false},
-		{"tls-port", "not offered", true},
+		{"tls-port", "tls_port in the [[group]]", true},
 		{"include", "[group.config]", true},
 		{"maxmemory", "", false},
 		{"replica-serve-stale-data", "", false},
