@@ -9,10 +9,11 @@ MAKEFLAGS += --no-builtin-rules
 LAB_DIR ?= .lab
 # `redfleet version` says the commit where there is one: not in a source archive.
 BUILD_VCS := $(if $(shell git rev-parse --verify --quiet HEAD 2>/dev/null),true,false)
-# A package can take longer than the timeout only by hanging. There are more
+# The timeout is for a package that hangs. e2e/fleettest runs beside all the others, and
+# so takes as long as all of them: 6 to 9 minutes on two cores. There are more
 # tests at once than cores, since most of them wait for a failover. Vet is part of
 # make check; here it would take an eighth of the time.
-TEST_FLAGS := -race -count=1 -vet=off -parallel=4 -timeout=8m
+TEST_FLAGS := -race -count=1 -vet=off -parallel=4 -timeout=15m
 # A program with the race detector waits a second at its exit for reports of other
 # goroutines (atexit_sleep_ms). There are 60 of them and what they start, and
 # goroutines end before their owner here.

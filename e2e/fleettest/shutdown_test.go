@@ -1,49 +1,31 @@
 package fleettest
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
-	"regexp"
+	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/agent"
+	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// endsIn is how long three masters that end may wait for their replicas in all. Left alone each
-// waits for what they acknowledge once a second, which makes two seconds together.
-const endsIn = time.Second
-
-// lastWait is how long a master that has ended waited for its replicas, by its log. Its saving and
-// its exit take what disk and processors give, and say nothing of the agent.
-func lastWait(t *testing.T, log string) time.Duration {
-	t.Helper()
-	last := func(words string) time.Time {
-		lines := regexp.MustCompile(`(?m)^\d+:[MS] (.{24}) . .*`+words).FindAllStringSubmatch(log, -1)
-		if len(lines) == 0 {
-			t.Fatalf("no %q in its log:\n%s", words, log)
-		}
-		at, err := time.Parse("02 Jan 2006 15:04:05.000", lines[len(lines)-1][1])
-		if err != nil {
-			t.Fatal(err)
-		}
-		return at
-	}
-	return last("Calling fsync.. on the AOF file").Sub(last("User requested shutdown"))
-}
-
 // TestShutdownByHand: a master that somebody has end takes no more writes, and waits for its
-// replicas. They acknowledge at once, and another one takes over soon.
+// replicas. Another one takes over long before down-after, and has all that was confirmed.
 func TestShutdownByHand(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, calm)
 	l := &ledger{written: map[string]bool{}}
-	var all time.Duration
 	for round := range 3 {
 		master := index(t, f.WaitServing(failoverIn).Master.Node)
 		enough := l.confirmed() + 50
@@ -59,18 +41,74 @@ func TestShutdownByHand(t *testing.T) {
 			now, err := units.Status(t.Context(), redisID)
 			return err == nil && now.PID != was.PID
 		})
-		took := lastWait(t, read(t, filepath.Join(folder(f, master, fleet.KindRedis), "redis.log")))
-		t.Logf("round %d: %s", round+1, took)
-		all += took
 		w.stop()
 		now := index(t, f.WaitFor(failoverIn, "another master", func(a fleet.Assessment) bool {
 			return a.Master != nil && a.Master.Node != fmt.Sprintf("n%d", master)
 		}).Master.Node)
 		l.check(t, f.client(t, now))
 	}
-	if all > endsIn {
-		t.Errorf("three masters waited %s for their replicas", all)
+}
+
+// hurried is an agent's network, which tells whom it has asked to acknowledge.
+type hurried struct {
+	observe.Machine
+	asked sync.Map
+}
+
+func (*hurried) Listen(ctx context.Context, network, addr string) (net.Listener, error) {
+	return (&net.ListenConfig{}).Listen(ctx, network, addr)
+}
+
+func (h *hurried) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
+	conn, err := h.Machine.DialContext(ctx, network, addr)
+	if err != nil {
+		return nil, err
 	}
+	return tapped{conn, func(sent []byte) {
+		if bytes.Contains(sent, []byte("GETACK")) {
+			h.asked.Store(addr, true)
+		}
+	}}, nil
+}
+
+type tapped struct {
+	net.Conn
+	sees func(sent []byte)
+}
+
+func (c tapped) Write(p []byte) (int, error) {
+	c.sees(p)
+	return c.Conn.Write(p)
+}
+
+// TestShutdownHurriesReplicas: left alone, a master that is ending waits for what its replicas acknowledge
+// once a second. How long that takes depends on where in that second it was told, so no time is judged here:
+// one replica stands still, the master waits on, and its agent has to ask the other.
+func TestShutdownHurriesReplicas(t *testing.T) {
+	t.Parallel()
+	_, addr := StandIn(t)
+	f := New(t, &nets, addr)
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, func(g *fleet.GroupSpec) { calm(g); g.Prefer = "n1" })})
+	f.StartCoordinator(1, nil)
+	wire := &hurried{}
+	f.StartAgent(1, func(o *agent.Options) { o.Outside.Network = wire })
+	f.StartAgent(2, nil)
+	f.StartAgent(3, nil)
+	f.WaitServing(servingIn)
+	asked := func() bool {
+		_, ok := wire.asked.Load(net.JoinHostPort(f.Host(2), strconv.Itoa(redisPort)))
+		return ok
+	}
+	if asked() {
+		t.Fatal("n2 was hurried before the master was to end")
+	}
+	signal(t, f, 3, fleet.KindRedis, syscall.SIGSTOP)
+	defer signal(t, f, 3, fleet.KindRedis, syscall.SIGCONT)
+	if err := f.client(t, 1).Set(t.Context(), "n3", "lacks it", 0).Err(); err != nil {
+		t.Fatal(err)
+	}
+	signal(t, f, 1, fleet.KindRedis, syscall.SIGTERM)
+	eventually(t, failoverIn, "n2 is asked to acknowledge", asked)
 }
 
 // TestShutdownThatFails: a master that cannot write its data down goes on after all, though
