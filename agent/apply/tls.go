@@ -84,6 +84,15 @@ func (a *Applier) endClear(ctx context.Context, s converge.Step, t Target) error
 	if _, err := a.Store.Instance(t.Goal.ID, &m); err != nil || t.Redis == nil {
 		return err
 	}
+	// At this stage the agent came by TLS to the server's own port, so no later connection is clear. Where setTLS was cut, nothing else says so.
+	own, err := t.Redis.ConnectionID(ctx)
+	if err == nil && own <= m.Clear.Upto {
+		m.Clear.Upto = own - 1
+		err = a.noteClear(ctx, s, func(c *converge.Clear) { c.Upto = own - 1 })
+	}
+	if err != nil {
+		return err
+	}
 	all, err := t.Redis.Connections(ctx)
 	if err != nil {
 		return err

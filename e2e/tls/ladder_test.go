@@ -210,6 +210,24 @@ func TestSwitchIsCutLong(t *testing.T) {
 		t.Errorf("%d writes lost, errors: %v", lost, errs)
 	}
 
+	// So it does on the way up, before it has noted which connection was the last in clear. The move still comes to its end.
+	_, node = r.master()
+	r.cutAt(node, effect.After)
+	r.apply(fleet.TLSOn)
+	r.until("the others have followed", func(w fleet.World) bool {
+		way := w.Groups["main"].TLS
+		return way.Stage == fleet.TLSSwitched && reached(w, fmt.Sprint("n", node%3+1), way)
+	})
+	_ = r.agents[node].Stop()
+	r.agents[node] = r.StartAgent(node, nil)
+	r.reach(fleet.TLSOn)
+	r.apply(fleet.TLSOn, "--wait")
+	app.failed() // this once, connections with TLS from before the agent's own are ended too
+	if !app.goesOn() || app.lost() > 0 {
+		t.Errorf("%d writes lost, errors: %v", app.lost(), app.failed())
+	}
+	r.apply(fleet.TLSBoth, "--wait")
+
 	// A record from before says another stage than the instances have.
 	is := r.world().Groups["main"].TLS
 	if was, err := records.Decode[fleet.Group](recorded.Key, recorded.Value); err != nil || was.TLS == is {

@@ -25,6 +25,12 @@ func (s *Server) Connections(ctx context.Context) ([]Connection, error) {
 	return connections(text(list)), err
 }
 
+// ConnectionID is that of a connection of this client.
+func (s *Server) ConnectionID(ctx context.Context) (int64, error) {
+	id, err := s.do(ctx, "CLIENT", "ID")
+	return number(id), err
+}
+
 func connections(list string) (all []Connection) {
 	for line := range strings.Lines(list) {
 		var c Connection

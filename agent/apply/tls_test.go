@@ -1,0 +1,54 @@
+package apply
+
+import (
+	"fmt"
+	"math"
+	"testing"
+
+	"github.com/redfleet/redfleet/agent/converge"
+	"github.com/redfleet/redfleet/agent/state"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/redistest"
+)
+
+// TestEndClearAfterACut: the switch took effect, and which connection was the last in clear was never noted.
+func TestEndClearAfterACut(t *testing.T) {
+	t.Parallel()
+	addr := fleet.Addr{Host: "127.0.0.1", Port: redistest.FreePort(t, "127.0.0.1")}
+	conf := redistest.Write(t, t.TempDir(), "redis.conf", fmt.Appendf(nil, "bind %s\nport %d\n", addr.Host, addr.Port))
+	redistest.Start(t, conf, addr.String(), "")
+	connect := func() (*redis.Server, int64) {
+		s := redis.Network{}.Server(addr, "")
+		t.Cleanup(func() { _ = s.Close() })
+		id, err := s.ConnectionID(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		return s, id
+	}
+	connect()
+	agent, own := connect()
+	_, later := connect()
+	store, err := state.Open(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	a, s := &Applier{Store: store, Effects: effect.New(nil)}, converge.Step{Instance: "redis-main-6379", Invocation: "a"}
+	if err := a.noteClear(t.Context(), s, func(c *converge.Clear) { c.Upto = math.MaxInt64 }); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		if err := a.endClear(t.Context(), s, Target{Goal: fleet.InstanceGoal{ID: s.Instance, Addr: addr}, Redis: agent}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var m converge.Memory
+	if _, err := store.Instance(s.Instance, &m); err != nil || m.Clear != (converge.Clear{}) {
+		t.Errorf("it goes on: %+v, %v", m.Clear, err)
+	}
+	if left, err := agent.Connections(t.Context()); err != nil || len(left) != 2 || left[0].ID != own || left[1].ID != later {
+		t.Errorf("left are %+v, want %d and %d; %v", left, own, later, err)
+	}
+}
