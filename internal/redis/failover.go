@@ -2,6 +2,7 @@ package redis
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"net"
 
@@ -35,7 +36,11 @@ type resetting struct{ Dialer }
 
 func (r resetting) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
 	c, err := r.Dialer.DialContext(ctx, network, addr)
-	if tcp, ok := c.(*net.TCPConn); ok && err == nil {
+	under := c
+	if secure, ok := c.(*tls.Conn); ok {
+		under = secure.NetConn()
+	}
+	if tcp, ok := under.(*net.TCPConn); ok && err == nil {
 		err = tcp.SetLinger(0)
 	}
 	return c, err
