@@ -81,7 +81,11 @@ const goneAfter = time.Minute
 func (p *proxy) learn(filed map[string]fleet.Route) {
 	known := maps.Clone(p.known)
 	for name, route := range filed {
-		if was := known[name]; route.TLS.Certified() && route.Certificates == nil && was.GroupID == route.GroupID { // its coordinator lacks the fleet's key
+		switch was := known[name]; {
+		case was.GroupID != route.GroupID:
+		case route.TLS.Step < was.TLS.Step: // Consul was restored, or a coordinator leads that knows no TLS
+			route.TLS, route.Certificates = was.TLS, was.Certificates
+		case route.TLS.Certified() && route.Certificates == nil: // its coordinator lacks the fleet's key
 			route.Certificates = was.Certificates
 		}
 		known[name] = route
