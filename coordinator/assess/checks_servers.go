@@ -282,6 +282,7 @@ func (v *view) checkDrift(f *finding) {
 	}
 	v.sentinelDrift(f)
 	v.usersDrift(f)
+	v.tlsDrift(f)
 }
 
 // sentinelDrift: what all sentinels were given by hand is the operator's wish.

@@ -93,7 +93,7 @@ func (p Plan) Lines(w fleet.World, initial map[string]string) []Line {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(initial)) {
-		if was := now.InitialMaster[name]; was != initial[name] {
+		if was := now.Override(name); was != initial[name] {
 			lines = append(lines, Line{Group: name, Nodes: []string{initial[name]}, Key: "initial master", From: was, To: initial[name], Effect: Live, Reason: "an operator names it"})
 		}
 	}

@@ -34,7 +34,9 @@ func Record(old *fleet.SpecRecord, next fleet.Spec, p Plan, initial map[string]s
 		}
 		for _, g := range p.Remake {
 			delete(rec.Passwords, g.Name)
-			if !slices.Contains(g.Nodes, rec.InitialMaster[g.Name]) {
+			if node := rec.Override(g.Name); slices.Contains(g.Nodes, node) {
+				rec.InitialMaster[g.Name] = node
+			} else {
 				delete(rec.InitialMaster, g.Name)
 			}
 		}
@@ -42,11 +44,12 @@ func Record(old *fleet.SpecRecord, next fleet.Spec, p Plan, initial map[string]s
 			if rec.InitialMaster == nil {
 				rec.InitialMaster = map[string]string{}
 			}
-			changed = changed || rec.InitialMaster[group] != node
+			changed = changed || rec.Override(group) != node
 			rec.InitialMaster[group] = node
 		}
 	}
 	markStandbys(&rec, anew)
+	markSecured(&rec, anew, initial)
 	for _, g := range anew {
 		if g.Password.File == "" {
 			continue

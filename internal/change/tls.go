@@ -106,6 +106,20 @@ func (p *Plan) newWithTLS(w fleet.World) {
 	}
 }
 
+// markSecured keeps a coordinator that knows neither from making a group without its TLS or its users.
+func markSecured(rec *fleet.SpecRecord, anew []fleet.GroupSpec, initial map[string]string) {
+	for _, g := range rec.Spec.Groups {
+		due := initial[g.Name] != "" || slices.ContainsFunc(anew, func(a fleet.GroupSpec) bool { return a.Name == g.Name })
+		if !due || !g.UsesTLS() && !g.NeedsUsers() {
+			continue
+		}
+		if rec.InitialMaster == nil {
+			rec.InitialMaster = map[string]string{}
+		}
+		rec.InitialMaster[g.Name] = rec.Override(g.Name) + fleet.NeedsNewer
+	}
+}
+
 // EndClearClients has the groups that are on their way to tls = "on" go there whoever is connected in clear.
 func (p *Plan) EndClearClients(w fleet.World, next fleet.Spec) {
 	for _, g := range next.Groups {

@@ -59,3 +59,37 @@ func TestChangesOfTLS(t *testing.T) {
 		}
 	}
 }
+
+// TestAnOlderCoordinatorMakesNoSecuredGroup: it reads the initial master as it stands, and refuses one that is no node.
+func TestAnOlderCoordinatorMakesNoSecuredGroup(t *testing.T) {
+	plain := fleet.GroupSpec{Name: "main", Nodes: []string{"n1", "n2"}}
+	withTLS, withUsers := plain, plain
+	withTLS.TLS, withUsers.Users = fleet.TLSOn, []fleet.UserSpec{{Name: "shop"}}
+	var old *fleet.SpecRecord
+	for i, step := range []struct {
+		g             fleet.GroupSpec
+		anew, changed bool
+		named, want   string
+	}{
+		{withTLS, true, true, "", fleet.NeedsNewer},
+		{plain, true, true, "", ""},
+		{withUsers, true, true, "", fleet.NeedsNewer},
+		{withUsers, false, true, "n2", "n2" + fleet.NeedsNewer},
+		{withUsers, false, false, "n2", "n2" + fleet.NeedsNewer},
+		{withTLS, true, true, "", "n2" + fleet.NeedsNewer},
+		{plain, true, true, "", "n2"},
+	} {
+		next, p, initial := fleet.Spec{Groups: []fleet.GroupSpec{step.g}}, Plan{}, map[string]string{}
+		if step.anew {
+			p.Remake = next.Groups
+		}
+		if step.named != "" {
+			initial["main"] = step.named
+		}
+		rec, changed, err := Record(old, next, p, initial, nil)
+		if err != nil || changed != step.changed || rec.InitialMaster["main"] != step.want || rec.Override("main") != strings.TrimSuffix(step.want, fleet.NeedsNewer) {
+			t.Errorf("%d: %q, changed %t, %v", i, rec.InitialMaster, changed, err)
+		}
+		old = &rec
+	}
+}

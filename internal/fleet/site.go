@@ -154,7 +154,7 @@ const NoInitialMaster = "(none: a standby needs a newer coordinator)"
 
 // Override is the node that an operator named as a group's initial master.
 func (r *SpecRecord) Override(group string) string {
-	if node := r.InitialMaster[group]; node != NoInitialMaster {
+	if node := strings.TrimSuffix(r.InitialMaster[group], NeedsNewer); node != NoInitialMaster {
 		return node
 	}
 	return ""

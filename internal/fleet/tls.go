@@ -180,3 +180,28 @@ func (v *validator) tls(path string, g GroupSpec) {
 		v.errorf(path+".tls", "a group with two sites cannot have TLS: each site trusts its own certificates alone; take tls or [group.site] out")
 	}
 }
+
+// NeedsNewer ends the initial master, named or not, of a group that is made with TLS or users. It is no node then, so a
+// coordinator that would make the group without them elects nobody.
+const NeedsNewer = " (tls and users need a newer coordinator)"
+
+// CannotJoin says why a node cannot get an instance of a group that has TLS or users, or is to; empty where it can.
+func (g Group) CannotJoin(spec GroupSpec, r Report) string {
+	has := "TLS"
+	switch {
+	case r.Node == "":
+		return ""
+	case g.TLS.Certified() || spec.UsesTLS():
+	case g.Roster.Any() || spec.NeedsUsers():
+		has = "users"
+	default:
+		return ""
+	}
+	switch version, _ := r.Engine(spec.EngineSpec()); {
+	case !r.KnowsTLS:
+		return "the group has " + has + ", and the agent on " + r.Node + " is of an older release: upgrade it first"
+	case !HasUsers(version):
+		return "the group has " + has + ", for which it needs Redis 7.0 or Valkey, and Redis 6 is on " + r.Node + ": upgrade it first"
+	}
+	return ""
+}

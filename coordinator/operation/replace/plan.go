@@ -292,6 +292,9 @@ func judgeNewcomer(r fleet.Report, g fleet.GroupSpec, rec fleet.Group, refuse fu
 	if r.Node != "" && r.Lacks(g.EngineSpec()) != "" {
 		refuse("%s has no usable %s installed", r.Node, g.EngineSpec())
 	}
+	if why := rec.CannotJoin(g, r); why != "" {
+		refuse("%s", why)
+	}
 }
 
 func (p *Plan) warn(format string, args ...any) {

@@ -413,6 +413,10 @@ func TestRefusals(t *testing.T) {
 			to.Join("n4")
 			assesstest.Edit(to.W, "n4", func(r *fleet.ReportRecord) { r.Report.Engines = nil })
 		}, "n3", "n4", "no usable redis"},
+		"an agent without TLS": {func(to *operationtest.Town) {
+			to.Join("n4")
+			assesstest.EditGroup(to.W, func(g *fleet.Group) { g.TLS.Stage = fleet.TLSOn })
+		}, "n3", "n4", "has TLS, and the agent on n4 is of an older release"},
 		"another group's folder": {func(to *operationtest.Town) {
 			to.Join("n4")
 			assesstest.Edit(to.W, "n4", func(r *fleet.ReportRecord) {

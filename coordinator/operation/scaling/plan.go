@@ -167,6 +167,9 @@ func (v view) absent(want fleet.GroupSpec) string {
 func (v view) unfit(want fleet.GroupSpec, l *fleet.Layout) error {
 	first := slices.DeleteFunc(l.Seated(), func(node string) bool { return slices.Contains(v.rec.Cluster.Seated(), node) })
 	for _, node := range first {
+		if why := v.rec.CannotJoin(want, v.w.Reports[node].Report); why != "" {
+			return errors.New(why)
+		}
 		for _, i := range v.w.Reports[node].Report.Instances {
 			if i.Group == want.Name && i.GroupID != v.rec.ID && i.Dataset != nil && i.Dataset.Present {
 				return fmt.Errorf("%s holds data of another group of that name, in the folder %s: move it away first", node, i.ID)

@@ -99,6 +99,30 @@ func TestPlans(t *testing.T) {
 			to.spec().Config = config("maxmemory", "9gb")
 			each(to, func(r *fleet.Report) { r.Memory = 0 })
 		}, four + "…"},
+		"an agent without TLS": {func(to *town) {
+			newcomer(to, func(*fleet.Report) {})
+			to.spec().TLS = fleet.TLSOn
+		}, "the group has TLS, and the agent on n7 is of an older release…"},
+		"Redis 6 and users": {func(to *town) {
+			newcomer(to, func(r *fleet.Report) {
+				r.KnowsTLS, r.Engines = true, []fleet.EngineReport{{Name: "redis", Version: "6.2.6"}}
+			})
+			to.spec().Users = []fleet.UserSpec{{Name: "shop"}}
+		}, "the group has users, for which it needs Redis 7.0 or Valkey, and Redis 6 is on n7…"},
+		"a newcomer with TLS": {func(to *town) {
+			newcomer(to, func(r *fleet.Report) { r.KnowsTLS = true })
+			to.spec().TLS = fleet.TLSOn
+		}, replaced},
+		"second ports of others": {func(to *town) {
+			beside(to, fleet.InstanceGoal{Kind: fleet.KindRedis, Addr: fleet.Addr{Port: 6000}, TLS: fleet.Way{Stage: fleet.TLSOn, Shift: 380}})
+			beside(to, fleet.InstanceGoal{Kind: fleet.KindSentinel, Addr: fleet.Addr{Port: 6001}, TLS: fleet.Way{Stage: fleet.TLSOn, Shift: 380}})
+			to.w.Spec.Spec.Groups = append(to.w.Spec.Spec.Groups, fleet.GroupSpec{Name: "other", Topology: fleet.Replication, Nodes: []string{"n4"}, Port: 5881, TLS: fleet.TLSBoth})
+			to.spec().Instances = 2
+		}, four + " +n4:6382 +n5:6381"},
+		"its own second port": {func(to *town) {
+			at.EditGroup(to.w, func(g *fleet.Group) { g.TLS = fleet.Way{Stage: fleet.TLSBoth, Shift: 9} })
+			beside(to, fleet.InstanceGoal{Addr: fleet.Addr{Port: 6389}})
+		}, four + " +n4:6381 +n5:6381"},
 		"taken ports": {func(to *town) {
 			beside(to, fleet.InstanceGoal{Addr: fleet.Addr{Port: 6380}})
 			beside(to, fleet.InstanceGoal{Addr: fleet.Addr{Port: 6381 - fleet.BusOffset}, Cluster: &fleet.ClusterGoal{}})

@@ -74,6 +74,9 @@ func (v view) taken(node string) (ports []int) {
 		if ports = append(ports, i.Addr.Port); i.Cluster != nil {
 			ports = append(ports, i.Addr.Port+fleet.BusOffset)
 		}
+		if i.Kind == fleet.KindRedis && i.TLS.Certified() { // also at on: the way back opens it
+			ports = append(ports, i.TLS.Second(i.Addr).Port)
+		}
 	}
 	for _, i := range r.Instances {
 		ports = append(ports, i.Addr.Port)
@@ -84,10 +87,17 @@ func (v view) taken(node string) (ports []int) {
 	for _, g := range v.w.Spec.Spec.WithDefaults().Groups {
 		for _, part := range topology.Of(g.Topology).Parts(g) {
 			if g.Name != v.rec.Name && slices.Contains(part.Nodes, node) {
-				ports = append(ports, part.Port)
+				if ports = append(ports, part.Port); part.Kind == fleet.KindRedis && g.UsesTLS() {
+					ports = append(ports, part.Port+g.FirstWay().Shift)
+				}
 			}
 		}
 	}
 	port, _ := strconv.Atoi(r.HTTP[strings.LastIndexByte(r.HTTP, ':')+1:])
-	return append(ports, port)
+	if ports = append(ports, port); v.rec.TLS.Certified() { // a new instance needs its second port too
+		for _, taken := range slices.Clone(ports) {
+			ports = append(ports, taken-v.rec.TLS.Shift)
+		}
+	}
+	return ports
 }

@@ -1,0 +1,30 @@
+package assess
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// tlsDrift: a group that serves has the tls of its spec, or is on its way there.
+func (v *view) tlsDrift(f *finding) {
+	if v.rec == nil || v.rec.Phase != fleet.PhaseServing {
+		return
+	}
+	for _, m := range slices.Concat(v.servers, v.sentinels) {
+		if m.inst != nil && m.inst.TLS.Step > v.rec.TLS.Step {
+			f.fail(fmt.Sprintf("%s on %s has gone to the stage %s of TLS, which the group's record does not know; where that was meant, apply the spec that did it again", m.id, m.node, m.inst.TLS.Stage))
+			return
+		}
+	}
+	for _, r := range v.w.Requests {
+		if r.Kind == fleet.RequestTLS && r.Phase != fleet.RequestDone && slices.Contains(r.Groups, v.g.Name) {
+			return
+		}
+	}
+	if is, want := cmp.Or(v.rec.TLS.Stage, fleet.TLSOff), cmp.Or(v.g.TLS, fleet.TLSOff); is != want {
+		f.fail(fmt.Sprintf("its TLS is at the stage %s, and the spec says %s; redfleet apply moves it", is, want))
+	}
+}

@@ -1,0 +1,43 @@
+package assess_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+func TestTLSThatIsNotTheSpecs(t *testing.T) {
+	const differs = "its TLS is at the stage off, and the spec says on"
+	request := func(kind fleet.RequestKind, phase fleet.RequestPhase, group string) func(fleet.World) {
+		return func(w fleet.World) {
+			w.Requests["r"] = fleet.Request{Kind: kind, Phase: phase, Groups: []string{group}}
+		}
+	}
+	for name, tc := range map[string]struct {
+		edit func(fleet.World)
+		want string
+	}{
+		"made in clear":     {func(fleet.World) {}, differs},
+		"on its way":        {request(fleet.RequestTLS, fleet.RequestBegun, "main"), "none"},
+		"that is over":      {request(fleet.RequestTLS, fleet.RequestDone, "main"), differs},
+		"another group":     {request(fleet.RequestTLS, fleet.RequestBegun, "other"), differs},
+		"another operation": {request(fleet.RequestFailover, fleet.RequestBegun, "main"), differs},
+		"forming":           {func(w fleet.World) { assesstest.EditGroup(w, func(g *fleet.Group) { g.Phase = fleet.PhaseVerifying }) }, "none"},
+		"there":             {func(w fleet.World) { assesstest.EditGroup(w, func(g *fleet.Group) { g.TLS.Stage = fleet.TLSOn }) }, "none"},
+		"an instance is further": {func(w fleet.World) { assesstest.Redis(w, "n2").TLS.Way = fleet.Way{Stage: fleet.TLSBoth, Step: 1} },
+			"redis-main-6379 on n2 has gone to the stage both"},
+	} {
+		w := assesstest.Healthy(fleet.Sentinel, 3)
+		w.Spec.Spec.Groups[0].TLS, w.Requests = fleet.TLSOn, map[string]fleet.Request{}
+		tc.edit(w)
+		checks := assess.Group(w, "main").Checks
+		c := checks[slices.IndexFunc(checks, func(c fleet.Check) bool { return c.Name == assess.CheckDrift })]
+		if !strings.HasPrefix(c.Seen, tc.want) || c.OK != (tc.want == "none") {
+			t.Errorf("%s: %+v", name, c)
+		}
+	}
+}
