@@ -65,9 +65,10 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 
 func stage(way fleet.Way) fleet.Stage { return cmp.Or(way.Stage, fleet.TLSOff) }
 
-// stepped takes the spec's second port where none is open, and nobody looks for one.
+// stepped takes the spec's second port where none is open, and nobody looks for one. A spec that says nothing of TLS
+// has none that was checked against other ports, so the way back opens the one that the group had.
 func stepped(way fleet.Way, to fleet.Stage, g fleet.GroupSpec) fleet.Way {
-	if !way.HasSecond() {
+	if !way.HasSecond() && (g.UsesTLS() || g.TLSPort != 0) {
 		way.Shift = g.SecondPort() - g.Port
 	}
 	way.Stage, way.Step = to, way.Step+1

@@ -20,7 +20,7 @@ func moving(t *testing.T, from, to fleet.Stage) town {
 	t.Helper()
 	tw := town{operationtest.New(t, fleet.Sentinel, 3)}
 	assesstest.EditGroup(tw.W, func(g *fleet.Group) {
-		g.Certified, g.TLS = &fleet.Certified{Changed: 1}, fleet.Way{Stage: from, Step: 7, Shift: 9}
+		g.Certified, g.TLS = &fleet.Certified{Changed: 1, Ends: tw.Now.Add(time.Hour)}, fleet.Way{Stage: from, Step: 7, Shift: 9}
 	})
 	tw.W.Spec.Spec.Groups[0].TLS = to
 	tw.W.Requests["r1"] = operation.New("r1", "test", tw.Now, fleet.RequestTLS, []string{"gone", assesstest.Group})
@@ -59,7 +59,8 @@ func TestEachStageIsPassed(t *testing.T) {
 			}
 			tw.follow()
 		}
-		if r := tw.step(0); !slices.Equal(got, want) || r.Phase != fleet.RequestDone || r.Refused || tw.way().Shift != fleet.TLSOffset {
+		shift := map[fleet.Stage]int{fleet.TLSOn: fleet.TLSOffset, fleet.TLSOff: 9}[tw.way().Stage]
+		if r := tw.step(0); !slices.Equal(got, want) || r.Phase != fleet.RequestDone || r.Refused || tw.way().Shift != shift {
 			t.Errorf("%v to %+v: %+v", got, tw.way(), r)
 		}
 	}
@@ -105,6 +106,11 @@ func TestWhatHoldsAStage(t *testing.T) {
 		if moved := tw.way().Stage != tc.from; moved != (tc.waits == "") || !strings.Contains(r.Waits, tc.waits) {
 			t.Errorf("%s: at %s, %q", name, tw.way().Stage, r.Waits)
 		}
+	}
+	back := moving(t, fleet.TLSOn, fleet.TLSOff)
+	back.W.Spec.Spec.Groups[0].TLSPort = 6400
+	if back.step(ladder.Dwell); back.way().Shift != 21 {
+		t.Errorf("the spec names a second port, and the way back is %+v", back.way())
 	}
 	tw := moving(t, fleet.TLSBoth, fleet.TLSOn)
 	if r := tw.step(ladder.Dwell - 1); !strings.Contains(r.Waits, "proxies") {
