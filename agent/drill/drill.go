@@ -119,10 +119,16 @@ func running(g fleet.InstanceGoal, status func() (fleet.UnitStatus, error)) (fle
 // peersOf are the addresses of the group's other machines, and the ports that the
 // group uses anywhere. Names are resolved.
 func peersOf(ctx context.Context, cfg specfile.AgentConfig, g fleet.InstanceGoal) (peers []net.IP, ports []int, err error) {
-	members := slices.Concat(g.Servers, g.Sentinels)
+	members, servers := slices.Concat(g.Servers, g.Sentinels), slices.Clone(g.Servers)
 	if g.Cluster != nil {
 		for _, s := range g.Cluster.Seats() {
 			members = append(members, fleet.Member{Node: s.Node, Addr: s.Addr()}, fleet.Member{Node: s.Node, Addr: fleet.Addr{Host: s.Host, Port: s.Port + fleet.BusOffset}})
+			servers = append(servers, fleet.Member{Node: s.Node, Addr: s.Addr()})
+		}
+	}
+	if g.TLS.HasSecond() {
+		for _, s := range servers {
+			members = append(members, fleet.Member{Node: s.Node, Addr: g.TLS.Second(s.Addr)})
 		}
 	}
 	for _, m := range members {

@@ -87,4 +87,8 @@ func TestPeersOfACluster(t *testing.T) {
 	if got := join(peers, "") + "; " + join(ports, ""); err != nil || got != "127.0.0.2; 6379, 16379, 6380, 16380" {
 		t.Errorf("%s, %v", got, err)
 	}
+	g.TLS = fleet.Way{Stage: fleet.TLSBoth, Shift: 500}
+	if _, ports, err := peersOf(t.Context(), specfile.AgentConfig{Node: "n1"}, g); err != nil || join(ports, "") != "6379, 16379, 6380, 16380, 6879, 6880" {
+		t.Errorf("with TLS beside clear: %v, %v", ports, err)
+	}
 }

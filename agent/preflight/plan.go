@@ -31,7 +31,7 @@ type Instance struct {
 	// Version is the engine's, where the spec names one.
 	Version string
 	// Ports are the port of the instance, then that of the cluster bus where
-	// the group is a Redis Cluster.
+	// the group is a Redis Cluster, then that for TLS beside clear.
 	Ports  []int
 	Config fleet.Directives
 }
@@ -44,11 +44,15 @@ type Peer struct {
 	Ports []int
 }
 
-func portsOf(t fleet.Topology, kind fleet.Kind, port int) []int {
+func portsOf(t fleet.Topology, way fleet.Way, kind fleet.Kind, port int) []int {
+	ports := []int{port}
 	if t == fleet.Cluster && kind == fleet.KindRedis {
-		return []int{port, port + fleet.BusOffset}
+		ports = append(ports, port+fleet.BusOffset)
 	}
-	return []int{port}
+	if kind == fleet.KindRedis && way.Certified() && !way.Switched() {
+		ports = append(ports, port+way.Shift)
+	}
+	return ports
 }
 
 // OfSpec makes the plan of one node out of a spec with its defaults; addresses
@@ -67,7 +71,7 @@ func (p *Plan) addGroup(g fleet.GroupSpec, node string, addresses map[string]str
 		return
 	}
 	for _, part := range parts {
-		ports := portsOf(g.Topology, part.Kind, part.Port)
+		ports := portsOf(g.Topology, g.FirstWay(), part.Kind, part.Port)
 		for _, n := range part.Nodes {
 			if n != node {
 				p.Peers = append(p.Peers, Peer{Node: n, Host: addresses[n], Ports: ports})
@@ -92,7 +96,7 @@ func OfGoal(goal fleet.Goal) Plan {
 			continue // it runs, and needs nothing of the machine that it does not have
 		}
 		p.Instances = append(p.Instances, Instance{ID: g.ID, Kind: g.Kind, Group: g.Group, Engine: g.Engine, Version: g.EngineVersion,
-			Ports: portsOf(g.Topology, g.Kind, g.Addr.Port), Config: g.Config})
+			Ports: portsOf(g.Topology, g.TLS, g.Kind, g.Addr.Port), Config: g.Config})
 		p.Names = p.Names || g.Monitor != nil && g.Monitor.Announce == fleet.AnnounceHostname
 		servers := g.Servers
 		if g.Cluster != nil { // of all shards
@@ -105,7 +109,7 @@ func OfGoal(goal fleet.Goal) Plan {
 			for _, m := range members {
 				if m.Node != goal.Node && !seen[m.Addr] {
 					seen[m.Addr] = true
-					p.Peers = append(p.Peers, Peer{Node: m.Node, Host: m.Addr.Host, Ports: portsOf(g.Topology, kind, m.Addr.Port)})
+					p.Peers = append(p.Peers, Peer{Node: m.Node, Host: m.Addr.Host, Ports: portsOf(g.Topology, g.TLS, kind, m.Addr.Port)})
 				}
 			}
 		}
