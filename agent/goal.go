@@ -96,6 +96,9 @@ func (a *agent) consider(ctx context.Context) {
 	if verdict == state.Take && a.losesTLS(goal) {
 		verdict, reason = state.Refuse, "the goal says nothing of a group's TLS: the coordinator that leads is of an older release; upgrade it; nothing is changed here"
 	}
+	if verdict == state.Take && a.skipsTLS(goal) {
+		verdict, reason = state.Refuse, "the goal has a group's TLS as it was before it was moved back, as after a restore of Consul; apply the spec that moved it again; nothing is changed here"
+	}
 	switch verdict {
 	case state.Refuse:
 		a.refuse(reason)

@@ -47,3 +47,12 @@ func (a *agent) losesTLS(next fleet.Goal) bool {
 		return known && was.GroupID == g.GroupID && was.Assigned == fleet.Running && was.TLS.Secure() && g.TLS.Step == 0 && g.Assigned == fleet.Running
 	})
 }
+
+// skipsTLS: a goal from before the way back has a stage of TLS at which the instance, as it runs, could not be reached.
+func (a *agent) skipsTLS(next fleet.Goal) bool {
+	return a.goal != nil && slices.ContainsFunc(next.Instances, func(g fleet.InstanceGoal) bool {
+		was, known := a.instance(g.ID)
+		return known && was.GroupID == g.GroupID && was.Assigned == fleet.Running && g.Assigned == fleet.Running &&
+			g.TLS.Step < was.TLS.Step && !was.TLS.Stage.Towards(g.TLS.Stage).From(g.TLS.Stage)
+	})
+}

@@ -111,7 +111,7 @@ func advance(w, own fleet.World, g fleet.GroupSpec, mint Mint, p *Plan) (fleet.G
 		return electGroup(w, g, mint, p)
 	}
 	if rec.Phase == fleet.PhaseServing {
-		return withTLS(own, withMoved(own, rec, p), p), true
+		return withTLS(own, g, withMoved(own, rec, p), p), true
 	}
 	if own.Site(g.Name).Dormant() { // there is no master to wait for, and no seed is to name one
 		rec.Phase, rec.Since, rec.Looking, rec.Probe = fleet.PhaseServing, w.Now, "", ""

@@ -11,21 +11,32 @@ import (
 // TestGoalsHaveTheLatestStage: that of the record, unless an instance of this very group has a later one.
 func TestGoalsHaveTheLatestStage(t *testing.T) {
 	both, on := fleet.Way{Stage: fleet.TLSBoth, Step: 2, Shift: 7}, fleet.Way{Stage: fleet.TLSOn, Step: 5, Shift: 7}
+	ready, back := fleet.Way{Stage: fleet.TLSReady, Step: 3, Shift: 7}, fleet.Way{Stage: fleet.TLSBoth, Step: 8, Shift: 7}
 	for name, tc := range map[string]struct {
 		record, report, want fleet.Way
-		other                bool
+		spec                 fleet.Stage
+		other, stranger      bool
 	}{
-		"none":            {},
-		"the record":      {record: on, report: both, want: on},
-		"a report":        {record: both, report: on, want: on},
-		"the same step":   {record: both, report: fleet.Way{Stage: fleet.TLSOff, Step: 2}, want: both},
-		"another group's": {record: both, report: on, want: both, other: true},
+		"none":              {},
+		"the record":        {record: on, report: both, want: on},
+		"a report":          {record: both, report: on, want: on},
+		"the same step":     {record: both, report: fleet.Way{Stage: fleet.TLSOff, Step: 2}, want: both},
+		"another group's":   {record: both, report: on, want: both, other: true},
+		"a stranger's":      {record: both, report: on, want: both, stranger: true},
+		"back, unasked":     {record: on, report: back, spec: fleet.TLSOn, want: on},
+		"back, as asked":    {record: on, report: back, spec: fleet.TLSBoth, want: back},
+		"up, not yet there": {record: both, report: ready, spec: fleet.TLSOn, want: ready},
 	} {
 		w := served(t)
 		assesstest.EditGroup(w, func(g *fleet.Group) { g.TLS = tc.record })
 		r := assesstest.Redis(w, "n2")
 		if r.TLS.Way = tc.report; tc.other {
 			r.GroupID = "another"
+		}
+		if w.Spec.Spec.Groups[0].TLS = tc.spec; tc.stranger {
+			assesstest.AddNode(w, "n9")
+			assesstest.Edit(w, "n9", func(rec *fleet.ReportRecord) { rec.Report.Instances = []fleet.InstanceReport{*r} })
+			r.TLS.Way = tc.record
 		}
 		p := plan.Next(w, counter())
 		if (len(p.Update) == 1) != (tc.want != tc.record) {
