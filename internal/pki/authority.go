@@ -128,8 +128,8 @@ func (a *Authority) Seal(key secret.Key) error {
 	return nil
 }
 
-// Fingerprint is that of its certificate.
-func (a *Authority) Fingerprint() string { return Fingerprint(a.chain[0]) }
+// Fingerprint is that of its whole chain: groups show those above it too.
+func (a *Authority) Fingerprint() string { return Fingerprint(a.chain...) }
 
 // NewIssuer makes one for a group, with its key sealed for a recipient.
 func (a *Authority) NewIssuer(group, recipient string, now time.Time) (i fleet.Issuer, err error) {

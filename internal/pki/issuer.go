@@ -27,6 +27,8 @@ type Issuer struct{ now atomic.Pointer[opened] }
 type opened struct {
 	*Trust
 	key crypto.Signer
+	// judges is by what peers are taken: Trust, or a later one whose issuer did not open.
+	judges *Trust
 }
 
 // Open takes it from a group's secret; nil where that has none.
@@ -49,7 +51,7 @@ func Open(key secret.Key, sec fleet.Secret) (*Issuer, error) {
 		return nil, fmt.Errorf("the issuer of group %s: %w: it holds no key of its certificate", sec.Group, secret.ErrDamaged)
 	}
 	i := &Issuer{}
-	i.now.Store(&opened{t, private})
+	i.now.Store(&opened{t, private, t})
 	return i, nil
 }
 
@@ -63,8 +65,15 @@ func (i *Issuer) Follow(newer *Issuer) *Issuer {
 	return i
 }
 
+// Heed has it take the peers that a newer version of the secret does, and go on signing as it did.
+func (i *Issuer) Heed(newer *Trust) {
+	o := *i.now.Load()
+	o.judges = newer
+	i.now.Store(&o)
+}
+
 // Trust is its public part.
-func (i *Issuer) Trust() *Trust { return i.now.Load().Trust }
+func (i *Issuer) Trust() *Trust { return i.now.Load().judges }
 
 // ClientConfig is for a connection to an instance of the group. As the instances do, it takes each of the group's
 // servers at any address, and nobody else: the error is a *Refusal then, and nothing was sent. Nil of nil.

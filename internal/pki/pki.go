@@ -71,10 +71,13 @@ func owner(c *x509.Certificate) (fleet, group string) {
 	return fleet, strings.Join(c.Subject.OrganizationalUnit, ", ")
 }
 
-// Fingerprint names a certificate: the beginning of its SHA-256.
-func Fingerprint(c *x509.Certificate) string {
-	sum := sha256.Sum256(c.Raw)
-	return hex.EncodeToString(sum[:8])
+// Fingerprint names a certificate, or a chain of them: the beginning of its SHA-256.
+func Fingerprint(chain ...*x509.Certificate) string {
+	sum := sha256.New()
+	for _, c := range chain {
+		sum.Write(c.Raw)
+	}
+	return hex.EncodeToString(sum.Sum(nil)[:8])
 }
 
 // PEM is how files hold certificates.

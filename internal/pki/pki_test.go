@@ -217,6 +217,10 @@ func TestTheUsersCA(t *testing.T) {
 	if ca.Record.Chain != good+PEM(root) || !g.issuer().Trust().Summary().Ends.Equal(root.NotAfter) {
 		t.Errorf("the record has\n%s\nand ends at %s", ca.Record.Chain, g.issuer().Trust().Summary().Ends)
 	}
+	renewed := must(TakeAuthority(g.key, "shop", good+PEM(must(sign(&template, nil, rootKey.Public(), rootKey))), private, now))
+	if got := g.issuer().Trust().Summary().Authority; got != ca.Fingerprint() || got == renewed.Fingerprint() {
+		t.Errorf("the group names its CA %s; that is %s, and with a renewed root %s", got, ca.Fingerprint(), renewed.Fingerprint())
+	}
 	for name, config := range map[string]*tls.Config{"the root alone": showing(client, trusting(PEM(root), "a.example.com")), "a machine from before": before.ClientConfig()} {
 		if _, err := handshake(t, config, g.issuer().ServerConfig()); err != nil {
 			t.Errorf("%s: %v", name, err)

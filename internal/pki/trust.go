@@ -14,9 +14,9 @@ import (
 type Trust struct {
 	group  string
 	record *fleet.Certificates
-	// issuers are the trusted ones, the one that signs first. chain leads from that one to the fleet's CA, which ca is.
+	// issuers are the trusted ones, the one that signs first. chain leads from that one to the fleet's CA, whose fingerprint ca is.
 	issuers, chain []*x509.Certificate
-	ca             *x509.Certificate
+	ca             string
 	clients        []*x509.Certificate
 }
 
@@ -46,7 +46,7 @@ func Read(sec fleet.Secret) (*Trust, error) {
 	if damaged != nil {
 		return nil, fmt.Errorf("the certificates in the secret of group %s: %w", sec.Group, damaged)
 	}
-	t.ca = above[0]
+	t.ca = Fingerprint(above...)
 	t.chain = append(t.chain, slices.DeleteFunc(above, selfSigned)...)
 	return t, nil
 }
@@ -61,7 +61,7 @@ func (t *Trust) anchors() []*x509.Certificate { return slices.Concat(t.issuers, 
 
 // Summary is for the group's record.
 func (t *Trust) Summary() *fleet.Certified {
-	s := &fleet.Certified{CertificatesSpec: t.record.CertificatesSpec, Authority: Fingerprint(t.ca), Ends: ends(t.chain),
+	s := &fleet.Certified{CertificatesSpec: t.record.CertificatesSpec, Authority: t.ca, Ends: ends(t.chain),
 		Changed: t.record.Changed, TwoIssuers: len(t.issuers) > 1}
 	for _, c := range t.record.Clients {
 		if c.Revoked.IsZero() && c.Ends.After(s.Clients[c.Name]) {

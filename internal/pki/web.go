@@ -15,8 +15,8 @@ import (
 // Signer is the fleet's CA or a group's issuer, as a daemon gets the certificate for its HTTP from it.
 type Signer interface {
 	web(hosts []string, now time.Time) (*tls.Certificate, error)
-	// above is the certificate that comes after that one.
-	above() *x509.Certificate
+	// above are the certificates that come after that one.
+	above() []*x509.Certificate
 }
 
 func webTemplate(fleet string) *x509.Certificate {
@@ -25,13 +25,13 @@ func webTemplate(fleet string) *x509.Certificate {
 	return template
 }
 
-func (a *Authority) above() *x509.Certificate { return a.chain[0] }
+func (a *Authority) above() []*x509.Certificate { return a.chain }
 
 func (a *Authority) web(hosts []string, now time.Time) (*tls.Certificate, error) {
 	return leaf(webTemplate(a.Record.Fleet), hosts, fleet.DefaultCertificateLife.Std(), now, a.chain[0], a.key, slices.DeleteFunc(slices.Clone(a.chain), selfSigned))
 }
 
-func (i *Issuer) above() *x509.Certificate { return i.Trust().chain[0] }
+func (i *Issuer) above() []*x509.Certificate { return i.now.Load().chain }
 
 func (i *Issuer) web(hosts []string, now time.Time) (*tls.Certificate, error) {
 	o := i.now.Load()
@@ -65,7 +65,7 @@ func WebConfig(find func(context.Context) (Signer, error), names ...string) *tls
 			return nil, failed
 		}
 		host, _, _ := net.SplitHostPort(hello.Conn.LocalAddr().String())
-		of := host + " " + Fingerprint(signer.above())
+		of := host + " " + Fingerprint(signer.above()...)
 		if c := made[of]; c == nil || worn(c.Leaf, time.Now()) {
 			made[of], err = signer.web(append([]string{host}, names...), time.Now())
 		}

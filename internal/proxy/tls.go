@@ -14,7 +14,8 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// certify has relay and watcher speak as a route says. An issuer that cannot be opened leaves the one from before.
+// certify has relay and watcher speak as a route says. An issuer that cannot be opened leaves the one from before,
+// but not whom that trusted: a revocation needs no key.
 func (g *group) certify(route fleet.Route) {
 	if route.Certificates != nil && (g.issuer == nil || !reflect.DeepEqual(route.Certificates, g.route.Certificates)) {
 		issuer, err := g.p.issuerOf(route)
@@ -23,6 +24,11 @@ func (g *group) certify(route fleet.Route) {
 		} else if err == nil {
 			g.issuer = g.issuer.Follow(issuer)
 			g.p.signer.Store(g.issuer)
+		}
+		if err != nil && g.issuer != nil {
+			if trust, err := pki.Read(fleet.Secret{Group: route.Group, TLS: route.Certificates}); err == nil {
+				g.issuer.Heed(trust)
+			}
 		}
 	}
 	t := relay.TLS{Way: route.TLS, ToServers: g.issuer.ClientConfig(), Only: g.p.Config.TLSOf(g.name) == fleet.TLSOn}
@@ -72,9 +78,12 @@ func loadKey(path string) (secret.Key, error) {
 
 // lacks says why the group cannot be served as it is to be; empty where it can.
 func (g *group) lacks() string {
+	unopened := g.uncertified != nil && (g.route.TLS.Secure() || g.p.Config.TLSOf(g.name) == fleet.TLSOn)
 	switch {
+	case unopened && g.issuer != nil:
+		return "the proxy cannot open the group's issuer, and goes on with the one from before: " + g.uncertified.Error()
 	case g.issuer != nil:
-	case g.uncertified != nil && (g.route.TLS.Secure() || g.p.Config.TLSOf(g.name) == fleet.TLSOn):
+	case unopened:
 		return "the group has TLS, and the proxy no certificate: " + g.uncertified.Error()
 	case g.route.TLS.Secure():
 		return "the group has TLS, and its route no certificates; see the log of the coordinator that leads"
