@@ -60,7 +60,7 @@ func besideCoordinator(cmd *cobra.Command, cfg specfile.CoordinatorConfig, log l
 	if err != nil {
 		return nil, err
 	}
-	secure, err := httpsOf(cfg, client)
+	secure, err := httpsOf(cmd.Context(), cfg, client)
 	if err != nil {
 		client.Close()
 		return nil, err

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/keystore"
 	"github.com/redfleet/redfleet/internal/pki"
-	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/specfile"
 	"github.com/redfleet/redfleet/internal/textfile"
 )
@@ -19,11 +19,11 @@ import (
 const authorityIn = 2 * time.Second
 
 // httpsOf is for a coordinator's ports; nil where its settings do not ask for that.
-func httpsOf(cfg specfile.CoordinatorConfig, client *consul.Client) (*tls.Config, error) {
+func httpsOf(ctx context.Context, cfg specfile.CoordinatorConfig, client *consul.Client) (*tls.Config, error) {
 	if !cfg.HTTPS {
 		return nil, nil
 	}
-	key, err := secret.LoadKey(cfg.KeyFile)
+	key, err := keystore.Fleet(ctx, cfg.KeyFile)
 	if err != nil {
 		return nil, err
 	}
