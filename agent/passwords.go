@@ -30,7 +30,14 @@ type opened struct {
 	// failed is when newer ones could not be had, and why.
 	failed time.Time
 	why    string
+	// onDisk: they are from there, and Consul was not asked since. stripped: its newer ones were refused with errStripped.
+	onDisk, stripped bool
 }
+
+var (
+	errStripped = errors.New("the secret in Consul has lost its certificates or users, as when a coordinator of an older release writes it; upgrade redfleet on all coordinators")
+	errNoMore   = errors.New("the secret in Consul lacks what the one here does")
+)
 
 // password gives the group's password at the version that the goal names, and until that can be
 // had the one from before. The sealed secret is kept on disk, so that a restart needs no Consul.
@@ -39,9 +46,10 @@ func (a *agent) password(ctx context.Context, g fleet.InstanceGoal) (secret.Pass
 	if p.Version == 0 {
 		var err error
 		p.Passwords, err = a.store.Passwords(a.key, g)
+		p.onDisk = p.Version > 0
 		if p.Version == 0 && (err == nil || errors.Is(err, secret.ErrWrongKey)) { // the key was rotated while it was away
 			var unfetched error
-			if p.Passwords, unfetched = a.fetchSecret(ctx, g); unfetched == nil || err == nil {
+			if p.Passwords, unfetched = a.fetchSecret(ctx, g, fleet.Secret{}); unfetched == nil || err == nil {
 				err = unfetched
 			}
 		}
@@ -49,17 +57,26 @@ func (a *agent) password(ctx context.Context, g fleet.InstanceGoal) (secret.Pass
 			return secret.Password{}, err
 		}
 	}
-	if p.Version < g.SecretVersion && a.now().Sub(p.failed) > secretAgain {
+	if (p.Version < g.SecretVersion || p.Version == g.SecretVersion && a.partial(g, p)) && a.now().Sub(p.failed) > secretAgain {
 		p = a.renewed(ctx, g, p)
 	}
 	a.passwords[g.GroupID] = p
 	return p.Shown, nil
 }
 
+// partial: an agent of an older release may have kept the secret, without what it did not know. No goal tells of
+// users, so where a change may have brought some, Consul is asked once, when it is known to answer.
+func (a *agent) partial(g fleet.InstanceGoal, p opened) bool {
+	return p.TLS == nil && g.TLS.Certified() || p.onDisk && p.Users == nil && p.Changed > 0 && a.offers.get().goal.there
+}
+
 func (a *agent) renewed(ctx context.Context, g fleet.InstanceGoal, p opened) opened {
 	ctx, cancel := context.WithTimeout(ctx, secretIn)
 	defer cancel()
-	next, err := a.fetchSecret(ctx, g)
+	next, err := a.fetchSecret(ctx, g, p.Secret)
+	if p.onDisk = false; errors.Is(err, errNoMore) && !a.partial(g, p) {
+		return p
+	}
 	if err == nil {
 		next.Issuer = p.Issuer.Follow(next.Issuer)
 		return opened{Passwords: next}
@@ -67,12 +84,12 @@ func (a *agent) renewed(ctx context.Context, g fleet.InstanceGoal, p opened) ope
 	if err.Error() != p.why {
 		a.log.WithError(err).Warnf("group %s goes on with version %d of its secret", g.Group, p.Version)
 	}
-	p.failed, p.why = a.now(), err.Error()
+	p.failed, p.why, p.stripped = a.now(), err.Error(), p.stripped || errors.Is(err, errStripped)
 	return p
 }
 
-// fetchSecret keeps on disk only what it can open.
-func (a *agent) fetchSecret(ctx context.Context, g fleet.InstanceGoal) (none state.Passwords, err error) {
+// fetchSecret keeps on disk only what it can open, and nothing that is less than what it had.
+func (a *agent) fetchSecret(ctx context.Context, g fleet.InstanceGoal, had fleet.Secret) (none state.Passwords, err error) {
 	key := a.keys.Secret(g.Group)
 	e, found, err := a.client.Get(ctx, key)
 	if err != nil {
@@ -88,6 +105,12 @@ func (a *agent) fetchSecret(ctx context.Context, g fleet.InstanceGoal) (none sta
 	if sec.GroupID != g.GroupID || sec.Version < g.SecretVersion {
 		return none, fmt.Errorf("the secret in Consul is version %d of group %s, the goal wants version %d of %s",
 			sec.Version, sec.GroupID, g.SecretVersion, g.GroupID)
+	}
+	if sec.Lacks(had) {
+		return none, errStripped
+	}
+	if sec.Version == had.Version && !had.Lacks(sec) {
+		return none, errNoMore
 	}
 	p, err := state.OpenSecret(a.key, sec)
 	if err != nil {
@@ -123,10 +146,10 @@ func (a *agent) secretVersion(g fleet.InstanceGoal, s observe.Seen) int {
 }
 
 // newerSecret is one that Consul has lost, since it was restored from a snapshot from before a
-// rotation. The coordinator takes them back one at a time.
+// rotation, or has lost a part of. The coordinator takes them back one at a time.
 func (a *agent) newerSecret() *fleet.Secret {
 	for _, g := range a.goal.Instances {
-		if p := a.passwords[g.GroupID]; g.Assigned == fleet.Running && p.Version > g.SecretVersion {
+		if p := a.passwords[g.GroupID]; g.Assigned == fleet.Running && (p.Version > g.SecretVersion || p.stripped) {
 			return &p.Secret
 		}
 	}

@@ -102,13 +102,23 @@ func (v *vault) Authority() (fingerprint string, err error) {
 // Take implements operation.Certifier.
 func (v *vault) Take(given fleet.Authority) (_ fleet.Authority, err error) {
 	if v.t.ca.Authority != nil { // certificates that are out go on naming the fleet rightly
-		given.Fleet = v.t.ca.Record.Fleet
+		given.Fleet, given.Generation = v.t.ca.Record.Fleet, v.t.ca.Record.Generation
 	}
+	given.Generation++
 	a, err := pki.OpenAuthority(v.t.key, given)
 	if err != nil {
 		return given, err
 	}
 	return a.Record, nil
+}
+
+// Later implements operation.Certifier.
+func (v *vault) Later(kept fleet.Authority) bool {
+	if v.t.ca.Authority == nil || kept.Generation <= v.t.ca.Record.Generation {
+		return false
+	}
+	_, err := pki.OpenAuthority(v.t.key, kept)
+	return err == nil
 }
 
 // Sign implements operation.Certifier.
@@ -118,6 +128,8 @@ func (v *vault) Sign(s fleet.Secret, another bool) (_ fleet.Secret, err error) {
 	}
 	ca := v.t.ca.Authority
 	switch s.TLS = s.TLS.Clone(); {
+	case s.TLS != nil && v.Later(s.TLS.Authority):
+		return s, fmt.Errorf("waits for the CA that group %s has, and Consul has lost", s.Group)
 	case s.TLS == nil:
 		s.TLS = &fleet.Certificates{}
 		s.TLS.Issuer, err = ca.NewIssuer(s.Group, s.Recipient, v.t.now())

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/rotation"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/pki"
@@ -94,19 +95,26 @@ func (v *vault) Reseal(s fleet.Secret, recipient string) (fleet.Secret, error) {
 	return s, nil
 }
 
-// shared is a secret as it is written: all that was put into it is sealed for its machines too. A coordinator that
-// lacks the key can have put nothing in.
-func (t *term) shared(s fleet.Secret) (fleet.Secret, error) {
-	if len(s.Machines) == 0 || !t.key.Holds(s.Recipient) {
+// Signed implements operation.Secrets.
+func (v *vault) Signed(s fleet.Secret) bool {
+	return v.t.key.Signed(s.Recipient, fleet.SignedSecret, s.Content(), s.Signature)
+}
+
+// shared is a secret as it is written where machines have keys of their own: all that was put into it is sealed for its
+// machines too, and it is signed. A coordinator that lacks the key can have put nothing in.
+func (t *term) shared(w fleet.World, s fleet.Secret) (fleet.Secret, error) {
+	if s.Signature = ""; len(s.Machines) == 0 && !rotation.AnyOwnKey(w) || !t.key.Holds(s.Recipient) {
 		return s, nil
 	}
-	return (&vault{t: t}).Reseal(s, s.Recipient)
+	s, err := (&vault{t: t}).Reseal(s, s.Recipient)
+	s.Signature = t.key.For(s.Recipient).Sign(fleet.SignedSecret, s.Content())
+	return s, err
 }
 
 // addSecrets hands add the secrets of a step, and the control record where the step changes the key.
 func (t *term) addSecrets(w fleet.World, step operation.Step, add func(key string, record any) error) error {
 	for _, s := range step.Secrets {
-		s, err := t.shared(s)
+		s, err := t.shared(w, s)
 		if err != nil {
 			return err
 		}

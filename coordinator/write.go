@@ -78,7 +78,7 @@ func (t *term) decisionOps(w fleet.World, g fleet.Group, events []fleet.Event) (
 	if err == nil {
 		sec.Machines = rotation.Machines(w, g.Name)
 		g.Machines = sec.Machines
-		sec, err = t.shared(sec)
+		sec, err = t.shared(w, sec)
 	}
 	if err != nil {
 		return nil, err

@@ -237,16 +237,11 @@ func TestWritesOfSecrets(t *testing.T) {
 			refused     bool
 		}{{"generated", "", false}, {"the operator's", own, false}, {"for another key", foreign, true}} {
 			w := fleet.World{Spec: &fleet.SpecRecord{Passwords: map[string]string{"g0": c.given}}}
-			b, err := wr.newSecret(w, fleet.Group{Name: "g0", ID: "id", CredentialsVersion: 1})
+			rec, err := wr.newSecret(w, fleet.Group{Name: "g0", ID: "id", CredentialsVersion: 1})
 			if c.refused || err != nil {
 				if (err == nil) == c.refused {
 					t.Errorf("%s: %v", c.name, err)
 				}
-				continue
-			}
-			rec, err := records.Decode[fleet.Secret](s.keys.Secret("g0"), b)
-			if err != nil {
-				t.Errorf("%s: %v", c.name, err)
 				continue
 			}
 			if _, err := wr.key.Open(rec.Sealed, rec.Recipient); err != nil || c.given != "" && rec.Sealed != c.given {

@@ -144,6 +144,8 @@ func (p *Plan) secret(f Found, rec fleet.Group) {
 			case s.Version == best.Version && s.Sealed != best.Sealed:
 				p.refuse("group %s: %s and %s keep different passwords of the same version %d; remove the wrong node's recovery record",
 					rec.Name, of, node, s.Version)
+			case s.Version == best.Version && best.Lacks(s): // an agent of an older release kept that one
+				best, of = s, node
 			}
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -115,10 +116,37 @@ func (f *Finding) open(key secret.Key) {
 	for _, s := range f.Plan.Secrets {
 		if _, err := key.Open(s.Sealed, s.Recipient); err != nil {
 			f.refuse("the password of group %s: %v; use the key that the fleet's machines have", s.Group, err)
+		} else if nodes := f.unvouched(key, s); len(nodes) > 0 {
+			f.refuse("the secret of group %s that %s offers is signed by no coordinator, and a machine with a key of its own could have made it up; "+
+				"stop the agent there, remove its recovery record, and name it with --without", s.Group, strings.Join(nodes, ", "))
 		} else if s.Recipient == key.Newest() { // of two keys it is the fleet's once anything is sealed for it
 			f.Plan.Control.Recipient = s.Recipient
 		}
 	}
+}
+
+// unvouched are the nodes that offer a secret, where it is not signed and none of them has the fleet's key. What is
+// sealed does not say for which group.
+func (f *Finding) unvouched(key secret.Key, s fleet.Secret) (nodes []string) {
+	if key.Signed(s.Recipient, fleet.SignedSecret, s.Content(), s.Signature) {
+		return nil
+	}
+	var keyed []string
+	for node, o := range f.Offers {
+		for _, kept := range o.Secrets {
+			if kept.Group == s.Group {
+				keyed = append(keyed, kept.Machines...)
+			}
+			if reflect.DeepEqual(kept, s) {
+				nodes = append(nodes, node)
+			}
+		}
+	}
+	if len(s.Machines) == 0 && slices.ContainsFunc(nodes, func(node string) bool { return !f.Reports[node].Report.OwnKey && !slices.Contains(keyed, node) }) {
+		return nil
+	}
+	slices.Sort(nodes)
+	return nodes
 }
 
 // compare finds what is there already. What says what would be written was written

@@ -140,7 +140,7 @@ func (f *Finding) hold(given fleet.Spec, what string) (differs bool) {
 }
 
 // differences compares two specs but for what no goal tells: where the password came
-// from, which master was preferred, and its backups.
+// from, which master was preferred, its backups, its certificates, and a second port that is not open.
 func differences(goals, given fleet.Spec) []string {
 	byName := map[string]fleet.GroupSpec{}
 	for _, g := range given.WithDefaults().Groups {
@@ -154,7 +154,13 @@ func differences(goals, given fleet.Spec) []string {
 			out = append(out, fmt.Sprintf("group %s is not in it", g.Name))
 			continue
 		}
-		other.Password, other.Prefer, other.Backup = g.Password, g.Prefer, g.Backup
+		other.Password, other.Prefer, other.Backup, other.Certificates = g.Password, g.Prefer, g.Backup, g.Certificates
+		if !g.UsesTLS() && !other.UsesTLS() {
+			other.TLS = g.TLS
+		}
+		if g.TLS != fleet.TLSBoth || g.SecondPort() == other.SecondPort() {
+			other.TLSPort = g.TLSPort
+		}
 		other = other.WithUsersOf(g) // the secret has them, and verify says where the spec has others
 		g, other = change.Folded(g), change.Folded(other)
 		for _, d := range change.Differences(g, other) {

@@ -54,6 +54,8 @@ type Authority struct {
 	// Key is sealed for Recipient, the fleet's key, and never for a machine's: it signs for every group.
 	Key       string `json:"key"`
 	Recipient string `json:"recipient"`
+	// Generation counts the CAs that the fleet was given, so that the later of two is known after a restore.
+	Generation int `json:"generation,omitempty"`
 }
 
 // Authority is written by the lease holder. It lies among the secrets, under a name that no group can have.
@@ -114,7 +116,7 @@ func (c *Certificates) Clone() *Certificates {
 // Certified is what a group's record tells of the Certificates in its secret.
 type Certified struct {
 	CertificatesSpec
-	// Authority is the fingerprint of the fleet's CA that has signed its issuer, Ends when that signature or the CA does.
+	// Authority is the fingerprint of the chain of the fleet's CA that has signed its issuer, Ends when that signature or the CA does.
 	Authority string    `json:"authority"`
 	Ends      time.Time `json:"ends"`
 	Changed   int       `json:"changed"`

@@ -116,6 +116,9 @@ type Secret struct {
 	Changed int `json:"changed,omitempty"`
 	// TLS is there once the group's spec has asked for it.
 	TLS *Certificates `json:"tls,omitempty"`
+	// Signature is by the fleet's key, in a fleet where machines have their own. Without it such a machine could hand in
+	// what was sealed for another group as its own group's.
+	Signature string `json:"signature,omitempty"`
 }
 
 // Event is one entry of the fleet's bounded history.

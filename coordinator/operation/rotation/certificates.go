@@ -81,8 +81,12 @@ func followSpec(w fleet.World, o operation.Options) (operation.Step, bool) {
 
 func follow(w fleet.World, rec fleet.Group, wanted fleet.CertificatesSpec, o operation.Options) (s operation.Step, due bool) {
 	was, waits := secretOf(w, rec.Name, o)
-	if waits != "" {
+	if waits != "" || was.TLS == nil && rec.TLS.Certified() { // its instances would refuse a new one: see giveBack
 		return s, false
+	}
+	if was.TLS != nil && o.Certifier.Later(was.TLS.Authority) {
+		return operation.Step{Authority: &was.TLS.Authority, Events: []fleet.Event{{At: w.Now, Group: rec.Name, What: "the fleet's CA is taken back from the secret of group " + rec.Name,
+			Why: "Consul had an earlier one: it was restored from a snapshot from before redfleet tls use-ca"}}}, true
 	}
 	sec, err := o.Certifier.Sign(was, false)
 	if err != nil {

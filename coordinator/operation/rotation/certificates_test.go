@@ -33,6 +33,8 @@ func (s *signer) Take(given fleet.Authority) (fleet.Authority, error) {
 	return given, nil
 }
 
+func (s *signer) Later(kept fleet.Authority) bool { return kept.Generation > 0 && kept.Chain != s.ca }
+
 func (s *signer) Sign(sec fleet.Secret, another bool) (fleet.Secret, error) {
 	if _, err := s.Authority(); err != nil {
 		return sec, err

@@ -1,6 +1,7 @@
 package rotation
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -10,41 +11,81 @@ import (
 
 // own mends what Consul has lost of a rotation.
 func own(w fleet.World, o operation.Options) (operation.Step, bool) {
-	if s, due := takeBack(w, o); due {
+	kept := offers(w, o)
+	if s, due := takeBack(w, kept, o); due {
+		return s, true
+	}
+	if s, due := giveBack(w, kept, o); due {
 		return s, true
 	}
 	return resume(w, o)
 }
 
-// takeBack writes a secret that a member of its group has kept, and Consul has not: it was restored
-// from a snapshot from before a rotation.
-func takeBack(w fleet.World, o operation.Options) (operation.Step, bool) {
-	var nodes []string
+// offer is a secret that a member of its group has kept.
+type offer struct {
+	node string
+	fleet.Secret
+}
+
+// offers are those that count, by node. What is sealed does not say for which group, so a machine that cannot open
+// all secrets anyway is believed only what a coordinator has signed.
+func offers(w fleet.World, o operation.Options) (found []offer) {
 	for node, r := range w.Reports {
 		if r.Report.Newer != nil {
-			nodes = append(nodes, node)
+			found = append(found, offer{node, *r.Report.Newer})
 		}
 	}
-	slices.Sort(nodes)
-	for _, node := range nodes {
-		kept := *w.Reports[node].Report.Newer
-		rec := w.Groups[kept.Group]
-		member := slices.ContainsFunc(w.Goals[node].Instances, func(g fleet.InstanceGoal) bool { return g.GroupID == rec.ID && g.Assigned == fleet.Running })
-		if !member || kept.GroupID != rec.ID || kept.Version <= rec.CredentialsVersion {
+	slices.SortFunc(found, func(a, b offer) int { return cmp.Compare(a.node, b.node) })
+	return slices.DeleteFunc(found, func(kept offer) bool {
+		id := w.Groups[kept.Group].ID
+		member := slices.ContainsFunc(w.Goals[kept.node].Instances, func(g fleet.InstanceGoal) bool { return g.GroupID == id && g.Assigned == fleet.Running })
+		return !member || kept.GroupID != id || (len(kept.Machines) > 0 || ownKey(w, kept.node)) && !o.Secrets.Signed(kept.Secret)
+	})
+}
+
+// takeBack writes a secret that a member of its group has kept, and Consul has not: it was restored
+// from a snapshot from before a rotation.
+func takeBack(w fleet.World, offered []offer, o operation.Options) (operation.Step, bool) {
+	for _, kept := range offered {
+		if kept.Version <= w.Groups[kept.Group].CredentialsVersion {
 			continue
 		}
-		if _, err := o.Secrets.Reseal(kept, kept.Recipient); err != nil { // nobody here could open it
+		if _, err := o.Secrets.Reseal(kept.Secret, kept.Recipient); err != nil { // nobody here could open it
 			continue
 		}
-		s := operation.Step{Events: []fleet.Event{{At: w.Now, Group: kept.Group, Node: node, What: "the secret of group " + kept.Group + " is taken back from " + node,
-			Why: "Consul had an older one: it was restored from a snapshot from before a rotation"}}}
-		put(&s, w, kept)
-		if kept.TLS != nil {
-			s.Groups[0].Certified, _ = o.Certifier.Summary(kept)
-		}
-		return s, true
+		return putBack(w, kept.Secret, o, fleet.Event{Node: kept.node, What: "the secret of group " + kept.Group + " is taken back from " + kept.node,
+			Why: "Consul had an older one: it was restored from a snapshot from before a rotation"}), true
 	}
 	return operation.Step{}, false
+}
+
+// giveBack puts into a secret the certificates and users that it has lost, from the newest one that is offered. Its
+// passwords stay, so that a rotation goes on.
+func giveBack(w fleet.World, offered []offer, o operation.Options) (operation.Step, bool) {
+	slices.SortStableFunc(offered, func(a, b offer) int { return cmp.Compare(b.Version, a.Version) })
+	for _, kept := range offered {
+		sec, waits := secretOf(w, kept.Group, o)
+		if waits != "" || !sec.Lacks(kept.Secret) {
+			continue
+		}
+		sec.TLS, sec.Users = cmp.Or(sec.TLS, kept.TLS), cmp.Or(sec.Users, kept.Users)
+		sec.Version++
+		if sec, err := o.Secrets.Reseal(sec, sec.Recipient); err == nil {
+			return putBack(w, sec, o, fleet.Event{Node: kept.node, What: "the secret of group " + kept.Group + " gets its certificates and users back from " + kept.node,
+				Why: "a coordinator of an older release wrote it without them; upgrade redfleet on all coordinators"}), true
+		}
+	}
+	return operation.Step{}, false
+}
+
+func putBack(w fleet.World, sec fleet.Secret, o operation.Options, told fleet.Event) operation.Step {
+	told.At, told.Group = w.Now, sec.Group
+	s := operation.Step{Events: []fleet.Event{told}}
+	put(&s, w, sec)
+	if sec.TLS != nil {
+		s.Groups[0].Certified, _ = o.Certifier.Summary(sec)
+	}
+	return s
 }
 
 // resume goes on with a rotation whose operation is lost, so that no second password stays. Its grace

@@ -51,7 +51,18 @@ func Unready(w fleet.World, nodes []string) (groups []string) {
 	return slices.Compact(groups)
 }
 
-func anyOwnKey(w fleet.World) bool {
+// ownKey: the node has a key of its own, or is about to. A group's record says so also where the node does not.
+func ownKey(w fleet.World, node string) bool {
+	for _, rec := range w.Groups {
+		if slices.Contains(rec.Machines, node) {
+			return true
+		}
+	}
+	return w.Reports[node].Report.OwnKey
+}
+
+// AnyOwnKey: some machine of the fleet has a key of its own, or is about to.
+func AnyOwnKey(w fleet.World) bool {
 	for _, r := range w.Reports {
 		if r.Report.OwnKey {
 			return true
@@ -69,7 +80,7 @@ func anyOwnKey(w fleet.World) bool {
 // other node. One that is sealed for stays so while it is a member: its report can be lost. A group for which this cannot
 // be done holds up no other; waits says why.
 func share(w fleet.World, o operation.Options, about []string) (s operation.Step, waits string) {
-	if len(about) == 0 && !anyOwnKey(w) {
+	if len(about) == 0 && !AnyOwnKey(w) {
 		return s, ""
 	}
 	of := members(w)

@@ -68,6 +68,8 @@ func (to *town) Reseal(s fleet.Secret, key string) (fleet.Secret, error) {
 	return s, nil
 }
 
+func (*town) Signed(s fleet.Secret) bool { return s.Signature == "signed" }
+
 func (to *town) report() {
 	to.Report()
 	for node, r := range to.W.Reports {

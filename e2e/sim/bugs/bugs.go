@@ -50,7 +50,7 @@ func All() []Bug {
 			{"agent/apply/start.go", "merged, _ := redisconf.Merge(onDisk, fresh, owned)", "merged, _ := redisconf.Merge(nil, fresh, owned)"},
 		}},
 		{"an agent logs the password", "secrets-stay-secret", "", []Edit{
-			{"agent/passwords.go", "\tif p.Version < g.SecretVersion &&", "\tif a.passwords[g.GroupID].Version == 0 {\n\t\ta.log.Info(\"opened \" + p.Shown.Reveal())\n\t}\n\tif p.Version < g.SecretVersion &&"},
+			{"agent/passwords.go", "\tif (p.Version < g.SecretVersion ||", "\tif a.passwords[g.GroupID].Version == 0 {\n\t\ta.log.Info(\"opened \" + p.Shown.Reveal())\n\t}\n\tif (p.Version < g.SecretVersion ||"},
 		}},
 		{"a plan does not go above the epochs in the reports", "resumable", "consul-rollback", []Edit{
 			{"coordinator/plan/goals.go", "highest = max(highest, r.Report.Epoch)", "_ = r.Report.Epoch"},

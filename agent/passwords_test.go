@@ -1,0 +1,65 @@
+package agent
+
+import (
+	"io"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/redfleet/redfleet/agent/state"
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/devconsul"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/pki"
+	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/secret"
+)
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+// TestSecretsBesideAnOlderRelease: its coordinator writes them without certificates and users, and its agent keeps them so.
+func TestSecretsBesideAnOlderRelease(t *testing.T) {
+	stand := devconsul.New(devconsul.Options{})
+	server := httptest.NewServer(stand.Handler())
+	client := must(consul.New(consul.Options{Address: strings.TrimPrefix(server.URL, "http://")}))
+	t.Cleanup(func() { client.Close(); stand.Close(); server.CloseClientConnections(); server.Close() })
+	log, key, keys, now := logrus.New(), must(secret.GenerateKey()), fleet.KeysOf("shop"), time.Now()
+	log.SetOutput(io.Discard)
+	ca := must(pki.NewAuthority(key, "shop", now))
+	bare := fleet.Secret{Format: fleet.Format, Group: "main", GroupID: "M", Version: 2, Changed: 2, Recipient: key.Recipient(),
+		Sealed: must(secret.Seal(key.Recipient(), must(secret.NewPassword("a-password-for-this-test"))))}
+	withTLS, withUsers := bare, bare
+	withTLS.TLS = &fleet.Certificates{Authority: ca.Record, Issuer: must(ca.NewIssuer("main", key.Recipient(), now))}
+	withUsers.Users = &fleet.Users{Change: 2}
+	for stage, whole := range map[fleet.Stage]fleet.Secret{fleet.TLSOn: withTLS, fleet.TLSOff: withUsers} {
+		a := &agent{log: log, key: key, keys: keys, client: client, store: must(state.Open(t.TempDir())), offers: newOffers(), effects: effect.New(nil),
+			passwords: map[string]opened{}, now: func() time.Time { now = now.Add(time.Minute); return now }}
+		a.offers.set(func(o *offer) { o.goal.there = stage == fleet.TLSOff })
+		follows := func(sec fleet.Secret, version, keeps int, offers bool) {
+			t.Helper()
+			sec.Version = version
+			must(client.Txn(t.Context(), consul.Set(keys.Secret("main"), must(records.Encode(sec)))))
+			g := fleet.InstanceGoal{Group: "main", GroupID: "M", Assigned: fleet.Running, SecretVersion: version, TLS: fleet.Way{Stage: stage}}
+			a.goal = &fleet.Goal{Instances: []fleet.InstanceGoal{g}}
+			must(a.password(t.Context(), g))
+			kept, _, err := a.store.Secret("main")
+			if err != nil || kept.Version != keeps || kept.Lacks(whole) || a.passwords["M"].Lacks(whole) || (a.newerSecret() != nil) != offers {
+				t.Errorf("tls %s, version %d: it keeps %+v (%v), and offers %v", stage, version, kept, err, a.newerSecret())
+			}
+		}
+		must(0, a.store.SaveSecret(bare))
+		follows(whole, 2, 2, false)
+		follows(bare, 3, 2, true)
+		follows(whole, 4, 4, false)
+		follows(bare, 1, 4, true) // a restore
+	}
+}

@@ -1,0 +1,20 @@
+package rebuild
+
+import (
+	"testing"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestTheWholeSecretIsRebuilt: an agent of an older release keeps one without its certificates.
+func TestTheWholeSecretIsRebuilt(t *testing.T) {
+	t.Parallel()
+	for version, want := range map[int]bool{1: true, 2: false} {
+		f := found()
+		edit(f, "n1", func(o *fleet.Recovery) { o.Secrets[0].Version = version })
+		edit(f, "n2", func(o *fleet.Recovery) { o.Secrets[0].TLS = &fleet.Certificates{} })
+		if p := Make(f); len(p.Refused) > 0 || (p.Secrets[0].TLS != nil) != want {
+			t.Errorf("n1 has version %d: %+v, refused %q", version, p.Secrets, p.Refused)
+		}
+	}
+}

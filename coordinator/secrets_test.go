@@ -1,0 +1,65 @@
+package coordinator
+
+import (
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/pki"
+	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/secret"
+)
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func newVault() (*vault, fleet.Secret) {
+	key := must(secret.GenerateKey())
+	t := &term{daemon: &daemon{key: key, now: time.Now}}
+	t.ca.Authority = must(pki.NewAuthority(key, "shop", time.Now()))
+	sealed := must(secret.Seal(key.Recipient(), must(secret.NewPassword("a-password-for-this-test"))))
+	return &vault{t: t}, fleet.Secret{Format: fleet.Format, Group: "main", GroupID: "M", Version: 1, Recipient: key.Recipient(), Sealed: sealed}
+}
+
+func TestSecretsAreSignedWhereMachinesHaveKeys(t *testing.T) {
+	t.Parallel()
+	v, sec := newVault()
+	sec = must(v.Sign(sec, false))
+	sec.TLS.Life, sec.TLS.Clients = fleet.DefaultCertificateLife, []fleet.ClientCertificate{{Ends: time.Now()}}
+	keyed := fleet.World{Groups: map[string]fleet.Group{"other": {Machines: []string{"n9"}}}}
+	if !v.Signed(must(v.t.shared(keyed, sec))) {
+		t.Error("it is not signed beside a group with such machines")
+	}
+	sec.Machines = []string{"n1"}
+	written := must(records.Decode[fleet.Secret](fleet.KeysOf("shop").Secret("main"), must(records.Encode(must(v.t.shared(fleet.World{}, sec))))))
+	forged := written
+	if forged.Sealed = sec.Sealed; !v.Signed(written) || v.Signed(forged) {
+		t.Errorf("signed as written: %v, with another sealed text: %v", v.Signed(written), v.Signed(forged))
+	}
+	if written.Machines = nil; must(v.t.shared(fleet.World{}, written)).Signature != "" {
+		t.Error("it is signed in a fleet without such machines")
+	}
+}
+
+func TestNoGroupGoesBackToAnEarlierCA(t *testing.T) {
+	t.Parallel()
+	v, sec := newVault()
+	first := v.t.ca.Authority
+	second := must(v.Take(must(pki.NewAuthority(v.t.key, "shop", time.Now())).Record))
+	v.t.ca.Authority = must(pki.OpenAuthority(v.t.key, second))
+	sec = must(v.Sign(sec, false))
+	if v.Later(first.Record) || v.Later(second) || must(v.Take(first.Record)).Generation != 2 {
+		t.Error("generations do not count up")
+	}
+	v.t.ca.Authority = first // as after a restore
+	if _, err := v.Sign(sec, true); err == nil || !v.Later(sec.TLS.Authority) {
+		t.Errorf("the earlier CA signs: %v", err)
+	}
+	if second.Key = ""; v.Later(second) {
+		t.Error("one that does not open is taken")
+	}
+}
