@@ -184,7 +184,6 @@ func (a *Applier) startSentinel(ctx context.Context, s converge.Step, t Target) 
 		portable(t.Goal, f)
 		t.withPasswords(f)
 		templates.SetTLS(f, &t.Goal, Certificates(a.DataDir, t.Goal.ID))
-		a.withCertificateLogin(t, f)
 		if !s.Fenced {
 			promotedConf(&t.Goal, s.Site.Memory, f)
 		}

@@ -40,7 +40,7 @@ func (t Target) users() (users []redis.User, gone []string) {
 
 // byCertificate is the value of fleet.CertificateLogin.
 func (t Target) byCertificate() string {
-	if slices.ContainsFunc(t.Rotated.Users.Roster().Users, func(u fleet.UserSpec) bool { return u.Certificate }) {
+	if t.Rotated.Users.Roster().ByCertificate() {
 		return "CN"
 	}
 	return "off"
@@ -66,22 +66,8 @@ func (t Target) withUsers(f *redisconf.File) {
 		f.Add("user", append([]string{u.Name}, u.Rules...)...)
 	}
 	t.withLogins(f)
-	if t.Goal.Kind == fleet.KindSentinel {
-		return
-	}
 	if f.Remove(fleet.CertificateLogin); t.byCertificate() != "off" { // an older engine does not know it
 		f.Add(fleet.CertificateLogin, t.byCertificate())
-	}
-}
-
-// withCertificateLogin is for a sentinel, which takes that only at a start: so it has it before a user needs it.
-func (a *Applier) withCertificateLogin(t Target, f *redisconf.File) {
-	if t.Rotated.Users == nil {
-		return
-	}
-	f.Remove(fleet.CertificateLogin)
-	if e, _ := a.Engine(t.Goal); t.Goal.TLS.Certified() && e.LogsInByCertificate() {
-		f.Add(fleet.CertificateLogin, "CN")
 	}
 }
 

@@ -29,8 +29,9 @@ func (s *site) issue(name string) {
 	s.tls.RootCAs.AppendCertsFromPEM(ca)
 }
 
-// TestLoginByCertificateLong: a group that goes to TLS gets redfleet's own users on the way, and then one without a password.
+// TestLoginByCertificateLong: a group that serves goes to TLS, and then gets its first user, which has no password.
 func TestLoginByCertificateLong(t *testing.T) {
+	t.Parallel()
 	all, nets := []string{"redis-8.8.0"}, &fleettest.Nets{}
 	if os.Getenv("REDFLEET_USERS_FULL") != "" {
 		all = append(all, "valkey-9.1.0")
@@ -40,7 +41,7 @@ func TestLoginByCertificateLong(t *testing.T) {
 			s := newSite(t, nets, engine)
 			s.engine, s.group = inSpec(engine), three+sentinel
 			s.apply()
-			s.group += "\ntls = \"on\"\nown_users = true"
+			s.group += "\ntls = \"on\""
 			s.apply()
 			s.users = map[string]string{"shop": shop + "\ncertificate = true"}
 			s.apply()

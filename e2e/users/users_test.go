@@ -42,6 +42,7 @@ func engines(t *testing.T, usual string, test func(*testing.T, *site)) {
 
 // TestUsersStayLong takes a group with users through all that gives it other processes or machines.
 func TestUsersStayLong(t *testing.T) {
+	t.Parallel()
 	engines(t, "", func(t *testing.T, s *site) {
 		s.group, s.users = three+sentinel, map[string]string{"shop": shop, "audit": reader + fmt.Sprintf("\npassword = { file = %q }", s.file("audit.pass", "of-the-audit\r\n"))}
 		s.apply()
@@ -112,6 +113,7 @@ func (s *site) onlyAsks(as login) {
 
 // TestUsersChangeLong gives users to a group that serves, changes them, and takes them away.
 func TestUsersChangeLong(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, &fleettest.Nets{})
 	s.group = three + sentinel
 	s.apply()
@@ -194,6 +196,7 @@ func TestUsersChangeLong(t *testing.T) {
 
 // TestClusterUsersLong: each server of a cluster has them, a new one and a promoted one too.
 func TestClusterUsersLong(t *testing.T) {
+	t.Parallel()
 	engines(t, "valkey-9.1.0", func(t *testing.T, s *site) {
 		const cluster = "topology = \"cluster\"\ninstances = 3\ncluster = { node_timeout = \"2s\" }\n"
 		s.group, s.users = three+cluster, map[string]string{"shop": strings.Replace(shop, `"-@dangerous"`, `"-@dangerous", "+cluster|slots"`, 1)}

@@ -37,11 +37,6 @@ func (e Engine) JudgeUsers(ctx context.Context, users []fleet.UserSpec, topology
 	return v, nil
 }
 
-// LogsInByCertificate tells, without asking it, whether one that was built with TLS knows fleet.CertificateLogin.
-func (e Engine) LogsInByCertificate() bool {
-	return e.Version.Major() >= 9 || e.Name == fleet.EngineRedis && e.Version.Major() == 8 && e.Version.Minor() >= 6
-}
-
 // judgeUser gives the rules one after the other, so that each that is refused is named.
 func (e Engine) judgeUser(ctx context.Context, client *redis.Client, at string, u fleet.UserSpec, topology fleet.Topology, v *Verdict) error {
 	for _, list := range []struct {
@@ -68,6 +63,9 @@ func (e Engine) judgeUser(ctx context.Context, client *redis.Client, at string, 
 	}
 	if may("CONFIG", "GET", "requirepass") || may("CONFIG", "SET", "requirepass", "x") || may("ACL", "SETUSER", u.Name) {
 		warn(`may run CONFIG or ACL SETUSER, by which it gets each right; end its commands with "-@admin"`)
+	}
+	if topology == fleet.Sentinel && may("PUBLISH", "__sentinel__:hello", "x") {
+		warn(`may publish on __sentinel__:hello, by which it can name another master to the sentinels; give it the channels that it needs, such as "&app:*"`)
 	}
 	if topology == fleet.Cluster && !may("CLUSTER", "SLOTS") && !may("CLUSTER", "SHARDS") && !may("CLUSTER", "NODES") {
 		warn(`may not ask where the slots are, which a client of a cluster does first; add "+cluster|slots", "+cluster|shards" and "+cluster|nodes"`)

@@ -23,6 +23,9 @@ func TestJudgeUsers(t *testing.T) {
 		{fleet.Sentinel, "+get", "allkeys ~a", `user[0].keys[0] "~a"`, ""},
 		{fleet.Sentinel, "+@all", "~*", "", "by which it gets each right"},
 		{fleet.Sentinel, "+@all -@admin", "~*", "", ""},
+		{fleet.Sentinel, "+@pubsub", "&*", "", "__sentinel__:hello"},
+		{fleet.Sentinel, "+@pubsub", "&app:*", "", ""},
+		{fleet.Replication, "+@pubsub", "&*", "", ""},
 		{fleet.Cluster, "+get", "~*", "", "where the slots are"},
 		{fleet.Cluster, "+get +cluster|slots", "~*", "", ""},
 	} {

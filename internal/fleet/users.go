@@ -166,6 +166,11 @@ func (u *Users) Roster() (r Roster) {
 // Any: the group's instances have users beside default.
 func (r Roster) Any() bool { return len(r.Users) > 0 || r.Own != NoOwnUsers }
 
+// ByCertificate: one of them logs in by a certificate.
+func (r Roster) ByCertificate() bool {
+	return slices.ContainsFunc(r.Users, func(u UserSpec) bool { return u.Certificate })
+}
+
 // UsersReport is what an agent tells of an instance of a group with users.
 type UsersReport struct {
 	// Judged is the last proposal that the node's engine has judged, and Refused what it has against it.

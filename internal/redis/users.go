@@ -26,7 +26,7 @@ func NewUser(name string, passwords, rights []string) User {
 // AsksSentinel are the rights of an application on a sentinel: what client libraries send to find the master and to
 // hear of a new one. PUBLISH is not among them: by a hello it could name a master.
 func AsksSentinel() []string {
-	return []string{"allchannels", "+ping", "+echo", "+role", "+info", "+client|setname", "+client|id",
+	return []string{"allchannels", "+ping", "+role", "+info", "+client|setname", "+client|id",
 		"+subscribe", "+psubscribe", "+unsubscribe", "+punsubscribe",
 		"+sentinel|get-master-addr-by-name", "+sentinel|master", "+sentinel|masters", "+sentinel|replicas", "+sentinel|slaves", "+sentinel|sentinels"}
 }

@@ -63,6 +63,11 @@ func nextUsers(w fleet.World, r fleet.Request, o operation.Options) (operation.S
 	if sec.Users.Own != own { // each instance has the step before
 		return setting(w, r, sec, own)
 	}
+	for _, node := range lacking(w, group) {
+		if heard(w, node) {
+			return operation.Wait(r, waitsFor(w, group, node))
+		}
+	}
 	return finishUsers(w, r, sec)
 }
 
@@ -85,7 +90,19 @@ func decide(w fleet.World, r fleet.Request, sec fleet.Secret, own fleet.OwnUsers
 		s.Events = append(s.Events, operation.Event(w, sec.Group, r, "group "+sec.Group+" keeps the users that it has", refused))
 		return s, due
 	}
-	return setting(w, r, next, own)
+	if sec.TLS == nil || next.Users.Roster().ByCertificate() == sec.Users.Roster().ByCertificate() {
+		return setting(w, r, next, own)
+	}
+	// A sentinel learns only at its start whether certificates log anybody in, as it does of one that was revoked.
+	next.TLS = next.TLS.Clone()
+	next.TLS.Changed, next.TLS.Withdrawn = next.Version+1, next.Version+1
+	summary, err := o.Certifier.Summary(next)
+	if err != nil {
+		return operation.Wait(r, err.Error())
+	}
+	s, due := setting(w, r, next, own)
+	s.Groups[0].Certified = summary
+	return s, due
 }
 
 // setting has the instances get the users of a secret, with redfleet's own one step further.

@@ -150,3 +150,35 @@ func TestOwnUsersGoStepByStep(t *testing.T) {
 		}
 	}
 }
+
+func TestSentinelsRestartForTheFirstUserByCertificate(t *testing.T) {
+	to := certified(t)
+	has := 99
+	to.edit = func(r *fleet.Report) {
+		r.KnowsTLS = true
+		for i := range r.Instances {
+			r.Instances[i].Users = &fleet.UsersReport{Judged: to.has[r.Node].Users.Copy().Proposal}
+			r.Instances[i].Certificate = &fleet.CertificateReport{Has: has}
+		}
+	}
+	to.report()
+	withdrawn := func() int { return to.secrets["main"].TLS.Withdrawn }
+	to.rest(to.apply(nil, user("a")), fleet.RequestDone, "has the users a")
+	if has = withdrawn(); has != 2 {
+		t.Fatalf("a user with a password has the sentinels restart: version %d", has)
+	}
+	shop := user("shop")
+	shop.Certificate = true
+	id := to.apply(nil, user("a"), shop)
+	to.rest(id, fleet.RequestSetting, "waits for n1")
+	if sec := to.secrets["main"]; withdrawn() != sec.Users.Change || to.W.Groups["main"].Certified.Changed != sec.Users.Change {
+		t.Fatalf("%+v, with the users of version %d", sec.TLS, sec.Users.Change)
+	}
+	has = 99
+	to.report()
+	to.rest(id, fleet.RequestDone, "has the users a, shop")
+	was := withdrawn()
+	if to.rest(to.apply(nil, user("a")), fleet.RequestDone, "has the users a"); withdrawn() == was {
+		t.Error("the last such user went, and the sentinels still log certificates in")
+	}
+}
