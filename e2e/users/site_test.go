@@ -166,14 +166,14 @@ func (s *site) instances(kind fleet.Kind) (all []fleet.Addr) {
 func (s *site) servers() []fleet.Addr   { return s.instances(fleet.KindRedis) }
 func (s *site) sentinels() []fleet.Addr { return s.instances(fleet.KindSentinel) }
 
-// alike asks the instances themselves: all of a kind have the same users word for word, these are the spec's, and each
+// alike asks the instances themselves: all of a kind have the same users with the same rights, these are the spec's, and each
 // takes its password.
 func (s *site) alike(step string) {
 	s.t.Helper()
 	s.WaitServing(patience)
 	for _, all := range [][]fleet.Addr{s.servers(), s.sentinels()} {
 		for _, at := range all {
-			if first, list := s.ask(all[0], s.root(), "ACL", "LIST"), s.ask(at, s.root(), "ACL", "LIST"); inOrder(first) != inOrder(list) {
+			if first, list := s.acl(all[0]), s.acl(at); first != list {
 				s.t.Fatalf("after %s %s has\n%s\nand %s has\n%s", step, all[0], first, at, list)
 			}
 			names := slices.DeleteFunc(strings.Fields(strings.Trim(s.ask(at, s.root(), "ACL", "USERS"), "[]")), func(name string) bool {
@@ -191,13 +191,34 @@ func (s *site) alike(step string) {
 	s.t.Logf("users step=%s users=%d instances=%d same=true", step, len(s.users), len(all))
 }
 
-// inOrder leaves out what differs between a user from a file and one from a command: the order of its words, and a
-// flag that is the usual one.
-func inOrder(list string) string {
+// acl is the users of an instance, each with every single command that it may run: two processes of Redis 7.0 word the
+// same rights differently.
+func (s *site) acl(at fleet.Addr) string {
+	words := func(command ...any) []string { return strings.Fields(strings.Trim(s.ask(at, s.root(), command...), "[]")) }
+	commands := words("COMMAND", "LIST")
+	commands = slices.DeleteFunc(slices.Clone(commands), func(c string) bool {
+		return slices.ContainsFunc(commands, func(sub string) bool { return strings.HasPrefix(sub, c+"|") })
+	})
+	named := func(rule string) []string {
+		if category, is := strings.CutPrefix(rule, "@"); is && category != "all" {
+			return words("ACL", "CAT", category)
+		}
+		return slices.DeleteFunc(slices.Clone(commands), func(c string) bool { return rule != "@all" && c != rule && !strings.HasPrefix(c, rule+"|") })
+	}
 	var users []string
-	for user := range strings.SplitSeq(strings.Trim(list, "[]"), "user ") {
-		words := slices.DeleteFunc(strings.Fields(user), func(word string) bool { return word == "sanitize-payload" })
-		users = append(users, strings.Join(slices.Sorted(slices.Values(words)), " "))
+	for user := range strings.SplitSeq(strings.Join(words("ACL", "LIST"), " "), " user ") {
+		has := map[string]bool{}
+		for rule := range strings.FieldsSeq(user) {
+			if rule[0] != '+' && rule[0] != '-' {
+				has[rule] = rule != "sanitize-payload" // the usual one, which a user from a file may not name
+				continue
+			}
+			for _, c := range named(rule[1:]) {
+				has["+"+c] = rule[0] == '+' && slices.Contains(commands, c)
+			}
+		}
+		maps.DeleteFunc(has, func(_ string, has bool) bool { return !has })
+		users = append(users, strings.Join(slices.Sorted(maps.Keys(has)), " "))
 	}
 	return strings.Join(users, "\n")
 }
