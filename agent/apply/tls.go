@@ -45,9 +45,24 @@ func (a *Applier) setTLS(ctx context.Context, s converge.Step, t Target) error {
 	for _, d := range templates.TLS(&t.Goal, Certificates(a.DataDir, t.Goal.ID)) {
 		pairs = append(pairs, d.Name, d.Value)
 	}
-	up := s.Switches && t.Goal.TLS.Switched()
-	if up { // where this is cut, rather too many connections count as clear
-		if err := a.noteClear(ctx, s, func(c *converge.Clear) { c.Upto = math.MaxInt64 }); err != nil {
+	up := t.Goal.TLS.Switched()
+	// note takes the last connection before the switch. It comes before it too, so that after a cut rather too many count as clear.
+	note := func(last int64) error {
+		return a.noteClear(ctx, s, func(c *converge.Clear) {
+			switch {
+			case up:
+				c.Upto = last
+			case c.Upto == 0:
+				c.After = last
+			}
+		})
+	}
+	if s.Switches {
+		last, err := lastBefore(ctx, t.Redis, up)
+		if err == nil {
+			err = note(last)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -59,16 +74,22 @@ func (a *Applier) setTLS(ctx context.Context, s converge.Step, t Target) error {
 	if err != nil || !s.Switches {
 		return err
 	}
-	return a.noteClear(ctx, s, func(c *converge.Clear) {
-		switch {
-		case up:
-			c.Upto = last
-		case c.Upto == 0:
-			c.After = last
-		default: // it turns back before they were ended
-			c.Upto = 0
-		}
-	})
+	if err := note(last); err != nil || up {
+		return err
+	}
+	return a.noteClear(ctx, s, func(c *converge.Clear) { c.Upto = 0 }) // where it turns back before they were ended
+}
+
+// lastBefore is the id that is safe to take for that of the last connection before a switch that is still to come.
+func lastBefore(ctx context.Context, server *redis.Server, up bool) (last int64, _ error) {
+	if up {
+		return math.MaxInt64, nil
+	}
+	all, err := server.Connections(ctx)
+	for _, c := range all {
+		last = max(last, c.ID)
+	}
+	return last, err
 }
 
 func (a *Applier) noteClear(ctx context.Context, s converge.Step, edit func(*converge.Clear)) error {

@@ -26,9 +26,10 @@ type dialer = func(ctx context.Context, network, addr string) (net.Conn, error)
 
 // application is go-redis with no retries, so that each error shows. It knows nothing of redfleet.
 type application struct {
-	t        *testing.T
-	password string
-	dial     dialer
+	t *testing.T
+	// user is empty for default.
+	user, password string
+	dial           dialer
 	// proxy is a proxy's address. direct are those of the sentinels, of a cluster's instances, or of the one master.
 	proxy    string
 	direct   []string
@@ -63,7 +64,7 @@ type writer struct {
 }
 
 func (a *application) client(k kind) goredis.UniversalClient {
-	o := goredis.UniversalOptions{Addrs: a.direct, Password: a.password, Dialer: a.dial, MaxRetries: -1, DialerRetries: 1, PoolSize: 1000}
+	o := goredis.UniversalOptions{Addrs: a.direct, Username: a.user, Password: a.password, Dialer: a.dial, MaxRetries: -1, DialerRetries: 1, PoolSize: 1000}
 	if k.secure {
 		config := a.config()
 		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -80,7 +81,7 @@ func (a *application) client(k kind) goredis.UniversalClient {
 	case k.proxied:
 		o.Addrs = []string{a.proxy}
 	case a.topology == fleet.Sentinel:
-		o.MasterName, o.SentinelPassword = "main", a.password
+		o.MasterName, o.SentinelUsername, o.SentinelPassword = "main", a.user, a.password
 	case a.topology == fleet.Cluster:
 		cluster := o.Cluster()
 		cluster.ClusterStateReloadInterval = time.Second // a master that is gone sends no MOVED
@@ -115,6 +116,9 @@ func (a *application) use(kinds ...kind) {
 		var work sync.WaitGroup
 		w := &writer{client: a.client(k)}
 		w.stop = func() { cancel(); work.Wait(); _ = w.client.Close() }
+		for until := time.Now().Add(time.Minute); k.proxied && w.client.Ping(ctx).Err() != nil && time.Now().Before(until); {
+			time.Sleep(20 * time.Millisecond) // the proxy may get its route after the servers have their goals
+		}
 		work.Go(func() { a.write(ctx, k, w) })
 		a.writers[k] = w
 	}
@@ -218,4 +222,12 @@ func (a *application) step(stage fleet.Stage, failOver func() bool) {
 // shared are the clients that are served at both of two stages.
 func shared(from, to fleet.Stage) []kind {
 	return slices.DeleteFunc(kindsAt(from), func(k kind) bool { return !slices.Contains(kindsAt(to), k) })
+}
+
+// masterOf is the group's, or that of a cluster's first shard.
+func masterOf(a fleet.Assessment) *fleet.MasterStatus {
+	if len(a.Shards) > 0 {
+		return a.Shards[0].Master
+	}
+	return a.Master
 }

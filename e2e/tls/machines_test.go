@@ -3,6 +3,7 @@
 package tls
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -22,36 +23,43 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(machinetest.Main(m)) }
 
-// TestOnMachines goes from off to on and back, and takes the power of the master's machine at each stage. With
-// REDFLEET_TLS_FULL it does so on each engine that Debian has.
+// TestOnMachines goes from off to on and back, and takes the power of a master's machine at each stage. The application has
+// a user of its own. With REDFLEET_TLS_FULL it does so on each engine that Debian has, and for clusters too.
 func TestOnMachines(t *testing.T) {
-	all := map[string]machinetest.Options{"redis-7.0": {}}
+	all, topologies := map[string]machinetest.Options{"redis-7.0": {}}, []fleet.Topology{fleet.Sentinel}
 	if os.Getenv("REDFLEET_TLS_FULL") != "" {
 		all["redis-8.0"] = machinetest.Options{Suite: "trixie"}
 		all["valkey-8.1"] = machinetest.Options{Suite: "trixie", Engine: fleet.EngineValkey}
 		all["valkey-9"] = machinetest.Options{Suite: "trixie", Engine: fleet.EngineValkey, Engines: machine.SidValkey}
+		topologies = append(topologies, fleet.Cluster)
 	}
 	for name, o := range all {
-		t.Run(name, func(t *testing.T) {
-			o.Nodes = 4
-			ctx := machinetest.Context(t, 15*time.Minute)
-			newMachines(ctx, t, o).walk(ctx)
-		})
+		for _, topology := range topologies {
+			t.Run(name+"-"+string(topology), func(t *testing.T) {
+				t.Parallel()
+				o := o
+				o.Nodes = 4
+				ctx := machinetest.Context(t, 15*time.Minute)
+				newMachines(ctx, t, o, topology).walk(ctx)
+			})
+		}
 	}
 }
 
 // machines are three with the group, and a fourth with its proxy, from which the operator types.
 type machines struct {
 	*machinetest.Fleet
-	t    *testing.T
-	desk *machine.Node
+	t        *testing.T
+	desk     *machine.Node
+	topology fleet.Topology
+	engine   string
 	// move is the operation that changes tls.
 	move string
 }
 
-func newMachines(ctx context.Context, t *testing.T, o machinetest.Options) *machines {
+func newMachines(ctx context.Context, t *testing.T, o machinetest.Options, topology fleet.Topology) *machines {
 	f := machinetest.New(ctx, t, o)
-	m := &machines{Fleet: f, t: t, desk: f.Nodes[3]}
+	m := &machines{Fleet: f, t: t, desk: f.Nodes[3], topology: topology, engine: cmp.Or(o.Engine, fleet.EngineRedis)}
 	f.Install(ctx, t)
 	f.Join(ctx, t)
 	m.apply(ctx, fleet.TLSOff)
@@ -71,7 +79,21 @@ func (m *machines) run(ctx context.Context, args ...string) string {
 
 func (m *machines) apply(ctx context.Context, stage fleet.Stage) {
 	m.t.Helper()
-	spec := strings.Replace(m.Spec(""), `, "n4"]`, fmt.Sprintf("]\ntls = %q", stage), 1)
+	times := map[fleet.Topology]string{fleet.Sentinel: `sentinel = { down_after = "3s", failover_timeout = "6s" }`, fleet.Cluster: `cluster = { node_timeout = "3s" }` + "\ninstances = 2"}
+	spec := fmt.Sprintf(`[fleet]
+name = %q
+[[group]]
+name = %q
+topology = %q
+engine = %q
+nodes = ["n1", "n2", "n3"]
+tls = %q
+%s
+[[group.user]]
+name = "app"
+commands = ["+set", "+exists", "+@connection", "+cluster|slots"]
+keys = ["~written:*"]
+`, machinetest.FleetName, machinetest.GroupName, m.topology, m.engine, stage, times[m.topology])
 	if err := m.desk.PutFile(ctx, "/root/fleet.toml", []byte(spec), 0o644); err != nil {
 		m.t.Fatal(err)
 	}
@@ -79,14 +101,15 @@ func (m *machines) apply(ctx context.Context, stage fleet.Stage) {
 }
 
 func (m *machines) walk(ctx context.Context) {
-	app := &application{t: m.t, password: m.Password(ctx, m.t), dial: m.Lab.Dial, topology: fleet.Sentinel,
+	app := &application{t: m.t, user: "app", password: strings.TrimSpace(m.run(ctx, "credentials", "show", machinetest.GroupName, "--user", "app")),
+		dial: m.Lab.Dial, topology: m.topology,
 		proxy: fmt.Sprintf("%s:%d", m.desk.Address, machinetest.RedisPort+fleet.ProxyOffset), config: sync.OnceValue(func() *tls.Config { return m.certificate(ctx) })}
+	port := map[fleet.Topology]int{fleet.Sentinel: machinetest.SentinelPort, fleet.Cluster: machinetest.RedisPort}[m.topology]
 	for _, n := range m.Nodes[:3] {
-		app.direct = append(app.direct, fmt.Sprintf("%s:%d", n.Address, machinetest.SentinelPort))
+		app.direct = append(app.direct, fmt.Sprintf("%s:%d", n.Address, port))
 	}
 	at := fleet.TLSOff
 	app.use(kindsAt(at)...)
-	app.failed()
 	for _, end := range []fleet.Stage{fleet.TLSBoth, fleet.TLSOn, fleet.TLSBoth, fleet.TLSOff} {
 		for first := true; at != end; first = false {
 			next := at.Towards(end)
@@ -141,8 +164,8 @@ func (m *machines) reach(ctx context.Context, stage, end fleet.Stage) {
 
 func (m *machines) failOver(ctx context.Context, app *application) bool {
 	m.t.Helper()
-	m.WaitServing(ctx, m.t)
-	old := m.Master(ctx, m.t)
+	master := func() *machine.Node { return m.Node(m.t, masterOf(m.WaitServing(ctx, m.t)).Node) }
+	old := master()
 	var err error
 	if app.crash(func() { err = old.PowerOff(ctx) }); err != nil {
 		m.t.Fatal(err)
@@ -151,8 +174,7 @@ func (m *machines) failOver(ctx context.Context, app *application) bool {
 	if err := old.BootAgain(ctx); err != nil {
 		m.t.Fatal(err)
 	}
-	m.WaitServing(ctx, m.t)
-	return served && m.Master(ctx, m.t) != old
+	return served && (master() != old || m.topology == fleet.Cluster) // whose masters are brought apart again
 }
 
 // certificate is one that the operator has issued to an application.

@@ -217,13 +217,6 @@ func (r *rig) master() (fleet.Addr, int) {
 	return m.Addr, int(m.Node[1] - '0')
 }
 
-func masterOf(a fleet.Assessment) *fleet.MasterStatus {
-	if len(a.Shards) > 0 {
-		return a.Shards[0].Master
-	}
-	return a.Master
-}
-
 // application writes with the clients that the group serves at a stage.
 func (r *rig) application(stage fleet.Stage) *application {
 	r.t.Helper()
@@ -234,7 +227,6 @@ func (r *rig) application(stage fleet.Stage) *application {
 		a.direct = []string{net.JoinHostPort(r.Host(1), port), net.JoinHostPort(r.Host(2), port), net.JoinHostPort(r.Host(3), port)}
 	}
 	a.use(kindsAt(stage)...)
-	a.failed() // the proxy may have had no route yet
 	return a
 }
 
