@@ -16,8 +16,9 @@ func newKeyProxy() *cobra.Command {
 	var groups []string
 	cmd := &cobra.Command{
 		Use:   "proxy FILE",
-		Short: "Write the key that a proxy needs for groups with TLS",
-		Long: `With this key a proxy makes its own certificates, for the groups' servers and for its clients. It opens no password.
+		Short: "Write the key that a proxy needs for groups with TLS or users",
+		Long: `With this key a proxy makes its own certificates, for the groups' servers and for its clients, and logs in as its
+own user. It opens no other password.
 It is for all groups, also those that come later, unless --group names some. Any number of proxies can have it.
 Nothing of the fleet is changed.`,
 		Example: `  redfleet key proxy proxy.key

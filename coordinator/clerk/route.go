@@ -12,48 +12,77 @@ import (
 // madeOf is what a filed route was made of: a sealed text is another one each time.
 type madeOf struct {
 	route fleet.Route
-	// secret is the index of the group's, where it has certificates.
+	// secret is the index of the group's, where it has certificates or users.
 	secret uint64
 }
 
 // route is the filing of a group's route; none where it says the same as before. entries are the records by their keys.
 func (c *Clerk) route(route fleet.Route, entries func() map[string]consul.Entry) ([]filing, error) {
 	var sealed consul.Entry
-	if route.TLS.Certified() {
+	needs := route.TLS.Certified() || route.OwnUsers
+	if needs {
 		sealed = entries()[c.Keys.Secret(route.Group)]
 	}
 	key, says := c.Keys.Route(route.Group), madeOf{route, sealed.Index} // held by nobody: proxies go by it while no coordinator leads
 	if reflect.DeepEqual(c.filed[key], says) {
 		return nil, nil
 	}
-	if route.TLS.Certified() {
-		var err error
-		if route.Certificates, err = forProxies(c.Key, sealed); err != nil { // the members are news all the same
-			c.Log.WithError(err).Warnf("the route of group %s has no certificates; its proxies go on with those that they have", route.Group)
+	if needs {
+		if err := forProxies(&route, c.Key, sealed); err != nil { // the members are news all the same
+			c.Log.WithError(err).Warnf("the route of group %s has no certificates and no login; its proxies go on with those that they have", route.Group)
 		}
 	}
 	value, err := records.Encode(route)
 	return []filing{{key, says, []consul.Op{consul.Set(key, value)}, len(value)}}, err
 }
 
-// forProxies are a group's certificates with no key but the issuer's, which is sealed for the group's proxies.
-func forProxies(key secret.Key, e consul.Entry) (*fleet.Certificates, error) {
+// forProxies gives a route what proxies need of its group's secret, sealed for them: the passwords of their user, and the
+// certificates with no key but the issuer's.
+func forProxies(route *fleet.Route, key secret.Key, e consul.Entry) error {
 	sec, err := records.Decode[fleet.Secret](e.Key, e.Value)
-	if err != nil || sec.TLS == nil {
-		return nil, err
-	}
-	issuer, err := key.Open(sec.TLS.Issuer.Key, sec.Recipient)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	to, err := key.For(sec.Recipient).ForProxy(sec.Group)
 	if err != nil {
-		return nil, err
+		return err
+	}
+	for _, sealed := range []string{sec.Sealed, sec.Second()} {
+		if sealed == "" || !route.OwnUsers {
+			continue
+		}
+		own, err := ownPassword(key, sealed, sec.Recipient)
+		if err == nil {
+			sealed, err = secret.Seal(to.Recipient(), own)
+		}
+		if err != nil {
+			return err
+		}
+		route.Logins = append(route.Logins, sealed)
 	}
 	c := sec.TLS
+	if c == nil || !route.TLS.Certified() {
+		return nil
+	}
+	issuer, err := key.Open(c.Issuer.Key, sec.Recipient)
+	if err != nil {
+		return err
+	}
 	c.Authority.Key, c.Next.Key, c.Former.Key = "", "", ""
-	c.Issuer.Key, err = secret.Seal(to.Recipient(), issuer)
-	return c, err
+	if c.Issuer.Key, err = secret.Seal(to.Recipient(), issuer); err == nil {
+		route.Certificates = c
+	}
+	return err
+}
+
+// ownPassword is that of fleet.ForProxy, from a sealed one of the group.
+func ownPassword(key secret.Key, sealed, recipient string) (secret.Password, error) {
+	group, err := key.Open(sealed, recipient)
+	if err != nil {
+		return group, err
+	}
+	_, own := fleet.ForProxy.Login(group.Reveal())
+	return secret.NewPassword(own)
 }
 
 func byKey(entries []consul.Entry) map[string]consul.Entry {

@@ -64,6 +64,7 @@ func newMachines(ctx context.Context, t *testing.T, o machinetest.Options, topol
 	f.Join(ctx, t)
 	m.apply(ctx, fleet.TLSOff)
 	f.WaitServing(ctx, t)
+	m.run(ctx, "key", "proxy", "/etc/redfleet/proxy.key")
 	m.run(ctx, "join", "--proxy", "--key", "/root/fleet.key", "--ignore", "hugepages")
 	return m
 }

@@ -194,7 +194,9 @@ func (s *site) alike(step string) {
 // acl is the users of an instance, each with every single command that it may run: two processes of Redis 7.0 word the
 // same rights differently.
 func (s *site) acl(at fleet.Addr) string {
-	words := func(command ...any) []string { return strings.Fields(strings.Trim(s.ask(at, s.root(), command...), "[]")) }
+	words := func(command ...any) []string {
+		return strings.Fields(strings.Trim(s.ask(at, s.root(), command...), "[]"))
+	}
 	commands := words("COMMAND", "LIST")
 	commands = slices.DeleteFunc(slices.Clone(commands), func(c string) bool {
 		return slices.ContainsFunc(commands, func(sub string) bool { return strings.HasPrefix(sub, c+"|") })
@@ -251,10 +253,12 @@ func (s *site) recover() {
 	s.until("the agents offer what they keep", func() bool { _, err := s.try("recover", "--yes"); return err == nil })
 }
 
-// proxy runs one, which is given the group's password since no client of it has that.
+// proxy runs one that has a proxy's key, and never the group's password.
 func (s *site) proxy() fleet.Addr {
+	key := filepath.Join(s.Dir, "proxy.key")
+	s.run("key", "proxy", key)
 	c := specfile.ProxyConfig{Fleet: s.Name, Name: "p1", Address: s.Host(9), StateDir: s.t.TempDir(), Consul: specfile.ConsulConfig{Address: s.Consul},
-		Notice: fleet.Duration(time.Millisecond), Group: map[string]specfile.ProxyGroupConfig{"main": {PasswordFile: s.file("main.pass", s.Password())}}}.WithDefaults()
+		Notice: fleet.Duration(time.Millisecond), KeyFile: key}.WithDefaults()
 	ctx, cancel := context.WithCancel(s.t.Context())
 	ended := make(chan error, 1)
 	go func() {

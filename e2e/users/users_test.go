@@ -60,6 +60,11 @@ func TestUsersStayLong(t *testing.T) {
 			s.until("the application writes", func() bool { return app.Set(t.Context(), "cart:1", name, 0).Err() == nil })
 			s.says(through, as, name, "GET", "cart:1")
 			s.says(append(s.servers(), through...), as, "NOPERM", "SET", "price:1", "0")
+			other := goredis.NewClient(&goredis.Options{Addr: through[0].String(), Username: as.user, Password: as.password, DB: 1})
+			defer other.Close()
+			if err := other.Set(t.Context(), "cart:2", name, 0).Err(); err != nil {
+				t.Fatalf("database 1 through the proxy: %v", err)
+			}
 			s.onlyAsks(as)
 			s.loggedIn()
 		}
@@ -86,6 +91,8 @@ func TestUsersStayLong(t *testing.T) {
 		s.recover()
 		step("recover")
 		s.run("plan", s.spec(), "--detailed-exitcode")
+
+		s.says(through, s.root(), "recover", "GET", "cart:1") // the first client with the group's password
 
 		if s.engine == `"redis"` {
 			s.engine = inSpec("redis-8.8.0")
@@ -205,12 +212,17 @@ func TestClusterUsersLong(t *testing.T) {
 		as := s.login("shop")
 		app := goredis.NewClusterClient(&goredis.ClusterOptions{Addrs: strings.Fields(strings.Trim(fmt.Sprint(s.servers()), "[]")), Username: as.user, Password: as.password})
 		defer app.Close()
+		through := s.proxy()
 		step := func(name string) {
 			t.Helper()
 			s.alike(name)
 			for i := range 100 {
 				s.until("the application writes", func() bool { return app.Set(t.Context(), fmt.Sprint("cart:", i), name, 0).Err() == nil })
 			}
+			s.until("it reads through the proxy, from masters and replicas", func() bool {
+				reads := fleet.Addr{Host: through.Host, Port: fleet.DefaultPort + fleet.ProxyReadOffset}
+				return s.ask(through, as, "GET", "cart:1") == name && s.ask(reads, as, "GET", "cart:1") == name
+			})
 			s.says(s.servers(), as, "NOPERM", "SET", "price:1", "0")
 			s.loggedIn()
 		}

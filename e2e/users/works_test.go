@@ -31,6 +31,9 @@ func works() []work {
 		{fleet.ForMetrics, fleet.KindRedis, fleet.Sentinel, func(b *bench) job { return measure(b, b.server("")) }},
 		{fleet.ForMetrics, fleet.KindRedis, fleet.Cluster, func(b *bench) job { return measure(b, b.server("cluster-enabled yes")) }},
 		{fleet.ForMetrics, fleet.KindSentinel, fleet.Sentinel, func(b *bench) job { return measure(b, b.sentinel(b.nowhere(), "")) }},
+		{fleet.ForProxy, fleet.KindRedis, fleet.Sentinel, leadToMaster},
+		{fleet.ForProxy, fleet.KindRedis, fleet.Cluster, leadToShard},
+		{fleet.ForProxy, fleet.KindSentinel, fleet.Sentinel, askForMaster},
 		{fleet.ForBackup, fleet.KindRedis, fleet.Sentinel, takeBackup},
 		{fleet.ForBackup, fleet.KindRedis, fleet.Cluster, holdShard},
 	}
@@ -164,6 +167,61 @@ func measure(b *bench, i instance) job {
 		defer c.Close()
 		return errOf(c.Stats(ctx))
 	}
+}
+
+// asProxy is how a proxy logs in: it has only its own password.
+func (b *bench) asProxy(i instance) (*redis.Server, string) {
+	_, password := fleet.ForProxy.Login(groupPassword)
+	c := redis.Network{}.Server(i.addr, password)
+	b.t.Cleanup(func() { _ = c.Close() })
+	return c, password
+}
+
+// forClient is what a proxy does on a new link before its client's user takes over.
+func (b *bench) forClient(ctx context.Context, i instance, command ...any) error {
+	user, password := fleet.ForProxy.Login(groupPassword)
+	c := goredis.NewClient(&goredis.Options{Addr: i.addr.String(), Username: user, Password: password, Protocol: 2, DisableIdentity: true})
+	defer c.Close()
+	return c.Do(ctx, command...).Err()
+}
+
+func leadToMaster(b *bench) job {
+	master := b.server("")
+	c, password := b.asProxy(master)
+	return func(ctx context.Context) error {
+		_, _, err := c.Standing(ctx)
+		if err = errors.Join(err, errOf(c.Commands(ctx)), b.forClient(ctx, master, "SELECT", 1)); err != nil {
+			return err
+		}
+		p, err := redis.Network{}.Attend(ctx, master.addr, password)
+		if err != nil {
+			return err
+		}
+		defer p.Close()
+		p.Writes(false)
+		return until(ctx, func() bool { n, err := c.Proxies(ctx); return n == 0 && err == nil })
+	}
+}
+
+func leadToShard(b *bench) job {
+	i := b.server("cluster-enabled yes")
+	c, _ := b.asProxy(i)
+	return func(ctx context.Context) error {
+		_, _, errStanding := c.Standing(ctx)
+		_, _, errCluster := c.Cluster(ctx)
+		err := errors.Join(errStanding, errCluster, errOf(c.Commands(ctx)), b.forClient(ctx, i, "READONLY"))
+		if i.Info("valkey_version") != "" { // whose clusters can have databases
+			err = errors.Join(err, b.forClient(ctx, i, "SELECT", 0))
+		}
+		return err
+	}
+}
+
+func askForMaster(b *bench) job {
+	_, password := fleet.ForProxy.Login(groupPassword)
+	c := redis.Network{}.Sentinel(b.sentinel(b.nowhere(), "").addr, password)
+	b.t.Cleanup(func() { _ = c.Close() })
+	return func(ctx context.Context) error { return errOf(c.GetMasterAddr(ctx, "main")) }
 }
 
 func takeBackup(b *bench) job {

@@ -27,6 +27,9 @@ const (
 	ForMetrics Purpose = OwnPrefix + "-metrics"
 	// ForBackup: a backup is taken.
 	ForBackup Purpose = OwnPrefix + "-backup"
+	// ForProxy: a proxy asks who is master, while no client has shown it the group's password. It gets this user's
+	// password with the group's route.
+	ForProxy Purpose = OwnPrefix + "-proxy"
 )
 
 // Login gives user and password from a password of the group, so that its rotation covers them; that one cannot be

@@ -36,6 +36,9 @@ type Route struct {
 	TLS Way `json:"tls,omitzero"`
 	// Certificates are those of its secret, with no key but the issuer's, which is sealed for the group's proxies.
 	Certificates *Certificates `json:"certificates,omitempty"`
+	// OwnUsers: the group has ForProxy. Logins are its passwords, the newest first, sealed as the issuer is.
+	OwnUsers bool     `json:"own_users,omitempty"`
+	Logins   []string `json:"logins,omitempty"`
 }
 
 // ProxyState is what a proxy says of itself.

@@ -9,7 +9,8 @@ func (p Parts) Route(group string) (Route, bool) {
 	if g == nil || p.w.Groups[group].Phase != PhaseServing {
 		return Route{}, false
 	}
-	r := Route{Format: Format, Group: group, GroupID: g.GroupID, Topology: g.Topology, Service: g.Service, TLS: g.TLS}
+	r := Route{Format: Format, Group: group, GroupID: g.GroupID, Topology: g.Topology, Service: g.Service, TLS: g.TLS,
+		OwnUsers: p.w.Groups[group].Roster.Own == OwnUsersUsed}
 	if g.Cluster != nil {
 		r.Port = g.Cluster.Port
 		for _, s := range g.Cluster.Seats() {

@@ -84,10 +84,29 @@ func (p *proxy) begin(ctx context.Context, route fleet.Route) *group {
 	ctx, g.stop = context.WithCancel(ctx)
 	g.running.Go(func() { g.relay.Run(ctx) })
 	g.certify(route)
+	g.logIn(route)
 	g.relay.SetPeers(g.self(), nil)
 	g.relay.Thaw(heirloom.Clients, p.estate.conn)
 	g.running.Go(func() { g.watcher.Run(ctx, g.relay) })
 	return g
+}
+
+// logIn gives the watcher the passwords of the proxies' own user. Where those do not open, it keeps what it has.
+func (g *group) logIn(route fleet.Route) {
+	var own []string
+	for _, sealed := range route.Logins {
+		var password secret.Password
+		key, err := g.p.keyOf(g.name)
+		if err == nil {
+			password, err = key.Open(sealed, "")
+		}
+		if err != nil {
+			g.Log.WithError(err).Warn("the proxy cannot log in as its own user, and waits for a client with the group's password")
+			return
+		}
+		own = append(own, password.Reveal())
+	}
+	g.watcher.SetOwn(own)
 }
 
 func (p *proxy) doors(port int, socket string, reads bool) (doors []*door) {
@@ -108,6 +127,7 @@ func (g *group) self() relay.Peer {
 func (g *group) arrange(route fleet.Route) {
 	if !reflect.DeepEqual(route, g.route) {
 		g.certify(route)
+		g.logIn(route)
 		g.route = route
 		g.watcher.SetGroup(route)
 	}

@@ -88,6 +88,9 @@ func (p *proxy) learn(filed map[string]fleet.Route) {
 		case route.TLS.Certified() && route.Certificates == nil: // its coordinator lacks the fleet's key
 			route.Certificates = was.Certificates
 		}
+		if was := known[name]; was.GroupID == route.GroupID && route.OwnUsers && route.Logins == nil { // as above
+			route.Logins = was.Logins
+		}
 		known[name] = route
 	}
 	for _, g := range p.groups {

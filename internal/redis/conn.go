@@ -58,16 +58,22 @@ type conn struct {
 	// masterUser and masterAuth are how a server of the group is to log in at its master.
 	masterUser string
 	masterAuth digest
+	// proxies is that of the password of fleet.ForProxy; zero where the group has no such user. asProxy: it is logged in so.
+	proxies digest
+	asProxy bool
 }
 
 func (n Network) dial(addr fleet.Addr, password string, timeout time.Duration) conn {
 	masterUser, masterAuth := "", password
+	var proxies digest
 	if n.As != "" {
 		masterUser, masterAuth = fleet.ForReplication.Login(password)
+		_, theirs := fleet.ForProxy.Login(password)
+		proxies = digestOf(theirs)
 	}
 	user, shown := n.login(password)
 	return conn{
-		addr: addr, digest: digestOf(password), masterUser: masterUser, masterAuth: digestOf(masterAuth),
+		addr: addr, digest: digestOf(password), masterUser: masterUser, masterAuth: digestOf(masterAuth), proxies: proxies, asProxy: user == string(fleet.ForProxy),
 		client: goredis.NewClient(&goredis.Options{
 			Addr:                  addr.String(),
 			Username:              user,

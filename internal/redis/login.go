@@ -15,6 +15,9 @@ func (n Network) For(p fleet.Purpose, own fleet.OwnUsers) Network {
 }
 
 func (n Network) login(group string) (user, password string) {
+	if fleet.ForProxy.Gave(group) { // a proxy has this one in the place of the group's
+		return string(fleet.ForProxy), group
+	}
 	user, password = n.As.Login(group)
 	return cmp.Or(user, n.User), password
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -20,7 +21,7 @@ const (
 	noticeChannel  = "__redfleet__:notice"
 	writersChannel = "__redfleet__:writers"
 	// A notice says for how many milliseconds how many proxies are to hold, and when it was given. Any user who may
-	// publish could stop all of them, so it is signed with the group's password.
+	// publish could stop all of them, so it is signed with the group's password, and then with that of the proxies' own user.
 	noticeFormat = "hold %d %d %d"
 )
 
@@ -37,7 +38,11 @@ func (s *Server) Proxies(ctx context.Context) (int, error) {
 // HoldProxies has the proxies send nothing new for so long at most. They are so many.
 func (s *Server) HoldProxies(ctx context.Context, d time.Duration, proxies int) error {
 	text := fmt.Sprintf(noticeFormat, d.Milliseconds(), proxies, time.Now().UnixMicro())
-	_, err := s.do(ctx, "PUBLISH", noticeChannel, text+" "+sign(s.digest, text))
+	signed := text + " " + sign(s.digest, text)
+	if s.proxies != (digest{}) {
+		signed += " " + sign(s.proxies, text)
+	}
+	_, err := s.do(ctx, "PUBLISH", noticeChannel, signed)
 	return err
 }
 
@@ -52,15 +57,17 @@ func sign(key digest, text string) string {
 
 // Hold is what HoldProxies said, and when by the clock of who did.
 type Hold struct {
-	For             time.Duration
-	Proxies         int
-	At              time.Time
-	text, signature string
+	For        time.Duration
+	Proxies    int
+	At         time.Time
+	text       string
+	signatures []string
 }
 
 // SignedWith tells whether who gave it has a password.
 func (h Hold) SignedWith(password string) bool {
-	return hmac.Equal([]byte(h.signature), []byte(sign(digestOf(password), h.text)))
+	want := []byte(sign(digestOf(password), h.text))
+	return slices.ContainsFunc(h.signatures, func(signature string) bool { return hmac.Equal([]byte(signature), want) })
 }
 
 // Presence is a proxy's connection to those channels. go-redis's own would connect again by itself, and log that.
@@ -78,7 +85,7 @@ func (n Network) Attend(ctx context.Context, master fleet.Addr, password string)
 	p := &Presence{frames{conn: conn}}
 	deadline, _ := ctx.Deadline()
 	_ = conn.SetDeadline(deadline)
-	_, err := conn.Write(slices.Concat(resp.Command("AUTH", password), resp.Command("SUBSCRIBE", noticeChannel, writersChannel)))
+	_, err := conn.Write(slices.Concat(resp.Command(n.Auth(password)...), resp.Command("SUBSCRIBE", noticeChannel, writersChannel)))
 	for i := 0; i < 3 && err == nil; i++ {
 		_, err = p.frame()
 	}
@@ -123,8 +130,9 @@ func (p *Presence) Next() (h Hold, err error) {
 			continue
 		}
 		var ms, at int64
-		if _, err := fmt.Sscanf(resp.Text(items[2]), noticeFormat+" %s", &ms, &h.Proxies, &at, &h.signature); err == nil {
+		if _, err := fmt.Sscanf(resp.Text(items[2]), noticeFormat, &ms, &h.Proxies, &at); err == nil {
 			h.For, h.At, h.text = time.Duration(ms)*time.Millisecond, time.UnixMicro(at), fmt.Sprintf(noticeFormat, ms, h.Proxies, at)
+			h.signatures = strings.Fields(strings.TrimPrefix(resp.Text(items[2]), h.text))
 			return h, nil
 		}
 	}

@@ -9,7 +9,7 @@ import (
 
 // Purposes are those for which an instance of a kind has a user.
 func Purposes(kind fleet.Kind, topology fleet.Topology) []fleet.Purpose {
-	all := []fleet.Purpose{fleet.ForRedfleet, fleet.ForMetrics}
+	all := []fleet.Purpose{fleet.ForRedfleet, fleet.ForMetrics, fleet.ForProxy}
 	if kind == fleet.KindRedis {
 		all = append(all, fleet.ForReplication, fleet.ForBackup)
 	}
@@ -27,6 +27,7 @@ func Rights(p fleet.Purpose, g fleet.InstanceGoal) []string {
 		return strings.Fields(map[fleet.Purpose]string{
 			fleet.ForRedfleet: "+info +sentinel +client +publish +subscribe +acl|getuser +acl|list +acl|log allchannels",
 			fleet.ForMetrics:  "+info +sentinel|masters +sentinel|replicas +sentinel|sentinels +sentinel|ckquorum",
+			fleet.ForProxy:    "+sentinel|get-master-addr-by-name",
 			fleet.ForSentinel: "+ping +client|setname +publish +sentinel|is-master-down-by-addr &" + helloChannel,
 		}[p])
 	}
@@ -50,6 +51,9 @@ func Rights(p fleet.Purpose, g fleet.InstanceGoal) []string {
 			only(valkey, "+failover"))
 	case fleet.ForMetrics:
 		return slices.Concat(strings.Fields("+info +config|get +slowlog|len +slowlog|get +latency|latest +latency|histogram"), only(cluster, "+cluster|info"))
+	case fleet.ForProxy:
+		return slices.Concat(strings.Fields("+ping +info +command"), only(cluster, "+cluster|nodes +cluster|info +readonly"), only(!cluster || valkey, "+select"),
+			only(!cluster, "+subscribe +unsubscribe +pubsub|numsub &"+noticeChannel+" &"+writersChannel))
 	case fleet.ForBackup:
 		return slices.Concat([]string{"+info", "+psync", "+replconf"}, only(!cluster, "+role"), only(cluster, "+cluster +client|pause"))
 	}

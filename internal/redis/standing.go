@@ -13,8 +13,11 @@ import (
 // Standing is the little of Observe that a proxy asks several times a second: what Info has of replication,
 // Loading, and MinReplicas. masterAuth is the password that the server shows to others, which is the group's newest.
 func (s *Server) Standing(ctx context.Context) (in Info, masterAuth string, err error) {
-	replies, err := s.pipeline(ctx, command("INFO", "replication"), command("PING"),
-		command("CONFIG", "GET", "min-replicas-to-write"), command("CONFIG", "GET", "masterauth"))
+	asks := [][]any{command("INFO", "replication"), command("PING")}
+	if !s.asProxy { // which may not, since CONFIG GET shows the group's password
+		asks = append(asks, command("CONFIG", "GET", "min-replicas-to-write"), command("CONFIG", "GET", "masterauth"))
+	}
+	replies, err := s.pipeline(ctx, asks...)
 	if err != nil {
 		return in, "", err
 	}
@@ -24,6 +27,13 @@ func (s *Server) Standing(ctx context.Context) (in Info, masterAuth string, err 
 	}
 	in.GoodReplicas, in.Loading = notCounted, errors.Is(s.fail("PING", replies[1].Err()), ErrLoading)
 	lines(section, in.take)
+	if s.asProxy {
+		if in.GoodReplicas != notCounted { // only a server that needs some counts them
+			in.MinReplicas = 1
+		}
+		in.settle()
+		return in, "", nil
+	}
 	in.MinReplicas, _ = strconv.Atoi(directive(replies[2]))
 	in.settle()
 	if masterAuth = directive(replies[3]); !fleet.ForReplication.Gave(masterAuth) {

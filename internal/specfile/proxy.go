@@ -38,7 +38,7 @@ type ProxyConfig struct {
 	Group map[string]ProxyGroupConfig `toml:"group,omitempty"`
 	// TLS is what it takes of clients: "both", the default, or "on" for TLS alone.
 	TLS fleet.Stage `toml:"tls,omitempty"`
-	// KeyFile is its key, which only groups with TLS need. Default: /etc/redfleet/proxy.key.
+	// KeyFile is its key, which groups with TLS or users need. Default: /etc/redfleet/proxy.key.
 	KeyFile string `toml:"key_file,omitempty"`
 	// MaxClients is how many connections it takes for all groups together. Default: 20,000.
 	MaxClients int `toml:"max_clients,omitzero"`

@@ -39,7 +39,7 @@ func proxyNotes() []note {
 		{"https", "Serve the metrics there by TLS alone, under the fleet's CA. It needs a group with TLS.", "true"},
 		{"groups", "The groups that it serves. Default: all.", `["sessions"]`},
 		{"tls", "What it takes of clients, on the same ports: \"both\" is clear, and TLS where the group has\nthat; \"on\" is TLS alone, but at a unix socket.", `"both"`},
-		{"key_file", "Its key, which only groups with TLS need: redfleet key proxy makes it. A new one takes a\nrestart.", `"/etc/redfleet/proxy.key"`},
+		{"key_file", "Its key, which groups with TLS or users need: redfleet key proxy makes it. A new one takes\na restart.", `"/etc/redfleet/proxy.key"`},
 		{"max_clients", "How many connections it takes, for all groups together.", "20000"},
 		{"client_buffer_mb", "How much it keeps for one client, which is also the largest command or reply, and for\nall clients of one group.", "128"},
 		{"group_buffer_mb", "", "1024"},

@@ -75,6 +75,7 @@ func targets() []target {
 		target{dir: "internal/topology/cluster", files: []string{"apart.go"}, depths: []depth{unit("internal/topology/cluster")}},
 		target{dir: "coordinator/operation/shardfailover", depths: []depth{unit("coordinator/operation/shardfailover")}},
 		target{dir: "coordinator/operation/repair", depths: []depth{unit("coordinator/operation/repair")}},
+		target{dir: "coordinator/operation/ladder", depths: []depth{unit("coordinator/operation/ladder")}},
 		target{dir: "coordinator/slotmove", depths: []depth{unit("coordinator/slotmove")}},
 		target{dir: "internal/topology/sentinel", files: []string{"fence.go", "first.go", "promoted.go", "crash.go"}, depths: rules},
 		target{dir: "internal/topology/sentinel", files: []string{"sentinel.go"}, depths: append([]depth{unit("internal/topology/sentinel")}, goals...)},

@@ -2,10 +2,12 @@ package relay
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/resp"
 )
 
@@ -28,9 +30,9 @@ func (l *link) adjust(from, to login) {
 	switch {
 	case from.sameUser(to):
 	case to.User == "" && !from.In:
-		l.insist(resp.Command("AUTH", l.relay.route.Password))
+		l.insist(resp.Command("AUTH", cmp.Or(l.relay.route.Password, l.relay.shown)))
 	case to.User == "":
-		l.insist(resp.Command("AUTH", "default", l.relay.route.Password))
+		l.insist(resp.Command("AUTH", "default", cmp.Or(l.relay.route.Password, l.relay.shown)))
 	default:
 		l.insist(resp.Command("AUTH", to.User, to.Password))
 	}
@@ -44,13 +46,17 @@ func (l *link) adjust(from, to login) {
 }
 
 // logIn is adjust for a new link. A user with a name may lack the rights to what its client did as another one, or
-// never had to do, so the default user does that. Its own password comes first too, to be refused in words (hazard E6).
+// never had to do, so the default user or the proxy's does that. Its own password comes first too, to be refused in words (hazard E6).
 func (l *link) logIn(as login) {
 	now, replica := login{Protocol: resp.V2}, l.key.reads && l.relay.Cluster
 	step := func(to login) { l.adjust(now, to); now = to }
 	if as.User != "" && (as.DB != 0 || replica) {
 		step(login{In: true, User: as.User, Password: as.Password, Protocol: resp.V2})
-		step(login{In: true, DB: as.DB, Protocol: resp.V2})
+		helper := login{In: true, DB: as.DB, Protocol: resp.V2}
+		if own := l.relay.route.Own; own != "" {
+			helper.User, helper.Password = string(fleet.ForProxy), own
+		}
+		step(helper)
 	} else {
 		step(as)
 	}
@@ -97,7 +103,7 @@ func (s *session) check(raw []byte, user, password string, then func() []byte) {
 		}
 		as := s.Login
 		if as.In, as.User, as.Password = true, user, password; user == "default" {
-			as.User, as.Password = "", ""
+			as.User, as.Password, s.relay.shown = "", "", password
 			s.relay.Watcher.Learn(password)
 		}
 		s.become(as)

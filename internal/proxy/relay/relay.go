@@ -83,6 +83,8 @@ type Relay struct {
 	tls           TLS
 	secure        bool
 	toldOfShutOut time.Time
+	// shown is the default user's password as a client gave it last, for the moment until the route has it.
+	shown string
 	notices
 	scripts scripts
 	stats   Stats

@@ -35,6 +35,8 @@ type Route struct {
 	// Password is the default user's. Locked: none of those that clients have shown is valid any more.
 	Password string
 	Locked   bool
+	// Own is that of fleet.ForProxy, in the place of Password.
+	Own string
 	// Lineage changes when writes that were acknowledged may be lost.
 	Lineage uint64
 	// Commands are those of the servers, by name; nil until a server has answered, and none where it does not tell.

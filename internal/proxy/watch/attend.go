@@ -74,7 +74,7 @@ func (w *Watcher) arrive(ctx context.Context, master fleet.Addr) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, listenersIn)
 	defer cancel()
-	server := w.network().Server(master, w.route.Password)
+	server := w.network().Server(master, w.password)
 	defer server.Close()
 	for n, err := server.Proxies(ctx); err == nil && n < w.proxies; n, err = server.Proxies(ctx) {
 		time.Sleep(time.Millisecond)
@@ -84,7 +84,7 @@ func (w *Watcher) arrive(ctx context.Context, master fleet.Addr) {
 func (w *Watcher) present(ctx context.Context) {
 	trying, cancel := context.WithTimeout(ctx, attendIn)
 	defer cancel()
-	p, err := w.network().Attend(trying, w.at, w.route.Password)
+	p, err := w.network().Attend(trying, w.at, w.password)
 	if w.presence, w.tried = p, time.Now(); err != nil {
 		w.Log.WithError(err).Debug("planned failovers cannot tell this proxy")
 		return
@@ -130,7 +130,7 @@ func (w *Watcher) hear(ctx context.Context, hold redis.Hold, err error) {
 	}
 }
 
-// believes: a notice is from somebody who has the group's password, and is not being repeated by somebody else.
+// believes: a notice is from somebody who has the group's password or the proxies', and is not being repeated by somebody else.
 func (w *Watcher) believes(hold redis.Hold, now time.Time) bool {
 	passwords, _ := w.keys.all()
 	stale := func(at time.Time) bool { return now.Sub(at).Abs() > clocksDiffer }
@@ -145,7 +145,7 @@ func (w *Watcher) believes(hold redis.Hold, now time.Time) bool {
 func (w *Watcher) letGo(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, attendIn)
 	defer cancel()
-	server := w.network().Server(w.at, w.route.Password)
+	server := w.network().Server(w.at, w.password)
 	defer server.Close()
 	if in, _, err := server.Standing(ctx); err == nil {
 		w.last = standingOf(in)

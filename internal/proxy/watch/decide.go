@@ -48,7 +48,10 @@ func (w *Watcher) decide(ctx context.Context) {
 	w.route.Lineage, w.route.Locked = memory.Lineage, locked && w.triedAll(passwords)
 	witness := w.witness()
 	if w.route.Login = witness.Addr; witness.Error == "" {
-		w.route.Password = cmp.Or(witness.password, w.route.Password)
+		w.password = cmp.Or(witness.password, w.password)
+		if w.route.Password, w.route.Own = w.password, ""; fleet.ForProxy.Gave(w.password) {
+			w.route.Password, w.route.Own = "", w.password
+		}
 		w.followRotation(witness)
 		w.learnCommands(ctx, witness)
 	}
@@ -58,6 +61,9 @@ func (w *Watcher) decide(ctx context.Context) {
 		w.attend(ctx, w.route.Shards[0].Master)
 	}
 	w.relay.Follow(w.route)
+	if w.route.Locked {
+		w.keys.fallBack()
+	}
 	w.report(len(passwords) == 0 && witness.Locked)
 }
 

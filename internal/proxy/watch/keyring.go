@@ -9,6 +9,8 @@ import (
 type keyring struct {
 	mu        sync.Mutex
 	passwords []string
+	// own are those of the proxies' own user, which count while it has no other.
+	own []string
 	// renewed counts how often connections were to log in anew.
 	renewed int
 }
@@ -44,5 +46,30 @@ func (k *keyring) renew() {
 func (k *keyring) all() (passwords []string, renewed int) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	if len(k.passwords) == 0 {
+		return k.own, k.renewed
+	}
 	return k.passwords, k.renewed
+}
+
+// setOwn tells whether they are others than before.
+func (k *keyring) setOwn(own []string) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if slices.Equal(own, k.own) {
+		return false
+	}
+	if k.own = own; len(k.passwords) == 0 {
+		k.renewed++
+	}
+	return true
+}
+
+// fallBack forgets the default user's, none of which is valid any more, where it has its own.
+func (k *keyring) fallBack() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if len(k.own) > 0 {
+		k.passwords = nil
+	}
 }

@@ -1,8 +1,8 @@
 // Package watch finds out for a proxy where one group's commands go, and tells its relay. It asks the group's
 // sentinels and servers and nobody else; package lead decides.
 //
-// It has no password of its own. It learns one when a server has taken a client's, and follows a rotation by the
-// master's masterauth, which anybody who has the old one can read.
+// It learns the group's password when a server has taken a client's, and follows a rotation by the master's masterauth,
+// which anybody who has the old one can read. Until then it goes by the proxies' own user, where the group has that.
 package watch
 
 import (
@@ -68,6 +68,8 @@ type Watcher struct {
 	turned  time.Time
 	members []fleet.Addr
 	route   relay.Route
+	// password is the last that a server has taken.
+	password string
 	// shown is the master's masterauth, and told are the masters that the log has named.
 	shown string
 	told  []fleet.Addr
@@ -115,6 +117,13 @@ func (w *Watcher) Learn(password string) {
 	}
 }
 
+// SetOwn gives it the passwords of fleet.ForProxy, the newest first.
+func (w *Watcher) SetOwn(passwords []string) {
+	if w.keys.setOwn(passwords) {
+		w.Look()
+	}
+}
+
 // Refused is relay.Watcher's.
 func (w *Watcher) Refused() {
 	w.keys.renew()
@@ -133,6 +142,7 @@ func (w *Watcher) Knowledge() (k Knowledge) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	k.Passwords, _ = w.keys.all()
+	k.Passwords = slices.DeleteFunc(slices.Clone(k.Passwords), fleet.ForProxy.Gave) // the route has those
 	k.Memory = w.memory
 	return k
 }
