@@ -70,12 +70,7 @@ func (c *connection) note(ctx context.Context, group, what, why string) error {
 	return err
 }
 
-// password opens the one that every instance of a group accepts.
-func (c *connection) password(ctx context.Context, key secret.Key, group string) (_ secret.Password, found bool, _ error) {
-	return c.passwordOf(ctx, key, group, "")
-}
-
-// passwordOf is that of one of its users; the group's own for no name.
+// passwordOf opens the one that every instance of a group accepts of a user; the group's own for no name.
 func (c *connection) passwordOf(ctx context.Context, key secret.Key, group, user string) (_ secret.Password, found bool, _ error) {
 	rec, found, err := c.sealedSecret(ctx, group)
 	if err == nil && found {

@@ -42,7 +42,7 @@ func TestLadderLong(t *testing.T) {
 	eachEngine(t, func(t *testing.T, engine string) { newRig(t, fleet.Sentinel, engine).walk() })
 }
 
-func TestClusterLadderLong(t *testing.T) {
+func TestLadderOfClusterLong(t *testing.T) {
 	eachEngine(t, func(t *testing.T, engine string) { newRig(t, fleet.Cluster, engine).walk() })
 }
 

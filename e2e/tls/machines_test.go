@@ -165,17 +165,22 @@ func (m *machines) reach(ctx context.Context, stage, end fleet.Stage) {
 
 func (m *machines) failOver(ctx context.Context, app *application) bool {
 	m.t.Helper()
-	master := func() *machine.Node { return m.Node(m.t, masterOf(m.WaitServing(ctx, m.t)).Node) }
-	old := master()
+	old := m.Node(m.t, masterOf(m.WaitServing(ctx, m.t)).Node)
 	var err error
 	if app.crash(func() { err = old.PowerOff(ctx) }); err != nil {
 		m.t.Fatal(err)
 	}
 	served := app.goesOn()
+	machinetest.Eventually(ctx, m.t, time.Minute, "a master beside "+old.Name, func() bool {
+		var status verdict.Status
+		_ = json.Unmarshal([]byte(m.Redfleet(ctx, m.t, m.desk, "status", "-o", "json").Stdout), &status) // Consul may be electing
+		return len(status.Groups) == 1 && masterOf(status.Groups[0]) != nil && masterOf(status.Groups[0]).Node != old.Name
+	})
 	if err := old.BootAgain(ctx); err != nil {
 		m.t.Fatal(err)
 	}
-	return served && (master() != old || m.topology == fleet.Cluster) // whose masters are brought apart again
+	m.WaitServing(ctx, m.t)
+	return served
 }
 
 // certificate is one that the operator has issued to an application.

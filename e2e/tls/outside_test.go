@@ -46,7 +46,7 @@ func TestVerbsFromOutsideLong(t *testing.T) {
 	verbsFromOutside(t, fleet.Sentinel).run("drill", "failover", "main", "--yes")
 }
 
-func TestClusterVerbsFromOutsideLong(t *testing.T) {
+func TestVerbsFromOutsideOfClusterLong(t *testing.T) {
 	t.Parallel()
 	r := verbsFromOutside(t, fleet.Cluster)
 	r.run("cluster", "rebalance", "main", "--by", "memory", "--yes")

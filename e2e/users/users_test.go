@@ -201,8 +201,8 @@ func TestUsersChangeLong(t *testing.T) {
 	}
 }
 
-// TestClusterUsersLong: each server of a cluster has them, a new one and a promoted one too.
-func TestClusterUsersLong(t *testing.T) {
+// TestUsersOfClusterLong: each server of a cluster has them, a new one and a promoted one too.
+func TestUsersOfClusterLong(t *testing.T) {
 	t.Parallel()
 	engines(t, "valkey-9.1.0", func(t *testing.T, s *site) {
 		const cluster = "topology = \"cluster\"\ninstances = 3\ncluster = { node_timeout = \"2s\" }\n"
