@@ -49,6 +49,7 @@ test-long: deps consul ## the tests that wait for Sentinel's own times, or repea
 	@.ci/install clients
 	@.ci/install page
 	@.ci/install stores
+	@.ci/install capture
 	@.ci/long
 
 .PHONY: test-page
@@ -101,7 +102,8 @@ e2e-users: deps ## users through failover, restart, replacement, recover and upg
 .PHONY: e2e-tls
 e2e-tls: deps ## from clear to TLS and back while clients write, the master killed at each step, a line for each; on four engines
 	@.ci/engines --fetch redis-7.2.11 redis-8.8.0 valkey-9.1.0
-	@REDFLEET_TLS_FULL=1 go test -tags long -count=1 -vet=off -parallel=2 -timeout=60m -v ./e2e/tls | \
+	@.ci/install capture
+	@REDFLEET_TLS_FULL=1 go test -tags long -count=1 -vet=off -parallel=4 -timeout=60m -v ./e2e/tls | \
 		sed -uE 's/^ +[a-z_]+\.go:[0-9]+: (tls )/\1/'
 
 .PHONY: e2e-cluster
