@@ -1,0 +1,67 @@
+package watch_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/proxy/proxytest"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/redistest"
+)
+
+// TestItsOwnUser leads clients that are all users, hears notices, and is fallen back on when the group's password is out of date.
+func TestItsOwnUser(t *testing.T) {
+	t.Parallel()
+	server := proxytest.Start(t)
+	for _, purpose := range []fleet.Purpose{fleet.ForProxy, fleet.ForRedfleet} {
+		user, password := purpose.Login(proxytest.Password)
+		made := redis.NewUser(user, []string{password}, redis.Rights(purpose, fleet.InstanceGoal{Kind: fleet.KindRedis}))
+		root := redis.Dial(server.Addr, proxytest.Password)
+		if err := root.SetUsers(t.Context(), []redis.User{made}, nil); err != nil {
+			t.Fatal(err)
+		}
+		_ = root.Close()
+	}
+	server.Do("ACL", "SETUSER", "shop", "on", ">secret", "~*", "+incr", "+select")
+	p := start(t, proxytest.RouteOf(fleet.Replication, []proxytest.Server{server}, nil))
+	p.await(t, fleet.Idle)
+	_, own := fleet.ForProxy.Login(proxytest.Password)
+	p.SetOwn([]string{own})
+	p.await(t, fleet.Leads, server)
+	shop := proxytest.Connect(t, p.Writes)
+	shop.Want("AUTH shop secret", "+OK")
+	shop.Want("INCR n", ":1")
+	shop.Want("SELECT 1", "+OK")
+	shop.Want("INCR n", ":1")
+
+	steers := redis.Network{}.For(fleet.ForRedfleet, fleet.OwnUsersUsed).Server(server.Addr, proxytest.Password)
+	defer steers.Close()
+	count := func(want int) {
+		redistest.Until(t, "the proxy is counted, or holds", func() bool { n, err := steers.Proxies(t.Context()); return err == nil && n == want })
+	}
+	count(1)
+	if err := steers.HoldProxies(t.Context(), time.Minute, 1); err != nil {
+		t.Fatal(err)
+	}
+	count(0)
+	shop.Send("INCR n")
+	shop.Waits()
+	if err := steers.ReleaseProxies(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	shop.Gets(":2")
+	if known := p.Knowledge().Passwords; len(known) > 0 {
+		t.Errorf("it hands %d passwords over as the default user's", len(known))
+	}
+
+	proxytest.LogIn(t, p.Writes).Want("INCR n", ":2")
+	server.Do("ACL", "SETUSER", "default", "resetpass", ">missed")
+	server.Do("CLIENT", "KILL", "USER", "default")
+	redistest.Until(t, "it forgets the password of before", func() bool { return len(p.Knowledge().Passwords) == 0 })
+	p.await(t, fleet.Leads, server)
+	shop.Want("INCR n", ":3")
+	root := proxytest.Connect(t, p.Writes)
+	root.Want("AUTH missed", "+OK")
+	root.Want("INCR n", ":3")
+}
