@@ -53,7 +53,11 @@ func (v *vault) Of(group string) (fleet.Secret, error) {
 		}
 	}
 	key := v.t.keys.Secret(group)
-	return records.Decode[fleet.Secret](key, v.byKey[key])
+	s, err := records.Decode[fleet.Secret](key, v.byKey[key])
+	if err == nil && len(s.Machines) > 0 { // its next version has to be signed
+		err = v.Holds(s.Recipient)
+	}
+	return s, err
 }
 
 // Holds implements operation.Secrets.

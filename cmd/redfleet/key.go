@@ -177,7 +177,11 @@ func (r *rotator) rekey(cmd *cobra.Command) error {
 	if why := rotation.Lacking(e.now, key.Newest(), r.how.Without); why != "" {
 		return errors.New("nothing was changed: " + why)
 	}
-	if why := e.now.KeylessProxies(key.Newest(), func(group string) bool { return e.now.Groups[group].TLS.Certified() }); why != "" {
+	needsKey := func(p fleet.ProxyGroup) bool { // one that has none yet goes by its clients' password
+		rec := e.now.Groups[p.Group]
+		return rec.TLS.Certified() || rec.Roster.Own == fleet.OwnUsersUsed && len(p.Keys) > 0
+	}
+	if why := e.now.KeylessProxies(key.Newest(), needsKey); why != "" {
 		return errors.New("nothing was changed: " + why + ", with the same --key")
 	}
 	spec, err := resealed(e, key.For(key.Newest()))

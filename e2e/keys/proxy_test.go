@@ -62,7 +62,7 @@ func TestProxyLong(t *testing.T) {
 	s.apply(group)
 	stop := s.proxy("none.key", s.Consul, func(g fleet.ProxyGroup) bool { return g.State == fleet.Idle })
 	s.write(group + `tls = "both"`)
-	s.refused("proxy p1 could not speak TLS", "apply", "fleet.toml", "--yes")
+	s.refused("proxy p1 could not reach the group", "apply", "fleet.toml", "--yes")
 	stop()
 
 	s.run("key", "proxy", "main.key", "--group", "main")

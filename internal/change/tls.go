@@ -60,7 +60,7 @@ func cannotTLS(w fleet.World, g fleet.GroupSpec) string {
 		return "it was adopted, and can have TLS once all its instances have moved to redfleet's units, with sentinels of its own"
 	}
 	if w.Control != nil && !rec.TLS.Certified() {
-		if why := w.KeylessProxies(w.Control.Recipient, func(group string) bool { return group == g.Name }); why != "" {
+		if why := w.KeylessProxies(w.Control.Recipient, func(p fleet.ProxyGroup) bool { return p.Group == g.Name }); why != "" {
 			return why
 		}
 	}

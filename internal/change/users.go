@@ -78,7 +78,11 @@ func ownLines(has, wants fleet.OwnUsers) []Line {
 		return nil
 	}
 	own := wants == fleet.OwnUsersUsed
-	return []Line{{Key: "own_users", From: strconv.FormatBool(!own), To: strconv.FormatBool(own), Reason: "how redfleet, replicas and sentinels log in; they connect anew"}}
+	reason := "how redfleet, replicas and sentinels log in; they connect anew"
+	if !own {
+		reason += ", and a proxy then needs the group's password, from a client or by password_file"
+	}
+	return []Line{{Key: "own_users", From: strconv.FormatBool(!own), To: strconv.FormatBool(own), Reason: reason}}
 }
 
 // UserLines are the changes of a group's users, or of all where none is named.

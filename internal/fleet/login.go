@@ -44,7 +44,10 @@ func (p Purpose) Login(group string) (user, password string) {
 }
 
 // Gave tells a password that Login has given for this purpose.
-func (p Purpose) Gave(password string) bool { return strings.HasPrefix(password, string(p)+".") }
+func (p Purpose) Gave(password string) bool {
+	derived, its := strings.CutPrefix(password, string(p)+".")
+	return its && len(derived) == hex.EncodedLen(sha256.Size)
+}
 
 // OwnUsers says how far a group is with redfleet's own users. It goes up and down one step at a time.
 type OwnUsers int

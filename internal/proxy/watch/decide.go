@@ -61,8 +61,8 @@ func (w *Watcher) decide(ctx context.Context) {
 		w.attend(ctx, w.route.Shards[0].Master)
 	}
 	w.relay.Follow(w.route)
-	if w.route.Locked {
-		w.keys.fallBack()
+	if w.route.Locked && witness.Locked {
+		w.keys.fallBack(witness.refused)
 	}
 	w.report(len(passwords) == 0 && witness.Locked)
 }

@@ -27,8 +27,7 @@ type eye struct {
 	password string
 	renewed  int
 	road     road
-	// refused are the passwords that it has refused, all of them at refusedAt.
-	refused   []string
+	// refusedAt is when it last refused all passwords.
 	refusedAt time.Time
 	last      sight
 }
@@ -57,6 +56,8 @@ type sight struct {
 	view  lead.View
 	// password has logged in there, and masterAuth is the one that the server shows to others.
 	password, masterAuth string
+	// refused are all that were tried, where none has.
+	refused []string
 }
 
 // refusedFor keeps a server's log from filling with failed logins.
@@ -95,7 +96,7 @@ func (e *eye) look(ctx context.Context) sight {
 	if len(passwords) == 0 || e.key.open {
 		passwords = []string{""}
 	}
-	if slices.Equal(passwords, e.refused) && time.Since(e.refusedAt) < refusedFor {
+	if slices.Equal(passwords, e.last.refused) && time.Since(e.refusedAt) < refusedFor {
 		return e.last
 	}
 	if road := e.w.road(); road != e.road {
@@ -114,9 +115,10 @@ func (e *eye) look(ctx context.Context) sight {
 			s = e.ask(ctx)
 		}
 	}
-	if e.last, e.refused = s, nil; s.Locked {
-		e.refused, e.refusedAt = passwords, time.Now()
+	if s.Locked {
+		s.refused, e.refusedAt = passwords, time.Now()
 	}
+	e.last = s
 	return s
 }
 

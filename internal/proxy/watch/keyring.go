@@ -65,11 +65,11 @@ func (k *keyring) setOwn(own []string) bool {
 	return true
 }
 
-// fallBack forgets the default user's, none of which is valid any more, where it has its own.
-func (k *keyring) fallBack() {
+// fallBack forgets the default user's where it has its own, unless one has come since these were refused.
+func (k *keyring) fallBack(refused []string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if len(k.own) > 0 {
+	if len(k.own) > 0 && slices.Equal(k.passwords, refused) {
 		k.passwords = nil
 	}
 }

@@ -64,4 +64,13 @@ func TestItsOwnUser(t *testing.T) {
 	root := proxytest.Connect(t, p.Writes)
 	root.Want("AUTH missed", "+OK")
 	root.Want("INCR n", ":3")
+
+	// Where its own is out of date too, a client cures it.
+	p.SetOwn([]string{own[:len(own)-4] + "gone"})
+	server.Do("ACL", "SETUSER", "default", "resetpass", ">third")
+	server.Do("CLIENT", "KILL", "USER", "default")
+	p.await(t, fleet.Astray)
+	root = proxytest.Connect(t, p.Writes)
+	root.Want("AUTH third", "+OK")
+	root.Want("INCR n", ":4")
 }
