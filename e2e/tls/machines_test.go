@@ -163,6 +163,8 @@ func (m *machines) reach(ctx context.Context, stage, end fleet.Stage) {
 	}
 }
 
+// failOver tells whether the clients write again while a master's machine is off. Consul may lose its majority with that
+// machine, since the one of the step before votes again only after ten seconds.
 func (m *machines) failOver(ctx context.Context, app *application) bool {
 	m.t.Helper()
 	old := m.Node(m.t, masterOf(m.WaitServing(ctx, m.t)).Node)
@@ -171,11 +173,6 @@ func (m *machines) failOver(ctx context.Context, app *application) bool {
 		m.t.Fatal(err)
 	}
 	served := app.goesOn()
-	machinetest.Eventually(ctx, m.t, time.Minute, "a master beside "+old.Name, func() bool {
-		var status verdict.Status
-		_ = json.Unmarshal([]byte(m.Redfleet(ctx, m.t, m.desk, "status", "-o", "json").Stdout), &status) // Consul may be electing
-		return len(status.Groups) == 1 && masterOf(status.Groups[0]) != nil && masterOf(status.Groups[0]).Node != old.Name
-	})
 	if err := old.BootAgain(ctx); err != nil {
 		m.t.Fatal(err)
 	}
