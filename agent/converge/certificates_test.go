@@ -33,3 +33,13 @@ func TestRecertify(t *testing.T) {
 		}
 	}
 }
+
+// TestARefusedCertificateIsTheReason, also in a sentinel's turn.
+func TestARefusedCertificateIsTheReason(t *testing.T) {
+	t.Parallel()
+	g := fleet.InstanceGoal{Kind: fleet.KindSentinel, Recertify: true, Addr: fleet.Addr{Port: 1}, Sentinels: []fleet.Member{{ID: "a", Addr: fleet.Addr{Port: 1}}, {ID: "b"}}}
+	in := Instance{Certificate: &fleet.CertificateReport{Due: true, Refused: "has ended"}, Sentinel: &Sentinel{Reached: map[string]bool{"b": true}}}
+	if got := recertify(&g, in, nil); len(got) != 1 || got[0].Reason != "its certificate has ended" {
+		t.Errorf("%+v", got)
+	}
+}

@@ -16,14 +16,15 @@ func TestStepsOfAStage(t *testing.T) {
 		clear Clear
 		want  Kind
 	}{
-		"it has it":              {fleet.KindRedis, fleet.TLSOn, TLS{}, Clear{Of: "this", After: 9}, ""},
-		"it differs":             {fleet.KindRedis, fleet.TLSOn, TLS{Differs: true}, left, SetTLS},
-		"its master is behind":   {fleet.KindRedis, fleet.TLSSwitched, TLS{Differs: true, MasterBehind: true}, Clear{}, ""},
-		"clear stays":            {fleet.KindRedis, fleet.TLSSwitched, TLS{}, left, ""},
-		"clear ends":             {fleet.KindRedis, fleet.TLSOn, TLS{}, left, EndClear},
-		"an earlier process had": {fleet.KindRedis, fleet.TLSOn, TLS{}, Clear{Of: "another", Upto: 9}, ""},
-		"a sentinel has it":      {fleet.KindSentinel, fleet.TLSSwitched, TLS{}, Clear{}, ""},
-		"a sentinel differs":     {fleet.KindSentinel, fleet.TLSSwitched, TLS{Differs: true}, Clear{}, Restart},
+		"it has it":                  {fleet.KindRedis, fleet.TLSOn, TLS{}, Clear{Of: "this", After: 9}, ""},
+		"it differs":                 {fleet.KindRedis, fleet.TLSOn, TLS{Differs: true}, left, SetTLS},
+		"its master is behind":       {fleet.KindRedis, fleet.TLSSwitched, TLS{Differs: true, MasterBehind: true}, Clear{}, ""},
+		"clear stays":                {fleet.KindRedis, fleet.TLSSwitched, TLS{}, left, ""},
+		"clear ends":                 {fleet.KindRedis, fleet.TLSOn, TLS{}, left, EndClear},
+		"an earlier process had":     {fleet.KindRedis, fleet.TLSOn, TLS{}, Clear{Of: "another", Upto: 9}, ""},
+		"a sentinel has it":          {fleet.KindSentinel, fleet.TLSSwitched, TLS{}, Clear{}, ""},
+		"clear ends with a sentinel": {fleet.KindSentinel, fleet.TLSOn, TLS{}, left, Restart},
+		"a sentinel differs":         {fleet.KindSentinel, fleet.TLSSwitched, TLS{Differs: true}, Clear{}, Restart},
 	} {
 		g := &fleet.InstanceGoal{Kind: tc.kind, Assigned: fleet.Running, TLS: fleet.Way{Stage: tc.stage, Step: 1}}
 		in := Instance{TLS: tc.is, Memory: Memory{Clear: tc.clear}, Unit: fleet.UnitStatus{Invocation: "this"}, Redis: &Redis{}, Sentinel: &Sentinel{}}

@@ -116,3 +116,46 @@ func TestSecondPassword(t *testing.T) {
 		}
 	}
 }
+
+// TestPasswordsOfUsers: all that they have are opened, or none.
+func TestPasswordsOfUsers(t *testing.T) {
+	t.Parallel()
+	key := newKey(t)
+	seal := func(text string) string {
+		p, _ := secret.NewPassword(text)
+		sealed, _ := secret.Seal(key.Recipient(), p)
+		return sealed
+	}
+	sec := fleet.Secret{Sealed: seal("group"), Users: &fleet.Users{All: []fleet.User{
+		{UserSpec: fleet.UserSpec{Name: "shop"}, Sealed: seal("one"), Next: seal("two")},
+		{UserSpec: fleet.UserSpec{Name: "certified", Certificate: true}},
+	}}}
+	p, err := state.OpenSecret(key, sec)
+	if shop := p.OfUsers["shop"]; err != nil || len(p.OfUsers) != 1 || len(shop) != 2 || shop[0].Reveal() != "one" || shop[1].Reveal() != "two" {
+		t.Errorf("%v, %v", p.OfUsers, err)
+	}
+	sec.Users.All[0].Next = "damaged"
+	if _, err := state.OpenSecret(key, sec); err == nil || !strings.Contains(err.Error(), "user shop") {
+		t.Errorf("with a damaged one: %v", err)
+	}
+}
+
+// TestNotSealedForAMachineYet is said only to a machine with its own key which the secret does not name.
+func TestNotSealedForAMachineYet(t *testing.T) {
+	t.Parallel()
+	fleets := newKey(t)
+	own, err := fleets.OfMachine("n1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		key   secret.Key
+		named string
+		said  bool
+	}{{own, "n2", true}, {own, "n1", false}, {fleets, "n2", false}} {
+		_, err := state.OpenSecret(c.key, fleet.Secret{Sealed: "damaged", Machines: []string{c.named}})
+		if err == nil || strings.Contains(err.Error(), "no coordinator has sealed it") != c.said {
+			t.Errorf("the key of %q, a secret for %s: %v", c.key.Machine(), c.named, err)
+		}
+	}
+}

@@ -332,3 +332,15 @@ func TestRecord(t *testing.T) {
 		t.Errorf("without a spec: %+v", first)
 	}
 }
+
+// TestAMachineWithItsOwnKey: its digest differs whatever the password is, so only the lack of one can be told.
+func TestAMachineWithItsOwnKey(t *testing.T) {
+	a := ask
+	a.Passwords = []string{"digest"}
+	for password, want := range map[string]string{"": "on n2 asks for no password", "other": "n2 has a key of its own"} {
+		f := Find(with("n2", func(rec *fleet.ReportRecord, r, _ *fleet.Foreign) { rec.Report.OwnKey, r.Password = true, password }), a)
+		if len(f.Refused) != 1 || !strings.Contains(f.Refused[0], want) {
+			t.Errorf("want a refusal with %q, got %q", want, f.Refused)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package rebuild
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -16,5 +17,14 @@ func TestTheWholeSecretIsRebuilt(t *testing.T) {
 		if p := Make(f); len(p.Refused) > 0 || (p.Secrets[0].TLS != nil) != want {
 			t.Errorf("n1 has version %d: %+v, refused %q", version, p.Secrets, p.Refused)
 		}
+	}
+}
+
+func TestCertificatesDoNotDecideBetweenPasswords(t *testing.T) {
+	t.Parallel()
+	f := found()
+	edit(f, "n3", func(o *fleet.Recovery) { o.Secrets[0].Sealed, o.Secrets[0].TLS = "another", &fleet.Certificates{} })
+	if p := Make(f); len(p.Refused) != 1 || !strings.Contains(p.Refused[0], "n1 and n3 keep different passwords") {
+		t.Errorf("refused %q", p.Refused)
 	}
 }

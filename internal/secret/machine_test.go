@@ -1,6 +1,7 @@
 package secret_test
 
 import (
+	"encoding/base64"
 	"errors"
 	"os"
 	"path/filepath"
@@ -51,6 +52,9 @@ func TestAMachineOpensWhatIsSealedAmongIt(t *testing.T) {
 			if want := name == "fleet" || slices.Contains(among, name); opens(t, key, sealed) != want {
 				t.Errorf("among %v: %s opens it: %v", among, name, !want)
 			}
+		}
+		if stanzas := strings.Count(string(given(base64.StdEncoding.DecodeString(sealed))), "\n-> "); among == nil && stanzas != 1 {
+			t.Errorf("for the fleet's key alone it has %d stanzas", stanzas)
 		}
 		if slices.Reverse(among); given(fleets.Among(among).Reseal(sealed)) != sealed {
 			t.Errorf("among %v it is sealed once more", among)
@@ -107,5 +111,12 @@ func TestAMachinesFileWithoutItsComments(t *testing.T) {
 		if _, err := secret.ParseKey(path, []byte(text)); err == nil || !strings.Contains(err.Error(), "lost some of its comments") {
 			t.Errorf("without %q: %v", comment, err)
 		}
+	}
+}
+
+func TestAMachinesFileWithoutItsKey(t *testing.T) {
+	t.Parallel()
+	if _, err := secret.ParseKey("n1.key", []byte("# redfleet machine: n1\n# made from: age1\n")); err == nil || !strings.Contains(err.Error(), "holds 0 keys") {
+		t.Error(err)
 	}
 }

@@ -120,3 +120,26 @@ func TestWhatHoldsAStage(t *testing.T) {
 		t.Errorf("the second port is open, and the way is %+v", tw.way())
 	}
 }
+
+// TestOnlyAStepIsDweltOn: a group that never made one has no routes on their way; one that came back to off has.
+func TestOnlyAStepIsDweltOn(t *testing.T) {
+	for step, want := range []fleet.Stage{fleet.TLSPrepared, fleet.TLSOff} {
+		tw := moving(t, fleet.TLSOff, fleet.TLSOn)
+		assesstest.EditGroup(tw.W, func(g *fleet.Group) { g.TLS.Step = step })
+		tw.follow()
+		if r := tw.step(0); tw.way().Stage != want {
+			t.Errorf("after step %d: at %s, %q", step, tw.way().Stage, r.Waits)
+		}
+	}
+}
+
+func TestAGroupThatWaitsHoldsUpNoOther(t *testing.T) {
+	tw := moving(t, fleet.TLSBoth, fleet.TLSOn)
+	more, r := tw.W.Spec.Spec.Groups[0], tw.W.Requests["r1"]
+	more.Name, r.Groups = "more", []string{"more", assesstest.Group}
+	tw.W.Spec.Spec.Groups, tw.W.Requests["r1"] = append(tw.W.Spec.Spec.Groups, more), r
+	tw.W.Groups["more"] = fleet.Group{Name: "more", ID: "more", Phase: fleet.PhaseServing} // it has no issuer yet
+	if r := tw.step(ladder.Dwell); tw.way().Stage != fleet.TLSReady || tw.W.Groups["more"].TLS.Step != 0 {
+		t.Errorf("%+v and %+v: %q", tw.way(), tw.W.Groups["more"].TLS, r.Waits)
+	}
+}

@@ -272,3 +272,29 @@ func TestCertificatesOfAGroupThatDoesNotServe(t *testing.T) {
 	delete(to.W.Groups, "main")
 	to.rest(id, fleet.RequestDone, "has no group main")
 }
+
+func TestWhoHasTheNewestCertificatesIsNotWaitedFor(t *testing.T) {
+	t.Parallel()
+	to := certified(t)
+	to.shows("n2", fleet.KindRedis, fleet.CertificateReport{Has: 3})
+	to.rest(to.certify(fleet.Certify{Revoke: []string{"a"}}), fleet.RequestDone, "refuses the certificate a")
+	to.holds("1 by own, 3/3")
+}
+
+// TestANewIssuerWaitsForTheSecret: one that cannot be read is not one without certificates.
+func TestANewIssuerWaitsForTheSecret(t *testing.T) {
+	t.Parallel()
+	to := certified(t)
+	clear(to.secrets)
+	to.rest(to.ask(fleet.RequestNewIssuer, fleet.Rotation{}), fleet.RequestMade, "no secret")
+}
+
+// TestARecordAloneBeginsNoNewIssuer: the secret tells whether there are two.
+func TestARecordAloneBeginsNoNewIssuer(t *testing.T) {
+	t.Parallel()
+	to := certified(t)
+	to.W.Groups["main"].Certified.TwoIssuers = true
+	if s := to.step(); len(s.Requests)+len(s.Secrets) > 0 {
+		t.Errorf("%+v", s)
+	}
+}

@@ -98,3 +98,31 @@ func TestALaterCAIsTakenBack(t *testing.T) {
 		t.Errorf("the fleet's CA is %s", to.signer.ca)
 	}
 }
+
+// TestNoCAIsTakenFromAnOvertakenSecret: the one that a node has may name a later CA still.
+func TestNoCAIsTakenFromAnOvertakenSecret(t *testing.T) {
+	t.Parallel()
+	to := certified(t)
+	to.secrets["main"].TLS.Authority = fleet.Authority{Chain: "yours", Generation: 1}
+	to.W.Groups["main"].Certified.Authority = "yours"
+	to.W.Reports["n3"].Report.Instances[0].SecretVersion = 9
+	if s := to.step(); s.Authority != nil {
+		t.Errorf("while n3 is ahead: %+v", s)
+	}
+	if s := to.step(); s.Authority == nil {
+		t.Errorf("when nobody is: %+v", s)
+	}
+}
+
+func TestOfEqualOffersTheFirstNodesIsTaken(t *testing.T) {
+	t.Parallel()
+	to := newTown(t)
+	kept := to.secrets["main"]
+	kept.Version = 4
+	for node := range to.W.Reports {
+		to.offers(node, kept)
+	}
+	if s := to.step(); len(s.Events) != 1 || s.Events[0].Node != "n1" {
+		t.Errorf("%+v", s.Events)
+	}
+}

@@ -67,3 +67,39 @@ func TestANodeIsPreparedForItsOwnKey(t *testing.T) {
 		t.Errorf("unready: %v", got)
 	}
 }
+
+// TestAMemberThatTheSpecDoesNotName is sealed for as long as it is to run an instance of this very group.
+func TestAMemberThatTheSpecDoesNotName(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		edit func(*fleet.InstanceGoal)
+		want []string
+	}{
+		"it runs one":               {func(*fleet.InstanceGoal) {}, []string{"n9"}},
+		"it is not to run":          {func(g *fleet.InstanceGoal) { g.Assigned = "" }, nil},
+		"another group of the name": {func(g *fleet.InstanceGoal) { g.GroupID = "earlier" }, nil},
+	} {
+		to := newTown(t)
+		g := to.W.Goals["n2"].Instances[0]
+		c.edit(&g)
+		to.W.Goals["n9"] = fleet.Goal{Node: "n9", Instances: []fleet.InstanceGoal{g}}
+		to.W.Reports["n9"] = fleet.ReportRecord{Alive: true, Report: fleet.Report{Node: "n9", OwnKey: true}}
+		if to.step(); !slices.Equal(to.secrets["main"].Machines, c.want) {
+			t.Errorf("%s: sealed for %v", name, to.secrets["main"].Machines)
+		}
+	}
+}
+
+func TestAnyOwnKey(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		reported bool
+		recorded []string
+		want     bool
+	}{{false, nil, false}, {true, nil, true}, {false, []string{"n1"}, true}} {
+		w := fleet.World{Reports: map[string]fleet.ReportRecord{"n1": {Report: fleet.Report{OwnKey: c.reported}}}, Groups: map[string]fleet.Group{"main": {Machines: c.recorded}}}
+		if rotation.AnyOwnKey(w) != c.want {
+			t.Errorf("%+v", c)
+		}
+	}
+}

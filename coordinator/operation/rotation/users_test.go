@@ -94,6 +94,21 @@ func TestUsersWaitForANodeThatIsAway(t *testing.T) {
 func TestUsersNeedNewAgents(t *testing.T) {
 	to := newTown(t)
 	to.rest(to.apply(nil, user("a")), fleet.RequestDone, "that on n1, n2, n3 is of an older release: upgrade it first; nothing was changed")
+	to.wants(1, "old@k1", "", "")
+
+	to, _ = withUsers(t) // once it has begun, "nothing was changed" would be untrue
+	id := to.apply(nil, user("a"))
+	to.step()
+	judges := to.edit
+	to.edit = func(r *fleet.Report) { judges(r); r.KnowsTLS = false }
+	to.rest(id, fleet.RequestDone, "has the users a")
+}
+
+func TestUsersLeaveOutNoNodeThatRuns(t *testing.T) {
+	to, _ := withUsers(t)
+	to.stuck["n3"] = true
+	to.W.Silent = map[string]fleet.Silence{fleet.Placed("n3", "redis-main-6379"): {Why: "no answer", Index: 1 << 40}}
+	to.rest(to.apply([]string{"n3"}, user("a")), fleet.RequestJudging, "start that, or stop them")
 }
 
 func TestAUserIsRotatedAlone(t *testing.T) {
@@ -110,6 +125,7 @@ func TestAUserIsRotatedAlone(t *testing.T) {
 	}
 	hour := fleet.Duration(time.Hour)
 	to.rest(ask(fleet.Rotation{User: "c", Sealed: "x@k1"}), fleet.RequestDone, "has no user c with a password; nothing was changed")
+	to.rest(ask(fleet.Rotation{User: "c"}), fleet.RequestDone, "has no user c with a password; nothing was changed")
 	first := ask(fleet.Rotation{User: "a", Sealed: "new@k1", Grace: hour})
 	to.rest(first, fleet.RequestGrace, "UTC")
 	to.rest(ask(fleet.Rotation{User: "b", Sealed: "other@k1"}), fleet.RequestDone, "user b of group main has one password; no login has failed since")

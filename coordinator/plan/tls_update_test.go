@@ -1,0 +1,20 @@
+package plan
+
+import (
+	"testing"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestAStageJoinsTheOtherUpdates: a plan writes each record once, and loses none.
+func TestAStageJoinsTheOtherUpdates(t *testing.T) {
+	on := fleet.Way{Stage: fleet.TLSOn, Step: 5}
+	report := fleet.Report{Instances: []fleet.InstanceReport{{GroupID: "g1", TLS: fleet.TLSReport{Way: on}}}}
+	w := fleet.World{Spec: &fleet.SpecRecord{}, Reports: map[string]fleet.ReportRecord{"n1": {Report: report}}}
+	rec := fleet.Group{Name: "main", ID: "g1"}
+	p := Plan{Update: []fleet.Group{rec, {Name: "more", ID: "g2"}}}
+	withTLS(w, fleet.GroupSpec{Name: "main", Nodes: []string{"n1"}, TLS: fleet.TLSOn}, rec, &p)
+	if len(p.Update) != 2 || p.Update[0].ID != "g2" || p.Update[1].TLS != on {
+		t.Errorf("%+v", p.Update)
+	}
+}

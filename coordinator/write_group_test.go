@@ -1,0 +1,39 @@
+package coordinator
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestWritesOfAWholeNewGroup: it has its users and is sealed for its machines from the start, and
+// one with TLS is not made without an issuer.
+func TestWritesOfAWholeNewGroup(t *testing.T) {
+	t.Parallel()
+	w := fleet.World{
+		Spec: &fleet.SpecRecord{Spec: fleet.Spec{Groups: []fleet.GroupSpec{
+			{Name: "g0", Nodes: []string{"n1", "n2"}, Users: []fleet.UserSpec{{Name: "shop"}}},
+			{Name: "g1", TLS: fleet.TLSOn},
+		}}},
+		Reports: map[string]fleet.ReportRecord{"n2": {Report: fleet.Report{OwnKey: true}}},
+	}
+	create := func(name string) plan.Plan {
+		return plan.Plan{Create: []fleet.Group{{Format: fleet.Format, Name: name, ID: name, CredentialsVersion: 1}}}
+	}
+	s := newScene(t, 1)
+	s.apply(fleet.SpecRecord{})
+	s.leads(func(ctx context.Context, wr *writer) error {
+		if err := wr.write(ctx, w, create("g1")); err == nil || !strings.Contains(err.Error(), "cannot sign") {
+			t.Errorf("without a CA: %v", err)
+		}
+		return wr.write(ctx, w, create("g0"))
+	})
+	made := s.world().Groups
+	if g := made["g0"]; len(made) != 1 || !slices.Equal(fleet.UserNames(g.Roster.Users), []string{"shop"}) || !slices.Equal(g.Machines, []string{"n2"}) {
+		t.Errorf("the groups are %+v", made)
+	}
+}
