@@ -163,23 +163,23 @@ func (a *Applier) serverPasswords(ctx context.Context, t Target, conf *redisconf
 	if err != nil {
 		return made, err
 	}
-	show := func(ctx context.Context) error { return t.Redis.ConfigSet(ctx, "masterauth", t.Password.Reveal()) }
-	written := []string{"masterauth", "requirepass", "user", fleet.CertificateLogin}
-	if t.Rotated.Own != fleet.NoOwnUsers || last(conf, "masteruser") == string(fleet.ForReplication) {
-		show = func(ctx context.Context) error {
-			return t.Redis.ShowLogin(ctx, t.as(), t.Password.Reveal(), append(t.valid(), had)...)
-		}
-		written = append(written, "masteruser")
-	}
-	return made, a.rotateServer(ctx, t, show, written)
+	return made, a.rotateServer(ctx, t, had, t.Rotated.Own != fleet.NoOwnUsers || last(conf, "masteruser") == string(fleet.ForReplication))
 }
 
-func (a *Applier) rotateServer(ctx context.Context, t Target, show func(context.Context) error, written []string) error {
+// rotateServer: had is the password that let the agent in. With named, the server shows its master a user too, or has done so.
+func (a *Applier) rotateServer(ctx context.Context, t Target, had string, named bool) error {
 	if err := a.Effects.Do(ctx, LabelAccept, func(ctx context.Context) error { return t.Redis.AcceptAlso(ctx, t.valid()...) }); err != nil {
 		return err
 	}
-	err := a.Effects.Do(ctx, LabelShow, func(ctx context.Context) error {
-		if err := show(ctx); err != nil {
+	err := a.Effects.Do(ctx, LabelShow, func(ctx context.Context) (err error) {
+		written := []string{"masterauth", "requirepass", "user", fleet.CertificateLogin}
+		if named {
+			written = append(written, "masteruser")
+			err = t.Redis.ShowLogin(ctx, t.as(), t.Password.Reveal(), append(t.valid(), had)...)
+		} else {
+			err = t.Redis.ConfigSet(ctx, "masterauth", t.Password.Reveal())
+		}
+		if err != nil {
 			return err
 		}
 		return a.rewrite(ctx, t, written...)

@@ -137,6 +137,7 @@ func TestOneCause(t *testing.T) {
 		{"and are late, beside another fault", []edit{backedUp(time.Hour, 2*time.Hour, "no room"), off("n3")}, "NodeGone main n3; BackupLate main"},
 		{"a store without a schedule", []edit{backedUp(0, 2*time.Hour, "no keys")}, ""},
 		{"a client's certificate ends", []edit{func(w fleet.World) {
+			w.Spec.Spec.Groups[0].TLS = fleet.TLSOn
 			at.EditGroup(w, func(g *fleet.Group) {
 				g.TLS.Stage, g.Certified = fleet.TLSOn, &fleet.Certified{Ends: w.Now.AddDate(1, 0, 0), Clients: map[string]time.Time{"shop": w.Now.Add(time.Hour)}}
 			})
