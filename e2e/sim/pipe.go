@@ -64,6 +64,7 @@ func (p *pipe) stir() {
 	}
 }
 
+func (p *pipe) LocalAddr() net.Addr  { return &net.UnixAddr{Net: "unix"} }
 func (p *pipe) RemoteAddr() net.Addr { return &net.UnixAddr{} }
 
 // Notify is redismodel.Socket's, as are those below.

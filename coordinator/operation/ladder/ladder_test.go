@@ -126,6 +126,11 @@ func TestOnlyAStepIsDweltOn(t *testing.T) {
 	for step, want := range []fleet.Stage{fleet.TLSPrepared, fleet.TLSOff} {
 		tw := moving(t, fleet.TLSOff, fleet.TLSOn)
 		assesstest.EditGroup(tw.W, func(g *fleet.Group) { g.TLS.Step = step })
+		for _, r := range tw.W.Reports { // or the record takes their later step
+			for i := range r.Report.Instances {
+				r.Report.Instances[i].TLS = fleet.TLSReport{}
+			}
+		}
 		tw.follow()
 		if r := tw.step(0); tw.way().Stage != want {
 			t.Errorf("after step %d: at %s, %q", step, tw.way().Stage, r.Waits)
