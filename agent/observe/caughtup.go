@@ -60,6 +60,9 @@ func (o *Observer) lacksKeys(ctx context.Context, w *watched, info *redis.Info) 
 	after, err := w.server.Observe(ctx) // while clients write no two looks have one offset
 	w.lacksKeys = w.lacksKeys || err == nil && master.Role == fleet.RoleMaster && master.ReplID == info.ReplID && after.ReplID == info.ReplID &&
 		info.Offset <= master.Offset && master.Offset <= after.Offset && 2*after.Keys < master.Keys
+	if !w.lacksKeys { // it was behind just then, if only by a sentinel's hello: the next look asks again
+		w.keysAt = time.Time{}
+	}
 	return w.lacksKeys
 }
 

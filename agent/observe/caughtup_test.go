@@ -74,3 +74,32 @@ func TestOldMasterWaitsForASync(t *testing.T) {
 		t.Error("it has caught up, and may be promoted")
 	}
 }
+
+// TestAnEmptiedReplicaIsAskedAgain: a look that finds its offset elsewhere than its master's proves nothing, and
+// does not put the next one off.
+func TestAnEmptiedReplicaIsAskedAgain(t *testing.T) {
+	t.Parallel()
+	start := func(more string) (*redistest.Proc, fleet.Addr) {
+		at, dir := fleet.Addr{Host: "127.0.0.1", Port: redistest.FreePort(t, "127.0.0.1")}, t.TempDir()
+		conf := fmt.Appendf(nil, "bind 127.0.0.1\nport %d\ndir %s\nsave \"\"\nrepl-diskless-sync-delay 0\n%s", at.Port, dir, more)
+		return redistest.Start(t, redistest.Write(t, dir, "redis.conf", conf), at.String(), ""), at
+	}
+	master, at := start("repl-ping-replica-period 3600\n")
+	master.Do("MSET", "a", "1", "b", "1", "c", "1")
+	replica, its := start(fmt.Sprintf("replicaof %s %d\nreplica-read-only no\n", at.Host, at.Port))
+	redistest.Until(t, "the replica is in step", func() bool { return replica.Info("master_link_status") == "up" })
+	replica.Do("FLUSHALL")
+	o := New(t.TempDir(), nil, nil, time.Now)
+	defer o.Close()
+	w := &watched{keys: 3, server: o.redis().Server(its, "")}
+	defer w.close()
+	info, err := w.server.Observe(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	elsewhere := info
+	elsewhere.Offset++
+	if first, second := o.lacksKeys(t.Context(), w, &elsewhere), o.lacksKeys(t.Context(), w, &info); first || !second {
+		t.Errorf("it lacks keys: %v at first, then %v", first, second)
+	}
+}
