@@ -57,7 +57,9 @@ func newChanging(t *testing.T, beside ...string) *changing {
 		}
 		c.agent(i)
 	}
-	f.WaitFor(servingIn, "verified", assess.Verified)
+	f.WaitFor(servingIn, "verified, and recorded so", func(a fleet.Assessment) bool {
+		return assess.Verified(a) && upgradeWorld(t, f).Groups["main"].Phase == fleet.PhaseServing
+	})
 	return c
 }
 

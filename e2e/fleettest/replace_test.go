@@ -44,7 +44,8 @@ type story struct {
 }
 
 func newStory(f *Fleet, labels []effect.Label) *story {
-	s := &story{f: f, victims: make(chan *mortal, 2*len(labels))}
+	// There is room for those of cuts that are armed later: a daemon that waited for a test which has failed would never end.
+	s := &story{f: f, victims: make(chan *mortal, 1024)}
 	s.arm(labels)
 	return s
 }
