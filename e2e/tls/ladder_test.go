@@ -136,9 +136,17 @@ func (r *rig) clearEnds() {
 	if errs, lost := app.failed(), app.lost(); len(errs)+lost > 0 || len(before) < 3 {
 		r.t.Errorf("%d connections in clear, %d writes lost, errors: %v", len(before), lost, errs)
 	}
-	if r.topology != fleet.Replication {
-		r.run(append([]string{"failover", "main", "--yes"}, map[fleet.Topology][]string{fleet.Cluster: {"--shard", "1"}}[r.topology]...)...)
+	if r.topology == fleet.Replication {
+		return
 	}
+	// A cluster makes its links on the bus anew just now, and a planned failover is refused until they are back.
+	r.until("a planned failover", func(fleet.World) bool {
+		out, err := r.try(append([]string{"failover", "main", "--yes"}, map[fleet.Topology][]string{fleet.Cluster: {"--shard", "1"}}[r.topology]...)...)
+		if err != nil && (r.topology != fleet.Cluster || !strings.Contains(out, "is not fit for it")) {
+			r.t.Fatalf("%v\n%s", err, out)
+		}
+		return err == nil
+	})
 }
 
 // connections are those that are established to the own ports of the fleet's servers, sentinels and bus.
