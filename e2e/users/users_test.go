@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	goredis "github.com/redis/go-redis/v9"
 
@@ -148,8 +149,9 @@ func TestUsersChangeLong(t *testing.T) {
 	next := s.login("shop")
 	s.says(all, as, "PONG", "PING")
 	s.says(all, next, "PONG", "PING")
-	s.recover() // the rotation goes on
-	s.until("the grace counts anew", func() bool { return strings.Contains(s.run("operations"), "grace") })
+	// The rotation goes on once each agent has reported after the coordinator saw the loss. One that was quicker does so 100 s later.
+	s.recover()
+	s.within(100*time.Second+patience, "the grace counts anew", func() bool { return strings.Contains(s.run("operations"), "grace") })
 	s.run("credentials", "finish", "main", "--user", "shop", "--yes", "--wait")
 	s.says(all, as, "WRONGPASS", "PING")
 	s.alike("rotation")
