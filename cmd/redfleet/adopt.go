@@ -14,6 +14,7 @@ import (
 	"github.com/oklog/ulid/v2"
 	"github.com/spf13/cobra"
 
+	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/coordinator/adopt"
 	"github.com/redfleet/redfleet/coordinator/operation/adoption"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -219,7 +220,7 @@ func (a *adoptFlags) find(e *editor) ([]adopt.Finding, error) {
 
 // mark writes the groups into the spec, each with its operation, as many at once as a transaction takes.
 func (a *adoptFlags) mark(ctx context.Context, e *editor, found []adopt.Finding) (asked []fleet.Request, err error) {
-	for some := range slices.Chunk(found, perRequest) {
+	for some := range slices.Chunk(found, admin.GroupsPerRequest) {
 		if len(asked) > 0 {
 			if err := e.read(ctx); err != nil {
 				return asked, err

@@ -11,6 +11,7 @@ import (
 	"github.com/oklog/ulid/v2"
 	"github.com/spf13/cobra"
 
+	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/change"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -176,7 +177,7 @@ func (a *application) carryOut(cmd *cobra.Command, p planned) error {
 		return err
 	}
 	notePlan(ctx, p.saved)
-	asked := slices.Concat(usersOf(who(ctx), p.Plan, a.asked.Without), requestsOf(who(ctx), p.Plan, a.asked.Rollout), tlsRequests(who(ctx), p.Plan, a.asked.EndClearClients))
+	asked := admin.Requests(p.Plan, a.asked, requestsBy(who(ctx)))
 	if err := a.writeOrAsk(ctx, p.record, asked); err != nil {
 		return err
 	}
@@ -194,77 +195,9 @@ func underWay(w fleet.World) []fleet.Request {
 	})
 }
 
-// groupsOf are those whose directives change: by a rollout, or while their servers run.
-func groupsOf(p change.Plan, rolls bool) (names []string) {
-	for _, s := range p.Set {
-		if s.Rolls == rolls {
-			names = append(names, s.Group.Name)
-		}
+// requestsBy creates operations in the name of an operator.
+func requestsBy(by string) admin.NewRequest {
+	return func(kind fleet.RequestKind, groups []string) fleet.Request {
+		return operation.New(ulid.Make().String(), by, time.Now(), kind, groups)
 	}
-	return names
-}
-
-// requestsOf are the requests that go with a plan: what the coordinator has to take down
-// before it makes the groups that are in the spec, and what it changes of those that serve.
-func requestsOf(by string, p change.Plan, how fleet.Rollout) []fleet.Request {
-	anew := slices.Clone(p.Drop)
-	for _, g := range p.Remake {
-		anew = append(anew, g.Name)
-	}
-	var out []fleet.Request
-	for groups := range slices.Chunk(anew, perRequest) {
-		out = append(out, operation.New(ulid.Make().String(), by, time.Now(), fleet.RequestRemake, groups))
-	}
-	for groups := range slices.Chunk(groupsOf(p, false), perRequest) {
-		out = append(out, operation.New(ulid.Make().String(), by, time.Now(), fleet.RequestSettings, groups))
-	}
-	out = append(out, reshapesOf(by, p, false)...) // before the rollout, which then has the new members
-	if groups := groupsOf(p, true); len(groups) > 0 {
-		out = append(out, newRollout(by, groups, how))
-	}
-	return append(out, reshapesOf(by, p, true)...)
-}
-
-// usersOf are the requests for the groups whose users change.
-func usersOf(by string, p change.Plan, without []string) (out []fleet.Request) {
-	for _, group := range p.Users {
-		r := operation.New(ulid.Make().String(), by, time.Now(), fleet.RequestUsers, []string{group})
-		r.Rotation.Without = without
-		out = append(out, r)
-	}
-	return out
-}
-
-// reshapesOf are the requests for the groups whose shape or size changes, and that a rollout has already, or has not.
-func reshapesOf(by string, p change.Plan, rolled bool) (out []fleet.Request) {
-	var names []string
-	for _, r := range p.Reshape {
-		if r.Rolled == rolled {
-			names = append(names, r.Group.Name)
-		}
-	}
-	for groups := range slices.Chunk(names, perRequest) {
-		out = append(out, operation.New(ulid.Make().String(), by, time.Now(), fleet.RequestReshape, groups))
-	}
-	for _, s := range p.Scale {
-		if s.Rolled == rolled {
-			out = append(out, clusterRequest(by, fleet.RequestScale, s.Group.Name))
-		}
-	}
-	return out
-}
-
-// tlsRequests are those for the groups that go towards TLS, or back.
-func tlsRequests(by string, p change.Plan, endClear bool) (out []fleet.Request) {
-	for lines := range slices.Chunk(p.TLS, perRequest) {
-		r := operation.New(ulid.Make().String(), by, time.Now(), fleet.RequestTLS, nil)
-		for _, l := range lines {
-			r.Groups = append(r.Groups, l.Group)
-		}
-		if endClear {
-			r.Force = []string{fleet.ForceClearClients}
-		}
-		out = append(out, r)
-	}
-	return out
 }

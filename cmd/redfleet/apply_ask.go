@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/internal/change"
 	"github.com/redfleet/redfleet/internal/textfile"
 )
@@ -41,7 +42,7 @@ func typed(in *bufio.Reader, name string) bool {
 // where the operator has not seen the spec.
 func (a *application) agreed(p change.Plan) error {
 	risky := a.unseen
-	if rolled := groupsOf(p, true); len(rolled) > 0 {
+	if rolled := admin.ChangedGroups(p, true); len(rolled) > 0 {
 		risky = true
 		fmt.Fprintf(a.ask, "In %s the servers restart one at a time. The master is moved before its turn, and writes wait for about a third of a second.\n", count(len(rolled), "group"))
 	}

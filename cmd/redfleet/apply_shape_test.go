@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/change"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -53,7 +54,7 @@ func TestMembersAndRolloutsInOrder(t *testing.T) {
 	a, b := fleet.GroupSpec{Name: "a"}, fleet.GroupSpec{Name: "b"}
 	p := change.Plan{Set: []change.Set{{Group: a, Rolls: true}, {Group: b, Rolls: true}}, Reshape: []change.Reshape{{Group: a, Rolled: true}, {Group: b}}}
 	var got []string
-	for _, r := range requestsOf("ann", p, fleet.Rollout{}) {
+	for _, r := range admin.Requests(p, change.Asked{}, requestsBy("ann")) {
 		got = append(got, string(r.Kind)+" "+strings.Join(r.Groups, ","))
 	}
 	if diff := cmp.Diff([]string{"change-group b", "rollout a,b", "change-group a"}, got); diff != "" {

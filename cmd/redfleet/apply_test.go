@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/change"
 	"github.com/redfleet/redfleet/internal/devconsul"
@@ -204,7 +205,7 @@ func TestManyGroupsInOneApply(t *testing.T) {
 		p.Set = append(p.Set, change.Set{Group: fleet.GroupSpec{Name: fmt.Sprint("s", i)}})
 	}
 	groups := 0
-	for _, r := range requestsOf("ann", p, fleet.Rollout{}) {
+	for _, r := range admin.Requests(p, change.Asked{}, requestsBy("ann")) {
 		if len(r.Groups) > 31 { // 128 operations, four for a group
 			t.Errorf("a request has %d groups", len(r.Groups))
 		}

@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/coordinator/assess"
-	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/scaling"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
@@ -50,10 +50,8 @@ func newClusterMove() *cobra.Command {
 // resharded plans to move what choose names; needless says why where that is nothing.
 func resharded(now fleet.World, g fleet.GroupSpec, needless string, choose func(scaling.Owners) []fleet.SlotMove) scalingDocument {
 	doc := scalingDocument{Plan: scaling.Reshard(now, g.Name, choose), request: clusterRequest("", fleet.RequestReshard, g.Name)}
-	for _, r := range operation.Open(now) {
-		if (r.Kind == fleet.RequestScale || r.Kind == fleet.RequestReshard && !r.Halted) && r.Groups[0] == g.Name {
-			doc.Shards, doc.Refused = []scaling.ShardPlan{}, []string{fmt.Sprintf("operation %s changes the slots of %s; wait for its end: redfleet operations --watch", r.ID, g.Name)}
-		}
+	if err := admin.MovingSlots(now, g.Name); err != nil {
+		doc.Shards, doc.Refused = []scaling.ShardPlan{}, []string{err.Error()}
 	}
 	if doc.request.Cluster.Moves = doc.Moves; len(doc.Moves) == 0 {
 		doc.needless = needless

@@ -12,7 +12,6 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/scaling"
-	"github.com/redfleet/redfleet/internal/change"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/view"
 )
@@ -108,17 +107,6 @@ func withSize(rec fleet.SpecRecord, want fleet.GroupSpec) fleet.SpecRecord {
 		}
 	}
 	return rec
-}
-
-// scalingOf is a plan as that of apply tells it.
-func scalingOf(p scaling.Plan) change.Scaling {
-	does := change.Scaling{Refused: p.Refused, Slots: scaling.Count(p.Moves)}
-	for _, s := range p.Shards {
-		if does.Come, does.Go = append(does.Come, s.Come...), append(does.Go, s.Go...); s.Failover {
-			does.Failovers++
-		}
-	}
-	return does
 }
 
 // resized are clusters with the size that each is to have.

@@ -12,9 +12,8 @@ import (
 	"github.com/oklog/ulid/v2"
 	"github.com/spf13/cobra"
 
+	"github.com/redfleet/redfleet/admin"
 	rehearsal "github.com/redfleet/redfleet/coordinator/drill"
-	"github.com/redfleet/redfleet/coordinator/operation"
-	"github.com/redfleet/redfleet/coordinator/operation/kinds"
 	"github.com/redfleet/redfleet/coordinator/operation/replace"
 	"github.com/redfleet/redfleet/coordinator/operation/scaling"
 	"github.com/redfleet/redfleet/internal/consul"
@@ -102,7 +101,7 @@ func (f *removeFlags) run(cmd *cobra.Command, node string) error {
 			return err
 		}
 	}
-	if err := cmp.Or(reshaping(e.now, p), refused(e.now, append(f.objections(p), clusters.refused()...))); err != nil {
+	if err := cmp.Or(busy(admin.Reshaping(e.now, p)), refused(e.now, append(f.objections(p), clusters.refused()...))); err != nil {
 		return err
 	}
 	if f.failover && len(p.Moves) > 0 {
@@ -247,25 +246,15 @@ func refused(now fleet.World, objections []string) error {
 	if len(objections) > 0 {
 		return fmt.Errorf("nothing was changed:\n  %s", strings.Join(objections, "\n  "))
 	}
-	for _, r := range operation.Open(now) {
-		if r.Phase == fleet.RequestMade && r.Kind != fleet.RequestAdopt && len(r.Cluster.Moves) == 0 && r.Kind != fleet.RequestScale && r.Kind != fleet.RequestTLS { // which change no group that is the fleet's already, or give way
-			return &exitError{exitLocked, fmt.Errorf("operation %s (%s) has not begun; nothing was changed; see: redfleet operations", r.ID, kinds.All().InWords(r))}
-		}
-	}
-	return nil
+	return busy(admin.Queued(now))
 }
 
-// reshaping refuses while an apply changes the members of a group: this would write the spec over that one's.
-func reshaping(now fleet.World, p replace.Plan) error {
-	for _, c := range p.Groups {
-		asked, _ := now.Spec.Spec.Group(c.Before.Name)
-		m := now.Groups[asked.Name].Members
-		if open := replace.Reshapes(now, asked.Name); len(open) > 0 && (!asked.SameMembers(c.Before) || m != nil && m.Joining != nil) {
-			return &exitError{exitLocked, fmt.Errorf("operation %s changes the members of group %s; nothing was changed; wait for it, or take %s out of the spec and apply that, which takes over",
-				open[0].ID, asked.Name, p.Node)}
-		}
+// busy gives the refusal by another operation its exit code.
+func busy(err error) error {
+	if err == nil {
+		return nil
 	}
-	return nil
+	return &exitError{exitLocked, err}
 }
 
 func (f *removeFlags) tell(w io.Writer, doc nodeRemoval, r fleet.Request) error {

@@ -11,9 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/coordinator/operation/replace"
-	"github.com/redfleet/redfleet/coordinator/operation/scaling"
-	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/internal/change"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
@@ -216,21 +214,11 @@ func (a *application) plan(cmd *cobra.Command, source string, text []byte) (p pl
 	for _, text := range now.ProxyWarnings(next) {
 		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", text)
 	}
-	made := plan.Made(now)
-	p.Plan = change.Compare(next, now, made, a.asked.Settings...)
-	if a.asked.EndClearClients {
-		p.EndClearClients(now, next)
-	}
-	p.Files = a.where.Files
 	engines := a.where.Engines()
-	p.JudgeSettings(ctx, now, engines.Judge, engines.Usual)
-	p.JudgeRollout(a.asked.Rollout)
 	key := func() (secret.Key, error) { return a.conn.sealingKey(a.name, now) }
-	if err := p.ComparePasswords(now, key); err != nil {
+	if p.Plan, err = (admin.Planner{Judge: engines.Judge, Usual: engines.Usual, Key: key, Files: a.where.Files}).Plan(ctx, next, now, a.asked); err != nil {
 		return p, err
 	}
-	p.JudgeShapes(now, made, replace.Foresee)
-	p.JudgeScales(func(want fleet.GroupSpec) change.Scaling { return scalingOf(scaling.Scale(now, want)) })
 	changes := false
 	if len(p.Refused) == 0 {
 		if p.record, changes, err = change.Record(now.Spec, next, p.Plan, p.initial, key); err != nil {

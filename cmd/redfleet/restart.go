@@ -8,10 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oklog/ulid/v2"
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/kinds"
 	"github.com/redfleet/redfleet/internal/change"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -68,7 +66,8 @@ func (a *application) restart(cmd *cobra.Command, groups []string) error {
 		return err
 	}
 	a.asked.Rollout.Again = true
-	r := newRollout(who(cmd.Context()), groups, a.asked.Rollout)
+	r := requestsBy(who(cmd.Context()))(fleet.RequestRollout, groups)
+	r.Rollout = a.asked.Rollout
 	if !a.yes && !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), "In fleet "+a.name+" "+kinds.All().Words(r)+", and each master is moved first. Do this?") {
 		return &exitError{exitPending, errors.New("nothing was changed; --yes agrees without being asked")}
 	}
@@ -110,12 +109,6 @@ func restartable(name string, w fleet.World, groups []string, how fleet.Rollout)
 		return nil, fmt.Errorf("nothing was changed:\n  %s", strings.Join(refused, "\n  "))
 	}
 	return slices.DeleteFunc(known, func(group string) bool { return len(groups) > 0 && !slices.Contains(groups, group) }), nil
-}
-
-func newRollout(by string, groups []string, how fleet.Rollout) fleet.Request {
-	r := operation.New(ulid.Make().String(), by, time.Now(), fleet.RequestRollout, groups)
-	r.Rollout = how
-	return r
 }
 
 func rolloutFlagNames() []string {

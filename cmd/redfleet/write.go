@@ -105,10 +105,6 @@ const (
 	mostAtOnce = 320 << 10
 )
 
-// perRequest is how many groups one request has: the coordinator writes each of its steps in
-// one transaction, which takes 128 operations, up to four for a group.
-const perRequest = 25
-
 // read reads the fleet and, for the write over it, the spec as it is stored. A spec that
 // cannot be read is never written over.
 func (e *editor) read(ctx context.Context) error {

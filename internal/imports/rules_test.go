@@ -43,7 +43,7 @@ func layerOf(dir string) (int, bool) {
 	case dir == "internal/fleet":
 		return layerRecords, true
 	// Whole fleets, the machines for them, the clients on them, and how a command shows them.
-	case under(dir, "internal/lab"), under(dir, "internal/view"),
+	case under(dir, "admin"), under(dir, "internal/lab"), under(dir, "internal/view"),
 		under(dir, "e2e/redismodel"), under(dir, "e2e/fleettest"), under(dir, "e2e/sim"), dir == "e2e/machine", dir == "e2e/machinetest", dir == "e2e/clients", dir == "e2e/page/pagetest":
 		return layerLab, true
 	case under(dir, "internal"), under(dir, "templates"), under(dir, "systemd"):

@@ -1,0 +1,107 @@
+// Package admin decides what an operator's command does to a fleet: whether it is refused, and which operations
+// it requests. It reads and writes nothing, so the command line and the simulation share it.
+//
+// It is not a supported Go API.
+package admin
+
+import (
+	"context"
+	"slices"
+
+	"github.com/redfleet/redfleet/coordinator/operation/replace"
+	"github.com/redfleet/redfleet/coordinator/operation/scaling"
+	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/internal/change"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/secret"
+)
+
+// GroupsPerRequest is how many groups one operation covers. Each of its steps is one transaction, which takes
+// 128 operations, up to four for a group.
+const GroupsPerRequest = 25
+
+// Planner has what planning needs besides the spec and the records.
+type Planner struct {
+	Judge change.Judge
+	Usual change.Usual
+	Key   change.Key
+	Files secret.Files
+}
+
+// Plan compares a spec with the fleet and returns what applying it would do.
+func (pl Planner) Plan(ctx context.Context, next fleet.Spec, now fleet.World, asked change.Asked) (change.Plan, error) {
+	made := plan.Made(now)
+	p := change.Compare(next, now, made, asked.Settings...)
+	if asked.EndClearClients {
+		p.EndClearClients(now, next)
+	}
+	p.Files = pl.Files
+	p.JudgeSettings(ctx, now, pl.Judge, pl.Usual)
+	p.JudgeRollout(asked.Rollout)
+	if err := p.ComparePasswords(now, pl.Key); err != nil {
+		return p, err
+	}
+	p.JudgeShapes(now, made, replace.Foresee)
+	p.JudgeScales(func(want fleet.GroupSpec) change.Scaling { return scalingOf(scaling.Scale(now, want)) })
+	return p, nil
+}
+
+// scalingOf summarizes a scaling plan for the plan of an apply.
+func scalingOf(p scaling.Plan) change.Scaling {
+	does := change.Scaling{Refused: p.Refused, Slots: scaling.Count(p.Moves)}
+	for _, s := range p.Shards {
+		if does.Come, does.Go = append(does.Come, s.Come...), append(does.Go, s.Go...); s.Failover {
+			does.Failovers++
+		}
+	}
+	return does
+}
+
+// NewRequest creates the record of an operation. Successive calls must return ascending ids.
+type NewRequest func(kind fleet.RequestKind, groups []string) fleet.Request
+
+// Requests returns the operations that carry out a plan, in the order in which they are to run.
+func Requests(p change.Plan, asked change.Asked, create NewRequest) (out []fleet.Request) {
+	add := func(kind fleet.RequestKind, groups []string, atOnce int) []fleet.Request {
+		first := len(out)
+		for some := range slices.Chunk(groups, max(1, atOnce)) {
+			out = append(out, create(kind, some))
+		}
+		return out[first:]
+	}
+	reshape := func(rolled bool) {
+		add(fleet.RequestReshape, names(p.Reshape, func(r change.Reshape) (string, bool) { return r.Group.Name, r.Rolled == rolled }), GroupsPerRequest)
+		add(fleet.RequestScale, names(p.Scale, func(s change.Scale) (string, bool) { return s.Group.Name, s.Rolled == rolled }), 1)
+	}
+	users := add(fleet.RequestUsers, p.Users, 1)
+	for i := range users {
+		users[i].Rotation.Without = asked.Without
+	}
+	add(fleet.RequestRemake, slices.Concat(p.Drop, names(p.Remake, func(g fleet.GroupSpec) (string, bool) { return g.Name, true })), GroupsPerRequest)
+	add(fleet.RequestSettings, ChangedGroups(p, false), GroupsPerRequest)
+	reshape(false) // before the rollout, which then has the new members
+	rolled := ChangedGroups(p, true)
+	if rollout := add(fleet.RequestRollout, rolled, len(rolled)); len(rollout) > 0 {
+		rollout[0].Rollout = asked.Rollout
+	}
+	reshape(true)
+	tls := add(fleet.RequestTLS, names(p.TLS, func(l change.Line) (string, bool) { return l.Group, true }), GroupsPerRequest)
+	for i := 0; asked.EndClearClients && i < len(tls); i++ {
+		tls[i].Force = []string{fleet.ForceClearClients}
+	}
+	return out
+}
+
+// ChangedGroups returns the groups whose directives change by a rollout, or without one.
+func ChangedGroups(p change.Plan, rolls bool) []string {
+	return names(p.Set, func(s change.Set) (string, bool) { return s.Group.Name, s.Rolls == rolls })
+}
+
+func names[T any](list []T, name func(T) (string, bool)) (out []string) {
+	for _, item := range list {
+		if n, wanted := name(item); wanted {
+			out = append(out, n)
+		}
+	}
+	return out
+}

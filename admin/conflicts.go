@@ -1,0 +1,44 @@
+package admin
+
+import (
+	"fmt"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/coordinator/operation/replace"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Reshaping refuses a node's removal while an apply changes the members of one of its groups: the removal would
+// overwrite that spec.
+func Reshaping(now fleet.World, p replace.Plan) error {
+	for _, c := range p.Groups {
+		asked, _ := now.Spec.Spec.Group(c.Before.Name)
+		m := now.Groups[asked.Name].Members
+		if open := replace.Reshapes(now, asked.Name); len(open) > 0 && (!asked.SameMembers(c.Before) || m != nil && m.Joining != nil) {
+			return fmt.Errorf("operation %s changes the members of group %s; nothing was changed; wait for it, or take %s out of the spec and apply that, which takes over",
+				open[0].ID, asked.Name, p.Node)
+		}
+	}
+	return nil
+}
+
+// Queued refuses a node's removal while an operation has not begun whose change is in the spec only.
+func Queued(now fleet.World) error {
+	for _, r := range operation.Open(now) {
+		if r.Phase == fleet.RequestMade && r.Kind != fleet.RequestAdopt && len(r.Cluster.Moves) == 0 && r.Kind != fleet.RequestScale && r.Kind != fleet.RequestTLS { // which change no group that is the fleet's already, or give way
+			return fmt.Errorf("operation %s (%s) has not begun; nothing was changed; see: redfleet operations", r.ID, kinds.All().InWords(r))
+		}
+	}
+	return nil
+}
+
+// MovingSlots refuses a move of slots while another operation moves those of the cluster.
+func MovingSlots(now fleet.World, group string) (err error) {
+	for _, r := range operation.Open(now) {
+		if (r.Kind == fleet.RequestScale || r.Kind == fleet.RequestReshard && !r.Halted) && r.Groups[0] == group {
+			err = fmt.Errorf("operation %s changes the slots of %s; wait for its end: redfleet operations --watch", r.ID, group)
+		}
+	}
+	return err
+}
