@@ -22,7 +22,13 @@ func (w *World) carryOut(e Event, self *process) {
 	case slices.Contains(asked, e.Kind), e.Kind == LeaveMaster:
 		w.waits.Go(func() { w.operate(e) })
 		return
-	case slices.Contains(groupKinds(), e.Kind), e.Kind == RollOut:
+	case e.Kind == RollOut:
+		w.waits.Go(func() { w.insistOn(e, w.rollOut()) })
+		return
+	case e.Kind == DrainNode:
+		w.waits.Go(func() { w.drainAndReboot(e) })
+		return
+	case slices.Contains(groupKinds(), e.Kind):
 		w.waits.Go(func() { w.changeGroup(e) })
 		return
 	case e.Kind == ScaleCluster:

@@ -23,8 +23,6 @@ import (
 const (
 	// ChangeSettings gives the group "main" another timeout.
 	ChangeSettings Kind = "change-settings"
-	// RollOut gives it more databases, which takes a start of each server. No seed draws it.
-	RollOut Kind = "rollout"
 	// RemoveGroup takes the group "more" out.
 	RemoveGroup Kind = "remove-group"
 	// RemakeGroup applies the group "more" with a node that there is not, and then corrects it.
@@ -33,7 +31,7 @@ const (
 
 func groupKinds() []Kind { return []Kind{ChangeSettings, RemoveGroup, RemakeGroup} }
 
-const changedTimeout, changedDatabases = "300", "32"
+const changedTimeout = "300"
 
 // groups draws one of them for some seeds, apart from all else. It leaves those alone in which the
 // spec is applied anew or lost: their operator knows only the first one.
@@ -62,9 +60,6 @@ func (w *World) changeGroup(e Event) {
 	group, edit := "more", func(rec *fleet.SpecRecord) { *rec = operation.Without(*rec, "more") }
 	asked := operation.New("", operatorName, time.Now(), fleet.RequestKind(e.Kind), nil)
 	switch e.Kind {
-	case RollOut:
-		group, edit = "main", func(rec *fleet.SpecRecord) { rec.Spec.Groups[0].Config["databases"] = []string{changedDatabases} }
-		asked.Rollout = fleet.Rollout{Soak: fleet.Duration(time.Second), Deadline: fleet.Duration(settleMost), MaxUnavailable: 1}
 	case ChangeSettings:
 		group, edit = "main", func(rec *fleet.SpecRecord) { rec.Spec.Groups[0].Config["timeout"] = []string{changedTimeout} }
 	case RemakeGroup:
@@ -130,7 +125,7 @@ func (w *World) editSpec(edit func(*fleet.SpecRecord), requests ...fleet.Request
 // undone names what was asked of a group and is not so on the machines.
 func (w *World) undone(ctx context.Context) string {
 	for _, r := range w.requests() {
-		if !slices.Contains(append(groupKinds(), RollOut), Kind(r.Kind)) {
+		if !slices.Contains(groupKinds(), Kind(r.Kind)) {
 			continue
 		}
 		if r.Phase != fleet.RequestDone || r.Refused {
@@ -147,17 +142,13 @@ func (w *World) undone(ctx context.Context) string {
 
 func (w *World) undoneOn(ctx context.Context, n *node, kind Kind) string {
 	switch kind {
-	case ChangeSettings, RollOut:
+	case ChangeSettings:
 		if w.schedule.adopts() {
 			return "" // an adopted server gets them with its next start
 		}
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		name, want := "timeout", changedTimeout
-		if kind == RollOut {
-			name, want = "databases", changedDatabases
-		}
-		if got, err := w.clients.talk(ctx, net.JoinHostPort(n.host, "6379"), "CONFIG GET "+name); fmt.Sprint(got) != "[["+name+" "+want+"]]" {
+		if got, err := w.clients.talk(ctx, net.JoinHostPort(n.host, "6379"), "CONFIG GET timeout"); fmt.Sprint(got) != "[[timeout "+changedTimeout+"]]" {
 			return fmt.Sprintf("lacks its changed setting: %v, %v", got, err)
 		}
 	case RemoveGroup:

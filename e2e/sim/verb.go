@@ -7,6 +7,8 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
+	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
@@ -16,11 +18,23 @@ import (
 // for a new request.
 type verb func(now fleet.World, id string) (fleet.Request, *fleet.SpecRecord, error)
 
+// command is a verb that may request several operations, as apply does.
+type command func(now fleet.World, create admin.NewRequest) ([]fleet.Request, *fleet.SpecRecord, error)
+
+func (v verb) command() command {
+	return func(now fleet.World, create admin.NewRequest) ([]fleet.Request, *fleet.SpecRecord, error) {
+		r, spec, err := v(now, create("", nil).ID)
+		return []fleet.Request{r}, spec, err
+	}
+}
+
 // insist has an operator run a verb until it is not refused, for as long as the event says, and tells
 // whether it came to that.
-func (w *World) insist(e Event, v verb) bool {
+func (w *World) insist(e Event, v verb) bool { return w.insistOn(e, v.command()) }
+
+func (w *World) insistOn(e Event, c command) bool {
 	for until := w.now() + e.For; w.now() <= until && w.judge.ctx.Err() == nil; pause(w.judge.ctx, time.Second) {
-		if err := w.runVerb(v); err != nil {
+		if _, err := w.runCommand(c); err != nil {
 			w.trace(operatorName, "%s: %v", e, err)
 			continue
 		}
@@ -31,23 +45,31 @@ func (w *World) insist(e Event, v verb) bool {
 	return false
 }
 
-// runVerb writes what a verb decides in one transaction, over the records that it was decided upon.
 func (w *World) runVerb(v verb) error {
+	_, err := w.runCommand(v.command())
+	return err
+}
+
+// runCommand writes what a command decides in one transaction, over the records that it was decided upon.
+func (w *World) runCommand(c command) ([]fleet.Request, error) {
 	ctx, cancel := context.WithTimeout(w.judge.ctx, 10*time.Second)
 	defer cancel()
 	p, client, err := w.command(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer p.kill()
 	defer client.Close()
 	entries, err := client.List(ctx, keys.Prefix())
 	if err != nil {
-		return err
+		return nil, err
 	}
-	r, spec, err := v(records.WorldOf(fleetName, entries, time.Now()), ulid.MustNew(ulid.Timestamp(time.Now()), &p.stream).String())
+	ids := ulid.Monotonic(&p.stream, 0)
+	requests, spec, err := c(records.WorldOf(fleetName, entries, time.Now()), func(kind fleet.RequestKind, groups []string) fleet.Request {
+		return operation.New(ulid.MustNew(ulid.Timestamp(time.Now()), ids).String(), operatorName, time.Now(), kind, groups)
+	})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var ops []consul.Op
 	add := func(key string, record any) error {
@@ -61,12 +83,15 @@ func (w *World) runVerb(v verb) error {
 		ops = append(ops, op)
 		return err
 	}
-	if err = add(keys.Request(r.ID), r); spec != nil {
+	for _, r := range requests {
+		err = errors.Join(err, add(keys.Request(r.ID), r))
+	}
+	if spec != nil {
 		err = errors.Join(err, add(keys.Spec(), *spec))
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
 	_, err = client.Txn(ctx, ops...)
-	return err
+	return requests, err
 }

@@ -1,0 +1,93 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/change"
+	"github.com/redfleet/redfleet/internal/engine"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/secret"
+)
+
+// errUnchanged is the answer of a command that has nothing to change.
+var errUnchanged = errors.New("nothing to change")
+
+// rolloutFlags are the flags of every rollout. The gates that measure the host's disk and memory would make runs differ.
+func rolloutFlags() fleet.Rollout {
+	return fleet.Rollout{Soak: fleet.Duration(2 * time.Second), Deadline: fleet.Duration(10 * time.Minute), MaxUnavailable: 1,
+		SkipGates: []fleet.Gate{fleet.GateDisk, fleet.GateFsync, fleet.GateMemory}}
+}
+
+// applyEdit is `redfleet spec show`, an edit of the group "main", and `redfleet apply`.
+func (w *World) applyEdit(edit func(*fleet.GroupSpec)) command {
+	return func(now fleet.World, create admin.NewRequest) ([]fleet.Request, *fleet.SpecRecord, error) {
+		if now.Spec == nil || now.Groups["main"].Phase != fleet.PhaseServing {
+			return nil, nil, errors.New("group main does not serve")
+		}
+		next := now.Spec.Spec
+		next.Groups = slices.Clone(next.Groups)
+		i := slices.IndexFunc(next.Groups, func(g fleet.GroupSpec) bool { return g.Name == "main" })
+		if i < 0 {
+			return nil, nil, errors.New("the spec has no group main")
+		}
+		g := &next.Groups[i]
+		g.Config, g.Nodes, g.Sentinel.Nodes, g.Users = maps.Clone(g.Config), slices.Clone(g.Nodes), slices.Clone(g.Sentinel.Nodes), slices.Clone(g.Users)
+		edit(g)
+		return w.applySpec(now, next.WithDefaults(), create)
+	}
+}
+
+func (w *World) applySpec(now fleet.World, next fleet.Spec, create admin.NewRequest) ([]fleet.Request, *fleet.SpecRecord, error) {
+	if wrong := operation.NewlyWrong(now.Spec.Spec, next); wrong != "" {
+		return nil, nil, errors.New(wrong)
+	}
+	asked := change.Asked{Rollout: rolloutFlags()}
+	planner := admin.Planner{Judge: judgeDirectives, Key: func() (secret.Key, error) { return w.key, nil },
+		Usual: func(context.Context, string) (map[string]string, error) { return map[string]string{}, nil }}
+	p, err := planner.Plan(w.judge.ctx, next, now, asked)
+	if err != nil || len(p.Refused) > 0 {
+		return nil, nil, errors.Join(err, refusal(p.Refused))
+	}
+	rec, changed, err := change.Record(now.Spec, next, p, nil, planner.Key)
+	if err == nil && !changed {
+		err = errUnchanged
+	}
+	return upon(now, rec, admin.Requests(p, asked, create)...), &rec, err
+}
+
+// upon notes in each request what the spec said before, which an abort needs.
+func upon(now fleet.World, next fleet.SpecRecord, requests ...fleet.Request) []fleet.Request {
+	for i, r := range requests {
+		if r.Kind != fleet.RequestFailover {
+			requests[i] = operation.Upon(*now.Spec, next, r)
+		}
+	}
+	return requests
+}
+
+func refusal(reasons []string) error {
+	if len(reasons) == 0 {
+		return nil
+	}
+	return errors.New(strings.Join(reasons, "; "))
+}
+
+// judgeDirectives stands in for the engine on the operator's machine: of the directives that runs change, only
+// databases needs a restart.
+func judgeDirectives(_ context.Context, _ string, configs ...fleet.Directives) (verdicts []engine.Verdict, _ error) {
+	for _, config := range configs {
+		v := engine.Verdict{Settings: map[string]engine.Setting{}}
+		for name, values := range config {
+			v.Settings[name] = engine.Setting{Name: name, Value: strings.Join(values, " "), Live: name != "databases"}
+		}
+		verdicts = append(verdicts, v)
+	}
+	return verdicts, nil
+}

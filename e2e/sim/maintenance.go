@@ -1,0 +1,146 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/coordinator"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/drain"
+	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Maintenance that restarts servers, in groups and in clusters.
+const (
+	// RollOut applies more databases, which takes a restart of each server.
+	RollOut Kind = "rollout"
+	// DrainNode drains the node in Target, reboots it if the drain succeeds, and undrains it.
+	DrainNode Kind = "drain"
+)
+
+const changedDatabases = "32"
+
+// maintenance draws a rollout or a drain for some seeds, with a fault at one of its steps. Both need a down-after
+// that allows a switchover. Seeds in which the first spec is written again over the current one are left alone.
+func (s *Schedule) maintenance() {
+	r := chance(s.Seed).source("maintenance")
+	if r.IntN(4) != 0 || !s.Evidence || s.has(ApplyMore) || s.has(ApplyAgain) || s.has(Duplicate) {
+		return
+	}
+	e := Event{At: 7*time.Second + random(r, 10*time.Second), Kind: RollOut, For: 10 * time.Second}
+	if r.IntN(3) == 0 {
+		e.Kind, e.Target = DrainNode, "n"+strconv.Itoa(1+r.IntN(nodeCount))
+	}
+	fault, labels := drawAtLabel(r), []effect.Label{coordinator.LabelRequest, coordinator.LabelRequest, apply.LabelSettings}
+	fault.Label, fault.Nth = labels[r.IntN(len(labels))], 1+r.IntN(8)
+	s.Events = append(s.Events, e, fault)
+}
+
+func (w *World) rollOut() command {
+	return w.applyEdit(func(g *fleet.GroupSpec) { g.Config["databases"] = []string{changedDatabases} })
+}
+
+// drainCommand is `redfleet drain` or `redfleet undrain`.
+func drainCommand(kind fleet.RequestKind, node string) command {
+	return func(now fleet.World, create admin.NewRequest) ([]fleet.Request, *fleet.SpecRecord, error) {
+		r := create(kind, nil)
+		r.Node, r.Within = node, fleet.Duration(5*time.Minute)
+		if kind == fleet.RequestUndrain {
+			return []fleet.Request{r}, nil, nil
+		}
+		return []fleet.Request{r}, nil, refusal(drain.Refusals(now, node, nil))
+	}
+}
+
+func (w *World) drainAndReboot(e Event) {
+	if !w.insistOn(e, drainCommand(fleet.RequestDrain, e.Target)) {
+		return
+	}
+	const off = 3 * time.Second
+	for w.now() < w.schedule.end()-off && w.judge.ctx.Err() == nil {
+		pause(w.judge.ctx, time.Second)
+		if slices.ContainsFunc(w.requests(), func(r fleet.Request) bool {
+			return r.Kind == fleet.RequestDrain && r.Phase == fleet.RequestDone && !r.Refused
+		}) {
+			w.carryOut(Event{Kind: PowerOff, Target: e.Target, For: off}, nil)
+			return
+		}
+	}
+}
+
+// unmaintained is the operator after the last fault: it undrains nodes and resumes what has halted, as status
+// advises. It returns what is left to do, and names a server that lacks a setting of the spec.
+func (w *World) unmaintained(ctx context.Context) string {
+	if !w.schedule.has(RollOut) && !w.schedule.has(DrainNode) {
+		return ""
+	}
+	now, _ := w.records()
+	open := operation.Open(now)
+	for _, r := range open {
+		if r.Halted {
+			w.trace(operatorName, "resumes %s: %v", kinds.All().InWords(r), w.runVerb(resume(r.ID)))
+		}
+	}
+	for _, node := range now.DrainedIn("main") {
+		if !slices.ContainsFunc(open, func(r fleet.Request) bool { return r.Kind == fleet.RequestUndrain }) {
+			_, err := w.runCommand(drainCommand(fleet.RequestUndrain, node))
+			w.trace(operatorName, "undrains %s: %v", node, err)
+		}
+		return node + " is drained"
+	}
+	if len(open) > 0 {
+		return kinds.All().InWords(open[0])
+	}
+	return w.lacksSettings(ctx, now)
+}
+
+// resume is `redfleet operations resume`.
+func resume(id string) verb {
+	return func(now fleet.World, _ string) (fleet.Request, *fleet.SpecRecord, error) {
+		r, err := operation.Resume(now.Requests[id])
+		return r, nil, err
+	}
+}
+
+// lacksSettings names a server that does not run with a changed setting of the spec.
+func (w *World) lacksSettings(ctx context.Context, now fleet.World) string {
+	if now.Spec == nil {
+		return "there is no spec"
+	}
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	g, _ := now.Spec.Spec.Group("main")
+	for _, name := range []string{"databases", "timeout"} {
+		want := g.Config.Value(name)
+		for _, addr := range w.servers() {
+			if want == "" {
+				break
+			}
+			if got, err := w.clients.talk(ctx, addr.String(), "CONFIG GET "+name); fmt.Sprint(got) != "[["+name+" "+want+"]]" {
+				return fmt.Sprintf("%s lacks %s %s: %v, %v", addr, name, want, got, err)
+			}
+		}
+	}
+	return ""
+}
+
+// servers are the addresses of the servers of the group "main".
+func (w *World) servers() (all []fleet.Addr) {
+	for _, s := range w.seated() {
+		all = append(all, s.addr)
+	}
+	if w.schedule.Cluster > 0 {
+		return all
+	}
+	for _, n := range w.members() {
+		all = append(all, fleet.Addr{Host: n.host, Port: 6379})
+	}
+	return all
+}
