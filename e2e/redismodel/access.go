@@ -4,15 +4,39 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
+	"time"
 )
 
-// access is the default user: who may come in.
+// access is one user of the ACL.
 type access struct {
 	on     bool
 	nopass bool
 	hashes []string
+	// commands, keys and channels are rules, as in +get, ~app:* and &news.
+	commands, keys, channels []string
+}
+
+const defaultUser = "default"
+
+// acl has the users by name.
+type acl map[string]*access
+
+// setUser applies rules to a user, all or none, and creates it if necessary.
+func (users acl) setUser(name string, rules []string) error {
+	var next access
+	if was := users[name]; was != nil {
+		next = access{was.on, was.nopass, slices.Clone(was.hashes), slices.Clone(was.commands), slices.Clone(was.keys), slices.Clone(was.channels)}
+	}
+	for _, word := range rules {
+		if err := next.rule(word); err != nil {
+			return err
+		}
+	}
+	users[name] = &next
+	return nil
 }
 
 func hashOf(password string) string {
@@ -31,6 +55,8 @@ func (a *access) setPassword(password string) {
 // rule takes one word of ACL SETUSER or of a user line.
 func (a *access) rule(word string) error {
 	switch {
+	case word == "reset":
+		*a = access{}
 	case word == "on":
 		a.on = true
 	case word == "off":
@@ -47,9 +73,34 @@ func (a *access) rule(word string) error {
 		return a.remove(hashOf(word[1:]))
 	case strings.HasPrefix(word, "!"):
 		return a.remove(word[1:])
-	case slices.Contains([]string{"sanitize-payload", "~*", "&*", "+@all", "allkeys", "allchannels", "allcommands"}, word):
 	default:
-		return fmt.Errorf("the model knows no ACL rule %q", word[:1])
+		return a.permit(word)
+	}
+	return nil
+}
+
+// permit takes a rule for commands, keys or channels.
+func (a *access) permit(word string) error {
+	switch {
+	case word == "sanitize-payload":
+	case word == "allcommands", word == "+@all":
+		a.commands = []string{"+@all"}
+	case word == "-@all":
+		a.commands = nil
+	case word == "allkeys", word == "~*":
+		a.keys = []string{"~*"}
+	case word == "allchannels", word == "&*":
+		a.channels = []string{"&*"}
+	case word == "resetchannels":
+		a.channels = nil
+	case strings.HasPrefix(word, "+"), strings.HasPrefix(word, "-"):
+		a.commands = append(a.commands, strings.ToLower(word))
+	case strings.HasPrefix(word, "~"):
+		a.keys = append(a.keys, word)
+	case strings.HasPrefix(word, "&"):
+		a.channels = append(a.channels, word)
+	default:
+		return fmt.Errorf("the model knows no ACL rule that begins with %.1q", word)
 	}
 	return nil
 }
@@ -71,8 +122,8 @@ func (a *access) remove(hash string) error {
 }
 
 // line is the user line that a rewrite puts into the file.
-func (a *access) line() []string {
-	words := []string{"default", "on"}
+func (a *access) line(name string) []string {
+	words := []string{name, "on"}
 	if !a.on {
 		words[1] = "off"
 	}
@@ -82,10 +133,10 @@ func (a *access) line() []string {
 	for _, h := range a.hashes {
 		words = append(words, "#"+h)
 	}
-	return append(words, "~*", "&*", "+@all")
+	return slices.Concat(words, a.keys, a.channels, a.commands)
 }
 
-// getUser is the reply of ACL GETUSER default.
+// getUser is the reply of ACL GETUSER.
 func (a *access) getUser() value {
 	flags := []string{"on"}
 	if !a.on {
@@ -95,28 +146,68 @@ func (a *access) getUser() value {
 		flags = append(flags, "nopass")
 	}
 	return items(str("flags"), strs(flags...), str("passwords"), strs(a.hashes...),
-		str("commands"), str("+@all"), str("keys"), str("~*"), str("channels"), str("&*"), str("selectors"), items())
+		str("commands"), str(strings.Join(a.commands, " ")), str("keys"), str(strings.Join(a.keys, " ")),
+		str("channels"), str(strings.Join(a.channels, " ")), str("selectors"), items())
 }
 
-func (d *desk) aclCommand(args []string) (value, bool) {
-	switch {
-	case len(args) == 1 && strings.EqualFold(args[0], "WHOAMI"):
-		return str("default"), true
-	case len(args) == 2 && strings.EqualFold(args[0], "GETUSER"):
-		if args[1] != "default" {
-			return noList(), true
+func (d *desk) aclCommand(s *session, args []string) (value, bool) {
+	if len(args) == 0 {
+		return value{}, false
+	}
+	switch sub := strings.ToUpper(args[0]); {
+	case sub == "WHOAMI":
+		return str(s.user), true
+	case sub == "LIST":
+		list := items()
+		for _, name := range slices.Sorted(maps.Keys(d.users)) {
+			list.list = append(list.list, str("user "+strings.Join(d.users[name].line(name), " ")))
 		}
-		return d.acl.getUser(), true
-	case len(args) > 2 && strings.EqualFold(args[0], "SETUSER") && args[1] == "default":
-		next := d.acl
-		next.hashes = slices.Clone(next.hashes)
-		for _, word := range args[2:] {
-			if err := next.rule(word); err != nil {
-				return fail("ERR Error in ACL SETUSER modifier: " + err.Error()), true
-			}
+		return list, true
+	case sub == "LOG":
+		return d.aclLog(), true
+	case len(args) == 1:
+	case sub == "GETUSER" && d.users[args[1]] == nil:
+		return nothing(), true
+	case sub == "GETUSER":
+		return d.users[args[1]].getUser(), true
+	case sub == "SETUSER":
+		if err := d.users.setUser(args[1], args[2:]); err != nil {
+			return fail("ERR Error in ACL SETUSER modifier: " + err.Error()), true
 		}
-		d.acl = next
 		return ok(), true
+	case sub == "DELUSER":
+		return d.deleteUsers(args[1:]), true
 	}
 	return value{}, false
+}
+
+// deleteUsers also closes the connections of those users.
+func (d *desk) deleteUsers(names []string) value {
+	if slices.Contains(names, defaultUser) {
+		return fail("ERR The 'default' user cannot be removed")
+	}
+	before := len(d.users)
+	maps.DeleteFunc(d.users, func(name string, _ *access) bool { return slices.Contains(names, name) })
+	for _, s := range slices.Clone(d.sessions) {
+		if slices.Contains(names, s.user) {
+			d.p.body.(interface{ hangUp(*session) }).hangUp(s)
+		}
+	}
+	return num(int64(before - len(d.users)))
+}
+
+// aclLog has at most one entry, for the last failed login.
+func (d *desk) aclLog() value {
+	if d.failedAt.IsZero() {
+		return items()
+	}
+	return items(strs("reason", "auth", "age-seconds", fmt.Sprint(time.Since(d.failedAt).Seconds()), "client-info", fmt.Sprintf("id=0 addr=%s ", d.failedFrom)))
+}
+
+// authCommand returns the AUTH command for a login. An empty user is the default one.
+func authCommand(user, password string) []string {
+	if user == "" {
+		return []string{"AUTH", password}
+	}
+	return []string{"AUTH", user, password}
 }

@@ -1,11 +1,14 @@
 package redismodel
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 func (d *desk) client(s *session, args []string) (value, bool) {
@@ -40,8 +43,8 @@ func (d *desk) list() string {
 	for _, s := range d.sessions {
 		flags := map[string]string{"replica": "S", "pubsub": "P", "normal": "N"}[s.kind()]
 		remote := s.c.remote()
-		fmt.Fprintf(&b, "id=%d addr=%s laddr=%s name=%s age=%d idle=%d flags=%s db=0 sub=%d psub=0 user=default\n",
-			s.c.id, remote, d.p.addr, s.name, secondsSince(s.since), secondsSince(s.last), flags, len(s.subs))
+		fmt.Fprintf(&b, "id=%d addr=%s laddr=%s name=%s age=%d idle=%d flags=%s db=0 sub=%d psub=0 user=%s\n",
+			s.c.id, remote, fleet.Addr{Host: d.p.host, Port: s.c.service}, s.name, secondsSince(s.since), secondsSince(s.last), flags, len(s.subs), cmp.Or(s.user, defaultUser))
 	}
 	return b.String()
 }

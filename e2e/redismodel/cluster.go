@@ -51,6 +51,8 @@ type member struct {
 	epoch   uint64
 	slots   fleet.Slots
 	offset  int64
+	// plainPort is the port for plaintext clients that an instance with tls-cluster announces.
+	plainPort int
 
 	// failing is PFAIL, failed is FAIL. meet: the first packet to it is MEET.
 	failing, failed, handshake, meet, noAddr bool
@@ -76,6 +78,7 @@ var clusterDefaults = map[string]string{
 	"cluster-config-file": nodesconf.File, "cluster-node-timeout": "15000", "cluster-replica-validity-factor": "10",
 	"cluster-require-full-coverage": "yes", "cluster-allow-replica-migration": "yes", "cluster-replica-no-failover": "no",
 	"cluster-allow-reads-when-down": "no", "cluster-announce-ip": "", "cluster-announce-hostname": "", "cluster-preferred-endpoint-type": "ip",
+	"cluster-announce-port": "0", "cluster-announce-tls-port": "0",
 	"proto-max-bulk-len": "536870912", "client-query-buffer-limit": "1073741824", // what bounds a key that moves
 }
 
@@ -153,7 +156,6 @@ func (c *cluster) begin() error {
 			c.importing[slot] = c.owner(slot)
 		}
 	}
-	c.s.p.bus = busOf(c.s.p.addr)
 	c.s.p.after(time.Millisecond, c.cron)
 	return c.save()
 }

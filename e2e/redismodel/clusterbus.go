@@ -1,6 +1,7 @@
 package redismodel
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -29,6 +30,7 @@ type packet struct {
 	kind           packetKind
 	from, follows  string
 	addr           fleet.Addr
+	plainPort      int
 	current, epoch uint64
 	slots          fleet.Slots
 	offset         int64
@@ -67,7 +69,20 @@ func (c *cluster) packet(kind packetKind) *packet {
 	if me.follows != nil {
 		p.follows = me.follows.id
 	}
+	p.addr.Port, p.plainPort = c.announcedPorts()
 	return p
+}
+
+// announcedPorts is deriveAnnouncedPorts of Redis 7.0.
+func (c *cluster) announcedPorts() (port, plainPort int) {
+	ports, plain, secure := c.s.p.listeners, atoi(c.s.set["cluster-announce-port"]), atoi(c.s.set["cluster-announce-tls-port"])
+	switch {
+	case !ports.secureBus:
+		return cmp.Or(plain, ports.plain), 0
+	case secure != 0:
+		return secure, plain
+	}
+	return cmp.Or(plain, ports.secure), ports.plain
 }
 
 func (c *cluster) offset() int64 {
@@ -160,7 +175,7 @@ func (c *cluster) connect(m *member) {
 	case m.handshake && time.Since(m.made) > max(c.timeout(), time.Second):
 		c.remove(m)
 	case m.link == nil:
-		m.link, m.linked = c.s.p.dial(busOf(m.addr)), time.Now()
+		m.link, m.linked = c.s.p.dial(busOf(m.addr), c.s.yes("tls-cluster")), time.Now()
 		m.link.state = busLink{m}
 	}
 }
@@ -251,7 +266,7 @@ func (c *cluster) greeted(link *conn, to, sender *member, p *packet) {
 		return
 	}
 	if to == nil && p.kind == pingPacket {
-		c.moved(sender, p.addr)
+		c.moved(sender, p)
 	}
 	c.role(sender, p)
 	if lead := sender.lead(); lead.master() && !slices.Equal(lead.slots, p.slots) {
@@ -276,7 +291,7 @@ func (c *cluster) greeted(link *conn, to, sender *member, p *packet) {
 func (c *cluster) answered(to, sender *member, p *packet) bool {
 	switch {
 	case to.handshake && sender != nil:
-		c.moved(sender, p.addr)
+		c.moved(sender, p)
 		c.remove(to)
 		return false
 	case to.handshake:
@@ -299,13 +314,14 @@ func (c *cluster) answered(to, sender *member, p *packet) bool {
 	return true
 }
 
-func (c *cluster) moved(m *member, to fleet.Addr) {
-	if m.addr == to {
+// moved takes the address from a packet. A change of the plaintext port alone also drops the links.
+func (c *cluster) moved(m *member, p *packet) {
+	if m.addr == p.addr && m.plainPort == p.plainPort {
 		return
 	}
-	m.addr, m.noAddr = to, false
+	m.addr, m.plainPort, m.noAddr = p.addr, p.plainPort, false
 	if m.unlink(); c.myself.follows == m {
-		c.s.follow(to)
+		c.s.follow(p.addr)
 	}
 	c.changed()
 }

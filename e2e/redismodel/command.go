@@ -37,6 +37,9 @@ func (s *server) command(client *session, args []string) {
 		s.p.waiting = append(s.p.waiting, func() { s.command(client, args) })
 		return
 	}
+	if client.c.gone && s.users[client.user] == nil { // its user was deleted while the command waited
+		return
+	}
 	if client.waits {
 		client.held = append(client.held, args)
 		return
@@ -95,6 +98,9 @@ func (s *server) refusal(client *session, name string, args []string, flags int,
 		return unknownCommand(args)
 	case len(args) < arity(name):
 		return fmt.Sprintf("ERR wrong number of arguments for '%s' command", strings.ToLower(name))
+	}
+	if refusal := s.denied(client, args); refusal != "" {
+		return refusal
 	}
 	return cmp.Or(s.cluster.redirect(client, name, args), s.unable(client, name, flags, isWrite))
 }

@@ -1,6 +1,7 @@
 package redismodel
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"strconv"
@@ -50,7 +51,15 @@ func (c *conf) addr() fleet.Addr {
 	if len(c.file.Get("sentinel monitor")) > 0 {
 		port = 26379
 	}
-	return fleet.Addr{Host: c.get("bind", "127.0.0.1"), Port: c.number("port", port)}
+	return fleet.Addr{Host: c.get("bind", "127.0.0.1"), Port: cmp.Or(c.number("port", port), c.number("tls-port", 0))}
+}
+
+// directive is get with the default port.
+func (c *conf) directive(name string) string {
+	if name == "port" {
+		return c.get(name, strconv.Itoa(c.addr().Port))
+	}
+	return c.get(name, "")
 }
 
 func (c *conf) dir() string { return c.get("dir", filepath.Dir(c.path)) }

@@ -1,7 +1,9 @@
 package redismodel
 
 import (
+	"cmp"
 	"errors"
+	"maps"
 	"os"
 	"path"
 	"slices"
@@ -98,6 +100,9 @@ func (s *server) configSet(args []string) value {
 			return fail("ERR CONFIG SET failed (possibly related to argument '" + args[i] + "') - can't set immutable config")
 		}
 	}
+	if err := s.relisten(args); err != nil {
+		return fail("ERR CONFIG SET failed (possibly related to argument '" + args[0] + "') - " + err.Error())
+	}
 	for i := 0; i < len(args); i += 2 {
 		name, v := redisconf.Canonical(args[i]), args[i+1]
 		if !secretName(name) {
@@ -106,8 +111,8 @@ func (s *server) configSet(args []string) value {
 		before := s.set[name]
 		s.set[name] = v
 		switch {
-		case name == "requirepass":
-			s.acl.setPassword(v)
+		case name == "requirepass" && v != before:
+			s.users[defaultUser].setPassword(v)
 		case name == "appendonly" && v == "yes" && before != "yes":
 			if err := s.startAOF(); err != nil {
 				s.set[name] = before
@@ -138,7 +143,7 @@ func (s *server) rewrite() error {
 	} else {
 		c.file.Set("replicaof", s.master.Host, strconv.Itoa(s.master.Port))
 	}
-	rewriteUser(c, &s.acl)
+	s.users.rewrite(c.file)
 	return s.p.w.disk.replace(s.conf.path, c.file.Bytes())
 }
 
@@ -162,17 +167,27 @@ func (s *server) rewriteOne(c *conf, name string) {
 	}
 }
 
-// rewriteUser puts the default user into the file, which is the engine's way
-// wherever it differs from a user without a password.
-func rewriteUser(c *conf, acl *access) {
-	if acl.on && acl.nopass {
-		return
-	}
-	for _, line := range c.file.Get("user") {
-		if len(line) > 0 && line[0] == "default" {
-			c.file.Set("user", acl.line()...)
-			return
+// rewrite puts the users into a file. The default user is left out while it has no password.
+func (users acl) rewrite(file *redisconf.File) {
+	put := file.Set
+	for _, name := range slices.Sorted(maps.Keys(users)) {
+		if u := users[name]; name != defaultUser || !u.on || !u.nopass {
+			put("user", u.line(name)...)
+			put = file.Add
 		}
 	}
-	c.file.Add("user", acl.line()...)
+}
+
+// relisten applies the pairs of a CONFIG SET that concern ports or certificates.
+func (s *server) relisten(pairs []string) error {
+	changed := map[string]string{}
+	for pair := range slices.Chunk(pairs, 2) {
+		if name := redisconf.Canonical(pair[0]); name == "port" || strings.HasPrefix(name, "tls-") {
+			changed[name] = pair[1]
+		}
+	}
+	if len(changed) == 0 {
+		return nil
+	}
+	return s.p.configure(func(name string) string { return cmp.Or(changed[name], s.set[name]) })
 }

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"strconv"
 	"sync"
 	"syscall"
@@ -17,8 +18,18 @@ import (
 
 // DialContext connects a client on a host to an instance, as net.Dialer does: it
 // fails at once where the host is on and nobody listens, and waits for ctx where
-// nothing comes back. The connection carries RESP2.
+// nothing comes back. The connection carries RESP2, in plaintext or after a real TLS handshake.
 func (w *World) DialContext(ctx context.Context, from, network, address string) (net.Conn, error) {
+	return w.dialFront(ctx, from, network, address, plaintext)
+}
+
+// DialTrusted is DialContext for a client that has a valid certificate and knows whether the port speaks TLS.
+// The caller reads and writes plaintext in either case, and pays for no handshake.
+func (w *World) DialTrusted(ctx context.Context, from, network, address string) (net.Conn, error) {
+	return w.dialFront(ctx, from, network, address, adaptive)
+}
+
+func (w *World) dialFront(ctx context.Context, from, network, address string, speaks protocol) (net.Conn, error) {
 	fail := func(err error) error { return &net.OpError{Op: "dial", Net: network, Err: err} }
 	hostName, portText, err := net.SplitHostPort(address)
 	if err != nil {
@@ -31,7 +42,7 @@ func (w *World) DialContext(ctx context.Context, from, network, address string) 
 	f := &front{changed: make(chan struct{}, 1), connected: make(chan error, 1)}
 	w.mu.Lock()
 	f.c = w.dial(from, fleet.Addr{Host: hostName, Port: port})
-	f.c.front = f
+	f.c.front, f.c.protocol = f, speaks
 	w.mu.Unlock()
 	select {
 	case err := <-f.connected:
@@ -61,6 +72,9 @@ type front struct {
 	// unheard: the last write went out while nothing could come back. tell is Notify's.
 	unheard bool
 	tell    func()
+	// tls is nil unless the client has begun a handshake. tap is Tap's.
+	tls *terminator
+	tap func([]byte)
 }
 
 func (f *front) answer(err error) { f.once.Do(func() { f.connected <- err }) }
@@ -70,14 +84,24 @@ func (f *front) opened() { f.answer(nil) }
 func (f *front) closed() {
 	f.answer(syscall.ECONNREFUSED)
 	f.eof = true
+	f.tls.abandon()
 	f.notify()
 }
 
 func (f *front) received(m message) {
-	if v, ok := m.(value); ok {
-		f.in = v.encode(f.in)
-		f.notify()
+	switch m := m.(type) {
+	case serverHello:
+		f.tls.begin(&f.c.w.disk, m.credentials)
+	case value:
+		if f.tls == nil {
+			f.in = m.encode(f.in)
+		} else {
+			_, _ = f.tls.session.Write(m.encode(nil)) // it fails only after the session has ended
+		}
+	default:
+		return
 	}
+	f.notify()
 }
 
 func (f *front) notify() {
@@ -136,13 +160,34 @@ func (f *front) take(b []byte) (n int, wait time.Duration, err error) {
 
 // Write sends whole commands and keeps the beginning of one for later.
 func (f *front) Write(b []byte) (int, error) {
+	plain, err := f.write(b)
+	if err != nil {
+		return 0, err
+	}
+	if f.tap != nil {
+		f.tap(plain)
+	}
+	return len(b), nil
+}
+
+// write returns the plaintext of b.
+func (f *front) write(b []byte) ([]byte, error) {
 	f.c.w.mu.Lock()
 	defer f.c.w.mu.Unlock()
-	if f.c.gone {
-		if f.eof {
-			return 0, &net.OpError{Op: "write", Net: "tcp", Err: syscall.EPIPE}
+	switch {
+	case f.c.gone && f.eof:
+		return nil, &net.OpError{Op: "write", Net: "tcp", Err: syscall.EPIPE}
+	case f.c.gone:
+		return nil, net.ErrClosed
+	case f.tls != nil:
+		if b = f.tls.decrypt(b); f.tls.err != nil {
+			f.c.close()
+			f.closed()
 		}
-		return 0, net.ErrClosed
+	case len(f.out) == 0 && len(b) > 0 && b[0] == tlsHandshake:
+		f.tls = &terminator{Conn: f, in: &f.in, records: slices.Clone(b)}
+		f.c.send(clientHello{})
+		return nil, nil
 	}
 	f.out, f.unheard = append(f.out, b...), f.deaf()
 	used := 0
@@ -150,10 +195,10 @@ func (f *front) Write(b []byte) (int, error) {
 		args, n, err := readCommand(f.out[used:])
 		switch {
 		case err != nil:
-			return 0, fmt.Errorf("a client wrote what is no command: %w", err)
+			return nil, fmt.Errorf("a client wrote what is no command: %w", err)
 		case n == 0:
 			f.out = append(f.out[:0], f.out[used:]...)
-			return len(b), nil
+			return b, nil
 		}
 		f.c.send(args)
 		used += n
@@ -165,6 +210,7 @@ func (f *front) Close() error {
 	f.c.w.mu.Lock()
 	defer f.c.w.mu.Unlock()
 	f.c.close()
+	f.tls.abandon()
 	f.notify()
 	return nil
 }

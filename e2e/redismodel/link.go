@@ -27,6 +27,7 @@ type conn struct {
 	service, sent int
 	peer          *conn
 
+	protocol   protocol
 	open, gone bool
 	// out is what waits for a path; last is when the latest message arrives.
 	out     []message
@@ -49,9 +50,11 @@ const (
 )
 
 // dial connects a process to an address; body.opened or body.closed follows.
-func (p *Process) dial(to fleet.Addr) *conn {
+func (p *Process) dial(to fleet.Addr, useTLS bool) *conn {
 	c := p.w.dial(p.host, to)
-	c.owner = p
+	if c.owner = p; useTLS {
+		c.protocol = encrypted
+	}
 	p.conns = append(p.conns, c)
 	return c
 }
@@ -88,13 +91,21 @@ func (w *World) syn(c *conn, try int) {
 			w.after(back, func() { c.fails() })
 			return
 		}
+		speaks, accepted := target.negotiate(c)
+		if !accepted {
+			w.trace(target.name, "TLS handshake with %s fails", c.host)
+			w.after(back, func() { c.fails() })
+			return
+		}
 		w.ids++
-		e := &conn{w: w, id: w.ids, owner: target, host: c.to.Host, port: c.to.Port, service: c.service,
+		e := &conn{w: w, id: w.ids, owner: target, protocol: speaks, host: c.to.Host, port: c.to.Port, service: c.service,
 			boots: w.host(c.to.Host).boots, peer: c, open: true, last: time.Now()}
 		c.peer = e
 		target.conns = append(target.conns, e)
 		target.do(func() { target.body.accepted(e) })
-		w.after(back, func() { c.opens() })
+		if speaks != garbled {
+			w.after(back, func() { c.opens() })
+		}
 	})
 }
 
@@ -196,7 +207,7 @@ func (c *conn) arrive(m message) {
 	case c.owner != nil:
 		c.witness(m)
 		c.do(func() {
-			if !c.gone {
+			if !c.gone && !c.intercept(m) {
 				c.owner.body.received(c, m)
 			}
 		})

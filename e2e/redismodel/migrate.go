@@ -54,7 +54,7 @@ func (s *server) migrate(client *session, args []string) (value, bool) {
 	if len(m.keys) == 0 {
 		return status("NOKEY"), true
 	}
-	m.s, m.client, m.link = s, client, s.p.dial(m.to)
+	m.s, m.client, m.link = s, client, s.p.dial(m.to, s.yes("tls-cluster"))
 	m.link.state, s.p.awaits = m, m.link
 	if m.auth != nil {
 		m.link.send(append([]string{"AUTH"}, m.auth...))

@@ -1,7 +1,9 @@
 package redismodel
 
 import (
+	"crypto/x509"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -146,3 +148,37 @@ func (p *Process) Seat() (Seat, bool) {
 	}
 	return seat, true
 }
+
+// Security is how an instance is protected at one moment.
+type Security struct {
+	// Passwords has the SHA-256 hashes of each user's passwords, in hex.
+	Passwords map[string][]string
+	// PlainPort and TLSPort are 0 if closed.
+	PlainPort, TLSPort int
+	// PlainPeers are the other ends of its open plaintext connections, incoming and outgoing.
+	PlainPeers []fleet.Addr
+	// Certificate is nil if it has never used TLS. Trusted is what it loaded from tls-ca-cert-file.
+	Certificate *x509.Certificate
+	Trusted     []*x509.Certificate
+}
+
+// Security is Peek for users, ports and certificates.
+func (p *Process) Security() Security {
+	p.w.mu.Lock()
+	defer p.w.mu.Unlock()
+	s := Security{Passwords: map[string][]string{}, PlainPort: p.listeners.plain, TLSPort: p.listeners.secure}
+	for name, u := range p.body.(interface{ acl() acl }).acl() {
+		s.Passwords[name] = slices.Clone(u.hashes)
+	}
+	for _, c := range p.conns {
+		if c.open && c.protocol == plaintext && c.peer.protocol != awaitsHandshake {
+			s.PlainPeers = append(s.PlainPeers, c.remote())
+		}
+	}
+	if p.credentials != nil {
+		s.Certificate, s.Trusted = p.credentials.own.Leaf, p.credentials.trusted
+	}
+	return s
+}
+
+func (d *desk) acl() acl { return d.users }

@@ -37,8 +37,10 @@ type Process struct {
 	host string
 	addr fleet.Addr
 	name string
-	// bus is where a server in a cluster listens too.
-	bus fleet.Addr
+
+	listeners listeners
+	// credentials is nil if the process has never used TLS.
+	credentials *credentials
 
 	body             body
 	running, stopped bool
@@ -85,11 +87,11 @@ func (w *World) Start(prog Program) (*Process, error) {
 	}
 	p.name = p.addr.String()
 	p.chance = w.source(fmt.Sprintf("process %s %t", p.name, prog.Sentinel))
-	switch h := w.host(p.host); {
-	case h.off:
+	if w.host(p.host).off {
 		return nil, fmt.Errorf("host %s is off", p.host)
-	case w.bound[p.addr] != nil:
-		return nil, fmt.Errorf("could not create server TCP listening socket %s: bind: Address already in use", p.addr)
+	}
+	if err := p.configure(conf.directive); err != nil {
+		return nil, err
 	}
 	if prog.Sentinel {
 		p.body = newSentinel(p, conf)
@@ -97,13 +99,10 @@ func (w *World) Start(prog Program) (*Process, error) {
 		p.body = newServer(p, conf)
 	}
 	if err := p.body.boot(); err != nil {
+		p.listen(listeners{})
 		return nil, err
 	}
 	w.procs = append(w.procs, p)
-	w.bound[p.addr] = p
-	if p.bus != (fleet.Addr{}) {
-		w.bound[p.bus] = p
-	}
 	return p, nil
 }
 
@@ -211,8 +210,7 @@ func (p *Process) lose() {
 
 func (p *Process) gone(e Exit) {
 	p.running, p.exit, p.conns, p.waiting = false, e, nil, nil
-	delete(p.w.bound, p.addr)
-	delete(p.w.bound, p.bus)
+	p.listen(listeners{})
 	p.w.forget(p)
 	close(p.done)
 	if p.prog.Exited != nil {

@@ -99,7 +99,7 @@ func (s *server) hangLink() {
 
 func (s *server) connect() {
 	s.link.phase, s.link.heard = linkConnecting, time.Now()
-	s.link.c = s.p.dial(s.master)
+	s.link.c = s.p.dial(s.master, s.yes("tls-replication"))
 }
 
 // linkOpened begins the handshake.
@@ -170,7 +170,7 @@ func (s *server) greeted(v value) {
 		return
 	}
 	if s.set["masterauth"] != "" {
-		s.ask("AUTH", s.set["masterauth"])
+		s.ask(authCommand(s.set["masteruser"], s.set["masterauth"])...)
 	}
 	own := s.announced()
 	s.ask("REPLCONF", "listening-port", strconv.Itoa(own.Port))

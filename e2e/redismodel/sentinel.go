@@ -31,8 +31,11 @@ type sentinel struct {
 	myID  string
 	epoch uint64
 	// announce is the address that hello carries.
-	announce     fleet.Addr
-	peerPassword string
+	announce fleet.Addr
+	// peerUser and peerPassword are sentinel-user and sentinel-pass.
+	peerUser, peerPassword string
+	// secure is tls-replication, which applies to all outgoing connections.
+	secure bool
 
 	masters []*watched
 
@@ -81,7 +84,7 @@ type masterState struct {
 	downAfter       time.Duration
 	failoverTimeout time.Duration
 	parallelSyncs   int
-	password        string
+	user, password  string
 	rebootDownAfter time.Duration
 	rebooted        bool
 	rebootSince     time.Time
@@ -123,7 +126,7 @@ type peerState struct {
 }
 
 func newSentinel(p *Process, c *conf) body {
-	return &sentinel{desk: newDesk(p), conf: c}
+	return &sentinel{desk: newDesk(p), conf: c, secure: c.get("tls-replication", "") == "yes"}
 }
 
 func (s *sentinel) boot() error {

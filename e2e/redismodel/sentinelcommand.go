@@ -15,6 +15,10 @@ func (s *sentinel) command(client *session, args []string) {
 	if s.entry(client, args) {
 		return
 	}
+	if refusal := s.denied(client, args); refusal != "" {
+		client.reply(fail(refusal))
+		return
+	}
 	name := strings.ToUpper(args[0])
 	if len(client.subs) > 0 && !slices.Contains([]string{"SUBSCRIBE", "UNSUBSCRIBE", "PING"}, name) {
 		client.reply(fail(fmt.Sprintf("ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context", strings.ToLower(name))))
@@ -96,6 +100,8 @@ func (s *sentinel) sentinelCommand(sub string, args []string) value {
 	case "FLUSHCONFIG":
 		s.flush()
 		return ok()
+	case "CONFIG":
+		return s.configCommand(args)
 	case "MASTERS":
 		return s.describeAll(s.masters)
 	case "RESET":
@@ -243,10 +249,10 @@ func (s *sentinel) setCommand(m *watched, args []string) value {
 		switch name := strings.ToLower(args[n]); {
 		case name == "auth-pass":
 			m.password = v
-			for _, i := range slices.Concat([]*watched{m}, m.replicas) {
-				i.hang(i.cc)
-				i.hang(i.pc)
-			}
+			disconnect(append([]*watched{m}, m.replicas...))
+		case name == "auth-user":
+			m.user = v
+			disconnect(append([]*watched{m}, m.replicas...))
 		case name == "down-after-milliseconds" && positive:
 			m.downAfter = time.Duration(atoi(v)) * time.Millisecond
 		case name == "failover-timeout" && positive:
@@ -266,4 +272,31 @@ func (s *sentinel) setCommand(m *watched, args []string) value {
 	}
 	s.flush()
 	return ok()
+}
+
+// configCommand is SENTINEL CONFIG SET for the login at the other sentinels, whose links it drops.
+func (s *sentinel) configCommand(args []string) value {
+	if len(args) != 3 || !strings.EqualFold(args[0], "SET") {
+		return fail("ERR Only SENTINEL CONFIG SET <option> <value> is modelled")
+	}
+	switch strings.ToLower(args[1]) {
+	case "sentinel-user":
+		s.peerUser = args[2]
+	case "sentinel-pass":
+		s.peerPassword = args[2]
+	default:
+		return fail(fmt.Sprintf("ERR Invalid argument '%s' to SENTINEL CONFIG SET", args[1]))
+	}
+	s.flush()
+	for _, m := range s.masters {
+		disconnect(m.peers)
+	}
+	return ok()
+}
+
+func disconnect(instances []*watched) {
+	for _, i := range instances {
+		i.hang(i.cc)
+		i.hang(i.pc)
+	}
 }

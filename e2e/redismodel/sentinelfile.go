@@ -21,7 +21,7 @@ func (s *sentinel) load() error {
 		s.myID = s.p.hex40()
 	}
 	s.announce = fleet.Addr{Host: s.conf.get("sentinel announce-ip", s.p.addr.Host), Port: s.conf.number("sentinel announce-port", s.p.addr.Port)}
-	s.peerPassword = s.conf.get("sentinel sentinel-pass", s.conf.get("requirepass", ""))
+	s.peerUser, s.peerPassword = s.conf.get("sentinel sentinel-user", ""), s.conf.get("sentinel sentinel-pass", "")
 	for _, m := range state.Masters {
 		s.masters = append(s.masters, s.loadMaster(file, m))
 	}
@@ -44,6 +44,7 @@ func (s *sentinel) loadMaster(file *redisconf.File, from redisconf.MonitoredMast
 	if text, found := perMaster(file, "parallel-syncs", m.name); found {
 		m.parallelSyncs = atoi(text)
 	}
+	m.user, _ = perMaster(file, "auth-user", m.name)
 	m.password, _ = perMaster(file, "auth-pass", m.name)
 	for _, addr := range from.KnownReplicas {
 		if byAddr(m.replicas, addr) == nil {
@@ -76,7 +77,7 @@ func perMaster(file *redisconf.File, name, master string) (text string, found bo
 }
 
 // stateLines are written anew at each flush.
-var stateLines = []string{"monitor", "down-after-milliseconds", "failover-timeout", "parallel-syncs", "auth-pass",
+var stateLines = []string{"monitor", "down-after-milliseconds", "failover-timeout", "parallel-syncs", "auth-pass", "auth-user",
 	"master-reboot-down-after-period", "config-epoch", "leader-epoch", "known-replica", "known-sentinel", "current-epoch", "myid"}
 
 // flush writes the state into the file (promise sentinel-state-kept); what the
@@ -96,7 +97,14 @@ func (s *sentinel) write(file *redisconf.File) {
 	for _, name := range stateLines {
 		file.Remove("sentinel " + name)
 	}
-	rewriteUser(&conf{file: file}, &s.acl)
+	for _, line := range [][2]string{{"sentinel sentinel-user", s.peerUser}, {"sentinel sentinel-pass", s.peerPassword}} {
+		if line[1] == "" {
+			file.Remove(line[0])
+		} else {
+			file.Set(line[0], line[1])
+		}
+	}
+	s.users.rewrite(file)
 	file.Add("sentinel myid", s.myID)
 	for _, m := range s.masters {
 		m.write(file)
@@ -117,6 +125,9 @@ func (m *watched) write(file *redisconf.File) {
 	number("parallel-syncs", int64(m.parallelSyncs), 1)
 	if m.password != "" {
 		file.Add("sentinel auth-pass", m.name, m.password)
+	}
+	if m.user != "" {
+		file.Add("sentinel auth-user", m.name, m.user)
 	}
 	number("master-reboot-down-after-period", m.rebootDownAfter.Milliseconds(), 0)
 	file.Add("sentinel config-epoch", m.name, strconv.FormatUint(m.configEpoch, 10))

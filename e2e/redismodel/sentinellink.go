@@ -88,14 +88,14 @@ func (s *sentinel) reconnect(i *watched) {
 	}
 	i.reconnectAt = now
 	if i.cc == nil {
-		i.cc = s.p.dial(i.addr)
+		i.cc = s.p.dial(i.addr, s.secure)
 		i.cc.state = &line{of: i}
 		i.pending, i.ccSince = 0, now
 		s.introduce(i, "cmd", func(args ...string) { i.ask(nil, args...) })
 		s.ping(i)
 	}
 	if i.kind != rolePeer && i.pc == nil {
-		i.pc = s.p.dial(i.addr)
+		i.pc = s.p.dial(i.addr, s.secure)
 		l := &line{of: i, pubsub: true}
 		i.pc.state = l
 		i.pcSince, i.pcHeard = now, now
@@ -112,12 +112,15 @@ func (s *sentinel) reconnect(i *watched) {
 
 // introduce shows the password, if one is known, and a name.
 func (s *sentinel) introduce(i *watched, what string, say func(...string)) {
-	password := s.peerPassword
-	if i.kind != rolePeer {
-		password = i.group().password
+	user, password := s.peerUser, s.peerPassword
+	switch {
+	case i.kind != rolePeer:
+		user, password = i.group().user, i.group().password
+	case password == "":
+		user, password = "", s.conf.get("requirepass", "")
 	}
 	if password != "" {
-		say("AUTH", password)
+		say(authCommand(user, password)...)
 	}
 	say("CLIENT", "SETNAME", fmt.Sprintf("sentinel-%.8s-%s", s.myID, what))
 }

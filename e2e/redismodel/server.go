@@ -66,6 +66,8 @@ var serverDefaults = map[string]string{
 	"rdb-key-save-delay": "0", "replica-ignore-disk-write-errors": "no",
 	"aof-use-rdb-preamble": "yes", "rdbcompression": "yes", "rdbchecksum": "yes", "repl-backlog-ttl": "3600",
 	"key-load-delay": "0", "loading-process-events-interval-bytes": "2097152",
+	"tls-port": "0", "tls-replication": "no", "tls-cluster": "no", "tls-auth-clients": "yes",
+	"tls-cert-file": "", "tls-key-file": "", "tls-ca-cert-file": "", "tls-ca-cert-dir": "",
 }
 
 func newServer(p *Process, c *conf) body {
@@ -161,7 +163,7 @@ func (s *server) cron() {
 }
 
 func (s *server) accepted(c *conn) {
-	if c.service == s.p.bus.Port {
+	if c.service == s.p.listeners.bus {
 		c.state = busLink{}
 		return
 	}

@@ -2,16 +2,19 @@ package redismodel
 
 import (
 	"encoding/hex"
+	"errors"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // session is one client's connection as an instance sees it.
 type session struct {
 	c       *conn
 	name    string
-	authed  bool
+	user    string // empty before it has authenticated
 	since   time.Time
 	last    time.Time
 	subs    []string
@@ -45,28 +48,31 @@ func (s *session) reply(v value) { s.c.send(v) }
 // desk is what servers and sentinels do alike for their clients.
 type desk struct {
 	p        *Process
-	acl      access
+	users    acl
 	sessions []*session
 	boot     time.Time
 	runID    string
+	// failedFrom and failedAt describe the last failed login.
+	failedFrom fleet.Addr
+	failedAt   time.Time
 }
 
 func newDesk(p *Process) desk {
-	return desk{p: p, acl: access{on: true, nopass: true}, boot: time.Now(), runID: p.hex40()}
+	open := &access{on: true, nopass: true, commands: []string{"+@all"}, keys: []string{"~*"}, channels: []string{"&*"}}
+	return desk{p: p, users: acl{defaultUser: open}, boot: time.Now(), runID: p.hex40()}
 }
 
-// loadACL reads requirepass and a user line, which wins (hazard C4).
+// loadACL reads requirepass and the user lines, which win (hazard C4).
 func (d *desk) loadACL(c *conf) error {
-	d.acl.setPassword(c.get("requirepass", ""))
+	d.users[defaultUser].setPassword(c.get("requirepass", ""))
+	declared := map[string]bool{}
 	for _, line := range c.file.Get("user") {
-		if len(line) == 0 || line[0] != "default" {
-			continue
+		if len(line) == 0 || declared[line[0]] {
+			return errors.New("error in user declaration: a user can only be defined once in config files")
 		}
-		d.acl = access{}
-		for _, word := range line[1:] {
-			if err := d.acl.rule(word); err != nil {
-				return err
-			}
+		declared[line[0]] = true
+		if err := d.users.setUser(line[0], append([]string{"reset"}, line[1:]...)); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -82,7 +88,10 @@ func (p *Process) hex40() string {
 }
 
 func (d *desk) accepted(c *conn) {
-	s := &session{c: c, authed: d.acl.nopass && d.acl.on, since: time.Now(), last: time.Now()}
+	s := &session{c: c, since: time.Now(), last: time.Now()}
+	if u := d.users[defaultUser]; u.nopass && u.on {
+		s.user = defaultUser
+	}
 	c.state = s
 	d.sessions = append(d.sessions, s)
 }
@@ -113,7 +122,7 @@ func (d *desk) entry(s *session, args []string) (done bool) {
 		s.reply(ok())
 		d.drop(s)
 	default:
-		if s.authed {
+		if s.user != "" {
 			return false
 		}
 		s.reply(fail(noAuth))
@@ -121,12 +130,21 @@ func (d *desk) entry(s *session, args []string) (done bool) {
 	return true
 }
 
+// denied returns the NOPERM error for a command that the session's user may not run, or "".
+func (d *desk) denied(s *session, args []string) string {
+	refusal := d.users[s.user].denied(args)
+	if witness := d.p.w.opt.Denied; refusal != "" && witness != nil {
+		witness(d.p.addr, s.user, refusal)
+	}
+	return refusal
+}
+
 func (d *desk) auth(s *session, args []string) value {
-	user, password := "default", ""
+	user, password := defaultUser, ""
 	switch len(args) {
 	case 1:
 		password = args[0]
-		if d.acl.nopass {
+		if d.users[user].nopass {
 			return fail("ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?")
 		}
 	case 2:
@@ -134,10 +152,11 @@ func (d *desk) auth(s *session, args []string) value {
 	default:
 		return fail("ERR wrong number of arguments for 'auth' command")
 	}
-	if user != "default" || !d.acl.on || !d.acl.nopass && !slices.Contains(d.acl.hashes, hashOf(password)) {
+	if u := d.users[user]; u == nil || !u.on || !u.nopass && !slices.Contains(u.hashes, hashOf(password)) {
+		d.failedFrom, d.failedAt = s.c.remote(), time.Now()
 		return fail("WRONGPASS invalid username-password pair or user is disabled.")
 	}
-	s.authed = true
+	s.user = user
 	return ok()
 }
 
@@ -163,13 +182,13 @@ func (d *desk) hello(s *session, args []string) value {
 			i++
 		}
 	}
-	if !s.authed {
+	if s.user == "" {
 		return fail("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time")
 	}
 	mode := "standalone"
 	if d.p.prog.Sentinel {
 		mode = "sentinel"
-	} else if d.p.bus.Port != 0 {
+	} else if d.p.listeners.bus != 0 {
 		mode = "cluster"
 	}
 	return items(str("server"), str("redis"), str("version"), str(Version), str("proto"), num(2),
@@ -194,7 +213,7 @@ func (d *desk) common(s *session, args []string) (value, bool) {
 	case "CLIENT":
 		return d.client(s, args[1:])
 	case "ACL":
-		return d.aclCommand(args[1:])
+		return d.aclCommand(s, args[1:])
 	case "SUBSCRIBE":
 		return d.subscribe(s, args[1:]), true
 	case "UNSUBSCRIBE":

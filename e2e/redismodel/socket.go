@@ -14,6 +14,15 @@ type Socket interface {
 	Abort()
 }
 
+// Tapped is also implemented by a connection from DialContext.
+type Tapped interface {
+	// Tap has the plaintext of each successful Write passed to a function. Call it before the first Write.
+	Tap(func(plaintext []byte))
+}
+
+// Tap is Tapped's.
+func (f *front) Tap(tap func([]byte)) { f.tap = tap }
+
 // Notify is Socket's.
 func (f *front) Notify(tell func()) {
 	f.c.w.mu.Lock()

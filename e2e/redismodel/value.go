@@ -155,6 +155,9 @@ func (v value) args() []string {
 // readCommand reads the command that b begins with, and how long it is; 0 while
 // not all of it is there.
 func readCommand(b []byte) (args []string, used int, err error) {
+	if inline := "PING\r\n"; bytes.HasPrefix(b, []byte(inline)) {
+		return []string{"PING"}, len(inline), nil
+	}
 	count, at, err := header(b, 0, array)
 	if err != nil || at == 0 {
 		return nil, 0, err

@@ -13,7 +13,7 @@ type Witness interface {
 // witness tells of a message that has come to a process.
 func (c *conn) witness(m message) {
 	s, isServer := c.owner.body.(*server)
-	if args, _ := m.([]string); c.w.opt.Witness != nil && isServer && len(args) > 0 && s.master.Port == 0 {
+	if args, _ := m.([]string); c.w.opt.Witness != nil && isServer && c.protocol != awaitsHandshake && len(args) > 0 && s.master.Port == 0 {
 		c.w.opt.Witness.Reached(c.owner.addr, args)
 	}
 }

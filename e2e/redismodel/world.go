@@ -32,6 +32,8 @@ type Options struct {
 	Trace func(at time.Time, who, what string)
 	// Witness is nil for nobody.
 	Witness Witness
+	// Denied, if set, is called for each NOPERM error. It must not call the World.
+	Denied func(instance fleet.Addr, user, refusal string)
 }
 
 // World is a simulated network with its hosts, processes and connections. All
