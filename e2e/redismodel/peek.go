@@ -155,7 +155,7 @@ type Security struct {
 	Passwords map[string][]string
 	// PlainPort and TLSPort are 0 if closed.
 	PlainPort, TLSPort int
-	// PlainPeers are the other ends of its open plaintext connections, incoming and outgoing.
+	// PlainPeers are the other ends of its open plaintext connections, incoming and outgoing, except on the cluster bus.
 	PlainPeers []fleet.Addr
 	// Certificate is nil if it has never used TLS. Trusted is what it loaded from tls-ca-cert-file.
 	Certificate *x509.Certificate
@@ -171,7 +171,7 @@ func (p *Process) Security() Security {
 		s.Passwords[name] = slices.Clone(u.hashes)
 	}
 	for _, c := range p.conns {
-		if c.open && c.protocol == plaintext && c.peer.protocol != awaitsHandshake {
+		if _, bus := c.state.(busLink); !bus && c.open && c.protocol == plaintext && c.peer.protocol != awaitsHandshake {
 			s.PlainPeers = append(s.PlainPeers, c.remote())
 		}
 	}

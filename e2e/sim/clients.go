@@ -24,7 +24,8 @@ const clientHost = "10.0.0.99"
 // clients write to the group "main": they ask a sentinel for the master, write a
 // key there, and ask with WAIT how many replicas have it.
 type clients struct {
-	w *World
+	w      *World
+	logins logins
 
 	mu       sync.Mutex
 	password string
@@ -66,6 +67,9 @@ func (c *clients) run(ctx context.Context) {
 
 // secret is the group's password, as an operator would know it.
 func (c *clients) secret() string {
+	if current := c.logins.newest().Shown; !current.IsZero() {
+		return current.Reveal()
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.password == "" {
@@ -189,7 +193,7 @@ func (c *clients) missing(ctx context.Context, at fleet.Addr) (gone []int, safe 
 
 // talk sends commands over a connection of its own.
 func (c *clients) talk(ctx context.Context, addr string, commands ...string) ([]any, error) {
-	conn, err := c.w.redis.DialContext(ctx, clientHost, "tcp", addr)
+	conn, err := c.w.redis.DialTrusted(ctx, clientHost, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}
@@ -198,7 +202,7 @@ func (c *clients) talk(ctx context.Context, addr string, commands ...string) ([]
 		_ = conn.SetDeadline(deadline)
 	}
 	var b strings.Builder
-	for _, line := range append([]string{"AUTH " + c.password}, commands...) {
+	for _, line := range append([]string{"AUTH " + c.secret()}, commands...) {
 		words := strings.Fields(line)
 		fmt.Fprintf(&b, "*%d\r\n", len(words))
 		for _, w := range words {

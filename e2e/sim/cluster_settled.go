@@ -122,7 +122,7 @@ func (w *World) unfinished() string {
 			return kinds.All().InWords(r)
 		}
 	}
-	return cmp.Or(w.unscaled(), w.verdict())
+	return cmp.Or(w.unscaled(), w.unsecured(), w.verdict())
 }
 
 // keptInCluster reads each settled key as a client does (data-wins).

@@ -34,6 +34,9 @@ func (w *World) carryOut(e Event, self *process) {
 	case e.Kind == ScaleCluster:
 		w.waits.Go(func() { w.insist(e, w.scale(e)) })
 		return
+	case slices.Contains(securityKinds(), e.Kind):
+		w.waits.Go(func() { w.insistOn(e, w.securityCommand(e)) })
+		return
 	case e.Kind == AdoptGroup:
 		w.waits.Go(func() { w.insist(e, w.adoption) })
 		return

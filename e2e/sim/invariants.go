@@ -72,7 +72,7 @@ func newJudge(ctx context.Context, w *World) *judge {
 
 // secrets: no password in clear where it must not be (secrets-stay-secret).
 func (j *judge) secrets(where string, text []byte) {
-	if p := j.w.clients.known(); p != "" && bytes.Contains(text, []byte(p)) {
+	if p := j.w.clients.known(); p != "" && bytes.Contains(text, []byte(p)) || j.w.clients.logins.leaked(text) {
 		j.w.fail("secrets-stay-secret", "the password is in clear in %s", where)
 	}
 }

@@ -321,6 +321,7 @@ func (w *World) sameMembers(spec fleet.Spec) fleet.Spec {
 		if there, ok := now.Spec.Group(g.Name); ok {
 			spec.Groups[i].Nodes, spec.Groups[i].Sentinel.Nodes = there.Nodes, there.Sentinel.Nodes
 			spec.Groups[i].Sentinel.Quorum, spec.Groups[i].Prefer = there.Sentinel.Quorum, there.Prefer
+			spec.Groups[i] = spec.Groups[i].WithUsersOf(there).WithTLSOf(there)
 		}
 	}
 	return spec

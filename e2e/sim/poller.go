@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"crypto/tls"
 	"net"
 	"slices"
 	"time"
@@ -24,6 +25,9 @@ func newPoller(p *process) *poller {
 
 // Attach is poll.Poller's.
 func (o *poller) Attach(conn net.Conn, h poll.Handler) (poll.Socket, error) {
+	if session, is := conn.(*tls.Conn); is {
+		conn = newDecrypted(session)
+	}
 	s := &socket{poller: o, conn: conn, handler: h, reads: true}
 	if own, is := conn.(*processConn); is {
 		conn = own.Conn

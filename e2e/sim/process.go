@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/redfleet/redfleet/e2e/redismodel"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/netport"
 )
@@ -146,6 +147,7 @@ func (p *process) DialContext(ctx context.Context, network, addr string) (net.Co
 		return nil, errKilled
 	}
 	p.conns[c] = struct{}{}
+	c.(redismodel.Tapped).Tap(func(b []byte) { p.w.sent(p, b) })
 	return &processConn{Conn: c, p: p}, nil
 }
 
@@ -167,11 +169,7 @@ func (c *processConn) Write(b []byte) (int, error) {
 	if err := c.p.gate(); err != nil {
 		return 0, err
 	}
-	n, err := c.Conn.Write(b)
-	if err == nil { // one that stood still for too long sends nothing any more
-		c.p.w.sent(c.p, b)
-	}
-	return n, err
+	return c.Conn.Write(b)
 }
 
 func (c *processConn) Close() error {

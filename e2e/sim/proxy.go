@@ -11,6 +11,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
+	daemon "github.com/redfleet/redfleet/internal/proxy"
 	"github.com/redfleet/redfleet/internal/proxy/relay"
 	"github.com/redfleet/redfleet/internal/proxy/watch"
 	"github.com/redfleet/redfleet/internal/records"
@@ -79,16 +80,20 @@ func (x *proxy) run(ctx context.Context, p *process) error {
 	tasks.Go(func() {
 		_ = client.WatchPrefix(ctx, keys.Routes(), func(entries []consul.Entry) { x.learn(entries); stir(news) }, keys.Routes())
 	})
-	var watcher *watch.Watcher
+	var served *serving
 	for group := ""; ctx.Err() == nil; {
-		switch route := x.known.Load(); {
+		route := x.known.Load()
+		if route != nil && served == nil {
+			served, group = x.serve(ctx, p, *route, &tasks), route.GroupID
+		}
+		switch {
 		case route == nil:
-		case watcher == nil:
-			watcher, group = x.serve(ctx, p, *route, &tasks), route.GroupID
 		case route.GroupID != group:
 			p.kill()
 		default:
-			watcher.SetGroup(*route)
+			if err := served.follow(x.w, *route); err != nil {
+				return err
+			}
 		}
 		select {
 		case <-news:
@@ -101,12 +106,15 @@ func (x *proxy) run(ctx context.Context, p *process) error {
 func (x *proxy) learn(entries []consul.Entry) {
 	for _, e := range entries {
 		if route, err := records.Decode[fleet.Route](e.Key, e.Value); err == nil && route.Group == "main" {
+			if was := x.known.Load(); was != nil {
+				route = daemon.Updated(*was, route)
+			}
 			x.known.Store(&route)
 		}
 	}
 }
 
-func (x *proxy) serve(ctx context.Context, p *process, route fleet.Route, tasks *sync.WaitGroup) *watch.Watcher {
+func (x *proxy) serve(ctx context.Context, p *process, route fleet.Route, tasks *sync.WaitGroup) *serving {
 	c, log := specfile.ProxyConfig{}.WithDefaults(), x.w.logger(p)
 	watcher := watch.New(watch.Options{Dialer: lateDialer{p}, Log: log, Changed: func() {}}, route)
 	r := relay.New(relay.Options{Name: "sim", Cluster: route.Topology == fleet.Cluster, Clients: new(atomic.Int64), Poller: newPoller(p),
@@ -118,7 +126,7 @@ func (x *proxy) serve(ctx context.Context, p *process, route fleet.Route, tasks 
 		c := &writer{x: x, p: p, relay: r, name: fmt.Sprintf("%s.%d.%d", x.name, p.life, i+1)}
 		tasks.Go(func() { c.run(ctx) })
 	}
-	return watcher
+	return &serving{relay: r, watcher: watcher}
 }
 
 // proxyWait is how long a command waits for a master: less than many faults last, so that some are given up.

@@ -120,9 +120,9 @@ func (s *passage) failed(who, what string) {
 	}
 }
 
-// calm: the schedule has no fault, and operators move masters and slots at most.
+// calm: the schedule has no fault, and operators at most move masters and slots, or change passwords, users and TLS.
 func (s Schedule) calm() bool {
 	return !slices.ContainsFunc(s.Events, func(e Event) bool {
-		return !slices.Contains([]Kind{Apply, MoveMaster, LeaveMaster, ScaleCluster}, e.Kind)
+		return !slices.Contains([]Kind{Apply, MoveMaster, LeaveMaster, ScaleCluster}, e.Kind) && !slices.Contains(securityKinds(), e.Kind)
 	})
 }

@@ -51,7 +51,7 @@ func (w *World) settle(ctx context.Context) {
 			continue
 		}
 		if verdict = w.verdict(); verdict == "" && !excused {
-			verdict = cmp.Or(w.strangers(ctx), w.undone(ctx), w.unadopted(), w.misfiled())
+			verdict = cmp.Or(w.strangers(ctx), w.undone(ctx), w.unsecured(), w.unadopted(), w.misfiled())
 		}
 		w.flushUnwritten(verdict)
 		w.stopStrays(ctx, verdict)
@@ -126,7 +126,7 @@ func (d dialer) DialContext(ctx context.Context, network, addr string) (net.Conn
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(d.w.judge.ctx, cancel)()
-	return d.w.redis.DialContext(ctx, clientHost, network, addr)
+	return d.w.redis.DialTrusted(ctx, clientHost, network, addr)
 }
 
 // records are those that Consul has; false where it has none.

@@ -27,6 +27,9 @@ func (j *judge) turns() {
 	}
 }
 
+// takesTurns is false for the operations that run alongside the others by design.
+func takesTurns(r fleet.Request) bool { return !r.Rotates() && r.Kind != fleet.RequestTLS }
+
 func brief(r fleet.Request) bool {
 	kind, _ := kinds.All().Of(r.Kind)
 	return kind.Brief
@@ -42,7 +45,7 @@ func (j *judge) inTurn(before, after *standing) {
 				j.w.fail("one-at-a-time", "%s acts in group %s while it is paused", r.Kind, group)
 			}
 			for _, other := range after.requests {
-				if other.ID != r.ID && operation.Begun(other) && !other.Halted && slices.Contains(other.Groups, group) && (brief(other) || !brief(r)) {
+				if other.ID != r.ID && operation.Begun(other) && !other.Halted && takesTurns(r) && takesTurns(other) && slices.Contains(other.Groups, group) && (brief(other) || !brief(r)) {
 					j.w.fail("one-at-a-time", "%s acts in group %s while %s is under way there", r.Kind, group, other.Kind)
 				}
 			}

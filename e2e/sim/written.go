@@ -91,6 +91,8 @@ func (j *judge) transaction(r *request, ops []op) {
 		switch {
 		case strings.HasPrefix(o.KV.Key, keys.Requests()):
 			j.turns()
+		case o.KV.Key == keys.Secret("main"):
+			j.w.secretWritten(value)
 		case o.KV.Key == keys.Group("more") && o.KV.Verb == "delete": // no other group is ever removed
 		case strings.HasPrefix(o.KV.Key, keys.Groups()):
 			j.group(o.KV.Key, value)

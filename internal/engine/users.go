@@ -19,6 +19,9 @@ func (e Engine) JudgeUsers(ctx context.Context, users []fleet.UserSpec, topology
 			"nor a key for reading alone; users need Redis 7.0 or Valkey"}}
 		return v, nil
 	}
+	if e.Model != nil {
+		return v, nil // a model has no program to ask
+	}
 	err = e.try(ctx, nil, func(ctx context.Context, client *redis.Client) error {
 		known, err := client.ConfigGet(ctx, fleet.CertificateLogin).Result()
 		for i, u := range users {

@@ -77,21 +77,28 @@ func (p *proxy) takeRoutes(entries []consul.Entry) {
 // that are gone are never taken for a wish.
 const goneAfter = time.Minute
 
+// Updated returns the route to use when Consul has route and the proxy had was. It keeps a later TLS stage, and the
+// certificates and logins that route lacks.
+func Updated(was, route fleet.Route) fleet.Route {
+	switch {
+	case was.GroupID != route.GroupID:
+		return route
+	case route.TLS.Step < was.TLS.Step: // Consul was restored, or a coordinator leads that knows no TLS
+		route.TLS, route.Certificates = was.TLS, was.Certificates
+	case route.TLS.Certified() && route.Certificates == nil: // its coordinator lacks the fleet's key
+		route.Certificates = was.Certificates
+	}
+	if route.OwnUsers && route.Logins == nil { // as above
+		route.Logins = was.Logins
+	}
+	return route
+}
+
 // learn takes over what Consul has.
 func (p *proxy) learn(filed map[string]fleet.Route) {
 	known := maps.Clone(p.known)
 	for name, route := range filed {
-		switch was := known[name]; {
-		case was.GroupID != route.GroupID:
-		case route.TLS.Step < was.TLS.Step: // Consul was restored, or a coordinator leads that knows no TLS
-			route.TLS, route.Certificates = was.TLS, was.Certificates
-		case route.TLS.Certified() && route.Certificates == nil: // its coordinator lacks the fleet's key
-			route.Certificates = was.Certificates
-		}
-		if was := known[name]; was.GroupID == route.GroupID && route.OwnUsers && route.Logins == nil { // as above
-			route.Logins = was.Logins
-		}
-		known[name] = route
+		known[name] = Updated(known[name], route)
 	}
 	for _, g := range p.groups {
 		if _, there := filed[g.route.Group]; there {

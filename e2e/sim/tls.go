@@ -1,0 +1,57 @@
+package sim
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/operation/rotation"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/pki"
+)
+
+// Changes to the TLS of the group "main". All but the first are refused until the group has certificates.
+const (
+	// ChangeTLS applies a spec with the mode in Target: "off", "both" or "on" (the default).
+	ChangeTLS Kind = "change-tls"
+	// RotateIssuer is `redfleet tls new-issuer`. Other is the grace, 2s by default.
+	RotateIssuer Kind = "new-issuer"
+	// IssueCertificate is `redfleet tls issue`.
+	IssueCertificate Kind = "issue-certificate"
+	// RevokeCertificate is `redfleet tls revoke` for all that were issued.
+	RevokeCertificate Kind = "revoke-certificate"
+)
+
+func (w *World) changeTLS(e Event) command {
+	return w.applyEdit(func(g *fleet.GroupSpec) { g.TLS = cmp.Or(fleet.Stage(e.Target), fleet.TLSOn) })
+}
+
+// certify returns the verb for RotateIssuer, IssueCertificate and RevokeCertificate.
+func (w *World) certify(e Event) verb {
+	return w.withSecret(func(now fleet.World, sec fleet.Secret, r *fleet.Request) error {
+		trust, err := pki.Read(sec)
+		if err != nil {
+			return err
+		}
+		r.Kind = fleet.RequestCertify
+		switch e.Kind {
+		case RotateIssuer:
+			r.Kind = fleet.RequestNewIssuer
+			r.Rotation.Grace, err = graceOf(e)
+		case IssueCertificate:
+			r.Certify.Add, _, err = trust.NewClient(appUser, 24*time.Hour, time.Now())
+			if why := rotation.RefusedClients(sec, r.Certify, now); why != "" {
+				return errors.New(why)
+			}
+		default:
+			for _, c := range slices.DeleteFunc(sec.TLS.Clients, func(c fleet.ClientCertificate) bool { return !c.Revoked.IsZero() }) {
+				r.Certify.Revoke = append(r.Certify.Revoke, c.ID)
+			}
+			if len(r.Certify.Revoke) == 0 {
+				err = errors.New("there is no certificate to revoke")
+			}
+		}
+		return err
+	})
+}
