@@ -188,13 +188,20 @@ func (v *View) takeOpen(word string) error {
 }
 
 // address reads 10.0.0.1:6379@16379,name,more. One of IPv6 has no brackets there.
+//
+// Redis 7.2 and newer show a TLS client port 0 for a peer that announces no TLS port, as Redis 7.0 does while its bus is
+// plaintext. The peer's port then follows from its bus port.
 func address(word string) fleet.Addr {
 	word, _, _ = strings.Cut(word, ",")
-	word, _, _ = strings.Cut(word, "@")
+	word, bus, _ := strings.Cut(word, "@")
 	colon := strings.LastIndexByte(word, ':')
 	port, err := strconv.Atoi(word[colon+1:])
 	if colon < 0 || err != nil {
 		return fleet.Addr{}
+	}
+	if port == 0 {
+		busPort, _ := strconv.Atoi(bus) // 0 for a node without an address
+		port = max(0, busPort-fleet.BusOffset)
 	}
 	return fleet.Addr{Host: fleet.Host(word[:colon]), Port: port}
 }

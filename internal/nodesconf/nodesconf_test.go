@@ -56,7 +56,11 @@ func TestParse(t *testing.T) {
 	if first, found := got.Node(id("b")); got.Open().String() != "0,16383" || got.Self().ID != id("a") || !found || !first.Replica {
 		t.Errorf("open %s, itself %+v, the first %+v", got.Open(), got.Self(), first)
 	}
-	for word, want := range map[string]fleet.Addr{":6379@16379": {Port: 6379}, "6379": {}, "host:port": {}} {
+	for word, want := range map[string]fleet.Addr{
+		":6379@16379": {Port: 6379}, "6379": {}, "host:port": {},
+		"10.0.0.1:0@16380,n1.example": {Host: "10.0.0.1", Port: 6380}, // a Redis 7.0 peer, as Redis 7.4 shows it over TLS
+		"10.0.0.1:7000@16380":         {Host: "10.0.0.1", Port: 7000},
+	} {
 		if got := address(word); got != want {
 			t.Errorf("%s is read as %v", word, got)
 		}
