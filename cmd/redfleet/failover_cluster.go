@@ -32,6 +32,9 @@ type shardsSwitched struct {
 	Warnings  []string             `json:"warnings"`
 }
 
+// reportsRefreshIn is how long the agents' reports may still show a link as down that has reconnected.
+const reportsRefreshIn = 2 * time.Second
+
 // failoverShards is failover for a cluster. Only a coordinator does it.
 func (f *drillFlags) failoverShards(cmd *cobra.Command, o rehearsal.Options, w world) error {
 	c := shardfailover.Look(w.world, o.Group)
@@ -41,6 +44,12 @@ func (f *drillFlags) failoverShards(cmd *cobra.Command, o rehearsal.Options, w w
 	r, err := f.shardRequest(o, w.world.Groups[o.Group].Cluster, c)
 	if err != nil {
 		return err
+	}
+	if f.unwell(w, o.Group) != "" {
+		if w, err = f.awaitHealthy(cmd.Context(), o.Group, reportsRefreshIn); err != nil {
+			return err
+		}
+		c = shardfailover.Look(w.world, o.Group)
 	}
 	if why := f.unwell(w, o.Group); why != "" {
 		return fmt.Errorf("%w, group %q is not fit for it (--force CHECK goes on all the same):\n  %s", rehearsal.ErrRefused, o.Group, why)
@@ -131,26 +140,31 @@ func (f *drillFlags) unwell(w world, group string) string {
 	return strings.Join(lines, "\n  ")
 }
 
+// awaitHealthy polls until no check fails or the time is up, and returns the last state.
+func (f *drillFlags) awaitHealthy(ctx context.Context, group string, timeout time.Duration) (world, error) {
+	for end := time.Now().Add(timeout); ; time.Sleep(250 * time.Millisecond) {
+		if w, err := f.conn.loadGroup(ctx, group); err != nil || f.unwell(w, group) == "" || time.Now().After(end) {
+			return w, err
+		}
+	}
+}
+
 // awaitShards waits until the cluster is whole, and warns of masters that are together then.
 func (f *drillFlags) awaitShards(ctx context.Context, o rehearsal.Options, d *shardsSwitched) error {
-	for end := time.Now().Add(o.Timeout); ; time.Sleep(250 * time.Millisecond) {
-		w, err := f.conn.loadGroup(ctx, o.Group)
-		if err != nil {
-			return err
-		}
-		if d.Why = f.unwell(w, o.Group); d.Why != "" && time.Now().Before(end) {
-			continue
-		}
-		if d.Whole = d.Why == ""; !d.Whole {
-			return switchedAs(drill.Switched{Move: drill.Move{Group: o.Group}, Why: d.Why}, nil)
-		}
-		for _, c := range verdict.New(w.world, w.groups, o.Group).Failed() {
-			if c.Name == cluster.CheckMasters {
-				d.Warnings = append(d.Warnings, c.Seen+" now; after a minute the coordinator brings them apart, and redfleet drain keeps them off a node")
-			}
-		}
-		return nil
+	w, err := f.awaitHealthy(ctx, o.Group, o.Timeout)
+	if err != nil {
+		return err
 	}
+	d.Why = f.unwell(w, o.Group)
+	if d.Whole = d.Why == ""; !d.Whole {
+		return switchedAs(drill.Switched{Move: drill.Move{Group: o.Group}, Why: d.Why}, nil)
+	}
+	for _, c := range verdict.New(w.world, w.groups, o.Group).Failed() {
+		if c.Name == cluster.CheckMasters {
+			d.Warnings = append(d.Warnings, c.Seen+" now; after a minute the coordinator brings them apart, and redfleet drain keeps them off a node")
+		}
+	}
+	return nil
 }
 
 func (f *drillFlags) showShards(cmd *cobra.Command, d shardsSwitched) error {

@@ -54,6 +54,8 @@ func (k *Keeper) Do(ctx context.Context, job operation.Job) (any, error) {
 		return k.failover(ctx, job.To)
 	case operation.TaskRepair:
 		return k.repair(ctx, job.For.Cluster.Choice)
+	case operation.TaskReconnect:
+		return nil, k.reconnect(ctx)
 	case operation.TaskMove:
 		return k.move(ctx, job.For.Cluster)
 	case operation.TaskProveEmpty:

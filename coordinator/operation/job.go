@@ -19,6 +19,8 @@ const (
 	TaskFailover Task = "failover"
 	// TaskRepair mends what can lose no data, and what the request's Choice accepts.
 	TaskRepair Task = "repair"
+	// TaskReconnect has all instances learn each other's announced ports, and waits for the links that this resets.
+	TaskReconnect Task = "reconnect"
 )
 
 // Job is work on the live servers of a cluster. The coordinator does it beside its loop, one at a time in each cluster.

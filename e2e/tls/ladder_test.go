@@ -121,9 +121,13 @@ func (r *rig) clearEnds() {
 	}
 	before := r.connections()
 	r.apply(fleet.TLSOn, "--end-clear-clients", "--wait")
-	r.until("the end of the connections in clear", func(fleet.World) bool {
+	plaintextClosed := func(fleet.World) bool {
 		return !slices.ContainsFunc(r.connections(), func(c string) bool { return slices.Contains(before, c) })
-	})
+	}
+	if r.topology == fleet.Cluster && !plaintextClosed(fleet.World{}) {
+		r.t.Error("apply --wait has returned before the cluster bus has reconnected")
+	}
+	r.until("the end of the connections in clear", plaintextClosed)
 	for _, goal := range r.world().Goals {
 		for _, g := range goal.Instances {
 			inClear, err := redis.Network{}.SpeaksClear(r.t.Context(), g.Addr)
@@ -136,17 +140,9 @@ func (r *rig) clearEnds() {
 	if errs, lost := app.failed(), app.lost(); len(errs)+lost > 0 || len(before) < 3 {
 		r.t.Errorf("%d connections in clear, %d writes lost, errors: %v", len(before), lost, errs)
 	}
-	if r.topology == fleet.Replication {
-		return
+	if r.topology != fleet.Replication {
+		r.run(append([]string{"failover", "main", "--yes"}, map[fleet.Topology][]string{fleet.Cluster: {"--shard", "1"}}[r.topology]...)...)
 	}
-	// A cluster makes its links on the bus anew just now, and a planned failover is refused until they are back.
-	r.until("a planned failover", func(fleet.World) bool {
-		out, err := r.try(append([]string{"failover", "main", "--yes"}, map[fleet.Topology][]string{fleet.Cluster: {"--shard", "1"}}[r.topology]...)...)
-		if err != nil && (r.topology != fleet.Cluster || !strings.Contains(out, "is not fit for it")) {
-			r.t.Fatalf("%v\n%s", err, out)
-		}
-		return err == nil
-	})
 }
 
 // connections are those that are established to the own ports of the fleet's servers, sentinels and bus.

@@ -31,7 +31,7 @@ func Token(rec fleet.Group) string { return fmt.Sprintf("tls %s %d", rec.ID, rec
 func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
 	spec := w.Spec.Spec.WithDefaults()
 	var s operation.Step
-	var waits, done []string
+	var waits, done, clusters []string
 	for _, name := range r.Groups {
 		g, named := spec.Group(name)
 		rec := w.Groups[name]
@@ -44,6 +44,9 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 			waits = append(waits, fmt.Sprintf("%s is at the stage %s: %s", name, stage(rec.TLS), why))
 		case to == stage(rec.TLS):
 			done = append(done, fmt.Sprintf("%s has tls = %q", name, to))
+			if rec.Cluster != nil {
+				clusters = append(clusters, name)
+			}
 		default:
 			rec.TLS = stepped(rec.TLS, to, g)
 			s.Groups = append(s.Groups, rec)
@@ -59,8 +62,32 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 		return operation.Wait(r, waits[0])
 	case len(done) == 0:
 		return operation.Finish(w, r, true, "not serving by now: "+strings.Join(r.Groups, ", "))
+	case r.Cluster.Round < len(clusters):
+		return reconnect(w, r, clusters[r.Cluster.Round], o)
 	}
 	return operation.Finish(w, r, false, "done: "+strings.Join(done, ", "))
+}
+
+// reconnect runs the job that restores a cluster's links after the last stage. It runs once: links that stay down are
+// a fault of the cluster, which its checks report.
+func reconnect(w fleet.World, r fleet.Request, group string, o operation.Options) (operation.Step, bool) {
+	one := r
+	one.Groups = []string{group}
+	waits := "waits for the links of " + group + " to reconnect"
+	done, busy := o.Job(one)
+	switch {
+	case busy:
+		return operation.Wait(r, waits)
+	case done == nil:
+		r.Waits = waits
+		return operation.Step{Requests: []fleet.Request{r}, Job: &operation.Job{For: one, Task: operation.TaskReconnect}}, true
+	}
+	r.Cluster.Round++
+	s := operation.Step{Requests: []fleet.Request{r}}
+	if done.Err != "" {
+		s.Events = []fleet.Event{operation.Event(w, group, r, "not all links of "+group+" have reconnected after its TLS change", done.Err+"; see redfleet verify "+group)}
+	}
+	return s, true
 }
 
 func stage(way fleet.Way) fleet.Stage { return cmp.Or(way.Stage, fleet.TLSOff) }

@@ -148,3 +148,31 @@ func TestAGroupThatWaitsHoldsUpNoOther(t *testing.T) {
 		t.Errorf("%+v and %+v: %q", tw.way(), tw.W.Groups["more"].TLS, r.Waits)
 	}
 }
+
+func TestEachClusterReconnectsBeforeTheChangeIsDone(t *testing.T) {
+	tw := moving(t, fleet.TLSOn, fleet.TLSOn)
+	assesstest.EditGroup(tw.W, func(g *fleet.Group) { g.Cluster = &fleet.Layout{} })
+	next := func(done *operation.Done, busy bool) (operation.Step, fleet.Request) {
+		s, _ := ladder.Kind().Next(tw.W, tw.W.Requests["r1"], operation.Options{Job: func(fleet.Request) (*operation.Done, bool) { return done, busy }})
+		for _, r := range s.Requests {
+			tw.W.Requests[r.ID] = r
+		}
+		return s, tw.W.Requests["r1"]
+	}
+	if s, r := next(nil, true); s.Job != nil || r.Phase == fleet.RequestDone || !strings.Contains(r.Waits, "reconnect") {
+		t.Errorf("while another job runs: %+v", s)
+	}
+	s, before := next(nil, false)
+	if s.Job == nil || s.Job.Task != operation.TaskReconnect || !slices.Equal(s.Job.For.Groups, []string{assesstest.Group}) {
+		t.Fatalf("no job for the cluster: %+v", s)
+	}
+	for err, events := range map[string]int{"": 0, "n1:6379 does not answer": 1} {
+		tw.W.Requests["r1"] = before
+		if s, _ := next(&operation.Done{Err: err}, false); len(s.Events) != events {
+			t.Errorf("after %q: %+v", err, s.Events)
+		}
+		if s, r := next(nil, false); s.Job != nil || r.Phase != fleet.RequestDone || r.Refused {
+			t.Errorf("after %q: %+v", err, s)
+		}
+	}
+}
