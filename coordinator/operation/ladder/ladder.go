@@ -17,10 +17,13 @@ import (
 // Dwell is how long a stage lasts at least, so that the proxies have its route before the next one.
 const Dwell = 2 * time.Second
 
+// retryFor is how long an agent may fail to apply a stage before the operation halts.
+const retryFor = time.Minute
+
 // Kind heads for what the spec says now, so that a later spec turns it round.
 func Kind() operation.Kind {
 	return operation.Kind{
-		Name: fleet.RequestTLS, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Inherits: true, Undo: fleet.GroupSpec.WithTLSOf,
+		Name: fleet.RequestTLS, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Inherits: true, Undo: fleet.GroupSpec.WithTLSOf, Limit: retryFor,
 		Words: func(r fleet.Request) string { return "the TLS of " + strings.Join(r.Groups, ", ") + " changes" },
 	}
 }
@@ -29,9 +32,13 @@ func Kind() operation.Kind {
 func Token(rec fleet.Group) string { return fmt.Sprintf("tls %s %d", rec.ID, rec.TLS.Step) }
 
 func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+	jobs := reconnectsOf(r)
+	if jobs.Running != "" {
+		return jobs.run(w, r, jobs.Running, o)
+	}
 	spec := w.Spec.Spec.WithDefaults()
 	var s operation.Step
-	var waits, done, clusters []string
+	var waits, failures, done []string
 	for _, name := range r.Groups {
 		g, named := spec.Group(name)
 		rec := w.Groups[name]
@@ -40,13 +47,15 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 		}
 		to := rec.TLS.Stage.Towards(g.TLS)
 		switch why := held(w, r, rec, to, o); {
+		case jobs.due(w, rec, to):
+			return jobs.run(w, r, name, o)
 		case why != "":
 			waits = append(waits, fmt.Sprintf("%s is at the stage %s: %s", name, stage(rec.TLS), why))
+			if o.Late && o.Known(Token(rec)) >= retryFor {
+				failures = append(failures, failing(w, rec)...)
+			}
 		case to == stage(rec.TLS):
 			done = append(done, fmt.Sprintf("%s has tls = %q", name, to))
-			if rec.Cluster != nil {
-				clusters = append(clusters, name)
-			}
 		default:
 			rec.TLS = stepped(rec.TLS, to, g)
 			s.Groups = append(s.Groups, rec)
@@ -58,36 +67,38 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 		begun, _ := operation.Advance(w, r, fleet.RequestBegun, "")
 		s.Requests = begun.Requests
 		return s, true
+	case len(failures) > 0:
+		return operation.Halt(r, fmt.Sprintf("%s. Fix that and run redfleet operations resume %s, or apply the spec with its previous tls", failures[0], r.ID))
 	case len(waits) > 0:
 		return operation.Wait(r, waits[0])
 	case len(done) == 0:
 		return operation.Finish(w, r, true, "not serving by now: "+strings.Join(r.Groups, ", "))
-	case r.Cluster.Round < len(clusters):
-		return reconnect(w, r, clusters[r.Cluster.Round], o)
 	}
-	return operation.Finish(w, r, false, "done: "+strings.Join(done, ", "))
+	s, _ = operation.Finish(w, r, false, "done: "+strings.Join(done, ", "))
+	s.Requests = append(s.Requests, superseded(w, r)...)
+	return s, true
 }
 
-// reconnect runs the job that restores a cluster's links after the last stage. It runs once: links that stay down are
-// a fault of the cluster, which its checks report.
-func reconnect(w fleet.World, r fleet.Request, group string, o operation.Options) (operation.Step, bool) {
-	one := r
-	one.Groups = []string{group}
-	waits := "waits for the links of " + group + " to reconnect"
-	done, busy := o.Job(one)
-	switch {
-	case busy:
-		return operation.Wait(r, waits)
-	case done == nil:
-		r.Waits = waits
-		return operation.Step{Requests: []fleet.Request{r}, Job: &operation.Job{For: one, Task: operation.TaskReconnect}}, true
+// failing lists the running instances whose agents report an error for the group's stage.
+func failing(w fleet.World, rec fleet.Group) (failures []string) {
+	for _, i := range instances(w, rec) {
+		if why := i.report.TLS.Waits; !i.away && i.report.State == fleet.Running && why != "" && why != "its master goes first" {
+			failures = append(failures, fmt.Sprintf("%s cannot apply the TLS stage %s: %s", i.name, stage(rec.TLS), why))
+		}
 	}
-	r.Cluster.Round++
-	s := operation.Step{Requests: []fleet.Request{r}}
-	if done.Err != "" {
-		s.Events = []fleet.Event{operation.Event(w, group, r, "not all links of "+group+" have reconnected after its TLS change", done.Err+"; see redfleet verify "+group)}
+	return failures
+}
+
+// superseded ends the halted TLS changes whose groups have all reached their spec through r.
+func superseded(w fleet.World, r fleet.Request) (ended []fleet.Request) {
+	for _, other := range operation.Open(w) {
+		covered := !slices.ContainsFunc(other.Groups, func(name string) bool { return !slices.Contains(r.Groups, name) })
+		if other.Kind == r.Kind && other.Halted && covered {
+			s, _ := operation.Finish(w, other, true, "superseded by operation "+r.ID)
+			ended = append(ended, s.Requests...)
+		}
 	}
-	return s, true
+	return ended
 }
 
 func stage(way fleet.Way) fleet.Stage { return cmp.Or(way.Stage, fleet.TLSOff) }

@@ -149,30 +149,86 @@ func TestAGroupThatWaitsHoldsUpNoOther(t *testing.T) {
 	}
 }
 
-func TestEachClusterReconnectsBeforeTheChangeIsDone(t *testing.T) {
-	tw := moving(t, fleet.TLSOn, fleet.TLSOn)
-	assesstest.EditGroup(tw.W, func(g *fleet.Group) { g.Cluster = &fleet.Layout{} })
-	next := func(done *operation.Done, busy bool) (operation.Step, fleet.Request) {
-		s, _ := ladder.Kind().Next(tw.W, tw.W.Requests["r1"], operation.Options{Job: func(fleet.Request) (*operation.Done, bool) { return done, busy }})
-		for _, r := range s.Requests {
-			tw.W.Requests[r.ID] = r
-		}
-		return s, tw.W.Requests["r1"]
-	}
-	if s, r := next(nil, true); s.Job != nil || r.Phase == fleet.RequestDone || !strings.Contains(r.Waits, "reconnect") {
-		t.Errorf("while another job runs: %+v", s)
-	}
-	s, before := next(nil, false)
-	if s.Job == nil || s.Job.Task != operation.TaskReconnect || !slices.Equal(s.Job.For.Groups, []string{assesstest.Group}) {
-		t.Fatalf("no job for the cluster: %+v", s)
-	}
+func TestAClusterReconnectsAtTheLastTwoStages(t *testing.T) {
 	for err, events := range map[string]int{"": 0, "n1:6379 does not answer": 1} {
-		tw.W.Requests["r1"] = before
-		if s, _ := next(&operation.Done{Err: err}, false); len(s.Events) != events {
-			t.Errorf("after %q: %+v", err, s.Events)
+		tw := moving(t, fleet.TLSBoth, fleet.TLSOn)
+		next := func(done *operation.Done, busy bool) operation.Step {
+			assesstest.EditGroup(tw.W, func(g *fleet.Group) { g.Cluster = &fleet.Layout{} })
+			defer assesstest.EditGroup(tw.W, func(g *fleet.Group) { g.Cluster = nil })
+			s, _ := ladder.Kind().Next(tw.W, tw.W.Requests["r1"], operation.Options{
+				Known: func(string) time.Duration { return 0 }, Job: func(fleet.Request) (*operation.Done, bool) { return done, busy }})
+			for _, r := range s.Requests {
+				tw.W.Requests[r.ID] = r
+			}
+			return s
 		}
-		if s, r := next(nil, false); s.Job != nil || r.Phase != fleet.RequestDone || r.Refused {
-			t.Errorf("after %q: %+v", err, s)
+		for _, stage := range []fleet.Stage{fleet.TLSReady, fleet.TLSSwitched, fleet.TLSOn} {
+			if s := next(nil, false); s.Job != nil {
+				t.Fatalf("a job before the stage %s", stage)
+			}
+			if tw.step(ladder.Dwell); next(nil, false).Job != nil {
+				t.Fatalf("a job before the instances have the stage %s", stage)
+			}
+			if tw.follow(); stage == fleet.TLSReady {
+				continue
+			}
+			if s := next(nil, true); s.Job != nil || !strings.Contains(s.Requests[0].Waits, "reconnect") {
+				t.Errorf("while another job runs: %+v", s)
+			}
+			if s := next(nil, false); s.Job == nil || s.Job.Task != operation.TaskReconnect || !slices.Equal(s.Job.For.Groups, []string{assesstest.Group}) {
+				t.Fatalf("no job at the stage %s: %+v", stage, s)
+			}
+			assesstest.Redis(tw.W, "n2").TLS.Step = 0 // a job that has started is followed to its end
+			if s := next(&operation.Done{Err: err}, false); len(s.Events) != events {
+				t.Errorf("after %q: %+v", err, s.Events)
+			}
+			tw.follow()
 		}
+		if r := next(nil, false).Requests[0]; r.Phase != fleet.RequestDone || r.Refused || r.Cluster.Round != 2 {
+			t.Errorf("after %q: %+v", err, r)
+		}
+	}
+}
+
+func TestAStageThatKeepsFailingHalts(t *testing.T) {
+	for name, tc := range map[string]struct {
+		edit        func(town, *fleet.InstanceReport)
+		late, halts bool
+		known       time.Duration
+	}{
+		"for a minute":           {func(town, *fleet.InstanceReport) {}, true, true, time.Minute},
+		"just resumed":           {func(town, *fleet.InstanceReport) {}, false, false, time.Minute},
+		"a new coordinator":      {func(town, *fleet.InstanceReport) {}, true, false, time.Minute - 1},
+		"no error":               {func(_ town, i *fleet.InstanceReport) { i.TLS.Waits = "" }, true, false, time.Hour},
+		"its master is behind":   {func(_ town, i *fleet.InstanceReport) { i.TLS.Waits = "its master goes first" }, true, false, time.Hour},
+		"the server is starting": {func(_ town, i *fleet.InstanceReport) { i.State = fleet.Held }, true, false, time.Hour},
+		"the agent is offline": {func(tw town, _ *fleet.InstanceReport) {
+			assesstest.Edit(tw.W, "n2", func(r *fleet.ReportRecord) { r.Alive = false })
+		}, true, false, time.Hour},
+	} {
+		tw := moving(t, fleet.TLSPrepared, fleet.TLSOn)
+		n2 := assesstest.Redis(tw.W, "n2")
+		n2.TLS = fleet.TLSReport{Waits: "Unable to listen on this port"}
+		tc.edit(tw, n2)
+		s, _ := ladder.Kind().Next(tw.W, tw.W.Requests["r1"], operation.Options{Late: tc.late, Known: func(string) time.Duration { return tc.known }})
+		if r := s.Requests[0]; r.Halted != tc.halts || r.Halted && !strings.Contains(r.Waits, "on n2 cannot apply the TLS stage prepared: Unable to listen on this port. Fix that") {
+			t.Errorf("%s: %+v", name, r)
+		}
+	}
+}
+
+func TestALaterChangeEndsAHaltedOne(t *testing.T) {
+	tw := moving(t, fleet.TLSOff, fleet.TLSOff)
+	for id, r := range map[string]fleet.Request{
+		"halted":       {Kind: fleet.RequestTLS, Halted: true, Groups: []string{assesstest.Group}},
+		"more groups":  {Kind: fleet.RequestTLS, Halted: true, Groups: []string{assesstest.Group, "more"}},
+		"another kind": {Kind: fleet.RequestRollout, Halted: true, Groups: []string{assesstest.Group}},
+	} {
+		r.ID, r.Phase = id, fleet.RequestBegun
+		tw.W.Requests[id] = r
+	}
+	s, _ := ladder.Kind().Next(tw.W, tw.W.Requests["r1"], operation.Options{})
+	if len(s.Requests) != 2 || s.Requests[1].ID != "halted" || s.Requests[1].Phase != fleet.RequestDone || !s.Requests[1].Refused {
+		t.Errorf("%+v", s.Requests)
 	}
 }
