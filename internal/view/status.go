@@ -137,6 +137,27 @@ func sentinelWord(g fleet.Assessment, n fleet.SentinelStatus) string {
 	return "not ok"
 }
 
+// clusterQuorum compares the masters that can vote with the majority that a failover needs.
+func clusterQuorum(shards []fleet.ShardStatus, s Style) string {
+	running, voters := 0, 0
+	for _, shard := range shards {
+		if len(shard.Slots) > 0 {
+			running++
+		}
+		if len(shard.Slots) > 0 || shard.Master == nil && !shard.Leaves {
+			voters++
+		}
+	}
+	text := fmt.Sprintf("cluster: %d of %d masters up, a failover needs %d", running, voters, fleet.Majority(voters))
+	switch {
+	case voters == 0:
+		return s.dim("cluster; ")
+	case running < fleet.Majority(voters):
+		return s.bad(text) + s.dim("; ")
+	}
+	return s.dim(text + "; ")
+}
+
 func footer(g fleet.Assessment, s Style) string {
 	credentials := "no credentials yet"
 	if g.CredentialsVersion > 0 {
@@ -146,7 +167,7 @@ func footer(g fleet.Assessment, s Style) string {
 		credentials += fmt.Sprintf("; tls %s, at port %d", g.TLS.Stage, g.TLS.Port)
 	}
 	if g.Topology == fleet.Cluster {
-		return s.dim("cluster: most masters vote for a failover; " + credentials)
+		return clusterQuorum(g.Shards, s) + s.dim(credentials)
 	}
 	if g.Site != nil && !g.Site.State.Serves() {
 		return s.dim("no master and no failover until a promotion; " + credentials)
