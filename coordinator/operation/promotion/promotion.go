@@ -147,7 +147,7 @@ func (u run) choose() (operation.Step, bool) {
 	}
 	switch {
 	case len(data) == 0:
-		return operation.Wait(u.r, "waits until a server tells what it holds")
+		return operation.Wait(u.r, "waits until a server tells what it holds; start one of the group's nodes at this site")
 	case len(late) > 0 && u.since < serversIn:
 		return operation.Wait(u.r, "waits until "+late[0]+" tells what it holds")
 	}
@@ -190,9 +190,9 @@ func (u run) start() (operation.Step, bool) {
 	sentinels = slices.DeleteFunc(sentinels, func(s told) bool { return s.Sentinel == nil || s.Site.Detached })
 	switch {
 	case master == "":
-		return operation.Wait(u.r, "waits until "+u.is.First+" is the master"+waits)
+		return operation.Wait(u.r, "waits until "+u.is.First+" is the master"+waits+"; to choose again, run redfleet site promote "+u.rec.Name)
 	case all > 0 && len(sentinels) < fleet.Majority(all):
-		return operation.Wait(u.r, "waits until most sentinels run")
+		return operation.Wait(u.r, "waits until most sentinels run; start their nodes, or see redfleet status "+u.rec.Name)
 	case len(late) > 0 && u.since < serversIn:
 		return operation.Wait(u.r, "waits until "+late[0]+" follows "+master)
 	}
@@ -215,5 +215,5 @@ func (u run) demote() (operation.Step, bool) {
 			waits = "; " + s.node + ": " + s.Site.Waits
 		}
 	}
-	return operation.Wait(u.r, "waits until a server follows the other site"+waits)
+	return operation.Wait(u.r, "waits until a server follows the other site"+waits+"; check that the other site is active and reachable, or run redfleet site promote "+u.rec.Name)
 }

@@ -3,19 +3,24 @@
 package removal
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
+// stopWithin is how long the instances may take to stop before the operation halts.
+const stopWithin = 10 * time.Minute
+
 // Kinds take groups out of the fleet, by name or to make them anew.
 func Kinds() []operation.Kind {
-	kind := operation.Kind{Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Brief: true}
+	kind := operation.Kind{Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Brief: true, Limit: stopWithin}
 	remove, remake := kind, kind
 	remove.Name = fleet.RequestRemove
 	remove.Words = func(r fleet.Request) string { return "group " + strings.Join(r.Groups, ", ") + " is removed" }
@@ -26,11 +31,11 @@ func Kinds() []operation.Kind {
 	return []operation.Kind{remove, remake}
 }
 
-func next(w fleet.World, r fleet.Request, _ operation.Options) (operation.Step, bool) {
+func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
 	if r.Phase == fleet.RequestMade {
 		return begin(w, r)
 	}
-	return leaveFleet(w, r)
+	return leaveFleet(w, r, o.Late && o.Known != nil && o.Known(r.ID) >= stopWithin)
 }
 
 // begin looks once more: a group that serves by now has clients, and the operator
@@ -64,8 +69,9 @@ func begin(w fleet.World, r fleet.Request) (operation.Step, bool) {
 
 // leaveFleet waits until all that reports is down, and then takes the groups' records
 // out. What is left in the goals is for machines that are away (package plan).
-func leaveFleet(w fleet.World, r fleet.Request) (operation.Step, bool) {
+func leaveFleet(w fleet.World, r fleet.Request, late bool) (operation.Step, bool) {
 	var kept, away []string
+	var waits string
 	for _, name := range r.Groups {
 		rec, recorded := w.Groups[name]
 		if !recorded {
@@ -76,8 +82,10 @@ func leaveFleet(w fleet.World, r fleet.Request) (operation.Step, bool) {
 			for _, inst := range w.Goals[node].Instances {
 				switch {
 				case inst.Group != name || recorded && inst.GroupID != rec.ID:
+				case late && inst.Removed && !plan.Down(w, node, inst):
+					return haltOnStop(r, node, inst.ID, report.Report)
 				case !inst.Removed || !plan.Down(w, node, inst):
-					return operation.Wait(r, fmt.Sprintf("waits until %s is stopped on %s", inst.ID, node))
+					waits = cmp.Or(waits, fmt.Sprintf("waits until %s is stopped on %s", inst.ID, node))
 				case !report.Alive || w.Silence(node) != "":
 					away = append(away, node)
 				default:
@@ -87,6 +95,9 @@ func leaveFleet(w fleet.World, r fleet.Request) (operation.Step, bool) {
 				}
 			}
 		}
+	}
+	if waits != "" {
+		return operation.Wait(r, waits)
 	}
 	outcome := "done: " + strings.Join(r.Groups, ", ") + " taken down"
 	if len(kept) > 0 {
@@ -103,6 +114,15 @@ func leaveFleet(w fleet.World, r fleet.Request) (operation.Step, bool) {
 		}
 	}
 	return s, true
+}
+
+// haltOnStop halts for an instance that its agent has not stopped.
+func haltOnStop(r fleet.Request, node string, id fleet.InstanceID, report fleet.Report) (operation.Step, bool) {
+	why := cmp.Or(report.Problem, "see the agent's log")
+	if rep := report.Instance(id); rep != nil {
+		why = cmp.Or(rep.Reason, why)
+	}
+	return operation.Halt(r, fmt.Sprintf("%s on %s has not stopped within %s (%s). Stop it there, then run redfleet operations resume %s", id, node, stopWithin, why, r.ID))
 }
 
 // leftData are the folders with data of a group that was not made yet: those of an earlier one of

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -295,5 +296,30 @@ func TestARemovalEnds(t *testing.T) {
 				t.Errorf("the records that go are those of %q, and the events %+v", s.Remove, s.Events)
 			}
 		})
+	}
+}
+
+func TestARemovalHaltsIfAnInstanceDoesNotStop(t *testing.T) {
+	to := operationtest.New(t, fleet.Sentinel, 3)
+	r := asked(to, fleet.RequestRemove)
+	r.Phase = fleet.RequestBegun
+	to.W.Requests["r0"] = r
+	to.Plan()
+	to.Report()
+	stuck := assesstest.Redis(to.W, "n2")
+	stuck.Retired, stuck.Reason = false, "the disk is full"
+	for _, tc := range []struct {
+		late  bool
+		known time.Duration
+		want  string
+	}{
+		{false, time.Hour, "waits until"},
+		{true, 10*time.Minute - 1, "waits until"},
+		{true, 10 * time.Minute, "halted: redis-main-6379 on n2 has not stopped within 10m0s (the disk is full). Stop it there"},
+	} {
+		s, _ := removal.Kinds()[0].Next(to.W, r, operation.Options{Late: tc.late, Known: func(string) time.Duration { return tc.known }})
+		if !strings.HasPrefix(s.Requests[0].Waits, tc.want) {
+			t.Errorf("%+v: %s", tc, s.Requests[0].Waits)
+		}
 	}
 }

@@ -158,5 +158,10 @@ func finish(w fleet.World, r fleet.Request, moves []Move) (operation.Step, bool)
 	for _, m := range moves {
 		told = append(told, m.String())
 	}
-	return operation.Finish(w, r, slices.ContainsFunc(moves, func(m Move) bool { return !m.Moved }), cmp.Or(strings.Join(told, "; "), "no master had to move"))
+	failed := slices.ContainsFunc(moves, func(m Move) bool { return !m.Moved })
+	if failed && r.Cluster.Failures+1 == mostAttempts {
+		told = append(told, fmt.Sprintf("the coordinator stops trying after %d attempts: fix the cause, then run redfleet failover %s --shard %d --to %s",
+			mostAttempts, r.Groups[0], moves[0].Shard, r.To))
+	}
+	return operation.Finish(w, r, failed, cmp.Or(strings.Join(told, "; "), "no master had to move"))
 }

@@ -21,9 +21,10 @@ const (
 const (
 	// respect is how long masters stay where an operator put them, wherever that is.
 	respect = time.Minute
-	// backOff lies after a try that failed, twice as long with each further one, up to so many doublings.
-	backOff   = 30 * time.Second
-	doublings = 5
+	// backOff is the delay after a failed attempt. It doubles with each further one.
+	backOff = 30 * time.Second
+	// mostAttempts bounds the automatic switchovers that may fail in a row, since each one pauses writes.
+	mostAttempts = 5
 )
 
 func own(w fleet.World, o operation.Options) (operation.Step, bool) {
@@ -73,7 +74,7 @@ func (c Cluster) yields() (fleet.Request, bool) {
 			continue
 		}
 		r := New("", bySystemd+s.Master.Node+", which is to stop "+string(s.Master.Report.ID), c.w.Now, c.Spec.Name, s.Number)
-		if r.Node, r.Force = s.Master.Node, []string{fleet.ForceNoReturn}; c.can(r) {
+		if r.Node, r.Force = s.Master.Node, []string{fleet.ForceNoReturn}; c.can(r) { // the unit's stop timeout bounds the attempts
 			return r, true
 		}
 	}
@@ -92,8 +93,20 @@ func (c Cluster) apart() (fleet.Request, bool) {
 		shard, to, due = cluster.Apart(c.choices(nil))
 	}
 	r := New("", byApart, c.w.Now, c.Spec.Name, shard)
-	r.To = to
-	return r, due && c.can(r)
+	r.To, r.Cluster.Failures = to, c.failures()
+	return r, due && c.can(r) && r.Cluster.Failures < mostAttempts
+}
+
+// failures counts the failed switchovers that were to separate masters, since the last successful switchover.
+func (c Cluster) failures() (n int) {
+	for _, r := range c.past() {
+		if !r.Refused {
+			n = 0
+		} else if r.By == byApart {
+			n++
+		}
+	}
+	return n
 }
 
 // recalls gives the masters that operators chose, by shard, and whether it is too soon after that or after a failure.
@@ -104,7 +117,7 @@ func (c Cluster) recalls() (chosen map[int]string, waits bool) {
 	for _, r := range c.past() {
 		switch {
 		case r.By == byApart && r.Refused:
-			until = r.Since.Add(backOff << min(failures, doublings))
+			until = r.Since.Add(backOff << min(failures, mostAttempts))
 			failures++
 		case r.By == byApart:
 			failures = 0

@@ -2,6 +2,7 @@ package shardfailover
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -76,7 +77,10 @@ func TestApart(t *testing.T) {
 		{func(to *town) { chose(time.Minute)(to); to.at(3, 1).Redis.Link = "down" }, back},
 		{failed(1, 30*time.Second), back}, {failed(1, 30*time.Second-1), ""},
 		{failed(2, time.Minute), back}, {failed(2, time.Minute-1), ""},
-		{failed(9, 16*time.Minute), back}, {failed(9, 16*time.Minute-1), ""},
+		{failed(4, 4*time.Minute), back}, {failed(4, 4*time.Minute-1), ""},
+		{failed(5, time.Hour), ""},
+		{func(to *town) { failed(4, time.Hour)(to); to.was("ann", true, time.Hour) }, back},
+		{func(to *town) { failed(5, time.Hour)(to); to.was("ann", false, time.Hour) }, back},
 	} {
 		to := newTown(1)
 		to.move(1, 1)
@@ -112,5 +116,20 @@ func TestYields(t *testing.T) {
 		if got := to.own(); got != c.want {
 			t.Errorf("case %d: %q, want %q", i, got, c.want)
 		}
+	}
+}
+
+func TestTheLastAutomaticAttemptSaysSo(t *testing.T) {
+	to := newTown(1)
+	to.move(1, 1)
+	for attempt := 1; attempt <= mostAttempts; attempt++ {
+		r, _ := Look(to.World, at.Group).apart()
+		for _, moved := range []bool{true, false} {
+			s, _ := finish(to.World, r, []Move{{Shard: 1, Moved: moved}})
+			if got := s.Requests[0].Outcome; strings.HasSuffix(got, "run redfleet failover main --shard 1 --to n1") != (attempt == mostAttempts && !moved) {
+				t.Errorf("attempt %d: %s", attempt, got)
+			}
+		}
+		to.was(byApart, true, time.Hour)
 	}
 }
