@@ -40,6 +40,8 @@ type Kind struct {
 	// Mends: the first step of such an heir only undoes the harm of the one before. Operations of other kinds may
 	// be waiting for just that, so it waits for none that has begun, unless that is brief.
 	Mends bool
+	// Yields reports whether an operation lets one of another kind go first, whichever is older or has begun.
+	Yields func(w fleet.World, r, other fleet.Request) bool
 	// KeepsSpec: nothing was written into the spec with it.
 	KeepsSpec bool
 	// Undo gives a group's spec, as it is, without what the kind wrote into it, from the one that was

@@ -102,7 +102,7 @@ func TestNext(t *testing.T) {
 		"of two brief ones the older":        {[]string{"b brief made g", "a brief made g"}, all, "a one"},
 		"of two brief ones who has begun":    {[]string{"b brief one g", "a brief made g"}, said("made"), "a made waits for b (a toy goes through g)"},
 		"an heir does not wait":              {[]string{"a heir one g", "b heir made g"}, all, "b one"},
-		"but for one that is paused":         {[]string{"a heir one g paused", "b heir made g"}, all, "b made waits for a (a toy goes through g)"},
+		"but for one that is paused":         {[]string{"a heir one g paused", "b heir made g"}, all, "b made waits for a (a toy goes through g), which is paused: redfleet operations resume a"},
 		"nor does an older one":              {[]string{"b heir one g", "a heir made g"}, all, "a one"},
 		"until it can begin, the other does": {[]string{"a heir one g", "b heir made g"}, said("one"), "b made waits for the crier"},
 		"what is left is the newer one's":    {[]string{"a heir one g", "b heir one g"}, said("one"), "a one waits for b (a toy goes through g)"},
@@ -323,7 +323,7 @@ func TestPause(t *testing.T) {
 	if acted := carry(t, w, k); acted != "" {
 		t.Errorf("%s acted while it was paused", acted)
 	}
-	if a, b := w.Requests["a"].Waits, w.Requests["b"].Waits; a != "me paused it" || b != "waits for a (a toy goes through g)" {
+	if a, b := w.Requests["a"].Waits, w.Requests["b"].Waits; a != "me paused it" || b != "waits for a (a toy goes through g), which is paused: redfleet operations resume a" {
 		t.Errorf("they say %q and %q", a, b)
 	}
 	if _, err := k.Pause(w.Requests["a"], "you"); err == nil || !strings.Contains(err.Error(), "paused already, by me") {

@@ -53,8 +53,8 @@ func (k Kinds) next(w fleet.World, r fleet.Request, open []fleet.Request, o Opti
 	if why := w.NeedsMaster(r); why != "" && !Begun(r) {
 		return Finish(w, r, true, why)
 	}
-	if before := k.before(r, open); before != nil {
-		return Wait(r, fmt.Sprintf("waits for %s (%s)", before.ID, k.Words(*before)))
+	if before := k.before(w, r, open); before != nil {
+		return k.waitFor(r, *before)
 	}
 	if kind.Gate != nil && !Begun(r) {
 		if closed := kind.Gate(w, r); closed != "" {
@@ -107,12 +107,12 @@ func (k Kinds) brief(r fleet.Request) bool {
 
 // before is the operation that has to end, or to let go, before r may do anything: two that
 // touch one group never act at once.
-func (k Kinds) before(r fleet.Request, open []fleet.Request) *fleet.Request {
+func (k Kinds) before(w fleet.World, r fleet.Request, open []fleet.Request) *fleet.Request {
 	kind, _ := k.Of(r.Kind)
 	mends := kind.Mends && !Begun(r) && slices.ContainsFunc(open, func(other fleet.Request) bool { return other.Kind == r.Kind && Begun(other) && touches(other, r) })
 	for _, other := range open {
-		passed := other.Halted || mends && Begun(other) && other.Kind != r.Kind && !k.brief(other)
-		if other.ID != r.ID && !passed && touches(other, r) && k.goesFirst(other, r) {
+		passed := other.Halted || k.passesPaused(r, other) || mends && Begun(other) && other.Kind != r.Kind && !k.brief(other)
+		if other.ID != r.ID && !passed && touches(other, r) && k.goesFirst(w, other, r) {
 			return &other
 		}
 	}
@@ -135,16 +135,41 @@ func touches(a, b fleet.Request) bool {
 // goesFirst is of two that touch one group. An heir waits for none of its kind that is not paused:
 // the one that has begun goes on until the other takes over, and what is left then is the newer
 // one's.
-func (k Kinds) goesFirst(a, b fleet.Request) bool {
+func (k Kinds) goesFirst(w fleet.World, a, b fleet.Request) bool {
 	kind, _ := k.Of(a.Kind)
 	heirs := kind.Inherits && a.Kind == b.Kind
 	switch {
 	case k.brief(a) != k.brief(b):
 		return k.brief(a)
+	case k.yields(w, a, b) != k.yields(w, b, a):
+		return k.yields(w, b, a)
 	case Begun(a) != Begun(b):
 		return Begun(a) && (!heirs || a.Paused != "")
 	case heirs && Begun(a):
 		return a.ID > b.ID
 	}
 	return a.ID < b.ID
+}
+
+func (k Kinds) yields(w fleet.World, r, other fleet.Request) bool {
+	kind, _ := k.Of(r.Kind)
+	return kind.Yields != nil && r.Kind != other.Kind && kind.Yields(w, r, other)
+}
+
+// passesPaused reports whether r may overtake an operation that was paused before it began. A switchover may: it
+// depends on nothing that the other one wrote into the spec.
+func (k Kinds) passesPaused(r, other fleet.Request) bool {
+	kind, _ := k.Of(r.Kind)
+	return kind.Brief && kind.KeepsSpec && other.Paused != "" && !Begun(other)
+}
+
+// waitFor records that r waits for its turn. The time that it spends behind a long operation does not count
+// towards its own deadlines.
+func (k Kinds) waitFor(r, before fleet.Request) (Step, bool) {
+	why := fmt.Sprintf("waits for %s (%s)", before.ID, k.Words(before))
+	if before.Paused != "" {
+		why += ", which is paused: redfleet operations resume " + before.ID
+	}
+	r.Resumed = r.Resumed || Begun(r) && !k.brief(before)
+	return Wait(r, why)
 }

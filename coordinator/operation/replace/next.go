@@ -45,8 +45,11 @@ func begin(w fleet.World, r fleet.Request) (operation.Step, bool) {
 	if why := unlikeSpec(w, p); why != "" {
 		return operation.Finish(w, r, true, why)
 	}
-	if all := p.Objections(); len(all) > 0 {
-		return operation.Wait(r, strings.Join(all, "; "))
+	if len(p.Refused) > 0 {
+		return operation.Wait(r, strings.Join(p.Refused, "; "))
+	}
+	if len(p.Moves) > 0 {
+		return operation.Wait(r, fmt.Sprintf("group %s: %s is its master now; the removal continues after: redfleet failover %[1]s", p.Moves[0], r.Node))
 	}
 	if why := promoting(w, p); why != "" {
 		return operation.Wait(r, why)

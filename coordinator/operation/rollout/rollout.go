@@ -18,7 +18,7 @@ import (
 func Kind() operation.Kind {
 	return operation.Kind{
 		Name: fleet.RequestRollout, Phases: []fleet.RequestPhase{fleet.RequestCanary, fleet.RequestSoak, fleet.RequestWaves},
-		Next: next, Inherits: true, Mends: true, Undo: fleet.GroupSpec.WithSettingsOf,
+		Next: next, Inherits: true, Mends: true, Yields: yields, Undo: fleet.GroupSpec.WithSettingsOf,
 		Words: func(r fleet.Request) string { return words(r) + togetherWords(r) },
 	}
 }

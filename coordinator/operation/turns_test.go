@@ -1,0 +1,79 @@
+package operation_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	all "github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// waiting runs the engine with the real order of turns and steps that only wait, and returns whom each operation waits for.
+func waiting(w fleet.World) map[string]string {
+	k := all.All()
+	for i := range k {
+		k[i].Gate, k[i].Own = nil, nil
+		k[i].Next = func(fleet.World, fleet.Request, operation.Options) (operation.Step, bool) {
+			return operation.Step{}, false
+		}
+	}
+	for s, due := k.Next(w, operation.Options{}); due; s, due = k.Next(w, operation.Options{}) {
+		w.Requests[s.Requests[0].ID] = s.Requests[0]
+	}
+	waits := map[string]string{}
+	for id, r := range w.Requests {
+		if rest, found := strings.CutPrefix(r.Waits, "waits for "); found {
+			waits[id] = rest[:1]
+		}
+	}
+	return waits
+}
+
+func TestWhoOvertakes(t *testing.T) {
+	for name, tc := range map[string]struct {
+		a, b, lost string
+		waiter     string
+	}{
+		"a replacement waits for a rollout":            {"rollout waves g", "replace-node made g", "", "b"},
+		"unless a node of the group is lost":           {"rollout waves g", "replace-node made g", "n1", "a"},
+		"also if the rollout is paused":                {"rollout waves g paused", "replace-node made g", "n1", ""},
+		"a node that has left is not lost":             {"rollout waves g", "replace-node made g", "n2", "b"},
+		"nor is one of a group that they do not share": {"rollout waves g h", "replace-node made g", "n3", "b"},
+		"nor of one that the rollout does not have":    {"rollout waves g", "replace-node made g h", "n3", "b"},
+		"scaling overtakes too":                        {"rollout waves g", "scale-cluster made g", "n1", "a"},
+		"a move of slots repairs nothing":              {"rollout waves g", "move-slots made g", "n1", "b"},
+		"a resumed rollout waits for what began since": {"rollout waves g", "change-group begun g", "", "a"},
+		"a switchover overtakes a paused change":       {"change-settings made g paused", "failover made g", "", ""},
+		"not one that is queued":                       {"change-settings made g", "failover made g", "", "b"},
+		"not one that has begun":                       {"change-settings begun g paused", "failover made g", "", "b"},
+		"another change does not":                      {"change-settings made g paused", "change-settings made g", "", "b"},
+		"a move of slots does not":                     {"change-settings made g paused", "move-slots made g", "", "b"},
+	} {
+		w := world("a "+tc.a, "b "+tc.b)
+		w.Goals, w.Reports = map[string]fleet.Goal{}, map[string]fleet.ReportRecord{}
+		for node, instance := range map[string]fleet.InstanceGoal{
+			"n1": {Group: "g", Assigned: fleet.Running}, "n2": {Group: "g", Assigned: fleet.Held}, "n3": {Group: "h", Assigned: fleet.Running},
+		} {
+			w.Goals[node], w.Reports[node] = fleet.Goal{Instances: []fleet.InstanceGoal{instance}}, fleet.ReportRecord{Alive: node != tc.lost}
+		}
+		waits := waiting(w)
+		if len(waits) != len(tc.waiter) || tc.waiter != "" && waits[tc.waiter] == "" {
+			t.Errorf("%s: %v, want %q to wait", name, waits, tc.waiter)
+		}
+	}
+}
+
+// TestWaitingStopsTheDeadline: a rollout that stood behind a replacement must not halt at its first look afterwards.
+func TestWaitingStopsTheDeadline(t *testing.T) {
+	for lines, want := range map[[2]string]bool{
+		{"a rollout waves g", "b replace-node leaving g"}: true,
+		{"a rollout made g", "b replace-node leaving g"}:  false,
+		{"a rollout waves g", "b failover begun g"}:       false,
+	} {
+		w := world(lines[:]...)
+		if waiting(w); w.Requests["a"].Resumed != want {
+			t.Errorf("%q: its time counts from the start again: %t, want %t", lines, !want, want)
+		}
+	}
+}
