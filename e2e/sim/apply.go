@@ -80,12 +80,12 @@ func refusal(reasons []string) error {
 }
 
 // judgeDirectives stands in for the engine on the operator's machine: of the directives that runs change, only
-// databases needs a restart.
+// one needs a restart.
 func judgeDirectives(_ context.Context, _ string, configs ...fleet.Directives) (verdicts []engine.Verdict, _ error) {
 	for _, config := range configs {
 		v := engine.Verdict{Settings: map[string]engine.Setting{}}
 		for name, values := range config {
-			v.Settings[name] = engine.Setting{Name: name, Value: strings.Join(values, " "), Live: name != "databases"}
+			v.Settings[name] = engine.Setting{Name: name, Value: strings.Join(values, " "), Live: name != restartDirective}
 		}
 		verdicts = append(verdicts, v)
 	}

@@ -149,21 +149,25 @@ func (l *ledger) last(n *node, id fleet.InstanceID) (seated, bool) {
 }
 
 // ended: a server's process has, and its folder is all that is left of its keys. Nobody but a fault ends one that has
-// slots, or a link to its master and a seat (fail-static).
+// slots, or a link to its master and a seat, unless a rollout has come to its node (fail-static).
 func (l *ledger) ended(n *node, id fleet.InstanceID, how redismodel.Exit) {
 	if l == nil {
 		return
 	}
 	seats := l.w.seated()
+	l.w.roster.mu.Lock()
+	rec := l.w.roster.record
+	l.w.roster.mu.Unlock()
+	rolled := rec.Settings != nil && rec.Settings.Rolling != nil && slices.Contains(rec.Settings.Rolling.Given, n.name)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s, ran := l.last(n, id)
-	if !ran {
+	if !ran || rec.Members != nil && len(rec.Members.Servers) == 0 { // the cluster is being removed
 		return
 	}
 	stays := slices.ContainsFunc(seats, func(o seated) bool { return o.id == s.id })
 	if how.Signal == 0 && how.Status == 0 && !l.termed[s.name] {
-		if len(s.is.Slots) > 0 || s.is.Linked && stays {
+		if len(s.is.Slots) > 0 || s.is.Linked && stays && !rolled {
 			l.w.fail("fail-static", "%s was stopped while it served", s.name)
 		}
 		return

@@ -52,6 +52,7 @@ func NewClusterSchedule(seed uint64) Schedule {
 	}
 	s.blows()
 	s.scales()
+	s.maintenance()
 	s.proxies()
 	s.sort()
 	return s

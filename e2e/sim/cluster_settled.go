@@ -32,7 +32,7 @@ func (w *World) settleCluster(ctx context.Context) {
 	for why != "" && w.now() < w.schedule.end()+most && ctx.Err() == nil {
 		pause(ctx, time.Second)
 		if why = whole(w.seated()); why == "" && !excused {
-			why = w.unfinished()
+			why = cmp.Or(w.unmaintained(ctx), w.unfinished())
 		}
 		w.keepOwners()
 	}

@@ -19,13 +19,14 @@ import (
 
 // Maintenance that restarts servers, in groups and in clusters.
 const (
-	// RollOut applies more databases, which takes a restart of each server.
+	// RollOut applies another tcp-backlog, which takes a restart of each server.
 	RollOut Kind = "rollout"
 	// DrainNode drains the node in Target, reboots it if the drain succeeds, and undrains it.
 	DrainNode Kind = "drain"
 )
 
-const changedDatabases = "32"
+// restartDirective is one that the engine cannot change while it runs.
+const restartDirective = "tcp-backlog"
 
 // maintenance draws a rollout or a drain for some seeds, with a fault at one of its steps. Both need a down-after
 // that allows a switchover. Seeds in which the first spec is written again over the current one are left alone.
@@ -44,7 +45,7 @@ func (s *Schedule) maintenance() {
 }
 
 func (w *World) rollOut() command {
-	return w.applyEdit(func(g *fleet.GroupSpec) { g.Config["databases"] = []string{changedDatabases} })
+	return w.applyEdit(func(g *fleet.GroupSpec) { g.Config[restartDirective] = []string{"300"} })
 }
 
 // drainCommand is `redfleet drain` or `redfleet undrain`.
@@ -117,7 +118,7 @@ func (w *World) lacksSettings(ctx context.Context, now fleet.World) string {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	g, _ := now.Spec.Spec.Group("main")
-	for _, name := range []string{"databases", "timeout"} {
+	for _, name := range []string{restartDirective, "timeout"} {
 		want := g.Config.Value(name)
 		for _, addr := range w.servers() {
 			if want == "" {

@@ -68,7 +68,7 @@ func (j *judge) recorded(g fleet.Group) {
 	changed := g.Members != nil && g.ID == before.ID && (before.Members == nil || g.Members.Change > before.Members.Change)
 	r.changed = r.changed || changed
 	r.mu.Unlock()
-	if !changed {
+	if !changed || len(g.Members.Servers) == 0 { // without any server the group is being removed
 		return
 	}
 	left, stay := w.membersOf(before), w.membersOf(g)

@@ -35,6 +35,8 @@ type Result struct {
 	// Trace is everything that happened, and what daemons logged, where it was asked
 	// for.
 	Trace []string
+	// Cell is the result of a cell of the overlap table.
+	Cell *Cell
 }
 
 // Run runs a schedule; it must be called in a bubble of testing/synctest. dir is an
@@ -47,10 +49,15 @@ func Run(s Schedule, dir string, keepTrace bool) (Result, error) {
 		return Result{}, err
 	}
 	w.start(ctx)
-	w.play(ctx)
-	if s.Cluster > 0 {
+	var cell *Cell
+	switch {
+	case s.Overlap != nil:
+		cell = w.playOverlap(ctx)
+	case s.Cluster > 0:
+		w.play(ctx)
 		w.settleCluster(ctx)
-	} else {
+	default:
+		w.play(ctx)
 		w.settle(ctx)
 	}
 	cancel()
@@ -60,7 +67,7 @@ func Run(s Schedule, dir string, keepTrace bool) (Result, error) {
 		w.cover.label(at.label, at.at, n)
 	}
 	return Result{
-		Steps: w.steps, Hash: w.hash, Violations: w.failures, Virtual: w.now(), Coverage: w.cover, Trace: w.lines,
+		Steps: w.steps, Hash: w.hash, Violations: w.failures, Virtual: w.now(), Coverage: w.cover, Trace: w.lines, Cell: cell,
 	}, nil
 }
 

@@ -86,8 +86,10 @@ type Schedule struct {
 	// Cluster is on how many machines the group is a cluster; 0 where it is none. Evidence gives it the longer node timeout.
 	Cluster int
 	// Proxy is where the first of two proxies runs: beside a node, or apart, as the second does. Empty for no proxies.
-	Proxy  string
-	Events []Event
+	Proxy string
+	// Overlap is the cell of the overlap table that is played instead of the events.
+	Overlap *Cell
+	Events  []Event
 }
 
 // times of a run.
@@ -126,6 +128,7 @@ func NewSchedule(seed uint64) Schedule {
 	s.resyncs()
 	s.planned()
 	s.groups()
+	s.maintenance()
 	s.proxies()
 	s.sort()
 	return s

@@ -21,6 +21,9 @@ func (s Schedule) operated() bool {
 
 // nodes is how many machines there are.
 func (s Schedule) nodes() int {
+	if s.Overlap != nil {
+		return nodeCount + s.Overlap.spares()
+	}
 	if s.Cluster > 0 {
 		if s.has(ScaleCluster) {
 			return max(s.Cluster, nodeCount+1)

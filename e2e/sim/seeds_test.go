@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -36,7 +37,11 @@ func TestSeeds(t *testing.T) {
 func TestWorker(t *testing.T) {
 	for i := range max(*seedsFlag, 1) {
 		seed := *firstFlag + uint64(i)**everyFlag
-		if *withFlag != "" && !strings.Contains(scheduleOf(seed).String(), ": "+*withFlag) {
+		if *topologyFlag == "overlap" && seed > uint64(len(Cells())) {
+			break
+		}
+		if s := scheduleOf(seed); s.Overlap == nil && !strings.Contains(s.String(), ": "+*withFlag) ||
+			s.Overlap != nil && !regexp.MustCompile(*withFlag).MatchString(s.Overlap.String()) {
 			continue
 		}
 		l := runSeed(t, seed)
@@ -54,8 +59,8 @@ func TestWorker(t *testing.T) {
 func runSeed(t *testing.T, seed uint64) Line {
 	s := scheduleOf(seed)
 	r := run(t, s, false)
-	l := Line{Seed: seed, Steps: r.Steps, Violations: r.Violations, Coverage: r.Coverage}
-	if len(r.Violations) == 0 || *noShrinkFlag {
+	l := Line{Seed: seed, Steps: r.Steps, Violations: r.Violations, Coverage: r.Coverage, Cell: r.Cell}
+	if len(r.Violations) == 0 || *noShrinkFlag || s.Overlap != nil {
 		return l
 	}
 	promise, _, _ := strings.Cut(r.Violations[0], ":")

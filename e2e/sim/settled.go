@@ -51,7 +51,7 @@ func (w *World) settle(ctx context.Context) {
 			continue
 		}
 		if verdict = w.verdict(); verdict == "" && !excused {
-			verdict = cmp.Or(w.strangers(ctx), w.undone(ctx), w.unsecured(), w.unadopted(), w.misfiled())
+			verdict = cmp.Or(w.strangers(ctx), w.undone(ctx), w.unmaintained(ctx), w.unsecured(), w.unadopted(), w.misfiled())
 		}
 		w.flushUnwritten(verdict)
 		w.stopStrays(ctx, verdict)

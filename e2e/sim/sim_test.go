@@ -13,10 +13,10 @@ var (
 	firstFlag    = flag.Uint64("sim.first", 1, "begin with this seed")
 	everyFlag    = flag.Uint64("sim.every", 1, "and from there every such")
 	repeatFlag   = flag.Int("sim.repeat", 0, "run that many of the seeds twice and compare")
-	withFlag     = flag.String("sim.with", "", "only the seeds whose schedules have a fault whose name begins so")
+	withFlag     = flag.String("sim.with", "", "only the seeds whose schedules have a fault whose name begins so; only the cells that match")
 	dirFlag      = flag.String("sim.dir", "", "make the folders of the runs here")
 	noShrinkFlag = flag.Bool("sim.no-shrink", false, "do not shrink what fails")
-	topologyFlag = flag.String("sim.topology", "", "cluster: the seeds are those of a cluster; proxies: those of NewProxySchedule")
+	topologyFlag = flag.String("sim.topology", "", "cluster: the seeds are those of a cluster; proxies: those of NewProxySchedule; overlap: the cells of the overlap table")
 	fileFlag     = flag.String("sim.schedule", "", "run the schedule in this file and print all that happens")
 )
 
@@ -25,6 +25,8 @@ func scheduleOf(seed uint64) Schedule {
 	switch *topologyFlag {
 	case "cluster":
 		return NewClusterSchedule(seed)
+	case "overlap":
+		return NewOverlapSchedule(seed)
 	case "proxies":
 		return NewProxySchedule(seed)
 	}
@@ -72,5 +74,8 @@ func TestOne(t *testing.T) {
 		t.Log(line)
 	}
 	t.Logf("\n%s\n%s", s, r.Coverage)
+	if c := r.Cell; c != nil {
+		t.Logf("%s: %s, lost=%d: %s", c, c.Result, c.Lost, c.Reason)
+	}
 	t.Logf("steps=%d virtual=%v hash=%x violations=%q", r.Steps, r.Virtual, r.Hash, r.Violations)
 }

@@ -37,7 +37,7 @@ func brief(r fleet.Request) bool {
 
 // inTurn holds one transaction of a coordinator to the turns (one-at-a-time). An operation does not act
 // while it is paused, nor in a group in which another one is under way; but one that ends by itself
-// may act where one that does not stands still for it.
+// may act where one that does not stands still for it, and a rollout stands still for a change of members.
 func (j *judge) inTurn(before, after *standing) {
 	for _, r := range after.requests {
 		for _, group := range actsIn(r, before, after) {
@@ -45,7 +45,7 @@ func (j *judge) inTurn(before, after *standing) {
 				j.w.fail("one-at-a-time", "%s acts in group %s while it is paused", r.Kind, group)
 			}
 			for _, other := range after.requests {
-				if other.ID != r.ID && operation.Begun(other) && !other.Halted && takesTurns(r) && takesTurns(other) && slices.Contains(other.Groups, group) && (brief(other) || !brief(r)) {
+				if other.ID != r.ID && operation.Begun(other) && !other.Halted && takesTurns(r) && takesTurns(other) && slices.Contains(other.Groups, group) && (brief(other) || !brief(r) && other.Kind != fleet.RequestRollout) {
 					j.w.fail("one-at-a-time", "%s acts in group %s while %s is under way there", r.Kind, group, other.Kind)
 				}
 			}

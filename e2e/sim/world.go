@@ -83,7 +83,9 @@ type World struct {
 	resetAt time.Duration
 	// flushed are the nodes on which an operator has taken redfleet's probe away.
 	flushed []string
-	waits   sync.WaitGroup
+	// sparesUsed counts the nodes that a cell of the overlap table has added.
+	sparesUsed int
+	waits      sync.WaitGroup
 }
 
 // labelAt is a point of a label.

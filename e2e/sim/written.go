@@ -93,7 +93,7 @@ func (j *judge) transaction(r *request, ops []op) {
 			j.turns()
 		case o.KV.Key == keys.Secret("main"):
 			j.w.secretWritten(value)
-		case o.KV.Key == keys.Group("more") && o.KV.Verb == "delete": // no other group is ever removed
+		case (o.KV.Key == keys.Group("more") || j.w.schedule.Overlap.removes()) && o.KV.Verb == "delete": // no other group is ever removed
 		case strings.HasPrefix(o.KV.Key, keys.Groups()):
 			j.group(o.KV.Key, value)
 		case strings.HasPrefix(o.KV.Key, keys.Goals()) && len(value) > 0:

@@ -3,6 +3,7 @@
 //
 //	go run ./e2e/simulate --seeds 10000
 //	go run ./e2e/simulate --topology cluster  the seeds of a cluster
+//	go run ./e2e/simulate --topology overlap  every operation against every interruption
 //	go run ./e2e/simulate --seed 123          one seed, with all that happens
 //	go run ./e2e/simulate --schedule file     a schedule that a failing seed printed
 //	go run ./e2e/simulate --bugs --seeds 2000 whether each planted bug is found
@@ -43,15 +44,19 @@ func main() {
 	withBugs := flag.Bool("bugs", false, "plant each bug and look for it")
 	only := flag.String("only", "", "with --bugs: those whose name contains this")
 	topology := flag.String("topology", string(fleet.Sentinel), "sentinel, cluster, or proxies for cuts around the master of a group with proxies; each has seeds of its own")
+	cells := flag.String("cells", "", "with --topology overlap: only the cells that match this regular expression")
+	realCells := flag.String("real", "", "with --topology overlap: the output of the tests of e2e/overlap, whose cells join the table")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	var err error
 	switch {
-	case *topology != string(fleet.Sentinel) && *topology != string(fleet.Cluster) && *topology != bugs.InProxies:
-		err = fmt.Errorf("topology %q is not simulated; use sentinel, cluster or proxies", *topology)
+	case *topology != string(fleet.Sentinel) && *topology != string(fleet.Cluster) && *topology != bugs.InProxies && *topology != overlapTable:
+		err = fmt.Errorf("topology %q is not simulated; use sentinel, cluster, proxies or overlap", *topology)
 	case *seed != 0 || *schedule != "":
 		err = replay(*topology, *seed, *schedule)
+	case *topology == overlapTable:
+		err = overlap(ctx, *cells, *realCells)
 	case *withBugs:
 		err = findBugs(ctx, *only, *first, *seeds)
 	default:
@@ -168,7 +173,7 @@ func work(ctx context.Context, program, runs string, s search, worker, workers i
 	defer end()
 	cmd := exec.CommandContext(ctx, program, "-test.run=^TestWorker$", "-test.timeout=0", "-sim.dir="+runs, fmt.Sprintf("-sim.first=%d", s.first+uint64(worker)),
 		fmt.Sprintf("-sim.every=%d", workers), fmt.Sprintf("-sim.seeds=%d", (s.seeds+workers-1)/workers), "-sim.with="+s.with, "-sim.topology="+s.topology)
-	if s.enough != nil {
+	if s.enough != nil || s.topology == overlapTable {
 		cmd.Args = append(cmd.Args, "-sim.no-shrink")
 	} else {
 		cmd.Args = append(cmd.Args, "-sim.repeat=1")

@@ -1,0 +1,396 @@
+package sim
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/internal/change"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+const (
+	// overlapMost is how long the operations of a cell may take once nothing holds them up.
+	overlapMost = 8 * time.Minute
+	// quietMost is how long an open operation may stay unchanged without saying what it waits for.
+	quietMost = 45 * time.Second
+	// standsStill is after how long without a change the second operation counts as waiting for the first.
+	standsStill = 12 * time.Second
+	overlapPoll = 500*time.Millisecond + 31*time.Nanosecond
+)
+
+// overlap is the operator of one cell. It interrupts an operation, follows the advice that it is given, and
+// asks again for what was refused or lost.
+type overlap struct {
+	*World
+	cell Cell
+	// seen is each open operation as it was last read, since when.
+	seen map[string]seenRequest
+	// wanted is the group in the last spec that was accepted.
+	wanted  fleet.GroupSpec
+	resumes int
+	// acknowledged are the keys that the client of the cell has written.
+	acknowledged []string
+}
+
+type seenRequest struct {
+	request fleet.Request
+	since   time.Duration
+}
+
+// submission is a command with what came of it.
+type submission struct {
+	command command
+	ids     []string
+	err     error
+}
+
+// playOverlap runs the cell of the schedule and returns its result.
+func (w *World) playOverlap(ctx context.Context) *Cell {
+	o := &overlap{World: w, cell: *w.schedule.Overlap, seen: map[string]seenRequest{}}
+	pause(ctx, time.Second)
+	w.clients.apply(Apply)
+	w.waits.Go(func() { o.write(ctx) })
+	o.play(ctx)
+	o.noteRequests()
+	w.mu.Lock()
+	violations := slices.Clone(w.failures)
+	w.mu.Unlock()
+	if len(violations) > 0 {
+		o.end(Stuck, violations[0])
+	}
+	o.cell.Result = cmp.Or(o.cell.Result, Both)
+	return &o.cell
+}
+
+func (o *overlap) play(ctx context.Context) {
+	a, b := actionNamed(o.cell.First), actionNamed(o.cell.Second)
+	if !o.prepare(ctx, a, b) {
+		return
+	}
+	restore, _ := o.hitConsul(Event{Kind: Rollback}, nil)
+	first := o.begin(ctx, a)
+	if o.failed() {
+		return
+	}
+	pending := []*submission{first}
+	switch b.name {
+	case midwaySnapshot:
+		restore, _ = o.hitConsul(Event{Kind: Rollback}, nil)
+		o.finish(ctx)
+		fallthrough
+	case olderSnapshot, recoverAction:
+		o.loseRecords(ctx, restore)
+	default:
+		second := o.submit(&submission{command: b.ask(o.World)})
+		o.watchSecond(ctx, first, second)
+		pending = append(pending, second)
+	}
+	o.finish(ctx)
+	for _, s := range pending {
+		o.askAgain(ctx, s)
+	}
+	o.checkEnd(ctx)
+}
+
+// prepare waits until the group is healthy and has what both actions start from.
+func (o *overlap) prepare(ctx context.Context, actions ...action) bool {
+	pause(ctx, 8*time.Second)
+	for _, a := range slices.CompactFunc(actions, func(a, b action) bool { return a.name == b.name }) {
+		if o.await(ctx, settleMost, o.verdict); a.prepare != nil {
+			o.submit(&submission{command: a.prepare(o.World)})
+			o.finish(ctx)
+		}
+	}
+	o.wanted = o.mainSpec()
+	return o.await(ctx, settleMost, o.verdict)
+}
+
+// begin brings the first operation to the cell's state. One that cannot be paused once it has begun is paused before.
+func (o *overlap) begin(ctx context.Context, a action) *submission {
+	ask, pausedAtOnce := a.ask(o.World), false
+	s := o.submit(&submission{command: func(now fleet.World, create admin.NewRequest) ([]fleet.Request, *fleet.SpecRecord, error) {
+		requests, spec, err := ask(now, create)
+		if last := len(requests) - 1; last >= 0 && o.cell.State == Paused && brief(requests[last]) {
+			requests[last].Paused, pausedAtOnce = operatorName, true
+		}
+		return requests, spec, err
+	}})
+	if s.command = ask; s.err != nil {
+		o.end(Stuck, "refused in a healthy group: "+s.err.Error())
+	}
+	if pausedAtOnce || o.failed() {
+		return s
+	}
+	id := s.ids[len(s.ids)-1]
+	r := o.request(id)
+	for until := o.now() + overlapMost; !operation.Begun(r) || a.midway != "" && r.Phase != a.midway; r = o.request(id) {
+		if r.Phase == fleet.RequestDone || o.now() > until {
+			o.end(Stuck, "it was not seen under way: "+kinds.All().InWords(r))
+			return s
+		}
+		if operation.Begun(r) {
+			pause(ctx, overlapPoll/5)
+		}
+		pause(ctx, 3*time.Millisecond+7*time.Nanosecond)
+	}
+	if r.Phase == fleet.RequestMoving {
+		pause(ctx, time.Second)
+	}
+	o.hold(ctx, a, r)
+	return s
+}
+
+func (o *overlap) hold(ctx context.Context, a action, r fleet.Request) {
+	switch o.cell.State {
+	case Paused:
+		var err error
+		for range 5 { // the coordinator writes the same record
+			if err = o.runVerb(func(now fleet.World, _ string) (fleet.Request, *fleet.SpecRecord, error) {
+				r, err := kinds.All().Pause(now.Requests[r.ID], operatorName)
+				return r, nil, err
+			}); err == nil {
+				return
+			}
+		}
+		o.end(Stuck, "it cannot be paused: "+err.Error())
+	case Halted:
+		a.halt(o.World, r)
+		o.await(ctx, time.Minute, func() string { return unless(o.request(r.ID).Halted, "it does not halt") })
+	}
+}
+
+func unless(ok bool, text string) string {
+	if ok {
+		return ""
+	}
+	return text
+}
+
+func (o *overlap) submit(s *submission) *submission {
+	var requests []fleet.Request
+	requests, s.err = o.runCommand(s.command)
+	if s.ids = nil; s.err != nil {
+		o.trace(operatorName, "refused: %v", s.err)
+		return s
+	}
+	for _, r := range requests {
+		s.ids = append(s.ids, r.ID)
+		o.trace(operatorName, "requests %s: %s", r.ID, kinds.All().Words(r))
+	}
+	o.wanted = o.mainSpec()
+	return s
+}
+
+// watchSecond follows the second operation until it ends or stands still, and notes whether it had to wait.
+func (o *overlap) watchSecond(ctx context.Context, first, second *submission) {
+	if second.err != nil {
+		o.end(Refused, second.err.Error())
+		return
+	}
+	o.await(ctx, overlapMost, func() string {
+		for _, id := range second.ids {
+			r := o.request(id)
+			if r.Phase == fleet.RequestDone {
+				continue
+			}
+			still := o.now()-o.seen[id].since > standsStill
+			if slices.ContainsFunc(first.ids, func(other string) bool { return strings.Contains(r.Waits, other) }) || still && r.Waits != "" && (o.heldUp() || advisesFailover(r)) {
+				o.end(Waits, r.Waits)
+				if r.Kind == fleet.RequestDrain && still && actionNamed(o.cell.First).midway == fleet.RequestMoving {
+					o.end(Stuck, "a drain waits for slots to move: "+r.Waits)
+				}
+				return unless(still, r.Waits)
+			}
+			return kinds.All().InWords(r)
+		}
+		return ""
+	})
+}
+
+// heldUp reports whether something waits for the operator.
+func (o *overlap) heldUp() bool {
+	now, _ := o.records()
+	return len(now.DrainedIn("main")) > 0 || slices.ContainsFunc(operation.Open(now), func(r fleet.Request) bool { return r.Paused != "" || r.Halted })
+}
+
+// mentionsLoss matches an event which says that the records were restored or recovered.
+var mentionsLoss = regexp.MustCompile(`(?i)restor|recover|rebuil|snapshot`)
+
+// loseRecords restores Consul or empties it. An operation that is lost with that must not go unmentioned.
+func (o *overlap) loseRecords(ctx context.Context, restore func()) {
+	if o.failed() {
+		return
+	}
+	before, began := o.requests(), time.Now()
+	if o.cell.Second == recoverAction {
+		o.hitConsul(Event{Kind: LoseConsul}, nil)
+		o.recoverFleet(Event{Kind: RecoverFleet, For: 2 * time.Minute})
+	} else {
+		restore()
+	}
+	o.trace(operatorName, "the records were lost")
+	reached := func(r fleet.Request) bool { return r.Phase != fleet.RequestMade && o.request(r.ID).ID == "" }
+	if slices.ContainsFunc(before, reached) && !o.poll(ctx, settleMost, func() bool {
+		return slices.ContainsFunc(listed[fleet.Event](o.World, keys.Events()), func(e fleet.Event) bool {
+			return e.At.After(began) && mentionsLoss.MatchString(e.What+e.Why)
+		})
+	}) {
+		o.end(Silent, "no event says that the records were lost")
+	}
+	pause(ctx, 10*time.Second)
+	o.wanted = o.mainSpec()
+}
+
+// finish resumes what is paused or halted, undrains nodes, and waits until no operation is open.
+func (o *overlap) finish(ctx context.Context) {
+	const mostResumes = 3
+	o.await(ctx, overlapMost, func() string {
+		now, _ := o.records()
+		open := operation.Open(now)
+		for _, r := range open {
+			if (r.Paused != "" || r.Halted) && o.runVerb(resume(r.ID)) == nil {
+				o.trace(operatorName, "resumes %s", kinds.All().InWords(r))
+				if o.resumes++; o.resumes > mostResumes {
+					o.end(Stuck, "it halts again after each resume: "+kinds.All().InWords(r))
+				}
+			}
+		}
+		if len(open) == 1 && advisesFailover(open[0]) {
+			_, _ = o.runCommand(switchOver(o.World)) // the next poll shows whether it was written
+		}
+		for _, node := range now.DrainedIn("main") {
+			if !slices.ContainsFunc(open, func(r fleet.Request) bool { return r.Node == node && len(r.Groups) == 0 }) {
+				_, _ = o.runCommand(drainCommand(fleet.RequestUndrain, node)) // the next poll shows whether it was written
+			}
+			return node + " is drained; " + inWords(open)
+		}
+		return inWords(open)
+	})
+}
+
+func advisesFailover(r fleet.Request) bool {
+	return strings.HasSuffix(r.Waits, "redfleet failover main")
+}
+
+func inWords(requests []fleet.Request) string {
+	var all []string
+	for _, r := range requests {
+		all = append(all, kinds.All().InWords(r))
+	}
+	return strings.Join(all, " | ")
+}
+
+// incomplete says why a submission was not carried out; empty if it was, or if a later operation took it over.
+func (o *overlap) incomplete(s *submission) string {
+	if s.err != nil {
+		return unless(errors.Is(s.err, errUnchanged), s.err.Error())
+	}
+	for _, id := range s.ids {
+		switch r := o.request(id); {
+		case r.ID == "":
+			return "its record is lost"
+		case r.Refused && r.Outcome == "":
+			o.end(Silent, "it ended without a reason: "+kinds.All().InWords(r))
+		case r.Refused && !strings.Contains(r.Outcome, "took over"):
+			o.end(Refused, r.Outcome)
+			return r.Outcome
+		}
+	}
+	return ""
+}
+
+// askAgain repeats a command that was refused or lost. With nothing else under way it has to succeed.
+func (o *overlap) askAgain(ctx context.Context, s *submission) {
+	if o.failed() || o.incomplete(s) == "" || o.cell.removes() && o.mainSpec().Name == "" {
+		return
+	}
+	if o.cell.Second != deadNodeAction {
+		o.await(ctx, settleMost, o.verdict)
+	}
+	if why := o.incomplete(o.submit(s)); why == "" {
+		o.finish(ctx)
+	}
+	if why := o.incomplete(s); why != "" {
+		o.end(Stuck, "refused again, with nothing else under way: "+why)
+	}
+}
+
+// checkEnd requires that the fleet runs as the last accepted spec says, with every acknowledged write.
+func (o *overlap) checkEnd(ctx context.Context) {
+	if o.cell.removes() {
+		o.await(ctx, settleMost, func() string {
+			return unless(!slices.ContainsFunc(o.nodes, func(n *node) bool { return o.systemd[n.host].find("") != nil }), "the group was removed and still runs")
+		})
+		return
+	}
+	if !o.await(ctx, settleMost, func() string { return o.unhealthy(ctx) }) {
+		return
+	}
+	if differs := change.Differences(o.mainSpec(), o.wanted); len(differs) > 0 {
+		o.end(Silent, "the spec is not the one that was accepted: "+strings.Join(differs, "; "))
+	}
+	if _, err := o.runCommand(o.applyEdit(func(*fleet.GroupSpec) {})); !errors.Is(err, errUnchanged) {
+		o.end(Silent, fmt.Sprintf("nothing is under way, and the group differs from its spec: %v; %s", err, inWords(o.requests())))
+	}
+	o.cell.Lost = o.lostWrites(ctx)
+}
+
+func (o *overlap) unhealthy(ctx context.Context) string {
+	now, _ := o.records()
+	if o.schedule.Cluster > 0 {
+		return cmp.Or(whole(o.seated()), o.unfinished(), o.lacksSettings(ctx, now))
+	}
+	return cmp.Or(o.dataPlane(ctx), o.verdict(), o.strangers(ctx), o.unsecured(), o.lacksSettings(ctx, now))
+}
+
+func (o *overlap) request(id string) (r fleet.Request) {
+	read(o.World, keys.Request(id), &r)
+	return r
+}
+
+// await polls until missing returns nothing; after most the cell is stuck with what it returns.
+func (o *overlap) await(ctx context.Context, most time.Duration, missing func() string) bool {
+	why := ""
+	if !o.poll(ctx, most, func() bool { why = missing(); return why == "" }) {
+		o.end(Stuck, why)
+	}
+	return !o.failed()
+}
+
+// poll waits for a condition, and meanwhile watches for operations that stand still without saying why.
+func (o *overlap) poll(ctx context.Context, most time.Duration, done func() bool) bool {
+	for until := o.now() + most; !o.failed() && o.now() < until; pause(ctx, overlapPoll) {
+		for _, r := range o.requests() {
+			if !reflect.DeepEqual(o.seen[r.ID].request, r) {
+				o.seen[r.ID] = seenRequest{r, o.now()}
+				o.note(operatorName, r.ID+" "+kinds.All().InWords(r))
+			} else if r.Phase != fleet.RequestDone && r.Waits == "" && o.now()-o.seen[r.ID].since > quietMost {
+				o.end(Silent, "it stands still and does not say why: "+kinds.All().InWords(r))
+			}
+		}
+		if done() {
+			return true
+		}
+	}
+	return false
+}
+
+func (o *overlap) failed() bool { return o.cell.Result == Stuck || o.cell.Result == Silent }
+
+// end notes a result. The first failure counts, and otherwise the first wait or refusal.
+func (o *overlap) end(result, reason string) {
+	if o.cell.Result == "" || !o.failed() && (result == Stuck || result == Silent) {
+		o.cell.Result, o.cell.Reason = result, reason
+		o.trace("judge", "%s: %s", result, reason)
+	}
+}

@@ -1,0 +1,283 @@
+package sim
+
+import (
+	"errors"
+	"slices"
+	"strconv"
+	"syscall"
+	"time"
+
+	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/removal"
+	"github.com/redfleet/redfleet/coordinator/operation/replace"
+	"github.com/redfleet/redfleet/coordinator/operation/scaling"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// action is one row or column of the overlap table.
+type action struct {
+	name string
+	// kind tells the rest of the simulation what a run contains.
+	kind Kind
+	// only limits it to one topology.
+	only fleet.Topology
+	// spares is how many unused nodes it needs.
+	spares int
+	// prepare is completed before the cell begins.
+	prepare func(*World) command
+	// ask returns the command. Its arguments are fixed then, so that running it again asks for the same.
+	ask func(*World) command
+	// midway is the phase in which it is interrupted; the first one if empty.
+	midway fleet.RequestPhase
+	// halt causes a failure at which it halts.
+	halt func(*World, fleet.Request)
+	// interrupts: it is no operation of its own, and appears in columns only.
+	interrupts bool
+}
+
+// The actions that the script of a cell treats specially.
+const (
+	drainAction     = "drain"
+	removeAction    = "remove-group"
+	deadNodeAction  = "replace-dead-node"
+	olderSnapshot   = "consul-restored-to-before"
+	midwaySnapshot  = "consul-restored-to-midway"
+	recoverAction   = "recover"
+	throttledKeysPS = 10
+)
+
+func actions() []action {
+	return []action{
+		{name: "settings", ask: raise("timeout")},
+		{name: "rollout", kind: RollOut, ask: raise(restartDirective), midway: fleet.RequestSoak, halt: killCanary},
+		{name: "failover", ask: switchOver},
+		{name: drainAction, kind: DrainNode, ask: drainMaster},
+		{name: "add-replica", kind: ReplaceNode, only: fleet.Sentinel, spares: 1, ask: addReplica, halt: haltRecord},
+		{name: "replace-node", kind: ReplaceNode, spares: 1, ask: replaceNode},
+		{name: "scale-out", kind: ScaleCluster, only: fleet.Cluster, spares: 1, ask: scaleBy(1), midway: fleet.RequestMoving, halt: haltRecord},
+		{name: "scale-in", kind: ScaleCluster, only: fleet.Cluster, spares: 1, prepare: scaleBy(1), ask: scaleBy(-1), midway: fleet.RequestMoving, halt: haltRecord},
+		{name: "reshard", only: fleet.Cluster, ask: moveSlots, halt: haltRecord},
+		{name: "rotate-password", kind: RotatePassword, ask: rotatePassword},
+		{name: "users", kind: ChangeUsers, ask: addUser},
+		{name: "tls", kind: ChangeTLS, ask: toggleTLS},
+		{name: removeAction, ask: removeGroup},
+		{name: deadNodeAction, kind: ReplaceNode, spares: 1, ask: replaceDeadNode, interrupts: true},
+		{name: olderSnapshot, kind: Rollback, interrupts: true},
+		{name: midwaySnapshot, kind: Rollback, interrupts: true},
+		{name: recoverAction, kind: LoseConsul, interrupts: true},
+	}
+}
+
+func actionNamed(name string) action {
+	all := actions()
+	return all[slices.IndexFunc(all, func(a action) bool { return a.name == name })]
+}
+
+// mainSpec is the group "main" as the spec in Consul has it.
+func (w *World) mainSpec() (g fleet.GroupSpec) {
+	if now, _ := w.records(); now.Spec != nil {
+		g, _ = now.Spec.Spec.Group("main")
+	}
+	return g
+}
+
+// unusedNode is the first node that has never been a member.
+func (w *World) unusedNode() string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.sparesUsed++
+	return "n" + strconv.Itoa(nodeCount+w.sparesUsed)
+}
+
+// raise gives a numeric directive a higher value.
+func raise(directive string) func(*World) command {
+	return func(w *World) command {
+		value, _ := strconv.Atoi(w.mainSpec().Config.Value(directive))
+		return w.applyEdit(func(g *fleet.GroupSpec) { g.Config[directive] = []string{strconv.Itoa(value + 300)} })
+	}
+}
+
+// requestOnly is a command that changes no spec.
+func requestOnly(kind fleet.RequestKind, fill func(fleet.World, *fleet.Request) error) command {
+	return func(now fleet.World, create admin.NewRequest) ([]fleet.Request, *fleet.SpecRecord, error) {
+		if _, known := now.Spec.Spec.Group("main"); !known {
+			return nil, nil, errors.New("the spec has no group main")
+		}
+		r := create(kind, []string{"main"})
+		err := fill(now, &r)
+		return []fleet.Request{r}, nil, err
+	}
+}
+
+func switchOver(w *World) command {
+	if w.schedule.Cluster > 0 {
+		return requestOnly(fleet.RequestShardFailover, func(_ fleet.World, r *fleet.Request) error {
+			r.Cluster.Shards = []int{1}
+			return nil
+		})
+	}
+	return requestOnly(fleet.RequestFailover, func(_ fleet.World, r *fleet.Request) error {
+		r.Node, r.Within = w.judge.masterNode(), fleet.Duration(30*time.Second)
+		return nil
+	})
+}
+
+func drainMaster(w *World) command {
+	if w.schedule.Cluster > 0 {
+		return drainCommand(fleet.RequestDrain, "n1")
+	}
+	return drainCommand(fleet.RequestDrain, w.judge.masterNode())
+}
+
+func addReplica(w *World) command {
+	node := w.unusedNode()
+	return w.applyEdit(func(g *fleet.GroupSpec) {
+		g.Nodes, g.Sentinel.Nodes, g.Sentinel.Quorum = including(g.Nodes, node), including(g.Sentinel.Nodes, node), 0
+	})
+}
+
+func including(nodes []string, node string) []string {
+	if slices.Contains(nodes, node) {
+		return nodes
+	}
+	return append(nodes, node)
+}
+
+// lastReplica is the last of the first nodes that is in the spec and, outside a cluster, not the master.
+func (w *World) lastReplica() string {
+	for _, n := range slices.Backward(w.nodes[:nodeCount]) {
+		if slices.Contains(w.mainSpec().Nodes, n.name) && (w.schedule.Cluster > 0 || !w.isMaster(n)) {
+			return n.name
+		}
+	}
+	return "n1"
+}
+
+func replaceNode(w *World) command { return w.replaceCommand(w.lastReplica(), w.unusedNode()) }
+
+// replaceDeadNode cuts the power of a node permanently, and gives the others time to notice.
+func replaceDeadNode(w *World) command {
+	name := w.lastReplica()
+	w.ledger.look()
+	w.powerOff(w.nodeOf(Event{Target: name}, nil))
+	pause(w.judge.ctx, 15*time.Second)
+	return w.replaceCommand(name, w.unusedNode())
+}
+
+// replaceCommand is `redfleet node remove --failover --replace-with`.
+func (w *World) replaceCommand(node, with string) command {
+	return func(now fleet.World, create admin.NewRequest) (requests []fleet.Request, _ *fleet.SpecRecord, _ error) {
+		if g, _ := now.Spec.Spec.Group("main"); slices.Contains(g.Nodes, with) && !slices.Contains(g.Nodes, node) {
+			return nil, nil, errUnchanged
+		}
+		if err := admin.Queued(now); err != nil {
+			return nil, nil, err
+		}
+		if w.schedule.Cluster > 0 {
+			return scaleCommand(func(g *fleet.GroupSpec) {
+				g.Nodes = including(slices.DeleteFunc(g.Nodes, func(n string) bool { return n == node }), with)
+			})(now, create)
+		}
+		p := replace.Replace(now, node, with)
+		if err := errors.Join(refusal(p.Refused), admin.Reshaping(now, p)); err != nil {
+			return nil, nil, err
+		}
+		for _, group := range p.Moves {
+			r := create(fleet.RequestFailover, []string{group})
+			r.Node, r.Within = node, fleet.Duration(30*time.Second)
+			requests = append(requests, r)
+		}
+		rec := replace.NewSpec(*now.Spec, p)
+		return upon(now, rec, append(requests, replace.Made(create("", nil).ID, operatorName, time.Now(), p))...), &rec, nil
+	}
+}
+
+// scaleBy adds a shard and a node, or removes a shard.
+func scaleBy(shards int) func(*World) command {
+	return func(w *World) command {
+		want, node := w.mainSpec().Shards+shards, ""
+		if shards > 0 {
+			node = w.unusedNode()
+		}
+		return scaleCommand(func(g *fleet.GroupSpec) {
+			if g.Shards = want; node != "" {
+				g.Nodes = including(g.Nodes, node)
+			}
+		})
+	}
+}
+
+// scaleCommand is `redfleet cluster scale`, throttled so that the move of slots lasts.
+func scaleCommand(edit func(*fleet.GroupSpec)) command {
+	return func(now fleet.World, create admin.NewRequest) ([]fleet.Request, *fleet.SpecRecord, error) {
+		rec := *now.Spec
+		if rec.Spec.Groups = slices.Clone(rec.Spec.Groups); len(rec.Spec.Groups) == 0 {
+			return nil, nil, errors.New("the spec has no group main")
+		}
+		g := &rec.Spec.Groups[0]
+		g.Nodes = slices.Clone(g.Nodes)
+		edit(g)
+		p := scaling.Scale(now, *g)
+		if len(p.Refused) == 0 && !p.Changes() && g.SameSize(now.Spec.Spec.Groups[0]) {
+			return nil, nil, errUnchanged
+		}
+		r := create(fleet.RequestScale, []string{"main"})
+		r.Cluster.KeysPerSecond = throttledKeysPS
+		return upon(now, rec, r), &rec, refusal(p.Refused)
+	}
+}
+
+// moveSlots is `redfleet cluster move` of 2,000 slots to the third shard, or of the same ones back.
+func moveSlots(w *World) command {
+	slots, _ := fleet.ParseSlots("2000-3999")
+	to := 3
+	if slices.ContainsFunc(w.requests(), func(r fleet.Request) bool { return r.Kind == fleet.RequestReshard }) {
+		to = 1
+	}
+	return requestOnly(fleet.RequestReshard, func(now fleet.World, r *fleet.Request) error {
+		p := scaling.Reshard(now, "main", func(o scaling.Owners) []fleet.SlotMove { return o.To(to, slots) })
+		r.Cluster.Moves, r.Cluster.KeysPerSecond = p.Moves, throttledKeysPS
+		if err := errors.Join(admin.MovingSlots(now, "main"), refusal(p.Refused)); err != nil || len(p.Moves) > 0 {
+			return err
+		}
+		return errUnchanged
+	})
+}
+
+func rotatePassword(w *World) command {
+	return w.securityCommand(Event{Kind: RotatePassword, Other: "5s"})
+}
+
+func addUser(w *World) command {
+	return w.changeUsers(Event{Target: strconv.Itoa(len(w.mainSpec().Users) + 1)})
+}
+
+func toggleTLS(w *World) command {
+	if w.mainSpec().TLS == fleet.TLSOn {
+		return w.changeTLS(Event{Target: string(fleet.TLSOff)})
+	}
+	return w.changeTLS(Event{})
+}
+
+func removeGroup(*World) command {
+	return func(now fleet.World, create admin.NewRequest) ([]fleet.Request, *fleet.SpecRecord, error) {
+		rec := removal.WithoutGroup(*now.Spec, "main")
+		return upon(now, rec, create(fleet.RequestRemove, []string{"main"})), &rec, refusal(removal.RemoveGroup(now, "main").Refused)
+	}
+}
+
+// killCanary kills the first restarted server of a rollout while it soaks.
+func killCanary(w *World, r fleet.Request) {
+	if p := w.systemd[w.nodeOf(Event{Target: r.Canary.Node}, nil).host].find("redis-main"); p != nil {
+		p.Signal(syscall.SIGKILL)
+	}
+}
+
+// haltRecord writes the halt that a failure would cause which the models do not have, such as a key that is too large.
+func haltRecord(w *World, r fleet.Request) {
+	w.insist(Event{Kind: PauseOperation, For: 5 * time.Second}, func(now fleet.World, _ string) (fleet.Request, *fleet.SpecRecord, error) {
+		s, _ := operation.Halt(now.Requests[r.ID], "a simulated failure")
+		return s.Requests[0], nil, nil
+	})
+}

@@ -1,0 +1,149 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/redfleet/redfleet/e2e/sim"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// overlapTable is the topology whose seeds are the cells of the overlap table.
+const overlapTable = "overlap"
+
+// overlap runs the cells that match, adds those that ran on real servers, and prints the table.
+func overlap(ctx context.Context, matching, realOutput string) error {
+	pattern, err := regexp.Compile(matching)
+	if err != nil {
+		return fmt.Errorf("--cells: %w", err)
+	}
+	due := len(slices.DeleteFunc(sim.Cells(), func(c sim.Cell) bool { return !pattern.MatchString(c.String()) }))
+	onServers, err := realCells(realOutput)
+	if err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp("", "redfleet-sim-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	program, err := build(dir, "")
+	if err != nil {
+		return err
+	}
+	began, bySeed := time.Now(), make([]*sim.Cell, len(sim.Cells())+1)
+	_, err = runSeeds(ctx, program, search{topology: overlapTable, first: 1, seeds: len(sim.Cells()), with: matching, each: func(t *total, l sim.Line) {
+		if bySeed[l.Seed] = l.Cell; failed(*l.Cell) {
+			fmt.Printf("%s is %s, lost=%d: %s\n  make sim TOPOLOGY=overlap SEED=%d\n", l.Cell, l.Cell.Result, l.Cell.Lost, l.Cell.Reason, l.Seed)
+		}
+		if t.seeds%100 == 0 {
+			fmt.Printf("%d of %d cells after %s\n", t.seeds, due, time.Since(began).Round(time.Second))
+		}
+	}})
+	var cells []sim.Cell
+	for _, c := range bySeed {
+		if c != nil {
+			cells = append(cells, *c)
+		}
+	}
+	if len(cells) != due || due == 0 {
+		err = errors.Join(err, fmt.Errorf("%d of %d cells were run", len(cells), due))
+	}
+	printTables(os.Stdout, cells, onServers)
+	return errors.Join(err, summarize(os.Stdout, slices.Concat(cells, onServers)))
+}
+
+func failed(c sim.Cell) bool { return c.Result == sim.Stuck || c.Result == sim.Silent || c.Lost > 0 }
+
+var cellLine = regexp.MustCompile(`overlap-cell topology=(\S+) first=(\S+) state=(\S+) second=(\S+) result=(\S+) lost=(\d+)`)
+
+// realCells reads the cells from the output of the tests on real servers.
+func realCells(file string) (cells []sim.Cell, _ error) {
+	if file == "" {
+		return nil, nil
+	}
+	text, err := os.ReadFile(file)
+	for _, m := range cellLine.FindAllStringSubmatch(string(text), -1) {
+		lost, _ := strconv.Atoi(m[6]) // digits
+		cells = append(cells, sim.Cell{Topology: fleet.Topology(m[1]), First: m[2], State: m[3], Second: m[4], Result: m[5], Lost: lost})
+	}
+	if err == nil && len(cells) == 0 {
+		err = fmt.Errorf("%s has no cell", file)
+	}
+	return cells, err
+}
+
+// printTables prints a grid for each topology, with a row for each operation and state, and a list of the cells that
+// ran on real servers.
+func printTables(out io.Writer, simulated, onServers []sim.Cell) {
+	w := tabwriter.NewWriter(out, 0, 0, 1, ' ', 0)
+	defer w.Flush()
+	for _, topology := range []fleet.Topology{fleet.Sentinel, fleet.Cluster} {
+		var rows, columns []string
+		marks := map[[2]string]string{}
+		for _, c := range simulated {
+			if row := c.First + ", " + c.State; c.Topology == topology {
+				rows, columns, marks[[2]string{row, c.Second}] = including(rows, row), including(columns, c.Second), mark(c)
+			}
+		}
+		fmt.Fprintf(w, "\n%s: b both complete, w one waits, r one is refused\n", topology)
+		header := "\t"
+		for i, name := range columns {
+			fmt.Fprintf(w, "  %2d %s\n", i+1, name)
+			header += strconv.Itoa(i+1) + "\t"
+		}
+		fmt.Fprintln(w, header)
+		for _, row := range rows {
+			line := row + "\t"
+			for _, name := range columns {
+				line += marks[[2]string{row, name}] + "\t"
+			}
+			fmt.Fprintln(w, line)
+		}
+	}
+	if len(onServers) > 0 {
+		fmt.Fprintln(w, "\non real servers")
+	}
+	for _, c := range onServers {
+		fmt.Fprintf(w, "%s\t%s, %s\t%s\t%s\n", c.Topology, c.First, c.State, c.Second, c.Result)
+	}
+}
+
+func including(list []string, item string) []string {
+	if slices.Contains(list, item) {
+		return list
+	}
+	return append(list, item)
+}
+
+func mark(c sim.Cell) string {
+	switch {
+	case c.Lost > 0:
+		return "LOST"
+	case failed(c):
+		return strings.ToUpper(c.Result)
+	}
+	return c.Result[:1]
+}
+
+func summarize(w io.Writer, cells []sim.Cell) error {
+	results, lost := map[string]int{}, 0
+	for _, c := range cells {
+		results[c.Result]++
+		lost += c.Lost
+	}
+	fmt.Fprintf(w, "overlap cells=%d stuck=%d silent=%d lost=%d\n", len(cells), results[sim.Stuck], results[sim.Silent], lost)
+	if slices.ContainsFunc(cells, failed) {
+		return errors.New("operations that overlap did not end safely")
+	}
+	return nil
+}
