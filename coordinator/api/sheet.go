@@ -79,8 +79,8 @@ func drawGroups(name string, p *picture.Picture, groups []string) Picture {
 		w := parts.Excerpt(fleet.KeysOf(name), group, "").World(p.World.Now)
 		d.add(name, w, assess.Fleet(w), p.Said)
 		for id, e := range p.Events {
-			if slices.Contains(e.Groups(), group) {
-				d.Events[id] = new(e.For(group))
+			if visible, ok := e.VisibleTo(group); ok {
+				d.Events[id] = &visible
 			}
 		}
 	}

@@ -24,10 +24,14 @@ func (known *events) byGroup(keys fleet.Keys, entries []consul.Entry) map[string
 		}
 		now[entry.Key] = e
 		for _, group := range e.Groups() {
+			visible, ok := e.VisibleTo(group)
+			if !ok {
+				continue
+			}
 			if out[group] == nil {
 				out[group] = map[string]fleet.Event{}
 			}
-			out[group][fleet.Base(entry.Key)] = e.For(group)
+			out[group][fleet.Base(entry.Key)] = visible
 		}
 	}
 	*known = now

@@ -35,7 +35,7 @@ func Finish(w fleet.World, r fleet.Request, refused bool, outcome string) (Step,
 
 // Event tells of an operation.
 func Event(w fleet.World, group string, r fleet.Request, what, why string) fleet.Event {
-	return fleet.Event{At: w.Now, Group: group, Node: r.Node, What: what, Why: why}
+	return fleet.Event{At: w.Now, Group: group, Node: r.Node, What: what, Why: why, SharedWhy: len(r.Groups) > 1}
 }
 
 // Words say what an operation does, or that nobody here knows.

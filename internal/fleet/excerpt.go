@@ -56,10 +56,11 @@ func (p Parts) Excerpt(keys Keys, group, by string) Excerpt {
 	w, e := p.w, Excerpt{Format: Format, Name: group, By: by, Nodes: map[string]NodeExcerpt{}}
 	var adopted Adoption
 	if w.Spec != nil {
-		spec := w.Spec.Of(p.specs[group])
-		if spec.Passwords = nil; !p.Named(group) {
-			spec.Spec.Groups = nil
+		var specs []GroupSpec
+		if p.Named(group) {
+			specs = []GroupSpec{p.specs[group]}
 		}
+		spec := w.Spec.visibleTo(group, specs)
 		e.Spec, adopted = &spec, spec.Adopt[group]
 	}
 	if rec, ok := w.Groups[group]; ok {
@@ -73,13 +74,14 @@ func (p Parts) Excerpt(keys Keys, group, by string) Excerpt {
 		e.Nodes[node], newest = n, max(newest, w.Goals[node].Epoch, w.Reports[node].Report.Epoch)
 	}
 	e.thinLayouts()
-	if w.Control != nil { // every plan changes it, whichever group that is for
-		control := *w.Control
-		control.Committed = min(control.Committed, newest)
-		e.Control = &control
+	if w.Control != nil {
+		e.Control = new(w.Control.visibleUpTo(newest))
 	}
 	e.Requests = requestsOf(w, group)
-	for _, key := range []string{keys.Spec(), keys.Control(), keys.Group(group)} {
+	if w.Problems[keys.Spec()] != "" { // the reason can name another group's part
+		e.Problems = with(e.Problems, keys.Spec(), keys.Spec()+" cannot be read; run redfleet verify with a token for the whole fleet to see why")
+	}
+	for _, key := range []string{keys.Control(), keys.Group(group)} {
 		if problem := w.Problems[key]; problem != "" {
 			e.Problems = with(e.Problems, key, problem)
 		}
@@ -113,19 +115,13 @@ func with[V any](m map[string]V, key string, v V) map[string]V {
 // nodeExcerpt has of what runs there under other units only what the group is made of.
 func (w World) nodeExcerpt(node, group string, adopted Adoption) (n NodeExcerpt) {
 	if goal, ok := w.Goals[node]; ok {
-		goal.Instances = those(goal.Instances, func(i *InstanceGoal) bool { return i.Group == group })
-		n.Goal = &goal
+		n.Goal = new(goal.visibleTo(group))
 	}
 	rec, ok := w.Reports[node]
 	if !ok {
 		return n
 	}
-	report := rec.Report
-	report.Newer = nil
-	report.Instances = those(report.Instances, func(i *InstanceReport) bool { return i.Group == group })
-	report.Foreign = those(report.Foreign, func(f *Foreign) bool {
-		return slices.ContainsFunc(adopted.Instances, func(i AdoptedInstance) bool { return i.Node == node && i.From.Unit == f.Unit })
-	})
+	report := rec.Report.visibleTo(group, adopted)
 	n.Report, n.Alive, n.Index, n.Said, n.Problem, n.Silence = &report, rec.Alive, rec.Index, rec.Said, rec.Problem, w.Silence(node)
 	age := w.Now.Sub(report.At)
 	n.Signs = n.Alive && n.Silence == "" && age <= OldestReport && -age <= ClockAhead
@@ -145,7 +141,7 @@ func those[T any](all []T, want func(*T) bool) (out []T) {
 func requestsOf(w World, group string) (out []Request) {
 	for _, r := range w.Requests {
 		if slices.Contains(r.Groups, group) {
-			out = append(out, r.of(group, w.Requests))
+			out = append(out, r.visibleTo(group, w.Requests))
 		}
 	}
 	slices.SortFunc(out, func(a, b Request) int { return strings.Compare(a.ID, b.ID) })
@@ -156,36 +152,6 @@ func requestsOf(w World, group string) (out []Request) {
 		}
 		return r.Phase == RequestDone && old >= 0
 	})
-}
-
-// withheld stands for a text that tells of other groups too.
-const withheld = "(it is about other groups too)"
-
-// of is the request without what it says of other groups.
-func (r Request) of(group string, all map[string]Request) Request {
-	r.Rotation.Sealed = ""
-	for id, other := range all {
-		if len(other.Groups) > 1 && strings.Contains(r.Waits, id) {
-			r.Waits = "waits for " + id + " " + withheld
-		}
-	}
-	for _, text := range []*string{&r.Waits, &r.Outcome} {
-		if len(r.Groups) > 1 && *text != "" {
-			*text, r.Result = withheld, nil
-		}
-	}
-	r.Groups, r.Before, r.Marks, r.Added, r.Drill, r.Canary = []string{group}, nil, nil, nil, "", Canary{}
-	return r
-}
-
-// For is the event without what it says of other groups.
-func (e Event) For(group string) Event {
-	if len(e.Groups()) > 1 {
-		verb, _, _ := strings.Cut(e.What, ":")
-		e.What = verb + " " + withheld
-	}
-	e.Group = group
-	return e
 }
 
 // Unsigned is the excerpt without what a sign of life changes, to tell whether it says something new.

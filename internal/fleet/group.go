@@ -129,6 +129,8 @@ type Event struct {
 	Group string    `json:"group,omitempty"`
 	What  string    `json:"what"`
 	Why   string    `json:"why,omitempty"`
+	// SharedWhy is set if Why can mention other groups, as in an operation on several. Tokens for one group do not get it.
+	SharedWhy bool `json:"shared_why,omitempty"`
 	// Kind is for programs that choose among events; most have none.
 	Kind EventKind `json:"kind,omitempty"`
 	// Move is there in an EventFailover. Marks are what `redfleet replay` goes by.
@@ -155,5 +157,7 @@ const (
 
 // Groups are those that it names: an operation can be about several.
 func (e Event) Groups() []string {
-	return strings.FieldsFunc(e.Group, func(r rune) bool { return r == ',' || r == ' ' })
+	return strings.FieldsFunc(e.Group, isListSeparator)
 }
+
+func isListSeparator(r rune) bool { return r == ',' || r == ' ' }

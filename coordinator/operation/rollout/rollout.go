@@ -225,7 +225,9 @@ func halt(w fleet.World, r fleet.Request, failed []string) (operation.Step, bool
 	s, due := operation.Halt(r, why+back+" redfleet operations resume goes on")
 	for _, one := range failed {
 		name, reason, _ := strings.Cut(one, ": ")
-		s.Events = append(s.Events, operation.Event(w, name, r, "operation "+r.ID+" has halted", reason))
+		e := operation.Event(w, name, r, "operation "+r.ID+" has halted", reason)
+		e.SharedWhy = false // the reason is about this group only
+		s.Events = append(s.Events, e)
 	}
 	return s, due
 }

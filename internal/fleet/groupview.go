@@ -1,0 +1,111 @@
+package fleet
+
+import (
+	"slices"
+	"strings"
+)
+
+// This file is the allow-list of what a token for one group may read of records that several groups share. Each
+// function copies the permitted fields into a new value, so a field that is added to a record stays hidden until it
+// is listed here. Values that belong to one group, such as its spec, record and instances, are copied whole.
+
+// withheld replaces a text that can mention other groups.
+const withheld = "(it is about other groups too)"
+
+// visibleTo returns the spec record with only the given group, and without passwords.
+func (r SpecRecord) visibleTo(group string, specs []GroupSpec) SpecRecord {
+	return SpecRecord{Format: r.Format, Spec: Spec{Fleet: FleetSpec{Name: r.Spec.Fleet.Name}, Groups: specs},
+		InitialMaster: entryOf(r.InitialMaster, group), Adopt: entryOf(r.Adopt, group)}
+}
+
+// visibleUpTo returns the control record as of the newest epoch that concerns a group. Plans for other groups advance it too.
+func (c Control) visibleUpTo(epoch uint64) Control {
+	return Control{Format: c.Format, FleetID: c.FleetID, Committed: min(c.Committed, epoch), Recipient: c.Recipient}
+}
+
+// visibleTo returns a node's goal with only the given group's instances and purges.
+func (g Goal) visibleTo(group string) Goal {
+	return Goal{Format: g.Format, FleetID: g.FleetID, Node: g.Node, Epoch: g.Epoch, Drained: g.Drained,
+		Instances: those(g.Instances, func(i *InstanceGoal) bool { return i.Group == group }),
+		Purge:     those(g.Purge, func(p *Purge) bool { return p.Group == group })}
+}
+
+// visibleTo returns the facts about a node, and only those of its instances that the group runs or adopts.
+func (r Report) visibleTo(group string, adopted Adoption) Report {
+	return Report{Format: r.Format, Node: r.Node, Agent: r.Agent, Boot: r.Boot, MachineID: r.MachineID, Address: r.Address,
+		Hostname: r.Hostname, HTTP: r.HTTP, At: r.At, News: r.News, FleetID: r.FleetID, Epoch: r.Epoch, Problem: r.Problem,
+		Zone: r.Zone, Cores: r.Cores, Memory: r.Memory, KnowsTLS: r.KnowsTLS, Labels: r.Labels, Priority: r.Priority,
+		Engines: r.Engines, Beside: r.Beside, Keys: r.Keys, OwnKey: r.OwnKey,
+		Instances: those(r.Instances, func(i *InstanceReport) bool { return i.Group == group }),
+		Foreign: those(r.Foreign, func(f *Foreign) bool {
+			return slices.ContainsFunc(adopted.Instances, func(i AdoptedInstance) bool { return i.Node == r.Node && i.From.Unit == f.Unit })
+		})}
+}
+
+// visibleTo returns an operation as one of its groups may see it. all are the operations that it may be waiting for.
+func (r Request) visibleTo(group string, all map[string]Request) Request {
+	v := Request{Format: r.Format, ID: r.ID, Kind: r.Kind, By: r.By, At: r.At, Node: r.Node, With: r.With, To: r.To,
+		Agreed: r.Agreed, Force: r.Force, Within: r.Within, Ask: r.Ask, Rollout: r.Rollout, Windows: r.Windows, Part: r.Part,
+		Groups: []string{group}, Phase: r.Phase, Since: r.Since, Paused: r.Paused, Halted: r.Halted, Resumed: r.Resumed, Refused: r.Refused,
+		Rotation: Rotation{Back: r.Rotation.Back, Grace: r.Rotation.Grace, Without: r.Rotation.Without, Recipient: r.Rotation.Recipient, Machines: r.Rotation.Machines}}
+	if len(r.Groups) > 1 {
+		v.Waits, v.Outcome = withhold(r.Waits), withhold(r.Outcome)
+		return v
+	}
+	v.Waits, v.Outcome, v.Result, v.Cluster, v.Site = r.Waits, r.Outcome, r.Result, r.Cluster, r.Site
+	v.Rotation.User, v.Certify = r.Rotation.User, Certify{Add: r.Certify.Add, Revoke: r.Certify.Revoke}
+	for id, other := range all {
+		if len(other.Groups) > 1 && strings.Contains(r.Waits, id) {
+			v.Waits = "waits for " + id + " " + withheld
+		}
+	}
+	return v
+}
+
+func withhold(text string) string {
+	if text == "" {
+		return ""
+	}
+	return withheld
+}
+
+// VisibleTo returns an event as a group may see it. It returns false for an event that does not name the group, or
+// whose kind is not listed here.
+func (e Event) VisibleTo(group string) (Event, bool) {
+	groups := e.Groups()
+	if !slices.Contains(groups, group) {
+		return Event{}, false
+	}
+	if e.Kind == EventAudit && e.Audit != nil {
+		return e.Audit.visibleTo(group).Event(), true
+	}
+	if !slices.Contains([]EventKind{"", EventFailover, EventSentinel, EventTrace}, e.Kind) {
+		return Event{}, false
+	}
+	v := Event{At: e.At, Who: e.Who, Node: e.Node, Group: group, Kind: e.Kind}
+	switch {
+	case len(groups) > 1:
+		v.What = actionOf(e.What, slices.DeleteFunc(groups, func(name string) bool { return name == group })) + withheld
+	case e.SharedWhy:
+		v.What, v.Why = e.What, withhold(e.Why)
+	default:
+		v.What, v.Why, v.Move, v.Marks = e.What, e.Why, e.Move, e.Marks
+	}
+	return v, true
+}
+
+// actionOf returns the beginning of an event's text, as in "paused ", unless that names one of the hidden groups.
+func actionOf(what string, hidden []string) string {
+	action, _, _ := strings.Cut(what, ":")
+	if slices.ContainsFunc(strings.FieldsFunc(action, isListSeparator), func(word string) bool { return slices.Contains(hidden, word) }) {
+		return ""
+	}
+	return action + " "
+}
+
+// visibleTo returns who ran which command, and what it changed in the group. Arguments can name any group, so they are left out.
+func (a Audit) visibleTo(group string) Audit {
+	return Audit{ID: a.ID, At: a.At, Who: a.Who, From: a.From, Via: a.Via, Witness: a.Witness, Verb: a.Verb,
+		Args: []string{}, Groups: []string{group}, Operations: []string{},
+		Changes: those(a.Changes, func(line *string) bool { return strings.HasPrefix(*line, group+": ") })}
+}
