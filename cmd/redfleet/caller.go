@@ -64,6 +64,9 @@ func filesOf(ctx context.Context) secret.Files {
 		if !sent { // the name is not repeated: it may be the password, or the spec itself
 			return nil, fmt.Errorf(`the call names a file that is not among its %s; a coordinator opens none of its own: send the text in "files", under that name`, count(len(s.Files), "file"))
 		}
+		if len(text) > textfile.MaxSize {
+			return nil, fmt.Errorf("%s is larger than %d bytes, the most that is read of such a file", name, textfile.MaxSize)
+		}
 		return []byte(strings.TrimPrefix(text, "\ufeff")), nil
 	}
 }

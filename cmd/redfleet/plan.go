@@ -166,6 +166,10 @@ func (a *application) checked(cmd *cobra.Command, source string, text []byte) (f
 	if a.conn.filed { // the admin of one group cannot change the password by its spec, and need not have that file
 		r.Errors = slices.DeleteFunc(r.Errors, func(p fleet.Problem) bool { return strings.HasSuffix(p.Path, "password.file") })
 	}
+	if r.Stopped && r.OK() { // none of the errors counts, so the rest has to be checked too
+		a.where.Exhaustive = true
+		return a.checked(cmd, source, text)
+	}
 	printProblems(cmd.ErrOrStderr(), source, r)
 	if !r.OK() {
 		return r.Spec, fmt.Errorf("%s cannot be used: %s; nothing was changed", source, count(len(r.Errors), "error"))
@@ -213,6 +217,9 @@ func (a *application) plan(cmd *cobra.Command, source string, text []byte) (p pl
 	}
 	for _, text := range now.ProxyWarnings(next) {
 		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", text)
+	}
+	if err := ctx.Err(); err != nil {
+		return p, err
 	}
 	engines := a.where.Engines()
 	key := func() (secret.Key, error) { return a.conn.sealingKey(a.name, now) }

@@ -70,11 +70,11 @@ func completeSpecFile(*cobra.Command, []string, string) ([]cobra.Completion, cob
 
 // printProblems writes file:line: lines, which editors can follow.
 func printProblems(w io.Writer, file string, r speccheck.Result) {
-	for _, p := range r.Errors {
-		fmt.Fprintln(w, "error:", specfile.Format(file, p))
+	for _, line := range specfile.FormatAll(file, r.Errors) {
+		fmt.Fprintln(w, "error:", line)
 	}
-	for _, p := range r.Warnings {
-		fmt.Fprintln(w, "warning:", specfile.Format(file, p))
+	for _, line := range specfile.FormatAll(file, r.Warnings) {
+		fmt.Fprintln(w, "warning:", line)
 	}
 	for _, text := range r.Unchecked {
 		fmt.Fprintln(w, "not checked:", text)

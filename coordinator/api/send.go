@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/httpd"
+	"github.com/redfleet/redfleet/internal/textfile"
 )
 
 // The kinds of bodies.
@@ -40,7 +41,7 @@ const (
 )
 
 func problemf(status int, do, format string, args ...any) *Problem {
-	p := &Problem{Error: fmt.Sprintf(format, args...), Do: do, Exit: exitUsage, status: status}
+	p := &Problem{Error: textfile.Shorten(fmt.Sprintf(format, args...)), Do: do, Exit: exitUsage, status: status}
 	switch status {
 	case http.StatusUnauthorized, http.StatusForbidden, http.StatusInternalServerError:
 		p.Exit = exitOther

@@ -76,6 +76,16 @@ func (g Given) last(name string) string {
 	return ""
 }
 
+func (g Given) parameterBytes() (n int) {
+	for name, values := range g.Values {
+		n += len(name)
+		for _, value := range values {
+			n += len(value)
+		}
+	}
+	return n
+}
+
 // says reads a switch, which is on where it has no value, as in ?all.
 func (g Given) says(name string) bool {
 	yes, _ := strconv.ParseBool(cmp.Or(g.last(name), "true"))
@@ -84,6 +94,12 @@ func (g Given) says(name string) bool {
 
 // largestCall has room for a spec of the largest size with its line ends escaped, and for passwords.
 const largestCall = 2 * textfile.MaxSize
+
+// maxValues limits the JSON values of a call, and maxParameterBytes the total size of its parameters other than files.
+const (
+	maxValues         = 50_000
+	maxParameterBytes = 256 << 10
+)
 
 func givenIn(w http.ResponseWriter, r *http.Request) (Given, *Problem) {
 	g := Given{Values: r.URL.Query()}
@@ -126,7 +142,11 @@ func readBody(w http.ResponseWriter, r *http.Request, into any) *Problem {
 		return problemf(http.StatusBadRequest, "send it again", "the call did not come whole within %s", slowest)
 	}
 	_ = control.SetReadDeadline(time.Time{}) // else the verb would end with it
-	if body, err = textfile.Text(body); err == nil && len(bytes.TrimSpace(body)) > 0 {
+	body, err = textfile.Text(body)
+	if textfile.CountJSONValues(body) > maxValues {
+		return problemf(http.StatusRequestEntityTooLarge, "split it into several calls", "the call has more than %d JSON values", maxValues)
+	}
+	if err == nil && len(bytes.TrimSpace(body)) > 0 {
 		err = json.Unmarshal(body, into)
 	}
 	if err != nil {
@@ -158,6 +178,9 @@ func valuesOf(raw json.RawMessage) (values []string, _ error) {
 
 // words are what would be typed after `redfleet`. No value can be taken for a flag.
 func (v Verb) words(g Given) ([]string, *Problem) {
+	if g.parameterBytes() > maxParameterBytes {
+		return nil, problemf(http.StatusRequestEntityTooLarge, `send the text of a file in "files", or split the call`, "the parameters have more than %d KiB", maxParameterBytes>>10)
+	}
 	words := strings.Fields(v.Name)
 	for _, name := range slices.Sorted(maps.Keys(g.Values)) {
 		p, known := v.param(name)

@@ -10,10 +10,14 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/textfile"
 )
 
 // savedFormat is that of the plans that this release writes.
 const savedFormat = 1
+
+// maxSavedValues is more than a plan of the largest file size has.
+const maxSavedValues = 250_000
 
 // Saved is a plan as `redfleet plan -o json` writes it, and as `redfleet apply` takes it. It holds no secret.
 type Saved struct {
@@ -93,6 +97,9 @@ func IsSaved(text []byte) bool { return bytes.HasPrefix(bytes.TrimSpace(text), [
 // ReadSaved reads what Save gave.
 func ReadSaved(name string, text []byte) (Saved, error) {
 	var s Saved
+	if textfile.CountJSONValues(text) > maxSavedValues {
+		return s, fmt.Errorf("%s has more than %d JSON values, which no plan has; redfleet plan FILE --out PLAN writes one", name, maxSavedValues)
+	}
 	err := json.Unmarshal(text, &s)
 	switch {
 	case s.Format > savedFormat:

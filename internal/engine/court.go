@@ -23,6 +23,8 @@ type court struct {
 	open   []*trial
 	// known are the names that the engine takes; asked for with the first refusal.
 	known []string
+	// refusalsLeft counts down to the end of the check.
+	refusalsLeft int
 }
 
 // trial is one directive with its values.
@@ -119,7 +121,7 @@ const mostStalls = 3
 func (c *court) hold(ctx context.Context, session []*trial) error {
 	for stalls := 0; ; {
 		var err error
-		if session, err = c.withoutUnknown(ctx, session); err != nil || len(session) == 0 {
+		if session, err = c.withoutUnknown(ctx, session); err != nil || len(session) == 0 || c.refusalsLeft == 0 {
 			return err
 		}
 		err = c.engine.try(ctx, texts(session), func(ctx context.Context, client *redis.Client) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -47,6 +48,12 @@ type Verdict struct {
 // again, which takes some 10 ms. Further values of a directive are set while it
 // runs, where it can do that: a thousand groups cost little more than one.
 func (e Engine) Judge(ctx context.Context, configs ...fleet.Directives) ([]Verdict, error) {
+	return e.JudgeUntil(ctx, math.MaxInt, configs...)
+}
+
+// JudgeUntil is Judge that stops once the engine has refused maxRefusals directives, since each costs a start. The
+// directives that it has not reached by then have neither a setting nor a problem.
+func (e Engine) JudgeUntil(ctx context.Context, maxRefusals int, configs ...fleet.Directives) ([]Verdict, error) {
 	if e.Model != nil {
 		out := make([]Verdict, len(configs))
 		for i, config := range configs {
@@ -54,13 +61,13 @@ func (e Engine) Judge(ctx context.Context, configs ...fleet.Directives) ([]Verdi
 		}
 		return out, nil
 	}
-	c := &court{engine: e, trials: map[string]*trial{}}
+	c := &court{engine: e, trials: map[string]*trial{}, refusalsLeft: maxRefusals}
 	for _, config := range configs {
 		for _, name := range config.Names() {
 			c.bring(name, config[name])
 		}
 	}
-	for len(c.open) > 0 {
+	for len(c.open) > 0 && c.refusalsLeft > 0 {
 		if err := c.hold(ctx, c.next()); err != nil {
 			return nil, fmt.Errorf("%s could not be asked about these directives: %w", e, err)
 		}

@@ -63,6 +63,7 @@ func (c *court) refuse(ctx context.Context, t *trial, line int, complaint string
 		for _, t := range c.trials {
 			named = append(named, t.name)
 		}
+		named = slices.Compact(slices.Sorted(slices.Values(named)))
 		names, err := c.engine.Directives(ctx, named...)
 		if err != nil {
 			return err
@@ -70,6 +71,7 @@ func (c *court) refuse(ctx context.Context, t *trial, line int, complaint string
 		c.known = sorted(names)
 	}
 	t.decided = true
+	c.refusalsLeft--
 	if !slices.Contains(c.known, t.name) {
 		t.problem = fmt.Sprintf("%s does not know this directive", c.engine)
 		if near, ok := fleet.Nearest(t.name, c.known); ok {
@@ -106,7 +108,7 @@ func (c *court) withoutUnknown(ctx context.Context, session []*trial) ([]*trial,
 	if c.known == nil || len(unknown) <= mostUnknown {
 		return session, nil
 	}
-	for _, t := range unknown {
+	for _, t := range unknown[:min(len(unknown), c.refusalsLeft)] {
 		if err := c.refuse(ctx, t, 0, ""); err != nil {
 			return nil, err
 		}

@@ -2,6 +2,9 @@ package fleet
 
 import "strings"
 
+// longestSuggested limits the words that are compared by edit distance, which takes quadratic time. Names have at most 63 letters.
+const longestSuggested = 64
+
 // Nearest finds the known word that somebody who wrote word most likely meant.
 // Case and the difference between "-" and "_" do not count. It answers false
 // when nothing is near enough to be worth naming: more than one slip per three
@@ -12,6 +15,9 @@ func Nearest(word string, known []string) (string, bool) {
 	w := foldName(word)
 	best, bestDistance := "", len(w)/3+1
 	for _, k := range known {
+		if len(w) > longestSuggested || max(len(w)-len(k), len(k)-len(w)) >= bestDistance {
+			continue
+		}
 		if d := editDistance(w, foldName(k)); d < bestDistance {
 			best, bestDistance = k, d
 		}

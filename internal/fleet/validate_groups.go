@@ -76,7 +76,11 @@ func (v *validator) portsOnNodes(groups []GroupSpec) {
 			v.agentsPort(path+".sentinel.port", g.Sentinel.Port)
 		}
 		claim(g.Nodes, g.Port, listener{path + ".port", fmt.Sprintf("the servers of group %q", g.Name)})
-		for k := range min(g.PerNode(), MostSeatsOnNode) {
+		perNode := min(g.PerNode(), MostSeatsOnNode)
+		if len(g.Nodes) > MostSeats { // no valid cluster has a second instance on a node then
+			perNode = min(perNode, 1)
+		}
+		for k := range perNode {
 			if k > 0 {
 				v.agentsPort(path+".port", g.Port+k)
 				claim(g.Nodes, g.Port+k, listener{path + ".port", fmt.Sprintf("the servers of group %q", g.Name)})

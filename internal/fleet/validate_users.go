@@ -11,6 +11,9 @@ import (
 // MostUsers keeps a group's secret small: each of its agents keeps it, and offers it for a recovery.
 const MostUsers = 100
 
+// manyErrors is more than anyone reads.
+const manyErrors = 1000
+
 var userName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
 
 func usersWithDefaults(users []UserSpec) []UserSpec {
@@ -30,7 +33,7 @@ func (v *validator) users(path string, g GroupSpec) {
 	if g.Site != nil && g.OwnUsers != nil && *g.OwnUsers {
 		v.errorf(path+".own_users", "the agents of two sites log in at each other's servers with the group's password; take own_users or [group.site] out")
 	}
-	for i, u := range g.Users {
+	for i, u := range g.Users[:min(len(g.Users), MostUsers)] {
 		at := fmt.Sprintf("%s.user[%d]", path, i)
 		switch {
 		case u.Name == "":
@@ -73,7 +76,7 @@ func (v *validator) userRules(at string, u UserSpec) {
 	} {
 		for n, entry := range list.rules {
 			path := fmt.Sprintf("%s.%s[%d]", at, list.key, n)
-			for _, rule := range strings.Fields(entry) {
+			for rule := range strings.FieldsSeq(entry) {
 				switch {
 				case strings.ContainsAny(rule[:1], "><#!"): // it is not repeated
 					v.errorf(path, "this is a rule for a password, which must not be in a spec; write password = { file = \"/path\" }")
@@ -81,6 +84,9 @@ func (v *validator) userRules(at string, u UserSpec) {
 					v.errorf(path, "%q holds a quote or a character that nobody sees, with which the engine could not read its own redis.conf; ? stands for any character", rule)
 				case !strings.ContainsAny(rule[:1], list.marks) && !slices.Contains(list.words, strings.ToLower(rule)):
 					v.errorf(path, "%q is no rule for %s; write it as Redis does: %s", rule, list.key, list.example)
+				}
+				if len(v.errs) > manyErrors { // one entry can hold a million rules
+					break
 				}
 			}
 		}

@@ -15,6 +15,8 @@ type Options struct {
 	RedisServer, ValkeyServer string
 	// Files has the passwords that the spec names.
 	Files secret.Files
+	// Exhaustive keeps asking the engines after maxErrors errors.
+	Exhaustive bool
 }
 
 // Engines are those of this machine, each found once. A fleet's own may be others:

@@ -173,13 +173,13 @@ func portWarnings(g fleet.GroupSpec) []fleet.Problem {
 }
 
 // written is how a config names a directive; empty where it does not set it.
-func written(config fleet.Directives, directive string) string {
-	for _, name := range config.Names() {
-		if redisconf.Canonical(name) == directive && len(config[name]) > 0 {
-			return name
+func written(config fleet.Directives, directive string) (first string) {
+	for name, values := range config {
+		if len(values) > 0 && (first == "" || name < first) && redisconf.Canonical(name) == directive {
+			first = name
 		}
 	}
-	return ""
+	return first
 }
 
 // numberOf is a directive's number, and whether it is set to one.

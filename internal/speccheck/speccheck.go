@@ -7,9 +7,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
+	"github.com/redfleet/redfleet/internal/engine"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/specfile"
@@ -26,12 +28,17 @@ type Result struct {
 	Unchecked []string
 	// Asked are the engines that judged the directives, with version and program.
 	Asked []string
+	// Stopped is set if the check ended early because it had found many errors.
+	Stopped bool
 
 	// sources say of an error what it comes from; versions are those of the engines that
 	// were asked.
 	sources  map[fleet.Problem]source
 	versions map[string]string
 }
+
+// maxErrors is the number of errors after which no engine is started again. A start takes 10 to 20 ms.
+const maxErrors = 25
 
 // OK tells whether the spec can be used.
 func (r Result) OK() bool { return len(r.Errors) == 0 }
@@ -72,16 +79,27 @@ func Text(ctx context.Context, name string, text []byte, o Options) (Result, err
 	}
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
-		r.askEngine(ctx, engines, name)
+		if r.continues(ctx, o) {
+			r.askEngine(ctx, engines, name)
+		}
 	}
-	for i := range spec.Groups {
+	for i := 0; i < len(spec.Groups) && r.continues(ctx, o); i++ {
 		r.users(ctx, engines, o.Files, i)
+	}
+	if r.Stopped {
+		r.Unchecked = append(r.Unchecked, "the remaining directives and users; correct these errors first")
 	}
 	if ctx.Err() != nil { // it was interrupted, and says nothing of the spec
 		return r, ctx.Err()
 	}
 	r.Errors, r.Warnings = specfile.Locate(text, r.Errors), specfile.Locate(text, r.Warnings)
 	return r, nil
+}
+
+// continues reports whether another engine is worth starting: the caller still waits, and there are few errors so far.
+func (r *Result) continues(ctx context.Context, o Options) bool {
+	r.Stopped = !o.Exhaustive && len(r.Errors) >= maxErrors
+	return !r.Stopped && ctx.Err() == nil
 }
 
 // askEngine lets an engine judge the directives of all groups that it is to run.
@@ -97,20 +115,27 @@ func (r *Result) askEngine(ctx context.Context, engines *Engines, name string) {
 	if len(at) == 0 {
 		return
 	}
-	verdicts, err := engines.Judge(ctx, name, configs...)
+	e, err := engines.Find(ctx, name)
+	var verdicts []engine.Verdict
+	if limit := maxErrors; err == nil {
+		if engines.paths.Exhaustive {
+			limit = math.MaxInt
+		}
+		verdicts, err = e.JudgeUntil(ctx, limit, configs...)
+	}
 	if err != nil {
 		r.Unchecked = append(r.Unchecked, fmt.Sprintf("the directives of %s: %s", several("group", names), err))
 		return
 	}
-	if e, err := engines.Find(ctx, name); err == nil {
-		r.Asked, r.versions[name] = append(r.Asked, fmt.Sprintf("%s (%s)", e, e.Server)), e.Version.String()
-	}
+	r.Asked, r.versions[name] = append(r.Asked, fmt.Sprintf("%s (%s)", e, e.Server)), e.Version.String()
 	for i, v := range verdicts {
-		found, err := engines.room(ctx, r.Spec.Groups[at[i]], v)
-		if err != nil {
-			r.Unchecked = append(r.Unchecked, fmt.Sprintf("the maxmemory of group %s: %s", names[i], err))
+		if r.continues(ctx, engines.paths) {
+			found, err := engines.room(ctx, r.Spec.Groups[at[i]], v)
+			if err != nil {
+				r.Unchecked = append(r.Unchecked, fmt.Sprintf("the maxmemory of group %s: %s", names[i], err))
+			}
+			r.add(at[i], found)
 		}
-		r.add(at[i], found)
 		problems := specfile.InGroup(at[i], v.Problems)
 		for n, p := range problems {
 			// An agent writes no configuration with two names of one directive.

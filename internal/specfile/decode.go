@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -18,7 +19,26 @@ type decoder struct {
 	root     reflect.Type
 	problems []fleet.Problem
 	spoiled  []string
+	fields   map[reflect.Type]map[string]int
 }
+
+// fieldsOf caches the function of that name.
+func (d *decoder) fieldsOf(t reflect.Type) map[string]int {
+	if d.fields == nil {
+		d.fields = map[reflect.Type]map[string]int{}
+	}
+	if d.fields[t] == nil {
+		d.fields[t] = fieldsOf(t)
+	}
+	return d.fields[t]
+}
+
+const (
+	// maxTables limits a list such as [[group]]. An empty table takes 3 bytes in the file and hundreds in memory.
+	maxTables = 10_000
+	// maxName limits names, which defaults and messages repeat for each group. Valid ones are much shorter.
+	maxName = 255
+)
 
 func (d *decoder) problemf(path, format string, args ...any) {
 	d.problems = append(d.problems, fleet.Problem{Path: path, Message: fmt.Sprintf(format, args...)})
@@ -82,7 +102,7 @@ func (d *decoder) table(path string, v reflect.Value, raw any) {
 		d.wrongType(path, v.Type(), raw)
 		return
 	}
-	fields := fieldsOf(v.Type())
+	fields := d.fieldsOf(v.Type())
 	for _, key := range slices.Sorted(maps.Keys(table)) {
 		at := child(path, key)
 		if d.engine(at, v, key, table[key]) {
@@ -111,6 +131,10 @@ func (d *decoder) list(path string, v reflect.Value, raw any) {
 	in := reflect.ValueOf(raw)
 	if in.Kind() != reflect.Slice {
 		d.wrongType(path, v.Type(), raw)
+		return
+	}
+	if tables && in.Len() > maxTables {
+		d.problemf(path, "has %d entries; at most %d are supported", in.Len(), maxTables)
 		return
 	}
 	v.Set(reflect.MakeSlice(v.Type(), in.Len(), in.Len()))
@@ -169,6 +193,8 @@ func (d *decoder) scalar(path string, v reflect.Value, raw any) {
 			return
 		}
 		v.SetInt(in.Int())
+	case in.Kind() == reflect.String && in.Len() > maxName && strings.HasSuffix(path, ".name"):
+		d.problemf(path, "is %d bytes long; use a shorter name", in.Len())
 	case v.Kind() == in.Kind() && (v.Kind() == reflect.String || v.Kind() == reflect.Bool):
 		v.Set(in.Convert(v.Type()))
 	default:

@@ -2,6 +2,7 @@ package specfile
 
 import (
 	"bytes"
+	"fmt"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -10,6 +11,15 @@ import (
 // redfleet need four; the toml library takes memory by the square of the depth.
 const maxDepth = 16
 
+// These limits keep the toml library under a second and about 60 MB. They leave room for some 5,000 groups with every
+// default written out.
+const (
+	maxLines   = 500_000
+	maxEntries = 125_000
+	// maxPath is the length of a key together with the names of its tables, which the library repeats for each key.
+	maxPath = 256
+)
+
 // tooDeep refuses a file that the toml library should not see. It passes over strings
 // as TOML does; after a fault in the syntax it means nothing, but the library stops there.
 func tooDeep(name string, data []byte) error {
@@ -17,6 +27,9 @@ func tooDeep(name string, data []byte) error {
 		return &Error{File: name, Problems: []fleet.Problem{{
 			Line: 1 + bytes.Count(data[:i], []byte("\n")), Message: "a zero byte: this is no text file, or one in UTF-16; save it as UTF-8",
 		}}}
+	}
+	if bytes.Count(data, []byte("\n")) > maxLines {
+		return &Error{File: name, Problems: []fleet.Problem{{Message: fmt.Sprintf("the file has more than %d lines; remove blank lines and comments", maxLines)}}}
 	}
 	s := &lineScanner{src: string(data), line: 1}
 	opened, dots := 0, 0

@@ -38,13 +38,17 @@ func parse(name string, data []byte, into any) (*file, error) {
 	if err := tooDeep(name, data); err != nil {
 		return nil, err
 	}
+	at, tooLarge := scanLines(string(data))
+	if tooLarge != nil {
+		return nil, &Error{File: name, Problems: []fleet.Problem{*tooLarge}}
+	}
 	tree := map[string]any{}
 	if err := toml.Unmarshal(data, &tree); err != nil {
 		return nil, syntaxError(name, data, err)
 	}
 	d := &decoder{root: reflect.TypeOf(into).Elem()}
 	d.assign("", reflect.ValueOf(into).Elem(), tree)
-	return &file{name: name, at: findLines(string(data)), problems: d.problems, spoiled: d.spoiled, sets: setsAny(tree)}, nil
+	return &file{name: name, at: at, problems: d.problems, spoiled: d.spoiled, sets: setsAny(tree)}, nil
 }
 
 func setsAny(tree map[string]any) bool {

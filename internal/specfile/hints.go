@@ -26,6 +26,10 @@ func fieldsOf(t reflect.Type) map[string]int {
 // unknownKey reports a key that the table does not have, and answers with the
 // one of its keys that was probably meant.
 func (d *decoder) unknownKey(path, key string, table reflect.Type) (meant string, ok bool) {
+	if len(d.problems) >= maxShown { // hints are expensive
+		d.problemf(path, "unknown key")
+		return "", false
+	}
 	if home := homeOf(key, d.root, ""); home != "" {
 		d.problemf(path, "unknown key here; %s belongs %s", key, home)
 		return "", false

@@ -1,8 +1,11 @@
 package specfile
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // lines tells on which line of a TOML file each key stands, by its path as in
@@ -36,15 +39,20 @@ func child(path, key string) string {
 // element is the path of an entry of a list, counted from 0.
 func element(path string, i int) string { return path + "[" + strconv.Itoa(i) + "]" }
 
-// findLines reads the keys of a file that the toml library has accepted. On any
-// other text it ends too, with lines that mean nothing.
+// findLines reads the keys of a file. On a text that is not TOML it ends too, with lines that mean nothing.
 func findLines(src string) lines {
+	found, _ := scanLines(src)
+	return found
+}
+
+// scanLines is findLines that also reports where the file exceeds maxEntries or maxPath. It stops there.
+func scanLines(src string) (_ lines, tooLarge *fleet.Problem) {
 	s := &lineScanner{src: strings.TrimPrefix(src, "\ufeff"), line: 1, found: lines{}, tables: map[string]int{}}
 	prefix := ""
 	for {
 		s.skipBlank()
 		if s.peek() == 0 {
-			return s.found
+			return s.found, s.tooLarge
 		}
 		if s.peek() == '[' {
 			prefix = s.header()
@@ -60,6 +68,9 @@ type lineScanner struct {
 	found     lines
 	// tables counts the entries of each [[list of tables]].
 	tables map[string]int
+	// entries counts toward maxEntries.
+	entries  int
+	tooLarge *fleet.Problem
 }
 
 func (s *lineScanner) peek() byte {
@@ -102,9 +113,22 @@ func (s *lineScanner) skipUntil(stop string) {
 }
 
 func (s *lineScanner) note(path string) {
-	if _, ok := s.found[path]; !ok {
-		s.found[path] = s.line
+	if _, ok := s.found[path]; ok || s.tooLarge != nil {
+		return
 	}
+	s.found[path] = s.line
+	s.entries += max(1, strings.Count(path, ".")-2) // a deeply nested key costs the library more
+	switch {
+	case len(path) > maxPath:
+		s.refuse(fmt.Sprintf("this key is longer than %d bytes, including the names of its tables; check for a missing quote or line break", maxPath))
+	case s.entries > maxEntries:
+		s.refuse(fmt.Sprintf("the file has more than %d keys and list items; leave out keys that have their default value", maxEntries))
+	}
+}
+
+// refuse ends the scan.
+func (s *lineScanner) refuse(message string) {
+	s.tooLarge, s.pos = &fleet.Problem{Line: s.line, Message: message}, len(s.src)
 }
 
 // header reads [a.b] or [[a.b]] and gives the path of the table it opens.

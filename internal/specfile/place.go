@@ -12,6 +12,7 @@ const mostPlaced = 100
 // standIns gives each group that is placed by label as many nodes as it will have, so that it is judged like any
 // other. Package place puts the fleet's own in their stead.
 func standIns(s *fleet.Spec) (errs []fleet.Problem) {
+	placed := 0
 	for i := range s.Groups {
 		g, path := &s.Groups[i], element("group", i)
 		wrong := func(key, message string) {
@@ -30,6 +31,11 @@ func standIns(s *fleet.Spec) (errs []fleet.Problem) {
 		if n := g.Place.Count; n < 1 || n > mostPlaced {
 			wrong("place.count", fmt.Sprintf("say on how many nodes the group is to run, from 1 to %d, as in count = 3", mostPlaced))
 			g.Place.Count = 3
+		}
+		if placed += g.Place.Count; placed > maxEntries {
+			wrong("place.count", fmt.Sprintf("the groups up to here place more than %d servers; split the fleet", maxEntries))
+			s.Groups = s.Groups[:i]
+			return errs
 		}
 		for n := range g.Place.Count {
 			g.Nodes = append(g.Nodes, fmt.Sprintf("placed-%d-%d", i, n+1))

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/textfile"
 )
 
 // Error is a file that cannot be used, with all that is wrong with it.
@@ -17,12 +18,20 @@ type Error struct {
 }
 
 // Error gives each problem on a line of its own.
-func (e *Error) Error() string {
-	out := make([]string, len(e.Problems))
-	for i, p := range e.Problems {
-		out[i] = Format(e.File, p)
+func (e *Error) Error() string { return strings.Join(FormatAll(e.File, e.Problems), "\n") }
+
+// maxShown is how many problems of a file are shown. The rest are counted.
+const maxShown = 100
+
+// FormatAll formats the first problems, one line each, and counts the rest in a last line.
+func FormatAll(file string, problems []fleet.Problem) (out []string) {
+	for _, p := range problems[:min(len(problems), maxShown)] {
+		out = append(out, textfile.Shorten(Format(file, p)))
 	}
-	return strings.Join(out, "\n")
+	if more := len(problems) - maxShown; more > 0 {
+		out = append(out, fmt.Sprintf("%s: and %d more", file, more))
+	}
+	return out
 }
 
 // Format writes a problem as file:line: path: message, which editors can follow.
@@ -54,9 +63,12 @@ func located(problems []fleet.Problem, at lines) []fleet.Problem {
 // without leaves out what only follows from a value that could not be read: a
 // list of nodes with a wrong type is not also an empty one.
 func without(problems []fleet.Problem, spoiled []string) []fleet.Problem {
-	return slices.DeleteFunc(slices.Clone(problems), func(p fleet.Problem) bool {
-		return slices.ContainsFunc(spoiled, func(s string) bool {
-			return p.Path == s || strings.HasPrefix(p.Path, s+".") || strings.HasPrefix(p.Path, s+"[")
-		})
-	})
+	if len(problems) == 0 {
+		return problems
+	}
+	skipped := make(lines, len(spoiled))
+	for _, path := range spoiled {
+		skipped[path] = 1
+	}
+	return slices.DeleteFunc(slices.Clone(problems), func(p fleet.Problem) bool { return skipped.of(p.Path) > 0 })
 }
