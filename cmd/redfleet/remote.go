@@ -4,10 +4,7 @@ import (
 	"bufio"
 	"cmp"
 	"errors"
-	"fmt"
-	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -15,10 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/redfleet/redfleet/coordinator/api"
-	"github.com/redfleet/redfleet/internal/change"
 	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/secret"
-	"github.com/redfleet/redfleet/internal/specfile"
 	"github.com/redfleet/redfleet/internal/textfile"
 )
 
@@ -54,7 +48,8 @@ func throughAPI(cmd *cobra.Command, address string, v api.Verb, args []string) e
 	if err != nil {
 		return usagef("--api: %w", err)
 	}
-	given, err := givenTo(cmd, v, args)
+	files := &upload{files: map[string]string{}}
+	given, err := givenTo(cmd, v, args, files)
 	if err != nil {
 		return err
 	}
@@ -67,8 +62,15 @@ func throughAPI(cmd *cobra.Command, address string, v api.Verb, args []string) e
 			return usagef("the coordinator at %s is of fleet %q, and not of %q; name one of that fleet", address, self.Fleet, name)
 		}
 	}
+	if v.Name == "spec revert" {
+		files.addPasswordsOf(revertedSpec(cmd, client, strings.Join(args, "")))
+	}
 	in := bufio.NewReader(cmd.InOrStdin())
-	return errorOf(client.Follow(cmd.Context(), v, given, cmd.OutOrStdout(), cmd.ErrOrStderr(), func() (string, error) { return answerFrom(in) }))
+	end := client.Follow(cmd.Context(), v, given, cmd.OutOrStdout(), cmd.ErrOrStderr(), func() (string, error) { return answerFrom(in) })
+	if end.Exit == exitOther {
+		files.printSkipped(cmd.ErrOrStderr())
+	}
+	return errorOf(end)
 }
 
 // answerFrom reads one line; after ^C there is none.
@@ -85,8 +87,8 @@ func answerFrom(in *bufio.Reader) (string, error) {
 }
 
 // givenTo gathers arguments and flags, and the files that they name.
-func givenTo(cmd *cobra.Command, v api.Verb, args []string) (g api.Given, err error) {
-	g = api.Given{Values: map[string][]string{}, Files: map[string]string{}}
+func givenTo(cmd *cobra.Command, v api.Verb, args []string, files *upload) (g api.Given, err error) {
+	g = api.Given{Values: map[string][]string{}, Files: files.files}
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		switch list, is := f.Value.(pflag.SliceValue); {
 		case slices.Contains([]string{"api", "fleet", "token-file"}, f.Name):
@@ -107,9 +109,9 @@ func givenTo(cmd *cobra.Command, v api.Verb, args []string) (g api.Given, err er
 		}
 		for i := 0; p.File && err == nil && i < len(g.Values[p.Name]); i++ {
 			if p.Arg {
-				err = addSpec(g.Files, g.Values[p.Name][i])
-			} else {
-				g.Values[p.Name][i], err = addPassword(g.Files, g.Values[p.Name][i])
+				err = files.addSpec(g.Values[p.Name][i])
+			} else if g.Values[p.Name][i] != "" {
+				g.Values[p.Name][i], err = files.addPassword(g.Values[p.Name][i])
 			}
 		}
 	}
@@ -117,46 +119,6 @@ func givenTo(cmd *cobra.Command, v api.Verb, args []string) (g api.Given, err er
 		err = usagef("%q is one argument too many; usage: %s", args[0], cmd.UseLine())
 	}
 	return g, err
-}
-
-// addSpec adds a spec or a plan, and the passwords that it names. What is wrong with its text the coordinator says.
-func addSpec(files map[string]string, name string) error {
-	text, err := textfile.Read(name)
-	if err != nil {
-		return fmt.Errorf("read the file: %w", err)
-	}
-	files[name] = string(text)
-	if saved, err := change.ReadSaved(name, text); err == nil {
-		text = []byte(saved.Asked.Spec)
-	}
-	spec, _, _ := specfile.ParseSpec(name, text)
-	for _, g := range spec.Groups {
-		if file := g.Password.File; file != "" {
-			content, err := secret.ReadPrivate(file)
-			if errors.Is(err, fs.ErrNotExist) { // the coordinator says whether it is needed
-				continue
-			}
-			if err != nil {
-				return fmt.Errorf("the password of group %q: %w", g.Name, err)
-			}
-			files[file] = string(content)
-		}
-	}
-	return nil
-}
-
-// addPassword gives the file's name from / on, since a spec may get it.
-func addPassword(files map[string]string, name string) (string, error) {
-	if _, err := secret.ReadPasswordFile(name); err != nil {
-		return "", err
-	}
-	content, err := secret.ReadPrivate(name)
-	if err != nil {
-		return "", err
-	}
-	whole, err := filepath.Abs(textfile.Path(name))
-	files[whole] = string(content)
-	return whole, err
 }
 
 // toldEnd is how a verb has ended at a coordinator, which has said what to do too.

@@ -46,6 +46,9 @@ function backups(b) {
 /** settings are the values of a spec by their keys in the file, as sentinel.down_after. */
 function settings(table, prefix = '') {
   return Object.entries(table).flatMap(([key, value]) => {
+    if (Array.isArray(value) && value.some((item) => item?.constructor === Object)) {
+      return value.flatMap(({ name, ...rest }, i) => settings(rest, `${prefix}${key}.${name ?? i}.`));
+    }
     if (Array.isArray(value)) return [[prefix + key, value.join(', ') || '""']];
     return value?.constructor === Object ? settings(value, `${prefix}${key}.`) : [[prefix + key, String(value ?? '')]];
   });
