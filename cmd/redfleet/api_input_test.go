@@ -15,6 +15,7 @@ import (
 
 	"github.com/sirupsen/logrus/hooks/test"
 
+	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/engine/enginetest"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -172,4 +173,18 @@ func TestPasswordFilesThroughTheAPI(t *testing.T) {
 			run("plan", spec(7002, userFile)).want(t, exitOther, "", "chmod 600")
 		})
 	}
+}
+
+// TestAnOutdatedFileIsReported: plan and apply say that the file brings back what a command has removed.
+func TestAnOutdatedFileIsReported(t *testing.T) {
+	t.Parallel()
+	s, spec := newSite(t), moreGroups(t, "shop")
+	s.run("apply", spec).want(t, exitGood, "applied", "")
+	s.run("group", "remove", "b", "--yes").want(t, exitGood, "", "")
+	for _, r := range decoded[operation.List](t, s.run("operations", "-o", "json").stdout).Operations {
+		s.put(s.keys.Request(r.ID), fleet.Request{Format: fleet.Format, ID: r.ID, Kind: r.Kind, Phase: fleet.RequestDone})
+	}
+	const warning = "group b: this spec undoes redfleet group remove (revision 2"
+	s.run("plan", spec, "-o", "json").want(t, exitGood, warning, warning)
+	s.run("apply", spec).want(t, exitGood, "applied", warning)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/change"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/revisions"
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/speccheck"
 	"github.com/redfleet/redfleet/internal/specfile"
@@ -239,7 +240,26 @@ func (a *application) plan(cmd *cobra.Command, source string, text []byte) (p pl
 	a.asked.Spec = string(text)
 	p.saved = change.Save(a.name, p.Plan, now, p.initial, a.asked, changes)
 	p.saved.Placement = choices
+	if len(p.saved.Lines) > 0 && !a.unseen {
+		p.saved.Undoes = a.warnOfOutdatedFile(cmd, next)
+	}
 	return p, err
+}
+
+// warnOfOutdatedFile prints and returns the earlier changes that a spec would undo.
+func (a *application) warnOfOutdatedFile(cmd *cobra.Command, next fleet.Spec) []string {
+	var history []revisions.Revision
+	if !a.conn.filed && a.now.Spec != nil {
+		history, _ = a.revisions(cmd.Context()) // a token with an older policy cannot read it; the groups' records still name removed nodes
+	}
+	undone := revisions.Undone(history, a.now, next)
+	for _, text := range undone {
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", text)
+	}
+	if len(undone) > 0 {
+		fmt.Fprintln(cmd.ErrOrStderr(), "If that is not intended, the file is out of date. redfleet spec history lists the revisions, and redfleet spec show REVISION prints one.")
+	}
+	return undone
 }
 
 // sealUsers is not for the admin of one group, who has no key and changes no users.

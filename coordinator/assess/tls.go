@@ -24,7 +24,18 @@ func (v *view) tlsDrift(f *finding) {
 			return
 		}
 	}
-	if is, want := cmp.Or(v.rec.TLS.Stage, fleet.TLSOff), cmp.Or(v.g.TLS, fleet.TLSOff); is != want {
+	switch is, want := cmp.Or(v.rec.TLS.Stage, fleet.TLSOff), cmp.Or(v.g.TLS, fleet.TLSOff); {
+	case is == want:
+	case want == fleet.TLSOff:
+		keep := fleet.TLSBoth
+		if is.From(fleet.TLSSwitched) {
+			keep = fleet.TLSOn
+		}
+		f.fail(fmt.Sprintf("its TLS is at the stage %s, and the stored spec has no tls%s; to keep TLS, apply a spec with tls = %q; one without it turns TLS off", is, droppedByOlderApply, keep))
+	default:
 		f.fail(fmt.Sprintf("its TLS is at the stage %s, and the spec says %s; redfleet apply moves it", is, want))
 	}
 }
+
+// droppedByOlderApply names the usual reason why a stored spec lacks what a group runs with.
+const droppedByOlderApply = " (an older redfleet drops keys that it does not know; see redfleet spec history)"

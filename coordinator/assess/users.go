@@ -18,6 +18,9 @@ func (v *view) usersDrift(f *finding) {
 	case v.w.ChangesUsers(v.g.Name):
 		f.fail("the users of the last apply are not on each instance yet")
 		return
+	case v.rec.Phase == fleet.PhaseServing && len(has.Users) > 0 && len(v.g.Users) == 0:
+		f.fail("it has the users " + health.List(fleet.UserNames(has.Users)) + ", and the stored spec has none" + droppedByOlderApply +
+			"; to keep them, apply a spec that lists them; one without them deletes them")
 	case v.rec.Phase == fleet.PhaseServing && !fleet.SameUsers(has.Users, v.g.Users):
 		f.fail("its users are not those of the spec; redfleet operations --all says why, and redfleet apply tries again")
 	case has.Any():

@@ -21,7 +21,8 @@ func TestVerdictsOnUsers(t *testing.T) {
 	other := func(w fleet.World) { w.Spec.Spec.Groups[0].Users = nil }
 	for want, edit := range map[string]func(fleet.World){
 		"serving true none; users alike on 6 instances":                     func(fleet.World) {},
-		"serving false its users are not those of the spec":                 other,
+		"serving false it has the users shop, and the stored spec has none": other,
+		"serving false its users are not those of the spec":                 func(w fleet.World) { w.Spec.Spec.Groups[0].Users = []fleet.UserSpec{{Name: "audit"}} },
 		"serving false redis-main-6379 on n3 has none of the group's users": func(w fleet.World) { knows(w, "n3", false) },
 		"verifying true none; users alike": func(w fleet.World) {
 			other(w)

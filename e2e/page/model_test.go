@@ -134,6 +134,7 @@ func TestTenThousandNodesLong(t *testing.T) {
 func TestEveryTextLong(t *testing.T) {
 	t.Parallel()
 	group := modelGroup(markup, fleet.GroupDegraded, markup, "constructor")
+	group.Spec.Users = []fleet.UserSpec{{Name: "checkout", Commands: []string{"+get", markup}, Password: fleet.PasswordSpec{File: "/checkout.pass"}}}
 	group.Failed = []fleet.Check{{Name: markup, Seen: markup, Want: markup}}
 	group.Proxies = []fleet.ProxyStatus{{Name: markup, State: "astray", Why: markup}}
 	m := newModel(t, api.Picture{
@@ -151,6 +152,7 @@ func TestEveryTextLong(t *testing.T) {
 		visit(p, view)
 		staysText(t, p, "main")
 	}
+	holds(t, p, "users are listed with their rules", pagetest.Says("main", "users.checkout.commands")+"&&"+pagetest.Says("main", "/checkout.pass")+"&&!"+pagetest.Says("main", "[object"))
 	holds(t, p, "it says that nobody leads", pagetest.Says(`[data-banner="leader"]`, "This picture is"))
 	staysText(t, p, `[data-banner="halted"]`)
 	p.Ask(pagetest.Button("restart"))

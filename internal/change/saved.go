@@ -30,6 +30,8 @@ type Saved struct {
 	Lines   []Line `json:"lines"`
 	// ByHand are settings that somebody changed on servers and sentinels.
 	ByHand []ByHand `json:"by_hand,omitempty"`
+	// Undoes describes the earlier changes that the spec reverses, as an outdated file does.
+	Undoes []string `json:"undoes,omitempty"`
 	// WaitsFor are nodes of new groups whose agent has not reported yet.
 	WaitsFor []string `json:"waits_for"`
 	Asked    Asked    `json:"asked"`
