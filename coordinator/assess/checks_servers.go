@@ -23,7 +23,7 @@ func (v *view) checkRoles(f *finding) {
 	case len(v.claims) == 0:
 		f.fail("no server is master")
 	case len(v.claims) > 1:
-		f.fail(cmp.Or(v.twoMasters(), health.List(nodesOf(v.claims))+" each say they are master"))
+		f.fail(cmp.Or(v.outdatedRole(), v.twoMasters(), health.List(nodesOf(v.claims))+" each say they are master"))
 	}
 	if v.master == nil {
 		return

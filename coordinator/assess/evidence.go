@@ -131,9 +131,13 @@ func (v *view) sees(observers []*member, m *member) vote {
 
 // bySentinel reads a sentinel's lists. A peer that has not answered since the
 // sentinel started is vouched for by nobody (hazard S21).
+//
+// The sentinel that leads a failover names the promoted replica as master while it still
+// lists that server as a replica. Until the failover ends, MasterFlags describe the old master.
 func bySentinel(o, m *member) vote {
 	s := o.inst.Sentinel
-	if m.kind == fleet.KindRedis && s.Master == m.addr {
+	listed := slices.ContainsFunc(s.Replicas, func(r fleet.SeenInstance) bool { return r.Addr == m.addr })
+	if m.kind == fleet.KindRedis && s.Master == m.addr && !listed {
 		return byFlags(s.MasterFlags)
 	}
 	list := s.Replicas

@@ -72,6 +72,19 @@ func TestVerdicts(t *testing.T) {
 			at.Kill(w, "n1")
 			at.Promote(w, "n2", "n1")
 		}, fleet.GroupDegraded, "n2", "n2 serves, but redis-main-6379 on n1 is gone"},
+		{"the failover's leader names the new master and still has the flags of the old one", fleet.Sentinel, 3, func(w fleet.World) {
+			at.Kill(w, "n1")
+			at.Promote(w, "n2", "n1")
+			leader := at.SentinelOn(w, "n3").Sentinel
+			leader.MasterFlags = "s_down,o_down,master,disconnected,failover_in_progress"
+			leader.Replicas = []fleet.SeenInstance{{Addr: at.Server("n2"), Flags: "slave,promoted", Reached: true}, {Addr: at.Server("n3"), Flags: "slave", Reached: true}}
+			reported(w, "n3", time.Second)
+		}, fleet.GroupDegraded, "n2", "n2 serves, but redis-main-6379 on n1 is gone"},
+		{"the new master is flagged down after the failover", fleet.Sentinel, 3, func(w fleet.World) {
+			at.Promote(w, "n2")
+			at.Kill(w, "n2")
+			reported(w, "n2", time.Minute)
+		}, fleet.GroupDown, "", "redis-main-6379 on n2, the last master, is gone (seen down by n1, n3)"},
 		{"failover reported by the sentinels before they flag the old master", fleet.Sentinel, 3, func(w fleet.World) {
 			at.Promote(w, "n2", "n1")
 			for _, n := range []string{"n2", "n3"} {

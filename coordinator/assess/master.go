@@ -76,6 +76,38 @@ func (v *view) twoMasters() string {
 		"is lost when the sentinels make it a replica", health.List(nodesOf(v.claims)), v.master.node, health.List(at))
 }
 
+// switchoverWithin is how long a running switchover can explain two masters in the reports.
+const switchoverWithin = 30 * time.Second
+
+// outdatedRole explains two masters in the reports that are not a split: the old master has not reported its
+// demotion yet. It returns an empty string if there is no evidence of that.
+func (v *view) outdatedRole() string {
+	if len(v.claims) != 2 {
+		return ""
+	}
+	for _, old := range v.claims {
+		if v.master != nil && v.master.after(old) && slices.Contains(v.master.inst.Redis.Replicas, old.addr) {
+			return fmt.Sprintf("%s replicates from the master %s, and has not reported its new role yet", old.node, v.master.node)
+		}
+	}
+	for _, r := range v.w.Requests {
+		if v.switchesOver(r) {
+			return health.List(nodesOf(v.claims)) + " are changing roles in a switchover, and the old master has not reported its new role yet"
+		}
+	}
+	return ""
+}
+
+// switchesOver reports whether r is a switchover between the servers that claim to be master, and is running or has just succeeded.
+func (v *view) switchesOver(r fleet.Request) bool {
+	planned := r.Kind == fleet.RequestFailover || r.Kind == fleet.RequestShardFailover
+	if !planned || !slices.Contains(r.Groups, v.g.Name) || r.Node != "" && !slices.Contains(nodesOf(v.claims), r.Node) {
+		return false
+	}
+	age := v.w.Now.Sub(r.Since)
+	return r.Phase == fleet.RequestBegun && age < switchoverWithin || r.Phase == fleet.RequestDone && !r.Refused && age < movesWithin
+}
+
 // movesWithin is how long a planned failover may take until what the servers say is believed again.
 const movesWithin = 5 * time.Second
 

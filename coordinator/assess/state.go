@@ -157,6 +157,9 @@ func (v *view) formed(checks []fleet.Check) (fleet.GroupState, string) {
 	if moves := v.moves(); moves != "" {
 		return fleet.GroupDegraded, moves
 	}
+	if outdated := v.outdatedRole(); outdated != "" {
+		return fleet.GroupDegraded, outdated + "."
+	}
 	if rivals := v.rivals(); rivals != "" {
 		return fleet.GroupDegraded, rivals
 	}

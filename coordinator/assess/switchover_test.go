@@ -1,0 +1,82 @@
+package assess_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	at "github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// wantSplit checks that status and verify both warn of lost writes, or both say that a report is outdated.
+func wantSplit(t *testing.T, w fleet.World, split bool) {
+	t.Helper()
+	a := assess.Group(w, at.Group)
+	for _, text := range []string{a.Reason, check(t, a, assess.CheckRoles).Seen} {
+		if strings.Contains(text, "is lost") != split || strings.Contains(text, "has not reported its new role yet") == split || a.State != fleet.GroupDegraded {
+			t.Errorf("split is %v, and the group is %s: %s", split, a.State, text)
+		}
+	}
+}
+
+func TestSwitchoverIsNotASplit(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		phase fleet.RequestPhase
+		age   time.Duration
+		edit  func(*fleet.Request)
+		split bool
+	}{
+		"running":         {phase: fleet.RequestBegun, age: 30*time.Second - 1},
+		"stuck":           {phase: fleet.RequestBegun, age: 30 * time.Second, split: true},
+		"just finished":   {phase: fleet.RequestDone, age: 5*time.Second - 1},
+		"long finished":   {phase: fleet.RequestDone, age: 5 * time.Second, split: true},
+		"not started":     {phase: fleet.RequestMade, split: true},
+		"from any node":   {phase: fleet.RequestDone, edit: func(r *fleet.Request) { r.Node = "" }},
+		"failed":          {phase: fleet.RequestDone, edit: func(r *fleet.Request) { r.Refused = true }, split: true},
+		"of another node": {phase: fleet.RequestDone, edit: func(r *fleet.Request) { r.Node = "n3" }, split: true},
+		"of other groups": {phase: fleet.RequestDone, edit: func(r *fleet.Request) { r.Groups = []string{"other"} }, split: true},
+		"another kind":    {phase: fleet.RequestDone, edit: func(r *fleet.Request) { r.Kind = fleet.RequestRollout }, split: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			group, cluster := at.Healthy(fleet.Sentinel, 3), crossed()
+			demoteNobody(group, "n2")
+			at.At(cluster, at.Seat(cluster, 1, 1)).Redis.Role = fleet.RoleMaster
+			for kind, w := range map[fleet.RequestKind]fleet.World{fleet.RequestFailover: group, fleet.RequestShardFailover: cluster} {
+				r := fleet.Request{Kind: kind, Groups: []string{at.Group}, Node: "n1", Phase: c.phase, Since: w.Now.Add(-c.age)}
+				if c.edit != nil {
+					c.edit(&r)
+				}
+				w.Requests["r1"] = r
+				wantSplit(t, w, c.split)
+			}
+		})
+	}
+}
+
+// TestNewerReportShowsTheDemotion: the master lists the other server as its replica. That counts only in the newer report.
+func TestNewerReportShowsTheDemotion(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		edit  func(fleet.World)
+		split bool
+	}{
+		"newer":      {func(fleet.World) {}, false},
+		"older":      {func(w fleet.World) { reported(w, "n1", time.Second) }, true},
+		"not listed": {func(w fleet.World) { at.Redis(w, "n2").Redis.Replicas = []fleet.Addr{at.Server("n3")} }, true},
+		"a third":    {func(w fleet.World) { demoteNobody(w, "n3") }, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := at.Healthy(fleet.Sentinel, 3)
+			at.Promote(w, "n2")
+			demoteNobody(w, "n1")
+			reported(w, "n1", time.Minute)
+			c.edit(w)
+			wantSplit(t, w, c.split)
+		})
+	}
+}
