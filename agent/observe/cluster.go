@@ -75,6 +75,7 @@ func (o *Observer) cluster(ctx context.Context, g fleet.InstanceGoal, w *watched
 	report := v.Report(&g.Cluster.Layout)
 	report.OK, report.Replaced = ok, now.Sub(w.terms.lost) < 2*timeout
 	report.Stood = w.terms.invocation == w.invocation && now.Sub(w.terms.won) < 4*timeout
+	report.Unelectable = s.Info.Role == fleet.RoleReplica && cluster.Unelectable(s.Info.LinkDownFor, timeout, g.Config)
 	s.Cluster = &report
 	s.Facts.Cluster = &converge.Cluster{View: v, Keys: s.Info.Keys > 0}
 	s.Facts.Redis.RefusesWrites = s.Facts.Redis.RefusesWrites || !ok

@@ -12,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/assess"
 	at "github.com/redfleet/redfleet/coordinator/assess/assesstest"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/topology/cluster"
 )
 
 // crossed has the masters of shards 1, 2 and 3 on n1, n2 and n3 at port 6379, and their replicas on n2, n3 and n1 at 6380.
@@ -73,8 +74,32 @@ func cutOffN1(w fleet.World) {
 	wrote(w, "n1", time.Second)
 }
 
+func TestUnelectable(t *testing.T) {
+	for _, c := range []struct {
+		linkDownFor time.Duration
+		config      fleet.Directives
+		want        bool
+	}{
+		{-time.Second, nil, true},
+		{0, nil, false},
+		{43 * time.Second, nil, false},
+		{44 * time.Second, nil, true},
+		{44 * time.Second, fleet.Directives{"cluster-replica-validity-factor": {"11"}}, false},
+		{43 * time.Second, fleet.Directives{"repl-ping-slave-period": {"9"}}, true},
+	} {
+		if got := cluster.Unelectable(c.linkDownFor, 3*time.Second, c.config); got != c.want {
+			t.Errorf("link down for %s with %v: %v, want %v", c.linkDownFor, c.config, got, c.want)
+		}
+	}
+}
+
 func TestClusterVerdicts(t *testing.T) {
 	const repair = "bring a machine back; redfleet cluster repair main says what else can be done."
+	const takeOver = "a replica is to take over. If none does, run redfleet cluster repair main."
+	restarted := func(w fleet.World) {
+		at.StopSeat(w, at.Seat(w, 1, 0))
+		at.Says(w, at.Seat(w, 1, 1)).Unelectable = true
+	}
 	six := func() fleet.World { return at.HealthyCluster(6, 3, 1) }
 	for name, tc := range map[string]struct {
 		world  func() fleet.World
@@ -89,7 +114,12 @@ func TestClusterVerdicts(t *testing.T) {
 		"two zones":      {crossed, func(w fleet.World) { inZones(w, "a", "b", "a") }, "serving: 3 shards serve with 1 replica each. It would not survive the loss of zone a."},
 		"a zone unnamed": {crossed, func(w fleet.World) { inZones(w, "", "b", "") }, "serving: 3 shards serve with 1 replica each."},
 		"a machine is lost": {crossed, func(w fleet.World) { at.KillNode(w, "n1") },
-			"down: the slots 0-5460 are not served: no master runs in shard 1; a replica is to take over."},
+			"down: the slots 0-5460 are not served: no master runs in shard 1; " + takeOver},
+		"the only replica has not synced since its start": {six, restarted,
+			"down: the slots 0-5460 are not served: no master runs in shard 1, and no replica will be elected in shard 1, because none has synced since it started or recently enough; " + repair},
+		"another replica has synced": {func() fleet.World { return at.HealthyCluster(3, 3, 2) }, restarted, "no master runs in shard 1; " + takeOver},
+		"the other replica is down": {func() fleet.World { return at.HealthyCluster(3, 3, 2) }, func(w fleet.World) { restarted(w); at.StopSeat(w, at.Seat(w, 1, 2)) },
+			"or recently enough; " + repair},
 		"and its replica has taken over": {crossed, func(w fleet.World) { at.KillNode(w, "n1"); at.MoveMaster(w, at.Seat(w, 1, 1)) },
 			"degraded: every slot is served, but n1 with its 2 instances is gone (seen down by n2, n3) (also failing: masters). No replica is in step in shards 1 and 3. It would not survive the loss of n2 or n3."},
 		"and it is back": {crossed, func(w fleet.World) { at.MoveMaster(w, at.Seat(w, 1, 1)) },
@@ -120,10 +150,10 @@ func TestClusterVerdicts(t *testing.T) {
 		"nobody owns a slot":                        {crossed, gap, "down: nobody owns the slots 7; the coordinator gives them to a shard."},
 		"a slot is between two reports":             {crossed, func(w fleet.World) { gap(w); slotsMove(w) }, "serving: 3 shards serve with 1 replica each."},
 		"a master dies while slots move": {crossed, func(w fleet.World) { slotsMove(w); at.StopSeat(w, at.Seat(w, 1, 0)) },
-			"down: the slots 0-5460 are not served: no master runs in shard 1; a replica is to take over."},
+			"down: the slots 0-5460 are not served: no master runs in shard 1; " + takeOver},
 		"a new shard has not started": {crossed, func(w fleet.World) { notStarted(w); gap(w); slotsMove(w) },
 			"degraded: every slot is served, but redis-main-6379 on n4 is not reported; redis-main-6379 on n5 is prepared (also failing: roles, offsets, writable)."},
-		"and is not blamed": {crossed, func(w fleet.World) { notStarted(w); at.StopSeat(w, at.Seat(w, 1, 0)) }, "no master runs in shard 1; a replica is to take over."},
+		"and is not blamed": {crossed, func(w fleet.World) { notStarted(w); at.StopSeat(w, at.Seat(w, 1, 0)) }, "no master runs in shard 1; " + takeOver},
 		"a later shard is held": {crossed, func(w fleet.World) {
 			master, replica := fourth(w, false)
 			at.MoveSlots(w, fleet.SlotsOf(7), 4)
@@ -138,13 +168,13 @@ func TestClusterVerdicts(t *testing.T) {
 		"a shard that leaves is empty": {crossed, func(w fleet.World) { emptied(w); gap(w); slotsMove(w) }, "serving: 3 shards serve with 1 replica each."},
 		"one that stays has replicas only": {crossed, func(w fleet.World) {
 			at.At(w, at.Seat(w, 1, 0)).Redis.Role, at.Says(w, at.Seat(w, 1, 0)).Slots = fleet.RoleReplica, nil
-		}, "no master runs in shard 1; a replica is to take over."},
+		}, "no master runs in shard 1; " + takeOver},
 		"the master of a shard that leaves dies with slots": {crossed, func(w fleet.World) {
 			master, _ := fourth(w, true)
 			at.MoveSlots(w, fleet.SlotsOf(7), 4)
 			slotsMove(w)
 			at.StopSeat(w, master)
-		}, "down: the slots 7 are not served: no master runs in shard 4; a replica is to take over."},
+		}, "down: the slots 7 are not served: no master runs in shard 4; " + takeOver},
 		"a shard that leaves is checked": {crossed, func(w fleet.World) {
 			_, replica := fourth(w, true)
 			at.At(w, replica).Redis.Link = "down"
@@ -159,13 +189,13 @@ func TestClusterVerdicts(t *testing.T) {
 			for _, seat := range at.Layout(w).Seats() {
 				at.Says(w, seat).Unreached = []string{at.Seat(w, 1, 0).ID}
 			}
-		}, "down: the slots 0-5460 are not served: no master runs in shard 1; a replica is to take over."},
+		}, "down: the slots 0-5460 are not served: no master runs in shard 1; " + takeOver},
 		"nor do those that do not know it": {six, func(w fleet.World) {
 			at.Silence(w, "n1")
 			for _, seat := range at.Layout(w).Seats() {
 				at.Says(w, seat).Missing = []string{at.Seat(w, 1, 0).ID}
 			}
-		}, "no master runs in shard 1; a replica is to take over."},
+		}, "no master runs in shard 1; " + takeOver},
 		"the bus vouches": {six, func(w fleet.World) { at.Silence(w, "n1") }, "degraded: every slot is served, but n1: its agent does not answer Consul's check, the last report is 10s old."},
 		"an older coordinator made it": {crossed, func(w fleet.World) { at.EditGroup(w, func(g *fleet.Group) { g.Cluster = nil }) },
 			"degraded: a coordinator of an older release made its record, without shards, and agents of this release take no goal that names it: upgrade all coordinators, then redfleet group remove main, and apply again."},

@@ -220,6 +220,9 @@ type ClusterReport struct {
 	// the master's role less than two ago, and nobody would get votes against it (hazard R4).
 	Stood    bool `json:"stood,omitempty"`
 	Replaced bool `json:"replaced,omitempty"`
+	// Unelectable is set on a replica that will not stand for election: it has not been connected to its master
+	// since it started, or for longer than cluster-replica-validity-factor allows.
+	Unelectable bool `json:"unelectable,omitempty"`
 }
 
 // ShardStatus is one shard in an assessment.

@@ -97,7 +97,11 @@ func (f finder) promote(out Finding, master string, heirs []string) Finding {
 			out.Ways, out.Mend, out.Acts = nil, f.name(id)+" took over without votes", []Act{{Deed: Promote, To: id}}
 			return out
 		}
-		loses := fmt.Sprintf("the writes that it had not got (keys that it has: %d), and all that %s takes if it still runs, cut off", f.Copies[id].Keys, f.name(master))
+		loses := fmt.Sprintf("the writes that it has not received (keys on this replica: %d), and any that %s accepts if it is still running",
+			f.Copies[id].Keys, f.name(master))
+		if f.Copies[id].Keys == 0 {
+			loses = "every key of these slots, because this replica is empty"
+		}
 		if behind := f.Copies[heirs[0]].Offset - f.Copies[id].Offset; behind > 0 {
 			loses += fmt.Sprintf("; it is %d bytes behind %s", behind, f.name(heirs[0]))
 		}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/health"
@@ -56,14 +57,35 @@ func whyLost(g health.Group) string {
 		return "nobody owns the slots " + slots + "; the coordinator gives them to a shard."
 	}
 	dead := slices.DeleteFunc(slices.Clone(without), func(s health.Shard) bool { return len(health.Live(s.Servers)) > 0 })
+	stuck := slices.DeleteFunc(slices.Clone(without), func(s health.Shard) bool {
+		return slices.ContainsFunc(health.Live(s.Servers), func(i *health.Instance) bool { return !Says(i).Unelectable })
+	})
 	way := "bring a machine back; redfleet cluster repair " + g.Spec.Name + " says what else can be done."
 	switch {
 	case len(dead) > 0:
 		return fmt.Sprintf("the slots %s are not served, and no server runs in %s: %s", slots, numbers(dead), way)
 	case len(voters(g)) <= len(without):
 		return fmt.Sprintf("the slots %s are not served: no master runs in %s, and too few are left to vote for a replica; %s", slots, numbers(without), way)
+	case len(stuck) > 0:
+		return fmt.Sprintf("the slots %s are not served: no master runs in %s, and no replica will be elected in %s, "+
+			"because none has synced since it started or recently enough; %s", slots, numbers(without), numbers(stuck), way)
 	}
-	return fmt.Sprintf("the slots %s are not served: no master runs in %s; a replica is to take over.", slots, numbers(without))
+	return fmt.Sprintf("the slots %s are not served: no master runs in %s; a replica is to take over. If none does, run redfleet cluster repair %s.",
+		slots, numbers(without), g.Spec.Name)
+}
+
+// Unelectable reports whether a replica's data is too old for it to stand for election, by the engine's rule
+// (clusterHandleSlaveFailover). linkDownFor is negative if the link has not been up since the replica started.
+func Unelectable(linkDownFor, nodeTimeout time.Duration, config fleet.Directives) bool {
+	setting := func(names ...string) float64 {
+		if n, err := strconv.ParseFloat(config.Value(names...), 64); err == nil {
+			return n
+		}
+		return 10 // the default of both settings
+	}
+	factor := setting("cluster-replica-validity-factor", "cluster-slave-validity-factor")
+	pingPeriod := setting("repl-ping-replica-period", "repl-ping-slave-period")
+	return linkDownFor < 0 || linkDownFor.Seconds() > pingPeriod+(factor+1)*nodeTimeout.Seconds()
 }
 
 // Indispensable are the machines, and then the zones, after whose loss a slot would not be served by itself again.
