@@ -24,6 +24,8 @@ type Node struct {
 	Labels    map[string]string    `json:"labels,omitempty"`
 	Engines   []fleet.EngineReport `json:"engines"`
 	Instances []Runs               `json:"instances"`
+	// Stale is set while its agent is offline. Instances are then from its last report.
+	Stale bool `json:"stale,omitempty"`
 	// Drained is there while it is.
 	Drained *fleet.Drain `json:"drained,omitempty"`
 }
@@ -37,10 +39,14 @@ type Runs struct {
 	Role  fleet.Role       `json:"role,omitempty"`
 }
 
-// NewNodes lists the machines of a fleet by name.
+// NewNodes lists the nodes of a fleet by name. An offline node cannot report that it was removed, so the goals decide:
+// instances that were removed are left out, and so is a node that was removed from all its groups.
 func NewNodes(name string, w fleet.World) Nodes {
 	out := Nodes{Fleet: name, Nodes: []Node{}}
-	names := slices.Collect(maps.Keys(w.Reports))
+	names := slices.DeleteFunc(slices.Collect(maps.Keys(w.Reports)), func(node string) bool {
+		goals := w.Goals[node].Instances
+		return offline(w, node) && len(goals) > 0 && !slices.ContainsFunc(goals, func(g fleet.InstanceGoal) bool { return g.Assigned != fleet.Held })
+	})
 	if w.Spec != nil {
 		for _, g := range w.Spec.Spec.WithDefaults().Groups {
 			names = slices.Concat(names, g.Nodes, g.Sentinel.Nodes)
@@ -53,8 +59,12 @@ func NewNodes(name string, w fleet.World) Nodes {
 			Name: node, Address: r.Report.Address, Zone: r.Report.Zone, Labels: r.Report.Labels,
 			Problem: problemOf(w, node), Engines: append(append([]fleet.EngineReport{}, r.Report.Engines...), r.Report.Beside...), Instances: []Runs{},
 		}
-		n.OK, n.Drained = n.Problem == "", w.Goals[node].Drained
+		n.OK, n.Stale, n.Drained = n.Problem == "", offline(w, node), w.Goals[node].Drained
 		for _, i := range r.Report.Instances {
+			removed := func(g fleet.InstanceGoal) bool { return g.ID == i.ID && g.Assigned == fleet.Held }
+			if n.Stale && slices.ContainsFunc(w.Goals[node].Instances, removed) {
+				continue
+			}
 			runs := Runs{ID: i.ID, Group: i.Group, Kind: i.Kind, State: i.State}
 			if i.Redis != nil && i.State == fleet.Running {
 				runs.Role = i.Redis.Role
@@ -65,6 +75,8 @@ func NewNodes(name string, w fleet.World) Nodes {
 	}
 	return out
 }
+
+func offline(w fleet.World, node string) bool { return !w.Reports[node].Alive || w.Silence(node) != "" }
 
 func problemOf(w fleet.World, node string) string {
 	r, reported := w.Reports[node]

@@ -26,7 +26,11 @@ func Nodes(w io.Writer, doc verdict.Nodes, s Style) error {
 		if n.Drained != nil {
 			agent += ", " + s.warn("drained")
 		}
-		t.AppendRow(table.Row{s.bold(n.Name), n.Address, n.Zone, engines(n.Engines), agent, runs(n.Instances)})
+		instances := runs(n.Instances)
+		if n.Stale && instances != "" {
+			instances = "last reported: " + instances
+		}
+		t.AppendRow(table.Row{s.bold(n.Name), n.Address, n.Zone, engines(n.Engines), agent, instances})
 	}
 	return write(w, "", t)
 }
