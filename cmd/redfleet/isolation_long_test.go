@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -68,9 +69,9 @@ func TestGroupTokenReadsNothingOfOtherGroupsLong(t *testing.T) {
 		}
 		return strings.Contains(documents[f.Keys.History("main")], "paused"), fmt.Sprint("the pause is not in the group's events: ", err)
 	})
-	names, err := client.Keys(t.Context(), "redfleet/")
-	if documents["key names"] = strings.Join(names, " "); err != nil {
-		t.Fatal(err)
+	names, err := client.OpenKeys(t.Context(), "redfleet/") // Keys fails if Consul hides any name from the token
+	if documents["key names"] = strings.Join(names, " "); err != nil || !slices.Contains(names, f.Keys.History("main")) {
+		t.Fatal(names, err)
 	}
 
 	base, ownSpec := guardedAPI(t, acl), specFile(fleet.Spec{Fleet: spec.Fleet, Groups: spec.Groups[:1]})
