@@ -60,7 +60,7 @@ func verified(ctx context.Context, conn *connection, first world, proxies bool, 
 		if proxies {
 			judged = w.withProxies()
 		}
-		if v = verdict.New(w.world, judged.groups, groups...); v.OK && !aboutToServe(w.world, groups) {
+		if v = verdict.New(w.world, verdict.WithBackups(judged.groups), groups...); v.OK && !aboutToServe(w.world, groups) {
 			return errHolds
 		}
 		now := missing(v, w.groups, groups)
@@ -101,7 +101,7 @@ func missing(v verdict.Verdict, all []fleet.Assessment, only []string) string {
 		switch {
 		case c.Group == "":
 			fmt.Fprintf(&b, "%s: %s\n", c.Name, c.Seen)
-		case c.Name == verdict.CheckProxies: // the group's own reason does not tell of them
+		case c.Name == verdict.CheckProxies, c.Name == verdict.CheckBackups: // the group's own reason does not tell of them
 			fmt.Fprintf(&b, "%s: %s: %s\n", c.Group, c.Name, c.Seen)
 		}
 	}

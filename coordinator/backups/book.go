@@ -51,6 +51,7 @@ func (b *book) note(f facts, log *backup.LogState, now time.Time) (_ *fleet.Back
 		return nil, nil // it is about to
 	} else if !blind {
 		s.Last, s.Proven, s.Count = noteOf(newest(f.own, backup.Entry.Good)), noteOf(newest(f.own, backup.Entry.Proven)), 0
+		s.Writable = f.writable
 		for _, e := range f.own {
 			if e.Good() {
 				s.Count++

@@ -39,6 +39,8 @@ type facts struct {
 	// own are the group's backups, the oldest first, and listed how many the store has under its name.
 	own    []backup.Entry
 	listed int
+	// writable is set if the last look has written a test file to the store.
+	writable bool
 	// looked and expired are when that was last done; zero where something has changed since.
 	looked, expired time.Time
 	failed          map[task]failure

@@ -39,6 +39,8 @@ type outcome struct {
 	backups []backup.Entry
 	store   store.Store
 	repo    *backup.Repo
+	// writable is set if a look has written a test file.
+	writable bool
 }
 
 func (w *worker) job(t task, g Group) job {
@@ -82,6 +84,10 @@ func (j job) look(ctx context.Context, o *outcome) (err error) {
 	o.backups, err = repo.Backups(ctx)
 	if address, _ := fleet.ParseStore(g.Backup.To); err == nil && len(o.backups) == 0 && j.known.Count > 0 && address.Kind != fleet.StoreS3 {
 		err = fmt.Errorf("%s has none of the backups that were there; mount its disk, on each coordinator's machine, or begin anew with: redfleet backup %s", g.Backup.To, g.Name)
+	}
+	if err == nil && g.Backup.Interval() > 0 && len(ownOf(o.backups, j.group.Record.ID, time.Now())) == 0 {
+		err = repo.CheckWritable(ctx, c.SpoolDir)
+		o.writable = err == nil
 	}
 	if err == nil {
 		o.store, o.repo = s, repo

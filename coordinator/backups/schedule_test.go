@@ -130,3 +130,17 @@ func TestAGapGetsANewBase(t *testing.T) {
 		t.Errorf("there are %d backups, and these events: %q", s.stored(), s.told)
 	}
 }
+
+// TestTheStoreIsTestedBeforeTheFirstBackup: no backup ever finishes, and a directory is in the way of the test file at first.
+func TestTheStoreIsTestedBeforeTheFirstBackup(t *testing.T) {
+	s := newSite(t)
+	s.Servers = func() (shards.Servers, error) { return shards.Servers{}, os.ErrNotExist }
+	testFile := s.Spec.Backup.To + "/f/g/write-test"
+	s.must(os.MkdirAll(testFile+"/occupied", 0o700))
+	s.lead(func(b fleet.Backups) bool { return strings.Contains(b.Error, "cannot write to") && !b.Writable })
+	s.must(os.RemoveAll(testFile))
+	s.lead(func(b fleet.Backups) bool { return b.Writable && b.Last == nil })
+	if _, err := os.Stat(testFile); !os.IsNotExist(err) {
+		t.Errorf("the test file was not deleted: %v", err)
+	}
+}

@@ -112,6 +112,7 @@ func (w *worker) learn(ctx context.Context, o outcome, now time.Time) {
 	switch o.task {
 	case look:
 		w.own, w.listed, w.looked = ownOf(o.backups, o.group.Record.ID, now), len(o.backups), now
+		w.writable = o.writable
 		for t := range w.failed { // a command may have done it
 			if at, ever := w.due(t); !ever || at.After(now) || w.spec.Interval() == 0 {
 				delete(w.failed, t)

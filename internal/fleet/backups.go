@@ -13,6 +13,8 @@ type Backups struct {
 	// Last is the newest whole backup, Proven the newest that a restore has proven.
 	Last   *BackupNote `json:"last,omitempty"`
 	Proven *BackupNote `json:"proven,omitempty"`
+	// Writable is set while the group has no backup yet, and the coordinator could write a test file to the store.
+	Writable bool `json:"writable,omitempty"`
 	// LogUntil is a moment that the log reaches. While it is Followed, that is written down every few minutes only.
 	LogUntil time.Time `json:"log_until,omitzero"`
 	Followed bool      `json:"log_followed,omitempty"`

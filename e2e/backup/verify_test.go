@@ -1,0 +1,26 @@
+//go:build long
+
+package backup
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/redfleet/redfleet/internal/store"
+)
+
+// TestApplyWaitsForTheStoreLong: a spec is not verified while its backups cannot be written, and the group can still be operated.
+func TestApplyWaitsForTheStoreLong(t *testing.T) {
+	main := sentinelGroup("main", 6379)
+	s := newScheduled(t, store.Access{}, main)
+	s.startCoordinator(2)
+	dir, file := filepath.Join(t.TempDir(), "missing"), filepath.Join(s.Dir, "backups.toml")
+	s.must(os.WriteFile(file, fmt.Appendf(nil, "[fleet]\nname = %q\n%s[group.backup]\nto = %q\nevery = \"1d\"\n", s.Name, main, dir), 0o600))
+	s.refused("main: backups: looking into the store", "apply", file, "--yes", "--wait", "--timeout", "10s")
+	s.refused("backups", "verify")
+	s.shows(s.run("status"), "main serving")
+	s.must(os.Mkdir(dir, 0o700))
+	s.run("apply", file, "--yes", "--wait", "--timeout", "2m")
+}
