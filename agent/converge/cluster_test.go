@@ -110,6 +110,11 @@ func TestSeatThatLeft(t *testing.T) {
 		if steps, _ := release(&g, in); len(steps) != 1 || steps[0].Kind != Release || steps[0].HasData == left {
 			t.Errorf("left %t: %+v", left, steps)
 		}
+		for _, in.Unit.State = range []fleet.UnitState{fleet.UnitActive, fleet.UnitInactive} {
+			if steps, _ := release(&g, in); (steps[0].Reason == "the group is removed") == left {
+				t.Errorf("left %t, unit %s: the reason is %q", left, in.Unit.State, steps[0].Reason)
+			}
+		}
 	}
 }
 

@@ -30,6 +30,10 @@ func stopped(in Instance) bool {
 // release stops an instance of a group that is no more, and then gives its folder free.
 // Data in it is kept where it is, for whoever makes a group of that name again.
 func release(g *fleet.InstanceGoal, in Instance) ([]Step, why) {
+	left, reason := g.Cluster != nil && g.Cluster.Left, "the group is removed"
+	if left {
+		reason = "it has left its cluster"
+	}
 	switch {
 	case in.Problem != "":
 		return nil, why{reason: in.Problem}
@@ -38,13 +42,10 @@ func release(g *fleet.InstanceGoal, in Instance) ([]Step, why) {
 	case Retired(g, in):
 		return nil, why{}
 	case !stopped(in):
-		return []Step{{Kind: Retire, Instance: g.ID, Reason: "the group is removed"}}, why{}
+		return []Step{{Kind: Retire, Instance: g.ID, Reason: reason}}, why{}
 	}
-	if g.Cluster != nil && g.Cluster.Left { // the whole folder is put aside: no later seat is to find it
-		return []Step{{Kind: Release, Instance: g.ID, Reason: "it has left its cluster"}}, why{}
-	}
-	return []Step{{Kind: Release, Instance: g.ID, Reason: "the group is removed",
-		HasData: in.Disk.Dataset.Present && !in.Memory.EndedEmpty}}, why{}
+	// The whole directory of one that left its cluster is put aside, so that no later instance finds it.
+	return []Step{{Kind: Release, Instance: g.ID, Reason: reason, HasData: !left && in.Disk.Dataset.Present && !in.Memory.EndedEmpty}}, why{}
 }
 
 // changes are the steps on a running sentinel that a change of the members or of its settings asks
