@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -9,11 +10,14 @@ import (
 	"github.com/oklog/ulid/v2"
 	"github.com/spf13/cobra"
 
+	"github.com/redfleet/redfleet/coordinator/keeper"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/scaling"
+	"github.com/redfleet/redfleet/coordinator/slotmove"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/view"
 )
 
@@ -34,6 +38,7 @@ type clusterChange struct {
 	patience    patience
 	throttle    int
 	byKeys      bool
+	evict       bool
 }
 
 // scalingDocument is what they write with -o json.
@@ -79,6 +84,11 @@ func (c *clusterChange) verb(cmd *cobra.Command, plan func(e *editor, g fleet.Gr
 		if err != nil {
 			return err
 		}
+		request := &doc.request.Cluster
+		request.KeysPerSecond, request.ByKeys, request.AllowEviction = c.throttle, c.byKeys, c.evict
+		if len(doc.Moves) > 0 && len(doc.Refused) == 0 {
+			c.preflight(cmd.Context(), e.now, &doc)
+		}
 		return c.carryOut(cmd, e, doc)
 	}
 	c.conn.flags(cmd)
@@ -93,6 +103,48 @@ func (c *clusterChange) verb(cmd *cobra.Command, plan func(e *editor, g fleet.Gr
 func (c *clusterChange) moveFlags(cmd *cobra.Command) {
 	cmd.Flags().IntVar(&c.throttle, "keys-per-second", 0, "move no more than `N` keys a second")
 	cmd.Flags().BoolVar(&c.byKeys, "by-keys", false, "move key by key, also where the engine can move whole slots")
+	cmd.Flags().BoolVar(&c.evict, "allow-eviction", false, "move slots even if the receiving shards have to evict keys")
+	c.conn.keyFlag(cmd)
+}
+
+// preflightFor is how long planning may measure keys.
+const preflightFor = 10 * time.Second
+
+// preflight refuses a plan whose keys are too large to migrate, or do not fit their targets. That takes the fleet key and
+// a connection to the masters. Without them the plan gets a warning, and the coordinator's own check applies.
+func (c *clusterChange) preflight(ctx context.Context, now fleet.World, doc *scalingDocument) {
+	const later = "the coordinator checks each batch before it moves, and halts if it cannot be moved"
+	switch unmeasured, err := c.checkMoves(ctx, now, *doc); {
+	case errors.Is(err, slotmove.ErrCannot):
+		doc.Refused = append(doc.Refused, "the slots "+err.Error())
+	case err != nil:
+		doc.Warnings = append(doc.Warnings, fmt.Sprintf("key sizes and free memory were not checked (%v); %s", err, later))
+	case unmeasured > 0:
+		doc.Warnings = append(doc.Warnings, fmt.Sprintf("the sizes of %s were only estimated; %s", count(int(unmeasured), "key"), later))
+	}
+}
+
+func (c *clusterChange) checkMoves(ctx context.Context, now fleet.World, doc scalingDocument) (unmeasured int64, err error) {
+	key, err := c.conn.loadKey()
+	if err != nil {
+		return 0, err
+	}
+	servers, err := c.conn.servers(ctx, now, key, doc.Group)
+	if err != nil {
+		return 0, err
+	}
+	password, err := secret.NewPassword(servers.Password)
+	if err != nil {
+		return 0, err
+	}
+	layout := now.Cluster(doc.Group)
+	if layout == nil {
+		return 0, errors.New("the addresses of the instances are not known yet")
+	}
+	k := keeper.Open(keeper.Options{Layout: layout, Password: password, Network: servers.Network})
+	defer k.Close()
+	doc.request.Cluster.Moves = doc.Moves
+	return k.Preflight(ctx, doc.request.Cluster, preflightFor)
 }
 
 // clusterNamed is a cluster as the spec has it.
@@ -131,7 +183,7 @@ func (c *clusterChange) carryOut(cmd *cobra.Command, e *editor, doc scalingDocum
 		return &exitError{exitPending, errors.New("nothing was changed; --yes agrees without being asked")}
 	}
 	r := doc.request
-	r.By, r.Cluster.KeysPerSecond, r.Cluster.ByKeys = who(cmd.Context()), c.throttle, c.byKeys
+	r.By = who(cmd.Context())
 	if err := e.ask(cmd, doc.spec, r); err != nil {
 		return err
 	}

@@ -103,7 +103,6 @@ slows a master down meanwhile. Shards within 5 % of each other are left alone. O
 		return doc, nil
 	})
 	c.moveFlags(cmd)
-	c.conn.keyFlag(cmd)
 	cmd.Flags().StringVar(&by, "by", "slots", "`WHAT` is evened out: slots, memory or load")
 	cmd.Flags().DurationVar(&sample, "sample", 5*time.Second, "for how long the load is measured")
 	return cmd

@@ -87,8 +87,9 @@ func TestScalingVerbsAsk(t *testing.T) {
 		t.Errorf("%+v %+v", c, g)
 	}
 	var doc scalingDocument
-	out := s.run("cluster", "move", "main", "--slots", "4000-4199", "--to", "4", "--by-keys", "--yes", "-o", "json")
-	if c, _ := asked(fleet.RequestReshard); json.Unmarshal([]byte(out.stdout), &doc) != nil || doc.ID == "" || len(doc.Moves) != 2 || len(c.Moves) != 2 || !c.ByKeys {
+	out := s.run("cluster", "move", "main", "--slots", "4000-4199", "--to", "4", "--by-keys", "--allow-eviction", "--yes", "-o", "json")
+	if c, _ := asked(fleet.RequestReshard); json.Unmarshal([]byte(out.stdout), &doc) != nil || doc.ID == "" || len(doc.Moves) != 2 || len(c.Moves) != 2 || !c.ByKeys ||
+		!c.AllowEviction || len(doc.Warnings) != 1 { // there is no key to check the servers with
 		t.Errorf("%+v %+v", c, out)
 	}
 	s.run("node", "remove", "n1", "--replace-with", "n9", "--yes").want(t, exitGood, "+n9:6379 -n1:6379", "")

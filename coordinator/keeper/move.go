@@ -39,6 +39,8 @@ func MoveLabels() []effect.Label {
 const (
 	// moveFor is for how long a job begins new batches.
 	moveFor = 2 * time.Second
+	// preflightFor is how long a job measures keys before the first one moves.
+	preflightFor = 2 * time.Second
 	// answerWithin bounds a call, and a wait for something that takes milliseconds where all is well.
 	answerWithin = 5 * time.Second
 	// agreeWithin is how long a job waits for gossip at its end; the next one tells those who have not heard.
@@ -106,6 +108,11 @@ func (m *moving) work(ctx context.Context) error {
 	left := masters.Left(m.request.Moves)
 	if err := m.count(ctx, left); err != nil {
 		return err
+	}
+	if m.request.Progress.Keys == 0 && !slices.ContainsFunc(left, func(w slotmove.Work) bool { return w.Halfway }) {
+		if _, err := m.preflight(ctx, left, preflightFor); err != nil {
+			return err
+		}
 	}
 	m.until = time.Now().Add(moveFor)
 	for _, w := range left {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -48,7 +49,12 @@ func (p *pair) drain(ctx context.Context, slots fleet.Slots, replace bool) error
 		if err != nil || len(found) == 0 {
 			return err
 		}
+		if err := p.weighNew(ctx, slots, found); err != nil {
+			return err
+		}
 		for _, keys := range found {
+			// If the largest key fails before any other has moved, its slot can be closed again.
+			slices.SortStableFunc(keys, func(a, b string) int { return cmp.Compare(p.size(b), p.size(a)) })
 			for len(keys) > 0 {
 				if unconfirmed >= round {
 					if err := inTurn(func() error { return p.copied(ctx, p.To) }, func() error { return p.throttle(ctx) }); err != nil {
@@ -74,7 +80,14 @@ func (p *pair) send(ctx context.Context, keys []string, replace bool) (int, erro
 	}
 	n, bytes := slotmove.Send(keys, p.size)
 	t := redis.Transfer{To: p.target.Addr(), Password: p.Password.Reveal(), Replace: replace, Silence: max(time.Second, p.Layout.Cluster.NodeTimeout.Std()*3/4)}
-	err := p.act(ctx, LabelSlotKeys, answerWithin+3*t.Silence, func(ctx context.Context) error { return p.source.SendKeys(ctx, t, keys[:n]) })
+	err := p.act(ctx, LabelSlotKeys, answerWithin+3*t.Silence, func(ctx context.Context) error {
+		began := time.Now()
+		err := p.source.SendKeys(ctx, t, keys[:n])
+		if took := time.Since(began); took >= t.Silence {
+			p.stalled = fmt.Sprintf("sending key %.100q in slot %d from %s to %s took %s", keys[0], fleet.SlotOf(keys[0]), p.name(p.From), p.name(p.To), took.Round(time.Second/10))
+		}
+		return err
+	})
 	switch {
 	case err == nil:
 		p.moved(int64(n), bytes)
@@ -130,6 +143,7 @@ func (p *pair) retreat(ctx context.Context, slots fleet.Slots, cause error) erro
 	err := inTurn(
 		func() error { return p.mark(ctx, LabelSlotImport, p.target.ImportSlots, slots, p.From) },
 		func() error { return p.mark(ctx, LabelSlotExport, p.source.ExportSlots, slots, p.To) },
+		func() error { return p.drop(ctx, p.To, p.unconfirmed) }, // it would reappear once the source's copy is deleted
 		sort,
 		func() error { return p.closeSlots(ctx, p.To, back) }, // from here on no client makes a key of them there
 		func() error {
@@ -142,6 +156,8 @@ func (p *pair) retreat(ctx context.Context, slots fleet.Slots, cause error) erro
 		func() error { return p.handOver(ctx, on) },
 	)
 	switch {
+	case err != nil && errors.Is(cause, slotmove.ErrTimeout): // a retry would send the key again
+		return fmt.Errorf("%w; slots %s may still be open: %w", cause, slots.Brief(), err)
 	case err != nil:
 		return fmt.Errorf("closing slots %s, whose keys do not all fit: %w", slots.Brief(), err)
 	case len(split) > 0:

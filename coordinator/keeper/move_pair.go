@@ -2,10 +2,9 @@ package keeper
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/slotmove"
@@ -23,8 +22,17 @@ type pair struct {
 	room   slotmove.Room
 	// held is the memory that the source uses, average that for each of its keys.
 	held, average int64
-	// sizes are those of the batch's keys, where one of them might not fit.
-	sizes map[string]int64
+	// weighed are the slots of the batch, and sizes those of its keys, if one of them might not fit.
+	weighed fleet.Slots
+	sizes   map[string]int64
+	// evicted is the target's count of evicted keys at the last measurement, and nil before the first.
+	evicted *int64
+	// limited is set if the target has a maxmemory.
+	limited bool
+	// stalled describes a transfer that blocked the masters for most of node_timeout.
+	stalled string
+	// unconfirmed is a key that the source kept after a timeout, and that the target may have loaded nevertheless.
+	unconfirmed []string
 	// handed are the slots that the target has taken.
 	handed fleet.Slots
 	// owned are the source's slots when the work began.
@@ -36,9 +44,13 @@ type pair struct {
 	lacksFunctions bool
 }
 
+func (m *moving) pair(w slotmove.Work) *pair {
+	return &pair{moving: m, Work: w, source: m.movers[w.From], target: m.movers[w.To], linked: map[string][]string{}}
+}
+
 // between does it: all that is half-way, and of the rest what the job has time for.
 func (m *moving) between(ctx context.Context, w slotmove.Work) error {
-	p := &pair{moving: m, Work: w, source: m.movers[w.From], target: m.movers[w.To], linked: map[string][]string{}}
+	p := m.pair(w)
 	from, err := m.view(ctx, w.From)
 	if err != nil {
 		return err
@@ -52,7 +64,7 @@ func (m *moving) between(ctx context.Context, w slotmove.Work) error {
 	if err != nil {
 		return err
 	}
-	return inTurn(
+	err = inTurn(
 		func() error { return p.findLinked(ctx, w.From) },
 		func() error { return p.findLinked(ctx, w.To) },
 		func() error { return p.measure(ctx) },
@@ -65,6 +77,10 @@ func (m *moving) between(ctx context.Context, w slotmove.Work) error {
 		func() error { return p.gather(ctx, parts.Target.With(parts.Nobody), from.Open()) },
 		func() error { return p.replicasKnow(ctx) },
 	)
+	if err != nil && p.stalled != "" && !errors.Is(err, slotmove.ErrCannot) {
+		return fmt.Errorf("%w: %s: %w", slotmove.ErrTimeout, p.stalled, err)
+	}
+	return err
 }
 
 // findLinked wants a link of each replica that answers before new slots are opened: one without could take over, and lack the keys.
@@ -77,35 +93,6 @@ func (p *pair) findLinked(ctx context.Context, master string) error {
 			return fmt.Errorf("the replica %s is not in sync with %s: slots move when it is", p.name(id), p.name(master))
 		}
 	}
-	return nil
-}
-
-// measure finds what the target can take.
-func (p *pair) measure(ctx context.Context) error {
-	source, err := bounded(ctx, p.source.Observe)
-	if err != nil {
-		return err
-	}
-	target, err := bounded(ctx, p.target.Observe)
-	if err != nil {
-		return err
-	}
-	limits, err := bounded(ctx, func(ctx context.Context) (map[string]string, error) {
-		return p.target.ConfigGet(ctx, "proto-max-bulk-len", "client-query-buffer-limit")
-	})
-	if err != nil {
-		return err
-	}
-	bulk, _ := strconv.ParseInt(limits["proto-max-bulk-len"], 10, 64)
-	buffer, _ := strconv.ParseInt(limits["client-query-buffer-limit"], 10, 64)
-	p.room = slotmove.Room{Target: p.name(p.To), Value: min(bulk, buffer),
-		Free: target.MaxMemory - target.UsedMemory + target.Uncounted, Bounded: target.MaxMemory > 0 && target.Policy == "noeviction"}
-	p.held = source.UsedMemory
-	p.average = max(0, source.UsedMemory-source.Backlog) / max(1, source.Keys)
-	if p.take = p.target.AssignSlots; target.Engine == fleet.EngineRedis {
-		p.take = p.target.TakeSlots
-	}
-	p.lacksFunctions = source.Libraries > 0 && target.Libraries == 0
 	return nil
 }
 
@@ -127,39 +114,11 @@ func (p *pair) portions(ctx context.Context, slots fleet.Slots) error {
 			moved, _ = slotmove.Batch(p.request.KeysPerSecond).Of(slots, counts)
 			err = p.batch(ctx, moved)
 		}
-		slots = slots.Without(moved)
+		if slots = slots.Without(moved); err == nil && p.limited {
+			err = p.measure(ctx)
+		}
 	}
 	return err
-}
-
-// weigh refuses keys that the target cannot take, before their slots are opened. It asks nothing where all that the source has would fit.
-func (p *pair) weigh(ctx context.Context, slots fleet.Slots) error {
-	const most, atOnce = 100_000, 500
-	p.sizes = map[string]int64{}
-	if p.room.Takes(p.held) {
-		return nil
-	}
-	keys, err := p.keysIn(ctx, p.From, slots, most)
-	if err != nil {
-		return err
-	}
-	for some := range slices.Chunk(slices.Concat(keys...), atOnce) {
-		sizes, err := bounded(ctx, func(ctx context.Context) (map[string]int64, error) { return p.source.KeySizes(ctx, some, false) })
-		if err != nil {
-			return err
-		}
-		maps.Copy(p.sizes, sizes)
-	}
-	return p.room.Refuses(slots, p.sizes)
-}
-
-// tooLarge looks for the reason why a target hung up, which it does without a word on a value above its limits.
-func (p *pair) tooLarge(ctx context.Context, keys []string) error {
-	sizes, err := bounded(ctx, func(ctx context.Context) (map[string]int64, error) { return p.source.KeySizes(ctx, keys, true) })
-	if err != nil || p.measure(ctx) != nil {
-		return nil //nolint:nilerr // then that is the reason
-	}
-	return p.room.Refuses(fleet.SlotsOf(fleet.SlotOf(keys[0])), sizes)
 }
 
 func (p *pair) size(key string) int64 {

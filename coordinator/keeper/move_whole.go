@@ -20,8 +20,8 @@ const (
 
 // whole has the engine move some of the slots at once, where it can. Who owns them afterwards says what came of it.
 func (p *pair) whole(ctx context.Context, slots fleet.Slots, counts map[int]int64) (moved fleet.Slots, tried bool, err error) {
-	chunk, wanted := slotmove.Chunk(p.request, p.failures)
-	if !wanted || p.Halfway || p.way(p.From) == redis.NoWholeSlots || p.way(p.From) != p.way(p.To) {
+	chunk, possible := p.chunk()
+	if !possible {
 		return nil, false, nil
 	}
 	// The engine picks the moment of its handover, so the proxies could not hold publishers for it.
@@ -62,6 +62,12 @@ func (p *pair) whole(ctx context.Context, slots fleet.Slots, counts map[int]int6
 	p.moved(keys, keys*p.average)
 	p.handed = p.handed.With(slots)
 	return slots, true, p.replicasKnow(ctx)
+}
+
+// chunk bounds the slots that the engine moves at once. It returns false if they have to move key by key.
+func (p *pair) chunk() (slotmove.Portion, bool) {
+	chunk, wanted := slotmove.Chunk(p.request, p.failures)
+	return chunk, wanted && !p.Halfway && p.way(p.From) != redis.NoWholeSlots && p.way(p.From) == p.way(p.To)
 }
 
 func (m *moving) way(id string) redis.WholeSlots { return m.ways[id] }

@@ -82,12 +82,14 @@ type Tally struct {
 	// Found are the keys that had to move when it began; Keys and Bytes have moved since.
 	Found, Keys, Bytes int64
 	Took               time.Duration
+	// Evicted are the keys that the targets evicted meanwhile.
+	Evicted int64
 }
 
 // After is the progress after a job. The time left goes by keys, or by slots where those are further behind.
 func (t Tally) After(was fleet.SlotProgress) fleet.SlotProgress {
 	p := fleet.SlotProgress{Slots: t.Slots, Of: t.Of, Bytes: was.Bytes + t.Bytes, Took: was.Took + fleet.Duration(t.Took.Round(time.Millisecond))}
-	p.Keys = was.Keys + t.Keys
+	p.Keys, p.Evicted = was.Keys+t.Keys, was.Evicted+t.Evicted
 	p.KeysOf = max(cmp.Or(was.KeysOf, t.Found), p.Keys)
 	if p.Slots < p.Of {
 		left := max(rest(int64(p.Slots), int64(p.Of)), rest(p.Keys, p.KeysOf))

@@ -47,17 +47,17 @@ func TestSend(t *testing.T) {
 
 func TestProgress(t *testing.T) {
 	first := Tally{Slots: 10, Of: 40, Found: 100, Keys: 50, Bytes: 7, Took: 2 * time.Second}.After(fleet.SlotProgress{})
-	same(t, "{10 40 50 100 7 2s 6s}", first)
-	same(t, "{39 40 60 100 8 3s 2s}", Tally{Slots: 39, Of: 40, Found: 50, Keys: 10, Bytes: 1, Took: time.Second}.After(first))
-	same(t, "{40 40 50 100 7 2s 0s}", Tally{Slots: 40, Of: 40}.After(first))
-	same(t, "{20 40 120 120 7 2s 2s}", Tally{Slots: 20, Of: 40, Keys: 70}.After(first))
-	same(t, "{0 40 0 9 0 1s 0s}", Tally{Of: 40, Found: 9, Took: time.Second}.After(fleet.SlotProgress{}))
+	same(t, "{10 40 50 100 7 2s 6s 0}", first)
+	same(t, "{39 40 60 100 8 3s 2s 0}", Tally{Slots: 39, Of: 40, Found: 50, Keys: 10, Bytes: 1, Took: time.Second}.After(first))
+	same(t, "{40 40 50 100 7 2s 0s 0}", Tally{Slots: 40, Of: 40}.After(first))
+	same(t, "{20 40 120 120 7 2s 2s 0}", Tally{Slots: 20, Of: 40, Keys: 70}.After(first))
+	same(t, "{0 40 0 9 0 1s 0s 0}", Tally{Of: 40, Found: 9, Took: time.Second}.After(fleet.SlotProgress{}))
 }
 
 func TestRoom(t *testing.T) {
-	r := Room{Target: "n2:6379", Value: 10, Free: 15, Bounded: true}
+	r := Room{Target: "n2:6379", Value: 10, NodeTimeout: time.Second, Free: 15, Bounded: true}
 	same(t, "true false true false", r.Takes(10), r.Takes(11), r.Holds(15), r.Holds(16))
-	same(t, "true false", Room{Value: 10}.Takes(10), Room{Value: 10, Bounded: true}.Takes(10))
+	same(t, "true false", Room{Value: 10, NodeTimeout: time.Second}.Takes(10), Room{Value: 10, NodeTimeout: time.Second, Bounded: true}.Takes(10))
 	full := Room{Target: "n2:6379", Value: 10, Free: -3, Bounded: true}
 	same(t, "<nil> <nil>", r.Refuses(slots("1"), map[string]int64{"a": 10, "b": 5}), full.Refuses(slots("1"), nil))
 	for want, err := range map[string]error{
@@ -77,4 +77,56 @@ func TestRoom(t *testing.T) {
 func TestSort(t *testing.T) {
 	on, back, split := Sort(slots("1-4"), map[int]int64{3: 1, 4: 1}, map[int]int64{2: 1, 4: 1})
 	same(t, "1-2 3 4", on, back, split)
+}
+
+func TestEvictionIsAvoided(t *testing.T) {
+	room := func(maxmemory int64, policy string, mayEvict bool) Room {
+		return Room{Target: "n2:6379"}.WithMemory(maxmemory, 500, policy, mayEvict)
+	}
+	cache, strict := room(1000, "volatile-lru", false), room(1000, "noeviction", true)
+	same(t, "true false true false", cache.Holds(450), cache.Holds(451), strict.Holds(500), strict.Holds(501))
+	same(t, "true true", room(1000, "allkeys-lru", true).Holds(1e6), room(0, "noeviction", false).Holds(1e6))
+	same(t, "cannot be moved: slots 1 take 451 bytes, and n2:6379 has 450 left before it evicts keys: "+makeRoom+allowEviction, cache.Lacks(slots("1"), 451))
+	for backlog, fits := range map[int64]int64{100: 400, 1e6: 250} {
+		strict.Backlog = backlog
+		same(t, "true false", strict.Holds(fits), strict.Holds(fits+1))
+	}
+	same(t, "7", Tally{Evicted: 3}.After(fleet.SlotProgress{Evicted: 4}).Evicted)
+	same(t, "1000 190 100 0", Estimate(100, 10, 100, 50), Estimate(100, 10, 100, 1), Estimate(100, 10, 9, 50), Estimate(0, 0, 5, 50))
+}
+
+func TestLargeKeys(t *testing.T) {
+	const limit = 64 << 20
+	r := Room{Target: "n2:6379", Value: 1 << 30, NodeTimeout: 2 * time.Second}
+	same(t, "true false", r.Takes(limit), r.Takes(limit+1))
+	same(t, "<nil> <nil> <nil>", r.Blocks("a", limit, false), r.Blocks("a", 3*limit, true), r.TooSlow("a", 1<<20))
+	for want, err := range map[string]error{
+		"raise cluster.node_timeout to 3s":  r.Blocks("a", limit+1, false),
+		"raise cluster.node_timeout to 11s": r.Blocks("a", 15*limit, true),
+		ErrTimeout.Error():                  r.TooSlow("a", 1<<20+1),
+	} {
+		if text := fmt.Sprint(err); !Permanent(text) || !strings.Contains(text, `key "a" in slot 15495`) || !strings.Contains(text, want) {
+			t.Errorf("%s, want %s", text, want)
+		}
+	}
+	key, size := LargestKey(map[string]int64{"a": 1, "b": 2, "c": 2, "d": 2})
+	same(t, "b 2", key, size)
+}
+
+func TestRetriesAreBounded(t *testing.T) {
+	errs := map[rune]string{'f': "no answer", 't': "x: " + ErrTimeout.Error(), 'p': "cannot be moved: a key", '.': ""}
+	for history, want := range map[string]string{
+		"ffff": "", "fffff": "no answer (5 attempts failed in a row): fix the cause", "ffff.f": "", "p": errs['p'],
+		"tft": "", "tftt": errs['t'] + " (3 timeouts in a row): " + timeoutAdvice, "tt.t": "", "tttf": "",
+	} {
+		var r fleet.ClusterRequest
+		var err string
+		for _, job := range history {
+			err = errs[job]
+			r = Count(r, err)
+		}
+		if got := GiveUp(r, err, 5); got != want {
+			t.Errorf("after %s: %q, want %q", history, got, want)
+		}
+	}
 }

@@ -29,11 +29,17 @@ type ClusterRequest struct {
 	// Round counts its jobs on live servers that have ended, and Failures those of them that failed in a row.
 	Round    int `json:"round,omitempty"`
 	Failures int `json:"failures,omitempty"`
+	// Timeouts counts those of the failures in which a transfer of keys blocked the masters for too long.
+	Timeouts int `json:"timeouts,omitempty"`
+	// Fault identifies what an automatic repair was started for. Its counters continue those of the last repair of that fault.
+	Fault string `json:"fault,omitempty"`
 	// Ended is when the last one did, by the coordinator's clock.
 	Ended time.Time `json:"ended,omitzero"`
 	// Moves are the slots that are to move. KeysPerSecond throttles that; 0 does not.
 	Moves         []SlotMove `json:"moves,omitempty"`
 	KeysPerSecond int        `json:"keys_per_second,omitempty"`
+	// AllowEviction permits moving more keys to a shard than fit its maxmemory, if its policy evicts.
+	AllowEviction bool `json:"allow_eviction,omitempty"`
 	// ByKeys: they move key by key, also where the engine can move whole slots.
 	ByKeys   bool         `json:"by_keys,omitempty"`
 	Progress SlotProgress `json:"progress,omitzero"`
@@ -62,6 +68,8 @@ type SlotProgress struct {
 	// Took is the time at work, without pauses; Left how much more it may be.
 	Took Duration `json:"took"`
 	Left Duration `json:"left"`
+	// Evicted counts the keys that shards evicted while they received slots.
+	Evicted int64 `json:"evicted,omitempty"`
 }
 
 // RepairChoice is a way out that can lose data.

@@ -73,6 +73,8 @@ type Info struct {
 	// limit, nor is one below it, which is how INFO shows 2^63 and more. Policy says what is evicted. Backlog is the replication backlog's part.
 	UsedMemory, Uncounted, MaxMemory, Backlog int64
 	Policy                                    string
+	// Evicted counts the keys that were evicted to stay within MaxMemory.
+	Evicted int64
 	// Rejected counts the clients that found maxclients reached. Refuses: some did a moment ago,
 	// which who looks again and again fills in.
 	Rejected int64

@@ -157,13 +157,12 @@ func (m Mover) KeysIn(ctx context.Context, slots fleet.Slots, most int64) (keys 
 	return keys, nil
 }
 
-// KeySizes is the memory that each key takes, exact or by samples. A key that is not served here has none.
-func (m Mover) KeySizes(ctx context.Context, keys []string, exact bool) (map[string]int64, error) {
+// KeySizes returns the memory that each key takes, estimated from so many of its elements, or from all if samples is 0.
+// A key that is not served here takes none.
+func (m Mover) KeySizes(ctx context.Context, keys []string, samples int) (map[string]int64, error) {
 	commands := make([][]any, len(keys))
 	for i, key := range keys {
-		if commands[i] = command("MEMORY", "USAGE", key); exact {
-			commands[i] = append(commands[i], "SAMPLES", 0)
-		}
+		commands[i] = command("MEMORY", "USAGE", key, "SAMPLES", samples)
 	}
 	replies, err := m.pipeline(ctx, commands...)
 	sizes := make(map[string]int64, len(keys))
@@ -171,6 +170,12 @@ func (m Mover) KeySizes(ctx context.Context, keys []string, exact bool) (map[str
 		sizes[keys[i]] = number(r.Val())
 	}
 	return sizes, err
+}
+
+// IsString reports whether a key holds a string.
+func (m Mover) IsString(ctx context.Context, key string) (bool, error) {
+	kind, err := m.do(ctx, "TYPE", key)
+	return kind == "string", err
 }
 
 // Transfer says where keys go.

@@ -30,6 +30,8 @@ func (in *Info) takeMemory(key, value string) bool {
 		in.MaxMemory = number(value)
 	case "maxmemory_policy":
 		in.Policy = value
+	case "evicted_keys":
+		in.Evicted = number(value)
 	case "number_of_libraries":
 		in.Libraries = number(value)
 		in.Keys += in.Libraries

@@ -8,6 +8,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/slotmove"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/health"
 	"github.com/redfleet/redfleet/internal/topology/cluster"
@@ -20,6 +21,8 @@ const (
 	// backOff lies between two repairs, twice as long after each that mended nothing, up to so many doublings.
 	backOff   = 3 * time.Second
 	doublings = 6
+	// mostFailures is how many automatic repairs of one fault may fail in a row.
+	mostFailures = 8
 )
 
 // own begins a repair where a fault stays as it is, and no job is at work in the cluster.
@@ -30,7 +33,12 @@ func own(w fleet.World, o operation.Options) (operation.Step, bool) {
 		}
 		r := New("", byItself, w.Now, g.Name, fleet.RepairChoice{})
 		_, busy := o.Job(r)
-		if sign := fault(assess.Cluster(w, g.Name)); o.Shown(g.Name, sign) >= lasts && sign != "" && !busy && rested(w, g.Name) {
+		slots, sign := fault(assess.Cluster(w, g.Name))
+		if o.Shown(g.Name, sign) < lasts || sign == "" || busy || !rested(w, g.Name) {
+			continue
+		}
+		var allowed bool
+		if r.Cluster, allowed = attempt(w, g.Name, slots); allowed {
 			r.ID = o.ID()
 			return operation.Step{Requests: []fleet.Request{r}}, true
 		}
@@ -40,7 +48,8 @@ func own(w fleet.World, o operation.Options) (operation.Step, bool) {
 
 // fault is a text that changes with what is wrong; empty where nothing is that a repair mends by itself. A shard that has
 // lost its master is the cluster's and the agents' to mend, and so is an instance that has not met all others.
-func fault(g health.Group) string {
+// slots is the part of it that a failover does not change.
+func fault(g health.Group) (slots faultySlots, sign string) {
 	rest, seen := fleet.AllSlots(), map[string]bool{}
 	var open fleet.Slots
 	for _, i := range health.Live(g.Servers) {
@@ -54,9 +63,33 @@ func fault(g health.Group) string {
 	}
 	headless := slices.ContainsFunc(g.Shards, func(s health.Shard) bool { return s.Master == nil })
 	if len(rest) > 0 && headless || len(rest)+len(open) == 0 && len(seen) < 2 {
-		return ""
+		return slots, ""
 	}
-	return fmt.Sprint(rest, "/", open, slices.Sorted(maps.Keys(seen)))
+	return faultySlots{rest, open}, fmt.Sprint(rest, "/", open, slices.Sorted(maps.Keys(seen)))
+}
+
+// faultySlots are the slots without an owner, and the open ones.
+type faultySlots struct{ unowned, open fleet.Slots }
+
+// attempt returns the counters for the next automatic repair of a fault. It returns false if the last repair gave up on
+// that fault, or if a move has halted after a timeout: finishing its open slots would block the masters again.
+func attempt(w fleet.World, group string, slots faultySlots) (next fleet.ClusterRequest, allowed bool) {
+	next.Fault = slots.unowned.Brief() + "/" + slots.open.Brief()
+	var last fleet.Request
+	for _, r := range w.Requests {
+		switch {
+		case !slices.Contains(r.Groups, group):
+		case r.Halted && r.Cluster.Timeouts > 0 && len(slots.unowned) == 0 && len(slots.open) > 0:
+			return next, false
+		case r.Kind == fleet.RequestRepair && r.ID > last.ID && (r.By == byItself || ResultOf(r).Error == ""):
+			last = r
+		}
+	}
+	if last.Cluster.Fault != next.Fault {
+		return next, true
+	}
+	next.Failures, next.Timeouts = last.Cluster.Failures, last.Cluster.Timeouts
+	return next, slotmove.GiveUp(next, ResultOf(last).Error, mostFailures) == ""
 }
 
 // rested: no repair is open, and the last one was long enough ago.

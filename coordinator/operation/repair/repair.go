@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/slotmove"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -70,6 +71,7 @@ func finish(w fleet.World, r fleet.Request, rec fleet.Group, done operation.Done
 	result := ResultOf(r)
 	result.Error = done.Err
 	r.Result, _ = json.Marshal(result) // texts alone
+	r.Cluster = slotmove.Count(r.Cluster, done.Err)
 	r.Cluster.Round++
 	var told []string
 	var events []fleet.Event
@@ -80,10 +82,14 @@ func finish(w fleet.World, r fleet.Request, rec fleet.Group, done operation.Done
 	for _, f := range result.Left {
 		told = append(told, "not mended: "+f.What)
 	}
-	if done.Err != "" {
+	failed := len(result.Left) > 0 || done.Err != ""
+	if why := slotmove.GiveUp(r.Cluster, done.Err, mostFailures); why != "" && r.By == byItself {
+		why += "; then run redfleet cluster repair " + rec.Name
+		told, events = append(told, "automatic repair has stopped: "+why), append(events, operation.Event(w, rec.Name, r, "automatic repair has stopped", why))
+	} else if done.Err != "" {
 		told = append(told, done.Err)
 	}
-	s, due := operation.Finish(w, r, len(told) > len(events), cmp.Or(strings.Join(told, "; "), "nothing was wrong"))
+	s, due := operation.Finish(w, r, failed, cmp.Or(strings.Join(told, "; "), "nothing was wrong"))
 	if s.Events = events; len(result.Retire) > 0 {
 		rec.Cluster = rec.Cluster.Clone()
 		rec.Cluster.Retired = slices.Concat(rec.Cluster.Retired, result.Retire)

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -127,6 +128,68 @@ func TestOwn(t *testing.T) {
 			if _, due := own(w, o); due {
 				t.Errorf("case %d: beside a job, or too soon", i)
 			}
+		}
+	}
+}
+
+// TestAutomaticRepairStops: it gives up on one fault, says so, and starts again for another or after an operator's repair.
+func TestAutomaticRepairStops(t *testing.T) {
+	for err, want := range map[string]int{"cannot be moved: a key": 1, "a transfer of keys timed out": 3, "no answer": 8} {
+		w := at.HealthyCluster(3, 3, 1)
+		w.Requests = map[string]fleet.Request{"zz": {ID: "zz", Kind: fleet.RequestRepair, Phase: fleet.RequestDone, Groups: []string{"other"}}}
+		says := at.Says(w, at.Seat(w, 1, 0))
+		says.Open = set("1")
+		due := func() (operation.Step, bool) {
+			w.Now = w.Now.Add(time.Hour)
+			return own(w, options(nil, false, time.Hour))
+		}
+		end := func(r fleet.Request, err string) operation.Step {
+			r.ID = fmt.Sprintf("%02d", len(w.Requests))
+			s, _ := next(w, r, options(&operation.Done{Err: err}, false, 0))
+			w.Requests[r.ID] = s.Requests[0]
+			return s
+		}
+		attempts, events := 0, []fleet.Event{}
+		for s, again := due(); again && attempts <= want; s, again = due() {
+			attempts, events = attempts+1, append(events, end(s.Requests[0], err).Events...)
+		}
+		if attempts != want || len(events) != 1 || !strings.HasPrefix(events[0].Why, err) || !strings.HasSuffix(events[0].Why, "redfleet cluster repair main") {
+			t.Fatalf("%s: %d attempts, want %d: %+v", err, attempts, want, events)
+		}
+		manual := New("", "ann", w.Now, at.Group, fleet.RepairChoice{})
+		for _, c := range []struct {
+			what   string
+			change func()
+			due    bool
+		}{
+			{"other slots", func() { says.Open = set("2") }, true},
+			{"a manual repair that failed", func() { says.Open = set("1"); events = end(manual, err).Events }, false},
+			{"one that did not", func() { end(manual, "") }, true},
+		} {
+			c.change()
+			if _, got := due(); got != c.due {
+				t.Errorf("%s, after %s: due is %t", err, c.what, got)
+			}
+		}
+		if len(events) > 0 {
+			t.Errorf("a manual repair logs %+v", events)
+		}
+	}
+}
+
+// TestRepairLeavesSlotsThatTimedOut: it would send the key again for which a move has halted.
+func TestRepairLeavesSlotsThatTimedOut(t *testing.T) {
+	open := set("1")
+	for i, c := range []struct {
+		halted   bool
+		timeouts int
+		slots    faultySlots
+		allowed  bool
+	}{{true, 1, faultySlots{open: open}, false}, {false, 1, faultySlots{open: open}, true}, {true, 0, faultySlots{open: open}, true},
+		{true, 1, faultySlots{set("2"), open}, true}, {true, 1, faultySlots{}, true}} {
+		move := fleet.Request{Kind: fleet.RequestReshard, Groups: []string{at.Group}, Halted: c.halted, Cluster: fleet.ClusterRequest{Timeouts: c.timeouts}}
+		if _, allowed := attempt(fleet.World{Requests: map[string]fleet.Request{"a": move}}, at.Group, c.slots); allowed != c.allowed {
+			t.Errorf("case %d: %t", i, allowed)
 		}
 	}
 }

@@ -3,10 +3,10 @@ package scaling
 import (
 	"encoding/json"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/slotmove"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/health"
 )
@@ -16,8 +16,10 @@ const (
 	moment = time.Second
 	// reportsWithin is how long the reports may take to show moves that have ended, before the servers are asked again.
 	reportsWithin = 10 * time.Second
-	// unmovable begins the error of a job that would fail again.
-	unmovable = "cannot be moved: "
+	// mostFailures is how many jobs may fail in a row before the operation halts. That outlasts a failover and a reboot.
+	mostFailures = 300
+	// mostFailedSwitchovers is lower, because a switchover can pause a shard's writes even if it fails.
+	mostFailedSwitchovers = 20
 )
 
 // since is the time from the last job's end. Another coordinator's clock may have been ahead (hazard M6).
@@ -44,17 +46,22 @@ func (c run) takeUp(done operation.Done) (operation.Step, bool) {
 	if json.Unmarshal(done.Result, &p) == nil && done.Task == operation.TaskMove && p.Of > 0 {
 		at.Progress, c.r.Waits = p, progress(p)
 	}
-	switch {
-	case strings.HasPrefix(done.Err, unmovable):
+	*at = slotmove.Count(*at, done.Err)
+	most := mostFailures
+	if done.Task == operation.TaskFailover {
+		most = mostFailedSwitchovers
+	}
+	switch why := slotmove.GiveUp(*at, done.Err, most); {
+	case why != "":
 		at.Failures = 0
-		return operation.Halt(c.r, fmt.Sprintf("%s; redfleet operations resume %s goes on", done.Err, c.r.ID))
-	case done.Err != "":
-		at.Failures++
-		c.r.Waits = fmt.Sprintf("%s (tried %s, and goes on trying)", done.Err, health.Count(at.Failures, "time"))
-	default:
-		if at.Failures = 0; done.Task == operation.TaskProveEmpty {
-			return c.unseat(c.leavers(func(s health.Shard) bool { return s.Leaves }))
+		if c.r.Kind == fleet.RequestScale {
+			return operation.Halt(c.r, fmt.Sprintf("%s; then run redfleet operations resume %s, or scale back to the previous size", why, c.r.ID))
 		}
+		return operation.Halt(c.r, fmt.Sprintf("%s; then run redfleet operations resume %s, or start another move, which replaces this one", why, c.r.ID))
+	case done.Err != "":
+		c.r.Waits = fmt.Sprintf("%s (attempt %d of %d)", done.Err, at.Failures, most)
+	case done.Task == operation.TaskProveEmpty:
+		return c.unseat(c.leavers(func(s health.Shard) bool { return s.Leaves }))
 	}
 	return operation.Step{Requests: []fleet.Request{c.r}}, true
 }

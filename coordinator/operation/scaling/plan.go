@@ -86,7 +86,7 @@ func (v view) plan(want fleet.GroupSpec, request string, leave []int) Plan {
 		p.Warnings = append(p.Warnings, why+"; the slots that move are chosen anew when that is over")
 	}
 	if size := want.Config.Value("maxmemory"); want.Shards < old.Into(want).Shards && maxmemory(want.Config) > 0 {
-		p.Warnings = append(p.Warnings, fmt.Sprintf("all keys have to fit %d shards with maxmemory %s each; beyond that keys are evicted, or slots cannot move", want.Shards, size))
+		p.Warnings = append(p.Warnings, fmt.Sprintf("all keys have to fit %d shards with maxmemory %s each; if they do not, the operation halts before it evicts any", want.Shards, size))
 	}
 	if want.Copies() == 1 && old.Replicas > 0 {
 		p.Warnings = append(p.Warnings, "without replicas nothing can fail over: the loss of any one machine stops the cluster until it is back")

@@ -172,8 +172,8 @@ func TestWhichShardsLeave(t *testing.T) {
 		shards int
 		leave  []int
 	}{
-		"all keys have to fit 4 shards with maxmemory 1 each; beyond that keys are evicted, or slots cannot move, 3276>4096, 3277>4096, 3277>4096, 3277>4096, 3277>0 -n5:6379 leaves": {func(to *town) { to.spec().Config = config("maxmemory", "1") }, 4, nil},
-		"no master that runs has the slots 6553-9829; the slots that move are chosen anew when that is over, 3276>4096, 3277>4096, 0>1638, 3277>3277, 3277>0 -n5:6379 leaves":         {func(to *town) { at.StopSeat(to.w, at.Seat(to.w, 3, 0)) }, 4, nil},
+		"all keys have to fit 4 shards with maxmemory 1 each; if they do not, the operation halts before it evicts any, 3276>4096, 3277>4096, 3277>4096, 3277>4096, 3277>0 -n5:6379 leaves": {func(to *town) { to.spec().Config = config("maxmemory", "1") }, 4, nil},
+		"no master that runs has the slots 6553-9829; the slots that move are chosen anew when that is over, 3276>4096, 3277>4096, 0>1638, 3277>3277, 3277>0 -n5:6379 leaves":               {func(to *town) { at.StopSeat(to.w, at.Seat(to.w, 3, 0)) }, 4, nil},
 		"9830>9830, 0>0, 0>0 -n3:6379 leaves, 3277>3277, 3277>3277":                 {func(to *town) { to.empty(2); to.empty(3) }, 4, nil},
 		"9830>9830, 0>0 -n2:6379 leaves, 0>0, 3277>3277, 3277>3277":                 {func(to *town) { to.empty(2); to.empty(3) }, 4, []int{2}},
 		"9830>9830, 0>0 -n2:6379 leaves, 0>0 -n3:6379 leaves, 3277>3277, 3277>3277": {func(to *town) { to.empty(2); to.empty(3) }, 3, []int{3}},

@@ -80,6 +80,9 @@ func (c run) finish(outcome string) (operation.Step, bool) {
 	if p := c.r.Cluster.Progress; p.Slots > 0 {
 		outcome += fmt.Sprintf("; %s moved in %s (keys: %d)", health.Count(p.Slots, "slot"), seconds(p.Took), p.Keys)
 	}
+	if n := c.r.Cluster.Progress.Evicted; n > 0 {
+		outcome += "; the receiving shards evicted " + health.Count(int(n), "key") + " meanwhile"
+	}
 	s, due := operation.Finish(c.w, c.r, false, "done: "+outcome)
 	s.Events = []fleet.Event{operation.Event(c.w, c.rec.Name, c.r, "operation "+c.r.ID+" is done", outcome)}
 	return s, due

@@ -1,0 +1,58 @@
+package slotmove
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// A job's error is stored as text, so these are recognized by theirs.
+var (
+	// ErrCannot begins each error that no retry fixes.
+	ErrCannot = errors.New("cannot be moved")
+	// ErrTimeout is part of each error after a transfer that blocked the masters for most of node_timeout.
+	ErrTimeout = errors.New("a transfer of keys timed out")
+)
+
+// mostTimeouts bounds the transfers that may time out in a row, since each one can cause a failover.
+const mostTimeouts = 3
+
+const timeoutAdvice = "check the load of both masters and the network between them, split or delete large keys, or raise cluster.node_timeout"
+
+// Permanent reports whether a job's error would only recur.
+func Permanent(err string) bool { return strings.HasPrefix(err, ErrCannot.Error()) }
+
+// Count returns a request with its counters updated for a job that ended with err, which is empty on success.
+func Count(r fleet.ClusterRequest, err string) fleet.ClusterRequest {
+	r.Failures++
+	if err == "" {
+		r.Failures, r.Timeouts = 0, 0
+	} else if strings.Contains(err, ErrTimeout.Error()) {
+		r.Timeouts++
+	}
+	return r
+}
+
+// GiveUp returns why a job that failed with err must not be retried, or an empty string if it may be. r has counted it.
+func GiveUp(r fleet.ClusterRequest, err string, mostFailures int) string {
+	switch {
+	case Permanent(err):
+		return err
+	case r.Timeouts >= mostTimeouts && strings.Contains(err, ErrTimeout.Error()):
+		return fmt.Sprintf("%s (%d timeouts in a row): %s", err, r.Timeouts, timeoutAdvice)
+	case r.Failures >= mostFailures:
+		return fmt.Sprintf("%s (%d attempts failed in a row): fix the cause", err, r.Failures)
+	}
+	return ""
+}
+
+// TooSlow explains the timeout of a transfer to a target that works. It returns nil if the key is too small to be the cause.
+func (r Room) TooSlow(key string, size int64) error {
+	if size <= sendBytes {
+		return nil
+	}
+	return fmt.Errorf("%w: %w: key %.100q in slot %d takes %d bytes, and %s cannot load it within node_timeout (%s): split or delete the key, or raise cluster.node_timeout",
+		ErrCannot, ErrTimeout, key, fleet.SlotOf(key), size, r.Target, r.NodeTimeout)
+}
