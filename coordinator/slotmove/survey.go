@@ -122,7 +122,23 @@ func (ms Masters) Left(moves []fleet.SlotMove) []Work {
 			fresh = append(fresh, Work{left.Without(begun).Common(own), v.Myself, to.Myself, false})
 		}
 	}
-	return slices.DeleteFunc(slices.Concat(first, then, fresh), func(w Work) bool { return len(w.Slots) == 0 })
+	empty := func(w Work) bool { return len(w.Slots) == 0 }
+	return slices.DeleteFunc(slices.Concat(first, then, ms.seedFirst(slices.DeleteFunc(fresh, empty))), empty)
+}
+
+// seedFirst gives each further target without slots one of them before the rest moves. Only masters with slots vote,
+// and the masters were spread over the nodes with all targets in mind.
+func (ms Masters) seedFirst(fresh []Work) []Work {
+	var seeds []Work
+	for _, shard := range slices.Sorted(maps.Keys(ms)) {
+		v := ms[shard]
+		if at := slices.IndexFunc(fresh, func(w Work) bool { return w.To == v.Myself }); at > 0 && len(v.Self().Slots) == 0 {
+			seed := fresh[at]
+			seed.Slots = seed.Slots.Lowest(1)
+			seeds, fresh[at].Slots = append(seeds, seed), fresh[at].Slots.Without(seed.Slots)
+		}
+	}
+	return append(seeds, fresh...)
 }
 
 // Parts are slots by who of two masters claims them.

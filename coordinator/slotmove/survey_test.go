@@ -136,6 +136,17 @@ func TestLeft(t *testing.T) {
 	}
 }
 
+func TestEmptyTargetsGetASlotFirst(t *testing.T) {
+	moves := []fleet.SlotMove{{Slots: slots("0-3"), From: 1, To: 2}, {Slots: slots("4-7"), From: 1, To: 3}}
+	for owners, want := range map[string]string{" a=0-9 b= c=": "[c 4 b 0-3 c 5-7]", " a=0-9 b= c=10": "[b 0-3 c 4-7]"} {
+		var got []string
+		for _, w := range masters("a:"+owners, "b:"+owners, "c:"+owners).Left(moves) {
+			got = append(got, w.To+" "+w.Slots.String())
+		}
+		same(t, want, got)
+	}
+}
+
 func TestPart(t *testing.T) {
 	for _, c := range [][3]string{
 		{"a: a=0-2 c=20", "b: a=0 b=2-3", "{0-1 2 3 4-5 1}"},

@@ -1,6 +1,7 @@
 package drain_test
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 
@@ -40,6 +41,11 @@ func TestClusterRefusals(t *testing.T) {
 				w.Goals["n1"].Instances[i].Config = fleet.Directives{"min-replicas-to-write": {"1"}}
 			}
 		}, "shard 1: its master would refuse writes"},
+		{func(w fleet.World) {
+			s := &at.Layout(w).Shards[0]
+			s.Leaves, s.Seats[0].Leaves, s.Seats[1].Leaves = true, true, true
+			at.Relayout(w, at.Layout(w))
+		}, ""},
 		{upgrade, "point of no return"},
 		{func(w fleet.World) { upgrade(w); at.MoveMaster(w, at.Seat(w, 1, 1)) }, ""},
 	} {
@@ -63,11 +69,12 @@ func TestClusterIsDrainedAndUndrained(t *testing.T) {
 		}
 		return s
 	}
-	other := fleet.Request{ID: "o", Kind: fleet.RequestScale, Phase: fleet.RequestMoving, Groups: []string{at.Group}}
+	other := fleet.Request{ID: "o", Kind: fleet.RequestScale, Phase: fleet.RequestParting, Groups: []string{at.Group}}
 	w.Requests["o"] = other
 	step(fleet.RequestDrain, "main: waits for operation o")
-	for _, idle := range []fleet.Request{{Kind: fleet.RequestScale, Paused: "ann"}, {Kind: fleet.RequestRotate}, {Kind: fleet.RequestRollout}} {
-		other.Kind, other.Paused = idle.Kind, idle.Paused
+	for _, idle := range []fleet.Request{{Kind: fleet.RequestScale, Paused: "ann"}, {Kind: fleet.RequestRotate}, {Kind: fleet.RequestRollout},
+		{Kind: fleet.RequestScale, Phase: fleet.RequestMoving}, {Kind: fleet.RequestReshard, Phase: fleet.RequestMoving}} {
+		other.Kind, other.Paused, other.Phase = idle.Kind, idle.Paused, cmp.Or(idle.Phase, other.Phase)
 		w.Requests["o"] = other
 		ask := step(fleet.RequestDrain, "").Requests[1]
 		if ask.Kind != fleet.RequestShardFailover || ask.Node != "n1" {

@@ -7,6 +7,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/failover"
+	"github.com/redfleet/redfleet/coordinator/operation/scaling"
 	"github.com/redfleet/redfleet/coordinator/operation/shardfailover"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/topology/sentinel"
@@ -103,6 +104,9 @@ func (g group) atWork() string {
 // disturbedBy: a rollout gives no turn beside a drained node, so of that only the one counts that it has given.
 // Nor does a change of members take anybody out there, so that counts only while the sentinels learn or forget.
 func (g group) disturbedBy(r fleet.Request) bool {
+	if r.Kind == fleet.RequestScale || r.Kind == fleet.RequestReshard {
+		return r.Paused == "" && scaling.CanPlaceMasterOn(g.w, r, g.node)
+	}
 	if r.Kind != fleet.RequestRollout && g.isCluster() {
 		return r.Paused == "" && !r.Rotates() && r.Kind != fleet.RequestTLS
 	}

@@ -81,6 +81,9 @@ func (c run) move(then func() (operation.Step, bool)) (operation.Step, bool) {
 	case c.since() < reportsWithin:
 		return c.wait(progress(p) + "; waits until all masters report that")
 	}
+	if s, due, first := c.beforeMove(); first {
+		return s, due
+	}
 	return c.job(operation.TaskMove, "", progress(p))
 }
 

@@ -113,6 +113,9 @@ func (c run) part() (operation.Step, bool) {
 	for _, s := range c.now.Shards {
 		if len(slots(s)) > 0 && !slices.Contains(stay(s), s.Master) {
 			heir := c.heir(s)
+			if c.w.Drained(heir.Node) {
+				return c.wait(untilUndrained(heir.Node))
+			}
 			if cluster.Says(heir).Stood || cluster.Says(s.Master).Replaced {
 				return c.wait(fmt.Sprintf("shard %d failed over a moment ago, and the engine allows no other election yet", s.Number))
 			}
@@ -136,8 +139,11 @@ func (c run) heir(s health.Shard) *health.Instance {
 				n++
 			}
 		}
-		if cluster.Says(i).Stood || c.w.Drained(i.Node) {
+		if cluster.Says(i).Stood {
 			n += len(c.now.Shards)
+		}
+		if c.w.Drained(i.Node) {
+			n += 2 * len(c.now.Shards)
 		}
 		return n
 	}

@@ -246,7 +246,11 @@ func TestANewShardLosesItsMaster(t *testing.T) {
 		if shards == 4 {
 			at.At(to.w, at.Seat(to.w, 4, 0)).Redis.Role = fleet.RoleMaster
 		}
-		to.follow()
+		if to.follow(); shards == 4 { // its next master shares n1 with that of shard 1
+			to.is("s2", "begun:  [failover n4:6379]")
+			to.end("", nil)
+			at.MoveMaster(to.w, at.Seat(to.w, 1, 1))
+		}
 		to.is("b", want)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	at "github.com/redfleet/redfleet/coordinator/assess/assesstest"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/scaling"
+	"github.com/redfleet/redfleet/coordinator/operation/shardfailover"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -56,7 +57,10 @@ func (to *town) edit(id string, edit func(*fleet.Request)) {
 func (to *town) step() bool {
 	to.t.Helper()
 	before, _ := json.Marshal(to.w)
-	s, due := scaling.Kinds().Next(to.w, operation.Options{Job: func(r fleet.Request) (*operation.Done, bool) {
+	switchover := shardfailover.Kind()
+	switchover.Own = nil
+	kinds := append(scaling.Kinds(), switchover)
+	s, due := kinds.Next(to.w, operation.Options{ID: func() string { return "s" + fmt.Sprint(len(to.w.Requests)) }, Job: func(r fleet.Request) (*operation.Done, bool) {
 		if to.done != nil && to.job.For.ID == r.ID && to.job.For.Cluster.Round == r.Cluster.Round {
 			return to.done, false
 		}

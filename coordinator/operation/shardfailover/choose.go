@@ -64,11 +64,11 @@ func (c Cluster) Due(r fleet.Request) (numbers []int) {
 }
 
 // Heirs are the replicas that could take a shard over and stay, the best first: one that can be elected now, and then
-// one on a machine with few masters.
+// one on a machine with few masters. In a shard that is being emptied, all replicas stay as long as its master.
 func (c Cluster) Heirs(s health.Shard) []*health.Instance {
 	heirs := slices.DeleteFunc(slices.Clone(s.Servers), func(i *health.Instance) bool {
 		leaves := slices.ContainsFunc(s.Seats, func(seat fleet.Seat) bool { return seat.ID == i.ID && seat.Leaves })
-		return leaves || c.unfit(s, i) != ""
+		return leaves && !s.Leaves || c.unfit(s, i) != ""
 	})
 	rank := func(i *health.Instance) (n int) {
 		if cluster.Says(i).Stood {

@@ -88,13 +88,19 @@ func (c Cluster) apart() (fleet.Request, bool) {
 	if waits || !c.calm() {
 		return fleet.Request{}, false
 	}
-	shard, to, due := cluster.Apart(c.choices(chosen))
+	r, due := c.nextApart(c.choices(chosen), c.choices(nil))
+	return r, due && c.can(r)
+}
+
+// nextApart returns the next switchover that spreads the masters, by the preferred choices if they allow one.
+func (c Cluster) nextApart(preferred, all []cluster.Choice) (fleet.Request, bool) {
+	shard, to, due := cluster.Apart(preferred)
 	if !due {
-		shard, to, due = cluster.Apart(c.choices(nil))
+		shard, to, due = cluster.Apart(all)
 	}
 	r := New("", byApart, c.w.Now, c.Spec.Name, shard)
 	r.To, r.Cluster.Failures = to, c.failures()
-	return r, due && c.can(r) && r.Cluster.Failures < mostAttempts
+	return r, due && r.Cluster.Failures < mostAttempts
 }
 
 // failures counts the failed switchovers that were to separate masters, since the last successful switchover.

@@ -1,0 +1,59 @@
+package scaling
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/shardfailover"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/health"
+	"github.com/redfleet/redfleet/internal/topology/cluster"
+)
+
+// emptyTargets returns the shards that are about to get their first slots. Their masters do not vote yet, and cannot fail over.
+func (v view) emptyTargets(r fleet.Request) []health.Shard {
+	return slices.DeleteFunc(slices.Clone(v.now.Shards), func(s health.Shard) bool {
+		return s.Master == nil || len(slots(s)) > 0 || !slices.ContainsFunc(r.Cluster.Moves, func(m fleet.SlotMove) bool { return m.To == s.Number })
+	})
+}
+
+// beforeMove returns what has to come before the next job that moves slots, so that the cluster survives the loss of any
+// one node throughout. first is false if nothing has to.
+func (c run) beforeMove() (s operation.Step, due, first bool) {
+	empty := c.emptyTargets(c.r)
+	recent := c.since() < reportsWithin
+	open := slices.ContainsFunc(c.now.Shards, func(s health.Shard) bool { return len(cluster.Says(s.Master).Open) > 0 })
+	drained := slices.IndexFunc(empty, func(s health.Shard) bool { return c.w.Drained(s.Master.Node) })
+	switchover, crowded, possible := shardfailover.Look(c.w, c.rec.Name).Separation(empty)
+	settled := c.unsettled() == ""
+	switch {
+	case drained >= 0 && !open && !recent:
+		s, due = c.wait(untilUndrained(empty[drained].Master.Node))
+	case drained < 0 && !crowded, !settled && !recent, open && c.r.Cluster.Failures > 0: // a job finishes open slots first
+		return s, false, false
+	case drained >= 0 || !settled:
+		s, due = c.wait("waits until the masters report the slots that have moved")
+	case possible:
+		switchover.ID = c.o.ID()
+		s, due = operation.Step{Requests: []fleet.Request{c.r, switchover}}, true
+	default:
+		s, due = c.wait(fmt.Sprintf("waits until shard %d can fail over to %s, so that no node has half of the masters", switchover.Cluster.Shards[0], switchover.To))
+	}
+	return s, due, true
+}
+
+func untilUndrained(node string) string {
+	return fmt.Sprintf("%s is drained, and would get a master with slots; it continues after redfleet undrain %[1]s", node)
+}
+
+// CanPlaceMasterOn reports whether a running scale or move could still put a master with slots on a node that was just
+// drained. Otherwise the drain need not wait for it: its switchovers run between the operation's jobs.
+func CanPlaceMasterOn(w fleet.World, r fleet.Request, node string) bool {
+	if r.Waits == untilUndrained(node) {
+		return false
+	}
+	v, _ := look(w, r.Groups[0]) // a group that is no such cluster has no shards
+	return r.Phase == fleet.RequestParting ||
+		r.Phase == fleet.RequestMoving && slices.ContainsFunc(v.emptyTargets(r), func(s health.Shard) bool { return s.Master.Node == node })
+}

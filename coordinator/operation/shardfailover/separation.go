@@ -1,0 +1,42 @@
+package shardfailover
+
+import (
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/health"
+	"github.com/redfleet/redfleet/internal/topology/cluster"
+)
+
+// Separation returns the next switchover for a cluster whose slots are moving, if one node has half of the masters or
+// more. joining are the shards that are about to get their first slots: their masters count, but cannot be moved yet.
+// The switchover is due if the slots should wait for it, and possible if it can start now. The request has no id.
+func (c Cluster) Separation(joining []health.Shard) (r fleet.Request, due, possible bool) {
+	choices := func(kept map[int]string) []cluster.Choice {
+		all := c.choices(kept)
+		for _, s := range joining {
+			all = append(all, cluster.Choice{Shard: s.Number, Master: s.Master.Node})
+		}
+		return all
+	}
+	chosen, waits := c.recalls()
+	r, due = c.nextApart(choices(chosen), choices(nil))
+	if !due || !crowded(choices(nil)) {
+		return r, false, false
+	}
+	s := c.shard(r.Cluster.Shards[0])
+	m, lasts := c.Plan(r, s.Number)
+	if waits || lasts > 0 { // a cluster that is at risk already gains nothing if its slots wait
+		return r, len(joining) > 0, false
+	}
+	return r, m.Error == "" || len(cluster.Says(s.Master).Open) > 0, m.Error == ""
+}
+
+// crowded reports whether the loss of one node would leave no majority of the masters.
+func crowded(choices []cluster.Choice) bool {
+	masters := map[string]int{}
+	return slices.ContainsFunc(choices, func(c cluster.Choice) bool {
+		masters[c.Master]++
+		return 2*masters[c.Master] >= len(choices)
+	})
+}
