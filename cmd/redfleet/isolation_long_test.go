@@ -103,8 +103,10 @@ func TestGroupTokenReadsNothingOfOtherGroupsLong(t *testing.T) {
 		}
 	}
 
-	for _, name := range []string{f.Keys.History("main"), "stream", "events/stream"} {
-		if !strings.Contains(documents[name], "main: config.timeout") {
+	// Only the group's key prefix has audit events. The streams carry what redfleet events shows.
+	const event = "the servers of group main get changed settings"
+	for name, own := range map[string]string{f.Keys.History("main"): "main: config.timeout", "stream": event, "events/stream": event} {
+		if !strings.Contains(documents[name], own) {
 			t.Errorf("%s lacks the group's own change:\n%s", name, documents[name])
 		}
 	}
