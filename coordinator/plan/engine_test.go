@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	at "github.com/redfleet/redfleet/coordinator/assess/assesstest"
 	"github.com/redfleet/redfleet/coordinator/operation/operationtest"
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -62,5 +63,102 @@ func TestEngineOfAnEarlierGroup(t *testing.T) {
 	to.OnEachGoal(func(g *fleet.InstanceGoal) { g.GroupID, g.Engine = "earlier", "valkey" }, "n3")
 	if got := enginesIn(to); strings.Contains(got, "v") {
 		t.Errorf("the goals are %s", got)
+	}
+}
+
+// haltedUpgrade is a cluster of Redis 7.0 in which only the replica of shard 1 has 7.4.
+func haltedUpgrade(t *testing.T) (w fleet.World, old, canary fleet.Seat) {
+	t.Helper()
+	w = rested(t, at.HealthyCluster(6, 3, 1))
+	old, canary = at.Seat(w, 1, 0), at.Seat(w, 1, 1)
+	for node := range w.Reports {
+		at.Edit(w, node, func(r *fleet.ReportRecord) {
+			r.Report.Engines = []fleet.EngineReport{{Name: "redis", Version: "7.0.15"}}
+			r.Report.Beside = []fleet.EngineReport{{Name: "redis", Version: "7.4.7"}}
+			r.Report.Instances[0].Redis.Version = "7.0.15"
+		})
+	}
+	at.EditGroup(w, func(g *fleet.Group) {
+		g.Settings = &fleet.Settings{Change: 1, Config: goalOfSeat(w, old).Config, Rolling: &fleet.Rolling{Given: []string{canary.Node}},
+			Upgrade: &fleet.Upgrade{Engine: fleet.EngineSpec{Name: "redis", Version: "7.4"}}}
+	})
+	at.At(w, canary).Redis.Version = "7.4.7"
+	return rested(t, w), old, canary
+}
+
+func TestEngineOfANewServerDuringAnUpgrade(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		promoted, recordLost, newShard bool
+		want                           string
+	}{
+		"its master has the old engine":     {want: ""},
+		"its master has the new engine":     {promoted: true, want: "7.4"},
+		"the record of the upgrade is lost": {promoted: true, recordLost: true, want: "7.4"},
+		"its shard is new":                  {newShard: true, want: "7.4"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w, _, canary := haltedUpgrade(t)
+			if c.promoted {
+				at.MoveMaster(w, canary)
+			}
+			neighbor := at.Seat(w, 2, 0)
+			added := neighbor
+			added.Port, added.ID = neighbor.Port+1, "added"
+			at.EditGroup(w, func(g *fleet.Group) {
+				g.Cluster = g.Cluster.Clone()
+				if c.newShard {
+					g.Cluster.Shards = append(g.Cluster.Shards, fleet.Shard{Number: 4, Seats: []fleet.Seat{added}})
+				} else {
+					g.Cluster.Shards[0].Seats = append(g.Cluster.Shards[0].Seats, added)
+				}
+				if c.recordLost {
+					g.Settings = nil
+				}
+			})
+			w = rested(t, w)
+			if got, others := goalOfSeat(w, added), goalOfSeat(w, neighbor); got.ID == "" || got.EngineVersion != c.want || others.EngineVersion != "" {
+				t.Errorf("the new server %s gets %q, want %q; the other one on its node has %q", got.ID, got.EngineVersion, c.want, others.EngineVersion)
+			}
+		})
+	}
+}
+
+// TestEngineOfAStoppedReplica: one that could not read its master's data starts with that master's engine.
+func TestEngineOfAStoppedReplica(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		edit func(w fleet.World, old, canary fleet.Seat)
+		want string
+	}{
+		"it is stopped": {func(fleet.World, fleet.Seat, fleet.Seat) {}, "7.4/1/1"},
+		"it runs": {func(w fleet.World, old, _ fleet.Seat) {
+			at.At(w, old).Redis = &fleet.RedisReport{Role: fleet.RoleReplica}
+		}, "/0/0"},
+		"its agent is dead": {func(w fleet.World, old, _ fleet.Seat) {
+			at.Edit(w, old.Node, func(r *fleet.ReportRecord) { r.Alive = false })
+		}, "/0/0"},
+		"it is not reported": {func(w fleet.World, old, _ fleet.Seat) {
+			at.Edit(w, old.Node, func(r *fleet.ReportRecord) { r.Report.Instances = nil })
+		}, "/0/0"},
+		"it can read the data": {func(w fleet.World, _, canary fleet.Seat) { at.At(w, canary).Redis.Version = "7.0.15" }, "/0/0"},
+		"there is no master":   {func(w fleet.World, _, canary fleet.Seat) { at.At(w, canary).Redis.Role = fleet.RoleReplica }, "/0/0"},
+		"its own version is unknown": {func(w fleet.World, old, _ fleet.Seat) {
+			at.Edit(w, old.Node, func(r *fleet.ReportRecord) { r.Report.Engines = nil })
+		}, "/0/0"},
+		"it has a later change of the engine": {func(w fleet.World, old, _ fleet.Seat) { w.Goals[old.Node].Instances[0].Upgrade = 1 }, "/1/0"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w, old, canary := haltedUpgrade(t)
+			at.MoveMaster(w, canary)
+			at.At(w, old).Redis = nil
+			c.edit(w, old, canary)
+			g := goalOfSeat(rested(t, w), old)
+			if got := fmt.Sprintf("%s/%d/%d", g.EngineVersion, g.Upgrade, g.Restart); got != c.want {
+				t.Errorf("version, upgrade and restart are %s, want %s", got, c.want)
+			}
+		})
 	}
 }

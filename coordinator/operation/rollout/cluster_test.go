@@ -229,3 +229,16 @@ func TestAShardOvertakesTheUpgrade(t *testing.T) {
 	c.ask("s", func(g *fleet.GroupSpec, _ *fleet.Rollout) { g.EngineVersion = "7.0" })
 	c.says("s", "its master on n1 runs redis 8.0.2 by now", firstNode)
 }
+
+// TestANodeWithTwoEnginesTakesItsTurn: a server that joined with the new engine does not exempt the others on its node.
+func TestANodeWithTwoEnginesTakesItsTurn(t *testing.T) {
+	c := newShards(t, 3, 1, toRedis8)
+	for node := range c.w.Goals {
+		c.w.Goals[node].Instances[0].EngineVersion = "8.0"
+	}
+	c.pass()
+	c.pass()
+	if given := c.w.Groups["main"].Settings.Rolling.Given; len(given) > 0 {
+		t.Errorf("%v restart at once", given)
+	}
+}

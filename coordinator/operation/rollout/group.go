@@ -50,7 +50,8 @@ func takeUp(w fleet.World, r fleet.Request, name string) fleet.Group {
 		if was.tried(node) {
 			rolling.Tried = append(rolling.Tried, node)
 		}
-		if !plan.Restarts(*rec.Settings, *plan.Server(w, rec, node)) || was.leftIll(node) {
+		restarts := slices.ContainsFunc(was.on(node), func(i instance) bool { return plan.Restarts(*rec.Settings, i.goal) })
+		if !restarts || was.leftIll(node) {
 			rolling.Given = append(rolling.Given, node)
 		}
 	}
