@@ -285,8 +285,8 @@ func TestOneThatIsBehindMayGo(t *testing.T) {
 	}
 }
 
-// TestARequestThatWaitsHoldsUpNothing: a node that has become the master since its
-// removal was asked for waits before it begins, which is noted once; the sentinels go
+// TestARequestThatWaitsHoldsUpNothing: a removal that would leave too few sentinels
+// waits before it begins, which is noted once; the sentinels go
 // on to forget who left before.
 func TestARequestThatWaitsHoldsUpNothing(t *testing.T) {
 	to := forgetting(t)
@@ -295,7 +295,7 @@ func TestARequestThatWaitsHoldsUpNothing(t *testing.T) {
 	spec := replace.NewSpec(*to.W.Spec, replace.Replace(to.W, "n1", ""))
 	to.W.Spec = &spec
 	s, ok := to.Next(knownFor(time.Hour))
-	if !ok || len(s.Groups) > 0 || len(s.Requests) != 1 || s.Requests[0].Node != "n1" || !strings.Contains(s.Requests[0].Waits, "is its master") {
+	if !ok || len(s.Groups) > 0 || len(s.Requests) != 1 || s.Requests[0].Node != "n1" || !strings.Contains(s.Requests[0].Waits, "until they are forgotten") {
 		t.Fatalf("the wait is not noted: %v %+v", ok, s)
 	}
 	to.Take(s)

@@ -280,7 +280,7 @@ func TestAMasterThatDoesNotMove(t *testing.T) {
 	}
 }
 
-// TestBesideOtherOperations: one that has halted holds up nobody, and a change of live settings leaves its group to it.
+// TestBesideOtherOperations: the replacement of a lost node goes first, and a change of live settings leaves its group to it.
 func TestBesideOtherOperations(t *testing.T) {
 	to := newTown(t, "b")
 	live := operation.New(to.id(), "test", to.Now, fleet.RequestSettings, []string{"main"})
@@ -292,11 +292,9 @@ func TestBesideOtherOperations(t *testing.T) {
 	to.Join("n4")
 	to.Ask("n2", "n4")
 	to.wait(deadline / 2)
-	if to.W.Groups["main"].Members != nil {
-		t.Error("a node is replaced during a rollout")
+	if r := to.W.Requests[id]; to.W.Groups["main"].Members == nil || r.Halted {
+		t.Errorf("the replacement of a lost node has not overtaken the rollout, which says %q", r.Waits)
 	}
-	to.halts(id, "nothing is heard")
-	to.until("the replacement", func() bool { return to.W.Groups["main"].Members != nil })
 }
 
 func TestNoGroupIsLeft(t *testing.T) {
