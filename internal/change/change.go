@@ -105,6 +105,7 @@ func Compare(next fleet.Spec, w fleet.World, made map[string]fleet.GroupSpec, ag
 	p.Missing = missing(slices.Concat(p.Make, p.Remake), w)
 	p.agentPorts(w)
 	p.newWithTLS(w)
+	p.refuseOversized(now, next)
 	return p
 }
 

@@ -10,3 +10,11 @@ func (g GroupSpec) WithSizeOf(other GroupSpec) GroupSpec {
 func (g GroupSpec) SameSize(other GroupSpec) bool {
 	return SameNames(g.Nodes, other.Nodes) && g.Shards == other.Shards && g.Copies() == other.Copies() && g.Instances == other.Instances
 }
+
+const (
+	// MaxRecordBytes is the largest record that fits one Consul transaction of 512 KiB, in base64 and with its checks.
+	MaxRecordBytes = 376 << 10
+	// MaxUsersBytes limits a group's users, as JSON. A change of users writes up to four copies in one transaction,
+	// along with the passwords.
+	MaxUsersBytes = 64 << 10
+)
