@@ -16,6 +16,8 @@ const maxDepth = 16
 const (
 	maxLines   = 500_000
 	maxEntries = 125_000
+	// maxNames is the number of different keys, where a key that each group repeats counts once. Valid files have far fewer.
+	maxNames = 25_000
 	// maxPath is the length of a key together with the names of its tables, which the library repeats for each key.
 	maxPath = 256
 )

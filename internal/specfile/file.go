@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"unicode/utf8"
 
 	"github.com/BurntSushi/toml"
@@ -38,17 +39,26 @@ func parse(name string, data []byte, into any) (*file, error) {
 	if err := tooDeep(name, data); err != nil {
 		return nil, err
 	}
-	at, tooLarge := scanLines(string(data))
-	if tooLarge != nil {
-		return nil, &Error{File: name, Problems: []fleet.Problem{*tooLarge}}
+	scan := scanLines(string(data))
+	if scan.tooLarge != nil {
+		return nil, &Error{File: name, Problems: []fleet.Problem{*scan.tooLarge}}
+	}
+	text := string(data)
+	if len(scan.excess) > 0 { // the toml library needs 400 bytes for each key
+		text = scan.withoutExcess()
 	}
 	tree := map[string]any{}
-	if err := toml.Unmarshal(data, &tree); err != nil {
+	if _, err := toml.Decode(text, &tree); err != nil {
 		return nil, syntaxError(name, data, err)
 	}
 	d := &decoder{root: reflect.TypeOf(into).Elem()}
 	d.assign("", reflect.ValueOf(into).Elem(), tree)
-	return &file{name: name, at: at, problems: d.problems, spoiled: d.spoiled, sets: setsAny(tree)}, nil
+	message := fmt.Sprintf("not checked, because the file has more than %d different keys; remove the unknown ones", maxNames)
+	d.problems, d.spoiled = slices.Grow(d.problems, len(scan.excess)), slices.Grow(d.spoiled, len(scan.excess))
+	for _, e := range scan.excess {
+		d.problems, d.spoiled = append(d.problems, fleet.Problem{Path: e.path, Message: message}), append(d.spoiled, e.path)
+	}
+	return &file{name: name, at: scan.found, problems: d.problems, spoiled: d.spoiled, sets: setsAny(tree)}, nil
 }
 
 func setsAny(tree map[string]any) bool {

@@ -2,6 +2,7 @@ package specfile
 
 import (
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -40,26 +41,46 @@ func child(path, key string) string {
 func element(path string, i int) string { return path + "[" + strconv.Itoa(i) + "]" }
 
 // findLines reads the keys of a file. On a text that is not TOML it ends too, with lines that mean nothing.
-func findLines(src string) lines {
-	found, _ := scanLines(src)
-	return found
-}
+func findLines(src string) lines { return scanLines(src).found }
 
-// scanLines is findLines that also reports where the file exceeds maxEntries or maxPath. It stops there.
-func scanLines(src string) (_ lines, tooLarge *fleet.Problem) {
+// scanLines reads the keys of a file, and notes those beyond maxNames. It stops where the file exceeds maxEntries or maxPath.
+func scanLines(src string) *lineScanner {
 	s := &lineScanner{src: strings.TrimPrefix(src, "\ufeff"), line: 1, found: lines{}, tables: map[string]int{}}
-	prefix := ""
-	for {
-		s.skipBlank()
-		if s.peek() == 0 {
-			return s.found, s.tooLarge
-		}
+	prefix, names, index := "", map[string]bool{}, regexp.MustCompile(`\[\d+\]`)
+	table := "" // prefix without the indexes of lists
+	for s.skipBlank(); s.peek() != 0; s.skipBlank() {
+		start, path := s.pos, ""
 		if s.peek() == '[' {
 			prefix = s.header()
-			continue
+			path, table = prefix, index.ReplaceAllLiteralString(prefix, "")
+		} else {
+			path = s.keyValue(prefix)
 		}
-		s.keyValue(prefix)
+		if name := table + strings.TrimPrefix(path, prefix); len(names) < maxNames {
+			names[name] = true
+		} else if !names[name] {
+			s.excess = append(s.excess, statement{path, start, s.pos})
+		}
 	}
+	return s
+}
+
+// statement is a table header, or a key with its value, and its position in the text.
+type statement struct {
+	path       string
+	start, end int
+}
+
+// withoutExcess returns the text without the statements beyond maxNames. All other lines keep their numbers.
+func (s *lineScanner) withoutExcess() string {
+	var b strings.Builder
+	from := 0
+	for _, e := range s.excess {
+		b.WriteString(s.src[from:e.start])
+		b.WriteString(strings.Repeat("\n", strings.Count(s.src[e.start:e.end], "\n")))
+		from = e.end
+	}
+	return b.String() + s.src[from:]
 }
 
 type lineScanner struct {
@@ -71,6 +92,7 @@ type lineScanner struct {
 	// entries counts toward maxEntries.
 	entries  int
 	tooLarge *fleet.Problem
+	excess   []statement
 }
 
 func (s *lineScanner) peek() byte {
@@ -156,8 +178,8 @@ func (s *lineScanner) header() string {
 	return path
 }
 
-// keyValue reads key = value under a table's path.
-func (s *lineScanner) keyValue(prefix string) {
+// keyValue reads key = value under a table's path, and returns the key's path.
+func (s *lineScanner) keyValue(prefix string) string {
 	start := s.pos
 	path := prefix
 	for _, key := range s.keys() {
@@ -172,6 +194,7 @@ func (s *lineScanner) keyValue(prefix string) {
 	if s.pos == start {
 		s.next() // no TOML; go on so that the scan ends
 	}
+	return path
 }
 
 // keys reads a key, dotted or not, with or without quotes.
