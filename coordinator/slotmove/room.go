@@ -12,7 +12,7 @@ import (
 const (
 	raiseLimits   = "raise proto-max-bulk-len and client-query-buffer-limit in the group's config, or make the key smaller"
 	makeRoom      = "raise the group's maxmemory, delete keys, or move the slots to another shard"
-	allowEviction = "; to accept evictions, run redfleet cluster scale, move or rebalance with --allow-eviction"
+	allowEviction = " (to accept evictions instead, run redfleet cluster scale, move or rebalance with --allow-eviction)"
 )
 
 const (

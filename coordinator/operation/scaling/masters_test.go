@@ -126,8 +126,10 @@ func TestRetriesEndInAHalt(t *testing.T) {
 }
 
 func TestOutcomeCountsEvictions(t *testing.T) {
-	to := moving(t)
-	to.end("", fleet.SlotProgress{Slots: 4096, Of: 4096, Evicted: 1})
-	to.showMoves()
-	to.is("a", "done: done: cluster main has 4 shards"+onSix+"; 4096 slots moved in 1s (keys: 0); the receiving shards evicted 1 key meanwhile")
+	for evicted, want := range map[int64]string{1: "1 key", 2: "2 keys"} {
+		to := moving(t)
+		to.end("", fleet.SlotProgress{Slots: 4096, Of: 4096, Evicted: evicted})
+		to.showMoves()
+		to.is("a", "done: done: cluster main has 4 shards"+onSix+"; 4096 slots moved in 1s (keys: 0); the receiving shards evicted "+want+" meanwhile")
+	}
 }
