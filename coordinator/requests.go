@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/datacopy"
 	"github.com/redfleet/redfleet/coordinator/operation/kinds"
 	"github.com/redfleet/redfleet/coordinator/operation/ladder"
 	"github.com/redfleet/redfleet/internal/consul"
@@ -109,11 +111,9 @@ func (t *term) newID() string { return ulid.MustNew(ulid.Timestamp(t.now()), t.i
 // learnTokens notes since when this term knows each token and each operation. Another
 // coordinator's clock is not relied upon, nor an operator's (hazard M6).
 func (t *term) learnTokens(w fleet.World) {
-	learn := func(token string) {
-		if _, known := t.tokens[token]; !known {
-			t.tokens[token] = t.now()
-		}
-	}
+	before := t.tokens
+	t.tokens = map[string]time.Time{}
+	learn := func(token string) { t.tokens[token] = cmp.Or(before[token], t.now()) }
 	for _, g := range w.Groups {
 		if g.Members != nil && g.Members.Forget != nil {
 			learn(g.Members.Forget.Token)
@@ -121,6 +121,7 @@ func (t *term) learnTokens(w fleet.World) {
 	}
 	for _, r := range operation.Open(w) {
 		learn(r.ID)
+		learn(datacopy.Token(r))
 		if r.Kind == fleet.RequestTLS {
 			for _, name := range r.Groups {
 				learn(ladder.Token(w.Groups[name]))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/importer"
 )
 
@@ -118,7 +119,12 @@ func (f *importFlags) carry(cmd *cobra.Command, g liveGroup, from importer.From)
 	if f.cutOver {
 		o.CutOver = &f.how
 	}
+	end, err := f.conn.beginCopy(cmd.Context(), fleet.RequestImport, group)
+	if err != nil {
+		return importer.Result{}, unchanged(err)
+	}
 	r, err := importer.Run(cmd.Context(), o)
+	end(err)
 	switch {
 	case errors.Is(err, importer.ErrNotEmpty):
 		return r, fmt.Errorf("%w; nothing was changed; to remove them, add: --overwrite %s", err, group)

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/keycopy"
 	"github.com/redfleet/redfleet/internal/restore"
 	"github.com/redfleet/redfleet/internal/view"
@@ -133,11 +134,16 @@ func (f *restoreFlags) run(cmd *cobra.Command, group string) error {
 		}
 	}
 	what := fmt.Sprintf("%s, as of %s", r.Source, r.At.UTC().Format(time.RFC3339))
+	end, err := f.conn.beginCopy(ctx, fleet.RequestRestore, group)
+	if err != nil {
+		return unchanged(err)
+	}
 	if err := f.conn.note(ctx, group, "a restore begins", what); err != nil {
+		end(err)
 		return unchanged(err)
 	}
 	done, err := r.Run(ctx, named)
-	if err != nil {
+	if end(err); err != nil {
 		return f.failed(cmd, group, what, err)
 	}
 	if err := f.conn.note(ctx, group, "restored, with "+count(int(done.Keys), "key"), what); err != nil {

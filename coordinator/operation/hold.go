@@ -17,6 +17,8 @@ func (k Kinds) Pause(r fleet.Request, by string) (fleet.Request, error) {
 	switch {
 	case r.Phase == fleet.RequestDone:
 		return r, fmt.Errorf("%s is done: %s", r.ID, r.Outcome)
+	case r.Into != "":
+		return r, k.runsInCommand(r)
 	case r.Paused != "":
 		return r, fmt.Errorf("%s is paused already, by %s", r.ID, r.Paused)
 	case r.Halted:
@@ -26,6 +28,10 @@ func (k Kinds) Pause(r fleet.Request, by string) (fleet.Request, error) {
 	}
 	r.Paused = by
 	return r, nil
+}
+
+func (k Kinds) runsInCommand(r fleet.Request) error {
+	return fmt.Errorf("%s (%s) is carried out by a command of %s; to end it, stop that command", r.ID, k.Words(r), r.By)
 }
 
 // Resume has an operation go on that was paused, or has halted.
@@ -57,6 +63,8 @@ func (k Kinds) Abort(w fleet.World, r fleet.Request, by string) (fleet.Request, 
 	switch {
 	case r.Phase == fleet.RequestDone:
 		return r, spec, fmt.Errorf("%s is done: %s", r.ID, r.Outcome)
+	case r.Into != "":
+		return r, spec, k.runsInCommand(r)
 	case r.Halted:
 		return r, spec, fmt.Errorf("%s (%s) has begun, and halted; redfleet spec revert takes it back, redfleet operations resume %s has it go on", r.ID, k.Words(r), r.ID)
 	case r.Paused != "" && (Begun(r) || changed(w, r)):
@@ -69,7 +77,7 @@ func (k Kinds) Abort(w fleet.World, r fleet.Request, by string) (fleet.Request, 
 		return r, spec, fmt.Errorf("%s (%s) cannot be aborted: it does not say what was before; apply the spec that you want", r.ID, k.Words(r))
 	}
 	for _, other := range Open(w) {
-		if other.ID > r.ID && (touches(other, r) || touches(other, fleet.Request{Groups: r.Added})) { // the spec that it was asked for upon is this one's
+		if other.ID > r.ID && other.Into == "" && (touches(other, r) || touches(other, fleet.Request{Groups: r.Added})) { // the spec that it was asked for upon is this one's
 			return r, spec, fmt.Errorf("%s (%s) was asked for since; abort that first", other.ID, k.Words(other))
 		}
 	}

@@ -60,6 +60,9 @@ func (k Kinds) Entry(r fleet.Request) Entry {
 	e := Entry{ID: r.ID, Kind: r.Kind, What: k.Words(r), Groups: append([]string{}, r.Groups...), By: r.By, At: r.At,
 		Phase: r.Phase, Phases: append([]fleet.RequestPhase{}, kind.Phases...), Since: r.Since, Paused: r.Paused, Waits: r.Waits, Halted: r.Halted, Windows: r.Windows,
 		Outcome: r.Outcome, Refused: r.Refused}
+	if r.Into != "" {
+		e.Groups = []string{r.Into}
+	}
 	if e.Since.IsZero() {
 		e.Since = r.At
 	}

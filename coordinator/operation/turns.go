@@ -119,7 +119,16 @@ func (k Kinds) before(w fleet.World, r fleet.Request, open []fleet.Request) *fle
 	return nil
 }
 
+// interrupts reports whether an operation would break a restore or an import. Those survive failovers and restarts.
+func interrupts(r, dataCopy fleet.Request) bool {
+	harmful := []fleet.RequestKind{fleet.RequestScale, fleet.RequestReshard, fleet.RequestRemove, fleet.RequestRotate, fleet.RequestTLS}
+	return slices.Contains(harmful, r.Kind) && slices.Contains(r.Groups, dataCopy.Into)
+}
+
 func touches(a, b fleet.Request) bool {
+	if interrupts(a, b) || interrupts(b, a) {
+		return true
+	}
 	if a.Rotates() || b.Rotates() { // a grace can last for days, and the node that it waits for may have to be replaced
 		return false
 	}
@@ -139,6 +148,8 @@ func (k Kinds) goesFirst(w fleet.World, a, b fleet.Request) bool {
 	kind, _ := k.Of(a.Kind)
 	heirs := kind.Inherits && a.Kind == b.Kind
 	switch {
+	case a.Into != b.Into: // a command cannot be made to wait
+		return a.Into != ""
 	case k.brief(a) != k.brief(b):
 		return k.brief(a)
 	case k.yields(w, a, b) != k.yields(w, b, a):

@@ -36,6 +36,9 @@ const (
 	RequestAdopt RequestKind = "adopt-group"
 	// RequestUnshare gives an adopted group sentinels of its own in place of those that watch other masters too.
 	RequestUnshare RequestKind = "leave-shared"
+	// RequestRestore and RequestImport stand for a command that copies data into a group.
+	RequestRestore RequestKind = "restore"
+	RequestImport  RequestKind = "import"
 )
 
 // RequestPhase is how far a request has come.
@@ -86,6 +89,10 @@ type Request struct {
 	With string `json:"with,omitempty"`
 	// To is the node that a failover has to lead to; Node may be empty then, for wherever the master is.
 	To string `json:"to,omitempty"`
+	// Into is the group that a restore or an import fills. It is not among Groups, because it does not change what the
+	// group runs. Renewals counts how often the command has confirmed that it still runs.
+	Into     string `json:"into,omitempty"`
+	Renewals int    `json:"renewals,omitempty"`
 	// Skip are the groups that a drain does not look after. Its deadline is Within.
 	Skip []string `json:"skip,omitempty"`
 	// Before are the groups as the spec had them before it was asked for, to take it back.

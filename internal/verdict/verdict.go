@@ -43,6 +43,7 @@ type Request struct {
 	Node   string             `json:"node"`
 	With   string             `json:"with"`
 	To     string             `json:"to,omitempty"`
+	Into   string             `json:"into,omitempty"`
 	Groups []string           `json:"groups"`
 	Phase  fleet.RequestPhase `json:"phase"`
 	Waits  string             `json:"waits"`
@@ -56,7 +57,7 @@ func (s Status) WithFleet(w fleet.World) Status {
 	s.Leader, s.Halted = w.Leader, Foreign(w)
 	for _, id := range slices.Sorted(maps.Keys(w.Requests)) {
 		if r := w.Requests[id]; r.Phase != fleet.RequestDone {
-			s.Requests = append(s.Requests, Request{ID: r.ID, Kind: r.Kind, Node: r.Node, With: r.With, To: r.To, User: r.Rotation.User,
+			s.Requests = append(s.Requests, Request{ID: r.ID, Kind: r.Kind, Node: r.Node, With: r.With, To: r.To, Into: r.Into, User: r.Rotation.User,
 				Groups: append([]string{}, r.Groups...), Phase: r.Phase, Waits: r.Waits, Cluster: r.Cluster})
 		}
 	}

@@ -50,7 +50,7 @@ func requests(w io.Writer, list []verdict.Request, s Style) error {
 
 // asked is what a request is for.
 func asked(r verdict.Request) string {
-	words := kinds.All().Words(fleet.Request{Kind: r.Kind, Node: r.Node, With: r.With, To: r.To, Groups: r.Groups, Cluster: r.Cluster, Rotation: fleet.Rotation{User: r.User}})
+	words := kinds.All().Words(fleet.Request{Kind: r.Kind, Node: r.Node, With: r.With, To: r.To, Into: r.Into, Groups: r.Groups, Cluster: r.Cluster, Rotation: fleet.Rotation{User: r.User}})
 	if r.Kind == fleet.RequestReplace {
 		words += " in " + strings.Join(r.Groups, ", ")
 	}

@@ -1,0 +1,61 @@
+// Package datacopy represents a restore or an import among the operations. The command copies the keys itself, also
+// without a coordinator. Its record only makes the operations wait that would interrupt it.
+package datacopy
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+const (
+	// RenewEvery is how often the command writes its record again.
+	RenewEvery = 10 * time.Second
+	// expiry is after how long without that the command counts as ended.
+	expiry = 3 * RenewEvery
+)
+
+// Kinds are the restore and the import.
+func Kinds() operation.Kinds {
+	restore := operation.Kind{
+		Name: fleet.RequestRestore, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, KeepsSpec: true,
+		Words: func(r fleet.Request) string { return string(r.Kind) + " into " + r.Into },
+	}
+	imported := restore
+	imported.Name = fleet.RequestImport
+	return operation.Kinds{restore, imported}
+}
+
+// New returns the record of a command that begins to copy into a group. It is refused while slots move or the group is
+// being removed; a move that is paused or halted is no obstacle.
+func New(w fleet.World, r fleet.Request, group string) (fleet.Request, error) {
+	r.Groups, r.Into, r.Phase, r.Since = nil, group, fleet.RequestBegun, r.At
+	for _, other := range operation.Open(w) {
+		moves := other.Kind == fleet.RequestScale || other.Kind == fleet.RequestReshard
+		switch {
+		case !slices.Contains(other.Groups, group):
+		case other.Kind == fleet.RequestRemove:
+			return r, fmt.Errorf("operation %s removes group %s", other.ID, group)
+		case moves && other.Paused == "" && !other.Halted:
+			return r, fmt.Errorf("operation %s moves slots of %s; wait for it to end, or pause it: redfleet operations pause %s", other.ID, group, other.ID)
+		}
+	}
+	return r, nil
+}
+
+// Token changes each time the command renews its record.
+func Token(r fleet.Request) string { return r.ID + "/" + strconv.Itoa(r.Renewals) }
+
+func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+	if o.Known(Token(r)) < expiry {
+		return operation.Step{}, false
+	}
+	why := fmt.Sprintf("the command has not been heard from for %s; %s may hold only a part of the data: run the %s again", expiry, r.Into, r.Kind)
+	s, due := operation.Finish(w, r, true, why)
+	s.Events = []fleet.Event{operation.Event(w, r.Into, r, "the "+string(r.Kind)+" was interrupted", why)}
+	return s, due
+}
