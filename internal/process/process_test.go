@@ -217,12 +217,21 @@ func TestReusedPid(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	tasks, err := os.ReadDir("/proc/self/task")
+	if err != nil {
+		t.Fatal(err)
+	}
+	thread := mine.PID
+	for i := 0; thread == mine.PID; i++ { // Go's runtime always has several
+		thread, _ = strconv.Atoi(tasks[i].Name())
+	}
 	for _, c := range []struct {
 		name string
 		edit func(*identity)
 	}{
 		{"another start time", func(id *identity) { id.Start-- }},
 		{"another boot", func(id *identity) { id.Boot = "00000000-0000-0000-0000-000000000000" }},
+		{"a thread", func(id *identity) { id.PID, id.Start = thread, id.Start-1 }},
 		{"no such pid", func(id *identity) { id.PID = 1 << 30 }},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -33,6 +33,10 @@ func open(id identity) (*watched, error) {
 		return nil, errGone
 	}
 	if err != nil {
+		// The pid may belong to a thread by now, for which kernels return EINVAL or ENOENT.
+		if now, errNow := identify(id.PID); errors.Is(errNow, errGone) || errNow == nil && now != id {
+			return nil, errGone
+		}
 		return nil, fmt.Errorf("watch pid %d: %w", id.PID, err)
 	}
 	w := &watched{
