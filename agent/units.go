@@ -1,12 +1,14 @@
 package agent
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
 	"syscall"
 
 	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/internal/engine"
 	"github.com/redfleet/redfleet/internal/process"
 	"github.com/redfleet/redfleet/internal/specfile"
 	"github.com/redfleet/redfleet/systemd"
@@ -33,7 +35,11 @@ func (a *agent) supervise(configFile string) error {
 			return err
 		}
 	}
-	units := systemd.New(systemd.Options{User: a.cfg.User, Config: configFile, Log: a.log})
+	units := systemd.New(systemd.Options{User: a.cfg.User, Config: configFile, Log: a.log,
+		DataDir: a.cfg.DataDir, Engines: []string{a.cfg.RedisServer, a.cfg.ValkeyServer, cmp.Or(a.cfg.EnginesDir, engine.UsualFolder)}})
+	if err := units.IsolateExisting(); err != nil {
+		a.log.WithError(err).Warn("cannot update the units of existing instances to hide each other's directories")
+	}
 	a.units, a.applier.Adopter = units, units
 	return nil
 }

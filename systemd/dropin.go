@@ -70,42 +70,65 @@ func replace(path string, text []byte) (changed bool, err error) {
 // dropIn is what the shipped template cannot know. It holds no secret: unit files
 // are for all to read (promise secrets-stay-secret).
 func (s *Supervisor) dropIn(u fleet.Unit) (string, error) {
-	var b strings.Builder
-	var bad error
-	line := func(key string, words ...string) {
-		for i, w := range words {
-			if strings.ContainsFunc(w, func(r rune) bool { return r < ' ' || r == 0x7f }) {
-				bad = fmt.Errorf("%q cannot stand in a unit file: it has a control character", w)
-			}
-			words[i] = strings.ReplaceAll(w, "%", "%%")
-		}
-		b.WriteString(key + "=" + strings.Join(words, " ") + "\n")
-	}
+	var b unitText
 	b.WriteString("# Written by redfleet, again at each start of the unit. Your own settings go into\n# a file of another name beside it, as 50-local.conf: systemctl edit does so.\n[Service]\n")
 	if s.options.User != "" {
-		line("User", s.options.User)
-		line("Group", s.options.User)
+		b.line("User", s.options.User)
+		b.line("Group", s.options.User)
 	}
-	line("WorkingDirectory", "-"+u.Dir)
-	line("ReadWritePaths", quote("-"+u.Dir))
-	if s.options.Config != "" && s.options.Config != usualConfig && strings.HasPrefix(string(u.Name), string(fleet.KindRedis)+"-") {
-		line("ExecStartPre")
-		line("ExecStartPre", "+/usr/bin/redfleet", "fence", string(u.Name), "--config", quote(s.options.Config))
-		line("ExecStop")
-		line("ExecStop", "-+/usr/bin/redfleet", "yield", string(u.Name), "--config", quote(s.options.Config))
-		b.WriteString(ending())
-	}
-	line("ExecStart")
+	b.line("WorkingDirectory", "-"+u.Dir)
+	b.line("ReadWritePaths", quote("-"+u.Dir))
+	s.isolate(&b, u.Name)
+	s.fenceCommands(&b, u.Name)
+	b.line("ExecStart")
 	argv := make([]string, len(u.Argv))
 	for i, word := range u.Argv {
 		argv[i] = strings.ReplaceAll(quote(word), "$", "$$") // systemd puts variables in here
 	}
-	line("ExecStart", argv...)
+	b.line("ExecStart", argv...)
 	if u.Log != "" {
-		line("StandardOutput", "append:"+u.Log)
-		line("StandardError", "append:"+u.Log)
+		b.line("StandardOutput", "append:"+u.Log)
+		b.line("StandardError", "append:"+u.Log)
 	}
-	return b.String(), bad
+	return b.String(), b.err
+}
+
+// unitText builds a unit file.
+type unitText struct {
+	strings.Builder
+	// err is set if a value cannot be written to a unit file.
+	err error
+}
+
+func (b *unitText) line(key string, words ...string) {
+	for i, w := range words {
+		if strings.ContainsFunc(w, func(r rune) bool { return r < ' ' || r == 0x7f }) {
+			b.err = fmt.Errorf("%q cannot stand in a unit file: it has a control character", w)
+		}
+		words[i] = strings.ReplaceAll(w, "%", "%%")
+	}
+	b.WriteString(key + "=" + strings.Join(words, " ") + "\n")
+}
+
+// fenceCommands replaces the commands that a server's unit runs as root, if those of the template would not work.
+func (s *Supervisor) fenceCommands(b *unitText, name fleet.InstanceID) {
+	binary, config := "/usr/bin/redfleet", ""
+	if s.options.Config != "" && s.options.Config != usualConfig {
+		config = " --config " + quote(s.options.Config)
+	}
+	if !strings.HasPrefix(string(name), string(fleet.KindRedis)+"-") || config == "" && s.hiddenDir() == "" {
+		return
+	}
+	if s.hiddenDir() != "" {
+		// TemporaryFileSystem applies to "+" commands too. The fence needs the agent's state, and it must notice
+		// if the instance's directory is created or replaced while it waits.
+		binary = "/usr/bin/nsenter --mount=/proc/1/ns/mnt " + binary
+	}
+	b.line("ExecStartPre")
+	b.line("ExecStartPre", "+"+binary, "fence", string(name)+config)
+	b.line("ExecStop")
+	b.line("ExecStop", "-+"+binary, "yield", string(name)+config)
+	b.WriteString(ending())
 }
 
 // ending is how the shipped unit ends a server, once that has yielded.

@@ -39,7 +39,11 @@ type Options struct {
 	// Config is the agent's own file, an absolute path, which the boot fence reads
 	// too; empty for the one that the shipped unit names.
 	Config string
-	Log    logrus.FieldLogger
+	// DataDir holds the instances' directories. Each unit sees only its own there. If it is empty, nothing is hidden.
+	DataDir string
+	// Engines are the engines' binaries, or directories with them. They stay visible if they are in DataDir.
+	Engines []string
+	Log     logrus.FieldLogger
 }
 
 // Supervisor runs instances as units of systemd. They outlive it (promise

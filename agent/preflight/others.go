@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/netport"
 )
 
 // otherFact is a process that serves as Redis or Sentinel.
@@ -53,7 +54,8 @@ func judgeOthers(in *Input, facts []otherFact) Finding {
 	var own int
 	var others []string
 	for _, f := range facts {
-		if _, _, _, ours := fleet.InstanceID(filepath.Base(f.dir)).Parts(); ours && filepath.Dir(f.dir) == filepath.Clean(in.Config.DataDir) {
+		id := fleet.InstanceID(filepath.Base(f.dir))
+		if _, _, _, ours := id.Parts(); ours && (netport.Process{Dir: f.dir}).RunsIn(filepath.Join(in.Config.DataDir, string(id))) {
 			own++
 			continue
 		}

@@ -131,7 +131,7 @@ func judgePorts(in *Input, f portFacts) Finding {
 	}
 	switch {
 	case len(away) > 0:
-		return fail("set address and bind in agent.toml to addresses of this machine (ip address shows them)",
+		return fail("set address, bind and http in agent.toml to addresses of this machine (ip address shows them); behind a NAT, only bind and http",
 			"this machine does not have the address %s", strings.Join(slices.Compact(away), ", "))
 	case len(taken) > 0:
 		return fail("stop what listens there, where it is not needed; else give the group another port", "%s", strings.Join(taken, "; "))
@@ -167,5 +167,5 @@ func (in *Input) owns(p portFact) bool {
 	if p.of == "" {
 		return p.owner.Name == "redfleet"
 	}
-	return p.owner.Dir != "" && p.owner.Dir == filepath.Join(in.Config.DataDir, string(p.of))
+	return p.owner.RunsIn(filepath.Join(in.Config.DataDir, string(p.of)))
 }

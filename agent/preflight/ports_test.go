@@ -36,6 +36,13 @@ func TestPortsOfARealRedis(t *testing.T) {
 	if f := runOne(t.Context(), t, "ports", in); f.Status != OK || !strings.Contains(f.Found, "redfleet's own") {
 		t.Errorf("in the instance's own folder: %+v", f)
 	}
+	in.Config.DataDir = filepath.Join(t.TempDir(), "link")
+	if err := os.Symlink(data, in.Config.DataDir); err != nil {
+		t.Fatal(err)
+	}
+	if f := runOne(t.Context(), t, "ports", in); f.Status != OK || !strings.Contains(f.Found, "redfleet's own") {
+		t.Errorf("with a data_dir that is a link: %+v", f)
+	}
 	in.Root = ""
 	if f := runOne(t.Context(), t, "other-redis", in); strings.Contains(f.Found, data) {
 		t.Errorf("its own server is called a stranger: %+v", f)

@@ -34,6 +34,16 @@ func (p Process) String() string {
 	return fmt.Sprintf("%s (pid %d)", p.Name, p.PID)
 }
 
+// RunsIn reports whether dir is the process's working directory. Either path may lead through symbolic links.
+func (p Process) RunsIn(dir string) bool {
+	if p.Dir == "" || p.Dir == dir {
+		return p.Dir != ""
+	}
+	its, err := os.Stat(p.Dir)
+	wanted, errWanted := os.Stat(dir)
+	return err == nil && errWanted == nil && os.SameFile(its, wanted)
+}
+
 // InUse tries the address itself, since only the kernel knows for certain. An
 // address that this machine does not have is not in use.
 func InUse(addr netip.AddrPort) bool {
@@ -53,6 +63,23 @@ func Local(host netip.Addr) error {
 		return err
 	}
 	return ln.Close()
+}
+
+// Assigned reports whether an interface of this machine has the address now. Unlike Local it is not misled by
+// ip_nonlocal_bind, and unlike Own it needs no netlink socket. Connecting a UDP socket sends nothing.
+func Assigned(addr netip.Addr) bool {
+	// IPv4 refuses to route from an address that is not assigned. IPv6 chooses the destination as the source if it is.
+	var from *net.UDPAddr
+	if addr.Is4() {
+		from = net.UDPAddrFromAddrPort(netip.AddrPortFrom(addr, 0))
+	}
+	conn, err := net.DialUDP("udp", from, net.UDPAddrFromAddrPort(netip.AddrPortFrom(addr, 9)))
+	if err != nil {
+		return false
+	}
+	defer func() { _ = conn.Close() }()
+	source, ok := conn.LocalAddr().(*net.UDPAddr)
+	return ok && source.AddrPort().Addr().Unmap() == addr
 }
 
 // Own are this machine's addresses that others can reach it at, as far as that can

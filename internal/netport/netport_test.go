@@ -79,3 +79,26 @@ func TestListening(t *testing.T) {
 		})
 	}
 }
+
+func TestAssigned(t *testing.T) {
+	for address, want := range map[string]bool{"127.0.0.1": true, "192.0.2.1": false, "2001:db8::1": false} {
+		if got := Assigned(netip.MustParseAddr(address)); got != want {
+			t.Errorf("%s: got %t, want %t", address, got, want)
+		}
+	}
+}
+
+func TestRunsIn(t *testing.T) {
+	dir, link := t.TempDir(), filepath.Join(t.TempDir(), "link")
+	if err := os.Symlink(dir, link); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		cwd, dir string
+		want     bool
+	}{{dir, dir, true}, {dir, link, true}, {link, dir, true}, {dir, filepath.Dir(link), false}, {dir, "/missing", false}, {"", "", false}} {
+		if got := (Process{Dir: c.cwd}).RunsIn(c.dir); got != c.want {
+			t.Errorf("a process in %q runs in %q: got %t", c.cwd, c.dir, got)
+		}
+	}
+}

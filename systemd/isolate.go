@@ -1,0 +1,98 @@
+package systemd
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// hiddenDir returns the real path of the directory in which a unit sees only its own entry, or "" if there is none.
+func (s *Supervisor) hiddenDir() string {
+	if dir := realPath(s.options.DataDir); s.options.DataDir != "" && dir != "/" {
+		return dir
+	}
+	return ""
+}
+
+// realPath resolves symbolic links, as far as the path exists.
+func realPath(path string) string {
+	if resolved, err := filepath.EvalSymlinks(path); err == nil {
+		return resolved
+	}
+	return filepath.Clean(path)
+}
+
+// isolate covers the data directory with an empty file system, and mounts the instance's own directory into it. All
+// instances run as one user, so file permissions do not separate them.
+func (s *Supervisor) isolate(b *unitText, name fleet.InstanceID) {
+	hidden := s.hiddenDir()
+	if hidden == "" {
+		return
+	}
+	b.line("TemporaryFileSystem", quote(strings.NewReplacer(`\`, `\\`, ":", `\:`).Replace(hidden)+":ro"))
+	// If the directory is a link, the engine has written the link's target into its configuration.
+	own := filepath.Join(hidden, string(name))
+	for _, dir := range slices.Compact([]string{own, realPath(own)}) {
+		b.line("BindPaths", quote("-"+dir))
+	}
+	for _, engine := range s.options.Engines {
+		for _, dir := range []string{filepath.Clean(s.options.DataDir), hidden} {
+			if rest, inside := strings.CutPrefix(filepath.Clean(engine), dir+"/"); inside {
+				top, _, _ := strings.Cut(rest, "/") // its libraries may be next to its bin directory
+				b.line("BindReadOnlyPaths", quote("-"+filepath.Join(hidden, top)))
+				break
+			}
+		}
+	}
+}
+
+// IsolateExisting adds the isolation to drop-ins that an older release wrote, since systemd starts instances after a
+// boot or a crash without the agent. It applies from each instance's next start; nothing is restarted.
+func (s *Supervisor) IsolateExisting() error {
+	s.op.Lock()
+	defer s.op.Unlock()
+	changed, err := s.isolateDropIns(folder)
+	if len(changed) == 0 {
+		return err
+	}
+	conn, errConn := s.connection()
+	if errConn != nil {
+		return errors.Join(err, errConn)
+	}
+	return errors.Join(err, s.load(conn, changed[0], true))
+}
+
+// isolateDropIns updates the drop-ins below root, and returns the instances whose drop-in it changed.
+func (s *Supervisor) isolateDropIns(root string) (changed []fleet.InstanceID, err error) {
+	if s.hiddenDir() == "" {
+		return nil, nil
+	}
+	paths, _ := filepath.Glob(filepath.Join(root, "redfleet-*@?*.service.d", dropInName)) // the pattern is valid
+	for _, path := range paths {
+		unit := strings.TrimSuffix(filepath.Base(filepath.Dir(path)), ".service.d")
+		name := fleet.InstanceID(strings.Replace(strings.TrimPrefix(unit, "redfleet-"), "@", "-", 1))
+		text, err := os.ReadFile(path) //nolint:gosec // the unit's own directory, which is root's
+		if err != nil {
+			return changed, err
+		}
+		var added unitText
+		s.isolate(&added, name)
+		s.fenceCommands(&added, name)
+		if added.err != nil {
+			return changed, added.err
+		}
+		if bytes.Contains(text, []byte("\nTemporaryFileSystem=")) {
+			continue
+		}
+		if _, err := replace(path, append(text, added.String()...)); err != nil {
+			return changed, err
+		}
+		changed = append(changed, name)
+	}
+	return changed, nil
+}

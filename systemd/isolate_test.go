@@ -1,0 +1,51 @@
+package systemd
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+func TestDropInHidesOtherInstances(t *testing.T) {
+	t.Parallel()
+	root := realPath(t.TempDir())
+	data, link, disk := root+"/da:ta", root+"/link", root+"/disk"
+	if err := errors.Join(os.Mkdir(data, 0o700), os.Mkdir(disk, 0o700), os.Symlink(data, link), os.Symlink(disk, data+"/redis-main-1")); err != nil {
+		t.Fatal(err)
+	}
+	s := &Supervisor{options: Options{DataDir: link, Engines: []string{"", "/usr/bin/redis-server", link + "/valkey/bin/valkey-server"}}}
+	got, err := s.dropIn(fleet.Unit{Name: "redis-main-1", Dir: link + "/redis-main-1", Argv: []string{"/s"}})
+	want := strings.ReplaceAll(`TemporaryFileSystem="ROOT/da\\:ta:ro"
+BindPaths="-ROOT/da:ta/redis-main-1"
+BindPaths="-ROOT/disk"
+BindReadOnlyPaths="-ROOT/da:ta/valkey"
+ExecStartPre=
+ExecStartPre=+/usr/bin/nsenter --mount=/proc/1/ns/mnt /usr/bin/redfleet fence redis-main-1
+`, "ROOT", root)
+	if err != nil || !strings.Contains(got, want) {
+		t.Errorf("%v:\n%s\nlacks\n%s", err, got, want)
+	}
+}
+
+// The drop-in of an older release keeps its lines, and is extended once.
+func TestIsolateDropIns(t *testing.T) {
+	t.Parallel()
+	const old = "[Service]\nExecStart=/opt/redis-server\n"
+	root := t.TempDir()
+	path := filepath.Join(root, "redfleet-sentinel@my-group-26379.service.d", dropInName)
+	if err := errors.Join(os.Mkdir(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(old), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	s := &Supervisor{options: Options{DataDir: "/no/data"}}
+	for _, changes := range []int{1, 0} {
+		changed, err := s.isolateDropIns(root)
+		got, _ := os.ReadFile(path)
+		if err != nil || len(changed) != changes || string(got) != old+"TemporaryFileSystem=\"/no/data:ro\"\nBindPaths=\"-/no/data/sentinel-my-group-26379\"\n" {
+			t.Errorf("changed %v, %v:\n%s", changed, err, got)
+		}
+	}
+}
