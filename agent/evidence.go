@@ -58,7 +58,7 @@ func (a *agent) succeed(ctx context.Context, g fleet.InstanceGoal, r reign, s ob
 		return
 	}
 	x := &succession{a: a, g: g, r: r, password: password, via: a.observer.Via(g)}
-	found := evidence.Case{Sentinels: s.Facts.Sentinels, Servers: s.Facts.Servers, Listening: s.Facts.PortOwner != ""}
+	found := evidence.Case{Sentinels: s.Facts.Sentinels, Servers: s.Facts.Servers, Listening: s.Facts.PortOwner != "" || s.Facts.WrongAddress != ""}
 	if r.ending { // the others are asked only about a server that is down
 		found = x.look(ctx)
 	}

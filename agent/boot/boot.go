@@ -97,7 +97,7 @@ func Fence(ctx context.Context, o Options) (Start, error) {
 	effects := effect.New(o.Hook)
 	observer := observe.New(o.Config.DataDir, m.store, down{}, time.Now)
 	observer.DownSince, observer.Patient = m.downSince, true
-	observer.Address, observer.Hostname = o.Config.Address, o.Config.AnnounceHostname
+	observer.Address, observer.Hostname, observer.Bind = o.Config.Address, o.Config.AnnounceHostname, o.Config.Bind
 	if o.Network != nil {
 		observer.Network = o.Network
 	}

@@ -73,6 +73,7 @@ func TestPlan(t *testing.T) {
 			[]Kind{StartRedis}, addr("n2", 6379), "elected"},
 		"another group's folder is left alone": {goal(fleet.KindRedis, seeded("n1", true)), Instance{Identity: "ffff"}, nil, fleet.Addr{}, "belongs to group ffff"},
 		"a used port is left alone":            {goal(fleet.KindRedis, seeded("n1", true)), Instance{Identity: group, PortOwner: "pid 7 (redis-server)"}, nil, fleet.Addr{}, "in use by pid 7"},
+		"a wrong address is not a used port":   {goal(fleet.KindRedis, seeded("n1", true)), Instance{Identity: group, WrongAddress: "it is a clone"}, nil, fleet.Addr{}, "it is a clone"},
 		"what systemd is starting is left to its fence": {goal(fleet.KindRedis, nil),
 			Instance{Identity: group, Unit: fleet.UnitStatus{State: fleet.UnitActivating}, Memory: Memory{Started: true}, Sentinels: votes("n2"),
 				Disk: Disk{Dataset: fleet.Dataset{Present: true}}}, nil, fleet.Addr{}, "systemd is starting it: "},

@@ -49,6 +49,8 @@ type Instance struct {
 	// PortOwner tells who listens on the instance's port while its own process
 	// is down; empty when the port is free.
 	PortOwner string
+	// WrongAddress says why this machine cannot serve at the instance's address; empty if it can.
+	WrongAddress string
 	// Elsewhere is the node's address where the goal is for another one. Stranger: a server
 	// that asks for no password is at that other one.
 	Elsewhere string

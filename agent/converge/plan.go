@@ -133,6 +133,9 @@ func starting(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transition)
 	if g.Drained && row.Step == fleet.StepStart {
 		return nil, why{"drained", "nothing new starts on a drained node; redfleet undrain takes that back"}
 	}
+	if in.WrongAddress != "" {
+		return nil, why{"wrong-address", in.WrongAddress}
+	}
 	if in.PortOwner != "" {
 		return nil, why{"port-in-use", fmt.Sprintf("port %d is in use by %s; stop it or give the group another port", g.Addr.Port, in.PortOwner)}
 	}

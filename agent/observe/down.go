@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/redfleet/redfleet/agent/apply"
@@ -54,7 +53,7 @@ func (o *Observer) down(ctx context.Context, g fleet.InstanceGoal, w *watched, s
 	if g.Kind == fleet.KindSentinel && s.Facts.Asleep() {
 		return s
 	}
-	s.Facts.PortOwner = o.portOwner(ctx, g.Addr, apply.Dir(o.DataDir, g.ID))
+	s.Facts.PortOwner, s.Facts.WrongAddress = o.inspectPort(ctx, g.Addr, apply.Dir(o.DataDir, g.ID))
 	if g.Seed != nil {
 		s.Facts.Listening = o.listening(ctx, g.Addr, slices.Concat(g.Servers, g.Sentinels))
 	}
@@ -302,36 +301,4 @@ func serverView(addr fleet.Addr, info redis.Info) fence.ServerView {
 		Keys: info.Keys, Loading: info.Loading, ReplID: info.ReplID, ReplID2: info.ReplID2, SecondOffset: info.SecondOffset, Offset: info.Offset,
 		Priority: info.ReplicaPriority, LinkDownFor: info.LinkDownFor,
 	}
-}
-
-// portOwner tells who listens on an instance's port while its process is down.
-// It does not try the port itself: under systemd the server may be starting at
-// this very moment, and would find its port taken.
-// One that runs in the instance's own folder is no stranger: it is an earlier
-// process of the instance, of which the supervisor has lost the record.
-func (o *Observer) portOwner(ctx context.Context, a fleet.Addr, dir string) string {
-	addr, err := net.ResolveTCPAddr("tcp", a.String())
-	if err == nil {
-		err = o.Network.Local(addr.AddrPort().Addr())
-	}
-	if err != nil {
-		return fmt.Sprintf("nobody known (%v)", err)
-	}
-	// A refused connection says that nobody listens, for much less than a walk
-	// through /proc, which the looks of a forming group would repeat again and again.
-	conn, err := o.dial(ctx, a)
-	if errors.Is(err, syscall.ECONNREFUSED) {
-		return ""
-	}
-	if err == nil {
-		_ = conn.Close()
-	}
-	p, found := o.Network.Owner(addr.AddrPort())
-	switch {
-	case !found:
-		return ""
-	case p.Dir == dir:
-		return p.String() + ", an earlier process of this very instance that the supervisor has no record of"
-	}
-	return p.String()
 }

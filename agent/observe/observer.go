@@ -40,6 +40,8 @@ type Observer struct {
 	OwnUsers func(fleet.InstanceGoal) fleet.OwnUsers
 	// Address and Hostname are the node's own, by its agent.toml.
 	Address, Hostname string
+	// Bind are the addresses on which instances listen. Behind a NAT they do not include Address.
+	Bind []string
 	// StrandedFor is the constant of that name but in tests.
 	StrandedFor time.Duration
 

@@ -14,6 +14,8 @@ import (
 type consulFact struct {
 	leader string
 	err    error
+	// tooOld is set if the local Consul agent is older than redfleet supports.
+	tooOld error
 }
 
 func gatherConsul(ctx context.Context, in *Input) (consulFact, error) {
@@ -21,7 +23,12 @@ func gatherConsul(ctx context.Context, in *Input) (consulFact, error) {
 		return consulFact{err: in.ConsulErr}, nil
 	}
 	leader, err := in.Consul.Leader(ctx)
-	return consulFact{leader: leader, err: err}, nil
+	f := consulFact{leader: leader, err: err}
+	if err == nil {
+		self, _ := in.Consul.Self(ctx) // the check "rights" reports a token that may not ask
+		f.tooOld = self.Require(consul.MinVersion)
+	}
+	return f, nil
 }
 
 func judgeConsul(in *Input, f consulFact) Finding {
@@ -29,7 +36,12 @@ func judgeConsul(in *Input, f consulFact) Finding {
 		return fail("start the Consul agent of this machine, or name another with address under [consul] in agent.toml",
 			"%s: %v", in.Config.Consul.Address, f.err)
 	}
+	const upgrade = "upgrade Consul on its servers first, then on this machine"
 	switch {
+	case f.tooOld != nil && in.Unattended: // a node that has joined already must still be able to get instances
+		return warn(upgrade, "%v", f.tooOld)
+	case f.tooOld != nil:
+		return fail(upgrade, "%v", f.tooOld)
 	case in.World != nil:
 		return ok("%s answers; its leader is %s", in.Config.Consul.Address, f.leader)
 	case errors.Is(in.WorldErr, consul.ErrDenied):

@@ -1,6 +1,7 @@
 package preflight
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -54,5 +55,24 @@ func TestConsulIsOut(t *testing.T) {
 	}
 	if f := runOne(t.Context(), t, "rights", in); f.Status != NotApplicable {
 		t.Errorf("%+v", f)
+	}
+}
+
+// oldConsul is a healthy Consul agent of an unsupported release.
+type oldConsul struct{ Consul }
+
+func (oldConsul) Leader(context.Context) (string, error) { return "10.0.0.1:8300", nil }
+
+func (oldConsul) Self(context.Context) (consul.Self, error) {
+	return consul.Self{Node: "n1", Version: "1.8.7"}, nil
+}
+
+// An old Consul is an error for an operator, but does not keep an agent from installing instances.
+func TestConsulIsTooOld(t *testing.T) {
+	for unattended, want := range map[bool]Status{false: Error, true: Warning} {
+		f := runOne(t.Context(), t, "consul", &Input{Config: config(), Consul: oldConsul{}, Unattended: unattended})
+		if f.Status != want || !strings.Contains(f.Found, "has version 1.8.7, and redfleet needs 1.14") {
+			t.Errorf("unattended %t: %+v", unattended, f)
+		}
 	}
 }

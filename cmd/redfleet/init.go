@@ -124,11 +124,22 @@ func initFleet(ctx context.Context, plan setup.Plan, conn connection, w io.Write
 		return err
 	}
 	defer client.Close()
+	// A token that may only write ACLs cannot read the version. join checks it too.
+	self, err := client.Self(ctx)
+	if err != nil && !errors.Is(err, consul.ErrDenied) {
+		return err
+	}
+	if err := self.Require(consul.MinVersion); err != nil {
+		return err
+	}
 	// The first question for the ACLs: it is refused where the rest would be.
 	_, _, err = client.FindToken(ctx, "redfleet")
 	without := errors.Is(err, consul.ErrNoACL)
 	if err != nil && !without {
 		return err
+	}
+	if err := self.Require(consul.MinVersionForACLSetup); err != nil && !without {
+		return fmt.Errorf("cannot create policies and tokens: %w, or run init without --consul to print the commands that create them", err)
 	}
 	known, err := client.Nodes(ctx)
 	if err != nil {

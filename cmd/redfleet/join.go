@@ -45,6 +45,9 @@ The node's name is the host name, its address the one that Consul's agent advert
 given. Where a file is there and says something else, it is refused; --force replaces it and keeps the old one
 beside. Settings of agent.toml that join does not touch stay. Run again, it goes on where it was cut off.
 
+Behind a 1:1 NAT, give the outside address with --address and the machine's own with --bind. The machine must be
+able to reach its own outside address.
+
 A machine without Redis or Valkey: --install-engine has apt install it, in a systemd unit of its own, with the
 distribution's own Redis units masked so that nothing starts on 6379.
 
@@ -92,6 +95,7 @@ func (j *joinFlags) bind(cmd *cobra.Command) {
 	f.StringVar(&o.Fleet, "fleet", "", "`NAME` of the fleet (default: as the key says)")
 	f.StringVar(&o.Node, "node", "", "`NAME` of this node (default: the host name)")
 	f.StringVar(&o.Address, "address", "", "`ADDRESS` at which the other nodes reach this one (default: as Consul's agent advertises)")
+	f.StringVar(&o.Bind, "bind", "", "local `ADDRESS` to listen on, if --address belongs to a 1:1 NAT in front of this machine")
 	f.BoolVar(&o.Coordinator, "coordinator", false, "run a coordinator on this machine too")
 	f.StringVar(&o.CoordinatorToken, "coordinator-token-file", "", "`FILE` with the coordinator's Consul token (default: the agent's)")
 	f.StringVar(&j.engine, "engine", "", "`ENGINE` that this machine needs: redis or valkey (default: any)")
@@ -276,7 +280,10 @@ func (r joining) preflight(ctx context.Context, plan *join.Plan, installs bool) 
 		return err
 	}
 	defer closeClients()
-	passed := []string{"config", "rights"} // what joining makes, and has looked at itself
+	passed := []string{"config", "rights"}       // what joining makes, and has looked at itself
+	if in.World == nil || in.World.Spec == nil { // an agent's token may not read the spec, and a new fleet has none
+		passed = append(passed, "spec")
+	}
 	if installs {
 		passed = append(passed, "engine")
 	}

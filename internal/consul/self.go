@@ -12,13 +12,15 @@ type Self struct {
 	Node string
 	// Address is the one that it advertises to its peers.
 	Address netip.Addr
+	// Version is its release, as in "1.20.1" or "1.20.1+ent".
+	Version string
 }
 
 // Self asks the Consul agent who it is. It needs the right `agent "<node>" read`.
 func (c *Client) Self(ctx context.Context) (Self, error) {
 	const what = "asking the Consul agent for its address"
 	var answer struct {
-		Config struct{ NodeName string }
+		Config struct{ NodeName, Version string }
 		Member struct{ Addr string }
 	}
 	err := c.call(ctx, what, func(ctx context.Context) error {
@@ -32,7 +34,7 @@ func (c *Client) Self(ctx context.Context) (Self, error) {
 	if err != nil {
 		return Self{}, fmt.Errorf("%s: it advertises %q, which is no IP address", what, answer.Member.Addr)
 	}
-	return Self{Node: answer.Config.NodeName, Address: addr}, nil
+	return Self{Node: answer.Config.NodeName, Address: addr, Version: answer.Config.Version}, nil
 }
 
 // Nodes gives the names of Consul's nodes by their addresses. Nodes that the token

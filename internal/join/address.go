@@ -2,17 +2,23 @@ package join
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/netport"
+	"github.com/redfleet/redfleet/internal/specfile"
 )
 
 // address finds the one address at which the other machines reach this one, and
 // refuses to guess: one that is wrong is announced to all of them (hazard S11).
 func (m *maker) address(ctx context.Context) error {
+	if m.o.Bind != "" && m.wantAddress() == "" {
+		return errors.New("--bind needs --address: the address at which the other machines reach this one through the NAT")
+	}
 	if text := m.wantAddress(); text != "" {
 		addr, err := netip.ParseAddr(text)
 		if err != nil {
@@ -21,8 +27,8 @@ func (m *maker) address(ctx context.Context) error {
 		if addr.IsLoopback() && !m.o.Loopback {
 			return fmt.Errorf("no other machine reaches this one at %s; name one of its other addresses with --address: %s", addr, choices(netport.Own()))
 		}
-		if err := netport.Local(addr); err != nil {
-			return fmt.Errorf("this machine does not have the address %s (%w); it has %s", addr, err, choices(netport.Own()))
+		if err := m.chooseBind(addr); err != nil {
+			return err
 		}
 		m.addressIs(addr, "as it was named")
 		return nil
@@ -32,6 +38,30 @@ func (m *maker) address(ctx context.Context) error {
 		return err
 	}
 	m.addressIs(addr, from)
+	return nil
+}
+
+// chooseBind checks that the machine can listen for the node's address: on that address, or behind a NAT on a local one.
+func (m *maker) chooseBind(addr netip.Addr) error {
+	a, notLocal := &m.plan.Agent, netport.Local(addr)
+	if m.behindNAT = notLocal != nil; m.o.Bind != "" {
+		bind, err := netip.ParseAddr(m.o.Bind)
+		switch bind = bind.Unmap(); {
+		case err != nil, bind.IsUnspecified(), bind.IsLoopback(), netport.Local(bind) != nil:
+			return fmt.Errorf("--bind %s is not a network address of this machine; it has %s", m.o.Bind, choices(netport.Own()))
+		case !m.behindNAT && bind != addr.Unmap():
+			return fmt.Errorf("this machine has the address %s itself, so it is not behind a NAT; leave out --bind", addr)
+		case m.behindNAT && !slices.Contains(a.Bind, bind.String()):
+			a.Bind = []string{bind.String()}
+		}
+	}
+	if !m.behindNAT {
+		return nil
+	}
+	if local, err := netip.ParseAddr(specfile.ListenHost(addr.Unmap().String(), a.Bind)); err != nil || netport.Local(local) != nil {
+		return fmt.Errorf("this machine does not have the address %s (%w); it has %s. If a 1:1 NAT forwards %[1]s to one of these, add --bind with that one",
+			addr, notLocal, choices(netport.Own()))
+	}
 	return nil
 }
 

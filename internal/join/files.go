@@ -129,12 +129,13 @@ func (m *maker) coordinatorFile(key []byte) error {
 		any = true // it is kept beside
 	}
 	want.LeaseTTL, want.LogLevel, want.LogFormat = had.LeaseTTL, had.LogLevel, had.LogFormat
+	local, before := specfile.ListenHost(m.plan.Agent.Address, m.plan.Agent.Bind), specfile.ListenHost(m.had.Address, m.had.Bind)
 	if want.HTTP, want.Metrics = had.HTTP, had.Metrics; !any {
-		want.HTTP, want.Metrics = at(m.plan.Agent.Address, fleet.PagePort), at(m.plan.Agent.Address, fleet.MetricsPort)
+		want.HTTP, want.Metrics = at(local, fleet.PagePort), at(local, fleet.MetricsPort)
 	}
 	for _, address := range []*string{&want.HTTP, &want.Metrics} { // a machine with a new address takes them along
-		if host, port, err := net.SplitHostPort(*address); err == nil && host == m.had.Address {
-			*address = net.JoinHostPort(m.plan.Agent.Address, port)
+		if host, port, err := net.SplitHostPort(*address); err == nil && host == before {
+			*address = net.JoinHostPort(local, port)
 		}
 	}
 	if m.o.Force || !reflect.DeepEqual(had.WithDefaults(), want.WithDefaults()) { // else a drop-in may hand them over

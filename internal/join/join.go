@@ -31,6 +31,8 @@ type Options struct {
 	Consul, TokenFile string
 	// Fleet, Node and Address are found out where they are empty.
 	Fleet, Node, Address string
+	// Bind is the local address to listen on if Address belongs to a 1:1 NAT.
+	Bind string
 	// Coordinator: the machine runs one too, with the token in CoordinatorToken,
 	// else with the agent's.
 	Coordinator      bool
@@ -94,6 +96,8 @@ type maker struct {
 	hadProxy    specfile.ProxyConfig
 	hadProxyAny bool
 	proxyClient *consul.Client
+	// behindNAT is set if the node's address is not one of this machine.
+	behindNAT bool
 	// copies are files of the operator that the daemons need as well.
 	copies []File
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/netport"
 	"github.com/redfleet/redfleet/internal/policy"
 	"github.com/redfleet/redfleet/internal/records"
 	"github.com/redfleet/redfleet/internal/secret"
@@ -367,5 +368,43 @@ func TestChooseAddress(t *testing.T) {
 	}
 	if got := sourceTowards(t.Context(), "http://127.0.0.1:8500"); got != loop {
 		t.Errorf("packets to loopback leave from %v", got)
+	}
+}
+
+// Behind a NAT all daemons announce the outside address and listen on the local one.
+func TestJoinBehindNAT(t *testing.T) {
+	t.Parallel()
+	own := netport.Own()
+	if len(own) == 0 {
+		t.Skip("this machine has only loopback addresses")
+	}
+	outside, bind := "203.0.113.9", own[0].String()
+	m := newMachine(t, consultest.StartACL(t))
+	m.o.Coordinator, m.o.CoordinatorToken = true, m.acl.TokenFile(t, policy.Coordinator("shop", n1()).HCL())
+	m.o.Proxy = &ProxyOptions{TokenFile: m.acl.TokenFile(t, policy.Proxy("shop", n1()).HCL())}
+	for _, c := range [][3]string{
+		{outside, "", "add --bind"}, {"", bind, "--bind needs --address"}, {"127.0.0.1", bind, "not behind a NAT"},
+		{outside, "203.0.113.10", "not a network address"}, {outside, "0.0.0.0", "not a network address"}, {outside, "eth0", "not a network address"},
+	} {
+		m.o.Address, m.o.Bind = c[0], c[1]
+		_ = m.refused(c[2])
+	}
+	m.o.Address, m.o.Bind = outside, bind
+	m.join()
+	a, err := specfile.ReadAgent(filepath.Join(m.o.Etc, "agent.toml"))
+	if err != nil || a.Address != outside || !slices.Equal(a.Bind, []string{bind}) || a.HTTP != at(bind, fleet.AgentPort) {
+		t.Errorf("agent.toml is %+v, %v", a, err)
+	}
+	c, err := specfile.ReadCoordinator(filepath.Join(m.o.Etc, "coordinator.toml"), "")
+	if err != nil || c.HTTP != at(bind, fleet.PagePort) || c.Metrics != at(bind, fleet.MetricsPort) {
+		t.Errorf("coordinator.toml is %+v, %v", c, err)
+	}
+	p, err := specfile.ReadProxy(filepath.Join(m.o.Etc, "proxy.toml"), "")
+	if err != nil || p.Address != outside || !slices.Equal(p.Bind, []string{bind}) || p.HTTP != at(bind, fleet.ProxyHTTPPort) {
+		t.Errorf("proxy.toml is %+v, %v", p, err)
+	}
+	m.o.Address, m.o.Bind = "", ""
+	if again := m.join(); len(again) > 0 {
+		t.Errorf("a second join without the flags wrote %v", again)
 	}
 }

@@ -60,7 +60,10 @@ func (m *maker) existingProxy() error {
 	}
 	agent.Consul.TokenFile = ""
 	m.had = specfile.AgentConfig{Fleet: cmp.Or(had.Fleet, agent.Fleet), Node: cmp.Or(had.Name, agent.Node),
-		Address: cmp.Or(had.Address, agent.Address), Consul: cmp.Or(had.Consul, agent.Consul)}
+		Address: cmp.Or(had.Address, agent.Address), Bind: had.Bind, Consul: cmp.Or(had.Consul, agent.Consul)}
+	if had.Address == "" {
+		m.had.Bind = agent.Bind
+	}
 	return nil
 }
 
@@ -86,6 +89,9 @@ func (m *maker) proxyRights(ctx context.Context) error {
 	if errors.As(err, &denied) {
 		return m.proxyLacks(denied.Rights)
 	} else if err != nil {
+		return err
+	}
+	if err := self.Require(consul.MinVersion); err != nil {
 		return err
 	}
 	m.plan.ConsulNode = self.Node
@@ -128,6 +134,9 @@ func (m *maker) proxySettings(context.Context) error {
 		c.Address = cmp.Or(c.Address, localAddress)
 	default:
 		c.Address = cmp.Or(c.Address, a.Address)
+	}
+	if m.behindNAT && c.Address == a.Address && (m.o.Bind != "" || c.Bind == nil) {
+		c.Bind = a.Bind
 	}
 	c.OutsideAddress, c.VirtualAddress = cmp.Or(fleet.Host(o.Outside), c.OutsideAddress), cmp.Or(fleet.Host(o.Virtual), c.VirtualAddress)
 	if len(o.Groups) > 0 && !fleet.SameNames(o.Groups, c.Groups) {

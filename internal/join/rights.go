@@ -26,6 +26,9 @@ func (m *maker) rights(ctx context.Context) error {
 	case err != nil:
 		return err
 	}
+	if err := self.Require(consul.MinVersion); err != nil {
+		return err
+	}
 	m.plan.ConsulNode = self.Node
 	node := policy.Node{Name: m.plan.Agent.Node, Consul: self.Node}
 	missing, err := m.client.Missing(ctx, policy.Agent(m.plan.Agent.Fleet, node).Rights())

@@ -1,6 +1,7 @@
 package specfile
 
 import (
+	"cmp"
 	"net"
 	"net/netip"
 	"path/filepath"
@@ -60,7 +61,7 @@ func (c AgentConfig) WithDefaults() AgentConfig {
 		if c.Bind == nil { // an empty list is somebody's mistake
 			c.Bind = []string{c.Address}
 		}
-		setDefault(&c.HTTP, net.JoinHostPort(c.Address, strconv.Itoa(fleet.AgentPort)))
+		setDefault(&c.HTTP, net.JoinHostPort(ListenHost(c.Address, c.Bind), strconv.Itoa(fleet.AgentPort)))
 	}
 	if c.Priority == 0 {
 		c.Priority = defaultPriority
@@ -74,6 +75,21 @@ func (c AgentConfig) WithDefaults() AgentConfig {
 	setDefault(&c.LogLevel, defaultLogLevel)
 	setDefault(&c.LogFormat, defaultLogFormat)
 	return c
+}
+
+// ListenHost returns the local address that corresponds to a node's or proxy's address. That is the address itself,
+// unless bind does not cover it, as behind a 1:1 NAT: then it is the first entry of bind that is not a loopback address.
+func ListenHost(address string, bind []string) string {
+	local := ""
+	for _, host := range bind {
+		switch ip, err := netip.ParseAddr(host); {
+		case fleet.Host(host) == fleet.Host(address), ip.IsUnspecified():
+			return address
+		case err == nil && !ip.IsLoopback():
+			local = cmp.Or(local, host)
+		}
+	}
+	return cmp.Or(local, address)
 }
 
 // inOneForm gives each address and name the form that Redis and Sentinel give them too.

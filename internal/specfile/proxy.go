@@ -28,7 +28,7 @@ type ProxyConfig struct {
 	VirtualAddress string `toml:"virtual_address,omitempty"`
 	// Local: it serves its own machine alone. It is not under the proxies' name in Consul, and no client is sent to it.
 	Local bool `toml:"local,omitempty"`
-	// HTTP is host:port of /ready and /metrics. Default: port 6481 of Address.
+	// HTTP is host:port of /ready and /metrics. Default: port 6481 of ListenHost.
 	HTTP string `toml:"http,omitempty"`
 	// HTTPS has the metrics there served by TLS alone.
 	HTTPS bool `toml:"https,omitempty"`
@@ -109,7 +109,7 @@ func (c ProxyConfig) WithDefaults() ProxyConfig {
 		if c.Bind == nil { // an empty list is somebody's mistake
 			c.Bind = []string{c.Address}
 		}
-		setDefault(&c.HTTP, net.JoinHostPort(c.Address, strconv.Itoa(fleet.ProxyHTTPPort)))
+		setDefault(&c.HTTP, net.JoinHostPort(ListenHost(c.Address, c.Bind), strconv.Itoa(fleet.ProxyHTTPPort)))
 	}
 	setDefault(&c.KeyFile, "/etc/redfleet/proxy.key")
 	setDefault(&c.StateDir, "/var/lib/redfleet-proxy")
