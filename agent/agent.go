@@ -58,6 +58,7 @@ type agent struct {
 	foreign  *foreign
 	ears     *ears
 	exported exported
+	binaries deletedBinaries
 
 	node      state.Node
 	goal      *fleet.Goal
@@ -125,6 +126,7 @@ func Run(ctx context.Context, o Options) error {
 	group.Go(func() error { return a.watches(ctx) })
 	group.Go(func() error { return a.loop(ctx) })
 	group.Go(func() error { return a.survey(ctx) })
+	group.Go(func() error { return a.binaries.watch(ctx, a.units) })
 	if err := group.Wait(); err != nil && !errors.Is(err, context.Canceled) {
 		return err
 	}
@@ -187,7 +189,7 @@ func prepare(ctx context.Context, o Options) (*agent, error) {
 	a.applier.Starter = a.units
 	a.observer = observe.New(a.cfg.DataDir, a.store, a.units, a.now)
 	a.observer.OwnUsers = a.ownUsers
-	a.observer.Address, a.observer.Hostname = a.cfg.Address, a.cfg.AnnounceHostname
+	a.observer.Address, a.observer.Hostname, a.observer.Bind = a.cfg.Address, a.cfg.AnnounceHostname, a.cfg.Bind
 	a.observer.Network, a.observer.StrandedFor = a.outside.Network, cmp.Or(o.StrandedFor, observe.StrandedFor)
 	a.observer.Issuer = func(g fleet.InstanceGoal) *pki.Issuer { return a.passwords[g.GroupID].Issuer }
 	a.pub = publish.New(publish.Options{

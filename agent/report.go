@@ -30,6 +30,7 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, reasons map[flee
 	}
 	r.Cores, r.Memory = a.outside.Size.Cores, a.outside.Size.Memory
 	r.Beside, r.Keys, r.OwnKey = a.besideReport(), a.key.Origins(), a.key.Machine() != ""
+	r.DeletedBinary = a.binaries.units()
 	assigned := map[fleet.InstanceID]bool{}
 	if a.goal != nil {
 		r.Newer = a.newerSecret()

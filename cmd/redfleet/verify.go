@@ -20,7 +20,8 @@ func newVerify() *cobra.Command {
 		Use:   "verify [GROUP]",
 		Short: "Check that a fleet, or one group of it, is as it should be",
 		Long: `Checks each group by name: roles, links, one lineage of data, the sentinels' views, quorum, passwords,
-proxies. Each check says what was seen and how old that is. It writes nothing. With --wait it goes on until all hold.
+proxies and their virtual address. It also fails if a daemon runs a deleted binary. Each check says what was seen and
+how old that is. It writes nothing. With --wait it goes on until all hold.
 
 Exit codes: 0 all hold · 3 a check failed · 6 Consul cannot be read.`,
 		Example: `  redfleet verify
@@ -39,7 +40,7 @@ Exit codes: 0 all hold · 3 a check failed · 6 Consul cannot be read.`,
 			if err != nil {
 				return err
 			}
-			v := verdict.New(w.world, w.withProxies().groups, args...)
+			v := verdict.New(w.world, w.withProxies().groups, args...).WithBinaries(w.world)
 			if p.wait && !v.OK {
 				ctx, cancel := context.WithTimeout(cmd.Context(), p.timeout)
 				defer cancel()

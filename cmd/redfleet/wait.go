@@ -47,7 +47,7 @@ var errHolds = errors.New("every check holds")
 
 // verified follows the fleet from first on until every check of the groups holds, or ctx
 // ends, by its time or by ^C, and gives the last verdict. Without names it is about all groups.
-// proxies: their check counts too.
+// With proxies, their checks and that of the daemons' binaries count too.
 func verified(ctx context.Context, conn *connection, first world, proxies bool, progress io.Writer, groups ...string) (v verdict.Verdict, err error) {
 	last := ""
 	err = conn.watch(ctx, first, func(w world) error {
@@ -60,7 +60,10 @@ func verified(ctx context.Context, conn *connection, first world, proxies bool, 
 		if proxies {
 			judged = w.withProxies()
 		}
-		if v = verdict.New(w.world, verdict.WithBackups(judged.groups), groups...); v.OK && !aboutToServe(w.world, groups) {
+		if v = verdict.New(w.world, verdict.WithBackups(judged.groups), groups...); proxies {
+			v = v.WithBinaries(w.world)
+		}
+		if v.OK && !aboutToServe(w.world, groups) {
 			return errHolds
 		}
 		now := missing(v, w.groups, groups)
@@ -101,7 +104,7 @@ func missing(v verdict.Verdict, all []fleet.Assessment, only []string) string {
 		switch {
 		case c.Group == "":
 			fmt.Fprintf(&b, "%s: %s\n", c.Name, c.Seen)
-		case c.Name == verdict.CheckProxies, c.Name == verdict.CheckBackups: // the group's own reason does not tell of them
+		case c.Name == verdict.CheckProxies, c.Name == verdict.CheckVirtualAddress, c.Name == verdict.CheckBackups: // the group's own reason does not tell of them
 			fmt.Fprintf(&b, "%s: %s: %s\n", c.Group, c.Name, c.Seen)
 		}
 	}

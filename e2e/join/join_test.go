@@ -151,6 +151,9 @@ func TestJoin(t *testing.T) {
 		if err == nil && (r.Code != 0 || !strings.Contains(r.Stdout, "is a member of fleet shop, at "+n.Address.String())) {
 			err = fmt.Errorf("join on %s: exit status %d:\n%s%s", n.Name, r.Code, r.Stdout, r.Stderr)
 		}
+		if err == nil && strings.Contains(r.Stderr, "warning: spec") {
+			err = fmt.Errorf("join on %s warns about the spec, which an agent's token need not read:\n%s", n.Name, r.Stderr)
+		}
 		return err
 	})
 	t.Logf("three machines joined, engines installed, in %.1f s", time.Since(began).Seconds())
@@ -171,6 +174,7 @@ func TestJoin(t *testing.T) {
 		1, `missing right key "redfleet/shop/spec" write`)
 	s.onceMore(ctx, t)
 	s.refusedAfter(ctx, t)
+	t.Run("upgrade", func(t *testing.T) { s.upgradeWithACLs(ctx, t) })
 	for _, n := range s.Nodes {
 		for _, unit := range []string{"redfleet-agent", "redfleet-coordinator"} {
 			if journal, err := n.Journal(ctx, unit); err != nil || strings.Contains(journal, "refused the token") {

@@ -68,7 +68,8 @@ func TestProxies(t *testing.T) {
 		do   func(context.Context, *testing.T)
 	}{
 		{"no key", s.noKey}, {"name", s.name}, {"reload", s.reload}, {"restart", s.restart}, {"upgrade", s.upgrade}, {"stop", s.stop},
-		{"without Consul", s.withoutConsul}, {"address stays", s.addressStays}, {"address moves", s.addressMoves},
+		{"without Consul", s.withoutConsul}, {"address stays", s.addressStays}, {"address is checked", s.addressIsChecked},
+		{"address moves", s.addressMoves},
 	} {
 		t.Run(part.name, func(t *testing.T) { part.do(ctx, t) })
 	}
@@ -213,6 +214,32 @@ func (s *site) addressStays(ctx context.Context, t *testing.T) {
 	if now := s.holder(ctx, t); now != n {
 		t.Errorf("it went from %s to %s", n.Name, now.Name)
 	}
+}
+
+// addressIsChecked: verify fails while two nodes have the address, or none.
+func (s *site) addressIsChecked(ctx context.Context, t *testing.T) {
+	verifySays := func(code int, text string) {
+		t.Helper()
+		machinetest.Eventually(ctx, t, 20*time.Second, "verify says "+text, func() bool {
+			r := s.Redfleet(ctx, t, s.nodes[0], "verify", "-o", "json")
+			return r.Code == code && strings.Contains(r.Stdout, text)
+		})
+	}
+	holder := s.holder(ctx, t)
+	verifySays(0, holder.Name+" has "+virtual)
+	other := s.nodes[(slices.Index(s.nodes, holder)+1)%len(s.nodes)]
+	sh(ctx, t, other, "ip address add "+virtual+"/32 dev lo")
+	verifySays(3, virtual+" is on several nodes")
+	sh(ctx, t, other, "ip address del "+virtual+"/32 dev lo")
+	for _, n := range s.nodes {
+		sh(ctx, t, n, "systemctl stop "+join.AddressUnit)
+		check(t, n.Sysctl(ctx, "net.ipv4.ip_nonlocal_bind", "1")) // common with keepalived
+	}
+	verifySays(3, "no running proxy of the group has "+virtual)
+	for _, n := range s.nodes {
+		sh(ctx, t, n, "systemctl start "+join.AddressUnit)
+	}
+	verifySays(0, s.holder(ctx, t).Name+" has "+virtual)
 }
 
 func (s *site) addressMoves(ctx context.Context, t *testing.T) {

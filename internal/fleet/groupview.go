@@ -35,7 +35,7 @@ func (r Report) visibleTo(group string, adopted Adoption) Report {
 	return Report{Format: r.Format, Node: r.Node, Agent: r.Agent, Boot: r.Boot, MachineID: r.MachineID, Address: r.Address,
 		Hostname: r.Hostname, HTTP: r.HTTP, At: r.At, News: r.News, FleetID: r.FleetID, Epoch: r.Epoch, Problem: r.Problem,
 		Zone: r.Zone, Cores: r.Cores, Memory: r.Memory, KnowsTLS: r.KnowsTLS, Labels: r.Labels, Priority: r.Priority,
-		Engines: r.Engines, Beside: r.Beside, Keys: r.Keys, OwnKey: r.OwnKey,
+		Engines: r.Engines, Beside: r.Beside, Keys: r.Keys, OwnKey: r.OwnKey, DeletedBinary: r.DeletedBinary,
 		Instances: those(r.Instances, func(i *InstanceReport) bool { return i.Group == group }),
 		Foreign: those(r.Foreign, func(f *Foreign) bool {
 			return slices.ContainsFunc(adopted.Instances, func(i AdoptedInstance) bool { return i.Node == r.Node && i.From.Unit == f.Unit })

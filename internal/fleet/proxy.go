@@ -76,6 +76,10 @@ type ProxyReport struct {
 	Groups  []ProxyGroup `json:"groups"`
 	// Keyless is set if it serves all groups, and has no key for those that are created later.
 	Keyless bool `json:"keyless,omitempty"`
+	// HoldsVirtual tells whether its machine has the address Virtual now. Older proxies leave it out.
+	HoldsVirtual *bool `json:"holds_virtual,omitempty"`
+	// DeletedBinary is set if its binary was deleted or replaced after it started.
+	DeletedBinary bool `json:"deleted_binary,omitempty"`
 }
 
 // Reach is where clients find a proxy: from inside of its network, and from outside where that differs.

@@ -51,6 +51,8 @@ type Report struct {
 	OwnKey bool `json:"own_key,omitempty"`
 	// Newer is a sealed secret on the node's disk that is newer than its goal says.
 	Newer *Secret `json:"newer,omitempty"`
+	// DeletedBinary lists the node's daemons, by unit, whose binary was deleted or replaced after they started.
+	DeletedBinary []string `json:"deleted_binary,omitempty"`
 }
 
 // EngineReport is one engine installed on a node.

@@ -4,14 +4,18 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/netip"
+	"os"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/netport"
 	"github.com/redfleet/redfleet/internal/proxy/relay"
 	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/systemd"
 )
 
 func (p *proxy) reach() fleet.Reach {
@@ -24,6 +28,10 @@ func (p *proxy) report() fleet.ProxyReport {
 	r := fleet.ProxyReport{Format: fleet.Format, Name: p.Config.Name, Version: p.Version, State: p.state, Started: p.started.UTC().Truncate(time.Millisecond),
 		Machine: p.machine, Reach: p.reach(), Local: p.Config.Local, Virtual: p.Config.VirtualAddress, Groups: []fleet.ProxyGroup{}}
 	r.Keyless = len(p.Config.Groups) == 0 && p.origins("") == nil
+	r.DeletedBinary = systemd.RunsDeletedBinary(os.Getpid())
+	if virtual, err := netip.ParseAddr(r.Virtual); err == nil {
+		r.HoldsVirtual = new(netport.Assigned(virtual))
+	}
 	for _, g := range p.groups {
 		status, _ := g.status()
 		r.Groups = append(r.Groups, status)

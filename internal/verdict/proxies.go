@@ -13,7 +13,7 @@ import (
 // CheckProxies is there for each group that some proxy serves.
 const CheckProxies = "proxies"
 
-// WithProxies adds to each assessment its proxies, and the check of them. They are no part of the coordinator's
+// WithProxies adds to each assessment its proxies, and the checks of them. They are no part of the coordinator's
 // verdict, by which operations go: a proxy stands on any machine, and must hold up nothing.
 func WithProxies(w fleet.World, groups []fleet.Assessment) []fleet.Assessment {
 	groups, names := slices.Clone(groups), slices.Sorted(maps.Keys(w.Proxies))
@@ -31,6 +31,7 @@ func WithProxies(w fleet.World, groups []fleet.Assessment) []fleet.Assessment {
 		}
 		if len(a.Proxies) > 0 && (a.Site == nil || a.Site.State.Serves()) { // a dormant site has nobody to lead to
 			a.Checks = append(slices.Clip(a.Checks), proxiesCheck(*a, faulty))
+			a.Checks = append(a.Checks, virtualAddressChecks(w, *a)...)
 		}
 	}
 	return groups
