@@ -61,9 +61,5 @@ func (t *term) noteBackups(ctx context.Context, entries []consul.Entry, w fleet.
 	if len(ops) == 0 {
 		return nil
 	}
-	batches, err := t.batches(ops)
-	if err != nil {
-		return err
-	}
-	return t.do(ctx, backups.LabelNote, batches[0]) // the next pass has the rest
+	return t.do(ctx, backups.LabelNote, batches(ops)[0]) // the next pass has the rest
 }

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"strings"
 
 	"github.com/oklog/ulid/v2"
 
@@ -9,6 +10,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
 )
+
+// longestWhy limits the reason of an event, which can quote the spec. An event that Consul refuses would block later ones.
+const longestWhy = 8 << 10
 
 // tell logs events.
 func (t *term) tell(events []fleet.Event) {
@@ -26,6 +30,9 @@ func (t *term) eventOps(events []fleet.Event) ([]consul.Op, error) {
 	var ops []consul.Op
 	for _, e := range events {
 		e.Who = t.name
+		if len(e.Why) > longestWhy {
+			e.Why = strings.ToValidUTF8(e.Why[:longestWhy], "") + "…"
+		}
 		b, err := records.Encode(e)
 		if err != nil {
 			return nil, err
@@ -50,11 +57,7 @@ func (t *term) record(ctx context.Context, events []fleet.Event) error {
 		return nil
 	}
 	t.due = t.due[max(0, len(t.due)-keepEvents):]
-	batches, err := t.batches(t.due)
-	if err != nil {
-		return err
-	}
-	for _, batch := range batches {
+	for _, batch := range batches(t.due) {
 		if err := t.do(ctx, LabelEvents, batch); err != nil {
 			return err
 		}

@@ -115,6 +115,8 @@ type term struct {
 	unwatch func()
 	// silent are the instances behind which nobody answers Consul's checks.
 	silent map[string]fleet.Silence
+	// oversized are the groups whose records are too large for Consul.
+	oversized oversized
 	// clerk keeps the groups' folders.
 	clerk   *clerk.Clerk
 	backups *backups.Schedule
@@ -246,7 +248,7 @@ func (t *term) pass(ctx context.Context, entries []consul.Entry) (settled bool, 
 	}
 	t.readAuthority(entries, w)
 	formable, refused := t.formable(t.horizon.above(w))
-	p := plan.Next(formable, t.mint)
+	p := t.planWithinLimits(formable, func(w fleet.World) plan.Plan { return plan.Next(w, t.mint) })
 	t.tellHalt(p.Halt)
 	if !doubted { // while writes fail, the first answers of new watches would cut each wait short
 		t.follow(ctx, entries, w)

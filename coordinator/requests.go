@@ -3,6 +3,7 @@ package coordinator
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -38,7 +39,7 @@ func (t *term) carryOut(ctx context.Context, entries []consul.Entry, w fleet.Wor
 	secrets := &vault{t: t, w: w, entries: entries}
 	step, due := kinds.All().Next(w, operation.Options{Gap: t.forgetGap, Known: t.known, Moved: t.mover.moved, Job: t.jobs.of, Shown: t.shown, ID: t.newID, Secrets: secrets, Certifier: secrets})
 	if !due {
-		return false, nil
+		return t.haltFrozen(ctx, entries, w)
 	}
 	begin := func() {
 		if step.Move != nil {
@@ -80,8 +81,10 @@ func (t *term) carryOut(ctx context.Context, entries []consul.Entry, w fleet.Wor
 			ops = append(ops, consul.Delete(key))
 		}
 	}
-	fit := min(len(events), max(0, consul.MaxTxnOps-1-len(ops))) // beside the check of the lease
-	if err := t.do(ctx, LabelRequest, append(ops, events[:fit]...)); err != nil {
+	fit := t.eventsThatFit(ops, events)
+	if err := t.do(ctx, LabelRequest, append(ops, events[:fit]...)); errors.Is(err, consul.ErrTooLarge) {
+		return t.haltOversized(ctx, entries, w, step, err)
+	} else if err != nil {
 		return false, err
 	}
 	t.tell(step.Events)

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -19,6 +20,9 @@ import (
 // opsPerTxn keeps a transaction below Consul's 128 operations, with room for
 // its checks (hazard K3). Large records make smaller ones of it.
 const opsPerTxn = 64
+
+// reservedBytes is the room that each batch leaves for the check of the lease, the other checks and the commit record.
+const reservedBytes = 4 << 10
 
 // write carries a plan out: decisions first, then goals in batches, and last
 // the commit record, with which the goals count. Cut anywhere, the next leader
@@ -55,6 +59,9 @@ func (t *term) writeDecisions(ctx context.Context, w fleet.World, p plan.Plan) e
 		decision = append(decision, consul.CheckIndex(t.keys.Spec(), t.spec))
 		decision = append(decision, t.adoptions[g.Name]...)
 		if err := t.do(ctx, LabelDecision, append(ops, decision...)); err != nil {
+			if errors.Is(err, consul.ErrTooLarge) {
+				t.refuseDecision(g.Name, err)
+			}
 			return err
 		}
 		t.tell(events)
@@ -143,15 +150,12 @@ func (t *term) writeGoals(ctx context.Context, w fleet.World, p plan.Plan) error
 		}
 		last = consul.CAS(t.keys.Control(), b, t.control)
 	}
-	batches, err := t.batches(ops)
-	if err != nil {
-		return err
-	}
-	for i, batch := range batches {
+	all := batches(ops)
+	for i, batch := range all {
 		if t.group.Key != "" { // before the batch, which may write that record
 			batch = append([]consul.Op{consul.CheckIndex(t.group.Key, t.group.Index)}, batch...)
 		}
-		if i == len(batches)-1 {
+		if i == len(all)-1 {
 			t.horizon.plans(p.Epoch)
 			return t.do(ctx, LabelCommit, append(batch, last))
 		}
@@ -191,18 +195,14 @@ func (t *term) goalOps(p plan.Plan) ([]consul.Op, error) {
 
 // batches cuts steps so that each batch fits a transaction, by number and by
 // size (hazard K3).
-func (t *term) batches(ops []consul.Op) ([][]consul.Op, error) {
-	guard, err := t.held.Guard()
-	if err != nil {
-		return nil, err
-	}
-	var out [][]consul.Op
+func batches(ops []consul.Op) (out [][]consul.Op) {
+	reserve := consul.Set("", make([]byte, reservedBytes))
 	for chunk := range slices.Chunk(ops, opsPerTxn) {
-		for _, batch := range consul.Split(guard, chunk) {
-			out = append(out, batch[1:]) // the guard is put there by the write itself
+		for _, batch := range consul.Split(reserve, chunk) {
+			out = append(out, batch[1:])
 		}
 	}
-	return out, nil
+	return out
 }
 
 // do writes ops under a label.

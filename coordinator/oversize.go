@@ -1,0 +1,192 @@
+package coordinator
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
+)
+
+// Operations only advance when the plan is written, and one at a time. This file keeps a record that Consul would
+// refuse for its size from blocking the others (hazard K3).
+
+// shrink is the advice for every record that is too large.
+const shrink = "Apply a spec with fewer or shorter user rules and directives, or change fewer groups at a time"
+
+// oversized holds, by group, why its records cannot be written.
+type oversized struct {
+	// decisions are the new groups whose first records Consul refused, under the spec with this index.
+	decisions map[string]string
+	spec      uint64
+	// frozen are the groups that the last plan left as they are.
+	frozen map[string]string
+}
+
+// refuseDecision keeps a group from being created until the spec changes.
+func (t *term) refuseDecision(group string, err error) {
+	if t.oversized.spec != t.spec || t.oversized.decisions == nil {
+		t.oversized.decisions, t.oversized.spec = map[string]string{}, t.spec
+	}
+	t.oversized.decisions[group] = fmt.Sprintf("the records of group %s cannot be written: %v", group, err)
+}
+
+// planWithinLimits returns the plan of next, without the changes of the groups that would make a record too large. Such a
+// group keeps its goals on all nodes, and an event says why.
+func (t *term) planWithinLimits(w fleet.World, next func(fleet.World) plan.Plan) plan.Plan {
+	frozen := map[string]string{}
+	if t.oversized.spec == t.spec {
+		maps.Copy(frozen, t.oversized.decisions)
+	}
+	for {
+		p := next(withoutGroups(w, frozen))
+		group, why := largestGrowth(w, p)
+		if group == "" || frozen[group] != "" {
+			t.noteFrozen(w, frozen)
+			return p
+		}
+		frozen[group] = why
+	}
+}
+
+// withoutGroups hides the spec and the record of some groups. The planner keeps the goals of a group that has neither.
+func withoutGroups(w fleet.World, groups map[string]string) fleet.World {
+	if len(groups) == 0 || w.Spec == nil {
+		return w
+	}
+	spec := *w.Spec
+	spec.Spec.Groups = slices.DeleteFunc(slices.Clone(spec.Spec.Groups), func(g fleet.GroupSpec) bool { return groups[g.Name] != "" })
+	w.Spec, w.Groups = &spec, maps.Clone(w.Groups)
+	maps.DeleteFunc(w.Groups, func(name string, _ fleet.Group) bool { return groups[name] != "" })
+	return w
+}
+
+// largestGrowth returns the group that adds most to the first goal that is too large, or an empty name if all fit.
+func largestGrowth(w fleet.World, p plan.Plan) (group, why string) {
+	for _, goal := range p.Goals {
+		size := encodedSize(goal)
+		if size <= fleet.MaxRecordBytes {
+			continue
+		}
+		growth := map[string]int{}
+		for _, inst := range goal.Instances {
+			growth[inst.Group] += encodedSize(inst)
+		}
+		for _, inst := range w.Goals[goal.Node].Instances {
+			growth[inst.Group] -= encodedSize(inst)
+		}
+		for _, name := range slices.Sorted(maps.Keys(growth)) {
+			if growth[name] > growth[group] {
+				group = name
+			}
+		}
+		if group != "" {
+			return group, fmt.Sprintf("with group %s, the goal of node %s would be too large for Consul (more than %d KiB)", group, goal.Node, fleet.MaxRecordBytes>>10)
+		}
+	}
+	return "", ""
+}
+
+func encodedSize(record any) int {
+	b, _ := json.Marshal(record) // the write reports an error
+	return len(b)
+}
+
+// noteFrozen queues an event for each group that is newly frozen.
+func (t *term) noteFrozen(w fleet.World, frozen map[string]string) {
+	var events []fleet.Event
+	for _, group := range slices.Sorted(maps.Keys(frozen)) {
+		if t.oversized.frozen[group] == "" {
+			events = append(events, fleet.Event{At: w.Now, Group: group, What: "changes to group " + group + " are not applied", Why: frozen[group] + ". " + shrink})
+		}
+	}
+	t.tell(events)
+	ops, _ := t.eventOps(events) // they consist of strings
+	t.due, t.oversized.frozen = append(t.due, ops...), frozen
+}
+
+// haltFrozen stops an operation that waits in a frozen group, since its steps do not reach the nodes. A switchover
+// continues. It reports whether it wrote.
+func (t *term) haltFrozen(ctx context.Context, entries []consul.Entry, w fleet.World) (bool, error) {
+	if len(t.oversized.frozen) == 0 {
+		return false, nil
+	}
+	for _, r := range operation.Open(w) {
+		kind, _ := kinds.All().Of(r.Kind)
+		for _, group := range r.Groups {
+			if why := t.oversized.frozen[group]; why != "" && operation.Begun(r) && !r.Halted && (!kind.Brief || r.Kind == fleet.RequestSettings) {
+				return true, t.stopOperation(ctx, entries, w, r, why)
+			}
+		}
+	}
+	return false, nil
+}
+
+// haltOversized stops the operation whose step Consul refused for its size. It reports whether it wrote.
+func (t *term) haltOversized(ctx context.Context, entries []consul.Entry, w fleet.World, step operation.Step, refusal error) (bool, error) {
+	open := slices.DeleteFunc(operation.Open(w), func(r fleet.Request) bool { return r.Halted })
+	// A step can also end other operations, and need not write its own.
+	for _, owns := range []func(fleet.Request) bool{
+		func(r fleet.Request) bool {
+			return slices.ContainsFunc(step.Requests, func(next fleet.Request) bool { return next.ID == r.ID && next.Phase != fleet.RequestDone })
+		},
+		func(r fleet.Request) bool {
+			return slices.ContainsFunc(step.Requests, func(next fleet.Request) bool { return next.ID == r.ID })
+		},
+		func(r fleet.Request) bool {
+			return slices.ContainsFunc(step.Groups, func(g fleet.Group) bool { return slices.Contains(r.Groups, g.Name) })
+		},
+	} {
+		if i := slices.IndexFunc(open, owns); i >= 0 {
+			return true, t.stopOperation(ctx, entries, w, open[i], "its next step cannot be written: "+refusal.Error())
+		}
+	}
+	t.log.WithError(refusal).Warn("an automatic operation was not started")
+	return false, nil
+}
+
+// stopOperation halts an operation. It refuses one that has not begun, and a change of settings, which the next one replaces.
+func (t *term) stopOperation(ctx context.Context, entries []consul.Entry, w fleet.World, r fleet.Request, why string) error {
+	why += ". " + shrink
+	step, _ := operation.Finish(w, r, true, why)
+	what := "operation " + r.ID + " was refused"
+	if operation.Begun(r) && r.Kind != fleet.RequestSettings {
+		step, _ = operation.Halt(r, why)
+		what = "operation " + r.ID + " has halted"
+	}
+	var events []fleet.Event
+	for _, group := range r.Groups[:min(len(r.Groups), operation.AtOnce)] {
+		events = append(events, operation.Event(w, group, r, what, why))
+	}
+	ops, err := t.eventOps(events)
+	if err != nil {
+		return err
+	}
+	value, err := records.Encode(step.Requests[0])
+	if err != nil {
+		return err
+	}
+	key := t.keys.Request(r.ID)
+	if err := t.do(ctx, LabelRequest, append(ops, consul.CAS(key, value, indexOf(entries, key)))); err != nil {
+		return err
+	}
+	t.tell(events)
+	return nil
+}
+
+// eventsThatFit returns how many events fit into one transaction with ops and the check of the lease.
+func (t *term) eventsThatFit(ops, events []consul.Op) int {
+	guard, _ := t.held.Guard() // the write reports an error
+	n := min(len(events), max(0, consul.MaxTxnOps-1-len(ops)))
+	if n > 0 && consul.Fits(slices.Concat([]consul.Op{guard}, ops, events[:n])...) != nil {
+		return 0
+	}
+	return n
+}
