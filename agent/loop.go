@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/agent/apply"
@@ -39,6 +40,29 @@ const trustedAfter = time.Minute
 type failure struct {
 	text  string
 	until time.Time
+	// kind is the step, and since is when it began to fail at every attempt.
+	kind  converge.Kind
+	since time.Time
+}
+
+// failingAfter is how long a step must fail until the operations that need it halt.
+const failingAfter = time.Minute
+
+// again returns the failure of a step, which continues the one before if that was of the same kind.
+func (f failure) again(kind converge.Kind, err error, now time.Time) failure {
+	if f.kind != kind {
+		f.kind, f.since = kind, now
+	}
+	f.text, f.until = string(kind)+" failed: "+err.Error(), now.Add(retryFailed)
+	return f
+}
+
+// reported is empty until the step has failed for failingAfter.
+func (f failure) reported() fleet.Failure {
+	if f.until.Sub(f.since) <= failingAfter {
+		return fleet.Failure{}
+	}
+	return fleet.Failure{Action: string(f.kind), Error: strings.TrimPrefix(f.text, string(f.kind)+" failed: ")}
 }
 
 // loop looks, decides, acts and reports until ctx ends.
@@ -193,6 +217,7 @@ func (a *agent) look(ctx context.Context) (map[fleet.InstanceID]observe.Seen, co
 		a.rememberTLS(ctx, g, &s)
 		a.seePasswords(ctx, g, &s)
 		a.seeCertificate(ctx, g, &s)
+		a.seeSyncLoop(ctx, g, &s)
 		a.seeDrift(g, &s, a.drift(ctx, g, s, password))
 		s.Vitals = a.measure(ctx, g, s)
 		seen[g.ID], facts.Instances[g.ID] = s, s.Facts
@@ -346,6 +371,7 @@ func keys(s observe.Seen) int64 {
 // is not to be done any more.
 func (a *agent) act(ctx context.Context, steps []converge.Step) (acted bool, err error) {
 	a.forgetFailed(steps)
+	before := maps.Clone(a.failed)
 	for _, s := range steps {
 		if f, ok := a.failed[s.Instance]; ok && a.now().Before(f.until) {
 			continue
@@ -369,7 +395,7 @@ func (a *agent) act(ctx context.Context, steps []converge.Step) (acted bool, err
 			return acted, nil
 		default:
 			a.log.WithError(err).WithField("instance", s.Instance).Warnf("%s failed", s.Kind)
-			a.failed[s.Instance] = failure{text: string(s.Kind) + " failed: " + err.Error(), until: a.now().Add(retryFailed)}
+			a.failed[s.Instance] = before[s.Instance].again(s.Kind, err, a.now())
 		}
 	}
 	return acted, nil

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -38,5 +39,19 @@ func TestWithoutAOF(t *testing.T) {
 		if got := withoutAOF(tc.was, &tc.info); got != tc.want {
 			t.Errorf("%s: %v, want %v", name, got, tc.want)
 		}
+	}
+}
+
+func TestFailureIsReportedAfterAMinute(t *testing.T) {
+	start, err := time.Unix(1000, 0), errors.New("disk full")
+	f := failure{}.again(converge.SetPasswords, err, start).again(converge.SetPasswords, err, start.Add(30*time.Second))
+	if got := f.reported(); got != (fleet.Failure{}) {
+		t.Errorf("reported after 30 s: %+v", got)
+	}
+	if got := f.again(converge.Retire, err, start.Add(time.Minute)).reported(); got != (fleet.Failure{}) {
+		t.Errorf("reported at the first failure of another step: %+v", got)
+	}
+	if got := f.again(converge.SetPasswords, err, start.Add(time.Minute)).reported(); got != (fleet.Failure{Action: "set-passwords", Error: "disk full"}) {
+		t.Errorf("after a minute: %+v", got)
 	}
 }

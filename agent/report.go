@@ -60,7 +60,7 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, reason stri
 	r.Certificate = s.Facts.Certificate
 	r.Renumbers, r.Stranger = g.Assigned == fleet.Running && s.Facts.Memory.Renumbering.Due(), s.Facts.Stranger
 	r.ByHand, r.TLS = reportedByHand(g, s), tlsReport(g, s, a.failed[g.ID].text)
-	r.Users = a.usersReport(g.ID)
+	r.Users, r.Failure = a.usersReport(g.ID), a.failed[g.ID].reported()
 	if r.State == fleet.Running {
 		r.Reason = s.Facts.Problem // a file that cannot be read: the next start would be refused
 	}

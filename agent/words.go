@@ -72,7 +72,15 @@ func lastWords(log []byte, password string) string {
 	if directive != "" && !warning.MatchString(after) && (password == "" || !strings.Contains(complaint, password)) {
 		return fmt.Sprintf("it refuses %s in its configuration: %s", directive, complaint)
 	}
-	var found []string
+	found := warnings(log, password)
+	return strings.Join(found[max(0, len(found)-mostWarnings):], "; ")
+}
+
+// mostWarnings is how many of an engine's warnings a reason quotes.
+const mostWarnings = 3
+
+// warnings returns the warnings in a log, shortened, and without those that contain the password.
+func warnings(log []byte, password string) (found []string) {
 	for line := range bytes.Lines(log) {
 		m := warning.FindSubmatch(bytes.TrimSpace(line))
 		if m == nil || chatter.Match(m[1]) || password != "" && bytes.Contains(m[1], []byte(password)) {
@@ -81,5 +89,5 @@ func lastWords(log []byte, password string) string {
 		text := strings.TrimRight(string(m[1]), ".")
 		found = append(found, strings.ToValidUTF8(text[:min(len(text), 200)], "?"))
 	}
-	return strings.Join(found[max(0, len(found)-3):], "; ")
+	return found
 }

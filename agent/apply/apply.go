@@ -128,6 +128,8 @@ func (a *Applier) Do(ctx context.Context, s converge.Step, t Target) error {
 		return a.end(ctx, LabelStranded, t)
 	case converge.Restart:
 		return a.end(ctx, LabelRestart, t)
+	case converge.EndSyncLoop:
+		return a.endSyncLoop(ctx, s, t)
 	case converge.SetEngine:
 		return a.setEngine(ctx, t)
 	case converge.GiveWay, converge.Move, converge.MaskOrigin:

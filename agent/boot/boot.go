@@ -95,14 +95,7 @@ func Fence(ctx context.Context, o Options) (Start, error) {
 		return Start{}, err
 	}
 	effects := effect.New(o.Hook)
-	observer := observe.New(o.Config.DataDir, m.store, down{}, time.Now)
-	observer.DownSince, observer.Patient = m.downSince, true
-	observer.Address, observer.Hostname, observer.Bind = o.Config.Address, o.Config.AnnounceHostname, o.Config.Bind
-	if o.Network != nil {
-		observer.Network = o.Network
-	}
-	observer.OwnUsers = func(fleet.InstanceGoal) fleet.OwnUsers { return m.rotated.Own }
-	observer.Issuer = func(fleet.InstanceGoal) *pki.Issuer { return m.issuer }
+	observer := m.newObserver(o)
 	defer observer.Close()
 	deadline := time.Now().Add(o.Wait)
 	var last Held
@@ -155,6 +148,19 @@ func Fence(ctx context.Context, o Options) (Start, error) {
 		case <-time.After(askAgain):
 		}
 	}
+}
+
+// newObserver returns an observer that assumes the instance is down, and uses the credentials that m has at each look.
+func (m *machine) newObserver(o Options) *observe.Observer {
+	observer := observe.New(o.Config.DataDir, m.store, down{}, time.Now)
+	observer.DownSince, observer.Patient = m.downSince, true
+	observer.Address, observer.Hostname, observer.Bind = o.Config.Address, o.Config.AnnounceHostname, o.Config.Bind
+	if o.Network != nil {
+		observer.Network = o.Network
+	}
+	observer.OwnUsers = func(fleet.InstanceGoal) fleet.OwnUsers { return m.rotated.Own }
+	observer.Issuer = func(fleet.InstanceGoal) *pki.Issuer { return m.issuer }
+	return observer
 }
 
 // ruled is a step with the rule that allowed it.

@@ -154,6 +154,29 @@ type Memory struct {
 	Site site.Memory `json:"site,omitzero"`
 	// Moved: an adopted instance has redfleet's unit and folder now.
 	Moved bool `json:"moved,omitempty"`
+	// SyncLoop is set from when a replica is stopped for repeated full syncs until its link is stable.
+	SyncLoop SyncLoop `json:"sync_loop,omitzero"`
+	// Override is set while redfleet fence --force waits for the start.
+	Override Override `json:"override,omitzero"`
+}
+
+// SyncLoop records why and when a replica was stopped for repeated full syncs.
+type SyncLoop struct {
+	// Stops counts the stops since its link was last stable. At is the last one, in Unix milliseconds.
+	Stops int   `json:"stops"`
+	At    int64 `json:"at"`
+	// Master is the server that it followed, and Change the newest change of settings or engine in its goal.
+	Master fleet.Addr `json:"master"`
+	Change int        `json:"change,omitempty"`
+	// Reason is taken from the engine's log.
+	Reason string `json:"reason"`
+}
+
+// Override is an operator's permission to start an instance despite one rule of the fence.
+type Override struct {
+	Rule string `json:"rule"`
+	// At is when it was given, in Unix milliseconds.
+	At int64 `json:"at"`
 }
 
 // Beside is the replica with the most keys that followed a master which was down when that one
@@ -225,6 +248,8 @@ type Redis struct {
 	// Master is whom a replica follows. Stranded: it was seen Stranded for long.
 	Master   fleet.Addr
 	Stranded bool
+	// SyncLoop is the engine's reason if the replica keeps requesting full syncs, and empty otherwise.
+	SyncLoop string
 	// DiskError: it cannot write its data, and may refuse to end (hazard D2).
 	DiskError bool
 	// ProbeSeen is the value of the probe key, WriteTried whether a write to

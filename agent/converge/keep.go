@@ -21,6 +21,9 @@ func keep(g *fleet.InstanceGoal, in Instance, f Facts) []Step {
 		}
 		return append(introduce(g, in), changes(g, in)...)
 	}
+	if steps := endSyncLoop(g, in, f.Now); len(steps) > 0 {
+		return steps
+	}
 	r := in.Redis
 	var steps []Step
 	add := func(k Kind, reason string) {

@@ -23,7 +23,7 @@ func startRedis(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transitio
 		return nil, why{ruleLooking, g.Seed.Await}
 	}
 	c := fenceCase(g, in, f.Now)
-	d := fenced(g, in, c, row)
+	d := holdAfterSyncLoop(g, in, fenced(g, in, c, row), f.Now)
 	if !d.Start {
 		return promote(g, in, d, f.Now), why{d.Rule, d.Reason}
 	}
@@ -171,6 +171,7 @@ func fenceCase(g *fleet.InstanceGoal, in Instance, now time.Time) fence.Case {
 			GaveUp: in.Memory.GaveUp != GaveUp{}, Asked: in.Memory.GaveUp.Sentinel,
 		},
 		Sentinels: in.Sentinels, Servers: in.Servers, Seed: g.Seed,
+		Forced: in.Memory.Override.Allows(fence.RuleNoMajority, now),
 	}
 	if in.Cluster != nil {
 		c.Cluster = in.Cluster.Down

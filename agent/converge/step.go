@@ -121,6 +121,8 @@ type Step struct {
 	HasData bool
 	// Beside is for Memory.Beside.
 	Beside Beside
+	// SyncLoop is what EndSyncLoop records.
+	SyncLoop SyncLoop
 	// Drift is what SetBack sets back.
 	Drift []fleet.Drifted
 	// Fenced: an instance that ran before starts again, by the fence's word.

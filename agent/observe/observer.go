@@ -87,6 +87,7 @@ type watched struct {
 	lastMark     string // of its append-only files, as it was read last
 	past         past
 	feed         feed
+	syncs        syncWatch
 	joined       joined
 	terms        terms
 	chose        map[string]bool // the nodes of sentinels, while the instance is down
@@ -110,6 +111,9 @@ type Seen struct {
 	EmptyMark string
 	// LacksKeys: it is a replica in step that holds much less than its master.
 	LacksKeys bool
+	// LinkStable is true for a master, and for a replica whose link has been up for a while. ManySyncs is true when the
+	// master of a replica without a stable link was just found to have started many full syncs.
+	LinkStable, ManySyncs bool
 	// Full is there while a master has no memory for a write.
 	Full *fleet.FullMemory
 	// Vitals are there while the goal asks for them.

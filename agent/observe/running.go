@@ -57,6 +57,7 @@ func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, w *watched,
 	}
 	s.Facts.Redis.BranchedOff = o.branchedOff(ctx, g, w, info)
 	s.Facts.Redis.CutOff = g.Upgrade > s.Facts.Memory.Restarted && o.cutOff(ctx, g, w, info)
+	o.watchSyncs(ctx, g, w, s)
 	s.LacksKeys = !s.Facts.Detached() && o.lacksKeys(ctx, w, &info)
 	s.Facts.Redis.Stranded = !s.Facts.Detached() && o.stranded(ctx, g, w, s.Facts)
 	if s.Facts.Redis.RewriteDue && !info.Loading {

@@ -15,6 +15,7 @@ import (
 func newFence() *cobra.Command {
 	var config string
 	var wait time.Duration
+	var force forcedStart
 	cmd := &cobra.Command{
 		Use:   "fence INSTANCE",
 		Short: "Decide whether a Redis instance may start, and as what",
@@ -23,32 +24,49 @@ redis.conf. Its systemd unit runs this before each start of the server (ExecStar
 nor the agent, only what the agent left on disk and the answers of the group's sentinels and servers.
 
 While the answer is no it asks again until --wait is over. Exit codes: 0 the server may start, 4 it is held
-(the rule and the reason are on stderr), 1 something on this machine is wrong.`,
+(the rule and the reason are on stderr), 1 something on this machine is wrong.
+
+--force starts a held instance once, after a confirmation (exit code 2 if declined). Run it as root on the instance's node.
+If Consul is reachable, it needs the role admin and is listed in redfleet audit.
+
+  no-majority   too few of the group answer to tell who the master is. Use it only if the silent nodes are down: if they
+                have promoted another master, the writes to one of the two are lost. It works for a new sentinel too.
+  sync-loop     a replica was stopped for repeated full syncs. This retries now.`,
 		Example: `  redfleet fence redis-sessions-6379
-  journalctl -u redfleet-redis@sessions-6379     # what it said at the last start`,
+  journalctl -u redfleet-redis@sessions-6379     # what it said at the last start
+  redfleet fence redis-sessions-6379 --force no-majority`,
 		Args: args("INSTANCE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg, err := specfile.ReadAgent(config)
 			if err != nil {
 				return err
 			}
-			id := fleet.InstanceID(args[0])
-			start, err := boot.Fence(cmd.Context(), boot.Options{
-				Config: cfg, Instance: id, Wait: wait,
+			o := boot.Options{
+				Config: cfg, Instance: fleet.InstanceID(args[0]), Wait: wait,
 				Tell: func(h boot.Held) { fmt.Fprintln(cmd.ErrOrStderr(), h.Error()) },
-			})
-			var held *boot.Held
-			switch {
-			case errors.As(err, &held):
-				return &exitError{exitHalted, fmt.Errorf("%w; nothing is started", err)}
-			case err != nil:
-				return err
 			}
-			fmt.Fprintf(cmd.ErrOrStderr(), "%s %s\n", id, start)
-			return nil
+			if cmd.Flags().Changed("force") {
+				force.conn.config = config
+				return heldExit(audited(func(cmd *cobra.Command, _ []string) error { return force.run(cmd, o) })(cmd, args))
+			}
+			start, err := boot.Fence(cmd.Context(), o)
+			if err == nil {
+				fmt.Fprintf(cmd.ErrOrStderr(), "%s %s\n", o.Instance, start)
+			}
+			return heldExit(err)
 		},
 	}
 	configFlag(cmd, &config, "/etc/redfleet/agent.toml")
 	cmd.Flags().DurationVar(&wait, "wait", 20*time.Second, "how long to go on asking while the answer is no")
+	force.flags(cmd)
 	return cmd
+}
+
+// heldExit gives the error of an instance that stays down its exit code.
+func heldExit(err error) error {
+	var held *boot.Held
+	if errors.As(err, &held) {
+		return &exitError{exitHalted, fmt.Errorf("%w; nothing is started", err)}
+	}
+	return err
 }

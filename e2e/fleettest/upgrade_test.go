@@ -3,8 +3,10 @@
 package fleettest
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -185,4 +187,40 @@ func TestChangeUpgradeOvertakenLong(t *testing.T) {
 	if got := cli(t, f, master, redisPort, "GET kept"); !strings.Contains(got, "yes") {
 		t.Errorf("the old master has %q", got)
 	}
+}
+
+// TestChangeUpgradePausedAndOvertakenLong: the canary of a paused upgrade is promoted. The other servers cannot read its
+// data; they stop requesting it, and restart with its engine.
+func TestChangeUpgradePausedAndOvertakenLong(t *testing.T) {
+	t.Parallel()
+	f, s := upgradeFleet(t, "redis-8.8.0")
+	number := func(node string) int { return strings.Index(" 123", strings.TrimPrefix(node, "n")) }
+	master := number(f.WaitServing(servingIn).Master.Node)
+	cli(t, f, master, redisPort, "SET kept yes")
+	id := upgradeTo(t, f, fleet.EngineSpec{Name: "redis", Version: "8.8"}, time.Hour)
+	s.until(t, rolloutIn, "the canary soaks", func() bool { return strings.Contains(upgradeWorld(t, f).Requests[id].Waits, "has to stay well") })
+	r := upgradeWorld(t, f).Requests[id]
+	r.Paused = "test"
+	putRecord(t, f, f.Keys.Request(id), r)
+	canary := number(r.Canary.Node)
+	cli(t, f, canary, redisPort, "CONFIG SET replica-priority 1")
+	s.until(t, rolloutIn, "a sentinel prefers the canary", func() bool {
+		return strings.Contains(cli(t, f, 1, sentinelPort, "SENTINEL REPLICAS main"), "slave-priority\n1\n")
+	})
+	cli(t, f, 1, sentinelPort, "SENTINEL FAILOVER main")
+	s.until(t, rolloutIn, "the canary is the master", func() bool { return strings.HasPrefix(cli(t, f, canary, redisPort, "ROLE"), "OK\nmaster") })
+	forceFullSync(t, f, 6-master-canary, canary)
+	f.WaitFor(time.Minute, "all servers are in sync with the canary", func(a fleet.Assessment) bool {
+		runs, _ := upgradeWorld(t, f).Runs(fmt.Sprint("n", 6-master-canary), "main")
+		return a.Master != nil && a.Master.Node == r.Canary.Node && runs.Version == "8.8.0" &&
+			!slices.ContainsFunc(a.Replicas, func(r fleet.ReplicaStatus) bool { return r.Link != "up" })
+	})
+	if got := cli(t, f, 6-master-canary, redisPort, "GET kept"); !strings.Contains(got, "yes") {
+		t.Errorf("the replica has %q", got)
+	}
+	r = upgradeWorld(t, f).Requests[id]
+	r.Paused, r.Rollout.Soak = "", fleet.Duration(time.Second)
+	putRecord(t, f, f.Keys.Request(id), r)
+	upgradeEnds(t, s, id)
+	upgradeRuns(t, f, "redis_version:8.8.0", 0)
 }

@@ -163,6 +163,8 @@ type Case struct {
 	// Restart: a master that crashed rather starts again than that it waits for a
 	// failover (on_crash = "restart").
 	Restart bool
+	// Forced is true while an operator overrides RuleNoMajority.
+	Forced bool
 	// Seed is there while the group forms.
 	Seed *fleet.Seed
 	// Cluster is there for an instance of a cluster; Servers are those of its shard.
@@ -184,6 +186,12 @@ type Cluster struct {
 	// Promoted: it became a master so recently that a replica may have won an election just before.
 	Promoted bool
 }
+
+// RuleNoMajority holds an instance while too few of its group answer to tell who the master is.
+const RuleNoMajority = "no-majority"
+
+// RuleForced starts an instance for which an operator has overridden RuleNoMajority.
+const RuleForced = "forced"
 
 // RuleQuickRestart is the rule by which a master that crashed starts again as the
 // master although a replica could be promoted. Whoever carries it out notes that.

@@ -103,6 +103,14 @@ type InstanceReport struct {
 	Users *UsersReport `json:"users,omitempty"`
 	// FailedLogins are some hosts that failed to log in since a rotation.
 	FailedLogins []string `json:"failed_logins,omitempty"`
+	// Failure is set while an action on the instance has failed at every attempt for a minute.
+	Failure Failure `json:"failure,omitzero"`
+}
+
+// Failure is an action of an agent, such as "set-passwords", with its last error.
+type Failure struct {
+	Action string `json:"action"`
+	Error  string `json:"error"`
 }
 
 // Unfit begins the reason of an instance that is not installed, since its machine failed the

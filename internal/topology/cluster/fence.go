@@ -115,8 +115,8 @@ func asOwner(c fence.Case, v nodesconf.View) fence.Decision {
 		return promote(fence.Hold("await-failover", "it was its shard's master, and a replica that was in step takes over"), c, v, inStep)
 	case c.Seed != nil && !c.Self.Ran:
 		return fence.Start("seed", fleet.Addr{}, fmt.Sprintf("placed as the first master of shard %d", shard.Number))
-	case !allAnswer(c) && !mostShards(c, v, covered):
-		return fence.Hold("no-majority", "it was its shard's master, and a replica that does not answer may have taken over: bring that back, or an instance of most shards")
+	case !c.Forced && !allAnswer(c) && !mostShards(c, v, covered):
+		return fence.Hold(fence.RuleNoMajority, "it was its shard's master, and a replica that does not answer may have taken over: bring that back, or an instance of most shards")
 	}
 	if other, may := fence.MayHaveMore(c); may {
 		return behind(c, v, other)

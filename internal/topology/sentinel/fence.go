@@ -39,7 +39,7 @@ func decide(c fence.Case) fence.Decision {
 		return fence.Follow(c, "as-it-was", c.Self.Follows, fmt.Sprintf(
 			"it was a replica of %s; %d of %d sentinels could be asked", c.Self.Follows, answered, len(c.Sentinels)))
 	case votes < need:
-		return fence.Hold("no-majority", fmt.Sprintf(
+		return noMajority(c, fmt.Sprintf(
 			"it was the master, and only %d of %d sentinels agree on one (%d answered); a master starts on the word of %d: bring sentinels back",
 			votes, len(c.Sentinels), answered, need))
 	case named != c.Self.Addr:
@@ -97,7 +97,7 @@ func decideForming(c fence.Case, answered int) fence.Decision {
 	if c.Self.Ran || unseen(c) {
 		// The group may serve by now, under another master, and this node not know:
 		// its agent ended before the news came.
-		return fence.Hold("no-majority", fmt.Sprintf(
+		return noMajority(c, fmt.Sprintf(
 			"it ran as the master while the group formed, and %d of %d sentinels answered since; it starts again on the word of a majority", answered, len(c.Sentinels)))
 	}
 	return fence.Start("forming", fleet.Addr{}, reason)

@@ -16,7 +16,7 @@ func (Topology) First(c fence.Case) fence.Decision {
 	case c.Seed != nil && !movedOn(c, named, votes >= need):
 		return forming(c)
 	case votes < need:
-		return fence.Hold("no-majority", fmt.Sprintf(
+		return noMajority(c, fmt.Sprintf(
 			"it is new here, and only %d of %d sentinels agree on a master (%d answered); where the others lost their folders too, make the group again over its data: redfleet group remove, then apply", votes, len(c.Sentinels), answered))
 	case named != c.Self.Addr:
 		if d, held := fence.CameLate(c, named); held {

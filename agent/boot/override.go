@@ -1,0 +1,85 @@
+package boot
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/redfleet/redfleet/agent/converge"
+	"github.com/redfleet/redfleet/agent/state"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Override is a start despite one rule of the fence, which an operator has yet to confirm.
+type Override struct {
+	// Instance is the goal of the server or sentinel, and Start how it would start now.
+	Instance fleet.InstanceGoal
+	Start    Start
+
+	rule  string
+	store *state.Store
+}
+
+// PlanOverride checks that the rule is what holds the instance, and that it would start without it. It changes nothing.
+// The error is a *Held if another rule holds the instance.
+func PlanOverride(ctx context.Context, o Options, rule string) (Override, error) {
+	m, err := readAny(ctx, o)
+	if err != nil {
+		return Override{}, err
+	}
+	observer := m.newObserver(o)
+	defer observer.Close()
+	id := m.instance.ID
+	in := observer.Look(ctx, m.instance, m.password).Facts
+	in.DownSince = time.Now().AddDate(0, 0, -1) // the rules that only wait for a while are left to whoever starts it
+	decide := func(override converge.Override) converge.Outcome {
+		in.Memory.Override = override
+		return converge.Plan(m.goal, converge.Facts{Now: time.Now(), Instances: map[fleet.InstanceID]converge.Instance{id: in}})
+	}
+	if in.PortOwner != "" {
+		return Override{}, fmt.Errorf("%s is running, or its port is in use (%s); nothing was changed", id, in.PortOwner)
+	}
+	if out := decide(converge.Override{}); out.Rules[id] != rule {
+		return Override{}, fmt.Errorf("%s is not held by the rule %s, so nothing was changed: %s", id, rule, out.Reasons[id])
+	}
+	out := decide(converge.Override{Rule: rule, At: time.Now().UnixMilli()})
+	for _, s := range out.Steps {
+		if s.Kind == converge.StartRedis || s.Kind == converge.StartSentinel {
+			return Override{Instance: m.instance, Start: Start{Follow: s.Follow, Rule: out.Rules[id], Reason: s.Reason}, rule: rule, store: m.store}, nil
+		}
+	}
+	return Override{}, &Held{Instance: id, Rule: out.Rules[id], Reason: out.Reasons[id]}
+}
+
+// Apply lets the agent, or the fence of the instance's unit, start the instance once, and waits for that. They decide again
+// by what answers then. The override is removed when Apply returns.
+func (o Override) Apply(ctx context.Context) (err error) {
+	id := o.Instance.ID
+	set := func(override converge.Override) (converge.Memory, error) {
+		return state.UpdateInstance(o.store, id, func(m *converge.Memory) { m.Override = override })
+	}
+	before, err := set(converge.Override{Rule: o.rule, At: time.Now().UnixMilli()})
+	if err != nil {
+		return err
+	}
+	defer func() {
+		_, failed := set(converge.Override{})
+		err = errors.Join(err, failed)
+	}()
+	expired := time.After(converge.OverrideFor)
+	for {
+		var now converge.Memory
+		if _, err := o.store.Instance(id, &now); err != nil || now.Tries != before.Tries {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-expired:
+			return &Held{Instance: id, Rule: notReady, Reason: fmt.Sprintf("it has not started within %s, and the override has expired; "+
+				"check that redfleet-agent runs and is of this release, and see the instance's journal for the rule that holds it", converge.OverrideFor)}
+		case <-time.After(askAgain):
+		}
+	}
+}

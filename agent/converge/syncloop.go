@@ -1,0 +1,62 @@
+package converge
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fence"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// EndSyncLoop stops a replica that keeps requesting full syncs, since its master has to write a snapshot for each.
+const EndSyncLoop Kind = "end-sync-loop"
+
+// RuleSyncLoop keeps such a replica stopped for a while.
+const RuleSyncLoop = "sync-loop"
+
+// A replica stays stopped for firstSyncPause, and twice as long after each further stop, up to longestSyncPause.
+const (
+	firstSyncPause   = time.Minute
+	longestSyncPause = 64 * time.Minute
+)
+
+func endSyncLoop(g *fleet.InstanceGoal, in Instance, now time.Time) []Step {
+	r := in.Redis
+	if r.SyncLoop == "" || in.Unit.Stopping {
+		return nil
+	}
+	loop := SyncLoop{Stops: in.Memory.SyncLoop.Stops + 1, At: now.UnixMilli(), Master: r.Master, Change: newestChange(g), Reason: r.SyncLoop}
+	return []Step{{Kind: EndSyncLoop, Instance: g.ID, SyncLoop: loop, Reason: loop.cause()}}
+}
+
+func newestChange(g *fleet.InstanceGoal) int { return max(g.Settings, g.Upgrade) }
+
+func (l SyncLoop) cause() string {
+	return fmt.Sprintf("it kept requesting full syncs from %s (%s)", l.Master, l.Reason)
+}
+
+// holdAfterSyncLoop delays the start of a replica that was stopped for a sync loop. It starts immediately if its master
+// is another server or is down, since it may be needed then, and if its settings or engine have changed.
+func holdAfterSyncLoop(g *fleet.InstanceGoal, in Instance, d fence.Decision, now time.Time) fence.Decision {
+	l := in.Memory.SyncLoop
+	if l.Stops == 0 || d.Follow != l.Master || l.Change != newestChange(g) || in.Memory.Override.Allows(RuleSyncLoop, now) {
+		return d
+	}
+	pause := firstSyncPause
+	for range l.Stops - 1 {
+		pause = min(2*pause, longestSyncPause)
+	}
+	serves := slices.ContainsFunc(in.Servers, func(s fence.ServerView) bool { return s.Addr == l.Master && s.Role == fleet.RoleMaster })
+	if !serves || !within(now, l.At, pause) {
+		return d
+	}
+	return fence.Hold(RuleSyncLoop, fmt.Sprintf("%s and is stopped for %s to protect the master; fix the cause, and to retry sooner run on its node: redfleet fence %s --force %s",
+		l.cause(), fleet.Duration(pause), g.ID, RuleSyncLoop))
+}
+
+// within reports whether now is less than d after a Unix time in milliseconds. It is false if the clock was set back.
+func within(now time.Time, at int64, d time.Duration) bool {
+	since := now.Sub(time.UnixMilli(at))
+	return since >= 0 && since < d
+}

@@ -1,0 +1,87 @@
+package observe
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
+)
+
+const (
+	// loopSyncs is how many full syncs a master may start while a replica has no stable link.
+	loopSyncs = 5
+	// stableAfter is how long a link must stay up to count as stable. A replica that overflows its master's output
+	// buffer has a link for a moment after each sync.
+	stableAfter = time.Minute
+	// countEvery is how often the master is queried. An unreachable master delays the agent's loop, so it is first
+	// queried after failoverGrace unless a sync is running, and at that interval while it does not answer.
+	countEvery    = 2 * time.Second
+	failoverGrace = 10 * time.Second
+)
+
+// syncWatch counts the full syncs that a replica's master starts while the replica has no stable link.
+type syncWatch struct {
+	master           fleet.Addr
+	upSince, nextAsk time.Time
+	// run is the master's process, and from its count of full syncs when it was first queried.
+	run  string
+	from int64
+}
+
+// observe reports whether the link is stable and, when it has just queried the master, whether that has started
+// loopSyncs full syncs or more. The master does not count them by replica, so they can be another replica's.
+func (c *syncWatch) observe(now time.Time, i *redis.Info, askMaster func() (redis.Info, error)) (stable, suspect bool) {
+	if c.master != i.Master {
+		*c = syncWatch{master: i.Master}
+	}
+	if i.Role == fleet.RoleMaster {
+		return true, false
+	}
+	if i.LinkUp {
+		if c.upSince.IsZero() {
+			c.upSince = now
+		}
+		if stable = now.Sub(c.upSince) >= stableAfter; stable {
+			c.run, c.nextAsk = "", time.Time{}
+		}
+		return stable, false
+	}
+	c.upSince = time.Time{}
+	if c.nextAsk.IsZero() {
+		c.nextAsk = now.Add(failoverGrace)
+	}
+	if now.Before(c.nextAsk) && (c.run != "" || !i.SyncInProgress) {
+		return false, false
+	}
+	master, err := askMaster()
+	if err != nil || master.Role != fleet.RoleMaster {
+		c.run, c.nextAsk = noRun, now.Add(failoverGrace)
+		return false, false
+	}
+	if c.run != master.RunID || master.FullSyncs < c.from {
+		c.run, c.from = master.RunID, master.FullSyncs
+	}
+	c.nextAsk = now.Add(countEvery)
+	return false, master.FullSyncs-c.from >= loopSyncs
+}
+
+// noRun stands for a master that did not answer.
+const noRun = "-"
+
+// watchSyncs fills in LinkStable and ManySyncs for a server of a serving group. A master at the other site is not watched.
+func (o *Observer) watchSyncs(ctx context.Context, g fleet.InstanceGoal, w *watched, s *Seen) {
+	i := s.Info
+	local := i.Role == fleet.RoleMaster || slices.ContainsFunc(g.Servers, func(m fleet.Member) bool { return m.Addr == i.Master })
+	if g.Seed != nil || s.Unmoved || !local {
+		return
+	}
+	s.LinkStable, s.ManySyncs = w.syncs.observe(o.Now(), i, func() (redis.Info, error) {
+		ctx, cancel := context.WithTimeout(ctx, askTimeout)
+		defer cancel()
+		c := w.via.Server(i.Master, w.password.Reveal())
+		defer c.Close()
+		return c.Observe(ctx)
+	})
+}

@@ -1,0 +1,111 @@
+//go:build long
+
+package fleettest
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/agent/boot"
+	"github.com/redfleet/redfleet/agent/converge"
+	"github.com/redfleet/redfleet/internal/fence"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// forceFullSync makes a replica diverge from its master.
+func forceFullSync(t *testing.T, f *Fleet, replica, master int) {
+	t.Helper()
+	cli(t, f, replica, redisPort, "REPLICAOF NO ONE", "SET diverged yes", fmt.Sprint("REPLICAOF ", f.Host(master), " ", redisPort))
+}
+
+// replaceDirectory moves the files into a new directory of the same name. A server that runs in the old one can create no file.
+func replaceDirectory(t *testing.T, dir string) {
+	t.Helper()
+	files, err := os.ReadDir(dir)
+	err = errors.Join(err, os.Rename(dir, dir+".old"), os.Mkdir(dir, 0o700))
+	for _, file := range files {
+		err = errors.Join(err, os.Rename(filepath.Join(dir+".old", file.Name()), filepath.Join(dir, file.Name())))
+	}
+	if err := errors.Join(err, os.Remove(dir+".old")); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// override waits until the rule holds the instance, and starts it as fence --force does.
+func override(t *testing.T, f *Fleet, node int, id fleet.InstanceID, rule string) {
+	t.Helper()
+	for deadline := time.Now().Add(servingIn); ; time.Sleep(200 * time.Millisecond) {
+		o, err := boot.PlanOverride(t.Context(), boot.Options{Config: f.AgentConfig(node), Instance: id}, rule)
+		if err == nil {
+			if err := o.Apply(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatal(err)
+		}
+	}
+}
+
+// TestSyncLoopLong: a replica that cannot store its master's snapshot is stopped, and status has the engine's reason.
+func TestSyncLoopLong(t *testing.T) {
+	t.Parallel()
+	f := bring(t, 3, calm)
+	master := strings.Index(" 123", strings.TrimPrefix(f.WaitServing(servingIn).Master.Node, "n"))
+	replica := master%3 + 1
+	cli(t, f, master, redisPort, "SET kept yes")
+	replaceDirectory(t, folder(f, replica, fleet.KindRedis))
+	forceFullSync(t, f, replica, master)
+	a := f.WaitFor(time.Minute, "the replica is stopped", func(a fleet.Assessment) bool {
+		return slices.ContainsFunc(a.Checks, func(c fleet.Check) bool { return strings.Contains(c.Seen, "kept requesting full syncs") })
+	})
+	if !strings.Contains(a.Reason, "No such file or directory") {
+		t.Errorf("status says %q", a.Reason)
+	}
+	syncs := func() int64 {
+		info, err := f.Redis(master).Observe(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		return info.FullSyncs
+	}
+	before := syncs()
+	if time.Sleep(3 * time.Second); syncs() != before {
+		t.Errorf("%d further full syncs after %d", syncs()-before, before)
+	}
+	override(t, f, replica, redisID, converge.RuleSyncLoop)
+	f.WaitServing(servingIn)
+	if got := cli(t, f, replica, redisPort, "GET kept"); !strings.Contains(got, "yes") {
+		t.Errorf("the replica has %q", got)
+	}
+}
+
+// TestForcedStartLong: the last node of a group serves its data again after an override of no-majority.
+func TestForcedStartLong(t *testing.T) {
+	t.Parallel()
+	f := bring(t, 3, calm)
+	master := strings.Index(" 123", strings.TrimPrefix(f.WaitServing(servingIn).Master.Node, "n"))
+	cli(t, f, master, redisPort, "SET kept yes")
+	for _, i := range []int{master%3 + 1, (master+1)%3 + 1} {
+		stopAgent(t, f, i)
+		signal(t, f, i, fleet.KindSentinel, syscall.SIGKILL)
+		signal(t, f, i, fleet.KindRedis, syscall.SIGKILL)
+	}
+	signal(t, f, master, fleet.KindRedis, syscall.SIGKILL)
+	override(t, f, master, redisID, fence.RuleNoMajority)
+	f.WaitFor(servingIn, "the master serves", func(fleet.Assessment) bool {
+		got, _, _ := f.Redis(master).Get(t.Context(), "kept")
+		return got == "yes"
+	})
+	f.StartAgent(master%3+1, nil)
+	f.StartAgent((master+1)%3+1, nil)
+	f.WaitServing(servingIn)
+}

@@ -1,0 +1,44 @@
+package sentinel
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/fence"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// noMajority holds an instance for which too few sentinels agree on a master. If an operator overrides that, those that
+// answer decide: the override stands in for the silent ones, and never contradicts an answer.
+func noMajority(c fence.Case, reason string) fence.Decision {
+	if !c.Forced {
+		return fence.Hold(fence.RuleNoMajority, reason)
+	}
+	const forced = "an operator overrode the rule " + fence.RuleNoMajority
+	if v, ok := switching(c.Sentinels); ok {
+		return fence.Hold("failover-under-way", fmt.Sprintf("the sentinel on %s is failing over", v.Node))
+	}
+	masters := slices.DeleteFunc(slices.Clone(c.Servers), func(s fence.ServerView) bool { return s.Role != fleet.RoleMaster })
+	_, succeeded := fence.Succeeded(c)
+	switch {
+	case len(masters) == 1 && (succeeded || !c.Self.HasData):
+		return fence.Follow(c, fence.RuleForced, masters[0].Addr, fmt.Sprintf("%s, and %s answers as the master", forced, masters[0].Addr))
+	case len(masters) > 0:
+		return fence.Hold("second-master", fmt.Sprintf("%s answers as a master, and may have other data: stop the server whose data you do not want, "+
+			"or move the data files out of this instance's directory", masters[0].Addr))
+	case !c.Self.Ran && !c.Self.HasData && !c.Self.HadData:
+		return fence.Hold("no-master", "it is new here, and no server answers as the master: start the master first")
+	}
+	for _, v := range c.Sentinels {
+		if v.Names != (fleet.Addr{}) && v.Names != c.Self.Addr {
+			return fence.Hold("newer-epoch", fmt.Sprintf("the sentinel on %s names %s as the master: start that server; if it is lost, stop that sentinel first", v.Node, v.Names))
+		}
+	}
+	if d, lost := fence.LostData(c); lost {
+		return d
+	}
+	if d, newer := newerElsewhere(c); newer {
+		return d
+	}
+	return fence.Start(fence.RuleForced, fleet.Addr{}, forced+", and no instance that answers knows of another master")
+}
