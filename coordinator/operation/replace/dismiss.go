@@ -123,7 +123,9 @@ func (g shape) forgetLeavers() *verdict {
 	}
 	switch t := g.turn("", g.o); {
 	case t.node != "":
-		return &verdict{step: operation.Step{Groups: []fleet.Group{withToken(g.circle, t.node, g.r)}, Events: []fleet.Event{toForget(g.w, g.rec.Name, t.node, g.r)}}}
+		counted, failed := g.countReset(g.r)
+		return &verdict{failed: failed, result: counted.Result,
+			step: operation.Step{Groups: []fleet.Group{withToken(g.circle, t.node, g.r)}, Events: []fleet.Event{toForget(g.w, g.rec.Name, t.node, g.r)}}}
 	case t.waits != "":
 		return &verdict{waits: t.waits}
 	}

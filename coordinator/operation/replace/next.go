@@ -27,7 +27,10 @@ func Kind() operation.Kind {
 func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
 	switch r.Phase {
 	case fleet.RequestLeaving:
-		return operation.Advance(w, r, fleet.RequestForgetting, leaving(w, r))
+		if why := leaving(w, r); why != "" {
+			return wait(w, r, why)
+		}
+		return operation.Advance(w, r, fleet.RequestForgetting, "")
 	case fleet.RequestForgetting:
 		return forgetting(w, r, o)
 	case fleet.RequestSettling:
@@ -77,6 +80,7 @@ func begin(w fleet.World, r fleet.Request) (operation.Step, bool) {
 		}
 		groups = append(groups, other.Groups...)
 		other.Phase, other.Since, other.Waits, other.Outcome = fleet.RequestDone, w.Now, "", "what was left of it goes on as "+r.ID
+		other.Halted = false
 		s.Requests = append(s.Requests, other)
 	}
 	slices.Sort(groups)
@@ -194,7 +198,7 @@ func stillRuns(w fleet.World, c circle, node string) string {
 // forgetting gives a token to the next sentinel, or goes on where none is left.
 func forgetting(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
 	if why := leaving(w, r); why != "" {
-		return operation.Wait(r, why)
+		return wait(w, r, why)
 	}
 	waits := ""
 	var s operation.Step
@@ -205,6 +209,10 @@ func forgetting(w fleet.World, r fleet.Request, o operation.Options) (operation.
 		}
 		t := c.turn(r.With, o)
 		if t.node != "" && len(s.Groups) < operation.AtOnce {
+			var failed string
+			if r, failed = c.countReset(r); failed != "" {
+				return operation.Halt(r, "group "+group+": "+failed+", then run redfleet operations resume "+r.ID)
+			}
 			s.Groups = append(s.Groups, withToken(c, t.node, r))
 			s.Events = append(s.Events, toForget(w, group, t.node, r))
 		}
@@ -212,10 +220,13 @@ func forgetting(w fleet.World, r fleet.Request, o operation.Options) (operation.
 			waits = "group " + group + ": " + t.waits
 		}
 	}
+	if len(s.Groups) > 0 {
+		r.Waits = waits
+		s.Requests = []fleet.Request{r}
+		return s, true
+	}
 	if waits != "" {
-		next, changed := operation.Wait(r, waits)
-		s.Requests = next.Requests
-		return s, changed || len(s.Groups) > 0
+		return wait(w, r, waits)
 	}
 	for _, group := range r.Groups { // what was carried out must not be carried out by a later machine
 		if rec := w.Groups[group]; lastToken(rec) != nil {

@@ -37,7 +37,11 @@ func reshape(w fleet.World, r fleet.Request, o operation.Options) (operation.Ste
 		if !serves {
 			continue
 		}
-		switch v := g.next(); {
+		v := g.next()
+		if v != nil && v.result != nil {
+			r.Result = v.result
+		}
+		switch {
 		case v == nil:
 			away = append(away, g.away()...)
 		case v.failed != "":
@@ -53,7 +57,7 @@ func reshape(w fleet.World, r fleet.Request, o operation.Options) (operation.Ste
 		}
 	}
 	if len(waits) > 0 {
-		return operation.Wait(r, waits[0])
+		return wait(w, r, waits[0])
 	}
 	return reshaped(w, r, away)
 }

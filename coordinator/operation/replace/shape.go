@@ -2,6 +2,7 @@ package replace
 
 import (
 	"cmp"
+	"encoding/json"
 	"slices"
 	"strings"
 
@@ -28,6 +29,8 @@ type shape struct {
 type verdict struct {
 	step          operation.Step
 	waits, failed string
+	// result replaces the request's Result, if it is set.
+	result json.RawMessage
 }
 
 func shapeOf(w fleet.World, name string, r fleet.Request, o operation.Options) (shape, bool) {

@@ -244,7 +244,7 @@ func newIssuer(w fleet.World, r fleet.Request, o operation.Options) (operation.S
 		return beginIssuer(w, r, sec, o)
 	}
 	if waits := awaitedIssuer(w, r, group); waits != "" {
-		return operation.Wait(r, waits)
+		return waitForNodes(w, r, waits, lacking(w, group))
 	}
 	c, phase := sec.TLS, fleet.RequestSwitching
 	switch until := r.Since.Add(r.Rotation.Grace.Std()); {

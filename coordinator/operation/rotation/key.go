@@ -101,7 +101,7 @@ func reseal(w fleet.World, to string, o operation.Options) (s operation.Step, er
 		if err != nil {
 			return s, err
 		}
-		if sec.Recipient == to || len(s.Secrets) == operation.AtOnce {
+		if sec.Recipient == to || s.Full() {
 			continue
 		}
 		if sec, err = o.Secrets.Reseal(sec, to); err != nil {

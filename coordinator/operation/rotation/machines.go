@@ -86,7 +86,7 @@ func share(w fleet.World, o operation.Options, about []string) (s operation.Step
 	of := members(w)
 	for _, group := range slices.Sorted(maps.Keys(w.Groups)) {
 		rec := w.Groups[group]
-		if len(s.Groups) == operation.AtOnce || slices.Equal(rec.Machines, keyed(w, of[group], slices.Concat(rec.Machines, about))) {
+		if s.Full() || slices.Equal(rec.Machines, keyed(w, of[group], slices.Concat(rec.Machines, about))) {
 			continue
 		}
 		if lost := ahead(w, only(group)); lost != "" {

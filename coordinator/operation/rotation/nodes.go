@@ -104,6 +104,13 @@ func awaited(w fleet.World, r fleet.Request, group string) string {
 	return ""
 }
 
+// waitForNodes waits, or halts if the agent of one of the awaited nodes keeps failing. Any action counts, since one that
+// fails delays the later ones on its instance.
+func waitForNodes(w fleet.World, r fleet.Request, why string, nodes []string) (operation.Step, bool) {
+	nodes = outside(nodes, r.Rotation.Without)
+	return operation.WaitUnlessFailing(w, r, why, func(node string, _ fleet.Failure) bool { return slices.Contains(nodes, node) })
+}
+
 // runs: the node is part of what serves, as far as anybody tells.
 func runs(a fleet.Assessment, node string) bool {
 	serves := func(s fleet.ShardStatus) bool {

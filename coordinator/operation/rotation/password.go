@@ -71,7 +71,7 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 		return operation.Finish(w, r, false, r.Rotation.Whose(group)+" has no password any more")
 	}
 	if waits := awaited(w, r, group); waits != "" {
-		return operation.Wait(r, waits)
+		return waitForNodes(w, r, waits, behind(w, only(group)))
 	}
 	grace := r.Rotation.Grace.Std()
 	if r.Rotation.User != "" {

@@ -46,7 +46,7 @@ func nextUsers(w fleet.World, r fleet.Request, o operation.Options) (operation.S
 		return operation.Wait(r, waits)
 	}
 	if waits := awaited(w, r, group); waits != "" {
-		return operation.Wait(r, waits)
+		return waitForNodes(w, r, waits, behind(w, only(group)))
 	}
 	own := want.WantsOwnUsers()
 	sec.Users = sec.Users.Copy()
@@ -56,6 +56,10 @@ func nextUsers(w fleet.World, r fleet.Request, o operation.Options) (operation.S
 		sec.Users.Proposed, sec.Users.Proposal = want.Users, sec.Version
 		s, due := operation.Advance(w, r, fleet.RequestJudging, "")
 		put(&s, w, sec)
+		for _, other := range earlier(w, r.Kind, r.Groups, "") { // one that has halted does not end by itself
+			ended, _ := operation.Finish(w, other, true, "operation "+r.ID+" took over")
+			s.Requests = append(s.Requests, ended.Requests...)
+		}
 		return s, due
 	case fleet.RequestJudging:
 		return decide(w, r, sec, own, o)

@@ -1,0 +1,54 @@
+package replace
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// mostResets is how often, on average, each sentinel is reset for one change of members before the operation halts.
+// A sentinel cannot promote a replica for some seconds after each reset (hazard S5).
+const mostResets = 3
+
+// resets counts the sentinel resets for one change of a group's members. A request's Result holds them by group.
+type resets struct {
+	Change int `json:"change"`
+	Count  int `json:"count"`
+}
+
+// countReset returns the request with one more reset for the group. Above the limit it returns the reason to halt, and
+// starts the count again for a resume.
+func (c circle) countReset(r fleet.Request) (_ fleet.Request, failed string) {
+	all := map[string]resets{}
+	_ = json.Unmarshal(r.Result, &all) // empty before the first reset
+	now := resets{Count: 1}
+	if c.rec.Members != nil {
+		now.Change = c.rec.Members.Change
+	}
+	if before := all[c.rec.Name]; before.Change == now.Change {
+		now.Count += before.Count
+	}
+	if most := mostResets * len(c.sentinels); now.Count > most {
+		var known []string
+		for _, addr := range c.ghosts() {
+			known = append(known, addr.String())
+		}
+		now.Count = 0
+		failed = fmt.Sprintf("after %d resets the sentinels have discovered %s again; stop what runs there",
+			most, strings.Join(slices.Compact(slices.Sorted(slices.Values(known))), ", "))
+	}
+	all[c.rec.Name] = now
+	r.Result, _ = json.Marshal(all) // numbers only
+	return r, failed
+}
+
+// wait halts instead of waiting if an agent keeps failing at an action that a change of members needs.
+func wait(w fleet.World, r fleet.Request, why string) (operation.Step, bool) {
+	return operation.WaitUnlessFailing(w, r, why, func(_ string, f fleet.Failure) bool {
+		return slices.Contains([]string{"retire", "forget", "set-quorum", "set-monitor"}, f.Action)
+	})
+}
