@@ -20,6 +20,8 @@ type offer struct {
 	// controlGone: Consul answered that there is no control record. Before its
 	// first answer, and while it gives none, nothing is known (hazard K5).
 	controlGone bool
+	// goalRead is set once Consul has answered for the goal, with or without one.
+	goalRead bool
 }
 
 // told is a record as a watch saw it, read once: the agent considers it with each pass.
@@ -56,7 +58,7 @@ func (a *agent) watches(ctx context.Context) error {
 			if !found {
 				a.pub.Recheck() // Consul may have lost its state, the session with it (K5)
 			}
-			a.offers.set(func(o *offer) { o.goal = tell[fleet.Goal](e) })
+			a.offers.set(func(o *offer) { o.goal, o.goalRead = tell[fleet.Goal](e), true })
 			select {
 			case changed <- struct{}{}:
 			default:
@@ -77,6 +79,10 @@ func (a *agent) watches(ctx context.Context) error {
 // refused leaves the last goal in force, and the reason goes into the report.
 func (a *agent) consider(ctx context.Context) {
 	o := a.offers.get()
+	if a.diverged(o) {
+		a.refuse(fleet.GoalDiverged)
+		return
+	}
 	if !o.goal.there || !o.control.there {
 		return // not written yet, or Consul is empty: the last goal goes on (K5)
 	}

@@ -6,17 +6,26 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// recovery is what the agent offers to a Consul without a control record; nil
-// where there is one, where Consul did not say so (silence proves nothing, hazard
-// K5), and where the agent never followed a goal. A secret that cannot be read
+// diverged reports whether Consul has this fleet's records, but no goal that descends from the one that the node follows.
+func (a *agent) diverged(o offer) bool {
+	if a.goal == nil || !o.goalRead || o.goal.err != nil || o.control.record.FleetID != a.goal.FleetID {
+		return false
+	}
+	return o.goal.record.Omits(*a.goal)
+}
+
+// recovery returns what the agent offers to a Consul that lacks the control record or the node's goal. It is nil
+// otherwise, also while Consul does not answer (hazard K5). A secret that cannot be read
 // from the disk is left out: another node of its group may have it.
 func (a *agent) recovery() *fleet.Recovery {
-	if a.goal == nil || a.node.FleetID == "" || !a.offers.get().controlGone {
+	o := a.offers.get()
+	diverged := a.diverged(o)
+	if a.goal == nil || a.node.FleetID == "" || !o.controlGone && !diverged {
 		return nil
 	}
 	r := &fleet.Recovery{
 		Format: fleet.Format, Node: a.cfg.Node, Agent: a.node.Agent,
-		FleetID: a.node.FleetID, Epoch: a.node.Epoch, Goal: *a.goal,
+		FleetID: a.node.FleetID, Epoch: a.node.Epoch, Goal: *a.goal, Diverged: diverged,
 	}
 	var groups []string
 	for _, g := range a.goal.Instances {

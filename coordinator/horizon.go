@@ -1,6 +1,10 @@
 package coordinator
 
-import "github.com/redfleet/redfleet/internal/fleet"
+import (
+	"github.com/oklog/ulid/v2"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
 
 // horizon is what this process saw of the committed epochs. Where they fall, Consul was
 // restored from an older snapshot. That takes the lease as well, and the next term has to
@@ -13,6 +17,10 @@ type horizon struct {
 	restored uint64
 	// gone: at the last look there was no control record, and there had been one.
 	gone bool
+	// untold is set from when a restore is noticed until it is recorded. An emptied Consul is left to `redfleet recover`.
+	untold bool
+	// request is the newest operation at the last look. Only older ones are pruned.
+	request string
 }
 
 // unseen is how many epochs are left out after a restore: another coordinator may have led, and committed some,
@@ -29,7 +37,7 @@ func (h *horizon) look(c *fleet.Control, index uint64) (restored bool) {
 	h.restored = min(h.restored, index)
 	switch {
 	case c == nil:
-		if h.fleetID == "" || h.gone {
+		if h.untold, h.request = false, ""; h.fleetID == "" || h.gone {
 			return false
 		}
 		h.restored, h.gone = index, true
@@ -38,9 +46,24 @@ func (h *horizon) look(c *fleet.Control, index uint64) (restored bool) {
 		*h = horizon{fleetID: c.FleetID}
 	case c.Committed < h.last:
 		h.restored, h.highest, restored = index, h.highest+unseen, true
+		h.untold = true
 	}
 	h.highest, h.last, h.gone = max(h.highest, c.Committed), c.Committed, false
 	return restored
+}
+
+// lookAtRequests notices a restore by an operation that has disappeared. Not every operation commits an epoch.
+func (h *horizon) lookAtRequests(w fleet.World, index uint64) {
+	newest := ""
+	for id := range w.Requests {
+		if _, err := ulid.ParseStrict(id); err == nil {
+			newest = max(newest, id)
+		}
+	}
+	if newest < h.request && len(w.Problems) == 0 {
+		h.restored, h.untold = index, true
+	}
+	h.request = newest
 }
 
 // plans notes an epoch that is about to be committed: its answer may be lost.

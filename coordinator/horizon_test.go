@@ -49,3 +49,21 @@ func TestHorizon(t *testing.T) {
 		t.Errorf("plans above %d after a commit whose answer was lost, want 7", w.Highest)
 	}
 }
+
+// TestLostOperationRevealsARestore: a switchover commits no epoch, so only its record shows that Consul went back.
+func TestLostOperationRevealsARestore(t *testing.T) {
+	const older, newer = "01ARZ3NDEKTSV4RRFFQ69G5FAV", "01BRZ3NDEKTSV4RRFFQ69G5FAV"
+	var h horizon
+	for i, tc := range []struct {
+		ids      []string
+		restored bool
+	}{{[]string{older, "recovered-at-3-0"}, false}, {[]string{older, newer}, false}, {[]string{newer}, false}, {[]string{older}, true}} {
+		w := fleet.World{Requests: map[string]fleet.Request{}}
+		for _, id := range tc.ids {
+			w.Requests[id] = fleet.Request{}
+		}
+		if h.lookAtRequests(w, 7); h.untold != tc.restored || (h.restored == 7) != tc.restored {
+			t.Errorf("look %d: %+v", i, h)
+		}
+	}
+}

@@ -12,7 +12,7 @@ const (
 	LabelKeys     effect.Label = "coordinator: make keys to watch"
 	LabelPrune    effect.Label = "coordinator: prune events and requests"
 	LabelRequest  effect.Label = "coordinator: carry out a request"
-	LabelOffered  effect.Label = "coordinator: remove what agents offered to an empty Consul"
+	LabelOffered  effect.Label = "coordinator: merge or remove what agents offered"
 )
 
 // Labels are all of them.

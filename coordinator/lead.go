@@ -121,6 +121,7 @@ type term struct {
 	clerk   *clerk.Clerk
 	backups *backups.Schedule
 	ca      authority
+	restore restore
 }
 
 // begin is a term that has seen nothing yet.
@@ -201,7 +202,7 @@ func (t *term) loop(ctx context.Context, silent <-chan map[string]fleet.Silence)
 			t.doubt, wait = true, retryGap
 		case newest(entries) < t.written && t.mirror == nil:
 			wait = mirror.CatchUp
-		case t.requests, len(t.faults) > 0, t.mirror != nil && t.mirror.Unsure():
+		case t.requests, t.restore.waiting, len(t.faults) > 0, t.mirror != nil && t.mirror.Unsure():
 			wait = requestLook
 		case settled:
 			if err := sleep(ctx, restGap); err != nil {
@@ -246,9 +247,14 @@ func (t *term) pass(ctx context.Context, entries []consul.Entry) (settled bool, 
 	if t.horizon.look(w.Control, newest(entries)) {
 		t.log.Warn("Consul's committed epoch is lower than this coordinator saw it, or gone: Consul was restored from an older snapshot, or emptied")
 	}
+	t.horizon.lookAtRequests(w, newest(entries))
 	t.readAuthority(entries, w)
 	formable, refused := t.formable(t.horizon.above(w))
-	p := t.planWithinLimits(formable, func(w fleet.World) plan.Plan { return plan.Next(w, t.mint) })
+	unreported := t.unreported(w)
+	p := t.planWithinLimits(formable, func(w fleet.World) plan.Plan { return plan.Renewing(w, t.mint, unreported) })
+	for i, g := range p.Goals {
+		p.Goals[i] = t.signed(w, g)
+	}
 	t.tellHalt(p.Halt)
 	if !doubted { // while writes fail, the first answers of new watches would cut each wait short
 		t.follow(ctx, entries, w)
@@ -257,6 +263,9 @@ func (t *term) pass(ctx context.Context, entries []consul.Entry) (settled bool, 
 	t.handBackups(ctx, entries, w)
 	t.requests = len(operation.Open(w)) > 0
 	if p.Halt == "" {
+		if outdated, err := t.mergeOffers(ctx, entries, w); outdated || err != nil {
+			return false, err
+		}
 		if wrote, err := t.writeAuthority(ctx); wrote || err != nil {
 			return false, err
 		}
@@ -268,6 +277,9 @@ func (t *term) pass(ctx context.Context, entries []consul.Entry) (settled bool, 
 	}
 	if err := t.write(ctx, w, p); err != nil {
 		return false, err
+	}
+	if !p.Empty() {
+		t.restore.renewed = t.horizon.restored
 	}
 	if err := t.makeKeys(ctx, entries, w, p); err != nil {
 		return false, err

@@ -2,27 +2,253 @@ package coordinator
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"strings"
+	"time"
 
+	"github.com/redfleet/redfleet/coordinator/operation/rotation"
+	"github.com/redfleet/redfleet/coordinator/rebuild"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
 )
 
-// removeOffered removes what agents offered while Consul had lost its records, once
-// they are there again: it would be out of date the next time. Where there is no
-// control record it stays, for `redfleet recover` (hazard K5).
+const (
+	// offersWithin is how long nothing is written after a restore of Consul, so that the agents' offers are merged together.
+	offersWithin = 3 * time.Second
+	// reportsWithin bounds the wait for agents that have not noticed the restore: each renews its session within that time.
+	reportsWithin = 45 * time.Second
+)
+
+// restore is what a term knows about a restore of Consul.
+type restore struct {
+	// since is when it was noticed, by this coordinator's clock; zero while nothing points to one.
+	since time.Time
+	// renewed is the horizon's restored index for which goals were last renewed.
+	renewed uint64
+	// waiting is set while nothing is written.
+	waiting bool
+	// undecided are the reasons that were last recorded, by node.
+	undecided map[string]string
+}
+
+// divergedNodes returns the live nodes whose reports show a goal that Consul lacks.
+func divergedNodes(w fleet.World) (nodes []string) {
+	for node, r := range w.Reports {
+		if r.Alive && (r.Report.Problem == fleet.GoalDiverged || r.Report.Epoch > w.Goals[node].Epoch) {
+			nodes = append(nodes, node)
+		}
+	}
+	return nodes
+}
+
+// pendingOffers returns the offers whose goals Consul lacks, and the keys of all others.
+func (t *term) pendingOffers(entries []consul.Entry, w fleet.World) (pending map[string]fleet.Recovery, obsolete []string) {
+	pending = map[string]fleet.Recovery{}
+	for _, e := range entries {
+		if !strings.HasPrefix(e.Key, t.keys.Recoveries()) {
+			continue
+		}
+		node := fleet.Base(e.Key)
+		o, err := records.Decode[fleet.Recovery](e.Key, e.Value)
+		if err == nil && o.Diverged && o.Goal.Node == node && o.Goal.FleetID == w.Control.FleetID && w.Goals[node].Omits(o.Goal) &&
+			w.Reports[node].Report.Epoch <= o.Goal.Epoch { // else the node has discarded that goal
+			pending[node] = o
+		} else {
+			obsolete = append(obsolete, e.Key)
+		}
+	}
+	return pending, obsolete
+}
+
+// removeOffered removes the offers that are not needed any more: they would be out of date the next time.
+// Without a control record they stay, for `redfleet recover` (hazard K5).
 func (t *term) removeOffered(ctx context.Context, entries []consul.Entry, w fleet.World) error {
 	if w.Control == nil {
 		return nil
 	}
+	_, obsolete := t.pendingOffers(entries, w)
 	var ops []consul.Op
-	for _, e := range entries {
-		if strings.HasPrefix(e.Key, t.keys.Recoveries()) && len(ops) < opsPerTxn {
-			ops = append(ops, consul.Delete(e.Key))
-		}
+	for _, key := range obsolete[:min(len(obsolete), opsPerTxn/2)] {
+		ops = append(ops, consul.CheckIndex(key, indexOf(entries, key)), consul.Delete(key))
 	}
 	if len(ops) == 0 {
 		return nil
 	}
 	return t.do(ctx, LabelOffered, ops)
+}
+
+// mergeOffers brings what a restored Consul has lost back from the agents. While it returns true the records are
+// outdated, and nothing may be planned or carried out from them.
+func (t *term) mergeOffers(ctx context.Context, entries []consul.Entry, w fleet.World) (outdated bool, err error) {
+	r := &t.restore
+	if r.waiting = false; w.Control == nil {
+		return false, nil
+	}
+	offers, _ := t.pendingOffers(entries, w)
+	noticed := t.horizon.untold
+	switch evidence := len(offers)+len(divergedNodes(w)) > 0; {
+	case noticed, evidence && r.since.IsZero():
+		r.since, t.horizon.untold = t.now(), false
+		err = t.record(ctx, []fleet.Event{{At: w.Now, What: "Consul was restored from an older snapshot",
+			Why: "newer changes to groups are recovered from the agents. Operations that were requested after the snapshot are lost: repeat those that had not finished"}})
+	case !evidence && t.now().Sub(r.since) >= offersWithin:
+		r.since, r.undecided = time.Time{}, nil
+		return false, nil
+	}
+	if r.waiting = t.awaitsOffers(w, offers); r.waiting || err != nil {
+		return true, err
+	}
+	step := t.nextMerge(w, offers)
+	if wrote, err := t.writeMerge(ctx, entries, w, step); wrote || err != nil {
+		return true, err
+	}
+	var events []fleet.Event
+	for _, node := range slices.Sorted(maps.Keys(step.Undecided)) {
+		if why := step.Undecided[node]; why != r.undecided[node] {
+			events = append(events, fleet.Event{At: w.Now, Node: node, What: node + " keeps its goal from before Consul was restored, and accepts no new one", Why: why})
+		}
+	}
+	r.undecided = step.Undecided
+	return false, t.record(ctx, events)
+}
+
+// awaitsOffers reports whether more offers are to be expected soon.
+func (t *term) awaitsOffers(w fleet.World, offers map[string]fleet.Recovery) bool {
+	waited, all := t.now().Sub(t.restore.since), len(offers) > 0
+	silent := false
+	for node, r := range w.Reports {
+		if _, offered := offers[node]; !offered && r.Alive && w.Silence(node) == "" {
+			all = false
+			silent = silent || r.Index <= t.horizon.restored && sharesGroup(w.Goals[node], offers)
+		}
+	}
+	return !all && waited < offersWithin || silent && waited < reportsWithin
+}
+
+// sharesGroup reports whether a node is in a group with one that offers.
+func sharesGroup(goal fleet.Goal, offers map[string]fleet.Recovery) bool {
+	for _, o := range offers {
+		for _, theirs := range o.Goal.Instances {
+			if slices.ContainsFunc(goal.Instances, func(i fleet.InstanceGoal) bool { return i.GroupID == theirs.GroupID }) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// nextMerge decides from the offers that are authentic. An agent's token must not let it change a group.
+func (t *term) nextMerge(w fleet.World, offers map[string]fleet.Recovery) rebuild.Step {
+	secrets, forged := &vault{t: t}, map[string]string{}
+	for node, o := range offers {
+		signed := func(recipient string) bool {
+			return t.key.Signed(recipient, fleet.SignedGoal, o.Goal.Content(), o.Goal.Signature)
+		}
+		if !slices.ContainsFunc(t.key.Recipients(), signed) {
+			forged[node] = "that goal is not signed with a key that this coordinator has. " + rebuild.DiscardGoal
+			delete(offers, node)
+			continue
+		}
+		o.Secrets = slices.DeleteFunc(o.Secrets, func(s fleet.Secret) bool {
+			member := slices.ContainsFunc(o.Goal.Instances, func(i fleet.InstanceGoal) bool { return i.GroupID == s.GroupID && i.Assigned == fleet.Running })
+			_, err := secrets.Reseal(s, s.Recipient)
+			return !member || err != nil || (len(s.Machines) > 0 || rotation.AnyOwnKey(w)) && !secrets.Signed(s)
+		})
+		offers[node] = o
+	}
+	w.Reports = maps.Clone(w.Reports)
+	for node, r := range w.Reports {
+		r.Alive = r.Alive && r.Index > t.horizon.restored && forged[node] == ""
+		w.Reports[node] = r
+	}
+	step := rebuild.Merge(t.horizon.above(w), offers, t.newID)
+	maps.Copy(forged, step.Undecided)
+	step.Undecided = forged
+	return step
+}
+
+// writeMerge writes a step, each record only if it is still the one that was read.
+func (t *term) writeMerge(ctx context.Context, entries []consul.Entry, w fleet.World, step rebuild.Step) (wrote bool, err error) {
+	for _, s := range step.Secrets {
+		if s.TLS != nil {
+			step.Groups[0].Certified, _ = (&vault{t: t, w: w}).Summary(s)
+		}
+	}
+	changed := map[string]any{}
+	for _, g := range step.Goals {
+		changed[t.keys.Goal(g.Node)] = t.signed(w, g)
+	}
+	for _, g := range step.Groups {
+		changed[t.keys.Group(g.Name)] = g
+	}
+	for _, s := range step.Secrets {
+		changed[t.keys.Secret(s.Group)] = s
+	}
+	for _, r := range step.Requests {
+		changed[t.keys.Request(r.ID)] = r
+	}
+	ops, err := t.mergedSpecOps(entries, step.Spec)
+	if err != nil {
+		return false, err
+	}
+	for _, key := range slices.Sorted(maps.Keys(changed)) {
+		value, err := records.Encode(changed[key])
+		if err != nil {
+			return false, err
+		}
+		ops = append(ops, consul.CAS(key, value, indexOf(entries, key)))
+	}
+	for _, name := range step.Remove {
+		ops = append(ops, consul.Delete(t.keys.Group(name)), consul.Delete(t.keys.Secret(name)), consul.Delete(t.keys.Claim(name)))
+	}
+	if len(ops) == 0 {
+		return false, nil
+	}
+	if len(step.Goals) > 0 { // the remaining ones follow in the next pass
+		batches, err := t.batches(ops)
+		if err != nil {
+			return false, err
+		}
+		ops = batches[0]
+	}
+	events, err := t.eventOps(step.Events)
+	if err == nil {
+		err = t.do(ctx, LabelOffered, slices.Concat(ops, events, []consul.Op{consul.CheckIndex(t.keys.Control(), t.control)}))
+	}
+	if err == nil {
+		t.tell(step.Events)
+	}
+	return true, err
+}
+
+func (t *term) mergedSpecOps(entries []consul.Entry, spec *fleet.SpecRecord) ([]consul.Op, error) {
+	if spec == nil {
+		return nil, nil
+	}
+	stored, err := records.SpecOf(t.fleet, entries)
+	if err != nil {
+		return nil, err
+	}
+	spec.Spec.Fleet.Name = t.fleet
+	c, err := stored.Change(*spec, t.newID())
+	return append(c.Parts, c.Commit), err
+}
+
+// signed returns the goal with its signature.
+func (t *term) signed(w fleet.World, g fleet.Goal) fleet.Goal {
+	g.Signature = t.keyOf(w).Sign(fleet.SignedGoal, g.Content())
+	return g
+}
+
+// unreported returns the nodes that have to report before secrets may change or groups be formed, once for each
+// restore or recovery. They would do so unasked only with their next sign of life.
+func (t *term) unreported(w fleet.World) (nodes []string) {
+	for node, r := range w.Reports {
+		if r.Alive && r.Index <= t.horizon.restored && t.restore.renewed != t.horizon.restored {
+			nodes = append(nodes, node)
+		}
+	}
+	return nodes
 }

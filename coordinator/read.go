@@ -27,10 +27,11 @@ func (t *term) latest(ctx context.Context, entries []consul.Entry) []consul.Entr
 }
 
 // follow chooses how the records are read from now on: only what changes, or all of them while
-// nothing may be written, and after Consul was restored until every agent has reported since.
+// nothing may be written, and after Consul was restored until every agent has reported since. The mirror
+// would not see the offers of nodes that have diverged.
 func (t *term) follow(ctx context.Context, entries []consul.Entry, w fleet.World) {
 	_, restored := unheard(w, t.horizon.restored)
-	if restored || t.halted != "" || !mirror.Fits(t.keys, entries, w) {
+	if restored || len(divergedNodes(w)) > 0 || t.halted != "" || !mirror.Fits(t.keys, entries, w) {
 		if t.mirror != nil {
 			t.watchAll(ctx)
 		}
@@ -104,7 +105,7 @@ func (t *term) readAnew(ctx context.Context) ([]consul.Entry, error) {
 	}
 	if newest(entries) < t.written {
 		t.log.Warn("Consul no longer holds this coordinator's last write: it was restored from an older snapshot")
-		t.horizon.restored = newest(entries)
+		t.horizon.restored, t.horizon.untold = newest(entries), true
 	}
 	t.doubt, t.written, t.wroteAt = false, newest(entries), t.now()
 	return entries, nil

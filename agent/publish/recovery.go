@@ -24,7 +24,7 @@ func (p *Publisher) Offer(r *fleet.Recovery) {
 }
 
 // writeRecovery writes it under the session that guards the node's name, while there
-// is no control record. It looks right before: Consul would look within the
+// is no control record or the goal has diverged. It looks right before: Consul would look within the
 // transaction only for who may write that record. What comes too late all the same
 // the coordinator removes.
 func (p *Publisher) writeRecovery(ctx context.Context, r *fleet.Recovery) error {
@@ -32,14 +32,14 @@ func (p *Publisher) writeRecovery(ctx context.Context, r *fleet.Recovery) error 
 		p.offered = nil
 		return nil
 	}
-	if reflect.DeepEqual(p.offered, r) {
+	if reflect.DeepEqual(p.offered, r) && !r.Diverged { // a coordinator that has not noticed the restore may have removed it
 		return nil
 	}
 	value, err := records.Encode(r)
 	if err != nil {
 		return err
 	}
-	if _, back, err := p.Client.Get(ctx, p.Keys.Control()); err != nil || back {
+	if _, back, err := p.Client.Get(ctx, p.Keys.Control()); err != nil || back && !r.Diverged {
 		return err // it is back: the watch will say so
 	}
 	err = p.Effects.Do(ctx, LabelRecovery, func(ctx context.Context) error {

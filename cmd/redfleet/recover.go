@@ -90,6 +90,9 @@ func (r *recoverFlags) run(cmd *cobra.Command) error {
 	if err := r.specOutFree(found); err != nil {
 		return err
 	}
+	for _, warning := range append([]string{recovery.OperationsLost}, doc.Unfinished()...) {
+		_, _ = fmt.Fprintln(cmd.ErrOrStderr(), "warning:", warning)
+	}
 	if !r.agreed(cmd) {
 		return errors.Join(r.document(stdout, doc), &exitError{exitPending, errors.New("nothing was written; --yes writes without asking")})
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"reflect"
+	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/topology"
@@ -162,25 +163,31 @@ func (p *Plan) keepOthers(goals map[string]*fleet.Goal, w fleet.World, parts fle
 // epoch above every epoch ever seen. A goal whose plan was never committed, and
 // one that its node's report is ahead of (Consul was restored from an older
 // snapshot), is written anew; nodes that tell of it later get theirs later.
-func changed(w fleet.World, fleetID string, goals map[string]*fleet.Goal) ([]fleet.Goal, uint64) {
+func changed(w fleet.World, fleetID string, goals map[string]*fleet.Goal, renew []string) ([]fleet.Goal, uint64) {
 	committed, highest := epochs(w)
 	var out []fleet.Goal
 	for _, node := range nodes(goals) {
 		next := *goals[node]
 		next.Format, next.FleetID = fleet.Format, fleetID
 		old, ok := w.Goals[node]
-		next.Epoch = old.Epoch
-		overtaken := w.Reports[node].Report.Epoch > min(old.Epoch, committed)
+		next.Epoch, next.Ancestors, next.Signature = old.Epoch, old.Ancestors, old.Signature
+		overtaken := w.Reports[node].Report.Epoch > min(old.Epoch, committed) || slices.Contains(renew, node)
 		if ok && old.Epoch <= committed && !overtaken && same(old, next) {
 			continue
 		}
-		next.Epoch = highest + 1
+		next.Epoch, next.Ancestors, next.Signature = highest+1, fleet.AncestorsOf(old), ""
 		out = append(out, next)
 	}
 	if len(out) == 0 {
 		return nil, 0
 	}
 	return out, highest + 1
+}
+
+// NextEpoch returns an epoch above all that were ever seen.
+func NextEpoch(w fleet.World) uint64 {
+	_, highest := epochs(w)
+	return highest + 1
 }
 
 func epochs(w fleet.World) (committed, highest uint64) {

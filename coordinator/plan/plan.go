@@ -38,7 +38,10 @@ func (p Plan) Empty() bool {
 type Mint func() string
 
 // Next gives the next plan for the whole fleet.
-func Next(w fleet.World, mint Mint) Plan {
+func Next(w fleet.World, mint Mint) Plan { return Renewing(w, mint, nil) }
+
+// Renewing is Next, but also gives the listed nodes a new epoch if their goals are unchanged, which makes them report.
+func Renewing(w fleet.World, mint Mint, renew []string) Plan {
 	var p Plan
 	if reason := strange(w); reason != "" {
 		return Plan{Halt: reason}
@@ -66,7 +69,7 @@ func Next(w fleet.World, mint Mint) Plan {
 	mark(goals, w)
 	arrivals(goals, w)
 	recertify(goals, w)
-	p.Goals, p.Epoch = changed(w, fleetID, goals)
+	p.Goals, p.Epoch = changed(w, fleetID, goals, renew)
 	return p
 }
 

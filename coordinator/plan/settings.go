@@ -53,6 +53,10 @@ func withSettings(inst *fleet.InstanceGoal, w fleet.World, g fleet.GroupSpec, re
 		}
 		return
 	}
+	if stands != nil && stands.Settings > s.Change { // the record of its rollout was lost
+		inst.Config, inst.Unset = s.Config, unset(*stands, s.Config)
+		return
+	}
 	if stands != nil && stands.Settings < s.Change {
 		if s.Rolling == nil && !turn(w, rec, node, *stands) || s.Rolling != nil && !slices.Contains(s.Rolling.Given, node) {
 			return

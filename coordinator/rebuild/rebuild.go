@@ -49,6 +49,8 @@ type Plan struct {
 	Masters map[string]fleet.MasterStatus
 	// Shards are those of each cluster, likewise.
 	Shards map[string][]fleet.ShardStatus
+	// Unfinished describes, by group, the lost operations that the goals show to be incomplete.
+	Unfinished map[string][]string
 	// Refused says why nothing can be rebuilt: each with what was found and what
 	// to do.
 	Refused []string
@@ -56,7 +58,7 @@ type Plan struct {
 
 // Make gives the plan.
 func Make(f Found) Plan {
-	p := Plan{Masters: map[string]fleet.MasterStatus{}, Shards: map[string][]fleet.ShardStatus{}}
+	p := Plan{Masters: map[string]fleet.MasterStatus{}, Shards: map[string][]fleet.ShardStatus{}, Unfinished: map[string][]string{}}
 	if len(f.Offers) == 0 {
 		p.refuse("no agent offers anything yet: an agent does so when Consul tells it that the control record is missing; " +
 			"see that the agents run and reach this Consul, and wait a moment")
@@ -73,6 +75,7 @@ func Make(f Found) Plan {
 	w := fleet.World{Now: f.Now, Control: &p.Control, Goals: goalsOf(p.Goals), Reports: f.Reports}
 	for _, name := range groupOrder(p.Goals) {
 		p.group(f, w, name)
+		p.Unfinished[name] = unfinished(name, kept)
 	}
 	p.Goals = kept
 	p.missing(f)

@@ -49,6 +49,21 @@ type GroupDoc struct {
 	CredentialsVersion int                 `json:"credentials_version"`
 	// Shards are a cluster's, which has no Master.
 	Shards []fleet.ShardStatus `json:"shards,omitempty"`
+	// Unfinished describes the lost operations that are known to be incomplete, and how to complete them.
+	Unfinished []string `json:"unfinished,omitempty"`
+}
+
+// OperationsLost is the warning that goes with every recovery. Agents do not store operations, and some leave no trace in goals.
+const OperationsLost = "operations that were queued, running, paused or halted are lost, except password rotations: repeat those that had not finished"
+
+// Unfinished lists the known incomplete operations of all groups.
+func (d Document) Unfinished() (lines []string) {
+	for _, g := range d.Groups {
+		for _, what := range g.Unfinished {
+			lines = append(lines, "group "+g.Name+": "+what)
+		}
+	}
+	return lines
 }
 
 // Document gives the finding as a document.
@@ -91,7 +106,7 @@ func (f Finding) node(name string) NodeDoc {
 func (f Finding) group(g fleet.Group) GroupDoc {
 	d := GroupDoc{
 		Name: g.Name, ID: g.ID, Topology: g.Topology, Phase: g.Phase, CredentialsVersion: g.CredentialsVersion,
-		Nodes: []string{}, Sentinels: []string{}, Shards: f.Plan.Shards[g.Name],
+		Nodes: []string{}, Sentinels: []string{}, Shards: f.Plan.Shards[g.Name], Unfinished: f.Plan.Unfinished[g.Name],
 	}
 	if s, ok := f.Plan.Spec.Group(g.Name); ok {
 		d.Nodes, d.Port = slices.Concat(d.Nodes, s.Nodes), s.Port

@@ -70,7 +70,7 @@ func Look(ctx context.Context, o Options) (Finding, error) {
 	f := Finding{Reports: w.Reports}
 	if w.Control != nil {
 		f.refuse("Consul is not empty: it has the control record of fleet %s, at epoch %d; a Consul that was restored from an older "+
-			"snapshot needs no recovery, the coordinator goes on above the highest epoch that it hears of", w.Control.FleetID, w.Control.Committed)
+			"snapshot needs no recovery, the coordinator recovers newer changes from the agents", w.Control.FleetID, w.Control.Committed)
 		return f, nil
 	}
 	f.Offers = f.offers(keys, entries)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/oklog/ulid/v2"
@@ -117,9 +118,10 @@ func (o Options) commit(f Finding) ([]consul.Op, error) {
 	if err != nil {
 		return nil, err
 	}
+	offered := fmt.Sprintf("Consul held none; %d agents offered what they keep, up to epoch %d", len(f.Offers), f.Plan.Control.Committed)
 	event, err := records.Encode(fleet.Event{
 		At: o.Now(), Who: o.Who, What: "the fleet's records were rebuilt",
-		Why: fmt.Sprintf("Consul held none; %d agents offered what they keep, up to epoch %d", len(f.Offers), f.Plan.Control.Committed),
+		Why: strings.Join(append([]string{offered, OperationsLost}, f.Document(o.Fleet).Unfinished()...), "; "),
 	})
 	if err != nil {
 		return nil, err

@@ -1,18 +1,14 @@
 package fleettest
 
 import (
-	"os"
-	"path/filepath"
 	"testing"
 
-	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestGroupThatConsulForgot: Consul was restored to a state from before the group, and no
-// newer one is to be had. The steps that status names, one after the other, form the group
-// anew over its data.
+// TestGroupThatConsulForgot: Consul was restored to a state from before the group. The coordinator
+// recovers it from the agents, and nothing is restarted.
 func TestGroupThatConsulForgot(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, calm)
@@ -21,6 +17,7 @@ func TestGroupThatConsulForgot(t *testing.T) {
 		t.Fatal(err)
 	}
 	eventually(t, servingIn, "all servers have the key", func() bool { return keysAt(t, f, 2) == 1 && keysAt(t, f, 3) == 1 })
+	same := undisturbed(t, f)
 	var ops []consul.Op
 	for _, key := range []string{
 		f.Keys.Spec(), f.Keys.Group("main"), f.Keys.Secret("main"), f.Keys.Goal("n1"), f.Keys.Goal("n2"), f.Keys.Goal("n3"),
@@ -30,42 +27,12 @@ func TestGroupThatConsulForgot(t *testing.T) {
 	if _, err := f.Client.Txn(t.Context(), ops...); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, toldIn, "status says to apply a spec", func() bool {
+	eventually(t, toldIn, "the group is recorded again", func() bool {
 		w, err := f.World(t.Context())
-		if err != nil {
-			return false
-		}
-		all := assess.Fleet(w)
-		return len(all) == 1 && holds(all[0].Reason, "restore Consul's data; if it is lost for good, apply a spec that names the group")
+		return err == nil && w.Has("main") && len(w.Goals) == 3
 	})
-
-	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, calm)})
-	f.WaitFor(toldIn, "status says how to go on with the data", func(a fleet.Assessment) bool {
-		return holds(a.Reason, "stop the agent and the group's instances on all of these nodes, then remove there all but the data")
-	})
-	var remove []string // as docs/operations.md has it
-	for i := 1; i <= 3; i++ {
-		stopAgent(t, f, i)
-		state := f.AgentConfig(i).StateDir
-		remove = append(remove, filepath.Join(state, "goal.json"))
-		for _, kind := range []fleet.Kind{fleet.KindSentinel, fleet.KindRedis} {
-			dir := folder(f, i, kind)
-			id := filepath.Base(dir)
-			if err := f.Units(i).Stop(t.Context(), fleet.InstanceID(id)); err != nil {
-				t.Fatal(err)
-			}
-			remove = append(remove, filepath.Join(state, "instances", id+".json"), filepath.Join(dir, "identity"), filepath.Join(dir, string(kind)+".conf"))
-		}
-	}
-	for _, path := range remove {
-		if err := os.Remove(path); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for i := 1; i <= 3; i++ {
-		f.StartAgent(i, nil)
-	}
 	f.WaitServing(servingIn)
+	same()
 	allHold(t, f, 1)
 }
 

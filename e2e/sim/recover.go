@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/coordinator/recovery"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/effect"
@@ -277,9 +278,27 @@ func (j *judge) sameGroup(name string, before fleet.Group, secret fleet.Secret) 
 		j.w.fail("one-election", "group %s was %s and is recovered as %s", name, before.ID, now.ID)
 	}
 	var s fleet.Secret
-	if !read(j.w, keys.Secret(name), &s) || s.Sealed != secret.Sealed || s.Version != secret.Version {
+	found := read(j.w, keys.Secret(name), &s)
+	if s.Version < secret.Version { // a version that no node has fetched cannot be recovered
+		secret = j.w.newestStoredSecret(name)
+	}
+	if !found || s.Sealed != secret.Sealed || s.Version != secret.Version {
 		j.w.fail("secrets-stay-secret", "the sealed password of group %s is another one after it was recovered", name)
 	}
+}
+
+// newestStoredSecret returns the newest secret of a group that any node has on its disk.
+func (w *World) newestStoredSecret(group string) (newest fleet.Secret) {
+	for _, n := range w.nodes {
+		store, err := state.OpenExisting(n.stateDir())
+		if err != nil {
+			continue
+		}
+		if s, _, err := store.Secret(group); err == nil && s.Version > newest.Version {
+			newest = s
+		}
+	}
+	return newest
 }
 
 // keepNothing are the nodes that have no goal to offer: their disks went, or they never

@@ -33,6 +33,10 @@ type Goal struct {
 	Purge []Purge `json:"purge,omitempty"`
 	// Drained is there while the node is.
 	Drained *Drain `json:"drained,omitempty"`
+	// Ancestors are the node's last goals before this one, oldest first. They reveal a restored Consul: see Omits.
+	Ancestors []GoalID `json:"ancestors,omitempty"`
+	// Signature is made with the fleet key, so that a node cannot forge the goal that it offers back.
+	Signature string `json:"signature,omitempty"`
 }
 
 // InstanceGoal is what is asked of one instance.

@@ -2,7 +2,7 @@ package fleet
 
 // Recovery is what an agent keeps on its disk, offered to a Consul that has lost
 // its records (hazard K5), so that an operator can have them rebuilt. The agent
-// writes it only while Consul says that there is no control record.
+// writes it only while Consul says that there is no control record, or lacks its goal.
 type Recovery struct {
 	Format int    `json:"format"`
 	Node   string `json:"node"`
@@ -17,4 +17,6 @@ type Recovery struct {
 	// with the fleet's key (promise secrets-stay-secret). A group whose secret the
 	// agent lost is not among them.
 	Secrets []Secret `json:"secrets,omitempty"`
+	// Diverged is set if Consul has a control record, but its goal for the node omits Goal. The coordinator merges such an offer.
+	Diverged bool `json:"diverged,omitempty"`
 }

@@ -1,0 +1,49 @@
+package coordinator
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	at "github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/secret"
+)
+
+// TestForgedOfferIsNotMerged: an agent's token does not let it change a group.
+func TestForgedOfferIsNotMerged(t *testing.T) {
+	key, err := secret.GenerateKey()
+	if err != nil {
+		t.Fatal(err)
+	}
+	leader, w := &term{daemon: &daemon{key: key, now: time.Now}}, at.Healthy(fleet.Sentinel, 3)
+	goal := at.Healthy(fleet.Sentinel, 3).Goals["n1"]
+	goal.Epoch, goal.Instances[0].Settings = goal.Epoch+1, 1
+	goal = leader.signed(w, goal)
+	if s := leader.nextMerge(w, map[string]fleet.Recovery{"n1": {Goal: goal}}); len(s.Groups) != 1 {
+		t.Fatalf("a signed offer gives %+v", s)
+	}
+	goal.Instances[0].Settings = 2
+	if s := leader.nextMerge(w, map[string]fleet.Recovery{"n1": {Goal: goal}}); len(s.Groups)+len(s.Goals) > 0 || !strings.Contains(s.Undecided["n1"], "not signed") {
+		t.Errorf("a forged offer gives %+v", s)
+	}
+}
+
+// TestUnreportedNodesArePrompted: a rotation after a recovery does not wait for the agents' next sign of life.
+func TestUnreportedNodesArePrompted(t *testing.T) {
+	w, mint := at.Healthy(fleet.Sentinel, 3), func() string { return "new" }
+	for _, g := range plan.Next(w, mint).Goals {
+		w.Goals[g.Node], w.Control.Committed = g, g.Epoch
+	}
+	for node, index := range map[string]uint64{"n1": 51, "n2": 50, "n3": 51} {
+		at.Edit(w, node, func(r *fleet.ReportRecord) { r.Index = index })
+	}
+	leader := &term{daemon: &daemon{horizon: horizon{restored: 50}}}
+	if p := plan.Renewing(w, mint, leader.unreported(w)); len(p.Goals) != 1 || p.Goals[0].Node != "n2" {
+		t.Errorf("the plan has the goals %+v", p.Goals)
+	}
+	if leader.restore.renewed = 50; len(leader.unreported(w)) > 0 {
+		t.Error("a node is prompted twice")
+	}
+}

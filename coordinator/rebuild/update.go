@@ -1,0 +1,158 @@
+package rebuild
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// update collects the parts of one group that are newer in the offers than in Consul.
+type update struct {
+	rec     fleet.Group
+	spec    fleet.GroupSpec
+	secrets []fleet.Secret
+	// parts names them for the event.
+	parts []string
+	// outdated are the kinds of operation that change these parts.
+	outdated []fleet.RequestKind
+}
+
+func (u *update) took(part string, outdated ...fleet.RequestKind) {
+	u.parts, u.outdated = append(u.parts, part), append(u.outdated, outdated...)
+}
+
+// updateGroup merges p, the group's records as rebuilt from the offers, into its record and its spec.
+func (m merger) updateGroup(rec fleet.Group, p Plan) (Step, bool) {
+	spec, named := m.specOf(rec.Name)
+	u := update{rec: rec, spec: spec}
+	if len(p.Groups) > 0 {
+		u.takeShape(p.Groups[0], p.Spec.Groups[0], p.Goals)
+		u.takeSecurity(p.Groups[0], p.Spec.Groups[0], p.Secrets)
+	}
+	u.takeSettings(m.currentServers(rec))
+	u.retire(m.goals)
+	if len(u.parts) == 0 {
+		return Step{}, false
+	}
+	s := m.endOperations(rec.Name, func(r fleet.Request) bool {
+		continues := u.rec.Cluster != nil && u.rec.Cluster.Request == r.ID
+		return slices.Contains(u.outdated, r.Kind) && !continues
+	})
+	s.Groups, s.Secrets = []fleet.Group{u.rec}, u.secrets
+	if named {
+		s.Spec = m.specWith(u.spec, u.secrets)
+	}
+	return m.withEvent(s, rec.Name, strings.Join(u.parts, ", "), strings.Join(unfinished(rec.Name, p.Goals), "; ")), true
+}
+
+func (u *update) takeShape(offered fleet.Group, spec fleet.GroupSpec, goals []fleet.Goal) {
+	if u.rec.Phase != fleet.PhaseServing && offered.Phase == fleet.PhaseServing {
+		u.rec.Phase, u.rec.Since, u.rec.WriteProved, u.rec.Looking, u.rec.Probe = fleet.PhaseServing, offered.Since, true, "", ""
+		u.took("the end of its bring-up")
+	}
+	if l := offered.Cluster; l != nil && u.rec.Cluster != nil && l.Change > u.rec.Cluster.Change {
+		u.rec.Cluster, u.spec = l, l.Into(u.spec)
+		u.took("shards and instances", fleet.RequestScale, fleet.RequestReshard, fleet.RequestRepair)
+	}
+	was := cmp.Or(u.rec.Members, &fleet.Membership{})
+	if members := offered.Members; members != nil && members.Change > was.Change {
+		newest, _ := newestOf(goals, u.rec.Name)
+		members.Monitor, members.SentinelPort, members.Service, members.Retired = newest.Monitor, spec.Sentinel.Port, spec.Service, nil
+		u.rec.Members, spec.Prefer = members, u.spec.Prefer
+		if !slices.Contains(spec.Nodes, spec.Prefer) {
+			spec.Prefer = ""
+		}
+		u.spec = u.spec.WithShapeOf(spec)
+		u.took("members", fleet.RequestReplace, fleet.RequestReshape)
+	}
+}
+
+// retire lists the nodes that have an instance of the group and are not members, so that their goals keep it stopped.
+func (u *update) retire(goals map[string]fleet.Goal) {
+	if u.rec.Members == nil || len(u.rec.Members.Servers) == 0 {
+		return
+	}
+	for _, node := range sorted(goals) {
+		members := *u.rec.Members
+		if slices.Contains(members.Nodes(), node) || !slices.ContainsFunc(goals[node].Instances, func(i fleet.InstanceGoal) bool { return i.GroupID == u.rec.ID }) {
+			continue
+		}
+		members.Retired = append(slices.Clone(members.Retired), node)
+		u.rec.Members = &members
+		u.took("the removal of " + node)
+	}
+}
+
+func (u *update) takeSecurity(offered fleet.Group, spec fleet.GroupSpec, secrets []fleet.Secret) {
+	if offered.TLS.Step > u.rec.TLS.Step {
+		u.rec.TLS, u.spec = offered.TLS, u.spec.WithTLSOf(spec)
+		u.took("TLS stage "+string(offered.TLS.Stage), fleet.RequestTLS)
+	}
+	if len(secrets) == 0 || secrets[0].Version <= u.rec.CredentialsVersion {
+		return
+	}
+	u.secrets, u.rec.CredentialsVersion = secrets, secrets[0].Version
+	u.rec.TwoPasswords, u.rec.Machines, u.rec.Roster = offered.TwoPasswords, offered.Machines, offered.Roster
+	if u.spec = u.spec.WithUsersOf(spec); secrets[0].TLS != nil {
+		u.spec.Certificates = spec.Certificates
+	}
+	// The coordinator resumes a rotation that the secret shows to be unfinished.
+	u.took("passwords, users and certificates", fleet.RequestUsers, fleet.RequestRotate, fleet.RequestRotateUser)
+}
+
+// currentServers returns the merged goals of the group's servers, from the nodes that are known to follow them.
+func (m merger) currentServers(rec fleet.Group) (servers []fleet.InstanceGoal) {
+	for _, node := range sorted(m.goals) {
+		if _, offers := m.offers[node]; offers || m.current(node) {
+			servers = append(servers, plan.Servers(fleet.World{Goals: m.goals}, rec, node)...)
+		}
+	}
+	return servers
+}
+
+// takeSettings takes the newest settings and engine. A rollout that has not reached every server may have halted
+// because of them, so the ones from before it are taken.
+func (u *update) takeSettings(servers []fleet.InstanceGoal) {
+	if len(servers) == 0 {
+		return
+	}
+	was := cmp.Or(u.rec.Settings, &fleet.Settings{})
+	oldest, newest := settingsRange(servers)
+	if newest.Settings <= was.Change {
+		return
+	}
+	next, partial := newest, oldest.Settings < newest.Restart
+	if partial {
+		next = oldest
+	}
+	if u.rec.Settings != nil && next.Settings <= was.Change && was.Rolling == nil {
+		return
+	}
+	u.rec.Settings = &fleet.Settings{Change: next.Settings, Config: next.Config}
+	u.spec = withConfig(u.spec, next.Config)
+	if next.Upgrade > 0 {
+		u.rec.Settings.Upgrade, u.spec = &fleet.Upgrade{Engine: next.EngineSpec(), Told: true}, u.spec.WithEngine(next.EngineSpec())
+	}
+	u.took("settings and engine", fleet.RequestSettings, fleet.RequestRollout)
+}
+
+func settingsRange(servers []fleet.InstanceGoal) (oldest, newest fleet.InstanceGoal) {
+	byChange := func(a, b fleet.InstanceGoal) int { return cmp.Compare(a.Settings, b.Settings) }
+	return slices.MinFunc(servers, byChange), slices.MaxFunc(servers, byChange)
+}
+
+// withConfig returns a spec that yields the directives. It keeps its durability if they include what that sets.
+func withConfig(g fleet.GroupSpec, all fleet.Directives) fleet.GroupSpec {
+	g.Config = nil
+	implied := g.WithDurability()
+	g.Config = maps.Clone(all)
+	maps.DeleteFunc(g.Config, func(name string, _ []string) bool { return len(implied[name]) > 0 })
+	if !g.WithDurability().Alike(all) {
+		g.Config, g.Durability, g.MaxLag = all, fleet.Fast, 0
+	}
+	return g
+}
