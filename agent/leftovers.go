@@ -1,11 +1,16 @@
 package agent
 
 import (
+	"bytes"
+	"cmp"
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/nodesconf"
 	"github.com/redfleet/redfleet/internal/rdb"
 	"github.com/redfleet/redfleet/internal/redisconf"
 	"github.com/redfleet/redfleet/internal/safefile"
@@ -33,11 +38,42 @@ func (a *agent) leftovers(assigned map[fleet.InstanceID]bool) []fleet.InstanceRe
 			r.Sentinel = sentinelOnDisk(filepath.Join(a.cfg.DataDir, e.Name(), "sentinel.conf"), group)
 		} else if data, err := rdb.Dataset(filepath.Join(a.cfg.DataDir, e.Name())); true {
 			data.Present = data.Present || err != nil // what cannot be read counts as data
-			r.Dataset = &data
+			r.Dataset, r.Former = &data, formerInstance(filepath.Join(a.cfg.DataDir, e.Name()))
 		}
 		out = append(out, r)
 	}
 	return out
+}
+
+// formerInstance reads the nodes.conf that was put aside last in a directory. It returns nil if there is none, or if
+// a group without one has used the directory since.
+func formerInstance(dir string) *fleet.FormerInstance {
+	last := func(name string) (text []byte) {
+		for n := 1; ; n++ {
+			next, err := safefile.Read(filepath.Join(dir, fmt.Sprintf("%s.removed-%d", name, n)))
+			if err != nil {
+				return text
+			}
+			text = next
+		}
+	}
+	text := last(nodesconf.File)
+	if text == nil {
+		return nil
+	}
+	v, err := nodesconf.ParseFile(string(text))
+	if err != nil || !bytes.Contains(last("redis.conf"), []byte("\ncluster-enabled yes")) {
+		return nil
+	}
+	self := v.Self()
+	master, _ := v.Node(cmp.Or(self.Follows, self.ID))
+	was := &fleet.FormerInstance{Replica: self.Replica, Slots: master.Slots, Moving: len(v.Open()) > 0}
+	for _, n := range v.Nodes {
+		if len(n.Slots) > 0 && n.ID != self.ID && !slices.Contains(was.Hosts, n.Addr.Host) {
+			was.Hosts = append(was.Hosts, n.Addr.Host)
+		}
+	}
+	return was
 }
 
 // sentinelOnDisk reads what a sentinel that does not run left in its file.

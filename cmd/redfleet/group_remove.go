@@ -34,8 +34,8 @@ Consul's catalog and the group out of the spec. It shows first what is stopped, 
 
 Every data folder stays where it is, and is named. A group of the same name that is applied later is made over
 that data. To have one begin without, first run redfleet group purge, or give it another name. A generated password
-goes with the group: clients of one that is made again need the new one. A cluster always begins empty: none is made
-while data of its name is there.
+goes with the group: clients of one that is made again need the new one. A cluster keeps its slots and masters,
+so it needs the same number of shards, and the nodes that have its data.
 
 The coordinator does all that; this command may end before. A machine that is off hears of it when it is back.
 

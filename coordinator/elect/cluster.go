@@ -22,12 +22,11 @@ func Cluster(w fleet.World, g fleet.GroupSpec, groupID string) (*fleet.Layout, e
 	if err := e.refuse(""); err != nil {
 		return nil, err
 	}
-	if len(e.data) > 0 {
-		return nil, &StopError{Kind: ErrUnfit, Found: fmt.Sprintf("there is data of a group %s on %s", g.Name, nodeList(e.data)), Why: "a new cluster begins empty, and would wipe it",
-			Do: "move the folders away, give the cluster another name, or delete the data: redfleet group purge " + g.Name, Nodes: names(e.data)}
-	}
 	if err := Unfit(w, g, g.Nodes); err != nil {
 		return nil, err
+	}
+	if len(e.data) > 0 {
+		return e.inherit(w, groupID)
 	}
 	l, err := cluster.Lay(groupID, g, Machines(w, g))
 	if err != nil {

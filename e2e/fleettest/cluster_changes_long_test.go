@@ -445,7 +445,7 @@ func TestClusterEngineLong(t *testing.T) {
 }
 
 // TestClusterRemoveLong: a cluster whose second port is taken on one node never serves, and is corrected. Then it is
-// removed, which keeps each write; no new one is made over that until it is purged.
+// removed, which keeps each write; it is created again over that data, and empty after a purge.
 func TestClusterRemoveLong(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)
@@ -488,8 +488,10 @@ func TestClusterRemoveLong(t *testing.T) {
 		t.Errorf("the masters' folders keep %d of 300 keys", keys)
 	}
 	f.Apply(fleet.SpecRecord{Spec: f.ClusterSpec(3, nil)})
-	f.WaitFor(servingIn, "it stops", func(a fleet.Assessment) bool { return strings.Contains(a.Reason, "redfleet group purge main") })
-	c.comes(take(t, f, none, fleet.RequestRemake, "main"), done)
+	c.verified()
+	kept()
+	c.comes(take(t, f, none, fleet.RequestRemove, "main"), done)
+	eventually(t, servingIn, "its directories are released", func() bool { return !upgradeWorld(t, f).Has("main") })
 	c.comes(c.ask(fleet.RequestPurge), done)
 	f.Apply(fleet.SpecRecord{Spec: f.ClusterSpec(3, nil)})
 	c.verified()

@@ -94,6 +94,8 @@ type InstanceReport struct {
 	Shared *SentinelReport `json:"shared,omitempty"`
 	// Site is there where its goal has one.
 	Site *SiteReport `json:"site,omitempty"`
+	// Former is set for a directory that an instance of a removed cluster has left.
+	Former *FormerInstance `json:"former,omitempty"`
 	// Retired: its node left the group, and its unit is stopped and will not be
 	// started by anything but a later goal.
 	Retired bool `json:"retired,omitempty"`
@@ -116,6 +118,16 @@ type Failure struct {
 // Unfit begins the reason of an instance that is not installed, since its machine failed the
 // preflight, also in the reports of the first release.
 const Unfit = "preflight found errors"
+
+// FormerInstance is what an instance of a removed cluster was, according to its last nodes.conf.
+type FormerInstance struct {
+	Replica bool `json:"replica,omitempty"`
+	// Slots are those of its shard. Moving is set if some were being migrated or imported.
+	Slots  Slots `json:"slots,omitempty"`
+	Moving bool  `json:"moving,omitempty"`
+	// Hosts are the addresses of the cluster's masters that had slots.
+	Hosts []string `json:"hosts,omitempty"`
+}
 
 // Dataset is the data of a redis instance, running or as files.
 type Dataset struct {

@@ -22,7 +22,8 @@ const (
 
 // First decides as Return does, but that data which the cluster has not brought is never taken in.
 func (t Topology) First(c fence.Case) fence.Decision {
-	if c.Self.HasData && !c.Cluster.FromFile {
+	inherits := c.Seed != nil && !c.Seed.Fresh // the cluster is created over the data of a removed one
+	if c.Self.HasData && !c.Cluster.FromFile && !inherits {
 		return fence.Hold("foreign-data", "it never ran in this cluster, and its folder holds data, which a sync would wipe: move the data files out of its folder")
 	}
 	c.Self.HadData = c.Self.HadData || c.Seed == nil // its shard may have been written to without it

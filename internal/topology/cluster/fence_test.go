@@ -154,7 +154,7 @@ func TestClusterFence(t *testing.T) {
 		never         = func(c *fence.Case) { c.Self = fence.Self{} }
 		volatile      = func(c *fence.Case) { c.Self.Volatile = true }
 		rebooted      = func(c *fence.Case) { c.Self.Rebooted = true }
-		forming       = func(c *fence.Case) { c.Seed = &fleet.Seed{} }
+		forming       = func(c *fence.Case) { c.Seed = &fleet.Seed{Fresh: true} }
 		remembered    = func(c *fence.Case) { c.Cluster.FromFile = false }
 		downFor       = func(d time.Duration) change { return func(c *fence.Case) { c.DownFor = d } }
 		unwritten     = func(d time.Duration) change { return func(c *fence.Case) { c.Cluster.Unwritten = d } }

@@ -32,13 +32,18 @@ func Lay(groupID string, g fleet.GroupSpec, machines []Machine) (*fleet.Layout, 
 	for i := range l.Shards {
 		s := &l.Shards[i]
 		s.Begins = fleet.Slots{{First: i * fleet.SlotCount / g.Shards, Last: (i+1)*fleet.SlotCount/g.Shards - 1}}
-		for n := 0; s.Probe == ""; n++ {
-			if tag := g.Name + "-" + strconv.Itoa(n); s.Begins.Has(fleet.SlotOf(tag)) {
-				s.Probe = tag
-			}
-		}
+		s.Probe = probeTag(g.Name, s.Begins)
 	}
 	return l, nil
+}
+
+// probeTag returns a hash tag that falls into one of the slots, which must not be empty.
+func probeTag(group string, slots fleet.Slots) string {
+	for n := 0; ; n++ {
+		if tag := group + "-" + strconv.Itoa(n); slots.Has(fleet.SlotOf(tag)) {
+			return tag
+		}
+	}
 }
 
 // Relay gives the layout with which a cluster comes to another spec. No seat moves that can stay, unless its machine has
