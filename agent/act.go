@@ -74,7 +74,7 @@ func (a *agent) do(ctx context.Context, s converge.Step) error {
 func (a *agent) tellMembers(g fleet.InstanceGoal, s converge.Step, err error) {
 	what := map[converge.Kind]string{
 		converge.Renumber: "has the new addresses in its file, and starts with them", converge.Repoint: "goes by the new addresses",
-		converge.Retire: "is stopped and stays down; its files are kept", converge.Release: released(s), converge.Forget: "was told to forget and to learn anew",
+		converge.Retire: "is stopped and stays down; its files are kept", converge.Release: released(g, s), converge.Forget: "was told to forget and to learn anew",
 		converge.Promote: "is down, and " + s.Master.String() + " was asked to take over", converge.Replicate: "was told whom to follow", converge.ResetReplica: "was made an empty master",
 		converge.EndStranded: "is ended, to be started anew", converge.Restart: "is ended, to be started anew",
 	}[s.Kind]
@@ -84,7 +84,10 @@ func (a *agent) tellMembers(g fleet.InstanceGoal, s converge.Step, err error) {
 }
 
 // released words the event of a folder that is free again.
-func released(s converge.Step) string {
+func released(g fleet.InstanceGoal, s converge.Step) string {
+	if g.Cluster != nil && g.Cluster.Left {
+		return "belongs to no group any more; its directory is set aside with all its files"
+	}
 	if s.HasData {
 		return "belongs to no group any more; its data is kept in its folder"
 	}
