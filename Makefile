@@ -192,6 +192,10 @@ SEEDS ?= 1000
 sim: ## the simulation: SEEDS=10000 many, SEED=123 one with all that happens, SCHEDULE=file one again, TOPOLOGY=cluster or proxies
 	@go run ./e2e/simulate --seeds $(SEEDS) $(if $(TOPOLOGY),--topology $(TOPOLOGY)) $(if $(KNOWN),--known $(KNOWN)) $(if $(filter command environment,$(origin SEED)),--seed $(SEED)) $(if $(SCHEDULE),--schedule $(SCHEDULE))
 
+.PHONY: test-overlap
+test-overlap: ## each operation against each interruption in the simulation, as a table; CELLS=REGEX for a part
+	@go run ./e2e/simulate --topology overlap --cells '$(CELLS)'
+
 .PHONY: sim-cuts
 sim-cuts: ## each kind of operation in the simulation, with a kill at each of its labelled steps
 	@GOMAXPROCS=1 GODEBUG=asyncpreemptoff=1 GOGC=400 go test -tags cuts -count=1 -timeout=60m -v -run '^TestOperationsUnderCuts$$' ./e2e/sim

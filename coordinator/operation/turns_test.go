@@ -77,3 +77,42 @@ func TestWaitingStopsTheDeadline(t *testing.T) {
 		}
 	}
 }
+
+func TestWhoWaitsForARestore(t *testing.T) {
+	for line, waits := range map[string]bool{
+		"scale-cluster moving g": true, "move-slots made g": true, "remove-group made g": true, "rotate-password made g": true, "change-tls made g": true,
+		"scale-cluster moving h": false, "failover made g": false, "rollout waves g": false, "replace-node made g": false,
+	} {
+		for _, id := range []string{"a", "c"} { // older and newer
+			w := world(id+" "+line, "b restore begun")
+			restore := w.Requests["b"]
+			restore.Into = "g"
+			w.Requests["b"] = restore
+			if got := waiting(w); got["b"] != "" || (got[id] == "b") != waits {
+				t.Errorf("%s %s: %v", id, line, got)
+			}
+		}
+	}
+}
+
+func TestOnlyItsCommandEndsARestore(t *testing.T) {
+	r := fleet.Request{ID: "a", Kind: fleet.RequestRestore, Into: "g", Phase: fleet.RequestBegun}
+	_, paused := all.All().Pause(r, "me")
+	_, _, aborted := all.All().Abort(world(), r, "me")
+	for _, err := range []error{paused, aborted} {
+		if err == nil || !strings.Contains(err.Error(), "stop that command") {
+			t.Errorf("got %v", err)
+		}
+	}
+	if groups := all.All().Entry(r).Groups; len(groups) != 1 || groups[0] != "g" {
+		t.Errorf("it is listed with the groups %q", groups)
+	}
+}
+
+func TestAChangeCanBeAbortedDuringARestore(t *testing.T) {
+	w := world("a move-slots made g")
+	w.Requests["b"] = fleet.Request{ID: "b", Kind: fleet.RequestRestore, Into: "g", Phase: fleet.RequestBegun}
+	if _, _, err := all.All().Abort(w, w.Requests["a"], "me"); err != nil {
+		t.Error(err)
+	}
+}

@@ -33,7 +33,7 @@ func TestGroupThatConsulForgot(t *testing.T) {
 	})
 	f.WaitServing(servingIn)
 	same()
-	allHold(t, f, 1)
+	allHold(t, f, 2) // undisturbed writes a key too
 }
 
 // TestLostRecordOfAGroup: Consul lost a group's record alone. The way that verify names ends with

@@ -89,7 +89,8 @@ func (w *World) unmaintained(ctx context.Context) string {
 			w.trace(operatorName, "resumes %s: %v", kinds.All().InWords(r), w.runVerb(resume(r.ID)))
 		}
 	}
-	for _, node := range now.DrainedIn("main") {
+	if drained := now.DrainedIn("main"); len(drained) > 0 {
+		node := drained[0]
 		if !slices.ContainsFunc(open, func(r fleet.Request) bool { return r.Kind == fleet.RequestUndrain }) {
 			_, err := w.runCommand(drainCommand(fleet.RequestUndrain, node))
 			w.trace(operatorName, "undrains %s: %v", node, err)

@@ -96,6 +96,9 @@ func (o *overlap) play(ctx context.Context) {
 		pending = append(pending, second)
 	}
 	o.finish(ctx)
+	if b.name == deadNodeAction { // the first may have been refused because of the dead node
+		slices.Reverse(pending)
+	}
 	for _, s := range pending {
 		o.askAgain(ctx, s)
 	}
@@ -268,7 +271,8 @@ func (o *overlap) finish(ctx context.Context) {
 		if len(open) == 1 && advisesFailover(open[0]) {
 			_, _ = o.runCommand(switchOver(o.World)) // the next poll shows whether it was written
 		}
-		for _, node := range now.DrainedIn("main") {
+		if drained := now.DrainedIn("main"); len(drained) > 0 {
+			node := drained[0]
 			if !slices.ContainsFunc(open, func(r fleet.Request) bool { return r.Node == node && len(r.Groups) == 0 }) {
 				_, _ = o.runCommand(drainCommand(fleet.RequestUndrain, node)) // the next poll shows whether it was written
 			}

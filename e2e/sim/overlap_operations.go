@@ -160,7 +160,9 @@ func replaceNode(w *World) command { return w.replaceCommand(w.lastReplica(), w.
 func replaceDeadNode(w *World) command {
 	name := w.lastReplica()
 	w.ledger.look()
-	w.powerOff(w.nodeOf(Event{Target: name}, nil))
+	dead := w.nodeOf(Event{Target: name}, nil)
+	w.powerOff(dead)
+	w.consul.server.FailChecksOf(dead.host)
 	pause(w.judge.ctx, 15*time.Second)
 	return w.replaceCommand(name, w.unusedNode())
 }

@@ -45,7 +45,6 @@ func main() {
 	only := flag.String("only", "", "with --bugs: those whose name contains this")
 	topology := flag.String("topology", string(fleet.Sentinel), "sentinel, cluster, or proxies for cuts around the master of a group with proxies; each has seeds of its own")
 	cells := flag.String("cells", "", "with --topology overlap: only the cells that match this regular expression")
-	realCells := flag.String("real", "", "with --topology overlap: the output of the tests of e2e/overlap, whose cells join the table")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -56,7 +55,7 @@ func main() {
 	case *seed != 0 || *schedule != "":
 		err = replay(*topology, *seed, *schedule)
 	case *topology == overlapTable:
-		err = overlap(ctx, *cells, *realCells)
+		err = overlap(ctx, *cells)
 	case *withBugs:
 		err = findBugs(ctx, *only, *first, *seeds)
 	default:

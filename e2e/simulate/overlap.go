@@ -20,17 +20,13 @@ import (
 // overlapTable is the topology whose seeds are the cells of the overlap table.
 const overlapTable = "overlap"
 
-// overlap runs the cells that match, adds those that ran on real servers, and prints the table.
-func overlap(ctx context.Context, matching, realOutput string) error {
+// overlap runs the cells that match and prints the table.
+func overlap(ctx context.Context, matching string) error {
 	pattern, err := regexp.Compile(matching)
 	if err != nil {
 		return fmt.Errorf("--cells: %w", err)
 	}
 	due := len(slices.DeleteFunc(sim.Cells(), func(c sim.Cell) bool { return !pattern.MatchString(c.String()) }))
-	onServers, err := realCells(realOutput)
-	if err != nil {
-		return err
-	}
 	dir, err := os.MkdirTemp("", "redfleet-sim-")
 	if err != nil {
 		return err
@@ -58,33 +54,14 @@ func overlap(ctx context.Context, matching, realOutput string) error {
 	if len(cells) != due || due == 0 {
 		err = errors.Join(err, fmt.Errorf("%d of %d cells were run", len(cells), due))
 	}
-	printTables(os.Stdout, cells, onServers)
-	return errors.Join(err, summarize(os.Stdout, slices.Concat(cells, onServers)))
+	printTables(os.Stdout, cells)
+	return errors.Join(err, summarize(os.Stdout, cells))
 }
 
 func failed(c sim.Cell) bool { return c.Result == sim.Stuck || c.Result == sim.Silent || c.Lost > 0 }
 
-var cellLine = regexp.MustCompile(`overlap-cell topology=(\S+) first=(\S+) state=(\S+) second=(\S+) result=(\S+) lost=(\d+)`)
-
-// realCells reads the cells from the output of the tests on real servers.
-func realCells(file string) (cells []sim.Cell, _ error) {
-	if file == "" {
-		return nil, nil
-	}
-	text, err := os.ReadFile(file)
-	for _, m := range cellLine.FindAllStringSubmatch(string(text), -1) {
-		lost, _ := strconv.Atoi(m[6]) // digits
-		cells = append(cells, sim.Cell{Topology: fleet.Topology(m[1]), First: m[2], State: m[3], Second: m[4], Result: m[5], Lost: lost})
-	}
-	if err == nil && len(cells) == 0 {
-		err = fmt.Errorf("%s has no cell", file)
-	}
-	return cells, err
-}
-
-// printTables prints a grid for each topology, with a row for each operation and state, and a list of the cells that
-// ran on real servers.
-func printTables(out io.Writer, simulated, onServers []sim.Cell) {
+// printTables prints a grid for each topology, with a row for each operation and state.
+func printTables(out io.Writer, simulated []sim.Cell) {
 	w := tabwriter.NewWriter(out, 0, 0, 1, ' ', 0)
 	defer w.Flush()
 	for _, topology := range []fleet.Topology{fleet.Sentinel, fleet.Cluster} {
@@ -109,12 +86,6 @@ func printTables(out io.Writer, simulated, onServers []sim.Cell) {
 			}
 			fmt.Fprintln(w, line)
 		}
-	}
-	if len(onServers) > 0 {
-		fmt.Fprintln(w, "\non real servers")
-	}
-	for _, c := range onServers {
-		fmt.Fprintf(w, "%s\t%s, %s\t%s\t%s\n", c.Topology, c.First, c.State, c.Second, c.Result)
 	}
 }
 

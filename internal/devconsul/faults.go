@@ -81,6 +81,20 @@ func (s *Server) FailChecks() {
 	}
 }
 
+// FailChecksOf makes the checks of the services at an address critical, as happens when their machine is lost.
+func (s *Server) FailChecksOf(address string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, x := range sortedServices(s.state) {
+		if x.def.Address != address {
+			continue
+		}
+		for _, c := range x.checks {
+			s.tell(x.def.ID, c.id, result{api.HealthCritical, "no route to host"})
+		}
+	}
+}
+
 // Snapshot is the state at one moment.
 type Snapshot struct{ state *state }
 

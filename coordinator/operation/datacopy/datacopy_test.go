@@ -1,0 +1,50 @@
+package datacopy_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/datacopy"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+func TestObstacles(t *testing.T) {
+	for name, tc := range map[string]struct {
+		other fleet.Request
+		want  string
+	}{
+		"scaling":        {fleet.Request{Kind: fleet.RequestScale, Groups: []string{"g"}}, "redfleet operations pause a"},
+		"moving slots":   {fleet.Request{Kind: fleet.RequestReshard, Groups: []string{"g"}}, "moves slots of g"},
+		"a removal":      {fleet.Request{Kind: fleet.RequestRemove, Groups: []string{"g"}}, "removes group g"},
+		"paused scaling": {fleet.Request{Kind: fleet.RequestScale, Groups: []string{"g"}, Paused: "me"}, ""},
+		"halted scaling": {fleet.Request{Kind: fleet.RequestScale, Groups: []string{"g"}, Halted: true}, ""},
+		"another group":  {fleet.Request{Kind: fleet.RequestScale, Groups: []string{"h"}}, ""},
+		"a rollout":      {fleet.Request{Kind: fleet.RequestRollout, Groups: []string{"g"}}, ""},
+	} {
+		tc.other.ID = "a"
+		_, err := datacopy.New(fleet.World{Requests: map[string]fleet.Request{"a": tc.other}}, fleet.Request{}, "g")
+		if (err == nil) != (tc.want == "") || err != nil && !strings.Contains(err.Error(), tc.want) {
+			t.Errorf("%s: %v, want %q", name, err, tc.want)
+		}
+	}
+}
+
+func TestRecordExpiresUnlessRenewed(t *testing.T) {
+	r, err := datacopy.New(fleet.World{}, fleet.Request{ID: "a", Kind: fleet.RequestImport}, "g")
+	if err != nil {
+		t.Fatal(err)
+	}
+	ages := map[string]time.Duration{datacopy.Token(r): time.Minute}
+	o := operation.Options{Known: func(token string) time.Duration { return ages[token] }}
+	w := fleet.World{Spec: &fleet.SpecRecord{}, Requests: map[string]fleet.Request{"a": r}}
+	if s, due := datacopy.Kinds().Next(w, o); !due || !s.Requests[0].Refused || !strings.Contains(s.Events[0].Why, "run the import again") {
+		t.Errorf("a record that was not renewed gives %+v", s)
+	}
+	r.Renewals++
+	w.Requests["a"] = r
+	if s, due := datacopy.Kinds().Next(w, o); due {
+		t.Errorf("a renewed record gives %+v", s)
+	}
+}

@@ -1,0 +1,79 @@
+//go:build long
+
+package backup
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+// untilOperations waits until the list of open operations is as wanted.
+func (r *rig) untilOperations(what string, wanted func(list string) bool) {
+	r.t.Helper()
+	for until := time.Now().Add(2 * time.Minute); ; time.Sleep(250 * time.Millisecond) {
+		list := r.run("operations", "-o", "json")
+		if wanted(list) {
+			return
+		}
+		if time.Now().After(until) {
+			r.t.Fatalf("not seen: %s\n%s", what, list)
+		}
+	}
+}
+
+func noneOpen(list string) bool { return !strings.Contains(list, `"id"`) }
+
+// TestImportBesideOperationsLong: a failover goes ahead, and a rotation waits for the cut-over.
+func TestImportBesideOperationsLong(t *testing.T) {
+	patient := strings.NewReplacer(`"2s"`, `"5s"`).Replace // a pause has to be shorter than down-after
+	r := newRig(t, patient(sentinelGroup("old", 6400)), patient(sentinelGroup("new", 6401)))
+	r.fill("old", "k", 500)
+	before := r.PasswordOf("new")
+	i := r.beginImport("new", "old", fmt.Sprintf("redis://%s:26400/old", r.Host(2)))
+	i.says("in step")
+	r.run("credentials", "rotate", "new", "--grace", "0", "--yes")
+	r.untilOperations("the rotation waits", func(list string) bool { return strings.Contains(list, "(import into new)") })
+	r.run("failover", "new", "--yes")
+	i.says("beginning anew")
+	i.says("in step")
+	if r.PasswordOf("new") != before {
+		t.Fatal("the password was changed during the import")
+	}
+	i.cutOver("new")
+	r.untilOperations("the rotation ends", noneOpen)
+	if r.PasswordOf("new") == before {
+		t.Error("the password was not changed after the import")
+	}
+	report(t, "import-beside-operations", differing(t, r.contents("old"), r.contents("new")), "keys=500")
+}
+
+// TestRestoreBesideScalingLong: a restore is refused while slots move, and succeeds once its advice is followed.
+func TestRestoreBesideScalingLong(t *testing.T) {
+	r := newRig(t, sentinelGroup("old", 6400), clusterGroup("wide", 7000, 3))
+	r.fill("old", "k", 500)
+	r.fill("wide", "lost", 3000)
+	old := r.server("old", r.shards("old")[0].Master)
+	dir, err := old.ConfigGet(t.Context(), "dir").Result()
+	if err := errors.Join(err, old.Save(t.Context()).Err()); err != nil {
+		t.Fatal(err)
+	}
+	restore := []string{"restore", "wide", "--from", filepath.Join(dir["dir"], "dump.rdb"), "--overwrite", "wide"}
+	r.run("cluster", "move", "wide", "--slots", "0-3999", "--to", "3", "--keys-per-second", "20", "--yes")
+	r.refused("redfleet operations", restore...)
+	r.run("operations", "pause")
+	r.untilOperations("the move is paused", func(list string) bool { return strings.Contains(list, "paused it") })
+	r.untilOperations("the last job ends and the restore succeeds", func(string) bool {
+		_, said, err := r.try(restore...)
+		if err != nil && !strings.Contains(said, "are being moved") {
+			t.Fatalf("%v\n%s", err, said)
+		}
+		return err == nil
+	})
+	r.run("operations", "resume")
+	r.untilOperations("the move ends", noneOpen)
+	report(t, "restore-beside-a-move", differing(t, r.contents("old"), r.contents("wide")), "keys=500")
+}
