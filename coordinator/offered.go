@@ -207,11 +207,7 @@ func (t *term) writeMerge(ctx context.Context, entries []consul.Entry, w fleet.W
 		return false, nil
 	}
 	if len(step.Goals) > 0 { // the remaining ones follow in the next pass
-		batches, err := t.batches(ops)
-		if err != nil {
-			return false, err
-		}
-		ops = batches[0]
+		ops = batches(ops)[0]
 	}
 	events, err := t.eventOps(step.Events)
 	if err == nil {
