@@ -278,8 +278,8 @@ func (t *term) pass(ctx context.Context, entries []consul.Entry) (settled bool, 
 	if err := t.write(ctx, w, p); err != nil {
 		return false, err
 	}
-	if !p.Empty() {
-		t.restore.renewed = t.horizon.restored
+	if !p.Empty() && t.restore.renewed != t.horizon.restored {
+		t.restore.renewed, t.restore.renewedAt = t.horizon.restored, t.now()
 	}
 	if err := t.makeKeys(ctx, entries, w, p); err != nil {
 		return false, err
@@ -338,6 +338,9 @@ func (t *term) tellHalt(reason string) {
 // verdicts gives an event for each change of a group's state, and for the loss of its
 // master where that changes none.
 func (t *term) verdicts(w fleet.World) []fleet.Event {
+	if t.awaitsReports(w) {
+		return nil
+	}
 	var events []fleet.Event
 	for _, a := range assess.Fleet(w) {
 		before, known := t.seen[a.Name]

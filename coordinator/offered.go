@@ -25,8 +25,9 @@ const (
 type restore struct {
 	// since is when it was noticed, by this coordinator's clock; zero while nothing points to one.
 	since time.Time
-	// renewed is the horizon's restored index for which goals were last renewed.
-	renewed uint64
+	// renewed is the horizon's restored index for which goals were last renewed, and renewedAt is when.
+	renewed   uint64
+	renewedAt time.Time
 	// waiting is set while nothing is written.
 	waiting bool
 	// undecided are the reasons that were last recorded, by node.
@@ -121,17 +122,19 @@ func (t *term) awaitsOffers(w fleet.World, offers map[string]fleet.Recovery) boo
 	for node, r := range w.Reports {
 		if _, offered := offers[node]; !offered && r.Alive && w.Silence(node) == "" {
 			all = false
-			silent = silent || r.Index <= t.horizon.restored && sharesGroup(w.Goals[node], offers)
+			silent = silent || r.Index <= t.horizon.restored && sharesDroppedGroup(w, node, offers)
 		}
 	}
 	return !all && waited < offersWithin || silent && waited < reportsWithin
 }
 
-// sharesGroup reports whether a node is in a group with one that offers.
-func sharesGroup(goal fleet.Goal, offers map[string]fleet.Recovery) bool {
-	for _, o := range offers {
-		for _, theirs := range o.Goal.Instances {
-			if slices.ContainsFunc(goal.Instances, func(i fleet.InstanceGoal) bool { return i.GroupID == theirs.GroupID }) {
+// sharesDroppedGroup reports whether a node is in a group that an offering node has dropped since the snapshot. Only a
+// current report of that node tells whether the group was removed.
+func sharesDroppedGroup(w fleet.World, node string, offers map[string]fleet.Recovery) bool {
+	for other, o := range offers {
+		for _, had := range w.Goals[other].Instances {
+			ofGroup := func(i fleet.InstanceGoal) bool { return i.GroupID == had.GroupID && !i.Removed }
+			if ofGroup(had) && !slices.ContainsFunc(o.Goal.Instances, ofGroup) && slices.ContainsFunc(w.Goals[node].Instances, ofGroup) {
 				return true
 			}
 		}
@@ -240,9 +243,22 @@ func (t *term) signed(w fleet.World, g fleet.Goal) fleet.Goal {
 
 // unreported returns the nodes that have to report before secrets may change or groups be formed, once for each
 // restore or recovery. They would do so unasked only with their next sign of life.
-func (t *term) unreported(w fleet.World) (nodes []string) {
+func (t *term) unreported(w fleet.World) []string {
+	if t.restore.renewed == t.horizon.restored {
+		return nil
+	}
+	return t.outdatedReports(w)
+}
+
+// awaitsReports reports whether reports from the snapshot are about to be replaced. Mixed with current ones they can show
+// an outage that never was.
+func (t *term) awaitsReports(w fleet.World) bool {
+	return t.now().Sub(t.restore.renewedAt) < offersWithin && len(t.outdatedReports(w)) > 0
+}
+
+func (t *term) outdatedReports(w fleet.World) (nodes []string) {
 	for node, r := range w.Reports {
-		if r.Alive && r.Index <= t.horizon.restored && t.restore.renewed != t.horizon.restored {
+		if r.Alive && r.Index <= t.horizon.restored {
 			nodes = append(nodes, node)
 		}
 	}

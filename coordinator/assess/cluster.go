@@ -65,6 +65,32 @@ func (v *view) findOwner() {
 	}
 }
 
+// changingRoles explains shards that have no master in the reports although they have one: after a failover the old master
+// has reported its new role, and the new master has not. It returns "" if a shard lacks a master for another reason.
+func (v *view) changingRoles() string {
+	var changing []shard
+	for _, s := range v.shards {
+		if s.master != nil || s.Leaves {
+			continue
+		}
+		if !slices.ContainsFunc(live(s.servers), s.justDemoted) {
+			return ""
+		}
+		changing = append(changing, s)
+	}
+	if len(changing) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("shard %d has failed over, and its new master has not reported its role yet.", changing[0].Number)
+}
+
+// justDemoted reports whether m has just begun to follow an instance whose report says that it follows m.
+func (v *view) justDemoted(m *member) bool {
+	return v.w.Now.Sub(m.at) < settle && slices.ContainsFunc(live(v.servers), func(o *member) bool {
+		return cluster.Says(m.health()).Follows == o.myid && cluster.Says(o.health()).Follows == m.myid
+	})
+}
+
 // byBus reads what an instance of a cluster says of another.
 func byBus(o, m *member) vote {
 	switch says := o.inst.Redis.Cluster; {

@@ -57,6 +57,34 @@ func TestSwitchoverIsNotASplit(t *testing.T) {
 	}
 }
 
+// TestShardFailoverIsNotAnOutage: the old master reports first. Two replicas that keep following each other are an outage.
+func TestShardFailoverIsNotAnOutage(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		age  time.Duration
+		edit func(fleet.World)
+		want fleet.GroupState
+	}{
+		"just now":          {3*time.Second - 1, func(fleet.World) {}, fleet.GroupDegraded},
+		"it lasts":          {3 * time.Second, func(fleet.World) {}, fleet.GroupDown},
+		"follows another":   {0, func(w fleet.World) { at.Says(w, at.Seat(w, 1, 1)).Follows = at.Seat(w, 2, 0).ID }, fleet.GroupDown},
+		"another shard too": {0, func(w fleet.World) { at.StopSeat(w, at.Seat(w, 3, 0)) }, fleet.GroupDown},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := crossed()
+			old := at.Seat(w, 1, 0)
+			c.edit(w)
+			at.At(w, old).Redis.Role, at.Says(w, old).Slots, at.Says(w, old).Follows = fleet.RoleReplica, nil, at.Seat(w, 1, 1).ID
+			reported(w, "n1", c.age)
+			reported(w, "n2", time.Minute)
+			if a := assess.Group(w, at.Group); a.State != c.want {
+				t.Errorf("%s: %s", a.State, a.Reason)
+			}
+		})
+	}
+}
+
 // TestNewerReportShowsTheDemotion: the master lists the other server as its replica. That counts only in the newer report.
 func TestNewerReportShowsTheDemotion(t *testing.T) {
 	t.Parallel()

@@ -3,6 +3,7 @@ package drill
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -58,7 +59,19 @@ func Look(ctx context.Context, o Options) (Finding, error) {
 	if claim.Session != "" {
 		facts.Claim = "an agent holds the claim on the group, since it saw the master crash"
 	}
+	if o.Kind == drill.Failover {
+		o.Force = Tolerated(w, o.Group, o.Force)
+	}
 	return Finding{Target: t, Judgement: drill.Judge(t, facts, o.Force), password: password, via: via}, nil
+}
+
+// Tolerated returns the checks that a planned failover ignores: the forced ones, and drift while a rollout has the
+// group. That rollout may be waiting for an operation which needs the master moved.
+func Tolerated(w fleet.World, group string, forced []string) []string {
+	if w.RolledOut(group) {
+		return append(slices.Clip(forced), assess.CheckDrift)
+	}
+	return forced
 }
 
 // Refused is nil where nothing stands against the drill.

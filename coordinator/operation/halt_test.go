@@ -34,6 +34,10 @@ func TestHalt(t *testing.T) {
 	if _, _, err := k.Abort(w, halted, "me"); err == nil || !strings.Contains(err.Error(), "redfleet spec revert") {
 		t.Errorf("abort: %v", err)
 	}
+	k[0].KeepsSpec = true
+	if _, _, err := k.Abort(w, halted, "me"); err == nil || !strings.HasSuffix(err.Error(), "halted: it broke") {
+		t.Errorf("abort of one that changed no spec: %v", err)
+	}
 	var err error
 	if w.Requests["1"], err = Resume(halted); err != nil {
 		t.Fatal(err)

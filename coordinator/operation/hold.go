@@ -65,6 +65,8 @@ func (k Kinds) Abort(w fleet.World, r fleet.Request, by string) (fleet.Request, 
 		return r, spec, fmt.Errorf("%s is done: %s", r.ID, r.Outcome)
 	case r.Into != "":
 		return r, spec, k.runsInCommand(r)
+	case r.Halted && kind.KeepsSpec: // there is no spec to revert
+		return r, spec, fmt.Errorf("%s (%s) has begun, and %s", r.ID, k.Words(r), r.Waits)
 	case r.Halted:
 		return r, spec, fmt.Errorf("%s (%s) has begun, and halted; redfleet spec revert takes it back, redfleet operations resume %s has it go on", r.ID, k.Words(r), r.ID)
 	case r.Paused != "" && (Begun(r) || changed(w, r)):

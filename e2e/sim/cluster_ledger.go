@@ -162,7 +162,7 @@ func (l *ledger) ended(n *node, id fleet.InstanceID, how redismodel.Exit) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s, ran := l.last(n, id)
-	if !ran || rec.Members != nil && len(rec.Members.Servers) == 0 { // the cluster is being removed
+	if !ran || l.w.schedule.Overlap.removes() {
 		return
 	}
 	stays := slices.ContainsFunc(seats, func(o seated) bool { return o.id == s.id })

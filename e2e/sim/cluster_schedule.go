@@ -53,6 +53,7 @@ func NewClusterSchedule(seed uint64) Schedule {
 	s.blows()
 	s.scales()
 	s.maintenance()
+	s.security()
 	s.proxies()
 	s.sort()
 	return s

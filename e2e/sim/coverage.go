@@ -134,7 +134,7 @@ func Unreached() map[string]string {
 
 // Kinds are all kinds of events.
 func Kinds() []Kind {
-	all := slices.Concat(drawn, atLabels, asked, groupKinds(), []Kind{Apply, MoveMaster, LeaveMaster, RecoverFleet, KillRestart, StopAbort, RestoreDump, EndInSync})
+	all := slices.Concat(drawn, atLabels, asked, groupKinds(), drawnSecurity(), []Kind{Apply, RollOut, DrainNode, MoveMaster, LeaveMaster, RecoverFleet, KillRestart, StopAbort, RestoreDump, EndInSync})
 	slices.Sort(all)
 	return slices.Compact(all)
 }

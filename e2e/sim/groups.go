@@ -61,6 +61,10 @@ func (w *World) changeGroup(e Event) {
 	asked := operation.New("", operatorName, time.Now(), fleet.RequestKind(e.Kind), nil)
 	switch e.Kind {
 	case ChangeSettings:
+		if w.schedule.has(RollOut) { // apply decides which operation brings the setting
+			w.insistOn(e, w.applyEdit(func(g *fleet.GroupSpec) { g.Config["timeout"] = []string{changedTimeout} }))
+			return
+		}
 		group, edit = "main", func(rec *fleet.SpecRecord) { rec.Spec.Groups[0].Config["timeout"] = []string{changedTimeout} }
 	case RemakeGroup:
 		stuck := more

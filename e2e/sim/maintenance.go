@@ -89,6 +89,10 @@ func (w *World) unmaintained(ctx context.Context) string {
 			w.trace(operatorName, "resumes %s: %v", kinds.All().InWords(r), w.runVerb(resume(r.ID)))
 		}
 	}
+	if slices.ContainsFunc(open, advisesFailover) {
+		_, err := w.askFailover(w.judge.masterNode())
+		w.trace(operatorName, "moves the master: %v", err)
+	}
 	if drained := now.DrainedIn("main"); len(drained) > 0 {
 		node := drained[0]
 		if !slices.ContainsFunc(open, func(r fleet.Request) bool { return r.Kind == fleet.RequestUndrain }) {

@@ -21,6 +21,9 @@ const told = 20 * time.Second
 // once a second, and a look at a server that is slow to answer takes seconds.
 const crowned = 8 * time.Second
 
+// checksFailWithin is how long Consul's checks, and sentinels, take to notice that a machine is gone.
+const checksFailWithin = 6 * time.Second
+
 // roster is who makes up the group "main" as Consul was told last, and what is true
 // of the nodes meanwhile.
 type roster struct {
@@ -30,6 +33,8 @@ type roster struct {
 	changed bool
 	// doubt is until when those who decide may not know what is so.
 	doubt time.Duration
+	// diskLoss is until when they may not know that a machine has gone with its disk.
+	diskLoss time.Duration
 	// well is when a node's sentinel was last well, reign since when a node's server
 	// is a master.
 	well, reign map[string]time.Duration
@@ -163,13 +168,21 @@ func (w *World) isMaster(n *node) bool {
 
 // doubts: an event keeps those who decide from knowing what is so.
 func (r *roster) doubts(w *World, e Event) {
-	switch e.Kind {
-	case RestoreDump, EndInSync, KillRedis, KillRestart, KillSentinel, StopRedis, StopAbort, FreezeRedis, PowerOff, LoseData, LoseDisk, ReadOnly, Apply, ApplyAgain, ApplyMore, RemoveNode, ReplaceNode:
-		return
-	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.doubt = max(r.doubt, w.now()+e.For+told)
+	switch e.Kind {
+	case LoseDisk:
+		r.diskLoss = w.now() + checksFailWithin
+	case RestoreDump, EndInSync, KillRedis, KillRestart, KillSentinel, StopRedis, StopAbort, FreezeRedis, PowerOff, LoseData, ReadOnly, Apply, ApplyAgain, ApplyMore, RemoveNode, ReplaceNode:
+	default:
+		r.doubt = max(r.doubt, w.now()+e.For+told)
+	}
+}
+
+func (r *roster) diskJustLost(w *World) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return w.now() < r.diskLoss
 }
 
 // reread takes the record as it is in Consul, which went back or was rebuilt.
@@ -188,6 +201,7 @@ func (r *roster) reread(w *World) {
 // which the others have none must not have gone (data-wins). Where all others have just
 // lost their power, the group goes on with their disks. Without persistence the others' copies
 // go with their processes: where a fault kept those who decide from knowing that, nothing is said.
+// Neither is it where the other copy's machine went so recently that nobody can know; the node's folder is kept.
 func (c *clients) left(gone *node, stay []*node) {
 	c.tear(stay)
 	c.mu.Lock()
@@ -212,7 +226,7 @@ func (c *clients) left(gone *node, stay []*node) {
 			return holds[key]
 		})
 	}
-	if len(alone) > 0 && (c.w.schedule.Persist || !c.w.roster.doubtful(c.w)) {
+	if len(alone) > 0 && !c.w.roster.diskJustLost(c.w) && (c.w.schedule.Persist || !c.w.roster.doubtful(c.w)) {
 		c.w.fail("data-wins", "%s was taken out with the last copy of %d writes that every server had", gone.name, len(alone))
 	}
 }

@@ -12,8 +12,10 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/agent/boot"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/e2e/redismodel"
 	"github.com/redfleet/redfleet/internal/change"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -92,6 +94,10 @@ func (o *overlap) play(ctx context.Context) {
 		o.loseRecords(ctx, restore)
 	default:
 		second := o.submit(&submission{command: b.ask(o.World)})
+		if o.forcesAsAdvised(ctx, second.err) {
+			o.end(Refused, second.err.Error())
+			o.submit(second)
+		}
 		o.watchSecond(ctx, first, second)
 		pending = append(pending, second)
 	}
@@ -168,7 +174,7 @@ func (o *overlap) hold(ctx context.Context, a action, r fleet.Request) {
 		o.end(Stuck, "it cannot be paused: "+err.Error())
 	case Halted:
 		a.halt(o.World, r)
-		o.await(ctx, time.Minute, func() string { return unless(o.request(r.ID).Halted, "it does not halt") })
+		o.await(ctx, time.Minute, func() string { return unless(a.copies || o.request(r.ID).Halted, "it does not halt") })
 	}
 }
 
@@ -189,6 +195,9 @@ func (o *overlap) submit(s *submission) *submission {
 	for _, r := range requests {
 		s.ids = append(s.ids, r.ID)
 		o.trace(operatorName, "requests %s: %s", r.ID, kinds.All().Words(r))
+		if r.Into != "" {
+			o.waits.Go(func() { o.copyKeys(o.judge.ctx, r) })
+		}
 	}
 	o.wanted = o.mainSpec()
 	return s
@@ -242,7 +251,9 @@ func (o *overlap) loseRecords(ctx context.Context, restore func()) {
 		restore()
 	}
 	o.trace(operatorName, "the records were lost")
-	reached := func(r fleet.Request) bool { return r.Phase != fleet.RequestMade && o.request(r.ID).ID == "" }
+	reached := func(r fleet.Request) bool {
+		return r.Phase != fleet.RequestMade && r.Into == "" && o.request(r.ID).ID == ""
+	}
 	if slices.ContainsFunc(before, reached) && !o.poll(ctx, settleMost, func() bool {
 		return slices.ContainsFunc(listed[fleet.Event](o.World, keys.Events()), func(e fleet.Event) bool {
 			return e.At.After(began) && mentionsLoss.MatchString(e.What+e.Why)
@@ -282,6 +293,30 @@ func (o *overlap) finish(ctx context.Context) {
 	})
 }
 
+// advisesForce matches the advice to override the fence, with the node, the instance and the rule.
+var advisesForce = regexp.MustCompile(`on (\w+): redfleet fence (\S+) --force ([\w-]+)`)
+
+// forcesAsAdvised runs `redfleet fence --force` if a refusal advises it, and reports whether it did.
+func (o *overlap) forcesAsAdvised(ctx context.Context, refusal error) bool {
+	advice := advisesForce.FindStringSubmatch(fmt.Sprint(refusal))
+	if advice == nil {
+		return false
+	}
+	n := o.nodeOf(Event{Target: advice[1]}, nil)
+	p := o.process(ctx, operatorName, n.host)
+	defer p.kill()
+	override, err := boot.PlanOverride(p.ctx, boot.Options{Config: o.agentConfig(n), Instance: fleet.InstanceID(advice[2]), Network: p,
+		FindEngine: redismodel.FindEngine, Clock: o.clockOf(n.host)}, advice[3])
+	if err == nil {
+		err = override.Apply(p.ctx)
+	}
+	if err != nil {
+		o.end(Stuck, "the advice does not work: "+err.Error())
+	}
+	pause(ctx, 10*time.Second)
+	return true
+}
+
 func advisesFailover(r fleet.Request) bool {
 	return strings.HasSuffix(r.Waits, "redfleet failover main")
 }
@@ -319,7 +354,7 @@ func (o *overlap) askAgain(ctx context.Context, s *submission) {
 		return
 	}
 	if o.cell.Second != deadNodeAction {
-		o.await(ctx, settleMost, o.verdict)
+		o.await(ctx, settleMost, func() string { return cmp.Or(o.verdict(), o.unreported()) })
 	}
 	if why := o.incomplete(o.submit(s)); why == "" {
 		o.finish(ctx)
@@ -327,6 +362,17 @@ func (o *overlap) askAgain(ctx context.Context, s *submission) {
 	if why := o.incomplete(s); why != "" {
 		o.end(Stuck, "refused again, with nothing else under way: "+why)
 	}
+}
+
+// unreported names a node whose report Consul lacks. An agent without instances notices that with its next sign of life.
+func (o *overlap) unreported() string {
+	now, _ := o.records()
+	for _, n := range o.nodes {
+		if !now.Reports[n.name].Alive {
+			return "no report from " + n.name
+		}
+	}
+	return ""
 }
 
 // checkEnd requires that the fleet runs as the last accepted spec says, with every acknowledged write.
@@ -345,6 +391,11 @@ func (o *overlap) checkEnd(ctx context.Context) {
 	}
 	if _, err := o.runCommand(o.applyEdit(func(*fleet.GroupSpec) {})); !errors.Is(err, errUnchanged) {
 		o.end(Silent, fmt.Sprintf("nothing is under way, and the group differs from its spec: %v; %s", err, inWords(o.requests())))
+	}
+	for _, e := range listed[fleet.Event](o.World, keys.Events()) {
+		if strings.HasPrefix(e.What, "state is "+string(fleet.GroupDown)) && o.cell.Second != deadNodeAction && o.cell.State != Halted {
+			o.end(Silent, "no server failed, and an event says: "+e.What+": "+e.Why)
+		}
 	}
 	o.cell.Lost = o.lostWrites(ctx)
 }

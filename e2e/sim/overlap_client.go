@@ -10,12 +10,17 @@ import (
 func (o *overlap) write(ctx context.Context) {
 	for n := 1; ctx.Err() == nil; n++ {
 		pause(ctx, o.chance.between(300*time.Millisecond, 700*time.Millisecond, "overlap client", strconv.Itoa(n)))
-		key := "o" + strconv.Itoa(n)
-		if command := "SET " + key + " v"; o.clients.secret() != "" && o.send(ctx, time.Second, n, command)[command] == "OK" {
-			o.mu.Lock()
-			o.acknowledged = append(o.acknowledged, key)
-			o.mu.Unlock()
-		}
+		o.set(ctx, "o", n)
+	}
+}
+
+// set writes the nth key with that prefix, and notes it if the write is acknowledged.
+func (o *overlap) set(ctx context.Context, prefix string, n int) {
+	key := prefix + strconv.Itoa(n)
+	if command := "SET " + key + " v"; o.clients.secret() != "" && o.send(ctx, time.Second, n, command)[command] == "OK" {
+		o.mu.Lock()
+		o.acknowledged = append(o.acknowledged, key)
+		o.mu.Unlock()
 	}
 }
 

@@ -32,6 +32,8 @@ type action struct {
 	midway fleet.RequestPhase
 	// halt causes a failure at which it halts.
 	halt func(*World, fleet.Request)
+	// copies: a command carries it out. It cannot be paused, and it halts when the command is killed.
+	copies bool
 	// interrupts: it is no operation of its own, and appears in columns only.
 	interrupts bool
 }
@@ -61,6 +63,8 @@ func actions() []action {
 		{name: "rotate-password", kind: RotatePassword, ask: rotatePassword},
 		{name: "users", kind: ChangeUsers, ask: addUser},
 		{name: "tls", kind: ChangeTLS, ask: toggleTLS},
+		{name: "restore", ask: copyInto(fleet.RequestRestore), copies: true, halt: killCopy},
+		{name: "import", ask: copyInto(fleet.RequestImport), copies: true, halt: killCopy},
 		{name: removeAction, ask: removeGroup},
 		{name: deadNodeAction, kind: ReplaceNode, spares: 1, ask: replaceDeadNode, interrupts: true},
 		{name: olderSnapshot, kind: Rollback, interrupts: true},

@@ -47,7 +47,7 @@ func Cells() (all []Cell) {
 		for _, first := range actions() {
 			for _, state := range []string{Running, Paused, Halted} {
 				for _, second := range actions() {
-					if cmp.Or(first.only, topology) == topology && cmp.Or(second.only, topology) == topology && !first.interrupts && (state != Halted || first.halt != nil) {
+					if cmp.Or(first.only, topology) == topology && cmp.Or(second.only, topology) == topology && first.canBe(state) {
 						all = append(all, Cell{Topology: topology, First: first.name, State: state, Second: second.name})
 					}
 				}
@@ -55,6 +55,11 @@ func Cells() (all []Cell) {
 		}
 	}
 	return all
+}
+
+// canBe reports whether the action has a row for that state.
+func (a action) canBe(state string) bool {
+	return !a.interrupts && (state != Halted || a.halt != nil) && (state != Paused || !a.copies)
 }
 
 // NewOverlapSchedule returns the run of a cell, by its number from 1. Beyond the last one the table repeats, with

@@ -279,7 +279,7 @@ func (j *judge) sameGroup(name string, before fleet.Group, secret fleet.Secret) 
 	}
 	var s fleet.Secret
 	found := read(j.w, keys.Secret(name), &s)
-	if s.Version < secret.Version { // a version that no node has fetched cannot be recovered
+	if s.Version != secret.Version { // Consul had a version that no node had fetched, or had itself been restored
 		secret = j.w.newestStoredSecret(name)
 	}
 	if !found || s.Sealed != secret.Sealed || s.Version != secret.Version {

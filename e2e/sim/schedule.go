@@ -129,6 +129,7 @@ func NewSchedule(seed uint64) Schedule {
 	s.planned()
 	s.groups()
 	s.maintenance()
+	s.security()
 	s.proxies()
 	s.sort()
 	return s

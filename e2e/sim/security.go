@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/redfleet/redfleet/agent/state"
+	"github.com/redfleet/redfleet/coordinator"
 	"github.com/redfleet/redfleet/coordinator/operation/kinds"
 	"github.com/redfleet/redfleet/e2e/redismodel"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -20,6 +22,22 @@ import (
 func securityKinds() []Kind {
 	return []Kind{RotatePassword, RotateUser, ChangeUsers, ChangeTLS, RotateIssuer, IssueCertificate, RevokeCertificate}
 }
+
+// security draws a rotation, a change of users or a change to TLS for some seeds, with a fault at one of its steps.
+// Seeds in which the first spec is written again over the current one are left alone.
+func (s *Schedule) security() {
+	r := chance(s.Seed).source("security")
+	if r.IntN(5) != 0 || s.has(ApplyMore) || s.has(ApplyAgain) || s.has(Duplicate) {
+		return
+	}
+	e := Event{At: 7*time.Second + random(r, 10*time.Second), Kind: drawnSecurity()[r.IntN(len(drawnSecurity()))], For: 10 * time.Second}
+	fault := drawAtLabel(r)
+	fault.Label, fault.Nth = coordinator.LabelRequest, 1+r.IntN(6)
+	s.Events = append(s.Events, e, fault)
+}
+
+// drawnSecurity are those of securityKinds that need no earlier one.
+func drawnSecurity() []Kind { return []Kind{RotatePassword, ChangeUsers, ChangeTLS} }
 
 // securityCommand returns the command of one of them.
 func (w *World) securityCommand(e Event) command {

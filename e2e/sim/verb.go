@@ -64,8 +64,12 @@ func (w *World) runCommand(c command) ([]fleet.Request, error) {
 	if err != nil {
 		return nil, err
 	}
+	now := records.WorldOf(fleetName, entries, time.Now())
+	if services, err := records.Services(ctx, client, now.Spec); err == nil {
+		now.Silent = records.Silent(fleetName, services)
+	}
 	ids := ulid.Monotonic(&p.stream, 0)
-	requests, spec, err := c(records.WorldOf(fleetName, entries, time.Now()), func(kind fleet.RequestKind, groups []string) fleet.Request {
+	requests, spec, err := c(now, func(kind fleet.RequestKind, groups []string) fleet.Request {
 		return operation.New(ulid.MustNew(ulid.Timestamp(time.Now()), ids).String(), operatorName, time.Now(), kind, groups)
 	})
 	if err != nil {

@@ -85,6 +85,8 @@ type World struct {
 	flushed []string
 	// sparesUsed counts the nodes that a cell of the overlap table has added.
 	sparesUsed int
+	// killedCopy is the id of the restore or import whose command was killed.
+	killedCopy atomic.Value
 	waits      sync.WaitGroup
 }
 

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"strings"
+	"syscall"
 
 	goredis "github.com/redis/go-redis/v9"
 
@@ -88,6 +90,10 @@ func (c conn) fail(what string, err error) error {
 	default:
 		return fmt.Errorf("%s on %s: %w: %w", what, c.addr, ErrUnreachable, withoutPort(err))
 	}
+}
+
+func closedByPeer(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)
 }
 
 // withoutPort leaves of an error of the network what went wrong. The rest has this end's port,

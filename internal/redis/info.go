@@ -165,6 +165,9 @@ func (s *Server) Observe(ctx context.Context) (Info, error) {
 		commands = append(commands, command("CONFIG", "GET", "masteruser"))
 	}
 	replies, err := s.pipeline(ctx, commands...)
+	if closedByPeer(err) { // a healthy server closes its clients' connections when Sentinel changes its role
+		replies, err = s.pipeline(ctx, commands...)
+	}
 	if err != nil {
 		return Info{}, err
 	}

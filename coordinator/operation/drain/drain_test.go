@@ -52,6 +52,17 @@ func TestDrainOfAMaster(t *testing.T) {
 	want(t, fmt.Sprint(len(to.Told), to.Told[0].Group, ": ", to.Told[0].What), "1main: n1 is drained")
 }
 
+func TestDrainBesideARemoval(t *testing.T) {
+	for _, topology := range []fleet.Topology{fleet.Sentinel, fleet.Cluster} {
+		to := newTown(t, topology, 3, 0)
+		spec := operation.Without(*to.W.Spec, assesstest.Group)
+		to.W.Spec = &spec
+		if got := drain.Refusals(to.W, "n1", nil); len(got) != 1 || !strings.Contains(got[0], "not in the spec") {
+			t.Errorf("%s: %q", topology, got)
+		}
+	}
+}
+
 // TestDrainEndsBadly: at its deadline, and where writes may be lost.
 func TestDrainEndsBadly(t *testing.T) {
 	to := newTown(t, fleet.Sentinel, 3, 0)

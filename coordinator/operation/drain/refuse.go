@@ -28,10 +28,11 @@ func Refusals(w fleet.World, node string, skip []string) (lines []string) {
 
 // objection says why the group cannot do without the node; empty where it can.
 func (g group) objection() string {
-	if g.isCluster() {
-		return g.shardLost()
-	}
 	switch {
+	case g.w.Spec == nil || !g.w.Parts().Named(g.name):
+		return "it is not in the spec any more; wait until it is removed (redfleet operations), or leave it out with --skip"
+	case g.isCluster():
+		return g.shardLost()
 	case g.w.Groups[g.name].Phase != fleet.PhaseServing:
 		return "it does not serve yet"
 	case g.w.Site(g.name).Dormant():

@@ -275,7 +275,8 @@ func (p *Plan) judgeSentinels(w fleet.World, a fleet.Assessment, c Change, refus
 		refuse("it has %d sentinels, and without one of them the rest can agree on no failover. Give it more first: name them under sentinel.nodes, "+
 			"and apply that", known)
 	case ok < need:
-		refuse("%d of its other sentinels can be reached and %d must agree on a failover meanwhile: bring their nodes back first; %s", ok, need, madeAgain(c.Before.Name))
+		refuse("%d of its other sentinels can be reached and %d must agree on a failover meanwhile: bring their nodes back first; %s%s",
+			ok, need, heldSentinel(w, c.Before.Name), madeAgain(c.Before.Name))
 	case after < 3:
 		p.warn("group %s: %d sentinels cannot outvote the loss of one, and none of its nodes can be replaced then; use 3 (--replace-with NODE)", c.Before.Name, after)
 	case after%2 == 0:

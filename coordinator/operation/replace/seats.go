@@ -1,10 +1,12 @@
 package replace
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/internal/fence"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -50,6 +52,18 @@ func seatOf(w fleet.World, m fleet.Member, id fleet.InstanceID) seat {
 	s := seat{Member: m, inst: r.Report.Instance(id)}
 	s.up = r.Alive && s.inst != nil && s.inst.State == fleet.Running
 	return s
+}
+
+// heldSentinel tells how to start a sentinel that waits for a majority, such as the new one of a replacement during which
+// another node was lost. It returns "" if there is none.
+func heldSentinel(w fleet.World, group string) string {
+	c, _ := circleOf(w, group)
+	for _, s := range c.sentinels {
+		if w.Reports[s.Node].Alive && s.inst != nil && s.inst.State == fleet.Prepared {
+			return fmt.Sprintf("or start the one that waits for them, on %s: redfleet fence %s --force %s; ", s.Node, s.inst.ID, fence.RuleNoMajority)
+		}
+	}
+	return ""
 }
 
 // ghosts are the instances that a sentinel of the group knows and that are no
@@ -100,7 +114,7 @@ func voters(w fleet.World, g fleet.GroupSpec) int {
 func onItsWayIn(w fleet.World, g fleet.GroupSpec, node string) bool {
 	c, _ := circleOf(w, g.Name)
 	i := slices.IndexFunc(c.sentinels, func(s seat) bool { return s.Node == node && s.up })
-	if i < 0 || !slices.ContainsFunc(c.sentinels[i].inst.Sentinel.Peers, wellSeen) {
+	if i < 0 || w.Silence(node) != "" || !slices.ContainsFunc(c.sentinels[i].inst.Sentinel.Peers, wellSeen) {
 		return false
 	}
 	return slices.ContainsFunc(c.sentinels, func(s seat) bool {

@@ -1,0 +1,54 @@
+package sim
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/datacopy"
+	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// copiedKeys is how many keys a restore or an import writes, one each second. That takes longer than its record lasts
+// without a renewal.
+const copiedKeys = 35
+
+// copyInto is the beginning of `redfleet restore` or `redfleet import`.
+func copyInto(kind fleet.RequestKind) func(*World) command {
+	return func(*World) command {
+		return requestOnly(kind, func(now fleet.World, r *fleet.Request) (err error) {
+			*r, err = datacopy.New(now, *r, "main")
+			return err
+		})
+	}
+}
+
+func killCopy(w *World, r fleet.Request) { w.killedCopy.Store(r.ID) }
+
+// copyKeys stands in for the rest of those commands: it writes keys and renews the record. No operation that would break
+// the copy may begin meanwhile.
+func (o *overlap) copyKeys(ctx context.Context, r fleet.Request) {
+	harmful := []fleet.RequestKind{fleet.RequestScale, fleet.RequestReshard, fleet.RequestRemove, fleet.RequestRotate, fleet.RequestTLS}
+	record := func() { // the next renewal may get through, or the record expires
+		_ = o.runVerb(func(fleet.World, string) (fleet.Request, *fleet.SpecRecord, error) { return r, nil, nil })
+	}
+	for n := 1; n <= copiedKeys; n++ {
+		if pause(ctx, time.Second); ctx.Err() != nil || o.killedCopy.Load() == r.ID {
+			return
+		}
+		o.set(ctx, r.ID, n)
+		for _, other := range o.requests() {
+			if other.ID > r.ID && operation.Begun(other) && slices.Contains(harmful, other.Kind) {
+				o.fail("one-at-a-time", "during the %s this has begun: %s", r.Kind, kinds.All().InWords(other))
+			}
+		}
+		if time.Duration(n)*time.Second%datacopy.RenewEvery == 0 {
+			r.Renewals++
+			record()
+		}
+	}
+	r.Phase, r.Since, r.Outcome = fleet.RequestDone, time.Now(), "done"
+	record()
+}
