@@ -166,8 +166,9 @@ func replaceDeadNode(w *World) command {
 	w.ledger.look()
 	dead := w.nodeOf(Event{Target: name}, nil)
 	w.powerOff(dead)
+	pause(w.judge.ctx, checksFailWithin)
 	w.consul.server.FailChecksOf(dead.host)
-	pause(w.judge.ctx, 15*time.Second)
+	pause(w.judge.ctx, 9*time.Second)
 	return w.replaceCommand(name, w.unusedNode())
 }
 
