@@ -42,6 +42,7 @@ func (v *view) seat(l *fleet.Layout) {
 	}
 	v.now = v.health()
 	v.now.Moving = v.w.MovesSlots(v.g.Name)
+	v.now.Changing = slices.ContainsFunc(live(v.servers), func(m *member) bool { return v.w.Now.Sub(m.at) < settle })
 	for _, s := range v.shards {
 		s.now = s.health()
 		all := slices.DeleteFunc(slices.Clone(v.now.Servers), func(i *health.Instance) bool { return !s.Has(i.ID) })

@@ -85,6 +85,30 @@ func TestShardFailoverIsNotAnOutage(t *testing.T) {
 	}
 }
 
+// TestGapBetweenReports: the old owner of a slot has reported, and the new one has not. The slot maps then differ.
+func TestGapBetweenReports(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		age     time.Duration
+		slotMap string
+		want    fleet.GroupState
+	}{
+		"just now":  {3*time.Second - 1, "another", fleet.GroupDegraded},
+		"it lasts":  {3 * time.Second, "another", fleet.GroupDown},
+		"all agree": {0, "", fleet.GroupDown},
+	} {
+		w := crossed()
+		gap(w)
+		at.Says(w, at.Seat(w, 1, 0)).Map += c.slotMap
+		for _, node := range []string{"n1", "n2", "n3"} {
+			reported(w, node, c.age)
+		}
+		if a := assess.Group(w, at.Group); a.State != c.want {
+			t.Errorf("%s: %s: %s", name, a.State, a.Reason)
+		}
+	}
+}
+
 // TestNewerReportShowsTheDemotion: the master lists the other server as its replica. That counts only in the newer report.
 func TestNewerReportShowsTheDemotion(t *testing.T) {
 	t.Parallel()

@@ -33,7 +33,8 @@ func (k *Keeper) failover(ctx context.Context, to string) (held fleet.Duration, 
 	var why, from string
 	var views shardfailover.Views
 	led := false
-	fit := soon(ctx, fitWithin, func() bool {
+	// Instances learn of a new replica by its pings, which are half a node timeout apart at most.
+	fit := soon(ctx, fitWithin+k.Layout.Cluster.NodeTimeout.Std()/2, func() bool {
 		views = k.Look(ctx)
 		if led, from = shardfailover.Leads(k.Layout, views, to), views[to].Self().Follows; led {
 			return true

@@ -1,6 +1,9 @@
 package redismodel
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // Cut lets nothing pass from one host to another; the other direction stays.
 // What is sent meanwhile arrives after Heal, as with TCP, later the longer the
@@ -29,6 +32,23 @@ func (w *World) PowerOff(name string) {
 	for _, p := range slices.Clone(w.procs) {
 		if p.host == name && p.running {
 			p.lose()
+		}
+	}
+	boots := h.boots
+	w.after(keepalive, func() { w.dropClientsOf(name, boots) })
+}
+
+// keepalive is the tcp-keepalive of redfleet's redis.conf.
+const keepalive = 60 * time.Second
+
+// dropClientsOf closes the idle connections that a host's clients had before it lost power, as keepalive does.
+func (w *World) dropClientsOf(host string, boots int) {
+	for _, p := range slices.Clone(w.procs) {
+		for _, c := range slices.Clone(p.conns) {
+			if _, client := c.state.(*session); client && !c.gone && c.peer != nil && c.peer.host == host && c.peer.boots < boots {
+				c.drop()
+				c.tell()
+			}
 		}
 	}
 }

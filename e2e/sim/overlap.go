@@ -114,7 +114,7 @@ func (o *overlap) play(ctx context.Context) {
 // prepare waits until the group is healthy and has what both actions start from.
 func (o *overlap) prepare(ctx context.Context, actions ...action) bool {
 	pause(ctx, 8*time.Second)
-	for _, a := range slices.CompactFunc(actions, func(a, b action) bool { return a.name == b.name }) {
+	for _, a := range actions {
 		if o.await(ctx, settleMost, o.verdict); a.prepare != nil {
 			o.submit(&submission{command: a.prepare(o.World)})
 			o.finish(ctx)

@@ -175,7 +175,7 @@ func replaceDeadNode(w *World) command {
 // replaceCommand is `redfleet node remove --failover --replace-with`.
 func (w *World) replaceCommand(node, with string) command {
 	return func(now fleet.World, create admin.NewRequest) (requests []fleet.Request, _ *fleet.SpecRecord, _ error) {
-		if g, _ := now.Spec.Spec.Group("main"); slices.Contains(g.Nodes, with) && !slices.Contains(g.Nodes, node) {
+		if g, _ := now.Spec.Spec.Group("main"); w.schedule.Cluster == 0 && slices.Contains(g.Nodes, with) && !slices.Contains(g.Nodes, node) {
 			return nil, nil, errUnchanged
 		}
 		if err := admin.Queued(now); err != nil {

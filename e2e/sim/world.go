@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/e2e/redismodel"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -248,6 +249,9 @@ func (w *World) reached(p *process, l effect.Label, at effect.Point) {
 	w.mu.Unlock()
 	w.trace(p.name, "label %s %s", at, l)
 	w.judge.label(p, l, at)
+	if l == apply.LabelRestart && at == effect.Before { // it may have become a replica since the last look
+		w.ledger.look()
+	}
 	for _, a := range hit {
 		w.carryOut(a.event, p)
 	}

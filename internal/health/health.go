@@ -23,6 +23,8 @@ type Group struct {
 	// Shards are a cluster's, and Moving says that an operation moves slots between them.
 	Shards []Shard
 	Moving bool
+	// Changing is set while a report is so new that others may not show the same change yet.
+	Changing bool
 }
 
 // Shard is a shard as it is now. Servers are in the order of its seats.

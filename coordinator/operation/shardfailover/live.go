@@ -26,6 +26,9 @@ func Obstacle(l *fleet.Layout, views Views, to string) string {
 	case len(master.Open()) > 0:
 		return "it has open slots: " + master.Open().Brief()
 	}
+	if n, _ := views[from].Node(to); n.Follows != from { // it would ignore the request; after a failover that takes a ping
+		return "its master does not know yet that " + seat.Name() + " is its replica"
+	}
 	votes, voters := 0, 0
 	for _, n := range own.Nodes {
 		if len(n.Slots) > 0 {

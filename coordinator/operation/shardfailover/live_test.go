@@ -31,6 +31,7 @@ func TestObstacle(t *testing.T) {
 		{func(v Views) { delete(v, "a") }, "follows no master"},
 		{func(v Views) { v["r"].Nodes[1].Follows = "b" }, "follows no master"},
 		{func(v Views) { v["a"].Migrating[1] = "b" }, "open slots: 1"},
+		{func(v Views) { v["a"].Nodes[1].Follows = "" }, "its master does not know yet that n2:1 is its replica"},
 		{func(v Views) { v["b"].Importing[1] = "a" }, "another master has open"},
 		{func(v Views) { v["b"].Migrating[2] = "a" }, "another master has open"},
 		{func(v Views) { delete(v, "c"); v["b"].Nodes[1].Reached = false }, "1 of the 3 masters would vote for n2:1, and it needs 2"},

@@ -66,9 +66,12 @@ func unserved(g health.Group) fleet.Slots {
 	return rest
 }
 
-// lost: slots have nobody. While some move, the reports can leave a gap that the cluster does not have.
+// lost: slots have nobody. While some move or have just changed owners, the reports can leave a gap that the cluster does
+// not have.
 func lost(g health.Group) bool {
-	return len(unserved(g)) > 0 && (!g.Moving || len(headless(g)) > 0)
+	live := health.Live(g.Servers)
+	inFlux := g.Moving || g.Changing && slices.ContainsFunc(live, func(i *health.Instance) bool { return Says(i).Map != Says(live[0]).Map })
+	return len(unserved(g)) > 0 && (!inFlux || len(headless(g)) > 0)
 }
 
 // headless are the shards that may own slots and have no master. Not so one that was added and has not started yet,
