@@ -8,6 +8,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/state"
+	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -17,9 +18,12 @@ type Override struct {
 	Instance fleet.InstanceGoal
 	Start    Start
 
-	rule  string
-	store *state.Store
+	rule    string
+	store   *state.Store
+	effects effect.Runner
 }
+
+const labelOverride effect.Label = "fence: set or remove an operator's override"
 
 // PlanOverride checks that the rule is what holds the instance, and that it would start without it. It changes nothing.
 // The error is a *Held if another rule holds the instance.
@@ -46,7 +50,8 @@ func PlanOverride(ctx context.Context, o Options, rule string) (Override, error)
 	out := decide(converge.Override{Rule: rule, At: time.Now().UnixMilli()})
 	for _, s := range out.Steps {
 		if s.Kind == converge.StartRedis || s.Kind == converge.StartSentinel {
-			return Override{Instance: m.instance, Start: Start{Follow: s.Follow, Rule: out.Rules[id], Reason: s.Reason}, rule: rule, store: m.store}, nil
+			return Override{Instance: m.instance, Start: Start{Follow: s.Follow, Rule: out.Rules[id], Reason: s.Reason},
+				rule: rule, store: m.store, effects: effect.New(o.Hook)}, nil
 		}
 	}
 	return Override{}, &Held{Instance: id, Rule: out.Rules[id], Reason: out.Reasons[id]}
@@ -56,8 +61,12 @@ func PlanOverride(ctx context.Context, o Options, rule string) (Override, error)
 // by what answers then. The override is removed when Apply returns.
 func (o Override) Apply(ctx context.Context) (err error) {
 	id := o.Instance.ID
-	set := func(override converge.Override) (converge.Memory, error) {
-		return state.UpdateInstance(o.store, id, func(m *converge.Memory) { m.Override = override })
+	set := func(override converge.Override) (stored converge.Memory, _ error) {
+		err := o.effects.Do(context.WithoutCancel(ctx), labelOverride, func(context.Context) (err error) {
+			stored, err = state.UpdateInstance(o.store, id, func(m *converge.Memory) { m.Override = override })
+			return err
+		})
+		return stored, err
 	}
 	before, err := set(converge.Override{Rule: o.rule, At: time.Now().UnixMilli()})
 	if err != nil {

@@ -235,16 +235,16 @@ func scaleCommand(edit func(*fleet.GroupSpec)) command {
 	}
 }
 
-// moveSlots is `redfleet cluster move` of 2,000 slots to the third shard, or of the same ones back.
+// moveSlots is `redfleet cluster move` of 4,000 slots to the third shard, or of the same ones back.
 func moveSlots(w *World) command {
-	slots, _ := fleet.ParseSlots("2000-3999")
+	slots, _ := fleet.ParseSlots("1400-5399")
 	to := 3
 	if slices.ContainsFunc(w.requests(), func(r fleet.Request) bool { return r.Kind == fleet.RequestReshard }) {
 		to = 1
 	}
 	return requestOnly(fleet.RequestReshard, func(now fleet.World, r *fleet.Request) error {
 		p := scaling.Reshard(now, "main", func(o scaling.Owners) []fleet.SlotMove { return o.To(to, slots) })
-		r.Cluster.Moves, r.Cluster.KeysPerSecond = p.Moves, throttledKeysPS
+		r.Cluster.Moves, r.Cluster.KeysPerSecond = p.Moves, throttledKeysPS/5
 		if err := errors.Join(admin.MovingSlots(now, "main"), refusal(p.Refused)); err != nil || len(p.Moves) > 0 {
 			return err
 		}

@@ -115,7 +115,12 @@ func Host(text string) string {
 
 // namePattern is a DNS label in lower case, because the names of nodes and
 // groups become parts of Consul service names and so of DNS names (RFC 1123).
-var namePattern = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
+// Length and last character are checked apart, so that matching needs no backtracking.
+var namePattern = regexp.MustCompile(`^[a-z0-9][a-z0-9-]*$`)
+
+const longestLabel = 63
 
 // ValidName tells whether s can name a fleet, a group or a node.
-func ValidName(s string) bool { return namePattern.MatchString(s) }
+func ValidName(s string) bool {
+	return len(s) <= longestLabel && namePattern.MatchString(s) && s[len(s)-1] != '-'
+}

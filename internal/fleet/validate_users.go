@@ -14,7 +14,7 @@ const MostUsers = 100
 // manyErrors is more than anyone reads.
 const manyErrors = 1000
 
-var userName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
+var userName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
 
 func usersWithDefaults(users []UserSpec) []UserSpec {
 	users = slices.Clone(users)
@@ -38,7 +38,7 @@ func (v *validator) users(path string, g GroupSpec) {
 		switch {
 		case u.Name == "":
 			v.errorf(at+".name", "the user has no name; give it one, as in name = \"shop\"")
-		case !userName.MatchString(u.Name):
+		case len(u.Name) > longestLabel || !userName.MatchString(u.Name):
 			v.errorf(at+".name", "%q cannot be a user's name; use 1 to 63 letters, digits, dots, hyphens and underscores, a letter or digit first", u.Name)
 		case strings.EqualFold(u.Name, "default"):
 			v.errorf(at+".name", "the user default has the group's password and each right, and stays so; choose another name")

@@ -61,7 +61,7 @@ func All() []Bug {
 			{"coordinator/elect/stop.go", "	if len(carriers) == 0 {", "	if len(carriers) >= 0 {"},
 		}},
 		{"a step that failed is not tried again", "resumable", "read-only", []Edit{
-			{"agent/loop.go", "until: a.now().Add(retryFailed)", "until: a.now().Add(1000 * 3600 * retryFailed)"},
+			{"agent/loop.go", "err.Error(), now.Add(retryFailed)", "err.Error(), now.Add(1000 * 3600 * retryFailed)"},
 		}},
 		{"a session that was lost is not made anew", "resumable", "expire-agent-session", []Edit{
 			{"agent/publish/report.go", "\tif !found || e.Session != p.session {\n\t\tp.forgetSession()\n", "\tif !found || e.Session != p.session {\n"},
