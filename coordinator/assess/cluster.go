@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/redfleet/redfleet/coordinator/elect"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -66,23 +67,29 @@ func (v *view) findOwner() {
 	}
 }
 
-// changingRoles explains shards that have no master in the reports although they have one: after a failover the old master
-// has reported its new role, and the new master has not. It returns "" if a shard lacks a master for another reason.
-func (v *view) changingRoles() string {
-	var changing []shard
+// unreportedMaster explains shards that have no master in the reports although they have one. It returns "" if there are
+// none, or if a shard lacks a master for another reason.
+func (v *view) unreportedMaster() (why string) {
 	for _, s := range v.shards {
-		if s.master != nil || s.Leaves {
-			continue
-		}
-		if !slices.ContainsFunc(live(s.servers), s.justDemoted) {
+		silent := filter(s.servers, func(m *member) bool { return !m.up })
+		switch {
+		case s.master != nil || s.Leaves:
+		case slices.ContainsFunc(live(s.servers), s.justDemoted):
+			why = fmt.Sprintf("shard %d has failed over, and its new master has not reported its role yet.", s.Number)
+		case len(silent) > 0 && len(filter(silent, v.slow)) == len(silent):
+			why = fmt.Sprintf("the master of shard %d is slow or blocked: it does not answer its agent, and no other server counts it as failed.", s.Number)
+		default:
 			return ""
 		}
-		changing = append(changing, s)
 	}
-	if len(changing) == 0 {
-		return ""
-	}
-	return fmt.Sprintf("shard %d has failed over, and its new master has not reported its role yet.", changing[0].Number)
+	return why
+}
+
+// slow reports whether m's process runs without answering its agent, while all other servers still reach it.
+func (v *view) slow(m *member) bool {
+	others := filter(live(v.servers), func(o *member) bool { return o.inst.Redis.Cluster != nil })
+	return m.heard() && m.inst != nil && m.inst.Unit.State == fleet.UnitActive && m.inst.Redis == nil && strings.Contains(m.inst.Reason, "timeout") &&
+		len(others) > 0 && !slices.ContainsFunc(others, func(o *member) bool { return byBus(o, m) != seesUp })
 }
 
 // justDemoted reports whether m has just begun to follow an instance whose report says that it follows m.

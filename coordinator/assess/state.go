@@ -151,8 +151,8 @@ func (v *view) formed(checks []fleet.Check) (fleet.GroupState, string) {
 	if unheard := v.unheard(); unheard != "" {
 		return fleet.GroupDegraded, unheard
 	}
-	if changing := v.changingRoles(); changing != "" {
-		return fleet.GroupDegraded, changing
+	if why := v.unreportedMaster(); why != "" {
+		return fleet.GroupDegraded, why
 	}
 	if own, judges := topology.Of(v.g.Topology).(topology.Judge); judges && slices.ContainsFunc(v.servers, func(m *member) bool { return m.rec.Alive }) {
 		return own.Verdict(v.now, v.deadFirst(failing(checks, aside)))

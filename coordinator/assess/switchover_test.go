@@ -85,6 +85,30 @@ func TestShardFailoverIsNotAnOutage(t *testing.T) {
 	}
 }
 
+// TestSlowMasterIsNotDown: it counts as down once another server no longer reaches it.
+func TestSlowMasterIsNotDown(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		edit func(master *fleet.InstanceReport, peer *fleet.ClusterReport, id string)
+		want fleet.GroupState
+	}{
+		"slow":      {func(*fleet.InstanceReport, *fleet.ClusterReport, string) {}, fleet.GroupDegraded},
+		"failing":   {func(_ *fleet.InstanceReport, p *fleet.ClusterReport, id string) { p.Failing = []string{id} }, fleet.GroupDown},
+		"unreached": {func(_ *fleet.InstanceReport, p *fleet.ClusterReport, id string) { p.Unreached = []string{id} }, fleet.GroupDown},
+		"ended":     {func(m *fleet.InstanceReport, _ *fleet.ClusterReport, _ string) { m.Unit.State = fleet.UnitInactive }, fleet.GroupDown},
+		"refuses":   {func(m *fleet.InstanceReport, _ *fleet.ClusterReport, _ string) { m.Reason = "connection refused" }, fleet.GroupDown},
+	} {
+		w := crossed()
+		seat := at.Seat(w, 1, 0)
+		master := at.At(w, seat)
+		master.State, master.Redis, master.Reason = fleet.Held, nil, "INFO: not reachable: i/o timeout"
+		c.edit(master, at.Says(w, at.Seat(w, 2, 0)), seat.ID)
+		if a := assess.Group(w, at.Group); a.State != c.want {
+			t.Errorf("%s: %s: %s", name, a.State, a.Reason)
+		}
+	}
+}
+
 // TestGapBetweenReports: the old owner of a slot has reported, and the new one has not. The slot maps then differ.
 func TestGapBetweenReports(t *testing.T) {
 	t.Parallel()

@@ -160,7 +160,8 @@ func (m merger) removedGroup(rec fleet.Group) (Step, bool) {
 	recreated := m.recreated(rec)
 	runs := len(m.offered(live)) > 0 || m.reported(rec.ID)
 	switch {
-	case len(without) == 0, rec.Phase != fleet.PhaseServing && !recreated && len(marked) == 0: // its nodes may not have been told yet
+	case len(without) == 0 && (len(marked) == 0 || len(others) == 0): // every node can still have a master of a cluster that is being removed
+	case rec.Phase != fleet.PhaseServing && !recreated && len(marked) == 0: // its nodes may not have been told yet
 	case len(others) == 0 && !runs:
 		return m.forgetGroup(rec), true
 	case len(marked) > 0 && !recreated:

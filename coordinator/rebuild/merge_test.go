@@ -202,6 +202,17 @@ func TestMergeRemovedGroup(t *testing.T) {
 			t.Errorf("groups %v, undecided %v", w.Groups, undecided)
 		}
 	})
+	t.Run("a cluster of which only the replicas were stopped", func(t *testing.T) {
+		w := at.HealthyCluster(3, 3, 1)
+		merge(t, &w, lose(w, func(_ string, i *fleet.InstanceGoal) {
+			if i.Addr.Port != 6379 {
+				i.Assigned, i.Removed = fleet.Held, true
+			}
+		}))
+		if w.Requests["new"].Paused == "" || serverOn(w, "n1").Assigned != fleet.Running {
+			t.Errorf("operations %v, goals %v", w.Requests, w.Goals)
+		}
+	})
 	t.Run("unfinished", func(t *testing.T) {
 		w := at.Healthy(fleet.Sentinel, 3)
 		offers := lose(w, func(node string, i *fleet.InstanceGoal) {

@@ -27,6 +27,13 @@ func (w *World) promoteBehind(ctx context.Context) {
 	if !found {
 		return
 	}
+	for _, name := range names {
+		if strings.Contains(says, "redfleet undrain "+name) {
+			_, err := w.runCommand(drainCommand(fleet.RequestUndrain, name))
+			w.trace("operator", "undrains %s: %v", name, err)
+			return
+		}
+	}
 	w.promoted = true
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
