@@ -102,7 +102,11 @@ func (l *ledger) complete(s seated) {
 	}
 	own, lacks := s.is.Slots.Without(s.is.Open), []string(nil)
 	for key, e := range l.keys {
-		if e.settled && own.Has(e.slot) && s.is.Keys[key] == "" {
+		switch {
+		case !e.settled || !own.Has(e.slot) || s.is.Keys[key] != "":
+		case e.torn && slices.ContainsFunc([]Kind{Cut, CutOneWay, Isolate, FreezeHost}, l.w.schedule.has):
+			delete(l.keys, key) // the last second before a power loss, of which the master may not have reached the other copy
+		default:
 			lacks = append(lacks, key)
 		}
 	}
