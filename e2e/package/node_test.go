@@ -115,7 +115,8 @@ func (h host) member() {
 	check(h.t, key.WriteKey(file))
 	text, err := os.ReadFile(file)
 	check(h.t, err)
-	dropIn := "[Service]\nExecStartPre=\nExecStartPre=+/usr/bin/redfleet version\n"
+	// The agent would add isolation, and with it the real fence, to a drop-in without TemporaryFileSystem.
+	dropIn := "[Service]\nTemporaryFileSystem=\nExecStartPre=\nExecStartPre=+/usr/bin/redfleet version\n"
 	for name, content := range map[string]string{
 		"/etc/redfleet/agent.toml":                                fmt.Sprintf("fleet = \"shop\"\nnode = %q\naddress = %q\n", h.Name, h.Address),
 		"/etc/redfleet/coordinator.toml":                          fmt.Sprintf("fleet = \"shop\"\nname = %q\n", h.Name),

@@ -70,6 +70,9 @@ func (l *ledger) look() {
 		}
 		if len(s.is.Slots) > 0 {
 			l.settle(s, slices.DeleteFunc(slices.Clone(seats), func(o seated) bool { return o.shard != s.shard }))
+			for _, other := range seats { // a promoted replica does not know which slots are open
+				s.is.Open = s.is.Open.With(other.is.Open)
+			}
 			l.complete(s)
 		}
 	}
@@ -104,8 +107,8 @@ func (l *ledger) complete(s seated) {
 	for key, e := range l.keys {
 		switch {
 		case !e.settled || !own.Has(e.slot) || s.is.Keys[key] != "":
-		case e.torn && slices.ContainsFunc([]Kind{Cut, CutOneWay, Isolate, FreezeHost}, l.w.schedule.has):
-			delete(l.keys, key) // the last second before a power loss, of which the master may not have reached the other copy
+		case e.torn && slices.ContainsFunc([]Kind{Cut, CutOneWay, Isolate, FreezeHost, RollOut}, l.w.schedule.has):
+			delete(l.keys, key) // the last second before a power loss, where the replica may have been cut off or restarted
 		default:
 			lacks = append(lacks, key)
 		}

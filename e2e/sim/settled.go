@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
@@ -52,6 +53,9 @@ func (w *World) settle(ctx context.Context) {
 		}
 		if verdict = w.verdict(); verdict == "" && !excused {
 			verdict = cmp.Or(w.strangers(ctx), w.undone(ctx), w.unmaintained(ctx), w.unsecured(), w.unadopted(), w.misfiled())
+		}
+		if strings.Contains(verdict, "redfleet undrain") {
+			w.unmaintained(ctx)
 		}
 		w.flushUnwritten(verdict)
 		w.stopStrays(ctx, verdict)

@@ -82,10 +82,10 @@ var split = []Kind{
 	Cut, CutOneWay, Isolate, Slow, FreezeRedis, FreezeHost, ReadOnly, LoseData, LoseDisk, PowerOffAll, EndInSync, Duplicate, RemoveNode, ReplaceNode,
 }
 
-// oneMaster: nothing in the schedule explains two masters. After SHUTDOWN ABORT only the master's own agent holds its
+// oneMaster: nothing in the schedule explains two masters. After a shutdown that fails or is aborted only the master's own agent holds its
 // writes, so a frozen agent explains them too.
 func (s Schedule) oneMaster() bool {
-	if s.has(StopAbort) && (s.has(FreezeAgent) || s.has(FreezeSelf)) {
+	if (s.has(StopAbort) || s.has(StopRedis)) && (s.has(FreezeAgent) || s.has(FreezeSelf)) {
 		return false
 	}
 	return !slices.ContainsFunc(s.Events, func(e Event) bool { return slices.Contains(split, e.Kind) })

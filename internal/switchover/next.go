@@ -128,8 +128,8 @@ func InVain(c Course, f Facts) string {
 // replica that Sentinel could promote and that lacks something that the master
 // acknowledged. Sentinel chooses by offsets that are up to 10 s old, so
 // that one replica has it all is not enough. A replica does not count where it says
-// that its priority is 0 or where it does not answer and the asked sentinel does not
-// see it either.
+// that its priority is 0 or where it does not answer and the asked sentinel counts it
+// as down.
 func behind(c Course, f Facts) string {
 	m, ask := f.server(c.Master.Addr), f.sentinel(c.Ask.Addr)
 	switch {
@@ -147,7 +147,7 @@ func behind(c Course, f Facts) string {
 		seen := promotable(ask, s.Addr)
 		switch {
 		case s.Error != "":
-			if seen {
+			if seen || justDisconnected(ask, s.Addr) {
 				lacking = append(lacking, fmt.Sprintf("the replica on %s does not answer (%s)", s.Node, s.Error))
 			}
 		case s.Priority == 0:
@@ -167,6 +167,14 @@ func behind(c Course, f Facts) string {
 		return astray(c, f)
 	}
 	return strings.Join(lacking, "; ")
+}
+
+// justDisconnected reports whether a sentinel has lost its link to a replica and does not count it as down yet. If that
+// replica restarts, the sentinel can promote it by the priority and offset that it had before.
+func justDisconnected(s Sentinel, addr fleet.Addr) bool {
+	return slices.ContainsFunc(s.Report.Replicas, func(r fleet.SeenInstance) bool {
+		return r.Addr == addr && strings.Contains(r.Flags, "disconnected") && !strings.Contains(r.Flags, "s_down")
+	})
 }
 
 func promotable(s Sentinel, addr fleet.Addr) bool {

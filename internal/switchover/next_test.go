@@ -58,6 +58,19 @@ func busy() Facts {
 	return f
 }
 
+// TestReplicaThatJustCrashed: it holds the switchover up until the sentinel counts it as down.
+func TestReplicaThatJustCrashed(t *testing.T) {
+	t.Parallel()
+	for flags, want := range map[string]Action{"slave,disconnected": Wait, "s_down,slave,disconnected": Ask, "slave": Ask} {
+		f := inStep()
+		f.Servers[2] = Server{Member: at(3), Error: "connection refused", Gone: true}
+		f.Sentinels[1].Report.Replicas[1] = fleet.SeenInstance{Addr: at(3).Addr, Flags: flags}
+		if got := Next(course(), f); got.Do != want {
+			t.Errorf("%s: %+v", flags, got)
+		}
+	}
+}
+
 // TestInVain: a replica that could be promoted and is cut off from the master speaks against
 // holding writes; one that says of itself that it cannot, or does not answer, does not.
 func TestInVain(t *testing.T) {
