@@ -151,7 +151,7 @@ func behind(c Course, f Facts) string {
 				lacking = append(lacking, fmt.Sprintf("the replica on %s does not answer (%s)", s.Node, s.Error))
 			}
 		case s.Priority == 0:
-			if seen {
+			if seen || justDisconnected(ask, s.Addr) {
 				lacking = append(lacking, fmt.Sprintf("the sentinel on %s does not know yet that the replica on %s must not be promoted", c.Ask.Node, s.Node))
 			}
 		case s.ReplID != c.ReplID || s.Offset < c.Offset:

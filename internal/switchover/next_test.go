@@ -62,11 +62,13 @@ func busy() Facts {
 func TestReplicaThatJustCrashed(t *testing.T) {
 	t.Parallel()
 	for flags, want := range map[string]Action{"slave,disconnected": Wait, "s_down,slave,disconnected": Ask, "slave": Ask} {
-		f := inStep()
-		f.Servers[2] = Server{Member: at(3), Error: "connection refused", Gone: true}
-		f.Sentinels[1].Report.Replicas[1] = fleet.SeenInstance{Addr: at(3).Addr, Flags: flags}
-		if got := Next(course(), f); got.Do != want {
-			t.Errorf("%s: %+v", flags, got)
+		down, restarted := Server{Member: at(3), Error: "connection refused", Gone: true}, Server{Member: at(3), Role: fleet.RoleReplica, Master: at(1).Addr}
+		for _, replica := range []Server{down, restarted} {
+			f := inStep()
+			f.Servers[2], f.Sentinels[1].Report.Replicas[1] = replica, fleet.SeenInstance{Addr: at(3).Addr, Flags: flags}
+			if got := Next(course(), f); got.Do != want {
+				t.Errorf("%s, %+v: %+v", flags, replica, got)
+			}
 		}
 	}
 }
