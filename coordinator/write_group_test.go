@@ -2,11 +2,13 @@ package coordinator
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -36,4 +38,27 @@ func TestWritesOfAWholeNewGroup(t *testing.T) {
 	if g := made["g0"]; len(made) != 1 || !slices.Equal(fleet.UserNames(g.Roster.Users), []string{"shop"}) || !slices.Equal(g.Machines, []string{"n2"}) {
 		t.Errorf("the groups are %+v", made)
 	}
+}
+
+// TestWritesRefuseOnlyAnOversizedGroup checks that a group whose creation failed for another reason can be retried.
+func TestWritesRefuseOnlyAnOversizedGroup(t *testing.T) {
+	t.Parallel()
+	s := newScene(t, 1)
+	s.apply(fleet.SpecRecord{})
+	s.put(s.keys.Group("taken"), []byte("theirs"))
+	s.leads(func(ctx context.Context, wr *writer) error {
+		for _, c := range []struct {
+			name    string
+			size    int
+			want    error
+			refused bool
+		}{{"taken", 0, consul.ErrConflict, false}, {"large", 1 << 20, consul.ErrTooLarge, true}} {
+			g := fleet.Group{Format: fleet.Format, Name: c.name, ID: c.name, CredentialsVersion: 1, Decision: fleet.Decision{Reason: strings.Repeat("x", c.size)}}
+			err := wr.write(ctx, fleet.World{Spec: &fleet.SpecRecord{}}, plan.Plan{Create: []fleet.Group{g}})
+			if why := wr.oversized.decisions[c.name]; !errors.Is(err, c.want) || (why != "") != c.refused {
+				t.Errorf("%s: the write: %v; refused: %q", c.name, err, why)
+			}
+		}
+		return nil
+	})
 }

@@ -57,3 +57,24 @@ func TestClusterOverData(t *testing.T) {
 		}
 	}
 }
+
+func TestClusterIgnoresDataOfOtherGroups(t *testing.T) {
+	t.Parallel()
+	w := at.FreshCluster(3, 3, 1)
+	g := w.Spec.Spec.Groups[0]
+	add := func(node, group string, port int, former *fleet.FormerInstance) {
+		i := fleet.InstanceReport{Group: group, Kind: fleet.KindRedis, Addr: fleet.Addr{Port: port}, Dataset: &fleet.Dataset{Present: true}, Former: former}
+		at.Edit(w, node, func(r *fleet.ReportRecord) { r.Report.Instances = append(r.Report.Instances, i) })
+	}
+	add("n1", "other", 7000, nil)
+	if elect.HasData(w, g) {
+		t.Error("the data of another group counts as this one's")
+	}
+	for node, text := range map[string]string{"n1": "0-99", "n2": "100-199", "n3": "200-16383"} {
+		slots, _ := fleet.ParseSlots(text)
+		add(node, at.Group, 6379, &fleet.FormerInstance{Slots: slots})
+	}
+	if _, err := elect.Cluster(w, g, "id"); err != nil {
+		t.Error(err)
+	}
+}
