@@ -65,3 +65,15 @@ func TestNothingNewOnADrainedNode(t *testing.T) {
 		}
 	}
 }
+
+// TestWhichRuleBlocksAStart: a drain comes before a wrong address, and that before a port in use.
+func TestWhichRuleBlocksAStart(t *testing.T) {
+	for drained, want := range map[bool]string{true: "drained", false: "wrong-address"} {
+		g := goal(fleet.KindSentinel, func(g *fleet.InstanceGoal) { g.Drained = drained })
+		id := g.Instances[0].ID
+		out := Plan(g, Facts{Instances: map[fleet.InstanceID]Instance{id: {Identity: group, WrongAddress: "it is a clone", PortOwner: "pid 7"}}})
+		if len(out.Steps) > 0 || out.Rules[id] != want {
+			t.Errorf("%+v, want the rule %s", out, want)
+		}
+	}
+}

@@ -142,6 +142,8 @@ func TestClusterVerdicts(t *testing.T) {
 		"a first shard is not reported": {six, func(w fleet.World) { delete(w.Reports, "n1"); delete(w.Reports, "n4") }, "and no server runs in shard 1: " + repair},
 		"two masters are dead": {crossed, func(w fleet.World) { at.StopSeat(w, at.Seat(w, 1, 0)); at.StopSeat(w, at.Seat(w, 2, 0)) },
 			"down: the slots 0-10921 are not served: no master runs in shards 1 and 2, and too few are left to vote for a replica; " + repair},
+		"a lost majority comes before a replica that has not synced": {six, func(w fleet.World) { restarted(w); at.StopSeat(w, at.Seat(w, 2, 0)) },
+			"too few are left to vote for a replica; " + repair},
 		"half of the masters are dead": {func() fleet.World { return at.HealthyCluster(4, 4, 1) },
 			func(w fleet.World) { at.StopSeat(w, at.Seat(w, 1, 0)); at.StopSeat(w, at.Seat(w, 2, 0)) }, "too few are left to vote for a replica; " + repair},
 		"a master refuses": {crossed, func(w fleet.World) { at.Says(w, at.Seat(w, 1, 0)).OK = false },

@@ -156,3 +156,35 @@ func TestNewerReportShowsTheDemotion(t *testing.T) {
 		})
 	}
 }
+
+// TestWhichUnreportedMasterIsExplained: the cases in which the reports fit more than one explanation, or prove none.
+func TestWhichUnreportedMasterIsExplained(t *testing.T) {
+	t.Parallel()
+	const failedOver, slow = "has failed over", "slow or blocked"
+	followEachOther := func(w fleet.World) {
+		a, b := at.Seat(w, 1, 1), at.Seat(w, 1, 2)
+		at.Says(w, a).Follows, at.Says(w, b).Follows = b.ID, a.ID
+		reported(w, a.Node, 0)
+	}
+	timeOut := func(w fleet.World, seats ...fleet.Seat) {
+		for _, seat := range seats {
+			i := at.At(w, seat)
+			i.State, i.Redis, i.Reason = fleet.Held, nil, "INFO: not reachable: i/o timeout"
+		}
+	}
+	for name, c := range map[string]struct {
+		edit func(fleet.World)
+		want string
+	}{
+		"the shard has a master":        {followEachOther, ""},
+		"a failover from a slow master": {func(w fleet.World) { followEachOther(w); timeOut(w, at.Seat(w, 1, 0)) }, failedOver},
+		"no server answers":             {func(w fleet.World) { timeOut(w, at.Layout(w).Seats()...) }, ""},
+	} {
+		w := at.HealthyCluster(3, 3, 2)
+		c.edit(w)
+		reason := assess.Group(w, at.Group).Reason
+		if strings.Contains(reason, failedOver) != (c.want == failedOver) || strings.Contains(reason, slow) {
+			t.Errorf("%s: %s", name, reason)
+		}
+	}
+}

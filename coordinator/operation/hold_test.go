@@ -2,6 +2,7 @@ package operation
 
 import (
 	"maps"
+	"strings"
 	"testing"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -14,5 +15,20 @@ func TestPasswordsGoWithTheirGroup(t *testing.T) {
 	maps.Copy(all, stay)
 	if got := Without(fleet.SpecRecord{Passwords: all}, "main").Passwords; !maps.Equal(got, stay) || len(all) != 4 {
 		t.Errorf("%v are left of %v", got, all)
+	}
+}
+
+// TestRefusalsForAnOperationOfACommand: only one that is done gets another answer than to stop the command.
+func TestRefusalsForAnOperationOfACommand(t *testing.T) {
+	k := Kinds{{Name: "copy", KeepsSpec: true, Words: func(fleet.Request) string { return "a copy" }}}
+	for phase, want := range map[fleet.RequestPhase]string{fleet.RequestDone: "a is done", fleet.RequestBegun: "stop that command"} {
+		r := fleet.Request{ID: "a", Kind: "copy", Into: "g", Phase: phase, Paused: "ann", Halted: true}
+		_, paused := k.Pause(r, "me")
+		_, _, aborted := k.Abort(fleet.World{}, r, "me")
+		for _, err := range []error{paused, aborted} {
+			if err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("%s: %v, want %q", phase, err, want)
+			}
+		}
 	}
 }

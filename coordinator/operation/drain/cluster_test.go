@@ -46,6 +46,8 @@ func TestClusterRefusals(t *testing.T) {
 			s.Leaves, s.Seats[0].Leaves, s.Seats[1].Leaves = true, true, true
 			at.Relayout(w, at.Layout(w))
 		}, ""},
+		{func(w fleet.World) { w.Spec.Spec.Groups = nil }, "it is not in the spec any more"},
+		{func(w fleet.World) { at.EditGroup(w, func(g *fleet.Group) { g.Phase = fleet.PhaseVerifying }) }, ""},
 		{upgrade, "point of no return"},
 		{func(w fleet.World) { upgrade(w); at.MoveMaster(w, at.Seat(w, 1, 1)) }, ""},
 	} {

@@ -232,3 +232,21 @@ func TestALaterChangeEndsAHaltedOne(t *testing.T) {
 		t.Errorf("%+v", s.Requests)
 	}
 }
+
+func TestOtherGroupsAdvanceBeforeAHalt(t *testing.T) {
+	tw := moving(t, fleet.TLSPrepared, fleet.TLSOn)
+	assesstest.Redis(tw.W, "n2").TLS = fleet.TLSReport{Waits: "Unable to listen on this port"}
+	more, r := tw.W.Spec.Spec.Groups[0], tw.W.Requests["r1"]
+	more.Name, more.TLS, r.Groups = "more", fleet.TLSOff, []string{assesstest.Group, "more"}
+	tw.W.Spec.Spec.Groups = append(tw.W.Spec.Spec.Groups, more)
+	tw.W.Groups["more"] = fleet.Group{Name: "more", ID: "more", Phase: fleet.PhaseServing, TLS: fleet.Way{Stage: fleet.TLSPrepared, Step: 1}}
+	o := operation.Options{Late: true, Known: func(string) time.Duration { return time.Hour }}
+	s, _ := ladder.Kind().Next(tw.W, r, o)
+	if len(s.Groups) != 1 || s.Requests[0].Halted {
+		t.Fatalf("the other group does not advance: %+v", s)
+	}
+	tw.W.Groups["more"] = s.Groups[0]
+	if s, _ = ladder.Kind().Next(tw.W, s.Requests[0], o); !s.Requests[0].Halted {
+		t.Errorf("it does not halt afterwards: %+v", s)
+	}
+}

@@ -306,6 +306,13 @@ func TestARemovalHaltsIfAnInstanceDoesNotStop(t *testing.T) {
 	to.W.Requests["r0"] = r
 	to.Plan()
 	to.Report()
+	// An instance of an earlier group of that name still runs on n1. It must not halt this removal.
+	goal := to.W.Goals["n1"]
+	goal.Instances = append(goal.Instances, former())
+	to.W.Goals["n1"] = goal
+	assesstest.Edit(to.W, "n1", func(r *fleet.ReportRecord) {
+		r.Report.Instances = append(r.Report.Instances, fleet.InstanceReport{ID: former().ID, State: fleet.Running})
+	})
 	stuck := assesstest.Redis(to.W, "n2")
 	stuck.Retired, stuck.Reason = false, "the disk is full"
 	for _, tc := range []struct {

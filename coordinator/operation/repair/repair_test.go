@@ -193,3 +193,13 @@ func TestRepairLeavesSlotsThatTimedOut(t *testing.T) {
 		}
 	}
 }
+
+// TestTimeoutsBlockRepairsOfTheirGroupOnly: whatever kind of operation has halted for them.
+func TestTimeoutsBlockRepairsOfTheirGroupOnly(t *testing.T) {
+	for group, want := range map[string]bool{at.Group: false, "other": true} {
+		r := fleet.Request{ID: "a", Kind: fleet.RequestRepair, By: byItself, Groups: []string{group}, Halted: true, Cluster: fleet.ClusterRequest{Timeouts: 1}}
+		if _, allowed := attempt(fleet.World{Requests: map[string]fleet.Request{"a": r}}, at.Group, faultySlots{open: set("1")}); allowed != want {
+			t.Errorf("halted in %s: allowed is %t", group, allowed)
+		}
+	}
+}

@@ -53,6 +53,10 @@ func TestMastersAreSeparatedBeforeSlotsMove(t *testing.T) {
 	to.is("a", "moving: 0 of 4096 slots [move]")
 	to.says(1, 1).Stood = false
 	to.end("", nil)
+	agreed := to.says(2, 0).Map
+	to.says(2, 0).Map = "other" // no switchover starts while the masters disagree
+	to.is("a", awaitsReports)
+	to.says(2, 0).Map = agreed
 	to.is("s2", "begun:  [failover n4:6379]")
 }
 
@@ -83,6 +87,8 @@ func TestDrainedNodeGetsNoMaster(t *testing.T) {
 	to.later(10 * time.Second)
 	to.is("a", "moving: "+waits)
 	places(to, "n4", false)
+	to.says(2, 0).Map = "other" // masters that disagree are no reason to move slots there
+	to.is("a", "moving: "+waits)
 	to.says(1, 0).Open = slotsOf("0")
 	to.is("a", "moving: 0 of 4096 slots [move]")
 
@@ -93,6 +99,8 @@ func TestDrainedNodeGetsNoMaster(t *testing.T) {
 	to.edit("a", func(r *fleet.Request) { r.Phase = fleet.RequestParting })
 	to.drain("n4")
 	places(to, "n4", true)
+	to.is("a", "parting: "+waits)
+	to.says(1, 1).Stood = true // the drain outlasts the wait for an election
 	to.is("a", "parting: "+waits)
 	places(to, "n4", false)
 }

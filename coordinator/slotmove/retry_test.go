@@ -1,0 +1,17 @@
+package slotmove
+
+import (
+	"testing"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestGiveUpNamesTheMostSpecificCause: both limits are reached in each case.
+func TestGiveUpNamesTheMostSpecificCause(t *testing.T) {
+	r := fleet.ClusterRequest{Failures: 5, Timeouts: mostTimeouts}
+	timeout := ErrTimeout.Error()
+	permanent := ErrCannot.Error() + ": " + timeout
+	same(t, permanent, GiveUp(r, permanent, 5))
+	same(t, timeout+" (3 timeouts in a row): "+timeoutAdvice, GiveUp(r, timeout, 5))
+	same(t, "refused (5 attempts failed in a row): fix the cause", GiveUp(r, "refused", 5))
+}
