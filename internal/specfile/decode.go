@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -202,11 +201,18 @@ func (d *decoder) scalar(path string, v reflect.Value, raw any) {
 	}
 }
 
-// index is the place of a table in a list, which problems name and TOML does not write.
-var index = regexp.MustCompile(`\[\d+\]`)
-
 // header is what stands in the brackets of a table.
-func header(path string) string { return index.ReplaceAllString(path, "") }
+// It drops each index in a list, as in "[3]", which problems name and TOML does not write.
+func header(path string) string {
+	parts := strings.Split(path, "[")
+	for i, part := range parts[1:] {
+		rest := strings.TrimLeft(part, "0123456789")
+		if parts[i+1] = "[" + part; rest != part && strings.HasPrefix(rest, "]") {
+			parts[i+1] = rest[1:]
+		}
+	}
+	return strings.Join(parts, "")
+}
 
 // directives takes the values that can be a line of redis.conf.
 func (d *decoder) directives(path string, target *fleet.Directives, raw any) {

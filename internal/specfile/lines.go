@@ -2,7 +2,6 @@ package specfile
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 
@@ -46,13 +45,13 @@ func findLines(src string) lines { return scanLines(src).found }
 // scanLines reads the keys of a file, and notes those beyond maxNames. It stops where the file exceeds maxEntries or maxPath.
 func scanLines(src string) *lineScanner {
 	s := &lineScanner{src: strings.TrimPrefix(src, "\ufeff"), line: 1, found: lines{}, tables: map[string]int{}}
-	prefix, names, index := "", map[string]bool{}, regexp.MustCompile(`\[\d+\]`)
+	prefix, names := "", map[string]bool{}
 	table := "" // prefix without the indexes of lists
 	for s.skipBlank(); s.peek() != 0; s.skipBlank() {
 		start, path := s.pos, ""
 		if s.peek() == '[' {
 			prefix = s.header()
-			path, table = prefix, index.ReplaceAllLiteralString(prefix, "")
+			path, table = prefix, header(prefix)
 		} else {
 			path = s.keyValue(prefix)
 		}
