@@ -58,7 +58,7 @@ func (a *Applier) promote(ctx context.Context, s converge.Step, t Target) error 
 	defer heir.Close()
 	return a.Effects.Do(ctx, LabelPromote, func(ctx context.Context) error {
 		if s.Takeover {
-			return heir.TakeOver(ctx, s.Migrating)
+			return heir.TakeOver(ctx, s.UnknownSlots, s.Migrating)
 		}
 		return heir.Promote(ctx, redis.Forced)
 	})

@@ -77,7 +77,7 @@ func promote(g *fleet.InstanceGoal, in Instance, d fence.Decision, now time.Time
 		return nil
 	}
 	return []Step{{Kind: Promote, Instance: g.ID, Master: d.Promote, Takeover: d.Takeover, Migrating: d.Migrating,
-		Again: in.Cluster.Asked.After(in.DownSince), Reason: d.Reason}}
+		UnknownSlots: d.UnknownSlots, Again: in.Cluster.Asked.After(in.DownSince), Reason: d.Reason}}
 }
 
 // tend keeps a running instance in its seat.

@@ -113,6 +113,8 @@ type Step struct {
 	Takeover, Again bool
 	// Migrating are the open slots that go with a Takeover.
 	Migrating map[int]string
+	// UnknownSlots are assigned with a Takeover, because the replica does not know that its master owns them.
+	UnknownSlots fleet.Slots
 	// Quick: it starts by the rule quick-restart.
 	Quick bool
 	// GaveUp is the marker that the decision saw; a start goes only with that one.

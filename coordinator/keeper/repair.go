@@ -138,7 +138,7 @@ func (m *moving) mend(ctx context.Context, act repair.Act, result *repair.Result
 	case repair.Drop:
 		return m.twice(ctx, act.Slots, act.From, act.To, func(_ int, keys []string) error { return m.drop(ctx, act.From, keys) })
 	case repair.Promote:
-		return m.takeOver(ctx, act.To)
+		return m.takeOver(ctx, act.To, act.Slots)
 	case repair.Retire:
 		m.Layout.Retired, result.Retire = append(m.Layout.Retired, act.From), append(result.Retire, act.From)
 	}
@@ -172,8 +172,9 @@ func (m *moving) assign(ctx context.Context, slots fleet.Slots, owner string) er
 	return nil
 }
 
-func (m *moving) takeOver(ctx context.Context, id string) error {
-	if err := m.act(ctx, LabelTakeover, answerWithin, func(ctx context.Context) error { return m.movers[id].TakeOver(ctx, nil) }); err != nil {
+func (m *moving) takeOver(ctx context.Context, id string, unknown fleet.Slots) error {
+	promote := func(ctx context.Context) error { return m.movers[id].TakeOver(ctx, unknown, nil) }
+	if err := m.act(ctx, LabelTakeover, answerWithin, promote); err != nil {
 		return err
 	}
 	return await(ctx, answerWithin, fmt.Sprintf("%s has not taken over; its log says why", m.name(id)), func(ctx context.Context) (bool, error) {

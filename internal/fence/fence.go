@@ -211,6 +211,9 @@ type Decision struct {
 	Promote   fleet.Addr
 	Takeover  bool
 	Migrating map[int]string
+	// UnknownSlots are the master's slots that the replica would not claim: it has not heard of them yet, or a delayed
+	// packet from before the last failover has removed them from its view.
+	UnknownSlots fleet.Slots
 }
 
 // Rules are what a topology adds to the rules of this package.

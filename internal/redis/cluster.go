@@ -104,10 +104,18 @@ func (s *Server) Promote(ctx context.Context, how Promotion) error {
 	return err
 }
 
-// TakeOver makes a replica its shard's master at once, without votes. In the same pipeline, so that no client comes between,
-// it is told which slots its master was moving, each with the id of the target. It refuses those that have moved by now.
-func (s *Server) TakeOver(ctx context.Context, migrating map[int]string) error {
+// TakeOver promotes a replica immediately, without an election. In the same pipeline, so that no client comes between, it
+// receives the slots that it did not know to be its master's, and the slots that were migrating, each with the ID of the
+// target. It refuses those that have moved by now.
+func (s *Server) TakeOver(ctx context.Context, unknown fleet.Slots, migrating map[int]string) error {
 	commands := [][]any{command("CLUSTER", "FAILOVER", "TAKEOVER")}
+	if len(unknown) > 0 {
+		v, _, err := s.Cluster(ctx)
+		if err != nil {
+			return err
+		}
+		commands = append(commands, forSlots("SETSLOT", unknown, "NODE", v.Myself)...)
+	}
 	for _, slot := range slices.Sorted(maps.Keys(migrating)) {
 		commands = append(commands, command("CLUSTER", "SETSLOT", slot, "MIGRATING", migrating[slot]))
 	}

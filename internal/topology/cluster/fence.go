@@ -157,7 +157,7 @@ func promote(d fence.Decision, c fence.Case, v nodesconf.View, fit func(fence.Se
 	votes := len(claims.Slots) > 0 && c.DownFor < votesWithin && !c.Cluster.Promoted && len(v.Migrating) == 0 &&
 		mostShards(c, v, func(p nodesconf.View) bool { return len(p.Self().Slots) > 0 })
 	d.Promote, d.Takeover = seat.Addr(), !votes && allAnswer(c) && len(claims.Slots.Without(v.Self().Slots)) == 0
-	d.Migrating = v.Migrating
+	d.Migrating, d.UnknownSlots = v.Migrating, v.Self().Slots.Without(claims.Slots)
 	return d
 }
 

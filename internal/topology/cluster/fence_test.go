@@ -208,6 +208,7 @@ func TestClusterFence(t *testing.T) {
 		"a replica takes over":             {downCase(a1, asMade, all), false, "await-failover a2", ""},
 		"the votes do not come":            {downCase(a1, asMade, all, downFor(votesWithin)), false, "await-failover a2 takeover", ""},
 		"it was just promoted":             {downCase(a1, asMade, all, func(c *fence.Case) { c.Cluster.Promoted = true }), false, "await-failover a2 takeover", ""},
+		"the replica knows of no slots":    {downCase(a1, asMade, voters, answer("a1>a2 a2>a1"+others, "a2")), false, "await-failover a2 takeover with " + slotsA, ""},
 		"too few voters":                   {downCase(a1, asMade, answer(asMade, "a2", "b1", "c2")), false, "await-failover a2 takeover", ""},
 		"a shard without slots no voter":   {downCase(seatGoal("a1", "d1", "d2"), slotless, answer(slotless, "a2", "b1", "c1")), false, "await-failover a2", ""},
 		"no takeover beside a silent one":  {downCase(three, threefold, answer(threefold, "a3")), false, "await-failover a3", ""},
@@ -272,6 +273,9 @@ func TestClusterFence(t *testing.T) {
 		}
 		if len(d.Migrating) > 0 {
 			got += fmt.Sprint(" ", d.Migrating)
+		}
+		if len(d.UnknownSlots) > 0 {
+			got += " with " + d.UnknownSlots.String()
 		}
 		if d.Nodes != nil {
 			nodes = written(*d.Nodes)
