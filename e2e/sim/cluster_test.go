@@ -122,6 +122,17 @@ func TestClusterSchedules(t *testing.T) {
 			on "slots.send-keys" after 17: stop-redis target=source other= for=1.199s
 			at 1.116642008s: apply target=main other= for=0s
 			at 12.126721892s: scale-cluster target=4 other=0 for=7.5s`},
+		"the target's replica takes over without the last slots": {shows: "has a second master", schedule: `seed 100448 plain=false persist=false evidence=true
+			cluster nodes=6
+			on "slots.send-keys" after 15: isolate target=target other= for=10.954510543s
+			at 634.056159ms: apply target=main other= for=0s
+			at 10.08017147s: scale-cluster target=4 other=20 for=7.5s`},
+		"a delayed packet hides the master's slots from its replica": {shows: "the master of shard 1 is n1:6379", schedule: `seed 100269 plain=true persist=true evidence=true
+			cluster nodes=6
+			at 1.284116396s: apply target=main other= for=0s
+			at 1.440094031s: lose-disk target=master other=2 for=2.328s
+			at 7.417578168s: isolate target=master other=1 for=10.683822477s
+			at 22.061786296s: kill-redis target=master other=1 for=5.209s`},
 		"a scale takes over from one that was cut with open slots": {shows: "the cluster main is repaired", schedule: `seed 12 plain=false persist=true evidence=false
 			cluster nodes=3
 			on "slots.export" after 2: kill-self target=self other= for=0s

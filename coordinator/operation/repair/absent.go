@@ -49,7 +49,13 @@ func (f finder) without(id string, slots fleet.Slots) Finding {
 		return out
 	}
 	heirs := f.heirs(id)
-	if out = f.promote(out, id, heirs); len(out.Ways)+len(out.Acts) > 0 {
+	// A replica that took over before it had heard of these slots has their keys all the same.
+	if next, _ := f.masterOf(id); len(heirs) == 0 && len(f.Holds[next.ID].Common(slots)) > 0 {
+		out.Mend = "the slots were assigned to " + f.name(next.ID) + ", which has replaced it and has their keys"
+		out.Acts = []Act{{Deed: Assign, Slots: slots, To: next.ID}}
+		return out
+	}
+	if out = f.promote(out, id, slots, heirs); len(out.Ways)+len(out.Acts) > 0 {
 		return out
 	}
 	if slices.Contains(f.choice.GiveUp, s.Number) {
@@ -86,7 +92,7 @@ func (f finder) heirs(master string) (ids []string) {
 }
 
 // promote never has one take over that would take slots from another master, which deletes their keys then.
-func (f finder) promote(out Finding, master string, heirs []string) Finding {
+func (f finder) promote(out Finding, master string, slots fleet.Slots, heirs []string) Finding {
 	for _, id := range heirs {
 		believed, _ := f.Views[id].Node(master)
 		if moved := believed.Slots.Common(f.claimed); len(moved) > 0 {
@@ -94,7 +100,8 @@ func (f finder) promote(out Finding, master string, heirs []string) Finding {
 			continue
 		}
 		if slices.Contains(f.choice.Promote, id) {
-			out.Ways, out.Mend, out.Acts = nil, f.name(id)+" took over without votes", []Act{{Deed: Promote, To: id}}
+			out.Ways, out.Mend = nil, f.name(id)+" took over without votes"
+			out.Acts = []Act{{Deed: Promote, Slots: slots.Without(believed.Slots), To: id}}
 			return out
 		}
 		loses := fmt.Sprintf("the writes that it has not received (keys on this replica: %d), and any that %s accepts if it is still running",

@@ -52,7 +52,7 @@ const (
 	Assign
 	// Drop deletes those keys of Slots on From that To has too.
 	Drop
-	// Promote has To take over without votes.
+	// Promote makes To the master without an election, and gives it Slots, which it does not know to be its shard's.
 	Promote
 	// Retire has all forget From.
 	Retire
@@ -89,11 +89,12 @@ func Find(seen Seen, choice fleet.RepairChoice) []Finding {
 			return found
 		}
 	}
-	found := f.open()
-	if len(found) == 0 {
-		found = f.disagreed()
+	for _, stage := range []func() []Finding{f.open, f.split, f.disagreed} {
+		if found := stage(); len(found) > 0 {
+			return append(found, f.strangers()...)
+		}
 	}
-	return append(found, f.strangers()...)
+	return f.strangers()
 }
 
 // Masters are the instances that claim slots, and of a shard without one all masters.

@@ -79,6 +79,13 @@ func (s *scene) emptied() {
 	s.kill("b1", "b2", "b3")
 }
 
+// splitShard promotes b2 before it has heard of the last ten slots of b1.
+func (s *scene) splitShard() {
+	s.owns("b1", "190-199")
+	s.master("b2", "100-189", 4)
+	s.Holds["b1"], s.Holds["b2"], s.Twice = set("195"), set("100,195"), set("195")
+}
+
 const stranger = "0123456789"
 
 type sight struct {
@@ -102,6 +109,10 @@ func absences() []sight {
 			s.choice.Promote = []string{"b3"}
 			s.edit("a1", func(n *nodesconf.Node) { n.Epoch = 9 })
 		}},
+		{"promote one that knows only some slots", func(s *scene) { lost(s); s.owns("b1", "100-189", "b2"); s.choice.Promote = []string{"b2"} }},
+		{"its successor has the keys", func(s *scene) { s.splitShard(); s.kill("b1", "b3") }},
+		{"the other master has no such keys", func(s *scene) { s.splitShard(); s.kill("b1", "b3"); s.Holds["b2"] = set("100") }},
+		{"a replica may have newer keys than the successor", func(s *scene) { s.splitShard(); s.kill("b1") }},
 		{"the only replica is out of date", func(s *scene) { s.kill("b1", "b2"); s.owns("b1", "100-200", "b3") }},
 		{"two shards are lost", func(s *scene) { s.kill("b1", "b2", "b3", "a1", "a3"); s.choice.GiveUp = []int{3} }},
 		{"give up", func(s *scene) { s.kill("b1", "b2", "b3"); s.choice.GiveUp = []int{2} }},
@@ -134,6 +145,14 @@ func owners() []sight {
 		{"two claim, the first under the higher epoch", func(s *scene) { s.master("a1", "0-100", 4, "a1") }},
 		{"two claim under one epoch", func(s *scene) { s.master("a1", "0-100", 2, "a1") }},
 		{"two of one shard claim", func(s *scene) { s.master("b2", "100-199", 4, "b2") }},
+		{"a split shard", (*scene).splitShard},
+		{"split, and the old master has more", func(s *scene) { s.owns("b1", "101-199"); s.master("b2", "100", 4) }},
+		{"split in halves", func(s *scene) { s.owns("b1", "150-199"); s.master("b2", "100-149", 4) }},
+		{"split while slots are open", func(s *scene) {
+			s.splitShard()
+			s.Views["a1"].Migrating[1], s.Views["b1"].Importing[1] = "b1", "a1"
+		}},
+		{"two masters without slots", func(s *scene) { s.owns("a1", "0-199"); s.owns("b1", ""); s.master("b2", "", 0) }},
 		{"two claim the same keys", both},
 		{"keep 1", func(s *scene) { both(s); s.choice.Keep = 1 }},
 		{"keep 2", func(s *scene) { both(s); s.choice.Keep = 2 }},

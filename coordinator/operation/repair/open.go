@@ -26,6 +26,9 @@ func (f finder) open() (found []Finding) {
 	}
 	for _, m := range f.masters {
 		for _, owner := range f.masters {
+			if f.shardOf(m.ID).Has(owner.ID) {
+				continue // copies from before a failover: see split
+			}
 			astray := f.Holds[m.ID].Without(m.Slots).Common(owner.Slots).Without(taken)
 			what := fmt.Sprintf("%s has keys that no client reaches, since %s owns", f.name(m.ID), f.name(owner.ID))
 			found, taken = append(found, f.merge(what, astray, m.ID, owner.ID, owner.ID)...), taken.With(astray)

@@ -62,10 +62,15 @@ func fault(g health.Group) (slots faultySlots, sign string) {
 		}
 	}
 	headless := slices.ContainsFunc(g.Shards, func(s health.Shard) bool { return s.Master == nil })
-	if len(rest) > 0 && headless || len(rest)+len(open) == 0 && len(seen) < 2 {
+	if len(rest) > 0 && headless || len(rest)+len(open) == 0 && len(seen) < 2 && !slices.ContainsFunc(g.Shards, hasTwoOwners) {
 		return slots, ""
 	}
 	return faultySlots{rest, open}, fmt.Sprint(rest, "/", open, slices.Sorted(maps.Keys(seen)))
+}
+
+// hasTwoOwners reports whether a server other than the shard's master owns slots.
+func hasTwoOwners(s health.Shard) bool {
+	return slices.ContainsFunc(s.Servers, func(i *health.Instance) bool { return i != s.Master && len(cluster.Says(i).Slots) > 0 })
 }
 
 // faultySlots are the slots without an owner, and the open ones.

@@ -95,6 +95,7 @@ func TestOwn(t *testing.T) {
 	}{
 		{func(fleet.World) {}, false},
 		{open, true},
+		{func(w fleet.World) { says(w, 1, 0).Slots, says(w, 1, 1).Slots = set("1-5460"), set("0") }, true},
 		{func(w fleet.World) { says(w, 1, 1).Open = set("1") }, false},
 		{func(w fleet.World) { says(w, 1, 0).Slots = set("1") }, true},
 		{func(w fleet.World) { open(w); says(w, 2, 0).Slots = says(w, 2, 0).Slots.Lowest(5460) }, true},
