@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/redfleet/redfleet/coordinator/elect"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -67,6 +66,19 @@ func (v *view) findOwner() {
 	}
 }
 
+// split reports whether each master of a shard has slots that no other one claims. None of them will be demoted.
+func (v *view) split() bool {
+	var claimed fleet.Slots
+	for _, m := range v.claims {
+		slots := cluster.Says(m.health()).Slots
+		if len(slots) == 0 || len(claimed.Common(slots)) > 0 {
+			return false
+		}
+		claimed = claimed.With(slots)
+	}
+	return true
+}
+
 // unreportedMaster explains shards that have no master in the reports although they have one. It returns "" if there are
 // none, or if a shard lacks a master for another reason.
 func (v *view) unreportedMaster() (why string) {
@@ -83,13 +95,6 @@ func (v *view) unreportedMaster() (why string) {
 		}
 	}
 	return why
-}
-
-// slow reports whether m's process runs without answering its agent, while all other servers still reach it.
-func (v *view) slow(m *member) bool {
-	others := filter(live(v.servers), func(o *member) bool { return o.inst.Redis.Cluster != nil })
-	return m.heard() && m.inst != nil && m.inst.Unit.State == fleet.UnitActive && m.inst.Redis == nil && strings.Contains(m.inst.Reason, "timeout") &&
-		len(others) > 0 && !slices.ContainsFunc(others, func(o *member) bool { return byBus(o, m) != seesUp })
 }
 
 // justDemoted reports whether m has just begun to follow an instance whose report says that it follows m.

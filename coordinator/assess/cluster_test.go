@@ -28,6 +28,12 @@ func gap(w fleet.World) {
 	says.Slots = says.Slots.Without(fleet.SlotsOf(7))
 }
 
+// secondMaster promotes the replica of shard 1 without demoting its master.
+func secondMaster(w fleet.World, slots ...int) {
+	r := at.At(w, at.Seat(w, 1, 1)).Redis
+	r.Role, r.Cluster.Follows, r.Cluster.Slots = fleet.RoleMaster, "", fleet.SlotsOf(slots...)
+}
+
 // fourth adds a shard without slots on n4 and n5.
 func fourth(w fleet.World, leaves bool) (master, replica fleet.Seat) {
 	master, replica = fleet.Seat{Node: "n4", Port: 6379, ID: at.MyID("n4")}, fleet.Seat{Node: "n5", Port: 6379, ID: at.MyID("n5")}
@@ -96,6 +102,7 @@ func TestUnelectable(t *testing.T) {
 func TestClusterVerdicts(t *testing.T) {
 	const repair = "bring a machine back; redfleet cluster repair main says what else can be done."
 	const takeOver = "a replica is to take over. If none does, run redfleet cluster repair main."
+	const unprotected = " No replica is in step in shard 1. It would not survive the loss of n1."
 	restarted := func(w fleet.World) {
 		at.StopSeat(w, at.Seat(w, 1, 0))
 		at.Says(w, at.Seat(w, 1, 1)).Unelectable = true
@@ -124,6 +131,9 @@ func TestClusterVerdicts(t *testing.T) {
 			"degraded: every slot is served, but n1 with its 2 instances is gone (seen down by n2, n3) (also failing: masters). No replica is in step in shards 1 and 3. It would not survive the loss of n2 or n3."},
 		"and it is back": {crossed, func(w fleet.World) { at.MoveMaster(w, at.Seat(w, 1, 1)) },
 			"degraded: every slot is served, but n2 has 2 of the 3 masters. It would not survive the loss of n2."},
+		"two masters of different slots": {six, func(w fleet.World) { gap(w); secondMaster(w, 7) }, "run redfleet cluster repair main." + unprotected},
+		"two masters of the same slot":   {six, func(w fleet.World) { secondMaster(w, 7) }, "becomes a replica (also failing: slots)." + unprotected},
+		"a second master without slots":  {six, func(w fleet.World) { secondMaster(w) }, "becomes a replica." + unprotected},
 		"a replica's machine is lost": {six, func(w fleet.World) { at.KillNode(w, at.Seat(w, 1, 1).Node) },
 			"degraded: every slot is served, but redis-main-6379 on n4 is gone (seen down by n1, n2, n3, n5, n6). No replica is in step in shard 1. It would not survive the loss of n1."},
 		"one of two instances is seen down": {crossed, func(w fleet.World) {

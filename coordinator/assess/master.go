@@ -3,6 +3,7 @@ package assess
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -67,6 +68,10 @@ func (v *view) twoMasters() string {
 	at := make([]string, len(others))
 	for i, m := range others {
 		at[i] = fmt.Sprintf("%s (%s)", m.node, m.addr)
+	}
+	if v.g.Topology == fleet.Cluster && v.split() {
+		return fmt.Sprintf("%s are masters of different slots; the coordinator moves the slots to one of them. "+
+			"If it does not, run redfleet cluster repair %s", health.List(nodesOf(v.claims)), v.g.Name)
 	}
 	if v.g.Topology == fleet.Cluster {
 		return fmt.Sprintf("%s each say they are master, and %s counts, by its slots and its epoch. What clients write to %s since the failover "+
@@ -177,4 +182,16 @@ func (v *view) lastMaster() *member {
 		}
 	}
 	return nil
+}
+
+// slow reports whether m's process runs without answering its agent, while all sentinels, or all other servers of its
+// cluster, still reach it.
+func (v *view) slow(m *member) bool {
+	observers, opinion := live(v.sentinels), bySentinel
+	if v.g.Topology == fleet.Cluster {
+		observers, opinion = filter(live(v.servers), func(o *member) bool { return o.inst.Redis.Cluster != nil }), byBus
+	}
+	timedOut := m.heard() && m.inst != nil && m.inst.Unit.State == fleet.UnitActive && m.inst.Redis == nil &&
+		strings.Contains(m.inst.Reason, "timeout")
+	return timedOut && len(observers) > 0 && !slices.ContainsFunc(observers, func(o *member) bool { return opinion(o, m) != seesUp })
 }

@@ -167,6 +167,9 @@ func (v *view) formed(checks []fleet.Check) (fleet.GroupState, string) {
 		return fleet.GroupDegraded, rivals
 	}
 	if v.master == nil {
+		if m := v.lastMaster(); m != nil && v.slow(m) {
+			return fleet.GroupDegraded, "the master on " + m.node + " is slow or blocked: it does not answer its agent, and no sentinel considers it down."
+		}
 		return fleet.GroupDown, v.whyNoMaster()
 	}
 	if two := v.twoMasters(); two != "" {

@@ -107,6 +107,18 @@ func TestSlowMasterIsNotDown(t *testing.T) {
 			t.Errorf("%s: %s: %s", name, a.State, a.Reason)
 		}
 	}
+	for flags, want := range map[string]fleet.GroupState{"master": fleet.GroupDegraded, "s_down,master": fleet.GroupDown, "": fleet.GroupDown} {
+		w := at.Healthy(fleet.Replication, 3) // has no sentinel that could vouch for the master
+		if flags != "" {
+			w = at.Healthy(fleet.Sentinel, 3)
+			at.SentinelOn(w, "n2").Sentinel.MasterFlags = flags
+		}
+		master := at.Redis(w, "n1")
+		master.State, master.Redis, master.Reason = fleet.Held, nil, "INFO: not reachable: i/o timeout"
+		if a := assess.Group(w, at.Group); a.State != want {
+			t.Errorf("sentinel flags %q: %s: %s", flags, a.State, a.Reason)
+		}
+	}
 }
 
 // TestGapBetweenReports: the old owner of a slot has reported, and the new one has not. The slot maps then differ.
