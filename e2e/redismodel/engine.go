@@ -1,7 +1,9 @@
 package redismodel
 
 import (
+	"cmp"
 	"context"
+	"path/filepath"
 	"strings"
 
 	"github.com/Masterminds/semver/v3"
@@ -11,12 +13,24 @@ import (
 )
 
 // FindEngine is the engine.Finder of a machine on which the models run.
-func FindEngine(_ context.Context, name, _ string) (engine.Engine, error) {
+func FindEngine(_ context.Context, name, path string) (engine.Engine, error) {
 	if name != fleet.EngineRedis {
 		return engine.Engine{}, engine.ErrMissing
 	}
-	return engine.Engine{Name: name, Version: semver.MustParse(Version), Server: "/usr/bin/redis-server", Model: asWritten}, nil
+	path = cmp.Or(path, "/usr/bin/redis-server")
+	return engine.Engine{Name: name, Version: semver.MustParse(versionAt(path)), Server: path, Model: asWritten}, nil
 }
+
+// versionAt returns the version in a path like redis-7.2.10/bin/redis-server, or else Version.
+func versionAt(path string) string {
+	if version, found := strings.CutPrefix(filepath.Base(filepath.Dir(filepath.Dir(path))), "redis-"); found {
+		return version
+	}
+	return Version
+}
+
+// Version returns the version that the process reports. All versions behave like Redis 7.0.
+func (p *Process) Version() string { return versionAt(p.prog.Path) }
 
 // asWritten is what the models make of a config: they keep each value as it is, so it
 // must be in the engine's own words.

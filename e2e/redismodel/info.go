@@ -33,7 +33,7 @@ func (s *server) info(section string) string {
 
 func (d *desk) infoServer(mode string) string {
 	return fmt.Sprintf("redis_version:%s\nredis_mode:%s\nprocess_id:%d\nrun_id:%s\ntcp_port:%d\nserver_time_usec:%d\nuptime_in_seconds:%d\nuptime_in_days:%d\n",
-		Version, mode, d.p.id, d.runID, d.p.addr.Port, time.Now().UnixMicro(), secondsSince(d.boot), secondsSince(d.boot)/86400)
+		d.p.Version(), mode, d.p.id, d.runID, d.p.addr.Port, time.Now().UnixMicro(), secondsSince(d.boot), secondsSince(d.boot)/86400)
 }
 
 func (s *server) infoShutdown() string {

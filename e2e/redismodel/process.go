@@ -11,6 +11,8 @@ import (
 
 // Program is what to start: redis-server with a file, or redis-sentinel.
 type Program struct {
+	// Path is the binary, which determines the reported version.
+	Path string
 	// Conf is the configuration file.
 	Conf     string
 	Sentinel bool

@@ -191,7 +191,7 @@ func (d *desk) hello(s *session, args []string) value {
 	} else if d.p.listeners.bus != 0 {
 		mode = "cluster"
 	}
-	return items(str("server"), str("redis"), str("version"), str(Version), str("proto"), num(2),
+	return items(str("server"), str("redis"), str("version"), str(d.p.Version()), str("proto"), num(2),
 		str("id"), num(s.c.id), str("mode"), str(mode), str("role"), str("master"), str("modules"), items())
 }
 

@@ -41,6 +41,7 @@ type action struct {
 // The actions that the script of a cell treats specially.
 const (
 	drainAction     = "drain"
+	upgradeAction   = "upgrade"
 	removeAction    = "remove-group"
 	deadNodeAction  = "replace-dead-node"
 	olderSnapshot   = "consul-restored-to-before"
@@ -53,6 +54,7 @@ func actions() []action {
 	return []action{
 		{name: "settings", ask: raise("timeout")},
 		{name: "rollout", kind: RollOut, ask: raise(restartDirective), midway: fleet.RequestSoak, halt: killCanary},
+		{name: upgradeAction, kind: RollOut, ask: upgradeEngine, midway: fleet.RequestSoak, halt: killCanary},
 		{name: "failover", ask: switchOver},
 		{name: drainAction, kind: DrainNode, ask: drainMaster},
 		{name: "add-replica", kind: ReplaceNode, only: fleet.Sentinel, spares: 1, ask: addReplica, halt: haltRecord},
@@ -60,9 +62,11 @@ func actions() []action {
 		{name: "scale-out", kind: ScaleCluster, only: fleet.Cluster, spares: 1, ask: scaleBy(1), midway: fleet.RequestMoving, halt: haltRecord},
 		{name: "scale-in", kind: ScaleCluster, only: fleet.Cluster, spares: 1, prepare: scaleBy(1), ask: scaleBy(-1), midway: fleet.RequestMoving, halt: haltRecord},
 		{name: "reshard", only: fleet.Cluster, ask: moveSlots, halt: haltRecord},
-		{name: "rotate-password", kind: RotatePassword, ask: rotatePassword},
+		{name: "rotate-password", kind: RotatePassword, ask: fixed(Event{Kind: RotatePassword, Other: "5s"})},
 		{name: "users", kind: ChangeUsers, ask: addUser},
+		{name: "rotate-user", kind: RotateUser, prepare: fixed(Event{Kind: ChangeUsers}), ask: fixed(Event{Kind: RotateUser, Other: "5s"})},
 		{name: "tls", kind: ChangeTLS, ask: toggleTLS},
+		{name: "new-issuer", kind: RotateIssuer, prepare: fixed(Event{Kind: ChangeTLS}), ask: fixed(Event{Kind: RotateIssuer, Other: "5s"})},
 		{name: "restore", ask: copyInto(fleet.RequestRestore), copies: true, halt: killCopy},
 		{name: "import", ask: copyInto(fleet.RequestImport), copies: true, halt: killCopy},
 		{name: removeAction, ask: removeGroup},
@@ -252,8 +256,9 @@ func moveSlots(w *World) command {
 	})
 }
 
-func rotatePassword(w *World) command {
-	return w.securityCommand(Event{Kind: RotatePassword, Other: "5s"})
+// fixed is a change of passwords, users or TLS whose arguments do not depend on the state of the group.
+func fixed(e Event) func(*World) command {
+	return func(w *World) command { return w.securityCommand(e) }
 }
 
 func addUser(w *World) command {

@@ -81,6 +81,8 @@ func NewOverlapSchedule(number uint64) Schedule {
 func (c Cell) spares() int { return actionNamed(c.First).spares + actionNamed(c.Second).spares }
 
 // removes reports whether a cell removes the group; false without a cell.
-func (c *Cell) removes() bool {
-	return c != nil && (c.First == removeAction || c.Second == removeAction)
+func (c *Cell) removes() bool { return c.includes(removeAction) }
+
+func (c *Cell) includes(action string) bool {
+	return c != nil && (c.First == action || c.Second == action)
 }

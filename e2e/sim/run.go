@@ -112,6 +112,11 @@ func newWorld(ctx context.Context, s Schedule, dir string, keepTrace bool) (*Wor
 		w.nodes = append(w.nodes, n)
 		w.systemd[n.host] = &systemd{w: w, node: n, ctx: ctx, units: map[fleet.InstanceID]*unit{}, hands: map[*hand]struct{}{}}
 	}
+	if s.Overlap.includes(upgradeAction) {
+		if err := w.installEngines(); err != nil {
+			return nil, err
+		}
+	}
 	if s.adopts() {
 		if err := w.buildByHand(); err != nil {
 			return nil, err
@@ -188,7 +193,7 @@ func (w *World) play(ctx context.Context) {
 func (w *World) agentConfig(n *node) specfile.AgentConfig {
 	c := specfile.AgentConfig{
 		Fleet: fleetName, Node: n.name, Address: n.host, KeyFile: w.keyFile, DataDir: n.dataDir(), StateDir: n.stateDir(),
-		Supervisor: specfile.SupervisorSystemd, User: "root",
+		Supervisor: specfile.SupervisorSystemd, User: "root", EnginesDir: w.enginesDir(),
 	}
 	if n.process {
 		c.Supervisor = specfile.SupervisorProcess

@@ -158,7 +158,7 @@ func (s *systemd) launch(u *unit) error {
 	u.invocation++
 	name, at := u.Name, u.invocation
 	p, err := s.w.redis.Start(redismodel.Program{
-		Conf: u.Argv[1], Sentinel: slices.Contains(u.Argv, "--sentinel"),
+		Path: u.Argv[0], Conf: u.Argv[1], Sentinel: slices.Contains(u.Argv, "--sentinel"),
 		Exited: func(e redismodel.Exit) { s.exited(name, at, e) }, Stopping: func() { s.tell(name) },
 	})
 	if err != nil {

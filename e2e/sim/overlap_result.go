@@ -1,0 +1,91 @@
+package sim
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/internal/change"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// checkEnd requires that the fleet runs as the last accepted spec says, with every acknowledged write.
+func (o *overlap) checkEnd(ctx context.Context) {
+	if o.cell.removes() {
+		o.await(ctx, settleMost, func() string {
+			return unless(!slices.ContainsFunc(o.nodes, func(n *node) bool { return o.systemd[n.host].find("") != nil }), "the group was removed and still runs")
+		})
+		return
+	}
+	if !o.await(ctx, settleMost, func() string { return o.unhealthy(ctx) }) {
+		return
+	}
+	if differs := change.Differences(o.mainSpec(), o.wanted); len(differs) > 0 {
+		o.end(Silent, "the spec is not the one that was accepted: "+strings.Join(differs, "; "))
+	}
+	if _, err := o.runCommand(o.applyEdit(func(*fleet.GroupSpec) {})); !errors.Is(err, errUnchanged) {
+		o.end(Silent, fmt.Sprintf("nothing is under way, and the group differs from its spec: %v; %s", err, inWords(o.requests())))
+	}
+	for _, e := range listed[fleet.Event](o.World, keys.Events()) {
+		if strings.HasPrefix(e.What, "state is "+string(fleet.GroupDown)) && o.cell.Second != deadNodeAction && o.cell.State != Halted {
+			o.end(Silent, "no server failed, and an event says: "+e.What+": "+e.Why)
+		}
+	}
+	o.cell.Lost = o.lostWrites(ctx)
+}
+
+func (o *overlap) unhealthy(ctx context.Context) string {
+	now, _ := o.records()
+	if o.schedule.Cluster > 0 {
+		return cmp.Or(whole(o.seated()), o.unfinished(), o.lacksSettings(ctx, now), o.wrongEngine(now))
+	}
+	return cmp.Or(o.dataPlane(ctx), o.verdict(), o.strangers(ctx), o.unsecured(), o.lacksSettings(ctx, now), o.wrongEngine(now))
+}
+
+func (o *overlap) request(id string) (r fleet.Request) {
+	read(o.World, keys.Request(id), &r)
+	return r
+}
+
+// await polls until missing returns nothing; after most the cell is stuck with what it returns.
+func (o *overlap) await(ctx context.Context, most time.Duration, missing func() string) bool {
+	why := ""
+	if !o.poll(ctx, most, func() bool { why = missing(); return why == "" }) {
+		o.end(Stuck, why)
+	}
+	return !o.failed()
+}
+
+// poll waits for a condition, and meanwhile watches for operations that stand still without saying why.
+func (o *overlap) poll(ctx context.Context, most time.Duration, done func() bool) bool {
+	for until := o.now() + most; !o.failed() && o.now() < until; pause(ctx, overlapPoll) {
+		for _, r := range o.requests() {
+			if !reflect.DeepEqual(o.seen[r.ID].request, r) {
+				o.seen[r.ID] = seenRequest{r, o.now()}
+				o.note(operatorName, r.ID+" "+kinds.All().InWords(r))
+			} else if r.Phase != fleet.RequestDone && r.Waits == "" && o.now()-o.seen[r.ID].since > quietMost {
+				o.end(Silent, "it stands still and does not say why: "+kinds.All().InWords(r))
+			}
+		}
+		if done() {
+			return true
+		}
+	}
+	return false
+}
+
+func (o *overlap) failed() bool { return o.cell.Result == Stuck || o.cell.Result == Silent }
+
+// end notes a result. The first failure counts, and otherwise the first wait or refusal.
+func (o *overlap) end(result, reason string) {
+	if o.cell.Result == "" || !o.failed() && (result == Stuck || result == Silent) {
+		o.cell.Result, o.cell.Reason = result, reason
+		o.trace("judge", "%s: %s", result, reason)
+	}
+}
