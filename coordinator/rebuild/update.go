@@ -3,6 +3,7 @@ package rebuild
 import (
 	"cmp"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -32,6 +33,11 @@ func (m merger) updateGroup(rec fleet.Group, p Plan) (Step, bool) {
 	if len(p.Groups) > 0 {
 		u.takeShape(p.Groups[0], p.Spec.Groups[0], p.Goals)
 		u.takeSecurity(p.Groups[0], p.Spec.Groups[0], p.Secrets)
+		newest, _ := newestOf(p.Goals, rec.Name)
+		u.takeSharing(newest.Shared)
+		if named && m.unchangedSinceSnapshot(rec, p) {
+			u.takePolicies(p.Spec.Groups[0])
+		}
 	}
 	u.takeSettings(m.currentServers(rec))
 	u.retire(m.goals)
@@ -68,6 +74,38 @@ func (u *update) takeShape(offered fleet.Group, spec fleet.GroupSpec, goals []fl
 		}
 		u.spec = u.spec.WithShapeOf(spec)
 		u.took("members", fleet.RequestReplace, fleet.RequestReshape)
+	}
+}
+
+// takeSharing takes an adopted group's progress in leaving its shared sentinels. offered is nil once it has left them all.
+func (u *update) takeSharing(offered *fleet.Shared) {
+	if was := u.rec.Adopted.Sharing(); was == nil || offered != nil && progress(offered) <= progress(was) {
+		return
+	}
+	adopted := *u.rec.Adopted
+	adopted.Shared, u.rec.Adopted = offered, &adopted
+	u.took("its progress in leaving the shared sentinels", fleet.RequestUnshare) // the coordinator starts another one for the rest
+}
+
+// unchangedSinceSnapshot reports whether all of Consul's goals for the group are older than the offers that p was rebuilt from.
+func (m merger) unchangedSinceSnapshot(rec fleet.Group, p Plan) bool {
+	for node, stored := range m.w.Goals {
+		if plan.Server(m.w, rec, node) != nil && stored.Epoch >= p.Control.Committed {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(p.Goals, func(g fleet.Goal) bool { return m.offers[g.Node].Goal.Omits(m.w.Goals[g.Node]) })
+}
+
+// takePolicies takes the parts of the spec that reach the goals without an operation, and so have no change counter.
+func (u *update) takePolicies(offered fleet.GroupSpec) {
+	if cmp.Or(u.spec.OnDrift, fleet.OnDriftLeave) != cmp.Or(offered.OnDrift, fleet.OnDriftLeave) {
+		u.spec.OnDrift = offered.OnDrift
+		u.took("on_drift")
+	}
+	if !reflect.DeepEqual(u.spec.Site, offered.Site) {
+		u.spec.Site = offered.Site
+		u.took("the servers of the other site")
 	}
 }
 
@@ -134,6 +172,10 @@ func (u *update) takeSettings(servers []fleet.InstanceGoal) {
 	}
 	u.rec.Settings = &fleet.Settings{Change: next.Settings, Config: next.Config}
 	u.spec = withConfig(u.spec, next.Config)
+	if newest.Cluster != nil { // node_timeout is stored in the layout, but counted as a change of settings
+		u.spec.Topology, u.spec.Cluster.NodeTimeout = fleet.Cluster, newest.Cluster.Cluster.NodeTimeout
+		u.rec = u.rec.WithNodeTimeout(u.spec)
+	}
 	if next.Upgrade > 0 {
 		u.rec.Settings.Upgrade, u.spec = &fleet.Upgrade{Engine: next.EngineSpec(), Told: true}, u.spec.WithEngine(next.EngineSpec())
 	}
