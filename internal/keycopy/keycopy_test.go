@@ -316,3 +316,27 @@ func BenchmarkCopy(b *testing.B) {
 		})
 	}
 }
+
+func TestChangesIgnoreTheProbeOfANewGroup(t *testing.T) {
+	source, target := start(t), start(t)
+	source.Do("SET", "a", "1")
+	target.Do("SET", fleet.ProbeKey("main"), "1")
+	to := target.side(t)
+	want := func(after string, writes bool) {
+		t.Helper()
+		if n, err := to.Changes(t.Context()); err != nil || (n > 0) != writes {
+			t.Errorf("%d changes after %s (%v)", n, after, err)
+		}
+	}
+	if err := CheckLive(t.Context(), source.side(t), to); err != nil {
+		t.Fatal(err)
+	}
+	want("the checks", false)
+	target.Do("DEL", fleet.ProbeKey("main"))
+	want("the probe's deletion", false)
+	to = target.side(t)
+	target.Do("RPUSH", "queue", "job")
+	want("one write", true)
+	target.Do("LPOP", "queue")
+	want("writes that leave no key", true)
+}

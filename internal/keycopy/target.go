@@ -95,7 +95,11 @@ func (s *Side) Changes(ctx context.Context) (n int64, _ error) {
 		if err != nil {
 			return 0, err
 		}
-		n += max(0, now.number("rdb_changes_since_last_save")-sh.began.number("rdb_changes_since_last_save"))
+		changes := now.number("rdb_changes_since_last_save") - sh.began.number("rdb_changes_since_last_save")
+		if changes == 1 && now.count().Keys == 0 { // the agent has deleted the probe key of a new group
+			continue
+		}
+		n += max(0, changes)
 	}
 	return n, nil
 }
