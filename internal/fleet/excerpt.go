@@ -140,7 +140,7 @@ func those[T any](all []T, want func(*T) bool) (out []T) {
 // requestsOf are the open requests that touch a group and the last ones that are done, oldest first.
 func requestsOf(w World, group string) (out []Request) {
 	for _, r := range w.Requests {
-		if slices.Contains(r.Groups, group) {
+		if slices.Contains(r.Groups, group) || r.Into == group {
 			out = append(out, r.visibleTo(group, w.Requests))
 		}
 	}

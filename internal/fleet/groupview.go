@@ -48,6 +48,9 @@ func (r Request) visibleTo(group string, all map[string]Request) Request {
 		Agreed: r.Agreed, Force: r.Force, Within: r.Within, Ask: r.Ask, Rollout: r.Rollout, Windows: r.Windows, Part: r.Part,
 		Groups: []string{group}, Phase: r.Phase, Since: r.Since, Paused: r.Paused, Halted: r.Halted, Resumed: r.Resumed, Refused: r.Refused,
 		Rotation: Rotation{Back: r.Rotation.Back, Grace: r.Rotation.Grace, Without: r.Rotation.Without, Recipient: r.Rotation.Recipient, Machines: r.Rotation.Machines}}
+	if r.Into == group {
+		v.Into, v.Groups = group, nil
+	}
 	if len(r.Groups) > 1 {
 		v.Waits, v.Outcome = withhold(r.Waits), withhold(r.Outcome)
 		return v

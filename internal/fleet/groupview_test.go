@@ -116,3 +116,12 @@ func TestGroupSeesItsOwnLinesOfAnApply(t *testing.T) {
 		t.Error(diff)
 	}
 }
+
+func TestGroupSeesOnlyItsOwnRestore(t *testing.T) {
+	t.Parallel()
+	own := Request{ID: "1", Kind: RequestRestore, Into: "main", Phase: RequestBegun}
+	w := World{Requests: map[string]Request{"1": own, "2": {ID: "2", Kind: RequestImport, Into: otherGroup}}}
+	if diff := cmp.Diff([]Request{own}, w.Parts().Excerpt(KeysOf("shop"), "main", "c1").Requests); diff != "" {
+		t.Error(diff)
+	}
+}
