@@ -60,7 +60,7 @@ func draw(name string, p *picture.Picture) Picture {
 	if p.AsOf.IsZero() {
 		return d
 	}
-	d.Fleet.Halted, d.Fleet.Failed = verdict.Foreign(p.World), append(d.Fleet.Failed, verdict.New(p.World, nil).Failed()...)
+	d.Fleet.Halted, d.Fleet.Failed = verdict.Foreign(p.World), append(d.Fleet.Failed, verdict.New(p.World, nil).WithBinaries(p.World).Failed()...)
 	d.add(name, p.World, p.Groups, p.Said)
 	for id, e := range p.Events {
 		d.Events[id] = &e
@@ -93,7 +93,7 @@ func blank(p *picture.Picture) Picture {
 }
 
 func (d Picture) add(name string, w fleet.World, groups []fleet.Assessment, said map[string]time.Time) {
-	for _, a := range verdict.NewStatus(name, groups).Groups {
+	for _, a := range verdict.NewStatus(name, verdict.WithBackups(groups)).Groups {
 		d.Groups[a.Name] = &Group{Assessment: a, Failed: append([]fleet.Check{}, verdict.Verdict{Checks: a.Checks}.Failed()...)}
 	}
 	for i := 0; w.Spec != nil && i < len(w.Spec.Spec.Groups); i++ {

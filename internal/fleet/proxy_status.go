@@ -20,7 +20,7 @@ type ProxyStatus struct {
 	ReadAddress Addr `json:"read_address"`
 	// State is a Leading of one that serves, else a ProxyState.
 	State string `json:"state"`
-	// OK: a client that connects there comes to the master that the records name. Why says why not.
+	// OK: a client that connects there comes to the master that the records name. Why says why not, or why that is uncertain.
 	OK  bool   `json:"ok"`
 	Why string `json:"why,omitempty"`
 	// Masters are those that a living one leads to.

@@ -26,6 +26,9 @@ func WithProxies(w fleet.World, groups []fleet.Assessment) []fleet.Assessment {
 				if why := w.ProxyLockout(rec.Report.Groups[at]); why != "" && rec.Alive && rec.Report.State == fleet.ProxyServing {
 					p.OK, p.Why, wrong = false, "cannot serve named users: "+printable(why), true
 				}
+				if p.OK && onOfflineNode(w, name) {
+					p.Why = lastReported
+				}
 				a.Proxies, faulty = append(a.Proxies, p), faulty || wrong
 			}
 		}
@@ -35,6 +38,15 @@ func WithProxies(w fleet.World, groups []fleet.Assessment) []fleet.Assessment {
 		}
 	}
 	return groups
+}
+
+const lastReported = "as last reported; its node's agent is offline"
+
+// onOfflineNode reports whether a proxy has the name of a node whose agent is offline. The proxy may still run, or
+// may be dead: its session outlives it by up to 30 s.
+func onOfflineNode(w fleet.World, proxy string) bool {
+	_, isNode := w.Reports[proxy]
+	return isNode && offline(w, proxy)
 }
 
 // masters are those that the records name; none where they do not name all.

@@ -20,20 +20,22 @@ func virtualAddressChecks(w fleet.World, a fleet.Assessment) (checks []fleet.Che
 		}
 	}
 	for _, address := range slices.Sorted(maps.Keys(sharing)) {
-		checks = append(checks, virtualAddressCheck(a.Name, address, sharing[address]))
+		checks = append(checks, virtualAddressCheck(w, a.Name, address, sharing[address]))
 	}
 	return checks
 }
 
 // virtualAddressCheck passes if exactly one running proxy has the address. It also passes if none is known to have it
 // and some proxies are too old to report it.
-func virtualAddressCheck(group, address string, proxies []fleet.ProxyRecord) fleet.Check {
+func virtualAddressCheck(w fleet.World, group, address string, proxies []fleet.ProxyRecord) fleet.Check {
 	var holders, unknown []string
 	for _, p := range proxies {
 		switch r := p.Report; {
 		case !p.Alive || r.State == fleet.ProxyStopped:
 		case r.HoldsVirtual == nil:
 			unknown = append(unknown, printable(r.Name))
+		case *r.HoldsVirtual && onOfflineNode(w, r.Name):
+			holders = append(holders, printable(r.Name)+" ("+lastReported+")")
 		case *r.HoldsVirtual:
 			holders = append(holders, printable(r.Name))
 		}
