@@ -23,9 +23,9 @@ func refusedLive(live map[string]string, host string, bind ...string) (why []str
 	port := live["replica-announce-port"]
 	refuse(port != "" && port != "0" && port != live["port"], "it announces another port ("+port+") than it listens on")
 	refuse(live["replica-read-only"] == "no", "its replicas take writes (replica-read-only no)")
-	refuse(live["aclfile"] != "", "aclfile is set: redfleet keeps one password for one user and no ACL of other users yet")
-	refuse(live["masteruser"] != "", "masteruser is set: redfleet keeps one password for one user and no ACL of other users yet")
-	refuse(live["tls-port"] != "" && live["tls-port"] != "0", "it uses TLS, which redfleet does not support yet")
+	refuse(live["aclfile"] != "", "aclfile is set: ACL users cannot be adopted; define them in [[group.user]] after the adoption")
+	refuse(live["masteruser"] != "", "masteruser is set: ACL users cannot be adopted; define them in [[group.user]] after the adoption")
+	refuse(live["tls-port"] != "" && live["tls-port"] != "0", "it uses TLS, which cannot be adopted; set tls in the spec after the adoption")
 	refuse(live["replica-announced"] == "no", "it hides from clients that ask the sentinels for replicas (replica-announced no), which redfleet's do not")
 	priority := live["replica-priority"]
 	refuse(priority == "0", "it is never to become the master (replica-priority 0), and redfleet's servers all may; "+

@@ -277,7 +277,7 @@ func refusedLine(d redisconf.Directive, kind fleet.Kind) string {
 	switch d.Name {
 	case "aclfile", "masteruser", "sentinel auth-user", "sentinel sentinel-user":
 		if first != "" {
-			return d.Name + " is set: redfleet keeps one password for one user and no ACL of other users yet"
+			return d.Name + " is set: ACL users cannot be adopted; define them in [[group.user]] after the adoption"
 		}
 	case "user":
 		if first != "default" || passwordsOf(d.Args) > 1 {
@@ -298,7 +298,7 @@ func refusedLine(d redisconf.Directive, kind fleet.Kind) string {
 		}
 	default:
 		if kind == fleet.KindRedis && (d.Name == "tls-port" || d.Name == "tls-replication") && set && first != "0" {
-			return "it uses TLS, which redfleet does not support yet"
+			return "it uses TLS, which cannot be adopted; set tls in the spec after the adoption"
 		}
 	}
 	return ""

@@ -54,10 +54,10 @@ func TestOwnSettings(t *testing.T) {
 // TestRefusedSettings: each thing that redfleet could not carry over has its reason.
 func TestRefusedSettings(t *testing.T) {
 	for line, want := range map[string]string{
-		"aclfile /etc/redis/users.acl": "aclfile is set", "masteruser x": "masteruser is set", "user alice on >x ~* +@all": "ACL users",
+		"aclfile /etc/redis/users.acl": "aclfile is set: ACL users cannot be adopted", "masteruser x": "masteruser is set", "user alice on >x ~* +@all": "ACL users",
 		"user default on #aa #bb ~* +@all": "several passwords", "rename-command CONFIG \"\"": "commands are renamed",
 		"loadmodule /x.so": "loads a module",
-		"tls-port 6380":    "TLS", "dbfilename mine.rdb": "names of their own",
+		"tls-port 6380":    "TLS, which cannot be adopted", "dbfilename mine.rdb": "names of their own",
 		"sentinel notification-script mymaster /x.sh": "runs no scripts", "sentinel announce-hostnames yes": "host names", "sentinel auth-user mymaster x": "ACL",
 		// What every hand-built file may have.
 		"user default on #aa ~* &* +@all": "", "cluster-enabled yes": "", "tls-port 0": "", "sentinel resolve-hostnames yes": "", "maxmemory 1gb": "",

@@ -2,6 +2,7 @@ package change
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -44,7 +45,16 @@ func (l Line) Change() string {
 	if l.Key == "" {
 		return l.To
 	}
-	return fmt.Sprintf("%s: %s → %s", l.Key, orUnset(l.From), orUnset(l.To))
+	return fmt.Sprintf("%s: %s → %s", l.Key, l.formatValue(l.From), l.formatValue(l.To))
+}
+
+// formatValue shows a directive with one value as a plan does, and not as the list in which it is stored.
+func (l Line) formatValue(value string) string {
+	var list []string
+	if strings.HasPrefix(l.Key, "config.") && json.Unmarshal([]byte(value), &list) == nil && len(list) == 1 {
+		return quoted(list[0])
+	}
+	return orUnset(value)
 }
 
 // String is the whole line.

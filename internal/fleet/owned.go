@@ -26,6 +26,7 @@ const (
 	insteadProtected = "no key changes it: it stays on, and stops nobody who has the group's password"
 	insteadProcess   = "no key changes it: redfleet starts and watches the process and has to know it"
 	insteadACL       = notOffered + "redfleet keeps the users, so that no node is locked out"
+	insteadUsers     = notOffered + "redfleet manages the users; define each one in a [[group.user]] table instead"
 	insteadCluster   = "set topology = \"cluster\" in the [[group]] instead"
 	insteadTimeout   = "set node_timeout in [group.cluster] instead"
 	insteadEndpoint  = "set announce in [group.cluster], and address or announce_hostname in the node's agent.toml instead"
@@ -56,8 +57,8 @@ func ownedDirectives() []ownedDirective {
 		{"primaryauth", insteadPassword},
 		{"masteruser", insteadACL},
 		{"primaryuser", insteadACL},
-		{"aclfile", insteadACL},
-		{"user", insteadACL},
+		{"aclfile", insteadUsers},
+		{"user", insteadUsers},
 		{"replicaof", insteadRole},
 		{"slaveof", insteadRole},
 		{"replica-announced", insteadAnnounced},

@@ -21,9 +21,13 @@ type note struct {
 // where c sets it and commented out where it does not. ReadAgent reads c back from
 // it. The zero value gives a file in which nothing is set.
 func CommentedAgent(c AgentConfig) string {
+	notes := agentNotes()
+	if c.Node != "" { // the packaged file keeps its text: any change makes dpkg prompt on every node during an upgrade
+		notes[len(notes)-1] = note{"labels", "Labels of this node. A group with place.labels is placed only on nodes that have them.", `rack = "12"`}
+	}
 	return "# The agent of this machine: what is true of it alone. What the fleet runs is in the\n" +
 		"# spec. After a change: systemctl restart redfleet-agent (no instance is touched).\n" +
-		commented(reflect.ValueOf(c), agentNotes())
+		commented(reflect.ValueOf(c), notes)
 }
 
 // CommentedCoordinator is CommentedAgent for a coordinator's file.

@@ -123,3 +123,12 @@ func write(t *testing.T, path, text string) {
 		t.Fatal(err)
 	}
 }
+
+func TestLabelsCommentNamesPlacement(t *testing.T) {
+	if text := CommentedAgent(AgentConfig{Node: "n1"}); !strings.Contains(text, "place.labels") {
+		t.Errorf("a generated file does not say what labels do:\n%s", text)
+	}
+	if strings.Contains(CommentedAgent(AgentConfig{}), "place.labels") {
+		t.Error("the packaged file has changed, so dpkg would prompt during an upgrade")
+	}
+}
