@@ -21,6 +21,9 @@ const mostRetired = 64
 // not ask for the slots again for a minute.
 const linger = 10 * time.Second
 
+// startsWithin is how long after the beginning of a phase failed starts are tolerated.
+const startsWithin = 2 * time.Minute
+
 // scale has those that come in step before a slot moves, and before anybody goes (promise one-at-a-time).
 func (c run) scale() (operation.Step, bool) {
 	if !operation.Begun(c.r) {
@@ -73,7 +76,7 @@ func (c run) join() (operation.Step, bool) {
 		return c.unseat(gone)
 	}
 	if why := cmp.Or(c.unwhole(), unsettled); why != "" {
-		return c.wait(why)
+		return c.waitForInstances(why)
 	}
 	if len(c.r.Cluster.Moves) > 0 || c.leaversOwn() {
 		c.r.Cluster.Moves, c.r.Cluster.Progress = Even(c.rec.Cluster, c.owners()), fleet.SlotProgress{}
@@ -82,6 +85,20 @@ func (c run) join() (operation.Step, bool) {
 		return c.advance(fleet.RequestParting)
 	}
 	return c.advance(fleet.RequestMoving)
+}
+
+// waitForInstances waits, or halts if an instance that stays in the cluster keeps failing to start.
+func (c run) waitForInstances(why string) (operation.Step, bool) {
+	for _, i := range c.staying() {
+		if i.Up || i.Report == nil || !c.heard(i.Node) || c.w.Now.Sub(c.r.Since) < startsWithin {
+			continue
+		}
+		if i.Report.Failure.Error != "" || strings.Contains(i.Report.Reason, fleet.EndsAtStart) {
+			return operation.Halt(c.r, fmt.Sprintf("%s does not start: %s. Fix that, and when it runs: redfleet operations resume %s",
+				i.Name(), cmp.Or(i.Report.Failure.Error, i.Report.Reason), c.r.ID))
+		}
+	}
+	return c.wait(why)
 }
 
 func (c run) leaversOwn() bool {
@@ -105,7 +122,7 @@ func (c run) part() (operation.Step, bool) {
 		return c.forget()
 	}
 	if why := cmp.Or(c.unwhole(), c.unsettled()); why != "" {
-		return c.wait(why)
+		return c.waitForInstances(why)
 	}
 	if c.leaversOwn() {
 		return c.advance(fleet.RequestJoining)

@@ -75,6 +75,43 @@ func TestJoiningWaits(t *testing.T) {
 	}
 }
 
+func TestScaleHaltsWhenAnInstanceDoesNotStart(t *testing.T) {
+	failure := fleet.Failure{Action: "start-redis", Error: "no space left"}
+	for name, c := range map[string]struct {
+		reason            string
+		failure           fleet.Failure
+		up, silent, halts bool
+	}{
+		"it exits at each start": {reason: fleet.EndsAtStart, halts: true},
+		"the agent fails":        {failure: failure, halts: true},
+		"it is loading":          {reason: "it is loading its data"},
+		"it runs":                {failure: failure, up: true},
+		"the report is outdated": {failure: failure, silent: true},
+	} {
+		to := newTown(t, 6, 3, 1)
+		to.scale("a", 4)
+		to.step()
+		since := func(d time.Duration) bool {
+			to.edit("a", func(r *fleet.Request) { r.Since = to.w.Now.Add(-d) })
+			to.is("a", "joining: …")
+			return to.w.Requests["a"].Halted
+		}
+		unreported := since(time.Hour)
+		to.follow()
+		seat := at.Seat(to.w, 4, 1)
+		if to.says(4, 1).OK = false; !c.up {
+			at.StopSeat(to.w, seat)
+		}
+		if c.silent {
+			to.silence(seat.Node)
+		}
+		at.At(to.w, seat).Reason, at.At(to.w, seat).Failure = c.reason, c.failure
+		if unreported || since(2*time.Minute-1) || since(2*time.Minute) != c.halts {
+			t.Errorf("%s: %+v", name, to.w.Requests["a"])
+		}
+	}
+}
+
 func TestJobsThatFail(t *testing.T) {
 	to := moving(t)
 	to.end("n1 is silent", fleet.SlotProgress{Slots: 1, Of: 4096})
