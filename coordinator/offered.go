@@ -91,6 +91,9 @@ func (t *term) mergeOffers(ctx context.Context, entries []consul.Entry, w fleet.
 	noticed := t.horizon.untold
 	switch evidence := len(offers)+len(divergedNodes(w)) > 0; {
 	case noticed, evidence && r.since.IsZero():
+		if wrote, err := t.writeMerge(ctx, entries, w, rebuild.PauseRemovals(w)); wrote || err != nil {
+			return true, err
+		}
 		r.since, t.horizon.untold = t.now(), false
 		err = t.record(ctx, []fleet.Event{{At: w.Now, What: "Consul was restored from an older snapshot",
 			Why: "newer changes to groups are recovered from the agents. Operations that were requested after the snapshot are lost: repeat those that had not finished"}})

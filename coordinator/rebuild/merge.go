@@ -57,6 +57,9 @@ func Merge(w fleet.World, offers map[string]fleet.Recovery, newID func() string)
 			return s
 		}
 	}
+	if s := m.endReversedDrains(); len(s.Requests) > 0 {
+		return s
+	}
 	s := Step{Undecided: m.undecided}
 	for _, node := range sorted(offers) {
 		if m.undecided[node] == "" {
