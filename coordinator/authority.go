@@ -24,6 +24,8 @@ type authority struct {
 	index     uint64
 	unwritten bool
 	err       error
+	// otherKey is set if the record is encrypted with a key that this coordinator lacks.
+	otherKey bool
 }
 
 // readAuthority opens the CA. Where it is needed and Consul has none, it is the one that a group's secret
@@ -36,12 +38,18 @@ func (t *term) readAuthority(entries []consul.Entry, w fleet.World) {
 		var record fleet.Authority
 		if record, t.ca.err = records.Decode[fleet.Authority](entries[i].Key, entries[i].Value); t.ca.err == nil {
 			t.ca.Authority, t.ca.err = pki.OpenAuthority(t.key, record)
+			t.ca.otherKey = !t.key.Holds(record.Recipient)
 		}
 	case i < 0 && t.needsAuthority(w):
 		t.ca = authority{unwritten: true}
 		t.ca.Authority, t.ca.err = t.firstAuthority(entries, w)
 	case i < 0:
 		t.ca = authority{}
+	}
+	if t.ca.otherKey && t.staleKey(w) == "" { // Consul was restored to before a rotation of the key
+		if ca, err := pki.OpenAuthority(t.key, t.copyOfAuthority(entries)); err == nil {
+			t.ca = authority{Authority: ca, index: t.ca.index, unwritten: true}
+		}
 	}
 	if key := t.keyOf(w); t.ca.Authority != nil && t.staleKey(w) == "" && t.ca.Record.Recipient != key.Recipient() {
 		t.ca.unwritten = t.ca.Seal(key) == nil
@@ -56,14 +64,22 @@ func (t *term) needsAuthority(w fleet.World) bool {
 	return t.https || slices.ContainsFunc(w.Spec.Spec.Groups, func(g fleet.GroupSpec) bool { return g.UsesTLS() || w.Groups[g.Name].Certified != nil })
 }
 
-func (t *term) firstAuthority(entries []consul.Entry, w fleet.World) (*pki.Authority, error) {
+// copyOfAuthority returns the CA that a group's secret has kept, or the zero value.
+func (t *term) copyOfAuthority(entries []consul.Entry) fleet.Authority {
 	for _, e := range entries {
 		if !strings.HasPrefix(e.Key, t.keys.Secret("")) {
 			continue
 		}
 		if sec, err := records.Decode[fleet.Secret](e.Key, e.Value); err == nil && sec.TLS != nil {
-			return pki.OpenAuthority(t.key, sec.TLS.Authority)
+			return sec.TLS.Authority
 		}
+	}
+	return fleet.Authority{}
+}
+
+func (t *term) firstAuthority(entries []consul.Entry, w fleet.World) (*pki.Authority, error) {
+	if kept := t.copyOfAuthority(entries); kept.Chain != "" {
+		return pki.OpenAuthority(t.key, kept)
 	}
 	if node, found := unheard(w, t.horizon.restored); found {
 		return nil, fmt.Errorf("Consul was restored from an older snapshot, and the agent of %s has not reported since", node)

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/pki"
 	"github.com/redfleet/redfleet/internal/records"
@@ -61,5 +62,28 @@ func TestNoGroupGoesBackToAnEarlierCA(t *testing.T) {
 	}
 	if second.Key = ""; v.Later(second) {
 		t.Error("one that does not open is taken")
+	}
+}
+
+// TestCAIsRecoveredWithoutTheOldKey restores a CA record from before a key rotation, after the old key was dropped.
+func TestCAIsRecoveredWithoutTheOldKey(t *testing.T) {
+	t.Parallel()
+	v, sec := newVault()
+	leader, old := v.t, *v.t.ca.Authority
+	sec, leader.key = must(v.Sign(sec, false)), must(leader.key.Renewed())
+	sec = must(v.Reseal(sec, leader.key.Newest()))
+	leader.key, leader.keys = leader.key.For(sec.Recipient).Alone(), fleet.KeysOf("shop")
+	entries := []consul.Entry{
+		{Key: leader.keys.Authority(), Index: 7, Value: must(records.Encode(old.Record))},
+		{Key: leader.keys.Secret("main"), Index: 8, Value: must(records.Encode(sec))},
+	}
+	w := fleet.World{Control: &fleet.Control{Recipient: old.Record.Recipient}, Groups: map[string]fleet.Group{"main": {}}}
+	if leader.readAuthority(entries, w); leader.ca.unwritten {
+		t.Error("a coordinator without the recorded fleet key replaces the CA")
+	}
+	w.Control.Recipient = sec.Recipient
+	leader.readAuthority(entries, w)
+	if got, err := v.Authority(); got != old.Fingerprint() || !leader.ca.unwritten || leader.ca.index != 7 {
+		t.Errorf("the CA is %q, want %q, to be written over the old record: %v", got, old.Fingerprint(), err)
 	}
 }

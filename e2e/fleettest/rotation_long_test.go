@@ -397,6 +397,45 @@ func TestChangeRotationLostLong(t *testing.T) {
 	rotationOnly(t, f, password, old, false)
 }
 
+func replaceKey(t *testing.T, f *Fleet, key secret.Key) {
+	t.Helper()
+	f.Key = key
+	if err := errors.Join(os.Remove(f.KeyFile()), key.WriteKey(f.KeyFile())); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestChangeKeyLostLong restores Consul to before a rotation of the fleet key, after the old key was dropped everywhere.
+func TestChangeKeyLostLong(t *testing.T) {
+	t.Parallel()
+	s, addr := StandIn(t)
+	f := bringOn(t, addr, 3, calm)
+	password := f.Password()
+	both, err := f.Key.Renewed()
+	if err != nil {
+		t.Fatal(err)
+	}
+	restartWith := func(key secret.Key) {
+		replaceKey(t, f, key)
+		f.StartCoordinator(1, nil)
+		for i := range 3 {
+			f.StartAgent(i+1, nil)
+		}
+	}
+	f.stopDaemons(3)
+	snapshot := s.Snapshot()
+	restartWith(both)
+	id := rotationAsk(t, f, fleet.RequestRekey, fleet.Rotation{Recipient: both.Newest()})
+	eventually(t, rotationIn, "the key is rotated", rotationAt(t, f, id, fleet.RequestDone, ""))
+	f.stopDaemons(3)
+	s.Restore(snapshot)
+	restartWith(both.For(both.Newest()).Alone())
+	eventually(t, rotationIn, "the records name the new key", func() bool { return rotationWorld(t, f).Control.Recipient == both.Newest() })
+	if f.WaitServing(servingIn); f.Password() != password {
+		t.Error("the password has changed")
+	}
+}
+
 // TestChangeKeyLong: the fleet's key is rotated within the grace of a password's rotation. One node is away, and comes back with the new key alone.
 func TestChangeKeyLong(t *testing.T) {
 	t.Parallel()
@@ -406,17 +445,11 @@ func TestChangeKeyLong(t *testing.T) {
 	id, password := rotationBegin(t, f, rotationGrace)
 	eventually(t, rotationIn, "the grace has begun", rotationAt(t, f, id, fleet.RequestGrace, ""))
 	use(password)
-	give := func(key secret.Key) {
-		f.Key = key
-		if err := errors.Join(os.Remove(f.KeyFile()), key.WriteKey(f.KeyFile())); err != nil {
-			t.Fatal(err)
-		}
-	}
 	both, err := f.Key.Renewed()
 	if err != nil {
 		t.Fatal(err)
 	}
-	give(both)
+	replaceKey(t, f, both)
 	away, newest := others(master)[0], both.Newest()
 	stopAgent(t, f, away)
 	id = rotationAsk(t, f, fleet.RequestRekey, fleet.Rotation{Recipient: newest, Without: []string{node(away)}})
@@ -430,7 +463,7 @@ func TestChangeKeyLong(t *testing.T) {
 	if why := rotation.Needed(rotationWorld(t, f), nil, newest, nil); !strings.Contains(why, "the disk of "+node(away)+" may") {
 		t.Errorf("who needs the old key: %q", why)
 	}
-	give(both.For(newest).Alone())
+	replaceKey(t, f, both.For(newest).Alone())
 	f.stopDaemons(3)
 	if _, err := fenceOn(t, f, master, 0); errors.Is(err, secret.ErrWrongKey) {
 		t.Error(err)

@@ -18,7 +18,29 @@ func own(w fleet.World, o operation.Options) (operation.Step, bool) {
 	if s, due := giveBack(w, kept, o); due {
 		return s, true
 	}
+	if s, due := followKey(w, o); due {
+		return s, true
+	}
 	return resume(w, o)
+}
+
+// followKey recovers a rotation of the fleet key that a restored Consul has lost. The secrets have then come back from
+// the agents, all encrypted with the new key, while the control record names the old one.
+func followKey(w fleet.World, o operation.Options) (s operation.Step, due bool) {
+	rekeys := func(r fleet.Request) bool { return r.Kind == fleet.RequestRekey }
+	if w.Control == nil || w.Control.Recipient == "" || slices.ContainsFunc(operation.Open(w), rekeys) {
+		return s, false
+	}
+	for group := range w.Groups {
+		sec, _ := o.Secrets.Of(group) // one that cannot be read names no key
+		if sec.Recipient == w.Control.Recipient || o.Secrets.Holds(sec.Recipient) != nil {
+			return operation.Step{}, false
+		}
+		s.Recipient = sec.Recipient
+	}
+	s.Events = []fleet.Event{{At: w.Now, What: "recovered from the agents: the fleet key is " + s.Recipient,
+		Why: "Consul was restored from a snapshot that is older than the key rotation"}}
+	return s, s.Recipient != ""
 }
 
 // offer is a secret that a member of its group has kept.

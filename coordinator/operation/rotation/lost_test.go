@@ -3,6 +3,8 @@ package rotation_test
 import (
 	"testing"
 
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/rotation"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -124,5 +126,33 @@ func TestOfEqualOffersTheFirstNodesIsTaken(t *testing.T) {
 	}
 	if s := to.step(); len(s.Events) != 1 || s.Events[0].Node != "n1" {
 		t.Errorf("%+v", s.Events)
+	}
+}
+
+func TestLostKeyRotationIsRecovered(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		edit func(*town)
+		want string
+	}{
+		"all secrets have the new key": {func(*town) {}, "k2"},
+		"the coordinator lacks it":     {func(to *town) { to.keys = []string{"k1"} }, ""},
+		"nothing was lost":             {func(to *town) { to.W.Control.Recipient = "k2" }, ""},
+		"no key was ever recorded":     {func(to *town) { to.W.Control.Recipient = "" }, ""},
+		"there is no group":            {func(to *town) { clear(to.W.Groups) }, ""},
+		"a secret has the old key": {func(to *town) {
+			to.W.Groups["more"], to.secrets["more"] = fleet.Group{Name: "more"}, fleet.Secret{Recipient: "k1"}
+		}, ""},
+		"a rotation is under way": {func(to *town) { to.ask(fleet.RequestRekey, fleet.Rotation{Recipient: "k1"}) }, ""},
+	} {
+		to := newTown(t)
+		sec := to.secrets["main"]
+		sec.Recipient = "k2"
+		to.secrets["main"] = sec
+		c.edit(to)
+		kind, _ := rotation.Kinds().Of(fleet.RequestRotate)
+		if s, due := kind.Own(to.W, operation.Options{Secrets: to}); s.Recipient != c.want || due != (c.want != "") {
+			t.Errorf("%s: %v, %+v", name, due, s)
+		}
 	}
 }
