@@ -17,7 +17,7 @@ import (
 // a folder, and has a scratch server prove it; and it can remove one that root has made.
 func TestBackupsInTheSandbox(t *testing.T) {
 	ctx := machinetest.Context(t, 5*time.Minute)
-	manual, err := os.ReadFile("../../docs/backup-schedule.md")
+	manual, err := os.ReadFile("../../docs/guides/backup.md")
 	if err != nil {
 		t.Fatal(err)
 	}
