@@ -38,5 +38,5 @@ func TestAlertRulesLong(t *testing.T) {
 		}
 	}
 	each(`Kind = "(\w+)"`, "../../coordinator/trouble/trouble.go", rules, `{trouble="`, `"}`)
-	each(`alert: Redfleet(\w+)`, rules, "../../docs/alerts.md", "\n| ", " |")
+	each(`alert: (Redfleet\w+)`, rules, "../../docs/reference/alerts.md", "\n| ", " |")
 }
