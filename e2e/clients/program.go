@@ -72,7 +72,7 @@ func Build(ctx context.Context, root, dir, client string, site Site) (*Program, 
 	if !found {
 		return nil, fmt.Errorf("there is no program for the client %s; there are %s", client, strings.Join(Names(), ", "))
 	}
-	page, err := os.ReadFile(filepath.Join(root, "docs", "clients.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs", "guides", "clients.md"))
 	if err != nil {
 		return nil, err
 	}

@@ -35,5 +35,5 @@ func snippet(page, client string, site Site) (string, error) {
 		}
 		return strings.NewReplacer(names...).Replace(found[1]), nil
 	}
-	return "", fmt.Errorf("docs/clients.md has no section with code for %s", client)
+	return "", fmt.Errorf("docs/guides/clients.md has no section with code for %s", client)
 }

@@ -8,10 +8,10 @@ import (
 	"testing"
 )
 
-// TestEachSnippetHasAProgram: code for a client in docs/clients.md is run by a program, or
+// TestEachSnippetHasAProgram: code for a client in docs/guides/clients.md is run by a program, or
 // the page says that it is not tested.
 func TestEachSnippetHasAProgram(t *testing.T) {
-	page, err := os.ReadFile("../../docs/clients.md")
+	page, err := os.ReadFile("../../docs/guides/clients.md")
 	if err != nil {
 		t.Fatal(err)
 	}
