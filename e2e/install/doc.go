@@ -1,3 +1,3 @@
-// Package install types the installation of README.md and docs/consul.md, word for word,
+// Package install types the installation of docs/getting-started, word for word,
 // on fresh machines of each Debian that is supported.
 package install

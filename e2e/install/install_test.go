@@ -96,19 +96,19 @@ cat .ssh/id_ed25519.pub`)
 	})
 }
 
-// consulByHand types docs/consul.md. The packages that its first step installs cannot be
+// consulByHand types consul.md. The packages that its first step installs cannot be
 // had without the internet: the program is there.
 func (r reader) consulByHand(ctx context.Context) {
 	r.t.Helper()
-	p := open(r.t, "docs/consul.md").after("## By hand")
-	r.onEach(ctx, p.after("**2. Start it**").typed())
-	r.consulRuns(ctx, p.after("**3. Look**").typed())
+	p := open(r.t, "docs/getting-started/consul.md").after("## Set up Consul manually")
+	r.onEach(ctx, p.after("### 2. Start Consul").typed())
+	r.consulRuns(ctx, p.after("### 3. Check the cluster").typed())
 }
 
 func (r reader) consulByAnsible(ctx context.Context) {
 	r.t.Helper()
-	n, all := r.Nodes[0], open(r.t, "docs/consul.md")
-	p := all.after("## By Ansible")
+	n, all := r.Nodes[0], open(r.t, "docs/getting-started/consul.md")
+	p := all.after("## Set up Consul with Ansible")
 	for name, kind := range map[string]string{"hosts": "ini", "consul.yml": "yaml"} {
 		if err := n.PutFile(ctx, "/root/"+name, []byte(p.file(kind)), 0o644); err != nil {
 			r.t.Fatal(err)
@@ -124,7 +124,7 @@ func (r reader) consulByAnsible(ctx context.Context) {
 	})
 	play := p.after("Run it from").typed()
 	r.types(ctx, n, play)
-	r.consulRuns(ctx, all.after("**3. Look**").typed())
+	r.consulRuns(ctx, all.after("### 3. Check the cluster").typed())
 	if again := r.types(ctx, n, play); strings.Count(again, "changed=0") != len(r.Nodes) {
 		r.t.Errorf("a second run of the play changes something:\n%s", again)
 	}
@@ -139,18 +139,18 @@ func (r reader) consulRuns(ctx context.Context, look string) {
 	})
 }
 
-// install types README.md.
+// install types install.md.
 func (r reader) install(ctx context.Context, suite string) {
 	r.t.Helper()
 	began := time.Now()
-	p := open(r.t, "README.md").after("\n## Install on servers\n")
-	r.onEach(ctx, p.after("**1. ").typed())
-	printed := r.types(ctx, r.Nodes[0], p.after("**2. ").typed())
+	p := open(r.t, "docs/getting-started/install.md").after("\n## Install on servers\n")
+	r.onEach(ctx, p.after("### 1. ").typed())
+	printed := r.types(ctx, r.Nodes[0], p.after("### 2. ").typed())
 	lines := strings.Split(printed, "\n")
-	apply := p.after("**4. ").typed()
-	for line := range strings.Lines(p.after("**3. ").typed() + apply) {
+	apply := p.after("### 4. ").typed()
+	for line := range strings.Lines(p.after("### 3. ").typed() + apply) {
 		if line = strings.TrimSpace(line); line != "" && !slices.Contains(lines, "  "+line) {
-			r.t.Errorf("README.md has a line that init does not print: %s\n%s", line, printed)
+			r.t.Errorf("install.md has a line that init does not print: %s\n%s", line, printed)
 		}
 	}
 	join := map[*machine.Node]string{}
@@ -163,6 +163,7 @@ func (r reader) install(ctx context.Context, suite string) {
 	}
 	r.Each(r.t, r.Nodes, func(n *machine.Node) error { _, err := r.good(ctx, n, join[n]); return err })
 	r.types(ctx, r.Nodes[0], apply)
+	r.onEach(ctx, p.after("### 5. ").typed())
 	if out := r.types(ctx, r.Nodes[0], "redfleet verify"); !strings.Contains(out, "main") {
 		r.t.Errorf("verify says\n%s", out)
 	}
