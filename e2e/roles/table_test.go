@@ -37,7 +37,7 @@ type table struct {
 	used bool
 }
 
-// TestRolesLong makes the table of docs/roles.md. REDFLEET_ROLES_WRITE=1 writes it there.
+// TestRolesLong makes the table of docs/security/access-control.md. REDFLEET_ROLES_WRITE=1 writes it there.
 func TestRolesLong(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
@@ -188,7 +188,7 @@ func (tb *table) byPage(h holder, tr trial) bool {
 }
 
 func (tb *table) text() string {
-	head, rows := "| verb | page |", ""
+	head, rows := "| command | web UI |", ""
 	for _, h := range tb.holders {
 		head += " " + strings.NewReplacer("of other", "of another group", "of main", "of the group").Replace(h.name) + " |"
 	}
@@ -207,13 +207,13 @@ func (tb *table) text() string {
 }
 
 func (tb *table) inDocs(text string) {
-	const path = "../../docs/roles.md"
+	const path = "../../docs/security/access-control.md"
 	doc, err := os.ReadFile(path)
 	tb.check(err)
-	stands := regexp.MustCompile(`(?m)^\| verb \| page \|.*\n(\|.*\n)*`)
+	stands := regexp.MustCompile(`(?m)^\| command \| web UI \|.*\n(\|.*\n)*`)
 	if os.Getenv("REDFLEET_ROLES_WRITE") != "" && !tb.t.Failed() {
 		tb.check(os.WriteFile(path, stands.ReplaceAllLiteral(doc, []byte(text)), 0o600))
 	} else if diff := gocmp.Diff(string(stands.Find(doc)), text); diff != "" {
-		tb.t.Errorf("docs/roles.md has another table (- there, + found):\n%s", diff)
+		tb.t.Errorf("docs/security/access-control.md has another table (- there, + found):\n%s", diff)
 	}
 }
