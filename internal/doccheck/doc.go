@@ -1,4 +1,4 @@
-// Package doccheck holds README.md and docs/ to what is in the tree: a test that
-// they name exists, a link leads somewhere, and no hazard is left out. It is
-// tests only.
+// Package doccheck checks README.md, CHANGELOG.md and all pages below docs/: the
+// tests that they name exist, links and anchors resolve, and every hazard is
+// listed. It contains only tests.
 package doccheck

@@ -16,6 +16,11 @@ var (
 	testName = regexp.MustCompile(`\b(?:Test|Fuzz)[A-Z]\w*`)
 	testFunc = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz)\w+)\(`)
 	link     = regexp.MustCompile(`\]\(([^)\s]+)\)`)
+
+	codeBlock   = regexp.MustCompile("(?ms)^ *```.*?^ *```")
+	heading     = regexp.MustCompile(`(?m)^#{1,6} +(.+?) *$`)
+	htmlAnchor  = regexp.MustCompile(`<a (?:id|name)="([^"]+)"`)
+	punctuation = regexp.MustCompile(`[^\pL\pN_ -]`)
 )
 
 // TestDocsAreTrue looks at the repository's own pages.
@@ -26,16 +31,16 @@ func TestDocsAreTrue(t *testing.T) {
 	}
 }
 
-// TestNoHazardIsLeftOut: docs/hazards.md has a row for each number.
+// TestNoHazardIsLeftOut: docs/internals/hazards.md has a row for each number.
 func TestNoHazardIsLeftOut(t *testing.T) {
-	b, err := os.ReadFile("../../docs/hazards.md")
+	b, err := os.ReadFile("../../docs/internals/hazards.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for letter, most := range map[string]int{"S": 23, "D": 13, "C": 5, "R": 8, "E": 10, "M": 6, "K": 10} {
+	for letter, most := range map[string]int{"S": 23, "D": 16, "C": 5, "R": 8, "E": 10, "M": 6, "K": 10} {
 		for i := range most {
 			if row := fmt.Sprintf("\n| %s%d | ", letter, i+1); strings.Count(string(b), row) != 1 {
-				t.Errorf("docs/hazards.md has %d rows for %s%d, want 1", strings.Count(string(b), row), letter, i+1)
+				t.Errorf("docs/internals/hazards.md has %d rows for %s%d, want 1", strings.Count(string(b), row), letter, i+1)
 			}
 		}
 	}
@@ -45,29 +50,46 @@ func TestNoHazardIsLeftOut(t *testing.T) {
 func TestWhatIsPlantedIsFound(t *testing.T) {
 	file := func(text string) *fstest.MapFile { return &fstest.MapFile{Data: []byte(text)} }
 	root := fstest.MapFS{
-		"README.md":   file("`TestGood` and `TestGone`, [a](docs/a.md), [b](docs/b.md#part), [c](https://example.com)"),
-		"docs/a.md":   file("[back](../README.md) [here](#here) [lost](lost.md)"),
-		"x/x_test.go": file("package x\n\nfunc TestGood(t *testing.T) {}\n"),
+		"README.md":    file("`TestGood` and `TestGone`, [a](docs/a.md), [b](docs/b.md#part), [c](https://example.com)"),
+		"docs/a.md":    file("[back](../README.md) [here](#here) [lost](lost.md)"),
+		"docs/d/e.md":  file("# Top\n[ok](#top) [ok](../../CHANGELOG.md#020) [bad](../a.md#top)\n```\nf[0](x)\n```\n"),
+		"CHANGELOG.md": file("## 0.2.0\n[ok](docs/d/e.md#top) [old](docs/e.md)"),
+		"x/x_test.go":  file("package x\n\nfunc TestGood(t *testing.T) {}\n"),
 	}
 	want := []string{
 		"README.md names TestGone, and there is no such test",
+		"CHANGELOG.md links to docs/e.md, which is not there",
 		"README.md links to docs/b.md, which is not there",
+		"docs/a.md links to docs/a.md#here, and there is no such heading",
 		"docs/a.md links to docs/lost.md, which is not there",
+		"docs/d/e.md links to docs/a.md#top, and there is no such heading",
 	}
 	if got := slices.Concat(unknownTests(t, root), deadLinks(t, root)); !slices.Equal(got, want) {
 		t.Errorf("found %q, want %q", got, want)
 	}
+
+	text := "# One, two\n## `a_b --c`\n```sh\n# comment\n```\n## [One](x.md) two\n<a id=\"Own\"></a>\n"
+	want = []string{"one-two", "a_b---c", "one-two-1", "Own"}
+	if got := anchors(text); !slices.Equal(got, want) {
+		t.Errorf("found %q, want %q", got, want)
+	}
 }
 
-// pages gives README.md and everything in docs.
+// pages returns the text of README.md, CHANGELOG.md and every Markdown file below docs, by path.
 func pages(t *testing.T, root fs.FS) map[string]string {
 	t.Helper()
-	names, err := fs.Glob(root, "docs/*.md")
+	names := []string{"README.md", "CHANGELOG.md"}
+	err := fs.WalkDir(root, "docs", func(name string, _ fs.DirEntry, err error) error {
+		if path.Ext(name) == ".md" {
+			names = append(names, name)
+		}
+		return err
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	out := map[string]string{}
-	for _, name := range append(names, "README.md") {
+	for _, name := range names {
 		b, err := fs.ReadFile(root, name)
 		if err != nil {
 			t.Fatal(err)
@@ -110,20 +132,51 @@ func unknownTests(t *testing.T, root fs.FS) (found []string) {
 	return found
 }
 
+// deadLinks reports relative links to missing files, and to missing anchors in the manual.
 func deadLinks(t *testing.T, root fs.FS) (found []string) {
 	t.Helper()
-	for page, text := range pages(t, root) {
-		for _, m := range link.FindAllStringSubmatch(text, -1) {
-			target, _, _ := strings.Cut(m[1], "#")
-			if target == "" || strings.Contains(target, "://") {
+	texts := pages(t, root)
+	known := map[string][]string{}
+	for page, text := range texts {
+		known[page] = anchors(text)
+	}
+	for page, text := range texts {
+		for _, m := range link.FindAllStringSubmatch(codeBlock.ReplaceAllString(text, ""), -1) {
+			file, anchor, _ := strings.Cut(m[1], "#")
+			if strings.Contains(file, "://") {
 				continue
 			}
-			target = path.Join(path.Dir(page), target)
+			target := page
+			if file != "" {
+				target = path.Join(path.Dir(page), file)
+			}
 			if _, err := fs.Stat(root, target); err != nil {
 				found = append(found, page+" links to "+target+", which is not there")
+			} else if ids, isPage := known[target]; isPage && anchor != "" && !slices.Contains(ids, anchor) {
+				found = append(found, page+" links to "+target+"#"+anchor+", and there is no such heading")
 			}
 		}
 	}
 	slices.Sort(found)
 	return found
+}
+
+// anchors returns the anchors that GitHub generates for a page's headings, followed by its HTML anchors.
+func anchors(text string) (ids []string) {
+	text = codeBlock.ReplaceAllString(text, "")
+	seen := map[string]int{}
+	for _, m := range heading.FindAllStringSubmatch(text, -1) {
+		title := strings.ToLower(link.ReplaceAllString(m[1], ""))
+		id := strings.ReplaceAll(punctuation.ReplaceAllString(title, ""), " ", "-")
+		if n := seen[id]; n > 0 {
+			ids = append(ids, fmt.Sprintf("%s-%d", id, n))
+		} else {
+			ids = append(ids, id)
+		}
+		seen[id]++
+	}
+	for _, m := range htmlAnchor.FindAllStringSubmatch(text, -1) {
+		ids = append(ids, m[1])
+	}
+	return ids
 }
