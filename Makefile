@@ -54,9 +54,9 @@ test-long: deps consul ## the tests that wait for Sentinel's own times, or repea
 	@.ci/long
 
 .PHONY: test-page
-test-page: deps consul ## the page in Chromium, on real labs: a line for each thing that it follows; renews the screenshots in docs/
+test-page: deps consul ## the page in Chromium, on real labs: a line for each thing that it follows; renews the screenshots in docs/images
 	@.ci/install page
-	@REDFLEET_PAGE_SHOTS=$(CURDIR)/docs go test -tags long -count=1 -vet=off -parallel=1 -timeout=15m -v ./e2e/page | \
+	@REDFLEET_PAGE_SHOTS=$(CURDIR)/docs/images go test -tags long -count=1 -vet=off -parallel=1 -timeout=15m -v ./e2e/page | \
 		sed -uE 's/^ +[a-z_]+\.go:[0-9]+: (page )/\1/'
 
 .PHONY: test-apps
@@ -131,7 +131,7 @@ e2e-backup: deps ## backups are taken, proven and restored, also to the second a
 		sed -uE 's/^ +[a-z_]+\.go:[0-9]+: (backup case=)/\1/'
 
 .PHONY: e2e-roles
-e2e-roles: deps consul ## each role against each verb, by command line, API and page: the table of docs/roles.md
+e2e-roles: deps consul ## each role against each verb, by command line, API and page: the table of docs/security/access-control.md
 	@go test -tags long -count=1 -vet=off -timeout=15m -v ./e2e/roles
 
 .PHONY: e2e-slots
@@ -216,7 +216,7 @@ bench-crash: deps build ## the master's process is killed: the gap at clients, b
 	go run ./e2e/bench crash
 
 .PHONY: bench-clients
-bench-clients: deps build ## the master moves, in each way that there is: what the clients of docs/clients.md see of it
+bench-clients: deps build ## the master moves, in each way that there is: what the clients of docs/guides/clients.md see of it
 	@.ci/install clients
 	go run ./e2e/bench clients
 

@@ -50,7 +50,7 @@ type succession struct {
 	held error
 }
 
-// succeed goes through the steps of docs/design.md, "Failover on evidence". Whatever
+// succeed goes through the steps of docs/internals/failover.md, "Failover on evidence". Whatever
 // stops it leaves the failover to the sentinels.
 func (a *agent) succeed(ctx context.Context, g fleet.InstanceGoal, r reign, s observe.Seen) {
 	password, err := a.password(ctx, g)
@@ -185,7 +185,7 @@ func (x *succession) ask(ctx context.Context) error {
 
 // secure keeps others from the master's role, and looks once more. A master whose process has
 // ended is claimed. One that is ending is there, as in a planned failover, which takes no claim
-// either (docs/design.md): its writes are held.
+// either (docs/internals/failover.md): its writes are held.
 func (x *succession) secure(ctx context.Context) (evidence.Decision, error) {
 	for {
 		ending := x.r.ending

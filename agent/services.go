@@ -22,7 +22,7 @@ const (
 const (
 	checkEvery   = 2 * time.Second
 	checkTimeout = time.Second
-	// checkFailures lets an agent restart or be upgraded unseen (docs/design.md).
+	// checkFailures lets an agent restart or be upgraded unseen (docs/internals/architecture.md).
 	checkFailures = 3
 )
 

@@ -51,7 +51,7 @@ type Options struct {
 	Clock      state.Clock
 }
 
-// Held is the refusal of a start, by a rule of docs/design.md ("The fence"): a
+// Held is the refusal of a start, by a rule of docs/internals/failover.md ("The fence"): a
 // server that is held loses nothing, a second master does.
 type Held struct {
 	Instance fleet.InstanceID

@@ -1,6 +1,6 @@
 // Package evidence decides whether the agent beside a master whose process ended
 // asks a sentinel for a failover at once, instead of leaving it to the sentinels'
-// own detection, which waits for down-after (docs/design.md, "Failover on evidence").
+// own detection, which waits for down-after (docs/internals/failover.md, "Failover on evidence").
 //
 // SENTINEL FAILOVER needs no vote (hazard S18), and an old master that comes back
 // meanwhile is a second one (S20). So the answer is no wherever anything is missing:

@@ -65,7 +65,7 @@ func (o *Observer) down(ctx context.Context, g fleet.InstanceGoal, w *watched, s
 		return s
 	}
 	if g.Kind == fleet.KindSentinel && s.Facts.Memory.Started && !s.Facts.Disk.NoRole {
-		return s // a sentinel never waits for anybody (docs/design.md, boot fence)
+		return s // a sentinel never waits for anybody (docs/internals/failover.md, boot fence)
 	}
 	s.Facts.Sentinels, s.Facts.Servers = o.Group(ctx, g, w.password)
 	w.chosen(s.Facts.Sentinels)

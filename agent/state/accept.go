@@ -22,7 +22,7 @@ const (
 )
 
 // Judge tells whether a node may follow a goal. The rules are those of
-// docs/design.md, "The spine": a goal counts once its plan is committed, never
+// docs/internals/architecture.md, "Records": a goal counts once its plan is committed, never
 // goes back in epochs, and belongs to the fleet that the node knows (K8).
 func Judge(node string, n Node, control fleet.Control, g fleet.Goal) (Verdict, string) {
 	switch {

@@ -18,7 +18,7 @@ import (
 	"github.com/redfleet/redfleet/internal/view"
 )
 
-// eventsDocument is the JSON of `events`; docs/json.md describes it.
+// eventsDocument is the JSON of `events`; docs/reference/json.md describes it.
 type eventsDocument struct {
 	Fleet  string       `json:"fleet"`
 	Events []shownEvent `json:"events"`

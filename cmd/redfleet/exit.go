@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 )
 
-// The exit codes, which scripts rely on; docs/json.md lists them.
+// The exit codes, which scripts rely on; docs/reference/cli.md lists them.
 const (
 	exitGood        = 0
 	exitOther       = 1

@@ -12,7 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
-// migration is the JSON of `fleet migrate`; docs/json.md describes it.
+// migration is the JSON of `fleet migrate`; docs/reference/json.md describes it.
 type migration struct {
 	Fleet  string `json:"fleet"`
 	Groups int    `json:"groups"`

@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/view"
 )
 
-// labStatusDocument is the JSON of `lab status`; docs/json.md describes it.
+// labStatusDocument is the JSON of `lab status`; docs/reference/json.md describes it.
 type labStatusDocument struct {
 	Processes []lab.Process `json:"processes"`
 	// Status is null while the lab's Consul does not answer.

@@ -121,7 +121,7 @@ func refuseZero(cmd *cobra.Command, asked fleet.Topology) error {
 	return nil
 }
 
-// labUpDocument is the JSON of `lab up`; docs/json.md describes it.
+// labUpDocument is the JSON of `lab up`; docs/reference/json.md describes it.
 type labUpDocument struct {
 	Dir     string         `json:"dir"`
 	Env     string         `json:"env"`

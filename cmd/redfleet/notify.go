@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// triedReceivers is the JSON of `notify test`; docs/json.md describes it.
+// triedReceivers is the JSON of `notify test`; docs/reference/json.md describes it.
 type triedReceivers struct {
 	Fleet     string          `json:"fleet"`
 	Receivers []triedReceiver `json:"receivers"`

@@ -58,7 +58,7 @@ func TestStatusOfAFormingGroup(t *testing.T) {
 	s.run("verify", "mian").want(t, exitUsage, "", `did you mean "main"?`)
 }
 
-// The names of the fields are a promise; docs/json.md lists them.
+// The names of the fields are a promise; docs/reference/json.md lists them.
 func TestJSONFields(t *testing.T) {
 	s := newSite(t)
 	s.put(s.keys.Spec(), shopRecord())

@@ -15,7 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/view"
 )
 
-// failoversDocument is the JSON of `replay --list`; docs/replay.md describes it.
+// failoversDocument is the JSON of `replay --list`; docs/reference/json.md describes it.
 type failoversDocument struct {
 	Fleet     string            `json:"fleet"`
 	Group     string            `json:"group"`

@@ -33,7 +33,7 @@ type Problem struct {
 	status int
 }
 
-// The exit codes that say more than that something failed; docs/json.md lists all.
+// The exit codes that say more than that something failed; docs/reference/cli.md lists all.
 const (
 	exitOther       = 1
 	exitUnreachable = 6

@@ -1,6 +1,6 @@
 // Package api is what a coordinator serves over HTTP: the verbs of the command line, and a stream of the
 // fleet as it changes. A verb runs with the caller's own Consul token, so the server can do no more
-// than its caller. docs/api.md is its manual.
+// than its caller. docs/reference/api.md is its manual.
 package api
 
 import (

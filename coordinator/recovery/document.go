@@ -9,7 +9,7 @@ import (
 )
 
 // Document is what a look found, for people and for programs: the JSON is that of
-// `redfleet recover -o json` (docs/json.md).
+// `redfleet recover -o json` (docs/reference/json.md).
 type Document struct {
 	Fleet     string     `json:"fleet"`
 	FleetID   string     `json:"fleet_id"`

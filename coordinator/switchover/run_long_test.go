@@ -185,7 +185,7 @@ func TestFrozenOldMasterLong(t *testing.T) {
 // over. The writes are held on past the pause, since it takes over as soon as it can. It
 // is back within down-after: later other sentinels, whose PUBLISH to the master the pause
 // holds up with all that they send on that link, can count the master as down and promote
-// the other replica, unless they have made that link anew (docs/guarantees.md).
+// the other replica, unless they have made that link anew (docs/operations/guarantees.md).
 func TestChosenFreezesLong(t *testing.T) {
 	t.Parallel()
 	g := newPatientGroup(t)

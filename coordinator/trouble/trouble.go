@@ -17,7 +17,7 @@ import (
 // Kind names a trouble. Its alert has that name after "Redfleet".
 type Kind string
 
-// The kinds; docs/alerts.md says when each is found.
+// The kinds; docs/reference/alerts.md says when each is found.
 const (
 	NoLeader           Kind = "NoLeader"
 	RecordsWrong       Kind = "RecordsWrong"

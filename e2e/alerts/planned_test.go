@@ -91,7 +91,7 @@ func planned() stage {
 	}}
 }
 
-// rotateKey goes as docs/credentials.md says, with a restart of each daemon.
+// rotateKey goes as docs/security/keys.md says, with a restart of each daemon.
 func (s *site) rotateKey(t *testing.T) {
 	t.Helper()
 	s.run(t, "key new both.key")

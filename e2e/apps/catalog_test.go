@@ -26,7 +26,7 @@ type application struct {
 	reconnects bool
 }
 
-// aclUser is a named user with the rules that docs/clients.md lists. The rules are separated by spaces.
+// aclUser is a named user with the rules that docs/guides/clients.md lists. The rules are separated by spaces.
 type aclUser struct{ name, commands, keys, channels string }
 
 const commonCommands = "+@read +@write +@connection +@transaction -@dangerous"

@@ -20,7 +20,7 @@ import (
 // writePause is between two writes of a client.
 const writePause = 10 * time.Millisecond
 
-// application is a program with one of the clients of docs/clients.md, which writes all
+// application is a program with one of the clients of docs/guides/clients.md, which writes all
 // the time and is never started anew.
 type application struct {
 	client string
@@ -106,7 +106,7 @@ func (a *application) begin(key string) (before string, acked []int) {
 }
 
 // clientsBench moves the master again and again under applications that write all the
-// time, set as docs/clients.md says.
+// time, set as docs/guides/clients.md says.
 type clientsBench struct {
 	rounds int
 	// only are the changes, with the clients; lists with commas, of which an empty one

@@ -10,7 +10,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/clients"
 )
 
-// TestSnippetsOutlastFailoversLong: a program with each snippet of docs/clients.md goes on
+// TestSnippetsOutlastFailoversLong: a program with each snippet of docs/guides/clients.md goes on
 // writing to the new master after a planned failover, a crash, a second in which the master
 // refuses writes, and a machine's silence that Sentinel needs 14 s to take for its end. None is started anew, and none sees more than
 // one error.

@@ -5,7 +5,7 @@
 //	bench crash       the master's process is killed: failover on evidence, a restart
 //	                  that fails, and plain Sentinel, side by side
 //	bench clients     the master moves, in each way that there is, under applications
-//	                  with the clients of docs/clients.md
+//	                  with the clients of docs/guides/clients.md
 //	bench footprint   what an agent at rest costs
 //	bench fleet       a fleet of 10, 100, 1,000 agents: the real daemons and a real
 //	                  Consul, with models of Redis and Sentinel

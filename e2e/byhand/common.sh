@@ -8,7 +8,7 @@ DOWN_AFTER_MS=${DOWN_AFTER_MS:-5000}
 FAILOVER_TIMEOUT_MS=${FAILOVER_TIMEOUT_MS:-60000}
 POLL_S=0.01
 # A throwaway group on loopback. redis-cli takes the password from here, so that
-# it is in no argv (docs/hazards.md, C5).
+# it is in no argv (docs/internals/hazards.md, C5).
 export REDISCLI_AUTH=by-hand-and-throwaway
 
 address() { echo "127.0.0.$((50 + $1))"; }

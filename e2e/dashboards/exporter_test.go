@@ -32,7 +32,7 @@ func goForExporter(t *testing.T, args ...string) string {
 // exporterModule is the folder of its source.
 func exporterModule(t *testing.T) string { return goForExporter(t, "list", "-f", "{{.Dir}}", exporter) }
 
-// What docs/metrics.md gives as the differences.
+// What docs/reference/metrics.md gives as the differences.
 const (
 	onlyTheirs = `^redis_(exporter_(build_info|scrape|last_scrape_connect)|target_scrape_|last_key_groups_|db_keys_cached|commandlog_|search_|json_|bf_)`
 	onlyOurs   = `^redis_(latest_fork_usec|memory_fragmentation_ratio)`

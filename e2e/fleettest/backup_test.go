@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestStartWithABackup does what docs/operations.md says: the group is removed, its folders are
+// TestStartWithABackup does what docs/operations/disaster-recovery.md says: the group is removed, its folders are
 // moved away, and one of its machines gets an RDB file.
 func TestStartWithABackup(t *testing.T) {
 	t.Parallel()

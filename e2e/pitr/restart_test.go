@@ -50,7 +50,7 @@ func TestRestartFromAnAOFLong(t *testing.T) {
 			l.check(t, "the restore", l.stop(t), held)
 			restarted := redistest.Start(t, filepath.Join(l.master.dir, "redis.conf"), l.master.addr.String(), "")
 			if got := fmt.Sprint(restarted.Do("HMGET", "h", "kept", "count")); got != want {
-				t.Errorf("after a restart the fields are %s, and docs/hazards.md says %s", got, want)
+				t.Errorf("after a restart the fields are %s, and docs/internals/hazards.md says %s", got, want)
 			}
 		})
 	}
@@ -93,6 +93,6 @@ func TestRedis8ReplicationFaultsLong(t *testing.T) {
 	restart := exec.CommandContext(ctx, "redis-server", "redis.conf")
 	restart.Dir = l.master.dir
 	if log, err := restart.CombinedOutput(); !strings.Contains(string(log), "CLIENT_BLOCKED") {
-		t.Errorf("the restart did not crash as docs/hazards.md says: %v\n%s", err, log)
+		t.Errorf("the restart did not crash as docs/internals/hazards.md says: %v\n%s", err, log)
 	}
 }

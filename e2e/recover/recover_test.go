@@ -37,7 +37,7 @@ func TestRecover(t *testing.T) {
 	watched.undisturbed(ctx, t)
 }
 
-// TestRecoverWithACLs goes by docs/operations.md, "Consul is down, or was lost", on a
+// TestRecoverWithACLs goes by docs/operations/disaster-recovery.md, "Consul is lost", on a
 // Consul that denies by default. First it is restored from a snapshot of the time when
 // the group formed, then all its servers lose their data, and its tokens with it. At
 // the end the master's machine loses its power and returns.
@@ -78,7 +78,7 @@ func (s *site) restored(ctx context.Context, t *testing.T, old uint64) {
 }
 
 // lost: Consul is set up anew, with another management token, and the fleet's records
-// come back by the recipe of docs/operations.md.
+// come back by the recipe of docs/operations/disaster-recovery.md.
 func (s *site) lost(ctx context.Context, t *testing.T) {
 	epoch := epochOf(ctx, t, s.first)
 	const management = "66666666-7777-8888-9999-000000000000"

@@ -1,6 +1,6 @@
 // Package redismodel models redis-server, also in a cluster, and redis-sentinel, Redis 7.0, for a
 // simulation on virtual time: what redfleet's promises rest on, and no more
-// (docs/testing.md says what is left out). Tests hold the models to the real
+// (docs/development/testing.md says what is left out). Tests hold the models to the real
 // programs by running the same scripts on both.
 //
 // A World is one simulated network with its hosts and processes. It is started

@@ -92,7 +92,7 @@ func (s *site) holder(name, file string) holder {
 	return holder{name, file, strings.TrimSpace(string(secret))}
 }
 
-// person has a token made as docs/roles.md says.
+// person has a token made as docs/security/access-control.md says.
 func (s *site) person(role, group string) holder {
 	name, args := role, []string{"role", "policy", role}
 	if group != "" {

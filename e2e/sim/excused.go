@@ -21,7 +21,7 @@ func (j *judge) rolledBack() {
 
 // tookName: a second machine is a member in the place of a node. Where that one has power their
 // sentinels have one id, so that two of them can be elected in one epoch, and what one of the
-// masters took is lost (docs/operations.md, "Two machines have one name").
+// masters took is lost (docs/operations/troubleshooting.md, "A node was cloned").
 func (j *judge) tookName(of string) {
 	lives := slices.ContainsFunc(j.w.nodes, func(n *node) bool { return n.name == of && !j.w.isOff(n.host) })
 	j.mu.Lock()
@@ -117,7 +117,7 @@ func (j *judge) beyond() bool {
 }
 
 // planned: a coordinator wrote a goal. It cannot know that another one has used its epoch where Consul was set
-// back to before that, and no report tells of it yet (docs/design.md, "Epochs and the commit record").
+// back to before that, and no report tells of it yet (docs/internals/architecture.md, "Epochs and the commit record").
 func (j *judge) planned(by *process, value []byte) {
 	var g fleet.Goal
 	if json.Unmarshal(value, &g) != nil {

@@ -93,7 +93,7 @@ func behind(members []*node) (names []string) {
 // minority: the disks of so many members went at once, or of one while another was
 // replaced or had been off during a failover, that those whose
 // sentinels still knew the master were no majority. A new one believes no fewer, so that nothing brings the others back
-// (docs/guarantees.md).
+// (docs/operations/guarantees.md).
 func (j *judge) minority() bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -24,7 +24,7 @@ const RecoverFleet Kind = "recover"
 // reoffer is how long an operator waits before he recovers from a Consul that was set
 // back: until then what the agents offer there is what they kept when that snapshot was
 // taken, and an agent finds out when it renews its session, 42 s later at most
-// (docs/operations.md).
+// (docs/operations/disaster-recovery.md).
 const reoffer = 45 * time.Second
 
 // recoverFleet runs the command until Consul holds the fleet's records, for as long

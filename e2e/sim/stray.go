@@ -16,7 +16,7 @@ const strayFor = 20 * time.Second
 // which has no place for it any more, where no record tells that it left: it took an old
 // goal from an answer of Consul that was long on its way, after the records were lost and
 // rebuilt without it. The coordinator leaves what answers alone. He goes by what status
-// says, and takes that machine away (docs/operations.md), or only what is not wanted there
+// says, and takes that machine away (docs/operations/troubleshooting.md), or only what is not wanted there
 // where another group has a place on it; that the sentinels forget it then is judged like
 // all else.
 func (w *World) stopStrays(ctx context.Context, says string) {

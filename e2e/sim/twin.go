@@ -12,11 +12,11 @@ import (
 const (
 	// twinFor is how long an operator looks at status before he does something.
 	twinFor = 20 * time.Second
-	// resetGap is what docs/operations.md wants between the resets of two sentinels.
+	// resetGap is what docs/operations/troubleshooting.md wants between the resets of two sentinels.
 	resetGap = 30 * time.Second
 )
 
-// forgetTwin does what docs/operations.md says of a ghost that no request is about, once
+// forgetTwin does what docs/operations/troubleshooting.md says of a ghost that no request is about, once
 // for each sentinel in a run: a second machine had a node's name while Consul's records
 // were lost and rebuilt (M4), became a member in its place, and was taken away. No record
 // tells of it, and a group that forms is not reset by redfleet. The operator

@@ -10,7 +10,7 @@ import (
 // unannounced notes, from what the sentinels of group main tell, which servers were
 // promoted by a sentinel that ended before it announced that: the others lead the next
 // failover and may promote another replica, for which redfleet asked no more than for the
-// first (docs/guarantees.md, "Two masters"). The zero value is ready; it may be
+// first (docs/operations/guarantees.md, "Two masters"). The zero value is ready; it may be
 // used from several goroutines.
 type unannounced struct {
 	mu sync.Mutex

@@ -34,7 +34,7 @@ func (c *clients) syncsNothing(node string, yes bool) {
 // lostPower: a node does not hold any more what its disk had not synced. Where no
 // server of the group has power any longer, the group goes on with what the last
 // master's disk has, or that of whoever is promoted in its place, as
-// docs/guarantees.md says: what one of the disks lost so may be lost then, also where
+// docs/operations/guarantees.md says: what one of the disks lost so may be lost then, also where
 // another one has it. While a server lives it may not, unless that
 // one came back a moment ago and cannot be promoted yet. A master that crashed does not live.
 func (c *clients) lostPower(n *node) {

@@ -11,7 +11,7 @@ import (
 // unwrittenFor is how long an operator looks at status before he does something.
 const unwrittenFor = 20 * time.Second
 
-// flushUnwritten does what status and docs/operations.md say about rule data-wins, once
+// flushUnwritten does what status and docs/operations/troubleshooting.md say about rule data-wins, once
 // for each node in a run, where nothing can be lost by it: group "more" has no clients, so
 // what its servers hold is at most redfleet's own probe. A loss of power can take the
 // probe's deletion from one disk and the probe with it from another: the master is empty

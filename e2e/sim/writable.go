@@ -15,7 +15,7 @@ const twoMasters = 2 * lookForMasters
 
 const lookForMasters = 50*time.Millisecond + 17*time.Nanosecond
 
-// watchMasters looks for two servers that take writes at once (docs/guarantees.md,
+// watchMasters looks for two servers that take writes at once (docs/operations/guarantees.md,
 // "Two masters"), in runs in which nothing but an end, a start or Consul explains it:
 // a cut, a freeze, a second opinion of an operator's and a disk that cannot be written
 // leave the sentinels with two for as long as that page says. So does an operator's

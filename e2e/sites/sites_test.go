@@ -58,7 +58,7 @@ func (p *pair) keep(ctx context.Context, t *testing.T, l *load) {
 	p.away.has(ctx, t, p.kept)
 }
 
-// follows does what docs/site.md says, to a group that serves.
+// follows does what docs/guides/standby-site.md says, to a group that serves.
 func (p *pair) follows(ctx context.Context, t *testing.T) {
 	home, away := p.home, p.away
 	home.BringUp(ctx, t)

@@ -28,7 +28,7 @@ func refusesToEnd(ctx context.Context, t *testing.T, n *machine.Node) {
 	}
 	machinetest.Run(ctx, t, n, "chown", "redfleet:redfleet", dir, dir+"/appendonlydir")
 	machinetest.Run(ctx, t, n, "chmod", "700", dir, dir+"/appendonlydir")
-	// As docs/operations.md says: once the folder can be written, ask again.
+	// As docs/operations/troubleshooting.md says: once the folder can be written, ask again.
 	machinetest.Run(ctx, t, n, "systemctl", "kill", "--kill-who=main", "--signal=TERM", machinetest.RedisUnit())
 	machinetest.Eventually(ctx, t, 20*time.Second, "the server ends", func() bool {
 		return machinetest.Unit(ctx, t, n, machinetest.RedisUnit()).PID != before.PID

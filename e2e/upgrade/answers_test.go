@@ -58,7 +58,7 @@ func missing(was, is string) []string {
 		switch {
 		case !there:
 			lost = append(lost, path+" is gone")
-		case old == nil && value == "a list": // which docs/json.md promised
+		case old == nil && value == "a list": // which docs/reference/json.md promised
 		case fmt.Sprintf("%T", old) != fmt.Sprintf("%T", value):
 			lost = append(lost, fmt.Sprintf("%s was %v and is %v", path, old, value))
 		case !slices.Contains(forPeople, field) && old != value:
@@ -70,7 +70,7 @@ func missing(was, is string) []string {
 }
 
 // forPeople are the fields whose text programs do not read, and measures that differ from
-// one look to the next (docs/json.md).
+// one look to the next (docs/reference/json.md).
 var forPeople = []string{"reason", "seen", "want", "age_s", "lag_bytes", "waits", "found", "why", "version",
 	"commit", "modified", "refused", "warnings"}
 

@@ -2,7 +2,7 @@
 //
 // A backup poses as a replica of a replica. It is a snapshot of each shard, and the little of the replication stream
 // that leads from there to one moment of the whole group. The log is that stream, followed for good, with the masters'
-// offsets at the beginning of each second. docs/backup.md has the names and the format.
+// offsets at the beginning of each second. docs/guides/backup.md has the names and the format.
 package backup
 
 import (

@@ -87,7 +87,7 @@ func Outrun(c Case) (by fleet.Addr, yes bool) {
 // MayHaveMore: this server crashed as the master while it wrote its append-only file after a full sync, and
 // a replica has data from its own disk, as the master before has. That tells no history, so nobody knows
 // which is newer, and a start would wipe it (promise data-wins). After a loss of power the group goes on
-// without an operator, as docs/guarantees.md says.
+// without an operator, as docs/operations/guarantees.md says.
 func MayHaveMore(c Case) (fleet.Addr, bool) {
 	if !c.Self.Behind || c.Self.Rebooted || c.Seed != nil {
 		return fleet.Addr{}, false

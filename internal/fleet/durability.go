@@ -7,7 +7,7 @@ import (
 )
 
 // Durability is what a group promises about writes that it acknowledged
-// (docs/guarantees.md). Each level includes the one before it, and each costs
+// (docs/operations/guarantees.md). Each level includes the one before it, and each costs
 // availability.
 type Durability string
 
@@ -41,7 +41,7 @@ const (
 // lagMargin is taken from max_lag for the directive: a server counts the age of
 // the last answer in whole seconds and judges it once a second, so that it takes
 // writes for up to 2 s beyond min-replicas-max-lag (measured on Redis 7.0.15:
-// 3.65 s at 2, docs/guarantees.md), and max_lag promises 1 s.
+// 3.65 s at 2, docs/operations/guarantees.md), and max_lag promises 1 s.
 const lagMargin = Duration(time.Second)
 
 // WithDurability adds to the group's config what its level needs. The spec may

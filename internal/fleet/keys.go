@@ -3,7 +3,7 @@ package fleet
 import "strings"
 
 // Keys names the records of one fleet in Consul. Each has one writer; the table
-// is in docs/design.md.
+// is in docs/internals/architecture.md.
 type Keys struct{ prefix string }
 
 // KeysOf gives the keys of a fleet: all under redfleet/<fleet>/.

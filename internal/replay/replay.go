@@ -25,7 +25,7 @@ type Failover struct {
 // Is tells whether the event with this id is of the failover.
 func (f Failover) Is(id string) bool { return f.Event == id || slices.Contains(f.also, id) }
 
-// Replay is the document of one failover; docs/replay.md describes it.
+// Replay is the document of one failover; docs/reference/json.md describes it.
 type Replay struct {
 	Fleet string `json:"fleet"`
 	Group string `json:"group"`

@@ -100,7 +100,7 @@ func advise(err error) error {
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		return fmt.Errorf("%w; make room there, or keep fewer backups", err)
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS):
-		return fmt.Errorf("%w; let this user read and write the folder (for a coordinator see docs/backup-schedule.md)", err)
+		return fmt.Errorf("%w; let this user read and write the folder (for a coordinator see docs/guides/backup.md)", err)
 	}
 	return err
 }

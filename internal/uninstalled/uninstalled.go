@@ -108,7 +108,7 @@ func (l *Left) Refusal() error {
 		return nil
 	}
 	return fmt.Errorf("%w: %s is still there. Stop redfleet-agent, redfleet-coordinator and redfleet-proxy on every machine first "+
-		"(README.md, Uninstalling); Consul takes up to 4 minutes to notice that one has ended", ErrLives, strings.Join(l.Lives, ", "))
+		"(docs/getting-started/install.md, Uninstall); Consul takes up to 4 minutes to notice that one has ended", ErrLives, strings.Join(l.Lives, ", "))
 }
 
 // Remove removes the records, each only as it was when Look read it, and the services.

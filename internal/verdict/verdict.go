@@ -1,5 +1,5 @@
 // Package verdict is what `redfleet status` and `redfleet verify` say, in the
-// form that programs rely on (docs/json.md). It takes assessments as they are
+// form that programs rely on (docs/reference/json.md). It takes assessments as they are
 // and adds only what is no part of any group: a fleet without a spec, and
 // records that could not be read.
 package verdict

@@ -1,4 +1,4 @@
-# redfleet's alerts, for rule_files in prometheus.yml; see docs/alerts.md. They are made for a scrape_interval
+# redfleet's alerts, for rule_files in prometheus.yml; see docs/reference/alerts.md. They are made for a scrape_interval
 # of 5s, and go with the jobs of scrape.yml. "do" is a command to paste, and "or" another one.
 #
 # The coordinators find the cause, and leave out what an operation or a drain explains. So a rule has

@@ -1,4 +1,4 @@
-// The client libraries of the Go snippets in docs/clients.md.
+// The client libraries of the Go snippets in docs/guides/clients.md.
 module clients
 
 go 1.26.0
