@@ -41,6 +41,10 @@ func (Topology) Return(c fence.Case) fence.Decision {
 	}
 	v := known(c)
 	_, shard := cl.Goal.Own()
+	if n, found := unlistedSuccessor(cl, v); found {
+		reason := fmt.Sprintf("%s has taken over shard %d, and this node's goal does not list it yet", n.Addr, shard.Number)
+		return with(fence.Follow(c, "follow", n.Addr, reason), asReplica(v, n.ID))
+	}
 	if master, follows := replaces(shard, v, cl.Own.Self()); follows {
 		return follow(c, v, master)
 	}
@@ -49,6 +53,19 @@ func (Topology) Return(c fence.Case) fence.Decision {
 		return withoutSlots(c, v)
 	}
 	return with(asOwner(c, v), v)
+}
+
+// unlistedSuccessor finds an unlisted master of the slots that the instance served or replicated, if no listed one is left.
+func unlistedSuccessor(cl *fence.Cluster, v nodesconf.View) (nodesconf.Node, bool) {
+	_, shard := cl.Goal.Own()
+	_, owns := owner(shard, v)
+	was, _ := cl.Own.Node(cmp.Or(cl.Own.Self().Follows, cl.Own.Myself))
+	for _, n := range v.Nodes {
+		if !owns && unlisted(cl.Goal, n) && len(n.Slots.Common(was.Slots)) > 0 {
+			return n, true
+		}
+	}
+	return nodesconf.Node{}, false
 }
 
 // with gives a start its nodes.conf.

@@ -141,6 +141,7 @@ func TestClusterFence(t *testing.T) {
 	const (
 		slotless  = asMade + " d1 d2>d1"
 		turned    = asMade + " d1>d2 d2"
+		newcomer  = "a1>x a2>x x:4=" + slotsA + others
 		patience  = 20 * time.Second
 		gaveAway  = "a1:1=0-98 a2>a1 b1:4=99-199 b2>b1 c1:3=" + slotsC + " c2>c1"
 		bumped    = "a1:5=" + slotsA + " a2>a1" + others
@@ -204,6 +205,11 @@ func TestClusterFence(t *testing.T) {
 		"promoted, and its file does not say so": {downCase(a1, failedOver, answer("a1:5="+slotsA+" a2>a1"+others, "b1", "c1")), false, "as-it-was",
 			"a1:5=" + slotsA + " a2>a1" + others},
 		"a replica by memory alone": {downCase(a1, "a1>a2 a2:4="+slotsA, remembered), false, "follow a2", "a1>a2 a2:4=" + slotsA + " b1 b2>b1 c1 c2>c1"},
+
+		"replaced by an unlisted master":      {downCase(a1, asMade, answer(newcomer, "b1")), false, "follow x", "a1>x a2>a1" + others + " x:4=" + slotsA},
+		"a replica of an unlisted master":     {downCase(a1, newcomer), false, "follow x", "a1>x a2>a1" + others + " x:4=" + slotsA},
+		"an unlisted master has some slots":   {downCase(a2, asMade, answer("b2>b1 x:4=0", "b2")), false, "follow a1", "a1:1=1-99 a2>a1" + others + " x:4=0"},
+		"an unlisted master of another shard": {downCase(d1, newcomer+" d1 d2>d1"), false, "no-slots", "a1 a2>a1" + others + " d1 d2>d1 x:4=" + slotsA},
 
 		"a replica takes over":             {downCase(a1, asMade, all), false, "await-failover a2", ""},
 		"the votes do not come":            {downCase(a1, asMade, all, downFor(votesWithin)), false, "await-failover a2 takeover", ""},

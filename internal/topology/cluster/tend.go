@@ -36,6 +36,9 @@ func Tend(goal *fleet.ClusterGoal, v nodesconf.View, keys bool) Care {
 	}
 	master, found := leader(shard, v)
 	follows, _ := v.Node(self.Follows)
+	if len(master.Slots) == 0 && unlisted(goal, follows) {
+		return Care{}
+	}
 	astray := self.Replica && (!shard.Has(self.Follows) || len(follows.Slots) == 0 && master.ID != follows.ID)
 	if !found {
 		spare := !keys || len(follows.Slots) > 0 // what it has, its master has
@@ -48,6 +51,13 @@ func Tend(goal *fleet.ClusterGoal, v nodesconf.View, keys bool) Care {
 		return Care{Restart: len(master.Slots) > 0, Reason: fmt.Sprintf("it is a master without slots, and shard %d has another", shard.Number)}
 	}
 	return Care{Replicate: master.ID, Reason: fmt.Sprintf("it is to be a replica in shard %d", shard.Number)}
+}
+
+// unlisted reports whether n owns slots although the goal does not list it. The goal may be outdated: n can have joined the
+// shard, and taken over, while this node could not reach Consul.
+func unlisted(goal *fleet.ClusterGoal, n nodesconf.Node) bool {
+	_, _, seated := goal.Seat(n.ID)
+	return !seated && len(n.Slots) > 0
 }
 
 // Foreign tells of a view under another id than the seat's whether it is that of another cluster's instance, or of

@@ -7,6 +7,21 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
+// TestTendWithAnOutdatedGoal does not empty a replica whose master joined the shard after the goal was written.
+func TestTendWithAnOutdatedGoal(t *testing.T) {
+	t.Parallel()
+	for view, want := range map[string]string{
+		"a1>x a2>x x:4=" + slotsA: "",
+		"a1>x a2 x:4=" + slotsA:   "",
+		"a1>x a2:1=1-99 x:4=0":    "a2",
+		"a1>x a2 x y:4=" + slotsA: "a2",
+	} {
+		if care := Tend(seatGoal("a1"), sees("a1", view+others), true); care.Reset || care.Replicate != want {
+			t.Errorf("%s: %+v", view, care)
+		}
+	}
+}
+
 func TestTend(t *testing.T) {
 	t.Parallel()
 	const ownerA = "a1:1=" + slotsA + others
