@@ -70,7 +70,7 @@ func (m *moving) between(ctx context.Context, w slotmove.Work) error {
 		func() error { return p.measure(ctx) },
 		func() error { return p.functions(ctx) },
 		func() error { return m.closeSlots(ctx, w.To, parts.Target.With(parts.Both).Common(to.Open())) },
-		func() error { return m.mark(ctx, LabelSlotGive, p.target.AssignSlots, parts.Unknown, w.From) },
+		func() error { return p.introduceSource(ctx, parts.Unknown, parts.Unknown.Common(to.Open())) },
 		func() error { return p.finishTaken(ctx, parts.Both) },
 		func() error { return p.portions(ctx, parts.Source) },
 		func() error { return p.adopt(ctx, parts.Nobody) },
@@ -81,6 +81,34 @@ func (m *moving) between(ctx context.Context, w slotmove.Work) error {
 		return fmt.Errorf("%w: %s: %w", slotmove.ErrTimeout, p.stalled, err)
 	}
 	return err
+}
+
+// introduceSource makes the target learn that the source owns slots, which it has missed in a failover of the source.
+//
+// It has to learn that over the cluster bus. After CLUSTER SETSLOT alone, Redis 7.0.15 still considers the slots
+// unclaimed, and deletes their keys when a delayed packet of the old master arrives (hazard R9). A node ignores claims on
+// the slots that it imports, so the open ones are closed meanwhile, and the mark on the source keeps the move resumable.
+func (p *pair) introduceSource(ctx context.Context, slots, open fleet.Slots) error {
+	if len(slots) == 0 {
+		return nil
+	}
+	ping := func(ctx context.Context) error { return p.source.Meet(ctx, p.target.Addr()) }
+	heard := func(ctx context.Context) (bool, error) {
+		v, err := p.view(ctx, p.To)
+		return len(slots.Without(slotmove.Owned(v, p.From))) == 0, err
+	}
+	return inTurn(
+		func() error { return p.mark(ctx, LabelSlotExport, p.source.ExportSlots, open, p.To) },
+		func() error { return p.closeSlots(ctx, p.To, open) },
+		func() error { return p.act(ctx, LabelSlotGive, answerWithin, ping) },
+		func() error {
+			if await(ctx, agreeWithin, "", heard) == nil {
+				return nil
+			}
+			return p.mark(ctx, LabelSlotGive, p.target.AssignSlots, slots, p.From) // it knows an owner with a higher epoch
+		},
+		func() error { return p.mark(ctx, LabelSlotImport, p.target.ImportSlots, open, p.From) },
+	)
 }
 
 // findLinked wants a link of each replica that answers before new slots are opened: one without could take over, and lack the keys.
