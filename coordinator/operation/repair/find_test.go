@@ -214,6 +214,10 @@ func openings() []sight {
 			s.Views["a1"].Migrating[2], s.Views["b2"].Importing[2] = "b2", "a1"
 		}},
 		{"a master without slots beside the owner", func(s *scene) { s.master("a1", "", 1); s.master("a2", "0-99", 4); s.Holds["a1"] = set("1") }},
+		{"the target has missed a failover of the source", func(s *scene) {
+			s.Views["b1"].Importing[0], s.Views["b1"].Importing[1], s.Holds["b1"] = "a2", "a2", set("1")
+			s.owns("a1", "2-99", "b1")
+		}},
 		{"astray", astray},
 		{"keep the owner's", func(s *scene) { astray(s); s.choice.Keep = 1 }},
 		{"keep the other's", func(s *scene) { astray(s); s.choice.Keep = 2 }},

@@ -20,6 +20,12 @@ func (f finder) open() (found []Finding) {
 				towards[to] = towards[to].With(fleet.SlotsOf(slot))
 			}
 		}
+		// A target ignores a failover of the source, whose new master has no marks. It serves nothing until the move continues.
+		for _, target := range f.masters {
+			v := f.Views[target.ID]
+			known, _ := v.Node(m.ID)
+			towards[target.ID] = towards[target.ID].With(v.Open().Common(m.Slots).Without(known.Slots))
+		}
 		for _, to := range slices.Sorted(maps.Keys(towards)) {
 			found, taken = append(found, f.migrating(m, to, towards[to])...), taken.With(towards[to])
 		}
