@@ -39,7 +39,11 @@ func Obstacle(l *fleet.Layout, views Views, to string) string {
 		if slices.Contains(slices.AppendSeq(slices.Collect(maps.Values(v.Importing)), maps.Values(v.Migrating)), from) {
 			return "another master has open slots with it"
 		}
-		if n, _ := v.Node(to); len(v.Self().Slots) > 0 && n.Follows == from && n.Reached && v.Map() == own.Map() {
+		n, _ := v.Node(to)
+		if n.Failed && shard.Has(v.Myself) { // as its replica, that one would take over again (hazard R4)
+			return "another server of the shard still considers " + seat.Name() + " failed"
+		}
+		if len(v.Self().Slots) > 0 && n.Follows == from && n.Reached && v.Map() == own.Map() {
 			votes++
 		}
 	}

@@ -27,6 +27,8 @@ func TestObstacle(t *testing.T) {
 	}{
 		{func(Views) {}, ""},
 		{func(v Views) { delete(v, "c"); v["b"].Importing[3] = "c" }, ""},
+		{func(v Views) { v["a"].Nodes[1].Failed = true }, "still considers n2:1 failed"},
+		{func(v Views) { v["s"].Nodes[1].Failed = true }, ""},
 		{func(v Views) { delete(v, "r") }, "n2:1 does not answer"},
 		{func(v Views) { delete(v, "a") }, "follows no master"},
 		{func(v Views) { v["r"].Nodes[1].Follows = "b" }, "follows no master"},
