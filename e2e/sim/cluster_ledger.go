@@ -64,6 +64,16 @@ func (l *ledger) look() {
 	seats := l.w.seated()
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	for name, s := range l.was { // one that has left the layout can still change its role
+		if slices.ContainsFunc(seats, func(o seated) bool { return o.name == name }) {
+			continue
+		}
+		if p := l.w.systemd[s.node.host].find(string(s.instance)); p != nil {
+			if s.is, s.runs = p.Seat(); s.runs {
+				l.was[name] = s
+			}
+		}
+	}
 	for _, s := range seats {
 		if s.runs {
 			l.was[s.name] = s

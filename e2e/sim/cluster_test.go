@@ -133,6 +133,12 @@ func TestClusterSchedules(t *testing.T) {
 			at 1.440094031s: lose-disk target=master other=2 for=2.328s
 			at 7.417578168s: isolate target=master other=1 for=10.683822477s
 			at 22.061786296s: kill-redis target=master other=1 for=5.209s`},
+		"a delayed packet of the old source claims migrated slots": {shows: "10.0.0.2:6380  takes over", schedule: `seed 200123 plain=false persist=false evidence=false
+			cluster nodes=3
+			on "slots.export" after 2: isolate target=source other= for=5.392682726s
+			at 1.130672633s: apply target=main other= for=0s
+			at 13.262226559s: consul-refused target=n1 other=n2 for=5.062213288s
+			at 13.458220842s: scale-cluster target=4 other=20 for=15s`},
 		"a scale takes over from one that was cut with open slots": {shows: "the cluster main is repaired", schedule: `seed 12 plain=false persist=true evidence=false
 			cluster nodes=3
 			on "slots.export" after 2: kill-self target=self other= for=0s
