@@ -37,7 +37,7 @@ func TestNoHazardIsLeftOut(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for letter, most := range map[string]int{"S": 23, "D": 16, "C": 5, "R": 8, "E": 10, "M": 6, "K": 10} {
+	for letter, most := range map[string]int{"S": 23, "D": 16, "C": 5, "R": 9, "E": 10, "M": 6, "K": 10} {
 		for i := range most {
 			if row := fmt.Sprintf("\n| %s%d | ", letter, i+1); strings.Count(string(b), row) != 1 {
 				t.Errorf("docs/internals/hazards.md has %d rows for %s%d, want 1", strings.Count(string(b), row), letter, i+1)
