@@ -194,16 +194,22 @@ func (k *Keeper) proveEmpty(ctx context.Context) error {
 		if err := masters.Remains(s); err != nil {
 			return err
 		}
-		master, found := masters[s.Number]
-		if !found {
+		// A failover can leave two masters without slots, and neither is demoted.
+		seats := slices.DeleteFunc(slices.Clone(s.Seats), func(seat fleet.Seat) bool {
+			v, answers := views[seat.ID]
+			return !answers || v.Self().Replica
+		})
+		if _, found := masters[s.Number]; !found && len(seats) < 2 {
 			return fmt.Errorf("shard %d has no master that answers, so nothing shows that it has no keys: bring it back", s.Number)
 		}
-		in, err := k.servers[master.Myself].Observe(ctx)
-		if err != nil {
-			return err
-		}
-		if keys := in.Keys - in.Libraries; keys > 0 || in.Loading {
-			return fmt.Errorf("shard %d has no slots and still %d keys, on %s: see redfleet cluster repair", s.Number, keys, master.Self().Addr)
+		for _, seat := range seats {
+			in, err := k.servers[seat.ID].Observe(ctx)
+			if err != nil {
+				return err
+			}
+			if keys := in.Keys - in.Libraries; keys > 0 || in.Loading {
+				return fmt.Errorf("shard %d has no slots and still %d keys, on %s: see redfleet cluster repair", s.Number, keys, seat.Addr())
+			}
 		}
 	}
 	return nil

@@ -31,7 +31,7 @@ func Tend(goal *fleet.ClusterGoal, v nodesconf.View, keys bool) Care {
 		return Care{Forget: ghosts, Reason: "it knows instances that have left the cluster"}
 	}
 	_, shard := goal.Own()
-	if shard.Leaves || len(self.Slots)+len(v.Importing) > 0 {
+	if _, owns := owner(shard, v); shard.Leaves && !owns || len(self.Slots)+len(v.Importing) > 0 {
 		return Care{}
 	}
 	master, found := leader(shard, v)

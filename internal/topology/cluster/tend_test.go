@@ -63,6 +63,7 @@ func TestTend(t *testing.T) {
 		"that does not know the first":      {d2, "d2", asMade + " d2", false, ""},
 		"that does not know all slots":      {d2, "d2", others + " d1 d2", false, ""},
 		"in a shard that leaves":            {leaving, "d2", asMade + " d1 d2", false, ""},
+		"that leaves and still has slots":   {leaving, "d2", "a1:1=1-99" + others + " d1:4=0 d2", false, "replicate d1"},
 		"the second seat is the master":     {d1, "d1", asMade + " d1>a1 d2", true, "replicate d2"},
 		"all follow another shard":          {d1, "d1", asMade + " d1>a1 d2>a1", true, "reset"},
 		"the second seat waits":             {d2, "d2", asMade + " d1>a1 d2>a1", true, ""},
