@@ -20,7 +20,7 @@ func TestQueuedRemovalsArePaused(t *testing.T) {
 	} {
 		c.request.ID = "b"
 		s := PauseRemovals(fleet.World{Requests: map[string]fleet.Request{"a": {ID: "a", Kind: fleet.RequestSettings}, "b": c.request}})
-		if len(s.Requests) == 1 != c.paused || len(s.Events) != len(s.Requests) || c.paused && s.Requests[0].Paused == "" {
+		if len(s.Requests) == 1 != c.paused || len(s.Events) != len(s.Requests) || c.paused && (s.Requests[0].Paused == "" || s.Requests[0].ID != "b") {
 			t.Errorf("%s: %+v", name, s)
 		}
 	}
