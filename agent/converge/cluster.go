@@ -71,6 +71,12 @@ func (s Seat) View(id string) nodesconf.View {
 	return v
 }
 
+// lostFiles reports whether a server of a replicated shard has run and has no data files, not even empty ones. It may have
+// taken writes that its agent never saw.
+func lostFiles(in Instance) bool {
+	return in.Cluster != nil && len(in.Servers) > 0 && in.Memory.Started && in.Disk.Bytes == 0
+}
+
 // promote asks for the failover that the fence waits for.
 func promote(g *fleet.InstanceGoal, in Instance, d fence.Decision, now time.Time) []Step {
 	if d.Promote == (fleet.Addr{}) || now.Sub(in.Cluster.Asked) < askAgain {

@@ -91,6 +91,23 @@ func TestClusterSteps(t *testing.T) {
 	}
 }
 
+// TestLostFilesCountAsLostData covers a master whose agent was frozen during the first writes.
+func TestLostFilesCountAsLostData(t *testing.T) {
+	t.Parallel()
+	for name, edit := range map[string]func(*Instance){
+		"lost":          func(*Instance) {},
+		"empty files":   func(in *Instance) { in.Disk.Bytes = 88 },
+		"never started": func(in *Instance) { in.Memory.Started = false },
+		"no replica":    func(in *Instance) { in.Servers = nil },
+	} {
+		in := Instance{Memory: Memory{Started: true, ReplID: "r"}, Servers: []fence.ServerView{{}}, Cluster: &Cluster{}}
+		edit(&in)
+		if had := fenceCase(&seatedGoal().Instances[0], in, time.Time{}).Self.HadData; had != (name == "lost") {
+			t.Errorf("%s: HadData is %v", name, had)
+		}
+	}
+}
+
 // TestOwnPortIsNamedBeforeTheBus: a server that was started by hand has both.
 func TestOwnPortIsNamedBeforeTheBus(t *testing.T) {
 	t.Parallel()
