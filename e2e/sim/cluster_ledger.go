@@ -187,6 +187,9 @@ func (l *ledger) ended(n *node, id fleet.InstanceID, how redismodel.Exit) {
 		if len(s.is.Slots) > 0 || s.is.Linked && stays && !rolled {
 			l.w.fail("fail-static", "%s was stopped while it served", s.name)
 		}
+		if stays && rolled && !l.w.schedule.Persist { // without persistence, a restart empties the replica
+			l.take(s, nil, false, seats)
+		}
 		return
 	}
 	delete(l.termed, s.name)

@@ -57,6 +57,7 @@ func (w *World) settle(ctx context.Context) {
 		if strings.Contains(verdict, "redfleet undrain") {
 			w.unmaintained(ctx)
 		}
+		w.finishTLS()
 		w.flushUnwritten(verdict)
 		w.stopStrays(ctx, verdict)
 		w.forgetTwin(ctx, verdict)

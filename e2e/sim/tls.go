@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/operation/rotation"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/pki"
@@ -25,6 +27,17 @@ const (
 
 func (w *World) changeTLS(e Event) command {
 	return w.applyEdit(func(g *fleet.GroupSpec) { g.TLS = cmp.Or(fleet.Stage(e.Target), fleet.TLSOn) })
+}
+
+// finishTLS applies the spec again if status advises that, as it does when Consul has lost an unfinished change of TLS.
+func (w *World) finishTLS() {
+	if !w.schedule.has(ChangeTLS) {
+		return
+	}
+	if now, _ := w.records(); now.Spec != nil && strings.Contains(assess.Group(now, "main").Reason, "redfleet apply moves it") {
+		_, err := w.runCommand(w.applyEdit(func(*fleet.GroupSpec) {}))
+		w.trace(operatorName, "applies the spec again: %v", err)
+	}
 }
 
 // certify returns the verb for RotateIssuer, IssueCertificate and RevokeCertificate.
