@@ -86,8 +86,8 @@ type term struct {
 	spec uint64
 	// adoptions check, by group, that the operations which adopt it are those that the pass goes by.
 	adoptions map[string][]consul.Op
-	// group is the newest of the groups' records that the pass goes by.
-	group consul.Entry
+	// basis is the newest of the records from which the pass plans: the spec, the groups and the operations.
+	basis consul.Entry
 	// doubt: a write failed, and may have happened all the same.
 	doubt bool
 	// due are events that Consul has not taken yet.
@@ -236,8 +236,8 @@ func (t *term) pass(ctx context.Context, entries []consul.Entry) (settled bool, 
 			return false, err
 		}
 	}
-	t.control, t.spec, t.group = indexOf(entries, t.keys.Control()), indexOf(entries, t.keys.Spec()), consul.Entry{}
-	t.noteGroups(entries)
+	t.control, t.spec, t.basis = indexOf(entries, t.keys.Control()), indexOf(entries, t.keys.Spec()), consul.Entry{}
+	t.noteBasis(entries)
 	w := t.read.WorldOf(t.fleet, entries, t.now())
 	t.noteAdoptions(entries, w)
 	w.Silent = t.silent
@@ -308,11 +308,11 @@ func indexOf(entries []consul.Entry, key string) uint64 {
 	return 0
 }
 
-// noteGroups keeps the newest record of a group.
-func (t *term) noteGroups(entries []consul.Entry) {
+// noteBasis advances t.basis to the newest such record in entries.
+func (t *term) noteBasis(entries []consul.Entry) {
 	for _, e := range entries {
-		if strings.HasPrefix(e.Key, t.keys.Groups()) && e.Index > t.group.Index {
-			t.group = e
+		if e.Index > t.basis.Index && (e.Key == t.keys.Spec() || strings.HasPrefix(e.Key, t.keys.Groups()) || strings.HasPrefix(e.Key, t.keys.Requests())) {
+			t.basis = e
 		}
 	}
 }

@@ -130,7 +130,7 @@ func (t *term) newSecret(w fleet.World, g fleet.Group) (fleet.Secret, error) {
 // the commit record. Each batch checks that nobody committed since the records
 // were read: a write whose answer was lost may have happened, and may yet happen,
 // and one epoch must never stand for two plans. It also checks that the newest record
-// of a group is still there, and with it all others: Consul can have been restored to a
+// behind the plan is still there, and with it all others: Consul can have been restored to a
 // time between the last commit and that record.
 func (t *term) writeGoals(ctx context.Context, w fleet.World, p plan.Plan) error {
 	ops, err := t.goalOps(p)
@@ -152,8 +152,8 @@ func (t *term) writeGoals(ctx context.Context, w fleet.World, p plan.Plan) error
 	}
 	all := batches(ops)
 	for i, batch := range all {
-		if t.group.Key != "" { // before the batch, which may write that record
-			batch = append([]consul.Op{consul.CheckIndex(t.group.Key, t.group.Index)}, batch...)
+		if t.basis.Key != "" { // before the batch, which may write that record
+			batch = append([]consul.Op{consul.CheckIndex(t.basis.Key, t.basis.Index)}, batch...)
 		}
 		if i == len(all)-1 {
 			t.horizon.plans(p.Epoch)
@@ -225,7 +225,7 @@ func (t *term) txn(ctx context.Context, ops []consul.Op) error {
 			t.control = e.Index
 		}
 	}
-	t.noteGroups(results)
+	t.noteBasis(results)
 	if t.mirror != nil {
 		t.mirror.Wrote(ops, results, t.now())
 	}

@@ -99,6 +99,10 @@ func (p *Publisher) resolve(ctx context.Context, key string) error {
 	if err == nil && other.Boot != p.Boot && other.Address != p.Address {
 		return p.taken(other)
 	}
+	if e.Index < p.index { // Consul was restored: it may hold an outdated offer, and the watches may have missed that
+		p.offered = nil
+		p.Client.LookAgain()
+	}
 	p.index, p.renewed = e.Index, p.Now() // a restored Consul has outdated tags in its catalog too
 	return errors.New("the report was written with an answer that got lost, or by hand; it is written again")
 }

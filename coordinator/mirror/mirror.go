@@ -101,6 +101,17 @@ func New(client *consul.Client, keys fleet.Keys, entries []consul.Entry, now tim
 	return m
 }
 
+// checkNotOlder fails if an entry is older than its copy, which means that Consul was restored. Restored records
+// mixed with current ones can show an outage that never happened.
+func (m *Mirror) checkNotOlder(entries []consul.Entry) error {
+	for _, e := range entries {
+		if e.Index < m.entries[e.Key].Index {
+			return fmt.Errorf("Consul returned an older version of %s than before", e.Key)
+		}
+	}
+	return nil
+}
+
 func (m *Mirror) take(entries []consul.Entry, now time.Time) {
 	for _, e := range entries {
 		if strings.HasPrefix(e.Key, m.keys.Reports()) {
@@ -146,6 +157,9 @@ func (m *Mirror) readShelf(ctx context.Context, s *shelf, h heard, now time.Time
 		return nil
 	}
 	entries, err := m.fetch(ctx, s, h)
+	if err == nil {
+		err = m.checkNotOlder(entries)
+	}
 	if err != nil {
 		return err
 	}
@@ -193,6 +207,9 @@ func (m *Mirror) readReports(ctx context.Context, news []consul.Entry, nodes []s
 			keys = append(keys, m.keys.News(node), m.keys.Report(node))
 		}
 		entries, err := m.client.Read(ctx, keys, nil)
+		if err == nil {
+			err = m.checkNotOlder(entries)
+		}
 		if err != nil {
 			return err
 		}
