@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/redfleet/redfleet/agent/observe"
@@ -28,8 +29,8 @@ type doubted struct {
 	replicas int
 }
 
-// depose has a server of this node that says master follow the one that replaced it, as
-// Sentinel has it do later: until then it takes writes that are lost.
+// depose demotes a master that Sentinel has replaced. Sentinel does the same about ten seconds later, and writes
+// accepted until then are lost. The agents of both masters do this, because either agent may be down.
 func (a *agent) depose(ctx context.Context, seen map[fleet.InstanceID]observe.Seen) {
 	for _, g := range a.goal.Instances {
 		s := seen[g.ID]
@@ -43,27 +44,36 @@ func (a *agent) depose(ctx context.Context, seen map[fleet.InstanceID]observe.Se
 		}
 		group := openGroup(a.observer.Via(g), g, password)
 		servers, sentinels := group.Look(ctx)
-		if by, yes := switchover.Replaced(g.Addr, servers, sentinels); yes {
+		for _, old := range servers {
+			by, yes := switchover.Replaced(old.Addr, servers, sentinels)
+			if !yes {
+				continue
+			}
 			log := a.log.WithField("instance", g.ID)
-			log.Warnf("most sentinels have replaced this master by the server on %s, which it is to follow", by.Node)
-			a.gaveWay[g.ID] = "most sentinels had replaced it by the server on " + by.Node + ", and its agent had it follow that one"
-			if err := a.effects.Do(ctx, LabelDepose, func(ctx context.Context) error { return group.Depose(ctx, g.Addr, by.Addr) }); err != nil {
-				delete(a.gaveWay, g.ID)
-				log.WithError(err).Warn("it is tried again, and Sentinel does it too")
+			log.Warnf("demoting the server on %s: most sentinels have replaced this master by the server on %s", old.Node, by.Node)
+			if err := a.effects.Do(ctx, LabelDepose, func(ctx context.Context) error { return group.Depose(ctx, old.Addr, by.Addr) }); err != nil {
+				log.WithError(err).Warn("the demotion failed; it is retried, and Sentinel also demotes that server")
+			} else if old.Addr == g.Addr {
+				a.gaveWay[g.ID] = "most sentinels had replaced it by the server on " + by.Node + ", and its agent had it follow that one"
 			}
 		}
 		group.Close()
 	}
 }
 
-// doubt: this node's own sentinel names another master, or none answers here and fewer
-// replicas follow than there are, as the promoted one does not any more. That can last for
-// hours, so the group is asked ever more rarely. Nobody else is asked before.
+// doubt reports whether to query the group for a second master. It does so on every pass if the local Sentinel names
+// another master. If a replica is missing, and the local Sentinel is silent or lists a reachable second master, it backs
+// off, because that can last for hours.
 func (a *agent) doubt(g fleet.InstanceGoal, seen map[fleet.InstanceID]observe.Seen) bool {
 	for _, other := range a.goal.Instances {
 		s := seen[other.ID].Sentinel
 		if other.Group == g.Group && s != nil && s.Report.Master != (fleet.Addr{}) {
-			return s.Report.Master != g.Addr
+			if s.Report.Master != g.Addr {
+				return true
+			}
+			if !slices.ContainsFunc(s.Report.Replicas, func(r fleet.SeenInstance) bool { return r.SaysMaster && r.Flags == "slave" }) {
+				return false
+			}
 		}
 	}
 	last, next := a.doubted[g.ID], doubted{at: a.now(), gap: doubtEvery, replicas: len(seen[g.ID].Info.Replicas)}

@@ -16,8 +16,8 @@ func TestDoubt(t *testing.T) {
 	self, other := fleet.Addr{Host: "10.0.0.1", Port: 6379}, fleet.Addr{Host: "10.0.0.2", Port: 6379}
 	server := fleet.InstanceGoal{ID: "redis-main-6379", Group: "main", Kind: fleet.KindRedis, Addr: self, Servers: make([]fleet.Member, 3)}
 	sentinel := fleet.InstanceGoal{ID: "sentinel-main-26379", Group: "main", Kind: fleet.KindSentinel}
-	names := func(master fleet.Addr) observe.Seen {
-		return observe.Seen{Sentinel: &redis.View{Report: fleet.SentinelReport{Master: master}}}
+	names := func(master fleet.Addr, replicas ...fleet.SeenInstance) observe.Seen {
+		return observe.Seen{Sentinel: &redis.View{Report: fleet.SentinelReport{Master: master, Replicas: replicas}}}
 	}
 	for name, tt := range map[string]struct {
 		sentinel observe.Seen
@@ -25,7 +25,9 @@ func TestDoubt(t *testing.T) {
 		// want are the answers, each a second after the one before.
 		want string
 	}{
-		"its sentinel names it":                     {names(self), 1, "......."},
+		"its sentinel names it":                     {names(self, fleet.SeenInstance{Flags: "slave"}), 1, "......."},
+		"its sentinel lists a second master":        {names(self, fleet.SeenInstance{Flags: "slave", SaysMaster: true}), 1, "!.!...!"},
+		"the second master is down":                 {names(self, fleet.SeenInstance{Flags: "s_down,slave", SaysMaster: true}), 1, "......."},
 		"its sentinel names another one":            {names(other), 2, "!!!!!!!"},
 		"no sentinel answers, all replicas follow":  {observe.Seen{}, 2, "......."},
 		"no sentinel answers, and a replica is off": {observe.Seen{}, 1, "!.!...!"},

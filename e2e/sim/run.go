@@ -241,7 +241,7 @@ func (w *World) duplicate(of *node) bool {
 	if again {
 		return false
 	}
-	twin := &node{name: of.name, host: "10.0.0.2" + of.name[1:], dir: filepath.Join(w.dir, "twin-"+of.name), process: true, twin: true}
+	twin := &node{name: of.name, host: of.twinHost(), dir: filepath.Join(w.dir, "twin-"+of.name), process: true, twin: true}
 	if err := os.MkdirAll(twin.dataDir(), 0o755); err != nil {
 		w.fail("simulation", "%v", err)
 		return false

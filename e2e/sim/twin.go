@@ -53,3 +53,6 @@ func listsTwin(says, node string) (group, port string, lists bool) {
 	}
 	return group, tail[:len("6379")], true
 }
+
+// twinHost returns the address of a second machine that runs under the node's name.
+func (n *node) twinHost() string { return "10.0.0.2" + n.name[1:] }

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bytes"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -75,6 +76,9 @@ func (j *judge) pointed(p *process, words [][]byte) {
 		to.Host = string(words[2])
 		to.Port, _ = strconv.Atoi(string(words[4]))
 	}
+	if j.followsMovedMember(p, to) {
+		return
+	}
 	master := true
 	if s := j.w.systemd[to.Host]; s != nil {
 		if server := s.serverAt(to.Port); server != nil {
@@ -86,6 +90,17 @@ func (j *judge) pointed(p *process, words [][]byte) {
 	if !master || !j.w.promotions.has(to) {
 		j.w.fail("sentinel-owns-master", "%s sent %q to an instance", p.name, bytes.Join(words[:min(len(words), 5)], []byte(" ")))
 	}
+}
+
+// followsMovedMember reports whether an agent gives its replica the address of a second machine that took over a
+// node's name. That is an address change, and no role changes.
+func (j *judge) followsMovedMember(p *process, to fleet.Addr) bool {
+	s := j.w.systemd[p.host]
+	if s == nil || !slices.ContainsFunc(j.w.nodes, func(n *node) bool { return n.twinHost() == to.Host }) {
+		return false
+	}
+	own := s.serverAt(to.Port)
+	return own != nil && !own.TakesWrites()
 }
 
 // serverAt is the server that runs on a port.

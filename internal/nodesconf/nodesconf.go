@@ -32,8 +32,10 @@ type Node struct {
 	Handshake, NoAddr bool
 	// Reached: it has answered on the bus, and there is a link to it.
 	Reached bool
-	Epoch   uint64
-	Slots   fleet.Slots
+	// Answered is set if the node has ever answered on the bus, whether or not it is still connected.
+	Answered bool
+	Epoch    uint64
+	Slots    fleet.Slots
 }
 
 // View is what one instance knows.
@@ -152,7 +154,7 @@ func (v *View) takeNode(words []string) (err error) {
 	has := func(flag string) bool { return slices.Contains(flags, flag) }
 	n := Node{ID: words[atID], Addr: address(words[atAddr]), Replica: has("slave"), Follows: strings.TrimPrefix(words[atMaster], "-"),
 		Failing: has("fail?") || has("fail"), Failed: has("fail"), Handshake: has("handshake"), NoAddr: has("noaddr"),
-		Reached: has("myself") || words[atLink] == "connected" && words[atPong] != "0"}
+		Reached: has("myself") || words[atLink] == "connected" && words[atPong] != "0", Answered: words[atPong] != "0"}
 	if _, twice := v.Node(n.ID); twice || has("myself") && v.Myself != "" {
 		return errors.New("an instance is there twice")
 	}

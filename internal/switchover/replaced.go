@@ -1,6 +1,10 @@
 package switchover
 
-import "github.com/redfleet/redfleet/internal/fleet"
+import (
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
 
 // Replaced tells whether the master at an address was replaced by another one, which it
 // is to follow: somebody typed SENTINEL FAILOVER, or it was cut off and is reached again.
@@ -31,7 +35,10 @@ func Replaced(self fleet.Addr, servers []Server, sentinels []Sentinel) (by fleet
 		}
 	}
 	m := f.server(by.Addr)
-	yes = votes > len(sentinels)/2 && by.Addr != self && m.Error == "" && m.Role == fleet.RoleMaster && m.ReplID2 == old.ReplID
+	// Two promotions in a row erase the old replication ID. The server at self could then also be one whose
+	// promotion is not announced yet, so every Sentinel must agree and none may be leading a failover.
+	promotedLater := m.SecondOffset > old.SecondOffset && votes == len(sentinels) && !slices.ContainsFunc(sentinels, Sentinel.UnderWay)
+	yes = votes > len(sentinels)/2 && by.Addr != self && m.Error == "" && m.Role == fleet.RoleMaster && (m.ReplID2 == old.ReplID || promotedLater)
 	if !yes {
 		return fleet.Member{}, false
 	}

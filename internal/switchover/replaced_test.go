@@ -10,11 +10,19 @@ import (
 // the highest epoch, and it was promoted out of the same history.
 func TestReplaced(t *testing.T) {
 	t.Parallel()
+	promotedTwice := func(p *told) {
+		p.hears(0)
+		p.servers[1].ReplID2, p.sentinels[2].Report.MasterFlags = "between", "master"
+	}
 	for name, tt := range map[string]struct {
 		edit func(*told)
 		want bool
 	}{
 		"most name the other one":           {func(*told) {}, true},
+		"two promotions":                    {promotedTwice, true},
+		"two promotions, one is silent":     {func(p *told) { promotedTwice(p); p.sentinels[0].Error = "silent" }, false},
+		"two promotions, a third running":   {func(p *told) { promotedTwice(p); p.sentinels[0].Report.MasterFlags = "failover_in_progress" }, false},
+		"this one was promoted as late":     {func(p *told) { promotedTwice(p); p.servers[0].SecondOffset = 101 }, false},
 		"all do":                            {func(p *told) { p.hears(0) }, true},
 		"one does, and one is silent":       {func(p *told) { p.sentinels[1].Error = "silent" }, false},
 		"the third one names it higher":     {func(p *told) { p.sentinels[0].Report.ConfigEpoch = 9 }, false},

@@ -26,8 +26,20 @@ func (t Topology) First(c fence.Case) fence.Decision {
 	if c.Self.HasData && !c.Cluster.FromFile && !inherits {
 		return fence.Hold("foreign-data", "it never ran in this cluster, and its folder holds data, which a sync would wipe: move the data files out of its folder")
 	}
-	c.Self.HadData = c.Self.HadData || c.Seed == nil // its shard may have been written to without it
+	c.Self.HadData = c.Self.HadData || c.Seed == nil || !c.Cluster.FromFile && shardHasRun(c.Cluster) // its shard may have been written to without it
 	return t.Return(c)
+}
+
+// shardHasRun reports whether every instance of the shard has answered on the bus before. Clients can write to a shard
+// before the coordinator records that the cluster is formed.
+func shardHasRun(cl *fence.Cluster) bool {
+	_, shard := cl.Goal.Own()
+	return !slices.ContainsFunc(shard.Seats, func(s fleet.Seat) bool {
+		return !slices.ContainsFunc(cl.Peers, func(v nodesconf.View) bool {
+			n, _ := v.Node(s.ID)
+			return n.Answered
+		})
+	})
 }
 
 // Return decides with which nodes.conf an instance starts. It is written anew for each start.

@@ -136,6 +136,16 @@ func server(id string, edit func(*fence.ServerView)) change {
 	}
 }
 
+// answeredBefore makes the first peer remember a bus reply from each of ids.
+func answeredBefore(ids ...string) change {
+	return func(c *fence.Case) {
+		nodes := c.Cluster.Peers[0].Nodes
+		for i := range nodes {
+			nodes[i].Answered = slices.Contains(ids, nodes[i].ID)
+		}
+	}
+}
+
 func TestClusterFence(t *testing.T) {
 	t.Parallel()
 	const (
@@ -187,6 +197,9 @@ func TestClusterFence(t *testing.T) {
 		"its agent's state is lost":              {downCase(a2, asMade), true, "follow a1", asMade},
 		"a new machine, the replica away":        {downCase(a1, "", never, voters), true, "no-empty-master", ""},
 		"a new machine, written to":              {downCase(a1, "", never, forming, func(c *fence.Case) { c.Self.HadData = true }), true, "no-empty-master", ""},
+		"a disk lost while forming":              {downCase(a1, "", never, forming, voters, answeredBefore("a1", "a2")), true, "no-empty-master", ""},
+		"lost before the replica ran":            {downCase(a1, "", never, forming, voters, answeredBefore("a1")), true, "seed", asMade},
+		"only the agent's state is lost":         {downCase(a1, asMade, never, forming, voters, answeredBefore("a1", "a2")), true, "seed", asMade},
 		"another cluster's file":                 {downCase(a1, "", func(c *fence.Case) { c.Cluster.Foreign = "x" }), false, "foreign-cluster", ""},
 		"nothing is known":                       {downCase(a1, ""), false, "no-view", ""},
 		"replaced meanwhile":                     {downCase(a1, asMade, answer(failedOver, "a2")), false, "follow a2", failedOver},

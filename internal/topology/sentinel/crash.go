@@ -62,7 +62,7 @@ func answers(views []fence.SentinelView, node string) bool {
 // since may have lost what a replica has (promise data-wins).
 func quickRestart(c fence.Case, need int) (fence.Decision, bool) {
 	switch {
-	case !c.Restart, c.Self.Retried, c.Self.Rebooted, c.Self.GaveUp, c.Quorum < need:
+	case !c.Restart && !onlyCurrentCopy(c), c.Self.Retried, c.Self.Rebooted, c.Self.GaveUp, c.Quorum < need:
 		return fence.Decision{}, false
 	case c.Self.HadData && !c.Self.HasData:
 		return fence.Decision{}, false
@@ -84,6 +84,17 @@ func quickRestart(c fence.Case, need int) (fence.Decision, bool) {
 	if calm < need {
 		return fence.Decision{}, false
 	}
+	why := "no replica has synced since its own start"
+	if c.Restart {
+		why = "on_crash = restart"
+	}
 	return fence.Start(fence.RuleQuickRestart, fleet.Addr{},
-		"it crashed as the master, has its data, and is back before a sentinel can count it as down (on_crash = restart)"), true
+		"it crashed as the master, has its data, and is back before a sentinel can count it as down ("+why+")"), true
+}
+
+// onlyCurrentCopy reports whether the master's append-only file is complete while every replica has restarted and not
+// synced since. A failover would lose everything that was written while they were down.
+func onlyCurrentCopy(c fence.Case) bool {
+	mayBeCurrent := func(s fence.ServerView) bool { return s.LinkDownFor >= 0 } // also 0 if it did not answer
+	return !c.Self.Volatile && !c.Self.Behind && len(c.Servers) > 0 && !slices.ContainsFunc(c.Servers, mayBeCurrent)
 }

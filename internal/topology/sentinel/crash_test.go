@@ -65,12 +65,20 @@ func TestGaveWay(t *testing.T) {
 // TestQuickRestart: with on_crash = "restart" a crashed master starts again while no
 // sentinel can have begun a failover before it answers.
 func TestQuickRestart(t *testing.T) {
+	unsynced := func(c *fence.Case) {
+		c.Restart = false
+		c.Servers = []fence.ServerView{{Addr: addr("n2"), Answered: true, Role: fleet.RoleReplica, LinkDownFor: -time.Second}}
+	}
 	for name, tc := range map[string]struct {
 		edit  func(*fence.Case)
 		start bool
 	}{
 		"all in order":                          {func(*fence.Case) {}, true},
 		"on_crash is failover":                  {func(c *fence.Case) { c.Restart = false }, false},
+		"no replica has synced":                 {unsynced, true},
+		"unsynced, and one is silent":           {func(c *fence.Case) { unsynced(c); c.Servers = append(c.Servers, fence.ServerView{}) }, false},
+		"unsynced, and it has no AOF":           {func(c *fence.Case) { unsynced(c); c.Self.Volatile = true }, false},
+		"unsynced, and its AOF is incomplete":   {func(c *fence.Case) { unsynced(c); c.Self.Behind = true }, false},
 		"it was tried already":                  {func(c *fence.Case) { c.Self.Retried = true }, false},
 		"its machine was booted since":          {func(c *fence.Case) { c.Self.Rebooted = true }, false},
 		"a quorum below the majority":           {func(c *fence.Case) { c.Quorum = 1 }, false},
