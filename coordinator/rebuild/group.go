@@ -33,6 +33,7 @@ func (p *Plan) group(f Found, w fleet.World, name string) {
 		rec.Decision.Reason = "the goals of its nodes name it as the elected master of a group that was forming"
 	}
 	rec.Cluster, rec.TLS = layoutOf(newest), newest.TLS.Recorded()
+	rec.Settings = partialSettings(runningServers(name, p.Goals))
 	made := plan.AsMade(w, fleet.GroupSpec{Name: name}, rec)
 	if rec.Cluster == nil { // a cluster's members are its layout
 		rec.Members = membership(p.Control.Committed, p.Goals, made, rec.Phase)

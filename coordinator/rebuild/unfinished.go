@@ -9,14 +9,11 @@ import (
 // unfinished describes the operations that the goals show to be incomplete in a group, each with how to complete it.
 func unfinished(group string, goals []fleet.Goal) (found []string) {
 	newest, _ := newestOf(goals, group)
-	var servers []fleet.InstanceGoal
+	servers := runningServers(group, goals)
 	removing := false
 	for _, goal := range goals {
 		for _, i := range goal.Instances {
 			removing = removing || i.GroupID == newest.GroupID && i.Removed && (i.Cluster == nil || !i.Cluster.Left)
-			if i.Group == group && i.Kind == fleet.KindRedis && i.Assigned == fleet.Running {
-				servers = append(servers, i)
-			}
 		}
 	}
 	if removing {
@@ -29,7 +26,7 @@ func unfinished(group string, goals []fleet.Goal) (found []string) {
 	case oldest.Settings < latest.Restart || latest.Measure:
 		found = append(found, "a rollout is unfinished: apply its spec again, or repeat redfleet restart")
 	case oldest.Settings < latest.Settings:
-		found = append(found, "a change of settings is unfinished: apply its spec again")
+		found = append(found, "a change of settings is unfinished: the coordinator completes it")
 	}
 	if newest.Joining != nil {
 		found = append(found, "new members were joining: check them with redfleet verify")
@@ -45,4 +42,28 @@ func unfinished(group string, goals []fleet.Goal) (found []string) {
 		found = append(found, "slots may have been moving: redfleet cluster rebalance "+group+" evens them out")
 	}
 	return found
+}
+
+func runningServers(group string, goals []fleet.Goal) (servers []fleet.InstanceGoal) {
+	for _, goal := range goals {
+		for _, i := range goal.Instances {
+			if i.Group == group && i.Kind == fleet.KindRedis && i.Assigned == fleet.Running {
+				servers = append(servers, i)
+			}
+		}
+	}
+	return servers
+}
+
+// partialSettings returns the record of a change of settings that has reached only some servers and needs no
+// restart, or nil. Without that record the other servers would never apply what the recovered spec says.
+func partialSettings(servers []fleet.InstanceGoal) *fleet.Settings {
+	if len(servers) == 0 {
+		return nil
+	}
+	oldest, latest := settingsRange(servers)
+	if oldest.Settings == latest.Settings || oldest.Settings < latest.Restart {
+		return nil
+	}
+	return &fleet.Settings{Change: latest.Settings, Config: latest.Config}
 }

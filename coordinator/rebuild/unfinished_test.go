@@ -46,3 +46,20 @@ func TestUnfinished(t *testing.T) {
 		}
 	}
 }
+
+func TestPartialSettings(t *testing.T) {
+	for name, tc := range map[string]struct {
+		servers []fleet.InstanceGoal
+		want    int
+	}{
+		"no servers":               {nil, 0},
+		"complete":                 {[]fleet.InstanceGoal{{Settings: 2}, {Settings: 2}}, 0},
+		"partial":                  {[]fleet.InstanceGoal{{Settings: 1}, {Settings: 2}}, 2},
+		"partial, after a rollout": {[]fleet.InstanceGoal{{Settings: 1, Restart: 1}, {Settings: 2, Restart: 1}}, 2},
+		"a partial rollout":        {[]fleet.InstanceGoal{{Settings: 1}, {Settings: 2, Restart: 2}}, 0},
+	} {
+		if got := partialSettings(tc.servers); (got == nil) != (tc.want == 0) || got != nil && got.Change != tc.want {
+			t.Errorf("%s: %+v, want change %d", name, got, tc.want)
+		}
+	}
+}

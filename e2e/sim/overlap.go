@@ -244,7 +244,8 @@ func (o *overlap) loseRecords(ctx context.Context, restore func()) {
 	before, began := o.requests(), time.Now()
 	if o.cell.Second == recoverAction {
 		o.hitConsul(Event{Kind: LoseConsul}, nil)
-		o.recoverFleet(Event{Kind: RecoverFleet, For: 2 * time.Minute})
+		o.recoverFleet(Event{Kind: RecoverFleet, For: 30 * time.Second})
+		o.recoverAtLast(ctx) // follows the advice to leave out a node that has no goal yet
 	} else {
 		restore()
 	}
