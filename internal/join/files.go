@@ -121,7 +121,8 @@ func (m *maker) coordinatorFile(key []byte) error {
 		return nil
 	}
 	had, any, err := specfile.CoordinatorSettings(filepath.Join(m.o.Etc, "coordinator.toml"))
-	want.Journal, want.Notify = had.Journal, had.Notify
+	want.Journal, want.Notify, want.Backup = had.Journal, had.Notify, had.Backup
+	want.HTTPS, want.HTTPSNames = had.HTTPS, had.HTTPSNames
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		if !m.o.Force {
 			return fmt.Errorf("the coordinator's file is there and cannot be read: %w", err)

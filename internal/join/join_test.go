@@ -162,12 +162,13 @@ func TestWhatIsThereIsKept(t *testing.T) {
 			t.Errorf("a second run wrote %v", again)
 		}
 	})
-	t.Run("a coordinator's receivers are no difference", func(t *testing.T) {
+	t.Run("a coordinator's receivers, HTTPS and backup settings are no difference", func(t *testing.T) {
 		t.Parallel()
 		m := newMachine(t, acl)
 		m.o.Coordinator, m.o.TokenFile = true, acl.TokenFile(t, policy.Agent("shop", n1()).HCL()+policy.Coordinator("shop", n1()).HCL())
 		m.join()
-		m.put("coordinator.toml", "journal = false\n"+m.read("coordinator.toml")+"[[notify]]\nname = 'pager'\ncommand = ['page']\n")
+		m.put("coordinator.toml", "journal = false\nhttps = true\nhttps_names = ['ui.example.com']\n"+
+			strings.Replace(m.read("coordinator.toml"), "[backup]", "\n[backup]\nspool_dir = '/srv/spool'", 1)+"[[notify]]\nname = 'pager'\ncommand = ['page']\n")
 		if again := m.join(); len(again) > 0 {
 			t.Errorf("a second run wrote %v", again)
 		}
