@@ -86,12 +86,12 @@ func (w *watched) wait() error {
 func (w *watched) signal(sig unix.Signal) error {
 	conn, err := w.fd.SyscallConn()
 	if err != nil {
-		return ignoreClosed(err)
+		return w.ignoreClosed(err)
 	}
 	var sent error
 	err = conn.Control(func(fd uintptr) { sent = unix.PidfdSendSignal(int(fd), sig, nil, 0) })
 	if err != nil {
-		return ignoreClosed(err)
+		return w.ignoreClosed(err)
 	}
 	if errors.Is(sent, unix.ESRCH) {
 		return nil
@@ -100,8 +100,8 @@ func (w *watched) signal(sig unix.Signal) error {
 }
 
 // ignoreClosed: the pidfd is closed once the end of the process was seen.
-func ignoreClosed(err error) error {
-	if errors.Is(err, os.ErrClosed) {
+func (w *watched) ignoreClosed(err error) error {
+	if w.released.Load() {
 		return nil
 	}
 	return err
