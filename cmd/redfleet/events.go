@@ -104,7 +104,8 @@ type eventPrinter struct {
 	// group is the one whose events are shown; empty for all.
 	group string
 	from  time.Time
-	last  string
+	// seen are the events of the previous call. Their IDs come from several clocks, so a new one can sort first.
+	seen map[string]fleet.Event
 }
 
 // fresh are the events that were not seen before, by when they happened: keys
@@ -113,13 +114,11 @@ func (p *eventPrinter) fresh(entries []consul.Entry) []shownEvent {
 	events := []shownEvent{}
 	all := records.Events(p.keys, p.group, entries)
 	for _, id := range slices.Sorted(maps.Keys(all)) {
-		if id <= p.last {
-			continue
-		}
-		if p.last = id; !all[id].At.Before(p.from) {
+		if _, seen := p.seen[id]; !seen && !all[id].At.Before(p.from) {
 			events = append(events, shownEvent{id, all[id]})
 		}
 	}
+	p.seen = all
 	slices.SortStableFunc(events, func(a, b shownEvent) int { return a.At.Compare(b.At) })
 	return events
 }

@@ -40,7 +40,7 @@ Exit codes: 0 all hold · 3 a check failed · 6 Consul cannot be read.`,
 			if err != nil {
 				return err
 			}
-			v := verdict.New(w.world, verdict.WithBackups(w.withProxies().groups), args...).WithBinaries(w.world)
+			v := verdict.New(w.world, verdict.WithBackups(w.withProxies().groups), args...).WithBinaries(w.world, args...)
 			if p.wait && !v.OK {
 				ctx, cancel := context.WithTimeout(cmd.Context(), p.timeout)
 				defer cancel()

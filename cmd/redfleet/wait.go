@@ -61,7 +61,7 @@ func verified(ctx context.Context, conn *connection, first world, proxies bool, 
 			judged = w.withProxies()
 		}
 		if v = verdict.New(w.world, verdict.WithBackups(judged.groups), groups...); proxies {
-			v = v.WithBinaries(w.world)
+			v = v.WithBinaries(w.world, groups...)
 		}
 		if v.OK && !aboutToServe(w.world, groups) {
 			return errHolds

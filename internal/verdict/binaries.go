@@ -11,18 +11,21 @@ import (
 const CheckBinaries = "binaries"
 
 // WithBinaries adds a failed check if a daemon still runs a binary that was deleted or replaced, as after an upgrade
-// that did not restart it. Only `verify` uses it, so it blocks no operation.
-func (v Verdict) WithBinaries(w fleet.World) Verdict {
+// that did not restart it. Only `verify` uses it, so it blocks no operation. If groups are named, only their nodes
+// and proxies count.
+func (v Verdict) WithBinaries(w fleet.World, groups ...string) Verdict {
 	var daemons []string
 	for node, r := range w.Reports {
+		concerned := len(groups) == 0 || slices.ContainsFunc(r.Report.Instances, func(i fleet.InstanceReport) bool { return slices.Contains(groups, i.Group) })
 		for _, unit := range r.Report.DeletedBinary {
-			if r.Alive {
+			if r.Alive && concerned {
 				daemons = append(daemons, printable(unit+" on "+node))
 			}
 		}
 	}
 	for name, p := range w.Proxies {
-		if p.Alive && p.Report.DeletedBinary {
+		concerned := len(groups) == 0 || slices.ContainsFunc(p.Report.Groups, func(g fleet.ProxyGroup) bool { return slices.Contains(groups, g.Group) })
+		if p.Alive && p.Report.DeletedBinary && concerned {
 			daemons = append(daemons, printable("redfleet-proxy on "+name))
 		}
 	}

@@ -1,7 +1,6 @@
 package removal_test
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
@@ -10,7 +9,7 @@ import (
 
 func TestRemovalOfACluster(t *testing.T) {
 	p := removal.RemoveGroup(assesstest.HealthyCluster(3, 3, 1), assesstest.Group)
-	if len(p.Instances) != 6 || len(p.Refused) > 0 || len(p.Warnings) != 1 || !strings.Contains(p.Warnings[0], "no cluster is made again over its data") {
+	if len(p.Instances) != 6 || len(p.Refused) > 0 || len(p.Warnings) > 0 {
 		t.Errorf("%+v", p)
 	}
 }

@@ -64,9 +64,6 @@ func RemoveGroup(w fleet.World, name string) Removal {
 			p.Warnings = append(p.Warnings, node+" does not report; what it runs of the group is stopped as soon as its agent reaches Consul")
 		}
 	}
-	if w.Groups[name].Cluster != nil {
-		p.Warnings = append(p.Warnings, "no cluster is made again over its data: the folders keep the keys of each shard, for you to copy out")
-	}
 	if data := leftData(w, name); !recorded && len(data) > 0 {
 		p.Warnings = append(p.Warnings, "data that lies there for it stays in the folders "+strings.Join(data, ", "))
 	}
