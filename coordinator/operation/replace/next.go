@@ -75,7 +75,8 @@ func begin(w fleet.World, r fleet.Request) (operation.Step, bool) {
 		s.Events = append(s.Events, operation.Event(w, c.Before.Name, r, words(r), "an operator asked for it: operation "+r.ID))
 	}
 	for _, other := range operation.Open(w) {
-		if other.Kind != r.Kind || !operation.Begun(other) {
+		shared := slices.ContainsFunc(other.Groups, func(group string) bool { return slices.Contains(groups, group) })
+		if other.Kind != r.Kind || !operation.Begun(other) || !shared {
 			continue
 		}
 		groups = append(groups, other.Groups...)

@@ -253,6 +253,17 @@ func TestWithoutSentinels(t *testing.T) {
 	}
 }
 
+func TestRemovalInAnotherGroupStaysPaused(t *testing.T) {
+	to := operationtest.New(t, fleet.Sentinel, 3)
+	to.Join("n4")
+	to.Ask("n3", "n4")
+	to.W.Requests["a"] = fleet.Request{ID: "a", Kind: fleet.RequestReplace, Node: "n9", Groups: []string{"other"}, Phase: fleet.RequestLeaving, Paused: "an operator"}
+	to.Until("forgetting", 20, func() bool { return to.W.Requests["r0"].Phase == fleet.RequestForgetting })
+	if r := to.W.Requests["a"]; r.Phase != fleet.RequestLeaving {
+		t.Errorf("the paused removal is %+v", r)
+	}
+}
+
 // TestTheNextRequestTakesOver: the newcomer dies for good before it was ever in; the
 // request that replaces it again is not stuck behind the first.
 func TestTheNextRequestTakesOver(t *testing.T) {
