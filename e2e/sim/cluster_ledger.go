@@ -171,7 +171,7 @@ func (l *ledger) ended(n *node, id fleet.InstanceID, how redismodel.Exit) {
 	if l == nil {
 		return
 	}
-	seats := l.w.seated()
+	seats, diskFailed := l.w.seated(), l.w.schedule.has(ReadOnly) && l.w.clients.cannotSync(n.name)
 	l.w.roster.mu.Lock()
 	rec := l.w.roster.record
 	l.w.roster.mu.Unlock()
@@ -197,7 +197,7 @@ func (l *ledger) ended(n *node, id fleet.InstanceID, how redismodel.Exit) {
 	if l.w.schedule.Persist {
 		kept = redismodel.Kept(n.folder(id))
 	}
-	l.take(s, kept, l.w.isOff(n.host) && l.w.schedule.Persist, seats)
+	l.take(s, kept, (l.w.isOff(n.host) || diskFailed) && l.w.schedule.Persist, seats)
 }
 
 // wiped: the data of a node's instance is gone, or that of all its instances.

@@ -139,6 +139,17 @@ func TestClusterSchedules(t *testing.T) {
 			at 1.130672633s: apply target=main other= for=0s
 			at 13.262226559s: consul-refused target=n1 other=n2 for=5.062213288s
 			at 13.458220842s: scale-cluster target=4 other=20 for=15s`},
+		"a master loses its disk while the cluster forms": {shows: "which may still hold it", schedule: `seed 300215 plain=false persist=true evidence=true
+			cluster nodes=3
+			on "agent: keep an instance of a cluster in its seat" after 2: kill-self target=self other= for=0s
+			on "agent: have a replica take over from a master that is down" before 2: consul-rollback target=self other= for=2.458073599s
+			at 699.010745ms: apply target=main other= for=0s
+			at 1.428724223s: cut-one-way target=n2 other=n1 for=2.060994815s
+			at 2.014348968s: kill-coordinator target=c1 other=n2 for=3.396393158s
+			at 4.220050627s: lose-disk target=replica other=3 for=3.529400482s
+			at 4.623005538s: lose-data target=master other=1 for=10.406061952s
+			at 8.588656294s: lose-disk target=master other=1 for=1.448184596s
+			at 9.425154465s: freeze-redis target=master other=1 for=5.454082079s`},
 		"a scale takes over from one that was cut with open slots": {shows: "the cluster main is repaired", schedule: `seed 12 plain=false persist=true evidence=false
 			cluster nodes=3
 			on "slots.export" after 2: kill-self target=self other= for=0s

@@ -11,6 +11,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/removal"
 	"github.com/redfleet/redfleet/coordinator/operation/replace"
+	"github.com/redfleet/redfleet/coordinator/operation/rotation"
 	"github.com/redfleet/redfleet/coordinator/operation/scaling"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -42,6 +43,7 @@ type action struct {
 const (
 	drainAction     = "drain"
 	upgradeAction   = "upgrade"
+	rotateKeyAction = "rotate-key"
 	removeAction    = "remove-group"
 	deadNodeAction  = "replace-dead-node"
 	olderSnapshot   = "consul-restored-to-before"
@@ -67,6 +69,7 @@ func actions() []action {
 		{name: "rotate-user", kind: RotateUser, prepare: fixed(Event{Kind: ChangeUsers}), ask: fixed(Event{Kind: RotateUser, Other: "5s"})},
 		{name: "tls", kind: ChangeTLS, ask: toggleTLS},
 		{name: "new-issuer", kind: RotateIssuer, prepare: fixed(Event{Kind: ChangeTLS}), ask: fixed(Event{Kind: RotateIssuer, Other: "5s"})},
+		{name: rotateKeyAction, kind: RotatePassword, ask: rotateFleetKey},
 		{name: "restore", ask: copyInto(fleet.RequestRestore), copies: true, halt: killCopy},
 		{name: "import", ask: copyInto(fleet.RequestImport), copies: true, halt: killCopy},
 		{name: removeAction, ask: removeGroup},
@@ -259,6 +262,17 @@ func moveSlots(w *World) command {
 // fixed is a change of passwords, users or TLS whose arguments do not depend on the state of the group.
 func fixed(e Event) func(*World) command {
 	return func(w *World) command { return w.securityCommand(e) }
+}
+
+// rotateFleetKey is `redfleet key rotate`, with both keys installed on every node.
+func rotateFleetKey(w *World) command {
+	return requestOnly(fleet.RequestRekey, func(now fleet.World, r *fleet.Request) error {
+		r.Rotation.Recipient = w.key.Newest()
+		if why := rotation.Lacking(now, w.key.Newest(), nil); why != "" {
+			return errors.New(why)
+		}
+		return nil
+	})
 }
 
 func addUser(w *World) command {

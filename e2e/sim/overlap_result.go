@@ -37,6 +37,10 @@ func (o *overlap) checkEnd(ctx context.Context) {
 			o.end(Silent, "no server failed, and an event says: "+e.What+": "+e.Why)
 		}
 	}
+	var sec fleet.Secret
+	if read(o.World, keys.Secret("main"), &sec); sec.Recipient != o.key.Newest() {
+		o.end(Silent, "the group's secret is not encrypted with the newest fleet key")
+	}
 	o.cell.Lost = o.lostWrites(ctx)
 }
 

@@ -83,7 +83,10 @@ func newWorld(ctx context.Context, s Schedule, dir string, keepTrace bool) (*Wor
 	}
 	w.judge, w.clients = newJudge(ctx, w), &clients{w: w, safe: map[int]*copies{}, stuck: map[string]stuck{}}
 	var err error
-	if w.key, err = secret.GenerateKey(); err != nil {
+	if w.key, err = secret.GenerateKey(); err == nil && s.Overlap.includes(rotateKeyAction) {
+		w.key, err = w.key.Renewed()
+	}
+	if err != nil {
 		return nil, err
 	}
 	if err := w.key.WriteKey(w.keyFile); err != nil {

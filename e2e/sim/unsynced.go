@@ -31,6 +31,13 @@ func (c *clients) syncsNothing(node string, yes bool) {
 	c.stuck[node] = s
 }
 
+// cannotSync reports whether a node's disk currently accepts no writes.
+func (c *clients) cannotSync(node string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.stuck[node].since > 0 && c.stuck[node].until == 0
+}
+
 // lostPower: a node does not hold any more what its disk had not synced. Where no
 // server of the group has power any longer, the group goes on with what the last
 // master's disk has, or that of whoever is promoted in its place, as

@@ -1,0 +1,68 @@
+package sim
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/agent"
+	"github.com/redfleet/redfleet/internal/fence"
+)
+
+// TestSentinelSchedules replays combinations of faults that few seeds reach.
+func TestSentinelSchedules(t *testing.T) {
+	for name, c := range map[string]struct{ schedule, shows string }{
+		"the new master and then the coordinator die in a switchover": {shows: string(agent.LabelDepose), schedule: `seed 201549 plain=true persist=false evidence=true
+			on "switchover: tell the other sentinels of the new master" after 1: kill-redis target=n2 other= for=0s
+			on "switchover: make the old master a replica of the new one" before 1: kill-self target=self other= for=0s
+			on "agent: retire an instance" before 3: kill-self target=self other= for=0s
+			at 1.400398392s: apply target=main other= for=0s
+			at 8.082909649s: change-settings target= other= for=10s
+			at 21.518267295s: node-remove-failover target=master other= for=15s`},
+		"the coordinator dies while the old master's agent is frozen": {shows: string(agent.LabelDepose), schedule: `seed 200761 plain=false persist=true evidence=true
+			on "agent: write the probe key" before 2: power-off target=self other= for=3.731958048s
+			on "coordinator: prune events and requests" before 3: freeze-self target=self other= for=1.616001251s
+			on "coordinator: merge or remove what agents offered" after 2: freeze-self target=self other= for=14.998841127s
+			on "agent: write the identity of an instance" before 1: kill-self target=self other= for=0s
+			on "agent: tell the other sentinels of the promotion" before 2: power-off target=n3 other= for=6.263748199s
+			on "switchover: have the other replicas follow the new master" before 1: kill-self target=self other= for=0s
+			at 1.317546011s: apply target=main other= for=0s
+			at 8.517671305s: kill-redis target=master other= for=0s
+			at 14.431114333s: apply-second-group target=n1 other=n2 for=0s
+			at 18.573665178s: freeze-agent target=n3 other=n2 for=11.291495223s
+			at 20.57651447s: failover target=master other= for=15s`},
+		"the master crashes before its restarted replicas have synced": {shows: fence.RuleQuickRestart, schedule: `seed 200814 plain=false persist=true evidence=true
+			on "agent: bring changed settings to a server" before 2: consul-rollback target=self other= for=4.296200668s
+			on "coordinator: merge or remove what agents offered" before 2: kill-self target=self other= for=0s
+			on "agent: set a sentinel's quorum" after 1: power-off target=self other= for=4.729321247s
+			on "agent: start an instance" after 2: kill-self target=self other= for=0s
+			on "agent: claim a group for a failover" after 1: kill-self target=self other= for=1.547090653s
+			at 882.632811ms: apply target=main other= for=0s
+			at 1.740715747s: cut-one-way target=n2 other=n3 for=3.575801996s
+			at 8.909881273s: cut target=n4 other=n1 for=15s
+			at 8.909881273s: cut target=n4 other=n2 for=15s
+			at 8.909881273s: cut target=n4 other=n3 for=15s
+			at 9.409881273s: node-replace target=n3 other=n4 for=20s
+			at 9.619014351s: slow-network target=n2 other=n1 for=5.116957016s
+			at 10.70784907s: end-in-sync target=n2 other= for=8.364943533s
+			at 11.040231666s: node-replace target=n4 other=n3 for=20s
+			at 14.581143641s: kill-and-restart-redis target=master other=n1 for=300ms
+			at 16.8521148s: consul-late target=c1 other=n1 for=4.967780524s
+			at 20.500388809s: kill-and-restart-redis target=master other=n1 for=20ms
+			at 30.553991969s: kill-coordinator target=n4 other=n1 for=3.737333154s
+			at 40.510257382s: duplicate-node target=n4 other=n3 for=10.296182211s`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, err := ParseSchedule(c.schedule)
+			if err != nil {
+				t.Fatal(err)
+			}
+			r := run(t, s, true)
+			if len(r.Violations) > 0 {
+				t.Errorf("violations: %q", r.Violations)
+			}
+			if !strings.Contains(strings.Join(r.Trace, "\n"), c.shows) {
+				t.Errorf("the trace lacks %q", c.shows)
+			}
+		})
+	}
+}
