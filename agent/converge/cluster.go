@@ -71,10 +71,10 @@ func (s Seat) View(id string) nodesconf.View {
 	return v
 }
 
-// lostFiles reports whether a server of a replicated shard has run and has no data files, not even empty ones. It may have
+// lostFiles reports whether a server with peers has run and has no data files, not even empty ones. It may have
 // taken writes that its agent never saw.
-func lostFiles(in Instance) bool {
-	return in.Cluster != nil && len(in.Servers) > 0 && in.Memory.Started && in.Disk.Bytes == 0
+func lostFiles(g *fleet.InstanceGoal, in Instance) bool {
+	return g.Config.Persistent() && len(in.Servers) > 0 && in.Memory.Started && in.Disk.Bytes == 0
 }
 
 // promote asks for the failover that the fence waits for.

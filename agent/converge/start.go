@@ -161,7 +161,7 @@ func fenceCase(g *fleet.InstanceGoal, in Instance, now time.Time) fence.Case {
 	c := fence.Case{
 		Self: fence.Self{
 			Addr: g.Addr, Follows: in.Disk.Follows, NoRole: in.Disk.NoRole,
-			HasData: in.Disk.Dataset.Present, HadData: hadData(g, in) || unseen(in) || lostFiles(in), ReplID: in.Memory.ReplID,
+			HasData: in.Disk.Dataset.Present, HadData: hadData(g, in) || unseen(in) || lostFiles(g, in), ReplID: in.Memory.ReplID,
 			Ran: in.Memory.ReplID != "", Volatile: !g.Config.Persistent() || in.Disk.Behind || in.Disk.PassedOver || in.Memory.AOFWasOff, Lineages: in.Memory.Lineages.List(),
 			Behind: in.Disk.Behind, Outlived: in.Disk.Outlived && !in.Disk.PassedOver, Restored: in.Disk.Restored,
 			Placed:  in.Disk.PassedOver && (in.Disk.AOFIsEmpty && !in.Memory.AOFWasOff || !in.Memory.Knows(in.Disk.Dataset.ReplID)),

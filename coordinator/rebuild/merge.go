@@ -288,14 +288,7 @@ func (m merger) specWith(g fleet.GroupSpec, secrets []fleet.Secret) *fleet.SpecR
 	rec.Passwords = map[string]string{}
 	maps.Copy(rec.Passwords, m.spec().Passwords)
 	for _, s := range secrets {
-		if g.Password.File != "" {
-			rec.Passwords[g.Name] = s.Sealed
-		}
-		for _, u := range g.Users {
-			if own, found := s.OfUser(u.Name); found && u.Password.File != "" {
-				rec.Passwords[fleet.UserPassword(g.Name, u.Name)] = own.Sealed
-			}
-		}
+		rec.KeepFilePasswords(g, s)
 	}
 	return &rec
 }

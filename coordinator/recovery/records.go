@@ -124,9 +124,8 @@ func (f *Finding) spec(o Options, w fleet.World) {
 	f.hold(full, "the spec that is given")
 	f.Spec.Spec = full
 	for _, s := range f.Plan.Secrets {
-		if g, ok := given.Group(s.Group); ok && g.Password.File != "" {
-			f.Spec.Passwords[s.Group] = s.Sealed
-		}
+		g, _ := given.Group(s.Group)
+		f.Spec.KeepFilePasswords(g, s)
 	}
 }
 

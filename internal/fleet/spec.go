@@ -250,3 +250,15 @@ func entryOf[V any](m map[string]V, key string) map[string]V {
 	}
 	return nil
 }
+
+// KeepFilePasswords records the encrypted passwords of s that g reads from files, as apply does.
+func (r *SpecRecord) KeepFilePasswords(g GroupSpec, s Secret) {
+	if g.Password.File != "" {
+		r.Passwords[g.Name] = s.Sealed
+	}
+	for _, u := range g.Users {
+		if own, found := s.OfUser(u.Name); found && u.Password.File != "" {
+			r.Passwords[UserPassword(g.Name, u.Name)] = own.Sealed
+		}
+	}
+}

@@ -43,10 +43,10 @@ vars currentEpoch 7 other x lastVoteEpoch 5
 func TestParse(t *testing.T) {
 	t.Parallel()
 	want := View{Myself: id("a"), CurrentEpoch: 7, LastVote: 5, Migrating: map[int]string{0: id("c")}, Importing: map[int]string{16383: id("d")}, Nodes: []Node{
-		{ID: id("b"), Addr: fleet.Addr{Host: "10.0.0.2", Port: 6379}, Replica: true, Follows: id("a"), Reached: true, Epoch: 3},
+		{ID: id("b"), Addr: fleet.Addr{Host: "10.0.0.2", Port: 6379}, Replica: true, Follows: id("a"), Reached: true, Answered: true, Epoch: 3},
 		{ID: id("a"), Addr: fleet.Addr{Host: "10.0.0.1", Port: 6379}, Reached: true, Epoch: 3, Slots: fleet.SlotsOf(0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 12)},
 		{ID: id("c"), Addr: fleet.Addr{Host: "fd00::3", Port: 6380}, Failing: true, Epoch: 2, Slots: fleet.AllSlots().Lowest(16383).Without(fleet.AllSlots().Lowest(13))},
-		{ID: id("d"), Failing: true, Failed: true, NoAddr: true, Epoch: 1},
+		{ID: id("d"), Failing: true, Failed: true, NoAddr: true, Answered: true, Epoch: 1},
 		{ID: id("e"), Addr: fleet.Addr{Host: "10.0.0.5", Port: 6379}, Handshake: true},
 	}}
 	got, err := ParseFile(long(sample))

@@ -193,7 +193,7 @@ func (s *Supervisor) watchLocked(name fleet.InstanceID, u *unit, w *watched) err
 // reports it.
 func (s *Supervisor) follow(name fleet.InstanceID, u *unit, w *watched) {
 	if err := w.wait(); err != nil {
-		if ignoreClosed(err) != nil {
+		if w.ignoreClosed(err) != nil {
 			s.log.WithError(err).WithField("unit", name).Error("cannot watch the process any more; its end will go unseen")
 		}
 		return

@@ -71,6 +71,9 @@ func (s Source) in(ctx context.Context, db int, commands ...[]any) ([]any, error
 	if err != nil {
 		return nil, err
 	}
+	if err := replies[0].Err(); err != nil && db != 0 { // the commands have read database 0
+		return nil, s.fail("SELECT", err)
+	}
 	values := make([]any, len(commands))
 	for i, r := range replies[1 : 1+len(commands)] {
 		if values[i] = r.Val(); r.Err() == nil {
