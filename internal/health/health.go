@@ -1,5 +1,5 @@
-// Package health is how a topology looks at a group: what its nodes report, weighed against
-// each other by coordinator/assess, and the checks that it makes of that.
+// Package health defines the group state that a topology's checks evaluate. Package
+// coordinator/assess derives that state from the nodes' reports.
 package health
 
 import (
@@ -8,30 +8,29 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Group is a group as it is now.
+// Group is the current state of a group.
 type Group struct {
 	Spec fleet.GroupSpec
-	// Servers and Sentinels are all that the spec asks for, in its order.
+	// Servers and Sentinels list every instance in the spec, in spec order.
 	Servers, Sentinels []*Instance
-	// Shared are sentinels that watch an adopted group beside its own.
+	// Shared lists other sentinels that also monitor an adopted group.
 	Shared []fleet.Member
-	// Master is the one server that takes the group's writes; nil where there is none, or
-	// several.
+	// Master is the server that accepts writes, or nil unless there is exactly one.
 	Master *Instance
 	// Quorum is nil for a group without sentinels.
 	Quorum *fleet.QuorumStatus
-	// Shards are a cluster's, and Moving says that an operation moves slots between them.
+	// Shards is set for a cluster. Moving is true while an operation migrates slots.
 	Shards []Shard
 	Moving bool
 	// Changing is set while a report is so new that others may not show the same change yet.
 	Changing bool
 }
 
-// Shard is a shard as it is now. Servers are in the order of its seats.
+// Shard is the current state of a shard. Servers is ordered like Seats.
 type Shard struct {
 	fleet.Shard
 	Servers []*Instance
-	// Master is nil where none runs.
+	// Master is nil if no master is running.
 	Master *Instance
 }
 
@@ -39,18 +38,18 @@ type Shard struct {
 type Instance struct {
 	Node string
 	Addr fleet.Addr
-	// ID is that which a sentinel, or an instance of a cluster, is to have.
+	// ID is the expected sentinel ID or cluster node ID.
 	ID string
 	// Machine is the node's machine-id.
 	Machine string
 	Zone    string
-	// Up: it runs. Then Report has the part of its kind; else it is nil where the node
-	// tells nothing of it.
+	// Up is true if the instance is running; Report then has the section for its kind. Report is
+	// nil if the node does not report the instance.
 	Up     bool
 	Report *fleet.InstanceReport
 }
 
-// Live gives the instances of a list that are up.
+// Live returns the instances in list that are up.
 func Live(list []*Instance) []*Instance {
 	var out []*Instance
 	for _, i := range list {
@@ -61,7 +60,7 @@ func Live(list []*Instance) []*Instance {
 	return out
 }
 
-// At finds the instance with an address in a list; nil when none has it.
+// At returns the instance in list with address addr, or nil.
 func At(list []*Instance, addr fleet.Addr) *Instance {
 	for _, i := range list {
 		if i.Addr == addr && addr.Host != "" {
@@ -71,7 +70,7 @@ func At(list []*Instance, addr fleet.Addr) *Instance {
 	return nil
 }
 
-// NameAt is how a sentence calls an address: by its node where it has one.
+// NameAt formats addr for a message, using the node name if it is known.
 func NameAt(list []*Instance, addr fleet.Addr) string {
 	if i := At(list, addr); i != nil {
 		return i.Node
@@ -85,28 +84,28 @@ func NameAt(list []*Instance, addr fleet.Addr) string {
 // Check is one check of `redfleet verify`.
 type Check struct {
 	Name string
-	// Needs is the kind of instance of which one at least must be up: a check that finds
-	// nothing to look at has shown nothing.
+	// Needs is the kind of instance that the check examines. The check is inconclusive unless at
+	// least one is up.
 	Needs fleet.Kind
-	// Look judges only instances that are up, so that one that is down is named once. It is
-	// nil for a check that other topologies have too: coordinator/assess makes those.
+	// Look evaluates only running instances, so that an outage is reported once. It is nil for
+	// checks common to several topologies, which coordinator/assess implements.
 	Look func(Group, *Finding)
 }
 
-// Finding collects what one check sees.
+// Finding collects the results of one check.
 type Finding struct {
-	// Seen is said when nothing is bad, Want always.
+	// Seen is shown if Bad is empty. Want is always shown.
 	Seen, Want string
 	Bad        []string
-	// Rests are the instances on whose reports the check rests.
+	// Rests lists the instances whose reports the check used.
 	Rests []*Instance
 }
 
-// Rest notes that the check rests on these instances' reports.
+// Rest records that the check used these instances' reports.
 func (f *Finding) Rest(on ...*Instance) { f.Rests = append(f.Rests, on...) }
 
-// Fail adds one thing that is not as it should be.
+// Fail records a problem, joining parts with spaces.
 func (f *Finding) Fail(parts ...string) { f.Bad = append(f.Bad, strings.Join(parts, " ")) }
 
-// Name is how people call an instance of a cluster, as in n1:6380.
+// Name returns the display name of a cluster instance, such as n1:6380.
 func (i *Instance) Name() string { return fleet.Seat{Node: i.Node, Port: i.Addr.Port}.Name() }

@@ -7,7 +7,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Count is a number with its noun.
+// Count formats n with noun, pluralized if needed.
 func Count(n int, noun string) string {
 	if n == 1 {
 		return "1 " + noun
@@ -27,10 +27,10 @@ func List(names []string) string {
 	return strings.Join(names[:last], ", ") + " and " + names[last]
 }
 
-// Either joins names of which one is enough: "n1, n2 or n3".
+// Either joins names as alternatives: "n1, n2 or n3".
 func Either(names []string) string { return strings.Replace(List(names), " and ", " or ", 1) }
 
-// Summary tells the first failing check in full and names the others.
+// Summary describes the first failing check and names the others.
 func Summary(failing []fleet.Check) string {
 	text := failing[0].Seen
 	if len(failing) > 1 {

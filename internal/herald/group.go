@@ -1,5 +1,5 @@
-// Package herald looks at all servers and sentinels of a live group at once, and spreads
-// the word of a promotion among them, as the pure package switchover decides.
+// Package herald polls a group's servers and sentinels concurrently and announces promotions to
+// them. Package switchover makes the decisions.
 package herald
 
 import (
@@ -15,18 +15,19 @@ import (
 	"github.com/redfleet/redfleet/internal/switchover"
 )
 
-// LookIn is how long one look waits for an instance; what is frozen holds up all.
+// LookIn is the timeout of one poll. A frozen instance delays the entire poll by this long.
 const LookIn = 400 * time.Millisecond
 
-// Target is a group to look at.
+// Target describes the group to poll.
 type Target struct {
 	Servers, Sentinels []fleet.Member
-	// MasterName is what the sentinels call it. Open: they ask for no password.
+	// MasterName is the group's name in Sentinel. Open is true if the sentinels require no
+	// password.
 	MasterName string
 	Open       bool
 }
 
-// Group has the connections to a group.
+// Group holds the connections to a group's instances.
 type Group struct {
 	target    Target
 	via       redis.Network
@@ -35,7 +36,7 @@ type Group struct {
 	sentinels []*redis.SentinelClient
 }
 
-// Open prepares the connections; the first look makes them.
+// Open returns a Group that connects to t on first use.
 func Open(via redis.Network, t Target, password secret.Password) *Group {
 	g := &Group{target: t, via: via}
 	if !t.Open {
@@ -50,7 +51,7 @@ func Open(via redis.Network, t Target, password secret.Password) *Group {
 	return g
 }
 
-// Close ends the connections.
+// Close closes all connections.
 func (g *Group) Close() {
 	for _, c := range g.servers {
 		_ = c.Close()
@@ -60,7 +61,7 @@ func (g *Group) Close() {
 	}
 }
 
-// Server is the connection to a server of the group; nil for an address that is none's.
+// Server returns the client for addr, or nil if addr is not a server of the group.
 func (g *Group) Server(addr fleet.Addr) *redis.Server {
 	for i, m := range g.target.Servers {
 		if m.Addr == addr {
@@ -70,7 +71,7 @@ func (g *Group) Server(addr fleet.Addr) *redis.Server {
 	return nil
 }
 
-// Look asks all of them at once. It changes nothing.
+// Look polls all servers and sentinels concurrently. It changes nothing.
 func (g *Group) Look(ctx context.Context) ([]switchover.Server, []switchover.Sentinel) {
 	ctx, cancel := context.WithTimeout(ctx, LookIn)
 	defer cancel()
@@ -98,7 +99,7 @@ func (g *Group) Look(ctx context.Context) ([]switchover.Server, []switchover.Sen
 	return servers, sentinels
 }
 
-// Ask looks at one server.
+// Ask returns the replication state of one server.
 func Ask(ctx context.Context, m fleet.Member, c *redis.Server) switchover.Server {
 	in, err := c.Observe(ctx)
 	switch {

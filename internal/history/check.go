@@ -5,63 +5,62 @@ import (
 	"time"
 )
 
-// Result is what a history shows.
+// Result is the outcome of checking a history.
 type Result struct {
-	// Rows are the windows: the first is the time before the first fault, then one
-	// for each fault.
+	// Rows has one entry for the time before the first fault, then one per fault.
 	Rows  []Row `json:"rows"`
 	Total Found `json:"total"`
-	// Violations are the claims that do not hold, with the fault's number.
+	// Violations describes each violated claim, with the fault's number.
 	Violations []string `json:"violations"`
 }
 
-// Row is one window.
+// Row holds the results of one window.
 type Row struct {
-	// Fault is nil for the time before the first one.
+	// Fault is nil for the time before the first fault.
 	Fault *Fault        `json:"fault,omitempty"`
 	From  time.Duration `json:"from_ns"`
 	To    time.Duration `json:"to_ns"`
-	// Groups has what was found for each group, All all of them together.
+	// Groups holds the results per group, and All their aggregate.
 	Groups map[string]Found `json:"groups"`
 	All    Found            `json:"all"`
-	// Restarts are units that were restarted and that the fault does not touch.
+	// Restarts lists units that restarted although the fault does not affect them.
 	Restarts []string `json:"restarts,omitempty"`
 }
 
-// Found is what was counted in a window.
+// Found holds the measurements of a window.
 type Found struct {
 	Acknowledged int `json:"acknowledged"`
-	// Waited are those of them that every replica had by WAIT's answer.
+	// Waited counts acknowledged writes that WAIT confirmed on every replica.
 	Waited int `json:"waited"`
 	Failed int `json:"failed"`
-	// Lost are acknowledged writes that a server lacked when it was looked at at the
-	// end of this window; LostWaited are those of them that had been waited for.
+	// Lost counts acknowledged writes missing from a server at the end of the window. LostWaited is
+	// the subset that WAIT confirmed.
 	Lost       int `json:"lost"`
 	LostWaited int `json:"lost_waited"`
-	// Twice are numbers that were there more than once: a write that was repeated.
+	// Twice counts writes that were applied more than once.
 	Twice int `json:"twice"`
-	// Dual is for how long two servers took writes at once.
+	// Dual is how long two servers accepted writes simultaneously.
 	Dual time.Duration `json:"dual_ns"`
-	// Gap is the longest time for which no client got a write acknowledged.
+	// Gap is the longest time without an acknowledged write.
 	Gap time.Duration `json:"gap_ns"`
-	// Isolated is how long after the fault was made the isolated node's server took
-	// its last write; 0 where it took none.
+	// Isolated is the time from fault injection to the last write accepted by the isolated node's
+	// server, or 0 if there was none.
 	Isolated time.Duration `json:"isolated_ns"`
-	// StaleMaster is how many reads of what the sentinels called the master did not
-	// show a write that had been acknowledged before the read began, Stale by how
-	// much the oldest of all reads, replicas' too, was behind.
+	// StaleMaster counts reads from the master named by Sentinel that missed a previously
+	// acknowledged write. Stale is the largest lag of any read, including replica reads.
 	StaleMaster int           `json:"stale_master"`
 	Stale       time.Duration `json:"stale_ns"`
-	// Credentials is how often a password was refused.
+	// Credentials counts authentication failures.
 	Credentials int `json:"credentials"`
-	// Unasked is how many units were restarted without need; it is counted in Row.All
-	// and the total alone, since a unit may belong to no group.
+	// Unasked counts unexpected unit restarts. It is set only in Row.All and the total, since a
+	// unit may belong to no group.
 	Unasked int `json:"unasked_restarts"`
-	// Proxied is apart from all above: a client that waits in a proxy hides no gap of the others.
+	// Proxied is counted separately, so that clients waiting in a proxy cannot hide a gap for
+	// direct clients.
 	Proxied Proxied `json:"proxied,omitzero"`
 }
 
-// Check counts what a history shows and holds it against its claims.
+// Check measures a history and compares the results with its claims.
 func Check(h History) Result {
 	var r Result
 	windows := windowsOf(h)
@@ -89,8 +88,7 @@ func Check(h History) Result {
 	return r
 }
 
-// window is the time that is put down to one fault: from its start to the next
-// one's.
+// window is the time from the start of one fault to the start of the next.
 type window struct {
 	fault    *Fault
 	from, to time.Duration
@@ -108,7 +106,7 @@ func windowsOf(h History) []window {
 	return all
 }
 
-// add sums what can be summed and keeps the worst of the rest.
+// add sums the counters and keeps the maximum of each duration.
 func (f *Found) add(o Found) {
 	f.Acknowledged += o.Acknowledged
 	f.Waited += o.Waited
@@ -126,8 +124,8 @@ func (f *Found) add(o Found) {
 	f.Proxied.add(o.Proxied)
 }
 
-// violations are the claims of the window that do not hold. A calm window has the
-// strictest ones: nothing is lost, nothing restarted, no two masters.
+// violations returns the window's violated claims. A window without a fault allows no lost writes,
+// restarts or dual masters.
 func (r Row) violations() (bad []string) {
 	name := "before the first fault"
 	if f := r.Fault; f != nil {
@@ -160,7 +158,7 @@ func (r Row) claims() (claims []Claim) {
 	return claims
 }
 
-// broken says what of a claim does not hold.
+// broken describes each limit of the claim that f exceeds.
 func (c Claim) broken(f Found) (bad []string) {
 	count := func(what string, found, most int) {
 		if most != Unclaimed && found > most {

@@ -2,68 +2,63 @@ package history
 
 import "time"
 
-// Fault is one thing that was done to the machines. Its window begins with it and
-// ends where the next one begins.
+// Fault is one injected fault. Its window lasts until the next fault starts.
 type Fault struct {
 	Number int    `json:"number"`
 	Kind   string `json:"kind"`
 	Target string `json:"target"`
-	// Start is when it began, Healed when what it did was taken back.
+	// Start is when injection began, and Healed when the fault had been reverted.
 	Start time.Duration `json:"start_ns"`
-	// Made is when what makes it had come to its end, so that it was there for certain;
-	// 0 where that is not known, and Start stands for it.
+	// Made is when injection completed. If it is 0, Start is used.
 	Made time.Duration `json:"made_ns,omitempty"`
-	// Healing is when what takes it back began; 0 where that is not known, and Healed stands for it.
+	// Healing is when reverting began. If it is 0, Healed is used.
 	Healing time.Duration `json:"healing_ns,omitempty"`
 	Healed  time.Duration `json:"healed_ns"`
-	// Whole is when everything was found in order again; 0 where it never was, and
-	// Why then says what was found.
+	// Whole is when everything was healthy again. It is 0 if that never happened, and Why holds the
+	// reason.
 	Whole time.Duration `json:"whole_ns,omitempty"`
 	Why   string        `json:"why,omitempty"`
 	// Isolated is a node that its peers cannot reach from Start to Healed, while
 	// clients can.
 	Isolated string `json:"isolated,omitempty"`
-	// Touches are the units that the fault itself ends, or may: their restart was
-	// asked for.
+	// Touches lists the units that the fault may stop. Their restarts are expected.
 	Touches []Touch `json:"touches,omitempty"`
-	// Takes are the nodes whose proxies it takes from their clients.
+	// Takes lists the nodes whose proxies the fault makes unavailable.
 	Takes []string `json:"takes,omitempty"`
-	// Claims are what must hold in its window, a claim for each group.
+	// Claims holds each group's guarantees during the window.
 	Claims []Claim `json:"claims,omitempty"`
-	// Broken is what the one who made the fault found not to hold, in words.
+	// Broken describes violations that the fault injector detected.
 	Broken []string `json:"broken,omitempty"`
-	// Seen is what the one who made it measured besides, in words.
+	// Seen describes additional measurements by the fault injector.
 	Seen []string `json:"seen,omitempty"`
 }
 
-// Touch names units: all of the node where Unit is empty.
+// Touch identifies a unit, or all units of the node if Unit is empty.
 type Touch struct {
 	Node string `json:"node"`
 	Unit string `json:"unit,omitempty"`
 }
 
-// Unclaimed stands for a bound that nobody states.
+// Unclaimed disables a limit in a Claim.
 const Unclaimed = -1
 
-// Claim is what is promised to one group in a fault's window. Each bound may be
-// Unclaimed.
+// Claim holds the limits guaranteed for one group during a fault's window. Each may be Unclaimed.
 type Claim struct {
 	Group string `json:"group"`
-	// Lost is how many acknowledged writes may be lost; LostWaited how many of those
-	// that every replica had by WAIT's answer.
+	// Lost limits lost acknowledged writes, and LostWaited the subset that WAIT confirmed on every
+	// replica.
 	Lost       int `json:"lost"`
 	LostWaited int `json:"lost_waited"`
-	// Dual is for how long two servers may take writes at once.
+	// Dual limits how long two servers accept writes simultaneously.
 	Dual time.Duration `json:"dual_ns"`
-	// Isolated is how long after the fault was made the isolated node's server may
-	// still take writes.
+	// Isolated limits how long the isolated node's server accepts writes after fault injection.
 	Isolated time.Duration `json:"isolated_ns"`
-	// Gap is for how long clients may be without a master.
+	// Gap limits how long clients have no master.
 	Gap time.Duration `json:"gap_ns"`
-	// Unnoticed: no write through a proxy may fail, unless the fault takes that proxy away.
+	// Unnoticed forbids failed proxied writes, except through the proxies in Fault.Takes.
 	Unnoticed bool `json:"unnoticed,omitempty"`
-	// Fenced is Isolated for writes through the isolated node's proxy.
+	// Fenced is like Isolated, for writes through the isolated node's proxy.
 	Fenced time.Duration `json:"fenced_ns"`
-	// Reason says what bounds it, for the reader.
+	// Reason explains the limits in reports.
 	Reason string `json:"reason,omitempty"`
 }

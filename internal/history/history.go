@@ -1,128 +1,126 @@
-// Package history is what clients of a group saw while faults went on, and what
-// follows from it: acknowledged writes that were lost, two servers that took writes
-// at once, time without a master, stale reads, refused credentials, restarts.
+// Package history analyzes what a group's clients observed during fault injection. It detects lost
+// writes, dual masters, time without a master, stale reads, authentication failures and unexpected
+// restarts.
 //
-// Everything here is pure. A History is recorded by package history/record (and,
-// for units and faults, by who makes the faults), read and written as JSON, judged
-// by Check, and drawn by SVG. All times are on one monotonic clock, as the time
-// since the recording began.
+// Package history/record and the fault injector fill in a History, which is stored as JSON,
+// evaluated by Check and drawn by SVG. This package has no side effects. All times are monotonic
+// offsets from the start of the recording.
 package history
 
 import "time"
 
 // History is one recording.
 type History struct {
-	// Title says what was run: the seed, say.
+	// Title identifies the run, for example by its seed.
 	Title string `json:"title"`
-	// Length is how long it took.
+	// Length is the duration of the run.
 	Length time.Duration `json:"length_ns"`
 	Nodes  []string      `json:"nodes"`
 	Groups []Group       `json:"groups"`
-	// Faults in the order of their starts; none overlaps the next.
+	// Faults are ordered by start time and do not overlap.
 	Faults []Fault `json:"faults"`
-	// Units are looks at processes, in the order of time for each unit.
+	// Units holds process samples, in chronological order per unit.
 	Units []Unit `json:"units"`
 }
 
-// Group is what was seen of one group.
+// Group holds the observations of one group.
 type Group struct {
 	Name string `json:"name"`
-	// Durability is the group's, in the words of its spec; for the reader.
+	// Durability is the spec's durability level, for display.
 	Durability string   `json:"durability,omitempty"`
 	Writers    []Writer `json:"writers"`
-	// Writes and Reads are in the order of their ends for each writer or reader.
+	// Writes and Reads are ordered by end time per client.
 	Writes []Write `json:"writes"`
 	Reads  []Read  `json:"reads"`
-	// Probes and Roles are in the order of time for each node.
+	// Probes and Roles are in chronological order per node.
 	Probes []Probe `json:"probes"`
 	Roles  []Role  `json:"roles"`
 	Kept   []Kept  `json:"kept"`
-	// Proxied has the Writers that go through proxies, with their Writes and what was Kept of them; nil for none.
-	// The Node of such a write is its proxy's.
+	// Proxied holds Writers, Writes and Kept for proxy clients, or is nil. Write.Node is then the
+	// proxy's node.
 	Proxied *Group `json:"proxied,omitempty"`
 }
 
-// Writer is one client that writes through Sentinel: the numbers 0, 1, 2 … at the
-// end of one list, each once and with no retry.
+// Writer is a Sentinel client that appends 0, 1, 2, ... to a list, without retries.
 type Writer struct {
 	Name string `json:"name"`
-	// Wait is how many replicas it asks WAIT for after each write; 0 for a client
-	// that does not.
+	// Wait is the replica count passed to WAIT after each write, or 0 to skip WAIT.
 	Wait int `json:"wait,omitempty"`
 }
 
-// Class is what became of a call. Empty means that it succeeded.
+// Class is the outcome of a call. It is empty on success.
 type Class string
 
-// The classes of errors, by what a client could do about them.
+// Outcomes, distinguished by how a client could react.
 const (
 	OK          Class = ""
-	Refused     Class = "refused"     // nobody listens
-	Timeout     Class = "timeout"     // no answer in time: it may have happened
-	Broken      Class = "broken"      // the connection ended under it: it may have happened
+	Refused     Class = "refused"     // connection refused
+	Timeout     Class = "timeout"     // no reply in time; may have executed
+	Broken      Class = "broken"      // connection lost; may have executed
 	ReadOnly    Class = "readonly"    // the server is a replica
 	NoReplicas  Class = "noreplicas"  // min-replicas-to-write is not met
-	Loading     Class = "loading"     // the server loads its data
+	Loading     Class = "loading"     // the server is loading its data
 	MasterDown  Class = "masterdown"  // a replica that does not serve stale data
-	NotWritable Class = "notwritable" // the server cannot write its disk (MISCONF)
-	NoMaster    Class = "nomaster"    // no sentinel named one
-	Moved       Class = "moved"       // in a cluster: another server has the slot
-	ClusterDown Class = "clusterdown" // the server does not reach most masters, or a slot has none
+	NotWritable Class = "notwritable" // the server cannot write to disk (MISCONF)
+	NoMaster    Class = "nomaster"    // no sentinel named a master
+	Moved       Class = "moved"       // another cluster node owns the slot
+	ClusterDown Class = "clusterdown" // most masters are unreachable, or a slot is unserved
 	Credentials Class = "credentials" // the password was refused
-	Unsent      Class = "unsent"      // a proxy found no server for it: it has not happened
-	InDoubt     Class = "indoubt"     // a proxy got no answer to it: it may have happened
+	Unsent      Class = "unsent"      // the proxy found no server; not executed
+	InDoubt     Class = "indoubt"     // the proxy got no reply; may have executed
 	Other       Class = "other"
 )
 
-// Write is one try to write a number.
+// Write is one attempt to append a sequence number.
 type Write struct {
 	Writer string        `json:"w"`
 	Seq    int           `json:"n"`
 	Start  time.Duration `json:"s"`
 	End    time.Duration `json:"e"`
-	// Node is the one whose server was written to; empty where none was reached.
+	// Node is the target server's node, or empty if no server was reached.
 	Node  string `json:"at,omitempty"`
 	Class Class  `json:"err,omitempty"`
-	// Waited is how many replicas had it by WAIT's answer; 0 also where WAIT was not
-	// asked or failed. The write is acknowledged all the same.
+	// Waited is the reply to WAIT, or 0 if WAIT was skipped or failed. It does not affect
+	// Acknowledged.
 	Waited int `json:"waited,omitempty"`
 }
 
-// Acknowledged tells whether the server said that it has the write.
+// Acknowledged reports whether the server confirmed the write.
 func (w Write) Acknowledged() bool { return w.Class == OK }
 
 // Read is one read of the end of a writer's list.
 type Read struct {
-	// Node is the one whose server was read. Master is set where the client asked
-	// the sentinels for the master: it may not see an old state.
+	// Node is the node that was read. Master is true if the client discovered it through Sentinel,
+	// so the read should not be stale.
 	Node   string        `json:"at,omitempty"`
 	Master bool          `json:"master,omitempty"`
 	Writer string        `json:"w"`
 	Start  time.Duration `json:"s"`
 	End    time.Duration `json:"e"`
 	Class  Class         `json:"err,omitempty"`
-	// Seq is the last number there; -1 for an empty list.
+	// Seq is the last number in the list, or -1 if it is empty.
 	Seq int `json:"n"`
 }
 
-// Probe is a row of tries, one after the other, to write to one server directly,
-// whoever is master, that all ended the same way.
+// Probe is a run of consecutive direct writes to one server, master or not, that had the same
+// outcome.
 type Probe struct {
 	Node  string `json:"at"`
 	Class Class  `json:"err,omitempty"`
-	// From is the start of the first try, To the end of the last one.
+	// From is the start of the first attempt, and To the end of the last.
 	From  time.Duration `json:"s"`
 	To    time.Duration `json:"e"`
 	Tries int           `json:"tries"`
-	// FirstEnd is the end of the first try, LastStart the start of the last one; 0 where they are not known.
+	// FirstEnd is the end of the first attempt, and LastStart the start of the last. Both are 0 if
+	// unknown.
 	FirstEnd  time.Duration `json:"first_end,omitempty"`
 	LastStart time.Duration `json:"last_start,omitempty"`
 }
 
-// Accepted tells whether the server took the writes.
+// Accepted reports whether the server accepted the writes.
 func (p Probe) Accepted() bool { return p.Class == OK }
 
-// Role is a row of looks at one server that all had the same answer to ROLE.
+// Role is a period in which one server kept reporting the same role.
 type Role struct {
 	Node string `json:"at"`
 	// Role is "master", "replica", "unlinked" (a replica without a link to its
@@ -132,7 +130,7 @@ type Role struct {
 	To   time.Duration `json:"e"`
 }
 
-// Roles that a server was seen in.
+// Values of Role.Role.
 const (
 	RoleMaster   = "master"
 	RoleReplica  = "replica"
@@ -141,26 +139,25 @@ const (
 	RoleSilent   = "silent"
 )
 
-// Kept is what a server had of one writer's numbers when it was asked, at a moment
-// when the group was whole.
+// Kept records which of a writer's sequence numbers a server had while the group was healthy.
 type Kept struct {
 	Node   string        `json:"at"`
 	Writer string        `json:"w"`
 	Time   time.Duration `json:"t"`
 	// Spans are the numbers, in order.
 	Spans []Span `json:"spans"`
-	// Twice are numbers that are there more than once.
+	// Twice lists duplicated numbers.
 	Twice []int `json:"twice,omitempty"`
 }
 
-// Span is a run of numbers, both ends included.
+// Span is an inclusive range of numbers.
 type Span [2]int
 
-// Unit is a look at one unit of a node.
+// Unit is one sample of a systemd unit's state.
 type Unit struct {
 	Node string        `json:"at"`
 	Unit string        `json:"unit"`
 	Time time.Duration `json:"t"`
-	// Run is systemd's id of this run, empty while it does not run.
+	// Run is the systemd invocation ID, or empty if the unit is not running.
 	Run string `json:"run,omitempty"`
 }

@@ -6,27 +6,26 @@ import (
 	"time"
 )
 
-// Kind is what all faults of one kind showed together, beside what is claimed of them.
+// Kind aggregates the results and claims of all faults of one kind.
 type Kind struct {
 	Name   string
 	Faults int
-	// Whole is the longest time from the start of one until everything was in order,
-	// of those after which it ever was; Broken counts the others.
+	// Whole is the longest time from the start of a fault to recovery. Broken counts faults with no
+	// recovery.
 	Whole  time.Duration
 	Broken int
 	Groups map[string]Held
-	// All is all groups together.
+	// All aggregates Groups.
 	All Held
 }
 
-// Held is what was found of a group in all windows of a kind, added up or at its
-// worst (Found), and the loosest of their claims.
+// Held pairs a group's aggregate results for one fault kind with the loosest of its claims.
 type Held struct {
 	Found Found
 	Claim Claim
 }
 
-// Kinds gives them in the order of their names.
+// Kinds returns the results per fault kind, sorted by name.
 func (r Result) Kinds() (kinds []Kind) {
 	for _, row := range r.Rows {
 		f := row.Fault
@@ -59,8 +58,8 @@ func (h Held) with(f Found, c Claim) Held {
 	return h
 }
 
-// LostAgainstClaim is how many acknowledged writes were lost in the windows of faults,
-// and of groups, where none may be: of planned actions and of what touches no server.
+// LostAgainstClaim returns the number of acknowledged writes lost when no loss was allowed, as
+// during planned actions and faults that affect no server.
 func (r Result) LostAgainstClaim() (lost int) {
 	for _, row := range r.Rows {
 		if row.Fault == nil {
@@ -76,7 +75,7 @@ func (r Result) LostAgainstClaim() (lost int) {
 	return lost
 }
 
-// looser has of each bound the one that allows more.
+// looser merges two claims, keeping the more permissive limits.
 func (c Claim) looser(o Claim) Claim {
 	c.Lost, c.LostWaited = looser(c.Lost, o.Lost), looser(c.LostWaited, o.LostWaited)
 	c.Dual, c.Isolated, c.Gap = looser(c.Dual, o.Dual), looser(c.Isolated, o.Isolated), looser(c.Gap, o.Gap)

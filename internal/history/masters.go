@@ -2,12 +2,11 @@ package history
 
 import "time"
 
-// countProbes counts in the window for how long two servers took writes at once, by
-// the probes' word, and how long an isolated one went on.
+// countProbes measures how long two servers accepted writes simultaneously in the window, and how
+// long an isolated server kept accepting them.
 //
-// A row of accepted probes counts from the start of its first try to the end of its
-// last one: that may be too long by the time of two tries, and is never too short by
-// more than the pause between them.
+// A run of accepted probes counts from the start of its first attempt to the end of its last. This
+// overestimates by at most two attempts, and underestimates by at most the probe interval.
 func countProbes(g Group, w window, found *Found) {
 	for _, p := range g.Probes {
 		if p.Class == Credentials && overlap(p.From, p.To, w.from, w.to) > 0 {
@@ -20,8 +19,8 @@ func countProbes(g Group, w window, found *Found) {
 	}
 }
 
-// dual is how long in the window two servers took writes: the sum over all pairs
-// of rows of different nodes, since three at once are worse than two.
+// dual returns how long two servers accepted writes in the window. It sums over all pairs of nodes,
+// since three masters are worse than two.
 func dual(probes []Probe, w window) (sum time.Duration) {
 	var accepted []Probe
 	for _, p := range probes {
@@ -41,18 +40,18 @@ func dual(probes []Probe, w window) (sum time.Duration) {
 	return sum
 }
 
-// mayPrecede: its last try was sent before the other row's first was answered, so all its writes may have come first.
-// A planned failover in a cluster can take less time than a busy prober takes to read an answer.
+// mayPrecede reports whether all writes of p may have executed before those of o. A cluster
+// switchover can finish before a busy prober reads its reply.
 func (p Probe) mayPrecede(o Probe) bool { return p.LastStart > 0 && p.LastStart <= o.FirstEnd }
 
-// overlap is how long two spans of time have in common.
+// overlap returns the length of the intersection of two intervals.
 func overlap(a, b, from, to time.Duration) time.Duration {
 	return max(0, min(b, to)-max(a, from))
 }
 
-// lastAccepted is how long after the fault was made the isolated node's server took
-// its last write, a probe or a client's, before the fault was healed. The command that
-// makes a cut takes longer on a busy machine, and cuts at its end.
+// lastAccepted returns the time from fault injection to the last write that the isolated server
+// accepted before healing. It measures from Made because the partition takes effect at the end of a
+// command that is slow on a busy host.
 func lastAccepted(g Group, f Fault) (last time.Duration) {
 	made := max(f.Start, f.Made)
 	for _, p := range g.Probes {

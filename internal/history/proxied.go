@@ -5,24 +5,26 @@ import (
 	"time"
 )
 
-// Proxied is what was counted of the writers that go through proxies.
+// Proxied holds the measurements of writers that use a proxy.
 type Proxied struct {
 	Acknowledged int `json:"acknowledged"`
-	// Failed are the writes that were not. Noticed are those of them whose proxy the fault did not take away, and
-	// InDoubt those of which the proxy said so.
+	// Failed counts unacknowledged writes. Noticed excludes those through the proxies in
+	// Fault.Takes. InDoubt counts INDOUBT replies.
 	Failed  int `json:"failed"`
 	Noticed int `json:"noticed"`
 	InDoubt int `json:"in_doubt"`
-	// Lost, LostWaited and Twice are as in Found. Unsent are writes that a server has, of which a proxy said that
-	// it had not sent them.
+	// Lost, LostWaited and Twice are as in Found. Unsent counts writes found on a server although
+	// the proxy reported them as not sent.
 	Lost       int `json:"lost"`
 	LostWaited int `json:"lost_waited"`
 	Twice      int `json:"twice"`
 	Unsent     int `json:"unsent_but_there"`
-	// Longest is how long an acknowledged write took, through a proxy that the fault did not take away.
+	// Longest is the highest latency of an acknowledged write, excluding the proxies in
+	// Fault.Takes.
 	Longest time.Duration `json:"longest_ns"`
-	// Isolated is how long after the fault was made the isolated node's proxy acknowledged its last write. While a
-	// node is cut from its peers its own proxy alone reaches its servers, and reaches no others.
+	// Isolated is the time from fault injection to the last write acknowledged by the isolated
+	// node's proxy. During the partition, only that proxy reaches the node's servers, and it
+	// reaches no others.
 	Isolated time.Duration `json:"isolated_ns"`
 }
 
@@ -39,7 +41,7 @@ func (p *Proxied) add(o Proxied) {
 	p.Isolated = max(p.Isolated, o.Isolated)
 }
 
-// proxiedIn counts, for each window, what the writers through a group's proxies saw.
+// proxiedIn returns the measurements of a group's proxied writers for each window.
 func proxiedIn(g Group, windows []window) []Proxied {
 	all := make([]Proxied, len(windows))
 	if g.Proxied == nil {
@@ -64,7 +66,7 @@ func proxiedIn(g Group, windows []window) []Proxied {
 	return all
 }
 
-// count takes a write that ended in the window of a fault, which is nil before the first.
+// count adds a write that ended in the window of f, which is nil before the first fault.
 func (p *Proxied) count(w Write, f *Fault) {
 	taken := f != nil && slices.Contains(f.Takes, w.Node)
 	if !w.Acknowledged() {
@@ -84,7 +86,7 @@ func (p *Proxied) count(w Write, f *Fault) {
 	}
 }
 
-// healing is until when the fault was there for certain.
+// healing returns the last time the fault was certainly in effect.
 func (f Fault) healing() time.Duration {
 	if f.Healing > 0 {
 		return f.Healing
@@ -92,7 +94,8 @@ func (f Fault) healing() time.Duration {
 	return f.Healed
 }
 
-// ProxiedAgainstClaim is how many writes through proxies were lost, and how many failed, where none may.
+// ProxiedAgainstClaim counts the proxied writes that were lost or failed although the claim allowed
+// none.
 func (r Result) ProxiedAgainstClaim() (lost, failed int) {
 	for _, row := range r.Rows {
 		for _, c := range row.claims() {

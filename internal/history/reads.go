@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// countReads counts the reads that ended in the window and showed an old state: a
-// number below one that had been acknowledged before the read began. A lost write is
-// stale only until its writer's next one is seen: a read tells the last number.
+// countReads counts the window's stale reads: those that miss a write acknowledged before the read
+// began. A read returns only the last number, so a lost write looks stale only until the writer's
+// next write appears.
 func countReads(g Group, w window, found *Found) {
 	acknowledged := acknowledgedOf(g)
 	for _, r := range g.Reads {
@@ -29,8 +29,8 @@ func countReads(g Group, w window, found *Found) {
 	}
 }
 
-// acknowledgedOf are the acknowledged writes of each writer, in the order of their
-// numbers, which is that of time.
+// acknowledgedOf returns each writer's acknowledged writes in sequence order, which is
+// chronological.
 func acknowledgedOf(g Group) map[string][]Write {
 	all := map[string][]Write{}
 	for _, w := range g.Writes {
@@ -41,8 +41,7 @@ func acknowledgedOf(g Group) map[string][]Write {
 	return all
 }
 
-// behind is how long before the read's start the first write was acknowledged that
-// the read does not show; 0 where it shows all.
+// behind returns the age, when r began, of the oldest acknowledged write that r missed, or 0.
 func behind(writes []Write, r Read) time.Duration {
 	i, _ := slices.BinarySearchFunc(writes, r.Seq+1, func(w Write, seq int) int { return w.Seq - seq })
 	if i == len(writes) || writes[i].End >= r.Start {

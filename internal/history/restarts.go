@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// unasked are the units that were restarted, or ended, in the window and that its
-// fault does not touch, each once.
+// unasked returns the distinct units that restarted or stopped in the window and are not in
+// Fault.Touches.
 func unasked(units []Unit, w window) (found []string) {
 	type key struct{ node, unit string }
 	last := map[key]Unit{}

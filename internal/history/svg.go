@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// The measures of a timeline, in pixels. It is cut into strips of stripTime each,
-// one below the other, so that a fault's name fits above it.
+// Timeline dimensions in pixels. The timeline wraps into strips of stripTime each, to leave space
+// for fault names.
 const (
 	stripTime  = time.Minute
 	gutter     = 170
@@ -22,12 +22,12 @@ const (
 	axisRow    = 22
 	stripGap   = 18
 	headHeight = 96
-	nameWidth  = 7 // of one letter of a fault's name, about
+	nameWidth  = 7 // approximate width of a character in a fault name
 	// visibleGap is the shortest time without an acknowledged write that is drawn.
 	visibleGap = 250 * time.Millisecond
 )
 
-// The colours, on a light ground. Each meaning has one, and the legend names it.
+// Colours for a light background, as listed in the legend.
 const (
 	colourMaster   = "#1f5fbf"
 	colourReplica  = "#a9cdf2"
@@ -62,10 +62,9 @@ func SVG(w io.Writer, h History, r Result) error {
 	return err
 }
 
-// drawing is a timeline in the making.
 type drawing struct {
 	h   History
-	bad map[int]bool // faults whose claims do not hold
+	bad map[int]bool // faults with violated claims
 	out bytes.Buffer
 }
 
@@ -77,7 +76,7 @@ func (d *drawing) text(x, y, size int, colour, anchor, text string) {
 	d.put(`<text x="%d" y="%d" font-size="%d" fill="%s" text-anchor="%s">%s</text>`, x, y, size, colour, anchor, escape(text))
 }
 
-// bar is a span of time in a lane; what it means is shown where the pointer is.
+// bar draws an interval in a lane, with meaning as its tooltip.
 func (d *drawing) bar(s strip, from, to time.Duration, y, height int, colour, meaning string) {
 	from, to = max(from, s.from), min(to, s.to)
 	if from > to || (from == to && from == s.to) {
@@ -91,7 +90,7 @@ func escape(text string) string {
 	return strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;", `"`, "&quot;").Replace(text)
 }
 
-// violated are the numbers of the faults whose claims do not hold.
+// violated returns the numbers of the faults with violated claims.
 func violated(r Result) map[int]bool {
 	bad := map[int]bool{}
 	for _, row := range r.Rows {
@@ -102,7 +101,7 @@ func violated(r Result) map[int]bool {
 	return bad
 }
 
-// head is the title, the sums and the legend.
+// head draws the title, totals and legend.
 func (d *drawing) head(r Result) {
 	d.text(12, 26, 17, colourText, "start", d.h.Title)
 	t := r.Total

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// strip is one part of a timeline, from the left end to the right end.
+// strip is the interval shown in one row of the timeline.
 type strip struct{ from, to time.Duration }
 
 func (s strip) x(t time.Duration) float64 {
@@ -19,7 +19,7 @@ func (d *drawing) stripHeight() int {
 	return faultRow + len(d.h.Groups)*groupHeight(len(d.h.Nodes)) + axisRow
 }
 
-// strip draws one strip with its upper end at top.
+// strip draws row i with its upper edge at top.
 func (d *drawing) strip(i, top int) {
 	s := strip{from: time.Duration(i) * stripTime, to: time.Duration(i+1) * stripTime}
 	d.faultBands(s, top)
@@ -35,8 +35,7 @@ func (d *drawing) strip(i, top int) {
 	}
 }
 
-// faultBands are behind everything else; names that do not fit are cut, and whole
-// where the pointer is.
+// faultBands draws the faults as background bands. Truncated names appear in full in the tooltip.
 func (d *drawing) faultBands(s strip, top int) {
 	height := d.stripHeight() - axisRow
 	for i, f := range d.h.Faults {
@@ -110,7 +109,7 @@ func (d *drawing) group(s strip, g Group, top int) {
 	d.clients(s, g, y)
 }
 
-// dualSpans are the times at which a server took writes while another did.
+// dualSpans returns the intervals in which two servers accepted writes.
 func dualSpans(probes []Probe) (spans []Probe) {
 	for i, a := range probes {
 		for j, b := range probes {
@@ -122,8 +121,8 @@ func dualSpans(probes []Probe) (spans []Probe) {
 	return spans
 }
 
-// clients is the lane of the writers: green where writes were acknowledged, red where
-// none was for a while, and a mark for each error.
+// clients draws the writers' lane: green for acknowledged writes, red for gaps, and marks for
+// errors.
 func (d *drawing) clients(s strip, g Group, y int) {
 	var ends []time.Duration
 	for _, w := range g.Writes {
@@ -148,7 +147,7 @@ func (d *drawing) clients(s strip, g Group, y int) {
 		if w.Acknowledged() || w.End < s.from || w.End >= s.to {
 			continue
 		}
-		if x := s.x(w.End); x-last >= 2 { // one mark is enough for many
+		if x := s.x(w.End); x-last >= 2 { // merge nearby marks
 			d.put(`<rect x="%.1f" y="%d" width="1" height="4" fill="%s"><title>%s at %.2f s</title></rect>`, x, y, colourError, escape(string(w.Class)), w.End.Seconds())
 			last = x
 		}

@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// countWrites counts the writes that ended in the window, and the longest time in it
-// in which none was acknowledged.
+// countWrites counts the writes that ended in the window and measures the longest gap.
 func countWrites(g Group, w window, found *Found) {
 	wanted := map[string]int{}
 	for _, writer := range g.Writers {
@@ -33,15 +32,14 @@ func countWrites(g Group, w window, found *Found) {
 	found.Gap = Gap(g, w.from, w.to)
 }
 
-// Gap is the longest time between from and to in which no client got a write
-// acknowledged. The times from the last acknowledged write before from, and to the
-// first one after to, count as far as they lie between.
+// Gap returns the longest time without an acknowledged write between from and to. Gaps that extend
+// beyond either bound are clipped.
 func Gap(g Group, from, to time.Duration) time.Duration {
 	if len(g.Writes) == 0 {
 		return 0
 	}
 	var ends []time.Duration
-	last := time.Duration(0) // when anything was recorded at all
+	last := time.Duration(0) // end of the last recorded write
 	for _, write := range g.Writes {
 		last = max(last, write.End)
 		if write.Acknowledged() && write.End >= from && write.End < to {
@@ -56,10 +54,8 @@ func Gap(g Group, from, to time.Duration) time.Duration {
 	return gap
 }
 
-// lost are, for each window, the acknowledged writes that are first missed in it: a
-// look in it, at any server, does not show them, though they were acknowledged
-// before, and no earlier window missed them. So a write that was there once and is
-// gone later is lost too, and counts once.
+// lost returns, per window and writer, the acknowledged writes first found missing from any server
+// in that window. A write that was present and later disappears is also lost. Each counts once.
 func lost(g Group, windows []window) []map[string][]Write {
 	writes := acknowledgedOf(g)
 	missed := map[string]map[int]bool{}
@@ -84,7 +80,7 @@ func lost(g Group, windows []window) []map[string][]Write {
 	return all
 }
 
-// countLost counts what was lost in the window.
+// countLost counts the window's lost and duplicated writes.
 func countLost(g Group, w window, lost map[string][]Write, found *Found) {
 	for _, writer := range g.Writers {
 		for _, write := range lost[writer.Name] {
@@ -101,8 +97,7 @@ func countLost(g Group, w window, lost map[string][]Write, found *Found) {
 	}
 }
 
-// missing are those of the writes, acknowledged before the look, that it does not
-// show.
+// missing returns the writes acknowledged by k.Time that k lacks.
 func (k Kept) missing(writes []Write) (missing []Write) {
 	for _, w := range writes {
 		if w.End <= k.Time && !k.has(w.Seq) {
@@ -125,7 +120,7 @@ func (k Kept) has(seq int) bool {
 	return found
 }
 
-// SpansOf makes spans of numbers in any order, and names those that are there twice.
+// SpansOf converts unordered numbers to sorted spans, and returns any duplicates.
 func SpansOf(numbers []int) (spans []Span, twice []int) {
 	numbers = slices.Sorted(slices.Values(numbers))
 	for i, n := range numbers {

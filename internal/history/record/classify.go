@@ -11,8 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/history"
 )
 
-// classify says what an error of go-redis means to a client. Redis names its own
-// errors by their first word.
+// classify maps a go-redis error to its class. Redis errors are identified by their first word.
 func classify(err error) history.Class {
 	if err == nil {
 		return history.OK
@@ -41,9 +40,8 @@ func classify(err error) history.Class {
 	return history.Other
 }
 
-// outcome is what became of one command of a pipeline: by its own error, else, where
-// it has no answer, by the pipeline's. go-redis leaves a command without an error
-// when the connection could not be made.
+// outcome classifies a pipelined command by its own error or, if it has no reply, by the
+// pipeline's. go-redis sets no command error when dialing fails.
 func outcome(own error, answered bool, whole error) history.Class {
 	switch {
 	case own != nil:
@@ -56,7 +54,7 @@ func outcome(own error, answered bool, whole error) history.Class {
 	return history.Other
 }
 
-// replies are the first words of Redis's own errors.
+// replies maps Redis error prefixes to classes.
 func replies() map[string]history.Class {
 	return map[string]history.Class{
 		"READONLY":    history.ReadOnly,

@@ -8,18 +8,18 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 )
 
-// throughCluster finds the master by the cluster's map of slots. Calls go to that one server, and not by the
-// cluster's client, which would try them again.
+// throughCluster returns a client that finds the master in the slot map. Commands bypass the
+// cluster client, which would retry them.
 func (r *Recorder) throughCluster() *through {
 	first := slices.Min(slices.Collect(maps.Keys(r.o.Servers)))
 	t := &through{first: r.client(r.o.Servers[first], 0, nil), node: first}
 	t.Client = t.first
-	t.cluster = goredis.NewClusterClient(&goredis.ClusterOptions{Addrs: slices.Clone(r.o.Cluster), // it appends to them
+	t.cluster = goredis.NewClusterClient(&goredis.ClusterOptions{Addrs: slices.Clone(r.o.Cluster), // go-redis appends to Addrs
 		NewClient: func(o *goredis.Options) *goredis.Client { return r.client(o.Addr, 0, nil) }})
 	return t
 }
 
-// route goes to the master that the map names; without a map it stays where it was.
+// route points t at the master in the slot map, if a map is available.
 func (r *Recorder) route(ctx context.Context, t *through) {
 	if t.cluster == nil {
 		return
@@ -29,7 +29,7 @@ func (r *Recorder) route(ctx context.Context, t *through) {
 	}
 }
 
-// failed has the map read again, as a cluster's clients do after an error.
+// failed reloads the slot map, as cluster clients do after an error.
 func (t *through) failed(ctx context.Context) {
 	if t.cluster != nil {
 		t.cluster.ReloadState(ctx)

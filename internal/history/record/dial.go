@@ -6,10 +6,8 @@ import (
 	"time"
 )
 
-// dial connects, and hides a failure from go-redis's pool in a connection whose
-// first use returns it. The pool itself would answer later calls from memory and dial
-// again by itself once a second: a server that has come up would go unseen for that
-// long, and each gap look longer than it is.
+// dial connects to address, deferring any error to the connection's first use. The go-redis pool
+// would otherwise cache the error and redial only once a second, which inflates the measured gaps.
 func (r *Recorder) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	c, err := r.o.Dial(ctx, network, address)
 	if err != nil {
@@ -18,7 +16,7 @@ func (r *Recorder) dial(ctx context.Context, network, address string) (net.Conn,
 	return c, nil
 }
 
-// failed is a connection that could not be made.
+// failed is a net.Conn whose reads and writes return a dial error.
 type failed struct{ err error }
 
 func (c failed) Read([]byte) (int, error)       { return 0, c.err }

@@ -1,16 +1,15 @@
-// Package record makes the history (package history) of one group while something
-// happens to it: clients that find the master through Sentinel, as applications do,
-// and write and read all the time; and a prober of each server, past the sentinels,
-// that sees from outside who takes writes and what ROLE says.
+// Package record records a group's history (see package history) during faults. Its clients
+// discover the master through Sentinel, as applications do, and write and read continuously. A
+// prober connects to each server directly to record its role and whether it accepts writes.
 //
 //	r, err := record.Start(ctx, record.Options{…})
-//	…                                // what happens to the group
-//	err = r.Look(ctx)                // what each server kept, once the group is whole
+//	…                  // inject faults
+//	err = r.Look(ctx)  // record each server's data once the group is healthy
 //	h := r.Stop()
-//	err = r.Clean(ctx)               // no key stays
+//	err = r.Clean(ctx) // delete the recorder's keys
 //
-// A shard of a cluster is recorded as a group, whose clients find the master by the map of slots.
+// A cluster shard is recorded as a group whose clients find the master in the slot map.
 //
-// It writes keys of its own alone, which begin with Options.Prefix, and changes
-// nothing else. No try is made twice: what is recorded is what happened.
+// The recorder changes only keys that start with Options.Prefix. Recorded commands are never
+// retried.
 package record

@@ -14,11 +14,9 @@ import (
 	"github.com/redfleet/redfleet/internal/history"
 )
 
-// Look asks each server what it has of every writer's numbers, and records it. Call
-// it when the group is whole: what was acknowledged before the call and is not on a
-// server then counts as lost. Replicas get the time that ctx gives to have all that
-// the master had when Look began; one that does not is an error, and nothing is
-// recorded, as when a server cannot be asked.
+// Look records which sequence numbers each server has. Call it when the group is healthy, because a
+// previously acknowledged write that any server lacks counts as lost. Look records nothing and
+// fails if a server is unreachable or a replica does not catch up before ctx is done.
 func (r *Recorder) Look(ctx context.Context) error {
 	now := r.now()
 	if err := r.barrier(ctx); err != nil {
@@ -70,8 +68,7 @@ func (r *Recorder) kept(ctx context.Context, node, writer string) (history.Kept,
 	return k, nil
 }
 
-// barrier waits until every replica has what the master has now: a write of its own
-// on the one master, and WAIT for all.
+// barrier writes to the master and waits until WAIT confirms the write on every replica.
 func (r *Recorder) barrier(ctx context.Context) error {
 	master, err := r.master(ctx)
 	if err != nil {
@@ -100,7 +97,7 @@ func (r *Recorder) barrier(ctx context.Context) error {
 	}
 }
 
-// master is the one server that says it is one.
+// master returns the master's node. It fails unless all servers respond and exactly one is master.
 func (r *Recorder) master(ctx context.Context) (string, error) {
 	masters, silent := r.masters(ctx)
 	switch {
@@ -112,7 +109,7 @@ func (r *Recorder) master(ctx context.Context) (string, error) {
 	return masters[0], nil
 }
 
-// masters are the servers that say that they are one; silent is why others do not answer.
+// masters returns the nodes that claim to be master, and the errors of unresponsive nodes.
 func (r *Recorder) masters(ctx context.Context) (masters []string, silent error) {
 	for _, node := range slices.Sorted(maps.Keys(r.servers)) {
 		role := r.servers[node].Do(ctx, "ROLE")
@@ -126,9 +123,8 @@ func (r *Recorder) masters(ctx context.Context) (masters []string, silent error)
 	return masters, silent
 }
 
-// Clean removes the recording's keys from each server that says it is a master, and
-// then does what Close does. One that does not answer is left out: it can return only
-// as a replica of another, and lose them so. Call it after Stop.
+// Clean deletes the recorder's keys from every master and calls Close. Unresponsive servers are
+// skipped: they can only rejoin as replicas, which drops the keys. Call it after Stop.
 func (r *Recorder) Clean(ctx context.Context) error {
 	masters, silent := r.masters(ctx)
 	var err error
@@ -145,7 +141,7 @@ func (r *Recorder) Clean(ctx context.Context) error {
 	return errors.Join(err, r.Close())
 }
 
-// Close ends the connections for looks; the keys stay. Call it after Stop.
+// Close closes the connections used by Look without deleting keys. Call it after Stop.
 func (r *Recorder) Close() (err error) {
 	for _, client := range r.servers {
 		err = errors.Join(err, client.Close())

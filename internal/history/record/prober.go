@@ -9,16 +9,15 @@ import (
 	"github.com/redfleet/redfleet/internal/history"
 )
 
-// probeLife is how long a probe's key lives.
+// probeLife is the TTL of the probe key.
 const probeLife = 10 * time.Second
 
-// probe tries to write to one server, past the sentinels, and asks for its role. It
-// writes a key of its own with a short life, so that it disturbs nothing.
+// probe repeatedly writes a short-lived key directly to one server, and records the outcome and the
+// server's role.
 func (r *Recorder) probe(ctx context.Context, node string) {
 	client := r.direct(r.o.Servers[node], 0)
 	defer func() { _ = client.Close() }()
-	// What is the same as before makes its row longer; the last row of each node is
-	// at these indexes.
+	// Indexes of this node's latest entries, which an unchanged result extends.
 	probe, role := -1, -1
 	every(ctx, r.o.ProbePause, func() {
 		start := r.now()
@@ -40,7 +39,7 @@ func (r *Recorder) probe(ctx context.Context, node string) {
 	})
 }
 
-// probeOne is one try: what became of the write, and the role.
+// probeOne returns the outcome of one write and the server's role.
 func (r *Recorder) probeOne(ctx context.Context, client *goredis.Client) (history.Class, string) {
 	var set *goredis.StatusCmd
 	var role *goredis.Cmd
@@ -52,7 +51,7 @@ func (r *Recorder) probeOne(ctx context.Context, client *goredis.Client) (histor
 	return outcome(set.Err(), set.Val() == "OK", err), roleOf(role)
 }
 
-// roleOf reads the answer to ROLE.
+// roleOf parses a ROLE reply.
 func roleOf(cmd *goredis.Cmd) string {
 	reply, err := cmd.Slice()
 	switch {

@@ -9,7 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/history"
 )
 
-// startProxied begins a writer through each proxy. Where others wait for replicas, one more through the first does.
+// startProxied starts one writer per proxy. If WaitWriters is set, it adds a WAIT writer on the
+// first proxy.
 func (r *Recorder) startProxied(ctx context.Context) {
 	if len(r.o.Proxies) == 0 {
 		return
@@ -26,7 +27,8 @@ func (r *Recorder) startProxied(ctx context.Context) {
 	}
 }
 
-// writeProxied is a client that knows one address, and waits for as long as the proxy has it wait.
+// writeProxied runs a writer against one proxy, with a timeout longer than the proxy holds
+// commands.
 func (r *Recorder) writeProxied(ctx context.Context, w history.Writer, node string) {
 	plain := r.client(r.o.Proxies[node], 0, nil)
 	defer func() { _ = plain.Close() }()
@@ -42,7 +44,7 @@ func (r *Recorder) writeProxied(ctx context.Context, w history.Writer, node stri
 	})
 }
 
-// Stuck names a writer through a proxy that has got no write acknowledged which it began after a time; empty for none.
+// Stuck returns the name of a proxied writer with no acknowledged write begun after since, or "".
 func (r *Recorder) Stuck(since time.Duration) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -10,7 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/history"
 )
 
-// readMaster reads what the sentinels, or a cluster, call the master.
+// readMaster repeatedly reads from the master named by Sentinel or the slot map.
 func (r *Recorder) readMaster(ctx context.Context) {
 	client := r.through()
 	defer client.close()
@@ -27,7 +27,7 @@ func (r *Recorder) readMaster(ctx context.Context) {
 	})
 }
 
-// readServer reads one server, whatever it is.
+// readServer repeatedly reads from one server, whatever its role.
 func (r *Recorder) readServer(ctx context.Context, node string) {
 	client := r.direct(r.o.Servers[node], 0)
 	defer func() { _ = client.Close() }()

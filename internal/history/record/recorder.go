@@ -16,49 +16,45 @@ import (
 	"github.com/redfleet/redfleet/internal/history"
 )
 
-// Options say which group is recorded, and how. The zero value of each of the last
-// part means its default.
+// Options configures a Recorder. Zero values select the defaults shown in parentheses.
 type Options struct {
-	// Group is the group's name, MasterName what its sentinels call it; the same
-	// where it is empty.
+	// Group is the group's name. MasterName is its name in Sentinel and defaults to Group.
 	Group, MasterName string
-	// Durability is put down for the reader.
+	// Durability is recorded for display only.
 	Durability string
-	// Servers are the addresses (host:port) of the group's servers by node, Sentinels
-	// those of its sentinels.
+	// Servers maps nodes to server addresses (host:port). Sentinels lists the sentinel addresses.
 	Servers   map[string]string
 	Sentinels []string
-	// Cluster, in the place of Sentinels, are addresses of a cluster of which the servers are one shard. Prefix
-	// then has a hash tag of a slot that stays in that shard.
+	// Cluster replaces Sentinels with seed addresses if Servers is a cluster shard. Prefix must
+	// then contain a hash tag whose slot stays in that shard.
 	Cluster []string
-	// Proxies are the addresses of the group's proxies by node; each gets a writer of its own.
+	// Proxies maps nodes to proxy addresses. Each proxy gets its own writer.
 	Proxies map[string]string
-	// Password is the group's. It is nowhere in the history. OpenSentinels: the
-	// sentinels ask for none.
+	// Password is the group password and is never recorded. OpenSentinels is true if the sentinels
+	// do not require it.
 	Password      string
 	OpenSentinels bool
-	// Dial makes connections; nil for the usual way.
+	// Dial optionally replaces net.Dialer.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// Epoch is when the history's time begins; now, where it is zero. Recorders of
-	// one history share it.
+	// Epoch is the history's time origin (now). Recorders of one history must share it.
 	Epoch time.Time
 
-	// Prefix begins the name of each key, "redfleet-history" where it is empty.
+	// Prefix is the key prefix ("redfleet-history").
 	Prefix string
-	// Writers is how many clients write without WAIT (1), WaitWriters how many wait
-	// for all replicas after each write (none), for WaitLimit (500 ms).
+	// Writers is the number of clients that write without WAIT (1). WaitWriters (0) is the number
+	// that wait for all replicas after each write, within WaitLimit (500 ms).
 	Writers, WaitWriters int
 	WaitLimit            time.Duration
-	// WritePause is between two writes of a client (10 ms), ProbePause between two
-	// tries at one server (25 ms), ReadPause between two reads (100 ms).
+	// WritePause (10 ms), ProbePause (25 ms) and ReadPause (100 ms) are the intervals between a
+	// client's calls.
 	WritePause, ProbePause, ReadPause time.Duration
-	// Limit is how long one call may take (500 ms).
+	// Limit is the timeout of one call (500 ms).
 	Limit time.Duration
-	// ProxyPause and ProxyLimit are WritePause and Limit for the writers through proxies (50 ms, and 20 s, which is
-	// longer than a proxy has a command wait).
+	// ProxyPause (50 ms) and ProxyLimit (20 s, longer than a proxy holds a command) replace
+	// WritePause and Limit for proxied writers.
 	ProxyPause, ProxyLimit time.Duration
-	// Life is after how long without a write the numbers go by themselves, should
-	// nobody come to Clean; 0 for never.
+	// Life is the TTL of a list after its last write, in case Clean is never called. Zero means no
+	// expiry.
 	Life time.Duration
 }
 
@@ -94,11 +90,11 @@ func (o *Options) defaults() error {
 	return nil
 }
 
-// Recorder records until Stop.
+// Recorder records a group's history until Stop is called.
 type Recorder struct {
 	o       Options
-	names   map[string]string          // of nodes, by their server's address
-	servers map[string]*goredis.Client // by node, for looks
+	names   map[string]string          // node names by server address
+	servers map[string]*goredis.Client // by node, for Look
 	writers []history.Writer
 
 	cancel context.CancelFunc
@@ -108,14 +104,14 @@ type Recorder struct {
 	group        history.Group
 	acknowledged int
 	last         time.Duration
-	failed       []time.Duration // the starts of failed writes
-	// passed is when the last acknowledged write of each writer through a proxy began.
+	failed       []time.Duration // start times of failed writes
+	// passed holds the start time of each proxied writer's last acknowledged write.
 	passed map[string]time.Duration
 }
 
-// Start begins to record. The recorder goes on when the group does not answer, or
-// ctx ends; Stop must follow. go-redis's own log ends in this process: it would say
-// each error again that is recorded here.
+// Start starts recording, even if the group is unreachable. The caller must call Stop, also after
+// ctx is done. Start disables go-redis logging for the process, since it would repeat every
+// recorded error.
 func Start(ctx context.Context, o Options) (*Recorder, error) {
 	if err := o.defaults(); err != nil {
 		return nil, err
@@ -126,7 +122,7 @@ func Start(ctx context.Context, o Options) (*Recorder, error) {
 		group: history.Group{Name: o.Group, Durability: o.Durability}}
 	for node, address := range o.Servers {
 		r.names[address] = node
-		r.servers[node] = r.direct(address, 1) // who gives a server another master ends its connections
+		r.servers[node] = r.direct(address, 1) // retry once: a failover disconnects clients
 	}
 	for i := range o.Writers {
 		r.writers = append(r.writers, history.Writer{Name: fmt.Sprintf("plain%d", i+1)})
@@ -147,7 +143,7 @@ func Start(ctx context.Context, o Options) (*Recorder, error) {
 	return r, nil
 }
 
-// Stop ends all clients and returns what they saw; a second call returns the same.
+// Stop stops all clients and returns their observations. It is idempotent.
 func (r *Recorder) Stop() history.Group {
 	r.cancel()
 	r.all.Wait()
@@ -156,15 +152,14 @@ func (r *Recorder) Stop() history.Group {
 	return r.group
 }
 
-// Acknowledged is how many writes have been so far, and when the last one was.
+// Acknowledged returns the number of acknowledged writes and the time of the latest.
 func (r *Recorder) Acknowledged() (count int, last time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.acknowledged, r.last
 }
 
-// FailedSince tells whether a write has failed that began after a time, and when the
-// first of them did.
+// FailedSince returns the start of the first failed write begun at or after the given time, if any.
 func (r *Recorder) FailedSince(after time.Duration) (first time.Duration, failed bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -176,37 +171,36 @@ func (r *Recorder) FailedSince(after time.Duration) (first time.Duration, failed
 	return first, failed
 }
 
-// Now is the history's time.
+// Now returns the time since Options.Epoch.
 func (r *Recorder) Now() time.Duration { return r.now() }
 
-// now is the history's time.
 func (r *Recorder) now() time.Duration { return time.Since(r.o.Epoch) }
 
-// list and probeKey are the names of the keys.
+// list returns the key of a writer's list.
 func (r *Recorder) list(writer string) string { return r.o.Prefix + ":" + r.o.Group + ":" + writer }
 
 func (r *Recorder) probeKey() string { return r.o.Prefix + ":" + r.o.Group + ":probe" }
 
-// direct is a client of one server, with one connection.
+// direct returns a single-connection client for one server.
 func (r *Recorder) direct(address string, retries int) *goredis.Client {
 	if len(r.o.Cluster) == 0 {
 		return r.client(address, retries, nil)
 	}
-	// Else a replica sends its readers to the master.
+	// Without READONLY, a replica redirects reads to the master.
 	return r.client(address, retries, func(ctx context.Context, c *goredis.Conn) error { return c.ReadOnly(ctx).Err() })
 }
 
 func (r *Recorder) client(address string, retries int, connected func(context.Context, *goredis.Conn) error) *goredis.Client {
 	if retries == 0 {
-		retries = -1 // to go-redis 0 means three
+		retries = -1 // go-redis treats 0 as 3
 	}
 	return goredis.NewClient(&goredis.Options{Addr: address, Password: r.o.Password, Dialer: r.dial,
 		DialTimeout: r.o.Limit, ReadTimeout: r.o.Limit, WriteTimeout: r.o.Limit,
 		Protocol: 2, DisableIdentity: true, PoolSize: 1, PipelinePoolSize: -1, MaxRetries: retries, DialerRetries: 1, OnConnect: connected})
 }
 
-// every calls do with a pause between, until ctx ends. A call that takes longer than
-// the pause is followed by the next one at once.
+// every calls do at the given interval until ctx is done. After a call that overruns, the next
+// starts immediately.
 func every(ctx context.Context, pause time.Duration, do func()) {
 	ticker := time.NewTicker(pause)
 	defer ticker.Stop()

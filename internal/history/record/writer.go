@@ -10,13 +10,13 @@ import (
 	"github.com/redfleet/redfleet/internal/history"
 )
 
-// through is a client that finds the master by the sentinels, with one connection at
-// a time, so that the server of a call is the one that was dialled last.
+// through is a client that discovers the master. It uses one connection at a time, so each call
+// goes to the server dialed last.
 type through struct {
 	*goredis.Client
 	mu   sync.Mutex
-	node string // of the last server that was dialled; empty for none
-	// In a cluster Client is one of cluster's, or first until there is a map.
+	node string // node dialed last, if any
+	// In a cluster, Client belongs to cluster, or equals first until the slot map is loaded.
 	cluster *goredis.ClusterClient
 	first   *goredis.Client
 }
@@ -53,13 +53,13 @@ func (t *through) server() string {
 	return t.node
 }
 
-// write writes one number after the other.
+// write appends sequence numbers until ctx is done.
 func (r *Recorder) write(ctx context.Context, w history.Writer) {
 	client := r.through()
 	defer client.close()
 	seq := 0
 	every(ctx, r.o.WritePause, func() {
-		// Not ended by ctx: a write that is cut off tells nothing.
+		// Ignore cancellation: an interrupted write has no known outcome.
 		entry := r.writeOne(context.WithoutCancel(ctx), client, w, seq)
 		seq++
 		r.mu.Lock()
@@ -83,7 +83,7 @@ func (r *Recorder) writeOne(ctx context.Context, client *through, w history.Writ
 		if r.o.Life > 0 {
 			p.Expire(ctx, r.list(w.Name), r.o.Life)
 		}
-		if w.Wait > 0 { // on the same connection, which is what WAIT counts for
+		if w.Wait > 0 { // WAIT covers only writes on the same connection
 			wait = p.Do(ctx, "WAIT", w.Wait, r.o.WaitLimit.Milliseconds()/2)
 		}
 		return nil
