@@ -12,19 +12,20 @@ import (
 	"github.com/redfleet/redfleet/internal/shards"
 )
 
-// errRefused: the source takes writes as before, and the import can go on.
+// errRefused means that the source still accepts writes and the import can continue.
 var errRefused = errors.New("not cut over")
 
 const stopWriters = "stop its writers yourself, and cut over with --writers-stopped"
 
 const (
-	// mostRounds are made to come close to the source before its writes are held.
+	// mostRounds limits the catch-up rounds before writes are paused.
 	mostRounds = 20
-	// quiet is for how long a source has to be without a write whose writers are said to be stopped.
+	// quiet is how long the source must receive no writes with --writers-stopped.
 	quiet = time.Second
 )
 
-// cutOver leaves, wherever it is cut, a source that takes writes or a group that has them all.
+// cutOver completes the import. If it is interrupted, either the source still accepts writes or the
+// group has them all.
 func (p *pass) cutOver(ctx context.Context, how CutOver) (err error) {
 	switch err = p.near(ctx, how.Pause/4); {
 	case err != nil:
@@ -36,7 +37,7 @@ func (p *pass) cutOver(ctx context.Context, how CutOver) (err error) {
 	if err != nil {
 		return err
 	}
-	// From here on nothing may have it begin anew.
+	// From here on, no error may restart the import.
 	p.result.Warnings = append(p.result.Warnings, p.leftBehind(context.WithoutCancel(ctx))...)
 	if err := p.to.Mark(context.WithoutCancel(ctx), ""); err != nil {
 		p.result.Warnings = append(p.result.Warnings, "the group keeps the key redfleet:copy:unfinished, which you can delete: "+err.Error())
@@ -54,10 +55,10 @@ func (p *pass) underWriters(ctx context.Context, pause time.Duration) error {
 	}
 	began := time.Now()
 	err := p.held(ctx, pause, was)
-	// Not with the caller's context: clients wait.
+	// Unpause even if ctx is canceled, because clients are waiting.
 	_ = p.effects.Do(context.WithoutCancel(ctx), LabelResume, func(ctx context.Context) error {
 		for _, s := range p.sources {
-			_ = s.server.Unpause(ctx) // it ends by itself
+			_ = s.server.Unpause(ctx) // the pause expires anyway
 		}
 		return nil
 	})
@@ -67,7 +68,8 @@ func (p *pass) underWriters(ctx context.Context, pause time.Duration) error {
 	return err
 }
 
-// near makes rounds until one is short, and looks whether both sides still have the masters that they had.
+// near checks that neither side's masters have changed, and copies changes until a round takes less
+// than short.
 func (p *pass) near(ctx context.Context, short time.Duration) error {
 	found, err := p.known.Find(ctx)
 	if err != nil {
@@ -90,13 +92,13 @@ func (p *pass) near(ctx context.Context, short time.Duration) error {
 	return nil
 }
 
-// held is the cut-over from the pause to the fence.
+// held pauses the source's writes, copies the last changes and fences the source.
 func (p *pass) held(ctx context.Context, pause time.Duration, was []map[string]string) error {
 	end := time.Now().Add(pause)
 	err := p.effects.Do(ctx, LabelPause, func(ctx context.Context) error {
 		for _, s := range p.sources {
 			if err := s.server.PauseWrites(ctx, pause); err != nil && !passes(err) {
-				return fmt.Errorf("%w: the source's writes cannot be held (%v); %s", errRefused, err, stopWriters) //nolint:errorlint // its class is another
+				return fmt.Errorf("%w: the source's writes cannot be held (%v); %s", errRefused, err, stopWriters) //nolint:errorlint // must match errRefused only
 			} else if err != nil {
 				return err
 			}
@@ -117,7 +119,7 @@ func (p *pass) held(ctx context.Context, pause time.Duration, was []map[string]s
 		for _, s := range p.sources {
 			err = errors.Join(err, refuseWrites(ctx, s.server))
 		}
-		if err == nil && time.Now().After(end) { // a write may have come in between
+		if err == nil && time.Now().After(end) { // the pause expired, so a write may have been missed
 			err = late
 		}
 		for i, s := range p.sources {
@@ -136,13 +138,13 @@ func (p *pass) held(ctx context.Context, pause time.Duration, was []map[string]s
 }
 
 func refuseWrites(ctx context.Context, s redis.Source) error {
-	if err := s.ConfigSet(ctx, replicasLag, "10"); err != nil { // 0 would turn it off
+	if err := s.ConfigSet(ctx, replicasLag, "10"); err != nil { // 0 would disable min-replicas-to-write
 		return err
 	}
 	return s.ConfigSet(ctx, wantsReplicas, tooMany)
 }
 
-// fenceReplicas keeps a failover at the source from opening it again.
+// fenceReplicas keeps the source read-only after a failover there.
 func (p *pass) fenceReplicas(ctx context.Context) {
 	for _, s := range p.sources {
 		for _, addr := range s.Replicas {
@@ -158,7 +160,7 @@ func (p *pass) fenceReplicas(ctx context.Context) {
 	}
 }
 
-// afterWriters is the cut-over of a source that cannot be told anything.
+// afterWriters cuts over without pausing or fencing the source.
 func (p *pass) afterWriters(ctx context.Context) error {
 	err := p.withoutWrites(ctx, func() error { return p.effects.Do(ctx, LabelLast, p.last) })
 	if err == nil {
@@ -217,10 +219,10 @@ func (p *pass) writes(ctx context.Context) (all []string, _ error) {
 	return all, nil
 }
 
-// errCounts: the sides differ though nothing changes at the source.
+// errCounts means that the key counts differ although the source is idle.
 var errCounts = errors.New("somebody else has written to the group")
 
-// last brings the group to what a source has that stands still, on its replicas too.
+// last copies the final changes from an idle source and waits for the group's replicas.
 func (p *pass) last(ctx context.Context) error {
 	if _, err := p.round(ctx, true); err != nil {
 		return err
@@ -241,7 +243,7 @@ func (p *pass) last(ctx context.Context) error {
 		return err
 	}
 	here, err := p.to.Count(ctx)
-	here.Keys-- // the mark
+	here.Keys-- // the marker key
 	// A key that has expired is counted until its server removes it.
 	if want, has := there.Keys-there.Expiring, here.Keys-here.Expiring; err == nil && want != has {
 		return fmt.Errorf("%w: it has %d keys without an expiry, and the source %d; keep clients away from it until the cut-over", errCounts, has, want)

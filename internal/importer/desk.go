@@ -14,14 +14,14 @@ import (
 	"github.com/redfleet/redfleet/internal/shards"
 )
 
-// An import listens on a channel of the group's first master, and answers on another. So it can be asked from any
-// machine, and is known for as long as it lives, and no longer.
+// Pub/Sub channels on the group's first master, for cut-over requests and replies. They make an
+// import reachable from any host, and only while it is running.
 const (
 	asks    = "__redfleet__:import"
 	answers = "__redfleet__:imported"
 )
 
-// ask without a pause only looks whether its answer is heard.
+// ask is a cut-over request. With a zero Pause, it only tests the reply channel.
 type ask struct {
 	ID string `json:"id"`
 	CutOver
@@ -33,17 +33,17 @@ type answer struct {
 	Error  string  `json:"error,omitempty"`
 }
 
-// desk is where an import is asked for its cut-over.
+// desk receives cut-over requests for an import.
 type desk struct {
 	master redis.Source
-	// inStep: all keys are copied, so that it takes asks.
+	// inStep is set once all keys are copied and requests are accepted.
 	inStep atomic.Bool
 	asked  chan ask
 	stop   context.CancelFunc
 	ended  chan struct{}
 }
 
-// listen hears a channel until the desk is closed.
+// listen subscribes to channel until the desk is closed.
 func listen(ctx context.Context, group shards.Servers, master fleet.Addr, channel string, heard func(*desk, string)) *desk {
 	d := &desk{master: group.Network.Source(master, group.Password), asked: make(chan ask, 1), ended: make(chan struct{})}
 	ctx, d.stop = context.WithCancel(ctx)
@@ -103,10 +103,10 @@ func (d *desk) answer(ctx context.Context, to ask, r Result, err error) {
 	if err != nil {
 		a.Result, a.Error = nil, err.Error()
 	}
-	_, _ = d.publish(context.WithoutCancel(ctx), answers, a) // who asked notices that the import is gone
+	_, _ = d.publish(context.WithoutCancel(ctx), answers, a) // the requester notices when the import exits
 }
 
-// Ask has the import that runs into a group cut over, and gives its result.
+// Ask requests a cut-over from the group's running import and returns its result.
 func Ask(ctx context.Context, group shards.Servers, how CutOver) (Result, error) {
 	found, err := group.Find(ctx)
 	if err != nil {
@@ -144,7 +144,7 @@ func Ask(ctx context.Context, group shards.Servers, how CutOver) (Result, error)
 	}
 }
 
-// await gives the answer to the hello, or once the cut-over is asked for, to that.
+// await waits briefly for the reply to hello or, if sent is true, to cut.
 func await(ctx context.Context, heard <-chan answer, hello, cut string, sent bool) (answer, bool) {
 	for late := time.After(retry / 2); ; {
 		select {

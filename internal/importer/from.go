@@ -19,7 +19,7 @@ import (
 	"github.com/redfleet/redfleet/internal/shards"
 )
 
-// From is a Redis elsewhere: a server, any server of a cluster, or a sentinel with the name of its master.
+// From identifies an import source: a server, any node of a cluster, or a sentinel and master name.
 type From struct {
 	Addr       fleet.Addr
 	MasterName string
@@ -29,10 +29,11 @@ type From struct {
 	TLS *tls.Config
 }
 
-// String has no password.
+// String returns the address and master name, without credentials.
 func (f From) String() string { return strings.TrimSuffix(f.Addr.String()+"/"+f.MasterName, "/") }
 
-// ParseFrom reads [redis://|rediss://][USER@]HOST[:PORT][/MASTER-NAME]. No error repeats the text: it may hold a password.
+// ParseFrom parses [redis://|rediss://][USER@]HOST[:PORT][/MASTER-NAME]. Errors never quote text,
+// which may contain a password.
 func ParseFrom(text string) (From, error) {
 	const form = "write it as redis://HOST:PORT, rediss://USER@HOST:PORT, or for a sentinel redis://HOST:26379/MASTER-NAME"
 	if text = strings.TrimSpace(text); !strings.Contains(text, "://") {
@@ -67,7 +68,7 @@ func (f From) network() redis.Network {
 	return n
 }
 
-// servers asks what is there, and gives the way to the servers that hold its data.
+// servers detects the source's topology and returns its data servers.
 func (f From) servers(ctx context.Context) (shards.Servers, error) {
 	s := shards.Servers{Network: f.network(), Addrs: []fleet.Addr{f.Addr}, Password: f.Password}
 	first, login := s.Network, s.Password
@@ -75,7 +76,7 @@ func (f From) servers(ctx context.Context) (shards.Servers, error) {
 	if isDenied(err) && f.MasterName != "" && f.MasterName != "0" { // a sentinel's user need not be allowed INFO
 		info, err = redis.Fields{"redis_mode": "sentinel"}, nil
 	}
-	if errors.Is(err, redis.ErrAuth) && f.MasterName != "" { // sentinels often ask for none
+	if errors.Is(err, redis.ErrAuth) && f.MasterName != "" { // sentinels often have no password
 		open := redis.Network{Dialer: first.Dialer}
 		if told, refused := infoOf(ctx, open.Source(f.Addr, "")); refused == nil && mode(told) == "sentinel" {
 			first, login, info, err = open, "", told, nil

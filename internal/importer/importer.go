@@ -1,9 +1,9 @@
-// Package importer carries the keys of a Redis that serves elsewhere into a group.
+// Package importer copies the keys of a live external Redis into a group.
 //
-// It has the source tell which keys change, copies all keys, and then those again that changed. A key is always copied
-// whole, so any command is carried over, also into a cluster where its keys lie in several slots. The source need not
-// offer replication, which clouds do not, and never forks. A source that does not report its changes is copied once,
-// with its writers stopped, and then compared.
+// It enables CLIENT TRACKING on the source, copies all keys, and then recopies those that changed.
+// Copying entire keys preserves the effect of any command, even if its keys span slots in the
+// target. The source never forks and need not allow replication, which managed services block. A
+// source without tracking is copied once, with its writers stopped, and then compared.
 package importer
 
 import (
@@ -19,7 +19,7 @@ import (
 	"github.com/redfleet/redfleet/internal/shards"
 )
 
-// The labels of its effects.
+// Labels of an import's side effects.
 const (
 	LabelClear  effect.Label = "import: empty the group"
 	LabelCopy   effect.Label = "import: copy all keys"
@@ -29,61 +29,65 @@ const (
 	LabelResume effect.Label = "import: end the source's pause"
 )
 
-// Labels are in the order of an import.
+// Labels returns the effect labels in execution order.
 func Labels() []effect.Label {
 	return []effect.Label{LabelClear, LabelCopy, LabelPause, LabelLast, LabelFence, LabelResume}
 }
 
-// Options is what an import needs.
+// Options configures an import.
 type Options struct {
 	From From
 	To   shards.Servers
-	// Overwrite allows a group that holds keys. They are removed.
+	// Overwrite allows deleting the group's existing keys.
 	Overwrite bool
-	// CutOver, where it is set, is done as soon as the group is in step. Else the import waits for Ask.
+	// CutOver, if set, is performed as soon as the group is in sync. Otherwise the import waits for
+	// Ask.
 	CutOver *CutOver
-	// Begun is called once, when all is checked and before the first change. Its error ends the import.
+	// Begun is called once, after all checks and before the first change. An error aborts the
+	// import.
 	Begun func(context.Context) error
-	// Progress hears how far it is, in a line for people.
+	// Progress receives progress messages.
 	Progress func(string)
 	Hook     effect.Hook
 }
 
-// CutOver says how the source is taken out of service.
+// CutOver specifies how the source is taken out of service.
 type CutOver struct {
-	// Pause is the longest time for which its writes are held.
+	// Pause limits how long the source's writes are paused.
 	Pause time.Duration `json:"pause"`
-	// WritersStopped: nobody writes to it any more, so that it is neither paused nor fenced.
+	// WritersStopped declares that the source is idle, so it is neither paused nor fenced.
 	WritersStopped bool `json:"writers_stopped"`
 }
 
-// Result is an import that was cut over.
+// Result describes a completed import.
 type Result struct {
 	From string `json:"from"`
-	// Keys are in the group. Again counts the copies of keys that had changed, Restarts how often it began anew.
+	// Keys counts the group's keys, Again the recopies of changed keys, and Restarts the import's
+	// restarts.
 	Keys     int64 `json:"keys"`
 	Again    int64 `json:"copied_again"`
 	Restarts int   `json:"restarts"`
-	// PausedMS is for how long the source's writes were held.
+	// PausedMS is how long the source's writes were paused.
 	PausedMS int64 `json:"paused_ms"`
-	// Fenced are the source's servers that refuse writes now.
+	// Fenced lists the source servers that now reject writes.
 	Fenced   []string `json:"fenced"`
 	Warnings []string `json:"warnings"`
 }
 
-// ErrNotEmpty: the group holds keys, and Overwrite is not set.
+// ErrNotEmpty is returned if the group has keys and Overwrite is not set.
 var ErrNotEmpty = errors.New("the group is not empty")
 
-// errAnew: what was copied may be wrong in keys that nobody can name.
+// errAnew means that changes may have been missed, so the import must restart.
 var errAnew = errors.New("not all changes are known")
 
 const (
-	// patience is how long source or group may be without a master, which is tried each retry.
+	// patience is how long to retry while the source or group has no master.
 	patience = 2 * time.Minute
 	retry    = time.Second
 )
 
-// Run returns when it has cut over. After an error the source is as it was, and the group may hold a part of the keys.
+// Run imports the source and returns after the cut-over. On error, the source is unchanged and the
+// group may hold some of the keys.
 func Run(ctx context.Context, o Options) (Result, error) {
 	i := &importer{Options: o, id: rand.Text(), effects: effect.New(o.Hook), result: Result{From: o.From.String(), Fenced: []string{}, Warnings: []string{}}}
 	i.mark = fmt.Sprintf("an import from %s, begun at %s", o.From, time.Now().UTC().Format(time.RFC3339Nano))
@@ -116,15 +120,15 @@ type importer struct {
 	Options
 	effects effect.Runner
 	result  Result
-	// id claims the group, and mark stands there until the cut-over.
+	// id identifies the claim on the group. mark is stored in the group until the cut-over.
 	id, mark string
-	// begun: the keys in the group are this import's.
+	// begun is set once the group's keys belong to this import.
 	begun bool
-	// known are the source's servers as they were last found, for the case that the one that was named is gone.
+	// known holds the last discovered source servers, in case From becomes unreachable.
 	known shards.Servers
 }
 
-// passes tells what a failover or a flush brings about.
+// passes reports whether err is transient, as after a failover or flush.
 func passes(err error) bool {
 	for _, known := range []error{errAnew, keycopy.ErrChanged, shards.ErrUnsettled, redis.ErrUnreachable, redis.ErrLoading, redis.ErrMoved, redis.ErrFlushed} {
 		if errors.Is(err, known) {

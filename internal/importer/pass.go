@@ -14,20 +14,20 @@ import (
 	"github.com/redfleet/redfleet/internal/shards"
 )
 
-// pass is the import for as long as the masters on both sides stay what they are.
+// pass is one import attempt. It is valid until a master changes on either side.
 type pass struct {
 	*importer
 	sources  []*source
 	targets  []shards.Shard
 	from, to *keycopy.Side
 	desk     *desk
-	// databases are those of the source that had a key at some time.
+	// databases holds the source databases seen to contain keys.
 	databases map[int]bool
-	// copied: each key was copied once.
+	// copied is set after the initial copy.
 	copied bool
 }
 
-// open checks all that can be known beforehand, and changes nothing.
+// open connects to both sides and runs the initial checks. It changes no data.
 func (i *importer) open(ctx context.Context) (_ *pass, err error) {
 	p := &pass{importer: i, databases: map[int]bool{}}
 	defer func() {
@@ -67,7 +67,7 @@ func (i *importer) open(ctx context.Context) (_ *pass, err error) {
 	return p, err
 }
 
-// find gives the source's shards. After a failover the server that was named may be gone, or a replica.
+// find returns the source's shards, even if a failover has left From unreachable or a replica.
 func (i *importer) find(ctx context.Context) ([]shards.Shard, error) {
 	servers, err := i.From.servers(ctx)
 	if err == nil {
@@ -153,7 +153,7 @@ func (p *pass) run(ctx context.Context) error {
 	return p.retryRefused(ctx, func() error { return p.cutOver(ctx, *p.CutOver) })
 }
 
-// tries is how often an import that nobody waits beside tries its cut-over.
+// tries is the number of cut-over attempts of an unattended import.
 const tries = 5
 
 func (p *pass) retryRefused(ctx context.Context, do func() error) error {
@@ -194,7 +194,8 @@ func (p *pass) begin(ctx context.Context) error {
 	return err
 }
 
-// mayClear says whether the group may be emptied. An import can have slept while another one was cut over.
+// mayClear returns an error unless the group may be emptied. Another import may have completed
+// while this one was suspended.
 func (p *pass) mayClear(ctx context.Context) error {
 	mark, err := p.to.Marked(ctx)
 	if err != nil || mark == p.mark {
@@ -230,7 +231,7 @@ func (p *pass) leftBehind(ctx context.Context) (warnings []string) {
 	return slices.Compact(warnings)
 }
 
-// tellEvery is the time between two lines of progress while all keys are copied, and followEvery afterwards.
+// Intervals between progress messages during and after the initial copy.
 const (
 	tellEvery   = 2 * time.Second
 	followEvery = time.Minute
@@ -262,21 +263,22 @@ func (p *pass) copyAll(ctx context.Context) error {
 	return nil
 }
 
-// keepTracking speaks to the sources until stop is called: one with a timeout ends a connection that is idle.
+// keepTracking keeps the tracking connections from hitting the source's idle timeout until stop is
+// called.
 func (p *pass) keepTracking(ctx context.Context) (stop func()) {
 	waiting, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() {
 		for sleep(waiting, retry/2) == nil {
 			for _, s := range p.sources {
-				_ = s.sync(ctx) // the first round meets a failure
+				_ = s.sync(ctx) // the first round reports any error
 			}
 		}
 	})
 	return func() { cancel(); running.Wait() }
 }
 
-// count is the source's, and notes its databases.
+// count counts the source's keys and records its databases.
 func (p *pass) count(ctx context.Context) (keycopy.Count, error) {
 	c, err := p.from.Count(ctx)
 	for db := range c.Databases {
@@ -285,8 +287,8 @@ func (p *pass) count(ctx context.Context) (keycopy.Count, error) {
 	return c, err
 }
 
-// round copies each key that has changed until now, in each database, since that is not told. With streams it also
-// copies all of those: their consumer groups change without a word.
+// round recopies the changed keys in every database, since invalidations do not name one. If
+// streams is true, it also copies all streams, because consumer group changes are not tracked.
 func (p *pass) round(ctx context.Context, streams bool) (changed int, _ error) {
 	names := make([][]string, len(p.sources))
 	for i, s := range p.sources {
@@ -325,7 +327,7 @@ func (p *pass) round(ctx context.Context, streams bool) (changed int, _ error) {
 // breath is the time between two rounds.
 const breath = 100 * time.Millisecond
 
-// follow keeps the group in step until somebody asks for the cut-over.
+// follow keeps the group in sync until a requested cut-over completes.
 func (p *pass) follow(ctx context.Context) error {
 	p.desk.inStep.Store(true)
 	var toldAt time.Time
@@ -359,7 +361,7 @@ func (p *pass) follow(ctx context.Context) error {
 	}
 }
 
-// unchanged fails where the source is not what is tracked any more.
+// unchanged fails if tracking may have missed changes on any source master.
 func (p *pass) unchanged(ctx context.Context) error {
 	for _, s := range p.sources {
 		if err := s.unchanged(ctx); err != nil {

@@ -13,14 +13,14 @@ import (
 	"github.com/redfleet/redfleet/internal/shards"
 )
 
-// source is one master of the source, with what has changed there.
+// source is one source master and its pending changes.
 type source struct {
 	shards.Shard
 	server redis.Source
 	// tracker is nil if the server does not allow CLIENT TRACKING.
 	tracker *redis.Tracker
 	access  access
-	// history is its replication id, and swaps its count of SWAPDB, when the tracking began.
+	// history and swaps are the replication ID and SWAPDB count when tracking began.
 	history, swaps string
 	version        string
 	streams        map[keycopy.Key]bool
@@ -73,7 +73,7 @@ func (s *source) note(key string) {
 	s.changed[key] = true
 }
 
-// take gives the names that have changed since it was last called.
+// take returns and clears the set of changed keys.
 func (s *source) take() []string {
 	s.mu.Lock()
 	changed := s.changed
@@ -82,7 +82,7 @@ func (s *source) take() []string {
 	return slices.Collect(maps.Keys(changed))
 }
 
-// noteStreams looks which of some keys are streams, or of all keys.
+// noteStreams records which of names are streams. Without names, it scans all keys.
 func (s *source) noteStreams(ctx context.Context, db int, names ...string) error {
 	if s.tracker == nil { // nothing is copied a second time
 		return nil
@@ -97,7 +97,7 @@ func (s *source) noteStreams(ctx context.Context, db int, names ...string) error
 	return err
 }
 
-// unchanged looks for what replaces keys without naming them.
+// unchanged fails after a role change or SWAPDB, which replace keys without invalidations.
 func (s *source) unchanged(ctx context.Context) error {
 	role, err := s.server.Info(ctx, "replication")
 	if err != nil {
@@ -115,14 +115,14 @@ func (s *source) unchanged(ctx context.Context) error {
 	return nil
 }
 
-// A server that wants more replicas than there can be refuses every write, and serves reads.
+// The source is fenced with an unattainable replica count, which blocks writes but not reads.
 const (
 	wantsReplicas = "min-replicas-to-write"
 	replicasLag   = "min-replicas-max-lag"
 	tooMany       = "1000000"
 )
 
-// fence reads what a fence would replace, and proves that it can be set.
+// fence checks that the server can be fenced and returns the settings that fencing would replace.
 func (s *source) fence(ctx context.Context) (was map[string]string, err error) {
 	if strings.HasPrefix(s.version, "6.") {
 		return nil, fmt.Errorf("%w: Redis %s lets scripts write also where it refuses writes; %s", errRefused, s.version, stopWriters)
@@ -136,21 +136,21 @@ func (s *source) fence(ctx context.Context) (was map[string]string, err error) {
 		err = s.server.ConfigSet(ctx, wantsReplicas, was[wantsReplicas])
 	}
 	if err != nil && !passes(err) {
-		err = fmt.Errorf("%w: the source cannot be made to refuse writes (%v); %s", errRefused, err, stopWriters) //nolint:errorlint // its class is another
+		err = fmt.Errorf("%w: the source cannot be made to refuse writes (%v); %s", errRefused, err, stopWriters) //nolint:errorlint // must match errRefused only
 	}
 	return was, err
 }
 
-// open refuses a source that was cut over: its keys are older than those of the group that took over.
+// open rejects a source that was already cut over, because its data is outdated.
 func (s *source) open(ctx context.Context) error {
-	if now, _ := s.server.ConfigGet(ctx, wantsReplicas); now[wantsReplicas] == tooMany { // a cloud's does not tell
+	if now, _ := s.server.ConfigGet(ctx, wantsReplicas); now[wantsReplicas] == tooMany { // managed services block CONFIG GET
 		return fmt.Errorf("%s was cut over already, so its keys may be old; to import them all the same, first send it: CONFIG SET %s 0", s.Master, wantsReplicas)
 	}
 	return nil
 }
 
-// writes returns a text that changes with each write, also one that only removes a key or acknowledges a job. A
-// snapshot resets the counter and so could hide a write, which is why it changes the text too.
+// writes returns a string that changes with every write, including deletions and stream acknowledgments. A
+// snapshot resets the counter and so could hide a write, which is why it changes the string too.
 func (s *source) writes(ctx context.Context) (string, error) {
 	info, err := s.server.Info(ctx, "persistence")
 	return fmt.Sprintln(info["rdb_changes_since_last_save"], info["rdb_last_save_time"], info["rdb_saves"]), err

@@ -8,8 +8,8 @@ import (
 	"strconv"
 )
 
-// Check says why the source's data cannot go to the target: a database, functions or a format that the target lacks, or
-// a value that is larger than it takes in one command. It changes nothing.
+// Check returns an error if the target lacks a database, function support or format that the source
+// needs, or if a value exceeds its command size limit. It changes nothing.
 func Check(ctx context.Context, from, to *Side) error {
 	if err := check(ctx, from, to, false); err != nil || slices.Equal(from.Engines(), to.Engines()) {
 		return err
@@ -131,8 +131,8 @@ func (i info) dataBytes() int64 {
 	return max(n, 0)
 }
 
-// CheckRoom fails if a master has no room for the bytes that it needs, plus 5%: no two servers use exactly the same
-// memory for the same keys.
+// CheckRoom fails if a master has less free memory than it needs plus 5%. The margin covers
+// differences in memory use between servers.
 func CheckRoom(rooms []Room, needs []int64) error {
 	for i, room := range rooms {
 		need := needs[i] + needs[i]/20
@@ -169,13 +169,13 @@ func (sh *shard) hasDatabases(ctx context.Context, c Count) error {
 		highest, c.Databases[highest], sh.server, highest+1)
 }
 
-// usualLongest is the engine's own proto-max-bulk-len.
+// usualLongest is the default proto-max-bulk-len.
 const usualLongest = 512 << 20
 
-// longest is how large a payload the server takes. It ends the connection at a larger one.
+// longest returns the largest payload that the server accepts without closing the connection.
 func (sh *shard) longest(ctx context.Context) int64 {
 	limit := func(name string, usual int64) int64 {
-		reply, _ := sh.do(ctx, "CONFIG", "GET", name) // a cloud's server does not tell
+		reply, _ := sh.do(ctx, "CONFIG", "GET", name) // managed services block CONFIG GET
 		if n, err := strconv.ParseInt(text(fields(reply)[name]), 10, 64); err == nil {
 			return n
 		}
@@ -184,7 +184,8 @@ func (sh *shard) longest(ctx context.Context) int64 {
 	return min(limit("proto-max-bulk-len", usualLongest), limit("client-query-buffer-limit", 2*usualLongest))
 }
 
-// shorterThan fetches the values that can be too large, which is all of them if the server blocks MEMORY USAGE.
+// shorterThan fails if a payload exceeds longest. It fetches only large values, or all if MEMORY
+// USAGE is blocked.
 func (s *Side) shorterThan(ctx context.Context, longest int64) error {
 	suspects := func(ctx context.Context, take func(batch) error) error {
 		return s.all(ctx, func(b batch) error {

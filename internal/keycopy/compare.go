@@ -13,13 +13,14 @@ import (
 type Diff struct {
 	// Equal keys have the same type, value and expiry on both sides.
 	Equal int64 `json:"equal"`
-	// Missing are on the first side alone, Extra on the second alone; Other are on both, and differ.
+	// Missing counts keys only on the first side, Extra keys only on the second, and Other keys
+	// that differ.
 	Missing int64 `json:"missing"`
 	Extra   int64 `json:"extra"`
 	Other   int64 `json:"other"`
-	// Uncompared are on both sides, with a type whose values cannot be read here. They may or may not be equal.
+	// Uncompared counts keys on both sides whose type this package cannot read.
 	Uncompared int64 `json:"uncompared,omitempty"`
-	// Keys names those that are not equal: the first maxNamed that were found.
+	// Keys lists the first maxNamed keys not found equal.
 	Keys []Difference `json:"keys,omitempty"`
 }
 
@@ -29,7 +30,7 @@ type Difference struct {
 	How string `json:"how"`
 }
 
-// How a key differs.
+// Values of Difference.How.
 const (
 	Missing     = "missing"
 	Extra       = "extra"
@@ -40,22 +41,22 @@ const (
 
 const (
 	maxNamed = 1000
-	// slack is how far two expiries may be apart of which one was computed from a time to live, in milliseconds. A key that
-	// is so near its expiry may be gone on one side already.
+	// slack is the tolerance, in milliseconds, for an expiry computed from a TTL. A key this close
+	// to expiring may already be missing on one side.
 	slack = 1000
 )
 
-// Differing is the number of keys that are known to differ.
+// Differing returns the number of keys known to differ.
 func (d Diff) Differing() int64 { return d.Missing + d.Extra + d.Other }
 
-// Add adds the result of another part of the keys.
+// Add merges more into d.
 func (d *Diff) Add(more Diff) {
 	d.Equal, d.Missing, d.Extra, d.Other = d.Equal+more.Equal, d.Missing+more.Missing, d.Extra+more.Extra, d.Other+more.Other
 	d.Uncompared += more.Uncompared
 	d.Keys = append(d.Keys, more.Keys[:min(len(more.Keys), maxNamed-len(d.Keys))]...)
 }
 
-// String gives the numbers, and names a few keys.
+// String returns the counts and a few example keys.
 func (d Diff) String() string {
 	var named []string
 	for _, k := range d.Keys[:min(len(d.Keys), 5)] {
@@ -91,7 +92,7 @@ func (d *Diff) note(k Key, how string) {
 	d.Keys = append(d.Keys, Difference{k, how})
 }
 
-// Compare compares all keys of both sides, as far as the other has a shard for their slots.
+// Compare compares all keys in the slots that both sides cover.
 func Compare(ctx context.Context, a, b *Side) (Diff, error) {
 	d, err := gather(ctx, a, b, batch.compare)
 	if err != nil {
@@ -102,8 +103,8 @@ func Compare(ctx context.Context, a, b *Side) (Diff, error) {
 	return d, err
 }
 
-// Within looks for each key of a in b, to find out what replacing a with b could lose. A key that cannot be compared
-// therefore counts as different. It passes over those of slots that b has no shard for.
+// Within looks up each key of a in b, to find what replacing a with b could lose. A key that cannot
+// be compared therefore counts as different. Slots that b does not cover are skipped.
 func Within(ctx context.Context, a, b *Side) (Diff, error) {
 	d, err := gather(ctx, a, b, batch.compare)
 	d.Other, d.Uncompared = d.Other+d.Uncompared, 0
@@ -140,12 +141,12 @@ func gather(ctx context.Context, side, other *Side, look func(batch, context.Con
 	return all, err
 }
 
-// lacks: the server has no such database.
+// lacks reports whether the server has no database db.
 func (sh *shard) lacks(ctx context.Context, db int) bool {
 	return db != 0 && isReply(sh.client(db).Ping(ctx).Err())
 }
 
-// at is the batch's values on another shard; none where that has no such database.
+// at reads the batch's keys from other. All are missing if other lacks the database.
 func (b batch) at(ctx context.Context, other *shard) ([]value, error) {
 	if other.lacks(ctx, b.db) {
 		return make([]value, len(b.names)), nil
@@ -173,7 +174,7 @@ func (b batch) extra(ctx context.Context, other *shard) (d Diff, err error) {
 		}
 		b.names = lacking
 	}
-	lacking, err := b.compare(ctx, other) // it passes over what has expired
+	lacking, err := b.compare(ctx, other) // skips expired keys
 	for _, k := range lacking.Keys {
 		if k.How == Missing {
 			d.note(k.Key, Extra)

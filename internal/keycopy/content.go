@@ -15,18 +15,18 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 )
 
-// firstFieldExpiry: from this number on, a payload's first byte can stand for a hash whose fields expire (rdb.h).
+// firstFieldExpiry is the lowest RDB type that can denote a hash with field expiry (rdb.h).
 const firstFieldExpiry = 22
 
 func (v value) fading() bool { return v.payload[0] >= firstFieldExpiry }
 
-// doubt is a key whose payloads differ. Its values can be equal all the same: in a set or hash the order is each server's
-// own, and an encoding depends on history, settings and version.
+// doubt is a key whose payloads differ. Its values may still be equal: set and hash order varies by
+// server, and encodings depend on history, settings and version.
 type doubt struct {
 	name    string
 	fading  bool
 	expires int64
-	// how it differs, if it does.
+	// how is reported if the values differ.
 	how string
 }
 
@@ -129,7 +129,8 @@ func (sh *shard) readAll(ctx context.Context, db int, commands ...command) ([]an
 	return values, nil
 }
 
-// reading is the command that gives all of a key, or all of its elements' names.
+// reading returns the command that reads a key's value or element names, or nil for an unknown
+// type.
 func reading(kind, name string) command {
 	switch kind {
 	case "string":

@@ -10,14 +10,16 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// Done is how far a copy has come.
+// Done is the progress of a copy.
 type Done struct {
-	// Keys were written, with payloads of so many Bytes. Gone were not at the source, and are not at the target.
+	// Keys and Bytes count the payloads written. Gone counts keys absent from the source and
+	// unlinked at the target.
 	Keys, Bytes, Gone int64
 }
 
-// Copy writes all keys of all databases over those of the target, with their expiries as moments, and the libraries of
-// functions. It removes nothing that the source does not name. progress may be nil; one call of it runs at a time.
+// Copy copies the function libraries and the keys of all databases, with absolute expiry times. It
+// overwrites existing keys and keeps the target's other keys. progress may be nil and is never
+// called concurrently.
 func Copy(ctx context.Context, from, to *Side, progress func(Done)) (Done, error) {
 	if err := copyFunctions(ctx, from, to, false); err != nil {
 		return Done{}, err
@@ -25,7 +27,7 @@ func Copy(ctx context.Context, from, to *Side, progress func(Done)) (Done, error
 	return transfer(ctx, from.all, to, progress)
 }
 
-// CopyKeys writes some keys as they are now. One that is gone at the source is deleted at the target.
+// CopyKeys copies the given keys. Keys absent from the source are deleted at the target.
 func CopyKeys(ctx context.Context, from, to *Side, keys []Key) (Done, error) {
 	return transfer(ctx, from.listed(keys), to, nil)
 }
@@ -106,18 +108,19 @@ func (sh *shard) write(ctx context.Context, b batch, commands []command, bytes i
 }
 
 const (
-	// commandBytes is about what a RESTORE has in the replication stream beside name and payload.
+	// commandBytes is the approximate overhead of a RESTORE in the replication stream.
 	commandBytes = 80
-	// paceBytes is written between two waits for the replicas: a quarter of what a master usually keeps for one, for a minute.
+	// paceBytes is the amount written between WAITs: a quarter of the default soft limit of a
+	// replica's output buffer.
 	paceBytes = 16 << 20
 	paceWait  = 10 * time.Second
 )
 
-// pace keeps a copy from running away from the replicas, which the master would drop and sync anew. One that does not
-// keep up is waited for once.
+// pace throttles a copy so that the master does not disconnect lagging replicas and force a full
+// sync. A replica that misses one WAIT is not waited for again.
 type pace struct{ bytes, replicas atomic.Int64 }
 
-// due is the number of replicas to wait for after so many more bytes.
+// due records written bytes and returns the number of replicas to wait for, or 0.
 func (p *pace) due(bytes int) int64 {
 	if now := p.bytes.Add(int64(bytes)); now/paceBytes == (now-int64(bytes))/paceBytes {
 		return 0

@@ -29,7 +29,7 @@ func versionOf(payload string) uint16 {
 // withFooter appends a version and the checksum to a type byte and value.
 func (sh *shard) withFooter(value string, version uint16) string {
 	payload := binary.LittleEndian.AppendUint16(append(make([]byte, 0, len(value)+footer), value...), version)
-	// Redis's CRC-64 is that of Jones, without the inversions that Go makes.
+	// Redis uses CRC-64/Jones without the inversions that Go applies.
 	return string(binary.LittleEndian.AppendUint64(payload, ^crc64.Update(^uint64(0), sh.crc, payload)))
 }
 
@@ -48,7 +48,7 @@ func (sh *shard) convert(from *shard, payload string) string {
 	return sh.withFooter(payload[:len(payload)-footer], portableVersion)
 }
 
-// format is the version that ends the server's payloads, by the smallest of some keys; 0 where it has none.
+// format returns the RDB version of a small sample key's payload, or 0 if the server is empty.
 func (sh *shard) format(ctx context.Context) (version uint16, err error) {
 	found := errors.New("found")
 	err = (&Side{shards: []*shard{sh}}).all(ctx, func(b batch) error {
@@ -75,7 +75,8 @@ func (sh *shard) format(ctx context.Context) (version uint16, err error) {
 	return version, err
 }
 
-// tryRestore has the server parse a payload. The expiry is in the past, so no key is created.
+// tryRestore checks that the server can parse a payload. The expiry is in the past, so no key is
+// created.
 func (sh *shard) tryRestore(ctx context.Context, payload string) error {
 	_, err := sh.do(ctx, "RESTORE", sh.ownKey("probe"), 1, payload, "REPLACE", "ABSTTL")
 	return err
@@ -88,7 +89,7 @@ func (sh *shard) reads(ctx context.Context, source *shard, version uint16) error
 	}
 	err := sh.tryRestore(ctx, sh.withFooter("\x00\x01x", version))
 	rejected := refusedAsNewer(err)
-	if full(err) { // it takes no RESTORE until it is cleared, but its own keys show its version
+	if full(err) { // a full server rejects RESTORE, but its own keys show its version
 		var own uint16
 		own, err = sh.format(ctx)
 		rejected = own != 0 && (version > own || sh.isForeign(version))

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Functions has the code of each library of the side's masters, by its name. An engine before 7.0 has none.
+// Functions returns the code of the masters' libraries by name. Engines before 7.0 have none.
 func (s *Side) Functions(ctx context.Context) (map[string]string, error) {
 	all := map[string]string{}
 	for _, sh := range s.shards {
@@ -57,7 +57,8 @@ func (s *Side) sourceFunctions(ctx context.Context) (map[string]string, error) {
 	return all, nil
 }
 
-// checkFunctions has the target run the code of each library up to a final line that fails, so that nothing is loaded.
+// checkFunctions runs each library on the target with a final line that fails, so that nothing is
+// loaded.
 func checkFunctions(ctx context.Context, from, to *Side) error {
 	const lastLine = "redfleet_end_of_library"
 	libraries, err := from.sourceFunctions(ctx)
@@ -131,7 +132,7 @@ func text(reply any) string {
 	return s
 }
 
-// fields reads a reply of names and values.
+// fields converts a reply of name-value pairs to a map.
 func fields(reply any) map[string]any {
 	all := map[string]any{}
 	for items := list(reply); len(items) >= 2; items = items[2:] {

@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	// workers is how many batches are under way at once, and so the connections to a server.
+	// workers is the number of batches processed concurrently.
 	workers = 4
-	// patience is for one pipeline, which can be one value of 512 MB.
+	// patience is the timeout of one pipeline, which may carry a 512 MB value.
 	patience     = time.Minute
 	dialPatience = 5 * time.Second
 )
 
-// link is the way to one server. Each database has its own connections: after a SELECT that failed in a pipeline, the
-// rest would go to another database.
+// link holds the connections to one server. Each database has its own, because a failed SELECT
+// would send the rest of a pipeline to the wrong database.
 type link struct {
 	server Server
 
@@ -45,7 +45,7 @@ func (l *link) client(db int) *goredis.Client {
 			ReadTimeout: patience, WriteTimeout: patience, PoolTimeout: patience, ContextTimeoutEnabled: true,
 			MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 			OnConnect: func(ctx context.Context, c *goredis.Conn) error {
-				_ = c.ReadOnly(ctx) // a cluster's replica is read only after it; other servers refuse it
+				_ = c.ReadOnly(ctx) // needed for cluster replicas; fails outside a cluster
 				return nil
 			},
 		})
@@ -56,7 +56,8 @@ func (l *link) client(db int) *goredis.Client {
 	return l.clients[db]
 }
 
-// dial hides a failure in the connection: go-redis's pool would log it to stderr, and dial on by itself.
+// dial defers any error to the connection's first use. The go-redis pool would log it to stderr and
+// keep redialing.
 func (l *link) dial(ctx context.Context, _, addr string) (c net.Conn, err error) {
 	plain := &net.Dialer{Timeout: dialPatience}
 	switch {
@@ -93,7 +94,8 @@ func (l *link) close() {
 	}
 }
 
-// pipeline sends commands in one round trip. Each keeps its own error; the one returned is a failure to speak to the server.
+// pipeline sends commands in one round trip. It returns only connection errors; error replies stay
+// in their commands.
 func (l *link) pipeline(ctx context.Context, db int, commands ...command) ([]*goredis.Cmd, error) {
 	if len(commands) == 0 {
 		return nil, nil
@@ -104,7 +106,7 @@ func (l *link) pipeline(ctx context.Context, db int, commands ...command) ([]*go
 		replies[i] = pipe.Do(ctx, c...)
 	}
 	_, err := pipe.Exec(ctx)
-	// A refused login is a reply too, and leaves the commands without one.
+	// A rejected login is an error reply too, but is not set on any command.
 	answered := err == nil
 	for _, r := range replies {
 		if r.Err() != nil && !isReply(r.Err()) {
@@ -118,7 +120,7 @@ func (l *link) pipeline(ctx context.Context, db int, commands ...command) ([]*go
 	return replies, nil
 }
 
-// do sends one command, which has to succeed.
+// do sends one command and returns its reply.
 func (l *link) do(ctx context.Context, c ...any) (any, error) {
 	reply, err := l.client(0).Do(ctx, c...).Result()
 	if err != nil && !errors.Is(err, goredis.Nil) {
@@ -138,12 +140,12 @@ func isReply(err error) bool {
 	return errors.As(err, &reply)
 }
 
-// unknown: the server has no such command, as one before 7.0 has no FUNCTION.
+// unknown reports whether err is an unknown-command reply.
 func unknown(err error) bool {
 	return err != nil && strings.Contains(err.Error(), "ERR unknown command")
 }
 
-// fail says who answered what, and gives the error its class.
+// fail adds the command and server to err, and wraps connection and topology errors in ErrChanged.
 func (l *link) fail(ctx context.Context, what any, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)

@@ -13,24 +13,24 @@ import (
 
 const (
 	batchKeys = 512
-	// batchBytes bounds what one pipeline asks of a server, which keeps all replies in its memory until they are read.
-	// A larger value goes alone.
+	// batchBytes limits the replies of one pipeline, which the server buffers in memory. A larger
+	// value is fetched alone.
 	batchBytes = 4 << 20
-	// unknownSize is taken for a key whose size the server does not tell, as a cloud's may not.
+	// unknownSize is assumed if MEMORY USAGE fails, as on some managed services.
 	unknownSize = batchBytes / 16
 )
 
-// batch is keys of one shard and database.
+// batch holds key names from one shard and database.
 type batch struct {
 	from  *shard
 	db    int
 	names []string
 }
 
-// walk gives batches to a function that takes them, until that fails.
+// walk calls take for each batch, stopping at the first error.
 type walk func(ctx context.Context, take func(batch) error) error
 
-// all walks by SCAN: each key that is there all the time comes once at least.
+// all walks the keyspace with SCAN. A key that exists throughout is visited at least once.
 func (s *Side) all(ctx context.Context, take func(batch) error) error {
 	return s.each(ctx, func(ctx context.Context, sh *shard) error {
 		now, err := sh.info(ctx)
@@ -53,7 +53,7 @@ func (s *Side) all(ctx context.Context, take func(batch) error) error {
 	})
 }
 
-// listed walks some keys, each once.
+// listed returns a walk over keys, without duplicates.
 func (s *Side) listed(keys []Key) walk {
 	return func(_ context.Context, take func(batch) error) error {
 		type place struct {
@@ -82,8 +82,8 @@ func (s *Side) listed(keys []Key) walk {
 	}
 }
 
-// run has several goroutines work on the batches of a walk, each cut to batchBytes. Very large values go one at a time:
-// each keeps a master busy, and several in a row could have it counted as down.
+// run splits the batches of w by batchBytes and processes them concurrently. Very large values are
+// processed one at a time, because several together could block a master until it is marked down.
 func run(ctx context.Context, w walk, work func(context.Context, batch) error) error {
 	g, ctx := errgroup.WithContext(ctx)
 	batches, room := make(chan batch, workers), semaphore.NewWeighted(workers*batchBytes)
@@ -106,7 +106,7 @@ func run(ctx context.Context, w walk, work func(context.Context, batch) error) e
 					return err
 				}
 				for _, names := range cut(b.names, sizes) {
-					size := min(sizes[0], workers*batchBytes) // that of a large value, which is the only one of its part
+					size := min(sizes[0], workers*batchBytes) // a large value is alone in its part
 					if err := room.Acquire(ctx, size); err != nil {
 						return err
 					}
@@ -123,7 +123,7 @@ func run(ctx context.Context, w walk, work func(context.Context, batch) error) e
 	return g.Wait()
 }
 
-// sizes are the server's estimates of its keys, in bytes; 0 for one that is gone.
+// sizes returns each key's estimated size in bytes, or 0 for a missing key.
 func (b batch) sizes(ctx context.Context) ([]int64, error) {
 	commands := make([]command, len(b.names))
 	for i, name := range b.names {
@@ -139,7 +139,7 @@ func (b batch) sizes(ctx context.Context) ([]int64, error) {
 	return sizes, err
 }
 
-// cut makes parts of no more than batchBytes, or of one key.
+// cut splits names into parts of at most batchBytes, or of a single larger key.
 func cut(names []string, sizes []int64) (parts [][]string) {
 	start, sum := 0, int64(0)
 	for i, size := range sizes {
@@ -154,17 +154,16 @@ func cut(names []string, sizes []int64) (parts [][]string) {
 	return parts
 }
 
-// value is a key as DUMP has it; without a payload it is not there.
+// value is a key's DUMP payload and expiry. The payload is empty for a missing key.
 type value struct {
 	payload string
-	// expires is in milliseconds since 1970; 0 is never.
+	// expires is in Unix milliseconds, or 0 for no expiry.
 	expires int64
 }
 
-// footer ends a payload: two bytes for the version of its format, and a checksum.
+// footer is the length of a payload's two-byte RDB version and checksum.
 const footer = 10
 
-// read fetches the values of a batch.
 func (b batch) read(ctx context.Context) ([]value, error) {
 	each := 3
 	if b.from.absolute {
@@ -174,7 +173,7 @@ func (b batch) read(ctx context.Context) ([]value, error) {
 	for _, name := range b.names {
 		if b.from.absolute {
 			commands = append(commands, command{"DUMP", name}, command{"PEXPIRETIME", name})
-		} else { // the server's own clock, right beside: this machine's can differ, and a DUMP can take long
+		} else { // read TIME per key: the local clock may differ, and DUMP can be slow
 			commands = append(commands, command{"DUMP", name}, command{"PTTL", name}, command{"TIME"})
 		}
 	}

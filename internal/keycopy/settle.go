@@ -9,13 +9,13 @@ import (
 
 const (
 	settleEvery = 10 * time.Millisecond
-	// stalled is how long a replica may stay where it is, while it neither syncs nor loads.
+	// stalled is how long a replica may make no progress outside a full sync.
 	stalled = 30 * time.Second
 )
 
-// Settle returns once every replica has all that its master has now. The error is ErrChanged where a master is not the
-// one that it was when the side was opened, or a replica has become one: a failover can lose what was acknowledged.
-// It fails too where a master has evicted keys since.
+// Settle waits until every replica reaches its master's current offset. It returns ErrChanged if a
+// master changed or a replica was promoted since Open, because a failover can lose acknowledged
+// writes. It also fails if a master has evicted keys.
 func (s *Side) Settle(ctx context.Context) error {
 	return s.each(ctx, func(ctx context.Context, sh *shard) error {
 		now, err := sh.unchanged(ctx)
@@ -32,7 +32,8 @@ func (s *Side) Settle(ctx context.Context) error {
 	})
 }
 
-// unchanged goes by the id of the replication stream, which is another after a restart, and after a failover there and back.
+// unchanged fails if the master has changed or evicted keys. The replication ID also reveals a
+// restart, or a failover and failback.
 func (sh *shard) unchanged(ctx context.Context) (info, error) {
 	now, err := sh.info(ctx)
 	if err != nil {
@@ -41,7 +42,7 @@ func (sh *shard) unchanged(ctx context.Context) (info, error) {
 	if now["role"] != "master" || now["master_replid"] != sh.began["master_replid"] {
 		return nil, fmt.Errorf("%w: %s has not been master all the time", ErrChanged, sh.server)
 	}
-	// What a full cache evicts before anything is copied to it is its own.
+	// Evictions before the copy started cannot affect copied keys.
 	if evicted := now.number("evicted_keys") - sh.evicted.Load(); evicted > 0 && sh.pace.bytes.Load() > 0 {
 		return nil, fmt.Errorf("%s has evicted %d keys meanwhile: its maxmemory of %s is too small for the data", sh.server, evicted, now["maxmemory_human"])
 	}
@@ -79,7 +80,7 @@ func (sh *shard) await(ctx context.Context, replica *link, offset int64) error {
 	}
 }
 
-// full: the server refuses a write since it has reached its maxmemory.
+// full reports whether err is a maxmemory (OOM) rejection.
 func full(err error) bool {
 	return err != nil && strings.Contains(err.Error(), "OOM command not allowed")
 }

@@ -7,7 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/shards"
 )
 
-// OpenGroup opens the masters that a group or a cluster has now. The error is shards.ErrUnsettled during a failover.
+// OpenGroup connects to a group's current masters. It returns shards.ErrUnsettled during a
+// failover.
 func OpenGroup(ctx context.Context, servers shards.Servers) (*Side, error) {
 	found, err := servers.Find(ctx)
 	if err != nil {
@@ -16,7 +17,7 @@ func OpenGroup(ctx context.Context, servers shards.Servers) (*Side, error) {
 	return OpenShards(ctx, found, Server{Password: servers.Password, Dialer: servers.Network.Dialer})
 }
 
-// OpenShards opens those that were found, each with the same login.
+// OpenShards connects to the given shards with the credentials in login.
 func OpenShards(ctx context.Context, found []shards.Shard, login Server) (*Side, error) {
 	at := func(addr fleet.Addr) Server {
 		login.Addr = addr.String()

@@ -1,7 +1,8 @@
-// Package keycopy copies keys between servers that need not know of each other, with DUMP and RESTORE, and compares two
-// sides by value. A side is one master or the masters of a cluster, so keys go from any topology to any other.
+// Package keycopy copies keys between unrelated servers with DUMP and RESTORE, and compares them by
+// value. A Side is one master or a cluster's masters, so keys can move between any two topologies.
 //
-// A copy is Check, then Copy or CopyKeys as often as needed, then Settle. Only after Settle is it known that nothing was lost.
+// Call Check, then Copy or CopyKeys as often as needed, then Settle. Only Settle confirms that
+// nothing was lost.
 package keycopy
 
 import (
@@ -22,48 +23,48 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// What can go wrong, for errors.Is.
+// Errors for use with errors.Is.
 var (
-	// ErrChanged: a server is gone or has another role or other slots than when the side was opened. What was copied to
-	// it may be lost: find the servers anew, and copy everything again.
+	// ErrChanged means that a server is unreachable, or that its role or slots changed since Open.
+	// Copied keys may be lost: rediscover the servers and copy everything again.
 	ErrChanged = errors.New("a master or its slots changed")
-	// ErrNewer: the target's engine cannot read what the source's writes.
+	// ErrNewer means that the target's engine cannot read the source's format.
 	ErrNewer = errors.New("the data is of a newer engine")
-	// ErrClaimed: see Claim.
+	// ErrClaimed is returned by Claim.
 	ErrClaimed = errors.New("another run of redfleet is filling this group")
 )
 
-// Server is one server, and how to log in there.
+// Server holds a server's address and credentials.
 type Server struct {
 	// Addr is host:port, or the path of a unix socket.
 	Addr           string
 	User, Password string
-	// Dialer, where it is set, makes the connections to a port: those with TLS.
+	// Dialer, if set, opens TCP connections, for example with TLS.
 	Dialer redis.Dialer
-	// Name stands for it in errors, where the address tells nobody anything.
+	// Name, if set, replaces Addr in errors.
 	Name string
 }
 
-// String has nothing of the login.
+// String returns the name or address, without credentials.
 func (s Server) String() string { return cmp.Or(s.Name, s.Addr) }
 
-// Shard is a server and the keys that it is for.
+// Shard describes a server and the slots it serves.
 type Shard struct {
-	// Master is read or written. Of a source it can be a replica.
+	// Master is the server to read or write. In a source, it may be a replica.
 	Master Server
-	// Replicas are those that Settle waits for.
+	// Replicas lists the servers that Settle waits for.
 	Replicas []Server
-	// Slots are empty where it is for all keys.
+	// Slots is empty if the shard holds all keys.
 	Slots fleet.Slots
 }
 
-// Key is a key's name, of any bytes, in its database.
+// Key identifies a key by database and binary-safe name.
 type Key struct {
 	DB   int    `json:"db"`
 	Name string `json:"name"`
 }
 
-// String can be shown, whatever the name has.
+// String returns the key quoted and truncated for display.
 func (k Key) String() string {
 	text := strconv.Quote(k.Name)
 	if len(k.Name) > 80 {
@@ -75,7 +76,7 @@ func (k Key) String() string {
 	return text
 }
 
-// Side is the source or the target of a copy. Several goroutines can use one.
+// Side is the source or target of a copy. It is safe for concurrent use.
 type Side struct {
 	shards []*shard
 	bySlot [fleet.SlotCount]*shard
@@ -86,19 +87,20 @@ type shard struct {
 	*link
 	replicas []*link
 	slots    fleet.Slots
-	// began is INFO as it was when the side was opened.
+	// began is the INFO reply at Open.
 	began info
-	// absolute: it has PEXPIRETIME.
+	// absolute is true if PEXPIRETIME is available.
 	absolute bool
 	pace     pace
-	// evicted is its counter of evicted keys when it was opened or cleared.
+	// evicted is evicted_keys at Open or the last Clear.
 	evicted atomic.Int64
 	// converts holds the shards of the source whose payloads are relabeled for this server. CheckLive fills it.
 	converts map[*shard]bool
 	crc      *crc64.Table
 }
 
-// Open connects, and notes what each server is now. The side is closed when ctx ends: no call then waits for a server.
+// Open connects to the shards and records their initial state. Canceling ctx closes the side and
+// interrupts pending calls.
 func Open(ctx context.Context, shards ...Shard) (*Side, error) {
 	s, crc := &Side{}, crc64.MakeTable(0x95ac9329ac4bc9b5)
 	for _, given := range shards {
@@ -135,7 +137,7 @@ func Open(ctx context.Context, shards ...Shard) (*Side, error) {
 	return s, nil
 }
 
-// Close ends the connections.
+// Close closes all connections.
 func (s *Side) Close() {
 	s.stop()
 	s.closeLinks()
@@ -150,7 +152,7 @@ func (s *Side) closeLinks() {
 	}
 }
 
-// of is the shard of a key; nil where the side has none for its slot.
+// of returns the shard that serves a key, or nil.
 func (s *Side) of(name string) *shard {
 	if len(s.shards) == 1 && s.shards[0].slots[0] == (fleet.AllSlots())[0] {
 		return s.shards[0]
@@ -166,16 +168,16 @@ func (s *Side) each(ctx context.Context, do func(context.Context, *shard) error)
 	return g.Wait()
 }
 
-// ownPrefix begins the keys that this package uses itself.
+// ownPrefix is the prefix of this package's internal keys.
 const ownPrefix = "redfleet:copy:"
 
-// own keys are redfleet's, and are neither copied nor compared: this package's, and the probe that a group has for a moment
-// after it has formed (fleet.ProbeKey).
+// own reports whether name is one of this package's keys or a new group's probe key
+// (fleet.ProbeKey). These are neither copied nor compared.
 func own(name string) bool {
 	return strings.HasPrefix(name, ownPrefix) || strings.HasPrefix(name, "redfleet:{") && strings.HasSuffix(name, "}:probe")
 }
 
-// Own is the number of redfleet's own keys, which Count has too.
+// Own returns the number of redfleet's internal keys, which Count includes.
 func (s *Side) Own(ctx context.Context) (n int64, _ error) {
 	for _, sh := range s.shards {
 		names := sh.client(0).Scan(ctx, 0, "redfleet:*", 4*batchKeys).Iterator()
@@ -191,7 +193,7 @@ func (s *Side) Own(ctx context.Context) (n int64, _ error) {
 	return n, nil
 }
 
-// ownKey names a key that lies in the shard's slots.
+// ownKey returns an internal key name that hashes to this shard.
 func (sh *shard) ownKey(what string) string {
 	for n := 0; ; n++ {
 		if name := fmt.Sprintf("%s{%d}:%s", ownPrefix, n, what); sh.slots.Has(fleet.SlotOf(name)) {
@@ -200,16 +202,16 @@ func (sh *shard) ownKey(what string) string {
 	}
 }
 
-// Count is what a side holds, by its servers' own counters: keys that have expired count until they are removed.
+// Count holds key counts from INFO. They include expired keys not yet removed.
 type Count struct {
 	Keys int64
-	// Expiring are those of the keys that have an expiry.
+	// Expiring counts keys with an expiry.
 	Expiring int64
-	// Databases has the keys of each that is not empty.
+	// Databases holds the key count of each non-empty database.
 	Databases map[int]int64
 }
 
-// Count adds up the side's masters.
+// Count sums the key counts of the side's masters.
 func (s *Side) Count(ctx context.Context) (Count, error) {
 	total := Count{Databases: map[int]int64{}}
 	for _, sh := range s.shards {
@@ -248,7 +250,8 @@ func (i info) count() Count {
 
 func (i info) databases() []int { return slices.Sorted(maps.Keys(i.count().Databases)) }
 
-// engine is as in "redis 7.0.15". Valkey gives a version of Redis too, for old clients.
+// engine returns the name and version, such as "redis 7.0.15". Valkey also reports redis_version,
+// for old clients.
 func (i info) engine() string {
 	if v := i["valkey_version"]; v != "" {
 		return fleet.EngineValkey + " " + v
@@ -256,7 +259,7 @@ func (i info) engine() string {
 	return fleet.EngineRedis + " " + i["redis_version"]
 }
 
-// Engines are those of the side's masters, as in "redis 7.0.15", each once.
+// Engines returns the masters' distinct engines, such as "redis 7.0.15".
 func (s *Side) Engines() []string {
 	var all []string
 	for _, sh := range s.shards {

@@ -8,11 +8,12 @@ import (
 	"time"
 )
 
-// markKey is there while a side is filled. It is a key, so that it has the data's own fate in a failover and a restart.
+// markKey exists while a side is being filled. As a key, it stays consistent with the data across
+// failovers and restarts.
 const markKey = ownPrefix + "unfinished"
 
-// Mark leaves a text that says that the side holds only a part of something; the empty text takes it away. A server whose
-// memory is full takes none.
+// Mark labels the side's data as incomplete, or removes the mark if text is empty. A server at
+// maxmemory is silently left unmarked.
 func (s *Side) Mark(ctx context.Context, text string) (err error) {
 	if text == "" {
 		_, err = s.of(markKey).do(ctx, "DEL", markKey)
@@ -22,7 +23,7 @@ func (s *Side) Mark(ctx context.Context, text string) (err error) {
 	return err
 }
 
-// Marked is the text of Mark.
+// Marked returns the text set by Mark, or "".
 func (s *Side) Marked(ctx context.Context) (string, error) {
 	sh := s.of(markKey)
 	if sh == nil {
@@ -32,7 +33,8 @@ func (s *Side) Marked(ctx context.Context) (string, error) {
 	return text(reply), err
 }
 
-// Clear removes all keys and functions, and leaves a mark in the same breath. It returns once their memory is free.
+// Clear deletes all keys and functions and sets mark in the same pipeline. It waits until the
+// memory is freed.
 func (s *Side) Clear(ctx context.Context, mark string) error {
 	err := s.each(ctx, func(ctx context.Context, sh *shard) error {
 		commands := []command{{"FLUSHALL", "ASYNC"}, {"FUNCTION", "FLUSH"}}
@@ -63,8 +65,8 @@ func (s *Side) Clear(ctx context.Context, mark string) error {
 	return s.Mark(ctx, mark)
 }
 
-// Claim refuses where somebody else is filling the side. The claim is the name of a connection, so it ends with the side,
-// and with its process. Claims of the same owner do not count against each other.
+// Claim reserves the side for owner, or returns ErrClaimed if a different owner holds it. The claim
+// is a connection name, so it is released on Close or process exit.
 func (s *Side) Claim(ctx context.Context, owner string) error {
 	sh := s.of(markKey)
 	conn := sh.client(0).Conn() // it is closed with its client
@@ -88,7 +90,7 @@ func (s *Side) Claim(ctx context.Context, owner string) error {
 	return nil
 }
 
-// Changes is about how many writes the masters have taken since the side was opened; a snapshot sets their counters back.
+// Changes estimates the number of writes since Open. A snapshot resets the underlying counters.
 func (s *Side) Changes(ctx context.Context) (n int64, _ error) {
 	for _, sh := range s.shards {
 		now, err := sh.info(ctx)
@@ -104,15 +106,15 @@ func (s *Side) Changes(ctx context.Context) (n int64, _ error) {
 	return n, nil
 }
 
-// Room is what one master can hold when it is empty, in bytes.
+// Room is the capacity of an empty master.
 type Room struct {
 	Master Server
 	Bytes  int64
-	// Limited: that is by its maxmemory, and not by its machine's memory.
+	// Limited is true if the limit is maxmemory rather than system memory.
 	Limited bool
 }
 
-// Rooms has one for each shard, in their order.
+// Rooms returns the capacity of each shard, in order.
 func (s *Side) Rooms() []Room {
 	rooms := make([]Room, len(s.shards))
 	for i, sh := range s.shards {
@@ -125,7 +127,8 @@ func (s *Side) Rooms() []Room {
 	return rooms
 }
 
-// Shares tells how much of the source's data each shard of the target would get, from 0 to 1. It asks for each key's size.
+// Shares returns the fraction of the source's data that each target shard would receive. It queries
+// every key's size.
 func Shares(ctx context.Context, from, to *Side) ([]float64, error) {
 	if len(to.shards) == 1 {
 		return []float64{1}, nil
@@ -149,9 +152,9 @@ func Shares(ctx context.Context, from, to *Side) ([]float64, error) {
 	return shares, err
 }
 
-// Held is the number of the side's keys, without redfleet's own.
+// Held returns the number of keys, excluding internal ones.
 func (s *Side) Held(ctx context.Context) (int64, error) {
-	for { // a probe can go between the two questions
+	for { // a probe key may be deleted between the queries
 		own, err := s.Own(ctx)
 		if err != nil {
 			return 0, err

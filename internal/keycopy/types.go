@@ -137,7 +137,7 @@ func (sh *shard) rejectedKey(ctx context.Context, from *shard, key Key, payload 
 	return unreadable([]*rejection{r})
 }
 
-// unreadable lists the rejected keys by type, and says what helps.
+// unreadable returns an error that lists the rejected keys by type, with advice.
 func unreadable(rejected []*rejection) error {
 	var kinds, advice []string
 	for _, r := range rejected {

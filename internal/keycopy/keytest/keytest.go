@@ -12,8 +12,9 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 )
 
-// Fill writes so many keys: strings, lists, sets, hashes and sorted sets in their small and large encodings, streams with a
-// group that has pending entries, and HyperLogLogs. Some have a name that is no text, and some expire in a day.
+// Fill writes the given number of keys: strings, lists, sets, hashes and sorted sets in small and
+// large encodings, streams with pending entries, and HyperLogLogs. Some have binary names, and some
+// expire in a day.
 func Fill(t testing.TB, c goredis.UniversalClient, prefix string, keys int) {
 	t.Helper()
 	ctx, pipe := t.Context(), c.Pipeline()
@@ -63,10 +64,10 @@ func Fill(t testing.TB, c goredis.UniversalClient, prefix string, keys int) {
 	}
 }
 
-// Contents have, by each key's name, a text of its type, its value, and whether it expires.
+// Contents maps each key to a description of its type, value and whether it expires.
 type Contents map[string]string
 
-// Read reads all keys of some servers.
+// Read returns all keys of the given servers.
 func Read(t testing.TB, servers ...*goredis.Client) Contents {
 	t.Helper()
 	all := Contents{}
@@ -129,7 +130,7 @@ func read(t testing.TB, c *goredis.Client, names []string, into Contents) {
 	}
 }
 
-// Differing names the keys that are missing, extra or different.
+// Differing returns the keys that are missing, extra or different.
 func Differing(want, got Contents) []string {
 	both := Contents{}
 	maps.Copy(both, want)
