@@ -10,7 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/textfile"
 )
 
-// What the daemons have beside their settings to reach Consul.
+// File names of the daemons' Consul credentials.
 const (
 	caFile   = "consul-ca.pem"
 	certFile = "consul-client.pem"
@@ -18,7 +18,8 @@ const (
 	authFile = "consul.auth"
 )
 
-// Kept is env as the daemons have it once a machine has joined: by files in /etc/redfleet.
+// Kept returns the daemon configuration for env, referring to the copies that join places in
+// /etc/redfleet.
 func Kept(env consul.Environment) specfile.ConsulConfig {
 	kept := func(given, name string) string {
 		if given == "" {
@@ -32,10 +33,9 @@ func Kept(env consul.Environment) specfile.ConsulConfig {
 	}
 }
 
-// access finds out how Consul is reached. Certificates and a password that the operator's
-// shell names become files of the daemons', which see nothing of the shell, and of which
-// the coordinator's user may read no other. What the shell does not name is as in the
-// agent's file.
+// access merges the Consul settings from the environment over those in agent.toml. It plans copies
+// of the certificates and password, because the daemons do not inherit the environment and the
+// coordinator's user cannot read the originals.
 func (m *maker) access() error {
 	a, env := &m.plan.Agent.Consul, m.o.Environment
 	m.plan.Access = consul.Options{Address: a.Address, TokenFile: m.tokenSource(), AuthFile: a.AuthFile, TLS: a.TLS()}
@@ -70,7 +70,7 @@ func (m *maker) access() error {
 	return nil
 }
 
-// copied plans a file of the daemons'.
+// copied plans a file in the configuration directory and returns its path.
 func (m *maker) copied(name string, mode fs.FileMode, content []byte) string {
 	path := filepath.Join(m.o.Etc, name)
 	m.copies = append(m.copies, File{Path: path, Mode: mode, content: content})

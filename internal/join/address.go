@@ -13,8 +13,8 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// address finds the one address at which the other machines reach this one, and
-// refuses to guess: one that is wrong is announced to all of them (hazard S11).
+// address determines the node's advertised address. It fails rather than guess, because a wrong
+// address is announced to all peers (hazard S11).
 func (m *maker) address(ctx context.Context) error {
 	if m.o.Bind != "" && m.wantAddress() == "" {
 		return errors.New("--bind needs --address: the address at which the other machines reach this one through the NAT")
@@ -41,7 +41,7 @@ func (m *maker) address(ctx context.Context) error {
 	return nil
 }
 
-// chooseBind checks that the machine can listen for the node's address: on that address, or behind a NAT on a local one.
+// chooseBind checks that the host can listen on addr or, behind a NAT, on the bind address.
 func (m *maker) chooseBind(addr netip.Addr) error {
 	a, notLocal := &m.plan.Agent, netport.Local(addr)
 	if m.behindNAT = notLocal != nil; m.o.Bind != "" {
@@ -65,8 +65,8 @@ func (m *maker) chooseBind(addr netip.Addr) error {
 	return nil
 }
 
-// chooseAddress takes what Consul's agent advertises, where this machine has it, else
-// the address that packets to Consul leave from, else the only one that there is.
+// chooseAddress returns the first of these that is local: the Consul agent's advertised address,
+// the source address toward Consul, or the host's only address.
 func chooseAddress(advertised, source netip.Addr, own []netip.Addr) (netip.Addr, string, error) {
 	has := func(a netip.Addr) bool {
 		for _, o := range own {
@@ -101,8 +101,7 @@ func choices(own []netip.Addr) string {
 	return strings.Join(texts, ", ")
 }
 
-// advertised is the address that Consul's agent advertises to its peers; the zero
-// one where that cannot be had.
+// advertised returns the Consul agent's advertised address, or the zero Addr.
 func (m *maker) advertised(ctx context.Context) netip.Addr {
 	self, err := m.client.Self(ctx)
 	if err != nil {
@@ -111,8 +110,8 @@ func (m *maker) advertised(ctx context.Context) netip.Addr {
 	return self.Address
 }
 
-// sourceTowards is the address that packets to Consul leave from. Nothing is sent:
-// connecting a datagram socket only asks the routing table.
+// sourceTowards returns the local source address for packets to Consul. Connecting a UDP socket
+// consults the routing table and sends nothing.
 func sourceTowards(ctx context.Context, consul string) netip.Addr {
 	_, rest, found := strings.Cut(consul, "://")
 	if !found {

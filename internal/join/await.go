@@ -30,7 +30,7 @@ type Units interface {
 
 var _ Units = (*systemd.Manager)(nil)
 
-// Daemons are the units that the machine is to run.
+// Daemons returns the units that the node should run.
 func (p *Plan) Daemons() (units []string) {
 	if !p.Alone {
 		units = append(units, AgentUnit)
@@ -47,7 +47,7 @@ func (p *Plan) Daemons() (units []string) {
 	return units
 }
 
-// Installed makes sure that systemd knows the units, before anything is written.
+// Installed returns an error if a unit is not installed. Call it before Write.
 func (p *Plan) Installed(ctx context.Context, u Units) error {
 	for _, unit := range p.Daemons() {
 		d, err := u.Daemon(ctx, unit)
@@ -61,8 +61,7 @@ func (p *Plan) Installed(ctx context.Context, u Units) error {
 	return nil
 }
 
-// Start enables and starts the daemons, or starts them anew with their new files;
-// no instance is touched by that (promise fail-static).
+// Start enables and starts or restarts the daemons. Instances are unaffected (promise fail-static).
 func (p *Plan) Start(ctx context.Context, u Units) error {
 	for _, unit := range p.Daemons() {
 		run := u.Run
@@ -76,18 +75,17 @@ func (p *Plan) Start(ctx context.Context, u Units) error {
 	return nil
 }
 
-// givenUp is how often systemd may start a daemon again before that is no longer a
-// hiccup.
+// givenUp is the number of restarts after which a daemon counts as failed.
 const givenUp = 3
 
-// lookEvery is the time between two looks; tellEvery between two words about it.
+// Intervals between polls and between progress messages.
 const (
 	lookEvery = 100 * time.Millisecond
 	tellEvery = 3 * time.Second
 )
 
-// Await waits until all daemons run, and new runs of the agent and the proxy have reported,
-// until ctx ends. tell hears every few seconds what is waited for.
+// Await waits until all daemons are running and the newly started agent and proxy have reported, or
+// ctx is done. It passes progress to tell every few seconds.
 func (p *Plan) Await(ctx context.Context, u Units, tell func(string)) error {
 	if !p.Alone {
 		if err := p.await(ctx, u, tell, AgentUnit, p.Agent.Consul, p.agentMissing); err != nil {
@@ -100,7 +98,7 @@ func (p *Plan) Await(ctx context.Context, u Units, tell func(string)) error {
 	return p.await(ctx, u, tell, ProxyUnit, p.Proxy.Consul, p.proxyMissing)
 }
 
-// await is that for the report of one unit, which is read with its own token.
+// await waits for one daemon's report, reading it with that daemon's token.
 func (p *Plan) await(ctx context.Context, u Units, tell func(string), unit string, access specfile.ConsulConfig,
 	missing func(context.Context, *consul.Client) (string, error)) error {
 	client, err := consul.New(access.Options())
@@ -130,8 +128,7 @@ func (p *Plan) await(ctx context.Context, u Units, tell func(string), unit strin
 	}
 }
 
-// unitsMissing is what is still waited for; empty when all is there. An error is what
-// waiting does not mend.
+// unitsMissing describes the first inactive unit, or returns "". Its errors are permanent.
 func (p *Plan) unitsMissing(ctx context.Context, u Units) (string, error) {
 	for _, unit := range p.Daemons() {
 		d, err := u.Daemon(ctx, unit)
@@ -148,7 +145,7 @@ func (p *Plan) unitsMissing(ctx context.Context, u Units) (string, error) {
 	return "", nil
 }
 
-// agentMissing is that of the agent's report.
+// agentMissing returns a progress message until the new agent has reported, and then "".
 func (p *Plan) agentMissing(ctx context.Context, client *consul.Client) (string, error) {
 	key := fleet.KeysOf(p.Agent.Fleet).Report(p.Agent.Node)
 	entry, found, err := client.Get(ctx, key)
@@ -162,7 +159,7 @@ func (p *Plan) agentMissing(ctx context.Context, client *consul.Client) (string,
 	}
 	report, err := records.Decode[fleet.Report](key, entry.Value)
 	if err != nil || report.Boot == p.boot || report.Address != p.Agent.Address {
-		return "waiting for the agent's new report in Consul", nil //nolint:nilerr // a report of before is no error
+		return "waiting for the agent's new report in Consul", nil //nolint:nilerr // an outdated report is not an error
 	}
 	return "", nil
 }

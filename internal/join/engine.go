@@ -13,10 +13,9 @@ import (
 // EngineUnit is the transient unit in which apt installs an engine.
 const EngineUnit = "redfleet-engine-install.service"
 
-// installScript gets the package's name as its argument. Lists that cannot be renewed
-// may still be good enough; needrestart must restart nothing (hazard M1), and nobody
-// is there to answer a question. It ends with tooOld, and installs nothing, where apt
-// has only what redfleet does not take.
+// installScript installs package $1 noninteractively, with needrestart disabled (hazard M1). It
+// tolerates a failed apt-get update. If apt has only unsupported versions, it installs nothing and
+// exits with tooOld.
 const installScript = `export LC_ALL=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
 apt-get -q update || echo "redfleet: the package lists could not be renewed; going on with those that are there" >&2
 candidate=$(apt-cache policy "$1" | sed -n 's/^ *Candidate: \([0-9]*:\)*\([0-9]\)/\2/p')
@@ -26,7 +25,6 @@ if [ -n "$candidate" ] && dpkg --compare-versions "$candidate" lt 6.2; then
 fi
 exec apt-get -q -y -o DPkg::Lock::Timeout=300 --no-install-recommends install "$1"`
 
-// tooOld is the script's exit status for that.
 const tooOld = 62
 
 // Jobs is the part of systemd that installing an engine needs.
@@ -37,11 +35,9 @@ type Jobs interface {
 
 var _ Jobs = (*systemd.Manager)(nil)
 
-// InstallEngine installs an engine through apt, in a unit of its own, so that it is
-// no child of redfleet and is not cut off with it (hazard M5). The distribution's
-// units are masked before, so that no server starts by itself (hazard E2); tell hears
-// of that and of the time that it takes. It waits until ctx ends at most; what runs
-// then goes on. Afterwards the engine is asked for its version.
+// InstallEngine installs an engine with apt and checks its version. apt runs in a transient unit,
+// so it continues if ctx is canceled or redfleet exits (hazard M5). The distribution's units are
+// masked first, so that the package starts no server (hazard E2). Progress goes to tell.
 func InstallEngine(ctx context.Context, j Jobs, name string, tell func(string)) (engine.Engine, error) {
 	masked, err := j.MaskMissing(ctx, engine.DistributionUnits(name)...)
 	if err != nil {
@@ -76,9 +72,8 @@ func InstallEngine(ctx context.Context, j Jobs, name string, tell func(string)) 
 	return found, nil
 }
 
-// MissingEngine gives the engine that is to be installed: the wanted one where it is
-// not there, redis where none is wanted and none is there; empty where nothing is
-// missing. An engine that is there and cannot be used is an error.
+// MissingEngine returns the engine to install, or "" if none is needed. If wanted is empty, any
+// known engine suffices and the first is the default. An installed but unusable engine is an error.
 func MissingEngine(ctx context.Context, wanted string, known []string, paths map[string]string) (string, error) {
 	if wanted != "" {
 		known = []string{wanted}

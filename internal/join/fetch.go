@@ -13,9 +13,9 @@ import (
 	"github.com/redfleet/redfleet/systemd"
 )
 
-// fetchScript gets an engine's name, a version and a folder. It unpacks the packages and does not install them: so no unit
-// of the distribution comes with them, and the machine's own program, which other groups run, stays as it is. Only the
-// libraries that they need are installed. The engine's folder appears whole or not at all.
+// fetchScript takes an engine name, version and directory. It unpacks the packages and installs
+// only their libraries, so it adds no units and leaves the system binary that other groups run
+// unchanged. The engine directory is created atomically.
 const fetchScript = `set -eu
 export LC_ALL=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
 name=$1 want=$2 folder=$3
@@ -42,23 +42,24 @@ sync -f engine
 version=${version#*:}
 mv -T engine "$folder/$name-${version%%[+~-]*}"`
 
-// The script's own exit statuses.
+// Exit statuses of fetchScript.
 const (
 	noSuchVersion = 63
 	touchesOwn    = 64
 )
 
-// FetchUnit is the transient unit in which apt fetches an engine.
+// FetchUnit returns the name of the transient unit that fetches e.
 func FetchUnit(e fleet.EngineSpec) string {
 	return "redfleet-engine-" + e.Name + "-" + e.Version + ".service"
 }
 
-// FetchEngine puts an engine from the sources of apt beside the machine's own, in a unit of its own (hazard M5). It waits
-// until ctx ends at most; the unit then goes on, and the next call waits for it.
+// FetchEngine downloads an engine from apt's sources and unpacks it alongside the system engine, in
+// a transient unit (hazard M5). If ctx is canceled, the unit keeps running and the next call waits
+// for it.
 func FetchEngine(ctx context.Context, j Jobs, e fleet.EngineSpec, folder string) error {
 	argv := []string{"/bin/sh", "-c", fetchScript, "redfleet-engine-fetch", e.Name, e.Version, cmp.Or(folder, engine.UsualFolder)}
 	for i := range argv {
-		argv[i] = strings.ReplaceAll(argv[i], "$", "$$") // systemd puts variables in here
+		argv[i] = strings.ReplaceAll(argv[i], "$", "$$") // escape systemd's variable expansion
 	}
 	err := j.RunJob(ctx, systemd.Job{Unit: FetchUnit(e), Description: "apt fetches " + e.String() + " for redfleet", Argv: argv}, func(time.Duration) {})
 	var failed *systemd.JobError

@@ -28,17 +28,16 @@ import (
 type File struct {
 	Path string
 	Mode fs.FileMode
-	// Backup is where what is there now goes first; empty where nothing is lost.
+	// Backup is the path under which the existing file is preserved, if any.
 	Backup string
 
 	content []byte
 }
 
-// ErrDiffers: a file is there that says something else.
+// ErrDiffers is returned if an existing file has conflicting content.
 var ErrDiffers = errors.New("it says something else")
 
-// files compares what is wanted with what is there. A file that says the same, in
-// whatever words, stays as it is.
+// files plans the files to write, skipping those with equivalent content.
 func (m *maker) files() error {
 	if m.plan.Alone {
 		if err := m.accessFiles(); err != nil {
@@ -65,7 +64,7 @@ func (m *maker) files() error {
 	return m.proxyFiles()
 }
 
-// accessFiles are those with which the daemons reach Consul.
+// accessFiles plans the daemons' Consul credential files.
 func (m *maker) accessFiles() error {
 	proxy := cmp.Or(m.o.Proxy, &ProxyOptions{})
 	for _, t := range []struct{ from, to string }{{m.o.TokenFile, "consul.token"}, {m.o.CoordinatorToken, "coordinator.token"}, {proxy.TokenFile, proxyToken}} {
@@ -88,7 +87,7 @@ func (m *maker) accessFiles() error {
 	return nil
 }
 
-// keyFile: two files with the same key are the same, whatever their comments say.
+// keyFile plans a key file unless path already holds the same key, ignoring comments.
 func (m *maker) keyFile(path string, content []byte) error {
 	there, err := secret.LoadKey(path)
 	if err == nil && fmt.Sprint(there.Recipients()) == fmt.Sprint(m.key.Recipients()) {
@@ -97,13 +96,13 @@ func (m *maker) keyFile(path string, content []byte) error {
 	if err != nil && !errors.Is(err, secret.ErrNoKey) && !m.o.Force {
 		return err
 	}
-	if err == nil && there.Machine() == "" && m.key.Machine() != "" { // --force would keep that one beside
+	if err == nil && there.Machine() == "" && m.key.Machine() != "" { // --force would leave a backup of the fleet key
 		return fmt.Errorf("%s holds the fleet's key; to have the machine's own take its place: install -m 600 %s %s, then join again", path, m.o.KeyFile, path)
 	}
 	return m.want(path, content, 0o600, "it holds another key, "+there.Recipient())
 }
 
-// agentFile: what the operator set besides stays set.
+// agentFile plans agent.toml, preserving the operator's other settings.
 func (m *maker) agentFile() error {
 	if m.hadAny && reflect.DeepEqual(m.had.WithDefaults(), m.plan.Agent.WithDefaults()) {
 		return nil
@@ -126,19 +125,19 @@ func (m *maker) coordinatorFile(key []byte) error {
 		if !m.o.Force {
 			return fmt.Errorf("the coordinator's file is there and cannot be read: %w", err)
 		}
-		any = true // it is kept beside
+		any = true // back it up
 	}
 	want.LeaseTTL, want.LogLevel, want.LogFormat = had.LeaseTTL, had.LogLevel, had.LogFormat
 	local, before := specfile.ListenHost(m.plan.Agent.Address, m.plan.Agent.Bind), specfile.ListenHost(m.had.Address, m.had.Bind)
 	if want.HTTP, want.Metrics = had.HTTP, had.Metrics; !any {
 		want.HTTP, want.Metrics = at(local, fleet.PagePort), at(local, fleet.MetricsPort)
 	}
-	for _, address := range []*string{&want.HTTP, &want.Metrics} { // a machine with a new address takes them along
+	for _, address := range []*string{&want.HTTP, &want.Metrics} { // follow a change of the node's address
 		if host, port, err := net.SplitHostPort(*address); err == nil && host == before {
 			*address = net.JoinHostPort(local, port)
 		}
 	}
-	if m.o.Force || !reflect.DeepEqual(had.WithDefaults(), want.WithDefaults()) { // else a drop-in may hand them over
+	if m.o.Force || !reflect.DeepEqual(had.WithDefaults(), want.WithDefaults()) { // otherwise a drop-in may supply the secrets
 		if err := m.handOver(want, key); err != nil {
 			return err
 		}
@@ -155,8 +154,8 @@ func (m *maker) coordinatorFile(key []byte) error {
 
 func at(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }
 
-// handOver copies the secrets that agent.toml has elsewhere to where the coordinator's unit takes
-// them from: its user can read no file of root's.
+// handOver plans copies of secrets stored outside the directory from which the coordinator's unit
+// loads them. Its user cannot read root's files.
 func (m *maker) handOver(c *specfile.CoordinatorConfig, key []byte) error {
 	if at := filepath.Join(m.o.Etc, "fleet.key"); c.WithDefaults().KeyFile != at {
 		c.KeyFile = at
@@ -167,7 +166,7 @@ func (m *maker) handOver(c *specfile.CoordinatorConfig, key []byte) error {
 	return m.handOverSecrets(&c.Consul, "the coordinator", "consul.token")
 }
 
-// handOverSecrets is that for the secrets with which a daemon reaches Consul; token is the name of its token's copy.
+// handOverSecrets is like handOver for a daemon's Consul credentials. token names the token's copy.
 func (m *maker) handOverSecrets(c *specfile.ConsulConfig, daemon, token string) error {
 	for _, f := range []struct {
 		path *string
@@ -189,8 +188,8 @@ func (m *maker) handOverSecrets(c *specfile.ConsulConfig, daemon, token string) 
 	return nil
 }
 
-// settings plans a file that may be replaced freely as long as nothing is set in it:
-// then it is the package's, or comments alone.
+// settings plans a configuration file. An existing file that sets nothing, such as the packaged
+// one, is overwritten.
 func (m *maker) settings(name, text string, any bool, why string) error {
 	if !any {
 		m.plan.Files = append(m.plan.Files, File{Path: filepath.Join(m.o.Etc, name), Mode: 0o644, content: []byte(text)})
@@ -199,7 +198,8 @@ func (m *maker) settings(name, text string, any bool, why string) error {
 	return m.want(filepath.Join(m.o.Etc, name), []byte(text), 0o644, why)
 }
 
-// want plans a file; another one of that name is refused, or kept beside.
+// want plans a file. A different existing file is an error, unless Force is set or settings are
+// only added; it is then backed up.
 func (m *maker) want(path string, content []byte, mode fs.FileMode, why string) error {
 	old, err := os.ReadFile(path) //nolint:gosec // below /etc/redfleet
 	f := File{Path: path, Mode: mode, content: content}
@@ -214,19 +214,18 @@ func (m *maker) want(path string, content []byte, mode fs.FileMode, why string) 
 	default:
 		f.Backup = path + ".before-join-" + time.Now().UTC().Format("20060102T150405")
 	}
-	if !slices.ContainsFunc(m.plan.Files, func(planned File) bool { return planned.Path == path }) { // two daemons can need one
+	if !slices.ContainsFunc(m.plan.Files, func(planned File) bool { return planned.Path == path }) { // two daemons can share a file
 		m.plan.Files = append(m.plan.Files, f)
 	}
 	return nil
 }
 
-// onlyMore: nothing that the file says is changed.
+// onlyMore reports whether the diff contains only additions.
 func onlyMore(why string) bool {
 	return strings.HasPrefix(why, "\n+ ") && !strings.Contains(why, "\n- ")
 }
 
-// differences are the keys whose values two configurations of one kind do not
-// share, as a diff. Configuration files hold no secrets.
+// differences returns a diff of two configurations of the same type. They hold no secrets.
 func differences(had, want any) string {
 	var b strings.Builder
 	compare(&b, "", reflect.ValueOf(had), reflect.ValueOf(want))
@@ -251,8 +250,8 @@ func compare(b *strings.Builder, prefix string, had, want reflect.Value) {
 	}
 }
 
-// Write puts the files in place, each as a whole or not at all; those that were cut
-// off are written by the next run. Secrets are root's alone.
+// Write writes each file atomically, so an interrupted join can be rerun. Secrets are readable only
+// by root.
 func (p *Plan) Write(_ context.Context) error {
 	for _, f := range p.Files {
 		if err := os.MkdirAll(filepath.Dir(f.Path), 0o755); err != nil {

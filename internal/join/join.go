@@ -1,7 +1,6 @@
-// Package join makes a machine a member of a fleet: it looks at everything that can
-// be wrong before it writes anything, installs the key, the token and the daemons'
-// files, and waits until the fleet sees the machine; an application's machine gets a
-// proxy alone, and no fleet key. Each step can be cut off and done again (promise resumable).
+// Package join adds a host to a fleet. It validates everything first, then installs the key, tokens
+// and daemon configuration, and waits for the node to report. An application host gets only a proxy
+// and no fleet key. Every step can be interrupted and repeated (promise resumable).
 package join
 
 import (
@@ -20,75 +19,75 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// Etc is where the daemons' files are.
+// Etc is the daemons' configuration directory.
 const Etc = "/etc/redfleet"
 
-// Options are what the operator says; all may be empty, but not both KeyFile and Proxy.
+// Options configures a join. KeyFile or Proxy is required; the rest is optional.
 type Options struct {
-	// KeyFile is the fleet's key, or the machine's own. Without it the machine gets a proxy alone.
+	// KeyFile holds the fleet key or a node key. Without it, only a proxy is set up.
 	KeyFile string
-	// Consul is its address; TokenFile holds the agent's token.
+	// Consul is the Consul address. TokenFile holds the agent's token.
 	Consul, TokenFile string
-	// Fleet, Node and Address are found out where they are empty.
+	// Fleet, Node and Address are detected if empty.
 	Fleet, Node, Address string
 	// Bind is the local address to listen on if Address belongs to a 1:1 NAT.
 	Bind string
-	// Coordinator: the machine runs one too, with the token in CoordinatorToken,
-	// else with the agent's.
+	// Coordinator also sets up a coordinator. CoordinatorToken is its token file and defaults to
+	// the agent's.
 	Coordinator      bool
 	CoordinatorToken string
-	// Proxy is nil where the machine is to run none.
+	// Proxy, if not nil, sets up a proxy.
 	Proxy *ProxyOptions
-	// Environment is what the operator's shell says of Consul; the daemons get it too.
+	// Environment holds the shell's Consul settings, which are passed on to the daemons.
 	Environment consul.Environment
-	// Etc is the folder of the daemons' files, Etc where it is empty.
+	// Etc overrides the configuration directory.
 	Etc string
-	// Force replaces files that say something else, and keeps them beside.
+	// Force backs up and replaces conflicting files.
 	Force bool
-	// Tell, when set, hears why Prepare asks Consul again.
+	// Tell, if set, receives the Consul errors that Prepare retries.
 	Tell func(error)
 	// Loopback permits a loopback address, which no other node could reach.
 	Loopback bool
 }
 
-// Plan is what joining will do; nothing is done yet.
+// Plan describes the changes that a join will make.
 type Plan struct {
 	Agent specfile.AgentConfig
-	// Alone: a proxy is all that is set up. Agent then only says who the machine is, and where Consul is.
+	// Alone is true for a proxy-only host. Agent then holds only its identity and Consul settings.
 	Alone bool
-	// Proxy is nil where the machine runs none. Address: keepalived moves its virtual address.
+	// Proxy is nil without a proxy. Address is true if keepalived manages its virtual address.
 	Proxy   *specfile.ProxyConfig
 	Address bool
-	// Served are the proxy's groups, once Await has seen its report.
+	// Served lists the proxy's groups. Await sets it.
 	Served []fleet.ProxyGroup
-	// Coordinator is nil where the machine runs none.
+	// Coordinator is nil without a coordinator.
 	Coordinator *specfile.CoordinatorConfig
-	// Access is how the agent will reach Consul, with the operator's files: its own are
-	// not there yet.
+	// Access holds the agent's Consul options, with the operator's files in place of the copies not
+	// yet written.
 	Access consul.Options
-	// ConsulNode is the Consul agent that the machine speaks to; empty where that
-	// could not be found out.
+	// ConsulNode is the Consul agent's node name, if known.
 	ConsulNode string
-	// AddressFrom says where the address is from.
+	// AddressFrom explains how the address was chosen.
 	AddressFrom string
-	// Files are what will be written.
+	// Files lists the files to write.
 	Files []File
-	// Notes are worth knowing and no reason to stop.
+	// Notes holds warnings for the operator.
 	Notes []string
 
-	// boot is the run of an earlier agent that reported from here.
+	// boot identifies the previous agent run on this node.
 	boot string
-	// proxyStarted is that of an earlier proxy, and routed are the groups that the new one finds at once.
+	// proxyStarted is the previous proxy's start time. routed lists the proxy's groups that already
+	// have routes.
 	proxyStarted time.Time
 	routed       []string
 }
 
-// maker gathers what a Plan is made of.
+// maker builds a Plan.
 type maker struct {
 	o    Options
 	plan *Plan
 	key  secret.Key
-	// had is what the agent's file says now; hadAny whether it says anything.
+	// had is the existing agent.toml. hadAny is true if it sets anything.
 	had    specfile.AgentConfig
 	hadAny bool
 	client *consul.Client
@@ -96,17 +95,15 @@ type maker struct {
 	hadProxy    specfile.ProxyConfig
 	hadProxyAny bool
 	proxyClient *consul.Client
-	// behindNAT is set if the node's address is not one of this machine.
+	// behindNAT is set if the node's address is not local.
 	behindNAT bool
-	// copies are files of the operator that the daemons need as well.
+	// copies holds the operator's files to copy for the daemons.
 	copies []File
 }
 
-// Prepare looks at the key, the files that are there, Consul, the token's rights,
-// the address and the name, in this order, and stops at the first thing that is
-// wrong. It changes nothing, on the machine or in Consul. Errors are ErrOut where
-// Consul cannot be reached or stays without a leader for consul.Patience, and
-// otherwise say what to do.
+// Prepare validates the key, existing files, Consul, token permissions, address and node name, in
+// that order, and returns a plan or the first error. It changes nothing on the host or in Consul.
+// The error is consul.ErrOut if Consul is unreachable or has no leader for consul.Patience.
 func Prepare(ctx context.Context, o Options) (*Plan, error) {
 	o.Etc = cmp.Or(o.Etc, Etc)
 	m := &maker{o: o, plan: &Plan{Alone: o.KeyFile == "" && o.Proxy != nil}}
@@ -139,7 +136,7 @@ func Prepare(ctx context.Context, o Options) (*Plan, error) {
 	return m.plan, m.files()
 }
 
-// names finds out what needs no Consul: the fleet, the node, where Consul is.
+// names resolves the fleet, node name and Consul settings without contacting Consul.
 func (m *maker) names() error {
 	var err error
 	if !m.plan.Alone {
@@ -176,7 +173,7 @@ func (m *maker) names() error {
 	return m.tokens()
 }
 
-// existing reads the agent's file as it is now, if there is one.
+// existing reads agent.toml, if present.
 func (m *maker) existing() error {
 	path := filepath.Join(m.o.Etc, "agent.toml")
 	c, any, err := specfile.AgentSettings(path)
@@ -227,7 +224,7 @@ func (m *maker) node() (string, error) {
 	return host, nil
 }
 
-// tokens says where the daemons will find their tokens.
+// tokens sets the daemons' token paths.
 func (m *maker) tokens() error {
 	a := &m.plan.Agent
 	if m.o.TokenFile != "" {
@@ -250,13 +247,13 @@ func (m *maker) tokens() error {
 	return nil
 }
 
-// tokenSource is the file to read the agent's token from now.
+// tokenSource returns the file that currently holds the agent's token.
 func (m *maker) tokenSource() string { return cmp.Or(m.o.TokenFile, m.had.Consul.TokenFile) }
 
-// wantAddress is the one that somebody named, if anybody did.
+// wantAddress returns the explicitly configured address, if any.
 func (m *maker) wantAddress() string { return cmp.Or(m.o.Address, m.had.Address) }
 
-// reach asks Consul whether it is there and can take writes.
+// reach checks that Consul is reachable and has a leader.
 func (m *maker) reach(ctx context.Context) error {
 	if _, err := m.client.Leader(ctx); err != nil {
 		return fmt.Errorf("Consul at %s: %w; start the Consul agent of this machine, or name another with --consul", m.plan.Agent.Consul.Address, err)

@@ -16,13 +16,13 @@ import (
 )
 
 const (
-	// Keepalived is the program that AddressUnit runs.
+	// Keepalived is the binary that AddressUnit runs.
 	Keepalived = "/usr/sbin/keepalived"
 	// keepalivedUnit is the transient unit in which apt installs it.
 	keepalivedUnit = "redfleet-keepalived-install.service"
 )
 
-// keepalivedConf takes the address, the interface and the router's id.
+// keepalivedConf is a format string for the address, interface and router ID.
 const keepalivedConf = `# The proxies' virtual address, for redfleet-address.service. redfleet join wrote this, and leaves it
 # alone while it names that address. After a change: systemctl reload redfleet-address.
 global_defs {
@@ -65,7 +65,7 @@ vrrp_instance redfleet {
 }
 `
 
-// keepalivedFile plans a file of redfleet's own: /etc/keepalived is the operator's.
+// keepalivedFile plans redfleet's keepalived.conf, leaving /etc/keepalived to the operator.
 func (m *maker) keepalivedFile(virtual netip.Addr) error {
 	m.plan.Address = true
 	path := filepath.Join(m.o.Etc, "keepalived.conf")
@@ -76,11 +76,11 @@ func (m *maker) keepalivedFile(virtual netip.Addr) error {
 	if err != nil {
 		return err
 	}
-	last := virtual.As16()[15] // so that the addresses of one network get different ids, and none gets 0
+	last := virtual.As16()[15] // router ID: distinct within a network, and never 0
 	return m.want(path, fmt.Appendf(nil, keepalivedConf, virtual, device, cmp.Or(last, 255)), 0o644, "it is for another address")
 }
 
-// names: the address stands in a line that is no comment.
+// names reports whether conf contains address outside a comment.
 func names(conf string, address netip.Addr) bool {
 	for line := range strings.Lines(conf) {
 		line, _, _ = strings.Cut(line, "#")
@@ -91,7 +91,7 @@ func names(conf string, address netip.Addr) bool {
 	return false
 }
 
-// deviceOf is the interface in whose network an address lies.
+// deviceOf returns the interface whose network contains virtual.
 func deviceOf(virtual netip.Addr) (string, error) {
 	devices, err := net.Interfaces()
 	if err != nil {
@@ -120,13 +120,13 @@ func deviceOf(virtual netip.Addr) (string, error) {
 		virtual, cmp.Or(strings.Join(networks, ", "), "it has none"))
 }
 
-// keepalivedScript is installScript without the question of the version.
+// keepalivedScript is like installScript, without the version check.
 const keepalivedScript = `export LC_ALL=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
 apt-get -q update || echo "redfleet: the package lists could not be renewed; going on with those that are there" >&2
 exec apt-get -q -y -o DPkg::Lock::Timeout=300 --no-install-recommends install keepalived`
 
-// InstallKeepalived is InstallEngine for keepalived. Its own unit is not masked: that starts only where
-// the operator has written a file for it.
+// InstallKeepalived installs keepalived with apt in a transient unit. The package's unit is not
+// masked, because it starts only if the operator has configured it.
 func InstallKeepalived(ctx context.Context, j Jobs, tell func(string)) error {
 	tell("installing keepalived through apt; journalctl -fu " + keepalivedUnit + " shows it")
 	job := systemd.Job{Unit: keepalivedUnit, Description: "apt installs keepalived for redfleet", Argv: []string{"/bin/sh", "-c", keepalivedScript}}

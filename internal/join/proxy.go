@@ -21,24 +21,24 @@ import (
 
 const (
 	proxyToken = "proxy.token"
-	// localAddress is that of a proxy for its own machine.
+	// localAddress is the address of a proxy that serves only its own host.
 	localAddress = "127.0.0.1"
 )
 
-// ProxyOptions are what the operator says of a proxy; what is empty stays as its file has it.
+// ProxyOptions configures the proxy. Empty fields keep their values from proxy.toml.
 type ProxyOptions struct {
-	// TokenFile holds its own token: it never gets the agent's.
+	// TokenFile holds the proxy's token. The agent's is never used.
 	TokenFile string
-	// KeyFile is its proxy key. Without it, a node that has the fleet key derives one.
+	// KeyFile holds the proxy key. Without it, a node that has the fleet key derives one.
 	KeyFile string
-	// Groups, Outside, Virtual and Local are the settings of those names.
+	// Groups, Outside, Virtual and Local override the corresponding settings.
 	Groups           []string
 	Outside, Virtual string
 	Local            bool
 }
 
-// existingProxy reads the proxy's file as it is now. For a proxy alone that says who the machine is, and
-// an agent's file what it leaves out.
+// existingProxy reads proxy.toml. In a proxy-only join, that file supplies the host's identity,
+// with agent.toml as the fallback.
 func (m *maker) existingProxy() error {
 	if m.o.Proxy == nil {
 		return nil
@@ -49,7 +49,7 @@ func (m *maker) existingProxy() error {
 		if !m.o.Force {
 			return fmt.Errorf("the proxy's file is there and cannot be read: %w", err)
 		}
-		m.hadProxy, m.hadProxyAny = specfile.ProxyConfig{}, true // it is kept beside
+		m.hadProxy, m.hadProxyAny = specfile.ProxyConfig{}, true // back it up
 	}
 	if !m.plan.Alone {
 		return nil
@@ -69,12 +69,12 @@ func (m *maker) existingProxy() error {
 
 func (m *maker) local() bool { return m.o.Proxy.Local || m.hadProxy.Local }
 
-// proxyTokenSource is the file to read the proxy's token from now.
+// proxyTokenSource returns the file that currently holds the proxy's token.
 func (m *maker) proxyTokenSource() string {
 	return cmp.Or(m.o.Proxy.TokenFile, m.hadProxy.Consul.TokenFile)
 }
 
-// proxyName is its own where a proxy beside an agent was given one.
+// proxyName returns the node name, unless a proxy alongside an agent has its own name.
 func (m *maker) proxyName() string {
 	if m.plan.Alone {
 		return m.plan.Agent.Node
@@ -82,7 +82,7 @@ func (m *maker) proxyName() string {
 	return cmp.Or(m.hadProxy.Name, m.plan.Agent.Node)
 }
 
-// proxyRights is rights for the proxy's token.
+// proxyRights checks the permissions of the proxy's token.
 func (m *maker) proxyRights(ctx context.Context) error {
 	self, err := m.proxyClient.Self(ctx)
 	var denied *consul.DeniedError
@@ -123,7 +123,7 @@ func ProxyBase(existing specfile.ProxyConfig, configured bool) specfile.ProxyCon
 	return specfile.ProxyConfig{InDoubt: specfile.InDoubtClose}
 }
 
-// proxySettings: what the operator set besides stays set.
+// proxySettings builds the proxy configuration, preserving the operator's other settings.
 func (m *maker) proxySettings(context.Context) error {
 	a, o, c := m.plan.Agent, m.o.Proxy, ProxyBase(m.hadProxy, m.hadProxyAny)
 	c.Fleet, c.Name, c.Local = a.Fleet, m.proxyName(), m.local()
@@ -150,7 +150,7 @@ func (m *maker) proxySettings(context.Context) error {
 	return c.Check()
 }
 
-// proxyFree refuses a name that another living proxy has.
+// proxyFree rejects a name used by another live proxy.
 func (m *maker) proxyFree(ctx context.Context) error {
 	c := m.plan.Proxy
 	e, _, err := m.proxyClient.Get(ctx, fleet.KeysOf(c.Fleet).Proxy(c.Name))
@@ -167,7 +167,8 @@ func (m *maker) proxyFree(ctx context.Context) error {
 	return nil
 }
 
-// proxyRoutes finds the groups that it can serve at once. Without a key nothing else shows a slip in a name.
+// proxyRoutes finds the groups that already have routes and warns about the rest. Without a key,
+// nothing else reveals a misspelled name.
 func (m *maker) proxyRoutes(ctx context.Context) error {
 	c := m.plan.Proxy
 	keys, err := m.proxyClient.Keys(ctx, fleet.KeysOf(c.Fleet).Routes())
@@ -199,7 +200,7 @@ func (m *maker) proxyFiles() error {
 		return err
 	}
 	same := func() bool { return m.hadProxyAny && reflect.DeepEqual(had.WithDefaults(), want.WithDefaults()) }
-	if m.o.Force || !same() { // else a drop-in may hand them over
+	if m.o.Force || !same() { // otherwise a drop-in may supply the secrets
 		if err := m.handOverSecrets(&want.Consul, "the proxy", proxyToken); err != nil {
 			return err
 		}
@@ -209,14 +210,14 @@ func (m *maker) proxyFiles() error {
 			return err
 		}
 	}
-	// One that only the file names may be moved by something else.
+	// A virtual address set only in proxy.toml may be managed by another tool.
 	if virtual, err := netip.ParseAddr(fleet.Host(m.o.Proxy.Virtual)); err == nil {
 		return m.keepalivedFile(virtual)
 	}
 	return nil
 }
 
-// proxyMissing is what is still waited for of the proxy's report; empty when a new run has told of its groups.
+// proxyMissing returns a progress message until the new proxy has reported its groups, and then "".
 func (p *Plan) proxyMissing(ctx context.Context, client *consul.Client) (string, error) {
 	e, _, err := client.Get(ctx, fleet.KeysOf(p.Proxy.Fleet).Proxy(p.Proxy.Name))
 	if errors.Is(err, consul.ErrDenied) {
@@ -226,7 +227,7 @@ func (p *Plan) proxyMissing(ctx context.Context, client *consul.Client) (string,
 	}
 	report, unread := records.Decode[fleet.ProxyReport](e.Key, e.Value)
 	if unread != nil || e.Session == "" || report.State != fleet.ProxyServing || report.Started.Equal(p.proxyStarted) {
-		return "waiting for the proxy's report in Consul", nil //nolint:nilerr // a report of before is no error
+		return "waiting for the proxy's report in Consul", nil //nolint:nilerr // an outdated report is not an error
 	}
 	for _, group := range p.routed {
 		if !slices.ContainsFunc(report.Groups, func(g fleet.ProxyGroup) bool { return g.Group == group && g.Port != 0 }) {

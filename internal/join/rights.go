@@ -12,11 +12,10 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// ErrTaken: another machine has this node's name (hazard M4).
+// ErrTaken is returned if another host uses the node name (hazard M4).
 var ErrTaken = errors.New("the node name is taken")
 
-// rights asks Consul, without using any of them, whether the tokens can do what the
-// daemons will do.
+// rights checks that the tokens have the daemons' permissions, without exercising them.
 func (m *maker) rights(ctx context.Context) error {
 	self, err := m.client.Self(ctx)
 	var denied *consul.DeniedError
@@ -73,7 +72,7 @@ func (m *maker) coordinatorRights(ctx context.Context, node policy.Node) error {
 	return nil
 }
 
-// lacks says which token is short of which rights, and which one is meant.
+// lacks returns an error naming the missing permissions and the correct token.
 func (m *maker) lacks(role, file string, missing []consul.Right) error {
 	title := role
 	if role == policy.RoleAgent {
@@ -92,19 +91,19 @@ func (m *maker) lacks(role, file string, missing []consul.Right) error {
 		&TokenError{Which: which, DeniedError: &consul.DeniedError{Rights: missing}}, role, flag, title, where)
 }
 
-// TokenError is a token that lacks rights.
+// TokenError reports a token's missing permissions.
 type TokenError struct {
 	Which string
 	*consul.DeniedError
 }
 
-// Error says which token, then which rights.
+// Error names the token and the permissions.
 func (e *TokenError) Error() string { return e.Which + ": " + e.DeniedError.Error() }
 
-// Unwrap gives the rights to errors.As.
+// Unwrap returns the DeniedError.
 func (e *TokenError) Unwrap() error { return e.DeniedError }
 
-// free refuses a name that another live agent has, with both addresses.
+// free rejects a name used by another live agent.
 func (m *maker) free(ctx context.Context) error {
 	a := m.plan.Agent
 	key := fleet.KeysOf(a.Fleet).Report(a.Node)
@@ -117,7 +116,7 @@ func (m *maker) free(ctx context.Context) error {
 	case err != nil && entry.Session != "":
 		return fmt.Errorf("%w: the report of node %q is held by session %s and cannot be read: %w", ErrTaken, a.Node, entry.Session, err)
 	case err != nil:
-		return nil // nobody holds it, and the agent writes it anew
+		return nil // not locked, so the agent will overwrite it
 	case report.Address == a.Address:
 		m.plan.boot = report.Boot
 	case entry.Session != "":
@@ -129,8 +128,7 @@ func (m *maker) free(ctx context.Context) error {
 	return nil
 }
 
-// keyFits refuses a key that is not the fleet's: a machine with another one could
-// open none of its passwords.
+// keyFits rejects a key that cannot decrypt the fleet's secrets.
 func (m *maker) keyFits(ctx context.Context) error {
 	keys := fleet.KeysOf(m.plan.Agent.Fleet)
 	entry, found, err := m.client.Get(ctx, keys.Control())

@@ -14,24 +14,24 @@ import (
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
-// lookAgain is how soon the services are read again when all but them is
-// good: a blocking query per service would not be faster.
+// lookAgain is the poll interval while only Consul services are pending. A blocking query per
+// service would be no faster.
 const lookAgain = 5 * time.Millisecond
 
-// tellAgain is how long a state may last before its reason is worth a line.
+// tellAgain is the interval between progress messages for an unchanged state.
 const tellAgain = 2 * time.Second
 
-// await returns the fleet as soon as verify holds, and these proxies have reported that they are ready. It
-// watches the records, so it sees each change within a request's time.
+// await watches the records and returns the fleet's state once it is verified and the given proxies
+// are ready.
 func (l *Lab) await(ctx context.Context, client *consul.Client, proxies []Proxy) (fleet.World, error) {
 	watching, stop := context.WithCancel(ctx)
 	changes, ended := make(chan []consul.Entry, 1), make(chan struct{})
 	go func() {
 		defer close(ended)
-		// It ends only with its context.
+		// WatchPrefix returns only when canceled.
 		_ = client.WatchPrefix(watching, fleet.KeysOf(Fleet).Prefix(), func(e []consul.Entry) {
 			select {
-			case <-changes: // nobody has looked at it, and it is out of date
+			case <-changes: // drop the unread, outdated snapshot
 			default:
 			}
 			changes <- e
@@ -59,7 +59,7 @@ func (l *Lab) await(ctx context.Context, client *consul.Client, proxies []Proxy)
 	}
 }
 
-// waiting is what the wait for the verdict has seen so far.
+// waiting holds the state of await.
 type waiting struct {
 	lab     *Lab
 	client  *consul.Client
@@ -68,14 +68,14 @@ type waiting struct {
 	toldAt  time.Time
 	group   fleet.Assessment
 	verdict verdict.Verdict
-	// proxies must be ready; silent is one that has not reported that.
+	// proxies must be ready. silent names a proxy that is not.
 	proxies []Proxy
 	silent  string
-	// onServices: everything is good as far as the records tell.
+	// onServices is true if the records pass and only services remain to check.
 	onServices bool
 }
 
-// look judges the records, and where they are good the services too.
+// look verifies the records and, if they pass, the Consul services.
 func (s *waiting) look(ctx context.Context) (fleet.World, bool) {
 	w := records.WorldOf(Fleet, s.entries, time.Now())
 	s.onServices = s.judge(w)
@@ -109,7 +109,7 @@ func (s *waiting) judge(w fleet.World) bool {
 	return serving && s.verdict.OK && s.silent == ""
 }
 
-// tell reports each new state, and of a state that lasts what it waits for.
+// tell reports state changes, and periodically the reason for an unchanged state.
 func (s *waiting) tell(g fleet.Assessment) {
 	switch {
 	case g.State != s.told:
@@ -122,7 +122,7 @@ func (s *waiting) tell(g fleet.Assessment) {
 	s.told, s.toldAt = g.State, time.Now()
 }
 
-// missing says what did not come about in the time given.
+// missing turns a timeout into an error that lists what is still pending.
 func (s *waiting) missing(cause error) error {
 	if !errors.Is(cause, context.DeadlineExceeded) {
 		return cause

@@ -14,18 +14,16 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// savedFile keeps the fleet's records while the stand-in, which has no disk, is
-// down: a stopped lab comes back as the fleet that it was. A real Consul keeps
-// them itself.
+// savedFile stores the records of the in-memory devconsul, so that a stopped lab restarts as the
+// same fleet. It is not used with a real Consul.
 const savedFile = "records.json"
 
-// dial makes the client for the lab's Consul. The caller closes it.
+// dial returns a client for the lab's Consul. The caller closes it.
 func (l *Lab) dial() (*consul.Client, error) {
 	return consul.New(l.consulConfig().Options())
 }
 
-// writeRecords gives an empty Consul what the fleet begins with: the saved
-// records of a lab that was here before, else the spec.
+// writeRecords seeds an empty Consul with the saved records, or else with the spec.
 func (l *Lab) writeRecords(ctx context.Context, client *consul.Client) error {
 	keys := fleet.KeysOf(Fleet)
 	_, found, err := client.Get(ctx, keys.Spec())
@@ -53,14 +51,14 @@ func (l *Lab) writeRecords(ctx context.Context, client *consul.Client) error {
 	return nil
 }
 
-// lasting tells which records are worth keeping: reports and the lease belong
-// to processes that are gone by then.
+// lasting reports whether a record should be saved. Reports and the lease belong to running
+// processes.
 func lasting(key string) bool {
 	keys := fleet.KeysOf(Fleet)
 	return key != keys.Lease() && !strings.HasPrefix(key, keys.Reports()) && !strings.HasPrefix(key, keys.Proxies())
 }
 
-// saveRecords keeps what the stand-in holds. Passwords are sealed in it.
+// saveRecords writes devconsul's records to savedFile. Passwords stay encrypted.
 func (l *Lab) saveRecords(ctx context.Context, client *consul.Client) error {
 	if l.Plan.Consul != "" {
 		return nil
@@ -76,7 +74,7 @@ func (l *Lab) saveRecords(ctx context.Context, client *consul.Client) error {
 		}
 	}
 	if _, has := keep[fleet.KeysOf(Fleet).Spec()]; !has {
-		return nil // a stand-in that lost everything must not cost the copy too
+		return nil // devconsul lost its data; keep the saved copy
 	}
 	data, err := json.Marshal(keep)
 	if err != nil {
@@ -85,8 +83,8 @@ func (l *Lab) saveRecords(ctx context.Context, client *consul.Client) error {
 	return writeFile(l.path(savedFile), data)
 }
 
-// saved are the steps that bring the saved records back; the spec comes last,
-// since it is what says that all are there.
+// saved returns the operations that restore the saved records. The spec comes last, because it
+// marks the restore as complete.
 func (l *Lab) saved() ([]consul.Op, error) {
 	data, err := os.ReadFile(l.path(savedFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -112,8 +110,7 @@ func (l *Lab) saved() ([]consul.Op, error) {
 	return ops, nil
 }
 
-// removeRecords takes the lab's fleet out of a real Consul: records and
-// services.
+// removeRecords deletes the lab's records and services from a real Consul.
 func (l *Lab) removeRecords(ctx context.Context, client *consul.Client) error {
 	var ops []consul.Op
 	for _, folder := range fleet.KeysOf(Fleet).All() {

@@ -13,19 +13,18 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// patience is how long a process of the lab may take to end by itself.
+// patience is how long a process may take to exit before it is killed.
 const patience = 5 * time.Second
 
-// lastLook is longer than an agent at rest takes from one look to the next. A server that it has not seen to lose
-// its last key counts as holding data, and would not follow an empty master.
+// lastLook exceeds an idle agent's poll interval. Until its agent sees that a server is empty, the
+// server counts as having data and would not follow an empty master.
 const lastLook = 1500 * time.Millisecond
 
-// Down ends every process of the lab and, unless keepData is set, removes
-// everything that it made: files, and records in a real Consul. Agents,
-// coordinators and proxies go first, so that none starts again what is ended after them;
-// then sentinels, so that none fails over; then Redis, then the stand-in.
+// Down stops the lab. Daemons stop first, so that they restart nothing; then sentinels, so that no
+// failover occurs; then Redis and devconsul.
 //
-// With keepData the next Up goes on with the same data and identity.
+// If keepData is set, the next Up resumes with the same data and identity. Otherwise Down deletes
+// the lab's files and any records in a real Consul.
 func (l *Lab) Down(ctx context.Context, keepData bool) error {
 	client, err := l.dial()
 	if err != nil {
@@ -66,7 +65,7 @@ func (l *Lab) Down(ctx context.Context, keepData bool) error {
 	return l.remove()
 }
 
-// saveIfUp saves the records of a stand-in that still has them.
+// saveIfUp saves the records if devconsul is running.
 func (l *Lab) saveIfUp(ctx context.Context, client *consul.Client) error {
 	if l.Plan.Consul != "" {
 		return nil
@@ -88,7 +87,7 @@ func (l *Lab) endDaemons(ctx context.Context) error {
 	return g.Wait()
 }
 
-// endInstances ends one kind of instance on all nodes.
+// endInstances stops one kind of instance on all nodes.
 func (l *Lab) endInstances(ctx context.Context, kind Part) error {
 	var g errgroup.Group
 	for _, node := range l.Plan.nodes() {
@@ -116,9 +115,8 @@ func (l *Lab) endInstances(ctx context.Context, kind Part) error {
 	return g.Wait()
 }
 
-// remove deletes what the lab made in its folder, and the folder when nothing
-// else is in it. The plan goes last: as long as it is there, an interrupted
-// removal can be run again.
+// remove deletes the lab's files, and its directory if that is then empty. planFile is deleted
+// last, so that an interrupted removal can be rerun.
 func (l *Lab) remove() error {
 	if err := l.units.Close(); err != nil {
 		return err
@@ -133,7 +131,7 @@ func (l *Lab) remove() error {
 		}
 	}
 	if left, err := os.ReadDir(l.Dir); err != nil || len(left) > 0 {
-		return err // what is not the lab's own stays
+		return err // keep unrelated files
 	}
 	if err := os.Remove(l.Dir); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("the lab's folder: %w", err)

@@ -18,9 +18,7 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// writeFiles writes what the lab's processes read: the same files that an
-// operator writes on machines. Doing it again changes nothing but the
-// configuration files; a key that is there stays.
+// writeFiles writes the same configuration files that real nodes use. An existing key is kept.
 func (l *Lab) writeFiles() error {
 	if err := l.writeKey(); err != nil {
 		return err
@@ -72,7 +70,7 @@ func (l *Lab) linkEngine() error {
 	return nil
 }
 
-// writeKey makes the fleet's key once.
+// writeKey generates the fleet key if it is missing.
 func (l *Lab) writeKey() error {
 	if _, err := os.Stat(l.KeyFile()); err == nil {
 		return nil
@@ -106,7 +104,7 @@ func (l *Lab) consulConfig() specfile.ConsulConfig {
 	return specfile.ConsulConfig{Address: l.Plan.consulAddr(), TokenFile: l.Plan.TokenFile}.WithTLS(l.Plan.TLS)
 }
 
-// Page is where the first coordinator serves the page and the API.
+// Page returns the URL of the first coordinator's web UI and API.
 func (l *Lab) Page() string { return "http://" + l.coordinatorConfig(0).HTTP + "/" }
 
 func (l *Lab) coordinatorConfig(i int) specfile.CoordinatorConfig {
@@ -114,14 +112,12 @@ func (l *Lab) coordinatorConfig(i int) specfile.CoordinatorConfig {
 		Fleet: Fleet, Name: "c" + l.Plan.nodes()[i][1:], KeyFile: l.KeyFile(),
 		Consul: l.consulConfig(),
 		HTTP:   fmt.Sprintf("%s:%d", l.Plan.address(i), fleet.PagePort), Metrics: fmt.Sprintf("%s:%d", l.Plan.address(i), fleet.MetricsPort),
-		// The least that Consul takes (hazard K1): a killed coordinator is then
-		// soon replaced.
+		// Consul's minimum TTL (hazard K1), so that a killed coordinator is replaced quickly.
 		LeaseTTL: fleet.Duration(10 * time.Second),
 	}
 }
 
-// specFile is the spec as a person would write it: without the defaults, so
-// that it can be read, changed and applied.
+// specFile returns the spec without defaults, for the user to edit and apply.
 func (l *Lab) specFile() any {
 	full := l.Plan.spec().Groups[0]
 	group := map[string]any{"name": full.Name, "topology": string(full.Topology), "nodes": full.Nodes}
@@ -143,7 +139,7 @@ func (l *Lab) specFile() any {
 	return map[string]any{"fleet": map[string]any{"name": Fleet}, "group": []any{group}}
 }
 
-// env is a file for the shell. It names the key's file and holds no secret.
+// env returns the contents of EnvFile. It holds no secrets.
 func (l *Lab) env() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "# The environment of this lab; use it with:  . %s\n", quote(l.EnvFile()))
@@ -163,7 +159,7 @@ func (l *Lab) env() string {
 	return b.String()
 }
 
-// quote makes a text one word of a shell.
+// quote quotes s as a single shell word.
 func quote(s string) string {
 	if strings.Trim(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-:@%+") == "" {
 		return s
@@ -181,7 +177,7 @@ func writeTOML(path string, v any) error {
 	return writeFile(path, b.Bytes())
 }
 
-// writeFile replaces the file in one step; a file that says the same stays.
+// writeFile replaces a file atomically if its content differs.
 func writeFile(path string, data []byte) error {
 	if old, err := os.ReadFile(path); err == nil && bytes.Equal(old, data) {
 		return nil

@@ -1,9 +1,8 @@
-// Package lab is a whole fleet on one machine: nodes on loopback addresses, a
-// process per agent and coordinator as on machines, and a stand-in for Consul
-// unless a real one is given. It needs no root, and everything of it is in one
-// folder.
+// Package lab runs a complete fleet on one host, in one directory and without root. Nodes use
+// loopback addresses, each daemon is a separate process, and devconsul replaces Consul unless a
+// real one is configured.
 //
-// The lab only starts and kills processes; what they do is redfleet itself.
+// The lab only starts and kills processes, which run the same code as in production.
 package lab
 
 import (
@@ -26,19 +25,19 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// ErrNoLab: the folder holds no lab.
+// ErrNoLab is returned if the directory contains no lab.
 var ErrNoLab = errors.New("there is no lab")
 
-// Options say which lab is meant and how to work on it.
+// Options configures access to a lab.
 type Options struct {
-	// Dir is the lab's folder.
+	// Dir is the lab's directory.
 	Dir string
-	// Program is the absolute path of redfleet itself.
+	// Program is the absolute path of the redfleet binary.
 	Program string
 	Log     logrus.FieldLogger
-	// Progress hears in a few words what is going on; nil for nobody.
+	// Progress, if set, receives progress messages.
 	Progress func(string)
-	// Assess is the verdict of `redfleet verify` on the groups of a fleet.
+	// Assess evaluates the fleet's groups as `redfleet verify` does.
 	Assess func(fleet.World) []fleet.Assessment
 }
 
@@ -48,22 +47,21 @@ func (o Options) progress(format string, args ...any) {
 	}
 }
 
-// Lab is one lab that is on disk. Close ends the watching of its processes and
-// none of the processes.
+// Lab is a handle to a lab on disk.
 type Lab struct {
 	Options
 	Plan  Plan
 	units *process.Supervisor
-	// known: the lab was in the folder before. swapped: its engine is to be another program.
+	// known is true if the lab already existed, and swapped if its engine binary is being replaced.
 	known, swapped bool
-	// server is the engine's program as Up found it: the agents' own PATH is another one.
+	// server is the engine path resolved by Up. The agents have a different PATH.
 	server string
 }
 
-// planFile marks a folder as a lab's: nothing is removed from one without it.
+// planFile marks a lab directory. Nothing is deleted from a directory without it.
 const planFile = "lab.json"
 
-// Open finds the lab in a folder; ErrNoLab when there is none.
+// Open opens the lab in o.Dir, or returns ErrNoLab.
 func Open(o Options) (*Lab, error) {
 	dir, err := filepath.Abs(o.Dir)
 	if err != nil {
@@ -86,8 +84,7 @@ func Open(o Options) (*Lab, error) {
 	return l, nil
 }
 
-// openOrCreate finds the lab in the folder or writes a new one there. Nothing
-// is started.
+// openOrCreate opens the lab in o.Dir or prepares a new one. It starts nothing.
 func openOrCreate(o Options, asked Plan) (*Lab, error) {
 	l, err := Open(o)
 	if err == nil {
@@ -114,7 +111,7 @@ func openOrCreate(o Options, asked Plan) (*Lab, error) {
 	return l, nil
 }
 
-// emptyFolder refuses a folder that holds something else.
+// emptyFolder fails if dir exists and is not empty.
 func emptyFolder(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(entries) == 0 {
@@ -126,7 +123,7 @@ func emptyFolder(dir string) error {
 	return fmt.Errorf("%s holds files that are no lab's (%s …); choose another folder with --dir", dir, entries[0].Name())
 }
 
-// create makes the new lab's folder; from here on it is a lab.
+// create creates the lab's directory and planFile.
 func (l *Lab) create() error {
 	if err := os.MkdirAll(l.Dir, 0o700); err != nil {
 		return fmt.Errorf("the lab's folder: %w", err)
@@ -149,7 +146,7 @@ func (l *Lab) savePlan() error {
 	return nil
 }
 
-// Close ends the watching of the lab's processes.
+// Close stops monitoring the lab's processes, which keep running.
 func (l *Lab) Close() error {
 	if l.units == nil {
 		return nil
@@ -161,7 +158,7 @@ func (l *Lab) path(parts ...string) string {
 	return filepath.Join(append([]string{l.Dir}, parts...)...)
 }
 
-// node gives the place of a node in the list, or says which nodes there are.
+// node returns the index of the named node.
 func (l *Lab) node(name string) (int, error) {
 	nodes := l.Plan.nodes()
 	if i := slices.Index(nodes, name); i >= 0 {
@@ -170,19 +167,19 @@ func (l *Lab) node(name string) (int, error) {
 	return 0, fmt.Errorf("the lab has no node %q; it has n1 to n%d", name, l.Plan.Nodes)
 }
 
-// Nodes are the names of the lab's nodes.
+// Nodes returns the node names.
 func (l *Lab) Nodes() []string { return l.Plan.nodes() }
 
-// KeyFile is the fleet's key.
+// KeyFile returns the path of the fleet key.
 func (l *Lab) KeyFile() string { return l.path("fleet.key") }
 
-// EnvFile sets the environment in which redfleet's verbs speak to this lab.
+// EnvFile returns the path of a shell script that points redfleet commands at this lab.
 func (l *Lab) EnvFile() string { return l.path("env") }
 
-// ConsulAddr is where the lab's Consul answers.
+// ConsulAddr returns the lab's Consul address.
 func (l *Lab) ConsulAddr() string { return l.Plan.consulAddr() }
 
-// World reads the lab's fleet. It writes nothing (hazard K6).
+// World reads the fleet's state. It writes nothing (hazard K6).
 func (l *Lab) World(ctx context.Context, now time.Time) (fleet.World, error) {
 	client, err := l.dial()
 	if err != nil {

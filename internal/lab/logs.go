@@ -6,7 +6,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// logOf is the log file of one of the lab's own units.
+// logOf returns the log path of a daemon.
 func (l *Lab) logOf(name fleet.InstanceID) string {
 	if name == standInUnit {
 		return l.standIn().Log
@@ -21,7 +21,7 @@ func (l *Lab) logOf(name fleet.InstanceID) string {
 	return ""
 }
 
-// lastLines is the end of a log, indented.
+// lastLines returns the last n lines of text, indented.
 func lastLines(text string, n int) string {
 	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
 	return "  " + strings.Join(lines[max(0, len(lines)-n):], "\n  ")

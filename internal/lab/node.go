@@ -12,9 +12,8 @@ import (
 	"github.com/redfleet/redfleet/internal/process"
 )
 
-// Kill ends what runs on a node with SIGKILL, as a crash or a power loss would:
-// all of it at once, or only one part. It gives what was killed; nothing when
-// nothing of it ran.
+// Kill simulates a crash by sending SIGKILL to all of a node's processes, or to one part if only is
+// set. It returns the processes killed.
 func (l *Lab) Kill(ctx context.Context, node string, only Part) ([]Process, error) {
 	procs, err := l.processesOn(ctx, node)
 	if err != nil {
@@ -50,8 +49,7 @@ func (l *Lab) Kill(ctx context.Context, node string, only Part) ([]Process, erro
 	return killed, g.Wait()
 }
 
-// keeper is the supervisor that has the process on record: the lab for
-// redfleet's own daemons, the node's agent for its instances.
+// keeper returns the supervisor of p: the lab's for daemons, the agent's for instances.
 func (l *Lab) keeper(p Process, own *process.Supervisor) *process.Supervisor {
 	if p.Part == PartRedis || p.Part == PartSentinel {
 		return own
@@ -59,8 +57,8 @@ func (l *Lab) keeper(p Process, own *process.Supervisor) *process.Supervisor {
 	return l.units
 }
 
-// Start starts redfleet's daemons on a node again; the agent brings its
-// instances back as its goal says. It gives what was started.
+// Start starts a node's stopped daemons and returns them. The agent then restarts the instances in
+// its goal.
 func (l *Lab) Start(ctx context.Context, node string) ([]Process, error) {
 	i, err := l.node(node)
 	if err != nil {
@@ -92,7 +90,7 @@ func (l *Lab) Start(ctx context.Context, node string) ([]Process, error) {
 	return started, nil
 }
 
-// end stops one unit: it asks, and kills what does not go in time.
+// end stops a unit, killing it if it does not exit in time.
 func end(ctx context.Context, s *process.Supervisor, name fleet.InstanceID) error {
 	asking, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()

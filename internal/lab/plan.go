@@ -29,37 +29,36 @@ const (
 	maxNodes = 100
 )
 
-// Plan is what a lab consists of. Zero fields are the lab's own values where it
-// is there already, else the defaults.
+// Plan describes a lab. Zero fields take the existing lab's values, or else the defaults.
 type Plan struct {
 	Nodes        int            `json:"nodes"`
 	Sentinels    int            `json:"sentinels"`
 	Coordinators int            `json:"coordinators"`
 	Topology     fleet.Topology `json:"topology"`
-	// Instances on each node and Shards are a cluster's, as they were asked for.
+	// Instances (per node) and Shards are the requested cluster size.
 	Instances int `json:"instances,omitempty"`
 	Shards    int `json:"shards,omitempty"`
-	// Proxy: its first nodes run a proxy each.
+	// Proxy runs a proxy on each of the first nodes.
 	Proxy bool `json:"proxy,omitempty"`
-	// Secure: its group is made with tls = "on".
+	// Secure creates the group with tls = "on".
 	Secure bool `json:"secure,omitempty"`
-	// Consul is the address of a real Consul; empty for the stand-in.
+	// Consul is the address of a real Consul, or empty for devconsul.
 	Consul string `json:"consul,omitempty"`
 	// TokenFile is the token for a real Consul; empty for none.
 	TokenFile string `json:"token_file,omitempty"`
-	// TLS is how that Consul and the lab know each other.
+	// TLS configures connections to a real Consul.
 	TLS       consul.TLS     `json:"tls,omitzero"`
 	DownAfter fleet.Duration `json:"down_after"`
-	// RedisServer is the engine's program; empty: found in PATH. Engine is what that is; empty: Redis.
+	// RedisServer is the engine binary, by default from PATH. Engine is its kind, by default Redis.
 	RedisServer string `json:"redis_server,omitempty"`
 	Engine      string `json:"engine,omitempty"`
-	// Net is the first three numbers of the lab's loopback addresses. Labs with
-	// different ones run side by side.
+	// Net is the first three octets of the loopback addresses. Labs on different networks can run
+	// side by side.
 	Net string `json:"net"`
 }
 
-// withDefaults fills in what was left out. Fewer than three nodes have as many
-// sentinels as nodes: verify says what that cannot survive (hazard S17).
+// withDefaults fills in zero fields. With fewer than three nodes, each runs a sentinel and verify
+// reports the reduced fault tolerance (hazard S17).
 func (p Plan) withDefaults() Plan {
 	p.Nodes = cmp.Or(p.Nodes, 3)
 	p.Coordinators = cmp.Or(p.Coordinators, 1)
@@ -72,9 +71,8 @@ func (p Plan) withDefaults() Plan {
 	return p
 }
 
-// over lets the fields that were asked for stand over those of an existing
-// lab. A lab does not change its shape: what differs is an error that names it. Its engine can be
-// another program, and it can get proxies.
+// over merges p into an existing lab's plan. It can replace the engine binary and add proxies;
+// other differences are errors.
 func (p Plan) over(kept Plan) (Plan, error) {
 	var differs []string
 	note := func(name string, asked, has any, zero bool) {
@@ -101,10 +99,8 @@ func (p Plan) over(kept Plan) (Plan, error) {
 	return kept, nil
 }
 
-// engine is what the lab's group runs.
 func (p Plan) engine() string { return cmp.Or(p.Engine, fleet.EngineRedis) }
 
-// validate says what cannot be built.
 func (p Plan) validate() error {
 	switch {
 	case p.Nodes < 1 || p.Nodes > maxNodes:
@@ -136,7 +132,8 @@ func (p Plan) validate() error {
 	return nil
 }
 
-// perNode is how many instances of a cluster a node is to have: enough for three shards with their replicas.
+// perNode returns the number of cluster instances per node, by default enough for three shards with
+// replicas.
 func (p Plan) perNode() int {
 	if p.Instances == 0 && p.Nodes < 2*fleet.LeastShards {
 		return 2
@@ -144,10 +141,10 @@ func (p Plan) perNode() int {
 	return max(1, p.Instances)
 }
 
-// votes: the lab's group has sentinels.
+// votes reports whether the group has sentinels.
 func (p Plan) votes() bool { return topology.Has(p.Topology, fleet.KindSentinel) }
 
-// nodes are the names n1, n2 …
+// nodes returns n1, n2 and so on.
 func (p Plan) nodes() []string { return names(p.Nodes) }
 
 func names(n int) []string {
@@ -163,16 +160,14 @@ func isLoopbackNet(s string) bool {
 	return err == nil && addr.Is4() && addr.IsLoopback()
 }
 
-// address of the node with this place in the list, from 0.
+// address returns the address of the node at zero-based index i.
 func (p Plan) address(i int) string { return fmt.Sprintf("%s.%d", p.Net, 11+i) }
 
-// standInAddr is where the stand-in for Consul listens.
+// standInAddr returns devconsul's listen address.
 func (p Plan) standInAddr() string { return fmt.Sprintf("%s.10:%d", p.Net, standInPort) }
 
-// consulAddr is where the lab's Consul answers.
 func (p Plan) consulAddr() string { return cmp.Or(p.Consul, p.standInAddr()) }
 
-// spec is what the lab asks of its fleet.
 func (p Plan) spec() fleet.Spec {
 	g := fleet.GroupSpec{
 		Name: Group, Topology: p.Topology, Engine: p.engine(), Nodes: p.nodes(), Port: redisPort,

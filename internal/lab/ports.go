@@ -13,8 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/netport"
 )
 
-// listeners are the addresses that the lab's processes listen on, each with the
-// unit that does.
+// listeners maps each of the lab's listen addresses to a description of its owner.
 func (l *Lab) listeners() map[netip.AddrPort]string {
 	out := map[netip.AddrPort]string{}
 	add := func(host string, port int, who string) {
@@ -47,9 +46,7 @@ func (l *Lab) listeners() map[netip.AddrPort]string {
 	return out
 }
 
-// checkPorts finds out, before anything is started, which of the lab's ports
-// another program uses, and which program that is. Ports of the lab's own
-// processes, by their pids, are where they should be.
+// checkPorts returns an error naming each process outside procs that uses one of the lab's ports.
 func (l *Lab) checkPorts(procs []Process) error {
 	want := l.listeners()
 	var taken []netip.AddrPort
@@ -87,8 +84,7 @@ func (l *Lab) checkPorts(procs []Process) error {
 	return errors.New(strings.Join(lines, "\n") + "\nnothing was started; " + goOn)
 }
 
-// labAround finds the lab whose folder holds a process's working directory;
-// empty when there is none.
+// labAround returns the lab directory that contains dir, or "".
 func labAround(dir string) string {
 	for ; dir != "" && dir != "/" && dir != "."; dir = filepath.Dir(dir) {
 		if _, err := os.Stat(filepath.Join(dir, planFile)); err == nil {

@@ -15,17 +15,17 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// mostProxies is how many nodes of a lab run a proxy.
+// mostProxies limits the number of proxies in a lab.
 const mostProxies = 3
 
-// Proxy is where one of the lab's proxies serves its group.
+// Proxy holds the addresses of a lab proxy.
 type Proxy struct {
 	Name        string     `json:"name"`
 	Address     fleet.Addr `json:"address"`
 	ReadAddress fleet.Addr `json:"read_address"`
 }
 
-// Proxies are those of the first nodes; none for a lab without.
+// Proxies returns the lab's proxies, if any.
 func (p Plan) Proxies() (out []Proxy) {
 	for i, node := range names(p.proxies()) {
 		out = append(out, Proxy{Name: node,
@@ -42,8 +42,8 @@ func (p Plan) proxies() int {
 	return min(p.Nodes, mostProxies)
 }
 
-// writeProxyFiles gives the proxy of a node what `redfleet join --proxy` gives it: settings and a proxy key.
-// As with join, settings that were added to its file are kept.
+// writeProxyFiles writes a proxy's settings and key as `redfleet join --proxy` does, preserving
+// settings that the user added.
 func (l *Lab) writeProxyFiles(i int) error {
 	node := l.Plan.nodes()[i]
 	path := l.path(node, "proxy.toml")

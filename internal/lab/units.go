@@ -12,14 +12,14 @@ import (
 	"github.com/redfleet/redfleet/internal/process"
 )
 
-// The lab's own units, by the names under which they are kept in its run folder.
+// Unit names, as recorded in the lab's run directory.
 const standInUnit fleet.InstanceID = "devconsul"
 
 func agentUnit(node string) fleet.InstanceID       { return fleet.InstanceID("agent-" + node) }
 func coordinatorUnit(node string) fleet.InstanceID { return fleet.InstanceID("coordinator-" + node) }
 func proxyUnit(node string) fleet.InstanceID       { return fleet.InstanceID("proxy-" + node) }
 
-// standIn is the unit of the stand-in for Consul.
+// standIn returns the devconsul unit.
 func (l *Lab) standIn() fleet.Unit {
 	return fleet.Unit{
 		Name: standInUnit, Argv: []string{l.Program, "devconsul", "--listen", l.Plan.standInAddr()},
@@ -27,7 +27,7 @@ func (l *Lab) standIn() fleet.Unit {
 	}
 }
 
-// daemons are the units of redfleet on one node.
+// daemons returns the daemon units of node i.
 func (l *Lab) daemons(i int) []fleet.Unit {
 	node := l.Plan.nodes()[i]
 	units := []fleet.Unit{{
@@ -51,8 +51,8 @@ func (l *Lab) daemons(i int) []fleet.Unit {
 	return units
 }
 
-// instances opens the records of a node's own instances, which its agent
-// keeps; nil when the agent never started one. The caller closes it.
+// instances opens the supervisor of a node's agent, or returns nil if it never started an instance.
+// The caller closes it.
 func (l *Lab) instances(node string) (*process.Supervisor, error) {
 	dir := l.path(node, "state", "run")
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
@@ -76,12 +76,12 @@ const (
 	partStandIn     Part = "devconsul"
 )
 
-// Parts are all parts of a node, in the order of help texts.
+// Parts returns the part names in the order used by help texts.
 func Parts() []string {
 	return []string{string(PartRedis), string(PartSentinel), string(PartAgent), string(PartCoordinator), string(PartProxy)}
 }
 
-// part of a unit is the first word of its name.
+// part returns the Part that a unit name starts with.
 func part(name fleet.InstanceID) Part {
 	word, _, _ := strings.Cut(string(name), "-")
 	return Part(word)
@@ -89,17 +89,17 @@ func part(name fleet.InstanceID) Part {
 
 // Process is one process of the lab, running or not.
 type Process struct {
-	// Node is empty for the stand-in, which belongs to none.
+	// Node is empty for devconsul.
 	Node  string           `json:"node"`
 	Part  Part             `json:"part"`
 	Name  fleet.InstanceID `json:"name"`
 	State fleet.UnitState  `json:"state"`
 	PID   int              `json:"pid,omitempty"`
-	// Exit says how it ended, where that is known.
+	// Exit describes how the process exited, if known.
 	Exit string `json:"exit,omitempty"`
 }
 
-// Processes are all processes of the lab, node by node.
+// Processes returns the lab's processes, ordered by node.
 func (l *Lab) Processes(ctx context.Context) ([]Process, error) {
 	var out []Process
 	if l.Plan.Consul == "" {

@@ -17,25 +17,22 @@ import (
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
-// ErrNotVerified: the lab was started, and verify did not hold in time.
+// ErrNotVerified means that the lab started but did not pass verify in time.
 var ErrNotVerified = errors.New("the lab is not verified")
 
-// Result is what Up found or made.
+// Result is the outcome of Up.
 type Result struct {
 	Lab *Lab
-	// Took is the time from the first process started to the verdict; 0 where
-	// all of them ran already.
+	// Took is the time from the first process start to verification, or 0 if nothing was started.
 	Took   time.Duration
 	Status verdict.Status
 }
 
-// Up brings the lab up and returns when verify holds, as long as ctx allows;
-// then the error is ErrNotVerified and says what is missing. Processes that run
-// are left alone, those that are missing are started: on a running lab Up only
-// looks, and on a stopped one it goes on with the same data and identity.
+// Up starts any of the lab's processes that are not running and waits until verify passes. A
+// stopped lab resumes with its data and identity. If ctx expires, the error wraps ErrNotVerified
+// and lists what is pending.
 //
-// What would keep the lab from working, a port in use or a missing engine, is
-// found out before anything is started.
+// Port conflicts and a missing engine are detected before anything starts.
 func Up(ctx context.Context, o Options, asked Plan) (Result, error) {
 	l, err := openOrCreate(o, asked)
 	if err != nil {
@@ -83,7 +80,7 @@ func Up(ctx context.Context, o Options, asked Plan) (Result, error) {
 	return r, l.saveRecords(ctx, client)
 }
 
-// preflight finds what would keep the lab from coming up.
+// preflight checks the engine, ports and Consul prefix.
 func (l *Lab) preflight(ctx context.Context, client *consul.Client) error {
 	found, err := engine.Find(ctx, l.Plan.engine(), l.Plan.RedisServer)
 	if errors.Is(err, engine.ErrOther) && !l.known {
@@ -116,7 +113,7 @@ func (l *Lab) preflight(ctx context.Context, client *consul.Client) error {
 	return l.checkNoOther(ctx, client)
 }
 
-// checkNoOther: two fleets under one prefix would be one fleet of two halves
+// checkNoOther fails if Consul already holds a lab, because two fleets under one prefix would merge
 // (hazard K8).
 func (l *Lab) checkNoOther(ctx context.Context, client *consul.Client) error {
 	prefix := fleet.KeysOf(Fleet).Prefix()
@@ -131,9 +128,8 @@ func (l *Lab) checkNoOther(ctx context.Context, client *consul.Client) error {
 	return nil
 }
 
-// startAll starts what does not run, everything side by side once Consul
-// answers. It gives the time just before the first process was started; zero
-// when all of them ran.
+// startAll starts devconsul, then the missing daemons concurrently. It returns when it began, or
+// the zero time if all were running.
 func (l *Lab) startAll(ctx context.Context, client *consul.Client) (time.Time, error) {
 	var missing []fleet.Unit
 	for i := range l.Plan.nodes() {
@@ -166,8 +162,7 @@ func (l *Lab) startAll(ctx context.Context, client *consul.Client) (time.Time, e
 	return began, g.Wait()
 }
 
-// startStandIn starts the stand-in for Consul where it is wanted and does not
-// run, and waits until it listens.
+// startStandIn starts devconsul if needed and waits until it listens.
 func (l *Lab) startStandIn(ctx context.Context) (fresh bool, err error) {
 	if l.Plan.Consul != "" {
 		return false, nil
@@ -197,8 +192,8 @@ func (l *Lab) startStandIn(ctx context.Context) (fresh bool, err error) {
 	}
 }
 
-// died is the error of a daemon that ended while it was needed, with the end of
-// its log. No password is ever in a log (promise secrets-stay-secret).
+// died returns an error with the log tail of a daemon that exited. Logs contain no passwords
+// (promise secrets-stay-secret).
 func (l *Lab) died(ctx context.Context, name fleet.InstanceID) error {
 	st, err := l.units.Status(ctx, name)
 	if err != nil {

@@ -6,16 +6,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ending is how a process ended.
+// ending describes how a process exited.
 type ending struct {
-	// known is false when the process was no child of ours.
+	// known is false if the process was not our child.
 	known  bool
 	failed bool
 	text   string
 }
 
-// reap collects a process that has ended, if it is our child, so that no zombie
-// is left and its exit status is known.
+// reap collects the exit status of pid if it is our child, leaving no zombie.
 func reap(pid int) ending {
 	var ws unix.WaitStatus
 	for {
@@ -30,8 +29,8 @@ func reap(pid int) ending {
 	}
 }
 
-// endingOf uses the words of os/exec and systemd's idea of a clean exit
-// (systemd.service(5), "SuccessExitStatus").
+// endingOf formats ws as os/exec does, and classifies it by the SuccessExitStatus defaults in
+// systemd.service(5).
 func endingOf(ws unix.WaitStatus) ending {
 	if ws.Signaled() {
 		e := ending{known: true, failed: true, text: "signal: " + ws.Signal().String()}

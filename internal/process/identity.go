@@ -11,8 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// identity names one process for good: a pid is used again after a while, a
-// pid with its start time and the boot that both belong to is not.
+// identity identifies a process uniquely. A PID alone can be reused.
 type identity struct {
 	PID int `json:"pid"`
 	// Start is field 22 of /proc/<pid>/stat: clock ticks from boot to start.
@@ -20,15 +19,15 @@ type identity struct {
 	Boot  string `json:"boot"`
 }
 
-// String is the unit's invocation.
+// String returns the unit's invocation ID.
 func (id identity) String() string {
 	return fmt.Sprintf("%s/%d/%d", id.Boot, id.PID, id.Start)
 }
 
-// errGone: there is no such process, or it has ended and waits to be reaped.
+// errGone means that the process does not exist or is a zombie.
 var errGone = errors.New("no such process")
 
-// identify reads the identity of a pid as it is now; errGone when there is none.
+// identify returns the current identity of pid, or errGone.
 func identify(pid int) (identity, error) {
 	boot, err := bootID()
 	if err != nil {
@@ -41,7 +40,6 @@ func identify(pid int) (identity, error) {
 	return identity{PID: pid, Start: stat.start, Boot: boot}, nil
 }
 
-// bootID changes with each boot of the kernel.
 func bootID() (string, error) {
 	b, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
@@ -50,7 +48,7 @@ func bootID() (string, error) {
 	return strings.TrimSpace(string(b)), nil
 }
 
-// procStat is the part of /proc/<pid>/stat in use (proc_pid_stat(5)).
+// procStat holds selected fields of proc_pid_stat(5).
 type procStat struct {
 	session int
 	start   uint64
@@ -67,8 +65,8 @@ func readStat(pid int) (procStat, error) {
 	return parseStat(string(b))
 }
 
-// parseStat counts the fields from the last bracket, since the second field,
-// the command's name, may hold blanks and brackets.
+// parseStat counts fields from the last parenthesis, since the command name may contain spaces and
+// parentheses.
 func parseStat(text string) (procStat, error) {
 	end := strings.LastIndexByte(text, ')')
 	if end < 0 {

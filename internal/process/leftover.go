@@ -12,10 +12,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// endLeftovers ends those children of a unit's former process that work for nobody any more:
-// one that writes an append-only file anew, and one that writes a snapshot to replicas, which
-// waits for ever where it holds both ends of its pipe. A snapshot for the disk is waited for:
-// its child puts it in place by itself, and it may be the newest data that there is.
+// endLeftovers kills a unit's orphaned AOF rewrite and diskless sync children. The latter hang if
+// they hold both ends of their pipe. A BGSAVE child is spared: it renames its snapshot itself, and
+// may hold the newest data.
 func (s *Supervisor) endLeftovers(name fleet.InstanceID) error {
 	path := s.lockPath(name)
 	h, err := findHolders(path)
@@ -45,7 +44,7 @@ func endUseless(pid int, lock string) error {
 		return err
 	}
 	defer w.release()
-	// Only now does the pid stay this process's.
+	// Recheck now that the pidfd guards against PID reuse.
 	file, err := os.Stat(lock)
 	if err != nil || !inherited(pid, file) || !isUseless(pid) {
 		return err
@@ -56,8 +55,7 @@ func endUseless(pid int, lock string) error {
 	return nil
 }
 
-// isUseless goes by the title that the engine gives its children: redis-aof-rewrite,
-// redis-rdb-to-slaves and their like.
+// isUseless reports whether the process title is like redis-aof-rewrite or redis-rdb-to-slaves.
 func isUseless(pid int) bool {
 	title, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/cmdline")
 	return err == nil && (bytes.Contains(title, []byte("-aof-rewrite")) || bytes.Contains(title, []byte("-rdb-to-")))

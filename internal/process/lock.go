@@ -12,10 +12,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// tryLock takes the lock of a unit; nil without an error when another process
-// holds it. Closing the file gives the lock back, unless a process inherited it.
+// tryLock acquires a unit's lock, or returns nil, nil if it is held. Closing the file releases the
+// lock unless a child inherited it.
 func tryLock(path string) (*os.File, error) {
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600) //nolint:gosec // the path is made from the supervisor's folder and a checked name
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600) //nolint:gosec // the supervisor's directory plus a validated name
 	if err != nil {
 		return nil, fmt.Errorf("open the unit's lock: %w", err)
 	}
@@ -27,8 +27,8 @@ func tryLock(path string) (*os.File, error) {
 		_ = f.Close()
 		return nil, fmt.Errorf("lock %s: %w", path, err)
 	}
-	// Forget may have removed the file between open and lock: what is locked
-	// then is no longer the unit's lock. The next try meets the new file.
+	// Forget may have unlinked the file between open and flock. The next attempt opens the new
+	// file.
 	if same, err := isFile(f, path); err != nil || !same {
 		_ = f.Close()
 		return nil, err
@@ -51,7 +51,7 @@ func isFile(f *os.File, path string) (bool, error) {
 	return os.SameFile(mine, now), nil
 }
 
-// held tells whether any process holds the lock, without making the file.
+// held reports whether the lock is held, without creating the file.
 func held(path string) (bool, error) {
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -63,16 +63,14 @@ func held(path string) (bool, error) {
 	return false, f.Close()
 }
 
-// holders are the processes that inherited the lock. leader is the one that
-// leads its own session, which is the unit's main process; the others are its
-// children. A supervisor in the middle of a start is neither: its own
-// descriptor is closed on exec.
+// holders lists the processes that inherited a lock: the unit's main process, which is the session
+// leader, and its children. Supervisors are excluded because their descriptors are close-on-exec.
 type holders struct {
 	leader int
 	others []int
 }
 
-// findHolders looks through /proc for inheritors of the lock file.
+// findHolders scans /proc for processes that inherited the lock.
 func findHolders(path string) (holders, error) {
 	lock, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -93,7 +91,7 @@ func findHolders(path string) (holders, error) {
 		}
 		stat, err := readStat(pid)
 		switch {
-		case err != nil: // it ended meanwhile
+		case err != nil: // the process exited
 		case stat.session == pid:
 			h.leader = pid
 		default:
@@ -103,9 +101,8 @@ func findHolders(path string) (holders, error) {
 	return h, nil
 }
 
-// inherited tells whether a process has the file open in a descriptor that
-// survives an exec. Processes of other users cannot be looked at and cannot be
-// ours.
+// inherited reports whether pid has file open without close-on-exec. Other users' processes are
+// unreadable, but cannot be ours.
 func inherited(pid int, file fs.FileInfo) bool {
 	dir := filepath.Join("/proc", strconv.Itoa(pid))
 	fds, err := os.ReadDir(filepath.Join(dir, "fd"))

@@ -12,14 +12,14 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// noticesAt is the address to which a unit's process says that it begins to end, as it would
-// to systemd. It is an abstract one: there is no file, and a later supervisor can take it up.
+// noticesAt returns a unit's NOTIFY_SOCKET. The address is abstract, so it needs no file and a
+// later supervisor can bind it.
 func (s *Supervisor) noticesAt(name fleet.InstanceID) string {
 	sum := sha256.Sum256([]byte(s.dir + "/" + string(name)))
 	return fmt.Sprintf("@redfleet-%x", sum[:16])
 }
 
-// listen takes that address; nil where another supervisor has it.
+// listen binds a unit's notify socket, or returns nil if it is unavailable.
 func (s *Supervisor) listen(name fleet.InstanceID) *net.UnixConn {
 	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: s.noticesAt(name), Net: "unixgram"})
 	if err != nil {
@@ -32,8 +32,8 @@ func (s *Supervisor) listen(name fleet.InstanceID) *net.UnixConn {
 	return conn
 }
 
-// onlyStopping has the kernel drop every notice but STOPPING=1. Redis tells each sync too, and
-// waits where nobody takes that away, as while this program stands still.
+// onlyStopping attaches a socket filter that passes only STOPPING=1. Redis also sends a
+// notification for each sync, and would block on a full socket while the supervisor is frozen.
 func onlyStopping(conn *net.UnixConn) error {
 	const stop = 'S'<<24 | 'T'<<16 | 'O'<<8 | 'P'
 	program := []unix.SockFilter{
@@ -54,8 +54,8 @@ func onlyStopping(conn *net.UnixConn) error {
 	return errors.Join(err, set)
 }
 
-// hear tells that a process begins to end. A master then still waits for its replicas, and who
-// knows can hurry them. The caller holds s.mu.
+// hear reports STOPPING=1 on Exits. A stopping master waits for its replicas, and early notice lets
+// the receiver shorten that wait. The caller holds s.mu.
 func (s *Supervisor) hear(name fleet.InstanceID, w *watched) {
 	if w.notices.Load() == nil {
 		w.notices.Store(s.listen(name))
@@ -78,11 +78,11 @@ func (s *Supervisor) hear(name fleet.InstanceID, w *watched) {
 	})
 }
 
-// longestPause ends the tries for an address that is taken: then another supervisor has it.
+// longestPause ends the backoff in awaitAddress. By then, another supervisor must own the address.
 const longestPause = 4 * time.Second
 
-// awaitAddress tries again where the address was taken. A socket that was just closed keeps it
-// while any child of that program is between fork and exec, for the child has a copy.
+// awaitAddress retries binding the notify socket. A closed socket keeps its address while a child
+// between fork and exec holds a copy.
 func (s *Supervisor) awaitAddress(name fleet.InstanceID, w *watched) *net.UnixConn {
 	for pause := time.Millisecond; w.notices.Load() == nil && pause < longestPause; pause *= 2 {
 		select {
@@ -93,14 +93,14 @@ func (s *Supervisor) awaitAddress(name fleet.InstanceID, w *watched) *net.UnixCo
 			return nil
 		}
 		w.notices.Store(s.listen(name))
-		if w.released.Load() { // meanwhile, and it found nothing to close
+		if w.released.Load() { // release may have missed the new socket
 			w.deafen()
 		}
 	}
 	return w.notices.Load()
 }
 
-// deafen ends the hearing.
+// deafen closes the notify socket.
 func (w *watched) deafen() {
 	if conn := w.notices.Load(); conn != nil {
 		_ = conn.Close()

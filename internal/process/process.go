@@ -1,21 +1,18 @@
-// Package process supervises plain processes where there is no systemd: in the
-// lab and in containers.
+// Package process supervises processes without systemd, in the lab and in containers.
 //
-// A process that it starts outlives it: its own session, no pipe to the
-// supervisor, output to a file. A new Supervisor on the same folder finds the
-// processes of the former one again (promise fail-static).
+// A process outlives its supervisor: it runs in its own session and logs to a file rather than a
+// pipe. A new Supervisor on the same directory adopts it (promise fail-static).
 //
-// Two things tell which process belongs to a unit, both in the folder:
+// Two files in that directory associate a process with its unit:
 //
-//   - <name>.lock, an flock that is taken before the fork and that the process
-//     inherits. The kernel drops it when the last holder is gone, so a second
-//     copy cannot be started, wherever the supervisor was cut.
-//   - <name>.json, the record: pid, start time and boot id, never the pid alone.
-//     If the supervisor died between fork and record, the next one finds the
-//     process as the holder of the lock and writes the record.
+//   - <name>.lock is locked with flock before the fork and inherited by the process. The kernel
+//     releases it when the last holder exits, so a supervisor crash cannot lead to a duplicate
+//     process.
+//   - <name>.json records the PID, start time and boot ID. If the supervisor died before writing
+//     it, the next one finds the lock holder and writes the record.
 //
-// Arguments and environment cannot serve as marks, because redis-server
-// overwrites both with its process title.
+// Arguments and environment cannot identify a process, because redis-server overwrites both with
+// its title.
 package process
 
 import (
@@ -32,24 +29,21 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// The errors that a caller tells apart with errors.Is.
+// Errors for use with errors.Is.
 var (
-	// ErrStillRunning: the process did not end in the time given; nothing was
-	// killed (hazard D2).
+	// ErrStillRunning means that the process did not exit in time. It was not killed (hazard D2).
 	ErrStillRunning = errors.New("process still runs")
-	// ErrNoProgram: the unit's program is missing or cannot be executed.
+	// ErrNoProgram means that the unit's binary is missing or not executable.
 	ErrNoProgram = errors.New("program cannot be run")
-	// ErrClosed: the supervisor was closed.
+	// ErrClosed is returned after Close.
 	ErrClosed = errors.New("supervisor is closed")
 )
 
-// exitsBuffer is how many exits wait for a reader before the watchers that
-// report further ones wait too; none is lost.
+// exitsBuffer is the capacity of Exits. When it is full, senders block rather than drop events.
 const exitsBuffer = 64
 
-// Supervisor starts, stops and watches the units whose records are in one
-// folder. It is safe for use by several goroutines, and several Supervisors,
-// also in several programs, can share a folder.
+// Supervisor starts, stops and watches the units recorded in one directory. It is safe for
+// concurrent use. Several Supervisors, even in different processes, can share a directory.
 type Supervisor struct {
 	dir   string
 	log   logrus.FieldLogger
@@ -68,14 +62,12 @@ type unit struct {
 	op chan struct{}
 
 	mu sync.Mutex
-	// proc is the process being watched; nil when none runs as far as known.
+	// proc is the watched process, or nil if none is known to run.
 	proc *watched
 }
 
-// New opens the folder of the records, which it makes when it is missing, and
-// watches every process that is recorded there and still runs. It never starts
-// or stops one. What it cannot read it logs; the unit's own calls then return
-// the error.
+// New creates dir if needed and watches the running processes recorded there. It starts and stops
+// nothing. Read errors are logged, and returned by later calls for the affected unit.
 func New(dir string, log logrus.FieldLogger) *Supervisor {
 	s := &Supervisor{
 		dir: dir, log: log,
@@ -100,11 +92,11 @@ func New(dir string, log logrus.FieldLogger) *Supervisor {
 	return s
 }
 
-// Exits tells the name of each unit whose process has ended, or says that it begins to,
-// whether this supervisor started it or found it. It is closed by Close.
+// Exits returns a channel of started or adopted units whose process has exited or begun to shut
+// down. Close closes it.
 func (s *Supervisor) Exits() <-chan fleet.InstanceID { return s.exits }
 
-// List gives the units of the folder, running or not, in alphabetical order.
+// List returns all recorded units, running or not, sorted by name.
 func (s *Supervisor) List() ([]fleet.InstanceID, error) {
 	entries, err := os.ReadDir(s.dir)
 	if err != nil {
@@ -126,13 +118,12 @@ func (s *Supervisor) List() ([]fleet.InstanceID, error) {
 	return names, nil
 }
 
-// Status tells whether the unit's process is there, and how the last one ended.
-// A unit that was never started is inactive.
+// Status returns whether the unit is running and how it last exited. A unit that was never started
+// is inactive.
 //
-// As in systemd, an end by exit status 0, or by SIGTERM, SIGINT, SIGHUP or
-// SIGPIPE, leaves the unit inactive, any other one failed. Only the parent
-// learns the exit status: when a process that another supervisor started ends,
-// Exit is empty, and the unit counts as failed unless Stop had asked for the end.
+// As in systemd, exit status 0, SIGTERM, SIGINT, SIGHUP and SIGPIPE leave the unit inactive, and
+// anything else leaves it failed. Only the parent learns the exit status, so for an adopted process
+// Exit is empty and the unit is failed unless Stop was called.
 func (s *Supervisor) Status(ctx context.Context, name fleet.InstanceID) (fleet.UnitStatus, error) {
 	if err := ctx.Err(); err != nil {
 		return fleet.UnitStatus{}, err
@@ -153,8 +144,7 @@ func (s *Supervisor) Status(ctx context.Context, name fleet.InstanceID) (fleet.U
 	return rec.status(), nil
 }
 
-// Forget removes the record of a unit that does not run. A unit that is not
-// known is no error; one that runs is ErrStillRunning.
+// Forget removes a unit's record, if any. It returns ErrStillRunning if the unit is running.
 func (s *Supervisor) Forget(name fleet.InstanceID) error {
 	u, err := s.unit(name)
 	if err != nil {
@@ -185,8 +175,8 @@ func (s *Supervisor) Forget(name fleet.InstanceID) error {
 	return nil
 }
 
-// Close ends the watching. It stops no process, and waits for its own
-// goroutines. It may be called more than once.
+// Close stops watching and waits for the supervisor's goroutines. Processes keep running. It is
+// idempotent.
 func (s *Supervisor) Close() error {
 	s.mu.Lock()
 	if s.closed {
@@ -212,7 +202,7 @@ func (s *Supervisor) Close() error {
 	return nil
 }
 
-// unit gives the entry of a name, which it makes when it is new.
+// unit returns the entry for name, creating it if needed.
 func (s *Supervisor) unit(name fleet.InstanceID) (*unit, error) {
 	if !validName(name) {
 		return nil, fmt.Errorf("unit name %q: want letters, digits, dots, underscores and dashes, and no dot first", name)
@@ -230,7 +220,7 @@ func (s *Supervisor) unit(name fleet.InstanceID) (*unit, error) {
 	return u, nil
 }
 
-// validName keeps a name from leaving the folder.
+// validName reports whether name is safe as a file name.
 func validName(name fleet.InstanceID) bool {
 	if name == "" || name[0] == '.' {
 		return false

@@ -18,21 +18,21 @@ const (
 	lockSuffix   = ".lock"
 )
 
-// record is what the folder keeps of a unit's last process.
+// record is the stored state of a unit's latest process.
 type record struct {
 	Process identity `json:"process"`
 	Argv    []string `json:"argv,omitempty"`
 	Log     string   `json:"log,omitempty"`
-	// Stopping: Stop or Kill asked the process to end.
+	// Stopping is set once Stop has requested the exit.
 	Stopping bool `json:"stopping,omitempty"`
-	// Ended: the process was seen to have ended; Exit says how, if known, and
-	// Failed whether that was an unclean end.
+	// Ended is set once the exit was observed. Exit describes it, if known, and Failed marks it as
+	// unclean.
 	Ended  bool   `json:"ended,omitempty"`
 	Exit   string `json:"exit,omitempty"`
 	Failed bool   `json:"failed,omitempty"`
 }
 
-// status is the unit's state once its process is gone.
+// status returns the unit's state after its process has exited.
 func (r record) status() fleet.UnitStatus {
 	failed := r.Failed
 	if !r.Ended {
@@ -53,9 +53,8 @@ func (s *Supervisor) lockPath(name fleet.InstanceID) string {
 	return filepath.Join(s.dir, string(name)+lockSuffix)
 }
 
-// readRecord reads a record; found is false when there is none.
 func readRecord(path string) (rec record, found bool, err error) {
-	b, err := os.ReadFile(path) //nolint:gosec // the path is made from the supervisor's folder and a checked name
+	b, err := os.ReadFile(path) //nolint:gosec // the supervisor's directory plus a validated name
 	if errors.Is(err, fs.ErrNotExist) {
 		return record{}, false, nil
 	}
@@ -68,8 +67,7 @@ func readRecord(path string) (rec record, found bool, err error) {
 	return rec, true, nil
 }
 
-// writeRecord replaces a record as a whole: a reader, or a start after a power
-// loss, sees the old one or the new one.
+// writeRecord replaces a record atomically, even across a power loss.
 func writeRecord(path string, rec record) error {
 	b, err := json.MarshalIndent(rec, "", "  ")
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 // usualSlack is the timer slack that a process has under systemd, in nanoseconds (prctl(2)).
 const usualSlack = 50_000
 
-// usualTimers keeps an agent's coarse timers (package lean) from a process that this goroutine
-// starts before it calls back: a process inherits the timer slack of the thread that forks it.
+// usualTimers resets this thread's timer slack until back is called, so that a forked child does
+// not inherit the agent's coarse timers (package lean).
 func usualTimers() (back func()) {
 	runtime.LockOSThread()
 	own, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)

@@ -13,17 +13,15 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// retryLock is how often a held lock is tried again.
+// retryLock is the retry interval for a held lock.
 const retryLock = 10 * time.Millisecond
 
-// Start runs the unit's program, detached and with umask 077 (hazard S2), its
-// output appended to u.Log. A unit that runs already is left alone, whatever
-// its record says of its arguments.
+// Start runs the unit detached, with umask 077 (hazard S2) and its output appended to u.Log. It
+// does nothing if the unit is running, even with different arguments.
 //
-// nil means that the process is there, not that it serves: one that fails at
-// once shows in Status and Exits. ErrNoProgram means that nothing was started.
-// While a child of the unit's former process is left (a background save), Start
-// waits for its end as long as ctx allows.
+// Success means only that the process was created; an immediate failure appears in Status and
+// Exits. ErrNoProgram means that nothing was started. If a child of the previous process remains,
+// such as a background save, Start waits for it until ctx is done.
 func (s *Supervisor) Start(ctx context.Context, u fleet.Unit) error {
 	if err := Check(u); err != nil {
 		return fmt.Errorf("start %s: %w", u.Name, err)
@@ -56,8 +54,8 @@ func (s *Supervisor) Start(ctx context.Context, u fleet.Unit) error {
 	return nil
 }
 
-// Check finds what is wrong with a unit's program and folder before anything is
-// touched; ErrNoProgram for the program.
+// Check validates a unit's binary and working directory. It returns ErrNoProgram for an unusable
+// binary.
 func Check(u fleet.Unit) error {
 	if len(u.Argv) == 0 || !filepath.IsAbs(u.Argv[0]) {
 		return fmt.Errorf("%w: %q is no absolute path", ErrNoProgram, u.Argv)
@@ -86,7 +84,7 @@ func errNotFolder(info os.FileInfo) error {
 	return errors.New("is no folder")
 }
 
-// claim takes the unit's lock. nil without an error: the unit runs.
+// claim acquires the unit's lock. It returns nil, nil if the unit is running.
 func (s *Supervisor) claim(ctx context.Context, name fleet.InstanceID) (*os.File, error) {
 	tick := time.NewTicker(retryLock)
 	defer tick.Stop()
@@ -99,7 +97,7 @@ func (s *Supervisor) claim(ctx context.Context, name fleet.InstanceID) (*os.File
 		if err != nil || lock != nil {
 			return lock, err
 		}
-		if try%100 == 0 { // it looks through all processes
+		if try%100 == 0 { // expensive: scans all processes
 			if err := s.endLeftovers(name); err != nil {
 				return nil, err
 			}
@@ -112,7 +110,7 @@ func (s *Supervisor) claim(ctx context.Context, name fleet.InstanceID) (*os.File
 	}
 }
 
-// stillHeld says who keeps a unit from starting.
+// stillHeld returns an error naming the holders of the unit's lock.
 func (s *Supervisor) stillHeld(name fleet.InstanceID, cause error) error {
 	h, err := findHolders(s.lockPath(name))
 	if err == nil && len(h.others) > 0 {
@@ -121,12 +119,12 @@ func (s *Supervisor) stillHeld(name fleet.InstanceID, cause error) error {
 	return fmt.Errorf("another supervisor holds %s: %w", s.lockPath(name), cause)
 }
 
-// run forks the process and puts it on record. Whatever fails after the fork,
-// the process holds the lock, so that the next Start finds it.
+// run forks the process and records it. If anything fails after the fork, the next Start finds the
+// process by its lock.
 func (s *Supervisor) run(u fleet.Unit, entry *unit, lock *os.File) error {
 	entry.mu.Lock()
 	defer entry.mu.Unlock()
-	notices := s.listen(u.Name) // before the process tries to speak, which it does once
+	notices := s.listen(u.Name) // before the fork: the process tries the socket only once
 	watches := false
 	defer func() {
 		if notices != nil && !watches {
@@ -141,7 +139,7 @@ func (s *Supervisor) run(u fleet.Unit, entry *unit, lock *os.File) error {
 	if err != nil {
 		return fmt.Errorf("pid %d: %w", pid, err)
 	}
-	// On record first: a process that ends at once is found there by follow.
+	// Write the record first, so that follow finds it even after an immediate exit.
 	rec := record{Process: id, Argv: u.Argv, Log: u.Log}
 	if err := writeRecord(s.recordPath(u.Name), rec); err != nil {
 		return err
@@ -156,8 +154,8 @@ func (s *Supervisor) run(u fleet.Unit, entry *unit, lock *os.File) error {
 	return s.watchLocked(u.Name, entry, w)
 }
 
-// openChild gets hold of a child that may have ended already: until it is
-// reaped its pid is its own, and its end shows as soon as the watch begins.
+// openChild opens a pidfd for a child. The child may have exited, but its PID is not reused until
+// it is reaped.
 func openChild(id identity) (*watched, error) {
 	fd, err := unix.PidfdOpen(id.PID, unix.PIDFD_NONBLOCK)
 	if err != nil {
@@ -166,13 +164,12 @@ func openChild(id identity) (*watched, error) {
 	return &watched{id: id, ended: make(chan struct{}), fd: os.NewFile(uintptr(fd), "pidfd")}, nil
 }
 
-// withUmask sets the umask in the new process alone, which Go's own fork
-// cannot: a umask set here would be that of every goroutine. It becomes the
-// program without a further fork, so pid and start time are the program's.
+// withUmask sets the umask in the child only; setting it in Go would affect all goroutines. exec
+// preserves the PID and start time.
 const withUmask = `umask 077; exec "$@"`
 
-// spawn forks the program: a session of its own, no terminal, no pipe to us,
-// the lock as descriptor 3.
+// spawn starts the unit in a new session, without a terminal or pipes, and with the lock as
+// descriptor 3.
 func (s *Supervisor) spawn(u fleet.Unit, lock *os.File) (int, error) {
 	null, err := os.Open(os.DevNull)
 	if err != nil {
@@ -203,8 +200,8 @@ func (s *Supervisor) spawn(u fleet.Unit, lock *os.File) (int, error) {
 	return pid, p.Release()
 }
 
-// environment is all that a process is given: nothing of ours may leak into it,
-// a Consul token least of all (promise secrets-stay-secret).
+// environment returns a minimal child environment, so that no Consul token or other secret leaks
+// (promise secrets-stay-secret).
 func environment() []string {
 	env := []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}
 	for _, name := range []string{"LANG", "LC_ALL", "TZ"} {

@@ -9,21 +9,19 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Stop asks the unit's process to end (SIGTERM) and waits for that until ctx
-// ends; then the error is ErrStillRunning, and the process is left as it is
-// (hazard D2: a Redis that cannot write its data refuses to go). A unit that
-// does not run is no error.
+// Stop sends SIGTERM to the unit, if it is running, and waits for it to exit. If ctx is done first,
+// Stop returns ErrStillRunning and kills nothing, because Redis refuses to exit if it cannot save
+// its data (hazard D2).
 func (s *Supervisor) Stop(ctx context.Context, name fleet.InstanceID) error {
 	return s.end(ctx, name, unix.SIGTERM)
 }
 
-// Retire stops the unit, as Stop does. Nothing else starts a plain process.
+// Retire is equivalent to Stop, since nothing restarts a plain process automatically.
 func (s *Supervisor) Retire(ctx context.Context, name fleet.InstanceID) error {
 	return s.Stop(ctx, name)
 }
 
-// Kill ends the unit's process with SIGKILL and waits for the end. It is for
-// the lab and its tests, where it stands for a crash; nothing else calls it.
+// Kill sends SIGKILL and waits for the exit. Only the lab and tests use it, to simulate a crash.
 func (s *Supervisor) Kill(ctx context.Context, name fleet.InstanceID) error {
 	return s.end(ctx, name, unix.SIGKILL)
 }
@@ -52,8 +50,8 @@ func (s *Supervisor) end(ctx context.Context, name fleet.InstanceID, sig unix.Si
 	}
 }
 
-// recordStopping keeps the wish on disk, so that a later supervisor takes the
-// end for a stop and not for a failure.
+// recordStopping persists the stop request, so that a later supervisor does not treat the exit as a
+// failure.
 func (s *Supervisor) recordStopping(name fleet.InstanceID, id identity) error {
 	u, err := s.unit(name)
 	if err != nil {

@@ -12,21 +12,19 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// watched is a process that runs and whose end will be seen. Its pidfd names
-// that process and no later one of the same pid, so a signal never goes astray.
+// watched is a process monitored through a pidfd, which keeps signals safe from PID reuse.
 type watched struct {
-	// released: this side ended the wait.
+	// released is set once the wait has been canceled.
 	released atomic.Bool
 	id       identity
 	fd       *os.File
-	// notices is where the process says that it begins to end; nil where that is not heard.
+	// notices is the notify socket, or nil if it is not bound.
 	notices atomic.Pointer[net.UnixConn]
-	// ended is closed when the end is on record.
+	// ended is closed once the exit is recorded.
 	ended chan struct{}
 }
 
-// open gets hold of the process of an identity; errGone when it has ended or
-// the pid belongs to another process by now.
+// open opens a pidfd for id. It returns errGone if the process has exited or its PID was reused.
 func open(id identity) (*watched, error) {
 	fd, err := unix.PidfdOpen(id.PID, unix.PIDFD_NONBLOCK)
 	if errors.Is(err, unix.ESRCH) {
@@ -41,12 +39,10 @@ func open(id identity) (*watched, error) {
 	}
 	w := &watched{
 		id: id, ended: make(chan struct{}),
-		// A non-blocking descriptor is waited for by Go's own poller: no thread
-		// sits in a system call for it.
+		// Go's poller waits on a non-blocking descriptor without occupying a thread.
 		fd: os.NewFile(uintptr(fd), "pidfd"),
 	}
-	// Only now is the comparison sound: while the pidfd is open and the process
-	// unreaped, the pid cannot go to another one.
+	// Compare after opening the pidfd, so that a match proves that it refers to the right process.
 	now, err := identify(id.PID)
 	if err == nil && now != id {
 		err = errGone
@@ -61,15 +57,14 @@ func open(id identity) (*watched, error) {
 	return w, nil
 }
 
-// hasEnded polls a pidfd, which is readable from the end of the process on,
-// reaped or not (pidfd_open(2)).
+// hasEnded reports whether a pidfd's process has exited, reaped or not (pidfd_open(2)).
 func hasEnded(fd int) bool {
 	fds := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}} //nolint:gosec // a descriptor fits
 	n, err := unix.Poll(fds, 0)
 	return err == nil && n > 0
 }
 
-// wait returns when the process has ended; os.ErrClosed when release came first.
+// wait blocks until the process exits, or returns os.ErrClosed after release.
 func (w *watched) wait() error {
 	conn, err := w.fd.SyscallConn()
 	if err != nil {
@@ -77,12 +72,12 @@ func (w *watched) wait() error {
 	}
 	err = conn.Read(func(fd uintptr) bool { return hasEnded(int(fd)) })
 	if err != nil && w.released.Load() {
-		return os.ErrClosed // the poller has a word of its own for it
+		return os.ErrClosed // the poller returns a different error
 	}
 	return err
 }
 
-// signal sends a signal; to a process that has ended it does nothing.
+// signal sends sig, unless the process has exited.
 func (w *watched) signal(sig unix.Signal) error {
 	conn, err := w.fd.SyscallConn()
 	if err != nil {
@@ -99,7 +94,7 @@ func (w *watched) signal(sig unix.Signal) error {
 	return sent
 }
 
-// ignoreClosed: the pidfd is closed once the end of the process was seen.
+// ignoreClosed drops os.ErrClosed. The pidfd is closed after the process exits.
 func ignoreClosed(err error) error {
 	if errors.Is(err, os.ErrClosed) {
 		return nil
@@ -107,15 +102,15 @@ func ignoreClosed(err error) error {
 	return err
 }
 
-// release ends a wait and frees the descriptor.
+// release cancels wait and closes the descriptors.
 func (w *watched) release() {
 	w.released.Store(true)
 	_ = w.fd.Close()
 	w.deafen()
 }
 
-// find gives the process that runs for a unit; nil when none does. It looks at
-// what is watched already, then at the record, then for a holder of the lock.
+// find returns a unit's running process, or nil. It checks the watched process, then the record,
+// then the lock holders.
 func (s *Supervisor) find(name fleet.InstanceID) (*watched, error) {
 	u, err := s.unit(name)
 	if err != nil {
@@ -142,8 +137,8 @@ func (s *Supervisor) find(name fleet.InstanceID) (*watched, error) {
 	return s.adoptLocked(name, u)
 }
 
-// adoptLocked looks for a process that inherited the unit's lock but is not on
-// record: its supervisor was cut between the fork and the record.
+// adoptLocked finds and records a lock holder whose supervisor died between the fork and writing
+// the record.
 func (s *Supervisor) adoptLocked(name fleet.InstanceID, u *unit) (*watched, error) {
 	isHeld, err := held(s.lockPath(name))
 	if err != nil || !isHeld {
@@ -175,7 +170,7 @@ func (s *Supervisor) adoptLocked(name fleet.InstanceID, u *unit) (*watched, erro
 	return w, s.watchLocked(name, u, w)
 }
 
-// watchLocked begins to wait for the end of a process. The caller holds u.mu.
+// watchLocked starts watching w. The caller holds u.mu.
 func (s *Supervisor) watchLocked(name fleet.InstanceID, u *unit, w *watched) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -189,8 +184,7 @@ func (s *Supervisor) watchLocked(name fleet.InstanceID, u *unit, w *watched) err
 	return nil
 }
 
-// follow waits for the end of a process, reaps it, puts the end on record and
-// reports it.
+// follow waits for a process to exit, reaps it, and records and reports the exit.
 func (s *Supervisor) follow(name fleet.InstanceID, u *unit, w *watched) {
 	if err := w.wait(); err != nil {
 		if ignoreClosed(err) != nil {
@@ -215,8 +209,8 @@ func (s *Supervisor) follow(name fleet.InstanceID, u *unit, w *watched) {
 	}
 }
 
-// recordEnd completes the record of a process. What the parent found out is
-// never replaced by the "not known" of another supervisor.
+// recordEnd records an exit. An unknown status never overwrites the status that the parent
+// recorded.
 func (s *Supervisor) recordEnd(name fleet.InstanceID, id identity, e ending) error {
 	path := s.recordPath(name)
 	rec, found, err := readRecord(path)

@@ -126,7 +126,7 @@ func stopDeadline(t *testing.T, b *bench) {
 		}
 	}
 	after := b.status(t)
-	after.Stopping = before.Stopping // which it is, where the supervisor can tell
+	after.Stopping = before.Stopping // only some supervisors report it
 	if diff := cmp.Diff(before, after); diff != "" {
 		t.Errorf("the process was touched (-before +after):\n%s", diff)
 	}

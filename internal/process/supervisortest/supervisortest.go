@@ -1,5 +1,4 @@
-// Package supervisortest is the conformance test of supervisors: whatever runs
-// redfleet's instances must pass it, plain processes and systemd alike.
+// Package supervisortest is the conformance suite for the process and systemd supervisors.
 package supervisortest
 
 import (
@@ -15,36 +14,34 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Supervisor is what the suite asks of a supervisor.
+// Supervisor is the interface under test.
 type Supervisor interface {
-	// Start runs a unit; one that runs already is left alone.
+	// Start starts a unit unless it is running.
 	Start(ctx context.Context, u fleet.Unit) error
 	// Stop sends SIGTERM and waits until ctx ends; it kills nothing (hazard D2).
 	Stop(ctx context.Context, name fleet.InstanceID) error
-	// Retire stops a unit, and nothing but a Start runs it again.
+	// Retire stops a unit until the next Start.
 	Retire(ctx context.Context, name fleet.InstanceID) error
-	// Status tells whether the unit's process is there.
+	// Status returns the unit's state.
 	Status(ctx context.Context, name fleet.InstanceID) (fleet.UnitStatus, error)
-	// Exits tells the units whose process has ended.
+	// Exits delivers the names of units that exit.
 	Exits() <-chan fleet.InstanceID
-	// Close lets go of the units; their processes live on.
+	// Close releases the units without stopping them.
 	Close() error
 }
 
-// Options are what differs between supervisors.
+// Options adapts the suite to an implementation.
 type Options struct {
-	// New is called once for each case. It gives a function that opens a
-	// supervisor; what is opened later finds the units of the earlier ones, as a
-	// restarted agent would.
+	// New is called once per case. Each supervisor from open must find its predecessors' units, as
+	// after an agent restart.
 	New func(t *testing.T) (open func() Supervisor)
-	// StillRunning is what Stop's error must be when the process has not ended.
+	// StillRunning is the error expected when Stop times out.
 	StillRunning error
-	// NoProgram is what Start's error must be when the program is missing.
+	// NoProgram is the error expected from Start for a missing binary.
 	NoProgram error
 }
 
-// wait bounds everything that must happen; nothing here takes more than a
-// fraction of it on an idle machine.
+// wait is a generous timeout for expected events.
 const wait = 10 * time.Second
 
 // Run runs the suite.
@@ -75,7 +72,7 @@ func Run(t *testing.T, o Options) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if c.name != "the process does not inherit the environment" {
-				t.Parallel() // that one sets a variable, which must not be parallel
+				t.Parallel() // the excluded case uses t.Setenv
 			}
 			c.test(t, newBench(t, o, serial.Add(1)))
 		})
@@ -141,7 +138,7 @@ func (b *bench) status(t *testing.T) fleet.UnitStatus {
 	return st
 }
 
-// kill ends the unit's process as a crash would.
+// kill simulates a crash of the unit's process.
 func (b *bench) kill(t *testing.T) {
 	t.Helper()
 	st := b.status(t)
@@ -164,7 +161,7 @@ func (b *bench) until(t *testing.T, what string, holds func() bool) {
 	}
 }
 
-// told waits until the supervisor tells the end of the unit's process.
+// told waits for the unit to appear on Exits.
 func (b *bench) told(t *testing.T) {
 	t.Helper()
 	limit := time.NewTimer(wait)
