@@ -1,5 +1,5 @@
-// Package keystore gets a key from where the operator keeps it. Whoever needs one names a file, which holds the key
-// itself, the key encrypted by systemd-creds, or its place in Vault.
+// Package keystore loads a key from a file that holds the key in plaintext, the key encrypted by
+// systemd-creds, or its location in Vault.
 package keystore
 
 import (
@@ -19,7 +19,7 @@ import (
 // patience bounds the wait for Vault, or for a TPM.
 const patience = 20 * time.Second
 
-// Fleet gives the fleet's key, and refuses a machine's.
+// Fleet loads the fleet key. It rejects node and proxy keys.
 func Fleet(ctx context.Context, path string) (secret.Key, error) {
 	key, err := load(ctx, path, fromVault)
 	if own := key.Machine(); own != "" {
@@ -28,7 +28,7 @@ func Fleet(ctx context.Context, path string) (secret.Key, error) {
 	return key, err
 }
 
-// Node gives the key of a node's agent: its own, or the fleet's. It never asks Vault (promise fail-static).
+// Node loads an agent's node key or the fleet key. It never contacts Vault (promise fail-static).
 func Node(ctx context.Context, path, node string) (secret.Key, error) {
 	key, err := load(ctx, path, func(context.Context, string) ([]byte, error) {
 		return nil, fmt.Errorf("%s names a place in Vault, and a machine has to start its servers while Vault is away; give it a key of its own: redfleet key machine NODE", path)
@@ -47,7 +47,7 @@ func load(ctx context.Context, path string, vault func(ctx context.Context, path
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	switch {
-	case bytes.Contains(bytes.ToUpper(text), []byte("AGE-SECRET-KEY-")): // no other reader may see it, and repeat it in an error
+	case bytes.Contains(bytes.ToUpper(text), []byte("AGE-SECRET-KEY-")): // checked first: another parser could quote the key in an error
 	case regexp.MustCompile(`(?m)^\s*\[\s*vault\s*\]`).Match(text):
 		text, err = vault(ctx, path)
 		path = "in Vault, which " + path + " names,"
@@ -60,10 +60,10 @@ func load(ctx context.Context, path string, vault func(ctx context.Context, path
 	return secret.ParseKey(path, text)
 }
 
-// leastCredential is less than systemd's header and a key.
+// leastCredential is a lower bound on the size of an encrypted key with systemd's header.
 const leastCredential = 128
 
-// encrypted: it may be what `systemd-creds encrypt` writes, which is base64 in lines.
+// encrypted reports whether text looks like the base64 output of `systemd-creds encrypt`.
 func encrypted(text []byte) bool {
 	raw, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(string(text)), ""))
 	return err == nil && len(raw) >= leastCredential

@@ -16,10 +16,10 @@ import (
 	"github.com/redfleet/redfleet/internal/textfile"
 )
 
-// mostAnswer is more than a secret with a key needs.
+// mostAnswer limits the size of Vault's response.
 const mostAnswer = 1 << 20
 
-// fromVault reads one field of a secret in a key-value engine of version 2.
+// fromVault reads one field of a KV version 2 secret.
 func fromVault(ctx context.Context, path string) ([]byte, error) {
 	c, err := specfile.ReadVault(path)
 	if err != nil {
@@ -55,7 +55,7 @@ func fromVault(ctx context.Context, path string) ([]byte, error) {
 		return nil, fmt.Errorf("Vault at %s answers %s: %s", c.Address, answer.Status, advice(answer.StatusCode, c))
 	}
 	var body struct{ Data struct{ Data map[string]any } }
-	// The decoder's error may repeat a part of the answer.
+	// Discard the error, which could quote the secret.
 	_ = json.NewDecoder(io.LimitReader(answer.Body, mostAnswer)).Decode(&body)
 	key, found := body.Data.Data[c.Field].(string)
 	if !found {

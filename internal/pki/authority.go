@@ -17,17 +17,17 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// Authority is the fleet's CA, opened.
+// Authority is the fleet CA with its decrypted key.
 type Authority struct {
 	Record fleet.Authority
 	chain  []*x509.Certificate
 	key    crypto.Signer
 }
 
-// FleetName is how the certificates of a fleet that has no CA yet are to name it.
+// FleetName returns a unique fleet name for the certificates of a fleet without a CA.
 func FleetName(name string) string { return name + " " + tag() }
 
-// NewAuthority makes a fleet its own CA; name is from FleetName.
+// NewAuthority generates a self-signed fleet CA. name comes from FleetName.
 func NewAuthority(seal secret.Key, name string, now time.Time) (*Authority, error) {
 	key, err := newKey()
 	if err != nil {
@@ -44,8 +44,8 @@ func NewAuthority(seal secret.Key, name string, now time.Time) (*Authority, erro
 	return a, a.Seal(seal)
 }
 
-// TakeAuthority makes the user's CA the fleet's. chain is its certificate and those above it, key its
-// key, both in PEM. No error holds any of the key.
+// TakeAuthority imports an existing CA from PEM. chain holds its certificate, then its parents.
+// Errors never contain key material.
 func TakeAuthority(seal secret.Key, name, chain, key string, now time.Time) (*Authority, error) {
 	if strings.Contains(key, "ENCRYPTED") {
 		return nil, errors.New("the CA's key has a passphrase; give a copy without: openssl pkey -in FILE -out COPY")
@@ -61,7 +61,7 @@ func TakeAuthority(seal secret.Key, name, chain, key string, now time.Time) (*Au
 	return a, a.Seal(seal)
 }
 
-// fit tells whether a client would take what hangs under it.
+// fit checks that clients would accept certificates issued under the CA.
 func (a *Authority) fit(now time.Time) error {
 	for i, c := range a.chain {
 		switch {
@@ -93,7 +93,7 @@ func authority(record fleet.Authority, key string) (*Authority, error) {
 	return &Authority{Record: record, chain: chain, key: signer}, nil
 }
 
-// OpenAuthority opens a record.
+// OpenAuthority decrypts a CA record.
 func OpenAuthority(key secret.Key, record fleet.Authority) (*Authority, error) {
 	if !key.Holds(record.Recipient) {
 		return nil, fmt.Errorf("the fleet's CA: %w: it was sealed for %s, the key here is %s", secret.ErrWrongKey, record.Recipient, key.Recipient())
@@ -109,7 +109,7 @@ func OpenAuthority(key secret.Key, record fleet.Authority) (*Authority, error) {
 	return authority(record, string(text))
 }
 
-// Seal has the record hold its key, sealed for this one.
+// Seal encrypts the CA's private key for key and stores it in a.Record.
 func (a *Authority) Seal(key secret.Key) error {
 	text, err := keyPEM(a.key)
 	if err != nil {
@@ -128,10 +128,10 @@ func (a *Authority) Seal(key secret.Key) error {
 	return nil
 }
 
-// Fingerprint is that of its whole chain: groups show those above it too.
+// Fingerprint returns the fingerprint of the entire chain, since groups also present the parents.
 func (a *Authority) Fingerprint() string { return Fingerprint(a.chain...) }
 
-// NewIssuer makes one for a group, with its key sealed for a recipient.
+// NewIssuer generates a group issuer, with its key encrypted for recipient.
 func (a *Authority) NewIssuer(group, recipient string, now time.Time) (i fleet.Issuer, err error) {
 	key, err := newKey()
 	if err != nil {
@@ -157,7 +157,7 @@ func (a *Authority) NewIssuer(group, recipient string, now time.Time) (i fleet.I
 	return i, a.cross(&i)
 }
 
-// Adopt signs a group's issuers. Their keys stay, and with them whom the group trusts.
+// Adopt cross-signs a group's issuers. Their keys, and so the group's trust, are unchanged.
 func (a *Authority) Adopt(c *fleet.Certificates) error {
 	c.Authority = a.Record
 	for _, i := range c.Issuers() {
@@ -184,12 +184,12 @@ func (a *Authority) cross(i *fleet.Issuer) error {
 	return nil
 }
 
-// ends is when the first of them does.
+// ends returns the earliest expiry in chain.
 func ends(chain []*x509.Certificate) time.Time {
 	return slices.MinFunc(chain, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }).NotAfter
 }
 
-// Reseal gives a group's certificates with their keys sealed for what the key seals for; nil of nil.
+// Reseal returns a copy of c with its private keys re-encrypted for key, or nil if c is nil.
 func Reseal(key secret.Key, c *fleet.Certificates) (_ *fleet.Certificates, err error) {
 	if c = c.Clone(); c == nil {
 		return nil, nil

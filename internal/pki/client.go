@@ -7,15 +7,15 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// NewClient makes the certificate of an application and its key, in PEM. It counts once the group's
-// secret lists it. Its common name is the name, which an engine can take for an ACL user's.
+// NewClient generates a client certificate and key in PEM. The certificate is trusted once the
+// group's secret lists it. Its common name is name, which an engine can map to an ACL user.
 func (t *Trust) NewClient(name string, life time.Duration, now time.Time) (listed fleet.ClientCertificate, key string, err error) {
 	private, err := newKey()
 	if err != nil {
 		return listed, "", err
 	}
-	// No CA, and not for servers: it vouches for nobody, and cannot pose as a master. With a key usage,
-	// OpenSSL 1.1.1 would not take it as its own issuer.
+	// The certificate can neither sign others nor impersonate a server. KeyUsage is omitted because
+	// OpenSSL 1.1.1 would then not accept it as self-signed.
 	template := &x509.Certificate{Subject: subject(t.record.Authority.Fleet, t.group, name), NotBefore: now.Add(-early), NotAfter: now.Add(life),
 		BasicConstraintsValid: true, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
 	template.Subject.SerialNumber = tag()

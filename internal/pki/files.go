@@ -20,10 +20,10 @@ import (
 	"github.com/redfleet/redfleet/internal/safefile"
 )
 
-// The files in an instance's folder. A sentinel is to have that folder as its tls-ca-cert-dir too: it reads
-// no file again while it runs, and OpenSSL looks there for a certificate that it does not know yet.
+// TLS files in an instance's directory. A sentinel never reloads them, so it also uses the
+// directory as tls-ca-cert-dir, which OpenSSL searches for unknown certificates on demand.
 const (
-	// OwnFile is tls-cert-file and tls-key-file: as one file the two always match.
+	// OwnFile is both tls-cert-file and tls-key-file, so that the two always match.
 	OwnFile = "tls.pem"
 	// TrustFile is tls-ca-cert-file.
 	TrustFile = "tls-trust.pem"
@@ -32,12 +32,12 @@ const (
 // Holder is an instance that has a certificate.
 type Holder struct {
 	Kind fleet.Kind
-	// Dir is its folder, Hosts the addresses and names of its machine.
+	// Dir is the instance's directory. Hosts lists the node's addresses and names.
 	Dir   string
 	Hosts []string
 }
 
-// Due tells whether an instance that shows this certificate is to get another one.
+// Due reports whether an instance that presents c needs a new certificate.
 func (t *Trust) Due(h Holder, c *x509.Certificate, now time.Time) bool {
 	least := t.record.Changed
 	if h.Kind == fleet.KindSentinel {
@@ -47,18 +47,18 @@ func (t *Trust) Due(h Holder, c *x509.Certificate, now time.Time) bool {
 	return Version(c) < least || worn(c, now) || slices.ContainsFunc(h.Hosts, lacks) || t.Judge(c, x509.ExtKeyUsageServerAuth, now) != nil
 }
 
-// Report tells of an instance that shows this certificate, and has its files.
+// Report returns the status of an instance that presents c and whose files are written.
 func (t *Trust) Report(h Holder, c *x509.Certificate, now time.Time) *fleet.CertificateReport {
 	r := &fleet.CertificateReport{Has: Version(c), Ends: c.NotAfter, Due: t.Due(h, c, now)}
 	if why := t.Judge(c, x509.ExtKeyUsageServerAuth, now); why != nil {
 		r.Has, r.Refused = 0, why.Says
-	} else if h.Kind == fleet.KindSentinel && r.Has >= t.record.Withdrawn { // what was added since it finds in its folder
+	} else if h.Kind == fleet.KindSentinel && r.Has >= t.record.Withdrawn { // it finds later additions in tls-ca-cert-dir
 		r.Has = t.record.Changed
 	}
 	return r
 }
 
-// Filed is the certificate in an instance's folder, where the files there are as they should be; else nil.
+// Filed returns the certificate in h.Dir, or nil if the files there are missing or outdated.
 func (t *Trust) Filed(h Holder, now time.Time) *x509.Certificate {
 	own, _ := safefile.Read(filepath.Join(h.Dir, OwnFile))
 	trusted, _ := safefile.Read(filepath.Join(h.Dir, TrustFile))
@@ -69,13 +69,13 @@ func (t *Trust) Filed(h Holder, now time.Time) *x509.Certificate {
 	return found[0]
 }
 
-// Write gives an instance its files. The certificate comes last and an engine reads it first, so that one which
-// shows it has the trust that goes with it, wherever this is cut.
+// Write writes an instance's TLS files. The certificate is written last and loaded first, so an
+// instance that presents it has the matching trust file, even after an interrupted Write.
 func (i *Issuer) Write(h Holder, now time.Time) error {
 	o := i.now.Load()
 	life := o.record.Life.Std()
 	if h.Kind == fleet.KindSentinel {
-		life = fleet.MostCertificateLife.Std() // it takes another one only by a restart
+		life = fleet.MostCertificateLife.Std() // renewal requires a restart
 		if err := writeByName(h.Dir, o.anchors()); err != nil {
 			return err
 		}
@@ -98,7 +98,7 @@ func (i *Issuer) Write(h Holder, now time.Time) error {
 	return safefile.Write(filepath.Join(h.Dir, OwnFile), own, 0o600)
 }
 
-// writeByName has the folder hold these certificates as a tls-ca-cert-dir does, and no others.
+// writeByName stores anchors in dir under tls-ca-cert-dir hash names, and removes other such files.
 func writeByName(dir string, anchors []*x509.Certificate) error {
 	wanted := map[string]string{}
 	for _, c := range anchors {
@@ -127,7 +127,8 @@ func writeByName(dir string, anchors []*x509.Certificate) error {
 	return err
 }
 
-// nameHash is `openssl x509 -subject_hash`: of the subject's parts, in lower case and as UTF8String.
+// nameHash implements `openssl x509 -subject_hash`, which hashes the subject's attributes as
+// lowercase UTF8Strings.
 func nameHash(c *x509.Certificate) (string, error) {
 	var canonical []byte
 	for _, part := range c.Subject.Names {

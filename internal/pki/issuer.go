@@ -20,18 +20,18 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// Issuer makes the certificates of one group. It is safe for concurrent use.
+// Issuer signs one group's certificates. It is safe for concurrent use.
 type Issuer struct{ now atomic.Pointer[opened] }
 
-// opened is one version of it.
+// opened is one decrypted version of an issuer.
 type opened struct {
 	*Trust
 	key crypto.Signer
-	// judges is by what peers are taken: Trust, or a later one whose issuer did not open.
+	// judges verifies peers. It is Trust, or a newer version whose issuer could not be decrypted.
 	judges *Trust
 }
 
-// Open takes it from a group's secret; nil where that has none.
+// Open decrypts the issuer in a group's secret. It returns nil if there is none.
 func Open(key secret.Key, sec fleet.Secret) (*Issuer, error) {
 	if sec.TLS == nil {
 		return nil, nil
@@ -55,8 +55,8 @@ func Open(key secret.Key, sec fleet.Secret) (*Issuer, error) {
 	return i, nil
 }
 
-// Follow has it, and each configuration that it gave, go by a newer version of the secret from now on.
-// It gives the one to keep. Either may be nil.
+// Follow updates i, and all TLS configurations derived from it, to newer. It returns the Issuer to
+// keep using. Either may be nil.
 func (i *Issuer) Follow(newer *Issuer) *Issuer {
 	if i == nil || newer == nil {
 		return newer
@@ -65,32 +65,35 @@ func (i *Issuer) Follow(newer *Issuer) *Issuer {
 	return i
 }
 
-// Heed has it take the peers that a newer version of the secret does, and go on signing as it did.
+// Heed verifies peers against newer from now on, without changing the signing key.
 func (i *Issuer) Heed(newer *Trust) {
 	o := *i.now.Load()
 	o.judges = newer
 	i.now.Store(&o)
 }
 
-// Trust is its public part.
+// Trust returns the issuer's public data.
 func (i *Issuer) Trust() *Trust { return i.now.Load().judges }
 
-// ClientConfig is for a connection to an instance of the group. As the instances do, it takes each of the group's
-// servers at any address, and nobody else: the error is a *Refusal then, and nothing was sent. Nil of nil.
+// ClientConfig returns a configuration for connecting to the group's instances, or nil if i is nil.
+// Like the instances, it accepts any of the group's servers at any address. Other peers fail with a
+// *Refusal before data is sent.
 func (i *Issuer) ClientConfig() *tls.Config {
 	return i.Asking(func(c *x509.Certificate) error {
 		return refusal(i.Trust().Judge(c, x509.ExtKeyUsageServerAuth, time.Now()))
 	})
 }
 
-// RenewingConfig is ClientConfig for the agent that is to replace a certificate of the group which has ended.
+// RenewingConfig is like ClientConfig but accepts expired certificates, so that the agent can
+// replace them.
 func (i *Issuer) RenewingConfig() *tls.Config {
 	return i.Asking(func(c *x509.Certificate) error {
 		return refusal(i.Trust().Judge(c, x509.ExtKeyUsageServerAuth, c.NotAfter))
 	})
 }
 
-// Asking shows a certificate of the group, and leaves the peer's to judge.
+// Asking returns a client configuration that presents a group certificate and verifies the peer
+// with judge.
 func (i *Issuer) Asking(judge func(*x509.Certificate) error) *tls.Config {
 	if i == nil {
 		return nil
@@ -98,14 +101,15 @@ func (i *Issuer) Asking(judge func(*x509.Certificate) error) *tls.Config {
 	own := i.renewing(nil)
 	return &tls.Config{
 		MinVersion:           tls.VersionTLS12,
-		InsecureSkipVerify:   true, //nolint:gosec // VerifyConnection does it, and says why
+		InsecureSkipVerify:   true, //nolint:gosec // VerifyConnection verifies the peer
 		VerifyConnection:     verify(judge),
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return own() },
 	}
 }
 
-// ServerConfig is for who stands in for the group's servers under these names and addresses, beside those of the
-// spec. It takes the clients that they take. With ClientAuth = tls.NoClientCert and no VerifyConnection it takes anybody.
+// ServerConfig returns a configuration for serving on the group's behalf as hosts and the spec's
+// names. It accepts the same clients as the group. To accept any client, set ClientAuth to
+// tls.NoClientCert and clear VerifyConnection.
 func (i *Issuer) ServerConfig(hosts ...string) *tls.Config {
 	own := i.renewing(hosts)
 	return &tls.Config{
@@ -134,7 +138,7 @@ func refusal(r *Refusal) error {
 	return r
 }
 
-// renewing gives a certificate that is made when it is first needed, and anew when it is due.
+// renewing returns a function that issues a certificate on first use and renews it when due.
 func (i *Issuer) renewing(hosts []string) func() (*tls.Certificate, error) {
 	var (
 		mu   sync.Mutex
@@ -152,7 +156,8 @@ func (i *Issuer) renewing(hosts []string) func() (*tls.Certificate, error) {
 	}
 }
 
-// RenewAt is when a third of its life is over. The rest is the time that there is to mend whatever keeps it from being renewed.
+// RenewAt returns when a third of c's lifetime has passed. The rest leaves time to fix a failing
+// renewal.
 func RenewAt(c *x509.Certificate) time.Time {
 	made := c.NotBefore.Add(early)
 	return made.Add(c.NotAfter.Sub(made) / 3)
@@ -162,8 +167,9 @@ func worn(c *x509.Certificate, now time.Time) bool {
 	return now.Before(c.NotBefore) || !now.Before(RenewAt(c))
 }
 
-// leaf is for both ends of a connection, as a server is a client of its master. Its name has a blank,
-// which no ACL user's has. It tells the version of the secret, and so what who shows it trusts.
+// leaf issues a certificate for both server and client use, since a replica is its master's client.
+// The name contains a space, so it matches no ACL user. The subject records the secret's version,
+// which shows what the holder trusts.
 func (o *opened) leaf(name string, hosts []string, life time.Duration, now time.Time) (*tls.Certificate, error) {
 	template := &x509.Certificate{Subject: subject(o.record.Authority.Fleet, o.group, name)}
 	template.Subject.SerialNumber = strconv.Itoa(o.record.Changed)
@@ -196,7 +202,7 @@ func leaf(template *x509.Certificate, hosts []string, life time.Duration, now ti
 	return made, nil
 }
 
-// Version is that of the secret from which a certificate of the group was made.
+// Version returns the version of the secret from which c was issued.
 func Version(c *x509.Certificate) int {
 	n, _ := strconv.Atoi(c.Subject.SerialNumber)
 	return n

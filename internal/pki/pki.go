@@ -1,12 +1,12 @@
-// Package pki makes and judges the certificates of a fleet.
+// Package pki issues and verifies a fleet's certificates.
 //
-// Each group has an issuer, which lies sealed in its secret. Who can open that makes a certificate
-// for itself, and needs nobody else (promise fail-static). The group trusts the issuer's own,
-// self-signed certificate and nothing above it, so that OpenSSL refuses a peer of another group in the
-// handshake. The fleet's CA signs the same key once more, for applications that know only the CA.
+// Each group has an issuer, stored encrypted in its secret. Any node that can decrypt it issues its
+// own certificates offline (promise fail-static). The group trusts the issuer's self-signed
+// certificate and not the fleet CA, so OpenSSL rejects peers of other groups in the handshake. The
+// fleet CA cross-signs the issuer for applications that trust only the CA.
 //
-// Redis reads no revocation list. So a client's certificate signs itself, stands in the list of what the
-// group trusts, and is revoked by being taken out.
+// Redis reads no revocation list. Client certificates are therefore self-signed, trusted
+// individually, and revoked by removal from the trust list.
 package pki
 
 import (
@@ -27,13 +27,14 @@ import (
 
 const (
 	day = 24 * time.Hour
-	// early is how long before its making a certificate is valid, for a peer whose clock is behind.
+	// early backdates NotBefore to allow for clock skew.
 	early = time.Hour
-	// caLife is that of an issuer, and of the fleet's own CA.
+	// caLife is the lifetime of issuers and generated fleet CAs.
 	caLife = 3650 * day
 )
 
-// newKey makes one that every TLS library takes. Go draws keys from the system's source alone.
+// newKey generates a P-256 key, which all TLS libraries support. Go always uses the system's random
+// source.
 func newKey() (*ecdsa.PrivateKey, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -42,7 +43,7 @@ func newKey() (*ecdsa.PrivateKey, error) {
 	return key, nil
 }
 
-// sign makes a certificate with a random serial number; without a parent it signs itself.
+// sign creates a certificate with a random serial number. It is self-signed if parent is nil.
 func sign(template, parent *x509.Certificate, of crypto.PublicKey, by crypto.Signer) (*x509.Certificate, error) {
 	if parent == nil {
 		parent = template
@@ -54,15 +55,16 @@ func sign(template, parent *x509.Certificate, of crypto.PublicKey, by crypto.Sig
 	return x509.ParseCertificate(der)
 }
 
-// tag tells two things of one name apart. OpenSSL looks among what it trusts by name alone.
+// tag returns a random suffix that makes subjects unique. OpenSSL looks up trusted certificates by
+// name only.
 func tag() string { return strings.ToLower(rand.Text()[:8]) }
 
-// subject says whose a certificate is, so that a refusal can.
+// subject returns a name that includes the fleet and group, for error messages.
 func subject(fleet, group, name string) pkix.Name {
 	return pkix.Name{Organization: []string{"redfleet " + fleet}, OrganizationalUnit: []string{group}, CommonName: name}
 }
 
-// owner is the fleet and the group of a certificate; empty for one that is not redfleet's.
+// owner returns a certificate's fleet and group, or "" if redfleet did not issue it.
 func owner(c *x509.Certificate) (fleet, group string) {
 	fleet, ours := strings.CutPrefix(strings.Join(c.Subject.Organization, ", "), "redfleet ")
 	if !ours {
@@ -71,7 +73,7 @@ func owner(c *x509.Certificate) (fleet, group string) {
 	return fleet, strings.Join(c.Subject.OrganizationalUnit, ", ")
 }
 
-// Fingerprint names a certificate, or a chain of them: the beginning of its SHA-256.
+// Fingerprint returns the truncated SHA-256 of a certificate or chain, in hex.
 func Fingerprint(chain ...*x509.Certificate) string {
 	sum := sha256.New()
 	for _, c := range chain {
@@ -80,7 +82,7 @@ func Fingerprint(chain ...*x509.Certificate) string {
 	return hex.EncodeToString(sum.Sum(nil)[:8])
 }
 
-// PEM is how files hold certificates.
+// PEM encodes certificates as PEM.
 func PEM(certificates ...*x509.Certificate) string {
 	var text strings.Builder
 	for _, c := range certificates {
@@ -97,7 +99,7 @@ func keyPEM(key crypto.PrivateKey) (string, error) {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})), nil
 }
 
-// Parse gives the certificates of a text in PEM, one at least, and passes over all else in it.
+// Parse returns the certificates in PEM text, skipping other blocks. It fails if there are none.
 func Parse(text string) (found []*x509.Certificate, err error) {
 	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type != "CERTIFICATE" {

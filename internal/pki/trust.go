@@ -10,17 +10,18 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Trust is what anybody may know of a group's certificates. It needs no key.
+// Trust holds a group's public certificate data. It needs no key.
 type Trust struct {
 	group  string
 	record *fleet.Certificates
-	// issuers are the trusted ones, the one that signs first. chain leads from that one to the fleet's CA, whose fingerprint ca is.
+	// issuers lists the trusted issuers, the active one first. chain links that issuer to the fleet
+	// CA, whose fingerprint is ca.
 	issuers, chain []*x509.Certificate
 	ca             string
 	clients        []*x509.Certificate
 }
 
-// Read takes it from a group's secret.
+// Read parses the certificates in a group's secret.
 func Read(sec fleet.Secret) (*Trust, error) {
 	if sec.TLS == nil {
 		return nil, errors.New(fleet.NoCertificates(sec.Group))
@@ -53,13 +54,13 @@ func Read(sec fleet.Secret) (*Trust, error) {
 
 func selfSigned(c *x509.Certificate) bool { return slices.Equal(c.RawSubject, c.RawIssuer) }
 
-// Issuers are the group's own CAs: who trusts only these takes no server of another group.
+// Issuers returns the group's CAs. A client that trusts only these rejects other groups' servers.
 func (t *Trust) Issuers() []*x509.Certificate { return t.issuers }
 
-// anchors are all that the group's instances trust.
+// anchors returns all certificates that the group's instances trust.
 func (t *Trust) anchors() []*x509.Certificate { return slices.Concat(t.issuers, t.clients) }
 
-// Summary is for the group's record.
+// Summary returns the certificate status for the group record.
 func (t *Trust) Summary() *fleet.Certified {
 	s := &fleet.Certified{CertificatesSpec: t.record.CertificatesSpec, Authority: t.ca, Ends: ends(t.chain),
 		Changed: t.record.Changed, TwoIssuers: len(t.issuers) > 1}
@@ -74,10 +75,10 @@ func (t *Trust) Summary() *fleet.Certified {
 	return s
 }
 
-// Reason is why a certificate is refused, as a word for programs.
+// Reason is a machine-readable cause of a Refusal.
 type Reason string
 
-// The reasons.
+// Reasons for rejecting a certificate.
 const (
 	Revoked    Reason = "revoked"
 	Ended      Reason = "ended"
@@ -88,22 +89,22 @@ const (
 	WrongUse   Reason = "wrong-use"
 )
 
-// Refusal is why a group does not take a certificate.
+// Refusal explains why a group rejects a certificate.
 type Refusal struct {
 	Reason Reason
-	// Says goes on from "the certificate".
+	// Says completes a sentence that begins "the certificate".
 	Says string
 }
 
-// Error is a sentence.
+// Error returns the full sentence.
 func (r *Refusal) Error() string { return "the certificate " + r.Says }
 
 func refuse(why Reason, format string, a ...any) *Refusal {
 	return &Refusal{Reason: why, Says: fmt.Sprintf(format, a...)}
 }
 
-// Judge says why the group's instances refuse a certificate for this use; nil where they take it.
-// What a certificate says of itself only chooses the words of a refusal.
+// Judge returns why the group's instances would reject c for use, or nil if they accept it. The
+// names in c affect only the explanation.
 func (t *Trust) Judge(c *x509.Certificate, use x509.ExtKeyUsage, now time.Time) *Refusal {
 	issuer := slices.IndexFunc(t.issuers, func(i *x509.Certificate) bool { return c.CheckSignatureFrom(i) == nil })
 	switch {
@@ -132,7 +133,7 @@ func (t *Trust) stranger(c *x509.Certificate, now time.Time) *Refusal {
 		return refuse(OtherFleet, "is of another fleet: of %.80q, and this is %q", of, t.record.Authority.Fleet)
 	case group != t.group:
 		return refuse(OtherGroup, "is of another group: of %.80q, and this is %q", group, t.group)
-	case now.After(c.NotAfter): // the list forgets those
+	case now.After(c.NotAfter): // expired certificates are dropped from the list
 		return refuse(Ended, "has ended, at %s", stamp(c.NotAfter))
 	case selfSigned(c):
 		return refuse(Unknown, "is not among those that were issued for the clients of group %s", t.group)

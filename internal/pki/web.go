@@ -12,10 +12,10 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Signer is the fleet's CA or a group's issuer, as a daemon gets the certificate for its HTTP from it.
+// Signer issues a daemon's HTTPS certificate. It is the fleet CA or a group issuer.
 type Signer interface {
 	web(hosts []string, now time.Time) (*tls.Certificate, error)
-	// above are the certificates that come after that one.
+	// above returns the chain above the issued certificate.
 	above() []*x509.Certificate
 }
 
@@ -38,11 +38,11 @@ func (i *Issuer) web(hosts []string, now time.Time) (*tls.Certificate, error) {
 	return leaf(webTemplate(o.record.Authority.Fleet), hosts, fleet.DefaultCertificateLife.Std(), now, o.issuers[0], o.key, o.chain)
 }
 
-// askAgain is how long a daemon goes by the signer that it found.
+// askAgain is how long WebConfig caches a Signer.
 const askAgain = 10 * time.Second
 
-// WebConfig is for a daemon's own HTTP. Its certificate is for these names and for the address that was dialed, and
-// renews itself. Where find fails, the last signer that it gave goes on.
+// WebConfig returns a daemon's HTTPS configuration. The certificate covers names and the dialed
+// address, and is renewed automatically. If find fails, the previous Signer is used.
 func WebConfig(find func(context.Context) (Signer, error), names ...string) *tls.Config {
 	var (
 		mu     sync.Mutex

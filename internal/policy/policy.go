@@ -1,9 +1,7 @@
-// Package policy is the one home of redfleet's ACL policies for Consul: what each
-// role may do there, each right with the reason why it needs it, and nothing more.
+// Package policy defines all of redfleet's Consul ACL policies, with the reason for each rule.
 //
-// A right that is not in here is one that no token of redfleet's has: the tests run
-// both daemons and the commands under exactly these rules with Consul's default set
-// to deny, and take each rule away in turn to see what fails without it.
+// The policies are minimal: tests run the daemons and commands with exactly these rules under
+// default deny, and remove each rule in turn to check that it is needed.
 package policy
 
 import (
@@ -15,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Rule is one right and why the role needs it.
+// Rule is one permission and the reason for it.
 type Rule struct {
 	consul.Right
 	Why string
@@ -26,15 +24,15 @@ type Policy struct {
 	// Role is agent, coordinator, proxy, operator, viewer or recovery; Node is set for an agent and a proxy.
 	Role string
 	Node string
-	// Fleet is the fleet whose records the policy is about, and Group the one group of it; empty for all.
+	// Fleet names the fleet. Group, if set, limits the policy to one group.
 	Fleet string
 	Group string
 	Rules []Rule
-	// Person: it is one of `redfleet role policy`. Its Role is viewer, operator or admin then.
+	// Person marks a policy from `redfleet role policy`. Role is then viewer, operator or admin.
 	Person bool
 }
 
-// The roles.
+// Values of Policy.Role.
 const (
 	RoleAgent       = "agent"
 	RoleCoordinator = "coordinator"
@@ -44,17 +42,16 @@ const (
 	RoleRecovery    = "recovery"
 )
 
-// Node is a machine of the fleet.
+// Node identifies a fleet node.
 type Node struct {
 	Name string
-	// Consul is the name of the Consul agent that the machine speaks to: sessions
-	// belong to it. Mostly it is that of the machine.
+	// Consul is the name of the node's Consul agent, which owns its sessions. It usually equals
+	// Name.
 	Consul string
 }
 
-// Agent is for the agent of one node, and for it alone: another node's report, goal
-// or name in Consul are out of its reach. Secrets are sealed with the fleet's key;
-// which groups a node will serve is not known beforehand, so it may read each.
+// Agent returns the policy of one node's agent. It excludes other nodes' reports, goals and
+// sessions. All encrypted secrets are readable, because the node's future groups are unknown.
 func Agent(name string, node Node) Policy {
 	k := fleet.KeysOf(name)
 	return Policy{Role: RoleAgent, Node: node.Name, Fleet: name, Rules: []Rule{
@@ -72,7 +69,7 @@ func Agent(name string, node Node) Policy {
 	}}
 }
 
-// Coordinator is for every coordinator of the fleet, on any of these nodes.
+// Coordinator returns the policy shared by the coordinators on nodes.
 func Coordinator(name string, nodes ...Node) Policy {
 	k := fleet.KeysOf(name)
 	p := Policy{Role: RoleCoordinator, Fleet: name, Rules: []Rule{
@@ -98,7 +95,8 @@ func Coordinator(name string, nodes ...Node) Policy {
 	return p
 }
 
-// Proxy is for one proxy, which may stand on an application's machine: it reads no spec, goal or secret.
+// Proxy returns the policy of one proxy. It excludes the spec, goals and secrets, since a proxy may
+// run on an application host.
 func Proxy(name string, proxy Node) Policy {
 	k := fleet.KeysOf(name)
 	return Policy{Role: RoleProxy, Node: proxy.Name, Fleet: name, Rules: []Rule{
@@ -121,8 +119,8 @@ func consulNames(nodes []Node) []string {
 	return slices.Compact(out)
 }
 
-// Operator is for the people who run the fleet, on any of these nodes: they give it
-// its spec and read all of it, the sealed secrets too. The name is older than the roles: it gives the role admin.
+// Operator returns the policy for administrators working on nodes. They can apply the spec and read
+// all records, including encrypted secrets. Despite its name, it grants the admin role.
 func Operator(name string, nodes ...Node) Policy {
 	k := fleet.KeysOf(name)
 	p := Policy{Role: RoleOperator, Fleet: name, Rules: append([]Rule{
@@ -142,8 +140,8 @@ func Operator(name string, nodes ...Node) Policy {
 	return p
 }
 
-// Recovery is for `redfleet recover` alone, run on any of these nodes: it writes once
-// what the coordinators and the operator wrote before Consul was lost.
+// Recovery returns the policy for running `redfleet recover` on nodes, which recreates the records
+// that Consul lost.
 func Recovery(name string, nodes ...Node) Policy {
 	k := fleet.KeysOf(name)
 	p := Policy{Role: RoleRecovery, Fleet: name, Rules: []Rule{
@@ -162,8 +160,8 @@ func Recovery(name string, nodes ...Node) Policy {
 	return p
 }
 
-// Viewer is for those who look and change nothing: status, verify, events. It does
-// not see the secrets, not even sealed.
+// Viewer returns the read-only policy for status, verify and events. It excludes secrets, even
+// encrypted ones.
 func Viewer(name string) Policy {
 	k := fleet.KeysOf(name)
 	return Policy{Role: RoleViewer, Fleet: name, Rules: append([]Rule{
@@ -181,8 +179,8 @@ func Viewer(name string) Policy {
 	}, catalog(name)...)}
 }
 
-// GroupViewer is for those who look at one group, and see nothing of any other. Its first rule is enough
-// for that.
+// GroupViewer returns the read-only policy for one group. Its first rule alone is enough to view
+// the group.
 func GroupViewer(name, group, service string) Policy {
 	return Policy{Role: RoleViewer, Fleet: name, Group: group, Rules: []Rule{
 		keys(fleet.KeysOf(name).Folder(group), read, "the group's folder: status, verify and events"),
@@ -191,7 +189,7 @@ func GroupViewer(name, group, service string) Policy {
 	}}
 }
 
-// GroupOperator may also operate that group, and read its sealed password.
+// GroupOperator extends GroupViewer to operating the group and reading its encrypted password.
 func GroupOperator(name, group, service string) Policy {
 	k, p := fleet.KeysOf(name), GroupViewer(name, group, service)
 	p.Role, p.Rules[0] = RoleOperator, keys(k.Folder(group), write, "the group's folder: status, verify, events and failover")
@@ -199,8 +197,7 @@ func GroupOperator(name, group, service string) Policy {
 	return p
 }
 
-// catalog: an entry of the catalog is shown to who may read both its service and
-// its node.
+// catalog returns the rules for reading the catalog, which needs both service and node access.
 func catalog(name string) []Rule {
 	return []Rule{
 		{consul.Right{Resource: "service", Prefix: true, Name: name + "-", Access: read}, "the groups' services, and whether their agents answer Consul's checks"},
@@ -221,7 +218,7 @@ func keys(prefix, access, why string) Rule {
 	return Rule{consul.Right{Resource: "key", Prefix: true, Name: prefix, Access: access}, why}
 }
 
-// All are the policies of a fleet of these nodes, agents first.
+// All returns a fleet's standard policies, agents first.
 func All(name string, nodes []Node) []Policy {
 	var out []Policy
 	for _, n := range nodes {
@@ -230,7 +227,7 @@ func All(name string, nodes []Node) []Policy {
 	return append(out, Coordinator(name, nodes...), Operator(name, nodes...), Viewer(name), Recovery(name, nodes...))
 }
 
-// Title is the role, with its node or group: agent-n1, viewer, viewer-sessions. Files are named by it.
+// Title returns the role and its node or group, for file names: agent-n1, viewer, viewer-sessions.
 func (p Policy) Title() string {
 	if of := p.Node + p.Group; of != "" {
 		return p.Role + "-" + of
@@ -238,8 +235,8 @@ func (p Policy) Title() string {
 	return p.Role
 }
 
-// Name is the policy's name in Consul.
-// That of a person's role has underscores, which no fleet and no group has in its name.
+// Name returns the policy's name in Consul. Person policies use underscores, which fleet and group
+// names cannot contain.
 func (p Policy) Name() string {
 	if p.Person {
 		return strings.TrimSuffix("redfleet-"+p.Fleet+"_role-"+p.Role+"_"+p.Group, "_")
@@ -247,7 +244,7 @@ func (p Policy) Name() string {
 	return "redfleet-" + p.Fleet + "-" + p.Title()
 }
 
-// Description tells people in Consul's own lists what it is for.
+// Description returns the description shown in Consul.
 func (p Policy) Description() string {
 	who := map[string]string{
 		RoleAgent: "the agent of node " + p.Node, RoleCoordinator: "the coordinators",
@@ -263,7 +260,7 @@ func (p Policy) Description() string {
 	return fmt.Sprintf("redfleet, fleet %s: %s", p.Fleet, who[p.Role])
 }
 
-// HCL is the policy as Consul takes it, each rule with its reason.
+// HCL returns the rules in Consul's syntax, with their reasons as comments.
 func (p Policy) HCL() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "# %s\n", p.Description())
@@ -277,7 +274,7 @@ func (p Policy) HCL() string {
 	return b.String()
 }
 
-// Rights are what the policy's rules give.
+// Rights returns the policy's permissions.
 func (p Policy) Rights() []consul.Right {
 	out := make([]consul.Right, len(p.Rules))
 	for i, r := range p.Rules {
@@ -286,12 +283,12 @@ func (p Policy) Rights() []consul.Right {
 	return out
 }
 
-// Grants tells whether one of the rules gives the right.
+// Grants reports whether any rule grants r.
 func (p Policy) Grants(r consul.Right) bool {
 	return slices.ContainsFunc(p.Rules, func(rule Rule) bool { return rule.Grants(r) })
 }
 
-// Grants tells whether the rule gives the right. To write is also to read.
+// Grants reports whether the rule grants want. Write access implies read access.
 func (r Rule) Grants(want consul.Right) bool {
 	if r.Resource != want.Resource || r.Access == read && want.Access == write {
 		return false
@@ -302,8 +299,7 @@ func (r Rule) Grants(want consul.Right) bool {
 	return r.Name == want.Name && !want.Prefix
 }
 
-// Least finds, among the roles of people and daemons, the one with the fewest
-// rights that has all of these; false where no shipped policy has them.
+// Least returns the least privileged standard policy that grants all of rights, if any.
 func Least(name string, node Node, rights ...consul.Right) (Policy, bool) {
 	for _, p := range []Policy{Viewer(name), Operator(name), Agent(name, node), Coordinator(name, node)} {
 		if !slices.ContainsFunc(rights, func(r consul.Right) bool { return !p.Grants(r) }) {

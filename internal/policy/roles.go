@@ -5,7 +5,7 @@ import (
 	"github.com/redfleet/redfleet/internal/role"
 )
 
-// OfFleet gives a person a role in the whole fleet. An admin can run a drill on these nodes.
+// OfFleet returns the policy for a fleet-wide role. An admin can run drills from nodes.
 func OfFleet(name string, r role.Role, nodes ...Node) Policy {
 	k, p := fleet.KeysOf(name), Viewer(name)
 	switch r {
@@ -23,7 +23,7 @@ func OfFleet(name string, r role.Role, nodes ...Node) Policy {
 	return p
 }
 
-// OfGroup gives a person a role in one group.
+// OfGroup returns the policy for a role in one group.
 func OfGroup(name, group, service string, r role.Role) Policy {
 	k, p := fleet.KeysOf(name), GroupViewer(name, group, service)
 	if r.Covers(role.Operator) {
