@@ -20,8 +20,9 @@ import (
 	"github.com/redfleet/redfleet/internal/proxy/watch"
 )
 
-// will is what one run of a proxy leaves to the next, beside the sockets, which it names by their places. It holds
-// passwords, and touches no disk. Gob keeps any bytes as they are, and passes over fields that another release has.
+// will is the state handed over to the proxy's next run. It refers to sockets by index. It contains
+// passwords and is never written to disk. Gob is binary-safe and ignores fields from other
+// versions.
 type will struct {
 	Listeners map[string]uint64
 	Groups    []heirloom
@@ -33,7 +34,7 @@ type heirloom struct {
 	Clients relay.Frozen
 }
 
-// estate is a will with the sockets that nobody has claimed yet.
+// estate is the handover state with its unclaimed sockets.
 type estate struct {
 	will
 	sockets []int
@@ -45,17 +46,17 @@ type estate struct {
 type TLSHandover struct {
 	// Enabled is set before Options.Replace is closed, if the next Run can be in this process.
 	Enabled bool
-	// states are by the place of their socket.
+	// states is keyed by socket index.
 	states map[uint64]*tls.Conn
 }
 
 // Pending reports whether there are connections that only this process can continue.
 func (h *TLSHandover) Pending() bool { return len(h.states) > 0 }
 
-// settleIn is how long the servers may take to answer what is open when a run ends.
+// settleIn is how long a handover waits for pending replies.
 const settleIn = 3 * time.Second
 
-// bequeath ends all groups, and packs their sockets.
+// bequeath stops all groups and packs their sockets and state for the next run.
 func (p *proxy) bequeath(keepTLS bool) (*os.File, error) {
 	e := estate{will: will{Listeners: map[string]uint64{}, Groups: make([]heirloom, len(p.groups))}}
 	var mu sync.Mutex
@@ -79,7 +80,7 @@ func (p *proxy) bequeath(keepTLS bool) (*os.File, error) {
 		}
 	}
 	for _, l := range listeners {
-		if fd, err := poll.Duplicate(l.Listener); err == nil { // else the next run listens anew
+		if fd, err := poll.Duplicate(l.Listener); err == nil { // otherwise the next run opens a new listener
 			e.Listeners[l.name] = keep(fd, nil)
 		}
 		l.close()
@@ -105,7 +106,8 @@ func (p *proxy) bequeath(keepTLS bool) (*os.File, error) {
 	return packed, nil
 }
 
-// inherit opens what bequeath has packed. What cannot be read is closed, and its clients connect anew.
+// inherit unpacks the result of bequeath. On error it closes the sockets, and clients must
+// reconnect.
 func inherit(packed *os.File, log logrus.FieldLogger) *estate {
 	e := &estate{}
 	if packed == nil {
@@ -132,13 +134,13 @@ func (e *estate) group(route fleet.Route) heirloom {
 	return heirloom{}
 }
 
-// claim has something made of a socket, once.
+// claim converts the socket at index place with of. Each socket can be claimed once.
 func claim[T any](e *estate, place uint64, of func(*os.File) (T, error)) (made T) {
 	if place < uint64(len(e.sockets)) && e.sockets[place] >= 0 {
 		f := os.NewFile(uintptr(e.sockets[place]), "inherited")
 		defer f.Close()
 		e.sockets[place] = -1
-		made, _ = of(f) // it is as if it had ended
+		made, _ = of(f) // treat a failure as a closed socket
 	}
 	return made
 }
@@ -154,7 +156,7 @@ func (e *estate) listener(name string) net.Listener {
 	return nil
 }
 
-// taken says what it has given, for an event.
+// taken summarizes the handover for the startup event.
 func (e *estate) taken() string {
 	if len(e.Listeners) == 0 {
 		return "it was started"
@@ -162,7 +164,7 @@ func (e *estate) taken() string {
 	return fmt.Sprintf("it has taken over the connections of its last run: %d", e.claimed)
 }
 
-// close ends what nobody has claimed.
+// close closes all unclaimed sockets.
 func (e *estate) close() {
 	for place := range e.sockets {
 		claim(e, uint64(place), func(*os.File) (none struct{}, _ error) { return none, nil })

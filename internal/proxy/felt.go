@@ -10,13 +10,14 @@ import (
 	"github.com/redfleet/redfleet/internal/replay"
 )
 
-// settledIn is how long after a master's move the commands that waited for it have been answered.
+// settledIn is the time allowed after a master change for waiting commands to be answered.
 const settledIn = 500 * time.Millisecond
 
-// course is where a group's commands went.
+// course tracks changes of the masters that a group routes to.
 type course struct {
 	masters []fleet.Addr
-	// left is when they no longer went there, and moved when they went elsewhere; zero once that was told.
+	// left is when routing stopped, and moved when it resumed on a new master. Both are reset once
+	// reported.
 	left, moved time.Time
 }
 
@@ -39,14 +40,14 @@ func (c *course) note(s watch.Status, now time.Time) {
 	}
 }
 
-// tellOfMove makes an event of what its clients felt of a master's move, for `redfleet replay`.
+// tellOfMove records a master change's impact on clients, for `redfleet replay`.
 func (g *group) tellOfMove() {
 	c := &g.course
 	if c.moved.IsZero() || time.Since(c.moved) < settledIn {
 		return
 	}
 	f := g.relay.Felt()
-	if f.Until.Before(c.left.Add(-settledIn)) { // that was something else
+	if f.Until.Before(c.left.Add(-settledIn)) { // predates this change
 		f = relay.Felt{}
 	}
 	m := fleet.Mark{At: c.moved, Word: fleet.MarkWaited, Of: g.p.Config.Name, Count: f.Waited, Errors: f.Errors, For: fleet.Duration(f.Longest.Round(time.Millisecond))}

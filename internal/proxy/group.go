@@ -20,7 +20,7 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// group is one that the proxy serves.
+// group is the proxy's state for one group.
 type group struct {
 	p       *proxy
 	Log     logrus.FieldLogger
@@ -28,16 +28,16 @@ type group struct {
 	route   fleet.Route
 	relay   *relay.Relay
 	watcher *watch.Watcher
-	// stop ends both, which running waits for.
+	// stop cancels relay and watcher, and running waits for them.
 	stop    context.CancelFunc
 	running sync.WaitGroup
 	doors   []*door
 	peers   []relay.Peer
-	// told are the errors that an event has counted, at toldAt.
+	// told holds the counters as of the last error event, at toldAt.
 	told   relay.Stats
 	toldAt time.Time
 	course course
-	// issuer is nil until the group has one that opens here; uncertified says why the last one did not.
+	// issuer is nil until one has been decrypted. uncertified is the last attempt's error.
 	issuer      *pki.Issuer
 	uncertified error
 	// noLogin applies whenever no client has supplied a valid group password. lockout is what the relay was told last.
@@ -45,19 +45,20 @@ type group struct {
 
 	mu    sync.Mutex
 	shown fleet.ProxyGroup
-	// astray is since when it has been; deaf says that it cannot listen, or lacks a certificate.
+	// astray is when the group lost its master. deaf is true if it cannot listen or lacks a
+	// certificate.
 	astray time.Time
 	deaf   bool
 }
 
-// door is one place where a group's clients come in.
+// door is one of a group's listen addresses.
 type door struct {
 	network, address string
 	reads            bool
 	*listener
 }
 
-// begin is nil where the machine is out of file descriptors.
+// begin starts serving a group. It returns nil if file descriptors are exhausted.
 func (p *proxy) begin(ctx context.Context, route fleet.Route) *group {
 	c, own := p.Config, p.Config.Group[route.Group]
 	g := &group{p: p, Log: p.Log.WithField("group", route.Group), name: route.Group, route: route}
@@ -109,7 +110,7 @@ func (g *group) self() relay.Peer {
 	return relay.Peer{Name: g.p.Config.Name, Reach: g.p.reach(), Port: g.shown.Port, ReadPort: g.shown.ReadPort}
 }
 
-// arrange passes news on, opens the doors that are not open yet, and notes how it is.
+// arrange applies route and peer changes, opens missing listeners and updates the status.
 func (g *group) arrange(route fleet.Route) {
 	if !reflect.DeepEqual(route, g.route) {
 		g.certify(route)
@@ -170,14 +171,14 @@ func (g *group) astrayFor() time.Duration {
 }
 
 func (g *group) status() (s fleet.ProxyGroup, ready bool) {
-	// A failover leaves all proxies without a master, and clients are to wait in them meanwhile.
+	// Stay ready during a failover: no proxy has a master then, and clients should wait here.
 	patient := g.astrayFor() < g.p.Config.Wait.Std()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.shown, patient && !g.deaf
 }
 
-// tellOfErrors makes an event of the commands that have failed in the proxy, once a minute at most.
+// tellOfErrors records an event for failed commands, at most once a minute.
 func (g *group) tellOfErrors() {
 	now := g.relay.Stats()
 	doubted, unsent, evicted := now.InDoubt-g.told.InDoubt, now.Unsent-g.told.Unsent, now.Evicted-g.told.Evicted

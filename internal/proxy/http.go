@@ -17,7 +17,7 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// ReadyURL is where a proxy says whether clients may be sent to it.
+// ReadyURL returns the URL of a proxy's readiness check.
 func ReadyURL(c specfile.ProxyConfig) string {
 	host, port, _ := net.SplitHostPort(c.HTTP)
 	if ip, _ := netip.ParseAddr(host); host == "" || ip.IsUnspecified() {
@@ -36,7 +36,7 @@ func (p *proxy) serveHTTP() (err error) {
 	mux.Handle("GET /metrics", httpd.Secure(metrics.Handler(p.collect)))
 	server := &http.Server{Handler: mux, ReadTimeout: 5 * time.Second, WriteTimeout: 5 * time.Second}
 	server.SetKeepAlivesEnabled(false)
-	p.web.accepting.Go(func() { _ = server.Serve(httpd.Either(p.web.Listener, p.https())) }) // it ends with the listener
+	p.web.accepting.Go(func() { _ = server.Serve(httpd.Either(p.web.Listener, p.https())) }) // returns when the listener closes
 	return nil
 }
 
@@ -46,7 +46,7 @@ func (p *proxy) served() []*group {
 	return p.groups
 }
 
-// ready is 200 where the group that is named is, or without a name any.
+// ready responds with 200 if the named group is ready or, without a name, if any group is.
 func (p *proxy) ready(w http.ResponseWriter, r *http.Request) {
 	name, why := r.PathValue("group"), "it serves no such group"
 	if slices.ContainsFunc(p.served(), func(g *group) bool {
@@ -63,7 +63,8 @@ func (p *proxy) ready(w http.ResponseWriter, r *http.Request) {
 	http.Error(w, why, http.StatusServiceUnavailable)
 }
 
-// collect is a scrape. The label node is the proxy's name too: join gives it that of its machine.
+// collect emits the proxy's metrics. The node label is the proxy name, which join sets to the node
+// name.
 func (p *proxy) collect(_ context.Context, out metrics.Samples) {
 	out = out.With("fleet", p.Config.Fleet, "proxy", p.Config.Name, "node", p.Config.Name)
 	out.With("version", p.Version, "goversion", runtime.Version()).Gauge("redfleet_proxy_build_info", "Always 1; the labels say which program runs.", 1)

@@ -16,15 +16,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// listener has a goroutine that takes its connections.
+// listener is a net.Listener with its accept loop.
 type listener struct {
 	net.Listener
-	// name is by what the next run finds it.
+	// name identifies the listener in a handover.
 	name      string
 	accepting sync.WaitGroup
 }
 
-// hosts are the addresses to listen on. One that stands for all takes in the virtual one.
+// hosts returns the listen addresses, adding the virtual address unless Bind covers it.
 func (p *proxy) hosts() []string {
 	c := p.Config
 	covers := func(host string) bool {
@@ -37,7 +37,7 @@ func (p *proxy) hosts() []string {
 	return append(slices.Clone(c.Bind), c.VirtualAddress)
 }
 
-// listen goes on with the last run's listener, where there is one: what has come meanwhile waits there.
+// listen opens a listener, or reuses the inherited one along with its queued connections.
 func (p *proxy) listen(network, address string) (*listener, error) {
 	l := &listener{name: network + " " + address}
 	if l.Listener = p.estate.listener(l.name); l.Listener != nil {
@@ -56,7 +56,7 @@ func (p *proxy) listen(network, address string) (*listener, error) {
 	}
 	if socket, ok := l.Listener.(*net.UnixListener); ok {
 		socket.SetUnlinkOnClose(false)
-		// As at a port, it is the password that keeps others out.
+		// As with TCP, access is controlled by the password.
 		if err := os.Chmod(address, 0o666); err != nil {
 			return nil, errors.Join(err, l.Close())
 		}
@@ -64,26 +64,26 @@ func (p *proxy) listen(network, address string) (*listener, error) {
 	return l, nil
 }
 
-// freeBind lets a socket listen at an address that another machine has now.
+// freeBind allows binding an address that another host currently holds.
 func freeBind(_, _ string, raw syscall.RawConn) (err error) {
 	failed := raw.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.SOL_IP, unix.IP_FREEBIND, 1) })
 	return errors.Join(failed, err)
 }
 
-// removeStale removes a socket at which nobody listens, and no other file.
+// removeStale removes path if it is a socket with no listener.
 func removeStale(path string) {
 	if info, err := os.Lstat(path); err != nil || info.Mode().Type() != fs.ModeSocket {
 		return
 	}
 	conn, err := new(net.Dialer).DialContext(context.Background(), "unix", path)
 	if errors.Is(err, syscall.ECONNREFUSED) {
-		_ = os.Remove(path) // else listening says so
+		_ = os.Remove(path) // Listen reports any failure
 	} else if err == nil {
 		_ = conn.Close()
 	}
 }
 
-// acceptAgain is the pause after a failure, which mostly is that no file descriptor is left.
+// acceptAgain is the delay after an Accept error, usually from exhausted file descriptors.
 const acceptAgain = 100 * time.Millisecond
 
 func (l *listener) accept(log logrus.FieldLogger, take func(net.Conn)) {

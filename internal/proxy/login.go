@@ -8,8 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/proxy/watch"
 )
 
-// logIn gives the watcher the passwords of the user redfleet-proxy, or records why it cannot.
-// If they cannot be decrypted, the watcher keeps those that it has.
+// logIn passes the passwords of the user redfleet-proxy to the watcher. If they cannot be
+// decrypted, it records why and the watcher keeps its current ones.
 func (g *group) logIn(route fleet.Route) {
 	key, keyErr := g.p.keyOf(g.name)
 	var own []string
@@ -34,8 +34,8 @@ func (g *group) logIn(route fleet.Route) {
 	}
 }
 
-// updateLockout tells the relay whether the proxy lacks a valid login. It returns the reason if the group is known to
-// have users, which is when operators need to see it.
+// updateLockout notifies the relay when the proxy loses or gains a valid login. It returns the
+// reason only if the group is known to have users, which is when operators need it.
 func (g *group) updateLockout(status watch.Status) (why string) {
 	var now relay.Lockout
 	if status.State == fleet.Idle || status.Locked {

@@ -23,7 +23,6 @@ func (p *proxy) reach() fleet.Reach {
 	return fleet.Reach{Address: c.Address, Hostname: c.Hostname, Outside: c.OutsideAddress, OutsideHostname: c.OutsideHostname}
 }
 
-// report is what the proxy says of itself now.
 func (p *proxy) report() fleet.ProxyReport {
 	r := fleet.ProxyReport{Format: fleet.Format, Name: p.Config.Name, Version: p.Version, State: p.state, Started: p.started.UTC().Truncate(time.Millisecond),
 		Machine: p.machine, Reach: p.reach(), Local: p.Config.Local, Virtual: p.Config.VirtualAddress, Groups: []fleet.ProxyGroup{}}
@@ -70,7 +69,8 @@ func (p *proxy) takeReports(entries []consul.Entry) {
 	p.wake()
 }
 
-// peers are the other proxies to which a group's clients may go: those that have a master, unless none has.
+// peers returns the other proxies that serve group. Those without a master are omitted, unless none
+// has one.
 func (p *proxy) peers(group string) (peers []relay.Peer) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -92,7 +92,8 @@ func (p *proxy) peers(group string) (peers []relay.Peer) {
 	return peers
 }
 
-// answering leaves out those that take no connection: Consul needs half a minute to miss one.
+// answering returns the peers that accept connections. Consul takes up to 30 s to notice a dead
+// proxy.
 func answering(ctx context.Context, peers []relay.Peer) []relay.Peer {
 	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer cancel()

@@ -1,6 +1,6 @@
-// Package proxy is the daemon that gives each group one address. It learns the groups from Consul and keeps them
-// on its disk, listens for each, and tells of itself. A group's clients are served by a relay, which its watcher
-// tells where to; neither needs Consul.
+// Package proxy implements the daemon that gives each group a stable address. It reads routes from
+// Consul, caches them on disk and publishes its own status. Each group has a relay that serves
+// clients and a watcher that finds the master; neither depends on Consul.
 package proxy
 
 import (
@@ -22,28 +22,29 @@ import (
 	"github.com/redfleet/redfleet/systemd"
 )
 
-// Options are what a proxy needs.
+// Options configures Run.
 type Options struct {
 	Config  specfile.ProxyConfig
 	Version string
 	Log     logrus.FieldLogger
-	// Inherited is what Run gave the last time, in whichever process; nil for nothing.
+	// Inherited is the file returned by the previous Run, in any process, or nil.
 	Inherited *os.File
-	// Replace has Run end at once, without sending any client away: its next run is about to begin.
+	// Replace makes Run return immediately without redirecting clients, because another Run
+	// follows.
 	Replace <-chan struct{}
 	// TLS is shared by the runs of one process. It may be nil.
 	TLS *TLSHandover
 }
 
-// proxy is Run's goroutine's, but for what has a lock.
+// proxy is owned by Run's goroutine, except for synchronized fields.
 type proxy struct {
 	Options
 	keys    fleet.Keys
 	machine string
-	// key is for groups with TLS alone; keyErr says why there is none.
+	// key decrypts the groups' issuers and proxy logins. keyErr is the error from loading it.
 	key    secret.Key
 	keyErr error
-	// signer makes the certificate for https.
+	// signer issues the HTTPS certificate.
 	signer  atomic.Pointer[pki.Issuer]
 	started time.Time
 	client  *consul.Client
@@ -56,22 +57,24 @@ type proxy struct {
 	web       *listener
 	state     fleet.ProxyState
 
-	// known are the routes as on the disk.
+	// known holds the routes cached on disk.
 	known map[string]fleet.Route
 	mu    sync.Mutex
-	// groups are in the order of their names.
+	// groups is sorted by name.
 	groups []*group
-	// filed are the routes in Consul, nil until it has answered; others the reports of the proxies that live.
+	// filed holds the routes in Consul, or nil before its first response. others holds live peers'
+	// reports.
 	filed  map[string]fleet.Route
 	others []fleet.ProxyReport
 }
 
-// lookEvery is how often the loop runs by itself.
+// lookEvery is the main loop's tick interval.
 const lookEvery = 2 * time.Second
 
-// Run serves until ctx ends, or it is to be replaced. It gives the connections that are left, each between two
-// commands, for its next run. They end when that file is closed. Clients wait from then on, so it does not wait for
-// its goroutines to end, of which some may be asking a server that is silent.
+// Run serves until ctx is done or o.Replace fires. It returns a file that holds the remaining
+// connections, each at a command boundary, for the next Run. Closing the file closes them. Because
+// clients are waiting, Run does not wait for its goroutines, which may be blocked on an
+// unresponsive server.
 func Run(ctx context.Context, o Options) (*os.File, error) {
 	p := &proxy{Options: o, keys: fleet.KeysOf(o.Config.Fleet), started: time.Now(), changed: make(chan struct{}, 1), state: fleet.ProxyServing}
 	p.machine, _ = os.Hostname()
@@ -86,7 +89,7 @@ func Run(ctx context.Context, o Options) (*os.File, error) {
 		return nil, err
 	}
 	defer p.client.Close()
-	// Clients are served beyond the end of ctx, while they are sent away.
+	// Keep serving after ctx is done, while clients are redirected.
 	serving, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	if err := p.serveHTTP(); err != nil {
@@ -97,7 +100,7 @@ func Run(ctx context.Context, o Options) (*os.File, error) {
 	p.publisher.tell("", "proxy "+o.Config.Name+" runs, as "+o.Version, p.estate.taken())
 	p.estate.close()
 	go p.publisher.run(serving)
-	go func() { _ = p.client.WatchPrefix(serving, p.keys.Routes(), p.takeRoutes, p.keys.Routes()) }() // they end with their context
+	go func() { _ = p.client.WatchPrefix(serving, p.keys.Routes(), p.takeRoutes, p.keys.Routes()) }() // returns only when canceled
 	go func() { _ = p.client.WatchPrefix(serving, p.keys.Proxies(), p.takeReports, p.keys.Proxies()) }()
 	p.notify.Ready()
 	replaced := p.loop(ctx, serving)
@@ -107,7 +110,7 @@ func Run(ctx context.Context, o Options) (*os.File, error) {
 	return p.bequeath(replaced && p.TLS.Enabled)
 }
 
-// Check says what would keep a proxy with these settings from starting, as far as another process can tell.
+// Check returns the startup errors in c that can be detected from another process.
 func Check(c specfile.ProxyConfig) error {
 	client, err := consul.New(c.Consul.Options())
 	if err == nil {
@@ -127,7 +130,7 @@ func (p *proxy) loop(ctx, serving context.Context) (replaced bool) {
 			return true
 		case <-tick.C:
 			for _, g := range p.groups {
-				g.tellOfErrors() // a relay that is stuck holds this up, and so the watchdog
+				g.tellOfErrors() // a stuck relay blocks here, which trips the watchdog
 				g.tellOfMove()
 			}
 			p.notify.Alive()
@@ -157,7 +160,8 @@ func (p *proxy) tellOfConsul(what string, err error) {
 	}
 }
 
-// leave sends the clients that can hear it to other proxies, and takes this one out of Consul's names.
+// leave deregisters the proxy from Consul and redirects the clients that support it to other
+// proxies.
 func (p *proxy) leave(ctx context.Context) {
 	p.notify.Stopping()
 	p.state = fleet.ProxyLeaving

@@ -16,33 +16,34 @@ import (
 )
 
 const (
-	// sessionTTL is that of the session which holds the report; Consul may take twice as long to end it.
+	// sessionTTL is the TTL of the report's session. Consul may take twice as long to expire it.
 	sessionTTL = 15 * time.Second
-	// gather lets changes that belong together go out in one report.
+	// gather is the delay that batches related changes into one report.
 	gather = 50 * time.Millisecond
-	// lastWordsIn is how long the end of a proxy waits for Consul.
+	// lastWordsIn is how long shutdown waits for Consul.
 	lastWordsIn = 2 * time.Second
-	// mostEvents wait for Consul, and apart from them mostTraces; one transaction holds both.
+	// Queue limits while Consul is unreachable. Both queues fit in one transaction.
 	mostEvents, mostTraces = 20, 40
 )
 
-// publisher tells Consul of the proxy, and holds nothing up where that is out.
+// publisher writes the proxy's report, services and events in the background, so that a Consul
+// outage blocks nothing.
 type publisher struct {
 	p    *proxy
 	wake chan struct{}
-	// finishing asks for the last round, and done says that it is over.
+	// finishing requests the final round, and done is closed after it.
 	finishing, done chan struct{}
 	fault           func(what string, err error)
 
 	mu             sync.Mutex
 	report         fleet.ProxyReport
 	events, traces []fleet.Event
-	// seen is the report as Consul has shown it since the last round; nil where it has not.
+	// seen is the report observed in Consul since the last round, or nil.
 	seen []byte
 
 	session string
 	written []byte
-	// renewed is when the session was last, and compared when the services were with those of Consul's agent.
+	// renewed and compared are the times of the last session renewal and service comparison.
 	renewed, compared time.Time
 	registered        map[string]consul.Service
 }
@@ -53,7 +54,7 @@ func newPublisher(p *proxy) *publisher {
 
 func (u *publisher) show(r fleet.ProxyReport) { u.note(func() { u.report = r }) }
 
-// see takes what Consul has as the report. A write that timed out can get there after a newer one.
+// see records the report found in Consul. A timed-out write can overwrite a newer one.
 func (u *publisher) see(value []byte) { u.note(func() { u.seen = value }) }
 
 func (u *publisher) tell(group, what, why string) {
@@ -63,7 +64,7 @@ func (u *publisher) tell(group, what, why string) {
 	})
 }
 
-// trace hands over an event of marks.
+// trace queues an event for replay.
 func (u *publisher) trace(e fleet.Event) {
 	e.Who = "proxy " + u.p.Config.Name
 	u.p.Log.WithField("group", e.Group).WithField("why", e.Why).Info(e.What)
@@ -80,7 +81,7 @@ func (u *publisher) note(edit func()) {
 	}
 }
 
-// finish waits for the last words of a proxy that has stopped. One that is replaced has none.
+// finish requests the final round and, unless the proxy is being replaced, waits for it.
 func (u *publisher) finish() {
 	close(u.finishing)
 	if u.p.state == fleet.ProxyStopped {
@@ -125,7 +126,8 @@ func (u *publisher) round(ctx context.Context) error {
 	return err
 }
 
-// hold writes the report under a session, which guards the proxy's name and tells that it lives.
+// hold writes the report under a session, which reserves the proxy's name and shows that it is
+// alive.
 func (u *publisher) hold(ctx context.Context, report fleet.ProxyReport) error {
 	client, key := u.p.client, u.p.keys.Proxy(report.Name)
 	if u.session != "" && time.Since(u.renewed) >= sessionTTL/3 {
@@ -156,7 +158,7 @@ func (u *publisher) hold(ctx context.Context, report fleet.ProxyReport) error {
 	return err
 }
 
-// begin goes on with the session of an earlier run at this address, or makes one.
+// begin resumes the session of a previous run at this address, or creates one.
 func (u *publisher) begin(ctx context.Context, report fleet.ProxyReport) (err error) {
 	e, _, err := u.p.client.Get(ctx, u.p.keys.Proxy(report.Name))
 	if u.written, u.compared = nil, (time.Time{}); err != nil {
@@ -192,6 +194,6 @@ func (u *publisher) record(ctx context.Context) error {
 	if len(ops) == 0 {
 		return nil
 	}
-	_, err := u.p.client.Txn(ctx, ops...) // the log has them in any case
+	_, err := u.p.client.Txn(ctx, ops...) // not retried: the events are also logged
 	return err
 }

@@ -73,8 +73,8 @@ func (p *proxy) takeRoutes(entries []consul.Entry) {
 	p.wake()
 }
 
-// goneAfter is how long a group that Consul has no more has to lead nowhere, until it counts as removed. Records
-// that are gone are never taken for a wish.
+// goneAfter is how long a group missing from Consul must have no master before it is dropped.
+// Missing records alone never mean removal.
 const goneAfter = time.Minute
 
 // Updated returns the route to use when Consul has route and the proxy had was. It keeps a later TLS stage, and the
@@ -83,9 +83,9 @@ func Updated(was, route fleet.Route) fleet.Route {
 	switch {
 	case was.GroupID != route.GroupID:
 		return route
-	case route.TLS.Step < was.TLS.Step: // Consul was restored, or a coordinator leads that knows no TLS
+	case route.TLS.Step < was.TLS.Step: // Consul was restored, or the leader predates TLS support
 		route.TLS, route.Certificates = was.TLS, was.Certificates
-	case route.TLS.Certified() && route.Certificates == nil: // its coordinator lacks the fleet's key
+	case route.TLS.Certified() && route.Certificates == nil: // the coordinator lacks the fleet key
 		route.Certificates = was.Certificates
 	}
 	if route.OwnUsers && route.Logins == nil { // as above
@@ -94,7 +94,7 @@ func Updated(was, route fleet.Route) fleet.Route {
 	return route
 }
 
-// learn takes over what Consul has.
+// learn merges the routes from Consul into the cache.
 func (p *proxy) learn(filed map[string]fleet.Route) {
 	known := maps.Clone(p.known)
 	for name, route := range filed {
@@ -115,7 +115,7 @@ func (p *proxy) learn(filed map[string]fleet.Route) {
 	}
 }
 
-// arrange serves the groups that are known and wanted, and no others.
+// arrange starts and stops groups to match the known routes and the configuration.
 func (p *proxy) arrange(ctx context.Context) {
 	p.mu.Lock()
 	filed := p.filed

@@ -10,10 +10,10 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// compareEvery is how often it is looked whether Consul's agent still has the services.
+// compareEvery is the interval for checking the Consul agent's registrations.
 const compareEvery = time.Minute
 
-// services are the proxy's entries in the catalog: one for each port of each group.
+// services returns the proxy's catalog entries, one per group and port.
 func (p *proxy) services(r fleet.ProxyReport) map[string]consul.Service {
 	all, name := map[string]consul.Service{}, fleet.ProxyService(p.Config.Fleet)
 	if r.Local || r.State != fleet.ProxyServing {
@@ -32,7 +32,8 @@ func (p *proxy) services(r fleet.ProxyReport) map[string]consul.Service {
 	return all
 }
 
-// register brings Consul's agent to what is wanted, also where that has forgotten, or has what an earlier run left.
+// register reconciles the Consul agent's services, including lost ones and those left by a previous
+// run.
 func (u *publisher) register(ctx context.Context, r fleet.ProxyReport) (err error) {
 	client, wanted := u.p.client, u.p.services(r)
 	if time.Since(u.compared) >= compareEvery {

@@ -14,8 +14,9 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// certify has relay and watcher speak as a route says. An issuer that cannot be opened leaves the one from before,
-// but not whom that trusted: a revocation needs no key.
+// certify applies a route's TLS settings to the relay and watcher. If the issuer cannot be
+// decrypted, the previous one keeps signing, but the trust list is updated so that revocations
+// still apply.
 func (g *group) certify(route fleet.Route) {
 	if route.Certificates != nil && (g.issuer == nil || !reflect.DeepEqual(route.Certificates, g.route.Certificates)) {
 		issuer, err := g.p.issuerOf(route)
@@ -60,7 +61,7 @@ func (p *proxy) keyOf(group string) (secret.Key, error) {
 	return p.key.ForProxy(group)
 }
 
-// origins are the public halves of the fleet's keys from which it has that of a group.
+// origins returns the public fleet keys from which the proxy's key for group derives.
 func (p *proxy) origins(group string) []string {
 	if _, err := p.keyOf(group); err != nil {
 		return nil
@@ -76,7 +77,7 @@ func loadKey(path string) (secret.Key, error) {
 	return key, err
 }
 
-// lacks says why the group cannot be served as it is to be; empty where it can.
+// lacks describes what prevents serving the group's TLS configuration, or returns "".
 func (g *group) lacks() string {
 	unopened := g.uncertified != nil && (g.route.TLS.Secure() || g.p.Config.TLSOf(g.name) == fleet.TLSOn)
 	switch {
@@ -93,7 +94,7 @@ func (g *group) lacks() string {
 	return ""
 }
 
-// names are all by which a client may call this proxy.
+// names returns all names and addresses by which clients may reach the proxy.
 func (p *proxy) names() []string {
 	c, service := p.Config, fleet.ProxyService(p.Config.Fleet)+".service.consul"
 	names := slices.Concat(c.Bind, []string{c.Address, c.Hostname, c.OutsideAddress, c.OutsideHostname, c.VirtualAddress, service, "*." + service})
@@ -103,7 +104,7 @@ func (p *proxy) names() []string {
 	return names
 }
 
-// https is for its HTTP port; nil where its settings do not ask for that.
+// https returns the HTTP port's TLS configuration, or nil if HTTPS is off.
 func (p *proxy) https() *tls.Config {
 	if !p.Config.HTTPS {
 		return nil

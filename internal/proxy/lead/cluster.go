@@ -9,32 +9,32 @@ import (
 	"github.com/redfleet/redfleet/internal/nodesconf"
 )
 
-// View is the last answer of a server that was asked for its cluster.
+// View is a server's latest view of its cluster.
 type View struct {
 	Answer
 	nodesconf.View
-	// Serves: it does not say that the cluster is down.
+	// Serves is false if the server reports the cluster as down.
 	Serves bool
 }
 
-// Shard is a master of a cluster, which is zero where it does not answer, with the replicas that can be read from.
+// Shard is a master and its readable replicas. Master is zero if it is unavailable.
 type Shard struct {
 	Master   fleet.Addr
 	Replicas []fleet.Addr
 	Slots    fleet.Slots
 }
 
-// Map is where a proxy leads to in a cluster.
+// Map is a proxy's routing table for a cluster.
 type Map struct {
-	// Shards are in the order of their first slots. Members are all instances, also those without any.
+	// Shards is sorted by first slot. Members includes instances without slots.
 	Shards  []Shard
 	Members []fleet.Addr
 	Why     string
 	Locked  bool
 }
 
-// Cluster decides for a cluster, by the view that has seen the most failovers. It takes no lease: a master that is
-// cut off stops by itself, and one that was replaced redirects.
+// Cluster computes routes from the view with the highest config epoch. No lease is needed: a
+// partitioned master stops serving, and a replaced master redirects.
 func Cluster(m Memory, f Facts, views []View) (Memory, Map) {
 	answered := slices.DeleteFunc(slices.Clone(views), func(v View) bool { return !v.ok() })
 	if len(answered) == 0 {
@@ -87,7 +87,8 @@ func replicasOf(v View, master nodesconf.Node, f Facts, headless bool) (replicas
 	return replicas
 }
 
-// epoch grows with each failover, and with each slot that moves to a master that had not the highest.
+// epoch returns the highest config epoch. It grows on failover, and when a slot moves to a master
+// with a lower epoch.
 func (v View) epoch() (highest uint64) {
 	for _, n := range v.Nodes {
 		highest = max(highest, n.Epoch)

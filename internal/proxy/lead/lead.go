@@ -1,9 +1,9 @@
-// Package lead decides which servers a proxy leads to, by what sentinels and servers have answered. It is pure.
+// Package lead computes a proxy's routes from sentinel and server replies. It performs no I/O.
 //
-// A proxy has a lease on a master: it may write there until Lease after it asked the sentinels of which most name
-// that master. Once most name another one, no proxy gets a new lease on the old one. So a proxy that sees this
-// knows that no other writes there after Fence, without speaking to any. It waits that long before it opens
-// the new master, unless the old one says that it is a replica, or its process has ended.
+// A proxy may write to a master for Lease after sending queries that a majority of sentinels
+// answered with that master. Once a majority names another server, no proxy can renew its lease, so
+// all writes to the old master stop within Fence without coordination. A proxy waits that long
+// before using the new master, unless the old one reports being a replica or has exited.
 package lead
 
 import (
@@ -16,54 +16,56 @@ import (
 )
 
 const (
-	// Lease is for how long an answer counts.
+	// Lease is how long a reply remains valid.
 	Lease = time.Second
-	// Fence leaves time beyond that for what is on its way to be dropped.
+	// Fence adds time for in-flight writes to be discarded.
 	Fence = Lease + 500*time.Millisecond
-	// replicasIn is how long a new master may take until it has the replicas without which it refuses writes.
+	// replicasIn is how long to wait for a new master to satisfy min-replicas-to-write.
 	replicasIn = time.Second
 )
 
-// Answer is what all instances have in common.
+// Answer holds the fields common to all poll results.
 type Answer struct {
 	Addr fleet.Addr
-	// Asked is when the question was sent; zero where none has ended yet.
+	// Asked is when the query was sent, or zero if none has completed.
 	Asked time.Time
-	// Error is why there is no answer. Gone: nobody listens there. Locked: it takes no password that the proxy knows.
+	// Error is why the query failed. Gone means connection refused, and Locked that all known
+	// passwords were rejected.
 	Error        string
 	Gone, Locked bool
 }
 
 func (a Answer) ok() bool { return a.Error == "" && !a.Asked.IsZero() }
 
-// Sentinel is the last answer of one.
+// Sentinel is a sentinel's latest poll result.
 type Sentinel struct {
 	Answer
 	Master fleet.Addr
 }
 
-// Server is the last answer of one.
+// Server is a server's latest poll result.
 type Server struct {
 	Answer
 	Role    fleet.Role
 	Loading bool
-	// Follows and LinkUp are a replica's. Followed: a master has replicas. Short: too few to take writes.
+	// Follows and LinkUp describe a replica. Followed is true if a master has replicas, and Short
+	// if too few to accept writes.
 	Follows                 fleet.Addr
 	LinkUp, Followed, Short bool
-	// ReplID2 is the lineage before its promotion, which ended below SecondOffset.
+	// ReplID2 is the replication ID before promotion, valid below SecondOffset.
 	ReplID, ReplID2      string
 	Offset, SecondOffset int64
 }
 
 func (s Server) master() bool { return s.ok() && s.Role == fleet.RoleMaster }
 
-// Facts are what a proxy knows of a group at one time.
+// Facts is a snapshot of a group's poll results.
 type Facts struct {
 	Now     time.Time
 	Servers []Server
-	// Sentinels are all that vote, also those that do not answer.
+	// Sentinels lists all voters, including unresponsive ones.
 	Sentinels []Sentinel
-	// Last is the master as it answered after this proxy had stopped to write there; zero where it has not stopped.
+	// Last is the master's state polled after this proxy stopped writing to it, or zero.
 	Last Server
 }
 
@@ -74,38 +76,39 @@ func (f Facts) server(addr fleet.Addr) Server {
 	return Server{Answer: Answer{Addr: addr}}
 }
 
-// Memory is what one decision leaves to the next.
+// Memory is the state carried between decisions.
 type Memory struct {
-	// Master is the one that was opened last, with its ReplID then. Lineage counts the masters that may lack some of
-	// what this proxy has written before them.
+	// Master and ReplID identify the master last routed to. Lineage counts the master changes that
+	// may have lost this proxy's writes.
 	Master  fleet.Addr
 	ReplID  string
 	Lineage uint64
-	// Named is whom most named last, from Since until Seen.
+	// Named is the majority's latest choice, observed from Since until Seen.
 	Named       fleet.Addr
 	Since, Seen time.Time
-	// Former are the others that proxies may have a lease on. Blind: any may be, since this one has not seen all.
+	// Former lists earlier masters on which a proxy may hold a lease. Blind means that any server
+	// may be one, after a gap in observations.
 	Former []fleet.Addr
 	Blind  bool
-	// ReplIDs are those of a cluster's masters.
+	// ReplIDs holds the replication IDs of a cluster's masters.
 	ReplIDs map[fleet.Addr]string
 }
 
-// Verdict is where a proxy leads to.
+// Verdict is a routing decision.
 type Verdict struct {
-	// Master may be written to; where it is zero, Why says why. Until is the end of a new lease, which a master that is
-	// slow to answer gets too: what is on its way there is no danger.
+	// Master is the writable server, or zero with the reason in Why. Until is the new lease expiry.
+	// The lease is also renewed for a slow master, since writes in flight to it are safe.
 	Master fleet.Addr
 	Until  time.Time
 	Why    string
-	// Soon: another one is named, and not open yet.
+	// Soon is true if a new master is named but not yet usable.
 	Soon bool
-	// Locked: no password that the proxy knows is taken where it has to be.
+	// Locked is true if a required instance rejects all known passwords.
 	Locked   bool
 	Replicas []fleet.Addr
 }
 
-// Next decides for a group with one master.
+// Next computes the routes for a group with one master.
 func Next(m Memory, f Facts) (Memory, Verdict) {
 	named, asked, v := name(f)
 	if v.Why == "" {
@@ -113,7 +116,7 @@ func Next(m Memory, f Facts) (Memory, Verdict) {
 		m, v = open(m, f, f.server(named), asked)
 	}
 	for _, s := range f.Servers {
-		// While there is no master reads go on, from replicas that have had one.
+		// Without a master, keep reading from replicas that have synced before.
 		if readable(s) && (s.LinkUp && s.Follows == named || v.Why != "" && s.Offset > 1) {
 			v.Replicas = append(v.Replicas, s.Addr)
 		}
@@ -123,7 +126,8 @@ func Next(m Memory, f Facts) (Memory, Verdict) {
 
 func readable(s Server) bool { return s.ok() && s.Role == fleet.RoleReplica && !s.Loading }
 
-// name finds whom most sentinels name, and when the last of those that it takes was asked.
+// name returns the master named by a majority of sentinels, and the oldest query time within the
+// most recent majority.
 func name(f Facts) (master fleet.Addr, asked time.Time, v Verdict) {
 	if len(f.Sentinels) == 0 {
 		return claim(f)
@@ -153,7 +157,8 @@ func name(f Facts) (master fleet.Addr, asked time.Time, v Verdict) {
 	return fleet.Addr{}, asked, v
 }
 
-// claim is name for a group without sentinels. A master that an operator has replaced can come back, and has no replicas.
+// claim finds the master of a group without sentinels. Among several it picks the one with
+// replicas, since a replaced master can return but has none.
 func claim(f Facts) (master fleet.Addr, asked time.Time, v Verdict) {
 	masters := slices.DeleteFunc(slices.Clone(f.Servers), func(s Server) bool { return !s.master() })
 	all := len(masters)
@@ -168,7 +173,7 @@ func claim(f Facts) (master fleet.Addr, asked time.Time, v Verdict) {
 	return master, asked, v
 }
 
-// see takes note of whom most name.
+// see records the majority's choice.
 func (m Memory) see(named fleet.Addr, asked, now time.Time) Memory {
 	gap := asked.Sub(m.Seen) > Lease
 	if named != m.Named || gap {
@@ -181,9 +186,9 @@ func (m Memory) see(named fleet.Addr, asked, now time.Time) Memory {
 	return m
 }
 
-// open decides upon the server that most name.
+// open decides whether writes may go to s, the named master.
 func open(m Memory, f Facts, s Server, asked time.Time) (Memory, Verdict) {
-	known := s.Addr == m.Master && s.ReplID == m.ReplID // so it has been master all the time
+	known := s.Addr == m.Master && s.ReplID == m.ReplID // master without interruption
 	v := Verdict{Soon: s.Addr != m.Master, Locked: s.Locked}
 	switch {
 	case !s.ok():
@@ -208,7 +213,7 @@ func open(m Memory, f Facts, s Server, asked time.Time) (Memory, Verdict) {
 	return m, Verdict{Master: s.Addr, Until: asked.Add(Lease)}
 }
 
-// fenced says why a new master is not opened yet.
+// fenced returns why a new master cannot be used yet, or "".
 func fenced(m Memory, f Facts, master Server) string {
 	waited := f.Now.Sub(m.Since)
 	others := m.Former

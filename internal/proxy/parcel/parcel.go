@@ -1,6 +1,7 @@
-// Package parcel packs any number of open sockets, with some bytes about them, into one file descriptor, for the
-// next run of a program. It is a unix socket whose messages carry them: nothing touches a disk, systemd has one
-// descriptor to keep and not thousands, and it can be opened once only.
+// Package parcel packs open sockets and their metadata into one file descriptor, for handover to
+// the next process. The descriptor is a Unix socket with queued SCM_RIGHTS messages, so nothing is
+// written to disk and systemd stores one descriptor instead of thousands. It can be unpacked only
+// once.
 package parcel
 
 import (
@@ -16,7 +17,8 @@ import (
 // perMessage is the kernel's SCM_MAX_FD.
 const perMessage = 253
 
-// Pack closes the sockets here, also where it fails. They stay open for as long as the parcel does.
+// Pack returns a parcel that holds note and keeps the sockets open. It always closes the caller's
+// descriptors.
 func Pack(note []byte, sockets []int) (parcel *os.File, err error) {
 	defer func() {
 		for _, fd := range sockets {
@@ -45,7 +47,7 @@ func Pack(note []byte, sockets []int) (parcel *os.File, err error) {
 	return os.NewFile(uintptr(pair[1]), "parcel"), nil
 }
 
-// Open gives what was packed, and closes the parcel. One that was opened before has no note.
+// Open unpacks and closes a parcel. note is nil if it was already unpacked.
 func Open(parcel *os.File) (note []byte, sockets []int, err error) {
 	defer parcel.Close()
 	control := make([]byte, unix.CmsgSpace(4*perMessage))

@@ -13,21 +13,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Epoll is the kernel's poller.
+// Epoll implements Poller with epoll(7).
 type Epoll struct {
 	fd, wake int
 	sockets  map[int32]*socket
 	raw      []unix.EpollEvent
 	events   []Event
-	// more are the sockets with TLS that have read ahead, and record is where each makes its next one.
+	// more holds TLS sockets with buffered input. record is their shared write buffer.
 	more   map[*secured]struct{}
 	record []byte
 }
 
-// atOnce is how many sockets one Wait tells of.
+// atOnce limits the kernel events per Wait.
 const atOnce = 256
 
-// NewEpoll makes one without sockets.
+// NewEpoll returns an empty poller.
 func NewEpoll() (*Epoll, error) {
 	fd, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err != nil {
@@ -48,7 +48,7 @@ func (p *Epoll) control(op, fd int, events uint32) error {
 	return unix.EpollCtl(p.fd, op, fd, &unix.EpollEvent{Events: events, Fd: int32(fd)})
 }
 
-// Duplicate gives another file descriptor of a connection or a listener, which stays open when that is closed.
+// Duplicate duplicates the file descriptor of a connection or listener.
 func Duplicate(of any) (fd int, err error) {
 	conn, ok := of.(syscall.Conn)
 	if !ok {
@@ -62,7 +62,7 @@ func Duplicate(of any) (fd int, err error) {
 	return fd, errors.Join(failed, err)
 }
 
-// Attach takes the connection out of the hands of Go's own poller. A *tls.Conn has to be on a Wire.
+// Attach moves conn from Go's poller to p. A *tls.Conn must wrap a Wire.
 func (p *Epoll) Attach(conn net.Conn, h Handler) (Socket, error) {
 	if secure, is := conn.(*tls.Conn); is {
 		return p.attachSecured(secure, h)
@@ -87,9 +87,10 @@ func (p *Epoll) attach(conn net.Conn, h Handler) (*socket, error) {
 	return s, nil
 }
 
-// Wait is Poller's.
+// Wait implements Poller.
 func (p *Epoll) Wait(d time.Duration) []Event {
-	// Under load something is ready at once, and then the scheduler need not know. Only a signal fails either call.
+	// Under load an event is ready immediately, so first poll without involving the scheduler. Both
+	// calls fail only with EINTR.
 	ready, _, _ := unix.RawSyscall6(unix.SYS_EPOLL_PWAIT, uintptr(p.fd), uintptr(unsafe.Pointer(&p.raw[0])), atOnce, 0, 0, 0)
 	n := int(ready)
 	if p.events = p.events[:0]; len(p.more) > 0 {
@@ -112,10 +113,10 @@ func (p *Epoll) Wait(d time.Duration) []Event {
 	return p.events
 }
 
-// Wake is Poller's.
-func (p *Epoll) Wake() { _, _ = unix.Write(p.wake, []byte{1, 0, 0, 0, 0, 0, 0, 1}) } // it fails only where it is awake
+// Wake implements Poller.
+func (p *Epoll) Wake() { _, _ = unix.Write(p.wake, []byte{1, 0, 0, 0, 0, 0, 0, 1}) } // fails only if a wakeup is pending
 
-// Close closes no socket.
+// Close closes the poller but not its sockets.
 func (p *Epoll) Close() { _, _ = unix.Close(p.fd), unix.Close(p.wake) }
 
 type socket struct {
@@ -126,7 +127,7 @@ type socket struct {
 	ended   bool
 }
 
-// transfer reads or writes. Neither waits, so the scheduler need not know.
+// transfer reads or writes without blocking, so it can bypass the scheduler.
 func (s *socket) transfer(call uintptr, b []byte, flags uintptr) (int, unix.Errno) {
 	n, _, errno := unix.RawSyscall6(call, uintptr(s.fd), uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)), flags|unix.MSG_DONTWAIT, 0, 0)
 	return int(n), errno
@@ -186,7 +187,8 @@ func (s *socket) Abort() {
 	s.Close()
 }
 
-// Detach also takes it out of the poller, which closing does not where another process has it open too.
+// Detach removes the socket from the poller, which close does not do if another process has it
+// open.
 func (s *socket) Detach() int {
 	_ = s.poller.control(unix.EPOLL_CTL_DEL, s.fd, 0)
 	delete(s.poller.sockets, int32(s.fd))

@@ -1,5 +1,5 @@
-// Package poll lets one goroutine serve many connections. A connection costs no goroutine and no buffer then, and
-// all that arrived at one time is at hand together, to be passed on in one write.
+// Package poll lets one goroutine serve many connections. A connection needs no goroutine or buffer
+// of its own, and input that arrives together can be forwarded in one write.
 package poll
 
 import (
@@ -7,39 +7,40 @@ import (
 	"time"
 )
 
-// Poller tells which sockets are ready. Only Wake may be called by more than one goroutine.
+// Poller reports which sockets are ready. Only Wake is safe for concurrent use.
 type Poller interface {
-	// Attach takes a connection over, also where it fails. The socket wants to read.
+	// Attach takes ownership of conn, even on error, and enables read events.
 	Attach(conn net.Conn, h Handler) (Socket, error)
-	// Wait returns when sockets are ready, when the time is over, or upon Wake. The events are good until the next call.
+	// Wait blocks until a socket is ready, d elapses or Wake is called. The events are valid until
+	// the next call.
 	Wait(d time.Duration) []Event
 	Wake()
 	Close()
 }
 
-// Handler is who a socket is for.
+// Handler receives a socket's events.
 type Handler interface{ Ready(Event) }
 
-// Event says what a socket is ready for, for as long as it is and wants that.
+// Event is a level-triggered notification of the readiness requested with Want.
 type Event struct {
 	Handler     Handler
 	Read, Write bool
-	// Ended: the other side sends no more. It is told whether or not the socket wants to read, until Read has said so.
-	// Broken: it takes no more either.
+	// Ended means that the peer has stopped sending. It is reported regardless of Want until Read
+	// returns an error. Broken means that writes fail too.
 	Ended, Broken bool
 }
 
-// Socket is a connection whose calls never wait.
+// Socket is a non-blocking connection.
 type Socket interface {
-	// Read gives 0 and no error where nothing has come, and Write takes as much as fits.
+	// Read returns 0, nil if no data is available. Write may be partial.
 	Read(b []byte) (int, error)
 	Write(b []byte) (int, error)
 	Want(read, write bool)
-	// Undelivered: the other machine has not acknowledged all that was written.
+	// Undelivered reports whether the peer's TCP has yet to acknowledge written data.
 	Undelivered() bool
-	// Close lets the kernel deliver what was written, however late. Abort drops it.
+	// Close lets the kernel deliver pending data, however late. Abort discards it.
 	Close()
 	Abort()
-	// Detach gives the file descriptor away, open.
+	// Detach transfers the open file descriptor to the caller.
 	Detach() int
 }

@@ -7,20 +7,20 @@ import (
 	"time"
 )
 
-// Wire is what a *tls.Conn has to be made on, for Attach. Until then it is the connection that it was made of, so
-// that any goroutine can do the handshake. The configuration must have DynamicRecordSizingDisabled.
+// Wire is the transport that Attach requires under a *tls.Conn. Before Attach it delegates to Conn,
+// so any goroutine can perform the handshake. The tls.Config must set DynamicRecordSizingDisabled.
 type Wire struct {
 	net.Conn
-	// Unread is what was read of the connection before.
+	// Unread holds bytes already read from Conn, to be replayed.
 	Unread []byte
 
 	raw *socket
-	// drained: the kernel had no more, the last time. out is what it has not taken yet.
+	// drained is true if the last read emptied the kernel buffer. out holds unsent bytes.
 	drained bool
 	out     []byte
 }
 
-// later is how a *tls.Conn is told that nothing has come: it keeps its state only upon a temporary error.
+// later signals that a read would block. A *tls.Conn survives only temporary errors.
 type later struct{}
 
 func (later) Error() string   { return "nothing has come yet" }
@@ -45,7 +45,7 @@ func (w *Wire) Read(b []byte) (n int, err error) {
 	return n, err
 }
 
-// Write takes all: a *tls.Conn does not go on after a part.
+// Write accepts all of b, because a *tls.Conn cannot resume a partial write.
 func (w *Wire) Write(b []byte) (int, error) {
 	if w.raw == nil {
 		return w.Conn.Write(b)
@@ -54,7 +54,7 @@ func (w *Wire) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// SetWriteDeadline is of no use where nothing waits.
+// SetWriteDeadline has no effect after Attach, since writes no longer block.
 func (w *Wire) SetWriteDeadline(t time.Time) error {
 	if w.raw != nil {
 		return nil
@@ -67,14 +67,16 @@ type secured struct {
 	*socket
 	conn *tls.Conn
 	wire *Wire
-	// held is the length of what Write has made a record of and not yet counted, unsent what the kernel lacks of it.
+	// held is the plaintext length of the pending record, and unsent its ciphertext bytes not yet
+	// written.
 	held, unsent int
-	// more: there may be something to read of which the kernel does not know. err is why nothing follows that.
+	// more is true if input may be buffered outside the kernel. err is the read error that follows
+	// it.
 	more, reads bool
 	err         error
 }
 
-// Secure tells whether a socket has TLS, whose state no other process can take over.
+// Secure reports whether s uses TLS, whose state cannot move to another process.
 func Secure(s Socket) bool { _, is := s.(*secured); return is }
 
 // TLSState returns the TLS connection of a socket, for Resume in the same process. It is nil for a plaintext socket, and
@@ -107,7 +109,7 @@ func (p *Epoll) attachSecured(conn *tls.Conn, h Handler) (Socket, error) {
 	}
 	wire.raw = raw
 	s := &secured{socket: raw, conn: conn, wire: wire, reads: true}
-	s.setMore(true) // the first command can have come with the end of the handshake
+	s.setMore(true) // the first command may have arrived with the handshake
 	return s, nil
 }
 
@@ -122,7 +124,7 @@ func (s *secured) setMore(more bool) {
 	}
 }
 
-// unasked are the events of which the kernel knows nothing.
+// unasked adds events for buffered TLS input, which epoll cannot see.
 func (p *Epoll) unasked() {
 	for s := range p.more {
 		if s.reads || s.err != nil {
@@ -134,12 +136,12 @@ func (p *Epoll) unasked() {
 func (s *secured) Read(b []byte) (n int, _ error) {
 	for s.wire.drained = false; n < len(b) && s.err == nil; {
 		got, err := s.conn.Read(b[n:])
-		if n += got; err == (later{}) { //nolint:errorlint // it comes as it was given, once for each read
+		if n += got; err == (later{}) { //nolint:errorlint // returned unwrapped, on every read
 			break
 		}
 		s.err = err
 	}
-	if len(s.wire.out) > s.unsent+mostRecord { // a peer that asks for new keys, and reads no answer
+	if len(s.wire.out) > s.unsent+mostRecord { // the peer requests key updates without reading the replies
 		s.err = errors.New("the peer does not read")
 	}
 	if s.setMore(n == len(b) || n > 0 && s.err != nil); n > 0 || s.err == nil {
@@ -149,11 +151,11 @@ func (s *secured) Read(b []byte) (n int, _ error) {
 	return 0, s.err
 }
 
-// mostRecord is what one record of TLS holds.
+// mostRecord is the maximum plaintext size of a TLS record.
 const mostRecord = 16 << 10
 
-// Write counts only what is in whole records that the kernel has taken: the peer reads no part of one. So what is not
-// counted was not carried out, and goes on only by the next call, which has to begin with it again.
+// Write counts only records that the kernel accepted completely. The peer cannot decrypt a partial
+// record, so uncounted bytes were not executed. The next call must begin with those bytes.
 func (s *secured) Write(b []byte) (n int, _ error) {
 	for w := s.wire; n < len(b); n, s.held = n+s.held, 0 {
 		if s.held == 0 {
@@ -177,7 +179,7 @@ func (s *secured) Write(b []byte) (n int, _ error) {
 
 func (s *secured) Want(read, write bool) { s.reads = read; s.socket.Want(read, write) }
 
-// Close tells the peer that nothing was cut off, where that fits.
+// Close sends close_notify if possible and closes the socket.
 func (s *secured) Close() {
 	if s.held == 0 && s.conn.CloseWrite() == nil {
 		_, _ = s.socket.Write(s.wire.out)

@@ -1,5 +1,5 @@
-// Package proxytest has what the tests of the proxy share: a client that does nothing by itself, real servers, and
-// a network that can be cut.
+// Package proxytest provides helpers for proxy tests: a minimal client, real servers, a relay and
+// certificates.
 package proxytest
 
 import (
@@ -16,10 +16,10 @@ import (
 	"github.com/redfleet/redfleet/internal/resp"
 )
 
-// Password is that of all servers here.
+// Password is the password of all test servers.
 const Password = "correct-horse"
 
-// Client is one connection, which is never made anew.
+// Client is a single connection that never reconnects.
 type Client struct {
 	net.Conn
 	t       testing.TB
@@ -27,7 +27,7 @@ type Client struct {
 	unread  []byte
 }
 
-// Connect gives a client that has said nothing yet. An address with a slash is a unix socket's.
+// Connect dials address, a Unix socket if it contains a slash. It sends nothing.
 func Connect(t testing.TB, address string) *Client {
 	t.Helper()
 	network := "tcp"
@@ -42,7 +42,7 @@ func Connect(t testing.TB, address string) *Client {
 	return &Client{Conn: conn, t: t}
 }
 
-// LogIn gives one that has logged in.
+// LogIn returns an authenticated client.
 func LogIn(t testing.TB, address string) *Client {
 	t.Helper()
 	c := Connect(t, address)
@@ -50,7 +50,7 @@ func LogIn(t testing.TB, address string) *Client {
 	return c
 }
 
-// Send writes commands, as they are typed, in one piece.
+// Send splits each line into a command and sends all in one write.
 func (c *Client) Send(lines ...string) {
 	var all []byte
 	for _, line := range lines {
@@ -58,10 +58,10 @@ func (c *Client) Send(lines ...string) {
 		all = append(all, resp.Command(words...)...)
 	}
 	_ = c.SetWriteDeadline(time.Now().Add(redistest.Patience))
-	_, _ = c.Write(all) // the next reply tells
+	_, _ = c.Write(all) // the next read reveals a failure
 }
 
-// Raw is the next reply or push as it came.
+// Raw returns the next reply or push, unparsed.
 func (c *Client) Raw(within time.Duration) ([]byte, error) {
 	_ = c.SetReadDeadline(time.Now().Add(within))
 	for more := make([]byte, 4096+len(c.unread)); ; {
@@ -79,10 +79,10 @@ func (c *Client) Raw(within time.Duration) ([]byte, error) {
 	}
 }
 
-// Next is the next one as Show gives it, or "closed", or "silent".
+// Next returns the next reply formatted by Show, "closed", or "silent" on timeout.
 func (c *Client) Next() string { return c.Within(2 * redistest.Patience) }
 
-// Within is Next with another limit.
+// Within is like Next with timeout d.
 func (c *Client) Within(d time.Duration) string {
 	reply, err := c.Raw(d)
 	switch {
@@ -94,20 +94,20 @@ func (c *Client) Within(d time.Duration) string {
 	return Show(reply)
 }
 
-// Do sends a command, and gives the next reply.
+// Do sends a command and returns the next reply.
 func (c *Client) Do(line string) string {
 	c.Send(line)
 	return c.Next()
 }
 
-// Want sends a command, and ends the test unless these replies come.
+// Want sends a command and checks the replies with Gets.
 func (c *Client) Want(line string, replies ...string) {
 	c.t.Helper()
 	c.Send(line)
 	c.Gets(replies...)
 }
 
-// Gets ends the test unless these replies come. One that ends with "…" has to begin so.
+// Gets fails the test unless these replies arrive. A trailing "…" matches any suffix.
 func (c *Client) Gets(replies ...string) {
 	c.t.Helper()
 	for i, want := range replies {
@@ -118,7 +118,7 @@ func (c *Client) Gets(replies ...string) {
 	}
 }
 
-// Waits ends the test where anything comes for a moment.
+// Waits fails the test if anything arrives within 100 ms.
 func (c *Client) Waits() {
 	c.t.Helper()
 	if got := c.Within(100 * time.Millisecond); got != "silent" {
@@ -126,7 +126,7 @@ func (c *Client) Waits() {
 	}
 }
 
-// Show is a reply on one line: +OK, -ERR …, :1, text, nil, [a b], and >[a b] for a push.
+// Show formats a reply on one line: +OK, -ERR …, :1, text, nil, [a b], or >[a b] for a push.
 func Show(reply []byte) string {
 	switch kind, n, _ := resp.Head(reply); {
 	case kind == '_', n < 0 && (kind == '$' || kind == '*'):

@@ -16,20 +16,20 @@ import (
 	"github.com/redfleet/redfleet/internal/proxy/relay"
 )
 
-// Relay is one that runs until the test ends, with its two ports.
+// Relay is a running relay with its write and read addresses.
 type Relay struct {
 	*relay.Relay
 	Writes, Reads string
 }
 
-// Quiet is a log that nobody reads.
+// Quiet returns a logger that discards its output.
 func Quiet() logrus.FieldLogger {
 	log := logrus.New()
 	log.SetOutput(io.Discard)
 	return log
 }
 
-// Run fills in what the options leave out, but for the watcher.
+// Run runs a relay until the test ends. All options except Watcher have defaults.
 func Run(t testing.TB, o relay.Options) Relay {
 	t.Helper()
 	poller, err := poll.NewEpoll()

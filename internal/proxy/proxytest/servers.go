@@ -9,16 +9,16 @@ import (
 	"github.com/redfleet/redfleet/internal/redistest"
 )
 
-// Host is where everything here listens.
+// Host is the listen address of all test servers.
 const Host = "127.0.0.1"
 
-// Server is a real one, or a sentinel.
+// Server is a real server or sentinel process.
 type Server struct {
 	*redistest.Proc
 	Addr fleet.Addr
 }
 
-// Start runs a server with more lines in its file.
+// Start starts a server with extra configuration lines.
 func Start(t testing.TB, lines ...string) Server {
 	t.Helper()
 	return start(t, "redis.conf", append([]string{"masterauth " + Password, `save ""`, "repl-diskless-sync-delay 0"}, lines...))
@@ -31,7 +31,7 @@ func start(t testing.TB, file string, lines []string, args ...string) Server {
 	return Server{redistest.Start(t, redistest.Write(t, t.TempDir(), file, []byte(conf)), addr.String(), Password, args...), addr}
 }
 
-// Follow makes it a replica that gets each write.
+// Follow makes s a replica of master and waits until it is in sync.
 func (s Server) Follow(t testing.TB, master Server) Server {
 	t.Helper()
 	s.Do("REPLICAOF", master.Addr.Host, master.Addr.Port)
@@ -39,7 +39,7 @@ func (s Server) Follow(t testing.TB, master Server) Server {
 	return s
 }
 
-// AwaitInStep waits until it has all that its master has now.
+// AwaitInStep waits until s has caught up with master.
 func (s Server) AwaitInStep(t testing.TB, master Server) {
 	t.Helper()
 	redistest.Until(t, "the replica is linked", func() bool { return s.Info("master_link_status") == "up" })
@@ -47,19 +47,19 @@ func (s Server) AwaitInStep(t testing.TB, master Server) {
 	redistest.Until(t, "the replica is in step", func() bool { return s.Info("master_repl_offset") == master.Info("master_repl_offset") })
 }
 
-// Sentinel runs one that never fails over by itself. It calls its master "main".
+// Sentinel starts a sentinel that monitors master as "main" and never fails over automatically.
 func Sentinel(t testing.TB, master Server) Server {
 	t.Helper()
 	return start(t, "sentinel.conf", []string{fmt.Sprintf("sentinel monitor main %s %d 9", Host, master.Addr.Port)}, "--sentinel")
 }
 
-// Name has a sentinel name another master.
+// Name points the sentinel at another master.
 func (s Server) Name(master Server) {
 	s.Do("SENTINEL", "REMOVE", "main")
 	s.Do("SENTINEL", "MONITOR", "main", Host, master.Addr.Port, 9)
 }
 
-// Cluster runs so many masters, which share the slots evenly.
+// Cluster starts a cluster of masters with evenly divided slots.
 func Cluster(t testing.TB, masters int) (servers []Server) {
 	t.Helper()
 	bus := make([]int, masters)
@@ -79,7 +79,7 @@ func Cluster(t testing.TB, masters int) (servers []Server) {
 	return servers
 }
 
-// RouteOf is the route of a group "main".
+// RouteOf returns a route for the group "main".
 func RouteOf(topology fleet.Topology, servers, sentinels []Server) fleet.Route {
 	r := fleet.Route{Format: fleet.Format, Group: "main", GroupID: "1", Topology: topology, Port: fleet.DefaultPort, MasterName: "main"}
 	for _, s := range servers {

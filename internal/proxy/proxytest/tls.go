@@ -13,14 +13,14 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// Certified is a group "main" of a fleet of its own, as far as certificates go.
+// Certified holds the certificates of a test group "main".
 type Certified struct {
 	*pki.Issuer
 	Key    secret.Key
 	Secret fleet.Secret
 }
 
-// Certify makes one.
+// Certify generates a fleet key, CA and group issuer.
 func Certify(t testing.TB) Certified {
 	t.Helper()
 	must := func(err error) {
@@ -41,7 +41,7 @@ func Certify(t testing.TB) Certified {
 	return c
 }
 
-// Start runs a server with TLS on a second port, and gives the way to that.
+// Start starts a server with TLS on a second port, and returns its TLS mode.
 func (c Certified) Start(t testing.TB) (Server, fleet.Way) {
 	t.Helper()
 	dir, port := t.TempDir(), redistest.FreePort(t, Host)
@@ -53,7 +53,7 @@ func (c Certified) Start(t testing.TB) (Server, fleet.Way) {
 	return s, fleet.Way{Stage: fleet.TLSBoth, Step: 1, Shift: port - s.Addr.Port}
 }
 
-// Secure has a client that has said nothing yet go on with TLS.
+// Secure switches an unused client to TLS.
 func (c *Client) Secure(config *tls.Config) *Client {
 	c.Conn = tls.Client(c.Conn, config)
 	return c
