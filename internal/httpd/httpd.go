@@ -1,4 +1,5 @@
-// Package httpd serves HTTP for a coordinator, whose own work neither a port nor a client may hold up.
+// Package httpd runs a coordinator's HTTP servers so that neither a busy port nor a slow client
+// blocks its work.
 package httpd
 
 import (
@@ -21,14 +22,15 @@ const (
 
 	lookEvery = time.Minute
 	tryEvery  = 2 * time.Second
-	// mostConnections leaves the coordinator its own file descriptors.
+	// mostConnections leaves file descriptors for the coordinator's other work.
 	mostConnections = 4000
-	// endsIn is for a failover that a verb does by itself; the unit gives 60 s.
+	// endsIn lets a command finish a failover that it runs in-process. The unit's stop timeout is
+	// 60 s.
 	endsIn = 50 * time.Second
 )
 
-// Serve listens wherever it is to. A port that is taken is tried again, and stops no coordinator.
-// With secure it speaks TLS alone. where is asked again from time to time, and soon where it is not sure.
+// Serve serves h until ctx is done, retrying if the port is in use. If secure is not nil, it
+// accepts only TLS. It polls where for the listen address, more often while sure is false.
 func Serve(ctx context.Context, what string, h http.Handler, secure *tls.Config, where func() (address string, sure bool), log logrus.FieldLogger) {
 	at, failed, stop := "", "", func() {}
 	defer func() { stop() }()
@@ -62,7 +64,7 @@ func Serve(ctx context.Context, what string, h http.Handler, secure *tls.Config,
 	}
 }
 
-// serveOn gives what ends it. That interrupts the requests that are open, and waits for them.
+// serveOn serves h on l. The returned function cancels open requests and waits for them.
 func serveOn(ctx context.Context, l net.Listener, h http.Handler, logger logrus.FieldLogger) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var open atomic.Int64
@@ -94,7 +96,7 @@ func serveOn(ctx context.Context, l net.Listener, h http.Handler, logger logrus.
 	}
 }
 
-// warnings logs what net/http has to say.
+// warnings logs net/http errors as warnings.
 type warnings struct{ logrus.FieldLogger }
 
 func (w warnings) Write(b []byte) (int, error) {

@@ -7,8 +7,9 @@ import (
 	"sync"
 )
 
-// Either takes TLS and clear on one port, as it is without a config. What may be asked in clear is up to the
-// handlers, see Secure: Consul's checks, which tell no secret, must not fail for a certificate.
+// Either returns a listener that accepts both TLS and plaintext, or l if config is nil. This keeps
+// Consul's checks, which expose no secrets, independent of certificates. Use Secure for handlers
+// that require TLS.
 func Either(l net.Listener, config *tls.Config) net.Listener {
 	if config == nil {
 		return l
@@ -21,7 +22,7 @@ type either struct {
 	config *tls.Config
 }
 
-// Accept reads nothing, so that no client holds up another.
+// Accept defers protocol detection, so that a slow client cannot block others.
 func (e either) Accept() (net.Conn, error) {
 	c, err := e.Listener.Accept()
 	if err != nil {
@@ -30,7 +31,7 @@ func (e either) Accept() (net.Conn, error) {
 	return &undecided{Conn: c, config: e.config}, nil
 }
 
-// undecided finds out with its first read what the client speaks.
+// undecided detects TLS or plaintext on first use.
 type undecided struct {
 	net.Conn
 	config *tls.Config
@@ -44,7 +45,7 @@ const handshake = 0x16
 func (u *undecided) decided() net.Conn {
 	u.once.Do(func() {
 		first := make([]byte, 1)
-		n, _ := u.Conn.Read(first) // an error comes again with the next read
+		n, _ := u.Conn.Read(first) // the next read repeats any error
 		if u.speaks = (&begun{u.Conn, first[:n]}); first[0] == handshake {
 			u.speaks = tls.Server(u.speaks, u.config)
 		}
@@ -52,13 +53,13 @@ func (u *undecided) decided() net.Conn {
 	return u.speaks
 }
 
-// Read is in clear, whatever the client speaks.
+// Read reads data, decrypting it if the client uses TLS.
 func (u *undecided) Read(b []byte) (int, error) { return u.decided().Read(b) }
 
-// Write is as Read.
+// Write writes b, encrypting it if the client uses TLS.
 func (u *undecided) Write(b []byte) (int, error) { return u.decided().Write(b) }
 
-// LocalAddr is how a handler finds its connection.
+// LocalAddr returns an address from which Secure can recover the connection.
 func (u *undecided) LocalAddr() net.Addr { return local{u.Conn.LocalAddr(), u} }
 
 type local struct {
@@ -66,13 +67,13 @@ type local struct {
 	of *undecided
 }
 
-// begun is a connection of which the beginning was read already.
+// begun is a connection that replays bytes already read from it.
 type begun struct {
 	net.Conn
 	first []byte
 }
 
-// Read gives that first.
+// Read returns the replayed bytes first.
 func (c *begun) Read(b []byte) (int, error) {
 	if len(c.first) == 0 {
 		return c.Conn.Read(b)
@@ -82,7 +83,7 @@ func (c *begun) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// Secure refuses a request that came in clear to a port that takes Either.
+// Secure wraps h to reject plaintext requests on a listener from Either.
 func Secure(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if at, both := r.Context().Value(http.LocalAddrContextKey).(local); both {

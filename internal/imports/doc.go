@@ -1,7 +1,6 @@
-// Package imports holds the test that keeps the packages in their layers
-// (docs/internals/architecture.md, "Packages"): imports run downward only, a few libraries have
-// one package that speaks to them, and the packages that decide stay pure.
+// Package imports tests the layering rules in docs/internals/architecture.md, "Packages": imports
+// point downward, certain libraries are used by only one package, and decision packages perform no
+// I/O.
 //
-// There is nothing here to import. The rules are in rules_test.go; each has a
-// planted violation in planted_test.go, which proves that it would be found.
+// The rules are in rules_test.go. planted_test.go checks that each one detects a violation.
 package imports

@@ -1,7 +1,6 @@
-// Package kernel is the home of the kernel settings that redfleet asks for
-// (hazard E3): the files for systemd-sysctl and systemd-tmpfiles, which the
-// packages ship, and out of which `redfleet preflight --fix` takes what a
-// machine lacks.
+// Package kernel embeds the recommended kernel settings (hazard E3) as files for systemd-sysctl and
+// systemd-tmpfiles. The packages ship these files, and `redfleet preflight --fix` applies missing
+// settings from them.
 package kernel
 
 import (
@@ -15,13 +14,13 @@ var sysctlText string
 //go:embed redfleet-kernel.conf
 var tmpfilesText string
 
-// Where the packages put the two files.
+// Installed paths of the two files.
 const (
 	SysctlPath   = "/usr/lib/sysctl.d/60-redfleet.conf"
 	TmpfilesPath = "/usr/lib/tmpfiles.d/redfleet-kernel.conf"
 )
 
-// HugepagesPath is the switch of transparent huge pages.
+// HugepagesPath controls transparent huge pages.
 const HugepagesPath = "/sys/kernel/mm/transparent_hugepage/enabled"
 
 // The names of the sysctls in the file.
@@ -30,31 +29,29 @@ const (
 	Somaxconn  = "net.core.somaxconn"
 )
 
-// Sysctl is the file for sysctl.d(5).
+// Sysctl returns the sysctl.d(5) file.
 func Sysctl() string { return sysctlText }
 
-// Tmpfiles is the file for tmpfiles.d(5).
+// Tmpfiles returns the tmpfiles.d(5) file.
 func Tmpfiles() string { return tmpfilesText }
 
-// SysctlPathOf is the file below /proc that holds a sysctl.
+// SysctlPathOf returns the /proc path of a sysctl.
 func SysctlPathOf(name string) string {
 	return "/proc/sys/" + strings.ReplaceAll(name, ".", "/")
 }
 
-// Value is what the file sets a sysctl to; empty where it does not.
+// Value returns the recommended value of a sysctl, or "".
 func Value(name string) string {
 	_, value, _ := setting(name)
 	return value
 }
 
-// Lines are the file's line for a sysctl with the comment above it; false where
-// the file does not set it.
+// Lines returns a sysctl's line and comment, and whether the file sets it.
 func Lines(name string) (string, bool) {
 	lines, _, found := setting(name)
 	return lines, found
 }
 
-// setting finds the paragraph of a sysctl: its comment and its line.
 func setting(name string) (lines, value string, found bool) {
 	for paragraph := range strings.SplitSeq(strings.TrimSpace(sysctlText), "\n\n") {
 		last := paragraph[strings.LastIndexByte(paragraph, '\n')+1:]

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// FreeMemory is what a process can still get without swap: MemAvailable of proc(5), or less where its
-// control group (version 2) has a limit, or one above that.
+// FreeMemory returns the bytes that a process can allocate without swapping: MemAvailable from
+// proc(5), capped by the limits of its cgroup (v2) and the cgroup's ancestors.
 func FreeMemory(root fs.FS, pid int) (int64, error) {
 	text, err := fs.ReadFile(root, "proc/meminfo")
 	if err != nil {
@@ -22,7 +22,7 @@ func FreeMemory(root fs.FS, pid int) (int64, error) {
 	}
 	free := kib << 10
 	read := func(name string) string {
-		text, _ := fs.ReadFile(root, name) // where it is not there, neither is a limit
+		text, _ := fs.ReadFile(root, name) // a missing file means no limit
 		return string(text)
 	}
 	_, group, _ := strings.Cut("\n"+read(fmt.Sprintf("proc/%d/cgroup", pid)), "\n0::")
@@ -33,7 +33,7 @@ func FreeMemory(root fs.FS, pid int) (int64, error) {
 			stat := read(at + "/memory.stat")
 			active, _ := number(stat, "active_file ")
 			inactive, _ := number(stat, "inactive_file ")
-			free = min(free, limit-used+active+inactive) // the kernel gives cached files up
+			free = min(free, limit-used+active+inactive) // the page cache is reclaimable
 		}
 		if dir == "/" {
 			return free, nil
@@ -41,7 +41,7 @@ func FreeMemory(root fs.FS, pid int) (int64, error) {
 	}
 }
 
-// number is the first word after key, in the first line that begins with it.
+// number parses the integer after key on the first line that starts with key.
 func number(text, key string) (int64, bool) {
 	for line := range strings.Lines(text) {
 		if rest, found := strings.CutPrefix(line, key); found {

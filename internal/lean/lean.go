@@ -1,7 +1,5 @@
-// Package lean sets up the runtime for a daemon that sleeps nearly all the time and works for a
-// millisecond when it wakes. Go's defaults are for one that is busy.
-//
-// The settings are the whole process's: they are for a command to make, never for a library.
+// Package lean tunes the Go runtime for a mostly idle daemon. The settings are process-wide, so
+// only commands should apply them, never libraries.
 package lean
 
 import (
@@ -14,22 +12,22 @@ import (
 )
 
 const (
-	// gcPercent also halves the least heap at which Go collects, which is 4 MB by default: more
-	// than twice what an agent keeps.
+	// gcPercent also halves the minimum heap goal. The default of 4 MB is over twice an agent's
+	// live heap.
 	gcPercent = 50
-	// timerSlack is how late the kernel may end a sleep; what wakes a thread by an event is not
-	// delayed. While anything runs, the runtime's monitor thread sleeps for 20 µs at a time, some
-	// thirty times for one look of an agent. Go's timers go by whole milliseconds anyway.
+	// timerSlack is how long the kernel may extend a sleep; event wakeups are not delayed. It slows
+	// the runtime's monitor thread, which otherwise wakes every 20 µs while anything runs, about
+	// thirty times per agent poll. Go's timers have millisecond resolution anyway.
 	timerSlack = time.Millisecond
 )
 
-// Apply makes the settings, but for those that GOMAXPROCS and GOGC in the environment give. An error
-// says that timers stay as they are, as in a program that was built with cgo; the rest holds.
+// Apply applies the settings, except those overridden by the GOMAXPROCS and GOGC variables. An
+// error means that only the timer slack could not be set, as in a cgo build.
 //
-// A process that is started from this one inherits the timer slack.
+// Child processes inherit the timer slack.
 func Apply() error {
 	if os.Getenv("GOMAXPROCS") == "" {
-		runtime.GOMAXPROCS(1) // with more, each goroutine that wakes has another thread look for work
+		runtime.GOMAXPROCS(1) // avoids waking a second thread for each ready goroutine
 	}
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)

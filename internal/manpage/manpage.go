@@ -1,8 +1,7 @@
-// Package manpage writes manual pages in the man(7) macros. It knows nothing of
-// commands: who has them describes them as a Page.
+// Package manpage renders plain text as man(7) pages.
 //
-// cobra's own generator reads help texts as Markdown, and so loses what stands
-// in <angle brackets> and takes a line break for a blank; here text is text.
+// It replaces cobra's generator, which parses help texts as Markdown and so drops line breaks and
+// text in <angle brackets>.
 package manpage
 
 import (
@@ -14,21 +13,19 @@ import (
 
 // Page is one manual page of section 1.
 type Page struct {
-	// Name is the page's, as in `man NAME`: redfleet-lab-up.
+	// Name is the page name, such as redfleet-lab-up.
 	Name string
-	// Summary is one line without a period at its end.
+	// Summary is one line without a final period.
 	Summary string
-	// Synopsis are the ways to call the command, each on a line of its own.
+	// Synopsis holds the usage lines.
 	Synopsis []string
-	// Description is plain text; an empty line ends a paragraph, and other line
-	// breaks stay.
+	// Description is plain text. Blank lines separate paragraphs, and line breaks are preserved.
 	Description string
-	// Sections come after the description, in this order; one without items is
-	// left out.
+	// Sections follow the description. Empty sections are omitted.
 	Sections []Section
-	// Examples is shown as it is.
+	// Examples is shown verbatim.
 	Examples string
-	// SeeAlso are names of other pages of section 1.
+	// SeeAlso names related pages in section 1.
 	SeeAlso []string
 }
 
@@ -43,8 +40,7 @@ type Item struct {
 	Term, Text string
 }
 
-// Write writes the page. The date stands in its footer, so equal pages of equal
-// dates are equal bytes.
+// Write renders the page with date in its footer. The output is reproducible.
 func (p Page) Write(w io.Writer, date time.Time) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, ".TH %s 1 %s redfleet \"redfleet manual\"\n.nh\n.ad l\n", quote(strings.ToUpper(p.Name)), date.UTC().Format(time.DateOnly))
@@ -80,8 +76,7 @@ func (p Page) Write(w io.Writer, date time.Time) error {
 	return err
 }
 
-// paragraphs keeps the line breaks of the text: help texts hold small lists, one
-// entry per line.
+// paragraphs writes text with its line breaks, which lists in help texts rely on.
 func paragraphs(b *strings.Builder, text string) {
 	for i, paragraph := range strings.Split(strings.TrimSpace(text), "\n\n") {
 		if i > 0 {
@@ -92,11 +87,11 @@ func paragraphs(b *strings.Builder, text string) {
 	}
 }
 
-// escapes are what roff would read as its own. A hyphen that is not escaped
-// becomes a typographic one, which nobody can paste into a shell.
+// escapes replaces roff's special characters. An unescaped hyphen is rendered typographically and
+// cannot be pasted into a shell.
 var escapes = strings.NewReplacer(`\`, `\e`, "-", `\-`, "^", `\(ha`, "~", `\(ti`, "\t", "        ", "`", `\(ga`, "'", `\(aq`)
 
-// escape makes one line out of the text.
+// escape returns text as a single escaped line.
 func escape(text string) string {
 	return guard(escapes.Replace(strings.ReplaceAll(strings.TrimSpace(text), "\n", " ")))
 }
@@ -109,7 +104,7 @@ func escapeLines(text string) string {
 	return strings.Join(lines, "\n")
 }
 
-// guard keeps a line that begins with a period from being a request.
+// guard escapes a leading period, which would start a roff request.
 func guard(line string) string {
 	if strings.HasPrefix(line, ".") {
 		return `\&` + line
@@ -117,7 +112,7 @@ func guard(line string) string {
 	return line
 }
 
-// quote makes one argument of a request out of the text.
+// quote returns text as a single roff argument.
 func quote(text string) string {
 	return `"` + strings.ReplaceAll(escape(text), `"`, `\(dq`) + `"`
 }

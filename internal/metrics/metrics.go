@@ -1,7 +1,7 @@
 // Package metrics serves a daemon's /metrics to Prometheus.
 //
-// Nothing is counted here, and nothing is kept between two scrapes: a daemon says at each one
-// what is true, so a series ends with the thing that it tells of.
+// It keeps no state. The daemon supplies all values on each scrape, so a series disappears with the
+// object it describes.
 package metrics
 
 import (
@@ -16,15 +16,15 @@ import (
 )
 
 const (
-	// atOnce scrapes are served; two of Prometheus and a person fit.
+	// atOnce limits concurrent scrapes. It allows for two Prometheus servers and an operator.
 	atOnce = 4
-	// patience is how long a scrape may keep its place, also where nobody reads the answer.
+	// patience is the scrape timeout, including writing the response.
 	patience = 10 * time.Second
 )
 
-// Handler answers each scrape with what collect says. Collect has to end soon after its
-// context does. A sample that is said twice, or under a name that had another type or help, is left
-// out, and the rest is served.
+// Handler returns a handler that calls collect on each scrape. collect must return promptly when
+// its context is done. Duplicate samples, and those with an inconsistent type or help text, are
+// dropped without failing the scrape.
 func Handler(collect func(context.Context, Samples)) http.Handler {
 	places := make(chan struct{}, atOnce)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -37,27 +37,27 @@ func Handler(collect func(context.Context, Samples)) http.Handler {
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), patience)
 		defer cancel()
-		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(patience)) // a writer without one does not block
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(patience)) // writers without deadlines do not block
 		registry := prometheus.NewRegistry()
 		registry.MustRegister(collector(func(out chan<- prometheus.Metric) { collect(ctx, Samples{out: out}) }))
-		// A compressor takes a megabyte, which is more than an agent has to say.
+		// A compressor allocates a megabyte, more than an agent's entire response.
 		promhttp.HandlerFor(registry, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError, DisableCompression: true}).ServeHTTP(w, r)
 	})
 }
 
-// collector describes nothing beforehand, so it cannot be refused.
+// collector is an unchecked collector, so registration cannot fail.
 type collector func(chan<- prometheus.Metric)
 
 func (collector) Describe(chan<- *prometheus.Desc)       {}
 func (c collector) Collect(out chan<- prometheus.Metric) { c(out) }
 
-// Samples takes the samples of one scrape, from any goroutine, until collect returns.
+// Samples collects one scrape. It is safe for concurrent use until collect returns.
 type Samples struct {
 	out    chan<- prometheus.Metric
 	labels prometheus.Labels
 }
 
-// With gives Samples whose samples have these labels too: a name, its value, the next name.
+// With returns a copy of s with extra labels, given as name-value pairs.
 func (s Samples) With(pairs ...string) Samples {
 	labels := make(prometheus.Labels, len(s.labels)+len(pairs)/2)
 	maps.Copy(labels, s.labels)
@@ -67,12 +67,12 @@ func (s Samples) With(pairs ...string) Samples {
 	return Samples{out: s.out, labels: labels}
 }
 
-// Gauge says a value that goes up and down.
+// Gauge emits a gauge.
 func (s Samples) Gauge(name, help string, value float64) {
 	s.say(prometheus.NewConstMetric(s.describe(name, help), prometheus.GaugeValue, value))
 }
 
-// Flag says a gauge that is 1 or 0.
+// Flag emits a gauge that is 1 or 0.
 func (s Samples) Flag(name, help string, on bool) {
 	if on {
 		s.Gauge(name, help, 1)
@@ -81,17 +81,17 @@ func (s Samples) Flag(name, help string, on bool) {
 	}
 }
 
-// Counter says a value that only grows while its process lives.
+// Counter emits a counter.
 func (s Samples) Counter(name, help string, value float64) {
 	s.say(prometheus.NewConstMetric(s.describe(name, help), prometheus.CounterValue, value))
 }
 
-// Histogram says how many of count observations were at most each bound.
+// Histogram emits a histogram. buckets maps upper bounds to cumulative counts.
 func (s Samples) Histogram(name, help string, count uint64, sum float64, buckets map[float64]uint64) {
 	s.say(prometheus.NewConstHistogram(s.describe(name, help), count, sum, buckets))
 }
 
-// Summary says the quantiles of count observations.
+// Summary emits a summary with the given quantiles.
 func (s Samples) Summary(name, help string, count uint64, sum float64, quantiles map[float64]float64) {
 	s.say(prometheus.NewConstSummary(s.describe(name, help), count, sum, quantiles))
 }
@@ -100,7 +100,7 @@ func (s Samples) describe(name, help string) *prometheus.Desc {
 	return prometheus.NewDesc(name, help, nil, s.labels)
 }
 
-// say drops a sample that the library refuses: one bad name is not to cost the whole scrape.
+// say emits m unless it is invalid, so that one bad name cannot fail the scrape.
 func (s Samples) say(m prometheus.Metric, err error) {
 	if err == nil {
 		s.out <- m

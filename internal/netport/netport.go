@@ -1,6 +1,5 @@
-// Package netport tells which process listens on a TCP address, for a message
-// that an operator can act on. It only reads /proc (proc(5)), and it needs no
-// privilege: what it may not see it says.
+// Package netport identifies the process listening on a TCP address, for error messages. It reads
+// proc(5) and needs no privileges; processes that it cannot inspect are reported as such.
 package netport
 
 import (
@@ -17,16 +16,16 @@ import (
 	"syscall"
 )
 
-// Process is who listens; the zero value is one that cannot be seen, which is
-// so for processes of other users.
+// Process is a listening process. The zero value means that it cannot be inspected, as with other
+// users' processes.
 type Process struct {
 	PID  int
 	Name string
-	// Dir is its working directory; empty where that cannot be seen.
+	// Dir is the working directory, if readable.
 	Dir string
 }
 
-// String names the process for people.
+// String describes the process.
 func (p Process) String() string {
 	if p.PID == 0 {
 		return "a process of another user (as root, ss -ltnp shows which)"
@@ -44,8 +43,8 @@ func (p Process) RunsIn(dir string) bool {
 	return err == nil && errWanted == nil && os.SameFile(its, wanted)
 }
 
-// InUse tries the address itself, since only the kernel knows for certain. An
-// address that this machine does not have is not in use.
+// InUse reports whether addr is taken, by trying to listen on it. A non-local address is not in
+// use.
 func InUse(addr netip.AddrPort) bool {
 	ln, err := net.ListenTCP("tcp", net.TCPAddrFromAddrPort(addr))
 	if err != nil {
@@ -55,8 +54,7 @@ func InUse(addr netip.AddrPort) bool {
 	return false
 }
 
-// Local tells whether a process of this machine could listen on an address: nil,
-// or the kernel's error. It takes a port that nobody uses, for a moment.
+// Local returns an error if listening on host is not possible. It briefly binds an ephemeral port.
 func Local(host netip.Addr) error {
 	ln, err := net.ListenTCP("tcp", net.TCPAddrFromAddrPort(netip.AddrPortFrom(host, 0)))
 	if err != nil {
@@ -65,7 +63,7 @@ func Local(host netip.Addr) error {
 	return ln.Close()
 }
 
-// Assigned reports whether an interface of this machine has the address now. Unlike Local it is not misled by
+// Assigned reports whether a local interface has the address now. Unlike Local it is not misled by
 // ip_nonlocal_bind, and unlike Own it needs no netlink socket. Connecting a UDP socket sends nothing.
 func Assigned(addr netip.Addr) bool {
 	// IPv4 refuses to route from an address that is not assigned. IPv6 chooses the destination as the source if it is.
@@ -82,8 +80,7 @@ func Assigned(addr netip.Addr) bool {
 	return ok && source.AddrPort().Addr().Unmap() == addr
 }
 
-// Own are this machine's addresses that others can reach it at, as far as that can
-// be told: all but loopback and link-local ones.
+// Own returns the host's addresses, except loopback and link-local ones.
 func Own() []netip.Addr {
 	addrs, err := net.InterfaceAddrs()
 	if err != nil {
@@ -98,15 +95,13 @@ func Own() []netip.Addr {
 	return out
 }
 
-// Owner finds who listens on addr, or on all addresses of its port; false when
-// nobody does.
+// Owner returns the process listening on addr or on its port's wildcard address, if any.
 func Owner(addr netip.AddrPort) (Process, bool) {
 	p, found := Owners([]netip.AddrPort{addr})[addr]
 	return p, found
 }
 
-// Owners finds the listeners of several addresses in one walk through /proc.
-// An address that nobody listens on is left out.
+// Owners is like Owner for several addresses, in one scan of /proc. Unused addresses are omitted.
 func Owners(addrs []netip.AddrPort) map[netip.AddrPort]Process {
 	out := map[netip.AddrPort]Process{}
 	inodes := map[string][]netip.AddrPort{}
@@ -131,11 +126,11 @@ func Owners(addrs []netip.AddrPort) map[netip.AddrPort]Process {
 	if len(inodes) == 0 {
 		return out
 	}
-	fds, _ := filepath.Glob("/proc/[0-9]*/fd/[0-9]*") // the pattern is a good one
+	fds, _ := filepath.Glob("/proc/[0-9]*/fd/[0-9]*") // the pattern is valid
 	for _, fd := range fds {
 		target, err := os.Readlink(fd)
 		if err != nil {
-			continue // it ended meanwhile, or belongs to another user
+			continue // exited, or owned by another user
 		}
 		for _, addr := range inodes[target] {
 			out[addr] = processOf(fd)
@@ -155,7 +150,7 @@ func listening(line string) (at netip.AddrPort, inode string, ok bool) {
 	if err != nil || len(raw)%4 != 0 {
 		return at, "", false
 	}
-	// Each word of the address is in the machine's byte order.
+	// Each 32-bit word is in host byte order.
 	for i := 0; i < len(raw); i += 4 {
 		binary.BigEndian.PutUint32(raw[i:], binary.NativeEndian.Uint32(raw[i:]))
 	}
@@ -164,7 +159,7 @@ func listening(line string) (at netip.AddrPort, inode string, ok bool) {
 	return netip.AddrPortFrom(addr.Unmap(), uint16(n)), f[9], isAddr && err == nil
 }
 
-// processOf names the process of a path /proc/<pid>/fd/<n>.
+// processOf returns the process for a path /proc/<pid>/fd/<n>.
 func processOf(fd string) Process {
 	dir := filepath.Dir(filepath.Dir(fd))
 	pid, err := strconv.Atoi(filepath.Base(dir))

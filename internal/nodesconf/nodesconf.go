@@ -1,5 +1,5 @@
-// Package nodesconf reads and writes what an instance knows of its cluster. nodes.conf and the reply to
-// CLUSTER NODES have the same lines. It is pure.
+// Package nodesconf parses and writes the format shared by nodes.conf and CLUSTER NODES. It
+// performs no I/O.
 package nodesconf
 
 import (
@@ -16,40 +16,42 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// File is its name in an instance's folder.
+// File is the file name in an instance's directory.
 const File = "nodes.conf"
 
-// Node is one instance as another knows it.
+// Node is one cluster node in a View.
 type Node struct {
 	ID   string
 	Addr fleet.Addr
-	// Follows is a replica's master; a replica may not know that yet.
+	// Follows is a replica's master ID, or empty if not yet known.
 	Replica bool
 	Follows string
-	// Failing: it has been silent for the node timeout. Failed: most masters say so.
+	// Failing is set after the node timeout (PFAIL or FAIL), and Failed once most masters agree
+	// (FAIL).
 	Failing, Failed bool
-	// Handshake: it is being met, and its id is made up. NoAddr: another one answers at its address.
+	// Handshake means that ID is still provisional. NoAddr means that a different node answers at
+	// its address.
 	Handshake, NoAddr bool
-	// Reached: it has answered on the bus, and there is a link to it.
+	// Reached is true if the bus link is connected and the node has replied.
 	Reached bool
 	Epoch   uint64
 	Slots   fleet.Slots
 }
 
-// View is what one instance knows.
+// View is one instance's view of the cluster.
 type View struct {
-	// Myself is its id.
+	// Myself is the instance's node ID.
 	Myself string
 	Nodes  []Node
-	// Migrating and Importing are its open slots, each with the id of the other side.
+	// Migrating and Importing map open slots to the peer's ID.
 	Migrating, Importing map[int]string
 	// CurrentEpoch and LastVote are in files only.
 	CurrentEpoch, LastVote uint64
-	// TLS is for Format: each instance has the same port for it as for clear.
+	// TLS makes Format write each node's port as its TLS port too.
 	TLS bool
 }
 
-// Node finds one by its id.
+// Node returns the node with the given ID.
 func (v View) Node(id string) (Node, bool) {
 	if i := slices.IndexFunc(v.Nodes, func(n Node) bool { return n.ID == id }); i >= 0 {
 		return v.Nodes[i], true
@@ -57,18 +59,18 @@ func (v View) Node(id string) (Node, bool) {
 	return Node{}, false
 }
 
-// Self is the instance whose view it is.
+// Self returns the instance's own entry.
 func (v View) Self() Node {
 	n, _ := v.Node(v.Myself)
 	return n
 }
 
-// Open are the slots that it migrates or imports.
+// Open returns the migrating and importing slots.
 func (v View) Open() fleet.Slots {
 	return fleet.SlotsOf(slices.AppendSeq(slices.Collect(maps.Keys(v.Migrating)), maps.Keys(v.Importing))...)
 }
 
-// Map is the same for two views in which the same instances own the same slots.
+// Map returns a hash of the slot ownership, for comparing views.
 func (v View) Map() string {
 	var owners []string
 	for _, n := range v.Nodes {
@@ -81,7 +83,7 @@ func (v View) Map() string {
 	return hex.EncodeToString(sum[:6])
 }
 
-// ParseFile reads nodes.conf. The engine writes its variables last, so a file without them was cut short.
+// ParseFile parses nodes.conf. A file without the final vars line is rejected as truncated.
 func ParseFile(text string) (View, error) {
 	v, err := Parse(text)
 	if err == nil && !strings.Contains(text, "\nvars ") {
@@ -90,7 +92,7 @@ func ParseFile(text string) (View, error) {
 	return v, err
 }
 
-// Parse reads the lines of any engine from Redis 7.0 on.
+// Parse parses the node list of any engine from Redis 7.0 on.
 func Parse(text string) (View, error) {
 	v, number := View{Migrating: map[int]string{}, Importing: map[int]string{}}, 0
 	for line := range strings.Lines(text) {
@@ -131,13 +133,13 @@ func (v *View) takeVars(words []string) (err error) {
 	return nil
 }
 
-// The places of a line's words.
+// Field indexes in a node line.
 const (
 	atID = iota
 	atAddr
 	atFlags
 	atMaster
-	_ // when the PING was sent that waits
+	_ // ping-sent
 	atPong
 	atEpoch
 	atLink
@@ -187,10 +189,10 @@ func (v *View) takeOpen(word string) error {
 	return errors.New("an open slot cannot be read")
 }
 
-// address reads 10.0.0.1:6379@16379,name,more. One of IPv6 has no brackets there.
+// address parses 10.0.0.1:6379@16379,name,more. IPv6 addresses have no brackets.
 //
-// Redis 7.2 and newer show a TLS client port 0 for a peer that announces no TLS port, as Redis 7.0 does while its bus is
-// plaintext. The peer's port then follows from its bus port.
+// Redis 7.2 and newer show a TLS client port 0 for a peer that announces no TLS port, as Redis 7.0
+// does while its bus is plaintext. The peer's port then follows from its bus port.
 func address(word string) fleet.Addr {
 	word, _, _ = strings.Cut(word, ",")
 	word, bus, _ := strings.Cut(word, "@")
@@ -206,13 +208,14 @@ func address(word string) fleet.Addr {
 	return fleet.Addr{Host: fleet.Host(word[:colon]), Port: port}
 }
 
-// ValidID tells whether a text can be the id of an instance.
+// ValidID reports whether id is a well-formed node ID.
 func ValidID(id string) bool {
 	return len(id) == 40 && strings.Trim(id, "0123456789abcdefghijklmnopqrstuvwxyz") == ""
 }
 
-// Format writes a file. Engines from Redis 7.2 on want a shard's id on each line, the same for a master and its
-// replicas, and older ones would take it for a host name: shardID gives that of a master, and is nil for these.
+// Format returns the view as a nodes.conf file. shardID returns the shard ID shared by a master and
+// its replicas, which Redis 7.2 and later require. It must be nil for older engines, which would
+// read the ID as a host name.
 func (v View) Format(shardID func(master string) string) string {
 	var b strings.Builder
 	for _, n := range v.Nodes {

@@ -6,7 +6,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Report holds the view against the instances that the cluster should have.
+// Report compares the view with the expected layout.
 func (v View) Report(l *fleet.Layout) fleet.ClusterReport {
 	self := v.Self()
 	r := fleet.ClusterReport{ID: self.ID, Epoch: self.Epoch, Follows: self.Follows, Slots: self.Slots, Open: v.Open(), Map: v.Map()}

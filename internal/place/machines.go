@@ -10,7 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// machines are those of the fleet, with what the spec has put on them so far.
+// machines tracks the fleet's nodes and the instances placed on them so far.
 type machines struct {
 	world fleet.World
 	names []string
@@ -40,7 +40,7 @@ func (m *machines) heard(node string) bool {
 	return m.world.Reports[node].Alive && m.world.Silence(node) == ""
 }
 
-// inZoneOf counts those of some nodes that stand in the zone of one.
+// inZoneOf counts the nodes that share node's zone.
 func (m *machines) inZoneOf(node string, nodes []string) (n int) {
 	for _, other := range nodes {
 		if m.zone(other) == m.zone(node) {
@@ -50,14 +50,14 @@ func (m *machines) inZoneOf(node string, nodes []string) (n int) {
 	return n
 }
 
-// best is the candidate in the zone that has the fewest of a group, then the one that runs least, then the first.
+// best picks a candidate by fewest group members in its zone, then lowest load, then order.
 func (m *machines) best(candidates, group []string) string {
 	return slices.MinFunc(candidates, func(a, b string) int {
 		return cmp.Or(m.inZoneOf(a, group)-m.inZoneOf(b, group), m.load[a]-m.load[b])
 	})
 }
 
-// lacks words the first label that a machine does not have.
+// lacks describes the first label that node is missing, or returns "".
 func (m *machines) lacks(node string, labels map[string]string) string {
 	has := m.world.Reports[node].Report.Labels
 	for _, key := range slices.Sorted(maps.Keys(labels)) {
@@ -68,7 +68,7 @@ func (m *machines) lacks(node string, labels map[string]string) string {
 	return ""
 }
 
-// unfit says why a machine cannot get a server of a group, and a sentinel beside it.
+// unfit returns why node cannot host a server of g and, if requested, a sentinel, or "" if it can.
 func (m *machines) unfit(node string, g fleet.GroupSpec, sentinel bool) string {
 	usable := func(e fleet.EngineReport) bool { return e.Name == g.Engine && e.Problem == "" }
 	switch lacks := m.lacks(node, g.Place.Labels); {
@@ -88,7 +88,7 @@ func (m *machines) unfit(node string, g fleet.GroupSpec, sentinel bool) string {
 	return ""
 }
 
-// because words why the other machines are none, with the first name for each reason.
+// because formats the reasons for rejecting nodes, with one example each.
 func because(unfit map[string][]string) string {
 	var out []string
 	for _, why := range slices.Sorted(maps.Keys(unfit)) {

@@ -1,5 +1,5 @@
-// Package place chooses the nodes of groups that a spec asks for by label and count. It is pure. A node that a group
-// has keeps it for as long as it can, so that the same spec moves nothing, whatever machines have joined since.
+// Package place selects nodes for groups specified by labels and count. It performs no I/O. Groups
+// keep their nodes when possible, so reapplying a spec moves nothing, even after new nodes join.
 package place
 
 import (
@@ -10,8 +10,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Spec gives the spec with names for each placement, and the reason of each choice. master tells where a group's
-// master is; "" for none.
+// Spec resolves the placements in s to node names and explains each choice. master returns the node
+// of a group's master, or "".
 func Spec(s fleet.Spec, w fleet.World, master func(group string) string) (fleet.Spec, []fleet.Choice, error) {
 	s.Groups = slices.Clone(s.Groups)
 	m := newMachines(w)
@@ -32,7 +32,7 @@ func Spec(s fleet.Spec, w fleet.World, master func(group string) string) (fleet.
 		}
 		placed = append(placed, p)
 	}
-	// All keep what they have before any gets more.
+	// Reserve all existing placements before adding any.
 	for _, p := range placed {
 		p.keep(master)
 	}
@@ -53,13 +53,13 @@ func Spec(s fleet.Spec, w fleet.World, master func(group string) string) (fleet.
 	return s, choices, errors.Join(errs...)
 }
 
-// group is one that is being placed.
+// group holds the placement state of one group.
 type group struct {
 	*machines
 	spec *fleet.GroupSpec
-	// was is the group as the fleet has it.
+	// was is the currently applied spec.
 	was fleet.GroupSpec
-	// ownSentinels: the spec names none, so they run beside the servers.
+	// ownSentinels is true if the spec names no sentinel nodes, so the servers' nodes are used.
 	ownSentinels bool
 	nodes        []string
 	choices      []fleet.Choice
@@ -69,8 +69,8 @@ func (g *group) say(node, does, reason string) {
 	g.choices = append(g.choices, fleet.Choice{Group: g.spec.Name, Node: node, Zone: g.zone(node), Does: does, Reason: reason})
 }
 
-// keep leaves the group those of its nodes that it can keep. A machine that is away stays: to replace it is for an
-// operator to say.
+// keep retains the current nodes that still fit the placement. Offline nodes are retained:
+// replacing them is the operator's decision.
 func (g *group) keep(master func(string) string) {
 	for _, node := range g.was.Nodes {
 		if _, known := g.world.Reports[node]; known && g.lacks(node, g.spec.Place.Labels) != "" {
@@ -90,7 +90,7 @@ func (g *group) keep(master func(string) string) {
 	}
 }
 
-// spare is the node that the group misses least.
+// spare returns the best node to remove.
 func (g *group) spare(master string) (node, reason string) {
 	others := slices.DeleteFunc(slices.Clone(g.nodes), func(n string) bool { return n == master })
 	slices.Reverse(others)
@@ -133,7 +133,7 @@ func (g *group) fill() error {
 	return nil
 }
 
-// candidates are the machines that could take one more of the group's servers; unfit are the others, by reason.
+// candidates returns the nodes that can host a new server, and the others grouped by reason.
 func (g *group) candidates() (fit []string, unfit map[string][]string) {
 	unfit = map[string][]string{}
 	for _, node := range g.names {
@@ -149,7 +149,7 @@ func (g *group) candidates() (fit []string, unfit map[string][]string) {
 	return fit, unfit
 }
 
-// sentinels stay where they are too, and new ones spread over the zones.
+// sentinels returns the sentinel nodes, keeping existing ones and spreading new ones across zones.
 func (g *group) sentinels() []string {
 	want := len(g.spec.Sentinel.Nodes)
 	out := slices.DeleteFunc(slices.Clone(g.was.Sentinel.Nodes), func(n string) bool { return !slices.Contains(g.nodes, n) })

@@ -1,4 +1,5 @@
-// Command program prints what lean.Apply has set; the timer slack is that of a thread from before.
+// Command program prints the settings after lean.Apply. It reads the timer slack on an older
+// thread.
 package main
 
 import (
