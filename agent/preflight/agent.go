@@ -9,8 +9,8 @@ import (
 	"github.com/redfleet/redfleet/systemd"
 )
 
-// ForAgent is the input of an agent's own preflight: its file, its goal and its
-// client of Consul. The fleet's records are read where the token may.
+// ForAgent returns the input for the checks that an agent runs itself. It includes the fleet's
+// records if the client's token may read them.
 func ForAgent(ctx context.Context, config specfile.AgentConfig, goal fleet.Goal, client *consul.Client) *Input {
 	in := &Input{
 		Config: config, ConfigFile: "agent.toml", Plan: OfGoal(goal), Consul: client, Systemd: systemd.Version,

@@ -16,19 +16,18 @@ import (
 	"github.com/redfleet/redfleet/internal/safefile"
 )
 
-// The labels of a fix's effects.
+// Labels for the side effects of a fix.
 const (
 	LabelFile  effect.Label = "preflight: write a file of kernel settings"
 	LabelApply effect.Label = "preflight: bring a kernel setting into force"
 )
 
-// Labels are all of them.
+// Labels returns the package's effect labels.
 func Labels() []effect.Label { return []effect.Label{LabelFile, LabelApply} }
 
-// Apply writes the fix's files, each replaced as a whole, and runs its commands.
-// It goes on after a failure. The texts say for each setting whether it is in
-// force, and where not, why; ok is false where one is not, or where a file could
-// not be written.
+// Apply atomically writes the fix's files and runs its commands, continuing after failures. It
+// returns a message for each file and setting. ok is false if a setting did not take effect or will
+// not survive a reboot.
 func (f Fix) Apply(ctx context.Context, in *Input, effects effect.Runner) (told []string, ok bool) {
 	ok = true
 	tell := func(good bool, format string, args ...any) {
@@ -62,8 +61,7 @@ func (f Fix) Apply(ctx context.Context, in *Input, effects effect.Runner) (told 
 			}
 			return err
 		})
-		// What the command says of itself does not count: in a container sysctl can
-		// end well and change nothing.
+		// Read the value back: in a container, sysctl can succeed without changing anything.
 		if have := in.value(s); have != s.want {
 			tell(false, "%s is still %s: %s", s.name, have, reason(argv, out, err))
 			continue
@@ -76,7 +74,7 @@ func (f Fix) Apply(ctx context.Context, in *Input, effects effect.Runner) (told 
 	return told, ok
 }
 
-// value is what a setting is now.
+// value returns the current value of s.
 func (in *Input) value(s setting) string {
 	text, err := in.read(s.path)
 	if err != nil {

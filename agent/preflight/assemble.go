@@ -18,30 +18,29 @@ import (
 	"github.com/redfleet/redfleet/systemd"
 )
 
-// Options say what an operator wants to be looked at. All but ConfigFile may be
-// empty: the agent's file says most of it, and before there is one the fleet, the
-// node and the address can be given.
+// Options selects what to check. Only ConfigFile is required. Fleet, Node and Address override the
+// agent's configuration, which may not exist yet.
 type Options struct {
 	ConfigFile, SpecFile string
 	Fleet, Node, Address string
-	// Agent, when set, is what the agent's file will say.
+	// Agent, if set, is used instead of reading ConfigFile.
 	Agent *specfile.AgentConfig
-	// ConsulAddress is where Consul is, before the agent's file says it.
+	// ConsulAddress is used if ConfigFile is missing or invalid.
 	ConsulAddress string
-	// Access, when set, is how the agent will reach Consul: its file does not say so yet.
+	// Access, if set, overrides the agent's Consul options.
 	Access *consul.Options
-	// Reader reads the fleet's records, and ReaderErr says why it cannot; without both the
-	// agent's own client reads them.
+	// Reader reads the fleet's records; ReaderErr is why it is unavailable. If both are nil, the
+	// agent's client is used.
 	Reader    *consul.Client
 	ReaderErr error
-	// Peers are addresses of other nodes by name.
+	// Peers maps the names of other nodes to addresses.
 	Peers  map[string]string
 	Listen time.Duration
 }
 
-// Assemble reads what the checks go by: the agent's file, the spec, the fleet's
-// records. What cannot be had is in the Input with its reason; an error is only
-// what the operator has to mend first. close ends the agent's connections to Consul.
+// Assemble reads the agent's configuration, the spec and the fleet's records. It fails only if the
+// spec file is unusable; other errors are stored in the Input. close closes the agent's Consul
+// connections.
 func Assemble(ctx context.Context, o Options) (in *Input, close func(), err error) {
 	in = &Input{ConfigFile: o.ConfigFile, Peers: o.Peers, Listen: o.Listen, Systemd: systemd.Version, WorldErr: o.ReaderErr}
 	if o.Agent != nil {
@@ -52,7 +51,7 @@ func Assemble(ctx context.Context, o Options) (in *Input, close func(), err erro
 	}
 	var spec *fleet.Spec
 	if o.SpecFile != "" {
-		read, _, err := specfile.ReadSpec(o.SpecFile) // warnings are spec check's to tell
+		read, _, err := specfile.ReadSpec(o.SpecFile) // "spec check" reports the warnings
 		if err != nil {
 			return nil, nil, err
 		}
@@ -70,7 +69,7 @@ func Assemble(ctx context.Context, o Options) (in *Input, close func(), err erro
 	return in, closeOwn, nil
 }
 
-// readAgent takes a file that sets nothing for none: the package ships one of comments alone.
+// readAgent treats a file without settings as missing, because the packaged file has only comments.
 func readAgent(path string) (specfile.AgentConfig, error) {
 	if _, sets, err := specfile.AgentSettings(path); err == nil && !sets {
 		return specfile.AgentConfig{}, fs.ErrNotExist
@@ -78,8 +77,7 @@ func readAgent(path string) (specfile.AgentConfig, error) {
 	return specfile.ReadAgent(path)
 }
 
-// override lets the flags win over the agent's file, and guesses what is missing
-// before there is one.
+// override applies the flags to the agent's configuration and infers missing values.
 func (in *Input) override(o Options) {
 	c := &in.Config
 	set := func(field *string, value string) {
@@ -106,8 +104,7 @@ func (in *Input) override(o Options) {
 	*c = c.WithDefaults()
 }
 
-// onlyOwnAddress is the machine's address where it has just one; else somebody
-// has to say which one counts.
+// onlyOwnAddress returns the host's address, or "" unless it has exactly one.
 func onlyOwnAddress() string {
 	if own := netport.Own(); len(own) == 1 {
 		return own[0].String()
@@ -115,8 +112,8 @@ func onlyOwnAddress() string {
 	return ""
 }
 
-// connect makes the agent's own client, whose rights are checked, and gives the one that
-// reads the records.
+// connect creates the agent's client, whose permissions are checked, and returns the client for
+// reading the records.
 func (in *Input) connect(o Options) (reader *consul.Client, closeOwn func()) {
 	access := in.Config.Consul.Options()
 	if o.Access != nil {
@@ -148,8 +145,7 @@ func (in *Input) load(ctx context.Context, reader *consul.Client) {
 	}
 }
 
-// plan takes what is to run from the spec that was given, else from the one in
-// Consul, else from the last goal on this disk.
+// plan sets in.Plan from the first available of spec, the spec in Consul and the goal on disk.
 func (in *Input) plan(spec *fleet.Spec, file string) {
 	source := file
 	if spec == nil && in.World != nil && in.World.Spec != nil {
@@ -172,8 +168,7 @@ func (in *Input) plan(spec *fleet.Spec, file string) {
 	}
 }
 
-// addresses are those of the other nodes: from their reports, unless the operator
-// says otherwise.
+// addresses returns the nodes' reported addresses, overridden by in.Peers.
 func (in *Input) addresses() map[string]string {
 	out := map[string]string{}
 	if in.World != nil {

@@ -1,8 +1,7 @@
 package preflight
 
-// checks are all of them, in the order in which people read them: the machine's
-// own, then what lies between machines, then what was left behind. Each why is a
-// sentence of its own: what goes wrong otherwise.
+// checks returns all checks in display order: the host, the network, then leftovers of other
+// installations. Each why explains in full sentences what the check prevents.
 func checks() []check {
 	return []check{
 		{"config", "The agent does not start without a valid file and the fleet's key.",

@@ -13,31 +13,30 @@ import (
 	"time"
 )
 
-// ClockPath is where an agent tells its clock, beside the role checks: one line
-// as in RFC 3339, with nanoseconds.
+// ClockPath is where the agent's role check server serves the time, as one line in RFC 3339 format
+// with nanoseconds.
 const ClockPath = "/clock"
 
-// clockFact is what is known of another node's clock against this one's.
+// clockFact is the offset of another node's clock from the local clock.
 type clockFact struct {
 	node string
-	// ahead is how far the other clock is ahead of this one; it is right within
-	// bound. A clock that was not read is known only by its last report.
+	// ahead is the offset, accurate to within bound. If read is false, it is estimated from the
+	// node's last report.
 	ahead, bound time.Duration
 	read         bool
-	// why it was not read.
+	// why is the reason that read is false.
 	why string
 }
 
-// No clock is changed, and none is needed to be right: what counts is that they
-// agree.
+// The clocks need not be correct; they only have to agree.
 const (
 	clockWarn = time.Second
 	clockFail = 30 * time.Second
-	// dateResolution is that of HTTP's Date, the clock of an agent that is too old
-	// to tell it better.
+	// dateResolution is the resolution of the HTTP Date header, the fallback for agents that
+	// predate ClockPath.
 	dateResolution = time.Second
-	// reportEvery is how old the report of a living agent can be: it writes every
-	// 90 s and Consul may be slow.
+	// reportEvery is the maximum age of a live agent's report: the 90 s interval plus a margin for
+	// Consul.
 	reportEvery = 100 * time.Second
 )
 
@@ -47,7 +46,7 @@ func gatherClocks(ctx context.Context, in *Input) ([]clockFact, error) {
 	facts := make([]clockFact, len(nodes))
 	_, port, err := net.SplitHostPort(in.Config.HTTP)
 	if err != nil {
-		return nil, nil // before the machine has an address there is no agent's port to go by
+		return nil, nil // the agent's port is unknown until the node has an address
 	}
 	transport := &http.Transport{DisableKeepAlives: true}
 	defer transport.CloseIdleConnections()
@@ -62,7 +61,7 @@ func gatherClocks(ctx context.Context, in *Input) ([]clockFact, error) {
 	return facts, nil
 }
 
-// peerHosts are the addresses of the nodes beside, by name.
+// peerHosts maps peer names to their known addresses.
 func (in *Input) peerHosts() map[string]string {
 	hosts := map[string]string{}
 	for _, p := range in.Plan.Peers {
@@ -73,7 +72,7 @@ func (in *Input) peerHosts() map[string]string {
 	return hosts
 }
 
-// clockOf asks a node's agent, and falls back on what its report proves.
+// clockOf queries a node's agent, falling back to the time of its last report.
 func (in *Input) clockOf(ctx context.Context, client *http.Client, node, at string) clockFact {
 	f, err := in.ask(ctx, client, at)
 	f.node = node
@@ -93,8 +92,7 @@ func (in *Input) clockOf(ctx context.Context, client *http.Client, node, at stri
 	return f
 }
 
-// ask measures one clock: the answer was made at some instant between the
-// question and its arrival.
+// ask measures the clock offset of the agent at the given address, to within half the round trip.
 func (in *Input) ask(ctx context.Context, client *http.Client, at string) (clockFact, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+at+ClockPath, nil)
 	if err != nil {
@@ -119,7 +117,7 @@ func (in *Input) ask(ctx context.Context, client *http.Client, at string) (clock
 	if err != nil {
 		return clockFact{}, fmt.Errorf("%s tells no time: it is not a redfleet agent", at)
 	}
-	// Date is cut to whole seconds: the middle of that second is the best guess.
+	// Date is truncated to seconds, so assume the middle of that second.
 	return clockFact{ahead: theirs.Add(dateResolution / 2).Sub(began.Add(half)), bound: half + dateResolution/2}, nil
 }
 
@@ -156,7 +154,7 @@ func judgeClocks(in *Input, facts []clockFact) Finding {
 	return ok("%s", strings.Join(seen, "; "))
 }
 
-// String is the difference for people, with how exact it is.
+// String formats the offset with its error bound.
 func (f clockFact) String() string {
 	word := "ahead"
 	if f.ahead < 0 {

@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/keystore"
 )
 
-// configFacts say whether the agent's file and key can be used.
+// configFacts holds errors in the agent's configuration and key.
 type configFacts struct {
 	fileErr, keyErr, ignoreErr error
 }

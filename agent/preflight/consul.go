@@ -10,7 +10,6 @@ import (
 	"github.com/redfleet/redfleet/internal/policy"
 )
 
-// consulFact is how Consul answered.
 type consulFact struct {
 	leader string
 	err    error
@@ -25,7 +24,7 @@ func gatherConsul(ctx context.Context, in *Input) (consulFact, error) {
 	leader, err := in.Consul.Leader(ctx)
 	f := consulFact{leader: leader, err: err}
 	if err == nil {
-		self, _ := in.Consul.Self(ctx) // the check "rights" reports a token that may not ask
+		self, _ := in.Consul.Self(ctx) // the "rights" check reports a denied request
 		f.tooOld = self.Require(consul.MinVersion)
 	}
 	return f, nil
@@ -45,25 +44,24 @@ func judgeConsul(in *Input, f consulFact) Finding {
 	case in.World != nil:
 		return ok("%s answers; its leader is %s", in.Config.Consul.Address, f.leader)
 	case errors.Is(in.WorldErr, consul.ErrDenied):
-		// As it should be with an agent's token: other nodes' reports are not its own.
+		// This is expected: an agent's token may not read other nodes' reports.
 		return ok("%s answers; its leader is %s. Other nodes' reports are not for this token: with --token-file and a viewer's, more is compared",
 			in.Config.Consul.Address, f.leader)
 	}
 	return warn("see the error", "%s answers, and the fleet's records cannot be read: %v", in.Config.Consul.Address, in.WorldErr)
 }
 
-// rightsFact is what the agent's token lacks.
+// rightsFact lists the permissions that the agent's token lacks.
 type rightsFact struct {
 	// node is the Consul agent's name.
 	node    string
 	asked   int
 	missing []consul.Right
-	// skipped says why nothing was asked.
+	// skipped is the reason that Consul was not queried.
 	skipped string
 }
 
-// gatherRights asks Consul what the agent's token may do, and uses none of it
-// (hazard K6).
+// gatherRights queries the permissions of the agent's token without exercising them (hazard K6).
 func gatherRights(ctx context.Context, in *Input) (rightsFact, error) {
 	switch {
 	case in.Consul == nil:

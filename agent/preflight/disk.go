@@ -14,17 +14,17 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// diskFact is the file system of one folder.
+// diskFact describes a directory's file system.
 type diskFact struct {
-	// dir is the folder, at the nearest one above it that is there.
+	// at is dir or its nearest existing ancestor.
 	dir, at string
-	// free is what a process of another user than root can still write.
+	// free is the bytes available to non-root users; files is free inodes.
 	free, files int64
 	readOnly    bool
-	// memory: the file system is gone with the next boot.
+	// memory is set for tmpfs and ramfs.
 	memory bool
 	denied error
-	// split are folders inside of an instance's that are a file system of their own.
+	// split lists instance subdirectories on a different file system.
 	split []string
 }
 
@@ -54,7 +54,7 @@ func (in *Input) diskOf(dir string) (diskFact, error) {
 	}
 	f.free, f.files = int64(st.Bavail)*st.Bsize, int64(st.Ffree)
 	if st.Files == 0 {
-		f.files = -1 // a file system that makes them as it goes
+		f.files = -1 // inodes are allocated dynamically
 	}
 	f.readOnly = st.Flags&unix.ST_RDONLY != 0
 	f.memory = st.Type == unix.TMPFS_MAGIC || st.Type == unix.RAMFS_MAGIC
@@ -62,7 +62,7 @@ func (in *Input) diskOf(dir string) (diskFact, error) {
 	return f, nil
 }
 
-// nearest is dir, or the first folder above it that is there.
+// nearest returns dir or its nearest existing ancestor.
 func nearest(dir string) string {
 	for ; dir != "/"; dir = filepath.Dir(dir) {
 		if _, err := os.Stat(dir); err == nil {
@@ -72,9 +72,8 @@ func nearest(dir string) string {
 	return dir
 }
 
-// splitFolders finds folders of instances of which a part is another file system:
-// the engine writes a new file there and renames it over the old one, which works
-// within a file system only.
+// splitFolders returns the subdirectories that are on a different file system than their instance's
+// directory. The engine replaces files by renaming, which fails across file systems.
 func splitFolders(data string) ([]string, error) {
 	entries, err := os.ReadDir(data)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -100,8 +99,7 @@ func splitFolders(data string) ([]string, error) {
 	return split, err
 }
 
-// folder tells on which device a folder is, at the end of a link too; false for
-// what is none.
+// folder returns the device of path if it is a directory, following symbolic links.
 func folder(path string) (device uint64, isDir bool) {
 	info, err := os.Stat(path)
 	if err != nil || !info.IsDir() {
@@ -118,11 +116,11 @@ func deviceOf(path string) uint64 {
 	return st.Dev
 }
 
-// leastFree is what sentinel.conf, the agent's state and an empty dataset take,
-// with room for their replacements.
+// leastFree is the space needed to store and replace sentinel.conf, the agent's state and an empty
+// dataset.
 const leastFree = 64 << 20
 
-// leastFiles is the same in files.
+// leastFiles is the minimum of free inodes.
 const leastFiles = 1000
 
 func judgeDisk(in *Input, facts []diskFact) Finding {
@@ -151,8 +149,8 @@ func judgeDisk(in *Input, facts []diskFact) Finding {
 	return ok("%s: %s free on %s, can be written", data.dir, mib(data.free), data.at)
 }
 
-// diskNeed is what the datasets can come to take: a snapshot beside the one that
-// it replaces, and with AOF a rewrite beside the old files besides.
+// diskNeed estimates peak disk usage: an old and a new snapshot per server, plus an old and a
+// rewritten AOF if enabled.
 func (in *Input) diskNeed() (need int64, asked string) {
 	var parts []string
 	for _, i := range in.Plan.servers() {

@@ -8,14 +8,14 @@ import (
 	"github.com/redfleet/redfleet/agent/distro"
 )
 
-// distroFact is what was found of the distribution's own units (hazard E2).
+// distroFact describes the distribution's own Redis units (hazard E2).
 type distroFact struct {
 	findings []distro.Finding
 	err      error
 }
 
-// lookAtDistro asks once, since a server that is asked twice at the same time
-// counts each asker as the other's client. Without systemd there are no units.
+// lookAtDistro inspects the distribution's units under systemd. The checks share the result,
+// because concurrent probes would count each other as clients.
 func (in *Input) lookAtDistro(ctx context.Context) distroFact {
 	if !in.booted() {
 		return distroFact{}
@@ -26,8 +26,7 @@ func (in *Input) lookAtDistro(ctx context.Context) distroFact {
 	return distroFact{findings, err}
 }
 
-// goes is the unit that the agent will take out of service before it installs an
-// instance on this port.
+// goes returns the unit that the agent will stop and mask to free port, or "".
 func (f distroFact) goes(port int) string {
 	for _, u := range f.findings {
 		if u.Verdict == distro.TakeOut && slices.Contains(u.Ports, port) {
@@ -71,7 +70,7 @@ func judgeDistro(in *Input, f distroFact) Finding {
 	return ok("%d, none of which runs or starts at the next boot", len(f.findings))
 }
 
-// wants tells whether an instance of the plan is to listen on one of the ports.
+// wants reports whether a planned instance uses any of the ports.
 func (p Plan) wants(ports []int) bool {
 	for _, i := range p.Instances {
 		for _, port := range i.Ports {

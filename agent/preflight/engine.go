@@ -12,10 +12,10 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// engineFact is one engine that is to run here, or why it cannot.
+// engineFact is the result of locating a required engine.
 type engineFact struct {
 	name string
-	// version is what the spec asks for; empty for any.
+	// version is the required version, or empty for any.
 	version string
 	found   engine.Engine
 	err     error
@@ -32,7 +32,7 @@ func gatherEngines(ctx context.Context, in *Input) ([]engineFact, error) {
 	return facts, nil
 }
 
-// wantedEngines are those of the plan; all that redfleet can run where there is none.
+// wantedEngines returns the plan's engines, or all supported engines if the plan is empty.
 func (in *Input) wantedEngines() []string {
 	names := map[string]bool{}
 	for _, i := range in.Plan.Instances {
@@ -77,8 +77,7 @@ func judgeEngines(in *Input, facts []engineFact) Finding {
 	return ok("%s", strings.Join(good, ", "))
 }
 
-// otherVersions names the nodes beside whose engine is of another minor version
-// (hazard D7).
+// otherVersions lists the peers whose engine has a different minor version (hazard D7).
 func (in *Input) otherVersions(facts []engineFact) string {
 	if in.World == nil {
 		return ""
@@ -101,7 +100,7 @@ func minor(version string) string {
 	return strings.Join(parts[:min(2, len(parts))], ".")
 }
 
-// peerNodes are the nodes that share a group with this one, by name.
+// peerNodes returns the sorted names of the plan's peers.
 func (in *Input) peerNodes() []string {
 	names := map[string]bool{}
 	for _, p := range in.Plan.Peers {

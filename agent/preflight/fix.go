@@ -10,8 +10,8 @@ import (
 	"github.com/redfleet/redfleet/internal/kernel"
 )
 
-// The files that a fix writes. They have names of their own, so that they hide
-// nothing of the package's files, come after them, and before those of an operator.
+// Files written by a fix. They are named so as not to mask the packaged files, and to apply after
+// those but before an operator's.
 const (
 	fixSysctl   = "/etc/sysctl.d/61-redfleet-preflight.conf"
 	fixTmpfiles = "/etc/tmpfiles.d/redfleet-preflight.conf"
@@ -19,27 +19,26 @@ const (
 
 const fixHead = "# Written by redfleet preflight --fix; remove it to take that back.\n\n"
 
-// Fix is what can be set for the checks that found something: files that keep it
-// over a reboot, and commands that bring it into force now. No running Redis is
-// touched: each has to be restarted by hand where a setting is to reach it.
+// Fix corrects the kernel settings of failed checks. Commands apply the settings now and Files
+// persist them across reboots. Running servers must be restarted manually to pick them up.
 type Fix struct {
 	Files    []File
 	Commands [][]string
-	// settings are what the commands set, for the look afterwards.
+	// settings[i] is what Commands[i] sets, for verification.
 	settings []setting
 }
 
-// File is one file of a fix, to be replaced as a whole.
+// File is the complete content of a file that a fix writes.
 type File struct{ Path, Content string }
 
 // setting is one kernel setting below /proc or /sys.
 type setting struct{ name, path, want string }
 
-// Empty: nothing is to be set.
+// Empty reports whether the fix changes nothing.
 func (f Fix) Empty() bool { return len(f.Commands) == 0 }
 
-// FixOf makes the fix for a document. Settings that the package's own files keep
-// already are only brought into force.
+// FixOf returns the fix for d. It writes no file for settings that the packaged files already
+// persist.
 func FixOf(in *Input, d Document) Fix {
 	var f Fix
 	var lines []string
@@ -74,7 +73,7 @@ func FixOf(in *Input, d Document) Fix {
 	return f
 }
 
-// kept is what an earlier fix has written of a setting, which the next one keeps.
+// kept returns the value that an earlier fix wrote for a sysctl, so that it can be preserved.
 func (in *Input) kept(name string) (value string, kept bool) {
 	text, err := in.read(fixSysctl)
 	if err != nil {
@@ -94,10 +93,10 @@ func found(d Document, name string) bool {
 	})
 }
 
-// backlog is what somaxconn is set to: redfleet's value, or more where the spec
-// asks for more.
+// backlog returns the value for somaxconn: redfleet's default, or the largest tcp-backlog if
+// higher.
 func (in *Input) backlog() string {
-	n, _ := strconv.Atoi(kernel.Value(kernel.Somaxconn)) // the file's own number
+	n, _ := strconv.Atoi(kernel.Value(kernel.Somaxconn)) // always a valid number
 	for _, i := range in.Plan.servers() {
 		n = max(n, number(i.Config, "tcp-backlog"))
 	}
@@ -111,9 +110,8 @@ func sysctlLines(name, value string) string {
 	return fmt.Sprintf("# The spec asks for more than redfleet's own value.\n%s = %s\n", name, value)
 }
 
-// overridden finds the file that sets a sysctl to something else after ours at
-// the next boot (sysctl.d(5): by name, whatever the folder; of two with one name
-// the one in /etc counts). Empty when ours stands.
+// overridden returns the file that sets a sysctl to a value other than want at the next boot, or
+// "". Per sysctl.d(5), files apply in name order across directories, and /etc wins for equal names.
 func (in *Input) overridden(name, want string) string {
 	files := map[string]string{}
 	for _, dir := range []string{"/usr/lib/sysctl.d", "/usr/local/lib/sysctl.d", "/run/sysctl.d", "/etc/sysctl.d"} {
@@ -125,7 +123,7 @@ func (in *Input) overridden(name, want string) string {
 	for _, base := range sortedKeys(files) {
 		text, err := in.read(files[base])
 		if err != nil {
-			continue // a link to nothing
+			continue // dangling symlink
 		}
 		for line := range strings.Lines(text) {
 			key, set, ok := strings.Cut(line, "=")

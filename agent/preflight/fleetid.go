@@ -14,15 +14,15 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// folderFact is an instance's folder on the disk.
+// folderFact describes an instance directory.
 type folderFact struct {
 	id    fleet.InstanceID
 	group string
-	// groupID is the identity in the folder.
+	// groupID is the ID stored in the directory.
 	groupID string
 }
 
-// fleetFacts are what redfleet itself left on this disk.
+// fleetFacts describes redfleet's existing state on disk.
 type fleetFacts struct {
 	fleetID string
 	folders []folderFact
@@ -52,8 +52,8 @@ func gatherFleetID(_ context.Context, in *Input) (fleetFacts, error) {
 	return f, err
 }
 
-// judgeFleetID: what is on the disk must be of the fleet that Consul holds
-// (hazard K8); groups that it does not hold are told.
+// judgeFleetID fails if the state on disk belongs to a different fleet than Consul's (hazard K8),
+// and warns of unknown groups.
 func judgeFleetID(in *Input, f fleetFacts) Finding {
 	if f.fleetID == "" && len(f.folders) == 0 {
 		return ok("nothing of a redfleet is on this disk")

@@ -12,7 +12,6 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// identityFacts are who this machine says it is.
 type identityFacts struct {
 	machineID string
 	agent     string
@@ -52,8 +51,7 @@ func judgeMachineID(in *Input, f identityFacts) Finding {
 	return ok("%s is that of no other of %d nodes", f.machineID, len(in.others()))
 }
 
-// judgeNodeName looks for another machine under this name, and for another node
-// at this address (hazard M4).
+// judgeNodeName looks for another host with this node's name or address (hazard M4).
 func judgeNodeName(in *Input, f identityFacts) Finding {
 	if in.World == nil {
 		return in.unread()
@@ -82,7 +80,7 @@ func judgeNodeName(in *Input, f identityFacts) Finding {
 		"another agent lives under the name %s at %s; this one is at %s", in.Config.Node, theirs.Address, in.Config.Address)
 }
 
-// others are the reports of all nodes but this one.
+// others returns the reports of all other nodes.
 func (in *Input) others() map[string]fleet.ReportRecord {
 	out := maps.Clone(in.World.Reports)
 	delete(out, in.Config.Node)

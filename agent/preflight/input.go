@@ -13,60 +13,57 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// Input is what the checks look at. The zero value of each optional field is
-// "not there", and the checks that need it say what they could not look at.
+// Input is what the checks inspect. If an optional field is zero, the checks that need it report
+// that it is unavailable.
 type Input struct {
-	// Config is the agent's file with its defaults, or what stands in for it
-	// before there is one; ConfigFile its path and ConfigErr why it cannot be used.
+	// Config is the agent's configuration with defaults. If ConfigFile is unusable, ConfigErr is
+	// the reason and Config is a substitute.
 	Config     specfile.AgentConfig
 	ConfigFile string
 	ConfigErr  error
-	// Root is the folder below which /proc, /sys, /etc and the data folder are
-	// read; empty for the machine itself.
+	// Root is an optional prefix for /proc, /sys, /etc and the data directory.
 	Root string
 	Plan Plan
-	// PlanErr says why Plan is empty.
+	// PlanErr is why Plan is empty.
 	PlanErr error
-	// Peers are the addresses of other nodes that the operator gave by hand.
+	// Peers holds node addresses supplied by the operator.
 	Peers map[string]string
 
-	// Consul speaks with the token of the agent's file; it is nil where its client
-	// could not be made, and ConsulErr then says why.
+	// Consul uses the agent's token. It is nil if creating the client failed with ConsulErr.
 	Consul    Consul
 	ConsulErr error
-	// World are the fleet's records; nil where WorldErr says why not.
+	// World holds the fleet's records. It is nil if WorldErr is set.
 	World    *fleet.World
 	WorldErr error
 
-	// Systemd asks the running systemd for its version, as in "252.30-1~deb12u2".
+	// Systemd returns the running systemd's version, such as "252.30-1~deb12u2".
 	Systemd func(ctx context.Context) (string, error)
 	// Resolver turns names into addresses; nil means the system's.
 	Resolver Resolver
-	// Exec runs a command of a fix and gives all that it said; nil means on the
-	// machine itself.
+	// Exec runs a fix command and returns its combined output; nil means os/exec.
 	Exec func(ctx context.Context, argv []string) ([]byte, error)
-	// Now is the clock of this machine; nil means time.Now.
+	// Now returns the current time; nil means time.Now.
 	Now func() time.Time
-	// Listen is how long this node's free ports answer with who they are, so that
-	// a preflight on another node can tell an open way from a refusing firewall.
+	// Listen is how long this node's free ports answer with its name, so that a preflight on
+	// another node can rule out a rejecting firewall.
 	Listen time.Duration
 
-	// Unattended: an agent asks before it installs, and its token may not read which other agents live.
-	// A machine that is off must not keep this one out of its group.
+	// Unattended is set when the agent runs the checks. Its token cannot see which peers are alive,
+	// and an offline peer must not keep this node out of its group.
 	Unattended bool
 
 	listeners *listeners
 	distro    distroFact
 }
 
-// Consul is what the checks ask of Consul. All of it only reads (hazard K6).
+// Consul is the read-only subset of the client that the checks use (hazard K6).
 type Consul interface {
 	Leader(ctx context.Context) (string, error)
 	Self(ctx context.Context) (consul.Self, error)
 	Missing(ctx context.Context, rights []consul.Right) ([]consul.Right, error)
 }
 
-// Resolver is the part of net.Resolver in use.
+// Resolver is the subset of net.Resolver that the checks use.
 type Resolver interface {
 	LookupHost(ctx context.Context, host string) ([]string, error)
 }
@@ -75,15 +72,15 @@ var _ Resolver = (*net.Resolver)(nil)
 
 func (in *Input) path(name string) string { return filepath.Join("/", in.Root, name) }
 
-// read gives a small file without the blanks around it.
+// read returns the trimmed content of a file under Root.
 func (in *Input) read(name string) (string, error) {
 	b, err := os.ReadFile(in.path(name))
 	return strings.TrimSpace(string(b)), err
 }
 
-// glob finds files by an absolute pattern, and gives their names for read.
+// glob matches an absolute pattern under Root and returns names for read.
 func (in *Input) glob(pattern string) []string {
-	found, _ := filepath.Glob(in.path(pattern)) // the patterns are good ones
+	found, _ := filepath.Glob(in.path(pattern)) // the patterns are valid
 	prefix := strings.TrimSuffix(in.path("/"), "/")
 	for i := range found {
 		found[i] = strings.TrimPrefix(found[i], prefix)
@@ -98,7 +95,7 @@ func (in *Input) now() time.Time {
 	return in.Now()
 }
 
-// unplanned is the finding of a check that needs to know what is to run.
+// unplanned returns the finding for a check skipped for lack of a plan.
 func (in *Input) unplanned() Finding {
 	if in.Plan.Source != "" {
 		return none("%s puts nothing on %s", in.Plan.Source, in.Config.Node)
@@ -106,5 +103,5 @@ func (in *Input) unplanned() Finding {
 	return none("needs the spec")
 }
 
-// unread is the finding of a check that needs the fleet's records.
+// unread returns the finding for a check skipped for lack of records.
 func (in *Input) unread() Finding { return none("needs the fleet's records (see consul)") }

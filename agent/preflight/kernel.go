@@ -11,14 +11,14 @@ import (
 	"github.com/redfleet/redfleet/internal/kernel"
 )
 
-// fixDo is what to do about a setting of the kernel.
+// fixDo is the advice for a wrong kernel setting.
 const fixDo = "redfleet preflight --fix sets it, and keeps it over a reboot"
 
 func gatherOvercommit(_ context.Context, in *Input) (string, error) {
 	return in.read(kernel.SysctlPathOf(kernel.Overcommit))
 }
 
-// judgeOvercommit: 1 is what Redis asks for (hazard E3).
+// judgeOvercommit expects mode 1, as Redis does (hazard E3).
 func judgeOvercommit(_ *Input, mode string) Finding {
 	switch mode {
 	case "1":
@@ -30,7 +30,7 @@ func judgeOvercommit(_ *Input, mode string) Finding {
 	}
 }
 
-// gatherHugepages gives the mode that is in force; empty where the kernel has none.
+// gatherHugepages returns the transparent huge page mode, or "" if unsupported.
 func gatherHugepages(_ context.Context, in *Input) (string, error) {
 	text, err := in.read(kernel.HugepagesPath)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -46,15 +46,14 @@ func gatherHugepages(_ context.Context, in *Input) (string, error) {
 	return mode, nil
 }
 
-// chosen is the word in brackets, as in "always [madvise] never".
+// chosen returns the bracketed word, as in "always [madvise] never".
 func chosen(text string) (string, bool) {
 	_, rest, _ := strings.Cut(text, "[")
 	word, _, found := strings.Cut(rest, "]")
 	return word, found
 }
 
-// judgeHugepages: Redis from 6.2 on opts out for itself (disable-thp), so
-// "always" is a warning and no error.
+// judgeHugepages only warns about "always", because Redis 6.2 and later opt out with disable-thp.
 func judgeHugepages(in *Input, mode string) Finding {
 	switch mode {
 	case "":

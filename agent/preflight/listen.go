@@ -12,11 +12,11 @@ import (
 	"time"
 )
 
-// greetingWord begins what a listening preflight says to who connects:
-// "redfleet-preflight FLEET NODE".
+// greetingWord starts the line that a listening preflight sends to clients: "redfleet-preflight
+// FLEET NODE".
 const greetingWord = "redfleet-preflight"
 
-// listeners answer on this node's free ports for as long as Input.Listen says.
+// listeners holds this node's free ports for the duration of Input.Listen.
 type listeners struct {
 	ports map[netip.AddrPort]net.Listener
 	wait  sync.WaitGroup
@@ -25,10 +25,9 @@ type listeners struct {
 // has is safe on nil.
 func (l *listeners) has(at netip.AddrPort) bool { return l != nil && l.ports[at] != nil }
 
-// RunListening is Run for several nodes at once: the ports of this node that
-// nobody has answer with its name, from before the checks until Input.Listen is
-// over, so that a preflight on another node sees the whole way (hazard R3). It
-// holds the ports for that time: nothing that needs them can start meanwhile.
+// RunListening is like Run, but also answers with the node's name on its free ports until
+// Input.Listen elapses, so that a concurrent preflight on another node can test the path end to end
+// (hazard R3). Nothing else can bind those ports meanwhile.
 func RunListening(ctx context.Context, in *Input, ignore []string) (Document, error) {
 	l, err := listen(ctx, in)
 	if err != nil {
@@ -55,12 +54,12 @@ func listen(ctx context.Context, in *Input) (*listeners, error) {
 			for _, host := range in.Config.Bind {
 				addr, err := netip.ParseAddr(host)
 				if err != nil {
-					continue // the check of the ports says so
+					continue // reported by the ports check
 				}
 				at := netip.AddrPortFrom(addr, uint16(port))
 				ln, err := (&net.ListenConfig{}).Listen(ctx, "tcp", at.String())
 				if errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, syscall.EADDRNOTAVAIL) {
-					continue // the check of the ports says that too
+					continue // reported by the ports check
 				}
 				if err != nil {
 					l.close()
@@ -74,8 +73,7 @@ func listen(ctx context.Context, in *Input) (*listeners, error) {
 	return l, nil
 }
 
-// serveGreeting ends when the listener is closed. One caller at a time is enough:
-// each gets one short line.
+// serveGreeting sends greeting to each client in turn until ln is closed.
 func serveGreeting(ln net.Listener, greeting string) {
 	for {
 		c, err := ln.Accept()
@@ -83,7 +81,7 @@ func serveGreeting(ln net.Listener, greeting string) {
 			return
 		}
 		_ = c.SetWriteDeadline(time.Now().Add(time.Second))
-		_, _ = c.Write([]byte(greeting)) // a caller that went away needs none
+		_, _ = c.Write([]byte(greeting)) // the client may have disconnected
 		_ = c.Close()
 	}
 }
@@ -95,5 +93,5 @@ func (l *listeners) close() {
 	l.wait.Wait()
 }
 
-// fleetWord is the fleet in a greeting; a machine that has not joined says "-".
+// fleetWord returns the fleet name for a greeting, or "-" before joining.
 func (in *Input) fleetWord() string { return cmp.Or(in.Config.Fleet, "-") }

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// gatherMemory gives MemTotal of proc(5) in bytes.
+// gatherMemory returns MemTotal from /proc/meminfo in bytes.
 func gatherMemory(_ context.Context, in *Input) (int64, error) {
 	text, err := in.read("/proc/meminfo")
 	if err != nil {
@@ -22,8 +22,8 @@ func gatherMemory(_ context.Context, in *Input) (int64, error) {
 	return 0, fmt.Errorf("/proc/meminfo says no MemTotal")
 }
 
-// judgeMemory compares with all memory and not with what is free: the instances
-// that run already are among those that are counted.
+// judgeMemory compares maxmemory with total rather than free memory, because the sum includes
+// running instances.
 func judgeMemory(in *Input, total int64) Finding {
 	servers := in.Plan.servers()
 	if len(servers) == 0 {

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// nameFact is one name that the fleet announces.
+// nameFact is the result of resolving an announced host name.
 type nameFact struct {
 	node, name string
 	// want is the node's address.
@@ -22,8 +22,8 @@ type nameFact struct {
 	err   error
 }
 
-// slowName is what a name may take: Sentinel resolves in its only thread, and
-// slow names are linked to TILT (hazard S11).
+// slowName is the longest acceptable lookup. Sentinel resolves names on its only thread, and slow
+// lookups are linked to TILT (hazard S11).
 const slowName = 500 * time.Millisecond
 
 func gatherNames(ctx context.Context, in *Input) ([]nameFact, error) {
@@ -47,8 +47,7 @@ func gatherNames(ctx context.Context, in *Input) ([]nameFact, error) {
 	return facts, nil
 }
 
-// announced are the names of this node and of the nodes beside, where their
-// groups announce names.
+// announced returns the host names that this node and its peers announce, if any.
 func (in *Input) announced() []nameFact {
 	if !in.Plan.Names || in.Config.AnnounceHostname == "" {
 		return nil
@@ -95,8 +94,7 @@ func judgeNames(in *Input, facts []nameFact) Finding {
 	return ok("%s", strings.Join(good, ", "))
 }
 
-// onlyAddress: each address that the name has is the wanted one, however it is
-// written.
+// onlyAddress reports whether want, in any notation, is the only address in found.
 func onlyAddress(found []string, want string) bool {
 	wanted, err := netip.ParseAddr(want)
 	set := map[netip.Addr]bool{}

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// needrestartFacts are whether the program is there, and which of its files
-// speak of redfleet.
+// needrestartFacts records whether needrestart is installed and which of its files mention
+// redfleet.
 type needrestartFacts struct {
 	installed bool
 	files     []string
@@ -26,7 +26,7 @@ func gatherNeedrestart(_ context.Context, in *Input) (needrestartFacts, error) {
 	return f, nil
 }
 
-// judgeNeedrestart: see hazard M1.
+// judgeNeedrestart warns if needrestart could restart instances (hazard M1).
 func judgeNeedrestart(_ *Input, f needrestartFacts) Finding {
 	switch {
 	case !f.installed:

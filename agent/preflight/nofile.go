@@ -8,22 +8,19 @@ import (
 	"strings"
 )
 
-// nofileFacts are the limits on open files, as far as they are known; 0 is "not
-// said", and noLimit "infinity".
+// nofileFacts holds the open file limits. Zero means unknown and noLimit means unlimited.
 type nofileFacts struct {
-	// unit is LimitNOFILE of the template of the Redis units with its drop-ins.
+	// unit is LimitNOFILE of redisUnit, including drop-ins.
 	unit int
-	// hard is what systemd itself may give at most: it is the hard limit of
-	// process 1, above which only a privileged process can go, and not in a
-	// container.
+	// hard is the hard limit of PID 1. Only a privileged process outside a container can exceed it.
 	hard int
-	// most is the kernel's own bound, fs.nr_open.
+	// most is the kernel limit, fs.nr_open.
 	most int
 }
 
 const noLimit = 1 << 30
 
-// redisUnit is the template of the servers' units, as packages install it.
+// redisUnit is the packaged template unit for servers.
 const redisUnit = "redfleet-redis@.service"
 
 func gatherNofile(_ context.Context, in *Input) (nofileFacts, error) {
@@ -45,8 +42,8 @@ func gatherNofile(_ context.Context, in *Input) (nofileFacts, error) {
 	return f, err
 }
 
-// unitLimit reads the last LimitNOFILE of the unit's files: that is the one that
-// counts (systemd.unit(5)). 0 where the unit is not installed.
+// unitLimit returns the last LimitNOFILE in the unit's files, which takes precedence
+// (systemd.unit(5)), or 0 if there is none.
 func (in *Input) unitLimit() (int, error) {
 	found := 0
 	files := in.glob("/usr/lib/systemd/system/" + redisUnit)
@@ -69,7 +66,7 @@ func (in *Input) unitLimit() (int, error) {
 	return found, nil
 }
 
-// limit reads a number of files as systemd and proc(5) write it; 0 for none.
+// limit parses a file limit in systemd or proc(5) format, returning 0 if invalid.
 func limit(text string) int {
 	if text == "unlimited" || text == "infinity" {
 		return noLimit
@@ -81,8 +78,8 @@ func limit(text string) int {
 	return min(n, noLimit)
 }
 
-// What the engine asks for: maxclients, 10000 unless the spec says otherwise, and
-// CONFIG_MIN_RESERVED_FDS of server.h (hazard E3).
+// The engine needs maxclients file descriptors plus CONFIG_MIN_RESERVED_FDS from server.h (hazard
+// E3).
 const (
 	defaultMaxclients = 10000
 	reservedFiles     = 32

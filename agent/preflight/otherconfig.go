@@ -9,8 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// configFact is one file of the distribution's folders that says more than the
-// package that brought it.
+// configFact lists the customizations in a distribution's configuration file.
 type configFact struct {
 	file string
 	says []string
@@ -35,8 +34,8 @@ func gatherConfigs(_ context.Context, in *Input) ([]configFact, error) {
 	return facts, nil
 }
 
-// byHand finds what no package writes: a role, a password, a cluster, a sentinel
-// that watches more than the example. Passwords are not repeated.
+// byHand describes the settings that no package writes: replication, passwords, cluster mode and
+// monitors other than the example. It omits password values.
 func byHand(f *redisconf.File) []string {
 	var says []string
 	for _, name := range []string{"replicaof", "requirepass", "masterauth", "cluster-enabled"} {

@@ -14,14 +14,14 @@ import (
 	"github.com/redfleet/redfleet/internal/netport"
 )
 
-// otherFact is a process that serves as Redis or Sentinel.
+// otherFact is a running Redis or Sentinel process.
 type otherFact struct {
 	pid, name, dir string
 }
 
-// programs are the names of processes that hold data or vote; the longest just
-// fits into comm, which is cut to 15 letters (proc(5)). Their command line
-// is never looked at: a password can be in it (hazard C5).
+// programs returns the process names of servers and sentinels. The longest just fits the 15
+// characters of comm (proc(5)). Command lines are never read, because they may contain passwords
+// (hazard C5).
 func programs() []string {
 	return []string{"redis-server", "redis-sentinel", "valkey-server", "valkey-sentinel"}
 }
@@ -30,7 +30,7 @@ func gatherOthers(_ context.Context, in *Input) ([]otherFact, error) {
 	var facts []otherFact
 	for _, file := range in.glob("/proc/[0-9]*/comm") {
 		name, err := in.read(file)
-		if err != nil || !slices.Contains(programs(), name) || in.child(path.Dir(file)) { // or it ended meanwhile
+		if err != nil || !slices.Contains(programs(), name) || in.child(path.Dir(file)) { // err: it has exited
 			continue
 		}
 		dir, err := os.Readlink(in.path(path.Dir(file) + "/cwd"))
@@ -42,10 +42,10 @@ func gatherOthers(_ context.Context, in *Input) ([]otherFact, error) {
 	return facts, nil
 }
 
-// child: this process has started it, to ask an engine for its version.
+// child reports whether process is our own child, such as an engine version probe.
 func (in *Input) child(process string) bool {
 	text, err := in.read(process + "/stat")
-	// The name stands in parentheses, and can have any letter (proc(5)).
+	// The name is in parentheses and may contain any character (proc(5)).
 	fields := strings.Fields(text[strings.LastIndexByte(text, ')')+1:])
 	return err == nil && len(fields) > 1 && fields[1] == strconv.Itoa(os.Getpid())
 }

@@ -9,29 +9,27 @@ import (
 	"github.com/redfleet/redfleet/internal/topology"
 )
 
-// Plan is what is to run on this node and beside it, as the checks need it.
+// Plan describes the instances planned for this node and its peers.
 type Plan struct {
-	// Source says where it comes from, for people; empty where nothing is known
-	// of what is to run.
+	// Source names the plan's origin for display. It is empty if the plan is unknown.
 	Source string
-	// Instances are those of this node.
+	// Instances run on this node.
 	Instances []Instance
 	// Peers are the instances of the same groups on other nodes.
 	Peers []Peer
-	// Names: some group of this node announces host names.
+	// Names is set if any of this node's groups announces host names.
 	Names bool
 }
 
-// Instance is one that is to run here.
+// Instance is an instance planned for this node.
 type Instance struct {
 	ID     fleet.InstanceID
 	Kind   fleet.Kind
 	Group  string
 	Engine string
-	// Version is the engine's, where the spec names one.
+	// Version is the engine version, if the spec sets one.
 	Version string
-	// Ports are the port of the instance, then that of the cluster bus where
-	// the group is a Redis Cluster, then that for TLS beside clear.
+	// Ports lists the main port, then the cluster bus port and the additional TLS port if used.
 	Ports  []int
 	Config fleet.Directives
 }
@@ -39,7 +37,7 @@ type Instance struct {
 // Peer is an instance on another node.
 type Peer struct {
 	Node string
-	// Host is empty where the node's address is not known.
+	// Host is empty if the node's address is unknown.
 	Host  string
 	Ports []int
 }
@@ -55,8 +53,8 @@ func portsOf(t fleet.Topology, way fleet.Way, kind fleet.Kind, port int) []int {
 	return ports
 }
 
-// OfSpec makes the plan of one node out of a spec with its defaults; addresses
-// gives the other nodes' hosts by name, as far as they are known. It is pure.
+// OfSpec returns a node's plan from a spec with defaults applied. addresses maps node names to
+// known hosts. It performs no I/O.
 func OfSpec(source string, spec fleet.Spec, node string, addresses map[string]string) Plan {
 	p := Plan{Source: source}
 	for _, g := range spec.Groups {
@@ -87,19 +85,19 @@ func (p *Plan) addGroup(g fleet.GroupSpec, node string, addresses map[string]str
 	p.Names = p.Names || g.Sentinel.Announce == fleet.AnnounceHostname
 }
 
-// OfGoal makes the plan out of a node's goal. It is pure.
+// OfGoal returns the plan for a node's goal. It performs no I/O.
 func OfGoal(goal fleet.Goal) Plan {
 	p := Plan{Source: fmt.Sprintf("goal %d", goal.Epoch)}
 	seen := map[fleet.Addr]bool{}
 	for _, g := range goal.Instances {
 		if g.Adopted != nil {
-			continue // it runs, and needs nothing of the machine that it does not have
+			continue // already running, so it has what it needs
 		}
 		p.Instances = append(p.Instances, Instance{ID: g.ID, Kind: g.Kind, Group: g.Group, Engine: g.Engine, Version: g.EngineVersion,
 			Ports: portsOf(g.Topology, g.TLS, g.Kind, g.Addr.Port), Config: g.Config})
 		p.Names = p.Names || g.Monitor != nil && g.Monitor.Announce == fleet.AnnounceHostname
 		servers := g.Servers
-		if g.Cluster != nil { // of all shards
+		if g.Cluster != nil { // include all shards
 			servers = nil
 			for _, seat := range g.Cluster.Seats() {
 				servers = append(servers, fleet.Member{Node: seat.Node, Addr: seat.Addr()})
@@ -122,7 +120,7 @@ func comparePeers(a, b Peer) int {
 	return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Ports[0], b.Ports[0]))
 }
 
-// servers are the redis instances among the node's.
+// servers returns the node's instances, excluding sentinels.
 func (p Plan) servers() []Instance {
 	return slices.DeleteFunc(slices.Clone(p.Instances), func(i Instance) bool { return i.Kind != fleet.KindRedis })
 }

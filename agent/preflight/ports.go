@@ -16,22 +16,21 @@ import (
 	"github.com/redfleet/redfleet/internal/netport"
 )
 
-// portFact is one address and port that an instance is to listen on.
+// portFact describes an address and port that an instance needs.
 type portFact struct {
 	at netip.AddrPort
 	// of is the instance; empty for the agent's own port.
 	of fleet.InstanceID
-	// away: this machine does not have the address.
+	// away is set if the address is not local.
 	away  bool
 	taken bool
-	// goes is the unit of the distribution that has the port, and which the agent
-	// takes out of service before it installs anything.
+	// goes is the distribution's unit on this port, which the agent stops and masks before
+	// installing.
 	goes  string
 	owner netport.Process
 }
 
-// portFacts are all of them, and the ports that the kernel gives to outgoing
-// connections, but for those that are reserved.
+// portFacts holds the required ports, the kernel's ephemeral port range and the reserved ranges.
 type portFacts struct {
 	ports     []portFact
 	ephemeral [2]int
@@ -72,8 +71,7 @@ func gatherPorts(_ context.Context, in *Input) (portFacts, error) {
 	return f, nil
 }
 
-// mine tells whether this machine has the address, by what counts for a server:
-// whether it can be listened on.
+// mine reports whether addr is local, by trying to listen on it.
 func mine(addr netip.Addr) bool {
 	ln, err := net.ListenTCP("tcp", net.TCPAddrFromAddrPort(netip.AddrPortFrom(addr, 0)))
 	if err != nil {
@@ -83,8 +81,8 @@ func mine(addr netip.Addr) bool {
 	return true
 }
 
-// ephemeral reads net.ipv4.ip_local_port_range, as in "32768 60999", and
-// ip_local_reserved_ports, as in "8080,9148-9150". What cannot be read is empty.
+// ephemeral reads net.ipv4.ip_local_port_range ("32768 60999") and ip_local_reserved_ports
+// ("8080,9148-9150"). Unreadable values are left empty.
 func (in *Input) ephemeral() (span [2]int, reserved [][2]int) {
 	if text, err := in.read("/proc/sys/net/ipv4/ip_local_port_range"); err == nil {
 		_, _ = fmt.Sscan(text, &span[0], &span[1])
@@ -104,7 +102,7 @@ func (in *Input) ephemeral() (span [2]int, reserved [][2]int) {
 	return span, reserved
 }
 
-// loose: the kernel may take the port for an outgoing connection.
+// loose reports whether the kernel may use port for an outgoing connection.
 func (f portFacts) loose(port int) bool {
 	within := func(span [2]int) bool { return span[0] <= port && port <= span[1] }
 	return within(f.ephemeral) && !slices.ContainsFunc(f.reserved, within)
@@ -162,7 +160,7 @@ func what(p portFact) string {
 	return string(p.of)
 }
 
-// owns: the instance itself runs already, in its own folder, or the agent does.
+// owns reports whether the port is held by its intended instance or agent.
 func (in *Input) owns(p portFact) bool {
 	if p.of == "" {
 		return p.owner.Name == "redfleet"

@@ -1,13 +1,10 @@
-// Package preflight checks a machine before redfleet installs anything on it:
-// the engine, ports, the kernel's settings, memory, disk, clocks, names, Consul,
-// and what another installation left behind.
+// Package preflight checks a host before redfleet installs anything on it: the engine, ports,
+// kernel settings, memory, disk, clocks, names, Consul, and leftovers of other installations.
 //
-// Each check has a name, gathers its own facts, and judges them in a pure
-// function. All checks run, side by side, each with a deadline, whatever the
-// others find. They only look: no file, process, key or setting is changed, and
-// a port is held for no longer than it takes to see that it is free. Files of
-// /proc, /sys and /etc are read below Input.Root, so a folder can stand in for a
-// machine.
+// Each named check gathers facts and evaluates them in a pure function. The checks run concurrently
+// and independently, each with a deadline. They change nothing, and bind a port only long enough to
+// see that it is free. /proc, /sys and /etc are read under Input.Root, so a directory can stand in
+// for a host.
 package preflight
 
 import (
@@ -21,47 +18,46 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Status is how a check ended.
+// Status is the outcome of a check.
 type Status string
 
-// The ends of a check.
+// Check outcomes.
 const (
-	// OK: it is as it should be.
+	// OK means the check passed.
 	OK Status = "ok"
-	// Warning: it works, and will hurt some day; or it could not be found out.
+	// Warning means the check found a latent problem or was inconclusive.
 	Warning Status = "warning"
-	// Error: it will not work. Nothing new is installed.
+	// Error means the check failed, which blocks new instances.
 	Error Status = "error"
-	// Ignored: a warning or an error that the operator has set aside by name.
+	// Ignored is a warning or error that the operator suppressed.
 	Ignored Status = "ignored"
-	// NotApplicable: nothing here depends on it.
+	// NotApplicable means the check was skipped.
 	NotApplicable Status = "not-applicable"
 )
 
-// checkTimeout bounds each check; all run side by side.
+// checkTimeout bounds each check.
 const checkTimeout = 6 * time.Second
 
-// Finding is what a check saw.
+// Finding is what a check observed.
 type Finding struct {
 	Status Status
-	// Found says what was seen, Do what to do about it; Do is empty where there
-	// is nothing to do.
+	// Found is the observation and Do is the remedy, if any.
 	Found, Do string
 }
 
-// Result is one check with what it saw. The JSON is documented and stable.
+// Result is a check with its finding. Its JSON form is documented and stable.
 type Result struct {
 	Name   string `json:"name"`
 	Status Status `json:"status"`
-	// Was is the status of an ignored check without that.
+	// Was is the original status of an ignored check.
 	Was   Status `json:"was,omitempty"`
 	Found string `json:"found"`
-	// Why says what goes wrong otherwise.
+	// Why explains what the check prevents.
 	Why string `json:"why"`
 	Do  string `json:"do,omitempty"`
 }
 
-// Document is a machine's preflight. OK: no check is an error.
+// Document holds a node's results. OK is true if no check has status Error.
 type Document struct {
 	OK       bool     `json:"ok"`
 	Fleet    string   `json:"fleet"`
@@ -72,15 +68,14 @@ type Document struct {
 	Checks   []Result `json:"checks"`
 }
 
-// check is one named check.
 type check struct {
 	name string
 	why  string
 	run  func(ctx context.Context, in *Input) Finding
 }
 
-// by joins the two halves of a check. What cannot be gathered is a warning: it
-// proves nothing, and must not pass for good.
+// by combines gather and judge into a check. If gather fails, the check is inconclusive and yields
+// a warning rather than a pass.
 func by[F any](gather func(context.Context, *Input) (F, error), judge func(*Input, F) Finding) func(context.Context, *Input) Finding {
 	return func(ctx context.Context, in *Input) Finding {
 		facts, err := gather(ctx, in)
@@ -95,7 +90,7 @@ func by[F any](gather func(context.Context, *Input) (F, error), judge func(*Inpu
 	}
 }
 
-// Names are the names of all checks, in the order of a Document.
+// Names returns the names of all checks in Document order.
 func Names() []string {
 	all := checks()
 	names := make([]string, len(all))
@@ -105,7 +100,7 @@ func Names() []string {
 	return names
 }
 
-// CheckNames refuses names that are no check's, with the nearest one that is.
+// CheckNames returns an error for an unknown check name, suggesting the closest match.
 func CheckNames(names []string) error {
 	for _, name := range names {
 		if slices.Contains(Names(), name) {
@@ -120,9 +115,8 @@ func CheckNames(names []string) error {
 	return nil
 }
 
-// Run runs all checks and returns when the last one has ended, at most a moment
-// after their deadline. Names in ignore turn warnings and errors into Ignored; the
-// caller has seen to it that they are known.
+// Run runs all checks concurrently and returns shortly after their deadline at the latest. Warnings
+// and errors of the checks in ignore become Ignored. The caller must validate those names.
 func Run(ctx context.Context, in *Input, ignore []string) Document {
 	all := checks()
 	results := make([]Result, len(all))
@@ -157,7 +151,6 @@ func document(in *Input, results []Result, ignore []string) Document {
 	return d
 }
 
-// ok, warn and fail are the usual findings.
 func ok(format string, args ...any) Finding {
 	return Finding{Status: OK, Found: fmt.Sprintf(format, args...)}
 }

@@ -14,28 +14,25 @@ import (
 	"time"
 )
 
-// answer is what came back of one connection attempt.
+// answer is the outcome of a connection attempt.
 type answer string
 
 const (
-	// answered: something listens there.
+	// answered means the connection was accepted.
 	answered answer = "listens"
-	// greeted: a preflight listens there, on the node that was meant. This is the
-	// only proof of the whole way.
+	// greeted means the intended node's preflight answered. Only this confirms the path end to end.
 	greeted answer = "greeted"
-	// refused: the machine answered that nobody listens. No firewall drops the
-	// packets; one that refuses looks the same.
+	// refused means nothing is listening, or a firewall rejects rather than drops the packets.
 	refused answer = "refused"
-	// silent: no answer at all in time, as from a firewall that drops, and from a
-	// machine that is off.
+	// silent means a timeout: a firewall drops the packets or the host is down.
 	silent answer = "silent"
-	// stranger: a preflight of another node greeted.
+	// stranger means a different node's preflight answered.
 	stranger answer = "stranger"
-	// failed: anything else, such as a name that does not resolve.
+	// failed covers other errors, such as a failed lookup.
 	failed answer = "failed"
 )
 
-// wayFact is the way to one port of a peer.
+// wayFact is the result of probing a peer's port.
 type wayFact struct {
 	node   string
 	at     string
@@ -47,9 +44,9 @@ type wayFact struct {
 
 const (
 	dialTimeout = 2 * time.Second
-	// dialAgain is how often a refused port is tried while preflights listen.
+	// dialAgain is the retry interval for refused ports under Input.Listen.
 	dialAgain = 200 * time.Millisecond
-	// mostDials bounds the connections that are made at a time.
+	// mostDials limits concurrent connection attempts.
 	mostDials = 32
 )
 
@@ -68,7 +65,7 @@ func gatherReachable(ctx context.Context, in *Input) ([]wayFact, error) {
 	return ways, nil
 }
 
-// ways are all ports of all peers whose address is known, each once.
+// ways returns the distinct ports of all peers with a known address.
 func (in *Input) ways() []wayFact {
 	var ways []wayFact
 	for _, p := range in.Plan.Peers {
@@ -82,8 +79,8 @@ func (in *Input) ways() []wayFact {
 	return ways
 }
 
-// try connects. While preflights listen, what refuses is tried again until their
-// time is over, since they are not started at one instant.
+// try probes w, retrying a refused connection until Input.Listen elapses, because the peer's
+// preflight may start later.
 func (in *Input) try(ctx context.Context, w *wayFact) {
 	until := time.Now().Add(in.Listen)
 	for {
@@ -120,10 +117,9 @@ func (in *Input) dial(ctx context.Context, w *wayFact) {
 	}
 }
 
-// greeting reads who listens. A Redis says nothing before it is asked: then
-// something listens there, and that is all that is known.
+// greeting reads the peer's greeting into w. Redis sends none, in which case w is unchanged.
 func (in *Input) greeting(c net.Conn, w *wayFact) {
-	_ = c.SetReadDeadline(time.Now().Add(dialTimeout / 2)) // a failure shows in the read
+	_ = c.SetReadDeadline(time.Now().Add(dialTimeout / 2)) // an error surfaces in the read
 	line, _ := bufio.NewReader(c).ReadString('\n')
 	fields := strings.Fields(line)
 	if len(fields) != 3 || fields[0] != greetingWord {
@@ -158,7 +154,7 @@ func judgeReachable(in *Input, ways []wayFact) Finding {
 	return ok("%s", v.sum())
 }
 
-// unknownPeers are the nodes whose address nobody has told.
+// unknownPeers returns the peers without a known address.
 func (in *Input) unknownPeers() []string {
 	names := map[string]bool{}
 	for _, p := range in.Plan.Peers {

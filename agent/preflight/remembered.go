@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// rememberedNode is who the agent of this machine is; zero where there was none.
+// rememberedNode returns the agent's stored identity, or the zero value.
 func (in *Input) rememberedNode() (state.Node, error) {
 	s, err := state.OpenExisting(in.path(in.Config.StateDir))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -20,7 +20,7 @@ func (in *Input) rememberedNode() (state.Node, error) {
 	return s.Node()
 }
 
-// rememberedGoal is the goal that the agent follows.
+// rememberedGoal returns the agent's stored goal.
 func (in *Input) rememberedGoal() (fleet.Goal, bool, error) {
 	s, err := state.OpenExisting(in.path(in.Config.StateDir))
 	if errors.Is(err, fs.ErrNotExist) {

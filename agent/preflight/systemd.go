@@ -9,13 +9,12 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// leastSystemd is the version that the units need, and the package asks for: the
-// coordinator's takes its secrets by LoadCredential, with SetCredential for one
-// that may be missing, since a user that is made at its start cannot read root's
-// files. What an older systemd does not know of the rest only hardens.
+// leastSystemd is the minimum version for the units and the package. The coordinator's dynamic user
+// cannot read root's files, so it needs LoadCredential, and SetCredential for an optional secret.
+// Other recent directives only add hardening.
 const leastSystemd = 247
 
-// systemdFacts are whether systemd runs the machine (sd_booted(3)), and which.
+// systemdFacts records whether systemd is running (sd_booted(3)) and its version.
 type systemdFacts struct {
 	booted  bool
 	version string
@@ -51,8 +50,7 @@ func judgeSystemd(in *Input, f systemdFacts) Finding {
 	return ok("systemd %s", f.version)
 }
 
-// majorOf is the number that systemd's versions begin with, as in "252.30-1~deb12u2"
-// and "v257".
+// majorOf returns the major number of a version such as "252.30-1~deb12u2" or "v257".
 func majorOf(version string) (int, error) {
 	digits := strings.TrimPrefix(version, "v")
 	if end := strings.IndexFunc(digits, func(r rune) bool { return r < '0' || r > '9' }); end >= 0 {

@@ -7,7 +7,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// number is a directive of one number; 0 where the spec does not set it.
+// number returns the value of an integer directive, or 0 if unset.
 func number(d fleet.Directives, name string) int {
 	n, err := strconv.Atoi(d.Value(name))
 	if err != nil {
@@ -16,11 +16,11 @@ func number(d fleet.Directives, name string) int {
 	return n
 }
 
-// bytesOf is a directive of one size in bytes; 0 where the spec does not set it.
+// bytesOf returns the value of a size directive in bytes, or 0 if unset.
 func bytesOf(d fleet.Directives, name string) int64 {
 	n, _ := redisconf.Size(d.Value(name))
 	return n
 }
 
-// mib writes bytes for people.
+// mib formats n bytes as MiB.
 func mib(n int64) string { return strconv.FormatInt(n>>20, 10) + " MiB" }

@@ -8,10 +8,10 @@ import (
 	"strings"
 )
 
-// wayVerdict sorts the ways to other nodes by what they mean.
+// wayVerdict classifies the results of probing peers.
 type wayVerdict struct {
-	// bad are what keeps a group from working, gone nodes that are most likely
-	// off, do the advice for the bad ones.
+	// bad lists faults that would break a group, and do is their remedy. gone lists nodes that are
+	// probably down.
 	bad, gone []string
 	do        string
 	counts    map[answer]int
@@ -30,9 +30,8 @@ func newWayVerdict(in *Input, ways []wayFact) wayVerdict {
 	return v
 }
 
-// node judges one node. Silence of some of its ports, while others answer, can
-// only be a firewall. Silence of all of them is one too where the node's agent
-// lives; where that is gone, the machine may be off.
+// node classifies one peer's results. Timeouts indicate a firewall if other ports respond or the
+// peer's agent is alive; otherwise the host may be down.
 func (v *wayVerdict) node(in *Input, node string, ways []wayFact) {
 	var quiet, closed []string
 	for _, w := range ways {
@@ -79,7 +78,7 @@ func (v *wayVerdict) fault(do, format string, args ...any) {
 	v.bad, v.do = append(v.bad, fmt.Sprintf(format, args...)), do
 }
 
-// sum tells what the ports answered, and what that proves.
+// sum summarizes the responses and what they imply.
 func (v wayVerdict) sum() string {
 	var parts []string
 	for _, p := range []struct {

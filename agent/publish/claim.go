@@ -10,16 +10,16 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// ErrNoClaim: the claim on a group was not to be had, so nobody may be asked for a
-// failover (hazard S18).
+// ErrNoClaim means the group's claim was not acquired, so the agent must not request a failover
+// (hazard S18).
 var ErrNoClaim = errors.New("the claim on the group was not to be had")
 
-// Claim takes the claim on a whole group for this node's session, in one transaction
-// with the check that the session still guards the node's name. While another
-// session holds it, and wherever Consul does not say yes, it is ErrNoClaim; a claim
-// whose answer was lost may have been taken, and is given up later.
+// Claim acquires a group's claim for this node's session, atomically checking that the session
+// still holds the node's name. It returns ErrNoClaim if another session holds the claim or Consul
+// does not confirm it. If the response was lost, the claim may have been acquired and is released
+// later.
 //
-// It ends with Release, or with the session: 2 to 4 minutes after the agent's end.
+// The claim lasts until Release, or until the session expires 2 to 4 minutes after the agent exits.
 func (p *Publisher) Claim(ctx context.Context, c fleet.Claim) error {
 	session := p.Session()
 	if session == "" {
@@ -39,8 +39,7 @@ func (p *Publisher) Claim(ctx context.Context, c fleet.Claim) error {
 	})
 }
 
-// Release gives the claim up that this node's session holds; what it said stays to
-// be read.
+// Release releases this node's claim on group, leaving value in the key.
 func (p *Publisher) Release(ctx context.Context, group string, value []byte) error {
 	return p.Effects.Do(ctx, LabelRelease, func(ctx context.Context) error {
 		_, err := p.Client.Release(ctx, p.Keys.Claim(group), value, p.Session())

@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// writeEvents records what waits; it is taken back where Consul does not answer.
+// writeEvents writes the queued events and requeues them on failure.
 func (p *Publisher) writeEvents(ctx context.Context) error {
 	p.mu.Lock()
 	events := p.events
@@ -29,10 +29,10 @@ func (p *Publisher) writeEvents(ctx context.Context) error {
 	return err
 }
 
-// Events of marks wait apart from the others, so many at most, and chatterAtOnce are written at a time.
+// keepChatter and chatterAtOnce are the capacity and batch size of the trace event queue.
 const keepChatter, chatterAtOnce = 120, 30
 
-// Chat hands over an event of marks, which keeps its own time.
+// Chat queues a trace event, preserving its timestamp.
 func (p *Publisher) Chat(e fleet.Event) {
 	e.Who, e.Node = "agent "+p.Node, p.Node
 	p.mu.Lock()
@@ -41,7 +41,7 @@ func (p *Publisher) Chat(e fleet.Event) {
 	p.wakeUp()
 }
 
-// writeChatter comes after all else, and leaves what is too much to the next round.
+// writeChatter writes one batch of trace events. It runs after all other writes.
 func (p *Publisher) writeChatter(ctx context.Context) error {
 	p.mu.Lock()
 	n := min(len(p.chatter), chatterAtOnce)

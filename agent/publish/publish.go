@@ -1,8 +1,8 @@
-// Package publish writes what an agent saw to Consul: its report, under a
-// session that guards the node's name, and its services with their tags.
+// Package publish writes an agent's report and tagged services to Consul. The report is held by a
+// session that reserves the node's name.
 //
-// Any error of Consul means "Consul is out": the newest report waits and is
-// written when it is back; nothing on the node changes (promise fail-static).
+// Any Consul error is treated as an outage: the latest report is written once Consul is back, and
+// nothing on the node changes (promise fail-static).
 package publish
 
 import (
@@ -22,7 +22,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// The labels of the publisher's effects.
+// Labels for the publisher's side effects.
 const (
 	LabelSession    effect.Label = "agent: make a Consul session"
 	LabelTakeOver   effect.Label = "agent: end the session of its own earlier run"
@@ -35,12 +35,12 @@ const (
 	LabelRelease    effect.Label = "agent: give the claim on a group up"
 )
 
-// Labels are all of them.
+// Labels returns the package's effect labels.
 func Labels() []effect.Label {
 	return []effect.Label{LabelSession, LabelTakeOver, LabelReport, LabelRegister, LabelDeregister, LabelEvents, LabelRecovery, LabelClaim, LabelRelease}
 }
 
-// Times of the publisher; their sum stays below 0.05 requests a second at rest.
+// These intervals keep an idle publisher below 0.05 requests per second.
 const (
 	sessionTTL   = 120 * time.Second
 	renewEvery   = 60 * time.Second
@@ -48,20 +48,19 @@ const (
 	signEvery    = fleet.SignEvery
 	compareEvery = 300 * time.Second
 	retryLeast   = 100 * time.Millisecond
-	// retryMost, twice with its jitter, bounds how long after Consul is back its tags
-	// may still be from before: 2 s.
+	// retryMost caps the backoff. With jitter, tags stay stale for at most 2 s after an outage.
 	retryMost = time.Second
-	// retryAnswered is the same where Consul answered, and the session was gone, or the
-	// report's key not free yet: both pass in moments.
+	// retryAnswered caps the backoff if the session expired or the report key is still locked. Both
+	// clear quickly.
 	retryAnswered = 250 * time.Millisecond
-	// reportGap bounds how often a report that changes all the time is written.
+	// reportGap is the minimum interval between report writes.
 	reportGap = 20 * time.Millisecond
 )
 
-// ErrNameTaken: another agent lives under this node's name (hazard M4).
+// ErrNameTaken means another live agent uses this node's name (hazard M4).
 var ErrNameTaken = errors.New("the node name is taken")
 
-// Options is what a Publisher needs.
+// Options configures a Publisher.
 type Options struct {
 	Client  *consul.Client
 	Keys    fleet.Keys
@@ -69,13 +68,13 @@ type Options struct {
 	Node    string
 	Address string
 	Boot    string
-	// Session is the session of the agent's earlier run; Keep stores a new one.
+	// Session is the session of the agent's previous run. Keep persists a new session.
 	Session string
 	Keep    func(session string) error
 	Effects effect.Runner
 	Log     logrus.FieldLogger
 	Now     func() time.Time
-	// Random names the events; Jitter spreads what repeats.
+	// Random provides entropy for event IDs. Jitter spreads periodic requests.
 	Random io.Reader
 	Jitter consul.Jitter
 }
@@ -83,12 +82,12 @@ type Options struct {
 // Publisher owns one node's report and services in Consul.
 type Publisher struct {
 	Options
-	// names is Run's own.
+	// names generates event IDs. Only Run uses it.
 	names ulid.MonotonicReader
 	wake  chan struct{}
-	// recheck asks for a look whether the session is still there.
+	// recheck requests an immediate session renewal.
 	recheck chan struct{}
-	// anew asks for everything to be written anew.
+	// anew requests a full rewrite.
 	anew chan struct{}
 
 	mu       sync.Mutex
@@ -97,47 +96,46 @@ type Publisher struct {
 	events   []fleet.Event
 	chatter  []fleet.Event
 	recovery *fleet.Recovery
-	// live is session, for those outside of Run.
+	// live is a copy of session for use outside Run.
 	live string
-	// failed is when Consul was last found to be out.
+	// failed is the time of the last Consul failure.
 	failed time.Time
 
 	// Owned by Run.
 	session string
 	index   uint64
 	written *fleet.Report
-	// holdsNews: the session holds the news beside the report.
+	// holdsNews is set if the session also holds the news key.
 	holdsNews bool
-	// mute is when the token was found not to allow news.
+	// mute is when writing the news key was last denied.
 	mute       time.Time
 	offered    *fleet.Recovery
 	registered map[string]consul.Service
 	compared   time.Time
-	// renewed is when Consul was last found to have been out, to have gone back, or to
-	// have ended the session: the catalog may lack what was registered before.
+	// renewed is the time of the last outage, restore or session loss. Services registered earlier
+	// may be missing from the catalog.
 	renewed time.Time
 }
 
-// New gives a Publisher; nothing is written before Run.
+// New returns a Publisher. It writes nothing until Run is called.
 func New(o Options) *Publisher {
 	return &Publisher{Options: o, wake: make(chan struct{}, 1), recheck: make(chan struct{}, 1), anew: make(chan struct{}, 1),
 		names: ulid.Monotonic(o.Random, 0), session: o.Session, live: o.Session}
 }
 
-// Publish hands over the newest report and services; older ones that were not
-// written yet are dropped.
+// Publish queues the report and services, replacing any not yet written.
 func (p *Publisher) Publish(r fleet.Report, services []Service) {
 	p.mu.Lock()
 	known := p.report != nil && sameReport(*p.report, r) && reflect.DeepEqual(p.services, services) && len(p.events) == 0
 	p.report, p.services = &r, services
 	p.mu.Unlock()
 	if known {
-		return // the sign of life has a timer of its own
+		return // the heartbeat has its own timer
 	}
 	p.wakeUp()
 }
 
-// wakeUp has Run write what is new.
+// wakeUp signals Run to write pending changes.
 func (p *Publisher) wakeUp() {
 	select {
 	case p.wake <- struct{}{}:
@@ -145,8 +143,8 @@ func (p *Publisher) wakeUp() {
 	}
 }
 
-// Recheck has the session renewed now instead of at its time, because something
-// hints that Consul lost it; where it did, everything is written anew.
+// Recheck renews the session immediately. Call it when Consul may have lost the session; if so,
+// everything is rewritten.
 func (p *Publisher) Recheck() {
 	select {
 	case p.recheck <- struct{}{}:
@@ -154,23 +152,22 @@ func (p *Publisher) Recheck() {
 	}
 }
 
-// Out tells that Consul failed elsewhere in the agent: the services are registered
-// again once it answers.
+// Out records a Consul failure, so that the services are registered again when Consul recovers.
 func (p *Publisher) Out() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.failed = p.Now()
 }
 
-// outSince tells whether Consul was out since the services were last renewed.
+// outSince reports whether Consul has failed since the services were last renewed.
 func (p *Publisher) outSince() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return !p.failed.IsZero() && !p.failed.Before(p.renewed)
 }
 
-// Anew has report, services and what is offered written again though nothing changed, because
-// Consul's records went back in time: they are what this agent wrote long ago (K5).
+// Anew forces a rewrite of the report, services and recovery offer. Call it after Consul was
+// restored to an older state (hazard K5).
 func (p *Publisher) Anew() {
 	select {
 	case p.anew <- struct{}{}:
@@ -178,10 +175,10 @@ func (p *Publisher) Anew() {
 	}
 }
 
-// keepEvents bounds the events that wait while Consul is out; the oldest go.
+// keepEvents limits the event queue. The oldest events are dropped.
 const keepEvents = 50
 
-// Tell hands over an event for the fleet's history.
+// Tell queues an event for the fleet's history.
 func (p *Publisher) Tell(e fleet.Event) {
 	e.At, e.Who, e.Node = p.Now(), "agent "+p.Node, p.Node
 	p.mu.Lock()
@@ -190,7 +187,7 @@ func (p *Publisher) Tell(e fleet.Event) {
 	p.events = p.events[max(0, len(p.events)-keepEvents):]
 }
 
-// Run writes until ctx ends or the name turns out to be taken (ErrNameTaken).
+// Run publishes until ctx is done. It returns ErrNameTaken if another agent holds the name.
 func (p *Publisher) Run(ctx context.Context) error {
 	renew := time.NewTicker(renewEvery + p.Jitter("renew", renewEvery/20))
 	defer renew.Stop()
@@ -203,10 +200,10 @@ func (p *Publisher) Run(ctx context.Context) error {
 		if !more {
 			return nil
 		}
-		if ask.renew { // whether the session is still there is asked before it is written under
+		if ask.renew { // check the session before writing under it
 			next := renewAgain
 			if p.renew(ctx) {
-				// Consul answers: what waits is written now.
+				// Consul is reachable, so flush pending writes.
 				ask.news = ask.news || outage || p.session == "" || p.outSince()
 				outage, next = false, renewEvery
 			}
@@ -215,7 +212,7 @@ func (p *Publisher) Run(ctx context.Context) error {
 		if ask.anew {
 			p.written, p.offered, p.registered, p.renewed = nil, nil, nil, p.Now()
 		}
-		// What is new is no reason to ask a Consul that is out any sooner.
+		// During an outage, new changes do not shorten the backoff.
 		if due := ask.again || ask.news && !outage; !due || !p.handed() {
 			continue
 		}
@@ -243,13 +240,11 @@ func (p *Publisher) Run(ctx context.Context) error {
 	}
 }
 
-// asked is what Run has to do next: renew the session, forget what it knows to be
-// written, write what is new, or try again after an outage.
+// asked is Run's pending work: renew the session, rewrite everything, write changes, or retry.
 type asked struct{ renew, anew, news, again bool }
 
-// await waits until there is something to do, and takes all that there is: what is
-// asked for at one time is done in one order, and written once. It gives false when
-// ctx ended.
+// await blocks until there is work and collects all pending signals, so that they are handled in a
+// fixed order with one write. It returns false if ctx is done.
 func (p *Publisher) await(ctx context.Context, renew, again <-chan time.Time) (asked, bool) {
 	var a asked
 	select {
@@ -274,7 +269,7 @@ func (p *Publisher) await(ctx context.Context, renew, again <-chan time.Time) (a
 	return a, true
 }
 
-// taken takes what is in a channel already.
+// taken reports whether a non-blocking receive from ch succeeded.
 func taken[T any](ch <-chan T) bool {
 	select {
 	case <-ch:
@@ -284,7 +279,7 @@ func taken[T any](ch <-chan T) bool {
 	}
 }
 
-// hear logs when reports and services cannot be written, and when they can again.
+// hear logs when publishing starts to fail and when it recovers.
 func (p *Publisher) hear(what string, err error) {
 	if err == nil {
 		p.Log.Infof("%s works again", what)
@@ -302,8 +297,8 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// renew tells whether Consul answered. A session that has ended is forgotten; one of an
-// earlier run is left alone until the report was written under it (acquire).
+// renew renews the session, forgetting it if expired, and reports whether Consul responded. A
+// previous run's session is not renewed until acquire has written the report under it.
 func (p *Publisher) renew(ctx context.Context) bool {
 	if p.session == "" || p.index == 0 {
 		return false
@@ -314,17 +309,16 @@ func (p *Publisher) renew(ctx context.Context) bool {
 		p.forgetSession()
 	case err != nil:
 		p.Out()
-		p.Client.LookAgain() // the watches may wait at a server that is cut off from the others
+		p.Client.LookAgain() // the watches may be blocked on a partitioned server
 		p.Log.WithError(err).Warn("the node's session was not renewed; Consul is out")
 		return false
 	}
 	return true
 }
 
-// forgetSession makes the next write start over: with a new session, and with the
-// services, which went from the catalog too where Consul forgot this node (hazard
-// K5), as what was offered may have. What is watched is looked at anew, since Consul may
-// have lost its state with the session (K4).
+// forgetSession makes the next write create a session and republish everything, because Consul may
+// have dropped the node's services and recovery offer too (hazard K5). It also restarts the
+// watches, in case Consul lost its state (K4).
 func (p *Publisher) forgetSession() {
 	p.setSession("")
 	p.renewed = p.Now()
@@ -338,15 +332,14 @@ func (p *Publisher) setSession(id string) {
 	p.session, p.live = id, id
 }
 
-// Session is the session that guards the node's name; empty while there is none.
+// Session returns the session that reserves the node's name, or "".
 func (p *Publisher) Session() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.live
 }
 
-// handed: there is a report to write. Before the first one nothing is written, and
-// nothing waited for after it.
+// handed reports whether Publish has been called. Until then, Run neither writes nor pauses.
 func (p *Publisher) handed() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -361,7 +354,7 @@ func (p *Publisher) write(ctx context.Context) error {
 		return err
 	}
 	if p.outSince() {
-		p.renewed = p.Now() // where it is out still, writing fails, and they come again
+		p.renewed = p.Now() // if the outage persists, the write fails and is retried
 	}
 	if err := p.writeServices(ctx, services); err != nil {
 		return err
@@ -375,7 +368,7 @@ func (p *Publisher) write(ctx context.Context) error {
 	return p.writeChatter(ctx)
 }
 
-// sameReport compares what they say.
+// sameReport compares reports, ignoring timestamps.
 func sameReport(a, b fleet.Report) bool {
 	a.At, b.At, a.News, b.News = time.Time{}, time.Time{}, 0, 0
 	return reflect.DeepEqual(a, b)

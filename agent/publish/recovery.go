@@ -10,9 +10,9 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// Offer hands over what the agent keeps for a Consul that has lost its records;
-// nil when there is nothing to offer (any more). It is written with the next report,
-// and once; what was offered is removed by the coordinator, when control is back.
+// Offer queues the agent's stored state for a Consul that has lost its records; nil means nothing
+// to offer. The offer is written once, with the next report. The coordinator deletes it when the
+// control record is back.
 func (p *Publisher) Offer(r *fleet.Recovery) {
 	p.mu.Lock()
 	known := reflect.DeepEqual(p.recovery, r)
@@ -23,10 +23,9 @@ func (p *Publisher) Offer(r *fleet.Recovery) {
 	}
 }
 
-// writeRecovery writes it under the session that guards the node's name, while there
-// is no control record or the goal has diverged. It looks right before: Consul would look within the
-// transaction only for who may write that record. What comes too late all the same
-// the coordinator removes.
+// writeRecovery writes the offer under the node's session if the control record is missing or the
+// goal has diverged. It checks the control record beforehand, because a check inside the
+// transaction needs write permission. The coordinator deletes late offers.
 func (p *Publisher) writeRecovery(ctx context.Context, r *fleet.Recovery) error {
 	if r == nil {
 		p.offered = nil
@@ -40,14 +39,14 @@ func (p *Publisher) writeRecovery(ctx context.Context, r *fleet.Recovery) error 
 		return err
 	}
 	if _, back, err := p.Client.Get(ctx, p.Keys.Control()); err != nil || back && !r.Diverged {
-		return err // it is back: the watch will say so
+		return err // the watch will report that control is back
 	}
 	err = p.Effects.Do(ctx, LabelRecovery, func(ctx context.Context) error {
 		_, err := p.Client.Txn(ctx, consul.CheckSession(p.Keys.Report(p.Node), p.session),
 			consul.Set(p.Keys.Recovery(p.Node), value))
 		return err
 	})
-	if errors.Is(err, consul.ErrConflict) { // the report's key went with the rest: the session no longer holds it
+	if errors.Is(err, consul.ErrConflict) { // the report key was lost too, so the session no longer holds it
 		p.forgetSession()
 	}
 	if err == nil {

@@ -12,10 +12,9 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// writeReport writes the report where it changed or its sign of life is due.
-// The first write of a session acquires the key, the later ones are guarded by
-// the session and by the index of the write before, so that a second agent,
-// even a clone with the same session, is found out.
+// writeReport writes the report if it changed or a heartbeat is due. A session's first write
+// acquires the key. Later writes check both the session and the previous index, which detects a
+// second agent, even a clone with the same session.
 func (p *Publisher) writeReport(ctx context.Context, r fleet.Report) error {
 	sign := p.written != nil && sameReport(*p.written, r)
 	if sign && p.Now().Sub(p.written.At) < signEvery {
@@ -29,19 +28,19 @@ func (p *Publisher) writeReport(ctx context.Context, r fleet.Report) error {
 			p.Log.WithError(err).Warn("coordinators have to read all reports of the fleet after each change; `redfleet init --consul …` prints the policies as they are now")
 			return nil
 		}
-		p.mute = time.Time{} // it was another right
+		p.mute = time.Time{} // a different permission is missing
 	}
 	if err != nil {
-		p.written = nil // it may have been written, or another one stands there: the next one is news
+		p.written = nil // the stored report is unknown, so treat the next as changed
 	}
 	return err
 }
 
-// muted: the token was from before there were news, a moment ago.
+// muted reports whether writing the news key was recently denied, as with older tokens.
 func (p *Publisher) muted() bool { return !p.mute.IsZero() && p.Now().Sub(p.mute) < compareEvery }
 
-// put writes the report, and tells its news unless it is a sign of life: coordinators read the
-// reports whose news changed.
+// put writes the report. Unless sign marks a heartbeat, it also updates the news key, which prompts
+// coordinators to read the report.
 func (p *Publisher) put(ctx context.Context, r fleet.Report, sign bool) error {
 	var news []consul.Op
 	switch {
@@ -94,8 +93,8 @@ func (p *Publisher) resolve(ctx context.Context, key string) error {
 		return errors.New("the node's session was lost; a new one is made")
 	}
 	other, err := records.Decode[fleet.Report](key, e.Value)
-	// At our own address, whose port is ours, it can only be an earlier life of this
-	// agent: a write that was on its way, or a Consul that was restored.
+	// This agent holds the port at its address, so a report from there must be its own: an earlier
+	// run's delayed write, or a restored snapshot.
 	if err == nil && other.Boot != p.Boot && other.Address != p.Address {
 		return p.taken(other)
 	}
@@ -103,10 +102,10 @@ func (p *Publisher) resolve(ctx context.Context, key string) error {
 	return errors.New("the report was written with an answer that got lost, or by hand; it is written again")
 }
 
-// acquire takes the report's key for this agent's session. Who holds it is asked before
-// the session of an earlier run is renewed: where that run was at another address, it may
-// be gone or be this machine's twin, and only the session's end tells. An agent that is
-// started again and again would put that end off for ever.
+// acquire locks the report key with this agent's session. It checks the holder before renewing a
+// previous run's session: a holder at another address may be dead or a live clone, and only session
+// expiry distinguishes them. An agent in a restart loop would otherwise postpone that expiry
+// forever.
 func (p *Publisher) acquire(ctx context.Context, key string, value []byte, r fleet.Report) error {
 	holder, found, err := p.Client.Get(ctx, key)
 	if err != nil {
@@ -127,7 +126,8 @@ func (p *Publisher) acquire(ctx context.Context, key string, value []byte, r fle
 	}
 	ops := []consul.Op{consul.Lock(key, value, p.session)}
 	if news := p.Keys.News(p.Node); r.News != 0 {
-		// The session holds the news too, so that its end is news. An earlier one may hold them still.
+		// Lock the news key too, so that session expiry changes it. An earlier session may still
+		// hold it.
 		ops = append(ops, consul.Delete(news), consul.Lock(news, newsOf(r), p.session))
 	}
 	err = p.Effects.Do(ctx, LabelReport, func(ctx context.Context) error {
@@ -145,8 +145,8 @@ func (p *Publisher) acquire(ctx context.Context, key string, value []byte, r fle
 	return err
 }
 
-// checkOwn: the session on our disk holds the key; a clone of this machine has
-// the same session, and another address (hazard M4).
+// checkOwn returns ErrNameTaken if a clone of this host holds the key with the same session but a
+// different address (hazard M4).
 func (p *Publisher) checkOwn(key string, holder consul.Entry) error {
 	other, err := records.Decode[fleet.Report](key, holder.Value)
 	if err == nil && other.Boot != p.Boot && other.Address != p.Address {
@@ -155,9 +155,8 @@ func (p *Publisher) checkOwn(key string, holder consul.Entry) error {
 	return nil
 }
 
-// takeOver ends the session of an earlier run of this very agent: it reported
-// from the same address, whose port this agent now holds. Any other holder
-// keeps the name.
+// takeOver destroys the holder's session if it reported from this agent's address, and so was an
+// earlier run. Any other holder keeps the name.
 func (p *Publisher) takeOver(ctx context.Context, key string, holder consul.Entry) error {
 	other, err := records.Decode[fleet.Report](key, holder.Value)
 	if err != nil {

@@ -10,25 +10,21 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 )
 
-// lockDelay of the agent's session: the shortest, since the session guards a
-// name and no decision.
+// lockDelay is minimal because the agent's session guards only a name.
 const lockDelay = 1
 
 // Service is one instance's entry in Consul.
 type Service struct {
 	consul.Service
-	// Serves: it answers as what its tags say. An instance that does not serve
-	// is not registered for the first time; one that is registered loses its tags
-	// at once.
+	// Serves is set if the instance responds in the role that its tags name. Otherwise it is not
+	// newly registered, and an existing entry loses its tags immediately.
 	Serves bool
 }
 
-// writeServices registers what changed, each time with another Renewed, so that the
-// catalog has the check's status with the tags. What was registered before Consul was
-// last out is registered again: a Consul agent that starts anew takes every check for
-// critical, and may keep to itself for 15 to 30 s that it is not (K10). Every few
-// minutes it also compares with what the Consul agent knows, in case that one lost its
-// state.
+// writeServices registers changed services, each time with a new Renewed so that the check status
+// reaches the catalog with the tags. After an outage it registers all services again, because a
+// restarted Consul agent marks every check critical and may take 15 to 30 s to sync the real status
+// (hazard K10). It also compares with the Consul agent periodically, in case that lost its state.
 func (p *Publisher) writeServices(ctx context.Context, want []Service) error {
 	if p.registered == nil || p.Now().Sub(p.compared) >= compareEvery {
 		if err := p.compare(ctx); err != nil {
@@ -62,14 +58,14 @@ func (p *Publisher) writeServices(ctx context.Context, want []Service) error {
 	return nil
 }
 
-// sameService compares all but the time.
+// sameService compares services, ignoring Renewed.
 func sameService(a, b consul.Service) bool {
 	a.Renewed, b.Renewed = time.Time{}, time.Time{}
 	return reflect.DeepEqual(a, b)
 }
 
-// compare takes over what the Consul agent knows of this node: what it forgot
-// is registered again, what an earlier run of this agent left is corrected.
+// compare reloads p.registered from the Consul agent, so that lost services are registered again
+// and stale entries are corrected.
 func (p *Publisher) compare(ctx context.Context) error {
 	known, err := p.Client.AgentServices(ctx)
 	if err != nil {

@@ -7,23 +7,22 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Verdict on a goal that stands in Consul.
+// Verdict is the decision on a goal read from Consul.
 type Verdict int
 
-// The verdicts.
+// Results of Judge.
 const (
-	// Take: the goal counts and is followed.
+	// Take means the agent follows the goal.
 	Take Verdict = iota
-	// Wait: its plan is not committed yet; the last goal goes on.
+	// Wait means the plan is not committed yet. The previous goal stays in effect.
 	Wait
-	// Refuse: it must not be followed; the last goal goes on, and the reason is
-	// reported.
+	// Refuse means the agent keeps the previous goal and reports the reason.
 	Refuse
 )
 
-// Judge tells whether a node may follow a goal. The rules are those of
-// docs/internals/architecture.md, "Records": a goal counts once its plan is committed, never
-// goes back in epochs, and belongs to the fleet that the node knows (K8).
+// Judge decides whether a node may follow a goal. The goal must be committed, must not lower the
+// epoch, and must belong to the node's fleet (hazard K8). See "Records" in
+// docs/internals/architecture.md.
 func Judge(node string, n Node, control fleet.Control, g fleet.Goal) (Verdict, string) {
 	switch {
 	case g.Node != node:

@@ -12,15 +12,14 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// ForgetInstance removes what is remembered of an instance whose group is no more, under
-// the lock that guards its changes.
+// ForgetInstance locks and deletes the state of an instance whose group was removed.
 func (s *Store) ForgetInstance(id fleet.InstanceID) error {
 	path := filepath.Join(s.dir, instanceFile(id))
 	lock, err := os.OpenFile(path+".lock", os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return fmt.Errorf("cannot forget %s: %w", id, err)
 	}
-	defer lock.Close() // which gives the lock up
+	defer lock.Close() // releases the lock
 	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX); err != nil {
 		return fmt.Errorf("cannot lock %s: %w", lock.Name(), err)
 	}

@@ -14,16 +14,15 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// UpdateInstance changes what is remembered of an instance. Agent and boot fence
-// both do it, in processes of their own; under a lock each one changes what the
-// other wrote last and loses nothing of it.
+// UpdateInstance applies edit to an instance's stored state. A file lock prevents lost updates
+// between the agent and the boot fence, which are separate processes.
 func UpdateInstance[T comparable](s *Store, id fleet.InstanceID, edit func(*T)) (T, error) {
 	var v T
 	lock, err := os.OpenFile(filepath.Join(s.dir, instanceFile(id)+".lock"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return v, fmt.Errorf("cannot keep the agent's state: %w", err)
 	}
-	defer lock.Close() // which gives the lock up
+	defer lock.Close() // releases the lock
 	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX); err != nil {
 		return v, fmt.Errorf("cannot lock %s: %w", lock.Name(), err)
 	}
@@ -38,8 +37,8 @@ func UpdateInstance[T comparable](s *Store, id fleet.InstanceID, edit func(*T)) 
 	return v, s.write(instanceFile(id), v)
 }
 
-// SyncInstances makes sure that what was written of instances outlives a power loss
-// too: files are synced when they are written, and here their folder is.
+// SyncInstances syncs the instances directory so that its files, already synced when written,
+// survive a power loss.
 func (s *Store) SyncInstances() error {
 	dir, err := os.Open(filepath.Join(s.dir, "instances"))
 	if err != nil {
@@ -52,16 +51,15 @@ func (s *Store) SyncInstances() error {
 	return nil
 }
 
-// down is since when an instance is down, by a clock that nobody sets (hazard M6).
+// down records when an instance went down, on the monotonic clock (hazard M6).
 type down struct {
-	// Boot is the machine's boot, Since the monotonic clock's time in it.
+	// Since is valid only within the boot identified by Boot.
 	Boot  string        `json:"boot"`
 	Since time.Duration `json:"since"`
 }
 
-// NoteDown notes that an instance is down since now, for a process that lives
-// shorter than that; where it is noted already, in this boot of the machine, that
-// stays.
+// NoteDown records that an instance is down, so that short-lived processes can measure the
+// downtime. It keeps an existing record from the current boot.
 func (s *Store) NoteDown(id fleet.InstanceID) error {
 	now, err := s.clock()
 	if err != nil {
@@ -73,8 +71,8 @@ func (s *Store) NoteDown(id fleet.InstanceID) error {
 	return s.write(downFile(id), now)
 }
 
-// DownFor tells how long ago NoteDown was called first, not counting the time
-// that the machine was off or suspended; 0 where it was not called in this boot.
+// DownFor returns the time since the first NoteDown of this boot, excluding time suspended, or 0 if
+// there was none.
 func (s *Store) DownFor(id fleet.InstanceID) (time.Duration, error) {
 	now, err := s.clock()
 	if err != nil {
@@ -84,8 +82,8 @@ func (s *Store) DownFor(id fleet.InstanceID) (time.Duration, error) {
 	return since, nil
 }
 
-// noted reads the note; one that is damaged counts as none, which is the shorter
-// time and so the more careful one.
+// noted returns the recorded downtime. A damaged record counts as missing, since underestimating is
+// safer.
 func (s *Store) noted(id fleet.InstanceID, now down) (bool, time.Duration) {
 	var before down
 	found, err := s.read(downFile(id), &before)
@@ -95,7 +93,7 @@ func (s *Store) noted(id fleet.InstanceID, now down) (bool, time.Duration) {
 	return true, now.Since - before.Since
 }
 
-// Clock tells which boot of the machine this is, and the monotonic clock in it.
+// Clock returns the boot ID and the monotonic time.
 type Clock func() (boot string, since time.Duration, err error)
 
 // clock reads the monotonic clock and which boot it belongs to.
@@ -128,13 +126,13 @@ func (s *Store) bootID() (string, error) {
 	return id, nil
 }
 
-// Boot names this boot of the machine.
+// Boot returns the host's boot ID.
 func (s *Store) Boot() (string, error) {
 	now, err := s.clock()
 	return now.Boot, err
 }
 
-// ClearDown forgets it: the instance is about to start.
+// ClearDown deletes the record made by NoteDown before the instance starts.
 func (s *Store) ClearDown(id fleet.InstanceID) error {
 	err := os.Remove(filepath.Join(s.dir, downFile(id)))
 	if errors.Is(err, fs.ErrNotExist) {

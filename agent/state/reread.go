@@ -9,22 +9,22 @@ import (
 	"github.com/redfleet/redfleet/internal/safefile"
 )
 
-// Reread is for who reads what is remembered of an instance again and again. The file
-// is read whole each time, so no change is missed; only the decoding of the same bytes is
-// saved. T must hold no pointer. The zero value is ready to use, by one goroutine.
+// Reread caches an instance's decoded state for repeated reads. It reads the file every time and
+// skips decoding if the bytes are unchanged. T must contain no pointers. The zero value is ready to
+// use. It is not safe for concurrent use.
 type Reread[T comparable] struct {
 	content []byte
 	value   T
 }
 
-// Instance gives what Store.Instance reads into a zero T.
+// Instance is like calling Store.Instance with a zero T.
 func (r *Reread[T]) Instance(s *Store, id fleet.InstanceID) (T, error) {
 	b, err := safefile.Read(filepath.Join(s.dir, instanceFile(id)))
 	if err == nil && r.content != nil && bytes.Equal(b, r.content) {
 		return r.value, nil
 	}
 	var v T
-	if err != nil || json.Unmarshal(b, &v) != nil { // Store.Instance tells what that means
+	if err != nil || json.Unmarshal(b, &v) != nil { // let Store.Instance interpret the error
 		var plain T
 		_, err := s.Instance(id, &plain)
 		return plain, err

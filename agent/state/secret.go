@@ -9,21 +9,21 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// Passwords are those of a group, opened.
+// Passwords holds a group's decrypted secrets.
 type Passwords struct {
-	// Secret is what they were opened from; its Version is 0 for none.
+	// Secret is the encrypted record. Its Version is 0 if there is none.
 	fleet.Secret
 	// Shown is the group's password. Other is valid too, during a rotation.
 	Shown, Other secret.Password
-	// OfUsers are the valid ones of each user that has any.
+	// OfUsers maps user names to their valid passwords.
 	OfUsers map[string][]secret.Password
 	// Issuer is nil in a group that has never had TLS.
 	Issuer *pki.Issuer
 }
 
-// Passwords opens the group's sealed secret on disk, so that a start needs no Consul (promise
-// fail-static). It can be older than the goal says: a rotation waits for this node then, and the
-// passwords are still valid (promise never-locked-out).
+// Passwords decrypts the group's secret on disk, so that a start does not need Consul (promise
+// fail-static). The secret may be older than the goal, but is still valid because a rotation waits
+// for this node (promise never-locked-out).
 func (s *Store) Passwords(key secret.Key, g fleet.InstanceGoal) (Passwords, error) {
 	sec, found, err := s.Secret(g.Group)
 	if err != nil || !found || sec.GroupID != g.GroupID {
@@ -32,7 +32,7 @@ func (s *Store) Passwords(key secret.Key, g fleet.InstanceGoal) (Passwords, erro
 	return OpenSecret(key, sec)
 }
 
-// OpenSecret opens a sealed secret.
+// OpenSecret decrypts sec.
 func OpenSecret(key secret.Key, sec fleet.Secret) (p Passwords, err error) {
 	p.Secret = sec
 	p.Shown, err = key.Open(sec.Sealed, sec.Recipient)

@@ -1,10 +1,9 @@
-// Package state keeps what an agent must not forget: who it is, the last goal,
-// the highest epoch, the sealed secrets, and what it knows of each instance.
+// Package state persists an agent's identity, last goal, highest epoch, encrypted secrets and
+// per-instance state.
 //
-// Files are written to a temporary name, synced and renamed, so that a crash
-// leaves the old or the new one. A file that cannot be read is never
-// overwritten: the error names it, and the agent goes on without it only where
-// that is safe.
+// Files are written to a temporary name, synced and renamed, so a crash leaves either the old or
+// the new version. An unreadable file is never overwritten: the error names it, and the agent
+// continues without it only if that is safe.
 package state
 
 import (
@@ -21,18 +20,18 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Store is the state folder of one agent.
+// Store is an agent's state directory.
 type Store struct {
 	dir string
-	// Clock, when set, stands in for the kernel's: the simulation's.
+	// Clock, if set, replaces the kernel's clock in simulations.
 	Clock Clock
-	// boot is which boot of the machine this process lives in, once it was read.
+	// boot caches the boot ID.
 	boot atomic.Pointer[string]
 }
 
 // Node is what the agent knows about itself and its fleet.
 type Node struct {
-	// Agent is made at the first start and stays (hazard M4).
+	// Agent is a permanent ID generated at the first start (hazard M4).
 	Agent string `json:"agent"`
 	// FleetID is the identity of the fleet whose goal was accepted first.
 	FleetID string `json:"fleet_id,omitempty"`
@@ -40,7 +39,7 @@ type Node struct {
 	Epoch uint64 `json:"epoch,omitempty"`
 }
 
-// Open makes the folder where it is missing (0700).
+// Open returns the Store in dir, creating dir with mode 0700 if needed.
 func Open(dir string) (*Store, error) {
 	if err := os.MkdirAll(filepath.Join(dir, "instances"), 0o700); err != nil {
 		return nil, fmt.Errorf("cannot make the agent's state folder: %w", err)
@@ -48,8 +47,7 @@ func Open(dir string) (*Store, error) {
 	return &Store{dir: dir}, nil
 }
 
-// OpenExisting opens a folder that an agent made; it makes nothing. A folder that
-// is not there is fs.ErrNotExist.
+// OpenExisting is like Open, but returns an error wrapping fs.ErrNotExist instead of creating dir.
 func OpenExisting(dir string) (*Store, error) {
 	info, err := os.Stat(dir)
 	if err != nil {
@@ -61,10 +59,10 @@ func OpenExisting(dir string) (*Store, error) {
 	return &Store{dir: dir}, nil
 }
 
-// RunDir is where the process supervisor keeps its records.
+// RunDir returns the directory for the process supervisor's records.
 func (s *Store) RunDir() string { return filepath.Join(s.dir, "run") }
 
-// Node reads node.json; a missing file gives the zero Node.
+// Node reads node.json, returning the zero Node if it is missing.
 func (s *Store) Node() (Node, error) {
 	var n Node
 	_, err := s.read("node.json", &n)
@@ -74,39 +72,39 @@ func (s *Store) Node() (Node, error) {
 // SaveNode writes node.json.
 func (s *Store) SaveNode(n Node) error { return s.write("node.json", n) }
 
-// Session reads the Consul session that a restarted agent takes up again.
+// Session returns the Consul session ID that a restarted agent resumes.
 func (s *Store) Session() (string, error) {
 	var id string
 	_, err := s.read("session.json", &id)
 	return id, err
 }
 
-// SaveSession keeps it.
+// SaveSession stores the Consul session ID.
 func (s *Store) SaveSession(id string) error { return s.write("session.json", id) }
 
-// Goal reads the last accepted goal; false when there is none.
+// Goal returns the last accepted goal, or false if there is none.
 func (s *Store) Goal() (fleet.Goal, bool, error) {
 	var g fleet.Goal
 	found, err := s.read("goal.json", &g)
 	return g, found, err
 }
 
-// SaveGoal keeps an accepted goal.
+// SaveGoal stores an accepted goal.
 func (s *Store) SaveGoal(g fleet.Goal) error { return s.write("goal.json", g) }
 
-// Secret reads the sealed secret of a group.
+// Secret reads a group's encrypted secret.
 func (s *Store) Secret(group string) (fleet.Secret, bool, error) {
 	var sec fleet.Secret
 	found, err := s.read("secret-"+group+".json", &sec)
 	return sec, found, err
 }
 
-// SaveSecret keeps the sealed secret of a group.
+// SaveSecret stores a group's encrypted secret.
 func (s *Store) SaveSecret(sec fleet.Secret) error {
 	return s.write("secret-"+sec.Group+".json", sec)
 }
 
-// Instance reads what is remembered of an instance into v.
+// Instance decodes an instance's state into v and reports whether it exists.
 func (s *Store) Instance(id fleet.InstanceID, v any) (bool, error) {
 	return s.read(instanceFile(id), v)
 }

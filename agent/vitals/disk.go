@@ -12,18 +12,18 @@ import (
 	"github.com/redfleet/redfleet/internal/effect"
 )
 
-// LabelFsync is the one effect of measuring.
+// LabelFsync labels the disk probe, the package's only side effect.
 const LabelFsync effect.Label = "agent: time a write to a server's disk"
 
 const block = 4096
 
-// prober times one write after the other beside the agent's looks, which a disk that hangs is not to hold up. The
-// kernel does not give such a write back, so nobody waits for the last one: it ends by itself.
+// prober times one disk write at a time in the background, so that a hung disk does not block
+// polling. Such a write cannot be canceled, so nothing waits for the last goroutine.
 type prober struct {
 	began time.Time
 	// ended is nil while no write is under way.
 	ended chan probe
-	// failed is the error of the last one.
+	// failed is the error of the last write.
 	failed error
 }
 
@@ -32,7 +32,8 @@ type probe struct {
 	err  error
 }
 
-// sample is how long the last write took, or has taken so far, and begins the next one.
+// sample returns the duration of the last write and starts another. If the write is still running,
+// it returns the time so far.
 func (p *prober) sample(ctx context.Context, m *Meter) (took time.Duration, known bool) {
 	if known = p.ended != nil; known {
 		select {
@@ -46,10 +47,10 @@ func (p *prober) sample(ctx context.Context, m *Meter) (took time.Duration, know
 	p.began, p.ended = began, ended
 	go func() {
 		err := m.Effects.Do(ctx, LabelFsync, func(context.Context) error {
-			f, err := os.OpenFile(m.Dir, os.O_WRONLY|unix.O_TMPFILE, 0o600) // it has no name, and so is never left behind
+			f, err := os.OpenFile(m.Dir, os.O_WRONLY|unix.O_TMPFILE, 0o600) // unnamed, so never left behind
 			if errors.Is(err, errors.ErrUnsupported) {
 				if f, err = os.CreateTemp(m.Dir, ".fsync"); err == nil {
-					_ = os.Remove(f.Name()) // it is empty
+					_ = os.Remove(f.Name()) // at worst an empty file remains
 				}
 			}
 			if err != nil {
@@ -63,7 +64,7 @@ func (p *prober) sample(ctx context.Context, m *Meter) (took time.Duration, know
 	return took, known
 }
 
-// freeDisk is what a process of another user than root can still write to a folder.
+// freeDisk returns the bytes available to non-root users in dir.
 func freeDisk(dir string) (int64, error) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {

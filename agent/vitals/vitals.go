@@ -1,5 +1,5 @@
-// Package vitals measures a server for the gates of a rollout: its errors and latency, and the room and
-// speed that its machine has for it. An agent does that only while a goal asks for it.
+// Package vitals measures a server for rollout gates: error rate, latency, free memory, and disk
+// space and speed. An agent measures only while its goal requests it.
 package vitals
 
 import (
@@ -16,27 +16,28 @@ import (
 )
 
 const (
-	// span is how long is measured for one set of figures, and so how often a report can change for them.
+	// span is the measurement window, which also limits how often the report changes.
 	span = 3 * time.Second
-	// gap lies between two samples, however often the agent looks; leastSamples make a median.
+	// gap is the minimum time between samples. A median needs leastSamples.
 	gap          = 200 * time.Millisecond
 	leastSamples = 3
-	// fewErrors in a span count as none: on an idle server one would be a large share.
+	// Fewer than fewErrors per span are ignored, because on an idle server one error is a high
+	// rate.
 	fewErrors = 5
-	// mostWords is how much of an error a report has room for.
+	// mostWords is the maximum length of a reported error, in runes.
 	mostWords = 100
 )
 
 // Meter measures one process of a server. It is not safe for concurrent use.
 type Meter struct {
-	// Dir is the server's folder, PID its process, Root the machine's files from "/" on.
+	// Dir and PID identify the server. Root is the host's root file system.
 	Dir     string
 	PID     int
 	Root    fs.FS
 	Now     func() time.Time
 	Effects effect.Runner
 
-	// What is gathered in the span under way.
+	// State of the current span.
 	began, sampled   time.Time
 	commands, errors int64
 	pings, fsyncs    []time.Duration
@@ -45,8 +46,8 @@ type Meter struct {
 	last *fleet.Vitals
 }
 
-// Look takes a sample of a server that has just answered with info, and gives the figures of the last
-// whole span: nil until there is one.
+// Look samples a server that has just returned info. It returns the measurements of the last
+// complete span, or nil before the first.
 func (m *Meter) Look(ctx context.Context, info *redis.Info, ping func(context.Context) error) *fleet.Vitals {
 	now := m.Now()
 	if m.began.IsZero() || info.Commands < m.commands { // CONFIG RESETSTAT
@@ -54,7 +55,7 @@ func (m *Meter) Look(ctx context.Context, info *redis.Info, ping func(context.Co
 	}
 	if now.Sub(m.sampled) >= gap {
 		m.sampled = now
-		_ = ping(ctx) // one that is not answered has taken its timeout
+		_ = ping(ctx) // an unanswered ping counts with its timeout
 		m.pings = append(m.pings, m.Now().Sub(now))
 		if took, known := m.disk.sample(ctx, m); known {
 			m.fsyncs = append(m.fsyncs, took)
@@ -87,13 +88,13 @@ func (m *Meter) figures(info *redis.Info) *fleet.Vitals {
 	for gate, err := range map[fleet.Gate]error{fleet.GateMemory: memoryErr, fleet.GateDisk: diskErr, fleet.GateFsync: m.disk.failed} {
 		if err != nil {
 			words := []rune(err.Error())
-			v.Unknown[gate] = string(words[max(0, len(words)-mostWords):]) // the cause stands last
+			v.Unknown[gate] = string(words[max(0, len(words)-mostWords):]) // the cause is at the end
 		}
 	}
 	return v
 }
 
-// percent: a command that is refused is not counted among those that were carried out.
+// percent returns the error rate. errors can exceed commands, which excludes rejected commands.
 func percent(errors, commands int64) int {
 	if errors < fewErrors {
 		return 0
@@ -101,7 +102,7 @@ func percent(errors, commands int64) int {
 	return int(100 * errors / max(commands, errors))
 }
 
-// median is rounded up to quick times a power of two, and 0 up to quick itself.
+// median returns the median rounded up to quick times a power of two, or 0 if it is at most quick.
 func median(samples []time.Duration, quick time.Duration) fleet.Duration {
 	m := slices.Sorted(slices.Values(samples))[(len(samples)-1)/2]
 	if m <= quick {
@@ -110,7 +111,7 @@ func median(samples []time.Duration, quick time.Duration) fleet.Duration {
 	return fleet.Duration(quick << bits.Len64(uint64((m-1)/quick)))
 }
 
-// coarse rounds bytes down to whole MiB, and by less than an eighth.
+// coarse rounds bytes down to whole MiB and four significant bits.
 func coarse(bytes int64) int64 {
 	const kept, mib = 4, 20
 	bytes = max(0, bytes)

@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Words are the events of a sentinel that are listened to. What it says while it learns of its group is not among them.
+// Words returns the Sentinel event channels to subscribe to. Discovery events are excluded.
 func Words() []string {
 	return []string{
 		"+sdown", "-sdown", "+odown", "-odown", "+new-epoch", "+try-failover", "+vote-for-leader", "+elected-leader", "+selected-slave",
@@ -19,16 +19,16 @@ func Words() []string {
 	}
 }
 
-// sentinel is what its events leave out.
+// sentinel holds the context that Sentinel's events omit.
 type sentinel struct {
-	// epoch is its current one, and tried that of its own last try.
+	// epoch is the current epoch; tried is that of the sentinel's last failover attempt.
 	epoch, tried uint64
-	// answered is when master last answered it, and unanswered when it sent the PING that waits.
+	// answered is when master last replied; unanswered is when the pending PING was sent.
 	master               fleet.Addr
 	answered, unanswered time.Time
 }
 
-// overdue is the age from which a PING is taken for one that is not just on its way.
+// overdue is the age at which a pending PING counts as unanswered.
 const overdue = 100 * time.Millisecond
 
 func (t *Tape) sentinel(id fleet.InstanceID) *sentinel {
@@ -38,18 +38,19 @@ func (t *Tape) sentinel(id fleet.InstanceID) *sentinel {
 	return t.sentinels[id]
 }
 
-// Pings is what a look at a sentinel tells of its master: the ages of the last answer, and of the PING that waits.
+// Pings holds the ages of the master's last reply and of the pending PING, as polled from a
+// sentinel.
 type Pings struct {
 	Began, Ended    time.Time
 	Master          fleet.Addr
 	Answer, Pending time.Duration
 }
 
-// SeePings keeps them for the case that the master is called down.
+// SeePings stores p in case the sentinel later marks the master down.
 func (t *Tape) SeePings(id fleet.InstanceID, p Pings) {
 	s := t.sentinel(id)
 	s.master, s.answered, s.unanswered = p.Master, time.Time{}, time.Time{}
-	if p.Answer > p.Pending || p.Pending == 0 { // else both count from when it first heard of this master
+	if p.Answer > p.Pending || p.Pending == 0 { // otherwise both date from the master's discovery
 		s.answered = p.Began.Add(-p.Answer)
 	}
 	if p.Pending >= overdue {
@@ -57,7 +58,8 @@ func (t *Tape) SeePings(id fleet.InstanceID, p Pings) {
 	}
 }
 
-// Hear takes one event of the sentinel g. Those about another master, which an adopted sentinel may watch too, are left out.
+// Hear records an event from sentinel g. It ignores events about other masters, which an adopted
+// sentinel may also monitor.
 func (t *Tape) Hear(g *fleet.InstanceGoal, now time.Time, word, text string) {
 	s, f := t.sentinel(g.ID), strings.Fields(text)
 	m := fleet.Mark{At: now, Word: word}
@@ -102,7 +104,7 @@ func (s *sentinel) signs(master string) (marks []fleet.Mark) {
 	return marks
 }
 
-// voted is the node of the sentinel with this id.
+// voted returns the node of the sentinel with this id, or id if unknown.
 func voted(g *fleet.InstanceGoal, id string) string {
 	for _, m := range g.Sentinels {
 		if m.ID == id {

@@ -7,40 +7,43 @@ import (
 	"github.com/redfleet/redfleet/internal/nodesconf"
 )
 
-// Look is one at a server of the node.
+// Look is the result of polling a local server.
 type Look struct {
 	Began, Ended time.Time
-	// Role is empty where it gave no answer. Gone: its process is not there, and Exit says how it ended.
+	// Role is empty if the server did not reply. Gone is set if its process exited, as described by
+	// Exit.
 	Role fleet.Role
 	Gone bool
 	Exit string
-	// Ending: it was told to end. Refuses: it takes no writes for another reason. Needs is how many replicas a master does.
+	// Ending is set during shutdown, and Refuses if writes are rejected for another reason. Needs
+	// is the number of replicas that a master requires.
 	Ending, Refuses bool
 	Needs           int
-	// Offset is how far it is, and Inherited how far it had come as a replica.
+	// Offset is the replication offset; Inherited is the offset reached as a replica.
 	Offset, Inherited int64
 	Master            fleet.Addr
 	LinkUp            bool
-	// Cluster is what it knows of its cluster.
+	// Cluster is the server's view of its cluster.
 	Cluster nodesconf.View
 }
 
-// server is what the looks so far have found.
+// server is the state accumulated from polls.
 type server struct {
-	// last is the last look with an answer, and served the last one that found it taking writes.
+	// last is the last poll with a reply; served is the last that found writes accepted.
 	last, served Look
-	// state is the word of a master's last mark; empty for a replica.
+	// state is the Word of a master's last mark, or empty for a replica.
 	state string
-	// follows is the master with which its link was last told to be up.
+	// follows is the master whose link was last recorded as up.
 	follows fleet.Addr
-	// followed is whom it last named as its master.
+	// followed is the last master that the server reported.
 	followed fleet.Addr
-	// streamed is a moment after which it got something from there.
+	// streamed is a lower bound on when data last arrived from that master.
 	streamed time.Time
 	flags    map[string]string
 }
 
-// See takes a look at the server g, and marks what has changed. The first one is only kept.
+// See records marks for what changed since the previous poll of server g. The first poll only sets
+// the baseline.
 func (t *Tape) See(g *fleet.InstanceGoal, l Look) {
 	s, known := t.servers[g.ID]
 	if !known {
@@ -65,7 +68,7 @@ func (t *Tape) See(g *fleet.InstanceGoal, l Look) {
 	}
 }
 
-// Followed is what marks call the master that a server followed last; empty where that is not known.
+// Followed returns the name used in marks for the server's last master, or "" if unknown.
 func (t *Tape) Followed(g *fleet.InstanceGoal) string {
 	if s := t.servers[g.ID]; s != nil && s.followed != (fleet.Addr{}) {
 		return name(g, s.followed)
@@ -73,7 +76,7 @@ func (t *Tape) Followed(g *fleet.InstanceGoal) string {
 	return ""
 }
 
-// AskedHeir is the mark of a replica that was asked to take over from g, an instance of a cluster.
+// AskedHeir returns the mark for asking replica heir to take over from cluster instance g.
 func AskedHeir(g *fleet.InstanceGoal, heir fleet.Addr, at time.Time) fleet.Mark {
 	seat, shard := g.Cluster.Own()
 	return fleet.Mark{At: at, Word: fleet.MarkAsked, Of: seat.Name(), To: name(g, heir), Shard: shard.Number}
@@ -98,10 +101,10 @@ func stateOf(l Look) string {
 func (s *server) asMaster(g *fleet.InstanceGoal, own string, l Look) (marks []fleet.Mark) {
 	was, now := s.state, stateOf(l)
 	if l.Role == "" && (was == "" || was == fleet.MarkEnded) {
-		return nil // a replica's end is no part of a failover, and a start is no silence
+		return nil // ignore stopped replicas and servers that are starting
 	}
 	if was == fleet.MarkServes && now == fleet.MarkRefuses && g.Cluster != nil && len(g.Cluster.Shards) > fewShards {
-		return nil // all masters do while one shard has none
+		return nil // all masters reject writes while any shard has no master
 	}
 	if was == fleet.MarkServes && now != was {
 		marks = append(marks, fleet.Mark{At: s.served.Began, Word: fleet.MarkLastSeen, Of: own, Offset: s.served.Offset})
@@ -153,11 +156,11 @@ func (s *server) asReplica(g *fleet.InstanceGoal, own string, l Look) []fleet.Ma
 	return []fleet.Mark{m}
 }
 
-// fewShards: in a cluster of no more each master's flags are marked. In a larger one those of a shard's own
-// instances are, or each failure would be an event of every node.
+// fewShards is the largest cluster in which every master records failure flags. In larger clusters
+// only the affected shard does, to avoid an event from every node.
 const fewShards = 6
 
-// flagged marks the changes of a cluster's flags on masters.
+// flagged returns marks for changes in the failure flags of cluster masters.
 func (s *server) flagged(g *fleet.InstanceGoal, own string, l Look) (marks []fleet.Mark) {
 	for _, n := range l.Cluster.Nodes {
 		was, now := s.flags[n.ID], ""

@@ -1,5 +1,6 @@
-// Package witness makes marks of what a node's sentinels say and of what its agent sees around a failover, and
-// gathers them into few events. It is pure, and at rest it gives nothing.
+// Package witness records Sentinel events and the agent's observations around a failover as trace
+// entries (marks), and batches them into events. It performs no I/O and emits nothing in a steady
+// state.
 package witness
 
 import (
@@ -13,15 +14,15 @@ import (
 )
 
 const (
-	// A burst is over when it has been quiet for a while, or has gone on for longest.
+	// A burst ends after quiet without new marks, or after longest in total.
 	quiet, longest = 900 * time.Millisecond, 5 * time.Second
-	// A group has saved events at once, and then one each earnEvery. A master's move is always told.
+	// Rate limit per group: saved events, then one per earnEvery. Master changes are exempt.
 	saved, earnEvery = 6, time.Minute
-	// mostMarks are in one event; the newest stay.
+	// mostMarks limits the marks per event. The newest are kept.
 	mostMarks = 40
 )
 
-// Tape is one node's. It is not safe for concurrent use.
+// Tape buffers one node's marks. It is not safe for concurrent use.
 type Tape struct {
 	node      string
 	bursts    map[string]*burst
@@ -29,22 +30,22 @@ type Tape struct {
 	sentinels map[fleet.InstanceID]*sentinel
 }
 
-// burst is what was not told of a group yet.
+// burst holds a group's unpublished marks.
 type burst struct {
 	marks       []fleet.Mark
 	dropped     int
 	first, last time.Time
 	moved       bool
-	// paid is when all events so far will have been earned.
+	// paid is when the rate limit's allowance is full again.
 	paid time.Time
 }
 
-// New gives the tape of a node.
+// New returns an empty Tape for node.
 func New(node string) *Tape {
 	return &Tape{node: node, bursts: map[string]*burst{}, servers: map[fleet.InstanceID]*server{}, sentinels: map[fleet.InstanceID]*sentinel{}}
 }
 
-// Add notes marks, which may be of earlier moments than now. Those of a group that forms are left out.
+// Add buffers marks, which may predate now. It ignores groups that are still bootstrapping.
 func (t *Tape) Add(g *fleet.InstanceGoal, now time.Time, marks ...fleet.Mark) {
 	if len(marks) == 0 || g.Seed != nil {
 		return
@@ -66,7 +67,7 @@ func (t *Tape) Add(g *fleet.InstanceGoal, now time.Time, marks ...fleet.Mark) {
 	}
 }
 
-// add keeps of what is said again and again the last two times.
+// add appends m, keeping only the last two of a repeated mark.
 func (b *burst) add(m fleet.Mark) {
 	var same []int
 	for i, before := range b.marks {
@@ -80,7 +81,7 @@ func (b *burst) add(m fleet.Mark) {
 	b.marks = append(b.marks, m)
 }
 
-// Due gives an event for each burst that is over.
+// Due returns an event for each finished burst that the rate limit allows.
 func (t *Tape) Due(now time.Time) (events []fleet.Event) {
 	for _, group := range slices.Sorted(maps.Keys(t.bursts)) {
 		b := t.bursts[group]
@@ -91,7 +92,7 @@ func (t *Tape) Due(now time.Time) (events []fleet.Event) {
 		case len(b.marks) == 0, now.Sub(b.last) < quiet && now.Sub(b.first) < longest:
 		case b.moved:
 			events = append(events, t.event(group, b))
-			*b = burst{} // and so is what follows from it
+			*b = burst{} // reset the rate limit for follow-up events
 		case owed <= (saved-1)*earnEvery:
 			events = append(events, t.event(group, b))
 			*b = burst{paid: now.Add(owed + earnEvery)}
@@ -110,7 +111,7 @@ func (t *Tape) event(group string, b *burst) fleet.Event {
 	return e
 }
 
-// Only forgets the instances that are not in the goal any more.
+// Only discards the state of instances that are not listed.
 func (t *Tape) Only(instances []fleet.InstanceGoal) {
 	gone := func(id fleet.InstanceID) bool {
 		return !slices.ContainsFunc(instances, func(g fleet.InstanceGoal) bool { return g.ID == id })
@@ -119,7 +120,8 @@ func (t *Tape) Only(instances []fleet.InstanceGoal) {
 	maps.DeleteFunc(t.sentinels, func(id fleet.InstanceID, _ *sentinel) bool { return gone(id) })
 }
 
-// name is what marks call the server or sentinel at an address; one that the goal does not know keeps its address.
+// name returns the name used in marks for the instance at addr, or the address if the goal does not
+// list it.
 func name(g *fleet.InstanceGoal, addr fleet.Addr) string {
 	if g.Cluster != nil {
 		for _, seat := range g.Cluster.Seats() {
