@@ -15,19 +15,21 @@ import (
 	"github.com/redfleet/redfleet/internal/role"
 )
 
-// standing is what a verb has found out about its token. It protects nothing: Consul and the coordinator do.
+// standing caches what a command knows about its token's permissions. It is advisory: Consul and
+// the coordinator enforce access.
 type standing struct {
 	admitted bool
-	// named is the fleet, where a file names it.
+	// named is the fleet name from a file, if any.
 	named string
-	// holder is set where the token may write no request, and asks the coordinator.
+	// holder is set if the token cannot write requests and must submit them to the coordinator.
 	holder *role.Holder
-	// anyGroup: the verb names no group, and makes do with own, those that the token opens.
+	// anyGroup is set if the command names no group and can be limited to own, the groups that the
+	// token may access.
 	anyGroup bool
 	own      []string
 }
 
-// verbOf is the verb with the role that it needs; false for one that has none.
+// verbOf returns the role requirement of cmd, or false if it has none.
 func verbOf(cmd *cobra.Command) (role.Verb, bool) {
 	if cmd == nil {
 		return role.Verb{}, false
@@ -35,8 +37,8 @@ func verbOf(cmd *cobra.Command) (role.Verb, bool) {
 	return role.Named(strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" "))
 }
 
-// admit refuses a verb that the token's role does not cover, before it shows or asks anything. unread is why the token
-// could not read the whole fleet; one that could is shown what it asks to see.
+// admit rejects a command that the token's role does not allow, before any output or prompt. unread
+// is the error from reading the whole fleet; if it is nil, read-only use is always allowed.
 func (c *connection) admit(unread error) error {
 	v, known := verbOf(c.cmd)
 	if !known || c.admitted || v.Needs == role.Viewer && (unread == nil || !c.anyGroup) {
@@ -66,7 +68,8 @@ func (c *connection) admit(unread error) error {
 	return lacks(*h, name, v, c.group, unread)
 }
 
-// whoHolds is nil for a token that writes requests or the spec by itself. Where it has only a part of an admin's rights, Consul names the one that is missing.
+// whoHolds returns the token's roles, or nil if it can write requests or the spec directly. If such
+// a token has only some admin permissions, Consul reports the missing one later.
 func (c *connection) whoHolds() (_ *role.Holder, name string, err error) {
 	if name = c.named; name == "" {
 		if name, err = c.fleetName(); err != nil {
@@ -78,19 +81,19 @@ func (c *connection) whoHolds() (_ *role.Holder, name string, err error) {
 		return nil, name, err
 	}
 	missing, err := client.Missing(c.context(), role.Changes(name))
-	if !errors.Is(err, consul.ErrDenied) && len(missing) < len(role.Changes(name)) { // a web server before Consul need not pass this call on
+	if !errors.Is(err, consul.ErrDenied) && len(missing) < len(role.Changes(name)) { // a reverse proxy may not forward this call
 		return nil, name, nil
 	}
 	h, err := role.Of(c.context(), client, name)
 	return &h, name, err
 }
 
-// roleError is a refusal for want of a role.
+// roleError reports that the token lacks a required role.
 type roleError struct {
 	verb  role.Verb
 	group string
 	has   role.Role
-	// denied names a right that is missing.
+	// denied names a missing permission.
 	denied error
 }
 
@@ -121,7 +124,7 @@ func scope(group string) string {
 	return "in group " + group
 }
 
-// howToGet is the command that makes a token with a role.
+// howToGet returns the command line that creates a token with role r.
 func howToGet(r role.Role, group string) string {
 	if group != "" {
 		group = " --group " + group

@@ -22,7 +22,6 @@ import (
 	"github.com/redfleet/redfleet/internal/view"
 )
 
-// adoptFlags are the verb's.
 type adoptFlags struct {
 	conn                 connection
 	out                  output
@@ -35,7 +34,7 @@ type adoptFlags struct {
 	stdin                io.Reader
 	stdout, stderr       io.Writer
 
-	// key and passwords are what files gave, the latter by their digests.
+	// key and passwords are set by readPasswords. passwords is keyed by digest.
 	key       secret.Key
 	passwords map[string]givenPassword
 }
@@ -191,7 +190,7 @@ func (a *adoptFlags) readPasswords(e *editor) (err error) {
 	return nil
 }
 
-// find judges what was asked for, and shows it.
+// find evaluates the requested groups and prints the findings.
 func (a *adoptFlags) find(e *editor) ([]adopt.Finding, error) {
 	if !a.all {
 		f := adopt.Find(e.now, a.ask)
@@ -218,7 +217,8 @@ func (a *adoptFlags) find(e *editor) ([]adopt.Finding, error) {
 	return s.Groups, err
 }
 
-// mark writes the groups into the spec, each with its operation, as many at once as a transaction takes.
+// mark adds the groups to the spec with their adoption operations, in batches that fit a
+// transaction.
 func (a *adoptFlags) mark(ctx context.Context, e *editor, found []adopt.Finding) (asked []fleet.Request, err error) {
 	for some := range slices.Chunk(found, admin.GroupsPerRequest) {
 		if len(asked) > 0 {

@@ -18,7 +18,7 @@ import (
 type leavingShared struct {
 	Fleet  string        `json:"fleet"`
 	Groups []sharedGroup `json:"groups"`
-	// Clients says who is connected to the shared sentinels.
+	// Clients lists the clients of the shared sentinels.
 	Clients []string `json:"clients"`
 }
 
@@ -26,12 +26,12 @@ type sharedGroup struct {
 	Group      string `json:"group"`
 	MasterName string `json:"master_name"`
 	Operation  string `json:"operation"`
-	// Shared are the sentinels that clients must not need any more, Own those that they are to ask.
+	// Clients must move from the Shared sentinels to the group's Own.
 	Shared []fleet.Addr `json:"shared"`
 	Own    []fleet.Addr `json:"own"`
 }
 
-// sharing finds the groups that have shared sentinels to leave: one, or all where the name is empty.
+// sharing returns the groups that still use shared sentinels, limited to group if it is not empty.
 func sharing(name string, w fleet.World, group string) (leavingShared, error) {
 	l := leavingShared{Fleet: name, Groups: []sharedGroup{}, Clients: []string{}}
 	marked := adopt.Marked(w)
@@ -59,7 +59,7 @@ func sharing(name string, w fleet.World, group string) (leavingShared, error) {
 	return l, nil
 }
 
-// leaveShared is the operator's word that clients ask the groups' own sentinels.
+// leaveShared records the operator's confirmation that clients use the groups' own sentinels.
 func (a *adoptFlags) leaveShared(ctx context.Context, e *editor) error {
 	l, err := sharing(e.name, e.now, a.ask.Group)
 	if err == nil {
@@ -119,8 +119,8 @@ func (a *adoptFlags) agree(ctx context.Context, e *editor, id string) (fleet.Req
 	}
 }
 
-// leaderAdopts refuses groups of which a coordinator of the first release would drop something, while one may lead.
-// A later one keeps the groups' folders.
+// leaderAdopts rejects groups with fields that a 0.1.0 coordinator would drop, if one may be the
+// leader. Later versions are recognized by their per-group records.
 func leaderAdopts(ctx context.Context, client *consul.Client, name string, found []adopt.Finding) error {
 	i := slices.IndexFunc(found, func(f adopt.Finding) bool {
 		return f.Layout != nil || f.Adoption.Shared != nil || slices.ContainsFunc(f.Adoption.Instances, func(i fleet.AdoptedInstance) bool { return i.Alias+i.From.Socket.Path != "" })

@@ -10,12 +10,12 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// adoptLook is how often --wait looks. What an operation waits for is said when two looks in a row find it: most
-// waits are over sooner.
+// adoptLook is the poll interval of --wait. A wait reason is printed only if two consecutive polls
+// see it, since most waits are shorter.
 const adoptLook = time.Second
 
-// await follows the operations of some groups side by side, until each is done or waits for the operator. After an
-// adoption comes the one that the coordinator begins where sentinels are shared.
+// await polls the operations until each is done or waits for the operator. That includes the
+// follow-up operation that the coordinator starts for shared sentinels.
 func (a *adoptFlags) await(ctx context.Context, e *editor, asked []fleet.Request) error {
 	until := time.Now().Add(a.patience.timeout)
 	seen, said := map[string]string{}, map[string]string{}
@@ -53,10 +53,11 @@ func (a *adoptFlags) await(ctx context.Context, e *editor, asked []fleet.Request
 	}
 }
 
-// latest is the operation that has come of one that was asked for; it rests where the coordinator has no more to do.
+// latest returns the current state of asked or its follow-up. rests is true if the coordinator has
+// nothing left to do.
 func latest(w fleet.World, asked fleet.Request) (r fleet.Request, rests bool) {
 	r, kept := w.Requests[asked.ID]
-	if !kept { // only the newest of those that are done are
+	if !kept { // older completed operations are pruned
 		r = asked
 		r.Phase, r.Waits = fleet.RequestDone, ""
 	}

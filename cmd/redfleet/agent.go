@@ -40,8 +40,8 @@ starts and watches the instances, and reports. Instances outlive it.`,
 	return cmd
 }
 
-// configFlag is the one flag of a daemon; everything else is in its file.
+// configFlag adds --config, a daemon's only flag.
 func configFlag(cmd *cobra.Command, config *string, standard string) {
 	cmd.Flags().StringVar(config, "config", standard, "the daemon's own `FILE`")
-	_ = cmd.MarkFlagFilename("config", "toml") // fails only for a flag that is not there
+	_ = cmd.MarkFlagFilename("config", "toml") // fails only for an undefined flag
 }

@@ -84,27 +84,27 @@ just now, or since the plan · 6 Consul cannot be reached.`,
 	return cmd
 }
 
-// application is one run of apply, or of a verb that plans as it does.
+// application holds the state of apply, or of a command that plans the same way.
 type application struct {
 	conn *connection
-	// asked are the flags that a saved plan has too.
+	// asked holds the flags that are stored in a saved plan.
 	asked  change.Asked
 	remake []string
 	yes    bool
-	// unseen: the spec comes from no file of the operator's.
+	// unseen is set if the spec is not from the operator's own file.
 	unseen   bool
 	patience patience
 	where    speccheck.Options
 	in       *bufio.Reader
-	// out takes what was done, ask the questions.
+	// out receives results and ask receives prompts.
 	out, ask io.Writer
 
-	// editor is there once the fleet was read; failed is why it could not be.
+	// editor is set once the fleet is read; failed is the read error.
 	*editor
 	failed error
 }
 
-// applyFlags are those that count only where something is written.
+// applyFlags adds the flags that matter only when writing.
 func (a *application) applyFlags(cmd *cobra.Command) {
 	a.patience.flags(cmd, untilVerified, 5*time.Minute)
 	cmd.Flags().BoolVar(&a.yes, "yes", false, "do not ask where a change can cost keys, restarts servers, or changes members")
@@ -126,7 +126,7 @@ func (a *application) run(cmd *cobra.Command, source string, text []byte) error 
 	return a.carryOut(cmd, p)
 }
 
-// runSaved plans once more, and goes on where that gives what was saved.
+// runSaved recomputes a saved plan and applies it if the result is unchanged.
 func (a *application) runSaved(cmd *cobra.Command, source string, text []byte) error {
 	saved, err := change.ReadSaved(source, text)
 	if err != nil {
@@ -148,7 +148,7 @@ func (a *application) runSaved(cmd *cobra.Command, source string, text []byte) e
 	return a.carryOut(cmd, p)
 }
 
-// carryOut shows a plan, asks, and writes the record by CAS with what was read.
+// carryOut prints a plan, prompts for confirmation and writes the spec with check-and-set.
 func (a *application) carryOut(cmd *cobra.Command, p planned) error {
 	ctx := cmd.Context()
 	a.in, a.out, a.ask = bufio.NewReader(cmd.InOrStdin()), cmd.OutOrStdout(), cmd.ErrOrStderr()
@@ -188,7 +188,7 @@ func (a *application) carryOut(cmd *cobra.Command, p planned) error {
 	return a.await(ctx, p.record.Spec, asked...)
 }
 
-// underWay are the rollouts and changes of shape that are not done: who applies their spec once more waits for them.
+// underWay returns the unfinished operations that reapplying the same spec waits for.
 func underWay(w fleet.World) []fleet.Request {
 	return slices.DeleteFunc(operation.Open(w), func(r fleet.Request) bool {
 		return r.Kind != fleet.RequestRollout && r.Kind != fleet.RequestReshape && r.Kind != fleet.RequestScale && r.Kind != fleet.RequestTLS

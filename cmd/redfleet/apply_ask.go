@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/textfile"
 )
 
-// named wants the name of each group that never served and holds data all the same.
+// named prompts for the name of each affected group that holds data but never served.
 func (a *application) named(p change.Plan) error {
 	for _, group := range slices.Sorted(maps.Keys(p.Data)) {
 		if slices.Contains(a.remake, group) {
@@ -28,7 +28,7 @@ func (a *application) named(p change.Plan) error {
 	return nil
 }
 
-// typed reads one answer, which has to be a name.
+// typed reads a line and reports whether it equals name.
 func typed(in *bufio.Reader, name string) bool {
 	var line string
 	err := textfile.Waiting(func() error {
@@ -38,8 +38,8 @@ func typed(in *bufio.Reader, name string) bool {
 	return err == nil && strings.TrimSpace(line) == name
 }
 
-// agreed asks where the change of a setting can cost keys, backups or a user, or restarts servers, where members or a service change, and
-// where the operator has not seen the spec.
+// agreed prompts for confirmation if the plan can remove keys, backups or a user, restarts servers,
+// moves slots, or changes members, TLS or a service, or if the operator has not seen the spec.
 func (a *application) agreed(p change.Plan) error {
 	risky := a.unseen
 	if rolled := admin.ChangedGroups(p, true); len(rolled) > 0 {

@@ -14,7 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// ownSettings refuses what the coordinator would refuse to the admin of one group.
+// ownSettings rejects changes that the coordinator would deny a group admin.
 func ownSettings(next fleet.GroupSpec, now fleet.World) error {
 	if now.Spec == nil || len(now.Spec.Spec.Groups) == 0 || now.Groups[next.Name].Phase != fleet.PhaseServing {
 		return fmt.Errorf("nothing was changed: group %s does not serve, and until then its spec needs the role admin in the whole fleet", next.Name)
@@ -25,7 +25,8 @@ func ownSettings(next fleet.GroupSpec, now fleet.World) error {
 	return nil
 }
 
-// ownBeforeEngine lets a coordinator's engine judge nothing for the admin of one group that this role cannot change.
+// ownBeforeEngine checks a group admin's API call first, so that directives outside that role never
+// reach the coordinator's engine for validation.
 func (a *application) ownBeforeEngine(cmd *cobra.Command, source string, text []byte) error {
 	s := calledBy(cmd.Context())
 	if s == nil || s.Holder.Fleet == role.Admin {
@@ -33,7 +34,7 @@ func (a *application) ownBeforeEngine(cmd *cobra.Command, source string, text []
 	}
 	spec, _, err := specfile.ParseSpec(source, text)
 	if err != nil {
-		return nil //nolint:nilerr // no engine is asked then, and the check says where the fault is
+		return nil //nolint:nilerr // the spec check reports it without running an engine
 	}
 	if len(spec.Groups) != 1 || s.Holder.In(spec.Groups[0].Name) != role.Admin {
 		v, _ := verbOf(cmd)
@@ -46,7 +47,8 @@ func (a *application) ownBeforeEngine(cmd *cobra.Command, source string, text []
 	return ownSettings(change.InUse(spec, a.now, specfile.NamingSentinels(text)).Groups[0], a.now)
 }
 
-// writeOrAsk writes a spec with its requests. For the admin of one group the coordinator does, and the request gets its id from that.
+// writeOrAsk writes a spec and its requests. For a group admin, it submits them to the coordinator,
+// which assigns the request ID.
 func (a *application) writeOrAsk(ctx context.Context, rec fleet.SpecRecord, asked []fleet.Request) (err error) {
 	write := func() error { return a.writeWhileForming(ctx, rec, asked) }
 	switch {

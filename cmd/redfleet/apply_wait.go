@@ -9,9 +9,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// await waits, where that was asked for, until the requests are done and all groups of the
-// spec are verified. Whatever goes wrong by now, the spec is applied: a code that says
-// "refused" or "Consul is out" would have a script believe that it is not.
+// await implements --wait: it blocks until the requests are done and all groups are verified. Any
+// failure to verify maps to exitCheckFailed, because other codes would suggest to a script that the
+// spec was not applied.
 func (a *application) await(ctx context.Context, spec fleet.Spec, asked ...fleet.Request) error {
 	if !a.patience.wait {
 		return nil
@@ -28,7 +28,7 @@ func (a *application) await(ctx context.Context, spec fleet.Spec, asked ...fleet
 	return err
 }
 
-// verified has one --timeout for the requests and the groups together.
+// verified waits for the requests and the groups under a single --timeout.
 func (a *application) verified(ctx context.Context, asked []fleet.Request, groups []string) error {
 	bounded, cancel := context.WithTimeout(ctx, a.patience.timeout)
 	defer cancel()
@@ -37,7 +37,7 @@ func (a *application) verified(ctx context.Context, asked []fleet.Request, group
 			return err
 		}
 	}
-	now, err := a.conn.load(ctx) // once in any case: with no time left it still says what is missing
+	now, err := a.conn.load(ctx) // load even after the timeout, to report what is missing
 	if err != nil {
 		return err
 	}

@@ -20,15 +20,14 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// beginsIn is how long a coordinator may take to begin with a planned failover, before it is
-// done from here.
+// beginsIn is how long the coordinator has to start a switchover before the CLI runs it locally.
 const beginsIn = 10 * time.Second
 
-// movesIn is for its look at the group, and the failover itself.
+// movesIn is the time allowed to inspect the group and switch over.
 const movesIn = time.Minute
 
-// moveMaster has the coordinator move a master, so that it comes to its end whatever becomes of
-// this terminal. Where none leads it is done from here.
+// moveMaster requests a switchover from the coordinator, so that it completes even if the terminal
+// closes. Without a leader, it runs the switchover locally.
 func moveMaster(ctx context.Context, o rehearsal.Options, progress io.Writer) (drill.Switched, error) {
 	keys := fleet.KeysOf(o.Fleet)
 	lease, _, err := o.Client.Get(ctx, keys.Lease())
@@ -48,21 +47,21 @@ func moveMaster(ctx context.Context, o rehearsal.Options, progress io.Writer) (d
 	}
 	d, err := followFailover(ctx, o, r, progress)
 	if ctx.Err() != nil {
-		_ = withdraw(ctx, o, r) // where nobody has begun with it nobody is to
+		_ = withdraw(ctx, o, r) // cancel the request unless it has started
 	}
 	return d, err
 }
 
-// failoverOf is the record that asks a coordinator for it.
+// failoverOf returns the switchover request for o.
 func failoverOf(o rehearsal.Options) fleet.Request {
 	r := operation.New(ulid.Make().String(), o.Who, time.Now(), fleet.RequestFailover, []string{o.Group})
 	r.Node, r.To, r.Force, r.Within, r.Drill = o.From, o.To, o.Force, fleet.Duration(o.Timeout), o.Drill
 	return r
 }
 
-// followFailover follows one that was asked for to its end. Where the coordinator has not begun
-// anything it is done from here: it may be of an older release, lack a right, or not reach the
-// group. The group is judged again then, and under the same lock.
+// followFailover waits for a requested switchover. If the coordinator does not start it (it may be
+// too old, lack a permission or be unable to reach the group), the switchover runs locally, with
+// fresh checks and under the same lock.
 func followFailover(ctx context.Context, o rehearsal.Options, r fleet.Request, progress io.Writer) (drill.Switched, error) {
 	begun := func(r fleet.Request) bool { return r.Phase != fleet.RequestMade }
 	done := func(r fleet.Request) bool { return r.Phase == fleet.RequestDone }
@@ -75,22 +74,22 @@ func followFailover(ctx context.Context, o rehearsal.Options, r fleet.Request, p
 		}
 	}
 	following, within := ctx, o.Timeout+movesIn
-	if o.Drill != "" && begun(r) { // it keeps its lock and its clients until the master has moved
+	if o.Drill != "" && begun(r) { // a drill keeps its lock and clients until the master has moved
 		following, within = context.WithoutCancel(ctx), movesIn
 	}
 	if !done(r) && following.Err() == nil {
 		r, err = followRequest(following, o.Client, o.Fleet, r, within, func(r fleet.Request, words string) {
-			if !done(r) { // the outcome is the caller's to tell
+			if !done(r) { // the caller prints the outcome
 				fmt.Fprintln(progress, words)
 			}
 		}, done)
 	}
 	switch {
-	case !done(r) && o.Drill != "" && begun(r): // its clients see what came of it
+	case !done(r) && o.Drill != "" && begun(r): // the drill's clients observe the outcome
 		return drill.Switched{Warnings: []string{err.Error()}}, nil
 	case !done(r) && ctx.Err() != nil:
 		return drill.Switched{}, &exitError{exitUnreachable, errors.New("it was not waited for any longer, and goes on: redfleet operations")}
-	case !done(r), o.To != "" && r.Result == nil: // what a coordinator cannot steer, nobody can
+	case !done(r), o.To != "" && r.Result == nil: // only a coordinator can choose the target
 		return drill.Switched{}, err
 	}
 	d, err := outcomeOf(r)
@@ -100,8 +99,8 @@ func followFailover(ctx context.Context, o rehearsal.Options, r fleet.Request, p
 	return d, err
 }
 
-// outcomeOf is what came of a failover that is done; nothing, and no error, where the coordinator has not
-// begun with it.
+// outcomeOf returns the result of a completed switchover request, or zero values if the coordinator
+// never started it.
 func outcomeOf(r fleet.Request) (drill.Switched, error) {
 	var told failover.Result
 	if r.Result != nil {
@@ -122,7 +121,7 @@ func outcomeOf(r fleet.Request) (drill.Switched, error) {
 	return told.Switched, nil
 }
 
-// toldError is the coordinator's word for an error of package switchover.
+// toldError pairs the coordinator's error text with an error from package switchover.
 type toldError struct {
 	text string
 	is   error
@@ -131,10 +130,10 @@ type toldError struct {
 func (e *toldError) Error() string { return e.text }
 func (e *toldError) Unwrap() error { return e.is }
 
-// errBegun: the coordinator has begun with it after all.
+// errBegun means the coordinator has already started the request.
 var errBegun = errors.New("it has begun")
 
-// withdraw takes a request back that nobody has begun.
+// withdraw cancels a request that has not started.
 func withdraw(ctx context.Context, o rehearsal.Options, r fleet.Request) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 	defer cancel()

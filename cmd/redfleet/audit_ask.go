@@ -17,7 +17,8 @@ import (
 	"github.com/redfleet/redfleet/internal/role"
 )
 
-// handOver gives the verb's entry to an ask. The coordinator that takes it writes the entry with the request, so the verb leaves none.
+// handOver returns the command's audit entry for a submission and marks it written, because the
+// coordinator writes it with the request.
 func handOver(ctx context.Context, h role.Holder) *fleet.Audit {
 	t := trailOf(ctx)
 	if t == nil {
@@ -32,7 +33,7 @@ func handOver(ctx context.Context, h role.Holder) *fleet.Audit {
 	return &a
 }
 
-// witness has the coordinator that served the call vouch for the entry of that id.
+// witness attests to audit entry id in the name of the coordinator that served the API call.
 func witness(ctx context.Context, keys fleet.Keys, entry *fleet.Audit, id string, r fleet.Request) {
 	s := calledBy(ctx)
 	if s == nil || entry == nil {
@@ -40,7 +41,7 @@ func witness(ctx context.Context, keys fleet.Keys, entry *fleet.Audit, id string
 	}
 	a := *entry
 	a.ID, a.At, a.Operations, a.Groups = id, time.Now(), []string{r.ID}, brief(r.Groups)
-	// Who may write a desk can write an answer there. It must not choose the entry that is written over.
+	// A submitter can forge the receipt, and must not get to choose which entry is overwritten.
 	if told, _, err := s.own.Get(ctx, keys.Event(id)); err != nil || !tellsOf(told, a) {
 		a.ID = ulid.Make().String()
 	}

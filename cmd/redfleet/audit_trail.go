@@ -22,8 +22,8 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// trail is the entry that one run of a verb leaves in the audit log, right after its first write: a verb that
-// then waits for hours, or is killed, has left it all the same.
+// trail is the audit entry for one command run. It is written right after the command's first
+// write, so it exists even if the command then waits for hours or is killed.
 type trail struct {
 	warn io.Writer
 
@@ -59,7 +59,7 @@ func brief(all []string) []string {
 	return out
 }
 
-// audited has a verb leave a trail.
+// audited wraps run so that it records an audit entry.
 func audited(run func(*cobra.Command, []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		given := slices.Clone(args)
@@ -89,7 +89,7 @@ func audited(run func(*cobra.Command, []string) error) func(*cobra.Command, []st
 	}
 }
 
-// notePlan says by which plan the verb is about to write.
+// notePlan adds the plan to the pending audit entry.
 func notePlan(ctx context.Context, plan change.Saved) {
 	t := trailOf(ctx)
 	if t == nil {
@@ -102,7 +102,7 @@ func notePlan(ctx context.Context, plan change.Saved) {
 	t.entry.Plan, t.entry.Changes = plan.ID, brief(lines)
 }
 
-// noteWrites has the first write of a verb that is audited make its entry.
+// noteWrites hooks client so that an audited command's first write records its entry.
 func noteWrites(ctx context.Context, client *consul.Client) {
 	t, s := trailOf(ctx), calledBy(ctx)
 	if t == nil {
@@ -129,7 +129,8 @@ func noteWrites(ctx context.Context, client *consul.Client) {
 	})
 }
 
-// first completes the entry where these are the first steps that change anything. The parts of a spec count only with their list.
+// first completes the entry if ops contains the command's first change. Spec parts do not count
+// until their index is written.
 func (t *trail) first(ops []consul.Op) (a fleet.Audit, keys fleet.Keys, first bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -14,17 +14,17 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// awaitRequest follows a request until it is done, and says where nobody is there to do it.
+// awaitRequest prints a request's progress until it is done, noting if there is no leader.
 func awaitRequest(ctx context.Context, client *consul.Client, name string, r fleet.Request, timeout time.Duration, progress io.Writer) (fleet.Request, error) {
 	say := func(r fleet.Request, words string) {
-		if !r.Refused && !r.Halted { // that is the error
+		if !r.Refused && !r.Halted { // otherwise returned as the error
 			fmt.Fprintln(progress, words)
 		}
 	}
 	return followRequest(ctx, client, name, r, timeout, say, func(r fleet.Request) bool { return r.Phase == fleet.RequestDone })
 }
 
-// followRequest follows a request until it is as it should be, or done, and says how far it is.
+// followRequest reports progress to say until the request is done, halts or satisfies enough.
 func followRequest(ctx context.Context, client *consul.Client, name string, r fleet.Request, timeout time.Duration, say func(r fleet.Request, words string),
 	enough func(fleet.Request) bool,
 ) (fleet.Request, error) {
@@ -72,7 +72,8 @@ func followRequest(ctx context.Context, client *consul.Client, name string, r fl
 	return r, err
 }
 
-// watchRequest calls fn with records that have the request, until ctx ends. A token for one group finds it in that one's folder.
+// watchRequest calls fn with records containing the request until ctx is done. With a group-scoped
+// token, it polls the per-group records.
 func watchRequest(ctx context.Context, client *consul.Client, name string, r fleet.Request, fn func(fleet.World)) error {
 	keys := fleet.KeysOf(name)
 	if r.Ask != "" && len(r.Groups) == 1 {
@@ -92,8 +93,8 @@ func watchRequest(ctx context.Context, client *consul.Client, name string, r fle
 	return watchKeys(ctx, client, []string{keys.Lease(), keys.Request(r.ID)}, func(entries []consul.Entry) { fn(records.WorldOf(name, entries, time.Now())) })
 }
 
-// watchKeys calls fn with what is known of some keys, one call at a time, until ctx ends. One that is
-// not there is empty.
+// watchKeys calls fn serially with the latest entries for keys until ctx is done. A missing key has
+// an empty entry.
 func watchKeys(ctx context.Context, client *consul.Client, keys []string, fn func([]consul.Entry)) error {
 	var mu sync.Mutex
 	var watches sync.WaitGroup

@@ -17,7 +17,6 @@ import (
 	"github.com/redfleet/redfleet/internal/view"
 )
 
-// backupFlags are those of `redfleet backup GROUP`.
 type backupFlags struct {
 	conn      connection
 	out       output
@@ -42,7 +41,7 @@ Exit codes: 0 it is in the store · 1 it is not · 6 Consul cannot be reached.`,
   redfleet backup main --to s3://backups/redis --rate 20MB
   redfleet backup list main`,
 		Args: func(cmd *cobra.Command, given []string) error {
-			if len(given) == 2 { // a verb that is misspelt, and its group
+			if len(given) == 2 { // a misspelled subcommand and its group
 				return family(&cobra.Command{}).RunE(cmd, given)
 			}
 			return args("GROUP")(cmd, given)
@@ -100,7 +99,8 @@ func (f *backupFlags) run(cmd *cobra.Command, group string) error {
 	return view.Backup(cmd.OutOrStdout(), m, s.String(), time.Since(began))
 }
 
-// backupProgress says at once what is not usual, and then every few seconds how far it is.
+// backupProgress returns a callback that prints unusual stages immediately and other progress every
+// few seconds.
 func backupProgress(w io.Writer) func(backup.Progress) {
 	const every = 3 * time.Second
 	var mu sync.Mutex
@@ -123,7 +123,7 @@ func backupProgress(w io.Writer) func(backup.Progress) {
 	}
 }
 
-// textValue is a flag that is written as the spec writes it.
+// textValue is a flag value that uses the spec's syntax.
 type textValue struct {
 	value interface {
 		encoding.TextUnmarshaler
@@ -131,7 +131,7 @@ type textValue struct {
 	}
 }
 
-// String is empty for a value that is zero, so that the help names no default.
+// String returns "" for a zero value, so that the help shows no default.
 func (v textValue) String() string {
 	if text := v.value.String(); text[0] != '0' {
 		return text
@@ -139,8 +139,8 @@ func (v textValue) String() string {
 	return ""
 }
 
-// Set reads it.
+// Set parses text.
 func (v textValue) Set(text string) error { return v.value.UnmarshalText([]byte(text)) }
 
-// Type is the word in the help text.
+// Type returns the type name for the help.
 func (textValue) Type() string { return "string" }

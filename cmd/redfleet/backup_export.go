@@ -13,7 +13,6 @@ import (
 	"github.com/redfleet/redfleet/internal/view"
 )
 
-// exportFlags are those of `redfleet backup export`.
 type exportFlags struct {
 	archive
 	scratchFlags

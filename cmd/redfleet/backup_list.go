@@ -46,7 +46,7 @@ or in redfleet backup verify. With --from it needs only the store and the fleet 
 	return cmd
 }
 
-// expiry is `redfleet backup expire`.
+// expiry implements `redfleet backup expire`.
 type expiry struct {
 	archive
 	out  output
@@ -116,7 +116,7 @@ func (e *expiry) run(cmd *cobra.Command, group string) error {
 	return err
 }
 
-// keep is what the flags say, else the spec.
+// keep returns the retention rule from the flags, or else the spec.
 func (e *expiry) keep(ctx context.Context, group string) (k backup.Keep, err error) {
 	if e.rule == (fleet.BackupSpec{}) {
 		if e.rule, err = e.spec(ctx, group); err != nil {

@@ -23,7 +23,7 @@ const (
 	storeForms = storeKinds + " (else the one in the spec)"
 )
 
-// openStore also takes a folder as a shell has it, from the current one on.
+// openStore is like store.Open, but also accepts a relative path.
 func openStore(ctx context.Context, where string) (_ store.Store, err error) {
 	if !strings.Contains(where, ":") && !filepath.IsAbs(strings.TrimSpace(where)) {
 		if where, err = filepath.Abs(where); err != nil {
@@ -33,12 +33,13 @@ func openStore(ctx context.Context, where string) (_ store.Store, err error) {
 	return store.Open(ctx, where, store.Access{})
 }
 
-// archive is the way to a group's backups, for the verbs that read them. With --from it needs no Consul.
+// archive locates a group's backups for commands that read them. With --from, it does not need
+// Consul.
 type archive struct {
 	conn    connection
 	from    string
 	oldKeys []string
-	// fleet is whose backups they are, where that is another one.
+	// fleet, if set, selects another fleet's backups.
 	fleet string
 }
 
@@ -50,7 +51,7 @@ func (a *archive) flags(cmd *cobra.Command) {
 	cmd.Flags().StringArrayVar(&a.oldKeys, "old-key", nil, "`FILE` with a key that the fleet had before, for backups of that time; can be repeated")
 }
 
-// groupBackups is what a store has of a group. Close the store.
+// groupBackups is a group's backup repository. The caller must close store.
 type groupBackups struct {
 	*backup.Repo
 	store store.Store
@@ -114,7 +115,7 @@ func withStoredGroups(err error, names []string) error {
 	return fmt.Errorf("%w; the store has backups of %s", err, strings.Join(brief(names), ", "))
 }
 
-// key is the fleet's, with the old ones.
+// key returns the fleet key combined with any --old-key files.
 func (a *archive) key() (secret.Key, error) {
 	key, err := a.conn.loadKey()
 	for _, file := range a.oldKeys {
@@ -128,7 +129,7 @@ func (a *archive) key() (secret.Key, error) {
 	return key, err
 }
 
-// spec is what the fleet's spec says of the group's backups.
+// spec returns the group's backup settings.
 func (a *archive) spec(ctx context.Context, group string) (fleet.BackupSpec, error) {
 	w, err := a.conn.loadGroup(ctx, group)
 	if err != nil || w.world.Spec == nil {

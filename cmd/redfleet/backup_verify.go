@@ -12,10 +12,10 @@ import (
 	"github.com/redfleet/redfleet/internal/speccheck"
 )
 
-// scratchFlags are those of a verb that has a scratch server load data.
+// scratchFlags holds the flags of commands that load data into a temporary server.
 type scratchFlags struct{ where speccheck.Options }
 
-// options have the programs that are named, and no others; else all that are installed.
+// options selects the engine binaries named by flags, or all installed engines if none is named.
 func (f *scratchFlags) options(cmd *cobra.Command) (restore.Options, error) {
 	o := restore.Options{Progress: stages(cmd.ErrOrStderr())}
 	for name, path := range map[string]string{fleet.EngineRedis: f.where.RedisServer, fleet.EngineValkey: f.where.ValkeyServer} {

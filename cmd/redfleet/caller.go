@@ -13,25 +13,25 @@ import (
 	"github.com/redfleet/redfleet/internal/textfile"
 )
 
-// apiCall is a verb that a coordinator runs for a caller of its API. It has the caller's token and the
-// caller's files, and of the coordinator's own the fleet's key alone, with which no verb that is offered shows a password.
+// apiCall is a command that a coordinator runs for an API caller, with the caller's token and
+// files. The coordinator supplies only the fleet key, and no API command reveals a password.
 type apiCall struct {
 	api.Call
 	keyFile string
-	// witness is the coordinator, and own its client, which writes the audit log and nothing else.
+	// witness names the coordinator. own is its client, used only for the audit log.
 	witness string
 	own     *consul.Client
 }
 
 type apiCallKey struct{}
 
-// calledBy is nil for a verb that was typed on this machine.
+// calledBy returns the API call in ctx, or nil for a local command.
 func calledBy(ctx context.Context) *apiCall {
 	s, _ := ctx.Value(apiCallKey{}).(*apiCall)
 	return s
 }
 
-// run is the whole program once more, in the coordinator's process.
+// run executes the call's command line in the coordinator's process.
 func (s apiCall) run(ctx context.Context, call api.Call) api.End {
 	s.Call = call
 	root := newRoot(call.Out, call.Err)
@@ -41,7 +41,7 @@ func (s apiCall) run(ctx context.Context, call api.Call) api.End {
 	return endOf(cmd, err)
 }
 
-// who gave the command.
+// who returns the name of the user or API caller.
 func who(ctx context.Context) string {
 	if s := calledBy(ctx); s != nil {
 		return cmp.Or(s.Holder.Name, s.Holder.Accessor, s.Via+" at "+s.From)
@@ -53,7 +53,7 @@ func who(ctx context.Context) string {
 	return u.Username
 }
 
-// filesOf has the files of who gave the command.
+// filesOf returns a reader for the API caller's files, or nil for a local command.
 func filesOf(ctx context.Context) secret.Files {
 	s := calledBy(ctx)
 	if s == nil {
@@ -61,7 +61,7 @@ func filesOf(ctx context.Context) secret.Files {
 	}
 	return func(name string) ([]byte, error) {
 		text, sent := s.Files[name]
-		if !sent { // the name is not repeated: it may be the password, or the spec itself
+		if !sent { // do not echo the name: it may be the password or spec itself
 			return nil, fmt.Errorf(`the call names a file that is not among its %s; a coordinator opens none of its own: send the text in "files", under that name`, count(len(s.Files), "file"))
 		}
 		if len(text) > textfile.MaxSize {

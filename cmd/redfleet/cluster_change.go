@@ -21,7 +21,7 @@ import (
 	"github.com/redfleet/redfleet/internal/view"
 )
 
-// scalingExits ends the help of the verbs that scale a cluster or move its slots.
+// scalingExits is the help footer of commands that scale a cluster or move slots.
 const scalingExits = `
 
 It shows its plan first, and asks. The coordinator does the work; this command may end before, and "redfleet operations"
@@ -30,7 +30,7 @@ follows, pauses and resumes it.
 Exit codes: 0 asked for, with --wait done, or nothing to change · 1 refused, or it halted · 2 it asked, and nobody agreed ·
 5 somebody changed the spec just now · 6 Consul cannot be reached, or --timeout is over.`
 
-// clusterChange is what those verbs share.
+// clusterChange holds the flags shared by the scaling commands.
 type clusterChange struct {
 	conn        connection
 	out         output
@@ -41,26 +41,27 @@ type clusterChange struct {
 	evict       bool
 }
 
-// scalingDocument is what they write with -o json.
+// scalingDocument is the JSON output of the scaling commands.
 type scalingDocument struct {
-	// ID is the operation's; empty when none was made.
+	// ID is the operation ID, or empty if none was created.
 	ID string `json:"id"`
 	scaling.Plan
 	// Shares are what rebalance measured.
 	Shares []shardShare `json:"shares,omitempty"`
-	// Phase, Outcome and Progress are how the operation stands, with --wait at its end.
+	// Phase, Outcome and Progress are the operation's state, which is final with --wait.
 	Phase    fleet.RequestPhase `json:"phase"`
 	Outcome  string             `json:"outcome"`
 	Progress fleet.SlotProgress `json:"progress,omitzero"`
 
-	// spec, where there is one, is written with the request.
+	// spec, if set, is written with the request.
 	spec    *fleet.SpecRecord
 	request fleet.Request
-	// needless says why nothing has to be done.
+	// needless is the reason that no change is needed.
 	needless string
 }
 
-// verb gives a command its flags, and has it carry out what plan gives for the cluster that its first argument names.
+// verb adds the shared flags to cmd and sets it to run plan for the cluster named by its first
+// argument.
 func (c *clusterChange) verb(cmd *cobra.Command, plan func(e *editor, g fleet.GroupSpec, args []string) (scalingDocument, error)) *cobra.Command {
 	cmd.Long += scalingExits
 	cmd.ValidArgsFunction = cobra.NoFileCompletions
@@ -99,7 +100,7 @@ func (c *clusterChange) verb(cmd *cobra.Command, plan func(e *editor, g fleet.Gr
 	return cmd
 }
 
-// moveFlags are those of a verb by which slots can move.
+// moveFlags adds the flags of commands that can move slots.
 func (c *clusterChange) moveFlags(cmd *cobra.Command) {
 	cmd.Flags().IntVar(&c.throttle, "keys-per-second", 0, "move no more than `N` keys a second")
 	cmd.Flags().BoolVar(&c.byKeys, "by-keys", false, "move key by key, also where the engine can move whole slots")
@@ -147,7 +148,7 @@ func (c *clusterChange) checkMoves(ctx context.Context, now fleet.World, doc sca
 	return k.Preflight(ctx, doc.request.Cluster, preflightFor)
 }
 
-// clusterNamed is a cluster as the spec has it.
+// clusterNamed returns the spec of the named cluster.
 func clusterNamed(e *editor, name string) (fleet.GroupSpec, error) {
 	var known []string
 	if e.now.Spec != nil {
@@ -199,7 +200,7 @@ func (c *clusterChange) carryOut(cmd *cobra.Command, e *editor, doc scalingDocum
 	return c.tell(cmd, doc, r.Outcome)
 }
 
-// ask writes a request, with a spec where there is one.
+// ask writes a request, together with spec if it is not nil.
 func (e *editor) ask(cmd *cobra.Command, spec *fleet.SpecRecord, r fleet.Request) error {
 	if spec != nil {
 		return e.write(cmd.Context(), *spec, r)

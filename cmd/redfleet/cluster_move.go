@@ -47,7 +47,7 @@ func newClusterMove() *cobra.Command {
 	return cmd
 }
 
-// resharded plans to move what choose names; needless says why where that is nothing.
+// resharded plans the moves that choose returns. needless is the message if there are none.
 func resharded(now fleet.World, g fleet.GroupSpec, needless string, choose func(scaling.Owners) []fleet.SlotMove) scalingDocument {
 	doc := scalingDocument{Plan: scaling.Reshard(now, g.Name, choose), request: clusterRequest("", fleet.RequestReshard, g.Name)}
 	if err := admin.MovingSlots(now, g.Name); err != nil {
@@ -126,7 +126,8 @@ func shareWords(shares []shardShare) func(shard int) string {
 	}
 }
 
-// weigh measures on all masters at once, and in one way on all: by the engines' own figures only where each has them.
+// weigh measures all masters concurrently with the same method: the engines' counters if every
+// master has them, otherwise sampling.
 func (c *clusterChange) weigh(ctx context.Context, e *editor, group string, load bool, sample time.Duration) (scaling.Weights, error) {
 	key, err := c.conn.loadKey()
 	if err != nil {

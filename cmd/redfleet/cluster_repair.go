@@ -27,7 +27,7 @@ type repairFlags struct {
 	yes             bool
 }
 
-// repairReport is the document of cluster repair.
+// repairReport is the JSON output of cluster repair.
 type repairReport struct {
 	Fleet  string           `json:"fleet"`
 	Group  string           `json:"group"`
@@ -102,7 +102,7 @@ func (f *repairFlags) run(cmd *cobra.Command, group string) error {
 	return report.ended(err)
 }
 
-// mend has one repair done, and adds it to the report.
+// mend requests one repair and adds its result to report.
 func (f *repairFlags) mend(cmd *cobra.Command, w world, report *repairReport, choice fleet.RepairChoice) error {
 	r, err := askCoordinator(cmd, &f.conn, w, repair.New(ulid.Make().String(), who(cmd.Context()), time.Now(), report.Group, choice), f.timeout)
 	if r.Result == nil {
@@ -116,7 +116,7 @@ func (f *repairFlags) mend(cmd *cobra.Command, w world, report *repairReport, ch
 	return nil
 }
 
-// choice reads the flags; chosen has them as a repair names its ways.
+// choice parses the flags. chosen lists them in the form that repair findings use.
 func (f *repairFlags) choice(cmd *cobra.Command, w fleet.World, group string) (c fleet.RepairChoice, chosen []string, err error) {
 	l := w.Groups[group].Cluster
 	for _, text := range f.promote {
@@ -153,7 +153,8 @@ func (f *repairFlags) choice(cmd *cobra.Command, w fleet.World, group string) (c
 	return c, chosen, nil
 }
 
-// agreed wants each choice to be a way out now, says what it loses, and asks.
+// agreed checks that each choice is currently offered, prints what it loses and prompts for
+// confirmation.
 func (f *repairFlags) agreed(cmd *cobra.Command, report repairReport, chosen []string) error {
 	var lines []string
 	for _, flag := range chosen {
@@ -191,7 +192,7 @@ func (r repairReport) print(w io.Writer, looked bool) {
 	}
 }
 
-// ended is the exit code.
+// ended returns the error that determines the exit code.
 func (r repairReport) ended(err error) error {
 	switch {
 	case err != nil || len(r.Left) == 0:

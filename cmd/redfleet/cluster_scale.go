@@ -88,7 +88,7 @@ slots: "redfleet cluster move" takes them elsewhere. Its instances are stopped a
 	})
 }
 
-// scaled plans to bring a cluster to a size, with the spec that says so.
+// scaled returns the plan and updated spec for resizing a cluster to want.
 func scaled(now fleet.World, want fleet.GroupSpec, leave ...int) scalingDocument {
 	rec := withSize(*now.Spec, want)
 	doc := scalingDocument{Plan: scaling.Scale(now, want, leave...), spec: &rec, request: clusterRequest("", fleet.RequestScale, want.Name)}
@@ -109,14 +109,14 @@ func withSize(rec fleet.SpecRecord, want fleet.GroupSpec) fleet.SpecRecord {
 	return rec
 }
 
-// resized are clusters with the size that each is to have.
+// resized lists clusters with their target sizes.
 type resized []struct {
 	want fleet.GroupSpec
 	plan scaling.Plan
 }
 
-// clustersWithout are those that a node is in, with another one or nobody in its place. A new machine under the old one's
-// name needs nothing: its instances start in their seats.
+// clustersWithout plans to remove node from its clusters, replacing it if with is set. A new host
+// with the same name needs no plan, because its instances resume their places.
 func clustersWithout(now fleet.World, node, with string) (out resized) {
 	if now.Spec == nil || node == with {
 		return nil

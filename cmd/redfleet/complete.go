@@ -13,22 +13,22 @@ import (
 // completionTime is how long a shell waits for names from Consul.
 const completionTime = time.Second
 
-// choices notes the values that a shell offers for a flag.
+// choices sets the shell completions for a flag.
 func choices(cmd *cobra.Command, flag string, values []string) {
-	_ = cmd.Flags().SetAnnotation(flag, "choices", values) // fails only for a flag that is not there
+	_ = cmd.Flags().SetAnnotation(flag, "choices", values) // fails only for an undefined flag
 }
 
-// namesOf notes that a shell offers the fleet's "groups" for a flag, or the "servers" of one.
+// namesOf marks a flag as completing to the fleet's "groups" or a group's "servers".
 func namesOf(cmd *cobra.Command, flag, what string) {
 	_ = cmd.Flags().SetAnnotation(flag, "names", []string{what}) // as above
 }
 
-// completeFlags hands to cobra what was noted. Cobra keeps that, and with it all verbs, as long as the process lives:
-// a coordinator, which makes them anew for each call, must not do this.
+// completeFlags registers the annotated completions. Cobra retains them and the command tree for
+// the life of the process, so a coordinator, which builds a tree per API call, must not call it.
 func completeFlags(cmd *cobra.Command) {
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		if values := f.Annotations["choices"]; values != nil {
-			_ = cmd.RegisterFlagCompletionFunc(f.Name, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)) // the flag is there
+			_ = cmd.RegisterFlagCompletionFunc(f.Name, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
 		}
 		if what := f.Annotations["names"]; what != nil {
 			_ = cmd.RegisterFlagCompletionFunc(f.Name, func(cmd *cobra.Command, args []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
@@ -58,8 +58,7 @@ func completeGroups(conn *connection) cobra.CompletionFunc {
 	})
 }
 
-// completeServers offers the nodes that run a server of the group which is the first
-// argument.
+// completeServers offers the server nodes of the group named by the first argument.
 func completeServers(conn *connection) cobra.CompletionFunc {
 	return completeNames(conn, func(w world, args []string) (nodes []cobra.Completion) {
 		if len(args) == 0 {
@@ -73,8 +72,8 @@ func completeServers(conn *connection) cobra.CompletionFunc {
 	})
 }
 
-// completeNames offers what a function finds in the fleet. When Consul does not answer,
-// or is not to be asked, it offers nothing.
+// completeNames offers the names that of returns, or nothing if Consul is unreachable or the
+// command uses the API.
 func completeNames(conn *connection, of func(w world, args []string) []cobra.Completion) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if apiOf(cmd) != "" {

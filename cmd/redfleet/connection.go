@@ -23,24 +23,25 @@ import (
 	"github.com/redfleet/redfleet/internal/view"
 )
 
-// connection says which fleet a verb speaks of and how it reaches Consul.
+// connection holds a command's target fleet and its access to Consul.
 type connection struct {
 	fleet, consul, tokenFile, key string
-	// config is the agent's file; empty for that of the machine.
+	// config overrides the path of agent.toml.
 	config string
-	// tell hears why a verb waits; nil for nobody.
+	// tell prints progress and warnings. It may be nil.
 	tell func(string)
-	// opened is the client, once there is one.
+	// opened caches the client.
 	opened *consul.Client
-	// group is the one that a verb is about. filed: the token opens its folder, and not the fleet.
+	// group is the command's target. filed is set if the command uses that group's own records
+	// instead of the fleet's.
 	group string
 	filed bool
 	standing
-	// cmd is the verb, where it has the flags.
+	// cmd is the command that flags was called with, if any.
 	cmd *cobra.Command
 }
 
-// context is that of the verb, once it runs.
+// context returns the running command's context, or context.Background.
 func (c *connection) context() context.Context {
 	if c.cmd == nil || c.cmd.Context() == nil {
 		return context.Background()
@@ -48,12 +49,12 @@ func (c *connection) context() context.Context {
 	return c.cmd.Context()
 }
 
-// agentFile is there on a machine of a fleet.
+// agentFile returns the path of agent.toml, which exists only on nodes.
 func (c *connection) agentFile() string {
 	return cmp.Or(c.config, os.Getenv("REDFLEET_AGENT_CONFIG"), "/etc/redfleet/agent.toml")
 }
 
-// member is what the agent's file says on a machine of a fleet; nothing elsewhere.
+// member returns the settings in agent.toml, or zero values if it does not exist.
 func (c *connection) member() (specfile.AgentConfig, error) {
 	m, _, err := specfile.AgentSettings(c.agentFile())
 	if errors.Is(err, fs.ErrNotExist) {
@@ -62,23 +63,23 @@ func (c *connection) member() (specfile.AgentConfig, error) {
 	return m, err
 }
 
-// flags of every verb that reads Consul. The environment stands in for a flag
-// that is not given, so that `. DIR/env` is enough.
+// flags adds the flags of commands that read Consul. They default to environment variables, so `.
+// DIR/env` is enough.
 func (c *connection) flags(cmd *cobra.Command) {
 	c.cmd = cmd
 	f := cmd.Flags()
 	f.StringVar(&c.fleet, "fleet", "", "`NAME` of the fleet ($REDFLEET_FLEET, else the one in agent.toml)")
 	f.StringVar(&c.consul, "consul", "", "`ADDRESS` of Consul, host:port or URL ($CONSUL_HTTP_ADDR, else the one in agent.toml, else 127.0.0.1:8500)")
 	f.StringVar(&c.tokenFile, "token-file", "", "`FILE` with the Consul token ($CONSUL_HTTP_TOKEN_FILE)")
-	c.tell = func(text string) { _, _ = fmt.Fprintln(cmd.ErrOrStderr(), text) } // there is nobody else to tell
+	c.tell = func(text string) { _, _ = fmt.Fprintln(cmd.ErrOrStderr(), text) } // nowhere to report an error
 }
 
-// keyFlag is for verbs that open or seal a secret.
+// keyFlag adds --key, for commands that encrypt or decrypt secrets.
 func (c *connection) keyFlag(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&c.key, "key", "", "`FILE` with the fleet's key ($REDFLEET_KEY_FILE, else /etc/redfleet/fleet.key)")
 }
 
-// fleetName is the fleet that the operator means.
+// fleetName returns the fleet name from the API call, flag, environment or agent.toml.
 func (c *connection) fleetName() (string, error) {
 	if call := calledBy(c.context()); call != nil {
 		if c.fleet != "" && c.fleet != call.Fleet {
@@ -103,7 +104,7 @@ func (c *connection) fleetName() (string, error) {
 	return name, nil
 }
 
-// open gives the fleet's name and the client.
+// open returns the fleet name and the client.
 func (c *connection) open() (string, *consul.Client, error) {
 	name, err := c.fleetName()
 	if err != nil {
@@ -113,11 +114,11 @@ func (c *connection) open() (string, *consul.Client, error) {
 	return name, client, err
 }
 
-// client speaks to Consul. Address and token come from the flags, else from Consul's own
-// environment variables, else the address is that of the agent's file on a machine of a
-// fleet. With that address go its certificates, where the environment names none; its token
-// is the agent's alone. It is the same client each
-// time, also after it was closed: a token can come from a pipe, which gives it once.
+// client returns the Consul client. Flags take precedence over Consul's environment variables,
+// which take precedence over agent.toml. That file supplies an address and its certificates, but
+// never the agent's token.
+//
+// The client is reused even after Close, because a token from a pipe can be read only once.
 func (c *connection) client() (_ *consul.Client, err error) {
 	if c.opened != nil {
 		return c.opened, nil
@@ -140,7 +141,7 @@ func (c *connection) connect() (*consul.Client, error) {
 		if err == nil && sameConsul(named, m.Consul.Address) {
 			o.TLS, o.AuthFile = beneathEnvironment(readable(m.Consul))
 		}
-	case err != nil && !errors.Is(err, fs.ErrPermission): // who may not read it is asked for no more than elsewhere
+	case err != nil && !errors.Is(err, fs.ErrPermission): // without read permission, use the defaults
 		return nil, fmt.Errorf("where Consul is is not known; mend this machine's agent.toml, or name Consul with --consul: %w", err)
 	default:
 		o.Address = m.Consul.Address
@@ -161,13 +162,13 @@ func sameConsul(a, b string) bool {
 	return err == nil && err2 == nil && first == second
 }
 
-// readable leaves out the files that this user may not read: who names Consul can do without.
+// readable clears the files that the user cannot read, which are optional with an explicit address.
 func readable(c specfile.ConsulConfig) specfile.ConsulConfig {
 	may := func(path string) bool { return path == "" || unix.Access(path, unix.R_OK) == nil }
 	if !may(c.CAFile) {
 		c.CAFile = ""
 	}
-	if !may(c.CertFile) || !may(c.KeyFile) { // one is of no use without the other
+	if !may(c.CertFile) || !may(c.KeyFile) { // both are needed
 		c.CertFile, c.KeyFile = "", ""
 	}
 	if !may(c.AuthFile) {
@@ -176,8 +177,8 @@ func readable(c specfile.ConsulConfig) specfile.ConsulConfig {
 	return c
 }
 
-// beneathEnvironment gives the certificates and the file with a password, without what
-// Consul's environment variables say.
+// beneathEnvironment returns c's TLS settings and auth file, except those overridden by Consul's
+// environment variables.
 func beneathEnvironment(c specfile.ConsulConfig) (t consul.TLS, authFile string) {
 	t = c.TLS()
 	if os.Getenv("CONSUL_HTTP_AUTH") == "" {
@@ -199,11 +200,11 @@ func (c *connection) loadKey() (secret.Key, error) {
 	return keystore.Fleet(c.context(), cmp.Or(c.key, os.Getenv("REDFLEET_KEY_FILE"), "/etc/redfleet/fleet.key"))
 }
 
-// sealingKey refuses the key of another fleet, whose machines alone could open what is sealed
-// with it. A fleet can have taken such a key on purpose: then Consul has its public half.
+// sealingKey loads the key for encryption. It rejects another fleet's key, which this fleet's nodes
+// would lack, unless the control record shows that this fleet uses it too.
 func (c *connection) sealingKey(name string, now fleet.World) (secret.Key, error) {
 	key, err := c.loadKey()
-	if now.Control != nil { // during its rotation the file holds two
+	if now.Control != nil { // during a key rotation, the file holds two keys
 		key = key.For(now.Control.Recipient)
 	}
 	if err != nil || key.Fleet() == "" || key.Fleet() == name {
@@ -215,8 +216,8 @@ func (c *connection) sealingKey(name string, now fleet.World) (secret.Key, error
 	return secret.Key{}, fmt.Errorf("the key is of fleet %q, and this is fleet %q: name its own with --key, or mend the fleet's name", key.Fleet(), name)
 }
 
-// second warns of a new fleet where this machine or shell belongs to another one: its name can
-// be a slip. It is empty where the operator gave the name twice.
+// second returns a warning if a new fleet's name differs from the fleet of this host or shell,
+// since it may be a typo. It returns "" if --fleet confirms the name.
 func (c *connection) second(name string) string {
 	own, err := c.fleetName()
 	if err != nil || own == name {
@@ -239,10 +240,10 @@ func (o *output) flag(cmd *cobra.Command) {
 	choices(cmd, "output", []string{"table", "json"})
 }
 
-// String, Set and Type make it a flag that takes only what it knows.
+// String returns the format name.
 func (o *output) String() string { return string(*o) }
 
-// Set takes table or json.
+// Set accepts "table" or "json".
 func (o *output) Set(s string) error {
 	if s != "table" && s != "json" {
 		return usagef("unknown output %q%s; known are table and json", s, didYouMean(s, []string{"table", "json"}))
@@ -251,20 +252,20 @@ func (o *output) Set(s string) error {
 	return nil
 }
 
-// Type is the word in the help text.
+// Type returns the type name for the help.
 func (o *output) Type() string { return "FORMAT" }
 
 func (o *output) json() bool { return *o == "json" }
 
-// writeJSON writes one document, indented for people who look into it.
+// writeJSON writes v as indented JSON.
 func writeJSON(w io.Writer, v any) error {
 	enc := json.NewEncoder(w)
 	enc.SetIndent("", "  ")
 	return enc.Encode(v)
 }
 
-// style is how tables look on w: in colour on a terminal, unless NO_COLOR says
-// otherwise (https://no-color.org).
+// style returns the table style for w: colored on a terminal unless NO_COLOR is set
+// (https://no-color.org).
 func style(w io.Writer) view.Style {
 	f, ok := w.(*os.File)
 	if !ok || !isatty.IsTerminal(f.Fd()) {
@@ -277,7 +278,7 @@ func style(w io.Writer) view.Style {
 	return s
 }
 
-// isTerminal is for an output or an input.
+// isTerminal reports whether a reader or writer is a terminal.
 func isTerminal(w any) bool {
 	f, ok := w.(*os.File)
 	return ok && isatty.IsTerminal(f.Fd())

@@ -35,7 +35,7 @@ in Consul and leads, and another takes over when it is gone. Each serves the pag
 			if err != nil {
 				return err
 			}
-			// Where no unit gives it a folder, as in a lab, that is one where it runs.
+			// Without a systemd cache directory, as in a lab, spool under the working directory.
 			cfg.Backup.SpoolDir = cmp.Or(cfg.Backup.SpoolDir, os.Getenv("CACHE_DIRECTORY"), "spool")
 			log, err := newLog(cmd.ErrOrStderr(), cfg.LogLevel, cfg.LogFormat, "coordinator", cfg.Name)
 			if err != nil {
@@ -54,8 +54,8 @@ in Consul and leads, and another takes over when it is gone. Each serves the pag
 	return cmd
 }
 
-// besideCoordinator starts what every coordinator does for people, whether it leads or not. That has
-// connections to Consul of its own, and nothing that leads waits for it.
+// besideCoordinator starts the web UI, API, metrics, audit log and notifications, which run on
+// every coordinator. They use separate Consul connections and never block the leader's loop.
 func besideCoordinator(cmd *cobra.Command, cfg specfile.CoordinatorConfig, log logrus.FieldLogger) (stop func(), _ error) {
 	client, err := consul.New(cfg.Consul.Options())
 	if err != nil {

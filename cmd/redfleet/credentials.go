@@ -66,7 +66,7 @@ func userFlag(cmd *cobra.Command, user *string) {
 	cmd.Flags().StringVar(user, "user", "", "`NAME` of the user whose password is meant; else it is the group's")
 }
 
-// ofUser is fleet.Secret.OfUser, with the reason where there is no such password.
+// ofUser is like fleet.Secret.OfUser, but returns an error if there is no such password.
 func ofUser(sec fleet.Secret, user string) (fleet.Secret, error) {
 	names := fleet.UserNames(sec.Users.Roster().Users)
 	switch its, found := sec.OfUser(user); {
@@ -80,7 +80,7 @@ func ofUser(sec fleet.Secret, user string) (fleet.Secret, error) {
 	return sec, usagef("--user: group %q has no user %q; it has %s", sec.Group, user, strings.Join(names, ", "))
 }
 
-// noSecret tells a group that does not exist from one that is still forming.
+// noSecret explains a missing secret: the group is unknown or still forming.
 func noSecret(cmd *cobra.Command, conn *connection, group string) error {
 	w, err := conn.load(cmd.Context())
 	if err != nil {

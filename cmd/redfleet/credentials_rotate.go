@@ -22,7 +22,7 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// rotator is what the verbs share that ask for a rotation.
+// rotator holds the flags shared by the rotation commands.
 type rotator struct {
 	conn     connection
 	out      output
@@ -50,7 +50,8 @@ func withoutFlag(cmd *cobra.Command, nodes *[]string) {
 	cmd.Flags().StringSliceVar(nodes, "without", nil, "do not wait for this `NODE` while it is away; it needs Consul to come back")
 }
 
-// ofGroup completes a verb that changes one group's passwords. prepare gives the question to ask.
+// ofGroup sets up a command that changes one group's passwords. prepare returns the confirmation
+// prompt.
 func (r *rotator) ofGroup(cmd *cobra.Command, grace time.Duration, prepare func(*editor, fleet.Secret) (string, error)) *cobra.Command {
 	cmd.Long += rotationExits
 	cmd.Args, cmd.ValidArgsFunction = args("GROUP"), completeGroups(&r.conn)
@@ -164,7 +165,7 @@ func (r *rotator) open(cmd *cobra.Command) (*editor, error) {
 	return openWithout(cmd, &r.conn, r.how.Without)
 }
 
-// openWithout reads a fleet that has had a group, and knows the nodes that --without names.
+// openWithout reads a fleet that has had a group and validates the --without nodes.
 func openWithout(cmd *cobra.Command, conn *connection, without []string) (*editor, error) {
 	e, err := conn.edit(cmd, "")
 	if err != nil {
@@ -201,7 +202,7 @@ func servingSecret(cmd *cobra.Command, e *editor, group string) (fleet.Secret, e
 	return records.Decode[fleet.Secret](at, entry.Value)
 }
 
-// newPassword gives one from a file, or a generated one, sealed as the group's is.
+// newPassword reads or generates a password and encrypts it for the same key as sec.
 func newPassword(conn *connection, e *editor, sec fleet.Secret, how fleet.Rotation, file string) (string, error) {
 	g, _ := e.now.Spec.Spec.Group(sec.Group)
 	from, whose := g.Password.File, fmt.Sprintf("group %q", sec.Group)
@@ -211,7 +212,7 @@ func newPassword(conn *connection, e *editor, sec fleet.Secret, how fleet.Rotati
 	if file == "" && from != "" {
 		return "", fmt.Errorf("nothing was changed: the spec takes the password of %s from %s; write the new one into that file, and name it with --password-file", whose, from)
 	}
-	if conn.filed { // the admin of one group has no key, which would open the others' passwords too
+	if conn.filed { // a group admin lacks the fleet key, which decrypts every group's secrets
 		if file == "" {
 			return "", errors.New("without the fleet's key you could not read a generated password; name the new one with --password-file")
 		}
@@ -248,7 +249,7 @@ func (r *rotator) request(by string, kind fleet.RequestKind, groups []string) fl
 	return made
 }
 
-// ask writes a request once it is agreed to, with the spec where one is given, and follows it.
+// ask prompts for confirmation, writes the request and the optional spec, and follows the request.
 func (r *rotator) ask(cmd *cobra.Command, e *editor, question string, made fleet.Request, spec *fleet.SpecRecord) error {
 	if !r.yes && !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), question) {
 		return &exitError{exitPending, errors.New("nothing was changed; --yes agrees without being asked")}
@@ -295,7 +296,7 @@ func (r *rotator) follow(cmd *cobra.Command, e *editor, made fleet.Request) (fle
 		return now.Phase == fleet.RequestGrace && now.Waits != "" && r.how.Grace > 0
 	}
 	say := func(now fleet.Request, words string) {
-		if now.Phase != fleet.RequestDone && !enough(now) { // that is the result
+		if now.Phase != fleet.RequestDone && !enough(now) { // otherwise printed as the result
 			fmt.Fprintln(cmd.ErrOrStderr(), words)
 		}
 	}

@@ -14,8 +14,9 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// beginCopy records a restore or an import as an operation, and renews the record until end is called with the result.
-// If the record cannot be written the copy goes on with a warning: it may be what repairs an outage.
+// beginCopy records a restore or import as an operation, and renews the record until end is called
+// with the result. Failing to write the record is only a warning, because the copy may be repairing
+// an outage.
 func (c *connection) beginCopy(ctx context.Context, kind fleet.RequestKind, group string) (end func(error), _ error) {
 	now, err := c.loadGroup(ctx, group)
 	if err != nil {
@@ -50,7 +51,7 @@ func (c *connection) beginCopy(ctx context.Context, kind fleet.RequestKind, grou
 				return
 			case <-time.After(datacopy.RenewEvery):
 				r.Renewals++
-				_ = write() // the next one may get through
+				_ = write() // the next renewal may succeed
 			}
 		}
 	})
@@ -62,6 +63,6 @@ func (c *connection) beginCopy(ctx context.Context, kind fleet.RequestKind, grou
 		if failure != nil {
 			r.Refused, r.Outcome = true, "the command failed or was stopped; its output says why"
 		}
-		_ = write() // else the record expires
+		_ = write() // on failure, the record expires
 	}, nil
 }

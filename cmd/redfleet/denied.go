@@ -15,12 +15,11 @@ import (
 	"github.com/redfleet/redfleet/internal/role"
 )
 
-// wayOn is what to do about a call that Consul refused: the shipped policy that has
-// the missing right, and the command that gives it to the token. Empty for any other
-// error.
+// wayOn returns advice for a Consul permission error: the policy with the missing permission and
+// the command that grants it. It returns "" for other errors.
 func wayOn(cmd *cobra.Command, err error) string {
 	var token *join.TokenError
-	if !errors.Is(err, consul.ErrDenied) || errors.As(err, &token) { // the latter says it itself
+	if !errors.Is(err, consul.ErrDenied) || errors.As(err, &token) { // a TokenError has its own advice
 		return ""
 	}
 	var lacking *roleError
@@ -41,7 +40,7 @@ func wayOn(cmd *cobra.Command, err error) string {
 	return byPolicy(name, d)
 }
 
-// byPolicy names the policy of redfleet init that has the missing right.
+// byPolicy returns advice naming the redfleet init policy with the missing permission.
 func byPolicy(name string, d *consul.DeniedError) string {
 	p, found := policy.Least(name, policy.Node{}, d.Rights...)
 	if !found || p.Role == policy.RoleAgent || p.Role == policy.RoleCoordinator {
@@ -55,12 +54,12 @@ func byPolicy(name string, d *consul.DeniedError) string {
 		d.Accessor, p.Name())
 }
 
-// fleetOf is the fleet that a refused right is about.
+// fleetOf returns the fleet that the denied permissions refer to.
 func fleetOf(cmd *cobra.Command, rights []consul.Right) string {
 	for _, r := range rights {
 		if rest, ok := strings.CutPrefix(r.Name, "redfleet/"); ok && r.Resource == "key" {
 			name, _, _ := strings.Cut(rest, "/")
-			name, _, _ = strings.Cut(name, ".") // of a folder beside its records
+			name, _, _ = strings.Cut(name, ".") // strip a suffix such as ".groups"
 			return name
 		}
 	}

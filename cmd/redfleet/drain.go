@@ -19,7 +19,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// drainFlags are what drain and undrain can be told.
+// drainFlags holds the flags of drain and undrain.
 type drainFlags struct {
 	conn     connection
 	out      output
@@ -29,13 +29,13 @@ type drainFlags struct {
 	wait     bool
 }
 
-// drainReport is the document of `drain -o json` and `undrain -o json`.
+// drainReport is the JSON output of drain and undrain.
 type drainReport struct {
 	Fleet string `json:"fleet"`
 	Node  string `json:"node"`
-	// Operation is empty where none was made.
+	// Operation is empty if none was created.
 	Operation string `json:"operation"`
-	// Done: the node may go down, or after an undrain its groups can count on it.
+	// Done means the node is safe to shut down or, after undrain, back in service.
 	Done    bool   `json:"done"`
 	Outcome string `json:"outcome"`
 }
@@ -91,7 +91,7 @@ func (f *drainFlags) command(cmd *cobra.Command) *cobra.Command {
 	flags.StringSliceVar(&f.skip, "skip", nil, "`GROUP` that is not looked after; repeatable")
 	flags.BoolVar(&f.wait, "wait", true, "wait until it is done")
 	flags.Bool("yes", false, "changes nothing: it does not ask")
-	_ = flags.MarkHidden("yes") // fails only for a flag that is not there
+	_ = flags.MarkHidden("yes") // fails only for an undefined flag
 	return cmd
 }
 
@@ -129,7 +129,7 @@ func (f *drainFlags) run(cmd *cobra.Command, node string) error {
 	return err
 }
 
-// carryOut asks the coordinator, and gives the operation as it was last seen.
+// carryOut submits the operation and returns its last known state.
 func (f *drainFlags) carryOut(cmd *cobra.Command, w world, node string) (fleet.Request, error) {
 	if refused := drain.Refusals(w.world, node, f.skip); f.kind == fleet.RequestDrain && len(refused) > 0 {
 		return fleet.Request{}, fmt.Errorf("%s must not go down, and nothing was changed:\n  %s\n--skip GROUP accepts that for a group", node, strings.Join(refused, "\n  "))
@@ -150,10 +150,11 @@ func (f *drainFlags) carryOut(cmd *cobra.Command, w world, node string) (fleet.R
 	return f.follow(cmd, client, w.name, r)
 }
 
-// lastWordIn is how long after the deadline the coordinator's word on it is waited for.
+// lastWordIn is how long past the deadline to wait for the coordinator's result.
 const lastWordIn = 5 * time.Second
 
-// follow takes one back that nobody has begun by its deadline: masters must not move at some later time.
+// follow waits for r. It withdraws a request that has not started by its deadline, so that masters
+// do not move unexpectedly later.
 func (f *drainFlags) follow(cmd *cobra.Command, client *consul.Client, name string, r fleet.Request) (fleet.Request, error) {
 	done := func(r fleet.Request) bool { return r.Phase == fleet.RequestDone }
 	r, err := followRequest(cmd.Context(), client, name, r, f.deadline+lastWordIn, func(r fleet.Request, words string) {
@@ -165,7 +166,7 @@ func (f *drainFlags) follow(cmd *cobra.Command, client *consul.Client, name stri
 		return r, &exitError{exitUnreachable, errors.New("no coordinator has begun with it, and it was taken back; nothing was changed")}
 	}
 	var result drain.Result
-	_ = json.Unmarshal(r.Result, &result) // there is none where it ended well, or was refused
+	_ = json.Unmarshal(r.Result, &result) // empty on success or refusal
 	switch {
 	case result.Late:
 		return r, &exitError{exitUnreachable, errors.New(r.Outcome)}

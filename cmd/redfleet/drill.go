@@ -19,7 +19,7 @@ import (
 	"github.com/redfleet/redfleet/internal/view"
 )
 
-// drillFlags are what a drill can be told.
+// drillFlags holds the flags of drill and failover.
 type drillFlags struct {
 	conn         connection
 	out          output
@@ -102,7 +102,7 @@ must hold did not · 5 a drill or failover is under way · 6 not whole in time, 
 	return cmd
 }
 
-// usual are the flags that a planned failover has too.
+// usual adds the flags common to drill and failover.
 func (f *drillFlags) usual(cmd *cobra.Command) {
 	f.conn.flags(cmd)
 	f.conn.keyFlag(cmd)
@@ -156,7 +156,7 @@ func (f *drillFlags) run(cmd *cobra.Command, kind drill.Kind, group string) erro
 	return errors.Join(f.tell(cmd, out), err, ended(out.Report))
 }
 
-// fit looks at the group; an error where it is not fit for it.
+// fit inspects the group and returns an error if it is unsafe to proceed.
 func (f *drillFlags) fit(cmd *cobra.Command, o rehearsal.Options) (rehearsal.Finding, error) {
 	found, err := rehearsal.Look(cmd.Context(), o)
 	if err != nil {
@@ -165,8 +165,8 @@ func (f *drillFlags) fit(cmd *cobra.Command, o rehearsal.Options) (rehearsal.Fin
 	return found, found.Refused()
 }
 
-// agreed says what will be done, and asks. What it says is all that may be done then:
-// should the master be elsewhere in the end, nothing is.
+// agreed describes the action and prompts for confirmation. It pins o.From, so nothing is done if
+// the master moves in the meantime.
 func (f *drillFlags) agreed(cmd *cobra.Command, o *rehearsal.Options, found rehearsal.Finding) error {
 	o.From = found.Master.Node
 	if f.yes {
@@ -183,7 +183,7 @@ func (f *drillFlags) agreed(cmd *cobra.Command, o *rehearsal.Options, found rehe
 	return nil
 }
 
-// foretold says what is done, and what that is to the group's clients.
+// foretold describes the action and its impact on clients.
 func foretold(o rehearsal.Options, asked string) string {
 	const wait = " Its clients get no write through until another server is master, or this one is back."
 	switch o.Kind {
@@ -242,7 +242,7 @@ func checkCut(cut time.Duration) error {
 	return nil
 }
 
-// tell writes the report, and the files that were asked for.
+// tell prints the report and writes the requested files.
 func (f *drillFlags) tell(cmd *cobra.Command, out rehearsal.Outcome) (err error) {
 	if f.history != "" {
 		err = errors.Join(err, writeTo(f.history, func(w io.Writer) error { return writeJSON(w, out.History) }))
@@ -263,7 +263,7 @@ func (f *drillFlags) tell(cmd *cobra.Command, out rehearsal.Outcome) (err error)
 	return err
 }
 
-// writeTo makes a file whole, or not at all.
+// writeTo writes a file atomically.
 func writeTo(path string, write func(io.Writer) error) error {
 	var text bytes.Buffer
 	if err := write(&text); err != nil {
@@ -272,8 +272,7 @@ func writeTo(path string, write func(io.Writer) error) error {
 	return renameio.WriteFile(path, text.Bytes(), 0o644)
 }
 
-// ended is the exit code of a drill that did what it is about; the keys that it could
-// not remove are no part of that.
+// ended returns the exit error for a completed drill. Leftover test keys do not affect it.
 func ended(r drill.Report) error {
 	switch {
 	case !r.Done:

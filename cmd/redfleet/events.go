@@ -24,7 +24,7 @@ type eventsDocument struct {
 	Events []shownEvent `json:"events"`
 }
 
-// shownEvent has its id, by which `replay` finds it.
+// shownEvent is an event with the ID that `replay` accepts.
 type shownEvent struct {
 	ID string `json:"id"`
 	fleet.Event
@@ -55,7 +55,7 @@ With GROUP it shows the events that name this group. Then a token is enough that
 			conn.group = strings.Join(args, "")
 			p := &eventPrinter{w: cmd.OutOrStdout(), out: out, keys: fleet.KeysOf(name), group: conn.group}
 			if since != 0 {
-				p.from = time.Now().Add(-since.Abs()) // journalctl has it with a minus
+				p.from = time.Now().Add(-since.Abs()) // accept journalctl's negative form
 			}
 			entries, source, err := conn.history(cmd.Context(), client, p.keys)
 			if err != nil {
@@ -77,7 +77,8 @@ With GROUP it shows the events that name this group. Then a token is enough that
 	return cmd
 }
 
-// history reads the fleet's events or, where the token may not, those in the folder of the verb's group; source says which.
+// history reads the fleet's events, falling back to the group's own copy if access is denied.
+// source is the prefix that was read.
 func (c *connection) history(ctx context.Context, client *consul.Client, keys fleet.Keys) (entries []consul.Entry, source string, err error) {
 	read := func(ctx context.Context, key string) func() error {
 		return func() (err error) {
@@ -89,7 +90,7 @@ func (c *connection) history(ctx context.Context, client *consul.Client, keys fl
 	err = c.patiently(ctx, func(ctx context.Context) error {
 		return c.orFolder(read(ctx, keys.Events()), read(ctx, keys.History(c.group)))
 	})
-	if err == nil && c.group != "" && len(records.Events(keys, c.group, entries)) == 0 { // a group that is gone has a history too
+	if err == nil && c.group != "" && len(records.Events(keys, c.group, entries)) == 0 { // a removed group still has events
 		_, err = c.loadGroup(ctx, c.group)
 	}
 	return entries, source, err
@@ -101,14 +102,13 @@ type eventPrinter struct {
 	w    io.Writer
 	out  output
 	keys fleet.Keys
-	// group is the one whose events are shown; empty for all.
+	// group, if set, filters the events.
 	group string
 	from  time.Time
 	last  string
 }
 
-// fresh are the events that were not seen before, by when they happened: keys
-// tell when they were written, and what happened first may be written last.
+// fresh returns the unseen events sorted by event time, which can differ from write order.
 func (p *eventPrinter) fresh(entries []consul.Entry) []shownEvent {
 	events := []shownEvent{}
 	all := records.Events(p.keys, p.group, entries)
@@ -142,7 +142,7 @@ func (p *eventPrinter) print(entries []consul.Entry) error {
 	return nil
 }
 
-// follow prints new events until ctx ends, which is how it is stopped.
+// follow prints new events until ctx is canceled, which is not an error.
 func (p *eventPrinter) follow(ctx context.Context, client *consul.Client, source string) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -20,14 +20,13 @@ const (
 	exitUsage       = 64
 )
 
-// exitError carries an exit code with the reason for it. An empty reason is
-// one that stdout has given already.
+// exitError is an error with an exit code. err is nil if the reason was already printed to stdout.
 type exitError struct {
 	code int
 	err  error
 }
 
-// Error is the reason alone.
+// Error returns the message without the code.
 func (e *exitError) Error() string {
 	if e.err == nil {
 		return ""
@@ -35,15 +34,15 @@ func (e *exitError) Error() string {
 	return e.err.Error()
 }
 
-// Unwrap gives the reason to errors.Is.
+// Unwrap returns the underlying error.
 func (e *exitError) Unwrap() error { return e.err }
 
-// usagef is a command line that cannot be understood.
+// usagef formats a usage error.
 func usagef(format string, args ...any) error {
 	return &exitError{exitUsage, fmt.Errorf(format, args...)}
 }
 
-// exitCode is the code of an error: its own, else that of its cause.
+// exitCode returns err's explicit exit code, or derives one from its cause.
 func exitCode(err error) int {
 	var own *exitError
 	switch {

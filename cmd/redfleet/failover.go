@@ -98,7 +98,7 @@ func (f *drillFlags) failover(cmd *cobra.Command, group string) error {
 	if err == nil {
 		found, err = f.fit(cmd, o)
 	}
-	// A token that may write the group's folder too can do without key and secret.
+	// A token that may submit requests for the group needs neither key nor secret.
 	if f.conn.holder == nil && w.group(group) == nil && (noKey != nil || errors.Is(err, consul.ErrDenied)) {
 		f.conn.filed = true
 		if w, err := f.conn.loadNow(cmd.Context()); err == nil {
@@ -120,13 +120,13 @@ func (f *drillFlags) failover(cmd *cobra.Command, group string) error {
 	return f.move(cmd, o)
 }
 
-// move does what was agreed to, and shows what came of it.
+// move runs the confirmed switchover and prints the result.
 func (f *drillFlags) move(cmd *cobra.Command, o rehearsal.Options) error {
 	d, err := moveMaster(cmd.Context(), o, cmd.ErrOrStderr())
 	switch {
 	case errors.Is(err, rehearsal.ErrLocked):
 		return &exitError{exitLocked, err}
-	case f.from != "" && errors.Is(err, rehearsal.ErrElsewhere): // somebody else moved it meanwhile
+	case f.from != "" && errors.Is(err, rehearsal.ErrElsewhere): // the master has already moved
 		found, err := rehearsal.Look(cmd.Context(), o)
 		if err != nil {
 			return err
@@ -139,7 +139,7 @@ func (f *drillFlags) move(cmd *cobra.Command, o rehearsal.Options) error {
 	return errors.Join(f.show(cmd, d), switchedAs(d, err))
 }
 
-// checkTo refuses a --to that cannot be meant, as from a variable that is not set.
+// checkTo rejects a --to that is combined with --from or empty, as from an unset variable.
 func (f *drillFlags) checkTo(cmd *cobra.Command) error {
 	switch {
 	case f.to == "" && cmd.Flags().Changed("to"):
@@ -186,7 +186,7 @@ func (f *drillFlags) show(cmd *cobra.Command, d drill.Switched) error {
 	return nil
 }
 
-// switchedAs is the exit code of a planned failover that was begun.
+// switchedAs returns the exit error for a switchover that was started.
 func switchedAs(d drill.Switched, err error) error {
 	switch {
 	case errors.Is(err, switchover.ErrLeft), errors.Is(err, switchover.ErrLapsed):

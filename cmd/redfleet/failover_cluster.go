@@ -20,11 +20,11 @@ import (
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
-// shardsSwitched is the document of a failover in a cluster.
+// shardsSwitched is the JSON output of failover for a cluster.
 type shardsSwitched struct {
 	Fleet string `json:"fleet"`
 	Group string `json:"group"`
-	// Operation is empty where nothing had to be done.
+	// Operation is empty if there was nothing to do.
 	Operation string               `json:"operation"`
 	Shards    []shardfailover.Move `json:"shards"`
 	Whole     bool                 `json:"whole"`
@@ -35,7 +35,7 @@ type shardsSwitched struct {
 // reportsRefreshIn is how long the agents' reports may still show a link as down that has reconnected.
 const reportsRefreshIn = 2 * time.Second
 
-// failoverShards is failover for a cluster. Only a coordinator does it.
+// failoverShards runs failover for a cluster, which requires a coordinator.
 func (f *drillFlags) failoverShards(cmd *cobra.Command, o rehearsal.Options, w world) error {
 	c := shardfailover.Look(w.world, o.Group)
 	if len(c.Shards) == 0 {
@@ -73,7 +73,7 @@ func (f *drillFlags) failoverShards(cmd *cobra.Command, o rehearsal.Options, w w
 	return errors.Join(f.showShards(cmd, d), err)
 }
 
-// shardRequest reads the flags.
+// shardRequest builds the request from the flags.
 func (f *drillFlags) shardRequest(o rehearsal.Options, l *fleet.Layout, c shardfailover.Cluster) (fleet.Request, error) {
 	r := shardfailover.New(ulid.Make().String(), o.Who, time.Now(), o.Group, slices.Compact(slices.Sorted(slices.Values(f.shards)))...)
 	r.Node, r.To, r.Force = f.from, f.to, o.Force
@@ -109,7 +109,8 @@ func knownShard(l *fleet.Layout, group, flag string, number int) error {
 	return usagef("--%s %d: %s has no such shard; it has %s", flag, number, group, strings.Join(numbers, ", "))
 }
 
-// agreedShards refuses what no wait helps, says what will be done, and asks.
+// agreedShards prints the planned moves and prompts for confirmation. It fails on obstacles that
+// waiting cannot clear.
 func (f *drillFlags) agreedShards(cmd *cobra.Command, c shardfailover.Cluster, r fleet.Request) error {
 	var lines []string
 	for _, number := range c.Due(r) {
@@ -129,7 +130,8 @@ func (f *drillFlags) agreedShards(cmd *cobra.Command, c shardfailover.Cluster, r
 	return nil
 }
 
-// unwell are the checks that fail and that nobody forced. Where the masters are is what a failover changes.
+// unwell lists the failed checks that were not forced. It ignores master placement, which the
+// failover changes.
 func (f *drillFlags) unwell(w world, group string) string {
 	var lines []string
 	for _, c := range verdict.New(w.world, w.groups, group).Failed() {
@@ -149,7 +151,7 @@ func (f *drillFlags) awaitHealthy(ctx context.Context, group string, timeout tim
 	}
 }
 
-// awaitShards waits until the cluster is whole, and warns of masters that are together then.
+// awaitShards waits until the cluster is healthy and warns if masters are poorly spread.
 func (f *drillFlags) awaitShards(ctx context.Context, o rehearsal.Options, d *shardsSwitched) error {
 	w, err := f.awaitHealthy(ctx, o.Group, o.Timeout)
 	if err != nil {
@@ -188,7 +190,7 @@ func (f *drillFlags) showShards(cmd *cobra.Command, d shardsSwitched) error {
 	return nil
 }
 
-// moveShard is a drill's way to move the master of a shard.
+// moveShard moves a shard's master for a drill.
 func (f *drillFlags) moveShard(cmd *cobra.Command, w world, o rehearsal.Options) (drill.Switched, error) {
 	r := shardfailover.New(ulid.Make().String(), o.Who, time.Now(), o.Group, o.Shard)
 	r.Node, r.Force = o.From, o.Force
@@ -196,7 +198,7 @@ func (f *drillFlags) moveShard(cmd *cobra.Command, w world, o rehearsal.Options)
 	return drill.Switched{}, err
 }
 
-// askCoordinator makes a request, and follows it to its end. One that nobody has begun by then is taken back.
+// askCoordinator submits r and waits for it, withdrawing it if it has not started in time.
 func askCoordinator(cmd *cobra.Command, conn *connection, w world, r fleet.Request, timeout time.Duration) (fleet.Request, error) {
 	if leader := w.world.Leader; leader != nil && *leader == "" {
 		return r, &exitError{exitUnreachable, errors.New("no coordinator leads, and only one can do this; nothing was done: start one")}
@@ -228,7 +230,7 @@ func (w world) isCluster(group string) bool {
 	return g.Topology == fleet.Cluster
 }
 
-// checkShard wants the shard of a drill where the group is a cluster, and else none.
+// checkShard requires --shard for a cluster and rejects it otherwise.
 func (f *drillFlags) checkShard(cmd *cobra.Command, w world, group string) error {
 	switch given, l := cmd.Flags().Changed("shard"), w.world.Groups[group].Cluster; {
 	case given && l != nil:

@@ -15,8 +15,8 @@ import (
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
-// byCoordinator is failover for who cannot look at the servers, for want of their password. The coordinator judges whether
-// the group is fit for it, and there is nobody else to do it.
+// byCoordinator runs failover for a caller without the group's password. The coordinator checks the
+// group's health, and there is no local fallback.
 func (f *drillFlags) byCoordinator(cmd *cobra.Command, o rehearsal.Options, w world) error {
 	w = w.only(o.Group)
 	a := w.groups[0]
@@ -55,7 +55,7 @@ func (f *drillFlags) byCoordinator(cmd *cobra.Command, o rehearsal.Options, w wo
 	return fmt.Errorf("operation %s was not carried out: %s", r.ID, r.Outcome)
 }
 
-// idle says that the master is elsewhere already, where the group is well.
+// idle reports that the master need not move, or fails if the group is unhealthy.
 func (f *drillFlags) idle(cmd *cobra.Command, o rehearsal.Options, w world) error {
 	for _, c := range verdict.New(w.world, w.groups).Failed() {
 		if !slices.Contains(f.force, c.Name) {

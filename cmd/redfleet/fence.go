@@ -62,7 +62,7 @@ If Consul is reachable, it needs the role admin and is listed in redfleet audit.
 	return cmd
 }
 
-// heldExit gives the error of an instance that stays down its exit code.
+// heldExit maps the error of a held instance to exitHalted.
 func heldExit(err error) error {
 	var held *boot.Held
 	if errors.As(err, &held) {

@@ -16,7 +16,7 @@ import (
 type migration struct {
 	Fleet  string `json:"fleet"`
 	Groups int    `json:"groups"`
-	// ByGroup is how the spec is kept now, Changed that this run has made it so.
+	// ByGroup is the spec's current format. Changed is set if this run converted it.
 	ByGroup bool `json:"by_group"`
 	Changed bool `json:"changed"`
 }
@@ -53,7 +53,7 @@ Exit codes: 0 done, or nothing to do · 1 refused · 2 shown, and not agreed to 
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	f.conn.flags(cmd)
-	_ = cmd.Flags().MarkHidden("fleet") // it is the argument
+	_ = cmd.Flags().MarkHidden("fleet") // passed as the argument
 	f.out.flag(cmd)
 	cmd.Flags().BoolVar(&f.back, "back", false, "make one record of it again, which the first release reads")
 	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not ask")
@@ -83,7 +83,7 @@ func (f *migrateFlags) run(cmd *cobra.Command) error {
 		return errors.Join(f.tell(cmd, m, "as before"), &exitError{exitPending, errors.New("nothing was changed; --yes does it without asking")})
 	}
 	rec := e.stored.Record
-	rec.Format, rec.Spec.Fleet.Name, e.stored.ByGroup = fleet.Format, e.name, !f.back // also where there is no spec yet
+	rec.Format, rec.Spec.Fleet.Name, e.stored.ByGroup = fleet.Format, e.name, !f.back // even if there is no spec yet
 	err = e.write(ctx, rec)
 	if errors.Is(err, consul.ErrTooLarge) {
 		return fmt.Errorf("a spec of %s is too large for that; nothing was changed", count(m.Groups, "group"))
@@ -95,8 +95,8 @@ func (f *migrateFlags) run(cmd *cobra.Command) error {
 	return f.tell(cmd, m, "now")
 }
 
-// leaderKnows refuses unless a coordinator leads that reads a spec by group. Such a one keeps the
-// groups' folders, which also shows that its policy is of this release.
+// leaderKnows returns an error unless the leader can read a per-group spec. Such a leader maintains
+// the per-group records, which also shows that its ACL policy is current.
 func leaderKnows(ctx context.Context, client *consul.Client, name string) error {
 	keys := fleet.KeysOf(name)
 	lease, _, err := client.Get(ctx, keys.Lease())

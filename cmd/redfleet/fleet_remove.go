@@ -51,7 +51,7 @@ meanwhile; run it again · 6 Consul cannot be reached.`,
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	conn.flags(cmd)
-	_ = cmd.Flags().MarkHidden("fleet") // it is the argument
+	_ = cmd.Flags().MarkHidden("fleet") // passed as the argument
 	out.flag(cmd)
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
 	return cmd
@@ -91,7 +91,7 @@ func removeFleet(cmd *cobra.Command, conn *connection, out output, yes bool) err
 		"On a machine that is to join it and was in the old one, move /var/lib/redfleet away first.\n", name, name))
 }
 
-// showLeft says what would be removed, and what that costs.
+// showLeft prints what would be removed and the consequences.
 func showLeft(w io.Writer, l *uninstalled.Left) error {
 	var nodes []string
 	for _, n := range l.Nodes {
@@ -113,7 +113,7 @@ func orNone(names []string) string {
 	return strings.Join(names, ", ")
 }
 
-// tellLeft writes the document where it was asked for, else the text.
+// tellLeft writes l with -o json, and text otherwise.
 func tellLeft(w io.Writer, out output, l *uninstalled.Left, text string) error {
 	if out.json() {
 		return writeJSON(w, l)

@@ -42,10 +42,10 @@ leads it shows nothing, while a token for the whole fleet still does.`,
 	return cmd
 }
 
-// service is a group's name in Consul's catalog.
+// service returns a group's Consul service name.
 func (w world) service(group string) string {
 	if spec := w.world.Parts().Of(group).Spec; spec != nil && len(spec.Spec.Groups) > 0 {
 		return spec.Spec.Groups[0].Service
 	}
-	return w.name + "-" + group // of a group that is being removed
+	return w.name + "-" + group // the group is being removed
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/redfleet/redfleet/internal/view"
 )
 
-// groupRemoveFlags are those of group remove, and of group purge.
+// groupRemoveFlags holds the flags of group remove and group purge.
 type groupRemoveFlags struct {
 	conn     connection
 	out      output

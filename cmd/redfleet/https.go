@@ -18,7 +18,7 @@ import (
 // authorityIn is how long a handshake waits for Consul.
 const authorityIn = 2 * time.Second
 
-// httpsOf is for a coordinator's ports; nil where its settings do not ask for that.
+// httpsOf returns the TLS configuration for a coordinator's ports, or nil if HTTPS is off.
 func httpsOf(ctx context.Context, cfg specfile.CoordinatorConfig, client *consul.Client) (*tls.Config, error) {
 	if !cfg.HTTPS {
 		return nil, nil
@@ -39,7 +39,7 @@ func httpsOf(ctx context.Context, cfg specfile.CoordinatorConfig, client *consul
 	}, names...), nil
 }
 
-// apiRoots are those of $REDFLEET_API_CA; nil, for the machine's own, without it.
+// apiRoots returns the CAs in $REDFLEET_API_CA, or nil for the system roots.
 func apiRoots() (*x509.CertPool, error) {
 	file := os.Getenv("REDFLEET_API_CA")
 	if file == "" {

@@ -60,7 +60,7 @@ func (f *importFlags) source() (from importer.From, err error) {
 		return from, usagef("--from: %w", err)
 	}
 	if f.passwordFile != "" {
-		text, err := secret.ReadPrivate(f.passwordFile) // somebody else's can hold what none of redfleet's may
+		text, err := secret.ReadPrivate(f.passwordFile) // an external password need not follow redfleet's rules
 		if err != nil {
 			return from, fmt.Errorf("--password-file: %w", err)
 		}

@@ -72,7 +72,7 @@ Exit codes: 0 all is there · 1 refused · 6 Consul cannot be reached.`,
 	return cmd
 }
 
-// parseNodes reads n1=10.0.0.11.
+// parseNodes parses entries such as n1=10.0.0.11.
 func parseNodes(given []string) ([]setup.Node, error) {
 	var out []setup.Node
 	for _, text := range given {
@@ -95,8 +95,8 @@ func parseNodes(given []string) ([]setup.Node, error) {
 	return out, nil
 }
 
-// initFleet asks Consul before it writes anything, so that a token that may not do
-// it leaves nothing behind.
+// initFleet creates a fleet's files, policies and tokens. It checks the token first, so that a
+// denial leaves nothing behind.
 func initFleet(ctx context.Context, plan setup.Plan, conn connection, w io.Writer) error {
 	if err := plan.Check(); err != nil {
 		return err
@@ -106,7 +106,7 @@ func initFleet(ctx context.Context, plan setup.Plan, conn connection, w io.Write
 		return err
 	}
 	address := cmp.Or(conn.consul, os.Getenv("CONSUL_HTTP_ADDR"))
-	plan.Consul, plan.Environment = join.Kept(env), env // the daemons see nothing of it
+	plan.Consul, plan.Environment = join.Kept(env), env // the daemons do not inherit this environment
 	next := view.Next{Consul: address, Environment: env}
 	if machines := next.MachinesConsul(); machines != specfile.DefaultConsul {
 		plan.Consul.Address = machines
@@ -132,7 +132,7 @@ func initFleet(ctx context.Context, plan setup.Plan, conn connection, w io.Write
 	if err := self.Require(consul.MinVersion); err != nil {
 		return err
 	}
-	// The first question for the ACLs: it is refused where the rest would be.
+	// Probe ACL access before writing anything.
 	_, _, err = client.FindToken(ctx, "redfleet")
 	without := errors.Is(err, consul.ErrNoACL)
 	if err != nil && !without {

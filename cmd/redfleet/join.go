@@ -20,7 +20,6 @@ import (
 	"github.com/redfleet/redfleet/systemd"
 )
 
-// joinFlags are what the verb can be told.
 type joinFlags struct {
 	options       join.Options
 	proxy         joinProxyFlags
@@ -77,7 +76,7 @@ Exit codes: 0 the machine is a member · 1 refused · 3 preflight found an error
 				return err
 			}
 			r := joining{flags: j, in: cmd.InOrStdin(), out: cmd.OutOrStdout(), tell: func(text string) {
-				_, _ = fmt.Fprintln(cmd.ErrOrStderr(), text) // progress; there is nobody else to tell
+				_, _ = fmt.Fprintln(cmd.ErrOrStderr(), text) // nowhere to report an error
 			}}
 			return r.run(cmd.Context())
 		},
@@ -108,7 +107,7 @@ func (j *joinFlags) bind(cmd *cobra.Command) {
 	choices(cmd, "ignore", preflight.Names())
 }
 
-// settle looks at the flags before anything else happens.
+// settle validates the flags and requires root.
 func (j *joinFlags) settle() error {
 	switch {
 	case j.options.KeyFile == "" && !j.proxy.wanted:
@@ -127,7 +126,7 @@ func (j *joinFlags) settle() error {
 	return nil
 }
 
-// preserved has sudo, which drops them, keep the variables that say how Consul is reached.
+// preserved returns the sudo option that keeps Consul's environment variables, if any are set.
 func preserved(environment []string) string {
 	var names []string
 	for _, variable := range environment {
@@ -143,7 +142,7 @@ func preserved(environment []string) string {
 	return "--preserve-env=" + strings.Join(names, ",") + " "
 }
 
-// joining is one run of the verb.
+// joining is one run of join.
 type joining struct {
 	flags joinFlags
 	in    io.Reader
@@ -157,7 +156,7 @@ func (r joining) run(ctx context.Context) error {
 	if o.Environment, err = consul.ReadEnvironment(); err != nil {
 		return err
 	}
-	// What is looked at now is what the daemons will have.
+	// Run the checks with the environment that the daemons will have.
 	if err := consul.ForgetEnvironment(); err != nil {
 		return err
 	}
@@ -195,7 +194,7 @@ func (r joining) run(ctx context.Context) error {
 	return r.carryOut(ctx, plan, units)
 }
 
-// readyNode sees to it that the machine can carry instances.
+// readyNode runs preflight and installs the engine if needed.
 func (r joining) readyNode(ctx context.Context, plan *join.Plan, units *systemd.Manager) error {
 	missing, err := r.engineToInstall(ctx, plan)
 	if err != nil {
@@ -214,7 +213,7 @@ func (r joining) readyNode(ctx context.Context, plan *join.Plan, units *systemd.
 	return nil
 }
 
-// carryOut writes, starts, and waits for the fleet to see the machine.
+// carryOut writes the files, starts the daemons and waits for them to report.
 func (r joining) carryOut(ctx context.Context, plan *join.Plan, units *systemd.Manager) error {
 	if err := plan.Write(ctx); err != nil {
 		return err
@@ -246,9 +245,8 @@ func (r joining) carryOut(ctx context.Context, plan *join.Plan, units *systemd.M
 	return err
 }
 
-// engineToInstall is the engine that apt is to install, empty for none. One that is
-// missing and not to be installed is left to preflight, which can be told to pass it
-// over.
+// engineToInstall returns the engine to install with apt, or "". A missing engine that will not be
+// installed requires --ignore engine.
 func (r joining) engineToInstall(ctx context.Context, plan *join.Plan) (string, error) {
 	paths := map[string]string{fleet.EngineRedis: plan.Agent.RedisServer, fleet.EngineValkey: plan.Agent.ValkeyServer}
 	missing, err := join.MissingEngine(ctx, r.flags.engine, fleet.Engines(), paths)
@@ -269,8 +267,7 @@ func (r joining) engineToInstall(ctx context.Context, plan *join.Plan) (string, 
 	return missing, nil
 }
 
-// preflight looks at the machine; what is only missing because joining has not
-// happened yet does not count.
+// preflight checks the host, ignoring checks that fail only because it has not joined yet.
 func (r joining) preflight(ctx context.Context, plan *join.Plan, installs bool) error {
 	a := plan.Agent
 	in, closeClients, err := preflight.Assemble(ctx, preflight.Options{
@@ -280,7 +277,7 @@ func (r joining) preflight(ctx context.Context, plan *join.Plan, installs bool) 
 		return err
 	}
 	defer closeClients()
-	passed := []string{"config", "rights"}       // what joining makes, and has looked at itself
+	passed := []string{"config", "rights"}       // join creates and checks these itself
 	if in.World == nil || in.World.Spec == nil { // an agent's token may not read the spec, and a new fleet has none
 		passed = append(passed, "spec")
 	}

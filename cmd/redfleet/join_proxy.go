@@ -12,7 +12,6 @@ import (
 	"github.com/redfleet/redfleet/internal/join"
 )
 
-// joinProxyFlags are those of join that are about a proxy.
 type joinProxyFlags struct {
 	wanted, installKeepalived bool
 	options                   join.ProxyOptions
@@ -31,7 +30,7 @@ func (p *joinProxyFlags) bind(cmd *cobra.Command) {
 	f.BoolVar(&p.installKeepalived, "install-keepalived", false, "install keepalived through apt where --virtual-address needs it")
 }
 
-// settleProxy refuses the flags of a daemon that is not asked for.
+// settleProxy rejects flags for daemons that were not requested.
 func (j *joinFlags) settleProxy(cmd *cobra.Command) error {
 	given := func(names ...string) string {
 		if i := slices.IndexFunc(names, cmd.Flags().Changed); i >= 0 {
@@ -45,14 +44,14 @@ func (j *joinFlags) settleProxy(cmd *cobra.Command) error {
 		}
 		return nil
 	}
-	if given("proxy-key") != "" && j.proxy.options.KeyFile == "" { // a script's variable that was not set
+	if given("proxy-key") != "" && j.proxy.options.KeyFile == "" { // probably an unset shell variable
 		return usagef("--proxy-key is empty; name the file that redfleet key proxy wrote")
 	}
 	j.options.Proxy = &j.proxy.options
 	switch flag := given("key", "token-file", "coordinator", "coordinator-token-file", "engine", "install-engine", "ignore"); {
 	case j.options.KeyFile != "" || flag == "":
 		return nil
-	case flag == "--key": // a script's variable that was not set
+	case flag == "--key": // probably an unset shell variable
 		return usagef("--key is empty; name the fleet's key, or leave it out for a proxy alone")
 	case flag == "--token-file":
 		return usagef("--token-file is the agent's, and without --key none runs here; give the proxy's in --proxy-token-file")
@@ -61,7 +60,7 @@ func (j *joinFlags) settleProxy(cmd *cobra.Command) error {
 	}
 }
 
-// keepalivedToInstall tells whether apt is to install it.
+// keepalivedToInstall reports whether to install keepalived, prompting if needed.
 func (r joining) keepalivedToInstall(plan *join.Plan) (bool, error) {
 	if _, err := os.Stat(join.Keepalived); !plan.Address || err == nil {
 		return false, nil
@@ -79,7 +78,7 @@ func (r joining) keepalivedToInstall(plan *join.Plan) (bool, error) {
 	return true, nil
 }
 
-// served says where applications connect.
+// served describes the addresses that applications connect to.
 func served(plan *join.Plan) string {
 	c := plan.Proxy
 	text, host := fmt.Sprintf("proxy %s serves fleet %s, at %s\n", c.Name, c.Fleet, c.Address), c.Address

@@ -16,13 +16,14 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// copyKey is the one way in which a key comes to the machines: through Consul the old one would open it.
+// copyKey explains how to copy a key manually. If it were sent through Consul, the old key could
+// decrypt it.
 const copyKey = `each machine of the fleet, and to wherever operators keep the key; there:
   install -m 600 %s /etc/redfleet/fleet.key
   systemctl try-restart redfleet-agent redfleet-coordinator
 `
 
-// keepOldKey is said wherever the old key is about to go: a store is not the fleet's to seal anew.
+// keepOldKey is printed before the old key is retired, because backups are not re-encrypted.
 const keepOldKey = "backups made so far stay sealed for the old key: keep a file with it for as long as you keep them, and name it with --old-key"
 
 func newKey() *cobra.Command {
@@ -44,12 +45,12 @@ Backups stay sealed for the key of their time. Keep the old key for as long as y
 // keyFile is what `key new` and `key drop` write with -o json.
 type keyFile struct {
 	File string `json:"file"`
-	// Keys are the public halves of those in it, the older one first.
+	// Keys lists the file's public keys, oldest first.
 	Keys []string `json:"keys"`
 }
 
-// keyWriter completes a verb that writes the key that next gives, and changes nothing else. holds and then are
-// the words before and after the advice to copy it.
+// keyWriter sets up a command that only writes the key that next returns. holds and then are
+// printed before and after the copying instructions.
 func keyWriter(cmd *cobra.Command, holds, then string, next func(e *editor, key secret.Key, secrets []fleet.Secret, without []string) (secret.Key, error)) *cobra.Command {
 	var conn connection
 	var out output
@@ -90,7 +91,7 @@ func keyWriter(cmd *cobra.Command, holds, then string, next func(e *editor, key 
 	return cmd
 }
 
-// ownKeys names the machines that are not to get a file with the fleet's key.
+// ownKeys returns a note on nodes with their own keys, which must not get the fleet key.
 func ownKeys(w fleet.World, file string) string {
 	nodes := slices.DeleteFunc(slices.Sorted(maps.Keys(w.Reports)), func(node string) bool { return !w.Reports[node].Report.OwnKey })
 	if len(nodes) == 0 {
@@ -177,7 +178,7 @@ func (r *rotator) rekey(cmd *cobra.Command) error {
 	if why := rotation.Lacking(e.now, key.Newest(), r.how.Without); why != "" {
 		return errors.New("nothing was changed: " + why)
 	}
-	needsKey := func(p fleet.ProxyGroup) bool { // one that has none yet goes by its clients' password
+	needsKey := func(p fleet.ProxyGroup) bool { // a proxy without a key uses its clients' password
 		rec := e.now.Groups[p.Group]
 		return rec.TLS.Certified() || rec.Roster.Own == fleet.OwnUsersUsed && len(p.Keys) > 0
 	}
@@ -193,7 +194,7 @@ func (r *rotator) rekey(cmd *cobra.Command) error {
 	return r.ask(cmd, e, question, r.request(who(cmd.Context()), fleet.RequestRekey, slices.Sorted(maps.Keys(e.now.Groups))), spec)
 }
 
-// openedBy reads the secrets of all groups, and refuses a key that does not open each.
+// openedBy reads all group secrets and fails unless key decrypts every one.
 func openedBy(cmd *cobra.Command, e *editor, key secret.Key) ([]fleet.Secret, error) {
 	folder := fleet.KeysOf(e.name).Secret("")
 	entries, err := e.client.List(cmd.Context(), folder, folder)
@@ -202,7 +203,7 @@ func openedBy(cmd *cobra.Command, e *editor, key secret.Key) ([]fleet.Secret, er
 	}
 	var secrets []fleet.Secret
 	for _, entry := range entries {
-		if entry.Key == fleet.KeysOf(e.name).Authority() { // the coordinator seals it anew before any of them
+		if entry.Key == fleet.KeysOf(e.name).Authority() { // the coordinator re-encrypts it before any group secret
 			continue
 		}
 		sec, err := records.Decode[fleet.Secret](entry.Key, entry.Value)
@@ -217,8 +218,8 @@ func openedBy(cmd *cobra.Command, e *editor, key secret.Key) ([]fleet.Secret, er
 	return secrets, nil
 }
 
-// resealed is the spec's record with no password for the old key; nil where it has none at all. That of
-// a group which serves is in its secret.
+// resealed returns the spec record with its passwords re-encrypted for key, or nil if it has none.
+// Passwords of serving groups are dropped, since their secrets hold them.
 func resealed(e *editor, key secret.Key) (rec *fleet.SpecRecord, err error) {
 	if len(e.stored.Record.Passwords) == 0 {
 		return rec, nil

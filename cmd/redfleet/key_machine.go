@@ -107,7 +107,7 @@ func (m *machineKeys) run(cmd *cobra.Command, nodes []string) error {
 	return err
 }
 
-// fleetsKey is the key that others are made from. It refuses one that does not open each secret.
+// fleetsKey loads the fleet key for deriving other keys, and checks that it decrypts every secret.
 func fleetsKey(cmd *cobra.Command, e *editor) (secret.Key, error) {
 	key, err := e.conn.sealingKey(e.name, e.now)
 	if err == nil {
@@ -116,7 +116,7 @@ func fleetsKey(cmd *cobra.Command, e *editor) (secret.Key, error) {
 	return key.ForFleet(e.name), err
 }
 
-// writeDerived leaves a file as it is that has just this key.
+// writeDerived writes key to path. An existing file is an error unless it holds the same key.
 func writeDerived(key secret.Key, path string) (keyFile, error) {
 	out := keyFile{File: path, Keys: key.Recipients()}
 	err := os.MkdirAll(filepath.Dir(path), 0o700)

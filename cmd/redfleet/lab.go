@@ -31,15 +31,14 @@ The fleet is "lab" and its group "main"; everything is in one folder.`,
 	return cmd
 }
 
-// labFlags are shared by the verbs of the lab.
 type labFlags struct{ dir string }
 
 func (l *labFlags) flags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&l.dir, "dir", "", "the lab's `FOLDER` ($REDFLEET_LAB_DIR, else .lab)")
-	_ = cmd.MarkFlagDirname("dir") // fails only for a flag that is not there
+	_ = cmd.MarkFlagDirname("dir") // fails only for an undefined flag
 }
 
-// options of the lab in this process. Progress goes to stderr.
+// options returns the lab's options. Progress goes to stderr.
 func (l *labFlags) options(cmd *cobra.Command) (lab.Options, error) {
 	program, err := os.Executable()
 	if err != nil {
@@ -56,7 +55,7 @@ func (l *labFlags) options(cmd *cobra.Command) (lab.Options, error) {
 	}, nil
 }
 
-// with opens the lab for the length of fn.
+// with opens the lab, calls fn and closes the lab.
 func (l *labFlags) with(cmd *cobra.Command, fn func(*lab.Lab) error) error {
 	o, err := l.options(cmd)
 	if err != nil {

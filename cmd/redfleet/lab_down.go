@@ -30,7 +30,7 @@ func newLabDown() *cobra.Command {
 				_, err := fmt.Fprintln(cmd.OutOrStdout(), text)
 				return err
 			})
-			if errors.Is(err, lab.ErrNoLab) { // what was asked for is so
+			if errors.Is(err, lab.ErrNoLab) { // already down
 				fmt.Fprintln(cmd.ErrOrStderr(), err)
 				return nil
 			}

@@ -105,8 +105,8 @@ After a reboot of this machine the groups are those of the last lab up, or lab d
 	return cmd
 }
 
-// refuseZero: further down 0 stands for a flag that was left out, which nobody
-// means who writes it; but replication does have no sentinels.
+// refuseZero rejects an explicit count below 1, because package lab treats 0 as unset. It allows
+// --sentinels 0 for topologies without sentinels.
 func refuseZero(cmd *cobra.Command, asked fleet.Topology) error {
 	for _, name := range []string{"nodes", "sentinels", "coordinators", "instances", "shards"} {
 		n, err := cmd.Flags().GetInt(name)
@@ -164,7 +164,7 @@ func printLab(w io.Writer, r lab.Result) error {
 	return err
 }
 
-// hints are commands that work as they are printed, from this folder.
+// hints returns commands that can be run as printed from the current directory.
 func hints(r lab.Result) []view.Hint {
 	me := os.Args[0]
 	inDir := ""
@@ -207,7 +207,7 @@ func hints(r lab.Result) []view.Hint {
 		view.Hint{Command: me + " lab down" + inDir, What: "end it all"})
 }
 
-// shown is a path as short as it can be typed from here.
+// shown makes path relative if it is under the current directory.
 func shown(path string) string {
 	here, err := os.Getwd()
 	if err != nil {

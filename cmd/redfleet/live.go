@@ -15,7 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/shards"
 )
 
-// liveGroup is a group that serves, for the verbs that speak to its servers themselves.
+// liveGroup is a serving group, for commands that connect to its servers directly.
 type liveGroup struct {
 	world
 	spec    fleet.GroupSpec
@@ -24,7 +24,7 @@ type liveGroup struct {
 	servers shards.Servers
 }
 
-// openGroup needs the fleet's key, and a token that may read the group's sealed password.
+// openGroup loads a serving group. It needs the fleet key and read access to the group's secret.
 func (c *connection) openGroup(ctx context.Context, group string) (g liveGroup, err error) {
 	if g.world, err = c.loadGroup(ctx, group); err != nil {
 		return g, err
@@ -42,7 +42,7 @@ func (c *connection) openGroup(ctx context.Context, group string) (g liveGroup, 
 	return g, err
 }
 
-// servers is the way to those of a group that serves.
+// servers returns the connection details for a serving group.
 func (c *connection) servers(ctx context.Context, w fleet.World, key secret.Key, group string) (shards.Servers, error) {
 	sec, found, err := c.sealedSecret(ctx, group)
 	if err == nil && !found {
@@ -54,7 +54,8 @@ func (c *connection) servers(ctx context.Context, w fleet.World, key secret.Key,
 	return shards.Open(w, key, sec, redis.Network{})
 }
 
-// note puts what a verb does to a group's data into the fleet's history, and so into the audit log; also after ^C.
+// note records a change to a group's data as an event, and so in the audit log, even if ctx is
+// canceled.
 func (c *connection) note(ctx context.Context, group, what, why string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 	defer cancel()
@@ -70,7 +71,8 @@ func (c *connection) note(ctx context.Context, group, what, why string) error {
 	return err
 }
 
-// passwordOf opens the one that every instance of a group accepts of a user; the group's own for no name.
+// passwordOf decrypts the password that all of a group's instances accept for user, or the group's
+// password if user is empty.
 func (c *connection) passwordOf(ctx context.Context, key secret.Key, group, user string) (_ secret.Password, found bool, _ error) {
 	rec, found, err := c.sealedSecret(ctx, group)
 	if err == nil && found {

@@ -7,8 +7,8 @@ import (
 	"github.com/sirupsen/logrus"
 )
 
-// newLog makes the log of a daemon: to stderr, where systemd or the lab's
-// supervisor takes it. level and format were checked with the configuration.
+// newLog returns a daemon's logger. w is stderr, which systemd or the lab's supervisor collects.
+// level and format are validated with the configuration.
 func newLog(w io.Writer, level, format, component, name string) (logrus.FieldLogger, error) {
 	log := logrus.New()
 	log.SetOutput(w)

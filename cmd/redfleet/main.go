@@ -1,6 +1,5 @@
-// Command redfleet brings up Redis and Valkey with Sentinel on plain machines
-// and keeps them so. Each verb has a file of its own: flags, wiring and exit
-// codes, nothing else.
+// Command redfleet deploys and operates highly available Redis and Valkey on plain hosts. Each
+// subcommand has its own file, limited to flags, wiring and exit codes.
 package main
 
 import (
@@ -21,9 +20,8 @@ func main() {
 	os.Exit(code)
 }
 
-// ends are the signals upon which redfleet ends in good order: a planned failover that
-// asked a sentinel goes on to its end (hazard S13). A hangup is one of them: the way to
-// who started it is lost. Where it is ignored, as under nohup, it stays so.
+// ends returns the signals that trigger a graceful exit, in which a switchover already sent to a
+// sentinel still completes (hazard S13). SIGHUP is included unless it is ignored, as under nohup.
 func ends() []os.Signal {
 	all := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) {
@@ -32,16 +30,15 @@ func ends() []os.Signal {
 	return all
 }
 
-// lostOutput keeps a command alive whose output nobody reads any more, until the
-// function that it returns is called: the connection of an ssh that has ended gives no
-// hangup, and a write to it would end the command by SIGPIPE in the midst of a failover.
+// lostOutput catches SIGPIPE until the returned function is called. A closed ssh session sends no
+// SIGHUP, and writing to it would otherwise kill the command during a failover.
 func lostOutput() func() {
 	c := make(chan os.Signal, 1)
 	signal.Notify(c, syscall.SIGPIPE)
 	return func() { signal.Stop(c) }
 }
 
-// run is the whole program: data goes to stdout, everything else to stderr.
+// run executes args and returns the exit code. Data goes to stdout, everything else to stderr.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	root := newRoot(stdout, stderr)
 	completeFlags(root)

@@ -37,12 +37,11 @@ redfleet bring these pages along; this verb is for who installed the binary alon
 		},
 	}
 	cmd.Flags().StringVar(&date, "date", time.Now().UTC().Format(time.DateOnly), "the `DAY` in the pages' footers (default: today)")
-	cmd.Flags().Lookup("date").DefValue = "" // help and pages must be the same on each day
+	cmd.Flags().Lookup("date").DefValue = "" // keep the help and man pages reproducible
 	return cmd
 }
 
-// writeManPages writes <dir>/<verb>.1 for cmd and every verb below it that help
-// shows.
+// writeManPages writes <dir>/<command>.1 for cmd and its visible subcommands.
 func writeManPages(cmd *cobra.Command, dir string, date time.Time) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return fmt.Errorf("the folder for the manual pages: %w", err)
@@ -66,7 +65,7 @@ func writeManPages(cmd *cobra.Command, dir string, date time.Time) error {
 	return nil
 }
 
-// hasManPage is false for hidden verbs, and for help, which is no verb of ours.
+// hasManPage excludes hidden commands and cobra's help.
 func hasManPage(cmd *cobra.Command) bool { return !cmd.Hidden && cmd.Name() != "help" }
 
 func manPage(cmd *cobra.Command) manpage.Page {

@@ -23,13 +23,13 @@ import (
 	"github.com/redfleet/redfleet/internal/view"
 )
 
-// removeFlags are those of node remove.
+// removeFlags holds the flags of node remove.
 type removeFlags struct {
 	conn connection
 	out  output
 	with string
 	yes  bool
-	// failover: a master is moved away first.
+	// failover moves the node's masters away first.
 	failover bool
 	patience patience
 }
@@ -92,7 +92,7 @@ func (f *removeFlags) run(cmd *cobra.Command, node string) error {
 		p = replace.Plan{Node: node, With: f.with}
 	}
 	doc := nodeRemoval{p.Document(), clusters.plans()}
-	if node == f.with && len(p.Groups) == 0 && e.now.Reports[node].Alive { // as where the agents have seen to it
+	if node == f.with && len(p.Groups) == 0 && e.now.Reports[node].Alive { // the agents may have handled it already
 		doc.Refused = []string{}
 		return f.tell(cmd.OutOrStdout(), doc, fleet.Request{Phase: fleet.RequestDone, Outcome: "no sentinel knows an old address of " + node + ": there is nothing to do"})
 	}
@@ -114,7 +114,7 @@ func (f *removeFlags) run(cmd *cobra.Command, node string) error {
 	if err != nil {
 		return err
 	}
-	if len(moves) > 0 && (e.now.Leader == nil || *e.now.Leader == "") { // no coordinator could move it now
+	if len(moves) > 0 && (e.now.Leader == nil || *e.now.Leader == "") { // no leader, so switch over locally
 		for _, o := range moves {
 			d, err := rehearsal.Failover(cmd.Context(), o)
 			if err := moved(cmd, o, d, err); err != nil {
@@ -136,11 +136,11 @@ func (f *removeFlags) run(cmd *cobra.Command, node string) error {
 // nodeRemoval is what node remove -o json writes.
 type nodeRemoval struct {
 	replace.Document
-	// Clusters are those that are scaled for it.
+	// Clusters lists the clusters scaled for the removal.
 	Clusters []scaling.Plan `json:"clusters,omitempty"`
 }
 
-// ask writes the spec with the operations, and follows them. The document is about the first.
+// ask writes the spec with the operations and follows them. doc reports the first operation.
 func (f *removeFlags) ask(cmd *cobra.Command, e *editor, p replace.Plan, clusters resized, moves []rehearsal.Options, doc nodeRemoval) (err error) {
 	var first, made []fleet.Request
 	for _, o := range moves {
@@ -172,7 +172,7 @@ func (f *removeFlags) ask(cmd *cobra.Command, e *editor, p replace.Plan, cluster
 	return f.tell(cmd.OutOrStdout(), doc, made[0])
 }
 
-// objections are what --failover does not take away.
+// objections returns the plan's objections, except those that --failover resolves.
 func (f *removeFlags) objections(p replace.Plan) []string {
 	if f.failover {
 		return p.Refused
@@ -180,7 +180,7 @@ func (f *removeFlags) objections(p replace.Plan) []string {
 	return p.Objections()
 }
 
-// moves are the planned failovers that come first.
+// moves returns the switchovers that precede the removal.
 func (f *removeFlags) moves(cmd *cobra.Command, client *consul.Client, name, node string, groups []string) ([]rehearsal.Options, error) {
 	if len(groups) == 0 {
 		return nil, nil
@@ -198,9 +198,8 @@ func (f *removeFlags) moves(cmd *cobra.Command, client *consul.Client, name, nod
 	return out, nil
 }
 
-// followMoves follows the failovers until the node is the master of nothing. The coordinator does
-// them and removes the node then, whatever becomes of this terminal. Where one is refused the
-// removal is taken back.
+// followMoves waits for the switchovers and aborts removal r if one is refused. The coordinator
+// completes the switchovers and the removal even if the terminal closes.
 func (f *removeFlags) followMoves(cmd *cobra.Command, moves []rehearsal.Options, requests []fleet.Request, r fleet.Request) error {
 	defer lostOutput()()
 	for i, o := range moves {
@@ -210,7 +209,7 @@ func (f *removeFlags) followMoves(cmd *cobra.Command, moves []rehearsal.Options,
 		}
 		if err := moved(cmd, o, d, err); err != nil {
 			for j := i + 1; j < len(moves); j++ {
-				_ = withdraw(cmd.Context(), moves[j], requests[j]) // one that has begun goes on, which harms nobody
+				_ = withdraw(cmd.Context(), moves[j], requests[j]) // if it has started, letting it finish is harmless
 			}
 			_, aborted := held(cmd, &f.conn, r.ID, "aborted", abort, nil)
 			return errors.Join(err, aborted)
@@ -219,8 +218,8 @@ func (f *removeFlags) followMoves(cmd *cobra.Command, moves []rehearsal.Options,
 	return nil
 }
 
-// moved tells of a planned failover that came before; an error where the master is still there, or
-// the group is not whole.
+// moved prints a switchover's result. It returns an error if the master is still on the node or the
+// group is unhealthy.
 func moved(cmd *cobra.Command, o rehearsal.Options, d drill.Switched, err error) error {
 	switch {
 	case errors.Is(err, rehearsal.ErrElsewhere):
@@ -238,10 +237,10 @@ func moved(cmd *cobra.Command, o rehearsal.Options, d drill.Switched, err error)
 	return nil
 }
 
-// failoverWait is how long a group may take to be whole after its master was moved.
+// failoverWait is how long a group may take to become healthy after a switchover.
 const failoverWait = 2 * time.Minute
 
-// refused says why the plan must not be carried out.
+// refused returns an error if there are objections or another operation is queued.
 func refused(now fleet.World, objections []string) error {
 	if len(objections) > 0 {
 		return fmt.Errorf("nothing was changed:\n  %s", strings.Join(objections, "\n  "))
@@ -249,7 +248,7 @@ func refused(now fleet.World, objections []string) error {
 	return busy(admin.Queued(now))
 }
 
-// busy gives the refusal by another operation its exit code.
+// busy maps a conflict with another operation to exitLocked.
 func busy(err error) error {
 	if err == nil {
 		return nil

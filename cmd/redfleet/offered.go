@@ -21,7 +21,8 @@ import (
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
-// offer has each verb that a coordinator offers go through one where --api says so, and those that change a fleet leave a trace.
+// offer adds --api to the commands that coordinators serve, and auditing to those that modify a
+// fleet.
 func offer(root *cobra.Command) {
 	for _, v := range role.Verbs() {
 		cmd := verbNamed(root, v.Name)
@@ -43,11 +44,11 @@ func offer(root *cobra.Command) {
 }
 
 func verbNamed(root *cobra.Command, name string) *cobra.Command {
-	cmd, _, _ := root.Find(strings.Fields(name)) // TestOffered finds one that is not there
+	cmd, _, _ := root.Find(strings.Fields(name)) // TestOffered catches unknown names
 	return cmd
 }
 
-// offered are the verbs of the API.
+// offered returns the commands that the API serves.
 func offered(root *cobra.Command) (all []api.Verb) {
 	for _, v := range role.Verbs() {
 		all = append(all, apiVerb(verbNamed(root, v.Name), v))
@@ -74,14 +75,15 @@ func apiVerb(cmd *cobra.Command, v role.Verb) api.Verb {
 	return out
 }
 
-// local tells a flag that is about the machine where the verb runs. At a coordinator it would open that one's files and programs.
+// local reports whether f refers to the local host. Through the API, such a flag would expose the
+// coordinator's files and binaries.
 func local(f *pflag.Flag) bool {
 	takes, _ := pflag.UnquoteUsage(f)
 	return slices.Contains([]string{"help", "fleet", "consul", "api"}, f.Name) ||
 		slices.Contains([]string{"FILE", "PATH", "DIR", "COMMAND"}, takes) && f.Name != "password-file"
 }
 
-// argument is one in a usage line: GROUP, [GROUP], GROUP..., FILE|PLAN.
+// argument matches a placeholder in a usage line: GROUP, [GROUP], GROUP..., FILE|PLAN.
 var argument = regexp.MustCompile(`(\[?)([A-Z]+)(?:\|[A-Z]+)?(\.\.\.)?`)
 
 func argsOf(cmd *cobra.Command) (params []api.Param) {
@@ -93,7 +95,7 @@ func argsOf(cmd *cobra.Command) (params []api.Param) {
 	return params
 }
 
-// documents are what each verb writes with -o json.
+// documents maps each command to its JSON output types.
 func documents() map[string][]any {
 	entry, scaling := []any{operation.Entry{}}, []any{scalingDocument{}}
 	return map[string][]any{

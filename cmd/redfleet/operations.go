@@ -66,7 +66,7 @@ func showOperations(w io.Writer, l operation.List, out output) error {
 	return view.Operations(w, l, time.Local, style(w))
 }
 
-// watchOperations shows them each time that one changed, until it is interrupted.
+// watchOperations prints the operations on every change until interrupted.
 func watchOperations(ctx context.Context, conn *connection, first world, out output, all bool, w io.Writer) error {
 	last := ""
 	err := conn.watch(ctx, first, func(now world) error {
@@ -123,10 +123,11 @@ func abort(w fleet.World, r fleet.Request, by string) (fleet.Request, *fleet.Spe
 	return r, &spec, err
 }
 
-// hold changes an operation, and the spec's record where that goes with it.
+// hold returns a modified operation and, if that changes too, the spec record.
 type hold func(w fleet.World, r fleet.Request, by string) (fleet.Request, *fleet.SpecRecord, error)
 
-// newHold makes a verb. ask is how it asks the coordinator for the same; nil where only an admin may.
+// newHold returns the pause, resume or abort command. ask is the equivalent submission to the
+// coordinator, or nil if the command is admin-only.
 func newHold(verb, done, short, long string, change hold, ask *fleet.Hold) *cobra.Command {
 	conn := connection{standing: standing{anyGroup: ask != nil}}
 	var out output
@@ -165,10 +166,10 @@ Exit codes: 0 done · 1 refused · 64 there is none of that ID, or several · 6 
 	return cmd
 }
 
-// holdTries is how often a change is tried whose operation took a step in the same moment.
+// holdTries limits the attempts to change an operation that is advancing concurrently.
 const holdTries = 5
 
-// held writes the change over the record that was read, and an event that tells of it.
+// held applies change to an operation and records an event, retrying on conflicts.
 func held(cmd *cobra.Command, conn *connection, id, done string, change hold, ask *fleet.Hold) (fleet.Request, error) {
 	name, client, err := conn.open()
 	if err != nil {
@@ -217,7 +218,7 @@ func holdOnce(ctx context.Context, e *editor, id, done string, change hold, ask 
 	})
 }
 
-// hold writes an operation over the one among entries, with the event that tells of it.
+// hold writes next and its event, with check-and-set against entries.
 func (e *editor) hold(ctx context.Context, entries []consul.Entry, next fleet.Request, spec *fleet.SpecRecord, told fleet.Event) error {
 	var ops []consul.Op
 	add := func(key string, record any) error {
@@ -249,7 +250,7 @@ func indexOf(entries []consul.Entry, key string) uint64 {
 	return 0
 }
 
-// pick finds an operation by its id, or the one that is under way.
+// pick returns the operation with id, or the only open operation if id is empty.
 func pick(w fleet.World, id string) (fleet.Request, error) {
 	open := operation.Open(w)
 	if id != "" {

@@ -79,7 +79,7 @@ Exit codes: 0 it can be applied, or there is nothing to change · 1 refused · 6
 	return cmd
 }
 
-// notTheSpec keeps a plan from being written over what it was made of.
+// notTheSpec prevents --out from overwriting the spec file.
 func notTheSpec(out, spec string) error {
 	a, errOut := os.Stat(textfile.Path(out))
 	b, errSpec := os.Stat(textfile.Path(spec))
@@ -117,7 +117,7 @@ func showPlan(cmd *cobra.Command, p planned, out output, file string) (err error
 	return nil
 }
 
-// planFlags are those that go into a plan, and say with whom it is made.
+// planFlags adds the connection, engine and planning flags.
 func (a *application) planFlags(cmd *cobra.Command) {
 	a.conn.flags(cmd)
 	a.conn.keyFlag(cmd)
@@ -129,17 +129,17 @@ func (a *application) planFlags(cmd *cobra.Command) {
 	cmd.Flags().StringSliceVar(&a.asked.Without, "without", nil, "`NODE` that a change of users does not wait for while it is away; it gets them when it reaches Consul")
 }
 
-// planned is what applying a spec comes to.
+// planned is the result of planning a spec.
 type planned struct {
 	change.Plan
 	initial map[string]string
-	// record is what would be written; there is none where something is refused.
+	// record is what apply would write. It is zero if anything is refused.
 	record fleet.SpecRecord
 	saved  change.Saved
 }
 
-// open reads the fleet once, for all that is judged by it and for the write that goes with
-// it: a token can come from a pipe, which gives it once.
+// open reads the fleet once, for both validation and the write, because a token from a pipe can be
+// read only once.
 func (a *application) open(cmd *cobra.Command, name string) error {
 	if a.editor == nil && a.failed == nil {
 		a.editor, a.failed = a.conn.edit(cmd, name)
@@ -147,8 +147,8 @@ func (a *application) open(cmd *cobra.Command, name string) error {
 	return a.failed
 }
 
-// checked gives the spec of a text that can be used. What was found is held against the fleet as it is, where
-// Consul can tell it: what a group runs with already is no error, and its machines may have another engine.
+// checked parses and validates a spec. Problems are rechecked against the live fleet if Consul is
+// reachable: settings already in use are not errors, and the nodes may have a different engine.
 func (a *application) checked(cmd *cobra.Command, source string, text []byte) (fleet.Spec, error) {
 	if err := a.ownBeforeEngine(cmd, source, text); err != nil {
 		return fleet.Spec{}, err
@@ -164,10 +164,10 @@ func (a *application) checked(cmd *cobra.Command, source string, text []byte) (f
 	if name != "" && (!r.OK() || len(r.Asked) > 0) && a.open(cmd, name) == nil {
 		r.Beside(a.now)
 	}
-	if a.conn.filed { // the admin of one group cannot change the password by its spec, and need not have that file
+	if a.conn.filed { // a group admin's spec cannot change the password, so the file is optional
 		r.Errors = slices.DeleteFunc(r.Errors, func(p fleet.Problem) bool { return strings.HasSuffix(p.Path, "password.file") })
 	}
-	if r.Stopped && r.OK() { // none of the errors counts, so the rest has to be checked too
+	if r.Stopped && r.OK() { // checking stopped at errors that were then dismissed
 		a.where.Exhaustive = true
 		return a.checked(cmd, source, text)
 	}
@@ -184,7 +184,7 @@ func (a *application) checked(cmd *cobra.Command, source string, text []byte) (f
 	return r.Spec, a.open(cmd, name)
 }
 
-// plan holds the text of a spec against the fleet.
+// plan compares the spec in text with the fleet.
 func (a *application) plan(cmd *cobra.Command, source string, text []byte) (p planned, err error) {
 	if err := checkRollout(a.asked.Rollout); err != nil {
 		return p, err
@@ -262,7 +262,8 @@ func (a *application) warnOfOutdatedFile(cmd *cobra.Command, next fleet.Spec) []
 	return undone
 }
 
-// sealUsers is not for the admin of one group, who has no key and changes no users.
+// sealUsers encrypts the users' passwords. It is skipped for a group admin, who has no key and
+// cannot change users.
 func (a *application) sealUsers(cmd *cobra.Command, p *planned, key change.Key) error {
 	if a.conn.filed {
 		p.Users = nil
@@ -271,8 +272,8 @@ func (a *application) sealUsers(cmd *cobra.Command, p *planned, key change.Key) 
 	return p.SealUsers(&p.record, a.now, key, func(group string) (fleet.Secret, error) { return servingSecret(cmd, a.editor, group) })
 }
 
-// passwordsInUse adds to what the spec in Consul knows the sealed passwords of groups that made
-// their own or were rotated, where they are to come from a file: it has to hold the same one.
+// passwordsInUse adds generated or rotated passwords, encrypted, to now.Spec for the groups that
+// name a password file in next. The file must hold the same password.
 func (a *application) passwordsInUse(ctx context.Context, next fleet.Spec, now fleet.World) error {
 	for _, g := range next.Groups {
 		if g.Password.File == "" || now.Spec == nil || now.Spec.Passwords[g.Name] != "" && now.Groups[g.Name].CredentialsVersion < 2 || now.Groups[g.Name].Phase != fleet.PhaseServing {
@@ -298,8 +299,8 @@ func (a *application) passwordsInUse(ctx context.Context, next fleet.Spec, now f
 	return nil
 }
 
-// known refuses the name of a group that a flag gives and nobody has: what it asks for would
-// be left out without a word.
+// known rejects flags that name an unknown group or node, which would otherwise be ignored
+// silently.
 func (a *application) known(next fleet.Spec, now fleet.World) error {
 	var names []string
 	for _, g := range next.Groups {

@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/place"
 )
 
-// placed gives a spec whose groups all have their nodes by name.
+// placed resolves automatic placement, so that every group lists its nodes.
 func placed(s fleet.Spec, now fleet.World) (fleet.Spec, []fleet.Choice, error) {
 	s, choices, err := place.Spec(s, now, func(group string) string {
 		if master := assess.Group(now, group).Master; master != nil {

@@ -25,7 +25,6 @@ import (
 	"github.com/redfleet/redfleet/internal/view"
 )
 
-// preflightFlags are what the verb can be told.
 type preflightFlags struct {
 	options  preflight.Options
 	conn     connection
@@ -118,8 +117,8 @@ func (p *preflightFlags) run(cmd *cobra.Command) error {
 	return err
 }
 
-// connect makes the client that reads the records, where flags or the shell say how, and then
-// forgets the shell: the agent has nothing of it.
+// connect creates the client for reading records if flags or the environment configure one. It then
+// clears Consul's environment variables, which the agent does not have.
 func (p *preflightFlags) connect() error {
 	o := &p.options
 	o.Fleet = cmp.Or(p.conn.fleet, os.Getenv("REDFLEET_FLEET"))
@@ -129,7 +128,7 @@ func (p *preflightFlags) connect() error {
 		o.Reader, o.ReaderErr = p.conn.client()
 	}
 	if _, sets, err := specfile.AgentSettings(o.ConfigFile); !sets && (err == nil || errors.Is(err, fs.ErrNotExist)) {
-		env, err := consul.ReadEnvironment() // which join gives to the agent
+		env, err := consul.ReadEnvironment() // join will pass these settings to the agent
 		if err != nil {
 			return err
 		}
@@ -138,7 +137,7 @@ func (p *preflightFlags) connect() error {
 	return consul.ForgetEnvironment()
 }
 
-// mend shows what can be set, asks, sets it, and checks once more.
+// mend shows the fix, applies it after confirmation and reruns the checks.
 func (p *preflightFlags) mend(cmd *cobra.Command, in *preflight.Input, d preflight.Document) (preflight.Document, error) {
 	w := cmd.ErrOrStderr()
 	fix := preflight.FixOf(in, d)
@@ -163,13 +162,13 @@ func (p *preflightFlags) mend(cmd *cobra.Command, in *preflight.Input, d preflig
 	return p.check(cmd.Context(), in)
 }
 
-// confirmed asks; only a plain yes is one.
+// confirmed prints question and reports whether the answer is yes.
 func confirmed(in io.Reader, w io.Writer, question string) bool {
 	fmt.Fprintf(w, "%s [y/N] ", question)
 	return saidYes(in)
 }
 
-// saidYes reads one answer. None is no yes, and neither is ^C.
+// saidYes reads a line and reports whether it is "y" or "yes". An interrupt means no.
 func saidYes(in io.Reader) bool {
 	var answer string
 	err := textfile.Waiting(func() error {
@@ -191,7 +190,7 @@ func (p *preflightFlags) check(ctx context.Context, in *preflight.Input) (prefli
 	return preflight.Run(ctx, in, ignore), nil
 }
 
-// settle looks at the flags before anything else happens.
+// settle validates the flags.
 func (p *preflightFlags) settle() error {
 	if err := preflight.CheckNames(p.ignore); err != nil {
 		return usagef("--ignore: %w", err)

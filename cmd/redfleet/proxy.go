@@ -59,7 +59,7 @@ Upon SIGTERM it sends the clients that hear notifications to another proxy first
 	return cmd
 }
 
-// inheritedVariable names the file descriptor that a proxy has left to the program that it became.
+// inheritedVariable holds the file descriptor that a proxy passes across exec.
 const inheritedVariable = "REDFLEET_PROXY_INHERITED"
 
 // runProxy serves until the proxy is stopped or replaced by its new binary. A reload with the same binary stays in this
@@ -120,11 +120,11 @@ func awaitReload(ctx context.Context, signals <-chan os.Signal, program string, 
 	return replace
 }
 
-// become returns only where the program cannot be run.
+// become executes program in this process, passing on inherited. It returns only on failure.
 func become(program string, inherited *os.File) error {
-	fd, err := syscall.Dup(int(inherited.Fd())) // which stays open
+	fd, err := syscall.Dup(int(inherited.Fd())) // the duplicate survives exec
 	if err == nil {
-		signal.Ignore(syscall.SIGUSR2, syscall.SIGHUP) // another one must not end the program before that listens for it
+		signal.Ignore(syscall.SIGUSR2, syscall.SIGHUP) // must not kill the new binary before it installs handlers
 		err = syscall.Exec(program, os.Args, append(os.Environ(), inheritedVariable+"="+strconv.Itoa(fd)))
 	}
 	return fmt.Errorf("running %s anew: %w", program, err)
@@ -137,7 +137,7 @@ func askProxy(ctx context.Context, cfg specfile.ProxyConfig) error {
 	if err != nil {
 		return err
 	}
-	answer, err := new(http.Transport).RoundTrip(request) // past any proxy that the environment names
+	answer, err := new(http.Transport).RoundTrip(request) // bypass HTTP_PROXY
 	if err != nil {
 		return &exitError{exitCheckFailed, fmt.Errorf("no proxy answers at %s: %w", cfg.HTTP, err)}
 	}

@@ -19,10 +19,9 @@ import (
 	"github.com/redfleet/redfleet/internal/view"
 )
 
-// recoverFor bounds the writing: what takes longer is a Consul that does not answer.
+// recoverFor bounds the writes in case Consul stops responding.
 const recoverFor = 2 * time.Minute
 
-// recoverFlags are what the verb can be told.
 type recoverFlags struct {
 	conn          connection
 	out           output
@@ -117,7 +116,7 @@ func (r *recoverFlags) run(cmd *cobra.Command) error {
 	return err
 }
 
-// document writes the JSON where it was asked for.
+// document writes doc if -o json is set.
 func (r *recoverFlags) document(w io.Writer, doc recovery.Document) error {
 	if !r.out.json() {
 		return nil
@@ -148,7 +147,7 @@ func (r *recoverFlags) options() (recovery.Options, error) {
 	return o, err
 }
 
-// specOutFree: a run that was cut has written the same file.
+// specOutFree fails if --spec-out exists, unless an interrupted run left the same content.
 func (r *recoverFlags) specOutFree(found recovery.Finding) error {
 	if r.specOut == "" {
 		return nil
@@ -163,7 +162,7 @@ func (r *recoverFlags) specOutFree(found recovery.Finding) error {
 	return fmt.Errorf("%s is there already; name another file in --spec-out", r.specOut)
 }
 
-// writeSpec keeps the rebuilt spec for the operator.
+// writeSpec writes the rebuilt spec to --spec-out, if set.
 func (r *recoverFlags) writeSpec(found recovery.Finding) error {
 	if r.specOut == "" {
 		return nil
@@ -175,7 +174,7 @@ func (r *recoverFlags) writeSpec(found recovery.Finding) error {
 	return renameio.WriteFile(r.specOut, text, 0o644)
 }
 
-// agreed asks, or takes --yes for an answer; a document leaves no room to ask.
+// agreed reports whether the operator confirms. With -o json, only --yes does.
 func (r *recoverFlags) agreed(cmd *cobra.Command) bool {
 	return r.yes || !r.out.json() && confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), "Write this?")
 }

@@ -16,7 +16,8 @@ import (
 	"github.com/redfleet/redfleet/internal/textfile"
 )
 
-// apiOf is the coordinator through which a verb is to go; empty for none. A flag counts before the environment.
+// apiOf returns the address of the coordinator to run cmd on, or "" to run locally. Flags override
+// the environment.
 func apiOf(cmd *cobra.Command) string {
 	switch {
 	case calledBy(cmd.Context()) != nil:
@@ -34,7 +35,7 @@ func flagText(cmd *cobra.Command, name string) string {
 	return ""
 }
 
-// throughAPI has a coordinator run the verb, with its output and its questions here.
+// throughAPI runs the command on a coordinator, relaying output and prompts.
 func throughAPI(cmd *cobra.Command, address string, v api.Verb, args []string) error {
 	token, err := consul.OwnSecret(flagText(cmd, "token-file"))
 	if err != nil {
@@ -73,7 +74,7 @@ func throughAPI(cmd *cobra.Command, address string, v api.Verb, args []string) e
 	return errorOf(end)
 }
 
-// answerFrom reads one line; after ^C there is none.
+// answerFrom reads one line, or fails if interrupted.
 func answerFrom(in *bufio.Reader) (string, error) {
 	lines := make(chan string, 1)
 	if err := textfile.Waiting(func() error {
@@ -121,7 +122,7 @@ func givenTo(cmd *cobra.Command, v api.Verb, args []string, files *upload) (g ap
 	return g, err
 }
 
-// toldEnd is how a verb has ended at a coordinator, which has said what to do too.
+// toldEnd is a remote command's failure, including the coordinator's advice.
 type toldEnd struct{ api.End }
 
 func (e toldEnd) Error() string { return e.End.Error }
@@ -133,7 +134,7 @@ func errorOf(end api.End) error {
 	return &exitError{end.Exit, toldEnd{end}}
 }
 
-// endOf is how a verb has ended, for a terminal and for the API.
+// endOf converts a command's error to its result for the terminal or the API.
 func endOf(cmd *cobra.Command, err error) api.End {
 	var told toldEnd
 	switch {

@@ -22,8 +22,8 @@ import (
 // upload collects the local files that a command sends to a coordinator.
 type upload struct {
 	files map[string]string
-	// skipped says why password files were left out. The coordinator decides whether it needs them: for the admin of
-	// one group it does not.
+	// skipped lists why password files were omitted. The coordinator decides whether it needs them;
+	// for a group admin it does not.
 	skipped []fleet.Problem
 }
 

@@ -116,8 +116,8 @@ func showReplay(w io.Writer, out output, r replay.Replay) error {
 	return view.Replay(w, r, time.Local, style(w))
 }
 
-// moment reads a time as `events` prints it, in the zone of now, a part of that, or how long ago it was. A time of day
-// is the last such one. Without a text it is zero.
+// moment parses a full or partial timestamp as printed by `events`, in now's zone, or a duration
+// before now. A time of day means its latest occurrence. Empty text yields the zero time.
 func moment(text string, now time.Time) (time.Time, error) {
 	if text = strings.TrimSpace(text); text == "" {
 		return time.Time{}, nil

@@ -55,7 +55,7 @@ func (a *application) restart(cmd *cobra.Command, groups []string) error {
 	if err := checkRollout(a.asked.Rollout); err != nil {
 		return err
 	}
-	if len(groups) == 1 { // a role in single groups restarts one at a time
+	if len(groups) == 1 { // a group-scoped role can restart only one group per command
 		a.conn.group = groups[0]
 	}
 	if err := a.open(cmd, ""); err != nil {
@@ -82,7 +82,8 @@ func (a *application) restart(cmd *cobra.Command, groups []string) error {
 	return err
 }
 
-// restartable gives the groups that were named, or all of them, where each can be restarted.
+// restartable returns the named groups, or all if none is named. It fails if any cannot be
+// restarted.
 func restartable(name string, w fleet.World, groups []string, how fleet.Rollout) ([]string, error) {
 	if w.Spec == nil || len(w.Spec.Spec.Groups) == 0 {
 		return nil, fmt.Errorf("fleet %q has no group", name)
@@ -126,7 +127,7 @@ func rolloutFlags(cmd *cobra.Command, r *fleet.Rollout) {
 	f.DurationVar((*time.Duration)(&r.Notice), "notice", time.Minute, "how long before it opens the window of --masters-together is announced")
 }
 
-// shortestWindow has room for a few looks of the coordinator, and for a second try.
+// shortestWindow allows for a few coordinator passes and one retry.
 const shortestWindow = 5 * time.Second
 
 func checkRollout(r fleet.Rollout) error {

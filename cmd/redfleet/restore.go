@@ -17,7 +17,6 @@ import (
 	"github.com/redfleet/redfleet/internal/view"
 )
 
-// restoreFlags are those of `redfleet restore`.
 type restoreFlags struct {
 	archive
 	scratchFlags
@@ -25,16 +24,17 @@ type restoreFlags struct {
 	of, id, to, overwrite string
 	nodes                 []string
 	yes, dryRun           bool
-	// inputs are all values of --from. stdinIsData is set if one of them is standard input, so nobody can be prompted.
+	// inputs holds all --from values. stdinIsData is set if one is standard input, which rules out
+	// prompts.
 	inputs      []string
 	stdinIsData bool
 }
 
-// restoreDocument is what it writes with -o json.
+// restoreDocument is the JSON output of restore.
 type restoreDocument struct {
 	Group string `json:"group"`
 	restore.Plan
-	// Result is there once the group is restored.
+	// Result is set once the group is restored.
 	Result *restore.Result `json:"result,omitempty"`
 }
 
@@ -161,7 +161,7 @@ func (f *restoreFlags) run(cmd *cobra.Command, group string) error {
 func (f *restoreFlags) failed(cmd *cobra.Command, group, what string, err error) error {
 	switch {
 	case errors.Is(err, restore.ErrNotNamed):
-		_ = f.conn.note(cmd.Context(), group, "the restore was refused: clients have written since it was checked", what) // the refusal says it too
+		_ = f.conn.note(cmd.Context(), group, "the restore was refused: clients have written since it was checked", what) // the error reports it too
 		return notNamed(fmt.Errorf("%w: clients have written just now", err), group)
 	case !errors.Is(err, restore.ErrCut):
 		_ = f.conn.note(cmd.Context(), group, "the restore ended before it changed anything", what)
@@ -183,7 +183,7 @@ func notNamed(err error, group string) error {
 		"beside it: redfleet restore NEW --of %s --nodes …", err, group, group)}
 }
 
-// askName asks nobody who has said not to be asked.
+// askName prompts for the group's name. It returns false if prompts are disabled.
 func (f *restoreFlags) askName(cmd *cobra.Command, group string) bool {
 	if f.yes || f.out.json() || f.stdinIsData {
 		return false
@@ -203,7 +203,7 @@ func (f *restoreFlags) document(cmd *cobra.Command, doc restoreDocument) error {
 	return writeJSON(cmd.OutOrStdout(), doc)
 }
 
-// stages says every few seconds what goes on.
+// stages returns a callback that prints progress every few seconds.
 func stages(w io.Writer) func(what string, share float64) {
 	said := time.Now()
 	return func(what string, share float64) {

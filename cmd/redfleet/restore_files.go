@@ -88,7 +88,7 @@ func (f *restoreFlags) isStore(path, group string) bool {
 	if path == "" || strings.Contains(path, "://") || strings.Contains(path, ":") && !pathExists(path) {
 		return true
 	}
-	name, _ := f.conn.fleetName() // where that is not known, the next step says so
+	name, _ := f.conn.fleetName() // the next step reports the error
 	name = cmp.Or(f.fleet, name)
 	own, _ := fs.Glob(os.DirFS(path), name+"/"+group+"/backups")
 	others, _ := fs.Glob(os.DirFS(path), "*/*/backups/*/manifest.json")

@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// ensure makes the group where the spec lacks it, as apply would, and waits until it is verified.
+// ensure creates the group if the spec lacks it, as apply would, and waits until it is verified.
 func (f *restoreFlags) ensure(cmd *cobra.Command, group string, like fleet.GroupSpec) error {
 	a := &application{conn: &f.conn, unseen: true, yes: f.yes, where: f.where, patience: patience{wait: true, timeout: 5 * time.Minute},
 		out: cmd.ErrOrStderr(), ask: cmd.ErrOrStderr()}
@@ -27,7 +27,7 @@ func (f *restoreFlags) ensure(cmd *cobra.Command, group string, like fleet.Group
 		spec = a.now.Spec.Spec
 	}
 	if g, there := spec.Group(group); there {
-		if len(f.nodes) > 0 && a.now.Groups[group].Phase != fleet.PhaseServing { // an earlier run has made it
+		if len(f.nodes) > 0 && a.now.Groups[group].Phase != fleet.PhaseServing { // created by an earlier run
 			return a.await(cmd.Context(), fleet.Spec{Fleet: spec.Fleet, Groups: []fleet.GroupSpec{g}})
 		}
 		return nil
@@ -54,7 +54,7 @@ func (f *restoreFlags) ensure(cmd *cobra.Command, group string, like fleet.Group
 	if err != nil {
 		return err
 	}
-	a.patience.wait = false // not for the other groups: one of them can be why a restore is needed
+	a.patience.wait = false // do not wait for other groups: a broken one may be the reason for the restore
 	if err := a.carryOut(cmd, p); err != nil {
 		return err
 	}

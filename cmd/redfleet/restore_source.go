@@ -17,12 +17,12 @@ import (
 	"github.com/redfleet/redfleet/internal/restore"
 )
 
-// restoreSource is what the flags name.
+// restoreSource is the backup or data files selected by the flags.
 type restoreSource struct {
 	restore.Source
-	// spec is that of the group that it was taken of. For files it has at most the engine.
+	// spec describes the source group. For files, at most the engine is set.
 	spec fleet.GroupSpec
-	// zone is the one that --to was understood in.
+	// zone is the time zone of --to.
 	zone  *time.Location
 	close func()
 }
@@ -83,7 +83,7 @@ func laterInLog(ctx context.Context, b groupBackups, found backup.Found) []strin
 	return nil
 }
 
-// explainMissing adds what helps where a store does not give the backup.
+// explainMissing adds hints to a backup.ErrNone error.
 func explainMissing(cmd *cobra.Command, b groupBackups, group string, to time.Time, err error) error {
 	if !errors.Is(err, backup.ErrNone) {
 		return err

@@ -62,7 +62,7 @@ goes; else it is one that all share.`,
 			switch grant.Person = strings.TrimSpace(grant.Person); {
 			case !slices.Contains(roleNames(), r):
 				return usagef("there is no role %q%s; there are %s", args[0], didYouMean(r, roleNames()), strings.Join(roleNames(), ", "))
-			case cmd.Flags().Changed("group") && group == "": // a script's variable that was not set must not open the fleet
+			case cmd.Flags().Changed("group") && group == "": // an unset shell variable must not grant fleet-wide access
 				return usagef("--group is empty; give it the name of a group, or leave it out for the whole fleet")
 			case cmd.Flags().Changed("name") && (grant.File == "" || grant.Person == "" || strings.ContainsFunc(grant.Person, unicode.IsControl)):
 				return usagef("--name takes one line of text, which names who gets the token of --create FILE")
@@ -81,7 +81,8 @@ goes; else it is one that all share.`,
 	return cmd
 }
 
-// rolePolicy asks Consul where the rules name a group's service, or the machines on which an admin runs a drill.
+// rolePolicy returns the policy for r. It queries Consul only if the rules need a group's service
+// name or the nodes for an admin's drills.
 func (c *connection) rolePolicy(ctx context.Context, r role.Role, group string) (policy.Policy, error) {
 	name, err := c.fleetName()
 	if err != nil || group == "" && r != role.Admin {
@@ -94,13 +95,13 @@ func (c *connection) rolePolicy(ctx context.Context, r role.Role, group string) 
 	known, err := c.opened.Nodes(ctx)
 	var nodes []policy.Node
 	for node, rec := range w.world.Reports {
-		at, _ := netip.ParseAddr(rec.Report.Address) // a name is none that Consul has
+		at, _ := netip.ParseAddr(rec.Report.Address) // a host name matches no entry in known
 		nodes = append(nodes, policy.Node{Name: node, Consul: cmp.Or(known[at], node)})
 	}
 	return policy.OfFleet(name, r, nodes...), err
 }
 
-// printOrGrant prints a policy or, where a file is named, makes it with a token.
+// printOrGrant prints the policy or, if g.File is set, creates it and a token.
 func printOrGrant(cmd *cobra.Command, conn *connection, g setup.Grant) error {
 	if g.File == "" {
 		_, err := io.WriteString(cmd.OutOrStdout(), g.Policy.HCL())

@@ -12,8 +12,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// newRoot makes the whole tree of verbs. The outputs are set first: cobra's own
-// completion verb keeps the one that it finds when it is made.
+// newRoot builds the command tree. It sets the outputs first, because cobra's completion command
+// captures its writer on creation.
 func newRoot(stdout, stderr io.Writer) *cobra.Command {
 	root := family(&cobra.Command{
 		Use:   "redfleet",
@@ -51,8 +51,8 @@ keeps the credentials the same everywhere and verifies what came up. Consul keep
 	return root
 }
 
-// family makes a command that only holds others: alone it shows its help, and a
-// verb that it does not have is answered with the nearest one.
+// family sets up a parent command that prints its help when run alone and suggests the closest
+// match for an unknown subcommand.
 func family(cmd *cobra.Command) *cobra.Command {
 	cmd.Args = cobra.ArbitraryArgs
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -70,14 +70,14 @@ func family(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// help is cobra's own, which takes a verb that is not there for none.
+// help replaces cobra's help command, which ignores unknown subcommands.
 func help(cmd *cobra.Command, args []string) error {
 	found, rest, err := cmd.Root().Find(args)
 	switch {
 	case err != nil:
 		return usagef("%w", err)
 	case len(rest) > 0 && found.HasSubCommands():
-		return found.RunE(found, rest) // family: it names the nearest one
+		return found.RunE(found, rest) // family suggests the closest match
 	}
 	found.InitDefaultHelpFlag()
 	return found.Help()
@@ -92,8 +92,8 @@ func didYouMean(word string, known []string) string {
 
 var unknownFlag = regexp.MustCompile(`^unknown flag: --(.*)$`)
 
-// flagError makes every fault in the flags a usage error, and answers a flag
-// that is not known with the nearest one.
+// flagError converts a flag error to a usage error, suggesting the closest match for an unknown
+// flag.
 func flagError(cmd *cobra.Command, err error) error {
 	found := unknownFlag.FindStringSubmatch(err.Error())
 	if found == nil {
@@ -108,7 +108,7 @@ func flagError(cmd *cobra.Command, err error) error {
 	return usagef("unknown flag --%s%s; see: %s --help", found[1], hint, cmd.CommandPath())
 }
 
-// usage makes the error of a cobra check of the arguments a usage error.
+// usage wraps check so that it returns usage errors.
 func usage(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if err := check(cmd, args); err != nil {
@@ -118,7 +118,7 @@ func usage(check cobra.PositionalArgs) cobra.PositionalArgs {
 	}
 }
 
-// args asks for exactly these arguments, by their names in the usage line.
+// args requires exactly the given arguments, named as in the usage line.
 func args(names ...string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, given []string) error {
 		switch {

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// checkRepeatedFlags handles single-value flags that the command line gives more than once, where pflag silently keeps
+// checkRepeatedFlags handles single-value flags that appear more than once, for which pflag silently keeps
 // the last value. Different inputs are refused, and any other repetition prints a warning. It runs before a command is
 // sent to a coordinator with --api; the API itself refuses a repeated parameter.
 func checkRepeatedFlags(cmd *cobra.Command, words []string) error {

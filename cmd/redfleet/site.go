@@ -32,7 +32,6 @@ is active, and the other follows it as the standby. Each verb is run at the site
 	return cmd
 }
 
-// siteFlags are those of all three verbs.
 type siteFlags struct {
 	conn connection
 	out  output
@@ -56,7 +55,7 @@ func (f *siteFlags) command(cmd *cobra.Command, run func(*cobra.Command, sites) 
 	return cmd
 }
 
-// sites is a group with what the servers of both its sites answer now.
+// sites is a group with the live state of the servers at both sites.
 type sites struct {
 	world
 	group       string
@@ -64,7 +63,7 @@ type sites struct {
 	own, others twin.Servers
 }
 
-// siteAnswersIn has room for a long way.
+// siteAnswersIn allows for a long-distance link.
 const siteAnswersIn = 2 * time.Second
 
 func (c *connection) sites(ctx context.Context, group string) (s sites, err error) {
@@ -99,7 +98,7 @@ func (c *connection) sites(ctx context.Context, group string) (s sites, err erro
 	return s, ctx.Err()
 }
 
-// promotion counts only servers whose agents are heard: no other can be made the master.
+// promotion plans a promotion. Only servers whose agents are reporting can become master.
 func (s sites) promotion() (twin.Promotion, error) {
 	return twin.Promote(s.is, s.own.Those(func(v twin.Server) bool { return trouble.Heard(s.world.world, v.Node) }), s.others)
 }

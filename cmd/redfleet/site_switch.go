@@ -15,21 +15,21 @@ import (
 	twin "github.com/redfleet/redfleet/internal/site"
 )
 
-// siteSwitch is what promote and demote share.
+// siteSwitch holds the flags of promote and demote.
 type siteSwitch struct {
 	siteFlags
 	yes     bool
 	timeout time.Duration
 }
 
-// siteSwitched is the document of both.
+// siteSwitched is the JSON output of promote and demote.
 type siteSwitched struct {
 	Fleet string `json:"fleet"`
 	Group string `json:"group"`
-	// Promote or Demote is what was announced.
+	// Promote or Demote is the plan that was shown.
 	Promote *twin.Promotion `json:"promote,omitempty"`
 	Demote  *twin.Demotion  `json:"demote,omitempty"`
-	// Operation is empty where none was made.
+	// Operation is empty if none was created.
 	Operation string `json:"operation"`
 	Done      bool   `json:"done"`
 	Epoch     int    `json:"epoch"`
@@ -123,7 +123,8 @@ Exit codes: 0 a server follows · 1 refused · 2 not agreed to · 6 not done wit
 	return cmd
 }
 
-// carryOut takes an operation back that nobody has begun in time: sites must not change places at some later hour.
+// carryOut confirms, submits and follows the operation. It withdraws a request that has not started
+// in time, so that the sites do not switch unexpectedly later.
 func (f *siteSwitch) carryOut(cmd *cobra.Command, s sites, d siteSwitched, how fleet.SiteRequest, question string) error {
 	ctx := cmd.Context()
 	if !f.yes && !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), question) {

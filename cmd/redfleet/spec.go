@@ -68,7 +68,7 @@ func completeSpecFile(*cobra.Command, []string, string) ([]cobra.Completion, cob
 	return []cobra.Completion{"toml"}, cobra.ShellCompDirectiveFilterFileExt
 }
 
-// printProblems writes file:line: lines, which editors can follow.
+// printProblems prints problems with file:line: positions that editors recognize.
 func printProblems(w io.Writer, file string, r speccheck.Result) {
 	for _, line := range specfile.FormatAll(file, r.Errors) {
 		fmt.Fprintln(w, "error:", line)

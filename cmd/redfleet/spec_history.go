@@ -54,7 +54,7 @@ same password in it. A token for single groups is shown those.`,
 	return cmd
 }
 
-// specAt is the spec of the revision that args name, or the one that the fleet has.
+// specAt returns the revision named in args, or the current spec.
 func specAt(cmd *cobra.Command, conn *connection, args []string) (fleet.Spec, error) {
 	if len(args) == 0 {
 		conn.anyGroup = cmd.Name() == "show"
@@ -103,7 +103,7 @@ func (e *editor) revisions(ctx context.Context) ([]revisions.Revision, error) {
 	return list, err
 }
 
-// revision finds one by its number; the one before the last where there is none.
+// revision returns the numbered revision, or the previous one if number is empty.
 func revision(list []revisions.Revision, number string) (revisions.Revision, error) {
 	i := len(list) - 2
 	if number != "" {

@@ -69,7 +69,7 @@ With GROUP it shows that one. Then a token is enough that opens this group alone
 	return cmd
 }
 
-// drawn is an output that can be a drawing too.
+// drawn is an -o flag that also accepts svg.
 type drawn struct{ output }
 
 func (d *drawn) flag(cmd *cobra.Command) {
@@ -77,7 +77,7 @@ func (d *drawn) flag(cmd *cobra.Command) {
 	choices(cmd, "output", []string{"table", "json", "svg"})
 }
 
-// Set takes table, json or svg.
+// Set accepts "table", "json" or "svg".
 func (d *drawn) Set(s string) error {
 	if known := []string{"table", "json", "svg"}; !slices.Contains(known, s) {
 		return usagef("unknown output %q%s; known are table, json and svg", s, didYouMean(s, known))
@@ -90,7 +90,7 @@ func showStatus(w io.Writer, st verdict.Status) error {
 	return errors.Join(view.Status(w, st, style(w)), view.Leader(w, st, style(w)))
 }
 
-// watchStatus shows the fleet each time that it changed, until it is interrupted.
+// watchStatus prints the status on every change until interrupted.
 func watchStatus(ctx context.Context, conn *connection, first world, out output, w io.Writer) error {
 	last := ""
 	err := conn.watch(ctx, first, func(now world) error {
@@ -119,7 +119,7 @@ func watchStatus(ctx context.Context, conn *connection, first world, out output,
 	return err
 }
 
-// refresh has what follows stand at the top of a terminal.
+// refresh clears the screen if w is a terminal.
 func refresh(w io.Writer) error {
 	if !isTerminal(w) {
 		return nil

@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// request makes an operation, and gives it as it was made.
+// request creates an operation and returns it with its final ID.
 func (c *connection) request(ctx context.Context, name string, r fleet.Request) (fleet.Request, error) {
 	return c.submit(ctx, name, r, fleet.Ask{Request: &r}, func() error {
 		client, err := c.client()
@@ -28,7 +28,8 @@ func (c *connection) request(ctx context.Context, name string, r fleet.Request) 
 	})
 }
 
-// submit has the operation r written: by write where the token may, and else by the coordinator, which gives a new one its own id.
+// submit stores r by calling write if the token may write directly. Otherwise it sends ask to the
+// coordinator, which assigns the ID of a new operation.
 func (c *connection) submit(ctx context.Context, name string, r fleet.Request, ask fleet.Ask, write func() error) (fleet.Request, error) {
 	if c.holder == nil {
 		return r, write()
@@ -45,7 +46,7 @@ func (c *connection) submit(ctx context.Context, name string, r fleet.Request, a
 	a := asking{client: client, name: name, keys: fleet.KeysOf(name), desk: c.holder.Desk(v, group), id: ulid.Make().String()}
 	entry := handOver(ctx, *c.holder)
 	ask.Format, ask.By, ask.Audit = fleet.Format, who(ctx), entry
-	if ask.Hold == nil && r.Kind == fleet.RequestFailover { // as a coordinator from before the roles takes it
+	if ask.Hold == nil && r.Kind == fleet.RequestFailover { // for coordinators that predate roles
 		ask.From, ask.To, ask.Force, ask.Within = r.Node, r.To, r.Force, r.Within
 	}
 	answer, err := a.ask(ctx, ask)
@@ -61,7 +62,7 @@ func (c *connection) submit(ctx context.Context, name string, r fleet.Request, a
 	return r, nil
 }
 
-// asking is one ask at a desk.
+// asking is one submission to a coordinator's inbox.
 type asking struct {
 	client   *consul.Client
 	name, id string
@@ -69,10 +70,11 @@ type asking struct {
 	desk     fleet.Desk
 }
 
-// answerEvery is how often the desk is looked at.
+// answerEvery is the poll interval for the answer.
 const answerEvery = 50 * time.Millisecond
 
-// ask leaves it for the coordinator that leads, and waits for the answer. One that is not taken up in time is taken back.
+// ask writes a submission and waits for the leader's answer, withdrawing it if not picked up in
+// time.
 func (a asking) ask(ctx context.Context, ask fleet.Ask) (answer fleet.Answer, err error) {
 	held, key := a.keys.Lease(), a.keys.Desk(a.desk)+a.id
 	if a.desk.Group != "" {
@@ -102,7 +104,7 @@ func (a asking) ask(ctx context.Context, ask fleet.Ask) (answer fleet.Answer, er
 		case !found:
 			return a.unanswered(settle)
 		case e.Index != written[0].Index:
-			_, _ = a.client.Txn(settle, consul.Delete(key)) // else the coordinator does
+			_, _ = a.client.Txn(settle, consul.Delete(key)) // otherwise the coordinator deletes it
 			return records.Decode[fleet.Answer](key, e.Value)
 		case ctx.Err() != nil || time.Now().After(end):
 			if _, err := a.client.Txn(settle, consul.CheckIndex(key, e.Index), consul.Delete(key)); err == nil {
@@ -113,7 +115,8 @@ func (a asking) ask(ctx context.Context, ask fleet.Ask) (answer fleet.Answer, er
 	return answer, &exitError{exitUnreachable, errors.New("it was asked for, and Consul does not tell what became of it: redfleet operations")}
 }
 
-// unanswered looks for the request of an ask that is gone. A coordinator from before the roles makes one of a failover, and answers nothing.
+// unanswered finds the request for a deleted submission. Coordinators that predate roles create a
+// failover request without answering.
 func (a asking) unanswered(ctx context.Context) (fleet.Answer, error) {
 	for range 4 {
 		time.Sleep(folderEvery)

@@ -13,8 +13,8 @@ import (
 	"github.com/redfleet/redfleet/systemd"
 )
 
-// What systemd makes of ExecCondition=: with the first the unit is left alone and has
-// not failed, with the second it has failed and is tried again.
+// Exit codes for ExecCondition=. With 1, systemd skips the unit without failing it; with 255, the
+// unit fails and is retried.
 const (
 	exitGivesWay = 1
 	exitTryAgain = 255

@@ -33,7 +33,7 @@ func newTLS() *cobra.Command {
 	return cmd
 }
 
-// certifyFlags are those of the verbs that ask the coordinator for a change of certificates.
+// certifyFlags adds the flags of commands that change certificates.
 func (r *rotator) certifyFlags(cmd *cobra.Command, asks bool) {
 	r.conn.flags(cmd)
 	r.out.flag(cmd)
@@ -43,7 +43,7 @@ func (r *rotator) certifyFlags(cmd *cobra.Command, asks bool) {
 	}
 }
 
-// withCertificates runs a verb on a group that has some.
+// withCertificates wraps a command that requires a group with certificates.
 func (r *rotator) withCertificates(run func(*cobra.Command, []string, *editor, fleet.Secret) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		e, err := r.open(cmd)

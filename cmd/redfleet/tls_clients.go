@@ -65,7 +65,8 @@ is issued before another ends. Where a user of the group logs in by certificate,
 	return cmd
 }
 
-// clientLife judges what is asked for. An engine can take the name for that of a user, without a password.
+// clientLife validates a client name and parses the certificate lifetime. Built-in user names are
+// rejected, because an engine can authenticate a user by certificate alone.
 func clientLife(name, life string) (time.Duration, error) {
 	var p fleet.Period
 	switch err := p.UnmarshalText([]byte(life)); {
@@ -81,7 +82,7 @@ func clientLife(name, life string) (time.Duration, error) {
 	return p.Std(), nil
 }
 
-// writeClient writes over nothing: a key that is there may be in use.
+// writeClient writes files to dir, which must be empty because an existing key may be in use.
 func writeClient(dir string, files map[string]string) error {
 	if there, err := os.ReadDir(dir); len(there) > 0 {
 		return fmt.Errorf("%s is not empty; name another folder with --out", dir)
@@ -151,7 +152,8 @@ func newTLSList() *cobra.Command {
 	return cmd
 }
 
-// checkCertificate is the check of `verify --certificate`: whether the group takes the one in a file from a client.
+// checkCertificate checks whether the group accepts the client certificate in file, for `verify
+// --certificate`.
 func (c *connection) checkCertificate(ctx context.Context, group, file string) (check fleet.Check, _ error) {
 	text, err := textfile.Read(file)
 	if err != nil {

@@ -30,7 +30,7 @@ Exit codes: 0 all hold · 3 a check failed · 6 Consul cannot be read.`,
 		Args:              usage(cobra.MaximumNArgs(1)),
 		ValidArgsFunction: completeGroups(&conn),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(args) > 0 && args[0] == "" { // a script's variable that was not set
+			if len(args) > 0 && args[0] == "" { // probably an unset shell variable
 				return usagef("the name of the group is empty")
 			}
 			if certificate != "" && len(args) == 0 {

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// build says which redfleet this is; the JSON is documented.
+// build identifies this binary. Its JSON form is documented.
 type build struct {
 	Version  string `json:"version"`
 	Commit   string `json:"commit,omitempty"`
@@ -41,7 +41,7 @@ func newVersion() *cobra.Command {
 	return cmd
 }
 
-// String is the build on one line.
+// String formats the build on one line.
 func (b build) String() string {
 	text := "redfleet " + b.Version
 	if b.Commit != "" {
@@ -54,11 +54,11 @@ func (b build) String() string {
 	return text + " " + b.Go + " " + b.Platform
 }
 
-// release is the version that `make build` and the package write into the binary, by
-// packaging/version.sh. `go install` leaves it empty.
+// release is set from packaging/version.sh by `make build` and package builds. `go install` leaves
+// it empty.
 var release string
 
-// thisBuild reads what the Go linker wrote down.
+// thisBuild returns the build information embedded by the linker.
 func thisBuild() build {
 	b := build{Version: "unknown", Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
 	info, ok := debug.ReadBuildInfo()

@@ -15,13 +15,13 @@ import (
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
-// patience is of a verb that can wait until what it asked for is there.
+// patience holds --wait and --timeout.
 type patience struct {
 	wait    bool
 	timeout time.Duration
 }
 
-// flags says what --wait waits for, and how long it does where nobody says.
+// flags adds --wait with help text until, and --timeout with default most.
 func (p *patience) flags(cmd *cobra.Command, until string, most time.Duration) {
 	cmd.Flags().BoolVar(&p.wait, "wait", false, until)
 	cmd.Flags().DurationVar(&p.timeout, "timeout", most, "how long --wait waits")
@@ -33,25 +33,24 @@ func (p *patience) flags(cmd *cobra.Command, until string, most time.Duration) {
 	}
 }
 
-// untilVerified is what apply and verify wait for, and untilDone the verbs that ask the
-// coordinator for something.
+// Help texts for --wait.
 const (
 	untilVerified = "wait until every check holds, and say what is missing"
 	untilDone     = "wait until it is done, and say how far it is"
 )
 
-// nobodyLeads is why a wait can be in vain.
+// nobodyLeads explains a wait that cannot progress.
 const nobodyLeads = "no coordinator leads, and what waits for one goes on when one does: start one"
 
 var errHolds = errors.New("every check holds")
 
-// verified follows the fleet from first on until every check of the groups holds, or ctx
-// ends, by its time or by ^C, and gives the last verdict. Without names it is about all groups.
-// With proxies, their checks and that of the daemons' binaries count too.
+// verified watches the fleet, starting from first, until all checks of the groups pass or ctx is
+// done, and returns the last result. No groups means all groups. If proxies is set, the proxy and
+// daemon binary checks must pass too.
 func verified(ctx context.Context, conn *connection, first world, proxies bool, progress io.Writer, groups ...string) (v verdict.Verdict, err error) {
 	last := ""
 	err = conn.watch(ctx, first, func(w world) error {
-		for _, name := range groups { // it can be removed meanwhile
+		for _, name := range groups { // a group can be removed during the wait
 			if err := w.group(name); err != nil {
 				return err
 			}
@@ -82,8 +81,8 @@ func verified(ctx context.Context, conn *connection, first world, proxies bool, 
 	return v, err
 }
 
-// aboutToServe: a coordinator has yet to record that one of the groups, or of all, has formed. The checks hold a moment
-// before that, and until then the verbs that need a group which serves refuse it.
+// aboutToServe reports whether the leader has yet to mark a selected group as serving. The checks
+// pass slightly earlier, while commands that need a serving group would still refuse it.
 func aboutToServe(w fleet.World, only []string) bool {
 	if w.Leader == nil || *w.Leader == "" {
 		return false
@@ -96,15 +95,15 @@ func aboutToServe(w fleet.World, only []string) bool {
 	return false
 }
 
-// missing says of each group that is not as it should be why, a line for each, after the
-// checks that belong to no group.
+// missing returns a line for each failed fleet-level check, followed by the reason for each
+// unhealthy group.
 func missing(v verdict.Verdict, all []fleet.Assessment, only []string) string {
 	var b strings.Builder
 	for _, c := range v.Failed() {
 		switch {
 		case c.Group == "":
 			fmt.Fprintf(&b, "%s: %s\n", c.Name, c.Seen)
-		case c.Name == verdict.CheckProxies, c.Name == verdict.CheckVirtualAddress, c.Name == verdict.CheckBackups: // the group's own reason does not tell of them
+		case c.Name == verdict.CheckProxies, c.Name == verdict.CheckVirtualAddress, c.Name == verdict.CheckBackups: // not covered by the group's reason
 			fmt.Fprintf(&b, "%s: %s: %s\n", c.Group, c.Name, c.Seen)
 		}
 	}

@@ -12,10 +12,9 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// watch calls show with first, which was just loaded, and again after each change of the
-// fleet's records, until ctx ends or show fails. Verdicts also change with time alone
-// (a report grows old), so the last records are judged anew once a second,
-// which asks Consul for nothing.
+// watch calls show with first and after each change to the fleet's records, until ctx is done or
+// show fails. Because reports age, it also reassesses the cached records every second without
+// querying Consul.
 func (c *connection) watch(ctx context.Context, first world, show func(world) error) error {
 	if c.filed {
 		if err := show(first); err != nil {
@@ -35,7 +34,7 @@ func (c *connection) watch(ctx context.Context, first world, show func(world) er
 		keys := fleet.KeysOf(first.name)
 		_ = client.WatchPrefix(ctx, keys.Prefix(), func(e []consul.Entry) {
 			select {
-			case <-changes: // not yet looked at, and out of date now
+			case <-changes: // drop the unread, outdated value
 			default:
 			}
 			changes <- e
@@ -66,18 +65,18 @@ func (c *connection) watch(ctx context.Context, first world, show func(world) er
 		case entries := <-changes:
 			next := records.WithLeader(ctx, client, first.name, records.WorldOf(first.name, entries, time.Now()))
 			now = withServices(ctx, client, first.name, next, now)
-		case <-checks: // a machine that is gone changes no record
+		case <-checks: // a dead node changes no record
 			now.Now = time.Now()
 			now = withServices(ctx, client, first.name, now, now)
 		}
 	}
 }
 
-// folderEvery is how often a group's folder is read while somebody waits: its coordinator writes it no more often.
+// folderEvery is the poll interval for per-group records, matching the coordinator's write rate.
 const folderEvery = 500 * time.Millisecond
 
-// watchFolder calls show with a group as its folder and Consul's checks tell, again and again. While Consul is
-// out, or no coordinator keeps the folder, it says so and shows nothing.
+// watchFolder polls the per-group records and Consul's checks and calls show. While Consul is
+// unavailable or no coordinator maintains the records, it prints one notice instead.
 func (c *connection) watchFolder(ctx context.Context, show func(world) error) error {
 	for out := false; ; {
 		select {
@@ -100,8 +99,7 @@ func (c *connection) watchFolder(ctx context.Context, show func(world) error) er
 	}
 }
 
-// withServices adds the catalog to the records; without an answer the last one is good
-// enough.
+// withServices adds the catalog to w, reusing that of last on error.
 func withServices(ctx context.Context, client *consul.Client, name string, w, last fleet.World) fleet.World {
 	services, err := records.Services(ctx, client, w.Spec)
 	if err != nil {

@@ -15,15 +15,14 @@ import (
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
-// world is a fleet as it is now, with the verdicts on its groups.
+// world is a snapshot of a fleet with its groups' health.
 type world struct {
 	name   string
 	world  fleet.World
 	groups []fleet.Assessment
 }
 
-// load reads all of a fleet at once. It only reads (hazard K6), and waits for a Consul
-// that has no leader at the moment.
+// load reads the whole fleet, retrying while Consul has no leader. It never writes (hazard K6).
 func (c *connection) load(ctx context.Context) (out world, err error) {
 	err = c.patiently(ctx, func(ctx context.Context) (err error) {
 		out, err = c.loadNow(ctx)
@@ -32,8 +31,8 @@ func (c *connection) load(ctx context.Context) (out world, err error) {
 	return out, err
 }
 
-// loadGroup is load for a verb that is about one group, or about all where the name is empty. It refuses
-// a name that the fleet does not have. A token that opens the group's folder alone is enough.
+// loadGroup is like load, but fails if group is set and does not exist. A token scoped to that
+// group is sufficient.
 func (c *connection) loadGroup(ctx context.Context, group string) (world, error) {
 	c.group = group
 	w, err := c.load(ctx)
@@ -43,7 +42,7 @@ func (c *connection) loadGroup(ctx context.Context, group string) (world, error)
 	return w, w.group(group)
 }
 
-// patiently repeats what only reads while Consul is between two leaders.
+// patiently retries read while Consul has no leader.
 func (c *connection) patiently(ctx context.Context, read func(context.Context) error) error {
 	return consul.Patiently(ctx, func(err error) {
 		if c.tell != nil {
@@ -52,7 +51,7 @@ func (c *connection) patiently(ctx context.Context, read func(context.Context) e
 	}, read)
 }
 
-// loadNow is load, without waiting.
+// loadNow is like load, but does not retry.
 func (c *connection) loadNow(ctx context.Context) (world, error) {
 	name, client, err := c.open()
 	if err != nil {
@@ -70,7 +69,8 @@ func (c *connection) loadNow(ctx context.Context) (world, error) {
 	return world{name: name, world: w, groups: assess.Fleet(w)}, err
 }
 
-// folders is the verb's group as its folder tells. Of several, only their specs and their operations are put together.
+// folders reads the command's groups from the per-group records. For several groups, only specs and
+// operations are merged.
 func (c *connection) folders(ctx context.Context, client *consul.Client, name string) (all fleet.World, _ error) {
 	groups := c.own
 	if !c.anyGroup {
@@ -92,7 +92,7 @@ func (c *connection) folders(ctx context.Context, client *consul.Client, name st
 	return all, nil
 }
 
-// orFolder reads the fleet's records or, where the token's role is one in the verb's group, the folder of that.
+// orFolder calls whole to read the fleet's records, or folder if the token is group-scoped.
 func (c *connection) orFolder(whole, folder func() error) error {
 	if c.filed {
 		return folder()
@@ -117,7 +117,7 @@ func (c *connection) orFolder(whole, folder func() error) error {
 	return err
 }
 
-// group refuses the name of a group that the fleet does not have.
+// group returns a usage error if the fleet has no such group.
 func (w world) group(name string) error {
 	var known []string
 	for _, g := range w.groups {
@@ -129,13 +129,13 @@ func (w world) group(name string) error {
 	return usagef("fleet %q has no group %q%s", w.name, name, didYouMean(name, known))
 }
 
-// withProxies is for the verbs that only look. What a proxy says holds up no other.
+// withProxies adds proxy health. Only read-only commands use it, so a proxy never blocks a change.
 func (w world) withProxies() world {
 	w.groups = verdict.WithProxies(w.world, w.groups)
 	return w
 }
 
-// only leaves out the other groups, and the requests that are about them; without a name nothing.
+// only limits the assessments and requests to group, unless it is empty.
 func (w world) only(group string) world {
 	if group == "" {
 		return w

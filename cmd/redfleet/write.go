@@ -18,19 +18,20 @@ import (
 	"github.com/redfleet/redfleet/internal/revisions"
 )
 
-// editor is a fleet that a verb has read in order to write its spec anew.
+// editor holds a fleet that a command has read in order to update its spec.
 type editor struct {
 	conn   *connection
 	name   string
 	client *consul.Client
 	now    fleet.World
 	stored records.StoredSpec
-	// verb goes into the spec's history; warn hears where that could not be kept.
+	// verb is the command recorded in the spec history. warn receives failures to record it.
 	verb string
 	warn io.Writer
 }
 
-// edit reads a fleet, which is that of the flags where the name is empty. The caller closes the client.
+// edit reads the named fleet, or the default fleet if name is empty. The caller must close the
+// client.
 func (c *connection) edit(cmd *cobra.Command, name string) (_ *editor, err error) {
 	e := &editor{conn: c, name: name, verb: strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" "), warn: cmd.ErrOrStderr()}
 	if c.named = name; name == "" {
@@ -48,9 +49,9 @@ func (c *connection) edit(cmd *cobra.Command, name string) (_ *editor, err error
 	return e, nil
 }
 
-// writeWhileForming writes the spec with its requests, where the groups that are made anew have not begun to
-// serve since the plan was shown: those keep what they were made with, and the spec would be wrong.
-// A group that forms writes its record now and then, and so it is tried again.
+// writeWhileForming writes the spec and requests unless a group to be recreated has started serving
+// since the plan was shown; it would keep its old settings and contradict the spec. Conflicts are
+// retried, because a forming group's record changes occasionally.
 func (e *editor) writeWhileForming(ctx context.Context, rec fleet.SpecRecord, asked []fleet.Request) error {
 	for try := 1; ; try++ {
 		forming, err := stillForming(ctx, e.client, e.name, asked)
@@ -67,7 +68,7 @@ func (e *editor) writeWhileForming(ctx context.Context, rec fleet.SpecRecord, as
 // mostChecks leaves room for the spec and its requests in a transaction of 128 operations.
 const mostChecks = 64
 
-// stillForming gives the checks that the records of groups that are made anew are as they are now.
+// stillForming returns index checks for the groups to be recreated. It fails if one is serving.
 func stillForming(ctx context.Context, client *consul.Client, name string, asked []fleet.Request) ([]consul.Op, error) {
 	var checks []consul.Op
 	for _, r := range asked {
@@ -81,7 +82,7 @@ func stillForming(ctx context.Context, client *consul.Client, name string, asked
 				return nil, err
 			}
 			if !found {
-				continue // whoever elects it now checks the spec
+				continue // the election checks the spec's index
 			}
 			rec, err := records.Decode[fleet.Group](key, entry.Value)
 			if err != nil {
@@ -98,15 +99,15 @@ func stillForming(ctx context.Context, client *consul.Client, name string, asked
 	return checks, nil
 }
 
-// mostBefore is the room for requests that say how their groups were before, and mostAtOnce that for
-// them and the spec: all is written in one transaction, which takes 512 KiB in base64.
+// mostBefore limits the bytes of requests that include their groups' previous state, and mostAtOnce
+// limits those plus the spec. All must fit in one transaction of 512 KiB after base64 encoding.
 const (
 	mostBefore = 128 << 10
 	mostAtOnce = 320 << 10
 )
 
-// read reads the fleet and, for the write over it, the spec as it is stored. A spec that
-// cannot be read is never written over.
+// read loads the fleet and the stored spec for a later check-and-set. An unreadable spec is an
+// error, so it is never overwritten.
 func (e *editor) read(ctx context.Context) error {
 	return e.conn.orFolder(func() error { return e.readWhole(ctx) }, func() (err error) {
 		e.now, err = e.conn.folders(ctx, e.client, e.name)
@@ -121,7 +122,7 @@ func (e *editor) readWhole(ctx context.Context) error {
 		return fmt.Errorf("reading the records of fleet %q: %w", e.name, err)
 	}
 	e.now = records.WorldOf(e.name, entries, time.Now())
-	// They tell of a dead machine at once, and a token for the records alone is enough.
+	// Service checks reveal dead nodes early, but the token need not be able to read them.
 	if services, err := records.Services(ctx, e.client, e.now.Spec); err == nil {
 		e.now.Silent = records.Silent(e.name, services)
 	}
@@ -132,13 +133,13 @@ func (e *editor) readWhole(ctx context.Context) error {
 	return err
 }
 
-// write writes a spec and the requests that go with it together. It refuses when
-// somebody else wrote a spec since it was read.
+// write writes a spec and its requests atomically. It fails if the spec has changed since it was
+// read.
 func (e *editor) write(ctx context.Context, rec fleet.SpecRecord, requests ...fleet.Request) error {
 	return e.writeIf(ctx, rec, nil, requests...)
 }
 
-// writeIf is write where checks hold too.
+// writeIf is like write, but also requires checks to pass.
 func (e *editor) writeIf(ctx context.Context, rec fleet.SpecRecord, checks []consul.Op, requests ...fleet.Request) error {
 	ops, room := checks, min(mostBefore, mostAtOnce-e.stored.Size())
 	for _, r := range requests {
@@ -167,8 +168,8 @@ func (e *editor) writeIf(ctx context.Context, rec fleet.SpecRecord, checks []con
 	return err
 }
 
-// put writes a spec over the one that was read, with more steps in the same transaction. Its revision is
-// kept afterwards, so that a token without the right to that can still change the fleet.
+// put replaces the spec that was read, in one transaction with along. It saves the revision
+// separately, so that a token without that permission can still change the fleet.
 func (e *editor) put(ctx context.Context, rec fleet.SpecRecord, along ...consul.Op) error {
 	change, err := e.stored.Change(rec, strings.ToLower(rand.Text()[:revisionLength]))
 	if err != nil {
@@ -191,5 +192,5 @@ func (e *editor) put(ctx context.Context, rec fleet.SpecRecord, along ...consul.
 	return nil
 }
 
-// revisionLength gives 50 bits of chance, and keeps the list of 10,000 parts below 300 KB.
+// revisionLength provides 50 random bits and keeps an index of 10,000 parts below 300 KB.
 const revisionLength = 10

@@ -47,13 +47,13 @@ machine is wrong. The server is stopped in any case.`,
 		},
 	}
 	configFlag(cmd, &config, "/etc/redfleet/agent.toml")
-	// Where the leading coordinator's machine was lost, the next one leads after twice its lease at
-	// most (15 s where nothing else is set), and then moves the master.
+	// The default allows for losing the leader: a successor takes over within twice the lease TTL
+	// (15 s by default) and then moves the master.
 	cmd.Flags().DurationVar(&wait, "wait", 45*time.Second, "how long to wait for another master")
 	return cmd
 }
 
-// yield waits for all of them at once.
+// yield waits concurrently until none of the instances is master.
 func yield(ctx context.Context, progress io.Writer, cfg specfile.AgentConfig, ids []fleet.InstanceID, wait time.Duration) error {
 	said, errs := make([]string, len(ids)), make([]error, len(ids))
 	var all sync.WaitGroup
