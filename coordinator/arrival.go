@@ -9,8 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// byArrival gives the events in the order in which Consul took them. By its id, one from a machine whose
-// clock is behind could be the oldest at once, and be removed before anybody was told of it.
+// byArrival returns the events in Consul index order. In ID order, an event from a node with a slow
+// clock could be pruned before any notification was sent.
 func byArrival(keys fleet.Keys, entries []consul.Entry) (events []consul.Entry) {
 	folder := keys.Events()
 	for _, e := range entries {

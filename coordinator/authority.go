@@ -14,13 +14,14 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// LabelAuthority is that of an effect in a fleet with TLS.
+// LabelAuthority labels writing the CA, in fleets with TLS.
 const LabelAuthority effect.Label = "coordinator: record the fleet's CA"
 
-// authority is the fleet's CA as a pass goes by it; zero while nobody needs one.
+// authority is the fleet CA for the current pass. It is zero while none is needed.
 type authority struct {
 	*pki.Authority
-	// index is its record's, and unwritten: that is to be another one. err says why there is none.
+	// index is the record's Consul index. unwritten is set if the record needs saving. err is why
+	// the CA is unavailable.
 	index     uint64
 	unwritten bool
 	err       error
@@ -28,8 +29,8 @@ type authority struct {
 	otherKey bool
 }
 
-// readAuthority opens the CA. Where it is needed and Consul has none, it is the one that a group's secret
-// has kept, or a new one. It follows the fleet's key.
+// readAuthority decrypts the CA. If one is needed and Consul has none, it uses the copy in a
+// group's secret or creates one. It re-encrypts the CA when the fleet key changes.
 func (t *term) readAuthority(entries []consul.Entry, w fleet.World) {
 	i := slices.IndexFunc(entries, func(e consul.Entry) bool { return e.Key == t.keys.Authority() })
 	switch {
@@ -56,7 +57,8 @@ func (t *term) readAuthority(entries []consul.Entry, w fleet.World) {
 	}
 }
 
-// needsAuthority is false for an empty Consul, to which a recovery may yet bring the CA back.
+// needsAuthority reports whether the fleet needs a CA. An empty Consul does not, since a recovery
+// may restore the old one.
 func (t *term) needsAuthority(w fleet.World) bool {
 	if w.Spec == nil {
 		return false
@@ -95,7 +97,8 @@ func (t *term) firstAuthority(entries []consul.Entry, w fleet.World) (*pki.Autho
 	return pki.NewAuthority(t.keyOf(w), pki.FleetName(t.fleet), t.now())
 }
 
-// writeAuthority comes before anything that it signs. It tells whether it wrote.
+// writeAuthority saves a pending CA and reports whether it wrote. It must run before anything that
+// the CA signed is written.
 func (t *term) writeAuthority(ctx context.Context) (bool, error) {
 	if !t.ca.unwritten || t.ca.Authority == nil {
 		return false, nil
@@ -117,7 +120,7 @@ func (v *vault) Authority() (fingerprint string, err error) {
 
 // Take implements operation.Certifier.
 func (v *vault) Take(given fleet.Authority) (_ fleet.Authority, err error) {
-	if v.t.ca.Authority != nil { // certificates that are out go on naming the fleet rightly
+	if v.t.ca.Authority != nil { // keep the fleet name that issued certificates carry
 		given.Fleet, given.Generation = v.t.ca.Record.Fleet, v.t.ca.Record.Generation
 	}
 	given.Generation++
@@ -170,7 +173,7 @@ func (v *vault) Summary(s fleet.Secret) (*fleet.Certified, error) {
 	return trust.Summary(), nil
 }
 
-// withIssuer gives the secret of a new group one where the spec asks for TLS, and notes that in its record.
+// withIssuer adds an issuer to a new group's secret and record if the spec enables TLS.
 func (t *term) withIssuer(w fleet.World, g *fleet.Group, s fleet.Secret) (fleet.Secret, error) {
 	spec, _ := w.Spec.Spec.Group(g.Name)
 	if !spec.UsesTLS() {

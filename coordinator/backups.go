@@ -12,7 +12,8 @@ import (
 	"github.com/redfleet/redfleet/internal/shards"
 )
 
-// handBackups tells the schedule of the groups that have a store. Records that cannot be relied on change nothing of it.
+// handBackups passes the groups with a backup store to the scheduler. It does nothing while
+// planning is halted.
 func (t *term) handBackups(ctx context.Context, entries []consul.Entry, w fleet.World) {
 	if t.halted != "" || w.Spec == nil {
 		return
@@ -38,7 +39,8 @@ func (t *term) handBackups(ctx context.Context, entries []consul.Entry, w fleet.
 	t.backups.Hand(ctx, groups)
 }
 
-// noteBackups brings the groups' records up to what the schedule knows. It comes last in a pass that wrote no plan.
+// noteBackups copies the scheduler's state into the group records. It runs last in a pass that
+// wrote no plan.
 func (t *term) noteBackups(ctx context.Context, entries []consul.Entry, w fleet.World) error {
 	if t.halted != "" || w.Spec == nil {
 		return nil
@@ -61,5 +63,5 @@ func (t *term) noteBackups(ctx context.Context, entries []consul.Entry, w fleet.
 	if len(ops) == 0 {
 		return nil
 	}
-	return t.do(ctx, backups.LabelNote, batches(ops)[0]) // the next pass has the rest
+	return t.do(ctx, backups.LabelNote, batches(ops)[0]) // the next pass writes the rest
 }

@@ -1,7 +1,6 @@
-// Package coordinator is the fleet's daemon: it holds the lease, reads the
-// records, plans, and writes decisions, goals and events, each write with a
-// check of the lease in the same transaction (promise fenced-leader). Any number
-// of them can run; one leads.
+// Package coordinator implements the fleet daemon. Any number can run. The holder of the lease
+// reads the records, plans, and writes decisions, goals and events, checking the lease in every
+// transaction (promise fenced-leader).
 package coordinator
 
 import (
@@ -25,33 +24,31 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// lockDelay is how long Consul keeps the lease from others after its holder was
-// lost without a word: the holder stops on its own clock before its TTL ends,
-// so the delay need not be long (hazard K1).
+// lockDelay is how long Consul withholds the lease after its holder's session expires. It can be
+// short, because the holder stops before the TTL by its own clock (hazard K1).
 const lockDelay = time.Second
 
-// Options is what a coordinator needs.
+// Options configures a coordinator.
 type Options struct {
 	Config specfile.CoordinatorConfig
 	Log    logrus.FieldLogger
-	// Journaled: its events reach the log by way of Consul, with those of all others (coordinator/notify).
+	// Journaled disables direct event logging, because coordinator/notify logs all events from
+	// Consul.
 	Journaled bool
-	// Hook is asked at each labelled effect; tests cut there. Nil in production.
+	// Hook lets tests interrupt each labeled effect. It is nil in production.
 	Hook effect.Hook
-	// The simulation replaces these. Nil means the network, crypto/rand and a random
-	// length of time.
+	// The simulation replaces these. Nil means the real network, crypto/rand and random jitter.
 	Transport http.RoundTripper
 	Dialer    redis.Dialer
 	Random    io.Reader
 	Jitter    consul.Jitter
-	// ForgetGap is how far apart two sentinels of a group forget who left; 0 is
+	// ForgetGap is the interval between a group's sentinels forgetting a removed member. Zero means
 	// replace.ForgetGap.
 	ForgetGap time.Duration
 }
 
-// Run campaigns for the lease and leads while it is held, until ctx ends. It
-// returns an error only for what waiting cannot mend: a bad configuration or a
-// key that cannot be used.
+// Run campaigns for the lease and leads while holding it, until ctx is done. It returns only
+// permanent errors, such as a bad configuration or an unusable key.
 func Run(ctx context.Context, o Options) error {
 	key, err := keystore.Fleet(ctx, o.Config.KeyFile)
 	if err != nil {

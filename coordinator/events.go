@@ -24,8 +24,8 @@ func (t *term) tell(events []fleet.Event) {
 	}
 }
 
-// eventOps gives the steps that record events. Each has its key from here on, so
-// that writing it twice, after an answer that got lost, records it once.
+// eventOps returns the operations that record events. Keys are assigned here, so a retry after a
+// lost response creates no duplicates.
 func (t *term) eventOps(events []fleet.Event) ([]consul.Op, error) {
 	var ops []consul.Op
 	for _, e := range events {
@@ -46,7 +46,7 @@ func (t *term) eventOps(events []fleet.Event) ([]consul.Op, error) {
 	return ops, nil
 }
 
-// record writes events, and those that Consul did not take before.
+// record writes events, including any left from failed writes.
 func (t *term) record(ctx context.Context, events []fleet.Event) error {
 	t.tell(events)
 	ops, err := t.eventOps(events)
@@ -66,8 +66,8 @@ func (t *term) record(ctx context.Context, events []fleet.Event) error {
 	return nil
 }
 
-// prune drops the events above the bounds, whoever wrote them. It goes by
-// what is there, so that a prune that was cut is made up for.
+// prune deletes events beyond the limits, regardless of author. It works from the stored entries,
+// so the next call completes an interrupted one.
 func (t *term) prune(ctx context.Context, entries []consul.Entry) error {
 	old := t.history.surplus(t.keys, entries)
 	if len(old) == 0 {

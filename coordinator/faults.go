@@ -2,13 +2,13 @@ package coordinator
 
 import "time"
 
-// fault is what the reports show to be wrong in a cluster, and since when they do.
+// fault is a reported cluster problem and when it was first seen.
 type fault struct {
 	text  string
 	since time.Time
 }
 
-// shown is operation.Options.Shown.
+// shown implements operation.Options.Shown.
 func (t *term) shown(group, text string) time.Duration {
 	if text == "" {
 		delete(t.faults, group)

@@ -11,19 +11,20 @@ import (
 )
 
 const (
-	// keepEvents bounds the history, and keepChatter, apart from it, the events of marks.
+	// keepEvents and keepChatter limit ordinary and trace events separately.
 	keepEvents, keepChatter = 300, 300
-	// newChatter are the newest of those: they may be of a failover that nobody has told of yet.
+	// The newest newChatter trace events are always kept, since their failover may not be recorded
+	// yet.
 	newChatter = 100
-	// aroundMove is how far from a failover its marks are kept before others.
+	// Trace events within aroundMove of a failover are pruned last.
 	aroundMove = 2 * time.Minute
 )
 
-// history are the events that were read, by key: an event never changes.
+// history caches events by key. Events are immutable.
 type history map[string]fleet.Event
 
-// surplus gives the keys of the events above the bounds: the oldest, and of marks first those that belong to no failover,
-// so that a sentinel that flaps for hours takes no replay away.
+// surplus returns the keys of the oldest events beyond the limits. Trace events unrelated to a
+// failover go first, so that a flapping sentinel cannot evict a replay.
 func (known *history) surplus(keys fleet.Keys, entries []consul.Entry) []string {
 	var own, chatter []string
 	now, moved := history{}, map[string][]time.Time{}
@@ -33,7 +34,7 @@ func (known *history) surplus(keys fleet.Keys, entries []consul.Entry) []string 
 		}
 		e, read := (*known)[entry.Key]
 		if !read {
-			whole, _ := records.Decode[fleet.Event](entry.Key, entry.Value) // one that cannot be read goes in its turn
+			whole, _ := records.Decode[fleet.Event](entry.Key, entry.Value) // an unreadable event ages out normally
 			e = fleet.Event{At: whole.At, Group: whole.Group, Kind: whole.Kind}
 		}
 		if now[entry.Key] = e; e.Chatter() {

@@ -6,33 +6,33 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// horizon is what this process saw of the committed epochs. Where they fall, Consul was
-// restored from an older snapshot. That takes the lease as well, and the next term has to
-// know of it, so a horizon is kept from term to term; it is the loop's own.
+// horizon tracks the committed epochs that this process has seen. A decrease means that Consul was
+// restored from a snapshot. A restore also ends the lease, so the horizon outlives terms. Only the
+// leader's loop uses it.
 type horizon struct {
 	fleetID string
-	// highest is the highest epoch that was committed, last that of the last look.
+	// highest is the highest committed epoch; last is the latest seen.
 	highest, last uint64
-	// restored is Consul's index when it was seen to be restored; 0 where it was not.
+	// restored is Consul's index when a restore was detected, or 0.
 	restored uint64
-	// gone: at the last look there was no control record, and there had been one.
+	// gone is set while a previously seen control record is missing.
 	gone bool
 	// untold is set from when a restore is noticed until it is recorded. An emptied Consul is left to `redfleet recover`.
 	untold bool
-	// request is the newest operation at the last look. Only older ones are pruned.
+	// request is the newest operation ID last seen. Only older ones are pruned.
 	request string
 }
 
-// unseen is how many epochs are left out after a restore: another coordinator may have led, and committed some,
-// since this one looked last.
+// unseen is the number of epochs skipped after a restore, since another leader may have committed
+// some.
 const unseen = 1000
 
-// look takes the control record as it is now, with Consul's index; nil where Consul has
-// none. It tells whether Consul was restored since the last look, or emptied: agents may
-// follow a goal that they have not reported yet, and another identity for their fleet would
-// shut them out (promise one-election). A fleet with another identity begins anew; a Consul
-// whose index is lower than when it was restored is another one, and what is there now was
-// written since.
+// look records the control record (nil if missing) and Consul's index, and reports whether Consul
+// was restored or emptied since the last call. If so, agents may follow goals that they have not
+// reported yet, and a new fleet ID would lock them out (promise one-election).
+//
+// A different fleet ID resets the horizon. An index below h.restored means that Consul was
+// replaced, so h.restored is lowered to match.
 func (h *horizon) look(c *fleet.Control, index uint64) (restored bool) {
 	h.restored = min(h.restored, index)
 	switch {
@@ -66,12 +66,11 @@ func (h *horizon) lookAtRequests(w fleet.World, index uint64) {
 	h.request = newest
 }
 
-// plans notes an epoch that is about to be committed: its answer may be lost.
+// plans records an epoch before its commit, whose response may be lost.
 func (h *horizon) plans(epoch uint64) { h.highest = max(h.highest, epoch) }
 
-// above gives the world to plan by. Agents may follow goals of the epochs that Consul
-// does not know any more, which they have not reported here since, and one epoch must
-// never stand for two goals (promise resumable).
+// above returns w with the highest known epoch, for planning. Agents may follow epochs that Consul
+// has lost, and an epoch must never identify two goals (promise resumable).
 func (h *horizon) above(w fleet.World) fleet.World {
 	if w.Control != nil {
 		w.Highest = h.highest

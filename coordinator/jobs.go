@@ -14,12 +14,12 @@ import (
 	"github.com/redfleet/redfleet/internal/pki"
 )
 
-// jobs are those on clusters. They are one term's, and end with it.
+// jobs tracks the cluster jobs of one term. They stop when the term ends.
 type jobs struct {
 	mu sync.Mutex
-	// busy are the groups in which one runs.
+	// busy lists the groups with a running job.
 	busy []string
-	// done are the last ones, by their operations, until the records have taken them up.
+	// done holds the last result of each open operation, by ID.
 	done map[string]round
 }
 
@@ -28,7 +28,7 @@ type round struct {
 	operation.Done
 }
 
-// of is operation.Options.Job.
+// of implements operation.Options.Job.
 func (j *jobs) of(r fleet.Request) (_ *operation.Done, busy bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -54,7 +54,7 @@ func (j *jobs) begin(group string) {
 
 func (j *jobs) end(job operation.Job, result any, err error) {
 	done := operation.Done{Task: job.Task}
-	done.Result, _ = json.Marshal(result) // texts and numbers alone
+	done.Result, _ = json.Marshal(result) // only strings and numbers
 	if err != nil {
 		done.Err = err.Error()
 	}
@@ -67,7 +67,7 @@ func (j *jobs) end(job operation.Job, result any, err error) {
 	j.busy = slices.DeleteFunc(j.busy, func(group string) bool { return group == job.For.Groups[0] })
 }
 
-// job begins one.
+// job starts a cluster job in the background.
 func (t *term) job(ctx context.Context, w fleet.World, secrets *vault, job operation.Job) {
 	group := job.For.Groups[0]
 	o := keeper.Options{Layout: w.Cluster(group), Effects: t.effects}

@@ -2,7 +2,7 @@ package coordinator
 
 import "github.com/redfleet/redfleet/internal/effect"
 
-// The labels of the coordinator's effects.
+// Labels for the coordinator's side effects.
 const (
 	LabelLease    effect.Label = "coordinator: hold the lease"
 	LabelDecision effect.Label = "coordinator: record the decision"
@@ -15,7 +15,7 @@ const (
 	LabelOffered  effect.Label = "coordinator: merge or remove what agents offered"
 )
 
-// Labels are all of them.
+// Labels returns the effect labels declared above.
 func Labels() []effect.Label {
 	return []effect.Label{LabelLease, LabelDecision, LabelGoals, LabelCommit, LabelEvents, LabelKeys, LabelPrune, LabelRequest, LabelOffered}
 }

@@ -33,11 +33,11 @@ import (
 )
 
 const (
-	// restGap keeps a large fleet's reports from making one pass each.
+	// restGap batches a large fleet's reports into fewer passes.
 	restGap = 200 * time.Millisecond
 	// retryGap is the wait after a write that Consul refused or did not answer.
 	retryGap = 250 * time.Millisecond
-	// lookAgain bounds how long a verdict that depends on age can go unseen.
+	// lookAgain is the longest interval between passes, since health also changes as reports age.
 	lookAgain = 15 * time.Second
 )
 
@@ -55,52 +55,52 @@ type daemon struct {
 	random  io.Reader
 	// journaled is Options.Journaled.
 	journaled bool
-	// ids names events in the order of their times; it is the loop's own.
+	// ids generates time-ordered IDs. Only the leader's loop uses it.
 	ids    ulid.MonotonicReader
 	notify systemd.Notifier
 	leads  atomic.Bool
 	// forgetGap is Options.ForgetGap.
 	forgetGap time.Duration
-	// network is the way to the servers, for moves.
+	// network connects to the servers.
 	network redis.Network
 	horizon horizon
-	// https: it needs the fleet's CA itself.
+	// https is set if the coordinator itself needs the fleet CA.
 	https bool
-	// stores is how backups get to theirs. beside are the goroutines for that: a new term does not wait for those of the last.
+	// stores configures access to backup stores. beside tracks the backup goroutines, which a new
+	// term does not wait for.
 	stores specfile.BackupConfig
 	beside sync.WaitGroup
 }
 
-// term is one time of leading: from getting the lease to losing it.
+// term is one period of leadership, from acquiring the lease to losing it.
 type term struct {
 	*daemon
 	held *consul.Held
-	// written is the highest Consul index of this term's own writes: records
-	// older than that are not planned upon.
+	// written is the highest Consul index of this term's writes. Older snapshots are not used for
+	// planning.
 	written uint64
-	// wroteAt is when written moved last.
+	// wroteAt is when written last changed.
 	wroteAt time.Time
-	// control is the index of the control record that the pass goes by.
+	// control is the control record's index in the current pass.
 	control uint64
-	// spec is that of the spec.
+	// spec is the spec's index.
 	spec uint64
-	// adoptions check, by group, that the operations which adopt it are those that the pass goes by.
+	// adoptions holds index checks for each group's adoption operations.
 	adoptions map[string][]consul.Op
-	// group is the newest of the groups' records that the pass goes by.
+	// group is the newest group record in the current pass.
 	group consul.Entry
-	// doubt: a write failed, and may have happened all the same.
+	// doubt is set after a failed write, which may still have been applied.
 	doubt bool
-	// due are events that Consul has not taken yet.
+	// due holds the events not yet written.
 	due []consul.Op
-	// seen are the last verdicts, so that an event tells each change once.
+	// seen holds the last assessments, so that each change yields one event.
 	seen   map[string]fleet.Assessment
 	halted string
-	// refused says, by group, why it is not formed, so that it is told once.
+	// refused holds why each group is not formed, to report it only once.
 	refused map[string]string
-	// tokens are since when this term knows each token of a sentinel's forgetting, and each
-	// operation.
+	// tokens records when this term first saw each operation and token.
 	tokens map[string]time.Time
-	// requests: one is not done yet.
+	// requests is set while an operation is open.
 	requests bool
 	moves    moves
 	history  history
@@ -108,23 +108,22 @@ type term struct {
 	jobs     jobs
 	faults   map[string]fault
 	read     records.Known
-	// updates are all records, with each change, unless there is a mirror. unwatch ends
-	// what is watched.
+	// updates delivers all records on each change, unless mirror is set. unwatch stops the watches.
 	updates chan []consul.Entry
 	mirror  *mirror.Mirror
 	unwatch func()
-	// silent are the instances behind which nobody answers Consul's checks.
+	// silent holds the instances whose Consul checks get no response.
 	silent map[string]fleet.Silence
 	// oversized are the groups whose records are too large for Consul.
 	oversized oversized
-	// clerk keeps the groups' folders.
+	// clerk maintains the per-group records.
 	clerk   *clerk.Clerk
 	backups *backups.Schedule
 	ca      authority
 	restore restore
 }
 
-// begin is a term that has seen nothing yet.
+// begin returns a new term.
 func (d *daemon) begin(held *consul.Held) *term {
 	t := &term{daemon: d, held: held, seen: map[string]fleet.Assessment{}, refused: map[string]string{}, tokens: map[string]time.Time{},
 		moves: moves{master: map[string]string{}, untold: map[string]fleet.Event{}}, mover: mover{ended: make(chan struct{}, 1), moves: map[string]operation.Moved{}, lock: drill.NewShared()},
@@ -133,7 +132,7 @@ func (d *daemon) begin(held *consul.Held) *term {
 	return t
 }
 
-// lead plans and writes until ctx ends, which it does before the lease can.
+// lead plans and writes until ctx is done, which happens before the lease can expire.
 func (d *daemon) lead(ctx context.Context, held *consul.Held) error {
 	t, silent := d.begin(held), make(chan map[string]fleet.Silence, 1)
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -152,13 +151,13 @@ func (d *daemon) lead(ctx context.Context, held *consul.Held) error {
 	}()
 	err := t.loop(ctx, silent)
 	if cause := context.Cause(ctx); errors.Is(cause, clerk.ErrShutOut) {
-		return fmt.Errorf("%w: it is given up: %w", consul.ErrLeaseLost, cause) // the next term leads without folders
+		return fmt.Errorf("%w: it is given up: %w", consul.ErrLeaseLost, cause) // the next term runs without per-group records
 	}
 	return err
 }
 
 func (t *term) loop(ctx context.Context, silent <-chan map[string]fleet.Silence) error {
-	var entries []consul.Entry // nil while nothing was read, which is not an empty fleet
+	var entries []consul.Entry // nil means not yet read, not an empty fleet
 	look := time.NewTimer(lookAgain)
 	defer look.Stop()
 	feed := time.NewTicker(feedEvery)
@@ -181,7 +180,7 @@ func (t *term) loop(ctx context.Context, silent <-chan map[string]fleet.Silence)
 		case <-t.mover.ended:
 		case <-look.C:
 		}
-		// Never by older words than those that are there, whichever came first.
+		// Use the newest value of every input, whichever woke the loop.
 		t.silent = latest(silent, t.silent)
 		if entries = t.latest(ctx, entries); entries == nil {
 			look.Reset(wait)
@@ -190,7 +189,7 @@ func (t *term) loop(ctx context.Context, silent <-chan map[string]fleet.Silence)
 		mirrored := t.mirror != nil
 		settled, err := t.pass(ctx, entries)
 		if mirrored && t.mirror == nil {
-			entries = nil // their reports look old without it
+			entries = nil // without the mirror, its cached reports look stale
 		}
 		t.notify.Alive()
 		t.notify.Status(t.statusLine())
@@ -224,8 +223,8 @@ func sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// pass looks at the records once and writes what is due. It tells whether every
-// group has come to rest.
+// pass reconciles the records once. settled is true if there was nothing to plan and every group is
+// serving.
 func (t *term) pass(ctx context.Context, entries []consul.Entry) (settled bool, err error) {
 	behind, doubted := newest(entries) < t.written, t.doubt
 	switch {
@@ -256,7 +255,7 @@ func (t *term) pass(ctx context.Context, entries []consul.Entry) (settled bool, 
 		p.Goals[i] = t.signed(w, g)
 	}
 	t.tellHalt(p.Halt)
-	if !doubted { // while writes fail, the first answers of new watches would cut each wait short
+	if !doubted { // while writes fail, each new watch's first response would defeat the backoff
 		t.follow(ctx, entries, w)
 	}
 	t.clerk.Hand(clerk.Records{World: w, Entries: entries})
@@ -270,7 +269,7 @@ func (t *term) pass(ctx context.Context, entries []consul.Entry) (settled bool, 
 			return false, err
 		}
 	}
-	if p.Halt == "" && p.Empty() { // what a request changed is planned and written before it goes on
+	if p.Halt == "" && p.Empty() { // an operation advances only after its last change is planned and written
 		if wrote, err := t.carryOut(ctx, entries, w); wrote || err != nil {
 			return false, err
 		}
@@ -308,7 +307,7 @@ func indexOf(entries []consul.Entry, key string) uint64 {
 	return 0
 }
 
-// noteGroups keeps the newest record of a group.
+// noteGroups updates t.group to the newest group record.
 func (t *term) noteGroups(entries []consul.Entry) {
 	for _, e := range entries {
 		if strings.HasPrefix(e.Key, t.keys.Groups()) && e.Index > t.group.Index {
@@ -335,8 +334,7 @@ func (t *term) tellHalt(reason string) {
 	t.halted = reason
 }
 
-// verdicts gives an event for each change of a group's state, and for the loss of its
-// master where that changes none.
+// verdicts returns an event for each group that changed state or lost its master.
 func (t *term) verdicts(w fleet.World) []fleet.Event {
 	if t.awaitsReports(w) {
 		return nil
@@ -349,7 +347,7 @@ func (t *term) verdicts(w fleet.World) []fleet.Event {
 		t.moves.note(a, recorded && rec.Phase != fleet.PhaseServing, t.now())
 		what := "state is " + string(a.State) + ", was " + string(before.State)
 		if before.State == a.State && before.Master != nil && a.Master == nil {
-			what = "no server is known to be the master" // as bad, and for another reason
+			what = "no server is known to be the master" // same state, different cause
 		}
 		if known && (before.State != a.State || before.Master != nil && a.Master == nil) {
 			events = append(events, fleet.Event{At: t.now(), Group: a.Name, What: what, Why: a.Reason})

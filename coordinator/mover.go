@@ -18,25 +18,24 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// wholeIn is how long a group may take to be whole after its master moved, where nobody says
-// otherwise.
+// wholeIn is the default time for a group to become healthy after a switchover.
 const wholeIn = 2 * time.Minute
 
-// mover moves masters for operations, beside the loop, and those of different groups side by side.
-// It is one term's: the next leader begins anew, from what it sees.
+// mover runs switchovers in the background, concurrently for different groups. It lasts one term;
+// the next leader starts from the observed state.
 type mover struct {
 	running sync.WaitGroup
-	// ended wakes the loop when a master has moved, and when its group is whole.
+	// ended wakes the loop when a master has moved and when its group is healthy.
 	ended chan struct{}
 	mu    sync.Mutex
-	// moves are by their operations; each stays until the record tells its end.
+	// moves holds progress by operation ID until the operation is recorded as done.
 	moves map[string]operation.Moved
-	// at are the operations whose masters are being moved, operation.AtOnce at most.
+	// at lists the operations with an active switchover, at most operation.AtOnce.
 	at   []string
 	lock *drill.Shared
 }
 
-// moved is operation.Options.Moved.
+// moved implements operation.Options.Moved.
 func (m *mover) moved(id string) (_ *operation.Moved, busy bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -46,14 +45,14 @@ func (m *mover) moved(id string) (_ *operation.Moved, busy bool) {
 	return nil, len(m.at) >= operation.AtOnce
 }
 
-// say notes how far a move is.
+// say records a switchover's progress.
 func (m *mover) say(id string, now operation.Moved) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.moves[id] = now
 }
 
-// take counts a move among those under way, and free no longer.
+// take marks a switchover as active until free is called.
 func (m *mover) take(id string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -74,7 +73,7 @@ func (m *mover) wake() {
 	}
 }
 
-// forget drops the moves that are over, and whose records say so.
+// forget drops finished switchovers whose operations are closed.
 func (m *mover) forget(open []fleet.Request) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -83,8 +82,8 @@ func (m *mover) forget(open []fleet.Request) {
 	})
 }
 
-// move begins a move. Once a sentinel was asked it goes on to its end, which is bounded, also
-// where the term ends meanwhile.
+// move starts a switchover. Once a sentinel has the request, the switchover completes in bounded
+// time even if the term ends.
 func (t *term) move(ctx context.Context, m operation.Move) {
 	say := func(now operation.Moved) { t.mover.say(m.For.ID, now) }
 	t.mover.take(m.For.ID)
@@ -108,14 +107,14 @@ func (t *term) move(ctx context.Context, m operation.Move) {
 		r := failover.Result{Switched: d, At: at, Unchanged: errors.Is(err, switchover.ErrUnchanged),
 			Lossy: errors.Is(err, switchover.ErrLeft) || errors.Is(err, switchover.ErrLapsed)}
 		now := operation.Moved{Over: true, Failed: err != nil, Says: strings.Join(d.Summary(), "; ")}
-		if m.For.Drill != "" { // which tells the rest
+		if m.For.Drill != "" { // the drill reports the rest
 			now.Says = d.Summary()[0]
 		}
 		if err != nil {
 			r.Error, now.Says = err.Error(), err.Error()
 			log.WithError(err).Warn("the master was not moved as it should be")
 		}
-		now.Result, _ = json.Marshal(r) // texts and numbers alone
+		now.Result, _ = json.Marshal(r) // only strings and numbers
 		say(now)
 	})
 }

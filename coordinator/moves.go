@@ -12,18 +12,18 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// agentTells is how long the agent beside a new master may take to tell of its move,
-// with the reason. One that is gone, or of an older release, does not.
+// agentTells is how long to wait for the new master's agent to record a failover and its cause.
+// Offline and older agents never do.
 const agentTells = 10 * time.Second
 
-// moves are the masters as they were last known, and the moves that no agent has told.
+// moves tracks the last known masters and the failovers that no agent has recorded.
 type moves struct {
 	master map[string]string
 	untold map[string]fleet.Event
 }
 
-// note takes who is master of a group now; a group without one keeps the last, and one that forms
-// begins anew.
+// note records a group's current masters. A group without a master keeps the last one, and a
+// forming group is reset.
 func (m *moves) note(a fleet.Assessment, forms bool, now time.Time) {
 	if forms {
 		delete(m.master, a.Name)
@@ -34,7 +34,7 @@ func (m *moves) note(a fleet.Assessment, forms bool, now time.Time) {
 	for _, s := range a.Shards {
 		key := fmt.Sprintf("%s/%d", a.Name, s.Shard)
 		switch {
-		case forms || s.Leaves || s.Slots.Count() == 0: // its number may be another shard's later
+		case forms || s.Leaves || s.Slots.Count() == 0: // the shard number may be reused
 			delete(m.master, key)
 		case s.Master != nil:
 			m.see(key, a.Name, s.Master.Node, fleet.Move{To: fleet.Seat{Node: s.Master.Node, Port: s.Master.Addr.Port}.Name(), Shard: s.Shard}, now)
@@ -42,7 +42,7 @@ func (m *moves) note(a fleet.Assessment, forms bool, now time.Time) {
 	}
 }
 
-// see takes the master of a group or a shard.
+// see records a group's or shard's master and queues an event if it changed.
 func (m *moves) see(key, group, node string, move fleet.Move, now time.Time) {
 	move.From, m.master[key] = m.master[key], move.To
 	if move.From == "" || move.From == move.To {
@@ -57,7 +57,7 @@ func (m *moves) see(key, group, node string, move fleet.Move, now time.Time) {
 	m.untold[key] = e
 }
 
-// due are the moves that nobody else is going to tell.
+// due returns the failover events that no agent recorded in time.
 func (m *moves) due(keys fleet.Keys, entries []consul.Entry, now time.Time) []fleet.Event {
 	var out []fleet.Event
 	for _, key := range slices.Sorted(maps.Keys(m.untold)) {
@@ -72,7 +72,7 @@ func (m *moves) due(keys fleet.Keys, entries []consul.Entry, now time.Time) []fl
 	return out
 }
 
-// told: the history has the same move, of about the same time.
+// told reports whether entries has the same failover event within a minute of move.
 func told(keys fleet.Keys, entries []consul.Entry, move fleet.Event) bool {
 	return slices.ContainsFunc(entries, func(entry consul.Entry) bool {
 		if !strings.HasPrefix(entry.Key, keys.Events()) {

@@ -9,13 +9,12 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// feedEvery is how often the watchdog is fed at rest.
+// feedEvery is how often the watchdog is fed when idle.
 const feedEvery = 3 * time.Second
 
-// feedWhileWaiting begins to feed the watchdog while another coordinator leads.
-// Then there is no loop: this one sits in one long request for the lease, which has
-// deadlines of its own. While it leads, only its loop feeds. stop ends it and waits
-// for its end.
+// feedWhileWaiting feeds the watchdog whenever this coordinator is not the leader, and so is
+// blocked in a lease request with its own deadlines. A leader feeds it only from its loop. stop
+// cancels the goroutine and waits for it.
 func (d *daemon) feedWhileWaiting(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var done sync.WaitGroup
@@ -37,7 +36,7 @@ func (d *daemon) feedWhileWaiting(ctx context.Context) (stop func()) {
 	return func() { cancel(); done.Wait() }
 }
 
-// statusLine is what `systemctl status redfleet-coordinator` shows of the leader.
+// statusLine returns the leader's status for `systemctl status redfleet-coordinator`.
 func (t *term) statusLine() string {
 	serving := 0
 	for _, a := range t.seen {

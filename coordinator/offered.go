@@ -23,7 +23,7 @@ const (
 
 // restore is what a term knows about a restore of Consul.
 type restore struct {
-	// since is when it was noticed, by this coordinator's clock; zero while nothing points to one.
+	// since is the local time when the restore was detected, or zero.
 	since time.Time
 	// renewed is the horizon's restored index for which goals were last renewed, and renewedAt is when.
 	renewed   uint64
@@ -54,7 +54,7 @@ func (t *term) pendingOffers(entries []consul.Entry, w fleet.World) (pending map
 		node := fleet.Base(e.Key)
 		o, err := records.Decode[fleet.Recovery](e.Key, e.Value)
 		if err == nil && o.Diverged && o.Goal.Node == node && o.Goal.FleetID == w.Control.FleetID && w.Goals[node].Omits(o.Goal) &&
-			w.Reports[node].Report.Epoch <= o.Goal.Epoch { // else the node has discarded that goal
+			w.Reports[node].Report.Epoch <= o.Goal.Epoch { // otherwise the node has discarded that goal
 			pending[node] = o
 		} else {
 			obsolete = append(obsolete, e.Key)
@@ -63,8 +63,8 @@ func (t *term) pendingOffers(entries []consul.Entry, w fleet.World) (pending map
 	return pending, obsolete
 }
 
-// removeOffered removes the offers that are not needed any more: they would be out of date the next time.
-// Without a control record they stay, for `redfleet recover` (hazard K5).
+// removeOffered deletes obsolete offers, which would be stale at the next recovery. Without a
+// control record, it keeps them for `redfleet recover` (hazard K5).
 func (t *term) removeOffered(ctx context.Context, entries []consul.Entry, w fleet.World) error {
 	if w.Control == nil {
 		return nil
@@ -80,8 +80,8 @@ func (t *term) removeOffered(ctx context.Context, entries []consul.Entry, w flee
 	return t.do(ctx, LabelOffered, ops)
 }
 
-// mergeOffers brings what a restored Consul has lost back from the agents. While it returns true the records are
-// outdated, and nothing may be planned or carried out from them.
+// mergeOffers recovers from the agents what a restored Consul has lost. While it returns true, the
+// records are outdated and must not be used for plans or operations.
 func (t *term) mergeOffers(ctx context.Context, entries []consul.Entry, w fleet.World) (outdated bool, err error) {
 	r := &t.restore
 	if r.waiting = false; w.Control == nil {
@@ -131,8 +131,8 @@ func (t *term) awaitsOffers(w fleet.World, offers map[string]fleet.Recovery) boo
 	return !all && waited < offersWithin || silent && waited < reportsWithin
 }
 
-// sharesDroppedGroup reports whether a node is in a group that an offering node has dropped since the snapshot. Only a
-// current report of that node tells whether the group was removed.
+// sharesDroppedGroup reports whether node is in a group that an offering node has dropped since the
+// snapshot. Only a current report from node shows whether the group was removed.
 func sharesDroppedGroup(w fleet.World, node string, offers map[string]fleet.Recovery) bool {
 	for other, o := range offers {
 		for _, had := range w.Goals[other].Instances {
@@ -145,7 +145,8 @@ func sharesDroppedGroup(w fleet.World, node string, offers map[string]fleet.Reco
 	return false
 }
 
-// nextMerge decides from the offers that are authentic. An agent's token must not let it change a group.
+// nextMerge computes the next merge step from validly signed offers only, so that an agent's token
+// cannot change a group.
 func (t *term) nextMerge(w fleet.World, offers map[string]fleet.Recovery) rebuild.Step {
 	secrets, forged := &vault{t: t}, map[string]string{}
 	for node, o := range offers {
@@ -175,7 +176,7 @@ func (t *term) nextMerge(w fleet.World, offers map[string]fleet.Recovery) rebuil
 	return step
 }
 
-// writeMerge writes a step, each record only if it is still the one that was read.
+// writeMerge writes a step's records with check-and-set.
 func (t *term) writeMerge(ctx context.Context, entries []consul.Entry, w fleet.World, step rebuild.Step) (wrote bool, err error) {
 	for _, s := range step.Secrets {
 		if s.TLS != nil {
@@ -244,8 +245,8 @@ func (t *term) signed(w fleet.World, g fleet.Goal) fleet.Goal {
 	return g
 }
 
-// unreported returns the nodes that have to report before secrets may change or groups be formed, once for each
-// restore or recovery. They would do so unasked only with their next sign of life.
+// unreported returns, once per restore or recovery, the nodes that must report before secrets
+// change or groups form. Unprompted, they would wait for their next heartbeat.
 func (t *term) unreported(w fleet.World) []string {
 	if t.restore.renewed == t.horizon.restored {
 		return nil
@@ -253,8 +254,8 @@ func (t *term) unreported(w fleet.World) []string {
 	return t.outdatedReports(w)
 }
 
-// awaitsReports reports whether reports from the snapshot are about to be replaced. Mixed with current ones they can show
-// an outage that never was.
+// awaitsReports reports whether reports from the snapshot are about to be replaced. Mixed with
+// current reports, they can show a false outage.
 func (t *term) awaitsReports(w fleet.World) bool {
 	return t.now().Sub(t.restore.renewedAt) < offersWithin && len(t.outdatedReports(w)) > 0
 }

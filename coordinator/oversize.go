@@ -152,7 +152,8 @@ func (t *term) haltOversized(ctx context.Context, entries []consul.Entry, w flee
 	return false, nil
 }
 
-// stopOperation halts an operation. It refuses one that has not begun, and a change of settings, which the next one replaces.
+// stopOperation halts r. It refuses r instead if r has not started or is a settings change, which
+// the next change replaces.
 func (t *term) stopOperation(ctx context.Context, entries []consul.Entry, w fleet.World, r fleet.Request, why string) error {
 	why += ". " + shrink
 	step, _ := operation.Finish(w, r, true, why)

@@ -9,8 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// latest are the newest records that there are, and nil until the watch that now begins has read
-// them.
+// latest returns the newest records, or nil if it had to start a new watch.
 func (t *term) latest(ctx context.Context, entries []consul.Entry) []consul.Entry {
 	if t.mirror == nil {
 		return latest(t.updates, entries)
@@ -26,9 +25,9 @@ func (t *term) latest(ctx context.Context, entries []consul.Entry) []consul.Entr
 	return nil
 }
 
-// follow chooses how the records are read from now on: only what changes, or all of them while
-// nothing may be written, and after Consul was restored until every agent has reported since. The mirror
-// would not see the offers of nodes that have diverged.
+// follow chooses between the mirror and watching all records. It watches all while planning is
+// halted, after a restore until every agent has reported, and while nodes have diverged, because
+// the mirror would miss their offers.
 func (t *term) follow(ctx context.Context, entries []consul.Entry, w fleet.World) {
 	_, restored := unheard(w, t.horizon.restored)
 	if restored || len(divergedNodes(w)) > 0 || t.halted != "" || !mirror.Fits(t.keys, entries, w) {
@@ -44,7 +43,7 @@ func (t *term) follow(ctx context.Context, entries []consul.Entry, w fleet.World
 	t.mirror.Expect(w)
 }
 
-// watchAll has every record come with every change.
+// watchAll switches to receiving all records on every change.
 func (t *term) watchAll(ctx context.Context) {
 	updates := make(chan []consul.Entry, 1)
 	t.mirror, t.updates = nil, updates
@@ -53,7 +52,7 @@ func (t *term) watchAll(ctx context.Context) {
 	})
 }
 
-// watch begins to watch for changes, in the place of what was watched before.
+// watch replaces the running watches with requests.
 func (t *term) watch(ctx context.Context, requests ...func(context.Context)) {
 	if t.unwatch != nil {
 		t.unwatch()
@@ -66,7 +65,7 @@ func (t *term) watch(ctx context.Context, requests ...func(context.Context)) {
 	t.unwatch = func() { cancel(); running.Wait() }
 }
 
-// replace puts the newest value into a channel of one place.
+// replace sends newest on a channel of capacity 1, dropping any unread value.
 func replace[T any](ch chan T, newest T) {
 	for {
 		select {
@@ -81,7 +80,7 @@ func replace[T any](ch chan T, newest T) {
 	}
 }
 
-// latest is what a channel of one place holds, else what is known already.
+// latest returns the value buffered in ch, or known if there is none.
 func latest[T any](ch <-chan T, known T) T {
 	select {
 	case newest := <-ch:
@@ -91,10 +90,9 @@ func latest[T any](ch <-chan T, known T) T {
 	}
 }
 
-// readAnew asks Consul itself: after a write that failed, since it may have
-// happened, and where the watch should long have shown our own write: after a
-// restore from a snapshot the indexes begin below it (hazard K4), and it would be
-// waited for in vain. What a watch shows later counts from there on.
+// readAnew reads all records directly and resets t.written. It is needed after a failed write,
+// which may have been applied, and when the watch is slow to show this term's last write, which
+// never appears if a restore lowered the indexes (hazard K4).
 func (t *term) readAnew(ctx context.Context) ([]consul.Entry, error) {
 	if t.mirror != nil {
 		t.watchAll(ctx)

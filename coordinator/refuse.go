@@ -10,10 +10,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// formable gives the world without the new groups that may not be formed now: those
-// whose password, as it was applied, cannot be opened here, and all while Consul was
-// restored and not every agent has reported since. They wait, with an event that says
-// why, and hold up no other group.
+// formable returns w without the new groups that cannot be formed yet, so that they block no other
+// group, and events with the reasons. For example, a group's password cannot be decrypted, or some
+// agent has not reported since a restore.
 func (t *term) formable(w fleet.World) (fleet.World, []fleet.Event) {
 	if w.Spec == nil {
 		return w, nil
@@ -72,11 +71,9 @@ func (t *term) formable(w fleet.World) (fleet.World, []fleet.Event) {
 	return w, events
 }
 
-// unheard finds a living agent whose report is not newer than the state to which Consul
-// was restored, at that index; 0 where it was not. What its node holds now may be of a
-// group of which the restored records know nothing, so nobody is elected by it (promise
-// one-election, hazard K5). An agent reports anew when its watches
-// come back, and every 100 s at the latest.
+// unheard returns a live node that has not reported since the restore at index restored (0 if
+// none). The node may hold a group that the restored records lack, so elections must wait (promise
+// one-election, hazard K5). Agents report when their watches reconnect, and at least every 100 s.
 func unheard(w fleet.World, restored uint64) (node string, found bool) {
 	for _, name := range slices.Sorted(maps.Keys(w.Reports)) {
 		if r := w.Reports[name]; r.Alive && r.Index <= restored {

@@ -20,17 +20,16 @@ import (
 )
 
 const (
-	// requestLook is how often a request that waits is looked at: what it waits for
-	// can be time alone.
+	// requestLook is the poll interval for open operations, which may be waiting only for time to
+	// pass.
 	requestLook = time.Second
-	// keepRequests bounds the requests that are done.
+	// keepRequests limits the completed operations that are kept.
 	keepRequests = 50
 )
 
-// carryOut writes the next step of the operators' requests: the requests, the
-// groups that they change and the events, all in one transaction and each record only
-// where it is still the one that was decided upon. Events that do not fit go with the next
-// pass. It tells whether it wrote.
+// carryOut writes the next step of the open operations and reports whether it wrote. Requests,
+// groups and events go into one transaction, with check-and-set on each record. Events that do not
+// fit wait for the next pass.
 func (t *term) carryOut(ctx context.Context, entries []consul.Entry, w fleet.World) (bool, error) {
 	t.learnTokens(w)
 	t.mover.forget(operation.Open(w))
@@ -93,8 +92,8 @@ func (t *term) carryOut(ctx context.Context, entries []consul.Entry, w fleet.Wor
 	return true, nil
 }
 
-// noteAdoptions: the plan makes the record of an adopted group, and not a step of its operation. An operator
-// who pauses that in the same moment is to be heard all the same.
+// noteAdoptions collects index checks for open adoptions. The plan, not an operation step, creates
+// an adopted group's record, and must still respect a concurrent pause.
 func (t *term) noteAdoptions(entries []consul.Entry, w fleet.World) {
 	t.adoptions = map[string][]consul.Op{}
 	for _, r := range operation.Open(w) {
@@ -108,11 +107,11 @@ func (t *term) noteAdoptions(entries []consul.Entry, w fleet.World) {
 	}
 }
 
-// newID names a record by its time.
+// newID returns a time-ordered record ID.
 func (t *term) newID() string { return ulid.MustNew(ulid.Timestamp(t.now()), t.ids).String() }
 
-// learnTokens notes since when this term knows each token and each operation. Another
-// coordinator's clock is not relied upon, nor an operator's (hazard M6).
+// learnTokens records when this term first saw each token and operation, to avoid relying on
+// another host's clock (hazard M6).
 func (t *term) learnTokens(w fleet.World) {
 	before := t.tokens
 	t.tokens = map[string]time.Time{}
@@ -133,7 +132,7 @@ func (t *term) learnTokens(w fleet.World) {
 	}
 }
 
-// known is how long this term has known a token or an operation.
+// known returns how long this term has known a token or operation.
 func (t *term) known(token string) time.Duration {
 	since, ok := t.tokens[token]
 	if !ok {
@@ -142,7 +141,7 @@ func (t *term) known(token string) time.Duration {
 	return t.now().Sub(since)
 }
 
-// pruneRequests drops the oldest of those that are done above the bound.
+// pruneRequests deletes the oldest completed operations beyond keepRequests.
 func (t *term) pruneRequests(ctx context.Context, w fleet.World) error {
 	var ops []consul.Op
 	for _, id := range slices.Sorted(maps.Keys(w.Requests)) {

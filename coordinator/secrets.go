@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// keyOf is the coordinator's key as it seals for this fleet: during a rotation it holds two.
+// keyOf returns the key to encrypt with. During a rotation, the coordinator holds two.
 func (t *term) keyOf(w fleet.World) secret.Key {
 	if w.Control == nil {
 		return t.key
@@ -21,8 +21,8 @@ func (t *term) keyOf(w fleet.World) secret.Key {
 	return t.key.For(w.Control.Recipient)
 }
 
-// staleKey says why a coordinator that has missed a rotation of the key makes no group: no agent
-// might open its password.
+// staleKey returns a reason if this coordinator missed a key rotation. It must then create no
+// group, since agents might be unable to decrypt the password.
 func (t *term) staleKey(w fleet.World) string {
 	if w.Control == nil || w.Control.Recipient == "" || len(w.Groups) == 0 {
 		return ""
@@ -33,7 +33,7 @@ func (t *term) staleKey(w fleet.World) string {
 	return ""
 }
 
-// vault is operation.Secrets for one pass.
+// vault implements operation.Secrets for one pass.
 type vault struct {
 	t       *term
 	w       fleet.World
@@ -41,7 +41,7 @@ type vault struct {
 	byKey   map[string][]byte
 }
 
-// Of gives no secret that may have been overtaken by one which a restore has lost.
+// Of returns a group's secret. It fails while a restore may have lost a newer version.
 func (v *vault) Of(group string) (fleet.Secret, error) {
 	if v.byKey == nil {
 		if node, found := unheard(v.w, v.t.horizon.restored); found {
@@ -104,8 +104,9 @@ func (v *vault) Signed(s fleet.Secret) bool {
 	return v.t.key.Signed(s.Recipient, fleet.SignedSecret, s.Content(), s.Signature)
 }
 
-// shared is a secret as it is written where machines have keys of their own: all that was put into it is sealed for its
-// machines too, and it is signed. A coordinator that lacks the key can have put nothing in.
+// shared prepares a secret for writing if nodes have their own keys: it encrypts the content for
+// those nodes too, and signs it. A coordinator without the key skips this, since it cannot have
+// added anything.
 func (t *term) shared(w fleet.World, s fleet.Secret) (fleet.Secret, error) {
 	if s.Signature = ""; len(s.Machines) == 0 && !rotation.AnyOwnKey(w) || !t.key.Holds(s.Recipient) {
 		return s, nil
@@ -115,7 +116,7 @@ func (t *term) shared(w fleet.World, s fleet.Secret) (fleet.Secret, error) {
 	return s, err
 }
 
-// addSecrets hands add the secrets of a step, and the control record where the step changes the key.
+// addSecrets calls add for a step's secrets and CA, and for the control record if the key changes.
 func (t *term) addSecrets(w fleet.World, step operation.Step, add func(key string, record any) error) error {
 	for _, s := range step.Secrets {
 		s, err := t.shared(w, s)

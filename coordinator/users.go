@@ -5,7 +5,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// withUsers gives the secret of a new group the users of its spec, so that its first server has them.
+// withUsers adds the spec's users to a new group's secret, so that its first server has them.
 func (t *term) withUsers(w fleet.World, sec fleet.Secret) (fleet.Secret, error) {
 	spec := w.Spec.Spec.WithDefaults()
 	g, _ := spec.Group(sec.Group)

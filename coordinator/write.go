@@ -17,16 +17,16 @@ import (
 	"github.com/redfleet/redfleet/internal/topology"
 )
 
-// opsPerTxn keeps a transaction below Consul's 128 operations, with room for
-// its checks (hazard K3). Large records make smaller ones of it.
+// opsPerTxn keeps a transaction and its checks below Consul's 128 operations (hazard K3). Batches
+// of large records are split further.
 const opsPerTxn = 64
 
 // reservedBytes is the room that each batch leaves for the check of the lease, the other checks and the commit record.
 const reservedBytes = 4 << 10
 
-// write carries a plan out: decisions first, then goals in batches, and last
-// the commit record, with which the goals count. Cut anywhere, the next leader
-// finds decisions as they are and overtakes goals that were not committed.
+// write stores a plan: decisions, then goals in batches, then the commit record that activates the
+// goals. After an interruption, the next leader keeps the decisions and supersedes uncommitted
+// goals.
 func (t *term) write(ctx context.Context, w fleet.World, p plan.Plan) error {
 	if p.Empty() {
 		return nil
@@ -37,9 +37,8 @@ func (t *term) write(ctx context.Context, w fleet.World, p plan.Plan) error {
 	return t.writeGoals(ctx, w, p)
 }
 
-// writeDecisions records elections: each group create-only, with its secret and
-// its event, so that there is never one without the other (promise one-election,
-// hazard K7). Each is a transaction of its own, so that any number fits.
+// writeDecisions records elections. Each group is written create-only, atomically with its secret
+// and event (promise one-election, hazard K7), in its own transaction so that any number fits.
 func (t *term) writeDecisions(ctx context.Context, w fleet.World, p plan.Plan) error {
 	var ops []consul.Op
 	if p.FleetID != "" {
@@ -55,7 +54,7 @@ func (t *term) writeDecisions(ctx context.Context, w fleet.World, p plan.Plan) e
 		if err != nil {
 			return err
 		}
-		// An operator may correct a group that is about to be elected: then the spec is another one.
+		// Fail if an operator has changed the spec since this pass read it.
 		decision = append(decision, consul.CheckIndex(t.keys.Spec(), t.spec))
 		decision = append(decision, t.adoptions[g.Name]...)
 		if err := t.do(ctx, LabelDecision, append(ops, decision...)); err != nil {
@@ -102,8 +101,7 @@ func (t *term) decisionOps(w fleet.World, g fleet.Group, events []fleet.Event) (
 	return append(told, consul.Create(t.keys.Group(g.Name), b), consul.Create(t.keys.Secret(g.Name), sealed)), err
 }
 
-// newSecret gives the sealed password of a new group: the operator's, or a
-// generated one.
+// newSecret returns a new group's secret with the operator's password or a generated one.
 func (t *term) newSecret(w fleet.World, g fleet.Group) (fleet.Secret, error) {
 	rec := fleet.Secret{
 		Format: fleet.Format, Group: g.Name, GroupID: g.ID, Version: g.CredentialsVersion, Recipient: t.keyOf(w).Recipient(),
@@ -126,12 +124,12 @@ func (t *term) newSecret(w fleet.World, g fleet.Group) (fleet.Secret, error) {
 	return rec, nil
 }
 
-// writeGoals writes the goals, the groups' new phases, and with the last batch
-// the commit record. Each batch checks that nobody committed since the records
-// were read: a write whose answer was lost may have happened, and may yet happen,
-// and one epoch must never stand for two plans. It also checks that the newest record
-// of a group is still there, and with it all others: Consul can have been restored to a
-// time between the last commit and that record.
+// writeGoals writes the goals, the groups' new phases and, in the last batch, the commit record.
+//
+// Each batch checks that the control record is unchanged, because a write with a lost response may
+// still be applied and an epoch must never identify two plans. It also checks the newest group
+// record, and thereby all older ones, because Consul may have been restored to a point between the
+// last commit and that record.
 func (t *term) writeGoals(ctx context.Context, w fleet.World, p plan.Plan) error {
 	ops, err := t.goalOps(p)
 	if err != nil {
@@ -181,7 +179,7 @@ func (t *term) goalOps(p plan.Plan) ([]consul.Op, error) {
 		if err != nil {
 			return nil, err
 		}
-		// A decision that was corrected is told with the record that has it.
+		// Write a corrected decision's events along with its record.
 		events := slices.DeleteFunc(slices.Clone(p.Events), func(e fleet.Event) bool { return e.Group != g.Name })
 		told, err := t.eventOps(events)
 		if err != nil {
@@ -193,8 +191,7 @@ func (t *term) goalOps(p plan.Plan) ([]consul.Op, error) {
 	return ops, nil
 }
 
-// batches cuts steps so that each batch fits a transaction, by number and by
-// size (hazard K3).
+// batches splits ops to fit the count and size limits of a transaction (hazard K3).
 func batches(ops []consul.Op) (out [][]consul.Op) {
 	reserve := consul.Set("", make([]byte, reservedBytes))
 	for chunk := range slices.Chunk(ops, opsPerTxn) {
@@ -210,8 +207,8 @@ func (t *term) do(ctx context.Context, l effect.Label, ops []consul.Op) error {
 	return t.effects.Do(ctx, l, func(ctx context.Context) error { return t.txn(ctx, ops) })
 }
 
-// txn writes ops with the check of the lease in the same transaction. The
-// promise fenced-leader rests on every write of a coordinator going through it.
+// txn writes ops and checks the lease in the same transaction. Every write must go through it
+// (promise fenced-leader).
 func (t *term) txn(ctx context.Context, ops []consul.Op) error {
 	results, err := t.held.Txn(ctx, ops...)
 	if err != nil {
@@ -232,9 +229,9 @@ func (t *term) txn(ctx context.Context, ops []consul.Op) error {
 	return nil
 }
 
-// makeKeys makes the goal of each node that reports and has none yet, and the claim
-// of each group that fails over, empty, and the folder of the requests: a
-// watch on a missing key would wake with every write to Consul (hazard K4).
+// makeKeys creates empty keys for the goal of each reporting node, the claim of each Sentinel group
+// and the request prefix, if missing. A watch on a missing key would wake on every write to Consul
+// (hazard K4).
 func (t *term) makeKeys(ctx context.Context, entries []consul.Entry, w fleet.World, p plan.Plan) error {
 	there := map[string]bool{}
 	for _, e := range entries {

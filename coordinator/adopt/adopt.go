@@ -1,7 +1,6 @@
-// Package adopt judges whether a group that was built by hand can be taken over as
-// it runs: from what the agents found under other units than redfleet's to the group's
-// spec and the marks by which its instances are known. It is pure; what cannot be
-// taken over is refused with what to do, and nothing is guessed.
+// Package adopt decides whether a manually built group can be adopted while it runs. From the
+// unmanaged instances that agents report, it derives the group's spec and the identities of its
+// instances. It performs no I/O and never guesses: unsupported setups are refused with advice.
 package adopt
 
 import (
@@ -13,36 +12,35 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Ask is what an operator wants to adopt.
+// Ask describes what to adopt.
 type Ask struct {
 	Fleet string
-	// Group is the name that the group gets, MasterName that under which its
-	// sentinels watch it; empty where they watch one only.
+	// Group is the new group's name. MasterName is its name in Sentinel, optional if only one
+	// master is monitored.
 	Group, MasterName string
-	// Server is one of its servers, for where two groups have one master name, or there are several clusters.
+	// Server selects the group by one of its servers, if master names repeat or there are several
+	// clusters.
 	Server fleet.Addr
-	// Passwords stand for those that the operator gave, one of which is the group's; empty: none yet.
+	// Passwords holds digests of the supplied passwords, if any. One must be the group's.
 	Passwords []string
-	// SentinelPort is from where on a port is looked for, where the group needs sentinels of its own.
+	// SentinelPort is the first port to try if the group needs its own sentinels.
 	SentinelPort int
 }
 
-// Finding is what was found, and what would be done.
+// Finding describes a discovered group and how it would be adopted.
 type Finding struct {
 	Group      string     `json:"group"`
 	MasterName string     `json:"master_name"`
 	Instances  []Instance `json:"instances"`
-	// Refused says why the group cannot be adopted as it is, Warnings what an
-	// operator should know.
+	// Refused lists the problems that block adoption; Warnings lists those that do not.
 	Refused  []string `json:"refused"`
 	Warnings []string `json:"warnings"`
-	// Spec is the group's spec, and Adoption its marks; both without a meaning
-	// where something is refused.
+	// Spec and Adoption, which identifies the instances, are valid only if Refused is empty.
 	Spec     fleet.GroupSpec `json:"spec"`
 	Adoption fleet.Adoption  `json:"-"`
-	// Layout is a cluster's, with the ids and ports that its instances have.
+	// Layout is a cluster's layout, with its existing IDs and ports.
 	Layout *fleet.Layout `json:"-"`
-	// Password stands for the group's.
+	// Password is the digest of the group's password.
 	Password string `json:"-"`
 }
 
@@ -57,24 +55,24 @@ type Instance struct {
 	Dir     string     `json:"dir"`
 	Engine  string     `json:"engine"`
 	Version string     `json:"version"`
-	// Shard is the number that its shard gets, in a cluster.
+	// Shard is the assigned shard number in a cluster.
 	Shard int `json:"shard,omitempty"`
 	// Socket is its unix socket, which is kept.
 	Socket string `json:"socket,omitempty"`
-	// Shared: it is a sentinel that stays the operator's, since it or a peer watches other masters too.
+	// Shared marks a sentinel that stays unmanaged because it or a peer monitors other masters.
 	Shared bool `json:"shared,omitempty"`
 }
 
-// placed is a foreign instance with its node.
+// placed is an unmanaged instance with its node.
 type placed struct {
 	fleet.Foreign
 	node  string
 	alive bool
-	// ownKey: its digests are by another key than the fleet's.
+	// ownKey is set if the node's digests do not use the fleet key.
 	ownKey bool
 }
 
-// watcher is a sentinel with what it says of the group's master.
+// watcher is a sentinel with its view of the group's master.
 type watcher struct {
 	placed
 	fleet.ForeignMaster
@@ -88,7 +86,7 @@ type search struct {
 	out       Finding
 }
 
-// Find judges. w is the fleet as its records say.
+// Find locates the requested group in w's reports and checks whether it can be adopted.
 func Find(w fleet.World, ask Ask) Finding {
 	s := &search{ask: ask, all: foreigners(w), out: Finding{Group: ask.Group, Refused: []string{}, Warnings: []string{}, Instances: []Instance{}, Spec: fleet.GroupSpec{Nodes: []string{}}}}
 	s.taken(w)
@@ -122,7 +120,7 @@ func (s *search) warn(format string, args ...any) {
 	s.out.Warnings = append(s.out.Warnings, fmt.Sprintf(format, args...))
 }
 
-// foreigners are all that the agents found, by node.
+// foreigners returns all unmanaged instances, sorted by node and unit.
 func foreigners(w fleet.World) (out []placed) {
 	for _, rec := range w.Reports {
 		for _, f := range rec.Report.Foreign {
@@ -133,7 +131,7 @@ func foreigners(w fleet.World) (out []placed) {
 	return out
 }
 
-// taken: the group's name is free.
+// taken refuses a group name that is in use or invalid.
 func (s *search) taken(w fleet.World) {
 	if has(w, s.ask.Group) {
 		s.refuse("the fleet has a group %q already; adopt it under another name, or, if that one never served, take it out first: redfleet group remove %s", s.ask.Group, s.ask.Group)
@@ -152,8 +150,7 @@ func has(w fleet.World, group string) bool {
 	return made || wanted
 }
 
-// findSentinels finds those that watch the master, and its name where it was not
-// given.
+// findSentinels collects the sentinels that monitor the master, inferring its name if needed.
 func (s *search) findSentinels() {
 	names := map[string]bool{}
 	for _, p := range s.all {
@@ -196,8 +193,8 @@ func (s *search) findSentinels() {
 	}
 }
 
-// findServers finds the master and the replicas that the sentinels list, each on a
-// machine with an agent.
+// findServers collects the master and replicas that the sentinels list. Each must be reported by an
+// agent.
 func (s *search) findServers() {
 	var want []fleet.Addr
 	for _, w := range s.sentinels {
@@ -217,11 +214,10 @@ func (s *search) findServers() {
 	}
 }
 
-// tellUnread refuses for what an agent could not read of the unit that is at addr, or
-// may be: it reports such a one with the reason, and mostly without its address. False
-// where there is none. With no addr it tells of all.
+// tellUnread adds refusals for units that an agent could not inspect and that may be at addr; such
+// units often lack an address. A zero addr matches all. It reports whether any matched.
 func (s *search) tellUnread(addr fleet.Addr, kind fleet.Kind) (told bool) {
-	host := map[string]string{} // of each node, as what runs there has it
+	host := map[string]string{} // node name to its instances' host
 	for _, p := range s.all {
 		if p.Addr.Host != "" {
 			host[p.node] = p.Addr.Host

@@ -11,18 +11,18 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Survey is all that runs on a fleet's machines and is not redfleet's own work.
+// Survey describes the deployments on a fleet's nodes that redfleet did not create.
 type Survey struct {
 	Fleet string `json:"fleet"`
-	// Groups are those that are not adopted yet, Adopted the names of the others.
+	// Groups are not adopted yet; Adopted names those that are.
 	Groups  []Finding `json:"groups"`
 	Adopted []string  `json:"adopted"`
-	// Others says what belongs to no group, and stays as it is.
+	// Others describes instances outside any group, which are left alone.
 	Others []string `json:"others"`
 }
 
-// All judges each master that a sentinel watches and each cluster, as if those before it that can be were adopted.
-// A group is named after its master. ask names neither.
+// All calls Find for each monitored master and each cluster, assuming that the acceptable groups
+// before it are adopted. Groups are named after their masters; the names in ask are ignored.
 func All(w fleet.World, ask Ask) Survey {
 	out := Survey{Fleet: ask.Fleet, Groups: []Finding{}, Adopted: []string{}, Others: []string{}}
 	placed := map[fleet.Addr]bool{}
@@ -57,7 +57,7 @@ func All(w fleet.World, ask Ask) Survey {
 	return out
 }
 
-// Marked are the groups that are adopted, or about to be.
+// Marked returns the groups that are adopted or pending adoption.
 func Marked(w fleet.World) map[string]fleet.Adoption {
 	out := map[string]fleet.Adoption{}
 	if w.Spec != nil {
@@ -71,7 +71,7 @@ func Marked(w fleet.World) map[string]fleet.Adoption {
 	return out
 }
 
-// watched asks for each of those masters.
+// watched returns an Ask for each monitored master.
 func watched(all []placed) (out []Ask) {
 	for _, m := range masters(all) {
 		out = append(out, Ask{Group: m.Name, MasterName: m.Name, Server: m.Addr})
@@ -79,7 +79,7 @@ func watched(all []placed) (out []Ask) {
 	return out
 }
 
-// clustered asks for the cluster of each instance that is in one.
+// clustered returns an Ask for each cluster instance.
 func clustered(all []placed) (out []Ask) {
 	for _, p := range members(all) {
 		out = append(out, Ask{Group: "cluster", Server: p.Addr})
@@ -87,7 +87,7 @@ func clustered(all []placed) (out []Ask) {
 	return out
 }
 
-// masters are what each sentinel watches, by port and name.
+// masters returns every sentinel's masters, sorted by port and name.
 func masters(all []placed) (out []fleet.ForeignMaster) {
 	for _, p := range all {
 		if p.Sentinel != nil {
@@ -102,7 +102,8 @@ func masters(all []placed) (out []fleet.ForeignMaster) {
 
 var notInName = regexp.MustCompile(`[^a-z0-9]+`)
 
-// freeName makes a group's name of a master's: "Shop_Cache" gives shop-cache, and shop-cache-2 where that is taken.
+// freeName derives an unused group name from a master name: "Shop_Cache" becomes shop-cache, or
+// shop-cache-2 if taken.
 func freeName(w fleet.World, master string, given map[string]bool) string {
 	stem := strings.Trim(notInName.ReplaceAllString(strings.ToLower(master), "-"), "-")
 	name := stem

@@ -8,13 +8,13 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// members are those that are instances of a cluster.
+// members returns the cluster instances in all.
 func members(all []placed) []placed {
 	return slices.DeleteFunc(slices.Clone(all), func(p placed) bool { return p.Redis == nil || p.Redis.Cluster == nil })
 }
 
-// clusterMeant finds an instance of the cluster that is asked for: the one that was named, or any where no sentinel
-// watches anything.
+// clusterMeant returns an instance of the requested cluster: the named server, or any instance if
+// no sentinel monitors a master.
 func (s *search) clusterMeant() (placed, bool) {
 	for _, p := range members(s.all) {
 		if s.ask.MasterName == "" && (p.Addr == s.ask.Server || s.ask.Server == fleet.Addr{} && len(masters(s.all)) == 0) {
@@ -24,7 +24,7 @@ func (s *search) clusterMeant() (placed, bool) {
 	return placed{}, false
 }
 
-// nobodyThere refuses where the server by which alone a group was asked for is not known.
+// nobodyThere refuses, and returns true, if the group is selected only by an unknown server.
 func (s *search) nobodyThere() bool {
 	at := s.ask.Server
 	if s.ask.MasterName != "" || at == (fleet.Addr{}) || slices.ContainsFunc(s.all, func(p placed) bool { return p.Addr == at && p.Redis != nil }) {
@@ -36,7 +36,7 @@ func (s *search) nobodyThere() bool {
 	return true
 }
 
-// cluster judges the cluster of an instance.
+// cluster checks the cluster that first belongs to.
 func (s *search) cluster(w fleet.World, first placed) {
 	s.out.Spec.Topology = fleet.Cluster
 	s.findMembers(first)
@@ -54,7 +54,7 @@ func (s *search) cluster(w fleet.World, first placed) {
 	}
 }
 
-// findMembers takes those that an instance knows, and those that know it.
+// findMembers collects first and the instances that it knows or that know it.
 func (s *search) findMembers(first placed) {
 	for _, p := range members(s.all) {
 		if p.Addr == first.Addr || knows(first, p) || knows(p, first) {
@@ -75,7 +75,7 @@ func (s *search) member(id string) (placed, bool) {
 	return placed{}, false
 }
 
-// judgeMember: it is like the others, serves, and has its place in a shard.
+// judgeMember checks that p matches first, is serving and belongs to a shard.
 func (s *search) judgeMember(p, first placed) {
 	c, who := p.Redis.Cluster, p.Unit+" on "+p.node
 	master, _ := s.member(c.Follows)
@@ -98,7 +98,8 @@ func (s *search) judgeMember(p, first placed) {
 	}
 }
 
-// judgeView: it knows exactly the others, where their agents have them, and the same owner of each slot.
+// judgeView checks that p knows exactly the other members, at their reported addresses, and agrees
+// on slot ownership.
 func (s *search) judgeView(p, first placed) {
 	for _, peer := range p.Redis.Cluster.Peers {
 		switch other, found := s.member(peer.ID); {
@@ -121,7 +122,7 @@ func (s *search) judgeView(p, first placed) {
 	}
 }
 
-// lay makes a shard of each master with its replicas, in the order of their slots.
+// lay builds the layout with one shard per master, in slot order.
 func (s *search) lay() {
 	l, rest := &fleet.Layout{}, fleet.AllSlots()
 	owners := slices.DeleteFunc(slices.Clone(s.servers), func(p placed) bool { return len(p.Redis.Cluster.Slots) == 0 })
@@ -154,7 +155,7 @@ func seatOf(p placed) fleet.Seat {
 	return fleet.Seat{Node: p.node, Port: p.Addr.Port, ID: p.Redis.Cluster.ID}
 }
 
-// clusterSpec is what the operator gets to keep: the lowest port, and as many replicas as each shard has.
+// clusterSpec derives the spec, using the lowest port and the smallest replica count.
 func (s *search) clusterSpec(w fleet.World, first placed) {
 	l := s.out.Layout
 	bySize := func(a, b fleet.Shard) int { return len(a.Seats) - len(b.Seats) }

@@ -10,7 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// judgeSentinels: they watch one master, agree on it and on how, and know each other.
+// judgeSentinels checks that the sentinels agree on the master and settings, and know each other.
 func (s *search) judgeSentinels() {
 	first := s.sentinels[0]
 	var addrs []fleet.Addr
@@ -36,7 +36,7 @@ func (s *search) judgeSentinels() {
 	}
 }
 
-// judgePeers: each sentinel lists exactly the others.
+// judgePeers checks that each sentinel lists exactly the others.
 func (s *search) judgePeers(addrs []fleet.Addr) {
 	for _, w := range s.sentinels {
 		for _, p := range w.Peers {
@@ -52,7 +52,7 @@ func (s *search) judgePeers(addrs []fleet.Addr) {
 	}
 }
 
-// settingsOf words how a sentinel watches.
+// settingsOf formats a sentinel's monitor settings.
 func settingsOf(w watcher) string {
 	return strings.Join([]string{
 		"quorum " + strconv.Itoa(w.Quorum), "down-after " + w.DownAfter.String(),
@@ -70,8 +70,8 @@ func (s *search) onePort(what string, addrs []fleet.Addr) {
 	}
 }
 
-// judgeServers: one master, the one that the sentinels name, whole replicas, one
-// lineage, one engine.
+// judgeServers requires one master, named by the sentinels, with connected replicas and one
+// replication ID. It warns of mixed versions.
 func (s *search) judgeServers() {
 	master := s.sentinels[0].ForeignMaster.Addr
 	var addrs []fleet.Addr
@@ -79,7 +79,7 @@ func (s *search) judgeServers() {
 	for _, p := range s.servers {
 		addrs = append(addrs, p.Addr)
 		if p.Redis == nil {
-			continue // refused with the reason already
+			continue // already refused
 		}
 		versions[p.Engine+" "+p.Version], lineages[p.Redis.ReplID] = true, true
 		r := p.Redis
@@ -108,7 +108,7 @@ func (s *search) judgeServers() {
 	s.onePort("servers", addrs)
 }
 
-// judgePasswords: one for all servers.
+// judgePasswords checks that all servers use one password.
 func (s *search) judgePasswords() {
 	want := s.given()
 	for _, p := range s.servers {
@@ -134,7 +134,8 @@ func (s *search) judgePasswords() {
 	s.out.Password = want
 }
 
-// judgeSentinelPasswords: they show the servers' one, and ask for that or for none.
+// judgeSentinelPasswords checks that the sentinels authenticate with the servers' password, and
+// require that password or none.
 func (s *search) judgeSentinelPasswords() {
 	want := s.out.Password
 	open := s.sentinels[0].Password == ""
@@ -154,7 +155,7 @@ func (s *search) judgeSentinelPasswords() {
 	}
 }
 
-// given is the one among the operator's passwords that a server asks for, else his first.
+// given returns the supplied password digest that a server uses, or else the first.
 func (s *search) given() string {
 	for _, p := range s.servers {
 		if slices.Contains(s.ask.Passwords, p.Password) {
@@ -164,7 +165,7 @@ func (s *search) given() string {
 	return cmp.Or(s.ask.Passwords...)
 }
 
-// spec is what the operator gets to keep.
+// spec derives a Sentinel group's spec.
 func (s *search) spec(w fleet.World) {
 	first := s.sentinels[0]
 	g := fleet.GroupSpec{
@@ -194,7 +195,7 @@ func (s *search) spec(w fleet.World) {
 	s.validate(w)
 }
 
-// validate has the spec judged as `redfleet apply` would.
+// validate checks the spec as `redfleet apply` would.
 func (s *search) validate(w fleet.World) {
 	spec := fleet.Spec{Fleet: fleet.FleetSpec{Name: s.ask.Fleet}}
 	if w.Spec != nil {
@@ -207,8 +208,8 @@ func (s *search) validate(w fleet.World) {
 	}
 }
 
-// config is what all servers have in common. A setting that differs is left out, so
-// that each keeps its own; but whether there is persistence must be one.
+// config returns the directives that all servers share. Each server keeps those that differ, except
+// appendonly, which must match.
 func (s *search) config() fleet.Directives {
 	out := fleet.Directives{}
 	var names []string

@@ -7,8 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Record is the fleet's spec with the group in it, marked to be adopted, and its
-// sealed password. old, nil where the fleet has no spec yet, is not changed.
+// Record returns a copy of old with f's group marked for adoption, along with its encrypted
+// password. old is nil if the fleet has no spec.
 func Record(old *fleet.SpecRecord, fleetName string, f Finding, sealed string) fleet.SpecRecord {
 	rec := fleet.SpecRecord{Format: fleet.Format, Spec: fleet.Spec{Fleet: fleet.FleetSpec{Name: fleetName}}}
 	if old != nil {

@@ -9,13 +9,13 @@ import (
 	"github.com/redfleet/redfleet/internal/health"
 )
 
-// shared: a sentinel of the group watches another master too. Then all stay the operator's, and the group gets
-// its own.
+// shared reports whether any of the group's sentinels monitors another master. If so, all stay
+// unmanaged and the group gets its own.
 func (s *search) shared() bool {
 	return slices.ContainsFunc(s.sentinels, func(w watcher) bool { return max(w.Sentinel.Watches, len(w.Sentinel.Masters)) > 1 })
 }
 
-// share marks a sentinel as one that the group leaves.
+// share records a shared sentinel that the group will leave.
 func (s *search) share(w watcher) {
 	if s.out.Adoption.Shared == nil {
 		s.out.Adoption.Shared = &fleet.Shared{}
@@ -27,7 +27,7 @@ func (s *search) share(w watcher) {
 	}
 }
 
-// ownPort is the first one for the group's own sentinels that nothing has of which the fleet knows.
+// ownPort returns the first port for the group's own sentinels that is not known to be in use.
 func (s *search) ownPort(w fleet.World) int {
 	taken := map[int]bool{}
 	for _, p := range s.all {
@@ -45,7 +45,7 @@ func (s *search) ownPort(w fleet.World) int {
 	return port
 }
 
-// alias is the host name by which replicas follow the master; empty where they go by its address.
+// alias returns the host name that replicas use for the master, or "" if they use its address.
 func (s *search) alias() (name string) {
 	for _, p := range s.servers {
 		if p.Redis == nil || p.Redis.Alias == "" {
@@ -59,7 +59,7 @@ func (s *search) alias() (name string) {
 	return name
 }
 
-// judgeProgram: after its move a server is run by the engine of its node's agent, which has to read its data.
+// judgeProgram checks that the agent's engine, which runs p after the takeover, can read p's data.
 func (s *search) judgeProgram(p placed, engines []fleet.EngineReport) {
 	if p.Program == "" {
 		return
@@ -74,15 +74,15 @@ func (s *search) judgeProgram(p placed, engines []fleet.EngineReport) {
 	}
 }
 
-// release is the part of a version with which the format of the data can change.
+// release returns the major and minor version, which determine the data format.
 func release(version string) []int {
 	var major, minor int
 	_, _ = fmt.Sscanf(version, "%d.%d", &major, &minor)
 	return []int{major, minor}
 }
 
-// Clients says who is connected to the shared sentinels that still watch a group, a clause for each sentinel. Nobody
-// can tell which master they ask for.
+// Clients describes the clients of each shared sentinel that still monitors a group. Which master
+// they query is unknown.
 func Clients(w fleet.World, shared *fleet.Shared) (out []string) {
 	for _, m := range shared.Watching() {
 		for _, f := range w.Reports[m.Node].Report.Foreign {

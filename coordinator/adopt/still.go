@@ -6,9 +6,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Still tells whether the group runs as it did when it was marked: each instance
-// under the same unit at the same address, nothing refused, and one master, which it
-// gives. A failover in between is no difference.
+// Still returns the group's master and reports whether the group still matches marks: the same
+// units and addresses, with nothing refused. An intervening failover is allowed.
 func Still(w fleet.World, g fleet.GroupSpec, marks fleet.Adoption) (master fleet.AdoptedInstance, ok bool) {
 	f := Again(w, g, marks)
 	if len(f.Refused) > 0 || len(f.Adoption.Instances) != len(marks.Instances) || !slices.Equal(f.Adoption.Shared.Watching(), marks.Shared.Watching()) {
@@ -16,7 +15,7 @@ func Still(w fleet.World, g fleet.GroupSpec, marks fleet.Adoption) (master fleet
 	}
 	for _, i := range marks.Instances {
 		at := slices.IndexFunc(f.Adoption.Instances, func(now fleet.AdoptedInstance) bool {
-			now.Alias = i.Alias // which ends with a failover
+			now.Alias = i.Alias // a failover clears the alias
 			return now == i
 		})
 		if at < 0 {
@@ -29,9 +28,9 @@ func Still(w fleet.World, g fleet.GroupSpec, marks fleet.Adoption) (master fleet
 	return master, ok
 }
 
-// Again looks once more at a group that is marked.
+// Again repeats Find for a group marked for adoption.
 func Again(w fleet.World, g fleet.GroupSpec, marks fleet.Adoption) Finding {
-	w.Spec = nil // the group is in it by now; what is asked is whether it is as it was found
+	w.Spec = nil // the spec now has the group, which Find would refuse
 	ask := Ask{Fleet: "any", Group: g.Name, MasterName: g.Sentinel.MasterName}
 	if len(marks.Instances) > 0 {
 		ask.Server = marks.Instances[0].Addr

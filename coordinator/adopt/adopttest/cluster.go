@@ -8,11 +8,11 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// ID is that of the instance of a cluster on the machine of that number.
+// ID returns the cluster node ID for port on node number n.
 func ID(n string, port int) string { return fmt.Sprintf("%035s%05d", n, port) }
 
-// Cluster is one as redis-cli makes it and agents report it. Each of three machines has a master at the port, and at
-// the next one a replica of the machine before it. The first machine has the last slots.
+// Cluster returns the reports of a three-node cluster as created by redis-cli. Each node has a
+// master on port and a replica of the previous node on port+1. The first node owns the last slots.
 func Cluster(port int) fleet.World {
 	w := fleet.World{Reports: map[string]fleet.ReportRecord{}}
 	slots := []fleet.Slots{{{First: 10923, Last: 16383}}, {{First: 0, Last: 5460}}, {{First: 5461, Last: 10922}}}

@@ -1,4 +1,4 @@
-// Package adopttest has a group that was built by hand, for tests.
+// Package adopttest provides test fixtures of manually built groups.
 package adopttest
 
 import (
@@ -8,10 +8,11 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Addr is on the machine of that number.
+// Addr returns an address on node number n.
 func Addr(n string, port int) fleet.Addr { return fleet.Addr{Host: "192.0.2." + n, Port: port} }
 
-// Group is one as an article builds it and agents report it: on these machines, with a server and a sentinel on each.
+// Group returns the reports of a typical manual setup, with a server and a sentinel on each given
+// node.
 func Group(on ...string) fleet.World {
 	w := fleet.World{Reports: map[string]fleet.ReportRecord{}}
 	for _, n := range on {

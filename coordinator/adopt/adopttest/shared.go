@@ -2,8 +2,8 @@ package adopttest
 
 import "github.com/redfleet/redfleet/internal/fleet"
 
-// Shared is a fleet as a role builds it on three machines: the sentinels of Group watch a second master, "Job_Queue",
-// on port 6380, whose password is "queue".
+// Shared returns a three-node Group whose sentinels also monitor "Job_Queue" on port 6380, with
+// password "queue".
 func Shared() fleet.World {
 	w := Group("1", "2", "3")
 	for node, rec := range w.Reports {
