@@ -19,15 +19,15 @@ import (
 	"github.com/redfleet/redfleet/internal/role"
 )
 
-// Call is one run of a verb.
+// Call is one invocation of a command.
 type Call struct {
-	// Words are as after `redfleet`; Files are all that it may read.
+	// Words are the command-line arguments. Files are the only files that the command may read.
 	Words []string
 	Files map[string]string
-	// Client has the caller's token, and is this call's alone.
+	// Client uses the caller's token and is not shared with other calls.
 	Client *consul.Client
 	Fleet  string
-	// Holder is who calls, From from where, and Via how: "page", "api" or "command line".
+	// Holder is the caller and From its address. Via is "page", "api" or "command line".
 	Holder    role.Holder
 	From, Via string
 
@@ -35,23 +35,23 @@ type Call struct {
 	Out, Err io.Writer
 }
 
-// End is how a verb has ended.
+// End is the outcome of a command.
 type End struct {
 	Exit int
-	// Error is empty where the output says it all.
+	// Error is empty if the output already explains the outcome. Do suggests a fix.
 	Error, Do string
-	// Denied: Consul has refused the token something.
+	// Denied is set if Consul denied the token a permission.
 	Denied bool
 }
 
-// ViaHeader lets the page and the command line say that it is they who call.
+// ViaHeader identifies requests from the web UI and the CLI.
 const ViaHeader = "Redfleet-Via"
 
-// ExitHeader has the verb's exit code.
+// ExitHeader carries the command's exit code.
 const ExitHeader = "Redfleet-Exit"
 
 func (s *Server) call(w http.ResponseWriter, r *http.Request, c caller, v Verb) *Problem {
-	if p := s.allowed(r, c, v, nil); p != nil { // before its body takes any room
+	if p := s.allowed(r, c, v, nil); p != nil { // before buffering the body
 		return p
 	}
 	g, p := givenIn(w, r)
@@ -77,7 +77,7 @@ func (s *Server) call(w http.ResponseWriter, r *http.Request, c caller, v Verb) 
 	if via := r.Header.Get(ViaHeader); via == "page" || via == "command line" {
 		call.Via = via
 	}
-	call.Client, _ = s.o.Client.As(c.token) // it took this token before
+	call.Client, _ = s.o.Client.As(c.token) // the token was already accepted
 	leave, p := s.enter(r.Context(), c, v, watches || g.says("wait"))
 	if p != nil {
 		return p
@@ -90,7 +90,8 @@ func (s *Server) call(w http.ResponseWriter, r *http.Request, c caller, v Verb) 
 	output := g.last("output")
 	t, end := s.once(r.Context(), call, output)
 	if _, asks := v.param("yes"); asks && !g.says("yes") && end.Exit == exitUsage && output == "json" {
-		// Some verbs will not ask beside a document. Without one they show their question, and get no answer.
+		// Some commands do not prompt with JSON output. Run again with table output to capture the
+		// prompt.
 		g.Values["output"] = []string{"table"}
 		call.Words, _ = v.words(g)
 		if again, ended := s.once(r.Context(), call, "table"); ended.Error != "" {
@@ -100,8 +101,8 @@ func (s *Server) call(w http.ResponseWriter, r *http.Request, c caller, v Verb) 
 	return t.send(w, end, output)
 }
 
-// allowed spares Consul what it would refuse, and says which role is missing. Before anything is given, and for
-// a verb that finds its groups by itself, a role in any group will do.
+// allowed rejects a call that Consul would deny, and names the missing role. If g is nil or the
+// command has no group parameter, the role in any group is sufficient.
 func (s *Server) allowed(r *http.Request, c caller, v Verb, g *Given) *Problem {
 	_, names := v.param("group")
 	var groups []string
@@ -145,12 +146,12 @@ func (s *Server) enter(ctx context.Context, c caller, v Verb, waits bool) (func(
 	return s.looks.enter(ctx, "verbs that look")
 }
 
-// transcript is what a verb prints where nobody follows it. To a question it has no answer.
+// transcript buffers the output of a non-interactive command. Prompts read EOF.
 type transcript struct {
 	mu       sync.Mutex
 	out, all bytes.Buffer
 	question string
-	// text: stdout is for people too.
+	// text is set if stdout is not JSON.
 	text bool
 }
 
@@ -181,14 +182,14 @@ func (t *transcript) Read([]byte) (int, error) {
 	return 0, io.EOF
 }
 
-// once runs a verb to its end.
+// once runs a command non-interactively.
 func (s *Server) once(ctx context.Context, call Call, output string) (*transcript, End) {
 	t := &transcript{text: output != "json"}
 	call.In, call.Out, call.Err = t, t.to(true), t.to(false)
 	return t, s.o.Run(ctx, call)
 }
 
-// send answers with the verb's document.
+// send writes the command's output as the response.
 func (t *transcript) send(w http.ResponseWriter, end End, output string) *Problem {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -208,7 +209,7 @@ func (t *transcript) send(w http.ResponseWriter, end End, output string) *Proble
 	return nil
 }
 
-// Text is the document of a verb that has no other.
+// Text is the response of a command that has no JSON output.
 type Text struct {
 	Text string `json:"text"`
 }

@@ -19,16 +19,15 @@ import (
 	"github.com/redfleet/redfleet/internal/role"
 )
 
-// caller is who has sent a request, as Consul knows its token.
+// caller is the identity behind a request's Consul token.
 type caller struct {
 	role.Holder
 	token  string
 	client *consul.Client
-	// askedAt is when Consul said so.
+	// askedAt is when the token was resolved.
 	askedAt time.Time
 }
 
-// anonymous: it has shown nothing that a stranger could not show.
 func (c caller) anonymous() bool { return c.token == consul.Anonymous || c.Accessor == "" }
 
 const nameToken = "send a Consul token as Authorization: Bearer TOKEN; `redfleet role policy ROLE --create FILE` makes one"
@@ -41,7 +40,7 @@ func tokenOf(r *http.Request) string {
 	return cmp.Or(strings.TrimSpace(token), consul.Anonymous)
 }
 
-// caller finds who it is, and refuses who has no role at all.
+// caller authenticates r and rejects tokens that have no role.
 func (s *Server) caller(r *http.Request) (caller, *Problem) {
 	c, err := s.tokens.holder(r.Context(), tokenOf(r))
 	if errors.Is(err, consul.ErrOut) && s.hadThisPicture(r.Context(), c) {
@@ -64,7 +63,7 @@ func (s *Server) caller(r *http.Request) (caller, *Problem) {
 	return c, nil
 }
 
-// acts: it may do more than look, somewhere.
+// acts reports whether h has more than read access to the fleet or any group.
 func acts(h role.Holder) bool {
 	for group := range h.Groups {
 		if h.In(group).Covers(role.Operator) {
@@ -74,8 +73,8 @@ func acts(h role.Holder) bool {
 	return h.Fleet.Covers(role.Operator)
 }
 
-// fromThisMachine is all that guards a fleet which anybody may change. A foreign page can have its own
-// name stand for 127.0.0.1, and the browser then takes this for the page's own server.
+// fromThisMachine accepts only loopback requests, the sole protection of a fleet that allows
+// anonymous changes. It also checks the Host header to prevent DNS rebinding.
 func fromThisMachine(r *http.Request) *Problem {
 	if from, err := netip.ParseAddrPort(r.RemoteAddr); err != nil || !from.Addr().IsLoopback() {
 		return problemf(http.StatusForbidden, "call it on the coordinator's machine, or through ssh -L", "Consul's ACL lets anybody change this fleet, so the API serves this machine alone")
@@ -90,7 +89,8 @@ func fromThisMachine(r *http.Request) *Problem {
 	return nil
 }
 
-// hadThisPicture: Consul is away, and had let the token see the fleet about as it is still shown. It can change nothing meanwhile.
+// hadThisPicture reports whether c was authorized at about the time of the current snapshot. Such a
+// caller may keep reading during a Consul outage, when no changes are possible.
 func (s *Server) hadThisPicture(ctx context.Context, c caller) bool {
 	if c.askedAt.IsZero() {
 		return false
@@ -103,18 +103,20 @@ func (s *Server) hadThisPicture(ctx context.Context, c caller) bool {
 }
 
 const (
-	// believed is how long Consul's word on a token counts for new calls, and askAgain for a stream. Consul itself judges each read and write of a verb.
+	// believed is the token cache lifetime for new calls, and askAgain for streams. Consul still
+	// authorizes each read and write of a command.
 	believed = time.Second
 	askAgain = 5 * time.Second
-	// mostAsked at once: Consul takes 200 connections from one address, and the coordinator needs some.
+	// mostAsked limits concurrent token lookups. They share Consul's 200 connections per address
+	// with the coordinator.
 	mostAsked = 8
-	// mostTokens are remembered; more than there can be streams.
+	// mostTokens limits the size of the token cache.
 	mostTokens = 2 * mostStreams
 )
 
 var errNoToken = errors.New("what the call has as its token cannot be one: a token is one word of letters, digits and hyphens")
 
-// tokens remembers what Consul has said of them.
+// tokens caches token lookups.
 type tokens struct {
 	client *consul.Client
 	fleet  string
@@ -129,7 +131,7 @@ func newTokens(client *consul.Client, fleet string) *tokens {
 	return &tokens{client: client, fleet: fleet, room: make(room, mostAsked), known: map[[sha256.Size]byte]caller{}}
 }
 
-// holder gives what was known before along with an ErrOut.
+// holder resolves a token. With consul.ErrOut, it returns the last cached result.
 func (t *tokens) holder(ctx context.Context, token string) (caller, error) {
 	key := sha256.Sum256([]byte(token))
 	t.mu.Lock()
@@ -139,7 +141,7 @@ func (t *tokens) holder(ctx context.Context, token string) (caller, error) {
 		return before, nil
 	}
 	c, err, _ := t.asking.Do(string(key[:]), func() (any, error) {
-		c, err := t.ask(context.WithoutCancel(ctx), token) // others wait for it too
+		c, err := t.ask(context.WithoutCancel(ctx), token) // other requests share this lookup
 		if !errors.Is(err, consul.ErrOut) {
 			t.remember(key, c, err == nil)
 		}

@@ -20,14 +20,14 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Client gives verbs to a coordinator.
+// Client runs commands through a coordinator's API.
 type Client struct {
 	base, token string
 	http        *http.Client
 }
 
-// NewClient takes a coordinator's address as people write it: a host, host:port, or a URL.
-// With roots it speaks TLS alone, and trusts these in place of the machine's.
+// NewClient returns a client for address, which is a host, host:port or URL. If roots is not nil,
+// the client requires TLS and trusts roots instead of the system CAs.
 func NewClient(address, token string, roots *x509.CertPool) (*Client, error) {
 	address = strings.TrimSpace(address)
 	bare := !strings.Contains(address, "://")
@@ -54,10 +54,10 @@ func NewClient(address, token string, roots *x509.CertPool) (*Client, error) {
 	}}, nil
 }
 
-// silent is how long a coordinator may say nothing before it counts as gone.
+// silent is the idle timeout of a response.
 const silent = 4 * quietest
 
-// Self asks who the token is, and of which fleet the coordinator is.
+// Self returns the token's identity and the coordinator's fleet.
 func (c *Client) Self(ctx context.Context) (self Self, end End) {
 	ctx, cancel := context.WithTimeout(ctx, silent)
 	defer cancel()
@@ -72,7 +72,7 @@ func (c *Client) Self(ctx context.Context) (self Self, end End) {
 	return self, End{}
 }
 
-// Follow runs a verb as if it ran here. ask gives the answer to what it has printed last.
+// Follow runs a command remotely and streams its output. It calls ask to answer each prompt.
 func (c *Client) Follow(ctx context.Context, v Verb, g Given, stdout, stderr io.Writer, ask func() (string, error)) End {
 	path, fields := v.Path(), map[string]any{}
 	if v.Method() == http.MethodGet {
@@ -107,7 +107,7 @@ func (c *Client) Follow(ctx context.Context, v Verb, g Given, stdout, stderr io.
 		if l.Question == "" {
 			continue
 		}
-		answer, _ := ask() // none is no yes
+		answer, _ := ask() // an empty answer declines
 		if end := c.answer(ctx, l.Question, answer); end.Exit != 0 {
 			return end
 		}
@@ -124,7 +124,7 @@ func (c *Client) answer(ctx context.Context, id, answer string) End {
 	return end
 }
 
-// send gives the body of an answer that is no error, or else nil.
+// send performs a request and returns the response body, or nil on error.
 func (c *Client) send(ctx context.Context, method, path string, doc any) (io.ReadCloser, End) {
 	var body io.Reader
 	if method == http.MethodPost {
@@ -150,7 +150,7 @@ func (c *Client) send(ctx context.Context, method, path string, doc any) (io.Rea
 	defer func() { _ = resp.Body.Close() }()
 	var p Problem
 	if json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&p) != nil || p.Exit == 0 {
-		if resp.StatusCode == http.StatusBadRequest && resp.ProtoMinor == 0 && resp.TLS == nil { // Go's answer to clear on a port with TLS
+		if resp.StatusCode == http.StatusBadRequest && resp.ProtoMinor == 0 && resp.TLS == nil { // net/http's response to plaintext on a TLS port
 			return nil, End{Exit: exitUnreachable, Error: "what is at this address speaks TLS", Do: "set REDFLEET_API_CA to a file with what redfleet tls ca prints"}
 		}
 		return nil, c.stranger(resp.Status)

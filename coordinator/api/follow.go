@@ -11,33 +11,34 @@ import (
 	"time"
 )
 
-// Line is one of a verb that is followed.
+// Line is one NDJSON message of a streamed command.
 type Line struct {
 	Out string `json:"out,omitempty"`
 	Err string `json:"err,omitempty"`
-	// Question is the id by which it is answered.
+	// Question is the ID of a prompt that awaits an answer.
 	Question string `json:"question,omitempty"`
-	// Exit is there at the end.
+	// Exit is set in the last line.
 	Exit  *int   `json:"exit,omitempty"`
 	Error string `json:"error,omitempty"`
 	Do    string `json:"do,omitempty"`
 }
 
-// Answer is what is posted to a question.
+// Answer is the request body that answers a prompt.
 type Answer struct {
 	Answer string `json:"answer"`
 }
 
 const (
-	// quietest is the longest silence of an answer that goes on: proxies end longer ones.
+	// quietest is the keepalive interval, which stops HTTP proxies from closing an idle response.
 	quietest = 5 * time.Second
-	// answeredIn is how long a question waits. What it is about may be out of date by then.
+	// answeredIn is the timeout of a prompt, whose content becomes outdated.
 	answeredIn = 10 * time.Minute
-	// mostUnsent is how many bytes may wait for a client that reads slowly. A verb never waits for it: it may hold a master's writes.
+	// mostUnsent limits the bytes buffered for a slow client. A command must not block on output,
+	// because it may have paused a master's writes.
 	mostUnsent = 32 << 20
 )
 
-// outbox has the lines that are not sent yet. It takes none after the last one.
+// outbox buffers unsent lines and drops any after the exit line.
 type outbox struct {
 	wake chan struct{}
 
@@ -46,7 +47,7 @@ type outbox struct {
 	ended bool
 }
 
-// put tells whether more may come.
+// put appends l and reports whether the outbox accepts more lines.
 func (o *outbox) put(l Line) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -71,7 +72,7 @@ func (o *outbox) take() (text []byte, ended bool) {
 	return text, o.ended
 }
 
-// follow runs a verb as a terminal would.
+// follow runs a command interactively and streams its output.
 func (s *Server) follow(w http.ResponseWriter, r *http.Request, c caller, call Call) {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
@@ -97,7 +98,7 @@ func (s *Server) follow(w http.ResponseWriter, r *http.Request, c caller, call C
 	last = Line{Exit: &end.Exit, Error: end.Error, Do: end.Do}
 }
 
-// pass sends the lines up to the last one, and gives up where the client is gone, or its token.
+// pass sends lines until the command exits, the client disconnects or its token becomes invalid.
 func (s *Server) pass(w http.ResponseWriter, r *http.Request, box *outbox) {
 	tick := time.NewTicker(quietest)
 	defer tick.Stop()
@@ -117,7 +118,7 @@ func (s *Server) pass(w http.ResponseWriter, r *http.Request, box *outbox) {
 	}
 }
 
-// prompt is a verb's stdin: to read from it is to ask.
+// prompt is a command's stdin. Reading from it prompts the client.
 type prompt struct {
 	ask  func() (string, bool)
 	rest string
@@ -129,7 +130,7 @@ func (p *prompt) Read(b []byte) (int, error) {
 		if !given {
 			return 0, io.EOF
 		}
-		line, _, _ := strings.Cut(answer, "\n") // one answer is for one question
+		line, _, _ := strings.Cut(answer, "\n") // extra lines must not answer later prompts
 		p.rest = line + "\n"
 	}
 	n := copy(b, p.rest)
@@ -137,10 +138,10 @@ func (p *prompt) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// questions are those that wait for an answer.
+// questions holds the unanswered prompts.
 type questions struct{ open sync.Map }
 
-// question can be answered by who was asked alone.
+// question includes the token so that only the original caller can answer.
 type question struct{ id, token string }
 
 func (q *questions) ask(ctx context.Context, token string, say func(Line)) (string, bool) {

@@ -14,9 +14,10 @@ import (
 	"github.com/redfleet/redfleet/internal/httpd"
 )
 
-// Serve serves at an address until ctx ends, or at that port of 127.0.0.1 unless Consul keeps strangers from changing the fleet.
+// Serve serves the API and web UI until ctx is done. It binds to 127.0.0.1 instead of the host in
+// address unless Consul ACLs deny anonymous changes.
 func (s *Server) Serve(ctx context.Context, address string) {
-	host, port, _ := net.SplitHostPort(address) // the settings' reader has checked it
+	host, port, _ := net.SplitHostPort(address) // validated with the settings
 	where, told := func() (string, bool) { return address, true }, false
 	if ip, err := netip.ParseAddr(host); err != nil || !ip.IsLoopback() {
 		where = func() (string, bool) {
@@ -37,7 +38,7 @@ func (s *Server) Serve(ctx context.Context, address string) {
 	httpd.Serve(ctx, "the page and the API", s.Handler(), s.o.TLS, where, s.o.Log)
 }
 
-// ServeMetrics serves them to anybody, until ctx ends.
+// ServeMetrics serves /metrics without authentication until ctx is done.
 func ServeMetrics(ctx context.Context, address string, metrics http.Handler, secure *tls.Config, log logrus.FieldLogger) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {

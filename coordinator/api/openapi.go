@@ -15,7 +15,7 @@ import (
 
 type object = map[string]any
 
-// describe makes the OpenAPI description from the verbs and the types of their documents, so that it cannot differ from them.
+// describe generates the OpenAPI description from the commands and their output types.
 func describe(version string, verbs []Verb) ([]byte, error) {
 	d := &describer{schemas: object{}}
 	events := func(id, summary, description string, data any) object {
@@ -85,7 +85,7 @@ func (d *describer) verb(v Verb) object {
 	return with(op, "requestBody", object{"content": object{typeJSON: object{"schema": object{"type": "object", "properties": fields, "required": required, "additionalProperties": false}}}})
 }
 
-// content is JSON of one of these types, or Text where there is none.
+// content describes a JSON body with the type of any of documents, or Text if there are none.
 func (d *describer) content(documents ...any) object {
 	schema := d.schema(Text{})
 	if len(documents) == 1 {
@@ -114,7 +114,7 @@ func (d *describer) schema(doc any) object {
 	return object{"$ref": "#/components/schemas/" + name}
 }
 
-// open allows the fields that later releases add.
+// open allows additional properties in s, since later releases may add fields.
 func open(s *jsonschema.Schema) *jsonschema.Schema {
 	if s == nil {
 		return nil

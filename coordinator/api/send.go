@@ -11,21 +11,20 @@ import (
 	"github.com/redfleet/redfleet/internal/textfile"
 )
 
-// The kinds of bodies.
 const (
 	typeJSON   = "application/json"
 	typeLines  = "application/x-ndjson"
 	typeEvents = "text/event-stream"
 )
 
-// Problem is the document of an error.
+// Problem is the body of an error response.
 type Problem struct {
-	// Error says what was found, and Do what to do.
+	// Error describes the problem, and Do suggests a fix.
 	Error string `json:"error"`
 	Do    string `json:"do"`
-	// Exit is the code with which the command line would end.
+	// Exit is the equivalent CLI exit code.
 	Exit int `json:"exit"`
-	// Question is what the verb asks, Text what it had printed, and Result its document.
+	// Question is the command's prompt, Text its text output, and Result its JSON output.
 	Question string `json:"question,omitempty"`
 	Text     string `json:"text,omitempty"`
 	Result   any    `json:"result,omitempty"`
@@ -33,7 +32,7 @@ type Problem struct {
 	status int
 }
 
-// The exit codes that say more than that something failed; docs/reference/cli.md lists all.
+// Exit codes used by the API; docs/reference/cli.md lists all of them.
 const (
 	exitOther       = 1
 	exitUnreachable = 6
@@ -65,21 +64,22 @@ func sendJSON(w http.ResponseWriter, status int, doc any) {
 func send(w http.ResponseWriter, status int, kind string, body []byte) {
 	w.Header().Set("Content-Type", kind)
 	w.WriteHeader(status)
-	_ = write(w, body) // there is nobody left to tell
+	_ = write(w, body) // the client has disconnected
 }
 
 const (
-	// slowest is how long a client may take to send its call, and to take each piece of the answer.
+	// slowest is the timeout for reading a request and for writing each piece of a response.
 	slowest = httpd.Slowest
 	piece   = 64 << 10
 )
 
-// patience bounds what is written from now on. A recorder in a test has no deadlines.
+// patience renews the write deadline. The error is ignored because test recorders have no
+// deadlines.
 func patience(w http.ResponseWriter) {
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(slowest))
 }
 
-// write sends at once, and gives up on a client that does not read.
+// write writes and flushes b, with a timeout.
 func write(w http.ResponseWriter, b []byte) error {
 	if err := writeOn(w, b); err != nil {
 		return err
@@ -87,7 +87,7 @@ func write(w http.ResponseWriter, b []byte) error {
 	return http.NewResponseController(w).Flush()
 }
 
-// writeOn is write where more follows.
+// writeOn is like write but does not flush.
 func writeOn(w http.ResponseWriter, b []byte) error {
 	for len(b) > 0 {
 		patience(w)
@@ -100,13 +100,13 @@ func writeOn(w http.ResponseWriter, b []byte) error {
 	return nil
 }
 
-// room is for so many at once.
+// room is a counting semaphore.
 type room chan struct{}
 
-// queue is how long one waits for room.
+// queue is the timeout of [room.enter].
 const queue = 2 * time.Second
 
-// enter gives the way out, which can be called more than once.
+// enter acquires the semaphore and returns an idempotent release function.
 func (r room) enter(ctx context.Context, what string) (leave func(), _ *Problem) {
 	ctx, cancel := context.WithTimeout(ctx, queue)
 	defer cancel()

@@ -1,6 +1,6 @@
-// Package api is what a coordinator serves over HTTP: the verbs of the command line, and a stream of the
-// fleet as it changes. A verb runs with the caller's own Consul token, so the server can do no more
-// than its caller. docs/reference/api.md is its manual.
+// Package api implements the coordinator's HTTP API: the CLI commands and a stream of fleet
+// changes. Commands run with the caller's Consul token, so the server adds no Consul permissions.
+// See docs/reference/api.md.
 package api
 
 import (
@@ -19,24 +19,25 @@ import (
 	"github.com/redfleet/redfleet/internal/role"
 )
 
-// Options is what the API needs.
+// Options configures a Server.
 type Options struct {
 	Fleet, Coordinator, Version string
-	// Client is the coordinator's own. Callers' tokens go over its connections.
+	// Client is the coordinator's client. Calls reuse its connections with their own tokens.
 	Client   *consul.Client
 	Pictures *picture.Follower
 	Verbs    []Verb
-	// Run carries a verb out.
+	// Run executes a command.
 	Run func(context.Context, Call) End
-	// Page answers all that is not below /v1/.
+	// Page serves all paths outside /v1/.
 	Page http.Handler
 	Log  logrus.FieldLogger
 	// TLS is nil for plain HTTP.
 	TLS *tls.Config
 }
 
-// How many of each kind run at once. Those who only look cannot take the room of those who act, nor the people of single groups
-// that of the fleet's. A verb that waits has two requests open, and Consul takes 200 connections from one address.
+// Concurrency limits. They are separate so that readers cannot starve writers, nor group roles
+// fleet roles. A waiting command has two requests open, and Consul accepts 200 connections per
+// address.
 const (
 	mostStreams  = 2000
 	mostLooks    = 8
@@ -57,7 +58,7 @@ type Server struct {
 	streams, looks, watches, acts, ofGroups room
 }
 
-// New makes one.
+// New returns a Server configured by o.
 func New(o Options) *Server {
 	s := &Server{o: o, foreign: http.NewCrossOriginProtection(), tokens: newTokens(o.Client, o.Fleet), sheets: &sheets{fleet: o.Fleet, coordinator: o.Coordinator},
 		streams: make(room, mostStreams), looks: make(room, mostLooks), watches: make(room, mostWatches), acts: make(room, mostActs), ofGroups: make(room, mostOfGroups)}
@@ -65,7 +66,6 @@ func New(o Options) *Server {
 	return s
 }
 
-// route is what answers below one path.
 type route struct {
 	method string
 	serve  func(http.ResponseWriter, *http.Request, caller) *Problem
@@ -86,7 +86,7 @@ func (s *Server) routes() map[string]route {
 	return all
 }
 
-// Handler answers the page's requests too.
+// Handler returns the handler for the API and the web UI.
 func (s *Server) Handler() http.Handler {
 	routes := s.routes()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -151,13 +151,14 @@ func (s *Server) describe(w http.ResponseWriter) *Problem {
 	return nil
 }
 
-// Self is the document of /v1/self.
+// Self is the response of /v1/self.
 type Self struct {
 	Fleet       string `json:"fleet"`
 	Coordinator string `json:"coordinator"`
 	ACL         bool   `json:"acl"`
 	role.Holder
-	// Verbs are what it may do in the whole fleet, and GroupVerbs in each of Holder.Groups.
+	// Verbs lists the commands allowed fleet-wide, and GroupVerbs those allowed in each of
+	// Holder.Groups.
 	Verbs      []string            `json:"verbs"`
 	GroupVerbs map[string][]string `json:"group_verbs"`
 }
@@ -180,7 +181,7 @@ func (s *Server) self(w http.ResponseWriter, _ *http.Request, c caller) *Problem
 	return nil
 }
 
-// mustJSON is for texts, numbers and times alone.
+// mustJSON marshals a value whose encoding cannot fail.
 func mustJSON(v any) []byte {
 	b, _ := json.Marshal(v)
 	return b

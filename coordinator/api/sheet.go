@@ -18,7 +18,8 @@ import (
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
-// Picture is what the stream sends: all with Whole, else what has changed, and null for what is gone.
+// Picture is a stream message: a full snapshot if Whole is set, otherwise a delta with null for
+// removed entries.
 type Picture struct {
 	Whole      bool                        `json:"whole,omitempty"`
 	Fleet      Fleet                       `json:"fleet"`
@@ -28,7 +29,7 @@ type Picture struct {
 	Events     map[string]*fleet.Event     `json:"events,omitempty"`
 }
 
-// Fleet is what belongs to no group.
+// Fleet is the fleet-wide part of a Picture.
 type Fleet struct {
 	Name        string        `json:"name"`
 	Coordinator string        `json:"coordinator"`
@@ -36,25 +37,25 @@ type Fleet struct {
 	Leader      *string       `json:"leader,omitempty"`
 	Halted      string        `json:"halted,omitempty"`
 	Failed      []fleet.Check `json:"failed"`
-	// AsOf is left out before Consul's first answer.
+	// AsOf is omitted until Consul first responds.
 	AsOf time.Time `json:"as_of,omitzero"`
 	Away string    `json:"away,omitempty"`
 }
 
-// Group is one with its failed checks and its spec.
+// Group is a group's assessment, failed checks and spec.
 type Group struct {
 	fleet.Assessment
 	Failed []fleet.Check    `json:"failed"`
 	Spec   *fleet.GroupSpec `json:"spec"`
 }
 
-// Node is one with the time of its last news.
+// Node is a node's status and the time of its last update.
 type Node struct {
 	verdict.Node
 	SaidAt time.Time `json:"said_at,omitzero"`
 }
 
-// draw gives what somebody sees who may see the whole fleet.
+// draw returns the snapshot for a caller with fleet-wide access.
 func draw(name string, p *picture.Picture) Picture {
 	d := blank(p)
 	if p.AsOf.IsZero() {
@@ -68,7 +69,7 @@ func draw(name string, p *picture.Picture) Picture {
 	return d
 }
 
-// drawGroups gives no more of them than their folders in Consul do.
+// drawGroups returns a snapshot limited to what the groups' key prefixes in Consul expose.
 func drawGroups(name string, p *picture.Picture, groups []string) Picture {
 	d, parts := blank(p), p.World.Parts()
 	known := parts.Groups()
@@ -115,8 +116,8 @@ func (d Picture) add(name string, w fleet.World, groups []fleet.Assessment, said
 	}
 }
 
-// sheet is a picture as some callers may see it, each thing in JSON already. It is made once for all of them,
-// and so is the way to it from an earlier one.
+// sheet is a JSON-encoded snapshot. Callers with the same scope share the sheet and its cached
+// deltas.
 type sheet struct {
 	number uint64
 	fleet  Fleet
@@ -136,7 +137,7 @@ func partOf[T any](all map[string]T) part {
 	return out
 }
 
-// since has null for what is gone.
+// since returns the changed entries, with nil for removed ones.
 func (p part) since(before part) part {
 	out := part{}
 	for name, now := range p {
@@ -152,7 +153,8 @@ func (p part) since(before part) part {
 	return out
 }
 
-// since is the Picture for somebody who has an earlier sheet, or none, without its first brace and its Fleet.
+// since returns the encoded delta from before, or the full Picture if before is nil. The opening
+// brace and Fleet are omitted.
 func (s *sheet) since(before *sheet) []byte {
 	if before == nil {
 		before = &sheet{}
@@ -175,7 +177,7 @@ func (s *sheet) since(before *sheet) []byte {
 	return s.changes[before.number]
 }
 
-// sheets are those of the newest picture that somebody has asked for.
+// sheets caches one sheet per scope for the newest requested snapshot.
 type sheets struct {
 	fleet, coordinator string
 
@@ -185,7 +187,7 @@ type sheets struct {
 	by   map[string]func() *sheet
 }
 
-// scope names what a holder sees: some groups, or all where it is empty.
+// scope returns the comma-separated groups that h may see, or "" for all.
 func scope(h role.Holder) string {
 	if h.Fleet != role.None {
 		return ""

@@ -10,10 +10,10 @@ import (
 	"github.com/redfleet/redfleet/coordinator/picture"
 )
 
-// pulse is the longest silence of a stream.
+// pulse is the keepalive interval of a stream.
 const pulse = 2 * time.Second
 
-// streamPictures sends the whole picture, and then what changes.
+// streamPictures sends a full snapshot followed by deltas.
 func (s *Server) streamPictures(w http.ResponseWriter, r *http.Request, c caller) *Problem {
 	return s.stream(w, r, c, func(now, before *sheet) error {
 		head := now.fleet
@@ -29,7 +29,7 @@ func (s *Server) streamPictures(w http.ResponseWriter, r *http.Request, c caller
 	})
 }
 
-// streamEvents sends the history, or what follows the event that the client has seen last, and then each new event.
+// streamEvents sends the stored events after Last-Event-ID, and then each new event.
 func (s *Server) streamEvents(w http.ResponseWriter, r *http.Request, c caller) *Problem {
 	after := r.Header.Get("Last-Event-ID")
 	return s.stream(w, r, c, func(now, before *sheet) error {
@@ -43,13 +43,14 @@ func (s *Server) streamEvents(w http.ResponseWriter, r *http.Request, c caller) 
 	})
 }
 
-// printable keeps a key that somebody wrote by hand within its line.
+// printable escapes id, since a manually written key may contain a newline.
 func printable(id string) string {
 	quoted := mustJSON(id)
 	return string(quoted[1 : len(quoted)-1])
 }
 
-// stream calls send with each sheet that the caller may see. A slow client gets the newest, and none in between.
+// stream calls send with each sheet that the caller may see. A slow client skips to the newest
+// sheet.
 func (s *Server) stream(w http.ResponseWriter, r *http.Request, c caller, send func(now, before *sheet) error) *Problem {
 	leave, full := s.streams.enter(r.Context(), "streams")
 	if full != nil {
@@ -64,7 +65,7 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, c caller, send f
 		if p = s.next(r.Context(), p); r.Context().Err() != nil {
 			return nil
 		}
-		// While Consul is away the picture stands still, and nobody learns anything new.
+		// Skip reauthorization during a Consul outage: the snapshot does not change.
 		if time.Since(asked) >= askAgain && p.Away == "" {
 			now, problem := s.caller(r)
 			if problem != nil {
@@ -85,7 +86,7 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, c caller, send f
 	}
 }
 
-// next gives the same picture again where no newer one comes in time.
+// next returns the next snapshot, or last if none arrives within pulse.
 func (s *Server) next(ctx context.Context, last *picture.Picture) *picture.Picture {
 	if last != nil {
 		var cancel context.CancelFunc

@@ -20,13 +20,13 @@ import (
 	"github.com/redfleet/redfleet/internal/textfile"
 )
 
-// Verb is one of the command line, as far as the API offers it.
+// Verb describes a CLI command exposed by the API.
 type Verb struct {
 	role.Verb
 	Summary, Description string
-	// Params are its arguments, in their order, and its flags.
+	// Params lists the positional arguments, in order, and the flags.
 	Params []Param
-	// Documents are values of the types that it writes with -o json.
+	// Documents holds a value of each type written with -o json.
 	Documents []any
 }
 
@@ -36,14 +36,14 @@ type Param struct {
 	// Type is string, boolean or integer.
 	Type                string
 	List, Arg, Required bool
-	// File: it names one of the call's files.
+	// File is set if the value is a key of Given.Files.
 	File bool
 }
 
-// Path is where it is offered.
+// Path returns the command's URL path.
 func (v Verb) Path() string { return "/v1/" + strings.ReplaceAll(v.Name, " ", "/") }
 
-// Method is POST for what changes something, or takes a file.
+// Method returns POST if the command makes changes or takes a file, and GET otherwise.
 func (v Verb) Method() string {
 	if v.Reads && !v.takesFiles() {
 		return http.MethodGet
@@ -63,7 +63,7 @@ func (v Verb) param(name string) (Param, bool) {
 	return v.Params[i], true
 }
 
-// Given is what a caller gives a verb: the values of its parameters, and the files that they name.
+// Given holds a call's parameter values and the files that they name.
 type Given struct {
 	Values map[string][]string
 	Files  map[string]string
@@ -86,13 +86,14 @@ func (g Given) parameterBytes() (n int) {
 	return n
 }
 
-// says reads a switch, which is on where it has no value, as in ?all.
+// says reports whether a boolean parameter is true. An empty value, as in ?all, is true.
 func (g Given) says(name string) bool {
 	yes, _ := strconv.ParseBool(cmp.Or(g.last(name), "true"))
 	return yes && len(g.Values[name]) > 0
 }
 
-// largestCall has room for a spec of the largest size with its line ends escaped, and for passwords.
+// largestCall limits a request body. It fits the largest spec with escaped newlines, plus
+// passwords.
 const largestCall = 2 * textfile.MaxSize
 
 // maxValues limits the JSON values of a call, and maxParameterBytes the total size of its parameters other than files.
@@ -127,7 +128,8 @@ func givenIn(w http.ResponseWriter, r *http.Request) (Given, *Problem) {
 	return g, nil
 }
 
-// readBody takes no form: that is all that a foreign page can send without asking.
+// readBody decodes a JSON body. It rejects forms, which another origin could send without a CORS
+// preflight.
 func readBody(w http.ResponseWriter, r *http.Request, into any) *Problem {
 	if kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); kind != typeJSON {
 		return problemf(http.StatusUnsupportedMediaType, "send it with Content-Type: "+typeJSON, "the body is not said to be JSON")
@@ -141,7 +143,7 @@ func readBody(w http.ResponseWriter, r *http.Request, into any) *Problem {
 	if err != nil {
 		return problemf(http.StatusBadRequest, "send it again", "the call did not come whole within %s", slowest)
 	}
-	_ = control.SetReadDeadline(time.Time{}) // else the verb would end with it
+	_ = control.SetReadDeadline(time.Time{}) // the deadline would cancel the command
 	body, err = textfile.Text(body)
 	if textfile.CountJSONValues(body) > maxValues {
 		return problemf(http.StatusRequestEntityTooLarge, "split it into several calls", "the call has more than %d JSON values", maxValues)
@@ -155,7 +157,7 @@ func readBody(w http.ResponseWriter, r *http.Request, into any) *Problem {
 	return nil
 }
 
-// valuesOf gives a parameter as it would be typed.
+// valuesOf converts a JSON scalar or array to command-line values.
 func valuesOf(raw json.RawMessage) (values []string, _ error) {
 	var list []json.RawMessage
 	if json.Unmarshal(raw, &list) != nil || list == nil {
@@ -176,7 +178,7 @@ func valuesOf(raw json.RawMessage) (values []string, _ error) {
 	return values, nil
 }
 
-// words are what would be typed after `redfleet`. No value can be taken for a flag.
+// words converts g to command-line arguments in which no value can be parsed as a flag.
 func (v Verb) words(g Given) ([]string, *Problem) {
 	if g.parameterBytes() > maxParameterBytes {
 		return nil, problemf(http.StatusRequestEntityTooLarge, `send the text of a file in "files", or split the call`, "the parameters have more than %d KiB", maxParameterBytes>>10)

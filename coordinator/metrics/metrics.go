@@ -1,4 +1,4 @@
-// Package metrics gives a fleet's verdicts and troubles to Prometheus. Every coordinator does, whether it leads or not.
+// Package metrics exports fleet health to Prometheus from every coordinator, leader or not.
 package metrics
 
 import (
@@ -14,13 +14,14 @@ import (
 )
 
 const (
-	// old is the age from which a picture is not told any more: what it says may be over, and another coordinator may know better.
+	// old is the age at which a snapshot is no longer exported. Another coordinator may have a
+	// current one.
 	old = 7 * time.Second
-	// firstPicture is how long a scrape waits for one. It has to be answered also where Consul is silent.
+	// firstPicture limits the wait for a snapshot, so that scrapes succeed during a Consul outage.
 	firstPicture = 3 * time.Second
 )
 
-// Handler serves the newest picture that now gives.
+// Handler serves metrics for the snapshot that now returns.
 func Handler(fleet, coordinator string, now func(context.Context) (*picture.Picture, error), more ...func(metrics.Samples)) http.Handler {
 	return metrics.Handler(func(ctx context.Context, s metrics.Samples) {
 		ctx, cancel := context.WithTimeout(ctx, firstPicture)

@@ -16,7 +16,7 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// The exit codes of sysexits.h that say more than "failed".
+// EX_DATAERR and EX_TEMPFAIL from sysexits.h.
 const (
 	exitRefused = 65
 	exitAway    = 75
@@ -63,14 +63,14 @@ func (c command) send(ctx context.Context, m message) error {
 	return noError{error: err, final: exit.ExitCode() == exitRefused}
 }
 
-// runGroup runs a command in a process group of its own, which ends with it.
+// runGroup runs cmd in a new process group and kills the group when cmd exits.
 func runGroup(cmd *exec.Cmd) error {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	cmd.WaitDelay = time.Second // for a child that has left the group, and kept a pipe
+	cmd.WaitDelay = time.Second // a child that left the group may hold a pipe open
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	// Until it is waited for, its number is no other group's.
+	// Wait without reaping, so that the group ID cannot be reused before the kill.
 	for errors.Is(unix.Waitid(unix.P_PID, cmd.Process.Pid, nil, unix.WEXITED|unix.WNOWAIT, nil), unix.EINTR) {
 		continue
 	}

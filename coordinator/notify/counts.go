@@ -6,13 +6,13 @@ import (
 	"github.com/redfleet/redfleet/internal/metrics"
 )
 
-// count is what this coordinator did for one receiver since it started.
+// count holds one receiver's metrics since this coordinator started.
 type count struct {
 	sent, failed, dropped, waiting int
 	sending                        bool
 }
 
-// Counts are the metrics of a Run. The zero value has none yet.
+// Counts exposes the metrics of Run. The zero value is ready to use.
 type Counts struct{ receivers atomic.Pointer[[]*receiver] }
 
 func (c *Counts) of(receivers []*receiver) {
@@ -21,7 +21,7 @@ func (c *Counts) of(receivers []*receiver) {
 	}
 }
 
-// Tell gives a scrape the counts of each receiver.
+// Tell adds each receiver's metrics to s.
 func (c *Counts) Tell(s metrics.Samples) {
 	receivers := c.receivers.Load()
 	if receivers == nil {

@@ -12,29 +12,29 @@ import (
 )
 
 const (
-	// fullHistory is how many events the history has before one is removed.
+	// fullHistory is the capacity of the event history.
 	fullHistory = 300
-	// remembered is how many ids are known again where a restore of Consul brings their events back.
+	// remembered is how many IDs are kept for deduplication after a Consul restore.
 	remembered = 5_000
 )
 
-// feed makes one stream of the lists of the history. Its order is Consul's, which all coordinators see alike:
-// an id has the time of the machine that made it.
+// feed turns successive listings of the history into a stream. It orders events by Consul index,
+// because IDs depend on the writer's clock.
 type feed struct {
 	fleet string
-	// seen has the number of the last list that had each key.
+	// seen maps each key to the last listing that contained it.
 	seen  map[string]int
 	lists int
-	// some: a list had an event that counts towards a full history.
+	// some is set once a non-trace event has been seen.
 	some bool
 }
 
-// read gives the events that no earlier list had, and the index of the newest one in this list.
+// read returns the unseen events and the newest index in entries.
 func (f *feed) read(entries []consul.Entry, now time.Time) (fresh []message, newest uint64) {
 	if f.lists++; f.seen == nil {
 		f.seen = map[string]int{}
 	}
-	var own []uint64 // marks are bounded apart
+	var own []uint64 // excludes trace events, which have their own limit
 	joins := false
 	for _, entry := range entries {
 		newest = max(newest, entry.CreateIndex)
@@ -64,7 +64,7 @@ func (f *feed) read(entries []consul.Entry, now time.Time) (fresh []message, new
 	return fresh, newest
 }
 
-// forget keeps the newer half of the keys where there are too many, and all of the last list.
+// forget halves seen once it is too large, always keeping the last listing.
 func (f *feed) forget() {
 	if len(f.seen) <= 2*remembered {
 		return
@@ -81,7 +81,7 @@ func (f *feed) forget() {
 	}
 }
 
-// missed stands for what the history may have let go of before anybody here saw it.
+// missed returns a notice that events may have been evicted unseen.
 func missed(name string, index uint64, now time.Time) message {
 	return message{ID: fmt.Sprintf("missed-%d", index), Fleet: name, index: index, Event: fleet.Event{At: now, Who: "redfleet", Kind: kindDropped,
 		What: "events may have been missed here", Why: fmt.Sprintf("the history keeps %d, and at least as many came while this coordinator did not see it", fullHistory)}}

@@ -11,7 +11,8 @@ import (
 	"github.com/redfleet/redfleet/systemd"
 )
 
-// journal is this machine's. Its entries stand in place of the lines that a coordinator logs of its own events.
+// journal sends events to the local systemd journal, replacing the coordinator's own event log
+// lines.
 type journal struct{ config specfile.CoordinatorConfig }
 
 func (journal) ready() error { return nil }
@@ -25,7 +26,7 @@ func (j journal) send(ctx context.Context, m message) error {
 		priority = systemd.Info
 	}
 	text, fields := m.text(), m.fields()
-	if j.config.LogFormat == "json" { // who reads the log expects that of each line
+	if j.config.LogFormat == "json" { // log consumers expect JSON on every line
 		b, _ := json.Marshal(map[string]string{"time": m.At.Format(time.RFC3339Nano), "level": "info", "coordinator": j.config.Name,
 			"group": line(m.Group), "msg": line(m.What + ": " + m.Why)})
 		text = string(b)

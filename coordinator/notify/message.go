@@ -12,39 +12,40 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// The kinds that are in no history. They pass every filter.
+// Synthetic event kinds, which bypass all filters.
 const (
 	kindDropped fleet.EventKind = "dropped"
 	kindTest    fleet.EventKind = "test"
 )
 
-// longestField is how many bytes of a text go into a variable or a line for people.
+// longestField limits environment variables and text lines, in bytes.
 const longestField = 3000
 
-// message is an event on its way.
+// message is an event awaiting delivery.
 type message struct {
 	ID, Fleet string
 	fleet.Event
-	// Dropped is set in the notice of so many events that the receiver did not get.
+	// Dropped is the number of lost events in a drop notice.
 	Dropped int
-	// record is the event as Consul has it, also with the fields that a newer release wrote; index is where it was made.
+	// record is the raw event, including fields from newer releases. index is its Consul create
+	// index.
 	record []byte
 	index  uint64
 }
 
-// body is the event's record with id, fleet and text.
+// body returns the event's JSON with id, fleet and text added.
 func (m message) body() []byte {
 	record := m.record
 	if record == nil {
-		record, _ = json.Marshal(m.Event) // one of this package's own
+		record, _ = json.Marshal(m.Event) // synthetic event
 	}
 	var fields map[string]json.RawMessage
-	_ = json.Unmarshal(record, &fields) // it was read as an event
+	_ = json.Unmarshal(record, &fields) // known to be valid
 	all := map[string]any{}
 	for name, value := range fields {
 		all[name] = value
 	}
-	// Chats take these for markup, or ring everybody's bell for them.
+	// Escape chat markup and channel-wide mentions.
 	all["text"] = strings.NewReplacer("&", "&amp;", "<", "&lt;", "@all", "@\u2060all", "@channel", "@\u2060channel", "@here", "@\u2060here").Replace(m.text())
 	if all["id"], all["fleet"] = m.ID, m.Fleet; m.Dropped > 0 {
 		all["dropped"] = m.Dropped
@@ -56,7 +57,7 @@ func (m message) body() []byte {
 	return bytes.ToValidUTF8(b.Bytes(), []byte("\ufffd"))
 }
 
-// text is one line for people.
+// text returns a one-line summary.
 func (m message) text() string {
 	text := strings.TrimSuffix(m.Fleet+"/"+m.Group, "/") + ": " + m.What
 	if m.Why != "" {
@@ -65,7 +66,7 @@ func (m message) text() string {
 	return line(text) + " (" + line(m.Who) + ")"
 }
 
-// fields are the same for a command and in the journal.
+// fields returns the variables passed to commands and the journal.
 func (m message) fields() map[string]string {
 	return map[string]string{
 		"REDFLEET_ID": line(m.ID), "REDFLEET_FLEET": m.Fleet, "REDFLEET_GROUP": line(strings.Join(m.Groups(), ",")), "REDFLEET_NODE": line(m.Node),
@@ -74,7 +75,7 @@ func (m message) fields() map[string]string {
 	}
 }
 
-// line makes one line of bounded length of any text.
+// line truncates text and replaces control characters with spaces.
 func line(text string) string {
 	if len(text) > longestField {
 		text = strings.ToValidUTF8(text[:longestField], "") + "…"

@@ -1,11 +1,10 @@
-// Package notify passes the fleet's events on: to webhooks, to commands and to the journal.
+// Package notify delivers the fleet's events to webhooks, commands and the journal.
 //
-// Each coordinator watches the history and keeps a queue for each of its receivers. Of those that have a
-// receiver of one name, the one that holds its lock sends, and notes in Consul how far it has come. The
-// others shorten their queues by that, and so can take over with all that waits, also where the history has
-// let go of it or Consul was restored.
+// Every coordinator watches the history and keeps a queue per receiver. The holder of a receiver's
+// lock sends the events and records its progress in Consul. The others trim their queues to match,
+// so they can take over even if the history has evicted pending events or Consul was restored.
 //
-// It shares nothing with the coordinator's loop, not even a connection.
+// The package shares no state or connection with the coordinator's loop.
 package notify
 
 import (
@@ -23,20 +22,19 @@ import (
 	"github.com/redfleet/redfleet/systemd"
 )
 
-// The labels of its effects.
 const (
 	labelLock     effect.Label = "notify: hold a receiver's lock"
 	labelProgress effect.Label = "notify: note how far a receiver has come"
 	labelCommand  effect.Label = "notify: run a command"
 )
 
-// Options is what the notifications of a coordinator need.
+// Options configures Run.
 type Options struct {
 	Config specfile.CoordinatorConfig
 	Log    logrus.FieldLogger
-	// Journal has each event go to this machine's journal too; see Journaled.
+	// Journal also sends events to the local journal; see Journaled.
 	Journal bool
-	// Counts, where it is set, counts for the metrics.
+	// Counts, if set, exposes metrics.
 	Counts *Counts
 
 	// Tests make these smaller.
@@ -44,15 +42,15 @@ type Options struct {
 }
 
 type limits struct {
-	// events and bytes bound what waits for one receiver.
+	// events and bytes limit each receiver's queue.
 	events, bytes int
-	// firstWait doubles after each try that fails, up to longestWait.
+	// firstWait doubles after each failure, up to longestWait.
 	firstWait, longestWait time.Duration
-	// doubt is how long an event is tried that the receiver says no to, where it may be its setup that is wrong.
+	// doubt is how long to retry a rejection that may be a misconfiguration.
 	doubt time.Duration
-	// noteGap is the least time between two notes of a receiver's progress.
+	// noteGap is the minimum interval between progress writes.
 	noteGap time.Duration
-	// deniedGap is how long it takes until a right is asked for again that the token lacked.
+	// deniedGap is the interval for rechecking a missing permission.
 	deniedGap time.Duration
 }
 
@@ -61,12 +59,13 @@ func usualLimits() *limits {
 		noteGap: time.Second, deniedGap: time.Minute}
 }
 
-// Journaled tells whether a coordinator with these settings, in this process, writes the events to the journal.
+// Journaled reports whether this process should write events to the journal.
 func Journaled(c specfile.CoordinatorConfig) bool {
 	return (c.Journal == nil || *c.Journal) && systemd.LogsToJournal()
 }
 
-// Run tells the receivers until ctx ends; without any it returns at once. The error is one of the settings for Consul.
+// Run delivers events until ctx is done, or returns immediately if there are no receivers. It fails
+// only on invalid Consul settings.
 func Run(ctx context.Context, o Options) error {
 	if o.limits == nil {
 		o.limits = usualLimits()
@@ -98,7 +97,7 @@ func Run(ctx context.Context, o Options) error {
 	}
 	defer client.Close()
 	o.Counts.of(receivers)
-	// The progress is read before the history, so that it names no event which is yet to be seen.
+	// Read progress before the history, so that it cannot refer to an unseen event.
 	for _, r := range receivers {
 		r.client, r.onError = client, access.OnError
 		if !r.recall(ctx, began) {
@@ -129,13 +128,13 @@ func receiversOf(o Options) (all []*receiver) {
 		r.shared = true
 		all = append(all, r)
 	}
-	if o.Journal { // each machine has one of its own, and no receiver's name has a dot
+	if o.Journal { // one per host; receiver names cannot contain a dot
 		all = append(all, newReceiver(o, ".journal", ".journal/"+o.Config.Name, journal{o.Config}, func(fleet.Event) bool { return true }))
 	}
 	return all
 }
 
-// nudge wakes who waits on a channel with room for one.
+// nudge signals c without blocking.
 func nudge(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -143,7 +142,7 @@ func nudge(c chan<- struct{}) {
 	}
 }
 
-// sleep gives false where ctx ended first.
+// sleep waits for d. It returns false if ctx is done first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-ctx.Done():

@@ -9,22 +9,22 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// progress is how far a receiver has come. It is the record in Consul.
+// progress is a receiver's position, as stored in Consul.
 type progress struct {
-	// Index: each event that Consul made up to this index is done with. Last is the last one that is, by its
-	// id: one transaction can make several, and an index means nothing after a restore.
+	// All events up to Index are processed. Last is the ID of the latest, since events can share an
+	// index and a restore invalidates indexes.
 	Index uint64 `json:"index"`
 	Last  string `json:"last,omitempty"`
-	// Dropped is how many it did not get, and has not been told so.
+	// Dropped counts lost events not yet reported to the receiver.
 	Dropped int `json:"dropped,omitempty"`
 }
 
-// queue is what waits for one receiver. No method waits for anything.
+// queue holds one receiver's pending events. Its methods do not block.
 type queue struct {
 	fleet  string
 	wants  func(fleet.Event) bool
 	limits *limits
-	// filled and moved wake the sender, and who notes the progress.
+	// filled wakes the sender, and moved the progress writer.
 	filled, moved chan struct{}
 
 	mu      sync.Mutex
@@ -33,20 +33,21 @@ type queue struct {
 	// newest is the index up to which the history was seen.
 	newest uint64
 	last   string
-	// dropped are those that it is yet to be told of. unheard: it refused that notice, so an event comes before the next.
+	// dropped counts unreported lost events. unheard is set if the drop notice was rejected; an
+	// event is then sent before the next notice.
 	dropped int
 	unheard bool
-	// due chooses among the first events that are added, which are the whole history.
+	// due filters the first batch, which is the entire history.
 	due func(m message, now time.Time) bool
-	// elsewhere is the last one that a sender is known to be done with. It may be yet to come here.
+	// elsewhere is another sender's last known progress, possibly ahead of this queue.
 	elsewhere progress
 	sending   bool
 	counts    count
 }
 
-// resume has it go on after what a sender has noted, in a record that Consul wrote at the index written.
+// resume continues from p, which was stored at the Consul index written.
 func (q *queue) resume(p progress, written uint64) {
-	if p.Index > written { // it is an index of the Consul before a restore, so all that is there may be newer
+	if p.Index > written { // the index predates a restore, so any event may be newer
 		p.Index = 0
 	}
 	q.mu.Lock()
@@ -55,7 +56,7 @@ func (q *queue) resume(p progress, written uint64) {
 	q.elsewhere, q.last, q.dropped = p, p.Last, p.Dropped
 }
 
-// begin is for a new receiver. It gets no history, but what happened while Consul was first asked.
+// begin initializes a new receiver, which gets only the events since began.
 func (q *queue) begin(began time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -64,11 +65,11 @@ func (q *queue) begin(began time.Time) {
 	}
 }
 
-// add takes the fresh events of one list of the history, and drops the oldest above its bounds.
+// add enqueues new events and drops the oldest if the queue is full.
 func (q *queue) add(fresh []message, newest uint64, now time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if len(fresh) > 0 { // what a restore has taken out of Consul still goes first, and has no higher index than what follows
+	if len(fresh) > 0 { // keep indexes ascending after a Consul restore
 		for i := len(q.waiting) - 1; i >= 0 && q.waiting[i].index > fresh[0].index; i-- {
 			q.waiting[i].index = fresh[0].index
 		}
@@ -88,7 +89,7 @@ func (q *queue) add(fresh []message, newest uint64, now time.Time) {
 	nudge(q.moved)
 }
 
-// follow takes what the sender has noted.
+// follow applies the active sender's progress.
 func (q *queue) follow(p progress) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -98,7 +99,8 @@ func (q *queue) follow(p progress) {
 	}
 }
 
-// catchUp goes by the id alone: at worst that finds nothing, and an event is sent twice.
+// catchUp removes events that another sender delivered. It matches only by ID, so at worst an event
+// is sent twice.
 func (q *queue) catchUp() {
 	i := slices.IndexFunc(q.waiting, func(m message) bool { return m.ID == q.elsewhere.Last })
 	if i >= 0 {
@@ -123,14 +125,14 @@ func (q *queue) drop() {
 	}
 }
 
-// send says whether this coordinator is the one that sends.
+// send sets whether this coordinator is the active sender.
 func (q *queue) send(sending bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.sending, q.elsewhere.Dropped = sending, q.dropped
 }
 
-// next is what is to be sent now; it stays until done is called.
+// next returns the message to send. It stays queued until done is called.
 func (q *queue) next(now time.Time) (message, bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -148,7 +150,7 @@ func (q *queue) next(now time.Time) (message, bool) {
 	return message{}, false
 }
 
-// done ends with what next gave: the receiver has taken it, or never will.
+// done records that m was accepted (taken) or permanently rejected.
 func (q *queue) done(m message, taken bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -161,7 +163,7 @@ func (q *queue) done(m message, taken bool) {
 		if q.remove(1); !taken {
 			q.drop()
 		}
-	case taken: // a notice, or an event that was pushed out while it was on its way
+	case taken: // a drop notice, or an event evicted while in flight
 		q.dropped = max(0, q.dropped-max(1, m.Dropped))
 	}
 }

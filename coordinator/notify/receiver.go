@@ -13,25 +13,25 @@ import (
 )
 
 const (
-	// lockDelay is the least that Consul takes: two senders at once only send something twice.
+	// lockDelay is Consul's minimum. Overlapping senders only cause duplicates.
 	lockDelay = time.Millisecond
-	// lastNote is how long a coordinator that ends waits for Consul to take its progress.
+	// lastNote is the timeout of the final progress write.
 	lastNote = 2 * time.Second
-	// toldEvery is of how many tries that fail one is logged.
+	// One in toldEvery failed attempts is logged.
 	toldEvery = 10
 )
 
-// receiver is one coordinator's part in telling one.
+// receiver delivers events from this coordinator to one target.
 type receiver struct {
 	Options
 	name   string
 	target target
 	queue  *queue
-	// shared: other coordinators may have it too.
+	// shared is set if other coordinators may have the same receiver.
 	shared bool
-	// lock is held by the session of the one that sends, and note has its progress.
+	// lock and note are the keys of the sender's lock and progress.
 	lock, note string
-	// denied hears that Consul has refused the token something.
+	// denied signals a permission error from Consul.
 	denied  chan struct{}
 	client  *consul.Client
 	onError func(what string, err error)
@@ -44,7 +44,7 @@ func newReceiver(o Options, name, folder string, t target, wants func(fleet.Even
 		queue: &queue{fleet: o.Config.Fleet, wants: wants, limits: o.limits, filled: make(chan struct{}, 1), moved: make(chan struct{}, 1)}}
 }
 
-// recall reads where it is to go on; false where ctx ended first.
+// recall loads the stored progress. It returns false if ctx is done first.
 func (r *receiver) recall(ctx context.Context, began time.Time) bool {
 	return r.patiently(ctx, "reading "+r.note, func() error {
 		e, found, err := r.client.Get(ctx, r.note)
@@ -60,7 +60,7 @@ func (r *receiver) recall(ctx context.Context, began time.Time) bool {
 	})
 }
 
-// progressOf takes a record that cannot be read for one by which nothing was sent.
+// progressOf decodes e. An invalid record counts as no progress.
 func progressOf(e consul.Entry) (p progress) {
 	if json.Unmarshal(e.Value, &p) != nil || p.Dropped < 0 {
 		return progress{}
@@ -68,7 +68,7 @@ func progressOf(e consul.Entry) (p progress) {
 	return p
 }
 
-// patiently asks Consul until it answers; false where ctx ended first.
+// patiently retries ask until it succeeds. It returns false if ctx is done first.
 func (r *receiver) patiently(ctx context.Context, what string, ask func() error) bool {
 	for failed := false; ; failed = true {
 		err := ask()
@@ -87,7 +87,7 @@ func (r *receiver) patiently(ctx context.Context, what string, ask func() error)
 	}
 }
 
-// run sends with Consul's help for as long as the token has the right to that, and else without.
+// run delivers events, coordinating through Consul whenever the token permits.
 func (r *receiver) run(ctx context.Context) {
 	if err := r.target.ready(); err != nil {
 		r.Log.WithError(err).Error("nothing can be sent to this receiver; its events wait")
@@ -115,7 +115,7 @@ func (r *receiver) run(ctx context.Context) {
 	}
 }
 
-// doubts waits for a reason to ask for the right again; false where ctx ended first.
+// doubts waits until permissions should be rechecked. It returns false if ctx is done first.
 func (r *receiver) doubts(ctx context.Context, may bool) bool {
 	if !may {
 		return sleep(ctx, r.limits.deniedGap)
@@ -139,7 +139,7 @@ func (r *receiver) may(ctx context.Context) (may bool) {
 	return may
 }
 
-// share sends while it holds the lock, and else follows who does.
+// share sends while holding the lock, and otherwise tracks the holder's progress.
 func (r *receiver) share(ctx context.Context) {
 	var following sync.WaitGroup
 	defer following.Wait()
@@ -148,11 +148,11 @@ func (r *receiver) share(ctx context.Context) {
 			r.queue.follow(progressOf(e))
 		}
 	}
-	following.Go(func() { _ = r.client.WatchKey(ctx, r.note, follow) }) // the first sender makes the key (hazard K4)
+	following.Go(func() { _ = r.client.WatchKey(ctx, r.note, follow) }) // the first sender creates the key (hazard K4)
 	lease := r.client.Lease(r.lock, r.Config.Name, r.Config.LeaseTTL.Std(), lockDelay)
 	_ = r.effects.Do(ctx, labelLock, func(ctx context.Context) error {
 		return lease.Run(ctx, func(ctx context.Context, held *consul.Held) error {
-			r.client.LookAgain() // the last session may have ended with Consul's whole state (hazard K4)
+			r.client.LookAgain() // Consul may have lost all its state along with the session (hazard K4)
 			if r.patiently(ctx, "reading "+r.note, func() error {
 				e, found, err := r.client.Get(ctx, r.note)
 				follow(e, found)
@@ -166,9 +166,9 @@ func (r *receiver) share(ctx context.Context) {
 	})
 }
 
-// deliverAndNote sends, and has the progress follow: no event waits for Consul to take that of the one before.
+// deliverAndNote delivers events and records progress asynchronously.
 func (r *receiver) deliverAndNote(ctx context.Context, write func(context.Context, ...consul.Op) ([]consul.Entry, error)) {
-	// A note on its way is waited for: one that was broken off could still arrive, and after the last.
+	// Let a write in flight finish. If cancelled, it could still arrive after the final one.
 	writing, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	var noted *progress
@@ -177,7 +177,7 @@ func (r *receiver) deliverAndNote(ctx context.Context, write func(context.Contex
 		if noted != nil && *noted == p {
 			return nil
 		}
-		record, _ := json.Marshal(p) // numbers and a string
+		record, _ := json.Marshal(p) // cannot fail
 		return r.effects.Do(writing, labelProgress, func(ctx context.Context) (err error) {
 			if _, err = write(ctx, consul.Set(r.note, record)); err == nil {
 				noted = &p
@@ -202,7 +202,7 @@ func (r *receiver) deliverAndNote(ctx context.Context, write func(context.Contex
 	}
 }
 
-// deliver sends one event after the other until ctx ends.
+// deliver sends events in order until ctx is done.
 func (r *receiver) deliver(ctx context.Context) {
 	r.queue.send(true)
 	defer r.queue.send(false)

@@ -10,9 +10,9 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// target is the way to a receiver. No error has a secret, or more of a URL than its host.
+// target is a delivery method. Its errors must contain no secret, and only the host of a URL.
 type target interface {
-	// ready finds what is wrong before anything is sent.
+	// ready validates the configuration.
 	ready() error
 	send(ctx context.Context, m message) error
 }
@@ -24,7 +24,7 @@ func targetOf(c specfile.Receiver) target {
 	return newWebhook(c)
 }
 
-// Try sends a receiver one event of the kind "test", once, and needs no Consul.
+// Try sends one test event to a receiver, without retries or Consul.
 func Try(ctx context.Context, fleetName, who string, c specfile.Receiver) error {
 	return targetOf(c).send(ctx, message{ID: ulid.Make().String(), Fleet: fleetName,
 		Event: fleet.Event{At: time.Now(), Who: who, Kind: kindTest, What: "this is a test of the receiver " + c.Name, Why: "redfleet notify test"}})

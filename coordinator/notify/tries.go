@@ -7,28 +7,28 @@ import (
 	"github.com/cenkalti/backoff/v5"
 )
 
-// longestAsked is the most of a Retry-After that is kept to.
+// longestAsked caps Retry-After.
 const longestAsked = time.Hour
 
-// noError is a receiver's own no. Any other error means that it is away, which is waited out.
+// noError is an explicit rejection. Other errors are outages and are retried indefinitely.
 type noError struct {
 	error
-	// final: it is about this event. Else it may be about all, as with a wrong password.
+	// final is set if the event itself is at fault, rather than, for example, the password.
 	final bool
 }
 
-// laterError is of a receiver that says when to come back.
+// laterError carries a Retry-After delay.
 type laterError struct {
 	error
 	wait time.Duration
 }
 
-// tries are those that failed since the receiver last took an event.
+// tries tracks failures since the last successful delivery.
 type tries struct {
 	waits  *backoff.ExponentialBackOff
 	doubt  time.Duration
 	failed int
-	// no is since when it has said nothing but no.
+	// no is when the current run of rejections began.
 	no time.Time
 }
 
@@ -38,7 +38,7 @@ func newTries(l *limits) *tries {
 	return &tries{waits: waits, doubt: l.doubt}
 }
 
-// after says how long to wait, and whether the same event is tried then.
+// after records a failure and returns the delay and whether to retry the event.
 func (t *tries) after(err error, now time.Time) (wait time.Duration, again bool) {
 	no, isNo := errors.AsType[noError](err)
 	switch {

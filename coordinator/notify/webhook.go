@@ -23,7 +23,7 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// longestAnswer is how much of an answer's head, and of its body, is read.
+// longestAnswer limits both the response headers and the body.
 const longestAnswer = 64 << 10
 
 // webhook posts each event, with the headers of Standard Webhooks (standardwebhooks.com).
@@ -44,7 +44,8 @@ func (w webhook) ready() error {
 	return err
 }
 
-// request reads the files each time, so that one that was wrong is mended without a restart.
+// request builds the request for m. It rereads the secret files, so that fixing them needs no
+// restart.
 func (w webhook) request(ctx context.Context, m message, now time.Time) (*http.Request, error) {
 	address, err := secretIn("url_file", w.URLFile)
 	if err != nil {
@@ -80,7 +81,7 @@ func (w webhook) request(ctx context.Context, m message, now time.Time) (*http.R
 	return req, nil
 }
 
-// secretIn is the one line of a file; empty where none is named.
+// secretIn reads a one-line secret from file. It returns "" if no file is configured.
 func secretIn(key, file string) (string, error) {
 	if file == "" {
 		return "", nil
@@ -99,7 +100,7 @@ func secretIn(key, file string) (string, error) {
 	return text, nil
 }
 
-// authorizationOf takes the header's whole line too, and a token alone for a bearer's.
+// authorizationOf returns the header value for a full header line, a value or a bare bearer token.
 func authorizationOf(text string) string {
 	if name, value, found := strings.Cut(text, ":"); found && strings.EqualFold(name, "Authorization") {
 		return strings.TrimSpace(value)
@@ -136,13 +137,13 @@ func (w webhook) send(ctx context.Context, m message) error {
 		return fmt.Errorf("%s cannot be reached: %s", req.URL.Host, reason(err))
 	}
 	defer answer.Body.Close()
-	// The status is the answer. The body is read for the connection's sake, and never shown: it may repeat the request.
+	// Drain the body to reuse the connection. Never show it: it may echo the request.
 	defer time.AfterFunc(100*time.Millisecond, cancel).Stop()
 	_, _ = io.CopyN(io.Discard, answer.Body, longestAnswer)
 	return judge(req.URL.Host, answer.StatusCode, answer.Header.Get("Retry-After"), time.Now())
 }
 
-// reason leaves out the URL, and what net/http quotes of an answer that is no HTTP.
+// reason returns err's text without the URL or any quoted malformed response.
 func reason(err error) string {
 	if network, ok := errors.AsType[*net.OpError](err); ok {
 		return network.Error()
@@ -154,7 +155,7 @@ func reason(err error) string {
 	return text
 }
 
-// judge says what a status means for the event.
+// judge converts an HTTP status to a delivery error, or nil.
 func judge(host string, status int, retryAfter string, now time.Time) error {
 	err := fmt.Errorf("%s answers %s", host, strings.TrimSpace(fmt.Sprint(status, " ", http.StatusText(status))))
 	switch {
