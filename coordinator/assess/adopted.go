@@ -10,7 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/health"
 )
 
-// adopted tells how far an adopted group has moved; nil for any other.
+// adopted returns the adoption progress, or nil if the group was not adopted.
 func (v *view) adopted() *fleet.AdoptedStatus {
 	if v.rec.Adopted == nil {
 		return nil
@@ -34,7 +34,7 @@ func (v *view) adopted() *fleet.AdoptedStatus {
 	return st
 }
 
-// origin is the mark of an adopted instance; nil for one that came later.
+// origin returns m's adoption record, or nil if m was added later.
 func (v *view) origin(m *member) *fleet.AdoptedInstance {
 	if v.rec.Cluster != nil {
 		return v.rec.Adopted.Seat(m.myid)
@@ -42,15 +42,15 @@ func (v *view) origin(m *member) *fleet.AdoptedInstance {
 	return v.rec.Adopted.Instance(m.node, m.kind)
 }
 
-// notTakenUp are the nodes whose agents do not follow their new goal yet, and so still tell of an adopted
-// instance as the distribution's. There are none where any instance is not known to run.
+// notTakenUp returns the nodes whose agents have not applied their new goal and still report an
+// adopted instance as unmanaged. It returns nil unless all instances are known to be running.
 func (v *view) notTakenUp() (nodes []string) {
 	if v.rec.Adopted == nil {
 		return nil
 	}
 	for _, m := range slices.Concat(v.servers, v.sentinels) {
 		if m.kind == fleet.KindSentinel && v.rec.Adopted.Shared.Joining() {
-			continue // the shared ones watch
+			continue // the shared sentinels still monitor the group
 		}
 		answers := func(f fleet.Foreign) bool {
 			return f.Addr == m.addr && len(f.Refused) == 0 && (f.Redis != nil || f.Sentinel != nil)
@@ -67,13 +67,13 @@ func (v *view) notTakenUp() (nodes []string) {
 	return slices.Compact(nodes)
 }
 
-// joining: all servers run, and the shared sentinels watch them while the group's own come.
+// joining reports whether all servers are up and monitored by shared sentinels while the group's
+// own sentinels join.
 func (v *view) joining() bool {
 	return v.rec.Adopted.Sharing().Joining() && len(live(v.servers)) == len(v.servers)
 }
 
-// adopting is a group that the operator has marked and the coordinator has not taken
-// up yet.
+// adopting returns the state of a group whose adoption was requested but has not started.
 func (v *view) adopting(marks fleet.Adoption) (fleet.GroupState, string) {
 	if _, ok := adopt.Still(v.w, v.g, marks); ok {
 		return fleet.GroupForming, "it is about to be adopted as it runs."

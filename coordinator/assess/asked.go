@@ -7,9 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/topology"
 )
 
-// standing gives a group that served with the members that it has. The spec can say
-// otherwise: an operator's request writes it at once, and can wait long until it may
-// begin, for another master or for a majority, or be refused in the end.
+// standing returns g with a serving group's actual members. The spec can differ: it is written
+// immediately, while the membership change may wait for a new master or a majority, or be refused.
 func standing(w fleet.World, g fleet.GroupSpec) fleet.GroupSpec {
 	rec, recorded := w.Groups[g.Name]
 	if !recorded || rec.Phase != fleet.PhaseServing {

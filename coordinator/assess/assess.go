@@ -1,14 +1,12 @@
-// Package assess gives the verdict on a group: its state with the reason, who is
-// master, and each check of `redfleet verify` with what was seen.
+// Package assess computes a group's health: its state, its master and the results of the `redfleet
+// verify` checks.
 //
-// It is pure: the records of a fleet and the moment at which they were read go
-// in, assessments come out. Nothing of it is stored, so status, verify and the
-// coordinator cannot disagree, and a status is to be had while every coordinator
-// is down.
+// An assessment is a pure function of the fleet's records and the time at which they were read. It
+// is never stored, so status, verify and the coordinator agree, and status works without a
+// coordinator.
 //
-// A report tells what an agent saw, and a machine that was killed reports
-// nothing. What its peers report later than it did therefore counts for more
-// than its own last word; evidence.go says how.
+// A dead node leaves a stale report, so later reports from its peers take precedence. See
+// evidence.go.
 package assess
 
 import (
@@ -44,7 +42,7 @@ func Group(w fleet.World, name string) fleet.Assessment {
 		a.CredentialsVersion, a.TLS = v.rec.CredentialsVersion, v.rec.TLS.Status(v.g.Port)
 		a.Adopted, a.Users = v.adopted(), fleet.UserNames(v.rec.Roster.Users)
 	}
-	if !v.site.Dormant() { // the active site takes them
+	if !v.site.Dormant() { // the active site takes the backups
 		a.Backup = g.Backup.Status(w.Groups[name], w.Now)
 	}
 	a.Certificates = v.certificates()
@@ -53,8 +51,8 @@ func Group(w fleet.World, name string) fleet.Assessment {
 	return a
 }
 
-// Fleet assesses every group of the spec, in its order, and then, by name, each
-// group that only Consul's records or the agents' reports know.
+// Fleet assesses the groups in spec order, followed by groups found only in records or reports,
+// sorted by name.
 func Fleet(w fleet.World) []fleet.Assessment {
 	var names []string
 	if w.Spec != nil {
@@ -70,8 +68,8 @@ func Fleet(w fleet.World) []fleet.Assessment {
 	return out
 }
 
-// Verified tells whether every check holds. The entries in Consul's catalog do
-// not count while the group forms: agents register what serves already.
+// Verified reports whether all checks pass. The services check is ignored during bootstrap, because
+// agents register only serving instances.
 func Verified(a fleet.Assessment) bool {
 	forming := a.State == fleet.GroupStarting || a.State == fleet.GroupVerifying
 	failed := func(c fleet.Check) bool { return !c.OK && (!forming || c.Name != CheckServices) }

@@ -7,7 +7,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// valuesOf ends a finding with both values of each setting, where the report has them.
+// valuesOf formats the actual and desired values of drifted settings as a message suffix.
 func valuesOf(drift []fleet.Drifted) string {
 	var words []string
 	for _, d := range drift {

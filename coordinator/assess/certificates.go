@@ -10,10 +10,10 @@ import (
 	"github.com/redfleet/redfleet/internal/health"
 )
 
-// CheckCertificates is that of a group with TLS.
+// CheckCertificates names the check added for groups with TLS.
 const CheckCertificates = "certificates"
 
-// How long before its end a certificate that people renew is said to end soon.
+// Expiry warning periods for manually renewed certificates.
 const (
 	authoritySoon = 30 * 24 * time.Hour
 	clientSoon    = 7 * 24 * time.Hour
@@ -23,7 +23,8 @@ func (v *view) certified() bool {
 	return v.rec != nil && v.rec.Certified != nil && v.rec.TLS.Certified()
 }
 
-// showing are the instances that tell of their certificate, and are not seen to be gone. One that its own agent refuses is not up, and counts.
+// showing returns the instances that report a certificate and are not known to be down. This
+// includes instances that are not up because their agent rejects the certificate.
 func (v *view) showing() []*member {
 	return slices.DeleteFunc(slices.Concat(v.servers, v.sentinels), func(m *member) bool {
 		return m.inst == nil || m.inst.Certificate == nil || m.gone != ""
@@ -55,7 +56,7 @@ func (v *view) checkCertificates(f *health.Finding) {
 	}
 }
 
-// certificates says when each ends, the first one first.
+// certificates returns the group's certificates, sorted by expiry.
 func (v *view) certificates() (all []fleet.CertificateStatus) {
 	if !v.certified() {
 		return nil
@@ -69,7 +70,7 @@ func (v *view) certificates() (all []fleet.CertificateStatus) {
 		if m.kind == fleet.KindSentinel {
 			life = fleet.MostCertificateLife
 		}
-		add(fleet.OfInstance, string(m.id)+" on "+m.node, m.inst.Certificate.Ends, life.Std()/2) // it is renewed with two thirds left
+		add(fleet.OfInstance, string(m.id)+" on "+m.node, m.inst.Certificate.Ends, life.Std()/2) // renewal is due with two thirds left
 	}
 	add(fleet.OfAuthority, c.Authority, c.Ends, authoritySoon)
 	for _, name := range slices.Sorted(maps.Keys(c.Clients)) {

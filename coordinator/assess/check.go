@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/topology"
 )
 
-// The checks by name, in the order of the table that `redfleet verify` prints.
+// Check names, in the order printed by `redfleet verify`.
 const (
 	CheckReports       = "reports"
 	CheckInstances     = "instances"
@@ -31,18 +31,15 @@ const (
 	CheckSpread        = "spread"
 )
 
-// test is one check that does not depend on who decides on the master. A look judges
-// only instances that are up, so that one that is down is named once, by
-// "instances", and not by every other check too.
+// test is a topology-independent check. Checks consider only instances that are up, so that a
+// failed instance is reported once, by "instances".
 type test struct {
 	name string
 	look func(v *view, f *finding)
-	// needs is the kind of instance of which one at least must be up: a check
-	// that finds nothing to look at has shown nothing.
+	// The check fails unless an instance of this kind is up.
 	needs fleet.Kind
 }
 
-// tests are all of them in their order.
 func tests() []test {
 	return []test{
 		{CheckReports, (*view).checkReports, ""},
@@ -64,7 +61,7 @@ func tests() []test {
 	}
 }
 
-// checksOf are the checks that hold in a topology, in their order.
+// checksOf returns a topology's checks in order.
 func checksOf(name fleet.Topology) []health.Check {
 	var common []health.Check
 	for _, t := range tests() {
@@ -73,7 +70,7 @@ func checksOf(name fleet.Topology) []health.Check {
 	return topology.Of(name).Checks(common)
 }
 
-// CheckNames are the names of the checks of a topology, in order.
+// CheckNames returns the names of a topology's checks in order.
 func CheckNames(name fleet.Topology) []string {
 	var out []string
 	for _, c := range checksOf(name) {
@@ -116,7 +113,7 @@ func (v *view) look(c health.Check, f *finding) {
 	}
 }
 
-// lookedAtNothing fails a check that had nothing to look at.
+// lookedAtNothing fails a check if no instance of the required kind is up.
 func (v *view) lookedAtNothing(needs fleet.Kind, f *finding) {
 	switch {
 	case len(f.bad) > 0:
@@ -127,19 +124,18 @@ func (v *view) lookedAtNothing(needs fleet.Kind, f *finding) {
 	}
 }
 
-// finding collects what one check sees.
+// finding accumulates the result of one check.
 type finding struct {
 	now    time.Time
 	oldest time.Duration
 	bad    []string
-	// past are the nodes whose last reports it rests on though their agents are gone,
-	// each with how old that is.
+	// past lists the offline nodes whose reports the check used, with their ages.
 	past []string
-	// seen is said when nothing is bad, want always.
+	// seen is shown only if the check passes; want is always shown.
 	seen, want string
 }
 
-// rest notes that the check rests on these instances' reports.
+// rest records that the check relies on the members' reports.
 func (f *finding) rest(members ...*member) {
 	for _, m := range members {
 		if m.found && m.rec.Problem == "" {
@@ -151,7 +147,6 @@ func (f *finding) rest(members ...*member) {
 	}
 }
 
-// fail adds one thing that is not as it should be.
 func (f *finding) fail(parts ...string) { f.bad = append(f.bad, strings.Join(parts, " ")) }
 
 func (f *finding) check(name, group string) fleet.Check {

@@ -8,9 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/health"
 )
 
-// checkSpread: where the group's nodes stand in several zones, so do the copies
-// that could go on: the master and each replica that is in sync and promotable. A
-// failover moves the master, and what was spread by the spec may not be any more.
+// checkSpread checks that the master and its promotable, in-sync replicas span several zones if the
+// group's nodes do. A failover can undo the spread that the spec intended.
 func (v *view) checkSpread(f *finding) {
 	f.want = "copies that can go on in more than one zone, where the nodes are"
 	all := v.zonesOf(v.servers)
@@ -34,13 +33,12 @@ func (v *view) checkSpread(f *finding) {
 		health.List(zones), health.List(nodesOf(copies)), health.List(nodesOf(elsewhere))))
 }
 
-// canGoOn: the master, or a replica of it in sync that may be promoted.
+// canGoOn reports whether m is the master or a promotable replica in sync with it.
 func (v *view) canGoOn(m *member) bool {
 	r := m.inst.Redis
 	return m == v.master || r.Role == fleet.RoleReplica && r.Master == v.master.addr && r.Link == "up" && r.ReplicaPriority > 0
 }
 
-// zonesOf are the zones that the nodes of these instances name.
 func (v *view) zonesOf(members []*member) []string {
 	zones := map[string]bool{}
 	for _, m := range members {

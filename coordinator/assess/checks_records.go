@@ -9,8 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/health"
 )
 
-// checkReports: every node of the group is there, belongs to this fleet, and
-// Consul's records are not older than what the nodes have done already.
+// checkReports checks that every node is reporting, belongs to this fleet and is not ahead of
+// Consul's records.
 func (v *view) checkReports(f *finding) {
 	f.want = "a live report of this fleet from each of " + strings.Join(v.nodes(), ", ")
 	f.seen = health.Count(len(v.nodes()), "node") + " reporting"
@@ -33,7 +33,7 @@ func (v *view) checkReports(f *finding) {
 	}
 }
 
-// reportTrouble says what is wrong with a node's report; empty when it is good.
+// reportTrouble describes the problem with a node's report, if any.
 func (v *view) reportTrouble(m *member) string {
 	r := m.rec.Report
 	age := v.w.Now.Sub(r.At)
@@ -72,7 +72,7 @@ func (v *view) fleetTrouble(r fleet.Report) string {
 	return ""
 }
 
-// checkInstances: everything that the spec asks for runs.
+// checkInstances checks that every server and sentinel is running.
 func (v *view) checkInstances(f *finding) {
 	all := slices.Concat(v.servers, v.sentinels)
 	f.want = "each server and sentinel running"
@@ -94,7 +94,8 @@ func (v *view) checkInstances(f *finding) {
 	}
 }
 
-// whyNotEnded: Redis refuses to end while it cannot write its data (hazard D2).
+// whyNotEnded explains a stalled shutdown: Redis refuses to exit while it cannot persist its data
+// (hazard D2).
 func (m *member) whyNotEnded() string {
 	r := m.inst.Redis
 	switch {
@@ -106,7 +107,7 @@ func (m *member) whyNotEnded() string {
 	return ""
 }
 
-// whyDown is the predicate of a sentence about an instance that is not up.
+// whyDown returns a phrase such as "is not reported" for an instance that is not up.
 func (m *member) whyDown() string {
 	switch {
 	case m.unknown && m.rec.Alive:
@@ -131,7 +132,7 @@ func because(reason string) string {
 // roleTags are the tags by which a client finds an instance.
 var roleTags = [...]string{"master", "replica", "sentinel"}
 
-// checkServices: what Consul tells clients is what is.
+// checkServices checks that the Consul catalog matches the instances.
 func (v *view) checkServices(f *finding) {
 	f.want = "each instance registered once as " + v.g.Service + " with its role as tag, checks passing"
 	all := slices.Concat(v.servers, v.sentinels)
@@ -150,22 +151,22 @@ func (v *view) checkServices(f *finding) {
 		}
 	}
 	for _, e := range entries {
-		// One whose check fails leads no client anywhere: a machine that left the
-		// group without a word stays in the catalog, as failing, for days.
+		// A failing entry receives no clients, and remains for days if its node left without
+		// deregistering.
 		if e.Passing {
 			f.fail(fmt.Sprintf("%s at %s is no instance of the group", e.ID, e.Addr))
 		}
 	}
 }
 
-// meantBy: a catalog entry may carry the node's address where the group
-// announces names.
+// meantBy reports whether a catalog address refers to m. The catalog may have the node's address
+// even if the group announces host names.
 func (m *member) meantBy(addr fleet.Addr) bool {
 	return addr == m.addr || addr == (fleet.Addr{Host: m.rec.Report.Address, Port: m.addr.Port})
 }
 
-// roleTag is the tag that an instance that is up should have: only the one that
-// takes the group's writes is "master", whatever a second one says.
+// roleTag returns the expected tag of a running instance. If the master is known, no other server
+// should be tagged "master".
 func (v *view) roleTag(m *member) string {
 	switch {
 	case m.kind == fleet.KindSentinel:

@@ -11,11 +11,11 @@ import (
 	"github.com/redfleet/redfleet/internal/health"
 )
 
-// MaxLag is how far a replica may be behind and still count as following.
+// MaxLag is the replication lag, in bytes, above which the offsets check fails.
 const MaxLag = 16 << 20
 
-// checkRoles: one master, and every other server its replica, by the address
-// that the master announces (hazard S11).
+// checkRoles checks that there is one master and that all other servers replicate from its
+// announced address (hazard S11).
 func (v *view) checkRoles(f *finding) {
 	f.want = "one master, every other server its replica"
 	f.rest(live(v.servers)...)
@@ -38,13 +38,12 @@ func (v *view) checkRoles(f *finding) {
 	}
 }
 
-// liveReplicas are the servers that are up and say replica.
 func (v *view) liveReplicas() []*member {
 	return filter(live(v.servers), func(m *member) bool { return m.inst.Redis.Role == fleet.RoleReplica })
 }
 
-// checkLinks: each replica's link is up, and the master sees it online and sends it what
-// is written. After a full sync the second comes later than the first (agent/observe).
+// checkLinks checks that each replica's link is up and that the master streams writes to it. After
+// a full sync, the link is up before streaming starts (see agent/observe).
 func (v *view) checkLinks(f *finding) {
 	replicas := v.liveReplicas()
 	f.want = "each replica's link up and the replica online at its master"
@@ -61,7 +60,7 @@ func (v *view) checkLinks(f *finding) {
 	}
 }
 
-// checkOffsets: no replica is far behind.
+// checkOffsets checks that no replica is far behind.
 func (v *view) checkOffsets(f *finding) {
 	f.want = "no replica more than 16 MiB behind"
 	var most int64
@@ -89,8 +88,7 @@ func (v *view) checkOffsets(f *finding) {
 	}
 }
 
-// behind is how many bytes a replica lags by the master's report, 0 below 64 KiB
-// or where no master tells.
+// behind returns a replica's lag in bytes, or 0 if it is unknown or below 64 KiB.
 func (v *view) behind(m *member) int64 {
 	if v.master == nil {
 		return m.site().Behind
@@ -108,7 +106,7 @@ func bytesText(n int64) string {
 	return fmt.Sprintf("%d KiB", n>>10)
 }
 
-// checkLineage: all servers hold one replication history.
+// checkLineage checks that all servers share a replication ID.
 func (v *view) checkLineage(f *finding) {
 	f.want = "one replication id"
 	byID := map[string][]string{}
@@ -126,8 +124,8 @@ func (v *view) checkLineage(f *finding) {
 	}
 }
 
-// checkConfigRewrite: without it a failover is lost with the next start (hazard
-// S15).
+// checkConfigRewrite checks that CONFIG REWRITE works. Without it, a restart undoes a failover
+// (hazard S15).
 func (v *view) checkConfigRewrite(f *finding) {
 	f.want = "CONFIG REWRITE answers OK on each server"
 	f.seen = "OK on " + health.Count(len(live(v.servers)), "server")
@@ -142,7 +140,7 @@ func (v *view) checkConfigRewrite(f *finding) {
 	}
 }
 
-// checkCredentials: one password of one version everywhere (hazard S9).
+// checkCredentials checks that all instances have the current password (hazard S9).
 func (v *view) checkCredentials(f *finding) {
 	f.want = "the group's password on every server and sentinel"
 	version := 0
@@ -154,7 +152,7 @@ func (v *view) checkCredentials(f *finding) {
 	f.seen = fmt.Sprintf("version %d on %s", version, health.Count(len(all), "instance"))
 	for _, m := range all {
 		f.rest(m)
-		if m.inst.SecretVersion < version && v.w.Rotates(v.g.Name) { // it shares a password with all others, and the operation waits for it
+		if m.inst.SecretVersion < version && v.w.Rotates(v.g.Name) { // m still shares a password with its peers, and the rotation waits for it
 			f.seen = fmt.Sprintf("a rotation brings version %d to %s", version, health.Count(len(all), "instance"))
 			continue
 		}
@@ -184,8 +182,8 @@ func (m *member) wrongCredentials() []string {
 	return out
 }
 
-// checkPeerAuth: each server's own masterauth opens each other server, so that
-// any of them can follow any other after a failover (hazard S9).
+// checkPeerAuth checks that all servers accept each other's masterauth, so that replication resumes
+// after any failover (hazard S9).
 func (v *view) checkPeerAuth(f *finding) {
 	f.want = "each server answers each other one's masterauth"
 	pairs := 0
@@ -208,7 +206,6 @@ func (v *view) checkPeerAuth(f *finding) {
 	f.seen = health.Count(pairs, "pair") + " answered"
 }
 
-// checkReadOnly: a replica takes no writes from clients.
 func (v *view) checkReadOnly(f *finding) {
 	replicas := v.liveReplicas()
 	f.want = "replica-read-only on each replica"
@@ -221,9 +218,8 @@ func (v *view) checkReadOnly(f *finding) {
 	}
 }
 
-// checkWritePath: before the group serves, a write on the master was seen on
-// every replica and a write on each replica was refused. Afterwards nothing is
-// written and the record of it counts.
+// checkWritePath checks that a test write reached every replica and that the replicas refuse
+// writes. After bootstrap, it uses the recorded result.
 func (v *view) checkWritePath(f *finding) {
 	f.want = "a write on the master seen on each replica, a write on a replica refused"
 	switch {
@@ -256,8 +252,8 @@ func (v *view) checkWritePath(f *finding) {
 	}
 }
 
-// checkDrift: what redfleet sets is what runs. An agent compares with the goal that it has,
-// which says nothing of a change that has not come to it.
+// checkDrift checks that the instances run with the desired settings. Agents compare only with
+// their current goal, so undelivered changes are detected separately.
 func (v *view) checkDrift(f *finding) {
 	f.want = "servers and sentinels run with the settings that were rendered"
 	f.seen = "none"
@@ -285,7 +281,8 @@ func (v *view) checkDrift(f *finding) {
 	v.tlsDrift(f)
 }
 
-// sentinelDrift: what all sentinels were given by hand is the operator's wish.
+// sentinelDrift checks the sentinels' settings. A manual change made on all sentinels is treated as
+// intentional.
 func (v *view) sentinelDrift(f *finding) {
 	if late := v.lateSentinels(); len(late) > 0 {
 		f.fail("the settings of the last apply have not come to the sentinel on", health.List(nodesOf(late)), "yet")
@@ -308,17 +305,17 @@ func (v *view) sentinelDrift(f *finding) {
 	}
 }
 
-// engineOn is the version of the group's engine that a node has installed; empty where it does not say.
+// engineOn returns the version of the group's engine installed on node, or "" if unknown.
 func (v *view) engineOn(node string) string {
 	want, r := v.g.EngineSpec(), v.w.Reports[node].Report
-	if goal := v.w.InstanceGoal(node, v.g.Name, fleet.KindRedis); goal != nil && goal.Engine != "" { // its turn in an upgrade may be yet to come
+	if goal := v.w.InstanceGoal(node, v.g.Name, fleet.KindRedis); goal != nil && goal.Engine != "" { // an upgrade may not have reached this node
 		want = goal.EngineSpec()
 	}
 	version, _ := r.Engine(want)
 	return version
 }
 
-// yetToChange: a request is to change the settings of a group, and its record has nothing of that yet.
+// yetToChange reports whether r is a settings change that rec does not reflect yet.
 func yetToChange(r fleet.Request, rec fleet.Group) bool {
 	if r.Kind == fleet.RequestRollout {
 		return r.Phase != fleet.RequestDone && (rec.Settings == nil || rec.Settings.Request != r.ID)
@@ -326,11 +323,11 @@ func yetToChange(r fleet.Request, rec fleet.Group) bool {
 	return r.Kind == fleet.RequestSettings && r.Phase == fleet.RequestMade
 }
 
-// late are the servers that run without the settings that an operator gave their group last:
-// all of them until the coordinator has taken up that request.
+// late returns the running servers that lack the latest settings: all of them until the coordinator
+// starts the operation.
 func (v *view) late() []*member {
 	if v.rec == nil || v.rec.Phase != fleet.PhaseServing {
-		return nil // it is made with what the spec says
+		return nil // bootstrap uses the current spec
 	}
 	for _, r := range v.w.Requests {
 		if slices.Contains(r.Groups, v.g.Name) && yetToChange(r, *v.rec) {
@@ -344,7 +341,7 @@ func (v *view) late() []*member {
 		if m.rec.Report.TellsSettings() {
 			return m.inst.Redis.Settings < v.rec.Settings.Change
 		}
-		// Its agent compares the values, once its goal has them.
+		// The agent compares the values once its goal has them.
 		return slices.ContainsFunc(v.w.Goals[m.node].Instances, func(i fleet.InstanceGoal) bool {
 			return i.ID == m.id && !i.Config.Alike(v.rec.Settings.Config)
 		})

@@ -8,9 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/health"
 )
 
-// checkWritable: the master takes writes. It refuses them while its ACL does not let
-// clients write, while its memory is full, while it cannot write its data to its disk, and while it wants more replicas than
-// it has (spec key durability, hazard D4); those of new clients while maxclients is reached.
+// checkWritable checks that the master accepts writes. They can be blocked by ACLs, maxmemory, disk
+// errors, too few replicas (spec key durability, hazard D4) or, for new clients, maxclients.
 func (v *view) checkWritable(f *finding) {
 	f.want = "the master takes writes"
 	if v.master == nil {
@@ -27,9 +26,9 @@ func (v *view) checkWritable(f *finding) {
 	}
 }
 
-// refusal says why the master refuses writes, and what to do; empty when it takes them. It
-// looks at ACL, memory, disk and replicas in the order in which the engine does (server.c,
-// processCommand), and on the disk at the append-only file first, as checkPersistence does.
+// refusal returns why the master refuses writes and how to fix it, or "". Causes are tested in the
+// engine's order (processCommand in server.c), with the AOF before the snapshot as in
+// checkPersistence.
 func (v *view) refusal() string {
 	r := v.master.inst.Redis
 	switch {
@@ -50,7 +49,7 @@ func (v *view) refusal() string {
 	return ""
 }
 
-// noMemory says what fills the memory and how there is room again.
+// noMemory explains an OOM error and how to fix it.
 func noMemory(m fleet.FullMemory) string {
 	text := "its memory is full (maxmemory " + bytesText(m.Limit) + ")"
 	switch {
@@ -68,7 +67,7 @@ func noMemory(m fleet.FullMemory) string {
 	return text + "; raise maxmemory in the spec, or remove keys"
 }
 
-// noReplicas says which replicas the master waits for.
+// noReplicas explains a NOREPLICAS error.
 func (v *view) noReplicas() string {
 	r := v.master.inst.Redis
 	why := "min-replicas-to-write"
@@ -83,7 +82,7 @@ func (v *view) noReplicas() string {
 	return text
 }
 
-// notFollowing are the nodes whose server is not the master's replica online.
+// notFollowing returns the nodes that should be replicating from the master but are not.
 func (v *view) notFollowing() []string {
 	return nodesOf(filter(v.servers, func(m *member) bool {
 		return m != v.master && (!m.up || m.inst.Redis.Link != "up" || m.inst.Redis.Master != v.master.addr)
@@ -92,12 +91,12 @@ func (v *view) notFollowing() []string {
 
 const (
 	lookAtDisk = "look at its disk, and do not stop it before it can write again: it would refuse to end"
-	// A save can also fail for want of memory for the fork.
+	// A save also fails if there is too little memory to fork.
 	lookAtSave = "look at its disk and at its memory (a save needs a fork); its log says which. Do not stop it before it can write again: it would refuse to end"
 )
 
-// checkPersistence: what a server cannot write to its disk is lost with its
-// process. It refuses writes meanwhile, and to end (hazard D2).
+// checkPersistence checks that every server can write to disk. A server that cannot refuses writes
+// and shutdown, and loses data if killed (hazard D2).
 func (v *view) checkPersistence(f *finding) {
 	f.want = "each server writes its data to its disk"
 	f.seen = health.Count(len(live(v.servers)), "server") + " without an error"
@@ -111,7 +110,7 @@ func (v *view) checkPersistence(f *finding) {
 			f.fail(m.node, "cannot write its append-only file:", lookAtDisk)
 		case r.SaveError && r.SaveStops && m == v.master:
 			f.fail(m.node, "cannot write its snapshot and refuses writes (MISCONF):", lookAtSave)
-		case r.SaveError && m == v.master: // an agent of before SaveStops does not know
+		case r.SaveError && m == v.master: // older agents do not report SaveStops
 			f.fail(m.node, "cannot write its snapshot and, if it has save points, refuses writes (MISCONF):", lookAtSave)
 		case r.SaveError:
 			f.fail(m.node, "cannot write its snapshot:", lookAtSave)

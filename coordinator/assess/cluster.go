@@ -12,19 +12,20 @@ import (
 	"github.com/redfleet/redfleet/internal/topology/cluster"
 )
 
-// shard is one shard of a cluster, looked at as a group of one master.
+// shard is a cluster shard viewed as a single-master group.
 type shard struct {
 	fleet.Shard
 	*view
 }
 
-// Cluster is a cluster as it is now, with its reports weighed; it has no shards where the group is none.
+// Cluster returns a cluster's current state with conflicting reports resolved. For other
+// topologies, the result has no shards.
 func Cluster(w fleet.World, name string) health.Group {
 	g, _ := specOf(w, name)
 	return newView(w, g).now
 }
 
-// seat fills the view of a cluster. Who is up, all instances say together; who is master, each shard by itself.
+// seat builds the view of a cluster. Liveness is determined cluster-wide, and masters per shard.
 func (v *view) seat(l *fleet.Layout) {
 	v.g = l.Into(v.g)
 	v.g.Nodes = l.Seated()
@@ -54,7 +55,8 @@ func (v *view) seat(l *fleet.Layout) {
 	}
 }
 
-// findOwner finds a shard's master: of those that say so, one with slots, and then the higher epoch.
+// findOwner picks a shard's master among the claimants, preferring a slot owner and then the
+// highest config epoch.
 func (v *view) findOwner() {
 	v.claims = filter(live(v.servers), func(m *member) bool { return m.inst.Redis.Role == fleet.RoleMaster })
 	weight := func(m *member) []uint64 {
@@ -104,7 +106,7 @@ func (v *view) justDemoted(m *member) bool {
 	})
 }
 
-// byBus reads what an instance of a cluster says of another.
+// byBus returns o's vote on m according to the cluster bus.
 func byBus(o, m *member) vote {
 	switch says := o.inst.Redis.Cluster; {
 	case slices.Contains(says.Failing, m.myid):
@@ -115,7 +117,8 @@ func byBus(o, m *member) vote {
 	return seesUp
 }
 
-// overBus is that, unless more of the others do not reach o than do: what it says then tells of its own network.
+// overBus is like byBus, but ignores a down vote if most peers cannot reach o, which is then the
+// partitioned one.
 func (v *view) overBus(o, m *member) vote {
 	found, balance := byBus(o, m), 0
 	if found != seesDown {
@@ -132,18 +135,19 @@ func (v *view) overBus(o, m *member) vote {
 	return seesDown
 }
 
-// lostWhole: its machine has several instances of a cluster, and they are all gone for one reason. That is said once.
+// lostWhole reports whether m's node has several cluster instances that are all down for the same
+// reason.
 func (v *view) lostWhole(m *member) bool {
 	here := v.on(m.node)
 	return len(v.shards) > 0 && len(here) > 1 && m.gone != "" && !slices.ContainsFunc(here, func(o *member) bool { return o.gone != m.gone })
 }
 
-// ofShard are the checks that are about one master and its replicas.
+// ofShard reports whether the named check runs per shard.
 func ofShard(name string) bool {
 	return slices.Contains([]string{CheckRoles, CheckLinks, CheckOffsets, CheckLineage, CheckPeerAuth, CheckWritePath, CheckWritable, CheckSpread}, name)
 }
 
-// lookAtShards makes such a check in each shard. One that leaves and has no master any more has nothing to show.
+// lookAtShards runs c on each shard, skipping departing shards that have no master.
 func (v *view) lookAtShards(c health.Check, f *finding) {
 	for _, s := range v.shards {
 		if s.Leaves && s.master == nil {
@@ -160,7 +164,7 @@ func (v *view) lookAtShards(c health.Check, f *finding) {
 	f.seen = "so in each of " + health.Count(len(v.shards), "shard")
 }
 
-// addShards puts the shards in the place of the one master and its replicas.
+// addShards replaces a's master and replicas with per-shard status.
 func (v *view) addShards(a *fleet.Assessment) {
 	if v.g.Topology != fleet.Cluster {
 		return
@@ -175,13 +179,14 @@ func (v *view) addShards(a *fleet.Assessment) {
 	}
 }
 
-// withoutLayout is a cluster whose record a coordinator of an older release made, which took it for a group of one master.
+// withoutLayout returns the state of a cluster that an older coordinator recorded as a
+// single-master group.
 func (v *view) withoutLayout() (fleet.GroupState, string) {
 	return v.servesStill(), fmt.Sprintf("a coordinator of an older release made its record, without shards, and agents of this release take no goal that names it: "+
 		"upgrade all coordinators, then redfleet group remove %s, and apply again.", v.g.Name)
 }
 
-// unplaced is a cluster without a record.
+// unplaced returns the state of a cluster that has no record.
 func (v *view) unplaced() (fleet.GroupState, string) {
 	_, err := elect.Cluster(v.w, v.g, "")
 	if err == nil {

@@ -4,8 +4,8 @@ import (
 	"strings"
 )
 
-// undrainFirst is for a group in which nobody can be promoted: the agent of a drained node would take back
-// a priority that is set by hand.
+// undrainFirst returns a hint to undrain nodes when no replica is promotable. A drained node's
+// agent would revert a manually set priority.
 func (v *view) undrainFirst() string {
 	drained := v.w.DrainedIn(v.g.Name)
 	if len(drained) == 0 {

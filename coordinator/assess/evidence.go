@@ -10,11 +10,11 @@ import (
 	"github.com/redfleet/redfleet/internal/health"
 )
 
-// settle is how long a link's end may have gone unreported by the other side
-// before it counts as evidence: both agents look about once a second.
+// settle is how long both agents get to report a lost link before a mismatch counts as evidence.
+// They poll about once a second.
 const settle = 3 * time.Second
 
-// vote is what one node's report says of another node's instance.
+// vote is one node's opinion of an instance on another node.
 type vote int
 
 const (
@@ -23,21 +23,17 @@ const (
 	seesUp   vote = 1
 )
 
-// weighEvidence decides which instances are up.
+// weighEvidence determines which instances are up.
 //
-// Agents write on change and every 90 s, and their sessions last minutes: a
-// machine that was killed goes on claiming to run in its last report. Its peers
-// notice within seconds. So an instance counts as gone when more of the nodes
-// that reported later than its own do not reach it than do; and an instance
-// whose agent is gone counts as up only while peers vouch for it. A report that
-// is newer than all evidence against it is believed. An agent that Consul's checks
-// do not find counts as gone too (heard.go); where no peer tells of its instances,
-// they are not known to be up, nor to be down.
+// Agents report on change and every 90 s, and their sessions last minutes, so a dead node's report
+// still shows running instances. Its peers notice within seconds. An instance is therefore down if
+// more of the nodes that reported later fail to reach it than succeed. A report newer than all
+// contrary evidence is trusted. If an agent is offline or does not answer Consul's checks
+// (heard.go), its instances are up only while peers reach them, and unknown if no peer reports on
+// them.
 //
-// The last report of a node that is gone itself vouches for nobody, and a node
-// that most others cannot reach judges nobody. Each round can therefore take
-// away votes and so show one more instance to be gone; there are at most as many
-// rounds as instances.
+// A dead node has no vote, and a node that most peers cannot reach has no down vote. Marking one
+// instance down can thus expose another, so the evaluation repeats, at most once per instance.
 func (v *view) weighEvidence() {
 	all := slices.Concat(v.servers, v.sentinels)
 	for _, m := range all {
@@ -59,8 +55,7 @@ func (v *view) weighEvidence() {
 	}
 }
 
-// againstIt says what shows that a claimed instance is gone; empty when it
-// counts as up.
+// againstIt returns the evidence that m is down despite its report, or "".
 func (v *view) againstIt(m *member) string {
 	var down, up []string
 	for _, node := range v.nodes() {
@@ -87,9 +82,9 @@ func (v *view) againstIt(m *member) string {
 	return ""
 }
 
-// voteOf is what the report of a node says of m. A sentinel, and a replica's link, take
-// down-after and repl-timeout to notice that a machine is lost. So a node vouches for nobody
-// who gave its own probe no answer and whose agent is not heard either.
+// voteOf returns node's vote on m. Sentinel and replication take down-after and repl-timeout to
+// detect a lost node, so an up vote is dropped if node's probe of m failed and m's agent is
+// offline.
 func (v *view) voteOf(node string, m *member) vote {
 	observers := filter(v.on(node), func(o *member) bool {
 		return o.up && o.heard() && (!m.heard() || o.after(m))
@@ -107,7 +102,7 @@ func (o *member) triedInVain(m *member) bool {
 	})
 }
 
-// sees reads the sentinel of one node, or else the link between master and replica.
+// sees returns a node's vote on m, preferring its sentinel to its servers' links.
 func (v *view) sees(observers []*member, m *member) vote {
 	byLink := seesNone
 	for _, o := range observers {
@@ -129,11 +124,11 @@ func (v *view) sees(observers []*member, m *member) vote {
 	return byLink
 }
 
-// bySentinel reads a sentinel's lists. A peer that has not answered since the
-// sentinel started is vouched for by nobody (hazard S21).
+// bySentinel returns sentinel o's vote on m. A peer that has not answered since o started gets no
+// up vote (hazard S21).
 //
-// The sentinel that leads a failover names the promoted replica as master while it still
-// lists that server as a replica. Until the failover ends, MasterFlags describe the old master.
+// The sentinel that leads a failover names the promoted replica as master while it still lists that
+// server as a replica. Until the failover ends, MasterFlags describe the old master.
 func bySentinel(o, m *member) vote {
 	s := o.inst.Sentinel
 	listed := slices.ContainsFunc(s.Replicas, func(r fleet.SeenInstance) bool { return r.Addr == m.addr })
@@ -155,8 +150,8 @@ func bySentinel(o, m *member) vote {
 	return seesNone
 }
 
-// byFlags: down is what Sentinel counted down. Without a connection alone it says
-// nothing: right after a switch every sentinel connects anew.
+// byFlags converts Sentinel flags to a vote. "disconnected" alone is inconclusive, because
+// sentinels reconnect after every failover.
 func byFlags(flags string) vote {
 	switch {
 	case health.Flagged(flags, "s_down", "o_down"):
@@ -167,8 +162,8 @@ func byFlags(flags string) vote {
 	return seesUp
 }
 
-// cutOff: more of the other sentinels do not reach this one than do. What it
-// says of the others then tells of its own network.
+// cutOff reports whether more sentinels fail to reach o than succeed, which suggests that o is
+// partitioned.
 func (v *view) cutOff(o *member) bool {
 	balance := 0
 	for _, p := range v.sentinels {
@@ -179,10 +174,8 @@ func (v *view) cutOff(o *member) bool {
 	return balance < 0
 }
 
-// refusedOnly: o does not get on with the sentinel m and yet reaches the server
-// on m's machine. Then the machine is there, and its agent would tell if m were
-// not: what is wrong may be o's own, such as the password that it shows its
-// peers, and it must not condemn all of them by it.
+// refusedOnly reports whether o, which sees sentinel m as down, reaches the server on m's node. The
+// node's agent would then report a failure of m, so the fault may be o's, such as a wrong password.
 func (v *view) refusedOnly(o, m *member) bool {
 	if m.kind != fleet.KindSentinel || !m.heard() {
 		return false
@@ -192,10 +185,9 @@ func (v *view) refusedOnly(o, m *member) bool {
 	})
 }
 
-// byLink reads the replication link between two servers. A missing link speaks
-// against the other side only where that side's older report still shows it: a
-// server that lives reports the loss itself, and a replica that is being synced
-// has no link yet.
+// byLink returns o's vote on m according to their replication link. A missing link counts against m
+// only if m's report still shows it: a live server would report the loss, and a syncing replica has
+// no link yet.
 func (v *view) byLink(o, m *member) vote {
 	mine, other := o.inst.Redis, m.inst.Redis
 	settled := v.w.Now.Sub(o.at) >= settle

@@ -7,10 +7,10 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// heard: the agent of its node is there, and tells what changes.
+// heard reports whether m's agent is online.
 func (m *member) heard() bool { return m.rec.Alive && m.silence == "" }
 
-// agentGone is a sentence about an agent that is not heard.
+// agentGone describes why m's agent is considered offline.
 func (m *member) agentGone() string {
 	if !m.rec.Alive {
 		return "its agent is gone"
@@ -18,16 +18,15 @@ func (m *member) agentGone() string {
 	return "its agent " + m.silence
 }
 
-// unheardNodes are the nodes of the group of whose instances nobody tells now.
+// unheardNodes returns the nodes that have an instance in an unknown state.
 func (v *view) unheardNodes() []string {
 	return slices.DeleteFunc(v.nodes(), func(node string) bool {
 		return !slices.ContainsFunc(v.on(node), func(m *member) bool { return m.unknown })
 	})
 }
 
-// unheard says of a group that served that nothing is known of its master: it is
-// neither known to serve nor known to be down. Empty where more is known, or where even
-// the sessions of its agents have ended.
+// unheard explains that the state of a serving group's master is unknown. It returns "" if the
+// state is known or the agents' sessions have expired.
 func (v *view) unheard() string {
 	if v.master != nil || len(v.claims) > 0 {
 		return ""
@@ -51,8 +50,8 @@ func (v *view) unheard() string {
 		last.node, ago(v.w.Now.Sub(last.at)), last.agentGone())
 }
 
-// nobodyHeard says since when no agent of the group was heard; empty while one is, and
-// where they are gone for good.
+// nobodyHeard describes how long all agents have been offline. It returns "" if any is online or
+// all sessions have expired.
 func (v *view) nobodyHeard() string {
 	var newest *member
 	for _, node := range v.nodes() {
@@ -71,8 +70,7 @@ func (v *view) nobodyHeard() string {
 		span(v.w.Now.Sub(newest.at)), newest.node, newest.agentGone())
 }
 
-// notKnown has a check that needs instances say that it knows nothing, instead of what it
-// made of the last reports of a group that is not heard.
+// notKnown replaces the stale result of an instance check with a failure if all agents are offline.
 func (v *view) notKnown(needs fleet.Kind, f *finding) {
 	if text := v.nobodyHeard(); text != "" && needs != "" {
 		f.bad = []string{text}
@@ -80,7 +78,8 @@ func (v *view) notKnown(needs fleet.Kind, f *finding) {
 	}
 }
 
-// deadFirst puts what is down before the silence of the agents that went with it.
+// deadFirst moves the instances check before the reports check if the latter found only
+// unresponsive agents.
 func (v *view) deadFirst(missing []fleet.Check) []fleet.Check {
 	if len(missing) < 2 || missing[0].Name != CheckReports || missing[1].Name != CheckInstances {
 		return missing

@@ -10,12 +10,10 @@ import (
 	"github.com/redfleet/redfleet/internal/health"
 )
 
-// findMaster decides who accepts the group's writes. ROLE says it. Where two
-// servers say master, an older report gives way to a newer one that most
-// sentinels confirm: that is a failover of which the old master's machine has
-// not told. It stands where that machine is there again and would have told by now:
-// a master that was frozen goes on as one. Two that stand are a split; then the master
-// is the one that most sentinels name, if there is one.
+// findMaster determines the master from the reported roles. If two servers claim the role, a newer
+// report confirmed by most sentinels supersedes the older one, which predates a failover. The older
+// claim remains if its node is back and has had time to report, since a frozen master resumes as
+// master. In such a split brain, the master is the server that most sentinels name, if any.
 func (v *view) findMaster() {
 	v.claims = filter(v.servers, func(m *member) bool { return m.up && m.inst.Redis.Role == fleet.RoleMaster })
 	for _, old := range v.claims {
@@ -38,9 +36,9 @@ func (v *view) findMaster() {
 	}
 }
 
-// superseded: next reported later than old, and so did most sentinels on other
-// nodes than old's, which name next. The report of an agent that is gone is older
-// than any other: the end of its session gives it an index of its own.
+// superseded reports whether next reported after old, and most sentinels on other nodes did too and
+// name next. A report whose session expired is always the oldest, because expiry raises its Consul
+// index.
 func (v *view) superseded(old, next *member) bool {
 	later := func(m *member) bool { return !old.rec.Alive || m.after(old) || !old.heard() && m.heard() }
 	if !later(next) {
@@ -50,16 +48,16 @@ func (v *view) superseded(old, next *member) bool {
 	return 2*countNaming(filter(elsewhere, later), next.addr) > len(elsewhere)
 }
 
-// stillMaster: an agent that is heard had the time to tell of another role, and a sentinel
-// on another node has the server's answers since the failover.
+// stillMaster reports whether old's agent has had time to report a demotion, and a sentinel on
+// another node reaches old.
 func (v *view) stillMaster(old, next *member) bool {
 	return old.heard() && v.w.Now.Sub(next.at) >= settle && slices.ContainsFunc(live(v.sentinels), func(s *member) bool {
 		return s.node != old.node && s.heard() && bySentinel(s, old) == seesUp
 	})
 }
 
-// twoMasters says of servers that take writes beside the master which one counts and what
-// becomes of the others' writes; empty where there is one master or none.
+// twoMasters describes which master wins a split brain and which writes are lost. It returns "" if
+// there is no split or no winner.
 func (v *view) twoMasters() string {
 	if v.master == nil || len(v.claims) < 2 {
 		return ""
@@ -113,18 +111,17 @@ func (v *view) switchesOver(r fleet.Request) bool {
 	return r.Phase == fleet.RequestBegun && age < switchoverWithin || r.Phase == fleet.RequestDone && !r.Refused && age < movesWithin
 }
 
-// movesWithin is how long a planned failover may take until what the servers say is believed again.
+// movesWithin is how long a switchover excuses inconsistent roles.
 const movesWithin = 5 * time.Second
 
-// moves says of a group without one master that a planned failover is on its way; empty where none is,
-// or the old master's server has ended since. Its writes are held meanwhile, so that two servers that
-// say master lose none.
+// moves describes a switchover that explains zero or two masters. It returns "" if there is none or
+// the old master is down. Writes are paused during a switchover, so none are lost.
 func (v *view) moves() string {
 	if v.master != nil && len(v.claims) < 2 {
 		return ""
 	}
 	for _, r := range v.w.Requests {
-		// A drill's is done once the master has moved, which the old one's agent may not have told yet.
+		// A drill's switchover can complete before the old master's agent reports it.
 		untold := r.Drill != "" && r.Phase == fleet.RequestDone && !r.Refused && len(v.claims) != 0
 		begun := r.Kind == fleet.RequestFailover && (r.Phase == fleet.RequestBegun || untold) && slices.Contains(r.Groups, v.g.Name) && v.w.Now.Sub(r.Since) < movesWithin
 		if begun && slices.ContainsFunc(live(v.servers), func(m *member) bool { return m.node == r.Node }) {
@@ -134,8 +131,7 @@ func (v *view) moves() string {
 	return ""
 }
 
-// rivals says of a group without sentinels that several servers take its writes: nobody but an
-// operator can tell which one is to go on.
+// rivals describes a split brain in a group without sentinels, which only an operator can resolve.
 func (v *view) rivals() string {
 	if v.votes || len(v.claims) < 2 {
 		return ""
@@ -161,8 +157,7 @@ func countNaming(sentinels []*member, addr fleet.Addr) int {
 	return n
 }
 
-// lastMaster is the server that was master by the last that is known, for a
-// sentence about a group that has none; nil when nothing tells.
+// lastMaster returns the last known master, or nil.
 func (v *view) lastMaster() *member {
 	for _, m := range v.servers {
 		if v.namedByMost(m, live(v.sentinels)) {

@@ -9,8 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/health"
 )
 
-// orphans are the groups, by name, that Consul's records or the agents' reports
-// know and the spec does not.
+// orphans returns the sorted names of groups that appear in records or reports but not in spec.
 func orphans(w fleet.World, spec []string) []string {
 	known := map[string]bool{}
 	for name := range w.Groups {
@@ -20,10 +19,9 @@ func orphans(w fleet.World, spec []string) []string {
 		for _, i := range r.Report.Instances {
 			removed := func(g fleet.InstanceGoal) bool { return g.ID == i.ID && g.Removed }
 			if slices.ContainsFunc(w.Goals[node].Instances, removed) {
-				continue // its group was removed: the agent has not stopped it yet, or not said so
+				continue // the agent has yet to report that it stopped this removed instance
 			}
-			// Files that belong to no group are no group: what a removed one left, or
-			// what waits for one to be made over it.
+			// Ignore data files without a group, left by a removal or placed for a future group.
 			if i.GroupID != "" || i.State != fleet.Held || i.Unit.State != "" {
 				known[i.Group] = true
 			}
@@ -35,7 +33,7 @@ func orphans(w fleet.World, spec []string) []string {
 	})
 }
 
-// justRemoved: the agents have stopped what they ran of it, and may not have reported since.
+// justRemoved reports whether a group was removed so recently that reports may still show it.
 func justRemoved(w fleet.World, name string) bool {
 	for _, r := range w.Requests {
 		down := r.Kind == fleet.RequestRemove || r.Kind == fleet.RequestRemake
@@ -46,8 +44,8 @@ func justRemoved(w fleet.World, name string) bool {
 	return false
 }
 
-// orphan assesses a group that no spec describes: what its instances do is told,
-// nothing is judged beyond that, and nothing is changed (hazard K5).
+// orphan describes the instances of a group that is missing from the spec. Such a group is neither
+// checked further nor changed (hazard K5).
 func orphan(w fleet.World, name string) fleet.Assessment {
 	a := fleet.Assessment{Name: name, State: fleet.GroupDown,
 		Replicas: []fleet.ReplicaStatus{}, Sentinels: []fleet.SentinelStatus{}}
@@ -122,7 +120,7 @@ func orphanReason(w fleet.World, name string, recorded bool, nodes []string) str
 		return fmt.Sprintf("%s, but Consul holds its record, and %s; nothing is changed on the nodes; apply a spec that names it as it runs, or have it removed: redfleet group remove %s.", what, found, name)
 	}
 	way := "restore Consul's data, or have it rebuilt from what the agents keep: redfleet recover"
-	if w.Control != nil { // what the agents keep is no longer a goal with this group
+	if w.Control != nil { // the agents' stored goals no longer include this group
 		way = "restore Consul's data; if it is lost for good, apply a spec that names the group, and status says how to go on with its data"
 	}
 	return fmt.Sprintf("%s, but %s; nothing is changed on the nodes; %s.", what, found, way)

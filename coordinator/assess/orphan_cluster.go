@@ -6,8 +6,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// orphanShards shows a cluster that no spec describes by its shards: as its record has them, or else one for each
-// master that runs, in the order of their slots.
+// orphanShards adds shard status for a cluster that is missing from the spec. Without a recorded
+// layout, it lists one shard per running master, in slot order.
 func orphanShards(a *fleet.Assessment, w fleet.World) {
 	l := w.Groups[a.Name].Cluster
 	if l == nil {

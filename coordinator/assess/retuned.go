@@ -6,7 +6,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// lateSentinels are those that run without the settings that an operator gave their group last.
+// lateSentinels returns the running sentinels that lack the latest settings.
 func (v *view) lateSentinels() []*member {
 	return slices.DeleteFunc(live(v.sentinels), func(m *member) bool {
 		instances := v.w.Goals[m.node].Instances
@@ -15,7 +15,8 @@ func (v *view) lateSentinels() []*member {
 	})
 }
 
-// yetToRetune: an operation is to bring other settings than those of a goal. The quorum goes with the members.
+// yetToRetune reports whether a pending operation will change the Sentinel settings. A quorum
+// change that accompanies a membership change is ignored.
 func (v *view) yetToRetune(has fleet.Monitor) bool {
 	for _, r := range v.w.Requests {
 		if r.Kind != fleet.RequestReshape || r.Phase == fleet.RequestDone || !slices.Contains(r.Groups, v.g.Name) {

@@ -9,10 +9,10 @@ import (
 	"github.com/redfleet/redfleet/internal/health"
 )
 
-// CheckSite is there for a group that has a twin in another fleet.
+// CheckSite names the check added for groups with a second site.
 const CheckSite = "site"
 
-// withSite leaves of a dormant site's checks those that need no master.
+// withSite adds the site check. For a dormant site, it drops the checks that need a master.
 func (v *view) withSite(checks []health.Check) []health.Check {
 	if v.site.Dormant() {
 		checks = slices.DeleteFunc(checks, func(c health.Check) bool {
@@ -25,7 +25,7 @@ func (v *view) withSite(checks []health.Check) []health.Check {
 	return checks
 }
 
-// site is what a server that is up tells of the sites.
+// site returns m's site report, or the zero value if m is down.
 func (m *member) site() fleet.SiteReport {
 	if !m.up || m.inst.Site == nil {
 		return fleet.SiteReport{}
@@ -33,7 +33,7 @@ func (m *member) site() fleet.SiteReport {
 	return *m.inst.Site
 }
 
-// siteStatus is nil for a group that has no other site.
+// siteStatus returns nil if the group has no other site.
 func (v *view) siteStatus() *fleet.SiteStatus {
 	if v.site == nil || len(v.site.Spec.Servers) == 0 && !v.site.Dormant() {
 		return nil
@@ -51,7 +51,7 @@ func (v *view) siteStatus() *fleet.SiteStatus {
 	return s
 }
 
-// checkSite holds nothing against the active site that is the matter with its standby.
+// checkSite checks replication between sites. Problems at the standby do not fail the active site.
 func (v *view) checkSite(f *health.Finding) {
 	s := v.siteStatus()
 	f.Want = "one site active, and each server of the other in step with it"
@@ -74,7 +74,7 @@ func (v *view) checkSite(f *health.Finding) {
 		case !r.Link:
 			f.Fail(m.node, "does not follow the other site"+because(r.Waits))
 			if s.Link == "down" {
-				return // the others would say the same
+				return // all servers would report the same
 			}
 		case r.Behind > MaxLag:
 			f.Fail(m.node, "is", bytesText(r.Behind), "behind the other site")
@@ -82,7 +82,7 @@ func (v *view) checkSite(f *health.Finding) {
 	}
 }
 
-// neitherSite says of a group that neither serves nor follows why, and what comes next.
+// neitherSite explains why a site is neither active nor replicating, and what to do.
 func (v *view) neitherSite() string {
 	switch s := v.site; {
 	case s.State == fleet.SiteFenced:
@@ -95,7 +95,7 @@ func (v *view) neitherSite() string {
 	return ""
 }
 
-// dormant is the verdict on a group that is meant to have no master.
+// dormant returns the state of a site that is not meant to have a master.
 func (v *view) dormant(checks []fleet.Check) (fleet.GroupState, string) {
 	if why := cmp.Or(v.neitherSite(), v.nobodyHeard()); why != "" {
 		return fleet.GroupDown, why + "."

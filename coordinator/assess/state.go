@@ -13,13 +13,13 @@ import (
 	"github.com/redfleet/redfleet/internal/topology"
 )
 
-// aside are the checks that verify shows and that do not make a group degraded:
-// it serves as well, and not every reader of the records has read the catalog.
+// aside reports whether a check can fail without degrading the group. These checks do not affect
+// service, and not every caller reads the catalog.
 func aside(name string) bool {
 	return name == CheckServices || name == CheckDrift || name == CheckSpread
 }
 
-// state is the verdict with its reason, one sentence for an operator.
+// state returns the group's state and a one-sentence reason.
 func (v *view) state(checks []fleet.Check) (fleet.GroupState, string) {
 	if v.rec == nil {
 		return v.unformed()
@@ -37,7 +37,7 @@ func (v *view) state(checks []fleet.Check) (fleet.GroupState, string) {
 	return state, reason
 }
 
-// comingUp is a group that has not served yet.
+// comingUp returns the state of a group that has not served yet.
 func (v *view) comingUp(checks []fleet.Check) (fleet.GroupState, string) {
 	if waiting := v.notUp(); len(waiting) > 0 && v.rec.Phase == fleet.PhaseStarting {
 		if same := " (" + v.rec.Looking + ")"; v.rec.Looking != "" && !slices.ContainsFunc(waiting, func(one string) bool { return !strings.HasSuffix(one, same) }) {
@@ -52,7 +52,7 @@ func (v *view) comingUp(checks []fleet.Check) (fleet.GroupState, string) {
 	return fleet.GroupVerifying, health.Summary(missing)
 }
 
-// notUp names the instances that are down, with why. What several nodes say is said once.
+// notUp describes the instances that are down, grouped by reason.
 func (v *view) notUp() []string {
 	type same struct {
 		id     fleet.InstanceID
@@ -80,7 +80,7 @@ func (v *view) notUp() []string {
 	return out
 }
 
-// unformed is a group without a record: it forms, or its record was lost.
+// unformed returns the state of a group that is new or has lost its record.
 func (v *view) unformed() (fleet.GroupState, string) {
 	if lost := v.lostRecord(); lost != "" {
 		return v.servesStill(), lost
@@ -106,8 +106,8 @@ func (v *view) unformed() (fleet.GroupState, string) {
 	return fleet.GroupElecting, fmt.Sprintf("all nodes are in; %s is due to become the initial master: %s", d.Node, d.Reason)
 }
 
-// servesStill: what the nodes do does not depend on Consul's records (promise
-// fail-static).
+// servesStill returns degraded if a master is running and down otherwise. Servers keep running
+// without Consul's records (promise fail-static).
 func (v *view) servesStill() fleet.GroupState {
 	if v.master == nil && (v.g.Topology != fleet.Cluster || len(v.claims) == 0) {
 		return fleet.GroupDown
@@ -115,8 +115,8 @@ func (v *view) servesStill() fleet.GroupState {
 	return fleet.GroupDegraded
 }
 
-// lostRecord says that Consul does not hold, or cannot show, what it held
-// before; empty when the group really is new (hazards K5, K8).
+// lostRecord explains that the group's record is lost or unreadable. It returns "" if the group is
+// new (hazards K5, K8).
 func (v *view) lostRecord() string {
 	key := fleet.KeysOf(v.w.Spec.Spec.Fleet.Name).Group(v.g.Name)
 	if problem := v.w.Problems[key]; problem != "" {
@@ -137,7 +137,7 @@ func (v *view) lostRecord() string {
 	return ""
 }
 
-// formed is a group that served once.
+// formed returns the state of a group that has completed bootstrap.
 func (v *view) formed(checks []fleet.Check) (fleet.GroupState, string) {
 	if v.site.Dormant() {
 		return v.dormant(checks)
@@ -193,8 +193,8 @@ func (v *view) formed(checks []fleet.Check) (fleet.GroupState, string) {
 	return fleet.GroupServing, reason + "."
 }
 
-// leftBehind names the replicas that run, hold data and are kept from a promotion,
-// since the group wrote without them (hazard S19), with what would make one master.
+// leftBehind lists the running replicas that have data but are ineligible for promotion because
+// they missed writes (hazard S19), and how to override that.
 func (v *view) leftBehind() string {
 	kept := filter(v.liveReplicas(), func(m *member) bool {
 		return m.inst.Redis.ReplicaPriority == 0 && m.inst.Dataset != nil && m.inst.Dataset.Present
@@ -203,7 +203,7 @@ func (v *view) leftBehind() string {
 		return ""
 	}
 	if len(kept) > 1 {
-		// One alone would be taken however little it has.
+		// Enable all, so that Sentinel picks the most advanced.
 		return fmt.Sprintf(" (%s had not caught up and would lose what was written since; to have the one promoted that is furthest: "+
 			"redis-cli CONFIG SET replica-priority 100 on all of them)", health.List(nodesOf(kept)))
 	}
@@ -211,19 +211,17 @@ func (v *view) leftBehind() string {
 		"redis-cli CONFIG SET replica-priority 100 there)", kept[0].node)
 }
 
-// failing are the checks that do not hold, without those that do not count.
 func failing(checks []fleet.Check, ignore func(name string) bool) []fleet.Check {
 	return slices.DeleteFunc(slices.Clone(checks), func(c fleet.Check) bool { return c.OK || ignore(c.Name) })
 }
 
-// alsoFailing is a reason that comes before all others, with the names of the checks
-// that fail beside it.
+// alsoFailing returns first, followed by the names of the other failed checks.
 func (v *view) alsoFailing(first string, checks []fleet.Check) string {
 	others := failing(checks, func(name string) bool { return aside(name) || name == CheckWritable })
 	return health.Summary(append([]fleet.Check{{Seen: first}}, others...))
 }
 
-// whyNoMaster says why no server takes writes, and what comes next.
+// whyNoMaster explains why the group has no master and how it can recover.
 func (v *view) whyNoMaster() string {
 	if len(v.claims) > 1 {
 		return fmt.Sprintf("%s each say they are master and no majority of the sentinels names one: stop the wrong one, "+
@@ -245,7 +243,7 @@ func (v *view) whyNoMaster() string {
 	return what + "; " + v.whatNext() + "."
 }
 
-// loads: the process runs, and answers only in part until its data is loaded.
+// loads reports whether m is loading its dataset.
 func (m *member) loads() bool {
 	return !m.up && m.heard() && m.inst != nil && m.inst.Redis != nil && m.inst.Redis.Loading
 }
@@ -269,8 +267,7 @@ func (v *view) whatNext() string {
 	return "the sentinels are to promote a replica"
 }
 
-// whySilent says what keeps sentinels from being reached: their nodes, or what one that lives says
-// of its own.
+// whySilent explains why sentinels are unreachable, using an agent's reason if there is one.
 func (v *view) whySilent() string {
 	for _, m := range v.sentinels {
 		if !m.up && m.gone == "" && m.heard() && m.inst != nil && m.inst.Reason != "" {
@@ -280,14 +277,13 @@ func (v *view) whySilent() string {
 	return "bring their nodes back"
 }
 
-// nobodyToPromote: no sentinel sees a replica that it could promote.
+// nobodyToPromote reports whether no sentinel sees a promotable replica.
 func (v *view) nobodyToPromote() bool {
 	return !slices.ContainsFunc(live(v.sentinels), func(m *member) bool { return health.SeesPromotable(m.inst.Sentinel) })
 }
 
-// onlyLeftBehind: there is no master, and the sentinels could agree on another one, but
-// each replica with data is kept from a promotion. It can be so before a group has ever
-// served, where the first master went before the others had caught up.
+// onlyLeftBehind reports whether failover is blocked only because all replicas with data are
+// ineligible. This can happen during bootstrap if the master fails before the replicas sync.
 func (v *view) onlyLeftBehind() bool {
 	q := v.quorum()
 	return v.master == nil && q != nil && q.OK && v.nobodyToPromote() && v.leftBehind() != ""

@@ -6,7 +6,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// replicas are all servers but the master.
+// replicas returns the status of all servers except the master.
 func (v *view) replicas() []fleet.ReplicaStatus {
 	out := []fleet.ReplicaStatus{}
 	for _, m := range v.servers {
@@ -33,7 +33,7 @@ func (v *view) sentinelList() []fleet.SentinelStatus {
 	return out
 }
 
-// quorum is nil for a group without sentinels.
+// quorum returns nil for a group without sentinels.
 func (v *view) quorum() *fleet.QuorumStatus {
 	if !v.votes {
 		return nil
@@ -48,8 +48,8 @@ func (v *view) quorum() *fleet.QuorumStatus {
 	return q
 }
 
-// reachable: the sentinel runs, and at least half of the others that run reach
-// it. Half, so that one that is cut off does not make all others unreachable.
+// reachable reports whether sentinel m is up and reached by at least half of its running peers.
+// Requiring all would let one partitioned sentinel make the rest unreachable.
 func (v *view) reachable(m *member) bool {
 	if !m.up {
 		return false

@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// tlsDrift: a group that serves has the tls of its spec, or is on its way there.
+// tlsDrift checks that a serving group has, or is moving to, the spec's TLS mode.
 func (v *view) tlsDrift(f *finding) {
 	if v.rec == nil || v.rec.Phase != fleet.PhaseServing {
 		return

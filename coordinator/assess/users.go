@@ -8,8 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/health"
 )
 
-// usersDrift: each instance has the users of the spec, as they were made. That it has the group's secret, which names
-// them, is the check credentials.
+// usersDrift checks that each instance has the spec's users, unmodified. checkCredentials covers
+// delivery of the secret that defines them.
 func (v *view) usersDrift(f *finding) {
 	if v.rec == nil {
 		return

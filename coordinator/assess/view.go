@@ -11,26 +11,24 @@ import (
 	"github.com/redfleet/redfleet/internal/topology"
 )
 
-// view is one group's part of the world, resolved once: every instance that the
-// spec asks for, with what its node reported and whether it is up.
+// view holds a group's expected instances with their reports and liveness.
 type view struct {
 	w   fleet.World
 	g   fleet.GroupSpec
 	rec *fleet.Group
 	// servers and sentinels are in the order of the spec.
 	servers, sentinels []*member
-	// votes: the group is one of those that have sentinels.
+	// votes is set if the group has sentinels.
 	votes bool
-	// master is the server that accepts the group's writes; nil when there is
-	// none, or when several claim it and the sentinels do not decide. claims are
-	// all servers that say so.
+	// claims lists the servers that report the master role. master is nil if there is none, or if
+	// the sentinels do not decide between several.
 	master *member
 	claims []*member
-	// shards are those of a cluster, which has no master of its own.
+	// shards is set instead of master for a cluster.
 	shards []shard
-	// site is there for a group that has a twin.
+	// site is set if the group has a second site.
 	site *fleet.SiteGoal
-	// now is all this as the topology's own checks look at it.
+	// now is the input of the topology's checks.
 	now health.Group
 }
 
@@ -40,22 +38,21 @@ type member struct {
 	kind fleet.Kind
 	id   fleet.InstanceID
 	addr fleet.Addr
-	// myid is the id chosen for a sentinel; empty when no goal names one.
+	// myid is the sentinel or cluster node ID, if assigned.
 	myid string
-	// found: the node has a report at all; rec is it.
+	// found is set if the node has a report, rec.
 	found bool
 	rec   fleet.ReportRecord
-	// inst is what the node reports of the instance; nil when nothing.
+	// inst is nil if the instance is not reported.
 	inst *fleet.InstanceReport
-	// at is when the report was made, never later than now.
+	// at is the report's time, capped at now.
 	at time.Time
-	// up: it runs, as far as its own report and the peers' evidence tell. Then
-	// inst has the part of its kind. gone says what speaks against a report
-	// that claims it to run.
+	// up is set if the instance is running according to its report and its peers; inst.Redis or
+	// inst.Sentinel is then set. gone is the evidence against a report that shows it running.
 	up   bool
 	gone string
-	// silence says why its node's agent is not heard although its session goes on;
-	// unknown, that for this reason nothing tells whether it runs.
+	// silence explains why the agent is considered offline despite a live session. unknown is set
+	// if no peer vouches for the instance either.
 	silence string
 	unknown bool
 }
@@ -98,15 +95,15 @@ func (v *view) member(node string, kind fleet.Kind, port int) *member {
 	return m
 }
 
-// after: m's report was written later than o's. Consul's order says so; the
-// nodes' clocks only where the records do not come from Consul.
+// after reports whether m's report is newer than o's. It compares Consul indexes, and clocks only
+// for records that are not from Consul.
 func (m *member) after(o *member) bool {
 	return cmp.Or(cmp.Compare(said(m.rec), said(o.rec)), m.at.Compare(o.at)) > 0
 }
 
 func said(r fleet.ReportRecord) uint64 { return cmp.Or(r.Said, r.Index) }
 
-// earlier keeps a clock that runs ahead from making a report newer than now.
+// earlier caps at to now, since a node's clock may be ahead.
 func earlier(at, now time.Time) time.Time {
 	if at.After(now) {
 		return now
@@ -114,9 +111,8 @@ func earlier(at, now time.Time) time.Time {
 	return at
 }
 
-// addressOf gives the address under which peers know an instance, and a
-// sentinel's id: as any goal of the group says; before there are goals, as the
-// node's report tells.
+// addressOf returns an instance's announced address and ID from the group's goals, falling back to
+// the node's report.
 func (v *view) addressOf(m *member, port int) (fleet.Addr, string) {
 	for _, node := range sortedKeys(v.w.Goals) {
 		for _, g := range v.w.Goals[node].Instances {
@@ -141,8 +137,7 @@ func (v *view) addressOf(m *member, port int) (fleet.Addr, string) {
 	return elect.Announced(v.g, m.rec.Report, port), ""
 }
 
-// claimed: the node's own report says that the instance runs, and carries what
-// a running one shows.
+// claimed reports whether m's own report shows it running and responding.
 func (m *member) claimed() bool {
 	if m.inst == nil || m.inst.State != fleet.Running {
 		return false
@@ -153,7 +148,7 @@ func (m *member) claimed() bool {
 	return m.inst.Redis != nil
 }
 
-// health gives the group as its topology looks at it.
+// health converts v for the topology's checks.
 func (v *view) health() health.Group {
 	g := health.Group{Spec: v.g, Quorum: v.quorum()}
 	if v.rec != nil {
@@ -174,12 +169,11 @@ func (v *view) health() health.Group {
 func (m *member) health() *health.Instance {
 	i := &health.Instance{Node: m.node, Addr: m.addr, ID: m.myid, Machine: m.rec.Report.MachineID, Zone: m.rec.Report.Zone, Up: m.up, Report: m.inst}
 	if i.ID == "" && m.inst != nil && m.inst.Sentinel != nil {
-		i.ID = m.inst.Sentinel.MyID // no goal names one yet
+		i.ID = m.inst.Sentinel.MyID // not assigned by a goal yet
 	}
 	return i
 }
 
-// memberOf finds the instance that the topology looked at.
 func (v *view) memberOf(i *health.Instance) *member {
 	for n, m := range v.servers {
 		if v.now.Servers[n] == i {
@@ -189,7 +183,7 @@ func (v *view) memberOf(i *health.Instance) *member {
 	return v.sentinels[slices.Index(v.now.Sentinels, i)]
 }
 
-// live gives the instances of a list that are up.
+// live returns the members that are up.
 func live(list []*member) []*member {
 	return filter(list, func(m *member) bool { return m.up })
 }
@@ -204,10 +198,10 @@ func filter(list []*member, want func(*member) bool) []*member {
 	return out
 }
 
-// nodes are all nodes that the group needs, by name.
+// nodes returns the group's sorted node names.
 func (v *view) nodes() []string { return elect.Nodes(v.g) }
 
-// on gives the instances of the group on one node.
+// on returns the group's instances on node.
 func (v *view) on(node string) []*member {
 	return filter(slices.Concat(v.servers, v.sentinels), func(m *member) bool { return m.node == node })
 }

@@ -2,7 +2,7 @@ package assess
 
 import "time"
 
-// span is a length of time for people.
+// span formats d in whole seconds.
 func span(d time.Duration) string { return d.Round(time.Second).String() }
 
 func ago(d time.Duration) string { return span(d) + " old" }

@@ -9,38 +9,35 @@ import (
 	"github.com/redfleet/redfleet/internal/topology"
 )
 
-// Candidate is one node as the election sees it: a server of the group, a node
-// that only runs a sentinel, or a node outside of the group that carries
-// something of it.
+// Candidate is a node in an election: a server, a sentinel-only node, or a non-member that reports
+// an instance of the group.
 type Candidate struct {
 	Node string
-	// Addr is where the node's server is, or will be, reached. Also are other
-	// addresses under which an older sentinel state may know it.
+	// Addr is the server's announced address. Also lists others that older sentinel state may use.
 	Addr fleet.Addr
 	Also []fleet.Addr
-	// Out says why the node does not take part yet; empty when it does.
+	// Out is why the node cannot take part yet, or empty.
 	Out string
 	// Priority breaks ties, lower first; 0 stands for Redis's default of 100.
 	Priority int
 	Zone     string
 	// Masters is how many other groups have their initial master there.
 	Masters int
-	// RunsMaster: its redis-server runs now and ROLE says master.
+	// RunsMaster is set if the node's server is running as master.
 	RunsMaster bool
-	// Dataset is its data, in memory or in files.
+	// Dataset describes the node's data, in memory or on disk.
 	Dataset fleet.Dataset
-	// State is what its sentinel knows, running or from sentinel.conf; nil
-	// when the node has none.
+	// State comes from the running sentinel or sentinel.conf. It is nil if neither exists.
 	State *SentinelState
-	// GroupIDs are the identities of the group that the node's disk carries.
+	// GroupIDs are the group IDs found on the node's disk.
 	GroupIDs []string
 }
 
-// SentinelState is what one sentinel holds about the group's master.
+// SentinelState is one sentinel's view of the group's master.
 type SentinelState struct {
 	Master fleet.Addr
 	Epoch  uint64
-	// Replicas are the replicas that it lists.
+	// Replicas are the master's known replicas.
 	Replicas []fleet.Addr
 }
 
@@ -64,8 +61,7 @@ func Candidates(g fleet.GroupSpec, reports map[string]fleet.ReportRecord) []Cand
 	return out
 }
 
-// Nodes are the nodes that a group needs, servers and sentinels, each once and
-// in order of name.
+// Nodes returns the sorted, unique nodes of a group's servers and sentinels.
 func Nodes(g fleet.GroupSpec) []string {
 	var nodes []string
 	for _, part := range topology.Of(g.Topology).Parts(g) {
@@ -75,9 +71,8 @@ func Nodes(g fleet.GroupSpec) []string {
 	return slices.Compact(nodes)
 }
 
-// Announced is the address that an instance of g on the reporting node makes
-// known to its peers (hazard S11): the node's address, or its host name where
-// the group announces names.
+// Announced returns the address that an instance announces to its peers (hazard S11). It uses the
+// node's host name if the group announces names.
 func Announced(g fleet.GroupSpec, r fleet.Report, port int) fleet.Addr {
 	if g.Sentinel.Announce == fleet.AnnounceHostname && r.Hostname != "" {
 		return fleet.Addr{Host: r.Hostname, Port: port}
@@ -108,7 +103,7 @@ func candidate(g fleet.GroupSpec, node string, r fleet.ReportRecord, found bool)
 	return c
 }
 
-// add takes over what one instance of the group tells.
+// add merges an instance's report into c.
 func (c *Candidate) add(i fleet.InstanceReport) {
 	if i.GroupID != "" && !slices.Contains(c.GroupIDs, i.GroupID) {
 		c.GroupIDs = append(c.GroupIDs, i.GroupID)
@@ -135,9 +130,8 @@ func stateOf(s *fleet.SentinelReport) *SentinelState {
 	return out
 }
 
-// outReason says why a node does not take part yet. A node whose agent is gone
-// may hold the newest data: the election waits for it and never decides around
-// it.
+// outReason returns why a node cannot take part yet, or "". The election waits for offline nodes,
+// since they may have the newest data.
 func outReason(g fleet.GroupSpec, node string, r fleet.ReportRecord, found bool) string {
 	switch {
 	case !found:
@@ -174,7 +168,7 @@ func engineProblem(name string, engines []fleet.EngineReport) string {
 	return ""
 }
 
-// is tells whether addr means the candidate's server.
+// is reports whether addr refers to c's server.
 func (c Candidate) is(addr fleet.Addr) bool {
 	return addr.Host != "" && (addr == c.Addr || slices.Contains(c.Also, addr))
 }

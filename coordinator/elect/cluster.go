@@ -10,13 +10,14 @@ import (
 	"github.com/redfleet/redfleet/internal/topology/cluster"
 )
 
-// ErrUnfit: the nodes cannot carry the cluster.
+// ErrUnfit means that the nodes cannot run the cluster.
 var ErrUnfit = errors.New("the cluster cannot be made")
 
-// RulePlacement is the decision of a cluster, which has many first masters.
+// RulePlacement is the rule recorded for a cluster, which has several initial masters.
 const RulePlacement = "placement"
 
-// Cluster places a new cluster, once all its nodes are in and fit for it. Every error is a *StopError.
+// Cluster returns the layout of a new cluster once all its nodes are ready. Every error is a
+// *StopError.
 func Cluster(w fleet.World, g fleet.GroupSpec, groupID string) (*fleet.Layout, error) {
 	e := newElection(g, Candidates(g, Reports(w, g)))
 	if err := e.refuse(""); err != nil {
@@ -35,7 +36,7 @@ func Cluster(w fleet.World, g fleet.GroupSpec, groupID string) (*fleet.Layout, e
 	return l, nil
 }
 
-// Machines are the nodes of a cluster, each with room for an even share of its instances.
+// Machines returns a cluster's nodes, each with capacity for an even share of the instances.
 func Machines(w fleet.World, g fleet.GroupSpec) []cluster.Machine {
 	out := make([]cluster.Machine, len(g.Nodes))
 	for i, node := range g.Nodes {
@@ -44,7 +45,7 @@ func Machines(w fleet.World, g fleet.GroupSpec) []cluster.Machine {
 	return out
 }
 
-// Unfit says why one of some nodes, which have reported, cannot get an instance of a cluster; nil where all can.
+// Unfit returns an error if any of nodes cannot run a cluster instance. All must have reported.
 func Unfit(w fleet.World, g fleet.GroupSpec, nodes []string) error {
 	one := w.Reports[g.Nodes[0]].Report
 	first, _ := one.Engine(g.EngineSpec())
@@ -55,7 +56,8 @@ func Unfit(w fleet.World, g fleet.GroupSpec, nodes []string) error {
 		member := slices.IndexFunc(r.Foreign, func(f fleet.Foreign) bool {
 			return f.Redis != nil && f.Redis.Cluster != nil && (takes(g, f.Addr.Port) || takes(g, f.Addr.Port+fleet.BusOffset))
 		})
-		// A unit on an instance's own port is the agent's to judge: a package starts one, and nobody uses it.
+		// The agent handles conflicts on the client port, where packages start an unused default
+		// unit.
 		onBus := slices.IndexFunc(r.Foreign, func(f fleet.Foreign) bool { return takes(g, f.Addr.Port-fleet.BusOffset) })
 		switch {
 		case r.Cores == 0:
@@ -81,10 +83,10 @@ func Unfit(w fleet.World, g fleet.GroupSpec, nodes []string) error {
 	return nil
 }
 
-// takes: an instance of the cluster would listen there.
+// takes reports whether port is one of the cluster's client ports.
 func takes(g fleet.GroupSpec, port int) bool { return port >= g.Port && port < g.Port+g.PerNode() }
 
-// Placed is the decision that goes with a layout.
+// Placed returns the decision to record for a layout.
 func Placed(w fleet.World, g fleet.GroupSpec, l *fleet.Layout) fleet.Decision {
 	var masters []string
 	for _, s := range l.Shards {

@@ -1,26 +1,23 @@
-// Package elect chooses the initial master of a group, and says why.
+// Package elect chooses the initial master of a group.
 //
-// It is pure: the group's spec, what the agents reported and the operator's
-// override go in, a decision or a reason to stop comes out. It is asked only
-// while the group has no record in Consul; the decision counts once one
-// create-only write has stored it (promise one-election). After that Sentinel
-// alone decides who is master (promise sentinel-owns-master).
+// The choice is a pure function of the spec, the agents' reports and the operator's override. It
+// takes effect when a create-only write stores the group's record in Consul (promise one-election).
+// After bootstrap, only Sentinel chooses the master (promise sentinel-owns-master).
 //
-// The rules, in this order:
+// The rules apply in this order:
 //
 //	operator        the node that the operator named
-//	running-master  runs as master now, and the newest sentinel state names it
-//	sentinel-state  holds data, and the newest sentinel state names it
-//	most-advanced   holds the only lineage of data: highest offset, newest file
-//	preferred       the spec's prefer
+//	running-master  runs as master, and the newest sentinel state names it
+//	sentinel-state  has data, and the newest sentinel state names it
+//	most-advanced   has data: highest offset, then newest file
+//	preferred       the spec's prefer key
 //	priority        the lowest node priority
-//	zone            is in the zone that holds most voters of the group
+//	zone            is in the zone with the most voters
 //	spread          has the fewest masters of other groups
 //	name            the first by name
 //
-// A node without data is never chosen while another holds some, and data of a
-// second lineage is never overwritten by one of these rules: the election
-// stops, and an operator says which data counts (promise data-wins).
+// An empty node is never chosen while another has data. If nodes have unrelated replication
+// histories, the election stops until an operator picks one (promise data-wins).
 package elect
 
 import (
@@ -45,12 +42,11 @@ const (
 	RuleName          = "name"
 )
 
-// Initial chooses the initial master of g among candidates. override is the
-// node that the operator named with `apply --initial-master`, or empty.
+// Initial chooses the initial master of g, regardless of the order of candidates. override is the
+// node given to `apply --initial-master`, or empty.
 //
-// The answer does not depend on the order of candidates. Every error is a
-// *StopError; one that is ErrMissing ends by itself when the nodes come in, all
-// others wait for an operator.
+// Every error is a *StopError. ErrMissing clears when the nodes report; the others need an
+// operator.
 func Initial(g fleet.GroupSpec, candidates []Candidate, override string) (fleet.Decision, error) {
 	e := newElection(g, candidates)
 	if err := e.refuse(override); err != nil {
@@ -78,11 +74,11 @@ func Initial(g fleet.GroupSpec, candidates []Candidate, override string) (fleet.
 	return e.byOrder(), nil
 }
 
-// election is what the rules share.
+// election holds the input of the rules.
 type election struct {
 	g fleet.GroupSpec
-	// all are the candidates in order of name; servers those that are to run a
-	// redis-server; data those of them that hold data.
+	// all is sorted by name. servers is the subset that will run a server, and data the servers
+	// with data.
 	all, servers, data []Candidate
 	// verdict is the newest sentinel state.
 	verdict verdict
@@ -104,8 +100,7 @@ func newElection(g fleet.GroupSpec, candidates []Candidate) *election {
 	return e
 }
 
-// eligible are the nodes that may be chosen: those with data, or all when none
-// has any (promise data-wins).
+// eligible returns the servers with data, or all if none has any (promise data-wins).
 func (e *election) eligible() []Candidate {
 	if len(e.data) > 0 {
 		return e.data
@@ -126,9 +121,8 @@ func (e *election) byOperator(node string) (fleet.Decision, error) {
 	return decide(chosen, RuleOperator, reason+"."), nil
 }
 
-// runningMaster follows a group that is up already. The sentinel state with the
-// highest epoch must name the node: a failover that a majority authorised
-// counts for more than a process that has not heard of it yet.
+// runningMaster chooses a running master if the sentinel state with the highest epoch names it. Any
+// other master may have missed a failover.
 func (e *election) runningMaster() (fleet.Decision, bool) {
 	for _, c := range e.eligible() {
 		if c.RunsMaster && e.verdict.names(c) {
@@ -168,14 +162,14 @@ func (e *election) mostAdvanced() (fleet.Decision, bool) {
 	return decide(best, RuleMostAdvanced, reason), true
 }
 
-// allOffsetsKnown: an offset that could not be read is no low offset, so it must
-// not lose against one that could; then the newest file counts first.
+// allOffsetsKnown reports whether offsets can be compared. An unreadable offset must not count as a
+// low one.
 func allOffsetsKnown(data []Candidate) bool {
 	return !slices.ContainsFunc(data, func(c Candidate) bool { return c.Dataset.Offset <= 0 })
 }
 
-// moreAdvanced compares by offset and then by the newest file, or the other way
-// round where not all offsets are known.
+// moreAdvanced reports whether a is ahead of b by offset, then file time. If offsets is false, file
+// time comes first.
 func moreAdvanced(a, b Candidate, offsets bool) bool {
 	newer := a.Dataset.Newest.Compare(b.Dataset.Newest)
 	further := cmp.Compare(a.Dataset.Offset, b.Dataset.Offset)

@@ -20,7 +20,8 @@ func HasData(w fleet.World, g fleet.GroupSpec) bool {
 	return len(newElection(g, Candidates(g, Reports(w, g))).data) > 0
 }
 
-// inherit places a cluster over the data that a removed one of its name has left (promise data-wins).
+// inherit places a cluster over the data of a removed cluster with the same name (promise
+// data-wins).
 func (e *election) inherit(w fleet.World, groupID string) (*fleet.Layout, error) {
 	machines := Machines(w, e.g)
 	found, why := e.leftovers(w, machines)

@@ -8,9 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// fits stops an election whose master would evict keys as soon as it has loaded what lies on its
-// disk, a backup or the data of a group that is made again: its maxmemory is smaller than what the
-// server had in use that wrote the files. A quarter more may be buffers.
+// fits rejects a master that would evict keys as soon as it loads its data files, such as a backup.
+// The memory use recorded in the files may exceed maxmemory by a quarter, to allow for buffers.
 func (e *election) fits(d fleet.Decision) (fleet.Decision, error) {
 	limit, _ := redisconf.Size(e.g.Config.Value("maxmemory"))
 	policy := strings.ToLower(e.g.Config.Value("maxmemory-policy"))

@@ -2,20 +2,14 @@ package elect
 
 import "slices"
 
-// checkLineages stops an election whose nodes hold data of more than one origin.
-// The node that is not chosen becomes a replica and loses its data, so only data
-// that is known to be the chosen one's, older or equal, may be passed over
-// (promise data-wins, hazard S14).
+// checkLineages returns an error if the nodes have unrelated replication histories. Replicas lose
+// their data, so it must be known to share the master's history (promise data-wins, hazard S14).
 //
-// Nodes with one replication id are one lineage: a replica takes its master's.
-// Nodes with different ids can still be: a promotion, and a master's restart,
-// begin a new id, and a dump that was written before it keeps the old one. A
-// report does not carry the second id, so the sentinel state connects them, as
-// vouched says. Data without a readable id is one lineage with what the sentinel
-// state names, by the same test.
+// Equal replication IDs prove that. Different IDs do not disprove it: a promotion or master restart
+// starts a new ID, while older snapshots keep the old one. Reports lack the secondary ID, so
+// sentinel state links different or unreadable IDs; see vouched.
 //
-// This holds for every rule but the operator's: also a running master that the
-// sentinels name must not wipe data that nothing connects with it.
+// The check applies to every rule except operator, including running-master.
 func (e *election) checkLineages() error {
 	root := e.data[0]
 	if i := slices.IndexFunc(e.data, e.verdict.names); i >= 0 {
@@ -45,17 +39,12 @@ func sameID(a, b Candidate) bool {
 	return a.Dataset.ReplID != "" && a.Dataset.ReplID == b.Dataset.ReplID
 }
 
-// vouched: the sentinel state knows the node as part of this group. More than
-// half of the nodes that hold a state must name the same master, a node of the
-// group; and this node is that master, or its own sentinel names that master, or
-// one of the states lists it as that master's replica.
+// vouched reports whether sentinel state shows that c belongs to the group. Most states must name
+// the same node as master, and c must be that master, name it in its own state, or be listed as its
+// replica.
 //
-// That is enough to let its data be replaced: those sentinels would themselves,
-// once started, make the node a replica of that master. redfleet takes nothing
-// that the group's own state has not given up already. A node that no state
-// mentions is not covered by what others say. Nor is one that runs as a second
-// master now: a foreign master in a list of replicas is just what hazard S14
-// warns of.
+// Replacing c's data is then safe, because those sentinels would make c a replica anyway. A second
+// running master never qualifies: Sentinel can list an unrelated master as a replica (hazard S14).
 func (e *election) vouched(c Candidate) bool {
 	v := e.verdict
 	if v.node == "" || !v.majority() {

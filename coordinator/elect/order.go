@@ -8,12 +8,10 @@ import (
 	"github.com/redfleet/redfleet/internal/topology"
 )
 
-// defaultPriority is what a node that sets no priority has: Redis's own default
-// of replica-priority.
+// defaultPriority is Redis's default replica-priority.
 const defaultPriority = 100
 
-// byOrder decides where neither data nor the spec does: priority, zone, the masters of other
-// groups, name. It needs at least one server.
+// byOrder applies the priority, zone, spread and name rules. It needs at least one server.
 func (e *election) byOrder() fleet.Decision {
 	lowest := slices.MinFunc(e.servers, func(a, b Candidate) int { return priority(a) - priority(b) })
 	first := keep(e.servers, func(c Candidate) bool { return priority(c) == priority(lowest) })
@@ -49,10 +47,8 @@ func priority(c Candidate) int {
 	return c.Priority
 }
 
-// largestZone is the zone with the most sentinels, or the most servers where the
-// group has none: when the zones lose sight of each other, a master there stays
-// on the side of the majority, and nothing fails over. It is empty when two
-// zones hold equally many.
+// largestZone returns the zone with the most sentinels, or servers if there are no sentinels, and
+// "" on a tie. A master there stays on the majority side of a partition between zones.
 func (e *election) largestZone() (zone string, voters int) {
 	nodes := topology.Of(e.g.Topology).Voters(e.g)
 	count := map[string]int{}

@@ -7,10 +7,10 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Reports are the reports by which a group is elected: without what a node that is away,
-// or is not in it, has of a group of that name which was removed. Such a machine is told
-// when it is back; a member that lives stops it and gives the folder free first. A member that is
-// drained has that as its problem, so that the group waits for it.
+// Reports returns the reports to use for g's election. It omits instances of a removed group with
+// the same name on offline and non-member nodes, which can clean up later. Online members must
+// first stop them and release the directory. A drained member is given a problem, so that the
+// election waits for it.
 func Reports(w fleet.World, g fleet.GroupSpec) map[string]fleet.ReportRecord {
 	out := maps.Clone(w.Reports)
 	for node, goal := range w.Goals {

@@ -10,39 +10,39 @@ import (
 
 // The kinds of a StopError, for errors.Is.
 var (
-	// ErrMissing: a node is not in yet; the election waits for it.
+	// ErrMissing means that the election is waiting for a node.
 	ErrMissing = errors.New("a node is missing")
-	// ErrLineages: two nodes hold data known to be of different origin.
+	// ErrLineages means that two nodes have unrelated replication histories.
 	ErrLineages = errors.New("data of different origin")
-	// ErrUnknownLineage: data whose origin cannot be told.
+	// ErrUnknownLineage means that the origin of a node's data is unknown.
 	ErrUnknownLineage = errors.New("data of unknown origin")
-	// ErrIdentity: a node belongs to a group that Consul does not know any more
-	// (hazards K5, K8).
+	// ErrIdentity means that a node belongs to a group whose record Consul has lost (hazards K5,
+	// K8).
 	ErrIdentity = errors.New("the group exists already")
-	// ErrMemory: the master would have less memory than its data takes.
+	// ErrMemory means that the master's data would exceed maxmemory.
 	ErrMemory = errors.New("the data needs more memory")
-	// ErrOverride: the operator named a node that cannot be chosen.
+	// ErrOverride means that the operator named an ineligible node.
 	ErrOverride = errors.New("the named initial master cannot be chosen")
 )
 
-// StopError is an election that stopped.
+// StopError explains why an election cannot proceed.
 type StopError struct {
-	// Kind is one of the Err… above.
+	// Kind is one of this package's Err values.
 	Kind error
-	// Found is what was seen, Why the reason to stop, Do the way on.
+	// Found is the observation, Why the reason to stop, and Do the remedy.
 	Found, Why, Do string
-	// Nodes are the nodes that it is about, by name.
+	// Nodes lists the affected nodes.
 	Nodes []string
 }
 
-// Error is the three parts as one text for the operator.
+// Error joins Found, Why and Do.
 func (s *StopError) Error() string { return s.Found + ": " + s.Why + "; " + s.Do }
 
-// Unwrap gives the kind.
+// Unwrap returns Kind.
 func (s *StopError) Unwrap() error { return s.Kind }
 
-// refuse looks for all that stops an election whatever data there is. What only
-// an operator can mend comes before what ends by waiting.
+// refuse checks the preconditions that do not depend on data. Errors that need an operator take
+// precedence over transient ones.
 func (e *election) refuse(override string) error {
 	if err := e.checkIdentity(); err != nil {
 		return err
@@ -135,12 +135,12 @@ func emptyOverride(group string, chosen Candidate, data []Candidate) error {
 	}
 }
 
-// command is what the operator can type.
+// command returns the command line that selects node as master.
 func command(group, node string) string {
 	return fmt.Sprintf("`redfleet apply FILE --initial-master %s=%s`", group, node)
 }
 
-// describe is one node's data: its name, replication id and offset.
+// describe formats a node's name, replication ID and offset.
 func describe(c Candidate) string {
 	if c.Dataset.ReplID == "" {
 		return fmt.Sprintf("%s: replid unknown, newest file %s", c.Node, when(c.Dataset.Newest))

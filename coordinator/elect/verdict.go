@@ -7,9 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// verdict is what the sentinel states of a group say together: the master that
-// the highest configuration epoch names. Sentinel raises that epoch with each
-// failover that a majority authorised, so the highest one is the newest truth.
+// verdict is the master named by the sentinel states with the highest config epoch. Sentinel raises
+// that epoch with each authorized failover.
 type verdict struct {
 	master fleet.Addr
 	epoch  uint64
@@ -21,8 +20,7 @@ type verdict struct {
 	states int
 }
 
-// newestState reads the states of the group's own nodes. Where the highest epoch
-// names two masters equally often there is no verdict.
+// newestState combines the members' sentinel states. A tie at the highest epoch yields no master.
 func newestState(g fleet.GroupSpec, all []Candidate) verdict {
 	members := Nodes(g)
 	holders := keep(all, func(c Candidate) bool { return c.State != nil && slices.Contains(members, c.Node) })
@@ -67,8 +65,8 @@ func verdictFor(all, holders []Candidate, key string, epoch uint64) verdict {
 	return v
 }
 
-// meant brings the addresses of one node together, so that a host name and an
-// address do not count as two masters.
+// meant returns a canonical key for addr, so that a node's host name and IP address count as one
+// master.
 func meant(all []Candidate, addr fleet.Addr) string {
 	for _, c := range all {
 		if c.is(addr) {
@@ -80,11 +78,10 @@ func meant(all []Candidate, addr fleet.Addr) string {
 
 func (v verdict) names(c Candidate) bool { return v.node != "" && v.node == c.Node }
 
-// majority: more than half of the nodes that hold a sentinel state name this
-// master.
+// majority reports whether most sentinel states name this master.
 func (v verdict) majority() bool { return 2*len(v.vouching) > v.states }
 
-// String is the subject of a sentence.
+// String describes v as a noun phrase.
 func (v verdict) String() string {
 	return fmt.Sprintf("the newest sentinel state (epoch %d, on %s)", v.epoch, nodeList(v.vouching))
 }

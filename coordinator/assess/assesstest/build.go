@@ -5,13 +5,13 @@ import (
 	"github.com/redfleet/redfleet/internal/topology"
 )
 
-// builder makes the records of one healthy fleet.
+// builder generates the records of a healthy fleet.
 type builder struct {
 	topology fleet.Topology
 	nodes    []string
 }
 
-// votes: the group has sentinels.
+// votes reports whether the group has sentinels.
 func (b builder) votes() bool { return topology.Has(b.topology, fleet.KindSentinel) }
 
 func (b builder) world() fleet.World {

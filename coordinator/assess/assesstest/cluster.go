@@ -8,7 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/topology/cluster"
 )
 
-// FreshCluster is a cluster before it is placed: the spec, and agents on n1 … n<nodes> that report nothing but themselves.
+// FreshCluster returns a cluster before placement: a spec and agents on n1 … n<nodes> with no
+// instances.
 func FreshCluster(nodes, shards, replicas int) fleet.World {
 	w := Fresh(fleet.Replication, nodes)
 	g := fleet.GroupSpec{Name: Group, Topology: fleet.Cluster, Nodes: w.Spec.Spec.Groups[0].Nodes, Shards: shards, Replicas: &replicas}
@@ -19,7 +20,7 @@ func FreshCluster(nodes, shards, replicas int) fleet.World {
 	return w
 }
 
-// AddNode has an agent report, with 4 cores and 8 GiB, that runs nothing.
+// AddNode adds a node with 4 cores, 8 GiB and no instances.
 func AddNode(w fleet.World, node string) {
 	r := builder{topology: fleet.Replication}.report(node)
 	r.Instances, r.Cores, r.Memory = nil, 4, 8<<30
@@ -29,8 +30,8 @@ func AddNode(w fleet.World, node string) {
 	w.Reports[node] = fleet.ReportRecord{Report: r, Alive: true}
 }
 
-// HealthyCluster is a cluster that serves, placed as the coordinator would. The first seat of each shard is its master.
-// The catalog was not read. It panics where there is no placement.
+// HealthyCluster returns a serving cluster with the coordinator's placement and no catalog entries.
+// Each shard's first member is its master. It panics if placement fails.
 func HealthyCluster(nodes, shards, replicas int) fleet.World {
 	w := FreshCluster(nodes, shards, replicas)
 	g := w.Spec.Spec.Groups[0]
@@ -51,8 +52,8 @@ func HealthyCluster(nodes, shards, replicas int) fleet.World {
 	return w
 }
 
-// Relayout puts a layout into the record and the goals, and shows it carried out. A new seat runs, as a replica of its
-// shard's master, or as the master of a new shard with the slots that it begins with. One that is gone is not reported.
+// Relayout applies l to the record, goals and reports. A new member runs as a replica, or as the
+// master of a new shard with its initial slots. Removed members are no longer reported.
 func Relayout(w fleet.World, l *fleet.Layout) {
 	EditGroup(w, func(g *fleet.Group) { g.Cluster = l.Clone() })
 	l = l.Clone()
@@ -107,29 +108,29 @@ func start(w fleet.World, s fleet.Shard, seat fleet.Seat) {
 	Edit(w, seat.Node, func(r *fleet.ReportRecord) { r.Report.Instances = append(r.Report.Instances, i) })
 }
 
-// Layout is the record's, to be changed in place.
+// Layout returns the recorded layout for modification.
 func Layout(w fleet.World) *fleet.Layout { return w.Groups[Group].Cluster }
 
-// Seat is the nth seat, from 0, of the shard with a number, from 1.
+// Seat returns member n (from 0) of a shard (from 1).
 func Seat(w fleet.World, shard, n int) fleet.Seat {
 	s, _ := Layout(w).Shard(shard)
 	return s.Seats[n]
 }
 
-// SeatAddr is the address of a seat.
+// SeatAddr returns a member's address.
 func SeatAddr(seat fleet.Seat) fleet.Addr {
 	return fleet.Addr{Host: Address(seat.Node), Port: seat.Port}
 }
 
-// At is what is reported of a seat, to be changed in place; nil when nothing is.
+// At returns a member's report for modification, or nil.
 func At(w fleet.World, seat fleet.Seat) *fleet.InstanceReport {
 	return instance(w, seat.Node, seat.Instance(Group))
 }
 
-// Says is what a running seat says of the cluster, to be changed in place.
+// Says returns a running member's cluster report for modification.
 func Says(w fleet.World, seat fleet.Seat) *fleet.ClusterReport { return At(w, seat).Redis.Cluster }
 
-// Master is the seat of a shard that says so, with the highest epoch; it may have been killed since.
+// Master returns a shard's reported master with the highest epoch, even if it has been killed.
 func Master(w fleet.World, shard int) fleet.Seat {
 	s, _ := Layout(w).Shard(shard)
 	seat, _ := masterOf(w, s)
@@ -145,8 +146,8 @@ func masterOf(w fleet.World, s fleet.Shard) (master fleet.Seat, found bool) {
 	return master, found
 }
 
-// MoveMaster shows a finished failover: the seat has its shard's slots with the highest epoch, and the others that live follow it.
-// The master before must not have been stopped with StopSeat if it has other slots than it began with.
+// MoveMaster simulates a completed failover to a member. If the shard's slots have changed, the old
+// master must not have been stopped with StopSeat.
 func MoveMaster(w fleet.World, to fleet.Seat) {
 	_, s, _ := Layout(w).Seat(to.ID)
 	slots, epoch := s.Begins, uint64(0)
@@ -160,7 +161,7 @@ func MoveMaster(w fleet.World, to fleet.Seat) {
 	relink(w)
 }
 
-// MoveSlots shows slots that have moved to a shard.
+// MoveSlots simulates a completed slot migration to a shard.
 func MoveSlots(w fleet.World, slots fleet.Slots, shard int) {
 	for _, seat := range running(w, Layout(w).Seats()) {
 		Says(w, seat).Slots = Says(w, seat).Slots.Without(slots)
@@ -169,8 +170,8 @@ func MoveSlots(w fleet.World, slots fleet.Slots, shard int) {
 	to.Slots = to.Slots.With(slots)
 }
 
-// KillNode shows what is seen a while after machines lost their power: their last reports stay, and all others
-// reported 5 s ago that their instances fail. Nobody has taken over yet.
+// KillNode simulates a power loss before any failover. The dead nodes' reports remain, and their
+// peers reported the failure 5 s ago.
 func KillNode(w fleet.World, dead ...string) {
 	for node := range w.Reports {
 		if !slices.Contains(dead, node) && len(running(w, seatsOn(w, node))) > 0 {
@@ -180,14 +181,14 @@ func KillNode(w fleet.World, dead ...string) {
 	fail(w, seatsOn(w, dead...))
 }
 
-// StopSeat shows a server whose process ended, under an agent that tells so. Nobody has taken over yet.
+// StopSeat simulates a server exit that its agent has reported, before any failover.
 func StopSeat(w fleet.World, seat fleet.Seat) {
 	i := At(w, seat)
 	i.State, i.Unit, i.Redis = fleet.Held, fleet.UnitStatus{}, nil
 	fail(w, []fleet.Seat{seat})
 }
 
-// Revive shows a seat that is back: as a replica, or as the master where nobody has taken over.
+// Revive restarts a member as a replica, or as master if its shard has none.
 func Revive(w fleet.World, seat fleet.Seat) {
 	for _, o := range Layout(w).Seats() {
 		if i := At(w, o); i != nil && i.Redis != nil {
@@ -223,7 +224,7 @@ func fail(w fleet.World, dead []fleet.Seat) {
 	relink(w)
 }
 
-// running are those of some seats that are reported to run, and that nobody counts as failed.
+// running returns the members that are reported running and not flagged as failing.
 func running(w fleet.World, seats []fleet.Seat) []fleet.Seat {
 	var failing []string
 	for _, o := range Layout(w).Seats() {
@@ -236,7 +237,7 @@ func running(w fleet.World, seats []fleet.Seat) []fleet.Seat {
 	})
 }
 
-// relink has all that run follow the master of their shard.
+// relink points all running replicas at their shard's master.
 func relink(w fleet.World) {
 	for _, s := range Layout(w).Shards {
 		master, has := masterOf(w, s)

@@ -10,8 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Many is a fleet of so many healthy groups, of three nodes each: main1 on m1n1, m1n2 and
-// m1n3, and so on.
+// Many returns a fleet of healthy three-node groups: main1 on m1n1, m1n2 and m1n3, and so on.
 func Many(groups int) fleet.World {
 	all := Healthy(fleet.Sentinel, 3)
 	one, err := json.Marshal(all)

@@ -6,8 +6,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// AtSite is a Healthy group with three sentinels, and with another site. Where it is dormant its servers are replicas, no sentinel runs, and
-// those of a standby are in step.
+// AtSite returns a healthy three-node Sentinel group with a second site. A dormant site runs only
+// replicas, which are in sync if it is a standby.
 func AtSite(is fleet.Site) fleet.World {
 	w := Healthy(fleet.Sentinel, 3)
 	w.Spec.Spec.Groups[0].Site = &fleet.SiteSpec{Servers: []string{"10.1.0.1", "10.1.0.2"}}

@@ -1,6 +1,5 @@
-// Package assesstest builds healthy fleets for tests: records and reports as
-// they stand when a group serves and every check of verify holds. A test then
-// breaks one thing.
+// Package assesstest builds the records and reports of healthy fleets, for tests to inject faults
+// into.
 package assesstest
 
 import (
@@ -11,7 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// The names and values that every world here uses.
+// Names and values used by all fixtures.
 const (
 	Fleet   = "shop"
 	FleetID = "fleet-1"
@@ -24,35 +23,34 @@ const (
 	Age = 10 * time.Second
 )
 
-// Now is the moment at which the world was read.
+// Now returns the fixtures' current time.
 func Now() time.Time { return time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC) }
 
-// Address is where a node is reached: n1 at 10.0.0.1, n2 at 10.0.0.2 …
+// Address returns a node's IP address, such as 10.0.0.1 for n1.
 func Address(node string) string { return "10.0.0." + node[1:] }
 
-// Server is the address of a node's redis-server.
+// Server returns the address of a node's server.
 func Server(node string) fleet.Addr { return fleet.Addr{Host: Address(node), Port: fleet.DefaultPort} }
 
-// SentinelAddr is the address of a node's sentinel.
+// SentinelAddr returns the address of a node's sentinel.
 func SentinelAddr(node string) fleet.Addr {
 	return fleet.Addr{Host: Address(node), Port: fleet.DefaultSentinelPort}
 }
 
-// MyID is the id of a node's sentinel.
+// MyID returns the ID of a node's sentinel.
 func MyID(node string) string { return strings.Repeat("0", 41-len(node)) + node[1:] }
 
-// ServerID and SentinelID are the instances' ids on every node.
+// ServerID returns the server's instance ID on every node.
 func ServerID() fleet.InstanceID {
 	return fleet.NewInstanceID(fleet.KindRedis, Group, fleet.DefaultPort)
 }
 
-// SentinelID is the id of the sentinel instance on every node.
+// SentinelID returns the sentinel's instance ID on every node.
 func SentinelID() fleet.InstanceID {
 	return fleet.NewInstanceID(fleet.KindSentinel, Group, fleet.DefaultSentinelPort)
 }
 
-// Healthy is a serving group on n1 … n<nodes> whose master is n1, with its
-// catalog entries.
+// Healthy returns a serving group on n1 … n<nodes>, with master n1 and catalog entries.
 func Healthy(topology fleet.Topology, nodes int) fleet.World {
 	b := builder{topology: topology}
 	for i := range nodes {
@@ -61,8 +59,7 @@ func Healthy(topology fleet.Topology, nodes int) fleet.World {
 	return b.world()
 }
 
-// Fresh is the same fleet before its election: the spec, and agents that report
-// nothing but themselves.
+// Fresh returns a fleet before its election: a spec and agents with no instances.
 func Fresh(topology fleet.Topology, nodes int) fleet.World {
 	w := Healthy(topology, nodes)
 	w.Control, w.Groups, w.Goals, w.Services = nil, map[string]fleet.Group{}, map[string]fleet.Goal{}, nil
@@ -88,22 +85,20 @@ func EditGroup(w fleet.World, change func(*fleet.Group)) {
 	w.Groups[Group] = g
 }
 
-// Redis is a node's redis-server in w, to be changed in place.
+// Redis returns a node's server report for modification.
 func Redis(w fleet.World, node string) *fleet.InstanceReport { return instance(w, node, ServerID()) }
 
-// SentinelOn is a node's sentinel in w, to be changed in place.
+// SentinelOn returns a node's sentinel report for modification.
 func SentinelOn(w fleet.World, node string) *fleet.InstanceReport {
 	return instance(w, node, SentinelID())
 }
 
-// instance needs the node to report it, as it does in a healthy world.
 func instance(w fleet.World, node string, id fleet.InstanceID) *fleet.InstanceReport {
 	r := w.Reports[node].Report
 	return r.Instance(id)
 }
 
-// Seen is an entry of a sentinel's list, to be changed in place; nil when it has
-// none with that address.
+// Seen returns the entry for addr for modification, or nil.
 func Seen(list []fleet.SeenInstance, addr fleet.Addr) *fleet.SeenInstance {
 	for i := range list {
 		if list[i].Addr == addr {
@@ -122,8 +117,8 @@ func Critical(w fleet.World, addr fleet.Addr) {
 	}
 }
 
-// Silence shows what Consul's checks say once the agents of these nodes do not answer:
-// found at index 1, which is after their reports while these have none.
+// Silence simulates agents that do not answer Consul's checks. The failure has index 1, so it is
+// newer than reports without an index.
 func Silence(w fleet.World, nodes ...string) {
 	for _, node := range nodes {
 		Critical(w, Server(node))
@@ -134,9 +129,8 @@ func Silence(w fleet.World, nodes ...string) {
 	}
 }
 
-// Kill shows what is seen a while after the machine of a node lost its power:
-// its last report stays, and its peers reported 5 s ago that they do not reach
-// it any more.
+// Kill simulates a power loss. The dead node's report remains, and its peers reported it
+// unreachable 5 s ago.
 func Kill(w fleet.World, dead string) {
 	Critical(w, Server(dead))
 	Critical(w, SentinelAddr(dead))
@@ -178,8 +172,7 @@ func without(list []fleet.Addr, addr fleet.Addr) []fleet.Addr {
 	return out
 }
 
-// Promote shows a finished failover: a node is master, the others that live
-// follow it, and every sentinel that lives names it.
+// Promote simulates a completed failover to next, seen by all nodes except dead.
 func Promote(w fleet.World, next string, dead ...string) {
 	gone := map[string]bool{}
 	for _, d := range dead {
