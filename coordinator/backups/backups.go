@@ -1,7 +1,9 @@
-// Package backups keeps the schedules of the spec in the coordinator that leads: it makes the backups that are due, follows the log,
-// proves, and removes what is old. It runs beside the coordinator's loop, which never waits for it, and writes nothing to Consul itself.
+// Package backups runs the backup schedules on the leader: it takes, verifies and expires backups,
+// and archives the log for point-in-time recovery. It never blocks the coordinator's loop or writes
+// to Consul.
 //
-// The store is the truth. So a new leader goes on where the last one was, and what a command has made or proven counts.
+// The backup store is the source of truth, so work done by a previous leader or the CLI is taken
+// into account.
 package backups
 
 import (
@@ -18,36 +20,39 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// LabelNote is the coordinator's write of what Standing gives. All other effects are those of internal/backup.
+// LabelNote labels the coordinator's write of [Schedule.Standing]. The other effects are in
+// internal/backup.
 const LabelNote effect.Label = "coordinator: note how backups stand"
 
-// atOnce is how many groups have a backup made at a time. One is proven at a time: that takes as much memory as its data.
+// atOnce limits concurrent backups. Verifications run one at a time, since each loads a dataset
+// into memory.
 const atOnce = 2
 
-// Options is what a schedule needs.
+// Options configures a Schedule.
 type Options struct {
 	Fleet   string
 	Config  specfile.BackupConfig
 	Log     logrus.FieldLogger
 	Effects effect.Runner
-	// Wake says that there is news. It must not wait.
+	// Wake is called when there is a new status or event. It must not block.
 	Wake func()
-	// Running counts all goroutines.
+	// Running tracks the schedule's goroutines.
 	Running *sync.WaitGroup
 }
 
-// Group is one that serves, and whose spec names a store.
+// Group is a serving group with a backup store.
 type Group struct {
 	Spec   fleet.GroupSpec
 	Record fleet.Group
 	Key    secret.Key
-	// Servers is asked before each piece of work.
+	// Servers returns the current servers. It is called before each use.
 	Servers func() (shards.Servers, error)
-	// Secure: they are spoken to by TLS. When that changes, no connection from before is kept.
+	// Secure is set if the servers use TLS. A change closes all connections.
 	Secure bool
 }
 
-// Schedule is that of one term of a leader. Hand and Standing are for one goroutine.
+// Schedule runs backups for one leadership term. Hand and Standing must be called from a single
+// goroutine.
 type Schedule struct {
 	o     Options
 	turns map[task]chan struct{}
@@ -58,13 +63,13 @@ type Schedule struct {
 	events []fleet.Event
 }
 
-// New starts nothing yet.
+// New returns an idle Schedule.
 func New(o Options) *Schedule {
 	return &Schedule{o: o, workers: map[string]*worker{},
 		turns: map[task]chan struct{}{take: make(chan struct{}, atOnce), prove: make(chan struct{}, 1)}}
 }
 
-// Hand says which groups there are now, by name. The work for them ends with ctx.
+// Hand starts, updates and stops workers to match groups. New workers run until ctx is done.
 func (s *Schedule) Hand(ctx context.Context, groups map[string]Group) {
 	maps.DeleteFunc(s.workers, func(name string, w *worker) bool {
 		g, was := groups[name], *w.group.Load()
@@ -87,7 +92,7 @@ func (s *Schedule) Hand(ctx context.Context, groups map[string]Group) {
 	}
 }
 
-// Standing is what a group's record is to say; nil for one without a store.
+// Standing returns the backup status for a group's record, or nil if it has no store.
 func (s *Schedule) Standing(group string) *fleet.Backups {
 	if w := s.workers[group]; w != nil {
 		return w.standing.Load()
@@ -95,7 +100,7 @@ func (s *Schedule) Standing(group string) *fleet.Backups {
 	return nil
 }
 
-// Events gives each once.
+// Events returns and clears the pending events.
 func (s *Schedule) Events() []fleet.Event {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -11,28 +11,29 @@ import (
 )
 
 const (
-	// logPatience is how long the log may fail before that is told: it does in each failover.
+	// logPatience delays reporting a log archiving failure, since every failover causes one.
 	logPatience = 30 * time.Second
-	// noteEvery is how often the record learns of what changes all the time: the end of the log, and the words of an error.
+	// noteEvery limits record updates that change only the log position or error text.
 	noteEvery = 5 * time.Minute
-	// longestError keeps a store's words from filling a record.
+	// longestError limits recorded error text, in runes.
 	longestError = 500
 )
 
-// book decides what a group's record and events say of its backups. What goes well makes no event but the first time: it would
-// push all else out of the fleet's history.
+// book derives a group's recorded backup status and events. Only the first success emits an event,
+// to avoid flooding the history.
 type book struct {
-	// written is what the record was last told, at writtenAt, and cause what kind of thing failed then.
+	// written is the status last published, at writtenAt, and cause its kind of failure.
 	written   fleet.Backups
 	writtenAt time.Time
 	cause     string
-	// inherited: its error is an earlier leader's, and stands until this one has done better.
+	// inherited is set while a previous leader's error is kept, pending this leader's result.
 	inherited bool
-	// logUntil is how far a backup and the log lead. logFails is since when it has a problem, and gap the last one that was told.
+	// logUntil is the latest recoverable time, logFails when archiving began to fail, and gap the
+	// last reported gap.
 	logUntil, logFails, gap time.Time
 }
 
-// openBook goes on from the record, unless that is of another store.
+// openBook resumes from the group's record unless the store has changed.
 func openBook(g Group, now time.Time) book {
 	b := book{written: fleet.Backups{To: g.Spec.Backup.To, Since: now.UTC(), Every: fleet.Period(g.Spec.Backup.Interval())}, writtenAt: now}
 	if known := g.Record.Backups; known != nil && known.To == b.written.To {
@@ -41,14 +42,15 @@ func openBook(g Group, now time.Time) book {
 	return b
 }
 
-// note gives what the record is to say, or nil where it can stay as it is. log is nil while that has not said a word.
+// note returns the new status, or nil if no update is needed, and any events. log is nil until the
+// archiver first reports.
 func (b *book) note(f facts, log *backup.LogState, now time.Time) (_ *fleet.Backups, events []fleet.Event) {
 	was, s := b.written, b.written
 	if s.Every = fleet.Period(f.spec.Interval()); was.Every == 0 && s.Every > 0 {
 		s.Since = now.UTC()
 	}
 	if _, blind := f.failed[look]; f.looked.IsZero() && !blind {
-		return nil, nil // it is about to
+		return nil, nil // a listing is pending
 	} else if !blind {
 		s.Last, s.Proven, s.Count = noteOf(newest(f.own, backup.Entry.Good)), noteOf(newest(f.own, backup.Entry.Proven)), 0
 		s.Writable = f.writable
@@ -101,14 +103,14 @@ func (b *book) hear(f facts, log *backup.LogState, now time.Time) {
 
 const logCause = "following the log"
 
-// failing is the worst of what fails.
+// failing returns the most serious current failure.
 func (b *book) failing(f facts, log *backup.LogState, now time.Time) (cause, why string) {
 	for _, t := range []task{look, take, prove, expire} {
 		if failed, has := f.failed[t]; has {
 			return string(t), failed.why
 		}
 	}
-	// One that is not proven yet does not make up for a bad one before it.
+	// An unverified backup does not clear the failure of an earlier one.
 	if e := newest(f.own, func(e backup.Entry) bool { return !e.Good() || e.Proven() || f.spec.Prove == fleet.ProveNever }); e != nil && !e.Good() {
 		if why = e.Problem; why == "" {
 			why = e.Proof.Problem

@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// task is one piece of work for a group. Its text begins the message of its failure.
+// task is a kind of backup work. Its value prefixes error messages.
 type task string
 
 const (
@@ -21,31 +21,33 @@ const (
 
 const (
 	day = 24 * time.Hour
-	// lookEvery is how soon what a command did counts. Each backup in the store is read for it, and adds lookEach.
+	// The store is polled every lookEvery for changes made by the CLI, plus lookEach per backup
+	// that must be read.
 	lookEvery, lookEach = time.Minute, 2 * time.Second
-	// expireEvery is for backups that grow old with no new one coming.
+	// expireEvery is the retention interval while no new backup arrives.
 	expireEvery = time.Hour
-	// baseGap keeps a log that breaks again and again from having replicas fork without end.
+	// baseGap limits how often log gaps can trigger a backup, which forks a replica.
 	baseGap = 5 * time.Minute
-	// logStart is how long the first backup waits for the log, which is of no use with one from before it began.
+	// logStart is how long the first backup waits for archiving to start. The log cannot be
+	// replayed on an older backup.
 	logStart = 10 * time.Second
-	// The wait after a failure doubles from the first to the longest.
+	// Bounds of the exponential retry backoff.
 	firstRetry, longestRetry = 2 * time.Second, 30 * time.Minute
 )
 
-// facts are all that a decision goes by.
+// facts is the input of scheduling decisions.
 type facts struct {
 	spec fleet.BackupSpec
-	// own are the group's backups, the oldest first, and listed how many the store has under its name.
+	// own holds the group's backups, oldest first. listed counts all backups under its name.
 	own    []backup.Entry
 	listed int
-	// writable is set if the last look has written a test file to the store.
+	// writable is set if the last poll wrote a test file to the store.
 	writable bool
-	// looked and expired are when that was last done; zero where something has changed since.
+	// looked and expired are the times of the last poll and retention run, or zero if outdated.
 	looked, expired time.Time
 	failed          map[task]failure
-	// logBegun is when the log was started, while it has not said a word. needsBase is when it began anew after a gap,
-	// and based when a backup was last made for that.
+	// logBegun is when archiving started, until its first report. needsBase is when it restarted
+	// after a gap, and based when a gap last triggered a backup.
 	logBegun, needsBase, based time.Time
 }
 
@@ -55,8 +57,8 @@ type failure struct {
 	why   string
 }
 
-// next is the task that is due, or else when to ask again. A backup is proven, and old ones go, before the next is made:
-// a schedule that is too tight would never come to these.
+// next returns the due task, or none and the time to check again. Verification and retention come
+// first, so that a tight schedule cannot starve them.
 func (f facts) next(now time.Time) (task, time.Time) {
 	wake := f.after(look, f.looked.Add(lookEvery+time.Duration(f.listed)*lookEach))
 	if !wake.After(now) {
@@ -100,7 +102,7 @@ func (f facts) nextBackup() time.Time {
 	switch {
 	case n == 0:
 		return f.logBegun.Add(logStart)
-	case !f.own[n-1].Good() && (n == 1 || f.own[n-2].Good()): // once: where the next is no better, more of them would only fill the store
+	case !f.own[n-1].Good() && (n == 1 || f.own[n-2].Good()): // retry only once: more bad backups would fill the store
 		return time.Time{}
 	}
 	at := following(f.spec, f.own[n-1].At)
@@ -110,13 +112,14 @@ func (f facts) nextBackup() time.Time {
 	return at
 }
 
-// lacksBase: no backup leads into the log as it is now.
+// lacksBase reports whether the current log has no base backup.
 func (f facts) lacksBase() bool {
 	last := newest(f.own, backup.Entry.Good)
 	return !f.needsBase.IsZero() && (last == nil || !last.At.After(f.needsBase))
 }
 
-// following is when the backup after this one is due. One that was missed is made up for, once.
+// following returns when the backup after last is due. Missed runs result in a single catch-up
+// backup.
 func following(b fleet.BackupSpec, last time.Time) time.Time {
 	every := b.Interval()
 	if b.At == "" {
@@ -127,7 +130,7 @@ func following(b fleet.BackupSpec, last time.Time) time.Time {
 	return last.Add(-at).Truncate(step).Add(at + every)
 }
 
-// after is when a task may run that is due at a time: after a failure, when its wait is over. To look costs the servers nothing.
+// after applies retry backoff to due. Polls retry sooner, since they put no load on the servers.
 func (f facts) after(t task, due time.Time) time.Time {
 	failed, has := f.failed[t]
 	if !has {
@@ -156,9 +159,9 @@ func newest(all []backup.Entry, is func(backup.Entry) bool) *backup.Entry {
 	return nil
 }
 
-// ownOf leaves out the backups of an earlier group of this name, those of another key, and those that a wrong clock has dated
-// ahead: none of them says that the group's data is safe now. One whose manifest is unreadable counts as a bad one of its
-// own, so that a store that returns nothing gets no more backups than the schedule makes.
+// ownOf filters out backups that do not protect the current data: those of an earlier group with
+// the same name, for another key, or dated in the future. An unreadable manifest counts as a bad
+// backup of this group, so a store that returns nothing gets no more backups than scheduled.
 func ownOf(all []backup.Entry, groupID string, now time.Time) []backup.Entry {
 	return slices.DeleteFunc(slices.Clone(all), func(e backup.Entry) bool {
 		foreign := e.Manifest == nil && !e.Unreadable || e.Manifest != nil && e.Manifest.GroupID != groupID

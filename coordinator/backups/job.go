@@ -15,11 +15,11 @@ import (
 	"github.com/redfleet/redfleet/internal/store"
 )
 
-// heirloom is how long a new schedule removes no backup of an earlier group of its name, or of another key. After a disaster
-// these are the ones with the data, and the group is empty until somebody has restored one.
+// heirloom is how long a new schedule keeps backups of an earlier group with the same name, or for
+// another key. After a disaster, they hold the only copy of the data.
 const heirloom = 7 * day
 
-// job is a task with all that it needs of its worker, which goes on meanwhile.
+// job is a task with a copy of its worker's state, so that both can run concurrently.
 type job struct {
 	*Schedule
 	task  task
@@ -33,13 +33,13 @@ type outcome struct {
 	task  task
 	group Group
 	err   error
-	// said is for the log.
+	// said is the log message.
 	said string
-	// A look gives the backups, and the store where it has opened that.
+	// A poll sets backups, and store if it opened the store.
 	backups []backup.Entry
 	store   store.Store
 	repo    *backup.Repo
-	// writable is set if a look has written a test file.
+	// writable is set if a poll wrote a test file.
 	writable bool
 }
 
@@ -102,7 +102,7 @@ func (j job) take(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	// The schedule tries again itself, and meanwhile another group has the turn.
+	// Fail quickly to let other groups run; the schedule retries.
 	m, err := j.repo.Take(ctx, backup.Group{Spec: j.group.Spec, ID: j.group.Record.ID, Servers: servers},
 		backup.TakeOptions{Spool: j.o.Config.SpoolDir, Rate: int64(j.group.Spec.Backup.Rate), Patience: 5 * time.Second})
 	if err != nil {
@@ -113,7 +113,7 @@ func (j job) take(ctx context.Context) (string, error) {
 }
 
 func (j job) prove(ctx context.Context) (string, error) {
-	// The scratch folder is made in the spool, which a leader that has made no backup yet does not have.
+	// The spool directory may not exist if this leader has taken no backup yet.
 	if err := j.o.Effects.Do(ctx, backup.LabelSpool, func(context.Context) error { return os.MkdirAll(j.o.Config.SpoolDir, 0o700) }); err != nil {
 		return "", err
 	}
@@ -129,7 +129,8 @@ func (j job) prove(ctx context.Context) (string, error) {
 	return said, j.shown(ctx, id, func(e backup.Entry) bool { return e.Proof != nil })
 }
 
-// shown makes a failure of work that the store does not show, which would else be done again and again without a pause.
+// shown returns an error if the store does not list the result just written. Otherwise the task
+// would repeat without backoff.
 func (j job) shown(ctx context.Context, id string, as func(backup.Entry) bool) error {
 	all, err := j.repo.Backups(ctx)
 	if err == nil && !slices.ContainsFunc(all, func(e backup.Entry) bool { return e.ID == id && as(e) }) {

@@ -12,22 +12,23 @@ import (
 	"github.com/redfleet/redfleet/internal/store"
 )
 
-// worker looks after one group in one store. One task runs at a time, in a goroutine of its own, and the log beside it.
+// worker manages one group's backups in one store. It runs one task at a time, concurrently with
+// log archiving.
 type worker struct {
 	*Schedule
 	stop     func()
 	poked    chan struct{}
 	group    atomic.Pointer[Group]
 	standing atomic.Pointer[fleet.Backups]
-	// heard is the last word of the log.
+	// heard is the archiver's latest state.
 	heard atomic.Pointer[backup.LogState]
 
-	// The rest is run's own.
+	// The remaining fields are owned by run.
 	facts
 	book  book
 	store store.Store
 	repo  *backup.Repo
-	// unfollow is there while the log is followed, and returns when that has ended.
+	// unfollow stops the archiver and waits for it. It is nil if none is running.
 	unfollow func()
 }
 
@@ -58,7 +59,7 @@ func (w *worker) run(ctx context.Context) {
 	ended, busy := make(chan outcome, 1), false
 	for {
 		g, now := *w.group.Load(), time.Now()
-		if g.Spec.Backup != w.spec { // who changes it may have mended what failed
+		if g.Spec.Backup != w.spec { // retry now: the change may fix the failure
 			w.spec, w.looked, w.expired = g.Spec.Backup, time.Time{}, time.Time{}
 			for t, f := range w.failed {
 				w.failed[t] = failure{times: 1, why: f.why}
@@ -88,7 +89,7 @@ func (w *worker) run(ctx context.Context) {
 	}
 }
 
-// learn takes in what came of a task.
+// learn records a task's outcome.
 func (w *worker) learn(ctx context.Context, o outcome, now time.Time) {
 	log := w.o.Log.WithField("group", o.group.Spec.Name)
 	if o.store != nil {
@@ -113,7 +114,7 @@ func (w *worker) learn(ctx context.Context, o outcome, now time.Time) {
 	case look:
 		w.own, w.listed, w.looked = ownOf(o.backups, o.group.Record.ID, now), len(o.backups), now
 		w.writable = o.writable
-		for t := range w.failed { // a command may have done it
+		for t := range w.failed { // the CLI may have done the task
 			if at, ever := w.due(t); !ever || at.After(now) || w.spec.Interval() == 0 {
 				delete(w.failed, t)
 			}
@@ -128,7 +129,7 @@ func (w *worker) learn(ctx context.Context, o outcome, now time.Time) {
 	}
 }
 
-// follow starts or ends the log, and takes in its last word.
+// follow starts or stops the archiver and reads its latest state.
 func (w *worker) follow(ctx context.Context, wanted bool) {
 	switch {
 	case wanted && w.unfollow == nil:
@@ -151,7 +152,7 @@ func (w *worker) keepLog(ctx context.Context) {
 	servers := func(context.Context) (shards.Servers, error) { return w.group.Load().Servers() }
 	for {
 		err := w.repo.Follow(ctx, servers, backup.FollowOptions{Spool: w.o.Config.SpoolDir, State: hear})
-		if ctx.Err() == nil { // it gives up on the spool alone
+		if ctx.Err() == nil { // Follow returns only on spool errors
 			hear(backup.LogState{Problem: err.Error()})
 		}
 		select {

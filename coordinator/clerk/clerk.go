@@ -1,16 +1,15 @@
-// Package clerk keeps the groups' folders, each of which one rule of Consul's ACL opens.
+// Package clerk maintains the per-group key prefixes in Consul.
 //
-// Consul's rules go by the beginning of a key, and a machine has one goal and one report for all its
-// groups. So the coordinator files under each group what the records say of it, and takes over what
-// the group's own operators ask for there. Nothing is decided by what lies in a folder: who may write
-// one can mislead its readers, and operate that group, and no more.
+// Consul ACLs match key prefixes, but a node has one goal and one report for all its groups. The
+// clerk therefore copies each group's share of the records to its own prefix, and accepts
+// submissions from the group's operators there. The copies are never used for decisions: write
+// access to a prefix allows only operating that group and misleading its readers.
 //
-// The fleet's operators and each group's admins have a desk beside the folders. Where an ask lies proves the
-// role of who wrote it, and vet.go takes of it what that role may ask for.
+// Fleet operators and group admins have separate inboxes. A submission's location proves the
+// submitter's role, and vet.go accepts only what that role allows.
 //
-// Beside the folders it files each group's route, which is all that a proxy reads of it.
-//
-// The clerk works beside the coordinator's loop, which it never holds up.
+// The clerk also publishes each group's route, which is all that a proxy reads about the group. It
+// never blocks the coordinator's loop.
 package clerk
 
 import (
@@ -37,65 +36,66 @@ const (
 )
 
 const (
-	// gap keeps a fleet whose groups all change from being filed with each report.
+	// gap is the minimum interval between rounds, which batches frequent reports.
 	gap = 500 * time.Millisecond
-	// deniedGap is how long it takes until a right is tried again that the token lacked.
+	// deniedGap is the retry interval after a permission error.
 	deniedGap = time.Minute
 )
 
-// Options is what a clerk needs. It is one term's.
+// Options configures a Clerk for one leadership term.
 type Options struct {
 	Client *consul.Client
 	Held   *consul.Held
 	Keys   fleet.Keys
-	// Name is the coordinator's.
+	// Name is the coordinator's name.
 	Name string
-	// Key opens the password that a group's admin has chosen.
+	// Key is the fleet key. It decrypts passwords submitted by group admins.
 	Key     secret.Key
 	Effects effect.Runner
 	Log     logrus.FieldLogger
 }
 
-// Records are the fleet's, as the coordinator has read them.
+// Records is the coordinator's snapshot of the fleet.
 type Records struct {
 	World fleet.World
-	// Entries are those of the world, the events among them.
+	// Entries are the raw records behind World, including events.
 	Entries []consul.Entry
 }
 
-// Clerk is Run's, but for Hand.
+// Clerk maintains the per-group records. Only Hand may be called concurrently with Run.
 type Clerk struct {
 	Options
 	wake chan struct{}
 
 	mu sync.Mutex
-	// next are the newest records. changed: something was written to the folders since their names
-	// were read, and back: they went back in time.
+	// next is the newest snapshot. changed is set if names is outdated, and back if the watch index
+	// decreased.
 	next          *Records
 	changed, back bool
 
-	// names are the keys in the folders, and filed what this term wrote there, by key.
+	// names lists the existing keys. filed holds what this term wrote, by key.
 	names []string
 	filed map[string]any
-	// forming is when each group that never served was filed last.
+	// forming holds the last publication time of each group that has never served.
 	forming map[string]time.Time
-	// answered is when each answer was written that may still lie there.
+	// answered holds the write time of each receipt that may still exist.
 	answered map[string]time.Time
-	// done are the records by which all is filed.
+	// done is the last fully published snapshot.
 	done *Records
-	// mark is the index of the key that has the folders' name, 0 until this term holds it. Each write
-	// counts it up, and so finds out where Consul went back in time.
+	// mark is the index of the root key, or 0 until this term locks it. Each write updates the key
+	// with check-and-set to detect a Consul restore.
 	mark   uint64
 	writes int
 	events events
 }
 
-// New gives a clerk that has filed nothing.
+// New returns a Clerk configured by o.
 func New(o Options) *Clerk {
 	return &Clerk{Options: o, wake: make(chan struct{}, 1), changed: true, answered: map[string]time.Time{}}
 }
 
-// Hand gives it newer records, which nobody changes from then on.
+// Hand replaces the cached records with a newer snapshot, which the caller must not modify
+// afterwards.
 func (c *Clerk) Hand(r Records) { c.note(func() { c.next = &r }) }
 
 func (c *Clerk) note(edit func()) {
@@ -108,11 +108,11 @@ func (c *Clerk) note(edit func()) {
 	}
 }
 
-// ErrShutOut: the token has lost its right to the folders. What lies there counts for as long as the lease's
-// session lasts, so that has to end.
+// ErrShutOut means that the token lost access to the per-group records. The caller must destroy the
+// lease's session, since readers trust the records while it lives.
 var ErrShutOut = errors.New("the groups' folders can no longer be kept")
 
-// Run keeps the folders until ctx ends. The error is ErrShutOut.
+// Run maintains the per-group records until ctx is done. Any error wraps ErrShutOut.
 func (c *Clerk) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var watch sync.WaitGroup
@@ -132,7 +132,7 @@ func (c *Clerk) Run(ctx context.Context) error {
 		case errors.Is(err, consul.ErrDenied):
 			wait = deniedGap
 		case c.mark != 0:
-			watchOnce() // the watch of a folder that is empty wakes with every write to Consul (hazard K4)
+			watchOnce() // a watch on an empty prefix wakes on every Consul write (hazard K4)
 		}
 		if err != nil {
 			if !failing && ctx.Err() == nil {
@@ -150,7 +150,8 @@ func (c *Clerk) Run(ctx context.Context) error {
 	}
 }
 
-// watch tells of each write to the folders, the clerk's own too: Consul does not say whose it was.
+// watch signals every write to the prefix, including the clerk's own, since Consul does not
+// identify writers.
 func (c *Clerk) watch(ctx context.Context) {
 	var last uint64
 	_ = c.Client.WatchIndex(ctx, c.Keys.Folders(), func(index uint64) {
@@ -160,7 +161,7 @@ func (c *Clerk) watch(ctx context.Context) {
 	})
 }
 
-// round brings the folders up to the newest records.
+// round publishes the newest snapshot and processes submissions.
 func (c *Clerk) round(ctx context.Context) (err error) {
 	c.mu.Lock()
 	r, changed, back := c.next, c.changed, c.back
@@ -169,7 +170,7 @@ func (c *Clerk) round(ctx context.Context) (err error) {
 	if r == nil {
 		return nil
 	}
-	if back && c.mark != 0 { // or Consul has only forgotten a key that was removed
+	if back && c.mark != 0 { // test for a restore; tombstone cleanup also lowers the index
 		if err := c.write(ctx, LabelFile, nil); err != nil && c.mark != 0 {
 			c.note(func() { c.back = true })
 			return err
@@ -190,14 +191,14 @@ func (c *Clerk) round(ctx context.Context) (err error) {
 	if r != c.done {
 		if err = c.file(ctx, *r, parts, groups); err == nil {
 			c.done = r
-		} else if failedAt(err) == "" || c.mark == 0 { // it is not one group's
+		} else if failedAt(err) == "" || c.mark == 0 { // not specific to one group
 			return err
 		}
 	}
 	return errors.Join(err, c.tidy(ctx, r.World, groups))
 }
 
-// begin takes the folders over, and believes nothing of what lies there.
+// begin locks the root key and clears the cache, so that every key is rewritten.
 func (c *Clerk) begin(ctx context.Context) error {
 	c.mark, c.filed, c.forming, c.done = 0, map[string]any{}, map[string]time.Time{}, nil
 	return c.Effects.Do(ctx, LabelFile, func(ctx context.Context) error {
@@ -209,13 +210,13 @@ func (c *Clerk) begin(ctx context.Context) error {
 	})
 }
 
-// hold writes a key that the lease's session holds. Another one may hold it now: an earlier
-// coordinator's, or one of somebody who may write there.
+// hold returns operations that write key and lock it with the lease's session, breaking any other
+// session's lock.
 func (c *Clerk) hold(key string, value []byte) []consul.Op {
 	return []consul.Op{consul.Delete(key), consul.Lock(key, value, c.Held.Session())}
 }
 
-// readNames reads which keys there are. One that somebody removed is filed again.
+// readNames lists the existing keys and marks deleted ones for rewriting.
 func (c *Clerk) readNames(ctx context.Context) (err error) {
 	if c.names, err = c.Client.Keys(ctx, c.Keys.Folders()); err != nil {
 		return err
@@ -229,7 +230,7 @@ func (c *Clerk) readNames(ctx context.Context) (err error) {
 	return nil
 }
 
-// write is one transaction under the lease.
+// write runs ops in one transaction guarded by the lease.
 func (c *Clerk) write(ctx context.Context, l effect.Label, ops []consul.Op) error {
 	return c.Effects.Do(ctx, l, func(ctx context.Context) error {
 		c.writes++
@@ -244,7 +245,7 @@ func (c *Clerk) write(ctx context.Context, l effect.Label, ops []consul.Op) erro
 	})
 }
 
-// failedAt is the key for which Consul rolled a transaction back; empty for any other error.
+// failedAt returns the key that caused a transaction rollback, or "" for other errors.
 func failedAt(err error) string {
 	var conflict *consul.ConflictError
 	if errors.As(err, &conflict) {

@@ -8,10 +8,10 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// events are those that were read, by key: an event never changes.
+// events caches decoded events by key. Events are immutable.
 type events map[string]fleet.Event
 
-// byGroup gives the events that name a group as its folder has them, by group and id.
+// byGroup returns the events visible to each group, by group and ID.
 func (known *events) byGroup(keys fleet.Keys, entries []consul.Entry) map[string]map[string]fleet.Event {
 	now, out := events{}, map[string]map[string]fleet.Event{}
 	for _, entry := range entries {
@@ -20,7 +20,7 @@ func (known *events) byGroup(keys fleet.Keys, entries []consul.Entry) map[string
 		}
 		e, read := (*known)[entry.Key]
 		if !read {
-			e, _ = records.Decode[fleet.Event](entry.Key, entry.Value) // one that cannot be read names no group
+			e, _ = records.Decode[fleet.Event](entry.Key, entry.Value) // an unreadable event has no groups
 		}
 		now[entry.Key] = e
 		for _, group := range e.Groups() {

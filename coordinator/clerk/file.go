@@ -16,26 +16,26 @@ import (
 )
 
 const (
-	// atOnce is how many keys are written in one transaction, and largest how many bytes: that fits in
-	// base64 (hazard K3), and is the excerpt of a group of some 40 nodes.
+	// atOnce and largest limit the keys and bytes per transaction. largest allows for base64
+	// (hazard K3) and fits a group of about 40 nodes.
 	atOnce  = 32
 	largest = 320 << 10
-	// formingGap is how long the folder of a group that has never served stays as it is. Such a group has
-	// something new to say with each report, and many of them form at once.
+	// formingGap is the minimum update interval for a group that has never served. Such groups
+	// change with every report, and many bootstrap together.
 	formingGap = 15 * time.Second
 )
 
-// filing is a key that is to say something new.
+// filing is a pending write of one key.
 type filing struct {
 	key string
-	// says is what the next one is compared with.
+	// says is cached to detect later changes.
 	says any
-	// steps write size bytes, and stay in one transaction.
+	// steps write size bytes and must share a transaction.
 	steps []consul.Op
 	size  int
 }
 
-// file writes what says something else than before.
+// file writes the routes, histories and excerpts that have changed.
 func (c *Clerk) file(ctx context.Context, r Records, parts fleet.Parts, groups []string) (err error) {
 	var due []filing
 	histories := c.events.byGroup(c.Keys, r.Entries)
@@ -67,20 +67,20 @@ func (c *Clerk) file(ctx context.Context, r Records, parts fleet.Parts, groups [
 			if err != nil {
 				return err
 			}
-			due = append(due, filing{key, e.Unsigned(), c.hold(key, value), len(value)}) // its reader knows by the hold whether anybody keeps it
+			due = append(due, filing{key, e.Unsigned(), c.hold(key, value), len(value)}) // the lock shows readers that the copy is maintained
 		}
 	}
 	return c.fileAll(ctx, due)
 }
 
-// fileAll writes as many at once as fit. A key that Consul refuses is left out, and holds up no other.
+// fileAll writes due in batches. It skips keys that Consul rejects.
 func (c *Clerk) fileAll(ctx context.Context, due []filing) (refused error) {
 	for len(due) > 0 {
 		var ops []consul.Op
 		n, size := 0, 0
 		for ; n < min(len(due), atOnce) && size+due[n].size <= largest; n++ {
 			ops, size = append(ops, due[n].steps...), size+due[n].size
-			delete(c.filed, due[n].key) // a write whose answer is lost may have happened
+			delete(c.filed, due[n].key) // a write can succeed even if its response is lost
 		}
 		err := c.write(ctx, LabelFile, ops)
 		if i := slices.IndexFunc(due[:n], func(f filing) bool { return f.key == failedAt(err) }); i >= 0 {
@@ -98,7 +98,7 @@ func (c *Clerk) fileAll(ctx context.Context, due []filing) (refused error) {
 	return refused
 }
 
-// rests tells that a group is not filed now, and else notes that it is.
+// rests reports whether formingGap defers a group's update. If not, it restarts the interval.
 func (c *Clerk) rests(w fleet.World, group string) bool {
 	last, filed := c.filed[c.Keys.Excerpt(group)].(fleet.Excerpt)
 	if w.Groups[group].Phase == fleet.PhaseServing || last.Group != nil && last.Group.Phase == fleet.PhaseServing {
@@ -112,7 +112,7 @@ func (c *Clerk) rests(w fleet.World, group string) bool {
 	return false
 }
 
-// encodeExcerpt gives no more than fits: of a larger one that it is too large.
+// encodeExcerpt encodes e, or a TooLarge stub if e exceeds largest.
 func encodeExcerpt(e fleet.Excerpt) ([]byte, error) {
 	value, err := records.Encode(e)
 	if len(value) > largest {
@@ -121,7 +121,7 @@ func encodeExcerpt(e fleet.Excerpt) ([]byte, error) {
 	return value, err
 }
 
-// encodeHistory gives the newest events that fit; those of marks go first.
+// encodeHistory encodes the newest events that fit, dropping trace events first.
 func encodeHistory(events map[string]fleet.Event) ([]byte, error) {
 	h := fleet.History{Format: fleet.Format, Events: maps.Clone(events)}
 	for {

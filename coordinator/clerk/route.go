@@ -10,26 +10,27 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// madeOf is what a filed route was made of: a sealed text is another one each time.
+// madeOf holds a route's inputs for change detection, since its ciphertext differs on every
+// encryption.
 type madeOf struct {
 	route fleet.Route
-	// secret is the index of the group's, where it has certificates or users.
+	// secret is the index of the group's secret, if the route depends on it.
 	secret uint64
 }
 
-// route is the filing of a group's route; none where it says the same as before. entries are the records by their keys.
+// route returns the write for a group's route, or nil if it is unchanged.
 func (c *Clerk) route(route fleet.Route, rotating bool, entries func() map[string]consul.Entry) ([]filing, error) {
 	var sealed consul.Entry
 	needs := route.TLS.Certified() || route.OwnUsers || rotating
 	if needs {
 		sealed = entries()[c.Keys.Secret(route.Group)]
 	}
-	key, says := c.Keys.Route(route.Group), madeOf{route, sealed.Index} // held by nobody: proxies go by it while no coordinator leads
+	key, says := c.Keys.Route(route.Group), madeOf{route, sealed.Index} // not locked: proxies need the route even without a leader
 	if reflect.DeepEqual(c.filed[key], says) {
 		return nil, nil
 	}
 	if needs {
-		if err := forProxies(&route, c.Key, sealed); err != nil { // the members are news all the same
+		if err := forProxies(&route, c.Key, sealed); err != nil { // still publish membership changes
 			c.Log.WithError(err).Warnf("the route of group %s has no certificates and no login; its proxies go on with those that they have", route.Group)
 		}
 	}
@@ -37,8 +38,8 @@ func (c *Clerk) route(route fleet.Route, rotating bool, entries func() map[strin
 	return []filing{{key, says, []consul.Op{consul.Set(key, value)}, len(value)}}, err
 }
 
-// forProxies gives a route what proxies need of its group's secret, sealed for them: the passwords of their user, and the
-// certificates with no key but the issuer's.
+// forProxies adds the proxy user's passwords and the certificates to route, encrypting the secrets
+// for proxies. The issuer's is the only private key included.
 func forProxies(route *fleet.Route, key secret.Key, e consul.Entry) error {
 	sec, err := records.Decode[fleet.Secret](e.Key, e.Value)
 	if err != nil {
@@ -101,7 +102,7 @@ func successors(key secret.Key, sec fleet.Secret) (byUser map[string][]string, _
 	return byUser, nil
 }
 
-// ownPassword is that of fleet.ForProxy, from a sealed one of the group.
+// ownPassword derives the fleet.ForProxy password from an encrypted group password.
 func ownPassword(key secret.Key, sealed, recipient string) (secret.Password, error) {
 	group, err := key.Open(sealed, recipient)
 	if err != nil {

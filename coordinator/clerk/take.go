@@ -19,19 +19,20 @@ import (
 )
 
 const (
-	// largestAsk has room for a group's spec twice. One of the fleet's operators can name all groups, and is up to largestOfFleet.
+	// Submission size limits. largestAsk fits a group's spec twice; largestOfFleet lets a fleet
+	// operator name all groups.
 	largestAsk     = 32 << 10
 	largestOfFleet = 128 << 10
-	// longestKey is removed in any transaction. A longer one is left to who made it.
+	// longestKey is the longest key that always fits a delete transaction. Longer keys are ignored.
 	longestKey = 1 << 10
-	// answerStays is how long an answer is kept that nobody fetches.
+	// answerStays is how long an uncollected receipt is kept.
 	answerStays = time.Minute
-	// perDesk is how many asks of one desk are read in a round.
+	// perDesk limits the submissions read per inbox and round.
 	perDesk = 8
 )
 
-// tidy takes over what was asked for, and removes the folders of groups that are gone and whatever
-// else somebody has left there. What fails in one folder holds up no other.
+// tidy processes submissions and deletes stray keys, including those of removed groups. An error in
+// one group does not block the others.
 func (c *Clerk) tidy(ctx context.Context, w fleet.World, groups []string) (err error) {
 	var stray []consul.Op
 	read, taken := map[fleet.Desk]int{}, map[fleet.Desk]bool{}
@@ -45,11 +46,11 @@ func (c *Clerk) tidy(ctx context.Context, w fleet.World, groups []string) (err e
 			return false
 		case key == c.Keys.Route(fleet.Base(key)) && c.routed(w, fleet.Base(key)), strings.HasPrefix(key, c.Keys.Receivers()):
 			return false
-		case w.Spec == nil: // it is not known which groups there are
+		case w.Spec == nil: // the set of groups is unknown
 			return false
 		case onDesk && (desk == fleet.Desk{} || known(desk.Group)) && isID(fleet.Base(key)):
 			if !c.answered[key].IsZero() || taken[desk] || read[desk] == perDesk {
-				return false // one at a time: the next is judged by records that have this one
+				return false // one per round, so that the next is validated against updated records
 			}
 			read[desk]++
 			waits, failed := c.take(ctx, w, desk, key)
@@ -66,8 +67,8 @@ func (c *Clerk) tidy(ctx context.Context, w fleet.World, groups []string) (err e
 	return err
 }
 
-// routed: the group serves, or may do so while its record cannot be read. One that is made anew has no route
-// until it serves again.
+// routed reports whether a group keeps its route: it is serving, or its record is unreadable. A
+// recreated group has no route until it serves again.
 func (c *Clerk) routed(w fleet.World, group string) bool {
 	return w.Groups[group].Phase == fleet.PhaseServing || w.Problems[c.Keys.Group(group)] != ""
 }
@@ -77,17 +78,17 @@ func isID(name string) bool {
 	return err == nil
 }
 
-// moves: a failover of the group was asked for, and is not done.
+// moves reports whether the group has an unfinished switchover.
 func moves(w fleet.World, group string) bool {
 	return slices.ContainsFunc(operation.Open(w), func(r fleet.Request) bool {
 		return r.Kind == fleet.RequestFailover && slices.Contains(r.Groups, group)
 	})
 }
 
-// refusal is an answer to who asked, and no failure of the clerk's.
+// refusal is an error to return to the submitter rather than a failure of the clerk.
 type refusal struct{ error }
 
-// taking is one ask on its way.
+// taking is a submission being processed.
 type taking struct {
 	fleet.Ask
 	desk  fleet.Desk
@@ -95,8 +96,8 @@ type taking struct {
 	w     fleet.World
 }
 
-// take writes what was asked for, and the answer in place of the ask, in one step. What is no ask, or one of
-// another term, is only removed. A failover waits while its group has another.
+// take atomically applies a submission and replaces it with a receipt. It deletes malformed
+// submissions and those for another term. A switchover waits while its group has another one.
 func (c *Clerk) take(ctx context.Context, w fleet.World, desk fleet.Desk, key string) (waits bool, _ error) {
 	e, found, err := c.Client.Get(ctx, key)
 	if err != nil || !found {
@@ -122,7 +123,7 @@ func (c *Clerk) take(ctx context.Context, w fleet.World, desk fleet.Desk, key st
 		err = c.answer(t, fleet.Answer{Refused: printable(err.Error(), longestKey)}, nil, c.taker(ctx))
 	}
 	if failedAt(err) == key {
-		return false, nil // the watch tells of that write
+		return false, nil // the conflicting write triggers another round
 	}
 	return false, err
 }
@@ -131,14 +132,14 @@ func (c *Clerk) taker(ctx context.Context) func([]consul.Op) error {
 	return func(ops []consul.Op) error { return c.write(ctx, LabelTake, ops) }
 }
 
-// answer writes it along with ops. All fails where the ask is gone: who asked may have taken it back just now.
+// answer writes a receipt together with ops. The transaction fails if the submission was withdrawn.
 func (c *Clerk) answer(t taking, a fleet.Answer, ops []consul.Op, write func([]consul.Op) error) error {
 	a.Format = fleet.Format
 	value, err := records.Encode(a)
 	if err != nil {
 		return err
 	}
-	if t.Request == nil && t.Hold == nil { // the release before the roles fetches no answer
+	if t.Request == nil && t.Hold == nil { // clients that predate roles collect no receipt
 		return write(append(ops, consul.CheckIndex(t.entry.Key, t.entry.Index), consul.Delete(t.entry.Key)))
 	}
 	if err = write(append(ops, consul.CAS(t.entry.Key, value, t.entry.Index))); err == nil {
@@ -147,7 +148,7 @@ func (c *Clerk) answer(t taking, a fleet.Answer, ops []consul.Op, write func([]c
 	return err
 }
 
-// grant writes a request over the one at that index, with the events that tell who asked for it.
+// grant writes r with check-and-set on index, along with its audit entry, events and receipt.
 func (c *Clerk) grant(t taking, r fleet.Request, index uint64, write func([]consul.Op) error, told ...fleet.Event) error {
 	var ops []consul.Op
 	var errs []error
@@ -192,7 +193,8 @@ func (c *Clerk) takeRequest(ctx context.Context, t taking, r fleet.Request) erro
 	return c.grant(t, r, 0, c.taker(ctx))
 }
 
-// takeHold goes by the operation as it is now, which can take a step at any time.
+// takeHold pauses or resumes an operation. It rereads the record, since the operation can advance
+// at any time.
 func (c *Clerk) takeHold(ctx context.Context, t taking) error {
 	unknown := refusal{errors.New("there is no such operation")}
 	if !isID(t.Hold.ID) {
@@ -218,7 +220,8 @@ func (c *Clerk) takeHold(ctx context.Context, t taking) error {
 	}
 }
 
-// takeSettings is the one place where a coordinator writes the spec.
+// takeSettings applies a group admin's settings. It is the only place where a coordinator writes
+// the spec.
 func (c *Clerk) takeSettings(ctx context.Context, t taking, r fleet.Request) error {
 	entries, err := c.Client.List(ctx, c.Keys.Spec())
 	if err != nil {

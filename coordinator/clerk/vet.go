@@ -16,22 +16,22 @@ import (
 )
 
 const (
-	// longestBy is how much of who asks goes into the fleet's records, and mostListed how many checks or arguments.
+	// longestBy limits submitted names, in runes, and mostListed the length of submitted lists.
 	longestBy  = 64
 	mostListed = 32
-	// longestWithin is the most that `redfleet failover --timeout` takes.
+	// longestWithin is the maximum of `redfleet failover --timeout`.
 	longestWithin = fleet.Duration(time.Hour)
-	// mostOpen keeps a group's own people from filling the records that every coordinator reads.
+	// mostOpen limits a group's unfinished submitted operations, which every coordinator must read.
 	mostOpen = 10
 )
 
-// printable is a text of who asks, as it may go into the records.
+// printable strips unprintable characters and truncates text to most runes.
 func printable(text string, most int) string {
 	kept := slices.DeleteFunc([]rune(text), func(r rune) bool { return !unicode.IsPrint(r) })
 	return string(kept[:min(len(kept), most)])
 }
 
-// those are the first names that pass.
+// those returns up to mostListed elements that satisfy ok.
 func those[T any](all []T, ok func(T) bool) (out []T) {
 	for _, v := range all {
 		if ok(v) && len(out) < mostListed {
@@ -43,8 +43,8 @@ func those[T any](all []T, ok func(T) bool) (out []T) {
 
 func knownGate(g fleet.Gate) bool { return slices.Contains(fleet.Gates(), g) }
 
-// requestOf believes nothing of an ask but the fields of a kind that its desk may ask for. The id is the
-// coordinator's: ids give the requests of all groups their order.
+// requestOf builds an operation from an untrusted submission, copying only the fields that inbox d
+// allows. The coordinator assigns id, because IDs order operations across groups.
 func requestOf(w fleet.World, d fleet.Desk, ask fleet.Ask, id string) (fleet.Request, error) {
 	asked := fleet.Request{Kind: fleet.RequestFailover, Groups: []string{d.Group}, Node: ask.From, To: ask.To, Force: ask.Force, Within: ask.Within}
 	if ask.Request != nil {
@@ -81,7 +81,7 @@ func requestOf(w fleet.World, d fleet.Desk, ask fleet.Ask, id string) (fleet.Req
 	return r, fmt.Errorf("this role cannot ask for an operation of the kind %q", printable(string(asked.Kind), longestBy))
 }
 
-// within refuses a request that is about other groups than its desk is, or one too many.
+// within rejects an operation that is outside d's scope or exceeds mostOpen.
 func within(w fleet.World, d fleet.Desk, r fleet.Request) error {
 	if d.Group != "" && !slices.Equal(r.Groups, []string{d.Group}) {
 		return fmt.Errorf("a role in group %s can ask for nothing but what is about that group alone", d.Group)
@@ -130,7 +130,8 @@ func canRoll(w fleet.World, d fleet.Desk, r fleet.Request) error {
 	return shared(w, d)
 }
 
-// shared keeps a group's own people from taking it out of a change of several groups, and so past that one's canary.
+// shared rejects a group's submission during a multi-group operation, whose canary it could
+// otherwise bypass.
 func shared(w fleet.World, d fleet.Desk) error {
 	for _, r := range operation.Open(w) {
 		if len(r.Groups) > 1 && slices.Contains(r.Groups, d.Group) && !r.Rotates() {
@@ -140,7 +141,7 @@ func shared(w fleet.World, d fleet.Desk) error {
 	return nil
 }
 
-// held is an operation, paused or resumed.
+// held returns r paused or resumed, if inbox d allows that.
 func held(d fleet.Desk, r fleet.Request, h fleet.Hold, by string) (fleet.Request, error) {
 	ofFleet := r.Kind == fleet.RequestReplace || r.Kind == fleet.RequestRekey || r.Kind == fleet.RequestMachineKeys || r.Part != "" || r.Drill != ""
 	if d.Group != "" && (ofFleet || !slices.Equal(r.Groups, []string{d.Group})) {
@@ -149,13 +150,14 @@ func held(d fleet.Desk, r fleet.Request, h fleet.Hold, by string) (fleet.Request
 	if h.Resume {
 		return rollout.Resume(r, those(h.SkipGates, knownGate))
 	}
-	if by == "" { // it stands still for as long as it names somebody
+	if by == "" { // an empty name would mean not paused
 		by = "somebody"
 	}
 	return kinds.All().Pause(r, by)
 }
 
-// withSettings is the spec with what a group's admin may change of that group.
+// withSettings returns rec with the submitted settings, or an error if a group admin may not apply
+// them.
 func withSettings(rec fleet.SpecRecord, group string, asked fleet.AskedSettings) (fleet.SpecRecord, error) {
 	i := slices.IndexFunc(rec.Spec.Groups, func(g fleet.GroupSpec) bool { return g.Name == group })
 	if i < 0 {
@@ -179,7 +181,8 @@ func withSettings(rec fleet.SpecRecord, group string, asked fleet.AskedSettings)
 	return next, nil
 }
 
-// auditOf is the entry for what was done upon an ask. Its verb, groups and operation are the coordinator's word, the rest that of who asked.
+// auditOf returns the audit entry for an accepted submission. The coordinator sets the command,
+// groups and operation; the other details are the submitter's claims.
 func auditOf(ask fleet.Ask, r fleet.Request, id string, now time.Time) fleet.Audit {
 	a := fleet.Audit{ID: id, At: now, Who: printable(ask.By, longestBy), Via: "command line", Verb: verbOf(ask, r),
 		Args: []string{}, Groups: append([]string{}, r.Groups[:min(len(r.Groups), mostListed)]...), Operations: []string{r.ID}}

@@ -15,12 +15,12 @@ import (
 	"github.com/redfleet/redfleet/internal/history"
 )
 
-// act does the one thing that the drill is about, and returns once it shows.
+// act injects the drill's fault and waits for it to take effect.
 func (c *course) act(ctx context.Context) error {
 	start := c.r.Now()
 	var err error
 	if c.o.Kind == drill.Failover {
-		err = c.failover(ctx, func() { start = c.r.Now() }) // a coordinator may have been waited for in vain
+		err = c.failover(ctx, func() { start = c.r.Now() }) // exclude time spent waiting for a coordinator
 	} else {
 		err = c.onMachine(ctx)
 	}
@@ -36,7 +36,7 @@ func (c *course) act(ctx context.Context) error {
 	}
 	byHand := len(c.o.Via) == 0
 	if c.o.Kind == drill.Kill || c.o.Kind == drill.Isolate && byHand {
-		// The way to the machine, and a person, took their time.
+		// Exclude the time taken by the remote command or the operator.
 		start, done = max(start, first-writePause), first
 	}
 	c.fault = history.Fault{Number: 1, Kind: string(c.o.Kind), Target: c.f.Master.Node, Start: start, Healed: start, Claims: drill.Claims(c.o.Kind, c.o.Group), Broken: c.broken}
@@ -46,8 +46,8 @@ func (c *course) act(ctx context.Context) error {
 	return nil
 }
 
-// failover switches the master as any planned failover does: no acknowledged write is
-// lost (hazard S13), and one sentinel is asked, once (hazard S18).
+// failover performs a normal switchover, which loses no acknowledged write (hazard S13) and sends
+// one request to one sentinel (hazard S18).
 func (c *course) failover(ctx context.Context, begins func()) error {
 	o := c.o
 	o.From, o.Drill, o.begins = c.f.Master.Node, c.f.lock, begins
@@ -56,13 +56,13 @@ func (c *course) failover(ctx context.Context, begins func()) error {
 		c.o.Tell("%s", w)
 	}
 	if err != nil && out.Group != "" && !errors.Is(err, switchover.ErrUnchanged) {
-		c.broken = append(c.broken, err.Error()) // the master may be another: what came of it is looked at all the same
+		c.broken = append(c.broken, err.Error()) // the master may have moved, so still evaluate the result
 		return nil
 	}
 	return err
 }
 
-// Command is what is run on the master's machine, as root.
+// Command returns the command to run as root on the master's node.
 func Command(o Options) []string {
 	argv := []string{"redfleet", "drill", "act", string(o.Kind), o.Group, "--yes"}
 	if o.Shard != 0 {
@@ -74,7 +74,8 @@ func Command(o Options) []string {
 	return argv
 }
 
-// onMachine has the command run, or asks a person to run it. No password is in it.
+// onMachine runs Command through Via, or prompts the operator to run it. The command contains no
+// password.
 func (c *course) onMachine(ctx context.Context) error {
 	argv := Command(c.o)
 	if len(c.o.Via) == 0 {
@@ -102,8 +103,8 @@ func (c *course) onMachine(ctx context.Context) error {
 	})
 }
 
-// awaitEffect returns once clients or most sentinels notice: a write that failed, or
-// another master. An isolation that is over in time for nobody to notice is one too.
+// awaitEffect waits until a write fails or the master changes, and returns when that happened. An
+// isolation run through Via may also end unnoticed.
 func (c *course) awaitEffect(ctx context.Context, start time.Duration) (time.Duration, error) {
 	limit := c.o.Timeout
 	if c.o.Kind == drill.Isolate && len(c.o.Via) > 0 {

@@ -15,11 +15,11 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// LabelAsked is the effect of noteAsked and noteHeld.
+// LabelAsked labels the writes of switchover events.
 const LabelAsked effect.Label = "drill: record who asked for a failover"
 
-// noteAsked leaves an event that says who is about to have the master moved. An older
-// token of an operator may not write it, and then the history says less.
+// noteAsked records who requested a switchover. Failure is only a warning, since older operator
+// tokens cannot write events.
 func noteAsked(ctx context.Context, o Options, from string) {
 	if err := note(ctx, o, fleet.PlannedFailover(time.Now(), o.Who, o.verb(), o.Group, from)); err != nil && !errors.Is(err, context.Canceled) {
 		o.Tell("the history will not say who asked for this: %v", err)
@@ -29,7 +29,8 @@ func noteAsked(ctx context.Context, o Options, from string) {
 // noteIn bounds the wait for Consul after a failover.
 const noteIn = 2 * time.Second
 
-// noteHeld leaves for `redfleet replay` how long a failover held the writes. A replay without it says so.
+// noteHeld records for `redfleet replay` how long writes were paused. Errors are ignored; the
+// replay notes the missing event.
 func noteHeld(ctx context.Context, o Options, out switchover.Outcome, failed error) {
 	if out.To.Node == "" {
 		return
@@ -56,7 +57,7 @@ func note(ctx context.Context, o Options, e fleet.Event) error {
 			err = o.Effects.Do(ctx, LabelAsked, func(ctx context.Context) error {
 				keys := fleet.KeysOf(o.Fleet)
 				ops := []consul.Op{consul.Create(keys.Event(id.String()), b)}
-				if o.Lease != "" { // a coordinator writes nothing once another one leads (promise fenced-leader)
+				if o.Lease != "" { // a deposed leader must not write (promise fenced-leader)
 					ops = append([]consul.Op{consul.CheckSession(keys.Lease(), o.Lease)}, ops...)
 				}
 				_, err := o.Client.Txn(ctx, ops...)

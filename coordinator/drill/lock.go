@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// store is what the lock needs of Consul.
+// store is the subset of the Consul client used by the lock.
 type store interface {
 	CreateSession(ctx context.Context, name string, ttl, lockDelay time.Duration) (string, error)
 	DestroySession(ctx context.Context, id string) error
@@ -21,18 +21,18 @@ type store interface {
 }
 
 const (
-	// giveUpIn bounds the end of the lock where nobody waits for it any longer.
+	// giveUpIn is the timeout for unlocking after cancellation.
 	giveUpIn = 2 * time.Second
-	// unlockPause is between two tries to give it up, each of which is patient itself.
+	// unlockPause is the delay between unlock attempts, each of which retries internally.
 	unlockPause = time.Second
 )
 
-// Locked runs f while the fleet's drill lock is held; ErrLocked where somebody else
-// holds it. The lock's session is as long as a drill may take and is not renewed: a
-// drill that was killed keeps the next one out for twice that at most (hazard K1).
-// A coordinator holds it by the session of its lease instead, so that it ends with the
-// coordinator. f runs once, whatever becomes of Consul meanwhile, and its error comes back as it
-// is.
+// Locked runs f while holding the fleet's drill lock, or returns ErrLocked if the lock is taken. f
+// runs once regardless of Consul outages, and its error is returned unchanged.
+//
+// The lock's session has the TTL limit and is not renewed, so a killed drill blocks the next for at
+// most twice that long (hazard K1). A coordinator passes its lease's session instead, so that the
+// lock expires with the lease.
 func Locked(ctx context.Context, s store, effects effect.Runner, name, who, lease string, limit time.Duration, f func(ctx context.Context, session string) error) error {
 	key, id := fleet.KeysOf(name).Drill(), lease
 	defer func() {
@@ -74,7 +74,7 @@ func Locked(ctx context.Context, s store, effects effect.Runner, name, who, leas
 	return f(ctx, id)
 }
 
-// locked is Locked, but for a failover that is part of the drill which holds the lock.
+// locked calls Locked, unless the enclosing drill already holds the lock.
 func (o Options) locked(ctx context.Context, f func(ctx context.Context, session string) error) error {
 	if o.Drill != "" {
 		e, _, err := o.Client.Get(ctx, fleet.KeysOf(o.Fleet).Drill())
@@ -88,9 +88,8 @@ func (o Options) locked(ctx context.Context, f func(ctx context.Context, session
 	return Locked(ctx, o.Shared.of(o.Client, o.Group), o.Effects, o.Fleet, o.Who, o.Lease, o.limit(), f)
 }
 
-// unlock gives the lock up, also where Consul has no leader in that moment: it may lose one with
-// the machine that the failover was for. A coordinator's session lives on after that, so it goes on
-// until ctx ends; any other ends by itself.
+// unlock releases the lock. Consul may have lost its leader along with the failed node. If goesOn
+// is set, the session is a coordinator's and will not expire, so unlock retries until ctx is done.
 func unlock(ctx context.Context, goesOn bool, try func(ctx context.Context) error) {
 	for ctx.Err() == nil {
 		err := try(ctx)
@@ -107,5 +106,5 @@ func unlock(ctx context.Context, goesOn bool, try func(ctx context.Context) erro
 	}
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), giveUpIn)
 	defer cancel()
-	_ = try(last) // else it ends by itself
+	_ = try(last) // on failure, the lock expires
 }

@@ -22,7 +22,7 @@ import (
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
-// Look judges whether the drill may begin. It changes nothing.
+// Look checks whether the drill may start. It changes nothing.
 func Look(ctx context.Context, o Options) (Finding, error) {
 	w, err := records.LoadWorld(ctx, o.Client, o.Fleet, time.Now(), false)
 	if err == nil {
@@ -65,8 +65,8 @@ func Look(ctx context.Context, o Options) (Finding, error) {
 	return Finding{Target: t, Judgement: drill.Judge(t, facts, o.Force), password: password, via: via}, nil
 }
 
-// Tolerated returns the checks that a planned failover ignores: the forced ones, and drift while a rollout has the
-// group. That rollout may be waiting for an operation which needs the master moved.
+// Tolerated returns the checks that a switchover ignores: the forced ones, and drift during a
+// rollout, which may be waiting for an operation that needs the switchover.
 func Tolerated(w fleet.World, group string, forced []string) []string {
 	if w.RolledOut(group) {
 		return append(slices.Clip(forced), assess.CheckDrift)
@@ -74,7 +74,7 @@ func Tolerated(w fleet.World, group string, forced []string) []string {
 	return forced
 }
 
-// Refused is nil where nothing stands against the drill.
+// Refused returns an ErrRefused that lists what blocks the drill, or nil.
 func (f Finding) Refused() error {
 	var lines []string
 	for _, r := range f.Judgement.Refused() {
@@ -90,7 +90,7 @@ func (f Finding) Refused() error {
 	return fmt.Errorf("%w, group %q is not fit for it:\n  %s", ErrRefused, f.Target.Group, strings.Join(lines, "\n  "))
 }
 
-// Elsewhere is an error where the master is not on a node; that is empty for any.
+// Elsewhere returns ErrElsewhere if from is set and is not the master's node.
 func (f Finding) Elsewhere(from string) error {
 	if from == "" || f.Master.Node == from {
 		return nil
@@ -98,7 +98,7 @@ func (f Finding) Elsewhere(from string) error {
 	return fmt.Errorf("%w: %w: the master of group %q is on %s, and not on %s", ErrRefused, ErrElsewhere, f.Target.Group, f.Master.Node, from)
 }
 
-// Nodes are those with a server of the group.
+// Nodes returns the nodes of the group's servers.
 func (f Finding) Nodes() []string {
 	var names []string
 	for _, m := range f.Target.Servers {
@@ -107,7 +107,7 @@ func (f Finding) Nodes() []string {
 	return names
 }
 
-// sentinels asks each sentinel of the group at the same time.
+// sentinels queries the group's sentinels concurrently.
 func sentinels(ctx context.Context, via redis.Network, t drill.Target, password secret.Password, quorum bool) []pure.Sentinel {
 	out := make([]pure.Sentinel, len(t.Sentinels))
 	var all sync.WaitGroup
@@ -128,7 +128,7 @@ func sentinels(ctx context.Context, via redis.Network, t drill.Target, password 
 	return out
 }
 
-// enter opens the group's sealed secret with the fleet's key, and gives its password and the way to it.
+// enter decrypts the group's secret and returns its password and connection settings.
 func enter(ctx context.Context, o Options, w fleet.World) (password secret.Password, via redis.Network, _ error) {
 	at := fleet.KeysOf(o.Fleet).Secret(o.Group)
 	entry, found, err := o.Client.Get(ctx, at)

@@ -1,9 +1,10 @@
-// Package drill carries out a rehearsal on a live group: `redfleet drill`. Clients of
-// its own write all the time (package history/record) while one thing is done to the
-// group; then it waits until the group is whole again, looks what every server kept,
-// removes its keys and reports. What is judged, and how, is in internal/drill.
+// Package drill implements `redfleet drill`, which rehearses a failure on a live group. Test
+// clients (package history/record) write continuously while one fault is injected. The drill then
+// waits for recovery, checks what each server kept, deletes its keys and reports. The evaluation
+// rules are in internal/drill.
 //
-// Its clients run where the operator is. A failover is the coordinator's, where one leads.
+// The clients run on the operator's host. Switchovers run on the leading coordinator, if there is
+// one.
 package drill
 
 import (
@@ -21,16 +22,16 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// The errors that a caller tells apart with errors.Is.
+// Errors for use with errors.Is.
 var (
-	// ErrLocked: another drill of the fleet is under way, or a planned failover.
+	// ErrLocked means that another drill or switchover is running in the fleet.
 	ErrLocked = errors.New("a drill or failover of this fleet is under way")
-	// ErrRefused: the group is not fit for it; the error says for which reasons.
+	// ErrRefused means that a precondition failed.
 	ErrRefused = errors.New("nothing was done")
-	// ErrElsewhere: the group is fit for it, and its master is not on Options.From. It is
-	// an ErrRefused too.
+	// ErrElsewhere means that the master is not on Options.From. It is returned together with
+	// ErrRefused.
 	ErrElsewhere = errors.New("the master is on another node")
-	// ErrNoEffect: what was to be done on the master's machine did not show in time.
+	// ErrNoEffect means that the fault had no visible effect before the timeout.
 	ErrNoEffect = errors.New("nothing happened to the group in the time given")
 )
 
@@ -41,74 +42,72 @@ const (
 	LabelCommand effect.Label = "drill: run the command on the master's machine"
 )
 
-// Labels are all of them, with those of a planned failover.
+// Labels returns the effect labels of drills and switchovers.
 func Labels() []effect.Label {
 	return append([]effect.Label{LabelLock, LabelUnlock, LabelCommand, LabelAsked}, switchover.Labels()...)
 }
 
-// Options of a drill.
+// Options configures a drill or switchover.
 type Options struct {
 	Client *consul.Client
 	Fleet  string
 	Group  string
 	Kind   drill.Kind
-	// Shard is that of a cluster; 0 for another group.
+	// Shard is the cluster shard, or 0 for other topologies.
 	Shard int
-	// From is the node that the master must be on; empty for any. What was shown to a
-	// person, and agreed to, must still be so when it is done.
+	// From, if set, is the node that must have the master, so that the operator's confirmation
+	// still applies.
 	From string
-	// To is the node that a planned failover has to lead to; empty for any.
+	// To, if set, is the switchover's target node.
 	To  string
 	Key secret.Key
 	// Cut is how long an isolation lasts.
 	Cut time.Duration
-	// Timeout bounds the wait for the effect, and, from the end of the fault on, the
-	// wait for the whole group.
+	// Timeout limits the wait for the fault's effect, and then for recovery once the fault ends.
 	Timeout time.Duration
-	// Force names checks of redfleet verify that may be bad.
+	// Force lists the checks that may fail.
 	Force []string
-	// Network is the way to the group; the zero value is the machine's own.
+	// Network connects to the group. The zero value uses the host's network.
 	Network redis.Network
-	// Via is the command, with {node} and {address} in it, that runs another on the
-	// master's machine; empty where a person does.
+	// Via is a command prefix that runs a command on the master's node; {node} and {address} are
+	// expanded. If empty, the operator is prompted.
 	Via []string
-	// Who is put into the lock, for people.
+	// Who identifies the lock holder in messages.
 	Who string
-	// Lease is the session of the coordinator that does it; empty for a command.
+	// Lease is the coordinator's session, or empty in the CLI.
 	Lease string
-	// Shared is how that coordinator's failovers hold the lock side by side.
+	// Shared lets the coordinator's concurrent switchovers share the lock.
 	Shared *Shared
-	// Drill is the session with which the drill that a failover is part of holds the lock.
+	// Drill is the lock session of the enclosing drill, if any.
 	Drill string
-	// Move is Failover, or has a coordinator call that: a drill's way to move the master.
+	// Move performs a drill's switchover by calling Failover, locally or on a coordinator.
 	Move func(context.Context, Options) (drill.Switched, error)
-	// begins, where set, is called right before this process holds the writes.
+	// begins, if set, is called just before this process pauses writes.
 	begins  func()
 	Effects effect.Runner
 	// Random is replaced by the simulation; nil is crypto/rand.
 	Random io.Reader
-	// Tell shows a person how far it is.
+	// Tell reports progress.
 	Tell func(format string, args ...any)
-	// Moved, where set, is called once a planned failover needs no other to wait for it: what is
-	// left is that its group becomes whole.
+	// Moved, if set, is called when only recovery remains, so that other switchovers can start.
 	Moved func()
 }
 
-// limit is how long a whole drill may take; the lock lasts as long.
+// limit returns the timeout of the entire drill, which is also the lock's TTL.
 func (o Options) limit() time.Duration { return o.Cut + 2*o.Timeout + time.Minute }
 
-// Finding is what Look saw and how it is judged.
+// Finding is the result of Look.
 type Finding struct {
 	Target drill.Target
 	drill.Judgement
-	// lock is the session under whose lock it was seen, if any.
+	// lock is the session that held the lock, if any.
 	lock string
-	// password and via are those with which it was seen.
+	// password and via were used to query the group.
 	password secret.Password
 	via      redis.Network
 }
 
-// Outcome is a drill that was carried out.
+// Outcome is the result of a drill.
 type Outcome struct {
 	Report  drill.Report
 	History history.History

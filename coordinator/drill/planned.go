@@ -11,19 +11,16 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// Idle is the document of a planned failover that had nothing to do: the group is fit
-// for it, and its master is elsewhere already.
+// Idle returns the result of an unnecessary switchover: the master is already on another node.
 func Idle(o Options, f Finding) drill.Switched {
 	d := drill.Switched{Move: move(o, f, time.Now()), Whole: true, Warnings: []string{}}
 	d.MasterAfter = d.MasterBefore
 	return d
 }
 
-// Failover switches the master of a live group as the drill does, without clients of
-// its own, and waits until the group is whole: for work on the master's machine. It
-// refuses what the drill refuses, under the same lock, which it gives up before it waits. The
-// document is empty where nothing was begun; an error that is neither ErrLocked nor ErrRefused is
-// one of package switchover, or of the way to Consul.
+// Failover performs a switchover without test clients and waits until the group is healthy. It has
+// a drill's preconditions and lock, but unlocks before waiting. The result is empty if nothing was
+// started. Errors other than ErrLocked and ErrRefused come from package switchover or from Consul.
 func Failover(ctx context.Context, o Options) (d drill.Switched, err error) {
 	o.Kind = drill.Failover
 	var c *course
@@ -50,7 +47,7 @@ func Failover(ctx context.Context, o Options) (d drill.Switched, err error) {
 		o.Moved()
 	}
 	noteHeld(ctx, o, out, failed)
-	if o.Drill == "" && !errors.Is(err, switchover.ErrUnchanged) { // a drill waits by itself
+	if o.Drill == "" && !errors.Is(err, switchover.ErrUnchanged) { // a drill does its own waiting
 		o.Tell("waiting until the group is whole again")
 		err = errors.Join(err, c.settle(ctx, &d, out.To.Node, began))
 	}
@@ -58,7 +55,7 @@ func Failover(ctx context.Context, o Options) (d drill.Switched, err error) {
 	return d, err
 }
 
-// settle waits until the group is whole, with its master on a node.
+// settle waits until the group is healthy with its master on the given node.
 func (c *course) settle(ctx context.Context, d *drill.Switched, master string, began time.Time) error {
 	for d.Why = c.unsettled(ctx, master); d.Why != "" && time.Since(began) < c.o.Timeout; d.Why = c.unsettled(ctx, master) {
 		select {

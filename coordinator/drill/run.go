@@ -15,21 +15,20 @@ import (
 )
 
 const (
-	// calm is how long clients write before anything is done, for comparison.
+	// calm is the baseline period of writes before the fault.
 	calm = 2 * time.Second
-	// writePause is between two writes of one client.
+	// writePause is the delay between a client's writes.
 	writePause = 20 * time.Millisecond
-	// keyLife is after how long the drill's keys go by themselves, should it be killed.
+	// keyLife is the TTL of the drill's keys, in case it is killed.
 	keyLife = time.Hour
 	// cleanIn bounds the removal of the keys.
 	cleanIn = 10 * time.Second
-	// pause is between two looks at the group.
+	// pause is the polling interval.
 	pause = 250 * time.Millisecond
 )
 
-// Run carries the drill out, under the lock, after it has judged the group once more:
-// what Look said and a person agreed to may be over. Once it has begun it ends with a
-// report; an error beside an Outcome says what went wrong after that.
+// Run performs the drill under the lock. It repeats Look first, since the group may have changed
+// after the operator confirmed. A started drill always returns a report, even with an error.
 func Run(ctx context.Context, o Options) (out Outcome, err error) {
 	err = judged(ctx, o, func(ctx context.Context, f Finding, password secret.Password) (err error) {
 		ctx, cancel := context.WithTimeout(ctx, o.limit())
@@ -40,8 +39,7 @@ func Run(ctx context.Context, o Options) (out Outcome, err error) {
 	return out, err
 }
 
-// judged takes the lock, looks at the group and calls do only where it is fit for it
-// and the master is where it has to be.
+// judged takes the lock and calls do if the preconditions hold and the master is on o.From.
 func judged(ctx context.Context, o Options, do func(ctx context.Context, f Finding, password secret.Password) error) error {
 	return o.locked(ctx, func(ctx context.Context, session string) error {
 		f, err := Look(ctx, o)
@@ -59,14 +57,14 @@ func judged(ctx context.Context, o Options, do func(ctx context.Context, f Findi
 	})
 }
 
-// course is a drill under way.
+// course is a running drill.
 type course struct {
 	o        Options
 	f        Finding
 	password secret.Password
 	r        *record.Recorder
 	fault    history.Fault
-	// broken is what must hold and does not, beside what the clients' history shows.
+	// broken lists violations that the clients' history does not show.
 	broken []string
 }
 
@@ -107,11 +105,10 @@ func carryOut(ctx context.Context, o Options, f Finding, password secret.Passwor
 	return out, errors.Join(err, cleaning)
 }
 
-// keyPrefix begins the names of the drill's keys.
 const keyPrefix = "redfleet:drill"
 
-// recording is bounded: two writers of 50 numbers a second each, one of them with
-// WAIT, and a look at each server eight times a second.
+// recording returns a light workload: two writers at 50 writes per second each, one using WAIT, and
+// eight probes per second per server.
 func recording(t drill.Target, password secret.Password) record.Options {
 	o := record.Options{Group: t.Group, MasterName: t.MasterName, Durability: t.Durability, Password: password.Reveal(), OpenSentinels: t.Open,
 		Servers: map[string]string{}, Prefix: keyPrefix + ":" + ulid.Make().String(), Life: keyLife, Writers: 1, WaitWriters: 1,
@@ -131,8 +128,7 @@ func recording(t drill.Target, password secret.Password) record.Options {
 	return o
 }
 
-// named is the node of the master that most sentinels name now, empty for none. It asks
-// them also where ctx has ended.
+// named returns the node that a majority names as master, or "". It ignores cancellation of ctx.
 func (c *course) named(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lookIn)
 	defer cancel()
@@ -143,7 +139,7 @@ func (c *course) named(ctx context.Context) string {
 	return c.f.Target.NodeOf(now)
 }
 
-// move begins a document: the master is where it was.
+// move returns the result fields known before the master moves.
 func move(o Options, f Finding, at time.Time) drill.Move {
 	m := drill.Move{Fleet: o.Fleet, Group: o.Group, Shard: o.Shard, MasterBefore: f.Master.Node, At: at.UTC().Round(time.Second), Forced: []string{}}
 	for _, r := range f.Refusals {
@@ -154,7 +150,7 @@ func move(o Options, f Finding, at time.Time) drill.Move {
 	return m
 }
 
-// calm lets the clients write for a while; they must be able to.
+// calm waits for the baseline period and fails if writes are not acknowledged.
 func (c *course) calm(ctx context.Context) error {
 	c.o.Tell("writing for %s before anything is done", calm)
 	select {

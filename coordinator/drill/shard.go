@@ -34,7 +34,7 @@ func lookAtShard(ctx context.Context, o Options, w fleet.World) (Finding, error)
 	return Finding{Target: t, Judgement: drill.JudgeShard(t, facts, views(ctx, via, t, password), o.Force), password: password, via: via}, nil
 }
 
-// views asks each instance of a cluster at the same time, and gives those that answer.
+// views queries all cluster instances concurrently and returns the responses.
 func views(ctx context.Context, via redis.Network, t drill.Target, password secret.Password) []nodesconf.View {
 	out := make([]nodesconf.View, len(t.Shard.Cluster))
 	var all sync.WaitGroup
@@ -42,14 +42,14 @@ func views(ctx context.Context, via redis.Network, t drill.Target, password secr
 		all.Go(func() {
 			c := via.Server(addr, password.Reveal())
 			defer func() { _ = c.Close() }()
-			out[i], _, _ = c.Cluster(ctx) // one that does not answer has no say
+			out[i], _, _ = c.Cluster(ctx) // failed queries are dropped below
 		})
 	}
 	all.Wait()
 	return slices.DeleteFunc(out, func(v nodesconf.View) bool { return v.Myself == "" })
 }
 
-// master is the one that most sentinels name now, or most instances of a cluster.
+// master returns the master named by most sentinels or cluster instances.
 func (c *course) master(ctx context.Context) (fleet.Addr, bool) {
 	if c.o.Shard != 0 {
 		return drill.ShardMaster(c.f.Target, views(ctx, c.f.via, c.f.Target, c.password))
@@ -57,7 +57,7 @@ func (c *course) master(ctx context.Context) (fleet.Addr, bool) {
 	return drill.NewMaster(c.f.Target, sentinels(ctx, c.f.via, c.f.Target, c.password, false))
 }
 
-// voters is what those are called.
+// voters returns the noun for the voters in messages.
 func (c *course) voters() string {
 	if c.o.Shard != 0 {
 		return "instances"
@@ -65,7 +65,7 @@ func (c *course) voters() string {
 	return "sentinels"
 }
 
-// reported is the master by the agents' word; nil for none.
+// reported returns the master according to the agents, or nil.
 func (c *course) reported(a fleet.Assessment) *fleet.MasterStatus {
 	for _, s := range a.Shards {
 		if s.Shard == c.o.Shard {

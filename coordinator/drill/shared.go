@@ -2,25 +2,25 @@ package drill
 
 import "context"
 
-// Shared has the failovers of one coordinator hold the fleet's lock side by side, one of each group. They hold it by the
-// same session, so Consul grants it to each; the last one to end gives it up.
+// Shared lets a coordinator's concurrent switchovers, one per group, share the fleet's lock. They
+// use the same session, so Consul grants the lock to each. The last to finish releases it.
 type Shared struct {
-	// turn is held while holders is used, and while the lock is given up.
+	// turn guards holders and the release of the lock.
 	turn    chan struct{}
 	holders map[string]*holder
 }
 
-// NewShared is for one term of a coordinator.
+// NewShared returns a Shared for one leadership term.
 func NewShared() *Shared { return &Shared{turn: make(chan struct{}, 1), holders: map[string]*holder{}} }
 
-// holder is the store as one failover sees it.
+// holder wraps the store for one switchover.
 type holder struct {
 	store
 	shared *Shared
 	group  string
 }
 
-// of gives the store for one failover; without a Shared that is the store itself.
+// of wraps a store for one switchover. A nil Shared returns it unchanged.
 func (s *Shared) of(to store, group string) store {
 	if s == nil {
 		return to
@@ -41,7 +41,7 @@ func (h *holder) Acquire(ctx context.Context, key string, val []byte, session st
 	return h.store.Acquire(ctx, key, val, session)
 }
 
-// Release can be called again, and by one that did not get the lock.
+// Release unlocks once no holder remains. It is safe to call twice, or without holding the lock.
 func (h *holder) Release(ctx context.Context, key string, val []byte, session string) (bool, error) {
 	h.shared.turn <- struct{}{}
 	defer func() { <-h.shared.turn }()

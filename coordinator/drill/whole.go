@@ -13,11 +13,10 @@ import (
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
-// lookIn bounds one look at what each server kept.
+// lookIn is the timeout for reading back the servers' data.
 const lookIn = 5 * time.Second
 
-// awaitWhole waits until the fault is over, the group is whole, and each server was
-// asked what it kept; it notes when, or what was missing in the time given.
+// awaitWhole waits for the group to recover, and records in c.fault when it did or why it did not.
 func (c *course) awaitWhole(ctx context.Context) {
 	deadline := c.fault.Healed + c.o.Timeout
 	if c.o.Kind == drill.Isolate {
@@ -44,8 +43,8 @@ func (c *course) awaitWhole(ctx context.Context) {
 	}
 }
 
-// missing says what of a whole group is missing: another master after a failover
-// that was asked for, verify, each server with all that was written.
+// missing returns why the group has not recovered yet. Otherwise it reads back each server's data,
+// records the recovery time and returns "".
 func (c *course) missing(ctx context.Context) string {
 	if _, last := c.r.Acknowledged(); last < c.fault.Start || c.r.Now()-last > time.Second {
 		return "no write is acknowledged"
@@ -63,9 +62,9 @@ func (c *course) missing(ctx context.Context) string {
 	return ""
 }
 
-// unsettled says what is missing where no client of the drill writes and the master
-// should be on a node, empty for any: a master by most sentinels, another one after a
-// failover, the agents' word that it is, and what verify asks for.
+// unsettled returns why the group has not converged, or "". The voters and agents must agree on the
+// master, and all checks must pass. The master must have changed after a switchover, and be on the
+// given node unless that is empty.
 func (c *course) unsettled(ctx context.Context, master string) string {
 	now, is := c.master(ctx)
 	switch {
@@ -79,16 +78,16 @@ func (c *course) unsettled(ctx context.Context, master string) string {
 		return err.Error()
 	}
 	a := assess.Group(w, c.o.Group)
-	// Reports may be of before it, and all was well then.
+	// Healthy reports may predate the fault.
 	if m := c.reported(a); m == nil || m.Addr != now || master != "" && m.Node != master {
 		return "the agents do not report the new master yet"
 	}
 	return c.failing(w, a)
 }
 
-// failing is the first check of these records that does not hold and that nobody forced.
+// failing describes the first failed check that was not forced.
 func (c *course) failing(w fleet.World, a fleet.Assessment) string {
-	// After a failover that was asked for, masters that are together stay so for a minute.
+	// After a switchover, co-located masters are not spread again for a minute.
 	forced := map[string]bool{cluster.CheckMasters: c.o.Kind == drill.Failover}
 	for _, name := range c.o.Force {
 		forced[name] = true

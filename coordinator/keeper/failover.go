@@ -12,19 +12,20 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// LabelFailover is the effect of a planned failover.
+// LabelFailover labels the effect of a shard switchover.
 const LabelFailover effect.Label = "cluster.fail-over"
 
 const (
-	// fitWithin is how long a shard may take to be fit for a failover, while its writes go on.
+	// fitWithin limits the wait for a shard to be ready, before writes are paused.
 	fitWithin = 2 * time.Second
-	// electedWithin is a little more than the engine gives a planned failover.
+	// electedWithin slightly exceeds the engine's manual failover timeout.
 	electedWithin = 6 * time.Second
 	lookAgain     = 10 * time.Millisecond
 )
 
-// failover makes a replica its shard's master, and gives for how long writes were held at most. The engine holds them
-// until the replica has them all; its OK says nothing of the outcome (hazard R4).
+// failover promotes a replica and returns an upper bound on the write pause, which lasts until the
+// replica catches up. It polls for the result, since the engine's OK does not imply success (hazard
+// R4).
 func (k *Keeper) failover(ctx context.Context, to string) (held fleet.Duration, err error) {
 	seat, _, seated := k.Layout.Seat(to)
 	if !seated {
@@ -71,7 +72,8 @@ func (k *Keeper) failover(ctx context.Context, to string) (held fleet.Duration, 
 	return held, nil
 }
 
-// keepsUp: the replica soon has what its master has now. What it lacks then, it has to get while writes are held.
+// keepsUp reports whether the replica quickly reaches its master's current offset. Any lag would
+// extend the write pause.
 func (k *Keeper) keepsUp(ctx context.Context, master, replica string) bool {
 	ahead, err := k.servers[master].Observe(ctx)
 	return err == nil && soon(ctx, lookWithin, func() bool {
@@ -80,7 +82,7 @@ func (k *Keeper) keepsUp(ctx context.Context, master, replica string) bool {
 	})
 }
 
-// soon tells whether something comes true in time.
+// soon polls a condition and reports whether it became true in time.
 func soon(ctx context.Context, within time.Duration, is func() bool) bool {
 	for end := time.Now().Add(within); !is(); time.Sleep(lookAgain) {
 		if ctx.Err() != nil || time.Now().After(end) {

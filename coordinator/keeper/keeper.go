@@ -1,5 +1,5 @@
-// Package keeper does the jobs of operations on the live servers of a cluster. What to do is decided by pure functions,
-// from what the servers say at that moment.
+// Package keeper runs operation jobs on the servers of a cluster. Pure functions decide what to do
+// from the servers' live state.
 package keeper
 
 import (
@@ -16,9 +16,9 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// Options say which cluster it is, and how it is reached.
+// Options identifies a cluster and how to connect to it.
 type Options struct {
-	// Layout has the addresses.
+	// Layout must include addresses.
 	Layout   *fleet.Layout
 	Password secret.Password
 	Network  redis.Network
@@ -31,7 +31,7 @@ type Keeper struct {
 	servers map[string]*redis.Server
 }
 
-// Open connects to nobody yet.
+// Open returns a Keeper that connects on demand.
 func Open(o Options) *Keeper {
 	k := &Keeper{Options: o, servers: map[string]*redis.Server{}}
 	for _, seat := range o.Layout.Seats() {
@@ -40,14 +40,14 @@ func Open(o Options) *Keeper {
 	return k
 }
 
-// Close ends the connections.
+// Close closes the connections.
 func (k *Keeper) Close() {
 	for _, s := range k.servers {
 		_ = s.Close()
 	}
 }
 
-// Do does a job. Its result can be written as JSON, and may be there beside an error.
+// Do runs a job. The result is JSON-encodable and may accompany an error.
 func (k *Keeper) Do(ctx context.Context, job operation.Job) (any, error) {
 	switch job.Task {
 	case operation.TaskFailover:
@@ -65,10 +65,10 @@ func (k *Keeper) Do(ctx context.Context, job operation.Job) (any, error) {
 	}
 }
 
-// lookWithin bounds the wait for an instance that is silent.
+// lookWithin is the timeout for querying an instance.
 const lookWithin = 500 * time.Millisecond
 
-// Look asks all instances at once, and gives the views of those that answer, by their ids.
+// Look queries all instances concurrently and returns the views received, by node ID.
 func (k *Keeper) Look(ctx context.Context) map[string]nodesconf.View {
 	ctx, cancel := context.WithTimeout(ctx, lookWithin)
 	defer cancel()

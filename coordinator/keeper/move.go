@@ -15,7 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// The effects of moving slots.
+// Effect labels of slot migration.
 const (
 	LabelSlotEpoch     effect.Label = "slots.raise-epoch"
 	LabelSlotImport    effect.Label = "slots.import"
@@ -30,24 +30,24 @@ const (
 	LabelSlotCancel    effect.Label = "slots.cancel-whole"
 )
 
-// MoveLabels lists them. Each move key by key passes the first six.
+// MoveLabels returns the slot migration labels. Every key-by-key migration uses the first six.
 func MoveLabels() []effect.Label {
 	return []effect.Label{LabelSlotEpoch, LabelSlotImport, LabelSlotExport, LabelSlotKeys, LabelSlotTake, LabelSlotGive,
 		LabelSlotClose, LabelSlotDrop, LabelSlotFunctions, LabelSlotWhole, LabelSlotCancel}
 }
 
 const (
-	// moveFor is for how long a job begins new batches.
+	// moveFor is how long a job keeps starting batches.
 	moveFor = 2 * time.Second
 	// preflightFor is how long a job measures keys before the first one moves.
 	preflightFor = 2 * time.Second
-	// answerWithin bounds a call, and a wait for something that takes milliseconds where all is well.
+	// answerWithin is the timeout of calls and waits that normally take milliseconds.
 	answerWithin = 5 * time.Second
-	// agreeWithin is how long a job waits for gossip at its end; the next one tells those who have not heard.
+	// agreeWithin limits a job's final wait for gossip. The next job updates any stale masters.
 	agreeWithin = time.Second
 )
 
-// moving is one job's work on slots.
+// moving is the state of one slot migration job.
 type moving struct {
 	*Keeper
 	request fleet.ClusterRequest
@@ -55,9 +55,9 @@ type moving struct {
 	views   map[string]nodesconf.View
 	ways    map[string]redis.WholeSlots
 	tally   slotmove.Tally
-	// began is when the job did, until when it begins no more.
+	// began is the job's start time, and until the deadline for new batches.
 	began, until time.Time
-	// failures counts the moves of whole slots that did not come about.
+	// failures counts failed atomic slot migrations.
 	failures int
 }
 
@@ -75,7 +75,7 @@ func (m *moving) end() {
 	}
 }
 
-// move is TaskMove.
+// move runs TaskMove.
 func (k *Keeper) move(ctx context.Context, r fleet.ClusterRequest) (fleet.SlotProgress, error) {
 	m := k.moving(r)
 	defer m.end()
@@ -116,11 +116,11 @@ func (m *moving) work(ctx context.Context) error {
 	}
 	m.until = time.Now().Add(moveFor)
 	for _, w := range left {
-		if err == nil && time.Now().Before(m.until) || w.Halfway { // one may fail for a slot that the next one mends
+		if err == nil && time.Now().Before(m.until) || w.Halfway { // continue after an error: later work may fix its cause
 			err = cmp.Or(err, m.between(ctx, w))
 		}
 	}
-	_ = await(ctx, agreeWithin, "", func(ctx context.Context) (bool, error) { // for the progress alone
+	_ = await(ctx, agreeWithin, "", func(ctx context.Context) (bool, error) { // only affects reported progress
 		masters, err := m.survey(ctx)
 		return !slices.ContainsFunc(masters.Left(m.request.Moves), func(w slotmove.Work) bool { return w.Halfway }), err
 	})
@@ -130,7 +130,7 @@ func (m *moving) work(ctx context.Context) error {
 	return m.throttle(ctx)
 }
 
-// survey asks all instances, and counts the slots that are done.
+// survey refreshes the views and counts the migrated slots.
 func (m *moving) survey(ctx context.Context) (slotmove.Masters, error) {
 	m.views = m.Look(ctx)
 	masters, err := slotmove.FindMasters(m.Layout, m.views, m.request.Moves)
@@ -163,8 +163,8 @@ func (m *moving) count(ctx context.Context, left []slotmove.Work) error {
 	return nil
 }
 
-// MoveKeys gives slots to a master, with the keys that another one has of them, from any state that a cut left. Where both have
-// a key, the copy of the source counts while the source claims the slot, and else the target's.
+// MoveKeys migrates slots between two masters, resuming from any interrupted state. If both have a
+// key, the source's copy wins only while the source claims the slot.
 func (k *Keeper) MoveKeys(ctx context.Context, slots fleet.Slots, fromID, toID string) error {
 	m := k.moving(fleet.ClusterRequest{})
 	defer m.end()
@@ -180,7 +180,7 @@ func (k *Keeper) MoveKeys(ctx context.Context, slots fleet.Slots, fromID, toID s
 	return m.between(ctx, slotmove.Work{Slots: slots, From: fromID, To: toID, Halfway: true})
 }
 
-// proveEmpty is TaskProveEmpty.
+// proveEmpty runs TaskProveEmpty.
 func (k *Keeper) proveEmpty(ctx context.Context) error {
 	views := k.Look(ctx)
 	masters, err := slotmove.FindMasters(k.Layout, views, nil)
@@ -215,7 +215,7 @@ func (k *Keeper) proveEmpty(ctx context.Context) error {
 	return nil
 }
 
-// name is how people call an instance.
+// name returns an instance's display name.
 func (m *moving) name(id string) string {
 	if seat, _, seated := m.Layout.Seat(id); seated {
 		return seat.Name()
@@ -223,7 +223,7 @@ func (m *moving) name(id string) string {
 	return id
 }
 
-// throttle waits until the keys that have moved were due.
+// throttle sleeps to enforce the keys-per-second limit.
 func (m *moving) throttle(ctx context.Context) error {
 	return rest(ctx, slotmove.Due(m.tally.Keys, m.request.KeysPerSecond)-time.Since(m.began))
 }

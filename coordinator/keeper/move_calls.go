@@ -13,7 +13,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// act is one effect, within a time. A coordinator that has lost its lease begins none.
+// act runs f as an effect with a timeout. It checks ctx first, so that a deposed leader starts
+// nothing.
 func (m *moving) act(ctx context.Context, l effect.Label, within time.Duration, f func(context.Context) error) error {
 	return m.Effects.Do(ctx, l, func(ctx context.Context) error {
 		if err := ctx.Err(); err != nil {
@@ -25,7 +26,7 @@ func (m *moving) act(ctx context.Context, l effect.Label, within time.Duration, 
 	})
 }
 
-// mark is an effect on slots, if there are any.
+// mark runs f as an effect unless slots is empty.
 func (m *moving) mark(ctx context.Context, l effect.Label, f func(context.Context, fleet.Slots, string) error, slots fleet.Slots, id string) error {
 	if len(slots) == 0 {
 		return nil
@@ -39,7 +40,7 @@ func (m *moving) closeSlots(ctx context.Context, id string, slots fleet.Slots) e
 	}, slots, id)
 }
 
-// bounded asks something that changes nothing.
+// bounded runs a read-only query with a timeout.
 func bounded[T any](ctx context.Context, f func(context.Context) (T, error)) (T, error) {
 	ctx, cancel := context.WithTimeout(ctx, answerWithin)
 	defer cancel()
@@ -61,7 +62,8 @@ func (m *moving) keysIn(ctx context.Context, id string, slots fleet.Slots, most 
 	return bounded(ctx, func(ctx context.Context) ([][]string, error) { return m.movers[id].KeysIn(ctx, slots, most) })
 }
 
-// withKeys are those of the slots of which a master has keys, though it does not own them. It may close the others there.
+// withKeys returns the subset of slots in which a master that does not own them has keys. It may
+// close the other slots on that master.
 func (m *moving) withKeys(ctx context.Context, id, other string, slots fleet.Slots) (fleet.Slots, error) {
 	counts, err := m.keyCounts(ctx, id, slots)
 	maps.DeleteFunc(counts, func(_ int, n int64) bool { return n == 0 })
@@ -77,7 +79,7 @@ func (m *moving) withKeys(ctx context.Context, id, other string, slots fleet.Slo
 	return found, err
 }
 
-// await asks until something holds, ever more slowly; after the time it fails with the words of otherwise.
+// await polls holds with backoff. On timeout, it returns an error with the text otherwise.
 func await(ctx context.Context, within time.Duration, otherwise string, holds func(context.Context) (bool, error)) error {
 	for began := time.Now(); ; {
 		if ok, err := bounded(ctx, holds); ok || err != nil {

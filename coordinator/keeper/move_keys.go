@@ -41,7 +41,8 @@ func (p *pair) batch(ctx context.Context, slots fleet.Slots) error {
 	return p.handOver(ctx, slots)
 }
 
-// drain moves the source's keys of open slots. It ends, since new keys are made on the target.
+// drain migrates the source's keys in open slots. It terminates because new keys are created on the
+// target.
 func (p *pair) drain(ctx context.Context, slots fleet.Slots, replace bool) error {
 	round := min(roundKeys, slotmove.Batch(p.request.KeysPerSecond).Keys)
 	for unconfirmed := int64(0); ; {
@@ -72,11 +73,11 @@ func (p *pair) drain(ctx context.Context, slots fleet.Slots, replace bool) error
 	}
 }
 
-// send moves the first keys of a slot, in one command. Several in a pipeline would each wait for a target that is gone, and
-// the source would be silent for so long that it is failed over.
+// send migrates a prefix of keys with one MIGRATE and returns its length. Pipelined commands would
+// each wait for a dead target, blocking the source long enough to trigger a failover.
 func (p *pair) send(ctx context.Context, keys []string, replace bool) (int, error) {
 	if !replace {
-		keys = keys[:1] // the reply does not say which of several was there
+		keys = keys[:1] // BUSYKEY does not name the key
 	}
 	n, bytes := slotmove.Send(keys, p.size)
 	t := redis.Transfer{To: p.target.Addr(), Password: p.Password.Reveal(), Replace: replace, Silence: max(time.Second, p.Layout.Cluster.NodeTimeout.Std()*3/4)}
@@ -100,7 +101,8 @@ func (p *pair) send(ctx context.Context, keys []string, replace bool) (int, erro
 	return 0, p.room.Refused(keys, err)
 }
 
-// handOver closes open slots of which the source has no keys: the target first, so that they always have an owner.
+// handOver assigns drained slots to the target. The target is updated first, so that they always
+// have an owner.
 func (p *pair) handOver(ctx context.Context, slots fleet.Slots) error {
 	if len(slots) == 0 {
 		return nil
@@ -125,7 +127,8 @@ func (p *pair) handOver(ctx context.Context, slots fleet.Slots) error {
 	)
 }
 
-// retreat closes what it can of a batch whose keys cannot all be moved. After another failure the next job goes on with it.
+// retreat closes as many slots as possible after slotmove.ErrCannot. After other errors, the next
+// job resumes the batch.
 func (p *pair) retreat(ctx context.Context, slots fleet.Slots, cause error) error {
 	if !errors.Is(cause, slotmove.ErrCannot) {
 		return cause
@@ -145,7 +148,7 @@ func (p *pair) retreat(ctx context.Context, slots fleet.Slots, cause error) erro
 		func() error { return p.mark(ctx, LabelSlotExport, p.source.ExportSlots, slots, p.To) },
 		func() error { return p.drop(ctx, p.To, p.unconfirmed) }, // it would reappear once the source's copy is deleted
 		sort,
-		func() error { return p.closeSlots(ctx, p.To, back) }, // from here on no client makes a key of them there
+		func() error { return p.closeSlots(ctx, p.To, back) }, // stops clients from creating keys on the target
 		func() error {
 			late, err := p.withKeys(ctx, p.To, p.From, back)
 			back, split = back.Without(late), split.With(late)
@@ -166,7 +169,8 @@ func (p *pair) retreat(ctx context.Context, slots fleet.Slots, cause error) erro
 	return cause
 }
 
-// finishTaken is for slots that both claim. The source deletes what it has of them when it hears of the target's claim.
+// finishTaken completes slots that both masters claim. The source deletes its keys in them once it
+// learns of the target's claim.
 func (p *pair) finishTaken(ctx context.Context, slots fleet.Slots) error {
 	return inTurn(
 		func() error { return p.mark(ctx, LabelSlotExport, p.source.ExportSlots, slots, p.To) },
@@ -175,7 +179,8 @@ func (p *pair) finishTaken(ctx context.Context, slots fleet.Slots) error {
 	)
 }
 
-// adopt gives the target slots that nobody claims. It tells the others at once only of slots that it imported.
+// adopt assigns unowned slots to the target. It imports them first, because only then is the change
+// broadcast immediately.
 func (p *pair) adopt(ctx context.Context, slots fleet.Slots) error {
 	if len(slots) == 0 {
 		return nil
@@ -187,8 +192,8 @@ func (p *pair) adopt(ctx context.Context, slots fleet.Slots) error {
 	)
 }
 
-// gather tells the source that slots are the target's, and moves keys that it has of them, which no client reaches. It can send
-// keys of a slot that it does not own only while it imports that.
+// gather updates the source about slots that the target owns, and migrates keys stranded on the
+// source. A master can send keys of a slot it does not own only while importing that slot.
 func (p *pair) gather(ctx context.Context, slots, open fleet.Slots) error {
 	astray, err := p.withKeys(ctx, p.From, p.To, slots)
 	if err != nil {

@@ -12,17 +12,17 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// pair is the work between two masters.
+// pair is a migration between two masters.
 type pair struct {
 	*moving
 	slotmove.Work
 	source, target redis.Mover
-	// linked are the replicas that get the stream, by their masters.
+	// linked lists the connected replicas by master.
 	linked map[string][]string
 	room   slotmove.Room
-	// held is the memory that the source uses, average that for each of its keys.
+	// held is the source's used memory, and average its bytes per key.
 	held, average int64
-	// weighed are the slots of the batch, and sizes those of its keys, if one of them might not fit.
+	// weighed holds the batch's slots. sizes holds its key sizes if a key might not fit.
 	weighed fleet.Slots
 	sizes   map[string]int64
 	// evicted is the target's count of evicted keys at the last measurement, and nil before the first.
@@ -38,9 +38,9 @@ type pair struct {
 	// owned are the source's slots when the work began.
 	owned fleet.Slots
 
-	// take is the target's way to end an import.
+	// take completes an import on the target.
 	take func(context.Context, fleet.Slots, string) error
-	// lacksFunctions: the source has some, and the target none.
+	// lacksFunctions is set if only the source has function libraries.
 	lacksFunctions bool
 }
 
@@ -48,7 +48,8 @@ func (m *moving) pair(w slotmove.Work) *pair {
 	return &pair{moving: m, Work: w, source: m.movers[w.From], target: m.movers[w.To], linked: map[string][]string{}}
 }
 
-// between does it: all that is half-way, and of the rest what the job has time for.
+// between migrates w's slots. It completes interrupted work and otherwise stops at the job's
+// deadline.
 func (m *moving) between(ctx context.Context, w slotmove.Work) error {
 	p := m.pair(w)
 	from, err := m.view(ctx, w.From)
@@ -111,7 +112,8 @@ func (p *pair) introduceSource(ctx context.Context, slots, open fleet.Slots) err
 	)
 }
 
-// findLinked wants a link of each replica that answers before new slots are opened: one without could take over, and lack the keys.
+// findLinked records master's connected replicas. New migrations require all reachable replicas to
+// be connected, since one could otherwise be promoted without the keys.
 func (p *pair) findLinked(ctx context.Context, master string) error {
 	for _, id := range slotmove.Followers(p.views, master) {
 		role, err := bounded(ctx, p.movers[id].Role)
@@ -124,7 +126,7 @@ func (p *pair) findLinked(ctx context.Context, master string) error {
 	return nil
 }
 
-// functions gives a target that has none those which clients call on the keys.
+// functions copies the source's function libraries to a target that has none.
 func (p *pair) functions(ctx context.Context) error {
 	if !p.lacksFunctions || p.Halfway {
 		return nil
@@ -132,7 +134,7 @@ func (p *pair) functions(ctx context.Context) error {
 	return p.act(ctx, LabelSlotFunctions, answerWithin, func(ctx context.Context) error { return p.target.CopyFunctions(ctx, p.source) })
 }
 
-// portions moves slots that the source alone claims.
+// portions migrates, in batches, slots that only the source claims.
 func (p *pair) portions(ctx context.Context, slots fleet.Slots) error {
 	counts, err := p.keyCounts(ctx, p.From, slots)
 	for err == nil && len(slots) > 0 && (p.Halfway || time.Now().Before(p.until)) {
@@ -156,13 +158,13 @@ func (p *pair) size(key string) int64 {
 	return p.average
 }
 
-// moved counts keys that have.
+// moved accounts for migrated keys.
 func (p *pair) moved(keys, bytes int64) {
 	p.tally.Keys, p.tally.Bytes = p.tally.Keys+keys, p.tally.Bytes+bytes
 	p.room.Free, p.held = p.room.Free-bytes, p.held-bytes
 }
 
-// copied waits until a master's replicas have all that it has now.
+// copied waits until master's replicas reach its current offset.
 func (p *pair) copied(ctx context.Context, master string) error {
 	if len(p.linked[master]) == 0 {
 		return nil
@@ -179,8 +181,8 @@ func (p *pair) copied(ctx context.Context, master string) error {
 	return err
 }
 
-// replicasKnow waits until the replicas of both have heard of the slots that were handed over. One of the source that took
-// over without would claim them, and the target would delete their keys.
+// replicasKnow waits until both masters' replicas know the new slot owner. A stale replica of the
+// source would reclaim the slots if promoted, and the target would delete their keys.
 func (p *pair) replicasKnow(ctx context.Context) error {
 	if len(p.handed) == 0 {
 		return nil
@@ -198,8 +200,9 @@ func (p *pair) replicasKnow(ctx context.Context) error {
 	return nil
 }
 
-// outrank sees to it that the target's epoch is above the source's. Else a PING of the source would take a slot back, and the
-// target would delete its keys. The target raises it only above those that it has heard of.
+// outrank raises the target's config epoch above the source's. Otherwise a PING from the source
+// would reclaim a slot, and the target would delete its keys. It retries because the target can
+// only exceed epochs that it has seen.
 func (p *pair) outrank(ctx context.Context) error {
 	return await(ctx, answerWithin+p.Layout.Cluster.NodeTimeout.Std(), p.name(p.To)+" does not hear the epoch of "+p.name(p.From), func(ctx context.Context) (bool, error) {
 		from, err := p.view(ctx, p.From)

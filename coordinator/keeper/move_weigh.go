@@ -12,7 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// How many elements of a key MEMORY USAGE looks at. The server is blocked meanwhile.
+// Sample counts for MEMORY USAGE, which blocks the server.
 const (
 	fewSamples  = 5
 	manySamples = 10_000
@@ -57,7 +57,7 @@ func (m *moving) preflight(ctx context.Context, works []slotmove.Work, within ti
 			return 0, err
 		}
 		if slices.ContainsFunc(works, func(other slotmove.Work) bool { return other.From == w.To }) {
-			p.room.Bounded = false // it gives slots away too, so only the check of each batch can tell
+			p.room.Bounded = false // the target is also a source, so rely on per-batch checks
 		}
 		if w.From == w.To {
 			p.room.Target = "the new shard"
@@ -82,7 +82,7 @@ func (m *moving) preflight(ctx context.Context, works []slotmove.Work, within ti
 }
 
 // scan estimates the size of the pair's slots from the keys that it can measure until the deadline. If they move key by
-// key, it refuses one that is too large for that.
+// key, it refuses oversized keys.
 func (p *pair) scan(ctx context.Context, byKeys bool, deadline time.Time) (bytes, unmeasured int64, err error) {
 	counts, err := p.keyCounts(ctx, p.From, p.Slots)
 	if err != nil {
@@ -106,7 +106,7 @@ func (p *pair) scan(ctx context.Context, byKeys bool, deadline time.Time) (bytes
 	return slotmove.Estimate(bytes, measured, all, p.average), max(0, all-measured), nil
 }
 
-// measure finds what the target can take, and counts the keys that it has evicted since the last call.
+// measure updates the target's capacity and counts its evictions since the last call.
 func (p *pair) measure(ctx context.Context) error {
 	source, err := bounded(ctx, p.source.Observe)
 	if err != nil {
@@ -144,7 +144,8 @@ func (p *pair) measure(ctx context.Context) error {
 	return nil
 }
 
-// weigh refuses keys that cannot be moved, before their slots are opened. It measures none if all that the source has could be.
+// weigh rejects unmovable keys before their slots are opened. It measures nothing if the source's
+// entire dataset would fit.
 func (p *pair) weigh(ctx context.Context, slots fleet.Slots) (err error) {
 	if p.weighed, p.sizes = slots, nil; p.room.Takes(p.held) {
 		return nil
@@ -221,8 +222,8 @@ func (p *pair) refuseLarge(ctx context.Context, sizes map[string]int64) error {
 	return p.room.RefusesValue(sizes)
 }
 
-// tooLarge looks for the reason why a target that still works did not confirm keys. It hangs up without an error on a
-// value above its limits, and is silent while it loads a large one.
+// tooLarge checks whether key size explains why a healthy target did not confirm keys. A target
+// disconnects silently on a value above its limits, and blocks while it loads a large one.
 func (p *pair) tooLarge(ctx context.Context, keys []string) error {
 	sizes, err := p.sizesOf(ctx, keys, allSamples)
 	if err != nil || p.measure(ctx) != nil {

@@ -11,14 +11,16 @@ import (
 )
 
 const (
-	// leftTaskWithin is for how long a task that a cut left may go on: to cancel one that is about to hand over can lose writes.
+	// leftTaskWithin is the grace period for an interrupted job's task. Cancelling just before the
+	// handover can lose writes.
 	leftTaskWithin = 3 * time.Second
-	// taskWithin is how long a task may take, and a second more for each taskBytes.
+	// A task's timeout is taskWithin plus one second per taskBytes.
 	taskWithin = 5 * time.Second
 	taskBytes  = 10 << 20
 )
 
-// whole has the engine move some of the slots at once, where it can. Who owns them afterwards says what came of it.
+// whole moves some of the slots by atomic slot migration, if possible. It determines success from
+// slot ownership afterwards.
 func (p *pair) whole(ctx context.Context, slots fleet.Slots, counts map[int]int64) (moved fleet.Slots, tried bool, err error) {
 	chunk, possible := p.chunk()
 	if !possible {
@@ -31,7 +33,7 @@ func (p *pair) whole(ctx context.Context, slots fleet.Slots, counts map[int]int6
 	slots, keys := chunk.Of(slots, counts)
 	there, err := p.withKeys(ctx, p.To, p.From, slots)
 	if err != nil || len(there) > 0 || !p.room.Holds(2*keys*p.average) {
-		return nil, false, err // the engine would delete the keys that are there, and it heeds no maxmemory
+		return nil, false, err // atomic migration deletes existing keys and ignores maxmemory
 	}
 	asked := p.source
 	if p.way(p.From) == redis.ByTarget {
@@ -56,7 +58,7 @@ func (p *pair) whole(ctx context.Context, slots fleet.Slots, counts map[int]int6
 	}
 	if len(slots.Without(to.Self().Slots)) > 0 {
 		p.failures++
-		p.until = time.Now().Add(moveFor) // or no job would come to the way that works
+		p.until = time.Now().Add(moveFor) // leave time for the fallback
 		return nil, true, nil
 	}
 	p.moved(keys, keys*p.average)
@@ -64,7 +66,7 @@ func (p *pair) whole(ctx context.Context, slots fleet.Slots, counts map[int]int6
 	return slots, true, p.replicasKnow(ctx)
 }
 
-// chunk bounds the slots that the engine moves at once. It returns false if they have to move key by key.
+// chunk returns the size limit of an atomic migration, or false if slots must move key by key.
 func (p *pair) chunk() (slotmove.Portion, bool) {
 	chunk, wanted := slotmove.Chunk(p.request, p.failures)
 	return chunk, wanted && !p.Halfway && p.way(p.From) != redis.NoWholeSlots && p.way(p.From) == p.way(p.To)
@@ -72,7 +74,7 @@ func (p *pair) chunk() (slotmove.Portion, bool) {
 
 func (m *moving) way(id string) redis.WholeSlots { return m.ways[id] }
 
-// endTasks waits until none of the masters moves whole slots, and cancels what takes longer.
+// endTasks waits for the masters' atomic migrations, and cancels them after the timeout.
 func (m *moving) endTasks(ctx context.Context, within time.Duration, ids ...string) (waited bool, err error) {
 	began := time.Now()
 	err = await(ctx, within+answerWithin, "a move of whole slots does not end, though it was cancelled", func(ctx context.Context) (bool, error) {

@@ -16,15 +16,15 @@ import (
 const LabelTakeover effect.Label = "cluster.take-over"
 
 const (
-	// repairRounds bounds how often a repair acts and looks again.
+	// repairRounds limits the examine-and-fix iterations.
 	repairRounds = 10
-	// spreadsWithin is how long gossip gets after each round.
+	// spreadsWithin limits the wait for gossip after each round.
 	spreadsWithin = 3 * time.Second
 	// allKeys is more than any slot has.
 	allKeys = 1 << 30
 )
 
-// repair is TaskRepair. What is still found after its acts were done is left.
+// repair runs TaskRepair. Findings that persist after their fix are returned in result.Left.
 func (k *Keeper) repair(ctx context.Context, choice fleet.RepairChoice) (result repair.Result, err error) {
 	m := k.moving(fleet.ClusterRequest{})
 	defer m.end()
@@ -57,7 +57,7 @@ func (k *Keeper) repair(ctx context.Context, choice fleet.RepairChoice) (result 
 	}
 }
 
-// agree: all that answer see the same owners.
+// agree reports whether all reachable instances have the same slot map.
 func (m *moving) agree(ctx context.Context) bool {
 	seen := map[string]bool{}
 	for _, v := range m.Look(ctx) {
@@ -66,7 +66,7 @@ func (m *moving) agree(ctx context.Context) bool {
 	return len(seen) == 1
 }
 
-// examine asks all instances what they know, and what they hold.
+// examine collects every instance's cluster view and key counts.
 func (m *moving) examine(ctx context.Context) (repair.Seen, error) {
 	m.views = m.Look(ctx)
 	seen := repair.Seen{Layout: m.Layout, Views: m.views, Holds: map[string]fleet.Slots{}, Copies: map[string]repair.Copy{}}
@@ -105,7 +105,7 @@ func (m *moving) examine(ctx context.Context) (repair.Seen, error) {
 	return seen, nil
 }
 
-// twice calls f for each slot of which two masters have the same keys.
+// twice calls f for each slot with keys that exist on both a and b.
 func (m *moving) twice(ctx context.Context, slots fleet.Slots, a, b string, f func(slot int, keys []string) error) error {
 	for slot := range slots.All() {
 		var sides [2][]string
@@ -154,7 +154,8 @@ func (m *moving) drop(ctx context.Context, id string, keys []string) error {
 	return nil
 }
 
-// assign tells the masters that know the owner. Replicas take no such command: they believe the higher epoch.
+// assign sets the slots' owner on all masters that know that node. Replicas reject the command and
+// follow the higher epoch instead.
 func (m *moving) assign(ctx context.Context, slots fleet.Slots, owner string) error {
 	if err := inTurn(
 		func() error { return m.act(ctx, LabelSlotEpoch, answerWithin, m.movers[owner].RaiseEpoch) },

@@ -13,25 +13,25 @@ import (
 )
 
 const (
-	// pollEvery is how often nodes are looked for whose next report matters and may be no news.
+	// pollEvery is the polling interval for awaited reports that may not update a news key.
 	pollEvery = 10 * time.Second
-	// Each auditEvery one of auditParts of the reports is read, for what changes without news: an
-	// agent went back to an older release, or somebody wrote by hand.
+	// Every auditEvery, 1/auditParts of the reports are reread to detect agent downgrades and
+	// manual edits.
 	auditEvery = time.Minute
 	auditParts = 10
 )
 
-// audit is what is read by time, and not upon a change.
+// audit is the state of the periodic reads.
 type audit struct {
 	polled, audited time.Time
 	part            int
-	// silent are the nodes whose agents Consul's checks miss, which their next sign of life ends.
+	// silent lists the nodes that do not answer Consul's checks. Any new report clears that state.
 	silent []string
-	// missing: a node of the spec has not reported yet, and may do so with an older release.
+	// missing is set if a node has yet to report. An older agent would write no news key.
 	missing bool
 }
 
-// Expect notes, from the records as they are, whom the next looks have to ask for.
+// Expect determines from w which reports must be polled.
 func (m *Mirror) Expect(w fleet.World) {
 	m.audit.silent, m.audit.missing = nil, false
 	for node, r := range w.Reports {
@@ -50,7 +50,7 @@ func (m *Mirror) Expect(w fleet.World) {
 	}
 }
 
-// unannounced are the nodes whose reports are to be read now, news or not.
+// unannounced returns the nodes whose reports are due for a periodic read.
 func (m *Mirror) unannounced(ctx context.Context, now time.Time) (nodes []string, err error) {
 	a, compare := &m.audit, ""
 	if now.Sub(a.polled) >= pollEvery {
@@ -77,7 +77,8 @@ func (m *Mirror) unannounced(ctx context.Context, now time.Time) (nodes []string
 	return append(nodes, newcomers...), err
 }
 
-// part are the nodes whose turn it is. The report of one that never told news it reads itself.
+// part returns the nodes in one audit partition. Reports without a news key are read directly
+// instead.
 func (m *Mirror) part(ctx context.Context, part int, now time.Time) (nodes []string, err error) {
 	for i, key := range slices.Sorted(maps.Keys(m.read)) {
 		if i%auditParts != part {
@@ -96,8 +97,8 @@ func (m *Mirror) part(ctx context.Context, part int, now time.Time) (nodes []str
 	return nodes, nil
 }
 
-// distrust has the next look read the folders whose last change was not seen. A watch tells of the
-// last write alone, and one by hand may have come right before the lease holder's.
+// distrust forces a reread of prefixes whose last change was not observed. A watch shows only the
+// last write, so the leader's write can mask a manual one.
 func (m *Mirror) distrust(now time.Time) {
 	for _, s := range m.shelves {
 		if now.Sub(s.wroteAt) >= CatchUp {
@@ -106,8 +107,8 @@ func (m *Mirror) distrust(now time.Time) {
 	}
 }
 
-// compareNames finds, below a prefix, the keys that came or went where nobody watches. It gives the
-// nodes that are new; any other difference is an error.
+// compareNames compares the unwatched keys under prefix with the cache. It returns newly reporting
+// nodes; any other difference is an error.
 func (m *Mirror) compareNames(ctx context.Context, prefix string) (newcomers []string, err error) {
 	names, err := m.client.Keys(ctx, prefix)
 	if err != nil {

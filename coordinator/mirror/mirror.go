@@ -1,9 +1,8 @@
-// Package mirror keeps a copy of a fleet's records, and reads only what changes. Consul has no
-// such thing: a watch on a folder gives all that is in it after each write, which in a large fleet
-// is megabytes, many times a second.
+// Package mirror caches a fleet's records and fetches only changes. A Consul prefix watch returns
+// every key after each write, which in a large fleet means megabytes many times a second.
 //
-// The copy can be a moment old, so whoever decides by it checks when he writes. Where the mirror
-// cannot be sure of it, it says so, and the caller reads everything anew.
+// The cache can be slightly stale, so writes based on it must use check-and-set. If it may be
+// inconsistent, the mirror returns an error and the caller must reload all records.
 package mirror
 
 import (
@@ -22,7 +21,7 @@ import (
 // CatchUp is how long a watch may take to show a write.
 const CatchUp = 2 * time.Second
 
-// Mirror is one goroutine's, but for its Watches.
+// Mirror caches a fleet's records. Only the functions from Watches may run concurrently.
 type Mirror struct {
 	keys    fleet.Keys
 	client  *consul.Client
@@ -30,19 +29,19 @@ type Mirror struct {
 	// read is when each report was read.
 	read    map[string]time.Time
 	shelves []*shelf
-	// spec is what the spec's watch had heard of when it was read.
+	// spec is the spec's watch index at its last read.
 	spec  uint64
 	inbox inbox
 	audit audit
 }
 
-// shelf are folders that are read together, so that they are of one moment.
+// shelf is a set of key prefixes that are read in one transaction.
 type shelf struct {
 	folders []string
-	// own: the lease holder alone writes there, and need not read what it wrote.
+	// own is set if only the leader writes here, so its writes need no reread.
 	own bool
-	// seen is the newest index that was read, has the one up to which it counts as read, which a
-	// deleted key makes higher, and wrote that of the last own write, at wroteAt.
+	// seen is the newest index read. has is the index that the cache covers, which is higher after
+	// a deletion. wrote is the index of the leader's last write, made at wroteAt.
 	seen, has, wrote uint64
 	wroteAt          time.Time
 }
@@ -66,12 +65,12 @@ func (s *shelf) newest(entries []consul.Entry) (index uint64) {
 	return index
 }
 
-// goneFor is how long an agent that never told news must be gone until it is not expected back.
+// goneFor is how long an offline agent that writes no news key prevents mirroring.
 const goneFor = time.Hour
 
-// Fits tells whether a fleet can be mirrored. It cannot where an agent does not tell its news,
-// since it is of an older release or may not, nor where a folder is empty: its watch would wake
-// with every write to Consul (hazard K4).
+// Fits reports whether a fleet can be mirrored. Every agent must write a news key, which older
+// agents and tokens cannot. No watched prefix may be empty, since its watch would wake on every
+// Consul write (hazard K4).
 func Fits(k fleet.Keys, entries []consul.Entry, w fleet.World) bool {
 	for _, r := range w.Reports {
 		if r.Alive && r.Said == 0 || r.Report.News == 0 && w.Now.Sub(r.Report.At) < goneFor {
@@ -85,7 +84,7 @@ func Fits(k fleet.Keys, entries []consul.Entry, w fleet.World) bool {
 	return !slices.ContainsFunc(folders, func(folder string) bool { return consul.Newest(entries, folder) == 0 })
 }
 
-// New begins with all records of a fleet, as they were at one moment.
+// New returns a Mirror initialized from a consistent snapshot of all records.
 func New(client *consul.Client, keys fleet.Keys, entries []consul.Entry, now time.Time) *Mirror {
 	m := &Mirror{keys: keys, client: client, entries: map[string]consul.Entry{}, read: map[string]time.Time{}, shelves: shelves(keys),
 		inbox: inbox{wake: make(chan struct{}, 1), heard: heard{index: map[string]uint64{}}}, audit: audit{polled: now, audited: now}}
@@ -110,8 +109,8 @@ func (m *Mirror) take(entries []consul.Entry, now time.Time) {
 	}
 }
 
-// Look reads what changed, and gives all records in the order of their names. After an error the
-// mirror is of no more use.
+// Look fetches changes and returns all records, sorted by key. After an error, the mirror must be
+// discarded.
 func (m *Mirror) Look(ctx context.Context, now time.Time) ([]consul.Entry, error) {
 	h := m.inbox.empty()
 	if h.back {
@@ -136,7 +135,7 @@ func (m *Mirror) Look(ctx context.Context, now time.Time) ([]consul.Entry, error
 	return out, nil
 }
 
-// readShelf reads its folders where their watches have heard of more than it has.
+// readShelf rereads s if its watches report a newer index.
 func (m *Mirror) readShelf(ctx context.Context, s *shelf, h heard, now time.Time) error {
 	heard := h.of(s)
 	switch {
@@ -159,10 +158,10 @@ func (m *Mirror) readShelf(ctx context.Context, s *shelf, h heard, now time.Time
 	return nil
 }
 
-// fetch gives what is on a shelf now. The spec is large, and each step of an operation changes its
-// shelf: where its watch has heard of nothing it is checked, and not read.
+// fetch returns a shelf's current entries. The large spec shares a shelf with the frequently
+// updated operations, so only its index is checked unless its watch fired.
 func (m *Mirror) fetch(ctx context.Context, s *shelf, h heard) ([]consul.Entry, error) {
-	// What agents offered to an emptied Consul is mostly not there, and cannot be watched (K4).
+	// The recovery prefix is usually empty and so cannot be watched (hazard K4).
 	folders, spec := append([]string{m.keys.Recoveries()}, s.folders...), m.keys.Spec()
 	if s.holds(spec) && h.index[spec] == m.spec {
 		others := slices.DeleteFunc(slices.Clone(folders), func(folder string) bool { return folder == spec })
@@ -179,7 +178,7 @@ func (m *Mirror) fetch(ctx context.Context, s *shelf, h heard) ([]consul.Entry, 
 	return m.client.Read(ctx, nil, folders)
 }
 
-// readReports reads those whose news changed, and those of more nodes, each with its news.
+// readReports fetches the report and news key of the given nodes and of those whose news changed.
 func (m *Mirror) readReports(ctx context.Context, news []consul.Entry, nodes []string, now time.Time) error {
 	for _, e := range news {
 		if m.entries[e.Key].Index != e.Index {
@@ -206,7 +205,7 @@ func (m *Mirror) readReports(ctx context.Context, news []consul.Entry, nodes []s
 	return nil
 }
 
-// Wrote takes over a transaction of the lease holder's, with Consul's answers to its steps.
+// Wrote applies the leader's own transaction and its results to the cache.
 func (m *Mirror) Wrote(ops []consul.Op, answers []consul.Entry, now time.Time) {
 	for i, answer := range answers {
 		e, wrote, gone := ops[i].After(answer)
@@ -225,15 +224,16 @@ func (m *Mirror) Wrote(ops []consul.Op, answers []consul.Entry, now time.Time) {
 	}
 }
 
-// Unsure tells that it is to look again soon, whether or not anything changes.
+// Unsure reports whether the watches have yet to show one of the leader's writes. If so, call Look
+// again soon.
 func (m *Mirror) Unsure() bool {
 	m.inbox.mu.Lock()
 	defer m.inbox.mu.Unlock()
 	return slices.ContainsFunc(m.shelves, func(s *shelf) bool { return m.inbox.of(s) < s.wrote })
 }
 
-// Sign gives the reports the age that they have in Consul, where each agent writes its own anew
-// all the time.
+// Sign advances the timestamps of live reports in w to account for periodic rewrites, which the
+// mirror does not fetch.
 func (m *Mirror) Sign(w fleet.World) {
 	for node, rec := range w.Reports {
 		if since := w.Now.Sub(m.read[m.keys.Report(node)]); rec.Alive && since > fleet.SignEvery {

@@ -8,17 +8,17 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 )
 
-// heard is what the watches know.
+// heard holds the watches' results.
 type heard struct {
-	// news are the agents', where they changed since the last look.
+	// news holds the agents' news keys if they changed since the last Look.
 	news []consul.Entry
-	// index is that of the last change, by folder; back: one of them fell, after a restore, or since
-	// Consul has forgotten a deleted key.
+	// index is the last index by prefix. back is set if an index decreased, after a restore or
+	// tombstone cleanup.
 	index map[string]uint64
 	back  bool
 }
 
-// of is the index of the last change on a shelf.
+// of returns the index of a shelf's last change.
 func (h heard) of(s *shelf) (index uint64) {
 	for _, folder := range s.folders {
 		index = max(index, h.index[folder])
@@ -26,7 +26,7 @@ func (h heard) of(s *shelf) (index uint64) {
 	return index
 }
 
-// inbox is where the watches leave it.
+// inbox passes watch results to Look.
 type inbox struct {
 	wake chan struct{}
 
@@ -52,8 +52,8 @@ func (in *inbox) empty() heard {
 	return h
 }
 
-// Watches are the requests that wait for changes. Each is to run in a goroutine of its own, and
-// ends with its context.
+// Watches returns the watch loops. Each must run in its own goroutine, and returns when its context
+// is done.
 func (m *Mirror) Watches() []func(context.Context) {
 	in := &m.inbox
 	all := []func(context.Context){func(ctx context.Context) {
@@ -71,7 +71,7 @@ func (m *Mirror) Watches() []func(context.Context) {
 	return all
 }
 
-// Changed tells that there may be something to read; never where there is no mirror.
+// Changed returns a channel that signals possible changes, or nil if m is nil.
 func (m *Mirror) Changed() <-chan struct{} {
 	if m == nil {
 		return nil
