@@ -10,9 +10,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Pause gives the record of an operation that does nothing more until it is resumed. What an
-// agent was told already it does all the same. One that ends by itself soon is only paused before
-// it begins.
+// Pause returns r marked as paused. Agents still carry out goals already issued. A brief operation
+// can be paused only before it starts.
 func (k Kinds) Pause(r fleet.Request, by string) (fleet.Request, error) {
 	switch {
 	case r.Phase == fleet.RequestDone:
@@ -34,7 +33,7 @@ func (k Kinds) runsInCommand(r fleet.Request) error {
 	return fmt.Errorf("%s (%s) is carried out by a command of %s; to end it, stop that command", r.ID, k.Words(r), r.By)
 }
 
-// Resume has an operation go on that was paused, or has halted.
+// Resume returns r with its pause or halt cleared.
 func Resume(r fleet.Request) (fleet.Request, error) {
 	switch {
 	case r.Phase == fleet.RequestDone:
@@ -46,14 +45,13 @@ func Resume(r fleet.Request) (fleet.Request, error) {
 	return r, nil
 }
 
-// Held is the event that tells what somebody has done to an operation.
+// Held returns the event for an operator's action on r, such as a pause.
 func (k Kinds) Held(r fleet.Request, done, by string, now time.Time) fleet.Event {
 	return fleet.Event{At: now, Who: by, Group: strings.Join(r.Groups, ","), Node: r.Node, What: done + ": " + k.Words(r), Why: "an operator asked for it: operation " + r.ID}
 }
 
-// Abort ends an operation that has changed nothing yet, and gives the spec's record without it. One
-// that has begun is brought to its end, or changed by the next one: half of a change is no state to
-// leave a group in.
+// Abort cancels an operation that has changed nothing, and returns it with the reverted spec. A
+// started operation must finish or be superseded, so that no group is left half changed.
 func (k Kinds) Abort(w fleet.World, r fleet.Request, by string) (fleet.Request, fleet.SpecRecord, error) {
 	var spec fleet.SpecRecord
 	if w.Spec != nil {
@@ -79,12 +77,12 @@ func (k Kinds) Abort(w fleet.World, r fleet.Request, by string) (fleet.Request, 
 		return r, spec, fmt.Errorf("%s (%s) cannot be aborted: it does not say what was before; apply the spec that you want", r.ID, k.Words(r))
 	}
 	for _, other := range Open(w) {
-		if other.ID > r.ID && other.Into == "" && (touches(other, r) || touches(other, fleet.Request{Groups: r.Added})) { // the spec that it was asked for upon is this one's
+		if other.ID > r.ID && other.Into == "" && (touches(other, r) || touches(other, fleet.Request{Groups: r.Added})) { // other builds on r's spec
 			return r, spec, fmt.Errorf("%s (%s) was asked for since; abort that first", other.ID, k.Words(other))
 		}
 	}
 	before := kind.asBefore(w, spec, r)
-	if wrong := NewlyWrong(spec.Spec, before.Spec); wrong != "" && len(before.Spec.Groups) > 0 { // a fleet begins without any
+	if wrong := NewlyWrong(spec.Spec, before.Spec); wrong != "" && len(before.Spec.Groups) > 0 { // a new fleet has no groups
 		return r, spec, fmt.Errorf("%s (%s) cannot be aborted: beside what the fleet has since, what was before is no valid spec (%s); apply the spec that you want",
 			r.ID, k.Words(r), wrong)
 	}
@@ -92,8 +90,8 @@ func (k Kinds) Abort(w fleet.World, r fleet.Request, by string) (fleet.Request, 
 	return s.Requests[0], before, nil
 }
 
-// changed: an operation over many groups changes the first of them while it still says that it
-// has not begun.
+// changed reports whether r has modified a group. A multi-group operation does so before its phase
+// advances.
 func changed(w fleet.World, r fleet.Request) bool {
 	return slices.ContainsFunc(r.Groups, func(name string) bool {
 		rec := w.Groups[name]
@@ -101,14 +99,14 @@ func changed(w fleet.World, r fleet.Request) bool {
 	})
 }
 
-// Upon notes in a request what the spec's record had of its groups before, and, where the next one
-// leaves a group out that never served, which groups it has in its place.
+// Upon records the previous spec of r's groups in r, for Abort. If next drops a group that never
+// served, it also records the groups added in its place.
 func Upon(before, next fleet.SpecRecord, r fleet.Request) fleet.Request {
 	r.Before = slices.DeleteFunc(slices.Clone(before.Spec.Groups), func(g fleet.GroupSpec) bool { return !slices.Contains(r.Groups, g.Name) })
 	r.Marks = &fleet.Marks{Passwords: only(before.Passwords, r.Groups), InitialMaster: only(before.InitialMaster, r.Groups), Adopt: only(before.Adopt, r.Groups)}
 	stays := func(name string) bool { _, named := next.Spec.Group(name); return named }
 	if r.Kind != fleet.RequestRemake || !slices.ContainsFunc(r.Groups, func(name string) bool { return !stays(name) }) {
-		return r // what else is applied with it has nothing to do with it
+		return r // any added groups are unrelated to r
 	}
 	for _, g := range next.Spec.Groups {
 		if _, was := before.Spec.Group(g.Name); !was {
@@ -124,8 +122,7 @@ func only[V any](m map[string]V, groups []string) map[string]V {
 	return m
 }
 
-// asBefore is the spec's record without what an operation wrote into it. A group that was added
-// and has been elected since stays.
+// asBefore returns rec with r's changes reverted. An added group is kept if it has been elected.
 func (k Kind) asBefore(w fleet.World, rec fleet.SpecRecord, r fleet.Request) fleet.SpecRecord {
 	for _, name := range r.Added {
 		if _, elected := w.Groups[name]; !elected {
@@ -140,7 +137,7 @@ func (k Kind) asBefore(w fleet.World, rec fleet.SpecRecord, r fleet.Request) fle
 			rec.Spec.Groups[i] = k.Undo(rec.Spec.Groups[i], was)
 		case i >= 0:
 			rec.Spec.Groups[i] = was
-		case k.Undo == nil: // else it was removed since
+		case k.Undo == nil: // otherwise another operation removed the group
 			rec.Spec.Groups = append(rec.Spec.Groups, was)
 		}
 		if k.Undo == nil && r.Marks != nil {
@@ -152,7 +149,7 @@ func (k Kind) asBefore(w fleet.World, rec fleet.SpecRecord, r fleet.Request) fle
 	return rec
 }
 
-// again gives now with what was there of a group, or without it where nothing was.
+// again returns a copy of now with group's entry restored from was.
 func again[V any](now, was map[string]V, group string) map[string]V {
 	out := map[string]V{}
 	maps.Copy(out, now)
@@ -163,7 +160,7 @@ func again[V any](now, was map[string]V, group string) map[string]V {
 	return out
 }
 
-// Without is a spec's record without a group.
+// Without returns a copy of rec without the group.
 func Without(rec fleet.SpecRecord, group string) fleet.SpecRecord {
 	rec.Spec.Groups = slices.DeleteFunc(slices.Clone(rec.Spec.Groups), func(g fleet.GroupSpec) bool { return g.Name == group })
 	rec.Passwords, rec.InitialMaster, rec.Adopt = maps.Clone(rec.Passwords), maps.Clone(rec.InitialMaster), maps.Clone(rec.Adopt)
@@ -173,8 +170,8 @@ func Without(rec fleet.SpecRecord, group string) fleet.SpecRecord {
 	return rec
 }
 
-// NewlyWrong is the first error of a spec that another one does not have: what a group runs with
-// may be from a release that took it.
+// NewlyWrong returns the first validation error in next that is not in now, or "". Existing errors
+// are tolerated, since another release may have accepted them.
 func NewlyWrong(now, next fleet.Spec) string {
 	known := map[string]bool{}
 	_, errs := now.Validate()

@@ -11,33 +11,34 @@ type Task string
 
 // The tasks; coordinator/keeper has a function for each.
 const (
-	// TaskMove moves slots of the request's Moves for some seconds, and leaves none open.
+	// TaskMove works on the operation's Moves for a few seconds and leaves no slot open.
 	TaskMove Task = "move"
-	// TaskProveEmpty shows that the shards which leave have no slot and no key.
+	// TaskProveEmpty verifies that departing shards have no slots or keys.
 	TaskProveEmpty Task = "prove-empty"
-	// TaskFailover makes the replica To its shard's master, and loses no write.
+	// TaskFailover promotes the replica To without losing writes.
 	TaskFailover Task = "failover"
-	// TaskRepair mends what can lose no data, and what the request's Choice accepts.
+	// TaskRepair applies lossless fixes and those that the operation's Choice allows.
 	TaskRepair Task = "repair"
-	// TaskReconnect has all instances learn each other's announced ports, and waits for the links that this resets.
+	// TaskReconnect propagates the announced ports and waits for links to reconnect.
 	TaskReconnect Task = "reconnect"
 )
 
-// Job is work on the live servers of a cluster. The coordinator does it beside its loop, one at a time in each cluster.
-// A job is short, and goes by what it finds: an operation is paused between two, and one that was cut is done again.
+// Job is a short task on a cluster's servers. Jobs run outside the coordinator's loop, one at a
+// time per cluster. They act on live state, so an interrupted job can be repeated. Operations pause
+// between jobs.
 type Job struct {
-	// For is the operation, whose Cluster.Round tells this job from the one before.
+	// For is the operation. Its Cluster.Round identifies the job.
 	For  fleet.Request
 	Task Task
-	// To is the id of an instance, where the task is about one.
+	// To is the target instance's ID, if any.
 	To string
 }
 
-// Done is what came of a job. The step that takes it up counts the request's Round on.
+// Done is a job's outcome. The step that consumes it increments the operation's Round.
 type Done struct {
 	Task Task
-	// Err is empty where it went well.
+	// Err is empty on success.
 	Err string
-	// Result is the task's own.
+	// Result is task-specific.
 	Result json.RawMessage
 }

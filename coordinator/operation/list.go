@@ -12,8 +12,8 @@ import (
 type List struct {
 	Fleet      string  `json:"fleet"`
 	Operations []Entry `json:"operations"`
-	// Leader is the coordinator that carries them out: empty where none does, and left out where
-	// the token may not see it.
+	// Leader names the leading coordinator. It is empty if there is none, and nil if the token
+	// cannot read it.
 	Leader *string `json:"leader,omitempty"`
 }
 
@@ -21,29 +21,29 @@ type List struct {
 type Entry struct {
 	ID   string            `json:"id"`
 	Kind fleet.RequestKind `json:"kind"`
-	// What says in words what it does.
+	// What describes the operation.
 	What   string    `json:"what"`
 	Groups []string  `json:"groups"`
 	By     string    `json:"by"`
 	At     time.Time `json:"at"`
-	// Phase is how far it is; Phases are all that it goes through after it was made.
+	// Phase is the current phase. Phases lists those of a started operation.
 	Phase  fleet.RequestPhase   `json:"phase"`
 	Phases []fleet.RequestPhase `json:"phases"`
-	// Since is when the phase began; of one that was not looked at yet, when it was made.
+	// Since is when the phase began, or else the creation time.
 	Since time.Time `json:"since"`
 	// Paused names who paused it; Waits says what it waits for.
 	Paused string `json:"paused"`
 	Waits  string `json:"waits"`
-	// Halted: it met a failure, which Waits names, and stands still until it is resumed.
+	// Halted is set if the failure in Waits has stopped the operation until it is resumed.
 	Halted bool `json:"halted"`
-	// Windows are those in which a rollout switches its masters together, from their announcement on.
+	// Windows are a rollout's announced switchover windows.
 	Windows []fleet.Window `json:"windows,omitempty"`
-	// Outcome says, at the end, what was done, or why nothing was, which is Refused.
+	// Outcome is the final result or, if Refused is set, the reason for the refusal.
 	Outcome string `json:"outcome"`
 	Refused bool   `json:"refused"`
 }
 
-// List gives the operations of a fleet, oldest first; done: those too that have ended.
+// List returns a fleet's operations, oldest first. It includes completed ones if done is set.
 func (k Kinds) List(name string, w fleet.World, done bool) List {
 	l := List{Fleet: name, Operations: []Entry{}, Leader: w.Leader}
 	for _, id := range slices.Sorted(maps.Keys(w.Requests)) {
@@ -54,7 +54,7 @@ func (k Kinds) List(name string, w fleet.World, done bool) List {
 	return l
 }
 
-// Entry is one operation as programs read it.
+// Entry returns the JSON representation of r.
 func (k Kinds) Entry(r fleet.Request) Entry {
 	kind, _ := k.Of(r.Kind)
 	e := Entry{ID: r.ID, Kind: r.Kind, What: k.Words(r), Groups: append([]string{}, r.Groups...), By: r.By, At: r.At,

@@ -1,9 +1,8 @@
-// Package operation carries out what operators ask for, where that takes a while: one engine
-// for all kinds. An operation is a record (fleet.Request). A kind is a package below this one
-// that decides what comes next, from what is seen and not from what was done before; waiting,
-// pausing, ending, turns, and a coordinator that dies are the engine's.
+// Package operation schedules long-running operations, which are stored as fleet.Request records.
+// Each subpackage implements a kind, which derives its next step from observed state rather than
+// from history. This package handles waiting, pausing, completion, ordering and leader changes.
 //
-// All of it is pure; package coordinator writes.
+// It performs no I/O; package coordinator writes the steps.
 package operation
 
 import (
@@ -13,49 +12,47 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Kind is one sort of operation.
+// Kind defines a type of operation.
 type Kind struct {
 	Name fleet.RequestKind
-	// Phases are those that it goes through once it has begun, in their order.
+	// Phases lists the phases of a started operation, in order.
 	Phases []fleet.RequestPhase
-	// Words say what an operation does.
+	// Words describes an operation.
 	Words func(fleet.Request) string
-	// Next gives what is written next, and nothing where it has to go on waiting.
+	// Next returns the next step, or false to keep waiting.
 	Next func(fleet.World, fleet.Request, Options) (Step, bool)
 
-	// Gate says what has to change before one may begin, and nothing where it may. Until then it
-	// can be aborted.
+	// Gate returns why an operation cannot start yet, or "". Until it starts, it can be aborted.
 	Gate func(fleet.World, fleet.Request) string
-	// Limit is how long a phase may take, beside the request's own Within. After that Options.Late
-	// tells Next to come to an end. 0 is for ever.
+	// Limit plus the operation's Within is the timeout of a phase, after which Options.Late is set.
+	// Zero means no timeout.
 	Limit time.Duration
-	// Patience is how long one may wait for its turn; after that nobody wants it any more. 0 is for
-	// ever.
+	// Patience is how long an operation may wait to start before it is refused. Zero means no
+	// limit.
 	Patience time.Duration
-	// Brief: it ends by itself, so that others that touch its groups stand still meanwhile.
+	// Brief operations finish quickly and preempt others on the same groups.
 	Brief bool
-	// Inherits: one that begins takes over what is left of those of its kind, and so does not
-	// wait for their end.
+	// Inherits makes a new operation take over the remaining work of older ones of its kind instead
+	// of waiting for them.
 	Inherits bool
-	// Mends: the first step of such an heir only undoes the harm of the one before. Operations of other kinds may
-	// be waiting for just that, so it waits for none that has begun, unless that is brief.
+	// Mends means that such a successor's first step only undoes its predecessor's damage. Other
+	// kinds may be waiting for that, so it overtakes started operations unless they are brief.
 	Mends bool
-	// Yields reports whether an operation lets one of another kind go first, whichever is older or has begun.
+	// Yields reports whether r defers to an operation of another kind, regardless of age or phase.
 	Yields func(w fleet.World, r, other fleet.Request) bool
-	// KeepsSpec: nothing was written into the spec with it.
+	// KeepsSpec is set if the kind does not modify the spec.
 	KeepsSpec bool
-	// Undo gives a group's spec, as it is, without what the kind wrote into it, from the one that was
-	// there before: other operations may have changed the rest since. Where there is none, all of it
-	// becomes what it was.
+	// Undo restores this kind's fields of a group spec from was, keeping other operations' changes.
+	// If it is nil, the entire group spec is restored.
 	Undo func(is, was fleet.GroupSpec) fleet.GroupSpec
-	// Own is an operation that nobody asks for: the coordinator begins it where it is due.
+	// Own returns the first step of an automatic operation, if one is due.
 	Own func(fleet.World, Options) (Step, bool)
 }
 
-// Kinds are those that a coordinator knows.
+// Kinds is the set of kinds that a coordinator supports.
 type Kinds []Kind
 
-// Of finds one.
+// Of returns the kind with the given name.
 func (k Kinds) Of(name fleet.RequestKind) (Kind, bool) {
 	for _, kind := range k {
 		if kind.Name == name {
@@ -65,70 +62,72 @@ func (k Kinds) Of(name fleet.RequestKind) (Kind, bool) {
 	return Kind{}, false
 }
 
-// Step is what is written next, all of it in one transaction.
+// Step is a set of changes written in one transaction.
 type Step struct {
 	Requests []fleet.Request
 	Groups   []fleet.Group
-	// Remove are the groups whose record, secret and claim go.
+	// Remove lists groups whose record, secret and claim are deleted.
 	Remove []string
-	// Secrets are written over those that stand. Recipient becomes the fleet's key.
+	// Secrets replace the stored ones. Recipient becomes the public fleet key.
 	Secrets   []fleet.Secret
 	Recipient string
 	// Authority becomes the fleet's CA.
 	Authority *fleet.Authority
 	Events    []fleet.Event
-	// Move is done once the records are written.
+	// Move is started after the write.
 	Move *Move
-	// Job is begun then.
+	// Job is started after the write.
 	Job *Job
 }
 
-// Move has the master of a group moved away from a node. Beside jobs it is the one thing that operations do
-// on live servers: the coordinator does it beside its loop, several groups at a time, and Options.Moved tells
-// how far it is.
+// Move requests a switchover away from a node. It runs outside the coordinator's loop, concurrently
+// across groups, and reports through Options.Moved. Operations act on servers only through moves
+// and jobs.
 type Move struct {
 	For         fleet.Request
 	Group, From string
 }
 
-// Moved is how far a move is.
+// Moved is the progress of a Move.
 type Moved struct {
-	// Over: it has come to its end, and Failed says that the master was not moved, or not well.
+	// Over is set on completion, and Failed if the master did not move cleanly.
 	Over, Failed bool
-	// Says is what happens now, or what came of it.
+	// Says describes the current activity or the outcome.
 	Says string
-	// Result is the kind's own.
+	// Result is kind-specific.
 	Result json.RawMessage
 }
 
-// Options are what a decision rests on beside the records.
+// Options holds the inputs of a decision other than the records.
 type Options struct {
-	// Gap is how far apart two sentinels of a group forget; 0 is the kind's own.
+	// Gap is the interval between resets of a group's sentinels; 0 selects the default.
 	Gap time.Duration
-	// Known tells for how long this coordinator has known a token, or an operation by its id, by
-	// its monotonic clock: a new one counts anew, and so waits rather longer (hazard M6).
+	// Known returns the monotonic time since this coordinator first saw a token or operation ID. A
+	// new leader starts at zero, which only lengthens waits (hazard M6).
 	Known func(token string) time.Duration
-	// Moved tells how far the move is that this coordinator began for an operation, nil for none,
-	// and whether it is too busy with those of others to begin one.
+	// Moved returns the progress of an operation's switchover on this coordinator, or nil. If busy
+	// is set, no other can start.
 	Moved func(id string) (m *Moved, busy bool)
-	// Job tells what came of the job of an operation's present round; nil before its end. busy: one runs in its cluster.
+	// Job returns the outcome of the current round's job, or nil until it ends. busy is set while
+	// any job runs in the cluster.
 	Job func(fleet.Request) (done *Done, busy bool)
-	// Shown tells for how long this coordinator has been told the same fault of a group; an empty text is none.
+	// Shown returns how long this coordinator has seen the same fault in a group. An empty fault
+	// means none.
 	Shown func(group, fault string) time.Duration
-	// Late is set by the engine: the phase has taken as long as Kind.Limit allows.
+	// Late is set by Kinds.Next once the phase has exceeded Kind.Limit.
 	Late bool
-	// ID names an operation that the coordinator begins by itself.
+	// ID generates an operation ID.
 	ID func() string
 	// Secrets are for rotations.
 	Secrets   Secrets
 	Certifier Certifier
 }
 
-// AtOnce is how many groups one step changes, so that it fits a transaction with its events
-// (hazard K3). What is left is done by the next steps.
+// AtOnce limits the groups changed per step, so that they and their events fit one transaction
+// (hazard K3).
 const AtOnce = 50
 
-// New is the record of an operation that is about whole groups.
+// New returns the record of a new operation on groups.
 func New(id, by string, now time.Time, kind fleet.RequestKind, groups []string) fleet.Request {
 	return fleet.Request{Format: fleet.Format, ID: id, Kind: kind, By: by, At: now, Groups: groups, Phase: fleet.RequestMade}
 }

@@ -2,31 +2,31 @@ package operation
 
 import "github.com/redfleet/redfleet/internal/fleet"
 
-// Secrets are the groups' sealed passwords, and what the coordinator's key can do with them. No
-// kind sees one in clear.
+// Secrets operates on the groups' encrypted secrets without exposing plaintext.
 type Secrets interface {
-	// Of gives a group's as it stands.
+	// Of returns a group's stored secret.
 	Of(group string) (fleet.Secret, error)
-	// Holds says what to do where the coordinator lacks the key with this public half.
+	// Holds returns an error if the coordinator lacks recipient's private key.
 	Holds(recipient string) error
-	// Generate gives a new password, sealed as those of a secret are.
+	// Generate returns a new password, encrypted for the same keys as s.
 	Generate(s fleet.Secret) (string, error)
-	// Reseal gives one that is sealed for that key, and for the keys of its Machines.
+	// Reseal re-encrypts s for recipient and s.Machines.
 	Reseal(s fleet.Secret, recipient string) (fleet.Secret, error)
-	// Signed: a coordinator has written it just so.
+	// Signed reports whether s has a valid coordinator signature.
 	Signed(s fleet.Secret) bool
 }
 
-// Certifier is what the fleet's CA can do with a secret. No kind sees a key in clear.
+// Certifier operates the fleet CA without exposing private keys.
 type Certifier interface {
-	// Authority is the CA's fingerprint.
+	// Authority returns the CA's fingerprint.
 	Authority() (string, error)
-	// Take gives the record of the user's CA, once it was seen to open.
+	// Take verifies that a user-supplied CA can be decrypted and returns its record.
 	Take(given fleet.Authority) (fleet.Authority, error)
-	// Later: it is a CA that the fleet was given after the one that Consul has, and it opens.
+	// Later reports whether kept is newer than the CA in Consul and can be decrypted.
 	Later(kept fleet.Authority) bool
-	// Sign gives a secret whose issuers the CA has signed: with a first one where it had none, and with another as Next.
+	// Sign signs s's issuers with the CA, creating the first if needed. If another is set, it adds
+	// a Next issuer.
 	Sign(s fleet.Secret, another bool) (fleet.Secret, error)
-	// Summary is what the group's record is to tell of a secret that has certificates.
+	// Summary returns the certificate details of s for the group's record.
 	Summary(s fleet.Secret) (*fleet.Certified, error)
 }

@@ -2,7 +2,7 @@ package operation
 
 import "github.com/redfleet/redfleet/internal/fleet"
 
-// Advance goes on to a phase, unless something has to be waited for first.
+// Advance moves r to the next phase, or calls Wait if waits is not empty.
 func Advance(w fleet.World, r fleet.Request, next fleet.RequestPhase, waits string) (Step, bool) {
 	if waits != "" {
 		return Wait(r, waits)
@@ -11,7 +11,7 @@ func Advance(w fleet.World, r fleet.Request, next fleet.RequestPhase, waits stri
 	return Step{Requests: []fleet.Request{r}}, true
 }
 
-// Wait notes what a request waits for, once.
+// Wait records why r is waiting. It returns false if the reason is unchanged.
 func Wait(r fleet.Request, why string) (Step, bool) {
 	if r.Waits == why {
 		return Step{}, false
@@ -20,25 +20,25 @@ func Wait(r fleet.Request, why string) (Step, bool) {
 	return Step{Requests: []fleet.Request{r}}, true
 }
 
-// Halt has an operation stand still until an operator resumes it. Meanwhile it holds up no other.
+// Halt stops r until an operator resumes it. A halted operation blocks no others.
 func Halt(r fleet.Request, why string) (Step, bool) {
 	r.Halted, r.Waits = true, "halted: "+why
 	return Step{Requests: []fleet.Request{r}}, true
 }
 
-// Finish ends an operation; refused: without having carried it out.
+// Finish completes r. refused marks it as not carried out.
 func Finish(w fleet.World, r fleet.Request, refused bool, outcome string) (Step, bool) {
 	r.Phase, r.Since, r.Waits, r.Outcome, r.Refused = fleet.RequestDone, w.Now, "", outcome, refused
 	r.Halted = false
 	return Step{Requests: []fleet.Request{r}}, true
 }
 
-// Event tells of an operation.
+// Event returns an event about r.
 func Event(w fleet.World, group string, r fleet.Request, what, why string) fleet.Event {
 	return fleet.Event{At: w.Now, Group: group, Node: r.Node, What: what, Why: why, SharedWhy: len(r.Groups) > 1}
 }
 
-// Words say what an operation does, or that nobody here knows.
+// Words describes r, or returns the name of its kind if that is unknown.
 func (k Kinds) Words(r fleet.Request) string {
 	if kind, known := k.Of(r.Kind); known {
 		return kind.Words(r)
@@ -46,7 +46,7 @@ func (k Kinds) Words(r fleet.Request) string {
 	return string(r.Kind)
 }
 
-// InWords tells an operator what an operation does and how far it is.
+// InWords describes r and its progress.
 func (k Kinds) InWords(r fleet.Request) string {
 	text := k.Words(r) + ": " + string(r.Phase)
 	if r.Outcome != "" {

@@ -9,8 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Next gives the next step of the operations; false when there is none now. One that waits
-// holds up no other, unless both touch one group.
+// Next returns the next step of any operation, or false if none is due. A waiting operation blocks
+// only those that share a group with it.
 func (k Kinds) Next(w fleet.World, o Options) (Step, bool) {
 	if w.Spec == nil {
 		return Step{}, false
@@ -69,7 +69,7 @@ func (k Kinds) next(w fleet.World, r fleet.Request, open []fleet.Request, o Opti
 	return kind.Next(w, r, o)
 }
 
-// Open are the operations that are not done, oldest first.
+// Open returns the unfinished operations, oldest first.
 func Open(w fleet.World) []fleet.Request {
 	var out []fleet.Request
 	for _, r := range w.Requests {
@@ -81,10 +81,10 @@ func Open(w fleet.World) []fleet.Request {
 	return out
 }
 
-// Begun: something was done already.
+// Begun reports whether r has started and not finished.
 func Begun(r fleet.Request) bool { return r.Phase != fleet.RequestMade && r.Phase != fleet.RequestDone }
 
-// inTurn has those first that end by themselves, then those that may take over from others.
+// inTurn sorts brief operations first, and then unstarted ones, which may supersede others.
 func (k Kinds) inTurn(open []fleet.Request) []fleet.Request {
 	place := func(r fleet.Request) (n int) {
 		if !k.brief(r) {
@@ -105,8 +105,8 @@ func (k Kinds) brief(r fleet.Request) bool {
 	return kind.Brief
 }
 
-// before is the operation that has to end, or to let go, before r may do anything: two that
-// touch one group never act at once.
+// before returns the operation that r must wait for, or nil. Conflicting operations never act
+// concurrently.
 func (k Kinds) before(w fleet.World, r fleet.Request, open []fleet.Request) *fleet.Request {
 	kind, _ := k.Of(r.Kind)
 	mends := kind.Mends && !Begun(r) && slices.ContainsFunc(open, func(other fleet.Request) bool { return other.Kind == r.Kind && Begun(other) && touches(other, r) })
@@ -129,21 +129,20 @@ func touches(a, b fleet.Request) bool {
 	if interrupts(a, b) || interrupts(b, a) {
 		return true
 	}
-	if a.Rotates() || b.Rotates() { // a grace can last for days, and the node that it waits for may have to be replaced
+	if a.Rotates() || b.Rotates() { // a rotation can wait for days, or for a node that must be replaced
 		return false
 	}
-	if (a.Kind == fleet.RequestTLS) != (b.Kind == fleet.RequestTLS) { // it waits for clients and for nodes, and steps aside by itself
+	if (a.Kind == fleet.RequestTLS) != (b.Kind == fleet.RequestTLS) { // a TLS change waits for clients and nodes, and yields on its own
 		return false
 	}
-	if (a.Kind == fleet.RequestSite) != (b.Kind == fleet.RequestSite) { // a promotion waits for nothing, and can wait long itself
+	if (a.Kind == fleet.RequestSite) != (b.Kind == fleet.RequestSite) { // a site promotion must not be blocked, and can wait long itself
 		return false
 	}
 	return slices.ContainsFunc(a.Groups, func(group string) bool { return slices.Contains(b.Groups, group) })
 }
 
-// goesFirst is of two that touch one group. An heir waits for none of its kind that is not paused:
-// the one that has begun goes on until the other takes over, and what is left then is the newer
-// one's.
+// goesFirst reports whether a takes precedence over the conflicting operation b. With
+// Kind.Inherits, the newer operation takes over from a started one unless that is paused.
 func (k Kinds) goesFirst(w fleet.World, a, b fleet.Request) bool {
 	kind, _ := k.Of(a.Kind)
 	heirs := kind.Inherits && a.Kind == b.Kind

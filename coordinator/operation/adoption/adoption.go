@@ -1,5 +1,5 @@
-// Package adoption is the operation that takes over a group which was built by hand. Package plan
-// makes the group's record once it has begun.
+// Package adoption implements the takeover of a manually built group. Package plan creates the
+// group's record once the operation has started.
 package adoption
 
 import (
@@ -12,7 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Kind adopts a group.
+// Kind returns the adoption operation.
 func Kind() operation.Kind {
 	return operation.Kind{
 		Name: fleet.RequestAdopt, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Gate: notAsShown, Next: next,
@@ -20,7 +20,7 @@ func Kind() operation.Kind {
 	}
 }
 
-// Made is the record that is written along with the group's mark in the spec.
+// Made returns the operation to write along with the spec's adoption entry.
 func Made(id, by string, now time.Time, group string) fleet.Request {
 	r := operation.New(id, by, now, fleet.RequestAdopt, []string{group})
 	r.Added = r.Groups
@@ -29,7 +29,7 @@ func Made(id, by string, now time.Time, group string) fleet.Request {
 
 func group(r fleet.Request) string { return strings.Join(r.Groups, ", ") }
 
-// notAsShown says in what the group differs by now from what the operator agreed to.
+// notAsShown describes how the group differs from what the operator confirmed, if at all.
 func notAsShown(w fleet.World, r fleet.Request) string {
 	name := group(r)
 	marks, marked := w.Spec.Adopt[name]

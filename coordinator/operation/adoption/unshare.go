@@ -9,22 +9,22 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// The phases in which an adopted group leaves sentinels that watch other masters too.
+// The phases in which an adopted group leaves sentinels shared with other masters.
 const (
-	// Joining: its own sentinels start beside the shared ones, one at a time.
+	// Joining starts the group's own sentinels, one at a time.
 	Joining fleet.RequestPhase = "joining"
-	// Sharing: both watch it, until an operator says that no client needs the shared ones.
+	// Sharing runs both sets until an operator confirms that clients have moved.
 	Sharing fleet.RequestPhase = "sharing"
-	// Parting: the shared ones stop watching it, one at a time.
+	// Parting removes the group from the shared sentinels, one at a time.
 	Parting fleet.RequestPhase = "parting"
 )
 
-// Unshare gives an adopted group sentinels of its own. The coordinator begins it for each group whose record is not
-// through with that, so also after records were lost. It stays open while the sentinels are shared, and so holds up
-// what would change the group's members or password behind their back.
+// Unshare returns the operation that moves an adopted group to its own sentinels. It starts
+// automatically from the group's record, and so also after lost records are recovered. It stays
+// open while sentinels are shared, to block membership or password changes that they would miss.
 //
-// The voters change by one at a time, and only when all have the same list: any majority of the list before then has a
-// sentinel in common with any majority of the list after, so that no two win one epoch.
+// Voters change one at a time, and only when all agree on the list. Old and new majorities then
+// overlap, so an epoch has at most one winner.
 func Unshare() operation.Kind {
 	return operation.Kind{
 		Name: fleet.RequestUnshare, Phases: []fleet.RequestPhase{Joining, Sharing, Parting}, Next: unshare, Own: begin, KeepsSpec: true,
@@ -32,7 +32,7 @@ func Unshare() operation.Kind {
 	}
 }
 
-// Unsharing finds the operation of a group that is open.
+// Unsharing returns a group's unfinished Unshare operation.
 func Unsharing(w fleet.World, name string) (fleet.Request, bool) {
 	for _, r := range operation.Open(w) {
 		if r.Kind == fleet.RequestUnshare && group(r) == name {
@@ -52,7 +52,7 @@ func begin(w fleet.World, o operation.Options) (operation.Step, bool) {
 			continue
 		}
 		r := operation.New(o.ID(), "coordinator", w.Now, fleet.RequestUnshare, []string{name})
-		if len(shared.Left) > 0 { // which was agreed to
+		if len(shared.Left) > 0 { // the operator has already confirmed
 			return operation.Advance(w, r, Parting, "")
 		}
 		return operation.Advance(w, r, Joining, "")
@@ -94,7 +94,8 @@ func unshare(w fleet.World, r fleet.Request, _ operation.Options) (operation.Ste
 	return end(w, r, rec, v)
 }
 
-// end keeps the list of the shared sentinels where one could not be asked: its agent sees to it when it is back.
+// end completes the operation. If a shared sentinel is unreachable, the list is kept so that its
+// agent can clean up later.
 func end(w fleet.World, r fleet.Request, rec fleet.Group, v vote) (operation.Step, bool) {
 	outcome := "its own sentinels alone watch " + rec.Name
 	for _, m := range rec.Adopted.Shared.Sentinels {

@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/health"
 )
 
-// vote is the sentinels among which a group's failover is agreed on, as its record has them, with what each says.
+// vote holds a group's voting sentinels and their reports.
 type vote struct {
 	w      fleet.World
 	goal   fleet.InstanceGoal
@@ -19,7 +19,7 @@ type vote struct {
 type voter struct {
 	fleet.Member
 	shared bool
-	// view is nil where it does not answer, or its agent is gone.
+	// view is nil if the sentinel or its agent is down.
 	view *fleet.SentinelReport
 }
 
@@ -30,7 +30,7 @@ func (v voter) String() string {
 	return "its own sentinel on " + v.Node
 }
 
-// voteOf gathers it, or says what it waits for.
+// voteOf returns the group's vote, or a reason to wait.
 func voteOf(w fleet.World, rec fleet.Group) (vote, string) {
 	goal := plan.Standing(w, rec)
 	if goal == nil {
@@ -48,7 +48,7 @@ func voteOf(w fleet.World, rec fleet.Group) (vote, string) {
 	return v, ""
 }
 
-// report is that of the group's own sentinel on a node; empty where there is none that counts.
+// report returns the live report of the group's own sentinel on node, or the zero value.
 func (v vote) report(node string) fleet.InstanceReport {
 	r := v.w.Reports[node]
 	own := r.Report.Instance(fleet.NewInstanceID(fleet.KindSentinel, v.goal.Group, v.goal.Sentinels[0].Addr.Port))
@@ -60,9 +60,9 @@ func (v vote) report(node string) fleet.InstanceReport {
 
 func (v vote) sharedView(node string) *fleet.SentinelReport { return v.report(node).Shared }
 
-// out: nobody waits for this voter. Its machine is gone, or it is a shared one that was stopped; and no other
-// one reaches it. An own one whose machine lives is never out: the shared ones must not leave a vote that it
-// cannot take part in.
+// out reports whether a voter can be skipped: no peer reaches it, and it is a stopped shared
+// sentinel or on an offline node. The group's own sentinels on live nodes must be able to vote
+// before shared ones leave.
 func (v vote) out(one voter) bool {
 	if one.view != nil || !one.shared && v.w.Reports[one.Node].Alive {
 		return false
@@ -74,8 +74,8 @@ func reaches(view *fleet.SentinelReport, m fleet.Member) bool {
 	return slices.ContainsFunc(view.Peers, func(p fleet.SeenInstance) bool { return p.ID == m.ID && p.Reached && health.Reached(p.Flags) })
 }
 
-// unsettled says why the voters may not change now; nothing where all agree on a master that is well, and on
-// who they are.
+// unsettled returns why the voters cannot change yet, or "" if all agree on a healthy master and on
+// the voter list.
 func (v vote) unsettled() string {
 	present := slices.DeleteFunc(slices.Clone(v.voters), v.out)
 	for _, one := range present {
@@ -107,7 +107,7 @@ func because(reason string, told bool) string {
 	return ": " + reason
 }
 
-// unsure says what one voter has yet to do.
+// unsure returns the condition that a voter has yet to meet, or "".
 func (v vote) unsure(one voter, present []voter) string {
 	view := one.view
 	switch {
@@ -133,9 +133,9 @@ func (v vote) unsure(one voter, present []voter) string {
 	return ""
 }
 
-// inTurn are the nodes of the shared sentinels but some, in the order in which these leave; own ones join in the
-// opposite one. First is a machine that is gone, whose votes are counted and not given. Then comes the master's, so
-// that it is not the one that has two of four votes.
+// inTurn returns the shared sentinels' nodes, except those in but, in leaving order; the group's
+// own join in reverse. Unreachable nodes come first, since they count but cannot vote. The master's
+// node is next, so that it never has two of four votes.
 func (v vote) inTurn(but []string) (nodes []string) {
 	i := slices.IndexFunc(v.voters, func(one voter) bool { return one.view != nil })
 	var gone, masters []string

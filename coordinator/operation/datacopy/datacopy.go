@@ -1,5 +1,5 @@
-// Package datacopy represents a restore or an import among the operations. The command copies the keys itself, also
-// without a coordinator. Its record only makes the operations wait that would interrupt it.
+// Package datacopy represents a restore or import as an operation. The CLI copies the keys and
+// needs no coordinator; the record only blocks conflicting operations.
 package datacopy
 
 import (
@@ -15,11 +15,11 @@ import (
 const (
 	// RenewEvery is how often the command writes its record again.
 	RenewEvery = 10 * time.Second
-	// expiry is after how long without that the command counts as ended.
+	// expiry is how long a record lasts without renewal.
 	expiry = 3 * RenewEvery
 )
 
-// Kinds are the restore and the import.
+// Kinds returns the restore and import operations.
 func Kinds() operation.Kinds {
 	restore := operation.Kind{
 		Name: fleet.RequestRestore, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, KeepsSpec: true,

@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/topology/cluster"
 )
 
-// shards are those of a cluster that have an instance on the node, and keys to serve.
+// shards returns the serving shards that have an instance on the node.
 func (g group) shards() []health.Shard {
 	return slices.DeleteFunc(slices.Clone(g.cluster.Shards), func(s health.Shard) bool {
 		idle := !shardfailover.Owns(s) && (s.Master != nil || s.Leaves)
@@ -17,14 +17,15 @@ func (g group) shards() []health.Shard {
 	})
 }
 
-// shardLost says which shard cannot do without the node. Where each can, all masters stay, and so does their majority.
+// shardLost explains why a shard needs the node, or returns "". If none does, every shard keeps a
+// master, which preserves the majority.
 func (g group) shardLost() string {
 	for _, s := range g.shards() {
 		if s.Master == nil {
 			return fmt.Sprintf("shard %d has no master", s.Number)
 		}
 		replicas := len(slices.DeleteFunc(g.cluster.Heirs(s), func(i *health.Instance) bool { return i.Node == g.node }))
-		if !g.stays(s.Master.Node) { // one of them has to take its place
+		if !g.stays(s.Master.Node) { // one replica must be promoted
 			replicas--
 		}
 		if replicas < 0 {
@@ -40,7 +41,7 @@ func (g group) shardLost() string {
 	return ""
 }
 
-// leads: the node has a master of the group.
+// leads reports whether the node has a master of the group.
 func (g group) leads() bool {
 	if g.isCluster() {
 		return slices.ContainsFunc(g.shards(), func(s health.Shard) bool { return s.Master.Node == g.node })
@@ -50,7 +51,7 @@ func (g group) leads() bool {
 
 func (g group) isCluster() bool { return len(g.cluster.Shards) > 0 }
 
-// shardAway says which shard cannot count on the node yet.
+// shardAway describes a replica on the node that is not in sync yet, if any.
 func (g group) shardAway() string {
 	for _, s := range g.shards() {
 		for _, i := range s.Servers {

@@ -1,8 +1,8 @@
-// Package drain has the operations that make a node fit to go down, and take that back. The mark
-// itself stands in the node's goal, which package plan makes of these operations.
+// Package drain implements the drain and undrain operations. Package plan derives the drained mark
+// in a node's goal from them.
 //
-// They name no groups, and so wait for no other operation's turn: one that waits for the node to be back
-// would keep an undrain out for ever. A drain looks by itself at what else goes on in the node's groups.
+// They list no groups and so never queue behind other operations, which could be waiting for the
+// undrain. A drain checks for conflicting operations itself.
 package drain
 
 import (
@@ -18,13 +18,13 @@ import (
 )
 
 const (
-	// movesAtOnce is how many failovers one drain has open, and so how many groups hold their writes at once.
+	// movesAtOnce limits a drain's concurrent switchovers, each of which pauses writes.
 	movesAtOnce = 5
-	// moveAgain lies between two failovers of a group: until then the reports can have the master where it was.
+	// moveAgain is the delay between a group's switchovers, which lets reports catch up.
 	moveAgain = 5 * time.Second
 )
 
-// Kinds are a drain and its end.
+// Kinds returns the drain and undrain operations.
 func Kinds() operation.Kinds {
 	begun := []fleet.RequestPhase{fleet.RequestBegun}
 	return operation.Kinds{
@@ -33,9 +33,9 @@ func Kinds() operation.Kinds {
 	}
 }
 
-// Result is what the verb that asked has to know of one that did not end well.
+// Result describes a failed drain or undrain to the CLI.
 type Result struct {
-	// Late: its deadline has passed. Lossy: a failover may have lost writes.
+	// Late is set on timeout, and Lossy if a switchover may have lost writes.
 	Late  bool `json:"late,omitempty"`
 	Lossy bool `json:"lossy,omitempty"`
 }
@@ -71,12 +71,12 @@ func drain(w fleet.World, r fleet.Request, o operation.Options) (operation.Step,
 	case due != nil && len(slices.DeleteFunc(moves, done)) < movesAtOnce:
 		ask := failover.For(w, r, o.ID(), due.name, r.Node, failover.Soft()...)
 		ask.Within = failover.Briefly
-		return operation.Step{Requests: []fleet.Request{r, ask}}, true // with r, so that none is made where it was paused just now
+		return operation.Step{Requests: []fleet.Request{r, ask}}, true // include r, so that a concurrent pause fails the write
 	}
 	return operation.Wait(r, told(waits))
 }
 
-// begin ends those of the opposite kind that are at work on the node: the last word counts.
+// begin starts r and cancels running operations of the opposite kind on the node.
 func begin(w fleet.World, r fleet.Request, groups []group, opposite fleet.RequestKind, what string) (operation.Step, bool) {
 	s, due := operation.Advance(w, r, fleet.RequestBegun, "")
 	for _, other := range operation.Open(w) {
@@ -94,7 +94,7 @@ func begin(w fleet.World, r fleet.Request, groups []group, opposite fleet.Reques
 func overdue(w fleet.World, r fleet.Request) bool { return w.Now.Sub(r.Since) >= r.Within.Std() }
 
 func fail(w fleet.World, r fleet.Request, result Result, why string) (operation.Step, bool) {
-	r.Result, _ = json.Marshal(result) // flags alone
+	r.Result, _ = json.Marshal(result) // cannot fail
 	return operation.Finish(w, r, true, why)
 }
 
@@ -102,7 +102,7 @@ func stays(r fleet.Request) string { return "it stays drained until redfleet und
 
 func done(r fleet.Request) bool { return r.Phase == fleet.RequestDone }
 
-// outcome tells of a drain that is done.
+// outcome summarizes a completed drain.
 func outcome(r fleet.Request, groups []group, moves []fleet.Request) string {
 	var moved, alone []string
 	for _, g := range groups {
@@ -128,7 +128,7 @@ func outcome(r fleet.Request, groups []group, moves []fleet.Request) string {
 	return text
 }
 
-// mostTold is how many groups a text tells of.
+// mostTold limits the groups listed in a message.
 const mostTold = 5
 
 func told(reasons []string) string { return some(reasons, "; ") }

@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/topology/sentinel"
 )
 
-// group is one that has an instance on the node.
+// group is a group with an instance on the node.
 type group struct {
 	w                  fleet.World
 	name, node         string
@@ -22,7 +22,7 @@ type group struct {
 	cluster            shardfailover.Cluster
 }
 
-// groupsOn are those of a node but for some, by name.
+// groupsOn returns node's groups except skip, sorted by name.
 func groupsOn(w fleet.World, node string, skip []string) (out []group) {
 	parts := w.Parts()
 	for _, name := range GroupsOn(w, node) {
@@ -34,7 +34,7 @@ func groupsOn(w fleet.World, node string, skip []string) (out []group) {
 	return out
 }
 
-// GroupsOn names the groups of which a node is to run something.
+// GroupsOn returns the sorted names of the groups assigned to run on node.
 func GroupsOn(w fleet.World, node string) (names []string) {
 	for _, g := range w.Goals[node].Instances {
 		if g.Assigned == fleet.Running {
@@ -52,7 +52,7 @@ func names(groups []group) (out []string) {
 	return out
 }
 
-// here finds the node's own among instances; nil where it has none.
+// here returns the node's instance in list, or nil.
 func (g group) here(list []failover.Instance) *failover.Instance {
 	if i := slices.IndexFunc(list, func(in failover.Instance) bool { return in.Node == g.node }); i >= 0 {
 		return &list[i]
@@ -60,7 +60,7 @@ func (g group) here(list []failover.Instance) *failover.Instance {
 	return nil
 }
 
-// pending says what is missing before the node may go down, and whether a failover is to be asked for now.
+// pending returns why the node cannot go down yet, and whether to request a switchover now.
 func (g group) pending(moves []fleet.Request) (why string, move bool) {
 	last := lastMove(moves, g.name)
 	if last != nil && !done(*last) {
@@ -91,7 +91,7 @@ func lastMove(moves []fleet.Request, group string) (last *fleet.Request) {
 	return last
 }
 
-// atWork is an operation that can have an instance of the group down; empty where none can.
+// atWork returns the ID of an operation that may have an instance down, or "".
 func (g group) atWork() string {
 	for _, r := range operation.Open(g.w) {
 		if operation.Begun(r) && !r.Halted && slices.Contains(r.Groups, g.name) && g.disturbedBy(r) {
@@ -101,8 +101,9 @@ func (g group) atWork() string {
 	return ""
 }
 
-// disturbedBy: a rollout gives no turn beside a drained node, so of that only the one counts that it has given.
-// Nor does a change of members take anybody out there, so that counts only while the sentinels learn or forget.
+// disturbedBy reports whether the drain must wait for r. Rollouts and membership changes stop
+// nothing new while a node is drained, so only restarts in progress and Sentinel reconfiguration
+// count.
 func (g group) disturbedBy(r fleet.Request) bool {
 	if r.Kind == fleet.RequestScale || r.Kind == fleet.RequestReshard {
 		return r.Paused == "" && scaling.CanPlaceMasterOn(g.w, r, g.node)
@@ -123,7 +124,8 @@ func (g group) disturbedBy(r fleet.Request) bool {
 	})
 }
 
-// unsettled says what still could bring the master back to the node, or leave a failover half done.
+// unsettled returns a reason to wait if the node could still be promoted or a failover is
+// incomplete.
 func (g group) unsettled() string {
 	if g.isCluster() {
 		return ""
@@ -144,7 +146,7 @@ func (g group) unsettled() string {
 	return ""
 }
 
-// promotes: a sentinel that is heard counts a server as one that it could promote.
+// promotes reports whether a reporting sentinel considers server promotable.
 func promotes(sentinel, server failover.Instance) bool {
 	return slices.ContainsFunc(sentinel.Sentinel.Replicas, func(r fleet.SeenInstance) bool { return r.Addr == server.Goal.Addr && r.Promotable })
 }

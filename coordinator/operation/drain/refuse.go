@@ -12,8 +12,8 @@ import (
 	"github.com/redfleet/redfleet/internal/switchover"
 )
 
-// Refusals say, a line for each group but those to skip, what it would lose without a node. Other nodes
-// that are drained count as gone.
+// Refusals returns one line for each group, except skip, that cannot do without node. Other drained
+// nodes count as down.
 func Refusals(w fleet.World, node string, skip []string) (lines []string) {
 	if !slices.Contains(w.KnownNodes(), node) {
 		return []string{"the fleet has no node " + node}
@@ -26,7 +26,7 @@ func Refusals(w fleet.World, node string, skip []string) (lines []string) {
 	return lines
 }
 
-// objection says why the group cannot do without the node; empty where it can.
+// objection returns why the group needs the node, or "".
 func (g group) objection() string {
 	switch {
 	case g.w.Spec == nil || !g.w.Parts().Named(g.name):
@@ -59,7 +59,7 @@ func (g group) noReturn() string {
 	return ""
 }
 
-// stays: a node is neither the one to be drained nor drained already.
+// stays reports whether node is neither drained nor being drained.
 func (g group) stays(node string) bool { return node != g.node && !g.w.Drained(node) }
 
 func (g group) alsoDrained() string {
@@ -92,7 +92,7 @@ func (g group) copiesLost() string {
 		return ""
 	}
 	replicas := g.count(failover.Instance.InStep)
-	if !g.stays(g.a.Master.Node) { // one of them has to take its place
+	if !g.stays(g.a.Master.Node) { // one replica must be promoted
 		switch {
 		case replicas == 0:
 			return "no copy of its data would be left"
@@ -115,7 +115,7 @@ func tooFew(config fleet.Directives, replicas int) string {
 	return ""
 }
 
-// heirs counts the replicas that stay and could be promoted.
+// heirs counts the remaining promotable replicas.
 func (g group) heirs() int { return g.count(failover.Instance.Promotable) }
 
 func (g group) count(is func(failover.Instance, fleet.Assessment) bool) (n int) {

@@ -6,8 +6,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// sharedLost counts the votes of an adopted group whose shared sentinels still watch it: a failover needs a majority of
-// both sets. own is how many of its own would be left.
+// sharedLost returns an objection if an adopted group would lose the majority of its own and shared
+// sentinels combined. own counts its remaining own sentinels.
 func (g group) sharedLost(own int) string {
 	watching, left := g.w.Groups[g.name].Adopted.Sharing().Watching(), own
 	for _, m := range watching {

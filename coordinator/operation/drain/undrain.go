@@ -8,8 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// undrain lifts the mark, and ends when the groups can count on the node again: then the next one can
-// be drained. No master is moved back.
+// undrain clears the drained mark and waits for the node to rejoin its groups, so that the next can
+// be drained. It moves no master back.
 func undrain(w fleet.World, r fleet.Request, _ operation.Options) (operation.Step, bool) {
 	groups := groupsOn(w, r.Node, r.Skip)
 	if r.Phase == fleet.RequestMade {
@@ -30,7 +30,7 @@ func undrain(w fleet.World, r fleet.Request, _ operation.Options) (operation.Ste
 	return operation.Wait(r, told(waits))
 }
 
-// away says why the group cannot count on the node yet; empty where it can.
+// away returns why the node has not fully rejoined the group, or "".
 func (g group) away() string {
 	if g.isCluster() {
 		return g.shardAway()

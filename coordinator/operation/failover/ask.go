@@ -10,11 +10,11 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Briefly is how long a failover waits for its group where the operation that asked goes on waiting by itself. Until
-// then the group is told as one whose master moves, and not as down.
+// Briefly is the recovery timeout of a switchover whose parent operation does its own waiting.
+// Meanwhile, status shows a switchover rather than an outage.
 const Briefly = fleet.Duration(3 * time.Second)
 
-// For asks, on behalf of an operation, that a group's masters move away from a node.
+// For returns a switchover of a group's masters away from node, on behalf of asker.
 func For(w fleet.World, asker fleet.Request, id, group, node string, force ...string) fleet.Request {
 	kind := fleet.RequestFailover
 	if w.Groups[group].Cluster != nil {
@@ -27,7 +27,7 @@ func For(w fleet.World, asker fleet.Request, id, group, node string, force ...st
 
 func by(asker fleet.Request) string { return "operation " + asker.ID }
 
-// AskedBy are the failovers that an operation has asked for, oldest first.
+// AskedBy returns the switchovers that asker requested, oldest first.
 func AskedBy(w fleet.World, asker fleet.Request) (moves []fleet.Request) {
 	for _, r := range w.Requests {
 		if r.By == by(asker) {
@@ -38,14 +38,14 @@ func AskedBy(w fleet.World, asker fleet.Request) (moves []fleet.Request) {
 	return moves
 }
 
-// ResultOf is empty where nobody had begun.
+// ResultOf returns a switchover's result, which is zero if it never started.
 func ResultOf(move fleet.Request) (result Result) {
-	_ = json.Unmarshal(move.Result, &result) // there is none then
+	_ = json.Unmarshal(move.Result, &result) // empty if never started
 	return result
 }
 
-// Lossy tells whether a failover may have lost writes.
+// Lossy reports whether a switchover may have lost writes.
 func Lossy(move fleet.Request) bool { return ResultOf(move).Lossy }
 
-// Loss says so, for the operation that stops because of it.
+// Loss returns the message for an operation stopped by a lossy switchover.
 func Loss(move fleet.Request) string { return "a failover may have lost writes (" + move.Outcome + ")" }

@@ -1,4 +1,4 @@
-// Package failover is the operation that moves the master of a group, and loses no write.
+// Package failover implements the switchover operation, which moves a master without losing writes.
 package failover
 
 import (
@@ -13,11 +13,10 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// patience is how long one may wait for its turn. Whoever asked for it stands before a machine
-// that they want to work on, and not in an hour.
+// patience limits the wait to start. An operator does not expect a switchover to run much later.
 const patience = time.Minute
 
-// Kind moves a master.
+// Kind returns the switchover operation.
 func Kind() operation.Kind {
 	return operation.Kind{
 		Name: fleet.RequestFailover, Phases: []fleet.RequestPhase{fleet.RequestSteering, fleet.RequestBegun}, Next: next, Brief: true, KeepsSpec: true, Patience: patience, Limit: patience, Own: yields,
@@ -39,15 +38,16 @@ func group(r fleet.Request) string {
 	return r.Groups[0]
 }
 
-// Result is what the verb that asked has to know.
+// Result is a switchover's outcome for the CLI.
 type Result struct {
 	Switched drill.Switched `json:"switched"`
-	// At is when the switch had ended, by the coordinator's clock.
+	// At is the completion time on the coordinator's clock.
 	At time.Time `json:"at,omitzero"`
-	// Error says what went wrong; Lossy that writes may have been lost, or that Sentinel decides.
+	// Error describes a failure. Lossy is set if writes may be lost or the outcome is left to
+	// Sentinel.
 	Error string `json:"error,omitempty"`
 	Lossy bool   `json:"lossy,omitempty"`
-	// Unchanged: the error left the group as it was.
+	// Unchanged is set if the failure left the group as it was.
 	Unchanged bool `json:"unchanged,omitempty"`
 }
 
@@ -83,9 +83,8 @@ func begin(w fleet.World, r fleet.Request) (operation.Step, bool) {
 	return s, due
 }
 
-// takenOver goes on with one that a coordinator had begun which is gone. Where the master is
-// elsewhere it was carried out, or somebody's crash did the same; what is left to do then is to
-// wait until the group is whole.
+// takenOver resumes a switchover started by a previous leader. If the master has already moved, for
+// any reason, the operation completes.
 func takenOver(w fleet.World, r fleet.Request, late bool) (operation.Step, bool) {
 	a := assess.Group(w, group(r))
 	switch {
@@ -102,7 +101,7 @@ func takenOver(w fleet.World, r fleet.Request, late bool) (operation.Step, bool)
 	return found(w, r, a, said)
 }
 
-// found ends one whose master is found on another node, and not moved there by this coordinator.
+// found completes a switchover whose master was not moved by this coordinator.
 func found(w fleet.World, r fleet.Request, a fleet.Assessment, said string) (operation.Step, bool) {
 	d := drill.Switched{Move: drill.Move{Group: group(r), MasterBefore: cmp.Or(r.Node, a.Master.Node), MasterAfter: a.Master.Node, At: r.At, Forced: append([]string{}, r.Force...)},
 		Whole: assess.Verified(a), Why: a.Reason, Warnings: []string{said}}
@@ -116,6 +115,6 @@ func found(w fleet.World, r fleet.Request, a fleet.Assessment, said string) (ope
 	if r.To != "" && r.To != a.Master.Node {
 		result.Error = fmt.Sprintf("the master is on %s, and not on %s; %s", a.Master.Node, r.To, said)
 	}
-	r.Result, _ = json.Marshal(result) // texts and numbers alone
+	r.Result, _ = json.Marshal(result) // cannot fail
 	return operation.Finish(w, r, result.Error != "", cmp.Or(result.Error, fmt.Sprintf("the master is on %s; %s", a.Master.Node, said)))
 }

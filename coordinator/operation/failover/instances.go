@@ -7,18 +7,18 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Instance is a server or a sentinel that is to run, with what its agent says of it now.
+// Instance is the goal and current report of a server or sentinel.
 type Instance struct {
 	Node string
 	Goal fleet.InstanceGoal
-	// Redis or Sentinel is there where it runs and its agent is heard.
+	// Redis or Sentinel is set if the instance is running and its agent is online.
 	Redis    *fleet.RedisReport
 	Sentinel *fleet.SentinelReport
-	// Fixed says why nobody can change a server's replica-priority; empty where its agent can.
+	// Fixed is why the agent cannot change replica-priority, or empty.
 	Fixed string
 }
 
-// Instances are those of one kind of a group, by node.
+// Instances returns a group's instances of one kind that should be running, sorted by node.
 func Instances(w fleet.World, group string, kind fleet.Kind) (out []Instance) {
 	for node, goal := range w.Goals {
 		for _, g := range goal.Instances {
@@ -48,14 +48,14 @@ func instanceOf(w fleet.World, node string, g fleet.InstanceGoal) Instance {
 	return in
 }
 
-// InStep: it is a replica with a link to the master, which the group has, and has what that has. Its peers
-// count too: they tell of a machine that is gone before its agent is missed.
+// InStep reports whether the instance is a replica in sync with a.Master, which must not be nil. It
+// uses the assessment because peers detect a dead node before its agent times out.
 func (in Instance) InStep(a fleet.Assessment) bool {
 	linked := slices.ContainsFunc(a.Replicas, func(r fleet.ReplicaStatus) bool { return r.Node == in.Node && r.Link == "up" })
 	return linked && in.Redis != nil && in.Redis.Master == a.Master.Addr && !in.Redis.LacksKeys
 }
 
-// Promotable: it is in step, and its priority lets a sentinel choose it.
+// Promotable reports whether the instance is in sync and has a nonzero replica-priority.
 func (in Instance) Promotable(a fleet.Assessment) bool {
 	return in.InStep(a) && in.Redis.ReplicaPriority != 0
 }

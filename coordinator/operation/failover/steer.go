@@ -14,9 +14,9 @@ import (
 // steerIn is how long the sentinels may take to prefer a replica. They read its priority every 10 s.
 const steerIn = 30 * time.Second
 
-// steer prepares a failover that has to lead to one node. From the phase RequestSteering until the
-// operation's end that node's goal has its server preferred (package plan), so nothing is left to be undone
-// by whoever ends it. No other replica is touched, and each can be promoted all the time.
+// steer prepares a switchover to a specific node. Package plan gives that node's server the
+// preferred priority from RequestSteering until the operation ends, so no cleanup is needed. The
+// other replicas stay promotable.
 func steer(w fleet.World, r fleet.Request, busy, late bool) (operation.Step, bool) {
 	a := assess.Group(w, group(r))
 	if a.Master != nil && (a.Master.Node == r.To || r.Node != "" && a.Master.Node != r.Node) {
@@ -46,7 +46,7 @@ func refuse(w fleet.World, r fleet.Request, why string) (operation.Step, bool) {
 	return operation.Finish(w, r, true, why+"; the master was not moved")
 }
 
-// unconvinced is a node whose sentinel could promote another replica; empty where there is none.
+// unconvinced returns a node whose sentinel might promote another replica, or "".
 func unconvinced(w fleet.World, group, to string) string {
 	for _, s := range Instances(w, group, fleet.KindSentinel) {
 		if server, _ := s.Goal.Server(to); s.Sentinel != nil && !switchover.Chooses(*s.Sentinel, server.Addr) {
@@ -56,8 +56,8 @@ func unconvinced(w fleet.World, group, to string) string {
 	return ""
 }
 
-// CannotLead says why a planned failover of a group cannot lead to a node. It is empty where it can, and
-// where the master is there.
+// CannotLead returns why a node cannot be a switchover's target, or "" if it can or already has the
+// master.
 func CannotLead(w fleet.World, group, to string) string {
 	a, servers := assess.Group(w, group), Instances(w, group, fleet.KindRedis)
 	i := slices.IndexFunc(servers, func(s Instance) bool { return s.Node == to })
@@ -80,7 +80,7 @@ func CannotLead(w fleet.World, group, to string) string {
 	return rival(servers, servers[i], a)
 }
 
-// rival says why a replica cannot be preferred to all others.
+// rival returns why a replica cannot be preferred to all others, or "".
 func rival(servers []Instance, to Instance, a fleet.Assessment) string {
 	best := fleet.PreferredPriority
 	if to.Fixed != "" {

@@ -15,26 +15,25 @@ import (
 )
 
 const (
-	// yieldAgain is how long a master that is stopped is not moved away from its node once more,
-	// where the sentinels were left with the first try. Its server has ended by then.
+	// yieldAgain is the retry delay after an attempt was left to Sentinel. The stopping server has
+	// exited by then.
 	yieldAgain = time.Minute
-	// yieldRetry is the same where nothing was changed, as while another failover ends, and
-	// yieldTold where it was moved: until then the reports can still have it there.
+	// yieldRetry is the delay after an attempt that changed nothing. yieldTold lets reports catch
+	// up after a success.
 	yieldRetry, yieldTold = time.Second, 5 * time.Second
-	// yieldsWhole is how long is waited for the group after that: not at all, since the old master
-	// ends now, and others of its machine wait for their turn.
+	// yieldsWhole skips the wait for recovery: the old master is exiting, and the node's other
+	// masters are queued.
 	yieldsWhole = time.Millisecond
 )
 
-// Soft are the checks that a failover passes over where the master's server is to end: only what
-// speaks against any failover counts.
+// Soft returns the checks that a switchover ignores when the master is about to stop.
 func Soft() []string {
 	return []string{assess.CheckReports, assess.CheckInstances, assess.CheckLinks, assess.CheckOffsets, assess.CheckConfigRewrite, assess.CheckWritePath,
 		assess.CheckWritable, assess.CheckPersistence, assess.CheckServices, assess.CheckDrift, assess.CheckSpread, sentinel.CheckPeers, sentinel.CheckReach}
 }
 
-// yields moves the master away from a server that systemd is about to stop. Its unit waits for
-// that (redfleet yield), and the server serves until then.
+// yields starts a switchover away from a master that systemd is stopping. The unit keeps serving
+// while `redfleet yield` waits for it.
 func yields(w fleet.World, o operation.Options) (operation.Step, bool) {
 	for _, g := range w.Spec.Spec.Groups {
 		if !topology.Has(g.Topology, fleet.KindSentinel) || w.Groups[g.Name].Phase != fleet.PhaseServing {
@@ -53,8 +52,8 @@ func yields(w fleet.World, o operation.Options) (operation.Step, bool) {
 	return operation.Step{}, false
 }
 
-// stops finds the master of a group on a node that is told to end, and not by redfleet. For one
-// that ends already its agent asks for a failover.
+// stops returns the group's master on node if something other than redfleet is stopping it. If it
+// is already shutting down, its agent requests the failover.
 func stops(w fleet.World, node, group string) (fleet.InstanceID, bool) {
 	rec := w.Reports[node]
 	for _, i := range rec.Report.Instances {
@@ -66,7 +65,7 @@ func stops(w fleet.World, node, group string) (fleet.InstanceID, bool) {
 	return "", false
 }
 
-// able: a replica goes on. Where all machines go down at once nobody takes over.
+// able reports whether the group has a connected replica that is not stopping too.
 func able(w fleet.World, group string) bool {
 	for _, rec := range w.Reports {
 		for _, i := range rec.Report.Instances {
@@ -78,8 +77,8 @@ func able(w fleet.World, group string) bool {
 	return false
 }
 
-// inUse: an operation of the group is at work, or its master was to move away from the node just
-// now. One that has not begun may wait, and so may one that lasts.
+// inUse reports whether an active operation or a recent switchover from node blocks a new one.
+// Long-lived and unstarted operations of other kinds do not.
 func inUse(w fleet.World, group, node string) bool {
 	refused := 0
 	var last fleet.Request
@@ -102,11 +101,11 @@ func inUse(w fleet.World, group, node string) bool {
 	return last.ID != "" && w.Now.Sub(last.Since) < gapAfter(last, refused)
 }
 
-// gapAfter is how soon after a failover the next one may come: of so many that were refused in the
-// last minute each waits for twice as long as the one before.
+// gapAfter returns the minimum delay after switchover r. It doubles with each refusal in the last
+// minute.
 func gapAfter(r fleet.Request, refused int) time.Duration {
 	var told Result
-	_ = json.Unmarshal(r.Result, &told) // there is none where nobody had begun
+	_ = json.Unmarshal(r.Result, &told) // empty if never started
 	switch {
 	case told.Lossy:
 		return yieldAgain

@@ -1,4 +1,4 @@
-// Package kinds names the kinds of operation that there are.
+// Package kinds lists the operation kinds.
 package kinds
 
 import (
@@ -21,7 +21,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation/shardfailover"
 )
 
-// All are the kinds that this release carries out.
+// All returns the kinds that this release supports.
 func All() operation.Kinds {
 	return slices.Concat(removal.Kinds(), drain.Kinds(), datacopy.Kinds(), scaling.Kinds(), rotation.Kinds(), rotation.CertificateKinds(), operation.Kinds{repair.Kind(), shardfailover.Kind(), ladder.Kind()},
 		operation.Kinds{removal.Purge(), failover.Kind(), settings.Kind(), rollout.Kind(), replace.Kind(), replace.Reshape(), adoption.Kind(), adoption.Unshare(), promotion.Kind()})

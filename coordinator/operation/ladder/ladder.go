@@ -1,4 +1,4 @@
-// Package ladder is the operation that brings groups that serve from clear to TLS, or back, one fleet.Stage at a time.
+// Package ladder switches serving groups between plaintext and TLS, one fleet.Stage at a time.
 package ladder
 
 import (
@@ -14,13 +14,14 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Dwell is how long a stage lasts at least, so that the proxies have its route before the next one.
+// Dwell is the minimum duration of a stage, so that proxies receive its route.
 const Dwell = 2 * time.Second
 
 // retryFor is how long an agent may fail to apply a stage before the operation halts.
 const retryFor = time.Minute
 
-// Kind heads for what the spec says now, so that a later spec turns it round.
+// Kind returns the TLS change operation. It targets the current spec, so a later spec can reverse
+// it.
 func Kind() operation.Kind {
 	return operation.Kind{
 		Name: fleet.RequestTLS, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Inherits: true, Undo: fleet.GroupSpec.WithTLSOf, Limit: retryFor,
@@ -28,7 +29,7 @@ func Kind() operation.Kind {
 	}
 }
 
-// Token names a group's present stage for operation.Options.Known.
+// Token identifies a group's current stage for operation.Options.Known.
 func Token(rec fleet.Group) string { return fmt.Sprintf("tls %s %d", rec.ID, rec.TLS.Step) }
 
 func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
@@ -43,7 +44,7 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 		g, named := spec.Group(name)
 		rec := w.Groups[name]
 		if !named || rec.Phase != fleet.PhaseServing {
-			continue // it was removed since
+			continue // removed in the meantime
 		}
 		to := rec.TLS.Stage.Towards(g.TLS)
 		switch why := held(w, r, rec, to, o); {
@@ -103,8 +104,8 @@ func superseded(w fleet.World, r fleet.Request) (ended []fleet.Request) {
 
 func stage(way fleet.Way) fleet.Stage { return cmp.Or(way.Stage, fleet.TLSOff) }
 
-// stepped takes the spec's second port where none is open, and nobody looks for one. A spec that says nothing of TLS
-// has none that was checked against other ports, so the way back opens the one that the group had.
+// stepped advances way to a stage, adopting the spec's second port if none is in use. A spec
+// without TLS has no validated second port, so disabling TLS reuses the previous one.
 func stepped(way fleet.Way, to fleet.Stage, g fleet.GroupSpec) fleet.Way {
 	if !way.HasSecond() && (g.UsesTLS() || g.TLSPort != 0) {
 		way.Shift = g.SecondPort() - g.Port
@@ -113,7 +114,7 @@ func stepped(way fleet.Way, to fleet.Stage, g fleet.GroupSpec) fleet.Way {
 	return way
 }
 
-// held says why a group stays at its stage for now, or is not known to have reached it where that is the last.
+// held returns why a group cannot leave its stage or has not completed the final one, or "".
 func held(w fleet.World, r fleet.Request, rec fleet.Group, to fleet.Stage, o operation.Options) string {
 	all := instances(w, rec)
 	if why := behind(all, rec, to); why != "" || to == stage(rec.TLS) {
@@ -137,7 +138,7 @@ func held(w fleet.World, r fleet.Request, rec fleet.Group, to fleet.Stage, o ope
 	return busy(w, r, rec.Name)
 }
 
-// instance is one that is to run, with the last that was heard of it.
+// instance is an instance that should be running, with its last report.
 type instance struct {
 	name   string
 	report fleet.InstanceReport
@@ -161,8 +162,8 @@ func instances(w fleet.World, rec fleet.Group) (all []instance) {
 	return all
 }
 
-// behind names an instance that could be two stages from the others after the next step. One that never left
-// the stage to which the group turns back could not.
+// behind returns a reason to wait if the next step could leave an instance two stages from the
+// others. When reversing, an instance still at the target stage is safe.
 func behind(all []instance, rec fleet.Group, to fleet.Stage) string {
 	for _, i := range all {
 		switch has := i.report.TLS; {
@@ -176,12 +177,14 @@ func behind(all []instance, rec fleet.Group, to fleet.Stage) string {
 	return ""
 }
 
-// turnsBack: not all have switched, and the group may not be whole before they are alike again.
+// turnsBack reports whether an instance lags behind the recorded step. The group may be unhealthy
+// until all match.
 func turnsBack(all []instance, rec fleet.Group) bool {
 	return slices.ContainsFunc(all, func(i instance) bool { return i.report.TLS.Step != rec.TLS.Step })
 }
 
-// uncertified: a server whose goal has TLS does not start without the issuer, and may have to while Consul is away.
+// uncertified returns a reason to wait until every instance has the issuer. A TLS server needs it
+// to start, possibly during a Consul outage.
 func uncertified(all []instance, rec fleet.Group) string {
 	if rec.Certified == nil {
 		return "waits for the group's issuer; see redfleet events"
@@ -208,7 +211,8 @@ func clearClients(all []instance) string {
 		". Move them to TLS or to a proxy, or apply the spec with --end-clear-clients"
 }
 
-// busy names another operation that is at work in the group. None waits for this one, which may need a node replaced to go on.
+// busy returns a reason to wait if another operation is active in the group. Others never wait for
+// a TLS change, which may depend on a node replacement.
 func busy(w fleet.World, r fleet.Request, group string) string {
 	for _, other := range operation.Open(w) {
 		if other.Kind != r.Kind && operation.Begun(other) && !other.Halted && other.Paused == "" && !other.Rotates() && slices.Contains(other.Groups, group) {

@@ -22,7 +22,7 @@ func reconnectsOf(r fleet.Request) reconnects {
 }
 
 func (p reconnects) into(r fleet.Request) []fleet.Request {
-	r.Result, _ = json.Marshal(p) // strings and numbers
+	r.Result, _ = json.Marshal(p) // cannot fail
 	return []fleet.Request{r}
 }
 

@@ -1,5 +1,5 @@
-// Package operationtest has a small fleet on which operations are carried out, without Redis,
-// Consul or a clock.
+// Package operationtest simulates a small fleet for operation tests, without Redis, Consul or a
+// real clock.
 package operationtest
 
 import (
@@ -19,36 +19,35 @@ import (
 	"github.com/redfleet/redfleet/internal/topology/sentinel"
 )
 
-// Town is a group of which the test says who lives, and whose agents do what their
-// goals ask. Redis and Sentinel are what their reports say.
+// Town is a simulated fleet whose live agents follow their goals. Servers and sentinels exist only
+// as reports.
 type Town struct {
 	t *testing.T
 	W fleet.World
 	// Dead are the nodes that do not report.
 	Dead map[string]bool
-	// Known is what each node's sentinel knows, by at.
+	// Known lists the nodes that each sentinel knows; see at for the key.
 	Known map[string][]string
-	// Forgot are the tokens that the sentinels have carried out.
+	// Forgot holds each sentinel's last reset token.
 	Forgot map[string]string
 	Master string
 	Now    time.Time
-	// Resets are when, and by which sentinel, it was forgotten.
+	// Resets records every sentinel reset.
 	Resets []Reset
 	seen   map[string]time.Time
-	// Largest is how many records the largest step of the operations had, Most how many groups
-	// one changed.
+	// Largest and Most are the maximum numbers of records and groups in one step.
 	Largest, Most int
-	// Told are the events of the operations.
+	// Told collects the operations' events.
 	Told []fleet.Event
 }
 
-// Reset is one sentinel that forgot.
+// Reset is one SENTINEL RESET.
 type Reset struct {
 	Node string
 	At   time.Time
 }
 
-// New is a group that serves on so many nodes.
+// New returns a Town with one serving group.
 func New(t *testing.T, topology fleet.Topology, nodes int) *Town {
 	t.Helper()
 	to := &Town{t: t, W: assesstest.Healthy(topology, nodes), Dead: map[string]bool{}, Known: map[string][]string{},
@@ -67,14 +66,14 @@ func New(t *testing.T, topology fleet.Topology, nodes int) *Town {
 	return to
 }
 
-// Join has a new machine report.
+// Join adds a reporting node.
 func (to *Town) Join(node string) {
 	r := to.W.Reports["n1"].Report
 	r.Node, r.Address, r.MachineID, r.Instances, r.FleetID, r.Epoch = node, assesstest.Address(node), "machine-"+node, nil, "", 0
 	to.W.Reports[node] = fleet.ReportRecord{Report: r, Alive: true}
 }
 
-// Ask is what `redfleet node remove` writes.
+// Ask writes the same records as `redfleet node remove`.
 func (to *Town) Ask(node, with string) replace.Plan {
 	to.t.Helper()
 	p := replace.Replace(to.W, node, with)
@@ -88,7 +87,7 @@ func (to *Town) Ask(node, with string) replace.Plan {
 	return p
 }
 
-// Pass is what a coordinator does in one pass, and then what the agents do.
+// Pass advances time by a second and runs the coordinator and agents once.
 func (to *Town) Pass() {
 	to.Now = to.Now.Add(time.Second)
 	to.W.Now = to.Now
@@ -111,7 +110,7 @@ func (to *Town) Pass() {
 	to.Report()
 }
 
-// Plan writes the next plan, and tells whether there was one.
+// Plan applies the next plan and reports whether there was one.
 func (to *Town) Plan() bool {
 	before := to.records()
 	p := plan.Next(to.W, func() string { return "new" })
@@ -126,7 +125,7 @@ func (to *Town) Plan() bool {
 	return !p.Empty()
 }
 
-// records are all of the world as they would stand in Consul.
+// records returns the state as JSON.
 func (to *Town) records() string {
 	to.t.Helper()
 	b, err := json.Marshal(to.W)
@@ -136,8 +135,8 @@ func (to *Town) records() string {
 	return string(b)
 }
 
-// unchanged: who decides writes nothing into the records that it looks at. The coordinator
-// keeps them from one pass to the next.
+// unchanged fails the test if the records were modified in place. The coordinator reuses them
+// between passes.
 func (to *Town) unchanged(before, who string) {
 	to.t.Helper()
 	if now := to.records(); now != before {
@@ -145,12 +144,12 @@ func (to *Town) unchanged(before, who string) {
 	}
 }
 
-// runs: the node lives and runs what the group asks of it.
+// Runs reports whether node is alive and assigned a running instance.
 func (to *Town) Runs(node string) bool {
 	return !to.Dead[node] && slices.ContainsFunc(to.W.Goals[node].Instances, func(g fleet.InstanceGoal) bool { return g.Assigned == fleet.Running })
 }
 
-// Report is what each node that lives sees and does.
+// Report updates the live nodes' reports to match their goals.
 func (to *Town) Report() {
 	for node, goal := range to.W.Goals {
 		rec := to.W.Reports[node]
@@ -190,8 +189,7 @@ func (to *Town) instance(node string, g *fleet.InstanceGoal) fleet.InstanceRepor
 	return r
 }
 
-// at is under which name the town keeps what a node's sentinel of a group knows: for the one
-// group that most towns have that of the node.
+// at returns a sentinel's key in Known and Forgot. For the default group, it is the node name.
 func at(node, group string) string {
 	if group == assesstest.Group {
 		return node
@@ -231,7 +229,7 @@ func (to *Town) sentinel(node string, g *fleet.InstanceGoal) *fleet.SentinelRepo
 	return s
 }
 
-// Until passes until ok, or fails after so many passes.
+// Until calls Pass until ok is true, and fails the test after the given number of passes.
 func (to *Town) Until(what string, passes int, ok func() bool) {
 	to.t.Helper()
 	for range passes {
@@ -247,10 +245,10 @@ func (to *Town) Until(what string, passes int, ok func() bool) {
 	to.t.Fatalf("%s: not within %d passes; the group is %s: %s", what, passes, a.State, a.Reason)
 }
 
-// Done: no operation is open.
+// Done reports whether all operations have finished.
 func (to *Town) Done() bool { return len(operation.Open(to.W)) == 0 }
 
-// Next is the next step of the operations.
+// Next returns the next operation step.
 func (to *Town) Next(o operation.Options) (operation.Step, bool) {
 	to.t.Helper()
 	before := to.records()
@@ -259,7 +257,7 @@ func (to *Town) Next(o operation.Options) (operation.Step, bool) {
 	return s, due
 }
 
-// Take writes what a step has.
+// Take applies a step's operation and group records.
 func (to *Town) Take(s operation.Step) {
 	for _, r := range s.Requests {
 		to.W.Requests[r.ID] = r
@@ -269,7 +267,7 @@ func (to *Town) Take(s operation.Step) {
 	}
 }
 
-// OnEachGoal edits every instance in the goals of some nodes, or of all.
+// OnEachGoal edits every instance goal on nodes, or on all nodes if none is given.
 func (to *Town) OnEachGoal(edit func(*fleet.InstanceGoal), nodes ...string) {
 	for node, goal := range to.W.Goals {
 		if len(nodes) > 0 && !slices.Contains(nodes, node) {
@@ -281,7 +279,7 @@ func (to *Town) OnEachGoal(edit func(*fleet.InstanceGoal), nodes ...string) {
 	}
 }
 
-// Besides puts an instance of another group into the goal of n1, and into its report.
+// Besides adds an instance of another group to n1's goal and report.
 func (to *Town) Besides(g fleet.InstanceGoal) {
 	goal := to.W.Goals["n1"]
 	goal.Instances = append(slices.Clone(goal.Instances), g)

@@ -1,5 +1,5 @@
-// Package promotion is the operation that makes a group the active one of its two sites, or the standby. It only
-// moves the group's record from one state to the next: the agents do what each means (package site).
+// Package promotion implements site promotion and demotion. It only advances the state in the
+// group's record; the agents act on each state (see package site).
 package promotion
 
 import (
@@ -15,10 +15,10 @@ import (
 	"github.com/redfleet/redfleet/internal/site"
 )
 
-// serversIn is how long a phase waits for a server beside those that it cannot do without.
+// serversIn is how long a phase waits for nonessential servers.
 const serversIn = 10 * time.Second
 
-// Kind promotes or demotes. Its phases are the states that it brings the group to.
+// Kind returns the site operation, whose phases are the site states.
 func Kind() operation.Kind {
 	return operation.Kind{
 		Name: fleet.RequestSite, Next: next, Inherits: true, KeepsSpec: true,
@@ -32,7 +32,7 @@ func Kind() operation.Kind {
 
 func phase(s fleet.SiteState) fleet.RequestPhase { return fleet.RequestPhase(s) }
 
-// run is an operation with its group as that is now.
+// run is an operation with its group's current state.
 type run struct {
 	w     fleet.World
 	r     fleet.Request
@@ -63,7 +63,7 @@ func next(w fleet.World, r fleet.Request, _ operation.Options) (operation.Step, 
 		return u.start()
 	case fleet.SiteDemoting:
 		return u.demote()
-	case fleet.SiteActive, fleet.SiteStandby: // Consul was restored from before its end
+	case fleet.SiteActive, fleet.SiteStandby: // a Consul restore revived the completed operation
 		return u.end(u.is.State, "the group is "+string(u.is.State))
 	default:
 		return operation.Finish(w, r, true, fmt.Sprintf("the group is %s under epoch %d by now", u.is.State, u.is.Epoch))
@@ -87,13 +87,14 @@ func (u run) with(s operation.Step, to fleet.Site, why string) operation.Step {
 	return s
 }
 
-// told is an instance whose agent knows of the present state.
+// told is an instance that has reported the current site state.
 type told struct {
 	node string
 	*fleet.InstanceReport
 }
 
-// instances are those of a kind that have told, the nodes that are heard and have not, and how many the group has.
+// instances returns the instances of a kind that have reported the current state, the online nodes
+// that have not, and the total.
 func (u run) instances(kind fleet.Kind) (have []told, late []string, all int) {
 	for _, node := range slices.Sorted(maps.Keys(u.w.Goals)) {
 		for _, g := range u.w.Goals[node].Instances {
@@ -160,7 +161,7 @@ func (u run) choose() (operation.Step, bool) {
 	return u.bring(u.is)
 }
 
-// rank decides among servers that hold the same.
+// rank breaks ties between servers with equal data; lower wins.
 func (u run) rank(node string) int {
 	switch g, _ := u.w.Spec.Spec.Group(u.rec.Name); {
 	case u.w.Drained(node):
@@ -203,7 +204,7 @@ func (u run) start() (operation.Step, bool) {
 	return u.end(fleet.SiteActive, fmt.Sprintf("%s is the master, from offset %d; %s", master, u.r.Site.Least.Offset, lost))
 }
 
-// demote ends with the first server that follows: the others go by that one.
+// demote completes once one server replicates from the other site. The rest follow its lead.
 func (u run) demote() (operation.Step, bool) {
 	servers, _, _ := u.instances(fleet.KindRedis)
 	waits := ""

@@ -1,5 +1,5 @@
-// Package removal is the operation that takes groups out of the fleet and keeps their data: by
-// name, or to make one anew that never served.
+// Package removal implements the operations that remove a group, recreate a group that never
+// served, and purge a removed group's data. Only the purge deletes data.
 package removal
 
 import (
@@ -18,7 +18,7 @@ import (
 // stopWithin is how long the instances may take to stop before the operation halts.
 const stopWithin = 10 * time.Minute
 
-// Kinds take groups out of the fleet, by name or to make them anew.
+// Kinds returns the remove and remake operations.
 func Kinds() []operation.Kind {
 	kind := operation.Kind{Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Brief: true, Limit: stopWithin}
 	remove, remake := kind, kind
@@ -38,8 +38,8 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 	return leaveFleet(w, r, o.Late && o.Known != nil && o.Known(r.ID) >= stopWithin)
 }
 
-// begin looks once more: a group that serves by now has clients, and the operator
-// was told of one that never did. Such a group stays.
+// begin starts the removal. A remake skips groups that have started serving since the operator
+// confirmed, as they may have clients.
 func begin(w fleet.World, r fleet.Request) (operation.Step, bool) {
 	var events []fleet.Event
 	groups := r.Groups
@@ -67,8 +67,8 @@ func begin(w fleet.World, r fleet.Request) (operation.Step, bool) {
 	return s, due
 }
 
-// leaveFleet waits until all that reports is down, and then takes the groups' records
-// out. What is left in the goals is for machines that are away (package plan).
+// leaveFleet waits for the instances on online nodes to stop, and then deletes the groups' records.
+// Package plan keeps the goals of offline nodes.
 func leaveFleet(w fleet.World, r fleet.Request, late bool) (operation.Step, bool) {
 	var kept, away []string
 	var waits string
@@ -108,7 +108,7 @@ func leaveFleet(w fleet.World, r fleet.Request, late bool) (operation.Step, bool
 	}
 	s, _ := operation.Finish(w, r, false, outcome)
 	for _, name := range r.Groups {
-		s.Remove = append(s.Remove, name) // also where the record was lost: its secret may be there
+		s.Remove = append(s.Remove, name) // the secret may exist even if the record was lost
 		if _, recorded := w.Groups[name]; recorded {
 			s.Events = append(s.Events, operation.Event(w, name, r, "group "+name+" is down, and its record is removed", strings.TrimPrefix(outcome, "done: ")))
 		}
@@ -125,8 +125,7 @@ func haltOnStop(r fleet.Request, node string, id fleet.InstanceID, report fleet.
 	return operation.Halt(r, fmt.Sprintf("%s on %s has not stopped within %s (%s). Stop it there, then run redfleet operations resume %s", id, node, stopWithin, why, r.ID))
 }
 
-// leftData are the folders with data of a group that was not made yet: those of an earlier one of
-// its name, or what it was to be made over.
+// leftData lists the existing data directories of a group that has no record.
 func leftData(w fleet.World, name string) []string {
 	var found []string
 	for _, node := range slices.Sorted(maps.Keys(w.Reports)) {

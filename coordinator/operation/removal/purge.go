@@ -8,7 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Purge deletes the data that a group left when it was removed. The plan asks the agents for it.
+// Purge returns the operation that deletes a removed group's data. Package plan passes it to the
+// agents.
 func Purge() operation.Kind {
 	return operation.Kind{
 		Name: fleet.RequestPurge, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: purge, Brief: true, KeepsSpec: true,
@@ -19,7 +20,7 @@ func Purge() operation.Kind {
 	}
 }
 
-// Purges are the nodes on which a group's data can be deleted now, and those that are away with some.
+// Purges returns the online and offline nodes that still have a group's data.
 func Purges(w fleet.World, group string) (nodes, away []string) {
 	nodes, away = []string{}, []string{}
 	for _, node := range w.Left(group) {

@@ -11,17 +11,17 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Removal is what removing a group does; `redfleet group remove -o json` writes it.
+// Removal is the plan for removing a group, and the output of `redfleet group remove -o json`.
 type Removal struct {
-	// ID is the request's; empty when none was made.
+	// ID identifies the operation, if one was created.
 	ID    string `json:"id"`
 	Group string `json:"group"`
-	// Instances are what is stopped.
+	// Instances lists the instances to stop.
 	Instances []Stopped `json:"instances"`
-	// Refused say why it must not be done; Warnings what to know before.
+	// Refused lists blocking problems, and Warnings non-blocking ones.
 	Refused  []string `json:"refused"`
 	Warnings []string `json:"warnings"`
-	// Phase and Outcome are how the request stands, with --wait at its end.
+	// Phase and Outcome are the operation's status, which is final with --wait.
 	Phase   fleet.RequestPhase `json:"phase"`
 	Outcome string             `json:"outcome"`
 }
@@ -32,12 +32,11 @@ type Stopped struct {
 	ID   fleet.InstanceID `json:"id"`
 	Addr fleet.Addr       `json:"address"`
 	Role string           `json:"role"`
-	// Folder keeps its data, below the data_dir of its agent; empty for a sentinel.
+	// Folder is the data directory under the agent's data_dir; empty for a sentinel.
 	Folder string `json:"folder"`
 }
 
-// RemoveGroup plans to take a group out of the fleet, by what Consul's records say of
-// it: the spec may not name it any more.
+// RemoveGroup plans a group's removal from Consul's records, since the spec may no longer list it.
 func RemoveGroup(w fleet.World, name string) Removal {
 	p := Removal{Group: name, Instances: []Stopped{}, Refused: []string{}, Warnings: []string{}}
 	_, recorded := w.Groups[name]
@@ -88,7 +87,7 @@ func (p *Removal) stop(node string, inst fleet.InstanceGoal, report fleet.Report
 	p.Instances = append(p.Instances, s)
 }
 
-// WithoutGroup is the spec that goes with the removal, written in the same transaction.
+// WithoutGroup returns the spec to write in the same transaction as the removal.
 func WithoutGroup(rec fleet.SpecRecord, name string) fleet.SpecRecord {
 	return operation.Without(rec, name)
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/redfleet/redfleet/internal/nodesconf"
 )
 
-// absent finds slots whose owner does not answer, or has no seat. A master that answers has a slot only where nobody
-// knows of a claim under a higher epoch.
+// absent finds slots whose owner is unreachable or not a member. A reachable master's claim counts
+// only if no claim with a higher epoch is known.
 func (f finder) absent() (found []Finding) {
 	owned := map[string]fleet.Slots{}
 	for _, n := range f.others() {
@@ -32,7 +32,7 @@ func (f finder) absent() (found []Finding) {
 	return found
 }
 
-// without is about one such owner.
+// without returns the finding for one absent owner.
 func (f finder) without(id string, slots fleet.Slots) Finding {
 	s := f.shardOf(id)
 	if s.Number == 0 {
@@ -49,7 +49,7 @@ func (f finder) without(id string, slots fleet.Slots) Finding {
 		return out
 	}
 	heirs := f.heirs(id)
-	// A replica that took over before it had heard of these slots has their keys all the same.
+	// A replica promoted before it learned of these slots still has their keys.
 	if next, _ := f.masterOf(id); len(heirs) == 0 && len(f.Holds[next.ID].Common(slots)) > 0 {
 		out.Mend = "the slots were assigned to " + f.name(next.ID) + ", which has replaced it and has their keys"
 		out.Acts = []Act{{Deed: Assign, Slots: slots, To: next.ID}}
@@ -80,7 +80,7 @@ func (f finder) giveAway(out Finding, slots fleet.Slots) Finding {
 	return f.assign(out, slots)
 }
 
-// heirs are the replicas of a master that answer, the one that has come furthest first.
+// heirs returns a master's reachable replicas, highest offset first.
 func (f finder) heirs(master string) (ids []string) {
 	for _, seat := range f.shardOf(master).Seats {
 		if f.Views[seat.ID].Self().Follows == master {
@@ -91,7 +91,8 @@ func (f finder) heirs(master string) (ids []string) {
 	return ids
 }
 
-// promote never has one take over that would take slots from another master, which deletes their keys then.
+// promote adds the possible or chosen promotions to out. It excludes replicas that would reclaim
+// slots from another master, which would then delete their keys.
 func (f finder) promote(out Finding, master string, slots fleet.Slots, heirs []string) Finding {
 	for _, id := range heirs {
 		believed, _ := f.Views[id].Node(master)
@@ -117,7 +118,7 @@ func (f finder) promote(out Finding, master string, slots fleet.Slots, heirs []s
 	return out
 }
 
-// strangers are instances without a seat that the agents leave alone, since they answer.
+// strangers finds reachable non-members, which the agents do not remove.
 func (f finder) strangers() (found []Finding) {
 	var told []string
 	for _, n := range f.others() {

@@ -8,53 +8,55 @@ import (
 	"github.com/redfleet/redfleet/internal/nodesconf"
 )
 
-// Seen is what the instances that answer say now, by their ids.
+// Seen is the live state of the reachable instances, keyed by node ID.
 type Seen struct {
 	Layout *fleet.Layout
 	Views  map[string]nodesconf.View
-	// Holds are the slots of which a master has keys, Twice those of which two masters have the same key.
+	// Holds lists the slots in which each master has keys, and Twice those with a key on two
+	// masters.
 	Holds map[string]fleet.Slots
 	Twice fleet.Slots
-	// Copies are what the replicas have.
+	// Copies describes the replicas' data.
 	Copies map[string]Copy
 }
 
-// Copy is how much a replica has.
+// Copy is a replica's key count and replication offset.
 type Copy struct{ Keys, Offset int64 }
 
-// Finding is one thing that is wrong. It has acts, or ways of which an operator has to choose one, or neither: then only
-// time or a machine that comes back mends it.
+// Finding is a fault, with either Acts that fix it or Ways for an operator to choose from. With
+// neither, it clears only with time or when a node returns.
 type Finding struct {
 	What string `json:"what"`
-	// Mend says what the acts do.
+	// Mend describes the effect of Acts.
 	Mend string `json:"mend,omitempty"`
 	Ways []Way  `json:"ways,omitempty"`
 	Acts []Act  `json:"-"`
 }
 
-// Way is a way out that can lose data.
+// Way is a fix that can lose data.
 type Way struct {
-	// Flag chooses it, as in --keep 2.
+	// Flag selects the fix, as in --keep 2.
 	Flag  string `json:"flag"`
 	Loses string `json:"loses"`
 }
 
-// Deed is what an act does.
+// Deed is the type of an Act.
 type Deed int
 
-// The deeds.
+// The types of Act.
 const (
-	// Move gives Slots to To, with the keys that From has of them. Of a key that both have, From's counts while it claims the slot.
+	// Move migrates Slots from From to To. For duplicate keys, From wins while it claims the slot.
 	Move Deed = iota
-	// Close ends From's marks on Slots.
+	// Close clears From's migrating or importing state for Slots.
 	Close
-	// Assign has To claim Slots under the highest epoch, and tells all masters.
+	// Assign assigns Slots to To with the highest epoch and updates all masters.
 	Assign
-	// Drop deletes those keys of Slots on From that To has too.
+	// Drop deletes From's keys in Slots that also exist on To.
 	Drop
-	// Promote makes To the master without an election, and gives it Slots, which it does not know to be its shard's.
+	// Promote makes To the master without an election. Slots are those of its shard that it does
+	// not know about.
 	Promote
-	// Retire has all forget From.
+	// Retire makes all instances forget From.
 	Retire
 )
 
@@ -65,17 +67,17 @@ type Act struct {
 	From, To string
 }
 
-// finder has what Find goes by.
+// finder holds the input of Find.
 type finder struct {
 	Seen
 	choice fleet.RepairChoice
-	// masters answer, in the layout's order; claimed are the slots that they say are their own.
+	// masters are the reachable masters in layout order, and claimed their slots.
 	masters []nodesconf.Node
 	claimed fleet.Slots
 }
 
-// Find says what is wrong, and what is done about it. Each stage rests on those before it, so that whoever has done the
-// acts has to look and ask again.
+// Find returns the cluster's faults and their fixes. It stops at the first stage with findings,
+// since later stages depend on it, so call it again with fresh state after applying the acts.
 func Find(seen Seen, choice fleet.RepairChoice) []Finding {
 	if len(seen.Views) == 0 {
 		return []Finding{{What: "no instance answers the coordinator"}}
@@ -97,7 +99,7 @@ func Find(seen Seen, choice fleet.RepairChoice) []Finding {
 	return f.strangers()
 }
 
-// Masters are the instances that claim slots, and of a shard without one all masters.
+// Masters returns each shard's slot owners or, if it has none, all its masters.
 func Masters(l *fleet.Layout, views map[string]nodesconf.View) (masters []nodesconf.Node) {
 	for _, s := range l.Shards {
 		var owners, others []nodesconf.Node
@@ -117,7 +119,7 @@ func Masters(l *fleet.Layout, views map[string]nodesconf.View) (masters []nodesc
 	return masters
 }
 
-// masterOf is that of an instance's shard, and the instance itself where it is one; false where none answers.
+// masterOf returns a reachable master of id's shard, preferring id itself.
 func (f finder) masterOf(id string) (master nodesconf.Node, found bool) {
 	for _, m := range f.masters {
 		if m.ID == id || !found && f.shardOf(id).Has(m.ID) {
@@ -132,7 +134,7 @@ func (f finder) shardOf(id string) fleet.Shard {
 	return s
 }
 
-// name is how people call an instance: by its seat, or by the beginning of its id.
+// name returns a member's display name, or a non-member's ID prefix.
 func (f finder) name(id string) string {
 	if seat, _, seated := f.Layout.Seat(id); seated {
 		return seat.Name()
@@ -140,7 +142,7 @@ func (f finder) name(id string) string {
 	return id[:min(8, len(id))]
 }
 
-// others is what is said of instances that do not answer, or have no seat, in an order that is always the same.
+// others returns the views' entries for unreachable instances and non-members, in a stable order.
 func (f finder) others() (nodes []nodesconf.Node) {
 	for _, id := range slices.Sorted(maps.Keys(f.Views)) {
 		for _, n := range f.Views[id].Nodes {

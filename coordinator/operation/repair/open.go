@@ -9,8 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/nodesconf"
 )
 
-// open finds slots that a move has left half-way, and keys on a master that does not own their slots. Each slot has one
-// owner by now, and is in one finding at most.
+// open finds interrupted migrations and keys on a master that does not own their slot. It assumes
+// one owner per slot, and reports each slot at most once.
 func (f finder) open() (found []Finding) {
 	var taken fleet.Slots
 	for _, m := range f.masters {
@@ -52,8 +52,9 @@ func (f finder) closed(id string, slots fleet.Slots) Finding {
 	return Finding{What: fmt.Sprintf("the slots %s are open on %s alone", slots.Brief(), f.name(id)), Mend: "they are closed", Acts: []Act{{Deed: Close, Slots: slots, From: id}}}
 }
 
-// migrating is about slots whose owner sends clients on. They go forward where the other side takes clients in, or has keys;
-// it may have failed over since. A key that both have is the owner's, whose copy the clients see.
+// migrating returns the findings for slots that their owner marks as migrating. A migration is
+// completed if the target shard's current master is importing or has keys. For duplicate keys, the
+// owner's copy wins, since clients see it.
 func (f finder) migrating(owner nodesconf.Node, to string, slots fleet.Slots) (found []Finding) {
 	s := f.shardOf(to)
 	target, answers := f.masterOf(to)

@@ -16,16 +16,18 @@ import (
 
 const (
 	byItself = "the coordinator"
-	// lasts is how long the reports must show the same fault. Gossip, and whoever moves slots, change them sooner.
+	// lasts is how long a fault must stay unchanged. Gossip and active migrations change the
+	// reports sooner.
 	lasts = 3 * time.Second
-	// backOff lies between two repairs, twice as long after each that mended nothing, up to so many doublings.
+	// backOff is the delay between repairs. It doubles after each ineffective one, up to doublings
+	// times.
 	backOff   = 3 * time.Second
 	doublings = 6
 	// mostFailures is how many automatic repairs of one fault may fail in a row.
 	mostFailures = 8
 )
 
-// own begins a repair where a fault stays as it is, and no job is at work in the cluster.
+// own starts an automatic repair if a fault persists and no job is running in the cluster.
 func own(w fleet.World, o operation.Options) (operation.Step, bool) {
 	for _, g := range w.Spec.Spec.Groups {
 		if rec := w.Groups[g.Name]; rec.Cluster == nil || rec.Phase != fleet.PhaseServing || o.Shown == nil {
@@ -46,9 +48,9 @@ func own(w fleet.World, o operation.Options) (operation.Step, bool) {
 	return operation.Step{}, false
 }
 
-// fault is a text that changes with what is wrong; empty where nothing is that a repair mends by itself. A shard that has
-// lost its master is the cluster's and the agents' to mend, and so is an instance that has not met all others.
-// slots is the part of it that a failover does not change.
+// fault returns a fingerprint of the automatically repairable faults, or "". Lost masters and unmet
+// peers are left to Redis Cluster and the agents. slots is the part that a failover does not
+// change.
 func fault(g health.Group) (slots faultySlots, sign string) {
 	rest, seen := fleet.AllSlots(), map[string]bool{}
 	var open fleet.Slots
@@ -97,7 +99,7 @@ func attempt(w fleet.World, group string, slots faultySlots) (next fleet.Cluster
 	return next, slotmove.GiveUp(next, ResultOf(last).Error, mostFailures) == ""
 }
 
-// rested: no repair is open, and the last one was long enough ago.
+// rested reports whether no repair is pending and the backoff has elapsed.
 func rested(w fleet.World, group string) bool {
 	var until time.Time
 	vain := 0

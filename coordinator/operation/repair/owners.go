@@ -10,8 +10,8 @@ import (
 	"github.com/redfleet/redfleet/internal/nodesconf"
 )
 
-// contested finds slots that two masters claim. The one with the lower epoch deletes its keys when it hears of the other, so
-// they are brought over first.
+// contested finds slots that two masters claim. The master with the lower epoch will delete its
+// keys on learning of the other claim, so they are migrated first.
 func (f finder) contested() []Finding {
 	for i, low := range f.masters {
 		for _, high := range f.masters[:i] {
@@ -32,8 +32,8 @@ func (f finder) contested() []Finding {
 	return nil
 }
 
-// merge moves keys to the master that is to have their slots. Where both have the same ones, that waits for a choice;
-// counts is the one of the two whose copies a move keeps.
+// merge returns findings that move keys to their slots' owner. Duplicate keys need an operator's
+// choice; counts is the master whose copies a Move keeps.
 func (f finder) merge(what string, slots fleet.Slots, from, to, counts string) (found []Finding) {
 	if safe := slots.Without(f.Twice); len(safe) > 0 {
 		found = append(found, Finding{What: what + " the slots " + safe.Brief(), Mend: "their keys are on " + f.name(to) + " now", Acts: []Act{{Move, safe, from, to}}})
@@ -59,7 +59,7 @@ func (f finder) merge(what string, slots fleet.Slots, from, to, counts string) (
 	return append(found, out)
 }
 
-// unowned finds slots that nobody has. A shard without a master may have their keys.
+// unowned finds unassigned slots. A shard without a master may have their keys.
 func (f finder) unowned() []Finding {
 	slots := fleet.AllSlots().Without(f.claimed)
 	if len(slots) == 0 {
@@ -79,7 +79,8 @@ func (f finder) unowned() []Finding {
 	return []Finding{f.assign(out, slots)}
 }
 
-// assign gives each slot to a master that has keys of it, else to the one that some still take for its owner, else to a neighbour.
+// assign picks an owner for each slot: a master with keys in it, else its last known owner, else an
+// adjacent slot's owner.
 func (f finder) assign(out Finding, slots fleet.Slots) Finding {
 	gets := map[string]fleet.Slots{}
 	give := func(id string, some fleet.Slots) {
@@ -111,7 +112,7 @@ func (f finder) assign(out Finding, slots fleet.Slots) Finding {
 	return out
 }
 
-// disagreed finds instances that take another for the owner of a slot than the one that claims it.
+// disagreed finds instances whose slot map contradicts the owner's claim.
 func (f finder) disagreed() (found []Finding) {
 	for _, m := range f.masters {
 		var slots fleet.Slots

@@ -1,5 +1,6 @@
-// Package repair is the operation that mends a cluster: at once what can lose no data, and else what an operator chose.
-// Find decides from what the live servers say; the coordinator begins it by itself where the reports show a need.
+// Package repair implements cluster repair. Lossless fixes are applied immediately; others need an
+// operator's choice. Find decides from live server state, and the coordinator starts a repair
+// automatically if the reports show a fault.
 package repair
 
 import (
@@ -14,10 +15,11 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// patience is how long one may wait for its turn.
+// patience is how long a repair may wait to start.
 const patience = 2 * time.Minute
 
-// Kind mends a cluster. It is brief, and so comes between two jobs of any other operation.
+// Kind returns the cluster repair operation. Repairs are short, so they may run between the jobs of
+// other operations.
 func Kind() operation.Kind {
 	return operation.Kind{
 		Name: fleet.RequestRepair, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Own: own, Brief: true, KeepsSpec: true, Patience: patience,
@@ -25,26 +27,26 @@ func Kind() operation.Kind {
 	}
 }
 
-// New asks for a repair.
+// New returns the record of a new repair.
 func New(id, by string, now time.Time, group string, choice fleet.RepairChoice) fleet.Request {
 	r := operation.New(id, by, now, fleet.RequestRepair, []string{group})
 	r.Cluster.Choice = choice
 	return r
 }
 
-// Result is what a repair found; it is its job's and its request's.
+// Result is the outcome of a repair job and its operation.
 type Result struct {
 	Mended []Finding `json:"mended"`
 	Left   []Finding `json:"left"`
-	// Retire are the ids that all are to forget.
+	// Retire lists the node IDs that all instances must forget.
 	Retire []string `json:"retire,omitempty"`
-	// Error says why it broke off.
+	// Error is why the repair stopped early.
 	Error string `json:"error,omitempty"`
 }
 
-// ResultOf is empty for one that has not looked.
+// ResultOf returns r's result, which is zero until its job has run.
 func ResultOf(r fleet.Request) (result Result) {
-	_ = json.Unmarshal(r.Result, &result) // there is none before the end
+	_ = json.Unmarshal(r.Result, &result) // empty until completion
 	return result
 }
 
@@ -70,7 +72,7 @@ func finish(w fleet.World, r fleet.Request, rec fleet.Group, done operation.Done
 	r.Result = done.Result
 	result := ResultOf(r)
 	result.Error = done.Err
-	r.Result, _ = json.Marshal(result) // texts alone
+	r.Result, _ = json.Marshal(result) // cannot fail
 	r.Cluster = slotmove.Count(r.Cluster, done.Err)
 	r.Cluster.Round++
 	var told []string

@@ -14,13 +14,14 @@ import (
 )
 
 const (
-	// moveAgain lies between two failovers: until then the reports can have the master where it was.
+	// moveAgain is the delay between switchovers, which lets reports catch up.
 	moveAgain = 10 * time.Second
-	// mostMoves is how often a master is to be moved before that is left to an operator: each try can hold writes up.
+	// mostMoves limits switchover attempts, since each can pause writes.
 	mostMoves = 3
 )
 
-// dismiss takes out what one node is to run no more, by the rules of `node remove`, once what left before it is down.
+// dismiss removes one node's unwanted instances under the rules of `node remove`, once previously
+// removed ones are down.
 func (g shape) dismiss() *verdict {
 	if why := leaving(g.w, fleet.Request{Groups: []string{g.rec.Name}}); why != "" {
 		return &verdict{waits: why}
@@ -36,7 +37,7 @@ func (g shape) dismiss() *verdict {
 	if why == "" && len(p.Moves) == 0 {
 		return g.write(next, g.joining, what+" on "+node+" is taken out; its files are kept")
 	}
-	forgetting := g.forgetLeavers() // they count as voters, and no check holds while they are known
+	forgetting := g.forgetLeavers() // until forgotten, former members count as voters and fail checks
 	switch {
 	case forgetting != nil && (why == "" || forgetting.waits == ""):
 		return forgetting
@@ -46,8 +47,8 @@ func (g shape) dismiss() *verdict {
 	return g.move(node)
 }
 
-// leaver is the next node that is to run less: first those that are down, and the master last, so that it is moved once,
-// and to a server that stays.
+// leaver returns the next node to lose an instance. Down nodes come first and the master last, so
+// that it moves only once.
 func (g shape) leaver() string {
 	var down, up, master []string
 	for _, s := range slices.Concat(g.servers, g.sentinels) {
@@ -65,7 +66,7 @@ func (g shape) leaver() string {
 	return cmp.Or(slices.Concat(without(slices.Concat(down, up), master...), master)...)
 }
 
-// less is the group without what a node is to run no more.
+// less returns the group without node's unwanted instances, and a description of them.
 func (g shape) less(node string) (next fleet.GroupSpec, what string) {
 	next = g.is
 	var parts []string
@@ -79,7 +80,7 @@ func (g shape) less(node string) (next fleet.GroupSpec, what string) {
 	return next, strings.Join(parts, " with ")
 }
 
-// unfit names a check that fails, but drift, which takes nothing from what a group survives.
+// unfit names a failed check other than drift, which does not reduce fault tolerance.
 func (g shape) unfit() string {
 	for _, c := range assess.Group(g.w, g.rec.Name).Checks {
 		if !c.OK && c.Name != assess.CheckDrift {
@@ -89,7 +90,7 @@ func (g shape) unfit() string {
 	return ""
 }
 
-// move asks for a planned failover, as an operation of its own.
+// move requests a switchover as a separate operation.
 func (g shape) move(from string) *verdict {
 	tries := 0
 	var last fleet.Request
@@ -112,8 +113,8 @@ func (g shape) move(from string) *verdict {
 	return &verdict{step: operation.Step{Requests: []fleet.Request{ask}}}
 }
 
-// forgetLeavers has the sentinels forget who left, one after the other. A `node remove` that waits does that too, and
-// may be about the very sentinel that this would wait for.
+// forgetLeavers resets the sentinels one at a time to drop former members. It defers to a pending
+// `node remove`, which does the same and may remove a sentinel that this would wait for.
 func (g shape) forgetLeavers() *verdict {
 	if node, _ := g.returned(g.w); node == "" && lastToken(g.rec) == nil {
 		return nil

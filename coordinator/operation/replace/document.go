@@ -6,15 +6,15 @@ import (
 
 // Document is what `redfleet node remove -o json` writes.
 type Document struct {
-	// ID is the request's; empty when none was made.
+	// ID identifies the operation, if one was created.
 	ID   string `json:"id"`
 	Node string `json:"node"`
 	With string `json:"with"`
-	// Groups are what changes; Refused why it must not be, Warnings what to know.
+	// Groups lists the changes, Refused the blocking problems, and Warnings the others.
 	Groups   []DocumentGroup `json:"groups"`
 	Refused  []string        `json:"refused"`
 	Warnings []string        `json:"warnings"`
-	// Phase and Outcome are how the request stands, with --wait at its end.
+	// Phase and Outcome are the operation's status, which is final with --wait.
 	Phase   fleet.RequestPhase `json:"phase"`
 	Outcome string             `json:"outcome"`
 }
@@ -24,18 +24,18 @@ type DocumentGroup struct {
 	Group  string     `json:"group"`
 	Before Membership `json:"before"`
 	After  Membership `json:"after"`
-	// Forget are the addresses that its sentinels know and are to forget.
+	// Forget lists the addresses that the sentinels must forget.
 	Forget []fleet.Addr `json:"forget"`
 }
 
-// Membership is who makes up a group.
+// Membership is a group's nodes and quorum.
 type Membership struct {
 	Nodes     []string `json:"nodes"`
 	Sentinels []string `json:"sentinels"`
 	Quorum    int      `json:"quorum"`
 }
 
-// Document gives a plan in this form. Lists in it are never null.
+// Document returns the JSON form of p. Its lists are never null.
 func (p Plan) Document() Document {
 	d := Document{Node: p.Node, With: p.With, Groups: []DocumentGroup{},
 		Refused: append([]string{}, p.Objections()...), Warnings: append([]string{}, p.Warnings...)}

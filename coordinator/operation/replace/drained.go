@@ -6,8 +6,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// judgeDrained: a node that is drained may go down at any time, so no other one that lives is taken out
-// beside it. One that is dead takes nothing more along.
+// judgeDrained refuses to remove a live node while another is drained and may go down. Removing a
+// dead node costs no redundancy.
 func (p *Plan) judgeDrained(w fleet.World, group string, refuse func(string, ...any)) {
 	drained := slices.DeleteFunc(w.DrainedIn(group), func(node string) bool { return node == p.Node })
 	if len(drained) > 0 && w.Reports[p.Node].Alive && w.Silence(p.Node) == "" {

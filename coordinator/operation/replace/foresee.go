@@ -10,11 +10,11 @@ import (
 	"github.com/redfleet/redfleet/internal/switchover"
 )
 
-// leastSentinels can outvote the loss of one.
+// leastSentinels is the fewest sentinels that tolerate one failure.
 const leastSentinels = 3
 
-// Foresee says what speaks against bringing a group that serves from one shape to another, and the node from which
-// its master has to be moved. What time mends is no reason: the operation waits for that.
+// Foresee returns the reasons to refuse reshaping a serving group, and the node that its master
+// must leave, if any. Transient problems are ignored, since the operation waits for them.
 func Foresee(w fleet.World, is, want fleet.GroupSpec) (refused []string, moves string) {
 	refuse := func(format string, args ...any) { refused = append(refused, fmt.Sprintf(format, args...)) }
 	c, _ := circleOf(w, is.Name)
@@ -61,7 +61,8 @@ func foreseeNode(w fleet.World, g fleet.GroupSpec, node string, comes bool, refu
 	}
 }
 
-// foreseeLosses refuses what leaves a group unable to fail over. By name an operator can have that too.
+// foreseeLosses refuses changes that leave a group unable to fail over. An operator can still use
+// `node remove`.
 func (c circle) foreseeLosses(is, want fleet.GroupSpec, refuse func(string, ...any)) {
 	if len(want.Nodes) == 1 && len(is.Nodes) > 1 {
 		refuse("this takes its last replica, and %s would hold the only copy of its data; keep one, or take each out by name: redfleet node remove NODE", want.Nodes[0])

@@ -9,21 +9,21 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// turn is what comes next while a group's sentinels forget who left.
+// turn is the next step in resetting a group's sentinels.
 type turn struct {
-	// node is the sentinel that is to forget now; empty for none.
+	// node is the sentinel to reset now, if any.
 	node string
-	// waits says what must come first; empty when nothing is left to forget.
+	// waits is the reason to wait, or empty if all resets are done.
 	waits string
 }
 
-// forget decides whose turn it is. SENTINEL RESET takes a sentinel's replicas and
-// peers away until it has learned them anew, so that it can promote nobody for up to
-// 10 s (hazard S5): it is asked of one sentinel, while the master is well, no
-// failover is under way, and the other sentinels could promote a replica; and of
-// the next one only when the last is complete again and the gap is over. newcomer is
-// a node whose instances need not run yet. sinceLast is how long ago this coordinator
-// learned of the last token.
+// forget picks the next sentinel to reset. After SENTINEL RESET, a sentinel cannot promote a
+// replica for up to 10 s (hazard S5). A reset therefore requires a healthy master, no failover in
+// progress, other sentinels that can promote, and a previous reset that is complete and at least
+// gap old.
+//
+// newcomer is a node whose instances need not be running yet. sinceLast is the time since this
+// coordinator first saw the last token.
 func (c circle) forget(newcomer string, sinceLast, gap time.Duration) turn {
 	checks := []func() string{
 		func() string { return c.missing(newcomer) }, c.unheard, c.unsettled, c.incomplete, c.alive,
@@ -46,7 +46,8 @@ func (c circle) forget(newcomer string, sinceLast, gap time.Duration) turn {
 	return turn{}
 }
 
-// missing: a sentinel that is down may know who left, and counts as a vote.
+// missing returns a reason to wait if a sentinel is down: it is a voter and may remember former
+// members.
 func (c circle) missing(newcomer string) string {
 	for _, s := range c.sentinels {
 		if !s.up && s.Node != newcomer {
@@ -56,8 +57,8 @@ func (c circle) missing(newcomer string) string {
 	return ""
 }
 
-// unheard: the last token was not carried out yet. One whose node left meanwhile, or
-// whose sentinel is new, counts for nothing.
+// unheard returns a reason to wait if the last reset is pending. Tokens of removed or unstarted
+// sentinels are ignored.
 func (c circle) unheard() string {
 	last := lastToken(c.rec)
 	if last == nil {
@@ -78,7 +79,7 @@ func lastToken(rec fleet.Group) *fleet.Forget {
 	return rec.Members.Forget
 }
 
-// unsettled: the sentinels do not agree on a master that is well.
+// unsettled returns a reason to wait unless the sentinels agree on a healthy master.
 func (c circle) unsettled() string {
 	var master fleet.Addr
 	for _, s := range c.sentinels {
@@ -103,7 +104,7 @@ func (c circle) unsettled() string {
 	return ""
 }
 
-// incomplete: a sentinel does not know, or not reach, a member that runs.
+// incomplete returns a reason to wait if a sentinel does not reach a running member.
 func (c circle) incomplete() string {
 	for _, s := range c.sentinels {
 		if !s.up {
@@ -123,9 +124,9 @@ func (c circle) incomplete() string {
 	return ""
 }
 
-// alive: what is to be forgotten still answers, or the master still lists it as its
-// replica, as it does a machine that lost its power until repl-timeout (60 s) is over.
-// It would be learned again at once.
+// alive returns a reason to wait if a former member would be rediscovered immediately: it still
+// responds, or the master lists it as a replica. After a power loss, that lasts until repl-timeout
+// (60 s).
 func (c circle) alive() string {
 	for _, s := range c.sentinels {
 		for _, e := range c.foreign(s) {
@@ -147,8 +148,8 @@ func tooSoon(rec fleet.Group, since, gap time.Duration) string {
 	return ""
 }
 
-// lonely: without this sentinel the others could promote nobody, although a replica
-// is in step.
+// lonely returns a reason to wait if a replica is in sync but another sentinel sees none to
+// promote.
 func (c circle) lonely(forgetting seat) string {
 	inStep := slices.ContainsFunc(c.servers, func(s seat) bool {
 		return s.up && s.inst.Redis.Role == fleet.RoleReplica && s.inst.Redis.Link == "up" && s.inst.Redis.ReplicaPriority > 0

@@ -8,11 +8,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// haunted makes a request of the coordinator's own where the sentinels know a node
-// again that left the group: its machine came back and ran, while its agent could not
-// reach Consul, what it ran before. It was stopped since, or will be, and is to be
-// forgotten once more (hazard S4). In a group whose records were rebuilt it can be one
-// of which no record tells that it left.
+// haunted starts automatic sentinel resets if a former member was rediscovered (hazard S4). That
+// happens when a removed node restarts its old instances before its agent reaches Consul. After
+// records were rebuilt, it also covers unrecorded former members.
 func haunted(w fleet.World, _ operation.Options) (operation.Step, bool) {
 	for _, g := range w.Spec.Spec.Groups {
 		rec := w.Groups[g.Name]
@@ -30,7 +28,7 @@ func haunted(w fleet.World, _ operation.Options) (operation.Step, bool) {
 	return operation.Step{}, false
 }
 
-// returned finds an instance that left, and that a sentinel knows.
+// returned finds a removed instance that a sentinel still lists.
 func (c circle) returned(w fleet.World) (node string, addr fleet.Addr) {
 	if c.rec.Members == nil {
 		return "", addr
@@ -46,7 +44,7 @@ func (c circle) returned(w fleet.World) (node string, addr fleet.Addr) {
 	return "", addr
 }
 
-// forgetAgain is the request, from where its sentinels forget.
+// forgetAgain creates an operation that starts in the forgetting phase.
 func forgetAgain(w fleet.World, group, node string, addr fleet.Addr, what string) (operation.Step, bool) {
 	m := w.Groups[group].Members
 	r := fleet.Request{Format: fleet.Format, ID: fmt.Sprintf("%s-%d", m.Request, m.Forgets),
@@ -56,9 +54,8 @@ func forgetAgain(w fleet.World, group, node string, addr fleet.Addr, what string
 		"the sentinels know "+addr.String()+", which is no member any more")}}, true
 }
 
-// unrecorded finds an instance that is no member of a group whose records were
-// rebuilt, and is down for every sentinel that knows it. One that answers is left to
-// the operator: nobody knows what it is.
+// unrecorded finds a non-member that the sentinels see as down, in a group whose records were
+// rebuilt. Reachable unknown instances are left to the operator.
 func unrecorded(w fleet.World, g fleet.GroupSpec, rec fleet.Group) (fleet.Addr, bool) {
 	c, ok := circleOf(w, g.Name)
 	if !ok || !rec.Members.Rebuilt {

@@ -8,22 +8,21 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Made is the request of a plan, as its operator writes it.
+// Made returns the operation that carries out p.
 func Made(id, by string, now time.Time, p Plan) fleet.Request {
 	r := operation.New(id, by, now, fleet.RequestReplace, p.Touched())
 	r.Node, r.With = p.Node, p.With
 	return r
 }
 
-// undo puts the nodes of a group back as they were.
+// undo restores a group's previous members.
 func undo(is, was fleet.GroupSpec) fleet.GroupSpec {
 	is.Nodes, is.Sentinel.Nodes = was.Nodes, was.Sentinel.Nodes
 	is.Sentinel.Quorum, is.Prefer = was.Sentinel.Quorum, was.Prefer
 	return is
 }
 
-// NewSpec is the spec that goes with it, written in the same transaction: what the
-// operator wants from then on.
+// NewSpec returns rec with p applied, to be written in the same transaction as the operation.
 func NewSpec(rec fleet.SpecRecord, p Plan) fleet.SpecRecord {
 	rec.Spec.Groups = slices.Clone(rec.Spec.Groups)
 	for i, g := range rec.Spec.Groups {

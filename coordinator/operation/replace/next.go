@@ -12,11 +12,11 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// ForgetGap is how far apart two sentinels forget: three INFO periods, within which
-// one has learned its replicas again (hazard S5).
+// ForgetGap is the interval between sentinel resets: three INFO periods, enough to rediscover the
+// replicas (hazard S5).
 const ForgetGap = 30 * time.Second
 
-// Kind takes a node out of every group that it is in and puts another one in its place.
+// Kind returns the operation that removes or replaces a node in all its groups.
 func Kind() operation.Kind {
 	return operation.Kind{
 		Name: fleet.RequestReplace, Phases: []fleet.RequestPhase{fleet.RequestLeaving, fleet.RequestForgetting, fleet.RequestSettling},
@@ -39,7 +39,7 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 	return begin(w, r)
 }
 
-// begin changes the members of the groups, where that may be done now.
+// begin changes the groups' members once that is safe.
 func begin(w fleet.World, r fleet.Request) (operation.Step, bool) {
 	p := Replace(w, r.Node, r.With)
 	if len(p.Groups) == 0 {
@@ -63,11 +63,11 @@ func begin(w fleet.World, r fleet.Request) (operation.Step, bool) {
 		rec := w.Groups[c.Before.Name]
 		next, changed := withChange(rec, c, r)
 		if !changed && leftBy(rec, r) {
-			continue // that was told
+			continue // an earlier step emitted the event
 		}
 		if changed && len(s.Groups) == operation.AtOnce {
-			s.Requests = []fleet.Request{r} // so that nobody aborts it in the same moment
-			return s, true                  // it begins once more, with those that are left
+			s.Requests = []fleet.Request{r} // conflicts with a concurrent abort
+			return s, true                  // the next step handles the rest
 		}
 		if changed {
 			s.Groups = append(s.Groups, next)
@@ -90,14 +90,14 @@ func begin(w fleet.World, r fleet.Request) (operation.Step, bool) {
 	return s, true
 }
 
-// leftBy: an earlier step of the request has changed the group's members.
+// leftBy reports whether r has already changed the group's members.
 func leftBy(rec fleet.Group, r fleet.Request) bool {
 	return rec.Members != nil && rec.Members.Request == r.ID
 }
 
-// promoting: a sentinel that stays carries a failover out, and may have chosen the very
-// server that is to leave. The group would then be without a master until that one counts
-// as down and the sentinel is started anew (hazard S22).
+// promoting returns a reason to wait if a remaining sentinel is running a failover, which may
+// promote the departing server. The group would then have no master until that server is marked
+// down and the sentinel restarts (hazard S22).
 func promoting(w fleet.World, p Plan) string {
 	for _, c := range p.Groups {
 		in, _ := circleOf(w, c.Before.Name)
@@ -110,8 +110,7 @@ func promoting(w fleet.World, p Plan) string {
 	return ""
 }
 
-// unlikeSpec: the spec was changed since the request was made, so that what it would
-// do is not what is wanted.
+// unlikeSpec returns a reason to refuse p if the spec no longer matches it.
 func unlikeSpec(w fleet.World, p Plan) string {
 	spec := w.Spec.Spec.WithDefaults()
 	for _, c := range p.Groups {
@@ -123,7 +122,7 @@ func unlikeSpec(w fleet.World, p Plan) string {
 	return ""
 }
 
-// withChange gives a group's record with its new members; false where they stay.
+// withChange returns rec with c applied, and whether the members changed.
 func withChange(rec fleet.Group, c Change, r fleet.Request) (fleet.Group, bool) {
 	if slices.Equal(c.Before.Nodes, c.After.Nodes) && slices.Equal(c.Before.Sentinel.Nodes, c.After.Sentinel.Nodes) {
 		return rec, false
@@ -131,7 +130,7 @@ func withChange(rec fleet.Group, c Change, r fleet.Request) (fleet.Group, bool) 
 	return withMembers(rec, c.Before, c.After, r), true
 }
 
-// withMembers gives a group's record with one more change.
+// withMembers returns rec with new members and an incremented change counter.
 func withMembers(rec fleet.Group, before, after fleet.GroupSpec, r fleet.Request) fleet.Group {
 	m := fleet.Membership{}
 	if rec.Members != nil {
@@ -145,7 +144,7 @@ func withMembers(rec fleet.Group, before, after fleet.GroupSpec, r fleet.Request
 	return rec
 }
 
-// leaving says what the node still runs; empty when all of it is down.
+// leaving returns a reason to wait until all removed instances are down.
 func leaving(w fleet.World, r fleet.Request) string {
 	for _, group := range r.Groups {
 		if _, recorded := w.Groups[group]; !recorded {
@@ -167,11 +166,10 @@ func leaving(w fleet.World, r fleet.Request) string {
 	return ""
 }
 
-// stillRuns goes by the node's own word while its agent lives. Of a machine that is
-// gone the sentinels tell, which is looked at before any of them forgets; where there
-// are none, the master's list of its replicas does. A machine that lost its power
-// counts as alive until its session ends, minutes later: what it has not even heard
-// of it will not do, and what all sentinels count as down is not waited for.
+// stillRuns returns a reason to wait if a removed instance on node may be running. It trusts a live
+// agent's report. For an offline node, forget later checks the sentinels' view; without sentinels,
+// the master's replica list is used. A session outlives a power loss by minutes, so a report is
+// ignored if it predates the goal and all sentinels see the instance down.
 func stillRuns(w fleet.World, c circle, node string) string {
 	rec, goal := w.Reports[node], w.Goals[node]
 	for _, inst := range goal.Instances {
@@ -195,7 +193,7 @@ func stillRuns(w fleet.World, c circle, node string) string {
 	return ""
 }
 
-// forgetting gives a token to the next sentinel, or goes on where none is left.
+// forgetting issues the next reset token, or advances once all resets are done.
 func forgetting(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
 	if why := leaving(w, r); why != "" {
 		return wait(w, r, why)
@@ -228,7 +226,7 @@ func forgetting(w fleet.World, r fleet.Request, o operation.Options) (operation.
 	if waits != "" {
 		return wait(w, r, waits)
 	}
-	for _, group := range r.Groups { // what was carried out must not be carried out by a later machine
+	for _, group := range r.Groups { // clear tokens so that a replacement node does not act on them
 		if rec := w.Groups[group]; lastToken(rec) != nil {
 			if len(s.Groups) == operation.AtOnce {
 				return s, true
@@ -241,7 +239,7 @@ func forgetting(w fleet.World, r fleet.Request, o operation.Options) (operation.
 	return s, true
 }
 
-// turn is whose turn it is to forget, by the coordinator's own clock.
+// turn calls forget with the last token's age on the coordinator's clock.
 func (c circle) turn(newcomer string, o operation.Options) turn {
 	var since time.Duration
 	if last := lastToken(c.rec); last != nil {
@@ -260,7 +258,7 @@ func withoutToken(rec fleet.Group) fleet.Group {
 	return rec
 }
 
-// withToken gives the record with a new token; each is used once.
+// withToken returns the record with a new single-use reset token for node.
 func withToken(c circle, node string, r fleet.Request) fleet.Group {
 	rec, m := c.rec, fleet.Membership{Request: r.ID, Servers: names(c.servers), Sentinels: names(c.sentinels), Quorum: c.monitor.Quorum}
 	if rec.Members != nil {
@@ -280,10 +278,10 @@ func names(list []seat) []string {
 	return out
 }
 
-// settling ends a request when every group that it touched is verified again.
+// settling completes the operation once all its groups are healthy.
 func settling(w fleet.World, r fleet.Request) (operation.Step, bool) {
 	for _, group := range r.Groups {
-		// One that left came back meanwhile, and went again.
+		// A removed instance came back briefly.
 		if c, ok := circleOf(w, group); ok && len(c.ghosts()) > 0 {
 			return operation.Advance(w, r, fleet.RequestForgetting, "")
 		}
@@ -303,7 +301,6 @@ func settling(w fleet.World, r fleet.Request) (operation.Step, bool) {
 	return s, ok
 }
 
-// words are what a replacement does.
 func words(r fleet.Request) string {
 	switch r.With {
 	case "":

@@ -1,10 +1,8 @@
-// Package replace has the operations that change who is in a group: one takes a node out of its
-// groups, or puts another one in its place; the other brings groups to the members and the
-// sentinels' settings of the spec. Of each it has what it would do, for the operator who is asked
-// first, and what the coordinator writes next for one that was made.
+// Package replace implements membership changes. Kind removes or replaces a node, and Reshape
+// applies the spec's members and Sentinel settings. Replace and Foresee preview them for the
+// operator.
 //
-// Each step follows from what is seen and not from what was done before, so that a
-// coordinator that dies at any point leaves the rest to the next one (promise
+// Each step is derived from observed state, so a new leader can resume at any point (promise
 // resumable).
 package replace
 
@@ -22,19 +20,17 @@ import (
 	"github.com/redfleet/redfleet/internal/topology"
 )
 
-// Plan is what taking a node out, or putting another in its place, does.
+// Plan describes the effects of removing or replacing a node.
 type Plan struct {
 	Node, With string
 	Groups     []Change
-	// Refused says why it must not be done; Warnings what to know before.
+	// Refused lists blocking problems, and Warnings non-blocking ones.
 	Refused, Warnings []string
-	// Moves are the groups of which the node is the master, where a planned failover
-	// comes first.
+	// Moves lists the groups that first need a switchover away from the node.
 	Moves []string
 }
 
-// Objections are all that speaks against it as things are: what is refused, and that
-// another server has to take over first.
+// Objections returns Refused plus a message for each required switchover.
 func (p Plan) Objections() []string {
 	out := slices.Clone(p.Refused)
 	for _, name := range p.Moves {
@@ -43,14 +39,14 @@ func (p Plan) Objections() []string {
 	return out
 }
 
-// Change is what becomes of one group.
+// Change is the effect of a Plan on one group.
 type Change struct {
 	Before, After fleet.GroupSpec
-	// Ghosts are the instances that the sentinels know and that are no members.
+	// Ghosts are non-members that the sentinels still list.
 	Ghosts []fleet.Addr
 }
 
-// Touched are the names of the groups.
+// Touched returns the names of the affected groups.
 func (p Plan) Touched() []string {
 	var out []string
 	for _, c := range p.Groups {
@@ -59,16 +55,14 @@ func (p Plan) Touched() []string {
 	return out
 }
 
-// Replace plans to take node out of every group that it is in. The node with takes
-// its place; empty is nobody. Where both are one name, a new machine has joined
-// under the old one's name, and what is left to do is that the sentinels forget the
-// old one's address. The same holds for a node that is in no group any more and
-// came back as a ghost (hazard S4).
+// Replace plans the removal of node from all its groups, substituting with unless it is empty. If
+// the names are equal, a new host has reused the name and the sentinels only need to forget the old
+// address. The same applies to a removed node that they have rediscovered (hazard S4).
 func Replace(w fleet.World, node, with string) Plan {
 	p := Plan{Node: node, With: with}
 	now := asItIs(w)
 	for _, g := range now.Spec.Spec.Groups {
-		if g.Topology == fleet.Cluster { // package scaling has those
+		if g.Topology == fleet.Cluster { // handled by package scaling
 			continue
 		}
 		c := Change{Before: g, After: substitute(g, node, with), Ghosts: ghosts(now, g)}
@@ -94,8 +88,8 @@ func Replace(w fleet.World, node, with string) Plan {
 	return p
 }
 
-// judgeSpec: the newcomer may have what a new member cannot share, as another group's port, now or by
-// an operation that waits. A spec with that in it could not be applied again either.
+// judgeSpec refuses a replacement that makes the spec invalid, such as by a port conflict with a
+// current or pending group.
 func (p *Plan) judgeSpec(w fleet.World) {
 	if w.Spec == nil {
 		return
@@ -105,8 +99,7 @@ func (p *Plan) judgeSpec(w fleet.World) {
 	}
 }
 
-// asItIs is the world with each group as it is made up now, whatever the spec says
-// of it already.
+// asItIs returns w with each group's spec replaced by its actual membership.
 func asItIs(w fleet.World) fleet.World {
 	rec := fleet.SpecRecord{}
 	if w.Spec != nil {
@@ -122,13 +115,13 @@ func asItIs(w fleet.World) fleet.World {
 	return w
 }
 
-// left: the node was a member once.
+// left reports whether node is a former member.
 func left(w fleet.World, g fleet.GroupSpec, node string) bool {
 	m := w.Groups[g.Name].Members
 	return m != nil && slices.Contains(m.Retired, node)
 }
 
-// substitute puts a node in the place of another one.
+// substitute returns g with node replaced.
 func substitute(g fleet.GroupSpec, node, with string) fleet.GroupSpec {
 	before := len(g.Sentinel.Nodes)
 	g.Nodes = replaced(g.Nodes, node, with)
@@ -153,8 +146,8 @@ func replaced(list []string, node, with string) []string {
 	return out
 }
 
-// quorum follows the number of sentinels where it was the majority, and is never
-// more than there are.
+// quorum adjusts a quorum to a new sentinel count. A majority stays a majority; other values are
+// capped.
 func quorum(was, before, after int) int {
 	if was == fleet.Majority(before) {
 		return fleet.Majority(after)
@@ -162,7 +155,7 @@ func quorum(was, before, after int) int {
 	return min(was, after)
 }
 
-// judge says what speaks against a change of a group, and what to know of it.
+// judge adds the refusals, warnings and switchover for one group's change.
 func (p *Plan) judge(w fleet.World, c Change) {
 	name := c.Before.Name
 	refuse := func(format string, args ...any) {
@@ -209,16 +202,14 @@ func (p *Plan) judge(w fleet.World, c Change) {
 	judgeNewcomer(w.Reports[p.With].Report, c.Before, rec, refuse)
 }
 
-// madeAgain is the way back for a group that lost too many machines to agree on anything.
+// madeAgain returns recovery advice for a group that has permanently lost its majority.
 func madeAgain(group string) string {
 	return fmt.Sprintf("where they are gone for good, make the group again over the data that is left: redfleet group remove %s, "+
 		"and then redfleet apply FILE with a spec that names a node that has the data, and new ones", group)
 }
 
-// judgeCopies: what the master has written last only a replica in step has too. The
-// only one must not go while others that could take its place are still behind: with
-// the master's machine gone next, a write that each server had confirmed would be
-// nowhere (promise data-wins).
+// judgeCopies refuses to remove the only in-sync replica while others are behind. Losing the master
+// would then lose acknowledged writes (promise data-wins).
 func (p *Plan) judgeCopies(a fleet.Assessment, c Change, refuse func(string, ...any)) {
 	var leaves, stays, behind []string
 	for _, r := range a.Replicas {
@@ -238,8 +229,8 @@ func (p *Plan) judgeCopies(a fleet.Assessment, c Change, refuse func(string, ...
 	}
 }
 
-// judgeWrites: with min-replicas-to-write above what is left the master takes no
-// write (hazard D4).
+// judgeWrites refuses to leave fewer replicas than min-replicas-to-write, which would block writes
+// (hazard D4).
 func (p *Plan) judgeWrites(c Change, refuse func(string, ...any)) {
 	n, _ := strconv.Atoi(c.Before.WithDurability().Value("min-replicas-to-write", "min-slaves-to-write")) // not set: 0
 	switch left := len(c.After.Nodes) - 1; {
@@ -250,10 +241,9 @@ func (p *Plan) judgeWrites(c Change, refuse func(string, ...any)) {
 	}
 }
 
-// judgeSentinels: until they have forgotten the one that left, the sentinels count
-// it, so those that are left must be a majority of all of them. So they do with any
-// that left before: to take one that works out in that time, or one that is on its way
-// in, could leave a group that can agree on nothing (promise one-at-a-time).
+// judgeSentinels requires the remaining sentinels to be a majority of all voters, which include
+// former members until they are forgotten. Removing a working or joining sentinel could otherwise
+// make failover impossible (promise one-at-a-time).
 func (p *Plan) judgeSentinels(w fleet.World, a fleet.Assessment, c Change, refuse func(string, ...any)) {
 	ok, works := 0, false
 	for _, s := range a.Sentinels {
@@ -302,7 +292,7 @@ func (p *Plan) warn(format string, args ...any) {
 	p.Warnings = append(p.Warnings, fmt.Sprintf(format, args...))
 }
 
-// judgeNodes says what the nodes themselves say against it.
+// judgeNodes adds the refusals and warnings about the old and new node.
 func (p *Plan) judgeNodes(w fleet.World) {
 	gone := !w.Reports[p.Node].Alive || w.Silence(p.Node) != ""
 	switch {

@@ -42,7 +42,7 @@ func (c circle) countReset(r fleet.Request) (_ fleet.Request, failed string) {
 			most, strings.Join(slices.Compact(slices.Sorted(slices.Values(known))), ", "))
 	}
 	all[c.rec.Name] = now
-	r.Result, _ = json.Marshal(all) // numbers only
+	r.Result, _ = json.Marshal(all) // cannot fail
 	return r, failed
 }
 

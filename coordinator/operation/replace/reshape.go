@@ -8,8 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Reshape brings groups that serve to the shape that the spec gives them: their members, their sentinels'
-// settings, their service. Each goes its own way, one change after the other.
+// Reshape returns the operation that applies the spec's members, Sentinel settings and service name
+// to serving groups. Groups progress independently, one change at a time.
 func Reshape() operation.Kind {
 	return operation.Kind{
 		Name: fleet.RequestReshape, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: reshape, Inherits: true, Undo: fleet.GroupSpec.WithShapeOf,
@@ -19,14 +19,16 @@ func Reshape() operation.Kind {
 	}
 }
 
-// reshape has not begun until it changes something, so that it can be aborted while it waits. Two that share a
-// group begin at once: the older one so that the newer one's turn comes, and that one in order to take over.
+// reshape returns the next step. The operation starts only with its first change, so it can be
+// aborted while waiting. Two that share a group both start immediately, so that the newer can take
+// over.
 func reshape(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
 	others := slices.DeleteFunc(Reshapes(w, r.Groups...), func(other fleet.Request) bool { return other.ID == r.ID })
 	if len(others) > 0 && !operation.Begun(r) {
 		return takeOver(w, r, others)
 	}
-	// The spec is that one's. One that only waits for its turn may wait for this one's end.
+	// The spec belongs to the paused successor. Do not wait for a queued one, which may be waiting
+	// for r.
 	if i := slices.IndexFunc(others, func(other fleet.Request) bool { return other.Paused != "" }); i >= 0 {
 		return operation.Wait(r, "waits for "+others[i].ID+", which is to take over")
 	}
@@ -62,7 +64,7 @@ func reshape(w fleet.World, r fleet.Request, o operation.Options) (operation.Ste
 	return reshaped(w, r, away)
 }
 
-// Reshapes are the operations of this kind that are at work in one of some groups, or are to be.
+// Reshapes returns the unfinished reshape operations on any of groups.
 func Reshapes(w fleet.World, groups ...string) []fleet.Request {
 	return open(w, fleet.RequestReshape, groups...)
 }
@@ -73,7 +75,7 @@ func open(w fleet.World, kind fleet.RequestKind, groups ...string) []fleet.Reque
 	})
 }
 
-// takeOver begins, and leaves to older operations the groups that are theirs alone.
+// takeOver starts r and removes its groups from older operations.
 func takeOver(w fleet.World, r fleet.Request, others []fleet.Request) (operation.Step, bool) {
 	s, due := operation.Advance(w, r, fleet.RequestBegun, "")
 	for _, other := range others {

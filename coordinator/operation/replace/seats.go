@@ -10,7 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// circle is a group's members as the goals name them, with what their nodes report.
+// circle holds a group's members according to the goals, with their reports.
 type circle struct {
 	rec       fleet.Group
 	monitor   *fleet.Monitor
@@ -21,12 +21,12 @@ type circle struct {
 // seat is one member.
 type seat struct {
 	fleet.Member
-	// up: its agent lives and says that it runs.
+	// up is set if a live agent reports the instance running.
 	up   bool
 	inst *fleet.InstanceReport
 }
 
-// circleOf gathers it; false until the goals of the last change are committed.
+// circleOf returns a group's members, or false until the last change's goals are committed.
 func circleOf(w fleet.World, name string) (circle, bool) {
 	rec := w.Groups[name]
 	goal := plan.Standing(w, rec)
@@ -54,8 +54,8 @@ func seatOf(w fleet.World, m fleet.Member, id fleet.InstanceID) seat {
 	return s
 }
 
-// heldSentinel tells how to start a sentinel that waits for a majority, such as the new one of a replacement during which
-// another node was lost. It returns "" if there is none.
+// heldSentinel explains how to start a sentinel that is waiting for a majority, as when another
+// node fails during a replacement. It returns "" if there is none.
 func heldSentinel(w fleet.World, group string) string {
 	c, _ := circleOf(w, group)
 	for _, s := range c.sentinels {
@@ -66,8 +66,7 @@ func heldSentinel(w fleet.World, group string) string {
 	return ""
 }
 
-// ghosts are the instances that a sentinel of the group knows and that are no
-// members of it.
+// ghosts returns the non-members listed by any of the group's sentinels.
 func ghosts(w fleet.World, g fleet.GroupSpec) []fleet.Addr {
 	c, ok := circleOf(w, g.Name)
 	if !ok {
@@ -88,9 +87,8 @@ func (c circle) ghosts() []fleet.Addr {
 	return out
 }
 
-// voters is how many sentinels a failover of the group is agreed on among: its members,
-// or where a sentinel knows more, as long as it has not forgotten who left, those. One
-// that runs and that it has not heard of yet, it hears of within seconds.
+// voters returns the largest number of sentinels among which a failover needs a majority. It
+// includes former members not yet forgotten, and running members about to be discovered.
 func voters(w fleet.World, g fleet.GroupSpec) int {
 	n := len(g.Sentinel.Nodes)
 	c, _ := circleOf(w, g.Name)
@@ -109,8 +107,8 @@ func voters(w fleet.World, g fleet.GroupSpec) int {
 	return n
 }
 
-// onItsWayIn: the node's sentinel runs and reaches another one, and one of the others
-// has not heard of it yet, or has not had its first answer.
+// onItsWayIn reports whether node's sentinel is joining: it reaches a peer, and at least one peer
+// has not marked it down.
 func onItsWayIn(w fleet.World, g fleet.GroupSpec, node string) bool {
 	c, _ := circleOf(w, g.Name)
 	i := slices.IndexFunc(c.sentinels, func(s seat) bool { return s.Node == node && s.up })
@@ -126,14 +124,14 @@ func onItsWayIn(w fleet.World, g fleet.GroupSpec, node string) bool {
 	})
 }
 
-// knows: the sentinel lists another one, by its own id.
+// knows reports whether s lists other with its current ID.
 func (s seat) knows(other seat) bool {
 	e, ok := entry(s.inst.Sentinel.Peers, other.Addr)
 	return ok && e.ID == other.ID
 }
 
-// foreign are the entries of a sentinel's lists that are no members: a peer by
-// another id is one too, since it counts as a voter (hazard S4).
+// foreign returns the non-members that s lists. This includes a peer with an outdated ID, which
+// counts as a voter (hazard S4).
 func (c circle) foreign(s seat) []fleet.SeenInstance {
 	if !s.up {
 		return nil
@@ -152,7 +150,7 @@ func (c circle) foreign(s seat) []fleet.SeenInstance {
 	return out
 }
 
-// countedOut: every sentinel that runs counts the instance as down, or does not know it.
+// countedOut reports whether a majority of sentinels is running and none sees inst as up.
 func (c circle) countedOut(inst fleet.InstanceGoal) bool {
 	asked := 0
 	for _, s := range c.sentinels {
@@ -190,13 +188,12 @@ func entry(list []fleet.SeenInstance, addr fleet.Addr) (fleet.SeenInstance, bool
 	return fleet.SeenInstance{}, false
 }
 
-// down: the sentinel has counted it out.
 func down(flags string) bool {
 	words := strings.Split(flags, ",")
 	return slices.Contains(words, "s_down") || slices.Contains(words, "o_down")
 }
 
-// wellSeen: the sentinel reaches it.
+// wellSeen reports whether the sentinel reaches e.
 func wellSeen(e fleet.SeenInstance) bool {
 	return e.Reached && !down(e.Flags) && !slices.Contains(strings.Split(e.Flags, ","), "disconnected")
 }

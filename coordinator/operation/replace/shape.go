@@ -12,20 +12,20 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// shape is a group on its way from how it is to how the spec wants it.
+// shape holds a group's current and desired spec during a reshape.
 type shape struct {
 	circle
 	w        fleet.World
 	r        fleet.Request
 	o        operation.Options
 	is, want fleet.GroupSpec
-	// joining are the members that have not arrived yet.
+	// joining lists the new members that are not ready yet.
 	joining fleet.Joining
-	// written: the goals say what the record says.
+	// written is set once the goals match the record.
 	written bool
 }
 
-// verdict is one of three: a step, what is waited for, or why it has failed.
+// verdict is a step, a reason to wait, or a failure.
 type verdict struct {
 	step          operation.Step
 	waits, failed string
@@ -47,8 +47,8 @@ func shapeOf(w fleet.World, name string, r fleet.Request, o operation.Options) (
 	return g, true
 }
 
-// next has the changes in their order; nil when none is left. Who comes is there before anybody goes, so
-// that the group can at no time lose less than before or after (promise one-at-a-time).
+// next returns the next change, or nil if none is left. New members are ready before old ones
+// leave, so fault tolerance never dips during the change (promise one-at-a-time).
 func (g shape) next() *verdict {
 	if !g.written {
 		return &verdict{waits: "waits until its goals are written"}
@@ -63,12 +63,12 @@ func (g shape) next() *verdict {
 	return nil
 }
 
-// write gives the step that makes the group so.
+// write returns the step that records next as the group's membership and settings.
 func (g shape) write(next fleet.GroupSpec, joining fleet.Joining, what string) *verdict {
 	rec := withMembers(g.rec, g.is, next, g.r)
 	m := rec.Members
 	for _, s := range g.sentinels {
-		if s.up { // it is ahead where Consul was restored from a snapshot
+		if s.up { // a sentinel's counter is ahead after a Consul restore
 			m.Change = max(m.Change, s.inst.Sentinel.Change+1)
 		}
 	}
@@ -87,7 +87,8 @@ func (g shape) write(next fleet.GroupSpec, joining fleet.Joining, what string) *
 		Events: []fleet.Event{operation.Event(g.w, rec.Name, g.r, "group "+rec.Name+": "+what, "an operator asked for it: operation "+g.r.ID)}}}
 }
 
-// retune changes what waits for nobody. The quorum is for the sentinels that the group has in the end.
+// retune applies the service name and Sentinel settings. The quorum changes only once the final
+// sentinels have joined.
 func (g shape) retune() *verdict {
 	next := g.is
 	if next.Service = g.want.Service; next.Service != g.is.Service {
@@ -110,7 +111,7 @@ func (g shape) retune() *verdict {
 	return g.write(next, g.joining, "its sentinels get changed settings")
 }
 
-// awaitSettings waits for the sentinels that can take them now.
+// awaitSettings waits until the online sentinels have the new settings.
 func (g shape) awaitSettings() *verdict {
 	for _, s := range g.sentinels {
 		if g.heard(s) && s.inst.Sentinel.Change < g.monitor.Change {
@@ -120,7 +121,7 @@ func (g shape) awaitSettings() *verdict {
 	return nil
 }
 
-// away are the sentinels that get their settings later.
+// away lists the offline sentinels, which get their settings later.
 func (g shape) away() (out []string) {
 	for _, s := range g.sentinels {
 		if !g.heard(s) && g.monitor.Change > 0 {
@@ -132,10 +133,10 @@ func (g shape) away() (out []string) {
 
 func (g shape) heard(s seat) bool { return s.up && g.w.Silence(s.Node) == "" }
 
-// dropIdle takes out who was added, never ran and is not wanted any more: a change is taken back.
+// dropIdle removes added members that never started and are no longer in the spec.
 func (g shape) dropIdle() *verdict {
 	next := g.withoutIdle(g.is, g.want)
-	if len(next.Sentinel.Nodes) == 0 { // the wanted ones come first
+	if len(next.Sentinel.Nodes) == 0 { // add the desired sentinels first
 		next.Sentinel = g.is.Sentinel
 	}
 	if next.SameMembers(g.is) {
@@ -145,7 +146,7 @@ func (g shape) dropIdle() *verdict {
 	return g.write(next, g.joining, "those that never came, and that the spec does not name any more, are taken out")
 }
 
-// withoutIdle gives a group without the members that are on their way in, never ran, and are not wanted.
+// withoutIdle returns the group without the unwanted joining members that never started.
 func (c circle) withoutIdle(is, want fleet.GroupSpec) fleet.GroupSpec {
 	if c.rec.Members == nil || c.rec.Members.Joining == nil {
 		return is
@@ -156,7 +157,7 @@ func (c circle) withoutIdle(is, want fleet.GroupSpec) fleet.GroupSpec {
 	return is
 }
 
-// idle are those of some nodes whose instance was never started, as far as its agent says.
+// idle returns the nodes in among whose instance has never started, according to its report.
 func idle(seats []seat, among []string) (nodes []string) {
 	for _, s := range seats {
 		if slices.Contains(among, s.Node) && (s.inst == nil || s.inst.State == fleet.Absent || s.inst.State == fleet.Prepared) {
@@ -176,7 +177,7 @@ func (g shape) addServers() *verdict {
 	return g.write(next, joining, "a replica comes on "+strings.Join(more, ", "))
 }
 
-// awaitServers waits until each new one could take the master's place.
+// awaitServers waits until every new server is promotable.
 func (g shape) awaitServers() *verdict {
 	joining := g.joining
 	if len(joining.Servers) == 0 {
@@ -189,7 +190,8 @@ func (g shape) awaitServers() *verdict {
 	return g.write(g.is, joining, "its new replicas are in step")
 }
 
-// outOfStep names one of some servers that is to stay, and is neither the master nor fit to follow it.
+// outOfStep returns a reason to wait if a remaining server on nodes is neither the master nor
+// promotable.
 func (g shape) outOfStep(nodes []string) string {
 	master := assess.Group(g.w, g.rec.Name).Master
 	if master == nil {
@@ -207,7 +209,7 @@ func (g shape) outOfStep(nodes []string) string {
 	return ""
 }
 
-// why is what its agent says of an instance that does not run.
+// why returns the agent's reason for the instance's state as a message suffix.
 func (s seat) why() string {
 	if s.inst == nil || s.inst.Reason == "" {
 		return ""
@@ -215,8 +217,8 @@ func (s seat) why() string {
 	return " (" + s.inst.Reason + ")"
 }
 
-// addSentinels leaves the quorum as it is until they are there. The first ones of a group come only while
-// its servers are in step, since from then on its master starts on their word alone.
+// addSentinels adds sentinels without changing the quorum. A group's first sentinels require all
+// servers to be in sync, since the master can then start only with their approval.
 func (g shape) addSentinels() *verdict {
 	more := without(g.want.Sentinel.Nodes, g.is.Sentinel.Nodes...)
 	if len(more) == 0 {
@@ -233,7 +235,8 @@ func (g shape) addSentinels() *verdict {
 	return g.write(next, joining, "a sentinel comes on "+strings.Join(more, ", "))
 }
 
-// startSentinels lets the first ones start when no server can come back without asking them.
+// startSentinels lets the first sentinels start once every server would query them before
+// restarting.
 func (g shape) startSentinels() *verdict {
 	joining := g.joining
 	if !joining.Await {
@@ -249,7 +252,7 @@ func (g shape) startSentinels() *verdict {
 	return g.write(g.is, joining, "its sentinels start")
 }
 
-// awaitSentinels waits until the new ones and the others reach each other.
+// awaitSentinels waits until the new and existing sentinels reach each other.
 func (g shape) awaitSentinels() *verdict {
 	joining := g.joining
 	if len(joining.Sentinels) == 0 {
