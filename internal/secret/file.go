@@ -11,21 +11,21 @@ import (
 	"github.com/redfleet/redfleet/internal/textfile"
 )
 
-// ReadPasswordFile reads a password that an operator put into a file. Newlines at
-// the end are no part of it; a blank there can be one, of a password that no file of
-// Redis would carry, so it is refused. The file must be its owner's alone.
+// ReadPasswordFile reads a password from a file that only its owner can access. Trailing newlines
+// are removed. Trailing spaces are an error: they could be part of a password that Redis
+// configuration files cannot store.
 func ReadPasswordFile(path string) (Password, error) { return Files(nil).Password(path) }
 
-// Files gives the content of files that somebody names; nil for those of this machine.
+// Files reads a user-supplied file by path. A nil Files reads local files.
 type Files func(path string) ([]byte, error)
 
-// Password is ReadPasswordFile for one of them.
+// Password is like ReadPasswordFile, but reads the file through read.
 func (read Files) Password(path string) (Password, error) {
 	if read == nil {
 		read = ReadPrivate
 	}
 	b, err := read(path)
-	if errors.Is(err, fs.ErrNotExist) && !strings.Contains(path, "/") { // not repeated: it may be the password
+	if errors.Is(err, fs.ErrNotExist) && !strings.Contains(path, "/") { // omit the path: it may be the password
 		return Password{}, errors.New("password file: there is none of this name here; name a file that holds the password, and not the password itself")
 	}
 	if err != nil {
@@ -45,12 +45,12 @@ func (read Files) Password(path string) (Password, error) {
 	return p, nil
 }
 
-// maxFile is more than any file here needs, and keeps a wrong path (a device, a
-// disk image) out of memory.
+// maxFile limits the size of a secret file, in case the path names a device or a disk image by
+// mistake.
 const maxFile = 64 << 10
 
-// ReadPrivate reads a file with a secret, which only its owner may read: a key, a token,
-// a password. No error holds any of its content.
+// ReadPrivate reads a key, token or password file, which must be accessible only to its owner.
+// Errors never include the file's content.
 func ReadPrivate(path string) ([]byte, error) {
 	return textfile.ReadRegular(path, maxFile, func(info fs.FileInfo) error {
 		if mode := info.Mode().Perm(); mode&0o077 != 0 && !handedOver(info) {
@@ -60,9 +60,9 @@ func ReadPrivate(path string) ([]byte, error) {
 	})
 }
 
-// handedOver: the file is as systemd hands a secret to a unit (LoadCredential=):
-// root's, mode 0440, with an access list for the unit's own user, whose entry
-// shows as the group's. It is then for that user and for root alone.
+// handedOver reports whether the file looks like a systemd credential (LoadCredential=): owned by
+// root with mode 0440. The group bits reflect an ACL entry for the unit's user, so only that user
+// and root can read it.
 func handedOver(info fs.FileInfo) bool {
 	owner, ok := info.Sys().(*syscall.Stat_t)
 	return ok && owner.Uid == 0 && owner.Gid == 0 && info.Mode().Perm() == 0o440

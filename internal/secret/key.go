@@ -13,19 +13,20 @@ import (
 	"filippo.io/age"
 )
 
-// Key is the fleet's key: who has it can open the fleet's secrets. Printed, it
-// shows its public half. While it is rotated it is two, and opens what was sealed for either.
+// Key is the fleet key, which decrypts the fleet's secrets. It prints as its public key. During a
+// rotation it contains two keys and decrypts with either.
 type Key struct {
-	// identity is the one that is sealed for; all are those of its file, the older one first.
+	// identity is used for encryption. all lists every key in the file, oldest first.
 	identity *age.X25519Identity
 	all      []*age.X25519Identity
 	fleet    string
-	// machine and madeFrom are those of a machine's own key, among the nodes that Reseal seals for too.
+	// machine and madeFrom are set for a derived key. among lists the nodes that Reseal also
+	// encrypts for.
 	machine         string
 	madeFrom, among []string
 }
 
-// GenerateKey makes a new key.
+// GenerateKey generates a new fleet key.
 func GenerateKey() (Key, error) {
 	id, err := age.GenerateX25519Identity()
 	if err != nil {
@@ -34,17 +35,16 @@ func GenerateKey() (Key, error) {
 	return Key{identity: id, all: []*age.X25519Identity{id}}, nil
 }
 
-// ForFleet is the key with the name of its fleet, which WriteKey writes beside it.
+// ForFleet returns a copy of k with the fleet name that WriteKey stores in the file.
 func (k Key) ForFleet(name string) Key { k.fleet = name; return k }
 
-// Fleet is the name of the fleet that the key's file says it belongs to; empty
-// where it says nothing.
+// Fleet returns the fleet name from the key file, or "" if there is none.
 func (k Key) Fleet() string { return k.fleet }
 
-// fleetComment is how a key's file names its fleet; to age it is a comment.
+// fleetComment precedes the fleet name in a key file. age ignores the line.
 const fleetComment = "# redfleet fleet: "
 
-// Recipient is the public half, "age1…": with it a secret is sealed, and not opened.
+// Recipient returns the public key ("age1…") used for encryption.
 func (k Key) Recipient() string {
 	if k.identity == nil {
 		return ""
@@ -52,23 +52,23 @@ func (k Key) Recipient() string {
 	return k.identity.Recipient().String()
 }
 
-// String is the public half.
+// String describes the key by its public key.
 func (k Key) String() string { return "fleet key " + k.Recipient() }
 
-// GoString keeps the private half out of %#v.
+// GoString keeps the private key out of %#v.
 func (k Key) GoString() string { return k.String() }
 
-// Format keeps the private half out of every verb of fmt.
+// Format keeps the private key out of all fmt output.
 func (k Key) Format(f fmt.State, _ rune) { _, _ = fmt.Fprint(f, k.String()) }
 
-// MarshalText keeps the private half out of JSON and TOML.
+// MarshalText keeps the private key out of JSON and TOML.
 func (k Key) MarshalText() ([]byte, error) { return []byte(k.Recipient()), nil }
 
-// ErrNoKey: there is no file at the path of the fleet's key.
+// ErrNoKey indicates that the fleet key is missing.
 var ErrNoKey = errors.New("the fleet's key is missing")
 
-// LoadKey reads a key file: age's own format, mode 0600. ErrNoKey when there is
-// none. No error holds any of the file's content.
+// LoadKey reads an age key file with mode 0600. It returns ErrNoKey if the file does not exist.
+// Errors never include the file's content.
 func LoadKey(path string) (Key, error) {
 	text, err := ReadKeyFile(path)
 	if err != nil {
@@ -77,7 +77,7 @@ func LoadKey(path string) (Key, error) {
 	return ParseKey(path, text)
 }
 
-// ReadKeyFile is the first half of LoadKey.
+// ReadKeyFile reads a key file without parsing it.
 func ReadKeyFile(path string) ([]byte, error) {
 	if strings.HasPrefix(strings.ToUpper(strings.TrimSpace(path)), "AGE-SECRET-KEY-") {
 		return nil, errors.New("this is the fleet's key itself; name the file that holds it, and take the key out of the shell's history")
@@ -92,7 +92,7 @@ func ReadKeyFile(path string) ([]byte, error) {
 	return b, nil
 }
 
-// ParseKey is the second half; path is for the errors.
+// ParseKey parses the content of a key file. path is used only in errors.
 func ParseKey(path string, b []byte) (Key, error) {
 	var found []*age.X25519Identity
 	var madeFrom []string
@@ -111,7 +111,7 @@ func ParseKey(path string, b []byte) (Key, error) {
 		if line == "" || strings.HasPrefix(line, "#") {
 			continue
 		}
-		// age's own error may repeat the line.
+		// Discard age's error, which may quote the line.
 		id, err := age.ParseX25519Identity(line)
 		if err != nil {
 			return Key{}, fmt.Errorf("fleet key %s is no age key: want one line AGE-SECRET-KEY-1… and comments", path)
@@ -127,9 +127,8 @@ func ParseKey(path string, b []byte) (Key, error) {
 	return Key{identity: found[0], all: found, fleet: fleet, machine: machine, madeFrom: madeFrom}, nil
 }
 
-// WriteKey writes the key to a new file of mode 0600, in age's own format. A
-// file that is there already is never touched (fs.ErrExist): it may be the only
-// thing that opens a fleet's secrets.
+// WriteKey writes the key in age format to a new file with mode 0600. It returns fs.ErrExist rather
+// than overwrite a file, which may be the only copy of a fleet key.
 func (k Key) WriteKey(path string) error {
 	if k.identity == nil {
 		return errors.New("write the fleet's key: there is none")
@@ -140,7 +139,7 @@ func (k Key) WriteKey(path string) error {
 	}
 	_, err = f.Write(k.FileContent())
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		// Half a key is worse than none: it would be refused from now on.
+		// A partial key file would make every later run fail.
 		return fmt.Errorf("write the fleet's key: %w", errors.Join(err, os.Remove(path)))
 	}
 	return nil
@@ -164,9 +163,8 @@ func (k Key) FileContent() []byte {
 	return []byte(text)
 }
 
-// Digest stands for a password where it must not be shown: two are equal under
-// one key where the passwords are. Without the private half it says nothing about
-// the password. No password has no digest.
+// Digest returns a keyed hash for comparing passwords without revealing them. The digest discloses
+// nothing without the private key. It is empty for an empty password.
 func (k Key) Digest(p Password) string {
 	if k.identity == nil || p.IsZero() {
 		return ""

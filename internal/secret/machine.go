@@ -13,14 +13,15 @@ import (
 	"filippo.io/age"
 )
 
-// A machine's key is computed from the fleet's and the node's name. So the coordinator knows each one's public half
-// without a record, and nobody gets a secret by reporting a key of their choice.
+// A node key is derived from the fleet key and the node name. The coordinator therefore needs no
+// record of the public keys, and a node cannot obtain a secret by reporting a key of its choice.
 
-// machineComment and madeFromComment are how a machine's file names its node, and the fleet's key that each of its keys is from.
+// In a node key file, machineComment precedes the node name and madeFromComment the public fleet
+// key that each key was derived from.
 const machineComment, madeFromComment = "# redfleet machine: ", "# made from: "
 
-// OfMachine is the key of one node, which opens what the fleet's key has sealed Among some nodes with it.
-// During a rotation it is two as well.
+// OfMachine derives a node's key, which decrypts the secrets shared with that node through Among.
+// During a rotation the result contains two keys.
 func (k Key) OfMachine(node string) (Key, error) {
 	if k.identity == nil || k.machine != "" {
 		return Key{}, errors.New("a machine's key is made from the fleet's key, and this is not that")
@@ -44,26 +45,26 @@ func derive(from *age.X25519Identity, node string) (*age.X25519Identity, error) 
 	}
 	id, err := age.ParseX25519Identity(identityText(scalar))
 	if err != nil {
-		return nil, fmt.Errorf("make the key of %s: age does not take it", node) // its own text may repeat the key
+		return nil, fmt.Errorf("make the key of %s: age does not take it", node) // age's error may quote the key
 	}
 	return id, nil
 }
 
-// Machine is the node whose own key this is; empty for the fleet's.
+// Machine returns the node that the key belongs to, or "" for the fleet key.
 func (k Key) Machine() string { return k.machine }
 
-// Origins are the public halves of the fleet's keys that it is, or was made from; the older one first.
+// Origins returns the public fleet keys that k contains or was derived from, oldest first.
 func (k Key) Origins() []string {
 	if k.machine != "" {
-		return k.madeFrom[:len(slices.Compact(slices.Sorted(slices.Values(k.madeFrom))))] // a proxy's has them for each group
+		return k.madeFrom[:len(slices.Compact(slices.Sorted(slices.Values(k.madeFrom))))] // a proxy key repeats them for each group
 	}
 	return k.Recipients()
 }
 
-// Among is the key whose Reseal seals for the keys of these nodes too, and for those of no others.
+// Among returns a copy of k whose Reseal encrypts for the fleet key and exactly these nodes.
 func (k Key) Among(nodes []string) Key { k.among = slices.Sorted(slices.Values(nodes)); return k }
 
-// recipients are all that Reseal seals for.
+// recipients returns the recipients that Reseal encrypts for.
 func (k Key) recipients() ([]age.Recipient, error) {
 	to := []age.Recipient{k.identity.Recipient()}
 	for _, node := range k.among {
@@ -79,7 +80,8 @@ func (k Key) recipients() ([]age.Recipient, error) {
 	return to, nil
 }
 
-// roll stands for the nodes in a file's header, where age passes it over. Else only a try of each key would tell them.
+// roll is a hash of the node list, stored in a header stanza that age ignores. It avoids trying
+// every node key to find a file's recipients.
 type roll string
 
 const rollType = "redfleet-machines"
@@ -89,19 +91,19 @@ func (k Key) roll() roll {
 	return roll(hex.EncodeToString(sum[:12]))
 }
 
-// Wrap is age.Recipient's. It leaves the file's key out.
+// Wrap implements age.Recipient. The stanza omits the file key.
 func (r roll) Wrap([]byte) ([]*age.Stanza, error) {
 	return []*age.Stanza{{Type: rollType, Args: []string{string(r)}}}, nil
 }
 
-// sealedAmong: the age file is for just those nodes.
+// sealedAmong reports whether the age file is encrypted for exactly the nodes in k.among.
 func (k Key) sealedAmong(file []byte) bool {
 	header, _, _ := bytes.Cut(file, []byte("\n--- "))
 	_, rest, found := bytes.Cut(header, []byte("\n-> "+rollType+" "))
 	return !found && len(k.among) == 0 || bytes.HasPrefix(rest, []byte(k.roll()+"\n"))
 }
 
-// identityText writes 32 bytes in Bech32 (BIP 173), which is the only form in which age takes a key.
+// identityText encodes 32 bytes as Bech32 (BIP 173), the only key format that age accepts.
 func identityText(scalar []byte) string {
 	const prefix, letters = "age-secret-key-", "qpzry9x8gf2tvdw0s3jn54khce6mua7l"
 	var high, low, data []byte

@@ -1,6 +1,5 @@
-// Package secret handles passwords and the fleet's key: it makes them, reads
-// them from files, and seals them with age so that Consul never holds one in
-// clear (promise secrets-stay-secret).
+// Package secret generates and reads passwords and the fleet key. It encrypts passwords with age so
+// that Consul never stores them as plaintext (promise secrets-stay-secret).
 package secret
 
 import (
@@ -13,19 +12,17 @@ import (
 	"unicode/utf8"
 )
 
-// redacted is what a password shows of itself.
 const redacted = "[redacted]"
 
-// Password is a password that does not show itself: every way to print or
-// encode it gives "[redacted]". Only Reveal gives the text.
+// Password is a password that prints and encodes as "[redacted]". Only Reveal returns the
+// plaintext.
 type Password struct {
-	// text is a pointer because fmt calls no method of a value in an unexported
-	// field of somebody else's struct: it prints what it finds there, which now
-	// is an address.
+	// text is a pointer because fmt bypasses the methods of a Password in another struct's
+	// unexported field. It then prints only an address.
 	text *string
 }
 
-// NewPassword takes a text that Validate finds no fault with.
+// NewPassword validates text and returns it as a Password.
 func NewPassword(text string) (Password, error) {
 	p := Password{text: &text}
 	if err := p.Validate(); err != nil {
@@ -34,7 +31,7 @@ func NewPassword(text string) (Password, error) {
 	return p, nil
 }
 
-// Reveal gives the text, for a configuration file of mode 0600 or an AUTH.
+// Reveal returns the plaintext, for AUTH or a configuration file with mode 0600.
 func (p Password) Reveal() string {
 	if p.text == nil {
 		return ""
@@ -42,44 +39,41 @@ func (p Password) Reveal() string {
 	return *p.text
 }
 
-// IsZero tells whether there is no password at all.
+// IsZero reports whether the password is empty.
 func (p Password) IsZero() bool { return p.Reveal() == "" }
 
-// Equal compares in a time that does not depend on where the texts differ.
+// Equal compares two passwords in constant time.
 func (p Password) Equal(q Password) bool {
 	return subtle.ConstantTimeCompare([]byte(p.Reveal()), []byte(q.Reveal())) == 1
 }
 
-// String keeps the text out of logs.
+// String redacts the password.
 func (Password) String() string { return redacted }
 
-// GoString keeps it out of %#v.
+// GoString redacts the password in %#v.
 func (Password) GoString() string { return redacted }
 
-// Format keeps it out of every verb of fmt.
+// Format redacts the password in all fmt output.
 func (Password) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, redacted) }
 
-// MarshalJSON keeps it out of JSON.
+// MarshalJSON redacts the password in JSON.
 func (Password) MarshalJSON() ([]byte, error) { return []byte(`"` + redacted + `"`), nil }
 
-// MarshalText keeps it out of TOML and of map keys.
+// MarshalText redacts the password in TOML and map keys.
 func (Password) MarshalText() ([]byte, error) { return []byte(redacted), nil }
 
-// LogValue keeps it out of log/slog.
+// LogValue redacts the password in log/slog.
 func (Password) LogValue() slog.Value { return slog.StringValue(redacted) }
 
-// MaxLength is how long a password may be: Redis's own limit for an AUTH from
-// the configuration file (CONFIG_AUTHPASS_MAX_LEN, 512).
+// MaxLength is the maximum password length in bytes. It matches Redis's CONFIG_AUTHPASS_MAX_LEN.
 const MaxLength = 512
 
-// errPassword begins every error about a password's text.
+// errPassword is the prefix of every validation error.
 var errPassword = errors.New("password")
 
-// Validate tells what keeps a text from being a password that every file and
-// command in use carries unchanged: it has 1 to 512 bytes of visible ASCII, no
-// blank, no quote, no backslash, since Sentinel writes auth-pass back into its
-// file without quotes (sentinel.c, rewriteConfigSentinelOption). The error never
-// holds the text.
+// Validate checks that the password is safe in every file and command: 1 to 512 bytes of printable
+// ASCII without spaces, quotes or backslashes. Sentinel writes auth-pass back to its file unquoted
+// (sentinel.c, rewriteConfigSentinelOption). The error never includes the password.
 func (p Password) Validate() error {
 	text := p.Reveal()
 	switch n := len(text); {
@@ -104,16 +98,15 @@ func (p Password) Validate() error {
 	return nil
 }
 
-// passwordLength of letters and digits is 238 bits.
+// passwordLength letters and digits carry 238 bits of entropy.
 const passwordLength = 40
 
 const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
 
-// GeneratePassword makes a password of 40 letters and digits, each equally
-// likely. random is crypto/rand's Reader outside of tests.
+// GeneratePassword returns 40 uniformly random letters and digits. Outside tests, random is
+// crypto/rand.Reader.
 func GeneratePassword(random io.Reader) (Password, error) {
-	// Bytes from the largest multiple of 62 on are thrown away: a remainder of
-	// them would make the first letters likelier.
+	// Discard bytes at or above the largest multiple of 62 to avoid modulo bias.
 	const limit = 256 / len(alphabet) * len(alphabet)
 	text := make([]byte, 0, passwordLength)
 	var b [passwordLength]byte

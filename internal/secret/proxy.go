@@ -9,11 +9,11 @@ import (
 	"filippo.io/age"
 )
 
-// A group's route has its issuer, sealed for a key that opens nothing else. That key is computed from the one of
-// all proxies, and this from the fleet's. No node can have these names.
+// The issuer in a group's route is encrypted for a dedicated key. That key is derived from the key
+// of all proxies, which is derived from the fleet key. These names cannot collide with node names.
 const allProxies, proxyOf = "proxy of all groups", "proxy of: "
 
-// OfProxy is the key of a proxy that serves these groups; all, where none is named.
+// OfProxy derives the key of a proxy that serves groups, or all groups if the list is empty.
 func (k Key) OfProxy(groups []string) (Key, error) {
 	all, err := k.OfMachine(allProxies)
 	if err != nil || len(groups) == 0 {
@@ -30,10 +30,10 @@ func (k Key) OfProxy(groups []string) (Key, error) {
 	return some, nil
 }
 
-// Proxy: it is a proxy's.
+// Proxy reports whether k is a proxy key.
 func (k Key) Proxy() bool { return k.machine == allProxies || strings.HasPrefix(k.machine, proxyOf) }
 
-// ForProxy is the key that opens the issuer in a group's route, and that Recipient seals it for.
+// ForProxy returns the key that encrypts and decrypts the issuer in a group's route.
 func (k Key) ForProxy(group string) (Key, error) {
 	if groups, some := strings.CutPrefix(k.machine, proxyOf); some {
 		if !slices.Contains(strings.Fields(groups), group) {

@@ -8,7 +8,7 @@ import (
 	"filippo.io/age"
 )
 
-// Recipients are the public halves of all that it holds, the older one first.
+// Recipients returns all public keys of k, oldest first.
 func (k Key) Recipients() []string {
 	var out []string
 	for _, id := range k.all {
@@ -17,13 +17,13 @@ func (k Key) Recipients() []string {
 	return out
 }
 
-// Newest is the last of them, of a key that was loaded or made.
+// Newest returns the newest public key. k must not be the zero Key.
 func (k Key) Newest() string { return k.all[len(k.all)-1].Recipient().String() }
 
-// Holds: it opens what is sealed for this public half.
+// Holds reports whether k contains the private key for recipient.
 func (k Key) Holds(recipient string) bool { return slices.Contains(k.Recipients(), recipient) }
 
-// For is the key that seals for this public half, where it holds it; else the key as it is.
+// For returns a copy of k that encrypts for recipient, or k itself if it lacks that key.
 func (k Key) For(recipient string) Key {
 	if i := slices.Index(k.Recipients(), recipient); i >= 0 {
 		k.identity = k.all[i]
@@ -31,23 +31,23 @@ func (k Key) For(recipient string) Key {
 	return k
 }
 
-// Alone is the key without the one that it does not seal for.
+// Alone returns a copy of k with only the key used for encryption.
 func (k Key) Alone() Key {
 	k.all = []*age.X25519Identity{k.identity}
 	return k
 }
 
-// Renewed holds the one that it seals for, and a new one.
+// Renewed returns a Key with the current encryption key and a newly generated key.
 func (k Key) Renewed() (Key, error) {
 	next, err := GenerateKey()
 	k.all = []*age.X25519Identity{k.identity, next.identity}
 	return k, err
 }
 
-// Reseal gives a sealed password as one for its Recipient, and the nodes that it is Among: the same text where it is
-// that already, and nothing for nothing.
+// Reseal re-encrypts a password for Recipient and the nodes set by Among. It returns sealed
+// unchanged if it is empty or already has those recipients.
 func (k Key) Reseal(sealed string) (string, error) {
-	file, _ := base64.StdEncoding.DecodeString(sealed) // Open says what is wrong
+	file, _ := base64.StdEncoding.DecodeString(sealed) // Open reports the error
 	if _, err := k.Alone().Open(sealed, ""); err == nil && k.sealedAmong(file) || sealed == "" {
 		return sealed, nil
 	}

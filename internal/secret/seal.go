@@ -11,25 +11,26 @@ import (
 	"filippo.io/age"
 )
 
-// ErrWrongKey: the secret was sealed for another key.
+// ErrWrongKey indicates that the secret was encrypted for another key.
 var ErrWrongKey = errors.New("sealed with another fleet's key")
 
-// ErrDamaged: the sealed text is not what was written.
+// ErrDamaged indicates that the ciphertext is corrupt.
 var ErrDamaged = errors.New("the sealed secret is damaged")
 
-// Seal encrypts a password for the owner of a key: an age file in base64.
+// Seal encrypts a password for recipient and returns a base64-encoded age file.
 func Seal(recipient string, password Password) (string, error) { return seal(recipient, "", password) }
 
-// SealFor is Seal by somebody who may choose the password of one group alone. It shows that they know it: else
-// they could hand in what was sealed for another group, and read it on their own servers. Key.SealAnew takes it.
+// SealFor is like Seal, but binds the password to a group, for callers who may manage only that
+// group. Without the binding, they could submit another group's ciphertext and read its password on
+// their own servers. See Key.SealAnew.
 func SealFor(recipient, group string, password Password) (string, error) {
 	return seal(recipient, mark(group), password)
 }
 
-// mark is the beginning of no password.
+// mark returns a group-specific prefix that no valid password starts with.
 func mark(group string) string { return "for " + group + "\n" }
 
-// SealAnew makes of what SealFor gave for this group what Seal would have given.
+// SealAnew checks that sealed came from SealFor for group, and re-encrypts it with Seal.
 func (k Key) SealAnew(sealed, recipient, group string) (string, error) {
 	password, err := k.open(sealed, recipient, mark(group))
 	if err != nil {
@@ -64,9 +65,8 @@ func sealTo(mark string, password Password, to ...age.Recipient) (string, error)
 	return base64.StdEncoding.EncodeToString(out.Bytes()), nil
 }
 
-// Open decrypts what Seal made. recipient is the public key that the record
-// names as the one it was sealed for; the error ErrWrongKey names both, and
-// ErrDamaged says that nothing can be opened from this text.
+// Open decrypts the result of Seal. It returns ErrWrongKey or ErrDamaged if decryption fails.
+// recipient is the public key named in the record, and is used only in errors.
 func (k Key) Open(sealed, recipient string) (Password, error) { return k.open(sealed, recipient, "") }
 
 func (k Key) open(sealed, recipient, mark string) (Password, error) {
@@ -87,7 +87,7 @@ func (k Key) open(sealed, recipient, mark string) (Password, error) {
 			ErrWrongKey, recipient, strings.Join(k.Recipients(), " and "))
 	}
 	if err != nil {
-		// age's own text may repeat what it was given.
+		// Discard age's error, which may quote the input.
 		return Password{}, fmt.Errorf("open a secret: %w: no age file, or not all of it", ErrDamaged)
 	}
 	text, err := io.ReadAll(io.LimitReader(r, int64(len(mark))+MaxLength+1))

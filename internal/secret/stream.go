@@ -11,13 +11,13 @@ import (
 	"filippo.io/age"
 )
 
-// With also opens what is sealed for the other key, and seals as it did.
+// With returns a copy of k that can also decrypt with other. Encryption is unchanged.
 func (k Key) With(other Key) Key {
 	k.all = slices.Concat(other.all, k.all)
 	return k
 }
 
-// Sealing writes an age file of any length, which Close ends.
+// Sealing returns a writer that encrypts to w. Close completes the age file.
 func (k Key) Sealing(w io.Writer) (io.WriteCloser, error) {
 	if k.identity == nil {
 		return nil, ErrNoKey
@@ -25,7 +25,8 @@ func (k Key) Sealing(w io.Writer) (io.WriteCloser, error) {
 	return age.Encrypt(w, k.identity.Recipient())
 }
 
-// Opening reads what Sealing wrote. A file that was changed or cut gives an error in the place of its end.
+// Opening decrypts a stream written by Sealing. If it is modified or truncated, the reader returns
+// an error instead of io.EOF.
 func (k Key) Opening(r io.Reader) (io.Reader, error) {
 	var identities []age.Identity
 	for _, id := range k.all {
@@ -33,12 +34,13 @@ func (k Key) Opening(r io.Reader) (io.Reader, error) {
 	}
 	opened, err := age.Decrypt(r, identities...)
 	if err != nil {
-		return nil, fmt.Errorf("%w: no age file for this key", ErrDamaged) // age's own text may repeat what it was given
+		return nil, fmt.Errorf("%w: no age file for this key", ErrDamaged) // age's error may quote the input
 	}
 	return opened, nil
 }
 
-// Sign shows that who wrote a text under this name had the key. Sealing does not: its public half is enough for that.
+// Sign returns an HMAC of name and text. Unlike encryption, it proves that the writer had the
+// private key.
 func (k Key) Sign(name string, text []byte) string {
 	if k.identity == nil {
 		return ""
@@ -49,7 +51,7 @@ func (k Key) Sign(name string, text []byte) string {
 	return hex.EncodeToString(mac.Sum(nil))
 }
 
-// Signed tells whether the key of this public half gave that signature.
+// Signed reports whether signature was created with recipient's private key.
 func (k Key) Signed(recipient, name string, text []byte, signature string) bool {
 	return k.Holds(recipient) && hmac.Equal([]byte(k.For(recipient).Sign(name, text)), []byte(signature))
 }

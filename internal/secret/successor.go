@@ -18,9 +18,9 @@ func SealSuccessor(next Password, proxy, old string) string {
 	return base64.StdEncoding.EncodeToString(successorCipher(proxy, old).Seal(nonce, nonce, []byte(next.Reveal()), nil))
 }
 
-// OpenSuccessor decrypts what SealSuccessor returned. It is false if either password is another one.
+// OpenSuccessor decrypts the result of SealSuccessor. ok is false if either password is wrong.
 func OpenSuccessor(sealed, proxy, old string) (next string, ok bool) {
-	raw, _ := base64.StdEncoding.DecodeString(sealed) // what is damaged fails below
+	raw, _ := base64.StdEncoding.DecodeString(sealed) // corrupt input fails below
 	var nonce [chacha20poly1305.NonceSizeX]byte
 	n := copy(nonce[:], raw)
 	plain, err := successorCipher(proxy, old).Open(nil, nonce[:], raw[n:], nil)
@@ -30,6 +30,6 @@ func OpenSuccessor(sealed, proxy, old string) (next string, ok bool) {
 func successorCipher(proxy, old string) cipher.AEAD {
 	mac := hmac.New(sha256.New, []byte(proxy))
 	mac.Write([]byte("successor of " + old))
-	aead, _ := chacha20poly1305.NewX(mac.Sum(nil)) // it fails only for a key of another length
+	aead, _ := chacha20poly1305.NewX(mac.Sum(nil)) // fails only for a wrong key length
 	return aead
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/redfleet/redfleet/internal/policy"
 )
 
-// ACL is the part of the Consul client that making tokens needs; its token must
-// have the right `acl write`.
+// ACL is the part of the Consul client needed to create tokens. The client's token needs the
+// acl:write permission.
 type ACL interface {
 	ReadPolicy(ctx context.Context, name string) (consul.Policy, bool, error)
 	CreatePolicy(ctx context.Context, p consul.Policy) error
@@ -23,23 +23,22 @@ type ACL interface {
 
 var _ ACL = (*consul.Client)(nil)
 
-// Grant is what became of one policy and its token.
+// Grant records the creation of one policy and its token.
 type Grant struct {
 	Policy policy.Policy
-	// NewPolicy and NewToken: made now, and not found.
+	// NewPolicy and NewToken are set if this run created the policy or wrote the token.
 	NewPolicy, NewToken bool
-	// Differs: Consul has a policy of this name with other rules; it was left alone.
+	// Differs is set if the policy exists in Consul with other rules. It is left unchanged.
 	Differs bool
-	// File holds the token.
+	// File is the path of the token file.
 	File string
-	// Person gets a new token by that name. Without one the policy has one token, which is found again.
+	// Person, if set, names a new personal token. Otherwise the policy's single token is reused.
 	Person string
 }
 
-// Grant makes the policies and a token for each of them in Consul, where they are
-// missing, and writes the tokens into files of mode 0600. A token that was made
-// before and whose file is gone is fetched again, so that a run that was cut off
-// leaves none behind.
+// Grant creates the missing policies and their tokens in Consul, and writes the tokens to files
+// with mode 0600. An existing token without a file is fetched again, so an interrupted run leaves
+// no orphaned tokens.
 func (p Plan) Grant(ctx context.Context, c ACL, policies []policy.Policy) ([]Grant, error) {
 	var out []Grant
 	for _, pol := range policies {
@@ -52,7 +51,7 @@ func (p Plan) Grant(ctx context.Context, c ACL, policies []policy.Policy) ([]Gra
 	return out, nil
 }
 
-// Make is that for one policy, whose token goes into g.File.
+// Make creates the policy and its token as needed, and writes the token to g.File.
 func (g *Grant) Make(ctx context.Context, c ACL) error {
 	if err := g.policy(ctx, c); err != nil {
 		return err
@@ -63,7 +62,8 @@ func (g *Grant) Make(ctx context.Context, c ACL) error {
 	return g.token(ctx, c)
 }
 
-// personal makes the file first: a token that could not be written would be nobody's.
+// personal creates a personal token. It creates the file first to avoid orphaning a token that
+// cannot be saved.
 func (g *Grant) personal(ctx context.Context, c ACL) error {
 	f, err := os.OpenFile(g.File, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {

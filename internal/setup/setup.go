@@ -1,7 +1,6 @@
-// Package setup makes what a new fleet begins with, once, on the operator's
-// machine: its key, a commented spec, the daemons' own files, and the ACL policies
-// and tokens for Consul. It writes no file that is there already, so that running it
-// again makes only what is missing (promise resumable).
+// Package setup creates the initial files of a fleet on the operator's host: the fleet key, a
+// commented spec, the daemon settings, and Consul ACL policies and tokens. Existing files are never
+// overwritten, so a second run creates only what is missing (promise resumable).
 package setup
 
 import (
@@ -23,46 +22,45 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// Node is a machine of the new fleet.
+// Node is a node of the new fleet.
 type Node struct {
 	Name    string
 	Address netip.Addr
 }
 
-// Plan is the fleet that is to be.
+// Plan describes the fleet to create.
 type Plan struct {
 	Fleet    string
 	Nodes    []Node
 	Engine   string
 	Topology fleet.Topology
-	// Consul is how the daemons reach it, where it is not the agent of their machine
-	// without certificates.
+	// Consul configures the daemons' connection. The default is the local Consul agent without TLS.
 	Consul specfile.ConsulConfig
-	// Environment is what the files that Consul names are copies of.
+	// Environment names the originals of the files that the Consul field refers to.
 	Environment consul.Environment
-	// Dir is the folder that the files go into; it is made where it is missing.
+	// Dir is the output directory. It is created if needed.
 	Dir string
 }
 
-// Outcome is what became of one file.
+// Outcome is the result of writing one file.
 type Outcome struct {
 	Path string
-	// New: it was made now.
+	// New is set if this run created the file.
 	New bool
-	// Differs: it was there, says something else, and was left alone.
+	// Differs is set if the file exists with other content. It is left unchanged.
 	Differs bool
-	// Beside is where what init would write is then; empty where that is nowhere.
+	// Beside is the path that received the new content instead, if any.
 	Beside string
 }
 
-// TokenFile is where the token of a policy is, below the folder.
+// TokenFile returns the path of a policy's token.
 func (p Plan) TokenFile(title string) string { return filepath.Join(p.Dir, "tokens", title+".token") }
 
-// PolicyFile is where a policy's rules are, below the folder.
+// PolicyFile returns the path of a policy's rules.
 func (p Plan) PolicyFile(title string) string { return filepath.Join(p.Dir, "policies", title+".hcl") }
 
-// RulesFile is where the rules of a policy are as they should be now: beside its file,
-// where that one was there before and says something else.
+// RulesFile returns the path of a policy's current rules: the ".new" file if it exists, and
+// otherwise PolicyFile.
 func (p Plan) RulesFile(title string) string {
 	if newer := p.PolicyFile(title) + ".new"; exists(newer) {
 		return newer
@@ -75,11 +73,10 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// KeyFile is the fleet's key.
+// KeyFile returns the path of the fleet key.
 func (p Plan) KeyFile() string { return filepath.Join(p.Dir, "fleet.key") }
 
-// Check says what is wrong with the plan, before anything is written: names, and
-// whether the spec that would come out can be used.
+// Check validates the plan's names and the resulting spec without writing anything.
 func (p Plan) Check() error {
 	if !fleet.ValidName(p.Fleet) {
 		return fmt.Errorf("%q cannot be the name of a fleet; use lower-case letters, digits and hyphens", p.Fleet)
@@ -101,7 +98,7 @@ func (p Plan) Check() error {
 	return p.checkKey()
 }
 
-// checkKey refuses a folder that is another fleet's.
+// checkKey rejects a directory that contains another fleet's key.
 func (p Plan) checkKey() error {
 	key, err := secret.LoadKey(p.KeyFile())
 	if errors.Is(err, secret.ErrNoKey) {
@@ -124,8 +121,8 @@ func (p Plan) spec() fleet.Spec {
 	return fleet.Spec{Fleet: fleet.FleetSpec{Name: p.Fleet}, Groups: []fleet.GroupSpec{g}}.WithDefaults()
 }
 
-// PolicyNodes are the nodes as Consul knows them: by the name that it has for their
-// address, else by their own.
+// PolicyNodes pairs each node with its Consul node name, which is looked up by address in known and
+// defaults to the node's own name.
 func (p Plan) PolicyNodes(known map[netip.Addr]string) []policy.Node {
 	var out []policy.Node
 	for _, n := range p.Nodes {
@@ -138,8 +135,7 @@ func (p Plan) PolicyNodes(known map[netip.Addr]string) []policy.Node {
 	return out
 }
 
-// Write makes the files that are missing. policies are what goes into the folder
-// policies.
+// Write creates the missing files, including one per policy in the policies subdirectory.
 func (p Plan) Write(policies []policy.Policy) ([]Outcome, error) {
 	spec, err := p.specText()
 	if err != nil {
@@ -170,8 +166,8 @@ func (p Plan) Write(policies []policy.Policy) ([]Outcome, error) {
 	return out, nil
 }
 
-// writePolicy puts the rules beside a file that says something else, as that of a
-// fleet that has grown does.
+// writePolicy writes a policy's rules. If the existing file differs, as after adding nodes, it
+// writes a ".new" file instead.
 func (p Plan) writePolicy(pol policy.Policy) (Outcome, error) {
 	path := p.PolicyFile(pol.Title())
 	o, err := writeNew(path, []byte(pol.HCL()), 0o644)
@@ -207,7 +203,7 @@ func (p Plan) writeKey() ([]Outcome, error) {
 	return []Outcome{{Path: p.KeyFile(), New: true}}, nil
 }
 
-// agentText is an agent's file for the first node, with all others named in it.
+// agentText returns agent.toml for the first node, with a comment listing all nodes.
 func (p Plan) agentText() string {
 	var others strings.Builder
 	for _, n := range p.Nodes {
@@ -219,7 +215,7 @@ func (p Plan) agentText() string {
 		specfile.CommentedAgent(specfile.AgentConfig{Fleet: p.Fleet, Node: first.Name, Address: first.Address.String(), Consul: p.Consul})
 }
 
-// copies says which file goes where, for Consul; nothing where it needs none.
+// copies returns a TOML comment listing the Consul credentials to copy to each node, if any.
 func (p Plan) copies() string {
 	var b strings.Builder
 	for _, f := range []struct{ from, to string }{
@@ -238,10 +234,9 @@ func (p Plan) copies() string {
 	return "# Copy there too, for Consul; a key or password only for root (mode 0600):\n" + b.String()
 }
 
-// writeNew makes a file with all of its content or not at all, and never touches
-// one that is there.
+// writeNew creates a file atomically. It never modifies an existing file.
 func writeNew(path string, content []byte, mode fs.FileMode) (Outcome, error) {
-	old, err := os.ReadFile(path) //nolint:gosec // below the operator's folder
+	old, err := os.ReadFile(path) //nolint:gosec // below the operator's directory
 	if err == nil {
 		return Outcome{Path: path, Differs: !bytes.Equal(old, content)}, nil
 	}
@@ -260,7 +255,7 @@ func writeNew(path string, content []byte, mode fs.FileMode) (Outcome, error) {
 	if err = errors.Join(err, temp.Chmod(mode), temp.Sync(), temp.Close()); err != nil {
 		return Outcome{}, fmt.Errorf("writing %s: %w", path, err)
 	}
-	// A link, unlike a rename, refuses a name that was taken meanwhile.
+	// Unlike rename, link fails if the file was created in the meantime.
 	if err := os.Link(temp.Name(), path); err != nil {
 		return Outcome{}, fmt.Errorf("writing %s: %w", path, err)
 	}

@@ -10,13 +10,13 @@ import (
 	"github.com/redfleet/redfleet/internal/topology"
 )
 
-// groupName is the name of the group that a new fleet begins with.
+// groupName is the name of a new fleet's first group.
 const groupName = "main"
 
 //go:embed fleet.toml.tmpl
 var specTemplate string
 
-// specText is the spec as a person would write it, each key explained.
+// specText returns the spec with a comment on each key.
 func (p Plan) specText() (string, error) {
 	t, err := template.New("fleet.toml").Parse(specTemplate)
 	if err != nil {
@@ -35,5 +35,5 @@ func (p Plan) specText() (string, error) {
 	return b.String(), nil
 }
 
-// list writes names, which need no escapes, as TOML does.
+// list formats names as a TOML array. It does not escape them.
 func list(names []string) string { return `["` + strings.Join(names, `", "`) + `"]` }

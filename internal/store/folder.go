@@ -18,14 +18,14 @@ import (
 	"time"
 )
 
-// A file is written under a name that begins with tempPrefix, and gets its own when it is whole. One that has not grown
-// for abandoned is of a writer that was killed, and goes with the next removal beside it.
+// Files are written under tempPrefix and renamed when complete. A temporary file that is unmodified
+// for the abandoned period is deleted by the next removal in its directory.
 const (
 	tempPrefix = ".part-"
 	abandoned  = time.Hour
 )
 
-// folder is a store on a file system of this machine.
+// folder is a store in a local directory.
 type folder struct {
 	root, fstab string
 
@@ -35,7 +35,8 @@ type folder struct {
 	sweeper sweeper
 }
 
-// check comes before each call: a disk can be unmounted at any time, and what lies under its mount point is not the store.
+// check verifies that the store exists and is mounted. It runs before every call, because a disk
+// can be unmounted at any time.
 func (f *folder) check(context.Context) error {
 	info, err := os.Stat(f.root)
 	switch {
@@ -56,7 +57,8 @@ func (f *folder) check(context.Context) error {
 	return nil
 }
 
-// mountPoint is the topmost folder of the same file system. The number of that can be another after each mount.
+// mountPoint returns the topmost ancestor of dir on the same file system. Unlike the device number,
+// it is stable across remounts.
 func mountPoint(dir string, of fs.FileInfo) string {
 	for ; dir != "/"; dir = path.Dir(dir) {
 		if above, err := os.Stat(path.Dir(dir)); err != nil || device(above) != device(of) {
@@ -71,10 +73,10 @@ func device(info fs.FileInfo) uint64 {
 	return st.Dev
 }
 
-// unmounted is a mount point of fstab(5) above the folder at which nothing is mounted.
+// unmounted returns an fstab(5) mount point at or above dir that is not mounted, or "".
 func unmounted(fstab, dir string) string {
 	points := func(file string, column int) (found []string) {
-		text, _ := os.ReadFile(file) //nolint:gosec // a machine need not have one
+		text, _ := os.ReadFile(file) //nolint:gosec // the file is optional
 		for line := range strings.Lines(string(text)) {
 			if fields := strings.Fields(line); len(fields) > column && !strings.HasPrefix(fields[0], "#") {
 				found = append(found, path.Clean(strings.ReplaceAll(fields[column], `\040`, " ")))
@@ -94,7 +96,7 @@ func unmounted(fstab, dir string) string {
 	return ""
 }
 
-// advise adds what to do to an error of the file system.
+// advise adds a suggested fix to a file system error.
 func advise(err error) error {
 	switch {
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
@@ -111,7 +113,7 @@ func (f *folder) put(ctx context.Context, name string, content *source, _ int64)
 	}
 	file := path.Join(f.root, name)
 	temp, err := f.create(path.Dir(file))
-	if errors.Is(err, fs.ErrNotExist) { // a removal has taken the empty folder away meanwhile
+	if errors.Is(err, fs.ErrNotExist) { // a concurrent removal deleted the empty directory
 		temp, err = f.create(path.Dir(file))
 	}
 	if err != nil {
@@ -140,13 +142,13 @@ func (f *folder) create(dir string) (*os.File, error) {
 	}
 	file, err := os.OpenFile(path.Join(dir, tempPrefix+rand.Text()), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600) //nolint:gosec // in the store
 	if err == nil {
-		_ = file.Chmod(root.Mode().Perm() & 0o664) // some file systems know no modes
+		_ = file.Chmod(root.Mode().Perm() & 0o664) // some file systems do not support modes
 	}
 	return file, err
 }
 
-// makeFolder makes those below the root with the root's mode, whatever the umask: so a coordinator and a person can share a store
-// through its group.
+// makeFolder creates dir and its parents with the root's mode, ignoring the umask, so that a
+// coordinator and an operator can share a store through its Unix group.
 func (f *folder) makeFolder(dir string, mode fs.FileMode) error {
 	if _, err := os.Stat(dir); dir == f.root || !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -158,7 +160,7 @@ func (f *folder) makeFolder(dir string, mode fs.FileMode) error {
 		return err
 	}
 	if made, err := os.Stat(dir); err == nil && made.Mode().Perm() != mode.Perm() {
-		_ = os.Chmod(dir, mode&(fs.ModePerm|fs.ModeSetgid)) // a sandbox may forbid it; then its umask decides
+		_ = os.Chmod(dir, mode&(fs.ModePerm|fs.ModeSetgid)) // if a sandbox forbids this, the umask applies
 	}
 	return syncFolder(path.Dir(dir))
 }
@@ -169,7 +171,7 @@ func syncFolder(dir string) error {
 		return err
 	}
 	defer d.Close()
-	if err := d.Sync(); !errors.Is(err, syscall.EINVAL) { // as on SMB, which has no need of it
+	if err := d.Sync(); !errors.Is(err, syscall.EINVAL) { // EINVAL: unsupported and unnecessary, as on SMB
 		return err
 	}
 	return nil
@@ -202,7 +204,7 @@ func readDir(dir string) ([]fs.FileInfo, error) {
 	return d.Readdir(0)
 }
 
-// walk finds the objects below a folder.
+// walk calls found for each object under dir.
 func walk(dir string, read func(dir string) ([]fs.FileInfo, error), found func(Object)) error {
 	entries, err := read(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -230,7 +232,7 @@ func (f *folder) remove(ctx context.Context, name string) error {
 	if err := os.Remove(path.Join(f.root, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return advise(err)
 	}
-	// Whoever removes a manifest before the pieces that it names counts on that order.
+	// Sync, because callers rely on a manifest being removed before the objects that it lists.
 	if err := syncFolder(path.Dir(path.Join(f.root, name))); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -240,10 +242,10 @@ func (f *folder) remove(ctx context.Context, name string) error {
 
 func (f *folder) close() {}
 
-// sweeper removes what a removal leaves without a use: abandoned files beside the object, and empty folders above it.
+// sweeper deletes abandoned temporary files and empty parent directories after a removal.
 type sweeper struct {
 	mu sync.Mutex
-	// last is the folder that was swept last, and when: many objects of one folder go in a row.
+	// last and when record the latest sweep, to avoid rescanning a directory for every object.
 	last string
 	when time.Time
 }

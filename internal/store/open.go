@@ -10,19 +10,19 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Access is what opens a store. The zero value takes what the process has: AWS's usual variables and file, and the
-// user's ssh agent, keys and known_hosts.
+// Access contains the credentials for a store. The zero value uses the standard AWS environment
+// variables and file, and the user's SSH agent, keys and known_hosts.
 type Access struct {
-	// S3Credentials is a file as ~/.aws/credentials.
+	// S3Credentials is a file in the format of ~/.aws/credentials.
 	S3Credentials string
-	// SSHKey is a private key without a passphrase, KnownHosts a file as ~/.ssh/known_hosts.
+	// SSHKey is a private key file without a passphrase. KnownHosts is a known_hosts file.
 	SSHKey, KnownHosts string
-	// Patience is for how long a store may show no sign of life; a minute where it is 0.
+	// Patience is the inactivity timeout. Zero means one minute.
 	Patience time.Duration
 }
 
-// Open finds the store that where names, as fleet.ParseStore reads it. It makes neither a folder nor a bucket: one
-// that is missing is more often a disk that is not mounted, or a typing error, than a wish for a new store.
+// Open opens the store at an address in the format of fleet.ParseStore. It never creates the
+// directory or bucket, because a missing one usually indicates an unmounted disk or a typo.
 func Open(ctx context.Context, where string, access Access) (Store, error) {
 	address, err := fleet.ParseStore(where)
 	if err != nil {

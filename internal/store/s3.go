@@ -22,7 +22,7 @@ import (
 	"github.com/redfleet/redfleet/internal/textfile"
 )
 
-// partSize is the largest object that goes in one request, and is held in memory for a second try.
+// partSize is the largest upload sent in one request. It is buffered in memory for retries.
 const partSize = 80 << 20
 
 // bucket is a store in S3.
@@ -32,7 +32,7 @@ type bucket struct {
 	name      string
 	// prefix is empty or ends with a slash.
 	prefix string
-	// login says where the credentials are from.
+	// login names the source of the credentials.
 	login string
 }
 
@@ -52,7 +52,8 @@ func newBucket(a fleet.StoreAddress, access Access) (*bucket, error) {
 	return &bucket{client: *client, transport: transport, name: a.Bucket, prefix: strings.TrimPrefix(a.Path+"/", "/"), login: login}, nil
 }
 
-// s3Credentials takes keys that are written down, and no others: the library's own reader would also run programs and ask servers.
+// s3Credentials loads static credentials only. The library's loader would also run commands and
+// query servers.
 func s3Credentials(file string) (_ *credentials.Credentials, from string, _ error) {
 	profile := "default"
 	if file == "" {
@@ -78,7 +79,8 @@ func s3Credentials(file string) (_ *credentials.Credentials, from string, _ erro
 	return credentials.NewStaticV4(id, key, keys["aws_session_token"]), file, nil
 }
 
-// section reads one of a file as ~/.aws/credentials. Lines before the first are the default's, so a file of a shell's variables will do too.
+// section parses one profile of an AWS credentials file. Lines before the first header belong to
+// the default profile, so a file of shell variables also works.
 func section(text, name string) map[string]string {
 	keys, in := map[string]string{}, "default"
 	for line := range strings.Lines(strings.TrimPrefix(text, "\ufeff")) {
@@ -92,7 +94,7 @@ func section(text, name string) map[string]string {
 	return keys
 }
 
-// advise adds what to do.
+// advise adds a suggested fix to an S3 error.
 func (b *bucket) advise(err error) error {
 	var said minio.ErrorResponse
 	var certificate *tls.CertificateVerificationError
@@ -132,7 +134,8 @@ func (b *bucket) advise(err error) error {
 	return fmt.Errorf("the server refuses (%s: %w); see that endpoint and region are right", said.Code, err)
 }
 
-// check lists: a key for one folder of a bucket may do that, and the answer says why not, which that to a HEAD does not.
+// check lists the prefix. Unlike HEAD, this works with credentials restricted to a prefix and
+// returns a reason on failure.
 func (b *bucket) check(ctx context.Context) error {
 	for o := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix, MaxKeys: 1}) {
 		return b.advise(o.Err)
@@ -140,7 +143,7 @@ func (b *bucket) check(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// progress is told by the library of what it has sent.
+// progress resets the inactivity timer as the library uploads data.
 type progress struct{ pulse *pulse }
 
 func (p progress) Read(sent []byte) (int, error) {
@@ -149,7 +152,7 @@ func (p progress) Read(sent []byte) (int, error) {
 }
 
 func (b *bucket) put(ctx context.Context, name string, content *source, size int64) error {
-	// Some servers make a bucket that is missing with its first object.
+	// Some servers would create a missing bucket on upload.
 	if err := b.check(ctx); err != nil {
 		return err
 	}
@@ -172,12 +175,12 @@ func (b *bucket) list(ctx context.Context, dir string, found func(Object)) error
 		if o.Err != nil {
 			return b.advise(o.Err)
 		}
-		if !strings.HasSuffix(o.Key, "/") { // what some programs make for a folder
+		if !strings.HasSuffix(o.Key, "/") { // skip directory markers
 			cold := o.StorageClass == "GLACIER" || o.StorageClass == "DEEP_ARCHIVE"
 			found(Object{Name: strings.TrimPrefix(o.Key, b.prefix), Size: o.Size, Written: o.LastModified, Cold: cold})
 		}
 	}
-	return ctx.Err() // with which the list ends without a word
+	return ctx.Err() // the listing ends silently on cancellation
 }
 
 func (b *bucket) remove(ctx context.Context, name string) error {

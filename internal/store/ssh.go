@@ -18,7 +18,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// remote is a folder on another machine, by SFTP. It has one connection, and makes another when that has ended.
+// remote is a store accessed over SFTP. It uses one connection and reconnects as needed.
 type remote struct {
 	root    string
 	login   login
@@ -58,7 +58,7 @@ func (r *remote) connect(ctx context.Context) (*link, error) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.closed || r.link != nil { // another call was sooner
+	if r.closed || r.link != nil { // a concurrent call won the race
 		_ = conn.Close()
 		if r.closed {
 			return nil, fs.ErrClosed
@@ -80,7 +80,7 @@ func (r *remote) drop(l *link) {
 	_ = l.conn.Close()
 }
 
-// with runs f where the store's folder is there. A connection on which an answer fails to come is given up.
+// with runs f if the store's root exists. It drops the connection on an inactivity timeout.
 func (r *remote) with(ctx context.Context, f func(*link) error) error {
 	l, err := r.connect(ctx)
 	if err != nil {
@@ -105,7 +105,7 @@ func (r *remote) with(ctx context.Context, f func(*link) error) error {
 	case errors.Is(err, sftp.ErrSSHFxConnectionLost), unreachable(err):
 		r.drop(l)
 		return fmt.Errorf("the connection was lost (%v); %s", err, seeMachine) //nolint:errorlint // this EOF is no end of an object
-	case errors.As(err, &status): // the protocol has no word for a full disk
+	case errors.As(err, &status): // SFTP has no status code for a full disk
 		return fmt.Errorf("%w; the host's disk may be full: make room there, or keep fewer backups", err)
 	}
 	return err
@@ -119,7 +119,7 @@ func (r *remote) put(ctx context.Context, name string, content *source, _ int64)
 	file := path.Join(r.root, name)
 	return r.with(ctx, func(l *link) error {
 		temp, err := l.create(r.root, path.Dir(file))
-		if errors.Is(err, fs.ErrNotExist) { // a removal has taken the empty folder away meanwhile
+		if errors.Is(err, fs.ErrNotExist) { // a concurrent removal deleted the empty directory
 			temp, err = l.create(r.root, path.Dir(file))
 		}
 		if err != nil {
@@ -163,7 +163,7 @@ func (l *link) makeFolder(root, dir string) error {
 	return nil
 }
 
-// sync does what the server can: fsync is an extension of OpenSSH's.
+// sync flushes f if the server supports OpenSSH's fsync extension.
 func (l *link) sync(f *sftp.File) error {
 	if _, can := l.HasExtension("fsync@openssh.com"); !can {
 		return nil
@@ -171,7 +171,7 @@ func (l *link) sync(f *sftp.File) error {
 	return f.Sync()
 }
 
-// syncFolder works with OpenSSH; other servers do not open a folder as a file.
+// syncFolder flushes a directory if the server can open one as a file, as OpenSSH can.
 func (l *link) syncFolder(dir string) {
 	if d, err := l.Open(dir); err == nil {
 		_ = l.sync(d)
@@ -192,7 +192,7 @@ func (r *remote) get(ctx context.Context, name string) (io.ReadCloser, error) {
 	return &sized{file, info.Size()}, nil
 }
 
-// sized tells a lost connection, which the library can give as io.EOF, from the end of a file.
+// sized distinguishes the end of a file from a lost connection, which can also yield io.EOF.
 type sized struct {
 	io.ReadCloser
 	left int64
@@ -209,7 +209,7 @@ func (s *sized) Read(b []byte) (int, error) {
 func (r *remote) list(ctx context.Context, dir string, found func(Object)) error {
 	return r.with(ctx, func(l *link) error {
 		err := walk(dir, func(dir string) ([]fs.FileInfo, error) { return l.ReadDirContext(ctx, path.Join(r.root, dir)) }, found)
-		if err == nil { // for the same reason a list may have ended too soon
+		if err == nil { // a lost connection can truncate the listing silently
 			_, err = l.Stat(r.root)
 		}
 		return err

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/crypto/ssh/knownhosts"
 )
 
-// login is how to get into a machine, and how to know that it is the right one.
+// login contains the SSH credentials and known host keys for a host.
 type login struct {
 	user, host string
 	keys       []ssh.Signer
@@ -91,7 +91,8 @@ func (l login) dial(ctx context.Context) (*ssh.Client, error) {
 	return ssh.NewClient(c, channels, requests), nil
 }
 
-// algorithms are those of the host's known keys, which the refusal of a wrong key names. Unasked, a host might show one of another kind.
+// algorithms returns the host key algorithms, preferring those in known_hosts so that the host
+// presents a known key. It finds them in the error returned for a dummy key.
 func (l login) algorithms(known ssh.HostKeyCallback, at net.Addr) (names []string) {
 	wrong, _ := ssh.NewPublicKey(make(ed25519.PublicKey, ed25519.PublicKeySize))
 	var refusal *knownhosts.KeyError
@@ -108,7 +109,7 @@ func (l login) algorithms(known ssh.HostKeyCallback, at net.Addr) (names []strin
 	if len(names) == 0 {
 		return nil
 	}
-	return append(names, ssh.SupportedAlgorithms().HostKeys...) // the known key may be that of an authority
+	return append(names, ssh.SupportedAlgorithms().HostKeys...) // the known key may be a CA key
 }
 
 func (l login) advise(err error) error {
@@ -128,7 +129,7 @@ func (l login) advise(err error) error {
 	return err
 }
 
-// unreachable: the network failed, or the other side hung up.
+// unreachable reports whether err is a network failure or a closed connection.
 func unreachable(err error) bool {
 	var network *net.OpError
 	return errors.As(err, &network) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)

@@ -1,4 +1,4 @@
-// Package store keeps the files of backups: in a folder, in an S3 store, or on a machine that is reached by ssh.
+// Package store keeps backup files in a local directory, in S3, or on an SSH host.
 package store
 
 import (
@@ -33,22 +33,22 @@ func markUnreadable(err error) error {
 	return err
 }
 
-// Store holds objects by name. A name has slashes between its parts. Several goroutines can use one store.
+// Store contains objects with slash-separated names. It is safe for concurrent use.
 type Store interface {
-	// Put writes an object of this size, over one of that name. It is there whole and durable, or not at all.
+	// Put atomically and durably creates or replaces an object of the given size.
 	Put(ctx context.Context, name string, content io.Reader, size int64) error
-	// Get reads an object. The error is fs.ErrNotExist where there is none, and can be ErrUnreadable.
+	// Get opens an object for reading. Its errors include fs.ErrNotExist and ErrUnreadable.
 	Get(ctx context.Context, name string) (io.ReadCloser, error)
-	// List has all objects below a folder, by name; none where there is no such folder.
+	// List returns all objects under a directory, sorted by name. A missing directory is empty.
 	List(ctx context.Context, folder string) ([]Object, error)
-	// Remove takes an object away, also one that is not there.
+	// Remove deletes an object. A missing object is not an error.
 	Remove(ctx context.Context, name string) error
-	// String says where the store is, without any secret.
+	// String returns the store's address, without secrets.
 	String() string
 	Close() error
 }
 
-// Object is an entry of a list.
+// Object is an entry returned by List.
 type Object struct {
 	Name    string
 	Size    int64

@@ -12,20 +12,21 @@ import (
 	"time"
 )
 
-// place is one kind of store. The names that it gets are valid, and its errors say what to do.
+// place is a storage backend. It receives validated names, and its errors suggest a fix.
 type place interface {
-	// check tells whether the store is there and lets us in.
+	// check verifies that the store exists and is accessible.
 	check(ctx context.Context) error
 	put(ctx context.Context, name string, content *source, size int64) error
-	// get's reader works while ctx lasts.
+	// get returns a reader that is valid until ctx is done.
 	get(ctx context.Context, name string) (io.ReadCloser, error)
 	list(ctx context.Context, folder string, found func(Object)) error
 	remove(ctx context.Context, name string) error
 	close()
 }
 
-// watched makes a Store of a place. A call ends when the place has shown no sign of life for too long, also where it hangs
-// in the kernel, as on NFS: then its goroutine is left behind. A deadline for the whole call would not do, since an object can have any size.
+// watched implements Store by adding an inactivity timeout to a place. An overall deadline would
+// not work, because objects can be any size. If a call hangs in the kernel, as on NFS, its
+// goroutine is abandoned.
 type watched struct {
 	place    place
 	name     string
@@ -36,7 +37,7 @@ var errSilent = errors.New("no answer")
 
 const seeMachine = "see whether the store's machine runs and can be reached"
 
-// pulse is the timer of one call.
+// pulse is the inactivity timer of one call.
 type pulse struct {
 	timer    *time.Timer
 	patience time.Duration
@@ -44,7 +45,7 @@ type pulse struct {
 
 func (p *pulse) beat() { p.timer.Reset(p.patience) }
 
-// watch gives a context that ends when the pulse has stopped.
+// watch returns a context that is canceled when the inactivity timer fires.
 func (s *watched) watch(ctx context.Context) (context.Context, *pulse, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	p := &pulse{patience: s.patience, timer: time.AfterFunc(s.patience, func() {
@@ -53,7 +54,7 @@ func (s *watched) watch(ctx context.Context) (context.Context, *pulse, func()) {
 	return ctx, p, func() { p.timer.Stop(); cancel(nil) }
 }
 
-// await gives the error of f, or why ctx ended before it.
+// await returns the error of f, or the cause of ctx if ctx is done first.
 func (s *watched) await(ctx context.Context, what string, f func() error) error {
 	done := make(chan error, 1)
 	if ctx.Err() == nil {
@@ -94,7 +95,7 @@ func (s *watched) Put(ctx context.Context, name string, content io.Reader, size 
 	defer src.end()
 	return s.run(ctx, "write "+name, func(ctx context.Context, p *pulse) error {
 		src.pulse = p
-		if size == 0 { // nobody may read it at all
+		if size == 0 { // the backend may never read, so check the size here
 			if _, err := src.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 				return err
 			}
@@ -103,8 +104,8 @@ func (s *watched) Put(ctx context.Context, name string, content io.Reader, size 
 	})
 }
 
-// source is the content of a Put. It fails where that has another size than was said, before its last byte is passed on,
-// and is not touched once Put has returned.
+// source wraps the content of a Put. It fails before delivering the last byte if the size is wrong,
+// and stops reading once Put has returned.
 type source struct {
 	mu    sync.Mutex
 	from  io.Reader
@@ -162,7 +163,7 @@ func (s *watched) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 		return nil, markUnreadable(err)
 	}
 	p.timer.Stop()
-	buffer := make([]byte, 256<<10) // not the caller's: a read that was left behind may yet fill it
+	buffer := make([]byte, 256<<10) // private, because an abandoned read may still write to it
 	return &object{end: end, next: func() ([]byte, error) {
 		p.beat()
 		defer p.timer.Stop()
@@ -175,7 +176,7 @@ func (s *watched) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 	}}, nil
 }
 
-// object is what Get gives.
+// object is the reader returned by Get.
 type object struct {
 	next func() ([]byte, error)
 	end  func()

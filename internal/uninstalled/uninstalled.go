@@ -1,6 +1,5 @@
-// Package uninstalled removes from Consul what a fleet left there whose machines no
-// longer run redfleet, so that its name is free for a new one. It touches nothing on a
-// machine: data folders and keys stay where they are.
+// Package uninstalled removes an uninstalled fleet from Consul, so that its name can be reused. It
+// leaves the nodes' data directories and keys untouched.
 package uninstalled
 
 import (
@@ -15,35 +14,34 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// ErrLives: something of the fleet still runs.
+// ErrLives indicates that part of the fleet is still running.
 var ErrLives = errors.New("the fleet is not uninstalled")
 
 // Left is what a fleet left in Consul.
 type Left struct {
 	Fleet string `json:"fleet"`
-	// Groups are those whose records, sealed passwords among them, are there.
+	// Groups lists the groups that still have records, including encrypted passwords.
 	Groups []string `json:"groups"`
-	// Nodes are those that reported, each with its address.
+	// Nodes lists the nodes that have a report.
 	Nodes []Node `json:"nodes"`
-	// Keys are all records, Services the IDs of those services that this machine's
-	// Consul agent has.
+	// Keys lists all records. Services lists the fleet's service IDs on the local Consul agent.
 	Keys     []string `json:"keys"`
 	Services []string `json:"services"`
-	// Lives names what still runs; nothing is removed while there is any.
+	// Lives lists the components still running. Remove requires it to be empty.
 	Lives []string `json:"lives"`
-	// Removed: it was done.
+	// Removed is set once Remove has succeeded.
 	Removed bool `json:"removed"`
 
 	entries []consul.Entry
 }
 
-// Node is a machine that was in the fleet.
+// Node is a former node of the fleet.
 type Node struct {
 	Node    string `json:"node"`
 	Address string `json:"address"`
 }
 
-// Look reads all that the fleet left. It needs the right to read all of the fleet's keys.
+// Look reads the fleet's remaining records and services. It needs read access to all fleet keys.
 func Look(ctx context.Context, client *consul.Client, name string) (*Left, error) {
 	var entries []consul.Entry
 	for _, folder := range fleet.KeysOf(name).All() {
@@ -67,8 +65,8 @@ func Look(ctx context.Context, client *consul.Client, name string) (*Left, error
 	return l, nil
 }
 
-// leftOf sorts the records. Whoever lives holds a key with a session: an agent or a proxy its
-// report, a coordinator the lease, a verb its lock.
+// leftOf classifies the records. Every running component locks a key with its session: an agent or
+// proxy its report, a coordinator the lease, and a command its lock.
 func leftOf(name string, entries []consul.Entry) *Left {
 	keys := fleet.KeysOf(name)
 	l := &Left{Fleet: name, Groups: []string{}, Nodes: []Node{}, Keys: []string{}, Services: []string{}, Lives: []string{}, entries: entries}
@@ -86,8 +84,8 @@ func leftOf(name string, entries []consul.Entry) *Left {
 			if e.Session != "" {
 				l.Lives = append(l.Lives, fmt.Sprintf("the agent of %s at %s", n.Node, n.Address))
 			}
-		case e.Session == "" || strings.HasPrefix(e.Key, keys.Claims()) || strings.HasPrefix(e.Key, keys.Newsroom()): // an agent's, which is named already
-		case strings.HasPrefix(e.Key, keys.Folders()): // the coordinator's, likewise
+		case e.Session == "" || strings.HasPrefix(e.Key, keys.Claims()) || strings.HasPrefix(e.Key, keys.Newsroom()): // the agent is already listed
+		case strings.HasPrefix(e.Key, keys.Folders()): // the coordinator is already listed
 		case strings.HasPrefix(e.Key, keys.Proxies()):
 			l.Lives = append(l.Lives, "the proxy "+fleet.Base(e.Key))
 		case e.Key == keys.Lease():
@@ -99,10 +97,10 @@ func leftOf(name string, entries []consul.Entry) *Left {
 	return l
 }
 
-// Nothing: there is nothing to remove.
+// Nothing reports whether there is nothing to remove.
 func (l *Left) Nothing() bool { return len(l.Keys) == 0 && len(l.Services) == 0 }
 
-// Refusal says why nothing may be removed; nil where it may.
+// Refusal returns an ErrLives error if any component is still running.
 func (l *Left) Refusal() error {
 	if len(l.Lives) == 0 {
 		return nil
@@ -111,9 +109,9 @@ func (l *Left) Refusal() error {
 		"(docs/getting-started/install.md, Uninstall); Consul takes up to 4 minutes to notice that one has ended", ErrLives, strings.Join(l.Lives, ", "))
 }
 
-// Remove removes the records, each only as it was when Look read it, and the services.
-// The control record goes last: until then nobody takes the rest for a new fleet, and a
-// run that was cut off can be made again. consul.ErrConflict: somebody wrote meanwhile.
+// Remove deletes the records and services. It returns consul.ErrConflict if a record changed since
+// Look. The control record is deleted last, so the remainder is never mistaken for a new fleet and
+// an interrupted run can be repeated.
 func (l *Left) Remove(ctx context.Context, client *consul.Client) error {
 	if err := l.Refusal(); err != nil {
 		return err
@@ -132,7 +130,7 @@ func (l *Left) Remove(ctx context.Context, client *consul.Client) error {
 	return nil
 }
 
-// batches begins with the reports, which an agent that came back would have changed.
+// batches returns the delete transactions. Reports come first, to detect a restarted agent early.
 func (l *Left) batches() [][]consul.Op {
 	keys := fleet.KeysOf(l.Fleet)
 	turn := func(key string) int {

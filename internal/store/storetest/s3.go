@@ -18,10 +18,10 @@ import (
 	"github.com/redfleet/redfleet/internal/store"
 )
 
-// S3 starts SeaweedFS with the bucket "backups". Its objects lie in the folder.
+// S3 starts SeaweedFS with the bucket "backups" and its data in the given directory.
 func S3(t testing.TB, folder string) Server {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "s3-") // short: it has sockets
+	dir, err := os.MkdirTemp("", "s3-") // socket paths must be short
 	must(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	id, key, s3 := rand.Text(), rand.Text(), port(t)

@@ -14,7 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/store"
 )
 
-// SSH starts an sshd with keys of its own, which lets this user in for SFTP alone. The store is the folder.
+// SSH serves a directory to the current user from an SFTP-only sshd with fresh keys.
 func SSH(t testing.TB, folder string) Server {
 	t.Helper()
 	const sshd = "/usr/sbin/sshd"
@@ -23,11 +23,11 @@ func SSH(t testing.TB, folder string) Server {
 	}
 	me, err := user.Current()
 	must(t, err)
-	if me.Uid == "0" { // its unit would make that
+	if me.Uid == "0" { // normally created by sshd's unit
 		must(t, os.MkdirAll("/run/sshd", 0o755))
 	}
 	dir, at := t.TempDir(), net.JoinHostPort(host, port(t))
-	// The client knows the kind of host key that its library would not choose.
+	// The known host key is not of the type that the client library prefers.
 	key, known, other := Key(t, "ed25519"), Key(t, "ed25519"), Key(t, "ecdsa")
 	run(t, dir, sshd, "-D", "-e", "-f", redistest.Write(t, dir, "config", fmt.Appendf(nil, `ListenAddress %s
 HostKey %s
@@ -53,7 +53,7 @@ ForceCommand internal-sftp
 	return Server{Where: "ssh://" + me.Username + "@" + w.addr + folder, Wire: w, Access: store.Access{SSHKey: key, KnownHosts: w.KnownHosts(t, known)}}
 }
 
-// Key makes the file of a private key. The public one is beside it.
+// Key generates a key pair and returns the private key's path. The public key adds ".pub".
 func Key(t testing.TB, kind string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "id_"+kind)
@@ -63,7 +63,7 @@ func Key(t testing.TB, kind string) string {
 	return file
 }
 
-// KnownHosts makes a file which says that the server has this key.
+// KnownHosts writes a known_hosts file with key as the server's key, and returns its path.
 func (w *Wire) KnownHosts(t testing.TB, key string) string {
 	t.Helper()
 	public, err := os.ReadFile(key + ".pub")

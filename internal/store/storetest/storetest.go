@@ -1,4 +1,4 @@
-// Package storetest runs the servers of stores for tests, on loopback: SeaweedFS for S3, and OpenSSH.
+// Package storetest runs SeaweedFS (for S3) and OpenSSH on loopback for store tests.
 package storetest
 
 import (
@@ -20,15 +20,15 @@ import (
 
 const host = "127.0.0.1"
 
-// Server is a store behind a wire that a test can cut.
+// Server is a store behind a Wire.
 type Server struct {
-	// Where and Access are what store.Open takes.
+	// Where and Access are the arguments for store.Open.
 	Where  string
 	Access store.Access
 	*Wire
 }
 
-// run starts a server that ends with the test. Its log is shown where that fails.
+// run starts a server for the duration of the test, and prints its log if the test fails.
 func run(t testing.TB, dir, program string, args ...string) {
 	t.Helper()
 	log, err := os.Create(filepath.Join(dir, "log"))
@@ -71,7 +71,7 @@ func must(t testing.TB, err error) {
 
 func port(t testing.TB) string { return strconv.Itoa(redistest.FreePort(t, host)) }
 
-// Wire passes connections on to a server.
+// Wire is a TCP forwarder that can simulate network failures.
 type Wire struct {
 	addr string
 
@@ -146,11 +146,11 @@ func (w *Wire) set(cut, mum bool) {
 	w.conns = nil
 }
 
-// Cut ends every connection, and each new one.
+// Cut closes all current and future connections.
 func (w *Wire) Cut() { w.set(true, false) }
 
-// Silence lets nothing through, and ends no connection.
+// Silence drops all data but keeps connections open.
 func (w *Wire) Silence() { w.set(false, true) }
 
-// Mend lets new connections through.
+// Mend restores forwarding for new connections.
 func (w *Wire) Mend() { w.set(false, false) }
