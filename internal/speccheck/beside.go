@@ -7,14 +7,14 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// source is what an error comes from: a group, and what has to be the same in it for the
-// error to be an old one. Only what a group can run with has a source.
+// source identifies an error's group and tests whether the offending settings are unchanged. Only
+// errors that a group can run with have a source.
 type source struct {
 	group string
 	same  func(was, is fleet.GroupSpec) bool
 }
 
-// sameDirectives: the config sets the directives of these names, in the same words.
+// sameDirectives returns a test that the named directives are set and unchanged.
 func sameDirectives(names ...string) func(was, is fleet.GroupSpec) bool {
 	return func(was, is fleet.GroupSpec) bool {
 		return !slices.ContainsFunc(names, func(name string) bool {
@@ -24,10 +24,9 @@ func sameDirectives(names ...string) func(was, is fleet.GroupSpec) bool {
 	}
 }
 
-// Beside holds the result against the fleet as it is. What a group was made with, and
-// still says in the same words, is no error, whatever an engine or a later release says
-// of it: such errors become warnings. Where the machines of a group report another engine
-// than the one that was asked, that was not checked.
+// Beside adjusts the result for the running fleet. Errors in unchanged settings of existing groups
+// become warnings, even if a newer engine or release rejects them. A group whose nodes run a
+// different engine version than the one consulted is listed as unchecked.
 func (r *Result) Beside(now fleet.World) {
 	if now.Spec != nil {
 		r.runs(now.Spec.Spec)
@@ -53,7 +52,7 @@ func (r *Result) runs(now fleet.Spec) {
 	})
 }
 
-// others tells of nodes whose engine has another version than the one that was asked.
+// others adds an Unchecked entry if a node's engine version differs from asked.
 func (r *Result) others(g fleet.GroupSpec, asked string, reports map[string]fleet.ReportRecord) {
 	for _, node := range g.Nodes {
 		report := reports[node].Report

@@ -10,17 +10,17 @@ import (
 	"github.com/redfleet/redfleet/templates"
 )
 
-// Options say where the engines are; empty means in PATH.
+// Options configures a check. An engine whose path is empty is looked up in PATH.
 type Options struct {
 	RedisServer, ValkeyServer string
-	// Files has the passwords that the spec names.
+	// Files reads the password files that the spec names.
 	Files secret.Files
 	// Exhaustive keeps asking the engines after maxErrors errors.
 	Exhaustive bool
 }
 
-// Engines are those of this machine, each found once. A fleet's own may be others:
-// who judges values says which engine he asked.
+// Engines finds and caches the local engines. They may differ from those on the nodes, so callers
+// should report which engine they used.
 type Engines struct {
 	paths Options
 	known map[string]found
@@ -31,10 +31,11 @@ type found struct {
 	err    error
 }
 
-// Engines gives them; none is looked for yet.
+// Engines returns an Engines that finds each engine on first use.
 func (o Options) Engines() *Engines { return &Engines{paths: o, known: map[string]found{}} }
 
-// Find finds an engine by what a spec says, as "redis" or "redis 8.0". Without that version here it gives the machine's own.
+// Find returns the engine for a spec name such as "redis" or "redis 8.0". It falls back to the
+// host's default version.
 func (e *Engines) Find(ctx context.Context, name string) (engine.Engine, error) {
 	if f, ok := e.known[name]; ok {
 		return f.engine, f.err
@@ -55,8 +56,7 @@ func (e *Engines) Find(ctx context.Context, name string) (engine.Engine, error) 
 	return eng, err
 }
 
-// Usual are the values that a new server has of an engine, by its name in a spec, where neither the
-// spec nor redfleet sets them.
+// Usual returns the named engine's defaults for the directives that redfleet does not seed.
 func (e *Engines) Usual(ctx context.Context, name string) (map[string]string, error) {
 	eng, err := e.Find(ctx, name)
 	if err != nil {
@@ -73,9 +73,8 @@ func (e *Engines) Usual(ctx context.Context, name string) (map[string]string, er
 	return usual, err
 }
 
-// Judge asks an engine, by its name in a spec, what it makes of configs: see
-// engine.Engine.Judge. Two configs are the same to it where their settings have the
-// same names and values.
+// Judge validates configs with the named engine; see engine.Engine.Judge. Two configs are
+// equivalent if the resulting settings have the same names and values.
 func (e *Engines) Judge(ctx context.Context, name string, configs ...fleet.Directives) ([]engine.Verdict, error) {
 	eng, err := e.Find(ctx, name)
 	if err != nil {

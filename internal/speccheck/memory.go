@@ -10,9 +10,8 @@ import (
 	"github.com/redfleet/redfleet/templates"
 )
 
-// memoryWarnings tell of a replication backlog that leaves too little of maxmemory
-// for data: it counts against the limit, so that a server evicts keys to make room for
-// it, and in the end refuses every write.
+// memoryWarnings warns if the replication backlog exceeds half of maxmemory. The backlog counts
+// against the limit, so it causes evictions and eventually rejected writes.
 func memoryWarnings(g fleet.GroupSpec) []fleet.Problem {
 	limit, _ := sizeOf(g.Config, "maxmemory")
 	backlog, name := sizeOf(g.Config, "repl-backlog-size")
@@ -24,21 +23,21 @@ func memoryWarnings(g fleet.GroupSpec) []fleet.Problem {
 			"leave it out, and it takes a sixteenth", limit>>20, max(0, limit-backlog)>>20)}}
 }
 
-// What a server takes before it has any data, in bytes. All but connectionSize are more
-// than it is, and spare a question to the engine where maxmemory is far above it.
+// Memory overhead of an empty server, in bytes. All except connectionSize are upper bounds, used to
+// skip the measurement when maxmemory is far higher.
 const (
-	// connectionSize is one that is in use; 15 to 35 KB were measured, 60 KB with 6.2.
+	// connectionSize is per active connection. Measured: 15 to 35 KB, or 60 KB on 6.2.
 	connectionSize = 32 << 10
-	// emptySize is an empty server with the engine's own settings: about 1 MB.
+	// emptySize covers a server with default settings, which uses about 1 MB.
 	emptySize = 4 << 20
-	// databaseSize is each of databases: 450 to 950 bytes.
+	// databaseSize is per database, which uses 450 to 950 bytes.
 	databaseSize = 2 << 10
-	// clientSize is each of maxclients, whether it is there or not.
+	// clientSize is per maxclients slot, used or not.
 	clientSize = 100
 )
 
-// room finds a maxmemory that leaves nothing for data: with it a server evicts every key,
-// and in the end refuses every write.
+// room detects a maxmemory that leaves no space for data, so that the server would evict every key
+// and reject every write.
 func (e *Engines) room(ctx context.Context, g fleet.GroupSpec, v engine.Verdict) ([]finding, error) {
 	limit, _ := sizeOf(g.Config, "maxmemory")
 	databases, _ := sizeOf(g.Config, "databases")
@@ -61,9 +60,8 @@ func (e *Engines) room(ctx context.Context, g fleet.GroupSpec, v engine.Verdict)
 			"%d; so it would evict every key and refuse every write; give more, and mind the unit, as in 512mb", limit, empty+own, eng, empty, own)}}, nil
 }
 
-// ownMemory is what counts against maxmemory because of the group: its backlog, which is
-// soon filled, and its connections. Of a backlog that the spec makes larger than usual
-// memoryWarnings tell.
+// ownMemory returns the memory used by the group's own connections and a full backlog. A backlog
+// larger than the default is left to memoryWarnings.
 func ownMemory(g fleet.GroupSpec) int64 {
 	size := int64(ownConnections(g)) * connectionSize
 	if g.Copies() < 2 {
@@ -76,12 +74,12 @@ func ownMemory(g fleet.GroupSpec) int64 {
 	return size + backlog
 }
 
-// ownConnections are those that a group itself has to its master: two of each sentinel, one
-// of each replica and one of the agent.
+// ownConnections counts the group's connections to its master: two per sentinel, one per replica
+// and one for the agent.
 func ownConnections(g fleet.GroupSpec) int { return 2*len(g.Sentinel.Nodes) + g.Copies() }
 
-// sizeOf is a directive's size in bytes, with its name as it was written; 0 where it
-// is not set or is none.
+// sizeOf returns a directive's size in bytes and its name as written. The size is 0 if unset or
+// invalid.
 func sizeOf(config fleet.Directives, directive string) (size int64, name string) {
 	if name = written(config, directive); name != "" {
 		size, _ = redisconf.Size(config.Value(name))

@@ -12,12 +12,12 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// finding is a fault in directives of a group that the engine takes one by one.
+// finding is a problem with directives that the engine accepts individually.
 type finding struct {
-	// directives are all that it comes from, by their present names; it is told at the first.
+	// directives lists the canonical names involved. The problem is reported at the first.
 	directives []string
 	message    string
-	// harmless: it is worth a warning alone.
+	// harmless makes the finding a warning.
 	harmless bool
 }
 
@@ -39,7 +39,7 @@ func (r *Result) add(i int, found []finding) {
 	}
 }
 
-// needs finds values that an engine takes and the group cannot work with.
+// needs finds values that the engine accepts but the group cannot work with.
 func needs(g fleet.GroupSpec) []finding {
 	return slices.Concat(writes(g), clients(g), clientMemory(g), outputBuffers(g), links(g), syncs(g))
 }
@@ -51,7 +51,7 @@ func writes(g fleet.GroupSpec) []finding {
 	}
 	n, _ := numberOf(g.Config, "min-replicas-to-write")
 	lag, set := numberOf(g.Config, "min-replicas-max-lag")
-	if n <= replicas || set && lag == 0 { // which turns the rule off
+	if n <= replicas || set && lag == 0 { // a lag of 0 disables the rule
 		return nil
 	}
 	return []finding{{directives: []string{"min-replicas-to-write"}, message: fmt.Sprintf(
@@ -60,11 +60,11 @@ func writes(g fleet.GroupSpec) []finding {
 
 func clients(g fleet.GroupSpec) []finding {
 	own, whose := ownConnections(g), "sentinels"
-	if g.Topology == fleet.Cluster { // the links of the bus count against maxclients, two for each other instance
+	if g.Topology == fleet.Cluster { // cluster bus links count against maxclients, two per peer
 		own, whose = own+2*(g.Shards*g.Copies()-1), "the cluster bus"
 	}
 	n, _ := numberOf(g.Config, "maxclients")
-	if n < 2 || n > own { // the engine's judge refuses 1
+	if n < 2 || n > own { // engine validation rejects 1
 		return nil
 	}
 	return []finding{{directives: []string{"maxclients"}, message: fmt.Sprintf(
@@ -72,8 +72,8 @@ func clients(g fleet.GroupSpec) []finding {
 			"give some thousands, or leave it out for the engine's own 10000", whose, own, n)}}
 }
 
-// clientMemory: above its limit a server ends the connections that take most, whose ever
-// they are. A percentage is of maxmemory, and no size.
+// clientMemory detects a maxmemory-clients so low that the server would evict the group's own
+// connections. Percentages are not checked.
 func clientMemory(g fleet.GroupSpec) []finding {
 	const small = 1 << 20
 	limit, _ := sizeOf(g.Config, "maxmemory-clients")
@@ -86,16 +86,16 @@ func clientMemory(g fleet.GroupSpec) []finding {
 			"give some megabytes or more, a percentage as in 5%%, or 0 for no limit", limit>>10, own>>10)}}
 }
 
-// outputBuffers finds limits below which the engine ends the agent's own connection, or a replica's
-// again and again: a number without a unit is of bytes. A longer answer takes 16 KB at once, and a
-// hard limit of a replica counts for no less than the replication backlog.
+// outputBuffers detects limits so low that the server would keep disconnecting the agent or a
+// replica, as when the unit is omitted. A long reply allocates 16 KB at a time. A replica's hard
+// limit is not checked, because it is effectively at least the backlog size.
 func outputBuffers(g fleet.GroupSpec) []finding {
 	const least = 32 << 10
 	name := written(g.Config, "client-output-buffer-limit")
 	for _, line := range g.Config[name] {
 		words, err := redisconf.Split(line)
 		if err != nil {
-			continue // the engine's judge says it
+			continue // engine validation reports it
 		}
 		for class := range slices.Chunk(words, 4) {
 			if len(class) < 4 {
@@ -120,10 +120,10 @@ func outputBuffers(g fleet.GroupSpec) []finding {
 	return nil
 }
 
-// links finds a repl-timeout that runs out before the master sends its next ping. The
-// sentinels' own messages keep a link busy, as long as they come.
+// links detects a repl-timeout that expires before the master's next ping. With Sentinel this is
+// only a warning, because its messages keep the link busy.
 func links(g fleet.GroupSpec) []finding {
-	timeout, ping := 60, 10 // the engines' own, in seconds
+	timeout, ping := 60, 10 // engine defaults, in seconds
 	if n, set := numberOf(g.Config, "repl-timeout"); set {
 		timeout = n
 	}
@@ -138,7 +138,7 @@ func links(g fleet.GroupSpec) []finding {
 			"make repl-timeout several times repl-ping-replica-period", timeout, ping)}}
 }
 
-// syncs finds a wait before each full sync that looks like a group that is stuck.
+// syncs detects a full sync delay so long that the group would appear stuck.
 func syncs(g fleet.GroupSpec) []finding {
 	const long = 30
 	delay, _ := numberOf(g.Config, "repl-diskless-sync-delay")
@@ -149,7 +149,7 @@ func syncs(g fleet.GroupSpec) []finding {
 		"a replica that needs all data waits %d s before the master begins to send it, so that the group is not whole for so long; leave it out, and it begins at once", delay)}}
 }
 
-// parallelSyncs: Sentinel reads the number without a look at its size.
+// parallelSyncs rejects a value that would overflow in Sentinel.
 func (r *Result) parallelSyncs(i int, g fleet.GroupSpec) {
 	n := g.Sentinel.ParallelSyncs
 	if n <= math.MaxInt32 {
@@ -160,7 +160,7 @@ func (r *Result) parallelSyncs(i int, g fleet.GroupSpec) {
 	r.Errors, r.sources[p] = append(r.Errors, p), source{g.Name, func(was, _ fleet.GroupSpec) bool { return was.Sentinel.ParallelSyncs == n }}
 }
 
-// portWarnings: the units' user may not listen below 1024, unless the machine allows it.
+// portWarnings warns about ports below 1024, which the service user cannot bind by default.
 func portWarnings(g fleet.GroupSpec) []fleet.Problem {
 	var out []fleet.Problem
 	for path, port := range map[string]int{"port": g.Port, "sentinel.port": g.Sentinel.Port} {
@@ -172,7 +172,7 @@ func portWarnings(g fleet.GroupSpec) []fleet.Problem {
 	return out
 }
 
-// written is how a config names a directive; empty where it does not set it.
+// written returns the name under which config sets a directive, or "" if it is unset.
 func written(config fleet.Directives, directive string) (first string) {
 	for name, values := range config {
 		if len(values) > 0 && (first == "" || name < first) && redisconf.Canonical(name) == directive {
@@ -182,7 +182,7 @@ func written(config fleet.Directives, directive string) (first string) {
 	return first
 }
 
-// numberOf is a directive's number, and whether it is set to one.
+// numberOf returns a directive's integer value and whether it has one.
 func numberOf(config fleet.Directives, directive string) (int, bool) {
 	name := written(config, directive)
 	if name == "" {

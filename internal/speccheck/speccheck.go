@@ -1,6 +1,5 @@
-// Package speccheck finds everything that can be known to be wrong with a spec
-// before anything is touched: what the file says by itself, and what the engine
-// that is installed here says of its directives.
+// Package speccheck validates a spec before it is applied. It checks the file itself and tests its
+// directives against the locally installed engine.
 package speccheck
 
 import (
@@ -18,21 +17,20 @@ import (
 	"github.com/redfleet/redfleet/internal/textfile"
 )
 
-// Result is what is known of a spec.
+// Result is the outcome of validating a spec.
 type Result struct {
 	Spec     fleet.Spec
 	Warnings []fleet.Problem
 	// Errors keep the spec from being used.
 	Errors []fleet.Problem
-	// Unchecked says what could not be checked here, and why.
+	// Unchecked lists what could not be checked locally, and why.
 	Unchecked []string
-	// Asked are the engines that judged the directives, with version and program.
+	// Asked lists the engines used for validation, with version and path.
 	Asked []string
 	// Stopped is set if the check ended early because it had found many errors.
 	Stopped bool
 
-	// sources say of an error what it comes from; versions are those of the engines that
-	// were asked.
+	// sources maps errors to their causes. versions has the version of each engine used.
 	sources  map[fleet.Problem]source
 	versions map[string]string
 }
@@ -40,11 +38,11 @@ type Result struct {
 // maxErrors is the number of errors after which no engine is started again. A start takes 10 to 20 ms.
 const maxErrors = 25
 
-// OK tells whether the spec can be used.
+// OK reports whether the spec has no errors.
 func (r Result) OK() bool { return len(r.Errors) == 0 }
 
-// File checks a spec. The error is one of opening or asking; what is wrong with
-// the spec is in the Result.
+// File validates a spec file. Problems in the spec go into the Result. An error means that the
+// check itself failed.
 func File(ctx context.Context, file string, o Options) (Result, error) {
 	text, err := textfile.Read(file)
 	if err != nil {
@@ -53,7 +51,7 @@ func File(ctx context.Context, file string, o Options) (Result, error) {
 	return Text(ctx, file, text, o)
 }
 
-// Text is File for a spec that was read already, or comes from no file.
+// Text is like File, but takes the spec's content.
 func Text(ctx context.Context, name string, text []byte, o Options) (Result, error) {
 	spec, warnings, err := specfile.ParseSpec(name, text)
 	r := Result{Spec: spec, Warnings: warnings, sources: map[fleet.Problem]source{}, versions: map[string]string{}}
@@ -89,7 +87,7 @@ func Text(ctx context.Context, name string, text []byte, o Options) (Result, err
 	if r.Stopped {
 		r.Unchecked = append(r.Unchecked, "the remaining directives and users; correct these errors first")
 	}
-	if ctx.Err() != nil { // it was interrupted, and says nothing of the spec
+	if ctx.Err() != nil { // an interrupted check is inconclusive
 		return r, ctx.Err()
 	}
 	r.Errors, r.Warnings = specfile.Locate(text, r.Errors), specfile.Locate(text, r.Warnings)
@@ -102,7 +100,7 @@ func (r *Result) continues(ctx context.Context, o Options) bool {
 	return !r.Stopped && ctx.Err() == nil
 }
 
-// askEngine lets an engine judge the directives of all groups that it is to run.
+// askEngine validates the directives of all groups that use the named engine.
 func (r *Result) askEngine(ctx context.Context, engines *Engines, name string) {
 	var at []int
 	var configs []fleet.Directives
@@ -138,7 +136,7 @@ func (r *Result) askEngine(ctx context.Context, engines *Engines, name string) {
 		}
 		problems := specfile.InGroup(at[i], v.Problems)
 		for n, p := range problems {
-			// An agent writes no configuration with two names of one directive.
+			// Two aliases of one directive remain an error, because agents refuse to render them.
 			if name := strings.TrimPrefix(v.Problems[n].Path, "config."); v.Twin(name) == "" {
 				r.sources[p] = source{r.Spec.Groups[at[i]].Name, sameDirectives(name)}
 			}
@@ -148,7 +146,7 @@ func (r *Result) askEngine(ctx context.Context, engines *Engines, name string) {
 	}
 }
 
-// several words a list of names, the first few of them.
+// several formats a list of names, truncated after five.
 func several(what string, names []string) string {
 	const most = 5
 	if len(names) > 1 {

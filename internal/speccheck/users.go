@@ -11,7 +11,8 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// users reads the password files of a group's users, and has its engine judge their rules.
+// users checks the password files of a group's users, and validates their ACL rules with the
+// engine.
 func (r *Result) users(ctx context.Context, engines *Engines, files secret.Files, i int) {
 	g := r.Spec.Groups[i]
 	if len(g.Users) == 0 {

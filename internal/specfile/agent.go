@@ -12,7 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// The defaults of an agent's file.
+// Default agent settings.
 const (
 	defaultConsul    = "127.0.0.1:8500"
 	defaultKeyFile   = "/etc/redfleet/fleet.key"
@@ -24,9 +24,8 @@ const (
 	defaultLogFormat = "text"
 )
 
-// ReadAgent reads an agent's file. The result has its defaults filled in and is
-// valid; the error is as ReadSpec's. Whether the fleet's key can be used is for
-// the reader of the key to say, since it knows what a key looks like.
+// ReadAgent reads agent.toml, fills in defaults and validates it. Errors are as for ReadSpec. The
+// fleet key is validated only when it is loaded.
 func ReadAgent(path string) (AgentConfig, error) {
 	var c AgentConfig
 	f, err := read(path, &c)
@@ -41,8 +40,7 @@ func ReadAgent(path string) (AgentConfig, error) {
 	return c, nil
 }
 
-// distinct leaves out what is there already: no server starts that is to listen on an
-// address twice.
+// distinct removes duplicates, because a server cannot bind an address twice.
 func distinct(addresses []string) []string {
 	var out []string
 	for _, a := range addresses {
@@ -53,12 +51,12 @@ func distinct(addresses []string) []string {
 	return out
 }
 
-// WithDefaults fills in all that the file left out.
+// WithDefaults returns c with unset fields set to their defaults.
 func (c AgentConfig) WithDefaults() AgentConfig {
 	c.Consul = c.Consul.withDefaults()
 	c = c.inOneForm()
-	if _, err := netip.ParseAddr(c.Address); err == nil { // else nothing follows from it
-		if c.Bind == nil { // an empty list is somebody's mistake
+	if _, err := netip.ParseAddr(c.Address); err == nil {
+		if c.Bind == nil { // an empty list fails validation
 			c.Bind = []string{c.Address}
 		}
 		setDefault(&c.HTTP, net.JoinHostPort(ListenHost(c.Address, c.Bind), strconv.Itoa(fleet.AgentPort)))
@@ -92,7 +90,7 @@ func ListenHost(address string, bind []string) string {
 	return cmp.Or(local, address)
 }
 
-// inOneForm gives each address and name the form that Redis and Sentinel give them too.
+// inOneForm normalizes addresses and hostnames as Redis and Sentinel do.
 func (c AgentConfig) inOneForm() AgentConfig {
 	c.Address, c.AnnounceHostname = fleet.Host(c.Address), fleet.Host(c.AnnounceHostname)
 	c.Bind = slices.Clone(c.Bind)
@@ -111,19 +109,18 @@ func setDefault(field *string, value string) {
 	}
 }
 
-// What runs the instances.
+// Values of the supervisor setting.
 const (
-	// SupervisorSystemd: each instance is a unit of systemd.
+	// SupervisorSystemd runs each instance as a systemd unit.
 	SupervisorSystemd = "systemd"
-	// SupervisorProcess: plain processes, for the lab and for containers.
+	// SupervisorProcess runs plain processes, for the lab and containers.
 	SupervisorProcess = "process"
 )
 
-// Supervisors are the ways to run instances, in the order in which help texts
-// name them.
+// Supervisors returns the supervisor names in the order used in help text.
 func Supervisors() []string { return []string{SupervisorSystemd, SupervisorProcess} }
 
-// Where an instance's own log goes under systemd.
+// Destinations of instance logs under systemd.
 const (
 	LogJournal = "journal"
 	// LogFile is /var/log/redfleet/<instance>.log.
@@ -143,7 +140,7 @@ func (c AgentConfig) problems() checks {
 	}
 	k.consul("consul", c.Consul)
 	k.absolute("key_file", c.KeyFile)
-	if k.absolute("data_dir", c.DataDir) { // else the two by default are no better
+	if k.absolute("data_dir", c.DataDir) { // a default state_dir would repeat the error
 		k.absolute("state_dir", c.StateDir)
 	}
 	if err := redisconf.CheckFolder(c.DataDir); err != nil {
@@ -152,7 +149,7 @@ func (c AgentConfig) problems() checks {
 	k.folder("templates_dir", c.TemplatesDir)
 	k.program("redis_server", c.RedisServer)
 	k.program("valkey_server", c.ValkeyServer)
-	if c.EnginesDir != "" { // it is made with the first engine that is fetched
+	if c.EnginesDir != "" { // created by the first engine download
 		k.absolute("engines_dir", c.EnginesDir)
 	}
 	k.oneOf("supervisor", c.Supervisor, Supervisors())

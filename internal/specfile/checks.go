@@ -15,7 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// checks gathers what is wrong with the values of a configuration file.
+// checks collects the validation errors of a settings file.
 type checks []fleet.Problem
 
 func (k *checks) addf(path, format string, args ...any) {
@@ -32,8 +32,7 @@ func (k *checks) name(path, what, name string) {
 	}
 }
 
-// address: what an instance announces is one plain address that its peers can
-// connect to (hazard S11).
+// address requires a single IP address that peers can connect to (hazard S11).
 func (k *checks) address(path, address string) {
 	if address == "" {
 		k.addf(path, "missing: the IP address at which other nodes reach this one")
@@ -49,8 +48,8 @@ func (k *checks) address(path, address string) {
 	}
 }
 
-// binds: a server that cannot listen on one of its addresses does not start. The announced
-// address need not be among them, where a tunnel or a translation of addresses leads from it to one.
+// binds rejects listen addresses that would keep a server from starting. The list need not include
+// the announced address, which may be behind a tunnel or NAT.
 func (k *checks) binds(path string, addresses []string) {
 	if addresses != nil && len(addresses) == 0 {
 		k.addf(path, "the list is empty, so nothing could connect; list addresses, or take the line out to listen on address")
@@ -65,7 +64,7 @@ func (k *checks) binds(path string, addresses []string) {
 	}
 }
 
-// everyAddress stands for all addresses of an address's family.
+// everyAddress returns the wildcard address of ip's family.
 func everyAddress(ip netip.Addr) string {
 	if ip.Is4() {
 		return netip.IPv4Unspecified().String()
@@ -88,7 +87,7 @@ func isHostPort(s string) bool {
 	return err == nil && n >= 1 && n <= 65535
 }
 
-// hostnamePattern: a name of RFC 1123, in the letters that Redis passes on.
+// hostnamePattern matches an RFC 1123 hostname, in the characters that Redis accepts.
 var hostnamePattern = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?(\.[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?)*$`)
 
 func (k *checks) hostname(path, name string) {
@@ -115,7 +114,7 @@ func (k *checks) consul(path string, c ConsulConfig) {
 	}
 }
 
-// file is one that is only read.
+// file requires an optional path to name a regular file.
 func (k *checks) file(path, file string) {
 	if file == "" || !k.absolute(path, file) {
 		return
@@ -127,12 +126,12 @@ func (k *checks) file(path, file string) {
 	}
 }
 
-// secretFile: a token or password that others can read is theirs (promise secrets-stay-secret).
+// secretFile is like file, but also rejects world-accessible files (promise secrets-stay-secret).
 func (k *checks) secretFile(path, file string) {
 	if file == "" {
 		return
 	}
-	if !filepath.IsAbs(file) { // not repeated: it may be the secret itself
+	if !filepath.IsAbs(file) { // omit the value: it may be the secret itself
 		k.addf(path, "this names no file from / on; write the whole path of a file that holds the secret, and not the secret itself")
 		return
 	}
@@ -169,7 +168,7 @@ func (k *checks) program(path, file string) {
 	}
 }
 
-// plain is an error of the file system without the name of the system call.
+// plain returns the text of an os.Stat error without the system call's name.
 func plain(err error) string {
 	return strings.TrimPrefix(err.Error(), "stat ")
 }
@@ -182,8 +181,7 @@ func (k *checks) absolute(path, file string) bool {
 	return false
 }
 
-// userPattern is what useradd(8) takes, and nothing that means something else in
-// a unit file.
+// userPattern matches names that useradd(8) accepts and that need no escaping in a unit file.
 var userPattern = regexp.MustCompile(`^[a-z_][a-z0-9_-]{0,30}$`)
 
 func (k *checks) user(path, name string) {

@@ -11,15 +11,14 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// A note explains one key of a configuration file. The example stands there,
-// commented out, where the key is not set: mostly it is the default.
+// A note documents one key of a settings file. If the key is unset, example is written as a
+// comment. It is usually the default.
 type note struct {
 	key, text, example string
 }
 
-// CommentedAgent is an agent's file for people: each key with what it means, set
-// where c sets it and commented out where it does not. ReadAgent reads c back from
-// it. The zero value gives a file in which nothing is set.
+// CommentedAgent renders c as an agent.toml that ReadAgent can read back. Every key is documented,
+// and unset keys are commented out.
 func CommentedAgent(c AgentConfig) string {
 	notes := agentNotes()
 	if c.Node != "" { // the packaged file keeps its text: any change makes dpkg prompt on every node during an upgrade
@@ -30,7 +29,7 @@ func CommentedAgent(c AgentConfig) string {
 		commented(reflect.ValueOf(c), notes)
 }
 
-// CommentedCoordinator is CommentedAgent for a coordinator's file.
+// CommentedCoordinator is like CommentedAgent, for coordinator.toml.
 func CommentedCoordinator(c CoordinatorConfig) string {
 	return "# A coordinator: it elects, plans and verifies. Any number of machines can run one;\n" +
 		"# one leads. After a change: systemctl restart redfleet-coordinator.\n" +
@@ -93,7 +92,7 @@ func coordinatorNotes() []note {
 	})
 }
 
-// consulNotes are those of a daemon that has a token of its own name.
+// consulNotes returns the [consul] notes for a daemon whose token file is named after it.
 func consulNotes(daemon string) []note {
 	return []note{
 		{"consul.address", "Consul: the agent on this machine, as host:port or a URL (http, https, unix).", `"127.0.0.1:8500"`},
@@ -106,8 +105,8 @@ func consulNotes(daemon string) []note {
 	}
 }
 
-// commented writes all keys in the notes' order. Keys of a table, which a dot
-// marks, and tables of strings come last, as TOML wants it.
+// commented renders the keys in the order of notes. TOML requires dotted keys and maps to come last
+// in notes.
 func commented(v reflect.Value, notes []note) string {
 	var b strings.Builder
 	table := ""
@@ -122,7 +121,7 @@ func commented(v reflect.Value, notes []note) string {
 			name = key
 			if t != table {
 				table = t
-				if t == "backup" && fieldAt(v, t).IsZero() { // a release from before it would refuse even the empty table
+				if t == "backup" && fieldAt(v, t).IsZero() { // older releases reject even an empty [backup] table
 					b.WriteString("\n# [" + t + "]")
 				} else {
 					fmt.Fprintf(&b, "\n[%s]", t)
@@ -139,7 +138,7 @@ func commented(v reflect.Value, notes []note) string {
 	return b.String()
 }
 
-// explained is a comment above a key, after an empty line.
+// explained formats text as a TOML comment preceded by a blank line.
 func explained(text string) string {
 	if text == "" {
 		return ""
@@ -160,7 +159,7 @@ func mapText(n note, field reflect.Value) string {
 	return b.String()
 }
 
-// fieldAt finds a key, as in consul.address, in a struct.
+// fieldAt returns the struct field for a dotted key such as consul.address.
 func fieldAt(v reflect.Value, key string) reflect.Value {
 	for part := range strings.SplitSeq(key, ".") {
 		v = v.Field(fieldsOf(v.Type())[part])
@@ -168,7 +167,7 @@ func fieldAt(v reflect.Value, key string) reflect.Value {
 	return v
 }
 
-// literal is a value in TOML.
+// literal formats v as a TOML value.
 func literal(v reflect.Value) string {
 	if d, ok := v.Interface().(fleet.Duration); ok {
 		return quoted(d.String())
@@ -184,12 +183,12 @@ func literal(v reflect.Value) string {
 			items[i] = literal(v.Index(i))
 		}
 		return "[" + strings.Join(items, ", ") + "]"
-	default: // a number, true or false
+	default: // a number or a boolean
 		return fmt.Sprint(v.Interface())
 	}
 }
 
-// quoted is a basic string of TOML, which knows \u and \U and not Go's \x.
+// quoted returns s as a TOML basic string, which lacks Go's \x escape.
 func quoted(s string) string {
 	var b strings.Builder
 	b.WriteByte('"')

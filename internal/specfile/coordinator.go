@@ -14,22 +14,20 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// The range of a lease: Consul takes no session under 10 s, and may end one
-// only after twice its TTL (hazard K1), so that a minute already means two
-// without a coordinator.
+// Lease TTL limits. Consul rejects session TTLs under 10 s and may take twice the TTL to expire a
+// session (hazard K1), so 60 s can mean two minutes without a leader.
 const (
 	defaultLeaseTTL = fleet.Duration(15 * time.Second)
 	minLeaseTTL     = fleet.Duration(10 * time.Second)
 	maxLeaseTTL     = fleet.Duration(60 * time.Second)
 )
 
-// ReadCoordinator reads a coordinator's file. The result has its defaults
-// filled in and is valid; the error is as ReadSpec's.
+// ReadCoordinator reads coordinator.toml, fills in defaults and validates it. Errors are as for
+// ReadSpec.
 //
-// credentials is the folder in which systemd hands a unit its secrets
-// (systemd.exec(5), "CREDENTIALS"), empty where there is none. A secret that the
-// file names is taken from there if there is one of that name: the coordinator's
-// own user can read no other.
+// credentials is the unit's credentials directory, if any (systemd.exec(5), "CREDENTIALS"). A
+// credential replaces the secret file with the same base name, because the coordinator's user
+// cannot read the original.
 func ReadCoordinator(path, credentials string) (CoordinatorConfig, error) {
 	var c CoordinatorConfig
 	f, err := read(path, &c)
@@ -49,7 +47,7 @@ func ReadCoordinator(path, credentials string) (CoordinatorConfig, error) {
 			*file = credential(credentials, *file)
 		}
 		if at := element("notify", i); slices.Contains(f.spoiled, at+".command") || slices.Contains(f.spoiled, at+".url_file") {
-			f.spoiled = append(f.spoiled, at+".url") // which is not missing then
+			f.spoiled = append(f.spoiled, at+".url") // do not also report url as missing
 		}
 	}
 	if err := f.verdict(c.problems()); err != nil {
@@ -58,7 +56,7 @@ func ReadCoordinator(path, credentials string) (CoordinatorConfig, error) {
 	return c, nil
 }
 
-// WithDefaults fills in all that the file left out.
+// WithDefaults returns c with unset fields set to their defaults.
 func (c CoordinatorConfig) WithDefaults() CoordinatorConfig {
 	c.Consul = c.Consul.withDefaults()
 	if c.LeaseTTL == 0 {
@@ -99,7 +97,7 @@ func (c CoordinatorConfig) problems() checks {
 	}
 	k.logging(c.LogLevel, c.LogFormat)
 	k.receivers("notify", c.Notify)
-	// Not whether they are there: a store that cannot be opened must not keep a coordinator from starting.
+	// The files need not exist: an unusable store must not keep a coordinator from starting.
 	for _, f := range [][2]string{{"s3_credentials_file", c.Backup.S3CredentialsFile}, {"ssh_key_file", c.Backup.SSHKeyFile},
 		{"known_hosts_file", c.Backup.KnownHostsFile}, {"spool_dir", c.Backup.SpoolDir}} {
 		if f[1] != "" {
@@ -109,10 +107,10 @@ func (c CoordinatorConfig) problems() checks {
 	return k
 }
 
-// Off stands for an address at which nothing is to be served.
+// Off is the address that disables a listener.
 const Off = "off"
 
-// served gives an address in its one form.
+// served normalizes a listen address, which defaults to port on 127.0.0.1.
 func served(address string, port int) string {
 	if address == "" {
 		return net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
@@ -128,15 +126,15 @@ func served(address string, port int) string {
 
 func (c ConsulConfig) withDefaults() ConsulConfig {
 	setDefault(&c.Address, defaultConsul)
-	if address, err := consul.Address(c.Address); err == nil { // else problems says so
+	if address, err := consul.Address(c.Address); err == nil { // validation reports the error
 		c.Address = address
 	}
 	return c
 }
 
-// credential is the file that systemd handed over for one that is named. An empty
-// line is the unit's stand-in for a file that was missing when it started: that is
-// then told of the file itself.
+// credential returns the path of the systemd credential for file, or file if there is none. It
+// ignores an empty line, the unit's placeholder for a missing file, so that errors name the
+// original path.
 func credential(dir, file string) string {
 	if dir == "" || file == "" {
 		return file

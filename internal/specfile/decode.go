@@ -11,9 +11,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// decoder fills structs from a TOML tree. It is written out here, where the
-// library has its own, because that one stops at the first wrong type, takes
-// Port for port, and names an unknown key without saying in which [[group]].
+// decoder fills structs from a TOML tree. The library's decoder is not used because it stops at the
+// first type error, ignores case in keys, and does not report which [[group]] has an unknown key.
 type decoder struct {
 	root     reflect.Type
 	problems []fleet.Problem
@@ -44,7 +43,7 @@ func (d *decoder) problemf(path, format string, args ...any) {
 	d.spoiled = append(d.spoiled, path)
 }
 
-// assign puts raw into v. What does not fit is a problem and leaves v as it is.
+// assign stores raw in v. On a mismatch it records a problem and leaves v unchanged.
 func (d *decoder) assign(path string, v reflect.Value, raw any) {
 	switch target := v.Addr().Interface().(type) {
 	case *fleet.Directives:
@@ -57,7 +56,7 @@ func (d *decoder) assign(path string, v reflect.Value, raw any) {
 	switch v.Kind() {
 	case reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
-		if raw != int64(0) || v.Elem().Kind() != reflect.Int { // a pointer can tell 0 from a number that is not set
+		if raw != int64(0) || v.Elem().Kind() != reflect.Int { // a pointer distinguishes 0 from unset
 			d.assign(path, v.Elem(), raw)
 		}
 	case reflect.Struct:
@@ -75,7 +74,7 @@ func (d *decoder) assign(path string, v reflect.Value, raw any) {
 	}
 }
 
-// text takes what is written as a string and read by its own type: a Duration.
+// text decodes a string into a TextUnmarshaler such as Duration.
 func (d *decoder) text(path string, target encoding.TextUnmarshaler, v reflect.Value, raw any) {
 	s, ok := raw.(string)
 	if !ok {
@@ -91,8 +90,8 @@ func (d *decoder) text(path string, target encoding.TextUnmarshaler, v reflect.V
 	}
 }
 
-// zeroMessage: a zero stands for "not set" in the records, so taking it would
-// silently give the default for something that was written down.
+// zeroMessage rejects an explicit zero, which means "unset" in the records and would silently
+// select the default.
 const zeroMessage = "0 is no useful value here; write a greater one, or take the line out to have the default"
 
 func (d *decoder) table(path string, v reflect.Value, raw any) {
@@ -113,8 +112,7 @@ func (d *decoder) table(path string, v reflect.Value, raw any) {
 		}
 		meant, ok := d.unknownKey(at, key, v.Type())
 		if _, both := table[meant]; ok && !both {
-			// Go on as if it had been written right, so that what is missing
-			// otherwise is not reported on top.
+			// Decode it as the intended key, so that key is not also reported as missing.
 			d.assign(at, v.Field(fields[meant]), table[key])
 			d.spoiled = append(d.spoiled, child(path, meant))
 		}
@@ -142,7 +140,7 @@ func (d *decoder) list(path string, v reflect.Value, raw any) {
 	}
 }
 
-// tables takes tables by their names, as in [group.sessions].
+// tables decodes named tables such as [group.sessions].
 func (d *decoder) tables(path string, v reflect.Value, raw any) {
 	all, ok := raw.(map[string]any)
 	if !ok {
@@ -161,7 +159,7 @@ func (d *decoder) tables(path string, v reflect.Value, raw any) {
 	}
 }
 
-// strings takes a table of strings, as in [labels].
+// strings decodes a table of strings such as [labels].
 func (d *decoder) strings(path string, v reflect.Value, raw any) {
 	table, ok := raw.(map[string]any)
 	if !ok {
@@ -201,8 +199,7 @@ func (d *decoder) scalar(path string, v reflect.Value, raw any) {
 	}
 }
 
-// header is what stands in the brackets of a table.
-// It drops each index in a list, as in "[3]", which problems name and TOML does not write.
+// header converts a problem path to a TOML table name by dropping indexes such as "[3]".
 func header(path string) string {
 	parts := strings.Split(path, "[")
 	for i, part := range parts[1:] {
@@ -214,7 +211,7 @@ func header(path string) string {
 	return strings.Join(parts, "")
 }
 
-// directives takes the values that can be a line of redis.conf.
+// directives decodes a table of redis.conf directives.
 func (d *decoder) directives(path string, target *fleet.Directives, raw any) {
 	table, ok := raw.(map[string]any)
 	if !ok {

@@ -7,8 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// maxDepth is how many tables and lists may stand within each other. The files of
-// redfleet need four; the toml library takes memory by the square of the depth.
+// maxDepth limits the nesting of tables and arrays, because the toml library's memory use is
+// quadratic in the depth. Valid files need four levels.
 const maxDepth = 16
 
 // These limits keep the toml library under a second and about 60 MB. They leave room for some 5,000 groups with every
@@ -22,8 +22,8 @@ const (
 	maxPath = 256
 )
 
-// tooDeep refuses a file that the toml library should not see. It passes over strings
-// as TOML does; after a fault in the syntax it means nothing, but the library stops there.
+// tooDeep rejects a file that is too deep, too long or binary before the toml library parses it.
+// The depth is unreliable after a syntax error, but the library stops there.
 func tooDeep(name string, data []byte) error {
 	if i := bytes.IndexByte(data, 0); i >= 0 {
 		return &Error{File: name, Problems: []fleet.Problem{{

@@ -1,9 +1,6 @@
-// Package specfile reads the three TOML files of redfleet: an operator's spec,
-// an agent's agent.toml and a coordinator's coordinator.toml.
+// Package specfile reads redfleet's TOML files: the spec and the settings of the daemons.
 //
-// It is strict: a key that redfleet does not know is an error, never ignored,
-// because a mistyped setting that silently counts for nothing is found out in
-// the night of the failover. All that is wrong with a file is reported at once,
-// each problem with its line, its path and, where one is near, the name that
-// was probably meant.
+// Unknown keys are errors, because a silently ignored typo might go unnoticed until a failover. All
+// problems in a file are reported together, each with its line, its path and, if possible, a
+// suggested spelling.
 package specfile

@@ -10,8 +10,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// engine takes a group's engine where it is a table, and tells whether it was one. The records have its three values
-// side by side, since the first release reads the name as a string.
+// engine decodes the table form of a group's engine and reports whether it handled the key. The
+// records use three separate fields, because version 0.1.0 reads engine as a string.
 func (d *decoder) engine(path string, v reflect.Value, key string, raw any) bool {
 	g, isGroup := v.Addr().Interface().(*fleet.GroupSpec)
 	table, isTable := raw.(map[string]any)
@@ -30,10 +30,11 @@ func (d *decoder) engine(path string, v reflect.Value, key string, raw any) bool
 	return true
 }
 
-// engineLine is the line of an engine whose values withEngineInName has put into its name.
+// engineLine matches an engine string produced by withEngineInName.
 var engineLine = regexp.MustCompile(`(?m)^engine = "([a-z]+) ([0-9.]+) ([a-z]*)"$`)
 
-// withEngineInName and engineTables have the library write a table where a field is a string.
+// withEngineInName packs each engine's values into its name. After encoding, engineTables expands
+// them to an inline table.
 func withEngineInName(s fleet.Spec) fleet.Spec {
 	s.Groups = slices.Clone(s.Groups)
 	for i, g := range s.Groups {

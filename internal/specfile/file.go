@@ -13,20 +13,20 @@ import (
 	"github.com/redfleet/redfleet/internal/textfile"
 )
 
-// file is one TOML file that has been read as far as it could be.
+// file is a decoded TOML file, possibly with problems.
 type file struct {
 	name string
 	at   lines
-	// problems are what the reading found; spoiled the paths whose value did not
-	// get through, so that nothing more is to be said about them.
+	// problems lists decoding errors. spoiled lists the paths that failed to decode, whose
+	// validation errors are suppressed.
 	problems []fleet.Problem
 	spoiled  []string
-	// sets tells whether the file gives any key a value.
+	// sets is true if the file sets any key.
 	sets bool
 }
 
-// read decodes a file into the struct that into points to. A file that is no
-// TOML at all, or cannot be opened, is an error; everything else is gathered.
+// read decodes a file into the struct that into points to. It returns an error if the file is
+// unreadable or not TOML, and collects other problems in the result.
 func read(name string, into any) (*file, error) {
 	data, err := textfile.Read(name)
 	if err != nil {
@@ -70,8 +70,7 @@ func setsAny(tree map[string]any) bool {
 	return false
 }
 
-// syntaxError: after the first fault in the syntax nothing can be known of the
-// rest, so this one stands alone.
+// syntaxError wraps a TOML syntax error as a single problem, since parsing stops there.
 func syntaxError(name string, data []byte, err error) error {
 	problem := fleet.Problem{Message: "this is not valid TOML: " + err.Error()}
 	var parse toml.ParseError
@@ -85,10 +84,10 @@ func syntaxError(name string, data []byte, err error) error {
 	return &Error{File: name, Problems: []fleet.Problem{problem}}
 }
 
-// has tells whether the operator wrote the key down.
+// has reports whether the file contains the key.
 func (f *file) has(path string) bool { _, ok := f.at[path]; return ok }
 
-// verdict joins what reading and checking found; nil when there is nothing.
+// verdict returns the decoding and validation problems as an *Error, or nil.
 func (f *file) verdict(checked []fleet.Problem) error {
 	all := append(f.problems, without(checked, f.spoiled)...)
 	if len(all) == 0 {

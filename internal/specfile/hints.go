@@ -12,7 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// fieldsOf gives a struct's fields by their TOML keys.
+// fieldsOf maps a struct's TOML keys to field indexes.
 func fieldsOf(t reflect.Type) map[string]int {
 	fields := map[string]int{}
 	for i := range t.NumField() {
@@ -23,8 +23,7 @@ func fieldsOf(t reflect.Type) map[string]int {
 	return fields
 }
 
-// unknownKey reports a key that the table does not have, and answers with the
-// one of its keys that was probably meant.
+// unknownKey records an unknown key and returns the key that was probably intended.
 func (d *decoder) unknownKey(path, key string, table reflect.Type) (meant string, ok bool) {
 	if len(d.problems) >= maxShown { // hints are expensive
 		d.problemf(path, "unknown key")
@@ -47,8 +46,7 @@ func (d *decoder) unknownKey(path, key string, table reflect.Type) (meant string
 	return "", false
 }
 
-// homeOf finds the table that has exactly this key, to tell a misplaced key
-// from a mistyped one. Empty when there is none.
+// homeOf describes the table in which a misplaced key belongs, or returns "" if there is none.
 func homeOf(key string, table reflect.Type, path string) string {
 	fields := fieldsOf(table)
 	if _, ok := fields[key]; ok {
@@ -80,7 +78,7 @@ func homeOf(key string, table reflect.Type, path string) string {
 func (d *decoder) wrongType(path string, want reflect.Type, raw any) {
 	is := found(raw)
 	if kind := reflect.ValueOf(raw).Kind(); want == reflect.TypeFor[fleet.PasswordSpec]() && (kind == reflect.Int64 || kind == reflect.Float64) {
-		is = "a number" // which may be the password
+		is = "a number" // omit the value: it may be the password
 	}
 	message := fmt.Sprintf("wants %s, found %s", wanted(want), is)
 	if fix := fixOf(want, raw); fix != "" {
@@ -91,7 +89,7 @@ func (d *decoder) wrongType(path string, want reflect.Type, raw any) {
 	d.problemf(path, "%s", message)
 }
 
-// wanted names a type in the words of a TOML file.
+// wanted describes a Go type in TOML terms.
 func wanted(t reflect.Type) string {
 	switch t {
 	case reflect.TypeFor[fleet.Duration]():
@@ -122,8 +120,8 @@ func wanted(t reflect.Type) string {
 	}
 }
 
-// found names a value in the words of a TOML file, without the text of a
-// string: somebody may have put a password there (promise secrets-stay-secret).
+// found describes a value in TOML terms. It omits the content of strings, which may be passwords
+// (promise secrets-stay-secret).
 func found(raw any) string {
 	switch v := raw.(type) {
 	case string:
@@ -145,7 +143,7 @@ func found(raw any) string {
 	}
 }
 
-// fixOf says how the value would have to be written, where that is plain.
+// fixOf suggests a fix for a type error, or returns "" if none is obvious.
 func fixOf(want reflect.Type, raw any) string {
 	s, isString := raw.(string)
 	switch {

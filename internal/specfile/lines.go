@@ -8,13 +8,11 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// lines tells on which line of a TOML file each key stands, by its path as in
-// group[1].sentinel.quorum. The toml library knows lines only by the key's name
-// without its index, so for a second [[group]] it could not say.
+// lines maps key paths such as group[1].sentinel.quorum to line numbers. The toml library tracks
+// keys without indexes, so it cannot locate a second [[group]].
 type lines map[string]int
 
-// of is the line of a path, or of the nearest table around it that is written
-// down; 0 when there is none.
+// of returns the line of path or of its nearest enclosing table, or 0 if there is none.
 func (l lines) of(path string) int {
 	for path != "" {
 		if n, ok := l[path]; ok {
@@ -25,7 +23,7 @@ func (l lines) of(path string) int {
 	return 0
 }
 
-// child is the path of a key in a table; the empty key is written as TOML does.
+// child returns the path of a key in a table. An empty key is quoted, as in TOML.
 func child(path, key string) string {
 	if key == "" {
 		key = `""`
@@ -36,13 +34,13 @@ func child(path, key string) string {
 	return path + "." + key
 }
 
-// element is the path of an entry of a list, counted from 0.
+// element returns the path of the zero-based list element i.
 func element(path string, i int) string { return path + "[" + strconv.Itoa(i) + "]" }
 
-// findLines reads the keys of a file. On a text that is not TOML it ends too, with lines that mean nothing.
+// findLines returns the line of each key. On invalid TOML it terminates with arbitrary results.
 func findLines(src string) lines { return scanLines(src).found }
 
-// scanLines reads the keys of a file, and notes those beyond maxNames. It stops where the file exceeds maxEntries or maxPath.
+// scanLines reads the keys of a file, and notes those beyond maxNames. It stops if the file exceeds maxEntries or maxPath.
 func scanLines(src string) *lineScanner {
 	s := &lineScanner{src: strings.TrimPrefix(src, "\ufeff"), line: 1, found: lines{}, tables: map[string]int{}}
 	prefix, names := "", map[string]bool{}
@@ -112,7 +110,7 @@ func (s *lineScanner) next() byte {
 	return c
 }
 
-// skipBlank passes over white space, line ends and comments.
+// skipBlank skips white space and comments.
 func (s *lineScanner) skipBlank() {
 	for s.pos < len(s.src) {
 		switch s.peek() {
@@ -152,7 +150,7 @@ func (s *lineScanner) refuse(message string) {
 	s.tooLarge, s.pos = &fleet.Problem{Line: s.line, Message: message}, len(s.src)
 }
 
-// header reads [a.b] or [[a.b]] and gives the path of the table it opens.
+// header reads [a.b] or [[a.b]] and returns the table's path.
 func (s *lineScanner) header() string {
 	s.next()
 	list := s.peek() == '['
@@ -191,7 +189,7 @@ func (s *lineScanner) keyValue(prefix string) string {
 		s.value(path)
 	}
 	if s.pos == start {
-		s.next() // no TOML; go on so that the scan ends
+		s.next() // invalid TOML; advance so that the scan terminates
 	}
 	return path
 }
@@ -242,7 +240,7 @@ func (s *lineScanner) value(path string) {
 			s.note(at)
 			s.value(at)
 			if s.pos == start {
-				s.next() // no TOML; go on so that the scan ends
+				s.next() // invalid TOML; advance so that the scan terminates
 			}
 		}
 	case '{':
@@ -255,8 +253,7 @@ func (s *lineScanner) value(path string) {
 	}
 }
 
-// more passes over what stands between two entries of a list or an inline
-// table, and tells whether another entry follows.
+// more skips separators in an array or inline table and reports whether another entry follows.
 func (s *lineScanner) more(end byte) bool {
 	for {
 		s.skipBlank()
@@ -274,7 +271,7 @@ func (s *lineScanner) more(end byte) bool {
 	}
 }
 
-// skipString passes over a string of any of TOML's four kinds.
+// skipString skips any of TOML's four kinds of string.
 func (s *lineScanner) skipString() {
 	quote := s.src[s.pos : s.pos+1]
 	if long := strings.Repeat(quote, 3); strings.HasPrefix(s.src[s.pos:], long) {
@@ -294,7 +291,7 @@ func (s *lineScanner) skipString() {
 	for range quote {
 		s.next()
 	}
-	// A long string may end in up to two quotes of its own.
+	// The content of a multi-line string may end in up to two quotes.
 	for len(quote) == 3 && s.peek() == quote[0] {
 		s.next()
 	}

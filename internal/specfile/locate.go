@@ -6,14 +6,13 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Locate gives problems that others found in a spec, as an engine does, their
-// lines in the file, and sorts by them. A path that the file does not write
-// down has the line of the nearest table around it.
+// Locate adds line numbers to problems found outside this package and sorts them by line. A path
+// that is absent from text gets the line of its nearest enclosing table.
 func Locate(text []byte, problems []fleet.Problem) []fleet.Problem {
 	return located(problems, findLines(string(text)))
 }
 
-// InGroup makes the paths of problems within a group those of the whole spec.
+// InGroup prefixes the path of each problem with group[i].
 func InGroup(i int, problems []fleet.Problem) []fleet.Problem {
 	out := make([]fleet.Problem, len(problems))
 	for n, p := range problems {

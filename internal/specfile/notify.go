@@ -15,26 +15,26 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Receiver is a webhook or a command that is told of the fleet's events.
+// Receiver is a webhook or command that is notified of fleet events.
 type Receiver struct {
-	// Name is required. Coordinators that have a receiver of one name take it for the same one.
+	// Name identifies the receiver across coordinators. Required.
 	Name string `toml:"name"`
 	// One of these three is required. URLFile holds a URL that is a secret.
 	URL     string   `toml:"url,omitempty"`
 	URLFile string   `toml:"url_file,omitempty"`
 	Command []string `toml:"command,omitempty"`
-	// AuthorizationFile holds the value of that header, and SecretFile the key that signs each request.
+	// AuthorizationFile contains the Authorization header, and SecretFile the request signing key.
 	AuthorizationFile string `toml:"authorization_file,omitempty"`
 	SecretFile        string `toml:"secret_file,omitempty"`
-	// Groups and Kinds are those that it is told of; empty for all. ExceptKinds are left out.
+	// Groups and Kinds select events; empty means all. ExceptKinds excludes events.
 	Groups      []string `toml:"groups,omitempty"`
 	Kinds       []string `toml:"kinds,omitempty"`
 	ExceptKinds []string `toml:"except_kinds,omitempty"`
-	// Timeout bounds one try.
+	// Timeout limits one delivery attempt.
 	Timeout fleet.Duration `toml:"timeout,omitzero"`
 }
 
-// OtherKind stands, among a receiver's kinds, for the events that have none.
+// OtherKind matches events without a kind in a receiver's filters.
 const OtherKind = "other"
 
 const (
@@ -43,10 +43,10 @@ const (
 	maxNotifyTimeout     = fleet.Duration(5 * time.Minute)
 )
 
-// Limit is how long one try may take.
+// Limit returns the timeout of one delivery attempt.
 func (r Receiver) Limit() time.Duration { return cmp.Or(r.Timeout, defaultNotifyTimeout).Std() }
 
-// Wants tells whether the event passes its filters.
+// Wants reports whether e passes the receiver's filters.
 func (r Receiver) Wants(e fleet.Event) bool {
 	kind := cmp.Or(string(e.Kind), OtherKind)
 	if slices.Contains(r.ExceptKinds, kind) || len(r.Kinds) > 0 && !slices.Contains(r.Kinds, kind) {
@@ -55,7 +55,7 @@ func (r Receiver) Wants(e fleet.Event) bool {
 	return len(r.Groups) == 0 || slices.ContainsFunc(e.Groups(), func(g string) bool { return slices.Contains(r.Groups, g) })
 }
 
-// WebhookURL reads the URL of a webhook. Its errors repeat nothing of the text, which may be a secret.
+// WebhookURL parses a webhook URL. Errors never quote the URL, which may be a secret.
 func WebhookURL(text string) (*url.URL, error) {
 	text = strings.TrimSpace(text)
 	u, err := url.Parse(text)
@@ -70,8 +70,8 @@ func WebhookURL(text string) (*url.URL, error) {
 	return u, nil
 }
 
-// receivers does not ask whether files and programs are there: one that goes missing must not keep a
-// coordinator from starting.
+// receivers validates the [[notify]] tables. Their files and binaries need not exist, so that a
+// missing one cannot keep a coordinator from starting.
 func (k *checks) receivers(path string, all []Receiver) {
 	for i, r := range all {
 		at := element(path, i)

@@ -6,11 +6,11 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// mostPlaced is more servers than a master can feed.
+// mostPlaced limits place.count. It exceeds what one master can replicate to.
 const mostPlaced = 100
 
-// standIns gives each group that is placed by label as many nodes as it will have, so that it is judged like any
-// other. Package place puts the fleet's own in their stead.
+// standIns adds placeholder nodes to groups placed by label, so that they can be validated like
+// other groups. Package place substitutes the real nodes.
 func standIns(s *fleet.Spec) (errs []fleet.Problem) {
 	placed := 0
 	for i := range s.Groups {
@@ -44,7 +44,7 @@ func standIns(s *fleet.Spec) (errs []fleet.Problem) {
 	return errs
 }
 
-// named refuses a spec whose nodes only a fleet can tell.
+// named returns an error if the spec places any group by label.
 func named(file string, s fleet.Spec) error {
 	for _, g := range s.Groups {
 		if g.Place != nil {

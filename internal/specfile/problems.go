@@ -10,14 +10,14 @@ import (
 	"github.com/redfleet/redfleet/internal/textfile"
 )
 
-// Error is a file that cannot be used, with all that is wrong with it.
+// Error lists all problems of an invalid file.
 type Error struct {
 	File string
 	// Problems are in the order of the file; there is at least one.
 	Problems []fleet.Problem
 }
 
-// Error gives each problem on a line of its own.
+// Error returns one line per problem.
 func (e *Error) Error() string { return strings.Join(FormatAll(e.File, e.Problems), "\n") }
 
 // maxShown is how many problems of a file are shown. The rest are counted.
@@ -46,7 +46,7 @@ func Format(file string, p fleet.Problem) string {
 	return at + ": " + p.Path + ": " + p.Message
 }
 
-// located puts the lines in and sorts by them.
+// located returns the problems with line numbers, sorted by line.
 func located(problems []fleet.Problem, at lines) []fleet.Problem {
 	out := slices.Clone(problems)
 	for i := range out {
@@ -60,8 +60,8 @@ func located(problems []fleet.Problem, at lines) []fleet.Problem {
 	return out
 }
 
-// without leaves out what only follows from a value that could not be read: a
-// list of nodes with a wrong type is not also an empty one.
+// without drops problems under paths that failed to decode. For example, a node list of the wrong
+// type is not also reported as empty.
 func without(problems []fleet.Problem, spoiled []string) []fleet.Problem {
 	if len(problems) == 0 {
 		return problems

@@ -11,65 +11,66 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// ProxyConfig is a proxy's own file.
+// ProxyConfig contains the settings in proxy.toml.
 type ProxyConfig struct {
 	// Fleet and Name are required.
 	Fleet string `toml:"fleet"`
 	Name  string `toml:"name"`
-	// Address is required: the IP address at which clients reach it. Hostname is its name for those that want one;
-	// OutsideAddress and OutsideHostname are for clients that come through a NAT.
+	// Address is the required IP address that clients connect to. Hostname is for clients that
+	// request a name. OutsideAddress and OutsideHostname are for clients behind a NAT.
 	Address         string `toml:"address"`
 	Hostname        string `toml:"hostname,omitempty"`
 	OutsideAddress  string `toml:"outside_address,omitempty"`
 	OutsideHostname string `toml:"outside_hostname,omitempty"`
-	// Bind are the addresses on which it listens. Default: Address.
+	// Bind lists the listen addresses. Default: Address.
 	Bind []string `toml:"bind,omitempty"`
-	// VirtualAddress is an IP address that one of several proxies has at a time. Each listens there too.
+	// VirtualAddress is a floating IP address shared by several proxies, which all listen on it.
 	VirtualAddress string `toml:"virtual_address,omitempty"`
-	// Local: it serves its own machine alone. It is not under the proxies' name in Consul, and no client is sent to it.
+	// Local restricts the proxy to its own host: it is left out of the proxies' Consul name, and no
+	// client is redirected to it.
 	Local bool `toml:"local,omitempty"`
 	// HTTP is host:port of /ready and /metrics. Default: port 6481 of ListenHost.
 	HTTP string `toml:"http,omitempty"`
-	// HTTPS has the metrics there served by TLS alone.
+	// HTTPS requires TLS for the metrics on the HTTP address.
 	HTTPS bool `toml:"https,omitempty"`
-	// Groups are those that it serves; empty for all.
+	// Groups lists the groups to serve. Default: all.
 	Groups []string `toml:"groups,omitempty"`
-	// Group has what differs for single groups, by name.
+	// Group contains per-group overrides, by name.
 	Group map[string]ProxyGroupConfig `toml:"group,omitempty"`
-	// TLS is what it takes of clients: "both", the default, or "on" for TLS alone.
+	// TLS is "both" (default) to accept plaintext and TLS clients, or "on" to require TLS.
 	TLS fleet.Stage `toml:"tls,omitempty"`
-	// KeyFile is its key, which groups with TLS or users need. Default: /etc/redfleet/proxy.key.
+	// KeyFile is the proxy key, for groups with TLS or users. Default: /etc/redfleet/proxy.key.
 	KeyFile string `toml:"key_file,omitempty"`
-	// MaxClients is how many connections it takes for all groups together. Default: 20,000.
+	// MaxClients limits client connections across all groups. Default: 20,000.
 	MaxClients int `toml:"max_clients,omitzero"`
-	// ClientBufferMB is how much it keeps for one client, and so the largest command or reply; default 128.
-	// GroupBufferMB is that for all clients of one group; default 1,024.
+	// ClientBufferMB limits one client's buffers, and thus the size of a command or reply (default
+	// 128). GroupBufferMB limits all clients of one group (default 1,024).
 	ClientBufferMB int `toml:"client_buffer_mb,omitzero"`
 	GroupBufferMB  int `toml:"group_buffer_mb,omitzero"`
 	// Wait is how long a command waits for a master. Default: 15 s.
 	Wait fleet.Duration `toml:"wait,omitzero"`
 	// InDoubt is what a client gets for a command that was sent when its server failed. Default: InDoubtError.
 	InDoubt InDoubt `toml:"in_doubt,omitempty"`
-	// Notice is how long clients have to go to another proxy when this one ends. Default: 15 s.
+	// Notice is how long clients have to move to another proxy at shutdown. Default: 15 s.
 	Notice fleet.Duration `toml:"notice,omitzero"`
-	// StateDir holds the routes that it knew last. Default: /var/lib/redfleet-proxy.
+	// StateDir contains the last known routes. Default: /var/lib/redfleet-proxy.
 	StateDir  string       `toml:"state_dir,omitempty"`
 	Consul    ConsulConfig `toml:"consul,omitempty"`
 	LogLevel  string       `toml:"log_level,omitempty"`
 	LogFormat string       `toml:"log_format,omitempty"`
 }
 
-// ProxyGroupConfig is what a proxy does differently for one group.
+// ProxyGroupConfig contains a proxy's settings for one group.
 type ProxyGroupConfig struct {
-	// Port takes writes and ReadPort reads from replicas. Default: the group's own port and 1000, and 2000.
+	// Port routes to the master and ReadPort to replicas. Default: group port + 1000 and + 2000.
 	Port     int `toml:"port,omitzero"`
 	ReadPort int `toml:"read_port,omitzero"`
-	// Socket and ReadSocket are unix sockets that do the same; empty for none.
+	// Socket and ReadSocket are optional Unix socket equivalents of the ports.
 	Socket     string `toml:"socket,omitempty"`
 	ReadSocket string `toml:"read_socket,omitempty"`
-	// PasswordFile has the group's password, for a proxy none of whose clients logs in with it.
+	// PasswordFile contains the group password, in case no client authenticates with it.
 	PasswordFile string `toml:"password_file,omitempty"`
-	// TLS is in the place of the proxy's.
+	// TLS overrides the proxy's setting.
 	TLS fleet.Stage `toml:"tls,omitempty"`
 	// InDoubt overrides the proxy's setting.
 	InDoubt InDoubt `toml:"in_doubt,omitempty"`
@@ -90,12 +91,12 @@ func (c ProxyConfig) ClosesInDoubt(group string) bool {
 	return cmp.Or(c.Group[group].InDoubt, c.InDoubt) == InDoubtClose
 }
 
-// TLSOf is what it takes of a group's clients.
+// TLSOf returns the effective TLS setting for a group's clients.
 func (c ProxyConfig) TLSOf(group string) fleet.Stage {
 	return cmp.Or(c.Group[group].TLS, c.TLS, fleet.TLSBoth)
 }
 
-// WithDefaults fills in all that the file left out.
+// WithDefaults returns c with unset fields set to their defaults.
 func (c ProxyConfig) WithDefaults() ProxyConfig {
 	c.Consul = c.Consul.withDefaults()
 	for _, host := range []*string{&c.Address, &c.Hostname, &c.OutsideAddress, &c.OutsideHostname, &c.VirtualAddress} {
@@ -105,8 +106,8 @@ func (c ProxyConfig) WithDefaults() ProxyConfig {
 	for i, a := range c.Bind {
 		c.Bind[i] = fleet.Host(a)
 	}
-	if _, err := netip.ParseAddr(c.Address); err == nil { // else nothing follows from it
-		if c.Bind == nil { // an empty list is somebody's mistake
+	if _, err := netip.ParseAddr(c.Address); err == nil {
+		if c.Bind == nil { // an empty list fails validation
 			c.Bind = []string{c.Address}
 		}
 		setDefault(&c.HTTP, net.JoinHostPort(ListenHost(c.Address, c.Bind), strconv.Itoa(fleet.ProxyHTTPPort)))
@@ -120,7 +121,7 @@ func (c ProxyConfig) WithDefaults() ProxyConfig {
 	return c
 }
 
-// ReadProxy reads a proxy's file, as ReadCoordinator reads a coordinator's.
+// ReadProxy is like ReadCoordinator, for proxy.toml.
 func ReadProxy(path, credentials string) (ProxyConfig, error) {
 	var c ProxyConfig
 	f, err := read(path, &c)

@@ -14,16 +14,16 @@ import (
 )
 
 const (
-	// LongestNotice is what the proxy's unit leaves it for its end, less the time to hand its sockets over.
+	// LongestNotice is the proxy unit's stop timeout minus the time to hand over sockets.
 	LongestNotice = fleet.Duration(time.Minute)
 	longestWait   = fleet.Duration(time.Hour)
 	mostClients   = 1_000_000
 	mostBufferMB  = 1 << 20
-	// longestSocket is what fits into sun_path, unix(7).
+	// longestSocket is the longest path that fits in sun_path; see unix(7).
 	longestSocket = 107
 )
 
-// Check is what ReadProxy would say of settings that are in no file yet, but for how Consul is reached.
+// Check validates c as ReadProxy does, except for the Consul settings.
 func (c ProxyConfig) Check() (err error) {
 	c.Consul = ConsulConfig{}
 	for _, p := range c.WithDefaults().problems() {
@@ -81,7 +81,7 @@ func (k *checks) within(path string, n, most int) bool {
 	return n >= 1 && n <= most
 }
 
-// reach: these are what clients are sent to.
+// reach validates the addresses advertised to clients.
 func (k *checks) reach(c ProxyConfig) {
 	if c.Address == "" {
 		k.addf("address", "missing: the IP address at which clients reach this proxy")
@@ -110,7 +110,7 @@ func (k *checks) forClients(path, address, hint string) {
 	}
 }
 
-// served: each port and socket is there once.
+// served validates the group settings. Ports and sockets must be unique.
 func (k *checks) served(c ProxyConfig) {
 	if c.Groups != nil && len(c.Groups) == 0 {
 		k.addf("groups", "the list is empty; name groups, or take the line out to serve all")

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// CommentedProxy is CommentedAgent for a proxy's file.
+// CommentedProxy is like CommentedAgent, for proxy.toml.
 func CommentedProxy(c ProxyConfig) string {
 	var b strings.Builder
 	b.WriteString("# A proxy: one address that always leads to each group's master. It has no\n" +

@@ -1,23 +1,22 @@
 package specfile
 
-// DefaultConsul is where Consul is looked for when no file says it.
+// DefaultConsul is the default Consul address.
 const DefaultConsul = defaultConsul
 
-// AgentSettings reads what an agent's file sets, without defaults and without asking
-// whether it is enough; any is false for a file that sets nothing, such as one with
-// comments alone. A key that is not known, or has a wrong type, is an error.
+// AgentSettings reads agent.toml without applying defaults or validating values. any reports
+// whether the file sets a key. Unknown keys and wrong types are errors.
 func AgentSettings(path string) (c AgentConfig, any bool, err error) {
 	any, err = settings(path, &c)
 	return c, any, err
 }
 
-// CoordinatorSettings is AgentSettings for a coordinator's file.
+// CoordinatorSettings is like AgentSettings, for coordinator.toml.
 func CoordinatorSettings(path string) (c CoordinatorConfig, any bool, err error) {
 	any, err = settings(path, &c)
 	return c, any, err
 }
 
-// ProxySettings is AgentSettings for a proxy's file.
+// ProxySettings is like AgentSettings, for proxy.toml.
 func ProxySettings(path string) (c ProxyConfig, any bool, err error) {
 	any, err = settings(path, &c)
 	return c, any, err

@@ -7,11 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/textfile"
 )
 
-// ReadSpec reads an operator's spec. The spec comes back with its defaults
-// filled in and is valid; warnings are what works and should be known. Where
-// the file cannot be used, the error is an *Error with all that is wrong (with
-// its lines), or says why the file could not be opened; warnings are given
-// beside it.
+// ReadSpec reads a spec, fills in defaults, validates it and returns it with any warnings. For an
+// invalid spec it returns the warnings and an *Error that lists every problem with its line.
 func ReadSpec(path string) (fleet.Spec, []fleet.Problem, error) {
 	text, err := textfile.Read(path)
 	if err != nil {
@@ -24,8 +21,8 @@ func ReadSpec(path string) (fleet.Spec, []fleet.Problem, error) {
 	return s, warnings, named(path, s)
 }
 
-// ParseSpec is ReadSpec for a text that was read already; name is what problems call it. It also takes
-// groups that are placed by label, which come back with stand-ins for their nodes.
+// ParseSpec is like ReadSpec, but parses text and uses name in messages. It also accepts groups
+// placed by label, which get placeholder nodes.
 func ParseSpec(name string, text []byte) (fleet.Spec, []fleet.Problem, error) {
 	var s fleet.Spec
 	f, err := parse(name, text, &s)
@@ -45,7 +42,7 @@ func ParseSpec(name string, text []byte) (fleet.Spec, []fleet.Problem, error) {
 	return s, warnings, nil
 }
 
-// NamingSentinels are the groups for which the text of a spec says where the sentinels run.
+// NamingSentinels returns the groups whose sentinel nodes are set explicitly in text.
 func NamingSentinels(text []byte) (groups []string) {
 	var s fleet.Spec
 	if _, err := parse("", text, &s); err != nil {
@@ -59,9 +56,8 @@ func NamingSentinels(text []byte) (groups []string) {
 	return groups
 }
 
-// refusedGenerate: generate = false with no file leaves the group without a
-// password, which redfleet never does (hazard E4). It is looked for before the
-// defaults are in: the records cannot tell it from a line that was left out.
+// refusedGenerate rejects generate = false without a file, because every group needs a password
+// (hazard E4). It must run before defaults are applied, which treat false as unset.
 func (f *file) refusedGenerate(s fleet.Spec) []fleet.Problem {
 	var out []fleet.Problem
 	for i, g := range s.Groups {
@@ -74,8 +70,7 @@ func (f *file) refusedGenerate(s fleet.Spec) []fleet.Problem {
 	return out
 }
 
-// unnamedPassword: file = "" stands for none in the records, and somebody who wrote it had
-// a file in mind.
+// unnamedPassword warns about file = "", which counts as unset although a file was intended.
 func (f *file) unnamedPassword(s fleet.Spec) []fleet.Problem {
 	var out []fleet.Problem
 	for i, g := range s.Groups {

@@ -10,11 +10,11 @@ import (
 	"github.com/redfleet/redfleet/internal/textfile"
 )
 
-// VaultConfig is the table [vault] of a file that stands in the place of the fleet's key.
+// VaultConfig is the [vault] table of a file that replaces the fleet key file.
 type VaultConfig struct {
 	Address   string `toml:"address"`
 	Namespace string `toml:"namespace,omitempty"`
-	// Mount is a key-value engine of version 2, Path a secret in it, and Field that which holds the key's file.
+	// Mount is a KV version 2 engine, Path a secret in it, and Field the field with the key.
 	Mount     string `toml:"mount,omitempty"`
 	Path      string `toml:"path"`
 	Field     string `toml:"field,omitempty"`
@@ -22,7 +22,8 @@ type VaultConfig struct {
 	CAFile    string `toml:"ca_file,omitempty"`
 }
 
-// ReadVault reads such a file. Where systemd has handed it over, so it has the token.
+// ReadVault reads a VaultConfig. If path is a systemd credential, the token is also looked up among
+// the credentials.
 func ReadVault(path string) (VaultConfig, error) {
 	var whole struct {
 		Vault VaultConfig `toml:"vault"`
@@ -52,7 +53,7 @@ func ReadVault(path string) (VaultConfig, error) {
 func (k *checks) vaultAddress(path, address string) {
 	u, err := url.Parse(address)
 	if err != nil || u.Hostname() == "" || u.User != nil || u.Scheme != "https" && u.Scheme != "http" {
-		k.addf(path, "this is no address of Vault; write it as https://vault.example.com:8200") // not repeated: it may hold a password
+		k.addf(path, "this is no address of Vault; write it as https://vault.example.com:8200") // omit the address: it may contain a password
 		return
 	}
 	if ip, _ := netip.ParseAddr(u.Hostname()); u.Scheme == "http" && !ip.IsLoopback() && u.Hostname() != "localhost" {
@@ -60,5 +61,5 @@ func (k *checks) vaultAddress(path, address string) {
 	}
 }
 
-// Handed is the path under which systemd has handed a secret over; that of the file where it has not.
+// Handed returns the path of the systemd credential for file, or file if there is none.
 func Handed(credentials, file string) string { return credential(credentials, file) }

@@ -1,8 +1,7 @@
-// Package textfile reads the text files that people write or save for redfleet:
-// specs, the daemons' settings, passwords, tokens and keys. However an editor,
-// PowerShell or a spreadsheet saved one, its text comes out the same; where what was
-// meant cannot be known, the error names the cause.
+// Package textfile reads user-supplied text files: specs, settings, passwords, tokens and keys. It
+// normalizes the encodings written by editors, PowerShell and spreadsheets, and rejects ambiguous
+// ones.
 //
-// No reading is without a limit, and none outlasts a signal that ends redfleet: a
-// path can be a terminal, a pipe that nobody writes to, or /dev/zero.
+// Every read is limited in size and can be interrupted by a signal, because a path may name a
+// terminal, a pipe without a writer, or /dev/zero.
 package textfile

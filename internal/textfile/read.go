@@ -11,12 +11,12 @@ import (
 	"syscall"
 )
 
-// MaxSize is the most that a file may have: eight times what Consul takes as one
-// record, since comments and blanks are no part of that.
+// MaxSize is the file size limit. It is eight times Consul's record limit, to allow for comments
+// and white space.
 const MaxSize = 4 << 20
 
-// Read gives the text of a file, as Text does. Pipes and terminals are read to their
-// end, or until a signal ends redfleet (ErrInterrupted).
+// Read reads a file and decodes it with Text. Pipes and terminals are read until EOF or a
+// termination signal (ErrInterrupted).
 func Read(path string) ([]byte, error) {
 	path = Path(path)
 	var b []byte
@@ -30,11 +30,11 @@ func Read(path string) ([]byte, error) {
 	return named(path, b)
 }
 
-// ReadRegular is Read for what must be a plain file of at most max bytes that allowed
-// finds no fault with. It never waits.
+// ReadRegular is like Read, but requires a regular file of at most max bytes that passes allowed.
+// It never waits for input.
 func ReadRegular(path string, max int64, allowed func(fs.FileInfo) error) ([]byte, error) {
 	path = Path(path)
-	// O_NONBLOCK: to open a pipe that nobody writes to would wait for ever.
+	// Without O_NONBLOCK, opening a pipe with no writer blocks forever.
 	b, err := readAll(path, os.O_RDONLY|syscall.O_NONBLOCK, max, func(info fs.FileInfo) error {
 		if !info.Mode().IsRegular() {
 			return fmt.Errorf("%s is no regular file", path)
@@ -83,8 +83,8 @@ func readAll(path string, flag int, max int64, allowed func(fs.FileInfo) error) 
 	return b, nil
 }
 
-// Path is a path with ~ for the home of who runs redfleet: a shell leaves that as it
-// is in --key=~/fleet.key and in a spec. A folder that is really named ~ wins.
+// Path expands a leading "~/", which no shell does for --key=~/fleet.key or inside a spec. A path
+// that exists literally is returned unchanged.
 func Path(path string) string {
 	rest, ok := strings.CutPrefix(path, "~/")
 	if !ok {

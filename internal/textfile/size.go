@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Shorten cuts the middle out of a message that is longer than 2,000 bytes, as one that repeats oversized input is.
+// Shorten elides the middle of a message over 2,000 bytes, which may quote oversized input.
 func Shorten(message string) string {
 	const kept = 1000
 	if len(message) <= 2*kept {

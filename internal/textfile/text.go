@@ -22,9 +22,8 @@ var (
 	errCut    = errors.New("begins as UTF-16 and goes on as something else; save it as UTF-8")
 )
 
-// Text is what a file says, in UTF-8 and without a byte-order mark: Notepad and
-// PowerShell put one before the text, or write UTF-16. Where there is no mark the bytes
-// are as they were: which code page they are of, if they are no UTF-8, nobody can know.
+// Text converts b to UTF-8 without a byte-order mark, since Notepad and PowerShell add a mark or
+// write UTF-16. Input without a mark is not converted, because its code page is unknown.
 func Text(b []byte) ([]byte, error) {
 	switch {
 	case bytes.HasPrefix(b, markUTF8):
@@ -66,8 +65,8 @@ func fromUTF16(b []byte, order binary.ByteOrder) ([]byte, error) {
 	return out, nil
 }
 
-// everySecondIsZero: text in UTF-16, and in no other encoding. Some of its characters can
-// be beyond Latin-1, which have no zero.
+// everySecondIsZero reports whether b looks like UTF-16. It tolerates some characters beyond
+// Latin-1, which have no zero byte.
 func everySecondIsZero(b []byte) bool {
 	if len(b) < 2 || len(b)%2 != 0 {
 		return false

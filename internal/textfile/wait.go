@@ -7,16 +7,15 @@ import (
 	"syscall"
 )
 
-// ErrInterrupted: a signal came while redfleet waited for input.
+// ErrInterrupted indicates that a signal arrived while waiting for input.
 var ErrInterrupted = errors.New("interrupted while it waited for input")
 
-// Waiting runs what waits for a person or another process to write something. A
-// signal that ends redfleet ends the waiting, and nothing else would: a read of a
-// terminal or a pipe hears of no context, and redfleet takes these signals itself,
-// to end in good order. What read does later counts for nothing.
+// Waiting runs a blocking read, and abandons it with ErrInterrupted on a termination signal. This
+// is needed because reads from terminals and pipes ignore contexts, and redfleet catches these
+// signals to shut down gracefully.
 func Waiting(read func() error) error {
 	ends := []os.Signal{os.Interrupt, syscall.SIGTERM}
-	if !signal.Ignored(syscall.SIGHUP) { // as under nohup
+	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it
 		ends = append(ends, syscall.SIGHUP)
 	}
 	ended := make(chan os.Signal, 1)
