@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// Of are the servers that a fleet's goals have run for a group.
+// Of returns the group's servers that the goals assign to run.
 func Of(w fleet.World, group, password string) Servers {
 	s := Servers{Password: password, Cluster: w.Cluster(group) != nil, Own: w.Groups[group].Roster.Own}
 	for _, node := range slices.Sorted(maps.Keys(w.Goals)) {
@@ -24,7 +24,7 @@ func Of(w fleet.World, group, password string) Servers {
 	return s
 }
 
-// Open is Of by a group's sealed secret, and with TLS where the group has that.
+// Open is like Of, but decrypts the password from sec and uses TLS if the group does.
 func Open(w fleet.World, key secret.Key, sec fleet.Secret, via redis.Network) (Servers, error) {
 	password, err := key.Open(sec.Sealed, sec.Recipient)
 	if err != nil {

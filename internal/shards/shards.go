@@ -1,4 +1,5 @@
-// Package shards finds out who holds the data of a group or a cluster at this moment, by asking its servers.
+// Package shards queries the servers of a group or cluster to find its current masters and
+// replicas.
 package shards
 
 import (
@@ -14,34 +15,35 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// ErrUnsettled: there is no master, or there are two. A failover may be under way, so it is worth asking again.
+// ErrUnsettled indicates that a shard has no master or several. A failover may be in progress, so
+// callers can retry.
 var ErrUnsettled = errors.New("it is not clear who is master")
 
-// Servers is the way to a group or a cluster.
+// Servers describes how to connect to a group or cluster.
 type Servers struct {
 	Network redis.Network
-	// Addrs are all servers of a group, or at least one of a cluster.
+	// Addrs lists all servers of a group, or at least one server of a cluster.
 	Addrs    []fleet.Addr
 	Password string
 	Cluster  bool
-	// Own says whether the group has users for redfleet's purposes.
+	// Own indicates whether the group has dedicated ACL users for redfleet.
 	Own fleet.OwnUsers
 }
 
-// String keeps the password out of what is printed.
+// String returns the addresses and omits the password.
 func (s Servers) String() string { return fmt.Sprint(s.Addrs) }
 
-// Shard is a master with its replicas. A group that is no cluster is one shard with all slots.
+// Shard is a master with its replicas. A non-cluster group is one shard with all slots.
 type Shard struct {
 	Master fleet.Addr
-	// Replicas follow it. How far behind they are is for the caller to ask.
+	// Replicas are listed regardless of their replication lag.
 	Replicas []fleet.Addr
 	Slots    fleet.Slots
-	// Moving are the slots that it migrates or imports.
+	// Moving lists the slots that the master is migrating or importing.
 	Moving fleet.Slots
 }
 
-// Find gives the shards in the order of their slots.
+// Find returns the shards in slot order.
 func (s Servers) Find(ctx context.Context) ([]Shard, error) {
 	if s.Cluster {
 		return s.cluster(ctx)
@@ -67,14 +69,13 @@ func roleOf(ctx context.Context, server *redis.Server) (redis.Role, error) {
 	return role, err
 }
 
-// answer is what one server said.
 type answer[T any] struct {
 	addr fleet.Addr
 	said T
 	err  error
 }
 
-// each asks all at once: one that is silent takes its whole timeout.
+// each queries the servers concurrently, because an unresponsive server takes the full timeout.
 func each[T any](s Servers, addrs []fleet.Addr, ask func(*redis.Server) (T, error)) []answer[T] {
 	answers := make([]answer[T], len(addrs))
 	var wg sync.WaitGroup
@@ -116,7 +117,7 @@ func ofGroup(answers []answer[redis.Role]) (Shard, error) {
 	return shard, nil
 }
 
-// cluster takes the masters from any server's view, and what each owns from that one itself.
+// cluster collects the masters from all views, then queries each master for its own slots.
 func (s Servers) cluster(ctx context.Context) ([]Shard, error) {
 	ask := func(server *redis.Server) (nodesconf.View, error) {
 		view, _, err := server.Cluster(ctx)
@@ -127,7 +128,7 @@ func (s Servers) cluster(ctx context.Context) ([]Shard, error) {
 	for _, a := range each(s, s.Addrs, ask) {
 		silent = cmp.Or(silent, a.err)
 		for _, n := range a.said.Nodes {
-			if n.ID == a.said.Myself && n.Addr.Host == "" { // one that has met nobody does not know its address
+			if n.ID == a.said.Myself && n.Addr.Host == "" { // a server learns its address only from a peer
 				n.Addr = a.addr
 			}
 			if !n.Replica && len(n.Slots) > 0 && !slices.Contains(masters, n.Addr) {

@@ -9,14 +9,17 @@ import (
 )
 
 const (
-	// stuckAfter is when a server that gets no link is judged anew: whom it follows may be another process by now.
+	// stuckAfter is how long a server may lack a link before its upstream, which may have
+	// restarted, is chosen again.
 	stuckAfter = 5 * time.Second
-	// headStart is how long one that needs a full sync leaves that to a fellow before it, so that the data crosses once.
+	// headStart is how long a server lets an earlier peer start the full sync, so that the data
+	// crosses sites only once.
 	headStart = 3 * time.Second
 )
 
-// follow finds a standby's server its upstream. It never goes from one straight to another: it could be ahead of the new one
-// for a moment, which costs a full sync. So it is parked, and follows when the new one has all that it has.
+// follow chooses the upstream of a standby server. The server never switches directly, because
+// being briefly ahead of the new upstream would force a full sync. It is parked until the new
+// upstream has caught up.
 func (c Case) follow() ([]Step, string) {
 	if !c.Own.Asked() || !c.Others.Asked() {
 		return nil, "the other site is being asked"
@@ -45,16 +48,18 @@ func (c Case) follow() ([]Step, string) {
 	return c.step(Follow, to, "its site is the standby, and "+to.Addr.String()+" has the other site's stream"), ""
 }
 
-// before are the fellows that it may follow: no circle can come of that.
+// before returns the local peers ordered before this server. Replicating only from them prevents
+// cycles.
 func (c Case) before() Servers {
 	return c.Own[:max(0, slices.IndexFunc(c.Own, func(s Server) bool { return s.Node == c.Self.Node }))]
 }
 
-// Active: a server is of a site that a standby with this epoch may follow.
+// Active reports whether a standby with the given epoch may replicate from the server's site.
 func (s Server) Active(epoch int) bool { return s.Mark.State.Serves() && s.Mark.Epoch >= epoch }
 
-// upstreams are the best that there are: a fellow that has the stream, else the other site's replicas, and its master
-// only where it has none. A master that counts its replicas may be cut off from them, and must not go on for a standby's sake.
+// upstreams returns the first non-empty class of candidates: local peers that receive the stream,
+// the other site's replicas, or its master. A master with min-replicas-to-write is excluded,
+// because a standby must not keep it writable when it is partitioned from its own replicas.
 func (c Case) upstreams() Servers {
 	active := c.Others.Those(func(s Server) bool { return s.Active(c.Memory.Epoch) && !s.Loading })
 	for _, class := range []Servers{
@@ -69,8 +74,8 @@ func (c Case) upstreams() Servers {
 	return nil
 }
 
-// stay decides for one that follows somebody. It leaves a link that works only for a better one: the other site may be
-// sending its last writes.
+// stay decides whether a server keeps its upstream. A working link is dropped only for a better
+// one, because the other site may be sending its last writes.
 func (c Case) stay(best Servers) ([]Step, string) {
 	self := c.Self
 	at := func(s Server) bool { return s.Addr == self.Follows }
@@ -89,7 +94,7 @@ func (c Case) stay(best Servers) ([]Step, string) {
 		return nil, "it has no link to " + name
 	case answers && !up.Master && !up.Link && self.Continues(up.SiteData):
 		return c.park(name + " has no link itself"), ""
-	case len(best) > 0 && !best.has(at) && c.Same >= time.Second: // what the others said can be from before it came here
+	case len(best) > 0 && !best.has(at) && c.Same >= time.Second: // the other replies may predate this link
 		return c.park(best[0].Addr.String() + " is better to follow than " + name), ""
 	case !c.Fed(self):
 		return nil, "nothing comes from " + name + ": " + c.whyNone()
@@ -97,8 +102,9 @@ func (c Case) stay(best Servers) ([]Step, string) {
 	return nil, ""
 }
 
-// lostData says that the other site has a history that no server here knows, and less than half of the keys (promise
-// data-wins). Its clients can fill it again at once, so whether it is empty would tell too little.
+// lostData returns a reason to stop replicating if up has an unknown replication history and less
+// than half the keys (promise data-wins). Testing for an empty server is not enough, because
+// clients can refill it immediately.
 func (c Case) lostData(up Server) string {
 	all := append(slices.Clone(c.Own), c.Self)
 	if c.Memory.State == fleet.SiteDemoting || all.has(func(s Server) bool { return up.Continues(s.SiteData) || s.ReplID == up.ReplID }) {
@@ -110,7 +116,7 @@ func (c Case) lostData(up Server) string {
 	return ""
 }
 
-// whyNone says why there is nobody to follow.
+// whyNone explains why no upstream is available.
 func (c Case) whyNone() string {
 	answering := c.Others.Answering()
 	marked, found := answering.Any(func(s Server) bool { return s.Mark != Mark{} })

@@ -8,17 +8,18 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Promotion is what promoting a site would do now.
+// Promotion is the predicted outcome of promoting a site.
 type Promotion struct {
-	// Node is the one that would be the master, and Offset how far it is.
+	// Node would become the master. Offset is its replication offset.
 	Node   string `json:"node"`
 	Offset int64  `json:"offset"`
 	Keys   int64  `json:"keys"`
-	// Planned: the other site's master is stopped first, and nothing is lost.
+	// Planned is set if the other site's master is stopped first, so no writes are lost.
 	Planned bool `json:"planned"`
-	// Behind is how many bytes the other site's servers that answer have beyond that; nil where none tells.
+	// Behind is the lag in bytes behind the other site's reachable servers, or nil if unknown.
 	Behind *int64 `json:"behind_bytes"`
-	// HeardS is how many seconds ago the link was last heard, or was given up; nil where it has not been since the server's start.
+	// HeardS is the number of seconds since the link last received data or went down. It is nil if
+	// the server has had no link since it started.
 	HeardS *float64 `json:"last_heard_s"`
 	Says   string   `json:"says"`
 
@@ -26,7 +27,7 @@ type Promotion struct {
 	To    fleet.Site     `json:"-"`
 }
 
-// Promote says it of a site that stands so, by what all servers answer.
+// Promote predicts the outcome of a promotion from the site's state and the servers' replies.
 func Promote(is fleet.Site, own, others Servers) (p Promotion, err error) {
 	ready := own.Those(func(s Server) bool { return !s.Loading })
 	switch {
@@ -41,7 +42,8 @@ func Promote(is fleet.Site, own, others Servers) (p Promotion, err error) {
 	}
 	best := ready[Furthest(data)]
 	p.Node, p.Offset, p.Keys, p.Holds = best.Node, best.Offset, best.Keys, best.SiteData
-	// A promotion that takes over from one that is stuck keeps its epoch: the other site may have counted on from that.
+	// Keep the epoch when replacing a stuck promotion, because the other site may have advanced
+	// from it.
 	p.To = fleet.Site{Epoch: is.Epoch, Turn: is.Turn + 1, State: fleet.SiteClaiming}
 	if !is.State.Owns() {
 		p.To.Epoch = max(is.Epoch, 1) + 1
@@ -57,7 +59,7 @@ func Promote(is fleet.Site, own, others Servers) (p Promotion, err error) {
 	heard := "it has had no link since its start"
 	if seconds := best.Silent.Seconds(); seconds >= 0 {
 		p.HeardS, heard = &seconds, fmt.Sprintf("its link was last heard %s ago", best.Silent.Round(time.Second))
-		if !best.Link { // the engine counts from when it gave the link up
+		if !best.Link { // the engine counts from when it dropped the link
 			heard = fmt.Sprintf("its link has been down for %s; before that it can have been silent for repl-timeout, a minute as a rule", best.Silent.Round(time.Second))
 		}
 	}
@@ -77,10 +79,11 @@ func Promote(is fleet.Site, own, others Servers) (p Promotion, err error) {
 	return p, nil
 }
 
-// LastWritesIn is how long a promotion that may lose writes waits for them all the same, where the other site answers.
+// LastWritesIn is how long a lossy promotion still waits for the last writes if the other site is
+// reachable.
 const LastWritesIn = 5 * time.Second
 
-// Lossy is the promotion of somebody who accepts a loss.
+// Lossy returns the promotion that applies if the operator accepts data loss.
 func (p Promotion) Lossy() Promotion {
 	if p.Planned {
 		p.Planned, p.Says = false, fmt.Sprintf("The other site's master is %d bytes ahead of %s. It is told to stop, and waited for %s: what has not crossed by then is lost.",
@@ -89,18 +92,19 @@ func (p Promotion) Lossy() Promotion {
 	return p
 }
 
-// Demotion is what having a site follow the other would do now.
+// Demotion is the predicted outcome of turning a site into the standby.
 type Demotion struct {
-	// Discards: a server holds, or may hold, what the other site has not.
+	// Discards is set if a server may have data that the other site lacks.
 	Discards bool `json:"discards"`
-	// Past is the most bytes of its stream that a server has past the fork; nil where that cannot be told of one.
+	// Past is the most bytes that any server has past the point of divergence, or nil if unknown
+	// for some server.
 	Past *int64 `json:"past_fork_bytes"`
 	Says string `json:"says"`
 
 	To fleet.Site `json:"-"`
 }
 
-// Demote says it of a site that stands so.
+// Demote predicts the outcome of a demotion from the site's state and the servers' replies.
 func Demote(is fleet.Site, own, others Servers) (d Demotion, err error) {
 	master, found := others.Any(func(s Server) bool { return s.Master && s.Active(is.Epoch) && !s.Loading })
 	switch {

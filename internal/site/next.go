@@ -8,57 +8,59 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Action is what an agent does for the sites.
+// Action is a site-related change that an agent applies to an instance.
 type Action string
 
 // The actions.
 const (
-	// SetMark gives a server its mark.
+	// SetMark writes the server's Mark.
 	SetMark Action = "mark"
-	// Yield parks a master. Its writes are held first, until one of Heirs has them or a moment is over.
+	// Yield pauses a master's writes, waits briefly for one of Heirs to catch up, and parks the
+	// master.
 	Yield Action = "yield"
-	// Hide keeps a server from sentinels and from promotions.
+	// Hide hides a server from sentinels and excludes it from failover.
 	Hide Action = "hide"
-	// Park has it follow Nowhere.
+	// Park makes the server a replica of Nowhere.
 	Park Action = "park"
-	// Keep saves its data as a file, which takes several steps.
+	// Keep saves the server's data to a file. It takes several steps.
 	Keep Action = "keep"
-	// Follow has a standby's server follow To.
+	// Follow makes a standby server a replica of To.
 	Follow Action = "follow"
-	// Stop notes that the standby follows no more.
+	// Stop records that the standby has stopped replicating.
 	Stop Action = "stop"
-	// Attach makes it a part of a group that serves: a replica of To, or else the master.
+	// Attach adds the server to a serving group as a replica of To, or as master if To is zero.
 	Attach Action = "attach"
-	// Fence tells To, of the other site, of the higher epoch; Depose parks it too.
+	// Fence notifies To, a server of the other site, of the higher epoch. Depose also parks it.
 	Fence  Action = "fence"
 	Depose Action = "depose"
-	// Dismiss stops a sentinel and puts its file aside.
+	// Dismiss stops a sentinel and moves its configuration file aside.
 	Dismiss Action = "dismiss"
 )
 
-// Step is an action with what it needs.
+// Step is an action with its arguments.
 type Step struct {
 	Do       Action
 	Reason   string
 	Self, To Server
 	Heirs    Servers
-	// Memory is the one that it was decided upon.
+	// Memory is the state that the decision was based on.
 	Memory Memory
 }
 
-// Case is all that a decision rests on.
+// Case is the input of a decision.
 type Case struct {
 	Group  string
 	Memory Memory
-	// Self is the server as it answers now. Own are all of its group in their order, and Others the other site's, as they
-	// answered a moment ago.
+	// Self is the server's current state. Own has recent replies from its whole group, in order,
+	// and Others from the other site.
 	Self        Server
 	Own, Others Servers
-	// Same is for how long the site, whom it follows, its link and whether the other site is active have been as they are.
+	// Same is the time since the site state, the upstream, the link or the other site's active
+	// status last changed.
 	Same time.Duration
 }
 
-// Next gives the steps for a server that answers, and what it waits for.
+// Next returns the next steps for a reachable server, and what it is waiting for.
 func Next(c Case) (steps []Step, waits string) {
 	if want := c.Memory.Mark(); !slices.Equal(c.Self.Marks, []string{want.User(c.Group)}) {
 		steps = c.step(SetMark, Server{}, fmt.Sprintf("its site is %s under epoch %d", want.State, want.Epoch))
@@ -101,14 +103,15 @@ func (c Case) own() ([]Step, string) {
 		return nil, "it takes what the other site still has"
 	case state == fleet.SiteChoosing:
 		return c.park(because), "the coordinator chooses the master"
-	case state == fleet.SiteFenced && c.Self.Link: // the last writes cross by way of it
+	case state == fleet.SiteFenced && c.Self.Link: // the last writes pass through this replica
 		return nil, ""
 	}
 	return c.park(because), ""
 }
 
-// fence does not wait for the other site's agents, which may be dead, or may not reach this site. While it claims, they are
-// left to stop their master themselves, which loses nothing.
+// fence returns the steps that fence the other site directly, because its agents may be down or
+// partitioned. While this site is claiming, those agents are left to stop their own master, which
+// loses no writes.
 func (c Case) fence() (steps []Step) {
 	m := c.Memory
 	if !m.State.Owns() {
@@ -127,7 +130,8 @@ func (c Case) fence() (steps []Step) {
 	return steps
 }
 
-// attach gives a server its first role after a promotion. All later ones are the sentinels' (promise sentinel-owns-master).
+// attach assigns a server its first role after a promotion. Sentinel assigns all later roles
+// (promise sentinel-owns-master).
 func (c Case) attach() ([]Step, string) {
 	if !c.Own.Asked() {
 		return nil, "its fellows are being asked"
@@ -154,7 +158,7 @@ func (c Case) attach() ([]Step, string) {
 	return c.park("its site was promoted"), fmt.Sprintf("%d of its fellows answer as the master", len(masters))
 }
 
-// fellBack: it was started anew, and a promotion would choose a fellow now.
+// fellBack reports whether the server restarted and a promotion would now choose a peer.
 func (c Case) fellBack() bool {
 	data := []fleet.SiteData{c.Self.SiteData}
 	for _, s := range c.Own.Those(func(s Server) bool { return s.Node != c.Self.Node && s.Keys > 0 }) {
@@ -163,7 +167,8 @@ func (c Case) fellBack() bool {
 	return c.Self.Silent < 0 && (Furthest(data) != 0 || c.Self.Keys == 0 && len(data) > 1)
 }
 
-// keep gives the step that saves what a sync from another server would replace; none where that is done, or is not worth it.
+// keep returns a step that saves the data a full sync would replace, or nil if it is already saved
+// or not worth saving.
 func (c Case) keep(from Server, worth bool) []Step {
 	if !worth || c.Self.Keys == 0 || from.Continues(c.Self.SiteData) || c.Memory.Kept == c.Self.Name() {
 		return nil
@@ -171,10 +176,11 @@ func (c Case) keep(from Server, worth bool) []Step {
 	return c.step(Keep, from, "a full sync from "+from.Addr.String()+" will replace what it holds")
 }
 
-// Name tells the data of a parked server from any other.
+// Name returns a unique identifier for a parked server's data.
 func (s Server) Name() string { return fmt.Sprintf("%s:%s:%d", s.RunID, s.ReplID, s.Offset) }
 
-// Report is what the coordinator is told, with Behind exact. Of an instance that is no server that answers Self is zero.
+// Report returns the site report for the coordinator, with Behind unrounded. c.Self is zero unless
+// the instance is a reachable server.
 func Report(c Case) fleet.SiteReport {
 	m, self := c.Memory, c.Self
 	r := fleet.SiteReport{Site: m.Site, Detached: m.Detached, Reached: len(c.Others.Answering())}
@@ -193,7 +199,8 @@ func Report(c Case) fleet.SiteReport {
 	return r
 }
 
-// Fed: the stream of the other site's master comes to a server. A link alone says so for a minute after the network has gone.
+// Fed reports whether s receives the stream of the other site's master. The link status is not
+// enough, because it stays up for a minute after a network failure.
 func (c Case) Fed(s Server) bool {
 	at := func(up Server) bool { return s.Link && up.Addr == s.Follows }
 	if fellow, chained := c.Own.Any(at); chained {

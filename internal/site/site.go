@@ -1,7 +1,9 @@
-// Package site decides what a group does that has a twin in another fleet: whom the servers of a standby follow, when
-// the old site stops, and which server a promotion makes the master. It is pure.
+// Package site makes the decisions for a group shared by two fleets: where standby servers
+// replicate from, when the old site stops, and which server becomes master in a promotion. It
+// performs no I/O.
 //
-// The two fleets share no Consul. All that one knows of the other is what its servers answer, to the group's password.
+// The fleets do not share Consul. Each learns about the other only by querying its servers with the
+// group password.
 package site
 
 import (
@@ -14,28 +16,29 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// A server tells where its site stands by the name of an ACL user that is off: no key of a client's, not replicated,
-// and in redis.conf from before the start.
+// A server publishes its site's state as the name of a disabled ACL user. A user is outside the
+// keyspace, is not replicated, and can be set in redis.conf before startup.
 const markPrefix = "redfleet-site:"
 
-// Yielded is the state in the mark of a master that its own agent has stopped: its offset is final.
+// Yielded marks a master that its own agent has stopped, so its offset is final.
 const Yielded fleet.SiteState = "yielded"
 
-// Mark is what a server tells of its site; zero where it tells nothing.
+// Mark is the site state that a server publishes. The zero value means none.
 type Mark struct {
 	Epoch int
 	State fleet.SiteState
 }
 
-// User is the mark as it is written.
+// User encodes the mark as an ACL user name.
 func (m Mark) User(group string) string {
 	return fmt.Sprintf("%s%s:%d:%s", markPrefix, group, m.Epoch, m.State)
 }
 
-// IsMark tells one among the users of a server.
+// IsMark reports whether an ACL user name encodes a Mark.
 func IsMark(user string) bool { return strings.HasPrefix(user, markPrefix) }
 
-// MarkOf is the one with the highest epoch. Another group's counts for nothing: its address was a slip.
+// MarkOf returns the mark with the highest epoch. It ignores other groups' marks, which indicate a
+// misconfigured address.
 func MarkOf(group string, users []string) (m Mark) {
 	for _, user := range users {
 		rest, own := strings.CutPrefix(user, markPrefix+group+":")
@@ -47,57 +50,61 @@ func MarkOf(group string, users []string) (m Mark) {
 	return m
 }
 
-// A standby's server logs in to whom it follows as a user that its agent has made there, and that ends with that
-// process. So one that has come back without its data feeds nobody before an agent has looked at it (promise data-wins).
+// A standby server authenticates with a user that its agent creates on the upstream and that does
+// not survive a restart. An upstream that restarts empty is therefore not replicated until an agent
+// has checked it (promise data-wins).
 const loginPrefix = "redfleet-standby:"
 
-// Login is that user.
+// Login returns the ACL user that a node's standby server replicates as.
 func Login(node string) string { return loginPrefix + node }
 
-// IsLogin tells one among the users of a server.
+// IsLogin reports whether an ACL user name came from Login.
 func IsLogin(user string) bool { return strings.HasPrefix(user, loginPrefix) }
 
-// A sentinel learns every replica that its master lists, and would make a promoted standby a replica again. So a standby's
-// server announces a text that has a port out of range before the real one, and the sentinel passes over that line
-// (sentinel.c, sentinelRefreshInstanceInfo and createSentinelAddr). `replica-announced no` only keeps it from clients.
+// Sentinel discovers every replica that its master lists, and would turn a promoted standby back
+// into a replica. A standby server therefore announces a host that embeds an invalid port, which
+// makes Sentinel skip the line (sentinel.c, sentinelRefreshInstanceInfo and createSentinelAddr).
+// `replica-announced no` hides a replica only from clients.
 const (
 	HiddenHost = "standby.invalid"
 	Hidden     = HiddenHost + ",port=-1"
 )
 
-// Nowhere is whom a server follows that is parked: it takes no writes, keeps its place in the stream, and gets nothing.
+// Nowhere returns the dummy master address of a parked server. Such a server rejects writes, keeps
+// its replication offset and receives nothing.
 func Nowhere() fleet.Addr { return fleet.Addr{Host: "127.0.0.1"} }
 
-// Server is what one server of either site answered.
+// Server is the observed state of a server in either site.
 type Server struct {
-	// Node is empty for one of the other site.
+	// Node is empty for a server of the other site.
 	Node string
 	Addr fleet.Addr
-	// Asked: a question has ended a moment ago. Error is why it got no answer.
+	// Asked is set if a query finished recently. Error explains a failed query.
 	Asked, Answered bool
 	Error           string
 	RunID           string
-	// Marks are all that it has; Mark is the one that counts.
+	// Marks lists all of the server's marks. Mark is the effective one.
 	Marks []string
 	Mark  Mark
-	// Follows is zero for a master, and for one that is parked.
+	// Follows is zero for a master or a parked server.
 	Master                 bool
 	Follows                fleet.Addr
 	Link, Syncing, Loading bool
-	// Hidden: it logs in as a standby does, which is set after what it announces.
+	// Hidden is set if the server uses a standby login, which is configured after the announced
+	// address.
 	Hidden bool
-	// Counts: as a master it takes writes only while enough replicas follow, and would count a standby's server among them.
+	// Counts is set if min-replicas-to-write applies, toward which a standby server would count.
 	Counts bool
 	fleet.SiteData
 }
 
-// Parked: it follows Nowhere.
+// Parked reports whether the server is a replica of Nowhere.
 func (s Server) Parked() bool { return s.Answered && !s.Master && s.Follows == (fleet.Addr{}) }
 
-// Servers are those of one site.
+// Servers lists the servers of one site.
 type Servers []Server
 
-// Any is the first of them that answered and is so.
+// Any returns the first server that replied and matches the predicate.
 func (all Servers) Any(is func(Server) bool) (Server, bool) {
 	if i := slices.IndexFunc(all, func(s Server) bool { return s.Answered && is(s) }); i >= 0 {
 		return all[i], true
@@ -110,21 +117,21 @@ func (all Servers) has(is func(Server) bool) bool {
 	return found
 }
 
-// Those are all that answered and are so.
+// Those returns the servers that replied and match the predicate.
 func (all Servers) Those(is func(Server) bool) Servers {
 	return slices.DeleteFunc(slices.Clone(all), func(s Server) bool { return !s.Answered || !is(s) })
 }
 
-// Answering are all that answered.
+// Answering returns the servers that replied.
 func (all Servers) Answering() Servers { return all.Those(func(Server) bool { return true }) }
 
-// Asked: of each it is known whether it answers.
+// Asked reports whether every server has a recent query result.
 func (all Servers) Asked() bool {
 	return !slices.ContainsFunc(all, func(s Server) bool { return !s.Asked })
 }
 
-// Learn gives where a site stands that has these answers of its own servers and of the other's. The other site's epoch
-// is told by that site, or by an own server that has heard of it.
+// Learn returns s updated with the highest epoch reported by the other site or relayed by a local
+// server. A higher epoch fences a site that owned the group.
 func Learn(s fleet.Site, own, others Servers) fleet.Site {
 	epoch := s.Epoch
 	for _, v := range others.Those(func(v Server) bool { return v.Mark.State.Owns() }) {
@@ -140,33 +147,35 @@ func Learn(s fleet.Site, own, others Servers) fleet.Site {
 	return s
 }
 
-// Memory is what an agent keeps of an instance, so that a fence lasts when the other site is silent again.
+// Memory is the site state that an agent stores per instance, so that fencing persists when the
+// other site becomes unreachable.
 type Memory struct {
 	fleet.Site
-	// Detached: its role, or a sentinel's file, is from before the group was last dormant.
+	// Detached is set if the server's role or the sentinel's file predates the group's last dormant
+	// period.
 	Detached bool `json:"detached,omitempty"`
-	// Yielded: this process was the master when its site was fenced.
+	// Yielded is set if this process was master when its site was fenced.
 	Yielded bool `json:"yielded,omitempty"`
-	// Own: it can hold writes that the other site never had.
+	// Own is set if the server may have writes that the other site never received.
 	Own bool `json:"own,omitempty"`
-	// Saving names the data of which a snapshot was begun, Kept that of which one is kept.
+	// Saving and Kept are the Server.Name of the data whose snapshot was started and completed.
 	Saving string `json:"saving,omitempty"`
 	Kept   string `json:"kept,omitempty"`
 }
 
-// With takes in where the site stands. A node that was away can have missed a whole turn.
+// With merges the site state s into m. An offline node may have missed an entire turn.
 func (m Memory) With(s fleet.Site) Memory {
 	s = m.Newest(s)
 	missed := m.State != "" && (s.Epoch != m.Epoch || s.Turn != m.Turn)
 	m.Detached = m.Detached || missed || !s.State.Serves()
-	// A new standby can lie over an earlier group's files, and a stopped one holds the only copy.
+	// A new standby may have an earlier group's files, and a stopped standby has the only copy.
 	m.Own = m.Own || !m.Detached || m.State == "" || s.State == fleet.SiteStopped
 	m.Site = s
 	m.Yielded = m.Yielded && s.State == fleet.SiteFenced
 	return m
 }
 
-// Mark is the one that the server is to have.
+// Mark returns the mark that the server should publish.
 func (m Memory) Mark() Mark {
 	if m.Yielded {
 		return Mark{m.Epoch, Yielded}
@@ -174,12 +183,13 @@ func (m Memory) Mark() Mark {
 	return Mark{m.Epoch, m.State}
 }
 
-// SentinelEpoch is the configuration epoch with which a promotion's sentinels begin: one that missed it, and comes
-// back with its old file, gives way to them.
+// SentinelEpoch returns the sentinels' initial config epoch after a promotion. It overrides a
+// sentinel that missed the promotion and returns with its old file.
 func SentinelEpoch(s fleet.Site) int { return s.Epoch*1_000_000 + s.Turn*1_000 }
 
-// Furthest is the place of the one that a promotion makes the master, and of equals the first. Offsets tell only within one
-// history, so that counts which was heard last; where all were started since, the keys.
+// Furthest returns the index of the server to promote, the first on a tie. Offsets are comparable
+// only within one replication history, so it picks the history with the latest link activity, or
+// with the most keys if all servers have restarted.
 func Furthest(all []fleet.SiteData) (best int) {
 	for i, d := range all {
 		if b := all[best]; d.Silent >= 0 && (b.Silent < 0 || d.Silent < b.Silent) || d.Silent < 0 && b.Silent < 0 && cmp.Or(cmp.Compare(d.Keys, b.Keys), cmp.Compare(d.Offset, b.Offset)) > 0 {

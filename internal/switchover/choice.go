@@ -7,9 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Chooses tells whether a sentinel would promote this replica, by the priorities that it has
-// read: it can, and each other one that it can has a higher number. Between equal priorities
-// offsets decide, which nobody can foretell.
+// Chooses reports whether the sentinel sees replica as promotable and as having the strictly lowest
+// priority number. Ties do not count, because unpredictable offsets decide them.
 func Chooses(s fleet.SentinelReport, replica fleet.Addr) bool {
 	i := slices.IndexFunc(s.Replicas, func(r fleet.SeenInstance) bool { return r.Addr == replica && r.Promotable })
 	return i >= 0 && !slices.ContainsFunc(s.Replicas, func(r fleet.SeenInstance) bool {
@@ -17,10 +16,9 @@ func Chooses(s fleet.SentinelReport, replica fleet.Addr) bool {
 	})
 }
 
-// astray says why another replica than that on Course.To could be promoted; empty where none can. A
-// sentinel that is asked for a failover reads anew each priority that it has known for more than a second,
-// and chooses a moment later, with or without the answers. So both what it has read and what the replicas
-// say now have to lead there.
+// astray explains why a replica other than Course.To could be promoted, or returns "". On a
+// failover request, Sentinel refreshes priorities older than a second but may choose before the
+// replies arrive. Both its cached priorities and the current ones must therefore favor the target.
 func astray(c Course, f Facts) string {
 	if c.To == "" {
 		return ""

@@ -1,12 +1,10 @@
-// Package switchover decides the steps of a planned failover: one in which the old
-// master lives, and in which no acknowledged write is lost (hazard S13). It is pure;
-// package coordinator/switchover carries the steps out.
+// Package switchover decides the steps of a switchover, which replaces a live master without losing
+// acknowledged writes (hazard S13). It performs no I/O; package coordinator/switchover executes the
+// steps.
 //
-// The order is: hold the writes of the master, see that every replica which could be
-// promoted has all that it acknowledged, ask one sentinel for a failover (S18), see
-// that most sentinels name the promoted one, and make the old master its replica
-// before the writes that it holds go on, so that these are refused and not
-// acknowledged.
+// A switchover pauses the master's writes, waits for every promotable replica to catch up, requests
+// a failover from one sentinel (S18), and waits for a majority to name the new master. It demotes
+// the old master before unpausing it, so the pending writes are rejected.
 package switchover
 
 import (
@@ -17,86 +15,81 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Server is what one server of the group answered just now.
+// Server is the latest observed state of a server.
 type Server struct {
 	fleet.Member
-	// Error is why it did not answer; empty when it did, and all else is zero, but for
-	// Gone: nobody listens at its address, so its process has ended.
+	// Error is set if the query failed, in which case only Gone is meaningful. Gone means that the
+	// port is closed, so the process has exited.
 	Error string
 	Gone  bool
-	// Ending: it was told to end, and its agent asks for a failover by itself.
+	// Ending is set if the server is shutting down. Its agent then requests a failover.
 	Ending bool
 	Role   fleet.Role
-	// Master and LinkUp are a replica's.
+	// Master and LinkUp apply to replicas.
 	Master fleet.Addr
 	LinkUp bool
 	ReplID string
-	// ReplID2 is the lineage before its promotion, which ended at SecondOffset: what
-	// lies below that offset, this server has.
+	// ReplID2 is the replication ID before promotion. The server has its data below SecondOffset.
 	ReplID2      string
 	SecondOffset int64
 	Offset       int64
 	Priority     int
 }
 
-// Follows: it answered as a replica of the server at an address.
+// Follows reports whether the server responded as a replica of master.
 func (s Server) Follows(master fleet.Addr) bool {
 	return s.Error == "" && s.Role == fleet.RoleReplica && s.Master == master
 }
 
-// Sentinel is what one sentinel of the group answered just now.
+// Sentinel is the latest observed state of a sentinel.
 type Sentinel struct {
 	fleet.Member
-	// Error is why it did not answer; empty when it did.
+	// Error is set if the query failed.
 	Error  string
 	Report fleet.SentinelReport
 }
 
-// UnderWay: it carries a failover out.
+// UnderWay reports whether the sentinel is running a failover.
 func (s Sentinel) UnderWay() bool {
 	return strings.Contains(s.Report.MasterFlags, "failover_in_progress")
 }
 
-// Course is a planned failover, from its begin on.
+// Course contains the fixed parameters of a switchover.
 type Course struct {
 	DownAfter time.Duration
-	// Master is the server that gives way, Ask the one sentinel that is asked.
+	// Master is the old master. Ask is the sentinel that receives the failover request.
 	Master fleet.Member
 	Ask    fleet.Member
-	// To is the node whose replica has to be promoted; empty for any.
+	// To is the node to promote, or empty for any.
 	To string
-	// Epoch is the highest configuration epoch that a sentinel had at the begin.
+	// Epoch is the sentinels' highest config epoch at the start.
 	Epoch uint64
-	// ReplID and Offset are the master's once its writes were held: every write that
-	// it acknowledged lies below Offset.
+	// ReplID and Offset are the paused master's position, which covers all acknowledged writes.
 	ReplID string
 	Offset int64
 }
 
-// Facts are what the next step follows from.
+// Facts are the observations that determine the next step.
 type Facts struct {
-	// Since is how long ago the writes were first held.
+	// Since is the time since writes were first paused.
 	Since time.Duration
-	// Asked: the sentinel was asked, SinceAsked ago; Refused is its own no.
+	// Asked is set if the failover was requested, SinceAsked ago. Refused is the sentinel's error.
 	Asked      bool
 	SinceAsked time.Duration
 	Refused    string
-	// Left is for how long the writes are still held at least; 0 or less where that
-	// ran out at any time since they were first held.
+	// Left is the minimum remaining pause. It is 0 or less if the pause has ever expired.
 	Left time.Duration
-	// Demoted, Promoted, Silent and Heirs are from Seen.Add. Demoted: the old master has
-	// answered that it is a replica of the new one now. Promoted: in some look
-	// another server said that it is master, or a sentinel named one. Silent is how long ago the asked sentinel last
-	// answered, since the asking at most.
+	// Seen.Add sets these fields and Heirs. Demoted is set once the old master has confirmed its
+	// demotion, and Promoted once a server or sentinel has reported another master. Silent is the
+	// time since Course.Ask last responded, at most SinceAsked.
 	Demoted, Promoted bool
 	Silent            time.Duration
-	// Heirs are the lineages of servers that were promoted with all that the old master
-	// acknowledged. Where the first of them falls silent the sentinels promote another
-	// one, out of its lineage.
+	// Heirs lists the replication IDs of servers promoted with all acknowledged writes. If one
+	// stops responding, Sentinel promotes a successor from its history.
 	Heirs []string
-	// Late: whoever runs this was held up right before it would have asked.
+	// Late is set if the caller stalled just before sending the request.
 	Late bool
-	// Stop: whoever began this wants it to end.
+	// Stop is set if the switchover was canceled.
 	Stop      bool
 	Servers   []Server
 	Sentinels []Sentinel
@@ -118,45 +111,38 @@ func (f Facts) sentinel(addr fleet.Addr) Sentinel {
 	return f.Sentinels[i]
 }
 
-// The bounds of a planned failover, from the time after which a sentinel counts a
-// server as down.
+// Time limits of a switchover.
 const (
-	// ShortestDownAfter is below what Sentinel's own failover takes with a margin: it
-	// sees a second after the promotion that it succeeded, and a master whose writes
-	// are held for down-after is counted as down meanwhile.
+	// ShortestDownAfter is the lowest down-after that allows a switchover. Sentinel takes a second
+	// to notice a promotion, and considers a master down once it has been paused for down-after.
 	ShortestDownAfter = 3 * time.Second
-	// longestPause bounds for how long writes stay held where whoever holds them dies.
+	// longestPause limits how long writes stay paused if the caller dies.
 	longestPause = 5 * time.Second
-	// HoldAfterAsk bounds for how long they are held on once the sentinel was asked, where
-	// nobody was promoted.
+	// HoldAfterAsk limits the pause after the request while no replica has been promoted.
 	HoldAfterAsk = 12 * time.Second
-	// demoteIn bounds the same where somebody was, and the tries to make the old master a
-	// replica. It leaves the sentinels time for another failover where the promoted server,
-	// or the only sentinel that names it, is lost.
+	// demoteIn limits the pause and the demotion attempts once a replica has been promoted. It
+	// allows for a second failover if the new master, or the only sentinel that names it, is lost.
 	demoteIn = 20 * time.Second
-	// settle is how long a sentinel may take to show the failover that it was asked for.
+	// settle is how long a sentinel may take to show a requested failover.
 	settle = 500 * time.Millisecond
-	// gaveUpIn is how soon one that is not at it any more has told no replica to take
-	// over: it ends for want of one at once, else after failover-timeout, which is a
-	// second at least.
+	// gaveUpIn is the time within which an aborted failover cannot have promoted a replica.
+	// Sentinel aborts immediately if it has no candidate, and otherwise after failover-timeout (at
+	// least 1 s).
 	gaveUpIn = time.Second
 )
 
-// Pause is for how long the writes are held at a time: three fifths of down-after,
-// 5 s at most.
+// Pause returns the length of one write pause: three fifths of down-after, at most 5 s.
 func Pause(downAfter time.Duration) time.Duration { return min(downAfter*3/5, longestPause) }
 
-// CatchUp is how long the replicas may take to have all that the master acknowledged.
-// Whoever dies once it has asked leaves the writes held for nine tenths of down-after at
-// most: for half a pause before the asking, and for a whole one from it.
+// CatchUp returns how long replicas may take to receive all acknowledged writes. If the caller dies
+// after the request, writes are paused for at most 90% of down-after: half a pause before the
+// request and a full pause after it.
 //
-// Whoever lives holds them on past down-after while the sentinel shows its failover
-// (HoldOn), although others may then count the master as down. To let them go on sooner
-// would be worse: the replica that was told to take over does so whenever it can, and
-// what the master acknowledges before that is lost.
+// A live caller extends the pause beyond down-after while the failover runs (see HoldOn), even
+// though other sentinels may then consider the master down. Unpausing would be worse: the chosen
+// replica can take over at any time, and writes acknowledged until then would be lost.
 func CatchUp(downAfter time.Duration) time.Duration { return Pause(downAfter) / 3 }
 
-// HoldOn: the pause is to be begun anew, since half of it is over. Before the sentinel
-// was asked only the asking itself does that: one pause bounds how long a failed try
-// takes.
+// HoldOn reports whether to renew the pause because half of it has elapsed. It is false before the
+// request, so that a failed attempt lasts at most one pause.
 func HoldOn(c Course, f Facts) bool { return f.Asked && f.Left <= Pause(c.DownAfter)/2 }

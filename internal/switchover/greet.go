@@ -6,10 +6,10 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Greet gives the word for the asked sentinel itself, once the old master of a planned failover has given way to
-// master. It names the old one for up to a second more, and so sends its clients to a server that refuses their
-// writes. The word is the next hello of its peer from, which ends its failover; so it is given only where that
-// has nothing left to do. Else the word is to do nothing.
+// Greet returns the announcement for the leading sentinel after the old master's demotion. That
+// sentinel would otherwise send clients to the old master for up to another second. The
+// announcement is the next hello of the peer from. It ends the sentinel's failover, so Greet
+// returns a zero Word while that failover has work left.
 func Greet(a Asked, master fleet.Addr, servers []Server, sentinels []Sentinel) (from fleet.Member, w Word) {
 	f := Facts{Servers: servers, Sentinels: sentinels}
 	lead, m := f.sentinel(a.Of.Addr), f.server(master)

@@ -9,41 +9,39 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Action is what is done next.
+// Action is the next thing that the caller must do.
 type Action string
 
 // The actions.
 const (
-	// Wait: nothing yet.
+	// Wait polls again.
 	Wait Action = "wait"
-	// Ask the sentinel for a failover.
+	// Ask requests a failover from the sentinel.
 	Ask Action = "ask"
 	// Demote makes the old master a replica of Step.Master.
 	Demote Action = "demote"
-	// Done: Step.Master is the master, and the old one has answered as its replica. The
-	// writes are let go on, which the old one refuses.
+	// Done means that the old master is a replica of Step.Master. It is unpaused and rejects the
+	// pending writes.
 	Done Action = "done"
-	// Gone: Step.Master is the master, and the old one takes no writes, since its process
-	// has ended, or it was made a replica and is silent since. Nothing is left to be done.
+	// Gone means that Step.Master is master and the old master accepts no writes, because it exited
+	// or stopped responding after its demotion. Nothing remains to be done.
 	Gone Action = "gone"
-	// Lapse: Step.Master is the master, and the old one could not be made its replica.
-	// What it acknowledges until Sentinel does that is lost.
+	// Lapse means that Step.Master is master but the old master could not be demoted. Writes that
+	// it acknowledges until Sentinel demotes it are lost.
 	Lapse Action = "lapse"
-	// Back: nothing was changed. The writes are let go on.
+	// Back aborts with nothing changed. Writes resume.
 	Back Action = "back"
-	// Leave: the sentinel was asked and nobody knows what will come of it, or what came
-	// is not what was wanted. Sentinel decides.
+	// Leave defers to Sentinel, because the outcome of the request is unknown or unwanted.
 	Leave Action = "leave"
 )
 
 // Step is an action with its reason.
 type Step struct {
 	Do Action
-	// Master is who is master now, for Demote, Done, Gone and Lapse.
+	// Master is the new master, for Demote, Done, Gone and Lapse.
 	Master fleet.Member
-	// Hold: the old master's writes are not let go on. What it would acknowledge is
-	// lost, since another server was or is being promoted, and it is not known to be a
-	// replica. They go on when the pause ends.
+	// Hold leaves the old master paused until the pause expires. It may still be a master while
+	// another server is promoted, so any writes it acknowledged would be lost.
 	Hold bool
 	Why  string
 }
@@ -52,17 +50,16 @@ func step(do Action, format string, args ...any) Step {
 	return Step{Do: do, Why: fmt.Sprintf(format, args...)}
 }
 
-// Next is the next step, upon facts that Seen.Add returned. It makes no server a master, and gives the old one no role
-// but that of a replica of whom most sentinels name under a higher epoch and who says
-// itself that it is master, with all that the old one acknowledged (promise
-// sentinel-owns-master).
+// Next returns the next step for facts returned by Seen.Add. It never promotes a server. It demotes
+// the old master only in favor of a server that most sentinels name in a higher epoch, that reports
+// itself as master, and that has all acknowledged writes (promise sentinel-owns-master).
 func Next(c Course, f Facts) Step {
 	if f.Asked {
 		return asked(c, f)
 	}
-	if f.server(c.Master.Addr).Ending { // two that ask would make two masters (hazard S18)
+	if f.server(c.Master.Addr).Ending { // two requests would create two masters (hazard S18)
 		s := step(Back, "the server on %s was told to end, and its agent has another one take its place", c.Master.Node)
-		s.Hold = true // by its agent too
+		s.Hold = true // its agent has paused writes too
 		return s
 	}
 	if why := unfit(c, f); why != "" {
@@ -78,7 +75,7 @@ func Next(c Course, f Facts) Step {
 	return Step{Do: Wait, Why: missing}
 }
 
-// unfit says why nobody may be asked; empty where nothing stands against it.
+// unfit returns a reason not to request the failover, or "".
 func unfit(c Course, f Facts) string {
 	m, ask := f.server(c.Master.Addr), f.sentinel(c.Ask.Addr)
 	switch {
@@ -86,7 +83,7 @@ func unfit(c Course, f Facts) string {
 		return "it was told to stop"
 	case m.Error == "" && (m.Role != fleet.RoleMaster || m.ReplID != c.ReplID):
 		return fmt.Sprintf("the server on %s is not the master any more that it was", c.Master.Node)
-	case f.Late && f.Since >= CatchUp(c.DownAfter): // before that there is time for another try
+	case f.Late && f.Since >= CatchUp(c.DownAfter): // until then there is time to retry
 		return "whoever does this was held up right before it asked, and the master can have been replaced meanwhile"
 	case f.Left < Pause(c.DownAfter)/2:
 		return "the pause of the master's writes ran out, or is about to"
@@ -111,9 +108,8 @@ func unfit(c Course, f Facts) string {
 	return ""
 }
 
-// InVain says why no write is to be held yet: a replica that counts is cut off from the master, so
-// that it cannot have all in the time for which writes may be held. Empty where nothing speaks
-// against it.
+// InVain returns a reason not to pause writes yet, or "". For example, a disconnected promotable
+// replica could not catch up within the pause.
 func InVain(c Course, f Facts) string {
 	c.ReplID, c.Offset = f.server(c.Master.Addr).ReplID, 0
 	for _, s := range f.Servers {
@@ -124,12 +120,10 @@ func InVain(c Course, f Facts) string {
 	return behind(c, f)
 }
 
-// behind says what is missing before the sentinel may be asked: an answer, or a
-// replica that Sentinel could promote and that lacks something that the master
-// acknowledged. Sentinel chooses by offsets that are up to 10 s old, so
-// that one replica has it all is not enough. A replica does not count where it says
-// that its priority is 0 or where it does not answer and the asked sentinel counts it
-// as down.
+// behind describes what the request is waiting for: a response, or a promotable replica that lacks
+// acknowledged writes. All such replicas must catch up, because Sentinel chooses by offsets up to
+// 10 s old. A replica with priority 0 or without a response is ignored once the sentinel excludes
+// it too.
 func behind(c Course, f Facts) string {
 	m, ask := f.server(c.Master.Addr), f.sentinel(c.Ask.Addr)
 	switch {
@@ -181,7 +175,7 @@ func promotable(s Sentinel, addr fleet.Addr) bool {
 	return slices.ContainsFunc(s.Report.Replicas, func(r fleet.SeenInstance) bool { return r.Addr == addr && r.Promotable })
 }
 
-// asked is the next step once a sentinel was asked.
+// asked returns the next step after the failover request.
 func asked(c Course, f Facts) Step {
 	masters := promotedOf(c, f)
 	switch len(masters) {
@@ -198,8 +192,7 @@ func asked(c Course, f Facts) Step {
 	return patiently(f, "the servers on %s and %s both say that they are master", masters[0].Node, masters[1].Node)
 }
 
-// patiently waits for the sentinels once another server was promoted, and leaves it to them
-// in the end.
+// patiently waits for the sentinels after a promotion, and defers to them after demoteIn.
 func patiently(f Facts, format string, args ...any) Step {
 	if f.SinceAsked < demoteIn {
 		return step(Wait, format, args...)
@@ -207,14 +200,14 @@ func patiently(f Facts, format string, args ...any) Step {
 	return held(format, args...)
 }
 
-// held leaves it to Sentinel once another server was promoted.
+// held returns a Leave step that keeps writes paused.
 func held(format string, args ...any) Step {
 	s := step(Leave, format, args...)
 	s.Hold = true
 	return s
 }
 
-// took is the next step once one server was promoted.
+// took returns the next step after m was promoted.
 func took(c Course, f Facts, m Server) Step {
 	if !inherits(c, f, m) {
 		return held("the server on %s was promoted without all that the master on %s acknowledged (offset %d of %.8s, wanted %d of %.8s)",
@@ -228,9 +221,8 @@ func took(c Course, f Facts, m Server) Step {
 	return s
 }
 
-// give is the next step once the old master has to give way to m. One look in which it
-// is silent says nothing: it may live and be held up, so it is made a replica as if it
-// were there, until it answers as one or nobody listens there any more.
+// give returns the next step in demoting the old master in favor of m. An unresponsive old master
+// may only be stalled, so demotion is retried until it is confirmed or the port is closed.
 func give(c Course, f Facts, m Server) Step {
 	switch old := f.server(c.Master.Addr); {
 	case old.Follows(m.Addr):
@@ -247,18 +239,17 @@ func give(c Course, f Facts, m Server) Step {
 	}
 }
 
-// inherits: a server was promoted with all that the old master acknowledged.
+// inherits reports whether m was promoted with all of the old master's acknowledged writes.
 func inherits(c Course, f Facts, m Server) bool {
 	return (m.ReplID2 == c.ReplID || slices.Contains(f.Heirs, m.ReplID2)) && m.SecondOffset > c.Offset
 }
 
-// named: most sentinels name a master under a higher epoch than the old one's.
+// named reports whether most sentinels name master in an epoch above c.Epoch.
 func named(c Course, f Facts, master fleet.Addr) bool {
 	return naming(c, f, master) > len(f.Sentinels)/2
 }
 
-// naming counts the sentinels that name a master under a higher epoch than the old
-// one's.
+// naming counts the sentinels that name master in an epoch above c.Epoch.
 func naming(c Course, f Facts, master fleet.Addr) (n int) {
 	for _, s := range f.Sentinels {
 		if s.Error == "" && s.Report.Master == master && s.Report.ConfigEpoch > c.Epoch {
@@ -268,8 +259,8 @@ func naming(c Course, f Facts, master fleet.Addr) (n int) {
 	return n
 }
 
-// unpromoted: no other server says now that it is master. The writes are held while the
-// sentinel says that it is at it, and where one was promoted and is silent.
+// unpromoted returns the next step while no other server reports being master. Writes stay paused
+// while the failover runs or a promoted server is unresponsive.
 func unpromoted(c Course, f Facts) Step {
 	ask := f.sentinel(c.Ask.Addr)
 	patient := f.SinceAsked < HoldAfterAsk

@@ -2,14 +2,13 @@ package switchover
 
 import "github.com/redfleet/redfleet/internal/fleet"
 
-// Replaced tells whether the master at an address was replaced by another one, which it
-// is to follow: somebody typed SENTINEL FAILOVER, or it was cut off and is reached again.
-// Sentinel makes it a replica too, some ten seconds later (hazard S12), and what it takes
-// until then is lost.
+// Replaced reports whether the master at self has a successor, as after a manual SENTINEL FAILOVER
+// or a healed partition. Sentinel takes about 10 s to demote the old master (hazard S12), and
+// writes accepted until then are lost.
 //
-// Most sentinels name the other one, and nobody names anybody under an epoch as high; it
-// says itself that it is master, and was promoted out of this one's own history. So
-// nothing leads back but another failover.
+// Most sentinels must name the successor, with no disagreement in the highest epoch. The successor
+// must report being master and descend from self's replication history. Only another failover can
+// undo that.
 func Replaced(self fleet.Addr, servers []Server, sentinels []Sentinel) (by fleet.Member, yes bool) {
 	f := Facts{Servers: servers, Sentinels: sentinels}
 	old, epoch, votes := f.server(self), uint64(0), 0

@@ -8,38 +8,38 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Actions of a Word, beside Wait.
+// Actions of a Word, in addition to Wait.
 const (
-	// Follow: Word.To, which follow the old master, are made replicas of the new one.
+	// Follow points the replicas in Word.To at the new master.
 	Follow Action = "follow"
-	// Tell: the sentinels Word.To are told who the new master is.
+	// Tell announces the new master to the sentinels in Word.To.
 	Tell Action = "tell"
-	// Over: nobody is told anything any more.
+	// Over ends the announcements.
 	Over Action = "over"
 )
 
-// Asked is a failover that one sentinel was asked for.
+// Asked is a failover requested from one sentinel.
 type Asked struct {
-	// Old is the master that gives way, Of the one sentinel that was asked.
+	// Old is the old master. Of is the sentinel that received the request.
 	Old fleet.Addr
 	Of  fleet.Member
 }
 
-// Vote is whom a sentinel voted for last as the leader of a failover, and in which epoch.
+// Vote is a sentinel's latest vote for a failover leader.
 type Vote struct {
 	ID    string
 	Epoch uint64
 }
 
-// Word is what the others are to hear now of such a failover.
+// Word is the next step in announcing a new master.
 type Word struct {
 	Do Action
-	// Master was promoted, in the failover of Epoch that the sentinel ID leads.
+	// Master was promoted in Epoch by the sentinel with this ID.
 	Master fleet.Member
 	Epoch  uint64
 	ID     string
 	To     []fleet.Member
-	// Soon: the replica is chosen, and promoted with the sentinel's next step.
+	// Soon is set if a replica has been chosen and is about to be promoted.
 	Soon bool
 	Why  string
 }
@@ -48,18 +48,15 @@ func word(do Action, format string, args ...any) Word {
 	return Word{Do: do, Why: fmt.Sprintf(format, args...)}
 }
 
-// Spread gives the word of a promotion to those who would hear of it a second later: the
-// sentinel that leads the failover sees that its promotion succeeded only with its next
-// INFO, and clients ask the others meanwhile. Nothing is told but what that sentinel has
-// decided, by its own vote and its own choice, and what the chosen server confirms: the
-// message is the one that it sends itself a moment later.
+// Spread returns the next step in announcing a promotion early. The leading sentinel notices the
+// promotion only at its next INFO, a second later, and meanwhile the other sentinels misdirect
+// clients. Spread announces only what the leader has decided and the chosen server confirms, in the
+// same hello that the leader is about to send.
 //
-// It is never told to that sentinel, which would give its failover up at once. Its peers
-// tell it, as they tell each other, and often before its INFO. So the one thing that it has
-// left to do then, to have the other replicas follow the new master, is done before
-// anybody is told: Sentinel itself would do it a whole failover-timeout later (hazard S12).
-// Where that would cost a replica a full sync, or anything else is not as it should be,
-// nobody is told, and the sentinels do it all as ever.
+// The leader is never notified, because it would abandon its failover. Its peers often relay the
+// news before its INFO, however, so the other replicas are reconfigured first. They would otherwise
+// wait a full failover-timeout (hazard S12). If that would need a full sync, or anything is
+// unexpected, Spread leaves the failover to Sentinel.
 func Spread(a Asked, v Vote, servers []Server, sentinels []Sentinel) Word {
 	f := Facts{Servers: servers, Sentinels: sentinels}
 	lead := f.sentinel(a.Of.Addr)
@@ -94,7 +91,7 @@ func Spread(a Asked, v Vote, servers []Server, sentinels []Sentinel) Word {
 	return w
 }
 
-// newest is the highest configuration epoch under which a sentinel names a master.
+// newest returns the highest config epoch in which a sentinel names master.
 func newest(master fleet.Addr, sentinels []Sentinel) (epoch uint64) {
 	for _, s := range sentinels {
 		if s.Report.Master == master {
@@ -104,9 +101,8 @@ func newest(master fleet.Addr, sentinels []Sentinel) (epoch uint64) {
 	return epoch
 }
 
-// following has the other replicas follow the promoted server m; there is nothing to be
-// done where they do. Those that the sentinel itself counts out do not hold anything up:
-// it would leave them as they are.
+// following returns the step that points the other replicas at m, or a zero Word if none is left.
+// Like Sentinel, it skips unresponsive replicas that the leader considers down.
 func following(a Asked, lead Sentinel, m Server, servers []Server) (w Word) {
 	for _, s := range servers {
 		switch {
@@ -126,14 +122,14 @@ func following(a Asked, lead Sentinel, m Server, servers []Server) (w Word) {
 	return w
 }
 
-// countedOut: the sentinel does not reach a replica, or does not know it.
+// countedOut reports whether the sentinel considers the replica down or does not know it.
 func countedOut(s Sentinel, replica fleet.Addr) bool {
 	i := slices.IndexFunc(s.Report.Replicas, func(r fleet.SeenInstance) bool { return r.Addr == replica })
 	return i < 0 || has(s.Report.Replicas[i].Flags, "s_down")
 }
 
-// unaware finds the sentinels that name the old master still. One that fails over itself,
-// or has another opinion, ends it: between two failovers the sentinels decide.
+// unaware returns the step that notifies sentinels that still name the old master. If one runs its
+// own failover or names a third server, the conflict is left to Sentinel.
 func unaware(a Asked, lead Sentinel, m Server, v Vote, sentinels []Sentinel) (w Word) {
 	for _, s := range sentinels {
 		switch {
@@ -150,5 +146,5 @@ func unaware(a Asked, lead Sentinel, m Server, v Vote, sentinels []Sentinel) (w 
 	return w
 }
 
-// has: a flag is among those that a sentinel writes of an instance.
+// has reports whether Sentinel's comma-separated flags include one.
 func has(flags, one string) bool { return slices.Contains(strings.Split(flags, ","), one) }

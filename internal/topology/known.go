@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/topology/sentinel"
 )
 
-// Of gives the topology of a name. A spec with an unknown one is refused (fleet.Topologies).
+// Of returns the named topology. Spec validation rejects unknown names (fleet.Topologies).
 func Of(name fleet.Topology) Topology {
 	switch name {
 	case fleet.Replication:
@@ -21,7 +21,7 @@ func Of(name fleet.Topology) Topology {
 	}
 }
 
-// Has tells whether the groups of a topology have instances of a kind.
+// Has reports whether a topology has instances of the given kind.
 func Has(name fleet.Topology, kind fleet.Kind) bool {
 	return slices.ContainsFunc(Of(name).Parts(fleet.GroupSpec{}), func(p fleet.Part) bool { return p.Kind == kind })
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Changed gives a group as its record says that it is since its members, or how its sentinels watch, were
-// changed. One that is told how they watch has sentinels.
+// Changed returns g with the membership and Sentinel settings recorded in m. A group with monitor
+// settings has the sentinel topology.
 func Changed(g fleet.GroupSpec, m fleet.Membership) fleet.GroupSpec {
 	if m.Monitor != nil {
 		g = g.WithMonitor(*m.Monitor)

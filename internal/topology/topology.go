@@ -1,8 +1,5 @@
-// Package topology is what differs between the ways in which the instances of a group work
-// together. Each way has a package of its own below this one; the rest of the code speaks to
-// a Topology and does not ask which one it is.
-//
-// All of it is pure: it judges what others have seen.
+// Package topology hides the differences between replication, Sentinel and cluster groups behind
+// the Topology interface. Each implementation has its own subpackage and performs no I/O.
 package topology
 
 import (
@@ -11,35 +8,34 @@ import (
 	"github.com/redfleet/redfleet/internal/health"
 )
 
-// Topology is one way in which the instances of a group work together.
+// Topology defines how the instances of a group work together.
 type Topology interface {
-	// Parts are the instances that a spec asks for, the servers first.
+	// Parts returns the instances that a spec requires, servers first.
 	Parts(fleet.GroupSpec) []fleet.Part
-	// Voters are the nodes whose majority decides who is master; where nobody fails over,
-	// those of the servers.
+	// Voters returns the nodes whose majority chooses the master, or the server nodes if there is
+	// no automatic failover.
 	Voters(fleet.GroupSpec) []string
-	// FailsOver: when the master is gone another server takes its place by itself.
+	// FailsOver reports whether a failed master is replaced automatically.
 	FailsOver() bool
 
-	// Goal adds to a goal what the topology needs. Every instance of the group gets it; all
-	// servers and sentinels stand in it by node and address.
+	// Goal adds topology-specific fields to the goal of each instance. The goal lists all servers
+	// and sentinels by node and address.
 	Goal(*fleet.InstanceGoal, fleet.GroupSpec, fleet.Group)
-	// AsMade puts into a spec what a goal says of the topology: Goal the other way round.
+	// AsMade is the inverse of Goal: it copies a goal's topology settings into a spec.
 	AsMade(fleet.GroupSpec, fleet.InstanceGoal) fleet.GroupSpec
-	// WithMembers puts the members of a group that was changed into its spec.
+	// WithMembers returns the spec with a changed membership applied.
 	WithMembers(fleet.GroupSpec, fleet.Membership) fleet.GroupSpec
 
-	// Rules say who may start as what.
+	// Rules decide whether an instance may start, and in which role.
 	fence.Rules
 
-	// Checks are those that hold, in their order: out of the ones that a master with
-	// replicas has, and the topology's own.
+	// Checks returns the applicable common checks and the topology's own, in order.
 	Checks(common []health.Check) []health.Check
 }
 
-// Judge is a topology that says itself how a group is that served once. For any other that
-// is judged by its one master.
+// Judge is implemented by topologies that assess a bootstrapped group's state themselves. Other
+// groups are assessed by their single master.
 type Judge interface {
-	// Verdict gets the checks that count and do not hold.
+	// Verdict returns the group's state, given the relevant failed checks.
 	Verdict(health.Group, []fleet.Check) (state fleet.GroupState, reason string)
 }

@@ -7,15 +7,16 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Choice is where a shard has its master, and the nodes of the replicas that could take over.
+// Choice lists the node of a shard's master and the nodes of its promotable replicas.
 type Choice struct {
 	Shard  int
 	Master string
 	Others []string
 }
 
-// Apart gives the next failover that brings masters apart; false where none does. It looks for a chain of shards
-// from a machine to one with two masters fewer. The last of them goes first, so that no step makes things worse.
+// Apart returns the next switchover that spreads masters more evenly, if any. It searches for a
+// chain of shards from one node to a node with at least two fewer masters. The last shard in the
+// chain moves first, so that no step worsens the balance.
 func Apart(choices []Choice) (shard int, to string, due bool) {
 	load := mastersOn(choices)
 	from := slices.Sorted(maps.Keys(load))
@@ -49,7 +50,7 @@ func mastersOn(choices []Choice) map[string]int {
 	return load
 }
 
-// Spreads: the masters of the shards that stay can be where no machine has half of them.
+// Spreads reports whether the remaining masters can be placed with fewer than half on any node.
 func Spreads(l *fleet.Layout) bool {
 	var choices []Choice
 	for _, s := range l.Shards {

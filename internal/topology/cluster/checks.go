@@ -10,7 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/health"
 )
 
-// The checks of a cluster's own.
+// Names of the cluster-specific checks.
 const (
 	CheckSlots     = "slots"
 	CheckState     = "cluster-state"
@@ -19,7 +19,7 @@ const (
 	CheckMasters   = "masters"
 )
 
-// Checks are the common ones, which are made for each shard, and those of the whole.
+// Checks returns the common per-shard checks followed by the cluster-wide checks.
 func (Topology) Checks(common []health.Check) []health.Check {
 	return append(common,
 		health.Check{Name: CheckSlots, Needs: fleet.KindRedis, Look: checkSlots},
@@ -29,7 +29,7 @@ func (Topology) Checks(common []health.Check) []health.Check {
 		health.Check{Name: CheckMasters, Needs: fleet.KindRedis, Look: checkMasters})
 }
 
-// Says is what an instance says of the cluster; nothing where it is not up.
+// Says returns an instance's cluster report, or the zero value if it is down.
 func Says(i *health.Instance) fleet.ClusterReport {
 	if i == nil || !i.Up || i.Report.Redis.Cluster == nil {
 		return fleet.ClusterReport{}
@@ -37,7 +37,7 @@ func Says(i *health.Instance) fleet.ClusterReport {
 	return *i.Report.Redis.Cluster
 }
 
-// names calls instances by their seats, and those without one by the beginning of their ids.
+// names formats node IDs as instance names, or as ID prefixes if they are not in the layout.
 func names(g health.Group, ids []string) string {
 	var out []string
 	for _, id := range ids {
@@ -50,14 +50,14 @@ func names(g health.Group, ids []string) string {
 	return health.List(out)
 }
 
-// live are those of some instances that are up.
+// live returns the IDs whose instances are up.
 func live(g health.Group, ids []string) []string {
 	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool {
 		return !slices.ContainsFunc(g.Servers, func(i *health.Instance) bool { return i.ID == id && i.Up })
 	})
 }
 
-// unserved are the slots that no master which runs claims.
+// unserved returns the slots that no running master claims.
 func unserved(g health.Group) fleet.Slots {
 	rest := fleet.AllSlots()
 	for _, i := range g.Servers {
@@ -66,16 +66,17 @@ func unserved(g health.Group) fleet.Slots {
 	return rest
 }
 
-// lost: slots have nobody. While some move or have just changed owners, the reports can leave a gap that the cluster does
-// not have.
+// lost reports whether any slot is unserved. It allows for false gaps between reports while slots
+// are moving or have just moved.
 func lost(g health.Group) bool {
 	live := health.Live(g.Servers)
 	inFlux := g.Moving || g.Changing && slices.ContainsFunc(live, func(i *health.Instance) bool { return Says(i).Map != Says(live[0]).Map })
 	return len(unserved(g)) > 0 && (!inFlux || len(headless(g)) > 0)
 }
 
-// headless are the shards that may own slots and have no master. Not so one that was added and has not started yet,
-// nor one that leaves and is whole: its master has given the last slot away, and follows another.
+// headless returns the shards that may own slots but have no master. It excludes new shards that
+// have not started, and healthy departing shards, whose master became a replica after losing its
+// last slot.
 func headless(g health.Group) []health.Shard {
 	started := func(i *health.Instance) bool {
 		return i.Report != nil && (i.Report.State == fleet.Running || i.Report.State == fleet.Held)
@@ -148,7 +149,7 @@ func checkAgreement(g health.Group, f *health.Finding) {
 	}
 }
 
-// checkBus: each instance has its own link to each other one, so that both ways are shown (hazard R3).
+// checkBus checks both directions of each pair, which use separate bus links (hazard R3).
 func checkBus(g health.Group, f *health.Finding) {
 	up := health.Live(g.Servers)
 	f.Want, f.Seen = "each server answers each other one on the cluster bus", health.Count(len(up)*(len(up)-1), "pair")+" answered"
@@ -160,7 +161,7 @@ func checkBus(g health.Group, f *health.Finding) {
 	}
 }
 
-// checkMasters: the masters that are left when any one machine is lost are a majority (hazards R1, R2).
+// checkMasters checks that a majority of masters survives any one node's loss (hazards R1, R2).
 func checkMasters(g health.Group, f *health.Finding) {
 	masters, on := voters(g), votersOn(g)
 	for _, s := range masters {
@@ -179,7 +180,7 @@ func checkMasters(g health.Group, f *health.Finding) {
 	}
 }
 
-// Crowded are the machines that have several masters, and half of all.
+// Crowded returns the nodes that run several masters and at least half of all masters.
 func Crowded(g health.Group) []string {
 	on, all := votersOn(g), len(voters(g))
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(on)), func(node string) bool { return on[node] < 2 || 2*on[node] < all })
@@ -193,7 +194,7 @@ func votersOn(g health.Group) map[string]int {
 	return on
 }
 
-// voters are the shards whose masters run and own slots.
+// voters returns the shards whose masters are running and own slots.
 func voters(g health.Group) []health.Shard {
 	return slices.DeleteFunc(slices.Clone(g.Shards), func(s health.Shard) bool { return len(Says(s.Master).Slots) == 0 })
 }

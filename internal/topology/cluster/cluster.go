@@ -1,14 +1,15 @@
-// Package cluster is the topology of Redis Cluster: shards of one master and its replicas, whose masters vote
-// when one of them fails. It says where the instances are placed, with which nodes.conf each one starts, what
-// an agent tells one that runs, and how the whole is judged.
+// Package cluster implements the Redis Cluster topology. It places instances on nodes, generates
+// the nodes.conf for each start, decides how agents correct running instances, and assesses cluster
+// health.
 package cluster
 
 import "github.com/redfleet/redfleet/internal/fleet"
 
-// Topology is that of a cluster.
+// Topology implements the cluster topology.
 type Topology struct{}
 
-// Parts are the instances that a spec can come to, a part for each port. Those that a cluster has, its layout says.
+// Parts returns one part for each port that the spec may use. The layout lists the actual
+// instances.
 func (Topology) Parts(g fleet.GroupSpec) (parts []fleet.Part) {
 	for i := range min(g.PerNode(), fleet.MostSeatsOnNode) {
 		parts = append(parts, fleet.Part{Kind: fleet.KindRedis, Nodes: g.Nodes, Port: g.Port + i})
@@ -16,16 +17,16 @@ func (Topology) Parts(g fleet.GroupSpec) (parts []fleet.Part) {
 	return parts
 }
 
-// Voters are all nodes: each can have a master.
+// Voters returns all nodes, since any of them can run a master.
 func (Topology) Voters(g fleet.GroupSpec) []string { return g.Nodes }
 
-// FailsOver is what the masters vote for.
+// FailsOver returns true: the masters elect a replacement.
 func (Topology) FailsOver() bool { return true }
 
-// Goal has nothing that is the same for all instances.
+// Goal does nothing, because the cluster fields differ per instance.
 func (Topology) Goal(*fleet.InstanceGoal, fleet.GroupSpec, fleet.Group) {}
 
-// AsMade goes by the goal's layout.
+// AsMade copies the goal's layout into the spec.
 func (Topology) AsMade(g fleet.GroupSpec, goal fleet.InstanceGoal) fleet.GroupSpec {
 	if g.Sentinel, g.OnCrash = (fleet.SentinelSpec{}), ""; goal.Cluster == nil {
 		return g

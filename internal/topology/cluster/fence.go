@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	// linkMargin: a replica tells in whole seconds for how long it has had no link.
+	// linkMargin allows for replicas reporting link downtime in whole seconds.
 	linkMargin = 2 * time.Second
-	// votesWithin is how long a replica may take to get the votes, before it takes over without them.
+	// votesWithin is how long a replica may wait for votes before taking over without them.
 	votesWithin = 2 * time.Second
-	// failoverWithin is how long a master with its data waits beyond two node timeouts for a failover that does not come.
+	// failoverWithin is how long past two node timeouts a master with data awaits a failover.
 	failoverWithin = 10 * time.Second
 )
 
-// First decides as Return does, but that data which the cluster has not brought is never taken in.
+// First is like Return, but blocks an instance whose data did not come from this cluster.
 func (t Topology) First(c fence.Case) fence.Decision {
 	inherits := c.Seed != nil && !c.Seed.Fresh // the cluster is created over the data of a removed one
 	if c.Self.HasData && !c.Cluster.FromFile && !inherits {
@@ -30,7 +30,7 @@ func (t Topology) First(c fence.Case) fence.Decision {
 	return t.Return(c)
 }
 
-// Return decides with which nodes.conf an instance starts. It is written anew for each start.
+// Return decides whether an instance may start, and regenerates its nodes.conf.
 func (Topology) Return(c fence.Case) fence.Decision {
 	cl := c.Cluster
 	switch {
@@ -68,7 +68,7 @@ func unlistedSuccessor(cl *fence.Cluster, v nodesconf.View) (nodesconf.Node, boo
 	return nodesconf.Node{}, false
 }
 
-// with gives a start its nodes.conf.
+// with attaches v as the nodes.conf if d allows the start.
 func with(d fence.Decision, v nodesconf.View) fence.Decision {
 	if d.Start {
 		d.Nodes = &v
@@ -81,8 +81,9 @@ func follow(c fence.Case, v nodesconf.View, master string) fence.Decision {
 	return with(fence.Follow(c, "follow", seat.Addr(), fmt.Sprintf("the master of shard %d is %s", shard.Number, seat.Name())), asReplica(v, master))
 }
 
-// withoutSlots decides for the master of a shard that is new, or has given all away. A master that starts with keys
-// claims their slots, or imports them: so a copy of another shard goes on as that, until Tend has it emptied.
+// withoutSlots decides for the master of a new or emptied shard. A master that starts with keys
+// claims or imports their slots, so a replica of another shard restarts as a replica until Tend
+// resets it.
 func withoutSlots(c fence.Case, v nodesconf.View) fence.Decision {
 	_, shard := c.Cluster.Goal.Own()
 	was := c.Cluster.Own.Self()
@@ -97,8 +98,8 @@ func withoutSlots(c fence.Case, v nodesconf.View) fence.Decision {
 	return with(fence.Start("no-slots", fleet.Addr{}, fmt.Sprintf("shard %d has no slots, and no other master", shard.Number)), v)
 }
 
-// replaces finds the seat that the instance has to follow. One that has slots beside it, and none that were its own, has
-// other keys: somebody made it so by hand, and neither gives way.
+// replaces returns the shard member that the instance must replicate from, if any. Two members with
+// disjoint slots result from a manual change and have different keys, so neither is demoted.
 func replaces(s fleet.Shard, v nodesconf.View, was nodesconf.Node) (master string, follows bool) {
 	if self := v.Self(); self.Replica {
 		return self.Follows, true
@@ -107,7 +108,7 @@ func replaces(s fleet.Shard, v nodesconf.View, was nodesconf.Node) (master strin
 	return n.ID, owns && n.ID != v.Myself && (len(was.Slots) == 0 || len(n.Slots.Common(was.Slots)) > 0)
 }
 
-// asOwner decides for one that owns or imports slots, as far as anybody knows.
+// asOwner decides for an instance that is believed to own or import slots.
 func asOwner(c fence.Case, v nodesconf.View) fence.Decision {
 	_, shard := c.Cluster.Goal.Own()
 	if d, lost := fence.LostData(c); lost {
@@ -147,8 +148,8 @@ func asOwner(c fence.Case, v nodesconf.View) fence.Decision {
 
 const lacks = "its files lack what came since its last full sync"
 
-// behind holds a master whose files lack what came since its last full sync. Where it has one replica, they are a copy of
-// what that had.
+// behind blocks a master whose files lack the writes since its last full sync. If there is only one
+// replica, the files are a copy of its data, so it can be promoted.
 func behind(c fence.Case, v nodesconf.View, other fleet.Addr) fence.Decision {
 	if _, shard := c.Cluster.Goal.Own(); len(shard.Seats) == 2 {
 		return promote(fence.Hold("newer-data", fmt.Sprintf("%s: waiting until %s is master", lacks, other)), c, v, hasKeys)
@@ -159,11 +160,16 @@ func behind(c fence.Case, v nodesconf.View, other fleet.Addr) fence.Decision {
 
 func hasKeys(s fence.ServerView) bool { return s.Keys > 0 }
 
-// promote names the replica that takes over from a master that is held. It needs no votes where they cannot be had, or did
-// not come: the master is known to be down, and so only a second replica could be a second master. The voters would
-// also have refused one that claims slots which its shard has given away. A replica that was elected a moment ago would count
-// those votes again, and take over under an epoch that is too low (hazard R4). And only one that does not wait for votes can be
-// told of open slots before a client asks for a key that has moved.
+// promote chooses the replica that replaces a blocked master. It uses TAKEOVER if votes are
+// unavailable or overdue. The master is known to be down, so only another replica could become a
+// second master. TAKEOVER is also used in two other cases:
+//
+//   - A recently elected replica would reuse its votes and get too low an epoch (hazard R4).
+//   - Open slots must be restored before a client requests a moved key, which rules out waiting for
+//     votes.
+//
+// TAKEOVER is not used if the replica would claim slots that its shard gave away, which voters
+// would reject.
 func promote(d fence.Decision, c fence.Case, v nodesconf.View, fit func(fence.ServerView) bool) fence.Decision {
 	says, found := heir(c, fit)
 	if !found {
@@ -178,7 +184,7 @@ func promote(d fence.Decision, c fence.Case, v nodesconf.View, fit func(fence.Se
 	return d
 }
 
-// heir is the view of the fit replica that has come furthest.
+// heir returns the view of the most advanced replica that satisfies fit.
 func heir(c fence.Case, fit func(fence.ServerView) bool) (best nodesconf.View, found bool) {
 	_, shard := c.Cluster.Goal.Own()
 	servers := slices.Clone(c.Servers)
@@ -195,7 +201,7 @@ func heir(c fence.Case, fit func(fence.ServerView) bool) (best nodesconf.View, f
 	return best, false
 }
 
-// failed: most masters count it as failed, so that its replicas stand for election.
+// failed reports whether most masters flagged the instance as failed, which starts an election.
 func failed(c fence.Case) bool {
 	return slices.ContainsFunc(c.Cluster.Peers, func(v nodesconf.View) bool {
 		n, _ := v.Node(c.Cluster.Goal.ID)
@@ -203,7 +209,7 @@ func failed(c fence.Case) bool {
 	})
 }
 
-// allAnswer: every other server of its shard has said what it is.
+// allAnswer reports whether all other servers of the shard responded.
 func allAnswer(c fence.Case) bool {
 	own, shard := c.Cluster.Goal.Own()
 	return !slices.ContainsFunc(shard.Seats, func(s fleet.Seat) bool {
@@ -212,7 +218,7 @@ func allAnswer(c fence.Case) bool {
 	})
 }
 
-// mostShards: more than half of the shards that vote, which are those with slots, have such an instance that answers.
+// mostShards reports whether most shards with slots have a responding peer that satisfies such.
 func mostShards(c fence.Case, v nodesconf.View, such func(nodesconf.View) bool) bool {
 	voters, heard := 0, 0
 	for _, s := range c.Cluster.Goal.Shards {

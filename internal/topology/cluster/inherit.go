@@ -7,7 +7,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// LayOver places a new cluster that begins with existing shards. Each has its slots in Begins, and seats with node and
+// LayOver places a new cluster that begins with existing shards. Each has its slots in Begins, and instances with node and
 // port; the first one is its master, and stays. Missing replicas are added, and further shards share the other slots.
 func LayOver(groupID string, g fleet.GroupSpec, machines []Machine, shards []fleet.Shard) (*fleet.Layout, error) {
 	old, machines, free := (&fleet.Layout{Change: -1, Shards: shards}).Clone(), slices.Clone(machines), fleet.AllSlots()

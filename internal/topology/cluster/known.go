@@ -10,8 +10,8 @@ import (
 	"github.com/redfleet/redfleet/internal/nodesconf"
 )
 
-// seedView is the cluster as it is made. Every instance begins with it, so nobody has to be met, and a first start
-// that is done again is one into the same cluster (hazard R8).
+// seedView returns the initial view of a new cluster. All instances start with it, so no CLUSTER
+// MEET is needed and a repeated first start joins the same cluster (hazard R8).
 func seedView(l *fleet.Layout) (v nodesconf.View) {
 	for _, s := range l.Shards {
 		v.Nodes = append(v.Nodes, nodesconf.Node{ID: s.Seats[0].ID, Epoch: uint64(s.Number), Slots: s.Begins})
@@ -19,8 +19,8 @@ func seedView(l *fleet.Layout) (v nodesconf.View) {
 	return v
 }
 
-// known is the cluster as an instance that is down can know it: from its own file, from those who answer, and while
-// the cluster forms from its seed. Of two claims to a slot the higher epoch counts, as among the instances.
+// known builds a stopped instance's view from its nodes.conf, its responding peers and, during
+// bootstrap, the seed. As in Redis, the highest epoch wins a contested slot.
 func known(c fence.Case) nodesconf.View {
 	goal, own := c.Cluster.Goal, c.Cluster.Own
 	out := nodesconf.View{Myself: goal.ID, CurrentEpoch: own.CurrentEpoch}
@@ -34,7 +34,7 @@ func known(c fence.Case) nodesconf.View {
 		gets := word.Slots.Common(free)
 		i := slices.IndexFunc(out.Nodes, func(n nodesconf.Node) bool { return n.ID == word.ID })
 		if i < 0 && len(gets) == 0 {
-			continue // without a seat and without a slot; the others tell of it if it belongs
+			continue // not in the layout and without slots; gossip adds it if it belongs
 		}
 		if i < 0 {
 			i, out.Nodes = len(out.Nodes), append(out.Nodes, nodesconf.Node{ID: word.ID, Addr: word.Addr})
@@ -50,15 +50,16 @@ func known(c fence.Case) nodesconf.View {
 			}
 		}
 	}
-	// It may have voted in any epoch so far, where its file is lost.
+	// If its file is lost, the instance may have voted in any epoch so far.
 	if out.LastVote = own.LastVote; !c.Cluster.FromFile {
 		out.LastVote = out.CurrentEpoch
 	}
 	return out
 }
 
-// wordsOf is all that is said of masters, the highest epoch first. One that answers speaks for itself alone. So does the
-// own file, unless others know the instance under a higher epoch.
+// wordsOf returns the master entries of all views, highest epoch first. A responding peer is
+// authoritative about itself. So is the local file, unless peers know the instance in a higher
+// epoch.
 func wordsOf(c fence.Case) (words []nodesconf.Node) {
 	own := c.Cluster.Own
 	views := append([]nodesconf.View{own}, c.Cluster.Peers...)
@@ -81,8 +82,9 @@ func wordsOf(c fence.Case) (words []nodesconf.Node) {
 	return words
 }
 
-// tookOver tells of another seat that it has replaced the instance, though not under a higher epoch than the own file's.
-// A master that is given a slot raises its epoch by itself, and can end before anybody has heard of that.
+// tookOver reports whether n replaced the instance even without a higher epoch than the local
+// file's. A master bumps its epoch on receiving a slot, and can exit before its peers learn of
+// that.
 func tookOver(c fence.Case, n nodesconf.Node) bool {
 	was := c.Cluster.Own.Self()
 	_, shard := c.Cluster.Goal.Own()
@@ -101,8 +103,9 @@ func viewOf(views []nodesconf.View, id string) (nodesconf.View, bool) {
 	return nodesconf.View{}, false
 }
 
-// masterOf is the seat of a shard that has slots under the highest epoch. Where none has any it is the first that says
-// itself that it is a master; else one that is silent and is followed, or the instance if it was one; else the first.
+// masterOf returns the ID of the shard member that owns slots in the highest epoch. The fallbacks
+// are, in order: a responding master, an unresponsive member that has a replica, this instance if
+// it was master, and the first member.
 func masterOf(s fleet.Shard, v nodesconf.View, c *fence.Cluster) string {
 	if n, owns := owner(s, v); owns {
 		return n.ID
@@ -130,7 +133,7 @@ func owner(s fleet.Shard, v nodesconf.View) (best nodesconf.Node, found bool) {
 	return best, found
 }
 
-// asReplica is the view with the instance itself following another. Slots that only it knew to be its own are nobody's.
+// asReplica returns v with this instance as a replica of master. Its slots become unassigned.
 func asReplica(v nodesconf.View, master string) nodesconf.View {
 	v.Nodes = slices.Clone(v.Nodes)
 	for i := range v.Nodes {
@@ -141,8 +144,8 @@ func asReplica(v nodesconf.View, master string) nodesconf.View {
 	return v
 }
 
-// asMaster is the view with the slots that are open at the instance. Without them it would hide keys that have moved, and
-// some engines delete those that it has imported.
+// asMaster returns v with the instance's migrating and importing slots. Without them, moved keys
+// would appear missing, and some engines would delete imported keys.
 func asMaster(c *fence.Cluster, v nodesconf.View) nodesconf.View {
 	v.Migrating, v.Importing = map[int]string{}, map[int]string{}
 	maps.Copy(v.Migrating, c.Own.Migrating)

@@ -12,18 +12,18 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Machine is a node as the placement sees it.
+// Machine describes a node for placement.
 type Machine struct {
 	Name, Zone string
-	// Room is how many instances of the cluster it may run.
+	// Room is the node's limit on instances of this cluster.
 	Room int
-	// Taken are ports that something else has.
+	// Taken lists the ports used for other purposes.
 	Taken []int
-	// Masters and Down are the ports of its instances that are such now.
+	// Masters and Down list the ports of the node's current masters and failed instances.
 	Masters, Down []int
 }
 
-// Lay places a new cluster, and deals the slots out evenly. machines are the spec's nodes, in its order.
+// Lay places a new cluster and divides the slots evenly. machines must be in spec order.
 func Lay(groupID string, g fleet.GroupSpec, machines []Machine) (*fleet.Layout, error) {
 	l, err := Relay(groupID, &fleet.Layout{Change: -1}, g, machines)
 	if err != nil {
@@ -46,9 +46,10 @@ func probeTag(group string, slots fleet.Slots) string {
 	}
 }
 
-// Relay gives the layout with which a cluster comes to another spec. No seat moves that can stay, unless its machine has
-// no room for it, or two more than another. What is too many is marked as leaving: of shards those that were named or leave
-// already, and then the last ones. salt goes into the ids of new seats.
+// Relay returns the layout that takes a cluster from old to the spec g. An instance moves only if
+// it must, or if its node is over capacity or has two more instances than another. Surplus
+// instances and shards are marked as leaving. Shards in leave or already leaving go first, then the
+// last ones. salt is mixed into new node IDs.
 func Relay(salt string, old *fleet.Layout, g fleet.GroupSpec, machines []Machine, leave ...int) (*fleet.Layout, error) {
 	if _, why := g.Unplaceable(); why != "" {
 		return nil, errors.New(why)
@@ -71,10 +72,10 @@ func Relay(salt string, old *fleet.Layout, g fleet.GroupSpec, machines []Machine
 	return l, p.name(salt)
 }
 
-// ErrNoRoom: more nodes, or more instances on each, would help.
+// ErrNoRoom indicates that placement needs more nodes or more instances per node.
 var ErrNoRoom = errors.New("the instances do not fit on the nodes")
 
-// placing is a layout on its way.
+// placing is a layout under construction.
 type placing struct {
 	l        *fleet.Layout
 	machines []Machine
@@ -101,7 +102,7 @@ func (p *placing) countShards(want int, leave []int) {
 	}
 }
 
-// dropSeats marks those on nodes that left, and those that a shard has too many.
+// dropSeats marks surplus instances and those on removed nodes as leaving.
 func (p *placing) dropSeats() {
 	for _, s := range p.l.Shards {
 		for i := range s.Seats {
@@ -116,7 +117,8 @@ func (p *placing) dropSeats() {
 	}
 }
 
-// spare is more for a seat that is missed less: it is down, in a zone with another, no master, on a full machine, the newer one.
+// spare scores an instance for removal, highest first. The criteria, in order, are: down, sharing a
+// zone, not a master, on a fuller node, and newer.
 func (p *placing) spare(s fleet.Shard, seat fleet.Seat) []int {
 	m := p.machine(seat.Node)
 	return []int{one(slices.Contains(m.Down, seat.Port)), p.inZone(s, m.Zone), one(!slices.Contains(m.Masters, seat.Port)), p.seatsOn(m.Name), slices.Index(s.Seats, seat)}
@@ -131,7 +133,8 @@ func one(holds bool) int {
 
 func (p *placing) crowded(m Machine) bool { return p.seatsOn(m.Name) > m.Room }
 
-// even gives one seat of a machine that is crowded, or has two more, to another; false where none can go.
+// even moves one instance off a node that is over capacity or has two more than another. It reports
+// whether it moved any.
 func (p *placing) even() bool {
 	var best []int
 	var move func()
@@ -149,7 +152,7 @@ func (p *placing) even() bool {
 				if gets > to.Room || has <= from.Room && gets >= has || on(staying(*s), to.Name) >= 0 {
 					continue
 				}
-				// No zone gets more of the shard than the one had that it leaves, but for want of room.
+				// Worsen the shard's zone spread only if the node is over capacity.
 				worse := to.Zone != from.Zone && p.inZone(*s, to.Zone) >= p.inZone(*s, from.Zone)
 				cost := []int{one(worse), one(seat.ID != "" && on(s.Seats, to.Name) < 0), -has, gets, one(slices.Contains(from.Masters, seat.Port)), -slices.Index(s.Seats, seat)}
 				if (!worse || has > from.Room) && (best == nil || slices.Compare(cost, best) < 0) {
@@ -164,7 +167,7 @@ func (p *placing) even() bool {
 	return move != nil
 }
 
-// shift has a seat leave for another node. One that the shard has there already stays instead.
+// shift moves an instance to node, reusing the shard's departing instance there if any.
 func shift(s *fleet.Shard, seat fleet.Seat, node string) {
 	if there := on(s.Seats, node); there >= 0 {
 		s.Seats[there].Leaves = false
@@ -186,7 +189,7 @@ func staying(s fleet.Shard) []fleet.Seat {
 	return slices.DeleteFunc(slices.Clone(s.Seats), func(seat fleet.Seat) bool { return seat.Leaves })
 }
 
-// fill gives each shard its first copy, then each its second, and so on. A machine can be crowded after it.
+// fill adds the missing instances to the shards round-robin. It can overfill a node.
 func (p *placing) fill() {
 	for has := range p.copies {
 		for i := range p.l.Shards {
@@ -201,8 +204,9 @@ func (p *placing) fill() {
 	}
 }
 
-// rank is less for a better place. A master goes where there is room and few are, by machine and then by zone. A replica goes to another
-// zone, to an empty machine, and else to the next one after its master's, so that the replicas are crossed.
+// rank scores a node for a new instance, lowest first. A master prefers free capacity, then few
+// masters on the node, then in the zone. A replica prefers another zone, then an emptier node, then
+// the node after its master's, which staggers the replicas.
 func (p *placing) rank(s fleet.Shard, m Machine) []int {
 	own, seats := staying(s), p.seatsOn(m.Name)
 	if len(own) == 0 {
@@ -215,10 +219,10 @@ func (p *placing) index(node string) int {
 	return slices.IndexFunc(p.machines, func(m Machine) bool { return m.Name == node })
 }
 
-// machine is that of a seat which stays.
+// machine returns the named node, which must be in the spec.
 func (p *placing) machine(node string) Machine { return p.machines[p.index(node)] }
 
-// homes counts the shards whose first seat is on such a machine.
+// homes counts the shards whose first instance is on a node that satisfies such.
 func (p *placing) homes(such func(Machine) bool) (n int) {
 	for _, s := range p.l.Shards {
 		if own := staying(s); len(own) > 0 && such(p.machine(own[0].Node)) {
@@ -248,7 +252,7 @@ func (p *placing) inZone(s fleet.Shard, zone string) (n int) {
 	return n
 }
 
-// name gives each new seat the lowest port that is free on its node, with its bus, and an id that no other has had.
+// name assigns each new instance a unique ID and the lowest free port whose bus port is free.
 func (p *placing) name(salt string) error {
 	for place := range len(p.l.Seats()) { // the masters first, so that they have the spec's port
 		for _, s := range p.l.Shards {
@@ -274,7 +278,7 @@ func (p *placing) taken(node string, port int) bool {
 		slices.ContainsFunc(p.l.Seats(), func(o fleet.Seat) bool { return o.Node == node && o.Port == port })
 }
 
-// ID is 40 hex digits, the same for the same parts.
+// ID derives a deterministic cluster node ID of 40 hex digits from parts.
 func ID(parts ...any) string {
 	sum := sha256.Sum256(fmt.Appendln(nil, parts...))
 	return hex.EncodeToString(sum[:20])

@@ -8,20 +8,21 @@ import (
 	"github.com/redfleet/redfleet/internal/nodesconf"
 )
 
-// Care is what an agent tells an instance that runs, so that it is the one that its seat asks for. None of it can lose data.
+// Care lists the corrections that make a running instance match the layout. None loses data.
 type Care struct {
-	// Forget are the ids of ghosts. Every agent goes on with that until its own instance knows none (hazard R5).
+	// Forget lists the IDs of departed members. Each agent repeats CLUSTER FORGET until its
+	// instance knows none of them (hazard R5).
 	Forget []string
-	// Replicate is the id of the master to follow.
+	// Replicate is the ID of the master to replicate from.
 	Replicate string
-	// Reset: its shard has only replicas, and it has to be the master.
+	// Reset is set if the shard has only replicas and this instance must become master.
 	Reset bool
-	// Restart: only a start through the fence brings it back to its seat.
+	// Restart is set if only a restart through the fence can correct the instance.
 	Restart bool
 	Reason  string
 }
 
-// Tend decides by the instance's own view, and whether it holds keys.
+// Tend returns the corrections for an instance, given its view and whether it has keys.
 func Tend(goal *fleet.ClusterGoal, v nodesconf.View, keys bool) Care {
 	self := v.Self()
 	if self.ID != goal.ID {
@@ -41,7 +42,7 @@ func Tend(goal *fleet.ClusterGoal, v nodesconf.View, keys bool) Care {
 	}
 	astray := self.Replica && (!shard.Has(self.Follows) || len(follows.Slots) == 0 && master.ID != follows.ID)
 	if !found {
-		spare := !keys || len(follows.Slots) > 0 // what it has, its master has
+		spare := !keys || len(follows.Slots) > 0 // its master has all of its keys
 		return Care{Reset: spare && shard.Seats[0].ID == self.ID && withoutMaster(shard, v), Reason: fmt.Sprintf("shard %d has no slots and no master", shard.Number)}
 	}
 	switch {
@@ -60,15 +61,15 @@ func unlisted(goal *fleet.ClusterGoal, n nodesconf.Node) bool {
 	return !seated && len(n.Slots) > 0
 }
 
-// Foreign tells of a view under another id than the seat's whether it is that of another cluster's instance, or of
-// another seat. One that was reset is neither: it has no slots, and knows nobody or this cluster.
+// Foreign reports whether a view with an unexpected ID belongs to another cluster or another
+// member. A reset instance is not foreign: it has no slots, and knows this cluster or no peers.
 func Foreign(goal *fleet.ClusterGoal, v nodesconf.View) bool {
 	seated := func(n nodesconf.Node) bool { _, _, is := goal.Seat(n.ID); return is }
 	return len(v.Self().Slots) > 0 || seated(v.Self()) || len(v.Nodes) > 1 && !slices.ContainsFunc(v.Nodes, seated)
 }
 
-// ghostsOf are those without a seat and without slots that were retired or do not answer. One that answers may be a
-// newcomer of which this goal does not know yet.
+// ghostsOf returns the retired or unresponsive peers that have no slots and are not in the layout.
+// A responding peer may be a new member that the goal does not list yet.
 func ghostsOf(goal *fleet.ClusterGoal, v nodesconf.View) (ids []string) {
 	for _, n := range v.Nodes {
 		_, _, seated := goal.Seat(n.ID)
@@ -80,12 +81,12 @@ func ghostsOf(goal *fleet.ClusterGoal, v nodesconf.View) (ids []string) {
 	return ids
 }
 
-// leader is the shard's seat with slots, or else its first one that is a master, once all are known.
+// leader returns the shard member with slots, or else the first master once all are known.
 func leader(s fleet.Shard, v nodesconf.View) (nodesconf.Node, bool) {
 	if n, owns := owner(s, v); owns {
 		return n, true
 	}
-	if !covered(v) { // it does not know yet who has which slots
+	if !covered(v) { // slot ownership is not fully known yet
 		return nodesconf.Node{}, false
 	}
 	for _, seat := range s.Seats {
@@ -111,7 +112,7 @@ func covered(v nodesconf.View) bool {
 	return slots == fleet.SlotCount
 }
 
-// Strangers are the seats that an instance has to be told of: it does not know them, or not at their addresses.
+// Strangers returns the members that an instance does not know, or knows at a wrong address.
 func Strangers(goal *fleet.ClusterGoal, v nodesconf.View) (seats []fleet.Seat) {
 	for _, seat := range goal.Seats() {
 		n, known := v.Node(seat.ID)

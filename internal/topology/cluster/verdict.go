@@ -10,7 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/health"
 )
 
-// Verdict: a cluster is down while a slot is not served. failing are the checks that count and do not hold.
+// Verdict returns the state for the failing checks. A cluster is down if any slot is unserved.
 func (Topology) Verdict(g health.Group, failing []fleet.Check) (fleet.GroupState, string) {
 	if lost(g) {
 		return fleet.GroupDown, whyLost(g)
@@ -25,7 +25,7 @@ func (Topology) Verdict(g health.Group, failing []fleet.Check) (fleet.GroupState
 	return fleet.GroupServing, fmt.Sprintf("%s serve with %s each.%s", health.Count(len(voters(g)), "shard"), health.Count(g.Spec.Copies()-1, "replica"), risks(g))
 }
 
-// risks says which further failure the cluster would not survive, and which shards are down to one copy.
+// risks describes the failures that the cluster would not survive, and shards with one copy left.
 func risks(g health.Group) (text string) {
 	alone := slices.DeleteFunc(voters(g), func(s health.Shard) bool {
 		return len(s.Servers) == 1 || slices.ContainsFunc(s.Servers, func(i *health.Instance) bool { return InStep(s, i) })
@@ -39,7 +39,7 @@ func risks(g health.Group) (text string) {
 	return text
 }
 
-// numbers is "shard 1", or "shards 1 and 3".
+// numbers formats shards as "shard 1" or "shards 1 and 3".
 func numbers(shards []health.Shard) string {
 	var out []string
 	for _, s := range shards {
@@ -88,8 +88,8 @@ func Unelectable(linkDownFor, nodeTimeout time.Duration, config fleet.Directives
 	return linkDownFor < 0 || linkDownFor.Seconds() > pingPeriod+(factor+1)*nodeTimeout.Seconds()
 }
 
-// Indispensable are the machines, and then the zones, after whose loss a slot would not be served by itself again.
-// There are none while a slot is not served anyway, or the shards are not known.
+// Indispensable returns the nodes, then the zones, whose loss the cluster would not recover from
+// automatically. It returns nil if a slot is already unserved or the shards are unknown.
 func Indispensable(g health.Group) (places []string) {
 	if lost(g) || len(g.Shards) == 0 {
 		return nil
@@ -112,7 +112,7 @@ func Indispensable(g health.Group) (places []string) {
 	return places
 }
 
-// survives: most masters are left to vote, and each that is not has a replica in step elsewhere.
+// survives reports whether most masters remain and each lost one has an in-sync replica left.
 func survives(g health.Group, gone func(*health.Instance) bool) bool {
 	left := 0
 	for _, s := range voters(g) {
@@ -125,7 +125,7 @@ func survives(g health.Group, gone func(*health.Instance) bool) bool {
 	return left >= fleet.Majority(len(voters(g)))
 }
 
-// InStep: it is a replica with a link to its shard's master.
+// InStep reports whether i is a replica in sync with its shard's master.
 func InStep(s health.Shard, i *health.Instance) bool {
 	return s.Master != nil && Says(i).Follows == s.Master.ID && i.Report.Redis.Link == "up" && !i.Report.Redis.LacksKeys
 }

@@ -8,14 +8,14 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Return: nobody fails over, so an instance returns as what it was,
-// unless it would serve an empty dataset to replicas that hold the data.
+// Return restarts an instance in its previous role, unless it would be a second master or replicate
+// an empty dataset to replicas that have data.
 func (Topology) Return(c fence.Case) fence.Decision {
 	if c.Self.Follows != (fleet.Addr{}) {
 		return fence.Follow(c, "as-it-was", c.Self.Follows, fmt.Sprintf("it was a replica of %s", c.Self.Follows))
 	}
 	if c.Self.NoRole && !followed(c) {
-		return onlyMaster(c) // its folder is gone, and it may have been a replica
+		return onlyMaster(c) // its directory is missing, and it may have been a replica
 	}
 	if now := masters(c); len(now) > 0 {
 		if len(now) == 1 && !c.Self.HasData {
@@ -35,16 +35,15 @@ func (Topology) Return(c fence.Case) fence.Decision {
 	return fence.Start("as-it-was", fleet.Addr{}, reason)
 }
 
-// followed: another server answers as this instance's replica, so that it was
-// the master.
+// followed reports whether another server replicates from this instance, proving it was master.
 func followed(c fence.Case) bool {
 	return slices.ContainsFunc(c.Servers, func(s fence.ServerView) bool {
 		return s.Answered && s.Role == fleet.RoleReplica && s.Master == c.Self.Addr
 	})
 }
 
-// First decides for an instance that never ran on this node: as its seed says while the
-// group forms, and later as the other servers say.
+// First decides an instance's first start on this node, using the seed during bootstrap and the
+// other servers' roles afterwards.
 func (Topology) First(c fence.Case) fence.Decision {
 	if c.Seed != nil {
 		return fence.Forming(c)
@@ -52,8 +51,7 @@ func (Topology) First(c fence.Case) fence.Decision {
 	return onlyMaster(c)
 }
 
-// onlyMaster has an instance follow the one server that says master. In a group of one it is
-// that itself.
+// onlyMaster starts an instance as a replica of the sole master, or as master in a group of one.
 func onlyMaster(c fence.Case) fence.Decision {
 	if d, held := fence.Unmounted(c); held {
 		return d

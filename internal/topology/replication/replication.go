@@ -1,5 +1,4 @@
-// Package replication is the topology of a master with replicas and nobody who would
-// promote one: the master stays who it is.
+// Package replication implements the topology of a master and replicas without automatic failover.
 package replication
 
 import (
@@ -9,24 +8,24 @@ import (
 	"github.com/redfleet/redfleet/internal/health"
 )
 
-// Topology is that of a group without automatic failover.
+// Topology implements the replication topology.
 type Topology struct{}
 
-// Parts are the servers alone.
+// Parts returns the servers.
 func (Topology) Parts(g fleet.GroupSpec) []fleet.Part {
 	return []fleet.Part{{Kind: fleet.KindRedis, Nodes: g.Nodes, Port: g.Port}}
 }
 
-// Voters are the servers' nodes.
+// Voters returns the server nodes.
 func (Topology) Voters(g fleet.GroupSpec) []string { return g.Nodes }
 
-// FailsOver is what nobody does here.
+// FailsOver returns false.
 func (Topology) FailsOver() bool { return false }
 
 // Goal has nothing to add.
 func (Topology) Goal(*fleet.InstanceGoal, fleet.GroupSpec, fleet.Group) {}
 
-// AsMade takes out what a spec of another topology says.
+// AsMade clears the settings of other topologies.
 func (Topology) AsMade(g fleet.GroupSpec, _ fleet.InstanceGoal) fleet.GroupSpec {
 	g.Sentinel, g.OnCrash = fleet.SentinelSpec{}, ""
 	return g
@@ -38,5 +37,5 @@ func (Topology) WithMembers(g fleet.GroupSpec, m fleet.Membership) fleet.GroupSp
 	return g
 }
 
-// Checks are the common ones.
+// Checks returns the common checks.
 func (Topology) Checks(common []health.Check) []health.Check { return common }

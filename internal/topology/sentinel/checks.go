@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/health"
 )
 
-// The checks of a group with sentinels, by name.
+// Names of the Sentinel-specific checks.
 const (
 	CheckMaster     = "sentinel-master"
 	CheckPeers      = "sentinel-peers"
@@ -21,8 +21,7 @@ const (
 	CheckFailover   = "failover"
 )
 
-// Checks puts those of the sentinels before the last one that groups without them have, and
-// the failover at the end.
+// Checks inserts the Sentinel checks before the last common check, and appends CheckFailover.
 func (Topology) Checks(common []health.Check) []health.Check {
 	on := func(name string, look func(health.Group, *health.Finding)) health.Check {
 		return health.Check{Name: name, Needs: fleet.KindSentinel, Look: look}
@@ -39,8 +38,7 @@ func (Topology) Checks(common []health.Check) []health.Check {
 	}, common[last:], []health.Check{on(CheckFailover, checkFailover)})
 }
 
-// checkMaster: every sentinel names the server whose ROLE is master, and
-// watches nothing else.
+// checkMaster checks that every sentinel names the actual master and monitors nothing else.
 func checkMaster(g health.Group, f *health.Finding) {
 	f.Want = "every sentinel names the master by ROLE and watches " + g.Spec.Sentinel.MasterName + " alone"
 	if g.Master == nil {
@@ -71,8 +69,8 @@ func orNobody(names []string) string {
 	return health.List(names)
 }
 
-// checkPeers: every sentinel knows exactly the others, by address and
-// id: a wrong or additional one is a vote that nobody can give (hazard S4).
+// checkPeers checks that every sentinel knows exactly its peers, by address and ID. A wrong or
+// extra entry counts as a voter that never votes (hazard S4).
 func checkPeers(g health.Group, f *health.Finding) {
 	f.Want = fmt.Sprintf("every sentinel knows exactly the %d others by address and id", len(g.Sentinels)-1)
 	f.Seen = health.Count(len(health.Live(g.Sentinels)), "complete list")
@@ -111,9 +109,8 @@ func comparePeers(g health.Group, f *health.Finding, s *health.Instance) {
 	}
 }
 
-// checkReplicas: every sentinel lists exactly the servers beside its
-// master. A foreign entry is dangerous: Sentinel would make that server a
-// replica and wipe it, or promote it (hazard S14).
+// checkReplicas checks that every sentinel lists exactly the group's replicas. Sentinel could wipe
+// or promote an unrelated server in its list (hazard S14).
 func checkReplicas(g health.Group, f *health.Finding) {
 	f.Want = "every sentinel lists exactly the servers beside the master"
 	f.Seen = health.Count(len(health.Live(g.Sentinels)), "complete list")
@@ -139,8 +136,8 @@ func checkReplicas(g health.Group, f *health.Finding) {
 	}
 }
 
-// checkReach: each sentinel that runs has an answer from each other one
-// since it started. Lists and CKQUORUM prove nothing of it (hazard S21).
+// checkReach checks that each running sentinel has had a reply from every peer since it started.
+// Peer lists and CKQUORUM do not show this (hazard S21).
 func checkReach(g health.Group, f *health.Finding) {
 	f.Want = "each sentinel has an answer from each other one since it started"
 	pairs := 0
@@ -163,7 +160,7 @@ func checkReach(g health.Group, f *health.Finding) {
 	f.Seen = health.Count(pairs, "pair") + " answered"
 }
 
-// checkQuorum: each sentinel has the spec's quorum and says that it is met.
+// checkQuorum checks that each sentinel has the spec's quorum and can reach it.
 func checkQuorum(g health.Group, f *health.Finding) {
 	want := g.Spec.Sentinel.Quorum
 	f.Want = fmt.Sprintf("quorum %d, CKQUORUM OK on each sentinel", want)
@@ -183,8 +180,8 @@ func checkQuorum(g health.Group, f *health.Finding) {
 	}
 }
 
-// checkMajority: enough sentinels are reached to authorise a failover. How many
-// there are, and where, is said beside it (hazard S17).
+// checkMajority checks that enough sentinels are reachable to authorize a failover. It adds notes
+// on their number and placement (hazard S17).
 func checkMajority(g health.Group, f *health.Finding) {
 	q := g.Quorum
 	f.Want = fmt.Sprintf("at least %d of %s reachable", g.Quorum.Majority, health.Count(len(g.Sentinels), "sentinel"))
@@ -199,8 +196,7 @@ func checkMajority(g health.Group, f *health.Finding) {
 	}
 }
 
-// placement says what the number and the places of the sentinels cannot
-// survive.
+// placement describes weaknesses in the number and placement of the sentinels.
 func placement(g health.Group) []string {
 	var notes []string
 	n := len(g.Sentinels)
@@ -220,8 +216,8 @@ func placement(g health.Group) []string {
 	return notes
 }
 
-// checkPromotable: most sentinels see a replica that they could promote. CKQUORUM
-// does not look at that (hazard S6).
+// checkPromotable checks that most sentinels see a promotable replica, which CKQUORUM does not
+// cover (hazard S6).
 func checkPromotable(g health.Group, f *health.Finding) {
 	if len(g.Servers) == 1 {
 		f.Want = "nothing: the group has one server"
@@ -252,10 +248,9 @@ func noneAt(nodes []string) string {
 	return ", none on " + health.List(nodes)
 }
 
-// checkFailover: no sentinel is carrying a failover out. The one that leads goes
-// on until it has seen every replica reconfigured; a second failover meanwhile can
-// leave it on the address of a master that is down (hazard S22), so nobody stops or
-// reboots anything before this holds.
+// checkFailover checks that no failover is running. The leader continues until every replica is
+// reconfigured, and a second failover meanwhile can leave it pointing at a dead master (hazard
+// S22). Nothing should be stopped or rebooted until this check passes.
 func checkFailover(g health.Group, f *health.Finding) {
 	f.Want = "no sentinel is carrying a failover out: wait for it before the next restart"
 	f.Seen = "none of " + health.Count(len(health.Live(g.Sentinels)), "sentinel")

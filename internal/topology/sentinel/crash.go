@@ -11,22 +11,20 @@ import (
 )
 
 const (
-	// askMargin is how long an agent has, at most, from giving the role up to its
-	// request, with as much again for a machine that is busy.
+	// askMargin is the time that an agent has between giving up the master role and requesting a
+	// failover, doubled for busy hosts.
 	askMargin = 3 * time.Second
-	// quickMargin is kept from down-after for a master that starts again: the
-	// server has to listen and each sentinel to connect to it again, which it tries
-	// once a second.
+	// quickMargin is the part of down-after reserved for a restarted master to listen and for the
+	// sentinels to reconnect, which they try once a second.
 	quickMargin = 2500 * time.Millisecond
-	// loadRate is a careful guess, in bytes a second, of how fast data files load.
-	// Sentinel counts a master as down that is still loading after
-	// master-reboot-down-after-period, which is down-after (hazard S8).
+	// loadRate is a conservative data loading speed in bytes per second. Sentinel considers a
+	// master down if it is still loading after master-reboot-down-after-period, which is set to
+	// down-after (hazard S8).
 	loadRate = 20 << 20
 )
 
-// gaveUp keeps an instance whose agent gave the master's role up from starting as
-// the master, until no failover can come from that agent's request any more (S20).
-// As a replica it may start at any time.
+// gaveUp blocks a start as master after the agent gave up that role, until the agent's request can
+// no longer cause a failover (S20). A start as replica is always allowed.
 func gaveUp(c fence.Case, d fence.Decision) fence.Decision {
 	if !c.Self.GaveUp || !d.Start || d.Follow != (fleet.Addr{}) {
 		return d
@@ -37,9 +35,9 @@ func gaveUp(c fence.Case, d fence.Decision) fence.Decision {
 		wait = downAfter + settleMargin
 		why = fmt.Sprintf("its agent asked the sentinel on %s for a failover", c.Self.Asked)
 		if !answers(c.Sentinels, c.Self.Asked) {
-			// It may have stalled with the request unread. When it goes on it waits
-			// 30 s (TILT) and hears meanwhile who is master; if nobody else is by then,
-			// its own failover has this long.
+			// The sentinel may have stalled with the request unread. On resuming, it spends 30 s in
+			// TILT and learns of any new master. If there is none, its own failover can take this
+			// long.
 			wait += failoverTimeout
 			why += ", which does not answer now"
 		}
@@ -54,12 +52,11 @@ func answers(views []fence.SentinelView, node string) bool {
 	return slices.ContainsFunc(views, func(v fence.SentinelView) bool { return v.Node == node && v.Answered })
 }
 
-// quickRestart lets a master that crashed start again where that is safe: no
-// sentinel can begin a failover before it answers again. All that answer must be
-// far from counting it as down, they must be a majority, and the quorum no smaller,
-// so that those that do not answer can begin none either. It has its data, which is
-// little enough to be loaded in time, and it gets one such try. A machine that was booted
-// since may have lost what a replica has (promise data-wins).
+// quickRestart lets a crashed master restart if no sentinel can begin a failover first. All
+// responding sentinels must be well short of down-after. They and the quorum must each be a
+// majority, so that the others cannot fail over either. The data must be present and load in time,
+// and only one attempt is allowed. A rebooted host is excluded, because it may have lost writes
+// that a replica has (promise data-wins).
 func quickRestart(c fence.Case, need int) (fence.Decision, bool) {
 	switch {
 	case !c.Restart, c.Self.Retried, c.Self.Rebooted, c.Self.GaveUp, c.Quorum < need:

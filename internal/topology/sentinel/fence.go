@@ -11,15 +11,15 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// youngMargin is kept from down-after when a sentinel's youth is the evidence:
-// it covers the time between the sentinel's answer and the server's first PONG.
+// youngMargin is subtracted from down-after when relying on a sentinel's short uptime. It covers
+// the time between the sentinel's reply and the server's first PONG.
 const youngMargin = 2 * time.Second
 
-// settleMargin is added to down-after where no sentinel sees a replica that it
-// could promote, but one answers: sentinels look again within a second or two.
+// settleMargin is added to down-after when a replica responds but is not yet promotable. Sentinels
+// refresh their view within two seconds.
 const settleMargin = 3 * time.Second
 
-// Return decides for an instance that ran here before.
+// Return decides whether an instance that has run on this node may start again.
 func (Topology) Return(c fence.Case) fence.Decision { return gaveUp(c, decide(c)) }
 
 func decide(c fence.Case) fence.Decision {
@@ -35,7 +35,7 @@ func decide(c fence.Case) fence.Decision {
 	case votes < need && c.Seed != nil:
 		return decideForming(c, answered)
 	case votes < need && c.Self.Follows != (fleet.Addr{}):
-		// A replica harms nobody: whoever is master, sentinels point it there.
+		// Starting as a replica is safe: Sentinel points it at the right master.
 		return fence.Follow(c, "as-it-was", c.Self.Follows, fmt.Sprintf(
 			"it was a replica of %s; %d of %d sentinels could be asked", c.Self.Follows, answered, len(c.Sentinels)))
 	case votes < need:
@@ -65,8 +65,8 @@ func majorityMaster(views []fence.SentinelView) (named fleet.Addr, votes, answer
 	return named, votes, answered
 }
 
-// decideForming: no client uses the group yet, and its sentinels may not have
-// started; the role on disk counts unless a sentinel that runs names another.
+// decideForming decides a restart during bootstrap, when the sentinels may not be running yet. The
+// role on disk applies unless a running sentinel names another master.
 func decideForming(c fence.Case, answered int) fence.Decision {
 	for _, v := range c.Sentinels {
 		if v.Answered && v.Names != (fleet.Addr{}) && v.Names != c.Seed.Master {
@@ -78,13 +78,13 @@ func decideForming(c fence.Case, answered int) fence.Decision {
 	elected := c.Seed.Master == c.Self.Addr
 	switch {
 	case elected && c.Self.Follows != (fleet.Addr{}):
-		// A failover came while it formed. A replica harms nobody.
+		// A failover happened during bootstrap. Starting as a replica is safe.
 		return fence.Follow(c, "as-it-was", c.Self.Follows, fmt.Sprintf("it was made a replica of %s while the group formed", c.Self.Follows))
 	case !elected && c.Self.Follows == (fleet.Addr{}) && !c.Self.NoRole:
 		return fence.Hold("forming-disagree", fmt.Sprintf(
 			"the group forms with %s as its master, but this node was made master since: waiting for a majority of the sentinels", c.Seed.Master))
 	case !elected && c.Seed.Fresh:
-		if d, late := fence.CameLate(c, c.Seed.Master); late && c.Self.Placed { // else it is the probe that it has
+		if d, late := fence.CameLate(c, c.Seed.Master); late && c.Self.Placed { // otherwise its only data is the probe
 			return d
 		}
 		return fence.Start("forming", c.Seed.Master, reason)
@@ -95,24 +95,23 @@ func decideForming(c fence.Case, answered int) fence.Decision {
 		return d
 	}
 	if c.Self.Ran || unseen(c) {
-		// The group may serve by now, under another master, and this node not know:
-		// its agent ended before the news came.
+		// The group may have started serving under another master while this agent was down.
 		return noMajority(c, fmt.Sprintf(
 			"it ran as the master while the group formed, and %d of %d sentinels answered since; it starts again on the word of a majority", answered, len(c.Sentinels)))
 	}
 	return fence.Start("forming", fleet.Addr{}, reason)
 }
 
-// unseen: the instance ran, though its agent ended or stood still before it noted that. The group
-// was elected as empty and there is data here, or a replica had a link to this node and has some:
-// after a loss of power that can be more than this disk has.
+// unseen reports whether the instance ran without its agent recording the start. The evidence is
+// local data in a group elected as empty, or a replica with data that was linked to this node.
+// After a power loss, that replica may have more data than this disk.
 func unseen(c fence.Case) bool {
 	return c.Seed.Fresh && c.Self.HasData || slices.ContainsFunc(c.Servers, func(v fence.ServerView) bool {
 		return v.Answered && v.Role == fleet.RoleReplica && v.Master == c.Self.Addr && v.LinkDownFor >= 0 && v.Keys > 0 && !v.OnlyProbe
 	})
 }
 
-// decideFollow: the majority names another master.
+// decideFollow handles a majority that names another master.
 func decideFollow(c fence.Case, named fleet.Addr) fence.Decision {
 	if v, ok := newer(c.Sentinels, named); ok && v.Names == c.Self.Addr {
 		return fence.Hold("newer-epoch", fmt.Sprintf(
@@ -121,7 +120,7 @@ func decideFollow(c fence.Case, named fleet.Addr) fence.Decision {
 	return fence.Follow(c, "follow", named, fmt.Sprintf("a majority of the sentinels names %s", named))
 }
 
-// decideNamed: the majority still names this instance, which is down.
+// decideNamed handles a majority that still names this stopped instance as master.
 func decideNamed(c fence.Case, need int) fence.Decision {
 	if v, ok := switching(c.Sentinels); ok {
 		return fence.Hold("failover-under-way", fmt.Sprintf("the sentinel on %s is failing over", v.Node))
@@ -173,10 +172,9 @@ func decideNamed(c fence.Case, need int) fence.Decision {
 	return fence.Start("no-replica", fleet.Addr{}, "a majority of the sentinels names this node, and no replica could be promoted")
 }
 
-// newer finds a sentinel that names another master under a higher configuration
-// epoch than all that name this one. Among sentinels the higher epoch counts,
-// not the number: one that saw a failover right before a power loss is believed
-// by the others as soon as its hello reaches them.
+// newer finds a sentinel that names another master in a higher config epoch than any vote for
+// named. The epoch outweighs a majority: a sentinel that saw a failover just before a power loss
+// convinces the others with its first hello.
 func newer(views []fence.SentinelView, named fleet.Addr) (fence.SentinelView, bool) {
 	var best fence.SentinelView
 	var epoch uint64
@@ -192,9 +190,8 @@ func newer(views []fence.SentinelView, named fleet.Addr) (fence.SentinelView, bo
 	return best, best.Answered && best.Epoch > epoch
 }
 
-// switching finds a sentinel that leads a failover. One that has promoted this very server and
-// waits for it to answer promotes no other, and would wait for ever. In TILT it judges nobody: what
-// it says is old.
+// switching finds a sentinel that is leading a failover. To avoid a deadlock, it skips a sentinel
+// that promoted this server and is waiting for it, unless TILT makes that state stale.
 func switching(views []fence.SentinelView) (fence.SentinelView, bool) {
 	for _, v := range views {
 		if v.Answered && fence.FailsOver(v) && (!v.Awaits || v.Tilt) {
@@ -215,9 +212,8 @@ func awake(views []fence.SentinelView) int {
 	return n
 }
 
-// young counts the sentinels that answered and cannot have seen this master
-// down for down-after, since they have not run for so long. An uptime is told by
-// the clock, so that of a sentinel in TILT, whose clock may have jumped, is none.
+// young counts the responding sentinels whose uptime is too short to have seen this master down for
+// down-after. Sentinels in TILT are excluded, because a clock jump distorts their uptime.
 func young(views []fence.SentinelView, downAfter time.Duration) int {
 	n := 0
 	for _, v := range views {
@@ -228,17 +224,17 @@ func young(views []fence.SentinelView, downAfter time.Duration) int {
 	return n
 }
 
-// heardMargin is what the uptime of a sentinel, which counts whole seconds, can be ahead
-// of the silence of a master that it never heard, with half a second for its start.
+// heardMargin is how far a sentinel's uptime can exceed the silence of a master that it never
+// reached: one second of rounding plus half a second for startup.
 const heardMargin = 1500 * time.Millisecond
 
-// survived: a sentinel heard this master and has run ever since, and a replica answers
-// with data. So not all lost their power with this machine, and that replica may have
-// what this one's disk had not synced: it rather waits for the failover than that it
-// takes the last second from a server that has it (promise data-wins). Where the sentinels were
-// started anew for a new address, a replica says so that has had a link since its start. Whether the
-// sentinel can promote a replica does not count: it cannot for a second, each time it
-// has counted the master out, until it has asked the replicas anew.
+// survived reports whether a sentinel outlived this master and a replica responds with data. The
+// power loss was then partial, and the replica may have writes that the master had not synced to
+// disk, so the master must await a failover (promise data-wins). If the sentinels were restarted
+// for an address change, a replica that has had a link since it started is the evidence instead.
+//
+// Promotability is ignored, because Sentinel needs a second to refresh its replicas each time it
+// marks the master down.
 func survived(c fence.Case) bool {
 	return slices.ContainsFunc(c.Servers, func(s fence.ServerView) bool {
 		lived := livedOn(c) || c.Self.Renumbered && c.Self.Rebooted && s.LinkDownFor >= 0
@@ -246,9 +242,8 @@ func survived(c fence.Case) bool {
 	})
 }
 
-// livedOn finds a sentinel that heard this master and has run ever since. A young one
-// counts only where this machine was booted since: else the master's process alone has
-// ended, its disk has all, and it need not wait.
+// livedOn reports whether a sentinel has been running since it last reached this master. A young
+// sentinel counts only if this host rebooted, because a process crash loses nothing on disk.
 func livedOn(c fence.Case) bool {
 	return slices.ContainsFunc(c.Sentinels, func(v fence.SentinelView) bool {
 		old := v.Uptime+youngMargin >= c.DownAfter
@@ -256,12 +251,12 @@ func livedOn(c fence.Case) bool {
 	})
 }
 
-// heard: the master has answered this sentinel; or the sentinel has run for longer than
-// it has named this master, which ended before it could answer.
+// heard reports whether the master has replied to the sentinel, or exited before replying to a
+// sentinel that was already running when it became master.
 func heard(v fence.SentinelView) bool { return v.Heard || v.Uptime > v.Silence+heardMargin }
 
-// watchedFor is how long this instance has been down under the eyes of a majority: sentinels that came
-// back with it have to see for themselves that it is down before they promote another.
+// watchedFor returns how long a majority has observed this instance as down. Restarted sentinels
+// must observe the outage themselves before they promote a replica.
 func watchedFor(c fence.Case, need int) time.Duration {
 	var uptimes []time.Duration
 	for _, v := range c.Sentinels {
@@ -277,9 +272,8 @@ func watchedFor(c fence.Case, need int) time.Duration {
 	return min(c.DownFor, uptimes[need-1])
 }
 
-// mayBeFurther: beside a server without an append-only file another one is silent that a sentinel has
-// not counted as down, as one that stands still for a moment. Whether it has more than the last
-// snapshot it cannot say.
+// mayBeFurther finds an unresponsive server that a sentinel still considers up, if this instance
+// has no AOF. That server may only be stalled and be ahead of the last snapshot.
 func mayBeFurther(c fence.Case) (fleet.Addr, bool) {
 	for _, s := range c.Servers {
 		if c.Self.Volatile && !s.Answered && slices.ContainsFunc(c.Sentinels, func(v fence.SentinelView) bool {
@@ -291,8 +285,7 @@ func mayBeFurther(c fence.Case) (fleet.Addr, bool) {
 	return fleet.Addr{}, false
 }
 
-// replicaAnswers: a server that answers may be promotable in a moment, when a
-// sentinel has reached it again.
+// replicaAnswers finds a responding replica, which may be promotable once Sentinel reconnects.
 func replicaAnswers(c fence.Case) (fleet.Addr, bool) {
 	for _, s := range c.Servers {
 		if s.Answered && s.Role == fleet.RoleReplica {
@@ -302,8 +295,8 @@ func replicaAnswers(c fence.Case) (fleet.Addr, bool) {
 	return fleet.Addr{}, false
 }
 
-// promotable finds a sentinel that could promote a replica now: not one whose failover
-// has promoted this server and waits for it, nor one that only such votes could elect.
+// promotable finds a sentinel that could promote a replica now. It skips sentinels that are waiting
+// for this server, or that need the votes of such sentinels.
 func promotable(views []fence.SentinelView, need int) (node string, replica fleet.Addr, ok bool) {
 	for _, v := range views {
 		if v.Answered && !v.Awaits && len(v.Promotable) > 0 && !outvoted(views, v, need) {
@@ -313,9 +306,8 @@ func promotable(views []fence.SentinelView, need int) (node string, replica flee
 	return "", fleet.Addr{}, false
 }
 
-// newerElsewhere holds a server without an append-only file, which would come
-// back as the master with its last snapshot, while a replica that answers is
-// further in the same history (promises no-empty-master, data-wins).
+// newerElsewhere blocks a master without an AOF if a responding replica is ahead of its snapshot in
+// the same history (promises no-empty-master, data-wins).
 func newerElsewhere(c fence.Case) (fence.Decision, bool) {
 	by, outrun := fence.Outrun(c)
 	if !outrun {

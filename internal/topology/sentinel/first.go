@@ -7,8 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// First decides for an instance that never ran on this node: as its seed says while the
-// group forms, and later as the sentinels say.
+// First decides an instance's first start on this node, using the seed during bootstrap and the
+// sentinels afterwards.
 func (Topology) First(c fence.Case) fence.Decision {
 	named, votes, answered := majorityMaster(c.Sentinels)
 	need := len(c.Sentinels)/2 + 1
@@ -22,32 +22,29 @@ func (Topology) First(c fence.Case) fence.Decision {
 		if d, held := fence.CameLate(c, named); held {
 			return d
 		}
-		// Sentinels learn of a replica from its master alone: one that begins to follow
-		// a master which is being replaced would stay with it, unknown to all of them. A
-		// sentinel, which asks here without an address, hears of the new one from its
-		// peers, to which its agent introduces it, and its vote may be needed.
+		// Sentinels discover replicas only through the master, so a replica that attaches during a
+		// failover would be stranded. A new sentinel (no Self.Addr) need not wait: its agent
+		// introduces it to peers that announce the new master, and its vote may be needed.
 		if v, ok := switching(c.Sentinels); ok && c.Self.Addr != (fleet.Addr{}) {
 			return fence.Hold("failover-under-way", fmt.Sprintf("it is new here, and the sentinel on %s is failing over", v.Node))
 		}
 		return decideFollow(c, named)
 	}
-	// The sentinels know this node, which has forgotten itself: a machine that
-	// was made anew. What it held is unknown and so counts as data.
+	// The sentinels name this node, but it has no local state, as after a reinstall. Assume that it
+	// had data.
 	c.Self.HadData = true
 	return gaveUp(c, decideNamed(c, need))
 }
 
-// movedOn: while the group forms, its sentinels have made another server the master than
-// the elected one. For a server that is new by then, or has lost its disk, the seed is of
-// the past: it would follow one that follows it.
+// movedOn reports whether the sentinels replaced the elected master during bootstrap. The seed is
+// then stale, and could make a new or wiped server replicate from its own replica.
 func movedOn(c fence.Case, named fleet.Addr, majority bool) bool {
 	return c.Self.Addr != c.Seed.Master && majority && named != c.Seed.Master
 }
 
-// forming: the seed's role counts, unless the group's sentinels run already where this is
-// the elected master: they know the replicas from their first file, and may have counted
-// this node out before it ever ran and be about to promote one (hazard S20). From their
-// majority on it starts as any old master does.
+// forming applies the seed's role, unless this is the elected master and a majority of the
+// sentinels is already running. They know the replicas from their initial configuration and may be
+// about to promote one (hazard S20), so the rules for a returning master apply.
 func forming(c fence.Case) fence.Decision {
 	named, votes, answered := majorityMaster(c.Sentinels)
 	need := len(c.Sentinels)/2 + 1
@@ -58,11 +55,11 @@ func forming(c fence.Case) fence.Decision {
 			return d
 		}
 		return decideFollow(c, named) // with its own data or without
-	case !c.Seed.Fresh && !c.Self.HasData: // it lost what it was elected for
+	case !c.Seed.Fresh && !c.Self.HasData: // it lost the data that it was elected for
 	case votes >= need:
 		return decideNamed(c, need)
 	case answered >= need:
-		// One has promoted a replica and the others are about to hear of it.
+		// One sentinel promoted a replica, and the others do not know yet.
 		return fence.Hold("forming-disagree", fmt.Sprintf(
 			"it was elected as the initial master, and the %d sentinels that answer name different masters: waiting until they agree", answered))
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// noMajority holds an instance for which too few sentinels agree on a master. If an operator overrides that, those that
-// answer decide: the override stands in for the silent ones, and never contradicts an answer.
+// noMajority blocks an instance because too few sentinels agree on a master. An operator's override
+// substitutes for the missing responses, but never contradicts those received.
 func noMajority(c fence.Case, reason string) fence.Decision {
 	if !c.Forced {
 		return fence.Hold(fence.RuleNoMajority, reason)

@@ -7,10 +7,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fence"
 )
 
-// byLot says what ends the wait of a master whose failover has not come in a whole round, where
-// not every sentinel could carry it out (hazard S23). Each round is led by whoever is first, and
-// one that finds no replica gives up. The master does not start instead: the able one may be
-// elected in that very moment.
+// byLot returns advice for a failover that is a full round overdue when only some sentinels can
+// promote a replica (hazard S23). Each round has a random leader, which gives up if it has no
+// candidate. The master stays blocked, because the capable sentinel could be elected at any moment.
 func byLot(c fence.Case, able string) string {
 	i := slices.IndexFunc(c.Sentinels, func(v fence.SentinelView) bool { return v.Answered && !v.Tilt && len(v.Promotable) == 0 })
 	if i < 0 || c.DownFor <= 2*c.FailoverTimeout {

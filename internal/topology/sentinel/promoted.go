@@ -8,9 +8,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// chosen holds a replica that ended between its choice and its promotion, and whose files lack what
-// another server has: its priority counts no more, and once it answers it is promoted as it is. The
-// sentinel gives it up after failover_timeout.
+// chosen blocks a replica that exited after being selected for promotion, if its files may lack
+// data that another server has. Sentinel would promote it as soon as it responded, regardless of
+// its priority, and gives up only after failover_timeout.
 func chosen(c fence.Case) (fence.Decision, bool) {
 	i := slices.IndexFunc(c.Sentinels, func(v fence.SentinelView) bool { return v.Chose })
 	other := slices.IndexFunc(c.Servers, func(s fence.ServerView) bool {
@@ -25,12 +25,10 @@ func chosen(c fence.Case) (fence.Decision, bool) {
 			"where there is no master, SENTINEL FAILOVER on one other sentinel makes one sooner", c.Sentinels[i].Node, c.Servers[other].Addr)), true
 }
 
-// untilRestarted adds to the reason for which a promoted server is held, since another one has its
-// data, what ends that where nothing else does: the sentinel that promoted it waits for it
-// (SentinelView.Awaits), and this server for another to be promoted, which the other sentinels do
-// where they are a majority without that one, and know a replica. One that was started anew leads
-// nothing, and votes for the next failover. redfleet does not restart it by itself (promise
-// fail-static).
+// untilRestarted adds advice to d for a possible deadlock: a sentinel waits for the server that it
+// promoted (SentinelView.Awaits), while that server waits for a replica with data to be promoted.
+// The other sentinels resolve this only if they form a majority and know a replica. Restarting the
+// waiting sentinel frees its vote, but redfleet never does so automatically (promise fail-static).
 func untilRestarted(c fence.Case, d fence.Decision) fence.Decision {
 	data := slices.ContainsFunc(c.Servers, func(s fence.ServerView) bool {
 		return s.Answered && s.Role == fleet.RoleReplica && (s.Keys > 0 || s.Loading)
@@ -44,11 +42,10 @@ func untilRestarted(c fence.Case, d fence.Decision) fence.Decision {
 	return d
 }
 
-// outvoted: among the sentinels that one reaches, so many wait for this very server that
-// the others are no majority. One that waits for it does not know this server as a master
-// yet, by whose address it is asked for its vote, and gives none (sentinel.c,
-// sentinelCommand, IS-MASTER-DOWN-BY-ADDR); nobody is elected until this server answers
-// (as where the third sentinel lost its disk).
+// outvoted reports whether v lacks a majority because its peers are waiting for this server. A
+// waiting sentinel does not yet know this server as master, so it ignores vote requests for that
+// address (sentinel.c, sentinelCommand, IS-MASTER-DOWN-BY-ADDR). No leader is then elected until
+// this server responds, for example when the third sentinel has lost its disk.
 func outvoted(views []fence.SentinelView, v fence.SentinelView, need int) bool {
 	votes, waits := v.Usable, false
 	for _, other := range views {
@@ -60,7 +57,7 @@ func outvoted(views []fence.SentinelView, v fence.SentinelView, need int) bool {
 			votes, waits = votes-1, true
 		}
 		if !other.Awaits && !reached {
-			votes++ // it may reach that one in a moment
+			votes++ // v may reach this peer soon
 		}
 	}
 	return waits && votes < need

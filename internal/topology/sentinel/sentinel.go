@@ -1,5 +1,5 @@
-// Package sentinel is the topology in which Redis Sentinel decides who is master
-// (promise sentinel-owns-master).
+// Package sentinel implements the topology in which Redis Sentinel chooses the master (promise
+// sentinel-owns-master).
 package sentinel
 
 import (
@@ -10,10 +10,10 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Topology is that of a group with sentinels.
+// Topology implements the sentinel topology.
 type Topology struct{}
 
-// Parts are the servers and the sentinels.
+// Parts returns the servers and the sentinels.
 func (Topology) Parts(g fleet.GroupSpec) []fleet.Part {
 	return []fleet.Part{
 		{Kind: fleet.KindRedis, Nodes: g.Nodes, Port: g.Port},
@@ -21,27 +21,26 @@ func (Topology) Parts(g fleet.GroupSpec) []fleet.Part {
 	}
 }
 
-// Voters are the sentinels' nodes.
+// Voters returns the sentinel nodes.
 func (Topology) Voters(g fleet.GroupSpec) []string { return g.Sentinel.Nodes }
 
-// FailsOver is what the sentinels do.
+// FailsOver returns true.
 func (Topology) FailsOver() bool { return true }
 
-// ID is the myid of a group's sentinel on a node. It is chosen here so
-// that sentinels can be told of each other before they meet, and it is the same
-// again after a lost disk, so that no ghost voter stays behind (hazards S1, S4).
+// ID returns the myid of a group's sentinel on a node. It is deterministic, so that sentinels can
+// be introduced before they meet and a lost disk leaves no stale voter (hazards S1, S4).
 func ID(groupID, node string) string {
 	sum := sha1.Sum([]byte(groupID + "/" + node)) //nolint:gosec // see above
 	return hex.EncodeToString(sum[:])
 }
 
-// Goal adds the sentinels' ids and how they watch the group.
+// Goal adds the sentinel IDs and the monitor settings.
 func (Topology) Goal(goal *fleet.InstanceGoal, g fleet.GroupSpec, rec fleet.Group) {
 	for i := range goal.Sentinels {
 		m := &goal.Sentinels[i]
 		m.ID = ID(rec.ID, m.Node)
 		if was := rec.Adopted.Instance(m.Node, fleet.KindSentinel); was != nil {
-			m.ID = was.MyID // it keeps its own
+			m.ID = was.MyID // an adopted sentinel keeps its ID
 		}
 	}
 	goal.Shared = rec.Adopted.Sharing()
@@ -60,7 +59,7 @@ func (Topology) Goal(goal *fleet.InstanceGoal, g fleet.GroupSpec, rec fleet.Grou
 	}
 }
 
-// AsMade takes from a goal what the spec's part for the sentinels was.
+// AsMade copies a goal's Sentinel settings into the spec.
 func (Topology) AsMade(g fleet.GroupSpec, goal fleet.InstanceGoal) fleet.GroupSpec {
 	if len(goal.Sentinels) > 0 {
 		g.Sentinel.Nodes, g.Sentinel.Port = nil, goal.Sentinels[0].Addr.Port

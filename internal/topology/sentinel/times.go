@@ -8,8 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Quickest is how the sentinels watch at their most hasty. They differ from each other, and from a goal, while
-// a change is on its way and after a machine was away. Who wants to be there before any of them acts goes by this.
+// Quickest returns m with the lowest down-after and quorum of any sentinel, for callers that must
+// act before a sentinel does. Settings can differ during a change or after a node was offline.
 func Quickest(m fleet.Monitor, views []fence.SentinelView) fleet.Monitor {
 	for _, v := range views {
 		m.DownAfter = min(m.DownAfter, cmp.Or(fleet.Duration(v.DownAfter), m.DownAfter))
@@ -18,7 +18,7 @@ func Quickest(m fleet.Monitor, views []fence.SentinelView) fleet.Monitor {
 	return m
 }
 
-// slowest are the times for which somebody waits who wants each sentinel to have had its turn.
+// slowest returns the longest timeouts of any sentinel, for callers that must outwait them all.
 func slowest(c fence.Case) (downAfter, failoverTimeout time.Duration) {
 	downAfter, failoverTimeout = c.DownAfter, c.FailoverTimeout
 	for _, v := range c.Sentinels {

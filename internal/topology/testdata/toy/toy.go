@@ -1,5 +1,5 @@
-// Package toy is a third topology, for TestAThirdTopology: each server is the master of a
-// shard of its own. What it does not say is as in replication.
+// Package toy is a topology for TestAThirdTopology in which each server is the master of its own
+// shard. It inherits all other behavior from replication.
 package toy
 
 import (
@@ -12,7 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/topology/replication"
 )
 
-// Topology is that of a group of masters.
+// Topology implements a group of independent masters.
 type Topology struct{ replication.Topology }
 
 // Goal names each server's shard.
@@ -27,7 +27,7 @@ func (Topology) First(fence.Case) fence.Decision {
 	return fence.Start("own-shard", fleet.Addr{}, "nobody else has its shard")
 }
 
-// Return does so where its data is there.
+// Return restarts a server as master unless its data is missing.
 func (Topology) Return(c fence.Case) fence.Decision {
 	if c.Self.HadData && !c.Self.HasData {
 		return fence.Hold("shard-lost", "nobody else has its shard")
@@ -35,7 +35,7 @@ func (Topology) Return(c fence.Case) fence.Decision {
 	return fence.Start("own-shard", fleet.Addr{}, "nobody else has its shard")
 }
 
-// Checks leave out what makes sense for one master only.
+// Checks replaces the single-master checks with a shard check.
 func (Topology) Checks(common []health.Check) []health.Check {
 	hold := slices.DeleteFunc(slices.Clone(common), func(c health.Check) bool { return c.Name != "reports" && c.Name != "instances" })
 	return append(hold, health.Check{Name: "shards", Needs: fleet.KindRedis, Look: func(g health.Group, f *health.Finding) {
