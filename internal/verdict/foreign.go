@@ -9,15 +9,14 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Foreign tells why no coordinator writes anything: an agent belongs to a fleet which this
-// Consul does not know (hazards K5, K8). Empty where none does.
+// Foreign explains why coordinators must not write if an agent belongs to a fleet unknown to this
+// Consul (hazards K5, K8). Otherwise it returns "".
 //
-// Where Consul knows a fleet, such a report counts while its agent lives or a group of the spec
-// names its node: a machine that was switched on by mistake stops nobody once it is off again,
-// and one that is gone for good can be taken out by name.
+// If Consul has a fleet, a foreign report counts only while its agent is alive or the spec names
+// its node. Shutting down or removing that node therefore clears the condition.
 func Foreign(w fleet.World) string {
 	if w.Control == nil && damaged(w) {
-		return "" // it is there, and whoever reads its problem is told that it cannot be read
+		return "" // the unreadable control record is reported separately
 	}
 	for _, node := range slices.Sorted(maps.Keys(w.Reports)) {
 		r := w.Reports[node]
@@ -43,7 +42,7 @@ func ofAnother(node, id string, w fleet.World) string {
 		"or Consul was rebuilt, and then its snapshot has to be restored; ", node, id, w.Control.FleetID)
 }
 
-// damaged: the control record, redfleet/<fleet>/control, cannot be read.
+// damaged reports whether the control record, redfleet/<fleet>/control, is unreadable.
 func damaged(w fleet.World) bool {
 	for key := range w.Problems {
 		if parts := strings.Split(key, "/"); len(parts) == 3 && parts[2] == "control" {
@@ -53,7 +52,7 @@ func damaged(w fleet.World) bool {
 	return false
 }
 
-// named: a group of the spec is on the node.
+// named reports whether the spec places any group on node.
 func named(w fleet.World, node string) bool {
 	return w.Spec != nil && slices.ContainsFunc(w.Spec.Spec.WithDefaults().Groups, func(g fleet.GroupSpec) bool {
 		return slices.Contains(g.Nodes, node) || slices.Contains(g.Sentinel.Nodes, node)

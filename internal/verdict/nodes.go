@@ -7,18 +7,18 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Nodes is the document of `nodes -o json`.
+// Nodes is the output of `nodes -o json`.
 type Nodes struct {
 	Fleet string `json:"fleet"`
 	Nodes []Node `json:"nodes"`
 }
 
-// Node is one machine: one that reports, or that the spec names.
+// Node is a node that has a report or appears in the spec.
 type Node struct {
 	Name    string `json:"name"`
 	Address string `json:"address"`
 	Zone    string `json:"zone"`
-	// OK: its agent lives and follows what it is asked for; Problem says why not.
+	// OK is set if the agent is alive and follows its goal. Otherwise Problem explains why not.
 	OK        bool                 `json:"ok"`
 	Problem   string               `json:"problem"`
 	Labels    map[string]string    `json:"labels,omitempty"`
@@ -26,11 +26,11 @@ type Node struct {
 	Instances []Runs               `json:"instances"`
 	// Stale is set while its agent is offline. Instances are then from its last report.
 	Stale bool `json:"stale,omitempty"`
-	// Drained is there while it is.
+	// Drained is set while the node is drained.
 	Drained *fleet.Drain `json:"drained,omitempty"`
 }
 
-// Runs is an instance on a machine, as its agent last told. Role is a server's.
+// Runs is an instance as last reported by its agent. Role is set only for servers.
 type Runs struct {
 	ID    fleet.InstanceID `json:"id"`
 	Group string           `json:"group"`

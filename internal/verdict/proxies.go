@@ -10,11 +10,11 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// CheckProxies is there for each group that some proxy serves.
+// CheckProxies is present for each group that a proxy serves.
 const CheckProxies = "proxies"
 
-// WithProxies adds to each assessment its proxies, and the checks of them. They are no part of the coordinator's
-// verdict, by which operations go: a proxy stands on any machine, and must hold up nothing.
+// WithProxies adds the proxies and their checks to each assessment. The coordinator's own
+// assessment omits them, because a proxy can run on any host and must not block operations.
 func WithProxies(w fleet.World, groups []fleet.Assessment) []fleet.Assessment {
 	groups, names := slices.Clone(groups), slices.Sorted(maps.Keys(w.Proxies))
 	for i := range groups {
@@ -32,7 +32,7 @@ func WithProxies(w fleet.World, groups []fleet.Assessment) []fleet.Assessment {
 				a.Proxies, faulty = append(a.Proxies, p), faulty || wrong
 			}
 		}
-		if len(a.Proxies) > 0 && (a.Site == nil || a.Site.State.Serves()) { // a dormant site has nobody to lead to
+		if len(a.Proxies) > 0 && (a.Site == nil || a.Site.State.Serves()) { // a dormant site has no master to route to
 			a.Checks = append(slices.Clip(a.Checks), proxiesCheck(*a, faulty))
 			a.Checks = append(a.Checks, virtualAddressChecks(w, *a)...)
 		}
@@ -49,7 +49,7 @@ func onOfflineNode(w fleet.World, proxy string) bool {
 	return isNode && offline(w, proxy)
 }
 
-// masters are those that the records name; none where they do not name all.
+// masters returns the addresses of the group's masters, or nil if any is unknown.
 func masters(a fleet.Assessment) (out []fleet.Addr) {
 	if a.Master != nil {
 		return []fleet.Addr{a.Master.Addr}
@@ -67,7 +67,7 @@ func proxyStatus(rec fleet.ProxyRecord, g fleet.ProxyGroup, masters []fleet.Addr
 	r := rec.Report
 	p := fleet.ProxyStatus{Name: r.Name, State: printable(string(r.State)), Local: r.Local,
 		Virtual: printable(r.Virtual), Outside: printable(r.Outside), Version: printable(r.Version)}
-	if host := printable(r.Address); g.Port != 0 { // it has none before it knows the group's own
+	if host := printable(r.Address); g.Port != 0 { // 0 until the proxy learns the group's port
 		p.Address, p.ReadAddress = fleet.Addr{Host: host, Port: g.Port}, fleet.Addr{Host: host, Port: g.ReadPort}
 	}
 	switch {
@@ -89,7 +89,7 @@ func proxyStatus(rec fleet.ProxyRecord, g fleet.ProxyGroup, masters []fleet.Addr
 	return p, false
 }
 
-// printable: a report comes from an application's machine, and goes to an operator's terminal.
+// printable sanitizes text for the terminal, since proxy reports come from application hosts.
 func printable(text string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsPrint(r) {

@@ -1,7 +1,6 @@
-// Package verdict is what `redfleet status` and `redfleet verify` say, in the
-// form that programs rely on (docs/reference/json.md). It takes assessments as they are
-// and adds only what is no part of any group: a fleet without a spec, and
-// records that could not be read.
+// Package verdict defines the machine-readable output of `redfleet status` and `redfleet verify`
+// (docs/reference/json.md). It combines group assessments with fleet-wide problems, such as a
+// missing spec or unreadable records.
 package verdict
 
 import (
@@ -13,30 +12,30 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// The names of the checks that belong to the fleet and to no group.
+// Names of the fleet-wide checks.
 const (
-	// CheckSpec: a spec was applied and names at least one group.
+	// CheckSpec requires a spec with at least one group.
 	CheckSpec = "spec"
-	// CheckRecords: each record in Consul can be read, and every agent belongs to their fleet.
+	// CheckRecords requires that all records are readable and all agents belong to this fleet.
 	CheckRecords = "records"
-	// CheckDrained is there for each node that is drained, and holds: an operator wants it so.
+	// CheckDrained appears for each drained node. It passes, because a drain is intentional.
 	CheckDrained = "drained"
 )
 
-// Status is the document of `status -o json`.
+// Status is the output of `status -o json`.
 type Status struct {
 	Fleet  string             `json:"fleet"`
 	Groups []fleet.Assessment `json:"groups"`
-	// Requests are the operators' requests that are not done yet, oldest first.
+	// Requests lists the unfinished operations, oldest first.
 	Requests []Request `json:"requests"`
-	// Leader is the coordinator that leads, empty where none does; left out where the
-	// token may not see it.
+	// Leader names the leading coordinator. It is empty if there is none, and nil if the token
+	// cannot read it.
 	Leader *string `json:"leader,omitempty"`
-	// Halted says why no coordinator writes anything; left out where that is not so.
+	// Halted, if set, explains why the coordinators have stopped writing.
 	Halted string `json:"halted,omitempty"`
 }
 
-// Request is how far an operator's request has come.
+// Request is the progress of an operation.
 type Request struct {
 	ID     string             `json:"id"`
 	Kind   fleet.RequestKind  `json:"kind"`
@@ -47,12 +46,12 @@ type Request struct {
 	Groups []string           `json:"groups"`
 	Phase  fleet.RequestPhase `json:"phase"`
 	Waits  string             `json:"waits"`
-	// User and Cluster are for the words of the table.
+	// User and Cluster are used only for text output.
 	User    string               `json:"-"`
 	Cluster fleet.ClusterRequest `json:"-"`
 }
 
-// WithFleet adds what belongs to no group: the requests, and who leads.
+// WithFleet adds the unfinished operations and the coordinator state.
 func (s Status) WithFleet(w fleet.World) Status {
 	s.Leader, s.Halted = w.Leader, Foreign(w)
 	for _, id := range slices.Sorted(maps.Keys(w.Requests)) {
@@ -81,15 +80,14 @@ func NewStatus(name string, groups []fleet.Assessment) Status {
 	return s
 }
 
-// Verdict is the document of `verify -o json`.
+// Verdict is the output of `verify -o json`.
 type Verdict struct {
 	OK     bool          `json:"ok"`
 	Checks []fleet.Check `json:"checks"`
 }
 
-// New gathers the checks of the fleet and of the groups in only, or of every
-// group when only is empty. A verdict holds when there is a group and each
-// check holds.
+// New collects the fleet-wide checks and those of the groups in only, or of all groups if only is
+// empty. The verdict is OK if the spec has a group and every check passes.
 func New(w fleet.World, groups []fleet.Assessment, only ...string) Verdict {
 	v := Verdict{Checks: fleetChecks(w)}
 	for _, g := range groups {
@@ -102,13 +100,12 @@ func New(w fleet.World, groups []fleet.Assessment, only ...string) Verdict {
 	return v
 }
 
-// Failed are the checks that do not hold.
+// Failed returns the failed checks.
 func (v Verdict) Failed() []fleet.Check {
 	return slices.DeleteFunc(slices.Clone(v.Checks), func(c fleet.Check) bool { return c.OK })
 }
 
-// fleetChecks are always there, so that a fleet without groups has not simply
-// passed all of its checks.
+// fleetChecks returns the fleet-wide checks, which keep an empty fleet from passing trivially.
 func fleetChecks(w fleet.World) []fleet.Check {
 	spec := fleet.Check{Name: CheckSpec, Want: "a spec with at least one group"}
 	switch {

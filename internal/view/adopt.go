@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/health"
 )
 
-// adopted is status' line on a group that was built by hand.
+// adopted returns the status line of an adopted group.
 func adopted(a fleet.AdoptedStatus, s Style) string {
 	if len(a.Shared) == 0 {
 		return moved(a, s)
@@ -33,8 +33,7 @@ func moved(a fleet.AdoptedStatus, s Style) string {
 		s.dim("; at their next restart: "+strings.Join(still, ", "))
 }
 
-// Adoption writes what was found of a group that was built by hand, and what
-// adopting it does.
+// Adoption writes the instances of an unmanaged group and the effects of adopting it.
 func Adoption(w io.Writer, f adopt.Finding, s Style) error {
 	if err := finding(w, f, s); err != nil {
 		return err
@@ -42,7 +41,7 @@ func Adoption(w io.Writer, f adopt.Finding, s Style) error {
 	return adopting(w, []adopt.Finding{f})
 }
 
-// Survey is Adoption for all groups that were found.
+// Survey is like Adoption, for all discovered groups.
 func Survey(w io.Writer, all adopt.Survey, s Style) error {
 	for _, f := range all.Groups {
 		if err := finding(w, f, s); err != nil {
@@ -100,7 +99,7 @@ func finding(w io.Writer, f adopt.Finding, s Style) error {
 	return err
 }
 
-// adopting says what happens to those of the groups that are not refused.
+// adopting writes the effects of adoption and the spec entries of the accepted groups.
 func adopting(w io.Writer, found []adopt.Finding) error {
 	var groups []string
 	shared := ""
@@ -129,7 +128,7 @@ For your spec file:
 	return err
 }
 
-// GroupTOML is a group as it stands in a spec file.
+// GroupTOML formats a group as a spec entry.
 func GroupTOML(g fleet.GroupSpec) string {
 	var b strings.Builder
 	line := func(key, value string) { fmt.Fprintf(&b, "%s = %s\n", key, value) }

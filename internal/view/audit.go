@@ -12,7 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Audit writes who did what, oldest first. An entry that no coordinator has witnessed has a mark.
+// Audit writes the audit log, oldest first. It marks entries that no coordinator witnessed.
 func Audit(w io.Writer, entries []fleet.Audit, zone *time.Location, s Style) error {
 	if len(entries) == 0 {
 		_, err := fmt.Fprintln(w, "the audit log has no such entry")
@@ -42,7 +42,7 @@ func Audit(w io.Writer, entries []fleet.Audit, zone *time.Location, s Style) err
 	return err
 }
 
-// plainText keeps what somebody wrote from passing for another line, or steering the terminal.
+// plainText replaces unprintable characters, which could forge lines or control the terminal.
 func plainText(text string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsPrint(r) {

@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/backup"
 )
 
-// Backup tells of one that was just made.
+// Backup writes a summary of a completed backup.
 func Backup(w io.Writer, m backup.Manifest, store string, took time.Duration) error {
 	var sources []string
 	for _, s := range m.Shards {
@@ -23,7 +23,7 @@ func Backup(w io.Writer, m backup.Manifest, store string, took time.Duration) er
 	return err
 }
 
-// Backups writes what a store has of a group.
+// Backups writes a group's backups and point-in-time recovery ranges.
 func Backups(w io.Writer, group, store string, l backup.Listing, now time.Time, s Style) error {
 	if len(l.Backups) == 0 {
 		_, err := fmt.Fprintf(w, "%s has no backup of %s\n", store, group)

@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// backupStatus are the lines of `status` on a group's backups.
+// backupStatus returns the backup lines of `status`.
 func backupStatus(b fleet.BackupStatus, s Style) string {
 	ago := func(t time.Time) string { return Age(b.Now.Sub(t)) + " ago" }
 	var said []string

@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// certificates are the lines of `status` on them: those that end soon, or else the first to end.
+// certificates returns status lines for certificates that expire soon, or for the next to expire.
 func certificates(all []fleet.CertificateStatus, s Style) string {
 	var lines []string
 	for _, c := range all {

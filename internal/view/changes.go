@@ -12,10 +12,10 @@ import (
 	"github.com/redfleet/redfleet/internal/revisions"
 )
 
-// reasonWidth is where a reason is broken into lines.
+// reasonWidth is the width at which reasons are wrapped.
 const reasonWidth = 70
 
-// Changes writes the lines of a plan, each with what it means for the group's clients.
+// Changes writes a plan's changes and their effect on clients.
 func Changes(w io.Writer, p change.Saved, s Style) error {
 	if err := changeLines(w, p, s); err != nil {
 		return err
@@ -59,7 +59,7 @@ func effect(e change.Effect, s Style) string {
 	return s.warn(string(e))
 }
 
-// Diff writes in what two specs differ.
+// Diff writes the differences between two specs.
 func Diff(w io.Writer, lines []change.Line, s Style) error {
 	if len(lines) == 0 {
 		_, err := fmt.Fprintln(w, "no difference")
@@ -72,7 +72,7 @@ func Diff(w io.Writer, lines []change.Line, s Style) error {
 	return write(w, "", t)
 }
 
-// Revisions writes those of a spec, oldest first, each with what it changed.
+// Revisions writes the spec revisions and their changes, oldest first.
 func Revisions(w io.Writer, list []revisions.Revision, zone *time.Location, s Style) error {
 	t := newTable(s, "revision", "when", "who", "by", "what")
 	wrap(t, reasonWidth, 5)

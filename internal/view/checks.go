@@ -11,11 +11,10 @@ import (
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
-// besideSeen is what the columns before the last one take.
+// besideSeen is the total width of the columns before "seen".
 const besideSeen = 46
 
-// Verdict writes a table of the checks and one line that sums them up. What is
-// wanted is told only of checks that fail: of the others what was seen says it.
+// Verdict writes a table of checks and a summary line. Only failed checks show the expected state.
 func Verdict(w io.Writer, v verdict.Verdict, s Style) error {
 	t := newTable(s, "check", "group", "result", "age", "seen")
 	wrap(t, s.room(besideSeen), 5)

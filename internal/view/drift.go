@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/change"
 )
 
-// byHand writes the settings that somebody changed on servers and sentinels.
+// byHand writes the configuration drift of servers and sentinels.
 func byHand(w io.Writer, all []change.ByHand, s Style) error {
 	if len(all) == 0 {
 		return nil

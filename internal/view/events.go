@@ -11,10 +11,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Events writes one line for each event, oldest first: when, who, about what,
-// what happened and why. It has no header and fixed columns, so that lines
-// that come one by one still stand under each other; in a narrow terminal what
-// happened stands below who.
+// Events writes one line per event, oldest first. It uses fixed columns and no header, so that
+// streamed lines align. On a narrow terminal the message goes on a separate line.
 func Events(w io.Writer, events []fleet.Event, zone *time.Location, s Style) error {
 	for _, e := range events {
 		about := strings.Trim(e.Group+"@"+e.Node, "@")
@@ -30,8 +28,7 @@ func Events(w io.Writer, events []fleet.Event, zone *time.Location, s Style) err
 	return nil
 }
 
-// beside puts what is said next to the head, or below it where too little room
-// is left. What is piped into a program stays one line.
+// beside wraps said next to head, or below it if space is short. Piped output is not wrapped.
 func beside(head, said string, s Style) string {
 	const least, below = 40, 4
 	if s.Width <= 0 {
@@ -45,5 +42,5 @@ func beside(head, said string, s Style) string {
 	return begin + strings.ReplaceAll(wrapped, "\n", "\n"+strings.Repeat(" ", indent))
 }
 
-// stamp is how an event's time is written.
+// stamp is the time layout for events.
 const stamp = "2006-01-02 15:04:05.000"

@@ -5,12 +5,11 @@ import (
 	"unicode/utf8"
 )
 
-// Hint is a command to try next, with a few words on what it does.
+// Hint is a suggested next command with a short description.
 type Hint struct{ Command, What string }
 
-// Hints puts them under each other, without a line end after the last. Where a
-// command and its words do not fit beside each other, the words stand above it:
-// a line that the terminal breaks cannot be copied.
+// Hints formats hints one per line, without a final newline. If a line is too wide, descriptions go
+// above the commands, because wrapped lines are hard to copy.
 func Hints(list []Hint, s Style) string {
 	width, words := 0, 0
 	for _, h := range list {
@@ -30,5 +29,5 @@ func Hints(list []Hint, s Style) string {
 	return b.String()
 }
 
-// Progress is one line about what is going on.
+// Progress formats a progress message.
 func Progress(text string, s Style) string { return s.dim("· " + text) }

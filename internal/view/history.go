@@ -12,11 +12,10 @@ import (
 	"github.com/redfleet/redfleet/internal/history"
 )
 
-// besideTarget is what the columns beside a fault's target and remark take.
+// besideTarget is the total width of the columns other than target and remark.
 const besideTarget = 110
 
-// History writes a table of what clients saw, fault by fault, then each claim that
-// does not hold.
+// History writes a table of each fault's impact on clients, followed by any violations.
 func History(w io.Writer, r history.Result, s Style) error {
 	t := newTable(s, "no.", "fault", "target", "took", "no master", "acked", "failed", "lost", "two masters", "after cut", "stale", "refused", "restarts", "remark")
 	wrap(t, s.room(besideTarget), 14)
@@ -59,7 +58,7 @@ func historyRow(row history.Row, s Style) table.Row {
 		s.nought(f.Lost), millis(f.Dual), millis(f.Isolated), millis(f.Stale), s.nought(f.Credentials), s.nought(f.Unasked), strings.Join(remarks, "; ")}
 }
 
-// nought paints a number that should be 0.
+// nought formats a count that should be 0, in red if it is not.
 func (s Style) nought(n int) string { return s.either(n == 0, fmt.Sprint(n)) }
 
 func millis(d time.Duration) string {

@@ -12,10 +12,9 @@ import (
 	"github.com/redfleet/redfleet/internal/history"
 )
 
-// HistoryKinds writes a table of what all faults of a kind showed beside what they are
-// held to, as "found ≤ bound"; a number alone is held to nothing, and "-" is 0. A
-// column for each group: writes lost, for how long two servers took writes at once,
-// and how long after a cut the isolated server did.
+// HistoryKinds writes the results per fault kind as "found ≤ bound". A bare number has no bound,
+// and "-" is 0. Each group has columns for lost writes, the time with two writable masters, and the
+// time that a partitioned master accepted writes.
 func HistoryKinds(w io.Writer, r history.Result, s Style) error {
 	kinds := r.Kinds()
 	names := map[string]bool{}
@@ -80,7 +79,7 @@ func againstSpan(found, most time.Duration) string {
 	return against(int(found.Milliseconds()), int(most.Milliseconds()))
 }
 
-// whole is after how long everything was in order, and how often it never was.
+// whole formats the time to recovery and the number of faults without recovery.
 func whole(k history.Kind) string {
 	text := fmt.Sprintf("%.1f s", k.Whole.Seconds())
 	switch {

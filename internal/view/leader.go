@@ -7,8 +7,7 @@ import (
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
-// Leader writes a line where no coordinator leads, or where none may write, and nothing where
-// one does both or where that is not known.
+// Leader writes a warning if there is no leading coordinator or the coordinators are halted.
 func Leader(w io.Writer, st verdict.Status, s Style) error {
 	if st.Halted != "" {
 		if _, err := fmt.Fprintln(w, "\n"+s.warn("the coordinators write nothing")+": "+st.Halted); err != nil {

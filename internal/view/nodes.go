@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
-// Nodes writes the machines of a fleet, a line for each, with what they run.
+// Nodes writes a table of the nodes and their instances.
 func Nodes(w io.Writer, doc verdict.Nodes, s Style) error {
 	if len(doc.Nodes) == 0 {
 		_, err := fmt.Fprintf(w, "fleet %s has no node yet; a machine is added with: redfleet join --key FILE\n", s.bold(doc.Fleet))
@@ -45,7 +45,7 @@ func engines(list []fleet.EngineReport) string {
 	return strings.Join(out, ", ")
 }
 
-// runs names each group with what the machine is in it.
+// runs formats the group and role of each instance.
 func runs(list []verdict.Runs) string {
 	var out []string
 	for _, i := range list {

@@ -11,8 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Operations writes a block for each operation: what it does, who asked for it, how far it is
-// and what it waits for.
+// Operations writes each operation's description, requester, progress and reason for waiting.
 func Operations(w io.Writer, l operation.List, zone *time.Location, s Style) error {
 	if len(l.Operations) == 0 {
 		_, err := fmt.Fprintf(w, "nothing is under way in fleet %s\n", s.bold(l.Fleet))
@@ -39,7 +38,7 @@ func Operations(w io.Writer, l operation.List, zone *time.Location, s Style) err
 	return nil
 }
 
-// progress is the phase, with its place among all of them.
+// progress formats an operation's phase and its position among all phases.
 func progress(o operation.Entry, s Style) string {
 	word := string(o.Phase)
 	if n := slices.Index(o.Phases, o.Phase); n >= 0 && len(o.Phases) > 1 {

@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Placement writes why each node of a placed group is there, for the groups whose nodes change.
+// Placement writes why each node was chosen, for the placed groups whose nodes change.
 func Placement(w io.Writer, choices []fleet.Choice, s Style) error {
 	changes := map[string]bool{}
 	for _, c := range choices {

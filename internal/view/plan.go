@@ -12,7 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Plan writes what applying a spec is going to make.
+// Plan writes the changes that applying a spec would make.
 func Plan(w io.Writer, fleetName string, p change.Plan, initial map[string]string, s Style) error {
 	t := newTable(s, "group", "topology", "nodes", "sentinels", "password", "begins with")
 	for _, g := range p.Make {
@@ -70,7 +70,7 @@ func Plan(w io.Writer, fleetName string, p change.Plan, initial map[string]strin
 	return waitingFor(w, p.Missing, s)
 }
 
-// reshaped words how the members of a group change, its sentinels' settings, and its backups.
+// reshaped describes the changes to a group's backups, TLS, users, members and sentinels.
 func reshaped(p change.Plan, group string) (changes []string) {
 	for _, l := range slices.Concat(p.BackupLines(group), p.CertificateLines(group), p.UserLines(group), p.ScaleLines(group)) {
 		changes = append(changes, l.Change())

@@ -10,12 +10,11 @@ import (
 	"github.com/redfleet/redfleet/agent/preflight"
 )
 
-// besideFound is what the columns before the last one take: the longest name of a
-// check and "ignored warning", each with two blanks.
+// besideFound is the width of the longest check name and of "ignored warning", plus padding.
 const besideFound = 31
 
-// Preflight writes a table of the checks and one line that sums them up. Why a
-// check matters and what to do is told of warnings and errors only.
+// Preflight writes a table of checks and a summary line. Only warnings and errors include an
+// explanation and a fix.
 func Preflight(w io.Writer, d preflight.Document, s Style) error {
 	t := newTable(s, "check", "result", "found")
 	wrap(t, s.room(besideFound), 3)
@@ -73,7 +72,7 @@ func counted(n int, what string) string {
 	return fmt.Sprintf("%d %ss", n, what)
 }
 
-// Fix writes what a fix would do, before anybody is asked whether it may.
+// Fix writes a preview of a fix for confirmation.
 func Fix(w io.Writer, f preflight.Fix, s Style) error {
 	var b strings.Builder
 	for _, file := range f.Files {

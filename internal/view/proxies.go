@@ -10,7 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// proxies is the table of those that serve a group.
+// proxies returns a table of a group's proxies.
 func proxies(all []fleet.ProxyStatus, s Style) table.Writer {
 	t := newTable(s, "proxy", "address", "read port", "state")
 	for _, p := range all {

@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation/removal"
 )
 
-// Removal writes what removing a group does.
+// Removal writes the plan for removing a group.
 func Removal(w io.Writer, p removal.Removal, s Style) error {
 	if len(p.Instances) > 0 {
 		t := newTable(s, "is stopped", "node", "address", "role", "data stays in the folder")

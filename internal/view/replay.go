@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/replay"
 )
 
-// Replay writes a failover: what it came to, its steps, and what is not known.
+// Replay writes a failover's summary, its timeline and the gaps in the evidence.
 func Replay(w io.Writer, r replay.Replay, zone *time.Location, s Style) error {
 	var b strings.Builder
 	hang := func(head, words string) {
@@ -43,7 +43,7 @@ func Replay(w io.Writer, r replay.Replay, zone *time.Location, s Style) error {
 	return err
 }
 
-// Failovers writes a line for each.
+// Failovers writes one line per failover. list must not be empty.
 func Failovers(w io.Writer, list []replay.Failover, zone *time.Location, s Style) error {
 	t := newTable(s, "event", "at", "shard", "from", "to", "why")
 	t.SetColumnConfigs([]table.ColumnConfig{{Number: 3, Hidden: list[0].Shard == 0}})

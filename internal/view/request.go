@@ -10,7 +10,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation/replace"
 )
 
-// Replacement writes what taking a node out, or putting another in its place, does.
+// Replacement writes the plan for removing or replacing a node.
 func Replacement(w io.Writer, p replace.Plan, s Style) error {
 	t := newTable(s, "group", "", "nodes", "sentinels", "forgotten by the sentinels")
 	for _, c := range p.Groups {

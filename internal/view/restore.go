@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/restore"
 )
 
-// RestorePlan says what is restored, in now's zone, and what the group would lose.
+// RestorePlan writes what a restore would load and discard. Times are in now's time zone.
 func RestorePlan(w io.Writer, group string, p restore.Plan, now time.Time) {
 	fmt.Fprintf(w, "%s: %s as of %s, %s ago\n", p.Source, keys(p.Keys), p.At.In(now.Location()).Format(restore.Shown), Age(now.Sub(p.At)))
 	for _, file := range p.Files {
@@ -52,7 +52,7 @@ func RestorePlan(w io.Writer, group string, p restore.Plan, now time.Time) {
 	}
 }
 
-// Restored says how a restore ended.
+// Restored writes the result of a restore.
 func Restored(w io.Writer, group string, r restore.Result, took time.Duration) {
 	fmt.Fprintf(w, "restored in %s: group %s has %s, and so have its replicas\n  compared: %s\n", Age(took), group, keys(r.Keys), r.Compared)
 	if r.Compared.Uncompared > 0 {

@@ -12,7 +12,8 @@ import (
 	"github.com/redfleet/redfleet/internal/health"
 )
 
-// Scaling shows what becomes of each shard of a cluster, and which slots move. shares, where something was measured, words it for a shard.
+// Scaling writes the planned changes to a cluster's shards and slots. If shares is not nil, it
+// describes each shard's measurements.
 func Scaling(w io.Writer, p scaling.Plan, shares func(shard int) string, s Style) error {
 	if len(p.Shards) == 0 {
 		return nil
@@ -33,7 +34,7 @@ func Scaling(w io.Writer, p scaling.Plan, shares func(shard int) string, s Style
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "cluster %s\n", s.bold(p.Group))
-	_ = write(&b, "  ", t) // into memory
+	_ = write(&b, "  ", t) // cannot fail
 	for _, m := range p.Moves {
 		fmt.Fprintf(&b, "  %s from shard %d to shard %d: %s\n", health.Count(m.Slots.Count(), "slot"), m.From, m.To, m.Slots.Brief())
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// SetupFiles says what became of each file of `redfleet init`.
+// SetupFiles writes the outcome for each file of `redfleet init`.
 func SetupFiles(w io.Writer, outcomes []setup.Outcome) error {
 	var b strings.Builder
 	for _, o := range outcomes {
@@ -34,8 +34,8 @@ func SetupFiles(w io.Writer, outcomes []setup.Outcome) error {
 	return err
 }
 
-// Grants says what Consul has now. The tokens themselves are in their files only
-// (promise secrets-stay-secret).
+// Grants writes the outcome for each Consul policy and token. It never prints a token (promise
+// secrets-stay-secret).
 func Grants(w io.Writer, plan setup.Plan, grants []setup.Grant) error {
 	var b strings.Builder
 	for _, g := range grants {
@@ -58,8 +58,8 @@ func Grants(w io.Writer, plan setup.Plan, grants []setup.Grant) error {
 	return err
 }
 
-// TokenCommands are what somebody whose token may write Consul's ACLs has to run
-// where init was given no such token.
+// TokenCommands writes the commands that create the policies and tokens manually, for when init has
+// no token with acl:write.
 func TokenCommands(w io.Writer, plan setup.Plan, policies []policy.Policy) error {
 	var b strings.Builder
 	b.WriteString("\nWhere Consul has its ACLs on, run this with a token that has the right `acl write`; or run redfleet init\n" +
@@ -74,21 +74,20 @@ func TokenCommands(w io.Writer, plan setup.Plan, policies []policy.Policy) error
 	return err
 }
 
-// coordinators is on how many machines init proposes one.
+// coordinators is the number of coordinators that init suggests.
 const coordinators = 3
 
-// Next is what the commands after `redfleet init` depend on.
+// Next is the input for the instructions printed after `redfleet init`.
 type Next struct {
 	Plan setup.Plan
-	// Tokens: each machine needs its own.
+	// Tokens is set if each node needs an ACL token.
 	Tokens bool
-	// Consul is the address that init was given, if any, and Environment how else its
-	// shell reaches it: each machine needs the same.
+	// Consul and Environment are the Consul settings that init used. Every node needs them too.
 	Consul      string
 	Environment consul.Environment
 }
 
-// AfterInit is what to do with a fleet's folder.
+// AfterInit writes the steps for deploying the files that init created.
 func AfterInit(w io.Writer, n Next) error {
 	var b strings.Builder
 	plan := n.Plan
@@ -119,7 +118,7 @@ func AfterInit(w io.Writer, n Next) error {
 	return err
 }
 
-// files are what one of the machines needs.
+// files returns the files to copy to node i.
 func (n Next) files(i int) []string {
 	out := []string{n.Plan.KeyFile()}
 	if n.Tokens {
@@ -136,10 +135,10 @@ func (n Next) files(i int) []string {
 	return out
 }
 
-// join is the command for one of the machines, which may have nothing but the package.
+// join returns the join command for a node, assuming that only redfleet is installed.
 func (n Next) join(i int, node setup.Node) string {
 	line := fmt.Sprintf("redfleet join --key fleet.key --consul %s --node %s --address %s --install-engine", n.MachinesConsul(), node.Name, node.Address)
-	if n.Plan.Engine != fleet.EngineRedis { // which is what a machine without any gets
+	if n.Plan.Engine != fleet.EngineRedis { // Redis is the default
 		line += " --engine " + n.Plan.Engine
 	}
 	if n.Tokens {
@@ -154,8 +153,8 @@ func (n Next) join(i int, node setup.Node) string {
 	return line
 }
 
-// variables are the lines by which a machine's shell says what init's does. A password
-// is asked for.
+// variables returns shell commands that reproduce init's Consul environment on a node. They prompt
+// for any password.
 func (n Next) variables() string {
 	var b strings.Builder
 	for _, v := range []struct{ name, value string }{
@@ -172,9 +171,8 @@ func (n Next) variables() string {
 	return b.String()
 }
 
-// MachinesConsul is the address of each machine's own Consul agent, which listens as the
-// one does that init was given. What asks for a password or has a path is no agent but a
-// proxy, which all have in common.
+// MachinesConsul returns the address of each node's local Consul agent, using the scheme and port
+// given to init. An address with a password or a path is a shared proxy and is returned unchanged.
 func (n Next) MachinesConsul() string {
 	address, err := consul.Address(n.Consul)
 	if err != nil { // none was given

@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// shards is the table of a cluster: each master with its slots, and its replicas below it.
+// shards returns a table of a cluster's masters, slots and replicas.
 func shards(g fleet.Assessment, s Style) table.Writer {
 	t := newTable(s, "shard", "role", "node", "address", "state")
 	for _, shard := range g.Shards {

@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/site"
 )
 
-// Sites is the document of `site status`.
+// Sites is the output of `site status`.
 type Sites struct {
 	Fleet   string          `json:"fleet"`
 	Group   string          `json:"group"`
@@ -19,12 +19,12 @@ type Sites struct {
 	Epoch   int             `json:"epoch"`
 	Reason  string          `json:"reason"`
 	Servers []SiteServer    `json:"servers"`
-	// Promote and Demote are nil where the verb would be refused.
+	// Promote and Demote are nil if the command would be refused.
 	Promote *site.Promotion `json:"promote"`
 	Demote  *site.Demotion  `json:"demote"`
 }
 
-// SiteServer is a server of either site. One that does not answer has an Error, and no Role.
+// SiteServer is a server of either site. An unreachable server has an Error and no Role.
 type SiteServer struct {
 	Here    bool            `json:"here"`
 	Node    string          `json:"node"`
@@ -40,7 +40,7 @@ type SiteServer struct {
 	Keys    int64           `json:"keys"`
 }
 
-// SiteStatus writes it for people.
+// SiteStatus writes d as text.
 func SiteStatus(w io.Writer, d Sites, s Style) error {
 	head := fmt.Sprintf("%s/%s  %s under epoch %d\n%s", d.Fleet, s.bold(d.Group), s.either(d.State == fleet.SiteActive || d.State == fleet.SiteStandby, string(d.State)),
 		d.Epoch, text.WrapSoft(d.Reason, s.room(0)))

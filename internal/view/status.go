@@ -14,8 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
-// Status writes a fleet: a block for each group with its state, the reason for
-// it, and who is who.
+// Status writes each group's state, the reason for it, and its members.
 func Status(w io.Writer, st verdict.Status, s Style) error {
 	if len(st.Groups) == 0 {
 		_, err := fmt.Fprintf(w, "fleet %s has no group yet; make one with: redfleet apply FILE\n", s.bold(st.Fleet))
@@ -34,7 +33,7 @@ func Status(w io.Writer, st verdict.Status, s Style) error {
 	return requests(w, st.Requests, s)
 }
 
-// requests writes what operators asked for and what is not done yet.
+// requests writes the unfinished operations.
 func requests(w io.Writer, list []verdict.Request, s Style) error {
 	for _, r := range list {
 		line := fmt.Sprintf("\noperation %s: %s: %s", r.ID, asked(r), s.warn(string(r.Phase)))
@@ -48,7 +47,7 @@ func requests(w io.Writer, list []verdict.Request, s Style) error {
 	return nil
 }
 
-// asked is what a request is for.
+// asked describes an operation.
 func asked(r verdict.Request) string {
 	words := kinds.All().Words(fleet.Request{Kind: r.Kind, Node: r.Node, With: r.With, To: r.To, Into: r.Into, Groups: r.Groups, Cluster: r.Cluster, Rotation: fleet.Rotation{User: r.User}})
 	if r.Kind == fleet.RequestReplace {
@@ -99,7 +98,7 @@ func group(w io.Writer, fleetName string, g fleet.Assessment, s Style) error {
 	return write(w, "  ", proxies(g.Proxies, s))
 }
 
-// members is the table of a group with one master.
+// members returns the member table of a non-cluster group.
 func members(g fleet.Assessment, s Style) table.Writer {
 	t := newTable(s, "role", "node", "address", "state")
 	if g.Master != nil {

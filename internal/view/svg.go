@@ -14,7 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
-// The measures of the drawing, in pixels. Each machine is a column and each shard a row, so that no arrow crosses a box.
+// Dimensions in pixels. Nodes are columns and shards are rows, so no arrow crosses a box.
 const (
 	svgMargin, svgLine      = 20, 18
 	svgColumn, svgRow       = 190, 72
@@ -35,7 +35,7 @@ type box struct {
 	master, well        bool
 }
 
-// SVG draws which instance runs on which machine, and who follows whom.
+// SVG draws the instances on each node and their replication links.
 func SVG(w io.Writer, st verdict.Status) error {
 	d := drawing{width: svgLeastWidth, y: svgMargin}
 	for _, g := range st.Groups {
@@ -51,7 +51,7 @@ func SVG(w io.Writer, st verdict.Status) error {
 	return err
 }
 
-// rowsOf has a row for each master with its replicas, and one for the sentinels.
+// rowsOf returns one row per shard and one for the sentinels.
 func rowsOf(g fleet.Assessment) (rows [][]box) {
 	all := g.Shards
 	if len(all) == 0 {
@@ -78,7 +78,7 @@ func rowsOf(g fleet.Assessment) (rows [][]box) {
 	return slices.DeleteFunc(append(rows, sentinels), func(row []box) bool { return len(row) == 0 })
 }
 
-// machinesOf are in the order of their names, n2 before n10.
+// machinesOf returns the node names, sorted with n2 before n10.
 func machinesOf(rows [][]box) (nodes []string) {
 	for _, b := range slices.Concat(rows...) {
 		nodes = append(nodes, b.node)

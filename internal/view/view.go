@@ -1,6 +1,5 @@
-// Package view renders what redfleet knows as tables for people: verdicts on
-// groups, checks and events. It is pure: the same input gives the same text,
-// and whether there is colour is the caller's to say.
+// Package view renders group status, checks and events as human-readable tables. The output depends
+// only on the input, and the caller decides whether to use color.
 package view
 
 import (
@@ -13,16 +12,15 @@ import (
 	"github.com/jedib0t/go-pretty/v6/text"
 )
 
-// Style is how a text is to look.
+// Style controls text formatting.
 type Style struct {
-	// Color marks good and bad with colour; the words say it as well.
+	// Color enables color, which never carries information that the text lacks.
 	Color bool
-	// Width is that of the terminal; 0 where there is none. Long texts are
-	// wrapped to fit.
+	// Width is the terminal width used for wrapping, or 0 if there is no terminal.
 	Width int
 }
 
-// room is what is left of the width beside other columns.
+// room returns the width left after used characters.
 func (s Style) room(used int) int {
 	width := s.Width
 	if width <= 0 {
@@ -44,7 +42,7 @@ func (s Style) warn(t string) string { return s.paint(t, text.FgYellow) }
 func (s Style) bold(t string) string { return s.paint(t, text.Bold) }
 func (s Style) dim(t string) string  { return s.paint(t, text.Faint) }
 
-// either paints by whether all is well.
+// either colors t green if ok, and red otherwise.
 func (s Style) either(ok bool, t string) string {
 	if ok {
 		return s.good(t)
@@ -52,8 +50,7 @@ func (s Style) either(ok bool, t string) string {
 	return s.bad(t)
 }
 
-// newTable makes a table without frames: columns of text, two blanks apart,
-// that grep and awk can read as well as people.
+// newTable returns a borderless table with two spaces between columns, to suit grep and awk.
 func newTable(s Style, header ...string) table.Writer {
 	t := table.NewWriter()
 	st := table.StyleDefault
@@ -69,8 +66,7 @@ func newTable(s Style, header ...string) table.Writer {
 	return t
 }
 
-// wrap breaks the long texts of the given columns, so that a reason of two
-// lines does not tear the table.
+// wrap word-wraps the given columns at width.
 func wrap(t table.Writer, width int, columns ...int) {
 	configs := make([]table.ColumnConfig, len(columns))
 	for i, c := range columns {
@@ -79,7 +75,7 @@ func wrap(t table.Writer, width int, columns ...int) {
 	t.SetColumnConfigs(configs)
 }
 
-// write renders the table with an indent and without blanks at line ends.
+// write renders the table indented and without trailing spaces.
 func write(w io.Writer, indent string, t table.Writer) error {
 	return writeLines(w, indent, t.Render())
 }
@@ -93,7 +89,7 @@ func writeLines(w io.Writer, indent, lines string) error {
 	return nil
 }
 
-// Age is a length of time in the one unit that matters.
+// Age formats a duration in a single unit.
 func Age(d time.Duration) string {
 	switch {
 	case d < 0:
@@ -111,7 +107,7 @@ func Age(d time.Duration) string {
 	}
 }
 
-// Bytes is a size in the unit that keeps it short.
+// Bytes formats a size in the largest binary unit that fits.
 func Bytes(n int64) string {
 	const unit = 1024
 	switch {
