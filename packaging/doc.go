@@ -1,4 +1,4 @@
-// Package packaging holds what the .deb and the .rpm are made of: nfpm.yaml lists
-// it, build.sh makes it, scripts/ are dpkg's maintainer scripts. There is nothing
-// to import; the tests hold the built package to what it promises.
+// Package packaging contains the sources of the .deb and .rpm: nfpm.yaml lists the files, build.sh
+// builds the packages, and scripts/ has the maintainer scripts. It exports nothing; its tests
+// verify the built packages.
 package packaging

@@ -12,11 +12,10 @@ import (
 	godbus "github.com/godbus/dbus/v5"
 )
 
-// privateSocket leads to systemd itself where there is no D-Bus daemon.
+// privateSocket connects directly to systemd on hosts without a D-Bus daemon.
 const privateSocket = "unix:path=/run/systemd/private"
 
-// connected gives the connection, which it makes when there is none that works.
-// The caller holds s.mu.
+// connected returns the D-Bus connection, reconnecting if needed. The caller must hold s.mu.
 func (s *Supervisor) connected() (*dbus.Conn, error) {
 	if s.ctx.Err() != nil {
 		return nil, ErrClosed
@@ -46,7 +45,7 @@ func (s *Supervisor) connected() (*dbus.Conn, error) {
 	return conn, nil
 }
 
-// connection is connected for a caller that does not hold s.mu.
+// connection is like connected, but acquires s.mu.
 func (s *Supervisor) connection() (*dbus.Conn, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -61,9 +60,8 @@ func (s *Supervisor) disconnect() {
 	}
 }
 
-// dial opens a connection to the system bus, or to systemd itself, and listens to
-// it. go-systemd has a subscription of its own, which is set and read without a
-// lock.
+// dial connects to the system bus, or directly to systemd, and listens for signals. It avoids
+// go-systemd's subscriber, which is accessed without a lock.
 func (s *Supervisor) dial(ctx context.Context) (*godbus.Conn, error) {
 	conn, err := godbus.SystemBusPrivate(godbus.WithContext(ctx))
 	if err == nil {
@@ -85,8 +83,7 @@ func (s *Supervisor) dial(ctx context.Context) (*godbus.Conn, error) {
 	return direct, nil
 }
 
-// greet tells who asks, by the kernel's word for it, and listens from then on. The
-// listener ends with the connection, which closes its channel.
+// greet authenticates by UID and starts a signal listener that exits when the connection closes.
 func (s *Supervisor) greet(conn *godbus.Conn) error {
 	signals := make(chan *godbus.Signal, 64)
 	conn.Signal(signals)
@@ -94,8 +91,8 @@ func (s *Supervisor) greet(conn *godbus.Conn) error {
 	return conn.Auth([]godbus.Auth{godbus.AuthExternal(strconv.Itoa(os.Getuid()))})
 }
 
-// listen wakes the watch when a unit of redfleet has changed. Events that follow
-// each other at once wake it once: it reads what is true then.
+// listen wakes the watcher when a redfleet unit changes. Bursts of signals are coalesced, since the
+// watcher reads the current state.
 func (s *Supervisor) listen(signals <-chan *godbus.Signal) {
 	for signal := range signals {
 		if signal.Name != "org.freedesktop.DBus.Properties.PropertiesChanged" || !strings.HasPrefix(string(signal.Path), unitPath+"redfleet_2d") {
@@ -108,6 +105,5 @@ func (s *Supervisor) listen(signals <-chan *godbus.Signal) {
 	}
 }
 
-// unitPath is where systemd has its units; in their names all but letters and
-// digits is escaped, a dash as _2d.
+// unitPath is the D-Bus path prefix of units. Non-alphanumerics in names are escaped, "-" as _2d.
 const unitPath = "/org/freedesktop/systemd1/unit/"

@@ -14,18 +14,17 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// folder is where an administrator's units are, and so what redfleet writes on a
-// machine; what a package brings is in /usr/lib/systemd/system.
+// folder is where redfleet writes unit files. Packages use /usr/lib/systemd/system.
 const folder = "/etc/systemd/system"
 
 // dropInName sorts before an operator's own drop-ins, which therefore win.
 const dropInName = "10-redfleet.conf"
 
-// usualConfig is the agent's file that the shipped unit's boot fence reads.
+// usualConfig is the settings file that the packaged unit's boot fence reads.
 const usualConfig = "/etc/redfleet/agent.toml"
 
-// write puts the unit's drop-in where systemd looks for it, and the template too
-// where no package has. It tells whether anything changed.
+// write installs the unit's drop-in, and the template if no package provides it. It reports whether
+// anything changed.
 func (s *Supervisor) write(unit string, u fleet.Unit) (changed bool, err error) {
 	text, err := s.dropIn(u)
 	if err != nil {
@@ -52,9 +51,9 @@ func (s *Supervisor) write(unit string, u fleet.Unit) (changed bool, err error) 
 	return changed || installed, err
 }
 
-// replace writes a file that differs, whole or not at all.
+// replace atomically writes a file if its content differs.
 func replace(path string, text []byte) (changed bool, err error) {
-	old, err := os.ReadFile(path) //nolint:gosec // the unit's own folder, which is root's
+	old, err := os.ReadFile(path) //nolint:gosec // the unit's directory is owned by root
 	switch {
 	case err == nil && bytes.Equal(old, text):
 		return false, nil
@@ -67,8 +66,8 @@ func replace(path string, text []byte) (changed bool, err error) {
 	return true, nil
 }
 
-// dropIn is what the shipped template cannot know. It holds no secret: unit files
-// are for all to read (promise secrets-stay-secret).
+// dropIn returns the host-specific settings of a unit. They must contain no secrets, because unit
+// files are world-readable (promise secrets-stay-secret).
 func (s *Supervisor) dropIn(u fleet.Unit) (string, error) {
 	var b unitText
 	b.WriteString("# Written by redfleet, again at each start of the unit. Your own settings go into\n# a file of another name beside it, as 50-local.conf: systemctl edit does so.\n[Service]\n")
@@ -83,7 +82,7 @@ func (s *Supervisor) dropIn(u fleet.Unit) (string, error) {
 	b.line("ExecStart")
 	argv := make([]string, len(u.Argv))
 	for i, word := range u.Argv {
-		argv[i] = strings.ReplaceAll(quote(word), "$", "$$") // systemd puts variables in here
+		argv[i] = strings.ReplaceAll(quote(word), "$", "$$") // prevent variable expansion
 	}
 	b.line("ExecStart", argv...)
 	if u.Log != "" {
@@ -131,7 +130,7 @@ func (s *Supervisor) fenceCommands(b *unitText, name fleet.InstanceID) {
 	b.WriteString(ending())
 }
 
-// ending is how the shipped unit ends a server, once that has yielded.
+// ending returns the template's ExecStop lines that follow `redfleet yield`.
 func ending() string {
 	template, _ := files.ReadFile("redfleet-redis@.service")
 	var out strings.Builder
@@ -143,7 +142,7 @@ func ending() string {
 	return out.String()
 }
 
-// quote makes a text one word of a line (systemd.syntax(7), "QUOTING").
+// quote quotes word as a single argument (systemd.syntax(7), "QUOTING").
 func quote(word string) string {
 	r := strings.NewReplacer(`\`, `\\`, `"`, `\"`)
 	return `"` + r.Replace(word) + `"`

@@ -14,8 +14,8 @@ const (
 	firstPassed = 3
 )
 
-// Keep has systemd hold a file for the unit's next process (sd_notify(3), FDSTORE). It is closed where the unit is
-// stopped, and passed on where it is restarted. Without systemd this does nothing.
+// Keep puts f in the unit's file descriptor store (sd_notify(3), FDSTORE). systemd passes it on
+// after a restart and closes it when the unit stops. Without systemd, Keep does nothing.
 func Keep(f *os.File) error {
 	socket := os.Getenv("NOTIFY_SOCKET")
 	if socket == "" {
@@ -32,8 +32,8 @@ func Keep(f *os.File) error {
 	return nil
 }
 
-// Kept is the file that the unit's last process had kept, or nil. systemd holds it no longer, and no program that
-// this process runs or becomes hears of it.
+// Kept returns the file that the previous process passed to Keep, or nil. It removes the file from
+// the store and clears the LISTEN_* variables, so that they are not inherited.
 func Kept() *os.File {
 	passed := os.Getenv("LISTEN_PID") == strconv.Itoa(os.Getpid()) && os.Getenv("LISTEN_FDS") != ""
 	for _, name := range []string{"LISTEN_PID", "LISTEN_FDS", "LISTEN_FDNAMES"} {

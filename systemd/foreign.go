@@ -16,22 +16,21 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Foreign is a unit that redfleet did not bring and that runs an instance which
-// redfleet has adopted.
+// Foreign is the state of an adopted instance's original unit.
 type Foreign struct {
 	Status fleet.UnitStatus
-	// Missing: this machine has no such unit.
+	// Missing is set if the unit does not exist.
 	Missing bool
-	// Masked: it cannot be started any more.
+	// Masked is set if the unit is masked.
 	Masked bool
-	// Disabled: it cannot be masked, since its file lies where the mask would, and no boot starts it.
+	// Disabled is set for a disabled unit that cannot be masked, because its file occupies the
+	// mask's path.
 	Disabled bool
-	// GivesWay: at its next start it runs nothing, but brings redfleet's unit up in
-	// its place, see Supervisor.GiveWay.
+	// GivesWay is set if starting the unit starts redfleet's unit instead; see Supervisor.GiveWay.
 	GivesWay bool
 }
 
-// Foreign tells what systemd knows of such a unit.
+// Foreign returns the state of an adopted instance's original unit.
 func (s *Supervisor) Foreign(ctx context.Context, unit string) (Foreign, error) {
 	conn, err := s.connection()
 	if err != nil {
@@ -51,23 +50,19 @@ func (s *Supervisor) Foreign(ctx context.Context, unit string) (Foreign, error) 
 	}, nil
 }
 
-// giveWayPath sorts after an operator's own drop-ins: what they say of the start
-// is over once the instance is redfleet's.
+// giveWayPath returns the takeover drop-in's path. It sorts late to override operator drop-ins.
 func giveWayPath(unit string) string {
 	return filepath.Join(folder, unit+".d", "90-redfleet-adopted.conf")
 }
 
-// GiveWay has a unit bring redfleet's instance up in its own place, at its next
-// start and not before: it writes a drop-in and lets systemd read it. What runs
-// goes on untouched.
+// GiveWay installs a drop-in that moves an adopted instance to redfleet's unit at the original
+// unit's next start. The running process is unaffected. conf is the instance's configuration file
+// in redfleet's directory.
 //
-// systemd runs ExecCondition= before each start of the unit, whoever asks for it:
-// an operator's restart, Restart= after a crash, a boot. `redfleet takeover` there
-// moves the instance and starts redfleet's unit; its exit status 1 tells systemd to
-// leave the old unit alone without calling it failed. With 255 the unit counts as
-// failed and systemd tries again a second later: it never starts past a move that
-// was cut. Where redfleet itself is gone from the machine, the unit starts as it
-// ever did. conf is the instance's file in redfleet's folder.
+// The drop-in runs `redfleet takeover` as ExecCondition=, which covers manual restarts, Restart=
+// and boots. Exit status 1 skips the original unit without failing it. Status 255 fails it and
+// systemd retries a second later, so it never starts after an interrupted move. If redfleet is
+// uninstalled, the unit starts normally.
 func (s *Supervisor) GiveWay(_ context.Context, g fleet.InstanceGoal, conf string) error {
 	unit := g.Adopted.Unit
 	s.op.Lock()
@@ -112,13 +107,13 @@ ExecCondition=+/bin/sh -c 'test -x /usr/bin/redfleet || exit 0; exec %s'
 Restart=always
 RestartSec=1s
 `, command)
-	if g.Adopted.Socket.Path != "" { // which may lie there
+	if g.Adopted.Socket.Path != "" { // the socket may be in the runtime directory
 		b.WriteString("RuntimeDirectoryPreserve=yes\n")
 	}
 	return b.Bytes()
 }
 
-// Nudge asks systemd to start a unit that gives way, without waiting for the end.
+// Nudge starts a unit prepared by GiveWay, without waiting for the job to finish.
 func (s *Supervisor) Nudge(ctx context.Context, unit string) error {
 	conn, err := s.connection()
 	if err != nil {
@@ -132,8 +127,8 @@ func (s *Supervisor) Nudge(ctx context.Context, unit string) error {
 	return nil
 }
 
-// MaskOrigin disables and masks a unit whose instance has moved, and removes what
-// GiveWay wrote. An operator's own file stays as it is: such a unit is disabled, and goes on giving way.
+// MaskOrigin disables and masks the original unit of a moved instance, and removes the GiveWay
+// drop-in. A unit file in /etc/systemd/system is only disabled, and keeps the drop-in.
 func (s *Supervisor) MaskOrigin(ctx context.Context, unit string) error {
 	if info, err := os.Lstat(filepath.Join(folder, unit)); err == nil && info.Mode().IsRegular() {
 		return onUnit(ctx, unit, func(ctx context.Context, conn *dbus.Conn) error {

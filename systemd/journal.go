@@ -10,8 +10,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Output is the end of what an instance's unit wrote to the journal; nil where that
-// cannot be had. journalctl reads it: the journal's own library needs cgo.
+// Output returns an instance's last journal lines, or nil on error. It runs journalctl, because the
+// journal library needs cgo.
 func Output(ctx context.Context, name fleet.InstanceID) []byte {
 	const lines, patience = "100", 2 * time.Second
 	unit, err := UnitName(name)
@@ -27,13 +27,13 @@ func Output(ctx context.Context, name fleet.InstanceID) []byte {
 	return out
 }
 
-// LogsToJournal tells that this process's standard error is the journal, as under a unit.
+// LogsToJournal reports whether standard error is connected to the journal.
 func LogsToJournal() bool {
 	is, _ := journal.StderrIsJournalStream()
 	return is
 }
 
-// Priority is that of an entry of the journal.
+// Priority is the priority of a journal entry.
 type Priority = journal.Priority
 
 // The priorities in use.
@@ -43,7 +43,8 @@ const (
 	Info    = journal.PriInfo
 )
 
-// Journal writes an entry with fields. A journald that hangs keeps the entry waiting, and the caller until ctx ends.
+// Journal writes an entry with fields. If journald hangs, it returns when ctx is done and leaves
+// the write pending.
 func Journal(ctx context.Context, p Priority, message string, fields map[string]string) error {
 	done := make(chan error, 1)
 	go func() { done <- journal.Send(message, p, fields) }()

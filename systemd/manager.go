@@ -7,20 +7,20 @@ import (
 	"github.com/coreos/go-systemd/v22/dbus"
 )
 
-// Manager is a conversation with systemd for a command of an operator: about the
-// daemons' own units and about jobs, never about instances, which are the
-// Supervisor's. Close ends it.
+// Manager is a systemd connection that commands use to control daemon units and jobs. Instances are
+// managed by Supervisor.
 type Manager struct {
 	conn   *dbus.Conn
 	hangUp context.CancelFunc
 }
 
-// Dial begins the conversation, which needs root. It ends with ctx too.
+// Dial connects to systemd, which requires root. The connection lasts until Close or until ctx is
+// done.
 func Dial(ctx context.Context) (*Manager, error) {
 	ctx, hangUp := context.WithCancel(ctx)
 	conn, err := dbus.NewWithContext(ctx)
 	if err == nil {
-		if err = conn.Subscribe(); err != nil { // else the end of a job is not told
+		if err = conn.Subscribe(); err != nil { // needed for job completion signals
 			conn.Close()
 		}
 	}
@@ -31,25 +31,25 @@ func Dial(ctx context.Context) (*Manager, error) {
 	return &Manager{conn: conn, hangUp: hangUp}, nil
 }
 
-// Close ends the conversation. Jobs go on by themselves.
+// Close closes the connection. Jobs keep running.
 func (m *Manager) Close() {
 	m.conn.Close()
 	m.hangUp()
 }
 
-// Daemon is what systemd says of a unit.
+// Daemon is the state of a daemon's unit.
 type Daemon struct {
-	// Installed: systemd has a unit file of this name.
+	// Installed is set if systemd has loaded the unit file.
 	Installed bool
-	// Active and Sub are systemd's words, as in "active" and "running".
+	// Active and Sub are the ActiveState and SubState, such as "active" and "running".
 	Active, Sub string
 	// Result of the last run, as in "exit-code"; "success" while it runs.
 	Result string
-	// Restarts is how often systemd started it again by itself.
+	// Restarts counts automatic restarts.
 	Restarts int
 }
 
-// Daemon reads the state of a unit, all of one moment (hazard M3).
+// Daemon returns a consistent snapshot of a unit's state (hazard M3).
 func (m *Manager) Daemon(ctx context.Context, unit string) (Daemon, error) {
 	ctx, cancel := bounded(ctx, callTimeout)
 	defer cancel()
@@ -64,14 +64,13 @@ func (m *Manager) Daemon(ctx context.Context, unit string) (Daemon, error) {
 	}, nil
 }
 
-// Run enables a unit and starts it, or starts it anew where it runs already, with
-// unit files as they are now. It does not wait until the unit is ready: what
-// became of it is for Daemon to say.
+// Run reloads the unit files, then enables and starts or restarts a unit. It does not wait for
+// readiness; poll Daemon for that.
 func (m *Manager) Run(ctx context.Context, unit string) error {
 	return m.run(ctx, unit, m.conn.RestartUnitContext)
 }
 
-// RunOrReload is Run for a unit that is only reloaded where it runs already.
+// RunOrReload is like Run, but reloads a running unit instead of restarting it.
 func (m *Manager) RunOrReload(ctx context.Context, unit string) error {
 	return m.run(ctx, unit, m.conn.ReloadOrRestartUnitContext)
 }
@@ -91,9 +90,8 @@ func (m *Manager) run(ctx context.Context, unit string, start func(context.Conte
 	return nil
 }
 
-// MaskMissing masks those of the units that systemd has no file of, so that a
-// package that brings one cannot start it (hazard E2). Units that are there are
-// left as they are, running or not. It tells which it masked.
+// MaskMissing masks the units that are not installed yet, so that installing their package cannot
+// start them (hazard E2). It returns the units that it masked.
 func (m *Manager) MaskMissing(ctx context.Context, units ...string) ([]string, error) {
 	var missing []string
 	for _, unit := range units {

@@ -7,26 +7,24 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 )
 
-// feedAtMost keeps a busy loop from sending a message with each round; any
-// WatchdogSec is longer by far.
+// feedAtMost is the minimum interval between watchdog pings, far below any WatchdogSec.
 const feedAtMost = time.Second
 
-// Notifier tells systemd how a daemon is doing (sd_notify(3)). Where nobody asked
-// to be told, as in the lab, it does nothing. The zero value is ready to use, by
-// several goroutines.
+// Notifier reports a daemon's state to systemd (sd_notify(3)). It does nothing without
+// NOTIFY_SOCKET. The zero value is ready to use and safe for concurrent use.
 type Notifier struct {
 	mu     sync.Mutex
 	status string
 	fed    time.Time
 }
 
-// Ready says that the daemon does its work now; the unit is active from here on.
+// Ready signals that startup is complete, which makes the unit active.
 func (n *Notifier) Ready() { n.send(daemon.SdNotifyReady) }
 
-// Stopping says that the daemon was asked to end and is about to.
+// Stopping signals that the daemon is shutting down.
 func (n *Notifier) Stopping() { n.send(daemon.SdNotifyStopping) }
 
-// Status gives `systemctl status` its line, for people. It must hold no secret.
+// Status sets the text shown by `systemctl status`. It must contain no secrets.
 func (n *Notifier) Status(line string) {
 	n.mu.Lock()
 	same := line == n.status
@@ -37,8 +35,8 @@ func (n *Notifier) Status(line string) {
 	}
 }
 
-// Alive feeds the unit's watchdog. Only the loop that does the daemon's work may
-// call it, so that systemd restarts a daemon whose loop is stuck.
+// Alive pings the unit's watchdog. Call it only from the main loop, so that systemd restarts a
+// daemon whose loop is stuck.
 func (n *Notifier) Alive() {
 	n.mu.Lock()
 	now := time.Now()
@@ -52,6 +50,5 @@ func (n *Notifier) Alive() {
 	}
 }
 
-// send drops the error: without a socket nobody listens, and with one that fails
-// systemd finds out by itself.
+// send ignores errors, because systemd detects missing notifications.
 func (n *Notifier) send(state string) { _, _ = daemon.SdNotify(false, state) }

@@ -11,26 +11,23 @@ import (
 	"github.com/coreos/go-systemd/v22/dbus"
 )
 
-// stopPatience is how long a unit that is taken out of service may take to stop.
+// stopPatience is the timeout for stopping an unmanaged unit.
 const stopPatience = 30 * time.Second
 
-// Unit is a unit that redfleet did not bring, such as the distribution's redis.
+// Unit is a unit that redfleet did not install, such as the distribution's Redis.
 type Unit struct {
 	Name string
 	// Fragment is the path of its file.
 	Fragment string
-	// Running: it has a process, or is about to. Enabled: it starts at the next
-	// boot. Masked: it cannot be started.
+	// Running includes units that are starting. Enabled and Masked reflect UnitFileState.
 	Running, Enabled, Masked bool
-	// Untracked: systemd counts it as running and knows no process of it, as with Type=oneshot and one that forks.
+	// Untracked is set if systemd tracks no main process, as when a Type=oneshot command forks.
 	Untracked bool
-	// Argv is its command line (ExecStart), the program first. It may hold a
-	// password: do not show it.
+	// Argv is the ExecStart command line. It may contain a password and must not be printed.
 	Argv []string
 }
 
-// Units finds the units whose names match one of the patterns, by unit files and
-// by what is loaded; templates are left out. It changes nothing.
+// Units returns the installed or loaded units that match any pattern, excluding templates.
 func Units(ctx context.Context, patterns ...string) ([]Unit, error) {
 	ctx, cancel := bounded(ctx, callTimeout)
 	defer cancel()
@@ -63,7 +60,7 @@ func Units(ctx context.Context, patterns ...string) ([]Unit, error) {
 		if err != nil {
 			return nil, fmt.Errorf("asking systemd about %s: %w", name, err)
 		}
-		if get[string](p, "LoadState") != "not-found" && get[string](p, "Id") == name { // else it is another one's alias
+		if get[string](p, "LoadState") != "not-found" && get[string](p, "Id") == name { // skip aliases
 			units = append(units, unitOf(name, p))
 		}
 	}
@@ -86,10 +83,9 @@ func unitOf(name string, p map[string]any) Unit {
 	return u
 }
 
-// TakeOut stops a unit that redfleet did not bring, and masks it, so that neither
-// a boot nor an upgrade of its package starts it again (hazard E2). It waits until
-// the process has ended; one that does not end is an error, and the unit is then
-// neither disabled nor masked. PutBack undoes it.
+// TakeOut stops, disables and masks an unmanaged unit, so that neither a boot nor a package upgrade
+// restarts it (hazard E2). If the process does not exit, it returns an error without disabling or
+// masking the unit. PutBack reverts it.
 func TakeOut(ctx context.Context, unit string) error {
 	return onUnit(ctx, unit, func(ctx context.Context, conn *dbus.Conn) error {
 		if err := job(ctx, unit, conn.StopUnitContext); err != nil {
@@ -105,8 +101,7 @@ func TakeOut(ctx context.Context, unit string) error {
 	})
 }
 
-// PutBack brings a unit back that TakeOut took: as it was before, and running
-// where it ran.
+// PutBack reverts TakeOut, restoring the unit's previous enabled and running state.
 func PutBack(ctx context.Context, was Unit) error {
 	return onUnit(ctx, was.Name, func(ctx context.Context, conn *dbus.Conn) error {
 		if _, err := conn.UnmaskUnitFilesContext(ctx, []string{was.Name}, false); err != nil {
@@ -144,7 +139,7 @@ func onUnit(ctx context.Context, unit string, do func(context.Context, *dbus.Con
 	return nil
 }
 
-// job runs a job of systemd and waits for its end.
+// job runs a systemd job and waits for it to finish.
 func job(ctx context.Context, unit string, run func(context.Context, string, string, chan<- string) (int, error)) error {
 	ended := make(chan string, 1)
 	if _, err := run(ctx, unit, "replace", ended); err != nil {

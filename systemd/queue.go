@@ -7,7 +7,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// queue keeps the exits until they are read, so that who sees one need not wait.
+// queue is an unbounded buffer of exits, so that producers never block.
 type queue struct {
 	mu      sync.Mutex
 	waiting []fleet.InstanceID
@@ -34,7 +34,7 @@ func (q *queue) take() []fleet.InstanceID {
 	return all
 }
 
-// drain hands them on until ctx ends.
+// drain forwards queued exits to the channel until ctx is done.
 func (q *queue) drain(ctx context.Context, to chan<- fleet.InstanceID) {
 	for {
 		select {

@@ -8,8 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/process"
 )
 
-// Rewrite brings a unit's drop-in up to date and starts nothing. From then on each start, also one that systemd
-// makes by itself after a crash or a boot, is that of u.
+// Rewrite updates a unit's drop-in without starting it. All later starts use u, including automatic
+// ones after a crash or boot.
 func (s *Supervisor) Rewrite(_ context.Context, u fleet.Unit) error {
 	if err := process.Check(u); err != nil {
 		return fmt.Errorf("rewrite %s: %w", u.Name, err)

@@ -8,11 +8,12 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// socketFiles keep the unix socket of an adopted instance for its clients, by their paths under folder. The instance's
-// sandbox could not make one outside of its own folder, nor give it to the old owner. So systemd listens there, from the
-// first start of redfleet's unit on, and passes each connection on to the instance's port.
+// socketFiles returns the unit files, by relative path, that preserve an adopted instance's Unix
+// socket. The sandboxed instance can neither create a socket outside its directory nor set the old
+// owner, so systemd listens instead and forwards connections to the instance's port.
 //
-// moved is a file that is there once the instance has moved: before that the socket is the old server's.
+// The socket starts with redfleet's unit once the file at moved exists. Until then the old server
+// owns it.
 func socketFiles(g fleet.InstanceGoal, moved string) (map[string]string, error) {
 	unit, err := UnitName(g.ID)
 	if err != nil {

@@ -13,14 +13,13 @@ import (
 	"github.com/redfleet/redfleet/internal/process"
 )
 
-// Start writes the unit's drop-in, lets systemd read it, enables the unit and
-// starts it. A unit whose process is there is left alone, whatever its files say.
+// Start writes and loads the unit's drop-in, then enables and starts the unit. It does nothing if
+// the process is already running, even with outdated files.
 //
-// nil means that the process is there, or has ended again already, which Status
-// and Exits tell. ErrUnderWay means that ctx ended while systemd was at it, or that
-// it starts the unit in a moment anyway. What state the unit is in is always
-// read anew, never taken from the end of the job (hazard M3). ErrNoProgram means
-// that nothing was done.
+// A nil error means that the process started, though it may have exited since; see Status and
+// Exits. ErrUnderWay means that ctx expired during the start or that a restart is already
+// scheduled. ErrNoProgram means that nothing was done. The unit's state is always queried, never
+// inferred from the job result (hazard M3).
 func (s *Supervisor) Start(ctx context.Context, u fleet.Unit) error {
 	if err := s.start(ctx, u); err != nil {
 		return fmt.Errorf("start %s: %w", u.Name, err)
@@ -47,9 +46,8 @@ func (s *Supervisor) start(ctx context.Context, u fleet.Unit) error {
 	return s.awaitStart(ctx, a)
 }
 
-// submit brings the unit's files up to date and asks for the start. It is not cut
-// short by a caller's deadline: what was begun here ends anyway, and a reload takes
-// its time on a machine with many units.
+// submit updates the unit's files and queues the start. It ignores the caller's deadline, because
+// systemd finishes these calls anyway and a reload is slow on hosts with many units.
 func (s *Supervisor) submit(unit string, u fleet.Unit, done chan<- string) error {
 	s.op.Lock()
 	defer s.op.Unlock()
@@ -75,7 +73,7 @@ func (s *Supervisor) submit(unit string, u fleet.Unit, done chan<- string) error
 	return nil
 }
 
-// masked adds the way on to systemd's word for a unit that somebody switched off.
+// masked adds a hint to the error for a masked unit.
 func masked(unit string, err error) error {
 	if strings.Contains(err.Error(), "masked") {
 		return fmt.Errorf("%w; somebody masked it on purpose; if it may run again: systemctl unmask %s", err, unit)
@@ -83,8 +81,8 @@ func masked(unit string, err error) error {
 	return err
 }
 
-// load makes systemd read changed files. Another program's reload may have read
-// them before they were whole, so what counts is what systemd says (hazard M3).
+// load runs daemon-reload until the unit is up to date. It checks NeedDaemonReload, because a
+// concurrent reload may have read incomplete files (hazard M3).
 func (s *Supervisor) load(conn *dbus.Conn, name fleet.InstanceID, changed bool) error {
 	for range 3 {
 		st, err := s.read(s.ctx, name)
@@ -105,16 +103,16 @@ func (s *Supervisor) load(conn *dbus.Conn, name fleet.InstanceID, changed bool) 
 	return errors.New("systemd says after three reloads that the unit's files have changed: something else keeps writing them")
 }
 
-// attempt is a start that was asked for, with what was true before it.
+// attempt is a requested start and the unit's state before it.
 type attempt struct {
 	name   fleet.InstanceID
 	unit   string
-	exitAt uint64 // when the unit's process ended last
-	ends   int    // how many ends were told
+	exitAt uint64 // time of the previous exit
+	ends   int    // number of exits reported
 	done   chan string
 }
 
-// awaitStart waits until the process is there, the job has failed, or ctx ends.
+// awaitStart waits until the process runs, the job fails, or ctx is done.
 func (s *Supervisor) awaitStart(ctx context.Context, a attempt) error {
 	tick := time.NewTicker(lookStarting)
 	defer tick.Stop()
@@ -135,7 +133,7 @@ func (s *Supervisor) awaitStart(ctx context.Context, a attempt) error {
 			}
 		}
 		switch {
-		case ctx.Err() == nil: // systemd may be starting again itself
+		case ctx.Err() == nil: // retry: systemd itself may be restarting
 		case err != nil:
 			return err
 		case st.status().State == fleet.UnitActivating:
@@ -146,19 +144,19 @@ func (s *Supervisor) awaitStart(ctx context.Context, a attempt) error {
 	}
 }
 
-// judge tells whether a start is over, and how it went. result is what systemd says
-// of the job; empty while it is not done.
+// judge reports whether a start has finished, and its error. result is the job result, or empty
+// while the job runs.
 func (s *Supervisor) judge(a attempt, st state, result string) (over bool, err error) {
 	switch {
 	case st.pid != 0:
 		return true, nil
-	case st.waits() && st.job: // until the unit's RestartSec is over
+	case st.waits() && st.job: // waiting for RestartSec
 		return true, ErrUnderWay
 	case result == "":
 		return false, nil
 	case st.exitAt > a.exitAt && !st.neverRan():
-		return true, nil // it came and went
-	case result == "done": // it came and went, and systemd has forgotten it
+		return true, nil // started and exited
+	case result == "done": // started and exited, and systemd kept no record
 		s.endedSince(a.name, a.ends)
 		return true, nil
 	}

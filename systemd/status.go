@@ -12,14 +12,13 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Status tells whether the unit's process is there, and how the last one ended.
-// A unit that was never started is inactive.
+// Status returns the unit's state and how its last process exited. A unit that never started is
+// inactive.
 //
-// active is what every supervisor means by it: the process is there, also while
-// it still loads its data or is being stopped. activating means that there is no
-// process and a start is under way: it is queued, or the boot fence holds it back.
-// In the second before systemd starts it again by itself (Restart=), it is what
-// its end has made it, so that a start can still bring it new settings.
+// As with every supervisor, active means that the process exists, even while loading or stopping.
+// Activating means that a start is queued or blocked by the boot fence. While waiting for an
+// automatic restart (Restart=), a unit is inactive or failed, so that Start can still apply new
+// settings.
 func (s *Supervisor) Status(ctx context.Context, name fleet.InstanceID) (fleet.UnitStatus, error) {
 	status, err := s.glance(ctx, name)
 	if err == nil {
@@ -31,11 +30,11 @@ func (s *Supervisor) Status(ctx context.Context, name fleet.InstanceID) (fleet.U
 	return fleet.UnitStatus{}, fmt.Errorf("status of %s: %w", name, err)
 }
 
-// changedAt is the property that moves with each change of a unit's state.
+// changedAt is the property that is updated on every unit state change.
 const changedAt = "StateChangeTimestampMonotonic"
 
-// glance asks of a unit that ran only whether its state has changed since: all properties are some
-// four hundred, and an agent asks every second.
+// glance returns a running unit's cached status if its state has not changed. This avoids fetching
+// about 400 properties every second.
 func (s *Supervisor) glance(ctx context.Context, name fleet.InstanceID) (fleet.UnitStatus, error) {
 	s.mu.Lock()
 	m := s.units[name]
@@ -69,8 +68,8 @@ func (s *Supervisor) lastChange(ctx context.Context, name fleet.InstanceID) (uin
 	return at, nil
 }
 
-// stillThere is for a systemd that does not answer: a process that was seen before
-// and is still in the unit's cgroup runs, whoever can be asked (promise fail-static).
+// stillThere is the fallback when systemd does not respond. It reports the last known process as
+// running if it is still in the unit's cgroup (promise fail-static).
 func (s *Supervisor) stillThere(name fleet.InstanceID) (fleet.UnitStatus, bool) {
 	s.mu.Lock()
 	m := s.units[name]
@@ -86,7 +85,7 @@ func (s *Supervisor) stillThere(name fleet.InstanceID) (fleet.UnitStatus, bool) 
 	return fleet.UnitStatus{State: fleet.UnitActive, PID: m.pid, Invocation: m.invocation}, true
 }
 
-// state is what systemd says of a unit, all of one moment.
+// state is a consistent snapshot of a unit's properties.
 type state struct {
 	active, sub  string
 	load, result string
@@ -96,12 +95,12 @@ type state struct {
 	exitCode     int32  // a CLD_ constant of sigaction(2)
 	exitStatus   int32  // the exit status, or the signal
 	exitAt       uint64 // µs of the monotonic clock; 0 while the process runs
-	runsSince    uint64 // µs of that clock; 0 unless it is up and nothing else happens to it
+	runsSince    uint64 // monotonic µs; 0 unless the unit is active with a process
 	job          bool
 	stale        bool // its files changed since systemd read them
 }
 
-// read asks systemd about a unit, and tells an end that it sees.
+// read queries a unit's state and reports any new exit on Exits.
 func (s *Supervisor) read(ctx context.Context, name fleet.InstanceID) (state, error) {
 	unit, err := UnitName(name)
 	if err != nil {
@@ -145,7 +144,7 @@ func stateOf(p map[string]any) state {
 	return st
 }
 
-// get is a property; its zero value where systemd has none of that type.
+// get returns a property, or the zero value if it is missing or has another type.
 func get[T any](p map[string]any, name string) T {
 	v, _ := p[name].(T)
 	return v
@@ -164,23 +163,22 @@ func (st state) status() fleet.UnitStatus {
 	return out
 }
 
-// waits: the process has ended, and systemd starts it again in a moment.
+// waits reports whether the unit is waiting for an automatic restart.
 func (st state) waits() bool { return strings.HasPrefix(st.sub, "auto-restart") }
 
-// neverRan: what ended was systemd's own preparation of the process (a user that
-// is not there, a folder that cannot be bound), which has exit statuses from 200
-// on (systemd.exec(5), "PROCESS EXIT CODES"); the engines use none of them.
+// neverRan reports whether systemd failed to set up the process, as with a missing user or a failed
+// bind mount. Such failures have exit statuses of 200 and above (systemd.exec(5), "PROCESS EXIT
+// CODES"), which the engines never use.
 func (st state) neverRan() bool { return st.exitCode == exited && st.exitStatus >= 200 }
 
-// What ended a process, as in sigaction(2): CLD_EXITED, CLD_KILLED, CLD_DUMPED.
+// CLD_EXITED, CLD_KILLED and CLD_DUMPED from sigaction(2).
 const (
 	exited = 1
 	killed = 2
 	dumped = 3
 )
 
-// exit words how the last process ended as os/exec does; empty when there was
-// none, or systemd has forgotten it.
+// exit describes the last exit in the format of os/exec, or returns "" if none is recorded.
 func (st state) exit() string {
 	switch st.exitCode {
 	case exited:

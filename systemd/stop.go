@@ -8,14 +8,13 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// lookStarting is how often a unit is looked at while something is waited for.
+// lookStarting is the polling interval while waiting for a start or stop.
 const lookStarting = 20 * time.Millisecond
 
-// Stop asks systemd to stop the unit (SIGTERM), also one that waits to be started
-// again, and waits until its process has ended, at most until ctx ends; then the
-// error is ErrStillRunning. Nothing is killed by that (hazard D2: a Redis that
-// cannot write its data refuses to go), but systemd does so in the end, after the
-// unit's TimeoutStopSec. A unit that does not run is no error.
+// Stop stops the unit with SIGTERM, cancels any pending restart, and waits for the process to exit.
+// If ctx is done first, it returns ErrStillRunning. Stop never kills the process, since Redis
+// refuses to exit when it cannot save (hazard D2), but systemd does after TimeoutStopSec. Stopping
+// a stopped unit is not an error.
 func (s *Supervisor) Stop(ctx context.Context, name fleet.InstanceID) error {
 	st, err := s.read(s.ctx, name)
 	if err == nil && st.down() {
@@ -31,9 +30,8 @@ func (s *Supervisor) Stop(ctx context.Context, name fleet.InstanceID) error {
 	return s.awaitStop(ctx, name, unit)
 }
 
-// Retire keeps systemd from starting the unit at a boot, and stops it as Stop does.
-// The disabling comes first: a unit that is slow to end is not started again even
-// where the machine goes down meanwhile. Doing it again changes nothing.
+// Retire disables the unit and then stops it. In this order, a reboot during a slow stop cannot
+// start it again. Retire is idempotent.
 func (s *Supervisor) Retire(ctx context.Context, name fleet.InstanceID) error {
 	unit, err := UnitName(name)
 	if err == nil {
@@ -60,7 +58,7 @@ func (s *Supervisor) disable(unit string) error {
 	return nil
 }
 
-// submitStop asks for the stop; a caller's deadline is for the wait that follows.
+// submitStop queues the stop. The caller's deadline applies only to the wait that follows.
 func (s *Supervisor) submitStop(name fleet.InstanceID) (unit string, err error) {
 	if unit, err = UnitName(name); err != nil {
 		return "", err
@@ -103,7 +101,7 @@ func (s *Supervisor) awaitStop(ctx context.Context, name fleet.InstanceID, unit 
 	}
 }
 
-// down: there is no process, and systemd will start none by itself.
+// down reports whether the unit has no process and no pending start.
 func (st state) down() bool {
 	return st.pid == 0 && !st.job && (st.active == "inactive" || st.active == "failed")
 }

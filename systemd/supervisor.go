@@ -13,31 +13,30 @@ import (
 	"github.com/redfleet/redfleet/internal/process"
 )
 
-// The errors that a caller tells apart with errors.Is; those of every supervisor.
+// Supervisor errors, for use with errors.Is.
 var (
 	ErrStillRunning = process.ErrStillRunning
 	ErrNoProgram    = process.ErrNoProgram
 	ErrClosed       = process.ErrClosed
-	// ErrUnderWay: there is no process yet, and systemd goes on with the start by
-	// itself: the boot fence holds the process back, or a restart waits its second.
+	// ErrUnderWay means that there is no process yet but systemd is continuing the start, which is
+	// waiting for the boot fence or RestartSec.
 	ErrUnderWay = errors.New("systemd is still at it and goes on by itself")
 )
 
 const (
-	// callTimeout bounds one question to systemd, which answers within some
-	// milliseconds, but for a daemon-reload on a machine with many units.
+	// callTimeout limits one D-Bus call. Calls take milliseconds, except daemon-reload on hosts
+	// with many units.
 	callTimeout   = 5 * time.Second
 	reloadTimeout = 30 * time.Second
-	// exitsBuffer is how many exits wait for a reader; none is lost beyond it.
+	// exitsBuffer is the capacity of the Exits channel. Further exits are queued, not lost.
 	exitsBuffer = 64
 )
 
-// Options say how instances are run as units.
+// Options configures a Supervisor.
 type Options struct {
 	// User runs the instances and must exist; empty means root, for tests.
 	User string
-	// Config is the agent's own file, an absolute path, which the boot fence reads
-	// too; empty for the one that the shipped unit names.
+	// Config is the absolute path of agent.toml, for the boot fence. Empty means the default.
 	Config string
 	// DataDir holds the instances' directories. Each unit sees only its own there. If it is empty, nothing is hidden.
 	DataDir string
@@ -46,24 +45,23 @@ type Options struct {
 	Log     logrus.FieldLogger
 }
 
-// Supervisor runs instances as units of systemd. They outlive it (promise
-// fail-static); a restarted systemd or D-Bus is connected to again. It is safe
-// for use by several goroutines.
+// Supervisor runs instances as systemd units, which outlive it (promise fail-static). It reconnects
+// after systemd or D-Bus restarts, and is safe for concurrent use.
 type Supervisor struct {
 	options Options
 	log     logrus.FieldLogger
 	exits   chan fleet.InstanceID
-	ctx     context.Context // ends with Close
+	ctx     context.Context // canceled by Close
 	close   context.CancelFunc
 	work    sync.WaitGroup
 	told    *queue
 	ended   sync.Once
 
-	// op is held while a unit's files are changed and systemd is told: a reload
-	// for one unit must not come between another's change and its own (M3).
+	// op serializes unit file changes with their reloads, so that one unit's reload cannot
+	// interleave with another's change (M3).
 	op sync.Mutex
 
-	wake chan struct{} // systemd said that something changed
+	wake chan struct{} // signaled when a unit changes
 
 	mu     sync.Mutex
 	conn   *dbus.Conn
@@ -71,8 +69,8 @@ type Supervisor struct {
 	units  map[fleet.InstanceID]mark
 }
 
-// New watches the units of instances that are there. It starts and stops none,
-// and does not wait for systemd: what cannot be asked shows in each call.
+// New returns a Supervisor that watches the existing instance units without starting or stopping
+// any. It does not wait for systemd; later calls report connection errors.
 func New(o Options) *Supervisor {
 	s := &Supervisor{
 		options: o, log: o.Log, exits: make(chan fleet.InstanceID, exitsBuffer), told: newQueue(),
@@ -84,13 +82,12 @@ func New(o Options) *Supervisor {
 	return s
 }
 
-// Exits tells the name of each unit whose process has ended or begins to, whether this
-// supervisor started it or found it. Ends that follow each other at once may be
-// told as one. It is closed by Close.
+// Exits returns a channel that receives each instance whose process exits or begins to stop,
+// regardless of who started it. Exits in quick succession may be coalesced. Close closes the
+// channel.
 func (s *Supervisor) Exits() <-chan fleet.InstanceID { return s.exits }
 
-// Close ends the watching and waits for it. It stops no unit, and may be called
-// more than once.
+// Close stops the watcher and waits for it. It stops no units and is idempotent.
 func (s *Supervisor) Close() error {
 	s.close() // first, since a call that waits for systemd holds the lock
 	s.mu.Lock()
@@ -101,7 +98,7 @@ func (s *Supervisor) Close() error {
 	return nil
 }
 
-// bounded is ctx, at most for d.
+// bounded returns ctx with a timeout whose cause is errSlow.
 func bounded(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	return context.WithTimeoutCause(ctx, d, errSlow)
 }

@@ -1,9 +1,7 @@
-// Package systemd has redfleet's unit files, and runs instances as units of
-// systemd, over D-Bus.
+// Package systemd contains redfleet's unit files and runs instances as systemd units over D-Bus.
 //
-// A unit's name has the group and the port: the instance redis-main-6379 is
-// redfleet-redis@main-6379.service. What differs per machine stands in a drop-in
-// beside the shipped template, so that a package can replace the template.
+// The instance redis-main-6379 runs as redfleet-redis@main-6379.service. Host-specific settings go
+// into a drop-in, so that packages can replace the template.
 package systemd
 
 import (
@@ -19,8 +17,7 @@ import (
 //go:embed *.service
 var files embed.FS
 
-// Files are the unit files, by name: for the package that installs them into
-// /usr/lib/systemd/system.
+// Files returns the unit files by name, for installation in /usr/lib/systemd/system.
 func Files() (map[string][]byte, error) {
 	names, err := fs.Glob(files, "*.service")
 	if err != nil {
@@ -35,7 +32,7 @@ func Files() (map[string][]byte, error) {
 	return out, nil
 }
 
-// UnitName is the unit of an instance. The error is about an id that is none.
+// UnitName returns the unit name of an instance, or an error if id is invalid.
 func UnitName(id fleet.InstanceID) (string, error) {
 	kind, rest, _ := strings.Cut(string(id), "-")
 	switch {
@@ -46,5 +43,5 @@ func UnitName(id fleet.InstanceID) (string, error) {
 	return fmt.Sprintf("redfleet-%s@%s.service", kind, rest), nil
 }
 
-// letters of a group's name and a port; none of them is escaped in a unit's name.
+// letters lists the characters of group names and ports. None needs escaping in a unit name.
 const letters = "abcdefghijklmnopqrstuvwxyz0123456789-"

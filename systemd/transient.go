@@ -8,39 +8,36 @@ import (
 	"github.com/coreos/go-systemd/v22/dbus"
 )
 
-// Job is work for a unit that exists only as long as it takes: it is no child of
-// the command that asked for it, so it keeps none of that one's sandbox and goes on
-// when that one ends (hazard M5).
+// Job is a command run as a transient unit. It is not a child of the caller, so it does not inherit
+// the caller's sandbox and survives its exit (hazard M5).
 type Job struct {
-	// Unit is its name, as in redfleet-engine-install.service: two of one name are
-	// one, so that whoever asks again waits for the first. Its journal is under it.
+	// Unit names the job and its journal, as in redfleet-engine-install.service. A second job with
+	// the same name waits for the first instead of running.
 	Unit, Description string
-	// Argv is the program, by its whole path, and its arguments. Every user can read
-	// them.
+	// Argv is the binary's absolute path and its arguments. It is visible to all users.
 	Argv []string
 }
 
-// JobError is a job that ended in failure.
+// JobError describes a failed job.
 type JobError struct {
 	Unit string
-	// Result is systemd's word for it, as in exit-code or timeout; Status the exit
-	// status of the command that failed, where there is one.
+	// Result is systemd's result, such as exit-code or timeout. Status is the exit status, if any.
 	Result string
 	Status int
 }
 
-// Error says where its output is.
+// Error describes the failure and how to view the job's output.
 func (e *JobError) Error() string {
 	return fmt.Sprintf("%s failed (%s, exit status %d); its output: journalctl -u %s", e.Unit, e.Result, e.Status, e.Unit)
 }
 
-// systemdAway is how long systemd may be silent while a job runs: a package can have it
-// begin anew, as the C library's does.
+// systemdAway is how long systemd may be unresponsive during a job. Upgrading a package such as the
+// C library re-executes it.
 const systemdAway = 10 * time.Second
 
-// RunJob starts a job, or finds it running, and waits for its end, which ctx may cut
-// short: the job then goes on. tick is called about once a second with the time that
-// it has taken. A job that failed is a *JobError.
+// RunJob starts a job unless it is already running, and waits for it. If ctx is done first, the job
+// keeps running. tick is called about once a second with the elapsed time. A failed job returns a
+// *JobError.
 func (m *Manager) RunJob(ctx context.Context, j Job, tick func(time.Duration)) error {
 	began := time.Now()
 	running, err := m.Daemon(ctx, j.Unit)
@@ -94,8 +91,8 @@ func (m *Manager) submitJob(ctx context.Context, j Job, failedBefore bool) error
 	return nil
 }
 
-// jobEnded looks at a oneshot: it is activating while it runs, inactive (and soon
-// forgotten) after success, failed otherwise.
+// jobEnded reports whether a oneshot unit has finished. It is activating while it runs, inactive
+// (and soon unloaded) after success, and failed otherwise.
 func (m *Manager) jobEnded(ctx context.Context, unit string) (bool, error) {
 	call, cancel := bounded(ctx, callTimeout)
 	defer cancel()

@@ -8,11 +8,11 @@ import (
 	"github.com/coreos/go-systemd/v22/dbus"
 )
 
-// Version asks the systemd that runs this machine for its version, as in
-// "252.30-1~deb12u2". It needs no privilege.
+// Version returns the running systemd's version, such as "252.30-1~deb12u2". It needs no
+// privileges.
 func Version(ctx context.Context) (string, error) {
 	ctx, cancel := bounded(ctx, callTimeout)
-	defer cancel() // the connection ends with it
+	defer cancel() // also closes the connection
 	conn, err := dbus.NewWithContext(ctx)
 	if err != nil {
 		return "", fmt.Errorf("systemd cannot be reached over D-Bus: %w", err)

@@ -9,29 +9,27 @@ import (
 )
 
 const (
-	// lookAgain is the backstop: systemd merges events that follow each other at
-	// once, and an event can be lost with the connection.
+	// lookAgain is the fallback polling interval, since signals can be coalesced or lost.
 	lookAgain = 5 * time.Second
-	// reconnect is how soon systemd is asked again after it did not answer.
+	// reconnect is the retry delay after systemd fails to respond.
 	reconnect = time.Second
 )
 
-// mark is what was last seen of a unit, as far as it tells an end.
+// mark is a unit's last observed state, used to detect exits.
 type mark struct {
 	pid    int // 0 when there is no process
 	exitAt uint64
-	ends   int // how many were told
-	// invocation is of the process with this pid.
+	ends   int // number of exits reported
+	// invocation is the InvocationID for pid.
 	invocation string
 	stopping   bool
 	// runsSince is as in state.
 	runsSince uint64
 }
 
-// noticeLocked compares with what was seen before and tells an end, and that a process was
-// told to end, or said that it does. It goes by pid and time of exit, never by the event: a
-// process that ended and was started again in between has ended all the same. The caller
-// holds s.mu.
+// noticeLocked reports on Exits if the process exited or began to stop since the last observation.
+// It compares PIDs and exit times rather than relying on signals, so it also detects a quick
+// restart. The caller must hold s.mu.
 func (s *Supervisor) noticeLocked(name fleet.InstanceID, st state) {
 	before, known := s.units[name]
 	now := mark{pid: st.pid, exitAt: st.exitAt, ends: before.ends, invocation: st.invocation, stopping: st.status().Stopping, runsSince: st.runsSince}
@@ -46,15 +44,15 @@ func (s *Supervisor) noticeLocked(name fleet.InstanceID, st state) {
 	s.units[name] = now
 }
 
-// ends is how many ends of the unit's processes were told.
+// ends returns the number of exits reported for the unit.
 func (s *Supervisor) ends(name fleet.InstanceID) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.units[name].ends
 }
 
-// endedSince tells an end that systemd has forgotten all about: a process that
-// came and went since ends was counted, unless that was seen.
+// endedSince reports an exit that systemd kept no record of, unless the count has changed from
+// ends.
 func (s *Supervisor) endedSince(name fleet.InstanceID, ends int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -66,8 +64,7 @@ func (s *Supervisor) endedSince(name fleet.InstanceID, ends int) {
 	}
 }
 
-// watch reads the units again when systemd says that one has changed, and now and
-// then, until Close.
+// watch rereads the units on each change signal and periodically, until Close.
 func (s *Supervisor) watch() {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -124,7 +121,7 @@ func (s *Supervisor) readAll() error {
 	return nil
 }
 
-// known are the units seen so far, but for those in not.
+// known returns the units seen so far, except those in not.
 func (s *Supervisor) known(not []fleet.InstanceID) []fleet.InstanceID {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -10,22 +10,18 @@ import (
 )
 
 const (
-	// mostBacklog is the replication backlog of a server whose memory has no limit, or
-	// a large one.
+	// mostBacklog is the backlog size when maxmemory is large or unset.
 	mostBacklog = 64 << 20
-	// leastBacklog is Redis's own default. A limit that is too small for it is refused by
-	// spec check.
+	// leastBacklog is Redis's default. `spec check` rejects a maxmemory too small for it.
 	leastBacklog = 1 << 20
-	// backlogShare is the part of maxmemory that the backlog may take: the engine counts
-	// it against the limit (evict.c, freeMemoryGetNotCountedMemory: since 7.0 as far as
-	// it is filled, in 6.2 whole), evicts keys to make room for it, and refuses every
-	// write once there are none left. A small backlog costs a full sync sooner, of no
-	// more than maxmemory.
+	// backlogShare limits the backlog to 1/16 of maxmemory. The backlog counts against that limit
+	// (evict.c, freeMemoryGetNotCountedMemory: its used part since 7.0, all of it in 6.2), causing
+	// evictions and then rejected writes. A small backlog makes full syncs more likely, but
+	// maxmemory bounds their size.
 	backlogShare = 16
 )
 
-// BacklogSize is the replication backlog that a new server gets where the spec's
-// config names none, in bytes.
+// BacklogSize returns a new server's default replication backlog size in bytes.
 func BacklogSize(config fleet.Directives) int64 {
 	limit := maxMemory(config)
 	if limit == 0 {
@@ -34,9 +30,9 @@ func BacklogSize(config fleet.Directives) int64 {
 	return min(max(limit/backlogShare, leastBacklog), mostBacklog)
 }
 
-// WithBacklog is a config for a server that runs, whose backlog goes with a maxmemory that
-// may be another now; had: its servers have a limit that may go. One without any limit, or with a
-// backlog of its own, stays as it is.
+// WithBacklog returns config with repl-backlog-size adjusted to maxmemory, for a running server.
+// had indicates that a limit was set before. config is unchanged if it sets the backlog itself, or
+// if there is neither an old nor a new limit.
 func WithBacklog(config fleet.Directives, had bool) fleet.Directives {
 	own := func(name string) bool { return redisconf.Canonical(name) == "repl-backlog-size" }
 	if maxMemory(config) == 0 && !had || slices.ContainsFunc(config.Names(), own) {
@@ -49,7 +45,7 @@ func WithBacklog(config fleet.Directives, had bool) fleet.Directives {
 	return config
 }
 
-// Backlog is the value of a new server's repl-backlog-size.
+// Backlog returns a new server's repl-backlog-size value.
 func (d RedisData) Backlog() string { return backlogValue(d.Config) }
 
 func backlogValue(config fleet.Directives) string {
@@ -60,8 +56,8 @@ func backlogValue(config fleet.Directives) string {
 	return strconv.FormatInt(size, 10)
 }
 
-// maxMemory is the limit that the config sets; 0 for none, and where it cannot be
-// read, which the engine says.
+// maxMemory returns maxmemory in bytes, or 0 if it is unset or invalid. The engine reports invalid
+// values.
 func maxMemory(config fleet.Directives) int64 {
 	for name, values := range config {
 		if redisconf.Canonical(name) != "maxmemory" || len(values) == 0 {

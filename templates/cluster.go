@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// clusterWants is what redfleet sets on an instance of a cluster.
+// clusterWants returns the directives that redfleet sets on a cluster instance.
 func (d RedisData) clusterWants() []want {
 	if d.Cluster == nil {
 		return nil
@@ -27,7 +27,7 @@ func (d RedisData) clusterWants() []want {
 	return wants
 }
 
-// ClusterLines are those directives as lines.
+// ClusterLines returns the cluster directives as redis.conf lines.
 func (d RedisData) ClusterLines() (lines []string) {
 	for _, w := range d.clusterWants() {
 		lines = append(lines, w.name+" "+redisconf.Join(w.lines[0]...))

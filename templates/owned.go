@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// want is one owned directive as it must come out of a template.
+// want is an owned directive as a template must render it.
 type want struct {
 	name  string
 	lines [][]string // the arguments of each line
@@ -50,18 +50,18 @@ func (w want) verify(found [][]string) error {
 	}
 }
 
-// redisOwned: what no template and no spec may set in redis.conf but redfleet.
-// The one list of it is the fleet package's.
+// redisOwned reports whether only redfleet may set a redis.conf directive; see
+// fleet.OwnedDirective.
 func redisOwned(name string) bool {
 	first, _, _ := strings.Cut(name, " ") // "sentinel monitor" is Sentinel's
 	_, owned := fleet.OwnedDirective(first)
 	return owned
 }
 
-// sentinelOwned: what only redfleet may write into a sentinel.conf.
+// sentinelOwned reports whether only redfleet may set a sentinel.conf directive.
 func sentinelOwned(name string) bool { return slices.Contains(sentinelNames(), name) }
 
-// sentinelNames are the directives of sentinel.conf that redfleet owns.
+// sentinelNames returns the sentinel.conf directives that redfleet owns.
 func sentinelNames() []string {
 	return []string{
 		"bind", "port", "protected-mode", "requirepass", "aclfile", "user", "include",
@@ -77,9 +77,8 @@ func sentinelNames() []string {
 	}
 }
 
-// Owned lists the directives that redfleet owns in files of a kind: neither a
-// spec nor an overridden template may set them. A name that ends in "*" stands
-// for all that begin so.
+// Owned returns the directives that redfleet owns for an instance kind. Neither a spec nor a
+// template override may set them. A trailing "*" matches any suffix.
 func Owned(kind fleet.Kind) []string {
 	if kind == fleet.KindSentinel {
 		return sentinelNames()
@@ -87,14 +86,13 @@ func Owned(kind fleet.Kind) []string {
 	return fleet.OwnedDirectives()
 }
 
-// MergeOwned says what a render may write over in a file that the engine has
-// rewritten since: what redfleet owns and, for redis.conf, what the spec's
-// config names. It leaves out what is the engine's to keep after the first
-// start: the role, ACL users, replica-priority (raised while running, hazard
-// S19), Sentinel's id, epochs and known instances (promises
-// sentinel-owns-master, sentinel-state-kept); and families of directives that
-// redfleet never renders, so that an operator's own lines stay. Made for
-// redisconf.Merge.
+// MergeOwned returns a predicate for redisconf.Merge that selects the directives a render may
+// overwrite: those that redfleet owns and, for redis.conf, those in config.
+//
+// It excludes state that the engine maintains after the first start: the role, ACL users,
+// replica-priority (raised at run time, hazard S19), and Sentinel's ID, epochs and known instances
+// (promises sentinel-owns-master, sentinel-state-kept). It also excludes directives that are never
+// rendered, which preserves an operator's own lines.
 func MergeOwned(kind fleet.Kind, config fleet.Directives) func(directive string) bool {
 	owned := redisOwned
 	if kind == fleet.KindSentinel {

@@ -11,50 +11,50 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Node is what an instance's machine adds to its goal.
+// Node contains the node-specific inputs of an instance's configuration.
 type Node struct {
-	// Bind are the addresses to listen on.
+	// Bind lists the listen addresses.
 	Bind []string
-	// Dir is the instance's own folder (hazard D8), an absolute path.
+	// Dir is the absolute path of the instance's own directory (hazard D8).
 	Dir string
-	// Password is the group's, in clear.
+	// Password is the plaintext group password.
 	Password string
-	// PidFile and LogFile may be empty: no file, and stdout.
+	// PidFile and LogFile are optional. Without LogFile, the instance logs to stdout.
 	PidFile, LogFile string
-	// Version is the installed engine's; nil counts as the oldest supported.
+	// Version is the installed engine version. Nil means the oldest supported.
 	Version *semver.Version
 }
 
-// RedisData is all that redis.conf is made of.
+// RedisData is the input of the redis.conf template.
 type RedisData struct {
 	Node
 	Group, GroupID string
 	Engine         string
 	Topology       fleet.Topology
-	// Addr is what the server announces; its port is also the one it listens on.
+	// Addr is the announced address. The server also listens on its port.
 	Addr fleet.Addr
-	// MasterAuth is what it shows its master: the same as Password unless a
-	// rotation is under way (hazard S9).
+	// MasterAuth is the replication password. It equals Password except during a rotation (hazard
+	// S9).
 	MasterAuth string
-	// ReplicaOf is nil on the initial master. It counts at the first start only.
+	// ReplicaOf applies only to the first start. It is nil on the initial master.
 	ReplicaOf *fleet.Addr
 	// ReplicaPriority is 0 for a server that must not be promoted yet (S19).
 	ReplicaPriority int
-	// Config is what the spec sets; each value is one line after the name.
+	// Config contains the spec's directives. Each value becomes one line.
 	Config fleet.Directives
-	// Cluster is there for an instance of one.
+	// Cluster is set for cluster instances.
 	Cluster *fleet.ClusterGoal
 }
 
-// LoadRDB is for templates of operators that were made from the first release's. Which files a
-// start loads is no business of a template any more: the agent sets appendonly itself.
+// LoadRDB returns false. It remains for template overrides copied from version 0.1.0; the agent
+// sets appendonly itself.
 func (d RedisData) LoadRDB() bool { return false }
 
 // DefaultReplicaPriority is the engine's own default.
 const DefaultReplicaPriority = 100
 
-// NewRedisData fills the data from a goal. replicaOf is the master to follow
-// from the first start on, nil for the initial master.
+// NewRedisData builds the template data from a goal. replicaOf is the master for the first start,
+// or nil for the initial master.
 func NewRedisData(g fleet.InstanceGoal, n Node, replicaOf *fleet.Addr) RedisData {
 	return RedisData{
 		Node: n, Group: g.Group, GroupID: g.GroupID, Engine: g.Engine, Topology: g.Topology,
@@ -63,15 +63,14 @@ func NewRedisData(g fleet.InstanceGoal, n Node, replicaOf *fleet.Addr) RedisData
 	}
 }
 
-// String and GoString keep the passwords out of every log (promise
-// secrets-stay-secret).
+// String describes d without its passwords (promise secrets-stay-secret).
 func (d RedisData) String() string { return "redis.conf of " + d.Group + " at " + d.Addr.String() }
 
-// GoString is String.
+// GoString keeps the passwords out of %#v.
 func (d RedisData) GoString() string { return d.String() }
 
-// Since tells whether the engine has what Redis got with a version ("7.0").
-// Valkey began as Redis 7.2.4.
+// Since reports whether the engine has the features of a Redis version such as "7.0". Valkey counts
+// as Redis 7.2.4.
 func (d RedisData) Since(version string) bool { return since(d.Engine, d.Version, version) }
 
 func since(engine string, have *semver.Version, version string) bool {
@@ -99,7 +98,7 @@ func (d RedisData) check() error {
 	return err
 }
 
-// checkCommon refuses what would start a server open to all, or nowhere.
+// checkCommon rejects data that would leave an instance unprotected or unreachable.
 func checkCommon(addr fleet.Addr, n Node) error {
 	switch {
 	case n.Password == "":
@@ -114,7 +113,7 @@ func checkCommon(addr fleet.Addr, n Node) error {
 	return nil
 }
 
-// wants is what the rendered redis.conf must hold.
+// wants returns the directives that the rendered redis.conf must contain.
 func (d RedisData) wants() []want {
 	wants := append(wantsCommon(d.Addr.Port, d.Node),
 		one("masterauth", d.MasterAuth),
@@ -129,14 +128,14 @@ func (d RedisData) wants() []want {
 		role.lines = [][]string{{d.ReplicaOf.Host, strconv.Itoa(d.ReplicaOf.Port)}}
 	}
 	wants = append(append(wants, role), d.clusterWants()...)
-	settings, _ := d.settings() // it was checked before
+	settings, _ := d.settings() // already validated
 	for _, s := range settings {
 		wants = append(wants, want(s))
 	}
 	return wants
 }
 
-// wantsCommon is what both files hold.
+// wantsCommon returns the directives required in both redis.conf and sentinel.conf.
 func wantsCommon(port int, n Node) []want {
 	wants := []want{
 		one("bind", n.Bind...),

@@ -7,10 +7,9 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// Seeds are the settings of one value that the built-in redis.conf gives a new
-// server and that redfleet does not own, with their values: by these a server
-// that was built by hand can differ from one that redfleet makes. They are those
-// of a server without an own config, and hold no secret.
+// Seeds returns the single-valued defaults in the built-in redis.conf that redfleet does not own.
+// An adopted server can differ from a new one in these. They assume an empty spec config and
+// contain no secrets.
 func Seeds(engine string) (map[string]string, error) {
 	set, err := New("")
 	if err != nil {
@@ -34,8 +33,7 @@ func Seeds(engine string) (map[string]string, error) {
 			out[d.Name] = strings.Join(d.Args, " ")
 		}
 	}
-	// It follows maxmemory, so no one value is a new server's. What a server that was
-	// built by hand has differs from this one, and so stays.
+	// The default depends on maxmemory. No real server has 0, so an adopted server keeps its value.
 	out["repl-backlog-size"] = "0"
 	return out, nil
 }

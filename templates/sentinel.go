@@ -9,38 +9,37 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// SentinelData is all that sentinel.conf is made of.
+// SentinelData is the input of the sentinel.conf template.
 type SentinelData struct {
 	Node
 	Group, GroupID string
 	Engine         string
 	// MyID is the id that the coordinator chose, 40 hex digits (hazard S4).
 	MyID string
-	// Addr is what the sentinel announces; its port is also the one it listens on.
+	// Addr is the announced address. The sentinel also listens on its port.
 	Addr fleet.Addr
-	// Monitor is how it watches the group.
+	// Monitor contains the settings for monitoring the group.
 	Monitor fleet.Monitor
-	// Master is the address to start from. It counts at the first start only:
-	// after it Sentinel alone knows (promise sentinel-owns-master).
+	// Master applies only to the first start. Afterwards Sentinel tracks the master (promise
+	// sentinel-owns-master).
 	Master fleet.Addr
-	// AuthPass is what it shows the servers, SentinelPass what it shows its
-	// peers (hazards S9, S10): the same as Password unless a rotation is under way.
+	// AuthPass authenticates to servers, and SentinelPass to other sentinels (hazards S9, S10).
+	// Both equal Password except during a rotation.
 	AuthPass, SentinelPass string
-	// KnownReplicas and KnownSentinels seed a first start, so that the sentinel
-	// is complete at once (hazard S1). Only nodes that are empty or of the
-	// group's lineage belong here (hazard S14).
+	// KnownReplicas and KnownSentinels spare a new sentinel the wait for discovery (hazard S1).
+	// List only nodes that are empty or share the group's replication history (hazard S14).
 	KnownReplicas  []fleet.Addr
 	KnownSentinels []fleet.Member
-	// Aliases: adopted replicas may follow their master by a host name. A sentinel that could not resolve it would
-	// take it for another master, correct that, and end the connections of their clients.
+	// Aliases is set if adopted replicas may refer to their master by hostname. Without
+	// resolve-hostnames, Sentinel would see a wrong master, reconfigure them and disconnect their
+	// clients.
 	Aliases bool
 }
 
-// NewSentinelData fills the data from a goal whose Monitor is set. node is the
-// name of the machine; master the address that the sentinel starts from. All other
-// servers are listed as known, since nobody tells a new sentinel of them while the
-// master is down, and it could lead a failover without a replica to promote (hazard
-// S1). Its peers are listed while the goal has a Seed.
+// NewSentinelData builds the template data for node from a goal with Monitor set. All servers
+// except master become known replicas: a sentinel cannot discover them while the master is down,
+// and could lead a failover with none to promote (hazard S1). Peers are listed only while the goal
+// has a Seed.
 func NewSentinelData(g fleet.InstanceGoal, n Node, node string, master fleet.Addr) SentinelData {
 	d := SentinelData{
 		Node: n, Group: g.Group, GroupID: g.GroupID, Engine: g.Engine, Addr: g.Addr,
@@ -65,28 +64,27 @@ func NewSentinelData(g fleet.InstanceGoal, n Node, node string, master fleet.Add
 	return d
 }
 
-// String and GoString keep the passwords out of every log (promise
-// secrets-stay-secret).
+// String describes d without its passwords (promise secrets-stay-secret).
 func (d SentinelData) String() string {
 	return "sentinel.conf of " + d.Group + " at " + d.Addr.String()
 }
 
-// GoString is String.
+// GoString keeps the passwords out of %#v.
 func (d SentinelData) GoString() string { return d.String() }
 
-// Open: the sentinel asks nobody for a password.
+// Open reports whether the sentinel accepts clients without a password.
 func (d SentinelData) Open() bool { return d.Monitor.Open }
 
-// Since is as for RedisData.
+// Since is like RedisData.Since.
 func (d SentinelData) Since(version string) bool { return since(d.Engine, d.Version, version) }
 
-// Hostnames: instances announce names. Everywhere or nowhere (hazard S11).
+// Hostnames reports whether instances announce hostnames. All or none must (hazard S11).
 func (d SentinelData) Hostnames() bool { return d.Monitor.Announce == fleet.AnnounceHostname }
 
-// DownAfterMS and FailoverTimeoutMS are in the unit that sentinel.conf uses.
+// DownAfterMS returns down-after in milliseconds.
 func (d SentinelData) DownAfterMS() int64 { return d.Monitor.DownAfter.Std().Milliseconds() }
 
-// FailoverTimeoutMS is in milliseconds.
+// FailoverTimeoutMS returns the failover timeout in milliseconds.
 func (d SentinelData) FailoverTimeoutMS() int64 {
 	return d.Monitor.FailoverTimeout.Std().Milliseconds()
 }
@@ -128,7 +126,7 @@ func hexID(id string) bool {
 	return len(id) == 40
 }
 
-// wants is what the rendered sentinel.conf must hold.
+// wants returns the directives that the rendered sentinel.conf must contain.
 func (d SentinelData) wants() []want {
 	name, m := d.Monitor.MasterName, d.Monitor
 	wants := append(d.guarded(wantsCommon(d.Addr.Port, d.Node)),
@@ -153,7 +151,7 @@ func (d SentinelData) wants() []want {
 	return append(wants, d.knownWants()...)
 }
 
-// guarded is what the sentinel asks those who come, and what it shows its peers.
+// guarded adjusts the authentication directives in wants according to Open.
 func (d SentinelData) guarded(wants []want) []want {
 	if !d.Open() {
 		return append(wants, one("sentinel sentinel-pass", d.SentinelPass))

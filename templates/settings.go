@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// setting is one directive of the spec's config, cut into arguments.
+// setting is a directive from the spec, split into arguments.
 type setting struct {
 	name  string
 	lines [][]string
@@ -17,9 +17,8 @@ type setting struct {
 
 var directiveName = regexp.MustCompile(`^[a-z][a-z0-9._-]*$`)
 
-// Settings are the lines that the spec's config adds, sorted by name, each
-// written anew with the engine's quoting, so that no value can begin a second
-// line.
+// Settings returns the spec's directives as lines, sorted by name. Values are requoted, so that
+// none can inject another line.
 func (d RedisData) Settings() ([]string, error) {
 	var lines []string
 	all, err := d.settings()
@@ -31,8 +30,8 @@ func (d RedisData) Settings() ([]string, error) {
 	return lines, err
 }
 
-// settings refuses a name that redfleet owns, a name that is none, one name in two
-// spellings, and a value whose quotes do not close.
+// settings parses the spec's directives. It rejects owned, invalid and duplicate names, and
+// unbalanced quotes.
 func (d RedisData) settings() ([]setting, error) {
 	var all []setting
 	seen, counts := map[string]string{}, redisconf.OneName(d.Config)
@@ -77,8 +76,7 @@ func parseSetting(name string, values []string) (setting, error) {
 	return s, nil
 }
 
-// Default gives the line that sets a default, or a comment where the spec's
-// config sets the directive.
+// Default returns a line that sets name to value, or a comment if the spec overrides it.
 func (d RedisData) Default(name, value string) string {
 	for set := range d.Config {
 		if redisconf.Canonical(set) == redisconf.Canonical(name) {

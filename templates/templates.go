@@ -1,14 +1,11 @@
-// Package templates renders redis.conf and sentinel.conf. Rendering is pure:
-// the same data gives the same bytes.
+// Package templates renders redis.conf and sentinel.conf deterministically.
 //
-// The templates are embedded; an operator overrides one by a file of the same
-// name in a folder. What an overridden template renders is checked: a directive
-// that redfleet owns must come out as redfleet means it, or the render is
-// refused, because a lost requirepass or masterauth shows only at the first
-// failover (hazard S9).
+// Operators can override an embedded template with a file of the same name. Rendering fails if the
+// override changes a directive that redfleet owns, because a missing requirepass or masterauth
+// would go unnoticed until the first failover (hazard S9).
 //
-// A rendered file is the seed of a first start. After it the engine rewrites
-// the file, and a render goes through redisconf.Merge with MergeOwned.
+// A rendered file is used as is only for the first start. The engine then rewrites it, so later
+// renders go through redisconf.Merge with MergeOwned.
 package templates
 
 import (
@@ -24,7 +21,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// The names of the templates, in the binary and in a folder of overrides.
+// File names of the embedded templates and their overrides.
 const (
 	RedisTemplate    = "redis.conf.tmpl"
 	SentinelTemplate = "sentinel.conf.tmpl"
@@ -33,21 +30,19 @@ const (
 //go:embed *.tmpl
 var embedded embed.FS
 
-// Set is the templates in use. It is safe for concurrent use.
+// Set contains the parsed templates. It is safe for concurrent use.
 type Set struct {
 	redis, sentinel source
 }
 
-// source is one template and where it comes from, for error texts.
+// source is a template and its origin, for error messages.
 type source struct {
 	tmpl *template.Template
 	from string
 }
 
-// New reads the templates: those in overrideDir where it has a file of the
-// name, else the embedded ones. An empty overrideDir means no overrides; a
-// folder that is named and not there is an error, as is a file that cannot be
-// parsed.
+// New parses the templates, preferring files in overrideDir to the embedded ones. overrideDir must
+// exist unless it is empty.
 func New(overrideDir string) (*Set, error) {
 	if overrideDir != "" {
 		if info, err := os.Stat(overrideDir); err != nil {
@@ -97,9 +92,8 @@ func read(dir, name string) (text []byte, from string, err error) {
 	return text, name + " (built in)", err
 }
 
-// Redis renders redis.conf. It refuses data that cannot make a working server,
-// settings that redfleet owns, and a template that loses an owned directive.
-// No error text holds a password.
+// Redis renders redis.conf. It rejects invalid data, spec settings that redfleet owns, and a
+// template that drops an owned directive. Errors never contain a password.
 func (s *Set) Redis(d RedisData) ([]byte, error) {
 	if err := d.check(); err != nil {
 		return nil, fmt.Errorf("redis.conf: %w", err)

@@ -8,14 +8,16 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// Directive is one with a single value.
+// Directive is a configuration directive with a single value.
 type Directive struct{ Name, Value string }
 
-// Certificates are the paths of an instance's certificate with its key, of whom it trusts, and of their folder.
+// Certificates contains the paths of an instance's certificate and key, its trusted certificates,
+// and their directory.
 type Certificates struct{ Own, Trusted, Dir string }
 
-// TLS are the directives of an instance at its goal's stage; none for a group that never had TLS. No template has them, so
-// that an operator's own needs no change. They are in the order for one CONFIG SET: a listener gives a port up before the other takes it.
+// TLS returns the directives for the goal's TLS stage, or nil if the group never used TLS. They are
+// kept out of the templates, so that overrides need no change. They are ordered for a single CONFIG
+// SET: one listener releases a port before the other binds it.
 func TLS(g *fleet.InstanceGoal, files Certificates) []Directive {
 	if g.TLS.Step == 0 {
 		return nil
@@ -45,8 +47,9 @@ func TLS(g *fleet.InstanceGoal, files Certificates) []Directive {
 	return all
 }
 
-// announced has a cluster name an instance by its own port at every stage, to clients of both kinds. The port for clear
-// goes last. That is a new address to the peers, who then make their links on the bus anew: no command does that.
+// announced returns directives that advertise the same port to plaintext and TLS clients at every
+// stage. The plaintext port is dropped last. Peers see that as an address change and reconnect
+// their bus links, which no command can trigger.
 func announced(way fleet.Way, own string) []Directive {
 	inClear, secure := "0", "0"
 	if way.Certified() {
@@ -58,7 +61,8 @@ func announced(way fleet.Way, own string) []Directive {
 	return []Directive{{"cluster-announce-port", inClear}, {"cluster-announce-tls-port", secure}}
 }
 
-// SetTLS puts them into a file. One without TLS keeps no word of it, which an engine that is built without would refuse.
+// SetTLS writes the TLS directives to f. Once TLS is off it removes all tls-* directives, which an
+// engine built without TLS rejects.
 func SetTLS(f *redisconf.File, g *fleet.InstanceGoal, files Certificates) {
 	all := TLS(g, files)
 	for _, d := range all {

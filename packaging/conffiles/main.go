@@ -1,5 +1,5 @@
-// Command conffiles writes the daemons' files into a folder as the
-// packages ship them: every key explained, none of them set.
+// Command conffiles writes the packaged settings files to a directory, with every key documented
+// and none set.
 package main
 
 import (

@@ -1,9 +1,8 @@
-// Command box makes the box for Vagrant's lxc provider: Debian bookworm with systemd
-// as its init, an SSH server and the engine, by debootstrap from the mirror that this
-// machine's apt names. It prints the path of the box, which is kept in the user's
-// cache folder and made once.
+// Command box builds the box for Vagrant's lxc provider: Debian bookworm with systemd, an SSH
+// server and Redis, installed by debootstrap from the host's apt mirror. It caches the box in the
+// user's cache directory and prints its path.
 //
-// Root is needed, and what `.ci/install vagrant` installs.
+// It requires root and the packages from `.ci/install vagrant`.
 package main
 
 import (
@@ -39,7 +38,7 @@ func packages() []string {
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	log := logrus.New() // to stderr: the path alone goes to stdout
+	log := logrus.New() // logs to stderr; stdout has only the path
 	path, err := makeBox(ctx, log)
 	if err != nil {
 		log.Error(err)
@@ -65,7 +64,7 @@ func makeBox(ctx context.Context, log logrus.FieldLogger) (string, error) {
 	return filepath.Join(dir, "package.box"), nil
 }
 
-// boxName holds a hash of all that goes into the box.
+// boxName returns a name that includes a hash of all build inputs.
 func boxName() (string, error) {
 	sum := sha256.New()
 	_, _ = fmt.Fprintln(sum, suite, packages())
@@ -80,7 +79,7 @@ func boxName() (string, error) {
 	return fmt.Sprintf("box-%s-%.12x", suite, sum.Sum(nil)), err
 }
 
-// build makes package.box in dir and leaves nothing else there.
+// build creates package.box in dir and removes the intermediate files.
 func build(ctx context.Context, dir string) error {
 	root := filepath.Join(dir, "rootfs")
 	if err := os.Mkdir(root, 0o755); err != nil {
@@ -102,8 +101,7 @@ func build(ctx context.Context, dir string) error {
 	return pack(ctx, dir)
 }
 
-// pack makes the archive that vagrant-lxc expects: the root folder as an archive of
-// its own, beside the container's configuration.
+// pack creates the vagrant-lxc archive: a rootfs tarball plus the container configuration.
 func pack(ctx context.Context, dir string) error {
 	parts := []string{"metadata.json", "lxc-config"}
 	for _, name := range parts {
