@@ -1,6 +1,6 @@
 package rollout
 
-// drained has the group wait while one of its nodes may go down at any time.
+// drained makes the group wait while it has a drained node, which may go down at any time.
 func (g group) drained() (_ verdict, waits bool) {
 	nodes := g.w.DrainedIn(g.rec.Name)
 	if len(nodes) == 0 {

@@ -11,26 +11,26 @@ import (
 )
 
 const (
-	// forkShare: a fork is given room to copy one in so many of the server's pages.
+	// forkShare sizes the free memory that a fork needs: 1/forkShare of the server's pages.
 	forkShare = 4
-	// slowFsync is too slow for any server to be started on, whatever it was before.
+	// slowFsync is the fsync time above which no server is restarted, whatever its baseline.
 	slowFsync = 512 * time.Millisecond
-	// slowerBy is how many times as long as before still counts as before.
+	// slowerBy is the tolerated slowdown, as a multiple of the baseline.
 	slowerBy = 4
 )
 
-// faults say of each gate that is closed at a server why it is.
+// faults maps each closed gate of a server to the reason.
 type faults map[fleet.Gate]string
 
-// judge finds them in its vitals.
+// A judge derives a server's faults from its measurements.
 type judge func(fleet.Vitals) faults
 
-// before says which gate keeps a node from its turn. That may end in a full sync, for which the master forks, and
-// which either may write to its disk.
+// before describes the gate that blocks a node's restart, if any. A restart can cause a full sync,
+// for which the master forks and either side may write to disk.
 func (g group) before(serversAndMasters []instance) string {
 	for _, at := range serversAndMasters {
 		judge := room
-		if slices.Contains(g.rec.Settings.Rolling.Tried, at.node) { // else there would be no way back
+		if slices.Contains(g.rec.Settings.Rolling.Tried, at.node) { // must not block a rollback
 			judge = func(fleet.Vitals) faults { return nil }
 		}
 		if _, closed := g.closed(at, judge, fleet.Gates()...); closed != "" {
@@ -63,8 +63,8 @@ func saving(v fleet.Vitals) faults {
 
 func mib(bytes int64) string { return fmt.Sprintf("%d MiB", bytes>>20) }
 
-// after says at which gate a server that was started anew is not as before, or the master is not, whose clients it is
-// about. That may be on another machine by now, so its disk is not compared.
+// after returns the first gate at which the node's restarted servers or the masters, which serve
+// the clients, are worse than their baseline. A master may have moved, so its disk is not compared.
 func (g group) after(node string) (_ fleet.Gate, closed string) {
 	rolling := g.rec.Settings.Rolling
 	for _, i := range g.on(node) {
@@ -101,7 +101,7 @@ func asBefore(was fleet.Pace) judge {
 	}
 }
 
-// closed is the first of these gates that is not known to be open at a server, and that nobody passes over.
+// closed returns the first of gates that is neither skipped nor known to be open for the server.
 func (g group) closed(i instance, j judge, gates ...fleet.Gate) (_ fleet.Gate, why string) {
 	v := g.says(i).Vitals
 	for _, gate := range gates {
@@ -122,7 +122,8 @@ func (g group) closed(i instance, j judge, gates ...fleet.Gate) (_ fleet.Gate, w
 	return "", ""
 }
 
-// pace is the worst of some servers. It is zero where it is not known, which takes that all gates are passed over.
+// pace returns the worst measurements of the servers. Missing ones count as zero, which happens
+// only if all gates are skipped.
 func (g group) pace(servers []instance) (worst fleet.Pace) {
 	for _, i := range servers {
 		v := cmp.Or(g.says(i).Vitals, &fleet.Vitals{})
@@ -131,7 +132,8 @@ func (g group) pace(servers []instance) (worst fleet.Pace) {
 	return worst
 }
 
-// Resume is operation.Resume, after which a rollout passes over these gates too. For that it need not stand still.
+// Resume is like operation.Resume, but also adds to the gates that a rollout skips, even if the
+// rollout is running.
 func Resume(r fleet.Request, skip []fleet.Gate) (fleet.Request, error) {
 	if len(skip) == 0 || r.Phase == fleet.RequestDone {
 		return operation.Resume(r)

@@ -15,29 +15,32 @@ import (
 )
 
 const (
-	// rest lies between two servers of a group: by then the other agents have told what they saw of the first.
+	// rest is the pause between two restarts in a group, in which the other agents report the
+	// effects of the first.
 	rest = 3 * time.Second
-	// moveAgain lies between two failovers: until then the reports can have the master where it was.
+	// moveAgain is the pause between two switchovers, in which reports may still show the old
+	// master.
 	moveAgain = 10 * time.Second
 )
 
 const noMaster = "no server is known to be the master"
 
-// group is one in which a rollout is at work.
+// group is a group with a rollout in progress.
 type group struct {
 	w   fleet.World
 	r   fleet.Request
 	rec fleet.Group
 }
 
-// verdict is one of three: a step, what it waits for, or why it has failed.
+// verdict holds a step, a reason to wait, or a reason for failure.
 type verdict struct {
 	step          operation.Step
 	waits, failed string
 }
 
-// takeUp puts the directives of the spec into a group's record. A server that has them already needs no
-// turn, and neither does one that an earlier rollout left ill: nothing is lost by its end.
+// takeUp returns the group's record with the spec's directives. Servers that need no restart get
+// them immediately, as do servers that an earlier rollout broke, since stopping those loses
+// nothing.
 func takeUp(w fleet.World, r fleet.Request, name string) fleet.Group {
 	was := group{w: w, r: r, rec: w.Groups[name]}
 	spec, _ := w.Spec.Spec.Group(name)
@@ -59,14 +62,15 @@ func takeUp(w fleet.World, r fleet.Request, name string) fleet.Group {
 	return rec
 }
 
-// tried: the node has the directives of a rollout that did not end.
+// tried reports whether the node has the directives of an unfinished rollout.
 func (g group) tried(node string) bool {
 	s := g.rec.Settings
 	return s != nil && s.Rolling != nil && plan.Server(g.w, g.rec, node).Settings >= s.Change
 }
 
-// leftIll: the node was tried, and either has its turn still or its servers are known to be of no use. One that is only
-// not heard of may be all that the group has.
+// leftIll reports whether an unfinished rollout broke the node: its restart is still awaited, or a
+// server is known to be unusable. A missing report is not enough, as the node may be the group's
+// last working one.
 func (g group) leftIll(node string) bool {
 	if !g.tried(node) {
 		return false
@@ -78,12 +82,12 @@ func (g group) leftIll(node string) bool {
 	})
 }
 
-// restarts: a server has its turn.
+// restarts reports whether a server is being restarted.
 func (g group) restarts() bool {
 	return len(g.rec.Settings.Rolling.Awaited) > 0 && !g.rec.Settings.Rolling.AtOnce
 }
 
-// next decides for the group. mayEnd: a server of it may get its turn.
+// next decides the group's next step. It restarts a server only if mayEnd is set.
 func (g group) next(o operation.Options, mayEnd bool) verdict {
 	rolling, servers := *g.rec.Settings.Rolling, g.nodes()
 	if len(rolling.Awaited) > 0 {
@@ -121,7 +125,7 @@ func (g group) next(o operation.Options, mayEnd bool) verdict {
 	return g.move(o, node)
 }
 
-// turn has a node's servers started anew, and notes what they are held to afterwards.
+// turn restarts a node's servers and records the baseline for the gates.
 func (g group) turn(node string, masters []instance) operation.Step {
 	rolling := g.onward()
 	rolling.Given, rolling.Awaited = append(slices.Clone(rolling.Given), node), []string{node}
@@ -130,15 +134,15 @@ func (g group) turn(node string, masters []instance) operation.Step {
 	return g.write(rolling)
 }
 
-// onward is how far the group has come, with nothing that it waits for yet.
+// onward returns the group's progress with its wait state reset.
 func (g group) onward() *fleet.Rolling {
 	rolling := *g.rec.Settings.Rolling
 	rolling.Awaited, rolling.AtOnce, rolling.Move, rolling.Since = nil, false, "", g.w.Now
 	return &rolling
 }
 
-// await goes on when the servers that got the settings are well with them. One that has left the group since
-// is not waited for.
+// await waits until the servers that received the settings are healthy. It skips nodes that have
+// left the group.
 func (g group) await(o operation.Options, servers []string) verdict {
 	rolling := *g.rec.Settings.Rolling
 	awaited := slices.DeleteFunc(slices.Clone(rolling.Awaited), func(node string) bool { return !slices.Contains(servers, node) })
@@ -146,7 +150,7 @@ func (g group) await(o operation.Options, servers []string) verdict {
 		ill, final := g.ill(node)
 		switch {
 		case ill == "":
-		case final && !rolling.AtOnce: // else it may be of the time before
+		case final && !rolling.AtOnce: // with AtOnce, the failure may predate the settings
 			return verdict{failed: ill}
 		case g.promoted(node):
 			if v, closed := g.gate(assess.Group(g.w, g.rec.Name)); closed {
@@ -171,7 +175,8 @@ func (g group) await(o operation.Options, servers []string) verdict {
 	return verdict{step: s}
 }
 
-// promoted: a server became a master before its agent had started it anew, which that does with no master.
+// promoted reports whether a server on node became master before its restart. Agents do not restart
+// masters.
 func (g group) promoted(node string) bool {
 	return slices.ContainsFunc(g.on(node), func(i instance) bool {
 		says := g.says(i)
@@ -179,8 +184,8 @@ func (g group) promoted(node string) bool {
 	})
 }
 
-// gate is closed until the group can lose a server: each check holds but drift, which the rollout is to mend.
-// The masters of a cluster it moves together itself.
+// gate waits until the group can lose a server. All checks must pass except drift, which the
+// rollout fixes, and the spread of a cluster's masters, which the rollout itself disturbs.
 func (g group) gate(a fleet.Assessment) (_ verdict, closed bool) {
 	if why, detail := unfit(a); why != "" {
 		return g.wait(why, detail), true
@@ -200,7 +205,7 @@ func unfit(a fleet.Assessment) (why, detail string) {
 	return "", ""
 }
 
-// move asks for a planned failover, as an operation of its own.
+// move requests a switchover as a separate operation.
 func (g group) move(o operation.Options, from string) verdict {
 	rolling := *g.rec.Settings.Rolling
 	last, asked := g.w.Requests[rolling.Move]
@@ -223,8 +228,8 @@ func (g group) failover(o operation.Options, from string) fleet.Request {
 	return ask
 }
 
-// wait fails after the deadline, which counts anew when the rollout is resumed. Only then the detail is told: it
-// can change with each look.
+// wait waits until the deadline, which a resume resets, and then fails. Only the failure includes
+// detail, which can change on every poll.
 func (g group) wait(why, detail string) verdict {
 	deadline := g.r.Rollout.Deadline
 	if min(g.w.Now.Sub(g.rec.Settings.Rolling.Since), g.w.Now.Sub(g.r.Since)) < deadline.Std() {
@@ -236,7 +241,8 @@ func (g group) wait(why, detail string) verdict {
 	return verdict{failed: fmt.Sprintf("after %s %s", deadline, why)}
 }
 
-// write has the request along, so that nothing is written where an operator paused it just now.
+// write stores the group's progress. The step includes the request, so that it fails if an operator
+// has just paused the rollout.
 func (g group) write(rolling *fleet.Rolling) operation.Step {
 	rec, settings := g.rec, *g.rec.Settings
 	settings.Rolling, rec.Settings = rolling, &settings

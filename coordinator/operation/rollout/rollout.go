@@ -1,6 +1,6 @@
-// Package rollout is the operation that starts the servers of groups that serve anew, with the
-// directives of the spec: one server first, which has to stay well for a while, and then several groups at a
-// time. In each group one server at a time, and a master only after it was moved.
+// Package rollout implements the rolling restart of serving groups with the spec's directives. A
+// canary server restarts first and must stay healthy for a while; then several groups proceed in
+// parallel. Each group restarts one server at a time, and its master only after a switchover.
 package rollout
 
 import (
@@ -14,7 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Kind starts servers anew.
+// Kind returns the rollout operation.
 func Kind() operation.Kind {
 	return operation.Kind{
 		Name: fleet.RequestRollout, Phases: []fleet.RequestPhase{fleet.RequestCanary, fleet.RequestSoak, fleet.RequestWaves},
@@ -30,7 +30,7 @@ func words(r fleet.Request) string {
 	return "the servers of " + named(r.Groups) + " get their new settings by a start, one at a time"
 }
 
-// mostNamed is how many groups a text names.
+// mostNamed limits the groups listed in a message.
 const mostNamed = 5
 
 func named(groups []string) string {
@@ -40,7 +40,7 @@ func named(groups []string) string {
 	return strings.Join(groups, ", ")
 }
 
-// progress has the groups of a rollout by how far they are. Those that were removed since are in none.
+// progress classifies a rollout's groups by state, omitting removed groups.
 type progress struct {
 	waiting, done  []string
 	active, parked []group
@@ -83,7 +83,7 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 
 func (p progress) left() int { return len(p.waiting) + len(p.active) + len(p.parked) }
 
-// waves has the groups at work go on, and takes up another one where there is room.
+// waves advances the active groups, and starts another if the limit allows.
 func waves(w fleet.World, r fleet.Request, o operation.Options, p progress) (operation.Step, bool) {
 	most, failures := r.Rollout.MaxUnavailable, r.Rollout.MaxFailures
 	if r.Phase == fleet.RequestCanary {
@@ -119,7 +119,7 @@ func waves(w fleet.World, r fleet.Request, o operation.Options, p progress) (ope
 	case unready < 0 && len(p.parked) > 0 && len(p.waiting) == 0:
 		return announce(w, r, p.parked)
 	}
-	return halt(w, r, failed) // all that is left waits behind groups that failed
+	return halt(w, r, failed) // failed groups block all remaining ones
 }
 
 func (p progress) told(waits string, failed int) string {
@@ -134,8 +134,8 @@ func (p progress) told(waits string, failed int) string {
 	return fmt.Sprintf("%d of %d groups are done%s, %d failed; %s", len(p.done), all, parked, failed, waits)
 }
 
-// begin takes over the groups that earlier rollouts have too. Those in which one was at work are taken up at once,
-// since a server of theirs may be down for its directives.
+// begin takes over the groups shared with earlier rollouts. Groups that were in progress start
+// immediately, because the earlier directives may be keeping a server down.
 func begin(w fleet.World, r fleet.Request, p progress) (operation.Step, bool) {
 	var earlier []fleet.Request
 	for _, other := range operation.Open(w) {
@@ -161,10 +161,11 @@ func begin(w fleet.World, r fleet.Request, p progress) (operation.Step, bool) {
 	return s, due
 }
 
-// soak waits while the canary is well. After a halt the next server is the canary.
+// soak waits out the soak time. If the canary fails, it halts, and the next server becomes the
+// canary.
 func soak(w fleet.World, r fleet.Request) (operation.Step, bool) {
 	c := r.Canary
-	if !slices.Contains(r.Groups, c.Group) || w.Groups[c.Group].Settings == nil { // it was taken over, or removed
+	if !slices.Contains(r.Groups, c.Group) || w.Groups[c.Group].Settings == nil { // the group was taken over or removed
 		r.Canary = fleet.Canary{}
 		return operation.Advance(w, r, fleet.RequestCanary, "")
 	}
@@ -191,11 +192,12 @@ func soak(w fleet.World, r fleet.Request) (operation.Step, bool) {
 	return operation.Advance(w, r, fleet.RequestWaves, "")
 }
 
-// worseFor is how long a gate may be closed in the soak: a few of the agents' measurements.
+// worseFor is how long a gate may stay closed during the soak. It spans a few measurements.
 const worseFor = 15 * time.Second
 
-// worse holds the soak's end up, and halts where it lasts. The canary stays the same then, and soaks anew after a
-// resume. A save may take longer: it is the server's own work, and slows any disk.
+// worse extends the soak while a gate is closed, and halts if that persists; a resume then soaks
+// the same canary again. A save is exempt from worseFor, because it is normal work and slows any
+// disk.
 func worse(w fleet.World, r fleet.Request, gate fleet.Gate, closed string) (operation.Step, bool) {
 	was, why := r.Canary.Worse, r.Canary.Group+": "+closed
 	r.Canary.Worse = cmp.Or(was, w.Now)

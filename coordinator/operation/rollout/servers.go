@@ -10,14 +10,14 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// instance is a server or a sentinel of the group. Turns are those of nodes: a cluster can have several servers on
-// one, each of another shard.
+// instance is a server or sentinel of the group. Restarts are per node, and a cluster node can run
+// several servers, each in a different shard.
 type instance struct {
 	node string
 	goal fleet.InstanceGoal
 }
 
-// String is what people call a server.
+// String returns the server's name for messages.
 func (i instance) String() string {
 	if i.goal.Cluster != nil {
 		return "the server on " + fleet.Seat{Node: i.node, Port: i.goal.Addr.Port}.Name()
@@ -25,7 +25,7 @@ func (i instance) String() string {
 	return "the server on " + i.node
 }
 
-// on are the servers that nodes are to run.
+// on returns the servers assigned to the nodes.
 func (g group) on(nodes ...string) (out []instance) {
 	for _, node := range nodes {
 		for _, goal := range plan.Servers(g.w, g.rec, node) {
@@ -35,12 +35,12 @@ func (g group) on(nodes ...string) (out []instance) {
 	return out
 }
 
-// nodes are those that are to run a server.
+// nodes returns the nodes that are assigned a server.
 func (g group) nodes() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(g.w.Goals)), func(node string) bool { return len(g.on(node)) == 0 })
 }
 
-// heard is what the agent says of an instance; nil where it is not heard, or says nothing.
+// heard returns the instance's report, or nil if there is none or its agent is offline.
 func (g group) heard(i instance) *fleet.InstanceReport {
 	r := g.w.Reports[i.node]
 	if !r.Alive || g.w.Silence(i.node) != "" {
@@ -49,7 +49,7 @@ func (g group) heard(i instance) *fleet.InstanceReport {
 	return r.Report.Instance(i.goal.ID)
 }
 
-// says is what a server says of itself; nothing where that is not known.
+// says returns the server's reported state, or the zero value if unknown.
 func (g group) says(i instance) fleet.RedisReport {
 	if rep := g.heard(i); rep != nil && rep.Redis != nil {
 		return *rep.Redis
@@ -57,7 +57,7 @@ func (g group) says(i instance) fleet.RedisReport {
 	return fleet.RedisReport{}
 }
 
-// masters are the group's one, or those of its shards, as far as they are known.
+// masters returns the known masters of the group or its shards.
 func (g group) masters(a fleet.Assessment) (out []instance) {
 	known := []*fleet.MasterStatus{a.Master}
 	for _, s := range a.Shards {
@@ -71,12 +71,12 @@ func (g group) masters(a fleet.Assessment) (out []instance) {
 	return out
 }
 
-// copiedTo are those of some masters that have a replica on a node, or run there.
+// copiedTo returns the masters that run on node or have a replica there.
 func copiedTo(masters []instance, node string) []instance {
 	return slices.DeleteFunc(slices.Clone(masters), func(m instance) bool { _, has := m.goal.Server(node); return !has })
 }
 
-// due is the node whose turn is next: of those with the fewest masters the first.
+// due returns the node to restart next: the first with the fewest masters.
 func due(left []string, masters []instance) (_ string, hasMaster bool) {
 	count := map[string]int{}
 	for _, m := range masters {
@@ -86,7 +86,8 @@ func due(left []string, masters []instance) (_ string, hasMaster bool) {
 	return node, count[node] > 0
 }
 
-// ill says why a node's servers are not known to be well with the group's settings; final: waiting will not mend it.
+// ill returns why a node's servers are not known to be healthy with the group's settings. If final
+// is set, waiting will not help.
 func (g group) ill(node string) (why string, final bool) {
 	for _, i := range g.on(node) {
 		ill, final := g.illness(i)
@@ -114,7 +115,7 @@ func (g group) illness(i instance) (why string, final bool) {
 	return "", false
 }
 
-// starts tells the present starts of a node's servers, which are heard, from all others.
+// starts returns the invocation IDs of a node's servers, which must all have a report.
 func (g group) starts(node string) string {
 	var all []string
 	for _, i := range g.on(node) {

@@ -13,27 +13,27 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// park sets a group aside until its master has switched with all others, or takes it up again. Meanwhile it has no
-// deadline, and leaves its place among those at work to another one.
+// park suspends a group until the shared switchover window, or reactivates it. A parked group has
+// no deadline and does not count as active.
 func (g group) park(parked bool) operation.Step {
 	rolling := g.onward()
 	rolling.Parked = parked
 	return g.write(rolling)
 }
 
-// moved: the master is known to be a server that has had its turn.
+// moved reports whether the master is known to be an already updated server.
 func (g group) moved(a fleet.Assessment) bool {
 	return a.Master != nil && slices.Contains(g.rec.Settings.Rolling.Given, a.Master.Node)
 }
 
-// ready: a group that is parked needs a window, and is fit for it.
+// ready reports whether a parked group is healthy and still needs a switchover.
 func (g group) ready() bool {
 	a := assess.Group(g.w, g.rec.Name)
 	why, _ := unfit(a)
 	return why == "" && !g.moved(a)
 }
 
-// announce fixes a window, and tells each group of it.
+// announce schedules a window and records an event for each group.
 func announce(w fleet.World, r fleet.Request, parked []group) (operation.Step, bool) {
 	opens := w.Now.Add(r.Rollout.Notice.Std()).UTC()
 	win := fleet.Window{Opens: opens, Closes: opens.Add(r.Rollout.MastersTogether.Std())}
@@ -57,8 +57,8 @@ func coming(win fleet.Window, parked []group) string {
 	return "the masters of " + named(names) + " switch " + when(win)
 }
 
-// together asks for the failovers of a window, and for nothing else until that is over. The rollout stands still while one
-// of them is open, so those that it sees are done.
+// together requests the switchovers of a window, and nothing else until the window ends. The
+// rollout does not run while a switchover is open, so it sees only completed ones.
 func together(w fleet.World, r fleet.Request, o operation.Options, win fleet.Window, parked []group) (operation.Step, bool) {
 	if w.Now.Before(win.Opens) {
 		return operation.Wait(r, coming(win, parked))
@@ -88,7 +88,7 @@ func together(w fleet.World, r fleet.Request, o operation.Options, win fleet.Win
 		return halt(w, over(r, moves), lost)
 	case len(asks) > 0:
 		return operation.Step{Requests: append(asks, r)}, true
-	case len(left) == 0, !open && len(moves) == 0: // one that passed unused, as in a pause, is announced anew
+	case len(left) == 0, !open && len(moves) == 0: // an unused window, as after a pause, is rescheduled
 		return operation.Step{Requests: []fleet.Request{over(r, moves)}}, true
 	case w.Now.Sub(win.Closes) >= moveAgain:
 		return halt(w, over(r, moves), left)
@@ -96,7 +96,7 @@ func together(w fleet.World, r fleet.Request, o operation.Options, win fleet.Win
 	return operation.Wait(r, fmt.Sprintf("%d of %d masters have switched; %s", len(parked)-len(left), len(parked), left[0]))
 }
 
-// movesOf are the last failovers of a window, by group.
+// movesOf returns each group's last switchover in the window.
 func movesOf(w fleet.World, r fleet.Request, win fleet.Window) map[string]fleet.Request {
 	moves := map[string]fleet.Request{}
 	for _, id := range slices.Sorted(maps.Keys(w.Requests)) {
@@ -107,12 +107,12 @@ func movesOf(w fleet.World, r fleet.Request, win fleet.Window) map[string]fleet.
 	return moves
 }
 
-// over notes what came of the window.
+// over records the window's result.
 func over(r fleet.Request, moves map[string]fleet.Request) fleet.Request {
 	var at []time.Time
 	for _, move := range moves {
 		if !move.Refused {
-			at = append(at, cmp.Or(failover.ResultOf(move).At, move.Since)) // a coordinator that died did not tell when
+			at = append(at, cmp.Or(failover.ResultOf(move).At, move.Since)) // At is unset if the coordinator died
 		}
 	}
 	r.Windows, r.Waits = slices.Clone(r.Windows), ""

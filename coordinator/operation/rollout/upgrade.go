@@ -23,7 +23,8 @@ func (g group) instances(kinds ...fleet.Kind) (out []instance) {
 	return out
 }
 
-// upgradeTo is nil where the goals have this engine already. A sentinel that an earlier upgrade left down needs no turn.
+// upgradeTo returns the upgrade to e, or nil if the goals already have e. Sentinels that an earlier
+// upgrade left down are upgraded immediately.
 func (g group) upgradeTo(e fleet.EngineSpec) *fleet.Upgrade {
 	if !slices.ContainsFunc(g.instances(fleet.KindRedis, fleet.KindSentinel), func(i instance) bool { return i.goal.OtherEngine(e) }) {
 		return nil
@@ -37,8 +38,8 @@ func (g group) upgradeTo(e fleet.EngineSpec) *fleet.Upgrade {
 	return up
 }
 
-// upgrade decides what a change of the engine adds to a rollout, while no server is awaited. left are the servers whose turn
-// has not come. Where it has nothing to say the rollout goes on as any other.
+// upgrade decides the extra steps of an engine change while no server is awaited. left lists the
+// nodes not yet restarted. If decided is false, the rollout proceeds normally.
 func (g group) upgrade(left []string) (_ verdict, decided bool) {
 	s := g.rec.Settings
 	if s.Upgrade == nil {
@@ -63,14 +64,15 @@ func (g group) upgrade(left []string) (_ verdict, decided bool) {
 	return g.byData(a, left)
 }
 
-// gets is the engine with which a node is to start the group's instances.
+// gets returns the engine that a node will use after the upgrade.
 func (g group) gets(node string) (_ fleet.EngineReport, problem string) {
 	want, r := g.rec.Settings.Upgrade.Engine, g.w.Reports[node].Report
 	version, problem := r.Engine(want)
 	return fleet.EngineReport{Name: want.Name, Version: version}, problem
 }
 
-// version is what an instance runs; empty where that is not known, or a sentinel is yet to restart.
+// version returns an instance's running version, or "" if it is unknown or a sentinel has yet to
+// restart.
 func (g group) version(i instance) string {
 	switch rep := g.heard(i); {
 	case rep == nil:
@@ -82,7 +84,7 @@ func (g group) version(i instance) string {
 	return ""
 }
 
-// byData holds the nodes that are left against what their masters write.
+// byData checks that the remaining nodes can read their masters' data format.
 func (g group) byData(a fleet.Assessment, left []string) (_ verdict, decided bool) {
 	masters := slices.DeleteFunc(g.masters(a), func(m instance) bool { return g.runs(m).Version == "" })
 	for _, node := range left {
@@ -91,7 +93,8 @@ func (g group) byData(a fleet.Assessment, left []string) (_ verdict, decided boo
 			if gets, _ := g.gets(node); !gets.Reads(writes) {
 				return verdict{failed: fmt.Sprintf("its master on %s runs %s by now, whose data %s cannot read; apply a spec with that engine", m.node, writes, gets)}, true
 			}
-			// A failover has passed the point of no return, and no check will hold until this one is upgraded too.
+			// A failover has passed the point of no return, so the checks will fail until this node
+			// is upgraded too.
 			if slices.ContainsFunc(g.on(node), func(i instance) bool { return g.says(i).Link == "down" && !g.runs(i).Reads(writes) }) {
 				return verdict{step: g.turn(node, masters)}, true
 			}
@@ -105,14 +108,14 @@ func (g group) byData(a fleet.Assessment, left []string) (_ verdict, decided boo
 	return g.noReturn(node, old)
 }
 
-// runs is the engine with which a server was last reported to run.
+// runs returns the engine last reported for a server.
 func (g group) runs(i instance) fleet.EngineReport {
 	report := g.w.Reports[i.node].Report
 	return report.Runs(i.goal)
 }
 
-// noReturn tells, a soak's time before the master moves, that there is no way back from there. A window has a notice
-// of its own instead.
+// noReturn announces the point of no return one soak time before the master moves. A switchover
+// window uses its own notice period instead.
 func (g group) noReturn(master string, old fleet.EngineReport) (_ verdict, decided bool) {
 	up, soak := *g.rec.Settings.Upgrade, g.r.Rollout.Soak
 	if !slices.ContainsFunc(g.rec.Settings.Rolling.Given, func(node string) bool { runs, _ := g.w.Runs(node, g.rec.Name); return !old.Reads(runs) }) {
@@ -133,7 +136,7 @@ func (g group) noReturn(master string, old fleet.EngineReport) (_ verdict, decid
 	return verdict{step: s}, true
 }
 
-// awaitSentinels waits until those that have their turn run anew.
+// awaitSentinels waits until the sentinels being upgraded have restarted.
 func (g group) awaitSentinels() (_ verdict, waits bool) {
 	for _, i := range g.instances(fleet.KindSentinel) {
 		if !slices.Contains(g.rec.Settings.Upgrade.Sentinels, i.node) || !plan.Upgrades(*g.rec.Settings, i.goal) && g.version(i) != "" {
@@ -146,7 +149,7 @@ func (g group) awaitSentinels() (_ verdict, waits bool) {
 	return verdict{}, false
 }
 
-// nextSentinel gives one its turn, when each server has had its own.
+// nextSentinel upgrades one sentinel. All servers must be done.
 func (g group) nextSentinel(a fleet.Assessment) (_ verdict, decided bool) {
 	all := g.instances(fleet.KindSentinel)
 	i := slices.IndexFunc(all, func(i instance) bool { return plan.Upgrades(*g.rec.Settings, i.goal) })
@@ -164,7 +167,7 @@ func (g group) nextSentinel(a fleet.Assessment) (_ verdict, decided bool) {
 	return verdict{step: g.writeUpgrade(up)}, true
 }
 
-// writeUpgrade has the group's wait begin anew.
+// writeUpgrade stores up and resets the group's timer.
 func (g group) writeUpgrade(up fleet.Upgrade) operation.Step {
 	rolling := *g.rec.Settings.Rolling
 	rolling.Since = g.w.Now

@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// CertificateKinds change the certificates in a group's secret.
+// CertificateKinds returns the operations that change a group's certificates.
 func CertificateKinds() operation.Kinds {
 	return operation.Kinds{{
 		Name: fleet.RequestCertify, Next: certify, Own: followSpec, Words: certifyWords, KeepsSpec: true, Phases: []fleet.RequestPhase{fleet.RequestBegun},
@@ -35,7 +35,8 @@ func certifyWords(r fleet.Request) string {
 	return "group " + groups + " gets certificates as its spec and the fleet's CA say"
 }
 
-// secretOf gives a group's secret, to be changed, unless a node has a newer one.
+// secretOf returns a group's secret for modification, or a reason to wait, such as a node having a
+// newer version.
 func secretOf(w fleet.World, group string, o operation.Options) (sec fleet.Secret, waits string) {
 	sec, err := o.Secrets.Of(group)
 	if err != nil {
@@ -45,7 +46,8 @@ func secretOf(w fleet.World, group string, o operation.Options) (sec fleet.Secre
 	return sec, ahead(w, only(group))
 }
 
-// putCertificates writes the next version of a secret. withdraws: it does more than add to whom the group trusts.
+// putCertificates writes the next version of a secret. Set withdraws if the change does more than
+// extend trust.
 func putCertificates(s *operation.Step, w fleet.World, sec fleet.Secret, withdraws bool, o operation.Options) error {
 	sec.Version++
 	if sec.TLS.Changed = sec.Version; withdraws {
@@ -60,7 +62,7 @@ func putCertificates(s *operation.Step, w fleet.World, sec fleet.Secret, withdra
 	return nil
 }
 
-// followSpec gives a group its first issuer, and follows its spec and the fleet's CA from then on.
+// followSpec creates a group's first issuer and keeps it consistent with the spec and the fleet CA.
 func followSpec(w fleet.World, o operation.Options) (operation.Step, bool) {
 	for _, g := range w.Spec.Spec.Groups {
 		rec, made := w.Groups[g.Name]
@@ -81,7 +83,7 @@ func followSpec(w fleet.World, o operation.Options) (operation.Step, bool) {
 
 func follow(w fleet.World, rec fleet.Group, wanted fleet.CertificatesSpec, o operation.Options) (s operation.Step, due bool) {
 	was, waits := secretOf(w, rec.Name, o)
-	if waits != "" || was.TLS == nil && rec.TLS.Certified() { // its instances would refuse a new one: see giveBack
+	if waits != "" || was.TLS == nil && rec.TLS.Certified() { // the instances would reject a new issuer; see giveBack
 		return s, false
 	}
 	if was.TLS != nil && o.Certifier.Later(was.TLS.Authority) {
@@ -94,18 +96,18 @@ func follow(w fleet.World, rec fleet.Group, wanted fleet.CertificatesSpec, o ope
 	}
 	sec.TLS.CertificatesSpec = wanted
 	withdraws := was.TLS == nil || was.TLS.Authority.Chain != sec.TLS.Authority.Chain || !slices.Equal(was.TLS.Names, wanted.Names)
-	if !withdraws && was.TLS.Equal(wanted) { // only the record did not say so
+	if !withdraws && was.TLS.Equal(wanted) { // only the group record is outdated
 		rec.Certified, err = o.Certifier.Summary(was)
 		return operation.Step{Groups: []fleet.Group{rec}}, err == nil
 	}
-	if rec.Phase == fleet.PhaseServing { // so that an instance which lacks this version for a moment is no fault
+	if rec.Phase == fleet.PhaseServing { // during an operation, an instance may briefly lack the new version
 		s, _ = operation.Advance(w, operation.New(o.ID(), "the coordinator", w.Now, fleet.RequestCertify, []string{rec.Name}), fleet.RequestBegun, "")
 	}
 	err = putCertificates(&s, w, sec, withdraws, o)
 	return s, err == nil
 }
 
-// certify makes its one change, and ends when the instances that can be heard have it.
+// certify applies one change and completes when all reporting instances have it.
 func certify(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
 	switch {
 	case !operation.Begun(r) && r.Certify.Authority.Chain != "":
@@ -178,10 +180,10 @@ func changeClients(w fleet.World, r fleet.Request, o operation.Options) (operati
 	return s, due
 }
 
-// mostClients keeps a secret small enough for an agent's report, and what it offers to an empty Consul.
+// mostClients keeps a secret small enough for an agent's report and recovery offer.
 const mostClients = 100
 
-// RefusedClients says why a group with this secret cannot change its clients in this way; empty where it can.
+// RefusedClients returns why the change to the client certificates in sec is not allowed, or "".
 func RefusedClients(sec fleet.Secret, how fleet.Certify, w fleet.World) string {
 	if sec.TLS == nil {
 		return fleet.NoCertificates(sec.Group)
@@ -198,8 +200,9 @@ func RefusedClients(sec fleet.Secret, how fleet.Certify, w fleet.World) string {
 	return ""
 }
 
-// lacking are the nodes with an instance that does not go by the newest certificates of its group. One that is down
-// counts once its node has the secret, from which it gets its files before it starts.
+// lacking returns the nodes with an instance that lacks the group's newest certificates. A stopped
+// instance is up to date once its node has the secret, since its files are written before it
+// starts.
 func lacking(w fleet.World, group string) []string {
 	c := w.Groups[group].Certified
 	if c == nil {
@@ -227,8 +230,8 @@ func waitsFor(w fleet.World, group, node string) string {
 	return "waits for " + node
 }
 
-// newIssuer goes as a password's rotation does: all trust the new one, then all show it, then the old one
-// goes. A step is made when each instance has the one before, and the grace is over.
+// newIssuer rotates the issuer like a password: all instances trust the new issuer, then use it,
+// then drop the old one. Each step waits for all instances and for the grace period.
 func newIssuer(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
 	group := strings.Join(r.Groups, ", ")
 	if !serves(w, group) {
@@ -266,7 +269,7 @@ func newIssuer(w fleet.World, r fleet.Request, o operation.Options) (operation.S
 	return s, due
 }
 
-// beginIssuer takes over where one is being replaced already.
+// beginIssuer starts an issuer rotation, or takes over one in progress.
 func beginIssuer(w fleet.World, r fleet.Request, sec fleet.Secret, o operation.Options) (operation.Step, bool) {
 	asked := r
 	r, ended := takeOver(w, r)
@@ -305,7 +308,7 @@ func awaitedIssuer(w fleet.World, r fleet.Request, group string) string {
 	return ""
 }
 
-// resumeIssuer goes on where the operation is lost, so that no second issuer stays.
+// resumeIssuer resumes a rotation whose operation was lost, so that no group keeps two issuers.
 func resumeIssuer(w fleet.World, o operation.Options) (operation.Step, bool) {
 	two := map[string]bool{}
 	for name, rec := range w.Groups {

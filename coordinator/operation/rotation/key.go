@@ -9,7 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// machines are those that need the fleet's key: they are to run something, or their agents live.
+// machines returns the nodes that need the fleet key: those with an assigned instance or a live
+// agent.
 func machines(w fleet.World) []string {
 	nodes := nodesWith(w, all, func(instance) bool { return true })
 	for node := range w.Reports {
@@ -21,12 +22,13 @@ func machines(w fleet.World) []string {
 	return slices.Compact(nodes)
 }
 
-// Older are the machines whose agents cannot read a file with two keys.
+// Older returns the nodes whose agents cannot read a file with two keys.
 func Older(w fleet.World, without []string) []string {
 	return slices.DeleteFunc(outside(machines(w), without), func(node string) bool { return !older(w, node) })
 }
 
-// Lacking says which machines do not hold the key with this public half; empty where all do.
+// Lacking returns a message naming the nodes without the private key for recipient, or "" if all
+// have it.
 func Lacking(w fleet.World, recipient string, without []string) string {
 	nodes := slices.DeleteFunc(outside(machines(w), without), func(node string) bool { return slices.Contains(w.Reports[node].Report.Keys, recipient) })
 	if len(nodes) == 0 {
@@ -39,7 +41,7 @@ func Lacking(w fleet.World, recipient string, without []string) string {
 	return "the new key is missing on " + some(nodes) + "; copy the key file there, and restart the agent" + how
 }
 
-// Needed says who needs another key than that one; empty where nobody does.
+// Needed returns why a key other than recipient is still needed, or "".
 func Needed(w fleet.World, secrets []fleet.Secret, recipient string, without []string) string {
 	if w.Control.Recipient != recipient || slices.ContainsFunc(secrets, func(s fleet.Secret) bool { return s.Recipient != recipient }) {
 		return "secrets in Consul are sealed for it; first: redfleet key rotate"
@@ -50,7 +52,7 @@ func Needed(w fleet.World, secrets []fleet.Secret, recipient string, without []s
 	return ""
 }
 
-// mostNamed keeps a record small in a fleet of any size.
+// mostNamed limits the names in a message, to keep records small.
 const mostNamed = 10
 
 func some(nodes []string) string {
@@ -60,7 +62,8 @@ func some(nodes []string) string {
 	return strings.Join(nodes, ", ")
 }
 
-// rekey seals each secret anew under a higher version, which has the agents fetch it. No instance is touched.
+// rekey re-encrypts each secret and raises its version, so that agents fetch it. It changes no
+// instance.
 func rekey(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
 	to := r.Rotation.Recipient
 	if err := o.Secrets.Holds(to); err != nil {
@@ -94,7 +97,7 @@ func rekey(w fleet.World, r fleet.Request, o operation.Options) (operation.Step,
 	return s, true
 }
 
-// reseal does as many as fit one step.
+// reseal re-encrypts as many secrets as fit in one step.
 func reseal(w fleet.World, to string, o operation.Options) (s operation.Step, err error) {
 	for _, group := range slices.Sorted(maps.Keys(w.Groups)) {
 		sec, err := o.Secrets.Of(group)
@@ -113,7 +116,8 @@ func reseal(w fleet.World, to string, o operation.Options) (s operation.Step, er
 	return s, nil
 }
 
-// withoutMarks are the operations that are done, without the sealed passwords that they kept for an abort.
+// withoutMarks returns the completed operations, stripped of the encrypted passwords they kept for
+// an abort.
 func withoutMarks(w fleet.World) (out []fleet.Request) {
 	for _, id := range slices.Sorted(maps.Keys(w.Requests)) {
 		if r := w.Requests[id]; r.Phase == fleet.RequestDone && (r.Marks != nil || r.Rotation.Sealed != "") {

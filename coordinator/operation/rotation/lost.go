@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// own mends what Consul has lost of a rotation.
+// own recovers rotation state that Consul has lost.
 func own(w fleet.World, o operation.Options) (operation.Step, bool) {
 	kept := offers(w, o)
 	if s, due := takeBack(w, kept, o); due {
@@ -32,7 +32,7 @@ func followKey(w fleet.World, o operation.Options) (s operation.Step, due bool) 
 		return s, false
 	}
 	for group := range w.Groups {
-		sec, _ := o.Secrets.Of(group) // one that cannot be read names no key
+		sec, _ := o.Secrets.Of(group) // on error, Recipient is empty
 		if sec.Recipient == w.Control.Recipient || o.Secrets.Holds(sec.Recipient) != nil {
 			return operation.Step{}, false
 		}
@@ -43,14 +43,14 @@ func followKey(w fleet.World, o operation.Options) (s operation.Step, due bool) 
 	return s, s.Recipient != ""
 }
 
-// offer is a secret that a member of its group has kept.
+// offer is a secret kept by a member of its group.
 type offer struct {
 	node string
 	fleet.Secret
 }
 
-// offers are those that count, by node. What is sealed does not say for which group, so a machine that cannot open
-// all secrets anyway is believed only what a coordinator has signed.
+// offers returns the valid offers, sorted by node. Ciphertext is not bound to a group, so an offer
+// from a node that cannot decrypt all secrets anyway needs a coordinator's signature.
 func offers(w fleet.World, o operation.Options) (found []offer) {
 	for node, r := range w.Reports {
 		if r.Report.Newer != nil {
@@ -65,14 +65,14 @@ func offers(w fleet.World, o operation.Options) (found []offer) {
 	})
 }
 
-// takeBack writes a secret that a member of its group has kept, and Consul has not: it was restored
-// from a snapshot from before a rotation.
+// takeBack stores an offered secret that is newer than Consul's, as happens after a restore from a
+// snapshot that predates a rotation.
 func takeBack(w fleet.World, offered []offer, o operation.Options) (operation.Step, bool) {
 	for _, kept := range offered {
 		if kept.Version <= w.Groups[kept.Group].CredentialsVersion {
 			continue
 		}
-		if _, err := o.Secrets.Reseal(kept.Secret, kept.Recipient); err != nil { // nobody here could open it
+		if _, err := o.Secrets.Reseal(kept.Secret, kept.Recipient); err != nil { // this coordinator cannot decrypt it
 			continue
 		}
 		return putBack(w, kept.Secret, o, fleet.Event{Node: kept.node, What: "the secret of group " + kept.Group + " is taken back from " + kept.node,
@@ -81,8 +81,8 @@ func takeBack(w fleet.World, offered []offer, o operation.Options) (operation.St
 	return operation.Step{}, false
 }
 
-// giveBack puts into a secret the certificates and users that it has lost, from the newest one that is offered. Its
-// passwords stay, so that a rotation goes on.
+// giveBack restores a secret's lost certificates and users from the newest offer. It keeps the
+// passwords, so that a rotation can continue.
 func giveBack(w fleet.World, offered []offer, o operation.Options) (operation.Step, bool) {
 	slices.SortStableFunc(offered, func(a, b offer) int { return cmp.Compare(b.Version, a.Version) })
 	for _, kept := range offered {
@@ -110,8 +110,8 @@ func putBack(w fleet.World, sec fleet.Secret, o operation.Options, told fleet.Ev
 	return s
 }
 
-// resume goes on with a rotation whose operation is lost, so that no second password stays. Its grace
-// counts anew.
+// resume continues a rotation whose operation was lost, so that no second password stays valid. The
+// grace period restarts.
 func resume(w fleet.World, o operation.Options) (operation.Step, bool) {
 	two := map[string]bool{}
 	for name, rec := range w.Groups {

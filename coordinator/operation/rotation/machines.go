@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// members are, by group, the nodes that have or are to get a part in it, sorted.
+// members returns each group's current and planned nodes, sorted.
 func members(w fleet.World) map[string][]string {
 	of := map[string][]string{}
 	for _, g := range w.Spec.Spec.Groups {
@@ -28,18 +28,19 @@ func members(w fleet.World) map[string][]string {
 	return of
 }
 
-// keyed are those of some nodes whose agents have a key of their own, and those that are named.
+// keyed returns the nodes that have a node key or are listed in named.
 func keyed(w fleet.World, nodes, named []string) []string {
 	return slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return !w.Reports[node].Report.OwnKey && !slices.Contains(named, node) })
 }
 
-// Machines are the nodes for whose own keys the secret of a new group is sealed; nil for none.
+// Machines returns the nodes for whose node keys a new group's secret is encrypted, or nil.
 func Machines(w fleet.World, group string) []string {
 	g, _ := w.Spec.Spec.Group(group)
 	return slices.Compact(slices.Sorted(slices.Values(keyed(w, slices.Concat(g.Nodes, g.Sentinel.Nodes), nil))))
 }
 
-// Unready are the groups of these nodes whose secrets, in Consul or on the node's disk, the node's own key does not open.
+// Unready returns the nodes' groups whose secrets, in Consul or on disk, cannot yet be decrypted
+// with the node key.
 func Unready(w fleet.World, nodes []string) (groups []string) {
 	for _, i := range instances(w, all) {
 		rec := w.Groups[i.goal.Group]
@@ -51,7 +52,8 @@ func Unready(w fleet.World, nodes []string) (groups []string) {
 	return slices.Compact(groups)
 }
 
-// ownKey: the node has a key of its own, or is about to. A group's record says so also where the node does not.
+// ownKey reports whether the node has or is about to get a node key, according to its report or any
+// group record.
 func ownKey(w fleet.World, node string) bool {
 	for _, rec := range w.Groups {
 		if slices.Contains(rec.Machines, node) {
@@ -61,7 +63,7 @@ func ownKey(w fleet.World, node string) bool {
 	return w.Reports[node].Report.OwnKey
 }
 
-// AnyOwnKey: some machine of the fleet has a key of its own, or is about to.
+// AnyOwnKey reports whether any node has or is about to get a node key.
 func AnyOwnKey(w fleet.World) bool {
 	for _, r := range w.Reports {
 		if r.Report.OwnKey {
@@ -76,9 +78,9 @@ func AnyOwnKey(w fleet.World) bool {
 	return false
 }
 
-// share seals each secret for the members of its group that have a key of their own or are about to, and for no
-// other node. One that is sealed for stays so while it is a member: its report can be lost. A group for which this cannot
-// be done holds up no other; waits says why.
+// share encrypts each secret for exactly those members of its group that have or are about to get a
+// node key. A node stays a recipient while it is a member, because its report can be lost. A group
+// that cannot be updated is skipped, with the reason in waits.
 func share(w fleet.World, o operation.Options, about []string) (s operation.Step, waits string) {
 	if len(about) == 0 && !AnyOwnKey(w) {
 		return s, ""
@@ -99,7 +101,7 @@ func share(w fleet.World, o operation.Options, about []string) (s operation.Step
 			continue
 		}
 		wanted := keyed(w, of[group], slices.Concat(sec.Machines, about))
-		if slices.Equal(wanted, sec.Machines) { // it was made so
+		if slices.Equal(wanted, sec.Machines) { // the secret was created with these recipients
 			rec.Machines = wanted
 			s.Groups = append(s.Groups, rec)
 			continue
@@ -115,7 +117,8 @@ func share(w fleet.World, o operation.Options, about []string) (s operation.Step
 	return s, waits
 }
 
-// ownShare makes an operation of a new version, so that an instance which lacks it for a moment is no fault.
+// ownShare runs share and opens an operation for any new version, so that briefly lacking it is not
+// a fault.
 func ownShare(w fleet.World, o operation.Options) (operation.Step, bool) {
 	s, _ := share(w, o, nil)
 	var groups []string
@@ -129,8 +132,8 @@ func ownShare(w fleet.World, o operation.Options) (operation.Step, bool) {
 	return s, len(s.Groups) > 0
 }
 
-// prepare has nodes that hold the fleet's key keep secrets which their own keys open too. So the one file can take the
-// other's place at any moment.
+// prepare encrypts the secrets of nodes that hold the fleet key for their node keys too, so that
+// the key file can be replaced at any time.
 func prepare(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
 	if !operation.Begun(r) {
 		return operation.Advance(w, r, fleet.RequestBegun, "")

@@ -10,14 +10,14 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// groups chooses some by their names.
+// groups selects groups by name.
 type groups func(name string) bool
 
 func only(group string) groups { return func(name string) bool { return name == group } }
 
 func all(string) bool { return true }
 
-// instance is one that is to run, with what its node says of it: nothing where it has not.
+// instance is an instance assigned to run, with its report if it has one.
 type instance struct {
 	node string
 	goal fleet.InstanceGoal
@@ -41,7 +41,7 @@ func instances(w fleet.World, of groups) (out []instance) {
 	return out
 }
 
-// nodesWith are those with such an instance, by name.
+// nodesWith returns the nodes with a matching instance, sorted.
 func nodesWith(w fleet.World, of groups, such func(instance) bool) (nodes []string) {
 	for _, i := range instances(w, of) {
 		if such(i) {
@@ -52,17 +52,18 @@ func nodesWith(w fleet.World, of groups, such func(instance) bool) (nodes []stri
 	return slices.Compact(nodes)
 }
 
-// older: its agent knows of no rotation. It would fetch a secret, and report that, and change no instance.
+// older reports whether the node's agent predates rotation. Such an agent fetches and reports a
+// secret without applying it.
 func older(w fleet.World, node string) bool { return len(w.Reports[node].Report.Keys) == 0 }
 
-// behind are the nodes with an instance that lacks its group's newest secret.
+// behind returns the nodes with an instance that lacks its group's newest secret.
 func behind(w fleet.World, of groups) []string {
 	return nodesWith(w, of, func(i instance) bool {
 		return i.seen.SecretVersion < w.Groups[i.goal.Group].CredentialsVersion || older(w, i.node)
 	})
 }
 
-// ahead is what to wait for where a node has a secret that Consul has lost: see own.
+// ahead returns a reason to wait if a node has a secret that Consul has lost. See own.
 func ahead(w fleet.World, of groups) string {
 	nodes := nodesWith(w, of, func(i instance) bool { return i.seen.SecretVersion > w.Groups[i.goal.Group].CredentialsVersion })
 	if len(nodes) == 0 {
@@ -77,11 +78,11 @@ func outside(nodes, without []string) []string {
 	return slices.DeleteFunc(nodes, func(node string) bool { return slices.Contains(without, node) })
 }
 
-// awaited says what a rotation waits for before its next step.
+// awaited returns what blocks a rotation's next step, or "".
 func awaited(w fleet.World, r fleet.Request, group string) string {
 	for _, other := range operation.Open(w) {
 		if (other.Kind == fleet.RequestFailover || other.Kind == fleet.RequestShardFailover) && operation.Begun(other) && slices.Contains(other.Groups, group) {
-			return "waits for the failover " + other.ID // which has logged in with the password of now
+			return "waits for the failover " + other.ID // it logged in with the current password
 		}
 	}
 	for _, node := range behind(w, only(group)) {
@@ -104,14 +105,14 @@ func awaited(w fleet.World, r fleet.Request, group string) string {
 	return ""
 }
 
-// waitForNodes waits, or halts if the agent of one of the awaited nodes keeps failing. Any action counts, since one that
-// fails delays the later ones on its instance.
+// waitForNodes waits, or halts if an awaited node's agent keeps failing. Any action counts, since a
+// failure delays later actions on its instance.
 func waitForNodes(w fleet.World, r fleet.Request, why string, nodes []string) (operation.Step, bool) {
 	nodes = outside(nodes, r.Rotation.Without)
 	return operation.WaitUnlessFailing(w, r, why, func(node string, _ fleet.Failure) bool { return slices.Contains(nodes, node) })
 }
 
-// runs: the node is part of what serves, as far as anybody tells.
+// runs reports whether the node has a master, a connected replica or a healthy sentinel.
 func runs(a fleet.Assessment, node string) bool {
 	serves := func(s fleet.ShardStatus) bool {
 		return s.Master != nil && s.Master.Node == node || slices.ContainsFunc(s.Replicas, func(r fleet.ReplicaStatus) bool { return r.Node == node && r.Link == "up" })
@@ -128,12 +129,13 @@ func failedLogins(w fleet.World, group string) (hosts []string) {
 	return slices.Compact(hosts)
 }
 
-// logsPasswords: a sentinel of Redis 6 logs what SENTINEL SET auth-pass gives it (promise secrets-stay-secret).
+// logsPasswords reports whether i is a Redis 6 sentinel, which logs the value of SENTINEL SET
+// auth-pass (promise secrets-stay-secret).
 func logsPasswords(i instance) bool {
 	return i.seen.Sentinel != nil && strings.HasPrefix(i.seen.Sentinel.Version, "6.")
 }
 
-// Refused says why a group with this secret cannot be rotated in this way; empty where it can.
+// Refused returns why sec cannot be rotated as requested, or "".
 func Refused(w fleet.World, sec fleet.Secret, how fleet.Rotation) string {
 	group := sec.Group
 	sec, found := sec.OfUser(how.User)
@@ -162,7 +164,7 @@ func Refused(w fleet.World, sec fleet.Secret, how fleet.Rotation) string {
 	return ""
 }
 
-// cannotGoOn says why there is no rotation to finish, or to take back.
+// cannotGoOn returns why there is no rotation to finish or revert, or "".
 func cannotGoOn(w fleet.World, sec fleet.Secret, how fleet.Rotation) string {
 	whose, args := how.Whose(sec.Group), how.Args(sec.Group)
 	if sec.Second() != "" {

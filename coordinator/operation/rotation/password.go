@@ -1,8 +1,9 @@
-// Package rotation has the operations that change secrets: a group's password, and the fleet's key.
+// Package rotation implements the operations that change passwords, users, certificates and the
+// fleet key.
 //
 // A password changes in three steps, each a new version of the group's secret: all instances accept
-// the new one, then all show it, then the old one goes. A step is written only when each instance
-// has the one before, so each pair of them shares a password (promise never-locked-out).
+// the new password, then use it, then drop the old one. Each step waits until every instance has
+// the previous one, so any two instances share a password (promise never-locked-out).
 package rotation
 
 import (
@@ -18,10 +19,12 @@ import (
 // Filing a route and watching it can each be delayed, by 2 s in all.
 const shortestUserGrace = 3 * time.Second
 
-// watchFor is how long a rotation looks for failed logins before it ends. Agents go on with that.
+// watchFor is how long a rotation watches for failed logins before it completes. Agents keep
+// watching.
 const watchFor = 5 * time.Second
 
-// Kinds are the rotation of a password and that of the key, the change of users, and the sealing for machines' own keys.
+// Kinds returns the operations that rotate passwords and the fleet key, change users, and encrypt
+// secrets for node keys.
 func Kinds() operation.Kinds {
 	phases := []fleet.RequestPhase{fleet.RequestAccepting, fleet.RequestSwitching, fleet.RequestGrace, fleet.RequestClosing, fleet.RequestWatching}
 	return operation.Kinds{usersKind(), {
@@ -99,7 +102,7 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 	return finish(w, r, group)
 }
 
-// begin takes over from the group's earlier rotation, if there is one.
+// begin starts a rotation, taking over any earlier one.
 func begin(w fleet.World, r fleet.Request, whole fleet.Secret, o operation.Options) (operation.Step, bool) {
 	if why := Refused(w, whole, r.Rotation); why != "" {
 		return operation.Finish(w, withoutPassword(r), true, why+"; nothing was changed")
@@ -111,13 +114,13 @@ func begin(w fleet.World, r fleet.Request, whole fleet.Secret, o operation.Optio
 	switch {
 	case r.Rotation.Sealed != "":
 		sec.Next = r.Rotation.Sealed
-		sealed, err := o.Secrets.Reseal(whole.WithUser(r.Rotation.User, sec), sec.Recipient) // the key can have been rotated since it was asked for
+		sealed, err := o.Secrets.Reseal(whole.WithUser(r.Rotation.User, sec), sec.Recipient) // the key may have been rotated since the request
 		if err != nil {
 			return operation.Wait(r, err.Error())
 		}
 		s, _ = change(w, withoutPassword(r), fleet.RequestAccepting, sealed)
 	case r.Rotation.Back:
-		if sec.Former != "" { // all accept both, so that each may show either
+		if sec.Former != "" { // all instances accept both, so either may be used
 			sec.Sealed, sec.Next = sec.Former, sec.Sealed
 		}
 		sec.Next, sec.Former, sec.Back = "", sec.Next, true
@@ -135,7 +138,7 @@ func withoutPassword(r fleet.Request) fleet.Request {
 	return r
 }
 
-// phaseOf is where a rotation stands by its secret.
+// phaseOf derives a rotation's phase from its secret.
 func phaseOf(sec fleet.Secret) fleet.RequestPhase {
 	switch sec.Second() {
 	case "":
@@ -146,15 +149,14 @@ func phaseOf(sec fleet.Secret) fleet.RequestPhase {
 	return fleet.RequestSwitching
 }
 
-// earlier are the rotations of a kind that have begun and are not done: of one password, or
-// of the key.
+// earlier returns the running rotations of the same kind and the same password or key.
 func earlier(w fleet.World, kind fleet.RequestKind, groups []string, user string) []fleet.Request {
 	return slices.DeleteFunc(operation.Open(w), func(r fleet.Request) bool {
 		return r.Kind != kind || !operation.Begun(r) || kind != fleet.RequestRekey && !slices.Equal(r.Groups, groups) || r.Rotation.User != user
 	})
 }
 
-// takeOver ends those, and gives r with the nodes that they went without.
+// takeOver ends the earlier rotations and adds the nodes that they excluded to r.
 func takeOver(w fleet.World, r fleet.Request) (_ fleet.Request, ended []fleet.Request) {
 	for _, other := range earlier(w, r.Kind, r.Groups, r.Rotation.User) {
 		r.Rotation.Without = slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.Rotation.Without, other.Rotation.Without))))
@@ -164,7 +166,7 @@ func takeOver(w fleet.World, r fleet.Request) (_ fleet.Request, ended []fleet.Re
 	return r, ended
 }
 
-// change goes on to a phase with other passwords.
+// change advances to phase and writes sec as a new version.
 func change(w fleet.World, r fleet.Request, phase fleet.RequestPhase, sec fleet.Secret) (operation.Step, bool) {
 	s, due := operation.Advance(w, r, phase, "")
 	sec.Version++

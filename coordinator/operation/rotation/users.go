@@ -9,11 +9,11 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// mostGone is how many names of users that were taken away a secret keeps.
+// mostGone limits the names of removed users that a secret keeps.
 const mostGone = 5 * fleet.MostUsers
 
-// usersKind brings the users of the spec to a group. They are proposed in one version of its secret, which changes no
-// instance, and are the group's in the next, unless the engine of a node has refused them.
+// usersKind returns the operation that applies the spec's users. One version of the secret proposes
+// them, changing no instance. The next applies them, unless a node's engine rejected them.
 func usersKind() operation.Kind {
 	return operation.Kind{
 		Name: fleet.RequestUsers, Phases: []fleet.RequestPhase{fleet.RequestJudging, fleet.RequestSetting}, Next: nextUsers, Undo: fleet.GroupSpec.WithUsersOf,
@@ -56,7 +56,7 @@ func nextUsers(w fleet.World, r fleet.Request, o operation.Options) (operation.S
 		sec.Users.Proposed, sec.Users.Proposal = want.Users, sec.Version
 		s, due := operation.Advance(w, r, fleet.RequestJudging, "")
 		put(&s, w, sec)
-		for _, other := range earlier(w, r.Kind, r.Groups, "") { // one that has halted does not end by itself
+		for _, other := range earlier(w, r.Kind, r.Groups, "") { // a halted operation would stay open
 			ended, _ := operation.Finish(w, other, true, "operation "+r.ID+" took over")
 			s.Requests = append(s.Requests, ended.Requests...)
 		}
@@ -64,7 +64,7 @@ func nextUsers(w fleet.World, r fleet.Request, o operation.Options) (operation.S
 	case fleet.RequestJudging:
 		return decide(w, r, sec, own, o)
 	}
-	if sec.Users.Own != own { // each instance has the step before
+	if sec.Users.Own != own { // every instance has the previous step
 		return setting(w, r, sec, own)
 	}
 	for _, node := range lacking(w, group) {
@@ -75,7 +75,7 @@ func nextUsers(w fleet.World, r fleet.Request, o operation.Options) (operation.S
 	return finishUsers(w, r, sec)
 }
 
-// decide makes the proposed users the group's, or drops them.
+// decide accepts or discards the proposed users.
 func decide(w fleet.World, r fleet.Request, sec fleet.Secret, own fleet.OwnUsers, o operation.Options) (operation.Step, bool) {
 	waits, refused := verdicts(w, sec)
 	if refused == "" && len(waits) > 0 {
@@ -97,7 +97,7 @@ func decide(w fleet.World, r fleet.Request, sec fleet.Secret, own fleet.OwnUsers
 	if sec.TLS == nil || next.Users.Roster().ByCertificate() == sec.Users.Roster().ByCertificate() {
 		return setting(w, r, next, own)
 	}
-	// A sentinel learns only at its start whether certificates log anybody in, as it does of one that was revoked.
+	// Enabling or disabling certificate logins needs a sentinel restart, as a revocation does.
 	next.TLS = next.TLS.Clone()
 	next.TLS.Changed, next.TLS.Withdrawn = next.Version+1, next.Version+1
 	summary, err := o.Certifier.Summary(next)
@@ -109,13 +109,14 @@ func decide(w fleet.World, r fleet.Request, sec fleet.Secret, own fleet.OwnUsers
 	return s, due
 }
 
-// setting has the instances get the users of a secret, with redfleet's own one step further.
+// setting applies the secret's users and moves redfleet's internal users one step toward own.
 func setting(w fleet.World, r fleet.Request, sec fleet.Secret, own fleet.OwnUsers) (operation.Step, bool) {
 	sec.Users.Own, sec.Users.Change = sec.Users.Own.Towards(own), sec.Version+1
 	return change(w, r, fleet.RequestSetting, sec)
 }
 
-// verdicts are those of the nodes that have the proposal: the others were named to be left out.
+// verdicts returns the nodes that have yet to validate the proposal, and any rejection. Nodes that
+// lack the proposal were excluded and are ignored.
 func verdicts(w fleet.World, sec fleet.Secret) (waits []string, refused string) {
 	if sec.Users.Proposal == 0 {
 		return nil, "Consul has lost what was proposed; apply the spec again"
@@ -136,8 +137,8 @@ func verdicts(w fleet.World, sec fleet.Secret) (waits []string, refused string) 
 	return outside(nodesWith(w, only(sec.Group), func(i instance) bool { return !judged(i) }), away), refused
 }
 
-// WithUsers is a secret with these users. One that it has keeps its passwords; a new one gets that which was given, by
-// fleet.UserPassword, or a generated one.
+// WithUsers returns sec with its users replaced. Existing users keep their passwords. A new user's
+// password is generated or taken from given, which is keyed by fleet.UserPassword.
 func WithUsers(sec fleet.Secret, users []fleet.UserSpec, given map[string]string, secrets operation.Secrets) (_ fleet.Secret, err error) {
 	was := sec.Users.Copy()
 	sec.Users = was.Copy()
@@ -162,7 +163,7 @@ func WithUsers(sec fleet.Secret, users []fleet.UserSpec, given map[string]string
 	}
 	gone := slices.DeleteFunc(slices.Concat(was.Gone, fleet.UserNames(was.Roster().Users)), func(name string) bool { return sec.Users.Find(name) != nil })
 	sec.Users.Gone = gone[max(0, len(gone)-mostGone):]
-	return secrets.Reseal(sec, sec.Recipient) // the key can have been rotated since one was given
+	return secrets.Reseal(sec, sec.Recipient) // a given password may predate a key rotation
 }
 
 func finishUsers(w fleet.World, r fleet.Request, sec fleet.Secret) (operation.Step, bool) {

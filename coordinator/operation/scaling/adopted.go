@@ -2,7 +2,8 @@ package scaling
 
 import "fmt"
 
-// unmoved: an adopted instance is told nothing until it has moved, so it would meet no newcomer and could not be stopped.
+// unmoved returns a refusal if an adopted instance still runs under its old unit. It receives no
+// commands there, so it could neither meet new instances nor be stopped.
 func (v view) unmoved() string {
 	for _, i := range v.now.Servers {
 		if i.Report != nil && i.Report.Under != "" {

@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Count is how many slots move.
+// Count returns the number of slots in moves.
 func Count(moves []fleet.SlotMove) (n int) {
 	for _, m := range moves {
 		n += m.Slots.Count()
@@ -16,7 +16,7 @@ func Count(moves []fleet.SlotMove) (n int) {
 	return n
 }
 
-// After are the owners once slots have moved.
+// After returns the owners after the moves.
 func (o Owners) After(moves []fleet.SlotMove) Owners {
 	o = maps.Clone(o)
 	for _, m := range moves {
@@ -28,7 +28,7 @@ func (o Owners) After(moves []fleet.SlotMove) Owners {
 
 func (o Owners) numbers() []int { return slices.Sorted(maps.Keys(o)) }
 
-// To are the moves that bring some slots to one shard.
+// To returns the moves that assign slots to shard.
 func (o Owners) To(shard int, slots fleet.Slots) (moves []fleet.SlotMove) {
 	for _, from := range o.numbers() {
 		if own := o[from].Common(slots); from != shard && len(own) > 0 {
@@ -38,12 +38,13 @@ func (o Owners) To(shard int, slots fleet.Slots) (moves []fleet.SlotMove) {
 	return moves
 }
 
-// Even are the fewest moves after which the shards that stay have as many slots as each other, and those that leave none.
+// Even returns the fewest moves that empty the leaving shards and spread the slots evenly over the
+// rest.
 func Even(l *fleet.Layout, owners Owners) []fleet.SlotMove {
 	stay := slices.DeleteFunc(slices.Clone(l.Shards), func(s fleet.Shard) bool { return s.Leaves })
 	slices.SortStableFunc(stay, func(a, b fleet.Shard) int { return owners[b.Number].Count() - owners[a.Number].Count() })
 	share := map[int]int{}
-	for i, s := range stay { // the fullest get what is left over
+	for i, s := range stay { // the fullest shards get the remainder
 		share[s.Number] = (fleet.SlotCount + len(stay) - 1 - i) / len(stay)
 	}
 	moves := []fleet.SlotMove{}
@@ -58,10 +59,10 @@ func Even(l *fleet.Layout, owners Owners) []fleet.SlotMove {
 	return moves
 }
 
-// Weights are what each slot costs its shard, in any one unit.
+// Weights maps each slot to its cost, in an arbitrary unit.
 type Weights map[int]float64
 
-// Of is the weight of some slots.
+// Of returns the total weight of slots.
 func (w Weights) Of(slots fleet.Slots) (sum float64) {
 	for slot := range slots.All() {
 		sum += w[slot]
@@ -70,13 +71,15 @@ func (w Weights) Of(slots fleet.Slots) (sum float64) {
 }
 
 const (
-	// tolerance is the share of the mean by which shards may differ before anything moves: measurements vary.
+	// tolerance is the fraction of the mean by which shards may differ, to allow for measurement
+	// noise.
 	tolerance = 0.05
-	// gap is how many slots without weight move along between two that have some, so that ranges stay whole.
+	// gap is the longest run of zero-weight slots that is moved along to keep a range contiguous.
 	gap = 64
 )
 
-// Balance are the moves after which the shards weigh about the same. The heaviest gives to the lightest, as long as that helps.
+// Balance returns moves that roughly equalize the shards' weights, moving slots from the heaviest
+// to the lightest while that helps.
 func (o Owners) Balance(w Weights) (moves []fleet.SlotMove) {
 	mean, was := w.Of(fleet.AllSlots())/float64(len(o)), o
 	for range 2 * len(o) {
@@ -91,7 +94,8 @@ func (o Owners) Balance(w Weights) (moves []fleet.SlotMove) {
 			if weight[from]-weight[to] <= mean*tolerance {
 				break
 			}
-			// Where one slot outweighs the mean the others cannot reach it, and meet halfway.
+			// If one slot outweighs the mean, the other shards cannot reach the mean and split
+			// their difference instead.
 			amount := (weight[from] - weight[to]) / 2
 			if over := weight[from] - mean; over > mean*tolerance/2 {
 				amount = min(over, mean-weight[to])
@@ -108,10 +112,10 @@ func (o Owners) Balance(w Weights) (moves []fleet.SlotMove) {
 	return moves
 }
 
-// part are slots that come as near to a weight as they can, from the lowest on.
+// part selects slots of own, lowest first, whose total weight approximates amount.
 func (w Weights) part(own fleet.Slots, amount float64) fleet.Slots {
 	var ranges fleet.Slots
-	from := -1 // since this slot none with a weight was passed over
+	from := -1 // no weighted slot was skipped since this one
 	for slot := range own.All() {
 		switch {
 		case w[slot] > 0 && w[slot] < 2*amount:

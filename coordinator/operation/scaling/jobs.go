@@ -12,9 +12,11 @@ import (
 )
 
 const (
-	// moment is the time between a job and the same one again: for what failed to mend, or for the reports to tell of it.
+	// moment is the delay before a job is repeated, so that a fault can clear or reports can catch
+	// up.
 	moment = time.Second
-	// reportsWithin is how long the reports may take to show moves that have ended, before the servers are asked again.
+	// reportsWithin is how long to wait for reports of completed moves before querying the servers
+	// again.
 	reportsWithin = 10 * time.Second
 	// mostFailures is how many jobs may fail in a row before the operation halts. That outlasts a failover and a reboot.
 	mostFailures = 300
@@ -22,10 +24,11 @@ const (
 	mostFailedSwitchovers = 20
 )
 
-// since is the time from the last job's end. Another coordinator's clock may have been ahead (hazard M6).
+// since returns the absolute time since the last job ended. Another coordinator's clock may have
+// been ahead (hazard M6).
 func (c run) since() time.Duration { return c.w.Now.Sub(c.r.Cluster.Ended).Abs() }
 
-// job begins one. What the last one failed of stays to be read.
+// job starts a job, leaving the previous job's error visible.
 func (c run) job(task operation.Task, to, says string) (operation.Step, bool) {
 	failed := c.r.Cluster.Failures > 0
 	if (failed || task == operation.TaskFailover) && c.since() < moment {
@@ -66,7 +69,7 @@ func (c run) takeUp(done operation.Done) (operation.Step, bool) {
 	return operation.Step{Requests: []fleet.Request{c.r}}, true
 }
 
-// move has the slots moved. It goes on with then once the reports show that too, since all that follows rests on them.
+// move moves the slots and calls then once the reports, on which later steps rely, show the result.
 func (c run) move(then func() (operation.Step, bool)) (operation.Step, bool) {
 	p, owners := c.r.Cluster.Progress, c.owners()
 	arrived := 0

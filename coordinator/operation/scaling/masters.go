@@ -53,7 +53,7 @@ func CanPlaceMasterOn(w fleet.World, r fleet.Request, node string) bool {
 	if r.Waits == untilUndrained(node) {
 		return false
 	}
-	v, _ := look(w, r.Groups[0]) // a group that is no such cluster has no shards
+	v, _ := look(w, r.Groups[0]) // on failure, v has no shards
 	return r.Phase == fleet.RequestParting ||
 		r.Phase == fleet.RequestMoving && slices.ContainsFunc(v.emptyTargets(r), func(s health.Shard) bool { return s.Master.Node == node })
 }

@@ -13,28 +13,28 @@ import (
 	"github.com/redfleet/redfleet/internal/topology/cluster"
 )
 
-// Plan is what an operation on a cluster would do. Its lists are never null.
+// Plan describes what a cluster operation would do. Its lists are never null.
 type Plan struct {
 	Group  string           `json:"group"`
 	Shards []ShardPlan      `json:"shards"`
 	Moves  []fleet.SlotMove `json:"moves"`
-	// Refused says why it must not be done; Warnings what to know before.
+	// Refused lists the problems that block the plan, and Warnings those that do not.
 	Refused  []string `json:"refused"`
 	Warnings []string `json:"warnings"`
 
 	layout *fleet.Layout
 }
 
-// ShardPlan is what becomes of one shard. Instances are named as in n1:6380.
+// ShardPlan describes the changes to one shard. Instance names have the form n1:6380.
 type ShardPlan struct {
 	Shard int `json:"shard"`
-	// Slots are those that it has, Then those that it will have.
+	// Slots and Then are the shard's slots before and after.
 	Slots fleet.Slots `json:"slots"`
 	Then  fleet.Slots `json:"then"`
 	Stay  []string    `json:"stay"`
 	Come  []string    `json:"come"`
 	Go    []string    `json:"go"`
-	// Failover: its master is among those that go, and another one takes over first.
+	// Failover is set if the master is removed, which needs a switchover first.
 	Failover bool `json:"failover"`
 	Leaves   bool `json:"leaves"`
 }
@@ -48,12 +48,13 @@ func (p Plan) refuse(format string, args ...any) Plan {
 	return p
 }
 
-// Changes: an instance comes or goes, or a slot moves.
+// Changes reports whether the plan adds or removes an instance, or moves a slot.
 func (p Plan) Changes() bool {
 	return len(p.Moves) > 0 || slices.ContainsFunc(p.Shards, func(s ShardPlan) bool { return len(s.Come)+len(s.Go) > 0 })
 }
 
-// Scale plans to bring a cluster to a spec. leave are shards that are to go, and own no slots.
+// Scale plans the changes that make a cluster match want. leave lists shards to remove, which must
+// own no slots.
 func Scale(w fleet.World, want fleet.GroupSpec, leave ...int) Plan {
 	v, why := look(w, want.Name)
 	if why != "" {
@@ -94,7 +95,8 @@ func (v view) plan(want fleet.GroupSpec, request string, leave []int) Plan {
 	return p
 }
 
-// evens: the shards become others, or were on their way to that. Else the slots stay where an operator may have put them.
+// evens reports whether to rebalance the slots because the set of shards changes, now or in an
+// unfinished operation. Otherwise manual slot placement is kept.
 func (v view) evens(l *fleet.Layout) bool {
 	owners := v.owners()
 	for _, s := range l.Shards {
@@ -106,7 +108,7 @@ func (v view) evens(l *fleet.Layout) bool {
 	return len(last.Cluster.Moves) > 0 && (last.Phase == fleet.RequestJoining || last.Phase == fleet.RequestMoving)
 }
 
-// emptyFirst adds to the shards that leave those without slots, as long as there are too many.
+// emptyFirst adds shards without slots to leave while there are too many shards.
 func (v view) emptyFirst(want fleet.GroupSpec, leave []int) []int {
 	leave = slices.Clone(leave)
 	for _, s := range slices.Backward(v.now.Shards) {
@@ -141,9 +143,10 @@ func (v view) noShard(number int) string {
 	return fmt.Sprintf("cluster %s has no shard %d; its shards are %s", v.rec.Name, number, health.List(have))
 }
 
-// stopsWrites: with min-replicas-to-write above its replicas a master takes no write (hazard D4). Settings change first.
+// stopsWrites returns a refusal if min-replicas-to-write exceeds the replica count, which blocks
+// writes (hazard D4). The old count matters too, because settings change first.
 func (v view) stopsWrites(want fleet.GroupSpec) string {
-	n, _ := strconv.Atoi(want.WithDurability().Value("min-replicas-to-write", "min-slaves-to-write")) // not set: 0
+	n, _ := strconv.Atoi(want.WithDurability().Value("min-replicas-to-write", "min-slaves-to-write")) // 0 if unset
 	if have := min(want.Copies()-1, v.rec.Cluster.Replicas); n > have {
 		return fmt.Sprintf("min-replicas-to-write is %d, and with %s a master would take no write; change that, or the durability, by an apply of its own", n, health.Count(have, "replica"))
 	}
@@ -163,7 +166,8 @@ func (v view) absent(want fleet.GroupSpec) string {
 	return ""
 }
 
-// unfit judges the nodes that get their first seat, beside one that has a master.
+// unfit checks that the nodes new to the cluster can join it, comparing them with a node that has a
+// live server.
 func (v view) unfit(want fleet.GroupSpec, l *fleet.Layout) error {
 	first := slices.DeleteFunc(l.Seated(), func(node string) bool { return slices.Contains(v.rec.Cluster.Seated(), node) })
 	for _, node := range first {

@@ -7,7 +7,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Reshard plans to move the slots that choose names, which is asked only where it is known who owns which.
+// Reshard plans the moves that choose returns. It calls choose only if slot ownership is known.
 func Reshard(w fleet.World, group string, choose func(Owners) []fleet.SlotMove) Plan {
 	p := newPlan(group)
 	v, why := look(w, group)
@@ -25,7 +25,7 @@ func Reshard(w fleet.World, group string, choose func(Owners) []fleet.SlotMove) 
 	return p
 }
 
-// unready says why no slots can be chosen now.
+// unready returns why slots cannot be chosen now, or "".
 func (v view) unready() string {
 	if slices.ContainsFunc(v.rec.Cluster.Seats(), func(seat fleet.Seat) bool { return seat.Leaves }) {
 		return "it is being scaled; wait for that, or bring it to its end: redfleet cluster scale " + v.rec.Name
@@ -33,7 +33,7 @@ func (v view) unready() string {
 	return v.unsettled()
 }
 
-// misled says why moves do not fit the cluster as it is.
+// misled returns why moves are invalid for the current cluster, or "".
 func (v view) misled(moves []fleet.SlotMove) string {
 	owners := v.owners()
 	for _, m := range moves {
@@ -56,7 +56,7 @@ func (v view) misled(moves []fleet.SlotMove) string {
 
 func (c run) reshard() (operation.Step, bool) {
 	stuck := c.r.Cluster.Failures > 0 || !operation.Begun(c.r) && c.unready() != ""
-	for _, r := range c.others(fleet.RequestScale) { // it may be what takes a dead machine out
+	for _, r := range c.others(fleet.RequestScale) { // the scale may be removing a dead node
 		if stuck && !operation.Begun(r) {
 			return operation.Finish(c.w, c.r, true, "it did not get on, and gave way to operation "+r.ID)
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/topology/cluster"
 )
 
-// machines are the nodes of a spec, as they are now.
+// machines returns the current state of the nodes in want.
 func (v view) machines(want fleet.GroupSpec) (out []cluster.Machine) {
 	for _, node := range want.Nodes {
 		m, has := cluster.Machine{Name: node, Zone: v.w.Reports[node].Report.Zone, Taken: v.taken(node)}, 0
@@ -34,7 +34,8 @@ func (v view) machines(want fleet.GroupSpec) (out []cluster.Machine) {
 	return out
 }
 
-// room is how many instances a node may run. Where the spec does not say, each server on it needs a core, and its maxmemory.
+// room returns how many instances a node may run. Unless the spec sets a limit, each server needs
+// one core and its maxmemory.
 func (v view) room(want fleet.GroupSpec, node string, has int) int {
 	switch {
 	case !v.heard(node) || v.w.Drained(node):
@@ -56,7 +57,7 @@ func (v view) room(want fleet.GroupSpec, node string, has int) int {
 }
 
 func maxmemory(config fleet.Directives) int64 {
-	size, _ := redisconf.Size(config.Value("maxmemory")) // not set: 0
+	size, _ := redisconf.Size(config.Value("maxmemory")) // 0 if unset
 	return size
 }
 
@@ -67,14 +68,15 @@ func moreRoom(want fleet.GroupSpec) string {
 	return fmt.Sprintf("each server needs a core and its maxmemory, on a node that reports and is not drained; add nodes, or say how many each may run: instances = %d (--instances %[1]d)", want.PerNode())
 }
 
-// taken are the ports on a node that its goal or its report still has, or that the spec gives to another group.
+// taken returns the ports that a node's goal or report uses, or that the spec assigns to another
+// group.
 func (v view) taken(node string) (ports []int) {
 	r := v.w.Reports[node].Report
 	for _, i := range v.w.Goals[node].Instances {
 		if ports = append(ports, i.Addr.Port); i.Cluster != nil {
 			ports = append(ports, i.Addr.Port+fleet.BusOffset)
 		}
-		if i.Kind == fleet.KindRedis && i.TLS.Certified() { // also at on: the way back opens it
+		if i.Kind == fleet.KindRedis && i.TLS.Certified() { // even with TLS fully on, since disabling it opens the port
 			ports = append(ports, i.TLS.Second(i.Addr).Port)
 		}
 	}

@@ -14,22 +14,24 @@ import (
 	"github.com/redfleet/redfleet/internal/topology/cluster"
 )
 
-// mostRetired keeps the goals small. One that was away for longer forgets the earlier ids because they do not answer.
+// mostRetired limits the retired IDs in the goals. An instance that missed older IDs forgets them
+// because they do not respond.
 const mostRetired = 64
 
-// linger is how long those that leave answer MOVED after the last job. A client that finds its master gone instead may
-// not ask for the slots again for a minute.
+// linger is how long leaving servers keep replying MOVED after the last job. A client that cannot
+// reach its master may not refresh its slot map for a minute.
 const linger = 10 * time.Second
 
 // startsWithin is how long after the beginning of a phase failed starts are tolerated.
 const startsWithin = 2 * time.Minute
 
-// scale has those that come in step before a slot moves, and before anybody goes (promise one-at-a-time).
+// scale returns the next step. New instances sync before any slot moves or instance leaves (promise
+// one-at-a-time).
 func (c run) scale() (operation.Step, bool) {
 	if !operation.Begun(c.r) {
 		return c.relay()
 	}
-	for _, newer := range c.others(fleet.RequestScale) { // it may wait for one that waits for this
+	for _, newer := range c.others(fleet.RequestScale) { // newer may be queued behind an operation that waits for this one
 		if s, _ := (run{c.view, newer, c.o}).relay(); !operation.Begun(newer) && newer.Paused == "" && len(s.Groups) > 0 {
 			return s, true
 		}
@@ -43,7 +45,8 @@ func (c run) scale() (operation.Step, bool) {
 	return c.part()
 }
 
-// relay writes the next layout. While something speaks against it the operation has not begun, and can be aborted.
+// relay writes the next layout. While the plan is refused, the operation has not begun and can be
+// aborted.
 func (c run) relay() (operation.Step, bool) {
 	spec := c.w.Spec.Spec.WithDefaults()
 	want, _ := spec.Group(c.rec.Name)
@@ -68,10 +71,10 @@ func (c run) advance(to fleet.RequestPhase) (operation.Step, bool) {
 	return operation.Advance(c.w, c.r, to, "")
 }
 
-// join ends with the moves, by the slots as they are by then.
+// join waits for new instances, then recomputes the moves from the current slots.
 func (c run) join() (operation.Step, bool) {
 	unsettled := c.unsettled()
-	// Nobody is promoted in a shard without slots: its replicas have to be told that their master is gone.
+	// A shard without slots does not fail over, so its lost master must be removed explicitly.
 	if gone := c.leavers(func(s health.Shard) bool { return unsettled == "" && s.Master == nil && !s.Leaves }); len(gone) > 0 {
 		return c.unseat(gone)
 	}
@@ -105,7 +108,7 @@ func (c run) leaversOwn() bool {
 	return slices.ContainsFunc(c.now.Shards, func(s health.Shard) bool { return s.Leaves && len(slots(s)) > 0 })
 }
 
-// leavers are the seats that leave, of such shards.
+// leavers returns the leaving members of the matching shards.
 func (c run) leavers(such func(health.Shard) bool) (out []fleet.Seat) {
 	for _, s := range c.now.Shards {
 		for _, seat := range s.Seats {
@@ -148,7 +151,8 @@ func (c run) part() (operation.Step, bool) {
 	return c.job(operation.TaskProveEmpty, "", "the shards that leave are shown to be empty")
 }
 
-// heir is the replica that can win an election now (hazard R4), on the machine with the fewest masters.
+// heir returns the replica to promote. It prefers one that can win an election now (hazard R4),
+// then the node with the fewest masters.
 func (c run) heir(s health.Shard) *health.Instance {
 	burden := func(i *health.Instance) (n int) {
 		for _, other := range c.now.Shards {
@@ -167,7 +171,7 @@ func (c run) heir(s health.Shard) *health.Instance {
 	return slices.MinFunc(stay(s), func(a, b *health.Instance) int { return burden(a) - burden(b) })
 }
 
-// unseat takes seats out of the layout, and with its last one a shard.
+// unseat removes members from the layout, and any shard left empty.
 func (c run) unseat(seats []fleet.Seat) (operation.Step, bool) {
 	l := c.rec.Cluster.Clone()
 	l.Change++
@@ -188,7 +192,8 @@ func (c run) unseat(seats []fleet.Seat) (operation.Step, bool) {
 		Events: []fleet.Event{operation.Event(c.w, c.rec.Name, c.r, "out of the cluster: "+health.List(names), "operation "+c.r.ID+"; the folders are put aside")}}, true
 }
 
-// forget waits for the nodes that report: who left is stopped, and nobody knows it any more (hazard R5).
+// forget waits until, on all reporting nodes, the removed instances are stopped and forgotten
+// (hazard R5).
 func (c run) forget() (operation.Step, bool) {
 	for _, node := range slices.Sorted(maps.Keys(c.w.Goals)) {
 		for _, i := range c.w.Reports[node].Report.Instances {

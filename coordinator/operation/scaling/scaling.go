@@ -1,6 +1,6 @@
-// Package scaling has the operations that change a cluster while it serves: one brings it to the shards, replicas and nodes
-// of the spec, the other moves the slots that an operator named. Of each it has what it would do, for the operator who is
-// asked first, and what the coordinator writes next.
+// Package scaling plans and runs changes to a serving cluster. The scale operation applies the
+// spec's shards, replicas and nodes; the reshard operation moves slots chosen by an operator. Each
+// has a plan that the operator can review first.
 package scaling
 
 import (
@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/health"
 )
 
-// Kinds are the two.
+// Kinds returns the scale and reshard operations.
 func Kinds() operation.Kinds {
 	return operation.Kinds{{
 		Name: fleet.RequestScale, Phases: []fleet.RequestPhase{fleet.RequestJoining, fleet.RequestMoving, fleet.RequestParting},
@@ -29,14 +29,14 @@ func Kinds() operation.Kinds {
 	}}
 }
 
-// run is one look at an operation.
+// run is one evaluation of an operation.
 type run struct {
 	view
 	r fleet.Request
 	o operation.Options
 }
 
-// ofCluster has a kind go on while its cluster is there and no job runs in it.
+// ofCluster wraps next so that it runs only if the cluster exists and has no running job.
 func ofCluster(next func(run) (operation.Step, bool)) func(fleet.World, fleet.Request, operation.Options) (operation.Step, bool) {
 	return func(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
 		v, why := look(w, strings.Join(r.Groups, ", "))
@@ -53,14 +53,15 @@ func ofCluster(next func(run) (operation.Step, bool)) func(fleet.World, fleet.Re
 	}
 }
 
-// others are the open operations of a kind on the same cluster, oldest first.
+// others returns the cluster's other open operations of a kind, oldest first.
 func (c run) others(kind fleet.RequestKind) []fleet.Request {
 	return slices.DeleteFunc(operation.Open(c.w), func(r fleet.Request) bool {
 		return r.Kind != kind || r.ID == c.r.ID || !slices.Equal(r.Groups, c.r.Groups)
 	})
 }
 
-// begin goes to the first phase, and ends those of some kinds that have begun: what they meant to do is out of date.
+// begin enters the first phase and ends the running operations of the given kinds, whose plans are
+// now outdated.
 func (c run) begin(phase fleet.RequestPhase, ends ...fleet.RequestKind) operation.Step {
 	s, _ := operation.Advance(c.w, c.r, phase, "")
 	for _, kind := range ends {

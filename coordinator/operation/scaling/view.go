@@ -10,14 +10,14 @@ import (
 	"github.com/redfleet/redfleet/internal/topology/cluster"
 )
 
-// view is a cluster that serves, by its record and its reports.
+// view is the record and reported state of a serving cluster.
 type view struct {
 	w   fleet.World
 	rec fleet.Group
 	now health.Group
 }
 
-// look says why, where a group is no such cluster.
+// look returns the group's view, or why it is not a serving cluster.
 func look(w fleet.World, group string) (_ view, why string) {
 	rec := w.Groups[group]
 	switch g, named := w.Spec.Spec.Group(group); {
@@ -31,7 +31,7 @@ func look(w fleet.World, group string) (_ view, why string) {
 	return view{w, rec, assess.Cluster(w, group)}, ""
 }
 
-// Owners are the slots of each shard, by its number.
+// Owners maps shard numbers to their slots.
 type Owners map[int]fleet.Slots
 
 func (v view) owners() Owners {
@@ -44,7 +44,7 @@ func (v view) owners() Owners {
 
 func slots(s health.Shard) fleet.Slots { return cluster.Says(s.Master).Slots }
 
-// unsettled says why the masters' reports do not tell who owns each slot; empty where they do.
+// unsettled returns why the masters' reports leave slot ownership unclear, or "".
 func (v view) unsettled() string {
 	rest, view := fleet.AllSlots(), ""
 	for _, s := range v.now.Shards {
@@ -64,7 +64,7 @@ func (v view) unsettled() string {
 	return ""
 }
 
-// stay are the instances of a shard whose seats do not leave.
+// stay returns the shard's instances that are not leaving.
 func stay(s health.Shard) (out []*health.Instance) {
 	for n, i := range s.Servers {
 		if !s.Seats[n].Leaves {
@@ -74,7 +74,6 @@ func stay(s health.Shard) (out []*health.Instance) {
 	return out
 }
 
-// staying are those of all shards.
 func (v view) staying() (out []*health.Instance) {
 	for _, s := range v.now.Shards {
 		out = append(out, stay(s)...)
@@ -82,7 +81,8 @@ func (v view) staying() (out []*health.Instance) {
 	return out
 }
 
-// unwhole says which instance that stays is not in its place; empty where each runs, is known to the others, and is in step.
+// unwhole returns a reason to wait unless every remaining instance is running, known to its peers
+// and in sync.
 func (v view) unwhole() string {
 	all := v.staying()
 	for _, i := range all {
@@ -110,7 +110,7 @@ func (v view) unwhole() string {
 	return ""
 }
 
-// behind: what a node reports may be of the layout before.
+// behind reports whether a node's report may predate the current layout.
 func (v view) behind(node string) bool {
 	l := v.w.Cluster(v.rec.Name)
 	return l == nil || l.Change != v.rec.Cluster.Change || v.w.Reports[node].Report.Epoch < v.w.Goals[node].Epoch

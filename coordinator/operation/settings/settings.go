@@ -1,5 +1,4 @@
-// Package settings is the operation that brings changed directives to the servers of groups that
-// serve.
+// Package settings implements the operation that applies changed directives to running servers.
 package settings
 
 import (
@@ -15,11 +14,11 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// settlesWithin is how long a request waits for servers to take changed settings. One that
-// has not by then gets them all the same, and the outcome says when.
+// settlesWithin is how long the operation waits for servers to apply the settings. Late servers
+// still get them, and the outcome states when.
 const settlesWithin = 30 * time.Second
 
-// Kind brings changed directives to the servers of groups that serve.
+// Kind returns the settings operation.
 func Kind() operation.Kind {
 	return operation.Kind{
 		Name: fleet.RequestSettings, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Brief: true, Limit: settlesWithin,
@@ -43,8 +42,8 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 	}
 }
 
-// leaveToRollout takes the groups out that a rollout has too: their spec can have directives by now that only
-// a start brings, and the rollout brings all of them.
+// leaveToRollout drops the groups that also have a rollout. Their spec may now include directives
+// that need a restart, and the rollout applies all directives.
 func leaveToRollout(w fleet.World, r fleet.Request) (operation.Step, bool) {
 	rest := slices.DeleteFunc(slices.Clone(r.Groups), w.RolledOut)
 	if len(rest) == 0 {
@@ -54,8 +53,8 @@ func leaveToRollout(w fleet.World, r fleet.Request) (operation.Step, bool) {
 	return operation.Step{Requests: []fleet.Request{r}}, true
 }
 
-// serving are the groups of a request whose servers can get settings, and the others: they
-// were removed since, or are made anew, and hold up nobody.
+// serving splits the request's groups into those that are serving and those that were removed or
+// are being recreated.
 func serving(w fleet.World, r fleet.Request) (groups, others []string) {
 	for _, name := range r.Groups {
 		if _, named := w.Spec.Spec.Group(name); named && w.Groups[name].Phase == fleet.PhaseServing {
@@ -67,8 +66,8 @@ func serving(w fleet.World, r fleet.Request) (groups, others []string) {
 	return groups, others
 }
 
-// beginChange puts the settings of the spec into the groups' records, from where the goals
-// get them (package plan).
+// beginChange copies the spec's settings to the group records, from which package plan builds the
+// goals.
 func beginChange(w fleet.World, r fleet.Request, groups []string) (operation.Step, bool) {
 	spec := w.Spec.Spec.WithDefaults()
 	s, due := operation.Advance(w, r, fleet.RequestBegun, "")
@@ -85,9 +84,9 @@ func beginChange(w fleet.World, r fleet.Request, groups []string) (operation.Ste
 	return s, due
 }
 
-// settled ends the request when each server that runs has its settings, or said why not.
+// settled completes the operation once every running server has applied or rejected the settings.
 func settled(w fleet.World, r fleet.Request, groups, others []string, late bool) (operation.Step, bool) {
-	var asked, waits, refused []string // asked have their goal
+	var asked, waits, refused []string // asked: the goal is already updated
 	later := map[string][]string{}
 	for _, name := range groups {
 		rec := w.Groups[name]
@@ -141,8 +140,8 @@ func settled(w fleet.World, r fleet.Request, groups, others []string, late bool)
 	return s, due
 }
 
-// gets says when a server that lacks its new settings gets them. While it runs it does so
-// from an agent that can change them, and not before an adopted one has moved.
+// gets describes when a server will get the settings that it lacks. A live change needs an agent
+// that supports it, and an adopted server must have moved to redfleet's unit.
 func gets(w fleet.World, node string, rep *fleet.InstanceReport) string {
 	report := w.Reports[node]
 	switch {

@@ -11,17 +11,19 @@ import (
 	"github.com/redfleet/redfleet/internal/topology/cluster"
 )
 
-// standsAgain is after how many node timeouts the engine lets any replica win any election (hazard R4).
+// standsAgain is the number of node timeouts after which any replica can win an election again
+// (hazard R4).
 const standsAgain = 4
 
-// Cluster is one by its reports.
+// Cluster is the reported state of a cluster.
 type Cluster struct {
 	health.Group
 	w fleet.World
 }
 
-// Look gives a cluster; it has no shards where the group is none, or still starts. One that is verified for the first time
-// counts: a failover may have brought masters together, and it would never pass.
+// Look returns the group's state, with no shards if it is not a cluster or is still starting. A
+// cluster in its first verification is included, since it could never pass if a failover had put
+// masters on one node.
 func Look(w fleet.World, group string) Cluster {
 	if rec := w.Groups[group]; rec.Cluster == nil || rec.Phase == fleet.PhaseStarting {
 		return Cluster{}
@@ -38,16 +40,17 @@ func (c Cluster) shard(number int) health.Shard {
 	return health.Shard{}
 }
 
-// Owns: the shard's master runs and has slots. Only such a one votes, and only for its replicas is voted.
+// Owns reports whether the shard has a running master with slots. Only such shards vote or can fail
+// over.
 func Owns(s health.Shard) bool { return len(cluster.Says(s.Master).Slots) > 0 }
 
-// shows: the reports have the new master.
+// shows reports whether the agents have reported the new master.
 func (c Cluster) shows(m Move) bool {
 	s := c.shard(m.Shard)
 	return s.Master != nil && s.Master.ID == m.ID
 }
 
-// Due are the shards of a request whose masters are not where it wants them.
+// Due returns the shards whose masters the request has yet to move.
 func (c Cluster) Due(r fleet.Request) (numbers []int) {
 	if len(r.Cluster.Shards) == 0 {
 		for _, s := range c.Shards {
@@ -63,8 +66,9 @@ func (c Cluster) Due(r fleet.Request) (numbers []int) {
 	})
 }
 
-// Heirs are the replicas that could take a shard over and stay, the best first: one that can be elected now, and then
-// one on a machine with few masters. In a shard that is being emptied, all replicas stay as long as its master.
+// Heirs returns the promotable replicas that are not leaving. It ranks those that can be elected
+// now first, then those on nodes with few masters. If the whole shard is leaving, its replicas stay
+// as long as its master and qualify.
 func (c Cluster) Heirs(s health.Shard) []*health.Instance {
 	heirs := slices.DeleteFunc(slices.Clone(s.Servers), func(i *health.Instance) bool {
 		leaves := slices.ContainsFunc(s.Seats, func(seat fleet.Seat) bool { return seat.ID == i.ID && seat.Leaves })
@@ -97,7 +101,7 @@ func (c Cluster) unfit(s health.Shard, i *health.Instance) string {
 	return ""
 }
 
-// heir is the replica that a request wants, or why there is none.
+// heir returns the replica to promote for r, or why there is none.
 func (c Cluster) heir(r fleet.Request, s health.Shard) (*health.Instance, string) {
 	if r.To == "" && r.Cluster.To == "" {
 		if heirs := c.Heirs(s); len(heirs) > 0 {
@@ -113,8 +117,8 @@ func (c Cluster) heir(r fleet.Request, s health.Shard) (*health.Instance, string
 	return nil, "it has no replica at " + r.To + r.Cluster.To
 }
 
-// Plan says where a shard's master moves, or why it cannot now. lasts is how long that may be so in a cluster that is
-// well; 0 where waiting is not known to help.
+// Plan returns the shard's switchover, with Error set if it is not possible now. lasts is how long
+// that error can persist in a healthy cluster, or 0 if waiting is not known to help.
 func (c Cluster) Plan(r fleet.Request, number int) (m Move, lasts time.Duration) {
 	s := c.shard(number)
 	not := func(why string) Move { return Move{Shard: number, Error: why} }

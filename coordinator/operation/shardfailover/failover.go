@@ -1,5 +1,6 @@
-// Package shardfailover is the operation that gives shards of a cluster other masters, one after the other, and loses
-// no write. The coordinator begins it by itself for masters that ended up together, and for one that systemd stops.
+// Package shardfailover switches over the shards of a cluster one at a time, without losing writes.
+// The coordinator also starts it automatically, to spread masters across nodes and when systemd
+// stops a master.
 package shardfailover
 
 import (
@@ -17,13 +18,13 @@ import (
 )
 
 const (
-	// patience is how long one may wait for its turn.
+	// patience is how long the operation may stay queued.
 	patience = time.Minute
-	// toldWithin is how long the reports may take to show what is so.
+	// toldWithin is how long reports may lag.
 	toldWithin = 5 * time.Second
 )
 
-// Kind moves masters.
+// Kind returns the shard switchover operation.
 func Kind() operation.Kind {
 	return operation.Kind{
 		Name: fleet.RequestShardFailover, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Words: words, Own: own,
@@ -31,37 +32,38 @@ func Kind() operation.Kind {
 	}
 }
 
-// New asks for a failover of some shards, each to its best replica. The caller can narrow that: with Node only masters on
-// that node move, and all of them where no shard is named; To is the node that they move to, Cluster.To the instance.
-// It ends as Refused where a master that was to move did not.
+// New returns a request to switch each shard over to its best replica. Set Node to move only
+// masters on that node (all of them if shards is empty), To to choose the target node, or
+// Cluster.To to choose the instance. The request ends as Refused if a master fails to move.
 func New(id, by string, now time.Time, group string, shards ...int) fleet.Request {
 	r := operation.New(id, by, now, fleet.RequestShardFailover, []string{group})
 	r.Cluster.Shards = shards
 	return r
 }
 
-// Move is the failover of one shard. The request's Result is a list of them, from the first one on.
+// Move is the switchover of one shard. A request's Result lists them in order.
 type Move struct {
 	Shard int `json:"shard"`
-	// From and To are instances, as in n1:6379; ID is the latter's.
+	// From and To are instance names such as n1:6379. ID is the cluster ID of To.
 	From string `json:"from,omitempty"`
 	To   string `json:"to,omitempty"`
 	ID   string `json:"id,omitempty"`
-	// Moved: all masters name the new one. Held is how long writes waited at most, where that was seen.
+	// Moved is set once all masters agree on the new master. Held is the longest write pause, if
+	// measured.
 	Moved bool           `json:"moved"`
 	Held  fleet.Duration `json:"held,omitempty"`
-	// Error says why it was not moved.
+	// Error is why the master did not move.
 	Error string `json:"error,omitempty"`
 }
 
-// Moves are those that an operation has come to.
+// Moves returns the operation's moves so far.
 func Moves(r fleet.Request) (moves []Move) {
-	_ = json.Unmarshal(r.Result, &moves) // there is none before the first
+	_ = json.Unmarshal(r.Result, &moves) // empty before the first move
 	return moves
 }
 
 func with(r fleet.Request, moves []Move) fleet.Request {
-	r.Result, _ = json.Marshal(moves) // texts and numbers alone
+	r.Result, _ = json.Marshal(moves) // cannot fail for this type
 	return r
 }
 
@@ -97,7 +99,7 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 	case busy:
 		return operation.Wait(r, "waits for the end of what is being done in the cluster")
 	case last.Moved && !c.shows(last) && w.Now.Sub(r.Since) < toldWithin:
-		return operation.Step{}, false // whoever goes on after it goes by the reports
+		return operation.Step{}, false // later steps rely on the reports
 	}
 	for _, number := range c.Due(r) {
 		if !slices.ContainsFunc(moves, func(m Move) bool { return m.Shard == number }) {
@@ -107,7 +109,7 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 	return finish(w, r, moves)
 }
 
-// begin has one shard failed over, or notes why it cannot be. The phase begins anew with each.
+// begin starts one shard's switchover or records why it cannot. The phase restarts for each shard.
 func begin(c Cluster, r fleet.Request, moves []Move, number int) (operation.Step, bool) {
 	m, lasts := c.Plan(r, number)
 	switch {
@@ -123,13 +125,14 @@ func begin(c Cluster, r fleet.Request, moves []Move, number int) (operation.Step
 	return s, due
 }
 
-// follow notes what came of the last job. After one that failed no other shard is tried: each vain try holds writes.
+// follow records the last job's result. A failure ends the operation, because even failed attempts
+// pause writes.
 func follow(w fleet.World, r fleet.Request, moves []Move, done *operation.Done, busy bool) (operation.Step, bool) {
 	m := &moves[len(moves)-1]
 	switch {
 	case busy:
 		return operation.Step{}, false
-	case done == nil: // the coordinator that began it is gone
+	case done == nil: // a previous leader started the job
 		return operation.Step{Job: &operation.Job{For: r, Task: operation.TaskFailover, To: m.ID}}, true
 	}
 	r.Cluster.Round++
@@ -137,7 +140,7 @@ func follow(w fleet.World, r fleet.Request, moves []Move, done *operation.Done, 
 		return finish(w, with(r, moves), moves)
 	}
 	m.Moved = true
-	_ = json.Unmarshal(done.Result, &m.Held) // there is none where it was the master already
+	_ = json.Unmarshal(done.Result, &m.Held) // empty if the target was already master
 	s, due := operation.Advance(w, with(r, moves), fleet.RequestBegun, "")
 	e := operation.Event(w, r.Groups[0], r, m.String(), "asked for by "+r.By+": operation "+r.ID)
 	e.Marks = []fleet.Mark{{At: r.Since, Word: fleet.MarkPlanned, Of: m.From, To: m.To, Shard: m.Shard, For: m.Held, Text: "operation " + r.ID + ", by " + r.By}}
@@ -145,7 +148,7 @@ func follow(w fleet.World, r fleet.Request, moves []Move, done *operation.Done, 
 	return s, due
 }
 
-// String says what came of it.
+// String describes the result.
 func (m Move) String() string {
 	if !m.Moved {
 		return fmt.Sprintf("the master of shard %d was not moved: %s", m.Shard, m.Error)

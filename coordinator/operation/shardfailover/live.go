@@ -9,11 +9,11 @@ import (
 	"github.com/redfleet/redfleet/internal/nodesconf"
 )
 
-// Views are what the instances that answer say now, by their ids.
+// Views maps the ID of each responding instance to its live view.
 type Views = map[string]nodesconf.View
 
-// Obstacle says why a replica must not be asked to take over now; empty where it can be. A try that gets no votes
-// holds the shard's writes for 5 s, and a replica knows nothing of its master's open slots.
+// Obstacle returns why replica to must not attempt a failover now, or "". An attempt without votes
+// pauses the shard's writes for 5 s, and a replica does not know its master's open slots.
 func Obstacle(l *fleet.Layout, views Views, to string) string {
 	seat, shard, _ := l.Seat(to)
 	own, answers := views[to]
@@ -26,7 +26,7 @@ func Obstacle(l *fleet.Layout, views Views, to string) string {
 	case len(master.Open()) > 0:
 		return "it has open slots: " + master.Open().Brief()
 	}
-	if n, _ := views[from].Node(to); n.Follows != from { // it would ignore the request; after a failover that takes a ping
+	if n, _ := views[from].Node(to); n.Follows != from { // until its next ping after a failover, the master would ignore the request
 		return "its master does not know yet that " + seat.Name() + " is its replica"
 	}
 	votes, voters := 0, 0
@@ -40,7 +40,7 @@ func Obstacle(l *fleet.Layout, views Views, to string) string {
 			return "another master has open slots with it"
 		}
 		n, _ := v.Node(to)
-		if n.Failed && shard.Has(v.Myself) { // as its replica, that one would take over again (hazard R4)
+		if n.Failed && shard.Has(v.Myself) { // as a replica of to, v would take over again (hazard R4)
 			return "another server of the shard still considers " + seat.Name() + " failed"
 		}
 		if len(v.Self().Slots) > 0 && n.Follows == from && n.Reached && v.Map() == own.Map() {
@@ -53,7 +53,8 @@ func Obstacle(l *fleet.Layout, views Views, to string) string {
 	return ""
 }
 
-// Leads: the instance owns slots, all masters that answer say so, and no other instance of its shard is a master.
+// Leads reports whether instance to owns slots, all responding masters agree, and its shard has no
+// other master.
 func Leads(l *fleet.Layout, views Views, to string) bool {
 	_, shard, _ := l.Seat(to)
 	slots := views[to].Self().Slots

@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/topology/cluster"
 )
 
-// Who asks where no operator does.
+// Requesters of automatic switchovers.
 const (
 	byApart     = "the coordinator, to bring masters apart"
 	bySystemd   = "systemd on "
@@ -19,7 +19,7 @@ const (
 )
 
 const (
-	// respect is how long masters stay where an operator put them, wherever that is.
+	// respect is how long an operator's placement of masters is always kept.
 	respect = time.Minute
 	// backOff is the delay after a failed attempt. It doubles with each further one.
 	backOff = 30 * time.Second
@@ -45,7 +45,7 @@ func own(w fleet.World, o operation.Options) (operation.Step, bool) {
 	return operation.Step{}, false
 }
 
-// past are the cluster's failovers, oldest first.
+// past returns the cluster's switchovers, oldest first.
 func (c Cluster) past() (list []fleet.Request) {
 	for _, r := range c.w.Requests {
 		if r.Kind == fleet.RequestShardFailover && slices.Contains(r.Groups, c.Spec.Name) {
@@ -56,13 +56,14 @@ func (c Cluster) past() (list []fleet.Request) {
 	return list
 }
 
-// can: the shard of a request could be failed over at once.
+// can reports whether the switchover r could start now.
 func (c Cluster) can(r fleet.Request) bool {
 	m, _ := c.Plan(r, r.Cluster.Shards[0])
 	return m.Error == ""
 }
 
-// yields moves a master that systemd is about to stop. Its unit waits for that (redfleet yield), and it serves until then.
+// yields returns a switchover for a master that systemd is stopping. The master serves while its
+// unit waits in `redfleet yield`.
 func (c Cluster) yields() (fleet.Request, bool) {
 	for _, r := range c.past() {
 		if r.Phase != fleet.RequestDone || r.Refused && c.w.Now.Sub(r.Since) < toldWithin {
@@ -81,8 +82,8 @@ func (c Cluster) yields() (fleet.Request, bool) {
 	return fleet.Request{}, false
 }
 
-// apart is the next failover that brings masters apart, where that is safe. What an operator chose is undone only where
-// no other way leads there.
+// apart returns the next safe switchover that spreads the masters. It overrides an operator's
+// choice only as a last resort.
 func (c Cluster) apart() (fleet.Request, bool) {
 	chosen, waits := c.recalls()
 	if waits || !c.calm() {
@@ -115,7 +116,8 @@ func (c Cluster) failures() (n int) {
 	return n
 }
 
-// recalls gives the masters that operators chose, by shard, and whether it is too soon after that or after a failure.
+// recalls returns the masters that operators chose, by shard, and whether a recent choice or
+// failure requires a delay.
 func (c Cluster) recalls() (chosen map[int]string, waits bool) {
 	chosen = map[int]string{}
 	var failures int
@@ -137,8 +139,9 @@ func (c Cluster) recalls() (chosen map[int]string, waits bool) {
 	return chosen, waits || c.w.Now.Before(until)
 }
 
-// calm: every slot is served, all masters agree, and nobody else is at work. A rotation can wait for days, and so
-// can what has halted, and a change of TLS waits for masters that are apart: these do not count.
+// calm reports whether all slots are served, the masters agree and no other operation is open. It
+// ignores rotations and halted operations, which can last days, and TLS changes, which wait for the
+// masters to be spread.
 func (c Cluster) calm() bool {
 	if slices.ContainsFunc(operation.Open(c.w), func(r fleet.Request) bool {
 		return slices.Contains(r.Groups, c.Spec.Name) && !r.Rotates() && !r.Halted && r.Kind != fleet.RequestTLS
@@ -160,7 +163,7 @@ func (c Cluster) owners() []health.Shard {
 	return slices.DeleteFunc(slices.Clone(c.Shards), func(s health.Shard) bool { return !Owns(s) })
 }
 
-// choices has no other place for the masters that are to be kept.
+// choices returns the candidate nodes for each master. Masters in kept get no alternatives.
 func (c Cluster) choices(kept map[int]string) (choices []cluster.Choice) {
 	for _, s := range c.owners() {
 		choice := cluster.Choice{Shard: s.Number, Master: s.Master.Node}
