@@ -1,4 +1,4 @@
-// Package page is the page that each coordinator serves: plain files, which speak to the API and to nothing else.
+// Package page serves the web UI: static files that talk only to the coordinator's API.
 package page
 
 import (
@@ -16,13 +16,13 @@ import (
 //go:embed files
 var files embed.FS
 
-// policy has the browser refuse other hosts, inline code, frames around the page, and each way to make markup of a text.
+// policy forbids other origins, inline code, framing, and parsing strings as markup.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' blob:; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
-// Handler serves its files. They hold nothing of a fleet, so they need no token.
+// Handler serves the web UI's files. They contain no fleet data and need no token.
 func Handler() http.Handler {
-	// Not by the machine's table of types: with nosniff a wrong entry there would stop the page.
+	// Avoid the host's MIME table: with nosniff, a wrong entry would break the UI.
 	types := map[string]string{
 		".html": "text/html; charset=utf-8", ".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml",
 	}
@@ -41,7 +41,7 @@ func Handler() http.Handler {
 			http.Error(w, "the page is only read; the API is at /v1/", http.StatusMethodNotAllowed)
 		default:
 			h.Set("Content-Type", types[path.Ext(name)])
-			// The browser asks each time, so that it mixes no files of two releases.
+			// Always revalidate, so that files of two releases are never mixed.
 			h.Set("Cache-Control", "no-cache")
 			h.Set("ETag", fmt.Sprintf(`"%.12x"`, sha256.Sum256(content)))
 			http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(content))

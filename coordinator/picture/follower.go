@@ -9,13 +9,15 @@ import (
 )
 
 const (
-	// linger is how long each change makes a picture after the last look: longer than Prometheus waits between two.
+	// linger is how long snapshots stay live after the last request. It exceeds a Prometheus scrape
+	// interval.
 	linger = 3 * time.Minute
-	// doze is how often the records are read while nobody looks. To read a large fleet from nothing takes a second.
+	// doze is the poll interval while idle. It avoids a cold read, which takes a second in a large
+	// fleet.
 	doze = 30 * time.Second
 )
 
-// Follower makes the pictures.
+// Follower produces snapshots of a fleet.
 type Follower struct {
 	client       *consul.Client
 	fleet        string
@@ -23,22 +25,22 @@ type Follower struct {
 	wanted       chan struct{}
 
 	mu sync.Mutex
-	// newest is nil while nobody looks; changed is closed when there is a newer one.
+	// newest is nil while idle. changed is closed on each new snapshot.
 	newest   *Picture
 	changed  chan struct{}
 	lookedAt time.Time
 	made     uint64
 }
 
-// Follow makes a follower, which does nothing until it runs.
+// Follow returns a Follower. Call Run to start it.
 func Follow(client *consul.Client, fleet string) *Follower {
 	return &Follower{client: client, fleet: fleet, linger: linger, doze: doze, wanted: make(chan struct{}, 1), changed: make(chan struct{})}
 }
 
-// Now gives the newest picture; the first one it waits for. The error is ctx's.
+// Now returns the newest snapshot, waiting if there is none. It fails only if ctx is done.
 func (f *Follower) Now(ctx context.Context) (*Picture, error) { return f.Next(ctx, nil) }
 
-// Next waits for a picture that is newer than the one given. The error is ctx's.
+// Next waits for a snapshot newer than after. It fails only if ctx is done.
 func (f *Follower) Next(ctx context.Context, after *Picture) (*Picture, error) {
 	for {
 		f.mu.Lock()
@@ -60,7 +62,7 @@ func (f *Follower) Next(ctx context.Context, after *Picture) (*Picture, error) {
 	}
 }
 
-// Run follows the records until ctx ends.
+// Run follows the records until ctx is done.
 func (f *Follower) Run(ctx context.Context) {
 	r := newReader(f.client, f.fleet)
 	defer r.close()
@@ -74,19 +76,19 @@ func (f *Follower) Run(ctx context.Context) {
 		for ctx.Err() == nil && f.show(r.look(ctx)) {
 			r.wait(ctx)
 		}
-		if r.mirror == nil { // its watch would bring all records with each write
+		if r.mirror == nil { // a prefix watch would fetch all records on every write
 			r.close()
 		}
 	}
 }
 
-// show hands a picture out, unless nobody has looked for long.
+// show publishes p, or returns false if the follower is idle.
 func (f *Follower) show(p *Picture) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if time.Since(f.lookedAt) > f.linger {
 		select {
-		case <-f.wanted: // of the last one who looked
+		case <-f.wanted: // left by the last request
 		default:
 		}
 		f.newest = nil

@@ -1,5 +1,5 @@
-// Package picture keeps the newest picture of a fleet for those who look at it: the page and the
-// metrics. Every coordinator can, whether it leads or not, and nothing is decided by it.
+// Package picture maintains a current snapshot of a fleet for the web UI and metrics. It runs on
+// any coordinator, leader or not, and is never used for decisions.
 package picture
 
 import (
@@ -8,19 +8,20 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Picture is a fleet at one moment. Nobody changes it.
+// Picture is an immutable snapshot of a fleet.
 type Picture struct {
-	// Number is higher for a later one.
+	// Number increases with each snapshot.
 	Number uint64
-	// World has the proxies, the leader and what Consul's checks miss, and no Services.
+	// World includes the proxies, the leader and failing Consul checks, but not Services.
 	World fleet.World
-	// Groups are the verdicts on it, as `redfleet status` gives them, but for the check of the services.
+	// Groups are the assessments of `redfleet status`, without the services check.
 	Groups []fleet.Assessment
-	// Events are by their ids.
+	// Events is keyed by ID.
 	Events map[string]fleet.Event
-	// Said is when each agent last told something new, as far as it is known.
+	// Said is when the content of each node's report last changed, if known.
 	Said map[string]time.Time
-	// AsOf is when Consul was last known to agree; zero before its first answer. Away says why it does not answer now.
+	// AsOf is when Consul last confirmed the snapshot, or zero. Away is the error while Consul is
+	// unavailable.
 	AsOf time.Time
 	Away string
 }

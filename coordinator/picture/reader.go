@@ -17,13 +17,15 @@ import (
 )
 
 const (
-	// beat is how often Consul is asked who leads, which also tells that it is there: a watch would be silent either way.
+	// beat is how often the lease is polled. Unlike a watch, the poll also detects an unreachable
+	// Consul.
 	beat = time.Second
-	// breath is the least time between two pictures. A large fleet's are further apart, so that they take a third of a core at most.
+	// breath is the minimum interval between snapshots. It grows for large fleets, to use at most a
+	// third of a core.
 	breath = 50 * time.Millisecond
 )
 
-// reader makes one picture after the other. It is one goroutine's, but for what its watches leave in heard.
+// reader builds successive snapshots in one goroutine. Only heard is shared with its watches.
 type reader struct {
 	client *consul.Client
 	name   string
@@ -32,20 +34,20 @@ type reader struct {
 	last   *Picture
 	took   time.Duration
 
-	// entries are the records, of which mirror keeps a copy, or else a watch brings all; nil before they are read.
+	// entries are the records, updated by mirror or else by a prefix watch; nil until read.
 	entries []consul.Entry
 	mirror  *mirror.Mirror
-	// beside are the lease and the proxies' reports, which no mirror keeps; beatAt is when they were read.
+	// beside holds the lease and proxy reports, which are not mirrored, as read at beatAt.
 	beside []consul.Entry
 	beatAt time.Time
-	// said is the index at which each report last said something new.
+	// said is the index at which each report's content last changed.
 	said map[string]uint64
 
 	heard                    *heard
 	records, checks, proxies *watches
 }
 
-// heard is what the watches have left.
+// heard holds the watches' latest results.
 type heard struct {
 	wake chan struct{}
 
@@ -64,7 +66,7 @@ func (h *heard) note(edit func()) {
 	}
 }
 
-// watches run until they are stopped; nil stands for none.
+// watches is a set of running watches. A nil set is empty.
 type watches struct {
 	cancel  context.CancelFunc
 	running sync.WaitGroup
@@ -90,7 +92,7 @@ func newReader(client *consul.Client, name string) *reader {
 	return &reader{client: client, name: name, keys: fleet.KeysOf(name), heard: &heard{wake: make(chan struct{}, 1)}}
 }
 
-// close ends the watches. The next picture is read anew.
+// close stops the watches, so the next snapshot needs a full read.
 func (r *reader) close() {
 	r.records.stop()
 	r.checks.stop()
@@ -99,7 +101,8 @@ func (r *reader) close() {
 	r.heard.entries, r.heard.proxies = nil, nil
 }
 
-// look makes a picture. While Consul is away it stays as it was: judged anew, every agent would seem gone.
+// look returns a new snapshot. While Consul is unavailable it repeats the last one, because
+// reassessing would show every agent as offline.
 func (r *reader) look(ctx context.Context) *Picture {
 	if err := r.read(ctx); err != nil {
 		r.close()
@@ -152,7 +155,8 @@ func (r *reader) read(ctx context.Context) (err error) {
 	return nil
 }
 
-// readBeside watches the proxies' folder only once it has a key: an empty one would wake with every write (hazard K4).
+// readBeside reads the lease and proxy reports. It watches the proxy prefix only once that has a
+// key, because a watch on an empty prefix wakes on every write (hazard K4).
 func (r *reader) readBeside(ctx context.Context) (err error) {
 	folders := []string{r.keys.Lease()}
 	if r.proxies == nil {
@@ -173,7 +177,8 @@ func (r *reader) readBeside(ctx context.Context) (err error) {
 
 func (r *reader) ofProxy(e consul.Entry) bool { return strings.HasPrefix(e.Key, r.keys.Proxies()) }
 
-// firstChecks is how long a first picture waits for Consul's checks, without which a dead machine would seem well.
+// firstChecks is how long the first snapshot waits for Consul's checks, without which a dead node
+// looks healthy.
 const firstChecks = 300 * time.Millisecond
 
 func (r *reader) readAll(ctx context.Context) error {
@@ -203,7 +208,7 @@ func (r *reader) readAll(ctx context.Context) error {
 	return nil
 }
 
-// follow chooses how the records are read from now on: only what changes, where that can be done.
+// follow uses a mirror for later reads if possible, and otherwise a prefix watch.
 func (r *reader) follow(ctx context.Context, w fleet.World) {
 	switch fits := mirror.Fits(r.keys, r.entries, w); {
 	case fits && r.mirror == nil:
@@ -241,7 +246,7 @@ func (r *reader) judge(ctx context.Context, now time.Time) *Picture {
 	return p
 }
 
-// saidAt passes over signs of life.
+// saidAt returns when each report last changed, ignoring heartbeats.
 func (r *reader) saidAt(w fleet.World) map[string]time.Time {
 	at, said := make(map[string]time.Time, len(w.Reports)), make(map[string]uint64, len(w.Reports))
 	for node, rec := range w.Reports {

@@ -9,9 +9,9 @@ import (
 	"github.com/redfleet/redfleet/internal/health"
 )
 
-// hostOf is where the goals have a node. No two members are ever at one address, since the
-// agents tell by it which node a file means: a node that has taken another one's address is
-// followed together with that one.
+// hostOf returns a node's host for the next goals. Two members never share an address, because
+// agents identify nodes in files by address. A node that took another's address is therefore
+// updated together with that node.
 func hostOf(w fleet.World, g fleet.GroupSpec, node string) string {
 	stands := standingHost(w, g, node)
 	if told := toldHost(w, g, node, stands); told == stands || stands == "" {
@@ -23,7 +23,7 @@ func hostOf(w fleet.World, g fleet.GroupSpec, node string) string {
 		was[n] = standingHost(w, g, n)
 		will[n] = toldHost(w, g, n, was[n])
 	}
-	for range all { // one that stays can keep the next from moving
+	for range all { // a node that stays can block another's move
 		next := maps.Clone(will)
 		for _, n := range all {
 			if slices.ContainsFunc(all, func(other string) bool { return will[other] == will[n] && was[other] != was[n] }) {
@@ -35,12 +35,10 @@ func hostOf(w fleet.World, g fleet.GroupSpec, node string) string {
 	return will[node]
 }
 
-// toldHost is what a node announces; one that does not report now is where the goals that
-// stand have it. So is one that reports another address while its fellows
-// still reach what runs at the old one: then a second machine has the node's name, as can
-// be when Consul has lost who had it (hazard M4), and goals that followed its report
-// would lead the group's servers away from one that serves. A machine that was replaced
-// or has moved is down at its old address, and is followed.
+// toldHost returns the host that a node announces. It returns stands, the host in the current
+// goals, if the node has no report or peers still reach its instances there. In the latter case a
+// second host is using the node's name (hazard M4), and following it would point the group away
+// from a working server. A host that moved or was replaced is down at its old address.
 func toldHost(w fleet.World, g fleet.GroupSpec, node, stands string) string {
 	r := w.Reports[node].Report
 	if r.Address == "" {
@@ -53,7 +51,7 @@ func toldHost(w fleet.World, g fleet.GroupSpec, node, stands string) string {
 	return told
 }
 
-// standingHost is where the goals that stand have a node; empty where they do not name it.
+// standingHost returns a node's host in the current goals, or "".
 func standingHost(w fleet.World, g fleet.GroupSpec, node string) string {
 	for _, of := range nodes(w.Goals) {
 		for _, inst := range w.Goals[of].Instances {
@@ -71,8 +69,8 @@ func standingHost(w fleet.World, g fleet.GroupSpec, node string) string {
 	return ""
 }
 
-// reached: a fellow whose agent lives gets answers from this host, and they can be the node's. They
-// are not where another member is there now, or a server that asks for no password.
+// reached reports whether a live peer gets replies from host that can be the node's. Replies from
+// another member, or from a server without a password, do not count.
 func reached(w fleet.World, g fleet.GroupSpec, node, host string) bool {
 	if slices.ContainsFunc(w.Reports[node].Report.Instances, func(i fleet.InstanceReport) bool { return i.Stranger && i.Addr.Host == host }) {
 		return false
@@ -94,12 +92,12 @@ func reached(w fleet.World, g fleet.GroupSpec, node, host string) bool {
 	return answers
 }
 
-// probed: the server at this host answered the last probe of this one's agent.
+// probed reports whether the server at host answered the last probe in r.
 func probed(r *fleet.RedisReport, host string) bool {
 	return r != nil && slices.ContainsFunc(r.Peers, func(p fleet.PeerProbe) bool { return p.Addr.Host == host && p.Error == "" })
 }
 
-// counts: the sentinel counts an instance at this host as up.
+// counts reports whether the sentinel sees an instance at host as up.
 func counts(s *fleet.SentinelReport, host string) bool {
 	if s == nil {
 		return false

@@ -8,14 +8,12 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// ruleAdopted is the rule of a decision that was none: the master ran before redfleet
-// came, and Sentinel alone decides about it (promise sentinel-owns-master).
+// ruleAdopted marks a master that predates redfleet and was not elected. Only Sentinel changes it
+// (promise sentinel-owns-master).
 const ruleAdopted = "adopted"
 
-// adoptGroup makes the record of a group that the operator has marked to be taken
-// over as it runs. What he was shown is looked at once more: where it is not the same
-// any more nothing is made, and the next reports are waited for. There is no election,
-// now or later, since the record is there (promise one-election).
+// adoptGroup creates the record of a group marked for adoption, provided that the reports still
+// match what the operator confirmed. The record prevents any later election (promise one-election).
 func adoptGroup(w fleet.World, g fleet.GroupSpec, marks fleet.Adoption, mint Mint, p *Plan) (fleet.Group, bool) {
 	master, ok := adopt.Still(w, g, marks)
 	if !ok || awaitsTurn(w, g.Name) {
@@ -34,22 +32,22 @@ func adoptGroup(w fleet.World, g fleet.GroupSpec, marks fleet.Adoption, mint Min
 	return rec, true
 }
 
-// awaitsTurn: the operation that adopts the group has not begun, or is paused. The first release's
-// command makes none: its mark in the spec is enough.
+// awaitsTurn reports whether the group's adoption is queued or paused. Version 0.1.0 creates no
+// operation, so the mark in the spec suffices.
 func awaitsTurn(w fleet.World, group string) (waits bool) {
 	for _, r := range w.Requests {
 		if r.Kind != fleet.RequestAdopt || r.Phase == fleet.RequestDone || !slices.Contains(r.Groups, group) {
 			continue
 		}
 		if r.Phase == fleet.RequestBegun && r.Paused == "" {
-			return false // whoever waits behind it
+			return false // even if others are queued
 		}
 		waits = true
 	}
 	return waits
 }
 
-// withMoved notes which adopted instances have moved.
+// withMoved records which adopted instances have moved to redfleet's units.
 func withMoved(w fleet.World, rec fleet.Group, p *Plan) fleet.Group {
 	if rec.Adopted == nil {
 		return rec

@@ -7,13 +7,13 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// othersWithin is how long a group without a master waits for machines that are not heard of, when one
-// has come back at a new address. The names of machines that went off together are free again up to a
-// minute apart, and the last one may be the master's.
+// othersWithin is how long a group without a master waits for offline nodes after one returns at a
+// new address. The names of nodes that failed together are released up to a minute apart, and the
+// master's may be last.
 const othersWithin = 90 * time.Second
 
-// arrivals keeps an instance at a new address from starting while somebody could take it for
-// whoever had that address before, or look for it at its old one.
+// arrivals blocks an instance from starting at a new address while peers could mistake it for the
+// previous owner, or still use its old address.
 func arrivals(goals map[string]*fleet.Goal, w fleet.World) {
 	for node, goal := range goals {
 		for i := range goal.Instances {
@@ -32,7 +32,7 @@ func arrivals(goals map[string]*fleet.Goal, w fleet.World) {
 	}
 }
 
-// standingInstance is an instance in the goal that stands for a node; nil where that has none.
+// standingInstance returns inst as it is in the node's current goal, or nil.
 func standingInstance(w fleet.World, node string, inst fleet.InstanceGoal) *fleet.InstanceGoal {
 	all := w.Goals[node].Instances
 	for i := range all {
@@ -43,12 +43,12 @@ func standingInstance(w fleet.World, node string, inst fleet.InstanceGoal) *flee
 	return nil
 }
 
-// expected: each member that is heard goes by the addresses of this goal, and the sentinels of the others
-// are too few to make a master.
+// expected reports whether all reporting members use the addresses in inst, and the other members'
+// sentinels are too few to elect a master.
 func expected(w fleet.World, inst fleet.InstanceGoal) bool {
 	heard := func(m fleet.Member) bool { return w.Reports[m.Node].Alive && w.Silence(m.Node) == "" }
 	all, master := slices.Concat(inst.Servers, inst.Sentinels), false
-	if inst.Cluster != nil { // a replica of any shard could take it for its master
+	if inst.Cluster != nil { // a replica of any shard could mistake inst for its master
 		all = nil
 		for _, node := range inst.Cluster.Seated() {
 			all = append(all, fleet.Member{Node: node})
@@ -71,7 +71,7 @@ func expected(w fleet.World, inst fleet.InstanceGoal) bool {
 	return master || len(slices.DeleteFunc(all, heard)) == 0 || w.Now.Sub(inst.Arrived) > othersWithin
 }
 
-// renumbered: a node has a goal with these addresses, and its instances of the group go by it.
+// renumbered reports whether a node has received and applied the addresses in inst.
 func renumbered(w fleet.World, node string, inst fleet.InstanceGoal) bool {
 	goal, r := w.Goals[node], w.Reports[node].Report
 	return r.Epoch >= goal.Epoch &&
@@ -79,8 +79,8 @@ func renumbered(w fleet.World, node string, inst fleet.InstanceGoal) bool {
 		!slices.ContainsFunc(r.Instances, func(i fleet.InstanceReport) bool { return i.GroupID == inst.GroupID && i.Renumbers })
 }
 
-// anothers: a goal that stands has another node's instance at this address. It can be of another group
-// with the same password, whose replicas would take this one for their master.
+// anothers reports whether another node's current goal has an instance at addr. That includes other
+// groups, whose replicas would follow the wrong master if the passwords match.
 func anothers(w fleet.World, node string, addr fleet.Addr) bool {
 	for other, goal := range w.Goals {
 		if other != node && slices.ContainsFunc(goal.Instances, func(i fleet.InstanceGoal) bool { return i.Addr == addr && i.Assigned == fleet.Running }) {

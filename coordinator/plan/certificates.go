@@ -7,7 +7,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// recertify gives one sentinel of a group at a time its turn to restart for another certificate (promise one-at-a-time).
+// recertify lets one sentinel per group restart for a new certificate (promise one-at-a-time).
 func recertify(goals map[string]*fleet.Goal, w fleet.World) {
 	turns := map[string]string{}
 	for node, goal := range goals {
@@ -24,7 +24,8 @@ func recertify(goals map[string]*fleet.Goal, w fleet.World) {
 	}
 }
 
-// turnOf is nobody's while one of them is missing, the master is doubted, or another operation is at work. Who has it keeps it until it is done.
+// turnOf returns the node whose sentinel may restart; it keeps the turn until done. It returns ""
+// while a sentinel is missing, the master is flagged down or another operation is running.
 func turnOf(w fleet.World, g *fleet.InstanceGoal) (node string) {
 	for _, m := range g.Sentinels {
 		r := w.Reports[m.Node]

@@ -8,7 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// placeGroup is the election of a cluster: its record, with the layout, is made once (promise one-election).
+// placeGroup creates a cluster's record and layout, once, in place of an election (promise
+// one-election).
 func placeGroup(w fleet.World, g fleet.GroupSpec, mint Mint, p *Plan) (fleet.Group, bool) {
 	id := mint()
 	l, err := elect.Cluster(w, g, id)
@@ -22,7 +23,8 @@ func placeGroup(w fleet.World, g fleet.GroupSpec, mint Mint, p *Plan) (fleet.Gro
 	return rec, true
 }
 
-// addCluster gives each seat its goal. To the rest of the agent a shard is a group: its servers are the goal's Servers.
+// addCluster adds a goal for each cluster member. Servers lists only the member's shard, which the
+// agent treats as a group.
 func addCluster(goals map[string]*fleet.Goal, w fleet.World, g fleet.GroupSpec, rec fleet.Group, base fleet.InstanceGoal) bool {
 	l, known := addressed(w, g, rec)
 	if !known {
@@ -51,9 +53,9 @@ func addCluster(goals map[string]*fleet.Goal, w fleet.World, g fleet.GroupSpec, 
 	return true
 }
 
-// addressed is the record's layout with where its nodes are; false where one is not known.
+// addressed returns the record's layout with hosts filled in, or false if a host is unknown.
 func addressed(w fleet.World, g fleet.GroupSpec, rec fleet.Group) (*fleet.Layout, bool) {
-	if rec.Cluster == nil { // a coordinator of an older release made the record
+	if rec.Cluster == nil { // written by an older coordinator
 		return nil, false
 	}
 	l, stands, hosts := rec.Cluster.Clone(), cmp.Or(w.Cluster(rec.Name), rec.Cluster), map[string]string{}
@@ -75,8 +77,8 @@ func addressed(w fleet.World, g fleet.GroupSpec, rec fleet.Group) (*fleet.Layout
 	return l, true
 }
 
-// addUnseated has the instances stopped whose seats are gone. From then on they stand in the goals as what is left of a
-// removed group does, until their agents have put their folders aside.
+// addUnseated stops the instances that left the layout. Like those of a removed group, they stay in
+// the goals until their agents have moved their directories aside.
 func addUnseated(goals map[string]*fleet.Goal, w fleet.World, rec fleet.Group) {
 	for _, node := range nodes(w.Goals) {
 		for _, inst := range w.Goals[node].Instances {

@@ -6,8 +6,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// withEngine gives an instance its engine, after its settings. It keeps the one that its goal has until its turn in an
-// upgrade, unless that cannot read its master's data; what is to be fetched it hears of at once.
+// withEngine sets an instance's engine, and must follow withSettings. During an upgrade, an
+// instance keeps its engine until its turn, unless it cannot read its master's data. Fetch is set
+// immediately.
 func withEngine(inst *fleet.InstanceGoal, w fleet.World, g fleet.GroupSpec, rec fleet.Group, node string) {
 	inst.EngineVersion, inst.Fetch = g.EngineVersion, g.EngineSpec().Fetches()
 	stands := w.InstanceGoal(node, rec.Name, inst.Kind)
@@ -29,7 +30,8 @@ func withEngine(inst *fleet.InstanceGoal, w fleet.World, g fleet.GroupSpec, rec 
 	}
 }
 
-// withEngineOfTurn gives an instance the engine of its present goal, or that of the upgrade when its turn has come.
+// withEngineOfTurn sets the engine of the current goal, or that of the upgrade if it is the
+// instance's turn.
 func withEngineOfTurn(inst *fleet.InstanceGoal, stands fleet.InstanceGoal, s *fleet.Settings, node string) {
 	inst.Engine, inst.EngineVersion, inst.Upgrade = stands.Engine, stands.EngineVersion, stands.Upgrade
 	inst.Restart = max(inst.Restart, stands.Restart)
@@ -62,20 +64,20 @@ func reads(w fleet.World, node string, inst fleet.InstanceGoal, writes fleet.Eng
 	return version == "" || fleet.EngineReport{Name: inst.Engine, Version: version}.Reads(writes)
 }
 
-// isStopped reports whether a running agent says that the server does not answer.
+// isStopped reports whether a live agent gets no response from the server.
 func isStopped(w fleet.World, node string, id fleet.InstanceID) bool {
 	r := w.Reports[node]
 	rep := r.Report.Instance(id)
 	return r.Alive && rep != nil && rep.Redis == nil
 }
 
-// Upgrades: the instance that has this goal is to get another engine.
+// Upgrades reports whether s changes the engine of the instance with goal stands.
 func Upgrades(s fleet.Settings, stands fleet.InstanceGoal) bool {
 	return s.Upgrade != nil && s.Upgrade.Engine.String() != stands.EngineSpec().String()
 }
 
-// engineOf is the engine that a group's record names. Else it is that of a goal, or the one from before its upgrade where
-// that has not come to each server: as with proven.
+// engineOf returns the engine in the group's record, or else in inst. Like proven, it returns the
+// previous engine if an upgrade has not reached every server.
 func engineOf(w fleet.World, rec fleet.Group, inst fleet.InstanceGoal) fleet.EngineSpec {
 	if rec.Settings != nil && rec.Settings.Upgrade != nil {
 		return rec.Settings.Upgrade.Engine

@@ -11,15 +11,15 @@ import (
 	"github.com/redfleet/redfleet/internal/topology"
 )
 
-// addGroup adds a group's instances to the goals of its nodes; false when the
-// address of a node is not known, so that no complete goal can be made.
+// addGroup adds a group's instances to its nodes' goals. It returns false if a node's address is
+// unknown.
 func addGroup(goals map[string]*fleet.Goal, w fleet.World, g fleet.GroupSpec, rec fleet.Group) bool {
 	base := fleet.InstanceGoal{
 		Group: g.Name, GroupID: rec.ID, Topology: g.Topology, Engine: g.Engine, Service: g.Service,
 		Assigned: fleet.Running, SecretVersion: rec.CredentialsVersion, Seed: seedOf(w, rec), Servers: []fleet.Member{},
 	}
 	base.OnDrift, base.Site = g.OnDrift, w.Site(g.Name)
-	if base.Site == nil && g.Site != nil { // its record is made by this plan
+	if base.Site == nil && g.Site != nil { // this plan creates the group's record
 		base.Site = g.Site.Begins()
 	}
 	if base.TLS = rec.TLS; rec.TLS.Certified() && g.Topology == fleet.Sentinel {
@@ -64,7 +64,7 @@ func addGroup(goals map[string]*fleet.Goal, w fleet.World, g fleet.GroupSpec, re
 	return true
 }
 
-// originOf is where an adopted instance comes from; nil for any other.
+// originOf returns an instance's origin, or nil if it was not adopted.
 func originOf(rec fleet.Group, node string, kind fleet.Kind) *fleet.Origin {
 	was := rec.Adopted.Instance(node, kind)
 	if was == nil {
@@ -73,8 +73,8 @@ func originOf(rec fleet.Group, node string, kind fleet.Kind) *fleet.Origin {
 	return &was.From
 }
 
-// seedOf gives the seed while the group forms and nil from then on: after
-// bootstrap no goal states a role (promise sentinel-owns-master).
+// seedOf returns the seed of a forming group, and otherwise nil: after bootstrap, no goal states a
+// role (promise sentinel-owns-master).
 func seedOf(w fleet.World, rec fleet.Group) *fleet.Seed {
 	if rec.Phase == fleet.PhaseServing {
 		return nil
@@ -82,7 +82,7 @@ func seedOf(w fleet.World, rec fleet.Group) *fleet.Seed {
 	return &fleet.Seed{Master: rec.Decision.Master, Probe: rec.Probe, Fresh: rec.Fresh, Written: rec.Written, Await: rec.Looking}
 }
 
-// goalOf makes a node's goal where it has none yet.
+// goalOf returns a node's goal, creating it if needed.
 func goalOf(goals map[string]*fleet.Goal, node string) *fleet.Goal {
 	if goals[node] == nil {
 		goals[node] = &fleet.Goal{Node: node}
@@ -108,7 +108,7 @@ func members(w fleet.World, g fleet.GroupSpec, part fleet.Part) ([]fleet.Member,
 	return out, true
 }
 
-// keepGroup carries a group's instances over from the goals that stand.
+// keepGroup copies a group's instances from the current goals.
 func keepGroup(goals map[string]*fleet.Goal, w fleet.World, group string) {
 	for _, node := range nodes(w.Goals) {
 		for _, inst := range w.Goals[node].Instances {
@@ -120,10 +120,9 @@ func keepGroup(goals map[string]*fleet.Goal, w fleet.World, group string) {
 	keepRemoved(goals, w, group)
 }
 
-// keepOthers carries over every group that goals ask for and the spec does not
-// name: leaving it out of a node's goal would leave its servers to nobody. Those that
-// a request takes down are among them, whatever the spec says. A node that runs
-// nothing any more gets a goal that says so.
+// keepOthers carries over the groups that are in goals but not in the spec, whose servers would
+// otherwise be unmanaged, and the groups being taken down. A node with no instances left gets an
+// empty goal.
 func (p *Plan) keepOthers(goals map[string]*fleet.Goal, w fleet.World, parts fleet.Parts, leaving map[string]fleet.Request) {
 	others := map[string]bool{}
 	for _, goal := range w.Goals {
@@ -159,10 +158,9 @@ func (p *Plan) keepOthers(goals map[string]*fleet.Goal, w fleet.World, parts fle
 	}
 }
 
-// changed gives the goals that differ from those that stand, with one new
-// epoch above every epoch ever seen. A goal whose plan was never committed, and
-// one that its node's report is ahead of (Consul was restored from an older
-// snapshot), is written anew; nodes that tell of it later get theirs later.
+// changed returns the goals that differ from the current ones, and their new epoch, which is above
+// all known epochs. It also reissues uncommitted goals, and a goal whose node reports a later
+// epoch, as after a Consul restore.
 func changed(w fleet.World, fleetID string, goals map[string]*fleet.Goal, renew []string) ([]fleet.Goal, uint64) {
 	committed, highest := epochs(w)
 	var out []fleet.Goal
@@ -204,7 +202,7 @@ func epochs(w fleet.World) (committed, highest uint64) {
 	return committed, highest
 }
 
-// same compares two goals as they stand in Consul, where an empty list is as good as none.
+// same compares goals as stored in Consul, ignoring the difference between empty and nil lists.
 func same(a, b fleet.Goal) bool {
 	if reflect.DeepEqual(a, b) {
 		return true

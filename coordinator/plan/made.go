@@ -7,18 +7,16 @@ import (
 	"github.com/redfleet/redfleet/internal/topology"
 )
 
-// AsMade gives a group that has a record as it was made: by the goals that stand,
-// and by the spec only what they do not say. A spec that was changed since, past
-// `redfleet apply`, therefore moves no port, drops no instance and changes no
-// quorum of a group that runs (promises one-at-a-time and sentinel-owns-master).
-// Who its members are says the record, where they were ever changed.
+// AsMade returns the spec of a group as deployed. The record's members take precedence, then the
+// current goals, then g. A spec edit that bypasses `redfleet apply` therefore cannot change a
+// running group's ports, instances or quorum (promises one-at-a-time and sentinel-owns-master).
 func AsMade(w fleet.World, g fleet.GroupSpec, rec fleet.Group) fleet.GroupSpec {
 	named := g.Topology != ""
 	g = withMembers(standingSpec(w, g, rec), rec.Members)
 	if rec.Cluster != nil {
 		g = rec.Cluster.Into(g)
 	}
-	if !named { // else the spec says where it is heading, and goals go by the record
+	if !named { // otherwise keep the spec's target; goals use the record
 		g = rec.TLS.Into(g)
 	}
 	if rec.Settings != nil {
@@ -27,7 +25,7 @@ func AsMade(w fleet.World, g fleet.GroupSpec, rec fleet.Group) fleet.GroupSpec {
 	return g
 }
 
-// Made are the groups that have a record and goals, as they are made.
+// Made returns the deployed spec of each group that has a record and goals.
 func Made(w fleet.World) map[string]fleet.GroupSpec {
 	out := map[string]fleet.GroupSpec{}
 	var spec fleet.Spec
@@ -51,7 +49,7 @@ func standingSpec(w fleet.World, g fleet.GroupSpec, rec fleet.Group) fleet.Group
 	if inst == nil {
 		return g
 	}
-	if g.Topology == "" { // no spec names it; one that does says alone what becomes of drift
+	if g.Topology == "" { // not in the spec, which otherwise decides these
 		g.OnDrift = inst.OnDrift
 		if inst.Site != nil && len(inst.Site.Spec.Servers) > 0 {
 			g.Site = &inst.Site.Spec
@@ -62,18 +60,18 @@ func standingSpec(w fleet.World, g fleet.GroupSpec, rec fleet.Group) fleet.Group
 		g = g.WithEngine(engineOf(w, rec, *inst))
 	}
 	if inst.Kind == fleet.KindRedis {
-		// What the durability added is in it already.
+		// The goal already includes the durability directives.
 		g.Config, g.Durability, g.MaxLag = proven(w, rec, *inst), fleet.Fast, 0
 	}
-	g.Nodes, g.Port = nil, inst.Servers[0].Addr.Port // Standing gives none without servers
+	g.Nodes, g.Port = nil, inst.Servers[0].Addr.Port // Standing guarantees a server
 	for _, m := range inst.Servers {
 		g.Nodes = append(g.Nodes, m.Node)
 	}
 	return topology.Of(g.Topology).AsMade(g, *inst)
 }
 
-// proven are the directives of a server's goal, or those from before its rollout where that has not come to each
-// server. It may have halted for them, and the record that says so may be lost.
+// proven returns the directives of inst, or the previous ones if their rollout has not reached
+// every server. They may have halted the rollout, and its record may be lost.
 func proven(w fleet.World, rec fleet.Group, inst fleet.InstanceGoal) fleet.Directives {
 	for _, node := range nodes(w.Goals) {
 		if other := Server(w, rec, node); other != nil && other.Settings < inst.Restart {
@@ -83,9 +81,8 @@ func proven(w fleet.World, rec fleet.Group, inst fleet.InstanceGoal) fleet.Direc
 	return inst.Config
 }
 
-// Standing is the instance goal by which AsMade goes; nil when no goal has one. Each
-// names the whole group. A committed goal comes before one that is not, then a
-// server's, which has the settings too, then the higher epoch.
+// Standing returns the instance goal from which AsMade derives the whole group, or nil. It prefers
+// a committed goal, then a server's, which includes the settings, then the higher epoch.
 func Standing(w fleet.World, rec fleet.Group) *fleet.InstanceGoal {
 	committed, _ := epochs(w)
 	var best *fleet.InstanceGoal
@@ -108,7 +105,7 @@ func Standing(w fleet.World, rec fleet.Group) *fleet.InstanceGoal {
 	return best
 }
 
-// prefer compares: true is more than false.
+// prefer compares booleans, with true above false.
 func prefer(a, b bool) int {
 	switch {
 	case a == b:

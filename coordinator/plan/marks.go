@@ -6,8 +6,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// mark says in the goals who is drained and who is preferred. A node stays drained as long as its goal
-// says so, until an operation lifts that. A server is preferred only while its failover is open.
+// mark sets the drain and preference flags in the goals. A drain persists in the goal until an
+// undrain. A server is preferred only during the switchover to it.
 func mark(goals map[string]*fleet.Goal, w fleet.World) {
 	for node, goal := range goals {
 		goal.Drained = w.Goals[node].Drained
@@ -35,7 +35,7 @@ func mark(goals map[string]*fleet.Goal, w fleet.World) {
 	}
 }
 
-// purge asks the nodes that hold data of a group which the fleet does not have.
+// purge adds a purge request to the goals of nodes with data of a removed group.
 func purge(goals map[string]*fleet.Goal, w fleet.World, r fleet.Request) {
 	for _, group := range slices.DeleteFunc(slices.Clone(r.Groups), w.Has) {
 		for _, node := range w.Left(group) {

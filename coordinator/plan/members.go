@@ -7,8 +7,7 @@ import (
 	"github.com/redfleet/redfleet/internal/topology"
 )
 
-// withMembers puts the members of a group that was changed in the place of those
-// that it was made with.
+// withMembers replaces the group's original members with m, if set.
 func withMembers(g fleet.GroupSpec, m *fleet.Membership) fleet.GroupSpec {
 	if m == nil || len(m.Servers) == 0 {
 		return g
@@ -16,8 +15,7 @@ func withMembers(g fleet.GroupSpec, m *fleet.Membership) fleet.GroupSpec {
 	return topology.Changed(g, *m)
 }
 
-// forgetOf is the token for the sentinel on a node; empty for all but the one
-// whose turn it is (hazard S5).
+// forgetOf returns the forget token if it is the turn of the node's sentinel, or "" (hazard S5).
 func forgetOf(rec fleet.Group, node string) string {
 	if rec.Members == nil || rec.Members.Forget == nil || rec.Members.Forget.Node != node {
 		return ""
@@ -25,9 +23,8 @@ func forgetOf(rec fleet.Group, node string) string {
 	return rec.Members.Forget.Token
 }
 
-// addRetired tells each node that its instances which left the group are to stay
-// down. It is told for good: a machine that comes back after a year would else go
-// on as the member that it was, and be a ghost among the sentinels (hazard S4).
+// addRetired keeps the instances that left the group stopped, permanently. Otherwise a node that
+// returns much later would resume as a member and become a stale peer of the sentinels (hazard S4).
 func addRetired(goals map[string]*fleet.Goal, w fleet.World, rec fleet.Group) {
 	if rec.Members == nil {
 		return

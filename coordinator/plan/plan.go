@@ -1,6 +1,5 @@
-// Package plan decides what the coordinator writes next: from the fleet's
-// records to new group records, goals and events. It is pure; package
-// coordinator carries a Plan out, each write under the lease.
+// Package plan derives new group records, goals and events from a fleet's records. It performs no
+// I/O; package coordinator writes each Plan under the lease.
 package plan
 
 import (
@@ -13,10 +12,10 @@ import (
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
-// Plan is what is to be written. Groups in Create are elections: each is
-// written create-only, with its secret, before anything else of the plan.
+// Plan is a set of records to write. Groups in Create are elections: they are written first,
+// create-only, each with its secret.
 type Plan struct {
-	// Halt says why nothing is written at all; empty when the plan counts.
+	// Halt, if set, is why nothing may be written.
 	Halt string
 	// FleetID is the identity to write when Consul has none yet.
 	FleetID string
@@ -25,19 +24,19 @@ type Plan struct {
 	// Goals are the goals to write, all with Epoch, which is then committed.
 	Goals []fleet.Goal
 	Epoch uint64
-	// Events tell what is done and why.
+	// Events describe the changes.
 	Events []fleet.Event
 }
 
-// Empty tells that there is nothing to write.
+// Empty reports whether there is nothing to write.
 func (p Plan) Empty() bool {
 	return p.Halt != "" || len(p.Create)+len(p.Update)+len(p.Goals) == 0
 }
 
-// Mint makes what must be new: identities and probe values.
+// Mint generates unique IDs and probe values.
 type Mint func() string
 
-// Next gives the next plan for the whole fleet.
+// Next returns the next plan for the whole fleet.
 func Next(w fleet.World, mint Mint) Plan { return Renewing(w, mint, nil) }
 
 // Renewing is Next, but also gives the listed nodes a new epoch if their goals are unchanged, which makes them report.
@@ -73,20 +72,19 @@ func Renewing(w fleet.World, mint Mint, renew []string) Plan {
 	return p
 }
 
-// strange tells why the records may not be acted on: one that cannot be read,
-// for it must never count as missing (promise one-election), or agents that belong to a
-// fleet which this Consul does not know (hazards K5, K8).
+// strange returns why planning is unsafe: a record is unreadable and must not count as missing
+// (promise one-election), or agents belong to an unknown fleet (hazards K5, K8).
 func strange(w fleet.World) string {
 	for _, key := range nodes(w.Problems) {
-		if !isIn(key, "goal") && !isIn(key, "request") { // goals are the plan's own to write anew, and it reads no request
+		if !isIn(key, "goal") && !isIn(key, "request") { // the plan rewrites bad goals and skips bad requests
 			return w.Problems[key]
 		}
 	}
 	return verdict.Foreign(w)
 }
 
-// isIn looks at the folder of a key, redfleet/<fleet>/goal/<node>: a fleet can
-// be called goal too.
+// isIn checks only the parent segment of a key such as redfleet/<fleet>/goal/<node>, since a fleet
+// can be named "goal".
 func isIn(key, folder string) bool {
 	parts := strings.Split(key, "/")
 	return len(parts) > 3 && parts[len(parts)-2] == folder
@@ -100,8 +98,8 @@ func mintFleet(w fleet.World, mint Mint, p *Plan) string {
 	return p.FleetID
 }
 
-// advance gives a group's record: elected now, moved one phase on, or as it is. own is the
-// group's part of the world; an election looks at the others too.
+// advance returns a group's record, creating it or advancing its phase if due. own is the group's
+// part of w; elections need all of w.
 func advance(w, own fleet.World, g fleet.GroupSpec, mint Mint, p *Plan) (fleet.Group, bool) {
 	rec, ok := w.Groups[g.Name]
 	if marks, adopted := w.Spec.Adopt[g.Name]; !ok && adopted {
@@ -116,7 +114,7 @@ func advance(w, own fleet.World, g fleet.GroupSpec, mint Mint, p *Plan) (fleet.G
 	if rec.Phase == fleet.PhaseServing {
 		return withTLS(own, g, withMoved(own, rec, p), p), true
 	}
-	if own.Site(g.Name).Dormant() { // there is no master to wait for, and no seed is to name one
+	if own.Site(g.Name).Dormant() { // a dormant site has no master and must get no seed
 		rec.Phase, rec.Since, rec.Looking, rec.Probe = fleet.PhaseServing, w.Now, "", ""
 		p.Update = append(p.Update, rec)
 		return rec, true
@@ -146,13 +144,13 @@ func advance(w, own fleet.World, g fleet.GroupSpec, mint Mint, p *Plan) (fleet.G
 	return rec, true
 }
 
-// wroteWhileForming: clients found a fresh group's master before the group serves, and a server
-// shows what they wrote. A node that loses its disk then is not as empty as all were at the
-// election, and its goal has to say so (promise no-empty-master). redfleet's own probe is no data,
-// so a group that nobody writes to forms without a further goal.
+// wroteWhileForming reports whether clients wrote to an initially empty group before it was
+// serving. The goals must record that, so that a node that then loses its disk is known to have
+// lost data (promise no-empty-master). redfleet's probe does not count, so an unused group needs no
+// extra goal.
 func wroteWhileForming(w fleet.World, rec fleet.Group) bool {
 	if !rec.Fresh {
-		return false // its seed counts every empty server as one that lost its data
+		return false // the seed already treats an empty server as data loss
 	}
 	for _, r := range w.Reports {
 		for _, i := range r.Report.Instances {

@@ -7,9 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Leaving gives, by name, the groups that a request takes down, with that request.
-// None of them is elected meanwhile, and a request that has not begun yet counts too:
-// what is elected by the old spec now would be taken down at once.
+// Leaving maps each group being removed or recreated to its request. These groups get no election.
+// Queued requests count too, since a group elected from the old spec would be stopped immediately.
 func Leaving(w fleet.World) map[string]fleet.Request {
 	out := map[string]fleet.Request{}
 	for _, id := range slices.Sorted(maps.Keys(w.Requests)) {
@@ -18,7 +17,7 @@ func Leaving(w fleet.World) map[string]fleet.Request {
 			continue
 		}
 		for _, group := range r.Groups {
-			if was, known := out[group]; !known || was.Phase == fleet.RequestMade { // one that has begun goes before one that has not
+			if was, known := out[group]; !known || was.Phase == fleet.RequestMade { // prefer a request that has begun
 				out[group] = r
 			}
 		}
@@ -26,11 +25,10 @@ func Leaving(w fleet.World) map[string]fleet.Request {
 	return out
 }
 
-// takeDown has the instances of a group that is removed stopped: its sentinels and
-// replicas first, and the master when they are down, so that it holds whatever was
-// written last. Once all are told, the record of a group that is removed names their nodes as
-// those that left: a coordinator of an older release that takes over then keeps them down
-// too. It would not where the spec names the group still, as one that is made anew.
+// takeDown stops a group's instances, the master last so that it has the final writes. Once all
+// goals are updated, a removal lists the nodes as retired in the record, so that an older
+// coordinator also keeps them stopped. That would not work for a recreated group, which is still in
+// the spec.
 func (p *Plan) takeDown(goals map[string]*fleet.Goal, w fleet.World, name string, r fleet.Request) {
 	rec, recorded := w.Groups[name]
 	var told []string
@@ -40,7 +38,7 @@ func (p *Plan) takeDown(goals map[string]*fleet.Goal, w fleet.World, name string
 			switch {
 			case inst.Group != name:
 				continue
-			case recorded && inst.Removed && inst.GroupID != rec.ID: // what is left of a group of that name which was removed before
+			case recorded && inst.Removed && inst.GroupID != rec.ID: // left from an earlier group of this name
 				addRemoved(goals, w, node, inst)
 				continue
 			case !inst.Removed && isMaster(w, node, inst) && !othersDown(w, inst):
@@ -63,14 +61,14 @@ func (p *Plan) takeDown(goals map[string]*fleet.Goal, w fleet.World, name string
 	p.Update = append(p.Update, rec)
 }
 
-// isMaster: the server runs as a master by its agent's word.
+// isMaster reports whether a live agent sees the server running as master.
 func isMaster(w fleet.World, node string, inst fleet.InstanceGoal) bool {
 	r := w.Reports[node]
 	rep := r.Report.Instance(inst.ID)
 	return r.Alive && rep != nil && rep.State == fleet.Running && rep.Redis != nil && rep.Redis.Role == fleet.RoleMaster
 }
 
-// othersDown: of a group that is removed, each instance but the masters is down.
+// othersDown reports whether all of a removed group's instances except its masters are down.
 func othersDown(w fleet.World, master fleet.InstanceGoal) bool {
 	for _, node := range nodes(w.Goals) {
 		for _, inst := range w.Goals[node].Instances {
@@ -82,16 +80,15 @@ func othersDown(w fleet.World, master fleet.InstanceGoal) bool {
 	return true
 }
 
-// Down: the agent has heard that the instance is to stay down, and says that it is. Of
-// one that reports no more, or does not answer Consul's check, nothing is waited for: it hears
-// it when it comes back.
+// Down reports whether the agent has received its goal and stopped the instance. It is also true
+// for an offline agent, which gets the goal when it returns.
 func Down(w fleet.World, node string, inst fleet.InstanceGoal) bool {
 	r := w.Reports[node]
 	rep := r.Report.Instance(inst.ID)
 	return !r.Alive || w.Silence(node) != "" || r.Report.Epoch >= w.Goals[node].Epoch && (rep == nil || rep.Retired || rep.State == fleet.Absent)
 }
 
-// keepRemoved keeps what is left of a removed group of this name in the nodes' goals.
+// keepRemoved keeps the remaining instances of a removed group in the goals.
 func keepRemoved(goals map[string]*fleet.Goal, w fleet.World, group string) {
 	for _, node := range nodes(w.Goals) {
 		for _, inst := range w.Goals[node].Instances {
@@ -102,9 +99,9 @@ func keepRemoved(goals map[string]*fleet.Goal, w fleet.World, group string) {
 	}
 }
 
-// addRemoved keeps an instance of a group that is no more in its node's goal until the
-// agent has stopped it and given its folder free. A machine that was off meanwhile
-// comes back with what it ran; an agent of an older release keeps the folder.
+// addRemoved keeps a removed instance in its node's goal until the agent has stopped it and
+// released its directory. An offline node comes back running the instance, and older agents never
+// release the directory.
 func addRemoved(goals map[string]*fleet.Goal, w fleet.World, node string, inst fleet.InstanceGoal) {
 	r := w.Reports[node]
 	rep := r.Report.Instance(inst.ID)

@@ -7,11 +7,12 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// turnWithin bounds how long changed settings wait for the servers before: an agent of an
-// older release takes none while its server runs.
+// turnWithin limits how long a settings change waits for earlier servers, since older agents do not
+// apply settings live.
 const turnWithin = 15 * time.Second
 
-// Servers are the goals that stand for the group's servers on a node: one at most, but in a cluster.
+// Servers returns the current goals of the group's servers on a node. Only a cluster can have
+// several.
 func Servers(w fleet.World, rec fleet.Group, node string) (out []fleet.InstanceGoal) {
 	for _, inst := range w.Goals[node].Instances {
 		if inst.GroupID == rec.ID && inst.Group == rec.Name && inst.Kind == fleet.KindRedis && inst.Assigned == fleet.Running {
@@ -21,7 +22,7 @@ func Servers(w fleet.World, rec fleet.Group, node string) (out []fleet.InstanceG
 	return out
 }
 
-// Server is the first of them; nil where the node is to run none. A rollout brings all of them the same at once.
+// Server returns the first of Servers, or nil. A rollout updates all of a node's servers together.
 func Server(w fleet.World, rec fleet.Group, node string) *fleet.InstanceGoal {
 	if all := Servers(w, rec, node); len(all) > 0 {
 		return &all[0]
@@ -29,7 +30,8 @@ func Server(w fleet.World, rec fleet.Group, node string) *fleet.InstanceGoal {
 	return nil
 }
 
-// standsFor is a server's own goal. One that is new goes by another on its node, whose turn in a rollout it shares.
+// standsFor returns a server's current goal. For a new server it returns another on the node, whose
+// rollout turn it shares.
 func standsFor(w fleet.World, rec fleet.Group, node string, id fleet.InstanceID) *fleet.InstanceGoal {
 	all := Servers(w, rec, node)
 	if len(all) == 0 {
@@ -38,9 +40,8 @@ func standsFor(w fleet.World, rec fleet.Group, node string, id fleet.InstanceID)
 	return &all[max(0, slices.IndexFunc(all, func(i fleet.InstanceGoal) bool { return i.ID == id }))]
 }
 
-// withSettings gives a server on a node its directives, and the change that they come
-// from. While a change is on its way a server whose turn has not come keeps what its goal
-// says.
+// withSettings sets a server's directives and their change number. During a change, a server keeps
+// its current directives until its turn.
 func withSettings(inst *fleet.InstanceGoal, w fleet.World, g fleet.GroupSpec, rec fleet.Group, node string) {
 	s, stands := rec.Settings, standsFor(w, rec, node, inst.ID)
 	inst.Measure = w.Measures(rec)
@@ -68,20 +69,21 @@ func withSettings(inst *fleet.InstanceGoal, w fleet.World, g fleet.GroupSpec, re
 	inst.Config, inst.Settings = s.Config, s.Change
 }
 
-// Restarts: a rollout starts the server anew that has this goal.
+// Restarts reports whether the rollout in s restarts the server with goal stands.
 func Restarts(s fleet.Settings, stands fleet.InstanceGoal) bool {
 	return s.Rolling.Again || !stands.Config.Alike(s.Config) || Upgrades(s, stands)
 }
 
-// unset are the directives that a server's file can have from its goals, and that it is not to have.
+// unset returns the directives that earlier goals may have left in a server's file and that next
+// lacks.
 func unset(stands fleet.InstanceGoal, next fleet.Directives) []string {
 	names := slices.Compact(slices.Sorted(slices.Values(slices.Concat(stands.Config.Names(), stands.Unset))))
 	return slices.DeleteFunc(names, func(name string) bool { return len(next[name]) > 0 })
 }
 
-// turn tells whether a server may get changed settings now. A larger maxmemory goes to the
-// replicas first and a smaller one to the master, so that no server which could be promoted
-// meanwhile has less room than the data takes.
+// turn reports whether a server may get changed settings now. A larger maxmemory goes to the
+// replicas first and a smaller one to the master, so that a promoted replica always has enough
+// memory for the data.
 func turn(w fleet.World, rec fleet.Group, node string, inst fleet.InstanceGoal) bool {
 	if w.Now.Sub(w.Requests[rec.Settings.Request].Since) > turnWithin {
 		return true
@@ -103,16 +105,16 @@ func turn(w fleet.World, rec fleet.Group, node string, inst fleet.InstanceGoal) 
 	return true
 }
 
-// Took: the server has the settings of a change, or has refused them, or does not run, as far as
-// is known: then it gets them with its next start.
+// Took reports whether the server has applied or rejected a change, or is not known to be running
+// and gets it at its next start.
 func Took(w fleet.World, node string, id fleet.InstanceID, change int) bool {
 	r := w.Reports[node]
 	rep := r.Report.Instance(id)
 	return !r.Alive || w.Silence(node) != "" || rep == nil || rep.State != fleet.Running || rep.Redis == nil || rep.Redis.Settings >= change
 }
 
-// NextSettings is the number of the next change of a group's directives: above all that
-// any goal or report names, so that no server takes it for one that it has.
+// NextSettings returns the group's next settings change number. It exceeds those in all goals and
+// reports, so that no server treats it as applied.
 func NextSettings(w fleet.World, rec fleet.Group) int {
 	n := 0
 	if rec.Settings != nil {

@@ -11,17 +11,16 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// lookAgain is why nobody starts right after the election. It went by reports that can
-// be some seconds old, and a backup may have been put into a folder since.
+// lookAgain is why instances wait after the election: the reports may be seconds old, and a backup
+// may have been copied to a data directory since.
 const lookAgain = "every node of the group looks at its disk once more before the first start"
 
-// settle ends that wait: when every node has looked since the decision, the same rules
-// decide again, and the record and the goals that let them start go out together. The
-// decision is corrected only while nobody can have started, so there is still one initial
-// master at most (promise one-election). moved tells that the record changed.
+// settle repeats the election once every node has rechecked its disk, and lets the instances start
+// in the same plan. The decision changes only if no instance can have started (promise
+// one-election). moved reports whether the record changed.
 //
-// A goal that counts and does not have them wait is an older coordinator's: its agents may
-// have started, and the decision stands.
+// A committed goal without the wait comes from an older coordinator. Its instances may have
+// started, so the decision is kept.
 func settle(w fleet.World, g fleet.GroupSpec, rec fleet.Group, p *Plan) (next fleet.Group, moved bool) {
 	if rec.Looking == "" {
 		return rec, false
@@ -43,7 +42,7 @@ func settle(w fleet.World, g fleet.GroupSpec, rec fleet.Group, p *Plan) (next fl
 		case errors.Is(err, elect.ErrMissing):
 			return rec, false
 		case err != nil:
-			next.Looking = err.Error() // until an operator has said what is to be done
+			next.Looking = err.Error() // until an operator resolves it
 		case (d.Rule == elect.RuleSpread || d.Rule == elect.RuleName) && standing(candidates, rec.Decision):
 			// The first choice is as good.
 		case d.Master != rec.Decision.Master:
@@ -60,13 +59,14 @@ func settle(w fleet.World, g fleet.GroupSpec, rec fleet.Group, p *Plan) (next fl
 	return next, true
 }
 
-// standing: the elected node is where it was. Nobody is elected while one cannot take part.
+// standing reports whether the elected address is still a candidate. An election fails if any node
+// cannot take part.
 func standing(candidates []elect.Candidate, d fleet.Decision) bool {
 	return slices.ContainsFunc(candidates, func(c elect.Candidate) bool { return c.Addr == d.Master })
 }
 
-// lookedSince: every node has reported since it took the goal that has it wait. begun: an
-// instance of the group may have started.
+// lookedSince reports whether every node has reported since it received the goal to wait, and
+// whether any instance may have started.
 func lookedSince(w fleet.World, g fleet.GroupSpec, rec fleet.Group) (looked, begun bool) {
 	committed, _ := epochs(w)
 	looked = true
@@ -80,8 +80,8 @@ func lookedSince(w fleet.World, g fleet.GroupSpec, rec fleet.Group) (looked, beg
 			if in.Group != rec.Name {
 				continue
 			}
-			// An agent that lacks the password or the folder has not looked. One whose machine
-			// is not fit for it makes none.
+			// An agent without the password or directory has not checked the disk yet. An unfit
+			// host never creates the directory.
 			looked = looked && (in.Kind != fleet.KindRedis || in.State != fleet.Absent || strings.HasPrefix(in.Reason, fleet.Unfit))
 			begun = begun || in.State == fleet.Running || in.Unit.State == fleet.UnitActive
 		}

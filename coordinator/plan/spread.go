@@ -8,9 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// countMasters tells the candidates of a group how many others begin on the machine of each,
-// those of this plan too, so that the masters of many groups are spread over the machines.
-// Nodes that share one, as in a lab, are all alike.
+// countMasters sets each candidate's count of other groups' initial masters on its host, including
+// those in this plan, to spread masters. Nodes that share a host get the same count.
 func (p *Plan) countMasters(w fleet.World, group string, candidates []elect.Candidate) {
 	machine := func(node string) string { // clones and containers can share an id, or have none
 		r := w.Reports[node].Report

@@ -6,8 +6,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// withTLS takes a later stage than the record's from the reports of the group's own nodes, as after Consul was restored
-// from a snapshot. No report takes it nearer to clear than both its record and its spec g are.
+// withTLS adopts a newer TLS stage from the members' reports, as after a Consul restore. A report
+// cannot move the group closer to plaintext than both its record and its spec g.
 func withTLS(w fleet.World, g fleet.GroupSpec, rec fleet.Group, p *Plan) fleet.Group {
 	was := rec.TLS
 	for _, node := range nodes(w.Reports) {

@@ -7,9 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// adoption finds in the goals how a group was adopted; nil for any other. Without it
-// an instance that has not moved yet would be asked for where it is not, and sentinels
-// under ids that are not theirs.
+// adoption rebuilds a group's adoption record from the goals, or returns nil. The record preserves
+// the locations of unmoved instances and the sentinels' original IDs.
 func adoption(goals []fleet.Goal, group string) *fleet.Adoption {
 	var a fleet.Adoption
 	for _, goal := range goals {
@@ -43,7 +42,8 @@ func adoption(goals []fleet.Goal, group string) *fleet.Adoption {
 	return &a
 }
 
-// progress orders what goals say of shared sentinels: what one node was told may have been done.
+// progress ranks how far a group is in leaving shared sentinels. A step in any node's goal may have
+// been carried out.
 func progress(s *fleet.Shared) int {
 	if s == nil {
 		return -1

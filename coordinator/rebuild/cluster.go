@@ -2,8 +2,8 @@ package rebuild
 
 import "github.com/redfleet/redfleet/internal/fleet"
 
-// layoutOf is the layout of a cluster as its record had it: that of a goal, without the addresses. It is nil for any
-// other group. What was marked to leave stays so, and goes with the next `redfleet cluster scale`.
+// layoutOf returns a goal's cluster layout without addresses, as the record stores it, or nil.
+// Members marked as leaving are removed by the next `redfleet cluster scale`.
 func layoutOf(newest fleet.InstanceGoal) *fleet.Layout {
 	if newest.Cluster == nil {
 		return nil

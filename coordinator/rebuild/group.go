@@ -11,14 +11,14 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// group makes a group's record, its secret and its part of the spec.
+// group rebuilds a group's record, secret and spec.
 func (p *Plan) group(f Found, w fleet.World, name string) {
 	id, ok := p.groupID(name)
 	if !ok {
 		return
 	}
 	newest, version := newestOf(p.Goals, name)
-	if newest.Group == "" { // whose members nobody names, and so nobody would be missed
+	if newest.Group == "" { // without a member list, missing nodes would go unnoticed
 		p.refuse("group %s: only nodes that left it offer what they keep; bring back the agent of a node that is in it, or remove what they offer if the group is gone for good", name)
 		return
 	}
@@ -26,7 +26,7 @@ func (p *Plan) group(f Found, w fleet.World, name string) {
 		Format: fleet.Format, ID: id, Name: name, Topology: newest.Topology, Since: f.Now, CredentialsVersion: version,
 		Decision: fleet.Decision{Rule: Rule}, Phase: fleet.PhaseServing, WriteProved: true,
 	}
-	if s := newest.Seed; s != nil { // it was forming, and goes on with that
+	if s := newest.Seed; s != nil { // the group resumes forming
 		rec.Phase, rec.WriteProved, rec.Probe = fleet.PhaseStarting, false, s.Probe
 		rec.Fresh, rec.Written, rec.Looking = s.Fresh, s.Written, s.Await
 		rec.Decision.Master, rec.Decision.Node = s.Master, serverAt(newest, s.Master)
@@ -46,7 +46,7 @@ func (p *Plan) group(f Found, w fleet.World, name string) {
 	p.secret(f, rec)
 }
 
-// groupID is the one identity that all goals give the group.
+// groupID returns the group's ID, on which all goals must agree.
 func (p *Plan) groupID(name string) (string, bool) {
 	nodes := map[string][]string{}
 	for _, goal := range p.Goals {
@@ -69,13 +69,13 @@ func (p *Plan) groupID(name string) (string, bool) {
 	return "", false
 }
 
-// membership is the record of members that were changed, or may have been. A node that offers instances of
-// the group and is no member by the newest goal left: its goal keeps them down, or had not reached it yet when
-// Consul was lost. Without that record nothing would keep them down, and the sentinels would not be asked to
-// forget who left and offers nothing (hazard S4). So each group that serves has one: a newcomer can take its
-// goal from an answer that was long on its way, when no other node has heard of that change.
-// The change keeps its number: the next one must be a newer one to the agents. Nothing in it
-// is of this look: a second one, before it is written, has to find the same.
+// membership rebuilds a group's membership record. A node that offers instances but is not a member
+// in the newest goal is retired. The record keeps its instances stopped, and makes the sentinels
+// forget former members that offer nothing (hazard S4). Every serving group gets one, because a new
+// node can receive its goal in a delayed response before any other node learns of the change.
+//
+// The change number is kept, so that agents see the next change as newer. The result must be
+// deterministic, because it is computed again before it is written.
 func membership(committed uint64, goals []fleet.Goal, made fleet.GroupSpec, phase fleet.Phase) *fleet.Membership {
 	var retired []string
 	change := 0
@@ -100,7 +100,8 @@ func membership(committed uint64, goals []fleet.Goal, made fleet.GroupSpec, phas
 	}
 }
 
-// underWay keeps of a goal what some instances may not have done yet. Nobody is left to end a wait.
+// underWay copies to m the changes that some instances may not have applied. It drops waits, since
+// no operation remains to end them.
 func underWay(m *fleet.Membership, newest fleet.InstanceGoal) {
 	if m == nil {
 		return
@@ -113,8 +114,8 @@ func underWay(m *fleet.Membership, newest fleet.InstanceGoal) {
 	}
 }
 
-// newestOf is the instance of the group in the goal with the highest epoch, and the
-// highest version of its password that any goal names.
+// newestOf returns the group's instance in the goal with the highest epoch, and the highest secret
+// version in any goal.
 func newestOf(goals []fleet.Goal, name string) (newest fleet.InstanceGoal, version int) {
 	var epoch uint64
 	for _, goal := range goals {
@@ -131,7 +132,7 @@ func newestOf(goals []fleet.Goal, name string) (newest fleet.InstanceGoal, versi
 	return newest, version
 }
 
-// secret takes the newest sealed password that any node keeps.
+// secret selects the newest secret offered for the group.
 func (p *Plan) secret(f Found, rec fleet.Group) {
 	var best fleet.Secret
 	var of string
@@ -144,7 +145,7 @@ func (p *Plan) secret(f Found, rec fleet.Group) {
 			case s.Version == best.Version && s.Sealed != best.Sealed:
 				p.refuse("group %s: %s and %s keep different passwords of the same version %d; remove the wrong node's recovery record",
 					rec.Name, of, node, s.Version)
-			case s.Version == best.Version && best.Lacks(s): // an agent of an older release kept that one
+			case s.Version == best.Version && best.Lacks(s): // an older agent stored best
 				best, of = s, node
 			}
 		}
@@ -152,7 +153,7 @@ func (p *Plan) secret(f Found, rec fleet.Group) {
 	switch {
 	case best.Version == 0:
 		p.refuse("group %s: none of its nodes keeps its sealed password, and without it nobody could be let in; bring back a node of the group that has it", rec.Name)
-	case best.Version+1 < rec.CredentialsVersion: // a step of a rotation that nobody has fetched was never made
+	case best.Version+1 < rec.CredentialsVersion: // a rotation step that no node fetched can be dropped
 		p.refuse("group %s: the newest sealed password is version %d (%s), its goals name version %d; bring back a node of the group that has it",
 			rec.Name, best.Version, of, rec.CredentialsVersion)
 	default:
@@ -172,8 +173,8 @@ func (p *Plan) secret(f Found, rec fleet.Group) {
 	}
 }
 
-// masters notes who is master now, as reports and sentinels tell it. It decides
-// nothing: the sentinels know (promise sentinel-owns-master).
+// masters records the currently reported masters, for information only (promise
+// sentinel-owns-master).
 func (p *Plan) masters(w fleet.World) {
 	w.Spec = &fleet.SpecRecord{Format: fleet.Format, Spec: p.Spec}
 	w.Groups = map[string]fleet.Group{}
@@ -209,9 +210,8 @@ func serverAt(g fleet.InstanceGoal, addr fleet.Addr) string {
 	return ""
 }
 
-// groupOrder gives the groups in the order of the spec that the goals were made
-// from, as far as goals tell it: each has its groups in that order. Another order
-// would make every goal a new one. Where nothing tells, names decide.
+// groupOrder infers the spec's order of groups from the goals, breaking ties by name. A different
+// order would change every goal.
 func groupOrder(goals []fleet.Goal) []string {
 	before := map[string]map[string]bool{}
 	for _, goal := range goals {

@@ -22,7 +22,8 @@ type Step struct {
 	Spec *fleet.SpecRecord
 	// Goals list the offered goals as ancestors. They are not committed: the next plan derives the final ones from them.
 	Goals []fleet.Goal
-	// Undecided says, by node, why its offer cannot be merged. The node keeps its own goal meanwhile.
+	// Undecided holds, by node, why its offer cannot be merged. The node keeps its own goal
+	// meanwhile.
 	Undecided map[string]string
 }
 

@@ -1,10 +1,8 @@
-// Package rebuild decides how a fleet's records are made anew from what its agents
-// keep on their disks, after Consul was lost for good (hazard K5). It is pure;
-// package recovery carries it out.
+// Package rebuild derives a fleet's records from the state on its agents' disks after Consul has
+// lost them (hazard K5). It performs no I/O; package recovery writes the result.
 //
-// It invents nothing: identities, passwords, goals and epochs are those that the
-// agents had, so that no agent sees a goal that it does not follow already, and no
-// instance is restarted (promises fail-static and sentinel-owns-master).
+// IDs, passwords, goals and epochs all come from the agents, so no agent sees a new goal and no
+// instance restarts (promises fail-static and sentinel-owns-master).
 package rebuild
 
 import (
@@ -17,46 +15,43 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Rule is the rule of a decision that was recovered: no election took place.
+// Rule marks a decision that was recovered without an election.
 const Rule = "recovered"
 
-// Found is what there is to go by.
+// Found is the input of a rebuild.
 type Found struct {
 	Fleet string
 	Now   time.Time
-	// Offers are the agents' records by node, Reports theirs as ever.
+	// Offers and Reports are keyed by node.
 	Offers  map[string]fleet.Recovery
 	Reports map[string]fleet.ReportRecord
-	// Without are nodes that the operator says are gone for good.
+	// Without lists nodes that the operator declared permanently lost.
 	Without []string
-	// Recipient is the public half of the fleet's key.
+	// Recipient is the public fleet key.
 	Recipient string
 }
 
-// Plan is what is to be written, and what it rests on. With Refused nothing of it
-// may be.
+// Plan holds the rebuilt records and related findings. It must not be written if Refused is set.
 type Plan struct {
 	Control fleet.Control
 	Groups  []fleet.Group
 	Secrets []fleet.Secret
 	Goals   []fleet.Goal
-	// Spec is the spec as far as goals tell it: which password file and which
-	// preferred master it named is lost.
+	// Spec is derived from the goals, which lack password files and preferred masters.
 	Spec fleet.Spec
-	// Missing are nodes that groups name and that offer nothing.
+	// Missing lists the members that made no offer.
 	Missing []string
-	// Masters is the master of each group as reports and sentinels tell it now.
+	// Masters holds each group's currently reported master.
 	Masters map[string]fleet.MasterStatus
-	// Shards are those of each cluster, likewise.
+	// Shards holds each cluster's reported shards.
 	Shards map[string][]fleet.ShardStatus
 	// Unfinished describes, by group, the lost operations that the goals show to be incomplete.
 	Unfinished map[string][]string
-	// Refused says why nothing can be rebuilt: each with what was found and what
-	// to do.
+	// Refused lists the problems that block the rebuild, each with a remedy.
 	Refused []string
 }
 
-// Make gives the plan.
+// Make plans the rebuild.
 func Make(f Found) Plan {
 	p := Plan{Masters: map[string]fleet.MasterStatus{}, Shards: map[string][]fleet.ShardStatus{}, Unfinished: map[string][]string{}}
 	if len(f.Offers) == 0 {
@@ -67,7 +62,7 @@ func Make(f Found) Plan {
 	p.identity(f)
 	p.agents(f)
 	if len(p.Refused) > 0 {
-		return p // whose records these are is not clear, so nothing else is
+		return p // everything else depends on the identities
 	}
 	p.goals(f)
 	kept := p.Goals
@@ -83,8 +78,8 @@ func Make(f Found) Plan {
 	return p
 }
 
-// standing are the goals without what is left of groups that were removed: of these no
-// record is made, and their instances stay down as the goals say.
+// standing returns the goals without the instances of removed groups, which get no record and stay
+// stopped.
 func standing(goals []fleet.Goal) []fleet.Goal {
 	out := slices.Clone(goals)
 	for i := range out {
@@ -97,7 +92,7 @@ func (p *Plan) refuse(format string, args ...any) {
 	p.Refused = append(p.Refused, fmt.Sprintf(format, args...))
 }
 
-// identity finds the one fleet that all belong to (hazard K8).
+// identity finds the fleet ID, on which all nodes must agree (hazard K8).
 func (p *Plan) identity(f Found) {
 	nodes := map[string][]string{}
 	for node, o := range f.Offers {
@@ -139,8 +134,7 @@ func (p *Plan) agents(f Found) {
 	}
 }
 
-// goals takes each node's last goal as it is: the node follows it already. The
-// highest epoch that anybody saw becomes the committed one.
+// goals keeps each node's last goal unchanged and commits the highest epoch seen.
 func (p *Plan) goals(f Found) {
 	for _, node := range sorted(f.Offers) {
 		o := f.Offers[node]
@@ -152,12 +146,12 @@ func (p *Plan) goals(f Found) {
 	}
 }
 
-// missing are nodes that no offer came from. What they keep may be newer than what
-// the others do, so they are left out by name only.
+// missing finds the members without an offer. Their state may be the newest, so the operator must
+// exclude them by name.
 func (p *Plan) missing(f Found) {
 	named := map[string]bool{}
 	for i, g := range p.Spec.Groups {
-		if l := p.Groups[i].Cluster; l != nil { // a node without a seat keeps nothing, and one that leaves does
+		if l := p.Groups[i].Cluster; l != nil { // only nodes with an instance, even a leaving one, have state
 			g.Nodes = l.Seated()
 		}
 		for _, node := range slices.Concat(g.Nodes, g.Sentinel.Nodes) {

@@ -8,31 +8,29 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Document is what a look found, for people and for programs: the JSON is that of
-// `redfleet recover -o json` (docs/reference/json.md).
+// Document is the output of `redfleet recover`. See docs/reference/json.md for its JSON form.
 type Document struct {
 	Fleet     string     `json:"fleet"`
 	FleetID   string     `json:"fleet_id"`
 	Committed uint64     `json:"committed"`
 	Nodes     []NodeDoc  `json:"nodes"`
 	Groups    []GroupDoc `json:"groups"`
-	// Writes are the keys that are missing, Found those that a run which was cut has
-	// written already.
+	// Writes lists the missing keys, and Found those written by an interrupted run.
 	Writes  []string `json:"writes"`
 	Found   []string `json:"found"`
 	Refused []string `json:"refused"`
-	// Written: it has been done.
+	// Written is set once the records are stored.
 	Written bool `json:"written"`
 }
 
-// NodeDoc is one node: what it offers, or that it does not.
+// NodeDoc describes a node and its offer, if any.
 type NodeDoc struct {
 	Node      string             `json:"node"`
 	Offers    bool               `json:"offers"`
 	Alive     bool               `json:"alive"`
 	Epoch     uint64             `json:"epoch"`
 	Instances []fleet.InstanceID `json:"instances"`
-	// Secrets are groups with the version of the sealed password, as in "main 1".
+	// Secrets lists groups with their secret version, as in "main 1".
 	Secrets []string `json:"secrets"`
 }
 
@@ -47,7 +45,7 @@ type GroupDoc struct {
 	Sentinels          []string            `json:"sentinels"`
 	Master             *fleet.MasterStatus `json:"master"`
 	CredentialsVersion int                 `json:"credentials_version"`
-	// Shards are a cluster's, which has no Master.
+	// Shards replaces Master for a cluster.
 	Shards []fleet.ShardStatus `json:"shards,omitempty"`
 	// Unfinished describes the lost operations that are known to be incomplete, and how to complete them.
 	Unfinished []string `json:"unfinished,omitempty"`
@@ -66,7 +64,7 @@ func (d Document) Unfinished() (lines []string) {
 	return lines
 }
 
-// Document gives the finding as a document.
+// Document converts the finding for output.
 func (f Finding) Document(name string) Document {
 	d := Document{
 		Fleet: name, FleetID: f.Plan.Control.FleetID, Committed: f.Plan.Control.Committed,

@@ -1,11 +1,10 @@
-// Package recovery rebuilds a fleet's records in a Consul that lost them: `redfleet
-// recover`. It reads what the agents offer, has package rebuild decide, and writes,
-// the control record last: with it everything counts, and before it nothing does.
+// Package recovery implements `redfleet recover`, which restores the records that Consul has lost.
+// It reads the agents' offers and writes the plan from package rebuild. The control record is
+// written last and commits the rest.
 //
-// It holds a lock of its own and not the coordinators' lease, so none of them has to
-// be stopped: where agents of a fleet report and there is no control record, a
-// coordinator writes nothing (package plan), and each transaction here is refused
-// once there is one (promise one-election, hazard K8).
+// Recovery has its own lock, so coordinators can keep running. They write nothing while a fleet's
+// agents report and the control record is missing (package plan), and every recovery transaction
+// fails once it exists (promise one-election, hazard K8).
 package recovery
 
 import (
@@ -25,41 +24,40 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// Options is what a recovery needs.
+// Options configures a recovery.
 type Options struct {
 	Client *consul.Client
 	Fleet  string
 	Key    secret.Key
-	// Spec is the operator's, which is held against what the goals tell; nil to go
-	// by those alone.
+	// Spec is the operator's spec, which must match the goals. It is optional.
 	Spec *fleet.Spec
-	// Without are nodes that are gone for good.
+	// Without lists permanently lost nodes.
 	Without []string
-	// Who recovers, for the event and for the lock.
+	// Who names the operator in the event and lock.
 	Who     string
 	Effects effect.Runner
 	Now     func() time.Time
 }
 
-// Finding is what a look has found.
+// Finding is the result of Look.
 type Finding struct {
 	Plan rebuild.Plan
 	// Spec is the record that is written.
 	Spec fleet.SpecRecord
-	// Offers and Reports are what it rests on.
+	// Offers and Reports are the plan's inputs.
 	Offers  map[string]fleet.Recovery
 	Reports map[string]fleet.ReportRecord
-	// There are the keys that an earlier run, which was cut, has written already.
+	// There lists the keys written by an interrupted run.
 	There []string
-	// Refused says why nothing may be written.
+	// Refused lists why nothing may be written.
 	Refused []string
-	// specThere: Consul has a spec already, which says what the goals do.
+	// specThere is set if Consul already has a spec.
 	specThere bool
-	// ops are the steps that are left, the last ones in final.
+	// ops are the remaining writes; final joins the commit.
 	ops, final []consul.Op
 }
 
-// Look reads the fleet and decides; it writes nothing.
+// Look plans a recovery without writing anything.
 func Look(ctx context.Context, o Options) (Finding, error) {
 	keys := fleet.KeysOf(o.Fleet)
 	entries, err := o.Client.List(ctx, keys.Prefix())
@@ -92,8 +90,7 @@ func (f *Finding) refuse(format string, args ...any) {
 	f.Refused = append(f.Refused, fmt.Sprintf(format, args...))
 }
 
-// offers reads the recovery records; one that cannot be read must not count as
-// missing.
+// offers decodes the recovery records. An unreadable record is refused, not treated as missing.
 func (f *Finding) offers(keys fleet.Keys, entries []consul.Entry) map[string]fleet.Recovery {
 	out := map[string]fleet.Recovery{}
 	for _, e := range entries {
@@ -110,8 +107,8 @@ func (f *Finding) offers(keys fleet.Keys, entries []consul.Entry) map[string]fle
 	return out
 }
 
-// open tries the operator's key on each password: with another key the coordinators
-// could not go on, and the fleet's true key is the proof of whose fleet it is.
+// open checks that key decrypts every secret. That proves ownership of the fleet, and coordinators
+// could not work with another key.
 func (f *Finding) open(key secret.Key) {
 	for _, s := range f.Plan.Secrets {
 		if _, err := key.Open(s.Sealed, s.Recipient); err != nil {
@@ -119,14 +116,14 @@ func (f *Finding) open(key secret.Key) {
 		} else if nodes := f.unvouched(key, s); len(nodes) > 0 {
 			f.refuse("the secret of group %s that %s offers is signed by no coordinator, and a machine with a key of its own could have made it up; "+
 				"stop the agent there, remove its recovery record, and name it with --without", s.Group, strings.Join(nodes, ", "))
-		} else if s.Recipient == key.Newest() { // of two keys it is the fleet's once anything is sealed for it
+		} else if s.Recipient == key.Newest() { // the newer of two keys is current once any secret uses it
 			f.Plan.Control.Recipient = s.Recipient
 		}
 	}
 }
 
-// unvouched are the nodes that offer a secret, where it is not signed and none of them has the fleet's key. What is
-// sealed does not say for which group.
+// unvouched returns the nodes that offer s if it is unsigned and none of them has the fleet key.
+// Ciphertext is not bound to a group.
 func (f *Finding) unvouched(key secret.Key, s fleet.Secret) (nodes []string) {
 	if key.Signed(s.Recipient, fleet.SignedSecret, s.Content(), s.Signature) {
 		return nil
@@ -149,8 +146,8 @@ func (f *Finding) unvouched(key secret.Key, s fleet.Secret) (nodes []string) {
 	return nodes
 }
 
-// compare finds what is there already. What says what would be written was written
-// by a run that was cut (promise resumable); anything else is not to be written over.
+// compare determines the writes still needed. Matching records come from an interrupted run
+// (promise resumable); other records are never overwritten.
 func (f *Finding) compare(keys fleet.Keys, entries []consul.Entry) error {
 	want, err := f.wanted(keys)
 	if err != nil {
@@ -168,7 +165,7 @@ func (f *Finding) compare(keys fleet.Keys, entries []consul.Entry) error {
 		switch {
 		case !found:
 			f.ops = append(f.ops, consul.Create(r.key, r.value))
-		case len(e.Value) == 0: // a key that was made to be watched
+		case len(e.Value) == 0: // a placeholder for a watch
 			f.ops = append(f.ops, consul.CAS(r.key, r.value, e.Index))
 		case r.same(e):
 			f.There = append(f.There, r.key)
@@ -193,8 +190,8 @@ func isRecord(keys fleet.Keys, key string) bool {
 	return false
 }
 
-// ErrLocked: another run of the same command holds the lock.
+// ErrLocked means that another recovery holds the lock.
 var ErrLocked = errors.New("another redfleet recover is under way")
 
-// ErrChanged: what was found is no longer what was shown.
+// ErrChanged means that the finding changed after it was shown.
 var ErrChanged = errors.New("what the agents offer has changed meanwhile")

@@ -13,15 +13,15 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// record is one key that is to be there in the end.
+// record is a key that recovery must store.
 type record struct {
 	key   string
 	value []byte
 	same  func(there consul.Entry) bool
 }
 
-// wanted gives every record but spec and control, whose writing ends the recovery. A group
-// goes beside its secret: there is never one without the other.
+// wanted returns all records except spec and control, which are written last. Each group is
+// adjacent to its secret, so that they are written together.
 func (f *Finding) wanted(keys fleet.Keys) ([]record, error) {
 	var out []record
 	add := func(key string, v any, same func(consul.Entry, []byte) bool) error {
@@ -56,10 +56,10 @@ func (f *Finding) wanted(keys fleet.Keys) ([]record, error) {
 	return out, nil
 }
 
-// largestWhole is the spec that fits the last transaction in one record (hazard K3).
+// largestWhole is the largest spec that fits in the last transaction as one record (hazard K3).
 const largestWhole = 320 << 10
 
-// wantSpec has the spec go with the control record. One that is too large for that is kept by group.
+// wantSpec adds the spec to the final transaction. A large spec is stored per group.
 func (f *Finding) wantSpec(name string, entries []consul.Entry) error {
 	key := fleet.KeysOf(name).Spec()
 	stored, err := records.SpecOf(name, entries)
@@ -71,21 +71,22 @@ func (f *Finding) wantSpec(name string, entries []consul.Entry) error {
 		f.There = append(f.There, key)
 		return nil
 	case len(f.Spec.Spec.Groups) == 0:
-		return nil // there never was a group: the operator applies a spec as for a new fleet
+		return nil // no groups: the operator applies a spec as for a new fleet
 	}
 	whole, err := records.Encode(f.Spec)
 	if err != nil {
 		return err
 	}
 	stored.ByGroup = len(whole) > largestWhole
-	c, err := stored.Change(f.Spec, "recovered") // no spec is there that could name it
+	c, err := stored.Change(f.Spec, "recovered") // no existing spec can use this revision
 	f.ops, f.final = append(f.ops, c.Parts...), append(f.final, c.Commit)
 	return err
 }
 
 func identical(e consul.Entry, value []byte) bool { return bytes.Equal(e.Value, value) }
 
-// sameGroup: who was master, and when it was written, may differ between two runs.
+// sameGroup compares group records, ignoring the master and timestamp, which can differ between
+// runs.
 func sameGroup(e consul.Entry, g fleet.Group) bool {
 	there, err := records.Decode[fleet.Group](e.Key, e.Value)
 	if err != nil {
@@ -96,9 +97,8 @@ func sameGroup(e consul.Entry, g fleet.Group) bool {
 	return reflect.DeepEqual(there, g)
 }
 
-// spec settles which spec is written: the operator's, or the one that stands in
-// Consul since `redfleet apply`, each held against what the goals tell; else what
-// the goals tell. A password file's content is the sealed password that is in use.
+// spec selects the spec in Consul or the operator's, which must match the goals, or else derives
+// one from the goals. The current encrypted password replaces a password file's content.
 func (f *Finding) spec(o Options, w fleet.World) {
 	given := o.Spec
 	if w.Spec != nil {
@@ -130,7 +130,7 @@ func (f *Finding) spec(o Options, w fleet.World) {
 	}
 }
 
-// hold refuses a spec that says something else than the goals.
+// hold refuses a spec that differs from the goals.
 func (f *Finding) hold(given fleet.Spec, what string) (differs bool) {
 	for _, d := range differences(f.Plan.Spec, given) {
 		f.refuse("%s does not say what the agents' goals do: %s", what, d)
@@ -139,8 +139,8 @@ func (f *Finding) hold(given fleet.Spec, what string) (differs bool) {
 	return differs
 }
 
-// differences compares two specs but for what no goal tells: where the password came
-// from, which master was preferred, its backups, its certificates, and a second port that is not open.
+// differences compares two specs, ignoring what goals lack: the password source, preferred master,
+// backups, certificates and an unused second port.
 func differences(goals, given fleet.Spec) []string {
 	byName := map[string]fleet.GroupSpec{}
 	for _, g := range given.WithDefaults().Groups {
@@ -161,7 +161,7 @@ func differences(goals, given fleet.Spec) []string {
 		if g.TLS != fleet.TLSBoth || g.SecondPort() == other.SecondPort() {
 			other.TLSPort = g.TLSPort
 		}
-		other = other.WithUsersOf(g) // the secret has them, and verify says where the spec has others
+		other = other.WithUsersOf(g) // users come from the secret; verify reports differences
 		g, other = change.Folded(g), change.Folded(other)
 		for _, d := range change.Differences(g, other) {
 			out = append(out, fmt.Sprintf("group %s: %s", g.Name, d))

@@ -24,20 +24,20 @@ const (
 	LabelCommit  effect.Label = "recover: write spec and control"
 )
 
-// Labels are all of them.
+// Labels returns all effect labels.
 func Labels() []effect.Label { return []effect.Label{LabelLock, LabelRecords, LabelCommit} }
 
 const (
-	// lockTTL is as long as a run that was killed keeps the next one out, twice at most (hazard K1).
+	// A killed run blocks the next for up to twice lockTTL (hazard K1).
 	lockTTL   = 10 * time.Second
 	lockDelay = time.Second
 	// opsPerTxn leaves room for the lock's check (hazard K3).
 	opsPerTxn = 64
 )
 
-// Write writes what Look has found and the operator has seen. It looks again under
-// the lock: ErrChanged where that is something else. ErrLocked where another run
-// holds it. Cut anywhere, it can be run again.
+// Write stores the finding that the operator confirmed. It repeats Look under the lock and returns
+// ErrChanged if the result differs, or ErrLocked if another run holds the lock. An interrupted
+// Write can be repeated.
 func Write(ctx context.Context, o Options, shown Finding) error {
 	keys := fleet.KeysOf(o.Fleet)
 	if e, found, err := o.Client.Get(ctx, keys.Rebuild()); err != nil {
@@ -63,8 +63,7 @@ func Write(ctx context.Context, o Options, shown Finding) error {
 	})
 }
 
-// sameFinding: agents may report again meanwhile, and who is master may change;
-// what is written must be the same.
+// sameFinding reports whether a and b write the same records, ignoring reports and current masters.
 func sameFinding(a, b Finding) bool {
 	a.Plan.Groups, b.Plan.Groups = undecided(a.Plan.Groups), undecided(b.Plan.Groups)
 	return len(b.Refused) == 0 && reflect.DeepEqual(a.Plan.Control, b.Plan.Control) && reflect.DeepEqual(a.Plan.Groups, b.Plan.Groups) &&
@@ -111,7 +110,7 @@ func (o Options) do(ctx context.Context, l effect.Label, held *consul.Held, ops 
 	})
 }
 
-// commit makes control and the event that tells of it.
+// commit returns the writes of the control record and its event.
 func (o Options) commit(f Finding) ([]consul.Op, error) {
 	keys := fleet.KeysOf(o.Fleet)
 	control, err := records.Encode(f.Plan.Control)

@@ -7,14 +7,14 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Portion bounds what moves at once.
+// Portion limits how much moves in one step.
 type Portion struct {
 	Slots int
 	Keys  int64
 }
 
-// Batch bounds the slots that are open at once. Under a throttle they hold the keys of a tenth of a second, so that the
-// waits fall between two batches.
+// Batch returns the limit on simultaneously open slots. A throttled batch holds 100 ms worth of
+// keys, so that pauses fall between batches.
 func Batch(keysPerSecond int) Portion {
 	p := Portion{Slots: 64, Keys: 4096}
 	if keysPerSecond > 0 {
@@ -23,8 +23,8 @@ func Batch(keysPerSecond int) Portion {
 	return p
 }
 
-// Chunk bounds the slots that the engine moves whole, after so many failures. Where it is not ok they go key by key: the
-// engines know no throttle.
+// Chunk returns the limit for an atomic slot migration, which shrinks after failures. If ok is
+// false, slots move key by key, as they must when throttled.
 func Chunk(r fleet.ClusterRequest, failures int) (_ Portion, ok bool) {
 	if r.ByKeys || r.KeysPerSecond > 0 {
 		return Portion{}, false
@@ -38,7 +38,7 @@ func Chunk(r fleet.ClusterRequest, failures int) (_ Portion, ok bool) {
 	return Portion{}, false
 }
 
-// Of takes the lowest slots that fit, and one at least.
+// Of returns the lowest slots that fit in p, at least one.
 func (p Portion) Of(slots fleet.Slots, counts map[int]int64) (_ fleet.Slots, keys int64) {
 	n := 0
 	for slot := range slots.Lowest(p.Slots).All() {
@@ -50,13 +50,13 @@ func (p Portion) Of(slots fleet.Slots, counts map[int]int64) (_ fleet.Slots, key
 	return slots.Lowest(n), keys
 }
 
-// The source serves nobody while it sends, so one command takes few keys and bytes.
+// The source blocks while it sends, so each command is kept small.
 const (
 	sendKeys  = 100
 	sendBytes = 1 << 20
 )
 
-// Send is how many of the keys go in the next command: one at least.
+// Send returns how many keys go in the next command, at least one.
 func Send(keys []string, size func(key string) int64) (n int, bytes int64) {
 	for _, key := range keys[:min(len(keys), sendKeys)] {
 		if n > 0 && bytes+size(key) > sendBytes {
@@ -67,7 +67,7 @@ func Send(keys []string, size func(key string) int64) (n int, bytes int64) {
 	return n, bytes
 }
 
-// Due is the time that so many keys have to take.
+// Due returns the minimum time to move keys at the given rate.
 func Due(keys int64, keysPerSecond int) time.Duration {
 	if keysPerSecond == 0 {
 		return 0
@@ -75,18 +75,19 @@ func Due(keys int64, keysPerSecond int) time.Duration {
 	return time.Duration(keys) * time.Second / time.Duration(keysPerSecond)
 }
 
-// Tally is what one job found and did.
+// Tally holds the counters of one job.
 type Tally struct {
-	// Slots are done, of Of.
+	// Slots is the number completed out of Of.
 	Slots, Of int
-	// Found are the keys that had to move when it began; Keys and Bytes have moved since.
+	// Found counts the keys to move at the start; Keys and Bytes count what has moved.
 	Found, Keys, Bytes int64
 	Took               time.Duration
 	// Evicted are the keys that the targets evicted meanwhile.
 	Evicted int64
 }
 
-// After is the progress after a job. The time left goes by keys, or by slots where those are further behind.
+// After adds the job to the progress. It estimates the time left from keys or slots, whichever is
+// further behind.
 func (t Tally) After(was fleet.SlotProgress) fleet.SlotProgress {
 	p := fleet.SlotProgress{Slots: t.Slots, Of: t.Of, Bytes: was.Bytes + t.Bytes, Took: was.Took + fleet.Duration(t.Took.Round(time.Millisecond))}
 	p.Keys, p.Evicted = was.Keys+t.Keys, was.Evicted+t.Evicted
@@ -98,7 +99,7 @@ func (t Tally) After(was fleet.SlotProgress) fleet.SlotProgress {
 	return p
 }
 
-// rest is what is left for each one that is done.
+// rest returns the ratio of remaining to completed work.
 func rest(done, of int64) float64 {
 	if done == 0 {
 		return 0

@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// A job's error is stored as text, so these are recognized by theirs.
+// A job's error is stored as text, so these are matched by message.
 var (
 	// ErrCannot begins each error that no retry fixes.
 	ErrCannot = errors.New("cannot be moved")

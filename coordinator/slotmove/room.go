@@ -21,27 +21,28 @@ const (
 	blockingRate = 32 << 20
 	// stringFactor is how many times larger a string may be, which is only copied.
 	stringFactor = 3
-	// evictionMargin is the part of maxmemory that stays free on a target that evicts. Sizes are estimates, and such a
-	// target would not refuse the keys that are too many.
+	// A target that evicts keeps 1/evictionMargin of maxmemory free, because sizes are estimates
+	// and it would not reject excess keys.
 	evictionMargin = 20
 )
 
-// Room is what a target can take.
+// Room is the capacity of a migration target.
 type Room struct {
-	// Target is its name.
+	// Target names it in errors.
 	Target string
-	// Value is the size of the largest value.
+	// Value is the maximum size of a value.
 	Value int64
 	// NodeTimeout is how long a master may be silent before it is considered failed.
 	NodeTimeout time.Duration
-	// Free is the memory that is left, if it is Bounded. Beyond that it refuses keys, unless it Evicts others.
+	// Free is the remaining memory, if Bounded. A full target rejects keys, or evicts others if
+	// Evicts is set.
 	Free            int64
 	Bounded, Evicts bool
-	// Backlog is by how much its replication backlog can still grow. That counts against maxmemory too.
+	// Backlog is how much the replication backlog, which counts against maxmemory, can still grow.
 	Backlog int64
 }
 
-// WithMemory returns the room of a target that has a maxmemory, which is none unless it is above 0.
+// WithMemory returns r with a memory limit. A maxmemory of 0 or less means no limit.
 func (r Room) WithMemory(maxmemory, used int64, policy string, mayEvict bool) Room {
 	r.Free, r.Evicts = maxmemory-used, policy != "noeviction"
 	r.Bounded = maxmemory > 0 && (!r.Evicts || !mayEvict)
@@ -51,15 +52,16 @@ func (r Room) WithMemory(maxmemory, used int64, policy string, mayEvict bool) Ro
 	return r
 }
 
-// Takes reports whether so many bytes can be moved, even if they are one key of any type.
+// Takes reports whether the given size can be moved, even as one key of any type.
 func (r Room) Takes(bytes int64) bool {
 	return bytes <= min(r.Value, r.Largest(false)) && r.Holds(bytes)
 }
 
-// Holds tells whether it has the memory for so many bytes.
+// Holds reports whether the target has memory for the given size.
 func (r Room) Holds(bytes int64) bool { return !r.Bounded || bytes <= r.usable() }
 
-// usable is how many bytes of keys fit. The backlog grows by as much as the keys take, until it is full.
+// usable returns how many bytes of keys fit. The backlog grows along with the keys until it is
+// full.
 func (r Room) usable() int64 { return max(r.Free-r.Backlog, r.Free/2) }
 
 // Largest returns the size of the largest key that can be migrated without causing a failover.
@@ -83,7 +85,7 @@ func (r Room) Blocks(key string, size int64, isString bool) error {
 		ErrCannot, key, fleet.SlotOf(key), size, r.NodeTimeout, needed)
 }
 
-// Refuses says why keys of these sizes do not fit; nil where they do.
+// Refuses returns an error if keys of these sizes do not fit.
 func (r Room) Refuses(slots fleet.Slots, sizes map[string]int64) error {
 	return cmp.Or(r.RefusesValue(sizes), r.Lacks(slots, Sum(sizes)))
 }
@@ -96,7 +98,7 @@ func (r Room) RefusesValue(sizes map[string]int64) error {
 	return nil
 }
 
-// Lacks returns an error if the target has no memory for slots whose keys take so many bytes.
+// Lacks returns an error if the target has no memory for slots of the given size.
 func (r Room) Lacks(slots fleet.Slots, bytes int64) error {
 	if bytes == 0 || r.Holds(bytes) {
 		return nil
@@ -126,13 +128,13 @@ func LargestKey(sizes map[string]int64) (key string, size int64) {
 	return key, size
 }
 
-// Estimate returns the size of all keys, of which some were measured. The others count with the average of the measured
-// ones, or with that of their server if it is less: one large key says nothing about them.
+// Estimate extrapolates the size of all keys from a sample. It uses the lower of the sample's and
+// the server's average, so that one large key cannot skew the result.
 func Estimate(measuredBytes, measured, all, serverAverage int64) int64 {
 	return measuredBytes + max(0, all-measured)*min(serverAverage, measuredBytes/max(1, measured))
 }
 
-// Refused is what a failure to send keys of one slot means: itself, where a retry may mend it.
+// Refused converts an error from sending a slot's keys to ErrCannot, unless a retry may succeed.
 func (r Room) Refused(keys []string, err error) error {
 	for _, known := range [][3]string{
 		{"error: OOM", "is out of memory", makeRoom},
@@ -147,8 +149,8 @@ func (r Room) Refused(keys []string, err error) error {
 	return err
 }
 
-// Sort parts open slots after a failure, by the keys that each side has of them. Those that both have keys of stay open:
-// clients reach all of their keys only so.
+// Sort partitions open slots after a failure by which side has their keys. Slots with keys on both
+// sides must stay open, so that clients can reach all keys.
 func Sort(slots fleet.Slots, source, target map[int]int64) (on, back, split fleet.Slots) {
 	for slot := range slots.All() {
 		switch one := fleet.SlotsOf(slot); {

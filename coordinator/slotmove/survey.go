@@ -1,4 +1,5 @@
-// Package slotmove decides how slots move between the masters of a cluster, from what the instances say. It is pure.
+// Package slotmove plans slot migrations between a cluster's masters from the instances' views. It
+// performs no I/O.
 package slotmove
 
 import (
@@ -10,10 +11,11 @@ import (
 	"github.com/redfleet/redfleet/internal/nodesconf"
 )
 
-// Masters are the views of the shards' masters, by the shards' numbers.
+// Masters maps each shard number to its master's view.
 type Masters map[int]nodesconf.View
 
-// FindMasters wants one for each shard. It does without that of a shard to which no slots go, and which has none.
+// FindMasters finds each shard's master. A master may be missing only if its shard neither owns nor
+// receives slots.
 func FindMasters(l *fleet.Layout, views map[string]nodesconf.View, moves []fleet.SlotMove) (Masters, error) {
 	masters := Masters{}
 	for _, s := range l.Shards {
@@ -35,7 +37,7 @@ func noMaster(shard int) error {
 	return fmt.Errorf("shard %d has no master that answers, or its instances do not agree on one yet", shard)
 }
 
-// masterOf is the one master of a shard that has slots or replicas, or else its only one.
+// masterOf returns the shard's only master with slots or replicas, or else its only master.
 func masterOf(s fleet.Shard, views map[string]nodesconf.View) (nodesconf.View, bool) {
 	var all, meant []string
 	for _, seat := range s.Seats {
@@ -62,7 +64,7 @@ func masterOf(s fleet.Shard, views map[string]nodesconf.View) (nodesconf.View, b
 	return v, answers && !v.Self().Replica && !outranked
 }
 
-// hasSlots: somebody says so.
+// hasSlots reports whether s owns slots in any view.
 func hasSlots(s fleet.Shard, views map[string]nodesconf.View) bool {
 	for _, v := range views {
 		if slices.ContainsFunc(v.Nodes, func(n nodesconf.Node) bool { return s.Has(n.ID) && len(n.Slots) > 0 }) {
@@ -72,13 +74,13 @@ func hasSlots(s fleet.Shard, views map[string]nodesconf.View) bool {
 	return false
 }
 
-// Owned are the slots of an instance in a view.
+// Owned returns the slots of instance id in v.
 func Owned(v nodesconf.View, id string) fleet.Slots {
 	n, _ := v.Node(id)
 	return n.Slots
 }
 
-// Done are the slots of a move that its target owns on all masters, and that are open on none.
+// Done returns the slots of m that every master sees as closed and owned by the target.
 func (ms Masters) Done(m fleet.SlotMove) fleet.Slots {
 	done := m.Slots
 	for _, v := range ms {
@@ -87,15 +89,16 @@ func (ms Masters) Done(m fleet.SlotMove) fleet.Slots {
 	return done
 }
 
-// Work are slots about which two masters have something to do.
+// Work is a set of slots to settle between two masters.
 type Work struct {
 	Slots    fleet.Slots
 	From, To string
-	// Halfway: they were begun, and are finished before all others, whatever that takes.
+	// Halfway marks partly migrated slots, which are always finished first.
 	Halfway bool
 }
 
-// Left is what the moves still need, in its order. A slot comes from who claims it, whatever the move says.
+// Left returns the remaining work, in order. A slot's source is the master that claims it,
+// regardless of the move's From.
 func (ms Masters) Left(moves []fleet.SlotMove) []Work {
 	var open, claimed fleet.Slots
 	for _, v := range ms {
@@ -112,7 +115,8 @@ func (ms Masters) Left(moves []fleet.SlotMove) []Work {
 				continue
 			}
 			own := v.Self().Slots
-			// It has no claim, and yet a mark, another owner in mind, or perhaps keys.
+			// Slots that v does not claim, but has open, assigns to another owner, or may have keys
+			// of.
 			astray := begun.Common(v.Open()).With(left.Common(to.Self().Slots).Without(Owned(v, to.Myself)))
 			if shard == m.From || ms[m.From].Myself == "" {
 				astray = astray.With(left.Without(claimed)).With(begun.Common(to.Self().Slots).Common(to.Open()))
@@ -126,8 +130,8 @@ func (ms Masters) Left(moves []fleet.SlotMove) []Work {
 	return slices.DeleteFunc(slices.Concat(first, then, ms.seedFirst(slices.DeleteFunc(fresh, empty))), empty)
 }
 
-// seedFirst gives each further target without slots one of them before the rest moves. Only masters with slots vote,
-// and the masters were spread over the nodes with all targets in mind.
+// seedFirst moves one slot to each further empty target before the rest. Only masters with slots
+// vote, and their placement assumes that all targets do.
 func (ms Masters) seedFirst(fresh []Work) []Work {
 	var seeds []Work
 	for _, shard := range slices.Sorted(maps.Keys(ms)) {
@@ -141,18 +145,20 @@ func (ms Masters) seedFirst(fresh []Work) []Work {
 	return append(seeds, fresh...)
 }
 
-// Parts are slots by who of two masters claims them.
+// Parts classifies slots by which of two masters claims them.
 type Parts struct {
-	// Source are the source's alone, and Both those that the target has taken before the source knows it.
+	// Source slots are claimed only by the source. Both were taken by the target before the source
+	// noticed.
 	Source, Both fleet.Slots
-	// Target are the target's alone; Nobody claims the rest.
+	// Target slots are claimed only by the target, Nobody by neither.
 	Target, Nobody fleet.Slots
-	// Unknown are those of Source that the target does not know as such. Redis heeds no news of a slot that it imports: after a
-	// failover of the source it has no owner for it, and serves no key at all.
+	// Unknown is the part of Source that the target does not attribute to the source. Redis ignores
+	// gossip about a slot that it is importing, so after a failover of the source it has no owner
+	// for the slot and serves no keys at all.
 	Unknown fleet.Slots
 }
 
-// Part refuses slots that a third shard owns.
+// Part classifies slots. It fails if a third shard owns any.
 func Part(l *fleet.Layout, slots fleet.Slots, from, to nodesconf.View) (Parts, error) {
 	source, target := slots.Common(from.Self().Slots), slots.Common(to.Self().Slots)
 	p := Parts{Source: source.Without(target), Both: source.Common(target), Target: target.Without(source), Nobody: slots.Without(source).Without(target)}
@@ -169,7 +175,7 @@ func Part(l *fleet.Layout, slots fleet.Slots, from, to nodesconf.View) (Parts, e
 	return p, nil
 }
 
-// Followers are the replicas of a master that answer.
+// Followers returns a master's responding replicas.
 func Followers(views map[string]nodesconf.View, master string) (ids []string) {
 	for _, id := range slices.Sorted(maps.Keys(views)) {
 		if views[id].Self().Follows == master {
@@ -179,7 +185,7 @@ func Followers(views map[string]nodesconf.View, master string) (ids []string) {
 	return ids
 }
 
-// Remains is nil where no master knows of a slot that the shard owns, or has one open with it.
+// Remains returns an error if any master sees a slot that s owns or is migrating.
 func (ms Masters) Remains(s fleet.Shard) error {
 	var slots fleet.Slots
 	for _, v := range ms {

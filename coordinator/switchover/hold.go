@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/switchover"
 )
 
-// pause holds the old master's writes for a whole pause from now.
+// pause starts or renews the old master's write pause.
 func (r *run) pause(ctx context.Context) error {
 	length := switchover.Pause(r.course.DownAfter)
 	sent := time.Now()
@@ -19,8 +19,8 @@ func (r *run) pause(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// The server began the new pause before its answer came, and the one before ran
-	// from its sending on at the earliest.
+	// The new pause began before its reply, and the previous one no earlier than its request. If
+	// that has expired, there may have been a gap.
 	if !r.until.IsZero() && r.left() <= 0 {
 		r.seen.Late()
 	}
@@ -28,27 +28,27 @@ func (r *run) pause(ctx context.Context) error {
 	return nil
 }
 
-// holdOn begins the pause anew. It waits no longer than a look does: what is left of
-// the pause is the time in which a server that is silent now has to be made a replica.
+// holdOn renews the pause with a poll's timeout, leaving the rest of the pause for demoting an
+// unresponsive server.
 func (r *run) holdOn(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, herald.LookIn)
 	defer cancel()
 	return r.pause(ctx)
 }
 
-// left is for how long the writes are held at least.
+// left returns the minimum remaining pause.
 func (r *run) left() time.Duration { return left(r.until, time.Now(), time.Now()) }
 
-// left is how long it is until a time, by the clock that stops while a machine is
-// suspended, which is that of now, or by the one on the wall, whichever says less.
+// left returns the time remaining by the monotonic clock (now) or the wall clock, whichever is
+// less. The monotonic clock stops during a suspend.
 func left(until, now, wall time.Time) time.Duration {
 	return min(until.Sub(now), until.Round(0).Sub(wall.Round(0)))
 }
 
-// since is how long ago a time was, by the clock that says more.
+// since returns the time since t, by whichever clock shows more.
 func since(t time.Time) time.Duration { return -left(t, time.Now(), time.Now()) }
 
-// release lets the writes go on. Where it fails they go on when the pause ends.
+// release unpauses writes. If it fails, the pause still expires.
 func (r *run) release(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, releaseIn)
 	defer cancel()
@@ -59,10 +59,10 @@ func (r *run) release(ctx context.Context) error {
 	return nil
 }
 
-// demote makes the old master a replica of the new one while its writes are held, as
-// Sentinel would some ten seconds later (hazard S12): they are then refused. Its agent has it
-// write the new role down, without what somebody set by CONFIG SET; one that was adopted and has
-// not moved gets no command from its agent.
+// demote makes the paused old master a replica, so that it rejects the pending writes. Sentinel
+// would do so about 10 s later (hazard S12). The agent normally persists the role, excluding manual
+// CONFIG SET changes. An adopted server that has not moved gets no agent commands, so demote
+// rewrites its configuration.
 func (r *run) demote(ctx context.Context, to fleet.Addr) error {
 	if err := r.o.Effects.Do(ctx, LabelDemote, func(ctx context.Context) error { return r.old.ReplicaOf(ctx, to) }); err != nil {
 		return err
@@ -72,13 +72,13 @@ func (r *run) demote(ctx context.Context, to fleet.Addr) error {
 		return nil
 	}
 	if err := r.o.Effects.Do(ctx, LabelKeep, r.old.ConfigRewrite); err != nil {
-		r.out.Warnings = append(r.out.Warnings, err.Error()) // Sentinel makes it a replica once more after a start
+		r.out.Warnings = append(r.out.Warnings, err.Error()) // Sentinel demotes it again after a restart
 	}
 	return nil
 }
 
-// finish lets the writes go on, which the old master refuses now, ends its clients'
-// connections, and waits until it follows the new one.
+// finish unpauses the demoted master, disconnects its clients and waits until it replicates from
+// the new master.
 func (r *run) finish(ctx context.Context) error {
 	if err := r.release(ctx); err != nil {
 		r.out.Warnings = append(r.out.Warnings, err.Error())
@@ -92,7 +92,7 @@ func (r *run) finish(ctx context.Context) error {
 	return r.lapsed()
 }
 
-// lapsed is an error where the old master may have taken writes that are lost.
+// lapsed returns ErrLapsed if the old master may have accepted writes that are lost.
 func (r *run) lapsed() error {
 	if r.seen.Lapsed {
 		return fmt.Errorf("%w: what it acknowledged in that time is lost", ErrLapsed)
@@ -100,7 +100,7 @@ func (r *run) lapsed() error {
 	return nil
 }
 
-// inStep waits until the old master follows the new one with all that it has.
+// inStep waits for the old master to sync with the new one, or returns a warning.
 func (r *run) inStep(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, inStepIn)
 	defer cancel()

@@ -8,17 +8,17 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// open gives the connections by which the group is looked at.
+// open returns the connections for polling the group.
 func open(via redis.Network, t drill.Target, password secret.Password) *herald.Group {
 	return herald.Open(via, herald.Target{Servers: t.Servers, Sentinels: t.Sentinels, MasterName: t.MasterName, Open: t.Open}, password)
 }
 
-// DialSentinel is a client of one of the group's sentinels.
+// DialSentinel returns a client for one of the group's sentinels.
 func DialSentinel(via redis.Network, t drill.Target, at fleet.Addr, password secret.Password) *redis.SentinelClient {
 	return via.Sentinel(at, sentinelWord(t, password))
 }
 
-// sentinelWord is the password that the group's sentinels ask for.
+// sentinelWord returns the sentinels' password, if any.
 func sentinelWord(t drill.Target, password secret.Password) string {
 	if t.Open {
 		return ""

@@ -1,8 +1,7 @@
-// Package switchover carries a planned failover out: the steps that the pure package
-// internal/switchover decides, on the servers and one sentinel of a live group.
+// Package switchover performs a switchover on the servers and one sentinel of a live group,
+// following the decisions of internal/switchover.
 //
-// Whoever runs it holds nothing that outlives it: the writes of the master are held
-// for a bounded time and go on by themselves when it dies.
+// The master's write pause is bounded, so writes resume automatically if the process dies.
 package switchover
 
 import (
@@ -17,19 +16,19 @@ import (
 )
 
 var (
-	// ErrUnchanged: nothing was changed, and the master goes on.
+	// ErrUnchanged means that the master did not change.
 	ErrUnchanged = errors.New("nothing was changed")
-	// ErrLeft: the sentinel was asked, and what comes of it is Sentinel's to decide. A
-	// write that is acknowledged meanwhile can be lost (hazard S13).
+	// ErrLeft means that a failover was requested and its outcome is up to Sentinel. Writes
+	// acknowledged meanwhile can be lost (hazard S13).
 	ErrLeft = errors.New("the failover was left to Sentinel")
-	// ErrAstray: the master was switched, to another node than Options.To.
+	// ErrAstray means that the master moved to a node other than Options.To.
 	ErrAstray = errors.New("the master is not where it was to go")
-	// ErrLapsed: the master was switched, and for a time the old one may have taken
-	// writes that are lost: whoever held them was held up itself, or it was silent.
+	// ErrLapsed means that the master moved, but writes may be lost because the pause expired
+	// first: this process stalled or the old master did not respond.
 	ErrLapsed = errors.New("the pause of the old master's writes ran out before it was a replica")
 )
 
-// The effects of a planned failover, in their order.
+// The effects of a switchover, in order.
 const (
 	LabelProxies effect.Label = "switchover: tell the proxies"
 	LabelPause   effect.Label = "switchover: hold the master's writes"
@@ -42,37 +41,36 @@ const (
 	LabelClients effect.Label = "switchover: end the connections to the old master"
 )
 
-// Labels are those that each planned failover has.
+// Labels returns the effects common to all switchovers.
 func Labels() []effect.Label {
 	return []effect.Label{LabelPause, LabelAsk, LabelFollow, LabelTell, LabelDemote, LabelUnpause, LabelClients}
 }
 
-// Options are what a planned failover needs.
+// Options configures a switchover.
 type Options struct {
 	Target   drill.Target
 	Password secret.Password
-	// Master is the server that gives way, Ask the one sentinel that is asked for it
-	// (hazard S18).
+	// Master is the current master. Ask is the only sentinel that gets the failover request (hazard
+	// S18).
 	Master, Ask fleet.Member
-	// To is the node whose replica has to be promoted; empty for any. Nobody is asked unless the
-	// priorities are such that the sentinel chooses it.
+	// To is the node to promote, or empty for any. The failover is requested only if the replica
+	// priorities select that node.
 	To string
-	// Via is the way to them; the zero value is the machine's own network.
+	// Via connects to the instances. The zero value uses the host's network.
 	Via     redis.Network
 	Effects effect.Runner
-	// Tell shows a person how far it is.
+	// Tell reports progress to the user.
 	Tell func(format string, args ...any)
 }
 
-// Outcome is what came of it.
+// Outcome is the result of a switchover.
 type Outcome struct {
-	// From gave way to To; To is zero where nobody was promoted.
+	// From and To are the old and new master. To is zero without a promotion.
 	From, To fleet.Member
-	// Held is for how long the old master's writes were held, or at least until this
-	// ended where it is not known to have become a replica.
+	// Held is how long writes were paused. It is a lower bound if the demotion was not confirmed.
 	Held time.Duration
-	// HeldAt is when that began.
+	// HeldAt is when the pause began.
 	HeldAt time.Time
-	// Warnings are what did not go well and harms no write.
+	// Warnings lists problems that lost no writes.
 	Warnings []string
 }

@@ -7,14 +7,14 @@ import (
 	"github.com/redfleet/redfleet/internal/switchover"
 )
 
-// proxiesIn is how long the proxies may take until the master has answered all that they had sent.
+// proxiesIn is how long proxies get to finish their in-flight commands.
 const proxiesIn = 300 * time.Millisecond
 
-// holdProxies has new commands wait in the proxies, and waits until none has one open. They go on by themselves once
-// there is another master; the function that is returned has them go on where there is not.
+// holdProxies makes the proxies queue new commands and waits for those in flight. Proxies resume
+// automatically on a new master; release resumes them if there is none.
 //
-// A failover needs none of this to be safe: what a proxy sends all the same is held by the master, refused, and
-// sent to the new one. But a connection that the old master ends in the middle of that leaves commands in doubt.
+// Safety does not depend on this: a command sent anyway is paused, rejected and resent to the new
+// master. But its outcome is in doubt if the old master closes the connection first.
 func (r *run) holdProxies(ctx context.Context) (release func()) {
 	holding, cancel := context.WithTimeout(ctx, proxiesIn)
 	defer cancel()
@@ -39,7 +39,7 @@ func (r *run) holdProxies(ctx context.Context) (release func()) {
 		ctx, cancel := context.WithTimeout(ctx, proxiesIn)
 		defer cancel()
 		if r.out.To.Node == "" {
-			_ = r.o.Effects.Do(ctx, LabelProxies, r.old.ReleaseProxies) // else they go on when their time is over
+			_ = r.o.Effects.Do(ctx, LabelProxies, r.old.ReleaseProxies) // on failure, the hold expires
 		}
 	}
 }

@@ -12,29 +12,27 @@ import (
 )
 
 const (
-	// lookEvery is the pause between two looks, readyEvery before any write is held.
+	// lookEvery is the poll interval; readyEvery applies before writes are paused.
 	lookEvery, readyEvery = 20 * time.Millisecond, 100 * time.Millisecond
-	// lookDue is that pause between dueFrom and dueUntil after the asking: a sentinel promotes with the
-	// third of its steps, which are 50 to 100 ms apart.
+	// lookDue is the poll interval from dueFrom to dueUntil after the request. A sentinel promotes
+	// on its third tick, and ticks are 50 to 100 ms apart.
 	lookDue, dueFrom, dueUntil = 3 * time.Millisecond, 100 * time.Millisecond, 400 * time.Millisecond
 	// inStepIn is how long the old master may take to follow the new one.
 	inStepIn = 15 * time.Second
-	// askIn is how soon after the master was last asked, and answered, the sentinel has to be
-	// asked for a failover. No sentinel names another master so soon after a crash.
+	// askIn limits the time from the last successful command to the master to the failover request.
+	// No sentinel replaces a crashed master that quickly.
 	askIn = 200 * time.Millisecond
-	// readyIn is how long the replicas may take until there is a use in holding the writes.
+	// readyIn is how long to wait for the replicas before pausing writes.
 	readyIn = 10 * time.Second
-	// sendIn is how long the request may take to be sent; later it is dropped.
+	// sendIn is the timeout for sending the failover request.
 	sendIn = 500 * time.Millisecond
-	// releaseIn bounds each try to let the writes go on; the pause ends by itself too.
+	// releaseIn is the timeout for an unpause; the pause also expires.
 	releaseIn = 2 * time.Second
 )
 
-// Run switches the master. When it returns, no write is held any more, but for one that
-// would be lost if it went on at once: such writes go on within a pause. An error says
-// what stands: ErrUnchanged, ErrLeft, ErrLapsed, or ErrAstray. A context that ends stops it while
-// nothing was changed yet; once the sentinel was asked it goes on to the end, which is
-// bounded.
+// Run performs the switchover. On return, writes are unpaused unless that would lose them, in which
+// case the pause is left to expire. Errors wrap ErrUnchanged, ErrLeft, ErrLapsed or ErrAstray. Once
+// the failover is requested, Run ignores cancellation and finishes in bounded time.
 func Run(ctx context.Context, o Options) (Outcome, error) {
 	return newRun(o).carryOut(ctx)
 }
@@ -64,7 +62,7 @@ func (r *run) carryOut(ctx context.Context) (Outcome, error) {
 	return r.out, err
 }
 
-// run is one planned failover.
+// run is the state of a switchover.
 type run struct {
 	o      Options
 	eyes   *herald.Group
@@ -72,14 +70,14 @@ type run struct {
 	course switchover.Course
 	out    Outcome
 	stop   <-chan struct{}
-	// rest is the pause between two looks.
+	// rest sleeps between polls.
 	rest func(d time.Duration)
 
-	// first is when the writes were first held, until when they are held at least.
+	// first is when the pause began, and until its earliest end.
 	first, until time.Time
 	askedAt      time.Time
 	refused      string
-	// late: it was held up when it was to ask, and asked nobody.
+	// late is set if a stall prevented the failover request.
 	late bool
 	seen switchover.Seen
 }
@@ -110,8 +108,8 @@ func (r *run) all(ctx context.Context) error {
 	}
 }
 
-// restAfter is the pause after a look. It is short while the promotion is due and until the old master
-// has given way, since clients wait for all of it.
+// restAfter returns the delay before the next poll. It is short around the expected promotion and
+// demotion, because clients are waiting.
 func restAfter(f switchover.Facts) time.Duration {
 	if f.SinceAsked > dueFrom && f.SinceAsked < dueUntil {
 		return lookDue
@@ -119,8 +117,7 @@ func restAfter(f switchover.Facts) time.Duration {
 	return lookEvery
 }
 
-// ready waits until holding the writes can lead to a failover, and says what is in the way
-// where it cannot.
+// ready waits until a failover can succeed, or returns what prevents it.
 func (r *run) ready(ctx context.Context) (why string) {
 	for began := time.Now(); ; r.rest(readyEvery) {
 		var f switchover.Facts
@@ -143,8 +140,8 @@ func (r *run) ready(ctx context.Context) (why string) {
 	}
 }
 
-// goOn holds the writes on, where it is time, and then spreads the word of a promotion,
-// which can take as long as there is left. It tells whether any was spread.
+// goOn renews the pause if due, and only then announces a promotion, which can be slow. It reports
+// whether it announced anything.
 func (r *run) goOn(ctx context.Context, step switchover.Step, f switchover.Facts) (spread bool) {
 	if f.Left = r.left(); switchover.HoldOn(r.course, f) {
 		if err := r.holdOn(ctx); err != nil {
@@ -154,7 +151,7 @@ func (r *run) goOn(ctx context.Context, step switchover.Step, f switchover.Facts
 	return step.Do == switchover.Wait && f.Promoted && r.spread(ctx, f)
 }
 
-// begin holds the writes, and keeps up to where the master acknowledged any.
+// begin pauses writes and records the master's final offset.
 func (r *run) begin(ctx context.Context) error {
 	if err := r.pause(ctx); err != nil {
 		return err
@@ -182,7 +179,7 @@ func (r *run) facts(ctx context.Context) switchover.Facts {
 	return r.seen.Add(r.course, f)
 }
 
-// do carries a step out; end says that it was the last one.
+// do executes a step and reports whether it was the last.
 func (r *run) do(ctx context.Context, step switchover.Step) (end bool, err error) {
 	if step.Master.Node != "" {
 		r.out.To = step.Master
@@ -203,8 +200,8 @@ func (r *run) do(ctx context.Context, step switchover.Step) (end bool, err error
 	return true, r.end(ctx, step)
 }
 
-// end carries the last step out. A server that is not known to be a replica goes on by
-// itself when its pause ends, once another one was promoted.
+// end executes the last step. After a promotion, an old master that is not known to be demoted
+// stays paused until the pause expires.
 func (r *run) end(ctx context.Context, step switchover.Step) error {
 	switch step.Do {
 	case switchover.Done:
@@ -226,17 +223,17 @@ func (r *run) end(ctx context.Context, step switchover.Step) error {
 	return errors.Join(err, r.release(ctx))
 }
 
-// ask holds the writes on for a whole pause and asks the one sentinel, once. Where they
-// could not be held on, or the master was told to end, nobody is asked, and the next look
-// decides. Whoever was held up there asks nobody either: the master may have crashed and been
-// replaced meanwhile, and the sentinel would replace the new one, whose writes nobody holds.
+// ask renews the pause and sends one failover request. If the renewal fails or the master is
+// shutting down, it leaves the decision to the next poll. It also sends nothing after a stall: the
+// master may have crashed and been replaced, and the sentinel would then fail over a master that is
+// not paused.
 func (r *run) ask(ctx context.Context) {
 	r.o.Tell("every replica has what %s acknowledged; asking the sentinel on %s for a failover", r.o.Master.Node, r.o.Ask.Node)
 	held := time.Now()
 	if err := r.pause(ctx); err != nil || r.seen.Lapsed {
 		return
 	}
-	if in, err := r.old.Observe(ctx); err != nil || in.Ending { // its agent may be about to ask
+	if in, err := r.old.Observe(ctx); err != nil || in.Ending { // its agent may be about to request a failover
 		return
 	}
 	err := r.o.Effects.Do(ctx, LabelAsk, func(ctx context.Context) error {
@@ -252,7 +249,7 @@ func (r *run) ask(ctx context.Context) {
 	case r.askedAt.IsZero():
 	case redis.Refused(err):
 		r.refused = err.Error()
-	case err != nil: // a failover may come of it all the same
+	case err != nil: // the failover may still happen
 		r.o.Tell("%v; no other sentinel is asked (hazard S18)", err)
 	}
 }

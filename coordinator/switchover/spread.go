@@ -9,11 +9,10 @@ import (
 	"github.com/redfleet/redfleet/internal/switchover"
 )
 
-// spread has the group hear of a promotion at once: the old master's writes are held until
-// most sentinels name the new one. It tells whether it did anything, so that the next look
-// comes without a pause.
+// spread announces a promotion to the group, since writes stay paused until most sentinels know the
+// new master. It returns true if it acted and the caller should poll again immediately.
 func (r *run) spread(ctx context.Context, f switchover.Facts) bool {
-	ctx, cancel := context.WithTimeout(ctx, herald.LookIn) // what is older than a look is not told any more
+	ctx, cancel := context.WithTimeout(ctx, herald.LookIn) // do not announce stale state
 	defer cancel()
 	asked := switchover.Asked{Old: r.o.Master.Addr, Of: r.o.Ask}
 	w := r.eyes.Decide(ctx, asked, f.Servers, f.Sentinels)
@@ -27,12 +26,13 @@ func (r *run) spread(ctx context.Context, f switchover.Facts) bool {
 		return false
 	}
 	if err != nil {
-		r.o.Tell("%v", err) // the next look says what is left to be done, and the sentinels do it by themselves
+		r.o.Tell("%v", err) // the next poll retries, and the sentinels converge anyway
 	}
 	return err == nil
 }
 
-// greet has the asked sentinel name the new master before the held writes are refused, and their clients ask it.
+// greet announces the new master to the sentinel that got the request, before paused clients are
+// rejected and query it.
 func (r *run) greet(ctx context.Context, master fleet.Addr, f switchover.Facts) {
 	asked := switchover.Asked{Old: r.o.Master.Addr, Of: r.o.Ask}
 	from, w := switchover.Greet(asked, master, f.Servers, f.Sentinels)
@@ -42,9 +42,9 @@ func (r *run) greet(ctx context.Context, master fleet.Addr, f switchover.Facts) 
 	ctx, cancel := context.WithTimeout(ctx, greetIn)
 	defer cancel()
 	asked.Of = from
-	// Without it the sentinel sees the promotion by itself.
+	// On failure, the sentinel still detects the promotion.
 	_ = r.o.Effects.Do(ctx, LabelTell, func(ctx context.Context) error { return r.eyes.TellSentinels(ctx, asked, w) })
 }
 
-// greetIn is how much longer the writes are held for that at most.
+// greetIn limits how long greet prolongs the pause.
 const greetIn = 100 * time.Millisecond

@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
-// group is one that has served.
+// group is a group past bootstrap.
 type group struct {
 	w    fleet.World
 	a    fleet.Assessment
@@ -19,7 +19,7 @@ type group struct {
 	work work
 }
 
-// failing are the names of the checks that do not hold, but for that of the proxies.
+// failing returns the names of the failed checks, except the proxies check.
 func (g *group) failing() (names []string) {
 	for _, c := range g.a.Checks {
 		if !c.OK && c.Name != verdict.CheckProxies {
@@ -42,12 +42,12 @@ func (g *group) at(kind Kind, i *health.Instance) Trouble {
 	return Trouble{Kind: kind, Group: g.a.Name, Node: i.Node, Unit: "redfleet-" + strings.Replace(string(id), "-", "@", 1)}
 }
 
-// telling are the servers that run, and whose reports are of now.
+// telling returns the running servers with current reports.
 func (g *group) telling() []*health.Instance {
 	return slices.DeleteFunc(health.Live(g.now.Servers), func(i *health.Instance) bool { return !Heard(g.w, i.Node) })
 }
 
-// masterOf is the master of a server's group or shard, which can be itself; nil where there is none.
+// masterOf returns the master of i's group or shard, possibly i, or nil.
 func (g *group) masterOf(i *health.Instance) *health.Instance {
 	for _, s := range g.now.Shards {
 		if slices.Contains(s.Servers, i) {
@@ -59,7 +59,7 @@ func (g *group) masterOf(i *health.Instance) *health.Instance {
 
 func (g *group) unserved() []Trouble {
 	switch {
-	case g.a.Site != nil && g.a.Site.State.Follows(): // a standby is meant to have none
+	case g.a.Site != nil && g.a.Site.State.Follows(): // a standby has no master
 	case g.a.Topology != fleet.Cluster && g.a.Master == nil:
 		return g.whole(NoMaster)
 	case g.a.Topology == fleet.Cluster && (g.a.State == fleet.GroupDown || len(health.Live(g.now.Servers)) == 0):
@@ -68,7 +68,7 @@ func (g *group) unserved() []Trouble {
 	return nil
 }
 
-// quorumLost names each sentinel that is missed. Those that a group is only getting are not.
+// quorumLost returns a trouble per missing sentinel, except those being added.
 func (g *group) quorumLost() (out []Trouble) {
 	if g.a.Quorum == nil || g.a.Quorum.OK {
 		return nil
@@ -81,12 +81,12 @@ func (g *group) quorumLost() (out []Trouble) {
 	return out
 }
 
-// coming: an operation adds it, and it has not run yet.
+// coming reports whether i is being added and has not run yet.
 func (g *group) coming(i *health.Instance) bool {
 	return g.work.open && Heard(g.w, i.Node) && (i.Report == nil || i.Report.State == fleet.Absent || i.Report.State == fleet.Prepared)
 }
 
-// storage is what no other trouble brings about, and no operation.
+// storage returns persistence and memory troubles, which nothing else explains.
 func (g *group) storage() (out []Trouble) {
 	for _, i := range g.telling() {
 		switch r := i.Report.Redis; {
@@ -111,7 +111,7 @@ func (g *group) writesRefused() (out []Trouble) {
 	return out
 }
 
-// members gives one trouble for a node that is gone, and else one for each instance that is not well.
+// members returns a trouble per offline node, and per unhealthy instance on other nodes.
 func (g *group) members() (out []Trouble) {
 	for _, i := range slices.Concat(g.now.Servers, g.now.Sentinels) {
 		gone := Trouble{Kind: NodeGone, Group: g.a.Name, Node: i.Node}
@@ -152,7 +152,7 @@ func (g *group) ailment(i *health.Instance) Kind {
 	return ""
 }
 
-// loads: it is on its way back, and a restart would only have it begin again.
+// loads reports whether i is loading data, which a restart would only repeat.
 func loads(i *health.Instance) bool {
 	return i.Report != nil && i.Report.Redis != nil && i.Report.Redis.Loading
 }
@@ -173,12 +173,12 @@ func (g *group) drift() (out []Trouble) {
 	return out
 }
 
-// unsettled: the group is not meant to be whole now.
+// unsettled reports whether the group is expected to be degraded.
 func (g *group) unsettled() bool {
 	return g.work.open || len(g.work.away) > 0 || slices.ContainsFunc(g.now.Servers, loads)
 }
 
-// together names the machines that have half of a cluster's masters.
+// together returns a trouble per node with half of a cluster's masters.
 func (g *group) together() (out []Trouble) {
 	if g.unsettled() || !g.fails(cluster.CheckMasters) {
 		return nil

@@ -1,8 +1,8 @@
-// Package trouble says what in a fleet needs a person: the cause, and not each check that fails by it.
-// What an operation or a drain explains is no trouble.
+// Package trouble finds the problems in a fleet that need an operator. It reports causes rather
+// than each failed check, and ignores what an operation or drain explains.
 //
-// It is pure, and knows one moment. How long a trouble has to last is for the alert rules to say
-// (packaging/prometheus/alerts.yml), which have one alert for each kind.
+// It evaluates one snapshot and performs no I/O. The rules in packaging/prometheus/alerts.yml, one
+// per kind, define how long a trouble must last.
 package trouble
 
 import (
@@ -14,10 +14,10 @@ import (
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
-// Kind names a trouble. Its alert has that name after "Redfleet".
+// Kind classifies a trouble. Its alert is named "Redfleet" + Kind.
 type Kind string
 
-// The kinds; docs/reference/alerts.md says when each is found.
+// The kinds are documented in docs/reference/alerts.md.
 const (
 	NoLeader           Kind = "NoLeader"
 	RecordsWrong       Kind = "RecordsWrong"
@@ -45,17 +45,17 @@ const (
 	CertificateEnds    Kind = "CertificateEnds"
 )
 
-// Trouble has names alone, and no sentence: it stays the same for as long as its cause does.
+// Trouble identifies a problem. It has no message text, so it is stable while its cause lasts.
 type Trouble struct {
 	Kind        Kind
 	Group, Node string
-	// Unit is the instance's in systemd, Operation the id of one.
+	// Unit is a systemd unit name, Operation an operation ID.
 	Unit, Operation, Proxy string
-	// ByHand: a setting that somebody changed on the server is the cause.
+	// ByHand is set if the cause is a manually changed setting.
 	ByHand bool
 }
 
-// Find gives the troubles of a fleet. Groups are the verdicts on w, with their proxies.
+// Find returns a fleet's troubles. groups are the assessments of w, including proxies.
 func Find(w fleet.World, groups []fleet.Assessment) (out []Trouble) {
 	if w.Leader != nil && *w.Leader == "" {
 		out = append(out, Trouble{Kind: NoLeader})
@@ -94,7 +94,8 @@ func ofGroup(w fleet.World, parts fleet.Parts, a fleet.Assessment, open []fleet.
 		return g.proxies()
 	}
 	g.now = assess.Cluster(parts.Of(a.Name), a.Name)
-	// What stops the group, or its failovers, stands for all that is down in it, and for the proxies that find no master.
+	// An outage or lost quorum subsumes the group's down instances and the proxies that find no
+	// master.
 	if out := first(g.unserved, g.quorumLost); len(out) > 0 {
 		return append(out, g.storage()...)
 	}
@@ -105,7 +106,7 @@ func ofGroup(w fleet.World, parts fleet.Parts, a fleet.Assessment, open []fleet.
 	return append(out, g.proxies()...)
 }
 
-// backups are a cause of their own, whatever else is wrong in the group: that is when they are needed.
+// backups returns backup troubles. Other troubles never hide them, since backups matter most then.
 func backups(a fleet.Assessment) []Trouble {
 	switch b := a.Backup; {
 	case b == nil || b.Every == 0:
@@ -126,7 +127,8 @@ func first(looks ...func() []Trouble) []Trouble {
 	return nil
 }
 
-// halted names the groups in which an operation stands, or else all of its own.
+// halted returns a trouble for each group that a halted operation was working on, or else for all
+// its groups.
 func halted(w fleet.World, open []fleet.Request, found []Trouble) (out []Trouble) {
 	for _, r := range open {
 		mends := func(t Trouble) bool {
@@ -149,10 +151,11 @@ func halted(w fleet.World, open []fleet.Request, found []Trouble) (out []Trouble
 	return out
 }
 
-// Heard tells whether a node's agent is there.
+// Heard reports whether a node's agent is online.
 func Heard(w fleet.World, node string) bool { return w.Reports[node].Alive && w.Silence(node) == "" }
 
-// Expected tells whether a proxy is to run: nobody has stopped it, and the node of its name is neither drained nor gone.
+// Expected reports whether a proxy should be running: it was not stopped, and the node of the same
+// name is neither drained nor offline.
 func Expected(w fleet.World, p fleet.ProxyStatus) bool {
 	if p.State == string(fleet.ProxyStopped) || p.State == string(fleet.ProxyLeaving) {
 		return false
