@@ -1,5 +1,5 @@
-// Package audit keeps who changed a fleet. A command leaves its entry as an event, which many tokens may
-// write and remove. The coordinators copy it to the log, which they alone may write.
+// Package audit records who changed a fleet. A command submits its entry as an event, which many
+// tokens can write and delete. Coordinators copy it to the audit log, which only they can write.
 package audit
 
 import (
@@ -16,8 +16,8 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// Kept is how many entries each of the log's two folders keeps. Whoever may write events can fill that of the
-// entries that were told, and pushes none out that a coordinator has seen.
+// Kept is the number of entries retained under each of the log's two prefixes. They are separate so
+// that a flood of submitted entries cannot evict those that a coordinator witnessed.
 const Kept = 2000
 
 const (
@@ -25,7 +25,7 @@ const (
 	toldFolder = "told/"
 )
 
-// largest is more than any entry of a command has: lists are cut short.
+// largest exceeds any valid entry's size, since lists are truncated.
 const largest = 8 << 10
 
 // Log is the document of `redfleet audit -o json`.
@@ -34,12 +34,13 @@ type Log struct {
 	Entries []fleet.Audit `json:"entries"`
 }
 
-// Tell leaves an entry for the coordinators.
+// Tell submits an entry for the coordinators to copy.
 func Tell(ctx context.Context, c *consul.Client, keys fleet.Keys, a fleet.Audit) error {
 	return write(ctx, c, keys.Event(a.ID), a.Event())
 }
 
-// Witness is for a coordinator that has served the call itself. One whose policy is older than the log can tell it all the same.
+// Witness logs a call that this coordinator served. It also submits the entry, in case its ACL
+// policy predates the log.
 func Witness(ctx context.Context, c *consul.Client, keys fleet.Keys, a fleet.Audit) error {
 	return errors.Join(write(ctx, c, keys.Audit()+seenFolder+a.ID, a), Tell(ctx, c, keys, a))
 }
@@ -52,7 +53,7 @@ func write(ctx context.Context, c *consul.Client, key string, record any) error 
 	return err
 }
 
-// Read gives the log with what is not copied to it yet, oldest first.
+// Read returns the log, including entries not yet copied, oldest first.
 func Read(ctx context.Context, c *consul.Client, name string) (Log, error) {
 	keys, out := fleet.KeysOf(name), Log{Fleet: name, Entries: []fleet.Audit{}}
 	events, err := c.List(ctx, keys.Events(), keys.Events())
@@ -64,7 +65,7 @@ func Read(ctx context.Context, c *consul.Client, name string) (Log, error) {
 		return out, err
 	}
 	all := told(events)
-	for _, e := range slices.Backward(logged) { // what was seen counts
+	for _, e := range slices.Backward(logged) { // witnessed entries win
 		if a, err := records.Decode[fleet.Audit](e.Key, e.Value); err == nil {
 			all[a.ID] = a
 		}
@@ -75,7 +76,7 @@ func Read(ctx context.Context, c *consul.Client, name string) (Log, error) {
 	return out, nil
 }
 
-// told are the entries among events. Nobody has witnessed them, whatever they say.
+// told extracts the entries from events, clearing any claimed witness.
 func told(events []consul.Entry) map[string]fleet.Audit {
 	out := map[string]fleet.Audit{}
 	for _, entry := range events {

@@ -16,13 +16,14 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// rest is how long the keeper waits after each look: an entry stays among the events for much longer, and a burst of them is read once.
+// rest is the pause after each pass, which batches bursts. Events are retained much longer.
 const rest = time.Second
 
-// Keep copies what commands tell to the log, and keeps that short, until ctx ends. Every coordinator does, since an entry is written once.
+// Keep copies submitted entries to the log and trims it until ctx is done. Every coordinator can
+// run it, since writes are create-only.
 func Keep(ctx context.Context, c *consul.Client, keys fleet.Keys, log logrus.FieldLogger) {
 	copied, warned := map[string]fleet.Audit{}, false
-	_ = c.WatchPrefix(ctx, keys.Events(), func(events []consul.Entry) { // it ends with ctx alone
+	_ = c.WatchPrefix(ctx, keys.Events(), func(events []consul.Entry) { // fails only when ctx is done
 		now := told(events)
 		fresh := maps.Clone(now)
 		maps.DeleteFunc(fresh, func(id string, _ fleet.Audit) bool { return copied[id].ID != "" })
@@ -43,7 +44,7 @@ func Keep(ctx context.Context, c *consul.Client, keys fleet.Keys, log logrus.Fie
 	})
 }
 
-// add writes those that the log lacks. ErrConflict: another coordinator was at it too.
+// add writes the missing entries. ErrConflict means a race with another coordinator.
 func add(ctx context.Context, c *consul.Client, keys fleet.Keys, entries map[string]fleet.Audit) error {
 	if len(entries) == 0 {
 		return nil
@@ -65,7 +66,8 @@ func add(ctx context.Context, c *consul.Client, keys fleet.Keys, entries map[str
 	return errors.Join(do(ctx, c, ops), trim(ctx, c, keys.Audit()+seenFolder, has), trim(ctx, c, keys.Audit()+toldFolder, has))
 }
 
-// trim goes by when they came, and not by the times that they name. It reads a folder once for each hundred entries.
+// trim deletes the oldest entries by arrival, not by their claimed time. It lists a prefix only
+// once per 100 entries.
 func trim(ctx context.Context, c *consul.Client, folder string, has []string) error {
 	if len(slices.DeleteFunc(slices.Clone(has), func(key string) bool { return !strings.HasPrefix(key, folder) })) <= Kept+100 {
 		return nil

@@ -8,16 +8,16 @@ import (
 	"time"
 )
 
-// chain is the log as a store has it. It has gaps, and branches where two followed the group at once.
+// chain indexes a stored log. It can have gaps, and branches if two followers ran concurrently.
 type chain struct {
 	repo *Repo
-	// parts are in the order of their ends.
+	// parts is sorted by end time.
 	parts          []*part
 	begins, ending map[knot][]*part
 	heads          map[*part]*head
 	// problem is why a part that was needed could not be read.
 	problem error
-	// uncertain is set if a part could not be read for a reason that may pass.
+	// uncertain is set if a part was temporarily unreadable.
 	uncertain bool
 }
 
@@ -38,7 +38,7 @@ func (r *Repo) chain(ctx context.Context) (*chain, error) {
 	return c, nil
 }
 
-// head is nil for a part that cannot be read.
+// head returns a part's header, or nil if unreadable.
 func (c *chain) head(ctx context.Context, p *part) (*head, error) {
 	h, known := c.heads[p]
 	if known {
@@ -55,7 +55,7 @@ func (c *chain) head(ctx context.Context, p *part) (*head, error) {
 	return h, nil
 }
 
-// reach has the parts that a backup leads to, each with the one before it; nil for the first.
+// reach maps each part reachable from a backup to its predecessor, or nil.
 type reach map[*part]*part
 
 func (c *chain) reach(ctx context.Context, m *Manifest) (reach, error) {
@@ -65,7 +65,8 @@ func (c *chain) reach(ctx context.Context, m *Manifest) (reach, error) {
 		if p.from.sum > sum || sum > p.to.sum {
 			continue
 		}
-		// A mark is no instant of a whole cluster, so the backup may lie before it in one shard, and after it in another.
+		// Marks are not atomic across shards, so a backup can precede a mark in one shard and
+		// follow it in another.
 		for _, first := range append([]*part{p}, c.ending[p.from]...) {
 			way, err := c.through(ctx, at, []*part{first}, nil)
 			if err != nil {
@@ -82,7 +83,7 @@ func (c *chain) reach(ctx context.Context, m *Manifest) (reach, error) {
 	return found, nil
 }
 
-// through lengthens a way until each shard has gone through the point; nil where none does.
+// through extends the path way until every shard has passed at, or returns nil.
 func (c *chain) through(ctx context.Context, at point, way []*part, passed []int) ([]*part, error) {
 	const longest = 3
 	last := way[len(way)-1]
@@ -110,7 +111,7 @@ func (c *chain) through(ctx context.Context, at point, way []*part, passed []int
 	return nil, nil
 }
 
-// spread adds a way, and all that follows it up to an archived part.
+// spread adds the path way and its successors to found, up to an archived part.
 func (c *chain) spread(ctx context.Context, found reach, way []*part) error {
 	var before *part
 	for _, p := range way {
@@ -137,7 +138,7 @@ func (c *chain) spread(ctx context.Context, found reach, way []*part) error {
 	return nil
 }
 
-// way leads from the backup to a part.
+// way returns the path from the backup to a part.
 func (found reach) way(to *part) (way []*part) {
 	for p := to; p != nil; p = found[p] {
 		way = append(way, p)
@@ -146,13 +147,13 @@ func (found reach) way(to *part) (way []*part) {
 	return way
 }
 
-// Window is a row of seconds that a group can be restored to, both ends included.
+// Window is an inclusive range of restorable seconds.
 type Window struct {
 	From time.Time `json:"from"`
 	To   time.Time `json:"to"`
 }
 
-// windows are those after the backup's moment, in no order.
+// windows returns the windows after backup m, unsorted.
 func (c *chain) windows(m *Manifest, found reach) (all []Window) {
 	for p := range found {
 		first := max(p.end-p.exact, m.At.Unix()) + 1

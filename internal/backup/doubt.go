@@ -11,8 +11,8 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// checkNewest examines the choice of the newest backup when the user named none. A schedule also backs up a group that
-// has just lost its data, or was just recreated, so the newest backup can be the one that nobody wants.
+// checkNewest checks that the newest backup is a safe default. A schedule also backs up a group
+// that has just lost its data or was recreated, so the newest backup can be the wrong one.
 func (r *Repo) checkNewest(ctx context.Context, backups, unfinished []Entry) (warnings []string, _ error) {
 	newest := backups[len(backups)-1].Manifest
 	for _, e := range unfinished {

@@ -9,33 +9,36 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// Keep says which backups stay: the newest Count good ones, and all that are younger than For. The zero value keeps all.
+// Keep is a retention policy: the newest Count good backups, and all younger than For. The zero
+// value keeps all.
 type Keep struct {
 	Count int
 	For   time.Duration
 }
 
 const (
-	// deadAfter: a run that has sent nothing for so long is dead. One that is not sends again what it misses.
+	// deadAfter is how long an upload may be idle before it is deleted. A live run re-uploads
+	// missing pieces.
 	deadAfter = 24 * time.Hour
-	// logMargin is the log that stays before the oldest backup, for one whose place in it cannot be read.
+	// logMargin is how much log is kept before the oldest backup, in case its position is
+	// unreadable.
 	logMargin = time.Minute
 )
 
-// goes decides of backups, the oldest first. One that is not good counts for nothing, and goes when a good one in its
-// place would. The last good one and the last proven one never do, and neither does one that may be the last proven
-// one, or whose directory cannot be listed.
+// goes reports which backups, given oldest first, expire. A bad backup does not count toward Count,
+// and expires when a good one would. The last good backup, any that may be the last verified one,
+// and any whose directory cannot be listed are always kept.
 func (k Keep) goes(backups []Entry, now time.Time) []bool {
 	goes := make([]bool, len(backups))
 	good, proven, proof := 0, false, false
 	for i, e := range slices.Backward(backups) {
-		// A proof under another key may be the last one.
+		// The last verification may be signed with another key.
 		unread := e.Manifest == nil && e.has(proofFile)
 		unknown := e.ProofProblem != "" || e.Unreadable && e.has(proofFile)
 		last := !proven && (e.Proven() || unread && !proof || unknown)
 		unlisted := e.Unreadable && len(e.files) == 0
 		goes[i] = k != Keep{} && good >= max(1, k.Count) && now.Sub(e.At) >= k.For && !last && !unlisted
-		if e.Good() && !unknown { // its proof may have failed
+		if e.Good() && !unknown { // its verification may have failed
 			good++
 		}
 		proven, proof = proven || e.Proven(), proof || unread && !unknown
@@ -46,21 +49,21 @@ func (k Keep) goes(backups []Entry, now time.Time) []bool {
 // Expired is what retention removes.
 type Expired struct {
 	Backups []string `json:"backups"`
-	// Unfinished are the remains of runs that died, and LogParts the parts of the log that no backup needs.
+	// Unfinished lists interrupted backups. LogParts counts the log parts that no backup needs.
 	Unfinished []string `json:"unfinished"`
 	LogParts   int      `json:"log_parts"`
 	Size       int64    `json:"size"`
 	// Kept is how many backups stay.
 	Kept int `json:"kept"`
 
-	// The manifests go first, so that no backup is ever there in part.
+	// Manifests are deleted first, so that no partial backup is visible.
 	manifests, others []string
 }
 
-// Empty: there is nothing to remove.
+// Empty reports whether there is nothing to remove.
 func (x Expired) Empty() bool { return len(x.manifests)+len(x.others) == 0 }
 
-// Expire removes what Expiring names.
+// Expire removes what Expiring returns.
 func (r *Repo) Expire(ctx context.Context, k Keep, now time.Time) (Expired, error) {
 	x, err := r.Expiring(ctx, k, now)
 	if err != nil {
@@ -69,7 +72,7 @@ func (r *Repo) Expire(ctx context.Context, k Keep, now time.Time) (Expired, erro
 	return x, r.Remove(ctx, x)
 }
 
-// Expiring tells what is to go, and changes nothing.
+// Expiring returns what k would remove, changing nothing.
 func (r *Repo) Expiring(ctx context.Context, k Keep, now time.Time) (Expired, error) {
 	x := Expired{Backups: []string{}, Unfinished: []string{}}
 	backups, unfinished, err := r.folders(ctx)
@@ -86,7 +89,7 @@ func (r *Repo) Expiring(ctx context.Context, k Keep, now time.Time) (Expired, er
 		}
 	}
 	x.Kept = len(kept)
-	// A backup that is on its way will need the log too.
+	// A backup in progress needs the log too.
 	oldest := now.Add(-deadAfter)
 	if len(kept) > 0 {
 		oldest = kept[0].At
@@ -123,7 +126,8 @@ func (x *Expired) add(e Entry) {
 	}
 }
 
-// expiringLog goes by time, and then by offsets too, since the clocks of who took a backup and who followed may differ.
+// expiringLog adds unneeded log parts to x. It checks offsets as well as time, since backup and log
+// may use different clocks.
 func (r *Repo) expiringLog(ctx context.Context, x *Expired, kept []Entry, before time.Time) error {
 	c, err := r.chain(ctx)
 	if err != nil {
@@ -149,7 +153,7 @@ func (r *Repo) expiringLog(ctx context.Context, x *Expired, kept []Entry, before
 	return nil
 }
 
-// Remove takes away what Expiring named.
+// Remove deletes the objects in x.
 func (r *Repo) Remove(ctx context.Context, x Expired) error {
 	for _, names := range [][]string{x.manifests, x.others} {
 		all, ctx := errgroup.WithContext(ctx)

@@ -8,15 +8,15 @@ import (
 	"time"
 )
 
-// Found is a backup, and the log from there to a moment.
+// Found is a backup and the log up to a recovery point.
 type Found struct {
 	Manifest Manifest
-	// At is the moment: the backup's own, or the beginning of a second.
+	// At is the recovery point: the backup's time or the start of a second.
 	At time.Time
-	// Logged: it is a second of the log, so the manifest's counts of keys are not of it.
+	// Logged is set if the log is used, so the manifest's key counts do not apply.
 	Logged bool
-	// Every write that was answered before At is there, and none that was sent later than Slack after At. That is how long
-	// the masters took to say where they were: about a millisecond, and MostSlack at most.
+	// Slack is the uncertainty of At: all writes acknowledged before At are included, and none sent
+	// after At+Slack. It is the masters' response time, about 1 ms and at most MostSlack.
 	Slack time.Duration
 	// Warnings name other backups that the user may have meant.
 	Warnings []string
@@ -25,12 +25,12 @@ type Found struct {
 	offsets []int64
 }
 
-// Latest names the newest backup, as an empty id does where there is no doubt.
+// Latest selects the newest backup, without the safety checks of an empty id.
 const Latest = "latest"
 
-// Find tells what serves a moment, or why nothing does. With a zero time that is the backup's own moment. Else it is the
-// beginning of that second, from the newest good backup that leads there, or from the one that is named.
-// The beginning of an id is enough.
+// Find selects the data for a restore. If to is zero, that is a backup alone. Otherwise it includes
+// the log up to the start of that second, from the named backup or the newest good one that reaches
+// it. id may be a prefix.
 func (r *Repo) Find(ctx context.Context, id string, to time.Time) (Found, error) {
 	backups, unfinished, err := r.folders(ctx)
 	if err != nil {
@@ -41,7 +41,7 @@ func (r *Repo) Find(ctx context.Context, id string, to time.Time) (Found, error)
 		if err != nil {
 			return Found{}, err
 		}
-		e.Proof = nil // who names it may try again
+		e.Proof = nil // naming a backup overrides a failed verification
 		backups = []Entry{e}
 	}
 	if len(backups) == 0 {
@@ -136,7 +136,7 @@ func (c *chain) second(ctx context.Context, m *Manifest, found reach, to time.Ti
 	return Found{}, false, nil
 }
 
-// lacks says why a second cannot be restored.
+// lacks returns why a second cannot be restored.
 func (c *chain) lacks(backups []Entry, to time.Time) string {
 	switch {
 	case !to.After(backups[0].At):
@@ -151,7 +151,7 @@ func (c *chain) lacks(backups []Entry, to time.Time) string {
 	return "the log does not know where that second began: nobody followed the group then, or a master did not answer in time"
 }
 
-// nearest names the moments on both sides that can be restored.
+// nearest describes the closest recovery points on either side.
 func nearest(backups []Entry, windows []Window, to time.Time) string {
 	var before, after time.Time
 	names := map[time.Time]string{}

@@ -12,35 +12,36 @@ import (
 	"github.com/redfleet/redfleet/internal/shards"
 )
 
-// MostSlack is how late the masters may say where they are, for a second to count as known.
+// MostSlack is how late the masters may report their offsets for a second to be restorable.
 const MostSlack = 100 * time.Millisecond
 
-// FollowOptions say how the log is kept. Only Spool is needed.
+// FollowOptions configures Follow. Only Spool is required.
 type FollowOptions struct {
-	// Spool is a folder of the local disk, as for Take. Room is how much of the log may wait there for a store that is
-	// away; 0 is 1 GiB. With more the group is left alone until the store is back.
+	// Spool is a local directory, as for Take. Room limits the bytes buffered there while the store
+	// is unavailable (default 1 GiB). At the limit, reading stops until the store returns.
 	Spool string
 	Room  int64
-	// Every is how often a part goes to the store, in whole seconds; 0 is 5 s.
+	// Every is the upload interval, in whole seconds (default 5 s).
 	Every time.Duration
-	// State hears of each change, from one goroutine at a time. It must not wait.
+	// State is called on each change, never concurrently. It must not block.
 	State func(LogState)
 }
 
-// LogState is how the log does.
+// LogState is the log's status.
 type LogState struct {
-	// Until is the last second that this run has put into the store.
+	// Until is the last second that this run uploaded.
 	Until time.Time
-	// Problem says why the group is not followed now, or why the store takes nothing; empty where all is well.
+	// Problem is the current error from the group or the store, if any.
 	Problem string
-	// NeedsBase is when the log began anew with no backup that leads into it; zero where there is one. It is of use only
-	// from a backup on whose At is later. This does not change when that backup is taken.
+	// NeedsBase is when the log restarted without a base backup, or zero. The log is usable only
+	// from a backup with a later At. Taking that backup does not reset the field.
 	NeedsBase time.Time
 }
 
-// Follow keeps the log until the context ends, and tries again whatever fails. It goes on where the store's log ends, or
-// else at the newest backup, as far as a replica's backlog reaches; it never has a server fork. Servers is asked anew after
-// each failure, since members and passwords change. Two that follow at once do no harm.
+// Follow records the replication stream until ctx is done, retrying failures. It resumes from the
+// end of the stored log or the newest backup, if a backlog reaches back that far, and never makes a
+// server fork. It calls servers again after each failure, since members and passwords change.
+// Concurrent followers are safe.
 func (r *Repo) Follow(ctx context.Context, servers func(context.Context) (shards.Servers, error), o FollowOptions) error {
 	s, err := r.openSpool(ctx, o.Spool, logFolder, func() {})
 	if err != nil {
@@ -67,17 +68,17 @@ func (r *Repo) Follow(ctx context.Context, servers func(context.Context) (shards
 		}
 		_ = sleep(ctx, wait) // the loop ends with the context
 	}
-	// What is not sent by then, the next one takes from a backlog.
+	// The next run reads anything unsent from a backlog.
 	giveUp := time.AfterFunc(2*time.Second, stop)
 	close(f.outbox.wake)
 	sender.Wait()
 	giveUp.Stop()
 	stop()
-	_ = r.Effects.Do(ctx, LabelClear, s.clear) // else the next run does
+	_ = r.Effects.Do(ctx, LabelClear, s.clear) // the next run retries
 	return ctx.Err()
 }
 
-// The waits between two tries.
+// Retry backoff limits.
 const (
 	shortestWait = 100 * time.Millisecond
 	longestWait  = time.Second
@@ -89,10 +90,10 @@ type follower struct {
 	spool   *spool
 	outbox  outbox
 	sampler *sampler
-	// starts are where the log could go on, the best first; nil before the store was asked.
+	// starts are the possible resume points, best first; nil until the store is read.
 	starts   []start
 	sessions int
-	// rereads counts the attempts to read the end of the log that failed for a reason that may pass.
+	// rereads counts temporary failures to read the end of the log.
 	rereads int
 
 	mu                         sync.Mutex
@@ -103,7 +104,7 @@ type follower struct {
 // mostRereads bounds follower.rereads, so that one object that stays unreadable does not stop the log.
 const mostRereads = 6
 
-// start is a point, and whether a backup leads there.
+// start is a resume point; based is set if a backup reaches it.
 type start struct {
 	point
 	based bool
@@ -125,7 +126,8 @@ func (f *follower) note(change func()) {
 	}
 }
 
-// storedStarts gives the end of the store's log, and the newest backup. Where no backup leads to that end, it comes second.
+// storedStarts returns the end of the stored log and the newest backup, the backup first if none
+// reaches that end.
 func (f *follower) storedStarts(ctx context.Context) ([]start, error) {
 	backups, err := f.Backups(ctx)
 	if err != nil {
@@ -164,7 +166,8 @@ func (f *follower) storedStarts(ctx context.Context) ([]start, error) {
 	return append(starts, start{h.To, false}), nil
 }
 
-// session follows until anything changes or fails. The next one goes on from the last point that it reached.
+// session follows the group until a change or failure. The next session resumes from its last
+// point.
 func (f *follower) session(ctx context.Context, servers func(context.Context) (shards.Servers, error)) (err error) {
 	if f.starts == nil {
 		if f.starts, err = f.storedStarts(ctx); err != nil {
@@ -213,10 +216,12 @@ func (f *follower) goesOn(from start) bool {
 	return len(f.starts) > 0 && f.starts[0].knot() == from.knot()
 }
 
-// start takes the first one that a replica of each shard can go on from; the last one tried is now.
+// start returns the first resume point that a replica of each shard can serve, falling back to the
+// present.
 //
-// If thorough, it waits for every replica, and falls back to a master's backlog. That has the only copy of the last
-// writes after the replicas were synced in full, as happens when the old master sends a PING during a switchover.
+// If thorough, it waits for every replica, and falls back to a master's backlog. That has the only
+// copy of the last writes after a full sync of the replicas, as happens when the old master sends a
+// PING during a switchover.
 func (f *follower) start(ctx context.Context, g *live, thorough bool) (start, []candidate, error) {
 	sources, points, err := g.sources(ctx, thorough)
 	if err != nil {
@@ -242,8 +247,10 @@ func (f *follower) start(ctx context.Context, g *live, thorough bool) (start, []
 	return start{}, nil, errors.New("no replica's backlog reaches back to where its master was a moment ago; raise repl-backlog-size")
 }
 
-// continues is the engine's own rule (replication.c, masterTryPartialResynchronization). To ask and be refused would make it fork.
-// A master must have half of its backlog to spare, so that the answer still holds when the request arrives.
+// continues reports whether c would accept a partial resync from p, as in
+// masterTryPartialResynchronization (replication.c). A refused PSYNC would cause a fork. A master
+// must have half of its backlog to spare, so that the result is still valid when the request
+// arrives.
 func (c candidate) continues(p Position) bool {
 	if c.Role == fleet.RoleMaster && c.Offset-p.Offset > c.BacklogSize/2 {
 		return false
@@ -251,7 +258,7 @@ func (c candidate) continues(p Position) bool {
 	return p.Offset <= c.shares(p.ReplID) && c.Oldest > 0 && p.Offset+1 >= c.Oldest
 }
 
-// shares is up to where its stream is that of a replication id; below 0 where nowhere.
+// shares returns the offset up to which c's stream matches replID, or a negative number.
 func (c candidate) shares(replID string) int64 {
 	switch replID {
 	case c.ReplID:

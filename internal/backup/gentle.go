@@ -8,14 +8,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// leastPace is how many bytes a second a snapshot is read at also where no core is free: its fork must not live for hours.
+// leastPace is the minimum read rate in bytes per second, so that a fork does not last hours on a
+// busy host.
 const leastPace = 32 << 20
 
-// gentle writes on a thread that runs only where nothing else wants to, for as long as that keeps the pace. A snapshot
-// comes no faster than it is read, so the fork that writes it yields too.
+// gentle writes on an idle-priority thread as long as that sustains leastPace. Backpressure also
+// slows the fork that produces the snapshot.
 type gentle struct {
 	to io.Writer
-	// from is closed when the masters' writes are no longer held, which must not take longer for this.
+	// from is closed after the masters' write pause, which yielding must not prolong.
 	from    <-chan struct{}
 	work    chan func()
 	spent   time.Duration
@@ -26,7 +27,7 @@ func gently(to io.Writer, from <-chan struct{}) *gentle {
 	g := &gentle{to: to, from: from, work: make(chan func())}
 	go func() {
 		runtime.LockOSThread()                                                // so the thread ends with this goroutine
-		_ = unix.SchedSetAttr(0, &unix.SchedAttr{Policy: unix.SCHED_IDLE}, 0) // it is as good a backup without
+		_ = unix.SchedSetAttr(0, &unix.SchedAttr{Policy: unix.SCHED_IDLE}, 0) // best effort
 		for f := range g.work {
 			f()
 		}

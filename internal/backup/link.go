@@ -21,30 +21,31 @@ import (
 )
 
 const (
-	// silence is how long a source may say nothing. One that prepares a snapshot sends a newline each second.
+	// silence is the read timeout. A source that is preparing a snapshot sends a newline every
+	// second.
 	silence = 30 * time.Second
-	// watchEvery is also how long a source that is told to end waits for this link at most.
+	// watchEvery is the poll interval, and the longest that a link delays a source's shutdown.
 	watchEvery = 200 * time.Millisecond
 	linkBuffer = 256 << 10
 )
 
-// link poses as a replica of a replica.
+// link is a replication connection to a replica.
 type link struct {
 	stream
 	source *redis.Server
 	conn   net.Conn
-	// ctx ends with the reason why the link does.
+	// ctx is canceled with the reason for closing.
 	ctx     context.Context
 	leave   context.CancelCauseFunc
 	watcher sync.WaitGroup
-	// streaming: it gets what the source's master writes. Else it gets a snapshot, and nothing after that.
+	// streaming selects the replication stream instead of only a snapshot.
 	streaming bool
 	replID    string
 	// bridge is set if the source is a master, whose backlog is read until the log has caught up.
 	bridge bool
 }
 
-// connect goes on from a position, or asks for a snapshot where that is the zero one.
+// connect streams from a position, or requests a snapshot if from is zero.
 func (g *live) connect(ctx context.Context, c candidate, from Position) (_ *link, err error) {
 	source := c.server
 	var dialer redis.Dialer = &net.Dialer{Timeout: silence}
@@ -83,7 +84,7 @@ func (l *link) greet(servers shards.Servers, source redis.Info, from Position) e
 			return err
 		}
 	}
-	// No command is for a replica only, so this look is as late as it can be.
+	// PSYNC cannot be restricted to replicas, so check the role as late as possible.
 	switch p, err := l.source.Point(l.ctx, 0); {
 	case err != nil:
 		return err
@@ -111,10 +112,12 @@ func (l *link) greet(servers shards.Servers, source redis.Info, from Position) e
 	return nil
 }
 
-// introduction has a port, since an older agent puts this address into its report, which could not be read with port 0.
+// introduction returns the REPLCONF handshake. Its port is not 0, which would make an older agent's
+// report unreadable.
 //
-// It tells Valkey the source's own version. Without one, Valkey 9 writes an older RDB format, and aborts the snapshot at
-// the first key that this format cannot hold. Redis and Valkey 7 reject the option.
+// It sends Valkey the source's own version. Without one, Valkey 9 writes an older RDB format, and
+// aborts the snapshot at the first key that this format cannot hold. Redis and Valkey 7 reject the
+// option.
 func introduction(source redis.Info) []string {
 	args := []string{"REPLCONF", "listening-port", "1", "ip-address", redis.BackupHost, "capa", "eof", "capa", "psync2"}
 	if source.Engine == fleet.EngineValkey && !strings.HasPrefix(source.Version, "7.") {
@@ -151,15 +154,15 @@ var errPromoted = errors.New("it was made master meanwhile, and nothing is taken
 
 func (l *link) promoted(p redis.Point) bool { return p.Role != fleet.RoleReplica && !l.bridge }
 
-// watch keeps the link alive, and ends it as soon as the source must be left alone. The engine ends it too when it is
-// promoted, but not where that was just before the PSYNC.
+// watch keeps the link alive, and closes it if the source becomes unsuitable. The engine also
+// closes it on promotion, unless that happened just before the PSYNC.
 func (l *link) watch() {
 	for heard := time.Now(); ; {
-		// It names no offset, so that no WAIT can ever count a backup as a copy. After a snapshot the source closes the
-		// connection, and a word to it then would cost what is not read yet.
-		// A master gets no acknowledgement, because it would count the link towards min-replicas-to-write.
+		// Acknowledge offset 0, so that WAIT never counts a backup as a replica. Skip snapshot
+		// links: the source closes them, and a write would then discard unread data. Skip masters,
+		// which would count the link toward min-replicas-to-write.
 		if l.streaming && !l.bridge {
-			_, _ = l.conn.Write(resp.Command("REPLCONF", "ACK", "0")) // who reads notices a failure
+			_, _ = l.conn.Write(resp.Command("REPLCONF", "ACK", "0")) // the reader detects failures
 		}
 		p, err := l.source.Point(l.ctx, 0)
 		switch {
@@ -181,7 +184,7 @@ func (l *link) watch() {
 	}
 }
 
-// snapshot passes on the answer to a full sync, which comes with its length or with a mark at its end.
+// snapshot copies a full sync payload, which is length-prefixed or ends with a marker.
 func (l *link) snapshot(to io.Writer) error {
 	line, err := l.reply()
 	if err != nil {
@@ -211,7 +214,7 @@ func copyUntil(to io.Writer, in *bufio.Reader, mark []byte) error {
 		if _, err := to.Write(sure); err != nil {
 			return err
 		}
-		_, _ = in.Discard(len(sure)) // they are there
+		_, _ = in.Discard(len(sure)) // already buffered
 		if found {
 			_, err := in.Discard(len(mark))
 			return err
@@ -219,7 +222,7 @@ func copyUntil(to io.Writer, in *bufio.Reader, mark []byte) error {
 	}
 }
 
-// fail says why the link failed, which a read from it does not know.
+// fail replaces a read error with the underlying cause.
 func (l *link) fail(err error) error {
 	if err == nil || errors.Is(err, errLocal) {
 		return err
@@ -235,11 +238,11 @@ func (l *link) fail(err error) error {
 
 func (l *link) close() {
 	l.leave(nil)
-	_ = l.conn.Close() // nothing that counts was written to it
+	_ = l.conn.Close() // nothing to flush
 	l.watcher.Wait()
 }
 
-// patient reads until the other side has been silent for too long.
+// patient is a reader with an idle timeout.
 type patient struct{ conn net.Conn }
 
 func (p patient) Read(b []byte) (int, error) {

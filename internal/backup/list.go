@@ -16,42 +16,43 @@ import (
 // Entry is a backup in a store.
 type Entry struct {
 	ID string `json:"id"`
-	// At is its moment; when it was begun, where its manifest cannot be read.
+	// At is the recovery point, or the start time if the manifest is unreadable.
 	At time.Time `json:"at"`
-	// Size is what it takes in the store.
+	// Size is the stored size in bytes.
 	Size     int64     `json:"size"`
 	Manifest *Manifest `json:"manifest,omitempty"`
 	Proof    *Proof    `json:"proof,omitempty"`
-	// Problem says why it cannot be restored with this key, as far as that shows without reading its pieces.
+	// Problem is why the backup cannot be restored with this key, as far as is known without
+	// reading its pieces.
 	Problem string `json:"problem,omitempty"`
 	// Unreadable is set if Problem is that the store does not return one of its objects. The backup may be intact.
 	Unreadable bool `json:"unreadable,omitempty"`
-	// ProofProblem says why the store does not return its proof.
+	// ProofProblem is why the verification result cannot be read.
 	ProofProblem string `json:"proof_problem,omitempty"`
 
 	problem error
 	files   map[string]store.Object
 }
 
-// Good: nothing is known against it.
+// Good reports whether the backup has no known problem.
 func (e Entry) Good() bool { return e.Problem == "" && (e.Proof == nil || e.Proof.OK) }
 
-// Proven: it is good, and a restore has shown that.
+// Proven reports whether the backup is good and verified by a restore.
 func (e Entry) Proven() bool { return e.Good() && e.Proof != nil }
 
-// Listing is all that a store has of a group.
+// Listing describes a group's stored backups and log.
 type Listing struct {
-	// Backups has the oldest first.
+	// Backups is sorted oldest first.
 	Backups []Entry `json:"backups"`
 	// Windows are the seconds that can be restored, and Gaps the seconds between two windows, which cannot.
 	Windows []Window `json:"windows"`
 	Gaps    []Window `json:"gaps"`
-	// LogProblem says why a part of the log that a backup leads to cannot be read.
+	// LogProblem is why a log part reachable from a backup cannot be read.
 	LogProblem string `json:"log_problem,omitempty"`
 	LogSize    int64  `json:"log_size"`
 }
 
-// List reads each manifest and the names of the log; Backups is cheaper.
+// List returns the backups and recovery windows. Backups is cheaper.
 func (r *Repo) List(ctx context.Context) (l Listing, err error) {
 	if l.Backups, err = r.Backups(ctx); err != nil {
 		return l, err
@@ -79,16 +80,16 @@ func (r *Repo) List(ctx context.Context) (l Listing, err error) {
 	return l, nil
 }
 
-// Backups gives those that have a manifest, the oldest first.
+// Backups returns the backups with a manifest, oldest first.
 func (r *Repo) Backups(ctx context.Context) ([]Entry, error) {
 	backups, _, err := r.folders(ctx)
 	return backups, err
 }
 
-// readers is how many small objects are asked for at once.
+// readers limits concurrent requests for small objects.
 const readers = 8
 
-// folders also gives those without a manifest, of runs that go on or have died.
+// folders is like Backups, but also returns running and interrupted backups.
 func (r *Repo) folders(ctx context.Context) (backups, unfinished []Entry, err error) {
 	objects, err := r.store.List(ctx, r.name(backupsFolder))
 	if err != nil {
@@ -156,7 +157,7 @@ func (r *Repo) read(ctx context.Context, e *Entry) error {
 		e.Proof = &p
 	case errors.Is(err, store.ErrUnreadable):
 		e.ProofProblem = err.Error()
-	case !unreadable(err): // a damaged proof is as good as none
+	case !unreadable(err): // treat a damaged result as missing
 		return err
 	}
 	return nil

@@ -16,16 +16,16 @@ import (
 )
 
 var (
-	// ErrNoReplica: a master has no replica in step.
+	// ErrNoReplica means that a master has no replica in sync.
 	ErrNoReplica = errors.New("no replica is in step, and a master is never made to fork for a backup")
-	// ErrMoving: a key that moves could be in both shards, or in neither.
+	// ErrMoving means that slots are migrating, so keys could be duplicated or missed.
 	ErrMoving = errors.New("slots are moving between shards; try again when that is over")
 )
 
-// catchUp is how long a replica may take to get as far as its master was, and still be in step.
+// catchUp is how far a replica may lag and still count as in sync.
 const catchUp = 3 * time.Second
 
-// live is a group for as long as nobody changes roles.
+// live holds a group's connections, valid until roles change.
 type live struct {
 	servers shards.Servers
 	shards  []liveShard
@@ -57,12 +57,12 @@ func find(ctx context.Context, servers shards.Servers) (*live, error) {
 func (g *live) close() {
 	for _, s := range g.shards {
 		for _, server := range append(s.replicas, s.master) {
-			_ = server.Close() // it was only asked
+			_ = server.Close() // only queried
 		}
 	}
 }
 
-// each does something for all shards at once.
+// each calls f for all shards concurrently.
 func (g *live) each(f func(i int, s liveShard) error) error {
 	errs := make([]error, len(g.shards))
 	var all sync.WaitGroup
@@ -73,7 +73,7 @@ func (g *live) each(f func(i int, s liveShard) error) error {
 	return cmp.Or(errs...)
 }
 
-// look asks all masters at once where they are. They were there at some time before answered.
+// look returns the masters' positions, queried concurrently and all taken before answered.
 func (g *live) look(ctx context.Context, pause time.Duration) (points []redis.Point, answered time.Time, err error) {
 	points = make([]redis.Point, len(g.shards))
 	err = g.each(func(i int, s liveShard) (err error) {
@@ -85,7 +85,7 @@ func (g *live) look(ctx context.Context, pause time.Duration) (points []redis.Po
 	if answered = time.Now(); err != nil || !g.servers.Cluster {
 		return points, answered, err
 	}
-	// A move that was under way at the look still is, or has changed the slots.
+	// A migration during the query is still open or has changed the slots.
 	return points, answered, g.each(func(i int, s liveShard) error {
 		slots, moving, err := s.master.Owns(ctx, points[i])
 		if err == nil && (moving || !slices.Equal(slots, s.slots)) {
@@ -95,14 +95,14 @@ func (g *live) look(ctx context.Context, pause time.Duration) (points []redis.Po
 	})
 }
 
-// The first pause that is tried, and the longest, which is well below any time after which a master counts as down.
+// The range of write pauses to try. The longest is well below any failure timeout.
 const (
 	shortestPause = 20 * time.Millisecond
 	longestPause  = 320 * time.Millisecond
 )
 
-// instant is a look that is true of all masters at once: each answer came while the writes of all were held.
-// A pause is never ended, only waited out: it may be a planned failover's too, and that one has to hold.
+// instant is like look, but takes the positions while all masters are paused, so they are
+// consistent. It lets the pause expire, because unpausing could end a switchover's pause.
 func (g *live) instant(ctx context.Context) ([]redis.Point, time.Time, error) {
 	if len(g.shards) == 1 {
 		return g.look(ctx, 0)
@@ -110,25 +110,25 @@ func (g *live) instant(ctx context.Context) ([]redis.Point, time.Time, error) {
 	for pause := shortestPause; pause <= longestPause; pause *= 2 {
 		sent := time.Now()
 		points, answered, err := g.look(ctx, pause)
-		// A server counts from a time that it noted a little earlier.
+		// Servers time the pause from a slightly stale cached clock.
 		if err != nil || answered.Sub(sent) < pause*3/4 {
 			return points, answered, err
 		}
-		if err := sleep(ctx, 2*pause); err != nil { // so that clients get on between two
+		if err := sleep(ctx, 2*pause); err != nil { // let clients run between pauses
 			return nil, answered, err
 		}
 	}
 	return nil, time.Time{}, fmt.Errorf("the masters did not all answer within %s, so no moment of the whole cluster is known; try again", longestPause*3/4)
 }
 
-// candidate is a replica in step.
+// candidate is a replica in sync.
 type candidate struct {
 	server *redis.Server
 	redis.Point
 }
 
-// inStep waits for the first replica that is as far as its master was, or for each, and gives all that are then.
-// Those that have no child at work come first.
+// inStep waits for one replica to reach the master's position, or for all if each is set. It
+// returns those in sync, listing those without a child process first.
 func (s liveShard) inStep(ctx context.Context, master redis.Point, each bool) ([]candidate, error) {
 	for deadline := time.Now().Add(catchUp); ; {
 		var idle, busy []candidate
@@ -178,7 +178,7 @@ func outOfStep(p, master redis.Point) string {
 	return ""
 }
 
-// sources gives the replicas in step of each shard, and where the masters were before.
+// sources returns each shard's in-sync replicas and the master positions that they reached.
 func (g *live) sources(ctx context.Context, each bool) ([][]candidate, []redis.Point, error) {
 	points, _, err := g.look(ctx, 0)
 	if err != nil {
@@ -191,7 +191,7 @@ func (g *live) sources(ctx context.Context, each bool) ([][]candidate, []redis.P
 	})
 }
 
-// point is a look as the log notes it.
+// point converts master positions to a log point.
 func (g *live) point(second int64, points []redis.Point) point {
 	p := point{Second: second}
 	for i, s := range g.shards {

@@ -10,51 +10,53 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Manifest describes a backup. It is written last: without it there is none.
+// Manifest describes a backup. It is written last, as the commit record.
 type Manifest struct {
 	ID    string `json:"id"`
 	Fleet string `json:"fleet"`
 	Group string `json:"group"`
-	// GroupID tells the group from an earlier or later one of its name.
+	// GroupID distinguishes groups that reused a name.
 	GroupID string `json:"group_id,omitempty"`
-	// Spec is the group's, without anything of a password.
+	// Spec is the group's spec without secrets.
 	Spec fleet.GroupSpec `json:"spec"`
-	// At is the moment that it holds, by the clock of who took it.
+	// At is the recovery point, by the backup host's clock.
 	At     time.Time `json:"at"`
 	Shards []Shard   `json:"shards"`
 }
 
 // Position is a place in the replication stream of a shard.
 type Position struct {
-	// Slots are all of them for a group that is no cluster.
+	// Slots covers all slots if the group is not a cluster.
 	Slots  fleet.Slots `json:"slots"`
 	ReplID string      `json:"repl_id"`
 	Offset int64       `json:"offset"`
 }
 
-// Shard is what a backup has of one master.
+// Shard is the backup of one master's data.
 type Shard struct {
-	// Position is the master's at the backup's moment.
+	// Position is the master's at the recovery point.
 	Position
-	// Source is the replica that wrote the snapshot, with its engine. RDB is the version of the snapshot's format, as
-	// rdb.Aux has it.
+	// Source is the replica that wrote the snapshot, running Engine and Version. RDB is the format
+	// version, as in rdb.Aux.
 	Source  fleet.Addr `json:"source"`
 	Engine  string     `json:"engine"`
 	Version string     `json:"version"`
 	RDB     int        `json:"rdb"`
-	// Keys are those of all databases at the backup's moment. Of them Expiring have an expiry, and Fading have fields with
-	// one; a key can be both. So a restore finds Keys-Expiring keys without an expiry, of which up to Fading may be gone.
+	// Keys counts the keys of all databases at the recovery point. Expiring counts those with a TTL
+	// and Fading those with field TTLs; a key can be both. A restore finds Keys-Expiring keys
+	// without a TTL, minus up to Fading.
 	Keys     int64 `json:"keys"`
 	Expiring int64 `json:"expiring"`
 	Fading   int64 `json:"fading"`
-	// Base is the snapshot. It stands at BaseOffset, with database DB selected, and Tail is the stream from there on.
+	// Base is the snapshot, taken at BaseOffset with DB selected. Tail is the stream after it.
 	Base       []Piece `json:"base"`
 	BaseOffset int64   `json:"base_offset"`
 	DB         int     `json:"db"`
 	Tail       []Piece `json:"tail"`
 }
 
-// Piece is one age file with zstd in it. Size and SHA256 are of that file, Plain is the size of what it holds.
+// Piece is a zstd-compressed, age-encrypted file. Size and SHA256 describe the file; Plain is the
+// original size.
 type Piece struct {
 	Name   string `json:"name,omitempty"`
 	Size   int64  `json:"size"`
@@ -62,15 +64,15 @@ type Piece struct {
 	Plain  int64  `json:"plain"`
 }
 
-// Proof is the outcome of a restore that was made to see whether a backup is good. One that could not be made, for
-// want of an engine or of the store, is no proof of anything.
+// Proof is the result of verifying a backup with a test restore. There is none if the test could
+// not run because the engine or store was unavailable.
 type Proof struct {
 	Backup string    `json:"backup"`
 	At     time.Time `json:"at"`
 	OK     bool      `json:"ok"`
-	// Problem says why not.
+	// Problem is why it failed.
 	Problem string `json:"problem,omitempty"`
-	// Keys were found by this engine.
+	// Keys counts the restored keys.
 	Keys    int64  `json:"keys"`
 	Engine  string `json:"engine,omitempty"`
 	Version string `json:"version,omitempty"`
@@ -83,7 +85,7 @@ func (m *Manifest) pieces() (all []Piece) {
 	return all
 }
 
-// Size is what the backup takes in the store, and what it is when it is unpacked.
+// Size returns the backup's stored and unpacked sizes.
 func (m *Manifest) Size() (stored, plain int64) {
 	for _, p := range m.pieces() {
 		stored, plain = stored+p.Size, plain+p.Plain
@@ -91,7 +93,7 @@ func (m *Manifest) Size() (stored, plain int64) {
 	return stored, plain
 }
 
-// Keys are those of all shards.
+// Keys returns the key count of all shards.
 func (m *Manifest) Keys() (n int64) {
 	for _, s := range m.Shards {
 		n += s.Keys
@@ -99,7 +101,7 @@ func (m *Manifest) Keys() (n int64) {
 	return n
 }
 
-// point is where the log goes on from it.
+// point returns the backup's position in the log.
 func (m *Manifest) point() point {
 	p := point{Second: m.At.Unix()}
 	for _, s := range m.Shards {
@@ -108,10 +110,10 @@ func (m *Manifest) point() point {
 	return p
 }
 
-// stamp is a second in a name.
+// stamp is the time format in names.
 const stamp = "20060102T150405Z"
 
-// newID says when the backup was begun.
+// newID returns an ID that encodes the start time.
 func newID(now time.Time) string {
 	return now.UTC().Format(stamp) + "-" + strings.ToLower(rand.Text()[:4])
 }
@@ -122,7 +124,7 @@ func begun(id string) (time.Time, bool) {
 	return t, err == nil
 }
 
-// public is a spec for a manifest, which is not sealed. What a module is given can be anything.
+// public strips possible secrets, including module arguments, for the unencrypted manifest.
 func public(g fleet.GroupSpec) fleet.GroupSpec {
 	g.Password, g.Config = fleet.PasswordSpec{}, maps.Clone(g.Config)
 	maps.DeleteFunc(g.Config, func(name string, _ []string) bool {

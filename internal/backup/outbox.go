@@ -13,7 +13,7 @@ import (
 
 var errFull = errors.New("the log that waits for the store has filled its room on the local disk")
 
-// outbox has the parts of the log that wait for the store, so that who reads from a replica never does.
+// outbox queues log parts for upload, so that readers never wait for the store.
 type outbox struct {
 	wake chan struct{}
 
@@ -22,7 +22,7 @@ type outbox struct {
 	size  int64
 }
 
-// weight counts a head as a block, so that there is an end to those of an idle group too.
+// weight returns a part's size plus one block, which also bounds an idle group's queue.
 func (h *head) weight() int64 {
 	size := int64(4 << 10)
 	for _, p := range h.Pieces {
@@ -62,12 +62,13 @@ func (o *outbox) sent() {
 	o.heads, o.size = o.heads[1:], o.size-o.heads[0].weight()
 }
 
-// send keeps the order, so that the store's log has no hole at any time. It ends when wake is closed and all is sent.
+// send uploads parts in order, so the stored log never has a hole. It returns once wake is closed
+// and the queue is empty.
 func (f *follower) send(ctx context.Context) {
 	for range f.outbox.wake {
 		for h, ok := f.outbox.first(); ok; h, ok = f.outbox.first() {
 			err := f.Effects.Do(ctx, LabelLog, func(ctx context.Context) error { return f.put(ctx, h) })
-			// Somebody has emptied the spool: the part is lost, and what follows must not wait for it.
+			// If the spool was emptied externally, the part is lost and must not block later ones.
 			lost := errors.Is(err, errLocal) && errors.Is(err, os.ErrNotExist)
 			f.note(func() {
 				if f.storeProblem = err; err == nil {
@@ -110,7 +111,7 @@ func (f *follower) put(ctx context.Context, h head) error {
 func (f *follower) discard(pieces []Piece) {
 	for _, p := range pieces {
 		if p.Name != "" {
-			_ = os.Remove(f.spool.path(p.Name)) // else it goes at the next start
+			_ = os.Remove(f.spool.path(p.Name)) // the next run clears leftovers
 		}
 	}
 }

@@ -8,13 +8,14 @@ import (
 	"time"
 )
 
-// point is where all masters of a group were, in a second.
+// point holds all masters' positions in one second.
 type point struct {
 	Second int64      `json:"second"`
 	Shards []Position `json:"shards"`
 }
 
-// knot is a point in a name. Its sum only grows along a log, so a backup finds its place there without any clock.
+// knot identifies a point in an object name. The sum of offsets only grows, so backups can be
+// located in the log without clocks.
 type knot struct {
 	sum    int64
 	digest string
@@ -33,26 +34,28 @@ func (p point) sameSlots(other point) bool {
 	return slices.EqualFunc(p.Shards, other.Shards, func(a, b Position) bool { return slices.Equal(a.Slots, b.Slots) })
 }
 
-// mark is the beginning of a second: the masters were at these offsets no earlier than that, and at most Slack later.
+// mark holds the masters' offsets, taken at most Slack after the start of Second.
 type mark struct {
 	Second  int64         `json:"second"`
 	Offsets []int64       `json:"offsets"`
 	Slack   time.Duration `json:"slack"`
 }
 
-// head is the first line of a part of the log, which leads all shards from one point to another. The shards' pieces follow it.
+// head is the header line of a log part, which covers all shards between two points. The shards'
+// pieces follow it.
 type head struct {
 	From point `json:"from"`
 	To   point `json:"to"`
-	// Shared: up to these offsets the stream is that of From's replication ids too. They are others after a failover.
+	// Shared holds the offsets up to which From's replication IDs apply. A failover changes the
+	// IDs.
 	Shared []int64 `json:"shared"`
-	// Marks are of the last seconds, one after the other.
+	// Marks covers the last consecutive seconds.
 	Marks []mark `json:"marks"`
-	// Pieces has one for each shard, of size 0 where nothing was written. One may go on beyond To.
+	// Pieces has one entry per shard, of size 0 without writes. A piece may extend past To.
 	Pieces []Piece `json:"pieces"`
 }
 
-// holds: the stream of this shard goes through that position here.
+// holds reports whether the part contains position p of a shard.
 func (h *head) holds(shard int, p Position) bool {
 	from, to := h.From.Shards[shard], h.To.Shards[shard]
 	return from.Offset <= p.Offset && p.Offset <= to.Offset &&
@@ -64,7 +67,7 @@ func (at mark) includes(m *Manifest) bool {
 	return slices.EqualFunc(m.Shards, at.Offsets, func(s Shard, offset int64) bool { return s.Offset <= offset })
 }
 
-// part is what its name says of a part of the log: enough to know which follows which, and which seconds it has.
+// part is the metadata in a log part's name: its place in the chain and the seconds that it covers.
 type part struct {
 	name string
 	size int64

@@ -16,10 +16,10 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// window is how far back the compression looks, and so about the memory that a shard takes.
+// window is the zstd window size, roughly the memory used per shard.
 const window = 1 << 20
 
-// packer writes pieces into a folder of the local disk. A piece begins with its first byte.
+// packer writes pieces to a local directory, creating each on its first byte.
 type packer struct {
 	key secret.Key
 	dir string
@@ -75,7 +75,7 @@ func (p *packer) begin() (err error) {
 	return nil
 }
 
-// end does not sync: who sends a piece of an earlier run checks it first.
+// end closes the current piece. It skips fsync, since a resumed upload verifies pieces.
 func (p *packer) end() error {
 	if p.file == nil {
 		return nil
@@ -86,7 +86,7 @@ func (p *packer) end() error {
 	return err
 }
 
-// take gives the pieces since the last time.
+// take returns the pieces since the last call.
 func (p *packer) take() ([]Piece, error) {
 	err := p.end()
 	done := p.done
@@ -94,7 +94,7 @@ func (p *packer) take() ([]Piece, error) {
 	return done, local(err)
 }
 
-// errLocal: the fault is not the group's, nor the store's.
+// errLocal marks errors of the local disk.
 var errLocal = errors.New("the local disk")
 
 func local(err error) error {
@@ -104,7 +104,7 @@ func local(err error) error {
 	return fmt.Errorf("%w: %w", errLocal, err)
 }
 
-// summing is the checksum of what is written to it.
+// summing is a writer that computes a checksum.
 type summing struct {
 	hash hash.Hash
 	size int64
@@ -119,7 +119,7 @@ func (s *summing) Write(b []byte) (int, error) {
 
 func (s *summing) String() string { return hex.EncodeToString(s.hash.Sum(nil)) }
 
-// check compares it with what a piece should be.
+// check compares the size and checksum with p.
 func (s *summing) check(name string, p Piece) error {
 	switch {
 	case s.size != p.Size:
@@ -134,8 +134,8 @@ func wrongSize(name string, has, want int64) error {
 	return damaged(name, fmt.Sprintf("it has %d bytes, and had %d when it was written", has, want))
 }
 
-// unpack has use read what a piece holds. Only at its end is it known to be the right one, so after an error nothing
-// that use made of it counts.
+// unpack passes a piece's plaintext to use. The checksum is verified afterwards, so on error the
+// caller must discard use's output.
 func (r *Repo) unpack(name string, p Piece, from io.Reader, use func(io.Reader) error) error {
 	sum := newSumming()
 	way := &noting{Reader: io.TeeReader(from, sum)}
@@ -151,14 +151,14 @@ func (r *Repo) unpack(name string, p Piece, from io.Reader, use func(io.Reader) 
 		defer plain.Close()
 		return use(io.LimitReader(plain, p.Plain))
 	}()
-	_, _ = io.Copy(io.Discard, way) // which notes its error
+	_, _ = io.Copy(io.Discard, way) // way records the error
 	if way.err != nil {
 		return fmt.Errorf("reading %s: %w", name, way.err)
 	}
 	return cmp.Or(sum.check(name, p), err)
 }
 
-// noting keeps a reader's error, which those who read through it would make into one of their own.
+// noting records a reader's error, which decoders would replace with their own.
 type noting struct {
 	io.Reader
 	err error

@@ -1,8 +1,9 @@
-// Package backup takes a group's data from its replicas, keeps it in a store, and reads it back.
+// Package backup copies a group's data from its replicas to a store, and reads it back.
 //
-// A backup poses as a replica of a replica. It is a snapshot of each shard, and the little of the replication stream
-// that leads from there to one moment of the whole group. The log is that stream, followed for good, with the masters'
-// offsets at the beginning of each second. docs/guides/backup.md has the names and the format.
+// A backup connects as a replica of a replica. It consists of a snapshot of each shard and the
+// replication stream from there to a point that is consistent across the group. For point-in-time
+// recovery, the log records that stream continuously, with the masters' offsets at the start of
+// each second. See docs/guides/backup.md.
 package backup
 
 import (
@@ -15,13 +16,13 @@ import (
 )
 
 var (
-	// ErrDamaged: something in the store is missing, or is not what was written. To try again does not help.
+	// ErrDamaged means that a stored object is missing or corrupt. Retrying does not help.
 	ErrDamaged = errors.New("damaged")
-	// ErrNone: the store has nothing for the backup or the moment that was asked for.
+	// ErrNone means that the store lacks the requested backup or time.
 	ErrNone = errors.New("no backup")
 )
 
-// The effects.
+// Effect labels.
 const (
 	LabelSync     effect.Label = "backup: ask a replica for its data"
 	LabelPause    effect.Label = "backup: note the masters' offsets"
@@ -35,14 +36,14 @@ const (
 	LabelRemove   effect.Label = "backup: remove from the store"
 )
 
-// Labels are all of them.
+// Labels returns all effect labels.
 func Labels() []effect.Label {
 	return []effect.Label{LabelSync, LabelPause, LabelSpool, LabelReady, LabelPiece, LabelManifest, LabelClear, LabelLog, LabelProof, LabelRemove}
 }
 
-// Repo is what a store has of one group. Several goroutines and processes can use it at once.
+// Repo is one group's data in a store. It is safe for concurrent goroutines and processes.
 type Repo struct {
-	// Effects is for tests that cut.
+	// Effects lets tests inject interruptions.
 	Effects effect.Runner
 
 	store        store.Store
@@ -50,13 +51,13 @@ type Repo struct {
 	key          secret.Key
 }
 
-// Open needs neither Consul nor the group. The key seals for its Recipient, and reads what is sealed for any that it
-// holds (secret.Key.With). The store stays the caller's to close.
+// Open returns a group's repository, without contacting Consul or the group. It encrypts for
+// key.Recipient and decrypts with any key in key (see secret.Key.With). The caller must close s.
 func Open(s store.Store, fleetName, group string, key secret.Key) *Repo {
 	return &Repo{store: s, fleet: fleetName, group: group, key: key}
 }
 
-// The folders of a group, and the files beside a backup's pieces.
+// A group's directories and a backup's metadata files.
 const (
 	backupsFolder = "backups"
 	logFolder     = "log"
@@ -64,5 +65,5 @@ const (
 	proofFile     = "proof.json"
 )
 
-// name is that of an object in the store.
+// name returns an object's name in the store.
 func (r *Repo) name(parts ...string) string { return path.Join(r.fleet, r.group, path.Join(parts...)) }

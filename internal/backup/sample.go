@@ -61,7 +61,7 @@ type history struct {
 	found time.Time
 }
 
-// locate returns how far a shard's writes had come at a sample, or why the sample does not show that.
+// locate returns a shard's write position in a sample, or an error if the sample does not show it.
 func (h history) locate(sm *sample) (serverState, error) {
 	unsettled := fmt.Errorf("%w: %s is no longer the only master of its shard", shards.ErrUnsettled, h.master)
 	at, asked := sm.states[h.master]

@@ -15,7 +15,7 @@ import (
 	"github.com/cenkalti/backoff/v5"
 )
 
-// send brings the pieces that the store lacks there, and then the manifest.
+// send uploads the missing pieces, then the manifest.
 func (r *Repo) send(ctx context.Context, s *spool, m Manifest, stage Stage, o TakeOptions) error {
 	err := r.sendPieces(ctx, s, m, stage, o)
 	if err == nil {
@@ -29,7 +29,8 @@ func (r *Repo) send(ctx context.Context, s *spool, m Manifest, stage Stage, o Ta
 	return nil
 }
 
-// sendPieces goes on until the store lists them all: one who took a slow run for a dead one may have cleared some away.
+// sendPieces repeats until the store lists all pieces, since retention may mistake a slow run for a
+// dead one and delete some.
 func (r *Repo) sendPieces(ctx context.Context, s *spool, m Manifest, stage Stage, o TakeOptions) error {
 	total, _ := m.Size()
 	for range 3 {
@@ -66,7 +67,7 @@ func (r *Repo) sendPiece(ctx context.Context, s *spool, id string, p Piece, rate
 	return r.store.Put(ctx, r.name(backupsFolder, id, p.Name), &paced{ctx: ctx, from: f, rate: rate, began: time.Now(), tell: tell}, p.Size)
 }
 
-// stored gives the sizes of what the store has of a backup.
+// stored returns the sizes of a backup's uploaded objects.
 func (r *Repo) stored(ctx context.Context, id string, o TakeOptions) (map[string]int64, error) {
 	sizes := map[string]int64{}
 	return sizes, retry(ctx, o, func() error {
@@ -78,11 +79,11 @@ func (r *Repo) stored(ctx context.Context, id string, o TakeOptions) (map[string
 	})
 }
 
-// retry gives up at once where a person is needed.
+// retry repeats try with backoff, unless the error needs an operator.
 func retry(ctx context.Context, o TakeOptions, try func() error) error {
 	waits := backoff.NewExponentialBackOff()
 	waits.InitialInterval, waits.MaxInterval = 100*time.Millisecond, 10*time.Second
-	var failed time.Time // not the beginning: one try can take longer than all patience
+	var failed time.Time // from the first failure, since one attempt can outlast Patience
 	for {
 		err := try()
 		if err == nil || errors.Is(err, errLocal) || errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.ENOSPC) {
@@ -100,7 +101,7 @@ func retry(ctx context.Context, o TakeOptions, try func() error) error {
 	}
 }
 
-// paced reads at so many bytes a second; at 0 as fast as it is asked.
+// paced limits reads to rate bytes per second; 0 is unlimited.
 type paced struct {
 	ctx        context.Context
 	from       io.Reader

@@ -13,21 +13,22 @@ import (
 	"github.com/redfleet/redfleet/internal/shards"
 )
 
-// session follows a group through one link for each shard.
+// session follows a group through one link per shard.
 //
-// When a write arrives says little of when it was made. So the masters are asked for their offsets as each second
-// begins, and the links are read up to these: a replica that is behind makes the log late, and no less exact.
+// A write's arrival time does not show when it was made. The masters' offsets are therefore sampled
+// at the start of each second, and the links are read up to them. Replica lag delays the log but
+// does not affect its accuracy.
 type session struct {
 	*follower
 	group     *live
 	links     []*link
 	sieves    []*sieve
 	histories []history
-	// began is when it started to look for the masters, and connected when it had its links.
+	// began is when master discovery started, and connected when all links were open.
 	began, connected time.Time
 	// bridging is set if a link reads from a master. The session then ends as soon as it has caught up.
 	bridging bool
-	// head is of the part that is being written, and looks how many it has.
+	// head is the current part's header, and looks its sample count.
 	head  head
 	looks int
 }
@@ -65,7 +66,7 @@ func (s *session) close() {
 	}
 }
 
-// look is where the masters were, so long after the beginning of the point's second.
+// look holds the masters' positions, taken slack after the start of the second.
 type look struct {
 	point
 	slack time.Duration
@@ -119,7 +120,7 @@ func (s *session) locate(sm *sample) (look, error) {
 	return l, nil
 }
 
-// reach reads all links up to a look, and ends the part where it is due.
+// reach reads all links up to l and ends the part if due.
 func (s *session) reach(ctx context.Context, l look) error {
 	exact := l.slack <= MostSlack && l.Second > s.head.To.Second
 	if len(s.head.Marks) > 0 && (!exact || l.Second != s.head.To.Second+1) {
@@ -140,7 +141,7 @@ func (s *session) reach(ctx context.Context, l look) error {
 	if exact {
 		s.head.Marks = append(s.head.Marks, mark{Second: l.Second, Offsets: offsets, Slack: l.slack})
 	}
-	// Where a clock was set back, no second comes twice.
+	// Never repeat a second, even if the clock jumps back.
 	s.head.To = point{Second: max(l.Second, s.head.To.Second), Shards: l.Shards}
 	if s.looks++; time.Duration(s.looks)*time.Second < cmp.Or(s.o.Every, 5*time.Second) {
 		return nil
@@ -151,7 +152,7 @@ func (s *session) reach(ctx context.Context, l look) error {
 	return errFull
 }
 
-// seal ends the part at the last look that all links reached, and hands it over.
+// seal ends the part at the last point that all links reached, and queues it.
 func (s *session) seal() error {
 	if s.head.From.knot() == s.head.To.knot() {
 		s.drop()
@@ -173,10 +174,10 @@ func (s *session) seal() error {
 	return nil
 }
 
-// drop forgets what was read since the last part.
+// drop discards the unfinished part.
 func (s *session) drop() {
 	for _, v := range s.sieves {
-		pieces, _ := v.take() // nobody will read them
+		pieces, _ := v.take() // discarded anyway
 		s.discard(pieces)
 	}
 }

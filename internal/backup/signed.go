@@ -15,16 +15,16 @@ import (
 	"github.com/redfleet/redfleet/internal/store"
 )
 
-// format is that of all that a store has of a group.
+// format is the version of the storage format.
 const format = 1
 
-// longestSigned keeps a wrong file out of memory; the manifest of a terabyte has 3 MB.
+// longestSigned limits the memory used for a bad file. A 1 TB backup has a 3 MB manifest.
 const longestSigned = 64 << 20
 
-// errNewer: a later redfleet wrote it.
+// errNewer marks an unsupported, newer format.
 var errNewer = errors.New("upgrade redfleet to read it")
 
-// signed is one line of JSON that anybody can read, and that nobody without the key can change or give another name.
+// signed is a line of plaintext JSON whose signature covers its content and object name.
 type signed struct {
 	Format    int             `json:"format"`
 	Key       string          `json:"key"`
@@ -74,7 +74,7 @@ var errMissing = errors.New("it is missing")
 
 func missing(name string) error { return fmt.Errorf("%s is %w: %w", name, ErrDamaged, errMissing) }
 
-// unreadable tells what is wrong with an object from what is wrong with the way to it.
+// unreadable reports whether err concerns one object rather than access to the store.
 func unreadable(err error) bool {
 	return errors.Is(err, ErrDamaged) || errors.Is(err, secret.ErrWrongKey) || errors.Is(err, errNewer) ||
 		errors.Is(err, store.ErrUnreadable)
@@ -110,7 +110,7 @@ func (r *Repo) putSigned(ctx context.Context, name string, content any) error {
 	return r.store.Put(ctx, name, bytes.NewReader(line), int64(len(line)))
 }
 
-// Prove files a proof beside its backup, in the place of an earlier one.
+// Prove stores a verification result with its backup, replacing any earlier one.
 func (r *Repo) Prove(ctx context.Context, p Proof) error {
 	if _, ok := begun(p.Backup); !ok {
 		return fmt.Errorf("%w %q that a proof could be of", ErrNone, p.Backup)

@@ -14,13 +14,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// spool is a folder of the local disk that one run has to itself. All data in it is sealed.
+// spool is a local directory locked by one run. Its data is encrypted.
 type spool struct {
 	dir  string
 	lock *os.File
 }
 
-// openSpool waits for a run that has it. There is one for each group, store and kind of run.
+// openSpool locks the spool for this group, store and kind of run, waiting if needed.
 func (r *Repo) openSpool(ctx context.Context, top, kind string, waiting func()) (*spool, error) {
 	if top == "" {
 		return nil, errors.New("a backup needs a folder on the local disk")
@@ -30,7 +30,7 @@ func (r *Repo) openSpool(ctx context.Context, top, kind string, waiting func()) 
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, local(err)
 	}
-	lock, err := os.Open(dir) //nolint:gosec // the operator names the folder
+	lock, err := os.Open(dir) //nolint:gosec // the operator chooses the directory
 	if err != nil {
 		return nil, local(err)
 	}
@@ -61,7 +61,7 @@ func (s *spool) clear(context.Context) error {
 	return local(err)
 }
 
-// ready notes that the pieces are a whole backup.
+// ready marks the spooled backup as complete.
 func (r *Repo) ready(s *spool, m Manifest) error {
 	line, err := r.sign(manifestFile, m)
 	if err != nil {
@@ -70,7 +70,7 @@ func (r *Repo) ready(s *spool, m Manifest) error {
 	return local(os.WriteFile(s.path(manifestFile), line, 0o600))
 }
 
-// spooled is the backup that an earlier run left, where all of it has survived.
+// spooled returns the backup that an earlier run left, if intact.
 func (r *Repo) spooled(s *spool) (m Manifest, ok bool) {
 	read := func(name string, use func(io.Reader) error) bool {
 		f, err := os.Open(s.path(name))
@@ -80,7 +80,7 @@ func (r *Repo) spooled(s *spool) (m Manifest, ok bool) {
 		defer f.Close()
 		return use(f) == nil
 	}
-	// Its pieces have to be sealed for the key that will sign it.
+	// The pieces must be encrypted for the key that will sign the manifest.
 	alone := Open(r.store, r.fleet, r.group, r.key.Alone())
 	ok = read(manifestFile, func(f io.Reader) error { return alone.readSigned(manifestFile, bufio.NewReader(f), &m) })
 	for _, p := range m.pieces() {

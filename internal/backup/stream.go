@@ -9,24 +9,23 @@ import (
 	"strconv"
 )
 
-// errNoCommand: the bytes are not what a master sends.
 var errNoCommand = errors.New("the replication stream has something that is no command")
 
-// stream reads commands, and knows the replication offset of each. No command has to fit into memory.
+// stream reads commands and tracks their replication offsets. A command need not fit in memory.
 //
-// It reads what a server sends, and what sift made of that: there a line "#123" stands for so many bytes that changed no data.
+// It also reads the output of sift, in which a line "#123" replaces 123 bytes that changed no data.
 type stream struct {
 	in     *bufio.Reader
 	offset int64
-	// head is the beginning of a command, up to its name, and left how many arguments follow.
+	// head holds a command through its name; left counts the remaining arguments.
 	head, name []byte
 	left       int64
 }
 
-// longestName is more than any command has.
+// longestName exceeds any command name.
 const longestName = 1 << 10
 
-// next reads up to the name of the next command, or a line for what was left out: then the name is empty.
+// next reads through the next command's name, or reads a "#" line and leaves name empty.
 func (s *stream) next() error {
 	s.head, s.name, s.left = s.head[:0], nil, 0
 	kind, count, err := s.line()
@@ -56,7 +55,7 @@ func (s *stream) next() error {
 	return err
 }
 
-// line adds one with a number to head.
+// line parses a numeric header line and appends it to head.
 func (s *stream) line() (kind byte, n int64, err error) {
 	line, err := s.in.ReadSlice('\n')
 	if err != nil {
@@ -77,7 +76,7 @@ func (s *stream) line() (kind byte, n int64, err error) {
 
 func (s *stream) is(name string) bool { return bytes.EqualFold(s.name, []byte(name)) }
 
-// pass writes the whole command that next began. Its name is gone then.
+// pass copies the command that next began, and clears name.
 func (s *stream) pass(to io.Writer) error {
 	for rest := int64(0); ; s.left-- {
 		if _, err := to.Write(s.head); err != nil {
@@ -92,7 +91,7 @@ func (s *stream) pass(to io.Writer) error {
 			if _, err := to.Write(part); err != nil {
 				return err
 			}
-			passed, _ := s.in.Discard(len(part)) // they are there
+			passed, _ := s.in.Discard(len(part)) // already buffered
 			rest -= int64(passed)
 		}
 		if s.head, s.name = s.head[:0], nil; s.left == 0 {
@@ -116,14 +115,14 @@ func cutShort(err error) error {
 	return err
 }
 
-// sieve keeps of a server's stream what changes data.
+// sieve filters out commands that change no data.
 type sieve struct {
 	out *packer
-	// dropped are the bytes since the last command that was kept. Those at the end need no line.
+	// dropped counts the bytes since the last kept command. Trailing ones need no "#" line.
 	dropped int64
 }
 
-// sift reads up to an offset that a master had, which is never within a command.
+// sift filters s up to until, a master's offset and thus a command boundary.
 func (v *sieve) sift(s *stream, until int64) error {
 	for s.offset < until {
 		from := s.offset
@@ -153,7 +152,7 @@ func (v *sieve) sift(s *stream, until int64) error {
 	return nil
 }
 
-// take gives what was kept since the last time.
+// take returns the pieces since the last call.
 func (v *sieve) take() ([]Piece, error) {
 	v.dropped = 0
 	return v.out.take()

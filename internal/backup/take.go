@@ -15,37 +15,37 @@ import (
 	"github.com/redfleet/redfleet/internal/shards"
 )
 
-// Group is what a backup is taken of.
+// Group is the group to back up.
 type Group struct {
 	Spec    fleet.GroupSpec
 	ID      string
 	Servers shards.Servers
 }
 
-// TakeOptions say how. Only Spool is needed.
+// TakeOptions configures Take. Only Spool is required.
 type TakeOptions struct {
-	// Spool is a folder of the local disk with room for the whole backup, compressed. All groups can have the same.
+	// Spool is a local directory with space for the compressed backup. Groups can share it.
 	Spool string
-	// Rate is how many bytes a second go to the store at most; 0 is no limit.
+	// Rate limits uploads in bytes per second; 0 is unlimited.
 	Rate int64
-	// Patience is how long a store that fails is tried again; 0 is a minute.
+	// Patience is how long store errors are retried (default 1 minute).
 	Patience time.Duration
-	// PieceSize is how much a piece holds; 0 is 64 MiB.
+	// PieceSize is a piece's uncompressed size (default 64 MiB).
 	PieceSize int64
-	// Gently has the threads that compress prefer a core that nobody else wants. It is not for a daemon: on a
-	// busy machine its garbage collector would wait for these threads, and all else with it.
+	// Gently compresses at idle priority. Daemons must not set it: on a busy host, the garbage
+	// collector would wait for those threads and stall the process.
 	Gently bool
-	// Progress is called often, also by several goroutines at once.
+	// Progress is called often, possibly concurrently.
 	Progress func(Progress)
 }
 
-// Progress is how far a backup has come, in bytes. Total is 0 where it is not known.
+// Progress is a backup's progress in bytes. Total is 0 if unknown.
 type Progress struct {
 	Stage       Stage
 	Done, Total int64
 }
 
-// Stage is what a backup is doing, in words.
+// Stage describes what a backup is doing.
 type Stage string
 
 // The stages.
@@ -63,9 +63,11 @@ func (o TakeOptions) tell(stage Stage, done, total int64) {
 	}
 }
 
-// Take makes a backup of a moment after it was called. One that an earlier run had not sent whole is sent first.
+// Take creates a backup whose recovery point is after the call. It first completes any interrupted
+// upload.
 //
-// It is whole on the local disk before any of it is sent, so the store has no say in how long a replica's fork lives.
+// The backup is fully spooled before it is uploaded, so a slow store cannot prolong a replica's
+// fork.
 func (r *Repo) Take(ctx context.Context, g Group, o TakeOptions) (Manifest, error) {
 	s, err := r.openSpool(ctx, o.Spool, "backup", func() { o.tell(Waiting, 0, 0) })
 	if err != nil {
@@ -81,7 +83,7 @@ func (r *Repo) Take(ctx context.Context, g Group, o TakeOptions) (Manifest, erro
 		return Manifest{}, err
 	}
 	m := Manifest{ID: newID(time.Now()), Fleet: r.fleet, Group: r.group, GroupID: g.ID, Spec: public(g.Spec)}
-	// Nobody forks for a store that is not there.
+	// Check the store before making replicas fork.
 	if _, err := r.stored(ctx, m.ID, o); err != nil {
 		return Manifest{}, err
 	}
@@ -89,7 +91,7 @@ func (r *Repo) Take(ctx context.Context, g Group, o TakeOptions) (Manifest, erro
 		err = r.Effects.Do(ctx, LabelReady, func(context.Context) error { return r.ready(s, m) })
 	}
 	if err != nil {
-		_ = r.Effects.Do(ctx, LabelClear, s.clear) // else the next run does
+		_ = r.Effects.Do(ctx, LabelClear, s.clear) // the next run retries
 		return Manifest{}, err
 	}
 	if err := r.send(ctx, s, m, Sending, o); err != nil {
@@ -98,7 +100,8 @@ func (r *Repo) Take(ctx context.Context, g Group, o TakeOptions) (Manifest, erro
 	return m, r.Effects.Do(ctx, LabelClear, s.clear)
 }
 
-// capture has all replicas begin their snapshots, and then sets the moment: each shard's stream leads to it.
+// capture starts all snapshots, then picks the recovery point and reads each shard's stream up to
+// it.
 func (r *Repo) capture(ctx context.Context, servers shards.Servers, dir string, m *Manifest, o TakeOptions) error {
 	g, err := find(ctx, servers)
 	if err != nil {
@@ -125,7 +128,7 @@ type capture struct {
 	group *live
 	dir   string
 	read  atomic.Int64
-	// begun hears of each snapshot. Known is closed when the manifest has the moment.
+	// begun signals each started snapshot. known is closed once the recovery point is set.
 	begun, known chan struct{}
 }
 
@@ -152,8 +155,8 @@ func (c *capture) moment(ctx context.Context, m *Manifest) error {
 	})
 }
 
-// shard takes the snapshot and the writes up to the moment on a link each. On one link the replica would keep all that is written
-// until the snapshot is read, and give up at its client-output-buffer-limit.
+// shard reads the snapshot and the later writes over separate links. With one link, the replica
+// would buffer the writes during the snapshot and could hit client-output-buffer-limit.
 func (c *capture) shard(ctx context.Context, i int, source candidate, s *Shard) error {
 	both, ctx := errgroup.WithContext(ctx)
 	var base, tail *link

@@ -20,9 +20,9 @@ import (
 	"github.com/redfleet/redfleet/internal/resp"
 )
 
-// Unpack checks each piece of a shard, and makes the folder appendonlydir in dir of them: the snapshot, the commands from
-// there to the moment, and their manifest. An engine from 7.0 on loads it with "appendonly yes", also one that is in no
-// cluster. It writes over nothing, and after an error nothing of it is left.
+// Unpack verifies a shard's pieces and creates dir/appendonlydir with the snapshot, the commands up
+// to the recovery point and an AOF manifest. Engines from 7.0 load it with "appendonly yes", even
+// outside a cluster. Unpack overwrites nothing and cleans up on error.
 func (r *Repo) Unpack(ctx context.Context, f Found, shard int, dir string) (err error) {
 	if shard < 0 || shard >= len(f.Manifest.Shards) {
 		return fmt.Errorf("backup %s has no shard %d", f.Manifest.ID, shard)
@@ -51,7 +51,7 @@ func (r *Repo) Unpack(ctx context.Context, f Found, shard int, dir string) (err 
 }
 
 func create(path string, fill func(io.Writer) error) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600) //nolint:gosec // in a folder that was just made
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600) //nolint:gosec // in a newly created directory
 	if err != nil {
 		return err
 	}
@@ -121,7 +121,7 @@ func (r *Repo) commands(ctx context.Context, f Found, shard int, to io.Writer) e
 	return nil
 }
 
-// fetch reads the small ones at once, since a day has thousands of parts; the others are nil.
+// fetch downloads small parts concurrently, since a day has thousands. Large parts are left nil.
 func (r *Repo) fetch(ctx context.Context, parts []*part) ([][]byte, error) {
 	small := make([][]byte, len(parts))
 	var all errgroup.Group
@@ -180,14 +180,14 @@ func (r *Repo) appendPart(ctx context.Context, a *appender, p *part, fetched []b
 type appender struct {
 	out   io.Writer
 	shard int
-	// offset is how far it has come; open: that is within a transaction.
+	// offset is the current position; open is set inside a transaction.
 	offset int64
 	open   bool
-	// marks are the seconds that have no line yet.
+	// marks are the timestamps not yet written.
 	marks []mark
 }
 
-// append takes what a sieve kept from an offset on: what is new of it, up to another offset.
+// append copies a sieve's output between two offsets, skipping commands already written.
 func (a *appender) append(kept io.Reader, from, until int64) error {
 	s := stream{in: bufio.NewReaderSize(kept, 32<<10), offset: from}
 	for s.offset < until {
@@ -213,7 +213,7 @@ func (a *appender) append(kept io.Reader, from, until int64) error {
 	return nil
 }
 
-// stamp writes the engine's own line for the second of the command at an offset.
+// stamp writes the AOF timestamp annotation for the command at offset.
 func (a *appender) stamp(offset int64) (err error) {
 	var second int64
 	for len(a.marks) > 0 && a.marks[0].Offsets[a.shard] <= offset {
