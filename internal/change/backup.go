@@ -6,10 +6,11 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// RemovesBackups begins the reason of a line that apply asks about.
+// RemovesBackups prefixes the reason of a line for which apply needs confirmation.
 const RemovesBackups = "backups that keep and keep_for do not cover are removed at once"
 
-// onBackup notes changes of the backups, which the coordinator reads from the spec: they need no operation. It gives next without them.
+// onBackup records backup changes and returns next without them. They need no operation, since the
+// coordinator reads them from the spec.
 func (p *Plan) onBackup(old, next fleet.GroupSpec) fleet.GroupSpec {
 	for _, l := range Diff(fleet.GroupSpec{Backup: old.Backup}, fleet.GroupSpec{Backup: next.Backup}) {
 		l.Group, l.Effect, l.Reason = next.Name, Live, "the coordinator goes by it from now on"
@@ -28,7 +29,7 @@ func (p *Plan) onBackup(old, next fleet.GroupSpec) fleet.GroupSpec {
 	return next
 }
 
-// BackupLines are the changes of a group's backups, or of all where none is named.
+// BackupLines returns a group's backup changes, or all if group is empty.
 func (p Plan) BackupLines(group string) (lines []Line) {
 	for _, l := range p.policies {
 		if (group == "" || l.Group == group) && strings.HasPrefix(l.Key, "backup.") {
@@ -38,12 +39,12 @@ func (p Plan) BackupLines(group string) (lines []Line) {
 	return lines
 }
 
-// removes: by this key less is kept than before, or retention begins.
+// removes reports whether the change of key enables or tightens retention.
 func removes(key string, old, next fleet.BackupSpec) bool {
 	switch {
 	case next.Interval() == 0:
 		return false
-	case old.To != next.To: // it can hold backups that commands have made
+	case old.To != next.To: // the new store may hold manual backups
 		return key == "backup.to"
 	case old.Interval() == 0:
 		return key == "backup.every" || key == "backup.at"

@@ -7,7 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// onCertificates notes changes of how a group's are made, which the coordinator reads from the spec. It gives next without them.
+// onCertificates records certificate changes, which the coordinator reads from the spec, and
+// returns next without them.
 func (p *Plan) onCertificates(old, next fleet.GroupSpec) fleet.GroupSpec {
 	for _, l := range Diff(fleet.GroupSpec{Certificates: old.Certificates}, fleet.GroupSpec{Certificates: next.Certificates}) {
 		l.Group, l.Effect, l.Reason = next.Name, Live, "the servers get new certificates"
@@ -23,7 +24,7 @@ func (p *Plan) onCertificates(old, next fleet.GroupSpec) fleet.GroupSpec {
 	return next
 }
 
-// CertificateLines are those changes of a group.
+// CertificateLines returns a group's certificate changes.
 func (p Plan) CertificateLines(group string) []Line {
 	return slices.DeleteFunc(slices.Clone(p.policies), func(l Line) bool { return l.Group != group || !strings.HasPrefix(l.Key, "certificates.") })
 }

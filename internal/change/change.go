@@ -1,7 +1,5 @@
-// Package change is what applying a spec does: it compares the spec with the
-// fleet as it is (which groups are made, which stay, what cannot be done), seals
-// the passwords that come from files, and makes the record that goes to Consul.
-// It writes nothing itself.
+// Package change plans the effect of applying a spec. It compares the spec with the running fleet,
+// encrypts passwords from files, and builds the spec record for Consul. It writes nothing.
 package change
 
 import (
@@ -16,35 +14,35 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// Anew ends the refusal of what cannot be changed of a running group.
+// Anew is the advice appended when a running group cannot be changed in place.
 const Anew = "that cannot change while the group serves. It can be made again over what its disks hold: redfleet group remove, then apply; it is down meanwhile"
 
 // Plan is what applying a spec would do.
 type Plan struct {
-	// Make are the groups to be made, Keep those that stay as they are.
+	// Make lists the groups to create, Keep the unchanged ones.
 	Make, Keep []fleet.GroupSpec
-	// Remake are groups that never served, which are made anew as the spec says now;
-	// Drop those that it leaves out. Data names, by group, the nodes that hold data of
-	// one of these: it is kept, and whoever applies the spec names the group.
+	// Remake and Drop list groups that never served and are recreated or removed. Data maps them to
+	// the nodes with their data; the data is kept, and the operator must confirm the group by name.
 	Remake []fleet.GroupSpec
 	Drop   []string
 	Data   map[string][]string
-	// Set are groups that serve and whose directives change. Until
-	// JudgeSettings they are those that say it in other words.
+	// Set lists serving groups whose directives change. Before JudgeSettings, any textual
+	// difference counts.
 	Set []Set
-	// Reshape are groups that serve and whose shape changes. They are in Keep or in Set too.
+	// Reshape lists shape changes of serving groups. Groups in Reshape, Scale, TLS and Users are
+	// also in Keep or Set.
 	Reshape []Reshape
-	// Scale are clusters that serve and whose size changes. So are they.
+	// Scale lists size changes of serving clusters.
 	Scale []Scale
-	// TLS are the groups that serve and go towards TLS or back, a line each. So are they.
+	// TLS has a line per serving group whose TLS mode changes.
 	TLS []Line
-	// Again are groups whose settings are brought to their servers once more, changed or not.
+	// Again lists groups whose settings are reapplied even if unchanged.
 	Again []string
-	// Users are groups that serve and get the users of the spec. They are in Keep or in Set too.
+	// Users lists serving groups that get the spec's users.
 	Users []string
-	// Restated: a group is again as it is made, and the spec in Consul says otherwise.
+	// Restated is set if the stored spec needs updating even without an operation.
 	Restated bool
-	// Refused says, a line for each group, what cannot be done.
+	// Refused lists the rejected changes, a line per group.
 	Refused []string
 	// Missing are nodes of new groups whose agent has not reported yet.
 	Missing []string
@@ -56,10 +54,9 @@ type Plan struct {
 	policies []Line
 }
 
-// Compare makes the plan. Passwords that come from a file are compared by
-// whoever has the key, and directives by the engine, see JudgeSettings. made are the groups
-// as their goals say that they are: the spec may have been changed past that. again are
-// groups whose settings are to be brought to their servers in any case.
+// Compare plans the change to next. ComparePasswords and JudgeSettings complete the plan, as they
+// need the key and the engine. made holds the groups as deployed, which can differ from the stored
+// spec. again lists groups whose settings must be reapplied.
 func Compare(next fleet.Spec, w fleet.World, made map[string]fleet.GroupSpec, again ...string) Plan {
 	var now fleet.Spec
 	if w.Spec != nil {
@@ -109,14 +106,14 @@ func Compare(next fleet.Spec, w fleet.World, made map[string]fleet.GroupSpec, ag
 	return p
 }
 
-// runsSo: a group that no spec names runs as this one says. Goals do not tell which node
-// was preferred, nor where the password came from, nor anything of backups or users.
+// runsSo reports whether a deployed group matches g, ignoring what goals lack: the preferred
+// node, password source, backups, certificates and users.
 func runsSo(is, g fleet.GroupSpec) bool {
 	is.Prefer, is.Password, is.Backup, is.Certificates = g.Prefer, g.Password, g.Backup, g.Certificates
 	return len(Differences(Folded(is.WithUsersOf(g)), Folded(g))) == 0
 }
 
-// removed: an operator's request that takes the group out is not done yet.
+// removed reports whether the group's removal is pending.
 func removed(w fleet.World, name string) bool {
 	for _, r := range w.Requests {
 		if r.Kind == fleet.RequestRemove && r.Phase != fleet.RequestDone && slices.Contains(r.Groups, name) {
@@ -126,10 +123,10 @@ func removed(w fleet.World, name string) bool {
 	return false
 }
 
-// compare is about a group that serves.
+// compare plans the changes to a serving group.
 func (p *Plan) compare(w fleet.World, old fleet.GroupSpec, made map[string]fleet.GroupSpec, next fleet.GroupSpec) {
-	// Who was preferred counted for the first master alone; what a password file says is
-	// compared by ComparePasswords, wherever it is.
+	// Prefer affects only the initial master. ComparePasswords checks a password file's content,
+	// whatever its path.
 	old.Prefer = next.Prefer
 	p.Restated = p.Restated || (old.Password.File == "") != (next.Password.File == "")
 	old.Password = next.Password
@@ -137,7 +134,7 @@ func (p *Plan) compare(w fleet.World, old fleet.GroupSpec, made map[string]fleet
 	if !known {
 		is = old
 	}
-	is.Prefer, is.Password = next.Prefer, next.Password // which goals do not tell
+	is.Prefer, is.Password = next.Prefer, next.Password // not in goals
 	if is.Topology == fleet.Cluster || next.Topology == fleet.Cluster {
 		if p.scale(w, old, is, next) {
 			return
@@ -166,7 +163,7 @@ func (p *Plan) compare(w fleet.World, old fleet.GroupSpec, made map[string]fleet
 		p.refuse(next.Name, "the spec in Consul says the same, and the group does not run so: "+strings.Join(besideSettings(is, next), "; ")+
 			"; say in the spec how it runs, and apply that")
 	case slices.Contains(p.Again, next.Name) && onlySettings(old, next),
-		w.RolledOut(next.Name) && len(differs) > 0 && onlySettings(old, next), // also where the rollout has not come to it yet
+		w.RolledOut(next.Name) && len(differs) > 0 && onlySettings(old, next), // even if the rollout has not reached the group
 		!w.RolledOut(next.Name) && len(differs) == 0 && !was.Alike(next.WithDurability()):
 		p.Set = append(p.Set, Set{Group: next, was: was})
 	case len(differs) == 0:
@@ -175,7 +172,7 @@ func (p *Plan) compare(w fleet.World, old fleet.GroupSpec, made map[string]fleet
 		id := replacing(w, next.Name)
 		p.refuse(next.Name, fmt.Sprintf("%s; operation %s is to change that, and this spec would take it back without a word: write the new nodes into it, or end that first (redfleet operations abort %s)",
 			strings.Join(differs, "; "), id, id))
-	case known && len(Differences(Folded(is), Folded(next))) == 0: // a change that was not carried out is taken back
+	case known && len(Differences(Folded(is), Folded(next))) == 0: // reverts a change that was never applied
 		p.Keep, p.Restated = append(p.Keep, next), true
 	case onlySettings(old, next):
 		p.Set = append(p.Set, Set{Group: next, was: was})
@@ -184,7 +181,7 @@ func (p *Plan) compare(w fleet.World, old fleet.GroupSpec, made map[string]fleet
 	}
 }
 
-// changing: an operation is on its way to have the group as the spec says already.
+// changing reports whether the group has an open operation.
 func changing(w fleet.World, name string) bool {
 	for _, r := range w.Requests {
 		if r.Phase != fleet.RequestDone && slices.Contains(r.Groups, name) {
@@ -194,8 +191,7 @@ func changing(w fleet.World, name string) bool {
 	return false
 }
 
-// replacing is the operation that is to change the group's nodes, and that can still be aborted; empty
-// where there is none.
+// replacing returns the ID of a node replacement in the group that can still be aborted, or "".
 func replacing(w fleet.World, name string) string {
 	for id, r := range w.Requests {
 		if r.Kind == fleet.RequestReplace && r.Phase == fleet.RequestMade && len(r.Before) > 0 && slices.Contains(r.Groups, name) {
@@ -205,8 +201,8 @@ func replacing(w fleet.World, name string) string {
 	return ""
 }
 
-// besideSettings is what differs between a group as its goals tell it and a spec, beside its
-// directives: a correction that came when the group began to serve was not carried out.
+// besideSettings returns the differences, other than directives, between a deployed group and its
+// spec. They remain if a correction arrived just as the group began serving.
 func besideSettings(is, next fleet.GroupSpec) []string {
 	is, next = Folded(is), Folded(next)
 	is.Config, is.Prefer, is.Password = next.Config, next.Prefer, next.Password
@@ -227,7 +223,7 @@ func (p *Plan) Refuse(group fleet.GroupSpec, why string) {
 	p.refuse(group.Name, why)
 }
 
-// missing are the nodes of new groups on which no agent lives.
+// missing returns the groups' nodes without a live agent.
 func missing(groups []fleet.GroupSpec, w fleet.World) []string {
 	nodes := map[string]bool{}
 	for _, g := range groups {
@@ -240,8 +236,7 @@ func missing(groups []fleet.GroupSpec, w fleet.World) []string {
 	return slices.Sorted(maps.Keys(nodes))
 }
 
-// Differences names each setting of a group that differs, by its key in the
-// spec, with both values. There is no secret in a spec.
+// Differences describes each differing spec key with both values. Specs contain no secrets.
 func Differences(old, next fleet.GroupSpec) []string {
 	var out []string
 	for _, l := range Diff(old, next) {
@@ -257,15 +252,15 @@ func orUnset(v string) string {
 	return v
 }
 
-// settings flattens a group to its keys as in the spec, sentinel.quorum or
-// config.maxmemory. In which order its nodes are named says nothing.
+// settings flattens a group to spec keys such as sentinel.quorum or config.maxmemory, ignoring node
+// order.
 func settings(g fleet.GroupSpec) map[string]string {
 	out := map[string]string{}
 	g.Nodes, g.Sentinel.Nodes = slices.Sorted(slices.Values(g.Nodes)), slices.Sorted(slices.Values(g.Sentinel.Nodes))
 	g.Engine, g.EngineVersion = g.EngineSpec().String(), ""
 	data, err := json.Marshal(g)
 	if err != nil {
-		return out // a GroupSpec has nothing that JSON cannot say
+		return out // cannot happen for a GroupSpec
 	}
 	tree := map[string]any{}
 	dec := json.NewDecoder(bytes.NewReader(data))

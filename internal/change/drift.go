@@ -8,21 +8,21 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// ByHand is a setting that somebody changed on one server or sentinel. It is no line of a plan: it comes and goes
-// without a saved one becoming stale.
+// ByHand is a manually changed setting on one instance. It is not a Line, so it never makes a saved
+// plan stale.
 type ByHand struct {
 	Group string     `json:"group"`
 	Node  string     `json:"node"`
 	Kind  fleet.Kind `json:"kind"`
-	// Is and Want are empty where the node's report does not tell them.
+	// Is and Want are empty if not reported.
 	Name string `json:"name"`
 	Is   string `json:"is"`
 	Want string `json:"want"`
-	// Then is what becomes of it once the spec is applied.
+	// Then describes the effect of applying the spec.
 	Then string `json:"then"`
 }
 
-// ByHand is all of that in the groups that stay.
+// ByHand returns the manual changes in the retained groups.
 func (p Plan) ByHand(w fleet.World) (out []ByHand) {
 	groups, set := map[string]fleet.GroupSpec{}, map[string]bool{}
 	for _, g := range p.Keep {
@@ -52,7 +52,7 @@ func (p Plan) ByHand(w fleet.World) (out []ByHand) {
 	return out
 }
 
-// drifted adds to those with values the others, of which a report has only the names.
+// drifted returns all drifted settings, including those reported without values.
 func drifted(i fleet.InstanceReport) []fleet.Drifted {
 	all := slices.Clone(i.ByHand)
 	if i.Redis == nil {
@@ -80,7 +80,7 @@ func then(g fleet.GroupSpec, kind fleet.Kind, d fleet.Drifted, set bool) string 
 	return "left until the sentinel's next start"
 }
 
-// onDrift notes a changed policy, which is in the next goals and needs no operation. It gives next without that change.
+// onDrift records a change of on_drift, which needs no operation, and returns next without it.
 func (p *Plan) onDrift(w fleet.World, old, next fleet.GroupSpec) fleet.GroupSpec {
 	l := Line{Group: next.Name, Nodes: nodesOf(next), Key: "on_drift", From: cmp.Or(old.OnDrift, fleet.OnDriftLeave),
 		To: cmp.Or(next.OnDrift, fleet.OnDriftLeave), Effect: Live, Reason: "the agents go by it from now on"}

@@ -6,9 +6,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// neverServed: the group forms, or was never begun, so that no client can rely on it and
-// all of it can be made anew. One whose record is missing while agents have something of
-// it is none of these: Consul lost the record (hazard K5).
+// neverServed reports whether the group has not finished forming, so no client relies on it and it
+// can be recreated. It is false if agents have instances whose group record Consul has lost (hazard
+// K5).
 func neverServed(w fleet.World, name string) bool {
 	if rec, recorded := w.Groups[name]; recorded {
 		return rec.Phase != fleet.PhaseServing
@@ -23,7 +23,7 @@ func neverServed(w fleet.World, name string) bool {
 	return true
 }
 
-// adopting: the group is to be taken over as it runs, which was not done yet.
+// adopting reports whether the spec marks the group for adoption.
 func adopting(w fleet.World, name string) bool {
 	if w.Spec == nil {
 		return false
@@ -32,13 +32,12 @@ func adopting(w fleet.World, name string) bool {
 	return marked
 }
 
-// leaves: the goal of the node says that the instance's group is no more.
+// leaves reports whether the node's goal marks the instance as removed.
 func leaves(w fleet.World, node string, id fleet.InstanceID) bool {
 	return slices.ContainsFunc(w.Goals[node].Instances, func(i fleet.InstanceGoal) bool { return i.ID == id && i.Removed })
 }
 
-// correct has a group that never served made anew, where the spec says otherwise than
-// before, or than it is being made.
+// correct recreates a group that never served if next differs from its old spec or its goals.
 func (p *Plan) correct(w fleet.World, old fleet.GroupSpec, made map[string]fleet.GroupSpec, next fleet.GroupSpec) {
 	is, forms := made[next.Name]
 	if len(Differences(old, next)) == 0 && (!forms || len(Differences(Folded(is), Folded(next))) == 0) {
@@ -62,13 +61,13 @@ func (p *Plan) remake(w fleet.World, next fleet.GroupSpec) {
 	p.noteData(w, next.Name)
 }
 
-// Folded is a group as goals tell it: what its durability adds is in its settings.
+// Folded returns g with its durability expanded into directives, as in goals.
 func Folded(g fleet.GroupSpec) fleet.GroupSpec {
 	g.Config, g.Durability, g.MaxLag = g.WithDurability(), fleet.Fast, 0
 	return g
 }
 
-// noteData names the nodes that hold data of a group.
+// noteData records the nodes with a group's data.
 func (p *Plan) noteData(w fleet.World, name string) {
 	held := dataOn(w, name)
 	if len(held) == 0 {

@@ -6,9 +6,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// InUse fills in what a spec leaves to redfleet as the groups have it. After a node was taken out, or
-// replaced, these are no more the sentinels that a new group on the same nodes would get, and a spec
-// that names none means those that there are. named are the groups for which it names some.
+// InUse replaces the default sentinels in next with those in use, which differ after a node was
+// removed or replaced. It skips the groups in named, which list their sentinels explicitly.
 func InUse(next fleet.Spec, w fleet.World, named []string) fleet.Spec {
 	if w.Spec == nil {
 		return next
@@ -30,8 +29,8 @@ func InUse(next fleet.Spec, w fleet.World, named []string) fleet.Spec {
 	return next
 }
 
-// WithSentinelsOf takes a group's sentinels over from how it is, where it is on the same nodes and names
-// none itself.
+// WithSentinelsOf returns g with the deployed group's sentinels, if g has the same nodes and
+// default sentinels.
 func WithSentinelsOf(g, is fleet.GroupSpec) fleet.GroupSpec {
 	if fleet.SameNames(is.Nodes, g.Nodes) && sentinelsByDefault(g) {
 		g.Sentinel.Nodes, g.Sentinel.Quorum = is.Sentinel.Nodes, is.Sentinel.Quorum
@@ -39,7 +38,7 @@ func WithSentinelsOf(g, is fleet.GroupSpec) fleet.GroupSpec {
 	return g
 }
 
-// sentinelsByDefault: the group has the sentinels that it gets where the spec names none.
+// sentinelsByDefault reports whether g has the default sentinels and quorum.
 func sentinelsByDefault(g fleet.GroupSpec) bool {
 	usual := g
 	usual.Sentinel.Nodes, usual.Sentinel.Quorum = nil, 0

@@ -11,28 +11,28 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Effect is what a line of a plan means for those who use the group.
+// Effect is the impact of a plan line on a group's clients.
 type Effect string
 
 // The effects.
 const (
-	// Live: no process that serves ends.
+	// Live stops no serving process.
 	Live Effect = "live"
-	// Restart: servers end and start again.
+	// Restart restarts servers.
 	Restart Effect = "restart"
-	// Failover: the master moves to another node.
+	// Failover moves the master to another node.
 	Failover Effect = "failover"
-	// MovesData: keys are evicted, a new replica gets a copy, or a group is made over data that its nodes hold.
+	// MovesData evicts keys, syncs a new replica, or creates a group over existing data.
 	MovesData Effect = "moves data"
-	// Refused: it cannot be done, and nothing else of the plan is.
+	// Refused blocks the whole plan.
 	Refused Effect = "refused"
 )
 
-// Line is one difference between what runs and what is asked.
+// Line is one difference between the current and desired state.
 type Line struct {
 	Group string   `json:"group"`
 	Nodes []string `json:"nodes"`
-	// Key is as in the spec, and empty for the whole group. An empty From or To is a value that is not set.
+	// Key is a spec key, or empty for the whole group. From and To are empty if unset.
 	Key    string `json:"key"`
 	From   string `json:"from"`
 	To     string `json:"to"`
@@ -40,7 +40,7 @@ type Line struct {
 	Reason string `json:"reason"`
 }
 
-// Change words what becomes different.
+// Change describes the difference.
 func (l Line) Change() string {
 	if l.Key == "" {
 		return l.To
@@ -57,12 +57,12 @@ func (l Line) formatValue(value string) string {
 	return orUnset(value)
 }
 
-// String is the whole line.
+// String formats the whole line.
 func (l Line) String() string {
 	return strings.Join(strings.Fields(fmt.Sprintf("%s %s %s (%s)", l.Group, strings.Join(l.Nodes, ","), l.Change(), l.Effect)), " ")
 }
 
-// Lines are all that the plan changes, by group. initial are the first masters that an operator named.
+// Lines returns all changes, sorted by group. initial holds the operator's initial masters.
 func (p Plan) Lines(w fleet.World, initial map[string]string) []Line {
 	var now fleet.SpecRecord
 	if w.Spec != nil {
@@ -161,7 +161,7 @@ func (s Set) lines(w fleet.World) (lines []Line) {
 	return append(lines, s.moveLines(w, nodes)...)
 }
 
-// Diff gives each key in which two specs of a group differ, without an effect.
+// Diff returns a line, without Effect, for each key that differs.
 func Diff(old, next fleet.GroupSpec) (lines []Line) {
 	a, b := settings(old), settings(next)
 	keys := maps.Clone(a)
@@ -174,7 +174,7 @@ func Diff(old, next fleet.GroupSpec) (lines []Line) {
 	return lines
 }
 
-// DiffSpecs is Diff for whole specs. A group that only one of them has is one line.
+// DiffSpecs is Diff for whole specs. An added or removed group is one line.
 func DiffSpecs(old, next fleet.Spec) []Line {
 	lines, was := []Line{}, map[string]fleet.GroupSpec{}
 	for _, g := range old.WithDefaults().Groups {

@@ -9,16 +9,17 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// ownDirective are those that the admin of one group may set. They are listed, and not the others: each release of an
-// engine has new ones. None names a file, a program or a port, or shares out a machine's memory, cores or disk.
+// ownDirective matches the directives that a group admin may set. It is an allowlist because engine
+// releases add directives. None names a file, binary or port, or allocates a host's memory, cores
+// or disk.
 var ownDirective = regexp.MustCompile(`^(maxmemory-(policy|samples|eviction-tenacity)|lfu-(log-factor|decay-time)|lazyfree-lazy-[a-z-]+|active-expire-effort|` +
 	`timeout|tcp-keepalive|notify-keyspace-events|busy-reply-threshold|lua-time-limit|slowlog-(log-slower-than|max-len)|latency-monitor-threshold|` +
 	`(hash|list|set|zset|stream-node)-max-[a-z-]+|list-compress-depth|hll-sparse-max-bytes)$`)
 
-// oneWord cannot be taken for more than one value, wherever it is written.
+// oneWord matches values that can never be parsed as several.
 var oneWord = regexp.MustCompile(`^([A-Za-z0-9$_.-]*|"")$`)
 
-// BeyondGroup says what of a change is not for the admin of that group alone to make; nothing where all is.
+// BeyondGroup returns why a change exceeds a group admin's permissions, or nil.
 func BeyondGroup(was, next fleet.GroupSpec) (why []string) {
 	var keys []string
 	for _, l := range Diff(WithOwn(was, next), next) {
@@ -39,7 +40,7 @@ func BeyondGroup(was, next fleet.GroupSpec) (why []string) {
 	return why
 }
 
-// WithOwn is a group with those keys of another that its own admin may change.
+// WithOwn returns g with the fields that a group admin may change copied from other.
 func WithOwn(g, other fleet.GroupSpec) fleet.GroupSpec {
 	g.Config, g.Durability, g.MaxLag = other.Config, other.Durability, other.MaxLag
 	return g

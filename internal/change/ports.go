@@ -9,8 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// agentPorts refuses a group that would listen where an agent does: its server
-// there could never start. An agent of an earlier release does not say where.
+// agentPorts refuses a group that needs an agent's own port and so could never start. Older agents
+// do not report their port.
 func (p *Plan) agentPorts(w fleet.World) {
 	groups := slices.Concat(p.Make, p.Remake)
 	for _, r := range p.Reshape {

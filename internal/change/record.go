@@ -11,14 +11,12 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// Key opens and seals the fleet's secrets. It is asked for only when a password
-// comes from a file.
+// Key loads the fleet key. It is called only if a password comes from a file.
 type Key func() (secret.Key, error)
 
-// Record makes the record to write, from the one that is in Consul (nil when
-// none is) and a plan without refusals. changed is false when it would say what
-// is there already. A group that stays keeps its sealed password; a new one has
-// its password sealed here, so that only the ciphertext leaves this machine.
+// Record builds the new spec record from old, which may be nil, and a plan without refusals.
+// changed reports whether it must be written. Existing groups keep their encrypted passwords. New
+// passwords are encrypted here, so that only ciphertext leaves this host.
 func Record(old *fleet.SpecRecord, next fleet.Spec, p Plan, initial map[string]string, key Key) (rec fleet.SpecRecord, changed bool, err error) {
 	rec = fleet.SpecRecord{Format: fleet.Format, Spec: next, Passwords: map[string]string{}, InitialMaster: maps.Clone(initial)}
 	anew := slices.Concat(p.Make, p.Remake)
@@ -73,9 +71,8 @@ func seal(g fleet.GroupSpec, key Key, files secret.Files) (string, error) {
 	return secret.Seal(k.Recipient(), password)
 }
 
-// ComparePasswords refuses, in the plan, each group that stays but whose
-// password file says something else than what was sealed for it. One that never served is
-// made anew with what the file says.
+// ComparePasswords refuses each retained group whose password file differs from the stored
+// password. A group that never served is recreated instead.
 func (p *Plan) ComparePasswords(w fleet.World, key Key) error {
 	if w.Spec == nil {
 		return nil
@@ -103,7 +100,7 @@ func (p *Plan) ComparePasswords(w fleet.World, key Key) error {
 	return nil
 }
 
-// fleetsKey: the key is the fleet's, as far as Consul tells.
+// fleetsKey reports whether key matches the fleet key in Consul, if any.
 func fleetsKey(w fleet.World, key Key) bool {
 	k, err := key()
 	return err == nil && (w.Control == nil || w.Control.Recipient == "" || k.Holds(w.Control.Recipient))
@@ -122,9 +119,9 @@ func samePassword(g fleet.GroupSpec, sealed string, key Key, files secret.Files)
 	return err == nil && was.Equal(is), err
 }
 
-// InitialMasters reads what --initial-master names: GROUP=NODE, or NODE alone
-// where the spec has one group. A group that has elected its master already
-// cannot be told another one, unless that stopped over data that was found since.
+// InitialMasters parses --initial-master values: GROUP=NODE, or NODE if the spec has one group. It
+// rejects a group that has elected its master, unless the election is unconfirmed, as when data was
+// found afterwards.
 func InitialMasters(given []string, next fleet.Spec, w fleet.World) (map[string]string, error) {
 	out := map[string]string{}
 	for _, text := range given {

@@ -16,7 +16,7 @@ func needsStart(changes []Directive) bool {
 	return slices.ContainsFunc(changes, func(d Directive) bool { return !d.Live })
 }
 
-// cannotRoll says why a change that needs starts is refused.
+// cannotRoll returns why a change that needs restarts is refused.
 func (s Set) cannotRoll(w fleet.World) (why []string) {
 	var names []string
 	for _, d := range s.Changes {
@@ -24,7 +24,7 @@ func (s Set) cannotRoll(w fleet.World) (why []string) {
 			names = append(names, d.Name)
 		}
 	}
-	runs := s.Group.WithSettingsOf(fleet.GroupSpec{Config: s.was}) // so does its master, until the end
+	runs := s.Group.WithSettingsOf(fleet.GroupSpec{Config: s.was}) // the master keeps these until the end
 	if but := cmp.Or(CannotRestart(w, s.Group), CannotRestart(w, runs)); but != "" && len(names) > 0 {
 		why = append(why, strings.Join(names, ", ")+" cannot be changed while a server runs, and "+but)
 	}
@@ -34,8 +34,8 @@ func (s Set) cannotRoll(w fleet.World) (why []string) {
 	return why
 }
 
-// CannotRestart says why the servers of a group cannot be started anew one at a time without its clients
-// noticing; empty where they can.
+// CannotRestart returns why a rolling restart that is transparent to clients is impossible for the
+// group, or "".
 func CannotRestart(w fleet.World, g fleet.GroupSpec) string {
 	least, _ := strconv.Atoi(cmp.Or(g.WithDurability().Value("min-replicas-to-write"), g.Config.Value("min-slaves-to-write")))
 	copies, l := g.Copies(), w.Groups[g.Name].Cluster
@@ -66,7 +66,8 @@ func CannotRestart(w fleet.World, g fleet.GroupSpec) string {
 	return ""
 }
 
-// mastersDatabases are those that can hold keys. A rollout that halted at its canary has not changed them.
+// mastersDatabases returns the master's database count, which a rollout halted at its canary has
+// not changed.
 func mastersDatabases(w fleet.World, s Set) int {
 	for _, node := range mastersOf(w, s.Group) {
 		if goal := w.InstanceGoal(node, s.Group.Name, fleet.KindRedis); goal != nil {
@@ -76,7 +77,7 @@ func mastersDatabases(w fleet.World, s Set) int {
 	return databases(s.was)
 }
 
-// usualDatabases is what every engine has by itself.
+// usualDatabases is every engine's default.
 const usualDatabases = 16
 
 func databases(config fleet.Directives) int {
@@ -87,7 +88,7 @@ func databases(config fleet.Directives) int {
 	return n
 }
 
-// restarted are the nodes whose servers a rollout starts anew: those that have other directives.
+// restarted returns the nodes whose servers a rollout restarts.
 func (s Set) restarted(w fleet.World) []string {
 	next := s.Group.WithDurability()
 	return slices.DeleteFunc(serverNodes(w, s.Group), func(node string) bool {

@@ -13,22 +13,22 @@ import (
 	"github.com/redfleet/redfleet/internal/textfile"
 )
 
-// savedFormat is that of the plans that this release writes.
+// savedFormat is the version of the plan format.
 const savedFormat = 1
 
-// maxSavedValues is more than a plan of the largest file size has.
+// maxSavedValues exceeds the JSON values in the largest allowed plan.
 const maxSavedValues = 250_000
 
 // Saved is a plan as `redfleet plan -o json` writes it, and as `redfleet apply` takes it. It holds no secret.
 type Saved struct {
 	Format int    `json:"plan_format"`
 	Fleet  string `json:"fleet"`
-	// ID is the same for the same change of the same state. The audit log names it.
+	// ID is a hash of the request and the state. It appears in the audit log.
 	ID string `json:"id"`
-	// Changes: applying it would write something.
+	// Changes is set if applying would write anything.
 	Changes bool   `json:"changes"`
 	Lines   []Line `json:"lines"`
-	// ByHand are settings that somebody changed on servers and sentinels.
+	// ByHand lists manually changed settings.
 	ByHand []ByHand `json:"by_hand,omitempty"`
 	// Undoes describes the earlier changes that the spec reverses, as an outdated file does.
 	Undoes []string `json:"undoes,omitempty"`
@@ -37,13 +37,13 @@ type Saved struct {
 	Asked    Asked    `json:"asked"`
 	// Placement explains the nodes of groups that the spec asks for by label.
 	Placement []fleet.Choice `json:"placement,omitempty"`
-	// State is what the plan was made for, each fact by the words that name it.
+	// State holds the facts that the plan assumes, keyed by description.
 	State map[string]string `json:"state"`
 }
 
-// Asked is what an operator gave.
+// Asked is the operator's input.
 type Asked struct {
-	// Spec is its text, with every default written out.
+	// Spec is the spec text, with defaults expanded.
 	Spec string `json:"spec"`
 	// InitialMaster, Settings and Rollout are the flags.
 	InitialMaster []string      `json:"initial_master,omitempty"`
@@ -55,18 +55,18 @@ type Asked struct {
 	EndClearClients bool `json:"end_clear_clients,omitempty"`
 }
 
-// Save puts a plan beside the state that it was made for.
+// Save combines a plan with the state that it assumes.
 func Save(name string, p Plan, w fleet.World, initial map[string]string, asked Asked, changes bool) Saved {
 	lines := p.Lines(w, initial)
 	s := Saved{Format: savedFormat, Fleet: name, Changes: changes, Lines: lines, ByHand: p.ByHand(w), WaitsFor: append([]string{}, p.Missing...), Asked: asked, State: stateOf(w, lines)}
-	text, _ := json.Marshal([]any{s.Asked, s.State}) // texts and numbers alone
+	text, _ := json.Marshal([]any{s.Asked, s.State}) // cannot fail
 	sum := sha256.Sum256(text)
 	s.ID = fmt.Sprintf("%x", sum[:6])
 	return s
 }
 
-// stateOf is the fleet's identity and its whole spec, and of the groups that the lines change their identities and
-// what is under way in them.
+// stateOf returns the fleet ID, a hash of each group's spec, and the IDs and open operations of the
+// groups in lines.
 func stateOf(w fleet.World, lines []Line) map[string]string {
 	state := map[string]string{}
 	if w.Control != nil {
@@ -74,7 +74,7 @@ func stateOf(w fleet.World, lines []Line) map[string]string {
 	}
 	if w.Spec != nil {
 		for _, g := range w.Spec.Spec.Groups {
-			text, _ := json.Marshal(g) // texts and numbers alone
+			text, _ := json.Marshal(g) // cannot fail
 			sum := sha256.Sum256(text)
 			state["the spec of group "+g.Name] = fmt.Sprintf("%x", sum[:8])
 		}
@@ -93,10 +93,10 @@ func stateOf(w fleet.World, lines []Line) map[string]string {
 	return state
 }
 
-// IsSaved tells a saved plan from a spec: no TOML begins with a brace.
+// IsSaved reports whether text is a saved plan. TOML never starts with a brace.
 func IsSaved(text []byte) bool { return bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) }
 
-// ReadSaved reads what Save gave.
+// ReadSaved parses a saved plan.
 func ReadSaved(name string, text []byte) (Saved, error) {
 	var s Saved
 	if textfile.CountJSONValues(text) > maxSavedValues {
@@ -114,7 +114,7 @@ func ReadSaved(name string, text []byte) (Saved, error) {
 	return s, nil
 }
 
-// Moved names each thing in which the world, and the lines that would be planned now, differ from the saved plan.
+// Moved describes how the current state and plan lines differ from the saved ones.
 func (s Saved) Moved(w fleet.World, lines []Line) (found []string) {
 	now := stateOf(w, s.Lines)
 	facts := maps.Clone(now)
@@ -137,7 +137,7 @@ func (s Saved) Moved(w fleet.World, lines []Line) (found []string) {
 	return slices.Concat(found, only("planned, and not so any more: ", s.Lines, lines), only("not planned: ", lines, s.Lines))
 }
 
-// only words the lines of one list that the other does not have.
+// only formats the lines of these that are not in others.
 func only(lead string, these, others []Line) (found []string) {
 	known := map[string]bool{}
 	for _, l := range others {

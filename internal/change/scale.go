@@ -8,25 +8,25 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Scale is a cluster that serves and whose shards, replicas, instances or nodes change.
+// Scale is a change to a serving cluster's shards, replicas, instances or nodes.
 type Scale struct {
 	// Was is the cluster as it runs.
 	Group, Was fleet.GroupSpec
-	// Does is what JudgeScales found that it comes to.
+	// Does is the effect predicted by JudgeScales.
 	Does Scaling
-	// Rolled is as that of a Reshape.
+	// Rolled is as in Reshape.
 	Rolled bool
 }
 
-// Scaling is what a change of a cluster's size does. Instances are named as in n1:6380.
+// Scaling is the effect of a Scale. Instance names have the form n1:6380.
 type Scaling struct {
 	Refused  []string
 	Come, Go []string
-	// Slots is how many move, Failovers how many masters.
+	// Slots and Failovers count the slots and masters that move.
 	Slots, Failovers int
 }
 
-// anewCluster ends the refusal of what cannot be changed of a running cluster.
+// anewCluster replaces Anew for clusters.
 const anewCluster = "that cannot change while the cluster serves. Make a second group beside it, copy the keys there, and remove this one: redfleet group remove"
 
 func anew(g fleet.GroupSpec) string {
@@ -36,7 +36,8 @@ func anew(g fleet.GroupSpec) string {
 	return Anew
 }
 
-// fixedInCluster says why a cluster, or a group that is to be one, cannot get a shape in place; empty where it can.
+// fixedInCluster returns why a change to, from or within the cluster topology is impossible in
+// place, or "".
 func fixedInCluster(is, next fleet.GroupSpec) string {
 	if is.Topology != next.Topology {
 		return fmt.Sprintf("topology is %s, not %s: the servers of a cluster keep their keys by slots, and clients speak to them in another way. "+
@@ -50,15 +51,15 @@ func fixedInCluster(is, next fleet.GroupSpec) string {
 	return ""
 }
 
-// scale notes a change of a cluster's size: from how it runs, which the spec in Consul may be ahead of. It tells whether
-// the group is refused.
+// scale records a size change relative to the running cluster, since the stored spec may be ahead.
+// It reports whether the group is refused.
 func (p *Plan) scale(w fleet.World, old, is, next fleet.GroupSpec) (refused bool) {
 	if why := fixedInCluster(is, next); why != "" {
 		p.refuse(next.Name, why)
 		return true
 	}
 	l := w.Groups[next.Name].Cluster
-	unfinished := l != nil && slices.ContainsFunc(l.Seats(), func(s fleet.Seat) bool { return s.Leaves }) // also where its operation was lost
+	unfinished := l != nil && slices.ContainsFunc(l.Seats(), func(s fleet.Seat) bool { return s.Leaves }) // even if its operation was lost
 	switch {
 	case old.SameSize(next) && len(openIn(w, next.Name, fleet.RequestScale)) > 0:
 	case !is.SameSize(next) || unfinished:
@@ -69,7 +70,7 @@ func (p *Plan) scale(w fleet.World, old, is, next fleet.GroupSpec) (refused bool
 	return false
 }
 
-// JudgeScales holds each change of size against the cluster as it is now.
+// JudgeScales validates each size change against the current cluster.
 func (p *Plan) JudgeScales(foresee func(want fleet.GroupSpec) Scaling) {
 	for i, s := range p.Scale {
 		if p.Scale[i].Does = foresee(s.Group); len(p.Scale[i].Does.Refused) > 0 {
@@ -81,7 +82,7 @@ func (p *Plan) JudgeScales(foresee func(want fleet.GroupSpec) Scaling) {
 	})
 }
 
-// ScaleLines are those of one group; none where its size stays.
+// ScaleLines returns a group's size changes, if any.
 func (p Plan) ScaleLines(group string) []Line {
 	if at := slices.IndexFunc(p.Scale, func(s Scale) bool { return s.Group.Name == group }); at >= 0 {
 		return p.Scale[at].Lines()
@@ -89,7 +90,7 @@ func (p Plan) ScaleLines(group string) []Line {
 	return nil
 }
 
-// Lines are the keys that change, each with all that the change does.
+// Lines returns a line per changed key, each with the combined effect.
 func (s Scale) Lines() []Line {
 	lines := Diff(s.Was, s.Was.WithSizeOf(s.Group))
 	if len(lines) == 0 {

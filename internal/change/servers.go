@@ -7,7 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// serverNodes are those that run a group's servers, by name. A cluster may have a seat on only some of its nodes.
+// serverNodes returns the nodes that run a group's servers, sorted. A cluster may use only some of
+// its nodes.
 func serverNodes(w fleet.World, g fleet.GroupSpec) []string {
 	if l := w.Groups[g.Name].Cluster; l != nil {
 		return l.Seated()
@@ -15,16 +16,15 @@ func serverNodes(w fleet.World, g fleet.GroupSpec) []string {
 	return slices.Sorted(slices.Values(g.Nodes))
 }
 
-// serversOf are a group's in a report.
 func serversOf(r fleet.Report, group string) []fleet.InstanceReport {
 	return slices.DeleteFunc(slices.Clone(r.Instances), func(i fleet.InstanceReport) bool { return i.Group != group || i.Kind != fleet.KindRedis })
 }
 
-// mastersOf are the nodes whose living agents say that they run the master, or that of a shard; none where there is
-// not just one, or a shard lacks its own.
+// mastersOf returns the nodes whose live agents report a master. It returns nil unless there is
+// exactly one or, in a cluster, every shard has one.
 func mastersOf(w fleet.World, g fleet.GroupSpec) (nodes []string) {
 	l, shards := w.Groups[g.Name].Cluster, map[int]bool{}
-	for _, node := range slices.Sorted(maps.Keys(w.Reports)) { // the spec may take it out
+	for _, node := range slices.Sorted(maps.Keys(w.Reports)) { // the new spec may omit the master's node
 		for _, rep := range serversOf(w.Reports[node].Report, g.Name) {
 			if !w.Reports[node].Alive || rep.Redis == nil || rep.Redis.Role != fleet.RoleMaster {
 				continue
@@ -42,7 +42,7 @@ func mastersOf(w fleet.World, g fleet.GroupSpec) (nodes []string) {
 	return slices.Compact(nodes)
 }
 
-// moveLines say which masters move for the restart of some nodes' servers.
+// moveLines returns the switchovers needed to restart the given nodes.
 func (s Set) moveLines(w fleet.World, restarted []string) []Line {
 	l := Line{Group: s.Group.Name, To: "the master moves", Effect: Failover, Reason: s.whyMove("it restarts last, as a replica")}
 	if s.Group.Topology == fleet.Cluster {
@@ -55,7 +55,7 @@ func (s Set) moveLines(w fleet.World, restarted []string) []Line {
 	return []Line{l}
 }
 
-// nodeTimeout is the change of that of a cluster, which its servers take as they do a directive.
+// nodeTimeout returns a change of a cluster's node timeout, which is applied like a directive.
 func nodeTimeout(w fleet.World, g fleet.GroupSpec) []Directive {
 	l := w.Groups[g.Name].Cluster
 	if l == nil || l.Cluster.NodeTimeout == g.Cluster.NodeTimeout {
@@ -66,7 +66,7 @@ func nodeTimeout(w fleet.World, g fleet.GroupSpec) []Directive {
 
 const keyNodeTimeout = "cluster.node_timeout"
 
-// key is where a spec has it.
+// key returns the directive's spec key.
 func (d Directive) key() string {
 	if d.Name == keyNodeTimeout {
 		return d.Name
@@ -74,7 +74,7 @@ func (d Directive) key() string {
 	return "config." + d.Name
 }
 
-// CannotSwitchTogether says why a group's masters cannot switch in the window of a rollout; empty where they can.
+// CannotSwitchTogether returns why a group cannot use a rollout's switchover window, or "".
 func CannotSwitchTogether(g fleet.GroupSpec, how fleet.Rollout) string {
 	if how.MastersTogether == 0 || g.Topology != fleet.Cluster {
 		return ""
@@ -82,7 +82,7 @@ func CannotSwitchTogether(g fleet.GroupSpec, how fleet.Rollout) string {
 	return "the masters of a cluster move node by node, and not in one window; leave out --masters-together, or give the cluster a rollout of its own"
 }
 
-// JudgeRollout holds the groups that need one against how it is to go. It comes after JudgeSettings.
+// JudgeRollout validates how for the groups that need a rollout. Call it after JudgeSettings.
 func (p *Plan) JudgeRollout(how fleet.Rollout) {
 	p.Set = slices.DeleteFunc(p.Set, func(s Set) bool {
 		why := CannotSwitchTogether(s.Group, how)

@@ -13,39 +13,39 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// Judge lets an engine, by its name in a spec, say what it makes of configs.
+// Judge validates configs with the engine of the given spec name.
 type Judge func(ctx context.Context, name string, configs ...fleet.Directives) ([]engine.Verdict, error)
 
-// Usual tells the values that a new server of an engine has where no config sets them.
+// Usual returns an engine's default settings.
 type Usual func(ctx context.Context, name string) (map[string]string, error)
 
-// Set is a group that serves and whose directives change.
+// Set is a change to a serving group's directives.
 type Set struct {
 	Group fleet.GroupSpec
 	// Changes names each directive with its values before and after.
 	Changes []Directive
-	// Rolls: its servers get them by a start, one at a time, and not while they run.
+	// Rolls is set if the change needs a rolling restart.
 	Rolls bool
-	// Upgrade is there where the engine changes too.
+	// Upgrade is set if the engine changes too.
 	Upgrade *Upgrade
-	// Evicts says why the change can cost keys at once; empty where it cannot.
+	// Evicts, if set, is why the change can evict keys immediately.
 	Evicts string
 
 	was fleet.Directives
-	// forms: it never served, and is made anew where the engine takes the two for different.
+	// forms is set if the group never served, so a real difference recreates it.
 	forms bool
-	// restated: the spec in Consul says otherwise than it is made.
+	// restated is set if the stored spec differs from the goals.
 	restated bool
 }
 
-// Directive is one that changes, in the engine's own words. An empty value is that of a new server.
+// Directive is a changed directive, as normalized by the engine. An empty value means the default.
 type Directive struct {
 	Name, From, To string
-	// Live: the engine can change it while it runs.
+	// Live is set if no restart is needed.
 	Live bool
 }
 
-// String has both values.
+// String formats both values.
 func (d Directive) String() string {
 	text := d.Name + " " + cmp.Or(d.To, "as on a new server")
 	if d.From != "" {
@@ -54,14 +54,13 @@ func (d Directive) String() string {
 	return text
 }
 
-// onlySettings: nothing differs but directives, and the durability, which stands for some.
+// onlySettings reports whether the specs differ only in settings, including durability.
 func onlySettings(old, next fleet.GroupSpec) bool {
 	return len(Differences(old.WithSettingsOf(next), next)) == 0
 }
 
-// JudgeSettings has the engine of each group whose directives differ say what that means:
-// nothing, where it takes both for the same; a change that its servers can make while
-// they run; or one that takes a rollout. So does any change of a group that a rollout has already.
+// JudgeSettings uses each group's engine to classify differing directives as equivalent, a live
+// change or a rollout. Any change to a group with an open rollout also needs a rollout.
 func (p *Plan) JudgeSettings(ctx context.Context, w fleet.World, judge Judge, usual Usual) {
 	for _, s := range p.Set {
 		s.was = redisconf.OneName(s.was)
@@ -79,7 +78,7 @@ func (p *Plan) JudgeSettings(ctx context.Context, w fleet.World, judge Judge, us
 		adopted := w.Groups[s.Group.Name].Adopted != nil
 		var refused []string
 		s.Changes, refused = compareSettings(verdicts[0], verdicts[1], adopted, nil)
-		if (len(refused) > 0 || needsStart(s.Changes)) && !adopted { // a value may be the one that the servers have anyhow
+		if (len(refused) > 0 || needsStart(s.Changes)) && !adopted { // a value may equal the default
 			if values, err := usual(ctx, s.Group.EngineSpec().String()); err == nil {
 				s.Changes, refused = compareSettings(verdicts[0], verdicts[1], adopted, values)
 			}
@@ -103,7 +102,8 @@ func (p *Plan) JudgeSettings(ctx context.Context, w fleet.World, judge Judge, us
 	p.Set, p.judged = p.judged, nil
 }
 
-// judgeForming: without an engine to ask, other words mean another group.
+// judgeForming recreates a forming group unless the engine confirms that its directives are
+// equivalent.
 func (p *Plan) judgeForming(w fleet.World, s Set, verdicts []engine.Verdict, err error) {
 	if err == nil && notTaken(verdicts[0], s.was) == nil && len(nodeTimeout(w, s.Group)) == 0 {
 		if changes, refused := compareSettings(verdicts[0], verdicts[1], false, nil); len(changes)+len(refused) == 0 {
@@ -117,7 +117,7 @@ func (p *Plan) judgeForming(w fleet.World, s Set, verdicts []engine.Verdict, err
 	p.Missing = slices.Compact(p.Missing)
 }
 
-// notTaken: the engine does not take a directive, which is then in no comparison.
+// notTaken returns an error for a rejected directive, which a comparison would miss.
 func notTaken(v engine.Verdict, config fleet.Directives) error {
 	for _, name := range config.Names() {
 		if v.Refused(name) {
@@ -127,9 +127,8 @@ func notTaken(v engine.Verdict, config fleet.Directives) error {
 	return nil
 }
 
-// compareSettings compares by the engine's own names and values. What is taken out of the config
-// goes back to what a new server has, but on adopted servers, which keep what they had of their
-// own. usual are values that servers have where no config sets them.
+// compareSettings compares normalized names and values. A removed directive reverts to its default,
+// except on adopted servers, which keep their own values. usual holds the engine's defaults.
 func compareSettings(was, is engine.Verdict, adopted bool, usual map[string]string) (changes []Directive, refused []string) {
 	before, after := map[string]engine.Setting{}, map[string]engine.Setting{}
 	for _, s := range was.Settings {
@@ -164,13 +163,12 @@ func compareSettings(was, is engine.Verdict, adopted bool, usual map[string]stri
 	return changes, refused
 }
 
-// ofSeveralLines: it has no one value that a new server has, or one that follows maxmemory.
+// ofSeveralLines reports whether a directive's default has several values or depends on maxmemory.
 func ofSeveralLines(name string) bool {
 	return slices.Contains([]string{"save", "client-output-buffer-limit", "repl-backlog-size"}, redisconf.Canonical(name))
 }
 
-// ignored tells a directive that the engine takes and does nothing with, such as
-// lua-replicate-commands; one that is not there is like it.
+// ignored reports whether a directive is absent or a no-op, like lua-replicate-commands.
 func ignored(s engine.Setting) bool { return s.Value == "" && !s.Live }
 
 func quoted(value string) string {
@@ -189,8 +187,7 @@ func valueOf(v engine.Verdict, name string) string {
 	return ""
 }
 
-// evictsFull tells where a master that has no memory for a write would make some by evicting
-// keys, which it may not now.
+// evictsFull returns a warning if policy would make a master that is out of memory start evicting.
 func evictsFull(w fleet.World, group, policy string) string {
 	if policy == "" || policy == "noeviction" {
 		return ""
@@ -205,8 +202,7 @@ func evictsFull(w fleet.World, group, policy string) string {
 	return ""
 }
 
-// evicts tells where keys can go: with less maxmemory than before, and where somebody gave
-// a server another one by hand, which this takes back.
+// evicts returns a warning if the change lowers maxmemory or reverts a manual change of it.
 func evicts(w fleet.World, group, was, will string) string {
 	if redisconf.LessMemory(was, will) {
 		return "maxmemory is smaller than before: what is above it is evicted at once, or writes are refused, as maxmemory-policy says"

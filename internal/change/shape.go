@@ -10,21 +10,21 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Reshape is a group that serves and whose members, sentinels' settings or service change.
+// Reshape is a change to a serving group's members, Sentinel settings or service.
 type Reshape struct {
 	// Was is the group as it runs.
 	Group, Was fleet.GroupSpec
-	// Moves is the node from which its master is moved first; empty for none.
+	// Moves is the node that the master must leave first, if any.
 	Moves string
-	// Rolled: a rollout has the group already. One that takes over from that goes first, or a new replica would get
-	// the directives for which it may have halted.
+	// Rolled is set if the group has an open rollout. A rollout that replaces it runs first, so
+	// that a new replica does not get directives that may have halted it.
 	Rolled bool
 }
 
-// Foresee says what speaks against a change of shape, and the node from which the master has to be moved.
+// Foresee returns the objections to a shape change, and the node that the master must leave.
 type Foresee func(w fleet.World, is, want fleet.GroupSpec) (refused []string, moves string)
 
-// fixed says why a group cannot get a shape in place; empty where it can.
+// fixed returns why a shape change is impossible in place, or "".
 func fixed(is, next fleet.GroupSpec) string {
 	a, b := is.Sentinel, next.Sentinel
 	var why []string
@@ -52,13 +52,13 @@ func fixed(is, next fleet.GroupSpec) string {
 	return strings.Join(why, "; ") + "; " + Anew
 }
 
-// reshape notes a change of shape: from how the group runs, which the spec in Consul may be ahead of. It tells
-// whether the group is refused.
+// reshape records a shape change relative to the running group, since the stored spec may be ahead.
+// It reports whether the group is refused.
 func (p *Plan) reshape(w fleet.World, old, is, next fleet.GroupSpec) (refused bool) {
 	reshaping, replacing := openIn(w, next.Name, fleet.RequestReshape), openIn(w, next.Name, fleet.RequestReplace)
 	underWay := len(reshaping)+len(replacing) > 0
 	m := w.Groups[next.Name].Members
-	unfinished := len(reshaping) > 0 || m != nil && m.Joining != nil // also where its operation was lost
+	unfinished := len(reshaping) > 0 || m != nil && m.Joining != nil // even if its operation was lost
 	if old.SameShape(next) && underWay || is.SameShape(next) && !unfinished {
 		return false
 	}
@@ -90,7 +90,7 @@ func openIn(w fleet.World, group string, kind fleet.RequestKind) (out []fleet.Re
 	return out
 }
 
-// JudgeShapes holds each change of shape against the group as it is now. It comes after JudgeSettings.
+// JudgeShapes validates each shape change against the current group. Call it after JudgeSettings.
 func (p *Plan) JudgeShapes(w fleet.World, made map[string]fleet.GroupSpec, foresee Foresee) {
 	for _, s := range p.Set {
 		if is, runs := made[s.Group.Name]; runs {
@@ -110,11 +110,11 @@ func (p *Plan) JudgeShapes(w fleet.World, made map[string]fleet.GroupSpec, fores
 	})
 }
 
-// stopsWrites: live settings come before a change of members and a rollout after it, or before it where the group
-// is in one already. In between the master would want more replicas than it has.
+// stopsWrites returns a refusal if the master would have too few replicas between a settings change
+// and a member change. Live settings apply first; a rollout runs last, unless one is already open.
 func (s Set) stopsWrites(is fleet.GroupSpec, rolled bool) string {
 	least := func(g fleet.GroupSpec) int {
-		n, _ := strconv.Atoi(g.WithDurability().Value("min-replicas-to-write", "min-slaves-to-write")) // not set: 0
+		n, _ := strconv.Atoi(g.WithDurability().Value("min-replicas-to-write", "min-slaves-to-write")) // 0 if unset
 		return n
 	}
 	switch {
@@ -127,12 +127,12 @@ func (s Set) stopsWrites(is fleet.GroupSpec, rolled bool) string {
 	return ""
 }
 
-// Reshapes tells whether the plan changes the shape of a group.
+// Reshapes reports whether the plan changes a group's shape.
 func (p Plan) Reshapes(group string) bool {
 	return slices.ContainsFunc(p.Reshape, func(r Reshape) bool { return r.Group.Name == group })
 }
 
-// Lines are the changes in the order in which they are made.
+// Lines returns the changes in execution order.
 func (r Reshape) Lines() (lines []Line) {
 	is, next := r.Was, r.Group
 	add := func(nodes []string, to string, effect Effect, reason string) {
@@ -171,7 +171,7 @@ func (r Reshape) Lines() (lines []Line) {
 	return lines
 }
 
-// less are the names of one list that the other does not have, sorted.
+// less returns these minus others, sorted.
 func less(these, others []string) []string {
 	return slices.DeleteFunc(slices.Sorted(slices.Values(these)), func(name string) bool { return slices.Contains(others, name) })
 }

@@ -8,7 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// site notes other servers of the other site, which are in the next goals and need no operation. It gives next without that change.
+// site records a change of the other site's servers, which needs no operation, and returns next
+// without it.
 func (p *Plan) site(w fleet.World, old, next fleet.GroupSpec) fleet.GroupSpec {
 	want, is := next.Site, w.Site(next.Name)
 	next.Site = old.Site
@@ -54,7 +55,7 @@ func unmoved(rec fleet.Group) bool {
 	return rec.Adopted != nil && slices.ContainsFunc(rec.Adopted.Instances, func(i fleet.AdoptedInstance) bool { return !i.From.Moved })
 }
 
-// markStandbys keeps a coordinator that knows no sites from giving a new standby a master.
+// markStandbys stops a coordinator without site support from electing a master for a new standby.
 func markStandbys(rec *fleet.SpecRecord, anew []fleet.GroupSpec) {
 	for _, g := range anew {
 		if g.Site == nil || !g.Site.Standby {

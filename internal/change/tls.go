@@ -10,7 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// tls notes a group that serves and is to go towards TLS or back, which is an operation of its own. It gives next without that change.
+// tls records a serving group's TLS change, a separate operation, and returns next without it.
 func (p *Plan) tls(w fleet.World, old, next fleet.GroupSpec) fleet.GroupSpec {
 	rec, name := w.Groups[next.Name], next.Name
 	is, want := cmp.Or(rec.TLS.Stage, fleet.TLSOff), cmp.Or(next.TLS, fleet.TLSOff)
@@ -36,7 +36,7 @@ func (p *Plan) tls(w fleet.World, old, next fleet.GroupSpec) fleet.GroupSpec {
 	return next.WithTLSOf(old)
 }
 
-// meaning says what a move is to the group's clients.
+// meaning describes a TLS change's effect on clients.
 func meaning(is fleet.Stage, g fleet.GroupSpec) string {
 	restarts := ""
 	if g.Topology == fleet.Sentinel {
@@ -53,7 +53,7 @@ func meaning(is fleet.Stage, g fleet.GroupSpec) string {
 	return "the servers close their port for TLS, and clients that use it cannot connect again; clients of proxies notice nothing"
 }
 
-// cannotTLS says why a group cannot get it, as far as records and reports tell.
+// cannotTLS returns a known reason why the group cannot use TLS, or "".
 func cannotTLS(w fleet.World, g fleet.GroupSpec) string {
 	rec := w.Groups[g.Name]
 	if unmoved(rec) || rec.Adopted != nil && sharesSentinels(w, g) {
@@ -90,7 +90,7 @@ func sharesSentinels(w fleet.World, g fleet.GroupSpec) bool {
 	})
 }
 
-// newWithTLS refuses what would be made with a TLS that it cannot have, or get members that cannot.
+// newWithTLS refuses new TLS groups or members that cannot support TLS.
 func (p *Plan) newWithTLS(w fleet.World) {
 	groups := slices.Concat(p.Make, p.Remake)
 	for _, r := range p.Reshape {
@@ -106,7 +106,7 @@ func (p *Plan) newWithTLS(w fleet.World) {
 	}
 }
 
-// markSecured keeps a coordinator that knows neither from making a group without its TLS or its users.
+// markSecured stops an older coordinator from creating a group without its TLS or users.
 func markSecured(rec *fleet.SpecRecord, anew []fleet.GroupSpec, initial map[string]string) {
 	for _, g := range rec.Spec.Groups {
 		due := initial[g.Name] != "" || slices.ContainsFunc(anew, func(a fleet.GroupSpec) bool { return a.Name == g.Name })
@@ -120,7 +120,7 @@ func markSecured(rec *fleet.SpecRecord, anew []fleet.GroupSpec, initial map[stri
 	}
 }
 
-// EndClearClients has the groups that are on their way to tls = "on" go there whoever is connected in clear.
+// EndClearClients lets groups proceed to tls = "on" despite connected plaintext clients.
 func (p *Plan) EndClearClients(w fleet.World, next fleet.Spec) {
 	for _, g := range next.Groups {
 		rec := w.Groups[g.Name]

@@ -15,20 +15,21 @@ import (
 type Upgrade struct {
 	// From is what its instances run, To what the spec asks for.
 	From, To string
-	// Servers and Sentinels are the nodes whose instances restart for it, Fetch those that lack it and ask apt.
+	// Servers and Sentinels list the nodes that restart, and Fetch those that get the engine
+	// through apt.
 	Servers, Sentinels, Fetch []string
-	// NoReturn says why it cannot be taken back once the master has moved; empty where it can.
+	// NoReturn, if set, is why there is no rollback once the master has moved.
 	NoReturn string
-	// Anew are the replicas whose files the engine cannot read, and which get the data from their master.
+	// Anew lists the replicas that need a full sync because the engine cannot read their files.
 	Anew []string
 
 	refused []string
 }
 
-// String has both engines.
+// String names both engines.
 func (u Upgrade) String() string { return "engine " + u.To + ", was " + u.From }
 
-// otherEngine: a goal of the group says something else of its engine.
+// otherEngine reports whether any of the group's goals has a different engine than g.
 func otherEngine(w fleet.World, g fleet.GroupSpec) bool {
 	return slices.ContainsFunc(nodesOf(g), func(node string) bool {
 		return slices.ContainsFunc([]fleet.Kind{fleet.KindRedis, fleet.KindSentinel}, func(kind fleet.Kind) bool {
@@ -38,7 +39,7 @@ func otherEngine(w fleet.World, g fleet.GroupSpec) bool {
 	})
 }
 
-// upgradeOf is nil where the group has that engine.
+// upgradeOf returns the group's engine change, or nil.
 func upgradeOf(w fleet.World, g fleet.GroupSpec) *Upgrade {
 	if !otherEngine(w, g) {
 		return nil
@@ -66,7 +67,7 @@ func upgradeOf(w fleet.World, g fleet.GroupSpec) *Upgrade {
 	return u
 }
 
-// restarts: the node has an instance of that kind with another engine.
+// restarts reports whether the node's instance of that kind changes engine.
 func (u *Upgrade) restarts(w fleet.World, node string, g fleet.GroupSpec, kind fleet.Kind) bool {
 	goal, r := w.InstanceGoal(node, g.Name, kind), w.Reports[node].Report
 	if goal == nil || goal.EngineSpec().String() == u.To {
@@ -86,13 +87,13 @@ func (u *Upgrade) restarts(w fleet.World, node string, g fleet.GroupSpec, kind f
 	return true
 }
 
-// newcomers would begin with the old engine, which they need not have. A rollout that is under way can be taken back all
-// the same.
+// newcomers refuses new members, which would start with the old engine and may lack it. An open
+// rollout can still be reverted.
 func (u *Upgrade) newcomers(w fleet.World, g fleet.GroupSpec) {
 	l := w.Groups[g.Name].Cluster
 	for _, part := range topology.Of(g.Topology).Parts(g) {
 		for _, node := range part.Nodes {
-			spare := l != nil && slices.Contains(l.Nodes, node) // a cluster need not have a seat on each
+			spare := l != nil && slices.Contains(l.Nodes, node) // a cluster need not use every node
 			if w.InstanceGoal(node, g.Name, part.Kind) == nil && !spare && !w.RolledOut(g.Name) {
 				u.refused = append(u.refused, "it gets a new member on "+node+" too; change the engine and the members by an apply each")
 				return
@@ -108,10 +109,10 @@ func whereTo(want fleet.EngineSpec, r fleet.Report) string {
 	return fmt.Sprintf(" (put it at %s, or write install = %q into the engine's table)", engine.Place("", want), fleet.InstallApt)
 }
 
-// byData holds the engine against the data that the servers have.
+// byData checks that the new engine can read the servers' data.
 func (u *Upgrade) byData(w fleet.World, g fleet.GroupSpec) {
 	masters := slices.DeleteFunc(mastersOf(w, g), func(node string) bool { _, known := w.Runs(node, g.Name); return !known })
-	if len(masters) == 0 && w.RolledOut(g.Name) && readsAll(w, g) { // its master may be down for an engine that is too old
+	if len(masters) == 0 && w.RolledOut(g.Name) && readsAll(w, g) { // the master may be down because its engine is too old
 		return
 	}
 	if len(masters) == 0 {
@@ -126,7 +127,7 @@ func (u *Upgrade) byData(w fleet.World, g fleet.GroupSpec) {
 	u.Anew = slices.Compact(slices.Sorted(slices.Values(u.Anew)))
 }
 
-// reads holds it against what the master on one node writes, and tells whether all can read that.
+// reads reports whether all upgraded servers can read the data of the given master.
 func (u *Upgrade) reads(w fleet.World, g fleet.GroupSpec, master string) bool {
 	writes, _ := w.Runs(master, g.Name)
 	if slices.Contains(u.Servers, master) {
@@ -139,7 +140,7 @@ func (u *Upgrade) reads(w fleet.World, g fleet.GroupSpec, master string) bool {
 			gets.Version = version
 		}
 		switch runs, known := w.Runs(node, g.Name); {
-		case gets.Version == "": // it is refused for that
+		case gets.Version == "": // refused elsewhere
 		case !gets.Reads(writes):
 			u.refused = append(u.refused, fmt.Sprintf("its master on %s runs %s, whose data %s cannot read: a replica would end empty; "+
 				"keep that engine or take a newer one, or make a new group and copy the keys over", master, writes, gets))
@@ -153,7 +154,8 @@ func (u *Upgrade) reads(w fleet.World, g fleet.GroupSpec, master string) bool {
 	return true
 }
 
-// readsAll: on each node the engine can read what any engine of the group's machines may have written.
+// readsAll reports whether the new engine on each node can read the data of every engine on the
+// group's nodes.
 func readsAll(w fleet.World, g fleet.GroupSpec) bool {
 	var writers []fleet.EngineReport
 	for _, node := range g.Nodes {
@@ -167,7 +169,8 @@ func readsAll(w fleet.World, g fleet.GroupSpec) bool {
 	})
 }
 
-// judge asks no engine where only that changes, since the machine of who applies the spec need not have it.
+// judge validates the directives, unless only the engine changes: the operator's host need not have
+// it.
 func (s Set) judge(ctx context.Context, judge Judge, next fleet.Directives) ([]engine.Verdict, error) {
 	if s.Upgrade != nil && s.was.Alike(next) {
 		return make([]engine.Verdict, 2), nil
@@ -176,10 +179,10 @@ func (s Set) judge(ctx context.Context, judge Judge, next fleet.Directives) ([]e
 	if err != nil {
 		return nil, err
 	}
-	return verdicts, notTaken(verdicts[1], next) // it took them a moment ago, when the spec was checked
+	return verdicts, notTaken(verdicts[1], next) // the spec check has just accepted them
 }
 
-// cannotUpgrade says why the change of the engine is refused.
+// cannotUpgrade returns why the engine change is refused.
 func (s Set) cannotUpgrade(w fleet.World) []string {
 	u := s.Upgrade
 	if u == nil {
@@ -198,7 +201,7 @@ func (s Set) cannotUpgrade(w fleet.World) []string {
 	return []string{"its engine cannot become " + u.To + ": " + strings.Join(why, "; ")}
 }
 
-// upgradeLines are those of the servers and what comes before them.
+// upgradeLines returns the plan lines for an engine change.
 func (s Set) upgradeLines() (lines []Line) {
 	u, name := s.Upgrade, s.Group.Name
 	if u == nil {
@@ -219,7 +222,7 @@ func (s Set) upgradeLines() (lines []Line) {
 	return lines
 }
 
-// whyMove is the reason of the line in which the master moves.
+// whyMove returns the reason for the switchover line.
 func (s Set) whyMove(usual string) string {
 	if s.Upgrade == nil || s.Upgrade.NoReturn == "" {
 		return usual

@@ -11,12 +11,12 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// EndsUser is the reason of a line that apply asks about.
+// EndsUser is the reason of a line for which apply needs confirmation.
 const EndsUser = "its connections end, and its password is forgotten"
 
 const setsUsers = "ACL SETUSER on each instance or on none, and written down"
 
-// users notes what becomes of the users of a group that serves, by those that it has. It gives next without that change.
+// users records the changes to a serving group's current users and returns next without them.
 func (p *Plan) users(w fleet.World, old, next fleet.GroupSpec) fleet.GroupSpec {
 	has := w.Groups[next.Name].Roster
 	lines := append(userLines(has.Users, next.Users), ownLines(has.Own, next.WantsOwnUsers())...)
@@ -50,7 +50,7 @@ func (p *Plan) users(w fleet.World, old, next fleet.GroupSpec) fleet.GroupSpec {
 	return next.WithUsersOf(old)
 }
 
-// userLines has one line for a user that comes or goes, and one for each key that changes of another.
+// userLines returns a line per added or removed user, and per changed key of the others.
 func userLines(old, next []fleet.UserSpec) (lines []Line) {
 	was := map[string]fleet.UserSpec{}
 	for _, u := range old {
@@ -85,7 +85,7 @@ func ownLines(has, wants fleet.OwnUsers) []Line {
 	return []Line{{Key: "own_users", From: strconv.FormatBool(!own), To: strconv.FormatBool(own), Reason: reason}}
 }
 
-// UserLines are the changes of a group's users, or of all where none is named.
+// UserLines returns a group's user changes, or all if group is empty.
 func (p Plan) UserLines(group string) (lines []Line) {
 	for _, l := range p.policies {
 		if (group == "" || l.Group == group) && (strings.HasPrefix(l.Key, "user") || l.Key == "own_users") {
@@ -95,7 +95,7 @@ func (p Plan) UserLines(group string) (lines []Line) {
 	return lines
 }
 
-// byName has the users in the tree of a group under their names: their order says nothing.
+// byName keys the users in tree by name, so that their order is ignored.
 func byName(tree map[string]any) {
 	list, _ := tree["users"].([]any)
 	delete(tree, "users")
@@ -106,8 +106,9 @@ func byName(tree map[string]any) {
 	}
 }
 
-// SealUsers gives a record the passwords of the users that are new and name a file, and keeps none of any other. It
-// refuses a file that holds another password than its user has. inUse reads the secret of a group that serves.
+// SealUsers stores in rec the encrypted passwords of new users with a password file, and drops all
+// other user passwords. It fails if a file differs from an existing user's password. inUse reads a
+// serving group's secret.
 func (p Plan) SealUsers(rec *fleet.SpecRecord, w fleet.World, key Key, inUse func(group string) (fleet.Secret, error)) error {
 	maps.DeleteFunc(rec.Passwords, func(of, _ string) bool { return strings.Contains(of, fleet.UserPassword("", "")) })
 	for _, g := range rec.Spec.Groups {
@@ -132,7 +133,7 @@ func (p Plan) SealUsers(rec *fleet.SpecRecord, w fleet.World, key Key, inUse fun
 	return nil
 }
 
-// sealUser gives nothing for one that has the password of its file.
+// sealUser encrypts a user's password file, or returns "" if that password is in use.
 func sealUser(u fleet.UserSpec, sec fleet.Secret, key Key, files secret.Files) (string, error) {
 	k, err := key()
 	if err != nil {
