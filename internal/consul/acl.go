@@ -23,8 +23,8 @@ type Token struct {
 	Policies    []string
 }
 
-// ReadPolicy looks a policy up by name; found is false when there is none. It
-// needs the right `acl read`. ErrNoACL: Consul has its ACLs switched off.
+// ReadPolicy looks up a policy by name. It needs `acl read`, and returns ErrNoACL if ACLs are
+// disabled.
 func (c *Client) ReadPolicy(ctx context.Context, name string) (p Policy, found bool, err error) {
 	err = c.call(ctx, "reading the ACL policy "+name, func(ctx context.Context) error {
 		got, _, err := c.api.ACL().PolicyReadByName(name, query(ctx))
@@ -36,8 +36,7 @@ func (c *Client) ReadPolicy(ctx context.Context, name string) (p Policy, found b
 	return p, found, err
 }
 
-// CreatePolicy makes a policy; one of that name that exists already is an error.
-// It needs the right `acl write`.
+// CreatePolicy creates a policy, or fails if the name exists. It needs `acl write`.
 func (c *Client) CreatePolicy(ctx context.Context, p Policy) error {
 	return c.call(ctx, "creating the ACL policy "+p.Name, func(ctx context.Context) error {
 		_, _, err := c.api.ACL().PolicyCreate(&api.ACLPolicy{Name: p.Name, Description: p.Description, Rules: p.Rules}, write(ctx))
@@ -45,9 +44,8 @@ func (c *Client) CreatePolicy(ctx context.Context, p Policy) error {
 	})
 }
 
-// FindToken gives the token with this description, with its secret; found is
-// false when there is none. It needs the right `acl write`: with `acl read` alone
-// Consul hides the secret, and that is an error.
+// FindToken looks up a token, including its secret, by description. It needs `acl write`; with only
+// `acl read`, Consul hides the secret.
 func (c *Client) FindToken(ctx context.Context, description string) (t Token, found bool, err error) {
 	err = c.call(ctx, "looking for the ACL token "+description, func(ctx context.Context) error {
 		list, _, err := c.api.ACL().TokenList(query(ctx))
@@ -70,8 +68,8 @@ func (c *Client) FindToken(ctx context.Context, description string) (t Token, fo
 	return t, found, err
 }
 
-// CreateToken makes a token with one policy, by its name, and gives its secret.
-// It needs the right `acl write`.
+// CreateToken creates a token with the named policy, and returns it with its secret. It needs `acl
+// write`.
 func (c *Client) CreateToken(ctx context.Context, description, policy string) (t Token, err error) {
 	err = c.call(ctx, "creating the ACL token "+description, func(ctx context.Context) error {
 		made, _, err := c.api.ACL().TokenCreate(&api.ACLToken{
@@ -85,8 +83,8 @@ func (c *Client) CreateToken(ctx context.Context, description, policy string) (t
 	return t, err
 }
 
-// OwnToken describes the client's token, without its secret. ErrDenied: Consul does not know it, or it has
-// ended. ErrNoACL: Consul has its ACLs switched off.
+// OwnToken returns the client's token without its secret. It fails with ErrDenied for an unknown or
+// expired token, and ErrNoACL if ACLs are disabled.
 func (c *Client) OwnToken(ctx context.Context) (t Token, err error) {
 	err = c.call(ctx, "asking Consul whose token this is", func(ctx context.Context) error {
 		own, _, err := c.api.ACL().TokenReadSelf(query(ctx))

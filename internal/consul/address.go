@@ -11,10 +11,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Address gives the one form of an address of Consul: host:port, or a URL with http,
-// https or unix as its scheme, however it was typed or copied. A path stays, since a
-// proxy can have Consul below one. What cannot be an address is refused here: the api
-// package would ask there, and take "not found" for an empty fleet.
+// Address normalizes a Consul address to host:port or an http, https or unix URL. It keeps a path,
+// for reverse proxies. It rejects invalid addresses, because a "not found" from the wrong URL would
+// look like an empty fleet.
 func Address(text string) (string, error) {
 	text = strings.TrimSpace(text)
 	scheme, rest, found := strings.Cut(text, "://")
@@ -31,10 +30,10 @@ func Address(text string) (string, error) {
 	default:
 		return "", fmt.Errorf("%q: Consul is not reached by %s; write host:port, or a URL that begins with http://, https:// or unix://", text, scheme)
 	}
-	if strings.Contains(rest, "@") { // not repeated: a password may stand before it
+	if strings.Contains(rest, "@") { // do not echo a possible password
 		return "", errors.New("a user or password has no place in the address of Consul; put an ACL token into token_file, or --token-file of a command; user and password into auth_file, or CONSUL_HTTP_AUTH")
 	}
-	if strings.Contains(rest, "?") { // nor this: a token may stand behind it
+	if strings.Contains(rest, "?") { // do not echo a possible token
 		return "", errors.New("a question mark has no place in the address of Consul; write host:port, and put an ACL token into token_file, or --token-file of a command")
 	}
 	if meant := withSlashes(text); !found && meant != "" {
@@ -56,13 +55,13 @@ func Address(text string) (string, error) {
 		return "", fmt.Errorf("%q is a page of Consul; its address is %q", text, schemed(scheme, hostPort(u)))
 	}
 	if path != "" && scheme == "" {
-		scheme = "http" // else the path would be taken for a part of the port
+		scheme = "http" // or the path would be parsed as part of the port
 	}
 	return schemed(scheme, hostPort(u)) + path, nil
 }
 
-// withSlashes is what was meant by http:/127.0.0.1:8500, unix:/run/consul.sock and the like;
-// empty where no slash is missing. A host can be named http.
+// withSlashes corrects typos such as http:/127.0.0.1:8500 or unix:/run/consul.sock. It returns ""
+// if no slash is missing, as for a host named http.
 func withSlashes(text string) string {
 	for _, scheme := range []string{"https", "http", "unix"} {
 		if len(text) < len(scheme) || !strings.EqualFold(text[:len(scheme)], scheme) {
@@ -82,7 +81,7 @@ func withSlashes(text string) string {
 	return ""
 }
 
-// isPort: none is one too, that of the scheme.
+// isPort accepts a valid port, or "" for the scheme's default.
 func isPort(text string) bool {
 	n, err := strconv.Atoi(text)
 	return text == "" || err == nil && n >= 1 && n <= 65535

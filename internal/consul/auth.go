@@ -9,8 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/textfile"
 )
 
-// basicAuth puts user and password over those of the environment. No error holds any of
-// the file's content.
+// basicAuth overrides the environment's HTTP credentials. Errors never include the file's content.
 func (o Options) basicAuth(cfg *api.Config) error {
 	text, source := o.Auth, "the user and password for Consul"
 	if o.AuthFile != "" {

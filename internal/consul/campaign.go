@@ -7,17 +7,17 @@ import (
 	"time"
 )
 
-// errHeld tells a campaign that another session was faster.
+// errHeld means that another session won the race.
 var errHeld = errors.New("another session holds it")
 
-// campaign waits until the key is free and takes it. A waiting campaigner has no
-// session, so it costs Consul one open request and nothing else.
+// campaign waits until the key is free and acquires it. Waiting needs one blocking query and no
+// session.
 func (l *Lease) campaign(ctx context.Context) (*Held, error) {
 	for {
 		if err := l.awaitFree(ctx); err != nil {
 			return nil, err
 		}
-		// Counted from before the request: Consul's own count starts later.
+		// Start the clock before Consul does.
 		began := time.Now()
 		session, err := l.store.CreateSession(ctx, "redfleet lease "+l.key, l.ttl, l.lockDelay)
 		if err != nil {
@@ -35,8 +35,7 @@ func (l *Lease) campaign(ctx context.Context) (*Held, error) {
 	}
 }
 
-// awaitFree returns when no session holds the key; with the first answer, if that
-// is so already.
+// awaitFree blocks while a session holds the key.
 func (l *Lease) awaitFree(ctx context.Context) error {
 	waiting, stop := context.WithCancel(ctx)
 	defer stop()
@@ -53,9 +52,8 @@ func (l *Lease) awaitFree(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// take acquires the key with held's session. It tries again while a lock-delay
-// runs and after an error that leaves open whether the key was taken: asking once
-// more with the same session is safe, and says so. errHeld: another was faster.
+// take acquires the key with held's session, or returns errHeld. It retries during a lock-delay and
+// after ambiguous errors, since acquiring is idempotent for a session.
 func (l *Lease) take(ctx context.Context, held *Held) error {
 	limited, cancel := context.WithDeadline(ctx, held.Deadline())
 	defer cancel()
@@ -68,7 +66,7 @@ func (l *Lease) take(ctx context.Context, held *Held) error {
 		case errors.Is(err, ErrSessionGone), errors.Is(err, ErrDenied):
 			return err
 		case err == nil:
-			// Not free any more, or a lock-delay: only the key can tell.
+			// Read the key to distinguish another holder from a lock-delay.
 			if err := l.heldByAnother(limited); err != nil {
 				return err
 			}

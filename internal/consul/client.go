@@ -1,11 +1,10 @@
-// Package consul is all of redfleet's talk with Consul: records in the KV store,
-// transactions, watches, sessions, the coordinator's lease and services.
+// Package consul is redfleet's Consul client: KV records, transactions, watches, sessions, the
+// coordinator's lease and services.
 //
-// It stands on github.com/hashicorp/consul/api and adds what that leaves open:
-// a context on every call, errors that say what to do next, index handling in
-// watches (hazard K4), and a lease that fences itself on the monotonic clock
-// (promise fenced-leader). The same code speaks to a Consul agent and to the
-// stand-in of internal/devconsul; one suite in consultest proves both.
+// It wraps github.com/hashicorp/consul/api, adding a context on every call, actionable errors,
+// index handling in watches (hazard K4), and a lease that fences itself on the monotonic clock
+// (promise fenced-leader). The suite in consultest tests it against both Consul and
+// internal/devconsul.
 package consul
 
 import (
@@ -28,56 +27,52 @@ const (
 	maxWait = 10 * time.Minute
 )
 
-// Options say which Consul to speak to and how. Empty fields take the values of
-// Consul's own environment variables (CONSUL_HTTP_ADDR, CONSUL_HTTP_TOKEN,
-// CONSUL_HTTP_TOKEN_FILE, CONSUL_CACERT …), then Consul's defaults.
+// Options configures a Client. Empty fields fall back to Consul's environment variables
+// (CONSUL_HTTP_ADDR, CONSUL_HTTP_TOKEN, CONSUL_HTTP_TOKEN_FILE, CONSUL_CACERT and so on), then to
+// its defaults.
 type Options struct {
 	// Address is host:port, or a URL with http, https or unix as its scheme.
 	Address string
-	// Token is a Consul ACL token; TokenFile a file that holds one and wins over it.
+	// Token is an ACL token. TokenFile takes precedence.
 	Token     string
 	TokenFile string
-	// Auth is user:password for what stands before Consul and asks for them (HTTP basic
-	// authentication); AuthFile a file that holds them and wins over it.
+	// Auth is user:password for HTTP basic authentication at a reverse proxy. AuthFile takes
+	// precedence.
 	Auth     string
 	AuthFile string
 	TLS
 	// Timeout bounds one ordinary request; 0 means 5 s.
 	Timeout time.Duration
-	// Wait is the longest that a watch's request stays open; 0 means 10 minutes,
-	// which is also the most.
+	// Wait limits a watch's blocking queries. The default and maximum is 10 minutes.
 	Wait time.Duration
-	// AnyServer has watches wait at whichever of Consul's servers they reach, and not all at its
-	// leader. They may then hear of a change a moment later, and never tell anything older than before.
+	// AnyServer lets watches use stale reads, to spread their load over the Consul servers. Changes
+	// may arrive slightly later, but never go backwards.
 	AnyServer bool
-	// OnError, when set, hears of each failed request of a watch or a lease, and
-	// gets a nil error once that watch or lease works again. It is called from
-	// several goroutines and must not block.
+	// OnError, if set, is called for each failed request of a watch or lease, and with nil on
+	// recovery. It is called concurrently and must not block.
 	OnError func(what string, err error)
-	// OnBack, when set, hears that the index of a watch went backwards: Consul was
-	// restored from a snapshot, and what this process wrote since is gone or old, also
-	// where no watched key changed (hazard K5). As OnError.
+	// OnBack, if set, is called like OnError when a watch's index decreases. Consul was then
+	// restored from a snapshot and later writes are lost, even if no watched key changed (hazard
+	// K5).
 	OnBack func()
-	// Transport carries the requests; nil means the network. The simulation puts
-	// its own in.
+	// Transport, if set, replaces the network, as in the simulation.
 	Transport http.RoundTripper
-	// Jitter spreads what repeats; nil means at random. It is called from several
-	// goroutines.
+	// Jitter staggers periodic requests; nil means RandomJitter. It is called concurrently.
 	Jitter Jitter
 }
 
-// Jitter gives a length of time of 0 to below most, which is above 0. what names the
-// wait that it is for, so that it can be the same again for a test.
+// Jitter returns a duration in [0, most) for a positive most. what names the wait, so that tests
+// can be deterministic.
 type Jitter func(what string, most time.Duration) time.Duration
 
-// RandomJitter is the Jitter of production.
+// RandomJitter is the default Jitter.
 func RandomJitter(_ string, most time.Duration) time.Duration { return rand.N(most) }
 
 // Client speaks to one Consul agent. It is safe for concurrent use; a process
 // needs only one (hazard K9).
 type Client struct {
 	api *api.Client
-	// settled is how api reaches Consul, for the one request that it does not have.
+	// settled is api's configuration, for requests that api lacks.
 	settled   *api.Config
 	transport *http.Transport
 	timeout   time.Duration
@@ -90,9 +85,8 @@ type Client struct {
 	onWrite   func(context.Context, []Op)
 }
 
-// New makes a client. It sends nothing yet: an address that nobody answers
-// shows with the first call. The error is about the options themselves, such as
-// a token file that cannot be read.
+// New returns a client without contacting Consul. It fails only for invalid options, such as an
+// unreadable token file.
 func New(o Options) (*Client, error) {
 	transport := newTransport()
 	cfg := api.DefaultConfig()
@@ -128,8 +122,7 @@ func New(o Options) (*Client, error) {
 	return c, nil
 }
 
-// settle puts the options over what Consul's environment variables said, each value in
-// its one form.
+// settle overrides the environment's values in cfg with the options, and normalizes them.
 func (o Options) settle(cfg *api.Config) (err error) {
 	if o.Address != "" {
 		cfg.Address = o.Address
@@ -152,15 +145,14 @@ func (o Options) settle(cfg *api.Config) (err error) {
 		return err
 	}
 	token, err := readToken(cfg.TokenFile)
-	if err == nil && token != "" { // else the api package looks on where Consul's own tools do
+	if err == nil && token != "" { // otherwise use the api package's fallbacks
 		cfg.Token, cfg.TokenFile = token, ""
 	}
 	return err
 }
 
-// newTransport keeps connections open, since the first request of a new
-// connection costs a round trip, and finds a dead peer after about 25 s: a watch
-// would otherwise wait ten minutes for a machine that is gone.
+// newTransport reuses connections to save round trips. Keepalives detect a dead peer in about 25 s,
+// for which a watch would otherwise wait 10 minutes.
 func newTransport() *http.Transport {
 	dialer := &net.Dialer{
 		Timeout: 3 * time.Second,
@@ -178,18 +170,18 @@ func newTransport() *http.Transport {
 	}
 }
 
-// Close drops the idle connections. Calls and watches that still run keep theirs
-// until they end.
+// Close closes idle connections. Running calls and watches are unaffected.
 func (c *Client) Close() {
 	if c.transport != nil {
 		c.transport.CloseIdleConnections()
 	}
 }
 
-// Anonymous is the token of who has none. A request without any would get the rights of the Consul agent's own.
+// Anonymous is the token for unauthenticated callers. Sending none would use the Consul agent's
+// default token.
 const Anonymous = "anonymous"
 
-// As speaks with somebody else's token, over this client's connections.
+// As returns a client that uses token and shares c's connections.
 func (c *Client) As(token string) (*Client, error) {
 	cfg := *c.settled
 	var err error
@@ -204,11 +196,11 @@ func (c *Client) As(token string) (*Client, error) {
 	return &Client{api: client, settled: &cfg, timeout: c.timeout, wait: c.wait, jitter: c.jitter, onError: func(string, error) {}}, nil
 }
 
-// OnWrite has fn hear of each transaction that Consul has carried out. It is set before the client is used.
+// OnWrite sets a callback for each committed transaction. Call it before using the client.
 func (c *Client) OnWrite(fn func(context.Context, []Op)) { c.onWrite = fn }
 
-// Leader gives the address of Consul's own leader. It is the cheapest proof that
-// Consul can take writes: without a leader the error is ErrOut.
+// Leader returns the address of Consul's leader, or ErrOut if there is none. It is the cheapest
+// check that Consul accepts writes.
 func (c *Client) Leader(ctx context.Context) (string, error) {
 	const what = "asking Consul for its leader"
 	var leader string
@@ -222,7 +214,7 @@ func (c *Client) Leader(ctx context.Context) (string, error) {
 	return leader, err
 }
 
-// call runs one ordinary request under the client's timeout and names the error.
+// call runs a request with the client's timeout and classifies its error.
 func (c *Client) call(ctx context.Context, what string, do func(context.Context) error) error {
 	limited, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
@@ -233,9 +225,8 @@ func query(ctx context.Context) *api.QueryOptions {
 	return (&api.QueryOptions{}).WithContext(ctx)
 }
 
-// current is a query that the leader answers only once it has all that was written. Without that a Consul
-// that was started a moment ago answers from the part of its log that it has read again so far: with keys
-// that are old, or missing (hazard K5).
+// current returns the options for a consistent read. Without them, a server that is replaying its
+// log after a restart returns old or missing keys (hazard K5).
 func current(ctx context.Context) *api.QueryOptions {
 	return (&api.QueryOptions{RequireConsistent: true}).WithContext(ctx)
 }

@@ -6,12 +6,11 @@ import (
 	"strings"
 )
 
-// Right is one permission in the words of Consul's ACL rules, as in
-// `key "redfleet/shop/spec" write`.
+// Right is a Consul ACL permission, as in `key "redfleet/shop/spec" write`.
 type Right struct {
 	// Resource is key, service, session, node, agent or acl.
 	Resource string
-	// Prefix: the right is to all whose name begins with Name.
+	// Prefix makes Name match as a prefix.
 	Prefix bool
 	// Name is empty for a resource that has none (acl).
 	Name string
@@ -19,7 +18,7 @@ type Right struct {
 	Access string
 }
 
-// String is the right as an operator looks for it in a policy.
+// String formats the permission as in a policy.
 func (r Right) String() string {
 	resource := r.Resource
 	if r.Prefix {
@@ -31,18 +30,17 @@ func (r Right) String() string {
 	return fmt.Sprintf("%s %q %s", resource, r.Name, r.Access)
 }
 
-// DeniedError is an ErrDenied that names the right which the token lacks.
+// DeniedError is an ErrDenied that names the missing permission.
 type DeniedError struct {
-	// Rights is the missing one; several where Consul hid a part of an answer and
-	// did not say for want of which.
+	// Rights holds the missing permission, or the candidates if Consul filtered a response without
+	// naming one.
 	Rights []Right
-	// Accessor is the public name of the token, empty for the anonymous one or
-	// where it is not known. It opens nothing: a token's secret is never part of an
-	// error.
+	// Accessor is the token's public ID, or empty if anonymous or unknown. Errors never contain a
+	// token's secret.
 	Accessor string
 }
 
-// Error names the right and the token.
+// Error names the permission and token.
 func (e *DeniedError) Error() string {
 	names := make([]string, len(e.Rights))
 	for i, r := range e.Rights {
@@ -55,15 +53,14 @@ func (e *DeniedError) Error() string {
 	return fmt.Sprintf("%v%s: missing right %s", ErrDenied, token, strings.Join(names, " or "))
 }
 
-// Unwrap makes it an ErrDenied.
+// Unwrap returns ErrDenied.
 func (e *DeniedError) Unwrap() error { return ErrDenied }
 
 // deniedPattern is how Consul 1.11 and later refuse: "Permission denied: token
 // with AccessorID 'x' lacks permission 'key:write' on "redfleet/shop/spec"".
 var deniedPattern = regexp.MustCompile(`(?:AccessorID '([^']*)'|anonymous token) lacks permission '(\w+):(\w+)'(?: on "([^"]*)")?`)
 
-// deniedError reads a refusal of Consul. What it does not know it passes on as
-// Consul said it.
+// deniedError parses an ACL denial, passing unrecognized text through.
 func deniedError(text string) error {
 	text = strings.TrimSpace(text)
 	if m := deniedPattern.FindStringSubmatch(text); m != nil {

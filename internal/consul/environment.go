@@ -8,21 +8,21 @@ import (
 	"github.com/hashicorp/consul/api"
 )
 
-// Environment is what Consul's own variables say of how this process reaches it, but for
-// address and token. The daemons see none of them.
+// Environment holds the connection settings from Consul's environment variables, except address and
+// token. The daemons do not inherit them.
 type Environment struct {
-	// TLS names its files from / on.
+	// TLS has absolute paths.
 	TLS
 	// Auth is user:password.
 	Auth string
 }
 
-// Variables are those that ReadEnvironment reads.
+// Variables returns the names that ReadEnvironment reads.
 func Variables() []string {
 	return []string{api.HTTPAuthEnvName, api.HTTPCAFile, api.HTTPClientCert, api.HTTPClientKey, api.HTTPTLSServerName}
 }
 
-// ReadEnvironment reads it.
+// ReadEnvironment reads the settings of this process.
 func ReadEnvironment() (Environment, error) {
 	e := Environment{Auth: os.Getenv(api.HTTPAuthEnvName), TLS: TLS{
 		CAFile: os.Getenv(api.HTTPCAFile), CertFile: os.Getenv(api.HTTPClientCert), KeyFile: os.Getenv(api.HTTPClientKey),
@@ -41,9 +41,8 @@ func ReadEnvironment() (Environment, error) {
 	return e, nil
 }
 
-// ForgetEnvironment takes from this process all that changes how Consul is reached, and
-// that a daemon does not have: then what works here works there too. It comes before the
-// first request, since Go looks at some of it once.
+// ForgetEnvironment unsets the variables that affect Consul connections, so that this process
+// connects as a daemon would. Call it before the first request, since Go caches some of them.
 func ForgetEnvironment() error {
 	for _, variable := range os.Environ() {
 		name, _, _ := strings.Cut(variable, "=")

@@ -11,33 +11,30 @@ import (
 	"github.com/hashicorp/consul/api"
 )
 
-// What a caller can do about an error, for errors.Is.
+// Error classes, for errors.Is.
 var (
-	// ErrOut: Consul cannot be reached, has no leader, or failed by itself. It
-	// proves nothing about what was asked: a write may have happened or not.
-	// Nothing on a node may change because of it (promise fail-static).
+	// ErrOut means that Consul is unreachable, has no leader or failed internally. A write may
+	// still have been applied. It must not cause any change on a node (promise fail-static).
 	ErrOut = errors.New("Consul is out")
-	// ErrDenied: Consul refused the token. Trying again does not help. The error
-	// is then a *DeniedError where Consul said which right is missing.
+	// ErrDenied means that Consul rejected the token; retrying does not help. If the missing
+	// permission is known, the error is a *DeniedError.
 	ErrDenied = errors.New("Consul refused the token")
-	// ErrNoACL: Consul has its ACLs switched off, so there is nothing to ask for.
+	// ErrNoACL means that ACLs are disabled.
 	ErrNoACL = errors.New("Consul has its ACLs switched off")
-	// ErrConflict: a transaction was rolled back as a whole, because one of its
-	// conditions did not hold. The error is then a *ConflictError.
+	// ErrConflict means that a failed condition rolled back a transaction. See ConflictError.
 	ErrConflict = errors.New("the transaction was rolled back")
-	// ErrSessionGone: the session has ended.
+	// ErrSessionGone means that the session is invalid.
 	ErrSessionGone = errors.New("the session is gone")
-	// ErrLeaseLost: this process does not hold the lease, or can no longer be
-	// sure that it does.
+	// ErrLeaseLost means that this process has lost, or may have lost, the lease.
 	ErrLeaseLost = errors.New("the lease is lost")
-	// ErrTooLarge: a transaction or value is over Consul's limits (hazard K3).
+	// ErrTooLarge means that a request exceeds Consul's limits (hazard K3).
 	ErrTooLarge = errors.New("too large for Consul")
 
 	errStranger = errors.New("what answers at this address is not Consul, or Consul is not below this path; look at its address, to which /ui and what follows do not belong")
 )
 
-// classify turns an error of the api package into one of the above and says what
-// was being done. ctx is the caller's, without the request's own timeout.
+// classify maps an api error to the classes above, prefixed with what. ctx is the caller's, without
+// the request timeout.
 func classify(ctx context.Context, what string, err error) error {
 	if err == nil {
 		return nil
@@ -45,7 +42,7 @@ func classify(ctx context.Context, what string, err error) error {
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return fmt.Errorf("%s: %w", what, ctx.Err())
 	}
-	if errors.Is(err, ErrDenied) || errors.Is(err, errStranger) { // found out by ourselves
+	if errors.Is(err, ErrDenied) || errors.Is(err, errStranger) { // already classified
 		return fmt.Errorf("%s: %w", what, err)
 	}
 	var status api.StatusError
@@ -55,7 +52,7 @@ func classify(ctx context.Context, what string, err error) error {
 	if advice := unfit(err); advice != "" {
 		return fmt.Errorf("%s: %w: %w; %s", what, errUnfit, err, advice)
 	}
-	// Not an answer of Consul at all: refused, reset, timed out, garbled.
+	// No valid response: refused, reset, timed out or garbled.
 	return fmt.Errorf("%s: %w: %w%s", what, ErrOut, err, portHint(err))
 }
 
@@ -71,7 +68,7 @@ func statusError(s api.StatusError) error {
 	case s.Code == http.StatusRequestEntityTooLarge:
 		return fmt.Errorf("%w: %s", ErrTooLarge, body)
 	case strings.Contains(body, "invalid session"):
-		// Consul answers an acquire with a session that has ended by a 500.
+		// Consul returns 500 for an acquire with an expired session.
 		return fmt.Errorf("%w: %s", ErrSessionGone, body)
 	case strings.Contains(body, "Session TTL"):
 		// A 500 too, but it is the request that is wrong.
@@ -85,8 +82,7 @@ func statusError(s api.StatusError) error {
 	}
 }
 
-// brief is the first line of an answer that is an error, short enough to be told; what stands before
-// Consul may send a whole page.
+// brief returns the truncated first line of an error body. A reverse proxy may send a whole page.
 func brief(body string) string {
 	line, _, _ := strings.Cut(strings.TrimSpace(body), "\n")
 	switch {
@@ -98,16 +94,15 @@ func brief(body string) string {
 	return strings.TrimSpace(line)
 }
 
-// longestAnswer is more than Consul's own errors have.
+// longestAnswer exceeds Consul's own error messages.
 const longestAnswer = 1000
 
-// shortErrors reads no more of an answer that is an error than can be told: the api package keeps
-// all of it.
+// shortErrors limits error bodies, which the api package would read in full.
 type shortErrors struct{ next http.RoundTripper }
 
 func (t shortErrors) RoundTrip(req *http.Request) (*http.Response, error) {
 	resp, err := t.next.RoundTrip(req)
-	if err == nil && resp.StatusCode >= http.StatusBadRequest && resp.StatusCode != http.StatusConflict { // which has a transaction's answer
+	if err == nil && resp.StatusCode >= http.StatusBadRequest && resp.StatusCode != http.StatusConflict { // a 409 carries transaction results
 		resp.Body = struct {
 			io.Reader
 			io.Closer
@@ -116,7 +111,7 @@ func (t shortErrors) RoundTrip(req *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
-// ignoreNotFound makes a 404 on removal a success: it is gone, as was asked.
+// ignoreNotFound treats a 404 on deletion as success.
 func ignoreNotFound(err error) error {
 	var status api.StatusError
 	if errors.As(err, &status) && status.Code == http.StatusNotFound {

@@ -27,15 +27,15 @@ func newHeld(l *Lease, session string, began time.Time) *Held {
 	return h
 }
 
-// extend counts from the moment at which the last successful request began. The
-// tenth that is left out is for what lies between a check and its effect.
+// extend sets the deadline from the start of the last successful request. It reserves a tenth of
+// the TTL for the delay between a check and its effect.
 func (h *Held) extend(began time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.renewed, h.deadline = began, began.Add(h.ttl-h.ttl/10)
 }
 
-// age is how long ago the session was made or renewed.
+// age returns the time since the last renewal or creation.
 func (h *Held) age() time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -48,19 +48,19 @@ func (h *Held) end() {
 	h.ended = true
 }
 
-// Session is the id of the session that holds the lease.
+// Session returns the ID of the holding session.
 func (h *Held) Session() string { return h.session }
 
-// Deadline is until when the lease is held for certain if no renewal succeeds. It
-// carries a reading of the monotonic clock (hazard M6).
+// Deadline returns the time until which the lease is safe without a renewal. It has a monotonic
+// clock reading (hazard M6).
 func (h *Held) Deadline() time.Time {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.deadline
 }
 
-// Guard gives the condition to put into each transaction under the lease. It
-// refuses with ErrLeaseLost once the deadline is past or the lease was given up.
+// Guard returns the condition for transactions under the lease, or ErrLeaseLost after the deadline
+// or a release.
 func (h *Held) Guard() (Op, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -73,9 +73,8 @@ func (h *Held) Guard() (Op, error) {
 	return CheckSession(h.key, h.session), nil
 }
 
-// Txn is Client.Txn under the lease: all steps happen while it is held, or none.
-// The result has one entry for each of ops; a *ConflictError counts the guard as
-// the first step. With room for the guard, 127 steps fit.
+// Txn is like Client.Txn, but commits only while the lease is held. It takes up to 127 ops and
+// returns an entry for each. A *ConflictError counts the guard as the first step.
 func (h *Held) Txn(ctx context.Context, ops ...Op) ([]Entry, error) {
 	guard, err := h.Guard()
 	if err != nil {

@@ -16,13 +16,13 @@ type Entry struct {
 	// Index is Consul's ModifyIndex, the one that CAS compares. Writing the value
 	// that is already there does not change it.
 	Index uint64
-	// CreateIndex changes when a key is deleted and made anew.
+	// CreateIndex changes when a key is recreated.
 	CreateIndex uint64
-	// Session holds the key's lock; empty when nobody does.
+	// Session is the lock holder, if any.
 	Session string
 }
 
-// Newest is the highest index among the entries below a prefix; 0 where there are none.
+// Newest returns the highest index among the entries under prefix, or 0.
 func Newest(entries []Entry, prefix string) (index uint64) {
 	for i := range entries {
 		if entries[i].Index > index && strings.HasPrefix(entries[i].Key, prefix) {
@@ -49,12 +49,11 @@ func (c *Client) Get(ctx context.Context, key string) (e Entry, found bool, err 
 	return e, found, err
 }
 
-// List reads all keys that begin with prefix, in the order of their names.
+// List reads all keys under prefix, sorted.
 //
-// Consul hides from a token what it may not read. A list that would be short for
-// that reason is ErrDenied, so that nobody takes a poor token for an empty fleet
-// (hazard K5). Where need names keys and folders, only these have to be whole, and
-// what the token may not see besides them is left out.
+// It returns ErrDenied if ACLs filtered the result, so that missing permissions never look like an
+// empty fleet (hazard K5). If need lists keys or prefixes, only those must be readable, and other
+// hidden keys are omitted.
 func (c *Client) List(ctx context.Context, prefix string, need ...string) ([]Entry, error) {
 	var out []Entry
 	err := c.call(ctx, "listing "+prefix, func(ctx context.Context) error {
@@ -104,8 +103,8 @@ func (c *Client) OpenKeys(ctx context.Context, prefix string) (keys []string, er
 	return keys, err
 }
 
-// ofConsul tells an answer of Consul, which has an index also where it found nothing,
-// from the "not found" of another server: that would make a fleet look empty.
+// ofConsul rejects a response without an index, which Consul always sends. Another server's "not
+// found" would make a fleet look empty.
 func ofConsul(meta *api.QueryMeta) error {
 	if meta != nil && meta.LastIndex == 0 {
 		return errStranger
@@ -113,10 +112,9 @@ func ofConsul(meta *api.QueryMeta) error {
 	return nil
 }
 
-// Acquire writes val to key and locks it for the session, in one step. It gives
-// true when the session holds the lock afterwards (also when it did before), and
-// false when another session does or the lock-delay has not run out (hazard K1).
-// ErrSessionGone: the session has ended.
+// Acquire atomically writes val to key and locks it. It reports whether session holds the lock
+// afterwards, which another holder or a lock-delay prevents (hazard K1). It returns ErrSessionGone
+// for an invalid session.
 func (c *Client) Acquire(ctx context.Context, key string, val []byte, session string) (bool, error) {
 	var got bool
 	err := c.call(ctx, "acquiring "+key, func(ctx context.Context) error {
@@ -127,9 +125,8 @@ func (c *Client) Acquire(ctx context.Context, key string, val []byte, session st
 	return got && err == nil, err
 }
 
-// Release writes val to key and gives the session's lock up. No lock-delay
-// follows, other than when a session ends that still holds a lock. It gives false
-// when the session did not hold the lock.
+// Release writes val to key and unlocks it, and reports whether session held the lock. Unlike
+// session invalidation, it causes no lock-delay.
 func (c *Client) Release(ctx context.Context, key string, val []byte, session string) (bool, error) {
 	var done bool
 	err := c.call(ctx, "releasing "+key, func(ctx context.Context) error {
@@ -148,10 +145,9 @@ func entriesOf(pairs api.KVPairs) []Entry {
 	return out
 }
 
-// unfiltered makes an error of an answer that leaves out what the token may not
-// see. Without any token Consul does not even say that it left something out: where
-// its policy is to deny, an empty answer is then checked by a read, which Consul
-// refuses openly. So is every part that is needed, where only these are.
+// unfiltered returns an error if ACLs filtered a listing. Consul does not flag that for requests
+// without a token, so under a deny policy an empty result is checked with a direct read, which
+// fails explicitly. The keys in need are checked the same way.
 func (c *Client) unfiltered(ctx context.Context, prefix string, need []string, found int, meta *api.QueryMeta) error {
 	switch {
 	case !meta.ResultsFilteredByACLs && (found > 0 || meta.DefaultACLPolicy != "deny"):
@@ -169,7 +165,6 @@ func (c *Client) unfiltered(ctx context.Context, prefix string, need []string, f
 	return nil
 }
 
-// sizeError says which limit was passed.
 func sizeError(what string, have, limit int) error {
 	return fmt.Errorf("%w: %d %s, the most is %d", ErrTooLarge, have, what, limit)
 }

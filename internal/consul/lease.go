@@ -20,10 +20,9 @@ type leaseStore interface {
 
 // Lease is a key that one process at a time holds through a session.
 //
-// It rests on three things, of which each would do alone: Consul gives the key to
-// one session at a time; the holder stops by its own monotonic clock before its
-// session can end; and each write carries CheckSession in its transaction, so that
-// a holder that slept through both is refused (promise fenced-leader, hazard K3).
+// It has three safeguards: Consul grants the lock to one session at a time, the holder stops by its
+// monotonic clock before the session can expire, and every write includes CheckSession, which
+// rejects a holder that was frozen (promise fenced-leader, hazard K3).
 type Lease struct {
 	store     leaseStore
 	key       string
@@ -34,20 +33,17 @@ type Lease struct {
 	onError   func(what string, err error)
 }
 
-// Lease makes a lease on key. value says who holds it, for people. ttl is the
-// session's (Consul takes 10 s and more); after a crash the next one can hold it
-// after at most twice the ttl and the lockDelay (hazard K1).
+// Lease returns a lease on key. value describes the holder, and ttl is the session TTL (at least 10
+// s). After a crash, the lease is free within twice the ttl plus lockDelay (hazard K1).
 func (c *Client) Lease(key, value string, ttl, lockDelay time.Duration) *Lease {
 	return &Lease{store: c, key: key, value: []byte(value), ttl: ttl, lockDelay: lockDelay, jitter: c.jitter, onError: c.onError}
 }
 
-// Run campaigns for the lease and calls f while it holds it.
+// Run campaigns for the lease and calls f while holding it.
 //
-// f's context ends when the lease is lost or can no longer be proven: at the
-// latest a tenth of the ttl before the session can end. f must return then; Run
-// campaigns again. When f returns although the lease holds, Run gives it up, so
-// that the next one need not wait, and returns f's error. When ctx ends, Run gives
-// the lease up and returns ctx's error. No goroutine outlives Run.
+// f's context is canceled when the lease is lost or in doubt, at least a tenth of the TTL before
+// the session can expire. f must then return, and Run campaigns again. If f returns earlier or ctx
+// is done, Run releases the lease and returns the respective error. No goroutine outlives Run.
 func (l *Lease) Run(ctx context.Context, f func(ctx context.Context, held *Held) error) error {
 	retry := newBackoff(100*time.Millisecond, 5*time.Second, l.jitter, "campaign")
 	failing := false
@@ -80,7 +76,7 @@ func (l *Lease) Run(ctx context.Context, f func(ctx context.Context, held *Held)
 	}
 }
 
-// errLate ends a lease by its own clock.
+// errLate means that the local deadline passed.
 var errLate = fmt.Errorf("%w: it could not be renewed in time", ErrLeaseLost)
 
 // hold runs f while the lease is renewed and watched. The error is ErrLeaseLost
@@ -102,7 +98,7 @@ func (l *Lease) hold(ctx context.Context, held *Held, f func(context.Context, *H
 	}()
 	err := f(heldCtx, held)
 	lost := context.Cause(heldCtx)
-	// Before the lease is given up: nothing that f left behind may pass a Guard.
+	// Before releasing, so that leftover work of f cannot pass Guard.
 	held.end()
 	lose(nil)
 	<-ended
@@ -115,12 +111,9 @@ func (l *Lease) hold(ctx context.Context, held *Held, f func(context.Context, *H
 	return err
 }
 
-// keepRenewed renews at a third of the ttl, earlier by a random part so that
-// coordinators do not beat in step, and moves the fence with each success. It
-// returns the reason when the lease is lost. A key that was waited for, while a
-// lock-delay ran or Consul was slow, leaves a session of which most is over: that one
-// is renewed at once, or the lease would be lost again within it, which begins the
-// next lock-delay.
+// keepRenewed renews the session at a third of the TTL, minus jitter, and resets fence on success.
+// It returns why the lease was lost. A session that aged during a lock-delay or slow acquire is
+// renewed immediately, since losing it would start another lock-delay.
 func (l *Lease) keepRenewed(ctx context.Context, held *Held, fence *time.Timer) error {
 	pause := func() time.Duration { return l.ttl/3 - l.jitter("renew", l.ttl/30+1) }
 	retry := newBackoff(l.ttl/60, l.ttl/10, l.jitter, "renew")
@@ -130,7 +123,7 @@ func (l *Lease) keepRenewed(ctx context.Context, held *Held, fence *time.Timer) 
 	}
 	failing := false
 	for sleep(ctx, next) {
-		// The ttl counts from when Consul hears of it, which is after now.
+		// Consul restarts the TTL later than this.
 		began := time.Now()
 		limited, cancel := context.WithTimeout(ctx, min(time.Until(held.Deadline()), l.ttl/4))
 		err := l.store.RenewSession(limited, held.session)
@@ -149,7 +142,7 @@ func (l *Lease) keepRenewed(ctx context.Context, held *Held, fence *time.Timer) 
 			return fmt.Errorf("%w: %w", ErrLeaseLost, err)
 		case ctx.Err() != nil:
 			return nil
-		case time.Until(held.Deadline()) <= 0: // the fence says the same in this moment
+		case time.Until(held.Deadline()) <= 0: // fence is firing too
 			return errLate
 		default:
 			failing = true
@@ -160,12 +153,12 @@ func (l *Lease) keepRenewed(ctx context.Context, held *Held, fence *time.Timer) 
 	return nil
 }
 
-// watchHolder notices at once what a renewal cannot see: that the key was
-// released, deleted, or locked by another session while this session lives on.
+// watchHolder detects what a renewal cannot: the key being released, deleted or taken over while
+// the session is valid.
 func (l *Lease) watchHolder(ctx context.Context, held *Held) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	// It ends with ctx only, so its error says nothing that the cause does not.
+	// The error only repeats ctx's cause.
 	_ = l.store.WatchKey(ctx, l.key, func(e Entry, found bool) {
 		switch {
 		case !found:
@@ -177,9 +170,8 @@ func (l *Lease) watchHolder(ctx context.Context, held *Held) error {
 	return context.Cause(ctx)
 }
 
-// giveUp ends the session. A release before that spares the next one the
-// lock-delay; after a loss the delay stays, since a write may be on its way.
-// It works after ctx has ended too, for a short while.
+// giveUp destroys the session, even if ctx is done. Releasing first avoids the lock-delay, which
+// must stay after a loss because a write may be in flight.
 func (l *Lease) giveUp(ctx context.Context, session string, release bool) {
 	limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(2*time.Second, l.ttl/3))
 	defer cancel()

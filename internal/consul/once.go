@@ -5,10 +5,9 @@ import (
 	"sync"
 )
 
-// Once makes an OnError that an operator can read: it tells the first failure of
-// each watch or lease, again when the reason becomes another one (Consul is out,
-// it refuses the token …), and the end of it. Repetitions are left out. It is
-// safe for several goroutines; tell is called by one at a time.
+// Once returns an OnError callback that suppresses repeats. For each watch or lease, it calls tell
+// on the first failure, on a different class of error and on recovery. It is safe for concurrent
+// use and serializes calls to tell.
 func Once(tell func(what string, err error)) func(what string, err error) {
 	var mu sync.Mutex
 	failing := map[string]string{}
@@ -27,8 +26,7 @@ func Once(tell func(what string, err error)) func(what string, err error) {
 	}
 }
 
-// kindOf is the error without what differs from one try to the next, such as
-// the port of a connection; empty for none.
+// kindOf returns an error's class without varying details such as ports, or "" for nil.
 func kindOf(err error) string {
 	if err == nil {
 		return ""

@@ -5,7 +5,7 @@ import "github.com/hashicorp/consul/api"
 // Op is one step of a transaction: a write or a condition.
 type Op struct{ kv api.KVTxnOp }
 
-// Set writes key, whatever is there. The session that locks it stays.
+// Set writes key unconditionally, keeping any lock.
 func Set(key string, val []byte) Op {
 	return Op{api.KVTxnOp{Verb: api.KVSet, Key: key, Value: val}}
 }
@@ -18,18 +18,16 @@ func CAS(key string, val []byte, index uint64) Op {
 	return Op{api.KVTxnOp{Verb: api.KVCAS, Key: key, Value: val, Index: index}}
 }
 
-// Delete removes key; a key that is not there is no failure.
+// Delete removes key if it exists.
 func Delete(key string) Op { return Op{api.KVTxnOp{Verb: api.KVDelete, Key: key}} }
 
-// DeleteCAS removes key and fails when its index is not the given one; a key that
-// is not there is no failure.
+// DeleteCAS removes key if it exists, and fails if its index differs.
 func DeleteCAS(key string, index uint64) Op {
 	return Op{api.KVTxnOp{Verb: api.KVDeleteCAS, Key: key, Index: index}}
 }
 
-// CheckSession fails unless the session holds the lock on key. In the same
-// transaction as the writes that it guards it is the fence of a lease
-// (hazard K3, promise fenced-leader).
+// CheckSession fails unless session holds the lock on key. It fences the other writes in its
+// transaction (hazard K3, promise fenced-leader).
 func CheckSession(key, session string) Op {
 	return Op{api.KVTxnOp{Verb: api.KVCheckSession, Key: key, Session: session}}
 }
@@ -48,18 +46,18 @@ func Lock(key string, val []byte, session string) Op {
 	return Op{api.KVTxnOp{Verb: api.KVLock, Key: key, Value: val, Session: session}}
 }
 
-// Key is the key that the step is about.
+// Key returns the step's key.
 func (o Op) Key() string { return o.kv.Key }
 
-// Changes tells that it is no mere check.
+// Changes reports whether o is more than a check.
 func (o Op) Changes() bool {
 	return o.kv.Verb != api.KVCheckIndex && o.kv.Verb != api.KVCheckNotExists && !o.isFence()
 }
 
-// String names verb and key, and never the value.
+// String returns the operation and key, never the value.
 func (o Op) String() string { return string(o.kv.Verb) + " " + o.kv.Key }
 
-// leavesEntry tells whether Consul's answer has an entry for this step.
+// leavesEntry reports whether Consul returns an entry for o.
 func (o Op) leavesEntry() bool {
 	switch o.kv.Verb {
 	case api.KVDelete, api.KVDeleteCAS, api.KVCheckNotExists:

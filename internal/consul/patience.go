@@ -8,17 +8,14 @@ import (
 	"time"
 )
 
-// Patience is how long an operator's verb goes on asking where Consul is between two
-// leaders: with Consul's default timings its servers miss a leader that lost its power
-// after 5 to 10 s and elect another one within as much. They keep a request waiting
-// for up to 7 s meanwhile, which is longer than one may take here.
+// Patience is how long a command retries during a Consul leader election. By default, Consul takes
+// 5 to 10 s to detect a dead leader and as long to elect another. Meanwhile it blocks requests for
+// up to 7 s, longer than the request timeout.
 const Patience = 20 * time.Second
 
-// Patiently calls read, which only reads, until it gives another error than ErrOut,
-// or none, or Patience has passed; the error is then that of the last try. Where
-// nobody listens at Consul's address, or the two cannot agree on how they speak, it does
-// not try again: that is no election. tell hears of the first try that failed; it may be
-// nil.
+// Patiently retries the read-only function read on ErrOut for up to Patience, and returns the last
+// error. It does not retry if nothing listens or the connection is misconfigured, which no election
+// causes. tell, if not nil, receives the first failure.
 func Patiently(ctx context.Context, tell func(error), read func(context.Context) error) error {
 	began := time.Now()
 	wait := newBackoff(250*time.Millisecond, 2*time.Second, RandomJitter, "asking again")
@@ -38,7 +35,7 @@ func Patiently(ctx context.Context, tell func(error), read func(context.Context)
 	}
 }
 
-// nobodyListens: refused, no such socket, or no such name.
+// nobodyListens reports a refused connection, missing socket or DNS error.
 func nobodyListens(err error) bool {
 	var name *net.DNSError
 	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENOENT) || errors.As(err, &name)

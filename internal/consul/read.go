@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/consul/api"
 )
 
-// Read gives keys that exist, and all under folders, as they are at one moment. A key that is
-// not there is an ErrConflict, and so is one of checks, each a CheckIndex, that does not hold then.
+// Read atomically reads the given keys and key prefixes. It returns ErrConflict if a key is missing
+// or a check fails. Each check must be a CheckIndex.
 func (c *Client) Read(ctx context.Context, keys, folders []string, checks ...Op) ([]Entry, error) {
 	ops := slices.Clone(checks)
 	for _, key := range keys {
@@ -32,8 +32,8 @@ func (c *Client) Read(ctx context.Context, keys, folders []string, checks ...Op)
 	return out, nil
 }
 
-// wantsCurrent marks the context of a transaction that only reads. The api package has no call for one that
-// is both current and tells the status of a failure, so currentReads makes it so.
+// wantsCurrent marks a read-only transaction that currentReads makes consistent. The api package
+// has no consistent call that also exposes the HTTP status.
 type wantsCurrent struct{}
 
 type currentReads struct{ next http.RoundTripper }
@@ -48,9 +48,9 @@ func (t currentReads) RoundTrip(req *http.Request) (*http.Response, error) {
 	return t.next.RoundTrip(req)
 }
 
-// WatchIndex calls fn with the index of the last change under prefix, and again after each
-// change: one request that waits, with the folder's own name as all its answer. Where Consul
-// was restored from a snapshot the index is lower than before. It returns as WatchKey does.
+// WatchIndex calls fn with the index of the last change under prefix, initially and after each
+// change. It fetches only the prefix's name. The index decreases after a snapshot restore. It
+// returns as WatchKey does.
 func (c *Client) WatchIndex(ctx context.Context, prefix string, fn func(index uint64)) error {
 	return c.watch(ctx, "watching for changes under "+prefix, func(q *api.QueryOptions) ([]Entry, *api.QueryMeta, error) {
 		keys, meta, err := c.api.KV().Keys(strings.TrimSuffix(prefix, "/"), "/", q)
@@ -61,8 +61,8 @@ func (c *Client) WatchIndex(ctx context.Context, prefix string, fn func(index ui
 	}, func(entries []Entry) { fn(entries[0].Index) })
 }
 
-// After gives the entry that this step leaves, with its value, by Consul's answer to it. gone
-// tells that it removed the key, and neither that it only looked.
+// After returns the entry that o leaves, including its value, given Consul's result. wrote and gone
+// report a write and a deletion.
 func (o Op) After(answer Entry) (left Entry, wrote, gone bool) {
 	switch o.kv.Verb {
 	case api.KVDelete, api.KVDeleteCAS:

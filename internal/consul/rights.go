@@ -14,21 +14,19 @@ import (
 	"github.com/hashicorp/consul/api"
 )
 
-// question is one of /v1/internal/acl/authorize.
+// question is an item for /v1/internal/acl/authorize.
 type question struct {
 	Resource, Segment, Access string
 	Allow                     bool `json:",omitempty"`
 }
 
-// MaxRights is how many rights Consul answers for at once.
+// MaxRights is Consul's limit of permissions per query.
 const MaxRights = 64
 
-// Missing asks Consul which of these rights the client's token lacks, without
-// using any of them. A right to a prefix is asked for the prefix as a name. Where
-// the ACLs are switched off nothing is missing. ErrDenied: the token itself is
-// not known.
+// Missing returns the permissions that the client's token lacks, without exercising them. A prefix
+// is checked as a name. It returns none if ACLs are disabled, and ErrDenied for an unknown token.
 //
-// It asks /v1/internal/acl/authorize, which Consul's own web page uses too.
+// It uses /v1/internal/acl/authorize, as Consul's UI does.
 func (c *Client) Missing(ctx context.Context, rights []Right) ([]Right, error) {
 	var ask, answers []question
 	for _, r := range rights {
@@ -54,8 +52,8 @@ func (c *Client) Missing(ctx context.Context, rights []Right) ([]Right, error) {
 	return missing, nil
 }
 
-// post sends what the api package has no call for, in the same way that it would:
-// its own raw calls know GET, PUT and DELETE only.
+// post sends a POST with the api package's settings. Its raw calls support only GET, PUT and
+// DELETE.
 func (c *Client) post(ctx context.Context, path string, body, into any) error {
 	raw, err := json.Marshal(body)
 	if err != nil {

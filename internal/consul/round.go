@@ -5,15 +5,15 @@ import (
 	"sync"
 )
 
-// rounds ends the requests of all watches at once, so that they are asked anew. The zero
-// value is ready; it may be used from several goroutines.
+// rounds cancels and so restarts the requests of all watches together. The zero value is ready for
+// concurrent use.
 type rounds struct {
 	mu      sync.Mutex
 	current context.Context //nolint:containedctx // it stands for the requests that are open
 	end     context.CancelFunc
 }
 
-// now is the round of whoever asks now: it ends with the next LookAgain.
+// now returns a context that the next LookAgain cancels.
 func (r *rounds) now() context.Context {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -23,10 +23,8 @@ func (r *rounds) now() context.Context {
 	return r.current
 }
 
-// LookAgain has every watch ask at once for what there is, whatever its request waits for.
-// It is for whoever knows that Consul lost its state: a request that came there with an index
-// of the old one is answered only when the new one has got as far, or after the wait of up to
-// ten minutes (hazard K4).
+// LookAgain makes every watch reread immediately. Call it when Consul has lost its state: a query
+// with an old index blocks until the new index catches up, for up to 10 minutes (hazard K4).
 func (c *Client) LookAgain() {
 	c.rounds.mu.Lock()
 	defer c.rounds.mu.Unlock()
@@ -36,7 +34,7 @@ func (c *Client) LookAgain() {
 	}
 }
 
-// inRound gives the context of one request of a watch, and the round that it belongs to.
+// inRound returns the context for one watch request, and its round.
 func (c *Client) inRound(ctx context.Context) (request, round context.Context, done func()) {
 	round = c.rounds.now()
 	request, cancel := context.WithCancel(ctx)

@@ -6,17 +6,17 @@ import (
 	"net/netip"
 )
 
-// Self is what the asked Consul agent says of itself.
+// Self describes a Consul agent.
 type Self struct {
 	// Node is its name in Consul: sessions and services belong to it.
 	Node string
-	// Address is the one that it advertises to its peers.
+	// Address is its advertised address.
 	Address netip.Addr
 	// Version is its release, as in "1.20.1" or "1.20.1+ent".
 	Version string
 }
 
-// Self asks the Consul agent who it is. It needs the right `agent "<node>" read`.
+// Self queries the Consul agent's identity. It needs `agent "<node>" read`.
 func (c *Client) Self(ctx context.Context) (Self, error) {
 	const what = "asking the Consul agent for its address"
 	var answer struct {
@@ -37,8 +37,7 @@ func (c *Client) Self(ctx context.Context) (Self, error) {
 	return Self{Node: answer.Config.NodeName, Address: addr, Version: answer.Config.Version}, nil
 }
 
-// Nodes gives the names of Consul's nodes by their addresses. Nodes that the token
-// may not see are left out.
+// Nodes returns the names of the Consul nodes visible to the token, by address.
 func (c *Client) Nodes(ctx context.Context) (map[netip.Addr]string, error) {
 	out := map[netip.Addr]string{}
 	err := c.call(ctx, "listing Consul's nodes", func(ctx context.Context) error {

@@ -20,12 +20,10 @@ type Service struct {
 	Meta map[string]string
 	// Check tells Consul how to test the service; nil means always passing.
 	Check *Check
-	// Renewed, where it is set, goes into the service's meta and its check's ID, so
-	// that with another Renewed all of the registration is in the catalog when Register
-	// returns, the check's Status with it. Without it Consul keeps two things to itself:
-	// its agent compares its own with the catalog only every one to two minutes, where
-	// the catalog lost something (K5), and what a check found since stays with the agent
-	// for 15 to 30 s where a registration came while it wanted to compare (K10).
+	// Renewed, if set, goes into the service's meta and check ID. Changing it forces the whole
+	// registration, including Status, into the catalog before Register returns. Otherwise the
+	// Consul agent repairs the catalog only every one to two minutes (K5), and can delay check
+	// results by 15 to 30 s if a registration coincides with its sync (K10).
 	Renewed time.Time
 }
 
@@ -34,28 +32,26 @@ type Service struct {
 type Check struct {
 	// HTTP is the URL to get.
 	HTTP string
-	// Interval is the time between two tests; Consul makes it 1 s at least.
+	// Interval is the time between runs, at least 1 s.
 	Interval time.Duration
 	// Timeout of one test; 0 means Consul's 10 s.
 	Timeout time.Duration
-	// FailuresBeforeCritical is how many tests in a row must fail before a passing
-	// check turns critical; 0 and 1 both mean the first one. Consul counts the
-	// first test after a registration as the last of the row, whatever the number.
+	// FailuresBeforeCritical is how many consecutive failures make a passing check critical; 0
+	// means 1. Directly after a registration, one failure is always enough.
 	FailuresBeforeCritical int
-	// Status to begin with: "passing" or "critical" (the default). It counts for a
-	// check that Consul does not have yet, and with another Renewed.
+	// Status is the initial status, "passing" or "critical" (the default). It applies only to a new
+	// check or a changed Renewed.
 	Status string
 }
 
-// Register adds the service to the local Consul agent or brings it up to date.
-// Doing it again is safe: a check that exists keeps its status where Renewed stays
-// as it is, so a change of tags does not make the service flap, though the next
-// failed test turns it critical at once.
+// Register adds or updates a service on the local Consul agent. An existing check keeps its status
+// unless Renewed changes, so a tag change causes no flap, though the next failure makes it critical
+// immediately.
 func (c *Client) Register(ctx context.Context, s Service) error {
 	reg := &api.AgentServiceRegistration{
 		ID: s.ID, Name: s.Name, Tags: s.Tags, Address: s.Addr.Host, Port: s.Addr.Port, Meta: s.Meta,
 	}
-	checkID := "" // Consul's own: "service:" and the service's ID
+	checkID := "" // defaults to "service:" + ID
 	if !s.Renewed.IsZero() {
 		at := s.Renewed.UTC().Format(time.RFC3339Nano)
 		checkID = "service:" + s.ID + ":" + at
@@ -81,16 +77,14 @@ func (c *Client) Register(ctx context.Context, s Service) error {
 	})
 }
 
-// Deregister takes the service off the local Consul agent. One that is not there
-// is no error.
+// Deregister removes a service from the local Consul agent, if present.
 func (c *Client) Deregister(ctx context.Context, id string) error {
 	return c.call(ctx, "deregistering the service "+id, func(ctx context.Context) error {
 		return ignoreNotFound(c.api.Agent().ServiceDeregisterOpts(id, query(ctx)))
 	})
 }
 
-// AgentServices gives what is registered with the local Consul agent, by ID. The
-// checks are not part of it.
+// AgentServices returns the local Consul agent's services by ID, without checks.
 func (c *Client) AgentServices(ctx context.Context) (map[string]Service, error) {
 	var out map[string]Service
 	err := c.call(ctx, "listing the local Consul agent's services", func(ctx context.Context) error {
@@ -110,9 +104,8 @@ func (c *Client) AgentServices(ctx context.Context) (map[string]Service, error) 
 	return out, err
 }
 
-// Services gives all instances of a service in the catalog with the outcome of
-// their checks; an unknown name gives none. Hidden ones are ErrDenied, as in List,
-// but for a client without any token: Consul does not tell it.
+// Services returns a service's catalog entries, if any, with their health. A filtered result is
+// ErrDenied as in List, but cannot be detected without a token.
 func (c *Client) Services(ctx context.Context, name string) ([]fleet.ServiceEntry, error) {
 	var out []fleet.ServiceEntry
 	err := c.call(ctx, "reading the health of the service "+name, func(ctx context.Context) error {

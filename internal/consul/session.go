@@ -10,13 +10,12 @@ import (
 	"github.com/hashicorp/consul/api"
 )
 
-// CreateSession makes a session that ends, at the earliest, ttl after its last
-// renewal, and at the latest after twice as long (hazard K1). Consul takes a ttl
-// from 10 s to 24 h. When the session ends it releases its locks, and for
-// lockDelay nobody can take them; 0 means none.
+// CreateSession creates a session that expires between ttl and twice ttl after its last renewal
+// (hazard K1). Consul accepts a ttl from 10 s to 24 h. On expiry its locks are released, but cannot
+// be acquired for lockDelay, which may be 0.
 //
-// The session hangs on no health check: with serfHealth, Consul's default, a
-// flap of its gossip would end it (hazard K2).
+// The session has no health checks. With the default, serfHealth, a gossip flap would invalidate it
+// (hazard K2).
 func (c *Client) CreateSession(ctx context.Context, name string, ttl, lockDelay time.Duration) (string, error) {
 	body := map[string]any{
 		"Name":       name,
@@ -25,8 +24,7 @@ func (c *Client) CreateSession(ctx context.Context, name string, ttl, lockDelay 
 		"LockDelay":  lockDelay.String(),
 		"NodeChecks": []string{},
 	}
-	// Not api.Session.CreateNoChecks: that leaves a lock-delay of 0 out, and Consul
-	// then takes 15 s.
+	// api.Session.CreateNoChecks omits a lock-delay of 0, which then defaults to 15 s.
 	var created struct{ ID string }
 	err := c.call(ctx, "creating the session "+name, func(ctx context.Context) error {
 		_, err := c.api.Raw().Write("/v1/session/create", body, &created, write(ctx))
@@ -38,13 +36,13 @@ func (c *Client) CreateSession(ctx context.Context, name string, ttl, lockDelay 
 	return created.ID, err
 }
 
-// RenewSession puts the session's end off by its ttl. ErrSessionGone: it has ended.
+// RenewSession resets the session's TTL, or returns ErrSessionGone.
 func (c *Client) RenewSession(ctx context.Context, id string) error {
 	what := "renewing the session " + id
 	var gone bool
 	err := c.call(ctx, what, func(ctx context.Context) error {
 		var entries []*api.SessionEntry
-		// The raw call gives the status of a failure; api.Session.Renew hides it.
+		// Unlike api.Session.Renew, the raw call exposes the HTTP status.
 		_, err := c.api.Raw().Write("/v1/session/renew/"+id, nil, &entries, write(ctx))
 		var status api.StatusError
 		if errors.As(err, &status) && status.Code == http.StatusNotFound {
@@ -60,7 +58,7 @@ func (c *Client) RenewSession(ctx context.Context, id string) error {
 	return err
 }
 
-// DestroySession ends the session; one that has ended already is no error.
+// DestroySession destroys the session, if it exists.
 func (c *Client) DestroySession(ctx context.Context, id string) error {
 	return c.call(ctx, "destroying the session "+id, func(ctx context.Context) error {
 		_, err := c.api.Session().Destroy(id, write(ctx))
@@ -68,14 +66,13 @@ func (c *Client) DestroySession(ctx context.Context, id string) error {
 	})
 }
 
-// Session is what Consul knows of a session.
+// Session describes a Consul session.
 type Session struct {
 	ID        string
 	Name      string
 	TTL       time.Duration
 	LockDelay time.Duration
-	// Checks are the health checks that the session hangs on; redfleet's sessions
-	// have none (hazard K2).
+	// Checks are the associated health checks. redfleet uses none (hazard K2).
 	Checks []string
 }
 

@@ -11,15 +11,15 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// serfHealth is the check by which Consul's agents tell that a node of theirs is gone.
+// serfHealth is Consul's node liveness check.
 const serfHealth = "serfHealth"
 
-// answered is how Consul's text on an HTTP check begins once somebody has answered,
-// whatever the status. Before its first test a check has no text.
+// answered prefixes the output of an HTTP check that got any response. The output is empty before
+// the first run.
 const answered = "HTTP "
 
-// silenceOf reads the checks of one service entry; nil where somebody answers, or where
-// nothing was tested yet, as right after the start of a Consul agent.
+// silenceOf returns why a service entry is unresponsive, or nil if it responds or is not yet
+// checked, as after a Consul agent starts.
 func silenceOf(checks api.HealthChecks) *fleet.Silence {
 	var found *fleet.Silence
 	for _, c := range checks {
@@ -43,13 +43,12 @@ func whySilent(c *api.HealthCheck) string {
 	return ""
 }
 
-// WatchSilent calls fn with the instances of a fleet behind which nobody answers
-// Consul's checks, by fleet.Placed, as they are and again after each change. It is one
-// request that waits, however many instances there are, and a second one only while
-// Consul has lost a machine. It returns as WatchKey does.
+// WatchSilent calls fn with the fleet's instances whose Consul checks get no response, keyed by
+// fleet.Placed, initially and after each change. It uses one blocking query, plus one request while
+// a node is down. It returns as WatchKey does.
 //
-// Consul leaves out what the token may not read, without a word that tells whose it was.
-// So the token's rights are asked for first; ErrDenied names the one that is missing.
+// Consul does not identify what it filters out, so permissions are checked first. ErrDenied names
+// any that is missing.
 func (c *Client) WatchSilent(ctx context.Context, name string, fn func(map[string]fleet.Silence)) error {
 	prefix := name + "-"
 	return c.watch(ctx, WatchingSilent, func(q *api.QueryOptions) ([]Entry, *api.QueryMeta, error) {
@@ -73,7 +72,7 @@ func (c *Client) WatchSilent(ctx context.Context, name string, fn func(map[strin
 	})
 }
 
-// WatchingSilent is what Options.OnError hears as the name of WatchSilent.
+// WatchingSilent identifies WatchSilent to Options.OnError.
 const WatchingSilent = "watching Consul's checks"
 
 func (c *Client) mayHear(ctx context.Context, services string) error {
@@ -86,8 +85,8 @@ func (c *Client) mayHear(ctx context.Context, services string) error {
 	return err
 }
 
-// silent are the instances below prefix behind which nobody answers, in the order of
-// their IDs, as entries, which is what a watch compares.
+// silent returns the unresponsive instances under prefix, sorted by ID, as entries that a watch can
+// compare.
 func (c *Client) silent(ctx context.Context, prefix string, critical api.HealthChecks) ([]Entry, error) {
 	found := map[string]Entry{}
 	note := func(id string, lost *api.HealthCheck) {
@@ -116,7 +115,7 @@ func (c *Client) silent(ctx context.Context, prefix string, critical api.HealthC
 	return out, nil
 }
 
-// servicesOn tells each service that is registered on one of the nodes.
+// servicesOn calls tell for each service on the nodes.
 func (c *Client) servicesOn(ctx context.Context, nodes map[string]*api.HealthCheck, tell func(id string, lost *api.HealthCheck)) error {
 	if len(nodes) == 0 {
 		return nil

@@ -11,19 +11,18 @@ import (
 	"github.com/redfleet/redfleet/internal/textfile"
 )
 
-// TLS says how Consul shows that it is Consul, and this process that it may ask. Empty
-// fields take the values of Consul's own environment variables.
+// TLS configures server and client certificates. Empty fields fall back to Consul's environment
+// variables.
 type TLS struct {
-	// CAFile holds the certificates of the authorities that sign Consul's, CertFile and
-	// KeyFile this process's own certificate; all PEM.
+	// CAFile verifies Consul. CertFile and KeyFile are the client certificate. All are PEM.
 	CAFile   string `json:"ca_file,omitempty"`
 	CertFile string `json:"cert_file,omitempty"`
 	KeyFile  string `json:"key_file,omitempty"`
-	// ServerName is the name in Consul's certificate, where it is not the address.
+	// ServerName is the name in Consul's certificate, if not the address.
 	ServerName string `json:"server_name,omitempty"`
 }
 
-// settle puts what is set over what the environment said.
+// settle overrides c with the non-empty fields.
 func (t TLS) settle(c *api.TLSConfig) {
 	for _, f := range []struct {
 		to   *string
@@ -35,9 +34,8 @@ func (t TLS) settle(c *api.TLSConfig) {
 	}
 }
 
-// httpClient speaks with the certificates of c. Their files are read here, as all that
-// people save: the api package takes no byte-order mark, and waits for a pipe whatever
-// signal comes.
+// httpClient returns a client with the certificates in c. It reads the files itself, because the
+// api package rejects a byte-order mark and ignores signals while blocked on a pipe.
 func httpClient(transport *http.Transport, c api.TLSConfig) (*http.Client, error) {
 	for _, f := range []struct {
 		path *string
@@ -55,7 +53,7 @@ func httpClient(transport *http.Transport, c api.TLSConfig) (*http.Client, error
 	return api.NewHttpClient(transport, c)
 }
 
-// readPEM takes certificates in DER too, which is what Windows and Java export.
+// readPEM also accepts DER certificates, as exported by Windows and Java.
 func readPEM(path string) ([]byte, error) {
 	text, err := textfile.Read(path)
 	if err != nil {

@@ -14,7 +14,8 @@ import (
 	"github.com/redfleet/redfleet/internal/textfile"
 )
 
-// OwnSecret is the token that a client would have: that in the file, else the one that Consul's variables name; empty for none.
+// OwnSecret returns the token that a client would use: from file, else from Consul's environment
+// variables, else "".
 func OwnSecret(file string) (string, error) {
 	if file = cmp.Or(file, os.Getenv(api.HTTPTokenFileEnvName)); file != "" {
 		return readToken(file)
@@ -22,9 +23,9 @@ func OwnSecret(file string) (string, error) {
 	return checkToken("the token (CONSUL_HTTP_TOKEN)", os.Getenv(api.HTTPTokenEnvName))
 }
 
-// readToken reads an ACL token from a file; a file without one gives none. What
-// `consul acl token create` prints is no token: sent as one, each request would fail
-// as if Consul were out. No error holds any of the file's content.
+// readToken reads an ACL token from a file, which may be empty. It rejects the full output of
+// `consul acl token create`, which would make requests fail as if Consul were down. Errors never
+// include the file's content.
 func readToken(path string) (string, error) {
 	text, err := textfile.Read(path)
 	if errors.Is(err, fs.ErrNotExist) && uuid.Validate(strings.TrimSpace(path)) == nil {
@@ -36,8 +37,7 @@ func readToken(path string) (string, error) {
 	return checkToken(path, string(text))
 }
 
-// checkToken takes one word that an HTTP header can carry, and says of what else it is
-// where that is known.
+// checkToken accepts one word that is valid in an HTTP header, and explains common mistakes.
 func checkToken(source, text string) (string, error) {
 	token := strings.TrimSpace(text)
 	switch {

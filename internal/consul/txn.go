@@ -17,10 +17,10 @@ const (
 	MaxTxnBytes = 512 * 1024
 )
 
-// ConflictError says why a transaction was rolled back. It is an ErrConflict,
-// and an ErrLeaseLost too when a CheckSession is what failed.
+// ConflictError describes why a transaction was rolled back. It matches ErrConflict, and also
+// ErrLeaseLost if a CheckSession failed.
 type ConflictError struct {
-	// Op is the step that failed, Position its place among the steps, from 0.
+	// Op is the failed step, Position its zero-based index.
 	Op       Op
 	Position int
 	// What is Consul's own reason.
@@ -31,7 +31,7 @@ func (e *ConflictError) Error() string {
 	return fmt.Sprintf("%v: step %d (%v): %s", ErrConflict, e.Position+1, e.Op, e.What)
 }
 
-// Unwrap makes errors.Is find ErrConflict, and ErrLeaseLost where that is meant.
+// Unwrap returns ErrConflict and, if applicable, ErrLeaseLost.
 func (e *ConflictError) Unwrap() []error {
 	if e.Op.isFence() {
 		return []error{ErrConflict, ErrLeaseLost}
@@ -39,13 +39,11 @@ func (e *ConflictError) Unwrap() []error {
 	return []error{ErrConflict}
 }
 
-// Txn carries out all steps or none. The result has one entry for each step, in
-// their order, with the new index and no value; it is the zero Entry for a step
-// that leaves none (Delete, DeleteCAS, CheckMissing).
+// Txn applies ops atomically. It returns an entry per step, in order, with the new index but no
+// value. Delete, DeleteCAS and CheckMissing yield the zero Entry.
 //
-// Errors: *ConflictError when a condition did not hold, ErrTooLarge over 128
-// steps or 512 KiB (see Split), ErrDenied, and ErrOut, after which the
-// transaction may have happened or not.
+// It fails with *ConflictError for a failed condition, ErrTooLarge above 128 steps or 512 KiB (see
+// Split), ErrDenied, or ErrOut, after which the outcome is unknown.
 func (c *Client) Txn(ctx context.Context, ops ...Op) ([]Entry, error) {
 	results, err := c.txn(ctx, ops)
 	if err != nil || len(ops) == 0 {
@@ -69,7 +67,7 @@ func (c *Client) txn(ctx context.Context, ops []Op) (api.TxnResults, error) {
 	var resp api.TxnResponse
 	var conflict error
 	err := c.call(ctx, what, func(ctx context.Context) error {
-		// The raw call gives the status of a failure; api.Txn only its text.
+		// Unlike api.Txn, the raw call exposes the HTTP status.
 		_, err := c.api.Raw().Write("/v1/txn", body, &resp, write(ctx))
 		var status api.StatusError
 		if errors.As(err, &status) && status.Code == http.StatusConflict {
@@ -107,7 +105,7 @@ func txnBody(ops []Op) api.TxnOps {
 	return body
 }
 
-// Fits is the ErrTooLarge that a transaction of these steps would end with; nil where it would not.
+// Fits returns ErrTooLarge if ops exceed one transaction.
 func Fits(ops ...Op) error { return checkSize(txnBody(ops)) }
 
 func checkSize(body api.TxnOps) error {
@@ -124,8 +122,7 @@ func checkSize(body api.TxnOps) error {
 	return nil
 }
 
-// conflictError picks the failed step that says most: the fence before all
-// others, since nothing else matters to one who lost the lease.
+// conflictError returns the most significant failure. A lost lease outranks other conflicts.
 func conflictError(ops []Op, body string) error {
 	var resp api.TxnResponse
 	if err := json.Unmarshal([]byte(body), &resp); err != nil || len(resp.Errors) == 0 {
@@ -146,8 +143,7 @@ func conflictError(ops []Op, body string) error {
 	return &ConflictError{Op: ops[first.OpIndex], Position: first.OpIndex, What: first.What}
 }
 
-// alignResults puts Consul's results, which skip the steps that leave nothing,
-// back beside their steps.
+// alignResults matches Consul's results, which omit some steps, to ops.
 func alignResults(ops []Op, results api.TxnResults) []Entry {
 	out := make([]Entry, len(ops))
 	next := 0
@@ -163,14 +159,12 @@ func alignResults(ops []Op, results api.TxnResults) []Entry {
 	return out
 }
 
-// Split cuts steps into batches that each fit one transaction with the guard in
-// front, in their order. A plan that needs more than one batch must end with the
-// record that makes it count, since each batch commits by itself (hazard K3).
-// A single step that is too large for any batch gets one of its own, which Txn
-// then refuses.
+// Split divides ops, in order, into transaction-sized batches that each start with guard. Batches
+// commit separately, so a plan that spans several must end with a commit record (hazard K3). An
+// oversized step gets its own batch, which Txn rejects.
 func Split(guard Op, ops []Op) [][]Op {
-	// Beside the base64 of its value a step costs its key, its session and about
-	// 100 bytes of JSON; escaping can make a key at most six times as long.
+	// A step costs its base64 value, key, session and about 100 bytes of JSON. Escaping can make a
+	// key six times as long.
 	cost := func(o Op) int {
 		return 160 + 6*len(o.kv.Key) + len(o.kv.Session) + (len(o.kv.Value)+2)/3*4
 	}

@@ -16,9 +16,8 @@ import (
 	"github.com/hashicorp/consul/api"
 )
 
-// errUnfit: somebody answers, and by the address, the scheme and the certificates that this
-// process has it cannot speak with him. Waiting does not mend that. To all that ask whether
-// Consul is out it is: nothing is known, and nothing may change because of it.
+// errUnfit means that a server responds, but the address, scheme or certificates are wrong.
+// Retrying does not help. It matches ErrOut, since nothing is known and nothing may change.
 var errUnfit error = unfitError{}
 
 type unfitError struct{}
@@ -27,7 +26,7 @@ func (unfitError) Error() string { return "Consul cannot be asked in this way" }
 
 func (unfitError) Is(target error) bool { return target == ErrOut }
 
-// unfit is what helps against such an error; empty for any other.
+// unfit returns advice if err indicates a misconfiguration, or "".
 func unfit(err error) string {
 	var unknown x509.UnknownAuthorityError
 	var name x509.HostnameError
@@ -61,13 +60,13 @@ func unfit(err error) string {
 	return ""
 }
 
-// movedError is a redirect that would make another request of a write.
+// movedError is a redirect that would change a request's method.
 type movedError struct{ address string }
 
 func (e *movedError) Error() string { return "what answers there sends on to " + e.address }
 
-// redirected follows a redirect as browsers do, but for one that turns a write into a read:
-// its answer would be taken for Consul's.
+// redirected follows redirects, except those that turn a write into a read, whose response would be
+// mistaken for the write's.
 func redirected(next *http.Request, before []*http.Request) error {
 	if next.Method != before[0].Method {
 		path, _, _ := strings.Cut(next.URL.EscapedPath(), "/v1/")
@@ -86,8 +85,8 @@ func wantsTLS() bool {
 	return err == nil && yes
 }
 
-// portHint: an address without a port has that of its scheme, as behind a proxy, and
-// Consul listens on another by itself.
+// portHint returns advice for a failed dial to an address without a port, which defaults to the
+// scheme's port rather than Consul's.
 func portHint(err error) string {
 	var request *url.Error
 	var dial *net.OpError

@@ -9,20 +9,17 @@ import (
 	"github.com/hashicorp/consul/api"
 )
 
-// WatchKey calls fn with the key as it stands, and again each time that it was
-// written, locked, released, made or deleted. Several changes in quick succession
-// may come as one. It returns only when ctx ends, with ctx's error.
+// WatchKey calls fn with the key's state, initially and after each write, lock, release or
+// deletion. Rapid changes may be coalesced. It returns only when ctx is done, with ctx's error.
 //
-// While Consul is out nothing is called but Options.OnError: silence is not a
-// deletion. A key that nobody has made yet costs a request for every write to
-// Consul's KV store, so create watched keys beforehand (hazard K4).
+// An outage is reported only to Options.OnError, never as a deletion. Watching a missing key costs
+// a request for every KV write, so create watched keys first (hazard K4).
 func (c *Client) WatchKey(ctx context.Context, key string, fn func(e Entry, found bool)) error {
 	return c.watch(ctx, "watching "+key, c.keyPoll(key), func(entries []Entry) { fn(only(entries)) })
 }
 
-// FollowKey is WatchKey for as long as fn says that it waits for more. Then it asks nothing until
-// it is woken, or a watch's longest wait is over, and looks anew: a record that changes often and
-// that many clients need now and then wakes only those that wait for it.
+// FollowKey is like WatchKey, but when fn returns false it sleeps until wake or for Options.Wait,
+// and then rereads. A frequently changing record thus wakes only the clients that need it.
 func (c *Client) FollowKey(ctx context.Context, key string, wake <-chan struct{}, fn func(e Entry, found bool) (more bool)) error {
 	return c.follow(ctx, "watching "+key, wake, c.keyPoll(key), func(entries []Entry) bool { return fn(only(entries)) })
 }
@@ -62,7 +59,6 @@ func (c *Client) keyPoll(key string) poll {
 	}
 }
 
-// only is the one entry that there can be.
 func only(entries []Entry) (e Entry, found bool) {
 	if len(entries) == 0 {
 		return Entry{}, false
@@ -70,11 +66,11 @@ func only(entries []Entry) (e Entry, found bool) {
 	return entries[0], true
 }
 
-// WatchPrefix is WatchKey for all keys that begin with prefix: each call gets the
-// whole list, in the order of the names. need is as in List.
+// WatchPrefix is like WatchKey for all keys under prefix. Each call gets the full sorted list. need
+// is as in List.
 //
-// Consul sends the whole list after each write. So a large folder that changes all the time is asked for
-// at a pace, and a single change is heard of at once.
+// Consul resends the full list after each write, so a large, busy prefix is rate-limited. An
+// isolated change arrives immediately.
 func (c *Client) WatchPrefix(ctx context.Context, prefix string, fn func([]Entry), need ...string) error {
 	var p pace
 	return c.watch(ctx, "watching all under "+prefix, func(q *api.QueryOptions) ([]Entry, *api.QueryMeta, error) {
@@ -92,19 +88,19 @@ func (c *Client) WatchPrefix(ctx context.Context, prefix string, fn func([]Entry
 }
 
 const (
-	// perKey has a watch read 4,000 keys a second, over time. longestPause is for larger folders: a
-	// coordinator waits 2 s for a watch to show its own write.
+	// perKey limits a watch to 4,000 keys per second on average. longestPause caps the delay, since
+	// a coordinator waits only 2 s to see its own write.
 	perKey       = 250 * time.Microsecond
 	longestPause = 1500 * time.Millisecond
-	// burst is how many answers in a row come without a pause, after a quiet time: a change of one
-	// group takes fewer.
+	// burst is how many responses pass undelayed after a quiet period, enough for a change to one
+	// group.
 	burst = 10
 )
 
-// pace is the time up to which the answers so far have used their share.
+// pace is a rate limiter whose budget is spent until used.
 type pace struct{ used time.Time }
 
-// after is how long to wait after an answer of so many keys.
+// after returns the delay after a response with that many keys.
 func (p *pace) after(keys int, now time.Time) time.Duration {
 	cost := min(time.Duration(keys)*perKey, longestPause)
 	if saved := now.Add(-burst * cost); p.used.Before(saved) {
@@ -117,12 +113,12 @@ func (p *pace) after(keys int, now time.Time) time.Duration {
 // poll is one request of a watch.
 type poll func(q *api.QueryOptions) ([]Entry, *api.QueryMeta, error)
 
-// watch repeats a blocking query. The first request returns at once; each later
+// watch repeats a blocking query. The first request returns immediately; each later
 // one when something changed or the wait is over.
 func (c *Client) watch(ctx context.Context, what string, ask poll, tell func([]Entry)) error {
 	var (
 		index   uint64
-		seen    uint64 // the last index, also over errors
+		seen    uint64 // the last index, kept across errors
 		last    []Entry
 		told    bool
 		failing bool
@@ -136,14 +132,14 @@ func (c *Client) watch(ctx context.Context, what string, ask poll, tell func([]E
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if round.Err() != nil { // its answer may be one of the state that was
+		if round.Err() != nil { // the response may predate a restore
 			index = 0
 			continue
 		}
 		if err != nil {
 			failing = true
 			c.onError(what, classify(ctx, what, err))
-			// The state may be another one when Consul is back: look at once.
+			// Consul may return with different state, so do not block.
 			index = 0
 			if !sleep(ctx, retry.NextBackOff()) {
 				return ctx.Err()
@@ -165,15 +161,15 @@ func (c *Client) watch(ctx context.Context, what string, ask poll, tell func([]E
 		}
 		seen = meta.LastIndex
 		if index != 0 && meta.LastIndex == index && meta.RequestTime < wait {
-			// Woken without news: Consul lets go of its queries when a snapshot is
-			// restored, and answers from the state that was. In the new one this
-			// index may not come for long (hazard K4).
+			// An early return without a change can mean a snapshot restore, which answers open
+			// queries from the old state. The new state may take long to reach this index (hazard
+			// K4).
 			index = 0
 		} else {
 			index = nextIndex(index, meta.LastIndex)
 		}
 		if told && slices.EqualFunc(last, entries, sameEntry) {
-			// Woken for nothing: a missing key (K4). Do not spin.
+			// A missing key causes spurious wakeups (K4). Do not spin.
 			if returnedEarly && !sleep(ctx, idle.NextBackOff()) {
 				return ctx.Err()
 			}
@@ -186,11 +182,11 @@ func (c *Client) watch(ctx context.Context, what string, ask poll, tell func([]E
 	return ctx.Err()
 }
 
-// blockingQuery asks with a wait that is a little different each time, so that a
-// fleet's watches do not come back together; it gives that wait too.
+// blockingQuery runs one query and also returns its wait time, which is jittered so that a fleet's
+// watches do not return together.
 func (c *Client) blockingQuery(ctx context.Context, what string, index uint64, ask poll) ([]Entry, *api.QueryMeta, time.Duration, error) {
 	timeout := c.timeout
-	q := &api.QueryOptions{WaitIndex: index, RequireConsistent: index == 0} // the first answer is current: all later ones are held to it
+	q := &api.QueryOptions{WaitIndex: index, RequireConsistent: index == 0} // a consistent baseline for later responses
 	if index > 0 {
 		q.AllowStale = c.anyServer
 		q.WaitTime = c.wait - c.jitter(what, c.wait/10+1)
@@ -203,9 +199,8 @@ func (c *Client) blockingQuery(ctx context.Context, what string, index uint64, a
 	return entries, meta, q.WaitTime, err
 }
 
-// nextIndex follows Consul's rules for blocking queries: an index that went
-// backwards means that its state is another one, so start at 0; and never wait
-// on 0, which would not wait at all (hazard K4).
+// nextIndex follows Consul's rules for blocking queries: reset to 0 if the index went backwards,
+// and otherwise use at least 1, since 0 does not block (hazard K4).
 func nextIndex(had, got uint64) uint64 {
 	if got < had {
 		return 0
@@ -218,8 +213,7 @@ func sameEntry(a, b Entry) bool {
 		a.Session == b.Session && string(a.Value) == string(b.Value)
 }
 
-// retries are the waits between attempts: they double from first to most, and each
-// is taken at random between its half and one and a half of it.
+// retries is a backoff that doubles up to a limit, with ±50% jitter.
 type retries struct {
 	*backoff.ExponentialBackOff
 	jitter Jitter
@@ -232,13 +226,13 @@ func newBackoff(first, most time.Duration, jitter Jitter, what string) retries {
 	return retries{b, jitter, what}
 }
 
-// NextBackOff gives the next wait.
+// NextBackOff returns the next delay.
 func (r retries) NextBackOff() time.Duration {
 	d := r.ExponentialBackOff.NextBackOff()
 	return d/2 + r.jitter(r.what, d+1)
 }
 
-// sleep waits for d and gives false when ctx ended first.
+// sleep waits for d, or returns false if ctx is done first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
