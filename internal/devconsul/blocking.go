@@ -6,26 +6,24 @@ import (
 	"time"
 )
 
-// What Consul makes of the wait parameter.
+// Consul's default and limit for the wait parameter.
 const (
 	defaultWait = 5 * time.Minute
 	maxWait     = 10 * time.Minute
 )
 
-// answer is what a query found.
+// answer is the result of a query.
 type answer struct {
-	reply func() reply // made for the one who gets it only
-	index uint64
-	// missing: there was nothing to find.
+	reply   func() reply // built only if it is sent
+	index   uint64
 	missing bool
 }
 
-// blocking answers a query at once, or, when the request has an index, as soon as
-// the answer's index is above it or the wait is over.
+// blocking serves a query. If the request has an index, it waits until the result's index is higher
+// or the wait time elapses.
 //
-// It follows Consul in a detail that hazard K4 is about: the first look at
-// something missing returns when the store's index has passed the given one,
-// whatever was written; while it waits, only the thing's appearance counts.
+// As in Consul (hazard K4), a query for a missing key returns immediately if any write has moved
+// the store's index past the given one. Once blocked, it ignores unrelated writes.
 func (s *Server) blocking(r *http.Request, look func(st *state) answer) reply {
 	least, wait, problem := blockingParams(r)
 	if problem != "" {
@@ -44,7 +42,7 @@ func (s *Server) blocking(r *http.Request, look func(st *state) answer) reply {
 			least = max(least, a.index)
 		}
 		missing = a.missing
-		// A state that was replaced as a whole ends all waits, as a restore does.
+		// Replacing the state unblocks all queries, as a snapshot restore does.
 		if began != nil && began != current {
 			least = 0
 		}
@@ -58,8 +56,8 @@ func (s *Server) blocking(r *http.Request, look func(st *state) answer) reply {
 	}
 }
 
-// await waits for a change of the state; false means that the query must answer
-// with what it has.
+// await waits for a state change. It returns false if the query must respond with its current
+// result.
 func (s *Server) await(r *http.Request, changed, faults <-chan struct{}, timeout <-chan time.Time) bool {
 	s.waiting.Add(1)
 	defer s.waiting.Add(-1)

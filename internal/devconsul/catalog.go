@@ -57,8 +57,8 @@ func (x *service) entry() *api.ServiceEntry {
 	}
 }
 
-// healthState gives the checks with one status. The one node that the stand-in plays is
-// always well, so nobody asks it for a node's checks, which takes a filter.
+// healthState lists the service checks with a given status. Node checks and the filter that selects
+// them are unsupported, since the only node is always healthy.
 func (s *Server) healthState(r *http.Request) reply {
 	status := r.PathValue("state")
 	return s.blocking(r, func(st *state) answer {
@@ -97,7 +97,7 @@ func (s *Server) catalogServices(r *http.Request) reply {
 
 func (s *Server) statusLeader(*http.Request) reply { return jsonReply("127.0.0.1:8300") }
 
-// agentSelf says plainly that this is no Consul.
+// agentSelf describes the agent, with a version that identifies devconsul.
 func (s *Server) agentSelf(*http.Request) reply {
 	return jsonReply(map[string]any{
 		"Config": map[string]any{
@@ -111,7 +111,7 @@ func (s *Server) catalogNodes(*http.Request) reply {
 	return jsonReply([]*api.Node{{Node: nodeName, Address: "127.0.0.1", Datacenter: datacenter}})
 }
 
-// noACL is the answer of a Consul that has its ACLs switched off.
+// noACL responds as Consul does when ACLs are disabled.
 func (s *Server) noACL(*http.Request) reply {
 	return textReply(http.StatusUnauthorized, "ACL support disabled")
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/consul/api"
 )
 
-// checkRunner carries out one HTTP check again and again, as a Consul agent does.
+// checkRunner runs one HTTP check periodically, as a Consul agent does.
 type checkRunner struct {
 	server  *Server
 	service string
@@ -24,7 +24,7 @@ type checkRunner struct {
 	failures  int
 }
 
-// startCheck begins a check of a service. The caller holds mu.
+// startCheck starts a service check. The caller holds mu.
 func (s *Server) startCheck(service string, c check) {
 	if !s.opts.NoChecks {
 		s.runners[c.id] = startCheck(s, service, c.id, c.def)
@@ -35,8 +35,8 @@ func startCheck(s *Server, service, id string, def checkDefinition) *checkRunner
 	ctx, cancel := context.WithCancel(context.Background())
 	r := &checkRunner{
 		server: s, service: service, check: id, def: def, cancel: cancel, ended: make(chan struct{}),
-		// Consul begins with full counters, so the first result after a registration
-		// counts by itself.
+		// As in Consul, the counters start at their thresholds, so the first result applies
+		// immediately.
 		successes: def.beforePassing, failures: def.beforeCritical,
 	}
 	go r.run(ctx)
@@ -46,8 +46,7 @@ func startCheck(s *Server, service, id string, def checkDefinition) *checkRunner
 func (r *checkRunner) stop() { r.cancel() }
 func (r *checkRunner) wait() { <-r.ended }
 
-// run waits a random part of the interval first, so that checks do not come all at
-// once.
+// run repeats the check until ctx is done. A random initial delay staggers the checks.
 func (r *checkRunner) run(ctx context.Context) {
 	defer close(r.ended)
 	transport := &http.Transport{DisableKeepAlives: true}
@@ -94,7 +93,7 @@ func (r *checkRunner) try(ctx context.Context, client *http.Client) (status, out
 	}
 }
 
-// count changes the status only after enough equal results in a row.
+// count records a result and changes the status after enough consecutive equal results.
 func (r *checkRunner) count(status, output string) {
 	if status != api.HealthCritical {
 		r.successes++

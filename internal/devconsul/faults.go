@@ -12,52 +12,49 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Faults is how the stand-in misbehaves. The zero value is none. The first of
-// Freeze, Drop and Error that is set applies, after Delay.
+// Faults describes the failures to inject. The zero value injects none. After Delay, the first of
+// Freeze, Drop and Error that is set applies.
 //
-// New faults take effect at once: they also hit requests that are under way,
-// blocking queries among them.
+// Changes take effect immediately, even for blocking queries and other requests in flight.
 type Faults struct {
-	// Path, when set, confines the faults to requests whose path begins with it,
-	// as "/v1/session/renew/".
+	// Path limits the faults to a URL path prefix, such as "/v1/session/renew/".
 	Path string `json:"path,omitempty"`
-	// Delay is waited before each request is carried out.
+	// Delay is the time to wait before handling each request.
 	Delay fleet.Duration `json:"delay,omitempty"`
-	// Error answers with this HTTP status, as 500 ("No cluster leader") or 403.
+	// Error is the HTTP status to return, such as 500 ("No cluster leader") or 403.
 	Error int `json:"error,omitempty"`
-	// Drop closes the connection without an answer.
+	// Drop closes the connection without a response.
 	Drop bool `json:"drop,omitempty"`
 	// Freeze keeps requests waiting until the faults change.
 	Freeze bool `json:"freeze,omitempty"`
-	// AfterEffect carries each request out first, so that a write happens although
-	// its caller never hears of it.
+	// AfterEffect handles each request first, so a write is applied but not acknowledged.
 	AfterEffect bool `json:"after_effect,omitempty"`
 }
 
-// SetFaults replaces the faults; Faults{} ends them.
+// SetFaults replaces the faults; Faults{} clears them.
 func (s *Server) SetFaults(f Faults) { s.faults.set(f) }
 
-// SetDelay makes each request wait for d; 0 ends that. Other faults stay.
+// SetDelay delays each request by d; 0 disables the delay. Other faults are kept.
 func (s *Server) SetDelay(d time.Duration) {
 	s.faults.edit(func(f *Faults) { f.Delay = fleet.Duration(d) })
 }
 
-// SetError answers each request with the HTTP status; 0 ends that.
+// SetError fails each request with the HTTP status; 0 disables the error.
 func (s *Server) SetError(status int) { s.faults.edit(func(f *Faults) { f.Error = status }) }
 
-// Drop closes each connection without an answer, until it is called with false.
+// Drop sets whether connections are closed without a response.
 func (s *Server) Drop(on bool) { s.faults.edit(func(f *Faults) { f.Drop = on }) }
 
-// Freeze answers nothing, until it is called with false.
+// Freeze sets whether requests hang.
 func (s *Server) Freeze(on bool) { s.faults.edit(func(f *Faults) { f.Freeze = on }) }
 
-// LoseAll forgets everything, as a Consul that came back with an empty disk does
-// (hazard K5): keys, sessions, services; indexes begin anew (K4).
+// LoseAll discards all keys, sessions and services, as if Consul had restarted with an empty disk
+// (hazard K5). Indexes are reset (K4).
 func (s *Server) LoseAll() { s.replace(newState()) }
 
-// HoldChecks keeps what checks find from the catalog, until the next registration of
-// any service or a call with false, as a Consul agent does for 15 to 30 s where a
-// registration came while it wanted to compare its services with the catalog (K10).
+// HoldChecks withholds check results from the catalog until any service is registered or on is
+// false. A Consul agent does this for 15 to 30 s if a registration coincides with its anti-entropy
+// sync (K10).
 func (s *Server) HoldChecks(on bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -70,7 +67,7 @@ func (s *Server) HoldChecks(on bool) {
 	}
 }
 
-// FailChecks makes every check critical, as a Consul agent does that starts anew.
+// FailChecks makes every check critical, as a Consul agent restart does.
 func (s *Server) FailChecks() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -81,7 +78,7 @@ func (s *Server) FailChecks() {
 	}
 }
 
-// FailChecksOf makes the checks of the services at an address critical, as happens when their machine is lost.
+// FailChecksOf makes all service checks at address critical, as if the node were lost.
 func (s *Server) FailChecksOf(address string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -98,15 +95,15 @@ func (s *Server) FailChecksOf(address string) {
 // Snapshot is the state at one moment.
 type Snapshot struct{ state *state }
 
-// Snapshot remembers the state as it is.
+// Snapshot returns a copy of the current state.
 func (s *Server) Snapshot() *Snapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return &Snapshot{state: s.state.clone()}
 }
 
-// Restore goes back to a snapshot, indexes included, as a Consul that was restored
-// from an old backup does. Sessions that ended since are back, with their full TTL.
+// Restore reverts to a snapshot, including its indexes, like a Consul restored from an old backup.
+// Sessions that have since ended return with their full TTL.
 func (s *Server) Restore(snap *Snapshot) { s.replace(snap.state.clone()) }
 
 func (s *Server) replace(st *state) {
@@ -132,7 +129,7 @@ func (s *Server) replace(st *state) {
 	}
 }
 
-// faultBox holds the faults and tells when they change.
+// faultBox holds the faults and signals changes.
 type faultBox struct {
 	mu      sync.Mutex
 	now     Faults
@@ -157,7 +154,7 @@ func (b *faultBox) get() (Faults, <-chan struct{}) {
 	return b.now, b.changed
 }
 
-// before lets a request through, or deals with it by the faults.
+// before applies the faults to a request and reports whether it should be handled.
 func (b *faultBox) before(w http.ResponseWriter, r *http.Request, done <-chan struct{}) bool {
 	f, _ := b.get()
 	if f.hits(r) && f.Delay > 0 {
@@ -172,7 +169,7 @@ func (b *faultBox) before(w http.ResponseWriter, r *http.Request, done <-chan st
 	return b.pass(w, r, done, false)
 }
 
-// after is before for a request that was carried out and has its answer ready.
+// after applies the faults to a handled request and reports whether to send the response.
 func (b *faultBox) after(w http.ResponseWriter, r *http.Request, done <-chan struct{}) bool {
 	return b.pass(w, r, done, true)
 }

@@ -5,12 +5,12 @@ import (
 	"net/http"
 )
 
-// faultRoutes are the switches for a test that runs the stand-in as a process of
-// its own. No fault hits them.
+// faultRoutes registers the fault injection API, for tests that run the server as a separate
+// process. Faults do not apply to these routes.
 //
-//	GET, PUT, DELETE /v1/devconsul/faults      the Faults as JSON; DELETE ends them
-//	PUT              /v1/devconsul/lose-all    forget everything
-//	PUT, DELETE      /v1/devconsul/snapshot    remember the state; go back to it
+//	GET, PUT, DELETE /v1/devconsul/faults      get, set or clear the Faults (JSON)
+//	PUT              /v1/devconsul/lose-all    discard all state
+//	PUT, DELETE      /v1/devconsul/snapshot    save or restore a snapshot
 func (s *Server) faultRoutes(mux *http.ServeMux) {
 	var saved *Snapshot
 	handle := func(pattern string, h func(*http.Request) reply) {

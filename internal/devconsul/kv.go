@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/consul/api"
 )
 
-// maxValue is Consul's limit of one value, and of a transaction's body (hazard K3).
+// maxValue is Consul's size limit for a value or a transaction body (hazard K3).
 const maxValue = 512 * 1024
 
 func (s *Server) kvGet(r *http.Request) reply {
@@ -143,8 +143,8 @@ func (s *Server) kvDelete(r *http.Request) reply {
 	return jsonReply(ok)
 }
 
-// change runs do on the next index as one step. When do gives false, nothing may
-// have changed.
+// change runs do atomically at the next index. If do returns false, it must not have changed
+// anything.
 func (s *Server) change(do func(st *state) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -171,7 +171,7 @@ func number(q url.Values, name string) (uint64, error) {
 	return strconv.ParseUint(q.Get(name), 10, 64)
 }
 
-// readBody refuses what is over Consul's limit.
+// readBody reads the request body and enforces maxValue.
 func readBody(r *http.Request) ([]byte, *reply) {
 	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxValue))
 	var tooLarge *http.MaxBytesError

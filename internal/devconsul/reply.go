@@ -7,11 +7,10 @@ import (
 	"strconv"
 )
 
-// reply is an answer that is complete before anything is sent, so that a fault
-// can still replace it.
+// reply is a response, buffered so that a fault can still replace it.
 type reply struct {
 	status int
-	// index goes out as X-Consul-Index; 0 means that the answer has none.
+	// index is sent as X-Consul-Index unless it is 0.
 	index       uint64
 	contentType string
 	body        []byte
@@ -28,7 +27,7 @@ func (a reply) write(w http.ResponseWriter) {
 		h.Set("X-Consul-Index", strconv.FormatUint(a.index, 10))
 	}
 	w.WriteHeader(a.status)
-	// A client that went away meanwhile is no trouble of ours.
+	// An error only means that the client disconnected.
 	_, _ = w.Write(a.body)
 }
 

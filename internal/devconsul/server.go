@@ -1,14 +1,12 @@
-// Package devconsul is an in-memory stand-in for the part of Consul's HTTP API
-// that redfleet uses: KV with CAS, locks and transactions, blocking queries,
-// sessions with TTL and lock-delay, services with HTTP checks. `redfleet lab`
-// and tests run on it; production uses real Consul only.
+// Package devconsul is an in-memory implementation of the part of Consul's HTTP API that redfleet
+// uses: KV with CAS, locks and transactions, blocking queries, sessions with TTL and lock-delay,
+// and services with HTTP checks. It is for `redfleet lab` and tests, never for production.
 //
-// It is no second store: clients reach it through consul/api over HTTP as they
-// reach Consul, and one conformance suite (internal/consul/consultest) runs
-// against both. Its answers follow Consul 1.20. What it lacks is what no suite
-// could show on one agent: ACLs (tokens are taken and ignored), gossip, Raft.
+// Clients connect over HTTP through consul/api, and the conformance suite in
+// internal/consul/consultest runs against both this server and Consul. Responses follow Consul
+// 1.20. Gossip, Raft and ACLs are not implemented; tokens are ignored.
 //
-// For tests it can misbehave on demand; see Faults.
+// Tests can inject failures; see Faults.
 package devconsul
 
 import (
@@ -23,20 +21,19 @@ import (
 	"time"
 )
 
-// Options change the stand-in's times, so that tests need not wait as long as
-// with Consul. Zero values are Consul's own.
+// Options lets tests shorten the server's timings. Zero values select Consul's behavior.
 type Options struct {
-	// MinTTL is the shortest session TTL that is taken; Consul's is 10 s.
+	// MinTTL is the shortest accepted session TTL; Consul's is 10 s.
 	MinTTL time.Duration
-	// TTLFactor is how many TTLs after the last renewal a session ends. Consul
-	// promises 1 at least and takes 2 (hazard K1).
+	// TTLFactor is the number of TTLs after the last renewal at which a session expires. Consul
+	// guarantees at least 1 and uses 2 (hazard K1).
 	TTLFactor int
 	// MinInterval is the shortest interval of a check; Consul's is 1 s.
 	MinInterval time.Duration
-	// Random makes session ids; nil means crypto/rand. It must be safe for
-	// concurrent use.
+	// Random is the source of session IDs; nil means crypto/rand. It must be safe for concurrent
+	// use.
 	Random io.Reader
-	// NoChecks: a registered check keeps the status that it was registered with.
+	// NoChecks disables checks, so that each keeps its initial status.
 	NoChecks bool
 }
 
@@ -56,28 +53,27 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// Server is one stand-in with its state. Its handler is safe for concurrent use.
+// Server is an in-memory Consul. Its handler is safe for concurrent use.
 type Server struct {
 	opts Options
 
 	mu    sync.Mutex
 	state *state
-	// changed is closed and made anew with every change of the state.
+	// changed is closed and replaced on every state change.
 	changed chan struct{}
 	timers  map[string]*time.Timer
 	runners map[string]*checkRunner
-	// held are the results of checks that the catalog does not have yet, by check;
-	// nil while none are held back.
+	// held maps check IDs to results withheld from the catalog. It is nil unless HoldChecks is on.
 	held map[string]result
 
 	faults *faultBox
-	// waiting counts the blocking queries that found nothing new so far.
+	// waiting counts the blocked queries.
 	waiting atomic.Int64
 	done    chan struct{}
 	closed  sync.Once
 }
 
-// New makes an empty stand-in. Close ends what it starts.
+// New returns an empty Server. The caller must call Close.
 func New(o Options) *Server {
 	return &Server{
 		opts:    o.withDefaults(),
@@ -90,8 +86,7 @@ func New(o Options) *Server {
 	}
 }
 
-// Close answers every waiting request and stops all timers and checks; it returns
-// when they have stopped.
+// Close unblocks all requests, stops all timers and checks, and waits for them.
 func (s *Server) Close() {
 	s.closed.Do(func() { close(s.done) })
 	s.mu.Lock()
@@ -102,12 +97,11 @@ func (s *Server) Close() {
 	}
 }
 
-// Waiting is how many blocking queries wait at this moment, for tests that must
-// not act before a watch has settled.
+// Waiting returns the number of blocked queries, so tests can wait for a watch to start.
 func (s *Server) Waiting() int { return int(s.waiting.Load()) }
 
-// stopAll ends all timers and asks all check runners to end. The caller holds mu,
-// and waits for the runners after it has let go of it, since they take it too.
+// stopAll stops all timers and cancels all check runners. The caller holds mu and must release it
+// before waiting for the returned runners, which also lock it.
 func (s *Server) stopAll() []*checkRunner {
 	for id, t := range s.timers {
 		t.Stop()
@@ -122,13 +116,13 @@ func (s *Server) stopAll() []*checkRunner {
 	return stopped
 }
 
-// wake lets every blocking query look again. The caller holds mu.
+// wake makes every blocking query run again. The caller holds mu.
 func (s *Server) wake() {
 	close(s.changed)
 	s.changed = make(chan struct{})
 }
 
-// Handler is the HTTP API.
+// Handler returns the HTTP API.
 func (s *Server) Handler() http.Handler {
 	mux := http.NewServeMux()
 	api := func(pattern string, h func(*http.Request) reply) {
@@ -158,7 +152,7 @@ func (s *Server) Handler() http.Handler {
 	return mux
 }
 
-// serve runs one request between the two places where a fault can hit it.
+// serve handles a request, applying faults before and after h.
 func (s *Server) serve(w http.ResponseWriter, r *http.Request, h func(*http.Request) reply) {
 	if !s.faults.before(w, r, s.done) {
 		return
@@ -170,8 +164,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, h func(*http.Requ
 	answer.write(w)
 }
 
-// Serve runs a stand-in with Consul's own times on the address host:port until
-// ctx ends.
+// Serve runs a Server with default options on listen (host:port) until ctx is done.
 func Serve(ctx context.Context, listen string) error {
 	ln, err := (&net.ListenConfig{}).Listen(ctx, "tcp", listen)
 	if err != nil {

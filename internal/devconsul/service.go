@@ -11,23 +11,23 @@ import (
 	"github.com/hashicorp/consul/api"
 )
 
-// nodeName is the one Consul agent that the stand-in plays.
+// nodeName is the name of the only simulated Consul node.
 const nodeName = "devconsul"
 
-// service is one registration with its checks; it is replaced, never changed.
+// service is a registration with its checks. It is immutable once stored.
 type service struct {
 	index  uint64
 	def    api.AgentService
 	checks []check
 }
 
-// check is one check of a service with its present status.
+// check is a service check and its current status.
 type check struct {
 	id     string
 	name   string
 	status string
 	output string
-	// index is that of its last change.
+	// index is the check's modify index.
 	index uint64
 	def   checkDefinition
 }
@@ -129,8 +129,8 @@ func (s *Server) parseCheck(d *api.AgentServiceCheck) (checkDefinition, error) {
 	return def, nil
 }
 
-// store puts the service in place of an older one and gives the runners that it
-// stopped. A check that was there keeps its status; its runner starts anew.
+// store adds or replaces a service and returns the runners it stopped. An existing check keeps its
+// status, but its runner is restarted.
 func (s *Server) store(x *service) []*checkRunner {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -200,7 +200,7 @@ func (s *Server) serviceDeregister(r *http.Request) reply {
 	return reply{status: http.StatusOK}
 }
 
-// setCheck records what a runner found, unless that runner was stopped meanwhile.
+// setCheck records a check result, unless r has been stopped.
 func (s *Server) setCheck(r *checkRunner, status, output string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -213,10 +213,9 @@ func (s *Server) setCheck(r *checkRunner, status, output string) {
 	}
 }
 
-// result is what a check found.
 type result struct{ status, output string }
 
-// tell brings a result to the catalog. The caller holds mu.
+// tell writes a check result to the catalog. The caller holds mu.
 func (s *Server) tell(service, id string, found result) {
 	x := s.state.services[service]
 	if x == nil {
@@ -235,7 +234,7 @@ func (s *Server) tell(service, id string, found result) {
 	s.wake()
 }
 
-// syncChecks brings what was held back to the catalog. The caller holds mu.
+// syncChecks writes the withheld results to the catalog. The caller holds mu.
 func (s *Server) syncChecks() {
 	for id, found := range s.held {
 		if r := s.runners[id]; r != nil {
@@ -245,7 +244,7 @@ func (s *Server) syncChecks() {
 	clear(s.held)
 }
 
-// sortedServices gives the services by ID. The caller holds mu.
+// sortedServices returns the services sorted by ID. The caller holds mu.
 func sortedServices(st *state) []*service {
 	var out []*service
 	for _, id := range slices.Sorted(maps.Keys(st.services)) {

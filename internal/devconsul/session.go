@@ -13,14 +13,14 @@ import (
 	"github.com/hashicorp/consul/api"
 )
 
-// What Consul takes when the request leaves it out, and its limits.
+// Consul's session defaults and limits.
 const (
 	defaultLockDelay = 15 * time.Second
 	maxLockDelay     = 60 * time.Second
 	maxTTL           = 24 * time.Hour
 )
 
-// session is one session; it is replaced, never changed.
+// session is immutable once stored.
 type session struct {
 	id        string
 	index     uint64
@@ -91,7 +91,7 @@ func parseSession(body []byte) (*session, error) {
 	default:
 		return nil, fmt.Errorf("invalid Behavior setting '%s'", x.behavior)
 	}
-	// Only an empty list of NodeChecks or Checks takes serfHealth away (hazard K2).
+	// serfHealth is attached unless NodeChecks or Checks is explicitly empty (hazard K2).
 	if in.NodeChecks == nil && in.Checks == nil {
 		x.checks = []string{"serfHealth"}
 	}
@@ -108,14 +108,13 @@ func parseSession(body []byte) (*session, error) {
 		x.lockDelay = time.Duration(v)
 	}
 	if x.lockDelay < time.Microsecond {
-		// As Consul does: so small a number must have meant seconds.
+		// Consul interprets a number this small as seconds.
 		x.lockDelay *= time.Second
 	}
 	return x, err
 }
 
-// startTimer ends the session after its TTL, as often as Options.TTLFactor says.
-// The caller holds mu.
+// startTimer schedules the session to expire after Options.TTLFactor TTLs. The caller holds mu.
 func (s *Server) startTimer(x *session) {
 	if old := s.timers[x.id]; old != nil {
 		old.Stop()
@@ -126,15 +125,15 @@ func (s *Server) startTimer(x *session) {
 	var t *time.Timer
 	t = time.AfterFunc(x.ttl*time.Duration(s.opts.TTLFactor), func() {
 		s.change(func(st *state) bool {
-			// A renewal that came between firing and now put another timer here.
+			// A renewal may have replaced the timer since it fired.
 			return s.timers[x.id] == t && s.endSession(st, x.id)
 		})
 	})
 	s.timers[x.id] = t
 }
 
-// endSession releases the session's locks, or deletes their keys where it was made
-// so, and starts their lock-delays. The caller holds mu.
+// endSession removes a session, releases or deletes its keys according to its behavior, and starts
+// their lock-delays. The caller holds mu.
 func (s *Server) endSession(st *state, id string) bool {
 	x := st.sessions[id]
 	if x == nil {

@@ -10,10 +10,9 @@ import (
 )
 
 const (
-	// firstIndex: a real Consul has made some entries of its own before the first
-	// write of a client.
+	// firstIndex accounts for the entries that Consul writes before any client does.
 	firstIndex = 10
-	// maxGraves bounds the memory of deletions, as Consul's own collection does.
+	// maxGraves limits the number of tombstones, like Consul's garbage collection.
 	maxGraves = 4096
 )
 
@@ -22,16 +21,16 @@ const (
 type state struct {
 	index uint64
 	kv    map[string]*api.KVPair
-	// graves has the index at which a key was deleted: it moves the index of the
-	// folders that the key was in.
+	// graves holds the tombstone index of each deleted key, which advances the index of the key's
+	// prefixes.
 	graves map[string]uint64
-	// kvIndex is that of the last write to any key.
+	// kvIndex is the index of the last KV write.
 	kvIndex  uint64
 	sessions map[string]*session
-	// delays are the ends of running lock-delays, by key.
+	// delays maps keys to the end of their lock-delay.
 	delays   map[string]time.Time
 	services map[string]*service
-	// serviceIndex is that of the last change of any service or check.
+	// serviceIndex is the index of the last change to a service or check.
 	serviceIndex uint64
 }
 
@@ -53,8 +52,8 @@ func (st *state) clone() *state {
 	return &c
 }
 
-// put stores p under the running index. Writing what is there already changes
-// nothing, the index included; p then carries the old one.
+// put stores p at the current index. If the entry is unchanged, nothing is written and p gets the
+// old index.
 func (st *state) put(p *api.KVPair, keepSession bool) {
 	old := st.kv[p.Key]
 	p.CreateIndex, p.ModifyIndex = st.index, st.index
@@ -80,7 +79,7 @@ func same(a, b *api.KVPair) bool {
 		string(a.Value) == string(b.Value)
 }
 
-// cas puts p when the key's index is want; 0 wants no key at all (hazard K7).
+// cas stores p if the key's index is want; 0 requires a missing key (hazard K7).
 func (st *state) cas(p *api.KVPair, want uint64) bool {
 	var have uint64
 	if old := st.kv[p.Key]; old != nil {
@@ -105,14 +104,14 @@ func (st *state) remove(key string) {
 	}
 }
 
-// collectGraves forgets the older half of the deletions.
+// collectGraves discards the older half of the tombstones.
 func (st *state) collectGraves() {
 	ages := slices.Sorted(maps.Values(st.graves))
 	middle := ages[len(ages)/2]
 	maps.DeleteFunc(st.graves, func(_ string, at uint64) bool { return at < middle })
 }
 
-// removeCAS follows Consul in that a key which is not there counts as removed.
+// removeCAS deletes key if its index is want. As in Consul, it succeeds for a missing key.
 func (st *state) removeCAS(key string, want uint64) bool {
 	old := st.kv[key]
 	if old == nil {
@@ -131,7 +130,7 @@ func (st *state) removeTree(prefix string) {
 	}
 }
 
-// list gives the entries under prefix in the order of their keys.
+// list returns the entries under prefix, sorted by key.
 func (st *state) list(prefix string) []*api.KVPair {
 	var out []*api.KVPair
 	for key, p := range st.kv {
@@ -143,8 +142,8 @@ func (st *state) list(prefix string) []*api.KVPair {
 	return out
 }
 
-// listIndex is the index of the last change under prefix, or that of the whole
-// store when nothing was ever there.
+// listIndex returns the index of the last change under prefix, or the store's index if the prefix
+// was never used.
 func (st *state) listIndex(prefix string, entries []*api.KVPair) uint64 {
 	var index uint64
 	for _, p := range entries {
@@ -161,8 +160,8 @@ func (st *state) listIndex(prefix string, entries []*api.KVPair) uint64 {
 	return index
 }
 
-// lock puts p and locks it for the session. ok is false when another holds it; the
-// text is Consul's reason when the request itself is wrong.
+// lock stores p and locks it for p.Session. ok is false if another session holds the lock. problem
+// is Consul's error text for an invalid request.
 func (st *state) lock(p *api.KVPair) (ok bool, problem string) {
 	switch {
 	case p.Session == "":
@@ -185,7 +184,7 @@ func (st *state) lock(p *api.KVPair) (ok bool, problem string) {
 	return true, ""
 }
 
-// unlock puts p and gives the session's lock up; false when it did not hold it.
+// unlock stores p and releases the lock. It returns false if p.Session is not the holder.
 func (st *state) unlock(p *api.KVPair) bool {
 	old := st.kv[p.Key]
 	if p.Session == "" || old == nil || old.Session != p.Session {
@@ -196,7 +195,7 @@ func (st *state) unlock(p *api.KVPair) bool {
 	return true
 }
 
-// delayed tells whether a lock-delay still runs on key.
+// delayed reports whether a lock-delay is in effect for key.
 func (st *state) delayed(key string, now time.Time) bool {
 	until, has := st.delays[key]
 	if has && !now.Before(until) {

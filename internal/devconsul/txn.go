@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/consul/api"
 )
 
-// maxOps is Consul's limit of the steps of one transaction (hazard K3).
+// maxOps is Consul's limit on operations per transaction (hazard K3).
 const maxOps = 128
 
 func (s *Server) txn(r *http.Request) reply {
@@ -37,8 +37,7 @@ func (s *Server) txn(r *http.Request) reply {
 	return jsonReply(api.TxnResponse{Results: results})
 }
 
-// runTxn tries all steps on a copy of the state, which becomes the state only when
-// every step held.
+// runTxn applies ops to a copy of the state and commits the copy only if all succeed.
 func (s *Server) runTxn(ops api.TxnOps) (api.TxnResults, api.TxnErrors) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -69,15 +68,13 @@ func (s *Server) runTxn(ops api.TxnOps) (api.TxnResults, api.TxnErrors) {
 	if len(errs) > 0 {
 		return nil, errs
 	}
-	// In place: a new state as such would mean to waiting queries that Consul lost
-	// the old one.
+	// Update in place: blocking queries would treat a new pointer as a restore.
 	*s.state = *try
 	s.wake()
 	return results, nil
 }
 
-// step does one step and gives the entries that Consul would answer with, or its
-// reason for a refusal.
+// step applies one operation and returns Consul's result entries or error text.
 func (st *state) step(op *api.KVTxnOp) ([]*api.KVPair, string) {
 	if op.Key == "" && op.Verb != api.KVDeleteTree {
 		return nil, "Must provide key"

@@ -13,26 +13,25 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 )
 
-// management is the token that may do everything in a test's Consul.
+// management is the initial management token of the test Consul.
 const management = "11111111-2222-3333-4444-555555555555"
 
 // NodeName is the name of the Consul agent that StartReal runs.
 const NodeName = "test"
 
-// ACL is a real Consul that denies what no policy allows.
+// ACL is a real Consul agent with ACLs enabled and a default policy of deny.
 type ACL struct {
-	// Addr is its HTTP address, DNS that of its names.
+	// Addr and DNS are the agent's HTTP and DNS addresses.
 	Addr, DNS string
-	// log is the file of what it logs.
+	// log is the path of the agent's log file.
 	log  string
 	made atomic.Int64
 }
 
-// StartACL runs a real Consul with its ACLs on and a default policy of deny, until
-// the test ends.
+// StartACL runs a real Consul agent with ACLs enabled until the test ends.
 func StartACL(t testing.TB) *ACL {
 	t.Helper()
-	// The Consul agent needs a token itself, to put its node into the catalog.
+	// The Consul agent needs its own token to register its node in the catalog.
 	agent := startReal(t, fmt.Sprintf(`acl {
   enabled = true
   default_policy = "deny"
@@ -50,35 +49,34 @@ func StartACL(t testing.TB) *ACL {
 	return a
 }
 
-// Root is a client that may do everything, until the test ends.
+// Root returns a client with the management token. It is closed when the test ends.
 func (a *ACL) Root(t testing.TB) *consul.Client {
 	t.Helper()
 	return a.client(t, management)
 }
 
-// RootFile is a file with the token that may do everything.
+// RootFile returns the path of a file that contains the management token.
 func (a *ACL) RootFile(t testing.TB) string {
 	t.Helper()
 	return tokenFile(t, management)
 }
 
-// Client is a client with a new token under exactly these rules.
+// Client returns a client with a new token that has exactly the given rules.
 func (a *ACL) Client(t testing.TB, rules string) *consul.Client {
 	t.Helper()
 	return a.client(t, a.token(t, rules))
 }
 
-// TokenFile is a file with a new token under exactly these rules.
+// TokenFile returns the path of a file with a new token that has exactly the given rules.
 func (a *ACL) TokenFile(t testing.TB, rules string) string {
 	t.Helper()
 	return tokenFile(t, a.token(t, rules))
 }
 
-// StopSync makes the Consul agent fail to compare its services with the catalog: it
-// tries again 15 to 30 s later, and until then tells the catalog of no change that a
-// check finds (K10). It returns when the agent has failed. Where two comparisons were
-// due, as in the first seconds after a leader was elected, the second one may follow
-// and hold: whoever relies on it has to look, and call it again.
+// StopSync makes the Consul agent's anti-entropy sync fail and waits for the failure. Check results
+// do not reach the catalog until the agent retries, 15 to 30 s later (K10). If two syncs were due,
+// as just after a leader election, the second may succeed, so callers must check and call StopSync
+// again.
 func (a *ACL) StopSync(t testing.TB) {
 	t.Helper()
 	failures := func() int {
@@ -89,7 +87,7 @@ func (a *ACL) StopSync(t testing.TB) {
 		return strings.Count(string(log), "failed to sync remote state")
 	}
 	before := failures()
-	// Another token makes the agent compare within 3 s. That nobody has made yet cannot.
+	// A token change triggers a sync within 3 s, which fails as the token does not exist yet.
 	late := fmt.Sprintf("99999999-2222-3333-4444-%012d", time.Now().UnixNano()%1e12)
 	a.put(t, "/v1/agent/token/agent", fmt.Sprintf(`{"Token": %q}`, late))
 	Eventually(t, synced, func() (bool, string) {
@@ -113,7 +111,7 @@ func (a *ACL) put(t testing.TB, path, body string) {
 	a.send(t, http.MethodPut, path, body)
 }
 
-// send sends a request that the client has no call for.
+// send makes a request for which consul.Client has no method.
 func (a *ACL) send(t testing.TB, method, path, body string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, "http://"+a.Addr+path, strings.NewReader(body))
@@ -145,7 +143,7 @@ func (a *ACL) token(t testing.TB, rules string) string {
 	return token.Secret
 }
 
-// plainLetter keeps what the name of a policy may have in it.
+// plainLetter maps r to a character that is valid in a policy name.
 func plainLetter(r rune) rune {
 	if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' {
 		return r

@@ -18,17 +18,17 @@ import (
 	"time"
 )
 
-// Authority signs certificates.
+// Authority is a certificate authority for tests.
 type Authority struct {
 	t *testing.T
-	// Certificate is its own.
+	// Certificate is the CA certificate.
 	Certificate *x509.Certificate
 	key         *ecdsa.PrivateKey
-	// File holds its certificate.
+	// File is the path of Certificate in PEM format.
 	File string
 }
 
-// NewAuthority makes one.
+// NewAuthority creates a self-signed CA.
 func NewAuthority(t *testing.T) *Authority {
 	t.Helper()
 	a := &Authority{t: t}
@@ -46,7 +46,7 @@ func NewAuthority(t *testing.T) *Authority {
 	return a
 }
 
-// sign makes a key and a certificate for it; the authority's own before it has one.
+// sign generates a key and its certificate, which is self-signed if a has no key yet.
 func (a *Authority) sign(template *x509.Certificate) ([]byte, *ecdsa.PrivateKey) {
 	a.t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -64,7 +64,7 @@ func (a *Authority) sign(template *x509.Certificate) ([]byte, *ecdsa.PrivateKey)
 	return cert, key
 }
 
-// Issue gives the files of a certificate for 127.0.0.1 and of its key.
+// Issue creates a certificate for 127.0.0.1 and returns the certificate and key paths.
 func (a *Authority) Issue(name string, usage x509.ExtKeyUsage) (cert, key string) {
 	a.t.Helper()
 	c, k := a.sign(&x509.Certificate{
@@ -87,8 +87,8 @@ func pemFile(t *testing.T, name, kind string, der []byte) string {
 	return path
 }
 
-// Gate is an HTTPS front of Consul that lets in who has a certificate of the authority and
-// says user:password; it gives its URL.
+// Gate serves consul over HTTPS and returns the URL. Clients need a certificate from ca and, unless
+// auth is empty, those basic auth credentials (user:password).
 func Gate(t *testing.T, ca *Authority, auth string, consul http.Handler) string {
 	t.Helper()
 	cert, key := ca.Issue("consul", x509.ExtKeyUsageServerAuth)

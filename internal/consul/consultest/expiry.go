@@ -8,9 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 )
 
-// RunExpiry proves how a session ends by itself: never before its TTL is over, by
-// twice the TTL at the latest (hazard K1), later if it was renewed, and its locks
-// are free afterwards. It takes a little over three times the TTL.
+// RunExpiry tests that a session expires one to two TTLs after its last renewal (hazard K1) and
+// that its locks are then released. It takes a little over three TTLs.
 func RunExpiry(t *testing.T, newClient func(t *testing.T) *consul.Client, o Options) {
 	t.Helper()
 	e := newEnv(t, newClient, o)
@@ -28,8 +27,8 @@ func RunExpiry(t *testing.T, newClient func(t *testing.T) *consul.Client, o Opti
 	if err := e.RenewSession(t.Context(), renewed); err != nil {
 		t.Fatalf("renewing before the TTL is over: %v", err)
 	}
-	// A second is Consul's own time to carry the end out. What counts is when it is asked:
-	// the answer may wait for a core.
+	// Allow Consul a second to apply the expiry. Measure the age before the request, because a busy
+	// host can delay the response.
 	for {
 		age := time.Since(made)
 		_, found, err := e.ReadSession(t.Context(), idle)

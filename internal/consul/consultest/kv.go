@@ -90,7 +90,7 @@ func deleting(t *testing.T, e *env) {
 		t.Errorf("DeleteCAS with the right index: %v", err)
 	}
 	e.wantValue(t, key, "-")
-	// Consul counts a key that is not there as deleted, with CAS too.
+	// Deleting a missing key succeeds, even with CAS.
 	if _, err := e.Txn(t.Context(), consul.DeleteCAS(key, now), consul.Delete(key)); err != nil {
 		t.Errorf("deleting what is not there: %v", err)
 	}

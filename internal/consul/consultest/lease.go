@@ -49,9 +49,8 @@ func leaseGivenUp(t *testing.T, e *env) {
 	}
 }
 
-// leaseFenced is a holder that sleeps through the end of its lease with a
-// transaction in its hands, as a stopped virtual machine does: it checked that it
-// holds the lease, then slept, then wrote.
+// leaseFenced simulates a holder on a paused virtual machine: it checks its lease, freezes until
+// the lease is lost, and then writes.
 func leaseFenced(t *testing.T, e *env) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -66,7 +65,7 @@ func leaseFenced(t *testing.T, e *env) {
 			}
 			frozen <- held
 			<-thaw
-			// It has not heard of the loss: the context that it uses is another one.
+			// Ignore cancellation, like a holder that has not noticed the loss.
 			_, err = e.Txn(context.WithoutCancel(ctx), guard, consul.Set(e.key("goal"), []byte("frozen")))
 			lost <- err
 			cancel()
@@ -112,7 +111,7 @@ func leaseKeyDeleted(t *testing.T, e *env) {
 			cancel()
 			return nil
 		}
-		// Not with ctx: it may end before the answer is here.
+		// Do not use ctx, which may be canceled before the response arrives.
 		if _, err := e.Txn(t.Context(), consul.Delete(e.key("lease"))); err != nil {
 			t.Errorf("deleting: %v", err)
 		}
@@ -149,9 +148,8 @@ func leaseContextEnds(t *testing.T, e *env) {
 	acquire(t, e, e.key("lease"), e.session(t, 0), true)
 }
 
-// leaseChaos lets several campaigners write under the lease while somebody ends
-// their sessions. Each write that succeeded has a place in Consul's own order, its
-// index; in that order the terms must never go back (promise fenced-leader).
+// leaseChaos destroys the sessions of several candidates while they write under the lease. Ordered
+// by Consul index, the terms of successful writes must never decrease (promise fenced-leader).
 func leaseChaos(t *testing.T, e *env) {
 	const wantTerms = 12
 	ctx, cancel := context.WithCancel(t.Context())
@@ -184,14 +182,14 @@ func leaseChaos(t *testing.T, e *env) {
 	log.check(t)
 }
 
-// term makes itself a number under the guard and writes until the lease is lost,
-// with a guard that it took before each pause.
+// term allocates a term number and writes until the lease is lost, always with the guard obtained
+// at the start.
 func (e *env) term(ctx context.Context, client *consul.Client, held *consul.Held, log *writeLog) error {
 	guard, err := held.Guard()
 	if err != nil {
 		return err
 	}
-	// From here on without ctx: the fence alone must stop it.
+	// Ignore cancellation: the guard alone must stop the writes.
 	blind := context.WithoutCancel(ctx)
 	entry, _, err := client.Get(blind, e.key("term"))
 	if err != nil {
@@ -207,7 +205,7 @@ func (e *env) term(ctx context.Context, client *consul.Client, held *consul.Held
 			log.add(res[1].Index, number)
 		}
 	}
-	// A lost race for the number is a lost lease as well: only holders write it.
+	// A conflict on the number also means a lost lease, since only holders write it.
 	if !errors.Is(err, consul.ErrConflict) && !errors.Is(err, consul.ErrOut) {
 		return err
 	}
@@ -215,7 +213,7 @@ func (e *env) term(ctx context.Context, client *consul.Client, held *consul.Held
 	return err
 }
 
-// writeLog has the successful writes of all campaigners.
+// writeLog records the successful writes of all candidates.
 type writeLog struct {
 	mu     sync.Mutex
 	writes []loggedWrite
@@ -233,7 +231,7 @@ func (l *writeLog) add(index uint64, term int) {
 	l.writes = append(l.writes, loggedWrite{index, term})
 }
 
-// grown tells whether anything was written since it was asked last.
+// grown reports whether anything was written since the previous call.
 func (l *writeLog) grown() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -18,19 +18,19 @@ import (
 	"github.com/redfleet/redfleet/internal/redistest"
 )
 
-// StartReal runs a real `consul agent -dev` on free loopback ports until the test
-// ends, and gives its HTTP address, host:port, once it takes writes. More HCL for
-// its configuration may be given, as for ACLs; readiness is then an answer only.
+// StartReal runs `consul agent -dev` on free loopback ports until the test ends, and returns its
+// HTTP address (host:port) once it accepts writes. With extra HCL configuration, such as for ACLs,
+// it only waits for a response.
 //
-// It takes the consul on PATH, else the one that .ci/consul has built or builds
-// now. It fails the test where none can be had, and never skips it.
+// It uses the consul binary on PATH, or else the one built by .ci/consul. If neither is available,
+// the test fails rather than being skipped.
 func StartReal(t testing.TB, hcl ...string) (addr string) {
 	t.Helper()
 	addr, _ = StartRealDNS(t, hcl...)
 	return addr
 }
 
-// StartRealDNS is StartReal and gives the address of Consul's DNS too.
+// StartRealDNS is like StartReal but also returns the DNS address.
 func StartRealDNS(t testing.TB, hcl ...string) (addr, dns string) {
 	t.Helper()
 	a := startReal(t, hcl...)
@@ -41,7 +41,7 @@ func startReal(t testing.TB, hcl ...string) *agent {
 	t.Helper()
 	binary := findBinary(t)
 	var problem error
-	// Its UDP ports are not held, and can be taken: then once more.
+	// The UDP ports are not reserved and may be in use, so retry.
 	for range 3 {
 		var a *agent
 		if a, problem = startAgent(t, binary, hcl); problem != nil {
@@ -94,7 +94,7 @@ func moduleRoot() (string, error) {
 type agent struct {
 	addr, dns string
 	log       string
-	// ended is closed when the process is gone.
+	// ended is closed when the process exits.
 	ended chan struct{}
 }
 
@@ -124,7 +124,7 @@ log_level = "warn"
 	defer log.Close()
 	cmd := exec.Command(binary, "agent", "-dev", "-config-file", file)
 	cmd.Stdout, cmd.Stderr = log, log
-	// Should the test die by a signal, Consul must not be left behind.
+	// Do not leave Consul running if a signal kills the test.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("%s: %w", binary, err)
@@ -146,8 +146,8 @@ log_level = "warn"
 	return a, nil
 }
 
-// awaitReady waits until Consul answers and, unless answerOnly, until a session
-// can be made: that needs a leader that has registered the node.
+// awaitReady waits until Consul responds and, unless answerOnly is set, until a session can be
+// created, which requires a leader that has registered the node.
 func (a *agent) awaitReady(answerOnly bool) error {
 	client, err := consul.New(consul.Options{Address: a.addr, Timeout: 2 * time.Second})
 	if err != nil {
@@ -184,8 +184,7 @@ func (a *agent) tail() []byte {
 	return text[max(0, len(text)-2000):]
 }
 
-// FreeAddr is a loopback address that nobody listens on, host:port, and that nobody else
-// is given before the test ends.
+// FreeAddr returns an unused loopback address (host:port), reserved until the test ends.
 func FreeAddr(t testing.TB) string {
 	t.Helper()
 	return net.JoinHostPort("127.0.0.1", strconv.Itoa(redistest.FreePort(t, "127.0.0.1")))

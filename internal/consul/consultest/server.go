@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// serverCases are requests that redfleet's client would not send, or not so soon.
+// serverCases returns the cases that bypass redfleet's client and use plain HTTP.
 func serverCases() map[string]func(*testing.T, *env) {
 	return map[string]func(*testing.T, *env){
 		"refuses what is over its limits (K3)":               serverLimits,
@@ -27,7 +27,7 @@ func (e *env) send(t *testing.T, method, path, body string) (resp *http.Response
 	if err != nil {
 		t.Fatal(err)
 	}
-	// A server that refuses a large body need not read it: ask first.
+	// The server may reject a large body without reading it.
 	req.Header.Set("Expect", "100-continue")
 	transport := &http.Transport{DisableKeepAlives: true, ExpectContinueTimeout: soon}
 	resp, err = transport.RoundTrip(req)

@@ -30,7 +30,7 @@ func serviceCases() map[string]func(*testing.T, *env) {
 	}
 }
 
-// register adds a service that is taken off when the test ends.
+// register registers s until the test ends.
 func (e *env) register(t *testing.T, s consul.Service) {
 	t.Helper()
 	if err := e.Register(t.Context(), s); err != nil {
@@ -45,7 +45,7 @@ func (e *env) register(t *testing.T, s consul.Service) {
 	})
 }
 
-// service is one with a check of the given URL; without one, always passing.
+// service returns a service with an HTTP check of url, or with no check if url is empty.
 func (e *env) service(url, status string, tags ...string) consul.Service {
 	s := consul.Service{
 		ID: e.name + "-1", Name: e.name, Tags: tags, Addr: fleet.Addr{Host: "127.0.0.7", Port: 6379},
@@ -53,14 +53,14 @@ func (e *env) service(url, status string, tags ...string) consul.Service {
 	}
 	if url != "" {
 		s.Check = &consul.Check{
-			// A check that is not answered in time has failed: long, for a busy machine.
+			// The timeout is long so that a busy host does not fail the check.
 			HTTP: url, Interval: e.opts.Interval, Timeout: time.Minute, FailuresBeforeCritical: 3, Status: status,
 		}
 	}
 	return s
 }
 
-// awaitService waits for the catalog, which follows the agent with a delay.
+// awaitService waits until a catalog entry satisfies ok. The catalog lags the agent.
 func (e *env) awaitService(t *testing.T, what string, ok func(fleet.ServiceEntry) bool) {
 	t.Helper()
 	Eventually(t, synced, func() (bool, string) {
@@ -122,21 +122,21 @@ func unknownService(t *testing.T, e *env) {
 	}
 }
 
-// target is what a check gets: 200 while it is up.
+// target is the endpoint of a check. It returns 200 unless down is set.
 type target struct {
 	url  string
 	down atomic.Bool
-	// failed counts the failures in a row.
+	// failed counts consecutive failures.
 	failed atomic.Int64
 	asked  atomic.Int64
-	// once: no check after the first is answered before the test ends.
+	// once blocks every request after the first until the test ends.
 	once atomic.Bool
 }
 
 func newTarget(t *testing.T) *target {
 	t.Helper()
 	x := &target{}
-	// Before the cleanups: Consul takes a service off only once its check has returned.
+	// Unblock before the cleanups run: deregistration waits for a running check.
 	ended := t.Context().Done()
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if x.asked.Add(1) > 1 && x.once.Load() {
@@ -160,7 +160,7 @@ func checkFlips(t *testing.T, e *env) {
 	x := newTarget(t)
 	e.register(t, e.service(x.url, "", "master"))
 	e.awaitService(t, "passing", passing)
-	// So that the first failure is not the first result after the registration.
+	// The first result after a registration applies immediately, so let it pass.
 	Eventually(t, soon, func() (bool, string) { return x.asked.Load() > 0, "the check is not made" })
 	x.down.Store(true)
 	e.awaitService(t, "critical", critical)
@@ -175,7 +175,7 @@ func retagKeepsStatus(t *testing.T, e *env) {
 	x := newTarget(t)
 	e.register(t, e.service(x.url, "passing", "replica"))
 	e.awaitService(t, "passing", passing)
-	// With "critical" to begin with, a check that began anew would show it.
+	// If the check were reset, it would show the initial status "critical".
 	e.register(t, e.service(x.url, "critical", "master"))
 	e.awaitService(t, "master", func(s fleet.ServiceEntry) bool {
 		if !s.Passing {
@@ -190,8 +190,8 @@ func initialStatus(t *testing.T, e *env) {
 	x.down.Store(true)
 	x.once.Store(true)
 	e.register(t, e.service(x.url, "passing"))
-	// Consul counts the first result after a registration as the last of its row, and
-	// here there is no second one.
+	// Consul applies the first result after a registration regardless of the failure threshold.
+	// There is no second result here.
 	e.awaitService(t, "critical", critical)
 	if n := x.failed.Load(); n != 1 {
 		t.Errorf("critical after %d failures, want the first one to count", n)
@@ -200,7 +200,7 @@ func initialStatus(t *testing.T, e *env) {
 
 func renewedStatus(t *testing.T, e *env) {
 	x := newTarget(t)
-	// Long, so that the first test does not come while this looks.
+	// Keep the check from running during the test.
 	s := e.service(x.url, "critical", "master")
 	s.Check.Interval = 24 * time.Hour
 	for _, status := range []string{"critical", "passing", "critical", "passing"} {
@@ -222,8 +222,8 @@ func checkRemoved(t *testing.T, e *env) {
 	e.awaitService(t, "passing", passing)
 }
 
-// silence: the service entry and the one watch for all services tell the same, and the
-// index orders it among the records.
+// silence tests that Services and WatchSilent report the same missed check, with an index that is
+// comparable to KV indexes.
 func silence(t *testing.T, e *env) {
 	x, gone := newTarget(t), httptest.NewServer(http.NotFoundHandler())
 	x.down.Store(true)

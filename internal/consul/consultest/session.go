@@ -69,7 +69,7 @@ func oneHolder(t *testing.T, e *env) {
 	key, first, second := e.key("lease"), e.session(t, 0), e.session(t, 0)
 	acquire(t, e, key, first, true)
 	acquire(t, e, key, second, false)
-	// Asking again is safe: after an error it tells whether the first got through.
+	// Acquire is idempotent, so it can be retried after an error.
 	acquire(t, e, key, first, true)
 	entry, _, err := e.Get(t.Context(), key)
 	if err != nil || entry.Session != first || string(entry.Value) != first {
@@ -85,7 +85,7 @@ func oneHolder(t *testing.T, e *env) {
 }
 
 func lockDelay(t *testing.T, e *env) {
-	const delay = 3 * time.Second // what is tried within it must come in time
+	const delay = 3 * time.Second // long enough for the attempts below
 	key, first, second := e.key("lease"), e.session(t, delay), e.session(t, 0)
 	acquire(t, e, key, first, true)
 	ended := time.Now()

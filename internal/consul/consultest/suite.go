@@ -1,6 +1,6 @@
-// Package consultest proves that something behaves as the Consul that redfleet is
-// built on: one suite runs against a real Consul agent and against the stand-in of
-// internal/devconsul, and one helper starts the real one.
+// Package consultest provides a conformance suite for the Consul behavior that redfleet relies on,
+// and helpers that start a real Consul agent. The suite runs against both Consul and
+// internal/devconsul.
 package consultest
 
 import (
@@ -16,22 +16,20 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 )
 
-// Options tell the suite about what it tests.
+// Options describes the server under test.
 type Options struct {
-	// Address is the server's, host:port, for requests that the client would not send.
+	// Address is the server's host:port, for plain HTTP requests.
 	Address string
-	// TTL is a session TTL that the server takes.
+	// TTL is a session TTL that the server accepts.
 	TTL time.Duration
-	// Interval is the shortest interval of a check that the server takes.
+	// Interval is the shortest check interval that the server accepts.
 	Interval time.Duration
 }
 
-// Run runs the suite with all cases side by side. newClient gives a client that is
-// closed when the test ends; all clients speak to the same server, whose other
-// contents the suite leaves alone.
+// Run runs all cases in parallel. newClient must return a client that is closed when the test ends.
+// All clients must use the same server; the suite does not touch its other data.
 //
-// The end of a session by its TTL is not in here but in RunExpiry, since a real
-// Consul takes 20 s for it.
+// Session expiry takes 20 s on a real Consul and is tested separately by RunExpiry.
 func Run(t *testing.T, newClient func(t *testing.T) *consul.Client, o Options) {
 	t.Helper()
 	groups := map[string]map[string]func(*testing.T, *env){
@@ -56,12 +54,12 @@ func Run(t *testing.T, newClient func(t *testing.T) *consul.Client, o Options) {
 	}
 }
 
-// env is what one case works with: a client of its own and names of its own.
+// env holds the client and the unique names of one case.
 type env struct {
 	*consul.Client
 	opts      Options
 	newClient func(t *testing.T) *consul.Client
-	// prefix is a folder in the KV store that only this case uses.
+	// prefix is a key prefix that only this case uses.
 	prefix string
 	// name is unique to this case, for services.
 	name string
@@ -78,7 +76,7 @@ func newEnv(t *testing.T, newClient func(t *testing.T) *consul.Client, o Options
 		if err != nil {
 			t.Errorf("cleaning up: %v", err)
 		}
-		// Some cases leave hundreds, which one by one take seconds.
+		// Delete in batches, because some cases leave hundreds of keys.
 		for some := range slices.Chunk(keys, consul.MaxTxnOps) {
 			var ops []consul.Op
 			for _, key := range some {
@@ -94,7 +92,7 @@ func newEnv(t *testing.T, newClient func(t *testing.T) *consul.Client, o Options
 
 func (e *env) key(name string) string { return e.prefix + name }
 
-// write sets a key and gives its new index.
+// write sets a key and returns its new index.
 func (e *env) write(t *testing.T, key, value string) uint64 {
 	t.Helper()
 	res, err := e.Txn(t.Context(), consul.Set(key, []byte(value)))
@@ -104,7 +102,7 @@ func (e *env) write(t *testing.T, key, value string) uint64 {
 	return res[0].Index
 }
 
-// session makes a session that is destroyed when the test ends.
+// session creates a session that is destroyed when the test ends.
 func (e *env) session(t *testing.T, lockDelay time.Duration) string {
 	t.Helper()
 	id, err := e.CreateSession(t.Context(), e.name, e.opts.TTL, lockDelay)
@@ -121,7 +119,7 @@ func (e *env) session(t *testing.T, lockDelay time.Duration) string {
 	return id
 }
 
-// value reads a key as text: "-" when there is none.
+// value returns the value of key, or "-" if the key is missing.
 func (e *env) value(t *testing.T, key string) string {
 	t.Helper()
 	entry, found, err := e.Get(t.Context(), key)
@@ -141,8 +139,8 @@ func (e *env) wantValue(t *testing.T, key, want string) {
 	}
 }
 
-// Eventually polls until ok gives true, and fails the test with what ok last said
-// after the given time.
+// Eventually polls ok until it returns true. On timeout it fails the test with the last message
+// from ok.
 func Eventually(t testing.TB, within time.Duration, ok func() (bool, string)) {
 	t.Helper()
 	deadline := time.Now().Add(within)

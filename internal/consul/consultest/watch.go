@@ -10,13 +10,13 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 )
 
-// soon is what a watch may take to wake. It takes milliseconds; the rest is for a
-// busy machine.
+// soon is the timeout for a watch to fire. It normally takes milliseconds; the margin is for a busy
+// host.
 const soon = 5 * time.Second
 
-// synced is what the catalog may take to show what the Consul agent knows. That takes
-// milliseconds too, but for an agent that failed to compare the two, as it can in the
-// first seconds after its leader was elected: it tries again 15 to 30 s later (K10).
+// synced is the timeout for the catalog to catch up with the Consul agent. This normally takes
+// milliseconds, but a sync can fail just after a leader election and is then retried 15 to 30 s
+// later (K10).
 const synced = 45 * time.Second
 
 func watchCases() map[string]func(*testing.T, *env) {
@@ -31,7 +31,7 @@ func watchCases() map[string]func(*testing.T, *env) {
 	}
 }
 
-// follow starts a watch and gives what it tells, each as one line of text.
+// follow starts a watch and returns a channel of its updates as text.
 func follow(t *testing.T, watch func(ctx context.Context, tell func(string)) error) <-chan string {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())

@@ -1,4 +1,4 @@
-// Package devconsultest starts Consul's stand-in inside a test.
+// Package devconsultest runs a devconsul server inside a test.
 package devconsultest
 
 import (
@@ -10,25 +10,24 @@ import (
 	"github.com/redfleet/redfleet/internal/devconsul"
 )
 
-// Start runs a stand-in until the test ends and gives it with its address,
-// host:port. The server is for faults and snapshots.
+// Start runs a server until the test ends and returns it with its address (host:port).
 func Start(t testing.TB, o devconsul.Options) (server *devconsul.Server, addr string) {
 	t.Helper()
 	s := devconsul.New(o)
 	srv := httptest.NewServer(s.Handler())
 	t.Cleanup(func() {
-		// First what waits in the stand-in, else the HTTP server waits for it.
+		// Unblock waiting requests first, or srv.Close would wait for them.
 		s.Close()
 		srv.Close()
 	})
 	return s, strings.TrimPrefix(srv.URL, "http://")
 }
 
-// Direct carries requests to a stand-in in the same process. Its faults but for Drop,
-// which needs a connection, are as over the network.
+// Direct is a transport that calls a devconsul handler in-process. It supports all faults except
+// Drop, which needs a connection.
 type Direct struct{ Handler http.Handler }
 
-// RoundTrip is for consul.Options.
+// RoundTrip implements http.RoundTripper.
 func (d Direct) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
 	if r.Body == nil {
