@@ -1,5 +1,5 @@
-// Package drill judges a rehearsal on a live group: whether it may begin, and what
-// came of it. It is pure; package coordinator/drill carries drills out.
+// Package drill decides whether a drill may start on a live group and evaluates its result. It
+// performs no I/O; package coordinator/drill runs the drills.
 package drill
 
 import (
@@ -9,27 +9,27 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Kind is what is done to the group.
+// Kind is the type of failure that a drill injects.
 type Kind string
 
 // The kinds of drills.
 const (
-	// Failover asks one sentinel for a failover; the master lives.
+	// Failover requests a failover from one sentinel while the master keeps running.
 	Failover Kind = "failover"
-	// Kill ends the master's process with SIGKILL.
+	// Kill sends SIGKILL to the master.
 	Kill Kind = "kill"
-	// Isolate cuts the master's machine off from its peers' servers and sentinels for
-	// a bounded time; clients elsewhere still reach it.
+	// Isolate partitions the master's node from the other servers and sentinels for a limited time.
+	// Clients elsewhere can still reach it.
 	Isolate Kind = "isolate"
 )
 
-// Kinds are all of them.
+// Kinds returns all kinds of drills.
 func Kinds() []Kind { return []Kind{Failover, Kill, Isolate} }
 
-// OnMachine: it is done on the master's machine, by root.
+// OnMachine reports whether the drill must run as root on the master's node.
 func (k Kind) OnMachine() bool { return k == Kill || k == Isolate }
 
-// The bounds of how long an isolation lasts. Its end is set before it begins.
+// Limits and default for the length of an isolation, whose end is scheduled in advance.
 const (
 	ShortestCut = time.Second
 	LongestCut  = 5 * time.Minute
@@ -42,24 +42,24 @@ type Target struct {
 	Kind         Kind
 	// MasterName is what the sentinels call the group.
 	MasterName string
-	// Open: the sentinels ask for no password.
+	// Open is set if the sentinels require no password.
 	Open       bool
 	Durability string
 	DownAfter  time.Duration
 	Servers    []fleet.Member
 	Sentinels  []fleet.Member
-	// Unmoved are the nodes whose servers run under the units from which they were adopted.
+	// Unmoved lists the nodes whose adopted servers still run under their original units.
 	Unmoved  []string
 	NoReturn []Final
-	// Shard is there in a cluster; Servers are its own then.
+	// Shard is set for a cluster. Servers then lists only that shard's servers.
 	Shard Shard
 }
 
-// Final is a node from which a move of the master could not be taken back.
+// Final is a node to which the master could not return once it has moved away.
 type Final struct{ Node, Why string }
 
-// TargetOf finds the group in a fleet's goals; false where no running server of a
-// group with sentinels is in them.
+// TargetOf builds a Target from the fleet's goals. It returns false unless the group has sentinels
+// and a server that is assigned to run.
 func TargetOf(w fleet.World, name, group string, kind Kind) (Target, bool) {
 	for _, goal := range w.Goals {
 		for _, g := range goal.Instances {
@@ -90,10 +90,10 @@ func TargetOf(w fleet.World, name, group string, kind Kind) (Target, bool) {
 	return Target{}, false
 }
 
-// Majority is how many of the group's sentinels are more than half of them.
+// Majority returns the size of a majority of the group's sentinels.
 func (t Target) Majority() int { return len(t.Sentinels)/2 + 1 }
 
-// NodeOf is the node of a server; empty for an address that is none of the group's.
+// NodeOf returns the node of a server, or "" if the address is not in the group.
 func (t Target) NodeOf(server fleet.Addr) string {
 	for _, m := range t.Servers {
 		if m.Addr == server {

@@ -10,18 +10,17 @@ import (
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
-// Facts are what a drill is judged by.
+// Facts is the observed state that determines whether a drill may start.
 type Facts struct {
 	Verdict   verdict.Verdict
 	Sentinels []switchover.Sentinel
-	// OpenRequests are operators' requests that are not done.
+	// OpenRequests lists the unfinished operations.
 	OpenRequests []string
-	// Claim says that an agent holds the claim on the group, to fail it over on
-	// evidence; empty where none does.
+	// Claim describes the failover claim that an agent holds on the group, if any.
 	Claim string
 }
 
-// The names of the reasons against a drill beside the checks of redfleet verify.
+// Reasons for refusing a drill, in addition to the checks of redfleet verify.
 const (
 	ReasonMajority = "majority"
 	ReasonTilt     = "tilt"
@@ -36,35 +35,35 @@ const (
 type Refusal struct {
 	Name string `json:"name"`
 	Why  string `json:"why"`
-	// Forced: the operator named it, and the drill goes on in spite of it.
+	// Forced is set if the operator overrode the refusal.
 	Forced bool `json:"forced,omitempty"`
 }
 
-// Judgement says whether a drill may begin.
+// Judgement is the decision on whether a drill may start.
 type Judgement struct {
-	// Master is who the sentinels agree on.
+	// Master is the master that the sentinels agree on.
 	Master fleet.Member
-	// Ask is the one sentinel that a failover is asked of (hazard S18).
+	// Ask is the only sentinel to request the failover from (hazard S18).
 	Ask      fleet.Member
 	Refusals []Refusal
 }
 
-// Refused are the refusals that nobody forced.
+// Refused returns the refusals that were not overridden.
 func (j Judgement) Refused() []Refusal {
 	return slices.DeleteFunc(slices.Clone(j.Refusals), func(r Refusal) bool { return r.Forced })
 }
 
-// Forceable tells which refusals an operator may pass over: a failed check of
-// redfleet verify. Without a majority, a master, and a replica to promote nothing
-// takes over; nobody may be asked for a failover in TILT (hazard S16), and none may be
-// planned whose writes cannot be held (S13).
+// Forceable reports whether an operator may override a refusal, such as a failed check of redfleet
+// verify. The Reason constants cannot be overridden: a failover needs a majority, a master and a
+// promotable replica, must not be requested in TILT (hazard S16), and must be able to pause writes
+// if it is planned (S13).
 func Forceable(name string) bool {
 	return !slices.Contains([]string{ReasonMajority, ReasonTilt, ReasonReplica, ReasonRequest, ReasonClaim, ReasonMaster, ReasonHold}, name)
 }
 
-// Judge holds the facts against what a drill needs: each check good, most of the
-// sentinels answering and of one view, none of these in TILT, and a replica that
-// the asked one could promote (hazards S6, S16, S18).
+// Judge checks the preconditions of a drill: all checks pass, a majority of sentinels agree on the
+// master, none of those is in TILT, and the chosen sentinel has a replica to promote (hazards S6,
+// S16, S18).
 func Judge(t Target, f Facts, force []string) Judgement {
 	var j Judgement
 	refuse := func(name, format string, args ...any) {
@@ -103,8 +102,9 @@ func Judge(t Target, f Facts, force []string) Judgement {
 			refuse(fleet.ForceNoReturn, "%s", final.Why)
 		}
 	}
-	// The last one, since it names the new master last, and most clients ask the first of their
-	// list; not beside the master, where another can do it: their machine may go down together.
+	// Prefer the last sentinel: the failover leader is the last to report the new master, and most
+	// clients query the first in their list. Avoid the master's node if possible, since it may go
+	// down.
 	for _, s := range agreeing {
 		if canPromote(s) && (s.Node != j.Master.Node || j.Ask.Node == "") {
 			j.Ask = s.Member
@@ -116,9 +116,9 @@ func Judge(t Target, f Facts, force []string) Judgement {
 	return j
 }
 
-// InTheWay are the open requests of operators that speak against a drill of a group. One that has
-// not begun may wait for just a failover: a node that leaves must not be the master. So may one that lasts. Of
-// failovers the lock of drills lets one happen at a time.
+// InTheWay returns the open operations that block a drill of the group. Pending and long-running
+// operations do not block a failover, because they may be waiting for one, for example to remove
+// the master's node. Other failovers are serialized by the drill lock.
 func InTheWay(kind Kind, group string, open []fleet.Request) (out []fleet.Request) {
 	for _, r := range open {
 		waits := r.Phase == fleet.RequestMade || r.Lasts()
@@ -129,8 +129,7 @@ func InTheWay(kind Kind, group string, open []fleet.Request) (out []fleet.Reques
 	return out
 }
 
-// largest is the largest set of sentinels that answered, see their master well and
-// name the same one.
+// largest returns the largest set of sentinels that report the same healthy master.
 func largest(all []switchover.Sentinel) (best []switchover.Sentinel) {
 	byMaster := map[fleet.Addr][]switchover.Sentinel{}
 	for _, s := range all {
@@ -168,8 +167,8 @@ func inTilt(all []switchover.Sentinel) (nodes []string) {
 	return nodes
 }
 
-// canPromote: it is out of TILT, its own look at quorum and majority is good, and it
-// has a replica to choose, which CKQUORUM alone does not say (hazard S6).
+// canPromote reports whether s is out of TILT, passes CKQUORUM and has a promotable replica, which
+// CKQUORUM does not check (hazard S6).
 func canPromote(s switchover.Sentinel) bool {
 	return !s.Report.Tilt && s.Report.CKQuorum == "" &&
 		slices.ContainsFunc(s.Report.Replicas, func(r fleet.SeenInstance) bool {
@@ -177,8 +176,8 @@ func canPromote(s switchover.Sentinel) bool {
 		})
 }
 
-// NewMaster is the master that most of the group's sentinels name now; false where
-// none has that many. A sentinel in TILT counts: it says what it knows.
+// NewMaster returns the master reported by a majority of the group's sentinels, if any. Sentinels
+// in TILT count, since they still report what they know.
 func NewMaster(t Target, all []switchover.Sentinel) (fleet.Addr, bool) {
 	count := map[fleet.Addr]int{}
 	for _, s := range all {

@@ -6,8 +6,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// quickest is the shortest down-after that a sentinel of the group has, or is about to get: writes must not be held
-// for so long that any of them counts the master as down.
+// quickest returns the shortest current or pending down-after among the group's sentinels. Writes
+// must not be paused long enough for any sentinel to consider the master down.
 func quickest(w fleet.World, g fleet.InstanceGoal) fleet.Duration {
 	least := g.Monitor.DownAfter
 	for _, m := range g.Sentinels {

@@ -7,60 +7,60 @@ import (
 	"github.com/redfleet/redfleet/internal/history"
 )
 
-// Move says whose master went where.
+// Move describes a change of a group's master.
 type Move struct {
 	Fleet string `json:"fleet"`
 	Group string `json:"group"`
-	// Shard is there in a cluster.
+	// Shard is set for a cluster.
 	Shard int `json:"shard,omitempty"`
-	// MasterBefore and MasterAfter are nodes: the same one where nothing was changed;
-	// MasterAfter is empty where most sentinels named none at the end.
+	// MasterBefore and MasterAfter are node names, equal if nothing changed. MasterAfter is empty
+	// if no majority of sentinels agreed at the end.
 	MasterBefore string    `json:"master_before"`
 	MasterAfter  string    `json:"master_after"`
 	At           time.Time `json:"at"`
-	// Forced are the checks that were passed over.
+	// Forced lists the overridden checks.
 	Forced []string `json:"forced"`
 }
 
-// Report is the document of `redfleet drill -o json`. Times are in milliseconds.
+// Report is the output of `redfleet drill -o json`. Times are in milliseconds.
 type Report struct {
 	Move
 	Kind Kind `json:"kind"`
-	// Done: something was done to the group. Else there is nothing to tell but
-	// CalmGapMS, and how the drill's own clients fared says nothing of the group.
+	// Done is set if the fault was injected. Otherwise CalmGapMS is the only meaningful
+	// measurement.
 	Done bool `json:"done"`
-	// GapMS is the longest time in which no client got a write acknowledged, from the
-	// fault on; CalmGapMS the longest before it, for comparison.
+	// GapMS is the longest interval without an acknowledged write after the fault. CalmGapMS is the
+	// same before the fault, for comparison.
 	GapMS     int64 `json:"gap_ms"`
 	CalmGapMS int64 `json:"calm_gap_ms"`
-	// Acknowledged and Failed are the writes from the fault on, Lost those of all
-	// acknowledged ones that a server lacked once the group was whole. Waited are
-	// acknowledged ones that every replica had by WAIT's answer.
+	// Acknowledged and Failed count writes since the fault. Lost counts all acknowledged writes
+	// that a server lacked after the group recovered. Waited counts acknowledged writes that WAIT
+	// confirmed on every replica.
 	Acknowledged int `json:"acknowledged"`
 	Failed       int `json:"failed"`
 	Lost         int `json:"lost"`
 	Waited       int `json:"waited"`
 	LostWaited   int `json:"lost_waited"`
-	// DualMS is for how long two servers took writes at once; AfterCutMS how long
-	// after the cut had been made an isolated master took its last one.
+	// DualMS is how long two servers both accepted writes. AfterCutMS is the time from the
+	// partition to the isolated master's last write.
 	DualMS     int64 `json:"dual_ms"`
 	AfterCutMS int64 `json:"after_cut_ms"`
-	// WholeMS is from the fault until redfleet verify was good again and each server
-	// had everything; 0 where that did not come in time, and Why says what was missing.
+	// Whole is set if redfleet verify passed and all servers were in sync before the timeout,
+	// WholeMS after the fault. Otherwise WholeMS is 0 and Why has the reason.
 	Whole   bool   `json:"whole"`
 	WholeMS int64  `json:"whole_ms"`
 	Why     string `json:"why"`
-	// Looked: what each server kept was compared; else Lost says nothing.
+	// Looked is set if the servers' data was compared. Lost is valid only then.
 	Looked     bool     `json:"looked"`
 	Violations []string `json:"violations"`
-	// Cleaned: no key of the drill is left.
+	// Cleaned is set if all of the drill's keys were deleted.
 	Cleaned bool `json:"cleaned"`
 }
 
-// Claims are what every drill is held to: a write that every replica had is never
-// lost, and no password is refused. Where the master fails, how many others may be
-// lost is for the group's durability to say, and is counted; a planned failover loses
-// none, and has never two servers that take writes (hazard S13).
+// Claims returns the guarantees that a drill checks. No drill may lose a write that reached every
+// replica or see a password rejected. Other losses after a master failure depend on the group's
+// durability and are only counted. A switchover must lose no write and never have two writable
+// servers (hazard S13).
 func Claims(kind Kind, group string) []history.Claim {
 	if kind == Failover {
 		return []history.Claim{{Group: group, Isolated: history.Unclaimed, Gap: history.Unclaimed,
@@ -70,7 +70,7 @@ func Claims(kind Kind, group string) []history.Claim {
 		Reason: "what every replica has, the promoted one has"}}
 }
 
-// Fill takes the figures out of a checked history with one fault.
+// Fill returns r with the measurements from a checked history that has one fault.
 func (r Report) Fill(h history.History, checked history.Result) Report {
 	r.Violations = append([]string{}, checked.Violations...)
 	if len(h.Groups) == 1 {
@@ -96,7 +96,7 @@ func (r Report) Fill(h history.History, checked history.Result) Report {
 	return r
 }
 
-// Summary are the report's sentences for people.
+// Summary returns the report as human-readable lines.
 func (r Report) Summary() []string {
 	if !r.Done {
 		return []string{fmt.Sprintf("nothing was done to the group; its master is on %s", orNobody(r.MasterAfter))}

@@ -9,16 +9,16 @@ import (
 	"github.com/redfleet/redfleet/internal/nodesconf"
 )
 
-// Shard is the part of a cluster that a drill is about.
+// Shard is the cluster shard that a drill targets.
 type Shard struct {
 	Number int
-	// Tag is a hash tag of one of its slots.
+	// Tag is a hash tag that maps to one of the shard's slots.
 	Tag string
-	// Cluster are the addresses of all instances.
+	// Cluster lists the addresses of all instances in the cluster.
 	Cluster []fleet.Addr
 }
 
-// ShardOf finds a shard in a cluster's assessment; false where it has no master with slots.
+// ShardOf builds the Target for a shard. It returns false if the shard has no master with slots.
 func ShardOf(w fleet.World, a fleet.Assessment, name string, number int, kind Kind) (Target, bool) {
 	l := w.Cluster(a.Name)
 	at := slices.IndexFunc(a.Shards, func(s fleet.ShardStatus) bool { return s.Shard == number && len(s.Slots) > 0 })
@@ -42,7 +42,7 @@ func ShardOf(w fleet.World, a fleet.Assessment, name string, number int, kind Ki
 	return t, true
 }
 
-// ShardMaster is the server that most of these views give the shard's slot to; false where none has that many.
+// ShardMaster returns the server that owns the shard's slot in a majority of views, if any.
 func ShardMaster(t Target, views []nodesconf.View) (fleet.Addr, bool) {
 	for _, m := range t.Servers {
 		naming := slices.DeleteFunc(slices.Clone(views), func(v nodesconf.View) bool {
@@ -56,7 +56,8 @@ func ShardMaster(t Target, views []nodesconf.View) (fleet.Addr, bool) {
 	return fleet.Addr{}, false
 }
 
-// JudgeShard is Judge for a shard: each check good, a master that most instances name, and a replica of it.
+// JudgeShard is like Judge for a shard: all checks must pass, a majority of instances must agree on
+// the master, and that master must have a replica.
 func JudgeShard(t Target, f Facts, views []nodesconf.View, force []string) (j Judgement) {
 	for _, c := range f.Verdict.Failed() {
 		j.Refusals = append(j.Refusals, Refusal{Name: c.Name, Why: c.Seen + "; wanted: " + c.Want, Forced: slices.Contains(force, c.Name)})

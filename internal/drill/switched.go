@@ -2,21 +2,21 @@ package drill
 
 import "fmt"
 
-// Switched is the document of `redfleet failover -o json`. Times are in milliseconds.
+// Switched is the output of `redfleet failover -o json`. Times are in milliseconds.
 type Switched struct {
 	Move
-	// HeldMS is for how long writes were held.
+	// HeldMS is how long writes were paused.
 	HeldMS int64 `json:"held_ms"`
-	// WholeMS is from the begin until redfleet verify was good again; Why says what
-	// was missing where that did not come in time.
+	// Whole is set if redfleet verify passed before the timeout, WholeMS after the start. Otherwise
+	// Why has the reason.
 	Whole   bool   `json:"whole"`
 	WholeMS int64  `json:"whole_ms"`
 	Why     string `json:"why"`
-	// Warnings are what did not go well and loses no write.
+	// Warnings lists problems that lost no writes.
 	Warnings []string `json:"warnings"`
 }
 
-// Summary are the document's sentences for people.
+// Summary returns the result as human-readable lines.
 func (s Switched) Summary() []string {
 	if s.MasterAfter == s.MasterBefore && s.HeldMS == 0 {
 		return []string{fmt.Sprintf("the master is on %s already; nothing was done", s.MasterBefore)}

@@ -12,20 +12,21 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// UsualFolder holds the engines that lie beside a machine's own, each as NAME-VERSION/bin/NAME-server.
+// UsualFolder is the default directory for additional engine versions, each installed as
+// NAME-VERSION/bin/NAME-server.
 const UsualFolder = "/opt/redfleet/engines"
 
-// Program is a file in such a folder, which was not asked yet what it is.
+// Program is a binary in the engines directory whose version has not been queried yet.
 type Program struct {
 	Name, Path string
-	// Size and Modified tell that it is another one than before.
+	// Size and Modified detect a replaced binary.
 	Size, Modified int64
 }
 
-// Programs lists those of a folder; empty means UsualFolder. It starts nothing.
+// Programs lists the binaries in an engines directory (UsualFolder if empty) without running them.
 func Programs(folder string) (found []Program) {
 	folder = cmp.Or(folder, UsualFolder)
-	entries, _ := os.ReadDir(folder) // most machines have none
+	entries, _ := os.ReadDir(folder) // missing on most nodes
 	for _, entry := range entries {
 		name, _, _ := strings.Cut(entry.Name(), "-")
 		path := filepath.Join(folder, entry.Name(), "bin", programOf(name))
@@ -36,8 +37,8 @@ func Programs(folder string) (found []Program) {
 	return found
 }
 
-// Beside asks each program what it is, and gives the engines, the newest first. Of those that cannot be used it tells
-// under the version that their folder's name has.
+// Beside queries the version of each binary and returns the engines, newest first. Unusable
+// binaries are reported with the version from their directory name.
 func Beside(ctx context.Context, find Finder, programs []Program) (engines []Engine, unusable []fleet.EngineReport) {
 	for _, p := range programs {
 		e, err := find(ctx, p.Name, p.Path)
@@ -52,7 +53,7 @@ func Beside(ctx context.Context, find Finder, programs []Program) (engines []Eng
 	return engines, unusable
 }
 
-// Choose is the first of some engines that is what a spec asks for.
+// Choose returns the first engine that satisfies want.
 func Choose(want fleet.EngineSpec, among []Engine) (Engine, bool) {
 	for _, e := range among {
 		if e.Version != nil && want.Takes(e.Name, e.Version.String()) {
@@ -62,7 +63,8 @@ func Choose(want fleet.EngineSpec, among []Engine) (Engine, bool) {
 	return Engine{}, false
 }
 
-// FindVersion is Find for what a spec asks for: in the folder, and else at path, as fleet.Report.Engine has it.
+// FindVersion is like Find but honors want.Version. It searches the engines directory and then
+// path, in the same order as fleet.Report.Engine.
 func FindVersion(ctx context.Context, find Finder, want fleet.EngineSpec, folder, path string) (Engine, error) {
 	if want.Version == "" {
 		return find(ctx, want.Name, path)
@@ -78,7 +80,7 @@ func FindVersion(ctx context.Context, find Finder, want fleet.EngineSpec, folder
 	return Engine{}, fmt.Errorf("%w: there is no %s; put it at %s", ErrMissing, want, Place(folder, want))
 }
 
-// Place is where an engine's program belongs in a folder.
+// Place returns the path of e's binary in an engines directory.
 func Place(folder string, e fleet.EngineSpec) string {
 	return filepath.Join(cmp.Or(folder, UsualFolder), e.Name+"-"+e.Version, "bin", programOf(e.Name))
 }

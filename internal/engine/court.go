@@ -15,35 +15,35 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// court judges each value of each directive once.
+// court validates each distinct value of each directive once.
 type court struct {
 	engine Engine
-	// trials are all, by what they try; open are those that are not decided yet.
+	// trials holds all trials by trialKey; open holds the undecided ones.
 	trials map[string]*trial
 	open   []*trial
-	// known are the names that the engine takes; asked for with the first refusal.
+	// known lists the engine's directive names. It is loaded on the first rejection.
 	known []string
-	// refusalsLeft counts down to the end of the check.
+	// refusalsLeft is the number of rejections until validation stops.
 	refusalsLeft int
 }
 
-// trial is one directive with its values.
+// trial is a directive and its values under validation.
 type trial struct {
 	name string // in lower case, as the engine reads it
 	// lines are the arguments of each value.
 	lines [][]string
-	// own is the engine's own name, once it is known.
+	// own is the engine's canonical name for the directive, once known.
 	own     string
 	decided bool
 	setting Setting
 	problem string
-	// harmless: the problem is worth a warning alone.
+	// harmless makes problem a warning.
 	harmless bool
-	// ways are others to write a refused value, one of which may have been meant.
+	// ways are candidate corrections for a rejected value.
 	ways []way
 }
 
-// bring puts a directive on trial, unless its like is there already.
+// bring adds a trial for a directive, unless an identical trial exists.
 func (c *court) bring(name string, values []string) {
 	key := trialKey(name, values)
 	if c.trials[key] != nil {
@@ -78,23 +78,22 @@ func (c *court) bring(name string, values []string) {
 	c.open = append(c.open, t)
 }
 
-// clientsProblem says what is wrong with a number of clients that the engine takes and
-// cannot be asked about.
+// clientsProblem rejects maxclients values that the engine accepts but cannot be probed with.
 func clientsProblem(number string) string {
 	const instead = "; give some thousands, or leave it out for the engine's own 10000"
 	switch n, _ := strconv.ParseUint(number, 10, 32); {
 	case n == 1:
 		return "with one client no sentinel, replica or program can connect beside redfleet's agent" + instead
 	case n > math.MaxInt32:
-		// It tries smaller and smaller numbers for minutes. With the greatest ones its sum
-		// of clients and files of its own overflows, and some hundred clients are left.
+		// The engine spends minutes retrying smaller limits. For the largest values, adding its
+		// reserved file descriptors overflows and leaves a few hundred clients.
 		return "no machine can open so many files" + instead
 	}
 	return ""
 }
 
-// next takes one trial of each directive. Those whose own name is not known yet come
-// first: the engine tells it at the first line of a directive.
+// next selects one open trial per directive. Trials without a canonical name come first, because
+// the engine reveals that name only on a directive's first line.
 func (c *court) next() []*trial {
 	var session []*trial
 	taken := map[string]bool{}
@@ -113,11 +112,11 @@ func (c *court) next() []*trial {
 	return session
 }
 
-// mostStalls is how often a start may fail that succeeds when it is tried again.
+// mostStalls limits the retries after transient start failures.
 const mostStalls = 3
 
-// hold starts the engine with the trials' lines, again without each that it refuses,
-// until it runs and was asked.
+// hold starts the engine with the trials' lines and examines it. After each rejection it removes
+// that trial and starts the engine again.
 func (c *court) hold(ctx context.Context, session []*trial) error {
 	for stalls := 0; ; {
 		var err error
@@ -151,8 +150,8 @@ func (c *court) hold(ctx context.Context, session []*trial) error {
 	}
 }
 
-// texts are the trials' lines as they would stand in redis.conf, each trial after a
-// comment that finds it again once the engine has rewritten the file.
+// texts returns the trials as redis.conf lines. A marker comment precedes each trial so that it can
+// be found after CONFIG REWRITE.
 func texts(session []*trial) []string {
 	var out []string
 	for i, t := range session {
@@ -166,9 +165,9 @@ func texts(session []*trial) []string {
 
 func mark(i int) string { return fmt.Sprintf("# trial %d", i) }
 
-// culprit finds the trial with which the engine ends, or gives no answer, without a
-// word about a line; -1 where it runs with all of them now, since the machine had stood
-// still. why is what came with all of them.
+// culprit bisects session for the trial that makes the engine exit or hang without naming a line.
+// why is the original error. It returns -1 if the failure does not recur, as after a stall of the
+// host.
 func (c *court) culprit(ctx context.Context, session []*trial, why error) (int, error) {
 	if err := c.engine.try(ctx, nil, nil); err != nil {
 		return 0, errors.Join(why, ctx.Err())
@@ -178,7 +177,7 @@ func (c *court) culprit(ctx context.Context, session []*trial, why error) (int, 
 			return client.ConfigGet(ctx, "*").Err()
 		}) == nil
 	}
-	good, bad := 0, len(session) // so many run, so many do not
+	good, bad := 0, len(session) // prefix lengths that run and fail
 	for bad-good > 1 && ctx.Err() == nil {
 		if half := (good + bad) / 2; runs(half) {
 			good = half
@@ -186,7 +185,7 @@ func (c *court) culprit(ctx context.Context, session []*trial, why error) (int, 
 			bad = half
 		}
 	}
-	if runs(bad) { // what fails once can be the machine's fault
+	if runs(bad) { // a single failure may be transient
 		return -1, ctx.Err()
 	}
 	return bad - 1, ctx.Err()

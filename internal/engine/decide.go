@@ -11,11 +11,11 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// decide notes what the engine made of the trial: the value, and of how many lines.
+// decide records the trial's result, given the engine's value and the number of lines it kept.
 func (t *trial) decide(e Engine, value string, kept int) {
 	t.decided, t.setting = true, Setting{Name: t.own, Value: value}
 	lines := t.lines
-	for len(lines) > 1 && isEmpty(lines[0]) { // save "" and then more: begin anew
+	for len(lines) > 1 && isEmpty(lines[0]) { // a leading save "" only resets the list
 		lines = lines[1:]
 	}
 	class, twice := classTwice(t.own, lines)
@@ -39,12 +39,12 @@ func (t *trial) decide(e Engine, value string, kept int) {
 	}
 }
 
-// wholeNumber is a number as the engine reads it, with the unit of a size or without.
+// wholeNumber matches an integer with an optional size unit.
 var wholeNumber = regexp.MustCompile(`(?i)^[0-9]+(b|[kmg]b?)?$`)
 
-// overflow finds a number that the engine took for another one: it checks neither sizes nor
-// the words of save and client-output-buffer-limit for one. What fits in 31 bits does not
-// overflow; it may differ where the engine has a bound and keeps to it, as with hz.
+// overflow returns a number that overflowed in the engine, or "". The engine does not check sizes,
+// save or client-output-buffer-limit for overflow. Numbers that fit in 31 bits are skipped, since
+// they differ only if the engine clamps them, as with hz.
 func (t *trial) overflow(value string) string {
 	answer := strings.Fields(value)
 	if len(answer) == 0 { // the engine ignores the directive
@@ -52,7 +52,7 @@ func (t *trial) overflow(value string) string {
 	}
 	var words []string
 	for _, line := range t.lines {
-		words = append(words, strings.Fields(strings.Join(line, " "))...) // quotes may hold several
+		words = append(words, strings.Fields(strings.Join(line, " "))...) // split quoted arguments too
 	}
 	for _, word := range words {
 		n, fits := redisconf.Size(word)
@@ -64,14 +64,14 @@ func (t *trial) overflow(value string) string {
 	return ""
 }
 
-// processors are numbers and ranges, these with or without a step; the engine looks at such
-// a list only after it has started.
+// processors matches a CPU list: numbers and ranges with an optional step. The engine parses the
+// list only after it has started.
 var processors = regexp.MustCompile(`^[0-9]+(-[0-9]+(:0*[1-9][0-9]*)?)?(,[0-9]+(-[0-9]+(:0*[1-9][0-9]*)?)?)*$`)
 
 func isEmpty(line []string) bool { return len(line) == 1 && line[0] == "" }
 
-// classTwice finds a class of clients that client-output-buffer-limit names twice. Each
-// has a class and three numbers, and may stand on one line with others.
+// classTwice returns a client class that client-output-buffer-limit sets twice. Each limit is a
+// class and three numbers, and a line may have several limits.
 func classTwice(own string, lines [][]string) (class string, twice bool) {
 	if own != "client-output-buffer-limit" {
 		return "", false
@@ -90,8 +90,8 @@ func classTwice(own string, lines [][]string) (class string, twice bool) {
 	return "", false
 }
 
-// uncut keeps maxclients as it is written where the engine lowered it to what this machine
-// lets it open: the group's machines may allow more, and two values would look the same.
+// uncut restores the configured maxclients if the engine lowered it to this host's open file limit.
+// The group's nodes may allow more, and different values would compare equal.
 func (t *trial) uncut() {
 	written := t.lines[len(t.lines)-1][0]
 	if t.own == "maxclients" && t.setting.Value != written {

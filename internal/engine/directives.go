@@ -10,10 +10,9 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// Directives are the names that the engine takes in redis.conf, in lower case,
-// with the old aliases that it still knows. It starts the engine for a moment
-// (see the package comment), 5 s at most. Settings that the engine hides from
-// lists, which are its developers' for tests, are among them where they are named.
+// Directives returns the lowercase names that the engine accepts in redis.conf, including old
+// aliases. Hidden settings, meant for the engine's own tests, are included only if listed in named.
+// It runs a temporary server for at most 5 s.
 func (e Engine) Directives(ctx context.Context, named ...string) (map[string]bool, error) {
 	known := map[string]bool{}
 	err := e.try(ctx, nil, func(ctx context.Context, client *redis.Client) error {
@@ -49,10 +48,9 @@ func (e Engine) Directives(ctx context.Context, named ...string) (map[string]boo
 	return known, nil
 }
 
-// unlisted are the directives that CONFIG GET leaves out. Source: src/config.c of
-// Redis 7.0, loadServerConfigFromString: the branches beside its table, for what
-// acts on the file or may come more than once, and its deprecated_configs, which
-// it accepts without effect.
+// unlisted returns the directives that CONFIG GET omits. They are taken from
+// loadServerConfigFromString in Redis 7.0's src/config.c: the special cases outside the config
+// table, and deprecated_configs, which are accepted and ignored.
 func unlisted() []string {
 	return []string{
 		"include", "loadmodule", "rename-command", "user",
@@ -60,16 +58,15 @@ func unlisted() []string {
 	}
 }
 
-// sorted gives the names in a fixed order, for fleet.Nearest.
+// sorted returns the names in a stable order, for fleet.Nearest.
 func sorted(known map[string]bool) []string { return slices.Sorted(maps.Keys(known)) }
 
-// Defaults are the values that the engine itself gives its directives, by name. It
-// starts the engine for a moment, as Directives does; what that start sets itself
-// (scratchLines) is not among them.
+// Defaults returns the engine's default values by directive name. It runs a temporary server and
+// omits the directives set for that server (scratchLines).
 func (e Engine) Defaults(ctx context.Context) (map[string]string, error) {
 	out := map[string]string{}
 	if e.Model != nil {
-		return out, nil // it says nothing of what no config sets
+		return out, nil // a model has no defaults
 	}
 	err := e.try(ctx, nil, func(ctx context.Context, client *redis.Client) error {
 		all, err := client.ConfigGet(ctx, "*").Result()

@@ -1,7 +1,6 @@
-// Package engine knows the Redis or Valkey that is installed on a machine:
-// where it is, which version it has, and which directives it takes. What it
-// knows it has from the program itself, which is started for a moment in a
-// private folder on a private socket and asked.
+// Package engine inspects the Redis or Valkey installed on a host: its location, its version and
+// the directives it accepts. It queries the binary itself, by running a temporary server on a Unix
+// socket in a private directory.
 package engine
 
 import (
@@ -20,50 +19,48 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// What Find can find wrong; each error says what to do.
+// Errors that Find wraps, together with a remedy.
 var (
-	// ErrMissing: the program is not installed.
+	// ErrMissing means that the binary is not installed.
 	ErrMissing = errors.New("the engine is not installed")
-	// ErrTooOld: it is below 6.2 (hazard E1).
+	// ErrTooOld means that the version is below 6.2 (hazard E1).
 	ErrTooOld = errors.New("the engine is too old")
-	// ErrOther: the program is another engine than the one asked for, or none.
+	// ErrOther means that the binary is not the requested engine.
 	ErrOther = errors.New("the program is not the engine asked for")
 )
 
-// probeTimeout bounds each start of the engine's program.
+// probeTimeout limits each run of the engine binary.
 const probeTimeout = 5 * time.Second
 
-// Engine is one installed engine. Its zero value is none.
+// Engine is an installed engine. The zero value means no engine.
 type Engine struct {
 	// Name is fleet.EngineRedis or fleet.EngineValkey.
 	Name string
-	// Version is the engine's own: Valkey's, not the Redis version that it
-	// reports for the sake of old clients (hazard E1).
+	// Version is the engine's real version, not the Redis version that Valkey reports for old
+	// clients (hazard E1).
 	Version *semver.Version
-	// Server is the absolute path of the program.
+	// Server is the absolute path of the binary.
 	Server string
-	// Model stands in for the program where there is none to ask, as in a simulation;
-	// nil: the program itself is asked.
+	// Model, if not nil, validates directives in place of the binary, as in a simulation.
 	Model func(fleet.Directives) Verdict
 }
 
-// String is the engine's name and version, as in "redis 7.0.15".
+// String returns the name and version, as in "redis 7.0.15".
 func (e Engine) String() string { return e.Name + " " + e.Version.String() }
 
-// ServerArgv is the command line of a server with its configuration file.
+// ServerArgv returns the command line of a server with the given configuration file.
 func (e Engine) ServerArgv(conf string) []string { return []string{e.Server, conf} }
 
-// SentinelArgv is the command line of a sentinel: the same program, so that
-// one binary is all that a machine needs.
+// SentinelArgv returns the command line of a sentinel. It uses the server binary, so a node needs
+// no other.
 func (e Engine) SentinelArgv(conf string) []string { return []string{e.Server, conf, "--sentinel"} }
 
-// Finder finds an engine by its name, at a path or by the usual name; Find is one.
+// Finder is the signature of Find.
 type Finder func(ctx context.Context, name, path string) (Engine, error)
 
-// Find finds an engine by its name and asks for its version. path is the
-// program; empty means the usual name, looked for in PATH. Errors are
-// ErrMissing, ErrTooOld, ErrOther, or say why the program could not be run.
-// Nothing is started but "--version", for 5 s at most.
+// Find locates the named engine at path, or in PATH if path is empty, and runs it with --version
+// for at most 5 s. An error wraps ErrMissing, ErrTooOld or ErrOther, or explains why the binary
+// could not be run.
 func Find(ctx context.Context, name, path string) (Engine, error) {
 	program := programOf(name)
 	if program == "" {
@@ -85,7 +82,7 @@ func Find(ctx context.Context, name, path string) (Engine, error) {
 	return e, e.supported()
 }
 
-// programOf is the program's usual name, which is Debian's package's too.
+// programOf returns the engine's binary name, which is also its Debian package name.
 func programOf(name string) string {
 	switch name {
 	case fleet.EngineRedis:
@@ -112,9 +109,8 @@ func locate(program, path string) (string, error) {
 	return filepath.Abs(found)
 }
 
-// versionLine is how both engines answer --version, as in "Redis server
-// v=7.0.15 sha=00000000:0 …" and "Valkey server v=8.1.1 sha=…". Valkey 7.2 gives no
-// name: "Server v=7.2.5 sha=…".
+// versionLine matches the output of --version, as in "Redis server v=7.0.15 sha=…" and "Valkey
+// server v=8.1.1 sha=…". Valkey 7.2 omits its name: "Server v=7.2.5 sha=…".
 var versionLine = regexp.MustCompile(`(?m)^(?:(Redis|Valkey) s|S)erver v=(\S+)`)
 
 func askVersion(ctx context.Context, server string) (product string, version *semver.Version, err error) {
@@ -140,7 +136,7 @@ func askVersion(ctx context.Context, server string) (product string, version *se
 	return cmp.Or(strings.ToLower(string(found[1])), fleet.EngineValkey), version, nil
 }
 
-// supported refuses what redfleet cannot run (hazard E1).
+// supported returns an error if the version is too old (hazard E1).
 func (e Engine) supported() error {
 	v := e.Version
 	if v.Major() > 6 || v.Major() == 6 && v.Minor() >= 2 {
@@ -151,7 +147,7 @@ func (e Engine) supported() error {
 		"so a planned switchover would lose writes; install a newer one", ErrTooOld, e.Server, e)
 }
 
-// firstLine is the start of what a program said, short enough for an error.
+// firstLine returns the first line of out, truncated for an error message.
 func firstLine(out []byte) string {
 	line, _, _ := strings.Cut(strings.TrimSpace(string(out)), "\n")
 	if len(line) > 200 {

@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// examine asks the engine, which runs with the trials' lines, what it made of them.
+// examine queries how a server started with the trials' lines interpreted them.
 func (c *court) examine(ctx context.Context, client *redis.Client, session []*trial) error {
 	values, err := client.ConfigGet(ctx, "*").Result()
 	if err != nil {
@@ -23,7 +23,7 @@ func (c *court) examine(ctx context.Context, client *redis.Client, session []*tr
 	if err != nil {
 		return err
 	}
-	trials := map[string]int{} // of each directive, by its own name
+	trials := map[string]int{} // count per canonical name
 	for i, t := range session {
 		if t.own == "" {
 			t.own = ownName(t, kept[i], values[t.name], i == 0)
@@ -31,7 +31,7 @@ func (c *court) examine(ctx context.Context, client *redis.Client, session []*tr
 		trials[t.own]++
 	}
 	if trials[""] > 0 {
-		return nil // names were learned; a value may be that of another name
+		return nil // only names were learned; a value may come from an alias
 	}
 	var alone []*trial
 	for i, t := range session {
@@ -48,8 +48,8 @@ func (c *court) examine(ctx context.Context, client *redis.Client, session []*tr
 	return c.live(ctx, client, alone)
 }
 
-// findHidden warns of a setting that the engine leaves out of its list: those are for its developers'
-// tests. redfleet compares and changes what is listed.
+// findHidden warns if the directive is hidden from CONFIG GET *. Such settings are for the engine's
+// own tests, and redfleet compares and changes only listed ones.
 func (t *trial) findHidden(ctx context.Context, client *redis.Client) error {
 	values, err := client.ConfigGet(ctx, t.name).Result()
 	if err != nil {
@@ -63,8 +63,8 @@ func (t *trial) findHidden(ctx context.Context, client *redis.Client) error {
 	return nil
 }
 
-// rewritten has the engine write its configuration file anew, where it uses its own
-// names, and gives the lines that are left of each trial, as arguments.
+// rewritten runs CONFIG REWRITE, which writes canonical names, and returns the remaining lines of
+// each trial, split into arguments.
 func rewritten(ctx context.Context, client *redis.Client, file string, trials int) ([][][]string, error) {
 	if err := client.ConfigRewrite(ctx).Err(); err != nil {
 		return nil, fmt.Errorf("CONFIG REWRITE: %w", err)
@@ -91,21 +91,21 @@ func rewritten(ctx context.Context, client *redis.Client, file string, trials in
 	return kept, nil
 }
 
-// ownName is the engine's own name of a trial's directive; empty where it is not
-// known yet, since its lines went into those of another name that came first.
+// ownName returns the canonical name of t's directive, or "" if its lines were merged into those of
+// an earlier alias.
 func ownName(t *trial, kept [][]string, value string, first bool) string {
 	switch {
 	case len(kept) > 0:
 		return strings.ToLower(kept[0][0])
-	case first || value == "": // what has no value is left out
+	case first || value == "": // CONFIG REWRITE omits empty values
 		return t.name
 	default:
 		return ""
 	}
 }
 
-// live finds which directives can be changed while the engine runs, and sets further
-// values of these, so that they need no start of their own.
+// live determines which directives CONFIG SET can change. It validates further values of those on
+// the running server, to save a start for each.
 func (c *court) live(ctx context.Context, client *redis.Client, decided []*trial) error {
 	for _, t := range decided {
 		err := client.ConfigSet(ctx, t.name, t.setting.Value).Err()
@@ -122,11 +122,11 @@ func (c *court) live(ctx context.Context, client *redis.Client, decided []*trial
 		}
 		err := client.ConfigSet(ctx, t.name, t.lines[0][0]).Err()
 		if replied(err) {
-			continue // a start tells why, and works around limits that this does not
+			continue // a start reports the reason and, unlike CONFIG SET, adapts to limits
 		}
 		values, err := client.ConfigGet(ctx, t.name).Result()
 		if err != nil {
-			return ctx.Err() // the value has cut the connection: the rest gets starts too
+			return ctx.Err() // the value broke the connection; the rest are validated by starts
 		}
 		t.own = like.own
 		t.decide(c.engine, values[t.name], 1)
@@ -135,14 +135,14 @@ func (c *court) live(ctx context.Context, client *redis.Client, decided []*trial
 	return nil
 }
 
-// replied tells an error that the engine answered from one of the connection.
+// replied reports whether err is an error reply rather than a connection error.
 func replied(err error) bool {
 	var reply redis.Error
 	return errors.As(err, &reply)
 }
 
-// alike finds the decided trial of the same directive, where a value of t can be set
-// on the engine that runs: one word, and none that has it write files.
+// alike returns a decided trial of the same directive if t can be validated with CONFIG SET. The
+// value must be one word and must not make the server write files.
 func alike(decided []*trial, t *trial) *trial {
 	if t.decided || len(t.lines) != 1 || len(t.lines[0]) != 1 || t.name == "appendonly" {
 		return nil

@@ -10,17 +10,17 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// way is another way to write what the engine refused, and what to say where it takes
-// that; otherwise, if it is set, begins what is said where the engine takes none.
+// way is a candidate correction of a rejected value. advice is shown if the engine accepts it.
+// otherwise, if set, prefixes the message when no candidate is accepted.
 type way struct {
 	values            []string
 	advice, otherwise string
 }
 
-// wrongNumber is what the engine says where a directive takes one argument.
+// wrongNumber is the engine's error for a directive that takes one argument.
 const wrongNumber = "wrong number of arguments"
 
-// otherWays are those that people often mean, the likeliest first.
+// otherWays returns corrections for common mistakes, most likely first.
 func (t *trial) otherWays(complaint string) []way {
 	var first, last []way
 	switch {
@@ -37,13 +37,13 @@ func (t *trial) otherWays(complaint string) []way {
 	return append(first, last...)
 }
 
-// oneWord: a directive that takes one argument got several. They may be one that needs
-// quotes inside, or else one that was written with a blank too many.
+// oneWord returns corrections for a single-argument directive that got several arguments: adding
+// quotes, or removing stray spaces.
 func (t *trial) oneWord() (quotes, blank []way) {
 	words := t.lines[0]
 	why := fmt.Sprintf("%s takes one argument, and the value has blanks, which make %d of it; ", t.name, len(words))
 	quoted, together := redisconf.Quote(strings.Join(words, " ")), strings.Join(beforeComment(words), "")
-	if strings.HasSuffix(t.name, "cpulist") { // in quotes the engine would take it, and find no such CPU
+	if strings.HasSuffix(t.name, "cpulist") { // a quoted list would be accepted but match no CPU
 		together = cpuList(beforeComment(words))
 	} else {
 		quotes = []way{{values: []string{quoted}, advice: why + "put quotes inside: '" + quoted + "'", otherwise: why + "with quotes inside it is none either: "}}
@@ -56,7 +56,7 @@ func cpuList(words []string) string {
 	return strings.NewReplacer(",,", ",", ",-,", "-", "-,", "-", ",-", "-").Replace(strings.Join(words, ","))
 }
 
-// beforeComment cuts a line at a word that begins with #.
+// beforeComment truncates words at the first word that starts with #.
 func beforeComment(words []string) []string {
 	if i := slices.IndexFunc(words, func(word string) bool { return strings.HasPrefix(word, "#") }); i > 0 {
 		return words[:i]
@@ -64,7 +64,7 @@ func beforeComment(words []string) []string {
 	return words
 }
 
-// withoutComment gives the lines without their comments, and tells whether there were any.
+// withoutComment returns the lines without trailing comments and whether there were any.
 func (t *trial) withoutComment() (values []string, cut bool) {
 	for _, words := range t.lines {
 		kept := beforeComment(words)
@@ -74,8 +74,7 @@ func (t *trial) withoutComment() (values []string, cut bool) {
 	return values, cut
 }
 
-// explain finds what was meant by refused values: the first way to write them that the
-// engine takes.
+// explain suggests, for each rejected value, the first correction that the engine accepts.
 func (c *court) explain(ctx context.Context) error {
 	var refused []*trial
 	var configs []fleet.Directives

@@ -11,48 +11,44 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Setting is what an engine makes of one directive of a config.
+// Setting is the engine's interpretation of one directive.
 type Setting struct {
-	// Name is the engine's own: an old and a new name of one directive have the same.
+	// Name is the canonical name, shared by all aliases of the directive.
 	Name string
-	// Value is what CONFIG GET answers where the directive is set so: "536870912" for
-	// 512mb, "xE" for Ex. Values that mean the same are the same here. It is empty
-	// where the engine takes a directive and ignores it.
+	// Value is the normalized value from CONFIG GET: "536870912" for 512mb, "xE" for Ex. It is
+	// empty if the engine accepts the directive but ignores it.
 	Value string
-	// Live: CONFIG SET can change it while the server runs.
+	// Live is set if CONFIG SET can change the directive.
 	Live bool
-	// Cut is what the engine makes of maxclients here, where this machine lets it open
-	// fewer files; empty where it does not.
+	// Cut is the effective maxclients if this host's open file limit lowered it.
 	Cut string
 }
 
-// Verdict is what an engine makes of one config.
+// Verdict is the result of validating one config.
 type Verdict struct {
-	// Settings are the directives with which the engine runs, by their names in the
-	// config; some of them may have a problem all the same.
+	// Settings holds the accepted directives by their names in the config. An accepted directive
+	// may still have a problem.
 	Settings map[string]Setting
-	// Problems have the path "config.<name>": what the engine refuses, in its words,
-	// and what it takes in another way than it is written.
+	// Problems lists the values that the engine rejects, with its message, or misinterprets. Paths
+	// have the form "config.<name>".
 	Problems []fleet.Problem
-	// Warnings are like Problems, and keep nothing from being used.
+	// Warnings are like Problems but do not block the config.
 	Warnings []fleet.Problem
 }
 
-// Judge lets the engine itself say what it makes of configs, such as those of all
-// groups of a spec: a verdict for each, in their order. It is the one judge of
-// values; nothing compares them by their text. An error means that the engine could
-// not be asked.
+// Judge validates configs against the engine and returns one Verdict for each, in order. Values
+// must be compared through these results, never as text. An error means that the engine could not
+// be queried.
 //
-// The engine is started for a moment with one value of each directive. It stops at
-// the first line that it does not like, so that is taken out and it is started
-// again, which takes some 10 ms. Further values of a directive are set while it
-// runs, where it can do that: a thousand groups cost little more than one.
+// Judge starts a temporary server with one value per directive. The server exits at the first
+// invalid line, so Judge removes that line and restarts it (about 10 ms). Further values are tested
+// with CONFIG SET if possible, so a thousand groups cost little more than one.
 func (e Engine) Judge(ctx context.Context, configs ...fleet.Directives) ([]Verdict, error) {
 	return e.JudgeUntil(ctx, math.MaxInt, configs...)
 }
 
-// JudgeUntil is Judge that stops once the engine has refused maxRefusals directives, since each costs a start. The
-// directives that it has not reached by then have neither a setting nor a problem.
+// JudgeUntil is like Judge but stops after maxRefusals rejections, since each costs a start.
+// Directives not reached by then have neither a setting nor a problem.
 func (e Engine) JudgeUntil(ctx context.Context, maxRefusals int, configs ...fleet.Directives) ([]Verdict, error) {
 	if e.Model != nil {
 		out := make([]Verdict, len(configs))
@@ -83,7 +79,7 @@ func (e Engine) JudgeUntil(ctx context.Context, maxRefusals int, configs ...flee
 	return out, nil
 }
 
-// verdict gathers what was found of one config.
+// verdict collects the results for one config.
 func (c *court) verdict(config fleet.Directives) Verdict {
 	v := Verdict{Settings: map[string]Setting{}}
 	first := map[string]string{}
@@ -107,14 +103,13 @@ func (c *court) verdict(config fleet.Directives) Verdict {
 	return v
 }
 
-// Refused tells whether the engine does not run with a directive of the config.
+// Refused reports whether the engine did not accept the named directive.
 func (v Verdict) Refused(name string) bool {
 	_, takes := v.Settings[name]
 	return !takes
 }
 
-// Twin finds another name by which the config sets the same directive; empty where there
-// is none.
+// Twin returns an alias under which the config sets the same directive, or "".
 func (v Verdict) Twin(name string) string {
 	own := v.Settings[name].Name
 	for _, other := range slices.Sorted(maps.Keys(v.Settings)) {

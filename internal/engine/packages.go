@@ -1,10 +1,10 @@
 package engine
 
-// Package is the name of an engine's package in Debian and Ubuntu.
+// Package returns the engine's package name in Debian and Ubuntu.
 func Package(name string) string { return name + "-server" }
 
-// DistributionUnits are the units by which Debian's packages of an engine start
-// servers of their own, as soon as they are installed and at each boot (hazard E2).
+// DistributionUnits returns the units that Debian's engine packages start on installation and at
+// each boot (hazard E2).
 func DistributionUnits(name string) []string {
 	return []string{name + "-server.service", name + "-sentinel.service"}
 }

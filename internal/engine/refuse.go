@@ -12,7 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// fatalConfig is what both engines write before they give a start up:
+// fatalConfig matches the error that both engines print for an invalid configuration:
 //
 //	*** FATAL CONFIG FILE ERROR (Redis 7.0.15) ***
 //	Reading the configuration file, at line 9
@@ -20,8 +20,8 @@ import (
 //	argument must be a memory value
 var fatalConfig = regexp.MustCompile(`(?m)^Reading the configuration file, at line (\d+)\n>>> '([^\s']*).*\n(.*)$`)
 
-// LastRefusal finds in what an engine wrote the last directive with which it did not start, and
-// what it said of that; after is what it wrote since. The directive is empty where there is none.
+// LastRefusal finds the last fatal configuration error in an engine's output. It returns the
+// directive ("" if there is none), the message and the output that follows.
 func LastRefusal(output string) (directive, complaint, after string) {
 	all := fatalConfig.FindAllStringSubmatchIndex(output, -1)
 	if len(all) == 0 {
@@ -31,8 +31,8 @@ func LastRefusal(output string) (directive, complaint, after string) {
 	return output[at[4]:at[5]], strings.TrimSpace(output[at[6]:at[7]]), output[at[1]:]
 }
 
-// complaintIn finds at which line of which trial the engine stopped, and what it
-// said; at is -1 where it named none.
+// complaintIn returns the trial and line that the engine rejected, and its message. at is -1 if err
+// names no line.
 func complaintIn(err error, session []*trial) (at, line int, complaint string) {
 	var refused *refusal
 	if !errors.As(err, &refused) {
@@ -48,7 +48,7 @@ func complaintIn(err error, session []*trial) (at, line int, complaint string) {
 		return -1, 0, ""
 	}
 	for i, t := range session {
-		if line <= len(t.lines) { // the first is the trial's mark
+		if line <= len(t.lines) { // line 0 is the trial's marker
 			return i, line - 1, strings.TrimSpace(found[3])
 		}
 		line -= len(t.lines) + 1
@@ -56,7 +56,7 @@ func complaintIn(err error, session []*trial) (at, line int, complaint string) {
 	return -1, 0, ""
 }
 
-// refuse notes why the engine does not run with a trial.
+// refuse records why the engine rejected a trial.
 func (c *court) refuse(ctx context.Context, t *trial, line int, complaint string) error {
 	if c.known == nil {
 		var named []string
@@ -79,7 +79,7 @@ func (c *court) refuse(ctx context.Context, t *trial, line int, complaint string
 		}
 		return nil
 	}
-	// The engine has one sentence for two faults, and the name is known.
+	// The message covers two errors, but the name is known to be valid.
 	complaint = strings.TrimPrefix(complaint, "Bad directive or ")
 	which := "the value"
 	if len(t.lines) > 1 {
@@ -90,12 +90,12 @@ func (c *court) refuse(ctx context.Context, t *trial, line int, complaint string
 	return nil
 }
 
-// mostUnknown is how many directives that the engine does not name are tried one by one. Some of
-// them it may take all the same, and ignore.
+// mostUnknown is the number of unlisted directives that are tried individually, since the engine
+// may accept and ignore some.
 const mostUnknown = 20
 
-// withoutUnknown refuses the directives of a session that the engine does not know, where they are
-// many: each start finds one of them.
+// withoutUnknown rejects and removes the unlisted directives of session if there are more than
+// mostUnknown, because each would cost a start.
 func (c *court) withoutUnknown(ctx context.Context, session []*trial) ([]*trial, error) {
 	var rest, unknown []*trial
 	for _, t := range session {

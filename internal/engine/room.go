@@ -10,12 +10,11 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Empty is how much memory a server with a config uses while it is empty, in bytes: with
-// more databases or clients it is more. The engine is started for a moment with those
-// directives that it takes, which the config's verdict says.
+// Empty returns the memory use in bytes of an empty server with config, which grows with the number
+// of databases and clients. It runs a temporary server with the directives that v accepts.
 func (e Engine) Empty(ctx context.Context, config fleet.Directives, v Verdict) (int64, error) {
 	if e.Model != nil {
-		return 0, nil // it says nothing of memory
+		return 0, nil // a model has no memory use
 	}
 	c := &court{engine: e, trials: map[string]*trial{}}
 	for _, name := range config.Names() {

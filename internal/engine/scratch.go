@@ -21,19 +21,17 @@ import (
 const (
 	confName   = "redis.conf"
 	socketName = "s"
-	// maxSocketPath is sockaddr_un's 108 bytes less the zero at its end.
+	// maxSocketPath is sockaddr_un's 108 bytes minus the terminating NUL.
 	maxSocketPath = 107
-	// pollEvery is how often a start is looked at; a start takes about 20 ms.
+	// pollEvery is the readiness poll interval. A start takes about 20 ms.
 	pollEvery = 3 * time.Millisecond
-	// scratchMemory is what a scratch server may map: 128 I/O threads have stacks of
-	// some 8 MB each.
+	// scratchMemory limits a scratch server's address space. It allows for 128 I/O threads with 8
+	// MB stacks.
 	scratchMemory = 4 << 30
 )
 
-// scratchLines begin the configuration of a scratch server: no port, everything in
-// the folder that it is started in. None of them is a directive that a spec may set,
-// which are all as the engine has them. They come first, so that lines under test
-// stand after them.
+// scratchLines returns the first lines of a scratch server's configuration: no TCP port, and all
+// files in the working directory. Every directive that a spec may set keeps its default.
 func scratchLines() []string {
 	return []string{
 		"port 0",
@@ -44,27 +42,26 @@ func scratchLines() []string {
 	}
 }
 
-// scratch is an engine that runs for a moment, to be asked. It listens only on
-// a socket in a folder of its own (mode 0700), holds no data and no password.
+// scratch is a temporary server for querying the engine. It has no data or password and listens
+// only on a socket in a private directory (mode 0700).
 type scratch struct {
 	dir    string
 	cmd    *exec.Cmd
 	output *tail
-	ended  chan struct{} // closed when the process is gone
+	ended  chan struct{} // closed when the process exits
 	kill   context.CancelFunc
 }
 
-// refusal is a start that the engine ended itself.
+// refusal is the error for a server that exited during startup.
 type refusal struct{ output string }
 
 func (r *refusal) Error() string {
 	return "the engine did not start: " + lastLine(r.output)
 }
 
-// try starts the engine with lines after scratchLines, calls ask once it answers
-// (ask may be nil), and ends it. Process and folder are gone when try returns,
-// whatever happened; it takes 5 s at most and the time of one kill. The error is
-// a *refusal where the engine ended by itself.
+// try starts a scratch server with the given lines, calls ask (if not nil) once it is ready, and
+// stops it. It always removes the process and its directory, and takes at most 5 s plus the time to
+// kill the process. The error is a *refusal if the server exited during startup.
 func (e Engine) try(ctx context.Context, lines []string, ask func(context.Context, *redis.Client) error) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -86,8 +83,8 @@ func (e Engine) try(ctx context.Context, lines []string, ask func(context.Contex
 	if ask != nil {
 		err = ask(ctx, client)
 	}
-	// Asked politely it leaves at once; end kills it if it does not. The reply is
-	// that the connection closes, which is no error here.
+	// SHUTDOWN closes the connection without a reply, so ignore the error. end kills a server that
+	// does not exit.
 	_ = client.ShutdownNoSave(ctx).Err()
 	return err
 }
@@ -105,26 +102,26 @@ func (e Engine) start(ctx context.Context, dir string, lines []string) (*scratch
 	s := &scratch{dir: dir, output: &tail{}, ended: make(chan struct{}), kill: kill}
 	s.cmd = exec.CommandContext(ctx, e.Server, confName)
 	s.cmd.Dir = dir
-	s.cmd.Env = []string{"LC_ALL=C"} // nothing of ours is its business
+	s.cmd.Env = []string{"LC_ALL=C"} // do not leak our environment
 	s.cmd.Stdout, s.cmd.Stderr = s.output, s.output
 	s.cmd.WaitDelay = time.Second
-	// Should this process be killed, its scratch server goes too.
+	// Kill the scratch server if this process dies.
 	s.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := s.cmd.Start(); err != nil {
 		kill()
 		return nil, fmt.Errorf("start %s: %w", e.Server, err)
 	}
-	// A value such as databases 2000000000 must not take the memory of the machine.
+	// A value such as databases 2000000000 must not exhaust the host's memory.
 	limit := unix.Rlimit{Cur: scratchMemory, Max: scratchMemory}
-	_ = unix.Prlimit(s.cmd.Process.Pid, unix.RLIMIT_AS, &limit, nil) // it may have ended
+	_ = unix.Prlimit(s.cmd.Process.Pid, unix.RLIMIT_AS, &limit, nil) // it may have exited
 	go func() {
 		defer close(s.ended)
-		_ = s.cmd.Wait() // how it ended shows in what it wrote
+		_ = s.cmd.Wait() // the output explains the exit
 	}()
 	return s, nil
 }
 
-// ready waits until the socket takes connections.
+// ready waits until the socket accepts connections.
 func (s *scratch) ready(ctx context.Context) error {
 	tick := time.NewTicker(pollEvery)
 	defer tick.Stop()
@@ -147,8 +144,8 @@ func (s *scratch) ready(ctx context.Context) error {
 	}
 }
 
-// dial gives a client that sends everything once, and nothing unasked. With a small tcp-backlog
-// the socket refuses a connection while the one of ready waits to be taken.
+// dial returns a client that neither retries commands nor sends extra ones. It retries dialing,
+// because with a small tcp-backlog the connection from ready can still fill the queue.
 func (s *scratch) dial() *redis.Client {
 	return redis.NewClient(&redis.Options{
 		Network: "unix", Addr: filepath.Join(s.dir, socketName),
@@ -158,7 +155,7 @@ func (s *scratch) dial() *redis.Client {
 	})
 }
 
-// end waits a moment for the process to go, then kills it and waits.
+// end waits briefly for the process to exit, and then kills it.
 func (s *scratch) end() {
 	defer s.kill()
 	patience := time.NewTimer(time.Second)
@@ -172,8 +169,7 @@ func (s *scratch) end() {
 	<-s.ended
 }
 
-// tail keeps the end of what a process wrote. It is written by one goroutine,
-// which has ended before it is read.
+// tail keeps the end of a process's output. It is read only after its single writer has finished.
 type tail struct{ buf bytes.Buffer }
 
 const tailSize = 16 << 10
@@ -188,7 +184,7 @@ func (t *tail) Write(p []byte) (int, error) {
 
 func (t *tail) String() string { return t.buf.String() }
 
-// lastLine is what a program said before it ended, short enough for an error.
+// lastLine returns the last line of out, truncated for an error message.
 func lastLine(out string) string {
 	out = strings.TrimSpace(out)
 	return firstLine([]byte(out[strings.LastIndexByte(out, '\n')+1:]))

@@ -11,8 +11,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// JudgeUsers lets the engine say what it makes of a group's users. The paths of the verdict begin with "user[n]". An
-// error means that it could not be asked.
+// JudgeUsers validates a group's users against the engine. Problem paths start with "user[n]". An
+// error means that the engine could not be queried.
 func (e Engine) JudgeUsers(ctx context.Context, users []fleet.UserSpec, topology fleet.Topology) (v Verdict, err error) {
 	if !fleet.HasUsers(e.Version.String()) {
 		v.Problems = []fleet.Problem{{Path: "user[0]", Message: e.String() + " cannot keep an application from commanding a sentinel, " +
@@ -20,7 +20,7 @@ func (e Engine) JudgeUsers(ctx context.Context, users []fleet.UserSpec, topology
 		return v, nil
 	}
 	if e.Model != nil {
-		return v, nil // a model has no program to ask
+		return v, nil // a model has no binary to query
 	}
 	err = e.try(ctx, nil, func(ctx context.Context, client *redis.Client) error {
 		known, err := client.ConfigGet(ctx, fleet.CertificateLogin).Result()
@@ -40,7 +40,7 @@ func (e Engine) JudgeUsers(ctx context.Context, users []fleet.UserSpec, topology
 	return v, nil
 }
 
-// judgeUser gives the rules one after the other, so that each that is refused is named.
+// judgeUser applies u's ACL rules one at a time, to report each rejected rule.
 func (e Engine) judgeUser(ctx context.Context, client *redis.Client, at string, u fleet.UserSpec, topology fleet.Topology, v *Verdict) error {
 	for _, list := range []struct {
 		key   string

@@ -1,11 +1,11 @@
-// Package fence decides who may start as what when a redis-server that ran
-// before is down: after a crash, a shutdown, a reboot, or a power loss of the
-// whole fleet (promises sentinel-owns-master, no-empty-master, data-wins).
+// Package fence decides whether a stopped server may start, and in which role, after a crash,
+// shutdown, reboot or fleet-wide power loss (promises sentinel-owns-master, no-empty-master,
+// data-wins).
 //
-// The decision is pure. It needs neither Consul nor the coordinator, only what
-// the group's own sentinels and servers answered (promise fail-static).
+// The decision is pure. It needs only the replies of the group's sentinels and servers, not Consul
+// or the coordinator (promise fail-static).
 //
-// What holds in every topology is here; Rules are a topology's own.
+// This package has the rules common to all topologies; each adds its own through Rules.
 package fence
 
 import (
@@ -17,137 +17,131 @@ import (
 	"github.com/redfleet/redfleet/internal/nodesconf"
 )
 
-// SentinelView is what one sentinel of the group answered.
+// SentinelView is the state reported by one of the group's sentinels.
 type SentinelView struct {
 	Node     string
 	Answered bool
-	// Names is the master that this sentinel names.
+	// Names is the master that the sentinel reports.
 	Names fleet.Addr
-	// Epoch is the configuration epoch under which it names it.
+	// Epoch is that master's config epoch.
 	Epoch uint64
 	// Flags of the master in this sentinel, comma separated.
 	Flags string
 	// Uptime of the sentinel process.
 	Uptime time.Duration
-	// DownAfter, FailoverTimeout and Quorum are what it goes by, whatever a goal says.
+	// DownAfter, FailoverTimeout and Quorum are the live values, which may differ from the goal.
 	DownAfter, FailoverTimeout time.Duration
 	Quorum                     int
-	// Awaits: it leads a failover that has promoted the instance that wants to start, and
-	// has counted that one as down since. Sentinel ends such a failover only when the
-	// promoted server answers again, whatever else happens (seen on Redis 7.0.15).
+	// Awaits is set if the sentinel leads a failover that promoted the starting instance and has
+	// since marked it down. Sentinel finishes such a failover only when the promoted server
+	// responds again (seen on Redis 7.0.15).
 	Awaits bool
-	// Chose: it leads a failover for which it has chosen the instance that wants to start, and
-	// promotes that as soon as it answers.
+	// Chose is set if the sentinel leads a failover and will promote the starting instance as soon
+	// as it responds.
 	Chose bool
-	// Tilt: it has stopped to judge, after a clock that jumped or a process that
-	// stood still (hazard S16). Its flags are those of before, and it fails
-	// nothing over; the master that it names still counts.
+	// Tilt is set in TILT mode, after a clock jump or a stall (hazard S16). Flags is then stale and
+	// the sentinel starts no failover, but Names is still valid.
 	Tilt bool
-	// Promotable are the replicas that this sentinel could promote, Alive those
-	// that it has not counted as down.
+	// Promotable lists the replicas that the sentinel could promote, Alive those not marked down.
 	Promotable, Alive []fleet.Addr
-	// Knows is what it would choose by, of each replica.
+	// Knows holds the selection criteria for each replica.
 	Knows map[fleet.Addr]Known
-	// Replicas are all replicas that it knows.
+	// Replicas lists all known replicas.
 	Replicas []fleet.Addr
 	// Silence is how long ago the master last answered this sentinel.
 	Silence time.Duration
-	// Heard: the master that it names has answered it since it started.
+	// Heard is set if the master has replied since the sentinel started.
 	Heard bool
-	// SelfSilence is how long ago the instance that wants to start last answered it,
-	// as the replica that this sentinel knows; 0 where it knows none at its address.
+	// SelfSilence is the time since the starting instance last replied as a replica, or 0 if the
+	// sentinel knows no replica at that address.
 	SelfSilence time.Duration
-	// Usable is how many sentinels this one reaches, itself among them.
+	// Usable is the number of reachable sentinels, including this one.
 	Usable int
-	// Reaches are the nodes of the other sentinels of the group among them.
+	// Reaches lists the nodes of the group's other reachable sentinels.
 	Reaches []string
 }
 
-// FailsOver: the sentinel leads a failover right now.
+// FailsOver reports whether the sentinel is leading a failover.
 func FailsOver(v SentinelView) bool { return strings.Contains(v.Flags, "failover_in_progress") }
 
 // Known is a replica as a sentinel knows it.
 type Known struct {
-	// Priority comes first in its choice, then Offset, as the replica's INFO said
-	// InfoAge ago.
+	// Sentinel ranks replicas by Priority, then Offset. Both come from an INFO reply that is
+	// InfoAge old.
 	Priority int
 	Offset   int64
 	InfoAge  time.Duration
 }
 
-// ServerView is what one server of the group answered.
+// ServerView is the state reported by one of the group's servers.
 type ServerView struct {
 	Addr     fleet.Addr
 	Answered bool
 	Role     fleet.Role
 	Master   fleet.Addr
 	Keys     int64
-	// OnlyProbe: the one key that it holds is redfleet's own probe, which no client
-	// wrote. It does not count as data that a master has lost.
+	// OnlyProbe is set if the only key is redfleet's probe, which does not count as data.
 	OnlyProbe bool
-	// Loading: it reads what it has on disk, or gets it from its master, and Keys
-	// does not say yet how much that is. It counts as data.
+	// Loading is set while the server loads data from disk or from its master. The server then
+	// counts as having data, regardless of Keys.
 	Loading bool
-	// ReplID and ReplID2 are the lineages that the server's data belongs to,
-	// Offset how far it has come in the first, and SecondOffset where the second ended.
+	// ReplID and ReplID2 are the current and previous replication IDs. Offset is the position in
+	// the first, and SecondOffset the end of the second.
 	ReplID, ReplID2      string
 	Offset, SecondOffset int64
-	// Priority is its replica-priority; at 0 Sentinel never promotes it. LinkDownFor is how
-	// long it has had no link to its master: 0 while it has one, negative if it never had.
+	// Priority is the replica-priority; 0 prevents promotion. LinkDownFor is how long the master
+	// link has been down: 0 if it is up, negative if it never was.
 	Priority    int
 	LinkDownFor time.Duration
 }
 
-// Self is the instance that wants to start.
+// Self describes the starting instance.
 type Self struct {
 	Addr fleet.Addr
 	// Follows is the master that its redis.conf names; zero for a master.
 	Follows fleet.Addr
-	// NoRole: there is no redis.conf that says what it was.
+	// NoRole is set if no redis.conf records the previous role.
 	NoRole bool
-	// Ran: it was seen to run and answer here.
+	// Ran is set if the instance was ever seen responding on this node.
 	Ran bool
-	// HasData: its folder holds data now. HadData: it held some when it ran.
+	// HasData is set if the data directory has data now, HadData if the running server had any.
 	HasData, HadData bool
-	// Placed: its data is a snapshot of no lineage that it ever had, as a backup that was
-	// put into its folder.
+	// Placed is set if the data is a snapshot with a replication ID that the instance never had,
+	// such as a copied backup.
 	Placed bool
-	// Outlived: its data is a snapshot from before all keys were deleted. Restored: somebody put a
-	// snapshot in the place of its append-only files after that.
+	// Outlived is set if the data is a snapshot from before all keys were deleted. Restored is set
+	// if an operator then replaced the AOF with a snapshot.
 	Outlived, Restored bool
-	// ReplID is the last lineage that it was seen with; empty if unknown.
+	// ReplID is the last observed replication ID; empty if unknown.
 	ReplID string
-	// Lineages are all that it was seen with, or its files while it ran; empty
-	// where none was noted.
+	// Lineages lists all replication IDs observed on the running server or in its files.
 	Lineages []string
-	// Lineage is that of its files now, Offset how far they have come in it;
-	// empty and 0 where they do not tell.
+	// Lineage and Offset are the replication ID and offset in the data files; zero if unknown.
 	Lineage string
 	Offset  int64
-	// Volatile: it has no append-only file, so that an empty folder, or an old
-	// snapshot in it, says nothing of what it held when it ended.
+	// Volatile is set if there is no AOF, so the files do not show what the server held when it
+	// stopped.
 	Volatile bool
-	// Behind: it ended before its append-only file was whole, as after a full sync, so its files
-	// lack all that came since that began.
+	// Behind is set if the server stopped before its AOF was complete, as after a full sync. The
+	// files lack all writes since the rewrite began.
 	Behind bool
-	// GaveUp: its agent gave the master's role up, to ask for a failover at once
-	// (hazard S20). Asked is the node of the sentinel that was asked; empty: none yet.
+	// GaveUp is set if the agent gave up the master role to request an immediate failover (hazard
+	// S20). Asked is the node of the sentinel that got the request, if any.
 	GaveUp bool
 	Asked  string
 	// DataBytes is the size of its data files.
 	DataBytes int64
-	// Retried: it was started again as the master after a crash, and has not run
-	// long enough since to be trusted with a second time.
+	// Retried is set if the instance restarted as master after a crash too recently to do so again.
 	Retried bool
-	// Rebooted: the machine may have lost its power since it was last seen running, and with
-	// it what its disk had not synced.
+	// Rebooted is set if the node may have lost power, and so unsynced writes, since the instance
+	// was last seen running.
 	Rebooted bool
-	// Renumbered: it last ran at another address. The sentinels were started anew for that, so that
-	// their youth says nothing of the other machines.
+	// Renumbered is set if the instance last ran at another address. That change restarts the
+	// sentinels, so their short uptime implies nothing about their nodes.
 	Renumbered bool
 }
 
-// Case is all that a decision rests on.
+// Case is the complete input of a decision.
 type Case struct {
 	Self Self
 	// Sentinels has one view for each sentinel of the group, Servers one for
@@ -160,22 +154,22 @@ type Case struct {
 	// FailoverTimeout is the sentinels' failover-timeout, Quorum their quorum.
 	FailoverTimeout time.Duration
 	Quorum          int
-	// Restart: a master that crashed rather starts again than that it waits for a
-	// failover (on_crash = "restart").
+	// Restart is set if a crashed master should restart rather than wait for a failover (on_crash =
+	// "restart").
 	Restart bool
 	// Forced is true while an operator overrides RuleNoMajority.
 	Forced bool
-	// Seed is there while the group forms.
+	// Seed is set while the group is forming.
 	Seed *fleet.Seed
-	// Cluster is there for an instance of a cluster; Servers are those of its shard.
+	// Cluster is set for a cluster instance. Servers then covers only its shard.
 	Cluster *Cluster
 }
 
-// Cluster is what an instance of a cluster starts by.
+// Cluster is the additional input for a cluster instance.
 type Cluster struct {
 	Goal *fleet.ClusterGoal
-	// Own is its nodes.conf where FromFile, and else what its agent remembers; it can be empty. Foreign is the id in a
-	// nodes.conf of another cluster.
+	// Own is the instance's nodes.conf if FromFile is set, and otherwise the agent's saved view,
+	// which may be empty. Foreign is the ID in a nodes.conf from another cluster.
 	Own      nodesconf.View
 	FromFile bool
 	Foreign  string
@@ -183,31 +177,32 @@ type Cluster struct {
 	Peers []nodesconf.View
 	// Unwritten is how long ago its data files were last changed.
 	Unwritten time.Duration
-	// Promoted: it became a master so recently that a replica may have won an election just before.
+	// Promoted is set if the instance became master so recently that a replica may have won an
+	// election just before.
 	Promoted bool
 }
 
-// RuleNoMajority holds an instance while too few of its group answer to tell who the master is.
+// RuleNoMajority holds an instance while too few peers respond to determine the master.
 const RuleNoMajority = "no-majority"
 
 // RuleForced starts an instance for which an operator has overridden RuleNoMajority.
 const RuleForced = "forced"
 
-// RuleQuickRestart is the rule by which a master that crashed starts again as the
-// master although a replica could be promoted. Whoever carries it out notes that.
+// RuleQuickRestart restarts a crashed master as master although a replica could be promoted. The
+// caller must record the restart.
 const RuleQuickRestart = "quick-restart"
 
-// Decision says whether the instance may start, as what, and why.
+// Decision states whether the instance may start, in which role, and why.
 type Decision struct {
 	Start bool
-	// Follow is the master to follow; zero means: start as master.
+	// Follow is the master to replicate from, or zero to start as master.
 	Follow fleet.Addr
 	Rule   string
 	Reason string
 	// Nodes is the nodes.conf with which an instance of a cluster starts.
 	Nodes *nodesconf.View
-	// Promote is the replica that is to take over from one that is held; Takeover: without votes. Migrating are the
-	// slots that it has to go on with, as in a view.
+	// Promote is the replica that should replace a held master, without an election if Takeover is
+	// set. Migrating lists the slot migrations it must continue, as in a view.
 	Promote   fleet.Addr
 	Takeover  bool
 	Migrating map[int]string
@@ -216,15 +211,15 @@ type Decision struct {
 	UnknownSlots fleet.Slots
 }
 
-// Rules are what a topology adds to the rules of this package.
+// Rules is the topology-specific part of the fence.
 type Rules interface {
 	// First decides for an instance that never ran on its node.
 	First(Case) Decision
-	// Return decides for one that did.
+	// Return decides for an instance that ran on its node before.
 	Return(Case) Decision
 }
 
-// First gives the decision for an instance that never ran on this node.
+// First decides for an instance that never ran on this node.
 func First(r Rules, c Case) Decision {
 	if d, held := foreign(c); held {
 		return d
@@ -232,8 +227,8 @@ func First(r Rules, c Case) Decision {
 	return r.First(c)
 }
 
-// Return gives the decision for one that ran here before. When in doubt the instance
-// stays down: a held server loses nothing, a second master does.
+// Return decides for an instance that ran on this node before. When in doubt it holds the instance,
+// because a second master would lose data.
 func Return(r Rules, c Case) Decision {
 	if d, held := foreign(c); held {
 		return d
@@ -241,9 +236,9 @@ func Return(r Rules, c Case) Decision {
 	return r.Return(c)
 }
 
-// Follow starts an instance as a replica of master, unless that would wipe what
-// it holds: a server that answers, is empty and of another lineage is followed
-// by nobody with data, whoever named it (promise data-wins).
+// Follow starts an instance as a replica of master, unless the sync would wipe its data. An
+// instance with data never replicates from an empty server with an unrelated replication ID
+// (promise data-wins).
 func Follow(c Case, rule string, master fleet.Addr, reason string) Decision {
 	if c.Self.Restored {
 		return Hold("data-wins", fmt.Sprintf(
@@ -267,7 +262,7 @@ func Follow(c Case, rule string, master fleet.Addr, reason string) Decision {
 // Hold keeps the instance down.
 func Hold(rule, reason string) Decision { return Decision{Rule: rule, Reason: reason} }
 
-// Start lets it start as a replica of follow, or as a master where that is zero.
+// Start starts the instance as a replica of follow, or as master if follow is zero.
 func Start(rule string, follow fleet.Addr, reason string) Decision {
 	return Decision{Start: true, Follow: follow, Rule: rule, Reason: reason}
 }

@@ -7,9 +7,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Forming decides for an instance that never ran on its node while its group forms: the
-// seed's role counts. Where data decided the election, the elected node must still have it
-// (no-empty-master), and a node with data follows no empty one (data-wins).
+// Forming decides the first start of an instance in a forming group, using the role from the seed.
+// A node elected for its data must still have it (no-empty-master), and a node with data never
+// replicates from an empty one (data-wins).
 func Forming(c Case) Decision {
 	elected := c.Seed.Master == c.Self.Addr
 	switch {
@@ -17,8 +17,8 @@ func Forming(c Case) Decision {
 		return Hold("no-empty-master",
 			"it was elected as the initial master of a group with data, and its own data is gone since: bring its data folder back")
 	case elected:
-		// It may be no first start: the node can have lost its disk while the group
-		// forms, with writes of clients on its replicas already (no-empty-master).
+		// This may not be the first start: the node may have lost its disk during bootstrap, after
+		// client writes reached its replicas (no-empty-master).
 		if d, lost := LostData(c); lost {
 			return d
 		}
@@ -30,8 +30,8 @@ func Forming(c Case) Decision {
 	return Follow(c, "seed", c.Seed.Master, fmt.Sprintf("the elected initial master is %s", c.Seed.Master))
 }
 
-// CameLate: no node held data at the election, this one does by now, and the master does not
-// go on with it. A snapshot need not tell its lineage.
+// CameLate holds an instance that has data although no node had any at the election, unless the
+// data came from master. A snapshot may lack a replication ID.
 func CameLate(c Case, master fleet.Addr) (d Decision, held bool) {
 	if c.Seed == nil || !c.Seed.Fresh || !c.Self.HasData || sameLineage(c, master) {
 		return Decision{}, false
@@ -40,8 +40,8 @@ func CameLate(c Case, master fleet.Addr) (d Decision, held bool) {
 		"move the data files out of its folder, or have the group made anew with them", master)), true
 }
 
-// sameLineage: a server answers with data of the lineage that this instance's files have,
-// so that they come from it.
+// sameLineage reports whether master responds and shares the replication ID of the instance's
+// files.
 func sameLineage(c Case, master fleet.Addr) bool {
 	return slices.ContainsFunc(c.Servers, func(s ServerView) bool {
 		return s.Addr == master && s.Answered && c.Self.Lineage != "" && (s.ReplID == c.Self.Lineage || s.ReplID2 == c.Self.Lineage)

@@ -7,16 +7,13 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// foreign holds an instance whose files are of another lineage than its group's: a
-// swapped disk, or another group's backup. As a replica it would be wiped by its
-// first sync, and as a master its replicas would be (hazard S14; seen on Redis
-// 7.0.15). It is held before any sentinel can see it.
+// foreign holds an instance whose files have a replication ID unrelated to the group's, as after a
+// disk swap or with another group's backup. A sync would wipe either the instance or its replicas
+// (hazard S14; seen on Redis 7.0.15), so it is held before any sentinel can see it.
 //
-// The proof is a server that answers with data and lives on in a lineage under
-// which this instance was seen too, while the files have another one; for an
-// instance that never ran here, a master that answers. Without such a server the
-// files may well be the newest that there are: after a loss of power a server
-// with an append-only file comes back under a lineage that nobody knows.
+// This requires evidence: a responding server with data and a replication ID that the instance once
+// had, or a master if the instance never ran here. Otherwise the files may be the newest, because a
+// server with an AOF returns from a power loss with a new ID.
 func foreign(c Case) (Decision, bool) {
 	s := c.Self
 	if c.Seed != nil || !s.HasData || s.Lineage == "" || s.Lineage == s.ReplID || slices.Contains(s.Lineages, s.Lineage) {

@@ -7,10 +7,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// LostData holds an instance that is empty while others may hold its data
-// (promise no-empty-master, hazard D1). A replica that came back with the probe of when
-// the group formed, and nothing else, holds none of it: its own agent says that it has no
-// data, so that nobody would promote it either.
+// LostData holds an empty instance while other servers may have its data (promise no-empty-master,
+// hazard D1). A replica with only the bootstrap probe key does not count: its agent reports it as
+// empty, so it would not be promoted either.
 func LostData(c Case) (Decision, bool) {
 	if c.Self.HasData {
 		return Decision{}, false
@@ -25,8 +24,8 @@ func LostData(c Case) (Decision, bool) {
 				"its data is gone while %s is loading what it holds: waiting until that is known", s.Addr)), true
 		}
 	}
-	// Without an append-only file the folder never held what the memory did, and
-	// the last look at it may be older than the first write.
+	// Without an AOF the files never reflected memory, and the last observation may predate the
+	// first write.
 	if c.Self.HadData || c.Self.Volatile && c.Self.Ran {
 		for _, s := range c.Servers {
 			if !s.Answered {
@@ -38,8 +37,8 @@ func LostData(c Case) (Decision, bool) {
 	return Decision{}, false
 }
 
-// Unmounted holds the group's only server where its folder is gone with its data: its disk may only
-// not be there yet, and what clients write to an empty server would be hidden by it.
+// Unmounted holds the group's only server if its data directory is missing. The disk may not be
+// mounted yet, and mounting it would hide any new writes.
 func Unmounted(c Case) (Decision, bool) {
 	if len(c.Servers) > 0 || !c.Self.NoRole || !c.Self.HadData || c.Self.HasData {
 		return Decision{}, false
@@ -48,11 +47,10 @@ func Unmounted(c Case) (Decision, bool) {
 		"there as dump.rdb; to have it start empty, remove the group and apply it again"), true
 }
 
-// Succeeded: another server was promoted while this one was down, and takes writes. The
-// sentinel that led that failover has not told the others; where it ended or stalls
-// (hazard S16), they name this node until it is back or lead a failover of their own,
-// which finds the same server. A master of another history is none of that (S14): it is
-// for the sentinels to make it a replica of this one.
+// Succeeded returns a server that was promoted while this instance was down. If the failover leader
+// died or stalled (hazard S16) before announcing the result, the other sentinels report this node
+// until it returns or they fail over to the same server. A master with an unrelated history does
+// not count (S14); the sentinels will demote it.
 func Succeeded(c Case) (fleet.Addr, bool) {
 	for _, s := range c.Servers {
 		if s.Answered && s.Role == fleet.RoleMaster && c.Self.ReplID != "" && s.ReplID2 == c.Self.ReplID {
@@ -62,15 +60,14 @@ func Succeeded(c Case) (fleet.Addr, bool) {
 	return fleet.Addr{}, false
 }
 
-// Outrun finds a server that answers and is further, in the history of this one, than the
-// snapshot with which this one would come back. Only without an append-only file is that all that
-// it has.
+// Outrun returns a responding server that shares this instance's history and is ahead of its
+// snapshot. It applies only without an AOF, when the snapshot is all the instance has.
 func Outrun(c Case) (by fleet.Addr, yes bool) {
 	if !c.Self.Volatile || !c.Self.HasData {
 		return by, false
 	}
-	// Its agent may have stood still and not seen which history it came to be in: then the one of
-	// its snapshot tells. That one can have none, as a backup from elsewhere.
+	// A stalled agent may have missed the last replication ID, so also use the snapshot's. A backup
+	// from elsewhere may have none.
 	own := []string{c.Self.ReplID, c.Self.Lineage}
 	shares := func(id string) bool { return id != "" && slices.Contains(own, id) }
 	for _, v := range c.Servers {
@@ -84,16 +81,17 @@ func Outrun(c Case) (by fleet.Addr, yes bool) {
 	return by, false
 }
 
-// MayHaveMore: this server crashed as the master while it wrote its append-only file after a full sync, and
-// a replica has data from its own disk, as the master before has. That tells no history, so nobody knows
-// which is newer, and a start would wipe it (promise data-wins). After a loss of power the group goes on
-// without an operator, as docs/operations/guarantees.md says.
+// MayHaveMore returns a replica that may have newer data than a master that crashed while writing
+// its AOF after a full sync. Such a replica, for example the previous master, loaded its data from
+// disk and has no comparable history, and starting the master would wipe it (promise data-wins).
+// The rule does not apply after a power loss, when the group must recover unattended
+// (docs/operations/guarantees.md).
 func MayHaveMore(c Case) (fleet.Addr, bool) {
 	if !c.Self.Behind || c.Self.Rebooted || c.Seed != nil {
 		return fleet.Addr{}, false
 	}
 	for _, s := range c.Servers {
-		older := s.ReplID == c.Self.Lineage // else Outrun had found it
+		older := s.ReplID == c.Self.Lineage // Outrun would have found a newer one
 		if s.Answered && s.Role == fleet.RoleReplica && s.LinkDownFor < 0 && (s.Keys > 0 || s.Loading) && !older {
 			return s.Addr, true
 		}

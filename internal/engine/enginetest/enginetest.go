@@ -9,8 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Installed is the program redis-server in PATH. .ci/engines puts that of other versions there,
-// and Valkey's.
+// Installed returns the engine behind redis-server in PATH. .ci/engines substitutes other versions
+// and Valkey there.
 func Installed(t testing.TB) engine.Engine {
 	t.Helper()
 	e, err := engine.Find(t.Context(), fleet.EngineRedis, "")
