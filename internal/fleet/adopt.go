@@ -2,11 +2,9 @@ package fleet
 
 import "slices"
 
-// Foreign is a server or a sentinel that runs on a node under a unit that
-// redfleet did not bring, such as the distribution's redis-server.service. It is
-// in its node's report for `redfleet adopt`, which takes over what such units run.
-// No password is in it (promise secrets-stay-secret): what stands for one is a
-// digest under the fleet's key, good for nothing but to tell equal from different.
+// Foreign is a server or sentinel that runs under an unmanaged unit, such as the distribution's
+// redis-server.service. Agents report it for `redfleet adopt`. Passwords appear only as digests
+// keyed with the fleet key, which can only be compared for equality (promise secrets-stay-secret).
 type Foreign struct {
 	Unit string `json:"unit"`
 	Kind Kind   `json:"kind"`
@@ -14,24 +12,24 @@ type Foreign struct {
 	Addr    Addr   `json:"addr"`
 	Engine  string `json:"engine,omitempty"`
 	Version string `json:"version,omitempty"`
-	// Conf is its configuration file, Dir its data folder.
+	// Conf is the configuration file and Dir the data directory.
 	Conf string `json:"conf,omitempty"`
 	Dir  string `json:"dir,omitempty"`
-	// Program is what it runs, where that is not the distribution's.
+	// Program is the binary, if it is not the distribution's.
 	Program string `json:"program,omitempty"`
-	// Socket is where local clients reach it too.
+	// Socket is the Unix socket for local clients.
 	Socket Socket `json:"socket,omitzero"`
-	// Refused says what keeps redfleet from running it, a clause for each.
+	// Refused lists the reasons why the instance cannot be adopted.
 	Refused []string `json:"refused,omitempty"`
-	// Warned says what it has now and would not have as redfleet's.
+	// Warned lists what the instance would lose on adoption.
 	Warned []string `json:"warned,omitempty"`
-	// Password stands for its requirepass; empty: it asks for none.
+	// Password is the digest of requirepass, if set.
 	Password string           `json:"password,omitempty"`
 	Redis    *ForeignRedis    `json:"redis,omitempty"`
 	Sentinel *ForeignSentinel `json:"sentinel,omitempty"`
 }
 
-// Socket is a unix socket, and who may use it.
+// Socket is a Unix socket with its owner and mode.
 type Socket struct {
 	Path string `json:"path"`
 	UID  uint32 `json:"uid"`
@@ -39,28 +37,29 @@ type Socket struct {
 	Mode uint32 `json:"mode"`
 }
 
-// SocketHost is where the connections to a socket that is kept are passed on to. It stays when the machine gets another
-// address; on 127.0.0.1 another server may have the port.
+// SocketHost is the address to which an adopted Unix socket is forwarded. The node's own address
+// can change, and another server may use the port on 127.0.0.1.
 const SocketHost = "127.0.63.79"
 
-// ForeignRedis is what a foreign server says of itself.
+// ForeignRedis is the state of an unmanaged server.
 type ForeignRedis struct {
 	Role   Role   `json:"role"`
 	ReplID string `json:"replid"`
-	// Master and LinkUp are a replica's.
+	// Master and LinkUp are set for a replica.
 	Master Addr `json:"master,omitzero"`
 	LinkUp bool `json:"link_up,omitempty"`
-	// Alias is the host name by which it follows Master, where it does.
+	// Alias is the host name configured for Master, if any.
 	Alias string `json:"alias,omitempty"`
-	// MasterAuth stands for its masterauth; empty: it has none.
+	// MasterAuth is the digest of masterauth, if set.
 	MasterAuth string `json:"masterauth,omitempty"`
-	// Config are the settings by which it differs from one that redfleet makes.
+	// Config holds the settings that differ from redfleet's defaults.
 	Config Directives `json:"config,omitempty"`
-	// Cluster is there for an instance of one.
+	// Cluster is set for a cluster instance.
 	Cluster *ForeignCluster `json:"cluster,omitempty"`
 }
 
-// ForeignCluster is what a foreign server says of its cluster. The first fields are as in a ClusterReport.
+// ForeignCluster is an unmanaged server's view of its cluster. The first fields are as in
+// ClusterReport.
 type ForeignCluster struct {
 	ID      string `json:"id"`
 	OK      bool   `json:"ok"`
@@ -68,7 +67,7 @@ type ForeignCluster struct {
 	Slots   Slots  `json:"slots,omitempty"`
 	Open    Slots  `json:"open,omitempty"`
 	Map     string `json:"map"`
-	// Peers are all others that it knows.
+	// Peers lists all other known instances.
 	Peers       []ForeignPeer `json:"peers,omitempty"`
 	NodeTimeout Duration      `json:"node_timeout"`
 	// File is the path of its nodes.conf.
@@ -79,22 +78,22 @@ type ForeignCluster struct {
 type ForeignPeer struct {
 	ID   string `json:"id"`
 	Addr Addr   `json:"addr"`
-	// Silent: it does not answer on the bus.
+	// Silent is set if the peer does not respond on the cluster bus.
 	Silent bool `json:"silent,omitempty"`
 }
 
-// ForeignSentinel is what a foreign sentinel says of itself.
+// ForeignSentinel is the state of an unmanaged sentinel.
 type ForeignSentinel struct {
 	MyID    string          `json:"myid"`
 	Masters []ForeignMaster `json:"masters,omitempty"`
-	// Watches counts its masters, also those that are adopted already or have no room in the report. An
-	// agent that cannot take a group from shared sentinels leaves it out.
+	// Watches counts all monitored masters, including those that are already adopted or do not fit
+	// in the report. Agents that cannot adopt from shared sentinels omit it.
 	Watches int `json:"watches,omitempty"`
-	// Clients are the first few hosts from which clients are connected, where it is shared.
+	// Clients lists the first few client hosts of a shared sentinel.
 	Clients []string `json:"clients,omitempty"`
 }
 
-// ForeignMaster is one master that a foreign sentinel watches.
+// ForeignMaster is a master that an unmanaged sentinel monitors.
 type ForeignMaster struct {
 	Name            string   `json:"name"`
 	Addr            Addr     `json:"addr"`
@@ -102,22 +101,21 @@ type ForeignMaster struct {
 	DownAfter       Duration `json:"down_after"`
 	FailoverTimeout Duration `json:"failover_timeout"`
 	ParallelSyncs   int      `json:"parallel_syncs"`
-	// AuthPass stands for what it shows the servers; empty: nothing.
+	// AuthPass is the digest of auth-pass, if set.
 	AuthPass string `json:"authpass,omitempty"`
-	// Flags are the sentinel's own of the master: "master", "s_down,master" …
+	// Flags are the master's Sentinel flags, such as "s_down,master".
 	Flags string `json:"flags,omitempty"`
 	// Replicas and Peers are those that the sentinel lists, whatever their state.
 	Replicas []Addr `json:"replicas,omitempty"`
 	Peers    []Addr `json:"peers,omitempty"`
 }
 
-// Adoption says of a group that it was built by hand and is taken over as it
-// runs. The operator writes it with the spec, by `redfleet adopt`; the coordinator
-// copies it into the group's record.
+// Adoption describes an existing deployment that is taken over while it runs. `redfleet adopt`
+// writes it with the spec, and the coordinator copies it into the group record.
 type Adoption struct {
 	Instances []AdoptedInstance `json:"instances"`
-	// Shared is there where its sentinels watch other masters too. Those are not among Instances: they stay the
-	// operator's. It goes once each was seen to watch the group no more.
+	// Shared is set if the sentinels also monitor other masters. They stay unmanaged and are not in
+	// Instances. It is cleared once none of them monitors the group.
 	Shared *Shared `json:"shared,omitempty"`
 }
 
@@ -126,15 +124,16 @@ type AdoptedInstance struct {
 	Node string `json:"node"`
 	Kind Kind   `json:"kind"`
 	Addr Addr   `json:"addr"`
-	// MyID is the own id of a sentinel, which it keeps (promise sentinel-state-kept), or of an instance of a cluster.
+	// MyID is the sentinel ID, which is preserved (promise sentinel-state-kept), or the cluster
+	// node ID.
 	MyID string `json:"myid,omitempty"`
 	From Origin `json:"from"`
-	// Alias is a master's, see Member.
+	// Alias is set for a master; see Member.
 	Alias string `json:"alias,omitempty"`
 }
 
-// Origin is where an adopted instance runs until its next restart: under which
-// unit, from which configuration file, with its data in which folder.
+// Origin is the unit, configuration file and data directory that an adopted instance uses until its
+// next restart.
 type Origin struct {
 	Unit string `json:"unit"`
 	Conf string `json:"conf"`
@@ -143,12 +142,12 @@ type Origin struct {
 	Nodes string `json:"nodes,omitempty"`
 	// Socket is kept for its clients after the move.
 	Socket Socket `json:"socket,omitzero"`
-	// Moved: it has run as redfleet's since. On another machine that has the node's name now
-	// there is nothing to move.
+	// Moved is set once the instance has run under redfleet's unit, so a replacement host with the
+	// same node name has nothing to migrate.
 	Moved bool `json:"moved,omitempty"`
 }
 
-// Instance finds what was adopted on a node; nil where nothing of that kind was.
+// Instance returns the adopted instance of the given kind on node, or nil.
 func (a *Adoption) Instance(node string, kind Kind) *AdoptedInstance {
 	if a == nil {
 		return nil
@@ -160,7 +159,7 @@ func (a *Adoption) Instance(node string, kind Kind) *AdoptedInstance {
 	return &a.Instances[i]
 }
 
-// Sharing is Shared; nil for a group that was not adopted.
+// Sharing returns a.Shared, or nil if a is nil.
 func (a *Adoption) Sharing() *Shared {
 	if a == nil {
 		return nil
@@ -168,7 +167,7 @@ func (a *Adoption) Sharing() *Shared {
 	return a.Shared
 }
 
-// Seat finds an adopted instance of a cluster by its id; nil for one that came later.
+// Seat returns the adopted cluster instance with the given ID, or nil.
 func (a *Adoption) Seat(id string) *AdoptedInstance {
 	if a == nil {
 		return nil

@@ -1,36 +1,38 @@
 package fleet
 
-// Desk is a place in Consul where those leave asks who may write no request. That one could be written
-// there proves the role of who asks. The zero value is that of the fleet's operators.
+// Desk is an inbox in Consul for users who may not write operations directly. Write access to it
+// proves the submitter's role. The zero value is the fleet operators' inbox.
 type Desk struct {
-	// Group is the one that its asks are about. Admin: it is that of the group's admins, and not of its operators.
+	// Group is the group that submissions apply to. Admin selects the inbox of its admins instead
+	// of its operators.
 	Group string
 	Admin bool
 }
 
-// Ask is how somebody has the coordinator write what their own token may not. The coordinator takes of it
-// what its desk allows, and puts an Answer in its place.
+// Ask is a submission for the coordinator to write what the submitter's token cannot. The
+// coordinator accepts only what the Desk allows and replaces the Ask with an Answer.
 type Ask struct {
 	Format int `json:"format"`
-	// Term is the session of the coordinator that leads. A later one drops the ask: who made it has
-	// stopped waiting by then.
+	// Term is the leader's session. A later leader drops the submission, since the submitter has
+	// stopped waiting.
 	Term string `json:"term"`
 	By   string `json:"by"`
-	// From, To, Force and Within are the Node, To, Force and Within of a planned failover. They are all that the
-	// release before the roles knows, which drops an ask without From.
+	// From, To, Force and Within are a switchover's Node, To, Force and Within. Versions that
+	// predate roles read only these fields and drop an Ask without From.
 	From   string   `json:"from"`
 	To     string   `json:"to,omitempty"`
 	Force  []string `json:"force,omitempty"`
 	Within Duration `json:"within,omitempty"`
-	// Request is an operation that is to be made, with Settings where it brings those to a group. Hold is about one that is there.
+	// Request is an operation to create, with Settings if it changes a group's settings. Hold
+	// applies to an existing operation.
 	Request  *Request       `json:"request,omitempty"`
 	Settings *AskedSettings `json:"settings,omitempty"`
 	Hold     *Hold          `json:"hold,omitempty"`
-	// Audit is what the verb says of itself.
+	// Audit is the command's self-reported audit entry.
 	Audit *Audit `json:"audit,omitempty"`
 }
 
-// AskedSettings are a group as it is to be, and as who asks has seen it in the spec.
+// AskedSettings holds a group's spec as the submitter read it and as it should become.
 type AskedSettings struct {
 	Was  GroupSpec `json:"was"`
 	Next GroupSpec `json:"next"`
@@ -43,10 +45,11 @@ type Hold struct {
 	SkipGates []Gate `json:"skip_gates,omitempty"`
 }
 
-// Answer is what became of an ask. Who asked removes it.
+// Answer is the result of an Ask. The submitter deletes it.
 type Answer struct {
 	Format int `json:"format"`
-	// Refused says why nothing was written. Else Request is the id of the operation, and Audit that of the entry in the audit log.
+	// Refused is the reason for a rejection. Otherwise Request and Audit are the IDs of the
+	// operation and its audit log entry.
 	Refused string `json:"refused,omitempty"`
 	Request string `json:"operation,omitempty"`
 	Audit   string `json:"entry,omitempty"`

@@ -2,10 +2,10 @@ package fleet
 
 import "time"
 
-// GroupState is the verdict on a group.
+// GroupState is the overall status of a group.
 type GroupState string
 
-// The verdicts, in the order of a bring-up; degraded and down come after it.
+// The group states, in bootstrap order. Degraded and down occur only after bootstrap.
 const (
 	GroupForming   GroupState = "forming"
 	GroupElecting  GroupState = "electing"
@@ -14,14 +14,14 @@ const (
 	GroupServing   GroupState = "serving"
 	GroupDegraded  GroupState = "degraded"
 	GroupDown      GroupState = "down"
-	// GroupStandby is in the place of serving for a group that follows another site.
+	// GroupStandby replaces serving for a group that replicates from another site.
 	GroupStandby GroupState = "standby"
 )
 
-// Assessment is the verdict on one group. It is computed from the records and
-// never stored; status, verify, page and coordinator read the same one.
+// Assessment is the health of one group. It is computed from the records and never stored; status,
+// verify, the web UI and the coordinator all use it.
 //
-// The JSON of all but Checks is the documented output of `status -o json`.
+// Its JSON form, which omits Checks, is the documented output of `status -o json`.
 type Assessment struct {
 	Name               string           `json:"name"`
 	Topology           Topology         `json:"topology"`
@@ -32,40 +32,38 @@ type Assessment struct {
 	Sentinels          []SentinelStatus `json:"sentinels"`
 	Quorum             *QuorumStatus    `json:"quorum"`
 	CredentialsVersion int              `json:"credentials_version"`
-	// Users are the names of those that applications have.
+	// Users lists the names of the application users.
 	Users []string `json:"users,omitempty"`
-	// Shards are a cluster's, which has no Master and no Replicas of its own. Indispensable are the machines and zones
-	// whose loss it would not survive now.
+	// Shards replaces Master and Replicas for a cluster. Indispensable lists the nodes and zones
+	// whose loss the cluster would not currently survive.
 	Shards        []ShardStatus `json:"shards,omitempty"`
 	Indispensable []string      `json:"would_not_survive,omitempty"`
-	// Unheard are the nodes of the group of whose instances nobody tells now: neither
-	// their agents nor a peer.
+	// Unheard lists the nodes whose instances neither an agent nor a peer reports on.
 	Unheard []string `json:"unheard,omitempty"`
-	// Drained are the nodes of the group that are.
+	// Drained lists the group's drained nodes.
 	Drained []string `json:"drained,omitempty"`
-	// Adopted says of a group that was built by hand how far it has moved; nil for
-	// any other.
+	// Adopted is set for an adopted group.
 	Adopted *AdoptedStatus `json:"adopted,omitempty"`
-	// Backup is there where the spec names a store. It has no part in State.
+	// Backup is set if the spec has a backup store. It does not affect State.
 	Backup *BackupStatus `json:"backup,omitempty"`
-	// Certificates are there for a group with TLS, the first to end first.
+	// Certificates lists the group's TLS certificates, earliest expiry first.
 	Certificates []CertificateStatus `json:"certificates,omitempty"`
-	// TLS is there for a group that has some.
+	// TLS is set if the group uses TLS.
 	TLS *TLSStatus `json:"tls,omitempty"`
-	// Site is there for a group that has a twin in another fleet.
+	// Site is set if the group is shared with another fleet.
 	Site *SiteStatus `json:"site,omitempty"`
-	// Proxies are those that serve it, for people: the coordinator's own verdict has none.
+	// Proxies lists the group's proxies, for display. The coordinator's own assessment omits it.
 	Proxies []ProxyStatus `json:"proxies,omitempty"`
 	Checks  []Check       `json:"-"`
 }
 
-// AdoptedStatus is how far an adopted group has moved to redfleet's own units.
+// AdoptedStatus is an adopted group's progress in migrating to redfleet's units.
 type AdoptedStatus struct {
 	Moved int `json:"moved"`
 	Of    int `json:"of"`
-	// Waiting are those that move at their next restart.
+	// Waiting lists the instances that migrate at their next restart.
 	Waiting []AdoptedWaiting `json:"waiting"`
-	// Shared are the sentinels that watch it beside other masters still.
+	// Shared lists the shared sentinels that still monitor the group.
 	Shared []Addr `json:"shared,omitempty"`
 }
 
@@ -97,8 +95,8 @@ type SentinelStatus struct {
 	OK   bool   `json:"ok"`
 }
 
-// QuorumStatus: Required is the spec's quorum, Majority what a failover must
-// be authorised by, Reachable how many sentinels run and reach each other.
+// QuorumStatus compares the number of running sentinels that reach each other (Reachable) with the
+// spec's quorum (Required) and the majority that must authorize a failover.
 type QuorumStatus struct {
 	Required  int  `json:"required"`
 	Reachable int  `json:"reachable"`
@@ -113,43 +111,41 @@ type Check struct {
 	OK    bool   `json:"ok"`
 	Seen  string `json:"seen"`
 	Want  string `json:"want"`
-	// AgeS is the age in seconds of the oldest report that the check rests on.
+	// AgeS is the age in seconds of the oldest report that the check uses.
 	AgeS float64 `json:"age_s"`
 }
 
-// World is all that an assessment may look at: the records of one fleet as
-// read at Now.
+// World is a fleet's records as read at Now. It is the only input of an assessment.
 type World struct {
 	Now     time.Time
 	Spec    *SpecRecord
 	Control *Control
-	// Leader is the coordinator that holds the lease, empty where none does; nil where
-	// the reader could not see.
+	// Leader is the coordinator that holds the lease: empty if none, nil if unknown.
 	Leader *string
-	// Highest is the highest epoch that the reader ever saw committed; 0 where it does not
-	// know. It is above Control's after Consul was restored from an older snapshot.
+	// Highest is the highest committed epoch that the reader has seen, or 0 if unknown. It exceeds
+	// Control's epoch after Consul is restored from an older snapshot.
 	Highest uint64
 	Groups  map[string]Group
 	Goals   map[string]Goal
 	Reports map[string]ReportRecord
-	// Proxies are the proxies' reports, by name; nil where there are none, or the reader may not see them.
-	// A coordinator does not keep them up to date, and decides nothing by them.
+	// Proxies holds the proxy reports by name; nil if there are none or access is denied. The
+	// coordinator neither keeps them current nor uses them for decisions.
 	Proxies map[string]ProxyRecord
-	// Requests are the operators' requests, by id.
+	// Requests holds the operations by ID.
 	Requests map[string]Request
 	// Services are the fleet's entries in Consul's catalog; nil when not read.
 	Services []ServiceEntry
-	// Silent are, by Placed, the instances behind which nobody answers Consul's checks;
-	// nil when not read.
+	// Silent holds the instances whose Consul checks get no response, keyed by Placed; nil when not
+	// read.
 	Silent map[string]Silence
-	// Problems says, by key, why a record other than a report could not be
-	// read. Such a record is in none of the fields above.
+	// Problems maps the keys of unreadable records, except reports, to their errors. Those records
+	// are missing from the fields above.
 	Problems map[string]string
 }
 
-// Silence says why a node's agent counts as gone although its session goes on, which
-// it does for minutes: Consul's checks do not find it, and it has not reported since.
-// Empty where it is heard, and where the checks were not read.
+// Silence returns why a node's agent is considered offline before its session expires, which takes
+// minutes: Consul's checks get no response and it has not reported since. It returns "" otherwise,
+// or if the checks were not read.
 func (w World) Silence(node string) string {
 	rec, why, newest := w.Reports[node], "", uint64(0)
 	for _, i := range rec.Report.Instances {
@@ -161,28 +157,28 @@ func (w World) Silence(node string) string {
 	return why
 }
 
-// SignEvery is how often an agent writes its report anew where it says nothing new: older
-// releases take one that is 4 minutes old for lost.
+// SignEvery is how often an agent rewrites an unchanged report. Older versions treat a report as
+// lost after 4 minutes.
 const SignEvery = 90 * time.Second
 
 const (
-	// OldestReport is how old a live agent's report can be: it writes at least
-	// every 90 s, and may have to try again while Consul is out.
+	// OldestReport is the maximum age of a live agent's report: SignEvery plus time for retries
+	// while Consul is unavailable.
 	OldestReport = 4 * time.Minute
 	// ClockAhead is how far a node's clock may run ahead of the reader's.
 	ClockAhead = 30 * time.Second
 )
 
-// ReportRecord is a report with what Consul knows about it.
+// ReportRecord is a report with its Consul metadata.
 type ReportRecord struct {
 	Report Report
-	// Alive: the agent's session still holds the record.
+	// Alive is set while the agent's session holds the record.
 	Alive bool
-	// Index is Consul's index of the record, which orders reports whatever the
-	// nodes' clocks say; 0 when it was not read from Consul.
+	// Index is the record's Consul index, which orders reports independently of clocks; 0 if not
+	// read from Consul.
 	Index uint64
-	// Said is the index at which it last said something new; 0 for Index. By that it is newer
-	// or older than what others say of its node.
+	// Said is the index of the last content change; 0 means Index. It orders the report against
+	// peers' observations of the node.
 	Said uint64
 	// Problem is set when the record could not be read; Report is then empty.
 	Problem string
@@ -194,8 +190,8 @@ type ServiceEntry struct {
 	ID      string
 	Addr    Addr
 	Tags    []string
-	// Passing: every check of the entry passes.
+	// Passing is set if all of the entry's checks pass.
 	Passing bool
-	// Silence is set where nobody answers the checks.
+	// Silence is set if the checks get no response.
 	Silence *Silence
 }

@@ -9,37 +9,38 @@ import (
 	"time"
 )
 
-// BackupSpec says where a group's backups go, when they are made, and how long they stay. It has no defaults
-// that are written into it: the methods say what a field means that is left out.
+// BackupSpec sets the store, schedule and retention of a group's backups. Defaults are not filled
+// in; the methods interpret omitted fields.
 type BackupSpec struct {
-	// To is the store, as ParseStore reads it.
+	// To is the store, in the syntax of ParseStore.
 	To string `toml:"to,omitempty" json:"to,omitempty"`
-	// Every is the time between two backups, At the time of day of one of them. With neither there is no schedule.
+	// Every is the backup interval and At the time of day it is aligned to. With neither, there is
+	// no schedule.
 	Every Period `toml:"every,omitzero" json:"every,omitempty"`
 	At    string `toml:"at,omitempty" json:"at,omitempty"`
-	// A backup stays while it is one of the newest Keep, or younger than KeepFor.
+	// A backup is kept while it is among the newest Keep or younger than KeepFor.
 	Keep    int    `toml:"keep,omitzero" json:"keep,omitempty"`
 	KeepFor Period `toml:"keep_for,omitzero" json:"keep_for,omitempty"`
-	// Rate is the most that is sent to the store; 0 is no limit.
+	// Rate limits the upload rate; 0 means no limit.
 	Rate Rate `toml:"rate,omitzero" json:"rate,omitempty"`
-	// Log: every write is kept too, for a restore to the second.
+	// Log also archives every write, for point-in-time recovery.
 	Log bool `toml:"log,omitempty" json:"log,omitempty"`
-	// Prove is ProveEach, which is what none means, ProveNever, or the time between two proofs.
+	// Prove is ProveEach (the default), ProveNever, or the interval between verifications.
 	Prove string `toml:"prove,omitempty" json:"prove,omitempty"`
 }
 
-// How often a backup is proven by a restore.
+// How often backups are verified by a test restore.
 const (
 	ProveEach  = "each"
 	ProveNever = "never"
 )
 
-// DefaultKeep is how many backups stay where the spec says nothing of it.
+// DefaultKeep is the default number of backups to keep.
 const DefaultKeep = 7
 
 const day = 24 * time.Hour
 
-// Interval is the time between two backups; 0 where there is no schedule.
+// Interval returns the time between backups, or 0 if there is no schedule.
 func (b BackupSpec) Interval() time.Duration {
 	if b.Every == 0 && b.At != "" {
 		return day
@@ -47,7 +48,7 @@ func (b BackupSpec) Interval() time.Duration {
 	return b.Every.Std()
 }
 
-// Retention is how many backups stay at least, and for how long each.
+// Retention returns the minimum number of backups to keep and how long to keep each.
 func (b BackupSpec) Retention() (count int, age time.Duration) {
 	if b.Keep == 0 && b.KeepFor == 0 {
 		return DefaultKeep, 0
@@ -55,7 +56,7 @@ func (b BackupSpec) Retention() (count int, age time.Duration) {
 	return max(b.Keep, 1), b.KeepFor.Std()
 }
 
-// Period is a length of time that can have days, as in "7d" or "1d12h".
+// Period is a duration that may include days, as in "7d" or "1d12h".
 type Period time.Duration
 
 // capitalM matches a leading M that no seconds follow. Many tools read it as months.
@@ -69,7 +70,7 @@ func checkMonths(text string) error {
 	return nil
 }
 
-// UnmarshalText reads Go's notation, with whole days before it.
+// UnmarshalText parses a Go duration, optionally preceded by whole days.
 func (p *Period) UnmarshalText(b []byte) error {
 	if err := checkMonths(string(b)); err != nil {
 		return err
@@ -95,10 +96,10 @@ func (p *Period) UnmarshalText(b []byte) error {
 	return nil
 }
 
-// MarshalText writes what String gives.
+// MarshalText implements encoding.TextMarshaler.
 func (p Period) MarshalText() ([]byte, error) { return []byte(p.String()), nil }
 
-// String has no units that are zero.
+// String formats p, omitting zero units.
 func (p Period) String() string {
 	days, rest := p.Std()/day, Duration(p.Std()%day)
 	switch {
@@ -110,10 +111,11 @@ func (p Period) String() string {
 	return fmt.Sprintf("%dd%s", days, rest)
 }
 
-// Std is p as the standard library's type.
+// Std returns p as a time.Duration.
 func (p Period) Std() time.Duration { return time.Duration(p) }
 
-// Rate is so many bytes in a second. Files write it as "50MB" or "50 MB/s"; as in redis.conf, a MB has 1024 × 1024 bytes.
+// Rate is a number of bytes per second, written as "50MB" or "50 MB/s". As in redis.conf, 1 MB is
+// 1024 × 1024 bytes.
 type Rate int64
 
 // UnmarshalText reads a number with KB, MB or GB.
@@ -129,10 +131,10 @@ func (r *Rate) UnmarshalText(b []byte) error {
 	return nil
 }
 
-// MarshalText writes what String gives.
+// MarshalText implements encoding.TextMarshaler.
 func (r Rate) MarshalText() ([]byte, error) { return []byte(r.String()), nil }
 
-// String has the largest unit that leaves no rest.
+// String formats r in the largest unit that divides it.
 func (r Rate) String() string {
 	units := []string{"B", "KB", "MB", "GB"}
 	for len(units) > 1 && r != 0 && r%1024 == 0 {

@@ -2,53 +2,57 @@ package fleet
 
 import "time"
 
-// Backups is what a group's store held when the lease holder last looked. It is for people: the store is the truth.
+// Backups summarizes a group's store as the leader last read it. It is for display; the store is
+// authoritative.
 type Backups struct {
-	// To is the store, Since when the group has had it, or a schedule for it.
+	// To is the store. Since is when the store or its schedule was configured.
 	To    string    `json:"to"`
 	Since time.Time `json:"since,omitzero"`
-	// Every is the spec's interval; 0 where there is no schedule.
+	// Every is the spec's interval, or 0 without a schedule.
 	Every Period `json:"every,omitempty"`
 	Count int    `json:"count"`
-	// Last is the newest whole backup, Proven the newest that a restore has proven.
+	// Last is the newest complete backup, and Proven the newest verified one.
 	Last   *BackupNote `json:"last,omitempty"`
 	Proven *BackupNote `json:"proven,omitempty"`
 	// Writable is set while the group has no backup yet, and the coordinator could write a test file to the store.
 	Writable bool `json:"writable,omitempty"`
-	// LogUntil is a moment that the log reaches. While it is Followed, that is written down every few minutes only.
+	// LogUntil is a time that the write log is known to cover. While Followed is set, it is updated
+	// only every few minutes.
 	LogUntil time.Time `json:"log_until,omitzero"`
 	Followed bool      `json:"log_followed,omitempty"`
-	// Error is what fails, and has since Failing.
+	// Error is the current failure, which began at Failing.
 	Error   string    `json:"error,omitempty"`
 	Failing time.Time `json:"failing_since,omitzero"`
 }
 
-// BackupNote names a backup, with the moment that it holds and what it takes in the store.
+// BackupNote is a backup's ID, snapshot time and stored size.
 type BackupNote struct {
 	ID    string    `json:"id"`
 	At    time.Time `json:"at"`
 	Bytes int64     `json:"bytes"`
 }
 
-// BackupStatus is how a group's backups stand now.
+// BackupStatus is the current state of a group's backups.
 type BackupStatus struct {
 	Backups
-	// Late: the newest proven backup is older than the schedule allows; the newest of all, where none is to be proven.
+	// Late is set if the newest verified backup is older than the schedule allows. With ProveNever,
+	// any backup counts.
 	Late bool `json:"late"`
-	// Now is the moment of this verdict, for the ages that people are shown.
+	// Now is the time of the assessment, for displaying ages.
 	Now time.Time `json:"-"`
 }
 
-// leastGrace is for a backup and its proof to be made, also by another coordinator after the first one was lost.
+// leastGrace allows for taking and verifying a backup, even across a change of leader.
 const leastGrace = 10 * time.Minute
 
-// Status judges what the group's record says; nil where no store is named. What it says of another store does not count.
+// Status computes the backup status from the group record, ignoring data about other stores. It
+// returns nil if no store is configured.
 func (b BackupSpec) Status(rec Group, now time.Time) *BackupStatus {
 	if b.To == "" {
 		return nil
 	}
 	s := &BackupStatus{Backups: Backups{To: b.To}, Now: now}
-	from := rec.Since // no coordinator has looked: the one that leads may know nothing of backups
+	from := rec.Since // if the store was never read: the leader may predate backups
 	if rec.Backups != nil && rec.Backups.To == b.To {
 		s.Backups = *rec.Backups
 		from = s.Since

@@ -8,29 +8,30 @@ import (
 	"time"
 )
 
-// How long the certificates of servers and of redfleet's own programs live.
+// Lifetime of the certificates of servers and redfleet's own components.
 const (
 	DefaultCertificateLife = Period(14 * 24 * time.Hour)
 	LeastCertificateLife   = Period(time.Minute)
 	MostCertificateLife    = Period(365 * 24 * time.Hour)
 )
 
-// CertificatesSpec is what a group's spec says of its certificates.
+// CertificatesSpec holds a group's certificate settings.
 type CertificatesSpec struct {
-	// Life is how long one lives; 0 is DefaultCertificateLife.
+	// Life is the lifetime; 0 means DefaultCertificateLife.
 	Life Period `toml:"life,omitzero" json:"life,omitempty"`
-	// Names are host names and addresses that each has beside its machine's.
+	// Names lists host names and addresses to include besides the node's own.
 	Names []string `toml:"names,omitempty" json:"names,omitempty"`
 }
 
-// CertificatesOf is what a group's certificates are made by: with the names of its service in Consul's DNS, which come last.
+// CertificatesOf returns a group's effective certificate settings. The service's Consul DNS names
+// come last in Names.
 func (r SpecRecord) CertificatesOf(g GroupSpec) CertificatesSpec {
 	c, service := g.Certificates, r.Of(g).Spec.WithDefaults().Groups[0].Service
 	return CertificatesSpec{Life: cmp.Or(c.Life, DefaultCertificateLife),
 		Names: slices.Concat(c.Names, []string{service + ".service.consul", "*." + service + ".service.consul"})}
 }
 
-// AsSpecified takes that back.
+// AsSpecified reverses CertificatesOf.
 func (c CertificatesSpec) AsSpecified() (spec CertificatesSpec) {
 	if c.Life != DefaultCertificateLife {
 		spec.Life = c.Life
@@ -39,58 +40,65 @@ func (c CertificatesSpec) AsSpecified() (spec CertificatesSpec) {
 	return spec
 }
 
-// Equal tells whether both say the same.
+// Equal reports whether c and d are equal.
 func (c CertificatesSpec) Equal(d CertificatesSpec) bool {
 	return c.Life == d.Life && slices.Equal(c.Names, d.Names)
 }
 
-// Authority is the fleet's CA. The lease holder makes one when it is first needed; `redfleet tls use-ca` brings the user's.
+// Authority is the fleet CA. The leader creates it on first use, or `redfleet tls use-ca` installs
+// the user's.
 type Authority struct {
 	Format int `json:"format"`
-	// Fleet is how certificates name the fleet: with a tag, since two fleets can have one name.
+	// Fleet is the fleet's name in certificates. It includes a tag, since fleet names are not
+	// unique.
 	Fleet string `json:"fleet"`
-	// Chain is its certificate in PEM, then those above it.
+	// Chain is the CA certificate followed by its parents, in PEM.
 	Chain string `json:"chain"`
-	// Key is sealed for Recipient, the fleet's key, and never for a machine's: it signs for every group.
+	// Key is encrypted for Recipient, the fleet key. Node keys are excluded because it signs for
+	// every group.
 	Key       string `json:"key"`
 	Recipient string `json:"recipient"`
-	// Generation counts the CAs that the fleet was given, so that the later of two is known after a restore.
+	// Generation counts the fleet's CAs, to identify the newer one after a restore.
 	Generation int `json:"generation,omitempty"`
 }
 
-// Authority is written by the lease holder. It lies among the secrets, under a name that no group can have.
+// Authority returns the key of the fleet CA, written by the leader. It is stored with the secrets,
+// under a name that no group can have.
 func (k Keys) Authority() string { return k.Secret(".authority") }
 
-// Certificates are the part of a group's secret from which its certificates are made.
+// Certificates is the part of a group's secret used to issue certificates.
 type Certificates struct {
 	CertificatesSpec
-	// Authority has signed the issuers. It is a copy, from which a Consul that lost the fleet's gets it back.
+	// Authority is a copy of the CA that signed the issuers, from which a lost CA record is
+	// recovered.
 	Authority Authority `json:"authority"`
-	// Issuer signs. While it is replaced one more is trusted: Next before it signs, Former afterwards.
+	// Issuer signs certificates. During a rotation, Next is also trusted before the switch and
+	// Former after it.
 	Issuer Issuer `json:"issuer"`
 	Next   Issuer `json:"next,omitzero"`
 	Former Issuer `json:"former,omitzero"`
-	// Grace is that of the replacement, for the case that its operation is lost.
+	// Grace is the rotation's grace period, kept in case the operation is lost.
 	Grace   Duration            `json:"grace,omitempty"`
 	Clients []ClientCertificate `json:"clients,omitempty"`
-	// Changed is the last version of the secret that changed any of this. Withdrawn is the last that did
-	// more than add to whom the group trusts: a sentinel takes that only at its start.
+	// Changed is the last secret version that changed this struct. Withdrawn is the last that did
+	// more than add trust, which requires a sentinel restart.
 	Changed   int `json:"changed"`
 	Withdrawn int `json:"withdrawn"`
 }
 
 // Issuer is a CA of one group.
 type Issuer struct {
-	// Own is its certificate as it signed it itself, which the group trusts; Crossed as the fleet's CA did. Both are PEM.
+	// Own is the self-signed certificate that the group trusts. Crossed is cross-signed by the
+	// fleet CA. Both are PEM.
 	Own     string `json:"own"`
 	Crossed string `json:"crossed"`
-	// Key is sealed as a password is.
+	// Key is encrypted like a password.
 	Key string `json:"key"`
 }
 
-// ClientCertificate is one that the group trusts by itself, until it is revoked.
+// ClientCertificate is a certificate that the group trusts individually until it is revoked.
 type ClientCertificate struct {
-	// ID is its fingerprint. PEM is dropped when it is revoked, the rest once it has ended.
+	// ID is the fingerprint. PEM is dropped on revocation, the whole entry on expiry.
 	ID      string    `json:"id"`
 	Name    string    `json:"name"`
 	Ends    time.Time `json:"ends"`
@@ -98,12 +106,12 @@ type ClientCertificate struct {
 	Revoked time.Time `json:"revoked,omitzero"`
 }
 
-// Issuers are those that the group trusts, the one that signs first.
+// Issuers returns the trusted issuers, starting with the active one.
 func (c *Certificates) Issuers() []*Issuer {
 	return slices.DeleteFunc([]*Issuer{&c.Issuer, &c.Next, &c.Former}, func(i *Issuer) bool { return i.Own == "" })
 }
 
-// Clone is a copy that may be changed; nil of nil.
+// Clone returns a modifiable copy, or nil if c is nil.
 func (c *Certificates) Clone() *Certificates {
 	if c == nil {
 		return nil
@@ -113,43 +121,45 @@ func (c *Certificates) Clone() *Certificates {
 	return &d
 }
 
-// Certified is what a group's record tells of the Certificates in its secret.
+// Certified summarizes a secret's Certificates in the group record.
 type Certified struct {
 	CertificatesSpec
-	// Authority is the fingerprint of the chain of the fleet's CA that has signed its issuer, Ends when that signature or the CA does.
+	// Authority is the fingerprint of the CA chain that signed the issuer. Ends is when that
+	// signature or the CA expires.
 	Authority string    `json:"authority"`
 	Ends      time.Time `json:"ends"`
 	Changed   int       `json:"changed"`
-	// TwoIssuers: one is being replaced.
+	// TwoIssuers is set during an issuer rotation.
 	TwoIssuers bool `json:"two_issuers,omitempty"`
-	// Clients is, by name, when the last certificate of each ends that is not revoked.
+	// Clients maps each client name to the latest expiry of its unrevoked certificates.
 	Clients map[string]time.Time `json:"clients,omitempty"`
 }
 
-// CertificateReport is the certificate that an instance shows to who connects.
+// CertificateReport describes the certificate that an instance presents.
 type CertificateReport struct {
-	// Has is the last Changed of its group's certificates that the instance goes by.
+	// Has is the last Certificates.Changed that the instance applied.
 	Has  int       `json:"has,omitempty"`
 	Ends time.Time `json:"ends,omitzero"`
-	// Refused says why the group's peers do not take it.
+	// Refused is the reason why peers reject the certificate.
 	Refused string `json:"refused,omitempty"`
-	// Due: it is to get another one, which a sentinel does by a restart.
+	// Due is set if the certificate needs renewal, for which a sentinel must restart.
 	Due bool `json:"due,omitempty"`
-	// Problem says why it did not get one.
+	// Problem is the reason why no certificate was issued.
 	Problem string `json:"problem,omitempty"`
 }
 
-// CertificateStatus says when a certificate of a group ends.
+// CertificateStatus reports the expiry of one of a group's certificates.
 type CertificateStatus struct {
-	// Of is one of the words below. Name is the instance with its node, the client, or the CA's fingerprint.
+	// Of is the kind of holder. Name is the instance and its node, the client, or the CA
+	// fingerprint.
 	Of   string    `json:"of"`
 	Name string    `json:"name"`
 	Ends time.Time `json:"ends"`
-	// Soon: somebody has to see to it.
+	// Soon is set if an operator needs to act.
 	Soon bool `json:"soon"`
 }
 
-// Whose a certificate is.
+// Values of CertificateStatus.Of.
 const (
 	OfInstance  = "instance"
 	OfClient    = "client"
@@ -158,27 +168,28 @@ const (
 
 // The kinds of request that change a group's certificates.
 const (
-	// RequestCertify changes whom it trusts, or how its certificates are made.
+	// RequestCertify changes the trusted certificates or the certificate settings.
 	RequestCertify RequestKind = "certificates"
-	// RequestNewIssuer replaces its issuer, with two trusted ones in between. Its Rotation has Grace and Without.
+	// RequestNewIssuer replaces the issuer, trusting both for a time. It uses Rotation.Grace and
+	// Rotation.Without.
 	RequestNewIssuer RequestKind = "rotate-issuer"
 )
 
-// Certify is what a RequestCertify asks for; nothing, in one that the coordinator began.
+// Certify holds the parameters of a RequestCertify. It is empty if the coordinator started the
+// operation.
 type Certify struct {
 	Add ClientCertificate `json:"add,omitzero"`
-	// Revoke are ids.
+	// Revoke lists certificate IDs.
 	Revoke []string `json:"revoke,omitempty"`
-	// Authority is the user's CA; its key stays only until the fleet's record has it.
+	// Authority is the user's CA. Its key is removed once the fleet's record has it.
 	Authority Authority `json:"authority,omitzero"`
 }
 
-// NoCertificates says that a group has never had TLS.
+// NoCertificates returns the message for a group that never had TLS.
 func NoCertificates(group string) string {
 	return "group " + group + ` has no certificates; it gets them with tls = "both" or "on" in its spec`
 }
 
-// certificates judges what a spec says of them.
 func (v *validator) certificates(path string, c CertificatesSpec) {
 	if c.Life != 0 && (c.Life < LeastCertificateLife || c.Life > MostCertificateLife) {
 		v.errorf(path+".life", "a certificate lives from %s to %s, not %s", LeastCertificateLife, MostCertificateLife, c.Life)
@@ -190,7 +201,7 @@ func (v *validator) certificates(path string, c CertificatesSpec) {
 	}
 }
 
-// CertifiableHost: a certificate can be for it.
+// CertifiableHost reports whether host is valid in a certificate.
 func CertifiableHost(host string) bool {
 	if ip, err := netip.ParseAddr(host); err == nil {
 		return ip.Zone() == "" && !ip.IsUnspecified()

@@ -2,20 +2,19 @@ package fleet
 
 import "time"
 
-// Claim says which agent may ask a sentinel for a failover of a group, or has asked
-// (hazard S18). It counts while a session holds its key; without one it is what the
-// last failover left. The agent of the master that died writes it, and gives it up
-// once the sentinels name another master, or when it asks nobody after all.
+// Claim gives one agent the right to request a failover of a group (hazard S18). It is valid only
+// while a session holds its key. The agent of a crashed master writes it, and releases it once the
+// sentinels report another master or it decides against the request.
 type Claim struct {
 	Format  int    `json:"format"`
 	Group   string `json:"group"`
 	GroupID string `json:"group_id"`
-	// ID is the claim's own, one for each crash.
+	// ID is unique to each crash.
 	ID string `json:"id"`
-	// Node is whose agent claims, Master its server, which died.
+	// Node is the claiming agent's node, and Master its crashed server.
 	Node   string `json:"node"`
 	Master Addr   `json:"master"`
-	// Sentinel is the node of the one sentinel that is asked.
+	// Sentinel is the node of the only sentinel that gets the request.
 	Sentinel string    `json:"sentinel"`
 	At       time.Time `json:"at"`
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// The defaults and limits of a cluster. Each goal names all instances, and has to fit a record of Consul.
+// Cluster defaults and limits. Each goal lists all instances and must fit in a Consul value.
 const (
 	LeastShards        = 3
 	DefaultReplicas    = 1
@@ -17,15 +17,15 @@ const (
 	BusOffset = 10000
 )
 
-// ClusterSpec is how the instances of a cluster watch and name each other.
+// ClusterSpec configures a cluster's failure detection and announced endpoints.
 type ClusterSpec struct {
-	// NodeTimeout is cluster-node-timeout: after it an instance that is silent counts as failed.
+	// NodeTimeout is cluster-node-timeout, after which an unresponsive instance counts as failed.
 	NodeTimeout Duration `toml:"node_timeout,omitzero" json:"node_timeout,omitempty"`
-	// Announce is what clients are sent to. Among each other the instances go by addresses.
+	// Announce is the endpoint type in client redirects. Peers always use IP addresses.
 	Announce string `toml:"announce,omitempty" json:"announce,omitempty"`
 }
 
-// Copies is how many servers hold each key.
+// Copies returns the number of servers that hold each key.
 func (g GroupSpec) Copies() int {
 	switch {
 	case g.Topology != Cluster:
@@ -36,7 +36,7 @@ func (g GroupSpec) Copies() int {
 	return 1 + *g.Replicas
 }
 
-// PerNode is how many servers of the group a node has to run, where they are dealt out evenly.
+// PerNode returns the number of servers per node if they are spread evenly.
 func (g GroupSpec) PerNode() int {
 	if g.Topology != Cluster || len(g.Nodes) == 0 {
 		return 1
@@ -44,35 +44,36 @@ func (g GroupSpec) PerNode() int {
 	return max(1, (g.Shards*g.Copies()+len(g.Nodes)-1)/len(g.Nodes))
 }
 
-// Layout says which instances a cluster has. It stands in the group's record. Who is a shard's master, and which
-// slots it owns, only the cluster itself says once it serves.
+// Layout lists a cluster's instances in the group record. Once the cluster is serving, it alone
+// determines each shard's master and slots.
 type Layout struct {
-	// Change counts the changes since the cluster was made; Request made the last one.
+	// Change counts the layout changes. Request is the operation that made the last one.
 	Change  int    `json:"change,omitempty"`
 	Request string `json:"request,omitempty"`
-	// Nodes, Port, Replicas, Instances and Cluster are those of the spec that it was made for.
+	// Nodes, Port, Replicas, Instances and Cluster are copied from the spec.
 	Nodes     []string    `json:"nodes"`
 	Port      int         `json:"port"`
 	Replicas  int         `json:"replicas"`
 	Instances int         `json:"instances,omitempty"`
 	Cluster   ClusterSpec `json:"cluster"`
 	Shards    []Shard     `json:"shards"`
-	// Retired are the last ids that every instance is to forget (hazard R5).
+	// Retired lists recently removed IDs that every instance must forget (hazard R5).
 	Retired []string `json:"retired,omitempty"`
-	// Numbered is the highest number of a shard that has left: none is given twice.
+	// Numbered is the highest number of a removed shard, so that numbers are not reused.
 	Numbered int `json:"numbered,omitempty"`
 }
 
 // Shard is one master with its replicas.
 type Shard struct {
-	// Number names it, from 1.
+	// Number identifies the shard, starting at 1.
 	Number int `json:"number"`
-	// Seats are its instances; the first one begins as its master.
+	// Seats lists the instances. The first is the initial master.
 	Seats []Seat `json:"seats"`
-	// Begins are the slots that it was made with, and Probe is a hash tag of one of them. A shard that came later has neither.
+	// Begins holds the initial slots, and Probe a hash tag for one of them. Shards added later have
+	// neither.
 	Begins Slots  `json:"begins,omitempty"`
 	Probe  string `json:"probe,omitempty"`
-	// Leaves: its slots go to the others, and then its seats go.
+	// Leaves marks the shard for removal once its slots have moved.
 	Leaves bool `json:"leaves,omitempty"`
 }
 
@@ -80,30 +81,30 @@ type Shard struct {
 type Seat struct {
 	Node string `json:"node"`
 	Port int    `json:"port"`
-	// ID is its id in the cluster, 40 hex digits. It keeps it when its disk is lost.
+	// ID is the cluster node ID, 40 hex digits. It survives the loss of the disk.
 	ID string `json:"id"`
-	// Leaves: it goes when its shard can do without it.
+	// Leaves marks the instance for removal once its shard can spare it.
 	Leaves bool `json:"leaves,omitempty"`
-	// Host and Hostname are in goals only; the latter where the cluster announces names.
+	// Host and Hostname are set only in goals, Hostname only if the cluster announces names.
 	Host     string `json:"host,omitempty"`
 	Hostname string `json:"hostname,omitempty"`
 }
 
-// Addr is where the other instances reach it.
+// Addr returns the address that peers connect to.
 func (s Seat) Addr() Addr { return Addr{Host: s.Host, Port: s.Port} }
 
-// Name is how people call it, as in n1:6380.
+// Name returns the display name, as in n1:6380.
 func (s Seat) Name() string { return s.Node + ":" + strconv.Itoa(s.Port) }
 
-// Instance is its name on its node.
+// Instance returns the instance's ID on its node.
 func (s Seat) Instance(group string) InstanceID { return NewInstanceID(KindRedis, group, s.Port) }
 
-// Has tells whether an id is that of one of its seats.
+// Has reports whether the shard has an instance with the given ID.
 func (s Shard) Has(id string) bool {
 	return slices.ContainsFunc(s.Seats, func(seat Seat) bool { return seat.ID == id })
 }
 
-// Seats are those of all shards.
+// Seats returns the instances of all shards.
 func (l *Layout) Seats() (out []Seat) {
 	for _, s := range l.Shards {
 		out = append(out, s.Seats...)
@@ -111,7 +112,7 @@ func (l *Layout) Seats() (out []Seat) {
 	return out
 }
 
-// Seat finds one by its id, with its shard.
+// Seat returns the instance with the given ID and its shard.
 func (l *Layout) Seat(id string) (Seat, Shard, bool) {
 	for _, s := range l.Shards {
 		for _, seat := range s.Seats {
@@ -123,7 +124,7 @@ func (l *Layout) Seat(id string) (Seat, Shard, bool) {
 	return Seat{}, Shard{}, false
 }
 
-// Shard finds one by its number.
+// Shard returns the shard with the given number.
 func (l *Layout) Shard(number int) (Shard, bool) {
 	if i := slices.IndexFunc(l.Shards, func(s Shard) bool { return s.Number == number }); i >= 0 {
 		return l.Shards[i], true
@@ -131,7 +132,7 @@ func (l *Layout) Shard(number int) (Shard, bool) {
 	return Shard{}, false
 }
 
-// Seated are the nodes that have a seat, by name.
+// Seated returns the sorted nodes that have an instance.
 func (l *Layout) Seated() (nodes []string) {
 	for _, s := range l.Seats() {
 		nodes = append(nodes, s.Node)
@@ -140,7 +141,7 @@ func (l *Layout) Seated() (nodes []string) {
 	return slices.Compact(nodes)
 }
 
-// Clone is a copy whose shards and seats can be changed.
+// Clone returns a copy whose shards and instances can be modified.
 func (l *Layout) Clone() *Layout {
 	c := *l
 	c.Shards, c.Retired = slices.Clone(l.Shards), slices.Clone(l.Retired)
@@ -150,7 +151,7 @@ func (l *Layout) Clone() *Layout {
 	return &c
 }
 
-// Into is a spec with the shape that the cluster has, or is on its way to.
+// Into returns g with the shape that the cluster has or is converging to.
 func (l *Layout) Into(g GroupSpec) GroupSpec {
 	replicas := l.Replicas
 	g.Topology, g.Nodes, g.Port, g.Replicas, g.Instances, g.Cluster = Cluster, slices.Clone(l.Nodes), l.Port, &replicas, l.Instances, l.Cluster
@@ -158,22 +159,23 @@ func (l *Layout) Into(g GroupSpec) GroupSpec {
 	return g
 }
 
-// ClusterGoal is the whole cluster, as one of its instances has to know it. The goal's Servers are those of its own shard.
+// ClusterGoal is the cluster layout in an instance's goal. The goal's Servers covers only the
+// instance's shard.
 type ClusterGoal struct {
-	// ID is the instance's own.
+	// ID is the instance's cluster node ID.
 	ID string `json:"id"`
-	// Left: its seat is gone from a cluster that goes on.
+	// Left is set if the instance was removed from a cluster that still exists.
 	Left bool `json:"left,omitempty"`
 	Layout
 }
 
-// Own is the instance's seat, with its shard.
+// Own returns the instance's Seat and its shard.
 func (c *ClusterGoal) Own() (Seat, Shard) {
 	seat, shard, _ := c.Seat(c.ID)
 	return seat, shard
 }
 
-// ProbeKey is the function of that name for this instance: in a cluster each shard has one of its own.
+// ProbeKey returns the instance's probe key. In a cluster, each shard has its own.
 func (g *InstanceGoal) ProbeKey() string {
 	if g.Cluster == nil {
 		return ProbeKey(g.Group)
@@ -182,7 +184,7 @@ func (g *InstanceGoal) ProbeKey() string {
 	return ProbeKey(shard.Probe)
 }
 
-// Cluster is a cluster's layout with its addresses, by the newest goal that counts; nil where none has it.
+// Cluster returns a cluster's layout, with addresses, from the newest committed goal, or nil.
 func (w World) Cluster(group string) *Layout {
 	var newest *Layout
 	var epoch uint64
@@ -196,28 +198,31 @@ func (w World) Cluster(group string) *Layout {
 	return newest
 }
 
-// ClusterReport is what a running instance says of its cluster. Other instances are named by their ids.
+// ClusterReport is a running instance's view of its cluster. Peers are identified by node ID.
 type ClusterReport struct {
 	ID string `json:"id"`
-	// OK is cluster_state: it serves its slots.
+	// OK is set if cluster_state is ok.
 	OK bool `json:"ok"`
-	// Epoch is its configuration epoch; of two that claim a slot the higher one counts.
+	// Epoch is the config epoch. The higher epoch wins a contested slot.
 	Epoch uint64 `json:"epoch"`
 	// Follows is a replica's master.
 	Follows string `json:"follows,omitempty"`
-	// Slots are those that it claims, Open those that it migrates or imports.
+	// Slots are the claimed slots, and Open the migrating or importing ones.
 	Slots Slots `json:"slots,omitempty"`
 	Open  Slots `json:"open,omitempty"`
-	// Map is a digest of who owns which slots, as it sees that.
+	// Map is a digest of the instance's slot map.
 	Map string `json:"map"`
-	// Failing are those that it counts as failed, or as possibly so. Unreached are others that have not answered on the bus.
+	// Failing lists peers flagged fail or fail?. Unreached lists other peers that have not replied
+	// on the bus.
 	Failing   []string `json:"failing,omitempty"`
 	Unreached []string `json:"unreached,omitempty"`
-	// Missing are seats that it does not know, Strangers instances that it knows and that have no seat.
+	// Missing lists layout members unknown to the instance. Strangers lists known peers outside the
+	// layout.
 	Missing   []string `json:"missing,omitempty"`
 	Strangers []string `json:"strangers,omitempty"`
-	// Stood: it was promoted less than four node timeouts ago, and cannot win another election yet. Replaced: it lost
-	// the master's role less than two ago, and nobody would get votes against it (hazard R4).
+	// Stood is set for four node timeouts after a promotion, while the instance cannot win another
+	// election. Replaced is set for two after a demotion, while no replica would get votes to
+	// replace it (hazard R4).
 	Stood    bool `json:"stood,omitempty"`
 	Replaced bool `json:"replaced,omitempty"`
 	// Unelectable is set on a replica that will not stand for election: it has not been connected to its master
@@ -229,7 +234,7 @@ type ClusterReport struct {
 type ShardStatus struct {
 	Shard int   `json:"shard"`
 	Slots Slots `json:"slots"`
-	// Master is nil where none runs.
+	// Master is nil if no master is running.
 	Master   *MasterStatus   `json:"master"`
 	Replicas []ReplicaStatus `json:"replicas"`
 	Leaves   bool            `json:"leaves,omitempty"`

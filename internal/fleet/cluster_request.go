@@ -2,89 +2,90 @@ package fleet
 
 import "time"
 
-// The kinds of request that are about one cluster.
+// The kinds of cluster operations.
 const (
 	// RequestScale brings a cluster to the shards, replicas and nodes of the spec.
 	RequestScale RequestKind = "scale-cluster"
 	// RequestReshard moves the slots that it names.
 	RequestReshard RequestKind = "move-slots"
-	// RequestShardFailover gives shards other masters, one after the other, and loses no write.
+	// RequestShardFailover switches over shards one at a time, without losing writes.
 	RequestShardFailover RequestKind = "shard-failover"
-	// RequestRepair mends a cluster: by itself what can lose no data, and else what an operator chose.
+	// RequestRepair repairs a cluster. A repair that can lose data needs an operator's choice.
 	RequestRepair RequestKind = "repair-cluster"
 )
 
 // The phases of RequestScale.
 const (
-	// RequestJoining: new instances start, and become known to all.
+	// RequestJoining waits for new instances to start and be known to all peers.
 	RequestJoining RequestPhase = "joining"
-	// RequestMoving: slots move. It is RequestReshard's too.
+	// RequestMoving migrates slots. RequestReshard also uses it.
 	RequestMoving RequestPhase = "moving"
-	// RequestParting: instances that are not needed any more are stopped and forgotten.
+	// RequestParting stops and forgets the surplus instances.
 	RequestParting RequestPhase = "parting"
 )
 
-// ClusterRequest is what an operation on a cluster has beside what all have.
+// ClusterRequest holds the cluster-specific fields of an operation.
 type ClusterRequest struct {
-	// Round counts its jobs on live servers that have ended, and Failures those of them that failed in a row.
+	// Round counts the finished jobs on live servers, and Failures the consecutive failed ones.
 	Round    int `json:"round,omitempty"`
 	Failures int `json:"failures,omitempty"`
 	// Timeouts counts those of the failures in which a transfer of keys blocked the masters for too long.
 	Timeouts int `json:"timeouts,omitempty"`
 	// Fault identifies what an automatic repair was started for. Its counters continue those of the last repair of that fault.
 	Fault string `json:"fault,omitempty"`
-	// Ended is when the last one did, by the coordinator's clock.
+	// Ended is when the last job finished, by the coordinator's clock.
 	Ended time.Time `json:"ended,omitzero"`
-	// Moves are the slots that are to move. KeysPerSecond throttles that; 0 does not.
+	// Moves lists the slots to migrate. KeysPerSecond limits the rate; 0 means no limit.
 	Moves         []SlotMove `json:"moves,omitempty"`
 	KeysPerSecond int        `json:"keys_per_second,omitempty"`
 	// AllowEviction permits moving more keys to a shard than fit its maxmemory, if its policy evicts.
 	AllowEviction bool `json:"allow_eviction,omitempty"`
-	// ByKeys: they move key by key, also where the engine can move whole slots.
+	// ByKeys migrates key by key even if the engine can move whole slots.
 	ByKeys   bool         `json:"by_keys,omitempty"`
 	Progress SlotProgress `json:"progress,omitzero"`
-	// Shards are those that fail over, or that are to leave. To is the id of the instance that is to be the master.
+	// Shards lists the shards to fail over or remove. To is the new master's node ID.
 	Shards []int  `json:"shards,omitempty"`
 	To     string `json:"to,omitempty"`
-	// Choice is what an operator accepted to lose by a repair.
+	// Choice is the data loss that an operator accepted for a repair.
 	Choice RepairChoice `json:"choice,omitzero"`
 }
 
-// SlotMove are slots that go from one shard to another.
+// SlotMove is a migration of slots between two shards.
 type SlotMove struct {
 	Slots Slots `json:"slots"`
 	From  int   `json:"from"`
 	To    int   `json:"to"`
 }
 
-// SlotProgress is how far slots have moved.
+// SlotProgress is the progress of a slot migration.
 type SlotProgress struct {
 	Slots int `json:"slots"`
 	Of    int `json:"of"`
-	// Keys have moved, of KeysOf that the slots held when it began; Bytes are what that took.
+	// Keys and Bytes count what has moved. KeysOf is the slots' initial key count.
 	Keys   int64 `json:"keys"`
 	KeysOf int64 `json:"keys_of"`
 	Bytes  int64 `json:"bytes"`
-	// Took is the time at work, without pauses; Left how much more it may be.
+	// Took is the elapsed time excluding pauses, and Left the estimated remainder.
 	Took Duration `json:"took"`
 	Left Duration `json:"left"`
 	// Evicted counts the keys that shards evicted while they received slots.
 	Evicted int64 `json:"evicted,omitempty"`
 }
 
-// RepairChoice is a way out that can lose data.
+// RepairChoice selects repairs that can lose data.
 type RepairChoice struct {
-	// Promote are the ids of replicas that take over without votes.
+	// Promote lists the IDs of replicas that take over without an election.
 	Promote []string `json:"promote,omitempty"`
-	// GiveUp are shards of which no copy is left: their slots go to the others, empty.
+	// GiveUp lists shards with no remaining copy. Their slots are reassigned empty.
 	GiveUp []int `json:"give_up,omitempty"`
-	// Keep is the shard whose keys count where two hold the same.
+	// Keep is the shard that wins if two hold the same key.
 	Keep int `json:"keep,omitempty"`
-	// Forget are the ids of instances that have no seat.
+	// Forget lists the IDs of instances outside the layout.
 	Forget []string `json:"forget,omitempty"`
 }
 
-// MovesSlots: an operation moves slots of the group now, so that some are open and the reports tell of different moments.
+// MovesSlots reports whether an operation is migrating the group's slots. Open slots and
+// inconsistent reports are then expected.
 func (w World) MovesSlots(group string) bool {
 	for _, r := range w.Requests {
 		if r.Phase == RequestMoving && r.Paused == "" && !r.Halted && len(r.Groups) == 1 && r.Groups[0] == group {

@@ -14,9 +14,8 @@ const (
 	DefaultParallelSyncs   = 1
 )
 
-// WithDefaults fills in all that the operator left out. It leaves s as it is,
-// invents nothing that Validate would have to judge (no node, no name), and
-// doing it twice is doing it once.
+// WithDefaults returns a copy of s with defaults filled in. It is idempotent and never invents a
+// node or name that Validate would have to check.
 func (s Spec) WithDefaults() Spec {
 	s.Groups = slices.Clone(s.Groups)
 	for i, g := range s.Groups {
@@ -34,7 +33,7 @@ func (g GroupSpec) withDefaults(fleet string) GroupSpec {
 	if len(g.durable()) > 0 {
 		setDefault(&g.MaxLag, DefaultMaxLag)
 	}
-	if g.OnDrift == OnDriftLeave { // so that it is the same as a spec of the first release
+	if g.OnDrift == OnDriftLeave { // so that it equals a spec of version 0.1.0
 		g.OnDrift = ""
 	}
 	if g.TLS == TLSOff {
@@ -44,8 +43,7 @@ func (g GroupSpec) withDefaults(fleet string) GroupSpec {
 		g.Password.Generate = true
 	}
 	g.Users = usersWithDefaults(g.Users)
-	// A group without automatic failover has no sentinels: what the operator
-	// wrote there stays as it is, for Validate to refuse.
+	// Other topologies have no sentinels. Leave any such settings for Validate to reject.
 	if g.Topology == Sentinel {
 		setDefault(&g.OnCrash, OnCrashFailover)
 		g.Sentinel = g.Sentinel.withDefaults(g)
@@ -61,7 +59,7 @@ func (g GroupSpec) withDefaults(fleet string) GroupSpec {
 }
 
 func (s SentinelSpec) withDefaults(g GroupSpec) SentinelSpec {
-	if s.Nodes == nil { // an empty list is somebody's mistake, for Validate
+	if s.Nodes == nil { // leave an empty list for Validate to reject
 		s.Nodes = sentinelNodes(g.Nodes)
 	}
 	setDefault(&s.Port, DefaultSentinelPort)
@@ -74,9 +72,8 @@ func (s SentinelSpec) withDefaults(g GroupSpec) SentinelSpec {
 	return s
 }
 
-// sentinelNodes picks where the sentinels run: the first 7, 5 or 3 nodes, the
-// largest of these numbers that there is. With fewer nodes than three it is all
-// of them, and Validate warns that they cannot survive a loss (hazard S17).
+// sentinelNodes returns the first 7, 5 or 3 nodes, as many as are available. With fewer than three
+// it returns all, and Validate warns that they cannot survive a loss (hazard S17).
 func sentinelNodes(nodes []string) []string {
 	for _, n := range []int{7, 5, 3} {
 		if len(nodes) >= n {
@@ -86,7 +83,7 @@ func sentinelNodes(nodes []string) []string {
 	return slices.Clone(nodes)
 }
 
-// Majority is how many of n sentinels must authorise a failover: more than half.
+// Majority returns how many of n sentinels must authorize a failover: more than half.
 func Majority(n int) int { return n/2 + 1 }
 
 func setDefault[T comparable](field *T, value T) {

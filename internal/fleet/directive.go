@@ -2,16 +2,15 @@ package fleet
 
 import "strings"
 
-// Value is the value that counts of a directive, given by all names that engines have
-// for it: the last one, in any case of letters, as the engine reads it, so without its
-// quotes and the blanks around it. Empty where it is not set. It is for what a config
-// says by itself; what an engine makes of a value is the engine's to say.
+// Value returns the last value of a directive, without quotes or surrounding spaces, or "" if it is
+// not set. names lists the directive's aliases and is matched case-insensitively. The value is not
+// normalized; only the engine can do that.
 func (d Directives) Value(names ...string) string {
 	value, _ := d.counts(names...)
 	return value
 }
 
-// counts is Value, and tells a directive that is set to nothing from one that is not set.
+// counts is like Value but distinguishes an empty directive from an unset one.
 func (d Directives) counts(names ...string) (value string, set bool) {
 	for _, written := range d.Names() {
 		for _, name := range names {
@@ -23,8 +22,8 @@ func (d Directives) counts(names ...string) (value string, set bool) {
 	return "", false
 }
 
-// plainValue is a value as the engine reads it. One whose quotes do not close stays as it
-// is: the engine refuses it.
+// plainValue unquotes value as the engine would. Unbalanced quotes are left for the engine to
+// reject.
 func plainValue(value string) string {
 	words, err := Words(value)
 	if err != nil {

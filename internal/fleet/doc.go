@@ -1,8 +1,7 @@
-// Package fleet holds the records that the parts of redfleet exchange, their
-// defaults, their validation and the transition table of an instance.
+// Package fleet defines the records that redfleet's components exchange, their defaults and
+// validation, and the transition table of an instance.
 //
-// Agent and coordinator meet only in these records (docs/internals/architecture.md,
-// "Records"): Spec → Goal → agent → Report → Assessment → Goal. The package
-// imports nothing but the standard library, does no input or output, and keeps
-// no state.
+// Agents and coordinators communicate only through these records (docs/internals/architecture.md,
+// "Records"): Spec → Goal → agent → Report → Assessment → Goal. The package imports only
+// the standard library, performs no I/O and keeps no state.
 package fleet

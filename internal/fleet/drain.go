@@ -6,18 +6,18 @@ import (
 	"time"
 )
 
-// Drain marks a node that may go down at any time, until an operator takes that back. It stands in
-// the node's goal, so that the node keeps it too.
+// Drain marks a node that may go down at any time until it is undrained. It is part of the goal, so
+// the node also stores it.
 type Drain struct {
 	By string    `json:"by"`
 	At time.Time `json:"at"`
 }
 
-// Drained tells whether a node is.
+// Drained reports whether node is drained.
 func (w World) Drained(node string) bool { return w.Goals[node].Drained != nil }
 
-// DrainedIn are the drained nodes that are to run something of a group, by name. While there is one,
-// nothing else of the group may be taken down.
+// DrainedIn returns the sorted drained nodes that are assigned to run an instance of the group.
+// While there are any, no other instance of the group may be stopped.
 func (w World) DrainedIn(group string) (nodes []string) {
 	for node, goal := range w.Goals {
 		if goal.Drained != nil && slices.ContainsFunc(goal.Instances, func(g InstanceGoal) bool { return g.Group == group && g.Assigned == Running }) {
@@ -28,7 +28,7 @@ func (w World) DrainedIn(group string) (nodes []string) {
 	return nodes
 }
 
-// KnownNodes are those that have reported or have a goal, by name.
+// KnownNodes returns the sorted nodes that have a report or a goal.
 func (w World) KnownNodes() []string {
 	names := slices.AppendSeq(slices.Collect(maps.Keys(w.Reports)), maps.Keys(w.Goals))
 	slices.Sort(names)

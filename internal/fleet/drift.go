@@ -1,19 +1,19 @@
 package fleet
 
-// What becomes of a setting that somebody changed by hand on a server or a sentinel.
+// Policies for a setting that was changed manually on a server or sentinel.
 const (
-	// OnDriftLeave: it is shown, and stays. A spec with its defaults says so by an empty value.
+	// OnDriftLeave reports the change and keeps it. WithDefaults normalizes this value to "".
 	OnDriftLeave = "leave"
-	// OnDriftRevert: the instance's agent sets it back.
+	// OnDriftRevert makes the agent revert the change.
 	OnDriftRevert = "revert"
 )
 
-// Drifted is a setting whose live value is not the one that it is to have.
+// Drifted is a setting whose live value differs from the desired one.
 type Drifted struct {
 	Name string `json:"name"`
 	Is   string `json:"is"`
 	Want string `json:"want"`
-	// Left says why it is not set back in a group that asks for that.
+	// Left is the reason why it was not reverted despite OnDriftRevert.
 	Left string `json:"left,omitempty"`
 }
 

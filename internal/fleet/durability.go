@@ -12,41 +12,37 @@ import (
 type Durability string
 
 const (
-	// Fast: the master answers alone. A crash loses what no replica had yet; a
-	// master that is cut off takes writes until it is reached again, and all of
-	// them are lost.
+	// Fast acknowledges writes on the master alone. A crash loses unreplicated writes. A
+	// partitioned master accepts writes until it reconnects, and loses them all.
 	Fast Durability = "fast"
-	// Bounded: a master that no replica has answered stops taking writes at most
-	// MaxLag and a second after it was cut off.
+	// Bounded stops writes at most MaxLag plus one second after the master loses contact with all
+	// replicas.
 	Bounded Durability = "bounded"
-	// Acknowledged: a write that a client has seen WAIT confirm on every replica
-	// of the group survives the crash of the master, and the loss of power
-	// everywhere.
+	// Acknowledged guarantees that a write confirmed by WAIT on every replica survives a master
+	// crash and a power loss on all nodes.
 	Acknowledged Durability = "acknowledged"
 )
 
-// Durabilities are all levels, the weakest first.
+// Durabilities returns all levels, weakest first.
 func Durabilities() []string {
 	return []string{string(Fast), string(Bounded), string(Acknowledged)}
 }
 
-// The range of max_lag. Replicas answer once a second and the server counts whole
-// seconds, so that a shorter one would refuse writes of a healthy group.
+// The range of max_lag. Replicas acknowledge once a second and the server counts whole seconds, so
+// a shorter lag would reject writes in a healthy group.
 const (
 	DefaultMaxLag = Duration(10 * time.Second)
 	minMaxLag     = Duration(3 * time.Second)
 	maxMaxLag     = Duration(time.Hour)
 )
 
-// lagMargin is taken from max_lag for the directive: a server counts the age of
-// the last answer in whole seconds and judges it once a second, so that it takes
-// writes for up to 2 s beyond min-replicas-max-lag (measured on Redis 7.0.15:
-// 3.65 s at 2, docs/operations/guarantees.md), and max_lag promises 1 s.
+// lagMargin is subtracted from max_lag to get min-replicas-max-lag. The server checks lag once a
+// second, in whole seconds, so it can overshoot by 2 s (measured on Redis 7.0.15: 3.65 s at 2,
+// docs/operations/guarantees.md), but max_lag allows only 1 s.
 const lagMargin = Duration(time.Second)
 
-// WithDurability adds to the group's config what its level needs. The spec may
-// set none of these directives itself then (Validate), so nothing is overruled.
-// The level "fast" adds nothing.
+// WithDurability returns the group's config plus the directives of its durability level; Fast has
+// none. Validate rejects a spec that also sets them, so nothing is overridden.
 func (g GroupSpec) WithDurability() Directives {
 	set := g.durable()
 	if len(set) == 0 {
@@ -62,14 +58,14 @@ func (g GroupSpec) WithDurability() Directives {
 	return out
 }
 
-// WithSettingsOf is the group with what another one says of its servers' directives, and of their engine.
+// WithSettingsOf returns g with the server settings and engine of other.
 func (g GroupSpec) WithSettingsOf(other GroupSpec) GroupSpec {
 	g.Config, g.Durability, g.MaxLag = other.Config, other.Durability, other.MaxLag
 	g.Cluster.NodeTimeout = other.Cluster.NodeTimeout
 	return g.WithEngine(other.EngineSpec())
 }
 
-// durable is what the level sets.
+// durable returns the directives of the durability level.
 func (g GroupSpec) durable() map[string]string {
 	if g.Durability != Bounded && g.Durability != Acknowledged {
 		return nil
@@ -79,14 +75,14 @@ func (g GroupSpec) durable() map[string]string {
 		"min-replicas-max-lag":  strconv.Itoa(int((g.MaxLag - lagMargin).Std() / time.Second)),
 	}
 	if g.Durability == Acknowledged {
-		// A replica answers WAIT after the write went to its own file; only with
-		// "always" does it stand on the disk by then.
+		// A replica acknowledges WAIT after writing to its AOF. Only "always" has synced the file
+		// by then.
 		set["appendonly"], set["appendfsync"], set["no-appendfsync-on-rewrite"] = "yes", "always", "no"
 	}
 	return set
 }
 
-// durability judges the level, its lag, and directives that speak against it.
+// durability validates the level and max_lag, and rejects conflicting directives.
 func (v *validator) durability(path string, g GroupSpec) {
 	v.oneOf(path+".durability", "durability", string(g.Durability), Durabilities())
 	set := g.durable()
@@ -112,7 +108,7 @@ func (v *validator) durability(path string, g GroupSpec) {
 	v.durableNodes(path+".durability", g)
 }
 
-// durableNodes says what a small group pays (hazard D4).
+// durableNodes reports a group that is too small for its level (hazard D4).
 func (v *validator) durableNodes(path string, g GroupSpec) {
 	const text = "durability = %q wants a write on one replica at least, and "
 	switch copies := g.Copies(); {
@@ -129,14 +125,13 @@ func (v *validator) durableNodes(path string, g GroupSpec) {
 	}
 }
 
-// Saves tells whether a server with these settings writes snapshots by itself, which is on
-// unless the spec turns it off: an empty value takes back those before it.
+// Saves reports whether automatic snapshots are enabled, which is the default. An empty save value
+// cancels the earlier ones.
 func (d Directives) Saves() bool {
 	value, set := d.counts("save")
 	return !set || value != ""
 }
 
-// Persistent tells whether a server with these settings keeps its data in an
-// append-only file, so that its folder says whether it has any. "appendonly" is
-// on unless the spec turns it off.
+// Persistent reports whether the AOF is enabled, which is the default. The data directory then
+// shows whether the server has data.
 func (d Directives) Persistent() bool { return !strings.EqualFold(d.Value("appendonly"), "no") }

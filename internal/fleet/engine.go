@@ -9,33 +9,33 @@ import (
 	"strings"
 )
 
-// InstallApt has an agent fetch an engine that its machine lacks from the sources of apt.
+// InstallApt makes the agent fetch a missing engine from the node's apt sources.
 const InstallApt = "apt"
 
-// EngineSpec is an engine as a spec asks for it.
+// EngineSpec is the engine that a spec requests.
 type EngineSpec struct {
 	Name string `toml:"name" json:"name"`
-	// Version has two numbers or three. Without it the engine is the machine's own, whatever version that has.
+	// Version has two or three components. If it is empty, the node's default engine is used.
 	Version string `toml:"version" json:"version,omitempty"`
-	// Install is InstallApt, or empty where the operator sees to it.
+	// Install is InstallApt, or empty if the operator installs the engine.
 	Install string `toml:"install" json:"install,omitempty"`
 }
 
-// String is as in "redis 8.0", or "redis". Two with the same text run the same program.
+// String returns a form such as "redis 8.0" or "redis". Equal strings select the same binary.
 func (e EngineSpec) String() string { return strings.TrimSpace(e.Name + " " + e.Version) }
 
-// EngineSpec is the group's.
+// EngineSpec returns the group's engine.
 func (g GroupSpec) EngineSpec() EngineSpec {
 	return EngineSpec{Name: g.Engine, Version: g.EngineVersion, Install: g.EngineInstall}
 }
 
-// WithEngine is the group with another one.
+// WithEngine returns g with its engine set to e.
 func (g GroupSpec) WithEngine(e EngineSpec) GroupSpec {
 	g.Engine, g.EngineVersion, g.EngineInstall = e.Name, e.Version, e.Install
 	return g
 }
 
-// EngineSpec is the one that the instance is to run.
+// EngineSpec returns the engine that the instance should run.
 func (g *InstanceGoal) EngineSpec() EngineSpec {
 	e := EngineSpec{Name: g.Engine, Version: g.EngineVersion}
 	if g.Fetch.String() == e.String() {
@@ -44,7 +44,7 @@ func (g *InstanceGoal) EngineSpec() EngineSpec {
 	return e
 }
 
-// Takes tells whether an engine of this name and version is what is asked for.
+// Takes reports whether the given engine name and version satisfy e.
 func (e EngineSpec) Takes(name, version string) bool {
 	return name == e.Name && (e.Version == "" || strings.HasPrefix(version+".", e.Version+"."))
 }
@@ -52,14 +52,14 @@ func (e EngineSpec) Takes(name, version string) bool {
 // Upgrade is the change of a group's engine by a rollout.
 type Upgrade struct {
 	Engine EngineSpec `json:"engine"`
-	// Sentinels are the nodes whose sentinel has had its turn, or has it.
+	// Sentinels lists the nodes whose sentinel is upgraded or being upgraded.
 	Sentinels []string `json:"sentinels,omitempty"`
-	// Told: the point of no return was announced.
+	// Told is set once the point of no return was announced.
 	Told bool `json:"told,omitempty"`
 }
 
-// Engine is the version with which the node would start an instance of this engine, or why it would start none.
-// One that lies beside the machine's own comes first, since no upgrade of packages changes it.
+// Engine returns the version that the node would start for e, or why it has none. The engines
+// directory takes precedence over the default engine, since package upgrades do not change it.
 func (r *Report) Engine(e EngineSpec) (version, problem string) {
 	among := r.Engines
 	if e.Version != "" {
@@ -76,7 +76,7 @@ func (r *Report) Engine(e EngineSpec) (version, problem string) {
 	return "", cmp.Or(problem, e.String()+" is not installed")
 }
 
-// Lacks says why the node cannot run an engine, now or once its agent has fetched it; empty where it can.
+// Lacks returns why the node cannot run e even after fetching it, or "" if it can.
 func (r *Report) Lacks(e EngineSpec) string {
 	if e.Version != "" && !r.TellsSettings() {
 		return "its agent is of the first release, which knows no versions of an engine; upgrade it"
@@ -87,7 +87,7 @@ func (r *Report) Lacks(e EngineSpec) string {
 	return ""
 }
 
-// InstanceGoal is the goal of a group's instance that is to run on a node; nil where there is none.
+// InstanceGoal returns the goal of the group's instance assigned to run on node, or nil.
 func (w World) InstanceGoal(node, group string, kind Kind) *InstanceGoal {
 	all := w.Goals[node].Instances
 	i := slices.IndexFunc(all, func(g InstanceGoal) bool { return g.Group == group && g.Kind == kind && g.Assigned == Running })
@@ -97,8 +97,8 @@ func (w World) InstanceGoal(node, group string, kind Kind) *InstanceGoal {
 	return &all[i]
 }
 
-// Runs is the engine with which a group's server on a node was last reported to run. Of several a master counts, since
-// others have to read what that writes.
+// Runs returns the last reported engine of the group's server on node. Among several servers it
+// prefers a master, since others must read its data.
 func (w World) Runs(node, group string) (e EngineReport, known bool) {
 	r := w.Reports[node].Report
 	for _, goal := range w.Goals[node].Instances {
@@ -110,7 +110,7 @@ func (w World) Runs(node, group string) (e EngineReport, known bool) {
 	return e, known
 }
 
-// Runs is the engine with which the server that has a goal runs; it has no version where that is not known.
+// Runs returns the engine that goal's server is running. Version is empty if unknown.
 func (r *Report) Runs(goal InstanceGoal) EngineReport {
 	e := EngineReport{Name: goal.Engine}
 	if rep := r.Instance(goal.ID); rep != nil && rep.Redis != nil {
@@ -122,7 +122,7 @@ func (r *Report) Runs(goal InstanceGoal) EngineReport {
 // ForceNoReturn lets a failover pass the point of no return of an upgrade.
 const ForceNoReturn = "no-return"
 
-// NoReturn says why a move of a group's master would pass the point of no return of its upgrade; empty where it would not.
+// NoReturn returns why moving the group's master would pass an upgrade's point of no return, or "".
 func (w World) NoReturn(group, master string) string {
 	old, known := w.Runs(master, group)
 	if s := w.Groups[group].Settings; !known || s == nil || s.Upgrade == nil || s.Rolling == nil {
@@ -136,7 +136,7 @@ func (w World) NoReturn(group, master string) string {
 	return ""
 }
 
-// Fetches is the engine where the agents are to fetch it, and else none.
+// Fetches returns e if agents should fetch it, and otherwise the zero value.
 func (e EngineSpec) Fetches() EngineSpec {
 	if e.Install == "" {
 		return EngineSpec{}
@@ -144,19 +144,19 @@ func (e EngineSpec) Fetches() EngineSpec {
 	return e
 }
 
-// OtherEngine: the goal says something else of the engine than a spec does.
+// OtherEngine reports whether the goal's engine settings differ from e.
 func (g *InstanceGoal) OtherEngine(e EngineSpec) bool {
 	return g.EngineSpec() != e || g.Fetch != e.Fetches()
 }
 
-// sharedFormat is the last format of data that Redis and Valkey both know.
+// sharedFormat is the last RDB version common to Redis and Valkey.
 const sharedFormat = 11
 
-// DataFormat is the version of the RDB format that an engine writes, and the newest that it reads. One that is newer
-// than this table gets a number of its own above all others.
+// DataFormat returns the RDB version that an engine writes, which is also the newest it reads. A
+// series newer than the table gets a distinct number above all known ones.
 func DataFormat(name, version string) int {
 	var major, minor int
-	_, _ = fmt.Sscanf(version, "%d.%d", &major, &minor) // what is no version counts as the oldest
+	_, _ = fmt.Sscanf(version, "%d.%d", &major, &minor) // an invalid version counts as the oldest
 	formats := [][2]int{{602, 9}, {700, 10}, {702, 11}, {804, 12}, {806, 13}, {808, 14}}
 	if name == EngineValkey {
 		formats = [][2]int{{899, 11}, {901, 80}}
@@ -170,17 +170,17 @@ func DataFormat(name, version string) int {
 	return series
 }
 
-// Series is a version without its last number: "7.0." of "7.0.15".
+// Series strips the last number of a version: "7.0.15" becomes "7.0.".
 func Series(version string) string { return version[:strings.LastIndexByte(version, '.')+1] }
 
-// Reads tells whether an engine can load the data of another one, from a disk or in a full sync. Both are given with
-// their whole versions.
+// Reads reports whether e can load writer's data, from disk or in a full sync. Both need complete
+// versions.
 func (e EngineReport) Reads(writer EngineReport) bool {
 	format := DataFormat(writer.Name, writer.Version)
 	return DataFormat(e.Name, e.Version) >= format && (e.Name == writer.Name || format <= sharedFormat)
 }
 
-// String is as in "redis 7.0.15".
+// String returns a form such as "redis 7.0.15".
 func (e EngineReport) String() string { return e.Name + " " + e.Version }
 
 var engineVersion = regexp.MustCompile(`^(0|[1-9][0-9]{0,2})\.(0|[1-9][0-9]?)(\.(0|[1-9][0-9]{0,2}))?$`)
@@ -188,7 +188,7 @@ var engineVersion = regexp.MustCompile(`^(0|[1-9][0-9]{0,2})\.(0|[1-9][0-9]?)(\.
 func (v *validator) engine(path string, e EngineSpec) {
 	v.oneOf(path, "engine", e.Name, Engines())
 	var major, minor int
-	_, _ = fmt.Sscanf(e.Version, "%d.%d", &major, &minor) // the pattern has judged it
+	_, _ = fmt.Sscanf(e.Version, "%d.%d", &major, &minor) // the syntax is checked below
 	switch {
 	case e.Version == "" && e.Install != "":
 		v.errorf(path+".install", `it does not say what to install; give the version too, as in version = "8.0"`)
@@ -203,7 +203,7 @@ func (v *validator) engine(path string, e EngineSpec) {
 	}
 }
 
-// Valid: a spec may ask for it.
+// Valid reports whether a spec may request e.
 func (e EngineSpec) Valid() bool {
 	var v validator
 	v.engine("engine", e)

@@ -7,20 +7,20 @@ import (
 	"time"
 )
 
-// Excerpt is all that the records say of one group, and nothing of any other. The coordinator files
-// it in the group's folder. Who reads it judges the group as everybody does.
+// Excerpt is one group's share of the fleet's records, with nothing about other groups. The leader
+// stores it under the group's key prefix, and readers assess it like the full records.
 type Excerpt struct {
 	Format int    `json:"format"`
 	Name   string `json:"name"`
-	// By is the coordinator that keeps it.
+	// By is the coordinator that wrote it.
 	By string `json:"by"`
-	// TooLarge: the rest did not fit into a key.
+	// TooLarge is set if the other fields did not fit in a Consul value.
 	TooLarge bool `json:"too_large,omitempty"`
-	// Spec has this group alone, or none, and no password.
+	// Spec contains at most this group, and no passwords.
 	Spec    *SpecRecord `json:"spec,omitempty"`
 	Control *Control    `json:"control,omitempty"`
 	Group   *Group      `json:"group,omitempty"`
-	// Nodes are those that have to do with the group, by name.
+	// Nodes holds the nodes associated with the group, by name.
 	Nodes    map[string]NodeExcerpt `json:"nodes,omitempty"`
 	Requests []Request              `json:"requests,omitempty"`
 	Problems map[string]string      `json:"problems,omitempty"`
@@ -37,21 +37,21 @@ type NodeExcerpt struct {
 	Problem string `json:"problem,omitempty"`
 	// Silence is World.Silence.
 	Silence string `json:"silence,omitempty"`
-	// Signs: its agent gives its signs of life in time. They are not filed; that they end is.
+	// Signs is set while the agent's heartbeats are on time. Individual heartbeats are not copied.
 	Signs bool `json:"signs,omitempty"`
 }
 
-// doneInExcerpt is how many requests that are done an excerpt has.
+// doneInExcerpt is the number of completed operations in an excerpt.
 const doneInExcerpt = 5
 
-// Groups are all that the spec or a group's record names, in the order of their names.
+// Groups returns the sorted names of all groups in the spec or the group records.
 func (p Parts) Groups() []string {
 	names := slices.Concat(slices.Collect(maps.Keys(p.specs)), slices.Collect(maps.Keys(p.w.Groups)))
 	slices.Sort(names)
 	return slices.Compact(names)
 }
 
-// Excerpt cuts one group out of the records of a fleet.
+// Excerpt extracts one group from the fleet's records.
 func (p Parts) Excerpt(keys Keys, group, by string) Excerpt {
 	w, e := p.w, Excerpt{Format: Format, Name: group, By: by, Nodes: map[string]NodeExcerpt{}}
 	var adopted Adoption
@@ -89,7 +89,7 @@ func (p Parts) Excerpt(keys Keys, group, by string) Excerpt {
 	return e
 }
 
-// thinLayouts leaves a cluster's layout in one goal of each epoch. In all of them it would grow with the square of the cluster.
+// thinLayouts keeps a cluster's layout in only one goal per epoch, to avoid quadratic growth.
 func (e Excerpt) thinLayouts() {
 	kept := map[uint64]bool{}
 	for _, node := range slices.Sorted(maps.Keys(e.Nodes)) {
@@ -112,7 +112,8 @@ func with[V any](m map[string]V, key string, v V) map[string]V {
 	return m
 }
 
-// nodeExcerpt has of what runs there under other units only what the group is made of.
+// nodeExcerpt returns the group's view of a node. Unmanaged instances appear only if the group
+// adopts them.
 func (w World) nodeExcerpt(node, group string, adopted Adoption) (n NodeExcerpt) {
 	if goal, ok := w.Goals[node]; ok {
 		n.Goal = new(goal.visibleTo(group))
@@ -137,7 +138,7 @@ func those[T any](all []T, want func(*T) bool) (out []T) {
 	return out
 }
 
-// requestsOf are the open requests that touch a group and the last ones that are done, oldest first.
+// requestsOf returns the group's open and most recently completed operations, oldest first.
 func requestsOf(w World, group string) (out []Request) {
 	for _, r := range w.Requests {
 		if slices.Contains(r.Groups, group) || r.Into == group {
@@ -154,7 +155,7 @@ func requestsOf(w World, group string) (out []Request) {
 	})
 }
 
-// Unsigned is the excerpt without what a sign of life changes, to tell whether it says something new.
+// Unsigned returns e without the fields that a heartbeat changes, for change detection.
 func (e Excerpt) Unsigned() Excerpt {
 	e.Nodes = maps.Clone(e.Nodes)
 	for name, n := range e.Nodes {
@@ -167,7 +168,7 @@ func (e Excerpt) Unsigned() Excerpt {
 	return e
 }
 
-// World is the fleet as far as the excerpt tells, while the coordinator that filed it leads.
+// World converts e to a World. It is valid while the coordinator that wrote e is the leader.
 func (e Excerpt) World(now time.Time) World {
 	w := World{Now: now, Spec: e.Spec, Control: e.Control, Leader: &e.By, Groups: map[string]Group{}, Goals: map[string]Goal{},
 		Reports: map[string]ReportRecord{}, Requests: map[string]Request{}, Silent: map[string]Silence{}, Problems: e.Problems}
@@ -198,7 +199,7 @@ func (e Excerpt) World(now time.Time) World {
 	return w
 }
 
-// History are the events of one group, by their ids.
+// History holds one group's events by ID.
 type History struct {
 	Format int              `json:"format"`
 	Events map[string]Event `json:"events"`

@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-// Phase is how far the bring-up of a group has come.
+// Phase is a group's bootstrap phase.
 type Phase string
 
-// The phases that a group record can be in. Forming and electing come before
-// the record exists; degraded and down are verdicts, never phases.
+// The phases of a group record. Forming and electing precede the record; degraded and down are
+// assessed states, not phases.
 const (
 	PhaseStarting  Phase = "starting"
 	PhaseVerifying Phase = "verifying"
@@ -29,56 +29,56 @@ type Group struct {
 	Since time.Time `json:"since"`
 	// CredentialsVersion is the version of the secret that goals name.
 	CredentialsVersion int `json:"credentials_version"`
-	// TwoPasswords: that secret has a second one, which a rotation is to take away.
+	// TwoPasswords is set while the secret has a second password for a rotation to remove.
 	TwoPasswords bool `json:"two_passwords,omitempty"`
-	// Machines are those of that secret.
+	// Machines is a copy of Secret.Machines.
 	Machines []string `json:"machines,omitempty"`
-	// Certified is there once that secret has an issuer.
+	// Certified is set once the secret has an issuer.
 	Certified *Certified `json:"certified,omitempty"`
-	// Roster are the users in that secret.
+	// Roster lists the users in the secret.
 	Roster Roster `json:"roster,omitzero"`
-	// Fresh: no node held data at the election.
+	// Fresh is set if no node had data at the election.
 	Fresh bool `json:"fresh,omitempty"`
-	// Looking says why nobody starts yet: the nodes look at their disks once more, and the
-	// decision may still be corrected. Empty once they may start.
+	// Looking is the reason why no instance may start yet. While it is set, the nodes recheck their
+	// disks and the election can be corrected.
 	Looking string `json:"looking,omitempty"`
-	// Written: a server has shown data since, while the fresh group still formed.
+	// Written is set if a server of a fresh group reported data during bootstrap.
 	Written bool `json:"written,omitempty"`
-	// Probe is the value that proves replication while forming.
+	// Probe is the value that verifies replication during bootstrap.
 	Probe string `json:"probe,omitempty"`
-	// WriteProved: a write on the master was seen on each replica and a write
-	// on each replica was refused, before the group served.
+	// WriteProved is set if, during bootstrap, each replica received a write from the master and
+	// rejected a direct write.
 	WriteProved bool `json:"write_proved,omitempty"`
-	// Members is who makes up the group since that was changed.
+	// Members is set once the membership has been changed.
 	Members *Membership `json:"members,omitempty"`
-	// Cluster is there for a cluster.
+	// Cluster is set for a cluster.
 	Cluster *Layout `json:"cluster,omitempty"`
-	// Adopted: the group was built by hand and taken over as it ran.
+	// Adopted is set if the group was adopted.
 	Adopted *Adoption `json:"adopted,omitempty"`
-	// Settings are its directives since `redfleet apply` changed some.
+	// Settings is set once `redfleet apply` has changed the directives.
 	Settings *Settings `json:"settings,omitempty"`
-	// TLS is where it stands between clear and TLS.
+	// TLS is the group's stage between plaintext and TLS.
 	TLS Way `json:"tls,omitzero"`
-	// Backups is what the lease holder last found in the store that the spec names.
+	// Backups is the leader's last view of the backup store.
 	Backups *Backups `json:"backups,omitempty"`
-	// Site is where a promotion or a demotion has brought it; World.Site says where it stands.
+	// Site is the result of the last promotion or demotion. World.Site returns the effective state.
 	Site Site `json:"site,omitzero"`
 }
 
-// Settings are the directives of a group that serves, as they were last changed.
+// Settings is the latest change to the directives of a serving group.
 type Settings struct {
 	// Change counts the changes, from 1; goals and reports name it.
 	Change int `json:"change"`
 	// Request is the request that made the change.
 	Request string `json:"request"`
-	// Config are all directives, those of the durability among them.
+	// Config holds all directives, including those of the durability level.
 	Config Directives `json:"config,omitempty"`
-	// Upgrade is there where the engine changes with them.
+	// Upgrade is set if the engine changes too.
 	Upgrade *Upgrade `json:"upgrade,omitempty"`
-	// MasterFirst: the master gets them before its replicas, as a smaller maxmemory;
-	// else it gets them last.
+	// MasterFirst applies the change to the master first instead of last, as for a smaller
+	// maxmemory.
 	MasterFirst bool `json:"master_first,omitempty"`
-	// Rolling is there while a rollout brings them to one server after the other.
+	// Rolling is set during a rollout.
 	Rolling *Rolling `json:"rolling,omitempty"`
 }
 
@@ -86,38 +86,38 @@ type Settings struct {
 type Decision struct {
 	Master Addr   `json:"master"`
 	Node   string `json:"node"`
-	// Rule is the name of the rule that decided; Reason a sentence for people.
+	// Rule names the deciding rule, and Reason explains it for display.
 	Rule   string `json:"rule"`
 	Reason string `json:"reason"`
 }
 
-// Secret is a group's password, sealed with the fleet's key.
+// Secret holds a group's credentials, encrypted with the fleet key.
 type Secret struct {
 	Format  int    `json:"format"`
 	Group   string `json:"group"`
 	GroupID string `json:"group_id"`
 	Version int    `json:"version"`
-	// Recipient is the public half of the fleet's key that sealed it.
+	// Recipient is the public fleet key used for encryption.
 	Recipient string `json:"recipient"`
-	// Machines are the nodes whose own keys open it too, sorted.
+	// Machines lists the nodes whose own keys can also decrypt it, sorted.
 	Machines []string `json:"machines,omitempty"`
 	// Sealed is an age file in base64.
 	Sealed string `json:"sealed"`
-	// During a rotation one more password is valid, sealed likewise: Next before it is the group's,
-	// Former until it is taken away. Back: Former is the new one, since the old one was brought back.
+	// During a rotation a second encrypted password is valid: Next before the switch, Former after
+	// it. Back is set after a rollback, when Former is the new password.
 	Next   string `json:"next,omitempty"`
 	Former string `json:"former,omitempty"`
 	Back   bool   `json:"back,omitempty"`
-	// Users are there for a group that has, or had, any beside default.
+	// Users is set if the group has or had users other than default.
 	Users *Users `json:"users,omitempty"`
-	// Grace is the rotation's, for the case that its operation is lost.
+	// Grace is the rotation's grace period, kept in case the operation is lost.
 	Grace Duration `json:"grace,omitempty"`
-	// Changed is the last version with other passwords or users than the one before; 0 for none.
+	// Changed is the last version that changed passwords or users, or 0.
 	Changed int `json:"changed,omitempty"`
-	// TLS is there once the group's spec has asked for it.
+	// TLS is set once the spec has enabled TLS.
 	TLS *Certificates `json:"tls,omitempty"`
-	// Signature is by the fleet's key, in a fleet where machines have their own. Without it such a machine could hand in
-	// what was sealed for another group as its own group's.
+	// Signature is made with the fleet key if nodes have their own keys. It stops a node from
+	// offering another group's ciphertext as its own group's.
 	Signature string `json:"signature,omitempty"`
 }
 
@@ -131,31 +131,31 @@ type Event struct {
 	Why   string    `json:"why,omitempty"`
 	// SharedWhy is set if Why can mention other groups, as in an operation on several. Tokens for one group do not get it.
 	SharedWhy bool `json:"shared_why,omitempty"`
-	// Kind is for programs that choose among events; most have none.
+	// Kind lets programs filter events. Most events have none.
 	Kind EventKind `json:"kind,omitempty"`
-	// Move is there in an EventFailover. Marks are what `redfleet replay` goes by.
+	// Move is set for EventFailover. Marks is the input of `redfleet replay`.
 	Move  *Move  `json:"move,omitempty"`
 	Marks []Mark `json:"marks,omitempty"`
-	// Audit is there for one of kind audit.
+	// Audit is set for EventAudit.
 	Audit *Audit `json:"audit,omitempty"`
 }
 
-// EventKind says what an event is about.
+// EventKind classifies an event.
 type EventKind string
 
 // The kinds of events.
 const (
-	// EventFailover: a group's or a shard's master has moved. `redfleet replay` shows how.
+	// EventFailover records a new master of a group or shard. `redfleet replay` shows the details.
 	EventFailover EventKind = "failover"
-	// EventSentinel: a sentinel's own word, such as +sdown.
+	// EventSentinel carries Sentinel events, such as +sdown.
 	EventSentinel EventKind = "sentinel"
-	// EventTrace: what an agent, a proxy or a planned failover measured, where no sentinel had a word in it.
+	// EventTrace carries measurements from an agent, proxy or switchover, without Sentinel events.
 	EventTrace EventKind = "trace"
-	// EventAudit carries an entry of the audit log. It is no part of the history that `redfleet events` shows.
+	// EventAudit carries an audit log entry. `redfleet events` does not show it.
 	EventAudit EventKind = "audit"
 )
 
-// Groups are those that it names: an operation can be about several.
+// Groups returns the event's groups. An operation can affect several.
 func (e Event) Groups() []string {
 	return strings.FieldsFunc(e.Group, isListSeparator)
 }

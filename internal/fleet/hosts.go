@@ -2,8 +2,8 @@ package fleet
 
 import "encoding/json"
 
-// UnmarshalJSON gives the node's address and name the one form of Host: an agent of an
-// earlier release reports them as they are written in its file.
+// UnmarshalJSON normalizes the node's address and host name with Host, because older agents report
+// them as configured.
 func (r *Report) UnmarshalJSON(b []byte) error {
 	type plain Report
 	if err := json.Unmarshal(b, (*plain)(r)); err != nil {

@@ -8,32 +8,32 @@ import (
 	"strings"
 )
 
-// Purpose is what redfleet logs in for, and the name of the user that it has for that. The zero value is the user
-// default, with the group's password.
+// Purpose is the name of the internal user that redfleet uses for a task. The zero value is the
+// default user with the group password.
 type Purpose string
 
-// OwnPrefix begins the name of each user that redfleet makes for itself.
+// OwnPrefix is the prefix of all internal user names.
 const OwnPrefix = "redfleet"
 
 // The purposes.
 const (
-	// ForRedfleet: agent, fence and coordinator look at instances and steer them.
+	// ForRedfleet lets the agent, fence and coordinator inspect and control instances.
 	ForRedfleet Purpose = OwnPrefix
-	// ForReplication: a replica follows its master.
+	// ForReplication connects a replica to its master.
 	ForReplication Purpose = OwnPrefix + "-replication"
-	// ForSentinel: a sentinel watches the servers, and speaks to its peers.
+	// ForSentinel connects a sentinel to the servers and its peers.
 	ForSentinel Purpose = OwnPrefix + "-sentinel"
-	// ForMetrics: an agent reads an instance's figures.
+	// ForMetrics lets the agent read metrics.
 	ForMetrics Purpose = OwnPrefix + "-metrics"
-	// ForBackup: a backup is taken.
+	// ForBackup takes backups.
 	ForBackup Purpose = OwnPrefix + "-backup"
-	// ForProxy: a proxy asks who is master, while no client has shown it the group's password. It gets this user's
-	// password with the group's route.
+	// ForProxy lets a proxy find the master before any client has supplied the group password. The
+	// Route carries this user's password.
 	ForProxy Purpose = OwnPrefix + "-proxy"
 )
 
-// Login gives user and password from a password of the group, so that its rotation covers them; that one cannot be
-// told from them. The user is empty for default, and for a sentinel that asks for no password.
+// Login derives the user's credentials from the group password with a one-way function, so a
+// rotation covers them. user is empty for the default user and for a sentinel without a password.
 func (p Purpose) Login(group string) (user, password string) {
 	if p == "" || group == "" {
 		return "", group
@@ -43,25 +43,25 @@ func (p Purpose) Login(group string) (user, password string) {
 	return string(p), string(p) + "." + hex.EncodeToString(mac.Sum(nil))
 }
 
-// Gave tells a password that Login has given for this purpose.
+// Gave reports whether password has the form that Login returns for p.
 func (p Purpose) Gave(password string) bool {
 	derived, its := strings.CutPrefix(password, string(p)+".")
 	return its && len(derived) == hex.EncodedLen(sha256.Size)
 }
 
-// OwnUsers says how far a group is with redfleet's own users. It goes up and down one step at a time.
+// OwnUsers is a group's stage in enabling internal users. It changes one step at a time.
 type OwnUsers int
 
 // The steps.
 const (
 	NoOwnUsers OwnUsers = iota
-	// OwnUsersMade: the instances get them, and nobody logs in as one yet.
+	// OwnUsersMade means that the users are being created but are not in use.
 	OwnUsersMade
-	// OwnUsersUsed: all instances have them.
+	// OwnUsersUsed means that all instances have the users.
 	OwnUsersUsed
 )
 
-// As is the purpose with which to log in to the group now.
+// As returns p if internal users are in use, and otherwise the default user.
 func (o OwnUsers) As(p Purpose) Purpose {
 	if o != OwnUsersUsed {
 		return ""
@@ -69,10 +69,10 @@ func (o OwnUsers) As(p Purpose) Purpose {
 	return p
 }
 
-// Towards is the next step on the way to another one.
+// Towards returns the next step from o to end.
 func (o OwnUsers) Towards(end OwnUsers) OwnUsers { return o + OwnUsers(cmp.Compare(end, o)) }
 
-// OwnUsers is the step at which the secret is.
+// OwnUsers returns the secret's current stage.
 func (s Secret) OwnUsers() OwnUsers {
 	if s.Users == nil {
 		return NoOwnUsers
@@ -80,11 +80,12 @@ func (s Secret) OwnUsers() OwnUsers {
 	return s.Users.Own
 }
 
-// NeedsUsers: the spec cannot be had without any.
+// NeedsUsers reports whether the spec requires ACL users.
 func (g GroupSpec) NeedsUsers() bool { return len(g.Users) > 0 || g.OwnUsers != nil && *g.OwnUsers }
 
-// WantsOwnUsers is the step that a group is to be at. Unless its spec says, redfleet has users in one with
-// users of applications. The agents of two sites log in at each other's servers, and know of no users there.
+// WantsOwnUsers returns the group's target stage. By default, internal users are enabled if the
+// group has application users and no second site, whose agents log in here without knowing these
+// users.
 func (g GroupSpec) WantsOwnUsers() OwnUsers {
 	wants := g.Site == nil && len(g.Users) > 0
 	if g.OwnUsers != nil {

@@ -5,20 +5,21 @@ import (
 	"time"
 )
 
-// Mark is one moment of a failover as one machine saw it, by that machine's clock. Events carry marks, and
-// `redfleet replay` lays them on one time line.
+// Mark is one step of a failover, timed by the clock of the node that observed it. Events carry
+// marks, and `redfleet replay` merges them into a timeline.
 type Mark struct {
 	At time.Time `json:"at"`
-	// Word is a sentinel's own, which begins with + or -, or one of those below.
+	// Word is a Sentinel event name, which begins with + or -, or a Mark constant.
 	Word string `json:"word"`
-	// Of is the server that it is about, by its node, or as n1:6380 in a cluster; of a vote the sentinel that got it.
-	// Role is what a sentinel takes that for: master, replica or sentinel. To is a second one.
+	// Of is the server concerned: its node, or a name such as n1:6380 in a cluster. For a vote it
+	// is the chosen sentinel. Role is Sentinel's type for it: master, replica or sentinel. To is a
+	// second instance.
 	Of    string `json:"of,omitempty"`
 	Role  string `json:"role,omitempty"`
 	To    string `json:"to,omitempty"`
 	Shard int    `json:"shard,omitempty"`
 	Epoch uint64 `json:"epoch,omitempty"`
-	// Offset is a place in the replication stream.
+	// Offset is a replication offset.
 	Offset int64    `json:"offset,omitempty"`
 	Count  int      `json:"count,omitempty"`
 	Errors int      `json:"errors,omitempty"`
@@ -26,14 +27,14 @@ type Mark struct {
 	Text   string   `json:"text,omitempty"`
 }
 
-// The words of redfleet's own marks.
+// The Word values of redfleet's own marks.
 const (
-	// MarkServes: a master was seen to take writes, and had not before. MarkLastSeen is the last look that
-	// found it so, with its Offset.
+	// MarkServes and MarkLastSeen are the first and last polls that found a master writable. The
+	// latter has its Offset.
 	MarkServes   = "serves"
 	MarkLastSeen = "last-seen"
-	// MarkEnded: a master's process has ended, as Text says. MarkEnding: it was told to, and takes no writes.
-	// MarkSilent: it does not answer its agent. MarkRefuses: it answers, and refuses writes.
+	// These mark a master that exited, with the cause in Text (MarkEnded), is shutting down
+	// (MarkEnding), does not respond to its agent (MarkSilent) or rejects writes (MarkRefuses).
 	MarkEnded   = "ended"
 	MarkEnding  = "ending"
 	MarkSilent  = "silent"
@@ -41,36 +42,40 @@ const (
 	// MarkLastAnswer is a master's last answer to a sentinel, MarkUnanswered the first PING without one.
 	MarkLastAnswer = "last-answer"
 	MarkUnanswered = "unanswered"
-	// MarkLastStream: after this moment the replica To still got something from its master.
+	// MarkLastStream is a time after which replica To still received data from its master.
 	MarkLastStream = "last-stream"
-	// MarkLinkLost and MarkFollows are of the link of the replica Of to the master To.
+	// MarkLinkLost and MarkFollows track the link from replica Of to master To.
 	MarkLinkLost = "link-lost"
 	MarkFollows  = "follows"
-	// MarkPromoted: a replica was seen as a master, with its master's stream up to Offset. It takes writes once
-	// Count replicas follow.
+	// MarkPromoted records that a replica became master at Offset. It accepts writes once Count
+	// replicas are connected.
 	MarkPromoted = "promoted"
-	// MarkDemoted: a master was seen as a replica of To.
+	// MarkDemoted records that a master became a replica of To.
 	MarkDemoted = "demoted"
-	// MarkAsked: an agent asked To for a failover: a sentinel, or in a cluster a replica.
+	// MarkAsked records an agent's failover request to To, a sentinel or a cluster replica.
 	MarkAsked = "asked"
-	// MarkPlanned: a verb asked for one, as Text says; a cluster held writes For so long at most. MarkHeld: the verb
-	// held them For so long, and Text says why some may be lost all the same.
+	// MarkPlanned records a switchover requested by the command in Text; a cluster paused writes
+	// for at most For. MarkHeld records a write pause of length For; Text explains any risk of lost
+	// writes.
 	MarkPlanned = "planned"
 	MarkHeld    = "held"
-	// MarkSuspected, MarkFailed and MarkCleared are a cluster's flags on a master: fail?, fail, and neither any more.
+	// MarkSuspected, MarkFailed and MarkCleared record a cluster master's flags: fail?, fail, and
+	// neither.
 	MarkSuspected = "suspected"
 	MarkFailed    = "failed"
 	MarkCleared   = "cleared"
-	// MarkWaited: in a proxy Count commands waited, the longest For so long, and there were so many Errors.
+	// MarkWaited records that Count commands waited in a proxy, for up to For, with Errors
+	// failures.
 	MarkWaited = "waited"
-	// MarkDropped stands for Count marks that were too many.
+	// MarkDropped replaces Count marks that exceeded the limit.
 	MarkDropped = "dropped"
 )
 
-// BySentinel tells that the word is a sentinel's own.
+// BySentinel reports whether m is a Sentinel event.
 func (m Mark) BySentinel() bool {
 	return strings.HasPrefix(m.Word, "+") || strings.HasPrefix(m.Word, "-")
 }
 
-// Chatter tells that the event is there for its marks alone. Such events are bounded apart from the others.
+// Chatter reports whether e exists only to carry marks. Such events have a separate retention
+// limit.
 func (e Event) Chatter() bool { return e.Kind == EventSentinel || e.Kind == EventTrace }

@@ -13,7 +13,7 @@ import (
 // higher one, so that an old agent never acts on a goal that it half understands.
 const Format = 1
 
-// Topology says how the instances of a group work together.
+// Topology defines how the instances of a group work together.
 type Topology string
 
 // The topologies. Replication has no automatic failover.
@@ -23,10 +23,10 @@ const (
 	Cluster     Topology = "cluster"
 )
 
-// Topologies are the known ones, in the order in which help texts name them.
+// Topologies returns all topologies in the order used by help texts.
 func Topologies() []string { return []string{string(Sentinel), string(Replication), string(Cluster)} }
 
-// Engines are the servers that redfleet can run.
+// Engines returns the supported engine names.
 func Engines() []string { return []string{EngineRedis, EngineValkey} }
 
 // The engines' names as a spec writes them.
@@ -35,7 +35,7 @@ const (
 	EngineValkey = "valkey"
 )
 
-// Kind is the sort of process that an instance is.
+// Kind is an instance's process type.
 type Kind string
 
 // The kinds of instance.
@@ -44,9 +44,8 @@ const (
 	KindSentinel Kind = "sentinel"
 )
 
-// InstanceID names one instance on its node: kind, group and port, as in
-// "redis-sessions-6379". It is a file name, a systemd instance name and a path
-// element of a URL as it stands.
+// InstanceID identifies an instance on its node by kind, group and port, as in
+// "redis-sessions-6379". It needs no escaping in file names, systemd instance names or URL paths.
 type InstanceID string
 
 // NewInstanceID joins the three parts.
@@ -54,7 +53,7 @@ func NewInstanceID(kind Kind, group string, port int) InstanceID {
 	return InstanceID(string(kind) + "-" + group + "-" + strconv.Itoa(port))
 }
 
-// Parts takes the id apart again; false where it is none.
+// Parts splits id. ok is false if id is invalid.
 func (id InstanceID) Parts() (kind Kind, group string, port int, ok bool) {
 	first, rest, ok := strings.Cut(string(id), "-")
 	last := strings.LastIndexByte(rest, '-')
@@ -67,14 +66,14 @@ func (id InstanceID) Parts() (kind Kind, group string, port int, ok bool) {
 	return kind, group, port, err == nil && known && ValidName(group)
 }
 
-// Addr is where an instance is reached: the host that it announces (an address,
-// or a host name where the group announces names) and its port.
+// Addr is the host and port that an instance announces. Host is an IP address, or a name if the
+// group announces names.
 type Addr struct {
 	Host string `json:"host"`
 	Port int    `json:"port"`
 }
 
-// String gives host:port, with brackets around an IPv6 address.
+// String returns host:port, with brackets around an IPv6 address.
 func (a Addr) String() string {
 	if a == (Addr{}) {
 		return ""
@@ -103,9 +102,9 @@ func (a *Addr) UnmarshalText(b []byte) error {
 	return nil
 }
 
-// Host is the one form of an address or a host name, so that two spellings of one are
-// equal: FD00::0011 is fd00::11, ::ffff:10.0.0.11 is 10.0.0.11, N1.Example.com. is
-// n1.example.com. Whatever reads one, from people, Redis or Consul, gives it so.
+// Host returns the canonical form of an address or host name: FD00::0011 becomes fd00::11,
+// ::ffff:10.0.0.11 becomes 10.0.0.11, and N1.Example.com. becomes n1.example.com. Apply it to every
+// host read from users, Redis or Consul.
 func Host(text string) string {
 	if ip, err := netip.ParseAddr(text); err == nil {
 		return ip.Unmap().String()
@@ -120,7 +119,7 @@ var namePattern = regexp.MustCompile(`^[a-z0-9][a-z0-9-]*$`)
 
 const longestLabel = 63
 
-// ValidName tells whether s can name a fleet, a group or a node.
+// ValidName reports whether s can name a fleet, a group or a node.
 func ValidName(s string) bool {
 	return len(s) <= longestLabel && namePattern.MatchString(s) && s[len(s)-1] != '-'
 }

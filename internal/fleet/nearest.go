@@ -5,12 +5,9 @@ import "strings"
 // longestSuggested limits the words that are compared by edit distance, which takes quadratic time. Names have at most 63 letters.
 const longestSuggested = 64
 
-// Nearest finds the known word that somebody who wrote word most likely meant.
-// Case and the difference between "-" and "_" do not count. It answers false
-// when nothing is near enough to be worth naming: more than one slip per three
-// letters, and no single known word that is the beginning of word or begins
-// with it. Of equally near words the first in known wins, so a caller with a
-// map sorts its keys first.
+// Nearest returns the known word that word most likely misspells, ignoring case and treating "_" as
+// "-". It allows one edit per three letters, and falls back to a unique prefix match. Ties go to
+// the first word in known, so callers must sort map keys.
 func Nearest(word string, known []string) (string, bool) {
 	w := foldName(word)
 	best, bestDistance := "", len(w)/3+1
@@ -28,8 +25,8 @@ func Nearest(word string, known []string) (string, bool) {
 	return onlyWithPrefix(w, known)
 }
 
-// onlyWithPrefix finds the word that was cut short or drawn out ("warning" for
-// "warn"), when it can be one only.
+// onlyWithPrefix returns the known word that is a prefix or extension of w ("warn" for "warning"),
+// if there is exactly one.
 func onlyWithPrefix(w string, known []string) (string, bool) {
 	found := ""
 	for _, k := range known {

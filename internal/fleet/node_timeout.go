@@ -1,6 +1,7 @@
 package fleet
 
-// WithNodeTimeout is a cluster's record with the node timeout of a spec, which changes as its directives do.
+// WithNodeTimeout returns g with the spec's cluster node timeout, which is changed like a
+// directive.
 func (g Group) WithNodeTimeout(spec GroupSpec) Group {
 	if g.Cluster != nil && spec.Topology == Cluster {
 		g.Cluster = g.Cluster.Clone()

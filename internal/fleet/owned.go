@@ -2,17 +2,15 @@ package fleet
 
 import "strings"
 
-// ownedDirective is a directive of redis.conf that redfleet writes itself.
-// Where name ends in "*" it stands for all that begin so.
+// ownedDirective is a redis.conf directive that redfleet manages. A trailing "*" in name matches
+// any suffix.
 type ownedDirective struct {
 	name string
-	// instead says what an operator can do, as a clause after "redfleet sets
-	// this itself;", or begins with notOffered.
+	// instead is the advice that OwnedMessage appends. It may begin with notOffered.
 	instead string
 }
 
-// notOffered begins the reason for a directive that redfleet neither sets nor lets
-// anybody set.
+// notOffered prefixes the advice for a directive that is unsupported rather than managed.
 const notOffered = "not offered: "
 
 const (
@@ -42,8 +40,8 @@ const (
 	insteadSentinel  = "set the keys of [group.sentinel] instead"
 )
 
-// ownedDirectives is the one list of what a spec may not set in [group.config].
-// Names of Redis 6.2 to 8 and Valkey 8 to 9, old aliases among them.
+// ownedDirectives returns the directives that [group.config] may not set, with all aliases in Redis
+// 6.2 to 8 and Valkey 8 to 9.
 func ownedDirectives() []ownedDirective {
 	return []ownedDirective{
 		{"port", insteadPort},
@@ -95,8 +93,8 @@ func ownedDirectives() []ownedDirective {
 	}
 }
 
-// OwnedDirective tells whether redfleet sets a directive of redis.conf itself,
-// so that a spec may not, and what to do instead, as a clause for OwnedMessage. Case does not count, as in Redis.
+// OwnedDirective reports whether redfleet manages a directive, which a spec then may not set, and
+// returns the advice for OwnedMessage. Case is ignored, as in Redis.
 func OwnedDirective(name string) (useInstead string, owned bool) {
 	name = strings.ToLower(name)
 	for _, d := range ownedDirectives() {
@@ -108,8 +106,7 @@ func OwnedDirective(name string) (useInstead string, owned bool) {
 	return "", false
 }
 
-// OwnedDirectives lists the owned names; one that ends in "*" stands for all
-// that begin so.
+// OwnedDirectives returns the managed names. A trailing "*" matches any suffix.
 func OwnedDirectives() []string {
 	list := ownedDirectives()
 	names := make([]string, len(list))
@@ -119,7 +116,7 @@ func OwnedDirectives() []string {
 	return names
 }
 
-// OwnedMessage is what an operator is told who set an owned directive.
+// OwnedMessage returns the error message for a spec that sets a managed directive.
 func OwnedMessage(name, useInstead string) string {
 	if strings.HasPrefix(useInstead, notOffered) {
 		return name + " is " + useInstead

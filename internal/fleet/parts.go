@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Parts are the groups of a world, each with what the records say of it alone.
+// Parts is a World indexed by group.
 type Parts struct {
 	w        World
 	specs    map[string]GroupSpec
@@ -13,8 +13,7 @@ type Parts struct {
 	services map[string][]ServiceEntry
 }
 
-// Parts goes over the records once. Whoever then looks at each group in turn goes over a
-// few records for each, and not over those of the whole fleet.
+// Parts indexes the records in one pass, so that per-group work need not scan the whole fleet.
 func (w World) Parts() Parts {
 	p := Parts{w: w, specs: map[string]GroupSpec{}, nodes: map[string]map[string]bool{}}
 	add := func(group string, nodes ...string) {
@@ -59,8 +58,8 @@ func (w World) Parts() Parts {
 	return p
 }
 
-// Of is the world with one group alone, and with the nodes that have to do with it. What
-// belongs to no group is as in the whole. One that is to be adopted may run on any node.
+// Of returns the World restricted to one group and its nodes, with fleet-wide fields unchanged. A
+// group awaiting adoption may run on any node and gets the full World.
 func (p Parts) Of(group string) World {
 	w := p.w
 	if _, recorded := w.Groups[group]; !recorded && w.Spec != nil {
@@ -94,16 +93,16 @@ func (p Parts) Of(group string) World {
 	return w
 }
 
-// Nodes are those that have to do with a group, by name.
+// Nodes returns the sorted nodes associated with a group.
 func (p Parts) Nodes(group string) []string { return slices.Sorted(maps.Keys(p.nodes[group])) }
 
-// Named: the spec has a group of that name.
+// Named reports whether the spec contains the group.
 func (p Parts) Named(group string) bool {
 	_, ok := p.specs[group]
 	return ok
 }
 
-// SameNames: two lists have the same names, which an operator may write in any order.
+// SameNames reports whether a and b contain the same names in any order.
 func SameNames(a, b []string) bool {
 	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }

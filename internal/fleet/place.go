@@ -1,13 +1,13 @@
 package fleet
 
-// Placement asks for a group's nodes by label and count. It stands in a spec's file alone: `plan` and `apply`
-// put names in its place, and Consul gets those.
+// Placement selects a group's nodes by label and count. It occurs only in spec files; `plan` and
+// `apply` resolve it to node names before the spec reaches Consul.
 type Placement struct {
 	Count  int               `toml:"count,omitzero"`
 	Labels map[string]string `toml:"labels,omitempty"`
 }
 
-// Choice says why a node has a placed group's server, or has it no more.
+// Choice explains why placement keeps, adds or removes a node.
 type Choice struct {
 	Group string `json:"group"`
 	Node  string `json:"node"`
@@ -17,7 +17,7 @@ type Choice struct {
 	Reason string `json:"reason"`
 }
 
-// What a node does by a Choice.
+// Values of Choice.Does.
 const (
 	Stays = "stays"
 	Comes = "comes"

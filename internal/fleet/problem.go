@@ -2,18 +2,18 @@ package fleet
 
 import "strconv"
 
-// Problem is one thing that is wrong with a spec, or worth a warning.
+// Problem is an error or warning about a spec.
 type Problem struct {
-	// Path is where it is, as in "group[1].sentinel.quorum"; the index counts
-	// from 0. Empty when it is the whole file.
+	// Path locates the problem, as in "group[1].sentinel.quorum", with zero-based indexes. It is
+	// empty for the whole file.
 	Path string `json:"path"`
-	// Line is the line in the file, from 1; 0 where there is no file.
+	// Line is the 1-based line number, or 0 without a file.
 	Line int `json:"line,omitempty"`
-	// Message says what was found, why it stops, and what to do.
+	// Message states what is wrong, why, and how to fix it.
 	Message string `json:"message"`
 }
 
-// String is the problem on one line.
+// String formats the problem on one line.
 func (p Problem) String() string {
 	s := p.Message
 	if p.Path != "" {

@@ -2,21 +2,22 @@ package fleet
 
 import "time"
 
-// The ports of a proxy, where its file names no others.
+// The default ports of a proxy.
 const (
-	// ProxyOffset and ProxyReadOffset are added to a group's port: on a node of the fleet that one is the server's.
+	// ProxyOffset and ProxyReadOffset are added to the group's port, which the server occupies on a
+	// fleet node.
 	ProxyOffset     = 1000
 	ProxyReadOffset = 2000
-	// ProxyHTTPPort answers /ready and /metrics.
+	// ProxyHTTPPort serves /ready and /metrics.
 	ProxyHTTPPort = 6481
 )
 
-// ProxyService is the name under which all proxies of a fleet stand in Consul's catalog. A proxy has two entries
-// for each group, of which one has the group's name as its tag, and the other that name with "-read".
+// ProxyService returns the Consul service name of a fleet's proxies. Each proxy has two entries per
+// group, tagged "<group>" and "<group>-read".
 func ProxyService(fleet string) string { return fleet + "-proxy" }
 
-// Route is all that a proxy has to know of a group in order to find its master: whom to ask. It names no
-// master and no password. The lease holder alone writes it, once the group has served.
+// Route lists the instances that a proxy queries to find a group's master. It contains neither the
+// master nor the group password. Only the leader writes it, once the group has served.
 type Route struct {
 	Format   int      `json:"format"`
 	Group    string   `json:"group"`
@@ -25,18 +26,22 @@ type Route struct {
 	// Service and Port are the group's own.
 	Service string `json:"service"`
 	Port    int    `json:"port"`
-	// Servers are all of the group, in a cluster those of all shards. Alias is there the host name that one announces.
+	// Servers lists all servers, across all shards in a cluster. There, Alias is the announced host
+	// name.
 	Servers []Member `json:"servers"`
-	// Sentinels are those that vote now, of which most have to name a master. Without any, the servers' own word counts.
+	// Sentinels lists the voting sentinels, a majority of which must agree on the master. If it is
+	// empty, the servers' reported roles are used.
 	Sentinels  []Member `json:"sentinels,omitempty"`
 	MasterName string   `json:"master_name,omitempty"`
-	// Open: the sentinels ask for no password.
+	// Open is set if the sentinels require no password.
 	Open bool `json:"open,omitempty"`
 	// TLS is how servers and sentinels are reached.
 	TLS Way `json:"tls,omitzero"`
-	// Certificates are those of its secret, with no key but the issuer's, which is sealed for the group's proxies.
+	// Certificates is copied from the secret. It has only the issuer's key, encrypted for the
+	// group's proxies.
 	Certificates *Certificates `json:"certificates,omitempty"`
-	// OwnUsers: the group has ForProxy. Logins are its passwords, the newest first, sealed as the issuer is.
+	// OwnUsers is set if the group has ForProxy. Logins holds its passwords, newest first,
+	// encrypted like the issuer's key.
 	OwnUsers bool     `json:"own_users,omitempty"`
 	Logins   []string `json:"logins,omitempty"`
 	// NoOwnUsers is set if the group has named users and is not getting ForProxy.
@@ -47,42 +52,42 @@ type Route struct {
 	LimitsClients bool `json:"limits_clients,omitempty"`
 }
 
-// ProxyState is what a proxy says of itself.
+// ProxyState is a proxy's lifecycle state.
 type ProxyState string
 
 // The states of a proxy.
 const (
 	ProxyServing ProxyState = "serving"
-	// ProxyLeaving: it was told to end, and sends its clients to others.
+	// ProxyLeaving means that the proxy is shutting down and sending clients elsewhere.
 	ProxyLeaving ProxyState = "leaving"
 	ProxyStopped ProxyState = "stopped"
 )
 
-// ProxyReport is what a proxy tells of itself, each time that this changes. Its session holds the record.
+// ProxyReport is the state that a proxy publishes on every change. Its session holds the record.
 type ProxyReport struct {
 	Format  int        `json:"format"`
 	Name    string     `json:"name"`
 	Version string     `json:"version"`
 	State   ProxyState `json:"state"`
-	// Started is when its program began to run.
+	// Started is the process start time.
 	Started time.Time `json:"started"`
-	// Machine is its host name, which tells two at 127.0.0.1 apart.
+	// Machine is the host name, which distinguishes proxies on 127.0.0.1.
 	Machine string `json:"machine,omitempty"`
 	Reach
-	// Local: it serves its own machine alone, so no client is sent to it.
+	// Local is set if the proxy serves only its own host, so no client is sent to it.
 	Local bool `json:"local,omitempty"`
 	// Virtual is the address that it shares with other proxies.
 	Virtual string       `json:"virtual,omitempty"`
 	Groups  []ProxyGroup `json:"groups"`
 	// Keyless is set if it serves all groups, and has no key for those that are created later.
 	Keyless bool `json:"keyless,omitempty"`
-	// HoldsVirtual tells whether its machine has the address Virtual now. Older proxies leave it out.
+	// HoldsVirtual reports whether the host currently has Virtual. Older proxies omit it.
 	HoldsVirtual *bool `json:"holds_virtual,omitempty"`
 	// DeletedBinary is set if its binary was deleted or replaced after it started.
 	DeletedBinary bool `json:"deleted_binary,omitempty"`
 }
 
-// Reach is where clients find a proxy: from inside of its network, and from outside where that differs.
+// Reach holds a proxy's internal endpoints and, if different, its external ones.
 type Reach struct {
 	Address         string `json:"address"`
 	Hostname        string `json:"hostname,omitempty"`
@@ -90,16 +95,16 @@ type Reach struct {
 	OutsideHostname string `json:"outside_hostname,omitempty"`
 }
 
-// Leading is how a proxy serves one group.
+// Leading is a proxy's routing status for one group.
 type Leading string
 
-// The ways in which it does.
+// The routing statuses.
 const (
-	// Leads: commands go to the group's masters.
+	// Leads means that commands are routed to the masters.
 	Leads Leading = "leads"
-	// Idle: the servers answer, and no client has logged in yet. A proxy learns the password from its first client.
+	// Idle means that the servers respond but no client has logged in to supply the password yet.
 	Idle Leading = "idle"
-	// Astray: it has no master to lead to, or cannot listen.
+	// Astray means that the proxy has no master or cannot listen.
 	Astray Leading = "astray"
 )
 
@@ -109,10 +114,10 @@ type ProxyGroup struct {
 	Port     int     `json:"port"`
 	ReadPort int     `json:"read_port"`
 	State    Leading `json:"state"`
-	// Masters are those that it leads to: one, or one for each shard. Why says what makes it Astray.
+	// Masters lists the routing targets, one per shard. Why is the reason for Astray.
 	Masters []Addr `json:"masters,omitempty"`
 	Why     string `json:"why,omitempty"`
-	// Keys are the public halves of the fleet's keys from which its own for this group was made; none where it has none.
+	// Keys lists the public fleet keys from which the proxy's keys for this group were derived.
 	Keys []string `json:"keys,omitempty"`
 	// PasswordFile is set if it has the group password from a file.
 	PasswordFile bool `json:"password_file,omitempty"`

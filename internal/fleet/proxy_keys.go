@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// KeylessProxies says which of the proxies that run could not open the routes of such groups, where the fleet's key has this
-// public half; empty where all could.
+// KeylessProxies returns a message naming the running proxies that could not decrypt the selected
+// groups' routes under the public fleet key recipient, or "".
 func (w World) KeylessProxies(recipient string, such func(ProxyGroup) bool) string {
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(w.Proxies)), func(name string) bool {
 		p := w.Proxies[name]

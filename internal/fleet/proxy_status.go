@@ -1,9 +1,9 @@
 package fleet
 
-// ProxyRecord is a proxy's report with what Consul knows about it.
+// ProxyRecord is a proxy's report with its Consul metadata.
 type ProxyRecord struct {
 	Report ProxyReport
-	// Alive: its session still holds the record.
+	// Alive is set while the proxy's session holds the record.
 	Alive bool
 	// Problem is set when the record could not be read; Report is then empty.
 	Problem string
@@ -15,15 +15,17 @@ const ProxyGone ProxyState = "gone"
 // ProxyStatus is one proxy of a group in an assessment.
 type ProxyStatus struct {
 	Name string `json:"name"`
-	// Address takes writes, and ReadAddress reads from replicas; both are empty while it has no route of the group.
+	// Address accepts writes, and ReadAddress reads from replicas. Both are empty while the proxy
+	// has no route.
 	Address     Addr `json:"address"`
 	ReadAddress Addr `json:"read_address"`
-	// State is a Leading of one that serves, else a ProxyState.
+	// State is a Leading value if the proxy is serving, and otherwise a ProxyState.
 	State string `json:"state"`
-	// OK: a client that connects there comes to the master that the records name. Why says why not, or why that is uncertain.
+	// OK is set if the proxy routes to the master in the records. Why explains a failure or an
+	// uncertainty.
 	OK  bool   `json:"ok"`
 	Why string `json:"why,omitempty"`
-	// Masters are those that a living one leads to.
+	// Masters lists a live proxy's routing targets.
 	Masters []Addr `json:"masters,omitempty"`
 	Local   bool   `json:"local,omitempty"`
 	Virtual string `json:"virtual,omitempty"`

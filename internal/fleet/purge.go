@@ -6,19 +6,19 @@ import (
 	"time"
 )
 
-// Purge has an agent delete what a group that was removed left in its data_dir. An operator said so by name
-// (promise data-wins).
+// Purge orders an agent to delete a removed group's files from data_dir. An operator must have
+// named the group (promise data-wins).
 type Purge struct {
 	Group   string `json:"group"`
 	Request string `json:"request"`
-	// Until is when it ends, so that a goal that lay on a disk or in a snapshot deletes nothing that came later.
+	// Until is the expiry, so that an old goal from disk or a snapshot cannot delete newer data.
 	Until time.Time `json:"until"`
 }
 
-// PurgeWithin is how long the agents have for it.
+// PurgeWithin is how long a Purge is valid.
 const PurgeWithin = 2 * time.Minute
 
-// Has tells whether the spec, a record or a goal has a group.
+// Has reports whether the group is in the spec, a group record or a goal.
 func (w World) Has(group string) bool {
 	if _, recorded := w.Groups[group]; recorded {
 		return true
@@ -36,7 +36,7 @@ func (w World) Has(group string) bool {
 	return false
 }
 
-// Left are the nodes that last told of data of a group in a folder which belongs to none, by name.
+// Left returns the sorted nodes that report the group's data in an unowned directory.
 func (w World) Left(group string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(w.Reports)), func(node string) bool {
 		return !slices.ContainsFunc(w.Reports[node].Report.Instances, func(i InstanceReport) bool {

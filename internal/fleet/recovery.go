@@ -1,21 +1,18 @@
 package fleet
 
-// Recovery is what an agent keeps on its disk, offered to a Consul that has lost
-// its records (hazard K5), so that an operator can have them rebuilt. The agent
-// writes it only while Consul says that there is no control record, or lacks its goal.
+// Recovery is an agent's on-disk state, offered so that lost Consul records can be rebuilt (hazard
+// K5). The agent writes it only while Consul lacks the control record or the agent's goal.
 type Recovery struct {
 	Format int    `json:"format"`
 	Node   string `json:"node"`
-	// Agent, FleetID and Epoch are those of the agent's disk: who it is, whose it
-	// is, and the highest goal epoch that it accepted.
+	// Agent, FleetID and Epoch are the stored agent ID, fleet ID and highest accepted goal epoch.
 	Agent   string `json:"agent"`
 	FleetID string `json:"fleet_id"`
 	Epoch   uint64 `json:"epoch"`
 	// Goal is the last goal that it accepted.
 	Goal Goal `json:"goal"`
-	// Secrets are the passwords of the goal's groups as they were in Consul: sealed
-	// with the fleet's key (promise secrets-stay-secret). A group whose secret the
-	// agent lost is not among them.
+	// Secrets holds the secrets of the goal's groups, still encrypted with the fleet key (promise
+	// secrets-stay-secret). Secrets that the agent lost are omitted.
 	Secrets []Secret `json:"secrets,omitempty"`
 	// Diverged is set if Consul has a control record, but its goal for the node omits Goal. The coordinator merges such an offer.
 	Diverged bool `json:"diverged,omitempty"`

@@ -2,7 +2,7 @@ package fleet
 
 import "slices"
 
-// Moved are the nodes that both goals have in the group, and at different addresses.
+// Moved returns the group's nodes whose address differs between before and g.
 func (g *InstanceGoal) Moved(before *InstanceGoal) (nodes []string) {
 	was := slices.Concat(before.Servers, before.Sentinels)
 	for _, m := range slices.Concat(g.Servers, g.Sentinels) {

@@ -2,54 +2,52 @@ package fleet
 
 import "time"
 
-// Report is what one agent saw: facts only. With one group it stays under 4 KiB. It is written
-// when something in it changes, or as a sign of life every 90 s.
+// Report holds the facts that one agent observed, under 4 KiB with one group. It is written on
+// every change, and every 90 s as a heartbeat.
 type Report struct {
 	Format int    `json:"format"`
 	Node   string `json:"node"`
-	// Agent is the id of the agent's state folder's owner, made at first start;
-	// Boot is made anew at each start of the agent. Two agents under one name
-	// are found out by them (hazard M4).
+	// Agent is generated at first start and kept in the state directory. Boot is generated at every
+	// start. Together they detect two agents with one name (hazard M4).
 	Agent     string `json:"agent"`
 	Boot      string `json:"boot"`
 	MachineID string `json:"machine_id,omitempty"`
 	Address   string `json:"address"`
 	Hostname  string `json:"hostname,omitempty"`
-	// HTTP is host:port at which the agent answers Consul; nothing else can listen there.
+	// HTTP is the host:port on which the agent serves Consul's checks. No instance can use it.
 	HTTP string `json:"http,omitempty"`
 	// At is the node's wall clock when the report was made.
 	At time.Time `json:"at"`
-	// News is the number of the agent's newest news, in which it told that the report changed;
-	// 0 where it tells none.
+	// News is the number of the agent's latest change marker (Keys.News), or 0 if it writes none.
 	News int64 `json:"news,omitempty"`
 	// FleetID is the identity on the node's disk; empty before the first goal.
 	FleetID string `json:"fleet_id,omitempty"`
 	// Epoch is the highest goal epoch that the node ever accepted.
 	Epoch uint64 `json:"epoch"`
-	// Problem says why the node does not follow its goal; empty when it does.
+	// Problem is the reason why the node does not follow its goal, if any.
 	Problem string `json:"problem,omitempty"`
 	Zone    string `json:"zone,omitempty"`
-	// Cores and Memory, in bytes, are the machine's. An agent that cannot run a cluster names neither.
+	// Cores and Memory (in bytes) describe the host. Agents without cluster support omit both.
 	Cores  int   `json:"cores,omitempty"`
 	Memory int64 `json:"memory,omitempty"`
-	// KnowsTLS: the agent is of a release that has TLS and users.
+	// KnowsTLS is set if the agent supports TLS and users.
 	KnowsTLS bool `json:"knows_tls,omitempty"`
-	// Labels are those of the agent's own file.
+	// Labels come from the agent's configuration file.
 	Labels map[string]string `json:"labels,omitempty"`
 	// Priority breaks ties in the election: lower first, as in Redis.
 	Priority  int              `json:"priority,omitempty"`
 	Engines   []EngineReport   `json:"engines,omitempty"`
 	Instances []InstanceReport `json:"instances,omitempty"`
-	// Beside are the engines that lie beside the machine's own, the newest first.
+	// Beside lists the engines in the engines directory, newest first.
 	Beside []EngineReport `json:"beside,omitempty"`
-	// Foreign are servers and sentinels of the distribution's units, for `redfleet
-	// adopt`; those that were adopted are in Instances.
+	// Foreign lists unmanaged servers and sentinels, for `redfleet adopt`. Adopted ones are in
+	// Instances.
 	Foreign []Foreign `json:"foreign,omitempty"`
-	// Keys are the public halves of the fleet's keys that the agent holds; one that cannot rotate names none.
+	// Keys lists the agent's fleet keys by public key. Agents without rotation support omit it.
 	Keys []string `json:"keys,omitempty"`
-	// OwnKey: it has not these, but the machine's own keys that were made from them.
+	// OwnKey is set if the agent has only node keys derived from Keys.
 	OwnKey bool `json:"own_key,omitempty"`
-	// Newer is a sealed secret on the node's disk that is newer than its goal says.
+	// Newer is an encrypted secret on disk that is newer than the goal's version.
 	Newer *Secret `json:"newer,omitempty"`
 	// DeletedBinary lists the node's daemons, by unit, whose binary was deleted or replaced after they started.
 	DeletedBinary []string `json:"deleted_binary,omitempty"`
@@ -71,37 +69,37 @@ type InstanceReport struct {
 	Kind    Kind       `json:"kind"`
 	Addr    Addr       `json:"addr"`
 	State   State      `json:"state"`
-	// Reason says why the state is not the assigned one.
+	// Reason explains why State differs from the assigned state.
 	Reason string     `json:"reason,omitempty"`
 	Unit   UnitStatus `json:"unit"`
-	// TLS is there once its group has had some.
+	// TLS is set once the group has used TLS.
 	TLS TLSReport `json:"tls,omitzero"`
-	// Renumbers: it still goes by addresses from before its goal.
+	// Renumbers is set while the instance still uses addresses from an earlier goal.
 	Renumbers bool `json:"renumbers,omitempty"`
-	// Stranger: Addr is not this machine's any more, and a server that asks for no password is there.
+	// Stranger is set if Addr no longer belongs to this node and a server without a password
+	// responds there.
 	Stranger bool `json:"stranger,omitempty"`
-	// ByHand are the first few settings that somebody changed, with their values.
+	// ByHand lists the first few manually changed settings.
 	ByHand []Drifted `json:"by_hand,omitempty"`
-	// Under is the unit that runs an adopted instance until it has moved; Moved,
-	// that it runs as redfleet's since.
+	// Under is an adopted instance's original unit. Moved is set once it runs under redfleet's.
 	Under         string          `json:"under,omitempty"`
 	Moved         bool            `json:"moved,omitempty"`
 	SecretVersion int             `json:"secret_version,omitempty"`
 	Dataset       *Dataset        `json:"dataset,omitempty"`
 	Redis         *RedisReport    `json:"redis,omitempty"`
 	Sentinel      *SentinelReport `json:"sentinel,omitempty"`
-	// Shared is what the shared sentinel beside this one says of the group; nil where none answers.
+	// Shared is the view of the shared sentinel on this node, or nil if none responds.
 	Shared *SentinelReport `json:"shared,omitempty"`
-	// Site is there where its goal has one.
+	// Site is set if the goal has a Site.
 	Site *SiteReport `json:"site,omitempty"`
 	// Former is set for a directory that an instance of a removed cluster has left.
 	Former *FormerInstance `json:"former,omitempty"`
-	// Retired: its node left the group, and its unit is stopped and will not be
-	// started by anything but a later goal.
+	// Retired is set if the node left the group and the unit is stopped. Only a later goal can
+	// start it.
 	Retired bool `json:"retired,omitempty"`
-	// Certificate is there for one that runs and speaks TLS.
+	// Certificate is set for a running instance with TLS.
 	Certificate *CertificateReport `json:"certificate,omitempty"`
-	// Users is there where its group has some, or is to get some.
+	// Users is set if the group has or is getting users.
 	Users *UsersReport `json:"users,omitempty"`
 	// FailedLogins are some hosts that failed to log in since a rotation.
 	FailedLogins []string `json:"failed_logins,omitempty"`
@@ -115,8 +113,8 @@ type Failure struct {
 	Error  string `json:"error"`
 }
 
-// Unfit begins the reason of an instance that is not installed, since its machine failed the
-// preflight, also in the reports of the first release.
+// Unfit prefixes the Reason of an instance that was not installed because preflight failed. Version
+// 0.1.0 reports the same text.
 const Unfit = "preflight found errors"
 
 // FormerInstance is what an instance of a removed cluster was, according to its last nodes.conf.
@@ -131,15 +129,15 @@ type FormerInstance struct {
 
 // Dataset is the data of a redis instance, running or as files.
 type Dataset struct {
-	// Present: there is data: a key in memory, or a file that holds some.
+	// Present is set if there is a key in memory or a file with data.
 	Present bool `json:"present"`
 	// ReplID is the replication id, 40 hex digits; empty when it cannot be read.
 	ReplID string `json:"replid,omitempty"`
-	// Offset is the replication offset at which the data stands; 0 if unknown.
+	// Offset is the data's replication offset; 0 if unknown.
 	Offset int64 `json:"offset,omitempty"`
 	// Newest is the time of the newest data file.
 	Newest time.Time `json:"newest,omitzero"`
-	// Memory is what the server had in use that wrote the data files; 0 where they do not tell.
+	// Memory is the memory use of the server that wrote the data files; 0 if unknown.
 	Memory int64 `json:"memory,omitempty"`
 }
 
@@ -162,7 +160,7 @@ type RedisReport struct {
 	// Link is "up" when a replica's link to its master is connected and synced,
 	// else "down"; empty on a master.
 	Link string `json:"link,omitempty"`
-	// LacksKeys: a replica stands where its master does, and holds less than half of its keys.
+	// LacksKeys is set if a replica is at its master's offset but has fewer than half of its keys.
 	LacksKeys bool `json:"lacks_keys,omitempty"`
 	// Replicas are the replicas that a master sees online.
 	Replicas []Addr `json:"replicas,omitempty"`
@@ -170,57 +168,54 @@ type RedisReport struct {
 	// power of two and left out below 64 KiB, so that a report does not change
 	// with each write.
 	Behind map[string]int64 `json:"behind,omitempty"`
-	// ReplicaPriority as CONFIG GET gives it.
+	// ReplicaPriority is the live replica-priority.
 	ReplicaPriority int `json:"replica_priority"`
 	// ReadOnly is replica-read-only.
 	ReadOnly bool `json:"read_only"`
-	// Loading: the dataset is being loaded.
+	// Loading is set while the dataset is being loaded.
 	Loading bool `json:"loading,omitempty"`
-	// Ending: it was told to end, takes no more writes, and waits for its replicas.
+	// Ending is set during shutdown, while the server blocks writes and waits for its replicas.
 	Ending bool `json:"ending,omitempty"`
-	// MinReplicas is how many good replicas a master wants before it takes a write
-	// (min-replicas-to-write), GoodReplicas how many it has; both 0 where it takes
-	// writes alone.
+	// MinReplicas is min-replicas-to-write, and GoodReplicas the number of replicas that qualify.
+	// Both are 0 if the setting is off.
 	MinReplicas  int `json:"min_replicas,omitempty"`
 	GoodReplicas int `json:"good_replicas,omitempty"`
-	// AOFError: the last append to the AOF failed; SaveError: the last background
-	// save did. While that lasts a master refuses writes (MISCONF) and no server
-	// ends on SIGTERM (hazard D2).
+	// AOFError and SaveError are set if the last AOF write or background save failed. A master then
+	// rejects writes (MISCONF), and no server exits on SIGTERM (hazard D2).
 	AOFError  bool `json:"aof_error,omitempty"`
 	SaveError bool `json:"save_error,omitempty"`
-	// SaveStops: while SaveError lasts it refuses writes as a master. Agents before this
-	// field leave it out.
+	// SaveStops is set if SaveError blocks writes on this server as master. Older agents omit it.
 	SaveStops bool `json:"save_stops,omitempty"`
-	// Full is there while a master refuses writes for want of memory (OOM).
+	// Full is set while a master rejects writes with OOM.
 	Full *FullMemory `json:"full,omitempty"`
-	// NoClients: a master's maxclients is reached, and it turns new clients away.
+	// NoClients is set while a master rejects connections at maxclients.
 	NoClients bool `json:"no_clients,omitempty"`
 	// Barred are the ACL rules that keep a master's clients from writing (NOPERM).
 	Barred string `json:"barred,omitempty"`
 	// RewriteError is the reply of the last CONFIG REWRITE when it was not OK (S15).
 	RewriteError string `json:"rewrite_error,omitempty"`
-	// PasswordOK and MasterAuthOK: requirepass and masterauth are the group's.
+	// PasswordOK and MasterAuthOK report whether requirepass and masterauth match the group's
+	// secret.
 	PasswordOK   bool `json:"password_ok"`
 	MasterAuthOK bool `json:"masterauth_ok"`
 	// Peers are the authenticated probes with this node's own masterauth.
 	Peers []PeerProbe `json:"peers,omitempty"`
-	// ProbeSeen is the value of ProbeKey that this instance shows; WriteRefused
-	// that a write to this replica was refused. Only while forming.
+	// ProbeSeen is this instance's value of ProbeKey. WriteRefused is set if this replica rejected
+	// a write. Both are for bootstrap only.
 	ProbeSeen    string `json:"probe_seen,omitempty"`
 	WriteRefused bool   `json:"write_refused,omitempty"`
-	// Cluster is there for an instance of one.
+	// Cluster is set for a cluster instance.
 	Cluster *ClusterReport `json:"cluster,omitempty"`
-	// Vitals are there while the goal says Measure, from a few seconds after the server answers.
+	// Vitals is set while the goal has Measure, starting a few seconds after the server responds.
 	Vitals *Vitals `json:"vitals,omitempty"`
 	// Drift are owned directives whose live value is not the rendered one.
 	Drift []string `json:"drift,omitempty"`
-	// Settings is the last change of the group's directives that this server took, or
-	// refused for the reason in SettingsError.
+	// Settings is the last settings change that the server applied, or rejected with SettingsError.
 	Settings      int    `json:"settings,omitempty"`
 	SettingsError string `json:"settings_error,omitempty"`
 }
 
-// FullMemory is a memory at its limit, with nothing in it that may be evicted.
+// FullMemory describes a server at maxmemory with nothing to evict.
 type FullMemory struct {
 	// Limit is maxmemory, Backlog the replication backlog's part of it, in bytes.
 	Limit   int64 `json:"limit"`
@@ -229,8 +224,8 @@ type FullMemory struct {
 	Policy string `json:"policy"`
 }
 
-// NotReachable is in the error of a probe that got no answer, also in those of the first
-// release.
+// NotReachable appears in the error of a probe that got no response. Version 0.1.0 reports the same
+// text.
 const NotReachable = "not reachable"
 
 // PeerProbe is an AUTH and PING from one node to one peer.
@@ -247,14 +242,15 @@ type SentinelReport struct {
 	Restarted int `json:"restarted,omitempty"`
 	// Monitored are the master names that the sentinel watches.
 	Monitored []string `json:"monitored,omitempty"`
-	// Master is the address that SENTINEL GET-MASTER-ADDR-BY-NAME gives.
+	// Master is the reply to SENTINEL GET-MASTER-ADDR-BY-NAME.
 	Master Addr `json:"master,omitzero"`
 	// ConfigEpoch orders the sentinels' views: the higher one is newer.
 	ConfigEpoch uint64 `json:"config_epoch"`
 	// MasterFlags is the "flags" field of SENTINEL MASTER.
 	MasterFlags string `json:"master_flags,omitempty"`
 	Quorum      int    `json:"quorum,omitempty"`
-	// DownAfter is what it goes by; Change the goal's Change for which it was last given its settings.
+	// DownAfter is the live value. Change is the last InstanceGoal.Change whose settings were
+	// applied.
 	DownAfter Duration `json:"down_after,omitempty"`
 	Change    int      `json:"change,omitempty"`
 	// Drift are the other settings of the master that differ from the spec's, as "NAME VALUE", with
@@ -263,14 +259,14 @@ type SentinelReport struct {
 	// Replicas and Peers are the lists that the sentinel keeps.
 	Replicas []SeenInstance `json:"replicas,omitempty"`
 	Peers    []SeenInstance `json:"peers,omitempty"`
-	// CKQuorum is the error of SENTINEL CKQUORUM; empty when it said OK.
+	// CKQuorum is the error of SENTINEL CKQUORUM, if any.
 	CKQuorum string `json:"ckquorum,omitempty"`
-	// Authorised: usable sentinels, this one among them, at the last look.
+	// Usable is the number of usable sentinels at the last poll, including this one.
 	Usable int `json:"usable"`
-	// PasswordOK: the sentinel asks for the group's password.
+	// PasswordOK is set if the sentinel requires the group password.
 	PasswordOK bool `json:"password_ok"`
 	Tilt       bool `json:"tilt,omitempty"`
-	// Forgot is the last token with which it was told to forget.
+	// Forgot is the last Forget token that was applied.
 	Forgot string `json:"forgot,omitempty"`
 }
 
@@ -280,18 +276,18 @@ type SeenInstance struct {
 	ID   string `json:"id,omitempty"`
 	// Flags as the sentinel writes them: "slave,s_down,disconnected" …
 	Flags string `json:"flags"`
-	// Reached: it has answered a PING since this sentinel started (S21).
+	// Reached is set if the instance has answered a PING since this sentinel started (S21).
 	Reached bool `json:"reached"`
-	// Promotable: a replica that the sentinel could choose (S6).
+	// Promotable is set for a replica that the sentinel could select (S6).
 	Promotable bool `json:"promotable,omitempty"`
-	// SaysMaster: an entry among the replicas that says it is a master (S14).
+	// SaysMaster is set for a listed replica that reports the master role (S14).
 	SaysMaster bool `json:"says_master,omitempty"`
 	// Priority is a replica's slave-priority.
 	Priority int `json:"priority,omitempty"`
 }
 
-// TellsSettings: the agent reports which change of the settings a server took. One of the
-// first release does not, and reports no HTTP either.
+// TellsSettings reports whether the agent fills in RedisReport.Settings. Version 0.1.0 does not,
+// and is recognized by its empty HTTP.
 func (r *Report) TellsSettings() bool { return r.HTTP != "" }
 
 // Instance finds the report of one instance.

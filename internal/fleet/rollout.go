@@ -6,23 +6,23 @@ import (
 	"time"
 )
 
-// Rollout is how an operation of the kind RequestRollout goes about it.
+// Rollout holds the parameters of a RequestRollout.
 type Rollout struct {
-	// Again: each server is started anew, also one whose directives stay as they are.
+	// Again restarts every server, even if its directives are unchanged.
 	Again bool `json:"again,omitempty"`
-	// Soak is how long the canary has to be well before any other server is touched.
+	// Soak is how long the canary must stay healthy before the rollout continues.
 	Soak Duration `json:"soak"`
-	// Deadline is how long a group may wait for one thing: for its checks to hold, for a server to be
-	// in step again, or for its master to move.
+	// Deadline limits each wait in a group: for checks to pass, a server to sync, or the master to
+	// move.
 	Deadline Duration `json:"deadline"`
-	// MaxUnavailable is how many groups are worked on at once, MaxFailures how many of them may
-	// fail before all of it halts.
+	// MaxUnavailable is the number of groups processed concurrently. MaxFailures is how many may
+	// fail before the rollout halts.
 	MaxUnavailable int `json:"max_unavailable"`
 	MaxFailures    int `json:"max_failures"`
-	// SkipGates are those that an operator passes over.
+	// SkipGates lists the gates that an operator disabled.
 	SkipGates []Gate `json:"skip_gates,omitempty"`
-	// MastersTogether, where it is above 0, has the masters switch only when all replicas of all groups
-	// are done: in one window of that length, which is announced Notice before it opens.
+	// MastersTogether, if positive, defers all switchovers until the replicas of all groups are
+	// done. They then run in one window of this length, announced Notice in advance.
 	MastersTogether Duration `json:"masters_together,omitempty"`
 	Notice          Duration `json:"notice,omitempty"`
 }
@@ -31,48 +31,50 @@ type Rollout struct {
 // one transaction.
 const MostUnavailable = 25
 
-// Canary is the first server that a rollout has started anew.
+// Canary is the first server that a rollout restarted.
 type Canary struct {
 	Group string `json:"group"`
 	Node  string `json:"node"`
-	// Invocation is that start: another one means that it has ended since.
+	// Invocation identifies that start. A different value means that the server has exited since.
 	Invocation string `json:"invocation"`
-	// Worse is since when it has not been as before; zero while it is.
+	// Worse is when the server began to perform worse than before, or zero.
 	Worse time.Time `json:"worse,omitzero"`
 }
 
-// Rolling is how far a rollout has come in one group.
+// Rolling is a rollout's progress in one group.
 type Rolling struct {
-	// Again is the rollout's.
+	// Again is a copy of Rollout.Again.
 	Again bool `json:"again,omitempty"`
-	// Given are the nodes whose turn has come, Awaited those of them that were not seen well since.
+	// Given lists the nodes that have received the change, and Awaited those not yet seen healthy
+	// since.
 	Given   []string `json:"given,omitempty"`
 	Awaited []string `json:"awaited,omitempty"`
-	// AtOnce: the awaited ones had no turn. They need no start, or an earlier rollout left them ill.
+	// AtOnce is set if the awaited nodes got the change out of turn, because they need no restart
+	// or an earlier rollout left them unhealthy.
 	AtOnce bool `json:"at_once,omitempty"`
-	// Tried are the nodes that have the directives of an earlier rollout, which did not end. Those may be
-	// what closes a gate there.
+	// Tried lists the nodes with directives from an unfinished earlier rollout, which may be why a
+	// gate fails there.
 	Tried []string `json:"tried,omitempty"`
-	// Before is how the server that had the last turn did until then, Master how the master did before
-	// the first turn.
+	// Before is the baseline of the most recently changed server. Master is the master's baseline
+	// from before the first change.
 	Before Pace  `json:"before,omitzero"`
 	Master *Pace `json:"master,omitempty"`
-	// Parked: one server is left, which is or was the master, and nothing is done in the group for now.
+	// Parked is set while the group is idle with only the current or former master left.
 	Parked bool `json:"parked,omitempty"`
-	// Move is the last failover that was asked for.
+	// Move is the last requested switchover.
 	Move string `json:"move,omitempty"`
-	// Since is when the group began to wait for what comes next, by the coordinator's clock.
+	// Since is when the current wait began, by the coordinator's clock.
 	Since time.Time `json:"since"`
 }
 
-// EndsAtStart begins the reason of an instance whose starts end before it serves.
+// EndsAtStart prefixes the Reason of an instance that keeps exiting during startup.
 const EndsAtStart = "it ends at each start"
 
-// Alike: the same directives in the same words.
+// Alike reports whether d and other are textually equal.
 func (d Directives) Alike(other Directives) bool { return maps.EqualFunc(d, other, slices.Equal) }
 
-// Measures: a rollout is at work in the group, and goes by the vitals of its servers. One that is paused does too: its
-// deadline runs on, so it has no time to wait for new figures when it is resumed.
+// Measures reports whether a rollout needs the Vitals of the group's servers. A paused rollout does
+// too: its deadline keeps running, so it cannot wait for new measurements on resume.
 func (w World) Measures(rec Group) bool {
 	s := rec.Settings
 	if s == nil || s.Rolling == nil || s.Rolling.Parked {
@@ -82,7 +84,7 @@ func (w World) Measures(rec Group) bool {
 	return known && r.Phase != RequestDone && !r.Halted
 }
 
-// RolledOut: a rollout that is not done has the group.
+// RolledOut reports whether an unfinished rollout includes the group.
 func (w World) RolledOut(group string) bool {
 	for _, r := range w.Requests {
 		if r.Kind == RequestRollout && r.Phase != RequestDone && slices.Contains(r.Groups, group) {

@@ -4,48 +4,49 @@ import "slices"
 
 // The kinds of request that change secrets.
 const (
-	// RequestRotate gives one group another password, with two valid ones in between.
+	// RequestRotate changes a group password, accepting both old and new in between.
 	RequestRotate RequestKind = "rotate-password"
-	// RequestRekey seals all secrets for another key.
+	// RequestRekey re-encrypts all secrets for a new key.
 	RequestRekey RequestKind = "rotate-key"
-	// RequestMachineKeys seals the secrets of some nodes for their own keys, before they have these.
+	// RequestMachineKeys encrypts secrets for some nodes' own keys, before those keys are
+	// installed.
 	RequestMachineKeys RequestKind = "machine-keys"
 )
 
 // The phases of RequestRotate.
 const (
-	// RequestAccepting: the instances come to accept the new password beside the old one.
+	// RequestAccepting makes the instances accept both passwords.
 	RequestAccepting RequestPhase = "accepting"
-	// RequestSwitching: they come to show it to each other.
+	// RequestSwitching makes the instances use the new password with each other.
 	RequestSwitching RequestPhase = "switching"
-	// RequestGrace: clients move to it.
+	// RequestGrace waits for clients to switch.
 	RequestGrace RequestPhase = "grace"
-	// RequestClosing: the other one is taken away.
+	// RequestClosing removes the second password.
 	RequestClosing RequestPhase = "closing"
-	// RequestWatching: who fails to log in now is named.
+	// RequestWatching reports clients that fail to log in.
 	RequestWatching RequestPhase = "watching"
 )
 
-// Rotation is how a rotation was asked for. One with neither Sealed nor Back nor Recipient
-// brings an earlier one to its end.
+// Rotation holds the parameters of a rotation. Without Sealed, Back or Recipient, it completes an
+// earlier rotation.
 type Rotation struct {
-	// Sealed is the new password, until the group's secret has it.
+	// Sealed is the encrypted new password, until the group's secret has it.
 	Sealed string `json:"sealed,omitempty"`
-	// User is whose it is, in a RequestRotateUser.
+	// User is the user of a RequestRotateUser.
 	User string `json:"user,omitempty"`
-	// Back: the password from before the rotation is to be the group's again.
+	// Back rolls back to the previous password.
 	Back bool `json:"back,omitempty"`
-	// Grace is how long clients have to move.
+	// Grace is how long clients have to switch.
 	Grace Duration `json:"grace,omitempty"`
-	// Without are nodes that are not waited for while they are away.
+	// Without lists nodes to skip while they are offline.
 	Without []string `json:"without,omitempty"`
-	// Recipient is the public half of the key that RequestRekey seals for.
+	// Recipient is the public key that RequestRekey encrypts for.
 	Recipient string `json:"recipient,omitempty"`
 	// Machines are the nodes of RequestMachineKeys.
 	Machines []string `json:"machines,omitempty"`
 }
 
-// Rotates: it changes secrets and nothing else, so that it goes on beside all other operations.
+// Rotates reports whether r changes only secrets, and so can run alongside other operations.
 func (r Request) Rotates() bool {
 	if r.Kind == RequestCertify || r.Kind == RequestNewIssuer || r.Kind == RequestMachineKeys {
 		return true
@@ -53,7 +54,7 @@ func (r Request) Rotates() bool {
 	return r.Kind == RequestRotate || r.Kind == RequestRekey || r.Kind == RequestUsers || r.Kind == RequestRotateUser
 }
 
-// Rotates: a rotation that is not done has the group.
+// Rotates reports whether an unfinished rotation includes the group.
 func (w World) Rotates(group string) bool {
 	for _, r := range w.Requests {
 		if r.Rotates() && r.Phase != RequestDone && slices.Contains(r.Groups, group) {
@@ -63,10 +64,10 @@ func (w World) Rotates(group string) bool {
 	return false
 }
 
-// Second is the other password that is valid during a rotation, sealed; empty where there is one only.
+// Second returns the other encrypted password that is valid during a rotation, or "".
 func (s Secret) Second() string { return s.Next + s.Former }
 
-// Kind is that of the request for one password.
+// Kind returns the operation kind that rotates r's password.
 func (r Rotation) Kind() RequestKind {
 	if r.User != "" {
 		return RequestRotateUser
@@ -74,7 +75,7 @@ func (r Rotation) Kind() RequestKind {
 	return RequestRotate
 }
 
-// Whose words the owner of that password.
+// Whose describes the password's owner, for messages.
 func (r Rotation) Whose(group string) string {
 	if r.User != "" {
 		return "user " + r.User + " of group " + group
@@ -82,7 +83,7 @@ func (r Rotation) Whose(group string) string {
 	return "group " + group
 }
 
-// Args name that password to a verb.
+// Args returns the command-line arguments that select the password.
 func (r Rotation) Args(group string) string {
 	if r.User != "" {
 		return group + " --user " + r.User

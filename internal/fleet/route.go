@@ -2,8 +2,8 @@ package fleet
 
 import "slices"
 
-// Route is that of a group by the newest goal that counts. There is none before the group has served,
-// and none for the moment in which all its goals wait for their commit.
+// Route builds a group's route from its newest committed goal. It returns false before the group
+// has served and while all its goals are uncommitted.
 func (p Parts) Route(group string) (Route, bool) {
 	g := p.newestGoal(group)
 	if g == nil || p.w.Groups[group].Phase != PhaseServing {
@@ -22,13 +22,14 @@ func (p Parts) Route(group string) (Route, bool) {
 	r.Port, r.Servers = g.Servers[0].Addr.Port, g.Servers
 	if r.Sentinels = g.arrivedVoters(); len(r.Sentinels) > 0 && g.Monitor != nil {
 		r.MasterName, r.Open = g.Monitor.MasterName, g.Monitor.Open
-	} else if r.Topology == Sentinel { // its first ones are on their way
+	} else if r.Topology == Sentinel { // the first sentinels are still joining
 		r.Topology = Replication
 	}
 	return r, true
 }
 
-// newestGoal leaves out the instances that are held: who has left is not told of later changes.
+// newestGoal returns the group's newest committed goal. It skips held instances, because removed
+// members get no updates.
 func (p Parts) newestGoal(group string) (newest *InstanceGoal) {
 	var epoch uint64
 	for _, node := range p.Nodes(group) {
@@ -45,7 +46,8 @@ func (p Parts) newestGoal(group string) (newest *InstanceGoal) {
 	return newest
 }
 
-// arrivedVoters are the Voters without those on their way in, which may be too many for the others to be a majority.
+// arrivedVoters returns Voters without the joining sentinels, which could otherwise deny the others
+// a majority.
 func (g *InstanceGoal) arrivedVoters() []Member {
 	return those(g.Voters(), func(m *Member) bool { return g.Joining == nil || !slices.Contains(g.Joining.Sentinels, m.Node) })
 }

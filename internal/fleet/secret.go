@@ -5,14 +5,15 @@ import "encoding/json"
 // SignedSecret is the name under which a Secret is signed.
 const SignedSecret = "secret of a group"
 
-// Content is what its Signature is of: all the rest.
+// Content returns what Signature covers: all other fields.
 func (s Secret) Content() []byte {
 	s.Signature = ""
-	text, _ := json.Marshal(s) // it has nothing that JSON cannot say
+	text, _ := json.Marshal(s) // every field can be encoded
 	return text
 }
 
-// Lacks: it is without the certificates or the users of another. No version drops them; a release that does not know them does.
+// Lacks reports whether s is missing the certificates or users that other has. Only a release that
+// does not know these fields drops them.
 func (s Secret) Lacks(other Secret) bool {
 	return s.TLS == nil && other.TLS != nil || s.Users == nil && other.Users != nil
 }

@@ -5,26 +5,27 @@ import (
 	"slices"
 )
 
-// WithShapeOf gives a group with the shape of another: who is in it, how its sentinels watch it, and
-// its name in Consul's catalog.
+// WithShapeOf returns g with the shape of other: topology, members, Sentinel settings and service
+// name.
 func (g GroupSpec) WithShapeOf(other GroupSpec) GroupSpec {
 	g.Topology, g.Nodes, g.Prefer, g.Service = other.Topology, other.Nodes, other.Prefer, other.Service
 	g.Sentinel, g.OnCrash = other.Sentinel, other.OnCrash
 	return g
 }
 
-// SameShape tells whether two groups have one shape. Who is preferred counted for the first master alone.
+// SameShape reports whether two groups have the same shape. It ignores Prefer, which affects only
+// the initial master.
 func (g GroupSpec) SameShape(other GroupSpec) bool {
 	return g.SameMembers(other) && g.Topology == other.Topology && g.Service == other.Service &&
 		g.Sentinel.Port == other.Sentinel.Port && g.Monitor() == other.Monitor()
 }
 
-// SameMembers tells whether two groups have their servers and their sentinels on the same nodes.
+// SameMembers reports whether two groups have their servers and sentinels on the same nodes.
 func (g GroupSpec) SameMembers(other GroupSpec) bool {
 	return SameNames(g.Nodes, other.Nodes) && SameNames(g.Sentinel.Nodes, other.Sentinel.Nodes)
 }
 
-// Monitor is how the spec has the sentinels watch the group.
+// Monitor returns the group's Sentinel settings.
 func (g GroupSpec) Monitor() Monitor {
 	s := g.Sentinel
 	m := Monitor{MasterName: s.MasterName, Quorum: s.Quorum, DownAfter: s.DownAfter, FailoverTimeout: s.FailoverTimeout,
@@ -35,7 +36,7 @@ func (g GroupSpec) Monitor() Monitor {
 	return m
 }
 
-// WithMonitor is Monitor the other way round.
+// WithMonitor returns g with the Sentinel settings of m.
 func (g GroupSpec) WithMonitor(m Monitor) GroupSpec {
 	s := &g.Sentinel
 	s.MasterName, s.Quorum, s.DownAfter, s.FailoverTimeout = m.MasterName, m.Quorum, m.DownAfter, m.FailoverTimeout
@@ -44,16 +45,18 @@ func (g GroupSpec) WithMonitor(m Monitor) GroupSpec {
 	return g
 }
 
-// Nodes are the members and those that left.
+// Nodes returns the current and retired members, sorted.
 func (m Membership) Nodes() []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(m.Servers, m.Sentinels, m.Retired))))
 }
 
-// Joining are the members of a group that serves which are on their way in.
+// Joining lists the members being added to a serving group.
 type Joining struct {
 	Servers []string `json:"servers,omitempty"`
-	// Sentinels may be too many for those that run to be a majority, so they can start on the servers' word.
+	// Sentinels may start from the servers' reported roles, because the running sentinels may not
+	// be a majority.
 	Sentinels []string `json:"sentinels,omitempty"`
-	// Await: they are the group's first ones, and do not start before the fence of each server knows of them.
+	// Await is set for a group's first sentinels, which must not start until every server's fence
+	// knows them.
 	Await bool `json:"await,omitempty"`
 }

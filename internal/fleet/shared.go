@@ -2,17 +2,18 @@ package fleet
 
 import "slices"
 
-// Shared are the sentinels that watched an adopted group beside other masters. The group gets one of its own
-// beside each. All of them meet through the master and vote as one body, which gains and loses one at a time.
+// Shared tracks sentinels that monitor an adopted group along with other masters. The group gets
+// its own sentinel on each of their nodes. All discover each other through the master and vote
+// together, so they are added and removed one at a time. The methods accept a nil receiver.
 type Shared struct {
 	Sentinels []Member `json:"sentinels"`
-	// Joined are the nodes on which the group's own sentinel may start; Left those on which the shared one is to
-	// watch the group no more, and to be forgotten by all others.
+	// Joined lists the nodes whose own sentinel may start. Left lists those whose shared sentinel
+	// must stop monitoring the group and be forgotten by the others.
 	Joined []string `json:"joined,omitempty"`
 	Left   []string `json:"left,omitempty"`
 }
 
-// On finds the shared sentinel of a node. s may be nil, here and below.
+// On returns the shared sentinel on node.
 func (s *Shared) On(node string) (Member, bool) {
 	if s == nil {
 		return Member{}, false
@@ -20,16 +21,16 @@ func (s *Shared) On(node string) (Member, bool) {
 	return member(s.Sentinels, node)
 }
 
-// Awaits: the turn of the group's own sentinel on the node has not come.
+// Awaits reports whether the group's own sentinel on node must wait for its turn.
 func (s *Shared) Awaits(node string) bool {
 	_, there := s.On(node)
 	return there && !slices.Contains(s.Joined, node)
 }
 
-// Joining: the turn of some own sentinel has not come.
+// Joining reports whether any of the group's own sentinels is still waiting.
 func (s *Shared) Joining() bool { return s != nil && len(s.Joined) < len(s.Sentinels) }
 
-// Watching are the shared sentinels that are to watch the group still.
+// Watching returns the shared sentinels that should still monitor the group.
 func (s *Shared) Watching() []Member {
 	if s == nil {
 		return nil
@@ -37,8 +38,8 @@ func (s *Shared) Watching() []Member {
 	return those(s.Sentinels, func(m *Member) bool { return !slices.Contains(s.Left, m.Node) })
 }
 
-// Voters are the sentinels among which a failover is agreed on: the group's own, and shared ones while they
-// watch it.
+// Voters returns the sentinels that vote on a failover, including shared ones that still monitor
+// the group.
 func (g *InstanceGoal) Voters() []Member {
 	if g.Shared == nil {
 		return g.Sentinels
@@ -46,7 +47,7 @@ func (g *InstanceGoal) Voters() []Member {
 	return append(those(g.Sentinels, func(m *Member) bool { return !g.Shared.Awaits(m.Node) }), g.Shared.Watching()...)
 }
 
-// Beside is the shared sentinel on the node of this one, which is the group's own.
+// Beside returns the shared sentinel on the same node as sentinel g.
 func (g *InstanceGoal) Beside() (Member, bool) {
 	i := slices.IndexFunc(g.Sentinels, func(m Member) bool { return m.Addr == g.Addr })
 	if i < 0 {
@@ -55,7 +56,7 @@ func (g *InstanceGoal) Beside() (Member, bool) {
 	return g.Shared.On(g.Sentinels[i].Node)
 }
 
-// Unalias gives the address of the server that a replica follows by its Alias, and any other as it is.
+// Unalias resolves a server's Alias to its address. Other addresses are returned unchanged.
 func Unalias(servers []Member, follows Addr) Addr {
 	for _, m := range servers {
 		if m.Alias != "" && follows == (Addr{Host: m.Alias, Port: m.Addr.Port}) {

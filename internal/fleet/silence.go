@@ -1,18 +1,16 @@
 package fleet
 
-// Silence is what Consul's own checks say of an instance behind which nobody answers
-// them: its node's agent does not, or Consul has lost the machine. An agent that answers
-// is heard, whatever it says.
+// Silence records that Consul's checks of an instance get no response, because the agent is
+// unresponsive or Consul has lost the node. An error response is not silence.
 type Silence struct {
-	// Why is the rest of a sentence about the agent: "does not answer Consul's check".
+	// Why completes a sentence about the agent: "does not answer Consul's check".
 	Why string
-	// Index is Consul's index of that finding: a report that was written later is the
-	// newer word.
+	// Index is the Consul index of the finding. A later report supersedes it.
 	Index uint64
 }
 
-// Placed names an instance among those of all nodes of a fleet.
+// Placed returns a name for an instance that is unique within the fleet.
 func Placed(node string, id InstanceID) string { return node + "-" + string(id) }
 
-// ServiceID is the id under which an agent registers an instance with Consul.
+// ServiceID returns the ID under which an agent registers an instance with Consul.
 func ServiceID(fleet, node string, id InstanceID) string { return fleet + "-" + Placed(node, id) }

@@ -9,46 +9,49 @@ import (
 	"time"
 )
 
-// SiteSpec pairs a group with the one of its name in another fleet.
+// SiteSpec pairs a group with the group of the same name in another fleet.
 type SiteSpec struct {
-	// Servers are that group's, as this site reaches them: a host, with a port where that is not this group's.
+	// Servers lists the other site's servers as reached from here. The port defaults to this
+	// group's.
 	Servers []string `toml:"servers" json:"servers"`
-	// Standby: the group is made as the one that follows. From then on only promote and demote say which does.
+	// Standby creates the group as the standby. After that, only promote and demote change its
+	// role.
 	Standby bool `toml:"standby,omitempty" json:"standby,omitempty"`
 }
 
-// SiteState is the part that a group plays between two sites.
+// SiteState is a group's role between two sites.
 type SiteState string
 
-// The states. The first four are those of the site that owns the epoch, and a promotion goes through them in their order.
+// The site states. The site owns the epoch in the first four, which a promotion passes through in
+// order.
 const (
-	// SiteClaiming: it has raised the epoch, and takes what the other site still has.
+	// SiteClaiming means that the site has raised the epoch and is catching up with the other site.
 	SiteClaiming SiteState = "claiming"
-	// SiteChoosing: its servers follow nobody, and tell what they hold.
+	// SiteChoosing means that the servers have stopped replicating and report their data.
 	SiteChoosing SiteState = "choosing"
-	// SiteStarting: the chosen one becomes the master, and the sentinels start.
+	// SiteStarting promotes the chosen server and starts the sentinels.
 	SiteStarting SiteState = "starting"
 	SiteActive   SiteState = "active"
-	// SiteDemoting: it is to follow, whatever that costs of its data.
+	// SiteDemoting makes the site a standby, even if that discards data.
 	SiteDemoting SiteState = "demoting"
 	SiteStandby  SiteState = "standby"
-	// SiteStopped: a standby that follows no more, since the other site has lost its data.
+	// SiteStopped is a standby that stopped replicating because the other site lost its data.
 	SiteStopped SiteState = "stopped"
-	// SiteFenced: the other site was promoted over it.
+	// SiteFenced means that the other site was promoted over this one.
 	SiteFenced SiteState = "fenced"
 )
 
-// Owns: the epoch is this site's own.
+// Owns reports whether this site owns the epoch.
 func (s SiteState) Owns() bool { return s == SiteClaiming || s == SiteChoosing || s.Serves() }
 
-// Serves: the group has a master, and its sentinels run.
+// Serves reports whether the group has a master and running sentinels.
 func (s SiteState) Serves() bool { return s == SiteStarting || s == SiteActive }
 
-// Follows: its servers look for the other site's stream.
+// Follows reports whether the servers should replicate from the other site.
 func (s SiteState) Follows() bool { return s == SiteDemoting || s == SiteStandby }
 
-// Site is where a group stands between two sites. It only ever goes forward, and the newest counts wherever it is found:
-// an agent can learn of the other site's promotion first, and Consul can be restored from before one.
+// Site is a group's versioned site state. It only advances, and the newest copy wins wherever it is
+// found: an agent may learn of a promotion first, and Consul may be restored from before one.
 type Site struct {
 	// Epoch counts the promotions of both sites, Turn this site's promotions and demotions.
 	Epoch int       `json:"epoch"`
@@ -58,7 +61,7 @@ type Site struct {
 	First string `json:"first,omitempty"`
 }
 
-// Newest is the later one of two.
+// Newest returns the later of s and o.
 func (s Site) Newest(o Site) Site {
 	order := []SiteState{SiteClaiming, SiteChoosing, SiteStarting, SiteActive, SiteDemoting, SiteStandby, SiteStopped, SiteFenced}
 	if cmp.Or(cmp.Compare(o.Epoch, s.Epoch), cmp.Compare(o.Turn, s.Turn), cmp.Compare(slices.Index(order, o.State), slices.Index(order, s.State))) > 0 {
@@ -67,17 +70,17 @@ func (s Site) Newest(o Site) Site {
 	return s
 }
 
-// SiteGoal is what a goal says of the sites.
+// SiteGoal is the site state and configuration in a goal.
 type SiteGoal struct {
 	Site
 	// Spec has no servers once the group has left the pair.
 	Spec SiteSpec `json:"spec"`
 }
 
-// Dormant: the group has no master and no sentinel that runs, and is not meant to.
+// Dormant reports whether the group deliberately has no master and no running sentinel.
 func (s *SiteGoal) Dormant() bool { return s != nil && !s.State.Serves() }
 
-// Others are the other site's servers, without those that are the group's own.
+// Others returns the other site's servers, excluding the group's own addresses.
 func (g *InstanceGoal) Others() (out []Addr) {
 	for _, text := range g.Site.Spec.Servers {
 		addr, err := siteAddr(text, g.Servers[0].Addr.Port)
@@ -99,19 +102,21 @@ func siteAddr(text string, port int) (a Addr, err error) {
 	return a, err
 }
 
-// SiteData is what a server holds.
+// SiteData is a server's replication position and key count.
 type SiteData struct {
 	ReplID string `json:"replid"`
 	Offset int64  `json:"offset"`
-	// ReplID2 is the lineage before, which ended below SecondOffset.
+	// ReplID2 is the previous replication ID, valid below SecondOffset.
 	ReplID2      string `json:"replid2,omitempty"`
 	SecondOffset int64  `json:"second_offset,omitempty"`
 	Keys         int64  `json:"keys"`
-	// Silent is for how long it has heard nothing from whom it follows; negative where it never has since its start.
+	// Silent is the time since the last contact with the master; negative if there was none since
+	// startup.
 	Silent time.Duration `json:"silent"`
 }
 
-// Continues: it holds all that another one does, which could go on from it by a partial sync.
+// Continues reports whether d has all of o's data, so that o could resume from d with a partial
+// sync.
 func (d SiteData) Continues(o SiteData) bool {
 	return d.ReplID == o.ReplID && d.Offset >= o.Offset || d.ReplID2 == o.ReplID && d.SecondOffset > o.Offset
 }
@@ -119,17 +124,21 @@ func (d SiteData) Continues(o SiteData) bool {
 // SiteReport is what an instance's agent knows of the sites.
 type SiteReport struct {
 	Site
-	// Detached: it has not been made a part of a group that serves since that was dormant.
+	// Detached is set if the instance has not rejoined its serving group since the group was
+	// dormant.
 	Detached bool `json:"detached,omitempty"`
-	// Reached is how many of the other site's servers answer. Rival: one of them is active under the same epoch.
+	// Reached counts the other site's responding servers. Rival is set if one is active in the same
+	// epoch.
 	Reached int  `json:"reached,omitempty"`
 	Rival   bool `json:"rival,omitempty"`
-	// Link: the other site's stream comes to this server. Behind is by how much, as in RedisReport.
+	// Link is set while this server replicates from the other site. Behind is the lag, as in
+	// RedisReport.
 	Link   bool  `json:"link,omitempty"`
 	Behind int64 `json:"behind,omitempty"`
-	// Waits says what for.
+	// Waits describes what the instance is waiting for.
 	Waits string `json:"waits,omitempty"`
-	// Whole: the other site's master has stopped, and this server has all that it took. Holds is there then, and in SiteChoosing.
+	// Whole is set if the other site's master has stopped and this server has all its writes. Holds
+	// is set then, and in SiteChoosing.
 	Whole bool      `json:"whole,omitempty"`
 	Holds *SiteData `json:"holds,omitempty"`
 }
@@ -137,22 +146,24 @@ type SiteReport struct {
 // RequestSite promotes a group, or demotes it.
 const RequestSite RequestKind = "switch-site"
 
-// SiteRequest is how that was asked for.
+// SiteRequest holds the parameters of a RequestSite.
 type SiteRequest struct {
-	// From is where the group stood for who asked, To where the operation brings it first.
+	// From is the state that the requester saw, and To the operation's first state.
 	From Site `json:"from"`
 	To   Site `json:"to"`
-	// Loss: a promotion goes on without what has not crossed. Least is what the new master was announced to hold.
+	// Loss lets a promotion proceed without unreplicated writes. Least is the data that the new
+	// master was announced to have.
 	Loss  bool     `json:"loss,omitempty"`
 	Least SiteData `json:"least,omitzero"`
-	// Whole: the other site's master was seen to stop, and all that it took is here.
+	// Whole is set if the other site's master was seen to stop and all its writes have arrived.
 	Whole bool `json:"whole,omitempty"`
 }
 
-// NoInitialMaster stands for a standby among the initial masters. It is no node, so a coordinator that knows no sites elects nobody.
+// NoInitialMaster is the InitialMaster entry of a standby. It is not a node name, so a coordinator
+// without site support elects no master.
 const NoInitialMaster = "(none: a standby needs a newer coordinator)"
 
-// Override is the node that an operator named as a group's initial master.
+// Override returns the node that an operator chose as the group's initial master, or "".
 func (r *SpecRecord) Override(group string) string {
 	if node := strings.TrimSuffix(r.InitialMaster[group], NeedsNewer); node != NoInitialMaster {
 		return node
@@ -160,7 +171,7 @@ func (r *SpecRecord) Override(group string) string {
 	return ""
 }
 
-// Site is where a group stands; nil for one that has no record, or never had another site.
+// Site returns a group's newest site state, or nil if it has no record or never had another site.
 func (w World) Site(group string) *SiteGoal {
 	rec, recorded := w.Groups[group]
 	if !recorded {
@@ -198,7 +209,7 @@ func (w World) Site(group string) *SiteGoal {
 	return out.Spec.Begins()
 }
 
-// Begins is where a group stands that has just got this spec.
+// Begins returns the initial site state for s.
 func (s SiteSpec) Begins() *SiteGoal {
 	if s.Standby {
 		return &SiteGoal{Site{State: SiteStandby}, s}
@@ -206,7 +217,7 @@ func (s SiteSpec) Begins() *SiteGoal {
 	return &SiteGoal{Site{Epoch: 1, State: SiteActive}, s}
 }
 
-// Dormant says why a group cannot do what needs a master; empty where it is no matter of sites.
+// Dormant returns an error message if the group has no master because its site is inactive, or "".
 func (w World) Dormant(group string) string {
 	s := w.Site(group)
 	if !s.Dormant() {
@@ -215,7 +226,7 @@ func (w World) Dormant(group string) string {
 	return fmt.Sprintf("group %s is not the active site (%s), so it has no master and no sentinel runs; see: redfleet site status %s", group, s.State, group)
 }
 
-// NeedsMaster says why an operation cannot begin in one of its groups; empty where it is no matter of sites.
+// NeedsMaster returns the Dormant message that prevents r from starting, or "".
 func (w World) NeedsMaster(r Request) (why string) {
 	if slices.Contains([]RequestKind{RequestFailover, RequestRollout, RequestReplace, RequestReshape}, r.Kind) {
 		for _, group := range r.Groups {
@@ -225,14 +236,14 @@ func (w World) NeedsMaster(r Request) (why string) {
 	return why
 }
 
-// SiteStatus is what `status` says of a group's sites.
+// SiteStatus is the site section of `status`.
 type SiteStatus struct {
 	State SiteState `json:"state"`
 	Epoch int       `json:"epoch"`
-	// Reached of the other site's Servers answer.
+	// Servers counts the other site's servers, and Reached those that respond.
 	Servers int `json:"other_servers"`
 	Reached int `json:"other_servers_reached"`
-	// Link is "up" while the other site's stream comes to a server, "down" while it should, and else empty.
+	// Link is "up" or "down" for replication from the other site, or empty if none is expected.
 	Link     string `json:"link"`
 	LagBytes int64  `json:"lag_bytes"`
 }

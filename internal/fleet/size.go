@@ -1,12 +1,12 @@
 package fleet
 
-// WithSizeOf gives a cluster with the shards, replicas and nodes of another.
+// WithSizeOf returns g with the nodes and the shard, replica and instance counts of other.
 func (g GroupSpec) WithSizeOf(other GroupSpec) GroupSpec {
 	g.Nodes, g.Shards, g.Replicas, g.Instances = other.Nodes, other.Shards, other.Replicas, other.Instances
 	return g
 }
 
-// SameSize tells whether two clusters have the same of these.
+// SameSize reports whether two clusters agree on the fields that WithSizeOf copies.
 func (g GroupSpec) SameSize(other GroupSpec) bool {
 	return SameNames(g.Nodes, other.Nodes) && g.Shards == other.Shards && g.Copies() == other.Copies() && g.Instances == other.Instances
 }

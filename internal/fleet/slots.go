@@ -12,16 +12,16 @@ import (
 // SlotCount is how many hash slots a cluster has.
 const SlotCount = 16384
 
-// SlotRange are the slots from First to Last, both among them.
+// SlotRange is an inclusive range of slots.
 type SlotRange struct{ First, Last int }
 
-// Slots is a set of hash slots: ranges in order, of which no two touch. Its text is "0-5460,7000".
+// Slots is a set of hash slots, stored as sorted, non-adjacent ranges and written as "0-5460,7000".
 type Slots []SlotRange
 
-// AllSlots are those of a whole cluster.
+// AllSlots returns the set of all slots.
 func AllSlots() Slots { return Slots{{0, SlotCount - 1}} }
 
-// SlotsOf makes a set of single slots.
+// SlotsOf returns the set of the given slots.
 func SlotsOf(slots ...int) Slots {
 	ranges := make(Slots, len(slots))
 	for i, s := range slots {
@@ -30,7 +30,7 @@ func SlotsOf(slots ...int) Slots {
 	return Slots(nil).With(ranges)
 }
 
-// ParseSlots reads ranges that commas or blanks keep apart.
+// ParseSlots parses slots and ranges separated by commas or spaces.
 func ParseSlots(text string) (Slots, error) {
 	var ranges Slots
 	for _, word := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ' ' || r == '\t' }) {
@@ -48,7 +48,7 @@ func ParseSlots(text string) (Slots, error) {
 	return Slots(nil).With(ranges), nil
 }
 
-// String is the text that ParseSlots reads.
+// String formats s in the syntax of ParseSlots.
 func (s Slots) String() string {
 	words := make([]string, len(s))
 	for i, r := range s {
@@ -59,7 +59,7 @@ func (s Slots) String() string {
 	return strings.Join(words, ",")
 }
 
-// Brief is the text for a sentence, of four ranges at most.
+// Brief formats s for a message, with at most four ranges.
 func (s Slots) Brief() string {
 	const most = 4
 	if len(s) <= most {
@@ -68,16 +68,16 @@ func (s Slots) Brief() string {
 	return fmt.Sprintf("%s and %d more", s[:most], s[most:].Count())
 }
 
-// MarshalText writes one string.
+// MarshalText implements encoding.TextMarshaler.
 func (s Slots) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
-// UnmarshalText reads it.
+// UnmarshalText implements encoding.TextUnmarshaler.
 func (s *Slots) UnmarshalText(b []byte) (err error) {
 	*s, err = ParseSlots(string(b))
 	return err
 }
 
-// Count is how many there are.
+// Count returns the number of slots.
 func (s Slots) Count() (n int) {
 	for _, r := range s {
 		n += r.Last - r.First + 1
@@ -85,13 +85,13 @@ func (s Slots) Count() (n int) {
 	return n
 }
 
-// Has tells whether a slot is among them.
+// Has reports whether s contains slot.
 func (s Slots) Has(slot int) bool {
 	i, _ := slices.BinarySearchFunc(s, slot, func(r SlotRange, slot int) int { return cmp.Compare(r.Last, slot) })
 	return i < len(s) && s[i].First <= slot
 }
 
-// All gives each slot, in order.
+// All iterates over the slots in order.
 func (s Slots) All() iter.Seq[int] {
 	return func(yield func(int) bool) {
 		for _, r := range s {
@@ -104,7 +104,7 @@ func (s Slots) All() iter.Seq[int] {
 	}
 }
 
-// With are the slots of either.
+// With returns the union of s and other.
 func (s Slots) With(other Slots) (out Slots) {
 	all := slices.Concat(s, other)
 	slices.SortFunc(all, func(a, b SlotRange) int { return cmp.Compare(a.First, b.First) })
@@ -118,7 +118,7 @@ func (s Slots) With(other Slots) (out Slots) {
 	return out
 }
 
-// Without are those that the other set does not have.
+// Without returns the slots of s that are not in other.
 func (s Slots) Without(other Slots) (out Slots) {
 	for _, r := range s {
 		for len(other) > 0 && other[0].Last < r.First {
@@ -140,10 +140,10 @@ func (s Slots) Without(other Slots) (out Slots) {
 	return out
 }
 
-// Common are the slots of both.
+// Common returns the intersection of s and other.
 func (s Slots) Common(other Slots) Slots { return s.Without(s.Without(other)) }
 
-// Lowest are the first n of them.
+// Lowest returns the first n slots.
 func (s Slots) Lowest(n int) (out Slots) {
 	for _, r := range s {
 		if n <= 0 {
@@ -155,7 +155,7 @@ func (s Slots) Lowest(n int) (out Slots) {
 	return out
 }
 
-// SlotOf is the slot of a key: CRC16 (XMODEM) of its hash tag, or of all of it where it has none.
+// SlotOf returns the slot of a key, from the CRC16 (XMODEM) of its hash tag or else the whole key.
 func SlotOf(key string) int {
 	if _, rest, opens := strings.Cut(key, "{"); opens {
 		if tag, _, closes := strings.Cut(rest, "}"); closes && tag != "" {

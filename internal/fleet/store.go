@@ -22,19 +22,19 @@ const (
 // StoreAddress is where backups are kept.
 type StoreAddress struct {
 	Kind string
-	// Path is the folder, here or on the other machine; in S3 what the names begin with, without slashes around it.
+	// Path is the local or remote directory, or the S3 key prefix without surrounding slashes.
 	Path string
 	// Host is host:port of the ssh server, or S3's endpoint, which is empty for Amazon's own.
 	Host string
 	User string
-	// Bucket and Region are S3's. Plain: the endpoint speaks http.
+	// Bucket and Region apply to S3. Plain is set for an HTTP endpoint.
 	Bucket, Region string
 	Plain          bool
 }
 
 const storeForms = "write /a/folder, s3://bucket/folder or ssh://user@host/a/folder"
 
-// ParseStore reads where backups are kept. Its errors repeat no more of the text than cannot be a secret.
+// ParseStore parses a backup store's path or URL. Errors never quote a part that could be secret.
 func ParseStore(text string) (StoreAddress, error) {
 	text = strings.TrimSpace(text)
 	scheme, rest, isURL := strings.Cut(text, "://")

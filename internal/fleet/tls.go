@@ -5,86 +5,87 @@ import (
 	"slices"
 )
 
-// Stage is how far a group is on its way between clear and TLS. It goes one stage at a time, and the next
-// one begins when every instance has the last. Who goes by one stage reaches an instance at either of its neighbours.
+// Stage is a group's position between plaintext and TLS. A group moves one stage at a time, once
+// every instance has reached the current one. Adjacent stages can connect to each other.
 type Stage string
 
-// The stages, from clear to TLS. A spec can name off, both and on.
+// The stages, from plaintext to TLS. A spec can set off, both or on.
 const (
-	// TLSOff: all is clear.
+	// TLSOff uses plaintext only.
 	TLSOff Stage = "off"
-	// TLSPrepared: each server has TLS on a second port, which redfleet does not use.
+	// TLSPrepared opens a second port with TLS on each server, which redfleet does not use yet.
 	TLSPrepared Stage = "prepared"
-	// TLSBoth: redfleet and the proxies use it. The group's own ports still speak clear.
+	// TLSBoth moves redfleet and the proxies to the second port. The main ports stay plaintext.
 	TLSBoth Stage = "both"
-	// TLSReady: they still do, and redfleet and the proxies expect either on them.
+	// TLSReady makes redfleet and the proxies expect either protocol on the main ports.
 	TLSReady Stage = "ready"
-	// TLSSwitched: they speak TLS, and the second port is closed. Connections from before stay.
+	// TLSSwitched enables TLS on the main ports and closes the second. Existing connections stay.
 	TLSSwitched Stage = "switched"
-	// TLSOn: nothing is clear.
+	// TLSOn uses TLS only.
 	TLSOn Stage = "on"
 )
 
-// Stages are all of them, from clear to TLS.
+// Stages returns all stages, from plaintext to TLS.
 func Stages() []Stage {
 	return []Stage{TLSOff, TLSPrepared, TLSBoth, TLSReady, TLSSwitched, TLSOn}
 }
 
-// rung is its place among Stages; none is off.
+// rung returns the index of s in Stages; "" counts as off.
 func (s Stage) rung() int { return slices.Index(Stages(), cmp.Or(s, TLSOff)) }
 
-// From tells whether it is that stage, or one nearer to TLS.
+// From reports whether s is at or beyond other.
 func (s Stage) From(other Stage) bool { return s.rung() >= other.rung() }
 
-// Towards is the next stage on the way to another one.
+// Towards returns the next stage from s to end.
 func (s Stage) Towards(end Stage) Stage {
 	return Stages()[s.rung()+cmp.Compare(end.rung(), s.rung())]
 }
 
-// TLSOffset is what the second port adds to a server's own, where the spec names none.
+// TLSOffset is the default offset of the second port.
 const TLSOffset = 500
 
-// UsesTLS: the spec asks for some.
+// UsesTLS reports whether the spec enables TLS.
 func (g GroupSpec) UsesTLS() bool { return g.TLS.From(TLSPrepared) }
 
-// SecondPort is where a server has TLS while its own port speaks clear. In a cluster it is that of a node's first instance.
+// SecondPort returns the TLS port used while the main port is plaintext. In a cluster, it belongs
+// to a node's first instance.
 func (g GroupSpec) SecondPort() int { return cmp.Or(g.TLSPort, g.Port+TLSOffset) }
 
-// WithTLSOf is the group with tls and tls_port as another has them.
+// WithTLSOf returns g with the tls and tls_port of other.
 func (g GroupSpec) WithTLSOf(other GroupSpec) GroupSpec {
 	g.TLS, g.TLSPort = other.TLS, other.TLSPort
 	return g
 }
 
-// RequestTLS brings groups that serve to the tls of the spec.
+// RequestTLS moves serving groups to the spec's tls setting.
 const RequestTLS RequestKind = "change-tls"
 
-// ForceClearClients lets it lock out the clients that are connected in clear.
+// ForceClearClients lets a RequestTLS lock out plaintext clients.
 const ForceClearClients = "clear-clients"
 
-// TLSReport is how far an instance is.
+// TLSReport is an instance's progress through the stages.
 type TLSReport struct {
-	// Way is the last that it was seen to have.
+	// Way is the last observed mode.
 	Way
-	// Waits says why it does not have its goal's yet.
+	// Waits explains why the goal's mode is not reached yet.
 	Waits string `json:"waits,omitempty"`
-	// ClearClients are some hosts that are connected to it in clear, at the stage ready.
+	// ClearClients lists some hosts with plaintext connections, at TLSReady.
 	ClearClients []string `json:"clear_clients,omitempty"`
 }
 
-// Way is how the instances of a group are reached. Their addresses are the same at every stage; redis.Network.Over
-// finds port and protocol. It is zero for a group that never had TLS.
+// Way is a group's TLS mode, zero if it never had TLS. Addresses are the same at every stage;
+// redis.Network.Over selects the port and protocol.
 type Way struct {
 	Stage Stage `json:"stage"`
-	// Step counts the stages that the group has been at, so that the later of two is known.
+	// Step counts stage changes, to order two values.
 	Step int `json:"step"`
-	// Shift is what the second port adds to a server's own.
+	// Shift is the offset of the second port.
 	Shift int `json:"shift,omitempty"`
-	// SentinelPort is that of the group's sentinels, which have no second one. The group's record leaves it out.
+	// SentinelPort is the sentinels' only port. The group record omits it.
 	SentinelPort int `json:"sentinel_port,omitempty"`
 }
 
-// FirstWay is that of a group that is made by this spec.
+// FirstWay returns the TLS mode of a newly created group.
 func (g GroupSpec) FirstWay() Way {
 	if !g.UsesTLS() {
 		return Way{}
@@ -92,23 +93,23 @@ func (g GroupSpec) FirstWay() Way {
 	return Way{Stage: g.TLS, Step: 1, Shift: g.SecondPort() - g.Port}
 }
 
-// Certified: the instances need certificates.
+// Certified reports whether the instances need certificates.
 func (w Way) Certified() bool { return w.Stage.From(TLSPrepared) }
 
-// Secure: servers are spoken to by TLS. Who keeps connections makes them anew when this changes: clear ones
-// count as those of clients that would be locked out, and are ended at the last stage.
+// Secure reports whether connections to servers use TLS. Reconnect when it changes: plaintext
+// connections count as clients that would be locked out, and are closed at the last stage.
 func (w Way) Secure() bool { return w.Stage.From(TLSBoth) }
 
-// Switched: the group's own ports are to speak TLS.
+// Switched reports whether the main ports should use TLS.
 func (w Way) Switched() bool { return w.Stage.From(TLSSwitched) }
 
-// Either: the group's own ports may speak one or the other just now.
+// Either reports whether the main ports may currently use either protocol.
 func (w Way) Either() bool { return w.Stage == TLSReady || w.Stage == TLSSwitched }
 
-// HasSecond: the second port is open, or may be.
+// HasSecond reports whether the second port may be open.
 func (w Way) HasSecond() bool { return w.Certified() && w.Stage != TLSOn }
 
-// Recorded is what the group's record has of it.
+// Recorded returns w as stored in the group record.
 func (w Way) Recorded() Way {
 	w.SentinelPort = 0
 	return w
@@ -117,11 +118,11 @@ func (w Way) Recorded() Way {
 // TLSStatus is a group's TLS in an assessment.
 type TLSStatus struct {
 	Stage Stage `json:"stage"`
-	// Port is where its servers speak it; in a cluster the first one of each node.
+	// Port is the servers' TLS port; in a cluster, each node's first.
 	Port int `json:"port"`
 }
 
-// Status is that of a group at this port; nil where it has no TLS.
+// Status returns the TLS status for a group with the given main port, or nil without TLS.
 func (w Way) Status(port int) *TLSStatus {
 	switch {
 	case w.Switched():
@@ -132,7 +133,7 @@ func (w Way) Status(port int) *TLSStatus {
 	return nil
 }
 
-// Into is a spec that says what comes nearest to it.
+// Into returns g with the TLS settings closest to w.
 func (w Way) Into(g GroupSpec) GroupSpec {
 	switch {
 	case w.Switched():
@@ -146,10 +147,10 @@ func (w Way) Into(g GroupSpec) GroupSpec {
 	return g
 }
 
-// Second is a server's address with its second port.
+// Second returns a server's address with its second port.
 func (w Way) Second(server Addr) Addr { return Addr{Host: server.Host, Port: server.Port + w.Shift} }
 
-// Way is how a group is reached, by the latest of its goals.
+// Way returns the latest TLS mode in the group's goals.
 func (w World) Way(group string) (way Way) {
 	id := w.Groups[group].ID
 	for _, goal := range w.Goals {
@@ -162,7 +163,6 @@ func (w World) Way(group string) (way Way) {
 	return way
 }
 
-// tls judges the keys that ask for it.
 func (v *validator) tls(path string, g GroupSpec) {
 	if g.TLS != "" {
 		v.oneOf(path+".tls", "tls", string(g.TLS), []string{string(TLSOff), string(TLSBoth), string(TLSOn)})
@@ -181,11 +181,12 @@ func (v *validator) tls(path string, g GroupSpec) {
 	}
 }
 
-// NeedsNewer ends the initial master, named or not, of a group that is made with TLS or users. It is no node then, so a
-// coordinator that would make the group without them elects nobody.
+// NeedsNewer is appended to the InitialMaster entry, even an empty one, of a group created with TLS
+// or users. The result is not a node name, so a coordinator without these features elects no
+// master.
 const NeedsNewer = " (tls and users need a newer coordinator)"
 
-// CannotJoin says why a node cannot get an instance of a group that has TLS or users, or is to; empty where it can.
+// CannotJoin returns why a node cannot join a group that has or is getting TLS or users, or "".
 func (g Group) CannotJoin(spec GroupSpec, r Report) string {
 	has := "TLS"
 	switch {

@@ -2,17 +2,16 @@ package fleet
 
 import "fmt"
 
-// StepName is what an agent does to bring an instance one state further.
+// StepName is an action that advances an instance by one state.
 type StepName string
 
 // The steps of the transition table.
 const (
-	// StepKeep: nothing to do.
+	// StepKeep does nothing.
 	StepKeep StepName = "keep"
-	// StepInstall writes folder, identity and configuration.
+	// StepInstall writes the directory, identity and configuration.
 	StepInstall StepName = "install"
-	// StepStart starts an instance for the first time, as its seed or the
-	// sentinels say.
+	// StepStart performs the first start, with the role from the seed or the sentinels.
 	StepStart StepName = "start"
 	// StepReturn starts an instance that ran before, as the fence allows.
 	StepReturn StepName = "return"
@@ -29,8 +28,8 @@ type Transition struct {
 	Reason            string
 }
 
-// Transitions is the whole table. A pair of states that is not in it is an
-// error: the agent then does nothing to that instance and says so.
+// Transitions returns the transition table. For a pair of states that is not listed, the agent
+// reports an error and leaves the instance alone.
 func Transitions() []Transition {
 	return []Transition{
 		{Absent, Running, StepInstall, Prepared, "nothing of the instance is on this node"},

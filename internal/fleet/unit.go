@@ -4,20 +4,18 @@ package fleet
 type Unit struct {
 	// Name is the instance's id.
 	Name InstanceID
-	// Argv is the absolute path of the program and its arguments. A password
-	// must never be in it (promise secrets-stay-secret).
+	// Argv is the binary's absolute path and arguments. It must never contain a password (promise
+	// secrets-stay-secret).
 	Argv []string
 	// Dir is the working directory.
 	Dir string
-	// Notify: the program says itself that it is up and that it begins to end
-	// (sd_notify(3)).
+	// Notify is set if the process reports readiness and shutdown with sd_notify(3).
 	Notify bool
-	// Log is the file that takes stdout and stderr; empty for the journal, where
-	// there is one.
+	// Log is the file for stdout and stderr. Empty means the journal, if available.
 	Log string
 }
 
-// UnitState is whether a unit's process is there.
+// UnitState is the activation state of a unit.
 type UnitState string
 
 // The states of a unit, by systemd's names.
@@ -25,8 +23,7 @@ const (
 	UnitInactive UnitState = "inactive"
 	UnitActive   UnitState = "active"
 	UnitFailed   UnitState = "failed"
-	// UnitActivating: there is no process yet, and a start is under way: it is
-	// queued, or the boot fence still holds it.
+	// UnitActivating means that the start is queued or held by the boot fence, with no process yet.
 	UnitActivating UnitState = "activating"
 )
 
@@ -36,10 +33,10 @@ type UnitStatus struct {
 	PID   int       `json:"pid,omitempty"`
 	// Invocation changes with each start of the process.
 	Invocation string `json:"invocation,omitempty"`
-	// Exit says how the last process ended ("exit status 1", "signal: killed");
-	// empty while active or when not known.
+	// Exit describes the last exit ("exit status 1", "signal: killed"); empty while active or if
+	// unknown.
 	Exit string `json:"exit,omitempty"`
-	// Stopping: the supervisor has told the process to end, and it is still there.
-	// A Redis that cannot write its data refuses (hazard D2).
+	// Stopping is set if the process is still running after a stop request. Redis refuses to exit
+	// if it cannot save its data (hazard D2).
 	Stopping bool `json:"stopping,omitempty"`
 }

@@ -6,10 +6,11 @@ import (
 	"strings"
 )
 
-// UserSpec is a user of Redis's ACL, as an application logs in. Its rules are in Redis's own words.
+// UserSpec is an application's ACL user. Its rules use Redis ACL syntax.
 type UserSpec struct {
 	Name string `toml:"name" json:"name"`
-	// Certificate: it has no password, and is whoever shows a certificate with its name.
+	// Certificate authenticates the user by a client certificate with its name, instead of a
+	// password.
 	Certificate bool         `toml:"certificate,omitempty" json:"certificate,omitempty"`
 	Password    PasswordSpec `toml:"password,omitempty" json:"password,omitzero"`
 	Commands    []string     `toml:"commands,omitempty" json:"commands,omitempty"`
@@ -17,12 +18,12 @@ type UserSpec struct {
 	Channels    []string     `toml:"channels,omitempty" json:"channels,omitempty"`
 }
 
-// Rules are the words for ACL SETUSER.
+// Rules returns the rule arguments for ACL SETUSER.
 func (u UserSpec) Rules() []string {
 	return strings.Fields(strings.Join(slices.Concat(u.Keys, u.Channels, u.Commands), " "))
 }
 
-// SameUsers: two lists make the same servers, in whichever order and from whichever files.
+// SameUsers reports whether a and b define the same users, ignoring order and password files.
 func SameUsers(a, b []UserSpec) bool {
 	return len(a) == len(b) && !slices.ContainsFunc(a, func(x UserSpec) bool {
 		return !slices.ContainsFunc(b, func(y UserSpec) bool {
@@ -31,7 +32,7 @@ func SameUsers(a, b []UserSpec) bool {
 	})
 }
 
-// UserNames are the names of some, in their order.
+// UserNames returns the names of users, in order.
 func UserNames(users []UserSpec) (names []string) {
 	for _, u := range users {
 		names = append(names, u.Name)
@@ -39,10 +40,11 @@ func UserNames(users []UserSpec) (names []string) {
 	return names
 }
 
-// UserPassword is the key in SpecRecord.Passwords of a user whose password comes from a file.
+// UserPassword returns a user's key in SpecRecord.Passwords.
 func UserPassword(group, user string) string { return group + "/" + user }
 
-// Unsealed names a user of a new group whose password is to come from a file, and did not; empty where there is none.
+// Unsealed returns an error message if r lacks the file-based password of a user of the new group
+// g, or "".
 func (r *SpecRecord) Unsealed(g GroupSpec) string {
 	for _, u := range g.Users {
 		if u.Password.File != "" && r.Passwords[UserPassword(g.Name, u.Name)] == "" {
@@ -52,28 +54,29 @@ func (r *SpecRecord) Unsealed(g GroupSpec) string {
 	return ""
 }
 
-// WithUsersOf is the group with the users of another.
+// WithUsersOf returns g with the users of other.
 func (g GroupSpec) WithUsersOf(other GroupSpec) GroupSpec {
 	g.Users, g.OwnUsers = other.Users, other.OwnUsers
 	return g
 }
 
-// Users are those of a group, in its secret: so they lie on the agents' disks, and are there at each start. Nobody
-// changes a value that somebody else may hold.
+// Users holds a group's users. It is part of the secret, so it is on the agents' disks at every
+// start. Values may be shared; call Copy before modifying one.
 type Users struct {
 	All []User `json:"all,omitempty"`
-	// Gone are the names of those that were taken away, for an instance that has missed any number of changes.
+	// Gone lists deleted users, for instances that missed any number of changes.
 	Gone []string `json:"gone,omitempty"`
-	// Own says how far redfleet's own users are.
+	// Own is the stage of redfleet's internal users.
 	Own OwnUsers `json:"own,omitempty"`
-	// Change is the last version of the secret that changed any of these, and not by a rotation.
+	// Change is the last secret version that changed these fields, excluding rotations.
 	Change int `json:"change,omitempty"`
-	// Proposed are to be All once the engine of each node has judged them; Proposal is the version that brought them.
+	// Proposed replaces All once every node's engine has validated it. Proposal is the secret
+	// version that added it.
 	Proposed []UserSpec `json:"proposed,omitempty"`
 	Proposal int        `json:"proposal,omitempty"`
 }
 
-// User is one with its passwords, which are as those of a Secret.
+// User is a user with its passwords, stored as in Secret.
 type User struct {
 	UserSpec
 	Sealed string   `json:"sealed,omitempty"`
@@ -83,7 +86,7 @@ type User struct {
 	Grace  Duration `json:"grace,omitempty"`
 }
 
-// Copy can be changed; that of nil is empty.
+// Copy returns a modifiable copy, which is empty if u is nil.
 func (u *Users) Copy() *Users {
 	if u == nil {
 		return &Users{}
@@ -93,7 +96,7 @@ func (u *Users) Copy() *Users {
 	return &out
 }
 
-// Find gives one by its name; nil where there is none.
+// Find returns the named user, or nil.
 func (u *Users) Find(name string) *User {
 	for i := 0; u != nil && i < len(u.All); i++ {
 		if u.All[i].Name == name {
@@ -103,7 +106,7 @@ func (u *Users) Find(name string) *User {
 	return nil
 }
 
-// Resealed has each sealed password as reseal gives it.
+// Resealed returns a copy with reseal applied to each encrypted password.
 func (u *Users) Resealed(reseal func(sealed string) (string, error)) (_ *Users, err error) {
 	if u == nil {
 		return u, nil
@@ -119,8 +122,8 @@ func (u *Users) Resealed(reseal func(sealed string) (string, error)) (_ *Users, 
 	return u, err
 }
 
-// OfUser is the secret with the passwords of a user in the place of the group's, so that both are rotated alike. For
-// no name it is the secret itself.
+// OfUser returns s with a user's passwords in place of the group's, so that the same code rotates
+// both. For an empty name it returns s.
 func (s Secret) OfUser(name string) (_ Secret, found bool) {
 	u := s.Users.Find(name)
 	if u == nil || u.Sealed == "" {
@@ -130,7 +133,7 @@ func (s Secret) OfUser(name string) (_ Secret, found bool) {
 	return s, true
 }
 
-// WithUser takes back what OfUser gave and somebody has changed since.
+// WithUser returns s updated from changed, a modified result of OfUser.
 func (s Secret) WithUser(name string, changed Secret) Secret {
 	if name == "" {
 		return changed
@@ -141,15 +144,15 @@ func (s Secret) WithUser(name string, changed Secret) Secret {
 	return s
 }
 
-// Roster is what a group's record tells of the users in its secret.
+// Roster summarizes a secret's users in the group record.
 type Roster struct {
 	Users []UserSpec `json:"users,omitempty"`
 	Own   OwnUsers   `json:"own,omitempty"`
-	// Rotating are those that have two passwords.
+	// Rotating lists the users with two passwords.
 	Rotating []string `json:"rotating,omitempty"`
 }
 
-// Roster is zero for a group without users.
+// Roster returns the summary of u, which may be nil.
 func (u *Users) Roster() (r Roster) {
 	if u == nil {
 		return r
@@ -163,27 +166,27 @@ func (u *Users) Roster() (r Roster) {
 	return r
 }
 
-// Any: the group's instances have users beside default.
+// Any reports whether there are users other than default.
 func (r Roster) Any() bool { return len(r.Users) > 0 || r.Own != NoOwnUsers }
 
-// ByCertificate: one of them logs in by a certificate.
+// ByCertificate reports whether any user logs in with a certificate.
 func (r Roster) ByCertificate() bool {
 	return slices.ContainsFunc(r.Users, func(u UserSpec) bool { return u.Certificate })
 }
 
-// UsersReport is what an agent tells of an instance of a group with users.
+// UsersReport is the state of an instance's users.
 type UsersReport struct {
-	// Judged is the last proposal that the node's engine has judged, and Refused what it has against it.
+	// Judged is the last proposal that the node's engine validated, and Refused any error.
 	Judged  int    `json:"judged,omitempty"`
 	Refused string `json:"refused,omitempty"`
-	// ByHand says of the first few users what somebody has done to them.
+	// ByHand describes the first few manual changes to users.
 	ByHand []string `json:"by_hand,omitempty"`
 }
 
-// The kinds of request for users. A coordinator that knows no users refuses them: it would take a user's password
-// for the group's.
+// The kinds of user operations. They are separate so that a coordinator without user support
+// rejects them instead of mistaking a user's password for the group's.
 const (
-	// RequestUsers brings the users of the spec to all instances of one group, or to none.
+	// RequestUsers applies the spec's users to all instances of a group, or to none.
 	RequestUsers RequestKind = "change-users"
 	// RequestRotateUser is RequestRotate for the password of a user.
 	RequestRotateUser RequestKind = "rotate-user"
@@ -191,20 +194,20 @@ const (
 
 // The phases of RequestUsers.
 const (
-	// RequestJudging: the engine of each node says whether it takes them.
+	// RequestJudging validates the users against each node's engine.
 	RequestJudging RequestPhase = "judging"
-	// RequestSetting: the instances get them.
+	// RequestSetting applies the users to the instances.
 	RequestSetting RequestPhase = "setting"
 )
 
-// CertificateLogin is the directive by which an engine takes the name in a client's certificate for its user.
+// CertificateLogin is the directive that maps the name in a client certificate to a user.
 const CertificateLogin = "tls-auth-clients-user"
 
-// HasUsers tells whether an engine of this version has rights for single subcommands, and sentinels that keep a new
-// password out of their log.
+// HasUsers reports whether an engine version has per-subcommand permissions and sentinels that do
+// not log new passwords.
 func HasUsers(version string) bool { return !strings.HasPrefix(version, "6.") }
 
-// ChangesUsers: an operation is on its way to do that to the group.
+// ChangesUsers reports whether an unfinished RequestUsers includes the group.
 func (w World) ChangesUsers(group string) bool {
 	for _, r := range w.Requests {
 		if r.Kind == RequestUsers && r.Phase != RequestDone && slices.Contains(r.Groups, group) {
@@ -214,7 +217,7 @@ func (w World) ChangesUsers(group string) bool {
 	return false
 }
 
-// CannotHaveUsers says what keeps a group from having any, as far as reports tell; empty where nothing does.
+// CannotHaveUsers returns why the group cannot have users according to the reports, or "".
 func (w World) CannotHaveUsers(g GroupSpec) string {
 	var older, old []string
 	for _, node := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(g.Nodes, g.Sentinel.Nodes)))) {

@@ -6,11 +6,9 @@ import (
 	"strings"
 )
 
-// Validate judges a spec as it stands with its defaults filled in, and reports
-// every problem at once, each with its path. errs stop an apply; warnings are
-// things that work and that an operator would want to know. It looks at the
-// spec alone: whether the engine knows a directive is the engine's to say, and
-// whether a node exists is Consul's.
+// Validate checks the spec with its defaults and returns all problems, each with its path. errs
+// block an apply; warnings do not. It does not check whether the engine knows a directive or
+// whether a node exists.
 func (s Spec) Validate() (warnings, errs []Problem) {
 	s = s.WithDefaults()
 	v := &validator{}
@@ -26,7 +24,7 @@ func (s Spec) Validate() (warnings, errs []Problem) {
 	return v.warnings, v.errs
 }
 
-// validator gathers what is found.
+// validator collects problems.
 type validator struct{ warnings, errs []Problem }
 
 func (v *validator) errorf(path, format string, args ...any) {
@@ -59,7 +57,7 @@ func (v *validator) group(path, fleet string, g GroupSpec) {
 	v.backup(path+".backup", g)
 }
 
-// nameRule is what ValidName asks for.
+// nameRule describes the rule of ValidName.
 const nameRule = "1 to 63 lower-case letters, digits and hyphens, with no hyphen at either end " +
 	"(it becomes a part of a DNS name)"
 
@@ -114,13 +112,13 @@ func (v *validator) password(path string, p PasswordSpec) {
 	}
 }
 
-// service: the name is a DNS label because Consul serves it as one.
+// service checks that the service name is a label that Consul DNS can serve.
 func (v *validator) service(path, fleet string, g GroupSpec) {
 	if ValidName(g.Service) {
 		return
 	}
 	if g.Service == fleet+"-"+g.Name {
-		if ValidName(fleet) && ValidName(g.Name) { // else the names' own errors say it
+		if ValidName(fleet) && ValidName(g.Name) { // otherwise already reported for the names
 			v.errorf(path, "the default %q is %d letters long and a DNS label has at most 63; set a shorter service",
 				g.Service, len(g.Service))
 		}

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// leastEvery is for tests and trials; below oftenEvery a warning says what it costs.
+// leastEvery is low enough for tests. Intervals below oftenEvery get a warning about their cost.
 const (
 	leastEvery = Period(5 * time.Second)
 	oftenEvery = Period(10 * time.Minute)
@@ -53,7 +53,7 @@ func (v *validator) backup(path string, g GroupSpec) {
 	}
 }
 
-// TimeOfDay is At as the time since midnight in UTC; 0 where it is not set.
+// TimeOfDay returns At as the time since midnight UTC, or 0 if it is not set.
 func (b BackupSpec) TimeOfDay() (time.Duration, error) {
 	for _, layout := range []string{"15:04", "15:04 UTC", "15:04Z07:00", "15:04 Z07:00"} {
 		if t, err := time.Parse(layout, b.At); err == nil {
@@ -66,7 +66,7 @@ func (b BackupSpec) TimeOfDay() (time.Duration, error) {
 	return 0, fmt.Errorf("%q is no time of day; write \"03:00\", which is in UTC, or \"03:00+02:00\"", b.At)
 }
 
-// ProofGap is the least time between two proofs; 0 for ProveEach and ProveNever.
+// ProofGap returns the minimum time between verifications; 0 for ProveEach and ProveNever.
 func (b BackupSpec) ProofGap() (time.Duration, error) {
 	var gap Period
 	named := slices.Contains([]string{"", ProveEach, ProveNever}, b.Prove)

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// cluster judges the keys of a cluster, and that no other group has them.
+// cluster validates the cluster keys and rejects them in other topologies.
 func (v *validator) cluster(path string, g GroupSpec) {
 	if g.Topology != Cluster {
 		v.noCluster(path, g)
@@ -33,7 +33,8 @@ func (v *validator) cluster(path string, g GroupSpec) {
 	}
 }
 
-// Unplaceable says why the shards of a cluster cannot be placed on its nodes, and the key to change; empty where they can.
+// Unplaceable returns the key to change and the reason if a cluster's shards cannot be placed on
+// its nodes.
 func (g GroupSpec) Unplaceable() (key, why string) {
 	nodes := len(g.Nodes)
 	switch {
@@ -45,7 +46,7 @@ func (g GroupSpec) Unplaceable() (key, why string) {
 		return "instances", fmt.Sprintf("%d is out of range: a node runs 1 to %d instances of a cluster", g.Instances, MostSeatsOnNode)
 	case g.Shards > MostSeats || g.Copies() > MostSeats || g.Shards*g.Copies() > MostSeats:
 		return "shards", fmt.Sprintf("%s with %s each are more than the %d instances that a cluster can have; use fewer, or two clusters", count(g.Shards, "shard"), count(g.Copies()-1, "replica"), MostSeats)
-	case nodes == 0: // the group's own error
+	case nodes == 0: // already reported for the group
 		return "", ""
 	case g.Copies() > nodes:
 		return "replicas", fmt.Sprintf("a master and %s need %d machines, since no two copies of a shard share one, and there are %d; add nodes, or use replicas = %d",
@@ -103,7 +104,7 @@ func (v *validator) clusterConfig(path string, config Directives) {
 	}
 }
 
-// CopiesInWords is Copies for a sentence.
+// CopiesInWords formats Copies for a message.
 func (g GroupSpec) CopiesInWords() string {
 	if g.Topology == Cluster {
 		return "shards of " + count(g.Copies(), "server")

@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// directivePattern is how every directive of Redis and Valkey is written.
+// directivePattern matches every directive name of Redis and Valkey.
 var directivePattern = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_-]*$`)
 
-// config judges what can be known without the engine: that each name and value
-// is one line of a file, and that redfleet does not set the directive itself.
+// config runs the checks that need no engine: each directive must fit on one line and must not be
+// managed by redfleet.
 func (v *validator) config(path string, g GroupSpec) {
 	first := map[string]string{}
 	for _, name := range g.Config.Names() {
@@ -45,9 +45,8 @@ func (v *validator) configValues(at string, values []string) {
 	}
 }
 
-// minReplicas warns of a group that stops taking writes while one node is
-// restarted (hazard D4). More replicas than there are is for speccheck to refuse, which
-// knows what runs so already.
+// minReplicas warns if restarting one node would block writes (hazard D4). Package speccheck
+// rejects a value above the replica count, since it knows which groups already run that way.
 func (v *validator) minReplicas(path string, g GroupSpec) {
 	for _, name := range g.Config.Names() {
 		lower := strings.ToLower(name)

@@ -2,7 +2,7 @@ package fleet
 
 import "fmt"
 
-// uniqueAmongGroups: what names a group must name one only.
+// uniqueAmongGroups rejects duplicate group and service names.
 func (v *validator) uniqueAmongGroups(groups []GroupSpec) {
 	names, services := map[string]int{}, map[string]int{}
 	for i, g := range groups {
@@ -21,28 +21,27 @@ func (v *validator) uniqueAmongGroups(groups []GroupSpec) {
 	}
 }
 
-// AgentPort is where an agent answers Consul, unless its file names another address.
+// AgentPort is the default port on which an agent serves Consul's checks.
 const AgentPort = 6480
 
-// PagePort is where a coordinator serves the page and the API, and MetricsPort its metrics, unless its file names others.
+// A coordinator's default ports for the web UI and API, and for metrics.
 const (
 	PagePort    = 6482
 	MetricsPort = 6483
 )
 
-// agentsPort warns only: the agents' files are not known here. Where they are,
-// `redfleet apply` refuses the port.
+// agentsPort warns about the use of AgentPort. The agents' actual ports are unknown here; `redfleet
+// apply` rejects a real conflict.
 func (v *validator) agentsPort(path string, port int) {
 	if port == AgentPort {
 		v.warnf(path, "port %d is the agent's own on each node (http in agent.toml), and nothing else can listen there; use another port", port)
 	}
 }
 
-// listener is what takes a port on a node.
+// listener is the owner of a port on a node.
 type listener struct{ path, what string }
 
-// portsOnNodes finds two instances that would listen on one port of one node.
-// A clash between the same two is told once, for the first node.
+// portsOnNodes reports port conflicts on a node, once per pair of listeners.
 func (v *validator) portsOnNodes(groups []GroupSpec) {
 	type socket struct {
 		node string

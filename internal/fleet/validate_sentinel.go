@@ -7,10 +7,9 @@ import (
 	"time"
 )
 
-// The ranges of the times in [group.sentinel]. A sentinel looks at its masters
-// every 50 to 100 ms (sentinelTimer, at hz 10 to 20) and pings them once per
-// down-after where that is under a second: below 100 ms an answer cannot be
-// counted before it is late.
+// Limits for the times in [group.sentinel]. A sentinel checks its masters every 50 to 100 ms
+// (sentinelTimer, at hz 10 to 20) and pings once per down-after if that is under a second, so below
+// 100 ms a reply would always be late.
 const (
 	minDownAfter       = Duration(100 * time.Millisecond)
 	hastyDownAfter     = Duration(time.Second)
@@ -19,8 +18,8 @@ const (
 	maxFailoverTimeout = Duration(time.Hour)
 )
 
-// masterNamePattern: "The valid charset is A-z 0-9 and the three characters
-// '.-_'" (sentinel.conf of Redis 7.0).
+// masterNamePattern follows Redis 7.0's sentinel.conf: "The valid charset is A-z 0-9 and the three
+// characters '.-_'".
 var masterNamePattern = regexp.MustCompile(`^[A-Za-z0-9._-]+$`)
 
 func (v *validator) sentinel(path string, g GroupSpec) {
@@ -37,11 +36,11 @@ func (v *validator) sentinel(path string, g GroupSpec) {
 		}
 		return
 	case Sentinel:
-	default: // unknown, and said so
+	default: // unknown topology, already reported
 		return
 	}
 	s := g.Sentinel
-	if len(g.Nodes) > 0 || len(s.Nodes) > 0 { // else the group's own error says it
+	if len(g.Nodes) > 0 || len(s.Nodes) > 0 { // otherwise already reported for the group
 		v.sentinelNodes(path+".nodes", g)
 		v.quorum(path+".quorum", s.Quorum, len(s.Nodes))
 	}
@@ -79,10 +78,10 @@ func (v *validator) onCrash(path string, g GroupSpec) {
 	}
 }
 
-// sentinelNodes warns of numbers that cannot survive what they should (S17).
+// sentinelNodes warns about sentinel counts with poor fault tolerance (S17).
 func (v *validator) sentinelNodes(path string, g GroupSpec) {
 	if len(g.Sentinel.Nodes) > 0 && !slices.Equal(g.Sentinel.Nodes, sentinelNodes(g.Nodes)) {
-		v.nodes(path, "the sentinel part", g.Sentinel.Nodes) // else judged with the group's
+		v.nodes(path, "the sentinel part", g.Sentinel.Nodes) // the default list is validated with the group's nodes
 	}
 	if len(g.Nodes) == 1 {
 		v.warnf(path, "the group has one node, so there is no replica and nothing can fail over")
@@ -107,7 +106,7 @@ func (v *validator) sentinelNodes(path string, g GroupSpec) {
 func (v *validator) quorum(path string, quorum, sentinels int) {
 	majority := Majority(sentinels)
 	switch {
-	case sentinels == 0: // said so already
+	case sentinels == 0: // already reported
 	case quorum < 1:
 		v.errorf(path, "%d is too few: at least one sentinel has to find the master down; leave quorum out for the majority, %d",
 			quorum, majority)
@@ -150,7 +149,7 @@ func (v *validator) failoverTimeout(path string, d Duration) {
 	}
 }
 
-// fractional: sentinel.conf has nothing finer than a millisecond.
+// fractional reports whether d is finer than the milliseconds of sentinel.conf.
 func fractional(d Duration) bool { return d%Duration(time.Millisecond) != 0 }
 
 func (s SentinelSpec) isZero() bool {

@@ -64,7 +64,7 @@ func (v *validator) userLogin(at string, u UserSpec, g GroupSpec) {
 	}
 }
 
-// userRules keeps each word to its list. Whether it is a rule is the engine's to say.
+// userRules checks that each rule is in the right list. The engine validates the rule itself.
 func (v *validator) userRules(at string, u UserSpec) {
 	for _, list := range []struct {
 		key, marks, example string
@@ -78,7 +78,7 @@ func (v *validator) userRules(at string, u UserSpec) {
 			path := fmt.Sprintf("%s.%s[%d]", at, list.key, n)
 			for rule := range strings.FieldsSeq(entry) {
 				switch {
-				case strings.ContainsAny(rule[:1], "><#!"): // it is not repeated
+				case strings.ContainsAny(rule[:1], "><#!"): // do not quote a password
 					v.errorf(path, "this is a rule for a password, which must not be in a spec; write password = { file = \"/path\" }")
 				case strings.ContainsFunc(rule, func(r rune) bool { return r == '"' || r == '\'' || !unicode.IsPrint(r) }):
 					v.errorf(path, "%q holds a quote or a character that nobody sees, with which the engine could not read its own redis.conf; ? stands for any character", rule)

@@ -2,50 +2,50 @@ package fleet
 
 import "time"
 
-// Gate names one thing that a rollout measures around the restart of a server.
+// Gate is a condition that a rollout checks around the restart of a server.
 type Gate string
 
 // The gates of a rollout.
 const (
-	// GateSave: no snapshot is written, and no append-only file anew.
+	// GateSave requires that no snapshot or AOF rewrite is running.
 	GateSave Gate = "save"
-	// GateDisk and GateMemory: there is room for a restart that ends in a full sync.
+	// GateDisk and GateMemory require enough free space for a restart with a full sync.
 	GateDisk   Gate = "disk"
 	GateMemory Gate = "memory"
-	// GateFsync, GateErrors and GateLatency: the figures of Pace are as before.
+	// GateFsync, GateErrors and GateLatency require that Pace is no worse than before.
 	GateFsync   Gate = "fsync"
 	GateErrors  Gate = "errors"
 	GateLatency Gate = "latency"
 )
 
-// Gates are all of them, in the order in which they are looked at.
+// Gates returns all gates in evaluation order.
 func Gates() []Gate {
 	return []Gate{GateSave, GateDisk, GateMemory, GateFsync, GateErrors, GateLatency}
 }
 
-// Vitals are what an agent measures of a server while its goal says Measure. The figures are those of a
-// few seconds, and coarse, so that the report changes seldom.
+// Vitals holds a server's measurements while its goal has Measure set. They cover a few seconds and
+// are coarse, so that the report rarely changes.
 type Vitals struct {
-	// Saving: a child writes a snapshot or the append-only file, or is about to.
+	// Saving is set if a snapshot or AOF rewrite is running or scheduled.
 	Saving bool `json:"saving,omitempty"`
-	// Used is the server's memory. FreeMemory is what it could still get, FreeDisk what its
-	// folder could still take. All are bytes.
+	// Used is the server's memory use, FreeMemory the memory still available to it, and FreeDisk
+	// the free space in its directory, all in bytes.
 	Used       int64 `json:"used"`
 	FreeMemory int64 `json:"free_memory"`
 	FreeDisk   int64 `json:"free_disk"`
 	Pace
-	// Unknown says, by gate, why its figure could not be measured.
+	// Unknown maps each gate that could not be measured to the reason.
 	Unknown map[Gate]string `json:"unknown,omitempty"`
 }
 
-// Pace is how well a server does its work. The times are medians, rounded up to a power of two of
+// Pace is a server's error rate and latency. Times are medians, rounded up to a power of two in
 // milliseconds.
 type Pace struct {
 	// Errors is the share of commands that were answered with an error, in percent.
 	Errors int `json:"errors,omitempty"`
-	// Latency is how long a PING from its own machine takes; 0 up to QuickAnswer.
+	// Latency is the duration of a local PING; 0 up to QuickAnswer.
 	Latency Duration `json:"latency,omitempty"`
-	// Fsync is how long its disk takes to keep one block; 0 up to QuickFsync.
+	// Fsync is the time to sync one block to disk; 0 up to QuickFsync.
 	Fsync Duration `json:"fsync,omitempty"`
 }
 

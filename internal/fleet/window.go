@@ -2,20 +2,19 @@ package fleet
 
 import "time"
 
-// Window is a time, announced beforehand, in which the masters of a rollout's groups switch. Its
-// times are by the coordinator's clock.
+// Window is a pre-announced period for a rollout's switchovers, by the coordinator's clock.
 type Window struct {
 	// Opens and Closes bound when a switch may begin.
 	Opens  time.Time `json:"opens"`
 	Closes time.Time `json:"closes"`
-	// Over: nothing more is done in it. So many masters have Switched then, the last one Span after
-	// the first.
+	// Over is set once the window is finished. Switched counts its switchovers, and Span is the
+	// time from first to last.
 	Over     bool     `json:"over"`
 	Switched int      `json:"switched"`
 	Span     Duration `json:"span"`
 }
 
-// Window is that of a rollout which is announced, or open.
+// Window returns the rollout's announced or open window, if any.
 func (r Request) Window() (_ Window, found bool) {
 	if len(r.Windows) == 0 || r.Phase == RequestDone {
 		return Window{}, false
@@ -24,13 +23,14 @@ func (r Request) Window() (_ Window, found bool) {
 	return last, !last.Over
 }
 
-// Awaited: it is the failover of a window that is not over, whose rollout has yet to read what came of it.
+// Awaited reports whether r is a switchover in an unfinished window, whose rollout still needs its
+// result.
 func (w World) Awaited(r Request) bool {
 	_, found := w.Requests[r.Part].Window()
 	return found
 }
 
-// Missed: it is the failover of a window that has closed, and may not begin any more.
+// Missed reports whether r is a switchover that may not start because its window has closed.
 func (w World) Missed(r Request) bool {
 	win, found := w.Requests[r.Part].Window()
 	return r.Part != "" && (!found || !w.Now.Before(win.Closes))

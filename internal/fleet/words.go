@@ -10,9 +10,8 @@ import (
 // start with such a line.
 var ErrUnbalanced = errors.New("unbalanced quotes")
 
-// Words cuts one line of redis.conf into its arguments by the engine's own rules
-// (sdssplitargs in sds.c). An empty line gives none. The error never quotes the
-// line, because it may hold a password.
+// Words splits a redis.conf line into arguments as the engine does (sdssplitargs in sds.c). An
+// empty line has none. The error never quotes the line, which may hold a password.
 func Words(line string) ([]string, error) {
 	var args []string
 	for i := 0; ; {
@@ -31,9 +30,8 @@ func Words(line string) ([]string, error) {
 	}
 }
 
-// splitOne reads the argument that starts at i and gives the place after it. A
-// quote may open in the middle of an argument, as in the engine: foo"bar" is
-// foobar.
+// splitOne returns the argument that starts at i and the index after it. As in the engine, a quote
+// may open mid-argument: foo"bar" is foobar.
 func splitOne(line string, i int) (string, int, error) {
 	var b strings.Builder
 	for i < len(line) {
@@ -74,8 +72,8 @@ func splitQuoted(line string, i int, quote byte, b *strings.Builder) (int, error
 	return 0, ErrUnbalanced
 }
 
-// unescape reads what follows a backslash and says how many bytes it took. A
-// backslash inside '…' means itself unless a ' follows.
+// unescape decodes the escape after a backslash and returns the number of bytes consumed. Inside
+// '…', a backslash is literal unless a ' follows.
 func unescape(rest string, quote byte) (byte, int) {
 	if quote == '\'' {
 		if rest[0] == '\'' {
