@@ -16,11 +16,11 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// GroupsPerRequest is how many groups one operation covers. Each of its steps is one transaction, which takes
-// 128 operations, up to four for a group.
+// GroupsPerRequest is the maximum number of groups in one operation. Each step is one Consul
+// transaction, which is limited to 128 operations, and a group needs up to four.
 const GroupsPerRequest = 25
 
-// Planner has what planning needs besides the spec and the records.
+// Planner holds the dependencies of planning.
 type Planner struct {
 	Judge change.Judge
 	Usual change.Usual
@@ -79,7 +79,7 @@ func Requests(p change.Plan, asked change.Asked, create NewRequest) (out []fleet
 	}
 	add(fleet.RequestRemake, slices.Concat(p.Drop, names(p.Remake, func(g fleet.GroupSpec) (string, bool) { return g.Name, true })), GroupsPerRequest)
 	add(fleet.RequestSettings, ChangedGroups(p, false), GroupsPerRequest)
-	reshape(false) // before the rollout, which then has the new members
+	reshape(false) // first, so that the rollout includes the new members
 	rolled := ChangedGroups(p, true)
 	if rollout := add(fleet.RequestRollout, rolled, len(rolled)); len(rollout) > 0 {
 		rollout[0].Rollout = asked.Rollout
@@ -92,7 +92,8 @@ func Requests(p change.Plan, asked change.Asked, create NewRequest) (out []fleet
 	return out
 }
 
-// ChangedGroups returns the groups whose directives change by a rollout, or without one.
+// ChangedGroups returns the groups with changed directives that need a rollout or, if rolls is
+// false, that need none.
 func ChangedGroups(p change.Plan, rolls bool) []string {
 	return names(p.Set, func(s change.Set) (string, bool) { return s.Group.Name, s.Rolls == rolls })
 }

@@ -23,17 +23,18 @@ func Reshaping(now fleet.World, p replace.Plan) error {
 	return nil
 }
 
-// Queued refuses a node's removal while an operation has not begun whose change is in the spec only.
+// Queued refuses a node's removal while an operation is queued whose change exists only in the
+// spec.
 func Queued(now fleet.World) error {
 	for _, r := range operation.Open(now) {
-		if r.Phase == fleet.RequestMade && r.Kind != fleet.RequestAdopt && len(r.Cluster.Moves) == 0 && r.Kind != fleet.RequestScale && r.Kind != fleet.RequestTLS { // which change no group that is the fleet's already, or give way
+		if r.Phase == fleet.RequestMade && r.Kind != fleet.RequestAdopt && len(r.Cluster.Moves) == 0 && r.Kind != fleet.RequestScale && r.Kind != fleet.RequestTLS { // these change no existing group, or yield
 			return fmt.Errorf("operation %s (%s) has not begun; nothing was changed; see: redfleet operations", r.ID, kinds.All().InWords(r))
 		}
 	}
 	return nil
 }
 
-// MovingSlots refuses a move of slots while another operation moves those of the cluster.
+// MovingSlots returns an error if an operation is already moving the cluster's slots.
 func MovingSlots(now fleet.World, group string) (err error) {
 	for _, r := range operation.Open(now) {
 		if (r.Kind == fleet.RequestScale || r.Kind == fleet.RequestReshard && !r.Halted) && r.Groups[0] == group {

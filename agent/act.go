@@ -12,7 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// do carries one step out and notes replies that hold for the running process.
+// do executes a step, and passes the results that apply to the running process to the observer.
 func (a *agent) do(ctx context.Context, s converge.Step) error {
 	g, ok := a.instance(s.Instance)
 	if !ok {
@@ -34,13 +34,13 @@ func (a *agent) do(ctx context.Context, s converge.Step) error {
 		converge.SetTLS, converge.EndClear, converge.SetMonitor, converge.Renumber, converge.Repoint, converge.Forget, converge.SetPasswords, converge.GiveWay, converge.Move, converge.MaskOrigin:
 		a.log.WithField("instance", s.Instance).Infof("%s: %s", s.Kind, s.Reason)
 	}
-	if s.Kind == converge.StartRedis && !s.Empty && !a.applier.UnitsFence { // a fence of its own asks for itself
-		a.otherAt = time.Time{} // which engine it is decides on what it reads
+	if s.Kind == converge.StartRedis && !s.Empty && !a.applier.UnitsFence { // a unit's fence detects the engine itself
+		a.otherAt = time.Time{} // the engine determines which files are readable
 		a.renewEngines(ctx, true)
 	}
 	began := a.now()
 	err = unwritable(a.applier.Do(ctx, s, t), a.cfg.DataDir)
-	if err == nil && s.Fenced && !a.applier.UnitsFence && !a.series[g.ID] { // else it was systemd, see tellHeld
+	if err == nil && s.Fenced && !a.applier.UnitsFence && !a.series[g.ID] { // tellHeld reports starts by systemd
 		a.pub.Tell(fleet.Event{Group: g.Group, What: started(g, s), Why: s.Reason})
 	}
 	a.tellMembers(g, s, err)
@@ -70,7 +70,7 @@ func (a *agent) do(ctx context.Context, s converge.Step) error {
 	return err
 }
 
-// tellMembers records what was done to a process of a group whose members changed.
+// tellMembers records an event for a successful membership, renumbering or restart step.
 func (a *agent) tellMembers(g fleet.InstanceGoal, s converge.Step, err error) {
 	what := map[converge.Kind]string{
 		converge.Renumber: "has the new addresses in its file, and starts with them", converge.Repoint: "goes by the new addresses",
@@ -83,7 +83,7 @@ func (a *agent) tellMembers(g fleet.InstanceGoal, s converge.Step, err error) {
 	}
 }
 
-// released words the event of a folder that is free again.
+// released returns the event text for a released instance directory.
 func released(g fleet.InstanceGoal, s converge.Step) string {
 	if g.Cluster != nil && g.Cluster.Left {
 		return "belongs to no group any more; its directory is set aside with all its files"
@@ -103,7 +103,7 @@ func (a *agent) instance(id fleet.InstanceID) (fleet.InstanceGoal, bool) {
 	return fleet.InstanceGoal{}, false
 }
 
-// started words the event of an instance that ran before and runs again.
+// started returns the event text for a restarted instance.
 func started(g fleet.InstanceGoal, s converge.Step) string {
 	switch {
 	case g.Kind == fleet.KindSentinel:
@@ -117,12 +117,12 @@ func started(g fleet.InstanceGoal, s converge.Step) string {
 	}
 }
 
-// tellHeld records, once for each reason, why an instance that ran stays down.
+// tellHeld records why a previously started instance stays down, once per reason.
 func (a *agent) tellHeld(seen map[fleet.InstanceID]observe.Seen, out converge.Outcome) {
 	for _, g := range a.goal.Instances {
 		s, why := seen[g.ID], out.Reasons[g.ID]
 		if s.Facts.Unit.State == "" {
-			continue // its supervisor could not be asked
+			continue // the supervisor query failed
 		}
 		if a.tellSeries(g, s, out) {
 			continue
@@ -143,8 +143,8 @@ func (a *agent) tellHeld(seen map[fleet.InstanceID]observe.Seen, out converge.Ou
 	}
 }
 
-// tellSeries has one event stand for all starts of an instance that ends at each one, so
-// that the history of other groups stays. It tells whether such a series goes on.
+// tellSeries reports whether an instance is in a crash loop. It records events only when the loop
+// begins and ends, so that the restarts do not displace other groups' events.
 func (a *agent) tellSeries(g fleet.InstanceGoal, s observe.Seen, out converge.Outcome) bool {
 	switch {
 	case a.series[g.ID] && s.Facts.Memory.Tries == converge.Tries{}:
@@ -158,9 +158,9 @@ func (a *agent) tellSeries(g fleet.InstanceGoal, s observe.Seen, out converge.Ou
 	return a.series[g.ID]
 }
 
-// cameShort is the event of a master that came back with less than a replica held, which gets that
-// by its sync. What a disk lacks, as after a loss of power or where files were changed, no file tells.
-// Keys that expire meanwhile are few.
+// cameShort returns an event if a master restarted with fewer keys than a replica had, which the
+// replica loses when it syncs. The data files cannot reveal such a loss, for example after a power
+// failure. A 1% margin allows for expired keys.
 func cameShort(g fleet.InstanceGoal, node string, s observe.Seen) (e fleet.Event, short bool) {
 	was, has := s.Facts.Memory.Beside, s.Info.Keys
 	if s.Info.Role != fleet.RoleMaster || was.Keys-has <= was.Keys/100 {

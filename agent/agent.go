@@ -32,8 +32,7 @@ import (
 	"github.com/redfleet/redfleet/templates"
 )
 
-// agent is one running agent. Its fields are owned by the loop, but for what is
-// said to be shared.
+// agent is the daemon's state. The main loop owns all fields not documented as shared.
 type agent struct {
 	cfg     specfile.AgentConfig
 	log     logrus.FieldLogger
@@ -66,49 +65,45 @@ type agent struct {
 	passwords map[string]opened
 	logins    map[fleet.InstanceID]logins
 	failed    map[fleet.InstanceID]failure
-	// expected is what each server's CONFIG GET should answer under this goal.
+	// expected caches each server's expected CONFIG GET values for the current goal.
 	expected   map[fleet.InstanceID]expectation
 	expectedAt time.Time
-	// purged are the operations for which it has deleted data.
+	// purged lists the purge operations already executed.
 	purged []string
-	// meters are of the servers that a rollout has measured.
+	// meters measure servers during a rollout.
 	meters       map[fleet.InstanceID]meter
 	byHand       map[fleet.InstanceID]byHand
 	certificates map[fleet.InstanceID]certificate
 	users        map[fleet.InstanceID]users
-	// missedAt is when engines were last looked for that were missing, and otherAt when all were,
-	// since a server ran with another.
+	// missedAt is the time of the last search for missing engines, and otherAt of the last version
+	// check of all engines.
 	missedAt, otherAt time.Time
 	beside            beside
-	// lastRole is the role that each server was last seen in.
-	lastRole map[fleet.InstanceID]fleet.Role
-	// troubles are those that were told of each server and not ended since.
+	lastRole          map[fleet.InstanceID]fleet.Role
+	// troubles holds the server problems that were reported and are unresolved.
 	troubles map[string]trouble
-	// acted is when a step was carried out last.
+	// acted is when a step was last executed.
 	acted time.Time
-	// reigns are the servers that were last seen running as masters, followed whom
-	// each replica was last seen to follow, succeeded what claims tell of them.
+	// reigns tracks the servers last seen as masters, followed each replica's last master, and
+	// succeeded the failover claims that affect each server.
 	reigns    map[fleet.InstanceID]reign
 	followed  map[fleet.InstanceID]fleet.Addr
 	succeeded map[fleet.InstanceID]succeeded
 	claims    *claims
 	releaseAt time.Time
-	// doubted is when the group was last asked whether a master without a sentinel beside
-	// it was replaced.
+	// doubted rate-limits checking whether a master without a local sentinel was replaced.
 	doubted map[fleet.InstanceID]doubted
-	// gaveWay is why this agent had a server follow another one, until its new role was told.
+	// gaveWay holds the reason for a demotion by this agent until the new role is reported.
 	gaveWay map[fleet.InstanceID]string
-	// held is the last reason told of each instance that stays down.
+	// held is the last reported reason why each instance stays down.
 	held map[fleet.InstanceID]string
-	// series are the instances of which it was told that they end at each start, said
-	// what those said last.
+	// series marks the instances reported as crash-looping; said caches their last log output.
 	series map[fleet.InstanceID]bool
 	said   map[fleet.InstanceID]said
 }
 
-// Run is the agent, until ctx ends. It returns an error only for what waiting
-// cannot mend: a bad configuration, a key that cannot be used, a name or an
-// address that another agent has.
+// Run runs the agent until ctx is canceled. It returns only errors that retrying cannot fix:
+// invalid configuration, an unusable key, or a name or address in use by another agent.
 func Run(ctx context.Context, o Options) error {
 	a, err := prepare(ctx, o)
 	if err != nil {
@@ -133,7 +128,7 @@ func Run(ctx context.Context, o Options) error {
 	return nil
 }
 
-// prepare does all that can fail before anything is touched.
+// prepare builds the agent, so that setup errors occur before any instance is touched.
 func prepare(ctx context.Context, o Options) (*agent, error) {
 	a := &agent{
 		cfg: o.Config, log: o.Log, keys: fleet.KeysOf(o.Config.Fleet), effects: effect.New(o.Hook), now: time.Now,
@@ -200,7 +195,7 @@ func prepare(ctx context.Context, o Options) (*agent, error) {
 	return a, nil
 }
 
-// remembered reads what an earlier run left: who this agent is and its goal.
+// remembered loads the agent's identity and goal from disk, creating the identity if needed.
 func (a *agent) remembered(ctx context.Context) error {
 	n, err := a.store.Node()
 	if err != nil {
@@ -219,18 +214,17 @@ func (a *agent) remembered(ctx context.Context) error {
 	}
 	goal, found, err := a.store.Goal()
 	if err != nil {
-		a.refuse(err.Error()) // Consul's copy is taken when it comes
+		a.refuse(err.Error()) // wait for the goal from Consul
 	} else if found {
 		a.goal, a.expected = &goal, map[fleet.InstanceID]expectation{}
 	}
 	return nil
 }
 
-// hearConsul logs when a watch fails, for a new reason, and when it works again. Then
-// the node's session may be gone: Consul forgets a server of its own that fails, with
-// all that was on it (hazard K5).
+// hearConsul logs the failure or recovery of a watch. After a recovery it rechecks the node's
+// session, because Consul drops a failed Consul server together with its sessions (hazard K5).
 func (a *agent) hearConsul(what string, err error) {
-	if strings.HasSuffix(what, a.keys.Goal(a.cfg.Node)) { // the one watch that never ends
+	if strings.HasSuffix(what, a.keys.Goal(a.cfg.Node)) { // the only permanent watch
 		a.exported.hearsConsul.Store(err == nil)
 	}
 	if err == nil {

@@ -16,23 +16,23 @@ import (
 	"github.com/redfleet/redfleet/systemd"
 )
 
-// LabelFetch only comes where a spec asks for it.
+// LabelFetch labels an engine download, which occurs only if the spec requests it.
 const LabelFetch effect.Label = "agent: have apt fetch an engine"
 
 const (
-	// besideAgain is between two looks into the folder of engines.
+	// besideAgain is the interval between scans of the engines directory.
 	besideAgain = 10 * time.Second
-	// fetchAgain is the first pause after apt has failed; the pauses double up to fetchAtLeast.
+	// fetchAgain is the initial backoff after apt fails. It doubles up to fetchAtLeast.
 	fetchAgain   = 30 * time.Second
 	fetchAtLeast = 30 * time.Minute
 )
 
-// beside is what the agent knows of the engines that lie beside the machine's own, and of those that it fetches.
+// beside tracks the engines installed alongside the system's, and their downloads.
 type beside struct {
 	at, askedAt time.Time
 	programs    []engine.Program
 	unusable    []fleet.EngineReport
-	// fetching is the engine that apt is at, while fetched is not nil.
+	// fetching is the engine being downloaded while fetched is non-nil.
 	fetching fleet.EngineSpec
 	fetched  chan error
 	failed   map[fleet.EngineSpec]failedFetch
@@ -44,7 +44,8 @@ type failedFetch struct {
 	pause time.Duration
 }
 
-// lookBeside lists the folder. Its programs are started only when they have changed, or gave no answer.
+// lookBeside scans the engines directory. It runs the binaries only if they changed or were
+// unusable.
 func (a *agent) lookBeside(ctx context.Context) {
 	b := &a.beside
 	if a.now().Sub(b.at) < besideAgain {
@@ -68,7 +69,7 @@ func (a *agent) lookBeside(ctx context.Context) {
 
 func sameProgram(x, y engine.Engine) bool { return x.Server == y.Server && x.Version.Equal(y.Version) }
 
-// fetchEngines has apt fetch what the goal asks for and the machine lacks: one at a time, and beside the loop.
+// fetchEngines downloads the goal's missing engines with apt, one at a time, in the background.
 func (a *agent) fetchEngines(ctx context.Context) {
 	b := &a.beside
 	if b.fetched != nil {
@@ -110,7 +111,7 @@ func (a *agent) lacking() (engines []fleet.EngineSpec) {
 }
 
 func (a *agent) fetch(ctx context.Context, e fleet.EngineSpec) error {
-	if !e.Valid() { // it becomes a part of paths that root writes
+	if !e.Valid() { // e is used in paths that root writes to
 		return errors.New("this is no engine with a version")
 	}
 	if a.cfg.Supervisor != specfile.SupervisorSystemd {
@@ -124,7 +125,7 @@ func (a *agent) fetch(ctx context.Context, e fleet.EngineSpec) error {
 	return join.FetchEngine(ctx, units, e, a.cfg.EnginesDir)
 }
 
-// afterFetch tells what came of it, a failure once for each reason.
+// afterFetch records the result of a download. A failure produces one event per reason.
 func (a *agent) afterFetch(ctx context.Context, err error) {
 	b := &a.beside
 	b.fetched, b.at = nil, time.Time{}
@@ -147,7 +148,7 @@ func (a *agent) afterFetch(ctx context.Context, err error) {
 	b.failed[b.fetching] = failedFetch{why: why, at: a.now(), pause: min(max(fetchAgain, 2*was.pause), fetchAtLeast)}
 }
 
-// besideReport has the engines that can be used, the newest first, and then why others cannot.
+// besideReport lists the usable engines, newest first, followed by the others and their errors.
 func (a *agent) besideReport() (out []fleet.EngineReport) {
 	for _, e := range a.applier.Beside {
 		out = append(out, fleet.EngineReport{Name: e.Name, Version: e.Version.String()})

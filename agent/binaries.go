@@ -23,7 +23,7 @@ type deletedBinaries struct {
 	last, confirmed []string
 }
 
-// watch checks the daemons until ctx ends.
+// watch checks the daemons until ctx is canceled.
 func (d *deletedBinaries) watch(ctx context.Context, units Supervisor) error {
 	daemons, ok := units.(daemonInspector)
 	if !ok {

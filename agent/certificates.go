@@ -13,25 +13,26 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// What an instance shows is looked at when anything changes or is due, and else each certificateLook; after a
-// failure, which may have held the loop up, each certificateAgain.
+// A certificate is checked on any change, when renewal is due, and at least every certificateLook.
+// A failed check may have blocked the loop, so the retry waits for certificateAgain.
 const (
 	certificateLook  = time.Minute
 	certificateAgain = 5 * time.Second
 )
 
-// certificate is the last look at an instance's.
+// certificate caches the last check of an instance's certificate.
 type certificate struct {
 	of     certificateCase
 	until  time.Time
 	report *fleet.CertificateReport
-	// unloaded is a certificate in a sentinel's folder that its process unloadedBy did not show. One restart is tried for it.
+	// unloaded is a certificate on disk that the sentinel invocation unloadedBy did not present.
+	// One restart is attempted to load it.
 	unloaded   *x509.Certificate
 	unloadedBy string
 	failure    string
 }
 
-// certificateCase is what such a look holds for.
+// certificateCase is the cache key of a certificate check.
 type certificateCase struct {
 	trust      *pki.Trust
 	invocation string
@@ -40,8 +41,8 @@ type certificateCase struct {
 	answers    bool
 }
 
-// seeCertificate keeps the instance's files fresh, has a server take them, and adds to a look what it shows.
-// That is the only record of it, so a cut anywhere leaves nothing to mend.
+// seeCertificate renews the instance's certificate files, reloads them on a server, and adds the
+// presented certificate to s. No progress is stored, so it is safe to interrupt.
 func (a *agent) seeCertificate(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
 	issuer := a.passwords[g.GroupID].Issuer
 	if issuer == nil || !g.TLS.Certified() || g.Assigned != fleet.Running || s.Facts.Identity != g.GroupID || s.Unmoved {
@@ -64,7 +65,7 @@ func (a *agent) renew(ctx context.Context, t apply.Target, s observe.Seen, was c
 	shown, unseen := a.shownBy(ctx, t, s)
 	if err == nil && shown != nil && t.Goal.Kind == fleet.KindRedis && trust.Due(holder, shown, a.now()) {
 		t.Redis, _ = a.observer.Connections(t.Goal.ID)
-		if s.Info == nil { // as when its certificate ended while this agent was away
+		if s.Info == nil { // for example, the certificate expired while the agent was down
 			t.Redis = a.overTLS(t.Goal, t.Issuer.RenewingConfig()).Server(t.Goal.Addr, t.Password.Reveal())
 			defer t.Redis.Close()
 		}
@@ -106,7 +107,8 @@ func (a *agent) nextRenewal(certificates ...*x509.Certificate) time.Time {
 	return a.now().Add(wait)
 }
 
-// shownBy gives nil for an instance that is down, or speaks clear.
+// shownBy returns the certificate that an instance presents, or nil if it is down or uses
+// plaintext.
 func (a *agent) shownBy(ctx context.Context, t apply.Target, s observe.Seen) (*x509.Certificate, error) {
 	if s.Facts.Unit.State != fleet.UnitActive || t.Goal.Kind == fleet.KindSentinel && !t.Goal.TLS.Switched() {
 		return nil, nil
@@ -114,7 +116,7 @@ func (a *agent) shownBy(ctx context.Context, t apply.Target, s observe.Seen) (*x
 	return a.overTLS(t.Goal, t.Issuer.Asking(func(*x509.Certificate) error { return nil })).Certificate(ctx, t.Goal.Addr)
 }
 
-// overTLS also reaches the second port at the stage at which nobody uses it yet.
+// overTLS returns a network that uses TLS even at the stage where the second port is still unused.
 func (a *agent) overTLS(g fleet.InstanceGoal, config *tls.Config) redis.Network {
 	if !g.TLS.Secure() {
 		g.TLS.Stage = fleet.TLSBoth

@@ -15,25 +15,24 @@ import (
 )
 
 const (
-	// lookAlert: a failover of a group of this node was claimed, and this node may
-	// have the new master any moment.
+	// lookAlert is the poll interval after a failover claim, when a local replica may be promoted
+	// at any moment.
 	lookAlert = 15 * time.Millisecond
-	// alertFor is how long the agent looks that often, at most; a failover that was
-	// asked for has reached every sentinel by then.
+	// alertFor limits polling at lookAlert. A requested failover reaches every sentinel within this
+	// time.
 	alertFor = 5 * time.Second
-	// vouchFor is how long a claim explains that a server is master before its own
-	// sentinel says so; the asked sentinel sees the promotion within a second.
+	// vouchFor is how long a claim justifies a new master that its local sentinel does not name
+	// yet. The sentinel running the failover sees the promotion within a second.
 	vouchFor = 10 * time.Second
 )
 
-// claims are the groups' claims in Consul, as the watches saw them last. It is safe
-// for several goroutines.
+// claims caches the groups' failover claims from Consul. It is safe for concurrent use.
 type claims struct {
 	wake func()
 
 	mu   sync.Mutex
 	seen map[string]consul.Entry
-	// stop ends the watch of a group.
+	// stop cancels each group's watch.
 	stop map[string]context.CancelFunc
 	work sync.WaitGroup
 }
@@ -42,7 +41,7 @@ func newClaims(wake func()) *claims {
 	return &claims{wake: wake, seen: map[string]consul.Entry{}, stop: map[string]context.CancelFunc{}}
 }
 
-// follow watches the claims of these groups and of no others.
+// follow watches the claims of groups and stops all other watches.
 func (c *claims) follow(ctx context.Context, client *consul.Client, keys fleet.Keys, groups []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -76,7 +75,7 @@ func (c *claims) set(group string, e consul.Entry) {
 	}
 }
 
-// inForce is the claim that a session holds on a group, with its entry.
+// inForce returns the group's claim and its entry, and whether a session holds it.
 func (c *claims) inForce(g fleet.InstanceGoal) (fleet.Claim, consul.Entry, bool) {
 	c.mu.Lock()
 	e := c.seen[g.Group]
@@ -88,7 +87,7 @@ func (c *claims) inForce(g fleet.InstanceGoal) (fleet.Claim, consul.Entry, bool)
 	return claim, e, err == nil && claim.GroupID == g.GroupID
 }
 
-// close ends the watches.
+// close stops the watches.
 func (c *claims) close() {
 	c.mu.Lock()
 	for _, stop := range c.stop {
@@ -98,7 +97,7 @@ func (c *claims) close() {
 	c.work.Wait()
 }
 
-// watched are the groups whose masters' ends this node may be told of by a claim.
+// watched returns the groups whose claims the node watches: Sentinel groups past bootstrap.
 func watched(goal fleet.Goal) []string {
 	var groups []string
 	for _, g := range goal.Instances {
@@ -109,20 +108,20 @@ func watched(goal fleet.Goal) []string {
 	return groups
 }
 
-// succeeded is what a claim tells of a server of this node.
+// succeeded tracks how a failover claim affects a local server.
 type succeeded struct {
-	// claim is the last one that was taken note of.
+	// claim is the ID of the last claim handled.
 	claim string
-	// alert is until when to look often, while the server follows master.
+	// Fast polling lasts until alert, while the server replicates from master.
 	alert  time.Time
 	master fleet.Addr
-	// old is the master whose end explains that this server is one, until vouched.
+	// old is the failed master that this server replaced. It justifies the role until vouched.
 	old     fleet.Addr
 	vouched time.Time
 }
 
-// heedClaims takes note of claims on the node's groups, and gives the own one up
-// once nothing more can come of it.
+// heedClaims handles other agents' claims on the node's groups, and releases this agent's claims
+// once they are obsolete.
 func (a *agent) heedClaims(ctx context.Context, seen map[fleet.InstanceID]observe.Seen) {
 	a.claims.follow(ctx, a.client, a.keys, watched(*a.goal))
 	for _, g := range a.goal.Instances {
@@ -143,7 +142,7 @@ func (a *agent) heedClaims(ctx context.Context, seen map[fleet.InstanceID]observ
 	}
 }
 
-// heed begins to look often, and notes when the server became master under the claim.
+// heed starts fast polling for a new claim, and records the server's promotion under it.
 func (a *agent) heed(g fleet.InstanceGoal, s observe.Seen, claim fleet.Claim) {
 	n := a.succeeded[g.ID]
 	if n.claim != claim.ID {
@@ -156,8 +155,8 @@ func (a *agent) heed(g fleet.InstanceGoal, s observe.Seen, claim fleet.Claim) {
 	a.succeeded[g.ID] = n
 }
 
-// over: the sentinels name another master than this server, or its agent asks for
-// nothing: there is no marker, and its process runs or waits for its start.
+// over reports whether this agent's claim is obsolete: the GaveUp marker is cleared, or a majority
+// of sentinels name another master.
 func over(g fleet.InstanceGoal, s observe.Seen) bool {
 	if s.Facts.Problem != "" || s.Facts.Unit.State == "" {
 		return false
@@ -171,7 +170,7 @@ func over(g fleet.InstanceGoal, s observe.Seen) bool {
 	return s.Facts.Memory.GaveUp == converge.GaveUp{} || elsewhere >= fleet.Majority(len(g.Sentinels))
 }
 
-// release gives this node's claim up; it is tried again with the next look.
+// release releases this node's claim. A later pass retries on failure.
 func (a *agent) release(ctx context.Context, g fleet.InstanceGoal, e consul.Entry) {
 	ctx, cancel := context.WithTimeout(ctx, claimPatience)
 	defer cancel()
@@ -184,14 +183,13 @@ func (a *agent) release(ctx context.Context, g fleet.InstanceGoal, e consul.Entr
 	}
 }
 
-// vouchedFor: the claim of the agent beside the old master explains why the node's
-// own sentinel does not name this server yet.
+// vouchedFor reports whether a claim explains why the local sentinel still names the old master.
 func (a *agent) vouchedFor(g fleet.InstanceGoal, named fleet.Addr) bool {
 	n := a.succeeded[g.ID]
 	return n.old != (fleet.Addr{}) && n.old == named && a.now().Before(n.vouched)
 }
 
-// alert: one of the node's servers may become master any moment.
+// alert reports whether a local replica may be about to be promoted.
 func (a *agent) alert(seen map[fleet.InstanceID]observe.Seen) bool {
 	for _, g := range a.goal.Instances {
 		n := a.succeeded[g.ID]

@@ -15,28 +15,28 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// A report has room for the values of so many settings of an instance, and for so much of each.
+// Report limits: drifted settings per instance, and bytes per value.
 const (
 	mostDrifted = 5
 	mostValue   = 60
 )
 
-// setBack is one try to give a setting its value again.
+// setBack is one attempt to revert a setting.
 type setBack struct {
 	name    string
 	at      time.Time
 	refused string
 }
 
-// byHand is what an agent keeps of an instance's settings that were changed by hand. It ends with the agent.
+// byHand tracks an instance's manually changed settings. It is not persisted.
 type byHand struct {
-	// tries are those of the last hour.
+	// tries holds the attempts of the last hour.
 	tries []setBack
-	// left are the settings of which it was told that they stay, with the reason.
+	// left maps the settings reported as not reverted to the reason.
 	left map[string]string
 }
 
-// seeDrift puts what differs among the facts, and tells once of each setting that stays against the spec's wish.
+// seeDrift adds drift to the facts, and records one event per setting that cannot be reverted.
 func (a *agent) seeDrift(g fleet.InstanceGoal, s *observe.Seen, server []fleet.Drifted) {
 	d := converge.Drift{Settings: server}
 	for _, one := range server {
@@ -76,9 +76,10 @@ func (a *agent) seeDrift(g fleet.InstanceGoal, s *observe.Seen, server []fleet.D
 	a.byHand[g.ID] = h
 }
 
-// sentinelDrifted compares what a sentinel goes by in a failover with the spec, by the names of SENTINEL SET.
+// sentinelDrifted returns the sentinel's failover settings that differ from the spec, named as in
+// SENTINEL SET.
 func sentinelDrifted(want *fleet.Monitor, is redis.Instance) (drift []fleet.Drifted) {
-	if want == nil || is.DownAfter == 0 { // it does not know the master
+	if want == nil || is.DownAfter == 0 { // the sentinel does not know the master
 		return nil
 	}
 	for _, c := range []struct {
@@ -97,7 +98,8 @@ func sentinelDrifted(want *fleet.Monitor, is redis.Instance) (drift []fleet.Drif
 	return drift
 }
 
-// sentinelDrift is that in the words of a report; the quorum has a check of its own.
+// sentinelDrift formats a sentinel's drift for the report. It omits the quorum, which has its own
+// check.
 func sentinelDrift(want *fleet.Monitor, is redis.Instance) (drift []string) {
 	for _, d := range sentinelDrifted(want, is) {
 		if d.Name != "quorum" {
@@ -107,7 +109,7 @@ func sentinelDrift(want *fleet.Monitor, is redis.Instance) (drift []string) {
 	return drift
 }
 
-// reportedByHand is as much of it as a report has room for.
+// reportedByHand returns the drifted settings, truncated to the report limits.
 func reportedByHand(g fleet.InstanceGoal, s observe.Seen) []fleet.Drifted {
 	short := func(value string) string {
 		if len(value) > mostValue {
@@ -123,7 +125,8 @@ func reportedByHand(g fleet.InstanceGoal, s observe.Seen) []fleet.Drifted {
 	return all
 }
 
-// setBack carries that step out. A limit of memory goes first, so that no policy evicts for one that is about to go.
+// setBack reverts drifted settings. It reverts maxmemory first, so that a reverted policy does not
+// evict keys to meet the drifted limit.
 func (a *agent) setBack(ctx context.Context, s converge.Step, t apply.Target) error {
 	defer a.observer.DriftAnew(s.Instance)
 	if i := slices.IndexFunc(s.Drift, func(d fleet.Drifted) bool { return d.Name == "maxmemory" }); i >= 0 {

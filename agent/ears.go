@@ -12,10 +12,11 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// hearAgain is the least time between two connections to hear one sentinel.
+// hearAgain is the minimum interval between subscriptions to a sentinel.
 const hearAgain = time.Second
 
-// ears hear the node's sentinels, beside the loop, and keep the tape for `redfleet replay`. Nothing is decided by it.
+// ears subscribes to the local sentinels in the background and buffers their events for `redfleet
+// replay`. No decision depends on it.
 type ears struct {
 	work sync.WaitGroup
 
@@ -24,11 +25,11 @@ type ears struct {
 	of   map[fleet.InstanceID]*ear
 }
 
-// ear is the connection to one sentinel.
+// ear is a subscription to one sentinel.
 type ear struct {
 	goal  fleet.InstanceGoal
 	since time.Time
-	// stop is nil once the connection has ended.
+	// stop is nil once the connection is closed.
 	stop context.CancelFunc
 }
 
@@ -36,7 +37,8 @@ func newEars(node string) *ears {
 	return &ears{tape: witness.New(node), of: map[fleet.InstanceID]*ear{}}
 }
 
-// witness puts a look on the tape, and listens to a sentinel that has just answered to this password.
+// witness records an observation for replay, and subscribes to a sentinel that has just accepted
+// password.
 func (a *agent) witness(ctx context.Context, g fleet.InstanceGoal, password secret.Password, began time.Time, s observe.Seen) {
 	a.ears.mu.Lock()
 	defer a.ears.mu.Unlock()
@@ -65,7 +67,7 @@ func lookOf(began, ended time.Time, s observe.Seen) witness.Look {
 	return l
 }
 
-// listen is called with the lock.
+// listen subscribes to a sentinel if necessary. The caller must hold a.ears.mu.
 func (a *agent) listen(ctx context.Context, g fleet.InstanceGoal, password secret.Password) {
 	if e := a.ears.of[g.ID]; e != nil && (e.stop != nil || a.now().Sub(e.since) < hearAgain) {
 		e.goal = g
@@ -90,21 +92,22 @@ func (a *agent) listen(ctx context.Context, g fleet.InstanceGoal, password secre
 	})
 }
 
-// mark notes what the agent itself did for a failover.
+// mark records one of the agent's own failover actions for replay.
 func (a *agent) mark(g fleet.InstanceGoal, m fleet.Mark) {
 	a.ears.mu.Lock()
 	defer a.ears.mu.Unlock()
 	a.ears.tape.Add(&g, a.now(), m)
 }
 
-// followedBy is the master that a server of this node followed last, as marks call it.
+// followedBy returns a local server's last master, named as in replay events.
 func (a *agent) followedBy(g fleet.InstanceGoal) string {
 	a.ears.mu.Lock()
 	defer a.ears.mu.Unlock()
 	return a.ears.tape.Followed(&g)
 }
 
-// tellMarks records the bursts that are over, and stops listening to sentinels that have left the goal.
+// tellMarks publishes completed bursts of replay events, and unsubscribes from sentinels no longer
+// in the goal.
 func (a *agent) tellMarks() {
 	a.ears.mu.Lock()
 	defer a.ears.mu.Unlock()

@@ -18,15 +18,15 @@ import (
 	"github.com/redfleet/redfleet/internal/switchover"
 )
 
-// A master that was told to end takes no more writes and waits for its replicas, up to ten
-// seconds, and then may write its data down. Another one can take its place meanwhile. But it
-// can go on as well: SHUTDOWN ABORT was typed, or its data could not be saved.
+// A master that is shutting down stops accepting writes, waits up to ten seconds for its replicas,
+// and may then save its data. A replica can take over meanwhile, but the master may also resume,
+// after SHUTDOWN ABORT or a failed save.
 
-// LabelHold is what is done to a master that is ending.
+// LabelHold labels pausing writes on a master that is shutting down.
 const LabelHold effect.Label = "agent: hold the writes of a master that is ending"
 
-// back: the server may take writes again. Its process was started anew, or does not end after
-// all. While it is ending its replicas are held to all that it has acknowledged.
+// back reports whether the master may accept writes again, because it restarted or aborted its
+// shutdown. During a shutdown, back also updates the offset that replicas must reach.
 func (x *succession) back(ctx context.Context) bool {
 	if x.r.ending {
 		server := x.server()
@@ -41,7 +41,7 @@ func (x *succession) back(ctx context.Context) bool {
 			x.r.last = lastOf(&info)
 			return !info.Ending || info.Role != fleet.RoleMaster
 		case !errors.Is(err, syscall.ECONNREFUSED):
-			return false // it saves its data, and answers nobody
+			return false // unresponsive while saving
 		}
 		x.r.ending = false
 	}
@@ -52,8 +52,8 @@ func (x *succession) server() *redis.Server {
 	return x.via.Server(x.g.Addr, x.password.Reveal())
 }
 
-// hold keeps a master that is ending from taking writes should it go on. They go on by themselves
-// where no failover comes of it.
+// hold pauses writes in case the master aborts its shutdown. The pause expires if no failover
+// follows.
 func (x *succession) hold(ctx context.Context, server *redis.Server) error {
 	ctx, cancel := context.WithTimeout(ctx, askPatience)
 	defer cancel()
@@ -62,8 +62,8 @@ func (x *succession) hold(ctx context.Context, server *redis.Server) error {
 	})
 }
 
-// holdOn holds them on after the request, until the process has ended or follows the new master
-// (depose), or nothing has come of the request. The replica that was chosen may take over late.
+// holdOn renews the write pause after the failover request, because the chosen replica may take
+// over late. It stops when the master exits or is demoted (see depose), or if no failover results.
 func (x *succession) holdOn(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, switchover.HoldAfterAsk)
 	defer cancel()
@@ -80,13 +80,13 @@ func (x *succession) holdOn(ctx context.Context) {
 		if errors.Is(err, syscall.ECONNREFUSED) || err == nil && (info.Role != fleet.RoleMaster || !info.Ending && x.alone(ctx)) {
 			return
 		}
-		if again = half; x.hold(ctx, server) != nil { // it saves its data, and takes writes if it cannot
+		if again = half; x.hold(ctx, server) != nil { // the master is saving, and resumes writes if that fails
 			again = lookAgain
 		}
 	}
 }
 
-// alone: no sentinel that answers has replaced the master, or is at it.
+// alone reports whether no responding sentinel has replaced the master or is failing over.
 func (x *succession) alone(ctx context.Context) bool {
 	sentinels, _ := x.a.observer.Group(ctx, x.g, x.password)
 	return !slices.ContainsFunc(sentinels, func(v fence.SentinelView) bool {
@@ -94,8 +94,8 @@ func (x *succession) alone(ctx context.Context) bool {
 	})
 }
 
-// hasten has masters that are ending end soon. Only now: once its replicas have acknowledged,
-// such a one may begin to save its data, and answers nobody.
+// hasten speeds up masters that are shutting down. It must follow watchMasters: once the replicas
+// acknowledge, a master may start saving and stop responding.
 func (a *agent) hasten(ctx context.Context, seen map[fleet.InstanceID]observe.Seen) {
 	for _, g := range a.goal.Instances {
 		if s := seen[g.ID]; s.Info != nil && s.Info.Role == fleet.RoleMaster && s.Info.Ending && !s.Unmoved {
@@ -104,8 +104,8 @@ func (a *agent) hasten(ctx context.Context, seen map[fleet.InstanceID]observe.Se
 	}
 }
 
-// goesOn takes the marker from a server that was to end and did not: one that follows another
-// master, or whose failover the asked sentinel has given up long ago.
+// goesOn clears the GaveUp marker of a server that aborted its shutdown, once it is a replica or
+// the requested failover has timed out.
 func (a *agent) goesOn(ctx context.Context, g fleet.InstanceGoal, s observe.Seen) {
 	marker := s.Facts.Memory.GaveUp
 	if marker == (converge.GaveUp{}) || s.Info == nil || s.Info.Ending {

@@ -11,12 +11,12 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// enginesAgain is between two looks for the engines.
+// enginesAgain is the minimum interval between engine searches.
 const enginesAgain = time.Minute
 
-// findEngines asks which engines are installed; none is a fact for the report. Those that are known
-// are asked anew only where that is wanted, since it starts their programs; one that gives no answer
-// then, as on a busy machine, is taken to be there still.
+// findEngines detects the installed engines and updates their reports. Detection runs the binary,
+// so known engines are rechecked only on request. A known engine that does not respond, as on a
+// busy node, is kept.
 func (a *agent) findEngines(ctx context.Context, known map[string]engine.Engine, anew bool) map[string]engine.Engine {
 	found := map[string]engine.Engine{}
 	a.engines = nil
@@ -45,7 +45,7 @@ func (a *agent) findEngines(ctx context.Context, known map[string]engine.Engine,
 	return found
 }
 
-// renewEngines looks for them again, since one may have been installed meanwhile, or upgraded.
+// renewEngines detects newly installed engines and, if upgraded is set, version changes.
 func (a *agent) renewEngines(ctx context.Context, upgraded bool) {
 	last := &a.missedAt
 	if upgraded {
@@ -63,8 +63,8 @@ func (a *agent) renewEngines(ctx context.Context, upgraded bool) {
 	a.expected = map[fleet.InstanceID]expectation{}
 }
 
-// sameEngine tells whether a server runs with the engine that is installed, which alone can say
-// what its settings should be.
+// sameEngine reports whether a server runs the installed engine version. Its expected settings can
+// be computed only in that case.
 func (a *agent) sameEngine(ctx context.Context, g fleet.InstanceGoal, running string) bool {
 	same := func() bool {
 		e, found := a.applier.Engine(g)

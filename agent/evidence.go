@@ -20,7 +20,7 @@ import (
 	"github.com/redfleet/redfleet/internal/topology/sentinel"
 )
 
-// The labels of a failover on evidence, in their order; the claim is publish's.
+// Effect labels of a failover on evidence, in order. Package publish labels the claim.
 const (
 	LabelGiveUp effect.Label = "agent: give the master's role up"
 	LabelAsking effect.Label = "agent: note which sentinel is asked"
@@ -29,15 +29,15 @@ const (
 )
 
 const (
-	// claimPatience bounds the wait for Consul, askPatience that for the sentinel:
-	// both lie well within evidence.Patience and what a sentinel has left of down-after.
+	// claimPatience is the timeout for Consul, and askPatience for the sentinel. Both are well
+	// within evidence.Patience and the remainder of down-after.
 	claimPatience = time.Second
 	askPatience   = 500 * time.Millisecond
-	// lookAgain is between two looks at what is missing for a request.
+	// lookAgain is the poll interval for a request's preconditions.
 	lookAgain = 20 * time.Millisecond
 )
 
-// succession is one attempt to have a failover at once.
+// succession is one attempt to trigger an immediate failover.
 type succession struct {
 	a        *agent
 	g        fleet.InstanceGoal
@@ -46,12 +46,12 @@ type succession struct {
 	via      redis.Network
 	claim    fleet.Claim
 	marker   converge.GaveUp
-	// held is why the writes of a master that is ending could not be held when it was last looked at.
+	// held is the error from the last attempt to pause writes during a shutdown.
 	held error
 }
 
-// succeed goes through the steps of docs/internals/failover.md, "Failover on evidence". Whatever
-// stops it leaves the failover to the sentinels.
+// succeed implements "Failover on evidence" in docs/internals/failover.md. On any error, it leaves
+// the failover to the sentinels.
 func (a *agent) succeed(ctx context.Context, g fleet.InstanceGoal, r reign, s observe.Seen) {
 	password, err := a.password(ctx, g)
 	if err != nil {
@@ -59,7 +59,7 @@ func (a *agent) succeed(ctx context.Context, g fleet.InstanceGoal, r reign, s ob
 	}
 	x := &succession{a: a, g: g, r: r, password: password, via: a.observer.Via(g)}
 	found := evidence.Case{Sentinels: s.Facts.Sentinels, Servers: s.Facts.Servers, Listening: s.Facts.PortOwner != "" || s.Facts.WrongAddress != ""}
-	if r.ending { // the others are asked only about a server that is down
+	if r.ending { // the observer queries peers only if the server is down
 		found = x.look(ctx)
 	}
 	err = x.run(ctx, found)
@@ -73,7 +73,7 @@ func (a *agent) succeed(ctx context.Context, g fleet.InstanceGoal, r reign, s ob
 	}
 }
 
-// leftError: the failover is left to the sentinels.
+// leftError explains why a failover is left to the sentinels.
 type leftError struct{ rule, reason string }
 
 func (l *leftError) Error() string { return l.rule + ": " + l.reason }
@@ -90,14 +90,14 @@ func (x *succession) run(ctx context.Context, seen evidence.Case) error {
 		return errors.Join(err, x.takeUp(ctx))
 	}
 	if x.r.ending {
-		x.a.claims.work.Go(func() { _ = x.take(ctx) }) // for the other agents' sake alone
+		x.a.claims.work.Go(func() { _ = x.take(ctx) }) // only to notify the other agents
 		x.a.claims.work.Go(func() { x.holdOn(ctx) })
 	}
 	x.spread(ctx)
 	return nil
 }
 
-// await looks until the verdict is Ask, or an error that says why it never is.
+// await polls until the decision is Ask, or returns a leftError if it is Leave.
 func (x *succession) await(ctx context.Context, seen evidence.Case) (evidence.Decision, error) {
 	for {
 		d := x.decide(seen)
@@ -124,13 +124,13 @@ func (x *succession) decide(seen evidence.Case) evidence.Decision {
 }
 
 func (x *succession) look(ctx context.Context) evidence.Case {
-	back := x.back(ctx) // before the others: what it said last is what they are held to
+	back := x.back(ctx) // first: replicas must reach the master's latest offset
 	sentinels, servers := x.a.observer.Group(ctx, x.g, x.password)
 	return evidence.Case{Sentinels: sentinels, Servers: servers, Listening: back}
 }
 
-// giveUp writes the marker: from here on this instance starts only as a replica,
-// unless it was let start since its end was seen (hazard S20).
+// giveUp writes the GaveUp marker, after which the instance starts only as a replica. It fails if a
+// start was allowed since the exit was observed (hazard S20).
 func (x *succession) giveUp(ctx context.Context, d evidence.Decision) error {
 	id, err := ulid.New(ulid.Timestamp(x.a.now()), x.a.outside.Random)
 	if err != nil {
@@ -141,14 +141,14 @@ func (x *succession) giveUp(ctx context.Context, d evidence.Decision) error {
 		Master: x.g.Addr, Sentinel: d.Sentinel, At: x.a.now(),
 	}
 	x.marker = converge.GaveUp{Claim: x.claim.ID}
-	if x.r.ending { // there is no claim to wait for before it is asked
+	if x.r.ending { // no claim precedes the request
 		x.marker.Sentinel = d.Sentinel
 	}
 	return x.mark(ctx, LabelGiveUp, converge.GaveUp{}, x.marker)
 }
 
-// mark replaces the marker on disk, where it is still the one that was, and no start
-// was let happen meanwhile.
+// mark swaps the marker on disk from was to now. It fails if the marker changed or a start was
+// allowed meanwhile.
 func (x *succession) mark(ctx context.Context, label effect.Label, was, now converge.GaveUp) error {
 	return x.a.effects.Do(ctx, label, func(context.Context) error {
 		swapped := false
@@ -167,8 +167,8 @@ func (x *succession) mark(ctx context.Context, label effect.Label, was, now conv
 	})
 }
 
-// ask looks once more, notes whom it asks, and asks. An error means that no failover comes of
-// it; one that may come of it is none.
+// ask rechecks the group, records the chosen sentinel and requests the failover. It returns an
+// error only if no failover can result.
 func (x *succession) ask(ctx context.Context) error {
 	d, err := x.secure(ctx)
 	if err != nil {
@@ -183,9 +183,9 @@ func (x *succession) ask(ctx context.Context) error {
 	return x.request(ctx, d)
 }
 
-// secure keeps others from the master's role, and looks once more. A master whose process has
-// ended is claimed. One that is ending is there, as in a planned failover, which takes no claim
-// either (docs/internals/failover.md): its writes are held.
+// secure guards the master role and rechecks the group. If the master has exited, it acquires the
+// claim. If the master is shutting down, it pauses writes instead, as in a switchover
+// (docs/internals/failover.md).
 func (x *succession) secure(ctx context.Context) (evidence.Decision, error) {
 	for {
 		ending := x.r.ending
@@ -198,7 +198,7 @@ func (x *succession) secure(ctx context.Context) (evidence.Decision, error) {
 		switch {
 		case err != nil:
 			return d, err
-		case x.r.ending != ending: // it has ended meanwhile
+		case x.r.ending != ending: // the master exited meanwhile
 		case ending && x.held != nil:
 			return d, &leftError{"not-held", "it could take writes again while another one is promoted: " + x.held.Error()}
 		default:
@@ -207,7 +207,7 @@ func (x *succession) secure(ctx context.Context) (evidence.Decision, error) {
 	}
 }
 
-// take is the claim on the group. Other agents hear of it, and look often.
+// take acquires the group's claim, which also makes the other agents poll faster.
 func (x *succession) take(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, claimPatience)
 	defer cancel()
@@ -218,8 +218,8 @@ func (x *succession) take(ctx context.Context) error {
 	return err
 }
 
-// request is the one request. The sentinel's refusal is an error; whatever else
-// becomes of it may end in a failover, and the marker stays.
+// request sends SENTINEL FAILOVER once. A refusal is an error. A lost reply is not, because a
+// failover may still follow and the marker must stay.
 func (x *succession) request(ctx context.Context, d evidence.Decision) error {
 	sentinel, ok := x.g.SentinelOn(d.Sentinel)
 	if !ok {
@@ -227,8 +227,8 @@ func (x *succession) request(ctx context.Context, d evidence.Decision) error {
 	}
 	asked := fleet.Mark{At: x.a.now(), Word: fleet.MarkAsked, Of: x.a.cfg.Node, To: d.Sentinel}
 	err := x.a.effects.Do(ctx, LabelAsk, func(ctx context.Context) error {
-		// As late as can be: a machine that stood still since the last look may find the
-		// sentinels at a failover of their own (hazard S18).
+		// Check as late as possible: if the node froze since the last poll, the sentinels may have
+		// begun their own failover (hazard S18).
 		if since := x.a.now().Sub(x.r.ended); since > evidence.Patience(*x.g.Monitor) {
 			return &leftError{"too-late", fmt.Sprintf("the process ended %s ago", since.Round(time.Millisecond))}
 		}
@@ -253,10 +253,10 @@ func (x *succession) request(ctx context.Context, d evidence.Decision) error {
 	return nil
 }
 
-// takeUp removes the marker of a request that was never made, or was refused.
+// takeUp clears the marker of a request that was refused or never sent.
 func (x *succession) takeUp(ctx context.Context) error {
 	if ctx.Err() != nil {
-		return nil // the agent ends: what is on disk holds
+		return nil // shutting down; the marker stays on disk
 	}
 	return x.mark(ctx, LabelTakeUp, x.marker, converge.GaveUp{})
 }

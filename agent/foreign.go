@@ -17,23 +17,23 @@ import (
 )
 
 const (
-	// surveyEvery is how often what runs under the distribution's units is looked
-	// at, surveyNone where nothing was found at the last look.
-	surveyEvery = 5 * time.Second
-	surveyNone  = 30 * time.Second
-	// surveyTimeout bounds one look.
+	// surveyEvery is the interval between surveys of the distribution's units. surveyNone applies
+	// if the last survey found nothing.
+	surveyEvery   = 5 * time.Second
+	surveyNone    = 30 * time.Second
 	surveyTimeout = 15 * time.Second
 )
 
-// foreign keeps what was last found under the distribution's units, for the
-// report: `redfleet adopt` goes by it. It is safe for several goroutines.
+// foreign caches the instances found under the distribution's units, which are reported for
+// `redfleet adopt`. It is safe for concurrent use.
 type foreign struct {
 	mu    sync.Mutex
 	found []fleet.Foreign
-	// shared are the sentinels that the goal's groups have yet to leave.
+	// shared lists the shared sentinels that still monitor the goal's groups.
 	shared []fleet.Addr
 
-	// asking is held by a survey and by a preflight, which would take the survey's connection for a user of the unit.
+	// asking serializes surveys and preflight, which would mistake a survey's connection for a
+	// client.
 	asking sync.Mutex
 }
 
@@ -45,7 +45,7 @@ func (f *foreign) set(found []fleet.Foreign) (changed bool) {
 	return changed
 }
 
-// but gives what was found without what the goal has adopted already.
+// but returns the instances that goal has not adopted, and updates f.shared.
 func (f *foreign) but(goal *fleet.Goal) []fleet.Foreign {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -66,7 +66,7 @@ func (f *foreign) isShared(addr fleet.Addr) bool {
 	return slices.Contains(f.shared, addr)
 }
 
-// adoptedUnits are the distribution's units whose instances the goal has adopted.
+// adoptedUnits returns the distribution's units that goal has adopted.
 func adoptedUnits(goal *fleet.Goal) (units []string) {
 	if goal == nil {
 		return nil
@@ -79,8 +79,8 @@ func adoptedUnits(goal *fleet.Goal) (units []string) {
 	return units
 }
 
-// survey looks at the distribution's units now and then, until ctx ends. Where
-// instances are plain processes, as in the lab, there are none.
+// survey inspects the distribution's units periodically until ctx is canceled. It does nothing
+// without systemd.
 func (a *agent) survey(ctx context.Context) error {
 	if a.cfg.Supervisor != specfile.SupervisorSystemd || a.outside.Units == nil {
 		return nil
@@ -135,14 +135,14 @@ func (a *agent) findEngine(ctx context.Context, name string) (engine.Engine, err
 	return a.outside.FindEngine(ctx, name, path)
 }
 
-// asked keeps what the engines said, since each question starts one for a moment.
+// asked caches engine queries, because each starts a temporary server.
 type asked struct {
 	find     func(ctx context.Context, name string) (engine.Engine, error)
 	defaults map[string]map[string]string
 	verdicts map[string]engine.Verdict
 }
 
-// Defaults are the values that an engine has by itself.
+// Defaults returns an engine's default settings.
 func (e *asked) Defaults(ctx context.Context, name string) (map[string]string, error) {
 	if e.defaults[name] != nil {
 		return e.defaults[name], nil
@@ -158,7 +158,7 @@ func (e *asked) Defaults(ctx context.Context, name string) (map[string]string, e
 	return d, err
 }
 
-// Seeds are what an engine makes of the values of redfleet's template.
+// Seeds returns the values of redfleet's template as normalized by the engine.
 func (e *asked) Seeds(ctx context.Context, name string) (map[string]string, error) {
 	seeds, err := templates.Seeds(name)
 	if err != nil {
@@ -174,14 +174,14 @@ func (e *asked) Seeds(ctx context.Context, name string) (map[string]string, erro
 		if s, takes := v.Settings[directive]; takes {
 			directive, value = s.Name, s.Value
 		}
-		out[directive] = value // what is no value to the engine differs from all
+		out[directive] = value // a value that the engine rejects matches nothing
 	}
 	return out, err
 }
 
-// Judge is what an engine makes of a config.
+// Judge validates config with the named engine.
 func (e *asked) Judge(ctx context.Context, name string, config fleet.Directives) (engine.Verdict, error) {
-	key := name + fmt.Sprint(config) // a map is printed in the order of its keys
+	key := name + fmt.Sprint(config) // fmt sorts map keys
 	if v, known := e.verdicts[key]; known {
 		return v, nil
 	}

@@ -15,39 +15,37 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// preflightAgain is how long after an error the machine is checked again: an
-// operator mends it meanwhile, and nothing has to be told to the agent.
+// preflightAgain is the retry interval of a failed preflight, so that fixes are detected
+// automatically.
 const preflightAgain = 5 * time.Second
 
-// gate lets a new instance onto the machine only after a preflight without an
-// error. It holds back no step of an instance that was ever started (promise
-// fail-static), and checks once for each goal that brings something new. It is the
-// loop's, but for the check itself, which runs beside it.
+// gate blocks new instances until preflight passes, once per goal that adds any. It never blocks a
+// previously started instance (promise fail-static). The main loop owns it; only the check runs in
+// the background.
 type gate struct {
 	check func(ctx context.Context, goal fleet.Goal) preflight.Document
 	wake  func()
 	now   func() time.Time
 
-	// epoch is that of the goal that passed is about.
+	// epoch identifies the goal that passed refers to.
 	epoch  uint64
 	passed bool
-	// reason is why nothing new is installed, empty before the first verdict, and
-	// names the checks that it names.
+	// reason explains the block, and names lists the failed checks. Both are empty before the first
+	// result.
 	reason, names string
 	again         time.Time
-	// running gives the verdict of the check that runs; nil when none does.
+	// running receives the result of the current check. It is nil if none is running.
 	running chan verdict
 	work    sync.WaitGroup
 }
 
-// verdict is the end of one check, for the goal that it was made for.
+// verdict is the preflight result for one goal.
 type verdict struct {
 	epoch    uint64
 	document preflight.Document
 }
 
-// newGate gives the agent's gate; nil where instances are plain processes, as in
-// the lab: there is no machine to be checked for.
+// newGate returns the agent's gate, or nil without systemd, as in the lab.
 func (a *agent) newGate() *gate {
 	if a.cfg.Supervisor != specfile.SupervisorSystemd {
 		return nil
@@ -66,8 +64,8 @@ func (a *agent) preflight(ctx context.Context, goal fleet.Goal) preflight.Docume
 	return preflight.Run(ctx, preflight.ForAgent(ctx, a.cfg, goal, a.client), a.cfg.PreflightIgnore)
 }
 
-// clearDistro takes the distribution's own units out of service where they are
-// unused (hazard E2); of those that are used, the preflight tells.
+// clearDistro takes the distribution's unused units out of service (hazard E2). Preflight reports
+// those in use.
 func (a *agent) clearDistro(ctx context.Context, goal fleet.Goal) {
 	err := distro.Clear(ctx, a.effects, adoptedUnits(&goal), func(what string) {
 		a.log.Warn(what)
@@ -78,9 +76,9 @@ func (a *agent) clearDistro(ctx context.Context, goal fleet.Goal) {
 	}
 }
 
-// hold takes the steps of new instances out of the outcome until the machine has
-// passed, and gives the reason. tell is true when other checks failed than before:
-// what they found may change with every look, and one event is enough.
+// hold removes the steps of new instances from out until preflight passes, and returns the reason.
+// To limit events, tell is true only if the set of failed checks changed; their details may differ
+// on every run.
 func (g *gate) hold(ctx context.Context, goal fleet.Goal, facts converge.Facts, out *converge.Outcome) (reason string, tell bool) {
 	if g == nil {
 		return "", false
@@ -109,12 +107,12 @@ func (g *gate) hold(ctx context.Context, goal fleet.Goal, facts converge.Facts, 
 	return reason, g.names != "" && g.names != before
 }
 
-// newInstances are those with a step that were never started here.
+// newInstances returns the instances in steps that never started on this node.
 func newInstances(facts converge.Facts, steps []converge.Step) map[fleet.InstanceID]bool {
 	fresh := map[fleet.InstanceID]bool{}
 	for _, s := range steps {
-		// What was adopted runs already; its unit is only told to give way. And what a
-		// removed group left is taken away, whatever the machine is like.
+		// An adopted instance is already running, and cleanup after a removed group needs no
+		// preflight.
 		old := s.Kind == converge.GiveWay || s.Kind == converge.Retire || s.Kind == converge.Release
 		if !facts.Instances[s.Instance].Memory.Started && !old {
 			fresh[s.Instance] = true
@@ -123,7 +121,7 @@ func newInstances(facts converge.Facts, steps []converge.Step) map[fleet.Instanc
 	return fresh
 }
 
-// take reads the verdict of a check that has ended.
+// take collects the result of a finished check, if any.
 func (g *gate) take() {
 	select {
 	case v := <-g.running:
@@ -136,7 +134,7 @@ func (g *gate) take() {
 	}
 }
 
-// start begins a check where none runs and it is time.
+// start starts a check if one is due and none is running.
 func (g *gate) start(ctx context.Context, goal fleet.Goal) {
 	if g.running != nil || g.now().Before(g.again) {
 		return
@@ -149,15 +147,14 @@ func (g *gate) start(ctx context.Context, goal fleet.Goal) {
 	})
 }
 
-// close waits for a check that runs; its context has ended.
+// close waits for a running check, whose context must be canceled.
 func (g *gate) close() {
 	if g != nil {
 		g.work.Wait()
 	}
 }
 
-// refusal is the errors of a document in one sentence, for report and event, with
-// the names of the checks.
+// refusal returns the preflight errors as one sentence, and the names of the failed checks.
 func refusal(d preflight.Document) (reason, names string) {
 	var parts []string
 	for _, c := range d.Checks {

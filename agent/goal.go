@@ -13,20 +13,20 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// offer is what the two watches saw last.
+// offer is the latest state of the goal and control watches.
 type offer struct {
 	goal    told[fleet.Goal]
 	control told[fleet.Control]
-	// controlGone: Consul answered that there is no control record. Before its
-	// first answer, and while it gives none, nothing is known (hazard K5).
+	// controlGone is set only if Consul confirmed that the control record is missing, never for
+	// lack of a response (hazard K5).
 	controlGone bool
-	// goalRead is set once Consul has answered for the goal, with or without one.
+	// goalRead is set once Consul has answered the goal query, even with no goal.
 	goalRead bool
 }
 
-// told is a record as a watch saw it, read once: the agent considers it with each pass.
+// told is a watched record, decoded once rather than on every pass.
 type told[T any] struct {
-	// there: it was written; a key that somebody watches is made empty first.
+	// there is set if the key has a value. Watched keys are created empty.
 	there  bool
 	record T
 	err    error
@@ -39,8 +39,8 @@ func tell[T any](e consul.Entry) (t told[T]) {
 	return t
 }
 
-// counts: the goal's plan is committed, so that the control record has nothing more to tell
-// until there is another goal.
+// counts reports whether the goal's plan is committed, so that the control record is irrelevant
+// until the next goal.
 func (o offer) counts() bool {
 	if o.control.err != nil || o.controlGone || o.control.record.FleetID == "" {
 		return false
@@ -48,15 +48,15 @@ func (o offer) counts() bool {
 	return !o.goal.there || o.goal.err == nil && o.goal.record.FleetID == o.control.record.FleetID && o.goal.record.Epoch <= o.control.record.Committed
 }
 
-// watches runs the agent's two blocking queries and hands on what they see. That of the control
-// record lasts until the goal counts: it changes with every plan, for whichever node that is.
+// watches feeds a.offers from blocking queries on the goal and the control record. The latter
+// changes with every plan for any node, so it is watched only until the goal is committed.
 func (a *agent) watches(ctx context.Context) error {
 	done, changed := make(chan error, 2), make(chan struct{}, 1)
 	go func() {
 		done <- a.client.WatchKey(ctx, a.keys.Goal(a.cfg.Node), func(e consul.Entry, found bool) {
 			a.exported.hearsConsul.Store(true)
 			if !found {
-				a.pub.Recheck() // Consul may have lost its state, the session with it (K5)
+				a.pub.Recheck() // Consul may have lost its state, including the session (K5)
 			}
 			a.offers.set(func(o *offer) { o.goal, o.goalRead = tell[fleet.Goal](e), true })
 			select {
@@ -75,8 +75,8 @@ func (a *agent) watches(ctx context.Context) error {
 	return errors.Join(err, <-done)
 }
 
-// consider takes up the goal that Consul offers, where it counts. What is
-// refused leaves the last goal in force, and the reason goes into the report.
+// consider accepts the goal in Consul if it is valid and committed. Otherwise the previous goal
+// stays in effect, and the report explains any refusal.
 func (a *agent) consider(ctx context.Context) {
 	o := a.offers.get()
 	if a.diverged(o) {
@@ -84,7 +84,7 @@ func (a *agent) consider(ctx context.Context) {
 		return
 	}
 	if !o.goal.there || !o.control.there {
-		return // not written yet, or Consul is empty: the last goal goes on (K5)
+		return // not written yet, or Consul is empty: keep the last goal (K5)
 	}
 	switch {
 	case o.goal.err != nil:
@@ -112,8 +112,8 @@ func (a *agent) consider(ctx context.Context) {
 		a.problem = ""
 	case state.Take:
 		a.problem = ""
-		// It is taken once more where a crash came between the goal's file and the node's, and
-		// where an agent of an older release kept it without the fields that it did not know.
+		// Store the goal again if a crash came between writing the goal and node files, or if an
+		// older agent stored it without the fields it did not know.
 		if a.goal != nil && reflect.DeepEqual(*a.goal, goal) && a.node.Epoch == goal.Epoch && a.node.FleetID == goal.FleetID {
 			return
 		}
@@ -130,7 +130,7 @@ func (a *agent) refuse(reason string) {
 	a.problem = reason
 }
 
-// take keeps the goal and its epoch on disk before anything is done for it.
+// take persists the goal and its epoch, and then makes it current.
 func (a *agent) take(ctx context.Context, goal fleet.Goal) error {
 	if err := a.applier.NoteAddresses(ctx, a.goal, goal); err != nil {
 		return err
@@ -150,7 +150,8 @@ func (a *agent) take(ctx context.Context, goal fleet.Goal) error {
 	return nil
 }
 
-// forgetRoles: a group that is made again under its name begins with new roles, and no master moved.
+// forgetRoles drops the roles of instances not in next, so that recreating a group is not reported
+// as a failover.
 func (a *agent) forgetRoles(next fleet.Goal) {
 	for id := range a.lastRole {
 		same := func(g fleet.InstanceGoal) bool {

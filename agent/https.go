@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/pki"
 )
 
-// https is for its own port; nil where its settings do not ask for that.
+// https returns the TLS configuration of the agent's port, or nil if HTTPS is disabled.
 func (a *agent) https() *tls.Config {
 	if !a.cfg.HTTPS {
 		return nil
@@ -21,7 +21,7 @@ func (a *agent) https() *tls.Config {
 	}, a.cfg.Address, a.cfg.AnnounceHostname)
 }
 
-// exportIssuer hands over that of the first of its groups that has one.
+// exportIssuer shares the first available group issuer with the HTTPS server.
 func (a *agent) exportIssuer() {
 	for _, g := range a.goal.Instances {
 		if issuer := a.passwords[g.GroupID].Issuer; issuer != nil {

@@ -16,9 +16,8 @@ import (
 	"github.com/redfleet/redfleet/internal/safefile"
 )
 
-// leftovers reports the instances that nobody assigned and whose folders are on
-// this node's disk: data
-// that an election must know of before any goal asks for it (promise data-wins).
+// leftovers returns reports for unassigned instance directories. An election must know of their
+// data before any goal assigns them (promise data-wins).
 func (a *agent) leftovers(assigned map[fleet.InstanceID]bool) []fleet.InstanceReport {
 	entries, err := os.ReadDir(a.cfg.DataDir)
 	if err != nil {
@@ -37,7 +36,7 @@ func (a *agent) leftovers(assigned map[fleet.InstanceID]bool) []fleet.InstanceRe
 		if kind == fleet.KindSentinel {
 			r.Sentinel = sentinelOnDisk(filepath.Join(a.cfg.DataDir, e.Name(), "sentinel.conf"), group)
 		} else if data, err := rdb.Dataset(filepath.Join(a.cfg.DataDir, e.Name())); true {
-			data.Present = data.Present || err != nil // what cannot be read counts as data
+			data.Present = data.Present || err != nil // unreadable files count as data
 			r.Dataset, r.Former = &data, formerInstance(filepath.Join(a.cfg.DataDir, e.Name()))
 		}
 		out = append(out, r)
@@ -45,8 +44,8 @@ func (a *agent) leftovers(assigned map[fleet.InstanceID]bool) []fleet.InstanceRe
 	return out
 }
 
-// formerInstance reads the nodes.conf that was put aside last in a directory. It returns nil if there is none, or if
-// a group without one has used the directory since.
+// formerInstance reads the most recently archived nodes.conf in dir. It returns nil if there is
+// none, or if a non-cluster group has used dir since.
 func formerInstance(dir string) *fleet.FormerInstance {
 	last := func(name string) (text []byte) {
 		for n := 1; ; n++ {
@@ -76,7 +75,7 @@ func formerInstance(dir string) *fleet.FormerInstance {
 	return was
 }
 
-// sentinelOnDisk reads what a sentinel that does not run left in its file.
+// sentinelOnDisk reads a stopped sentinel's state from its file. It returns nil on error.
 func sentinelOnDisk(path, group string) *fleet.SentinelReport {
 	b, err := safefile.Read(path)
 	if err != nil {

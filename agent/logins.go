@@ -11,14 +11,14 @@ import (
 )
 
 const (
-	// loginsFor is how long after a rotation failed logins are looked for: a client that is logged
-	// in fails only when it connects anew.
+	// loginsFor is how long failed logins are monitored after a rotation. An authenticated client
+	// fails only when it reconnects.
 	loginsFor = 24 * time.Hour
-	// Of each instance so many hosts are told by events, and so many in the report.
+	// Per-instance limits on the hosts named in events and in the report.
 	mostTold, mostReported = 10, 4
 )
 
-// logins are those that failed at an instance since a password was taken away.
+// logins tracks an instance's failed logins since a password was removed.
 type logins struct {
 	hosts []string
 	asked time.Time
@@ -26,7 +26,7 @@ type logins struct {
 
 func (l logins) reported() []string { return l.hosts[:min(len(l.hosts), mostReported)] }
 
-// watchLogins names, once, each host that fails to log in after a rotation.
+// watchLogins records one event per host that fails to log in after a rotation.
 func (a *agent) watchLogins(ctx context.Context, g fleet.InstanceGoal, s observe.Seen) {
 	p, m, now := a.passwords[g.GroupID], s.Facts.Memory, a.now()
 	rotated := p.Changed != 0 && (p.Users == nil || p.Users.Change != p.Changed)
@@ -43,7 +43,7 @@ func (a *agent) watchLogins(ctx context.Context, g fleet.InstanceGoal, s observe
 	switch server, sentinel := a.observer.Connections(g.ID); {
 	case len(l.hosts) >= mostTold:
 	case s.Info != nil:
-		hosts, _ = server.FailedLogins(ctx, now.Sub(l.asked)) // that it does not answer is the next look's to tell
+		hosts, _ = server.FailedLogins(ctx, now.Sub(l.asked)) // the next poll reports an unresponsive server
 	case s.Sentinel != nil:
 		hosts, _ = sentinel.FailedLogins(ctx, now.Sub(l.asked))
 	}

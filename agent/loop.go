@@ -18,37 +18,37 @@ import (
 	"github.com/redfleet/redfleet/systemd"
 )
 
-// How often the agent looks at its instances.
+// Poll intervals.
 const (
-	// lookForming: a group forms, and each look can bring it further.
+	// lookForming applies during bootstrap, when every pass can make progress.
 	lookForming = 15 * time.Millisecond
-	// formingShare is how small a part of a wait so far the next look may add to it.
+	// formingShare backs off bootstrap polling to 1/formingShare of the time waited so far.
 	formingShare = 20
-	// lookWaiting: an instance is down and waits for something outside.
+	// lookWaiting applies while an instance waits for an external event.
 	lookWaiting = 200 * time.Millisecond
-	// lookRest: all is as it should be.
+	// lookRest applies in the steady state.
 	lookRest = time.Second
-	// retryFailed is how long a step that failed is left alone.
+	// retryFailed is the delay before a failed step is retried.
 	retryFailed = time.Second
 )
 
-// trustedAfter is how long a server that was started again after a crash must run
-// until it may have another such start, and until it is looked at as seldom as others.
+// trustedAfter is the uptime after which a server restarted after a crash may be restarted that way
+// again, and is polled at the normal rate.
 const trustedAfter = time.Minute
 
-// failure is a step's last error on an instance, with when to try again.
+// failure is an instance's last step error and its retry time.
 type failure struct {
 	text  string
 	until time.Time
-	// kind is the step, and since is when it began to fail at every attempt.
+	// kind is the step, and since is the time of its first consecutive failure.
 	kind  converge.Kind
 	since time.Time
 }
 
-// failingAfter is how long a step must fail until the operations that need it halt.
+// failingAfter is how long a step must fail before dependent operations halt.
 const failingAfter = time.Minute
 
-// again returns the failure of a step, which continues the one before if that was of the same kind.
+// again returns f updated with a new error. A different kind of step resets since.
 func (f failure) again(kind converge.Kind, err error, now time.Time) failure {
 	if f.kind != kind {
 		f.kind, f.since = kind, now
@@ -57,7 +57,7 @@ func (f failure) again(kind converge.Kind, err error, now time.Time) failure {
 	return f
 }
 
-// reported is empty until the step has failed for failingAfter.
+// reported returns the failure once it has lasted failingAfter, and the zero value until then.
 func (f failure) reported() fleet.Failure {
 	if f.until.Sub(f.since) <= failingAfter {
 		return fleet.Failure{}
@@ -65,7 +65,7 @@ func (f failure) reported() fleet.Failure {
 	return fleet.Failure{Action: string(f.kind), Error: strings.TrimPrefix(f.text, string(f.kind)+" failed: ")}
 }
 
-// loop looks, decides, acts and reports until ctx ends.
+// loop runs reconciliation passes until ctx is canceled.
 func (a *agent) loop(ctx context.Context) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -78,13 +78,13 @@ func (a *agent) loop(ctx context.Context) error {
 		case <-a.offers.wake:
 		case <-a.units.Exits():
 		}
-		a.heard() // the pass sees whatever else asked for it by now
+		a.heard() // one pass covers all pending wake-ups
 		a.notify.Alive()
 		again, err := a.pass(ctx)
 		if err != nil {
 			return err
 		}
-		if !ready { // the node was looked at once, with Consul or without
+		if !ready { // ready after the first pass, even without Consul
 			a.notify.Ready()
 			ready = true
 		}
@@ -92,7 +92,7 @@ func (a *agent) loop(ctx context.Context) error {
 	}
 }
 
-// heard takes what has woken the loop already.
+// heard drains pending wake-ups.
 func (a *agent) heard() {
 	for {
 		select {
@@ -107,8 +107,8 @@ func (a *agent) heard() {
 	}
 }
 
-// pass is one round; it tells when to look again. An error ends the agent: it
-// is only ever the cut of a test.
+// pass observes, plans, acts and reports once, and returns the delay until the next pass. An error
+// stops the agent, and is reserved for interruptions by tests.
 func (a *agent) pass(ctx context.Context) (time.Duration, error) {
 	a.consider(ctx)
 	if len(a.applier.Engines) < len(fleet.Engines()) {
@@ -123,7 +123,7 @@ func (a *agent) pass(ctx context.Context) (time.Duration, error) {
 	a.purge(ctx)
 	seen, facts := a.look(ctx)
 	if a.watchMasters(ctx, seen) {
-		seen, facts = a.look(ctx) // it took its time, and may have left a marker
+		seen, facts = a.look(ctx) // time has passed, and a marker may have been written
 	}
 	a.hasten(ctx, seen)
 	outcome := converge.Plan(*a.goal, facts)
@@ -139,14 +139,14 @@ func (a *agent) pass(ctx context.Context) (time.Duration, error) {
 	a.heedClaims(ctx, seen)
 	a.tellMarks()
 	a.publish(seen, outcome.Reasons)
-	a.depose(ctx, seen) // it asks the whole group, and Consul's tag is not to wait for that
+	a.depose(ctx, seen) // queries the whole group, which must not delay the Consul tag
 	if a.alert(seen) {
 		return lookAlert, nil
 	}
 	return a.nextLook(acted, seen, outcome), nil
 }
 
-// checkMachine holds back what is new until the machine has passed its preflight.
+// checkMachine blocks new instances until the node passes preflight.
 func (a *agent) checkMachine(ctx context.Context, facts converge.Facts, out *converge.Outcome) {
 	reason, told := a.gate.hold(ctx, *a.goal, facts, out)
 	if told {
@@ -166,7 +166,7 @@ func (a *agent) nextLook(acted bool, seen map[fleet.InstanceID]observe.Seen, out
 	switch {
 	case acted:
 		return lookForming
-	case forming: // soon, but not for ever: a node may stay away for hours
+	case forming: // back off: a node may be offline for hours
 		return min(max(lookForming, a.now().Sub(a.acted)/formingShare), lookWaiting)
 	case len(outcome.Reasons) > 0 || returning(seen) || unsettled(seen) || switching(seen):
 		return lookWaiting
@@ -175,9 +175,9 @@ func (a *agent) nextLook(acted bool, seen map[fleet.InstanceID]observe.Seen, out
 	}
 }
 
-// returning: a replica that was started a moment ago may not be promoted yet. Sentinels look
-// at it each second until its link is up, and then only every 10 s: what they see with the
-// link is to be its final priority.
+// returning reports whether a recently started replica is still ineligible for promotion. Sentinels
+// poll it every second until its link is up and then only every 10 s, so it should have its final
+// priority by then.
 func returning(seen map[fleet.InstanceID]observe.Seen) bool {
 	for _, s := range seen {
 		if s.Facts.Memory.RaisePriority && s.Info != nil && s.Info.Uptime < trustedAfter && !s.Facts.Asleep() {
@@ -187,7 +187,7 @@ func returning(seen map[fleet.InstanceID]observe.Seen) bool {
 	return false
 }
 
-// unsettled: an instance of a cluster has just started, or lacks others.
+// unsettled reports whether a cluster instance is still starting up or is missing peers.
 func unsettled(seen map[fleet.InstanceID]observe.Seen) bool {
 	for _, s := range seen {
 		if c := s.Cluster; c != nil && (!c.OK || len(c.Missing)+len(c.Unreached) > 0 || c.Follows != "" && !s.Info.LinkUp) {
@@ -197,14 +197,14 @@ func unsettled(seen map[fleet.InstanceID]observe.Seen) bool {
 	return false
 }
 
-// look observes every assigned instance and keeps what must be remembered.
+// look observes every assigned instance and updates its persistent state.
 func (a *agent) look(ctx context.Context) (map[fleet.InstanceID]observe.Seen, converge.Facts) {
 	seen := map[fleet.InstanceID]observe.Seen{}
 	facts := converge.Facts{Now: a.now(), Instances: map[fleet.InstanceID]converge.Instance{}}
 	for _, g := range a.goal.Instances {
-		a.notify.Alive() // each look has deadlines of its own
+		a.notify.Alive() // each observation has its own deadlines
 		password, err := a.password(ctx, g)
-		if err != nil && !g.Removed { // else it is only stopped, and Consul may hold no secret of its group any more
+		if err != nil && !g.Removed { // a removed instance is only stopped, and its secret may be deleted
 			s := observe.Seen{Facts: converge.Instance{Problem: err.Error()}, Answer: err.Error()}
 			seen[g.ID], facts.Instances[g.ID] = s, s.Facts
 			continue
@@ -225,17 +225,16 @@ func (a *agent) look(ctx context.Context) (map[fleet.InstanceID]observe.Seen, co
 	return seen, facts
 }
 
-// forgetFailed drops what has failed and is not to be done any more.
+// forgetFailed drops the expired failures of instances with no pending step.
 func (a *agent) forgetFailed(steps []converge.Step) {
 	maps.DeleteFunc(a.failed, func(id fleet.InstanceID, f failure) bool {
 		return !a.now().Before(f.until) && !slices.ContainsFunc(steps, func(s converge.Step) bool { return s.Instance == id })
 	})
 }
 
-// afresh decides a start anew that other instances, or a machine that stood still,
-// kept waiting: one look at this instance alone is fresh again however many there
-// are. Where it is not to start any more the step comes back as it was, and package
-// apply refuses it.
+// afresh replans a start that other instances or a frozen node have made stale. It observes only
+// that instance, so the result is fresh however many there are. If the start is no longer planned,
+// it returns s, which package apply rejects.
 func (a *agent) afresh(ctx context.Context, s converge.Step) converge.Step {
 	goal := *a.goal
 	goal.Instances = slices.DeleteFunc(slices.Clone(goal.Instances), func(g fleet.InstanceGoal) bool { return g.ID != s.Instance })
@@ -255,8 +254,8 @@ func (a *agent) afresh(ctx context.Context, s converge.Step) converge.Step {
 	return s
 }
 
-// drift compares a running server with what is rendered for it. A template that
-// cannot be rendered any more is reported where it counts, at the next start.
+// drift compares a running server with its rendered configuration. Template errors are left for the
+// next start to report.
 func (a *agent) drift(ctx context.Context, g fleet.InstanceGoal, s observe.Seen, password secret.Password) []fleet.Drifted {
 	if s.Info == nil || s.Info.Loading || s.Unmoved || !a.sameEngine(ctx, g, s.Info.Version) {
 		return nil
@@ -277,8 +276,8 @@ func (a *agent) drift(ctx context.Context, g fleet.InstanceGoal, s observe.Seen,
 	return withoutSite(s, a.observer.Drift(ctx, g.ID, e.values))
 }
 
-// expectation is what a server's CONFIG GET should answer. It is partial where the engine
-// could not be asked, as on a busy machine.
+// expectation holds a server's expected CONFIG GET values. It is partial if the engine query
+// failed, as on a busy node.
 type expectation struct {
 	values  map[string]string
 	at      time.Time
@@ -286,14 +285,14 @@ type expectation struct {
 	wait    time.Duration
 }
 
-// expectAgain is how long a partial one is kept at first, each further time twice as long,
-// and how long passes between two that are asked for again: each holds up the loop.
+// expectAgain is the initial backoff for a partial expectation, doubled on each retry. It is also
+// the minimum interval between any two retries, which block the loop.
 const expectAgain = time.Minute
 
-// remember keeps outside of the data folder what a later start must know:
-// whether the instance held data, and of which lineage (no-empty-master).
+// remember persists, outside the data directory, what a later start needs: whether the instance had
+// data, and its replication IDs (no-empty-master).
 func (a *agent) remember(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
-	if s.Facts.Origin != nil && s.Facts.Origin.Gone { // there is nothing to move: it is new here
+	if s.Facts.Origin != nil && s.Facts.Origin.Gone { // nothing to move: the instance is new on this node
 		a.note(ctx, g, s, func(m *converge.Memory) { m.Moved = true })
 	}
 	if s.Sentinel != nil && s.Sentinel.Uptime >= converge.Settled {
@@ -303,10 +302,10 @@ func (a *agent) remember(ctx context.Context, g fleet.InstanceGoal, s *observe.S
 		return
 	}
 	if g.Seed == nil && !s.Unmoved && s.Info.Role == fleet.RoleReplica && s.Info.SyncInProgress {
-		// Its files are those of before until it has loaded the new ones (hazard D3).
+		// The replica's files are stale until the sync has loaded (hazard D3).
 		a.note(ctx, g, s, func(m *converge.Memory) { m.RaisePriority = true })
 	}
-	if !s.Info.Loading || s.Info.SyncInProgress { // while it loads its own AOF it says that it has none
+	if !s.Info.Loading || s.Info.SyncInProgress { // a server reports AOF as off while loading it
 		a.note(ctx, g, s, func(m *converge.Memory) { m.AOFWasOff = withoutAOF(m.AOFWasOff, s.Info) })
 	}
 	if s.Info.Loading {
@@ -329,18 +328,18 @@ func (a *agent) remember(ctx context.Context, g fleet.InstanceGoal, s *observe.S
 			m.Tries = converge.Tries{}
 		}
 	})
-	if short && s.Facts.Memory.Beside == (converge.Beside{}) { // once
+	if short && s.Facts.Memory.Beside == (converge.Beside{}) { // report only once
 		a.pub.Tell(e)
 	}
 }
 
-// withoutAOF: the server's AOF is off, or is as it was when it was off: turned on, it is
-// written anew first, which can wait for other saves.
+// withoutAOF reports whether the server's AOF is off or still stale. Enabling AOF starts a rewrite,
+// which may have to wait for other saves.
 func withoutAOF(was bool, info *redis.Info) bool {
 	return !info.AOF || was && info.AOFRewrite
 }
 
-// note changes what is remembered of an instance, where that is a change.
+// note updates an instance's persistent state, and writes it only if it changed.
 func (a *agent) note(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen, note func(*converge.Memory)) {
 	m := s.Facts.Memory
 	if note(&m); m == s.Facts.Memory {
@@ -357,7 +356,7 @@ func (a *agent) note(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen,
 	s.Facts.Memory = m
 }
 
-// keys counts an instance's keys without redfleet's own probe.
+// keys returns an instance's key count, excluding redfleet's probe key.
 func keys(s observe.Seen) int64 {
 	n := s.Info.Keys
 	if s.ProbeSeen != "" {
@@ -366,9 +365,9 @@ func keys(s observe.Seen) int64 {
 	return n
 }
 
-// act carries the steps out, one after the other. A step that fails is left
-// alone for a moment; the others go on. What has failed is told until it is tried again, or
-// is not to be done any more.
+// act executes steps in order. After a failure, the instance's steps are skipped for retryFailed
+// while the others continue. The failure is reported until the step is retried or no longer
+// planned.
 func (a *agent) act(ctx context.Context, steps []converge.Step) (acted bool, err error) {
 	a.forgetFailed(steps)
 	before := maps.Clone(a.failed)
@@ -382,7 +381,7 @@ func (a *agent) act(ctx context.Context, steps []converge.Step) (acted bool, err
 			s = a.afresh(ctx, s)
 		}
 		err := a.do(ctx, s)
-		if errors.Is(err, apply.ErrStale) { // a disk that is slow takes what is written once
+		if errors.Is(err, apply.ErrStale) { // the disk may be slow: do not repeat the writes
 			again := a.afresh(ctx, s)
 			again.Prepared = s.SameStart(again)
 			err = a.do(ctx, again)
@@ -390,7 +389,7 @@ func (a *agent) act(ctx context.Context, steps []converge.Step) (acted bool, err
 		switch {
 		case err == nil:
 			acted = true
-		case errors.Is(err, systemd.ErrUnderWay), errors.Is(err, apply.ErrLater): // the next look tells how far it is
+		case errors.Is(err, systemd.ErrUnderWay), errors.Is(err, apply.ErrLater): // the next pass checks progress
 		case ctx.Err() != nil, errors.Is(err, context.Canceled):
 			return acted, nil
 		default:

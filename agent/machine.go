@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// machineID is the machine's identity by machine-id(5); empty where there is none.
+// machineID returns the host's machine-id(5), or "" if there is none.
 func machineID() string {
 	b, err := os.ReadFile("/etc/machine-id")
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// measure gives the vitals of a server whose goal asks for them. They are of one process, and of a time in
-// which it answered each look.
+// measure returns a server's measurements if its goal requests them. They reset when the server
+// restarts or misses a poll.
 func (a *agent) measure(ctx context.Context, g fleet.InstanceGoal, s observe.Seen) *fleet.Vitals {
 	if !g.Measure || s.Info == nil || s.Info.Loading {
 		delete(a.meters, g.ID)
@@ -29,7 +29,7 @@ func (a *agent) measure(ctx context.Context, g fleet.InstanceGoal, s observe.See
 	return a.meters[g.ID].Look(ctx, s.Info, server.Ping)
 }
 
-// meter measures the server with that run id.
+// meter measures one server process, identified by run ID.
 type meter struct {
 	*vitals.Meter
 	run string

@@ -15,19 +15,19 @@ import (
 	"github.com/redfleet/redfleet/internal/pki"
 )
 
-// exported is what a scrape reads. It is shared with the loop, and neither waits for the other.
+// exported is the state shared by the main loop and metrics scrapes. Neither blocks the other.
 type exported struct {
 	version   string
 	instances export.Exporter
-	// hearsConsul: the watch of its goal works.
+	// hearsConsul is true while the goal watch works.
 	hearsConsul atomic.Bool
-	// looked is when the loop last ended a look, in Unix milliseconds.
+	// looked is when the last poll finished, in Unix milliseconds.
 	looked atomic.Int64
-	// issuer makes the certificate for https.
+	// issuer signs the HTTPS certificate.
 	issuer atomic.Pointer[pki.Issuer]
 }
 
-// export tells scrapes which instances are to run, and their passwords as of this look.
+// export updates the exporter's targets and their passwords.
 func (a *agent) export(seen map[fleet.InstanceID]observe.Seen) {
 	a.exported.looked.Store(a.now().UnixMilli())
 	if a.goal == nil {
@@ -37,7 +37,7 @@ func (a *agent) export(seen map[fleet.InstanceID]observe.Seen) {
 	a.exportIssuer()
 	targets := make([]export.Target, 0, len(a.goal.Instances))
 	for _, g := range a.goal.Instances {
-		// One that was never installed is not down.
+		// An instance that was never installed does not count as down.
 		if s := seen[g.ID]; g.Assigned != fleet.Running || s.Facts.Identity == "" && s.Facts.Problem == "" && !s.Unmoved {
 			continue
 		}
@@ -51,7 +51,7 @@ func (a *agent) export(seen map[fleet.InstanceID]observe.Seen) {
 	a.exported.instances.Set(targets)
 }
 
-// collect is a scrape.
+// collect gathers the samples for a scrape.
 func (a *agent) collect(ctx context.Context, out metrics.Samples) {
 	e := &a.exported
 	out = out.With("fleet", a.cfg.Fleet, "node", a.cfg.Node)
@@ -63,7 +63,7 @@ func (a *agent) collect(ctx context.Context, out metrics.Samples) {
 	e.instances.Collect(ctx, out)
 }
 
-// metricsURL is where another machine finds the metrics.
+// metricsURL returns the metrics URL for use by other hosts.
 func (a *agent) metricsURL() string {
 	host, port, _ := net.SplitHostPort(a.cfg.HTTP)
 	if ip, _ := netip.ParseAddr(host); host == "" || ip.IsUnspecified() {

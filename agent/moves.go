@@ -15,18 +15,17 @@ import (
 )
 
 const (
-	// explainIn bounds the search for why a master moved; its event waits for it.
+	// explainIn is the timeout for finding a failover's cause, which delays its event.
 	explainIn = 3 * time.Second
-	// plannedIn is how old the event of a planned failover may be that explains a move:
-	// nobody is asked later than this after it.
+	// plannedIn is the maximum age of a switchover event that can explain a failover. A switchover
+	// sends no request later than this.
 	plannedIn = time.Minute
-	// backIn is how long after its start an old master counts as one that was down.
+	// backIn is the uptime below which an old master is assumed to have been down.
 	backIn = 10 * time.Second
 )
 
-// tellRoles records each change of role that Sentinel, or an operator, made: it is the
-// agent that sees it first, also while no coordinator leads. Of a master's move every
-// agent of the group sees something; the one beside the new master tells it.
+// tellRoles records an event for each role change. Agents do this because they see the change
+// first, even without a coordinator. Only the new master's agent records the failover itself.
 func (a *agent) tellRoles(ctx context.Context, seen map[fleet.InstanceID]observe.Seen) {
 	for _, g := range a.goal.Instances {
 		info := seen[g.ID].Info
@@ -43,7 +42,7 @@ func (a *agent) tellRoles(ctx context.Context, seen map[fleet.InstanceID]observe
 		case g.Cluster != nil && info.Role == fleet.RoleMaster:
 			seat, shard := g.Cluster.Own()
 			e := fleet.Move{From: a.followedBy(g), To: seat.Name(), Shard: shard.Number}.Event(g.Group, "it was a replica, and has taken over")
-			if c := seen[g.ID].Cluster; c != nil && c.Slots.Count() == 0 { // it was reset, and replaces nobody
+			if c := seen[g.ID].Cluster; c != nil && c.Slots.Count() == 0 { // a reset, not a failover
 				e.Kind, e.Move = "", nil
 			}
 			a.pub.Tell(e)
@@ -63,7 +62,7 @@ func serverAt(g fleet.InstanceGoal, addr fleet.Addr) (fleet.Member, bool) {
 	return g.Servers[at], true
 }
 
-// countedOut: this node's sentinel counts the server as down, or did before the failover.
+// countedOut reports whether the local sentinel considers addr down, or did before the failover.
 func (a *agent) countedOut(g fleet.InstanceGoal, addr fleet.Addr, seen map[fleet.InstanceID]observe.Seen) bool {
 	return slices.ContainsFunc(a.goal.Instances, func(other fleet.InstanceGoal) bool {
 		s := seen[other.ID].Sentinel
@@ -71,8 +70,8 @@ func (a *agent) countedOut(g fleet.InstanceGoal, addr fleet.Addr, seen map[fleet
 	})
 }
 
-// tellMove tells of a master's move once it knows why. The group does not wait for that.
-// uptime is the new master's.
+// tellMove records a failover event, finding the cause in the background if necessary. The uptime
+// is the new master's.
 func (a *agent) tellMove(ctx context.Context, g fleet.InstanceGoal, from fleet.Member, uptime time.Duration, countedOut bool) {
 	e := fleet.Move{From: from.Node, To: a.cfg.Node}.Event(g.Group, "")
 	claim, _, held := a.claims.inForce(g)
@@ -83,7 +82,7 @@ func (a *agent) tellMove(ctx context.Context, g fleet.InstanceGoal, from fleet.M
 	}
 	password, err := a.password(ctx, g)
 	if err != nil {
-		countedOut = true // nobody can be asked
+		countedOut = true // the old master cannot be queried
 	}
 	via := a.observer.Via(g)
 	a.claims.work.Go(func() {
@@ -91,7 +90,7 @@ func (a *agent) tellMove(ctx context.Context, g fleet.InstanceGoal, from fleet.M
 		defer cancel()
 		e.Why = a.planned(bounded, g.Group, from.Node)
 		if e.Why == "" {
-			// Consul may have used up the time; the old master has its own.
+			// Use a new timeout, because Consul may have exhausted the first.
 			asked, cancel := context.WithTimeout(ctx, explainIn)
 			defer cancel()
 			e.Why = sentinelsWhy(from, countedOut || wasDown(asked, via, from.Addr, password, uptime))
@@ -100,20 +99,20 @@ func (a *agent) tellMove(ctx context.Context, g fleet.InstanceGoal, from fleet.M
 	})
 }
 
-// wasDown: the old master does not answer, or it was started anew a moment ago, long after
-// the new one: it may be back before anybody asks.
+// wasDown reports whether the old master is unreachable or has just restarted, later than the new
+// master. It may be back before it is queried.
 func wasDown(ctx context.Context, via redis.Network, old fleet.Addr, password secret.Password, uptime time.Duration) bool {
 	server := via.Server(old, password.Reveal())
 	defer func() { _ = server.Close() }()
 	info, err := server.Observe(ctx)
-	if err != nil { // it may have become a replica just now, which ends connections
+	if err != nil { // a demotion closes connections
 		info, err = server.Observe(ctx)
 	}
 	return err != nil || info.Uptime < backIn && info.Uptime+time.Second < uptime
 }
 
-// sentinelsWhy: sentinels begin a failover by themselves only where the master is down. One
-// that stood still and answers again may have been so for a moment that nobody here saw.
+// sentinelsWhy explains a failover that redfleet did not request. Sentinels start one only if the
+// master is down, but a brief freeze may have gone unnoticed on this node.
 func sentinelsWhy(from fleet.Member, down bool) string {
 	if down {
 		return fmt.Sprintf("the sentinels' own decision: %s (%s) was down", from.Node, from.Addr)
@@ -121,8 +120,8 @@ func sentinelsWhy(from fleet.Member, down bool) string {
 	return fmt.Sprintf("SENTINEL FAILOVER, by hand, or %s (%s) stood still for a moment: it answers, and no verb of redfleet asked for a failover", from.Node, from.Addr)
 }
 
-// planned is the verb by which somebody just asked for a failover from a node; empty
-// where nobody did, or Consul does not answer, which such a verb needs.
+// planned returns the command that recently requested a switchover from a node. It returns "" if
+// there is none or if Consul, which such commands need, is unreachable.
 func (a *agent) planned(ctx context.Context, group, from string) string {
 	entries, err := a.client.List(ctx, a.keys.Events())
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// statusLine is what `systemctl status redfleet-agent` shows of a report.
+// statusLine summarizes a report for `systemctl status redfleet-agent`.
 func statusLine(r fleet.Report, assigned int) string {
 	var down []string
 	running := 0

@@ -2,7 +2,7 @@ package agent
 
 import "sync"
 
-// offers holds what the watches saw last and wakes the loop.
+// offers holds the latest watch results and wakes the loop.
 type offers struct {
 	mu   sync.Mutex
 	now  offer
@@ -18,7 +18,7 @@ func (o *offers) set(change func(*offer)) {
 	o.wakeUp()
 }
 
-// wakeUp has the loop make its next pass now.
+// wakeUp triggers a pass without blocking.
 func (o *offers) wakeUp() {
 	select {
 	case o.wake <- struct{}{}:

@@ -1,8 +1,8 @@
-// Package agent is the node daemon: it watches its goal, observes its
-// instances, takes the steps that package converge decides, and reports.
+// Package agent implements the node daemon. It watches the node's goal, observes the instances,
+// executes the steps planned by package converge, and publishes a report.
 //
-// Instances outlive it: a restarted agent finds them again and touches nothing.
-// Losing Consul changes nothing on the node (promise fail-static).
+// Instances outlive the agent, and restarting it does not affect them. Losing Consul changes
+// nothing on the node (promise fail-static).
 package agent
 
 import (
@@ -29,28 +29,27 @@ type Supervisor interface {
 	Close() error
 }
 
-// Options is what an agent needs.
+// Options configures an agent.
 type Options struct {
 	Config specfile.AgentConfig
-	// ConfigFile is where Config was read, which the boot fence of the instances'
-	// units reads too; empty for the usual place.
+	// ConfigFile is the path of Config, which the units' boot fence also reads. Empty means the
+	// default path.
 	ConfigFile string
 	Log        logrus.FieldLogger
-	// Version is the program's, for the metrics.
+	// Version is the redfleet version shown in metrics.
 	Version string
-	// Hook is asked at each labelled effect; tests cut there. Nil in production.
+	// Hook lets tests interrupt the agent at each labelled effect. It is nil in production.
 	Hook    effect.Hook
 	Outside Outside
-	// StrandedFor is how long a replica must be seen stranded before it is started anew; 0
-	// is observe.StrandedFor.
+	// StrandedFor is how long a replica must be stranded before it is restarted. Zero means
+	// observe.StrandedFor.
 	StrandedFor time.Duration
 }
 
-// ErrNameTaken: another agent lives under this node's name (hazard M4).
+// ErrNameTaken is returned if another live agent uses this node's name (hazard M4).
 var ErrNameTaken = publish.ErrNameTaken
 
-// ErrAddressTaken: another process listens where the role checks are served;
-// most likely a second agent on this machine.
+// ErrAddressTaken is returned if the agent's HTTP address is in use, most likely by a second agent.
 var ErrAddressTaken = errors.New("the agent's own address is taken")
 
 // The labels of the agent's own effects.
@@ -61,7 +60,7 @@ const (
 	LabelMemory effect.Label = "agent: keep what was seen of an instance"
 )
 
-// Labels are the labels of all effects that an agent has.
+// Labels returns the agent's effect labels, including those of packages apply and publish.
 func Labels() []effect.Label {
 	own := []effect.Label{LabelNode, LabelGoal, LabelSecret, LabelMemory, LabelGiveUp, LabelAsking, LabelAsk, LabelTakeUp, LabelHold, LabelFollow, LabelTell, LabelDepose}
 	return append(append(own, apply.Labels()...), publish.Labels()...)

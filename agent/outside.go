@@ -18,46 +18,44 @@ import (
 	"github.com/redfleet/redfleet/systemd"
 )
 
-// Outside is what an agent reaches beyond its own files and its clock. A field
-// that is zero means the machine's own; the simulation has others.
+// Outside holds the agent's external dependencies, which the simulation replaces. Zero fields
+// default to the real host.
 type Outside struct {
 	Network    Network
 	FindEngine engine.Finder
-	// Consul carries the requests to Consul.
+	// Consul is the transport for Consul requests.
 	Consul http.RoundTripper
-	// Supervisor runs the instances, instead of the one that Config names.
+	// Supervisor overrides the supervisor named in Config.
 	Supervisor Supervisor
-	// Units lists the units of the distribution. With a Supervisor and without this, there
-	// are none.
+	// Units lists the distribution's units. It has no default if Supervisor is set.
 	Units distro.Units
-	// Preflight looks at the machine before anything new is installed on it.
+	// Preflight checks the node before a new instance is installed.
 	Preflight func(ctx context.Context, goal fleet.Goal) preflight.Document
-	// Random makes identities and names.
+	// Random is the entropy source for IDs and names.
 	Random io.Reader
-	// Jitter spreads what repeats.
+	// Jitter randomizes periodic work.
 	Jitter    consul.Jitter
 	MachineID string
 	Size      Size
-	// Clock tells one boot of the machine from another.
+	// Clock distinguishes boots of the host.
 	Clock state.Clock
 }
 
-// Network is how an agent reaches instances and is reached itself.
+// Network provides the agent's outgoing connections and listeners.
 type Network interface {
 	observe.Network
 	Listen(ctx context.Context, network, addr string) (net.Listener, error)
 }
 
-// machine is the network of the machine itself.
+// machine is the host's real network.
 type machine struct{ observe.Machine }
 
-// Listen takes an address as net.ListenConfig does.
+// Listen calls net.ListenConfig.Listen.
 func (machine) Listen(ctx context.Context, network, addr string) (net.Listener, error) {
 	return (&net.ListenConfig{}).Listen(ctx, network, addr)
 }
 
-// withDefaults fills in the machine's own, but for Supervisor and Preflight, which
-// are made where Config is read.
+// withDefaults fills in zero fields, except Supervisor and Preflight, which depend on Config.
 func (o Outside) withDefaults() Outside {
 	if o.Network == nil {
 		o.Network = machine{}

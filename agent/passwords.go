@@ -17,20 +17,20 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// A newer secret is fetched in the loop, which has instances to look after: a try takes secretIn at most,
-// and the next one comes secretAgain after it.
+// Timeout and retry interval for fetching a newer secret, which blocks the main loop.
 const (
 	secretIn    = 2 * time.Second
 	secretAgain = 3 * time.Second
 )
 
-// opened are a group's passwords in memory.
+// opened holds a group's decrypted passwords.
 type opened struct {
 	state.Passwords
-	// failed is when newer ones could not be had, and why.
+	// failed and why are the time and error of the last failed fetch.
 	failed time.Time
 	why    string
-	// onDisk: they are from there, and Consul was not asked since. stripped: its newer ones were refused with errStripped.
+	// onDisk is set if Consul has not been queried since loading from disk. stripped is set if a
+	// fetch failed with errStripped.
 	onDisk, stripped bool
 }
 
@@ -39,15 +39,15 @@ var (
 	errNoMore   = errors.New("the secret in Consul lacks what the one here does")
 )
 
-// password gives the group's password at the version that the goal names, and until that can be
-// had the one from before. The sealed secret is kept on disk, so that a restart needs no Consul.
+// password returns the group's password at the goal's version, or the previous password until that
+// is available. The encrypted secret is cached on disk, so a restart does not need Consul.
 func (a *agent) password(ctx context.Context, g fleet.InstanceGoal) (secret.Password, error) {
 	p := a.passwords[g.GroupID]
 	if p.Version == 0 {
 		var err error
 		p.Passwords, err = a.store.Passwords(a.key, g)
 		p.onDisk = p.Version > 0
-		if p.Version == 0 && (err == nil || errors.Is(err, secret.ErrWrongKey)) { // the key was rotated while it was away
+		if p.Version == 0 && (err == nil || errors.Is(err, secret.ErrWrongKey)) { // the key was rotated while the agent was down
 			var unfetched error
 			if p.Passwords, unfetched = a.fetchSecret(ctx, g, fleet.Secret{}); unfetched == nil || err == nil {
 				err = unfetched
@@ -64,8 +64,9 @@ func (a *agent) password(ctx context.Context, g fleet.InstanceGoal) (secret.Pass
 	return p.Shown, nil
 }
 
-// partial: an agent of an older release may have kept the secret, without what it did not know. No goal tells of
-// users, so where a change may have brought some, Consul is asked once, when it is known to answer.
+// partial reports whether an older agent may have stored the secret without its TLS or user fields.
+// Goals do not mention users, so a changed secret without any is fetched once, when Consul is known
+// to be reachable.
 func (a *agent) partial(g fleet.InstanceGoal, p opened) bool {
 	return p.TLS == nil && g.TLS.Certified() || p.onDisk && p.Users == nil && p.Changed > 0 && a.offers.get().goal.there
 }
@@ -88,7 +89,8 @@ func (a *agent) renewed(ctx context.Context, g fleet.InstanceGoal, p opened) ope
 	return p
 }
 
-// fetchSecret keeps on disk only what it can open, and nothing that is less than what it had.
+// fetchSecret reads the group's secret from Consul and stores it, unless it cannot be decrypted or
+// lacks parts of had.
 func (a *agent) fetchSecret(ctx context.Context, g fleet.InstanceGoal, had fleet.Secret) (none state.Passwords, err error) {
 	key := a.keys.Secret(g.Group)
 	e, found, err := a.client.Get(ctx, key)
@@ -122,12 +124,12 @@ func (a *agent) fetchSecret(ctx context.Context, g fleet.InstanceGoal, had fleet
 	return p, nil
 }
 
-// rotated is what a step has to know beside the group's password.
+// rotated returns the credentials that a step needs besides the group's password.
 func (a *agent) rotated(g fleet.InstanceGoal) apply.Rotated {
 	return apply.RotatedBy(a.passwords[g.GroupID].Passwords)
 }
 
-// seePasswords adds to a look what a rotation goes by.
+// seePasswords adds the password rotation facts to s.
 func (a *agent) seePasswords(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
 	s.Facts.Passwords = converge.Passwords{
 		Changed: a.passwords[g.GroupID].Changed, Refused: strings.Contains(s.Answer, redis.ErrAuth.Error()),
@@ -137,7 +139,7 @@ func (a *agent) seePasswords(ctx context.Context, g fleet.InstanceGoal, s *obser
 	a.seeUsers(ctx, g, s)
 }
 
-// secretVersion is the one that the instance has, which a rotation waits for.
+// secretVersion returns the secret version applied to the instance. Rotations wait on it.
 func (a *agent) secretVersion(g fleet.InstanceGoal, s observe.Seen) int {
 	if converge.HasPasswords(&g, s.Facts) && s.Facts.Passwords.Changed == a.passwords[g.GroupID].Changed {
 		return a.passwords[g.GroupID].Version
@@ -145,8 +147,8 @@ func (a *agent) secretVersion(g fleet.InstanceGoal, s observe.Seen) int {
 	return max(1, s.Facts.Memory.Passwords)
 }
 
-// newerSecret is one that Consul has lost, since it was restored from a snapshot from before a
-// rotation, or has lost a part of. The coordinator takes them back one at a time.
+// newerSecret returns a secret that Consul lost in a snapshot restore or holds only partly, or nil.
+// The coordinator recovers such secrets one at a time.
 func (a *agent) newerSecret() *fleet.Secret {
 	for _, g := range a.goal.Instances {
 		if p := a.passwords[g.GroupID]; g.Assigned == fleet.Running && (p.Version > g.SecretVersion || p.stripped) {

@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// purge deletes what the goal names, once for each operation.
+// purge deletes the group data listed in the goal, once per operation.
 func (a *agent) purge(ctx context.Context) {
 	for _, p := range a.goal.Purge {
 		runs := slices.ContainsFunc(a.goal.Instances, func(g fleet.InstanceGoal) bool { return g.Group == p.Group })

@@ -6,7 +6,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// diverged reports whether Consul has this fleet's records, but no goal that descends from the one that the node follows.
+// diverged reports whether Consul has this fleet's records, but no goal that descends from the node's.
 func (a *agent) diverged(o offer) bool {
 	if a.goal == nil || !o.goalRead || o.goal.err != nil || o.control.record.FleetID != a.goal.FleetID {
 		return false

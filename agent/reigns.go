@@ -11,31 +11,31 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// reign is a server that was seen to run as the master.
+// reign is the last observed state of a local master.
 type reign struct {
 	last evidence.Last
-	// starts is Memory.Starts of the process that was seen.
+	// starts is Memory.Starts of the observed process.
 	starts uint64
-	// ending: it was told to end, and waits for its replicas.
+	// ending is set while the master waits for its replicas during shutdown.
 	ending bool
-	// ended is when its end was seen, or that it is ending; zero before.
+	// ended is when the exit or shutdown was observed, or zero.
 	ended time.Time
 }
 
-// watchMasters keeps what a later crash must be judged by, and asks for a failover
-// where a master's process has just ended, or is ending. That comes before all else that
-// the pass would do for it; tried tells that it did.
+// watchMasters tracks local masters and requests a failover for any that has just exited or is
+// shutting down. It runs before the pass acts on the instance, and reports whether it made an
+// attempt.
 func (a *agent) watchMasters(ctx context.Context, seen map[fleet.InstanceID]observe.Seen) (tried bool) {
 	for _, g := range a.goal.Instances {
-		if g.Kind != fleet.KindRedis || g.Monitor == nil || g.Assigned != fleet.Running { // else it is to end
+		if g.Kind != fleet.KindRedis || g.Monitor == nil || g.Assigned != fleet.Running { // an intended stop needs no failover
 			continue
 		}
 		s := seen[g.ID]
 		a.goesOn(ctx, g, s)
 		if r, ended := a.reignOf(g, s); ended {
 			r.ended, tried = a.now(), true
-			if !r.ending { // else a coordinator could hear of it first, and ask too
-				a.publish(seen, nil) // nobody is led to it any more
+			if !r.ending { // during a shutdown, the report could make a coordinator request one too
+				a.publish(seen, nil) // stop directing clients to the master
 			}
 			a.succeed(ctx, g, r, s)
 		}
@@ -43,8 +43,8 @@ func (a *agent) watchMasters(ctx context.Context, seen map[fleet.InstanceID]obse
 	return tried
 }
 
-// reignOf keeps how a server was last seen as the master. ended: it has ended since or is about
-// to, and whoever starts it again asks the fence before.
+// reignOf updates and returns a master's last observed state. ended is true if the master has just
+// exited or begun to shut down, and any restart will pass through the fence.
 func (a *agent) reignOf(g fleet.InstanceGoal, s observe.Seen) (_ reign, ended bool) {
 	switch {
 	case s.Info != nil && s.Info.Role == fleet.RoleMaster && !s.Info.Loading:
@@ -59,10 +59,10 @@ func (a *agent) reignOf(g fleet.InstanceGoal, s observe.Seen) (_ reign, ended bo
 		if !known || g.Seed != nil {
 			break
 		}
-		delete(a.reigns, g.ID) // one request for one crash, whatever comes of it
+		delete(a.reigns, g.ID) // at most one request per crash
 		r.ending = false
 		fenced := !s.Unmoved || s.Facts.Origin != nil && s.Facts.Origin.GivesWay
-		return r, fenced && s.Facts.Memory.GaveUp == converge.GaveUp{} // else it was asked for while it was ending
+		return r, fenced && s.Facts.Memory.GaveUp == converge.GaveUp{} // a marker means it was requested during shutdown
 	}
 	return reign{}, false
 }

@@ -10,26 +10,25 @@ import (
 	"github.com/redfleet/redfleet/internal/switchover"
 )
 
-// LabelDepose is what ends the writes of a master that was replaced.
+// LabelDepose labels the demotion of a replaced master.
 const LabelDepose effect.Label = "agent: have a master that was replaced follow the new one"
 
-// Between two looks at a group for want of a sentinel on this node: each can take as long as
-// its silent members make it, and the agent's other work waits. While no other replica is
-// missing than at the last one, the next comes twice as late.
+// Backoff for polling a group that has no local sentinel, since unresponsive members block the
+// loop. The interval doubles while the replica count is unchanged.
 const (
 	doubtEvery = 2 * time.Second
 	doubtMost  = 30 * time.Second
 )
 
-// doubted is such a look: when, after what gap, and with how many replicas that followed.
+// doubted records the time, backoff and replica count of the last such poll.
 type doubted struct {
 	at       time.Time
 	gap      time.Duration
 	replicas int
 }
 
-// depose has a server of this node that says master follow the one that replaced it, as
-// Sentinel has it do later: until then it takes writes that are lost.
+// depose makes a replaced local master replicate from its successor. Sentinel would do so later,
+// but writes accepted until then are lost.
 func (a *agent) depose(ctx context.Context, seen map[fleet.InstanceID]observe.Seen) {
 	for _, g := range a.goal.Instances {
 		s := seen[g.ID]
@@ -56,9 +55,9 @@ func (a *agent) depose(ctx context.Context, seen map[fleet.InstanceID]observe.Se
 	}
 }
 
-// doubt: this node's own sentinel names another master, or none answers here and fewer
-// replicas follow than there are, as the promoted one does not any more. That can last for
-// hours, so the group is asked ever more rarely. Nobody else is asked before.
+// doubt reports, from local observations only, whether the master may have been replaced: the local
+// sentinel names another master, or no local sentinel responds and a replica is missing. The latter
+// can last for hours, so it is rate-limited.
 func (a *agent) doubt(g fleet.InstanceGoal, seen map[fleet.InstanceID]observe.Seen) bool {
 	for _, other := range a.goal.Instances {
 		s := seen[other.ID].Sentinel

@@ -11,17 +11,17 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// leastLag is the lag below which a replica counts as abreast.
+// leastLag is the lag in bytes below which a replica counts as in sync.
 const leastLag = 64 << 10
 
-// rejoinedAfter is when the restart of a sentinel counts as done. Its peers connect again after a second, and their
-// agents look once a second: until then their reports can be from before it ended.
+// rejoinedAfter is the uptime at which a sentinel's restart counts as complete. Peers reconnect
+// after a second and their agents poll once a second, so earlier reports may predate the restart.
 const rejoinedAfter = 3 * time.Second
 
-// mostRules is how much of an ACL's rules a report has room for.
+// mostRules limits the ACL rules in a report, in bytes.
 const mostRules = 200
 
-// publish hands the newest facts to the publisher and to the role checks.
+// publish passes the latest observations to the publisher and the role checks.
 func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, reasons map[fleet.InstanceID]string) {
 	r := fleet.Report{
 		Format: fleet.Format, Node: a.cfg.Node, Agent: a.node.Agent, Boot: a.boot, MachineID: a.outside.MachineID,
@@ -62,7 +62,7 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, reason stri
 	r.ByHand, r.TLS = reportedByHand(g, s), tlsReport(g, s, a.failed[g.ID].text)
 	r.Users, r.Failure = a.usersReport(g.ID), a.failed[g.ID].reported()
 	if r.State == fleet.Running {
-		r.Reason = s.Facts.Problem // a file that cannot be read: the next start would be refused
+		r.Reason = s.Facts.Problem // an unreadable file would block the next start
 	}
 	switch {
 	case s.Info != nil:
@@ -83,8 +83,8 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, reason stri
 	return r
 }
 
-// silence says why a process that runs does not serve. Where its folder is another group's,
-// that is the reason, and not what follows from it.
+// silence returns why a running process is not serving. It returns "" if the directory belongs to
+// another group, so that this root cause is reported instead.
 func silence(g fleet.InstanceGoal, s observe.Seen) string {
 	switch {
 	case s.Facts.Identity != "" && s.Facts.Identity != g.GroupID:

@@ -16,16 +16,15 @@ import (
 	"github.com/redfleet/redfleet/internal/netport"
 )
 
-// roles answers Consul's HTTP checks: 200 for an instance only while the tag
-// that is registered for it is true, with what is true as the text.
+// roles serves Consul's HTTP role checks. It responds 200 only while an instance's registered tag
+// is correct, and describes the actual state in the body.
 type roles struct {
 	mu   sync.Mutex
 	tags map[fleet.InstanceID]string
 	said map[fleet.InstanceID]string
 }
 
-// set replaces what is true: a tag (empty for none) per instance that serves, and a sentence for
-// each one that does not.
+// set replaces the tags (possibly empty) of serving instances and the explanations for all others.
 func (r *roles) set(tags, said map[fleet.InstanceID]string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -57,8 +56,7 @@ type roleServer struct {
 	server   *http.Server
 }
 
-// listen takes the agent's own address. One agent per address: the port is also
-// what keeps a second agent from this machine.
+// listen binds the agent's HTTP address, which also prevents a second agent on this host.
 func (r *roles) listen(ctx context.Context, via Network, addr string, metrics http.Handler) (*roleServer, error) {
 	l, err := listenSoon(ctx, via, addr)
 	if err != nil {
@@ -71,14 +69,13 @@ func (r *roles) listen(ctx context.Context, via Network, addr string, metrics ht
 	return &roleServer{listener: l, server: &http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: time.Minute}}, nil
 }
 
-// tellClock gives this machine's time, for the preflight of other nodes.
+// tellClock serves this host's time for other nodes' preflight checks.
 func tellClock(w http.ResponseWriter, _ *http.Request) {
 	fmt.Fprintln(w, time.Now().UTC().Format(time.RFC3339Nano))
 }
 
-// listenPatience is how long an address that is taken is tried again: an agent
-// that was just killed can have left a copy of its socket in a process that it
-// was about to start, until that one is executed.
+// listenPatience is how long to retry an address in use. A child of a killed agent can hold the
+// socket between fork and exec.
 const listenPatience = time.Second
 
 func listenSoon(ctx context.Context, via Network, addr string) (net.Listener, error) {
@@ -97,7 +94,7 @@ func listenSoon(ctx context.Context, via Network, addr string) (net.Listener, er
 	}
 }
 
-// refusedAddress says who has the address, or what else is wrong with it.
+// refusedAddress explains a listen error, naming the process that holds the address if any.
 func refusedAddress(addr string, err error) error {
 	at, bad := net.ResolveTCPAddr("tcp", addr)
 	if bad != nil || !errors.Is(err, syscall.EADDRINUSE) {
@@ -108,7 +105,7 @@ func refusedAddress(addr string, err error) error {
 		ErrAddressTaken, addr, who)
 }
 
-// serve answers until ctx ends.
+// serve handles requests until ctx is canceled.
 func (s *roleServer) serve(ctx context.Context) error {
 	done := make(chan error, 1)
 	go func() { done <- s.server.Serve(s.listener) }()

@@ -11,8 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// The tags of a group's service, so that master.<service>.service.consul leads
-// to the master.
+// Service tags. For example, master.<service>.service.consul resolves to the master.
 const (
 	tagMaster   = "master"
 	tagReplica  = "replica"
@@ -22,12 +21,11 @@ const (
 const (
 	checkEvery   = 2 * time.Second
 	checkTimeout = time.Second
-	// checkFailures lets an agent restart or be upgraded unseen (docs/internals/architecture.md).
+	// checkFailures keeps checks passing during an agent restart (docs/internals/architecture.md).
 	checkFailures = 3
 )
 
-// services gives the Consul services of the node's instances, and tells the
-// role checks what is true.
+// services returns the Consul services of the node's instances and updates the role checks.
 func (a *agent) services(seen map[fleet.InstanceID]observe.Seen, reasons map[fleet.InstanceID]string) []publish.Service {
 	if a.goal == nil {
 		return nil
@@ -51,7 +49,7 @@ func (a *agent) services(seen map[fleet.InstanceID]observe.Seen, reasons map[fle
 	return out
 }
 
-// tagOf gives an instance's tag and whether it serves as that.
+// tagOf returns an instance's tag and whether it is serving.
 func (a *agent) tagOf(g fleet.InstanceGoal, s observe.Seen, seen map[fleet.InstanceID]observe.Seen) (string, bool) {
 	switch {
 	case g.Kind == fleet.KindSentinel:
@@ -61,14 +59,13 @@ func (a *agent) tagOf(g fleet.InstanceGoal, s observe.Seen, seen map[fleet.Insta
 	case s.Info.Role == fleet.RoleReplica:
 		return tagReplica, true
 	case a.deposed(g, seen), s.Facts.Asleep():
-		return "", true // without a tag nobody is led to it, and its check stays passing
+		return "", true // no tag attracts no clients, and the check keeps passing
 	default:
 		return tagMaster, true
 	}
 }
 
-// deposed: this node's own sentinel already names another master, so a server
-// that still says master must not be found as one.
+// deposed reports whether the local sentinel names another master, and no claim explains why.
 func (a *agent) deposed(g fleet.InstanceGoal, seen map[fleet.InstanceID]observe.Seen) bool {
 	for _, other := range a.goal.Instances {
 		if other.Group != g.Group || other.Kind != fleet.KindSentinel {
@@ -81,8 +78,8 @@ func (a *agent) deposed(g fleet.InstanceGoal, seen map[fleet.InstanceID]observe.
 	return false
 }
 
-// service vouches for one that serves before Consul's first check of it, as roles
-// would answer that.
+// service returns an instance's registration. A serving instance starts as passing, without waiting
+// for Consul's first check.
 func (a *agent) service(g fleet.InstanceGoal, tag string, serves bool) consul.Service {
 	s := consul.Service{
 		ID: fleet.ServiceID(a.cfg.Fleet, a.cfg.Node, g.ID), Name: g.Service, Addr: g.Addr,

@@ -13,14 +13,14 @@ import (
 	"github.com/redfleet/redfleet/internal/site"
 )
 
-// rememberSite keeps where the site stands before anything is done for that.
+// rememberSite persists the site's state before any step acts on it.
 func (a *agent) rememberSite(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
 	if c := s.Facts.Site; c != nil && s.Facts.Problem == "" {
 		a.note(ctx, g, s, func(m *converge.Memory) { m.Site = m.Site.With(c.Memory.Site) })
 	}
 }
 
-// withoutSite leaves out of a server's drift what its agent has set itself.
+// withoutSite removes from drift the settings that the agent changes on a detached server.
 func withoutSite(s observe.Seen, drift []fleet.Drifted) []fleet.Drifted {
 	if !s.Facts.Detached() {
 		return drift
@@ -39,7 +39,7 @@ func siteReport(s observe.Seen, waits string) *fleet.SiteReport {
 	return &r
 }
 
-// tellSite records what was done for the sites, where a person would ask for it.
+// tellSite logs a site step, and records an event if it matters to operators.
 func (a *agent) tellSite(g fleet.InstanceGoal, s site.Step) {
 	a.observer.DriftAnew(g.ID)
 	a.log.WithField("instance", g.ID).Infof("site: %s: %s", s.Do, s.Reason)
@@ -54,7 +54,8 @@ func (a *agent) tellSite(g fleet.InstanceGoal, s site.Step) {
 	}
 }
 
-// losesSite: a goal says nothing of the sites of a group that has two. Its standby would begin to take writes.
+// losesSite reports whether next omits a group's site state, which would let a standby accept
+// writes.
 func (a *agent) losesSite(next fleet.Goal) bool {
 	return a.goal != nil && slices.ContainsFunc(next.Instances, func(g fleet.InstanceGoal) bool {
 		was, known := a.instance(g.ID)

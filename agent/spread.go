@@ -12,31 +12,29 @@ import (
 	"github.com/redfleet/redfleet/internal/switchover"
 )
 
-// The labels of what follows a failover on evidence.
+// Effect labels for announcing a new master.
 const (
 	LabelFollow effect.Label = "agent: have the other replicas follow the promoted one"
 	LabelTell   effect.Label = "agent: tell the other sentinels of the promotion"
 )
 
-// spreadIn bounds for how long after its request an agent spreads the word of the
-// promotion. By then the sentinel that was asked has seen it itself, and no other one has
-// counted the old master as down and begins a failover of its own: each had more than
-// that left of down-after when the agent decided (package evidence).
+// spreadIn limits how long after its request the agent announces the promotion. By then the chosen
+// sentinel has seen it, and no other can have begun its own failover: package evidence requires
+// each to have more than this left of down-after.
 const spreadIn = time.Second
 
-// lookSoon is between two looks at a replica that is about to be promoted: clients wait for it.
+// lookSoon is the poll interval for a replica about to be promoted. Clients are waiting.
 const lookSoon = 5 * time.Millisecond
 
-// openGroup gives the connections to an instance's whole group.
+// openGroup returns connections to every member of an instance's group.
 func openGroup(via redis.Network, g fleet.InstanceGoal, password secret.Password) *herald.Group {
 	return herald.Open(via, herald.Target{
 		Servers: g.Servers, Sentinels: g.Sentinels, MasterName: g.Monitor.MasterName, Open: g.Monitor.Open,
 	}, password)
 }
 
-// spread has the group hear of the promotion at once, beside the agent's loop: another
-// group's master may have crashed with this one. Wherever it ends, the sentinels go on by
-// themselves.
+// spread announces the promotion to the group. It runs in the background, because another group's
+// master may have crashed too. If it stops early, the sentinels complete the failover.
 func (x *succession) spread(ctx context.Context) {
 	of, ok := x.g.SentinelOn(x.marker.Sentinel)
 	if !ok {
@@ -53,7 +51,7 @@ func (x *succession) spread(ctx context.Context) {
 	})
 }
 
-// tellAll looks and does what the word is, until there is none any more or ctx ends.
+// tellAll performs announcement steps until none remain or ctx is done, and returns why it stopped.
 func (x *succession) tellAll(ctx context.Context, g *herald.Group, asked switchover.Asked) (why string) {
 	for done := switchover.Wait; ; {
 		servers, sentinels := g.Look(ctx)
@@ -69,7 +67,7 @@ func (x *succession) tellAll(ctx context.Context, g *herald.Group, asked switcho
 		}
 		if err != nil {
 			w.Why = err.Error()
-		} else if w.Do != done { // one step leads to the next
+		} else if w.Do != done { // progress: continue immediately
 			done = w.Do
 			continue
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// rememberTLS keeps the stage at which an instance was last seen, for which the next one waits.
+// rememberTLS persists the TLS stage that an instance has reached. The next stage waits on it.
 func (a *agent) rememberTLS(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
 	if s.AtStage && s.Facts.Problem == "" {
 		a.note(ctx, g, s, func(m *converge.Memory) { m.TLS, m.TLSOf = g.TLS, g.GroupID })
@@ -30,7 +30,7 @@ func tlsReport(g fleet.InstanceGoal, s observe.Seen, failed string) fleet.TLSRep
 	return r
 }
 
-// switching: an instance waits for its master to switch, and is to follow soon.
+// switching reports whether an instance is waiting for its master to switch protocols.
 func switching(seen map[fleet.InstanceID]observe.Seen) bool {
 	for _, s := range seen {
 		if s.Facts.TLS.MasterBehind {
@@ -40,7 +40,7 @@ func switching(seen map[fleet.InstanceID]observe.Seen) bool {
 	return false
 }
 
-// losesTLS: a goal says nothing of the TLS of a group that has some. Its instances would begin to speak clear.
+// losesTLS reports whether next omits a group's TLS state, which would revert it to plaintext.
 func (a *agent) losesTLS(next fleet.Goal) bool {
 	return a.goal != nil && slices.ContainsFunc(next.Instances, func(g fleet.InstanceGoal) bool {
 		was, known := a.instance(g.ID)
@@ -48,7 +48,8 @@ func (a *agent) losesTLS(next fleet.Goal) bool {
 	})
 }
 
-// skipsTLS: a goal from before the way back has a stage of TLS at which the instance, as it runs, could not be reached.
+// skipsTLS reports whether next predates a TLS rollback, and has a stage at which a running
+// instance would be unreachable.
 func (a *agent) skipsTLS(next fleet.Goal) bool {
 	return a.goal != nil && slices.ContainsFunc(next.Instances, func(g fleet.InstanceGoal) bool {
 		was, known := a.instance(g.ID)

@@ -7,13 +7,12 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// trouble is what keeps a server that runs from doing all of its work: what is
-// wrong, as a sentence after the server's name, why it matters, and what is said
-// when it is over; empty where that is told otherwise.
+// trouble describes a problem of a running server: what is wrong (following the server's name), why
+// it matters, and the text for its resolution, which is empty if another event covers that.
 type trouble struct{ what, why, over string }
 
-// troublesOf judges what one look saw, by the name of the trouble. One that is not
-// there has an empty entry, so that its end is told too.
+// troublesOf returns a server's problems by name. Absent problems have a zero entry, so that their
+// resolution is detected.
 func troublesOf(s observe.Seen) map[string]trouble {
 	out := map[string]trouble{"rewrite": {}, "replicas": {}, "memory": {}, "disk": {}, "stop": {}}
 	if s.RewriteError != "" {
@@ -42,14 +41,15 @@ func troublesOf(s observe.Seen) map[string]trouble {
 	return out
 }
 
-// yields: it is the master and could end, and its unit waits until another one is (redfleet yield).
+// yields reports whether a stopping master is able to exit, and so is only waiting in `redfleet
+// yield`.
 func yields(s observe.Seen) bool {
 	i := s.Info
 	return i != nil && i.Role == fleet.RoleMaster && i.SaveOK && (!i.AOF || i.AOFOK)
 }
 
-// tellTroubles records each trouble of a running server once, and its end: they
-// come and go without a change of any state that is told otherwise.
+// tellTroubles records an event when a running server's problem begins or ends. No other state
+// change reveals these problems.
 func (a *agent) tellTroubles(seen map[fleet.InstanceID]observe.Seen) {
 	for _, g := range a.goal.Instances {
 		s := seen[g.ID]

@@ -14,7 +14,7 @@ import (
 	"github.com/redfleet/redfleet/systemd"
 )
 
-// supervise opens what runs the instances, and tells the applier what it needs.
+// supervise creates the supervisor and configures the applier for it.
 func (a *agent) supervise(configFile string) error {
 	if a.outside.Supervisor != nil {
 		a.units = a.outside.Supervisor
@@ -44,7 +44,7 @@ func (a *agent) supervise(configFile string) error {
 	return nil
 }
 
-// unwritable adds the way on where the agent's own unit keeps it out of a folder.
+// unwritable adds advice to err if the agent's unit makes dir read-only.
 func unwritable(err error, dir string) error {
 	if errors.Is(err, syscall.EROFS) {
 		return fmt.Errorf("%w; the agent's unit does not let it write there: systemctl edit redfleet-agent, and under [Service] add the line ReadWritePaths=%s", err, dir)

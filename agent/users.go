@@ -12,18 +12,18 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// usersEvery is how often an instance's users are compared, and how soon an engine is asked again that gave no answer.
+// usersEvery is the interval between user drift checks, and between retries of a validation.
 const usersEvery = 5 * time.Second
 
-// users is what an agent has found of an instance's users.
+// users caches the checks of an instance's ACL users.
 type users struct {
 	fleet.UsersReport
-	// of is what they were last compared with, at compared.
+	// of identifies the secret version and process of the last comparison.
 	of              string
 	compared, asked time.Time
 }
 
-// seeUsers looks for what was changed by hand, and has the engine judge what is proposed.
+// seeUsers detects manual ACL changes and validates proposed users with the engine.
 func (a *agent) seeUsers(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
 	all := a.passwords[g.GroupID].Users
 	if all == nil || g.Assigned != fleet.Running {
@@ -48,7 +48,7 @@ func (a *agent) seeUsers(ctx context.Context, g fleet.InstanceGoal, s *observe.S
 	case !settled || !all.Roster().Any() || s.Info == nil && s.Sentinel == nil:
 		u.ByHand, u.of = nil, ""
 	case u.of != of || a.now().Sub(u.compared) >= usersEvery:
-		if live, err := a.liveUsers(ctx, g); err == nil { // that it does not answer is the next look's to tell
+		if live, err := a.liveUsers(ctx, g); err == nil { // the next poll reports an unresponsive instance
 			found, mends := apply.Made(m.Users).ByHand(live)
 			u.ByHand, u.of, u.compared = found[:min(len(found), mostDrifted)], of, a.now()
 			s.Facts.Passwords.SetBack = mends && g.OnDrift == fleet.OnDriftRevert
@@ -65,13 +65,14 @@ func (a *agent) liveUsers(ctx context.Context, g fleet.InstanceGoal) (map[string
 	return server.Users(ctx)
 }
 
-// judgeUsers asks the engine of the instance's next start, and changes nothing. It says why the node cannot have them.
+// judgeUsers validates proposed users with the engine of the instance's next start, and returns the
+// reason for a rejection. It changes nothing.
 func (a *agent) judgeUsers(ctx context.Context, g fleet.InstanceGoal, s observe.Seen, proposed []fleet.UserSpec) (string, error) {
 	if len(proposed) == 0 {
 		return "", nil
 	}
 	if s.Info != nil {
-		a.sameEngine(ctx, g, s.Info.Version) // which looks anew where it is not
+		a.sameEngine(ctx, g, s.Info.Version) // redetects the engines on a mismatch
 	}
 	e, found := a.applier.Engine(g)
 	switch {
@@ -87,7 +88,7 @@ func (a *agent) judgeUsers(ctx context.Context, g fleet.InstanceGoal, s observe.
 	return v.Problems[0].Message, nil
 }
 
-// usersReport is nil where there is nothing to tell.
+// usersReport returns nil if there is nothing to report.
 func (a *agent) usersReport(id fleet.InstanceID) *fleet.UsersReport {
 	if u := a.users[id]; u.Judged != 0 || len(u.ByHand) > 0 {
 		return &u.UsersReport
@@ -95,7 +96,7 @@ func (a *agent) usersReport(id fleet.InstanceID) *fleet.UsersReport {
 	return nil
 }
 
-// tellUsers records that users were set back, and has them compared anew.
+// tellUsers records that users were reverted, and forces a new comparison.
 func (a *agent) tellUsers(g fleet.InstanceGoal, why string) {
 	u := a.users[g.ID]
 	a.pub.Tell(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s has its group's users again: %s", g.ID, a.cfg.Node, strings.Join(u.ByHand, "; ")), Why: why})

@@ -15,14 +15,14 @@ import (
 	"github.com/redfleet/redfleet/systemd"
 )
 
-// said is what an instance said last, before the end of its start number try.
+// said is an instance's last log output from start attempt number try.
 type said struct {
 	try  int
 	text string
 }
 
-// addLastWords puts what the engine said to the reason of each instance that ends at
-// each start: the cause is known to nobody else.
+// addLastWords appends the engine's last warnings to the reason of each crash-looping instance,
+// because only its log shows the cause.
 func (a *agent) addLastWords(ctx context.Context, facts converge.Facts, out converge.Outcome) {
 	for _, g := range a.goal.Instances {
 		if out.Rules[g.ID] != converge.RuleEndsAtStart {
@@ -39,7 +39,7 @@ func (a *agent) addLastWords(ctx context.Context, facts converge.Facts, out conv
 	}
 }
 
-// output is the end of what an instance wrote; nil where that cannot be had.
+// output returns the tail of an instance's log, or nil if unavailable.
 func (a *agent) output(ctx context.Context, g fleet.InstanceGoal) []byte {
 	const most = 8 << 10
 	path := a.applier.LogFile(g)
@@ -52,21 +52,21 @@ func (a *agent) output(ctx context.Context, g fleet.InstanceGoal) []byte {
 	}
 	defer f.Close()
 	if info, err := f.Stat(); err == nil && info.Size() > most {
-		_, _ = f.Seek(-most, io.SeekEnd) // else the log's beginning says nothing new
+		_, _ = f.Seek(-most, io.SeekEnd) // on failure, the start of the log is read
 	}
 	b, _ := io.ReadAll(io.LimitReader(f, most))
 	return b
 }
 
-// warning is a line of the engine's log that matters, as in
-// "4711:M 01 Jan 2026 00:00:00.000 # Can't handle RDB format version 12".
+// warning matches an engine warning, such as "4711:M 01 Jan 2026 00:00:00.000 # Can't handle RDB
+// format version 12".
 var warning = regexp.MustCompile(`(?m)^\d+:[A-Z] .*? # (.+)$`)
 
-// chatter are warnings that each start begins with.
+// chatter matches routine startup warnings.
 var chatter = regexp.MustCompile(`^(WARNING|Server initialized|Configuration loaded|oO0|\w+ version=)`)
 
-// lastWords are the last three warnings in a log, or the directive that the engine refuses. A line
-// that could hold a setting's value is left out (promise secrets-stay-secret).
+// lastWords returns the directive that the engine rejected, or else the last three warnings in log.
+// It omits lines that could contain a setting's value (promise secrets-stay-secret).
 func lastWords(log []byte, password string) string {
 	directive, complaint, after := engine.LastRefusal(string(log))
 	if directive != "" && !warning.MatchString(after) && (password == "" || !strings.Contains(complaint, password)) {
