@@ -1,6 +1,6 @@
-// Package apply carries out the steps that package converge decided. Each
-// effect runs under a label (package effect); a step that was cut anywhere is
-// decided and carried out again from what is then found (promise resumable).
+// Package apply executes the steps planned by package converge. Each side effect runs under a label
+// (package effect). An interrupted step is planned and executed again from the observed state
+// (promise resumable).
 package apply
 
 import (
@@ -23,15 +23,14 @@ import (
 	"github.com/redfleet/redfleet/templates"
 )
 
-// Starter starts a unit, stops one, and takes one out of service; part of the
-// agent's Supervisor.
+// Starter is the part of the agent's Supervisor that starts, stops and retires units.
 type Starter interface {
 	Start(ctx context.Context, u fleet.Unit) error
 	Stop(ctx context.Context, name fleet.InstanceID) error
 	Retire(ctx context.Context, name fleet.InstanceID) error
 }
 
-// Applier does the steps of one node.
+// Applier executes steps on one node.
 type Applier struct {
 	Node      string
 	DataDir   string
@@ -40,28 +39,26 @@ type Applier struct {
 	Templates *templates.Set
 	Store     *state.Store
 	Starter   Starter
-	// Hosts are the machine's address and name, for certificates.
+	// Hosts are the node's address and hostname, for certificates.
 	Hosts []string
-	// Beside are the engines that lie beside the machine's own, the newest first.
+	// Beside lists the engines installed alongside the system's, newest first.
 	Beside []engine.Engine
-	// Adopter is nil where units of systemd are not to be had.
+	// Adopter is nil without systemd.
 	Adopter Adopter
-	// UnitsFence: the unit of a redis instance runs the boot fence before the
-	// server, which decides anew, and it alone writes redis.conf and notes the
-	// start. Two that write the role could cross each other.
+	// UnitsFence is set if server units run the boot fence. Only the fence then writes redis.conf
+	// and records the start, because two writers of the role could race.
 	UnitsFence bool
-	// Owner gets the instances' folders; nil: they stay the agent's own.
+	// Owner owns the instance directories. If nil, the agent's user does.
 	Owner *Owner
-	// Journal: what an instance says goes to the journal. Else it goes to a file in
-	// LogDir, or in the instance's folder where LogDir is empty.
+	// Journal sends instance logs to the journal. Otherwise they go to a file in LogDir or, if that
+	// is empty, in the instance directory.
 	Journal bool
 	LogDir  string
 	Effects effect.Runner
-	// Network is the way to other nodes' instances.
+	// Network connects to instances on other nodes.
 	Network redis.Network
 
-	// settings are what an engine made of configs, see judged; defaults are the values
-	// that an engine has by itself.
+	// settings and defaults cache the results of judged and usual.
 	settings map[string]map[string]engine.Setting
 	defaults map[string]map[string]string
 }
@@ -69,27 +66,27 @@ type Applier struct {
 // Owner is the user that runs the instances.
 type Owner struct{ UID, GID int }
 
-// Target is the instance that a step is about.
+// Target is the instance that a step acts on.
 type Target struct {
 	Goal     fleet.InstanceGoal
 	Password secret.Password
 	Rotated  Rotated
 	// Issuer is nil in a group that has never had TLS.
 	Issuer *pki.Issuer
-	// Network is the way to the instances of its group.
+	// Network connects to the group's instances.
 	Network redis.Network
-	// Redis or Sentinel is the connection to it; nil while it is down.
+	// Redis or Sentinel is the instance's connection, or nil while it is down.
 	Redis    *redis.Server
 	Sentinel *redis.SentinelClient
 }
 
-// Dir is an instance's folder.
+// Dir returns an instance's directory.
 func Dir(dataDir string, id fleet.InstanceID) string { return filepath.Join(dataDir, string(id)) }
 
-// identityFile holds the group's id, beside the data that belongs to it.
+// identityFile holds the ID of the group that owns a directory's data.
 const identityFile = "identity"
 
-// Identity reads the group id from an instance's folder; empty when there is none.
+// Identity returns the group ID in an instance's directory, or "" if there is none.
 func Identity(dataDir string, id fleet.InstanceID) (string, error) {
 	b, err := safefile.Read(filepath.Join(Dir(dataDir, id), identityFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -101,7 +98,7 @@ func Identity(dataDir string, id fleet.InstanceID) (string, error) {
 	return string(b), nil
 }
 
-// Do carries out one step.
+// Do executes one step.
 func (a *Applier) Do(ctx context.Context, s converge.Step, t Target) error {
 	switch s.Kind {
 	case converge.Install:
@@ -156,7 +153,7 @@ func (a *Applier) install(ctx context.Context, t Target) error {
 		if err := os.MkdirAll(dir, 0o700); err != nil || a.Owner == nil {
 			return err
 		}
-		// The folder above is root's, so nobody can have put a link here.
+		// The parent is owned by root, so dir cannot be a planted symlink.
 		return errors.Join(os.Lchown(dir, a.Owner.UID, a.Owner.GID), passable(a.DataDir))
 	})
 	if err != nil {
@@ -167,8 +164,8 @@ func (a *Applier) install(ctx context.Context, t Target) error {
 	})
 }
 
-// passable tells of a folder on the way to the instances that only its owner may
-// enter: their user then cannot reach its own folder.
+// passable returns an error unless dir and its ancestors are world-searchable, as the instance user
+// needs.
 func passable(dir string) error {
 	for ; dir != "/"; dir = filepath.Dir(dir) {
 		info, err := os.Stat(dir)
@@ -182,7 +179,7 @@ func passable(dir string) error {
 	return nil
 }
 
-// remember changes what is kept of an instance outside of its folder.
+// remember updates an instance's persistent state, stored outside its directory.
 func (a *Applier) remember(ctx context.Context, id fleet.InstanceID, edit func(*converge.Memory)) error {
 	return a.Effects.Do(ctx, LabelRemember, func(context.Context) error {
 		_, err := state.UpdateInstance(a.Store, id, edit)

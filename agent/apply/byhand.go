@@ -11,8 +11,9 @@ import (
 	"github.com/redfleet/redfleet/internal/site"
 )
 
-// Made stands for the users of a process as redfleet made them: each name with a digest of its engine's words for it.
-// Engines word the same rules differently, so that no text of a spec could be held against them.
+// Made records the users that redfleet set on a process, as pairs of a name and a digest of the
+// rules that the engine lists. Engines format rules differently, so the spec's text cannot be
+// compared.
 type Made string
 
 func madeOf(users []redis.User, live map[string]string) Made {
@@ -28,8 +29,8 @@ func digest(rules string) string {
 	return fmt.Sprintf("%x", sum[:4])
 }
 
-// ByHand says what somebody has done to the users since. mends: making them again would undo some of it; a user of
-// somebody else's is never taken away, since that ends its connections.
+// ByHand describes the manual changes in live, and reports whether setting the users again would
+// revert any. Unmanaged users are never deleted, because that would close their connections.
 func (m Made) ByHand(live map[string]string) (found []string, mends bool) {
 	others := maps.Clone(live)
 	for pair := range slices.Chunk(strings.Fields(string(m)), 2) {
@@ -51,7 +52,7 @@ func (m Made) ByHand(live map[string]string) (found []string, mends bool) {
 	return found, mends
 }
 
-// shown are rules without the hashes of passwords, and without the flags that each user has.
+// shown formats ACL rules for display, without password hashes and default flags.
 func shown(rules string) string {
 	const most = 120
 	all := strings.Fields(rules)

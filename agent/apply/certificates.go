@@ -17,13 +17,13 @@ const (
 	LabelLoad        effect.Label = "agent: have a server load its certificate"
 )
 
-// Holder is an instance as its certificate knows it.
+// Holder returns the certificate identity of an instance.
 func (a *Applier) Holder(g fleet.InstanceGoal) pki.Holder {
 	return pki.Holder{Kind: g.Kind, Dir: Dir(a.DataDir, g.ID), Hosts: append([]string{g.Addr.Host}, a.Hosts...)}
 }
 
-// Certify has the instance's folder hold a certificate that is not due, and whom its group trusts. It does nothing
-// in a group without an issuer, and nothing to a process.
+// Certify ensures that the instance's directory has a current certificate and trust bundle. It does
+// not affect a running process, and does nothing without an issuer.
 func (a *Applier) Certify(ctx context.Context, t Target) error {
 	h := a.Holder(t.Goal)
 	if t.Issuer == nil || t.Issuer.Trust().Filed(h, time.Now()) != nil {
@@ -37,7 +37,7 @@ func (a *Applier) Certify(ctx context.Context, t Target) error {
 	})
 }
 
-// LoadCertificate has a running server take what Certify wrote.
+// LoadCertificate makes a running server load the files written by Certify.
 func (a *Applier) LoadCertificate(ctx context.Context, t Target) error {
 	dir := Dir(a.DataDir, t.Goal.ID)
 	return a.Effects.Do(ctx, LabelLoad, func(ctx context.Context) error {

@@ -15,17 +15,17 @@ import (
 	"github.com/redfleet/redfleet/internal/topology/cluster"
 )
 
-// The labels of effects on an instance of a cluster.
+// Effect labels for cluster instances.
 const (
 	LabelNodes   effect.Label = "agent: write nodes.conf"
 	LabelPromote effect.Label = "agent: have a replica take over from a master that is down"
 	LabelTend    effect.Label = "agent: keep an instance of a cluster in its seat"
 )
 
-// ClusterLabels are those, which only a fleet with a cluster has.
+// ClusterLabels returns the effect labels specific to clusters.
 func ClusterLabels() []effect.Label { return []effect.Label{LabelNodes, LabelPromote, LabelTend} }
 
-// writeNodes writes the nodes.conf that the fence has decided on. One that could not be read is kept beside it.
+// writeNodes writes the nodes.conf chosen by the fence. An unparsable file is renamed and kept.
 func (a *Applier) writeNodes(ctx context.Context, g fleet.InstanceGoal, v *nodesconf.View, shardIDs bool) error {
 	var shardID func(string) string
 	if shardIDs {
@@ -66,7 +66,7 @@ func (a *Applier) promote(ctx context.Context, s converge.Step, t Target) error 
 
 func (a *Applier) tend(ctx context.Context, s converge.Step, t Target) error {
 	if t.Redis == nil {
-		return nil // it ended since the decision
+		return nil // exited since planning
 	}
 	return a.Effects.Do(ctx, LabelTend, func(ctx context.Context) error {
 		switch s.Kind {

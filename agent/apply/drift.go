@@ -8,11 +8,11 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// LabelSetBack comes only where a spec asks for it, and is not among Labels.
+// LabelSetBack labels reverting drift. It is opt-in, and so is not in Labels.
 const LabelSetBack effect.Label = "agent: set back what was changed by hand"
 
-// SetBack gives one setting its value again, and writes that down. It is not done where the setting has changed since it
-// was seen, and can be done beside an error.
+// SetBack reverts and persists one setting, unless it has changed again since it was observed. done
+// may be true even with an error.
 func (a *Applier) SetBack(ctx context.Context, d fleet.Drifted, t Target) (done bool, err error) {
 	err = a.Effects.Do(ctx, LabelSetBack, func(ctx context.Context) error {
 		if t.Sentinel != nil {
@@ -21,7 +21,7 @@ func (a *Applier) SetBack(ctx context.Context, d fleet.Drifted, t Target) (done 
 			return err
 		}
 		if t.Redis == nil {
-			return nil // it ended since the decision
+			return nil // exited since planning
 		}
 		live, err := t.Redis.ConfigGet(ctx, d.Name)
 		if err != nil || live[d.Name] != d.Is {

@@ -12,12 +12,12 @@ import (
 	"github.com/redfleet/redfleet/templates"
 )
 
-// Expected gives what CONFIG GET should answer on a running server, by directive: of
-// what redfleet sets itself the rendered text, of what the spec sets what this node's
-// engine makes of it, since "Ex" is "xE" to it, and of all others, in a group that
-// serves, the value that a new server has. Passwords are left out, which have a check
-// of their own, and what is the engine's to change. Where the engine cannot be asked
-// there is an error beside what is known without it.
+// Expected returns a running server's expected CONFIG GET values: the rendered text for directives
+// that redfleet owns, the engine's normalized form for those in the spec ("Ex" becomes "xE"), and,
+// once the group is serving, a new server's values for the rest.
+//
+// It omits passwords, which have their own check, and values that the engine changes. If the engine
+// query fails, it returns a partial result with the error.
 func (a *Applier) Expected(ctx context.Context, t Target) (map[string]string, error) {
 	node, err := a.node(t)
 	if err != nil {
@@ -36,7 +36,7 @@ func (a *Applier) Expected(ctx context.Context, t Target) (map[string]string, er
 	out := map[string]string{}
 	for _, name := range f.Names() {
 		lines := f.Get(name)
-		if name == "supervised" { // auto, which the engine replaces by what it found
+		if name == "supervised" { // the engine replaces auto with the detected mode
 			continue
 		}
 		if !owned(name) || strings.Contains(name, "pass") || strings.Contains(name, "auth") {
@@ -46,7 +46,7 @@ func (a *Applier) Expected(ctx context.Context, t Target) (map[string]string, er
 			out[name] = strings.Join(lines[0], " ")
 		}
 		if real, err := filepath.EvalSymlinks(out[name]); name == "dir" && err == nil {
-			out[name] = real // which the engine answers
+			out[name] = real // the engine reports the resolved path
 		}
 	}
 	a.expectTLS(&t.Goal, out)
@@ -54,22 +54,20 @@ func (a *Applier) Expected(ctx context.Context, t Target) (map[string]string, er
 	known := map[string]bool{}
 	for _, s := range set {
 		known[redisconf.Canonical(s.Name)] = true
-		if s.Value != "" || s.Live { // else the engine may not have it at all
+		if s.Value != "" || s.Live { // otherwise the engine may not support it
 			out[s.Name] = s.Value
 		}
 	}
-	// An adopted server keeps what it had of its own. While a group forms there is
-	// nobody yet who could have changed something by hand.
+	// An adopted server keeps its own settings, and a forming group has no manual changes yet.
 	if err != nil || t.Goal.Adopted != nil || t.Goal.Seed != nil {
 		return out, err
 	}
 	return out, a.others(ctx, t, f, data.Backlog(), known, out)
 }
 
-// others adds to out the directives that neither redfleet owns nor the spec sets, which
-// are the known ones: as the built-in template has them, else the engine by itself. What
-// a template of the operator's says counted when the server was made and may be another
-// since; that is left out.
+// others adds to out the directives that are neither owned by redfleet nor in known, with values
+// from the built-in template or else the engine's defaults. It omits values from a custom template,
+// which may have changed since the server was created.
 func (a *Applier) others(ctx context.Context, t Target, rendered *redisconf.File, backlog string, known map[string]bool, out map[string]string) error {
 	defaults, err := a.usual(ctx, t)
 	if err != nil || len(defaults) == 0 {
@@ -79,10 +77,10 @@ func (a *Applier) others(ctx context.Context, t Target, rendered *redisconf.File
 	if err != nil {
 		return err
 	}
-	seeds["repl-backlog-size"] = backlog                             // which goes with maxmemory
-	known["masteruser"] = t.Rotated.Users != nil                     // it goes with the passwords, and has their check
-	known["crash-memcheck-enabled"] = true                           // a server of an earlier release has the engine's own, and need not start again for it
-	known["databases"] = known["databases"] || t.Goal.Cluster != nil // which has one, whatever is set
+	seeds["repl-backlog-size"] = backlog                             // depends on maxmemory
+	known["masteruser"] = t.Rotated.Users != nil                     // covered by the password check
+	known["crash-memcheck-enabled"] = true                           // servers from older releases use the default; not worth a restart
+	known["databases"] = known["databases"] || t.Goal.Cluster != nil // always 1 in a cluster
 	config := fleet.Directives{}
 	for _, name := range rendered.Names() {
 		if _, owned := fleet.OwnedDirective(name); owned || known[name] {
@@ -93,7 +91,7 @@ func (a *Applier) others(ctx context.Context, t Target, rendered *redisconf.File
 			config[name] = []string{redisconf.Join(lines[0]...)}
 		}
 	}
-	known["repl-backlog-size"] = true // an own template may leave it to the engine, and apply sets it
+	known["repl-backlog-size"] = true // a custom template may omit it, and apply sets it
 	set, err := a.judged(ctx, t, config)
 	for _, s := range set {
 		out[s.Name] = s.Value
@@ -106,26 +104,26 @@ func (a *Applier) others(ctx context.Context, t Target, rendered *redisconf.File
 	return err
 }
 
-// setsItself: redfleet owns the directive and writes it into redis.conf. The others that it owns
-// are as the engine has them.
+// setsItself reports whether redfleet owns a directive and writes it to redis.conf. Other owned
+// directives keep the engine's default.
 func setsItself(name string) bool {
 	_, owned := fleet.OwnedDirective(name)
 	return owned && name != "replica-announced" && name != "masteruser" && name != "cluster-replica-no-failover"
 }
 
-// Upgraded has other engines asked from now on.
+// Upgraded replaces the known engines and clears their cached results.
 func (a *Applier) Upgraded(own map[string]engine.Engine, beside []engine.Engine) {
 	a.Engines, a.Beside, a.settings, a.defaults = own, beside, nil, nil
 }
 
-// judged is what this node's engine makes of a config. It is asked once for each: that
-// starts it for a moment.
+// judged returns config as normalized by the local engine. Results are cached, because each query
+// starts a temporary server.
 func (a *Applier) judged(ctx context.Context, t Target, config fleet.Directives) (map[string]engine.Setting, error) {
 	if len(config) == 0 {
 		return nil, nil
 	}
 	eng, _ := a.Engine(t.Goal)
-	key := t.Goal.EngineSpec().String() + fmt.Sprint(config) // a map is printed in the order of its keys
+	key := t.Goal.EngineSpec().String() + fmt.Sprint(config) // fmt sorts map keys
 	if settings, asked := a.settings[key]; asked {
 		return settings, nil
 	}
@@ -140,7 +138,7 @@ func (a *Applier) judged(ctx context.Context, t Target, config fleet.Directives)
 	return verdicts[0].Settings, nil
 }
 
-// usual are the engine's own values; it is asked for them once.
+// usual returns the engine's defaults, and caches them.
 func (a *Applier) usual(ctx context.Context, t Target) (map[string]string, error) {
 	eng, _ := a.Engine(t.Goal)
 	key := t.Goal.EngineSpec().String()

@@ -33,7 +33,8 @@ const (
 	LabelConf      effect.Label = "takeover: bring the configuration along"
 )
 
-// Labels are all of them, but for LabelRestart and AdoptLabels: these only come where an operator asks.
+// Labels returns the labels above, except LabelMonitor, LabelRestart and AdoptLabels, which need an
+// operator's request.
 func Labels() []effect.Label {
 	return []effect.Label{
 		LabelFolder, LabelIdentity, LabelRedis, LabelSentinel, LabelRemember, LabelStart, LabelRewrite,
@@ -42,8 +43,7 @@ func Labels() []effect.Label {
 	}
 }
 
-// AdoptLabels are those of effects on an adopted instance, which only a machine with
-// systemd has.
+// AdoptLabels returns the effect labels of adoption, which requires systemd.
 func AdoptLabels() []effect.Label {
 	return []effect.Label{LabelGiveWay, LabelNudge, LabelOrigin, LabelData, LabelConf}
 }

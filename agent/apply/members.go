@@ -7,9 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// retire stops an instance whose node left the group. Its folder stays as it is
-// (promise data-wins). It is noted last: cut before that, it is retired once more,
-// which changes nothing.
+// retire stops an instance whose node left the group, and keeps its directory (promise data-wins).
+// It records completion last, since repeating it is harmless.
 func (a *Applier) retire(ctx context.Context, t Target) error {
 	empty := false
 	err := a.Effects.Do(ctx, LabelRetire, func(ctx context.Context) error {
@@ -24,9 +23,8 @@ func (a *Applier) retire(ctx context.Context, t Target) error {
 	return a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Retired, m.EndedEmpty = true, empty })
 }
 
-// setQuorum makes a running sentinel's quorum that of the changed group. SENTINEL
-// SET is for this sentinel alone (hazard S7): each agent does it to its own, and
-// doing it twice is doing it once.
+// setQuorum updates the local sentinel's quorum, and is idempotent. SENTINEL SET does not propagate
+// (hazard S7), so every agent runs it.
 func (a *Applier) setQuorum(ctx context.Context, t Target) error {
 	err := a.Effects.Do(ctx, LabelQuorum, func(ctx context.Context) error {
 		return t.Sentinel.SetQuorum(ctx, t.Goal.Monitor.MasterName, t.Goal.Monitor.Quorum)
@@ -37,7 +35,7 @@ func (a *Applier) setQuorum(ctx context.Context, t Target) error {
 	return a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Change = t.Goal.Change })
 }
 
-// setMonitor is setQuorum for all settings of the sentinel.
+// setMonitor is like setQuorum, but for all monitor settings.
 func (a *Applier) setMonitor(ctx context.Context, t Target) error {
 	err := a.Effects.Do(ctx, LabelMonitor, func(ctx context.Context) error { return t.Sentinel.SetMonitor(ctx, *t.Goal.Monitor) })
 	if err != nil {
@@ -46,10 +44,9 @@ func (a *Applier) setMonitor(ctx context.Context, t Target) error {
 	return a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Change = t.Goal.Change })
 }
 
-// forget has the sentinel forget its replicas and peers, and makes it known again
-// to the peers that it spoke to. The token is noted first, so that no cut can ever
-// lead to a second reset for it (hazard S5); a reset that did not happen is seen
-// by the coordinator, which gives another token when it is safe again.
+// forget resets the sentinel's replicas and peers, and then reintroduces s.Peers. It records the
+// token first, so that an interruption never causes a second reset (hazard S5). The coordinator
+// detects a missed reset and issues a new token when that is safe.
 func (a *Applier) forget(ctx context.Context, s converge.Step, t Target) error {
 	master := t.Goal.Monitor.MasterName
 	if err := a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Forgot = t.Goal.Forget }); err != nil {

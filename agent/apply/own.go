@@ -10,7 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/safefile"
 )
 
-// ownUsers are those that redfleet has on the instance, or the names of those that it does not have.
+// ownUsers returns redfleet's internal users to set on the instance, or their names to delete.
 func (t Target) ownUsers() (users []redis.User, gone []string) {
 	for _, p := range redis.Purposes(t.Goal.Kind, t.Goal.Topology) {
 		if t.Rotated.Own == fleet.NoOwnUsers || t.open() {
@@ -27,7 +27,7 @@ func (t Target) ownUsers() (users []redis.User, gone []string) {
 	return users, gone
 }
 
-// shows is how the instance logs in at others.
+// shows returns the credentials with which the instance authenticates to its peers.
 func (t Target) shows() (user, password string) { return t.as().Login(t.Password.Reveal()) }
 
 func (t Target) as() fleet.Purpose {
@@ -37,7 +37,7 @@ func (t Target) as() fleet.Purpose {
 	return t.Rotated.Own.As(fleet.ForReplication)
 }
 
-// withLogins writes that into a file that has the group's password in its place.
+// withLogins replaces the group password in f with the credentials from shows.
 func (t Target) withLogins(f *redisconf.File) {
 	user, password := t.shows()
 	switch {
@@ -57,11 +57,12 @@ func (t Target) withLogins(f *redisconf.File) {
 	}
 }
 
-// passwordFile lies beside the file of a sentinel that shows a derived password. It has the group's, which nothing can
-// have a running sentinel write down.
+// passwordFile stores the group password for a sentinel that authenticates with a derived password.
+// A running sentinel cannot be made to write it to sentinel.conf.
 const passwordFile = "password"
 
-// filed are the passwords of which an instance takes one, however many rotations it has missed.
+// filed returns candidate passwords from the instance's files. One is valid however many rotations
+// the instance missed.
 func (a *Applier) filed(t Target, conf *redisconf.File) []string {
 	switch {
 	case fleet.ForReplication.Gave(last(conf, "masterauth")):
@@ -71,11 +72,11 @@ func (a *Applier) filed(t Target, conf *redisconf.File) []string {
 	case last(conf, "sentinel sentinel-user") == "":
 		return []string{last(conf, "sentinel sentinel-pass")}
 	}
-	kept, _ := safefile.Read(filepath.Join(Dir(a.DataDir, t.Goal.ID), passwordFile)) // there is none before its first step
+	kept, _ := safefile.Read(filepath.Join(Dir(a.DataDir, t.Goal.ID), passwordFile)) // missing before the first step
 	return []string{string(kept), last(conf, "requirepass")}
 }
 
-// keepPassword is for a sentinel that accepts the group's password by now.
+// keepPassword writes passwordFile. The sentinel must already accept the password.
 func (a *Applier) keepPassword(ctx context.Context, t Target) error {
 	if t.as() == "" || t.open() {
 		return nil

@@ -7,12 +7,12 @@ import (
 	"strconv"
 )
 
-// logDir holds the instances' own logs, where agent.toml wants files. It is
-// root's: systemd opens them as root and would follow a link there.
+// logDir holds instance log files if agent.toml enables them. It is owned by root, because systemd
+// opens the files as root and follows symlinks.
 const logDir = "/var/log/redfleet"
 
-// UnderUnits has instances run as units of systemd, by this user; logFiles: with
-// log files of their own instead of the journal.
+// UnderUnits configures a for systemd units that run as user. If logFiles is set, they log to files
+// instead of the journal.
 func (a *Applier) UnderUnits(user string, logFiles bool) error {
 	owner, err := ownerOf(user)
 	if err != nil {
@@ -25,7 +25,6 @@ func (a *Applier) UnderUnits(user string, logFiles bool) error {
 	return nil
 }
 
-// ownerOf finds the user that runs the instances.
 func ownerOf(name string) (*Owner, error) {
 	u, err := user.Lookup(name)
 	if err != nil {

@@ -18,27 +18,27 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// The labels of a rotation's effects, in their order. After each of them the instance accepts
-// the password that its file shows, so that a cut anywhere leaves the agent a way in.
+// Effect labels of a password rotation, in order. After each effect, the instance accepts the
+// password in its file, so an interruption never locks the agent out.
 const (
 	LabelAccept effect.Label = "agent: have an instance accept the group's passwords"
 	LabelShow   effect.Label = "agent: have an instance show the group's password"
 	LabelOnly   effect.Label = "agent: take other passwords from an instance"
 )
 
-// Rotated is what a group that was rotated has beside its password.
+// Rotated holds a group's credentials other than its current password.
 type Rotated struct {
-	// Second is valid too; zero where there is one password.
+	// Second is an additional valid password, or zero.
 	Second secret.Password
-	// Changed is the secret's; 0 for a group that was never rotated.
+	// Changed is copied from the secret, and is 0 before the first rotation.
 	Changed int
-	// Users are the secret's, and OfUsers their valid passwords.
+	// Users are the secret's ACL users, and OfUsers their valid passwords.
 	Users   *fleet.Users
 	OfUsers map[string][]secret.Password
 	Own     fleet.OwnUsers
 }
 
-// valid are the passwords that the instance is to accept.
+// valid returns the passwords that the instance must accept.
 func (t Target) valid() []string {
 	if t.Rotated.Second.IsZero() {
 		return []string{t.Password.Reveal()}
@@ -46,11 +46,11 @@ func (t Target) valid() []string {
 	return []string{t.Password.Reveal(), t.Rotated.Second.Reveal()}
 }
 
-// open: it is a sentinel that asks for no password.
+// open reports whether the instance is a sentinel without authentication.
 func (t Target) open() bool { return t.Goal.Kind == fleet.KindSentinel && t.Goal.Monitor.Open }
 
-// withPasswords writes the valid ones into the line of the default user, which counts at a start
-// whatever requirepass says. Its other rules stay. The group's users come along.
+// withPasswords writes the group's users to f, and the valid passwords to the default user's line,
+// which overrides requirepass at startup. The default user's other rules are kept.
 func (t Target) withPasswords(f *redisconf.File) {
 	t.withUsers(f)
 	if t.Rotated.Changed == 0 || t.open() {
@@ -75,8 +75,8 @@ func (t Target) withPasswords(f *redisconf.File) {
 	f.Add("user", line...)
 }
 
-// setPasswords has an instance accept the valid passwords and no others, and show the group's: live
-// and in its file. It can be any number of rotations behind.
+// setPasswords makes an instance accept only the valid passwords and authenticate with the current
+// one, both live and in its file. The instance may be any number of rotations behind.
 func (a *Applier) setPasswords(ctx context.Context, s converge.Step, t Target) error {
 	path := filepath.Join(Dir(a.DataDir, t.Goal.ID), string(t.Goal.Kind)+".conf")
 	conf, err := ReadConf(path)
@@ -104,7 +104,7 @@ func (a *Applier) setPasswords(ctx context.Context, s converge.Step, t Target) e
 	})
 }
 
-// last is the last word of a directive; empty where the file has none.
+// last returns a directive's last argument, or "" if it is absent.
 func last(f *redisconf.File, name string) string {
 	if f == nil {
 		return ""
@@ -116,10 +116,10 @@ func last(f *redisconf.File, name string) string {
 	return words[len(words)-1]
 }
 
-// filePasswords is for a sentinel that is down.
+// filePasswords updates the file of a stopped sentinel.
 func (a *Applier) filePasswords(ctx context.Context, t Target, path string, conf *redisconf.File) error {
 	if conf == nil {
-		return nil // whoever makes it anew has the secret
+		return nil // a new file gets the current secret
 	}
 	conf.Set("sentinel auth-pass", t.Goal.Monitor.MasterName, t.Password.Reveal())
 	if !t.open() {
@@ -135,8 +135,8 @@ type client interface {
 	Close() error
 }
 
-// login goes by the password that the instance's own file shows, and else by the group's, and tells which it was.
-// It is the user default's: one of redfleet's own may be what the instance lacks.
+// login connects with the first accepted password in filed, or else the group's, and returns the
+// password used. It logs in as default, because the instance may lack redfleet's internal users.
 func login[C client](ctx context.Context, dial func(redis.Network, fleet.Addr, string) C, t Target, filed []string) (C, string, error) {
 	t.Network.As = ""
 	for _, password := range filed {
@@ -169,7 +169,8 @@ func (a *Applier) serverPasswords(ctx context.Context, t Target, conf *redisconf
 	return made, a.rotateServer(ctx, t, had, t.Rotated.Own != fleet.NoOwnUsers || last(conf, "masteruser") == string(fleet.ForReplication))
 }
 
-// rotateServer: had is the password that let the agent in. With named, the server shows its master a user too, or has done so.
+// rotateServer rotates a running server's passwords. The agent logged in with had. If named is set,
+// masteruser is updated too.
 func (a *Applier) rotateServer(ctx context.Context, t Target, had string, named bool) error {
 	if err := a.Effects.Do(ctx, LabelAccept, func(ctx context.Context) error { return t.Redis.AcceptAlso(ctx, t.valid()...) }); err != nil {
 		return err
@@ -199,7 +200,7 @@ func (a *Applier) rotateServer(ctx context.Context, t Target, had string, named 
 				return err
 			}
 		}
-		if len(t.valid()) == 1 { // it would take a second one away (hazard C1)
+		if len(t.valid()) == 1 { // requirepass would remove a second password (hazard C1)
 			if err := t.Redis.ConfigSet(ctx, "requirepass", t.Password.Reveal()); err != nil {
 				return err
 			}
@@ -227,7 +228,7 @@ func (a *Applier) rotateSentinel(ctx context.Context, t Target, path string) err
 				return err
 			}
 		}
-		return t.Sentinel.FlushConfig(ctx) // only its file tells what it shows
+		return t.Sentinel.FlushConfig(ctx) // outgoing credentials can be read only from the file
 	})
 	if err == nil {
 		err = a.keepPassword(ctx, t)
@@ -246,7 +247,8 @@ func (a *Applier) rotateSentinel(ctx context.Context, t Target, path string) err
 	})
 }
 
-// showOnSentinel sets only what differs, since each change costs the sentinel its connections.
+// showOnSentinel updates only the outgoing credentials that differ, because each change drops the
+// sentinel's connections.
 func (a *Applier) showOnSentinel(ctx context.Context, t Target, path string) error {
 	conf, err := ReadConf(path)
 	if err != nil {
@@ -277,7 +279,7 @@ func (a *Applier) showOnSentinel(ctx context.Context, t Target, path string) err
 	if err != nil {
 		return err
 	}
-	// A report of this moment would call the group degraded.
+	// Wait for reconnection, or the group would be reported as degraded.
 	for until := time.Now().Add(reconnectsIn); disconnected(ctx, t) > before && time.Now().Before(until); {
 		time.Sleep(reconnectsIn / 50)
 	}
@@ -287,10 +289,10 @@ func (a *Applier) showOnSentinel(ctx context.Context, t Target, path string) err
 	return err
 }
 
-// reconnectsIn: a sentinel connects anew with its next step, 100 ms later, and at most once a second.
+// reconnectsIn bounds a sentinel's reconnection: at its next 100 ms tick, at most once a second.
 const reconnectsIn = 1200 * time.Millisecond
 
-// disconnected counts those to whom a sentinel has no connection.
+// disconnected counts the instances that a sentinel flags as disconnected.
 func disconnected(ctx context.Context, t Target) (n int) {
 	v, err := t.Sentinel.Observe(ctx, t.Goal.Monitor.MasterName, false)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 
 const replicaPriority = "replica-priority"
 
-// prefer notes first what is to be brought back.
+// prefer records the priority to restore, and then sets the preferred priority.
 func (a *Applier) prefer(ctx context.Context, s converge.Step, t Target) error {
 	if err := a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.PriorityBefore = s.Priority }); err != nil {
 		return err
@@ -20,8 +20,8 @@ func (a *Applier) prefer(ctx context.Context, s converge.Step, t Target) error {
 	})
 }
 
-// unprefer leaves a priority that is another one by now, as 0 from a step just before. It has the file
-// written too: Sentinel had the server write its priority down when it promoted it.
+// unprefer restores the priority unless it has changed since, for example to 0. It also rewrites
+// the file, because a promotion by Sentinel persists the preferred priority.
 func (a *Applier) unprefer(ctx context.Context, s converge.Step, t Target) error {
 	err := a.Effects.Do(ctx, LabelPriority, func(ctx context.Context) error {
 		now, err := t.Redis.ConfigGet(ctx, replicaPriority)

@@ -12,11 +12,11 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// LabelPurge comes only where an operator asks, and is not among Labels.
+// LabelPurge labels a purge. It needs an operator's request, and so is not in Labels.
 const LabelPurge effect.Label = "agent: delete the data of a group that was removed"
 
-// Purge deletes the folders that a group left, those that were put aside too, and names them. One with an identity
-// belongs to a group, and stays. No link is followed.
+// Purge deletes a removed group's directories, including renamed ones, and returns their paths. It
+// skips directories that a group still owns, and follows no symlinks.
 func (a *Applier) Purge(ctx context.Context, group string) (deleted []string, err error) {
 	entries, err := os.ReadDir(a.DataDir)
 	if err != nil {
@@ -33,7 +33,7 @@ func (a *Applier) Purge(ctx context.Context, group string) (deleted []string, er
 		}
 		path := filepath.Join(a.DataDir, e.Name())
 		err := a.Effects.Do(ctx, LabelPurge, func(context.Context) error { return os.RemoveAll(path) })
-		if err != nil && !errors.Is(err, syscall.EBUSY) { // a disk of its own is empty now, and stays mounted
+		if err != nil && !errors.Is(err, syscall.EBUSY) { // a mount point is emptied but remains
 			return deleted, err
 		}
 		deleted = append(deleted, path)

@@ -16,12 +16,11 @@ import (
 	"github.com/redfleet/redfleet/internal/rdb"
 )
 
-// lastPause holds writes from the last look at a server until it has ended.
+// lastPause pauses writes from the final key count until the server exits.
 const lastPause = 10 * time.Second
 
-// lastKeys is how many keys a server holds right before it is stopped for good, without
-// redfleet's own; no client writes any more after that. One that does not answer may
-// hold some.
+// lastKeys pauses writes on a server about to be retired and returns its key count, excluding the
+// probe key. It returns 1 if the count is unknown.
 func (a *Applier) lastKeys(ctx context.Context, t Target) int64 {
 	err := t.Redis.PauseWrites(ctx, lastPause)
 	info, errInfo := t.Redis.Observe(ctx)
@@ -34,11 +33,11 @@ func (a *Applier) lastKeys(ctx context.Context, t Target) int64 {
 	return info.Keys
 }
 
-// release gives the folder of an instance free whose group is no more. Data stays in its
-// place, and without the identity it counts in the next election of a group of that name
-// (promise data-wins); the settings of the old group are put aside, so that a new one does
-// not inherit them. A folder without data is renamed as a whole. Nothing is removed. What
-// is remembered of the instance goes last: cut before that, it is released once more.
+// release frees the directory of a removed group's instance without deleting data. The data stays
+// in place, minus the identity file, and counts in the next election of a group with that name
+// (promise data-wins). Configuration files are renamed so that they are not inherited, as is a
+// directory without data. The persistent state is deleted last, so an interrupted release is
+// repeated.
 func (a *Applier) release(ctx context.Context, s converge.Step, t Target) error {
 	dir := Dir(a.DataDir, t.Goal.ID)
 	old, err := a.oldAOF(t.Goal.ID)
@@ -50,7 +49,7 @@ func (a *Applier) release(ctx context.Context, s converge.Step, t Target) error 
 			if err := putAside(dir); !errors.Is(err, syscall.EBUSY) {
 				return err
 			}
-			// It is a disk of its own, and stays where it is mounted.
+			// A mount point cannot be renamed.
 		}
 		for _, path := range append(old, redisConf, "sentinel.conf", nodesconf.File) {
 			if err := putAside(filepath.Join(dir, path)); err != nil {
@@ -65,8 +64,8 @@ func (a *Applier) release(ctx context.Context, s converge.Step, t Target) error 
 	return a.Effects.Do(ctx, LabelRemember, func(context.Context) error { return a.Store.ForgetInstance(t.Goal.ID) })
 }
 
-// oldAOF is an append-only file that was off and is older than the snapshot. Only the agent's
-// memory tells the two apart, which ends with the group: the next one would load the old one.
+// oldAOF returns the names of a disabled AOF that is older than the snapshot. Only the agent's
+// state marks it as stale, and that is deleted with the group, so the next group would load it.
 func (a *Applier) oldAOF(id fleet.InstanceID) ([]string, error) {
 	var m converge.Memory
 	if _, err := a.Store.Instance(id, &m); err != nil || !m.AOFWasOff {
@@ -75,12 +74,12 @@ func (a *Applier) oldAOF(id fleet.InstanceID) ([]string, error) {
 	names := rdb.DefaultNames()
 	files, err := rdb.Inspect(Dir(a.DataDir, id), names)
 	if files.AOFWasOff(true); err != nil || files.Newest() != rdb.Snapshot {
-		return nil, nil // what cannot be read stays where it is
+		return nil, nil // leave unreadable files in place
 	}
 	return []string{names.AOFDir, names.AOF}, nil
 }
 
-// putAside renames a file or a folder, where there is one, to a name that nothing has.
+// putAside renames path, if it exists, to the first unused path.removed-N.
 func putAside(path string) error {
 	for n := 1; ; n++ {
 		to := fmt.Sprintf("%s.removed-%d", path, n)
@@ -105,8 +104,8 @@ func removeFile(path string) error {
 	return nil
 }
 
-// inherit gives a new instance the folder that a removed group of the same name left
-// under another port, with its data: the election counted it.
+// inherit moves to a new instance the directory that a removed group of the same name left under
+// another port, because the election counted its data.
 func (a *Applier) inherit(g fleet.InstanceGoal) error {
 	dir := Dir(a.DataDir, g.ID)
 	if _, err := os.Lstat(dir); g.Kind != fleet.KindRedis || g.Cluster != nil || !errors.Is(err, fs.ErrNotExist) {
@@ -114,7 +113,7 @@ func (a *Applier) inherit(g fleet.InstanceGoal) error {
 	}
 	var m converge.Memory
 	if _, err := a.Store.Instance(g.ID, &m); err != nil || m.Started {
-		return err // its own folder was lost, and the group goes on with what the others have
+		return err // the directory was lost; the other members have the data
 	}
 	entries, err := os.ReadDir(a.DataDir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -131,7 +130,7 @@ func (a *Applier) inherit(g fleet.InstanceGoal) error {
 			continue
 		}
 		if owner, err := Identity(a.DataDir, id); err != nil || owner != "" {
-			continue // it is another group's still
+			continue // still owned by a group
 		}
 		path := Dir(a.DataDir, id)
 		if data, err := rdb.Dataset(path); err == nil && !data.Present {

@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/safefile"
 )
 
-// The labels of what follows new addresses. They come only where a machine got one, and are not among Labels.
+// Effect labels of an address change. They are not in Labels.
 const (
 	LabelNoteAddresses effect.Label = "agent: note what the addresses in an instance's file mean"
 	LabelEndRenumbered effect.Label = "agent: end an instance that goes by old addresses"
@@ -25,8 +25,9 @@ func (a *Applier) confOf(g *fleet.InstanceGoal) string {
 	return filepath.Join(Dir(a.DataDir, g.ID), string(g.Kind)+".conf")
 }
 
-// NoteAddresses is for before the goal next takes the place of old, which alone tells whose an address in a
-// file is. A group that forms goes by its seed, and the files of an adopted instance are not redfleet's until it has moved.
+// NoteAddresses records which node each instance's file names as master. Call it before next
+// replaces old, since only old maps those addresses to nodes. It skips forming groups, which use
+// their seed, and adopted instances that have not moved.
 func (a *Applier) NoteAddresses(ctx context.Context, old *fleet.Goal, next fleet.Goal) error {
 	if old == nil {
 		return nil
@@ -38,7 +39,7 @@ func (a *Applier) NoteAddresses(ctx context.Context, old *fleet.Goal, next fleet
 		}
 		conf, err := ReadConf(a.confOf(&g))
 		if err != nil || conf == nil {
-			continue // it is made anew, once a damaged one is moved away
+			continue // the file will be recreated, once a damaged one is moved away
 		}
 		err = a.Effects.Do(ctx, LabelNoteAddresses, func(ctx context.Context) error {
 			return a.remember(ctx, g.ID, func(m *converge.Memory) {
@@ -54,7 +55,8 @@ func (a *Applier) NoteAddresses(ctx context.Context, old *fleet.Goal, next fleet
 	return nil
 }
 
-// renumber stops also a unit that is down, which systemd or a fence with the old goal may be about to start.
+// renumber stops an instance and updates the addresses in its file. It stops even an inactive unit,
+// which systemd or a fence with the old goal may be about to start.
 func (a *Applier) renumber(ctx context.Context, s converge.Step, t Target) error {
 	if err := a.end(ctx, LabelEndRenumbered, t); err != nil {
 		return err
@@ -76,13 +78,13 @@ func (a *Applier) renumber(ctx context.Context, s converge.Step, t Target) error
 	return a.renumbered(ctx, t)
 }
 
-// repoint asks for the role right before, since Sentinel may have given another one.
+// repoint points a replica at its master's new address, unless Sentinel has just changed its role.
 func (a *Applier) repoint(ctx context.Context, s converge.Step, t Target) error {
 	if s.Follow == s.Master {
 		return a.renumbered(ctx, t)
 	}
 	if t.Redis == nil {
-		return nil // it ended since the decision
+		return nil // exited since planning
 	}
 	err := a.Effects.Do(ctx, LabelRepoint, func(ctx context.Context) error {
 		role, err := t.Redis.Role(ctx)

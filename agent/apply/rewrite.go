@@ -10,11 +10,9 @@ import (
 	"github.com/redfleet/redfleet/internal/safefile"
 )
 
-// rewrite has a running server write its redis.conf, and leaves in it of what is new only
-// the named directives and the role. What somebody set by CONFIG SET ends with the
-// process, unless he wrote it down himself; redfleet's own rewrites, one at each start, each
-// change of master and each minute (hazard S15), must not do that for him. Sentinel's after
-// a failover does.
+// rewrite runs CONFIG REWRITE but keeps only the changes to the role and the named directives.
+// redfleet rewrites at each start, at each change of master and every minute (hazard S15), and must
+// not persist a manual CONFIG SET as a side effect. Sentinel's rewrite after a failover still does.
 func (a *Applier) rewrite(ctx context.Context, t Target, names ...string) error {
 	path := filepath.Join(Dir(a.DataDir, t.Goal.ID), redisConf)
 	before, errBefore := ReadConf(path)
@@ -22,7 +20,7 @@ func (a *Applier) rewrite(ctx context.Context, t Target, names ...string) error 
 		return err
 	}
 	if errBefore != nil || before == nil {
-		return nil // there was nothing to keep
+		return nil // nothing to preserve
 	}
 	after, err := ReadConf(path)
 	if err != nil || after == nil {
@@ -39,13 +37,13 @@ func (a *Applier) rewrite(ctx context.Context, t Target, names ...string) error 
 
 var errNoConf = errors.New("redis.conf is gone right after CONFIG REWRITE said OK")
 
-// engineWrites are directives that are the engine's to write at any time: the role, which
-// Sentinel gives, and lines that it adds by itself.
+// engineWrites reports whether the engine's change to a directive is always kept: the role assigned
+// by Sentinel, and lines that the engine adds automatically.
 func engineWrites(name string, before, after *redisconf.File) bool {
 	switch name {
 	case "replicaof", "supervised", "pidfile":
 		return true
-	case "user": // the default user's has the password too, and would count at the next start
+	case "user": // the default user's line would persist a changed password
 		return slices.EqualFunc(before.Get("requirepass"), after.Get("requirepass"), slices.Equal)
 	case "latency-tracking-info-percentiles":
 		return len(before.Get(name)) == 0 && slices.EqualFunc(after.Get(name), [][]string{{"50", "99", "99.9"}}, slices.Equal)

@@ -16,10 +16,9 @@ import (
 	"github.com/redfleet/redfleet/templates"
 )
 
-// setConfig brings the directives of the goal to a running server, live and in its
-// redis.conf, and takes back what somebody changed of others by hand. What the server
-// refuses of the goal's is remembered for the report and is no reason to try again: it stays
-// as it is until the next change. A server that cannot be reached is tried again.
+// setConfig applies the goal's directives to a running server and its redis.conf, and reverts
+// manual changes to other directives. A rejected directive is recorded for the report and not
+// retried until the next change. Connection errors are returned, and so retried.
 func (a *Applier) setConfig(ctx context.Context, t Target) error {
 	config := fleet.Directives{}
 	onDisk, err := ReadConf(filepath.Join(Dir(a.DataDir, t.Goal.ID), redisConf))
@@ -31,7 +30,7 @@ func (a *Applier) setConfig(ctx context.Context, t Target) error {
 		return limit > 0
 	})
 	for name, values := range templates.WithBacklog(redisconf.OneName(t.Goal.Config), had) {
-		config[strings.ToLower(name)] = values // as the server answers
+		config[strings.ToLower(name)] = values // CONFIG GET returns lowercase names
 	}
 	judged, err := a.judged(ctx, t, config)
 	if err != nil {
@@ -55,31 +54,31 @@ func (a *Applier) setConfig(ctx context.Context, t Target) error {
 		for _, name := range inOrder(names, live["maxmemory"], config["maxmemory"]) {
 			want, asked := usual[name], len(config[name]) > 0
 			if ignored := judged[name]; asked && ignored.Name != "" && ignored.Value == "" && !ignored.Live {
-				continue // as a server does that finds it in its file
+				continue // the engine ignores it in a file too
 			}
 			if asked {
-				// The engine's own words: CONFIG SET leaves a class of client-output-buffer-limit
-				// as it is that the spec does not name.
+				// Prefer the normalized value: CONFIG SET does not reset the classes of
+				// client-output-buffer-limit that the spec omits.
 				want = cmp.Or(judged[name].Value, liveValue(config[name]))
 			}
 			if got, known := live[name]; known && asked && (got == want || got == judged[name].Value || got != "" && got == judged[name].Cut) {
 				continue
 			}
 			err := t.Redis.ConfigSet(ctx, name, want)
-			if cut := judged[name].Cut; asked && cut != "" && redis.Refused(err) { // as at a start
+			if cut := judged[name].Cut; asked && cut != "" && redis.Refused(err) { // use the value that a start would
 				err = t.Redis.ConfigSet(ctx, name, cut)
 			}
 			if err != nil {
 				if !redis.Refused(err) {
-					return err // it may have taken it all the same, which the next try sees
+					return err // the retry detects whether it was applied
 				}
-				if asked { // else it has it since its start, and drift goes on to name it
+				if asked { // otherwise it was set at startup, and stays reported as drift
 					refused = append(refused, err.Error())
 				}
 			}
 		}
 		var written []string
-		for name := range usual { // what was taken out of the config is as usual now, and in the file still
+		for name := range usual { // a directive removed from the spec is still in the file
 			if !setsItself(name) {
 				written = append(written, redisconf.Canonical(name))
 			}
@@ -97,8 +96,8 @@ func (a *Applier) setConfig(ctx context.Context, t Target) error {
 	})
 }
 
-// drifted are the directives of a running server that neither the spec sets nor redfleet, and
-// that are not as a new server has them.
+// drifted returns the directives set by neither the spec nor redfleet whose live values differ from
+// a new server's.
 func drifted(usual map[string]string, config fleet.Directives, live map[string]string) []string {
 	var out []string
 	for _, name := range slices.Sorted(maps.Keys(usual)) {
@@ -111,14 +110,14 @@ func drifted(usual map[string]string, config fleet.Directives, live map[string]s
 	return out
 }
 
-// liveValue is how CONFIG SET takes the lines of a directive: as one text. An empty line
-// takes back those before it.
+// liveValue joins a directive's lines into one CONFIG SET value. An empty line discards the
+// preceding lines.
 func liveValue(lines []string) string {
 	var words []string
 	for _, line := range lines {
 		args, err := redisconf.Split(line)
 		if err != nil {
-			return strings.Join(lines, " ") // the server says what is wrong with it
+			return strings.Join(lines, " ") // let the server report the error
 		}
 		if strings.Join(args, "") == "" {
 			words = nil
@@ -129,8 +128,8 @@ func liveValue(lines []string) string {
 	return strings.Join(words, " ")
 }
 
-// inOrder sets a smaller maxmemory last and a larger one first, so that no policy evicts
-// for a limit that is about to go, and none that is about to go evicts for the new one.
+// inOrder puts maxmemory last if it shrinks and otherwise first, so that a mix of old and new limit
+// and policy evicts no keys.
 func inOrder(names []string, was string, will []string) []string {
 	i := slices.Index(names, "maxmemory")
 	if i < 0 {
@@ -143,11 +142,10 @@ func inOrder(names []string, was string, will []string) []string {
 	return append([]string{"maxmemory"}, rest...)
 }
 
-// rendered says which directives of an instance's redis.conf a render may write over. Of
-// those that the spec sets these are only the ones of a change that the file does not
-// have yet, with what it takes out, and what the file lacks: what somebody wrote down since, by CONFIG REWRITE,
-// stays until the next `redfleet apply` of this group. Prepare decides about appendonly, which
-// says what a start loads.
+// rendered returns a filter for the redis.conf directives that a render may overwrite. Spec
+// directives qualify only if a settings change is pending (including those it removes) or the file
+// lacks them. A manual CONFIG REWRITE thus survives until the group's next `redfleet apply`.
+// Prepare handles appendonly, which determines the data to load.
 func (a *Applier) rendered(t Target, conf string) (func(string) bool, error) {
 	var m converge.Memory
 	if _, err := a.Store.Instance(t.Goal.ID, &m); err != nil {

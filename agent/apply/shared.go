@@ -16,7 +16,7 @@ const (
 	LabelForgetShared effect.Label = "agent: have a sentinel forget a shared one"
 )
 
-// part does these. Each is about this group's master alone, and doing it twice is doing it once.
+// part executes a LeaveShared or ForgetShared step. Both are idempotent and affect only this group.
 func (a *Applier) part(ctx context.Context, s converge.Step, t Target) error {
 	c := redis.DialSentinel(s.Peer.Addr, t.Goal.SentinelPassword(t.Password.Reveal()))
 	defer func() { _ = c.Close() }()
@@ -32,8 +32,8 @@ func (a *Applier) part(ctx context.Context, s converge.Step, t Target) error {
 	return nil
 }
 
-// fellowVoters are whom a sentinel that joins shared ones knows from its first moment, so that it never counts a majority
-// among fewer. They all listen.
+// fellowVoters returns the initial peers of a sentinel that joins shared sentinels, so that it
+// never computes a majority from a subset. All of them are already listening.
 func fellowVoters(g *fleet.InstanceGoal) []fleet.Member {
 	if len(g.Shared.Watching()) == 0 {
 		return nil

@@ -18,7 +18,7 @@ import (
 	"github.com/redfleet/redfleet/internal/site"
 )
 
-// The labels of what a group with two sites needs. They are not among Labels.
+// Effect labels for groups with two sites. They are not in Labels.
 const (
 	LabelSiteMark    effect.Label = "agent: have a server tell its site's epoch"
 	LabelSitePark    effect.Label = "agent: have a server follow nobody"
@@ -34,17 +34,19 @@ const (
 	LabelSiteFile    effect.Label = "agent: put that sentinel's file aside"
 )
 
-// SiteLabels are all of them.
+// SiteLabels returns the effect labels for groups with two sites.
 func SiteLabels() []effect.Label {
 	return []effect.Label{LabelSiteMark, LabelSitePark, LabelSiteHide, LabelSiteSave, LabelSiteKeep, LabelSiteAdmit, LabelSiteFollow,
 		LabelSiteShow, LabelSiteAttach, LabelSiteFence, LabelSiteDismiss, LabelSiteFile}
 }
 
-// ErrLater is no failure: a snapshot is being written, or another server has changed since it was asked.
+// ErrLater defers a step without failing it: a snapshot is in progress, or another server has
+// changed since planning.
 var ErrLater = errors.New("the next look decides anew")
 
 const (
-	// yieldPause outlasts a yield; yieldWait is its part for the last writes to cross. From Redis 7.0 on they do so afterwards too.
+	// yieldPause covers an entire yield. yieldWait is the part allowed for replicating the last
+	// writes, which Redis 7.0 and later also do afterwards.
 	yieldPause = 5 * time.Second
 	yieldWait  = time.Second
 	yieldLook  = 5 * time.Millisecond
@@ -61,7 +63,7 @@ func (a *Applier) forSite(ctx context.Context, s site.Step, t Target) error {
 		return a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Site = m.Site.With(s.Memory.Site) })
 	}
 	if t.Redis == nil {
-		return nil // it ended since the decision
+		return nil // exited since planning
 	}
 	switch s.Do {
 	case site.SetMark:
@@ -85,7 +87,7 @@ func (a *Applier) forSite(ctx context.Context, s site.Step, t Target) error {
 	return a.Effects.Do(ctx, LabelSitePark, func(ctx context.Context) error { return t.Redis.ReplicaOf(ctx, site.Nowhere()) })
 }
 
-// announce sets directives, each a name and its value, in their order.
+// announce applies name-value pairs with CONFIG SET, in order.
 func (a *Applier) announce(ctx context.Context, label effect.Label, t Target, pairs ...string) error {
 	return a.Effects.Do(ctx, label, func(ctx context.Context) (err error) {
 		for i := 0; i < len(pairs) && err == nil; i += 2 {
@@ -95,9 +97,10 @@ func (a *Applier) announce(ctx context.Context, label effect.Label, t Target, pa
 	})
 }
 
-// yield ends a master's writes. What is held meanwhile is refused afterwards, and its clients ask anew who the master is.
+// yield demotes a master. Paused writes are rejected, and clients are disconnected so that they
+// rediscover the master.
 func (a *Applier) yield(ctx context.Context, s site.Step, t Target) error {
-	// A disk that is full must not keep it a master.
+	// A full disk must not prevent the demotion.
 	noted := a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Site.Yielded = true })
 	return errors.Join(noted, a.Effects.Do(ctx, LabelSitePark, func(ctx context.Context) error {
 		if err := t.Redis.PauseWrites(ctx, yieldPause); err != nil {
@@ -111,7 +114,7 @@ func (a *Applier) yield(ctx context.Context, s site.Step, t Target) error {
 	}))
 }
 
-// awaitHeirs is for Redis 6.2, which drops its replicas when it becomes one.
+// awaitHeirs waits for a successor to catch up, because Redis 6.2 drops its replicas when demoted.
 func (a *Applier) awaitHeirs(ctx context.Context, heirs site.Servers, t Target) {
 	heir, found := heirs.Any(func(s site.Server) bool { return s.Link })
 	if !found {
@@ -126,13 +129,14 @@ func (a *Applier) awaitHeirs(ctx context.Context, heirs site.Servers, t Target) 
 	}
 }
 
-// fenceOther takes the priority too: where no agent lives there, the sentinels would promote one server after the other.
+// fenceOther fences a server of the other site and sets its priority to 0. If that site's agents
+// are down, its sentinels would otherwise promote each server in turn.
 func (a *Applier) fenceOther(ctx context.Context, s site.Step, t Target) error {
 	c := a.Network.Server(s.To.Addr, t.Password.Reveal())
 	defer c.Close()
 	now := c.Site(ctx, t.Goal.Group)
 	if now.Mark != s.To.Mark || s.Do == site.Depose && !now.Master {
-		return ErrLater // its own agent was sooner, or a fellow's
+		return ErrLater // another agent acted first
 	}
 	return a.Effects.Do(ctx, LabelSiteFence, func(ctx context.Context) (err error) {
 		if now.Mark.Epoch < s.Memory.Epoch {
@@ -148,7 +152,7 @@ func (a *Applier) fenceOther(ctx context.Context, s site.Step, t Target) error {
 	})
 }
 
-// followSite admits the server to the very process that was judged.
+// followSite starts replication from s.To, provided it is still the process that was validated.
 func (a *Applier) followSite(ctx context.Context, s site.Step, t Target) error {
 	err := a.Effects.Do(ctx, LabelSiteAdmit, func(ctx context.Context) error {
 		c := a.Network.Server(s.To.Addr, t.Password.Reveal())
@@ -167,7 +171,8 @@ func (a *Applier) followSite(ctx context.Context, s site.Step, t Target) error {
 	return a.Effects.Do(ctx, LabelSiteFollow, func(ctx context.Context) error { return t.Redis.ReplicaOf(ctx, s.To.Addr) })
 }
 
-// keepData has a parked server save, and gives that snapshot a second name, which the next one does not replace.
+// keepData saves a parked server's data and hard-links the snapshot, so that later saves do not
+// replace it.
 func (a *Applier) keepData(ctx context.Context, s site.Step, t Target) error {
 	info, err := t.Redis.Observe(ctx)
 	switch {
@@ -209,8 +214,9 @@ func keepSnapshot(dir string) error {
 	return err
 }
 
-// attach raises the priority before the link is up where the server lacks nothing but the newest: the sentinels, which
-// start at the same time, ask a replica with a link only every 10 s.
+// attach assigns a promoted site's server its role. If the server lacks only the latest writes, its
+// priority is raised before the link is up, because the newly started sentinels then poll it only
+// every 10 s.
 func (a *Applier) attach(ctx context.Context, s site.Step, t Target) error {
 	if !t.Goal.Drained && s.Memory.State == fleet.SiteStarting && (!s.To.Answered || s.To.Continues(s.Self.SiteData)) {
 		if err := a.raise(ctx, t); err != nil {
@@ -220,7 +226,7 @@ func (a *Applier) attach(ctx context.Context, s site.Step, t Target) error {
 	role := func() error {
 		return a.Effects.Do(ctx, LabelSiteAttach, func(ctx context.Context) error { return t.Redis.ReplicaOf(ctx, s.To.Addr) })
 	}
-	if !s.To.Answered { // it may still have a link to the other site, which must never see its address
+	if !s.To.Answered { // first drop any link to the other site, which must never see this address
 		if err := role(); err != nil {
 			return err
 		}
@@ -249,7 +255,8 @@ func (a *Applier) dismiss(ctx context.Context, t Target) error {
 	return a.Effects.Do(ctx, LabelSiteFile, func(context.Context) error { return putAside(a.confOf(&t.Goal)) })
 }
 
-// siteConf has a server tell its site from its first moment, and admit nobody whom an earlier process did.
+// siteConf writes the site marker to f, so that it is visible from startup, and removes the
+// previous process's site logins.
 func (a *Applier) siteConf(g *fleet.InstanceGoal, m site.Memory, f *redisconf.File) {
 	if g.Site == nil {
 		return
@@ -268,7 +275,7 @@ func (a *Applier) siteConf(g *fleet.InstanceGoal, m site.Memory, f *redisconf.Fi
 	}
 }
 
-// promotedConf is for a sentinel that a promotion starts.
+// promotedConf sets the epochs of a sentinel started by a site promotion.
 func promotedConf(g *fleet.InstanceGoal, m site.Memory, f *redisconf.File) {
 	if m.State == fleet.SiteStarting {
 		epoch := strconv.Itoa(site.SentinelEpoch(m.Site))

@@ -9,13 +9,12 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// errWriteTaken: a replica took a write, which only its master may send it.
 var errWriteTaken = errors.New("the replica took a write instead of refusing it with READONLY")
 
-// small does the steps on an instance that runs.
+// small executes the steps that need a running instance.
 func (a *Applier) small(ctx context.Context, s converge.Step, t Target) error {
 	if t.Redis == nil && t.Sentinel == nil {
-		return nil // it ended since the decision; the next look decides anew
+		return nil // exited since planning
 	}
 	key := t.Goal.ProbeKey()
 	switch s.Kind {
@@ -82,7 +81,7 @@ func (a *Applier) raise(ctx context.Context, t Target) error {
 	return a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.RaisePriority = false })
 }
 
-// lower notes first that it is to be raised again.
+// lower sets replica-priority to 0, after recording that it must be restored.
 func (a *Applier) lower(ctx context.Context, t Target) error {
 	if err := a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.RaisePriority = true }); err != nil {
 		return err
@@ -90,8 +89,8 @@ func (a *Applier) lower(ctx context.Context, t Target) error {
 	return a.Effects.Do(ctx, LabelPriority, func(ctx context.Context) error { return t.Redis.ConfigSet(ctx, "replica-priority", "0") })
 }
 
-// introduce hands the local sentinel a peer's hello, with epochs of 0: it then
-// knows the peer and takes nothing else from the message.
+// introduce sends a peer's hello to the local sentinel. With epochs of 0, it conveys only the
+// peer's identity.
 func (a *Applier) introduce(ctx context.Context, s converge.Step, t Target) error {
 	hello := redis.Hello{
 		Addr: s.Peer.Addr, MyID: s.Peer.ID,

@@ -11,17 +11,16 @@ import (
 	"github.com/redfleet/redfleet/internal/rdb"
 )
 
-// manifestSince is the first version of Redis whose AOF is a folder with a manifest.
+// manifestSince is the first Redis major version with a multi-part AOF.
 const manifestSince = 7
 
 // ownFormatSince is the first version of Valkey that writes data which Redis cannot read.
 const ownFormatSince = 9
 
-// loadNewest says with which appendonly a start loads the newest data in an instance's folder
-// (hazard D3), empty where that is the spec's own. Where the engine would pass over it with
-// AOF on, it is made the base of the AOF before. That cannot be with Redis 6.2, which has its
-// AOF in one file, and with a snapshot that is torn, which is for the engine to judge: these
-// are loaded with AOF off.
+// loadNewest prepares a start to load the newest data (hazard D3), and returns the appendonly value
+// to use, or "" for the spec's. A snapshot that the engine would ignore becomes the AOF's base. It
+// is loaded with AOF off instead on Redis 6.2, which has a single-file AOF, or if it is truncated,
+// which is left to the engine to handle.
 func (a *Applier) loadNewest(ctx context.Context, s converge.Step, t Target) (appendonly string, err error) {
 	dir := Dir(a.DataDir, t.Goal.ID)
 	if s.AOFIsVoid {
@@ -59,8 +58,8 @@ func (a *Applier) loadNewest(ctx context.Context, s converge.Step, t Target) (ap
 	return appendonly, err
 }
 
-// readable refuses a start over data that another engine wrote and this one would not load (promise
-// data-wins).
+// readable returns an error if dir has another engine's data that this engine would not load
+// (promise data-wins).
 func readable(dir string, s converge.Step, by rdb.Reader, keeps bool) error {
 	files, err := rdb.Inspect(dir, rdb.DefaultNames())
 	if err != nil {
@@ -78,7 +77,7 @@ func readable(dir string, s converge.Step, by rdb.Reader, keeps bool) error {
 	return nil
 }
 
-// wanted is the group's own appendonly.
+// wanted returns the spec's appendonly value.
 func wanted(config fleet.Directives) string {
 	if config.Persistent() {
 		return "yes"
@@ -86,9 +85,8 @@ func wanted(config fleet.Directives) string {
 	return "no"
 }
 
-// turnAOF turns AOF on or off on a server that needed it the other way to load its data.
-// Where it goes off the files stay: until there is a snapshot that is newer, the next start
-// loads them again.
+// turnAOF restores appendonly on a server that needed the opposite value to load its data.
+// Disabling it keeps the AOF, which later starts load until a newer snapshot exists.
 func (a *Applier) turnAOF(ctx context.Context, t Target, to string) error {
 	err := a.Effects.Do(ctx, LabelAOF, func(ctx context.Context) error {
 		return errors.Join(t.Redis.ConfigSet(ctx, "appendonly", to), a.rewrite(ctx, t, "appendonly"))
@@ -99,8 +97,9 @@ func (a *Applier) turnAOF(ctx context.Context, t Target, to string) error {
 	return a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.LoadedAOF, m.LoadedRDB = false, false })
 }
 
-// renewAOF turns AOF off; the next look turns it on again. A rewrite alone would name the files that
-// are gone until it has ended, and cut before that the engine would not start.
+// renewAOF disables AOF, and the next pass enables it again. With a plain rewrite, the manifest
+// would list the missing files until completion, so an interruption would prevent the engine from
+// starting.
 func (a *Applier) renewAOF(ctx context.Context, t Target) error {
 	if err := a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.LoadedRDB = true }); err != nil {
 		return err

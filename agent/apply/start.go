@@ -20,7 +20,6 @@ import (
 	"github.com/redfleet/redfleet/templates"
 )
 
-// redisConf is the name of a server's configuration in its folder.
 const redisConf = "redis.conf"
 
 func (a *Applier) startRedis(ctx context.Context, s converge.Step, t Target) error {
@@ -32,9 +31,8 @@ func (a *Applier) startRedis(ctx context.Context, s converge.Step, t Target) err
 	return a.start(ctx, s, t)
 }
 
-// Prepare writes redis.conf with the role that a StartRedis step gives, and then
-// notes that the server was started here, so that a crash before the start leads
-// through the fence and never to a second first start.
+// Prepare writes redis.conf with the role from a StartRedis step. It then records the start in
+// advance, so that a crash leads to the fence and never to a second first start.
 func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error {
 	node, err := a.node(t)
 	if err != nil {
@@ -48,7 +46,7 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 		follow = &s.Follow
 	}
 	if s.Priority == 0 {
-		// Before the files change: they tell no more then that the server was behind.
+		// Record this first: once changed, the files no longer show that the server was behind.
 		if err := a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.RaisePriority = true }); err != nil {
 			return err
 		}
@@ -83,8 +81,8 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 	}
 	_, errConf := os.Stat(conf)
 	err = a.writeConf(ctx, LabelRedis, conf, rendered, owned, func(f *redisconf.File) {
-		// The one place where a role is written: what the seed, or the fence by
-		// the sentinels' word, gave (promise sentinel-owns-master).
+		// This is the only place that writes a role. It comes from the seed, or from the sentinels
+		// through the fence (promise sentinel-owns-master).
 		f.Remove("replicaof")
 		if follow != nil {
 			f.Set("replicaof", follow.Host, strconv.Itoa(follow.Port))
@@ -120,7 +118,7 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 			m.Site = m.Site.With(s.Site.Memory.Site)
 			m.Site.Yielded = false
 		}
-		// What was taken out of the config is in an old file still, until the server runs.
+		// An existing file keeps removed directives until the server is running.
 		if t.Goal.Settings > m.Settings && errors.Is(errConf, fs.ErrNotExist) {
 			m.Settings, m.SettingsError = t.Goal.Settings, ""
 		}
@@ -133,20 +131,18 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 	return err
 }
 
-// ErrOutdated: the agent gave the master's role up after the decision that the
-// instance may start as the master (hazard S20). Nothing is started.
+// ErrOutdated aborts a start as master if the agent gave up the role after the start was planned
+// (hazard S20).
 var ErrOutdated = errors.New("its agent gave the master's role up meanwhile; it is decided anew")
 
-// ErrStale: its start as the master is prepared, and the decision is too old by now
-// (converge.Step.Stale). Nothing is started.
+// ErrStale aborts a prepared start as master whose decision is too old (converge.Step.Stale).
 var ErrStale = errors.New("the machine or its disk stood still since it was decided that it starts as the master; it is decided anew")
 
-// ErrFilled: somebody has put data into the folder of a server that never ran, since it was
-// decided that it starts without any. A sync would wipe it (promise data-wins). Nothing is
-// started.
+// ErrFilled aborts a first start if data appeared in a directory that was empty at planning. A sync
+// would erase it (promise data-wins).
 var ErrFilled = errors.New("data came into its folder since it was decided how it starts; it is decided anew")
 
-// Filled tells whether that is so.
+// Filled reports whether s assumes an empty directory that now has data.
 func Filled(dataDir string, s converge.Step) bool {
 	if !s.Empty {
 		return false
@@ -165,10 +161,10 @@ func (a *Applier) startSentinel(ctx context.Context, s converge.Step, t Target) 
 	}
 	data := templates.NewSentinelData(t.Goal, node, a.Node, s.Follow)
 	if s.Fenced {
-		data.Master = t.Goal.Servers[0].Addr // any: Merge keeps what Sentinel wrote
+		data.Master = t.Goal.Servers[0].Addr // placeholder: Merge keeps what Sentinel wrote
 	}
-	// Peers are introduced once they listen, see converge: a seeded peer that
-	// does not listen yet would be tried again only after a second.
+	// Other peers are introduced once they listen (see converge), because Sentinel retries a
+	// refused connection only after a second.
 	data.KnownSentinels = fellowVoters(&t.Goal)
 	rendered, err := a.Templates.Sentinel(data)
 	if err != nil {
@@ -200,9 +196,8 @@ func (a *Applier) startSentinel(ctx context.Context, s converge.Step, t Target) 
 	return a.start(ctx, s, t)
 }
 
-// watches: the file holds the state of a sentinel of this master. Without its
-// line a render would name a master, which is Sentinel's to know (promise
-// sentinel-state-kept).
+// watches returns an error unless conf monitors master. Without that line, a render would choose
+// the master in Sentinel's place (promise sentinel-state-kept).
 func watches(conf, master string) error {
 	b, err := safefile.Read(conf)
 	if err != nil {
@@ -220,7 +215,7 @@ func watches(conf, master string) error {
 	return fmt.Errorf("%s has no line \"sentinel monitor %s\"", conf, master)
 }
 
-// node is what the machine adds to a render.
+// node returns the node-specific template data.
 func (a *Applier) node(t Target) (templates.Node, error) {
 	eng, ok := a.Engine(t.Goal)
 	if !ok {
@@ -229,8 +224,8 @@ func (a *Applier) node(t Target) (templates.Node, error) {
 	return templates.Node{Bind: a.bind(&t.Goal), Dir: Dir(a.DataDir, t.Goal.ID), Password: t.Password.Reveal(), Version: eng.Version}, nil
 }
 
-// writeConf merges what is rendered into what the engine wrote, edits it, and
-// writes it only where it differs. A file that cannot be read stays as it is.
+// writeConf merges rendered into the existing file, applies edit, and writes the result if it
+// differs. It never overwrites an unreadable file.
 func (a *Applier) writeConf(ctx context.Context, label effect.Label, path string, rendered []byte,
 	owned func(string) bool, edit func(*redisconf.File)) error {
 	fresh, err := redisconf.Parse(rendered)
@@ -254,8 +249,7 @@ func (a *Applier) writeConf(ctx context.Context, label effect.Label, path string
 	return a.Effects.Do(ctx, label, func(context.Context) error { return safefile.Write(path, next, 0o600) })
 }
 
-// ReadConf reads a file that the engine rewrites; nil where there is none. One
-// that cannot be read is an error that says what to do about it.
+// ReadConf parses an engine's configuration file. It returns nil, nil if the file does not exist.
 func ReadConf(path string) (*redisconf.File, error) {
 	b, err := safefile.Read(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -271,12 +265,10 @@ func ReadConf(path string) (*redisconf.File, error) {
 	return f, nil
 }
 
-// startPatience is how long a start may wait for what the former process left (a
-// background save): the agent has other instances to look after. The step is
-// tried again.
+// startPatience limits the wait for a previous process's background save, which blocks other
+// instances. The step is retried.
 const startPatience = time.Second
 
-// unit is what runs an instance.
 func (a *Applier) unit(g fleet.InstanceGoal) fleet.Unit {
 	dir := Dir(a.DataDir, g.ID)
 	eng, _ := a.Engine(g)
@@ -290,7 +282,7 @@ func (a *Applier) unit(g fleet.InstanceGoal) fleet.Unit {
 func (a *Applier) start(ctx context.Context, s converge.Step, t Target) error {
 	unit := a.unit(t.Goal)
 	err := a.Effects.Do(ctx, LabelStart, func(ctx context.Context) error {
-		switch { // where units have a fence it sees to that
+		switch { // under systemd, the boot fence checks this
 		case !a.UnitsFence && s.Stale(time.Now()):
 			return ErrStale
 		case !a.UnitsFence && Filled(a.DataDir, s):
@@ -300,14 +292,14 @@ func (a *Applier) start(ctx context.Context, s converge.Step, t Target) error {
 		defer cancel()
 		return a.Starter.Start(ctx, unit)
 	})
-	if errors.Is(err, ErrFilled) { // it is as new as before
+	if errors.Is(err, ErrFilled) { // the instance still never ran
 		err = errors.Join(err, a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Started = false }))
 	}
 	return err
 }
 
-// end ends an instance that is to be started anew. It is started by the next
-// look, as after any end: cut in between it is down, and is started all the same.
+// end stops an instance for a restart. The next pass starts it like any stopped instance, so an
+// interruption is harmless.
 func (a *Applier) end(ctx context.Context, why effect.Label, t Target) error {
 	return a.Effects.Do(ctx, why, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, startPatience)
@@ -316,7 +308,7 @@ func (a *Applier) end(ctx context.Context, why effect.Label, t Target) error {
 	})
 }
 
-// LogFile takes what an instance says; empty for the journal.
+// LogFile returns an instance's log path, or "" for the journal.
 func (a *Applier) LogFile(g fleet.InstanceGoal) string {
 	switch {
 	case a.Journal:

@@ -7,14 +7,14 @@ import (
 	"github.com/redfleet/redfleet/internal/effect"
 )
 
-// LabelSyncLoop is the label of the stop of a replica that keeps requesting full syncs.
+// LabelSyncLoop labels stopping a replica that keeps requesting full syncs.
 const LabelSyncLoop effect.Label = "agent: stop a replica in a sync loop"
 
 // endSyncLoop records the loop first, so that the fence holds the replica once it has stopped. The replica
 // stops without a last snapshot: its master has the data, and it would refuse to stop if its disk is the cause (hazard D2).
 func (a *Applier) endSyncLoop(ctx context.Context, s converge.Step, t Target) error {
 	if t.Redis == nil {
-		return nil // it has ended since the decision
+		return nil // exited since planning
 	}
 	if err := a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.SyncLoop = s.SyncLoop }); err != nil {
 		return err

@@ -20,18 +20,16 @@ import (
 	"github.com/redfleet/redfleet/internal/safefile"
 )
 
-// Adopter changes the unit that runs an adopted instance until it has moved; part
-// of systemd's Supervisor.
+// Adopter is the part of the systemd Supervisor that manages an adopted instance's original unit.
 type Adopter interface {
 	GiveWay(ctx context.Context, g fleet.InstanceGoal, conf string) error
 	Nudge(ctx context.Context, unit string) error
 	MaskOrigin(ctx context.Context, unit string) error
 }
 
-// errNoAdopter: adopted instances are units of systemd.
 var errNoAdopter = errors.New("the instance was adopted from a unit of systemd, which this agent does not use")
 
-// adopt does the steps on an adopted instance. None touches what runs.
+// adopt executes an adoption step. No such step affects a running process.
 func (a *Applier) adopt(ctx context.Context, s converge.Step, t Target) error {
 	if a.Adopter == nil || t.Goal.Adopted == nil {
 		return errNoAdopter
@@ -42,7 +40,7 @@ func (a *Applier) adopt(ctx context.Context, s converge.Step, t Target) error {
 		if err := a.install(ctx, t); err != nil {
 			return err
 		}
-		// From here on it counts as one that ran: its next start goes through the fence.
+		// Mark it as started, so that its next start passes through the fence.
 		if err := a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Started = true }); err != nil {
 			return err
 		}
@@ -55,13 +53,13 @@ func (a *Applier) adopt(ctx context.Context, s converge.Step, t Target) error {
 	}
 }
 
-// TakeOver moves the files of an adopted instance that is down into redfleet's
-// folder: its data by renames, one file after the other, so that nothing is copied,
-// written over or removed (promise data-wins); its configuration, with what Sentinel
-// or CONFIG REWRITE wrote into it, by a copy (promise sentinel-state-kept). What speaks against a
-// move is looked for before any data moves: without redfleet the old unit starts over what lies in
-// its own folder. The last thing is to remember that it has moved. A run that was cut is done again
-// and goes on where it was (promise resumable).
+// TakeOver moves a stopped adopted instance into redfleet's directory. Data files are renamed,
+// never copied, overwritten or deleted (promise data-wins). The configuration is copied, including
+// the state that the engine wrote (promise sentinel-state-kept).
+//
+// All checks precede the first rename, because without redfleet the old unit starts from whatever
+// its directory contains. Completion is recorded last, so an interrupted run can be resumed
+// (promise resumable).
 func (a *Applier) TakeOver(ctx context.Context, t Target) error {
 	from := t.Goal.Adopted
 	if from == nil {
@@ -92,14 +90,14 @@ func (a *Applier) TakeOver(ctx context.Context, t Target) error {
 	return a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Started, m.Served, m.Moved = true, true, true })
 }
 
-// dataNames are what a server has in its folder.
+// dataNames returns the names of a server's data files.
 func dataNames() []string {
 	names := rdb.DefaultNames()
 	return []string{names.RDB, names.AOF, names.AOFDir}
 }
 
-// SameData: the server has its data where it had it when it was adopted, as its configuration says.
-// That can name the folder by a link, or one that was never used.
+// SameData returns an error if conf names a different data location than at adoption. It accepts a
+// symlink to dir, or an unused directory.
 func SameData(conf, dir string) error {
 	f, err := ReadConf(conf)
 	if f == nil || err != nil {
@@ -119,7 +117,7 @@ func SameData(conf, dir string) error {
 	return nil
 }
 
-// otherData: the folder is another one, and holds data.
+// otherData reports whether dir is a different directory and contains data.
 func otherData(dir, than string) bool {
 	is, err := os.Stat(dir)
 	if err != nil || !filepath.IsAbs(dir) {
@@ -132,7 +130,7 @@ func otherData(dir, than string) bool {
 	return err != nil || data.Present
 }
 
-// movable finds what would end a move half-way.
+// movable checks for problems that would stop a move halfway.
 func (a *Applier) movable(from, to string) error {
 	for _, name := range dataNames() {
 		is, will := filepath.Join(from, name), filepath.Join(to, name)
@@ -175,8 +173,7 @@ func bothSides(from, to string) error {
 	return fmt.Errorf("there is data in %s and in %s: which of it counts is not for redfleet to say; move one of them away", from, to)
 }
 
-// moveData renames the data files, and gives them to the user that runs the
-// instances.
+// moveData renames the data files and chowns them to the instance user.
 func (a *Applier) moveData(ctx context.Context, from, to string) error {
 	for _, name := range dataNames() {
 		err := a.Effects.Do(ctx, LabelData, func(context.Context) error {
@@ -189,7 +186,7 @@ func (a *Applier) moveData(ctx context.Context, from, to string) error {
 	return errors.Join(syncDir(from), syncDir(to))
 }
 
-// rename moves one file or folder where there is one, and never over another.
+// rename moves from, if it exists, and never overwrites to.
 func rename(from, to string) error {
 	do := func() error { return unix.Renameat2(unix.AT_FDCWD, from, unix.AT_FDCWD, to, unix.RENAME_NOREPLACE) }
 	err := do()
@@ -198,7 +195,7 @@ func rename(from, to string) error {
 	}
 	switch {
 	case err == nil, errors.Is(err, fs.ErrNotExist):
-		return nil // nothing is there, or it was moved before
+		return nil // moved, or nothing to move
 	case errors.Is(err, fs.ErrExist):
 		return bothSides(from, to)
 	case errors.Is(err, unix.EXDEV):
@@ -207,14 +204,12 @@ func rename(from, to string) error {
 	return fmt.Errorf("moving %s: %w", from, err)
 }
 
-// amongHostMounts does something with the mounts of the machine's first process.
-// systemd gives the commands of a unit that has ReadWritePaths= a mount of its own on
-// each of these folders, also those that run with full privileges; between two mounts
-// nothing can be renamed, although it is one file system.
+// amongHostMounts runs do in the mount namespace of PID 1. systemd bind-mounts each ReadWritePaths=
+// directory, even for privileged commands, and rename fails across mounts of the same file system.
 func amongHostMounts(do func() error) error {
 	done := make(chan error, 1)
 	go func() {
-		runtime.LockOSThread() // and never unlocked: the thread ends with this function
+		runtime.LockOSThread() // never unlocked, so the thread exits with the goroutine
 		mounts, err := os.Open("/proc/1/ns/mnt")
 		if err != nil {
 			done <- err
@@ -232,13 +227,13 @@ func amongHostMounts(do func() error) error {
 	return <-done
 }
 
-// give makes what was moved here, or put here, the instances' user's. Links are not followed, and a
-// file with a second name is refused: that may be another's.
+// give recursively chowns path to the instance user. It follows no symlinks, and refuses hard
+// links, which may be another user's files.
 func (a *Applier) give(path string) error {
 	return a.each(path, func(p string) error { return os.Lchown(p, a.Owner.UID, a.Owner.GID) })
 }
 
-// each does something with all that is not the instances' user's yet.
+// each calls do for everything under path not owned by the instance user.
 func (a *Applier) each(path string, do func(string) error) error {
 	if a.Owner == nil {
 		return nil
@@ -264,11 +259,10 @@ func (a *Applier) each(path string, do func(string) error) error {
 	})
 }
 
-// errSecondName: it may be another's file.
 var errSecondName = errors.New("has a second name (hard link)")
 
-// giveData does that with a backup that root has put into an instance's folder: the engine would
-// load it, and end when it wants to write. One with a second name stays as it is.
+// giveData chowns a backup that root placed in dir, which the engine would load and then fail to
+// write to. Hard-linked files are left unchanged.
 func (a *Applier) giveData(dir string) error {
 	for _, data := range dataNames() {
 		if err := a.give(filepath.Join(dir, data)); err != nil && !errors.Is(err, errSecondName) {
@@ -279,7 +273,7 @@ func (a *Applier) giveData(dir string) error {
 }
 
 func syncDir(path string) error {
-	d, err := os.Open(path) //nolint:gosec // the data folder that the goal names
+	d, err := os.Open(path) //nolint:gosec // the data directory named in the goal
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -289,9 +283,8 @@ func syncDir(path string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// copyConf brings the configuration along: afterwards redfleet's is the one that the engine
-// rewrites. The old one stays where its package put it; the old server may have gone on, and
-// rewritten it, since an earlier run was cut.
+// copyConf copies the configuration and leaves the packaged file in place. It replaces an earlier
+// copy, because the old server may have rewritten its file since an interrupted run.
 func (a *Applier) copyConf(ctx context.Context, from, to string) error {
 	old, err := ReadConf(from)
 	if err != nil {
@@ -306,8 +299,7 @@ func (a *Applier) copyConf(ctx context.Context, from, to string) error {
 	return a.Effects.Do(ctx, LabelConf, func(context.Context) error { return safefile.Write(to, old.Bytes(), 0o600) })
 }
 
-// copyNodes brings the nodes.conf of an instance of a cluster along, under whichever name it had. One that is lost the
-// fence makes anew.
+// copyNodes copies a cluster configuration file to nodes.conf. The fence rebuilds a missing file.
 func (a *Applier) copyNodes(ctx context.Context, from, dir string) error {
 	if from == "" {
 		return nil
@@ -322,7 +314,7 @@ func (a *Applier) copyNodes(ctx context.Context, from, dir string) error {
 	return a.Effects.Do(ctx, LabelNodes, func(context.Context) error { return safefile.Write(filepath.Join(dir, nodesconf.File), text, 0o600) })
 }
 
-// bind is where an instance listens. One whose unix socket is kept listens for that too.
+// bind returns an instance's bind addresses, plus fleet.SocketHost if it keeps a Unix socket.
 func (a *Applier) bind(g *fleet.InstanceGoal) []string {
 	if g.Adopted == nil || g.Adopted.Socket.Path == "" || slices.Contains(a.Bind, "0.0.0.0") {
 		return a.Bind

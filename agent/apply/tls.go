@@ -16,19 +16,19 @@ import (
 	"github.com/redfleet/redfleet/templates"
 )
 
-// The labels of the effects on the way between clear and TLS.
+// Effect labels for switching between plaintext and TLS.
 const (
 	LabelListen   effect.Label = "agent: have a server listen for TLS, or for clear"
 	LabelEndClear effect.Label = "agent: end connections in clear"
 )
 
-// Certificates are where an instance has its own.
+// Certificates returns an instance's certificate paths.
 func Certificates(dataDir string, id fleet.InstanceID) templates.Certificates {
 	dir := Dir(dataDir, id)
 	return templates.Certificates{Own: filepath.Join(dir, pki.OwnFile), Trusted: filepath.Join(dir, pki.TrustFile), Dir: dir}
 }
 
-// certified is Certify for an instance that cannot do without.
+// certified is like Certify, but fails if the group needs TLS and has no issuer.
 func (a *Applier) certified(ctx context.Context, t Target) error {
 	if t.Goal.TLS.Certified() && t.Issuer == nil {
 		return fmt.Errorf("group %s has TLS, and its secret on this disk has no issuer yet; the agent fetches it from Consul", t.Goal.Group)
@@ -36,7 +36,7 @@ func (a *Applier) certified(ctx context.Context, t Target) error {
 	return a.Certify(ctx, t)
 }
 
-// setTLS leaves redis.conf alone: each start writes the goal's stage into it.
+// setTLS applies the goal's TLS stage to a running server. Each start writes it to redis.conf.
 func (a *Applier) setTLS(ctx context.Context, s converge.Step, t Target) error {
 	if err := a.certified(ctx, t); err != nil || t.Redis == nil {
 		return err
@@ -46,7 +46,8 @@ func (a *Applier) setTLS(ctx context.Context, s converge.Step, t Target) error {
 		pairs = append(pairs, d.Name, d.Value)
 	}
 	up := t.Goal.TLS.Switched()
-	// note takes the last connection before the switch. It comes before it too, so that after a cut rather too many count as clear.
+	// note records the last client ID before the switch. It also runs beforehand, so that an
+	// interruption errs toward counting connections as plaintext.
 	note := func(last int64) error {
 		return a.noteClear(ctx, s, func(c *converge.Clear) {
 			switch {
@@ -77,10 +78,10 @@ func (a *Applier) setTLS(ctx context.Context, s converge.Step, t Target) error {
 	if err := note(last); err != nil || up {
 		return err
 	}
-	return a.noteClear(ctx, s, func(c *converge.Clear) { c.Upto = 0 }) // where it turns back before they were ended
+	return a.noteClear(ctx, s, func(c *converge.Clear) { c.Upto = 0 }) // in case of a rollback before they were closed
 }
 
-// lastBefore is the id that is safe to take for that of the last connection before a switch that is still to come.
+// lastBefore returns a conservative estimate of the last client ID before an upcoming switch.
 func lastBefore(ctx context.Context, server *redis.Server, up bool) (last int64, _ error) {
 	if up {
 		return math.MaxInt64, nil
@@ -99,13 +100,15 @@ func (a *Applier) noteClear(ctx context.Context, s converge.Step, edit func(*con
 	})
 }
 
-// endClear ends the links of replicas one after the other: a master that needs one of them goes on taking writes.
+// endClear closes plaintext connections. It closes one replica link per call, so that a master that
+// requires a replica keeps accepting writes.
 func (a *Applier) endClear(ctx context.Context, s converge.Step, t Target) error {
 	var m converge.Memory
 	if _, err := a.Store.Instance(t.Goal.ID, &m); err != nil || t.Redis == nil {
 		return err
 	}
-	// At this stage the agent came by TLS to the server's own port, so no later connection is clear. Where setTLS was cut, nothing else says so.
+	// The agent connected to the main port over TLS, so no later connection is plaintext. This is
+	// the only bound if setTLS was interrupted.
 	own, err := t.Redis.ConnectionID(ctx)
 	if err == nil && own <= m.Clear.Upto {
 		m.Clear.Upto = own - 1
@@ -146,7 +149,7 @@ func links(all []redis.Connection) (n int) {
 	return n
 }
 
-// expectTLS has what is expected of a server follow its stage. While its port may still have to switch, that is no drift.
+// expectTLS adjusts the expected settings to the TLS stage. A pending port switch is not drift.
 func (a *Applier) expectTLS(g *fleet.InstanceGoal, out map[string]string) {
 	for _, d := range templates.TLS(g, Certificates(a.DataDir, g.ID)) {
 		switch {

@@ -15,18 +15,19 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// The labels of effects that only come in an upgrade.
+// Effect labels of an engine upgrade.
 const (
 	LabelEngine effect.Label = "agent: have a unit name another engine"
 	LabelAside  effect.Label = "agent: put data aside that an older engine cannot read"
 )
 
-// Rewriter is a Starter that also starts units by itself, and so has to hear of another program before.
+// Rewriter is a Starter that restarts units automatically, and so must learn of a new binary in
+// advance.
 type Rewriter interface {
 	Rewrite(ctx context.Context, u fleet.Unit) error
 }
 
-// Engine is the one that a goal asks for.
+// Engine returns the installed engine that matches g.
 func (a *Applier) Engine(g fleet.InstanceGoal) (engine.Engine, bool) {
 	if g.EngineVersion == "" {
 		own, found := a.Engines[g.Engine]
@@ -35,7 +36,7 @@ func (a *Applier) Engine(g fleet.InstanceGoal) (engine.Engine, bool) {
 	return engine.Choose(g.EngineSpec(), append(slices.Clone(a.Beside), a.Engines[g.Engine]))
 }
 
-// setEngine has each further start of an instance be one of the goal's engine.
+// setEngine makes all future starts of an instance use the goal's engine.
 func (a *Applier) setEngine(ctx context.Context, t Target) error {
 	if _, err := a.node(t); err != nil {
 		return err
@@ -52,8 +53,9 @@ func (a *Applier) setEngine(ctx context.Context, t Target) error {
 	return a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Upgraded = t.Goal.Upgrade })
 }
 
-// makeWay lets a replica go back to an older engine: files that this one cannot read are put aside, and it gets the data
-// from its master (promise data-wins). Only the start that an operator's change asks for does that.
+// makeWay prepares a replica's downgrade by renaming files that the older engine cannot read, so
+// that it syncs from its master (promise data-wins). It applies only to the restart requested by
+// the engine change.
 func (a *Applier) makeWay(ctx context.Context, s converge.Step, t Target) (converge.Step, error) {
 	if t.Goal.Upgrade == 0 {
 		return s, nil
@@ -80,7 +82,7 @@ func (a *Applier) makeWay(ctx context.Context, s converge.Step, t Target) (conve
 	})
 }
 
-// portable: the file of an instance whose engine was ever changed can have another engine's words.
+// portable removes engine-specific syntax from f if the instance's engine was ever changed.
 func portable(g fleet.InstanceGoal, f *redisconf.File) {
 	if g.Upgrade > 0 {
 		f.Portable()

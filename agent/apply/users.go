@@ -11,16 +11,16 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// LabelUsers comes only in a group that has users, and is not among Labels.
+// LabelUsers labels setting ACL users. It is not in Labels, since users are optional.
 const LabelUsers effect.Label = "agent: give an instance its group's users"
 
-// RotatedBy is what a secret says beside the group's password.
+// RotatedBy returns the credentials in p other than the current password.
 func RotatedBy(p state.Passwords) Rotated {
 	return Rotated{Second: p.Other, Changed: p.Changed, Users: p.Users, OfUsers: p.OfUsers, Own: p.OwnUsers()}
 }
 
-// users are those that the instance is to have, and gone those that it is not to have any more. On a sentinel an
-// application has the same login, and may only ask.
+// users returns the users to set and the names to delete. On a sentinel, applications have the same
+// login but may only query.
 func (t Target) users() (users []redis.User, gone []string) {
 	all := t.Rotated.Users.Copy()
 	for _, u := range all.All {
@@ -38,7 +38,7 @@ func (t Target) users() (users []redis.User, gone []string) {
 	return append(users, own...), append(all.Gone, unused...)
 }
 
-// byCertificate is the value of fleet.CertificateLogin.
+// byCertificate returns the value for fleet.CertificateLogin.
 func (t Target) byCertificate() string {
 	if t.Rotated.Users.Roster().ByCertificate() {
 		return "CN"
@@ -46,7 +46,8 @@ func (t Target) byCertificate() string {
 	return "off"
 }
 
-// withUsers writes them into a file, so that a process has them before it listens. Those of somebody else stay.
+// withUsers writes the users to f, so that they exist before the process listens. Unmanaged users
+// are kept.
 func (t Target) withUsers(f *redisconf.File) {
 	if t.Rotated.Users == nil {
 		return
@@ -66,7 +67,7 @@ func (t Target) withUsers(f *redisconf.File) {
 		f.Add("user", append([]string{u.Name}, u.Rules...)...)
 	}
 	t.withLogins(f)
-	if f.Remove(fleet.CertificateLogin); t.byCertificate() != "off" { // an older engine does not know it
+	if f.Remove(fleet.CertificateLogin); t.byCertificate() != "off" { // unknown to older engines
 		f.Add(fleet.CertificateLogin, t.byCertificate())
 	}
 }
@@ -76,7 +77,8 @@ type acl interface {
 	Users(ctx context.Context) (map[string]string, error)
 }
 
-// setUsers gives them to an instance that runs, and tells how its engine words them. Whoever calls has the file written.
+// setUsers sets the users on a running instance and returns their digests. The caller must rewrite
+// the file.
 func (a *Applier) setUsers(ctx context.Context, t Target, c acl) (made Made, err error) {
 	if t.Rotated.Users == nil {
 		return made, nil

@@ -1,12 +1,12 @@
-// Package boot is the boot fence: what runs before each start of a redis-server
-// under systemd, and decides who may start as what. It is the agent's own rule
-// (packages converge and fence) in a process of its own, so that a machine comes
-// back by itself with neither Consul nor the agent (promise fail-static): it reads
-// what the agent keeps on disk, asks the group's sentinels and servers, and writes
-// the role into redis.conf. Under systemd nothing else writes a role.
+// Package boot implements the boot fence, which systemd runs before each server start to decide
+// whether it may start, and in which role.
 //
-// A fence that was cut anywhere has started nothing. What it wrote before is the
-// role of that moment, and the next fence decides anew (promise resumable).
+// The fence applies the agent's rules (packages converge and fence) in a separate process, so a
+// node recovers without Consul or the agent (promise fail-static). It reads the agent's state from
+// disk, queries the group, and writes the role to redis.conf. Under systemd, nothing else writes a
+// role.
+//
+// An interrupted fence starts nothing, and the next run decides again (promise resumable).
 package boot
 
 import (
@@ -28,34 +28,32 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// askAgain is how long the fence waits between two rounds of questions, as the
-// agent does for an instance that is down.
+// askAgain is the fence's poll interval, the same as the agent's for a stopped instance.
 const askAgain = 200 * time.Millisecond
 
-// Options is what the fence needs.
+// Options configures the fence.
 type Options struct {
 	Config specfile.AgentConfig
-	// Instance is the redis instance that wants to start.
+	// Instance is the instance to start.
 	Instance fleet.InstanceID
-	// Wait is how long the fence goes on asking while the answer is no; 0 asks
-	// once.
+	// Wait is how long to retry a blocked start. Zero means one attempt.
 	Wait time.Duration
 	// Tell is called with each new reason why the instance stays down.
 	Tell func(Held)
-	// Hook is asked at each labelled effect; nil in production.
+	// Hook is called at each labelled effect. It is nil in production.
 	Hook effect.Hook
-	// The simulation replaces these. Nil means the machine's network, the engine
-	// that package engine finds, and the kernel's clock.
+	// The simulation replaces these. Nil means the host's network, engine.Find and the kernel
+	// clock.
 	Network    observe.Network
 	FindEngine engine.Finder
 	Clock      state.Clock
 }
 
-// Held is the refusal of a start, by a rule of docs/internals/failover.md ("The fence"): a
-// server that is held loses nothing, a second master does.
+// Held is the error for a start blocked by a rule in docs/internals/failover.md ("The fence"). A
+// stopped server loses no data, whereas a second master does.
 type Held struct {
 	Instance fleet.InstanceID
-	// Rule is the rule's name; "not-ready" where the fence was not reached.
+	// Rule names the rule, or is "not-ready" if none was evaluated.
 	Rule   string
 	Reason string
 }
@@ -65,15 +63,15 @@ func (h *Held) Error() string {
 	return fmt.Sprintf("%s is held by the rule %s: %s", h.Instance, h.Rule, h.Reason)
 }
 
-// Start is the permission to start; redis.conf says so already.
+// Start describes an allowed start, whose role is already in redis.conf.
 type Start struct {
-	// Follow is the master; zero: it starts as the master.
+	// Follow is the master to replicate from, or zero to start as master.
 	Follow fleet.Addr
 	Rule   string
 	Reason string
 }
 
-// String is the line for the journal.
+// String returns a line for the journal.
 func (s Start) String() string {
 	role := "as the master"
 	if s.Follow != (fleet.Addr{}) {
@@ -85,10 +83,9 @@ func (s Start) String() string {
 	return fmt.Sprintf("starts %s, by the rule %s: %s", role, s.Rule, s.Reason)
 }
 
-// Fence asks until the instance may start, and then writes its role. Where
-// peers answer it takes some tens of milliseconds; peers that are silent cost 0.4 s in
-// each round. After o.Wait it gives a *Held. Every other error says what is wrong
-// on this machine and what to do; nothing is started then either.
+// Fence polls the group until the instance may start, and then writes its role. A round takes tens
+// of milliseconds, or 0.4 s if a peer is unresponsive. After o.Wait, Fence returns a *Held. Other
+// errors describe a local problem and its fix, and also block the start.
 func Fence(ctx context.Context, o Options) (Start, error) {
 	m, err := read(ctx, o)
 	if err != nil {
@@ -99,14 +96,14 @@ func Fence(ctx context.Context, o Options) (Start, error) {
 	defer observer.Close()
 	deadline := time.Now().Add(o.Wait)
 	var last Held
-	var ready *converge.Step // the start that redis.conf and the agent's memory stand for
+	var ready *converge.Step // the start already prepared on disk
 	for {
-		if changed, _ := m.readPasswords(); changed { // else those from before go on
+		if changed, _ := m.readPasswords(); changed { // on error, keep the previous passwords
 			ready = nil
 		}
 		step, held := m.decide(ctx, observer)
 		if step.Kind == converge.Promote {
-			// One that is refused is asked for again; the reason of the hold says what is waited for.
+			// A refused promotion is retried, and the hold's reason explains the wait.
 			a := apply.Applier{Effects: effects}
 			_ = a.Do(ctx, step.Step, apply.Target{Goal: m.instance, Password: m.password, Network: observer.Via(m.instance)})
 			observer.AskedHeir(o.Instance)
@@ -134,7 +131,7 @@ func Fence(ctx context.Context, o Options) (Start, error) {
 			o.Tell(*held)
 		}
 		last = *held
-		if ready == nil { // else its start is noted already
+		if ready == nil { // otherwise the start is already recorded
 			if err := m.noteDown(ctx, effects); err != nil {
 				return Start{}, errors.Join(held, err)
 			}
@@ -150,7 +147,8 @@ func Fence(ctx context.Context, o Options) (Start, error) {
 	}
 }
 
-// newObserver returns an observer that assumes the instance is down, and uses the credentials that m has at each look.
+// newObserver returns an observer that assumes the instance is down, and always uses m's current
+// credentials.
 func (m *machine) newObserver(o Options) *observe.Observer {
 	observer := observe.New(o.Config.DataDir, m.store, down{}, time.Now)
 	observer.DownSince, observer.Patient = m.downSince, true
@@ -169,7 +167,7 @@ type ruled struct {
 	rule string
 }
 
-// decide looks once and asks the agent's own rule. The step beside a hold is a cluster's failover.
+// decide observes and plans once. With a *Held, it may also return a cluster Promote step.
 func (m machine) decide(ctx context.Context, observer *observe.Observer) (ruled, *Held) {
 	if m.instance.Assigned != fleet.Running {
 		return ruled{}, &Held{Instance: m.instance.ID, Rule: ruleRetired, Reason: "this node left the group " + m.instance.Group +
@@ -186,7 +184,7 @@ func (m machine) decide(ctx context.Context, observer *observe.Observer) (ruled,
 		}
 	}
 	held := &Held{Instance: id, Rule: out.Rules[id], Reason: out.Reasons[id]}
-	if slices.ContainsFunc(out.Steps, func(s converge.Step) bool { return s.Kind == converge.Install }) { // the agent's, which knows the folder's owner
+	if slices.ContainsFunc(out.Steps, func(s converge.Step) bool { return s.Kind == converge.Install }) { // left to the agent, which knows the owner
 		held.Reason = fmt.Sprintf("its folder %s is gone or was never made; the agent makes it: systemctl start redfleet-agent",
 			apply.Dir(m.config.DataDir, id))
 	}
@@ -199,17 +197,17 @@ func (m machine) decide(ctx context.Context, observer *observe.Observer) (ruled,
 	return ruled{}, held
 }
 
-// ruleRetired: the goal on disk says that the node left the group.
+// ruleRetired blocks an instance whose node left the group.
 const ruleRetired = "retired"
 
-// ruleStale: between the answers and the start too much time went by.
+// ruleStale blocks a start whose observations are too old.
 const ruleStale = "stale-answers"
 
-// notReady stands in for a rule where no question was asked.
+// notReady is reported if no rule was evaluated.
 const notReady = "not-ready"
 
-// prepare writes the role. The note of how long the instance is down goes first:
-// kept over a start it would make the next fence believe in a long absence.
+// prepare writes the role. It first clears the downtime record, which would otherwise make the next
+// fence assume a long outage.
 func (m machine) prepare(ctx context.Context, effects effect.Runner, s converge.Step) error {
 	err := effects.Do(ctx, LabelClear, func(context.Context) error { return m.store.ClearDown(m.instance.ID) })
 	if err != nil {
@@ -220,7 +218,8 @@ func (m machine) prepare(ctx context.Context, effects effect.Runner, s converge.
 		return err
 	}
 	if m.config.Supervisor == specfile.SupervisorSystemd {
-		// A backup that root put there is to be the instance's. Without that user no unit starts anyway.
+		// Set the owner for backups placed by root. If the user is missing, the unit cannot start
+		// anyway.
 		_ = a.UnderUnits(m.config.User, m.config.InstanceLog == specfile.LogFile)
 	}
 	return a.Prepare(ctx, s, apply.Target{Goal: m.instance, Password: m.password, Rotated: m.rotated, Issuer: m.issuer})
@@ -230,23 +229,22 @@ func (m machine) noteDown(ctx context.Context, effects effect.Runner) error {
 	return effects.Do(ctx, LabelDown, func(context.Context) error { return m.store.NoteDown(m.instance.ID) })
 }
 
-// The labels of the fence's own effects; those of package apply come on top.
+// The fence's effect labels, in addition to those of package apply.
 const (
 	LabelDown  effect.Label = "fence: note since when an instance is down"
 	LabelClear effect.Label = "fence: forget since when it was down"
 )
 
-// Labels are the labels of the effects that each fence has. Under systemd it also gives the data
-// files to the instances' user.
+// Labels returns the effect labels common to all fences, which excludes the chown under systemd.
 func Labels() []effect.Label {
 	return []effect.Label{LabelDown, LabelClear, apply.LabelBegin, apply.LabelRedis, apply.LabelRemember}
 }
 
-// down stands for systemd, which runs the fence only while the server is down. A
-// fence that somebody runs by hand beside a running server finds its port taken.
+// down stands in for systemd, which runs the fence only while the server is down. A manual run
+// detects a running server by its port.
 type down struct{}
 
-// Status says that the unit is down.
+// Status always reports an inactive unit.
 func (down) Status(context.Context, fleet.InstanceID) (fleet.UnitStatus, error) {
 	return fleet.UnitStatus{State: fleet.UnitInactive}, nil
 }

@@ -22,12 +22,12 @@ import (
 	"github.com/redfleet/redfleet/templates"
 )
 
-// machine is what a fence knows of its machine: only what the agent left on disk.
+// machine is the node state that the fence loads from the agent's files.
 type machine struct {
 	config   specfile.AgentConfig
 	store    *state.Store
 	instance fleet.InstanceGoal
-	// goal holds the instance alone, under the goal's name and epoch.
+	// goal is the node's goal, reduced to this instance.
 	goal     fleet.Goal
 	password secret.Password
 	rotated  apply.Rotated
@@ -36,7 +36,7 @@ type machine struct {
 	find     engine.Finder
 }
 
-// read gathers it for the fence, and refuses what cannot be relied upon.
+// read loads and validates the state for fencing a server.
 func read(ctx context.Context, o Options) (machine, error) {
 	m, err := readAny(ctx, o)
 	if err != nil {
@@ -49,8 +49,8 @@ func read(ctx context.Context, o Options) (machine, error) {
 	return m, m.refuseUnmoved()
 }
 
-// refuseUnmoved: an adopted instance that is started before it has moved would find
-// its folder empty.
+// refuseUnmoved rejects an adopted instance that has not moved, because its directory is still
+// empty.
 func (m machine) refuseUnmoved() error {
 	var memory converge.Memory
 	if m.instance.Adopted == nil {
@@ -63,7 +63,7 @@ func (m machine) refuseUnmoved() error {
 		m.instance.ID, m.instance.Adopted.Unit)
 }
 
-// readAny is read for an instance of any kind.
+// readAny is like read, but accepts any instance.
 func readAny(ctx context.Context, o Options) (machine, error) {
 	config, id := o.Config, o.Instance
 	m := machine{config: config, find: o.FindEngine}
@@ -88,7 +88,6 @@ func readAny(ctx context.Context, o Options) (machine, error) {
 	return m, errors.Join(err, ctx.Err())
 }
 
-// errNoGoal: no agent has followed a goal here.
 var errNoGoal = errors.New("this node has no goal on its disk, so nothing says who its peers are; the agent takes it from Consul: systemctl restart redfleet-agent")
 
 func (m *machine) readGoal(id fleet.InstanceID) error {
@@ -129,8 +128,8 @@ func (m *machine) readGoal(id fleet.InstanceID) error {
 	return nil
 }
 
-// downSince counts from the first fence that held the instance, over all that
-// systemd ran since. Where that cannot be told it is down since now.
+// downSince returns when a fence first blocked the instance, across systemd's retries, or now if
+// unknown.
 func (m machine) downSince(id fleet.InstanceID) time.Time {
 	since, err := m.store.DownFor(id)
 	if err != nil {
@@ -139,7 +138,7 @@ func (m machine) downSince(id fleet.InstanceID) time.Time {
 	return time.Now().Add(-since)
 }
 
-// applier writes files as the agent does; it starts nothing.
+// applier returns an Applier that writes files but cannot start units.
 func (m machine) applier(ctx context.Context, effects effect.Runner) (*apply.Applier, error) {
 	set, err := templates.New(m.config.TemplatesDir)
 	if err != nil {

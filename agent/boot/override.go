@@ -36,7 +36,7 @@ func PlanOverride(ctx context.Context, o Options, rule string) (Override, error)
 	defer observer.Close()
 	id := m.instance.ID
 	in := observer.Look(ctx, m.instance, m.password).Facts
-	in.DownSince = time.Now().AddDate(0, 0, -1) // the rules that only wait for a while are left to whoever starts it
+	in.DownSince = time.Now().AddDate(0, 0, -1) // skip time-limited rules; the actual start enforces them
 	decide := func(override converge.Override) converge.Outcome {
 		in.Memory.Override = override
 		return converge.Plan(m.goal, converge.Facts{Now: time.Now(), Instances: map[fleet.InstanceID]converge.Instance{id: in}})
@@ -57,8 +57,8 @@ func PlanOverride(ctx context.Context, o Options, rule string) (Override, error)
 	return Override{}, &Held{Instance: id, Rule: out.Rules[id], Reason: out.Reasons[id]}
 }
 
-// Apply lets the agent, or the fence of the instance's unit, start the instance once, and waits for that. They decide again
-// by what answers then. The override is removed when Apply returns.
+// Apply lets the agent or the boot fence start the instance once, and waits for that start. They
+// reevaluate the rules with fresh observations. The override is removed when Apply returns.
 func (o Override) Apply(ctx context.Context) (err error) {
 	id := o.Instance.ID
 	set := func(override converge.Override) (stored converge.Memory, _ error) {

@@ -6,8 +6,8 @@ import (
 	"github.com/redfleet/redfleet/agent/apply"
 )
 
-// readPasswords takes the secret that is on the disk now, and tells whether that is another one: a
-// rotation goes on while a server is held.
+// readPasswords reloads the secret from disk and reports whether it changed. A rotation can proceed
+// while a server is held.
 func (m *machine) readPasswords() (changed bool, err error) {
 	p, err := m.store.Passwords(m.key, m.instance)
 	if err != nil {

@@ -15,24 +15,22 @@ import (
 	"github.com/redfleet/redfleet/systemd"
 )
 
-// Units starts redfleet's own units; part of systemd's Supervisor.
+// Units is the part of the systemd Supervisor that starts redfleet's units.
 type Units interface {
 	apply.Starter
 	Status(ctx context.Context, name fleet.InstanceID) (fleet.UnitStatus, error)
 }
 
-// startPatience is how long a take-over waits for the new unit's process. The boot
-// fence may hold a server for longer; systemd goes on with it by itself.
+// startPatience is how long TakeOver waits for the new process. If the boot fence takes longer,
+// systemd continues the start.
 const startPatience = 2 * time.Second
 
-// TakeOver moves an adopted instance that is down to redfleet's folder and unit, and
-// starts that unit, whose boot fence decides as what it comes up. systemd runs it in
-// place of each start of the unit that the instance was adopted from, whether the
-// agent lives or not (promise fail-static). It needs what the agent left on disk, and
-// neither Consul nor the agent.
+// TakeOver moves a stopped adopted instance to redfleet's directory and starts its new unit, whose
+// boot fence chooses the role. systemd runs it in place of each start of the original unit. It
+// needs the agent's files, but neither Consul nor the agent (promise fail-static).
 //
-// nil means that redfleet's unit runs, or that systemd is at it. After any error the
-// old unit must not start: the files may be on their way.
+// A nil error means that the new unit is running or starting. After an error, the original unit
+// must not start, because its files may be partly moved.
 func TakeOver(ctx context.Context, o Options, units Units) error {
 	m, err := readAny(ctx, o)
 	if err != nil {
@@ -70,7 +68,7 @@ func TakeOver(ctx context.Context, o Options, units Units) error {
 	return nil
 }
 
-// move brings the files over, unless that was done before.
+// move moves the instance's files unless they have already moved.
 func (m machine) move(ctx context.Context, a *apply.Applier, t apply.Target) error {
 	var memory converge.Memory
 	if _, err := m.store.Instance(t.Goal.ID, &memory); err != nil || memory.Moved {

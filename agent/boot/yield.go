@@ -17,23 +17,25 @@ import (
 )
 
 const (
-	// yieldLook is the pause between two looks at a server that is to yield.
+	// yieldLook is Yield's poll interval.
 	yieldLook = 50 * time.Millisecond
-	// yieldRest is how long it goes on once it has yielded: whoever moved the master still has to
-	// end the connections of its clients, who would get READONLY, and at a shutdown may run here.
+	// yieldRest delays the stop after a demotion. The coordinator, which may be on this host as it
+	// shuts down, must still disconnect the clients, or they get READONLY.
 	yieldRest = 500 * time.Millisecond
-	// yieldHears is how long a master in a cluster may be without its replica before it hears that this has taken over.
+	// yieldHears is how long a cluster master may take to learn that a disconnected replica has
+	// taken over.
 	yieldHears = 500 * time.Millisecond
 )
 
-// ErrNotYielded: the server is still the master.
+// ErrNotYielded is returned if the server is still the master.
 var ErrNotYielded = errors.New("it is still the master")
 
-// Yield waits, before systemd ends a server, until another one is the master, and says what it
-// found. The agent reports that the unit is stopping, and the coordinator moves the master
-// (coordinator/operation/failover, shardfailover); clients are served here until then. After o.Wait, or where
-// no replica could take over or no agent runs, the error is ErrNotYielded: the server then ends as
-// the master, and its agent has another one promoted as after a crash.
+// Yield delays systemd's stop of a master until it has been replaced, and describes the outcome.
+// The server keeps serving while the agent reports the stopping unit and the coordinator performs a
+// switchover (coordinator/operation/failover, shardfailover).
+//
+// Yield returns ErrNotYielded after o.Wait, or if there is no connected replica or no agent. The
+// server then stops as master, which is handled like a crash.
 func Yield(ctx context.Context, o Options) (string, error) {
 	m, err := read(ctx, o)
 	if err != nil {
@@ -63,7 +65,7 @@ func Yield(ctx context.Context, o Options) (string, error) {
 		switch {
 		case errors.Is(err, syscall.ECONNREFUSED):
 			return "it has ended already", nil
-		case err != nil && ctx.Err() == nil && (!reports || errors.Is(err, redis.ErrAuth)): // a busy one may answer yet
+		case err != nil && ctx.Err() == nil && (!reports || errors.Is(err, redis.ErrAuth)): // otherwise retry: the server may be busy
 			return "it does not answer: " + err.Error(), nil
 		case err == nil && in.Role != fleet.RoleMaster:
 			if waited {
@@ -86,7 +88,7 @@ func Yield(ctx context.Context, o Options) (string, error) {
 	}
 }
 
-// agentRuns: this machine's agent listens.
+// agentRuns reports whether the local agent is listening.
 func agentRuns(ctx context.Context, at string) bool {
 	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", at)
 	if err != nil {
@@ -96,11 +98,11 @@ func agentRuns(ctx context.Context, at string) bool {
 	return true
 }
 
-// Servers are the redis instances that run on this machine by the goal on its disk.
+// Servers returns the servers that the goal on disk assigns to run on this node.
 func Servers(cfg specfile.AgentConfig) ([]fleet.InstanceID, error) {
 	store, err := state.OpenExisting(cfg.StateDir)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil // it is no member of a fleet
+		return nil, nil // not a fleet member
 	} else if err != nil {
 		return nil, err
 	}
