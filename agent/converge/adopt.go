@@ -2,22 +2,20 @@ package converge
 
 import "github.com/redfleet/redfleet/internal/fleet"
 
-// Origin is what is known of the unit that runs an adopted instance until its next
-// restart.
+// Origin describes the original unit, which runs an adopted instance until its next restart.
 type Origin struct {
 	Unit fleet.UnitStatus
-	// Missing: this machine has no such unit. Gone: there is nothing to move here, as on
-	// another machine that has the node's name now.
+	// Missing is set if the unit does not exist, and Gone if there is nothing to move, as on a
+	// replacement host with the same node name.
 	Missing, Gone bool
-	// Masked: it is out of service. GivesWay: at its next start the
-	// instance moves to redfleet's unit.
+	// Masked is set if the unit is out of service, and GivesWay if its next start moves the
+	// instance to redfleet's unit.
 	Masked, GivesWay bool
 }
 
-// adopted decides on an instance that was built by hand and has not moved yet. While
-// it runs nothing is done to it or to its files; before anything else its unit is
-// brought to give way at its next start, so that no start, systemd's own among
-// them, passes the move by (hazard D1: it would find its folder empty).
+// adopted plans for an adopted instance that has not moved. It leaves a running instance and its
+// files alone. GiveWay comes first, so that no start, including systemd's own, bypasses the move
+// and finds an empty directory (hazard D1).
 func adopted(g *fleet.InstanceGoal, in Instance) ([]Step, why) {
 	step := func(k Kind, reason string) ([]Step, why) {
 		return []Step{{Kind: k, Instance: g.ID, Reason: reason}}, why{reason: reason}
@@ -35,7 +33,7 @@ func adopted(g *fleet.InstanceGoal, in Instance) ([]Step, why) {
 		return nil, why{reason: "it was adopted from " + g.Adopted.Unit + ", which this machine no longer has; what it left in " + g.Adopted.Dir +
 			" is moved by: redfleet takeover " + string(g.ID)}
 	case in.Origin.Missing:
-		return nil, why{} // systemd tells of no drop-in for a unit that is not there
+		return nil, why{} // systemd lists no drop-ins for a missing unit
 	case !in.Origin.GivesWay && in.Unit.State != fleet.UnitActivating:
 		steps, _ := step(GiveWay, "it is to move to redfleet's unit at its next restart")
 		return steps, why{}
@@ -47,7 +45,7 @@ func adopted(g *fleet.InstanceGoal, in Instance) ([]Step, why) {
 	return step(Move, g.Adopted.Unit+" is down: the instance moves to redfleet's unit")
 }
 
-// maskOrigin takes the old unit of an instance that has moved and runs out of service.
+// maskOrigin plans disabling the original unit once the moved instance is running.
 func maskOrigin(g *fleet.InstanceGoal, in Instance) []Step {
 	o := in.Origin
 	if g.Adopted == nil || o == nil || o.Missing || o.Masked || o.Unit.State == fleet.UnitActive || o.Unit.State == fleet.UnitActivating {

@@ -6,32 +6,31 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// RuleEndsAtStart holds an instance whose starts end before it serves.
+// RuleEndsAtStart delays the start of a crash-looping instance.
 const RuleEndsAtStart = "ends-at-start"
 
 const (
-	// freeTries is how many starts in a row cost no pause: a process that crashed is to
-	// be back at once, and the start after it may have met a moment's trouble.
+	// freeTries is the number of consecutive starts without backoff. A crashed process should
+	// restart immediately, and that restart may hit a transient error.
 	freeTries = 3
-	// mostPause is the longest between two starts.
+	// mostPause is the maximum backoff.
 	mostPause = time.Minute
-	// longAgo: a start so long after the one before is no part of a series. Where no agent
-	// runs nobody sees that the instance serves.
+	// longAgo is the gap between starts that resets the count. Without an agent, nothing else
+	// detects that the instance was healthy.
 	longAgo = 3 * time.Minute
-	// Settled is how long an instance must answer until its series of starts is over.
+	// Settled is the uptime that resets the count of starts.
 	Settled = 10 * time.Second
 )
 
-// Tries are the starts of an instance that followed each other without its having
-// answered for Settled.
+// Tries counts the starts since an instance last ran for Settled.
 type Tries struct {
 	N int `json:"n,omitempty"`
-	// Last is when the last one was decided, in milliseconds: at most a pause rests on it,
-	// so the wall clock will do.
+	// Last is when the last start was planned, in Unix milliseconds. Wall-clock time suffices,
+	// since it affects only the backoff.
 	Last int64 `json:"last,omitempty"`
 }
 
-// Another counts a start.
+// Another returns t with one more start counted.
 func (t Tries) Another(at time.Time) Tries {
 	if since := at.Sub(time.UnixMilli(t.Last)); since < 0 || since > longAgo {
 		t.N = 0
@@ -39,10 +38,10 @@ func (t Tries) Another(at time.Time) Tries {
 	return Tries{N: t.N + 1, Last: at.UnixMilli()}
 }
 
-// Series tells that the instance ends at each start, so that the next ones wait.
+// Series reports whether the instance is in a crash loop.
 func (t Tries) Series() bool { return t.N >= freeTries }
 
-// pausing: the next start of a series is not due yet. The pauses double, from a second on.
+// pausing reports whether the backoff, which doubles from one second, is still running.
 func (t Tries) pausing(now time.Time) bool {
 	if !t.Series() {
 		return false
@@ -55,8 +54,8 @@ func (t Tries) pausing(now time.Time) bool {
 	return since >= 0 && since < pause
 }
 
-// unlessPausing withholds the start of an instance that ends at each one. The reason
-// is the same over a whole series, so that a report does not change with each start.
+// unlessPausing drops a start during backoff. The reason is constant, so that the report does not
+// change with each attempt.
 func unlessPausing(in Instance, now time.Time, steps []Step, because why) ([]Step, why) {
 	if len(steps) == 0 || steps[0].Kind == Promote || !in.Memory.Tries.pausing(now) {
 		return steps, because

@@ -7,9 +7,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// BranchedOff: a replica without a link cannot go on in its master's history, as an old master that
-// went on alone, while another one does and can be promoted. Sentinel does not see how old such a
-// server's data is, and goes by its offset (hazard S19).
+// BranchedOff reports whether a disconnected replica, such as a former master, has diverged from
+// its master while another replica is in sync and promotable. Sentinel compares only offsets, and
+// cannot see that the data is stale (hazard S19).
 func BranchedOff(self fence.ServerView, servers []fence.ServerView) bool {
 	at := slices.IndexFunc(servers, func(s fence.ServerView) bool {
 		return s.Answered && s.Addr == self.Master && s.Role == fleet.RoleMaster

@@ -2,8 +2,8 @@ package converge
 
 import "github.com/redfleet/redfleet/internal/fleet"
 
-// recertify ends a sentinel that is due for another certificate, which only a start gives it: in its turn, or
-// at once where nobody takes the one that it has.
+// recertify restarts a sentinel whose certificate is due, because sentinels load it only at
+// startup. The sentinel waits for its turn unless its certificate is already rejected.
 func recertify(g *fleet.InstanceGoal, in Instance, steps []Step) []Step {
 	c := in.Certificate
 	if c == nil || !c.Due || c.Problem != "" || g.Kind != fleet.KindSentinel || refuse(g, in) != "" {

@@ -10,46 +10,49 @@ import (
 	"github.com/redfleet/redfleet/internal/topology/cluster"
 )
 
-// The steps on an instance of a cluster.
+// Steps for cluster instances.
 const (
-	// Promote has the replica at Master take over from an instance that is down.
+	// Promote makes the replica at Master take over from a stopped instance.
 	Promote Kind = "promote"
-	// Meet tells an instance of the one at Master.
+	// Meet introduces the instance to the node at Master.
 	Meet Kind = "meet"
-	// ForgetNode has it forget the one in Peer, and Replicate follow that.
+	// ForgetNode makes the instance forget Peer, and Replicate makes it a replica of Peer.
 	ForgetNode Kind = "forget-node"
 	Replicate  Kind = "replicate"
-	// ResetReplica makes it an empty master.
+	// ResetReplica turns a replica into an empty master.
 	ResetReplica Kind = "reset-replica"
 )
 
-// askAgain is between two requests to a replica: each one ends the election that the one before began.
+// askAgain is the minimum interval between promotion requests. Each aborts the previous election.
 const askAgain = time.Second
 
-// Cluster is what is known of an instance of a cluster.
+// Cluster holds the facts specific to a cluster instance.
 type Cluster struct {
-	// View is what it says while it runs, Keys whether it holds any. Meet are seats that answer and that it does not know.
+	// View and Keys describe a running instance. Meet lists the responding members that it does not
+	// know.
 	View nodesconf.View
 	Keys bool
 	Meet []fleet.Addr
-	// Down is for the fence, BusOwner is as PortOwner, and Asked is when a replica was last asked to take over.
+	// Down is the fence's input, BusOwner is PortOwner for the cluster bus, and Asked is the time
+	// of the last promotion request.
 	Down     *fence.Cluster
 	BusOwner string
 	Asked    time.Time
 }
 
-// Seat is what an instance was when it was last seen, for the case that every nodes.conf is lost.
+// Seat is an instance's last observed cluster role, kept in case every nodes.conf is lost.
 type Seat struct {
-	// Slots and Epoch are its master's where it Follows one.
+	// For a replica, Slots and Epoch are its master's.
 	Slots   string `json:"slots,omitempty"`
 	Epoch   uint64 `json:"epoch,omitempty"`
 	Follows string `json:"follows,omitempty"`
-	// Stood and Replaced are as in its report, for an agent that starts anew.
+	// Stood and Replaced preserve those report fields across agent restarts.
 	Stood    bool `json:"stood,omitempty"`
 	Replaced bool `json:"replaced,omitempty"`
 }
 
-// Seen is what to remember after a look. One that was reset has forgotten what it was, and that is not taken over.
+// Seen returns s updated from an observation. It ignores an instance that was reset and has lost
+// its role.
 func (s Seat) Seen(goal *fleet.ClusterGoal, v nodesconf.View, r *fleet.ClusterReport) Seat {
 	master, _ := v.Node(cmp.Or(r.Follows, r.ID))
 	if r.ID != goal.ID || len(r.Missing) > 0 && len(master.Slots) == 0 {
@@ -58,7 +61,7 @@ func (s Seat) Seen(goal *fleet.ClusterGoal, v nodesconf.View, r *fleet.ClusterRe
 	return Seat{Slots: master.Slots.String(), Epoch: master.Epoch, Follows: r.Follows, Stood: r.Stood, Replaced: r.Replaced}
 }
 
-// View has the instance and its master; it is empty where nothing is remembered.
+// View returns a view of the instance and its master, which is empty if s is zero.
 func (s Seat) View(id string) nodesconf.View {
 	slots, err := fleet.ParseSlots(s.Slots)
 	if s == (Seat{}) || err != nil {
@@ -77,7 +80,7 @@ func lostFiles(in Instance) bool {
 	return in.Cluster != nil && len(in.Servers) > 0 && in.Memory.Started && in.Disk.Bytes == 0
 }
 
-// promote asks for the failover that the fence waits for.
+// promote plans the failover that the fence is waiting for.
 func promote(g *fleet.InstanceGoal, in Instance, d fence.Decision, now time.Time) []Step {
 	if d.Promote == (fleet.Addr{}) || now.Sub(in.Cluster.Asked) < askAgain {
 		return nil
@@ -86,7 +89,7 @@ func promote(g *fleet.InstanceGoal, in Instance, d fence.Decision, now time.Time
 		UnknownSlots: d.UnknownSlots, Again: in.Cluster.Asked.After(in.DownSince), Reason: d.Reason}}
 }
 
-// tend keeps a running instance in its seat.
+// tend plans the repairs that keep a running instance in its assigned shard and role.
 func tend(g *fleet.InstanceGoal, in Instance) (steps []Step) {
 	if in.Cluster == nil {
 		return nil
@@ -113,8 +116,8 @@ func tend(g *fleet.InstanceGoal, in Instance) (steps []Step) {
 	return steps
 }
 
-// followsOldAddress: a replica in a cluster cannot be told another address, and would take the data of whichever
-// master comes to the old one. So it is started anew.
+// followsOldAddress reports whether a cluster replica uses its master's old address. It needs a
+// restart: it cannot be repointed, and would sync from any master that appears there.
 func followsOldAddress(g *fleet.InstanceGoal, in Instance) bool {
 	if in.Cluster == nil {
 		return false
@@ -123,7 +126,7 @@ func followsOldAddress(g *fleet.InstanceGoal, in Instance) bool {
 	return seated && seat.Addr() != in.Redis.Master
 }
 
-// sameNodes: two starts have the same nodes.conf, or none.
+// sameNodes reports whether a and b yield the same nodes.conf, or are both nil.
 func sameNodes(a, b *nodesconf.View) bool {
 	return a == b || a != nil && b != nil && a.Format(nil) == b.Format(nil)
 }

@@ -8,26 +8,27 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// SetBack gives settings that somebody changed by hand their values again (on_drift = "revert").
+// SetBack reverts manually changed settings (on_drift = "revert").
 const SetBack Kind = "set-back"
 
-// MostSetBack is how often in an hour one setting of an instance is set back.
+// MostSetBack is the maximum number of reverts per hour for one setting of an instance.
 const MostSetBack = 3
 
-// Drift is what differs on an instance that runs, with what decides whether that is set back.
+// Drift holds a running instance's drifted settings, and the facts that decide whether to revert
+// them.
 type Drift struct {
 	Settings []fleet.Drifted
-	// Times is how often each was set back within the last hour, Refused what the instance said to one.
+	// Times counts each setting's reverts in the last hour, and Refused explains rejected reverts.
 	Times   map[string]int
 	Refused map[string]string
-	// Used is a server's memory that counts against its maxmemory, which is Limit.
+	// Used is the memory that counts toward Limit, the server's maxmemory.
 	Used, Limit int64
-	// Replicas is how many follow a master.
+	// Replicas is a master's number of connected replicas.
 	Replicas int
 }
 
-// Drifted are the settings that differ, each with the reason for which it stays in a group that asks to set them back.
-// While a change or a rollout is on its way to the instance, what differs is no work of a hand.
+// Drifted returns the drifted settings. Under on_drift = "revert", Left explains why a setting is
+// not reverted. Differences do not count as drift while a change or rollout is pending.
 func Drifted(g *fleet.InstanceGoal, in Instance) []fleet.Drifted {
 	if g.Seed != nil || g.Assigned != fleet.Running || g.Settings > in.Memory.Settings || g.Restart > in.Memory.Restarted ||
 		in.Sentinel != nil && len(changes(g, in)) > 0 {
@@ -36,7 +37,7 @@ func Drifted(g *fleet.InstanceGoal, in Instance) []fleet.Drifted {
 	var out []fleet.Drifted
 	for _, d := range in.Drift.Settings {
 		if d.Name == "appendonly" && (in.Memory.LoadedAOF || in.Memory.LoadedRDB) {
-			continue // redfleet's own, for a start
+			continue // set by redfleet to load the data
 		}
 		if g.OnDrift == fleet.OnDriftRevert {
 			d.Left = left(in, d)
@@ -65,7 +66,8 @@ func left(in Instance, d fleet.Drifted) string {
 	return in.Drift.Refused[d.Name]
 }
 
-// evicts: with all set back less than a tenth of the memory would be free. More room costs no key.
+// evicts reports whether reverting all drift would leave less than 10% of maxmemory free. Raising
+// maxmemory is always safe.
 func evicts(all Drift, d fleet.Drifted) bool {
 	used, limit := all.Used, all.Limit
 	for _, other := range all.Settings {
@@ -83,11 +85,11 @@ func evicts(all Drift, d fleet.Drifted) bool {
 }
 
 func number(text string) int64 {
-	n, _ := strconv.ParseInt(text, 10, 64) // the engine answers with plain numbers
+	n, _ := strconv.ParseInt(text, 10, 64) // CONFIG GET returns plain numbers
 	return n
 }
 
-// setBack is the step for what is not left.
+// setBack plans a SetBack step for the drift that is safe to revert.
 func setBack(g *fleet.InstanceGoal, in Instance) []Step {
 	drift := slices.DeleteFunc(Drifted(g, in), func(d fleet.Drifted) bool { return d.Left != "" })
 	if g.OnDrift != fleet.OnDriftRevert || len(drift) == 0 {

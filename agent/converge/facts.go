@@ -1,6 +1,5 @@
-// Package converge decides what an agent does next: from the goal of its node
-// and the facts that were observed to a list of steps, each with its reason. It
-// is pure; package apply carries the steps out, package observe gathers the facts.
+// Package converge plans an agent's next steps from the node's goal and observed facts. It performs
+// no I/O: package observe gathers the facts, and package apply executes the steps.
 package converge
 
 import (
@@ -17,142 +16,138 @@ type Facts struct {
 	Instances map[fleet.InstanceID]Instance
 }
 
-// Instance is what is known of one assigned instance.
+// Instance holds the facts about one assigned instance.
 type Instance struct {
-	// Identity is the group id in the instance's folder; empty without a folder.
+	// Identity is the group ID in the instance's directory, or empty if there is none.
 	Identity string
 	Unit     fleet.UnitStatus
-	// Problem says why the facts are not to be trusted (an unreadable file); the
-	// instance is then left alone.
+	// Problem explains why the facts are unreliable, such as an unreadable file. It blocks all
+	// steps.
 	Problem string
 	Memory  Memory
-	// Boot is the machine's boot, as it is now.
+	// Boot is the host's current boot ID.
 	Boot string
 	Disk Disk
-	// Origin is the unit that an adopted instance comes from; nil for any other.
+	// Origin is set only for an adopted instance.
 	Origin *Origin
-	// Shared is what the shared sentinel beside an own one says of the group; nil where none answers.
+	// Shared is the local shared sentinel's view of the group, or nil if none responds.
 	Shared *fleet.SentinelReport
-	// Cluster is there for an instance of one that answers, or is to start.
+	// Cluster is set for a cluster instance that responds or is due to start.
 	Cluster *Cluster
-	// Site is there for a group that has a twin in another fleet.
+	// Site is set for a group with two sites.
 	Site *site.Case
-	// TLS is how it stands to its goal's stage.
+	// TLS compares the instance with the goal's TLS stage.
 	TLS TLS
-	// Certificate is there while the process speaks TLS.
+	// Certificate is set while the process serves TLS.
 	Certificate *fleet.CertificateReport
-	// Passwords is what a rotation goes by.
+	// Passwords holds the facts for password rotation.
 	Passwords Passwords
-	// Redis and Sentinel are there when the process answers.
+	// Redis or Sentinel is set if the process responds.
 	Redis    *Redis
 	Sentinel *Sentinel
-	// PortOwner tells who listens on the instance's port while its own process
-	// is down; empty when the port is free.
+	// PortOwner describes the process using a stopped instance's port, if any.
 	PortOwner string
-	// WrongAddress says why this machine cannot serve at the instance's address; empty if it can.
+	// WrongAddress explains why this host cannot serve at the instance's address, or is empty.
 	WrongAddress string
-	// Elsewhere is the node's address where the goal is for another one. Stranger: a server
-	// that asks for no password is at that other one.
+	// Elsewhere is the node's address if it differs from the goal's. Stranger is set if a server
+	// without a password responds at the goal's address.
 	Elsewhere string
 	Stranger  bool
 	Drift     Drift
-	// DownSince is when the agent first saw the instance down, Asked when it began to
-	// ask what it would start as.
+	// DownSince is when the instance was first seen down, and Asked when the fence's queries began.
 	DownSince, Asked time.Time
-	// Listening are the peers' addresses that accepted a connection just now;
-	// gathered only where a start or an introduction waits for them.
+	// Listening holds the peers that accept connections. It is filled only if a start or
+	// introduction depends on them.
 	Listening map[fleet.Addr]bool
-	// Sentinels and Servers are the group's answers for the fence, gathered while the
-	// instance is down, and for Stranded.
+	// Sentinels and Servers are the group's responses, gathered for the fence and for Stranded.
 	Sentinels []fence.SentinelView
 	Servers   []fence.ServerView
 }
 
-// Memory is what the agent keeps about an instance outside of its data folder,
-// so that a lost folder does not take it along.
+// Memory is the agent's persistent state for an instance. It is stored outside the data directory,
+// so that it survives the loss of that directory.
 type Memory struct {
-	// Started: the process was started here at least once.
+	// Started is set once the instance has been started on this node.
 	Started bool `json:"started,omitempty"`
-	// HadData: it held data when it was last seen running.
+	// HadData is set if the server had data when last seen running.
 	HadData bool `json:"had_data,omitempty"`
-	// ReplID is the last lineage that it was seen with.
+	// ReplID is the last observed replication ID.
 	ReplID string `json:"replid,omitempty"`
-	// Lineages are all that it, or its files while it ran, were seen with.
+	// Lineages are the replication IDs observed in the running server or its files.
 	Lineages Lineages `json:"lineages,omitempty"`
-	// Boot is the machine's boot in which it was last seen running.
+	// Boot is the host's boot ID when the server was last seen running.
 	Boot string `json:"boot,omitempty"`
-	// EmptyMark is the mark of its append-only files when it was last seen
-	// without a key: files with that mark hold none.
+	// EmptyMark fingerprints the AOF when the server was last seen empty. Matching files contain no
+	// keys.
 	EmptyMark string `json:"empty_mark,omitempty"`
-	// AOFWasOff: it was last seen with its AOF off, which a sync does too while it is loaded,
-	// or with one that was not whole since.
+	// AOFWasOff is set if AOF was last seen disabled, as it also is while loading a sync, or has
+	// not been fully rewritten since.
 	AOFWasOff bool `json:"aof_was_off,omitempty"`
-	// Begun is the mark of what rdb.Begin made of its snapshot, until a server has loaded that.
+	// Begun fingerprints the AOF created by rdb.Begin, until a server has loaded it.
 	Begun string `json:"begun,omitempty"`
-	// Served: it ran under a goal without a seed, so its group served. A seed
-	// that comes later, from a Consul that was rolled back, gives it no role.
+	// Served is set once the server has run under a goal without a seed. A seed brought back by a
+	// Consul restore is then ignored.
 	Served bool `json:"served,omitempty"`
-	// Starts counts the starts that agent and boot fence let happen, so that each
-	// knows when the other let one happen since it looked.
+	// Starts counts the allowed starts, so that the agent and the boot fence can detect each
+	// other's.
 	Starts uint64 `json:"starts,omitempty"`
-	// Tries are the newest of them, where the instance has not served since.
+	// Tries counts the starts since the instance was last healthy.
 	Tries Tries `json:"tries,omitzero"`
-	// Retried: its last start was one by the rule quick-restart, and it has not run
-	// for long since.
+	// Retried is set after a quick-restart, until the server has run for a while.
 	Retried bool `json:"retried,omitempty"`
-	// GaveUp is there from the moment at which the agent gave the master's role up,
-	// before it asks for a failover, until the next start (hazard S20).
+	// GaveUp is set before the agent requests a failover, and cleared by the next start (hazard
+	// S20).
 	GaveUp GaveUp `json:"gave_up,omitzero"`
-	// RaisePriority: its replica-priority is 0, or a start would make it so, until it has caught
-	// up, or is master (hazard S19).
+	// RaisePriority keeps replica-priority at 0, across restarts, until the server has caught up or
+	// is master (hazard S19).
 	RaisePriority bool `json:"raise_priority,omitempty"`
-	// PriorityBefore is the replica-priority that it had, while it is preferred for a planned failover.
+	// PriorityBefore is the replica-priority to restore on a switchover target.
 	PriorityBefore int `json:"priority_before,omitempty"`
-	// LoadedAOF: it was started with AOF on to load its data, and the spec wants it off.
+	// LoadedAOF is set if AOF was enabled only to load the data, and the spec disables it.
 	LoadedAOF bool `json:"loaded_aof,omitempty"`
-	// LoadedRDB: its AOF is off for a moment, as after a start that needed that to load its data, and
-	// the spec wants it on.
+	// LoadedRDB is set if AOF is temporarily disabled, as to load a snapshot, and the spec enables
+	// it.
 	LoadedRDB bool `json:"loaded_rdb,omitempty"`
-	// Beside is there from its start as the master until it serves again.
+	// Beside is set from a start as master until the server is serving.
 	Beside Beside `json:"beside,omitzero"`
-	// Renumbering is there while it goes by addresses from before its goal.
+	// Renumbering is set while the instance uses addresses from an earlier goal.
 	Renumbering Renumbering `json:"renumbering,omitzero"`
-	// Retired: it was stopped because its node left the group, and was not started
-	// since.
+	// Retired is set if the instance was stopped because its node left the group. A start clears
+	// it.
 	Retired bool `json:"retired,omitempty"`
-	// EndedEmpty: when it was stopped because its group is no more, it held no key but
-	// redfleet's own, whatever its files look like.
+	// EndedEmpty is set if the server had no client keys when its group was removed, regardless of
+	// its files.
 	EndedEmpty bool `json:"ended_empty,omitempty"`
-	// Settings is the last change of the group's directives that the server took, or
-	// refused for the reason in SettingsError; its redis.conf has it.
+	// Settings is the last directive change that was applied to the server and its redis.conf, or
+	// rejected with SettingsError.
 	Settings      int    `json:"settings,omitempty"`
 	SettingsError string `json:"settings_error,omitempty"`
 	// Restarted is the goal's Restart with which the server was last started.
 	Restarted int `json:"restarted,omitempty"`
-	// Upgraded is the goal's Upgrade whose engine its unit names.
+	// Upgraded is the goal's Upgrade that was last applied to the unit.
 	Upgraded int `json:"upgraded,omitempty"`
-	// Change is the change of members for which the quorum was set, Forgot the
-	// token with which this sentinel was last told to forget.
+	// Change is the last change applied to a sentinel, and Forgot the token of its last reset.
 	Change int    `json:"change,omitempty"`
 	Forgot string `json:"forgot,omitempty"`
-	// Passwords is the last change of the group's passwords that it got, at PasswordsAt in Unix time;
-	// PasswordsOf is the last process that was seen to have it.
+	// Passwords is the last password change applied, at PasswordsAt in Unix seconds. PasswordsOf is
+	// the last invocation known to have it.
 	Passwords   int    `json:"passwords,omitempty"`
 	PasswordsAt int64  `json:"passwords_at,omitempty"`
 	PasswordsOf string `json:"passwords_of,omitempty"`
 	// Rights is the redis.RightsVersion with which redfleet's own users were last set.
 	Rights int `json:"rights,omitempty"`
-	// Users stands for those that this process got with them.
+	// Users holds the digests of the users set on that invocation.
 	Users string `json:"users,omitempty"`
-	// TLS is the last stage that it was seen to have, in the group with the id TLSOf. Clear is there for a server that has switched.
+	// TLS is the last observed stage, in the group with ID TLSOf. Clear is set once a server has
+	// switched protocols.
 	TLS   fleet.Way `json:"tls,omitzero"`
 	TLSOf string    `json:"tls_of,omitempty"`
 	Clear Clear     `json:"clear,omitzero"`
-	// Seat is there for an instance of a cluster.
+	// Seat is set for a cluster instance.
 	Seat Seat `json:"seat,omitzero"`
-	// Site is there for an instance of a group with two sites.
+	// Site is set in a group with two sites.
 	Site site.Memory `json:"site,omitzero"`
-	// Moved: an adopted instance has redfleet's unit and folder now.
+	// Moved is set once an adopted instance uses redfleet's unit and directory.
 	Moved bool `json:"moved,omitempty"`
 	// SyncLoop is set from when a replica is stopped for repeated full syncs until its link is stable.
 	SyncLoop SyncLoop `json:"sync_loop,omitzero"`
@@ -179,100 +174,102 @@ type Override struct {
 	At int64 `json:"at"`
 }
 
-// Beside is the replica with the most keys that followed a master which was down when that one
-// started again. It gets what that one has by then.
+// Beside identifies the replica with the most keys when its master restarted. A sync replaces those
+// keys with the master's.
 type Beside struct {
 	Addr fleet.Addr `json:"addr"`
 	Keys int64      `json:"keys"`
 }
 
-// GaveUp is the marker of an instance that was the master and starts as one again
-// only when no failover can come from its agent's request any more.
+// GaveUp marks a former master that must not start as master while its agent's request could still
+// cause a failover.
 type GaveUp struct {
-	// Claim is the id of the claim that goes with it; empty: there is no marker.
+	// Claim is the ID of the matching claim, or empty if the marker is unset.
 	Claim string `json:"claim"`
-	// Sentinel is the node of the one sentinel that is asked. Until it is on disk
-	// nobody has been asked.
+	// Sentinel is the node of the chosen sentinel. It is persisted before the request is sent.
 	Sentinel string `json:"sentinel,omitempty"`
 }
 
-// Disk is what the files of an instance say.
+// Disk describes an instance's files.
 type Disk struct {
 	Dataset fleet.Dataset
 	// Bytes is the size of the data files.
 	Bytes int64
-	// PassedOver: a start with AOF on would pass over the newest data: a snapshot without
-	// an AOF, or one that a full sync brought before its AOF was whole (hazard D3).
+	// PassedOver is set if a start with AOF on would ignore the newest data: a snapshot without an
+	// AOF, or from a full sync whose AOF rewrite did not finish (hazard D3).
 	PassedOver bool
-	// OnlyWithAOF: a start with AOF off would pass over the newest data.
+	// OnlyWithAOF is set if a start with AOF off would ignore the newest data.
 	OnlyWithAOF bool
-	// Behind: the server held more when it ended than its files do.
+	// Behind is set if the files lack data that the server had at exit.
 	Behind bool
-	// AOFIsEmpty: its append-only files hold no key, whatever they look like.
+	// AOFIsEmpty is set if the AOF is known to yield no keys, whatever its size.
 	AOFIsEmpty bool
-	// Outlived: it was last seen without a key, and its snapshot is from before. Restored: the
-	// append-only files are gone since, and a snapshot has come.
+	// These apply to a server last seen empty. Outlived is set if its snapshot is older than that,
+	// and Restored if a snapshot has since replaced the AOF.
 	Outlived, Restored bool
-	// AOFIsVoid: they were made of a snapshot that nobody has loaded, and that was replaced or
-	// moved away since.
+	// AOFIsVoid is set if the AOF was created from a snapshot that was replaced or removed before
+	// being loaded.
 	AOFIsVoid bool
 	// Follows is the replicaof line of redis.conf.
 	Follows fleet.Addr
-	// Renumbered: redis.conf was written for another address.
+	// Renumbered is set if redis.conf was written for another address.
 	Renumbered bool
-	// NoRole: there is no redis.conf that could name one, or no sentinel.conf.
+	// NoRole is set if there is no usable redis.conf, or no sentinel.conf.
 	NoRole bool
 }
 
-// Redis is a server that answers.
+// Redis holds the facts about a responding server.
 type Redis struct {
 	Role   fleet.Role
 	LinkUp bool
-	// CaughtUp: its master answered as a master of the same lineage, and is no
-	// further than caughtUpWithin; looked at only where RaisePriority waits for it.
+	// CaughtUp is set if the replica has its master's replication ID and nearly its offset. It is
+	// checked only while RaisePriority is pending.
 	CaughtUp bool
-	// BranchedOff: see there; told once in some seconds while its priority is not 0.
+	// BranchedOff is the result of [BranchedOff], set every few seconds at most, and never at
+	// priority 0.
 	BranchedOff bool
-	// CutOff: it has no link although its master answers; told only while its turn in an upgrade is due.
+	// CutOff is set if the link is down although the master responds. It is checked only while an
+	// upgrade restart is due.
 	CutOff   bool
 	Priority int
 	AOF      bool
 	Loading  bool
-	// SharedBase: the AOF of a master begins with the very file that dump.rdb is, its group
-	// serves, and all its replicas are in sync; told once a minute.
+	// SharedBase is set, once a minute, if a serving master's AOF base is a hard link to dump.rdb
+	// and all replicas are in sync.
 	SharedBase bool
-	// AOFIsGone: its append-only files were removed while it ran; told once a minute.
+	// AOFIsGone is set, once a minute, if the running server's AOF was deleted.
 	AOFIsGone bool
-	// RefusesWrites: a master that wants more good replicas than it has.
+	// RefusesWrites is set if a master has too few good replicas.
 	RefusesWrites bool
-	// Master is whom a replica follows. Stranded: it was seen Stranded for long.
+	// Master is a replica's master. Stranded is set once [Stranded] has been true for long enough.
 	Master   fleet.Addr
 	Stranded bool
 	// SyncLoop is the engine's reason if the replica keeps requesting full syncs, and empty otherwise.
 	SyncLoop string
-	// DiskError: it cannot write its data, and may refuse to end (hazard D2).
+	// DiskError is set if the server cannot persist its data, and so may refuse to exit (hazard
+	// D2).
 	DiskError bool
-	// ProbeSeen is the value of the probe key, WriteTried whether a write to
-	// this replica was tried since it runs.
+	// ProbeSeen is the probe key's value. WriteTried is set once this replica process has rejected
+	// a test write.
 	ProbeSeen  string
 	WriteTried bool
-	// RewriteDue: CONFIG REWRITE was not tried on this process, role and file yet, or
-	// a minute ago (hazard S15).
+	// RewriteDue is set if CONFIG REWRITE has not been tried with this process, role and file in
+	// the last minute (hazard S15).
 	RewriteDue bool
 }
 
-// Sentinel is a sentinel that answers.
+// Sentinel holds the facts about a responding sentinel.
 type Sentinel struct {
-	// Peers are the ids of the other sentinels that it knows.
+	// Peers holds the IDs of the other known sentinels.
 	Peers map[string]bool
-	// Reached are the ids of those that answer it now.
+	// Reached holds the IDs of the reachable peers.
 	Reached map[string]bool
-	// Master is the address that it names.
+	// Master is the sentinel's current master.
 	Master fleet.Addr
-	// WaitsFor is the server that it promoted and that is down (hazard S22); else empty.
+	// WaitsFor is a server that the sentinel promoted and that is now down (hazard S22), or zero.
 	WaitsFor fleet.Addr
-	// FailsOver: it leads a failover that can end.
+	// FailsOver is set while the sentinel leads a failover that can complete.
 	FailsOver bool
-	// Replaces: it and its quorum count that master as down, so that they look for another one.
+	// Replaces is set if the master is objectively down (ODOWN), so that a failover is due.
 	Replaces bool
 }

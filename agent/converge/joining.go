@@ -7,9 +7,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// joins decides for a sentinel that was added to a group that serves, where no majority of the sentinels names a
-// master: they may all be new. It watches the one server that all name who answer. That can be a master which has just
-// ended, and whose fence waits for the sentinels. Any other sentinel stays held.
+// joins lets a sentinel added to a serving group start without a majority, since all sentinels may
+// be new. It monitors the master that all responding members name, even a stopped master whose
+// fence is waiting for sentinels. For any other sentinel, joins returns held.
 func joins(g *fleet.InstanceGoal, c fence.Case, held fence.Decision) fence.Decision {
 	self := func(m fleet.Member) bool { return m.Addr == g.Addr && slices.Contains(g.Joining.Sentinels, m.Node) }
 	if g.Joining == nil || !slices.ContainsFunc(g.Sentinels, self) {
@@ -29,7 +29,7 @@ func joins(g *fleet.InstanceGoal, c fence.Case, held fence.Decision) fence.Decis
 	for _, v := range c.Sentinels {
 		named[v.Names] = true
 	}
-	delete(named, fleet.Addr{}) // of those that did not answer
+	delete(named, fleet.Addr{}) // from members that did not respond
 	for _, m := range g.Servers {
 		if len(g.Servers) == 1 || len(named) == 1 && named[m.Addr] {
 			return fence.Start("joins", m.Addr, "it is new, and all that answer name "+m.Addr.String()+" as the master")

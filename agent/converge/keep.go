@@ -7,7 +7,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// keep gives the small steps on an instance that runs.
+// keep plans the maintenance steps for a running instance.
 func keep(g *fleet.InstanceGoal, in Instance, f Facts) []Step {
 	if g.Assigned != fleet.Running {
 		return nil
@@ -33,7 +33,7 @@ func keep(g *fleet.InstanceGoal, in Instance, f Facts) []Step {
 		add(TryRewrite, "Sentinel relies on CONFIG REWRITE and discards its reply (S15)")
 	}
 	switch wants := g.Config.Persistent(); {
-	case wants && !r.AOF && (in.Memory.LoadedRDB || in.Disk.PassedOver) && (r.Role == fleet.RoleMaster || r.LinkUp): // a sync turns it on by itself
+	case wants && !r.AOF && (in.Memory.LoadedRDB || in.Disk.PassedOver) && (r.Role == fleet.RoleMaster || r.LinkUp): // a sync re-enables AOF automatically
 		add(EnableAOF, "it was off for a start from the snapshot, or to be begun anew")
 	case !wants && in.Memory.LoadedAOF:
 		add(DisableAOF, "its data is loaded, and the spec wants no append-only file")
@@ -55,13 +55,13 @@ func keep(g *fleet.InstanceGoal, in Instance, f Facts) []Step {
 	case r.LinkUp && r.CaughtUp && !replaced(g, f):
 		add(RaisePriority, "the replica has caught up")
 	}
-	// The settings come last: while its file cannot be written that fails, and what follows it waits.
+	// Settings come last: they fail while redis.conf is unwritable, which would block later steps.
 	return slices.Concat(steps, prefer(g, in), probe(g, r), endStranded(g, r), tend(g, in), tls(g, in), settings(g, in))
 }
 
-// settings brings the goal's directives to a server that runs. A goal can come late, so whom a rollout
-// may end is decided here too: never a master, nor a replica that may be needed in the place of one
-// that is gone (promise one-at-a-time).
+// settings plans applying the goal's directives to a running server. Goals can arrive late, so it
+// rechecks that a rollout restarts neither a master nor a replica that may be needed for a failover
+// (promise one-at-a-time).
 func settings(g *fleet.InstanceGoal, in Instance) []Step {
 	if g.Restart > in.Memory.Restarted {
 		if in.Redis.Role == fleet.RoleMaster || !in.Redis.LinkUp && !in.Memory.RaisePriority && !in.Redis.CutOff {
@@ -75,8 +75,8 @@ func settings(g *fleet.InstanceGoal, in Instance) []Step {
 	return nil
 }
 
-// replaced: the sentinel of this node has not seen yet that the group's master is back. It asks a master that
-// was down once a second, and would promote a replica that is raised meanwhile beside it.
+// replaced reports whether the local sentinel still considers the master down. It polls a down
+// master once a second, and would promote a replica whose priority is raised in between.
 func replaced(g *fleet.InstanceGoal, f Facts) bool {
 	return slices.ContainsFunc(g.Sentinels, func(m fleet.Member) bool {
 		s := f.Instances[fleet.NewInstanceID(fleet.KindSentinel, g.Group, m.Addr.Port)].Sentinel
@@ -92,7 +92,7 @@ func probe(g *fleet.InstanceGoal, r *Redis) []Step {
 	case g.Seed == nil:
 		return nil
 	case r.Role == fleet.RoleMaster && r.RefusesWrites:
-		return nil // until a replica is there, see fleet.Bounded
+		return nil // wait for a replica; see fleet.Bounded
 	case r.Role == fleet.RoleMaster && r.ProbeSeen != g.Seed.Probe:
 		return step(WriteProbe, "the group forms")
 	case r.Role == fleet.RoleReplica && r.LinkUp && !r.WriteTried:
@@ -101,12 +101,12 @@ func probe(g *fleet.InstanceGoal, r *Redis) []Step {
 	return nil
 }
 
-// introduce tells a sentinel of the peers that listen: that of a forming group, so
-// that it need not wait for their hello, and so that it never meets a refused
-// connection, which it would try again only after a second (hazard S1); and one that
-// is alone. Sentinels meet through their master: one that began to watch a master
-// which then ended for good would watch that one for ever, and no peer would know of
-// it. From a peer it learns the master that replaced it, by the higher epoch.
+// introduce plans introducing listening peers to a sentinel. During bootstrap, this avoids waiting
+// for their hellos, and the one-second retry of a refused connection (hazard S1).
+//
+// It also reconnects an isolated sentinel. Sentinels discover each other through the master, so a
+// sentinel whose master died first would stay isolated forever. A peer's higher epoch leads it to
+// the new master.
 func introduce(g *fleet.InstanceGoal, in Instance) []Step {
 	master := in.Sentinel.Master
 	if g.Seed != nil {
@@ -124,9 +124,8 @@ func introduce(g *fleet.InstanceGoal, in Instance) []Step {
 	return steps
 }
 
-// Strangers: there are sentinels of the group that a running one is to be introduced
-// to as soon as they listen. In a group that serves that is one which speaks to no
-// other sentinel at all; whoever speaks to one hears of the rest.
+// Strangers reports whether a sentinel needs introducing to peers. In a serving group, this is true
+// only if it reaches no peer, since one is enough to discover the rest.
 func Strangers(g *fleet.InstanceGoal, s *Sentinel) bool {
 	if g.Seed == nil && slices.Contains(slices.Collect(maps.Values(s.Reached)), true) {
 		return false

@@ -5,19 +5,18 @@ import (
 	"strings"
 )
 
-// Lineages are the replication ids under which an instance was seen here, the
-// newest last, as one word each: Memory is compared whole.
+// Lineages lists an instance's observed replication IDs, newest last. It is a space-separated
+// string so that Memory stays comparable.
 type Lineages string
 
-// mostLineages is how many are kept. The files' own is noted again every minute,
-// so that it is among them however many failovers there were since it was written.
+// mostLineages is the number of IDs kept. The data files' ID is re-added every minute, so it
+// survives any number of failovers.
 const mostLineages = 50
 
-// List gives them one by one.
+// List returns the IDs as a slice.
 func (l Lineages) List() []string { return strings.Fields(string(l)) }
 
-// With adds ids that are not there yet. Empty ones and those of zeros alone, which
-// stand for none, are left out.
+// With returns l with new IDs appended. It ignores empty and all-zero IDs.
 func (l Lineages) With(ids ...string) Lineages {
 	list := l.List()
 	for _, id := range ids {
@@ -31,7 +30,7 @@ func (l Lineages) With(ids ...string) Lineages {
 	return Lineages(strings.Join(list, " "))
 }
 
-// Knows: the instance, or its files, were seen here under this lineage.
+// Knows reports whether the instance or its files were seen with this replication ID.
 func (m Memory) Knows(lineage string) bool {
 	return lineage != "" && (lineage == m.ReplID || slices.Contains(m.Lineages.List(), lineage))
 }

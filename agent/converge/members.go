@@ -2,9 +2,8 @@ package converge
 
 import "github.com/redfleet/redfleet/internal/fleet"
 
-// retire stops what a node that left the group still runs, and once more keeps
-// anything from starting it where it is down already: a machine that comes back
-// may have started it before its agent could read the goal.
+// retire plans stopping and disabling an instance whose node left the group, even if it is down. A
+// rebooted node may have started it before the agent read the goal.
 func retire(g *fleet.InstanceGoal, in Instance, row fleet.Transition) []Step {
 	if Retired(g, in) {
 		return nil
@@ -12,8 +11,8 @@ func retire(g *fleet.InstanceGoal, in Instance, row fleet.Transition) []Step {
 	return []Step{{Kind: Retire, Instance: g.ID, Reason: row.Reason}}
 }
 
-// Retired: the instance's node left the group, and nothing will start it. Of a group
-// that is no more the folder is free too, so that another one can be made there.
+// Retired reports whether an instance has left its group and cannot restart. For a removed group,
+// its directory must also have been released.
 func Retired(g *fleet.InstanceGoal, in Instance) bool {
 	if g.Assigned != fleet.Held || in.Problem != "" {
 		return false
@@ -21,14 +20,14 @@ func Retired(g *fleet.InstanceGoal, in Instance) bool {
 	return stopped(in) && (!g.Removed || in.Memory == Memory{} && in.Identity != g.GroupID)
 }
 
-// stopped: it is down, and nothing will start it.
+// stopped reports whether an instance is down and will stay down.
 func stopped(in Instance) bool {
 	down := in.Unit.State == fleet.UnitInactive || in.Unit.State == fleet.UnitFailed
 	return down && (in.Memory.Retired || !in.Memory.Started)
 }
 
-// release stops an instance of a group that is no more, and then gives its folder free.
-// Data in it is kept where it is, for whoever makes a group of that name again.
+// release plans stopping a removed group's instance and then freeing its directory. Data stays in
+// place for a later group of the same name.
 func release(g *fleet.InstanceGoal, in Instance) ([]Step, why) {
 	left, reason := g.Cluster != nil && g.Cluster.Left, "the group is removed"
 	if left {
@@ -44,12 +43,12 @@ func release(g *fleet.InstanceGoal, in Instance) ([]Step, why) {
 	case !stopped(in):
 		return []Step{{Kind: Retire, Instance: g.ID, Reason: reason}}, why{}
 	}
-	// The whole directory of one that left its cluster is put aside, so that no later instance finds it.
+	// After leaving a cluster, the entire directory is renamed so that no later instance finds it.
 	return []Step{{Kind: Release, Instance: g.ID, Reason: reason, HasData: !left && in.Disk.Dataset.Present && !in.Memory.EndedEmpty}}, why{}
 }
 
-// changes are the steps on a running sentinel that a change of the members or of its settings asks
-// for. Redis has none of its own: a server learns its peers from its master.
+// changes plans a running sentinel's steps after a membership or settings change. Servers need
+// none, since they learn their peers from the master.
 func changes(g *fleet.InstanceGoal, in Instance) []Step {
 	var steps []Step
 	if g.Monitor != nil && g.Monitor.Change > in.Memory.Change {
@@ -64,9 +63,8 @@ func changes(g *fleet.InstanceGoal, in Instance) []Step {
 	return steps
 }
 
-// reachedPeers are the members that the sentinel speaks to now. They are made
-// known to it again at once, so that it is without them for milliseconds and not
-// until their next hello.
+// reachedPeers returns the members that the sentinel reaches. They are reintroduced right after a
+// reset, rather than at their next hello.
 func reachedPeers(g *fleet.InstanceGoal, in Instance) []fleet.Member {
 	var out []fleet.Member
 	for _, m := range g.Sentinels {

@@ -6,20 +6,20 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Passwords is what a rotation goes by.
+// Passwords holds the facts for password rotation.
 type Passwords struct {
-	// Changed is that of the secret on the node's disk; 0 for a group that was never rotated.
+	// Changed is copied from the secret on disk, and is 0 before the first rotation.
 	Changed int
-	// Refused: the process does not take the group's password.
+	// Refused is set if the process rejects the group's password.
 	Refused bool
-	// FailsOver: the sentinel leads a failover, for which it needs its connections.
+	// FailsOver is set while the sentinel leads a failover, and so needs its connections.
 	FailsOver bool
-	// SetBack: somebody has changed its users, and the spec wants that undone.
+	// SetBack is set if manual changes to users must be reverted.
 	SetBack bool
 }
 
-// passwords brings the secret on the disk to an instance: once for each change, and once for each
-// process, which can have read its file just before a change.
+// passwords plans applying the secret on disk once per change and once per process, since a process
+// may have read its file just before a change.
 func passwords(g *fleet.InstanceGoal, in Instance, others []Step) []Step {
 	if in.Passwords.Changed == 0 || g.Assigned != fleet.Running || refuse(g, in) != "" {
 		return nil
@@ -29,7 +29,7 @@ func passwords(g *fleet.InstanceGoal, in Instance, others []Step) []Step {
 		ends := slices.ContainsFunc(others, func(s Step) bool { return s.Kind == Restart || s.Kind == EndStranded })
 		listens := answers(g.Kind, in) || in.Passwords.Refused
 		due = (due || in.Passwords.SetBack || in.Memory.PasswordsOf != in.Unit.Invocation) && listens && !ends && !in.Passwords.FailsOver
-	} else { // a sentinel starts from its own file, also without the agent
+	} else { // a sentinel can start from its file without the agent
 		due = due && len(others) == 0 && in.Unit.State != fleet.UnitActivating
 	}
 	if !due {
@@ -49,8 +49,8 @@ func invocation(in Instance) string {
 	return in.Unit.Invocation
 }
 
-// HasPasswords: the instance has those of the secret on the disk, or cannot start without getting
-// them. The file of a server that is down is the fence's to write.
+// HasPasswords reports whether an instance has the passwords on disk, or is certain to get them at
+// startup. The fence updates a stopped server's file.
 func HasPasswords(g *fleet.InstanceGoal, in Instance) bool {
 	if in.Memory.Passwords >= in.Passwords.Changed {
 		return true

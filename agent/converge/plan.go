@@ -7,9 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// StateOf derives the state of an instance from the facts. Running is the
-// guarantee that the process answers with the group's password; a process that
-// is there and does not answer yet counts as held.
+// StateOf returns an instance's state. Running guarantees that the process accepts the group's
+// password. A process that does not respond yet is Held.
 func StateOf(kind fleet.Kind, in Instance) fleet.State {
 	switch {
 	case in.Unit.State == fleet.UnitActive && answers(kind, in):
@@ -32,11 +31,13 @@ func answers(kind fleet.Kind, in Instance) bool {
 	return in.Redis != nil && !in.Redis.Loading
 }
 
-// Plan decides the next steps towards the goal. It never answers with a step
-// that stops or reconfigures a process that runs, but for the probe key, CONFIG
-// REWRITE, a change of replica-priority, AOF after a start from a snapshot, the end of
-// an instance that cannot find back by itself (EndStranded), and what an operator's change of
-// the group's members, addresses, settings, TLS or password asks for by name in the goal, and what two sites need (promise fail-static).
+// Plan returns the next steps toward the goal. It stops or reconfigures a running process only for
+// the following (promise fail-static):
+//   - the probe key, CONFIG REWRITE and replica-priority;
+//   - AOF after a start from a snapshot;
+//   - an instance that cannot recover automatically (EndStranded, EndSyncLoop);
+//   - changes that the goal requests: members, addresses, settings, TLS and passwords;
+//   - certificate renewal, drift reverts, cluster repairs and standby sites.
 func Plan(goal fleet.Goal, f Facts) Outcome {
 	out := Outcome{Reasons: map[fleet.InstanceID]string{}, Rules: map[fleet.InstanceID]string{}}
 	for i := range goal.Instances {
@@ -58,8 +59,7 @@ func Plan(goal fleet.Goal, f Facts) Outcome {
 	return out
 }
 
-// why is the reason of what was decided on one instance, with the fence's rule
-// where the fence gave it.
+// why is the reason for a decision, with the fence rule if one applied.
 type why struct{ rule, reason string }
 
 func planInstance(g *fleet.InstanceGoal, in Instance, f Facts) ([]Step, why) {
@@ -98,15 +98,15 @@ func planInstance(g *fleet.InstanceGoal, in Instance, f Facts) ([]Step, why) {
 	default:
 		steps, reason := starting(withoutOldSeed(g, in), in, f, row)
 		if in.Unit.State == fleet.UnitActivating && len(steps) > 0 && steps[0].Kind != Promote {
-			// Systemd is at it, and its boot fence decides by the same rule.
+			// systemd is starting the unit, and its boot fence applies the same rules.
 			return nil, why{reason.rule, "systemd is starting it: " + reason.reason}
 		}
 		return steps, reason
 	}
 }
 
-// withoutOldSeed takes the seed from the goal of an instance whose group served
-// before: from then on the sentinels alone decide (promise sentinel-owns-master).
+// withoutOldSeed returns g without its seed if the group has served before, since only sentinels
+// then choose the master (promise sentinel-owns-master).
 func withoutOldSeed(g *fleet.InstanceGoal, in Instance) *fleet.InstanceGoal {
 	if g.Seed == nil || !in.Memory.Served {
 		return g
@@ -116,7 +116,7 @@ func withoutOldSeed(g *fleet.InstanceGoal, in Instance) *fleet.InstanceGoal {
 	return &later
 }
 
-// refuse names what forbids any step on this instance.
+// refuse returns the reason why no step may touch the instance, or "".
 func refuse(g *fleet.InstanceGoal, in Instance) string {
 	switch {
 	case in.Problem != "":

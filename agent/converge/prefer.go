@@ -2,8 +2,8 @@ package converge
 
 import "github.com/redfleet/redfleet/internal/fleet"
 
-// prefer gives a replica the priority by which the sentinels choose it, while its goal says so, and takes
-// that back afterwards. One that must not be promoted is never preferred (hazard S19).
+// prefer plans setting a switchover target's priority, and restoring it afterwards. It never
+// prefers an ineligible replica (hazard S19).
 func prefer(g *fleet.InstanceGoal, in Instance) []Step {
 	r := in.Redis
 	if g.Preferred && !g.Drained && r.Role == fleet.RoleReplica && !r.BranchedOff && !in.Memory.RaisePriority {

@@ -9,38 +9,37 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// The steps after members of a group got new addresses. In both Master is the address that is to
-// become Follow.
+// Steps for an address change. In both, Master is the master's old address and Follow its new one.
 const (
-	// Renumber ends an instance, and writes the new addresses into its file.
+	// Renumber stops an instance and writes the new addresses to its file.
 	Renumber Kind = "renumber"
-	// Repoint has a replica that runs follow its master at the new address.
+	// Repoint points a running replica at its master's new address.
 	Repoint Kind = "repoint"
 )
 
-// RuleAddress holds an instance until its node, its goal, its files and its fellows mean the same addresses.
+// RuleAddress blocks an instance until its node, goal, files and peers agree on the addresses.
 const RuleAddress = "address"
 
-// sentinelGap is between the restarts of two sentinels in a group whose master stays where it is.
+// sentinelGap staggers sentinel restarts if the master's address is unchanged.
 const sentinelGap = 2 * time.Second
 
-// Renumbering is noted before a goal with other addresses is taken, and is there until the instance goes by them.
-// Addresses can be swapped, so it says what one address meant: a step that is done twice changes nothing more.
+// Renumbering is a pending address change, stored before the new goal is accepted. It records which
+// node an address meant, so that steps stay idempotent even if nodes swap addresses.
 type Renumbering struct {
-	// Since is when it was noted, in milliseconds.
+	// Since is when the change was recorded, in Unix milliseconds.
 	Since int64 `json:"since"`
-	// At is the address for which the instance was started.
+	// At is the address that the instance was started with.
 	At fleet.Addr `json:"at"`
-	// Master is the address that its file named as the master, and Node whose that was.
+	// Master is the master's address in the instance's file, and Node the node that had it.
 	Master fleet.Addr `json:"master,omitzero"`
 	Node   string     `json:"node,omitempty"`
 }
 
-// Due tells that there is one.
+// Due reports whether a change is pending.
 func (r Renumbering) Due() bool { return r != Renumbering{} }
 
-// Noted is what to note when the goal old is left, and the instance's file names this master. What is noted
-// already goes back to a goal before that one, and holds while the file is as it was.
+// Noted returns the record to store when the goal old is replaced and the instance's file names
+// master. A pending record from an earlier goal stays valid while the file is unchanged.
 func (r Renumbering) Noted(old *fleet.InstanceGoal, master fleet.Addr, now time.Time) Renumbering {
 	if !r.Due() {
 		r.At = old.Addr
@@ -59,14 +58,15 @@ func nodeAt(g *fleet.InstanceGoal, addr fleet.Addr) string {
 	return ""
 }
 
-// Ambiguous: the master's old address is another member's now.
+// Ambiguous reports whether another member now has the master's old address.
 func (r Renumbering) Ambiguous(g *fleet.InstanceGoal) bool {
 	now := nodeAt(g, r.Master)
 	return now != "" && now != r.Node
 }
 
-// target is where the master is that the instance's file names. An address at which the group's master
-// answers stays: the instance has learned it anew while its agent was away.
+// target returns the current address of the master named in the instance's file. It keeps an
+// address at which a master responds, which the instance must have learned while the agent was
+// down.
 func target(g *fleet.InstanceGoal, in Instance) fleet.Addr {
 	r := in.Memory.Renumbering
 	m, member := g.Server(r.Node)
@@ -76,8 +76,9 @@ func target(g *fleet.InstanceGoal, in Instance) fleet.Addr {
 	return m.Addr
 }
 
-// renumber comes before all other steps; false where there is nothing to do or to wait for. No role changes
-// by it, and a server that runs at its own address is not ended: its memory may be all that is left of the data.
+// renumber plans an address change, and reports whether that preempts all other steps. It changes
+// no role, and avoids stopping a server whose address is unchanged, because its memory may be the
+// only copy of the data.
 func renumber(g *fleet.InstanceGoal, in Instance, now time.Time) ([]Step, why, bool) {
 	r, runs := in.Memory.Renumbering, in.Unit.State == fleet.UnitActive
 	if g.Assigned != fleet.Running {
@@ -93,7 +94,7 @@ func renumber(g *fleet.InstanceGoal, in Instance, now time.Time) ([]Step, why, b
 	}
 	switch {
 	case r.At != g.Addr && runs && in.Elsewhere != "":
-		return nil, why{}, false // the goal is for another machine of this name
+		return nil, why{}, false // the goal is for another host with this node name
 	case r.At != g.Addr:
 		s.Reason = fmt.Sprintf("it is at %s now, and was at %s", g.Addr, r.At)
 	case !runs, followsOldAddress(g, in):
@@ -105,7 +106,8 @@ func renumber(g *fleet.InstanceGoal, in Instance, now time.Time) ([]Step, why, b
 	return []Step{s}, why{RuleAddress, s.Reason}, true
 }
 
-// restartsNow: a sentinel ends its failover first, and where clients have a master they keep the other sentinels.
+// restartsNow reports whether a sentinel may restart. It must finish its failover first, and
+// restarts are staggered while clients can still reach the master.
 func restartsNow(g *fleet.InstanceGoal, in Instance, s Step, now time.Time) bool {
 	if in.Sentinel != nil && in.Sentinel.FailsOver {
 		return false
@@ -115,7 +117,7 @@ func restartsNow(g *fleet.InstanceGoal, in Instance, s Step, now time.Time) bool
 	return s.Follow != s.Master || waited.Abs() >= time.Duration(place)*sentinelGap
 }
 
-// notThere says why an instance may not start at the address of its goal; empty where it may.
+// notThere returns why an instance may not start at its goal's address, or "".
 func notThere(g *fleet.InstanceGoal, in Instance) string {
 	switch {
 	case in.Elsewhere != "":

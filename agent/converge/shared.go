@@ -6,15 +6,16 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// awaitsTurn: it is the own sentinel of an adopted group, and is not to join the shared ones yet.
+// awaitsTurn reports whether an adopted group's new sentinel must wait to join the shared
+// sentinels.
 func awaitsTurn(g *fleet.InstanceGoal, in Instance) bool {
 	beside, shares := g.Beside()
 	return shares && g.Shared.Awaits(beside.Node) && !in.Memory.Started
 }
 
-// parting takes the shared sentinels out of the vote whose turn it was: the one on this node stops watching the
-// group, and the sentinels here forget the others. It goes by what they list, not by what was done, and does not ask how
-// the master is: until it is through, one is counted who gives no vote (hazard S4).
+// parting plans removing departed shared sentinels: the local one stops monitoring the group, and
+// local sentinels forget the others. It relies on their current peer lists and ignores the master's
+// health, because a listed peer that never votes still counts toward the majority (hazard S4).
 func parting(g *fleet.InstanceGoal, in Instance) (steps []Step) {
 	if g.Shared == nil || g.Assigned != fleet.Running {
 		return nil

@@ -13,17 +13,17 @@ import (
 // ForSite is a step of package site.
 const ForSite Kind = "site"
 
-// ruleSite is the fence's rule for a group that has a twin.
+// ruleSite is the fence rule for groups with two sites.
 const ruleSite = "site"
 
-// Detached: no role of the instance's counts, since its site is dormant, or was until now.
+// Detached reports whether the instance has no role, because its site is or just was dormant.
 func (in Instance) Detached() bool { return in.Site != nil && in.Site.Memory.Detached }
 
-// Asleep: it is an instance of a site that is dormant.
+// Asleep reports whether the instance's site is dormant.
 func (in Instance) Asleep() bool { return in.Site != nil && !in.Site.Memory.State.Serves() }
 
-// dismissed keeps the sentinels of a dormant site down: one whose master is a replica would promote another. Its
-// file goes with it, since it names the master of an older epoch.
+// dismissed keeps a dormant site's sentinels stopped, since they would fail over a master that is a
+// replica. Their files name the master of an older epoch, and are set aside.
 func dismissed(g *fleet.InstanceGoal, in Instance) (steps []Step, stays bool) {
 	if g.Kind != fleet.KindSentinel || !in.Detached() || in.Identity == "" {
 		return nil, false
@@ -35,7 +35,8 @@ func dismissed(g *fleet.InstanceGoal, in Instance) (steps []Step, stays bool) {
 	return nil, in.Asleep()
 }
 
-// withSite puts the steps for the sites before the others on a server that runs. While it is detached its priority is theirs.
+// withSite prepends a running server's site steps to others. While the server is detached, only
+// site steps control its priority.
 func withSite(g *fleet.InstanceGoal, in Instance, others []Step) (steps []Step, _ why) {
 	if in.Site == nil || !in.Site.Self.Answered {
 		return others, why{}
@@ -49,8 +50,9 @@ func withSite(g *fleet.InstanceGoal, in Instance, others []Step) (steps []Step, 
 	})...), why{reason: waits}
 }
 
-// fenced asks the fence, between two rules of the sites: a server that is detached starts parked, which harms nobody, and
-// none starts as the master before the other site was asked. One that is silent keeps nobody down (promise fail-static).
+// fenced applies the fence and two site rules: a detached server starts without an upstream, which
+// is always safe, and a master starts only after the other site was queried. An unresponsive site
+// blocks nothing (promise fail-static).
 func fenced(g *fleet.InstanceGoal, in Instance, c fence.Case, row fleet.Transition) fence.Decision {
 	if in.Detached() {
 		return fence.Start(ruleSite, site.Nowhere(), fmt.Sprintf("its site is %s under epoch %d: it takes no writes, and its agent finds whom it follows", in.Site.Memory.State, in.Site.Memory.Epoch))
@@ -66,7 +68,8 @@ func fenced(g *fleet.InstanceGoal, in Instance, c fence.Case, row fleet.Transiti
 	return d
 }
 
-// firstMaster is whom the sentinels of a promotion watch. One that is silent may have become the master before it fell so.
+// firstMaster returns the master that sentinels monitor during a site promotion. An unresponsive
+// server qualifies, since it may already have been promoted.
 func firstMaster(in Instance) (master fleet.Addr, starting bool) {
 	if in.Site == nil || in.Site.Memory.State != fleet.SiteStarting {
 		return fleet.Addr{}, false

@@ -10,12 +10,11 @@ import (
 	"github.com/redfleet/redfleet/internal/topology/sentinel"
 )
 
-// peerPatience is how long a first start waits for its peers to listen: Redis
-// and Sentinel try a refused connection again only after a whole second, so
-// starting some milliseconds too early costs more than waiting for them.
+// peerPatience is how long a first start waits for peers to listen. Redis and Sentinel retry a
+// refused connection only after a second, so waiting is faster than starting slightly early.
 const peerPatience = time.Second
 
-// defaultPriority is Redis's own default of replica-priority.
+// defaultPriority is Redis's default replica-priority.
 const defaultPriority = 100
 
 func startRedis(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transition) ([]Step, why) {
@@ -55,50 +54,45 @@ func beside(g *fleet.InstanceGoal, in Instance) (most Beside) {
 	return most
 }
 
-// ruleLooking: nobody starts before every node has looked at its disk since the election.
+// ruleLooking blocks first starts until every node has rechecked its disk after the election.
 const ruleLooking = "looking"
 
 func awaits(g *fleet.InstanceGoal, row fleet.Transition) bool {
 	return g.Seed != nil && g.Seed.Await != "" && row.Step == fleet.StepStart
 }
 
-// lacksData: the replica is new, lost its data, ended before what it had was on its disk,
-// never caught up, or is empty beside a server that is not, and must not be promotable before it has caught up
-// (hazard S19). One that was last seen in step with an empty group is none of
-// these.
+// lacksData reports whether a replica must catch up before it is promotable (hazard S19): it is
+// new, lost data, exited with unsaved data, never caught up, or is empty while a peer is not. It is
+// false for a replica last seen in sync with an empty group.
 func lacksData(g *fleet.InstanceGoal, in Instance) bool {
 	beside := slices.ContainsFunc(in.Servers, func(s fence.ServerView) bool { return s.Answered && (s.Keys > 0 || s.Loading) })
 	lost := !in.Disk.Dataset.Present && (hadData(g, in) || !in.Memory.Started || beside)
 	return in.Memory.RaisePriority || lost || in.Disk.Behind
 }
 
-// hadData: the instance held data when it ran, or its group was written to while it
-// formed, which a disk that is lost takes from the memory.
+// hadData reports whether the instance had data, or clients wrote during bootstrap. The goal
+// records the latter, so it survives a lost disk.
 func hadData(g *fleet.InstanceGoal, in Instance) bool { return in.Memory.HadData || written(g) }
 
-// unseen: it was started, and nobody has seen it answer since: its agent stood still, or
-// ended with its machine. Clients may have written to it meanwhile, and this node's goal
-// may be older than the news of that (no-empty-master). Where it
-// kept its files they say what it held; where it has none it waits for the others' word.
+// unseen reports whether the instance was started but never observed, because the agent froze or
+// the node failed. It may have taken writes that the goal does not show yet, so without its files
+// it must wait for its peers (no-empty-master).
 func unseen(in Instance) bool { return in.Memory.Started && in.Memory.ReplID == "" }
 
-// written: the group forms, and clients wrote to it already.
+// written reports whether clients have written to a forming group.
 func written(g *fleet.InstanceGoal) bool { return g.Seed != nil && g.Seed.Written }
 
-// aloneFor is how much longer than the instance has been down most sentinels must
-// have run to show that the group lived on without it. After a loss of power
-// everywhere they come up within that time of each other.
+// aloneFor is how far most sentinels' uptime must exceed an instance's downtime to show that the
+// group ran without it. After a total power loss, nodes return within this time of each other.
 const aloneFor = time.Minute
 
-// leftBehind: the replica holds data, and the group took writes without it, so
-// that it would lose them as the next master: its master answers and holds data,
-// or another server that answers has gone further or was promoted, of which its sentinel
-// may not have told the others yet, or a sentinel heard its master
-// after it, or most sentinels have run all the time. Sentinel itself takes a replica that
-// has never had a link since its start for a good one, however old its data is
-// (hazard S19; seen on Redis 7.0.15: 500 of 501 acknowledged writes lost). After a
-// loss of power everywhere nobody was left behind, and any replica may have to
-// take over.
+// leftBehind reports whether the group may have accepted writes that this replica lacks: the master
+// responds and has data, another server is ahead or was promoted (possibly unannounced), a sentinel
+// saw the master outlive the replica, or most sentinels ran throughout.
+//
+// Sentinel promotes a replica that has had no link since startup, however stale (hazard S19; on
+// Redis 7.0.15 this lost 500 of 501 acknowledged writes). After a total power loss, no replica is
+// behind and any may have to take over.
 func leftBehind(g *fleet.InstanceGoal, in Instance, c fence.Case, master fleet.Addr) bool {
 	if slices.ContainsFunc(in.Servers, func(s fence.ServerView) bool {
 		return s.Addr == master && s.Answered && (s.Keys > 0 || s.Loading)
@@ -120,38 +114,33 @@ func leftBehind(g *fleet.InstanceGoal, in Instance, c fence.Case, master fleet.A
 	return in.Disk.Dataset.Present && ran >= fleet.Majority(len(in.Sentinels))
 }
 
-// heardMargin is half a sentinel's ping period: so much later it can have heard the one
-// than the other of two servers that ended at one moment. More proves it better, and
-// tells less of those that ended a second or two after each other; in doubt the group
-// waits for its last master.
+// heardMargin is half a sentinel's ping period, the skew allowed between two servers that failed
+// together. A larger margin would miss failures a second or two apart. If in doubt, the group waits
+// for its last master.
 const heardMargin = 500 * time.Millisecond
 
-// outlived: a sentinel that had run meanwhile heard the master when this instance had
-// ended. No clock of this machine says when that was, after a loss of power; one
-// sentinel is enough, since in a group of two there is no majority that has not been
-// down.
+// outlived reports whether a sentinel heard from the master after this instance stopped, which no
+// local clock can show after a power loss. One sentinel suffices, because no majority stays up in a
+// group of two.
 func outlived(c fence.Case, master fleet.Addr) bool {
 	return slices.ContainsFunc(c.Sentinels, func(v fence.SentinelView) bool {
 		return v.Answered && v.Names == master && v.SelfSilence > v.Silence+heardMargin
 	})
 }
 
-// spared: the machine may have lost its power, and with it the last second, while another
-// replica lives that has data and can be promoted. Sentinel does not tell the two apart: after
-// a start both say the offset 0 until they have a link. It does not
-// promote one whose link has been down for ten times down-after; half of that leaves time
-// for the failover.
+// spared reports whether this host rebooted, possibly losing its last second of writes, while
+// another promotable replica has data. Sentinel cannot rank them, since restarted replicas report
+// offset 0 until linked. It rejects a link that is down for ten times down-after, so a limit of
+// five leaves time for the failover.
 func spared(c fence.Case, master fleet.Addr) bool {
 	return c.Self.Rebooted && slices.ContainsFunc(c.Servers, func(s fence.ServerView) bool {
 		return s.Answered && s.Role == fleet.RoleReplica && s.Master == master && s.Keys > 0 && s.Priority > 0 && s.LinkDownFor < 5*c.DownAfter
 	})
 }
 
-// besideNone: nobody in the group held data when its initial master was elected nor
-// showed any since, and that one is still the master to follow. One that the sentinels
-// have promoted since may have taken writes (hazard S19). What the coordinator has heard of
-// writes can be lost with Consul's state, so the servers count too, and what this one saw
-// when it last started.
+// besideNone reports whether the group has been empty since its election and still has its initial
+// master. A later master may have taken writes (hazard S19). Consul can lose the record of writes,
+// so the peers' keys and the result of the last start count too.
 func besideNone(g *fleet.InstanceGoal, in Instance, master fleet.Addr) bool {
 	return g.Seed != nil && g.Seed.Fresh && !hadData(g, in) && !in.Memory.RaisePriority && master == g.Seed.Master &&
 		!slices.ContainsFunc(in.Servers, func(s fence.ServerView) bool { return s.Answered && s.Keys > 0 && !s.OnlyProbe })
@@ -187,9 +176,8 @@ func fenceCase(g *fleet.InstanceGoal, in Instance, now time.Time) fence.Case {
 	return c
 }
 
-// startSentinel: a sentinel that ran before starts from its own file at once
-// (promise sentinel-state-kept); a new one, or one that lost its folder, needs to
-// know the master.
+// startSentinel plans a sentinel's start. A sentinel with a file starts from it immediately
+// (promise sentinel-state-kept). Any other must first learn the master.
 func startSentinel(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transition) ([]Step, why) {
 	if awaits(g, row) {
 		return nil, why{ruleLooking, g.Seed.Await}
@@ -215,7 +203,7 @@ func startSentinel(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transi
 		return []Step{s}, why{reason: row.Reason}
 	}
 	c := fenceCase(g, in, f.Now)
-	c.Self.Addr = fleet.Addr{} // a sentinel can follow whatever master is named
+	c.Self.Addr = fleet.Addr{} // a sentinel can monitor any master
 	d := fence.First(topology.Of(g.Topology), c)
 	if !d.Start {
 		d = joins(g, c, d)

@@ -7,22 +7,20 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Replicates: the instance is a replica of a group that serves under Sentinel. Only
-// then the others are asked whether it is Stranded.
+// Replicates reports whether the instance is a replica in a serving Sentinel group, the
+// precondition for checking Stranded.
 func Replicates(g *fleet.InstanceGoal, r *Redis) bool {
 	return g.Assigned == fleet.Running && g.Seed == nil && g.Monitor != nil && r.Role == fleet.RoleReplica && !r.Loading
 }
 
-// Stranded: a replica follows somebody who is not the master, and no sentinel will
-// ever put that right (hazard S1). Sentinels learn of a replica from its master
-// alone: one whose master was replaced before any of them asked it for its replicas
-// is unknown to all. Where that master comes back, as a replica, this one follows it
-// again, is in step, and stays unknown.
+// Stranded reports whether a replica has the wrong master and no sentinel will correct it (hazard
+// S1). Sentinels discover replicas only through the master, so they miss a replica whose master was
+// replaced before they polled it. If that master returns as a replica, the chained replica syncs
+// but stays unknown.
 //
-// That is so where most sentinels name one other master, nobody who answered lists
-// the replica, fails over or is in TILT, and that master answers as one. What the
-// replica holds must not go where it may be the only copy: the master holds data, or
-// the replica none (promise data-wins), and its disk takes what it has (hazard D2).
+// A majority must name another responding master, and no responding sentinel may list the replica,
+// be failing over or be in TILT. To protect a sole copy, the master must have data or the replica
+// none (promise data-wins), and the replica's disk must be writable (hazard D2).
 func Stranded(g *fleet.InstanceGoal, in Instance) bool {
 	votes := map[fleet.Addr]int{}
 	for _, v := range in.Sentinels {
@@ -41,10 +39,9 @@ func Stranded(g *fleet.InstanceGoal, in Instance) bool {
 	})
 }
 
-// endStranded ends a replica that was seen stranded for long. It is down then, and the
-// next look starts it as the fence says: a replica of the master that the sentinels
-// name, which tells them of it. redfleet sends no REPLICAOF, so that every role is
-// written in one place (promise sentinel-owns-master).
+// endStranded plans stopping a stranded replica. The fence then restarts it under the current
+// master, where the sentinels discover it. REPLICAOF is avoided so that roles are written in one
+// place (promise sentinel-owns-master).
 func endStranded(g *fleet.InstanceGoal, r *Redis) []Step {
 	if !r.Stranded {
 		return nil
@@ -53,10 +50,9 @@ func endStranded(g *fleet.InstanceGoal, r *Redis) []Step {
 		", which is not the master, and no sentinel knows of it (S1): it is started anew as the sentinels say"}}
 }
 
-// endWaiting ends a sentinel that waits for a server which it promoted and which went down
-// before its failover was over. It would wait for ever, and its peers lack its vote for the
-// next failover (hazard S22). Its file names the promoted server since the promotion, so
-// that started anew it agrees with them.
+// endWaiting plans restarting a sentinel whose promoted server went down during the failover. It
+// would wait forever and withhold its vote from the next failover (hazard S22). Its file already
+// names that server, so it agrees with its peers after the restart.
 func endWaiting(g *fleet.InstanceGoal, s *Sentinel) []Step {
 	if s.WaitsFor == (fleet.Addr{}) {
 		return nil

@@ -2,36 +2,36 @@ package converge
 
 import "github.com/redfleet/redfleet/internal/fleet"
 
-// The steps that bring a running server to its goal's stage between clear and TLS. A sentinel gets there by a Restart.
+// Steps that move a running server to the goal's TLS stage. Sentinels use Restart instead.
 const (
-	// SetTLS changes its listeners. Open connections stay.
+	// SetTLS changes the listeners, and keeps open connections.
 	SetTLS Kind = "set-tls"
-	// EndClear ends the connections that its port took while it spoke clear.
+	// EndClear closes the remaining plaintext connections.
 	EndClear Kind = "end-clear"
 )
 
-// TLS is how a running instance stands to its goal's stage.
+// TLS compares a running instance with the goal's TLS stage.
 type TLS struct {
-	// Differs: it does not listen as the goal says.
+	// Differs is set if the listeners do not match the goal.
 	Differs bool
-	// Switches: its own port has to change between clear and TLS for that.
+	// Switches is set if the main port must change protocol.
 	Switches bool
-	// MasterBehind: its master answers, and has not made that change.
+	// MasterBehind is set if the master responds and has not switched yet.
 	MasterBehind bool
-	// Clients are some hosts with a client in clear; looked for at the stage ready.
+	// Clients lists some hosts with plaintext clients, at the ready stage only.
 	Clients []string
 }
 
-// Clear tells which connections to a server's own port are clear, since the engine does not: those with an id
-// above After, and up to Upto once the port speaks TLS.
+// Clear identifies the plaintext connections on a server's main port, which the engine does not
+// report. Their client IDs are above After and, once the port uses TLS, at most Upto.
 type Clear struct {
-	// Of is the process that this holds for.
+	// Of is the invocation that the range applies to.
 	Of    string `json:"of"`
 	After int64  `json:"after,omitempty"`
 	Upto  int64  `json:"upto,omitempty"`
 }
 
-// For is what holds for a process.
+// For returns c if it applies to invocation, and otherwise a new range.
 func (c Clear) For(invocation string) Clear {
 	if c.Of != invocation {
 		return Clear{Of: invocation}
@@ -39,11 +39,12 @@ func (c Clear) For(invocation string) Clear {
 	return c
 }
 
-// Has tells whether a connection is among them.
+// Has reports whether a client ID is in the range.
 func (c Clear) Has(id int64) bool { return id > c.After && (c.Upto == 0 || id <= c.Upto) }
 
-// tls gives the next step towards the goal's stage. The master switches first. While its agent is away the others
-// stay as they are, since sentinels that could not reach it would fail over beside it. One that is down is waited for by nobody.
+// tls plans the next step toward the goal's TLS stage. The master switches first, and the others
+// wait even if its agent is offline, because sentinels that cannot reach it would fail over. They
+// do not wait for a master that is down.
 func tls(g *fleet.InstanceGoal, in Instance) []Step {
 	s := Step{Kind: SetTLS, Instance: g.ID, Invocation: in.Unit.Invocation, Switches: in.TLS.Switches, Reason: "the group's TLS is at the stage " + string(g.TLS.Stage)}
 	switch {
@@ -57,7 +58,7 @@ func tls(g *fleet.InstanceGoal, in Instance) []Step {
 	return []Step{s}
 }
 
-// AtStage: nothing is left to do for it on an instance that answers.
+// AtStage reports whether a responding instance has completed the goal's TLS stage.
 func AtStage(g *fleet.InstanceGoal, in Instance) bool {
 	return !in.TLS.Differs && (g.TLS.Stage != fleet.TLSOn || in.Memory.Clear.For(in.Unit.Invocation).Upto == 0)
 }

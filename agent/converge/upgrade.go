@@ -6,29 +6,31 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// upgrade adds to an instance's steps those of an upgrade. Nothing is ended before it is known that the engine is there.
+// upgrade adds engine upgrade steps. Restarts wait until the engine is known to be installed.
 func upgrade(g *fleet.InstanceGoal, in Instance, steps []Step) []Step {
 	if refuse(g, in) != "" || !in.Memory.Started || g.Assigned != fleet.Running {
 		return steps
 	}
 	if g.Upgrade > in.Memory.Upgraded {
-		// In whatever state it is: systemd starts one that ends by itself, with the program that its unit names.
+		// Do this in any state, since systemd restarts an exited instance with the unit's binary.
 		set := Step{Kind: SetEngine, Instance: g.ID, Reason: "its next start is to be one of " + g.EngineSpec().String()}
 		return slices.DeleteFunc(append([]Step{set}, steps...), func(s Step) bool { return s.Kind == Restart })
 	}
-	// A sentinel that systemd keeps starting is stopped, so that the agent starts it, with a file that the engine takes.
+	// Stop a crash-looping sentinel too, so that the agent restarts it with a compatible file.
 	if g.Kind == fleet.KindSentinel && g.Restart > in.Memory.Restarted && (in.Unit.State == fleet.UnitActivating || spare(g, in.Sentinel)) {
 		return []Step{{Kind: Restart, Instance: g.ID, Reason: "its turn in an upgrade has come"}}
 	}
 	return steps
 }
 
-// spare: a sentinel is not needed now. A goal can come late, so that is decided here too (promise one-at-a-time).
+// spare reports whether the group can spare a sentinel now. Goals can arrive late, so the agent
+// checks this too (promise one-at-a-time).
 func spare(g *fleet.InstanceGoal, s *Sentinel) bool {
 	return s != nil && !s.Replaces && !slices.ContainsFunc(g.Sentinels, func(m fleet.Member) bool { return m.Addr != g.Addr && !s.Reached[m.ID] })
 }
 
-// NextStart is the goal's Restart that a start now stands for: no new one, while its unit names the program from before.
+// NextStart returns the Memory.Restarted value to record for a start. It does not advance while the
+// unit still runs the old engine.
 func NextStart(g *fleet.InstanceGoal, m Memory) int {
 	if g.Upgrade > m.Upgraded && m.Started {
 		return m.Restarted

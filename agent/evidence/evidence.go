@@ -1,10 +1,9 @@
-// Package evidence decides whether the agent beside a master whose process ended
-// asks a sentinel for a failover at once, instead of leaving it to the sentinels'
-// own detection, which waits for down-after (docs/internals/failover.md, "Failover on evidence").
+// Package evidence decides whether an agent whose master has exited may request a failover without
+// waiting for down-after (docs/internals/failover.md, "Failover on evidence"). It performs no I/O.
 //
-// SENTINEL FAILOVER needs no vote (hazard S18), and an old master that comes back
-// meanwhile is a second one (S20). So the answer is no wherever anything is missing:
-// Sentinel's own detection then does what it always did. The decision is pure.
+// SENTINEL FAILOVER needs no vote (hazard S18), and a restart of the old master could produce two
+// masters (S20). Unless every condition is met, the failover is therefore left to Sentinel's normal
+// detection.
 package evidence
 
 import (
@@ -18,61 +17,59 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// leastLeft is what must be left, at least, of each sentinel's down-after: the
-// request, the promotion and the hello that tells of it take less.
+// leastLeft is how much of down-after must remain on each sentinel, enough for the request, the
+// promotion and the hello.
 const leastLeft = 1500 * time.Millisecond
 
-// infoPeriod is the age from which a sentinel asks a replica for its INFO anew while
-// its own failover is under way: when it begins one, a step of its own (50 to 100 ms)
-// before it chooses (sentinel.c, sentinelSendPeriodicCommands and
+// infoPeriod is the age at which a sentinel refreshes a replica's INFO during its own failover. It
+// does so one tick (50 to 100 ms) before choosing (sentinel.c, sentinelSendPeriodicCommands and
 // sentinelFailoverStateMachine; script "a failover that chooses by new offsets").
 const infoPeriod = time.Second
 
-// Patience is how long after the end of the process was seen the request may still
-// be sent: a quarter of down-after, between 1 and 5 s.
+// Patience returns how long after the observed exit a request may be sent: a quarter of down-after,
+// between 1 and 5 s.
 func Patience(m fleet.Monitor) time.Duration {
 	return min(max(m.DownAfter.Std()/4, time.Second), 5*time.Second)
 }
 
-// Verdict is what to do now.
+// Verdict is the agent's next action.
 type Verdict int
 
 // The verdicts.
 const (
-	// Leave it to the sentinels' own detection, for good.
+	// Leave defers to Sentinel's detection, and is final.
 	Leave Verdict = iota
-	// Wait a moment and look again: what is missing may come.
+	// Wait polls again, because the conditions may yet be met.
 	Wait
-	// Ask the sentinel that Decision names.
+	// Ask requests a failover from Decision.Sentinel.
 	Ask
 )
 
-// Last is how the server was last seen running, which was as the master.
+// Last is the master's last observed state.
 type Last struct {
 	ReplID string
 	Offset int64
-	// Replicas are those that were in sync with it.
+	// Replicas lists the replicas that were in sync.
 	Replicas []fleet.Addr
 }
 
-// Case is all that a decision rests on.
+// Case is the input to Decide.
 type Case struct {
-	// Node and Self are the machine and the server that died.
+	// Node and Self identify the failed master.
 	Node string
 	Self fleet.Addr
-	// SinceEnd is how long ago the end of its process was seen, or that it is ending. Whether it
-	// crashed or was ended in good order is all the same: the fence holds it until another one is
-	// master.
+	// SinceEnd is the time since the exit or shutdown was observed. Crashes and clean exits are
+	// treated alike, because the fence holds the server until a failover.
 	SinceEnd time.Duration
 	Last     Last
-	// Monitor is how the sentinels watch the group.
+	// Monitor holds the group's Sentinel settings.
 	Monitor fleet.Monitor
-	// Listening: somebody listens on the server's port, but for a process that is ending.
+	// Listening is set if the server's port is open, other than during its shutdown.
 	Listening bool
-	// Claimed is the sentinel that the claim names: another one is not asked any more.
+	// Claimed, if set, restricts the choice to the sentinel named in the claim.
 	Claimed string
-	// Sentinels has one view for each sentinel of the group, Servers one for each
-	// other server, all asked after the process ended.
+	// Sentinels and Servers have one view per sentinel and per other server, all taken after the
+	// exit.
 	Sentinels []fence.SentinelView
 	Servers   []fence.ServerView
 }
@@ -80,15 +77,14 @@ type Case struct {
 // Decision is a verdict with its reason.
 type Decision struct {
 	Verdict Verdict
-	// Sentinel is the node whose sentinel to ask.
+	// Sentinel is the node of the chosen sentinel.
 	Sentinel string
 	Rule     string
 	Reason   string
 }
 
-// Decide gives the decision. It never says Ask where two sentinels could come to
-// promote two replicas, or where the sentinel would choose by what a replica had
-// before the crash.
+// Decide evaluates c. It never returns Ask if two sentinels could promote different replicas, or if
+// the sentinel would choose by offsets from before the crash.
 func Decide(c Case) Decision {
 	if d, over := standing(c); over {
 		return d
@@ -116,7 +112,7 @@ func Decide(c Case) Decision {
 	return c.wait("no-sentinel", "%s", strings.Join(unable, ", "))
 }
 
-// standing judges what does not depend on any answer.
+// standing checks the conditions that need no peer's response.
 func standing(c Case) (Decision, bool) {
 	need := fleet.Majority(len(c.Sentinels))
 	switch {
@@ -134,8 +130,8 @@ func standing(c Case) (Decision, bool) {
 	return Decision{}, false
 }
 
-// sentinels judges what the sentinels say of the master. One that names another, is
-// failing over or counts the master as down ends it: Sentinel is at it itself.
+// sentinels checks the sentinels' views of the master. It returns Leave if any names another
+// master, is failing over, or considers the master down.
 func sentinels(c Case) (Decision, bool) {
 	votes, epoch, answered := 0, uint64(0), false
 	for _, v := range c.Sentinels {
@@ -159,8 +155,8 @@ func sentinels(c Case) (Decision, bool) {
 	return Decision{}, false
 }
 
-// replicas finds the servers that are in sync: they were when the master was last
-// seen, and have at least what it had then.
+// replicas returns the replicas that were in sync with the master and have reached its last
+// observed offset.
 func replicas(c Case) (synced []fence.ServerView, d Decision, over bool) {
 	for _, s := range c.Servers {
 		switch {
@@ -181,9 +177,8 @@ func inSync(c Case, s fence.ServerView) bool {
 		s.ReplID == c.Last.ReplID && s.Offset >= c.Last.Offset && slices.Contains(c.Last.Replicas, s.Addr)
 }
 
-// lacks says why the sentinel is not asked, and nothing where it can do it: it reaches
-// a majority itself, has not stalled, and takes a replica that has all that the others
-// have.
+// lacks returns why a sentinel is unsuitable, or "" if it reaches a majority, is not in TILT, and
+// will choose a replica with the highest offset.
 func lacks(c Case, v fence.SentinelView, synced []fence.ServerView) string {
 	need := fleet.Majority(len(c.Sentinels))
 	switch {
@@ -207,10 +202,9 @@ func lacks(c Case, v fence.SentinelView, synced []fence.ServerView) string {
 	return misled(v, could, synced)
 }
 
-// misled says how the sentinel could come to choose a replica that lacks what another
-// one has, as where the master was killed between its writes to them. It goes by the
-// priority first, then by the offset in the last INFO, which it asks for anew unless
-// that one is fresh.
+// misled returns why a sentinel might choose a lagging replica, or "". Offsets differ if the master
+// died between writes to its replicas. Sentinel ranks by priority and then by the offset in the
+// last INFO, which it does not refresh if recent.
 func misled(v fence.SentinelView, could, synced []fence.ServerView) string {
 	most := func(list []fence.ServerView) fence.ServerView {
 		return slices.MaxFunc(list, func(a, b fence.ServerView) int { return cmp.Compare(a.Offset, b.Offset) })
@@ -232,7 +226,7 @@ func misled(v fence.SentinelView, could, synced []fence.ServerView) string {
 	return ""
 }
 
-// unsynced says why a replica is not among the synced.
+// unsynced returns why a replica does not count as in sync.
 func unsynced(c Case, a fleet.Addr) string {
 	i := slices.IndexFunc(c.Servers, func(s fence.ServerView) bool { return s.Addr == a })
 	switch {
@@ -246,10 +240,10 @@ func unsynced(c Case, a fleet.Addr) string {
 	return "which has less than the master had when that was last seen, or is not its replica any more"
 }
 
-// preferOthers puts the sentinel of the master's own machine last: whatever ended
-// the server may end that one too. Of the others the last one comes first, since the one
-// that is asked names the new master last, and most clients ask the first of their list.
-// Once there is a claim the one that it names is left.
+// preferOthers returns the candidate sentinels in order of preference. The local one is last, since
+// it may fail along with the master. The others are reversed, because most clients query the first
+// sentinel, and the chosen one is the last to name the new master. With a claim, only its sentinel
+// remains.
 func preferOthers(c Case) []fence.SentinelView {
 	views := slices.Clone(c.Sentinels)
 	slices.Reverse(views)
@@ -268,7 +262,7 @@ func preferOthers(c Case) []fence.SentinelView {
 	return views
 }
 
-// wait is Wait, and Leave once the time is over.
+// wait returns Wait, or Leave once Patience has elapsed.
 func (c Case) wait(rule, format string, args ...any) Decision {
 	d := leave(rule, format, args...)
 	if c.SinceEnd <= Patience(c.Monitor) {

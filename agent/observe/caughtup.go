@@ -13,14 +13,12 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// caughtUpWithin is how many bytes a replica may be behind its master to count as
-// one that could take over. What a busy master writes between the two looks is a
-// small part of it.
+// caughtUpWithin is the lag in bytes at which a replica becomes promotable. It far exceeds what a
+// busy master writes between the two queries.
 const caughtUpWithin = 1 << 20
 
-// caughtUp asks the master of a replica whose link is up: it must answer as a
-// master, of the replica's own lineage, and be no further than caughtUpWithin
-// (hazard S19). A replica of a replica does not count.
+// caughtUp reports whether a connected replica has its master's replication ID and is within
+// caughtUpWithin of its offset (hazard S19). It is false for a chained replica.
 func (w *watched) caughtUp(ctx context.Context, replica redis.Info) bool {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
@@ -31,9 +29,9 @@ func (w *watched) caughtUp(ctx context.Context, replica redis.Info) bool {
 		master.Offset-replica.Offset <= caughtUpWithin
 }
 
-// lacksKeys: a replica stands where its master does and holds less than half of what that has. Somebody
-// wrote to it, as with FLUSHALL, which no offset tells. Its master is asked once a minute, and at once
-// where most keys went since the last look.
+// lacksKeys reports whether a replica is at its master's offset with less than half its keys, as
+// after a direct FLUSHALL. It queries the master once a minute, or immediately if most keys have
+// just disappeared.
 func (o *Observer) lacksKeys(ctx context.Context, w *watched, info *redis.Info) bool {
 	fell := 2*info.Keys < w.keys
 	w.keys = info.Keys
@@ -57,20 +55,19 @@ func (o *Observer) lacksKeys(ctx context.Context, w *watched, info *redis.Info) 
 		w.lacksKeys = false
 		return false
 	}
-	after, err := w.server.Observe(ctx) // while clients write no two looks have one offset
+	after, err := w.server.Observe(ctx) // bracket the master's offset, which moves under load
 	w.lacksKeys = w.lacksKeys || err == nil && master.Role == fleet.RoleMaster && master.ReplID == info.ReplID && after.ReplID == info.ReplID &&
 		info.Offset <= master.Offset && master.Offset <= after.Offset && 2*after.Keys < master.Keys
-	if !w.lacksKeys { // it was behind just then, if only by a sentinel's hello: the next look asks again
+	if !w.lacksKeys { // the replica lagged, if only by a hello: retry at the next poll
 		w.keysAt = time.Time{}
 	}
 	return w.lacksKeys
 }
 
-// askForBranches is how often a replica that waits for its first sync asks the others: each that
-// is silent costs askTimeout.
+// askForBranches is the interval between divergence checks. An unresponsive peer costs askTimeout.
 const askForBranches = 3 * time.Second
 
-// branchedOff asks the others of a replica that has had no link yet since it became one.
+// branchedOff evaluates converge.BranchedOff for a replica awaiting its first sync.
 func (o *Observer) branchedOff(ctx context.Context, g fleet.InstanceGoal, w *watched, info redis.Info) bool {
 	waits := info.Role == fleet.RoleReplica && !info.Loading && (info.SyncInProgress || info.LinkDownFor < 0)
 	if !waits || info.ReplicaPriority == 0 || g.Seed != nil || g.Monitor == nil || o.Now().Sub(w.branchesAt) < askForBranches {
@@ -80,7 +77,8 @@ func (o *Observer) branchedOff(ctx context.Context, g fleet.InstanceGoal, w *wat
 	return converge.BranchedOff(serverView(g.Addr, info), askServers(ctx, w.via, g, w.password.Reveal()))
 }
 
-// cutOff: a replica gets no link to a master that answers, as one whose engine cannot read that master's data.
+// cutOff reports whether a replica's link is down although its master responds, as when its engine
+// cannot read the master's data.
 func (o *Observer) cutOff(ctx context.Context, g fleet.InstanceGoal, w *watched, info redis.Info) bool {
 	if info.Role != fleet.RoleReplica || info.LinkUp {
 		return false
@@ -90,9 +88,8 @@ func (o *Observer) cutOff(ctx context.Context, g fleet.InstanceGoal, w *watched,
 	})
 }
 
-// fileLineage is the lineage that the data files of a running instance tell, also those without a
-// key: what is written to them later has no other head. Empty where they tell none. They are the
-// instance's own, since it runs there.
+// fileLineage returns the replication ID in a running server's data files, or "". Files without
+// keys count too, because later appends keep the same header.
 func (o *Observer) fileLineage(g fleet.InstanceGoal) string {
 	files, err := rdb.Inspect(apply.Dir(o.DataDir, g.ID), rdb.DefaultNames())
 	if err != nil {

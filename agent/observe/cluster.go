@@ -19,20 +19,21 @@ import (
 	"github.com/redfleet/redfleet/internal/topology/cluster"
 )
 
-// meetEvery is between two looks for instances that the own one does not know.
+// meetEvery is the poll interval for members that the local instance does not know.
 const meetEvery = 200 * time.Millisecond
 
-// terms is what the agent has seen of the roles of a cluster's instance. It outlasts the process.
+// terms tracks a cluster instance's role changes across its restarts.
 type terms struct {
 	role fleet.Role
-	// won is when the process with this invocation was promoted, lost when the instance gave the role up.
+	// won is when invocation was promoted, and lost when the instance was demoted.
 	won, lost  time.Time
 	invocation string
-	// asked is when a replica was last asked to take over from it, met when strangers were last looked for.
+	// asked is the time of the last promotion request, and met of the last poll for unknown
+	// members.
 	asked, met time.Time
 }
 
-// recall goes on from what an earlier run of the agent saw. For how long that held is not known, so it begins anew.
+// recall restores t after an agent restart. The original times are unknown, so it uses now.
 func (t *terms) recall(was converge.Seat, invocation string, now time.Time) {
 	switch {
 	case t.role != "":
@@ -60,7 +61,7 @@ func (t *terms) see(role fleet.Role, invocation string, now time.Time) {
 	t.role = role
 }
 
-// cluster adds what a running instance says of its cluster. One that loads says nothing.
+// cluster adds a running instance's cluster state to s, unless the instance is loading.
 func (o *Observer) cluster(ctx context.Context, g fleet.InstanceGoal, w *watched, s *Seen) error {
 	if g.Cluster == nil || s.Info.Loading {
 		return nil
@@ -89,18 +90,18 @@ func (o *Observer) cluster(ctx context.Context, g fleet.InstanceGoal, w *watched
 	return nil
 }
 
-// clusterDown gathers what the fence needs of an instance of a cluster, beside the other servers of its shard.
+// clusterDown gathers the fence's facts for a stopped cluster instance.
 func (o *Observer) clusterDown(ctx context.Context, g fleet.InstanceGoal, w *watched, s *Seen) {
 	dir := apply.Dir(o.DataDir, g.ID)
 	was := s.Facts.Memory.Seat
 	c := &fence.Cluster{Goal: g.Cluster, Own: was.View(g.Cluster.ID), Unwritten: o.Now().Sub(s.Facts.Disk.Dataset.Newest),
-		Promoted: was.Stood || was.Follows != ""} // the latter, where it ended before it was seen as a master
+		Promoted: was.Stood || was.Follows != ""} // a replica may have exited before its promotion was seen
 	text, err := safefile.Read(filepath.Join(dir, nodesconf.File))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) && s.Facts.Problem == "" {
 		s.Facts.Problem = err.Error()
 	}
 	switch file, err := nodesconf.ParseFile(string(text)); {
-	case err != nil: // it is lost or damaged, and made anew
+	case err != nil: // a missing or damaged file is rebuilt
 	case file.Myself == g.Cluster.ID:
 		c.Own, c.FromFile = file, true
 	case cluster.Foreign(g.Cluster, file):
@@ -115,7 +116,7 @@ func (o *Observer) clusterDown(ctx context.Context, g fleet.InstanceGoal, w *wat
 		BusOwner: o.portOwner(ctx, fleet.Addr{Host: g.Addr.Host, Port: g.Addr.Port + fleet.BusOffset}, dir)}
 }
 
-// askSeats gives the views of those that answer, under the ids of their seats.
+// askSeats returns the views of the members that respond with their expected node ID.
 func askSeats(ctx context.Context, via redis.Network, seats []fleet.Seat, password string) []nodesconf.View {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
@@ -134,7 +135,7 @@ func askSeats(ctx context.Context, via redis.Network, seats []fleet.Seat, passwo
 	return slices.DeleteFunc(views, func(v nodesconf.View) bool { return v.Myself == "" })
 }
 
-// AskedHeir notes that a replica was asked to take over from an instance.
+// AskedHeir records a request for a replica to take over from an instance.
 func (o *Observer) AskedHeir(id fleet.InstanceID) {
 	if w := o.watched[id]; w != nil {
 		w.terms.asked = o.Now()

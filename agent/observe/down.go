@@ -23,13 +23,13 @@ import (
 )
 
 const (
-	// askTimeout bounds one question to a peer while an instance is down.
+	// askTimeout bounds a query to a peer.
 	askTimeout = 400 * time.Millisecond
-	// dialTimeout bounds a look whether a peer listens yet.
+	// dialTimeout bounds a check for a listener.
 	dialTimeout = 100 * time.Millisecond
 )
 
-// down gathers what the decision needs about an instance that does not run.
+// down gathers the facts about a stopped instance.
 func (o *Observer) down(ctx context.Context, g fleet.InstanceGoal, w *watched, s Seen) Seen {
 	w.close()
 	if w.downSince.IsZero() {
@@ -40,10 +40,10 @@ func (o *Observer) down(ctx context.Context, g fleet.InstanceGoal, w *watched, s
 	}
 	s.Facts.DownSince, s.Facts.Asked = w.downSince, o.Now()
 	if g.Removed {
-		s.Facts.Disk, _ = o.disk(g, s.Facts.Memory) // whether its folder is to be kept
+		s.Facts.Disk, _ = o.disk(g, s.Facts.Memory) // decides whether its directory stays in place
 	}
 	if g.Assigned != fleet.Running {
-		return s // it is to stay down, whatever the others say
+		return s // it stays down regardless of its peers
 	}
 	disk, err := o.disk(g, s.Facts.Memory)
 	if err != nil && s.Facts.Problem == "" {
@@ -65,14 +65,14 @@ func (o *Observer) down(ctx context.Context, g fleet.InstanceGoal, w *watched, s
 		return s
 	}
 	if g.Kind == fleet.KindSentinel && s.Facts.Memory.Started && !s.Facts.Disk.NoRole {
-		return s // a sentinel never waits for anybody (docs/internals/failover.md, boot fence)
+		return s // a sentinel with a file never waits (docs/internals/failover.md)
 	}
 	s.Facts.Sentinels, s.Facts.Servers = o.Group(ctx, g, w.password)
 	w.chosen(s.Facts.Sentinels)
 	return s
 }
 
-// chosen: a sentinel that has chosen this instance in a failover still does while it gives no answer.
+// chosen keeps Chose set for a sentinel that selected this instance and then stopped responding.
 func (w *watched) chosen(views []fence.SentinelView) {
 	chose := map[string]bool{}
 	for i := range views {
@@ -83,11 +83,13 @@ func (w *watched) chosen(views []fence.SentinelView) {
 	w.chose = chose
 }
 
-// asksNobody: a first start while its group forms needs no answer, and a bring-up is not
-// to wait for any, unless data is at stake, clients wrote to the group already (then it
-// may be no first start: its disk was lost), a sentinel runs, which begins when all servers
-// have (so it may be none either, and the news of writes lost with Consul), or it is the
-// elected master and a server runs that can be promoted.
+// asksNobody reports whether a first start can skip querying peers, which speeds up bootstrap. It
+// cannot if:
+//   - the instance has data;
+//   - clients have written, since this may be a restart after a lost disk;
+//   - a sentinel is running, which suggests the same even if Consul lost the record of writes,
+//     because sentinels start after all servers; or
+//   - the instance is the elected master and a promotable server may be running.
 func asksNobody(g fleet.InstanceGoal, f converge.Instance) bool {
 	if g.Seed == nil || g.Seed.Written || f.Memory.Started || f.Disk.Dataset.Present {
 		return false
@@ -98,8 +100,8 @@ func asksNobody(g fleet.InstanceGoal, f converge.Instance) bool {
 	return g.Seed.Master != g.Addr && !slices.ContainsFunc(g.Sentinels, func(m fleet.Member) bool { return f.Listening[m.Addr] })
 }
 
-// Group asks the group's sentinels and other servers, each on a new connection.
-// Side by side, so that peers that are silent cost one askTimeout and not two.
+// Group queries the group's sentinels and other servers on new connections. The queries are
+// concurrent, so unresponsive peers cost one askTimeout in total.
 func (o *Observer) Group(ctx context.Context, g fleet.InstanceGoal, password secret.Password) (sentinels []fence.SentinelView, servers []fence.ServerView) {
 	var wg sync.WaitGroup
 	via := o.Via(g)
@@ -109,8 +111,7 @@ func (o *Observer) Group(ctx context.Context, g fleet.InstanceGoal, password sec
 	return sentinels, servers
 }
 
-// disk reads what the files of an instance say, with what its agent remembers of them. The
-// error is about one that says nothing, because it is damaged.
+// disk inspects an instance's files in light of m. It returns an error if a file is damaged.
 func (o *Observer) disk(g fleet.InstanceGoal, m converge.Memory) (converge.Disk, error) {
 	dir := apply.Dir(o.DataDir, g.ID)
 	if g.Kind != fleet.KindRedis {
@@ -135,7 +136,7 @@ func (o *Observer) disk(g fleet.InstanceGoal, m converge.Memory) (converge.Disk,
 		err = fmt.Errorf("%s: %s", dir, lost)
 	}
 	if err != nil {
-		d.Dataset.Present = true // what cannot be read counts as data (promise data-wins)
+		d.Dataset.Present = true // unreadable files count as data (promise data-wins)
 	}
 	conf, errConf := apply.ReadConf(filepath.Join(dir, "redis.conf"))
 	if conf != nil && !conf.Empty() {
@@ -144,7 +145,7 @@ func (o *Observer) disk(g fleet.InstanceGoal, m converge.Memory) (converge.Disk,
 	return d, errors.Join(err, errConf)
 }
 
-// listening tells which members accept a connection now.
+// listening returns the other members that accept connections.
 func (o *Observer) listening(ctx context.Context, self fleet.Addr, members []fleet.Member) map[fleet.Addr]bool {
 	out := map[fleet.Addr]bool{}
 	var mu sync.Mutex
@@ -168,14 +169,13 @@ func (o *Observer) listening(ctx context.Context, self fleet.Addr, members []fle
 	return out
 }
 
-// dial looks for a listener, for dialTimeout at most.
 func (o *Observer) dial(ctx context.Context, a fleet.Addr) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	return o.Network.DialContext(ctx, "tcp", a.String())
 }
 
-// Listens tells whether somebody accepts connections on an address now.
+// Listens reports whether an address accepts connections.
 func (o *Observer) Listens(ctx context.Context, a fleet.Addr) bool {
 	conn, err := o.dial(ctx, a)
 	if err == nil {
@@ -239,7 +239,7 @@ func sentinelView(node string, self fleet.Addr, info redis.View) fence.SentinelV
 	return v
 }
 
-// reaches are the nodes of the peers that a sentinel has not counted as down.
+// reaches returns the nodes of the peers that a sentinel does not consider down.
 func reaches(members []fleet.Member, peers []fleet.SeenInstance) []string {
 	var out []string
 	for _, p := range peers {
@@ -251,15 +251,15 @@ func reaches(members []fleet.Member, peers []fleet.SeenInstance) []string {
 	return out
 }
 
-// heard: the master that the sentinel names has answered it since it started. While its
-// failover is under way, its entry of the master is the old one's.
+// heard reports whether the sentinel's current master has replied since the sentinel started.
+// During a failover, its master entry still describes the old master.
 func heard(info *redis.View) bool {
 	reached, _ := info.Master.Reached()
 	return reached && info.Master.Addr == info.Report.Master
 }
 
-// awaits: the sentinel leads a failover that has promoted the instance, in whose place it
-// still keeps the old master's entry, and has counted the instance as down since.
+// awaits reports whether the sentinel's unfinished failover promoted self, which it now considers
+// down.
 func awaits(self fleet.Addr, info *redis.View, entry *redis.Instance) bool {
 	return info.Master.Has("failover_in_progress") && info.Report.Master == self && info.Master.Addr != self &&
 		entry.Has("promoted") && entry.Has("s_down")

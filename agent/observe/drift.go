@@ -12,15 +12,15 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// driftEvery is how often a running server's settings are compared, driftAgain how often
-// while they differ: some are on their way.
+// driftEvery is the interval between drift checks. driftAgain applies while settings differ, since
+// a change may be in progress.
 const (
 	driftEvery = 5 * time.Second
 	driftAgain = time.Second
 )
 
-// sameHosts: a server that an earlier release started has its addresses as they were
-// written down then.
+// sameHosts reports whether two address settings are equal after normalization, which older
+// releases did not apply.
 func sameHosts(name, got, want string) bool {
 	if name != "bind" && name != "replica-announce-ip" {
 		return false
@@ -28,17 +28,17 @@ func sameHosts(name, got, want string) bool {
 	return slices.EqualFunc(strings.Fields(got), strings.Fields(want), func(a, b string) bool { return fleet.Host(a) == fleet.Host(b) })
 }
 
-// olderBacklog: an earlier release gave each server a replication backlog of 64 MB, also beside a
-// small maxmemory. It keeps that until the group's settings are changed.
+// olderBacklog reports whether a setting is the 64 MB backlog that older releases set regardless of
+// maxmemory. It is kept until the group's settings change.
 func olderBacklog(name, got string) bool {
 	return name == "repl-backlog-size" && got == strconv.Itoa(64<<20)
 }
 
-// ownFiles are the open files that a server keeps for itself of its limit (CONFIG_MIN_RESERVED_FDS).
+// ownFiles is the number of file descriptors that a server reserves (CONFIG_MIN_RESERVED_FDS).
 const ownFiles = 32
 
-// cutByFiles: the server lowered maxclients itself, to what its limit of open files
-// allows. Nobody changed it by hand, and preflight's check nofile says what to do.
+// cutByFiles reports whether the server lowered maxclients to fit its open file limit. That is not
+// drift; the nofile preflight check covers it.
 func cutByFiles(name, got string, pid int) bool {
 	if name != "maxclients" || pid == 0 {
 		return false
@@ -57,9 +57,8 @@ func cutByFiles(name, got string, pid int) bool {
 	return false
 }
 
-// Drift gives the directives whose live value is not the expected one, which is in the
-// engine's own words. It asks the server every few seconds and goes by the last answer
-// in between.
+// Drift returns the directives whose live values differ from expected, which must be normalized by
+// the engine. Results are cached for a few seconds.
 func (o *Observer) Drift(ctx context.Context, id fleet.InstanceID, expected map[string]string) []fleet.Drifted {
 	w := o.watched[id]
 	if w == nil || w.server == nil {
@@ -90,7 +89,7 @@ func (o *Observer) Drift(ctx context.Context, id fleet.InstanceID, expected map[
 	return w.drift
 }
 
-// DriftAnew has the next look ask the server again.
+// DriftAnew clears an instance's cached drift.
 func (o *Observer) DriftAnew(id fleet.InstanceID) {
 	if w := o.watched[id]; w != nil {
 		w.drift, w.driftAt = nil, time.Time{}

@@ -17,13 +17,11 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// aofMark tells one content of an instance's append-only files from another: it
-// changes with every write. Empty where there are none.
+// aofMark returns a fingerprint of an instance's AOF that changes with every write, or "" if there
+// is no AOF.
 //
-// An append-only file that is not empty may still hold no key, as after a SET
-// and a DEL. Only the server that loaded it knows; so the agent keeps the mark
-// under which it saw the server without keys, and while the mark is the same the
-// files count as empty.
+// A non-empty AOF can yield no keys, as after SET and DEL, which only loading it reveals. The agent
+// therefore stores the fingerprint when the server is empty, and treats matching files as empty.
 func (o *Observer) aofMark(id fleet.InstanceID) string {
 	newest, size := newestOf(o.aofFiles(id))
 	if newest.IsZero() {
@@ -32,7 +30,7 @@ func (o *Observer) aofMark(id fleet.InstanceID) string {
 	return fmt.Sprintf("%d-%d", newest.UnixNano(), size)
 }
 
-// dataBytes is the size of all data files of an instance.
+// dataBytes returns the total size of an instance's data files.
 func (o *Observer) dataBytes(id fleet.InstanceID) int64 {
 	_, size := newestOf(append(o.aofFiles(id), filepath.Join(apply.Dir(o.DataDir, id), rdb.DefaultNames().RDB)))
 	return size
@@ -49,8 +47,8 @@ func (o *Observer) aofFiles(id fleet.InstanceID) []string {
 	return append(paths, filepath.Join(dir, names.AOF))
 }
 
-// sharedBase: the AOF's base is a second name of dump.rdb (rdb.Begin). A rewrite ends that,
-// and keeps replicas waiting for their sync meanwhile, so it is told when none does.
+// sharedBase reports whether the AOF's base is a hard link to dump.rdb (rdb.Begin). The rewrite
+// that separates them delays full syncs, so it is false until all replicas are online.
 func (o *Observer) sharedBase(g fleet.InstanceGoal, w *watched, info *redis.Info) bool {
 	due := w.sharedAt.IsZero() || o.Now().Sub(w.sharedAt) >= rewriteEvery
 	if !due || g.Seed != nil || !info.AOF || info.Loading || info.Role != fleet.RoleMaster || info.OnlineReplicas() < len(g.Servers)-1 {
@@ -67,8 +65,7 @@ func (o *Observer) sharedBase(g fleet.InstanceGoal, w *watched, info *redis.Info
 	return true
 }
 
-// aofIsGone: somebody removed the append-only files of a running server, which goes on writing to
-// them all the same. Looked for once a minute.
+// aofIsGone reports whether a running server is writing to a deleted AOF. It checks once a minute.
 func (o *Observer) aofIsGone(g fleet.InstanceGoal, w *watched, info *redis.Info) bool {
 	if !info.AOF || info.Loading || info.AOFRewrite || o.Now().Sub(w.goneAt) < rewriteEvery {
 		return false
@@ -77,7 +74,7 @@ func (o *Observer) aofIsGone(g fleet.InstanceGoal, w *watched, info *redis.Info)
 	return o.aofMark(g.ID) == ""
 }
 
-// newestOf gives the time of the last change and the size of the files that are there.
+// newestOf returns the latest modification time and total size of the existing paths.
 func newestOf(paths []string) (newest time.Time, size int64) {
 	for _, path := range paths {
 		info, err := os.Stat(path)
@@ -92,15 +89,15 @@ func newestOf(paths []string) (newest time.Time, size int64) {
 	return newest, size
 }
 
-// emptyAOF: by a server's word its append-only files hold no key. With AOF off, as after a full
-// sync that failed, the files are not what the server holds, and their mark says nothing.
+// emptyAOF reports whether info implies that the AOF yields no keys. With AOF off, as after a
+// failed full sync, the files do not reflect the dataset.
 func emptyAOF(info *redis.Info) bool {
 	return info.Keys == info.Libraries && info.AOF && !info.Loading
 }
 
-// emptyMark is the mark of a server that has just said that it has no key. It counts where it was
-// the same before the server was asked, as at an earlier look; else the server is asked once more.
-// Empty where something was written meanwhile.
+// emptyMark returns the AOF fingerprint of a server that just reported no keys, or "" if a write
+// intervened. The fingerprint must be the same before and after a query, so a new one requires a
+// second query.
 func (o *Observer) emptyMark(ctx context.Context, g fleet.InstanceGoal, w *watched) string {
 	before := w.lastMark
 	if w.lastMark = o.aofMark(g.ID); w.lastMark == before {
@@ -113,7 +110,7 @@ func (o *Observer) emptyMark(ctx context.Context, g fleet.InstanceGoal, w *watch
 	return w.lastMark
 }
 
-// emptied says what the files are of a server that was last seen without a key.
+// emptied classifies the files of a server that was last seen empty.
 func (o *Observer) emptied(id fleet.InstanceID, files rdb.Files, m converge.Memory) (d converge.Disk) {
 	if m.EmptyMark == "" || len(files.Problems) > 0 {
 		return d
@@ -123,19 +120,19 @@ func (o *Observer) emptied(id fleet.InstanceID, files rdb.Files, m converge.Memo
 		d.Restored = !m.HadData && !m.AOFWasOff && files.PutSince(at)
 		return d
 	}
-	if o.aofMark(id) != m.EmptyMark || m.HadData && !files.PutOver() { // it held functions
+	if o.aofMark(id) != m.EmptyMark || m.HadData && !files.PutOver() { // HadData means that it had functions
 		return d
 	}
 	d.AOFIsEmpty, d.Outlived = files.AOF, m.Knows(files.Aux.ReplID) && files.SnapshotBefore(at)
 	return d
 }
 
-// markedAt is the time of the newest change in a mark.
+// markedAt returns the modification time in an AOF fingerprint.
 func markedAt(mark string) time.Time {
 	at, _, _ := strings.Cut(mark, "-")
 	n, err := strconv.ParseInt(at, 10, 64)
 	if err != nil {
-		return time.Now() // nothing came after it
+		return time.Now() // no file counts as newer
 	}
 	return time.Unix(0, n)
 }

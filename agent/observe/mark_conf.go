@@ -10,19 +10,17 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// fileMark changes with what decides whether a server can rewrite its redis.conf:
-// the file, the folder, in which the engine makes a new one, and the file system
-// under it. A mark that changed has CONFIG REWRITE tried at once (hazard S15);
-// what leaves no trace here, as chattr does, is found within rewriteEvery.
+// fileMark captures what determines whether CONFIG REWRITE can succeed: the file, its directory and
+// the file system. Any change triggers a rewrite (hazard S15). Other causes, such as chattr, are
+// detected within rewriteEvery.
 type fileMark struct {
 	size         int64
 	at           time.Time
 	file, folder access
-	// readOnly and full: nothing can be written to the file system.
+	// readOnly and full describe the file system.
 	readOnly, full bool
 }
 
-// access is who may do what.
 type access struct {
 	mode     os.FileMode
 	uid, gid uint32

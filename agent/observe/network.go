@@ -10,17 +10,16 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// Network is how an observer asks instances and looks at ports; the simulation has
-// one of its own.
+// Network connects to instances and inspects ports. The simulation replaces it.
 type Network interface {
 	DialContext(ctx context.Context, network, addr string) (net.Conn, error)
-	// Local tells whether a process of this machine could listen on an address.
+	// Local returns an error if this host cannot listen on an address.
 	Local(host netip.Addr) error
-	// Owner finds who listens on an address of this machine.
+	// Owner returns the process listening on a local address.
 	Owner(addr netip.AddrPort) (netport.Process, bool)
 }
 
-// Machine is the network of the machine itself.
+// Machine is the host's real Network.
 type Machine struct{}
 
 // DialContext connects as net.Dialer does.
@@ -28,16 +27,16 @@ func (Machine) DialContext(ctx context.Context, network, addr string) (net.Conn,
 	return (&net.Dialer{}).DialContext(ctx, network, addr)
 }
 
-// Local asks the kernel.
+// Local checks the address with the kernel.
 func (Machine) Local(host netip.Addr) error { return netport.Local(host) }
 
-// Owner looks through /proc.
+// Owner searches /proc for the listener.
 func (Machine) Owner(addr netip.AddrPort) (netport.Process, bool) { return netport.Owner(addr) }
 
-// redis is the network to instances of others, which speak clear.
+// redis returns a plaintext network, for instances outside the group.
 func (o *Observer) redis() redis.Network { return redis.Network{Dialer: o.Network} }
 
-// Via is the network to the instances of a goal's group.
+// Via returns the network for a group's instances, with its TLS mode and login.
 func (o *Observer) Via(g fleet.InstanceGoal) redis.Network {
 	via := o.redis()
 	if o.OwnUsers != nil {

@@ -1,6 +1,5 @@
-// Package observe gathers what is true on a node: the units, the files and the
-// answers of its instances, and, where a decision needs them, the answers of the
-// group's other instances. It changes nothing.
+// Package observe gathers facts about a node's instances from their units, files and replies, and
+// queries their peers when a decision requires it. It changes no data or configuration.
 package observe
 
 import (
@@ -17,61 +16,62 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// Units tells the state of units; part of the agent's Supervisor.
+// Units is the part of the agent's Supervisor that reports unit status.
 type Units interface {
 	Status(ctx context.Context, name fleet.InstanceID) (fleet.UnitStatus, error)
 }
 
-// Observer keeps connections to the node's instances and what was seen of them.
-// It is not safe for concurrent use.
+// Observer holds connections to the node's instances and their recent history. It is not safe for
+// concurrent use.
 type Observer struct {
 	DataDir string
 	Store   *state.Store
 	Units   Units
 	Now     func() time.Time
-	// DownSince tells since when an instance is down that this observer sees down
-	// for the first time; nil: since now.
+	// DownSince returns when an instance stopped, the first time it is seen down. If nil, Now is
+	// used.
 	DownSince func(fleet.InstanceID) time.Time
-	// Network is how instances and ports are asked.
+	// Network connects to instances and inspects ports.
 	Network Network
-	// Issuer is that of a group with TLS.
+	// Issuer returns the issuer of a group with TLS.
 	Issuer func(fleet.InstanceGoal) *pki.Issuer
-	// OwnUsers says how far a group is with redfleet's own; nil: no group has any.
+	// OwnUsers returns the rollout stage of a group's internal users. If nil, no group has any.
 	OwnUsers func(fleet.InstanceGoal) fleet.OwnUsers
-	// Address and Hostname are the node's own, by its agent.toml.
+	// Address and Hostname come from agent.toml.
 	Address, Hostname string
 	// Bind are the addresses on which instances listen. Behind a NAT they do not include Address.
 	Bind []string
-	// StrandedFor is the constant of that name but in tests.
+	// StrandedFor lets tests override the constant of that name.
 	StrandedFor time.Duration
 
-	// Patient: a look waits for the other site's answers, as the boot fence's does.
+	// Patient makes Look wait for the other site's responses, as the boot fence requires.
 	Patient bool
 
 	watched map[fleet.InstanceID]*watched
 	sites   map[string]*sites
 }
 
-// watched is what the observer keeps of one instance between looks.
+// watched is the state kept for an instance between polls.
 type watched struct {
 	server   *redis.Server
 	sentinel *redis.SentinelClient
 	password secret.Password
 	addr     fleet.Addr
 	memory   state.Reread[converge.Memory]
-	// via leads to its group by way. listens is the last way that this process was seen to listen for.
+	// via connects to the group in TLS mode way. listens is the last mode confirmed for this
+	// process.
 	via          redis.Network
 	way, listens fleet.Way
 
 	downSince  time.Time
 	invocation string
 	pid        int
-	stopping   time.Time // when it was first seen to be told to end
-	// Results that hold for the process of this invocation.
+	stopping   time.Time // when the unit was first seen stopping
+	// Results valid for this invocation.
 	rewriteAt    time.Time
 	rewriteFile  fileMark
 	rewriteError string
-	follows      fleet.Addr // whom, when it was last seen
+	follows      fleet.Addr // last observed master
 	sharedAt     time.Time
 	writeRefused bool
 	probeClear   bool
@@ -81,62 +81,62 @@ type watched struct {
 	stranded     stranded
 	branchesAt   time.Time
 	goneAt       time.Time
-	keys         int64 // at the last look
+	keys         int64 // at the last poll
 	keysAt       time.Time
 	lacksKeys    bool
-	lastMark     string // of its append-only files, as it was read last
+	lastMark     string // last AOF fingerprint
 	past         past
 	feed         feed
 	syncs        syncWatch
 	joined       joined
 	terms        terms
-	chose        map[string]bool // the nodes of sentinels, while the instance is down
+	chose        map[string]bool // by sentinel node; see chosen
 }
 
-// Seen is what one look found of one instance.
+// Seen is one observation of an instance.
 type Seen struct {
 	Facts    converge.Instance
 	Info     *redis.Info
 	Sentinel *redis.View
 	Probes   []fleet.PeerProbe
 	Cluster  *fleet.ClusterReport
-	// RewriteError is the last reply of CONFIG REWRITE that was not OK.
+	// RewriteError is the error of the last CONFIG REWRITE, if any.
 	RewriteError string
 	WriteRefused bool
 	ProbeSeen    string
-	// FileLineage is what the data files of a running server tell, looked at when
-	// CONFIG REWRITE is due; empty where they tell none.
+	// FileLineage is the replication ID in a running server's files, if any. It is read only when
+	// CONFIG REWRITE is due.
 	FileLineage string
-	// EmptyMark is the mark of the append-only files of a server without keys.
+	// EmptyMark is the AOF fingerprint of an empty server.
 	EmptyMark string
-	// LacksKeys: it is a replica in step that holds much less than its master.
+	// LacksKeys is set if an in-sync replica has far fewer keys than its master.
 	LacksKeys bool
 	// LinkStable is true for a master, and for a replica whose link has been up for a while. ManySyncs is true when the
 	// master of a replica without a stable link was just found to have started many full syncs.
 	LinkStable, ManySyncs bool
-	// Full is there while a master has no memory for a write.
+	// Full is set while a master is out of memory for writes.
 	Full *fleet.FullMemory
-	// Vitals are there while the goal asks for them.
+	// Vitals is set while the goal requests measurements.
 	Vitals *fleet.Vitals
-	// Drift are directives whose live value is not the rendered one.
+	// Drift lists the directives whose live values differ from the rendered ones.
 	Drift []string
-	// Lingers: its process was told to end some seconds ago and is there.
+	// Lingers is set if the process is still running seconds after a stop request.
 	Lingers bool
-	// Unmoved: an adopted instance still runs under the unit that it was adopted from.
+	// Unmoved is set while an adopted instance uses its original unit.
 	Unmoved bool
-	// AtStage: it has the TLS of its goal.
+	// AtStage is set if the instance has reached the goal's TLS stage.
 	AtStage bool
-	// Answer says why the process gives no answer; empty when it does.
+	// Answer is the query error, or empty if the process responded.
 	Answer string
 }
 
-// New gives an Observer without connections.
+// New returns an Observer, which connects on demand.
 func New(dataDir string, store *state.Store, units Units, now func() time.Time) *Observer {
 	return &Observer{DataDir: dataDir, Store: store, Units: units, Now: now, Network: Machine{}, StrandedFor: StrandedFor, watched: map[fleet.InstanceID]*watched{},
 		sites: map[string]*sites{}}
 }
 
-// Close closes the connections and ends the probes.
+// Close closes the connections and stops the probes.
 func (o *Observer) Close() {
 	for _, w := range o.watched {
 		w.close()
@@ -165,7 +165,7 @@ func (o *Observer) Look(ctx context.Context, g fleet.InstanceGoal, password secr
 		o.watched[g.ID] = w
 	}
 	via := o.Via(g)
-	if w.password.Reveal() != password.Reveal() || w.addr != g.Addr || w.way != g.TLS || w.via.As != via.As { // a goal can name another address
+	if w.password.Reveal() != password.Reveal() || w.addr != g.Addr || w.way != g.TLS || w.via.As != via.As { // a goal can change the address
 		w.close()
 		w.password, w.addr, w.way = password, g.Addr, g.TLS
 	}
@@ -182,7 +182,7 @@ func (o *Observer) Look(ctx context.Context, g fleet.InstanceGoal, password secr
 	s.Facts.Unit = unit
 	if unit.State != fleet.UnitActive && s.Unmoved {
 		w.close()
-		return s // what it would start as is asked once it has moved
+		return s // its role is decided after the move
 	}
 	if unit.State != fleet.UnitActive {
 		return o.down(ctx, g, w, s)
@@ -204,7 +204,7 @@ func (o *Observer) Look(ctx context.Context, g fleet.InstanceGoal, password secr
 	return s
 }
 
-// lingersAfter is more than a process needs to end that can.
+// lingersAfter exceeds the duration of a normal shutdown.
 const lingersAfter = 3 * time.Second
 
 func (w *watched) lingers(unit fleet.UnitStatus, now time.Time) bool {
@@ -218,7 +218,7 @@ func (w *watched) lingers(unit fleet.UnitStatus, now time.Time) bool {
 	return now.Sub(w.stopping) >= lingersAfter
 }
 
-// files reads what the disk says; cheap enough for every look.
+// files reads the instance's identity and persistent state. It is cheap enough for every poll.
 func (o *Observer) files(g fleet.InstanceGoal, w *watched) Seen {
 	var s Seen
 	identity, err := apply.Identity(o.DataDir, g.ID)
@@ -235,8 +235,8 @@ func (o *Observer) files(g fleet.InstanceGoal, w *watched) Seen {
 	return s
 }
 
-// Rewrote notes the reply to a CONFIG REWRITE that was tried. Without one, as where a new
-// role ended the connection, it is tried again.
+// Rewrote records the result of CONFIG REWRITE. After a connection error, as caused by a role
+// change, the rewrite stays due.
 func (o *Observer) Rewrote(id fleet.InstanceID, err error) {
 	w := o.watched[id]
 	if w == nil || errors.Is(err, redis.ErrUnreachable) {
@@ -249,14 +249,14 @@ func (o *Observer) Rewrote(id fleet.InstanceID, err error) {
 	w.rewriteFile = o.mark(id)
 }
 
-// TriedWrite notes that a write to a replica was refused, or was not.
+// TriedWrite records whether a replica rejected a test write.
 func (o *Observer) TriedWrite(id fleet.InstanceID, refused bool) {
 	if w := o.watched[id]; w != nil {
 		w.writeRefused = refused
 	}
 }
 
-// Connections are those for steps; nil while the instance is down.
+// Connections returns an instance's connections, which are nil while it is down.
 func (o *Observer) Connections(id fleet.InstanceID) (*redis.Server, *redis.SentinelClient) {
 	w := o.watched[id]
 	if w == nil {

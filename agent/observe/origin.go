@@ -13,22 +13,20 @@ import (
 	"github.com/redfleet/redfleet/systemd"
 )
 
-// Foreigners tells of units that redfleet did not bring; part of systemd's
-// Supervisor, and of no other.
+// Foreigners inspects unmanaged units. Only the systemd Supervisor implements it.
 type Foreigners interface {
 	Foreign(ctx context.Context, unit string) (systemd.Foreign, error)
 }
 
-// unit tells the state of what runs an instance: redfleet's unit, or for an adopted
-// instance that has not moved yet the one that it was adopted from.
+// unit returns the status of an instance's unit, which for an adopted instance is the original unit
+// until it moves.
 func (o *Observer) unit(ctx context.Context, g fleet.InstanceGoal, s *Seen) (fleet.UnitStatus, error) {
 	f, ask := o.Units.(Foreigners)
 	if g.Adopted == nil || !ask {
 		s.Unmoved = g.Adopted != nil && !s.Facts.Memory.Moved
 		return o.Units.Status(ctx, g.ID)
 	}
-	// First the old unit: while it is being started the instance moves, and only
-	// after that is the new one asked to start.
+	// Query the original unit first: its start moves the instance and then starts the new unit.
 	old, err := f.Foreign(ctx, g.Adopted.Unit)
 	if err != nil {
 		return fleet.UnitStatus{}, err
@@ -45,8 +43,8 @@ func (o *Observer) unit(ctx context.Context, g fleet.InstanceGoal, s *Seen) (fle
 	return status, err
 }
 
-// nothingLeft: there is no data of an adopted instance, and no configuration that knows its
-// group. A package brings one of its own.
+// nothingLeft reports whether an adopted instance has neither data nor a configuration that
+// mentions its group. A package's default file may still exist.
 func nothingLeft(g fleet.InstanceGoal) bool {
 	conf, err := os.ReadFile(g.Adopted.Conf)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

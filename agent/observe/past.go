@@ -10,51 +10,51 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// fullFor is how long a master counts as full after the last look that found it so: at
-// the limit every client that comes or goes would end it for a moment.
+// fullFor is how long a master stays reported as full. At the limit, the state would otherwise flap
+// with every connection.
 const fullFor = 5 * time.Second
 
-// downFor is how long a server counts as one that a sentinel saw down after it no longer
-// does: the sentinel forgets it with the failover, and its agent tells of that later.
+// downFor is how long a sentinel's down flag is remembered. A failover clears the flag before the
+// agent reports the cause.
 const downFor = 15 * time.Second
 
-// acknowledged is how long after a look the replicas have told whether they had come as far as
-// the master was then: they acknowledge once a second.
+// acknowledged is the time allowed for replicas to acknowledge an offset, which they do once a
+// second.
 const acknowledged = 1500 * time.Millisecond
 
-// past keeps of an instance what one look does not tell: when a master had no memory for
-// writes or no room for clients, how far it had come, and which servers a sentinel saw down.
+// past is an instance's recent history: memory and maxclients errors, replication offsets, and the
+// servers that a sentinel saw down.
 type past struct {
 	at   time.Time
 	what *fleet.FullMemory
 	ooms tally
-	// rejected counts clients, the last ones at refusedAt.
+	// rejected counts refused connections, most recently at refusedAt.
 	rejected  tally
 	refusedAt time.Time
 	come      []place
 	down      map[fleet.Addr]time.Time
 }
 
-// place is how far a server's data had come at a moment.
+// place is a replication offset sample.
 type place struct {
 	at     time.Time
 	offset int64
 }
 
-// lag fills in how far the replicas are behind: what they had not acknowledged of what the
-// master had long enough ago. A replica notes its own places too, since it may be promoted.
+// lag sets each replica's LagBytes relative to an offset that it has had time to acknowledge.
+// Replicas are sampled too, since they may be promoted.
 func (p *past) lag(now time.Time, i *redis.Info) {
 	p.come = append(p.come, place{now, i.Offset})
 	for len(p.come) > 1 && now.Sub(p.come[1].at) >= acknowledged {
 		p.come = p.come[1:]
 	}
-	due := min(p.come[0].offset, i.Offset) // a full sync can have brought it back
+	due := min(p.come[0].offset, i.Offset) // a full sync can lower the offset
 	for n := range i.Replicas {
 		i.Replicas[n].LagBytes = max(0, due-i.Replicas[n].Offset)
 	}
 }
 
-// wasDown gives the servers that the sentinel counts as down, or did a moment ago.
+// wasDown returns the servers that the sentinel flagged as down within downFor.
 func (p *past) wasDown(now time.Time, s *fleet.SentinelReport) []fleet.Addr {
 	if p.down == nil {
 		p.down = map[fleet.Addr]time.Time{}
@@ -82,7 +82,7 @@ func (p *past) look(now time.Time, i *redis.Info) *fleet.FullMemory {
 	return p.what
 }
 
-// refuses: a client found maxclients reached less than fullFor ago.
+// refuses reports whether maxclients rejected a connection within fullFor.
 func (p *past) refuses(now time.Time, i *redis.Info) bool {
 	if p.rejected.grew(i.Rejected) {
 		p.refusedAt = now
@@ -90,14 +90,14 @@ func (p *past) refuses(now time.Time, i *redis.Info) bool {
 	return !p.refusedAt.IsZero() && now.Sub(p.refusedAt) < fullFor
 }
 
-// tally is a count of the server's as the last look found it.
+// tally is the last value of a server's counter.
 type tally struct {
 	known bool
 	n     int64
 }
 
-// grew: it is higher than at the look before. The first look tells nothing, and a count can
-// begin anew.
+// grew stores n and reports whether it increased. It is false for the first sample and after a
+// reset.
 func (t *tally) grew(n int64) bool {
 	more := t.known && n > t.n
 	*t = tally{known: true, n: n}

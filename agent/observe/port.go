@@ -16,8 +16,8 @@ import (
 
 const cloneAdvice = "If this machine is a clone, give it its own node name and address"
 
-// inspectPort returns the process that has the port of an instance that is down, or the reason why this machine
-// cannot serve at the instance's address. Both are empty if the instance can start.
+// inspectPort returns the process using a stopped instance's port, or the reason why this host
+// cannot serve at its address. Both are empty if the instance can start.
 func (o *Observer) inspectPort(ctx context.Context, a fleet.Addr, dir string) (owner, wrongAddress string) {
 	local, behindNAT, err := o.listenAddrs(a)
 	if err != nil {
@@ -91,8 +91,8 @@ func (o *Observer) listener(ctx context.Context, local []netip.AddrPort, dir str
 	return ""
 }
 
-// servedElsewhere reports whether a connection to a stays open although nothing listens on this machine. A NAT in front
-// of this machine refuses it, and a forwarding process closes it immediately.
+// servedElsewhere reports whether a connection to a stays open although nothing listens on this
+// host. A NAT in front of this host refuses it, and a forwarding process closes it immediately.
 func (o *Observer) servedElsewhere(ctx context.Context, a fleet.Addr) bool {
 	conn, err := o.dial(ctx, a)
 	if err != nil {

@@ -11,18 +11,16 @@ import (
 )
 
 const (
-	// probeEvery is how often each peer is probed at rest; probeAgain while one
-	// of them failed.
+	// probeEvery is the normal probe interval. probeAgain applies after a failure.
 	probeEvery = 10 * time.Second
 	probeAgain = time.Second
-	// probeForming is how often while the group forms and one has not answered.
+	// probeForming replaces probeAgain during bootstrap.
 	probeForming = 30 * time.Millisecond
 	probeTimeout = 500 * time.Millisecond
 )
 
-// probes runs an AUTH and PING to each other server beside the looks, so that a peer
-// that does not answer delays nothing (hazard S21: a list of peers proves
-// nothing, an answer does).
+// probes sends AUTH and PING to the other servers, because being listed as a peer does not prove
+// reachability (hazard S21). It runs in the background, so unresponsive peers delay nothing.
 type probes struct {
 	mu      sync.Mutex
 	results []fleet.PeerProbe
@@ -32,9 +30,8 @@ type probes struct {
 	wg      sync.WaitGroup
 }
 
-// look gives the last results and starts a new round when it is due. In a group
-// that serves the first round is waited for: an agent that has just been
-// restarted must not report that nobody was tried.
+// look returns the latest results and starts a round if one is due. In a serving group it waits for
+// the first round, so that a restarted agent does not report its peers as unchecked.
 func (p *probes) look(ctx context.Context, via redis.Network, now time.Time, g fleet.InstanceGoal, password secret.Password) []fleet.PeerProbe {
 	if p.start(ctx, via, now, g, password) && g.Seed == nil {
 		p.wg.Wait() // bounded by probeTimeout
@@ -44,7 +41,7 @@ func (p *probes) look(ctx context.Context, via redis.Network, now time.Time, g f
 	return p.results
 }
 
-// start starts a round when it is due; true when it is the first one.
+// start starts a round if one is due, and reports whether it started the first.
 func (p *probes) start(ctx context.Context, via redis.Network, now time.Time, g fleet.InstanceGoal, password secret.Password) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -95,7 +92,7 @@ func (p *probes) round(ctx context.Context, via redis.Network, g fleet.InstanceG
 	p.cancel()
 }
 
-// stop ends a round that is under way and waits for it.
+// stop cancels a running round and waits for it.
 func (p *probes) stop() {
 	p.mu.Lock()
 	if p.cancel != nil {

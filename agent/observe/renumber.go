@@ -7,7 +7,7 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// addresses adds what is to be known where the node, its goal and the instance's files mean different ones.
+// addresses adds the facts needed if the node, goal and files disagree on addresses.
 func (o *Observer) addresses(ctx context.Context, g fleet.InstanceGoal, password secret.Password, s *Seen) {
 	if o.Address != "" && g.Addr.Host != fleet.Host(o.Address) && g.Addr.Host != fleet.Host(o.Hostname) {
 		s.Facts.Elsewhere = o.Address
@@ -18,7 +18,8 @@ func (o *Observer) addresses(ctx context.Context, g fleet.InstanceGoal, password
 	}
 }
 
-// open: a server answers there without a password. Sentinels and probes take that for the one that was there before.
+// open reports whether a server at addr responds without a password. Sentinels and probes mistake
+// it for the previous server at that address.
 func (o *Observer) open(ctx context.Context, addr fleet.Addr) bool {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()

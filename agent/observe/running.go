@@ -9,8 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// rewriteEvery is how long a reply to CONFIG REWRITE is trusted when neither
-// process nor file nor role changed.
+// rewriteEvery is the interval of CONFIG REWRITE while process, file and role are unchanged.
 const rewriteEvery = time.Minute
 
 func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, w *watched, s *Seen) {
@@ -23,7 +22,7 @@ func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, w *watched,
 		return
 	}
 	info.Master = fleet.Unalias(g.Servers, info.Master)
-	if !s.Unmoved { // an adopted instance gets no command that does anything
+	if !s.Unmoved { // an unmoved instance gets only read-only commands
 		o.stream(ctx, g, w, &info)
 	}
 	if s.Facts.Site != nil {
@@ -35,7 +34,7 @@ func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, w *watched,
 	if emptyAOF(&info) {
 		s.EmptyMark = o.emptyMark(ctx, g, w)
 	}
-	if w.follows != info.Master { // its redis.conf is to say so, whoever gave it the role
+	if w.follows != info.Master { // persist the new role, whatever assigned it
 		w.follows, w.rewriteAt = info.Master, time.Time{}
 	}
 	s.RewriteError, s.WriteRefused = w.rewriteError, w.writeRefused
@@ -50,7 +49,7 @@ func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, w *watched,
 	s.Facts.Redis.SharedBase = o.sharedBase(g, w, &info)
 	s.Facts.Redis.AOFIsGone = o.aofIsGone(g, w, &info)
 	if !info.AOF && g.Config.Persistent() {
-		s.Facts.Disk, _ = o.disk(g, converge.Memory{}) // whether it was started from a snapshot
+		s.Facts.Disk, _ = o.disk(g, converge.Memory{}) // detects a start from a snapshot
 	}
 	if s.Facts.Memory.RaisePriority && info.Role == fleet.RoleReplica && info.LinkUp && !s.Facts.Detached() {
 		s.Facts.Redis.CaughtUp = w.caughtUp(ctx, info)
@@ -69,8 +68,7 @@ func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, w *watched,
 	}
 }
 
-// probeKey reads the probe while the group forms, and afterwards until it is
-// seen to be gone.
+// probeKey reads the probe key during bootstrap, and afterwards until it is deleted.
 func (o *Observer) probeKey(ctx context.Context, g fleet.InstanceGoal, w *watched) string {
 	if g.Seed == nil && w.probeClear {
 		return ""
@@ -93,7 +91,7 @@ func (o *Observer) sentinel(ctx context.Context, g fleet.InstanceGoal, w *watche
 		return
 	}
 	if g.Monitor.Open {
-		info.Report.PasswordOK = true // it answered to none, as it should
+		info.Report.PasswordOK = true // no password is expected
 	}
 	info.WasDown = w.past.wasDown(o.Now(), &info.Report)
 	s.Sentinel = &info

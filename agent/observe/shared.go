@@ -7,8 +7,9 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// shared asks the shared sentinel beside an adopted group's own one. Of what it says only that is kept which is about
-// the group's vote, so that a report does not grow with its other masters. Another sentinel on its port counts as none.
+// shared queries an adopted group's local shared sentinel, and returns nil on error or if its ID
+// differs. It keeps only the fields relevant to voting, so that other masters do not enlarge the
+// report.
 func (o *Observer) shared(ctx context.Context, g *fleet.InstanceGoal, password secret.Password) *fleet.SentinelReport {
 	beside, shares := g.Beside()
 	if !shares {
@@ -27,7 +28,7 @@ func (o *Observer) shared(ctx context.Context, g *fleet.InstanceGoal, password s
 	return &r
 }
 
-// voterName tells a shared sentinel from the group's own on the same node.
+// voterName distinguishes a shared sentinel from the group's own on the same node.
 func voterName(g *fleet.InstanceGoal, m fleet.Member) string {
 	if shared, _ := g.Shared.On(m.Node); shared == m {
 		return m.Node + " (shared)"

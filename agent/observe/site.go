@@ -14,23 +14,25 @@ import (
 )
 
 const (
-	// siteEvery is how often each server of both sites is asked at rest, a little less than the agent looks; siteSoon for
-	// siteSettles after something has changed, and during a promotion.
+	// siteEvery is the poll interval for both sites' servers, slightly shorter than the agent's.
+	// siteSoon applies during a promotion and for siteSettles after a change.
 	siteEvery   = 900 * time.Millisecond
 	siteSoon    = 50 * time.Millisecond
 	siteSettles = 3 * time.Second
-	// siteTimeout has room for a new connection over a long way. An answer counts for siteFresh from its question.
+	// siteTimeout allows for a new WAN connection. A response is valid for siteFresh from the
+	// query's start.
 	siteTimeout = 1500 * time.Millisecond
 	siteFresh   = 5 * time.Second
 )
 
-// sites asks the servers of a group and of its twin beside the looks, so that a site that is silent delays no failover.
+// sites polls both sites' servers in the background, so that an unresponsive site delays no
+// failover.
 type sites struct {
 	password secret.Password
 	wg       sync.WaitGroup
 	mu       sync.Mutex
 	peers    map[fleet.Addr]*sitePeer
-	// was is what site.Case.Same is about, since when.
+	// was and since are the last state and its start time, for site.Case.Same.
 	was   siteFacts
 	since time.Time
 }
@@ -44,7 +46,7 @@ type siteFacts struct {
 type sitePeer struct {
 	client *redis.Server
 	last   site.Server
-	// asked is when the question was put that last answers; began, the newest.
+	// asked is the start of the query that produced last, and began the start of the newest query.
 	asked, began time.Time
 	running      bool
 }
@@ -56,7 +58,7 @@ func (s *sites) close() {
 	s.wg.Wait()
 }
 
-// sitesOf is nil for an instance that has nothing to do with sites.
+// sitesOf returns the group's poller, or nil if the instance needs none.
 func (o *Observer) sitesOf(g *fleet.InstanceGoal, password secret.Password) *sites {
 	s := o.sites[g.Group]
 	if s != nil && (g.Removed || !s.password.Equal(password)) {
@@ -72,7 +74,7 @@ func (o *Observer) sitesOf(g *fleet.InstanceGoal, password secret.Password) *sit
 	return o.sites[g.Group]
 }
 
-// site gives what both sites said last, and asks again where that is due.
+// site returns both sites' latest responses, and starts the queries that are due.
 func (o *Observer) site(ctx context.Context, g *fleet.InstanceGoal, password secret.Password, m converge.Memory) *site.Case {
 	s := o.sitesOf(g, password)
 	if s == nil {
@@ -134,7 +136,7 @@ func (s *sites) fill(all site.Servers, now time.Time) {
 	}
 }
 
-// siteSelf adds the server's own answer, which has to be of now.
+// siteSelf adds the local server's state, which must not come from the cache.
 func (o *Observer) siteSelf(ctx context.Context, g *fleet.InstanceGoal, w *watched, c *site.Case) {
 	c.Self = w.server.Site(ctx, g.Group)
 	if i := slices.IndexFunc(c.Own, func(v site.Server) bool { return v.Addr == g.Addr }); i >= 0 {

@@ -8,17 +8,16 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// StrandedFor is how long a replica must be seen stranded, at each of four looks,
-// before it is ended. Every sentinel asks its master for the replicas once in 10 s,
-// and a TILT takes 30 s: whoever would know of the replica does by then.
+// StrandedFor is how long a replica must be stranded, over four checks, before it is restarted.
+// Sentinels poll their master's replicas every 10 s and TILT lasts 30 s, so discovery would have
+// happened by then.
 const StrandedFor = 30 * time.Second
 
-// stranded is what is kept of a replica in the same process: since when each look
-// found it stranded, and when the last one was.
+// stranded records when a replica process was first found stranded, and when it was last checked.
 type stranded struct{ since, asked time.Time }
 
-// stranded tells whether a replica has been stranded for StrandedFor. At rest that
-// costs one question to its master in ten seconds: whose master answers as one is not.
+// stranded reports whether a replica has been stranded for StrandedFor. Normally this costs one
+// query every ten seconds, to confirm that its upstream is a master.
 func (o *Observer) stranded(ctx context.Context, g fleet.InstanceGoal, w *watched, in converge.Instance) bool {
 	now, st := o.Now(), &w.stranded
 	if !converge.Replicates(&g, in.Redis) {
@@ -43,7 +42,7 @@ func (o *Observer) outOfReach(ctx context.Context, g fleet.InstanceGoal, w *watc
 	return converge.Stranded(&g, in)
 }
 
-// isMaster: a server answers, as a master.
+// isMaster reports whether a server responds as a master.
 func (w *watched) isMaster(ctx context.Context, at fleet.Addr) bool {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()

@@ -9,34 +9,31 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// After a full sync the engine calls a replica online as soon as all is sent, and keeps
-// back what is written from then on until the replica acknowledges once more, up to a
-// second later. A master that ends in that second loses it. So the replica's agent has it
-// acknowledge at once, and the master's agent takes it for online only when it has
-// acknowledged something that came after the sync.
+// After a full sync, the engine lists a replica as online but withholds new writes until its next
+// acknowledgement, up to a second later. They are lost if the master exits meanwhile. The replica's
+// agent therefore triggers an acknowledgement, and the master's agent counts the replica as online
+// only once it acknowledges an offset beyond the sync.
 
-// pulseTimeout bounds how long replicas that serve are waited for.
+// pulseTimeout bounds the wait for replicas' acknowledgements.
 const pulseTimeout = 300 * time.Millisecond
 
-// notFed is what Observe's replicas say in the place of redis.Online until they get the
-// stream.
+// notFed replaces redis.Online until a replica receives the replication stream.
 const notFed = "waits for the stream"
 
-// feed is what a master's agent knows of who gets the stream.
+// feed tracks which of a master's replicas receive the stream.
 type feed struct {
 	fullSyncs int64
 	of        map[fleet.Addr]fed
 }
 
-// fed is one replica: from is the master's offset when it was first seen online, so that
-// only the stream can have brought it further.
+// fed tracks one replica. from is the master's offset when the replica was first seen online, which
+// only the stream can take it past.
 type fed struct {
 	from  int64
 	begun bool
 }
 
-// note takes in a look; fresh: a replica is there that it did not know, or one of them
-// was synced anew.
+// note updates f, and reports whether a replica is new or a full sync has occurred.
 func (f *feed) note(i *redis.Info) (fresh bool) {
 	next := map[fleet.Addr]fed{}
 	for _, r := range i.Replicas {
@@ -54,7 +51,7 @@ func (f *feed) note(i *redis.Info) (fresh bool) {
 	return fresh
 }
 
-// silent: nothing was written since a replica came that is not known to be fed.
+// silent reports whether nothing has been written since an unconfirmed replica connected.
 func (f *feed) silent(offset int64) bool {
 	for _, r := range f.of {
 		if !r.begun && r.from >= offset {
@@ -64,7 +61,7 @@ func (f *feed) silent(offset int64) bool {
 	return false
 }
 
-// hide takes "online" from those that are not known to be fed.
+// hide sets the state of unconfirmed replicas to notFed.
 func (f *feed) hide(i *redis.Info) {
 	for n, r := range i.Replicas {
 		if r.State == redis.Online && !f.of[r.Addr].begun {
@@ -73,9 +70,8 @@ func (f *feed) hide(i *redis.Info) {
 	}
 }
 
-// fedReplicas makes "online" mean that a replica gets what is written. In a group that
-// serves it is asked for at once, so that an agent that was restarted does not miss
-// replicas that are fed.
+// fedReplicas leaves only the replicas that receive the stream marked online. In a serving group it
+// waits for acknowledgements, so that a restarted agent does not miss healthy replicas.
 func (o *Observer) fedReplicas(ctx context.Context, g fleet.InstanceGoal, w *watched, i *redis.Info) {
 	fresh := w.feed.note(i)
 	if w.feed.silent(i.Offset) {
@@ -89,7 +85,7 @@ func (o *Observer) fedReplicas(ctx context.Context, g fleet.InstanceGoal, w *wat
 		if g.Cluster != nil {
 			pulse = w.server.Nudge
 		}
-		// An error shows in the next look: they are not online yet.
+		// On error, the replicas stay unconfirmed.
 		if pulse(asked, wait, pulseTimeout) == nil && wait > 0 {
 			if again, err := w.server.Observe(asked); err == nil && again.Role == fleet.RoleMaster {
 				*i = again
@@ -100,14 +96,14 @@ func (o *Observer) fedReplicas(ctx context.Context, g fleet.InstanceGoal, w *wat
 	w.feed.hide(i)
 }
 
-// joined is what a replica's agent knows of its link.
+// joined tracks a replica's link after it connects.
 type joined struct {
 	up, told bool
 	from     int64
 }
 
-// due: the replica is to acknowledge now, since its master may wait for it; the last time
-// when it has got something, so that the master knows.
+// due reports whether the replica should acknowledge now. It is true from link-up through the first
+// poll at which the offset has advanced.
 func (j *joined) due(i *redis.Info) bool {
 	switch {
 	case !i.LinkUp:
@@ -123,7 +119,7 @@ func (j *joined) due(i *redis.Info) bool {
 	return true
 }
 
-// stream sees to it that what is written reaches each replica from its sync on.
+// stream ensures that replicas receive writes immediately after a sync.
 func (o *Observer) stream(ctx context.Context, g fleet.InstanceGoal, w *watched, i *redis.Info) {
 	switch {
 	case i.Loading:
@@ -134,14 +130,14 @@ func (o *Observer) stream(ctx context.Context, g fleet.InstanceGoal, w *watched,
 	default:
 		w.feed = feed{}
 		if w.joined.due(i) {
-			// Without it the replica acknowledges by itself within a second.
+			// On error, the replica still acknowledges within a second.
 			_ = w.via.Acknowledge(ctx, g.Addr, w.password.Reveal())
 		}
 	}
 }
 
-// Hasten has the replicas of a master that is ending acknowledge what they got. It waits for
-// that, up to a second, and takes no writes meanwhile.
+// Hasten makes the replicas of a stopping master acknowledge their offsets. The master would
+// otherwise wait up to a second, with writes paused.
 func (o *Observer) Hasten(ctx context.Context, id fleet.InstanceID, i *redis.Info) {
 	w := o.watched[id]
 	ctx, cancel := context.WithTimeout(ctx, pulseTimeout)
@@ -149,7 +145,7 @@ func (o *Observer) Hasten(ctx context.Context, id fleet.InstanceID, i *redis.Inf
 	var asked sync.WaitGroup
 	for _, r := range i.Replicas {
 		if r.State == redis.Online {
-			// Without it the replica acknowledges by itself.
+			// On error, the replica still acknowledges later.
 			asked.Go(func() { _ = w.via.Acknowledge(ctx, r.Addr, w.password.Reveal()) })
 		}
 	}

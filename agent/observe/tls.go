@@ -12,10 +12,10 @@ import (
 	"github.com/redfleet/redfleet/templates"
 )
 
-// mostClients is how many hosts with clients in clear a report names.
+// mostClients limits the hosts with plaintext clients in a report.
 const mostClients = 5
 
-// tls holds an instance that answers against its goal's stage, until it is seen to have that.
+// tls compares a responding instance with the goal's TLS stage, until they match.
 func (o *Observer) tls(ctx context.Context, g fleet.InstanceGoal, w *watched, s *Seen) {
 	if g.TLS.Step == 0 || g.Assigned != fleet.Running {
 		return
@@ -26,7 +26,7 @@ func (o *Observer) tls(ctx context.Context, g fleet.InstanceGoal, w *watched, s 
 	case w.listens == g.TLS:
 	case g.Kind == fleet.KindRedis:
 		t, err = o.serverTLS(ctx, &g, w)
-	case g.TLS.Either(): // at any other stage it would not have answered
+	case g.TLS.Either(): // at other stages, a response implies a match
 		var inClear bool
 		inClear, err = redis.Network{Dialer: o.Network}.SpeaksClear(ctx, g.Addr)
 		t.Differs = inClear == g.TLS.Switched()
@@ -36,7 +36,7 @@ func (o *Observer) tls(ctx context.Context, g fleet.InstanceGoal, w *watched, s 
 		t.Clients, err = clearClients(ctx, &g, w.server, s.Facts.Memory.Clear.For(w.invocation))
 	}
 	if err != nil {
-		return // the next look asks again
+		return // retried at the next poll
 	}
 	if !t.Differs {
 		w.listens = g.TLS
@@ -55,14 +55,14 @@ func (o *Observer) serverTLS(ctx context.Context, g *fleet.InstanceGoal, w *watc
 	live, err := w.server.ConfigGet(ctx, names...)
 	for _, d := range want {
 		got, known := live[d.Name]
-		// An engine that is built without TLS knows no word of it.
+		// An engine built without TLS has no tls-* directives.
 		t.Differs = t.Differs || got != d.Value && (known || g.TLS.Certified() || !strings.HasPrefix(d.Name, "tls-"))
 	}
 	t.Switches = (live["port"] == "0") != g.TLS.Switched()
 	return t, err
 }
 
-// masterOf is zero for a master.
+// masterOf returns the instance's master, or zero for a master.
 func masterOf(s *Seen) fleet.Addr {
 	if s.Sentinel != nil {
 		return s.Sentinel.Report.Master
@@ -70,7 +70,7 @@ func masterOf(s *Seen) fleet.Addr {
 	return s.Info.Master
 }
 
-// behind: a master answers as at the stage before.
+// behind reports whether master still responds with the previous stage's protocol.
 func (o *Observer) behind(ctx context.Context, g *fleet.InstanceGoal, master fleet.Addr) bool {
 	if master == (fleet.Addr{}) {
 		return false
@@ -81,7 +81,8 @@ func (o *Observer) behind(ctx context.Context, g *fleet.InstanceGoal, master fle
 	return err == nil && inClear == g.TLS.Switched()
 }
 
-// clearClients leaves out replicas and sentinels. redfleet itself and the proxies are on the second port.
+// clearClients returns hosts with plaintext clients, excluding replicas and sentinels. redfleet and
+// its proxies use the second port.
 func clearClients(ctx context.Context, g *fleet.InstanceGoal, server *redis.Server, inClear converge.Clear) (hosts []string, _ error) {
 	all, err := server.Connections(ctx)
 	for _, c := range all {
