@@ -13,10 +13,10 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// everywhere are the words of bind that stand for all addresses of a machine.
+// everywhere returns the wildcard values of bind.
 func everywhere() []string { return []string{"*", "0.0.0.0", "::", "::*"} }
 
-// addresses are those on which redfleet's instances listen, in one form.
+// addresses returns the normalized bind addresses of redfleet's instances.
 func addresses(host string, bind []string) []string {
 	if len(bind) == 0 {
 		bind = []string{host}
@@ -28,15 +28,15 @@ func addresses(host string, bind []string) []string {
 	return out
 }
 
-// unheard are the addresses on which a server listens, by its bind, and redfleet's
-// instances on the node do not; all: it listens on every one.
+// unheard returns the addresses in live that redfleet's instances would not listen on. all is true
+// if live has a wildcard and bind does not.
 func unheard(live, host string, bind []string) (missing []string, all bool) {
 	ours := addresses(host, bind)
 	if slices.ContainsFunc(ours, func(a string) bool { return slices.Contains(everywhere(), a) }) {
 		return nil, false
 	}
 	for _, word := range strings.Fields(live) {
-		switch a := fleet.Host(strings.TrimPrefix(word, "-")); { // "-" allows it to be missing
+		switch a := fleet.Host(strings.TrimPrefix(word, "-")); { // "-" marks an optional address
 		case slices.Contains(everywhere(), a):
 			all = true
 		case !slices.Contains(ours, a) && !slices.Contains(missing, a):
@@ -49,8 +49,8 @@ func unheard(live, host string, bind []string) (missing []string, all bool) {
 	return missing, false
 }
 
-// bindAdvice is a clause with the bind that an agent's file needs, which takes addresses
-// alone: empty where a name is among them that nobody knows any more.
+// bindAdvice returns a clause that suggests a bind setting for agent.toml. That accepts only IP
+// addresses, so the result is "" if a name is unresolved.
 func bindAdvice(all []string) string {
 	quoted := make([]string, len(all))
 	for i, a := range all {
@@ -62,18 +62,18 @@ func bindAdvice(all []string) string {
 	return fmt.Sprintf("set bind = [%s] in the node's agent.toml, or ", strings.Join(quoted, ", "))
 }
 
-// machine is what a server's bind is held against.
+// machine resolves bind values against the host's interfaces.
 type machine struct {
 	own []net.Addr
-	// lookup gives the IPv4 addresses of a name.
+	// lookup returns the IPv4 addresses of a name.
 	lookup func(name string) []netip.Addr
 }
 
-// lookupTimeout leaves the time of a survey to the servers where no name server answers.
+// lookupTimeout keeps an unresponsive DNS server from exhausting a survey's timeout.
 const lookupTimeout = time.Second
 
 func thisMachine(ctx context.Context) machine {
-	own, _ := net.InterfaceAddrs() // none: then it has none that may be missing
+	own, _ := net.InterfaceAddrs() // on error, optional addresses count as absent
 	return machine{own: own, lookup: func(name string) []netip.Addr {
 		ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 		defer cancel()
@@ -82,8 +82,8 @@ func thisMachine(ctx context.Context) machine {
 	}}
 }
 
-// listens is a server's bind without what is not there: an address with "-" before it
-// that the machine does not have. A name is its first IPv4 address, as to the engine.
+// listens returns the effective bind value, without optional ("-") addresses that the host lacks.
+// Like the engine, it resolves a name to its first IPv4 address.
 func (m machine) listens(bind string) string {
 	var out []string
 	for _, word := range strings.Fields(bind) {
@@ -105,7 +105,7 @@ func (m machine) listens(bind string) string {
 	return strings.Join(out, " ")
 }
 
-// address is that of a host name, as to the engine; anything else stays as it is.
+// address resolves a hostname as the engine does, or returns host unchanged.
 func (m machine) address(host string) string {
 	if _, err := netip.ParseAddr(host); err == nil || host == "" {
 		return host
@@ -116,7 +116,7 @@ func (m machine) address(host string) string {
 	return host
 }
 
-// has: a loopback device has all addresses of its network.
+// has reports whether ip is local. A loopback interface owns its entire network.
 func (m machine) has(ip netip.Addr) bool {
 	return slices.ContainsFunc(m.own, func(a net.Addr) bool {
 		p, err := netip.ParsePrefix(a.String())

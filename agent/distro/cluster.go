@@ -12,7 +12,8 @@ import (
 	"github.com/redfleet/redfleet/internal/nodesconf"
 )
 
-// inCluster adds what an instance of a cluster says of it, and what of its settings for that could not be kept.
+// inCluster adds to f the instance's cluster view, and the cluster settings that adoption cannot
+// keep.
 func inCluster(f *fleet.Foreign, v nodesconf.View, serves bool, live map[string]string) {
 	timeout, _ := strconv.Atoi(live["cluster-node-timeout"])
 	self := v.Self()
@@ -29,7 +30,7 @@ func inCluster(f *fleet.Foreign, v nodesconf.View, serves bool, live map[string]
 	slices.SortFunc(c.Peers, func(a, b fleet.ForeignPeer) int { return strings.Compare(a.ID, b.ID) })
 	c.Peers = first(c.Peers, fleet.MostSeats)
 	f.Redis.Cluster = c
-	delete(f.Redis.Config, "databases") // the engine makes it 1
+	delete(f.Redis.Config, "databases") // always 1 in a cluster
 	f.Refused = slices.Concat(f.Refused, refusedInCluster(live, f.Addr), linked(c.File))
 	if name := live["cluster-announce-hostname"]; name != "" {
 		f.Warned = append(f.Warned, "it tells clients the name "+name+" beside its address (cluster-announce-hostname), and after its move it will not")

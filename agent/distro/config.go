@@ -14,30 +14,28 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// settings is what a unit's own configuration says.
+// settings is a unit's parsed engine configuration.
 type settings struct {
-	// ask is where the server answers; the port is 0 where it has no plain TCP.
-	ask   fleet.Addr
-	ports []int
-	// password is the one to ask it with.
+	// ask is the address to query. Its port is 0 without plaintext TCP.
+	ask      fleet.Addr
+	ports    []int
 	password secret.Password
 	dir      string
 	names    rdb.Names
-	// watches says what a sentinel watches that is not its package's example.
+	// watches describes what a sentinel monitors beyond the packaged example.
 	watches []string
-	// myID is a sentinel's, which is in the name of its connections.
+	// myID is a sentinel's ID, which appears in its client names.
 	myID string
-	// file is the configuration file, lines are all settings in their order.
+	// file is the configuration's path, and lines are all directives in order.
 	file  string
 	lines []redisconf.Directive
 }
 
-// maxIncludes is how deep files may include each other.
+// maxIncludes is the maximum include depth.
 const maxIncludes = 8
 
-// readSettings reads the file that a command line names, the files that it
-// includes, and the settings of the command line itself, where a later one wins,
-// as the engine does it.
+// readSettings parses the file named in argv, its includes and the command-line options. As in the
+// engine, later values win.
 func readSettings(argv []string, sentinel bool) (settings, error) {
 	var lines []redisconf.Directive
 	rest := argv[min(1, len(argv)):]
@@ -80,12 +78,12 @@ func readFile(path string, depth int) ([]redisconf.Directive, error) {
 	}
 	var lines []redisconf.Directive
 	for _, d := range f.Directives() {
-		lines = append(lines, d) // an include too: it cannot be carried over
+		lines = append(lines, d) // keep includes too, because they prevent adoption
 		if d.Name != "include" || len(d.Args) != 1 {
 			continue
 		}
 		pattern := d.Args[0]
-		if !filepath.IsAbs(pattern) { // the engine's working folder at its start
+		if !filepath.IsAbs(pattern) { // assumes that the engine started in the file's directory
 			pattern = filepath.Join(filepath.Dir(path), pattern)
 		}
 		found, err := filepath.Glob(pattern)
@@ -123,11 +121,11 @@ func settle(lines []redisconf.Directive, sentinel bool) (s settings, err error) 
 			s.ask.Host = reachable(first)
 		case "requirepass":
 			var bad error
-			if s.password, bad = secret.NewPassword(first); bad != nil { // the rest is known all the same
+			if s.password, bad = secret.NewPassword(first); bad != nil { // keep parsing the rest
 				err = fmt.Errorf("its requirepass cannot be used to ask it: %w", bad)
 			}
 		case "dir":
-			s.dir = filepath.Join("/", first) // in which systemd starts what names no other
+			s.dir = filepath.Join("/", first) // systemd's default working directory
 		case "dbfilename":
 			s.names.RDB = first
 		case "appenddirname":
@@ -144,7 +142,7 @@ func settle(lines []redisconf.Directive, sentinel bool) (s settings, err error) 
 	return s, err
 }
 
-// watch notes what no package's file has: a master elsewhere, replicas, peers.
+// watch records directives that no packaged file has: a remote master, replicas and peers.
 func (s *settings) watch(d redisconf.Directive) {
 	switch {
 	case d.Name == "sentinel monitor" && len(d.Args) > 2 && d.Args[1] != "127.0.0.1":
@@ -154,8 +152,7 @@ func (s *settings) watch(d redisconf.Directive) {
 	}
 }
 
-// reachable is where to ask a server that binds to this; "-" before an address
-// allows it to be missing.
+// reachable returns the host to dial for a bind value, ignoring the "-" of an optional address.
 func reachable(bind string) string {
 	switch host := strings.TrimPrefix(bind, "-"); host {
 	case "", "*", "0.0.0.0":

@@ -11,20 +11,18 @@ import (
 
 func defaultNames() rdb.Names { return rdb.DefaultNames() }
 
-// persistent are always named: redfleet's own defaults are not the engine's, and a
-// group that is adopted keeps what it has.
+// persistent returns the directives that an adopted spec always sets, because redfleet's defaults
+// differ from the engine's.
 func persistent() []string { return []string{"appendonly", "save"} }
 
-// ownSettings are the live settings of a server that redfleet does not own and that
-// one made by redfleet would not have by itself: what a spec has to say so that such
-// a server is the same. All values are as the engine gives them: the live ones, its
-// defaults, and what it makes of redfleet's template (seeds). lines are those of the
-// server's file, which show how a value is quoted.
+// ownSettings returns the directives that a spec needs to reproduce a server: those that redfleet
+// does not own and that differ from its template (seeds) or the defaults. All three maps hold
+// values normalized by the engine. The file's lines supply the quoting.
 func ownSettings(lines []redisconf.Directive, live, defaults, seeds map[string]string) fleet.Directives {
 	out := fleet.Directives{}
 	for name, value := range live {
 		if _, owned := fleet.OwnedDirective(name); owned || redisconf.Canonical(name) != name {
-			continue // another name of a directive is there too
+			continue // an alias also appears under its canonical name
 		}
 		usual, known := seeds[name]
 		if !known {
@@ -37,8 +35,8 @@ func ownSettings(lines []redisconf.Directive, live, defaults, seeds map[string]s
 	return out
 }
 
-// severalWords are the directives that take several arguments on a line, with how many
-// make up one line of those that may have several; 0 for those that have one.
+// severalWords maps multi-argument directives to their arguments per line, or to 0 if they take a
+// single line.
 func severalWords() map[string]int {
 	return map[string]int{
 		"save": 2, "client-output-buffer-limit": 4,
@@ -47,9 +45,9 @@ func severalWords() map[string]int {
 	}
 }
 
-// valuesOf writes a live value as lines of a file: CONFIG GET joins what stands on
-// several lines, of which older engines read one only, and it shows no quotes. What may
-// stand on one line or on several comes out the same from both.
+// valuesOf converts a CONFIG GET value to configuration lines. CONFIG GET drops quotes and joins
+// lines, which older engines read only separately. The result does not depend on how the file
+// splits them.
 func valuesOf(name, value string, lines []redisconf.Directive) []string {
 	per, several := severalWords()[name]
 	for _, d := range lines {

@@ -1,11 +1,9 @@
-// Package distro looks after the distribution's own Redis and Valkey units
-// (hazard E2): redis-server, redis-sentinel, valkey-server and valkey-sentinel,
-// which a package starts at its installation on the ports that redfleet's
-// instances want, and starts again with each upgrade.
+// Package distro handles the distribution's Redis and Valkey units (hazard E2). Packages start
+// redis-server, redis-sentinel, valkey-server and valkey-sentinel at every installation and
+// upgrade, on ports that redfleet needs.
 //
-// One that holds no key, no client and no data on disk is stopped and masked. Any
-// other is left as it is, and its port is refused, with what to do: redfleet
-// never ends what somebody uses (promise data-wins).
+// A unit with no keys, clients or data files is stopped and masked. A unit in use is never stopped
+// (promise data-wins); its port is reported as unavailable, with advice.
 package distro
 
 import (
@@ -19,38 +17,37 @@ import (
 	"github.com/redfleet/redfleet/systemd"
 )
 
-// Verdict is what is to be done with a unit.
+// Verdict is the action to take on a unit.
 type Verdict string
 
 // The verdicts.
 const (
-	// Leave: it neither runs nor starts at the next boot.
+	// Leave means that the unit is neither running nor enabled.
 	Leave Verdict = "leave"
-	// TakeOut: it is unused, and can be stopped and masked.
+	// TakeOut means that the unit is unused, and can be stopped and masked.
 	TakeOut Verdict = "take-out"
-	// Refuse: it is used, or may be. Its ports are not to be had.
+	// Refuse means that the unit may be in use, so its ports are unavailable.
 	Refuse Verdict = "refuse"
 )
 
-// Finding is the verdict on one unit.
+// Finding is the result of inspecting one unit.
 type Finding struct {
 	Unit string
-	// Ports are those on which it listens, or would.
+	// Ports are the unit's configured ports.
 	Ports   []int
 	Verdict Verdict
-	// Found says what was seen, Do what to do about it; Do is empty where there is
-	// nothing to do.
+	// Found describes the finding, and Do the recommended action, if any.
 	Found, Do string
 
 	unit  systemd.Unit
 	dir   string
 	names rdb.Names
-	// clients is how the names of a sentinel's own connections begin.
+	// clients is the prefix of a sentinel's client names.
 	clients string
 }
 
-// Patterns are the names of the units; the instances of Debian's templates, such
-// as redis-server@second.service, are among them.
+// Patterns returns globs for the distribution's units, including instances of Debian's templates
+// such as redis-server@second.service.
 func Patterns() []string {
 	var out []string
 	for _, engine := range []string{"redis", "valkey"} {
@@ -61,10 +58,9 @@ func Patterns() []string {
 	return out
 }
 
-// Look gives a finding for each of the distribution's units that there is. It
-// only looks: it asks systemd, reads the units' configuration files and data
-// folders, and asks the servers that run, with the password of their own files.
-// It needs root for these. An error means that systemd gave no answer.
+// Look inspects the distribution's units without changing them. It needs root to read their
+// configuration and data, and queries running servers with their configured passwords. It returns
+// an error only if the systemd query fails.
 func Look(ctx context.Context) ([]Finding, error) {
 	var findings []Finding
 	err := each(ctx, func(f Finding) error {
@@ -74,8 +70,8 @@ func Look(ctx context.Context) ([]Finding, error) {
 	return findings, err
 }
 
-// each judges the units one after the other. Sentinels come first, since one that
-// is unused is a client of the server that its example names, and no use of it.
+// each calls do with each unit's finding. Sentinels come first, so that an unused sentinel does not
+// count as a client of its example master.
 func each(ctx context.Context, do func(Finding) error) error {
 	var unused []string
 	for _, pattern := range Patterns() {
@@ -99,10 +95,9 @@ func each(ctx context.Context, do func(Finding) error) error {
 // LabelTakeOut is the effect of stopping and masking a unit, or undoing that.
 const LabelTakeOut effect.Label = "agent: take a unit of the distribution out of service"
 
-// Clear takes every unit of the distribution that is unused out of service, and
-// tells of each; what is used it leaves, for Look to tell. The agent does this on
-// a machine that is to get its first instance. Units in keep are left alone: what
-// they run was adopted.
+// Clear stops and masks the distribution's unused units, except the adopted units in keep, and
+// calls tell for each. Look reports the units in use. The agent calls Clear before installing a new
+// instance.
 func Clear(ctx context.Context, effects effect.Runner, keep []string, tell func(string)) error {
 	return each(ctx, func(f Finding) error {
 		if f.Verdict != TakeOut || slices.Contains(keep, f.Unit) {
@@ -112,8 +107,8 @@ func Clear(ctx context.Context, effects effect.Runner, keep []string, tell func(
 	})
 }
 
-// takeOut stops and masks a unit, and puts it back when the stop brought data to
-// light: a key that was written since the look is saved by the stop, not lost.
+// takeOut stops and masks a unit. It restores the unit if the shutdown saved keys written since the
+// inspection.
 func takeOut(ctx context.Context, f Finding, effects effect.Runner, tell func(string)) error {
 	err := effects.Do(ctx, LabelTakeOut, func(ctx context.Context) error { return systemd.TakeOut(ctx, f.Unit) })
 	if err != nil {
@@ -125,14 +120,14 @@ func takeOut(ctx context.Context, f Finding, effects effect.Runner, tell func(st
 			return fmt.Errorf("the distribution's %s was stopped, %s now, and it could not be started again: %w; systemctl unmask %s, and start it",
 				f.Unit, held, err, f.Unit)
 		}
-		return nil // used after all, as the next look finds
+		return nil // the next inspection reports it as in use
 	}
 	tell(fmt.Sprintf("the distribution's %s was stopped and masked: %s, and redfleet runs instances of its own; to have it back: systemctl unmask %s",
 		f.Unit, f.Found, f.Unit))
 	return nil
 }
 
-// refuse leaves the unit as it is.
+// refuse returns f marked as in use, with advice for freeing the port.
 func (f Finding) refuse(found string) Finding {
 	f.Verdict, f.Found = Refuse, found
 	name := strings.TrimSuffix(f.Unit, ".service")

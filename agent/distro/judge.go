@@ -14,24 +14,24 @@ import (
 	"github.com/redfleet/redfleet/systemd"
 )
 
-// askTimeout bounds one question to a unit's server.
+// askTimeout bounds a query to a unit's server.
 const askTimeout = 2 * time.Second
 
-// fact is all that a verdict rests on.
+// fact is the input to judge.
 type fact struct {
 	unit     systemd.Unit
 	sentinel bool
 	settings settings
-	// unreadable says why the settings are not known.
+	// unreadable is the error from reading the settings.
 	unreadable error
-	// data says what data lies in its folder; empty for none.
+	// data describes the data on disk, if any.
 	data string
-	// use is what the running server says of itself, askErr why it says nothing.
+	// use and askErr are the result of querying the running server.
 	use    use
 	askErr error
 }
 
-// use is who uses a server.
+// use summarizes a server's usage.
 type use struct {
 	keys     int64
 	clients  int
@@ -39,8 +39,8 @@ type use struct {
 	replica  bool
 }
 
-// gather looks at a unit. Connections whose names begin as one of unused says are
-// those of a sentinel that nobody uses.
+// gather inspects a unit. It ignores clients whose names have a prefix in unused, which belong to
+// unused sentinels.
 func gather(ctx context.Context, u systemd.Unit, unused []string) fact {
 	f := fact{unit: u, sentinel: strings.Contains(u.Name, "-sentinel")}
 	if u.Masked && !u.Running {
@@ -58,8 +58,7 @@ func gather(ctx context.Context, u systemd.Unit, unused []string) fact {
 	return f
 }
 
-// dataIn says what data is in a server's folder; empty for none. What cannot be
-// read counts as data.
+// dataIn describes the data in dir, or returns "" if there is none. Unreadable files count as data.
 func dataIn(dir string, names rdb.Names) string {
 	if dir == "" {
 		return ""
@@ -74,7 +73,6 @@ func dataIn(dir string, names rdb.Names) string {
 	return ""
 }
 
-// errNoPort: there is no way to ask.
 var errNoPort = errors.New("it listens on no port without TLS")
 
 func ask(ctx context.Context, f fact, unused []string) (use, error) {
@@ -108,7 +106,7 @@ func ask(ctx context.Context, f fact, unused []string) (use, error) {
 // (sentinel.c, sentinelSetClientName).
 const idInName = 8
 
-// judge is pure. In doubt a unit is used.
+// judge classifies a unit without I/O. If in doubt, the unit counts as in use.
 func judge(f fact) Finding {
 	out := Finding{Unit: f.unit.Name, Ports: f.settings.ports, Verdict: Leave, unit: f.unit}
 	if !f.sentinel {
@@ -136,7 +134,7 @@ func judge(f fact) Finding {
 	return out
 }
 
-// reasons are those for which a unit is used.
+// reasons returns the evidence that a unit is in use.
 func (f fact) reasons() (why []string) {
 	add := func(is bool, format string, args ...any) {
 		if is {
@@ -160,14 +158,14 @@ func count(n int64, what string) string {
 	return fmt.Sprintf("%d %s", n, what)
 }
 
-// shipped: the unit's file is one that a package brings, not an operator's own.
+// shipped reports whether a unit file was installed by a package.
 func shipped(fragment string) bool {
 	return slices.ContainsFunc([]string{"/lib/systemd/system/", "/usr/lib/systemd/system/"}, func(dir string) bool {
 		return strings.HasPrefix(fragment, dir)
 	})
 }
 
-// standardPorts are assumed where the configuration does not tell.
+// standardPorts returns the ports to assume if the configuration is unreadable.
 func standardPorts(sentinel bool) []int {
 	if sentinel {
 		return []int{26379}

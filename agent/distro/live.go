@@ -9,8 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// refusedLive are live settings that redfleet would change by running the server, at
-// host, with instances that listen on bind.
+// refusedLive describes the live settings that prevent adoption on a node with the given host and
+// bind.
 func refusedLive(live map[string]string, host string, bind ...string) (why []string) {
 	refuse := func(is bool, reason string) {
 		if is {
@@ -36,7 +36,7 @@ func refusedLive(live map[string]string, host string, bind ...string) (why []str
 	return why
 }
 
-// refusedBind: clients come to an address on which it would no longer listen.
+// refusedBind refuses adoption if the instance would lose an explicitly bound address.
 func refusedBind(live, host string, bind []string) []string {
 	missing, _ := unheard(live, host, bind)
 	if len(missing) == 0 {
@@ -54,8 +54,7 @@ func warnedBind(live, host string, bind []string) []string {
 		"list others that clients use in bind in the node's agent.toml", strings.Join(addresses(host, bind), " and "))}
 }
 
-// warnedLive are live settings that an adopted server has and would not have after its
-// move, where nothing says that somebody needs them.
+// warnedLive describes the live settings that the move drops, but that are not known to be needed.
 func warnedLive(live map[string]string, host string, bind []string) (why []string) {
 	why = warnedBind(live["bind"], host, bind)
 	if p := live["replica-priority"]; p != "" && p != "0" && p != strconv.Itoa(usualPriority) {
@@ -64,11 +63,11 @@ func warnedLive(live map[string]string, host string, bind []string) (why []strin
 	return why
 }
 
-// usualPriority is what redfleet gives a server that may become the master.
+// usualPriority is the replica-priority of a promotable server.
 const usualPriority = 100
 
-// lost are settings that a spec could not carry over: the engine would make something
-// else of them than the server has.
+// lost describes the settings that a spec cannot reproduce, because the engine would reject or
+// alter their values.
 func lost(own fleet.Directives, live map[string]string, verdict engine.Verdict) (why []string) {
 	for _, name := range own.Names() {
 		if s, takes := verdict.Settings[name]; !takes || s.Value != live[name] {

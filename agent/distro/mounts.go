@@ -9,8 +9,8 @@ import (
 	"syscall"
 )
 
-// otherFilesystem: a move of data between file systems would be a copy, which can
-// end half-way; a rename cannot (promise data-wins).
+// otherFilesystem returns why from cannot be renamed into to, or "". Unlike a rename, a copy could
+// stop halfway (promise data-wins).
 func otherFilesystem(from, to string) string {
 	var a, b syscall.Stat_t
 	if err := errors.Join(syscall.Stat(from, &a), syscall.Stat(to, &b)); err != nil {
@@ -20,15 +20,16 @@ func otherFilesystem(from, to string) string {
 		return fmt.Sprintf("its data in %s is on another file system than %s, so it cannot move there by a rename; "+
 			"set data_dir in the node's agent.toml to a folder on the same one", from, to)
 	}
-	// The move is made among the machine's mounts; the agent's unit has others.
+	// The move uses the host's mount namespace, not the agent's.
 	table, err := os.ReadFile("/proc/1/mountinfo")
 	if err != nil {
-		return "" // then the move itself refuses, and moves nothing
+		return "" // the move itself fails safely
 	}
 	return otherMount(string(table), from, to)
 }
 
-// otherMount: nothing can be renamed between two mounts, also where they are of one file system.
+// otherMount returns a refusal if the paths are on different mounts. Rename then fails even within
+// one file system.
 func otherMount(table, from, to string) string {
 	a, b := mountOf(table, from), mountOf(table, to)
 	if a == b {
@@ -38,7 +39,7 @@ func otherMount(table, from, to string) string {
 		"set data_dir in the node's agent.toml to a folder under the same mount", from, a, to, b)
 }
 
-// mountOf is the mount point under which a path lies, by a table as in proc_pid_mountinfo(5).
+// mountOf returns the mount point of path in a proc_pid_mountinfo(5) table.
 func mountOf(table, path string) (found string) {
 	if resolved, err := filepath.EvalSymlinks(path); err == nil {
 		path = resolved

@@ -15,11 +15,12 @@ import (
 	"github.com/redfleet/redfleet/systemd"
 )
 
-// surveyed are the names that packages, roles and people give such units: redis_6379.service, sentinel_26379.service.
+// surveyed returns globs for common unit names, such as redis_6379.service and
+// sentinel_26379.service.
 func surveyed() []string { return []string{"redis*.service", "valkey*.service", "sentinel*.service"} }
 
-// runBy tells by a unit's command what it runs; false for what is neither server nor sentinel, as an exporter. A unit
-// with the name of a package's is one whatever its command is.
+// runBy identifies the engine and kind from a unit's command. ok is false for other programs, such
+// as an exporter, unless the unit has a packaged name.
 func runBy(u systemd.Unit) (f fleet.Foreign, ok bool) {
 	name := u.Name
 	if len(u.Argv) > 0 && slices.Contains([]string{"redis-server", "redis-sentinel", "valkey-server", "valkey-sentinel"}, path.Base(u.Argv[0])) {
@@ -42,10 +43,10 @@ func runBy(u systemd.Unit) (f fleet.Foreign, ok bool) {
 	return f, ok || packaged
 }
 
-// plainPath is one that means itself in a unit's file.
+// plainPath matches paths that need no escaping in a unit file.
 var plainPath = regexp.MustCompile(`^/[A-Za-z0-9._/@+-]+$`)
 
-// socketOf is the unix socket that the settings name, or why it could not be kept.
+// socketOf returns the configured Unix socket, or why it cannot be kept.
 func socketOf(lines []redisconf.Directive) (fleet.Socket, []string) {
 	file := ""
 	for _, d := range lines {
@@ -72,8 +73,8 @@ func keepSocket(f *fleet.Foreign, lines []redisconf.Directive) {
 	f.Socket, f.Refused = socket, append(f.Refused, why...)
 }
 
-// refuseOverlaps: the move of one would take away the files of another that runs (promise data-wins). Adopted ones that
-// have not moved are among those that were found.
+// refuseOverlaps refuses instances that share files, since moving one would take the other's
+// (promise data-wins). found includes adopted instances that have not moved.
 func refuseOverlaps(found []fleet.Foreign) {
 	for i := range found {
 		f := &found[i]
@@ -89,7 +90,8 @@ func refuseOverlaps(found []fleet.Foreign) {
 	}
 }
 
-// dataElsewhere: a unit's command can set what its file does not say, and a move goes by the file and by the engine's names.
+// dataElsewhere refuses a server whose data location was overridden, as on the command line. The
+// move relies on conf and the default file names.
 func dataElsewhere(conf string, live map[string]string) []string {
 	names := defaultNames()
 	for _, d := range [][2]string{{"dbfilename", names.RDB}, {"appendfilename", names.AOF}, {"appenddirname", names.AOFDir}} {

@@ -7,16 +7,17 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// What a report has room for. What is adopted leaves it, so that the rest comes with the next `redfleet adopt`.
+// Report limits. Adopted instances drop out, so the next `redfleet adopt` sees the rest.
 const (
-	// mostListed units, and as many masters of all sentinels together.
+	// mostListed limits the units, and the total of monitored masters.
 	mostListed = 32
-	// mostEach reasons, replicas, peers or clients of one of them.
+	// mostEach limits each list of reasons, replicas, peers or clients.
 	mostEach = 16
 )
 
-// Reported is what of a survey goes into the report: not what the goal has adopted, and not more than it has room
-// for. The lowest ports come first, so that all nodes tell of the same groups. goal may be nil; found is not changed.
+// Reported returns the instances in found that goal has not adopted, truncated to the report
+// limits. It keeps the lowest ports, so that all nodes report the same groups. goal may be nil;
+// found is not modified.
 func Reported(found []fleet.Foreign, goal *fleet.Goal) (out []fleet.Foreign) {
 	var instances []fleet.InstanceGoal
 	if goal != nil {

@@ -21,33 +21,32 @@ import (
 // Units finds the units whose names match one of the patterns, as systemd.Units does.
 type Units func(ctx context.Context, patterns ...string) ([]systemd.Unit, error)
 
-// Surveyor looks at the servers and sentinels that run under other units than
-// redfleet's, for `redfleet adopt`. It only looks: it asks systemd, reads the units'
-// configuration files, and asks what runs with the password of its own file, which
-// stays in memory (promise secrets-stay-secret).
+// Surveyor inspects unmanaged servers and sentinels for `redfleet adopt`, and changes nothing. It
+// queries each with the password from its configuration file, which is kept only in memory (promise
+// secrets-stay-secret).
 type Surveyor struct {
-	// Units says what there is, and Network is the way to what runs.
+	// Units lists the units, and Network connects to their processes.
 	Units   Units
 	Network redis.Network
-	// Host is the node's address, by which peers know what runs here.
+	// Host is the node's address as known to peers.
 	Host string
 	// Bind are the addresses on which the node's instances listen.
 	Bind []string
-	// DataDir is where redfleet's instances have their folders.
+	// DataDir contains redfleet's instance directories.
 	DataDir string
-	// Shared tells whether an adopted group is leaving the sentinel at an address.
+	// Shared reports whether an adopted group is leaving the sentinel at an address.
 	Shared func(fleet.Addr) bool
-	// Digest stands for a password where none must be shown.
+	// Digest returns a password digest that is safe to report.
 	Digest func(secret.Password) string
-	// Defaults and Seeds are the engine's own values, and what it makes of redfleet's
-	// template, by directive.
+	// Defaults returns the engine's default settings, and Seeds the normalized values of redfleet's
+	// template.
 	Defaults, Seeds func(ctx context.Context, engine string) (map[string]string, error)
-	// Judge is what the engine makes of a config.
+	// Judge validates a config with the engine.
 	Judge func(ctx context.Context, engine string, config fleet.Directives) (engine.Verdict, error)
 }
 
-// Look gives an entry for each such unit that runs. An error means that systemd
-// gave no answer.
+// Look returns an entry for each running unmanaged unit. It returns an error only if the systemd
+// query fails.
 func (s Surveyor) Look(ctx context.Context) ([]fleet.Foreign, error) {
 	units, err := s.Units(ctx, surveyed()...)
 	if err != nil {
@@ -90,9 +89,9 @@ func (s Surveyor) one(ctx context.Context, u systemd.Unit, f fleet.Foreign) flee
 		refuse("it runs and does not answer at %s with the password of its own file (%v)", f.Addr, err)
 	}
 	if f.Sentinel != nil && f.Sentinel.Watches > 1 {
-		return f // it never moves
+		return f // a shared sentinel is never moved
 	}
-	if f.Kind == fleet.KindSentinel { // a server tells its own
+	if f.Kind == fleet.KindSentinel { // a server's socket comes from CONFIG GET
 		keepSocket(&f, set.lines)
 	}
 	f.Refused = append(f.Refused, linked(f.Conf)...)
@@ -116,7 +115,7 @@ func (s Surveyor) server(ctx context.Context, set settings, f *fleet.Foreign) er
 	if err != nil {
 		return err
 	}
-	f.Dir = live["dir"] // that of the file can be relative to where the server was started
+	f.Dir = live["dir"] // the file's dir may be relative
 	live["bind"] = thisMachine(ctx).listens(live["bind"])
 	defaults, err := s.Defaults(ctx, f.Engine)
 	if err != nil {
@@ -174,7 +173,7 @@ func (s Surveyor) sentinel(ctx context.Context, set settings, f *fleet.Foreign) 
 	c := s.Network.Sentinel(f.Addr, set.password.Reveal())
 	defer func() { _ = c.Close() }()
 	f.Sentinel = &fleet.ForeignSentinel{}
-	v, err := c.Observe(ctx, "", false) // no master has this name: what it watches is in the report all the same
+	v, err := c.Observe(ctx, "", false) // matches no master, but still lists the monitored names
 	if err != nil {
 		return err
 	}
@@ -198,8 +197,7 @@ func (s Surveyor) sentinel(ctx context.Context, set settings, f *fleet.Foreign) 
 	return nil
 }
 
-// bindOf is where a sentinel listens, which answers no CONFIG GET bind: everywhere, where its
-// file does not say.
+// bindOf returns the bind value in a sentinel's file, or "*". Sentinels lack CONFIG GET.
 func bindOf(lines []redisconf.Directive) string {
 	bind := "*"
 	for _, d := range lines {
@@ -222,7 +220,7 @@ func (s Surveyor) watched(name string, v redis.View, lines []redisconf.Directive
 	for _, p := range v.Report.Peers {
 		m.Peers = append(m.Peers, p.Addr)
 	}
-	for _, d := range lines { // SENTINEL MASTER does not tell it; Sentinel writes each change into its file
+	for _, d := range lines { // SENTINEL MASTER omits auth-pass, but the file is always current
 		if d.Name == "sentinel auth-pass" && len(d.Args) == 2 && d.Args[0] == name {
 			if p, err := secret.NewPassword(d.Args[1]); err == nil {
 				m.AuthPass = s.Digest(p)
@@ -232,8 +230,8 @@ func (s Surveyor) watched(name string, v redis.View, lines []redisconf.Directive
 	return m
 }
 
-// linked finds files and folders that could not move: a link leads to where the instances' user may
-// not write, and root follows none into another user's folder.
+// linked returns a refusal for each symlink in paths. The instance user may be unable to write to
+// its target, and root follows no links in another user's directory.
 func linked(paths ...string) (why []string) {
 	for _, path := range paths {
 		if info, err := os.Lstat(path); err == nil && info.Mode()&os.ModeSymlink != 0 {
@@ -243,7 +241,8 @@ func linked(paths ...string) (why []string) {
 	return why
 }
 
-// secondNames tells of a backup by hard links: such files do not change hands.
+// secondNames warns about hard-linked data files, as left by a backup. The move refuses to chown
+// them.
 func secondNames(dir string, names rdb.Names) []string {
 	files, _ := filepath.Glob(filepath.Join(dir, names.AOFDir, "*"))
 	for _, path := range append(files, filepath.Join(dir, names.RDB), filepath.Join(dir, names.AOF)) {
@@ -255,7 +254,7 @@ func secondNames(dir string, names rdb.Names) []string {
 	return nil
 }
 
-// refusedLines are the lines of a file that redfleet could not carry over.
+// refusedLines describes the directives that prevent adoption.
 func refusedLines(set settings, kind fleet.Kind) (why []string) {
 	for _, d := range set.lines {
 		if reason := refusedLine(d, kind); reason != "" {
@@ -304,7 +303,7 @@ func refusedLine(d redisconf.Directive, kind fleet.Kind) string {
 	return ""
 }
 
-// passwordsOf counts the passwords of a user line, in clear or hashed.
+// passwordsOf counts the plaintext and hashed passwords in a user line.
 func passwordsOf(rules []string) (n int) {
 	for _, rule := range rules {
 		if rule != "" && strings.ContainsRune("#>", rune(rule[0])) {

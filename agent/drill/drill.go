@@ -1,7 +1,6 @@
-// Package drill does, on one machine and as root, what a drill needs done there: it
-// ends the process of a group's server, or cuts the machine off from the group's
-// peers for a bounded time. `redfleet drill act` is the only caller: no agent takes
-// an order for it.
+// Package drill injects a drill's fault on the local node, as root: it kills a server, or
+// temporarily isolates the node from its group. Only `redfleet drill act` calls it; agents accept
+// no such requests.
 package drill
 
 import (
@@ -24,17 +23,18 @@ import (
 	"github.com/redfleet/redfleet/systemd"
 )
 
-// The labels of what is done here.
+// Effect labels of a drill.
 const (
 	LabelKill    effect.Label = "drill: kill the server's process"
 	LabelDeadMan effect.Label = "drill: set the end of the cut"
 	LabelCut     effect.Label = "drill: cut the machine off"
 )
 
-// Labels are all of them.
+// Labels returns the package's effect labels.
 func Labels() []effect.Label { return []effect.Label{LabelKill, LabelDeadMan, LabelCut} }
 
-// Instance is the group's server on this machine, as the agent's last goal has it. In a cluster it is that of a shard.
+// Instance returns the group's local server from the goal on disk. A cluster requires a shard
+// number.
 func Instance(cfg specfile.AgentConfig, group string, shard int) (fleet.InstanceGoal, error) {
 	store, err := state.OpenExisting(cfg.StateDir)
 	if err != nil {
@@ -64,7 +64,7 @@ func Instance(cfg specfile.AgentConfig, group string, shard int) (fleet.Instance
 	return fleet.InstanceGoal{}, fmt.Errorf("the agent on %s has no server of group %q; nothing was done", cfg.Node, group)
 }
 
-// Kill ends the server's process with SIGKILL. The error says so where none runs.
+// Kill sends SIGKILL to the server. It returns an error if the server is not running.
 func Kill(ctx context.Context, cfg specfile.AgentConfig, g fleet.InstanceGoal, effects effect.Runner) (pid int, err error) {
 	if cfg.Supervisor == specfile.SupervisorProcess {
 		return killPlain(ctx, cfg, g, effects)
@@ -89,7 +89,7 @@ func Kill(ctx context.Context, cfg specfile.AgentConfig, g fleet.InstanceGoal, e
 		return 0, fmt.Errorf("the process of %s (pid %d): %w", g.ID, st.PID, err)
 	}
 	defer func() { _ = unix.Close(fd) }()
-	// The pid is still the unit's: the descriptor is of that process and no later one.
+	// Recheck the unit, in case the PID was reused before the pidfd was opened.
 	if again, err := running(g, status); err != nil || again.PID != st.PID {
 		return 0, errors.Join(err, fmt.Errorf("%s was restarted just now; nothing was done", g.ID))
 	}
@@ -116,8 +116,8 @@ func running(g fleet.InstanceGoal, status func() (fleet.UnitStatus, error)) (fle
 	return st, err
 }
 
-// peersOf are the addresses of the group's other machines, and the ports that the
-// group uses anywhere. Names are resolved.
+// peersOf returns the resolved addresses of the group's other nodes, and all ports that the group
+// uses.
 func peersOf(ctx context.Context, cfg specfile.AgentConfig, g fleet.InstanceGoal) (peers []net.IP, ports []int, err error) {
 	members, servers := slices.Concat(g.Servers, g.Sentinels), slices.Clone(g.Servers)
 	if g.Cluster != nil {
@@ -154,7 +154,7 @@ func peersOf(ctx context.Context, cfg specfile.AgentConfig, g fleet.InstanceGoal
 	return peers, ports, err
 }
 
-// join writes a list as nft takes it.
+// join formats an nft list, appending more to each element.
 func join[T any](list []T, more string) string {
 	var out []string
 	for _, x := range list {

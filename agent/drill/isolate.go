@@ -16,17 +16,17 @@ import (
 )
 
 const (
-	// table is the firewall table of a cut, and of nothing else.
+	// table is the nftables table reserved for isolation.
 	table = "redfleet_drill"
-	// timer is the unit that removes it.
+	// timer is the unit that deletes the table.
 	timer = "redfleet-drill-isolate"
 )
 
-// Isolate cuts this machine off from the group's servers and sentinels on others, in
-// both directions, for a time; everything else goes through, clients too. Two things
-// end the cut, and neither needs this program to live: the kernel forgets the peers
-// after that time by itself, and a timer of systemd's, which is set before the cut,
-// removes what is left of the table. A restart of the machine ends it too.
+// Isolate drops traffic in both directions between this node and the group's other instances for
+// the duration cut. Clients and other traffic are unaffected.
+//
+// The isolation ends even if this process dies: the kernel expires the peer addresses, and a
+// systemd timer, set in advance, deletes the table. A reboot also ends it.
 func Isolate(ctx context.Context, cfg specfile.AgentConfig, g fleet.InstanceGoal, cut time.Duration, effects effect.Runner) error {
 	if cfg.Supervisor == specfile.SupervisorProcess {
 		return errors.New("a machine can be isolated only where systemd runs the instances: its timer ends the cut; nothing was done")
@@ -48,7 +48,7 @@ func Isolate(ctx context.Context, cfg specfile.AgentConfig, g fleet.InstanceGoal
 	}
 	err = effects.Do(ctx, LabelCut, func(ctx context.Context) error { return runTool(ctx, rules(peers, ports, cut), nft, "-f", "-") })
 	if err != nil {
-		// Nothing was cut, since nft takes all of it or nothing: the next try needs the name.
+		// nft is atomic, so nothing was blocked. Free the timer's name for a retry.
 		err = errors.Join(err, effects.Do(context.WithoutCancel(ctx), LabelDeadMan, func(ctx context.Context) error {
 			return runTool(ctx, "", "systemctl", "stop", timer+".timer")
 		}))
@@ -56,12 +56,12 @@ func Isolate(ctx context.Context, cfg specfile.AgentConfig, g fleet.InstanceGoal
 	return err
 }
 
-// seconds as systemd and nft both take them, rounded up. The timer begins a moment
-// before the cut, which is shorter by that.
+// seconds formats d for systemd and nft, rounded up. The timer starts first, so the isolation is
+// slightly shorter.
 func seconds(d time.Duration) string { return fmt.Sprintf("%ds", int((d+time.Second-1)/time.Second)) }
 
-// rules are the table: packets of the group's ports from and to peers are dropped for
-// as long as the peers are in the sets, which forget them after the time of the cut.
+// rules returns an nft script that drops traffic with peers on ports. Its set elements expire after
+// cut.
 func rules(peers []net.IP, ports []int, cut time.Duration) string {
 	var v4, v6 []net.IP
 	for _, ip := range peers {
@@ -97,7 +97,7 @@ func rules(peers []net.IP, ports []int, cut time.Duration) string {
 	return b.String()
 }
 
-// runTool is one command; what it said is in the error.
+// runTool runs a command and includes its output in any error.
 func runTool(ctx context.Context, input string, argv ...string) error {
 	var said bytes.Buffer
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)

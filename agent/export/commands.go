@@ -7,7 +7,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// sayCommands gives calls and times of each command that the server has run.
+// sayCommands emits per-command call counts and latencies.
 func sayCommands(out metrics.Samples, s redis.Stats) {
 	spent := map[string]float64{} // in microseconds
 	for field, value := range s.Info {

@@ -1,7 +1,7 @@
-// Package export tells Prometheus of a node's servers and sentinels, under the names, types and labels
-// of github.com/oliver006/redis_exporter, so that dashboards and rules that were made for it work.
+// Package export provides Prometheus metrics for a node's servers and sentinels. It uses the names,
+// types and labels of github.com/oliver006/redis_exporter, so existing dashboards and rules work.
 //
-// The instances are asked when a scrape comes, on connections that the agent's loop does not share.
+// Instances are queried at scrape time, on connections separate from the agent's main loop.
 package export
 
 import (
@@ -17,19 +17,19 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// patience is how long an instance may take for all its answers. All are asked at once, so it is
-// also what those that hang add to a scrape.
+// patience is the total timeout per instance. Instances are queried concurrently, so it also bounds
+// a scrape's delay.
 const patience = 2 * time.Second
 
-// Target is an instance that is to run.
+// Target is an instance to scrape.
 type Target struct {
 	Group string
 	Kind  fleet.Kind
-	// Shard is the number of its shard; empty outside of a cluster.
+	// Shard is the shard number, or empty outside a cluster.
 	Shard    string
 	Addr     fleet.Addr
 	Password secret.Password
-	// Network leads to it by this Way; the zero value is the machine's own.
+	// Network connects to the instance in TLS mode Way. The zero value is the host's network.
 	Network redis.Network
 	Way     fleet.Way
 }
@@ -38,12 +38,12 @@ func (t Target) sameLogin(other Target) bool {
 	return t.Addr == other.Addr && t.Way == other.Way && t.Network.As == other.Network.As && t.Password.Reveal() == other.Password.Reveal()
 }
 
-// Exporter is safe for several goroutines.
+// Exporter collects metrics from targets. It is safe for concurrent use.
 type Exporter struct {
 	mu      sync.Mutex
 	targets []Target
-	// idle has the connection of each instance's last scrape. It is kept because a server that has
-	// reached maxclients takes no new one, and that is when its figures are wanted.
+	// idle keeps connections between scrapes, so that metrics remain available when a server
+	// reaches maxclients.
 	idle map[fleet.Addr]link
 }
 
@@ -52,7 +52,7 @@ type link struct {
 	client *redis.StatsClient
 }
 
-// Set replaces the instances, and closes the connections that are of no more use. It waits for no scrape.
+// Set replaces the targets and closes obsolete connections, without waiting for scrapes.
 func (e *Exporter) Set(targets []Target) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -66,7 +66,7 @@ func (e *Exporter) Set(targets []Target) {
 	})
 }
 
-// Collect asks all instances and says their metrics.
+// Collect queries all targets and emits their metrics.
 func (e *Exporter) Collect(ctx context.Context, out metrics.Samples) {
 	e.mu.Lock()
 	targets := e.targets
@@ -79,7 +79,8 @@ func (e *Exporter) Collect(ctx context.Context, out metrics.Samples) {
 		asking.Go(func() { answers[i] = e.ask(ctx, t) })
 	}
 	asking.Wait()
-	// One after the other: the agent has one thread, and its loop would wait for a turn of each goroutine that computes.
+	// Emit sequentially: the agent has one thread, and each CPU-bound goroutine would delay its
+	// loop.
 	for i, t := range targets {
 		out := out.With("group", t.Group, "kind", string(t.Kind), "instance", t.Addr.String())
 		if t.Shard != "" {
@@ -90,7 +91,7 @@ func (e *Exporter) Collect(ctx context.Context, out metrics.Samples) {
 	}
 }
 
-// answer is what came of asking one instance.
+// answer is the result of querying one instance.
 type answer struct {
 	stats redis.Stats
 	err   error

@@ -10,7 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// say gives all metrics of one instance. Of one that did not answer it gives none but that.
+// say emits an instance's metrics, or only the scrape status if the query failed.
 func (a answer) say(out metrics.Samples) {
 	out.Flag("redis_up", "1 where the instance answered this scrape.", a.err == nil)
 	out.With("err", why(a.err)).Flag("redis_exporter_last_scrape_error", "1 where it did not, with the reason.", a.err != nil)
@@ -41,7 +41,8 @@ func (a answer) say(out metrics.Samples) {
 	}
 }
 
-// why is one of a few texts: each other one would be another series, and a reply can quote what it was sent.
+// why maps err to a fixed set of labels, because each text creates a series and a reply may echo
+// the request.
 func why(err error) string {
 	if err == nil {
 		return ""
@@ -54,13 +55,13 @@ func why(err error) string {
 	return "refused"
 }
 
-// sayField gives what one line of INFO says alone.
+// sayField emits the metrics derived from a single INFO field.
 func sayField(out metrics.Samples, field, value string) {
 	if name := gaugeOf(field); name != "" {
 		gauge(out, "redis_"+name, "INFO's "+field+".", value)
 	} else if name := counterOf(field); name != "" {
 		out.Counter("redis_"+name, "INFO's "+field+".", amount(value))
-	} else if numbered(field, "slave") && !strings.Contains(value, redis.BackupHost) { // a backup confirms no offset
+	} else if numbered(field, "slave") && !strings.Contains(value, redis.BackupHost) { // backups acknowledge no offset
 		r := redis.FieldsOf(value)
 		out := out.With("slave_ip", r["ip"], "slave_port", r["port"], "slave_state", r["state"])
 		gauge(out, "redis_connected_slave_offset_bytes", "How far a replica has confirmed the stream.", r["offset"])
@@ -73,7 +74,7 @@ func sayField(out metrics.Samples, field, value string) {
 }
 
 func sayIdentity(out metrics.Samples, info redis.Fields) {
-	labels := []string{"redis_mode", cmp.Or(info["redis_mode"], info["server_mode"])} // the latter is Valkey's word
+	labels := []string{"redis_mode", cmp.Or(info["redis_mode"], info["server_mode"])} // Valkey uses server_mode
 	for _, field := range []string{"role", "redis_version", "redis_build_id", "valkey_version", "valkey_release_stage",
 		"os", "maxmemory_policy", "tcp_port", "run_id", "process_id", "master_replid"} {
 		if info[field] != "" {
@@ -83,7 +84,7 @@ func sayIdentity(out metrics.Samples, info redis.Fields) {
 	out.With(labels...).Gauge("redis_instance_info", "Always 1; the labels say what the instance is.", 1)
 }
 
-// sayLink gives a replica's view of its master.
+// sayLink emits a replica's link metrics.
 func sayLink(out metrics.Samples, info redis.Fields) {
 	if info["role"] != "slave" {
 		return
@@ -96,8 +97,8 @@ func sayLink(out metrics.Samples, info redis.Fields) {
 	}
 }
 
-// sayErrors counts replies by their first word. A script chooses that word, and may take a key or a value for
-// it, so what does not look like an error's code is counted as "other".
+// sayErrors emits error counts by prefix. A script can use a key or value as the prefix, so
+// anything unlike an error code is counted as "other".
 func sayErrors(out metrics.Samples, info redis.Fields) {
 	counts := map[string]float64{}
 	for field, value := range info {
@@ -113,7 +114,7 @@ func sayErrors(out metrics.Samples, info redis.Fields) {
 	}
 }
 
-// mostEmpty is how many databases are told of although they are empty: a server can have a million.
+// mostEmpty limits the empty databases exported, since a server can have a million.
 const mostEmpty = 16
 
 func sayDatabases(out metrics.Samples, s redis.Stats) {
@@ -152,7 +153,7 @@ func sayConfig(out metrics.Samples, config redis.Fields) {
 	}
 }
 
-// gauge says a value where there is one.
+// gauge emits value if numberOf can parse it.
 func gauge(out metrics.Samples, name, help, value string) {
 	if n, ok := numberOf(value); ok {
 		out.Gauge(name, help, n)
@@ -170,13 +171,13 @@ func numberOf(value string) (float64, bool) {
 	return n, err == nil
 }
 
-// amount is 0 for what is no number.
+// amount parses value, or returns 0.
 func amount(value string) float64 {
 	n, _ := numberOf(value)
 	return n
 }
 
-// numbered: the field is the word with a number, as db0.
+// numbered reports whether field is word followed by digits, as in db0.
 func numbered(field, word string) bool {
 	number, ok := strings.CutPrefix(field, word)
 	return ok && number != "" && strings.Trim(number, "0123456789") == ""

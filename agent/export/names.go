@@ -2,7 +2,7 @@ package export
 
 import "strings"
 
-// gaugeOf is the name, after "redis_", of the gauge that a field of INFO or CLUSTER INFO is as it stands; empty for none.
+// gaugeOf returns the gauge name, without "redis_", for an INFO or CLUSTER INFO field, or "".
 func gaugeOf(field string) string {
 	switch field {
 	case "uptime_in_seconds", "process_id", "io_threads_active", "hz", "configured_hz",
@@ -44,7 +44,7 @@ func gaugeOf(field string) string {
 	return ""
 }
 
-// counterOf is the same for counters.
+// counterOf is like gaugeOf, but for counters.
 func counterOf(field string) string {
 	switch field {
 	case "total_error_replies", "unexpected_error_replies", "dump_payload_sanitizations",
@@ -73,7 +73,7 @@ func counterOf(field string) string {
 	return ""
 }
 
-// renamed are the fields whose gauges follow no rule, each with its gauge.
+// renamed returns the field and gauge pairs that follow no naming rule.
 func renamed() [][2]string {
 	return [][2]string{
 		{"current_eviction_exceeded_time", "current_eviction_exceeded_time_ms"},
@@ -81,7 +81,7 @@ func renamed() [][2]string {
 		{"loading", "loading_dump_file"},
 		{"maxclients", "max_clients"},
 		{"maxmemory", "memory_max_bytes"},
-		{"mem_fragmentation_ratio", "memory_fragmentation_ratio"}, // a second name, from before the exporter's 1.0; its mixin asks for it
+		{"mem_fragmentation_ratio", "memory_fragmentation_ratio"}, // pre-1.0 alias, used by redis_exporter's mixin
 		{"mem_not_counted_for_evict", "mem_not_counted_for_eviction_bytes"},
 		{"rdb_last_load_keys_expired", "rdb_last_load_expired_keys"},
 		{"rdb_last_load_keys_loaded", "rdb_last_load_loaded_keys"},

@@ -7,7 +7,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// sayMaster gives a sentinel's line of INFO about one master.
+// sayMaster emits the metrics for one master line of a sentinel's INFO.
 func sayMaster(out metrics.Samples, m redis.Fields) {
 	out = out.With("master_name", m["name"], "master_address", m["address"])
 	out.With("master_status", m["status"]).Flag("redis_sentinel_master_status", "1 while the sentinel takes the master for up.", m["status"] == "ok")
@@ -20,7 +20,7 @@ func sayWatched(out metrics.Samples, w redis.Watched) {
 	m := w.Master
 	out = out.With("master_name", w.Name)
 	out.With("message", w.Quorum).Flag(prefix+"ckquorum_status", "1 while enough sentinels are there for a failover.", w.QuorumOK)
-	out = out.With("master_address", m.Addr.Host+":"+strconv.Itoa(m.Addr.Port)) // as INFO has it: IPv6 without brackets
+	out = out.With("master_address", m.Addr.Host+":"+strconv.Itoa(m.Addr.Port)) // IPv6 without brackets, as in INFO
 	out.Gauge(prefix+"ok_slaves", "Replicas that the sentinel takes for up.", up(w.Replicas))
 	out.Gauge(prefix+"ok_sentinels", "Sentinels that it takes for up, with itself.", 1+up(w.Sentinels))
 	out.Gauge(prefix+"config_epoch", "The epoch of the last failover.", float64(m.ConfigEpoch))
