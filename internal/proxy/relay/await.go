@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// awaited is a state of the relay that another goroutine waits for.
+// awaited is a condition that another goroutine is waiting for.
 type awaited struct {
 	holds func() bool
 	until time.Time
 	came  chan bool
 }
 
-// await tells whether it came to hold within the time.
+// await reports whether holds became true within limit.
 func (r *Relay) await(limit time.Duration, holds func() bool) bool {
 	came := make(chan bool, 1)
 	return r.post(func() { r.awaited = append(r.awaited, awaited{holds, r.now.Add(limit), came}) }) && <-came
@@ -32,14 +32,15 @@ func (r *Relay) settleAwaited(last bool) {
 	})
 }
 
-// AwaitQuiet waits until a master has answered all that it was sent, but for commands that block.
+// AwaitQuiet waits until the masters have answered all non-blocking commands.
 func (r *Relay) AwaitQuiet(limit time.Duration) bool {
 	return r.await(limit, func() bool {
 		return !slices.ContainsFunc(all[*link](&r.links), func(l *link) bool { return !l.key.reads && l.busy() })
 	})
 }
 
-// AwaitListeners waits until all who listen do so at the route's master, and that has the scripts.
+// AwaitListeners waits until all subscribers and stream readers are on the route's master and the
+// scripts are loaded there.
 func (r *Relay) AwaitListeners(limit time.Duration) bool {
 	return r.await(limit, func() bool {
 		if len(r.stirred) > 0 || r.greeting > 0 || slices.ContainsFunc(all[*session](&r.sessions), (*session).deaf) {
@@ -49,7 +50,7 @@ func (r *Relay) AwaitListeners(limit time.Duration) bool {
 	})
 }
 
-// deaf: it would miss what is published, or added to a stream, now.
+// deaf reports whether the session would currently miss a message or stream entry.
 func (s *session) deaf() bool {
 	if s.Reads {
 		return false

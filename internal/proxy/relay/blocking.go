@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/resp"
 )
 
-// limitOf is the place of the argument that says for how long a command may block, and its unit; 0 where it does not.
+// limitOf returns the index and unit of a command's timeout argument, or 0 if it does not block.
 func limitOf(args [][]byte) (at int, unit time.Duration) {
 	switch word(args[0]) {
 	case "blmpop", "bzmpop":
@@ -24,7 +24,8 @@ func limitOf(args [][]byte) (at int, unit time.Duration) {
 	return len(args) - 1, time.Second
 }
 
-// streamOption is the place of a word of XREAD or XREADGROUP that has something after it, up to STREAMS; else 0.
+// streamOption returns the index of an XREAD or XREADGROUP option with a value, or 0. It stops at
+// STREAMS.
 func streamOption(args [][]byte, name string) int {
 	for i := 1; i < len(args)-1; i++ {
 		switch word(args[i]) {
@@ -39,8 +40,8 @@ func streamOption(args [][]byte, name string) int {
 	return 0
 }
 
-// block sends a command that may wait for other clients. Nothing follows it on its link: a server that becomes a
-// replica unblocks it and ends the connection, and of what came after it nobody would know.
+// block sends a blocking command. Nothing may follow it on its link: a demoted master unblocks the
+// command and closes the connection, which would leave later commands in doubt.
 func (s *session) block(c call) bool {
 	if at, _ := limitOf(c.args); at == 0 {
 		return s.pass(c)
@@ -52,7 +53,8 @@ func (s *session) block(c call) bool {
 	return true
 }
 
-// blocking are the flags of such a command. XREAD takes nothing away, and misses what is added before it comes.
+// blocking returns the flags of a blocking command. XREAD consumes nothing, but misses entries
+// added before it arrives.
 func blocking(command []byte) flags {
 	if word(resp.Args(nil, command, 1)[0]) == "xread" {
 		return own | alone | blocks | harmless | listens
@@ -60,9 +62,9 @@ func blocking(command []byte) flags {
 	return own | alone | blocks
 }
 
-// shorten takes what a command has waited so far off its limit: its client waits no longer than that.
+// shorten subtracts the time already waited from a blocking command's timeout.
 func (s *session) shorten(r *request) {
-	const shortest = 10 * time.Millisecond // less is "for ever" to some versions
+	const shortest = 10 * time.Millisecond // some versions treat less as no timeout
 	waited := s.relay.now.Sub(r.began)
 	if waited < 5*shortest {
 		return

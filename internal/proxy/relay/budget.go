@@ -7,7 +7,7 @@ import (
 	"github.com/redfleet/redfleet/internal/resp"
 )
 
-// charge counts what is kept for the session now.
+// charge records and returns the session's buffered bytes.
 func (s *session) charge() int {
 	size := max(len(s.in), cap(s.inPiece)) + s.backlog.size + s.kept + s.out.size
 	if s.Transaction != nil {
@@ -21,14 +21,15 @@ func (s *session) charge() int {
 	return size
 }
 
-// keepBudget ends the largest sessions while all together take too much.
+// keepBudget evicts the largest sessions until the total fits in GroupBuffer.
 func (r *Relay) keepBudget() {
 	for r.stats.Buffered > r.Limits.GroupBuffer {
 		slices.MaxFunc(all[*session](&r.sessions), func(a, b *session) int { return cmp.Compare(a.charged, b.charged) }).evict("group_buffer_mb")
 	}
 }
 
-// evict ends a session for its memory. It is told why, unless that would be taken for the reply to an earlier command.
+// evict closes a session that exceeds a memory limit. It sends the reason unless that could be
+// mistaken for a pending reply.
 func (s *session) evict(limit string) {
 	s.relay.stats.Evicted++
 	s.relay.Log.WithField("client", s.Name).WithField("bytes", s.charged).

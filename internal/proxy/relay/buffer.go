@@ -1,22 +1,22 @@
 package relay
 
-// buffer is a queue of bytes. It grows by pieces, so that a client that reads nothing has nothing copied again.
+// buffer is a byte queue. It grows in pieces, so a slow client's backlog is never copied.
 type buffer struct {
-	// pieces[0][from:] is first.
+	// The data starts at pieces[0][from].
 	pieces [][]byte
 	from   int
 	size   int
-	// small is its own piece, for when there is little.
+	// small is an unpooled piece for short data.
 	small []byte
 }
 
 const (
 	piece, smallPiece = 64 << 10, 512
-	// sparePieces and spareBytes bound what is kept for later use, of pieces and of requests.
+	// sparePieces and spareBytes limit the pooled pieces and requests, respectively.
 	sparePieces, spareBytes = 256, 32 << 20
 )
 
-// spare is what is not in use at the moment. A relay that has nothing to do drops it.
+// spare pools unused pieces and requests. An idle relay releases them.
 type spare struct {
 	pieces   [][]byte
 	requests *request
@@ -38,8 +38,8 @@ func (p *spare) keepPiece(b []byte) {
 	}
 }
 
-// rest copies the beginning of a command or a reply out of the relay's buffer. A stream of large ones has one after
-// each read, so that goes into a piece, which is given back when there is none.
+// rest copies a partial command or reply out of the relay's read buffer. Large messages leave a
+// remainder after every read, so a pooled piece is kept in held while it is needed.
 func (p *spare) rest(held *[]byte, data []byte) []byte {
 	if len(data) <= smallPiece || len(data) > piece {
 		p.keepPiece(*held)
@@ -73,10 +73,10 @@ func (b *buffer) add(p *spare, data []byte) {
 	}
 }
 
-// first is the beginning of a buffer that is not empty.
+// first returns the first chunk of a non-empty buffer.
 func (b *buffer) first() []byte { return b.pieces[0][b.from:] }
 
-// drop takes so many bytes of first away.
+// drop discards n bytes of the first chunk.
 func (b *buffer) drop(p *spare, n int) {
 	b.size, b.from = b.size-n, b.from+n
 	used := b.pieces[0]
@@ -92,7 +92,7 @@ func (b *buffer) drop(p *spare, n int) {
 	}
 }
 
-// writeTo writes as much as is taken, and says how much that was.
+// writeTo drains the buffer until a write is short or fails.
 func (b *buffer) writeTo(p *spare, write func([]byte) (int, error)) (written int, err error) {
 	for b.size > 0 {
 		first := b.first()
@@ -105,7 +105,7 @@ func (b *buffer) writeTo(p *spare, write func([]byte) (int, error)) (written int
 	return written, nil
 }
 
-// bytes empties it.
+// bytes drains the buffer and returns its contents.
 func (b *buffer) bytes(p *spare) (all []byte) {
 	_, _ = b.writeTo(p, func(data []byte) (int, error) {
 		all = append(all, data...)

@@ -7,14 +7,14 @@ import (
 	"github.com/redfleet/redfleet/internal/resp"
 )
 
-// cancellation is how far the relay is with cancelling a blocked command. Closing its link instead could lose the
-// element that the server hands over at that moment.
+// cancellation is the progress of cancelling a blocked command. Closing the link instead could lose
+// an element that the server has just popped.
 type cancellation uint8
 
 const (
 	notCancelled cancellation = iota
 	cancelling
-	// uncancellable: the server does not let the relay use CLIENT UNBLOCK.
+	// uncancellable means the server rejected CLIENT UNBLOCK.
 	uncancellable
 )
 
@@ -31,8 +31,8 @@ func (l *link) identify() {
 	}
 }
 
-// cancelBlocked has the server return the command that blocks on the link, so that it can be sent again on another one.
-// It reports whether that is under way, and is called until it is not.
+// cancelBlocked unblocks the link's blocked command so that it can be resent on another link. It
+// reports whether cancellation is in progress; callers poll until it returns false.
 func (l *link) cancelBlocked() bool {
 	helper, ok := l.relay.helper()
 	if r := l.head; r == nil || !r.is(blocks) || r.is(confirms) || !ok || l.ID == 0 || l.cancel == uncancellable {
@@ -46,7 +46,7 @@ func (l *link) cancelBlocked() bool {
 	via.tell(resp.Command("CLIENT", "UNBLOCK", strconv.Itoa(l.ID), "ERROR")).finish = func(reply []byte) []byte {
 		if resp.Failed(reply) {
 			l.cancel = uncancellable
-		} else if string(reply) == ":0\r\n" { // it has not blocked yet, or was answered
+		} else if string(reply) == ":0\r\n" { // not blocked yet, or already answered
 			l.cancel = notCancelled
 		}
 		return nil

@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/resp"
 )
 
-// replying is what CLIENT REPLY has set.
+// replying is the CLIENT REPLY mode.
 type replying uint8
 
 const (
@@ -17,18 +17,18 @@ const (
 	replySkip
 )
 
-// tracking is how a client is told of keys that change.
+// tracking is the CLIENT TRACKING mode.
 type tracking uint8
 
 const (
 	untracked tracking = iota
-	// tracked: of those that it has read. broadcast: of all. elsewhere: another connection is told.
+	// tracked is the default mode, broadcast is BCAST, and elsewhere is REDIRECT.
 	tracked
 	broadcast
 	elsewhere
 )
 
-// client answers what is about the connection itself, where no server has to know. Nearly all libraries begin so.
+// client handles CLIENT. The subcommands that most libraries send on connect are answered locally.
 func (s *session) client(c call) bool {
 	switch sub, n := c.sub(), len(c.args); {
 	case sub == "setname" && n == 3:
@@ -47,14 +47,14 @@ func (s *session) client(c call) bool {
 		return s.setReplies(strings.ToLower(string(c.args[2])))
 	case sub == "maint_notifications":
 		return s.hearNotifications(c)
-	case sub == "capa" && n > 2: // no client of a proxy is redirected
+	case sub == "capa" && n > 2: // the proxy never redirects clients
 		s.ok()
 	case sub == "tracking", sub == "no-evict", sub == "no-touch", sub == "import-source":
 		s.setMode(c)
 	case sub == "caching":
 		command := bytes.Clone(c.raw)
 		s.forward(command, anySlot, own|harmless)
-		s.Caching = command // it is said again right before the next command, wherever that goes
+		s.Caching = command // resent before the next command, on that command's link
 	case sub == "kill" && n == 4 && word(c.args[2]) == "user":
 		return s.killUser(c)
 	case sub == "id":
@@ -83,7 +83,8 @@ func (s *session) rename(name string) {
 	s.tellAll(resp.Command("CLIENT", "SETNAME", name), nil)
 }
 
-// tellAll gives a command to the session's own links, but for one. Those that are being made get it by dress.
+// tellAll sends a command on the session's dedicated links, skipping but. Links still connecting
+// are set up by dress.
 func (s *session) tellAll(command []byte, but *link) {
 	for _, l := range s.links {
 		if l != but && l.socket != nil {
@@ -123,7 +124,7 @@ func (s *session) setReplies(how string) bool {
 	return true
 }
 
-// setMode remembers what a server has agreed to. Prefixes that are tracked add up.
+// setMode forwards a mode change and records it if accepted. Tracking prefixes accumulate.
 func (s *session) setMode(c call) {
 	command, sub := bytes.Clone(c.raw), c.sub()
 	has := func(word string) bool {
@@ -161,7 +162,7 @@ func (s *session) setMode(c call) {
 	}
 }
 
-// dress makes a new link the session's.
+// dress applies the session's client info and modes to a new link.
 func (s *session) dress(l *link) {
 	for _, said := range [][]string{{"SETNAME", s.Name}, {"SETINFO", "LIB-NAME", s.Library}, {"SETINFO", "LIB-VER", s.LibVersion}} {
 		if said[len(said)-1] != "" {
@@ -171,12 +172,12 @@ func (s *session) dress(l *link) {
 	for _, mode := range s.Modes {
 		l.insist(mode)
 	}
-	if s.Tracks == broadcast { // keys have changed unheard while there was no link
+	if s.Tracks == broadcast { // invalidations were missed while there was no link
 		l.tail.finish = after(l.tail.finish, s.invalidate)
 	}
 }
 
-// after has something more done once a link's own request is answered.
+// after returns a callback for an internal request that calls finish, then more.
 func after(finish func([]byte) []byte, more func()) func([]byte) []byte {
 	return func(reply []byte) []byte {
 		if finish != nil {
@@ -187,7 +188,7 @@ func after(finish func([]byte) []byte, more func()) func([]byte) []byte {
 	}
 }
 
-// invalidate has the client drop all that it has cached, as a server does after FLUSHALL.
+// invalidate tells the client to flush its cache, as a server does after FLUSHALL.
 func (s *session) invalidate() {
 	if s.Tracks != untracked && s.Login.Protocol == resp.V3 {
 		s.push([]byte(">2\r\n$10\r\ninvalidate\r\n_\r\n"))

@@ -55,8 +55,9 @@ func (s *session) translateIDs(c call, r *request) {
 	r.finish = func(reply []byte) []byte { return tagIDs(reply, tag) }
 }
 
-// idAt returns what a server calls a client, or an ID that it never assigns. The ID that a client of this proxy got
-// from CLIENT ID also stands for its links to other shards on which it has blocked.
+// idAt translates a client ID for server to, or returns an ID that is never assigned. An ID
+// obtained from CLIENT ID through this proxy also matches that client's links to other shards on
+// which it has blocked.
 func (r *Relay) idAt(to, home *server, id int) int {
 	if tag := id >> idBits; tag == idTag(to) || tag == 0 && to == home {
 		return id % (1 << idBits)

@@ -8,7 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/resp"
 )
 
-// clusterHandlerOf gives that of a command which is about more than one master, and makes one server of a cluster.
+// clusterHandlerOf returns the handler, if any, that makes a cluster look like one server for this
+// command.
 func clusterHandlerOf(c call) handler {
 	switch c.name {
 	case "mget", "mset", "del", "unlink", "exists", "touch":
@@ -19,13 +20,13 @@ func clusterHandlerOf(c call) handler {
 		return (*session).scan
 	case "cluster":
 		return (*session).cluster
-	case "readonly", "readwrite", "asking": // the port says where reads go, and no client is redirected
+	case "readonly", "readwrite", "asking": // the port decides where reads go, and clients are never redirected
 		return func(s *session, _ call) bool { s.ok(); return true }
 	}
 	return nil
 }
 
-// collect makes one reply from those of several requests. A reply that is in doubt stands for all of them.
+// collect merges the replies of several requests. If any part is in doubt, so is the result.
 func (s *session) collect(parts []*request, merge merger) *request {
 	replies := make([][]byte, 0, len(parts))
 	for _, r := range parts {
@@ -62,7 +63,7 @@ func (s *session) gather(parts []*request, merge merger) *request {
 	return s.collect(parts, ifAllSucceed(merge))
 }
 
-// split sends each slot its keys. The parts are no transaction.
+// split sends a multi-key command as one request per slot. It is not atomic.
 func (s *session) split(c call) bool {
 	step, merge := 1, sum
 	if c.name == "mset" {
@@ -141,7 +142,7 @@ func groupBySlot(args [][]byte, step int) (slots []int, groups [][][]byte, group
 	return slots, groups, groupOf
 }
 
-// awaitRoute has a command wait that cannot be read without one.
+// awaitRoute defers a command that needs a route, and fails it once it is overdue.
 func (s *session) awaitRoute() bool {
 	if s.relay.look = true; !s.overdue() {
 		return false

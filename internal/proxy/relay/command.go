@@ -8,14 +8,14 @@ import (
 	"github.com/redfleet/redfleet/internal/resp"
 )
 
-// call is a command that is being read. Its parts are good until the next one is.
+// call is a parsed command. Its slices are valid until the next command is read.
 type call struct {
 	name string
 	raw  []byte
 	args [][]byte
 }
 
-// sub is its subcommand, in lower case.
+// sub returns the subcommand in lower case.
 func (c call) sub() string {
 	if len(c.args) < 2 {
 		return ""
@@ -23,17 +23,17 @@ func (c call) sub() string {
 	return word(c.args[1])
 }
 
-// word is an argument as a server compares it with its own words: in any case, and up to a zero byte.
+// word normalizes a keyword as Redis does: lower case, truncated at the first NUL.
 func word(arg []byte) string {
 	text, _, _ := strings.Cut(string(arg[:min(len(arg), longestName)]), "\x00")
 	return strings.ToLower(text)
 }
 
-// handler makes requests of a command, or is false where that has to wait.
+// handler turns a command into requests. It returns false if the command must wait.
 type handler func(*session, call) bool
 
-// handlerOf gives that of a command which changes a connection or needs one of its own; nil for all others,
-// of which a server does not mind whose they are. inTurn: it waits until all before it are answered.
+// handlerOf returns the handler for a command that changes connection state or needs a dedicated
+// link, or nil if any link will do. If inTurn is true, the command waits for all earlier replies.
 func handlerOf(name []byte) (h handler, inTurn bool) {
 	switch string(name) {
 	case "auth":
@@ -80,10 +80,10 @@ func handlerOf(name []byte) (h handler, inTurn bool) {
 	return nil, false
 }
 
-// longestName is more than that of any command.
+// longestName exceeds the length of any command name.
 const longestName = 64
 
-// interpret makes requests of a command, or is false where that has to wait.
+// interpret turns a command into requests. It returns false if the command must wait.
 func (s *session) interpret(raw []byte) bool {
 	r := s.relay
 	r.args = resp.Args(r.args[:0], raw, 1)
@@ -101,7 +101,7 @@ func (s *session) interpret(raw []byte) bool {
 	s.mutes = s.Replies != replyOn
 	skips, caches := s.Replies == replySkip, s.Caching != nil && string(r.name) != "client"
 	if h == nil && s.Login.In && s.Transaction == nil && !r.Cluster && !s.Reads && !s.listensOnly() {
-		s.forward(raw, anySlot, 0) // what nearly all commands of a group come to
+		s.forward(raw, anySlot, 0) // fast path
 	} else {
 		r.args = resp.Args(r.args[:0], raw, -1)
 		taken := s.consider(call{string(r.name), raw, r.args}, h, inTurn)
@@ -121,7 +121,7 @@ func (s *session) interpret(raw []byte) bool {
 	return true
 }
 
-// consider has the state of the connection decide what becomes of a command.
+// consider dispatches a command according to the connection state.
 func (s *session) consider(c call, h handler, inTurn bool) bool {
 	switch c.name {
 	case "quit", "reset", "post", "host:":
@@ -150,7 +150,7 @@ func (s *session) consider(c call, h handler, inTurn bool) bool {
 
 const readOnly = "READONLY You can't write against a read only replica."
 
-// pass sends a command on as it is.
+// pass forwards a command unchanged.
 func (s *session) pass(c call) bool {
 	slot := anySlot
 	if r := s.relay; r.Cluster {
@@ -170,7 +170,7 @@ func (s *session) pass(c call) bool {
 	return true
 }
 
-// known is what the servers say of a command.
+// known looks up c in the servers' command table.
 func (r *Relay) known(c call) (redis.Command, bool) {
 	known, ok := r.route.Commands[c.name]
 	if known.Container {
@@ -184,7 +184,7 @@ func (r *Relay) writes(c call) bool {
 	return known.Writes
 }
 
-// nature are the flags that follow from what a command is.
+// nature returns the request flags implied by the command.
 func (s *session) nature(c call) (f flags) {
 	if known, _ := s.relay.known(c); known.Reads {
 		f = onlyReads
@@ -214,7 +214,7 @@ func (s *session) leave(call) bool {
 	return true
 }
 
-// dismiss ends the connection of a browser that some page has sent here. A server would end the link.
+// dismiss disconnects a browser that sent HTTP. Forwarding it would make the server close the link.
 func (s *session) dismiss(call) bool {
 	s.closing = true
 	return true

@@ -12,14 +12,14 @@ import (
 )
 
 const (
-	// mostGreeting is how many links are being made at one time: no herd falls upon a new master.
+	// mostGreeting limits concurrent dials, to protect a new master from a thundering herd.
 	mostGreeting = 32
-	// greetIn is how long a server may take to take a link.
+	// greetIn is the timeout for establishing a link.
 	greetIn = 3 * time.Second
 )
 
-// linkTo is the session's link for a request; nil where none can be made now. A session that has links of its own
-// uses those for all: it is likely to need them again.
+// linkTo returns the link for a request, or nil if none can be opened now. A session with dedicated
+// links uses them for everything, since it will probably need them again.
 func (s *session) linkTo(to *server, r *request) *link {
 	switch {
 	case r.is(checks):
@@ -34,11 +34,12 @@ func (s *session) linkTo(to *server, r *request) *link {
 	return s.relay.sharedLink(key)
 }
 
-// judges is how many links have passwords judged side by side.
+// judges is the number of links for concurrent password checks.
 const judges = 8
 
-// judgeOf is a link that has no password to be judged. Newer versions of Redis give a wrong one no reply where another
-// reply waits to be written, and so would be taken for the next, which may be right (hazard E6).
+// judgeOf returns an idle link for a password check, or nil. Newer Redis versions do not answer a
+// wrong password while another reply is buffered, so a pipelined check could receive the next
+// check's OK (hazard E6).
 func (r *Relay) judgeOf(to *server) *link {
 	for lane := range judges {
 		if l := r.sharedLink(linkKey{server: to, lane: lane, secure: r.secure}); l == nil || l.head == nil {
@@ -78,7 +79,7 @@ func (s *session) ownLink(to *server) *link {
 	return l
 }
 
-// dial begins a link; nil where it is not the time for one.
+// dial starts opening a link. It returns nil if throttled or shutting down.
 func (r *Relay) dial(key linkKey, owner *session) *link {
 	if r.greeting >= mostGreeting || r.now.Before(key.server.rests) || r.ctx.Err() != nil {
 		return nil
@@ -115,8 +116,8 @@ func (l *link) connect(conn net.Conn, err error) {
 	}
 }
 
-// greet makes of a new link what its sessions take it for. No request of theirs is sent before the server has
-// agreed, so none is carried out in another database, or is lost with a link that never worked.
+// greet logs in a new link and sets up its state. Client requests wait for the server's
+// confirmation, so none runs in the wrong database or is lost on a link that never worked.
 func (l *link) greet() {
 	r, as := l.relay, l.key.login
 	if as.In {
@@ -143,7 +144,7 @@ func (l *link) greeted() {
 	r.greeting--
 }
 
-// insist sends a command without which the link is of no use. Its reply is OK, or a map; any other is not its own.
+// insist sends a required setup command, and closes the link unless the reply is OK or a map.
 func (l *link) insist(command []byte) {
 	as := l.key.login
 	l.tell(command).finish = func(reply []byte) []byte {

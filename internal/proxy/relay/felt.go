@@ -2,23 +2,24 @@ package relay
 
 import "time"
 
-// Felt is a time in which commands were slow or failed in the proxy, as their clients had it.
+// Felt describes a period in which clients saw slow or failed commands.
 type Felt struct {
-	// From is when the first of them came, Until when the last one was answered.
+	// From is when the first such command arrived, Until when the last was answered.
 	From, Until time.Time
-	// Waited are those whose reply took SlowFrom or longer, and Errors those that found no server or are in doubt.
+	// Waited counts commands that took at least SlowFrom. Errors counts those that found no server
+	// or are in doubt.
 	Waited, Errors int
 	Longest        time.Duration
 }
 
 const (
-	// SlowFrom is the wait from which a command counts. Those that block by themselves never do.
+	// SlowFrom is the threshold for a slow command. Blocking commands never count.
 	SlowFrom = 50 * time.Millisecond
-	// feltApart is the calm after which such a time is over.
+	// feltApart is the quiet time that ends a period.
 	feltApart = 2 * time.Second
 )
 
-// feel counts a command that came at some time, and is answered now.
+// feel records a just-answered command if it was slow or failed.
 func (r *Relay) feel(came time.Time, failed bool) {
 	wait := r.now.Sub(came)
 	if wait < SlowFrom && !failed {
@@ -39,7 +40,7 @@ func (r *Relay) feel(came time.Time, failed bool) {
 	}
 }
 
-// Felt gives the last such time, once.
+// Felt returns and clears the latest period of slow or failed commands.
 func (r *Relay) Felt() (f Felt) {
 	r.call(func() { f, r.felt = r.felt, Felt{} })
 	return f

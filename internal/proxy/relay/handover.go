@@ -10,11 +10,12 @@ import (
 	"github.com/redfleet/redfleet/internal/resp"
 )
 
-// Frozen is all that another run of the proxy needs to go on with a relay's clients. It holds passwords.
-// Another release reads it, so a field keeps its name and meaning.
+// Frozen is the state that a new proxy needs to take over a relay's clients. It contains passwords.
+// Other versions decode it, so fields must keep their names and meanings.
 type Frozen struct {
 	Sessions []frozenSession
-	// Scripts are those of the default user. RecordsScripts is false if the release did not record all of them.
+	// Scripts holds the default user's scripts. RecordsScripts is false if the sending version did
+	// not record all scripts.
 	Scripts        []string
 	UserScripts    map[string][]string
 	RecordsScripts bool
@@ -26,7 +27,7 @@ type Frozen struct {
 type frozenSession struct {
 	Socket uint64
 	State  state
-	// In is what it has sent and is not read yet, Out what it is to get.
+	// In is unprocessed input, and Out is unsent output.
 	In, Out []byte
 	Links   []frozenLink
 	// Lacking are the subscriptions that have no link.
@@ -40,14 +41,14 @@ type frozenLink struct {
 	Partial       []byte
 	Subscriptions []subscription
 	Watches       bool
-	// Blocked is the command that its server holds, since Began.
+	// Blocked is the command that has been blocking since Began.
 	Blocked []byte
 	Slot    int
 	Began   time.Time
 }
 
-// Freeze ends the relay between two commands of each client. It reads no more commands, and waits so long for
-// the replies to the others. keep is given each socket that is to stay open, and names it. Those with TLS end,
+// Freeze stops the relay at a command boundary for each client, waiting up to limit for outstanding
+// replies. It calls keep to get an ID for each socket that stays open. TLS connections are closed
 // unless KeepTLS was called.
 func (r *Relay) Freeze(limit time.Duration, keep func(poll.Socket) uint64) (f Frozen) {
 	r.post(func() { r.frozen = true })
@@ -108,18 +109,18 @@ func (l *link) transferable() bool {
 	return l.ready && l.usable() && !l.oversize && l.out.size == 0 && l.relay.keeps(l.socket) && l.relay.keeps(l.owner.socket)
 }
 
-// unsettled: it waits for a reply that is about to come.
+// unsettled reports whether the session expects a reply shortly.
 func (s *session) unsettled() bool {
 	return s.head != nil && !s.blocked() || slices.ContainsFunc(s.links, func(l *link) bool { return !l.ready || l.out.size > 0 || l.busy() })
 }
 
-// blocked: all that it waits for is one command that blocks.
+// blocked reports whether the session is waiting only for a blocking command.
 func (s *session) blocked() bool {
 	r := s.head
 	return r.is(blocks) && (r.is(confirms) || r.state == sent && r.link.usable() || r.state == waiting)
 }
 
-// settleAll answers what no server has answered in time.
+// settleAll fails the requests that were not answered in time.
 func (s *session) settleAll() {
 	if r := s.head; r != nil && s.blocked() {
 		if r.state == sent && !r.is(harmless) && (!r.link.transferable() || r.link.pending > 1) {
@@ -127,7 +128,7 @@ func (s *session) settleAll() {
 		}
 		return
 	}
-	for s.head != nil { // the end of one can bring another
+	for s.head != nil { // completing a request can enqueue another
 		for r := s.head; r != nil && !s.closed; r = r.next {
 			if r.state == sent {
 				r.link.close()
@@ -195,7 +196,8 @@ func (r *Relay) noteSubscribed(sub subscription) {
 	}
 }
 
-// Thaw goes on with the clients of an earlier run. find gives a socket by its name, or nil where it has ended since.
+// Thaw resumes the clients of a frozen relay. find returns the socket with an ID, or nil if it has
+// closed.
 func (r *Relay) Thaw(f Frozen, find func(uint64) net.Conn) {
 	r.call(func() {
 		r.sequence, r.interrupted, r.resubscribeBy = f.Sequence, f.Interrupted, r.now.Add(resubscribeIn)

@@ -7,9 +7,9 @@ import (
 	"github.com/redfleet/redfleet/internal/resp"
 )
 
-// While slots of a cluster change their master in a planned way, every proxy holds the commands that could publish
-// to the subscribers that have to move. Sharded channels move with their slots. All other subscriptions are at the
-// master of slot 0, which also gets PUBLISH.
+// During a planned change of a slot's master, every proxy holds the commands that could publish to
+// subscribers that have to move. Sharded channels move with their slots. All other subscriptions
+// are on the master of slot 0, which also receives PUBLISH.
 
 // held reports whether a request has to wait for the end of a hold.
 func (s *session) held(r *request) bool {

@@ -6,7 +6,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// slotOf is that of a command's first key. A server refuses keys of several slots by itself, and corrects a wrong guess.
+// slotOf returns the slot of a command's first key. The server rejects cross-slot keys and
+// redirects a wrong guess.
 func (r *Relay) slotOf(c call) int {
 	if !r.Cluster {
 		return anySlot
@@ -26,7 +27,7 @@ func (r *Relay) firstKey(c call) int {
 		return (at + 1) * min(max(n, 0), 1)
 	}
 	switch c.name {
-	case "publish": // it goes where the subscribers are, also before the command table is known
+	case "publish": // routed to the subscribers, even before the command table is known
 		return 0
 	case "eval", "evalsha", "eval_ro", "evalsha_ro", "fcall", "fcall_ro", "blmpop", "bzmpop":
 		return counted(2)

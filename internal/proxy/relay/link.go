@@ -11,48 +11,49 @@ import (
 	"github.com/redfleet/redfleet/internal/resp"
 )
 
-// link is a connection to a server: of all sessions that are logged in alike, or of one alone.
+// link is a server connection, shared by sessions with the same login or dedicated to one session.
 type link struct {
 	relay *Relay
 	place *list.Element
 	key   linkKey
-	// server is the key's, and owner nil for a link that is shared.
+	// server equals key.server. owner is nil for a shared link.
 	server *server
 	owner  *session
-	// socket is nil until it is connected, and ready says that the server has taken its login.
+	// socket is nil until connected. ready is set once the login is accepted.
 	socket                 poll.Socket
 	ready, closed, stirred bool
-	// used is when it was last, and retired since when it takes no new requests.
+	// used is the time of last use, and retired when the link stopped accepting requests.
 	used, retired time.Time
 
 	out buffer
-	// given and written count bytes. writes: those between are to go out only while the route holds.
+	// given and written count queued and sent bytes. If writes is set, sending the rest requires
+	// the write lease.
 	given, written int
 	writes         bool
 
 	head, tail *request
 	pending    int
 	replies    resp.Replies
-	// partial is the beginning of a reply; oversize says that some of it was dropped.
+	// partial is an incomplete reply. oversize means some of it was dropped.
 	partial, partialPiece []byte
 	oversize              bool
-	// loadsScripts: it has carried SCRIPT LOAD. cancel is how far its blocked command is cancelled.
+	// loadsScripts is set once the link has carried SCRIPT LOAD.
 	loadsScripts bool
 	cancel       cancellation
 	use
 }
 
-// use is what a session has made of a link of its own.
+// use is the server-side state of a dedicated link.
 type use struct {
-	// Subscriptions counts those that the server knows of.
+	// Subscriptions counts the subscriptions on the server.
 	Subscriptions int
-	// Monitors: it gets all commands. Named: the client knows its id. Marked: see mark.
+	// Monitors is set by MONITOR, Named by CLIENT ID, and Marked by mark.
 	Monitors, Named, Marked bool
-	// ID is the server's for the connection. It is requested before the first command that blocks.
+	// ID is the server's client ID. It is requested before the first blocking command.
 	ID int
 }
 
-// linkKey says which requests a shared link is for. One without a login has passwords judged.
+// linkKey identifies a shared link. Links without a login check passwords.
 type linkKey struct {
 	server *server
 	login  login
@@ -61,12 +62,12 @@ type linkKey struct {
 	lane   int
 }
 
-// mostPending and mostUnwritten bound what a server gets at once, as when it has just become master.
+// mostPending and mostUnwritten limit bursts to a server, such as a new master.
 const mostPending, mostUnwritten = 4096, 4 << 20
 
 func (l *link) crowded() bool { return l.pending >= mostPending || l.out.size >= mostUnwritten }
 
-// busy: it waits for a reply that does not depend on other clients.
+// busy reports whether a non-blocking command is outstanding.
 func (l *link) busy() bool { return l.tail != nil && (!l.tail.is(blocks) || l.head != l.tail) }
 
 func (l *link) send(r *request) {
@@ -86,7 +87,7 @@ func (l *link) send(r *request) {
 	l.stir()
 }
 
-// tell sends a command of the relay's own.
+// tell sends an internal command.
 func (l *link) tell(command []byte) *request {
 	r := l.relay.spare.request(command, anySlot, 0)
 	l.send(r)
@@ -99,7 +100,8 @@ func (l *link) stir() {
 	}
 }
 
-// flush writes to the server. The clock is read anew: the proxy may have stood still since the round began.
+// flush writes to the server. It rereads the clock for the lease check, in case the process
+// stalled.
 func (l *link) flush() {
 	if l.stirred = false; l.closed || l.socket == nil {
 		return
@@ -113,7 +115,7 @@ func (l *link) flush() {
 	crowded := l.crowded()
 	n, err := l.out.writeTo(&l.relay.spare, l.socket.Write)
 	if l.written += n; err != nil {
-		for !l.closed && l.read() { // what it has answered before counts
+		for !l.closed && l.read() { // process the replies already received
 		}
 		l.breaks(err)
 		return
@@ -123,7 +125,7 @@ func (l *link) flush() {
 	l.socket.Want(true, l.out.size > 0)
 }
 
-// Ready is poll.Handler's.
+// Ready implements poll.Handler.
 func (l *link) Ready(e poll.Event) {
 	if e.Write {
 		l.stir()
@@ -138,7 +140,7 @@ func (l *link) Ready(e poll.Event) {
 	}
 }
 
-// read tells whether there was anything.
+// read processes available replies and reports whether it read any data.
 func (l *link) read() bool {
 	data, begun := l.relay.buffer(), 0
 	if len(l.partial) <= piece {
@@ -172,7 +174,7 @@ func (l *link) read() bool {
 	return true
 }
 
-// keep holds the beginning of a reply. Of one that is too large it holds only what it takes to find its end.
+// keep saves a partial reply. For an oversized reply it saves only enough to find the end.
 func (l *link) keep(data []byte, owned bool) {
 	if l.oversize = l.oversize || len(data) > l.relay.Limits.ClientBuffer; l.oversize {
 		data, owned = data[l.replies.Forget(len(data)):], false
@@ -180,12 +182,12 @@ func (l *link) keep(data []byte, owned bool) {
 	if l.partial = data; !owned {
 		l.partial = l.relay.spare.rest(&l.partialPiece, data)
 	}
-	if l.owner != nil { // which is charged with it
+	if l.owner != nil { // the buffer is charged to the owner
 		l.owner.stir()
 	}
 }
 
-// take gives a reply to whom it is for.
+// take dispatches a complete reply.
 func (l *link) take(reply []byte) {
 	if l.oversize {
 		l.oversize = false
@@ -204,7 +206,7 @@ func (l *link) take(reply []byte) {
 		l.breaks(fmt.Errorf("it sent %.40q, and was asked nothing", reply))
 		return
 	}
-	// The request may be another one's once its session has it, so it leaves the link before.
+	// Dequeue first, because the session may recycle the request.
 	if r.got+1 == r.replies || r.is(subscribes) && resp.Failed(reply) {
 		if l.head, l.pending = r.behind, l.pending-1; l.head == nil {
 			l.tail = nil
@@ -215,7 +217,7 @@ func (l *link) take(reply []byte) {
 	case s != nil && !s.closed:
 		blocked := r.is(blocks)
 		s.receive(r, reply)
-		spoiled = spoiled || blocked && s.refused > 0 // a server ends the connection of a client that it has unblocked
+		spoiled = spoiled || blocked && s.refused > 0 // the server disconnects a client that it unblocked
 	case r.finish != nil && s == nil && l.head != r:
 		r.finish(reply)
 	default:
@@ -232,7 +234,7 @@ func (l *link) owned(do func(*session)) {
 	}
 }
 
-// breaks ends a link that the server has ended, or that is of no use.
+// breaks closes a link that has failed.
 func (l *link) breaks(err error) {
 	if l.closed {
 		return
@@ -246,7 +248,7 @@ func (l *link) breaks(err error) {
 	l.close()
 }
 
-// close drops what the kernel has not delivered yet: it must not reach a master late.
+// close closes the link and discards data still in the kernel, which must not reach a master late.
 func (l *link) close() {
 	if l.closed {
 		return
@@ -265,7 +267,7 @@ func (l *link) close() {
 	l.tail, l.out, l.partial = nil, buffer{}, nil
 }
 
-// forget takes it out of the relay.
+// forget removes the link from the relay.
 func (l *link) forget() {
 	r := l.relay
 	l.closed, r.changed = true, true
@@ -288,7 +290,7 @@ func (l *link) unshare() {
 	}
 }
 
-// retire has it take no more requests, and end with its last one.
+// retire stops new requests on the link and closes it after the last reply.
 func (l *link) retire() {
 	if l.head == nil || !l.ready {
 		l.close()

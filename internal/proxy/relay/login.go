@@ -14,8 +14,8 @@ import (
 // login is what sessions that share a link have in common.
 type login struct {
 	In bool
-	// User and Password are empty for the default user, whose links use the route's password: as with Redis, a
-	// client that is logged in stays so when the password changes.
+	// User and Password are empty for the default user, whose links use the route's password. As in
+	// Redis, a client stays authenticated when the password changes.
 	User, Password string
 	DB             int
 	Protocol       resp.Version
@@ -25,7 +25,7 @@ func (as login) sameUser(other login) bool {
 	return as.In == other.In && as.User == other.User && as.Password == other.Password
 }
 
-// defaultLogin is that of a new connection of the default user.
+// defaultLogin returns the default user's initial login.
 func defaultLogin() login { return login{In: true, Protocol: resp.V2} }
 
 // knowsDefault reports whether the relay can log in as the default user.
@@ -62,8 +62,9 @@ func (l *link) adjust(from, to login) {
 	}
 }
 
-// logIn is adjust for a new link. A user with a name may lack the rights to what its client did as another one, or
-// never had to do, so the default user or the proxy's does that. Its own password comes first too, to be refused in words (hazard E6).
+// logIn is adjust for a new link. A named user may lack permission for SELECT or READONLY, so the
+// helper login runs them. The user's password is also sent first, so that a wrong one gets an error
+// reply (hazard E6).
 func (l *link) logIn(as login) {
 	now, replica := login{Protocol: resp.V2}, l.key.reads && l.relay.Cluster
 	step := func(to login) { l.adjust(now, to); now = to }
@@ -80,7 +81,7 @@ func (l *link) logIn(as login) {
 	step(as)
 }
 
-// become changes the session's login, and that of its own links.
+// become changes the login of the session and its dedicated links.
 func (s *session) become(as login) {
 	if !s.Login.sameUser(as) {
 		s.MayTransact, s.NoDiscard = false, false
@@ -99,7 +100,7 @@ func (s *session) become(as login) {
 	}
 }
 
-// logOut ends the sessions of a user whom no new link would get in for. Their clients log in anew.
+// logOut closes the sessions whose credentials no longer work, so that their clients log in again.
 func (r *Relay) logOut(as login) {
 	for _, s := range all[*session](&r.sessions) {
 		if s.Login.sameUser(as) {
@@ -108,9 +109,9 @@ func (r *Relay) logOut(as login) {
 	}
 }
 
-// check has a server judge a password each time, and so the proxy needs none of its own.
+// check validates every password against a server, so the proxy needs no copy.
 func (s *session) check(raw []byte, user, password string, then func() []byte) {
-	if max(len(user), len(password)) > resp.StrangerLength { // the server would end the link
+	if max(len(user), len(password)) > resp.StrangerLength { // the server would close the link
 		s.refuse("WRONGPASS invalid username-password pair or user is disabled.")
 		return
 	}
@@ -143,14 +144,14 @@ func (s *session) auth(c call) bool {
 	return true
 }
 
-// greeting is what HELLO asks for.
+// greeting holds the arguments of HELLO.
 type greeting struct {
 	protocol resp.Version
 	auth     []string
 	name     *string
 }
 
-// greetingOf reads HELLO, or gives the error of Redis.
+// greetingOf parses HELLO. fault is the error that Redis would return.
 func greetingOf(c call, protocol resp.Version) (g greeting, fault string) {
 	if g.protocol = protocol; len(c.args) == 1 {
 		return g, ""
@@ -184,7 +185,7 @@ func (s *session) hello(c call) bool {
 			s.rename(*g.name)
 		}
 		if as.Protocol == resp.V2 {
-			s.Endpoint = "" // a push would end its connection
+			s.Endpoint = "" // a push would break a RESP2 client
 		}
 		s.become(as)
 		s.forward(resp.Command("HELLO", strconv.Itoa(int(g.protocol))), anySlot, common|harmless|alone).finish = withoutID
@@ -207,7 +208,7 @@ func (s *session) hello(c call) bool {
 // helloID precedes the client ID in the reply to HELLO.
 const helloID = "$2\r\nid\r\n:"
 
-// withoutID puts 0 for the id in the reply to HELLO, which is that of a link that others may share.
+// withoutID zeroes the client ID in a HELLO reply, because the link may be shared.
 func withoutID(reply []byte) []byte {
 	before, rest, found := bytes.Cut(reply, []byte(helloID))
 	if !found {
@@ -216,8 +217,8 @@ func withoutID(reply []byte) []byte {
 	return slices.Concat(before, []byte(helloID+"0"), bytes.TrimLeft(rest, "0123456789"))
 }
 
-// choose has a server judge SELECT, on a link that is as before afterwards. A user with a name may lack the right to
-// go back, and needs a link of its own.
+// choose validates SELECT on a server and then restores the link's database. A named user may lack
+// permission to switch back, so it uses a dedicated link.
 func (s *session) choose(c call) bool {
 	if len(c.args) != 2 {
 		return s.wrongArity(c.name)

@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/resp"
 )
 
-// merger makes one reply from those of several servers, of which there is at least one.
+// merger combines the replies of one or more servers.
 type merger = func(replies [][]byte) []byte
 
 // ifAllSucceed returns the first error, and merges only if there is none.
@@ -21,7 +21,8 @@ func ifAllSucceed(merge merger) merger {
 	}
 }
 
-// ifOneSucceeds merges the replies that are no errors. Without any it prefers the error of a server that runs a script.
+// ifOneSucceeds merges the successful replies. If all failed, it prefers an error other than
+// NOTBUSY.
 func ifOneSucceeds(merge merger) merger {
 	return func(replies [][]byte) []byte {
 		if good := slices.DeleteFunc(slices.Clone(replies), resp.Failed); len(good) > 0 {
@@ -42,7 +43,7 @@ func least(replies [][]byte) []byte { return fold(replies, func(a, b int) int { 
 
 func greatest(replies [][]byte) []byte { return fold(replies, func(a, b int) int { return max(a, b) }) }
 
-// fold combines integers, or the integers at each position of arrays. For other values the first reply stands.
+// fold combines integers, or arrays element by element. For other types it returns the first reply.
 func fold(replies [][]byte, combine func(a, b int) int) []byte {
 	switch kind, n, _ := resp.Head(replies[0]); {
 	case kind == ':':
@@ -85,7 +86,7 @@ func arrayOf(items [][]byte) []byte {
 	return append(resp.AppendHead(nil, '*', len(items)), bytes.Join(items, nil)...)
 }
 
-// anyOne is one of the keys that the shards have drawn, by lot of their own.
+// anyOne picks one of the shards' RANDOMKEY replies by hashing them.
 func anyOne(replies [][]byte) []byte {
 	keys := slices.DeleteFunc(slices.Clone(replies), func(reply []byte) bool {
 		kind, n, _ := resp.Head(reply)
@@ -97,7 +98,7 @@ func anyOne(replies [][]byte) []byte {
 	return keys[fleet.SlotOf(string(bytes.Join(keys, nil)))%len(keys)]
 }
 
-// inOrder puts the values of several MGET into the order of the keys, of which each went to the part that is named.
+// inOrder merges MGET replies in the original key order. partOf maps each key to its reply.
 func inOrder(replies [][]byte, partOf []int) []byte {
 	values := make([][][]byte, len(replies))
 	for i, reply := range replies {

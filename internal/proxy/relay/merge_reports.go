@@ -37,12 +37,12 @@ func joinTexts(replies [][]byte) []byte {
 	return withText(replies[0], text.String())
 }
 
-// withHeading names the server above a report that is meant for people.
+// withHeading prefixes a human-readable report with the server's address.
 func withHeading(from *server, reply []byte) []byte {
 	return withText(reply, fmt.Sprintf("# %s\n%s\n\n", from.addr, strings.TrimRight(textOf(reply), "\n")))
 }
 
-// mergeChannels lists each channel once, without those of redfleet.
+// mergeChannels lists each channel once, omitting redfleet's own.
 func mergeChannels(replies [][]byte) []byte {
 	internal := func(item []byte) bool { return redis.OwnChannel(resp.Text(item)) }
 	channels := slices.DeleteFunc(resp.Items(joined(replies)), internal)

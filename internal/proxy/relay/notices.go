@@ -9,18 +9,18 @@ import (
 	"github.com/redfleet/redfleet/internal/resp"
 )
 
-// notices are the pushes by which Redis Enterprise tells its clients of maintenance ("smart client handoffs").
+// notices is the state for Redis Enterprise's maintenance notifications ("smart client handoffs").
 type notices struct {
 	self  Peer
 	peers []Peer
-	// leaving: its proxy ends, at the latest at gone.
+	// leaving means the proxy will exit no later than gone.
 	leaving bool
 	gone    time.Time
-	// sequence is the number of the last notice. Clients drop one whose number they have seen, also from another proxy.
+	// sequence numbers the last notice. Clients ignore a repeated number, even from another proxy.
 	sequence int
 }
 
-// hearNotifications takes CLIENT MAINT_NOTIFICATIONS.
+// hearNotifications handles CLIENT MAINT_NOTIFICATIONS.
 func (s *session) hearNotifications(c call) bool {
 	var words []string
 	for _, arg := range c.args[2:min(len(c.args), 8)] {
@@ -48,7 +48,7 @@ func (s *session) hearNotifications(c call) bool {
 	return true
 }
 
-// notice begins a push with its name and number, and says how many values follow those.
+// notice starts a push with its name and sequence number. more is the count of further values.
 func (r *Relay) notice(name string, more int) []byte {
 	return resp.AppendHead(resp.AppendBulk(resp.V3.Push(nil, 2+more), name), ':', r.sequence)
 }
@@ -57,7 +57,7 @@ func (r *Relay) nextNotice() { r.sequence = max(r.sequence+1, int(r.now.UnixMill
 
 func seconds(d time.Duration) int { return max(1, int(d.Round(time.Second).Seconds())) }
 
-// tellOfFailover has clients wait longer for their replies while commands wait for a master.
+// tellOfFailover announces the start or end of a failover, so clients can extend their timeouts.
 func (r *Relay) tellOfFailover(begins bool) {
 	r.nextNotice()
 	const shards = `["1"]`
@@ -74,7 +74,8 @@ func (r *Relay) tellOfFailover(begins bool) {
 	}
 }
 
-// Leave sends the clients that hear notifications to these proxies, and returns when they have gone or the time is over.
+// Leave redirects clients that enabled notifications to the given proxies, and waits until they
+// disconnect or within elapses.
 func (r *Relay) Leave(to []Peer, within time.Duration) {
 	if len(to) == 0 {
 		return
@@ -93,8 +94,8 @@ func (r *Relay) Leave(to []Peer, within time.Duration) {
 	r.await(within, func() bool { return !slices.ContainsFunc(all[*session](&r.sessions), hears) })
 }
 
-// moving tells a client where to go. All connections of one machine are sent to the same proxy: a library takes
-// the first notice for its whole pool.
+// moving returns the session's MOVING notice. All connections from one host go to the same proxy,
+// because libraries apply the first notice to their whole pool.
 func (s *session) moving() []byte {
 	r := s.relay
 	if len(r.peers) == 0 {
@@ -102,7 +103,7 @@ func (s *session) moving() []byte {
 	}
 	to := r.peers[s.Home%len(r.peers)]
 	var b []byte
-	if r.Cluster { // a client that knows clusters reads its map anew
+	if r.Cluster { // make cluster clients reload their slot map
 		b = resp.AppendHead(resp.AppendHead(r.notice("SMIGRATED", 1), '*', 1), '*', 3)
 		b = resp.AppendBulk(resp.AppendBulk(resp.AppendBulk(b, s.nodeOf(r.self).addr.String()), s.nodeOf(to).addr.String()), "0-16383")
 	}

@@ -7,11 +7,11 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// policy says how a command without keys reaches several servers of a cluster.
+// policy describes how a keyless command fans out in a cluster.
 type policy struct {
-	// replicas: it goes to the replicas too.
+	// replicas includes the replicas.
 	replicas bool
-	// complete: it waits for a shard that has no master. Any other command leaves that shard out.
+	// complete waits for a shard without a master instead of skipping it.
 	complete bool
 	// flags are added to each part.
 	flags flags
@@ -27,7 +27,7 @@ const (
 	allNodes  = "all_nodes"
 )
 
-// fullName is the name of a command in the servers' table, as in "config|set".
+// fullName returns the name used in the command table, such as "config|set".
 func (c call) fullName() string { return c.name + "|" + c.sub() }
 
 // policyOf returns the policy of a command that has no key; ok is false if one server answers for all.
@@ -178,7 +178,7 @@ func (s *session) passToMany(c call, p policy) bool {
 		for _, to := range s.nodesOf(sh, p) {
 			r := s.forward(c.raw, anySlot, f|harmless)
 			if r.node, parts = to, append(parts, r); !r.is(own) {
-				r.flags |= common // a link of its own would list the client once more in CLIENT LIST
+				r.flags |= common // a dedicated link would duplicate the client in CLIENT LIST
 			}
 			if c.name == "client" {
 				s.translateIDs(c, r)
@@ -199,8 +199,8 @@ func (s *session) serverOf(sh *shard) *server {
 	return sh.master
 }
 
-// nodesOf returns the servers of a shard that get a command directly. A complete one reaches serverOf by its slot
-// instead, which waits for a failover, and from the read port it reaches no other master.
+// nodesOf returns the servers of a shard that are addressed directly. With p.complete, serverOf is
+// addressed by slot instead, which waits for a failover, and the read port reaches no other master.
 func (s *session) nodesOf(sh *shard, p policy) (nodes []*server) {
 	first := s.serverOf(sh)
 	if !p.complete && first != nil {
@@ -220,7 +220,7 @@ func (s *session) nodesOf(sh *shard, p policy) (nodes []*server) {
 	return nodes
 }
 
-// routes reports whether a server is a master that answers or a replica that can be read.
+// routes reports whether a server is a reachable master or a readable replica.
 func (r *Relay) routes(to *server) bool {
 	return slices.ContainsFunc(r.shards, func(sh *shard) bool {
 		return sh.master == to || slices.Contains(sh.readers, to)

@@ -12,7 +12,8 @@ import (
 	"github.com/redfleet/redfleet/internal/resp"
 )
 
-// subscription is one of a client. The relay confirms each by itself, since they can be on several links.
+// subscription is a channel or pattern. The relay generates the confirmations, since a client's
+// subscriptions can span links.
 type subscription struct {
 	Kind channelKind
 	Name string
@@ -26,7 +27,6 @@ const (
 	shardChannel
 )
 
-// kindOf is that of a command which subscribes or unsubscribes.
 func kindOf(name string) channelKind {
 	switch strings.TrimSuffix(strings.TrimSuffix(name, "subscribe"), "un") {
 	case "p":
@@ -46,7 +46,8 @@ func (sub subscription) slot() int {
 	return anySlot
 }
 
-// listensOnly: in RESP2 a reply could not be told from a message.
+// listensOnly reports whether the session is subscribed in RESP2, where replies and messages look
+// alike.
 func (s *session) listensOnly() bool { return len(s.subscriptions) > 0 && s.Login.Protocol == resp.V2 }
 
 func (s *session) whileListening(c call) bool {
@@ -60,7 +61,7 @@ func (s *session) whileListening(c call) bool {
 	return true
 }
 
-// confirmation tells a client how many subscriptions it has after a change of one.
+// confirmation appends a subscribe or unsubscribe reply with the current count.
 func (s *session) confirmation(b []byte, command string, sub subscription) []byte {
 	n := s.subscribed[channel] + s.subscribed[pattern]
 	if sub.Kind == shardChannel {
@@ -109,7 +110,7 @@ func (s *session) subscribe(c call) bool {
 	return true
 }
 
-// note adds a subscription; its link is nil where it has none.
+// note adds a subscription. l may be nil.
 func (s *session) note(sub subscription, l *link) {
 	if s.subscriptions == nil {
 		s.subscriptions = map[subscription]*link{}
@@ -121,7 +122,7 @@ func (s *session) note(sub subscription, l *link) {
 	}
 }
 
-// listed are its subscriptions, in an order that is always the same.
+// listed returns the session's subscriptions, sorted.
 func (s *session) listed() []subscription {
 	return slices.SortedFunc(maps.Keys(s.subscriptions), func(a, b subscription) int {
 		return cmp.Or(cmp.Compare(a.Kind, b.Kind), strings.Compare(a.Name, b.Name))
@@ -153,7 +154,7 @@ func (s *session) unsubscribe(c call) bool {
 	return true
 }
 
-// withdraw ends a subscription at its server. Until that has answered, its messages go on.
+// withdraw unsubscribes on the server. Messages are delivered until it confirms.
 func (s *session) withdraw(command string, sub subscription, l *link) {
 	if l == nil {
 		return
@@ -179,7 +180,7 @@ func (s *session) resubscribe(sub subscription, l *link) {
 		switch text := resp.Text(reply); {
 		case !resp.Failed(reply):
 			s.relay.noteSubscribed(sub)
-		case strings.HasPrefix(text, "NOPERM"): // Redis ends a client that has lost its right to a channel
+		case strings.HasPrefix(text, "NOPERM"): // Redis disconnects a client that loses access to a channel
 			s.close()
 		case slotMoved(reply): // the link's other subscriptions must not miss a message
 			s.detach(sub, l)
@@ -223,7 +224,7 @@ func itemText(frame []byte, i int) string {
 	return ""
 }
 
-// overhear passes on what a server sends of its own accord, and tells whether it was such.
+// overhear handles an unsolicited frame. It returns false for a reply to a request.
 func (l *link) overhear(frame []byte) bool {
 	s := l.owner
 	switch kind := frame[0]; {
@@ -243,7 +244,7 @@ func (l *link) overhear(frame []byte) bool {
 		return true
 	}
 	s.stir()
-	var before *request // a key's old value must not come after the word that it has changed
+	var before *request // a key's old value must not arrive after its invalidation
 	for r := s.head; r != nil; r = r.next {
 		if r.link == l && r.state == answered {
 			before = r

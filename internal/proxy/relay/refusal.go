@@ -11,23 +11,23 @@ import (
 	"github.com/redfleet/redfleet/internal/resp"
 )
 
-// refusal is why a request that was given to a link has not been carried out.
+// refusal is the reason a sent request was not executed.
 type refusal uint8
 
 const (
 	none refusal = iota
-	// broken: the link broke before all of it was written, or it is harmless.
+	// broken means the link failed and the request was not fully written, or is harmless.
 	broken
-	// demoted: the server has become a replica.
+	// demoted means the server has become a replica.
 	demoted
-	// redirected: in a cluster its key is elsewhere.
+	// redirected means MOVED or ASK.
 	redirected
-	// early: the server cannot do it yet.
+	// early means the server is not ready.
 	early
 )
 
-// judge reads an error of a server. These are given before a command has changed anything. It goes by their whole
-// text, since a script can write, and then return an error of its own with such a code.
+// judge classifies the errors that a server returns before executing a command. It matches the full
+// text, because a script can write and then return an error with the same code.
 func (s *session) judge(r *request, reply []byte) refusal {
 	text, cluster := strings.TrimPrefix(resp.Text(reply), "EXECABORT Transaction discarded because of: "), s.relay.Cluster
 	code, rest, _ := strings.Cut(text, " ")
@@ -49,13 +49,13 @@ func (s *session) judge(r *request, reply []byte) refusal {
 		return s.redirect(r, code == "ASK", rest)
 	case unblocked && (cluster || s.Reads):
 		return early
-	case unblocked, strings.HasPrefix(text, readOnly) && !s.Reads && !cluster: // it goes to another server only
+	case unblocked, strings.HasPrefix(text, readOnly) && !s.Reads && !cluster: // retried only on another server
 		return demoted
 	}
 	return none
 }
 
-// redirect follows a server's word, but to no server that is not the cluster's: a script can say anything.
+// redirect follows MOVED or ASK, but only to a cluster member, since a script can forge the error.
 func (s *session) redirect(r *request, once bool, where string) refusal {
 	relay := s.relay
 	number, address, _ := strings.Cut(where, " ")
@@ -65,7 +65,7 @@ func (s *session) redirect(r *request, once bool, where string) refusal {
 		return none
 	}
 	var named fleet.Addr
-	_ = named.UnmarshalText([]byte(net.JoinHostPort(address[:colon], address[colon+1:]))) // else it is nobody's
+	_ = named.UnmarshalText([]byte(net.JoinHostPort(address[:colon], address[colon+1:]))) // on error, matches no server
 	to := relay.server(relay.route.Servers[named])
 	relay.look = relay.look || !once || to == nil
 	switch r.slot, r.ask = slot, nil; {
@@ -75,13 +75,13 @@ func (s *session) redirect(r *request, once bool, where string) refusal {
 	default:
 		relay.correct(slot, to)
 	}
-	if to == nil || r.refusal != none { // two servers may send it to each other for a while
+	if to == nil || r.refusal != none { // two servers may redirect to each other for a while
 		s.rests = relay.now.Add(retryEvery)
 	}
 	return redirected
 }
 
-// receive takes one of a request's replies.
+// receive handles one of a request's replies.
 func (s *session) receive(r *request, reply []byte) {
 	if r.got == 0 {
 		s.hold(r, nil)
@@ -115,7 +115,7 @@ func (s *session) receive(r *request, reply []byte) {
 	}
 }
 
-// settle takes note that a link has done with a request.
+// settle records that a request has left its link.
 func (s *session) settle(r *request) {
 	s.open--
 	s.stir()
@@ -141,7 +141,7 @@ func (s *session) lose(r *request, written bool) {
 	}
 	switch {
 	case r.is(pinned):
-	case r.state == refused: // a transaction that is aborted
+	case r.state == refused: // an aborted transaction
 		s.hold(r, nil)
 	case !written || r.losses < mostLosses && (r.is(harmless) || s.Reads && !r.is(publishes|unchecked)):
 		r.state, r.refusal = refused, broken
@@ -156,7 +156,7 @@ func (s *session) lose(r *request, written bool) {
 	s.settle(r)
 }
 
-// reconsider has refused requests wait again, once none is open.
+// reconsider requeues refused requests once none is in flight.
 func (s *session) reconsider() {
 	var replica *link
 	for r := s.head; r != nil; r = r.next {
@@ -169,7 +169,8 @@ func (s *session) reconsider() {
 			continue
 		case r.state == refused:
 		case r.state == answered && replica != nil && r.link == replica && !r.is(publishes):
-			// A replica has answered it, so it has changed nothing, and has not seen what was refused before it.
+			// A replica answered, so the request changed nothing but missed the writes refused
+			// before it.
 			r.refusal = demoted
 			s.hold(r, nil)
 		default:
@@ -181,7 +182,7 @@ func (s *session) reconsider() {
 		case early:
 			s.rests = s.relay.now.Add(retryEvery)
 		case redirected:
-			s.hold(r, nil) // which is nothing for a client
+			s.hold(r, nil) // clients must not see the redirect
 		case broken:
 			r.ask = nil
 		}
@@ -190,7 +191,8 @@ func (s *session) reconsider() {
 	s.refused, s.unsent = 0, s.head
 }
 
-// overtaken: a later request that may be about the same keys was carried out, so this one would come out of its order.
+// overtaken reports whether a later request for the same slot has run, so a retry would be out of
+// order.
 func (r *request) overtaken() bool {
 	for later := r.next; later != nil; later = later.next {
 		if later.state == answered && later.link == r.link && later.slot == r.slot && !r.session.Reads {
@@ -200,5 +202,5 @@ func (r *request) overtaken() bool {
 	return false
 }
 
-// doubted tells whether a reply ends as one that was lost.
+// doubted reports whether a reply ends with the INDOUBT error.
 func doubted(reply []byte) bool { return bytes.HasSuffix(reply, []byte(inDoubt)) }

@@ -1,9 +1,9 @@
-// Package relay passes the commands of one group's clients on to its servers, and the replies back. It is told
-// where to (Route), and finds nothing out by itself.
+// Package relay forwards commands and replies between one group's clients and servers. It follows
+// the Route it is given and does no discovery.
 //
-// One goroutine does all of it, so nothing here has a lock. A client is a session, a connection to a server a
-// link, and a command on its way a request. A request stays whole until it is answered. It is sent again only
-// where it is known not to have been carried out, or can do no harm.
+// One goroutine owns all state, so it needs no locks. A client connection is a session, a server
+// connection is a link, and a command in flight is a request. A request is kept until it is
+// answered, and is resent only if it is known not to have run or is safe to repeat.
 package relay
 
 import (
@@ -21,9 +21,9 @@ import (
 	"github.com/redfleet/redfleet/internal/resp"
 )
 
-// Options are what a relay needs.
+// Options configures a Relay.
 type Options struct {
-	// Name is the proxy's. Cluster: the group is one.
+	// Name is the proxy's name.
 	Name    string
 	Cluster bool
 	Limits  Limits
@@ -37,25 +37,26 @@ type Options struct {
 	CloseInDoubt bool
 }
 
-// Limits bound what clients can cost.
+// Limits bounds the resources that clients can use.
 type Limits struct {
 	Clients int
-	// ClientBuffer is how many bytes are kept for one client, and GroupBuffer for all of the relay.
+	// ClientBuffer and GroupBuffer limit the bytes buffered per client and in total.
 	ClientBuffer, GroupBuffer int
 	// Wait is how long a command waits for a server.
 	Wait time.Duration
 }
 
-// Watcher is who gives the relay its routes. None of its calls waits.
+// Watcher supplies a relay's routes. Its methods must not block.
 type Watcher interface {
-	// Look: commands wait, or a server has said that the route is wrong.
+	// Look requests a refresh because commands are waiting or the route is wrong.
 	Look()
-	// Learn: a server took this password of the default user. Refused: one refused the route's.
+	// Learn reports a valid password of the default user. Refused reports that the route's password
+	// was rejected.
 	Learn(password string)
 	Refused()
 }
 
-// Relay serves one group. Its exported methods are for any goroutine.
+// Relay serves one group. Its exported methods are safe for concurrent use.
 type Relay struct {
 	Options
 	mu    sync.Mutex
@@ -74,8 +75,8 @@ type Relay struct {
 	shared          map[linkKey]*link
 	// greeting counts the links that are not ready yet.
 	greeting int
-	// stirred are the sessions and links that have something to do in this round; waiting the sessions that
-	// cannot go on, and changed says that they might now.
+	// stirred and stirredLinks have work in this round. waiting holds stalled sessions, and changed
+	// means they may be able to continue.
 	stirred, waiting []*session
 	stirredLinks     []*link
 	changed, look    bool
@@ -84,19 +85,19 @@ type Relay struct {
 	awaited          []awaited
 	frozen           bool
 	keepsTLS         bool
-	// interrupted is Frozen.Interrupted of the previous process, less the subscriptions that are back.
+	// interrupted is the previous process's Frozen.Interrupted, minus the restored subscriptions.
 	interrupted   map[subscription]int
 	resubscribeBy time.Time
 	// unshared is fleet.Route.LimitsClients.
 	unshared bool
-	// secure is that of tls.Way.
+	// secure caches tls.Way.Secure.
 	tls           TLS
 	secure        bool
 	toldOfShutOut time.Time
-	// shown is the default user's password as a client gave it last, for the moment until the route has it.
+	// shown is the default user's last accepted password, used until the route has it.
 	shown string
 	notices
-	// scripts are cached by user, and successors are those of fleet.Route.
+	// scripts is keyed by user. successors is fleet.Route.Successors.
 	scripts    map[string]*scriptCache
 	successors map[string][]string
 	stats      Stats
@@ -105,34 +106,34 @@ type Relay struct {
 	input, name []byte
 	args        [][]byte
 	spare       spare
-	// counted are the commands when it last tidied.
+	// counted is stats.Commands at the last tidy.
 	counted int
 }
 
-// Stats are what a relay has done, and has in hand.
+// Stats holds a relay's gauges and counters.
 type Stats struct {
 	Clients, Links, Waiting, Buffered int
-	// Accepted are the connections that it took, Rejected those beyond the limit, Evicted those that it ended
-	// for their memory, and Encrypted those that began with TLS. Uncertified were refused for their certificate, or for having none.
+	// Connections: Rejected exceeded the client limit, Evicted exceeded a memory limit, Encrypted
+	// started TLS, and Uncertified had a missing or invalid certificate.
 	Accepted, Rejected, Evicted, Encrypted, Uncertified int
-	// Of all Commands some were sent Again, some failed Unsent, and some are InDoubt.
+	// Again, Unsent and InDoubt count commands that were resent, never sent, or lost their reply.
 	Commands, Again, Unsent, InDoubt int
 }
 
 const (
-	// retryEvery is how often waiting sessions try by themselves, tidyEvery how often links are looked after.
+	// retryEvery is the retry interval of waiting sessions, and tidyEvery the interval of tidy.
 	retryEvery, tidyEvery = 20 * time.Millisecond, 100 * time.Millisecond
-	// clientRead and linkRead are how much is read at a time.
+	// clientRead and linkRead are the read sizes in bytes.
 	clientRead, linkRead = 64 << 10, 256 << 10
 )
 
-// New makes a relay without a route. It owns the poller.
+// New returns a relay with no route. The relay owns o.Poller.
 func New(o Options) *Relay {
 	return &Relay{Options: o, shared: map[linkKey]*link{}, scripts: map[string]*scriptCache{},
 		routing: routing{servers: map[fleet.Addr]*server{}}}
 }
 
-// Run serves until ctx ends or Freeze has returned, and then closes all that it has.
+// Run serves until ctx is done or Freeze returns, then closes the remaining connections.
 func (r *Relay) Run(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	r.ctx = ctx
@@ -159,7 +160,7 @@ func (r *Relay) Run(ctx context.Context) {
 	r.Poller.Close()
 }
 
-// rest is how long there may be nothing to do.
+// rest returns the poll timeout.
 func (r *Relay) rest() time.Duration {
 	switch {
 	case len(r.stirred) > 0, len(r.stirredLinks) > 0, r.changed && len(r.waiting) > 0:
@@ -172,7 +173,8 @@ func (r *Relay) rest() time.Duration {
 	return time.Hour
 }
 
-// round does what follows from all that has happened. Servers are written to first: they work while clients are.
+// round processes pending work. It writes to servers first, so they work while it writes to
+// clients.
 func (r *Relay) round() {
 	if r.now.Sub(r.tidied) >= tidyEvery {
 		r.tidy()
@@ -203,7 +205,8 @@ func (r *Relay) round() {
 	}
 }
 
-// resume has those that wait go first, in their order: else those that were just answered would keep a full link full.
+// resume schedules waiting sessions first, in order, so that busy sessions cannot starve them on a
+// full link.
 func (r *Relay) resume() {
 	for _, s := range r.stirred {
 		if !s.waits {
@@ -221,7 +224,7 @@ func emptied[T any](s []T) []T {
 	return s[:0]
 }
 
-// post has the relay's goroutine do something; false where that has ended.
+// post queues do for the relay's goroutine. It returns false if the relay has stopped.
 func (r *Relay) post(do func()) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -234,7 +237,7 @@ func (r *Relay) post(do func()) bool {
 	return true
 }
 
-// call is post that waits.
+// call is like post but waits for do to finish.
 func (r *Relay) call(do func()) {
 	done := make(chan struct{})
 	if r.post(func() { do(); close(done) }) {
@@ -252,12 +255,12 @@ func (r *Relay) takeInbox(last bool) {
 	}
 }
 
-// Accept takes a client over. reads: it came to the port that reads from replicas.
+// Accept takes ownership of a client connection. reads is true for the read port.
 func (r *Relay) Accept(conn net.Conn, reads bool) {
 	taken := r.post(func() {
 		if r.Clients.Load() >= int64(r.Limits.Clients) {
 			r.stats.Rejected++
-			_, _ = conn.Write(resp.Error("ERR max number of clients reached")) // a new connection has room for it
+			_, _ = conn.Write(resp.Error("ERR max number of clients reached")) // cannot block on a new connection
 			_ = conn.Close()
 			return
 		}
@@ -269,10 +272,10 @@ func (r *Relay) Accept(conn net.Conn, reads bool) {
 	}
 }
 
-// Used tells whether any client is connected.
+// Used reports whether any client is connected.
 func (r *Relay) Used() bool { return r.served.Load() > 0 }
 
-// Stats are those of this moment.
+// Stats returns the current statistics.
 func (r *Relay) Stats() (s Stats) {
 	r.call(func() {
 		s = r.stats
@@ -281,7 +284,7 @@ func (r *Relay) Stats() (s Stats) {
 	return s
 }
 
-// all are the values of a list, which may change while they are gone over.
+// all copies a list's values, so the list can change during iteration.
 func all[T any](l *list.List) []T {
 	values := make([]T, 0, l.Len())
 	for e := l.Front(); e != nil; e = e.Next() {

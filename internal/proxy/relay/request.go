@@ -2,10 +2,10 @@ package relay
 
 import "time"
 
-// request is one command of a client, or several that have to reach a server together, or a reply that the relay
-// gives by itself.
+// request is one command, several commands that must be sent together, or a locally generated
+// reply.
 type request struct {
-	// session is nil where the relay asks for itself.
+	// session is nil for an internal request.
 	session *session
 	// next is in the session's queue, behind in the link's.
 	next, behind *request
@@ -13,27 +13,29 @@ type request struct {
 	state        progress
 	flags        flags
 	slot         int
-	// A server gives so many replies, of which got have come. The client gets those from first to before last.
+	// replies is the number expected, and got the number received. The client gets those in [first,
+	// last).
 	replies, got, first, last int
-	// link is where it was sent last, and end how many bytes that has been given with it.
+	// link is where the request was last sent, and end its end offset in that link's output.
 	link *link
 	end  int
-	// refusal is why it was not carried out there, and ask where it is to go once.
+	// refusal is why the last attempt did not run. ask is the target of an ASK redirect.
 	refusal refusal
 	ask     *server
-	// only is the one master of a cluster that it is for.
+	// only restricts the request to one cluster master.
 	only *server
-	// node is the server of a cluster that gets it, unless that leaves the route first.
+	// node is a fixed cluster server. The request is dropped if node leaves the route.
 	node *server
-	// finish makes the client's reply of the server's. It is called once, when all before it are answered.
+	// finish converts the server's reply for the client. It runs once, after all earlier requests
+	// are answered.
 	finish func(reply []byte) []byte
-	// trailer are the pushes that came right after its reply.
+	// trailer holds the pushes that followed the reply.
 	trailer []byte
-	// caching is the CLIENT CACHING that is for it.
+	// caching is the CLIENT CACHING command to send first.
 	caching []byte
-	// began is when a command that blocks has come, and came when any other has.
+	// began is the arrival time of a blocking command, and came that of any other.
 	began, came time.Time
-	// failed: its reply is an error for want of a server.
+	// failed means no server answered.
 	failed bool
 	// losses counts the links that the server closed after it had received the request.
 	losses int
@@ -46,7 +48,7 @@ type progress uint8
 const (
 	waiting progress = iota
 	sent
-	// refused: it was not carried out, and waits until the session has no other one open.
+	// refused requests did not run, and wait until the session has none in flight.
 	refused
 	answered
 )
@@ -54,49 +56,49 @@ const (
 type flags uint32
 
 const (
-	// own: it needs a link that is the session's alone. common: it must not use that.
+	// own requires a dedicated link, and common a shared one.
 	own flags = 1 << iota
 	common
-	// alone: no later command is looked at before it is answered.
+	// alone defers later commands until this one is answered.
 	alone
-	// blocks: the server may hold it for as long as it likes.
+	// blocks marks a command that may block indefinitely.
 	blocks
-	// harmless: it may be carried out twice.
+	// harmless requests are safe to repeat.
 	harmless
-	// listens: it is to reach a new master before any write.
+	// listens requests must reach a new master before any write.
 	listens
-	// subscribes: its replies are pushes, or one error.
+	// subscribes requests are answered by pushes or one error.
 	subscribes
-	// pinned: it is for its link, and has no use without that.
+	// pinned requests are meaningful only on their link.
 	pinned
-	// checks: it has a password judged.
+	// checks marks a password check.
 	checks
-	// executes: it is a transaction. watched: one after WATCH.
+	// executes marks a transaction, and watched a transaction after WATCH.
 	executes
 	watched
-	// confirms: it is WAIT or WAITAOF.
+	// confirms marks WAIT and WAITAOF.
 	confirms
-	// publishes: it has an effect on a replica too.
+	// publishes requests have an effect even on a replica.
 	publishes
-	// unchecked: it came to the port that reads and may write, so no master gets it.
+	// unchecked marks a possible write on the read port. It must not reach a master.
 	unchecked
-	// scripted: its reply is a script's. onlyReads: it is known to write nothing.
+	// scripted marks a script call, and onlyReads a known read-only command.
 	scripted
 	onlyReads
-	// undoes: its last command makes the link what it was.
+	// undoes means the last command restores the link's state.
 	undoes
-	// muted: the client wants no reply.
+	// muted suppresses the reply.
 	muted
-	// abandoned: the connection is closed instead of a reply, so the request is not sent any more.
+	// abandoned requests are not sent; the client is disconnected instead.
 	abandoned
-	// callsByHash: it names scripts by their hash. flushesScripts: it is SCRIPT FLUSH.
+	// callsByHash requests name scripts by hash. flushesScripts marks SCRIPT FLUSH.
 	callsByHash
 	flushesScripts
 )
 
 func (r *request) is(f flags) bool { return r.flags&f != 0 }
 
-// request makes one that has one reply.
+// request returns a pooled request that expects one reply.
 func (p *spare) request(raw []byte, slot int, f flags) *request {
 	r := p.requests
 	if r == nil {
@@ -110,7 +112,7 @@ func (p *spare) request(raw []byte, slot int, f flags) *request {
 
 func (r *request) weight() int { return 200 + cap(r.raw) }
 
-// keep takes a request back that nothing refers to any more.
+// keep returns an unreferenced request to the pool.
 func (p *spare) keep(r *request) {
 	if p.bytes+r.weight() <= spareBytes && cap(r.raw) <= piece {
 		*r = request{raw: r.raw[:0], next: p.requests}
@@ -133,10 +135,11 @@ func (s *session) forward(raw []byte, slot int, f flags) *request {
 	return r
 }
 
-// largestShared is the least that a server can be told to take of one argument: beyond that it may end the link.
+// largestShared is the lowest argument size limit that a server can have. A larger request may get
+// its link closed.
 const largestShared = 1 << 20
 
-// answer queues a reply of the relay's own.
+// answer queues a locally generated reply.
 func (s *session) answer(reply []byte) *request {
 	r := s.enqueue(s.relay.spare.request(nil, anySlot, 0))
 	s.hold(r, reply)
@@ -144,7 +147,6 @@ func (s *session) answer(reply []byte) *request {
 	return r
 }
 
-// ok is the answer that says so.
 func (s *session) ok() { s.answer([]byte("+OK\r\n")) }
 
 func (s *session) enqueue(r *request) *request {
@@ -160,7 +162,7 @@ func (s *session) enqueue(r *request) *request {
 	return r
 }
 
-// hold keeps a reply, in place of any before it, until its turn comes.
+// hold stores a request's reply until delivery, replacing any earlier one.
 func (s *session) hold(r *request, reply []byte) {
 	s.kept += len(reply) - len(r.reply)
 	r.reply = reply
@@ -181,7 +183,7 @@ func (s *session) abandon(r *request) {
 	s.closing, s.in = true, nil
 }
 
-// deliver gives the client the replies whose turn has come.
+// deliver passes completed replies to the client in order.
 func (s *session) deliver() {
 	for r := s.head; r != nil && r.state == answered; r = s.head {
 		reply := r.reply
@@ -205,14 +207,14 @@ func (s *session) deliver() {
 			s.push(reply)
 		}
 		s.push(r.trailer)
-		if r.caching != nil && r.ask != nil { // a server takes either ASKING or CLIENT CACHING before a command
+		if r.caching != nil && r.ask != nil { // a server honors ASKING or CLIENT CACHING, not both
 			s.invalidate()
 		}
 		s.relay.spare.keep(r)
 	}
 }
 
-// push gives the client a reply, or a message, at once.
+// push appends directly to the client's output.
 func (s *session) push(reply []byte) {
 	if s.socket != nil {
 		s.out.add(&s.relay.spare, reply)

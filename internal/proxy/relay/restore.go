@@ -4,7 +4,7 @@ import (
 	"github.com/redfleet/redfleet/internal/resp"
 )
 
-// lost takes note that a link of the session's own is gone, with all that its server knew of the client.
+// lost handles the loss of a dedicated link and its server-side state.
 func (s *session) lost(l *link) {
 	if s.watch == l {
 		s.watch = nil
@@ -22,8 +22,8 @@ func (s *session) lost(l *link) {
 	switch {
 	case !l.ready:
 	case s.Tracks == elsewhere, redirected:
-		// Two connections of a client know each other by an id, which has ended. Only a broken connection
-		// makes it drop its cache and begin anew.
+		// Redirected tracking relies on a client ID that no longer exists. Only a disconnect makes
+		// the client flush its cache and start over.
 		s.gaveUp = true
 		s.stir()
 	default:
@@ -31,7 +31,7 @@ func (s *session) lost(l *link) {
 	}
 }
 
-// miss has the session look, if so, for what it has to listen to.
+// miss schedules restore if so is true.
 func (s *session) miss(so bool) {
 	if so {
 		s.lacks = true
@@ -39,7 +39,8 @@ func (s *session) miss(so bool) {
 	}
 }
 
-// restore has the session hear again what it heard through a link that is gone, without waiting for its next command.
+// restore re-establishes lost subscriptions, MONITOR and broadcast tracking without waiting for the
+// next command.
 func (s *session) restore() {
 	s.lacks = false
 	for _, sub := range s.listed() {
@@ -64,7 +65,7 @@ func (s *session) restore() {
 	}
 }
 
-// listener is a link of the session's own that is ready, or else nil, and the session still lacks one.
+// listener returns a ready dedicated link for a slot, or sets s.lacks and returns nil.
 func (s *session) listener(slot int) *link {
 	if to := s.target(slot, true); to == nil || s.relay.now.Before(s.rests) {
 		s.relay.look = true

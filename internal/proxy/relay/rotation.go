@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// currentPassword returns the password for new links of a login: its own, or the one that a rotation replaces it with.
+// currentPassword returns the password for a login's new links, following any rotation.
 func (r *Relay) currentPassword(as login) string {
 	_, derived := fleet.ForProxy.Login(r.route.Password)
 	for _, sealed := range r.successors[as.User] {
@@ -34,12 +34,12 @@ func (r *Relay) renewLogins() {
 		for _, l := range s.links {
 			l.key.login.Password = password
 		}
-		r.era++ // its next shared link is another one
+		r.era++ // the session switches to another shared link
 	}
 }
 
-// killUser closes the sessions of a user once a server has accepted CLIENT KILL USER. After a leak this is what ends
-// clients that logged in with the old password.
+// killUser closes a user's sessions once a server accepts CLIENT KILL USER. After a leak, this
+// disconnects clients that used the old password.
 func (s *session) killUser(c call) bool {
 	user := string(c.args[3])
 	if user == "default" {

@@ -8,66 +8,68 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// Gate says what may be sent to a master.
+// Gate controls what may be sent to a master.
 type Gate int
 
-// The gates.
+// Gate values.
 const (
-	// Closed: nothing new. What was sent is answered.
+	// Closed admits nothing new. Requests in flight complete.
 	Closed Gate = iota
-	// Listening: subscriptions, and reads that block. A new master gets them before any write.
+	// Listening admits subscriptions and blocking reads, which must reach a new master before any
+	// write.
 	Listening
-	// Open: all, until the route's time is over.
+	// Open admits everything until Route.Until.
 	Open
 )
 
 // Route is where a group's commands go.
 type Route struct {
-	// Shards are a cluster's, by their first slots; any other group is one shard.
+	// Shards is sorted by first slot. A non-cluster group has one shard.
 	Shards []Shard
 	Gate   Gate
 	// Held are the slots of a cluster that are about to change their master; see held.
 	Held fleet.Slots
-	// Until is when nothing may be written any more without a newer route; zero for never.
+	// Until is when the write lease expires; zero means never.
 	Until time.Time
-	// Servers are all that a cluster may send a client to, by each address by which it may call them.
+	// Servers maps each address that a redirect may use to its cluster member.
 	Servers map[fleet.Addr]fleet.Addr
-	// RunIDs tell the processes at one address apart.
+	// RunIDs distinguishes successive processes at an address.
 	RunIDs map[fleet.Addr]string
-	// Login is a server that answers, which judges passwords.
+	// Login is a reachable server for password checks.
 	Login fleet.Addr
-	// Password is the default user's. Locked: none of those that clients have shown is valid any more.
+	// Password is the default user's. Locked means no password learned from clients is still valid.
 	Password string
 	Locked   bool
-	// Own is that of fleet.ForProxy, in the place of Password.
+	// Own is the password of fleet.ForProxy, used instead of Password.
 	Own string
 	// Lineage changes when writes that were acknowledged may be lost.
 	Lineage uint64
-	// Commands are those of the servers, by name; nil until a server has answered, and none where it does not tell.
+	// Commands is the servers' command table: nil until a server answers, empty if it refuses
+	// COMMAND.
 	Commands map[string]redis.Command
-	// Why says what commands wait for.
+	// Why explains why commands are waiting.
 	Why string
 }
 
 // Shard is a master and its replicas.
 type Shard struct {
-	// Master is zero where none is known, or it does not answer.
+	// Master is zero if unknown or unreachable.
 	Master fleet.Addr
-	// Replicas are those that can be read from.
+	// Replicas lists the readable replicas.
 	Replicas []fleet.Addr
 	Slots    fleet.Slots
 }
 
-// server is one that the relay has heard of.
 type server struct {
 	addr fleet.Addr
-	// master: commands went there last as to a master. read: they go there from the port that reads.
+	// master is set if the server was last routed to as a master, and read if it serves the read
+	// port.
 	master, read bool
-	// rests is until when no link to it is made, and why says how the last one failed.
+	// rests is when dialing may resume, and why is the last dial error.
 	rests time.Time
 	why   string
-	// scripts are true if they are loaded, and false while that is under way. They count only while the server has
-	// links, because a restart would go unnoticed otherwise.
+	// scripts maps a hash to true if loaded, or false while loading. It is valid only while the
+	// server has links, because a restart would otherwise go unnoticed.
 	scripts map[scriptHash]bool
 	links   int
 }
@@ -75,31 +77,31 @@ type server struct {
 type shard struct {
 	master  *server
 	readers []*server
-	// slot is one of its own.
+	// slot is any slot that the shard owns.
 	slot int
 }
 
-// routing is the route, as the relay uses it.
+// routing is the state derived from the route.
 type routing struct {
 	route   Route
 	servers map[fleet.Addr]*server
 	shards  []*shard
-	// slots are a cluster's. corrected: a server has said otherwise than the route of some.
+	// slots is a cluster's slot map. corrected means a MOVED reply has changed it.
 	slots     *[fleet.SlotCount]*shard
 	corrected bool
-	// era counts the changes of where commands go.
+	// era counts routing changes.
 	era uint64
-	// leased: the route's time is not over.
+	// leased means the write lease is valid.
 	leased bool
 }
 
-// anySlot is that of a command without a key.
+// anySlot is the slot of a keyless command.
 const anySlot = -1
 
-// Follow gives the relay a newer route.
+// Follow replaces the relay's route.
 func (r *Relay) Follow(route Route) { r.post(func() { r.follow(route) }) }
 
-// SetGroup gives the relay what it needs of the group's record.
+// SetGroup applies the relevant settings of the group's record.
 func (r *Relay) SetGroup(group fleet.Route) {
 	r.post(func() {
 		r.unshared, r.successors = group.LimitsClients, group.Successors
@@ -125,7 +127,8 @@ func (r *Relay) follow(route Route) {
 	}
 }
 
-// setTime goes by the clock that stops while a machine is suspended, and by the one on the wall.
+// setTime updates now and leased. It also checks the wall clock, since the monotonic clock stops
+// during suspend.
 func (r *Relay) setTime() {
 	r.now = time.Now()
 	until := r.route.Until
@@ -139,7 +142,7 @@ func (r *Relay) server(addr fleet.Addr) *server {
 	return r.servers[addr]
 }
 
-// layOut takes the route's shards over, and retires the links to servers that have lost their part.
+// layOut applies the route's shards and retires links to servers that lost their role.
 func (r *Relay) layOut() {
 	r.shards, r.corrected = nil, false
 	r.era++
@@ -155,7 +158,7 @@ func (r *Relay) layOut() {
 		}
 	}
 	for _, l := range all[*link](&r.links) {
-		// A master that is silent may go on, so it is left only for another one.
+		// An unresponsive master may recover, so keep it until it is replaced.
 		s := l.server
 		left := !read[s] && !masters[s] && (s.master && whole || s.read && !s.master)
 		if left || l.key.reads && s.read && !read[s] || !l.key.reads && s.master && !masters[s] && whole {
@@ -172,7 +175,7 @@ func (r *Relay) layOut() {
 	}
 	for _, s := range all[*session](&r.sessions) {
 		s.Scripts.Doubtful = s.Scripts.Doubtful || s.Scripts.Incomplete && replaced
-		s.miss(r.Cluster && s.Tracks == broadcast) // there may be a new master to hear
+		s.miss(r.Cluster && s.Tracks == broadcast) // there may be a new master to track
 	}
 }
 
@@ -181,7 +184,7 @@ func (r *Relay) shardOf(given Shard) *shard {
 	for _, addr := range given.Replicas {
 		sh.readers = append(sh.readers, r.server(addr))
 	}
-	// Only who knows the commands can keep writes from a master.
+	// Reading from the master needs the command table to filter out writes.
 	if len(sh.readers) == 0 && sh.master != nil && len(r.route.Commands) > 0 {
 		sh.readers = []*server{sh.master}
 	}
@@ -194,7 +197,7 @@ func (r *Relay) shardOf(given Shard) *shard {
 	return sh
 }
 
-// shard is the one that has a slot, or any that has a master; nil where there is none.
+// shard returns the slot's owner, or nil. For anySlot it prefers a shard with a master.
 func (r *Relay) shard(slot int) *shard {
 	if slot != anySlot && r.slots != nil {
 		return r.slots[slot]
@@ -210,7 +213,7 @@ func (r *Relay) shard(slot int) *shard {
 	return r.shards[0]
 }
 
-// correct takes a server's word that a slot is another one's.
+// correct applies a MOVED redirect to the slot map.
 func (r *Relay) correct(slot int, to *server) {
 	if sh := r.slots[slot]; sh == nil || sh.master != to {
 		r.slots[slot], r.corrected = &shard{master: to, readers: []*server{to}, slot: slot}, true
@@ -219,13 +222,14 @@ func (r *Relay) correct(slot int, to *server) {
 	}
 }
 
-// target is the server for a slot, or nil where the session has to wait. listens is as the request's flag.
+// target returns the server for a slot, or nil if the session must wait. listens is the request
+// flag.
 func (s *session) target(slot int, listens bool) *server {
 	r := s.relay
 	switch sh := r.shard(slot); {
 	case sh == nil:
 	case s.Reads && len(sh.readers) > 0:
-		return sh.readers[s.Home%len(sh.readers)] // the same for a whole pool, since a cursor of SCAN is of one server
+		return sh.readers[s.Home%len(sh.readers)] // same for a whole pool, since SCAN cursors are per server
 	case !s.Reads && r.leased && (r.route.Gate == Open || r.route.Gate == Listening && listens):
 		return sh.master
 	}

@@ -21,7 +21,7 @@ const (
 	shardBits = 16
 )
 
-// identity is the same for all proxies, and changes when the server restarts.
+// identity names a server process. It is the same on all proxies and changes on restart.
 func (r *Relay) identity(s *server) string {
 	if s == nil {
 		return ""
@@ -79,7 +79,8 @@ func (s *session) layoutTag() uint64 {
 	for i, sh := range r.shards {
 		fmt.Fprintln(sum, r.identity(s.serverOf(sh)), r.route.Shards[i].Slots)
 	}
-	// Release 9ca68cbf reads the low byte as the shard. With the top bit set it rejects the cursor instead of misreading it.
+	// Version 0.2.0 reads the low byte as the shard. With the top bit set it rejects the cursor
+	// instead of misreading it.
 	high, low := sum.Sum32()>>16%255, sum.Sum32()%uint32(max(1, 128-len(r.shards)))
 	return uint64(high<<8 + 128 + low)
 }

@@ -20,7 +20,7 @@ const (
 
 type scriptHash [sha1.Size]byte
 
-// short is enough to recognize a script among those of one session.
+// short returns a prefix that is long enough to identify a script within a session.
 func (h scriptHash) short() uint64 { return binary.BigEndian.Uint64(h[:]) }
 
 func parseScriptHash(arg []byte) (h scriptHash, ok bool) {
@@ -35,13 +35,13 @@ type script struct {
 	hash  scriptHash
 	body  string
 	cache *scriptCache
-	// evaluated is set if it came with EVAL, and not only with SCRIPT LOAD.
+	// evaluated is set if the script was ever sent with EVAL.
 	evaluated bool
 }
 
 // scriptCache holds the scripts of one user.
 type scriptCache struct {
-	// recent lists them, the least recently used first.
+	// recent lists the scripts, least recently used first.
 	recent list.List
 	byHash map[scriptHash]*list.Element
 	size   int
@@ -89,7 +89,7 @@ func (r *Relay) cacheScript(user string, body []byte, evaluated bool) scriptHash
 	return h
 }
 
-// flushScripts follows a successful SCRIPT FLUSH.
+// flushScripts forgets all scripts after a successful SCRIPT FLUSH.
 func (r *Relay) flushScripts() {
 	clear(r.scripts)
 	for _, server := range r.servers {
@@ -103,7 +103,7 @@ func (r *Relay) flushScripts() {
 // sentScripts records which scripts a client may expect to be loaded, even if they were evicted from the cache.
 type sentScripts struct {
 	Hashes map[uint64]bool
-	// Incomplete: the client has sent more than Hashes holds. Doubtful: and a master has changed since.
+	// Incomplete means Hashes omits some scripts. Doubtful means a master has also changed since.
 	Incomplete, Doubtful bool
 }
 

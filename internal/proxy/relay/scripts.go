@@ -165,7 +165,7 @@ func (r *Relay) loadScript(sc *script, key linkKey) {
 	l.loadsScripts = true
 	l.tell(resp.Command("SCRIPT", "LOAD", sc.body)).finish = func(reply []byte) []byte {
 		code, _, _ := strings.Cut(resp.Text(reply), " ")
-		if !resp.Failed(reply) || code == "ERR" { // one that does not compile gets NOSCRIPT, as at a server
+		if !resp.Failed(reply) || code == "ERR" { // an invalid script later gets NOSCRIPT, as on a server
 			to.setScript(sc.hash, true)
 			r.changed = true
 			return nil
@@ -181,8 +181,8 @@ func (r *Relay) loadScript(sc *script, key linkKey) {
 // mostPreloadBytes bounds how long a new master compiles scripts that no client may call.
 const mostPreloadBytes = 8 << 20
 
-// preloadScripts gives the masters the default user's most recently used scripts, which clients of other proxies may
-// call too. It reports whether all are loaded.
+// preloadScripts loads the default user's most recently used scripts into the masters, since
+// clients of other proxies may call them too. It reports whether all are loaded.
 func (r *Relay) preloadScripts() (done bool) {
 	k := r.scripts[""]
 	if done = true; k == nil || !r.knowsDefault() {

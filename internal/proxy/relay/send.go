@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/resp"
 )
 
-// send passes the waiting requests on, in their order, and tells whether none is left.
+// send dispatches waiting requests in order and reports whether none is left.
 func (s *session) send() bool {
 	if s.refused > 0 {
 		if s.open > 0 {
@@ -30,7 +30,7 @@ func (s *session) send() bool {
 	return !s.closed
 }
 
-// dispatch sends a request or answers it, and is false where it has to wait.
+// dispatch sends or answers a request. It returns false if the request must wait.
 func (s *session) dispatch(r *request) bool {
 	if r.is(abandoned) {
 		r.state = answered
@@ -95,7 +95,7 @@ func (s *session) serverFor(r *request) *server {
 	return to
 }
 
-// forestalled answers a request that this server must not get.
+// forestalled answers a request that must not reach the server, and reports whether it did.
 func (s *session) forestalled(r *request, to *server) bool {
 	switch {
 	case r.is(watched) && (s.watch == nil || s.watch.server != to):
@@ -114,8 +114,8 @@ func (s *session) forestalled(r *request, to *server) bool {
 	return true
 }
 
-// overtakes: on this link a request could be carried out before one that the session has sent earlier. Between
-// the masters of a cluster that does no harm, as long as each key's commands go to one of them.
+// overtakes reports whether r, sent on l, could run before an earlier request of the session.
+// Reordering across cluster masters is safe while each key stays on one master.
 func (s *session) overtakes(r *request, l *link) bool {
 	if !s.relay.Cluster || r.refusal != none {
 		return l != s.last || s.era != s.relay.era
@@ -123,7 +123,7 @@ func (s *session) overtakes(r *request, l *link) bool {
 	return l == nil || l.owner != s.last.owner || s.era != s.relay.era
 }
 
-// prepare sends what has to come right before a request.
+// prepare sends the commands that must directly precede r.
 func (s *session) prepare(r *request, l *link) {
 	s.touch(r, l)
 	if r.is(blocks) {
@@ -140,7 +140,7 @@ func (s *session) prepare(r *request, l *link) {
 	}
 }
 
-// giveUp has the session wait, or fails the request where it has done so for too long.
+// giveUp fails the request and returns true if the session is overdue.
 func (s *session) giveUp(r *request, to *server) bool {
 	if !s.overdue() {
 		return false
@@ -155,14 +155,14 @@ func (s *session) giveUp(r *request, to *server) bool {
 	return true
 }
 
-// failUnsent answers a request that no server has carried out, or closes the connection as a server that is down does.
+// failUnsent fails a request that never ran, or disconnects the client as a stopped server would.
 func (s *session) failUnsent(r *request, why string) {
-	if len(r.reply) > 0 && r.state == waiting { // the server's own refusal says more
+	if len(r.reply) > 0 && r.state == waiting { // the server's error is more specific
 		r.state = answered
 	} else {
 		s.fail(r, s.relay.unsent(why))
 	}
-	if (r.is(blocks) || s.relay.CloseInDoubt) && !s.lockedOut() { // a lockout does not pass, so its client gets the reason
+	if (r.is(blocks) || s.relay.CloseInDoubt) && !s.lockedOut() { // a lockout persists, so return the reason
 		s.abandon(r)
 		s.relay.logClosed(r.reply)
 	}
@@ -177,7 +177,7 @@ func (r *Relay) logClosed(reply []byte) {
 	}
 }
 
-// overdue tells that the session has waited for long enough, and else has it wait.
+// overdue reports whether the wait limit has passed. If not, it schedules a retry.
 func (s *session) overdue() bool {
 	r := s.relay
 	if s.since.IsZero() {
@@ -196,16 +196,16 @@ func (s *session) wait() {
 	}
 }
 
-// unsent is the error of a command that no server got. Clients try again upon its code.
+// unsent returns the error for a command that was never sent. Clients retry on its code.
 func (r *Relay) unsent(why string) []byte {
 	return resp.Error(fmt.Sprintf("MASTERDOWN redfleet proxy: the command was not sent, since no server could take it in time (%s)",
 		cmp.Or(r.lockout.Why, why, "most sentinels have not answered lately")))
 }
 
-// inDoubt is that of one whose reply is lost. No client knows its code, so none tries again by itself.
+// inDoubt is the error for a lost reply. No client knows its code, so none retries automatically.
 const inDoubt = "-INDOUBT redfleet proxy: the command was sent and the server has not answered; it may or may not have been carried out\r\n"
 
-// fail answers a request in the server's place.
+// fail answers a request locally.
 func (s *session) fail(r *request, reply []byte) {
 	each := reply
 	if r.is(executes) {

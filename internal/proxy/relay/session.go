@@ -10,35 +10,36 @@ import (
 	"github.com/redfleet/redfleet/internal/resp"
 )
 
-// state is what a client has made of its connection. It outlives links, and is handed to the next run of a proxy.
+// state is a client's connection state. It outlives links and is part of a handover.
 type state struct {
-	// Reads: it came to the port that reads from replicas. Outside: from a public address. Socket: to a unix socket.
+	// Reads is set for the read port, Outside for a public address, and Socket for a Unix socket.
 	Reads, Outside, Socket bool
-	// Home is a number of its machine.
+	// Home is a hash of the client's host.
 	Home int
-	// Spoke: it has sent something.
+	// Spoke is set after the first input.
 	Spoke bool
 	Login login
-	// MayTransact: its user is known to have the right to MULTI. NoDiscard: and to lack that to DISCARD.
+	// MayTransact means the user may run MULTI, and NoDiscard that it may not run DISCARD.
 	MayTransact, NoDiscard    bool
 	Name, Library, LibVersion string
-	// Modes are the CLIENT commands that each link of its own has to get.
+	// Modes holds the CLIENT commands to replay on each dedicated link.
 	Modes [][]byte
-	// Tracks is how it is told of changed keys, and Caching the CLIENT CACHING that is for its next command.
+	// Tracks is the tracking mode, and Caching the CLIENT CACHING for the next command.
 	Tracks   tracking
 	Caching  []byte
 	Replies  replying
 	Monitors bool
-	// Watches: it has said WATCH, whether or not the link is still there.
+	// Watches is set by WATCH, and stays set if the link is lost.
 	Watches     bool
 	WatchSlot   int
 	Transaction *transaction
 	Scripts     sentScripts
-	// Lineage is that of its first command since WAIT, and Touched are a cluster's masters since then.
+	// Lineage is Route.Lineage at the first write since WAIT. Touched lists the cluster masters
+	// written to since.
 	Lineage uint64
 	Touched []fleet.Addr
-	// Endpoint is the kind of address to which it wants to be sent; empty where it hears no notifications.
-	// Warned: it was told of a failover that has not ended.
+	// Endpoint is the requested moving-endpoint-type, or empty if notifications are off. Warned is
+	// set between FAILING_OVER and FAILED_OVER.
 	Endpoint string
 	Warned   bool
 }
@@ -48,47 +49,48 @@ type session struct {
 	state
 	relay *Relay
 	place *list.Element
-	// socket is nil once the client is gone. What it had sent is still carried out, as by Redis.
+	// socket is nil after a disconnect. As in Redis, commands already received still run.
 	socket poll.Socket
-	// ended: it sends no more. closing: it gets the replies that are due, and no more.
+	// ended means the input has ended. closing means only pending replies are still sent.
 	ended, closing, closed bool
-	// gaveUp: it ended while it waited for a server, and not right after its last command.
+	// gaveUp means the client left after waiting for a server, not right after its last command.
 	gaveUp         bool
 	stirred, waits bool
 
-	// in is what is being read as commands, and backlog what comes after that.
+	// in is the input being parsed, and backlog the input after it.
 	in       []byte
 	inPiece  []byte
 	commands resp.Commands
 	backlog  buffer
 	out      buffer
-	// mutes: the command at hand gets no reply.
+	// mutes suppresses the current command's reply.
 	mutes bool
 
-	// The requests in the client's order. None from unsent on has been looked at for sending.
+	// The request queue, in client order. unsent is the next to dispatch.
 	head, tail, unsent    *request
 	queued, open, refused int
-	// kept is the size of the requests, largest that of its last large reply, and charged its part of Stats.Buffered.
+	// kept is the size of the requests, largest a decaying maximum of reply sizes, and charged the
+	// session's share of Stats.Buffered.
 	kept, largest, charged int
-	// since is when it began to wait, and rests until when it sends nothing.
+	// since is when waiting began, and rests when sending may resume.
 	since, rests time.Time
-	// last is the link that it used last, and era the relay's since when it has requests open.
+	// last is the link used last, and era the relay's era when the open requests began.
 	last *link
 	era  uint64
 
-	// links are its own. watch is the one that has its WATCH.
+	// links are the dedicated links; watch carries the WATCH.
 	links         []*link
 	watch         *link
 	subscriptions map[subscription]*link
-	// subscribed counts them by kind.
+	// subscribed counts subscriptions by kind.
 	subscribed [3]int
-	// lacks: something that it listens to has no link.
+	// lacks means restore has work to do.
 	lacks bool
 }
 
 const (
-	// A session has no more than so many requests and bytes of them on their way, and no more requests than
-	// would bring replyWindow with replies as large as its last ones. Those of a new one count as firstReply.
+	// mostQueued and mostKept limit a session's requests in flight, by count and bytes. replyWindow
+	// limits their expected reply bytes, estimated from recent replies or initially firstReply.
 	mostQueued, mostKept, replyWindow, firstReply = 256, 1 << 20, 2 << 20, 512 << 10
 )
 
@@ -103,26 +105,26 @@ func (r *Relay) admit(conn net.Conn, st state) *session {
 	s.place = r.sessions.PushBack(s)
 	r.Clients.Add(1)
 	if r.served.Add(1) == 1 {
-		r.look = true // a group without clients is looked at seldom
+		r.look = true // a group without clients is rarely polled
 	}
 	return s
 }
 
-// Ready is poll.Handler's.
+// Ready implements poll.Handler.
 func (s *session) Ready(e poll.Event) {
 	if s.socket == nil {
 		return
 	}
 	s.stir()
 	for more := (e.Read || e.Ended) && !s.ended; more; {
-		more = s.read() && e.Ended && !s.closed // what waits has to know that nobody waits for it
+		more = s.read() && e.Ended && !s.closed // read to EOF, so waiting requests see that the client left
 	}
 	if e.Broken {
 		s.hangUp()
 	}
 }
 
-// read tells whether there was anything.
+// read reads client input and reports whether there was any.
 func (s *session) read() bool {
 	all, begun := s.relay.buffer(), 0
 	if len(s.in) <= piece && s.backlog.size == 0 {
@@ -163,7 +165,7 @@ func (s *session) stir() {
 	}
 }
 
-// advance does all that can be done now, but for writing.
+// advance does all pending work except writing.
 func (s *session) advance() {
 	if s.lacks && !s.closed && !s.closing {
 		s.restore()
@@ -173,7 +175,7 @@ func (s *session) advance() {
 	s.stirred = false
 }
 
-// take makes requests of the next command, and tells whether it did anything.
+// take turns the next command into requests and reports whether it made progress.
 func (s *session) take() bool {
 	if s.closing || s.closed || s.relay.frozen || s.tail != nil && s.tail.is(alone) || s.full() {
 		return false
@@ -200,14 +202,14 @@ func (s *session) take() bool {
 	return true
 }
 
-// full: it has as much on its way as is good for the others, or does not read its replies.
+// full reports whether the session has too much in flight or too many unread replies.
 func (s *session) full() bool {
 	return s.queued >= mostQueued || s.queued > 0 && (s.kept >= mostKept || s.queued*s.largest >= replyWindow) || s.clogged()
 }
 
 func (s *session) clogged() bool { return s.out.size >= s.relay.Limits.ClientBuffer/8 }
 
-// flush writes to the client, and ends the session where that is due.
+// flush writes to the client, and closes the session if it is finished or over a limit.
 func (s *session) flush() {
 	if s.closed {
 		return
@@ -224,7 +226,7 @@ func (s *session) flush() {
 	resumes := clogged && !s.clogged()
 	switch {
 	case s.gaveUp, s.ended && s.head != nil && s.head.is(blocks):
-		s.close() // its client may send the same again by another connection
+		s.close() // the client may retry on another connection
 	case (s.ended || s.closing) && s.head == nil && s.out.size == 0 && !resumes && !s.waits:
 		s.close()
 	case !s.Login.In && s.out.size > resp.StrangerLength:
@@ -239,14 +241,15 @@ func (s *session) flush() {
 	}
 }
 
-// want reads on from a client that reads nothing: it may write its whole pipeline first.
+// want sets the poll interest. A clogged client is still read, since it may write its whole
+// pipeline before reading.
 func (s *session) want() {
 	if s.socket != nil {
 		s.socket.Want(s.backlog.size < clientRead || s.clogged(), s.out.size > 0)
 	}
 }
 
-// quit ends the session with a last reply.
+// quit closes the session after a final reply.
 func (s *session) quit(reply []byte) {
 	s.answer(reply)
 	s.closing, s.in = true, nil

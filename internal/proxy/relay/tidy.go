@@ -6,16 +6,16 @@ import (
 )
 
 const (
-	// idleFor is how long a link is kept that has no use.
+	// idleFor is how long an unused link stays open.
 	idleFor = 10 * time.Second
-	// answerIn is how long a server that has lost its part may take to answer what it was sent before.
+	// answerIn is how long a server that lost its role has to answer outstanding requests.
 	answerIn = 200 * time.Millisecond
-	// Late is how long after the end of its route the last write can reach a master: what its machine has not
-	// acknowledged within answerIn is dropped.
+	// Late is how long after lease expiry a write can still reach a master. Data that its host has
+	// not acknowledged within answerIn is dropped.
 	Late = answerIn + 2*tidyEvery
 )
 
-// tidy ends the links that are of no use, and those by which a write could reach a master late.
+// tidy closes unneeded links, and links that could deliver a late write.
 func (r *Relay) tidy() {
 	if r.tidied = r.now; r.stats.Commands == r.counted {
 		r.spare = spare{}
@@ -36,7 +36,7 @@ func (r *Relay) tidy() {
 		case l.writes:
 			l.unclog()
 		case l.head != nil && !l.key.login.In && l.server.addr != r.route.Login && r.route.Login.Port != 0:
-			l.close() // another server judges passwords
+			l.close() // another server now checks passwords
 		case l.pending > 1 && l.ready && r.leased && l.out.size == 0 && idle >= tidyEvery:
 			l.nudge()
 		case l.head == nil && idle >= idleFor && !l.needed():
@@ -47,15 +47,15 @@ func (r *Relay) tidy() {
 	}
 }
 
-// nudge sends an empty line, which has no reply. After a pause Valkey 9.1 looks at the rest of a long pipeline only
-// when more comes (hazard E5).
+// nudge sends an empty line, which has no reply. After a pause, Valkey 9.1 resumes a long pipeline
+// only when more input arrives (hazard E5).
 func (l *link) nudge() {
 	l.out.add(&l.relay.spare, []byte("\r\n"))
 	l.given += 2
 	l.stir()
 }
 
-// unclog goes on with writes that the end of a route has held up, or takes them back where that lasts.
+// unclog resumes writes held up by an expired lease, or withdraws them if it is still expired.
 func (l *link) unclog() {
 	if l.relay.leased {
 		l.stir()
@@ -64,7 +64,7 @@ func (l *link) unclog() {
 	}
 }
 
-// needed: something would be lost with it.
+// needed reports whether closing the link would lose client state.
 func (l *link) needed() bool {
 	s := l.owner
 	return s != nil && (l.Subscriptions > 0 || l.Monitors || l.Named || s.watch == l || s.Tracks != untracked)

@@ -16,17 +16,18 @@ import (
 	"github.com/redfleet/redfleet/internal/resp"
 )
 
-// TLS is how a relay speaks to both sides. Without any it speaks clear.
+// TLS configures client and server connections. The zero value is plaintext.
 type TLS struct {
-	// Way leads to the servers, and ToServers is for them where it is secure.
+	// Way is the servers' TLS mode. ToServers is used if it is secure.
 	Way       fleet.Way
 	ToServers *tls.Config
-	// ToClients is for those that begin with a handshake; nil refuses them. Only: it refuses all others, but at a unix socket.
+	// ToClients serves TLS clients; nil rejects them. Only rejects plaintext clients, except on a
+	// Unix socket.
 	ToClients *tls.Config
 	Only      bool
 }
 
-// SetTLS counts for connections that are made from now on. Links of the other kind end when they have nothing to do.
+// SetTLS applies t to new connections. Links in the other mode close once idle.
 func (r *Relay) SetTLS(t TLS) {
 	for _, config := range []**tls.Config{&t.ToServers, &t.ToClients} {
 		if *config != nil {
@@ -43,7 +44,7 @@ func (f dialFunc) DialContext(ctx context.Context, network, address string) (net
 	return f(ctx, network, address)
 }
 
-// dialer makes links as they are to be now.
+// dialer returns a dialer for the current TLS mode.
 func (r *Relay) dialer() redis.Dialer {
 	secure := r.secure
 	return redis.Network{Dialer: dialFunc(func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -58,7 +59,8 @@ func (r *Relay) dialer() redis.Dialer {
 	})}.Over(r.tls.Way, r.tls.ToServers).Dialer
 }
 
-// outdated: it is clear and should not be, or the other way round, and no command or WATCH is lost with it.
+// outdated reports whether the link has the wrong TLS mode and can close without losing a command
+// or WATCH.
 func (l *link) outdated() bool {
 	return l.key.secure != l.relay.secure && l.head == nil && (l.owner == nil || l.owner.watch != l)
 }
@@ -66,11 +68,11 @@ func (l *link) outdated() bool {
 const (
 	// tlsHandshake is the first byte of TLS, and tlsRefusal the alert "handshake failure".
 	tlsHandshake, tlsRefusal = 0x16, "\x15\x03\x03\x00\x02\x02\x28"
-	// handshakeIn is how long a client may take for it.
+	// handshakeIn is the client handshake timeout.
 	handshakeIn = 10 * time.Second
 )
 
-// begins looks at the first bytes of a client, and tells whether they are commands.
+// begins inspects a client's first bytes and reports whether to parse them as commands.
 func (s *session) begins(first []byte) bool {
 	r, encrypted := s.relay, first[0] == tlsHandshake
 	if encrypted {
@@ -92,7 +94,8 @@ func (s *session) begins(first []byte) bool {
 	return false
 }
 
-// shakeHands ends the session, and admits its client anew after a handshake, which holds up no other. Meanwhile it counts as one.
+// shakeHands closes the session, performs the TLS handshake in the background, and readmits the
+// client, which counts toward the limit throughout.
 func (s *session) shakeHands(first []byte) {
 	r, st, config := s.relay, s.state, s.relay.tls.ToClients
 	file := os.NewFile(uintptr(s.socket.Detach()), "client")
@@ -121,7 +124,7 @@ func (s *session) shakeHands(first []byte) {
 	})
 }
 
-// shutOut counts a client that was refused, and says why once a minute at most.
+// shutOut counts a rejected client and logs the reason at most once a minute.
 func (r *Relay) shutOut(from net.Addr, why error) {
 	if r.stats.Uncertified++; r.now.Sub(r.toldOfShutOut) < time.Minute || errors.Is(why, io.EOF) || r.ctx.Err() != nil {
 		return

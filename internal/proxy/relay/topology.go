@@ -21,18 +21,18 @@ type Peer struct {
 	Port, ReadPort int
 }
 
-// SetPeers tells the relay of its own proxy, and of the others to which clients may go.
+// SetPeers sets this proxy's identity and the other proxies that clients may use.
 func (r *Relay) SetPeers(self Peer, others []Peer) {
 	r.post(func() { r.self, r.peers = self, others })
 }
 
-// outside tells whether a client comes from a public address.
+// outside reports whether a client has a public address.
 func outside(client net.Addr) bool {
 	tcp, ok := client.(*net.TCPAddr)
 	return ok && !tcp.IP.IsPrivate() && tcp.IP.IsGlobalUnicast()
 }
 
-// home is the same for all connections of one machine.
+// home returns a hash of the client's host.
 func (r *Relay) home(client net.Addr) int {
 	if tcp, ok := client.(*net.TCPAddr); ok && !tcp.IP.IsLoopback() {
 		return fleet.SlotOf(tcp.IP.String())
@@ -40,7 +40,7 @@ func (r *Relay) home(client net.Addr) int {
 	return fleet.SlotOf(r.Name)
 }
 
-// addr is where a session's client finds a proxy, by an address of the kind that it has asked for.
+// addr returns a proxy's address for the given endpoint type.
 func (s *session) addr(p Peer, kind string) fleet.Addr {
 	a := fleet.Addr{Host: p.Address, Port: p.Port}
 	if s.Reads {
@@ -57,7 +57,8 @@ func (s *session) addr(p Peer, kind string) fleet.Addr {
 	return a
 }
 
-// node is a proxy as a master of a cluster. Each serves all slots, so a client whose map is old does no harm.
+// node is a proxy presented as a cluster master. Every proxy serves all slots, so a stale slot map
+// is harmless.
 type node struct {
 	id    string
 	addr  fleet.Addr
@@ -73,7 +74,7 @@ func (s *session) nodeOf(p Peer) node {
 	return node{id: hex.EncodeToString(id[:20]), addr: s.addr(p, kind), self: p.Name == s.relay.self.Name}
 }
 
-// nodes deals the slots out among the proxies, as each of them does. One that leaves has none.
+// nodes divides the slots among the proxies, identically on each. A departing proxy gets none.
 func (s *session) nodes() (nodes []node) {
 	r := s.relay
 	peers := slices.Clone(r.peers)
@@ -89,7 +90,7 @@ func (s *session) nodes() (nodes []node) {
 	return nodes
 }
 
-// cluster gives a client that knows clusters one of proxies.
+// cluster handles CLUSTER, presenting the proxies as the cluster's nodes.
 func (s *session) cluster(c call) bool {
 	switch sub := c.sub(); sub {
 	case "slots":

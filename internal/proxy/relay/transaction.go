@@ -9,21 +9,22 @@ import (
 	"github.com/redfleet/redfleet/internal/resp"
 )
 
-// transaction is what a client has queued since MULTI. It stays in the proxy until EXEC, and then goes to a server
-// in one piece, which needs no link of its own and is never half on a master that gives way.
+// transaction buffers the commands since MULTI. They are sent together at EXEC, so they need no
+// dedicated link and a failover cannot split them.
 //
-// A client that waits for QUEUED gets a server's word all the same: the commands are queued there, and discarded.
+// If a client waits for QUEUED, a server still validates the commands, in a transaction that is
+// then discarded.
 type transaction struct {
-	// Commands are Count of them. The client has been answered the first Told, which take ToldBytes.
+	// Commands holds Count commands. The first Told of them, ToldBytes long, have been answered.
 	Commands               []byte
 	Count, Told, ToldBytes int
 	Slot                   int
-	// Unanswered: MULTI has no reply yet. A transaction that arrives in one piece is answered in one piece or not at all,
-	// because libraries resend only a pipeline that got no reply.
+	// Unanswered means MULTI has no reply yet. A pipelined transaction is answered completely or
+	// not at all, because libraries resend only a pipeline that got no reply.
 	Unanswered bool
-	// Failed: a command was refused. Crosses: they are not all of one slot.
+	// Failed means a command was rejected, and Crosses that the keys span slots.
 	Failed, Crosses bool
-	// Selects are the databases that SELECT asks for, by its place.
+	// Selects maps the index of each SELECT to its database.
 	Selects map[int]int
 	// These are the flags of the same names.
 	Unchecked, Own, CallsByHash, FlushesScripts bool
@@ -42,7 +43,7 @@ func (s *session) multi(c call) bool {
 		return s.wrongArity(c.name)
 	case s.Login.User == "" || s.MayTransact:
 		s.Transaction = &transaction{Slot: anySlot, Unanswered: !s.mutes}
-	default: // where MULTI is refused, what follows it is carried out at once; and EXEC ends it in any case
+	default: // test MULTI first, as a denial would let the next commands run; EXEC always ends it
 		r := s.forward([]byte(multi+discard+exec), anySlot, common|harmless|alone)
 		r.replies, r.last, r.finish = 3, 2, func(replies []byte) []byte {
 			n, _ := new(resp.Replies).Next(replies)
@@ -59,7 +60,7 @@ func (s *session) withoutMulti(c call) bool {
 	return s.refuse("ERR " + strings.ToUpper(c.name) + " without MULTI")
 }
 
-// transact takes a command after MULTI.
+// transact handles a command after MULTI.
 func (s *session) transact(c call) bool {
 	t, fault := s.Transaction, ""
 	switch c.name {
@@ -117,8 +118,8 @@ func (s *session) queue(t *transaction, c call) {
 	t.CallsByHash, t.FlushesScripts = t.CallsByHash || f&callsByHash != 0, t.FlushesScripts || f&flushesScripts != 0
 }
 
-// probe has a server answer the queued commands that the client has no answer to, and tells whether there were any.
-// A link of the session's own would lose its WATCH by that.
+// probe obtains replies for unanswered queued commands and reports whether there were any. It uses
+// a shared link, because DISCARD would clear the session's WATCH.
 func (s *session) probe() bool {
 	t := s.Transaction
 	if t == nil || t.Told == t.Count && !t.Unanswered {
@@ -146,7 +147,7 @@ func (s *session) probe() bool {
 
 const queued = "+QUEUED\r\n"
 
-// conclude takes EXEC or DISCARD.
+// conclude handles EXEC and DISCARD.
 func (s *session) conclude(c call) bool {
 	t := s.Transaction
 	if c.name == "discard" && len(c.args) != 1 {
@@ -219,7 +220,8 @@ func (s *session) execute(t *transaction) {
 	}
 }
 
-// watchKeys needs a link that stays until EXEC. Where that link is lost, EXEC answers as if a key had changed.
+// watchKeys handles WATCH on a dedicated link. If the link is lost, EXEC replies as if a key had
+// changed.
 func (s *session) watchKeys(c call) bool {
 	slot := s.relay.slotOf(c)
 	if s.Watches && slot != s.WatchSlot {

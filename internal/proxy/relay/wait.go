@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/resp"
 )
 
-// brokenLineage is none that a route has.
+// brokenLineage matches no route.
 const brokenLineage = ^uint64(0)
 
 // touch remembers where the session may have written since its last WAIT.
@@ -25,8 +25,8 @@ func (s *session) touch(r *request, l *link) {
 	}
 }
 
-// confirm takes WAIT and WAITAOF, which ask about all that a connection has written. Each master that may have got
-// some is asked, and the least counts. Where some of it may be lost with a master, no replica counts.
+// confirm handles WAIT and WAITAOF. It queries each master that the session may have written to and
+// returns the minimum, or zero if a failover may have lost writes.
 func (s *session) confirm(c call) bool {
 	var parts []*request
 	for i := range max(1, len(s.Touched)) {
@@ -49,8 +49,9 @@ func (s *session) confirm(c call) bool {
 	return true
 }
 
-// mark makes a link stand for what its session has written through others. From Redis 7.2 on WAIT waits for the
-// connection's own last write, and so for nothing on a new one. In a cluster messages are not replicated.
+// mark writes on l so that WAIT covers the session's writes on other links. Since Redis 7.2, WAIT
+// only covers the connection's own last write. A cluster needs a key, because it does not replicate
+// messages.
 func (s *session) mark(l *link) {
 	if l.Marked || s.Lineage == 0 {
 		return
@@ -67,7 +68,7 @@ func (s *session) mark(l *link) {
 	}
 	var marks *request
 	if s.relay.Cluster {
-		key := keyIn(0) // which a master without slots refuses
+		key := keyIn(0) // a master without slots rejects this key
 		if i := slices.IndexFunc(s.relay.shards, func(sh *shard) bool { return sh.master == l.server }); i >= 0 {
 			key = keyIn(s.relay.shards[i].slot)
 		}
@@ -79,14 +80,14 @@ func (s *session) mark(l *link) {
 		marks = l.tell(publish)
 	}
 	marks.finish = func(reply []byte) []byte {
-		if l.Marked = true; resp.Failed(reply) { // later writes use this link, so only this WAIT cannot tell
+		if l.Marked = true; resp.Failed(reply) { // later writes use this link, so only this WAIT is affected
 			s.Lineage = brokenLineage
 		}
 		return nil
 	}
 }
 
-// keyIn is a key of redfleet's own in a slot.
+// keyIn returns an internal key that hashes to slot.
 func keyIn(slot int) string {
 	for n := 0; ; n++ {
 		if tag := strconv.Itoa(n); fleet.SlotOf(tag) == slot {

@@ -12,37 +12,37 @@ import (
 )
 
 const (
-	// longestHold is the most that a notice can ask for.
+	// longestHold caps the hold that a notice requests.
 	longestHold = 5 * time.Second
-	// clocksDiffer is how old a notice may seem.
+	// clocksDiffer is the clock skew allowed for a notice.
 	clocksDiffer = time.Hour
-	// quietIn is how long the master may take to answer what it was sent before a notice.
+	// quietIn bounds the wait for outstanding replies after a notice.
 	quietIn = 250 * time.Millisecond
-	// listenersIn is how long writes wait until this proxy's subscribers are at a new master, and then until
-	// those of the others are.
+	// listenersIn bounds the wait for subscribers to reach a new master, once for this proxy and
+	// once for the others.
 	listenersIn = 150 * time.Millisecond
-	// attendIn bounds a try to be counted at a master, attendAgain is the time until the next.
+	// attendIn and attendAgain are the timeout and retry interval for registering with a master.
 	attendIn, attendAgain = 250 * time.Millisecond, time.Second
 )
 
-// attendance is a proxy's part in planned failovers.
+// attendance is a proxy's switchover state.
 type attendance struct {
-	// at is the master that was opened last, and presence the connection by which the proxy counts there.
+	// at is the most recent master, and presence the proxy's registration there.
 	at       fleet.Addr
 	presence *redis.Presence
 	tried    time.Time
-	// held is until when nothing new is sent there, by a notice to so many proxies.
+	// held is when the hold expires, and proxies how many proxies were notified.
 	held    time.Time
 	proxies int
-	// heard are the times of the last notices.
+	// heard holds the timestamps of recent notices.
 	heard []time.Time
-	// last is the master as it was once it had answered all.
+	// last is the master's state after it answered all commands.
 	last lead.Server
 	// resubscribeAt is when a cluster's proxies were told to move their subscribers; zero once that has begun.
 	resubscribeAt time.Time
 }
 
-// attend sets the route's gate for a master, which is zero where there is none.
+// attend sets the route's gate. master is zero if there is none.
 func (w *Watcher) attend(ctx context.Context, master fleet.Addr) {
 	now := time.Now()
 	if now.Before(w.held) {
@@ -65,7 +65,7 @@ func (w *Watcher) attend(ctx context.Context, master fleet.Addr) {
 	w.route.Gate, w.held, w.proxies, w.last = relay.Open, time.Time{}, 0, lead.Server{}
 }
 
-// arrive has subscribers come to a new master before any message is published there, through whichever proxy.
+// arrive moves subscribers to a new master before any proxy publishes there.
 func (w *Watcher) arrive(ctx context.Context, master fleet.Addr) {
 	w.absent()
 	w.at, w.route.Gate = master, relay.Listening
@@ -111,7 +111,7 @@ func (w *Watcher) absent() {
 	w.presence = nil
 }
 
-// hear takes a notice, or the end of the connection, which is the first sign of a crash.
+// hear handles a notice, or a lost connection, which is the first sign of a crash.
 func (w *Watcher) hear(ctx context.Context, hold redis.Hold, err error) {
 	now := time.Now()
 	if err == nil && !w.believes(hold, now) {
@@ -134,7 +134,7 @@ func (w *Watcher) hear(ctx context.Context, hold redis.Hold, err error) {
 	}
 }
 
-// believes: a notice is from somebody who has the group's password or the proxies', and is not being repeated by somebody else.
+// believes reports whether a notice is signed with the group or proxy password and is not a replay.
 func (w *Watcher) believes(hold redis.Hold, now time.Time) bool {
 	passwords, _ := w.keys.all()
 	stale := func(at time.Time) bool { return now.Sub(at).Abs() > clocksDiffer }
@@ -145,7 +145,8 @@ func (w *Watcher) believes(hold redis.Hold, now time.Time) bool {
 	return true
 }
 
-// letGo notes how far the master has come with all that this proxy has written, and says that it writes no more.
+// letGo records the master's offset after this proxy's last write, and signals that writes have
+// stopped.
 func (w *Watcher) letGo(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, attendIn)
 	defer cancel()

@@ -14,11 +14,11 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// firstAnswersIn is how long the first route waits for all servers. Clients that were handed over have links to some,
-// which a route without those would end.
+// firstAnswersIn is how long the first route waits for all servers. A partial route would close
+// links inherited in a handover.
 const firstAnswersIn = 100 * time.Millisecond
 
-// decide gives the relay the route that follows from the last answers.
+// decide updates the relay's route from the latest poll results.
 func (w *Watcher) decide(ctx context.Context) {
 	f, views := w.facts()
 	if f.Now.Sub(w.began) < firstAnswersIn && slices.ContainsFunc(f.Servers, func(s lead.Server) bool { return s.Asked.IsZero() }) {
@@ -90,19 +90,20 @@ func (w *Watcher) facts() (f lead.Facts, views []lead.View) {
 	return f, views
 }
 
-// triedAll: no refusal is of the time before the proxy had a password.
+// triedAll reports whether the proxy has passwords and every rejected login used them.
 func (w *Watcher) triedAll(passwords []string) bool {
 	return len(passwords) > 0 && !slices.ContainsFunc(w.eyes, func(e *eye) bool { return e.seen.Locked && e.seen.password == "" })
 }
 
-// mapOut takes a cluster's map over, and has other servers asked where those that are know nothing.
+// mapOut applies a cluster's slot map, and polls other servers if the current ones have no usable
+// view.
 func (w *Watcher) mapOut(m lead.Map, views []lead.View) {
 	useless := func(v lead.View) bool { return !v.Asked.IsZero() && !v.Locked && (v.Error != "" || len(v.Nodes) < 2) }
 	if len(views) > 0 && useless(views[0]) && time.Since(w.turned) >= usedEvery {
 		w.viewed, w.turned = w.viewed+1, time.Now()
 	}
 	if w.route.Why = m.Why; len(m.Shards) == 0 {
-		return // the map of before is the best that there is
+		return // keep the previous map
 	}
 	w.route.Shards, w.route.Servers = nil, map[fleet.Addr]fleet.Addr{}
 	for _, sh := range m.Shards {
@@ -119,7 +120,7 @@ func (w *Watcher) mapOut(m lead.Map, views []lead.View) {
 	}
 }
 
-// witness is the server that knows best which passwords are valid: a master, else any that answers.
+// witness returns the best server for password checks: a master, or else any that responds.
 func (w *Watcher) witness() (best sight) {
 	rank := func(s sight) int {
 		switch {
@@ -140,7 +141,7 @@ func (w *Watcher) witness() (best sight) {
 	return best
 }
 
-// followRotation has the password tried first that a master has begun to show.
+// followRotation prefers the master's masterauth whenever it changes.
 func (w *Watcher) followRotation(s sight) {
 	if s.masterAuth != w.shown && s.masterAuth != "" && s.Role == fleet.RoleMaster {
 		w.shown = s.masterAuth
@@ -148,7 +149,8 @@ func (w *Watcher) followRotation(s sight) {
 	}
 }
 
-// learnCommands asks each new master, which may be of another version, beside all else.
+// learnCommands fetches the command table in the background from each new master, whose version may
+// differ.
 func (w *Watcher) learnCommands(ctx context.Context, s sight) {
 	const again = time.Second
 	if s.Asked.IsZero() || s.Addr == w.commandsOf && (w.route.Commands != nil || time.Since(w.commandsAt) < again) {
@@ -164,7 +166,7 @@ func (w *Watcher) learnCommands(ctx context.Context, s sight) {
 	})
 }
 
-// report keeps the status. idle: servers answer, and there is no password to ask them with.
+// report updates the status. idle means servers respond but the proxy has no password.
 func (w *Watcher) report(idle bool) {
 	s := Status{State: fleet.Leads, Locked: w.route.Locked}
 	for _, sh := range w.route.Shards {

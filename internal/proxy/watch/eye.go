@@ -13,14 +13,14 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// eye asks one instance one question, each time that it is told to. Each has a goroutine, so that one that is silent
-// holds up no other.
+// eye polls one instance with one query on demand. Each eye has a goroutine, so an unresponsive
+// instance delays no other.
 type eye struct {
 	w    *Watcher
 	key  eyeKey
 	kick chan struct{}
 	stop context.CancelFunc
-	// seen is the watcher's goroutine's; the rest the eye's own.
+	// seen belongs to the watcher's goroutine, the fields below to the eye's.
 	seen sight
 
 	server   *redis.Server
@@ -28,7 +28,7 @@ type eye struct {
 	password string
 	renewed  int
 	road     road
-	// refusedAt is when it last refused all passwords.
+	// refusedAt is when all passwords were last rejected.
 	refusedAt time.Time
 	last      sight
 }
@@ -36,7 +36,7 @@ type eye struct {
 type eyeKey struct {
 	question question
 	addr     fleet.Addr
-	// masterName and open are a sentinel's.
+	// masterName and open apply to sentinels.
 	masterName string
 	open       bool
 }
@@ -49,16 +49,17 @@ const (
 	whatIsYourCluster
 )
 
-// sight is an answer.
+// sight is a poll result.
 type sight struct {
 	eye *eye
 	lead.Server
 	named fleet.Addr
 	view  lead.View
 	runID string
-	// password has logged in there, and masterAuth is the one that the server shows to others.
+	// password was used to log in, and masterAuth is the password that the server presents to
+	// others.
 	password, masterAuth string
-	// refused are all that were tried, where none has.
+	// refused lists the passwords tried, if all failed.
 	refused []string
 }
 
@@ -92,7 +93,8 @@ func (e *eye) hangUp() {
 	e.server, e.sentinel = nil, nil
 }
 
-// look tries the passwords in their order, unless it is logged in. Without any it finds out whether there is an answer.
+// look polls the instance, trying each password until one works. With no passwords it only tests
+// reachability.
 func (e *eye) look(ctx context.Context) sight {
 	passwords, renewed := e.w.keys.all()
 	if len(passwords) == 0 || e.key.open {
@@ -143,9 +145,9 @@ func (e *eye) ask(ctx context.Context) sight {
 		var in redis.Info
 		in, s.masterAuth, err = e.server.Standing(ctx)
 		s.runID = cmp.Or(in.RunID, e.last.runID)
-		if s.Server = standingOf(in); redis.Busy(err) && e.last.Role != "" { // it is what it was, and SCRIPT KILL has to get there
+		if s.Server = standingOf(in); redis.Busy(err) && e.last.Role != "" { // keep the role, so SCRIPT KILL can be routed
 			s.Server, err = e.last.Server, nil
-		} else if err != nil { // for the case that it is busy next
+		} else if err != nil { // in case the next reply is BUSY
 			s.Server = e.last.Server
 		}
 	}

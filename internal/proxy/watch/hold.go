@@ -67,7 +67,7 @@ func (w *Watcher) followHold(hold redis.Hold, now time.Time) {
 	w.Log.Debugf("hold of slots %s: %s", hold.Slots.Brief(), hold.Step)
 }
 
-// moveSubscribers reports to the coordinator when they have moved. The route keeps being updated meanwhile.
+// moveSubscribers moves the subscribers in the background, then signals the coordinator.
 func (w *Watcher) moveSubscribers(ctx context.Context) {
 	hold := w.held
 	w.tasks.Go(func() {

@@ -5,20 +5,22 @@ import (
 	"sync"
 )
 
-// keyring has the passwords of the default user that a server has taken, the likeliest first. It is for any goroutine.
+// keyring holds the default user's accepted passwords, most likely first. It is safe for concurrent
+// use.
 type keyring struct {
 	mu        sync.Mutex
 	passwords []string
-	// own are those of the proxies' own user, which count while it has no other.
+	// own holds the proxy user's passwords, used while passwords is empty.
 	own []string
-	// renewed counts how often connections were to log in anew.
+	// renewed is incremented to make connections log in again.
 	renewed int
 }
 
 // A rotation has two passwords.
 const mostPasswords = 3
 
-// add tells whether it is a new one. first: it is the group's newest, and connections are to use it.
+// add stores a password and reports whether the keyring changed. If first is set, connections
+// switch to it.
 func (k *keyring) add(password string, first bool) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -42,7 +44,7 @@ func (k *keyring) renew() {
 	k.renewed++
 }
 
-// all gives a list that nobody changes.
+// all returns the passwords to try. The slice is immutable.
 func (k *keyring) all() (passwords []string, renewed int) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -52,7 +54,7 @@ func (k *keyring) all() (passwords []string, renewed int) {
 	return k.passwords, k.renewed
 }
 
-// setOwn tells whether they are others than before.
+// setOwn replaces own and reports whether it changed.
 func (k *keyring) setOwn(own []string) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -65,7 +67,8 @@ func (k *keyring) setOwn(own []string) bool {
 	return true
 }
 
-// fallBack forgets the default user's where it has its own, unless one has come since these were refused.
+// fallBack switches to the proxy user's passwords, if any, unless a password was added since the
+// refusal.
 func (k *keyring) fallBack(refused []string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

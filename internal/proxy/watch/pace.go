@@ -2,22 +2,24 @@ package watch
 
 import "time"
 
-// How often a group is asked.
+// Poll intervals.
 const (
-	// idleEvery is without clients, usedEvery with some: a lease outlasts three questions that get no answer.
+	// idleEvery applies without clients, usedEvery with clients. A lease survives three missed
+	// polls.
 	idleEvery, usedEvery = 2 * time.Second, 250 * time.Millisecond
-	// While commands wait it is quickEvery for quickFor, which is as long as most failovers take, and then slowEvery.
+	// While commands wait, quickEvery applies for quickFor, which covers most failovers, and then
+	// slowEvery.
 	quickEvery, quickFor, slowEvery = 5 * time.Millisecond, time.Second, 50 * time.Millisecond
-	// hurryFor is for how long one reason to hurry counts.
+	// hurryFor is how long a call to hurry lasts.
 	hurryFor = 30 * time.Millisecond
-	// perServer slows the questions to each server of a large cluster down.
+	// perServer scales the interval with the size of a cluster.
 	perServer = 10 * time.Millisecond
 )
 
 type pace struct {
-	// hurried is when there last was a reason to hurry, and since when there has been one.
+	// hurried is the last call to hurry, and since the first of the current run.
 	hurried, since time.Time
-	// kicked is when the eyes last were told to look, and swept when those on all servers of a cluster were.
+	// kicked is the time of the last poll, and swept of the last poll of all servers.
 	kicked, swept time.Time
 }
 
@@ -28,7 +30,7 @@ func (p *pace) hurry(now time.Time) {
 	p.hurried = now
 }
 
-// kick has the eyes look where it is time, and says when it is next.
+// kick triggers the polls that are due and returns the time until the next.
 func (w *Watcher) kick(now time.Time) time.Duration {
 	every := idleEvery
 	switch hurries := w.hurried.After(w.kicked) || now.Sub(w.hurried) < hurryFor; {

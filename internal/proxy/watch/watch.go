@@ -1,8 +1,9 @@
-// Package watch finds out for a proxy where one group's commands go, and tells its relay. It asks the group's
-// sentinels and servers and nobody else; package lead decides.
+// Package watch discovers one group's route and passes it to the relay. It polls only the group's
+// sentinels and servers; package lead makes the decisions.
 //
-// It learns the group's password when a server has taken a client's, and follows a rotation by the master's masterauth,
-// which anybody who has the old one can read. Until then it goes by the proxies' own user, where the group has that.
+// It learns the group password when a server accepts it from a client, and follows rotations
+// through the master's masterauth, which anyone with the old password can read. Until then it uses
+// the proxy user, if the group has one.
 package watch
 
 import (
@@ -20,23 +21,23 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// Options are what a watcher needs.
+// Options configures a Watcher.
 type Options struct {
 	Dialer redis.Dialer
 	Log    logrus.FieldLogger
-	// Changed hears that Status says something else.
+	// Changed is called when Status changes.
 	Changed func()
-	// Knew is what an earlier run of the proxy handed over.
+	// Knew is the state handed over by the previous proxy.
 	Knew Knowledge
 }
 
-// Knowledge is what a watcher has found out. It holds passwords.
+// Knowledge is a watcher's handover state. It contains passwords.
 type Knowledge struct {
 	Passwords []string
 	Memory    lead.Memory
 }
 
-// Status is how a group is served.
+// Status is a group's routing status.
 type Status struct {
 	State   fleet.Leading
 	Masters []fleet.Addr
@@ -45,13 +46,13 @@ type Status struct {
 	Locked bool
 }
 
-// Watcher watches one group. Its exported methods are for any goroutine.
+// Watcher watches one group. Its exported methods are safe for concurrent use.
 type Watcher struct {
 	Options
 	keys   keyring
 	looks  chan struct{}
 	sights chan sight
-	// news are done by its goroutine.
+	// news carries functions for Run to call.
 	news  chan func()
 	tasks sync.WaitGroup
 
@@ -65,31 +66,31 @@ type Watcher struct {
 	began time.Time
 	group fleet.Route
 	eyes  []*eye
-	// viewed turns the servers of a cluster that are asked for it. members are those that it has named.
+	// viewed rotates the servers polled for the slot map. members lists the servers in that map.
 	viewed  int
 	turned  time.Time
 	members []fleet.Addr
 	route   relay.Route
-	// password is the last that a server has taken.
+	// password is the last accepted password.
 	password string
-	// shown is the master's masterauth, and told are the masters that the log has named.
+	// shown is the master's masterauth, and told the masters last logged.
 	shown string
 	told  []fleet.Addr
 	pace
 	attendance
-	// commandsOf is the server whose commands the route has, or which is asked for them, since commandsAt.
+	// commandsOf is the server last queried for the command table, at commandsAt.
 	commandsOf fleet.Addr
 	commandsAt time.Time
 }
 
-// New makes one that has not begun.
+// New returns a watcher. Call Run to start it.
 func New(o Options, group fleet.Route) *Watcher {
 	return &Watcher{Options: o, given: group, keys: keyring{passwords: o.Knew.Passwords}, memory: o.Knew.Memory,
 		looks: make(chan struct{}, 1), sights: make(chan sight, 64), news: make(chan func()),
 		status: Status{State: fleet.Astray, Why: "it has only just begun"}}
 }
 
-// SetGroup tells it of other members.
+// SetGroup replaces the group's record.
 func (w *Watcher) SetGroup(group fleet.Route) {
 	w.mu.Lock()
 	w.given = group
@@ -97,14 +98,14 @@ func (w *Watcher) SetGroup(group fleet.Route) {
 	w.Look()
 }
 
-// SetTLS gives it what it needs where the route's way is secure.
+// SetTLS sets the configuration for groups that use TLS.
 func (w *Watcher) SetTLS(config *tls.Config) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.config = config
 }
 
-// Look is relay.Watcher's.
+// Look implements relay.Watcher.
 func (w *Watcher) Look() {
 	select {
 	case w.looks <- struct{}{}:
@@ -112,34 +113,34 @@ func (w *Watcher) Look() {
 	}
 }
 
-// Learn is relay.Watcher's.
+// Learn implements relay.Watcher.
 func (w *Watcher) Learn(password string) {
 	if w.keys.add(password, false) {
 		w.Look()
 	}
 }
 
-// SetOwn gives it the passwords of fleet.ForProxy, the newest first.
+// SetOwn sets the passwords of fleet.ForProxy, newest first.
 func (w *Watcher) SetOwn(passwords []string) {
 	if w.keys.setOwn(passwords) {
 		w.Look()
 	}
 }
 
-// Refused is relay.Watcher's.
+// Refused implements relay.Watcher.
 func (w *Watcher) Refused() {
 	w.keys.renew()
 	w.Look()
 }
 
-// Status is that of its last look.
+// Status returns the status as of the last poll.
 func (w *Watcher) Status() Status {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.status
 }
 
-// Knowledge is for the next run of the proxy.
+// Knowledge returns the state to hand over to the next proxy.
 func (w *Watcher) Knowledge() (k Knowledge) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -149,7 +150,7 @@ func (w *Watcher) Knowledge() (k Knowledge) {
 	return k
 }
 
-// road is what a connection was made by.
+// road is a connection's TLS settings.
 type road struct {
 	way    fleet.Way
 	config *tls.Config
@@ -166,7 +167,7 @@ func (w *Watcher) network() redis.Network {
 	return redis.Network{Dialer: w.Dialer}.Over(r.way, r.config)
 }
 
-// Run gives the relay its routes until ctx ends.
+// Run updates the relay's route until ctx is done.
 func (w *Watcher) Run(ctx context.Context, r *relay.Relay) {
 	w.relay, w.began = r, time.Now()
 	defer func() { w.absent(); w.tasks.Wait() }()
@@ -193,7 +194,7 @@ func (w *Watcher) Run(ctx context.Context, r *relay.Relay) {
 	}
 }
 
-// tell has the watcher's goroutine do something, unless that ends.
+// tell runs do on the watcher's goroutine, unless ctx is done.
 func (w *Watcher) tell(ctx context.Context, do func()) {
 	select {
 	case w.news <- do:
@@ -201,10 +202,10 @@ func (w *Watcher) tell(ctx context.Context, do func()) {
 	}
 }
 
-// viewers is how many servers of a cluster are asked for it.
+// viewers is how many servers are polled for the slot map.
 const viewers = 3
 
-// wanted are the questions to be asked. A master that the route does not know yet is asked too.
+// wanted returns the polls to run, including a master that is not in the group's record yet.
 func (w *Watcher) wanted() (keys []eyeKey) {
 	servers := slices.Clone(w.members)
 	for _, m := range w.group.Servers {
@@ -234,7 +235,7 @@ func (w *Watcher) wanted() (keys []eyeKey) {
 
 func (w *Watcher) cluster() bool { return w.group.Topology == fleet.Cluster }
 
-// arrange opens and closes eyes.
+// arrange starts and stops pollers to match wanted.
 func (w *Watcher) arrange(ctx context.Context) {
 	w.mu.Lock()
 	was := w.group.TLS
