@@ -5,8 +5,7 @@ import (
 	"strings"
 )
 
-// RewriteAOF has the server write its append-only file anew, in the background. One that
-// does so already is as good.
+// RewriteAOF starts a background AOF rewrite, unless one is running.
 func (s *Server) RewriteAOF(ctx context.Context) error {
 	_, err := s.do(ctx, "BGREWRITEAOF")
 	if err != nil && strings.Contains(err.Error(), "already in progress") {
@@ -15,7 +14,7 @@ func (s *Server) RewriteAOF(ctx context.Context) error {
 	return err
 }
 
-// OnlineReplicas counts the replicas that are in sync and fed.
+// OnlineReplicas counts the replicas in state online.
 func (in *Info) OnlineReplicas() int {
 	n := 0
 	for _, r := range in.Replicas {

@@ -9,7 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Certificate is the one that an instance shows; nil where the network speaks clear to it. No password is shown.
+// Certificate returns an instance's certificate, or nil on a plaintext connection. It sends no
+// password.
 func (n Network) Certificate(ctx context.Context, addr fleet.Addr) (*x509.Certificate, error) {
 	ctx, cancel := context.WithTimeout(ctx, DefaultTimeout)
 	defer cancel()
@@ -22,7 +23,7 @@ func (n Network) Certificate(ctx context.Context, addr fleet.Addr) (*x509.Certif
 	if !is {
 		return nil, nil
 	}
-	// The instance logs a connection that ends before it has done its part of the handshake.
+	// Let the instance finish its handshake, or it logs an error.
 	_ = conn.SetDeadline(time.Now().Add(DefaultTimeout / 10))
 	if _, err := conn.Write([]byte("PING\r\n")); err == nil {
 		_, _ = conn.Read(make([]byte, 256))
@@ -30,7 +31,8 @@ func (n Network) Certificate(ctx context.Context, addr fleet.Addr) (*x509.Certif
 	return secure.ConnectionState().PeerCertificates[0], nil
 }
 
-// LoadCertificate has the server read its certificate, its key and whom it trusts anew. Open connections stay.
+// LoadCertificate reloads the server's certificate, key and CA file. Existing connections stay
+// open.
 func (s *Server) LoadCertificate(ctx context.Context, own, trusted string) error {
 	_, err := s.do(ctx, "CONFIG", "SET", "tls-cert-file", own, "tls-key-file", own, "tls-ca-cert-file", trusted)
 	return err

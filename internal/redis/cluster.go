@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/nodesconf"
 )
 
-// Cluster asks an instance what it knows of its cluster, and whether it serves (cluster_state).
+// Cluster returns the server's view of its cluster, and whether cluster_state is ok.
 func (s *Server) Cluster(ctx context.Context) (v nodesconf.View, ok bool, err error) {
 	replies, err := s.pipeline(ctx, command("CLUSTER", "NODES"), command("CLUSTER", "INFO"))
 	if err != nil {
@@ -30,8 +30,9 @@ func (s *Server) Cluster(ctx context.Context) (v nodesconf.View, ok bool, err er
 	return v, strings.Contains(info, "cluster_state:ok"), nil
 }
 
-// Nudge is Pulse for a master in a cluster, where messages go over the bus and move no offset. A WAIT that cannot be
-// met sends a request for acknowledgements through the stream; the answer to the next one shows who got it.
+// Nudge is Pulse for a cluster master, whose messages use the bus and do not advance the offset. An
+// unsatisfiable WAIT writes an ACK request to the stream, and the next one shows which replicas
+// received it.
 func (s *Server) Nudge(ctx context.Context, replicas int, d time.Duration) error {
 	first, err := s.Observe(ctx)
 	for end := time.Now().Add(d); err == nil; {
@@ -56,13 +57,13 @@ func (i *Info) beyond(offset int64) (n int) {
 	return n
 }
 
-// Meet has the instance shake hands with another. OK says only that it will try.
+// Meet sends CLUSTER MEET. The handshake itself is asynchronous.
 func (s *Server) Meet(ctx context.Context, other fleet.Addr) error {
 	_, err := s.do(ctx, "CLUSTER", "MEET", other.Host, other.Port)
 	return err
 }
 
-// ForgetNode takes an instance out of this one's view, where gossip cannot bring it back for a minute.
+// ForgetNode sends CLUSTER FORGET, which bans the node from gossip for a minute.
 func (s *Server) ForgetNode(ctx context.Context, id string) error {
 	if _, err := s.do(ctx, "CLUSTER", "FORGET", id); err != nil && !strings.Contains(err.Error(), "Unknown node") {
 		return err
@@ -70,13 +71,13 @@ func (s *Server) ForgetNode(ctx context.Context, id string) error {
 	return nil
 }
 
-// Replicate has a replica, or a master without keys and slots, follow a master.
+// Replicate makes a replica, or a master without keys and slots, replicate from id.
 func (s *Server) Replicate(ctx context.Context, id string) error {
 	_, err := s.do(ctx, "CLUSTER", "REPLICATE", id)
 	return err
 }
 
-// ResetReplica makes a replica an empty master that knows nobody; a master with keys refuses it.
+// ResetReplica turns a replica into an empty, isolated master. It fails on a master with keys.
 func (s *Server) ResetReplica(ctx context.Context) error {
 	if _, err := s.do(ctx, "CLUSTER", "RESET", "SOFT"); err != nil {
 		return err
@@ -85,16 +86,16 @@ func (s *Server) ResetReplica(ctx context.Context) error {
 	return err
 }
 
-// Promotion is how a replica of a cluster takes over.
+// Promotion is a CLUSTER FAILOVER mode.
 type Promotion string
 
-// Planned holds the master's writes until the replica has them all. Forced does without the master.
+// Planned pauses the master until the replica catches up. Forced does not need the master.
 const (
 	Planned Promotion = ""
 	Forced  Promotion = "FORCE"
 )
 
-// Promote asks a replica to become its shard's master. OK comes before anything has happened (hazard R4).
+// Promote sends CLUSTER FAILOVER to a replica. It returns before the failover starts (hazard R4).
 func (s *Server) Promote(ctx context.Context, how Promotion) error {
 	args := command("CLUSTER", "FAILOVER")
 	if how != Planned {
@@ -104,9 +105,9 @@ func (s *Server) Promote(ctx context.Context, how Promotion) error {
 	return err
 }
 
-// TakeOver promotes a replica immediately, without an election. In the same pipeline, so that no client comes between, it
-// receives the slots that it did not know to be its master's, and the slots that were migrating, each with the ID of the
-// target. It refuses those that have moved by now.
+// TakeOver promotes a replica immediately, without an election. In the same pipeline, so that no
+// client intervenes, it assigns the master's slots that were unknown to the replica and restores
+// the migrating slots, which map to target IDs. The server rejects slots that have already moved.
 func (s *Server) TakeOver(ctx context.Context, unknown fleet.Slots, migrating map[int]string) error {
 	commands := [][]any{command("CLUSTER", "FAILOVER", "TAKEOVER")}
 	if len(unknown) > 0 {
@@ -126,7 +127,7 @@ func (s *Server) TakeOver(ctx context.Context, unknown fleet.Slots, migrating ma
 	return s.fail("CLUSTER FAILOVER", replies[0].Err())
 }
 
-// getHere reads a key that a replica in a cluster has. One of a slot that its shard does not own is not there.
+// getHere reads a key from a cluster replica. The key's slot must belong to its shard.
 func (s *Server) getHere(ctx context.Context, key string) (any, error) {
 	replies, err := s.pipeline(ctx, command("READONLY"), command("GET", key))
 	if err != nil {

@@ -1,11 +1,9 @@
-// Package redis speaks to redis-server and redis-sentinel, Valkey's too, in
-// typed calls on go-redis.
+// Package redis provides typed clients for Redis and Valkey servers and sentinels, built on
+// go-redis.
 //
-// A client is made for an observer that asks the same instance every second
-// for years: at most two connections, one round trip per observation, no
-// retries, no background goroutine, and every failure is one of a few errors
-// that a caller tells apart with errors.Is. Passwords go in and never come out:
-// comparisons are made here.
+// The clients are designed for long-running polling: at most two connections, one round trip per
+// observation, no retries and no background goroutines. Failures map to a few errors for errors.Is.
+// Passwords are compared inside the package rather than returned.
 package redis
 
 import (
@@ -27,11 +25,10 @@ import (
 // context with an earlier deadline shortens it.
 const DefaultTimeout = time.Second
 
-// poolSize lets a slow call and an observation go on side by side.
+// poolSize lets an observation run alongside a slow call.
 const poolSize = 2
 
-// bufferSize holds each reply in use; go-redis's own 32 KiB would be memory
-// that an agent pays for every connection.
+// bufferSize fits the replies in use, and saves memory over go-redis's 32 KiB per connection.
 const bufferSize = 8 << 10
 
 // Dialer connects to an instance; *net.Dialer is one.
@@ -39,11 +36,11 @@ type Dialer interface {
 	DialContext(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
-// Network is the way to the instances. Its zero value is the machine's own.
+// Network describes how to connect to instances. The zero value uses plain TCP.
 type Network struct {
-	// Dialer, when set, makes the connections: the simulation's, or those with TLS.
+	// Dialer optionally overrides dialing, for TLS or the simulation.
 	Dialer Dialer
-	// User logs in, where it is not the user default.
+	// User is the ACL user, or empty for default.
 	User string
 	// As is set by For.
 	As fleet.Purpose
@@ -53,12 +50,13 @@ type Network struct {
 type conn struct {
 	client *goredis.Client
 	addr   fleet.Addr
-	// digest of the password: enough to compare with, nothing to leak.
+	// digest is the password's hash, for comparisons.
 	digest digest
-	// masterUser and masterAuth are how a server of the group is to log in at its master.
+	// masterUser and masterAuth are the expected replication credentials.
 	masterUser string
 	masterAuth digest
-	// proxies is that of the password of fleet.ForProxy; zero where the group has no such user. asProxy: it is logged in so.
+	// proxies is the password hash of fleet.ForProxy, or zero without that user. asProxy means the
+	// client logs in as it.
 	proxies digest
 	asProxy bool
 }
@@ -99,10 +97,9 @@ func (n Network) dial(addr fleet.Addr, password string, timeout time.Duration) c
 	}
 }
 
-// dialOnce connects, and hides a failure from go-redis's pool in a connection
-// whose first use returns it. The pool itself would log each failure to stderr,
-// answer later calls from memory, and dial again by itself once a second: an
-// instance that has just come up would go unseen for that long.
+// dialOnce hides a dial error from go-redis's pool by deferring it to the connection's first use.
+// The pool would log the error to stderr, cache it, and redial once a second, so a restarted
+// instance would be noticed late.
 func (n Network) dialOnce(ctx context.Context, network, addr string) (net.Conn, error) {
 	c, err := n.dialer().DialContext(ctx, network, addr)
 	if err != nil {
@@ -123,20 +120,20 @@ func (failedConn) SetDeadline(time.Time) error      { return nil }
 func (failedConn) SetReadDeadline(time.Time) error  { return nil }
 func (failedConn) SetWriteDeadline(time.Time) error { return nil }
 
-// Addr is the instance that the client speaks to.
+// Addr returns the instance's address.
 func (c conn) Addr() fleet.Addr { return c.addr }
 
-// Close ends the connections.
+// Close closes the connections.
 func (c conn) Close() error { return c.client.Close() }
 
-// Ping asks for a PONG on an authenticated connection.
+// Ping sends PING on an authenticated connection.
 func (c conn) Ping(ctx context.Context) error {
 	_, err := c.do(ctx, "PING")
 	return err
 }
 
-// OtherClients are the names of all connections of clients but this one's, empty
-// for one without a name; links of replicas are left out. A sentinel answers too.
+// OtherClients returns the names of all other client connections, with "" for unnamed ones. It
+// omits replication links, and also works on sentinels.
 func (c conn) OtherClients(ctx context.Context) ([]string, error) {
 	replies, err := c.pipeline(ctx, command("CLIENT", "ID"), command("CLIENT", "LIST"))
 	if err != nil {
@@ -153,8 +150,7 @@ func (c conn) OtherClients(ctx context.Context) ([]string, error) {
 	return otherClients(list, id), nil
 }
 
-// otherClients reads lines as "id=3 addr=… name=… flags=N …"; S in the flags is a
-// replica, M a master.
+// otherClients parses CLIENT LIST. Flag S marks a replica, and M a master.
 func otherClients(list string, own int64) []string {
 	var names []string
 	for line := range strings.Lines(list) {
@@ -170,8 +166,7 @@ func otherClients(list string, own int64) []string {
 	return names
 }
 
-// do sends one command; the error names it by its first words only, since
-// arguments can be secrets.
+// do sends a command. Errors omit the arguments, which may be secret.
 func (c conn) do(ctx context.Context, args ...any) (any, error) {
 	reply, err := c.client.Do(ctx, args...).Result()
 	if err != nil {
@@ -180,8 +175,8 @@ func (c conn) do(ctx context.Context, args ...any) (any, error) {
 	return reply, nil
 }
 
-// pipeline sends several commands in one round trip. Each command keeps its own
-// error; the error returned is a failure to speak to the instance at all.
+// pipeline sends commands in one round trip. It returns only connection and login errors; each
+// command carries its own.
 func (c conn) pipeline(ctx context.Context, commands ...[]any) ([]*goredis.Cmd, error) {
 	pipe := c.client.Pipeline()
 	replies := make([]*goredis.Cmd, len(commands))
@@ -195,9 +190,8 @@ func (c conn) pipeline(ctx context.Context, commands ...[]any) ([]*goredis.Cmd, 
 	return replies, nil
 }
 
-// anyFailed tells a reply to one of the commands from a refused password: the
-// latter ends the pipeline before any command is sent, and go-redis then leaves
-// every command without an error.
+// anyFailed distinguishes an error reply from a rejected password, after which go-redis sets no
+// error on any command.
 func anyFailed(replies []*goredis.Cmd) bool {
 	for _, r := range replies {
 		if r.Err() != nil {
@@ -207,17 +201,15 @@ func anyFailed(replies []*goredis.Cmd) bool {
 	return false
 }
 
-// command is one command of a pipeline.
 func command(args ...any) []any { return args }
 
-// Probe opens a new connection, authenticates, asks for a PONG and closes: what
-// a peer with this password would get. ErrAuth, ErrLoading and ErrUnreachable
-// say why it would not.
+// Probe logs in on a new connection and sends PING, as a peer with this password would. It fails
+// with ErrAuth, ErrLoading or ErrUnreachable.
 func Probe(ctx context.Context, addr fleet.Addr, password string) error {
 	return Network{}.Probe(ctx, addr, password)
 }
 
-// Probe is the function Probe over this network.
+// Probe is like the function Probe but uses n.
 func (n Network) Probe(ctx context.Context, addr fleet.Addr, password string) error {
 	c := n.dial(addr, password, DefaultTimeout)
 	defer func() { _ = c.Close() }()

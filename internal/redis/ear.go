@@ -10,11 +10,11 @@ import (
 	"github.com/redfleet/redfleet/internal/resp"
 )
 
-// earName is that of the connection on which an agent hears its sentinel.
+// earName is the client name of an agent's Sentinel subscription.
 const earName = "redfleet-events"
 
-// Hear calls heard with each of these events of a sentinel, until ctx or the connection ends. Nothing is sent
-// meanwhile.
+// Hear subscribes to the Sentinel events named in words and calls heard for each, until ctx is done
+// or the connection closes. It sends no pings.
 func (n Network) Hear(ctx context.Context, sentinel fleet.Addr, password string, words []string, heard func(word, text string)) error {
 	soon, cancel := context.WithTimeout(ctx, DefaultTimeout)
 	defer cancel()

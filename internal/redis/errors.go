@@ -14,30 +14,29 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// What can go wrong, for errors.Is. An error that is none of these is a reply
-// that the caller did not expect; its text is the instance's own.
+// Error classes for errors.Is. Any other error is an unexpected reply, with the instance's text.
 var (
-	// ErrUnreachable: no connection, or no answer in time.
+	// ErrUnreachable means a connection failure or timeout.
 	ErrUnreachable = errors.New(fleet.NotReachable)
-	// ErrAuth: the instance refuses our password, or asks for none of ours.
+	// ErrAuth means the instance rejects the password or expects none.
 	ErrAuth = errors.New("password refused")
-	// ErrLoading: the dataset is still being loaded.
+	// ErrLoading means the dataset is still loading.
 	ErrLoading = errors.New("loading its dataset")
-	// ErrReadOnly: a write to a replica was refused, as it should be.
+	// ErrReadOnly means a replica rejected a write.
 	ErrReadOnly = errors.New("read-only replica")
-	// ErrMoved: in a cluster the key is another instance's to serve.
+	// ErrMoved means another cluster node serves the key.
 	ErrMoved = errors.New("served elsewhere")
-	// ErrNoMaster: the sentinel watches no master of that name.
+	// ErrNoMaster means the sentinel does not monitor that name.
 	ErrNoMaster = errors.New("no master of that name")
-	// ErrNoQuorum: CKQUORUM found too few sentinels.
+	// ErrNoQuorum means CKQUORUM found too few sentinels.
 	ErrNoQuorum = errors.New("no quorum")
-	// ErrNoGoodReplica: the sentinel has no replica to promote.
+	// ErrNoGoodReplica means the sentinel has no replica to promote.
 	ErrNoGoodReplica = errors.New("no replica to promote")
-	// ErrInProgress: a failover is under way already.
+	// ErrInProgress means a failover is already running.
 	ErrInProgress = errors.New("failover in progress")
 )
 
-// replyErrors tell a reply's class by its first words.
+// replyErrors classifies error replies by prefix.
 var replyErrors = []struct {
 	prefix string
 	class  error
@@ -56,13 +55,13 @@ var replyErrors = []struct {
 	{"INPROG", ErrInProgress},
 }
 
-// isReply tells an error that the instance answered from one of the way to it.
+// isReply reports whether err is an error reply rather than a network error.
 func isReply(err error) bool {
 	var reply goredis.Error
 	return errors.As(err, &reply)
 }
 
-// unshown is a reply whose text is for nobody to see.
+// unshown wraps an error reply and redacts its text.
 type unshown struct {
 	text  string
 	reply error
@@ -71,7 +70,7 @@ type unshown struct {
 func (u unshown) Error() string { return u.text }
 func (u unshown) Unwrap() error { return u.reply }
 
-// fail gives an error its class and says who answered what.
+// fail wraps err with its class, the command and the address.
 func (c conn) fail(what string, err error) error {
 	if err == nil {
 		return nil
@@ -96,8 +95,8 @@ func closedByPeer(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)
 }
 
-// withoutPort leaves of an error of the network what went wrong. The rest has this end's port,
-// which is another one each time, and the text goes into reports.
+// withoutPort strips the addresses from a network error, so the ephemeral port does not change each
+// report.
 func withoutPort(err error) error {
 	if op := (*net.OpError)(nil); errors.As(err, &op) {
 		return op.Err

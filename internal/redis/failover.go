@@ -9,29 +9,27 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// AskFailover asks one sentinel for SENTINEL FAILOVER, once, on a connection of its
-// own. That sentinel then promotes a replica without a vote: nobody may ask a second
-// one, whatever comes back (hazard S18). Refused tells whether an error means that
-// nothing will come of the request; after any other error a failover may follow.
+// AskFailover sends SENTINEL FAILOVER once, on a dedicated connection. The sentinel promotes a
+// replica without a vote, so callers must never try a second sentinel (hazard S18). A failover may
+// still follow an error, unless Refused reports true.
 //
-// A request that was not sent when ctx ends is dropped: the connection is reset and
-// the kernel delivers nothing later.
+// When ctx is done the connection is reset, so the kernel cannot deliver the request late.
 func (n Network) AskFailover(ctx context.Context, addr fleet.Addr, password, master string) error {
 	s := n.resetting().Sentinel(addr, password)
 	defer func() { _ = s.Close() }()
 	return s.Failover(ctx, master)
 }
 
-// resetting is this network with connections whose end is a reset.
+// resetting returns a copy of n whose connections close with a TCP reset.
 func (n Network) resetting() Network {
 	n.Dialer = resetting{n.dialer()}
 	return n
 }
 
-// Refused: the server or sentinel itself said no, so nothing comes of the request.
+// Refused reports whether the instance rejected the request, which then has no effect.
 func Refused(err error) bool { return err != nil && isReply(err) && !errors.Is(err, ErrUnreachable) }
 
-// resetting makes connections whose end is a reset, also when this process is killed.
+// resetting dials connections that close with a TCP reset, even if the process is killed.
 type resetting struct{ Dialer }
 
 func (r resetting) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {

@@ -15,23 +15,23 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Gauge measures what each slot costs one master of a cluster.
+// Gauge measures memory and load per slot on one cluster master.
 type Gauge struct {
 	Network  Network
 	Addr     fleet.Addr
 	Password string
-	// Slots are those that it owns.
+	// Slots are the master's slots.
 	Slots fleet.Slots
-	// For is how long the load is looked at.
+	// For is how long to measure load.
 	For time.Duration
 }
 
-// ErrNotCounted: the engine has no such figure for its slots, or was not told to keep it.
+// ErrNotCounted means the per-slot statistic is unsupported or disabled.
 var ErrNotCounted = errors.New("the engine does not count that by slot")
 
 const (
 	gaugeTimeout = 10 * time.Second
-	// slotsAtOnce are asked about in one round trip, and keysOfSlot of each are sized.
+	// slotsAtOnce is the slots per round trip, and keysOfSlot the keys sampled per slot.
 	slotsAtOnce, keysOfSlot = 64, 32
 	// mostSeen bounds what MONITOR costs a busy master.
 	mostSeen = 100000
@@ -39,12 +39,12 @@ const (
 
 func (g Gauge) dial() *Server { return &Server{conn: g.Network.dial(g.Addr, g.Password, gaugeTimeout)} }
 
-// CountedMemory is the bytes of each slot, as the engine counts them.
+// CountedMemory returns the bytes per slot from CLUSTER SLOT-STATS.
 func (g Gauge) CountedMemory(ctx context.Context) (map[int]float64, error) {
 	return g.counted(ctx, "memory-bytes")
 }
 
-// CountedLoad is the processor time that each slot takes meanwhile.
+// CountedLoad returns the CPU microseconds per slot during g.For.
 func (g Gauge) CountedLoad(ctx context.Context) (map[int]float64, error) {
 	before, err := g.counted(ctx, "cpu-usec")
 	if err != nil {
@@ -68,7 +68,7 @@ func (g Gauge) counted(ctx context.Context, metric string) (map[int]float64, err
 	if err != nil {
 		return nil, err
 	}
-	rows, _ := replies[0].Slice() // none where it does not know the command
+	rows, _ := replies[0].Slice() // empty if the command is unknown
 	out := map[int]float64{}
 	for _, row := range rows {
 		if pair, _ := row.([]any); len(pair) == 2 {
@@ -87,7 +87,7 @@ func (g Gauge) counted(ctx context.Context, metric string) (map[int]float64, err
 	return out, nil
 }
 
-// SampledMemory is the bytes of each slot, by its number of keys and the size of some.
+// SampledMemory estimates the bytes per slot from key counts and sampled sizes.
 func (g Gauge) SampledMemory(ctx context.Context) (map[int]float64, error) {
 	s := g.dial()
 	defer s.Close()
@@ -101,7 +101,7 @@ func (g Gauge) SampledMemory(ctx context.Context) (map[int]float64, error) {
 		if err != nil {
 			return nil, err
 		}
-		stands := map[string]float64{} // for how many keys
+		stands := map[string]float64{} // keys represented by each sample
 		for i := range slots {
 			count, errCount := replies[2*i].Int64()
 			keys, errKeys := replies[2*i+1].StringSlice()
@@ -117,14 +117,15 @@ func (g Gauge) SampledMemory(ctx context.Context) (map[int]float64, error) {
 		}
 		for i, reply := range replies {
 			key := fmt.Sprint(sizes[i][2])
-			size, _ := reply.Int64() // none where the key is gone by now
+			size, _ := reply.Int64() // 0 if the key was deleted
 			out[fleet.SlotOf(key)] += float64(size) * stands[key]
 		}
 	}
 	return out, nil
 }
 
-// SampledLoad is the commands a second of each slot, as MONITOR shows them. Nothing else of them is kept.
+// SampledLoad returns the commands per second for each slot, using MONITOR. It retains only the
+// counts.
 func (g Gauge) SampledLoad(ctx context.Context) (map[int]float64, error) {
 	firstKey, err := g.firstKeys(ctx)
 	if err != nil {
@@ -139,7 +140,7 @@ func (g Gauge) SampledLoad(ctx context.Context) (map[int]float64, error) {
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
 	_ = c.SetDeadline(time.Now().Add(gaugeTimeout))
-	fmt.Fprintf(c, "*2\r\n$4\r\nAUTH\r\n$%d\r\n%s\r\nMONITOR\r\n", len(g.Password), g.Password) // the reads tell of a failure
+	fmt.Fprintf(c, "*2\r\n$4\r\nAUTH\r\n$%d\r\n%s\r\nMONITOR\r\n", len(g.Password), g.Password) // errors surface in the reads
 	in := bufio.NewReader(c)
 	for range 2 {
 		if line, err := lineStart(in); err != nil || line != "+OK" {
@@ -166,7 +167,7 @@ func (g Gauge) SampledLoad(ctx context.Context) (map[int]float64, error) {
 	return out, nil
 }
 
-// firstKeys says of each command which of its words is its first key; 0 where that varies, or it has none.
+// firstKeys maps each command to the index of its first key, or 0 if variable or keyless.
 func (g Gauge) firstKeys(ctx context.Context) (map[string]int, error) {
 	s := g.dial()
 	defer s.Close()
@@ -182,7 +183,7 @@ func (g Gauge) firstKeys(ctx context.Context) (map[string]int, error) {
 	return out, err
 }
 
-// lineStart reads a line, and gives as much of it as the buffer holds: a value can be large.
+// lineStart reads a line, truncated to the buffer size.
 func lineStart(in *bufio.Reader) (string, error) {
 	b, more, err := in.ReadLine()
 	line := string(b)
@@ -192,7 +193,7 @@ func lineStart(in *bufio.Reader) (string, error) {
 	return line, err
 }
 
-// keyOf finds the first key in a line of MONITOR. What a script does has lines of its own.
+// keyOf returns the first key in a MONITOR line. A script's commands appear on separate lines.
 func keyOf(line string, firstKey map[string]int) (key string, has bool) {
 	_, rest, _ := strings.Cut(line, `] "`)
 	var words []string

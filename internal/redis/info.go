@@ -12,7 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/site"
 )
 
-// Info is what one look at a server tells.
+// Info is one observation of a server.
 type Info struct {
 	// Engine is "redis" or "valkey"; Version its own version, not the Redis
 	// version that Valkey claims to be compatible with (hazard E1).
@@ -24,99 +24,93 @@ type Info struct {
 
 	Role   fleet.Role
 	ReplID string
-	// ReplID2 is the lineage before the last promotion; zeros without one.
+	// ReplID2 is the replication ID before the last promotion, or all zeros.
 	ReplID2 string
-	// SecondOffset is where the lineage of ReplID2 ended: what that had below this
-	// offset, this server has. -1 without one.
+	// SecondOffset is the offset up to which the server shares ReplID2's history, or -1.
 	SecondOffset int64
-	// Offset is how far the instance's own data has come. A replica of Redis 6.2 that waits for
-	// a full sync has given up its place in the stream and says 1 in slave_repl_offset; later ones
-	// do once they load what it brought.
+	// Offset is the replication offset of the local data. slave_repl_offset alone is not enough: it
+	// reads 1 while Redis 6.2 waits for a full sync, and while later versions load one.
 	Offset int64
-	// Master, LinkUp, LinkDownFor, SyncInProgress: a replica's link to its
-	// master. LinkDownFor is 0 while it is up and negative when it never was.
+	// These describe a replica's link to its master. LinkDownFor is 0 while it is up, and negative
+	// if it never was.
 	Master         fleet.Addr
 	LinkUp         bool
 	LinkDownFor    time.Duration
 	SyncInProgress bool
-	// Replicas are those that are connected to this server.
+	// Replicas lists the connected replicas.
 	Replicas []Replica
 
-	// Loading: the dataset is being loaded, and only part of the commands answer.
+	// Loading means the dataset is loading, so only some commands work.
 	Loading bool
-	// Ending: it was told to end, takes no more writes, and waits for its replicas to have all
-	// that it has (Redis 7.0 and later; shutdown-timeout).
+	// Ending means the server is shutting down, with writes paused while replicas catch up
+	// (shutdown-timeout, Redis 7.0 and later).
 	Ending bool
-	// AOF: the append-only file is on. SaveOK and AOFOK: the last background
-	// save and the last append did not fail.
+	// AOF means appendonly is on. SaveOK and AOFOK mean the last background save and AOF write
+	// succeeded.
 	AOF    bool
 	SaveOK bool
 	AOFOK  bool
-	// AOFRewrite: the append-only file is being written anew, or is to be.
+	// AOFRewrite means a rewrite is running or scheduled.
 	AOFRewrite bool
-	// Snapshot: a child writes one, to a file or to a replica.
+	// Snapshot means a background save to a file or replica is running.
 	Snapshot bool
-	// Commands counts those that were carried out, Errors the replies that were one, since the start
-	// or since CONFIG RESETSTAT.
+	// Commands and Errors count commands and error replies since startup or CONFIG RESETSTAT.
 	Commands, Errors int64
-	// MinReplicas is how many replicas must have answered within
-	// min-replicas-max-lag for a master to take writes, 0 where it takes them
-	// alone; GoodReplicas how many have.
+	// MinReplicas is the effective min-replicas-to-write. GoodReplicas counts the replicas within
+	// min-replicas-max-lag.
 	MinReplicas  int
 	GoodReplicas int
-	// Keys are all keys of all databases, Expiring those that have an expiry. Libraries of
-	// functions are data as keys are, and count among them.
+	// Keys counts the keys in all databases plus function libraries, which are data too. Expiring
+	// counts keys with a TTL.
 	Keys      int64
 	Expiring  int64
 	Libraries int64
-	// UsedMemory counts against MaxMemory, without Uncounted; a MaxMemory of 0 is no
-	// limit, nor is one below it, which is how INFO shows 2^63 and more. Policy says what is evicted. Backlog is the replication backlog's part.
+	// UsedMemory minus Uncounted counts against MaxMemory. MaxMemory is unlimited if 0 or negative,
+	// which is how INFO shows 2^63 and above. Backlog is the replication backlog's memory, and
+	// Policy is maxmemory-policy.
 	UsedMemory, Uncounted, MaxMemory, Backlog int64
 	Policy                                    string
 	// Evicted counts the keys that were evicted to stay within MaxMemory.
 	Evicted int64
-	// Rejected counts the clients that found maxclients reached. Refuses: some did a moment ago,
-	// which who looks again and again fills in.
+	// Rejected counts connections refused by maxclients. The polling caller sets Refuses if that
+	// happened recently.
 	Rejected int64
 	Refuses  bool
-	// OOMs counts the commands that were refused for want of memory since the start, or
-	// since CONFIG RESETSTAT.
+	// OOMs counts OOM errors since startup or CONFIG RESETSTAT.
 	OOMs int64
-	// SaveStops: a snapshot that cannot be written has a master refuse writes (MISCONF):
-	// there are save points, and stop-writes-on-bgsave-error is on (server.c,
-	// writeCommandsDeniedByDiskError). An append-only file that cannot be written always
-	// has.
+	// SaveStops means a failed snapshot makes a master reject writes (MISCONF): save points are set
+	// and stop-writes-on-bgsave-error is on. A failed AOF write always does (server.c,
+	// writeCommandsDeniedByDiskError).
 	SaveStops bool
-	// FullSyncs counts those that this server began with its replicas.
+	// FullSyncs counts the full syncs started with replicas.
 	FullSyncs int64
 
 	ReplicaReadOnly bool
 	ReplicaPriority int
-	// PasswordOK: clients must give the password of this client. MasterAuthOK:
-	// masterauth is that password, or the login that is derived from it.
+	// PasswordOK means the server requires this client's password. MasterAuthOK means masterauth is
+	// that password or the login derived from it.
 	PasswordOK   bool
 	MasterAuthOK bool
-	// Barred are the ACL rules that keep clients from writing; empty where none does.
+	// Barred holds the ACL rules that prevent client writes, if any.
 	Barred string
 }
 
 // Replica is one replica as its master sees it, by the address that it announces.
 type Replica struct {
 	Addr fleet.Addr
-	// State is Online once the replica is in sync. After a full sync it may not get the
-	// stream yet (Acknowledge).
+	// State is Online once the replica is in sync, although after a full sync the stream may not
+	// have started (see Acknowledge).
 	State string
-	// Offset is what it acknowledged last, which it does once a second.
+	// Offset is the last acknowledged offset, updated once a second.
 	Offset int64
-	// LagBytes is how far behind it is. One look does not tell, and who looks again and again
-	// fills it in.
+	// LagBytes is set by the polling caller, since it takes several observations.
 	LagBytes int64
 }
 
 // Online is the state of a replica that is in sync.
 const Online = "online"
 
-// The places of the commands in an observation.
+// Command indexes in an observation.
 const (
 	askServer = iota
 	askClients
@@ -133,10 +127,10 @@ const (
 	askStopWrites
 	askMasterAuth
 	askACL
-	askMasterUser // only in a group with redfleet's own users
+	askMasterUser // only with internal users
 )
 
-// observation is one section per INFO, because Redis 6.2 takes no more than one.
+// observation returns Observe's commands. Redis 6.2 accepts only one section per INFO.
 func observation() [][]any {
 	return [][]any{
 		askServer:      {"INFO", "server"},
@@ -157,8 +151,7 @@ func observation() [][]any {
 	}
 }
 
-// Observe looks at the server in one round trip. While the dataset is loading
-// it answers too, with Loading set.
+// Observe reads the server's state in one round trip. It also works while the dataset is loading.
 func (s *Server) Observe(ctx context.Context) (Info, error) {
 	commands := observation()
 	if s.masterUser != "" {
@@ -192,17 +185,16 @@ func (s *Server) Observe(ctx context.Context) (Info, error) {
 	return in, nil
 }
 
-// notCounted: the server does not say how many good replicas it has, since it
-// wants none or min-replicas-max-lag is 0, which turns that off.
+// notCounted means INFO omits the good replicas, because min-replicas-to-write or
+// min-replicas-max-lag is 0.
 const notCounted = -1
 
-// RefusesWrites: a master that wants more good replicas than it has, and answers
-// writes with NOREPLICAS.
+// RefusesWrites reports whether the server is a master that rejects writes with NOREPLICAS.
 func (in *Info) RefusesWrites() bool {
 	return in.Role == fleet.RoleMaster && in.GoodReplicas < in.MinReplicas
 }
 
-// directive is the value in a CONFIG GET reply.
+// directive returns the value in a CONFIG GET reply.
 func directive(r *goredis.Cmd) string {
 	list, err := r.Slice()
 	if err != nil || len(list) < 2 {
@@ -338,7 +330,7 @@ func (in *Info) settle() {
 	}
 }
 
-// numbered tells whether key is the word with a number after it.
+// numbered reports whether key is word followed by digits.
 func numbered(key, word string) bool {
 	digits, ok := strings.CutPrefix(key, word)
 	if !ok || digits == "" {

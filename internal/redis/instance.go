@@ -7,38 +7,37 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Instance is one entry of SENTINEL MASTER, REPLICAS or SENTINELS. A length of
-// time is how long ago something was when the sentinel wrote the reply, to the
-// millisecond.
+// Instance is one entry of SENTINEL MASTER, REPLICAS or SENTINELS. Ages are as of the reply, with
+// millisecond precision.
 type Instance struct {
 	Addr fleet.Addr
 	// RunID is a sentinel's myid, or a server's run id once its INFO was read.
 	RunID string
-	// Flags as written, as in "slave,s_down,disconnected".
+	// Flags is the raw list, such as "slave,s_down,disconnected".
 	Flags string
-	// PingPending is the age of the PING that waits for an answer; 0 when none does.
+	// PingPending is the age of the unanswered PING, or 0.
 	PingPending time.Duration
-	// LastAnswer is the age of the last good answer to a PING: PONG, LOADING or
-	// MASTERDOWN. It counts from the creation of the link before there was one.
+	// LastAnswer is the age of the last valid PING reply (PONG, LOADING or MASTERDOWN), or of the
+	// link if there was none.
 	LastAnswer time.Duration
 	// DownFor is how long the instance has been subjectively down; 0 when it is not.
 	DownFor   time.Duration
 	DownAfter time.Duration
 
-	// Of a master:
+	// Master fields.
 
 	ConfigEpoch  uint64
 	NumReplicas  int
-	NumSentinels int // the other ones
+	NumSentinels int // excluding this one
 	Quorum       int
 	// FailoverState is empty without a failover.
 	FailoverState   string
 	FailoverTimeout time.Duration
 	ParallelSyncs   int
 
-	// Of a replica, from its INFO:
+	// Replica fields, from its INFO.
 
-	// SaysMaster: it says that it is a master.
+	// SaysMaster means the replica reports role master.
 	SaysMaster bool
 
 	// InfoAge is the age of the last INFO. Master is zero before the first one.
@@ -52,7 +51,7 @@ type Instance struct {
 	Offset      int64
 }
 
-// Has tells whether a flag is set.
+// Has reports whether a flag is set.
 func (i *Instance) Has(flag string) bool {
 	for one := range strings.SplitSeq(i.Flags, ",") {
 		if one == flag {
@@ -62,25 +61,21 @@ func (i *Instance) Has(flag string) bool {
 	return false
 }
 
-// Down: subjectively or objectively down.
+// Down reports whether the instance is subjectively or objectively down.
 func (i *Instance) Down() bool { return i.Has("s_down") || i.Has("o_down") }
 
-// sureAfter is how far apart two ages in one entry must be to be told apart:
-// the sentinel reads its clock anew for each of them.
+// sureAfter is the tolerance for comparing ages in one entry, since Sentinel rereads its clock for
+// each.
 const sureAfter = 2 * time.Millisecond
 
-// Reached tells whether the instance has answered a PING on the link that the
-// sentinel has to it, so at least once since the sentinel started (hazard S21).
-// sure is false in the few milliseconds in which the reply cannot tell; a second
-// look 2·sureAfter later can.
+// Reached reports whether the instance has answered a PING since the sentinel started (hazard S21).
+// sure is false during the few milliseconds in which the reply is ambiguous; retry after
+// 2*sureAfter.
 //
-// The rule rests on sentinel.c. createInstanceLink sets act_ping_time (the
-// PING that waits) and then last_avail_time (the last good answer) to the
-// present, so without an answer PingPending ≥ LastAnswer for ever. A good
-// answer sets the former to 0 and the latter to the present, and the next PING
-// sets it again at least a ping period later: after an answer LastAnswer >
-// PingPending, save for the moment in which both are 0. A refused password
-// changes neither.
+// In sentinel.c, createInstanceLink sets act_ping_time and then last_avail_time to now, so
+// PingPending >= LastAnswer until the first reply. A valid reply clears the former and updates the
+// latter, and the next PING follows at least a ping period later. From then on LastAnswer >
+// PingPending, except while both are 0. A rejected password changes neither.
 func (i *Instance) Reached() (reached, sure bool) {
 	if i.LastAnswer > i.PingPending+sureAfter {
 		return true, true
@@ -88,24 +83,22 @@ func (i *Instance) Reached() (reached, sure bool) {
 	return false, i.PingPending > 0
 }
 
-// What Sentinel itself asks of a replica that it promotes (sentinel.c,
-// sentinelSelectSlave, with SENTINEL_PING_PERIOD 1 s and SENTINEL_INFO_PERIOD 10 s).
+// Sentinel's promotion limits (sentinel.c: sentinelSelectSlave, SENTINEL_PING_PERIOD,
+// SENTINEL_INFO_PERIOD).
 const (
 	pingPeriod = time.Second
 	infoPeriod = 10 * time.Second
-	// linkDownPeriods times down-after, and as long as the master is down, is
-	// how old a replica's data may be.
+	// A replica's link may be down for linkDownPeriods times down-after, plus the master's
+	// downtime.
 	linkDownPeriods = 10
 )
 
-// Promotable tells whether the sentinel would take this replica now if it had to
-// promote one, by the rules of sentinelSelectSlave: up and connected, answered a
-// PING in the last 5 s, INFO no older than 30 s (5 s once the master is down),
-// priority above 0, its link to the master not down for more than 10 × down-after
-// beyond the master's own outage. CKQUORUM does not look at this (hazard S6).
+// Promotable reports whether sentinelSelectSlave would accept this replica: up and connected, a
+// PING reply within 5 s, INFO within 30 s (5 s if the master is down), priority above 0, and its
+// link down for at most 10 × down-after plus the master's downtime. CKQUORUM does not check this
+// (hazard S6).
 //
-// Sentinel's rules let a replica pass that was never in sync (hazard S19): who
-// wants a good one must look at LinkUp too.
+// A replica that never synced passes these rules (hazard S19), so callers should also check LinkUp.
 func (i *Instance) Promotable(master *Instance) bool {
 	infoLimit := 3 * infoPeriod
 	linkLimit := linkDownPeriods * master.DownAfter

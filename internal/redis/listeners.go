@@ -8,24 +8,24 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Connection is one that a server has.
+// Connection is an entry of CLIENT LIST.
 type Connection struct {
-	// ID is higher for each later one of a process.
+	// ID increases with each connection to a server process.
 	ID int64
-	// From is the other end, Port the server's own.
+	// From is the remote address, and Port the local port.
 	From fleet.Addr
 	Port int
-	// Replica: it is a replica's link. Sentinel: it is a sentinel's.
+	// Replica and Sentinel identify the kind of peer.
 	Replica, Sentinel bool
 }
 
-// Connections are all that the server has, this one among them.
+// Connections returns all connections, including the caller's.
 func (s *Server) Connections(ctx context.Context) ([]Connection, error) {
 	list, err := s.do(ctx, "CLIENT", "LIST")
 	return connections(text(list)), err
 }
 
-// ConnectionID is that of a connection of this client.
+// ConnectionID returns the ID of one of this client's connections.
 func (s *Server) ConnectionID(ctx context.Context) (int64, error) {
 	id, err := s.do(ctx, "CLIENT", "ID")
 	return number(id), err
@@ -39,7 +39,7 @@ func connections(list string) (all []Connection) {
 			case "id":
 				c.ID, _ = strconv.ParseInt(value, 10, 64)
 			case "addr":
-				_ = c.From.UnmarshalText([]byte(value)) // one that is closing has none
+				_ = c.From.UnmarshalText([]byte(value)) // missing while closing
 			case "laddr":
 				c.Port, _ = strconv.Atoi(value[strings.LastIndexByte(value, ':')+1:])
 			case "name":
@@ -53,8 +53,8 @@ func connections(list string) (all []Connection) {
 	return all
 }
 
-// Relisten sets directives, as name and value in turn, all or none. Open connections stay; last is the ID of the
-// newest that the listeners from before have taken.
+// Relisten atomically sets directives, given as name-value pairs. Existing connections stay open;
+// last is the highest ID accepted by the old listeners.
 func (s *Server) Relisten(ctx context.Context, pairs ...any) (last int64, err error) {
 	replies, err := s.pipeline(ctx, append(command("CONFIG", "SET"), pairs...), command("CLIENT", "LIST"))
 	if err != nil {
@@ -70,7 +70,7 @@ func (s *Server) Relisten(ctx context.Context, pairs ...any) (last int64, err er
 	return last, s.fail("CLIENT LIST", err)
 }
 
-// End closes connections; one that is gone is no error.
+// End kills connections, ignoring those already closed.
 func (s *Server) End(ctx context.Context, these ...Connection) error {
 	if len(these) == 0 {
 		return nil

@@ -7,22 +7,22 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// For is the network on which redfleet logs in for a purpose, where the group has its own users. The password that its
-// methods take stays the group's.
+// For returns a copy of n that logs in as the internal user for p, if the group has internal users.
+// Its methods still take the group password.
 func (n Network) For(p fleet.Purpose, own fleet.OwnUsers) Network {
 	n.As = own.As(p)
 	return n
 }
 
 func (n Network) login(group string) (user, password string) {
-	if fleet.ForProxy.Gave(group) { // a proxy has this one in the place of the group's
+	if fleet.ForProxy.Gave(group) { // a proxy passes its own password instead
 		return string(fleet.ForProxy), group
 	}
 	user, password = n.As.Login(group)
 	return cmp.Or(user, n.User), password
 }
 
-// Auth is the command that logs in, for who speaks to an instance without a client.
+// Auth returns the AUTH command for a raw connection.
 func (n Network) Auth(group string) []string {
 	if user, password := n.login(group); user != "" {
 		return []string{"AUTH", user, password}
@@ -30,8 +30,9 @@ func (n Network) Auth(group string) []string {
 	return []string{"AUTH", group}
 }
 
-// ShowLogin sets how the server logs in at its master. A login that is derived does not tell the group's password, so
-// requirepass does from now on; the default user keeps the others, which that would take away (hazard C1).
+// ShowLogin sets the server's replication credentials. It also sets requirepass, since a derived
+// masterauth does not reveal the group password, and restores the other passwords that this removes
+// (hazard C1).
 func (s *Server) ShowLogin(ctx context.Context, as fleet.Purpose, group string, others ...string) error {
 	user, password := as.Login(group)
 	keep := command("ACL", "SETUSER", "default")
@@ -42,13 +43,13 @@ func (s *Server) ShowLogin(ctx context.Context, as fleet.Purpose, group string, 
 	return err
 }
 
-// SetAuth is SetAuthPass with the user.
+// SetAuth is like SetAuthPass but also sets the user.
 func (s *SentinelClient) SetAuth(ctx context.Context, master, user, password string) error {
 	return s.setSecret(ctx, "SENTINEL SET auth-pass", password, "SENTINEL", "SET", master, "auth-user", user, "auth-pass", password)
 }
 
-// SetSentinelLogin is SetSentinelPass with the user. Both go in one write, so that the sentinel does not connect anew
-// between them.
+// SetSentinelLogin is like SetSentinelPass but also sets the user. Both go in one write, so the
+// sentinel does not reconnect in between.
 func (s *SentinelClient) SetSentinelLogin(ctx context.Context, user, password string) error {
 	_, err := s.all(ctx, "SENTINEL CONFIG SET", [][]any{command("SENTINEL", "CONFIG", "SET", "sentinel-user", user), command("SENTINEL", "CONFIG", "SET", "sentinel-pass", password)})
 	return err

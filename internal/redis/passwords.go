@@ -11,16 +11,16 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// PasswordRule is the ACL rule that lets a password in. It has only its hash.
+// PasswordRule returns the ACL rule that adds a password by its hash.
 func PasswordRule(password string) string { return fmt.Sprintf("#%x", digestOf(password)) }
 
-// AcceptAlso has the default user take these passwords beside those that it has. CONFIG SET
-// requirepass would take those away (hazard C1).
+// AcceptAlso adds passwords to the default user. CONFIG SET requirepass would remove the existing
+// ones (hazard C1).
 func (c conn) AcceptAlso(ctx context.Context, passwords ...string) error {
 	return c.accept(ctx, command("ACL", "SETUSER", "default"), passwords)
 }
 
-// AcceptOnly has it take these and no others, in one step. Who is logged in stays so.
+// AcceptOnly atomically replaces the default user's passwords. Clients stay logged in.
 func (c conn) AcceptOnly(ctx context.Context, passwords ...string) error {
 	return c.accept(ctx, command("ACL", "SETUSER", "default", "resetpass"), passwords)
 }
@@ -33,13 +33,13 @@ func (c conn) accept(ctx context.Context, args []any, passwords []string) error 
 	return err
 }
 
-// SetAuthPass sets what the sentinel shows the servers of a master. From Redis 7.0 on it
-// connects to them anew.
+// SetAuthPass sets the sentinel's password for a master's servers. Since Redis 7.0 this makes it
+// reconnect.
 func (s *SentinelClient) SetAuthPass(ctx context.Context, master, password string) error {
 	return s.setSecret(ctx, "SENTINEL SET auth-pass", password, "SENTINEL", "SET", master, "auth-pass", password)
 }
 
-// SetSentinelPass sets what it shows the other sentinels, likewise.
+// SetSentinelPass is like SetAuthPass for connections to other sentinels.
 func (s *SentinelClient) SetSentinelPass(ctx context.Context, password string) error {
 	return s.setSecret(ctx, "SENTINEL CONFIG SET sentinel-pass", password, "SENTINEL", "CONFIG", "SET", "sentinel-pass", password)
 }
@@ -52,15 +52,14 @@ func (s *SentinelClient) setSecret(ctx context.Context, what, password string, a
 	return s.fail(what, err)
 }
 
-// FlushConfig has the sentinel write its sentinel.conf.
+// FlushConfig rewrites sentinel.conf.
 func (s *SentinelClient) FlushConfig(ctx context.Context) error {
 	_, err := s.do(ctx, "SENTINEL", "FLUSHCONFIG")
 	return err
 }
 
-// FailedLogins are the hosts from which a login failed within the last while. ACL LOG keeps one
-// entry for all failures that follow each other within a minute, with the newest address alone:
-// who wants more than that asks often.
+// FailedLogins returns the hosts with a failed login in the given period. ACL LOG merges failures
+// less than a minute apart and keeps only the newest address, so poll often to see more.
 func (c conn) FailedLogins(ctx context.Context, within time.Duration) ([]string, error) {
 	reply, err := c.do(ctx, "ACL", "LOG")
 	if err != nil {

@@ -8,23 +8,24 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// BackupHost is the address that a backup announces when it poses as a replica. No such name resolves, so no sentinel
-// takes it for a server (sentinel.c, createSentinelAddr), and Info leaves it out of Replicas.
+// BackupHost is the address that a backup announces when it acts as a replica. It never resolves,
+// so sentinels ignore it (sentinel.c, createSentinelAddr). Info.Replicas omits it.
 const BackupHost = "redfleet-backup.invalid"
 
-// Point is a server in one instant, since it is all from one INFO.
+// Point is a server's state at one instant, from a single INFO.
 type Point struct {
-	// Info has nothing of the server's settings.
+	// Info lacks the fields that come from settings.
 	Info
 	// Oldest is the offset of the first byte in the backlog; 0 without one.
 	Oldest int64
 	// BacklogSize is how many bytes the backlog can hold.
 	BacklogSize int64
-	// Fading are the keys with fields that expire.
+	// Fading counts the keys with expiring fields.
 	Fading int64
 }
 
-// Point looks at the server. With a pause above 0 it is PauseWrites first, in the same round trip.
+// Point reads the server's state. If pause is positive, it first pauses writes in the same round
+// trip.
 func (s *Server) Point(ctx context.Context, pause time.Duration) (Point, error) {
 	commands := [][]any{command("CLIENT", "PAUSE", pause.Milliseconds(), "WRITE"), command("INFO")}
 	if pause <= 0 {
@@ -58,8 +59,8 @@ func (s *Server) Point(ctx context.Context, pause time.Duration) (Point, error) 
 	return p, nil
 }
 
-// Owns gives the slots of a master in a cluster, and whether any come or go. The point tells its engine: a question
-// that it does not know would count among its errors.
+// Owns returns a cluster master's slots and whether any are migrating. p identifies the engine,
+// because an unknown command would add to the server's error count.
 func (s *Server) Owns(ctx context.Context, p Point) (slots fleet.Slots, moving bool, err error) {
 	view, _, err := s.Cluster(ctx)
 	if err != nil || len(view.Open()) > 0 {

@@ -15,13 +15,14 @@ import (
 	"github.com/redfleet/redfleet/internal/resp"
 )
 
-// The proxies of a group meet at its master, so that a planned failover reaches them without Consul, and wherever
-// they run. Each listens to noticeChannel, and to writersChannel for as long as it may send commands there.
+// Proxies register on the master, so a switchover reaches them anywhere without Consul. Each
+// subscribes to noticeChannel, and to writersChannel while it may send commands.
 const (
 	noticeChannel  = "__redfleet__:notice"
 	writersChannel = "__redfleet__:writers"
-	// A notice says for how many milliseconds how many proxies are to hold, and when it was given. Any user who may
-	// publish could stop all of them, so it is signed with the group's password, and then with that of the proxies' own user.
+	// noticeFormat holds the duration in milliseconds, the proxy count and a timestamp. Any
+	// publisher could stall the proxies, so notices are signed with the group password and then the
+	// proxy user's.
 	noticeFormat = "hold %d %d %d"
 	// A cluster's notice has the milliseconds, the HoldStep, the time and the slots. The cluster bus carries it to
 	// every server, so a proxy may listen at any of them.
@@ -44,7 +45,7 @@ const (
 // OwnChannel reports whether redfleet uses a channel for its own coordination.
 func OwnChannel(name string) bool { return strings.HasPrefix(name, "__redfleet__:") }
 
-// Proxies counts those that may send commands to this server.
+// Proxies counts the proxies that may send commands to this server.
 func (s *Server) Proxies(ctx context.Context) (int, error) {
 	reply, err := s.do(ctx, "PUBSUB", "NUMSUB", writersChannel)
 	if pair, _ := reply.([]any); len(pair) == 2 {
@@ -54,7 +55,7 @@ func (s *Server) Proxies(ctx context.Context) (int, error) {
 	return 0, err
 }
 
-// HoldProxies has the proxies send nothing new for so long at most. They are so many.
+// HoldProxies tells the proxies to hold new commands for up to d. proxies is their number.
 func (s *Server) HoldProxies(ctx context.Context, d time.Duration, proxies int) error {
 	return s.publishNotice(ctx, fmt.Sprintf(noticeFormat, d.Milliseconds(), proxies, time.Now().UnixMicro()))
 }
@@ -89,7 +90,7 @@ func (s *Server) publishNotice(ctx context.Context, text string) error {
 	return err
 }
 
-// ReleaseProxies has them go on.
+// ReleaseProxies ends a hold.
 func (s *Server) ReleaseProxies(ctx context.Context) error { return s.HoldProxies(ctx, 0, 0) }
 
 func sign(key digest, text string) string {
@@ -98,7 +99,7 @@ func sign(key digest, text string) string {
 	return hex.EncodeToString(mac.Sum(nil))
 }
 
-// Hold is what HoldProxies said, and when by the clock of who did.
+// Hold is a parsed notice. At is from the sender's clock.
 type Hold struct {
 	For        time.Duration
 	Proxies    int
@@ -110,22 +111,23 @@ type Hold struct {
 	Slots fleet.Slots
 }
 
-// SignedWith tells whether who gave it has a password.
+// SignedWith reports whether the notice was signed with password.
 func (h Hold) SignedWith(password string) bool {
 	want := []byte(sign(digestOf(password), h.text))
 	return slices.ContainsFunc(h.signatures, func(signature string) bool { return hmac.Equal([]byte(signature), want) })
 }
 
-// Presence is a proxy's connection to those channels. go-redis's own would connect again by itself, and log that.
+// Presence is a proxy's subscription to both channels. It avoids go-redis, which would reconnect
+// automatically and log it.
 type Presence struct{ frames }
 
-// frames reads what comes on a connection that has subscribed.
+// frames reads from a subscribed connection.
 type frames struct {
 	conn   net.Conn
 	unread []byte
 }
 
-// Attend has a proxy count at a master.
+// Attend registers a proxy on a master.
 func (n Network) Attend(ctx context.Context, master fleet.Addr, password string) (*Presence, error) {
 	conn, _ := n.dialOnce(ctx, "tcp", master.String())
 	p := &Presence{frames{conn: conn}}
@@ -196,7 +198,7 @@ func parseNotice(notice string) (h Hold, ok bool) {
 	return h, err == nil
 }
 
-// Writes says whether the proxy may send commands there. Where the connection is lost, Next tells.
+// Writes announces whether the proxy may send commands. Connection errors surface in Next.
 func (p *Presence) Writes(may bool) {
 	command := "UNSUBSCRIBE"
 	if may {
@@ -205,5 +207,5 @@ func (p *Presence) Writes(may bool) {
 	_, _ = p.conn.Write(resp.Command(command, writersChannel))
 }
 
-// Close ends it.
+// Close closes the connection.
 func (p *frames) Close() { _ = p.conn.Close() }

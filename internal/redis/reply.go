@@ -65,9 +65,8 @@ func fields(list string, f func(key, value string)) {
 	}
 }
 
-// asksFor tells from an ACL GETUSER reply for "default" whether a client must
-// give this password: the user is on, needs a password, and takes this one.
-// Unlike requirepass this stays true when ACL lines decide (hazards C2, C4).
+// asksFor reports whether an ACL GETUSER reply shows an enabled user that requires and accepts
+// password. Unlike requirepass, this is accurate when ACL rules apply (hazards C2, C4).
 func asksFor(acl []any, password digest) bool {
 	on, nopass, match := false, false, false
 	for i := 0; i+1 < len(acl); i += 2 {
@@ -87,9 +86,8 @@ func asksFor(acl []any, password digest) bool {
 	return on && !nopass && match
 }
 
-// barred gives, from the same reply, the rules by which clients may not write, or not each
-// key; empty where they may. A removed command or type of data does not count: what is left
-// can be all that the clients use.
+// barred returns the rules in an ACL GETUSER reply that deny writes or restrict keys, or "". It
+// ignores denials of single commands or data types, which clients may not need.
 func barred(acl []any) string {
 	commands, keys := []string{"+@all"}, []string{"~*"}
 	for i := 0; i+1 < len(acl); i += 2 {
@@ -98,7 +96,7 @@ func barred(acl []any) string {
 			commands = words(acl[i+1])
 		case "keys":
 			keys = words(acl[i+1])
-		case "selectors": // since Redis 7.0; what the other rules keep back they can give
+		case "selectors": // since Redis 7.0; these can grant what other rules deny
 			if more, _ := acl[i+1].([]any); len(more) > 0 {
 				return ""
 			}
@@ -126,7 +124,7 @@ func words(v any) []string {
 	return out
 }
 
-// mayWrite: the last rule on writes counts.
+// mayWrite reports whether the last rule that covers writes allows them.
 func mayWrite(commands []string) bool {
 	may := false
 	for _, rule := range commands {
@@ -140,7 +138,7 @@ func mayWrite(commands []string) bool {
 	return may
 }
 
-// allKeys: Redis 6.2 writes patterns without the mark.
+// allKeys reports whether every key is writable. Redis 6.2 omits the "~".
 func allKeys(patterns []string) bool {
 	return slices.ContainsFunc(patterns, func(p string) bool { return p == "*" || p == "~*" || p == "%W~*" })
 }

@@ -7,13 +7,13 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Purposes are those for which an instance of a kind has a user.
+// Purposes returns the internal users that an instance needs.
 func Purposes(kind fleet.Kind, topology fleet.Topology) []fleet.Purpose {
 	all := []fleet.Purpose{fleet.ForRedfleet, fleet.ForMetrics, fleet.ForProxy}
 	if kind == fleet.KindRedis {
 		all = append(all, fleet.ForReplication, fleet.ForBackup)
 	}
-	if topology != fleet.Cluster { // one of topology replication can get sentinels while it serves
+	if topology != fleet.Cluster { // a replication group can gain sentinels while serving
 		all = append(all, fleet.ForSentinel)
 	}
 	return all
@@ -25,9 +25,9 @@ const WaitChannel = "__redfleet__:wait"
 // RightsVersion is raised when Rights grants more, so that an upgraded agent updates the users of running servers.
 const RightsVersion = 1
 
-// Rights are what one of redfleet's own users may do on an instance. A command that redfleet comes to send belongs here,
-// and into TestEachRightIsNeededLong. No rule names a subcommand that Redis 7.0 lacks: an engine refuses the whole user
-// for that, also one that runs on while a newer one is installed.
+// Rights returns an internal user's ACL rules for an instance. Add any new command here and to
+// TestEachRightIsNeededLong. Do not name subcommands that Redis 7.0 lacks: the running engine,
+// which may be older than the installed one, would reject the whole user.
 func Rights(p fleet.Purpose, g fleet.InstanceGoal) []string {
 	if g.Kind == fleet.KindSentinel {
 		return strings.Fields(map[fleet.Purpose]string{
@@ -49,10 +49,11 @@ func Rights(p fleet.Purpose, g fleet.InstanceGoal) []string {
 		return slices.Concat(strings.Fields("+ping +info +role +config +client +acl|getuser +acl|list +acl|log +bgrewriteaof +replconf +wait "+
 			"+publish +pubsub|numsub &__redfleet__:* +get +set +del ~redfleet:*"), only(!cluster, "+replicaof"), only(cluster, "+cluster +readonly +flushall"))
 	case fleet.ForReplication:
-		// Valkey's second channel asks by SYNC, and a slot that it moves whole comes as the writes of this user.
+		// Valkey's dual-channel replication uses SYNC, and its atomic slot migration writes as this
+		// user.
 		return slices.Concat([]string{"+psync", "+replconf"}, only(valkey, "+sync"), only(valkey && cluster, "+cluster +select +@write allkeys"))
 	case fleet.ForSentinel:
-		// A sentinel of Valkey 9.0.0 has FAILOVER ABORT in each transaction by which it gives a role.
+		// Valkey 9.0.0 Sentinel sends FAILOVER ABORT with every role change.
 		return slices.Concat(strings.Fields("+ping +info +client|setname +subscribe +publish +multi +exec +slaveof +config|rewrite +client|kill +script|kill &"+helloChannel),
 			only(valkey, "+failover"))
 	case fleet.ForMetrics:

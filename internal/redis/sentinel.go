@@ -13,8 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// SentinelClient is a client of one redis-sentinel. It is safe for several
-// goroutines.
+// SentinelClient is a client for one sentinel. It is safe for concurrent use.
 type SentinelClient struct{ conn }
 
 // DialSentinel prepares a client; the first call connects.
@@ -22,18 +21,17 @@ func DialSentinel(addr fleet.Addr, password string) *SentinelClient {
 	return DialSentinelTimeout(addr, password, DefaultTimeout)
 }
 
-// DialSentinelTimeout is DialSentinel with a time limit of its own for each
-// connect, read and write.
+// DialSentinelTimeout is like DialSentinel with a custom connect, read and write timeout.
 func DialSentinelTimeout(addr fleet.Addr, password string, timeout time.Duration) *SentinelClient {
 	return &SentinelClient{Network{}.dial(addr, password, timeout)}
 }
 
-// Sentinel is DialSentinel over this network.
+// Sentinel is like DialSentinel but uses n.
 func (n Network) Sentinel(addr fleet.Addr, password string) *SentinelClient {
 	return &SentinelClient{n.dial(addr, password, DefaultTimeout)}
 }
 
-// Master is the sentinel's own entry of a master; ErrNoMaster when it has none.
+// Master returns the sentinel's entry for a master, or ErrNoMaster.
 func (s *SentinelClient) Master(ctx context.Context, master string) (Instance, error) {
 	reply, err := s.do(ctx, "SENTINEL", "MASTER", master)
 	if err != nil {
@@ -43,12 +41,12 @@ func (s *SentinelClient) Master(ctx context.Context, master string) (Instance, e
 	return parseInstance(list), nil
 }
 
-// Replicas are the replicas that the sentinel knows of.
+// Replicas returns the replicas that the sentinel knows.
 func (s *SentinelClient) Replicas(ctx context.Context, master string) ([]Instance, error) {
 	return s.instances(ctx, "REPLICAS", master)
 }
 
-// Sentinels are the peers that the sentinel knows of, itself left out.
+// Sentinels returns the sentinel's known peers.
 func (s *SentinelClient) Sentinels(ctx context.Context, master string) ([]Instance, error) {
 	return s.instances(ctx, "SENTINELS", master)
 }
@@ -62,8 +60,7 @@ func (s *SentinelClient) instances(ctx context.Context, list, master string) ([]
 	return parseInstances(items), nil
 }
 
-// GetMasterAddr is the address that clients are told; ErrNoMaster when the
-// sentinel watches no such master.
+// GetMasterAddr returns the master address given to clients, or ErrNoMaster.
 func (s *SentinelClient) GetMasterAddr(ctx context.Context, master string) (fleet.Addr, error) {
 	reply, err := s.do(ctx, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", master)
 	if errors.Is(err, goredis.Nil) {
@@ -76,15 +73,15 @@ func (s *SentinelClient) GetMasterAddr(ctx context.Context, master string) (flee
 	return parseAddr(list), nil
 }
 
-// CKQuorum asks whether the sentinels that answer are enough for the quorum and
-// for the majority; ErrNoQuorum when not. It looks at sentinels alone (hazard S6)
-// and proves nothing of a seeded one until down-after has passed (S21).
+// CKQuorum returns ErrNoQuorum unless enough sentinels respond for the quorum and a majority. It
+// checks only sentinels (hazard S6), and is unreliable for a seeded peer until down-after has
+// passed (S21).
 func (s *SentinelClient) CKQuorum(ctx context.Context, master string) error {
 	_, err := s.do(ctx, "SENTINEL", "CKQUORUM", master)
 	return err
 }
 
-// MyID is the sentinel's identity, 40 hex digits.
+// MyID returns the sentinel's ID, 40 hex digits.
 func (s *SentinelClient) MyID(ctx context.Context) (string, error) {
 	reply, err := s.do(ctx, "SENTINEL", "MYID")
 	if err != nil {
@@ -93,22 +90,21 @@ func (s *SentinelClient) MyID(ctx context.Context) (string, error) {
 	return text(reply), nil
 }
 
-// Failover makes this sentinel promote a replica without a vote or a quorum.
-// It must be asked of one sentinel only and never again of another: two masters
-// come of that (hazard S18). ErrInProgress and ErrNoGoodReplica are refusals.
+// Failover makes this sentinel promote a replica without a vote or quorum. Never retry on another
+// sentinel, which can create two masters (hazard S18). ErrInProgress and ErrNoGoodReplica mean the
+// request was rejected.
 func (s *SentinelClient) Failover(ctx context.Context, master string) error {
 	_, err := s.do(ctx, "SENTINEL", "FAILOVER", master)
 	return err
 }
 
-// SetQuorum sets how many sentinels must agree that the master is down, on this
-// sentinel alone (hazard S7). It is kept in sentinel.conf.
+// SetQuorum sets the quorum on this sentinel only (hazard S7). It persists in sentinel.conf.
 func (s *SentinelClient) SetQuorum(ctx context.Context, master string, quorum int) error {
 	_, err := s.do(ctx, "SENTINEL", "SET", master, "quorum", strconv.Itoa(quorum))
 	return err
 }
 
-// SetMonitor is SetQuorum for all that can be changed of how a master is watched, and reads it back.
+// SetMonitor is like SetQuorum for all changeable monitor options, and verifies the result.
 func (s *SentinelClient) SetMonitor(ctx context.Context, m fleet.Monitor) error {
 	downAfter := m.DownAfter.Std().Milliseconds()
 	_, err := s.do(ctx, "SENTINEL", "SET", m.MasterName, "quorum", m.Quorum, "down-after-milliseconds", downAfter,
@@ -117,7 +113,7 @@ func (s *SentinelClient) SetMonitor(ctx context.Context, m fleet.Monitor) error 
 		return err
 	}
 	_, err = s.do(ctx, "SENTINEL", "SET", m.MasterName, "master-reboot-down-after-period", downAfter) // hazard S8
-	if err != nil && !strings.Contains(err.Error(), "Unknown option") {                               // as it is before Redis 7.0
+	if err != nil && !strings.Contains(err.Error(), "Unknown option") {                               // before Redis 7.0
 		return err
 	}
 	is, err := s.Master(ctx, m.MasterName)
@@ -128,12 +124,10 @@ func (s *SentinelClient) SetMonitor(ctx context.Context, m fleet.Monitor) error 
 	return err
 }
 
-// Reset makes this sentinel forget the replicas and the other sentinels of a
-// master, and learn both anew: replicas within 10 s, with the next INFO of the
-// master, sentinels with their next hello. Until then it could promote nobody, and
-// a failover that is under way is lost: one sentinel at a time, while the master
-// and the other sentinels are well (hazard S5). ErrNoMaster when it watches no such
-// master.
+// Reset makes the sentinel forget a master's replicas and sentinels. It rediscovers replicas with
+// the next INFO, within 10 s, and sentinels with their next hello. Until then it cannot promote,
+// and a running failover is lost, so reset one sentinel at a time in a healthy group (hazard S5).
+// It returns ErrNoMaster for an unknown name.
 func (s *SentinelClient) Reset(ctx context.Context, master string) error {
 	reply, err := s.do(ctx, "SENTINEL", "RESET", globEscaper.Replace(master))
 	if err == nil && number(reply) == 0 {
@@ -142,37 +136,36 @@ func (s *SentinelClient) Reset(ctx context.Context, master string) error {
 	return err
 }
 
-// globEscaper takes their meaning from the signs of a pattern: RESET takes one, and
-// a name means itself.
+// globEscaper escapes a name for RESET, which takes a pattern.
 var globEscaper = strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`, "]", `\]`)
 
-// Hello is the message by which sentinels make themselves known to each other.
+// Hello is Sentinel's peer discovery message.
 type Hello struct {
-	// Addr and MyID are the sentinel that is made known.
+	// Addr and MyID identify the announced sentinel.
 	Addr fleet.Addr
 	MyID string
-	// CurrentEpoch and ConfigEpoch must not be above what that sentinel really
-	// has: the receiver takes over a higher one. Zero changes nothing.
+	// CurrentEpoch and ConfigEpoch must not exceed that sentinel's real epochs, because the
+	// receiver adopts higher values. Zero has no effect.
 	CurrentEpoch uint64
 	MasterName   string
 	Master       fleet.Addr
 	ConfigEpoch  uint64
 }
 
-// helloChannel is where sentinels publish their hello (sentinel.c,
-// SENTINEL_HELLO_CHANNEL); a sentinel takes a PUBLISH on it as if it had come
-// from a peer by way of a master.
+// helloChannel is SENTINEL_HELLO_CHANNEL in sentinel.c. A sentinel treats a direct PUBLISH to it
+// like a hello relayed by a master.
 const helloChannel = "__sentinel__:hello"
 
-// payload is "ip,port,runid,current_epoch,master_name,master_ip,master_port,master_config_epoch"
-// (sentinel.c, sentinelProcessHelloMessage).
+// payload returns
+// "ip,port,runid,current_epoch,master_name,master_ip,master_port,master_config_epoch" (sentinel.c,
+// sentinelProcessHelloMessage).
 func (h Hello) payload() string {
 	return fmt.Sprintf("%s,%d,%s,%d,%s,%s,%d,%d", h.Addr.Host, h.Addr.Port, h.MyID, h.CurrentEpoch,
 		h.MasterName, h.Master.Host, h.Master.Port, h.ConfigEpoch)
 }
 
-// Hello makes another sentinel known to this one at once, instead of after the
-// next hello by way of the master (hazard S1: up to 2 s).
+// Hello announces a peer to this sentinel immediately, instead of up to 2 s later through the
+// master (hazard S1).
 func (s *SentinelClient) Hello(ctx context.Context, h Hello) error {
 	payload := h.payload()
 	if strings.Count(payload, ",") != 7 {

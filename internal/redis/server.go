@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Server is a client of one redis-server. It is safe for several goroutines.
+// Server is a client for one server. It is safe for concurrent use.
 type Server struct{ conn }
 
 // Dial prepares a client; the first call connects.
@@ -21,12 +21,12 @@ func Dial(addr fleet.Addr, password string) *Server {
 	return DialTimeout(addr, password, DefaultTimeout)
 }
 
-// DialTimeout is Dial with a time limit of its own for each connect, read and write.
+// DialTimeout is like Dial with a custom connect, read and write timeout.
 func DialTimeout(addr fleet.Addr, password string, timeout time.Duration) *Server {
 	return &Server{Network{}.dial(addr, password, timeout)}
 }
 
-// Server is Dial over this network.
+// Server is like Dial but uses n.
 func (n Network) Server(addr fleet.Addr, password string) *Server {
 	return &Server{n.dial(addr, password, DefaultTimeout)}
 }
@@ -34,7 +34,7 @@ func (n Network) Server(addr fleet.Addr, password string) *Server {
 // Role is a ROLE reply.
 type Role struct {
 	Role fleet.Role
-	// Master is what a replica follows.
+	// Master is a replica's master.
 	Master fleet.Addr
 	// LinkState of a replica: "none", "connect", "connecting", "handshake",
 	// "sync" or "connected".
@@ -43,7 +43,7 @@ type Role struct {
 	Offset int64
 }
 
-// Role asks for the role. It is answered while the dataset is loading too.
+// Role sends ROLE, which also works while the dataset is loading.
 func (s *Server) Role(ctx context.Context) (Role, error) {
 	reply, err := s.do(ctx, "ROLE")
 	if err != nil {
@@ -78,8 +78,8 @@ func parseRole(list []any) (Role, bool) {
 	return Role{}, false
 }
 
-// ConfigGet reads directives, in one round trip. One that the engine does not
-// know is left out. Do not log what it returns: a directive can be a secret.
+// ConfigGet reads directives in one round trip, omitting unknown ones. Do not log the result, which
+// may contain secrets.
 func (s *Server) ConfigGet(ctx context.Context, names ...string) (map[string]string, error) {
 	if len(names) == 0 {
 		return map[string]string{}, nil
@@ -105,8 +105,8 @@ func (s *Server) ConfigGet(ctx context.Context, names ...string) (map[string]str
 	return values, nil
 }
 
-// ConfigSet changes a directive until the next restart; ConfigRewrite makes it
-// stay. The error names the directive and never its value.
+// ConfigSet sets a directive until the next restart; ConfigRewrite persists it. Errors never
+// include the value.
 func (s *Server) ConfigSet(ctx context.Context, name, value string) error {
 	err := s.client.Do(ctx, "CONFIG", "SET", name, value).Err()
 	if err == nil {
@@ -146,14 +146,14 @@ func (s *Server) Get(ctx context.Context, key string) (value string, found bool,
 	return text(reply), true, nil
 }
 
-// Del removes a key; one that is not there is no error.
+// Del removes a key if it exists.
 func (s *Server) Del(ctx context.Context, key string) error {
 	_, err := s.do(ctx, "DEL", key)
 	return err
 }
 
-// ReplicaOf makes the instance follow a master; the zero Addr makes it a master.
-// After bootstrap Sentinel does this, not redfleet (promise sentinel-owns-master).
+// ReplicaOf sets the server's master, or promotes the server if master is zero. After bootstrap
+// this is left to Sentinel (promise sentinel-owns-master).
 func (s *Server) ReplicaOf(ctx context.Context, master fleet.Addr) error {
 	host, port := any("NO"), any("ONE")
 	if master != (fleet.Addr{}) {
@@ -163,9 +163,8 @@ func (s *Server) ReplicaOf(ctx context.Context, master fleet.Addr) error {
 	return err
 }
 
-// Shutdown asks the server to end, with or without a last save. nil means that
-// it closed the connection; a server that cannot save refuses and says so
-// (hazard D2).
+// Shutdown sends SHUTDOWN SAVE or NOSAVE and returns nil once the connection closes. A server that
+// cannot save returns an error (hazard D2).
 func (s *Server) Shutdown(ctx context.Context, nosave bool) error {
 	mode := "SAVE"
 	if nosave {
@@ -178,8 +177,7 @@ func (s *Server) Shutdown(ctx context.Context, nosave bool) error {
 	return s.fail("SHUTDOWN", err)
 }
 
-// ClientID is the server's number of this client's connection: the same number
-// means that the connection did not break.
+// ClientID returns the connection's ID. An unchanged ID shows that it stayed open.
 func (s *Server) ClientID(ctx context.Context) (string, error) {
 	v, err := s.do(ctx, "CLIENT", "ID")
 	if err != nil {

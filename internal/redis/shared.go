@@ -9,22 +9,21 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Remove has the sentinel watch a master no more; it keeps that in its file. ErrNoMaster when it watches none of
-// that name.
+// Remove permanently stops monitoring a master. It returns ErrNoMaster for an unknown name.
 func (s *SentinelClient) Remove(ctx context.Context, master string) error {
 	_, err := s.do(ctx, "SENTINEL", "REMOVE", master)
 	return err
 }
 
-// noPort is no port to any engine.
+// noPort is invalid in every engine.
 const noPort = -1
 
-// ForgetPeer takes one peer out of the sentinel's list for one master. Unlike Reset it leaves the other peers and
-// the replicas, so that the sentinel can fail over at each moment (hazard S5).
+// ForgetPeer removes one peer from the sentinel's list for a master. Unlike Reset it keeps the
+// other peers and replicas, so failover stays possible (hazard S5).
 //
-// There is no command for that. A sentinel that hears of a peer at a new address drops its entry, and makes none for an
-// address that cannot be one (sentinel.c, sentinelProcessHelloMessage). A peer that still watches the master is
-// back with its next hello.
+// Sentinel has no such command. ForgetPeer announces the peer at an invalid address, which deletes
+// the old entry without creating a new one (sentinel.c, sentinelProcessHelloMessage). A peer that
+// still monitors the master returns with its next hello.
 func (s *SentinelClient) ForgetPeer(ctx context.Context, master string, peer fleet.Member) error {
 	nowhere := fleet.Addr{Host: peer.Addr.Host, Port: noPort}
 	if err := s.Hello(ctx, Hello{Addr: nowhere, MyID: peer.ID, MasterName: master, Master: nowhere}); err != nil {
@@ -34,15 +33,15 @@ func (s *SentinelClient) ForgetPeer(ctx context.Context, master string, peer fle
 	return err
 }
 
-// Askers are the hosts from which clients are connected to the sentinel now, in order. Other sentinels are left out,
-// and redfleet's own looks.
+// Askers returns the sorted hosts of the sentinel's clients, excluding other sentinels and
+// redfleet.
 func (s *SentinelClient) Askers(ctx context.Context) ([]string, error) {
 	reply, err := s.do(ctx, "CLIENT", "LIST")
 	return askers(text(reply)), err
 }
 
-// askers reads lines as "id=3 addr=… name=… cmd=subscribe …". A look of redfleet ends with ACL GETUSER; one that has
-// not begun has sent nothing, or has only logged in.
+// askers parses CLIENT LIST. It recognizes redfleet by the last command: a poll ends with ACL
+// GETUSER, and a new connection has at most logged in.
 func askers(list string) (hosts []string) {
 	for line := range strings.Lines(list) {
 		of := map[string]string{}
@@ -52,7 +51,7 @@ func askers(list string) (hosts []string) {
 		}
 		last, _, _ := strings.Cut(of["cmd"], "|")
 		host, _, err := net.SplitHostPort(of["addr"])
-		if err != nil { // over a socket
+		if err != nil { // Unix socket
 			host = "localhost"
 		}
 		if !strings.HasPrefix(of["name"], "sentinel-") && of["name"] != earName && !slices.Contains([]string{"acl", "client", "hello", "auth", "NULL"}, last) {

@@ -9,10 +9,10 @@ import (
 	"github.com/redfleet/redfleet/internal/site"
 )
 
-// neverFor is more than any link has been down: Redis 6.2 counts from 1970 for one that never was up.
+// neverFor exceeds any real link downtime. Redis 6.2 counts from 1970 if the link was never up.
 const neverFor = 20 * 365 * 24 * time.Hour
 
-// Site asks a server of a group what two sites go by, in one round trip.
+// Site reads a server's cross-site replication state in one round trip.
 func (s *Server) Site(ctx context.Context, group string) site.Server {
 	v := site.Server{Addr: s.addr, Asked: true}
 	replies, err := s.pipeline(ctx, command("ACL", "USERS"), command("CONFIG", "GET", "masteruser"), command("CONFIG", "GET", "min-replicas-to-write"),
@@ -52,7 +52,7 @@ func (s *Server) Site(ctx context.Context, group string) site.Server {
 	return v
 }
 
-// SetMark gives a server a mark, and then takes the old ones away.
+// SetMark creates a site marker user and then deletes the old ones.
 func (s *Server) SetMark(ctx context.Context, user string, old []string) error {
 	_, err := s.do(ctx, "ACL", "SETUSER", user, "off")
 	for _, other := range old {
@@ -63,13 +63,13 @@ func (s *Server) SetMark(ctx context.Context, user string, old []string) error {
 	return err
 }
 
-// Admit makes a user that can do nothing but follow this server.
+// Admit creates a replication-only user.
 func (s *Server) Admit(ctx context.Context, user, password string) error {
 	_, err := s.do(ctx, "ACL", "SETUSER", user, "on", "resetpass", PasswordRule(password), "+psync", "+replconf", "+ping")
 	return err
 }
 
-// AdmitOnly has the users that Admit made take these passwords, and no other.
+// AdmitOnly replaces the passwords of the users created by Admit.
 func (s *Server) AdmitOnly(ctx context.Context, passwords ...string) error {
 	reply, err := s.do(ctx, "ACL", "USERS")
 	users, _ := reply.([]any)
@@ -81,7 +81,7 @@ func (s *Server) AdmitOnly(ctx context.Context, passwords ...string) error {
 	return err
 }
 
-// BeginSave has a child write a snapshot; it is refused while another child is at work.
+// BeginSave sends BGSAVE, which fails while another child process runs.
 func (s *Server) BeginSave(ctx context.Context) error {
 	_, err := s.do(ctx, "BGSAVE")
 	return err

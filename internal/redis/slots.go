@@ -12,16 +12,16 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Mover is a client of a master whose slots move. Its calls may take as long as their contexts allow.
+// Mover is a client for slot migration. Its calls rely on the context for timeouts.
 type Mover struct{ *Server }
 
-// Mover prepares one; the first call connects.
+// Mover prepares a client; the first call connects.
 func (n Network) Mover(addr fleet.Addr, password string) Mover {
-	n.As = "" // it reads and writes the applications' keys, which none of redfleet's own users may
+	n.As = "" // internal users may not access application keys
 	return Mover{&Server{n.dial(addr, password, time.Hour)}}
 }
 
-// all is a pipeline of which each command has to go well.
+// all runs a pipeline and fails if any command fails.
 func (c conn) all(ctx context.Context, what string, commands [][]any) ([]*goredis.Cmd, error) {
 	if len(commands) == 0 {
 		return nil, nil
@@ -35,7 +35,7 @@ func (c conn) all(ctx context.Context, what string, commands [][]any) ([]*goredi
 	return replies, err
 }
 
-// atOnce is a transaction of which each command has to go well.
+// atOnce runs a transaction and fails if any command fails.
 func (c conn) atOnce(ctx context.Context, what string, commands [][]any) ([]any, error) {
 	replies, err := c.all(ctx, what, slices.Concat([][]any{command("MULTI")}, commands, [][]any{command("EXEC")}))
 	if err != nil {
@@ -53,7 +53,7 @@ func (c conn) atOnce(ctx context.Context, what string, commands [][]any) ([]any,
 	return each, nil
 }
 
-// forSlots makes one CLUSTER command for each slot.
+// forSlots builds one CLUSTER command per slot.
 func forSlots(verb string, slots fleet.Slots, more ...any) (commands [][]any) {
 	for slot := range slots.All() {
 		commands = append(commands, append(command("CLUSTER", verb, slot), more...))
@@ -66,24 +66,25 @@ func (m Mover) setSlots(ctx context.Context, slots fleet.Slots, how ...any) erro
 	return err
 }
 
-// ImportSlots has it serve those clients that the owner sends on.
+// ImportSlots marks slots IMPORTING, to accept redirected clients.
 func (m Mover) ImportSlots(ctx context.Context, slots fleet.Slots, from string) error {
 	return m.setSlots(ctx, slots, "IMPORTING", from)
 }
 
-// ExportSlots has the owner send clients on, for each key that it lacks.
+// ExportSlots marks slots MIGRATING, to redirect clients for missing keys.
 func (m Mover) ExportSlots(ctx context.Context, slots fleet.Slots, to string) error {
 	return m.setSlots(ctx, slots, "MIGRATING", to)
 }
 
-// AssignSlots tells it who owns the slots. An owner that still has keys refuses it.
+// AssignSlots sets the slots' owner. It fails on an old owner that still has keys.
 func (m Mover) AssignSlots(ctx context.Context, slots fleet.Slots, owner string) error {
 	return m.setSlots(ctx, slots, "NODE", owner)
 }
 
-// TakeSlots is AssignSlots for a Redis that imports the slots itself. Redis tells all instances of each slot whose import
-// ends so, which keeps all of them busy. Here it tells of the first and the last, and with that of all. Valkey waits for
-// its replicas in each SETSLOT, which it cannot do in a transaction.
+// TakeSlots is AssignSlots for an importing Redis server. Redis broadcasts each completed import,
+// which loads the whole cluster. TakeSlots triggers that only for the first and last slot, which
+// announces them all. It does not suit Valkey, whose SETSLOT waits for replicas and cannot run in a
+// transaction.
 func (m Mover) TakeSlots(ctx context.Context, slots fleet.Slots, own string) error {
 	var commands [][]any
 	for slot := range slots.All() {
@@ -93,24 +94,24 @@ func (m Mover) TakeSlots(ctx context.Context, slots fleet.Slots, own string) err
 		commands = append(commands, command("CLUSTER", "SETSLOT", slot, "NODE", own))
 	}
 	_, err := m.atOnce(ctx, "CLUSTER SETSLOT", commands)
-	if err != nil && strings.Contains(err.Error(), "OOM") { // Redis 7.0 begins no transaction without memory
+	if err != nil && strings.Contains(err.Error(), "OOM") { // Redis 7.0 rejects transactions when out of memory
 		return m.AssignSlots(ctx, slots, own)
 	}
 	return err
 }
 
-// CloseSlots ends importing and migrating, and changes no owner.
+// CloseSlots marks slots STABLE without changing their owner.
 func (m Mover) CloseSlots(ctx context.Context, slots fleet.Slots) error {
 	return m.setSlots(ctx, slots, "STABLE")
 }
 
-// RaiseEpoch gives it the highest configuration epoch that it knows of, unless it has that.
+// RaiseEpoch sends CLUSTER BUMPEPOCH, so the server has the highest known config epoch.
 func (m Mover) RaiseEpoch(ctx context.Context) error {
 	_, err := m.do(ctx, "CLUSTER", "BUMPEPOCH")
 	return err
 }
 
-// KeyCounts says how many keys it has in each slot.
+// KeyCounts returns the number of keys in each slot.
 func (m Mover) KeyCounts(ctx context.Context, slots fleet.Slots) (map[int]int64, error) {
 	replies, err := m.all(ctx, "CLUSTER COUNTKEYSINSLOT", forSlots("COUNTKEYSINSLOT", slots))
 	if err != nil {
@@ -123,8 +124,8 @@ func (m Mover) KeyCounts(ctx context.Context, slots fleet.Slots) (map[int]int64,
 	return counts, nil
 }
 
-// HiddenKeys are those of the slots of which it has keys. Redis 8.4 shows none of a slot that it neither owns nor imports, so
-// each is imported from a master for the length of a transaction, and closed afterwards.
+// HiddenKeys returns those of slots in which the server has keys. Redis 8.4 hides the keys of slots
+// it neither owns nor imports, so they are marked IMPORTING for one transaction.
 func (m Mover) HiddenKeys(ctx context.Context, slots fleet.Slots, master string) (fleet.Slots, error) {
 	replies, err := m.atOnce(ctx, "CLUSTER SETSLOT", slices.Concat(
 		forSlots("SETSLOT", slots, "IMPORTING", master), forSlots("COUNTKEYSINSLOT", slots), forSlots("SETSLOT", slots, "STABLE")))
@@ -140,7 +141,7 @@ func (m Mover) HiddenKeys(ctx context.Context, slots fleet.Slots, master string)
 	return fleet.SlotsOf(found...), nil
 }
 
-// KeysIn gives the keys of each slot that has some, up to a number for each.
+// KeysIn returns up to most keys for each non-empty slot.
 func (m Mover) KeysIn(ctx context.Context, slots fleet.Slots, most int64) (keys [][]string, err error) {
 	const atOnce = 16 // clients wait meanwhile
 	for commands := range slices.Chunk(forSlots("GETKEYSINSLOT", slots, most), atOnce) {
@@ -157,8 +158,8 @@ func (m Mover) KeysIn(ctx context.Context, slots fleet.Slots, most int64) (keys 
 	return keys, nil
 }
 
-// KeySizes returns the memory that each key takes, estimated from so many of its elements, or from all if samples is 0.
-// A key that is not served here takes none.
+// KeySizes returns each key's MEMORY USAGE with the given SAMPLES; 0 samples all elements. A key
+// served elsewhere has size 0.
 func (m Mover) KeySizes(ctx context.Context, keys []string, samples int) (map[string]int64, error) {
 	commands := make([][]any, len(keys))
 	for i, key := range keys {
@@ -178,17 +179,18 @@ func (m Mover) IsString(ctx context.Context, key string) (bool, error) {
 	return kind == "string", err
 }
 
-// Transfer says where keys go.
+// Transfer holds the options of MIGRATE.
 type Transfer struct {
 	To       fleet.Addr
 	Password string
-	// Silence is how long the target may be silent. The source serves nobody meanwhile.
+	// Silence is the idle timeout. The source is blocked while it waits.
 	Silence time.Duration
-	// Replace: they replace keys of the same names.
+	// Replace overwrites existing keys.
 	Replace bool
 }
 
-// SendKeys moves keys of one slot. Those that the target took are gone from here, also after an error.
+// SendKeys migrates keys of one slot. Keys that the target accepted are deleted locally, even on
+// error.
 func (m Mover) SendKeys(ctx context.Context, t Transfer, keys []string) error {
 	args := append(make([]any, 0, 10+len(keys)), "MIGRATE", t.To.Host, t.To.Port, "", 0, t.Silence.Milliseconds(), "AUTH", t.Password)
 	if t.Replace {
@@ -206,13 +208,13 @@ func (m Mover) SendKeys(ctx context.Context, t Transfer, keys []string) error {
 	return m.fail("MIGRATE", err)
 }
 
-// DropKey deletes a key of a slot that it imports.
+// DropKey deletes a key in an importing slot.
 func (m Mover) DropKey(ctx context.Context, key string) error {
 	_, err := m.all(ctx, "UNLINK", [][]any{command("ASKING"), command("UNLINK", key)})
 	return err
 }
 
-// CopyFunctions gives it the libraries of another master. It refuses where it has one of them.
+// CopyFunctions copies function libraries from another master. It fails if any already exists.
 func (m Mover) CopyFunctions(ctx context.Context, from Mover) error {
 	dump, err := from.do(ctx, "FUNCTION", "DUMP")
 	if err == nil {

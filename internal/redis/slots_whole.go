@@ -7,24 +7,24 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// WholeSlots is an engine's way to move slots with all their keys at once.
+// WholeSlots is an engine's method of atomic slot migration.
 type WholeSlots int
 
-// Valkey 9 is asked at the source, Redis 8.4 at the target.
+// Valkey 9 starts a migration on the source, Redis 8.4 on the target.
 const (
 	NoWholeSlots WholeSlots = iota
 	BySource
 	ByTarget
 )
 
-// SlotTasks is what a master says of its moves of whole slots.
+// SlotTasks is a master's atomic migration status.
 type SlotTasks struct {
 	Way WholeSlots
-	// Busy: one has not ended. How the others ended says nothing of who owns the slots.
+	// Busy means a migration is running. Finished ones do not prove slot ownership.
 	Busy bool
 }
 
-// SlotTasks asks for them in the words of both engines.
+// SlotTasks queries the status with both engines' commands.
 func (m Mover) SlotTasks(ctx context.Context) (tasks SlotTasks, err error) {
 	replies, err := m.pipeline(ctx, command("CLUSTER", "GETSLOTMIGRATIONS"), command("CLUSTER", "MIGRATION", "STATUS", "ALL"))
 	for i, r := range replies {
@@ -50,7 +50,7 @@ func unended(way WholeSlots, tasks []any) bool {
 	return false
 }
 
-// ended: Redis tries a task that failed again, until it is cancelled.
+// ended reports whether state is final. Redis retries a failed task until it is cancelled.
 func ended(way WholeSlots, state string) bool {
 	if way == BySource {
 		return state == "success" || state == "failed" || state == "cancelled"
@@ -58,7 +58,7 @@ func ended(way WholeSlots, state string) bool {
 	return state == "completed" || state == "canceled"
 }
 
-// BeginSlotTask is for the master that the way names. OK says only that it will try.
+// BeginSlotTask starts an asynchronous migration. Call it on the master that way specifies.
 func (m Mover) BeginSlotTask(ctx context.Context, way WholeSlots, slots fleet.Slots, to string) error {
 	var ranges []any
 	for _, r := range slots {
@@ -72,7 +72,7 @@ func (m Mover) BeginSlotTask(ctx context.Context, way WholeSlots, slots fleet.Sl
 	return err
 }
 
-// CancelSlotTasks ends those that this master can end; a refusal says that it has none.
+// CancelSlotTasks cancels this master's migrations. Error replies mean there are none.
 func (m Mover) CancelSlotTasks(ctx context.Context) error {
 	_, err := m.pipeline(ctx, command("CLUSTER", "CANCELSLOTMIGRATIONS"), command("CLUSTER", "MIGRATION", "CANCEL", "ALL"))
 	return err

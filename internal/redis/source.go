@@ -13,18 +13,18 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// bulkTimeout is for servers that are busy with a copy, and may be far away.
+// bulkTimeout allows for busy or distant servers during an import.
 const bulkTimeout = 10 * time.Second
 
-// Source is a server of an import. It may be anybody's, and refuse what Observe asks.
+// Source is a client for an import. The server may be unmanaged and reject Observe's commands.
 type Source struct{ *Server }
 
-// Source makes a client for one.
+// Source prepares an import client.
 func (n Network) Source(addr fleet.Addr, password string) Source {
 	return Source{&Server{n.dial(addr, password, bulkTimeout)}}
 }
 
-// Info has the fields of a section of INFO. A sentinel answers too.
+// Info returns an INFO section. It also works on sentinels.
 func (s Source) Info(ctx context.Context, section string) (Fields, error) {
 	reply, err := s.do(ctx, "INFO", section)
 	f := Fields{}
@@ -32,7 +32,7 @@ func (s Source) Info(ctx context.Context, section string) (Fields, error) {
 	return f, err
 }
 
-// Streams are the keys of that type in a database: all of them, or where names are given, those among these.
+// Streams returns the stream keys in db, restricted to names if any are given.
 func (s Source) Streams(ctx context.Context, db int, names ...string) (streams []string, err error) {
 	if len(names) > 0 {
 		commands := make([][]any, len(names))
@@ -107,7 +107,7 @@ func (s Source) SearchIndexes(ctx context.Context) (names []string, _ error) {
 	return names, err
 }
 
-// Publish sends a message, and says how many listen on this server.
+// Publish sends a message and returns the number of receivers on this server.
 func (s Source) Publish(ctx context.Context, channel, message string) (int64, error) {
 	reply, err := s.do(ctx, "PUBLISH", channel, message)
 	return number(reply), err

@@ -10,12 +10,12 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Standing is the little of Observe that a proxy asks several times a second: what Info has of replication,
-// the server section, Loading, and MinReplicas.
-// masterAuth is the password that the server shows to others, which is the group's newest.
+// Standing is a lightweight Observe for proxies. It fills in the replication and server fields,
+// Loading and MinReplicas. masterAuth is the password the server presents to others, which is the
+// group's newest.
 func (s *Server) Standing(ctx context.Context) (in Info, masterAuth string, err error) {
 	asks := [][]any{command("INFO", "replication"), command("PING"), command("INFO", "server")}
-	if !s.asProxy { // which may not, since CONFIG GET shows the group's password
+	if !s.asProxy { // the proxy user lacks CONFIG GET, which reveals the group password
 		asks = append(asks, command("CONFIG", "GET", "min-replicas-to-write"), command("CONFIG", "GET", "masterauth"))
 	}
 	replies, err := s.pipeline(ctx, asks...)
@@ -30,7 +30,7 @@ func (s *Server) Standing(ctx context.Context) (in Info, masterAuth string, err 
 	server, _ := replies[2].Text() // it fails only together with the first
 	lines(server+section, in.take)
 	if s.asProxy {
-		if in.GoodReplicas != notCounted { // only a server that needs some counts them
+		if in.GoodReplicas != notCounted { // reported only if replicas are required
 			in.MinReplicas = 1
 		}
 		in.settle()
@@ -45,22 +45,22 @@ func (s *Server) Standing(ctx context.Context) (in Info, masterAuth string, err 
 	return in, config["requirepass"], err
 }
 
-// Busy tells the error of a server on which a script has run for too long. It answers little but SCRIPT KILL.
+// Busy reports whether err is BUSY: a slow script blocks nearly everything except SCRIPT KILL.
 func Busy(err error) bool { return isReply(err) && strings.Contains(err.Error(), ": BUSY ") }
 
-// Command is what a server says of one of its commands.
+// Command is an entry of the COMMAND reply.
 type Command struct {
 	// Writes and Reads are its flags "write" and "readonly". Some have neither.
 	Writes, Reads bool
-	// FirstKey is the place of its first key; 0 where it has none, or none at a fixed place.
+	// FirstKey is the index of the first key, or 0 if keyless or variable.
 	FirstKey int
-	// Container: its subcommands stand by themselves, as "object|encoding".
+	// Container means subcommands have their own entries, such as "object|encoding".
 	Container bool
 	// RequestPolicy and ResponsePolicy are its tips for a cluster: which servers get it, and how their replies are merged.
 	RequestPolicy, ResponsePolicy string
 }
 
-// Commands are all of a server, those of modules too, by their names in lower case.
+// Commands returns all commands, including those of modules, by lower-case name.
 func (s *Server) Commands(ctx context.Context) (map[string]Command, error) {
 	reply, err := s.do(ctx, "COMMAND")
 	known := map[string]Command{}

@@ -9,18 +9,18 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Stats is what a server or a sentinel says of itself for metrics. It holds no key, no value and no password.
-// What an engine lacks or refuses is left out.
+// Stats holds an instance's metrics. It contains no keys, values or passwords, and omits whatever
+// is unsupported or denied.
 type Stats struct {
-	// Info are the lines of INFO ALL and of CLUSTER INFO.
+	// Info holds the fields of INFO ALL and CLUSTER INFO.
 	Info Fields
-	// Config are the few settings that metrics have.
+	// Config holds the settings exported as metrics.
 	Config Fields
 	// Slow is nil without a slow log.
 	Slow *SlowLog
-	// Spikes are the latest of each kind that the latency monitor saw.
+	// Spikes holds the latest spike of each latency event.
 	Spikes []Spike
-	// Latencies are, by command, how many calls took at most so many microseconds.
+	// Latencies holds a cumulative histogram per command, in microseconds.
 	Latencies map[string]map[float64]uint64
 	// Watched are a sentinel's masters.
 	Watched []Watched
@@ -29,7 +29,7 @@ type Stats struct {
 // Fields are values by name, as the engine writes them.
 type Fields map[string]string
 
-// FieldsOf reads a value of INFO that is a list, as "calls=21,usec=175".
+// FieldsOf parses an INFO value such as "calls=21,usec=175".
 func FieldsOf(list string) Fields {
 	f := Fields{}
 	fields(list, f.set)
@@ -38,7 +38,7 @@ func FieldsOf(list string) Fields {
 
 func (f Fields) set(key, value string) { f[key] = value }
 
-// SlowLog is its length and its newest entry, without the command.
+// SlowLog holds the slow log's length and newest entry, without the command.
 type SlowLog struct {
 	Length, LastID int64
 	LastTook       time.Duration
@@ -56,7 +56,7 @@ type Watched struct {
 	Name                string
 	Master              Instance
 	Replicas, Sentinels []Instance
-	// Quorum is the reply to CKQUORUM, QuorumOK whether it is a good one.
+	// Quorum is the CKQUORUM reply, and QuorumOK whether it succeeded.
 	Quorum   string
 	QuorumOK bool
 }
@@ -69,8 +69,8 @@ func (n Network) Stats(addr fleet.Addr, password string, timeout time.Duration) 
 	return &StatsClient{n.dial(addr, password, timeout)}
 }
 
-// Stats takes two round trips, and at a sentinel one more for each master. The first tells what else
-// may be asked: a refused command counts among the server's errors, which a rollout goes by.
+// Stats collects metrics in two round trips, plus one per master on a sentinel. The first detects
+// what is supported, because a rejected command would raise the error count that rollouts monitor.
 func (c *StatsClient) Stats(ctx context.Context) (Stats, error) {
 	s := Stats{Info: Fields{}, Config: Fields{}}
 	info, err := c.do(ctx, "INFO", "ALL")
@@ -136,7 +136,8 @@ func (s *Stats) readSpikes(reply any) {
 	}
 }
 
-// readLatencies reads pairs of a command and "calls", their number, "histogram_usec", pairs of a bound and a count.
+// readLatencies parses LATENCY HISTOGRAM: command, ["calls", n, "histogram_usec", [bound, count,
+// ...]], ...
 func (s *Stats) readLatencies(reply any) {
 	s.Latencies = map[string]map[float64]uint64{}
 	for all := items(reply); len(all) > 1; all = all[2:] {

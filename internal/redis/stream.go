@@ -8,12 +8,12 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// pulseChannel is one that nobody listens to.
+// pulseChannel has no subscribers.
 const pulseChannel = "__redfleet__:pulse"
 
-// Pulse sends an empty message through a master's replication stream, as each sentinel
-// does every two seconds: no key, nothing on a disk. Then it waits until so many replicas
-// have acknowledged it, for d at most.
+// Pulse publishes an empty message through a master's replication stream, as sentinels do every two
+// seconds, without touching keys or disk. It then waits up to d for that many replicas to
+// acknowledge.
 func (s *Server) Pulse(ctx context.Context, replicas int, d time.Duration) error {
 	_, err := s.pipeline(ctx, command("PUBLISH", pulseChannel, ""), command("WAIT", replicas, max(1, d.Milliseconds())))
 	return err
@@ -22,9 +22,8 @@ func (s *Server) Pulse(ctx context.Context, replicas int, d time.Duration) error
 // getAck is REPLCONF GETACK *, which has no reply.
 const getAck = "*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n"
 
-// Acknowledge has a replica tell its master now how far it is, which it does once a
-// second by itself. The master of one that was just synced waits for that before it sends
-// what has been written since (replication.c, repl_start_cmd_stream_on_ack).
+// Acknowledge makes a replica send its once-a-second ACK immediately. After a full sync, the master
+// waits for it before streaming (replication.c, repl_start_cmd_stream_on_ack).
 func (n Network) Acknowledge(ctx context.Context, replica fleet.Addr, password string) error {
 	way := &wire{dialer: n.Dialer}
 	c := Network{Dialer: way, As: n.As}.dial(replica, password, DefaultTimeout)
@@ -32,20 +31,20 @@ func (n Network) Acknowledge(ctx context.Context, replica fleet.Addr, password s
 	if err := c.Ping(ctx); err != nil {
 		return err
 	}
-	// The client would wait for a reply; the PING after it has one.
+	// Bypass go-redis, which would wait for a reply.
 	if _, err := way.conn.Write([]byte(getAck)); err != nil {
 		return c.fail("REPLCONF", err)
 	}
 	return c.Ping(ctx)
 }
 
-// wire keeps the connection that a client made.
+// wire exposes a client's raw connection.
 type wire struct {
 	dialer Dialer
 	conn   net.Conn
 }
 
-// DialContext is Dialer's.
+// DialContext implements Dialer.
 func (w *wire) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
 	d := w.dialer
 	if d == nil {

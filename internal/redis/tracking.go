@@ -12,20 +12,20 @@ import (
 	"github.com/redfleet/redfleet/internal/resp"
 )
 
-// ErrFlushed: a database was emptied, which names no key.
+// ErrFlushed reports a database flush, which names no keys.
 var ErrFlushed = errors.New("a database was flushed")
 
-// Tracker hears which keys of a server change (CLIENT TRACKING with BCAST, Redis 6.0 and later). It is not told in
-// which database, nor of SWAPDB, nor of what the consumer groups of a stream do.
+// Tracker receives changed keys through CLIENT TRACKING BCAST (Redis 6.0 and later). It does not
+// see the database number, SWAPDB or consumer group activity.
 type Tracker struct {
 	conn    net.Conn
 	answers chan []byte
-	// ended is closed when nothing more is heard, for the reason in err.
+	// ended is closed when reading stops; err holds the cause.
 	ended chan struct{}
 	err   error
 }
 
-// Track calls changed, from a goroutine of its own, with each key that changes from now on.
+// Track calls changed from a separate goroutine for each subsequent key change.
 func (n Network) Track(ctx context.Context, addr fleet.Addr, password string, changed func(key string)) (*Tracker, error) {
 	ctx, cancel := context.WithTimeout(ctx, bulkTimeout)
 	defer cancel()
@@ -69,7 +69,7 @@ func (t *Tracker) hear(changed func(string)) error {
 		if frame[0] != '>' {
 			select {
 			case t.answers <- frame:
-			default: // nobody waits for it any more
+			default: // the caller gave up
 			}
 			continue
 		}
@@ -85,11 +85,12 @@ func (t *Tracker) hear(changed func(string)) error {
 	}
 }
 
-// ask ends the tracker where the answer does not come: it would be taken for that of the next question.
+// ask runs a command. A timeout closes the tracker, since a late reply would be mistaken for the
+// next.
 func (t *Tracker) ask(ctx context.Context, command ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, bulkTimeout)
 	defer cancel()
-	_, _ = t.conn.Write(resp.Command(command...)) // where it fails, so does the reading
+	_, _ = t.conn.Write(resp.Command(command...)) // errors surface in the reader
 	select {
 	case <-ctx.Done():
 		t.Close()
@@ -104,8 +105,8 @@ func (t *Tracker) ask(ctx context.Context, command ...string) error {
 	}
 }
 
-// Sync returns once each change is told that was made before it was called. The server tells changes when it has
-// answered all that it read with them, so one PING could overtake them.
+// Sync waits until all earlier changes have been delivered. It needs two PINGs, because the server
+// sends invalidations after the replies of the same batch.
 func (t *Tracker) Sync(ctx context.Context) error {
 	if err := t.ask(ctx, "PING"); err != nil {
 		return err
@@ -113,7 +114,7 @@ func (t *Tracker) Sync(ctx context.Context) error {
 	return t.ask(ctx, "PING")
 }
 
-// Close returns when changed is called no more.
+// Close stops the tracker and waits for the last callback.
 func (t *Tracker) Close() {
 	_ = t.conn.Close()
 	<-t.ended

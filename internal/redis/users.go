@@ -6,15 +6,15 @@ import (
 	"strings"
 )
 
-// User is one of an instance's ACL, whole: its rules begin with nothing.
+// User is a complete ACL user; its rules start with a reset.
 type User struct {
 	Name  string
 	Rules []string
 }
 
-// NewUser is one that is on, with these passwords and rights and no others.
+// NewUser returns an enabled user with exactly these passwords and permissions.
 func NewUser(name string, passwords, rights []string) User {
-	// What reset leaves of the channels is a setting's to say.
+	// After reset, channel access depends on acl-pubsub-default.
 	u := User{Name: name, Rules: []string{"reset", "on", "resetchannels"}}
 	for _, p := range passwords {
 		u.Rules = append(u.Rules, PasswordRule(p))
@@ -23,16 +23,16 @@ func NewUser(name string, passwords, rights []string) User {
 	return u
 }
 
-// AsksSentinel are the rights of an application on a sentinel: what client libraries send to find the master and to
-// hear of a new one. PUBLISH is not among them: by a hello it could name a master.
+// AsksSentinel returns the permissions that client libraries need on a sentinel to find and follow
+// the master. PUBLISH is excluded, because a forged hello could change the master.
 func AsksSentinel() []string {
 	return []string{"allchannels", "+ping", "+role", "+info", "+client|setname", "+client|id",
 		"+subscribe", "+psubscribe", "+unsubscribe", "+punsubscribe",
 		"+sentinel|get-master-addr-by-name", "+sentinel|master", "+sentinel|masters", "+sentinel|replicas", "+sentinel|slaves", "+sentinel|sentinels"}
 }
 
-// SetUsers makes users, each in one step, and takes others away. Who is logged in as one that stays has its new rights
-// with the next command; the connections of one that goes end.
+// SetUsers sets each user atomically and deletes the users in gone. New permissions apply from a
+// client's next command, and deleted users are disconnected.
 func (c conn) SetUsers(ctx context.Context, users []User, gone []string) error {
 	var commands [][]any
 	add := func(words ...string) {
@@ -60,7 +60,7 @@ func (c conn) SetUsers(ctx context.Context, users []User, gone []string) error {
 	return err
 }
 
-// Users are all of an instance by their names, each in the words of its engine, with the hashes of its passwords.
+// Users returns each user's rules from ACL LIST, including password hashes.
 func (c conn) Users(ctx context.Context) (map[string]string, error) {
 	reply, err := c.do(ctx, "ACL", "LIST")
 	list, _ := reply.([]any)

@@ -11,29 +11,26 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// View is what one look at a sentinel tells.
+// View is one observation of a sentinel.
 type View struct {
 	Report fleet.SentinelReport
 	RunID  string
 	Uptime time.Duration
-	// Master is the sentinel's entry of the master; zero when it watches none of
-	// that name.
+	// Master is zero if the name is not monitored.
 	Master Instance
 	// Replicas are the entries behind Report.Replicas, in the same order.
 	Replicas []Instance
-	// WasDown are the servers that it counts as down, or did some seconds ago. Who looks
-	// again and again fills it in.
+	// WasDown lists the servers flagged down in the last few seconds. The polling caller sets it.
 	WasDown []fleet.Addr
 }
 
-// Tilt: the sentinel has stopped to judge (hazard S16), for 30 s from the last
-// jump of its clock or stall of its process. Its flags are those of before. It
-// takes a SENTINEL FAILOVER and does not carry it out until then (seen on Redis
-// 7.0.15), so it must not be asked for one.
+// Tilt reports whether the sentinel is in TILT mode, which lasts 30 s after a clock jump or stall
+// (hazard S16). Its flags are then stale. Do not send it SENTINEL FAILOVER, which it accepts but
+// defers (seen on Redis 7.0.15).
 func (v *View) Tilt() bool { return v.Report.Tilt }
 
-// WaitsFor is the server that the sentinel promoted and that is down now: it does not end
-// its failover before that one is back, and has no vote for another (hazard S22).
+// WaitsFor returns the promoted replica if it is down. Until it returns, the sentinel neither ends
+// its failover nor votes for another (hazard S22).
 func (v *View) WaitsFor() fleet.Addr {
 	if v.Master.FailoverState == "reconf_slaves" {
 		for i := range v.Replicas {
@@ -45,7 +42,7 @@ func (v *View) WaitsFor() fleet.Addr {
 	return fleet.Addr{}
 }
 
-// The places of the commands in a look at a sentinel.
+// Command indexes in a sentinel observation.
 const (
 	lookServer = iota
 	lookSentinel
@@ -75,10 +72,9 @@ func look(master string, withQuorum bool) [][]any {
 	return commands
 }
 
-// Observe looks at the sentinel in one round trip; in the few milliseconds after
-// an answered PING, when a reply cannot prove it (Instance.Reached), in two. A
-// sentinel that watches no master of that name is no error: Report.Monitored
-// says what it watches. CKQUORUM is asked only on withQuorum.
+// Observe reads the sentinel's state in one round trip, or two if Instance.Reached is ambiguous. An
+// unknown master name is not an error; see Report.Monitored. It sends CKQUORUM only if withQuorum
+// is set.
 func (s *SentinelClient) Observe(ctx context.Context, master string, withQuorum bool) (View, error) {
 	v, sure, err := s.observe(ctx, master, withQuorum)
 	if err != nil || sure {
@@ -120,8 +116,8 @@ func (s *SentinelClient) observe(ctx context.Context, master string, withQuorum 
 	return v, v.takeMaster(replies), nil
 }
 
-// unexpected gives the error of a reply that the view cannot do without. That
-// there is no such master, and what CKQUORUM found, are part of the view.
+// unexpected returns a reply's error, except for an unknown master or a failed CKQUORUM, which are
+// part of the view.
 func (s *SentinelClient) unexpected(at int, r *goredis.Cmd) error {
 	err := r.Err()
 	if err == nil || errors.Is(err, goredis.Nil) || at == lookCKQuorum {
@@ -161,8 +157,7 @@ func monitoredName(line string) string {
 	return name
 }
 
-// takeMaster reads the master and the lists under it; sure is false when one of
-// them has to be looked at again.
+// takeMaster parses the master, replicas and peers. sure is false if another poll is needed.
 func (v *View) takeMaster(replies []*goredis.Cmd) (sure bool) {
 	if addr, err := replies[lookAddr].Slice(); err == nil {
 		v.Report.Master = parseAddr(addr)

@@ -7,13 +7,12 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Vote is whom a sentinel voted for last, as the one to lead a failover of the master at
-// an address, and in which epoch. One that was asked for SENTINEL FAILOVER votes for
-// itself in the epoch of that failover before it chooses a replica (sentinel.c,
-// sentinelFailoverWaitStart), and tells the epoch nowhere else before the promotion.
+// Vote returns the sentinel's last leader vote for a master, and its epoch. After SENTINEL
+// FAILOVER, a sentinel votes for itself before choosing a replica (sentinel.c,
+// sentinelFailoverWaitStart). This is the only way to learn that epoch before the promotion.
 //
-// It changes nothing: a sentinel votes only in an epoch above that of its last vote, and
-// this asks for epoch 0.
+// Vote has no side effects: it passes epoch 0, and a sentinel votes only in a higher epoch than
+// before.
 func (s *SentinelClient) Vote(ctx context.Context, master fleet.Addr) (id string, epoch uint64, err error) {
 	reply, err := s.do(ctx, "SENTINEL", "IS-MASTER-DOWN-BY-ADDR", master.Host, master.Port, 0, "nobody")
 	if err != nil {
@@ -26,8 +25,8 @@ func (s *SentinelClient) Vote(ctx context.Context, master fleet.Addr) (id string
 	return text(list[1]), uint64(max(0, number(list[2]))), nil
 }
 
-// Tell is SentinelClient.Hello on a connection of its own, which is reset when it ends:
-// a hello that carries an epoch is not to arrive later.
+// Tell sends a hello on a dedicated connection that is reset on close, because a hello with an
+// epoch must not arrive late.
 func (n Network) Tell(ctx context.Context, addr fleet.Addr, password string, h Hello) error {
 	s := n.resetting().Sentinel(addr, password)
 	defer func() { _ = s.Close() }()

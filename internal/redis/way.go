@@ -11,8 +11,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Over is the network to the instances of one group. Its Dialer takes the addresses that goals, routes and sentinels
-// name, and gives a *tls.Conn after its handshake where the way asks for one. config may be nil unless way.Secure().
+// Over returns a copy of n for a group's TLS mode. Its Dialer takes the addresses used in goals,
+// routes and sentinels, and returns an established *tls.Conn if the mode requires TLS. config may
+// be nil unless way.Secure().
 func (n Network) Over(way fleet.Way, config *tls.Config) Network {
 	if way.Secure() {
 		n.Dialer = secured{under: n.dialer(), way: way, config: config}
@@ -27,7 +28,7 @@ func (n Network) dialer() Dialer {
 	return n.Dialer
 }
 
-// secured never speaks clear to a server, and to a sentinel only before the stage on.
+// secured always uses TLS for servers. For sentinels it allows plaintext only before fleet.TLSOn.
 type secured struct {
 	under  Dialer
 	way    fleet.Way
@@ -61,7 +62,7 @@ func (s secured) DialContext(ctx context.Context, network, addr string) (net.Con
 	return s.handshake(ctx, network, to)
 }
 
-// closed: nobody listens, or the listener went before it took the connection.
+// closed reports whether a connection was refused or reset.
 func closed(err error) bool {
 	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET)
 }
@@ -89,10 +90,12 @@ func (s secured) handshake(ctx context.Context, network string, to fleet.Addr) (
 	return secure, nil
 }
 
-// handshakeIn is for callers without a deadline: a port that speaks clear never answers a handshake.
+// handshakeIn protects callers without a deadline, since a plaintext port never answers a
+// handshake.
 const handshakeIn = 5 * DefaultTimeout
 
-// SpeaksClear tells whether a port answers a command in clear; one with TLS ends the connection. No password is shown.
+// SpeaksClear reports whether a port answers a plaintext PING; a TLS port closes the connection. It
+// sends no password.
 func (n Network) SpeaksClear(ctx context.Context, addr fleet.Addr) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, DefaultTimeout)
 	defer cancel()

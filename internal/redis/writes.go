@@ -2,11 +2,9 @@ package redis
 
 import "strings"
 
-// Full: every write that needs memory is refused (OOM). The engine evicts before each
-// command, this look's own included (server.c, processCommand), so that more is in use
-// than maxmemory allows proves by itself only that it could not, or is at it: there must
-// be nothing that its policy lets it evict. A large value that is refused is freed at
-// once, and only OOMs tells of it.
+// Full reports whether all writes that need memory fail with OOM. The engine evicts before every
+// command (server.c, processCommand), but may still be evicting, so the policy must also have
+// nothing left to evict. A rejected large value is freed immediately and shows only in OOMs.
 func (in *Info) Full() bool {
 	switch {
 	case in.MaxMemory <= 0 || in.UsedMemory-in.Uncounted <= in.MaxMemory:
@@ -37,7 +35,7 @@ func (in *Info) takeMemory(key, value string) bool {
 		in.Keys += in.Libraries
 	case "mem_replication_backlog":
 		in.Backlog = number(value)
-	case "errorstat_MOVED", "errorstat_ASK": // they come after the sum, and are how a cluster tells its clients the way
+	case "errorstat_MOVED", "errorstat_ASK": // redirects are not failures; the total was read earlier
 		fields(value, func(k, v string) {
 			if k == "count" {
 				in.Errors -= number(v)

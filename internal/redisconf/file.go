@@ -13,16 +13,15 @@ import (
 // concurrent use.
 type File struct{ lines []line }
 
-// line is one line with its line end. name is empty for comments and blanks.
+// line is one line, including its terminator. name is empty for comments and blanks.
 type line struct {
 	raw  string
-	name string   // canonical, "sentinel monitor" for Sentinel's
+	name string   // canonical, such as "sentinel monitor"
 	args []string // what follows the name
 }
 
-// Parse reads a file. It fails where the engine would refuse to start because
-// of the grammar; the error names the line's number and never its content,
-// which may be a password.
+// Parse parses a file and rejects the same syntax errors as the engine. Errors include the line
+// number but never the content, which may be a password.
 func Parse(data []byte) (*File, error) {
 	if i := bytes.IndexByte(data, 0); i >= 0 {
 		return nil, fmt.Errorf("line %d holds a NUL byte: the file is damaged, as after a power loss; restore it or remove it",
@@ -61,7 +60,7 @@ func parseLine(raw string) (line, error) {
 	return l, nil
 }
 
-// newLine writes a directive in the way of the engine.
+// newLine formats a directive as the engine does.
 func newLine(name string, args []string) line {
 	name = Canonical(name)
 	text := name // one or two plain words
@@ -71,8 +70,7 @@ func newLine(name string, args []string) line {
 	return line{raw: text + "\n", name: name, args: slices.Clone(args)}
 }
 
-// Bytes writes the file. For a file that was parsed and not changed these are
-// the bytes that were read.
+// Bytes renders the file. An unmodified file round-trips exactly.
 func (f *File) Bytes() []byte {
 	var b bytes.Buffer
 	for i, l := range f.lines {
@@ -84,13 +82,12 @@ func (f *File) Bytes() []byte {
 	return b.Bytes()
 }
 
-// Empty tells whether the file holds no directive at all.
+// Empty reports whether the file has no directives.
 func (f *File) Empty() bool {
 	return !slices.ContainsFunc(f.lines, func(l line) bool { return l.name != "" })
 }
 
-// Names are the canonical names of all directives, each once, in the order of
-// their first line.
+// Names returns the distinct canonical directive names in order of appearance.
 func (f *File) Names() []string {
 	var names []string
 	for _, l := range f.lines {
@@ -101,13 +98,13 @@ func (f *File) Names() []string {
 	return names
 }
 
-// Directive is one line that says something.
+// Directive is a parsed configuration line.
 type Directive struct {
 	Name string // canonical
 	Args []string
 }
 
-// Directives are all of them, in order.
+// Directives returns all directives in order.
 func (f *File) Directives() []Directive {
 	var out []Directive
 	for _, l := range f.lines {
@@ -118,8 +115,8 @@ func (f *File) Directives() []Directive {
 	return out
 }
 
-// Get gives the arguments of each line of a directive, in order. The name is
-// taken as Canonical does; Sentinel's are "sentinel monitor" and so on.
+// Get returns the arguments of each occurrence of a directive, in order. The name is passed through
+// Canonical.
 func (f *File) Get(name string) [][]string {
 	name = Canonical(name)
 	var found [][]string
@@ -131,8 +128,8 @@ func (f *File) Get(name string) [][]string {
 	return found
 }
 
-// Set leaves exactly one line of a directive: the first one keeps its place,
-// further ones go. A line that already says so stays as it is written.
+// Set replaces a directive's lines with one line at the first position. An equivalent line keeps
+// its formatting.
 func (f *File) Set(name string, args ...string) {
 	f.replace(func(l line) bool { return l.name == Canonical(name) }, []line{newLine(name, args)})
 }
@@ -142,7 +139,7 @@ func (f *File) Add(name string, args ...string) {
 	f.lines = append(f.lines, newLine(name, args))
 }
 
-// Remove takes out all lines of a directive and says how many they were.
+// Remove deletes all lines of a directive and returns their count.
 func (f *File) Remove(name string) int {
 	before := len(f.lines)
 	name = Canonical(name)
@@ -150,8 +147,8 @@ func (f *File) Remove(name string) int {
 	return before - len(f.lines)
 }
 
-// replace puts lines in the place of all that match: each takes the place of
-// one match, what is left over goes in after the last one, or at the end.
+// replace substitutes the matching lines one for one. Extra new lines go after the last match, or
+// at the end.
 func (f *File) replace(match func(line) bool, with []line) {
 	var out []line
 	after := -1

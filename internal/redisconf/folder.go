@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// CheckFolder refuses a folder in which the engine would not find its configuration. From Redis 7.0 on
-// a path with one of * ? [ is a pattern, and where that matches nothing the server starts all the
-// same: on port 6379, without a password (loadServerConfig in config.c).
+// CheckFolder rejects a directory in which the engine would not find its configuration. Since Redis
+// 7.0 a path containing *, ? or [ is a glob. If it matches nothing, the server starts on port 6379
+// without a password (loadServerConfig in config.c).
 func CheckFolder(dir string) error {
 	if itself, err := path.Match(dir, dir); itself || err != nil || !strings.ContainsAny(dir, "*?[") {
 		return nil

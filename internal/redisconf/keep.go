@@ -2,11 +2,9 @@ package redisconf
 
 import "slices"
 
-// KeepOthers takes back what a CONFIG REWRITE changed beside what it was for: of after
-// only the directives that wanted names are taken, all else says what before said. So a
-// value that somebody gave a running server for the time being is not made permanent by
-// a rewrite that had another reason. Neither argument is changed. The second result
-// names what was taken back.
+// KeepOthers reverts the side effects of a CONFIG REWRITE, so that a temporary CONFIG SET is not
+// persisted. It takes the wanted directives from after and the rest from before, modifies neither,
+// and also returns the reverted names.
 func KeepOthers(before, after *File, wanted func(directive string) bool) (*File, []string) {
 	out := after.clone()
 	var kept []string
@@ -24,14 +22,13 @@ func KeepOthers(before, after *File, wanted func(directive string) bool) (*File,
 	return out, kept
 }
 
-// sameWords: the same arguments, spread over lines in another way.
+// sameWords compares arguments regardless of how they are split into lines.
 func sameWords(a, b []line) bool {
 	x, y := flat(a), flat(b)
 	return len(a) > 0 && len(b) > 0 && slices.EqualFunc(x, y, func(p, q string) bool { return p == q || normal(p) == normal(q) })
 }
 
-// LessMemory tells whether a maxmemory leaves less room than the one before; 0, or none,
-// is no limit.
+// LessMemory reports whether maxmemory will is lower than was. 0 or empty means unlimited.
 func LessMemory(was, will string) bool {
 	before, _ := Size(was)
 	after, _ := Size(will)

@@ -6,27 +6,24 @@ import (
 	"slices"
 )
 
-// Merge brings a file that the engine has rewritten up to a newly rendered one:
-// what redfleet owns comes from rendered, all else stays as it is on disk
-// (promise sentinel-state-kept, hazard S3). Neither argument is changed. The
-// second result names what is different from disk now, in rendered's order;
-// where it is empty the merged file is onDisk byte for byte.
+// Merge updates a file that the engine has rewritten. Directives that redfleet owns come from
+// rendered, and the rest stay as on disk (promise sentinel-state-kept, hazard S3). Neither argument
+// is modified. Merge also returns the changed directives in rendered's order; if there are none,
+// the result equals onDisk byte for byte.
 //
-//   - owned says which directives redfleet may write over, by canonical name. A
-//     directive that is owned, on disk and no longer rendered is taken out.
-//   - What is rendered but not owned is a seed for the first start and ignored
-//     here. Only a missing `sentinel myid` is put back (hazard S4).
-//   - A `sentinel monitor` line keeps the address that Sentinel wrote (promise
-//     sentinel-owns-master); owning it means owning the quorum.
-//   - A master that only rendered names comes with all its lines. A master that
-//     only the disk names stays with all its lines: to stop watching it is
-//     SENTINEL REMOVE, not a render.
-//   - Where requirepass changes, the `user default` line that CONFIG REWRITE
-//     made of the old one goes: it would win over the new one. A line that holds
-//     anything else is an ACL of its own and stays (hazard C4).
-//   - A directive that Sentinel leaves out because it has its default value, or
-//     that CONFIG REWRITE put into other words (64mb, 67108864), is no change.
-//   - With nil or no directive on disk the result is rendered.
+//   - owned selects, by canonical name, the directives to overwrite. An owned directive that is no
+//     longer rendered is removed.
+//   - Other rendered directives only seed the first start and are ignored, except that a missing
+//     `sentinel myid` is restored (hazard S4).
+//   - `sentinel monitor` keeps the address that Sentinel wrote (promise sentinel-owns-master); only
+//     its quorum is owned.
+//   - A master that is only in rendered is added with all its lines. A master that is only on disk
+//     is kept; use SENTINEL REMOVE to drop it.
+//   - If requirepass changes, the `user default` line that CONFIG REWRITE derived from it is
+//     removed, since it would override the new password. A custom ACL line is kept (hazard C4).
+//   - A default that Sentinel omits, or a value that CONFIG REWRITE reformats (64mb, 67108864), is
+//     not a change.
+//   - If onDisk is nil or empty, the result is rendered.
 func Merge(onDisk, rendered *File, owned func(directive string) bool) (*File, []string) {
 	if onDisk == nil || onDisk.Empty() {
 		return rendered.clone(), rendered.Names()
@@ -42,8 +39,7 @@ func Merge(onDisk, rendered *File, owned func(directive string) bool) (*File, []
 	return m.out, m.changed
 }
 
-// key identifies lines that belong together: those of one directive, and of one
-// master where Sentinel watches several.
+// key groups lines by directive and, for Sentinel, by master.
 type key struct{ name, master string }
 
 func (l line) key() key {
@@ -59,7 +55,7 @@ type merger struct {
 	changed             []string
 }
 
-// bring takes one directive from rendered, if it is ours to write.
+// bring copies a directive from rendered if redfleet may write it.
 func (m *merger) bring(k key) {
 	onDisk, want := m.disk.linesOf(k), m.rendered.linesOf(k)
 	newMaster := k.master != "" && !m.disk.monitors(k.master)
@@ -81,7 +77,7 @@ func (m *merger) bring(k key) {
 	m.change(k.name)
 }
 
-// drop takes out what is owned, on disk and no longer rendered.
+// drop removes an owned directive that is no longer rendered.
 func (m *merger) drop(k key) {
 	foreign := k.master != "" && !m.rendered.monitors(k.master)
 	if foreign || !m.owned(k.name) || len(m.rendered.linesOf(k)) > 0 || k.name == "sentinel myid" {
@@ -91,7 +87,7 @@ func (m *merger) drop(k key) {
 	m.change(k.name)
 }
 
-// dropMirror takes out the engine's copy of a requirepass that has changed.
+// dropMirror removes the ACL copy of a changed requirepass.
 func (m *merger) dropMirror() {
 	old := m.disk.linesOf(key{name: "requirepass"})
 	if !slices.Contains(m.changed, "requirepass") || len(old) != 1 || len(old[0].args) != 1 {
@@ -107,7 +103,7 @@ func (m *merger) dropMirror() {
 	}
 }
 
-// passwords counts the passwords of a user line, in clear or hashed.
+// passwords counts a user line's plaintext and hashed passwords.
 func passwords(rules []string) int {
 	n := 0
 	for _, rule := range rules {
@@ -124,7 +120,7 @@ func (m *merger) change(name string) {
 	}
 }
 
-// keepAddress gives the rendered monitor line with the address that is on disk.
+// keepAddress returns the rendered monitor line with the address from disk.
 func keepAddress(onDisk, want []line) []line {
 	if len(onDisk) == 0 || len(want) == 0 || len(onDisk[0].args) < 4 || len(want[0].args) < 4 {
 		return want
@@ -134,7 +130,7 @@ func keepAddress(onDisk, want []line) []line {
 	return []line{newLine(want[0].name, args)}
 }
 
-// monitors tells whether a sentinel.conf watches a master of this name.
+// monitors reports whether the file monitors master.
 func (f *File) monitors(master string) bool {
 	return len(f.linesOf(key{"sentinel monitor", master})) > 0
 }
@@ -149,7 +145,7 @@ func (f *File) linesOf(k key) []line {
 	return found
 }
 
-// keys are the keys of all lines, each once, in order.
+// keys returns the distinct keys in order.
 func (f *File) keys() []key {
 	var keys []key
 	for _, l := range f.lines {

@@ -6,8 +6,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// perMaster are the directives of sentinel.conf that belong to one monitored
-// master: their first argument is its name.
+// perMaster reports whether a Sentinel directive takes a master name as its first argument.
 func perMaster(sub string) bool {
 	switch sub {
 	case "monitor", "down-after-milliseconds", "failover-timeout", "parallel-syncs",
@@ -19,8 +18,8 @@ func perMaster(sub string) bool {
 	return false
 }
 
-// OneName is a config with one name for each directive. A group of an earlier release can have an
-// old and a new one, of which the last one counts, as it does for the engine.
+// OneName removes aliases of the same directive, which groups from earlier versions can contain.
+// The last one wins, as in the engine.
 func OneName(config fleet.Directives) fleet.Directives {
 	out, last := fleet.Directives{}, map[string]string{}
 	for _, name := range config.Names() {
@@ -30,12 +29,10 @@ func OneName(config fleet.Directives) fleet.Directives {
 	return out
 }
 
-// Canonical is the one name under which redfleet keeps a directive, in lower case, of
-// those that the engines have for it: one that Redis 6.2 to 8 and Valkey all take.
-// "slaveof" is "replicaof", "min-slaves-to-write" is "min-replicas-to-write", and
-// "hash-max-listpack-entries", which 6.2 does not know, is "hash-max-ziplist-entries".
-// A directive of Sentinel is written with its word: "sentinel known-replica".
-// TestCanonicalIsTheEngines holds it to the installed engine.
+// Canonical returns the lower-case alias of a directive that Redis 6.2 to 8 and Valkey all accept.
+// For example, "slaveof" becomes "replicaof", and "hash-max-listpack-entries", which 6.2 lacks,
+// becomes "hash-max-ziplist-entries". Sentinel directives keep their prefix: "sentinel
+// known-replica". TestCanonicalIsTheEngines checks this against the installed engine.
 func Canonical(name string) string {
 	name = strings.ToLower(strings.TrimSpace(name))
 	if sub, ok := strings.CutPrefix(name, "sentinel "); ok {

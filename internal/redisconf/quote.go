@@ -2,9 +2,8 @@ package redisconf
 
 import "strings"
 
-// Quote writes one argument so that the engine reads exactly it: as it stands
-// where that is safe, else as "…" in the way of sdscatrepr. Split undoes it for
-// every string, bytes outside of ASCII and the empty string included.
+// Quote returns arg unchanged if that is safe, or else quoted as by sdscatrepr. Split reverses it
+// for any string, including empty and non-ASCII ones.
 func Quote(arg string) string {
 	if plain(arg) {
 		return arg
@@ -41,7 +40,7 @@ func Quote(arg string) string {
 	return b.String()
 }
 
-// Join writes a line's arguments with one space between them.
+// Join quotes args and joins them with spaces.
 func Join(args ...string) string {
 	quoted := make([]string, len(args))
 	for i, arg := range args {
@@ -50,8 +49,8 @@ func Join(args ...string) string {
 	return strings.Join(quoted, " ")
 }
 
-// plain tells whether an argument needs no quotes. A leading # would make a
-// comment of it where it comes first, and the engine quotes it too.
+// plain reports whether arg needs no quotes. A leading # could start a comment, and the engine
+// quotes it too.
 func plain(arg string) bool {
 	if arg == "" || arg[0] == '#' {
 		return false
@@ -64,11 +63,9 @@ func plain(arg string) bool {
 	return true
 }
 
-// SafeUnquoted tells whether an argument reads the same when it is written as it
-// stands. Sentinel writes auth-pass, sentinel-pass and names so, whatever they
-// hold, and does not start again from a file where they fell apart (seen on
-// 7.0.15 with a password that holds a space or a quote). Backslashes and bytes
-// outside of ASCII are safe.
+// SafeUnquoted reports whether arg parses correctly without quotes. Sentinel writes auth-pass,
+// sentinel-pass and names unquoted, and fails to restart if they do not parse (seen on 7.0.15 with
+// a space or quote in a password). Backslashes and non-ASCII bytes are safe.
 func SafeUnquoted(arg string) bool {
 	if strings.IndexByte(arg, 0) >= 0 {
 		return false

@@ -7,7 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Master is whom a redis.conf follows, or the sentinel.conf of this goal watches; zero for nobody.
+// Master returns the replicaof address or, for a sentinel, the monitored address. It is zero if
+// there is none.
 func (f *File) Master(g *fleet.InstanceGoal) (master fleet.Addr) {
 	if g.Kind == fleet.KindSentinel {
 		for _, l := range f.linesOf(key{"sentinel monitor", g.Monitor.MasterName}) {
@@ -21,7 +22,7 @@ func (f *File) Master(g *fleet.InstanceGoal) (master fleet.Addr) {
 	return master
 }
 
-// AnnouncesOther tells whether a redis.conf was written for another host than this one.
+// AnnouncesOther reports whether a redis.conf was written for a different host.
 func (f *File) AnnouncesOther(host string) bool {
 	return slices.ContainsFunc(f.Get("replica-announce-ip"), func(args []string) bool { return len(args) == 1 && fleet.Host(args[0]) != host })
 }
@@ -30,12 +31,12 @@ func addressAt(args []string, i int) fleet.Addr {
 	if len(args) < i+2 {
 		return fleet.Addr{}
 	}
-	addr, _ := address(args[i], args[i+1]) // zero where it is none
+	addr, _ := address(args[i], args[i+1]) // zero if invalid
 	return addr
 }
 
-// Renumber writes the addresses of a goal into the file of its instance, and to for the master where that
-// is from. A sentinel keeps its id and its epochs (promise sentinel-state-kept). Doing it twice is doing it once.
+// Renumber writes g's addresses into the file. If the master is at from, its new address is to. A
+// sentinel keeps its ID and epochs (promise sentinel-state-kept). Renumber is idempotent.
 func (f *File) Renumber(g *fleet.InstanceGoal, from, to fleet.Addr) {
 	master := f.Master(g)
 	if master == (fleet.Addr{}) {
@@ -62,7 +63,8 @@ func (f *File) Renumber(g *fleet.InstanceGoal, from, to fleet.Addr) {
 		}
 	}
 	for _, l := range f.linesOf(key{"sentinel known-sentinel", name}) {
-		// One that has left counts as a voter until all forget it, unless a member has its address now.
+		// Keep a departed sentinel as a voter until all forget it, unless a member now has its
+		// address.
 		if !slices.ContainsFunc(g.Sentinels, func(m fleet.Member) bool { return m.Addr == addressAt(l.args, 1) || slices.Contains(l.args, m.ID) }) {
 			peers = append(peers, l)
 		}

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// sameLines tells whether the engine would read the same from both.
+// sameLines reports whether both are equivalent to the engine.
 func sameLines(name string, onDisk, want []line) bool {
 	if len(onDisk) == 0 {
 		return len(want) == 1 && isSentinelDefault(name, want[0].args)
@@ -29,13 +29,12 @@ func flat(lines []line) []string {
 	return all
 }
 
-// secret: a password is compared letter by letter.
+// secret reports whether a directive holds a password, which must match exactly.
 func secret(name string) bool {
 	return strings.Contains(name, "pass") || strings.Contains(name, "auth") || name == "user"
 }
 
-// normal brings what CONFIG REWRITE may write in another way to one form: sizes
-// in bytes, yes and no in lower case.
+// normal normalizes values as CONFIG REWRITE may: sizes in bytes, yes and no in lower case.
 func normal(arg string) string {
 	lower := strings.ToLower(arg)
 	if lower == "yes" || lower == "no" {
@@ -47,8 +46,8 @@ func normal(arg string) string {
 	return arg
 }
 
-// Size reads a size as the engine does: "512mb" is 512 × 1024², "1g" is 10⁹, and
-// a bare number counts bytes. False for what is none, or less than zero.
+// Size parses a size as the engine does: "512mb" is 512 × 1024², "1g" is 10⁹, and a bare number
+// is bytes. It returns false if arg is invalid or negative.
 func Size(arg string) (int64, bool) {
 	lower := strings.ToLower(arg)
 	digits := strings.TrimRight(lower, "bkmgt")
@@ -65,9 +64,8 @@ var sizeUnits = map[string]int64{
 	"": 1, "b": 1, "k": 1e3, "kb": 1 << 10, "m": 1e6, "mb": 1 << 20, "g": 1e9, "gb": 1 << 30,
 }
 
-// isSentinelDefault: Sentinel leaves these lines out of its file when they have
-// the default (rewriteConfigSentinelOption in sentinel.c, the same from 6.2 to 8
-// and in Valkey), so that a missing line says the same.
+// isSentinelDefault reports whether Sentinel would omit the line as a default
+// (rewriteConfigSentinelOption in sentinel.c; Redis 6.2 to 8 and Valkey).
 func isSentinelDefault(name string, args []string) bool {
 	if len(args) == 0 {
 		return false

@@ -8,20 +8,20 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// SentinelState is what Sentinel keeps in its file between two starts.
+// SentinelState is the state persisted in sentinel.conf.
 type SentinelState struct {
-	// MyID is 40 hex digits; empty in a file that was never started.
+	// MyID is 40 hex digits, or empty before the first start.
 	MyID         string
 	CurrentEpoch uint64
 	Masters      []MonitoredMaster
 }
 
-// MonitoredMaster is one master that a sentinel watches, as its file says.
+// MonitoredMaster is a master's entry in sentinel.conf.
 type MonitoredMaster struct {
 	Name   string
 	Addr   fleet.Addr
 	Quorum int
-	// ConfigEpoch orders what different sentinels say: the higher one is newer.
+	// ConfigEpoch orders the sentinels' views; higher is newer.
 	ConfigEpoch    uint64
 	LeaderEpoch    uint64
 	KnownReplicas  []fleet.Addr
@@ -44,11 +44,10 @@ func (s SentinelState) Master(name string) (MonitoredMaster, bool) {
 	return MonitoredMaster{}, false
 }
 
-// ReadSentinelState reads the state from a sentinel.conf of Redis 6.2 to 8 or
-// Valkey, the older words (known-slave) included. It fails on what Sentinel
-// itself would refuse: a wrong number of arguments, a bad address or epoch, two
-// monitor lines for one master (hazard S3), state of a master that is not
-// monitored. A file without any state gives the zero value.
+// ReadSentinelState parses the state in a sentinel.conf of Redis 6.2 to 8 or Valkey, including old
+// names such as known-slave. Like Sentinel, it rejects wrong argument counts, bad addresses or
+// epochs, duplicate monitor lines (hazard S3), and state for an unmonitored master. A file without
+// state yields the zero value.
 func ReadSentinelState(f *File) (SentinelState, error) {
 	var s SentinelState
 	for _, args := range f.Get("sentinel monitor") {
@@ -89,7 +88,7 @@ func (s *SentinelState) monitor(args []string) error {
 	return nil
 }
 
-// read takes one line of state; other directives are no state and pass.
+// read parses one state line and ignores other directives.
 func (s *SentinelState) read(sub string, args []string) error {
 	switch sub {
 	case "myid":

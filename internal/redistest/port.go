@@ -6,11 +6,9 @@ import (
 	"testing"
 )
 
-// FreePort takes a port at host from the kernel and keeps it for the test: a socket
-// that does not listen holds it, beside which only a program that sets SO_REUSEADDR
-// can listen there, as Redis, Sentinel, Consul and Go's listeners do. Nobody else is
-// given the port meanwhile; of ports that are free and not held, a sentinel's links,
-// which it binds to its own address, take one now and then before its server does.
+// FreePort reserves a port on host for the test by binding it without listening. Only processes
+// that set SO_REUSEADDR can listen on it, as Redis, Sentinel, Consul and Go do. An unreserved port
+// is occasionally taken by a sentinel's outgoing link before its server starts.
 func FreePort(t testing.TB, host string) int {
 	t.Helper()
 	addr, err := netip.ParseAddr(host)

@@ -1,6 +1,5 @@
-// Package redistest runs real redis-server and redis-sentinel processes for
-// tests. It starts them from a file that the test made, waits until they answer
-// and ends them, by their pid, with the test.
+// Package redistest runs real redis-server and redis-sentinel processes for tests. It starts them
+// from a configuration file, waits until they respond, and kills them by PID at cleanup.
 package redistest
 
 import (
@@ -29,7 +28,7 @@ type Proc struct {
 	cmd    *exec.Cmd
 	exited chan struct{}
 	output *bytes.Buffer
-	// Client is connected to it with its password.
+	// Client is an authenticated client.
 	Client *redis.Client
 }
 
@@ -45,7 +44,7 @@ func Start(t testing.TB, conf, addr, password string, args ...string) *Proc {
 	started := make(chan error)
 	go func() {
 		defer close(p.exited)
-		runtime.LockOSThread() // Pdeathsig comes when this thread ends
+		runtime.LockOSThread() // Pdeathsig fires when this thread exits
 		err := p.cmd.Start()
 		if started <- err; err == nil {
 			_ = p.cmd.Wait()
@@ -90,13 +89,13 @@ func (p *Proc) gone() bool {
 	}
 }
 
-// Stop sends a signal and waits for the end of the process.
+// Stop sends a signal and waits for the process to exit.
 func (p *Proc) Stop(sig syscall.Signal) {
 	p.t.Helper()
 	if p.gone() {
 		return
 	}
-	if sig == syscall.SIGKILL { // its forks too: before Redis 7.0 one that sends a snapshot would wait for ever
+	if sig == syscall.SIGKILL { // children too: before Redis 7.0 a snapshot sender would hang
 		_ = syscall.Kill(-p.cmd.Process.Pid, sig)
 	} else if err := p.cmd.Process.Signal(sig); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		p.t.Errorf("signal redis-server: %v", err)
@@ -120,7 +119,7 @@ func (p *Proc) Do(args ...any) any {
 	return reply
 }
 
-// Info gives one field of INFO, empty where it is not there.
+// Info returns an INFO field, or "" if it is absent.
 func (p *Proc) Info(field string) string {
 	p.t.Helper()
 	for line := range strings.Lines(fmt.Sprint(p.Do("INFO"))) {
@@ -131,7 +130,7 @@ func (p *Proc) Info(field string) string {
 	return ""
 }
 
-// Until waits until ok answers true and fails the test with what otherwise.
+// Until polls until ok returns true, or fails the test with what.
 func Until(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(Patience); !ok(); {
@@ -142,7 +141,7 @@ func Until(t testing.TB, what string, ok func() bool) {
 	}
 }
 
-// Write puts a configuration file of mode 0600 into a folder of its own.
+// Write creates a file with mode 0600 in dir and returns its path.
 func Write(t testing.TB, dir, name string, content []byte) string {
 	t.Helper()
 	path := filepath.Join(dir, name)

@@ -1,6 +1,5 @@
-// Package resp reads and writes the protocol of Redis, in its versions 2 and 3, for who passes it on: it finds
-// where a command or a reply ends without taking it apart, and goes on where it stopped when more has come.
-// It is pure.
+// Package resp reads and writes RESP2 and RESP3 for a proxy. It finds message boundaries
+// incrementally, without decoding values. It performs no I/O.
 package resp
 
 import (
@@ -11,28 +10,28 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// What Redis itself takes (networking.c): of one line, and of a client that has not logged in.
+// Redis's limits for inline commands and unauthenticated clients (networking.c).
 const (
 	longestLine  = 64 << 10
 	strangerArgs = 10
-	// StrangerLength is that of one argument.
+	// StrangerLength limits an argument before authentication.
 	StrangerLength = 16 << 10
 )
 
-// ProtocolError is input that is no command, in the words of Redis. The connection ends with it.
+// ProtocolError describes malformed input as Redis does. It is fatal to the connection.
 type ProtocolError string
 
 func (e ProtocolError) Error() string { return "Protocol error: " + string(e) }
 
-// Commands finds the commands in what a client sends. The zero value is at the beginning of one.
+// Commands splits client input into commands. The zero value is ready to use.
 type Commands struct {
-	// at is how far the command has been read, and left how many of its arguments follow.
+	// at is the parse offset, and left the number of remaining arguments.
 	at, left int
 }
 
-// Next gives the command at the beginning of input as an array of bulk strings, and how many bytes it took there.
-// With used 0 it is not whole yet, and the next call has to bring the same bytes and more. A nil command is an
-// empty one, which gets no reply. No argument is longer than most, and a stranger has Redis's lower limits.
+// Next returns the first command in input as an array of bulk strings, and the bytes consumed. If
+// used is 0, call again with more input appended. An empty command is nil and gets no reply. most
+// limits an argument's length, and stranger applies the limits for unauthenticated clients.
 func (c *Commands) Next(input []byte, most int, stranger bool) (command []byte, used int, err error) {
 	if len(input) == 0 {
 		return nil, 0, nil
@@ -76,7 +75,7 @@ func (c *Commands) Next(input []byte, most int, stranger bool) (command []byte, 
 	return input[:used], used, nil
 }
 
-// inline reads a command as people type it.
+// inline parses an inline command.
 func (c *Commands) inline(input []byte) (command []byte, used int, err error) {
 	end := bytes.IndexByte(input[c.at:], '\n')
 	if end < 0 {
@@ -96,8 +95,8 @@ func (c *Commands) inline(input []byte) (command []byte, used int, err error) {
 	return Command(words...), used, nil
 }
 
-// number reads a count or a length and its line end, as strictly as Redis does: a server ends the connection
-// upon any other spelling, and that connection is many clients'. end is 0 where the line is not whole.
+// number parses a length and its CRLF as strictly as Redis, which would otherwise close a shared
+// connection. end is 0 if the line is incomplete.
 func number(b []byte, at int) (n, end int, ok bool) {
 	first, sign := at, 1
 	if at < len(b) && b[at] == '-' {
@@ -119,8 +118,8 @@ func number(b []byte, at int) (n, end int, ok bool) {
 	return 0, 0, true
 }
 
-// Args appends the first arguments of a command that Next gave, at most so many; all where that is below 0.
-// They are parts of the command.
+// Args appends up to most arguments of a command from Next, or all if most is negative. They alias
+// command.
 func Args(to [][]byte, command []byte, most int) [][]byte {
 	count, at, _ := number(command, 1)
 	if most >= 0 {

@@ -5,18 +5,18 @@ import (
 	"errors"
 )
 
-// ErrReply: what a server sent is no RESP.
+// ErrReply means the server sent invalid RESP.
 var ErrReply = errors.New("the server's reply is not RESP")
 
-// Replies finds the replies and pushes in what a server sends. The zero value is at the beginning of one.
+// Replies splits server output into replies and pushes. The zero value is ready to use.
 type Replies struct {
-	// at is how far the reply has been read, which is beyond the input within a long string. left is how many
-	// values follow.
+	// at is the parse offset, which can exceed the input within a long string. left counts the
+	// remaining values.
 	at, left int
 }
 
-// Next gives the length of the reply at the beginning of input. With 0 it is not whole yet, and the next call has
-// to bring the same bytes and more.
+// Next returns the length of the first reply in input. If it is 0, call again with more input
+// appended.
 func (r *Replies) Next(input []byte) (int, error) {
 	if r.at == 0 && r.left == 0 {
 		r.left = 1
@@ -48,7 +48,7 @@ func (r *Replies) Next(input []byte) (int, error) {
 			r.left += max(n, 0)
 		case '%':
 			r.left += 2 * max(n, 0)
-		case '|': // attributes come before a value, and are none
+		case '|': // attributes precede a value and do not count as one
 			r.left += 2*max(n, 0) + 1
 		case '>': // Redis 6.2 and 7.0 push in the middle of the reply to EXEC
 			if r.left += max(n, 0); r.at > 0 {
@@ -70,15 +70,16 @@ func (r *Replies) Next(input []byte) (int, error) {
 // maxLength is beyond what any server sends, and far from an overflow.
 const maxLength = 1 << 40
 
-// Forget tells how many of the bytes that it has been given it needs no more: the next call has to bring the rest.
-// That is for a reply that nobody keeps.
+// Forget returns how many of the given bytes the caller must drop before calling Next again. It
+// allows skipping a reply without buffering it.
 func (r *Replies) Forget(given int) int {
 	n := max(min(r.at, given)-1, 0)
 	r.at -= n
 	return n
 }
 
-// Head takes the first line off a whole reply: its kind, its count or length where it has one, and what follows.
+// Head returns a complete reply's type, its count or length if any, and the bytes after the first
+// line.
 func Head(reply []byte) (kind byte, n int, rest []byte) {
 	if len(reply) == 0 {
 		return 0, 0, nil
@@ -87,7 +88,7 @@ func Head(reply []byte) (kind byte, n int, rest []byte) {
 	return reply[0], n, reply[bytes.IndexByte(reply, '\n')+1:]
 }
 
-// Items are the values of a whole array, set or push; nil for any other reply.
+// Items returns the elements of a complete array, set or push, or else nil.
 func Items(reply []byte) (items [][]byte) {
 	kind, n, rest := Head(reply)
 	if kind != '*' && kind != '~' && kind != '>' {
@@ -100,7 +101,7 @@ func Items(reply []byte) (items [][]byte) {
 	return items
 }
 
-// Text is what a whole string, error or number says.
+// Text returns the content of a complete string, error or integer.
 func Text(reply []byte) string {
 	kind, n, rest := Head(reply)
 	switch kind {
@@ -112,7 +113,7 @@ func Text(reply []byte) string {
 	return ""
 }
 
-// First is the text of the first value of a whole array or push, which says what a message is.
+// First returns the first element of a complete array or push, which is the message type.
 func First(reply []byte) string {
 	kind, n, rest := Head(reply)
 	if kind != '*' && kind != '>' || n < 1 {
@@ -126,5 +127,5 @@ func First(reply []byte) string {
 
 const longestWord = 32
 
-// Failed tells whether a reply is an error.
+// Failed reports whether a reply is an error.
 func Failed(reply []byte) bool { return len(reply) > 0 && (reply[0] == '-' || reply[0] == '!') }

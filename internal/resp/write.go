@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// OK is the reply that says so.
+// OK is the encoded success reply.
 const OK = "+OK\r\n"
 
-// Command writes a command.
+// Command encodes a command.
 func Command[T string | []byte](args ...T) []byte {
 	b := AppendHead(nil, '*', len(args))
 	for _, arg := range args {
@@ -17,31 +17,31 @@ func Command[T string | []byte](args ...T) []byte {
 	return b
 }
 
-// AppendHead adds a number (':'), or the first line of an array ('*'), a map ('%') or a push ('>').
+// AppendHead appends an integer (':') or the header of an array ('*'), map ('%') or push ('>').
 func AppendHead(b []byte, kind byte, n int) []byte {
 	return append(strconv.AppendInt(append(b, kind), int64(n), 10), '\r', '\n')
 }
 
-// AppendBulk adds a string of any bytes.
+// AppendBulk appends a bulk string.
 func AppendBulk[T string | []byte](b []byte, s T) []byte {
 	return append(append(AppendHead(b, '$', len(s)), s...), '\r', '\n')
 }
 
-// Error writes an error, whose text begins with its code. It is one line, whatever the text has.
+// Error encodes an error reply, replacing line breaks. text starts with the error code.
 func Error(text string) []byte {
 	return []byte("-" + strings.NewReplacer("\r", " ", "\n", " ").Replace(text) + "\r\n")
 }
 
-// Version is that of the protocol.
+// Version is a protocol version.
 type Version int
 
-// The versions.
+// Protocol versions.
 const (
 	V2 Version = 2
 	V3 Version = 3
 )
 
-// Null is no string ('$') or no array ('*').
+// Null returns a null string ('$') or array ('*').
 func (v Version) Null(kind byte) []byte {
 	if v == V3 {
 		return []byte("_\r\n")
@@ -49,7 +49,7 @@ func (v Version) Null(kind byte) []byte {
 	return AppendHead(nil, kind, -1)
 }
 
-// Push begins a message of so many values.
+// Push appends the header of a message with n values.
 func (v Version) Push(b []byte, n int) []byte {
 	if v == V3 {
 		return AppendHead(b, '>', n)
@@ -57,7 +57,7 @@ func (v Version) Push(b []byte, n int) []byte {
 	return AppendHead(b, '*', n)
 }
 
-// Map begins one of so many pairs.
+// Map appends the header of a map.
 func (v Version) Map(b []byte, pairs int) []byte {
 	if v == V3 {
 		return AppendHead(b, '%', pairs)
