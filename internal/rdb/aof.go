@@ -13,36 +13,34 @@ import (
 	"github.com/redfleet/redfleet/internal/safefile"
 )
 
-// appendOnly is what the files of an AOF are: the folder of Redis 7.0 and later, and
-// the single file of older ones, which 7.0 takes over at its first start.
+// appendOnly describes an AOF: the directory of Redis 7.0 and later, or the older single file,
+// which 7.0 migrates on first start.
 type appendOnly struct {
-	// written is when the manifest was; zero without one.
+	// written is the manifest's mtime, or zero.
 	written time.Time
-	// base and incr are the highest numbers that it names.
+	// base and incr are the manifest's highest sequence numbers.
 	base, incr int64
-	// begun is the change of the newest file that belongs to it, also of an empty one; changed is
-	// the same by the system's own clock.
+	// begun and changed are the newest mtime and ctime of the AOF's files, including empty ones.
 	begun, changed time.Time
-	// memory is that of the server when it wrote the base.
+	// memory is the server's used memory when it wrote the base.
 	memory int64
-	// grown: an increment that it names is not empty.
+	// grown means a listed increment is not empty.
 	grown bool
-	// loose are the files of the folder that no manifest names.
+	// loose holds the files that the manifest does not list.
 	loose []part
-	// temp takes what is written until the first rewrite after AOF was turned on has
-	// ended: the engine does that after each full sync too. Until then the manifest
-	// names the files of before, or there is none.
+	// temp receives writes during the first rewrite after AOF is enabled, and after each full sync.
+	// Until that finishes, the manifest is missing or lists the old files.
 	temp fs.FileInfo
-	// single: it is the one file of before 7.0. temp is then a new one that was not whole
-	// yet, and what was written meanwhile is nowhere.
+	// single marks the pre-7.0 layout. temp is then an unfinished rewrite, and the writes made
+	// during it are lost.
 	single bool
-	// older: that one file lies beside those that the manifest names, and is newer: it counts.
+	// older means a pre-7.0 file is newer than the manifest's files, and takes precedence.
 	older bool
-	// foreign: only Valkey reads it.
+	// foreign means only Valkey can read the AOF.
 	foreign bool
 }
 
-// inspectAOF looks at the append-only files as the engine does at its start.
+// inspectAOF examines the AOF as the engine does at startup.
 func (f *Files) inspectAOF(dir string, names Names) error {
 	folder := filepath.Join(dir, names.AOFDir)
 	parts, temp, err := partsOf(folder, names)
@@ -78,8 +76,8 @@ func (f *Files) inspectAOF(dir string, names Names) error {
 	return f.inspectLoose(folder)
 }
 
-// inspectListed looks at what the manifest names. Where it names nothing, or only the
-// single file of before 7.0 that was still to be moved, that file is the AOF.
+// inspectListed examines the manifest's files. If it lists none, or only a pre-7.0 file that has
+// not been moved yet, that single file is the AOF.
 func (f *Files) inspectListed(dir string, names Names, listed []entry) error {
 	folder, named := filepath.Join(dir, names.AOFDir), 0
 	for _, e := range listed {
@@ -137,7 +135,7 @@ func (f *Files) inspectOlder(path string) error {
 	return err
 }
 
-// newestRewrite finds what a rewrite of the single AOF left that was cut; nil without one.
+// newestRewrite returns the newest file left by an interrupted pre-7.0 rewrite, or nil.
 func newestRewrite(dir string) (newest fs.FileInfo, err error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -149,7 +147,7 @@ func newestRewrite(dir string) (newest fs.FileInfo, err error) {
 		}
 		info, err := e.Info()
 		if errors.Is(err, fs.ErrNotExist) {
-			continue // its process outlives the server, and gives it another name at its end
+			continue // the rewrite process outlived the server and renamed it
 		}
 		if err != nil {
 			return nil, err
@@ -161,8 +159,7 @@ func newestRewrite(dir string) (newest fs.FileInfo, err error) {
 	return newest, nil
 }
 
-// inspectOne looks at one file of an AOF: an empty one is no data, and neither
-// is a base in RDB format without a key.
+// inspectOne examines one AOF file. An empty file or a keyless RDB base does not count as data.
 func (f *Files) inspectOne(path string) error {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -213,15 +210,14 @@ func namedBy(listed []entry, name string) bool {
 	return false
 }
 
-// errManifest: the engine does not start with this manifest.
 var errManifest = errors.New("the engine cannot read this manifest")
 
-// longestLine is the engine's limit for a line of a manifest, with its end.
+// longestLine is the engine's limit for a manifest line, including the newline.
 const longestLine = 1024
 
-// readManifest gives what the engine takes from it: the base and the increments, which
-// it loads, and the history, which it deletes (lines "file NAME seq N type b|i|h"). It refuses
-// what the engine refuses (aof.c, aofLoadManifestFromFile).
+// readManifest parses lines of the form "file NAME seq N type b|i|h". The engine loads the base and
+// increments, and deletes the history. It rejects what the engine rejects (aof.c,
+// aofLoadManifestFromFile).
 func readManifest(path string) ([]entry, error) {
 	text, err := safefile.Read(path)
 	if err != nil {
@@ -275,7 +271,7 @@ func readEntry(line string) (entry, bool) {
 	return e, e.name != "" && e.name == filepath.Base(e.name) && e.seq != 0 && e.kind != "" && strings.Contains("bih", e.kind)
 }
 
-// leading is the number with which a text begins, as the engine reads it.
+// leading parses the leading digits of s, as the engine does.
 func leading(s string) int64 {
 	digits := strings.IndexFunc(s, func(r rune) bool { return r < '0' || r > '9' })
 	if digits < 0 {
@@ -284,7 +280,7 @@ func leading(s string) int64 {
 	return number(s[:digits])
 }
 
-// Listed are the files that the engine loads by a manifest: the base, where there is one, and the increments in their order.
+// Listed returns the paths of a manifest's base, if any, and its increments in order.
 func Listed(manifest string) (base string, increments []string, err error) {
 	listed, err := readManifest(manifest)
 	for _, e := range listed {

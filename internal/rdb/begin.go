@@ -12,21 +12,19 @@ import (
 	"github.com/redfleet/redfleet/internal/safefile"
 )
 
-// ErrTorn: the snapshot is not whole. It is for the engine to say what is wrong with it.
+// ErrTorn means the snapshot is incomplete. Diagnosis is left to the engine.
 var ErrTorn = errors.New("the RDB file has no head or no end mark")
 
-// Begin has the next start with AOF on load the newest data where the engine would pass
-// over it: the snapshot becomes the base of an AOF, as the engine's own first rewrite
-// would make it, and the manifest names it. There is no moment at which the data is in no
-// file that is loaded, and nothing to be rewritten after the start.
+// Begin makes the next start with AOF on load the newest data if the engine would otherwise ignore
+// it. The snapshot becomes the base of the AOF, as after the engine's first rewrite. The data is in
+// a loadable file at all times, and no rewrite is needed after the start.
 //
-// No file is removed. Those that the manifest named before become its history where a
-// sync had replaced them: the engine deletes them once it has loaded the new ones, as
-// it does at the end of its rewrite. now stamps the files. Only for a server that is down,
-// of Redis 7.0 and later or Valkey. Cut anywhere it can be done again.
+// Begin removes no files. Superseded files become the manifest's history, which the engine deletes
+// after loading. New files get the mtime now. The server must be stopped, and be Valkey or Redis
+// 7.0 or later. An interrupted call can be repeated.
 //
-// aofWasOff and aofIsEmpty say what these methods of Files do. The result is the mark of what was
-// begun upon a snapshot (see Void), empty where that was not needed.
+// See the Files methods for aofWasOff and aofIsEmpty. The returned mark is for Void, and is empty
+// if no snapshot was used.
 func Begin(dir string, names Names, aofWasOff, aofIsEmpty bool, now time.Time) (mark string, err error) {
 	f, err := Inspect(dir, names)
 	if err != nil {
@@ -62,8 +60,8 @@ func Begin(dir string, names Names, aofWasOff, aofIsEmpty bool, now time.Time) (
 	if err := safefile.Stamp(path, now); err != nil {
 		return "", err
 	}
-	// It says nothing any more. In a copy of the folder, whose times are new, it would say again
-	// that the AOF is older than the snapshot.
+	// Rename the obsolete temp file. In a copy of the directory, with new mtimes, it would make the
+	// AOF look older than the snapshot again.
 	temp := "temp-" + names.AOF + ".incr"
 	if err := safefile.Rename(filepath.Join(folder, temp), temp+".before"); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
@@ -74,7 +72,7 @@ func Begin(dir string, names Names, aofWasOff, aofIsEmpty bool, now time.Time) (
 	return markOf(dir, names), nil
 }
 
-// markOf tells the snapshot that lies in a folder, and the manifest, from any other.
+// markOf fingerprints the snapshot and manifest in dir.
 func markOf(dir string, names Names) string {
 	var marks []string
 	for _, path := range []string{filepath.Join(dir, names.RDB), filepath.Join(dir, names.AOFDir, names.AOF+".manifest")} {
@@ -87,22 +85,22 @@ func markOf(dir string, names Names) string {
 	return strings.Join(marks, " ")
 }
 
-// Void: no server has loaded what Begin had made of a snapshot when it gave that mark, and the
-// snapshot is gone or another one by now. Whoever changed it wants that one to count: the files of
-// the AOF are put aside, or the engine would go on with the old one.
+// Void reports whether the snapshot was removed or replaced after Begin returned mark, and before a
+// server loaded the resulting AOF. The AOF must then be moved aside, or the engine would load the
+// old snapshot.
 func (f Files) Void(dir string, names Names, mark string) bool {
 	was, manifest, begun := strings.Cut(mark, " ")
 	is, same, _ := strings.Cut(markOf(dir, names), " ")
 	return begun && manifest == same && was != is && !f.aof.grown
 }
 
-// WithoutAOF is what the files are without those of the AOF.
+// WithoutAOF returns f as if there were no AOF.
 func (f Files) WithoutAOF() Files {
 	return Files{RDB: f.RDB, Aux: f.Aux, RDBTime: f.RDBTime, rdbChanged: f.rdbChanged, whole: f.whole}
 }
 
-// takeSnapshot gives the RDB file a second name as a base, with an empty increment. The
-// increment comes first: both together are what Inspect takes up after a cut.
+// takeSnapshot hard-links the RDB file as a base with an empty increment. The increment is created
+// first, because Inspect needs both to resume after an interruption.
 func (f *Files) takeSnapshot(dir string, names Names, now time.Time) error {
 	folder := filepath.Join(dir, names.AOFDir)
 	if err := safefile.Folder(folder, 0o700); err != nil {
@@ -128,7 +126,7 @@ func (f *Files) takeSnapshot(dir string, names Names, now time.Time) error {
 	return nil
 }
 
-// manifestOf names the base first, then the history, then the increment, as the engine does.
+// manifestOf renders a manifest in the engine's order: base, history, increment.
 func manifestOf(next []part, listed []entry) []byte {
 	var b strings.Builder
 	line := func(name string, seq int64, kind string) {

@@ -12,52 +12,51 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Names are the names of the data files in a server's folder, as its
-// configuration sets them.
+// Names holds the configured names of a server's data files.
 type Names struct {
 	RDB    string // dbfilename
 	AOFDir string // appenddirname, Redis 7.0 and later
 	AOF    string // appendfilename
 }
 
-// DefaultNames are the engine's own, which redfleet uses too.
+// DefaultNames returns the engine's defaults, which redfleet also uses.
 func DefaultNames() Names {
 	return Names{RDB: "dump.rdb", AOFDir: "appendonlydir", AOF: "appendonly.aof"}
 }
 
-// Files is what the data files of one server are.
+// Files describes a server's data files.
 type Files struct {
-	// RDB and AOF: a file of the sort is there and holds data, or may. Of the AOF that
-	// is what the engine would load.
+	// RDB and AOF mean that such a file exists and may hold data. AOF covers only files that the
+	// engine would load.
 	RDB, AOF bool
-	// AOFExists: the server would load an AOF, be it an empty one.
+	// AOFExists means the server would load an AOF, even an empty one.
 	AOFExists bool
-	// Loose: there is no AOF, and files of one lie there whose manifest is gone.
+	// Loose means there are AOF files but no manifest.
 	Loose bool
-	// Aux is the head of the RDB file; zero where it cannot be trusted.
+	// Aux is the RDB header, or zero if it cannot be trusted.
 	Aux Aux
-	// RDBTime and AOFTime are the newest files' times of change; zero without.
+	// RDBTime and AOFTime are the newest mtimes, or zero.
 	RDBTime, AOFTime time.Time
-	// Problems say what could not be read and was taken for data.
+	// Problems describes unreadable files that were assumed to hold data.
 	Problems []string
 
 	aof       appendOnly
 	looseTime time.Time
-	// rdbChanged is when the RDB file, or its name, was last changed here, whatever its time says.
+	// rdbChanged is the RDB file's ctime.
 	rdbChanged time.Time
 	// next are the base and the increment that the manifest was about to name.
 	next []part
-	// badManifest: it cannot be read, which ends any start of the engine. missing: a file
-	// that it names is gone, which ends a start with AOF on.
+	// badManifest means the manifest is invalid, which fails any start. missing means a listed file
+	// is absent, which fails a start with AOF on.
 	badManifest, missing bool
-	// whole: the RDB file has its head and its end mark.
+	// whole means the RDB file has a header and an EOF marker.
 	whole bool
-	// aofOff: see AOFWasOff.
+	// aofOff is set by AOFWasOff.
 	aofOff bool
 }
 
-// memory is what the server had in use that wrote what a start loads; 0 where that is not told, as
-// by an AOF that has grown since its base was written.
+// memory returns the used memory recorded with the data that a start would load, or 0 if unknown,
+// as for an AOF that has grown since its base.
 func (f Files) memory() int64 {
 	switch {
 	case f.RDB && (f.Newest() == Snapshot || !f.RDBTime.Before(f.AOFTime)):
@@ -68,17 +67,15 @@ func (f Files) memory() int64 {
 	return 0
 }
 
-// OnlyRDB: there is data in an RDB file and no AOF. Redis 7.0 and later started
-// with appendonly yes would ignore the file and be empty (hazard D3).
+// OnlyRDB reports whether there is RDB data and no AOF. With appendonly yes, Redis 7.0 and later
+// would ignore the file and start empty (hazard D3).
 func (f Files) OnlyRDB() bool { return f.RDB && !f.AOFExists }
 
-// Dataset is the verdict on the files.
+// Dataset summarizes the files.
 //
-// ReplID comes from the RDB file, also from one without a key, as a replica of a
-// group that began empty has it; an AOF carries none. A full sync replaces the
-// RDB file too, so that the id is the data's own or that of an ancestor of it.
-// Offset is 0 (unknown) where the AOF is newer than the RDB file: the data then
-// stands further than the RDB file says.
+// ReplID comes from the RDB file, because an AOF has none. A keyless file counts, as on a replica
+// of a group that started empty. A full sync also replaces the RDB file, so the ID is the data's
+// own or an ancestor's. Offset is 0 (unknown) if the AOF is newer than the RDB file.
 func (f Files) Dataset() fleet.Dataset {
 	d := fleet.Dataset{Present: f.RDB || (f.AOF || f.Loose) && !f.outdated()}
 	if !d.Present {
@@ -92,17 +89,15 @@ func (f Files) Dataset() fleet.Dataset {
 	return d
 }
 
-// Dataset looks at the data files in a server's folder by their default names.
-// No folder, or no data file in it, is a dataset that is not present. Damage is
-// no error: it counts as data of unknown lineage (promise data-wins). An error
-// means that the folder could not be looked at; Present is then true.
+// Dataset summarizes the data files in dir, using the default names. A missing or empty directory
+// has no data. Damaged files are not an error, and count as data with an unknown replication ID
+// (promise data-wins). If dir cannot be read, it returns an error and Present is true.
 func Dataset(dir string) (fleet.Dataset, error) {
 	files, err := Inspect(dir, DefaultNames())
 	return files.Dataset(), err
 }
 
-// Inspect looks at the data files in a server's folder. With an error Files
-// says that there is data.
+// Inspect examines the data files in dir. On error, the result reports that data is present.
 func Inspect(dir string, names Names) (Files, error) {
 	var f Files
 	if err := errors.Join(f.inspectRDB(filepath.Join(dir, names.RDB)), f.inspectAOF(dir, names)); err != nil {
@@ -135,7 +130,7 @@ func (f *Files) inspectRDB(path string) error {
 	return nil
 }
 
-// changed is when the system last changed a file, or its names, by its own clock.
+// changed returns a file's ctime.
 func changed(info fs.FileInfo) time.Time {
 	if st, ok := info.Sys().(*syscall.Stat_t); ok {
 		return time.Unix(st.Ctim.Sec, st.Ctim.Nsec)

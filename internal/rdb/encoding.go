@@ -8,8 +8,8 @@ import (
 	"strconv"
 )
 
-// maxString bounds one field of the head, so that a damaged length takes no
-// memory. Real fields are under 100 bytes.
+// maxString limits a header field, so a corrupt length cannot exhaust memory. Real fields are under
+// 100 bytes.
 const maxString = 64 << 10
 
 // The two high bits of a length byte, and the special encodings of a string.
@@ -38,7 +38,7 @@ func readString(r *bufio.Reader) ([]byte, error) {
 	return nil, fmt.Errorf("%w: unknown encoding %d of a string", ErrCorrupt, n)
 }
 
-// readLength gives a length, or a special encoding's number.
+// readLength returns a length, or the number of a special encoding.
 func readLength(r *bufio.Reader) (n uint64, encoded bool, err error) {
 	first, err := r.ReadByte()
 	if err != nil {
@@ -120,8 +120,8 @@ func readLZF(r *bufio.Reader) ([]byte, error) {
 	return full, nil
 }
 
-// unpackLZF is lzf_decompress: a control byte below 32 is followed by that many
-// literal bytes and one; any other names a length and a distance back.
+// unpackLZF implements lzf_decompress. A control byte n < 32 precedes n+1 literal bytes; any other
+// starts a back-reference.
 func unpackLZF(in []byte, size int) ([]byte, bool) {
 	out := make([]byte, 0, size)
 	for i := 0; i < len(in); {

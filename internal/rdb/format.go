@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 )
 
-// Format is the newest version of the RDB format among a folder's data files; 0 where none tells.
+// Format returns the highest RDB version among the data files in dir, or 0 if unknown.
 func Format(dir string, names Names) (newest int) {
 	paths := []string{filepath.Join(dir, names.RDB), filepath.Join(dir, names.AOF)}
 	parts, _ := os.ReadDir(filepath.Join(dir, names.AOFDir)) // there may be none

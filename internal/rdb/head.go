@@ -13,32 +13,31 @@ import (
 	"github.com/redfleet/redfleet/internal/safefile"
 )
 
-// Aux is what the head of an RDB file says.
+// Aux is the header of an RDB file.
 type Aux struct {
-	// Version is the format's: 9 for Redis 5 and 6, 10 for 7.0, 11 for 7.2 and
-	// Valkey 8, 80 for Valkey 9.
+	// Version is the RDB version: 9 for Redis 5 and 6, 10 for 7.0, 11 for 7.2 and Valkey 8, 80 for
+	// Valkey 9.
 	Version int
-	// Server is the version of the engine that wrote it, Valkey whether that was
-	// a Valkey of its own format or name.
+	// Server is the writing engine's version. Valkey is set if the magic or an aux field names
+	// Valkey.
 	Server string
 	Valkey bool
-	// ReplID is the replication id, 40 hex digits, and Offset the offset at
-	// which the data stands. A master that never had a replica writes none.
+	// ReplID (40 hex digits) and Offset are the data's replication position. A master that never
+	// had a replica omits them.
 	ReplID string
 	Offset int64
-	// DB is the database that the replication stream had selected there.
+	// DB is the replication stream's selected database at Offset.
 	DB int
-	// Created is when the file was begun; UsedMem the memory in use then.
+	// Created is when the save started, and UsedMem the used memory then.
 	Created time.Time
 	UsedMem int64
-	// Empty: the file ends right after its head and so holds no key.
+	// Empty means the file has no keys.
 	Empty bool
-	// Complete: the file has its end mark. A file cut short has none.
+	// Complete means the file has its EOF marker.
 	Complete bool
 }
 
-// ErrCorrupt is the error of a file that is no RDB file, or is cut short within
-// its head.
+// ErrCorrupt means a file is not in RDB format or has a truncated header.
 var ErrCorrupt = errors.New("not a whole RDB file")
 
 // The opcodes that matter here (rdb.h in the engine's sources).
@@ -49,11 +48,10 @@ const (
 	trailer = 9
 )
 
-// ReadAux reads the head of an RDB file, up to the first opcode that is no aux
-// field. ErrCorrupt (by errors.Is) means that the file must be taken for data of
-// unknown lineage.
+// ReadAux reads an RDB file's header, up to the first opcode that is not an aux field. On
+// ErrCorrupt, callers must assume data with an unknown replication ID.
 func ReadAux(path string) (Aux, error) {
-	f, err := safefile.Open(path) // the folder is another user's, the reader may be root
+	f, err := safefile.Open(path) // root may be reading another user's directory
 	if err != nil {
 		return Aux{}, err
 	}
@@ -68,11 +66,10 @@ func ReadAux(path string) (Aux, error) {
 	return a, nil
 }
 
-// Head is ReadAux for the first bytes of a snapshot; it cannot tell Complete.
+// Head is like ReadAux for the first bytes of a snapshot. It does not set Complete.
 func Head(begin []byte) (Aux, error) { return readHead(bufio.NewReader(bytes.NewReader(begin))) }
 
-// hasEnd looks for the end mark in front of the checksum, which is there since
-// version 5 of the format.
+// hasEnd checks for the EOF marker before the checksum, which exists since RDB version 5.
 func hasEnd(f *os.File) (bool, error) {
 	info, err := f.Stat()
 	if err != nil || info.Size() < trailer {
@@ -132,8 +129,7 @@ func (a *Aux) readMagic(r io.Reader) error {
 	return nil
 }
 
-// set takes one field; unknown ones and numbers that are none are left out,
-// since a later engine may write what it likes there.
+// set stores an aux field. It ignores unknown or malformed fields, for forward compatibility.
 func (a *Aux) set(name, value string) {
 	switch name {
 	case "redis-ver":
@@ -170,7 +166,7 @@ func isReplID(s string) bool {
 	return len(s) == 40
 }
 
-// cut marks the end of the file within its head as damage.
+// cut converts EOF in the header to ErrCorrupt.
 func cut(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return fmt.Errorf("%w: it ends within its head", ErrCorrupt)

@@ -2,23 +2,22 @@ package rdb
 
 import "time"
 
-// Source is where a server's data comes from at its start.
+// Source is what a server loads at startup.
 type Source string
 
-// The sources. The files of a rewrite that was cut right before its manifest was written
-// are Successor: the engine would not load them, and they are the newest.
+// Source values. Successor is a rewrite interrupted just before its manifest was written: the
+// newest data, which the engine would not load.
 const (
 	Nothing   Source = "nothing"
 	Snapshot  Source = "the RDB file"
 	AOF       Source = "the AOF"
 	Successor Source = "the AOF that the manifest does not name yet"
-	// Refusal: the engine ends and says what it could not read.
+	// Refusal means the engine exits with an error.
 	Refusal Source = "no start"
 )
 
-// Loads says what the engine makes of the files by itself, by the source of Redis 7.0 to
-// 8.0 and Valkey 8 and 9 (server.c, loadDataFromDisk; aof.c, loadAppendOnlyFiles). The table
-// of folders in package rdbtest is tried on them.
+// Loads returns what the engine would load unaided. It mirrors Redis 7.0 to 8.0 and Valkey 8 and 9
+// (server.c, loadDataFromDisk; aof.c, loadAppendOnlyFiles), and is tested with package rdbtest.
 func (f Files) Loads(appendonly bool) Source {
 	switch {
 	case f.badManifest || f.missing && appendonly:
@@ -35,16 +34,15 @@ func (f Files) Loads(appendonly bool) Source {
 	return Nothing
 }
 
-// Newest says which files hold the newest whole data, where AOF is on.
+// Newest returns the source with the newest intact data, assuming AOF is on.
 //
-// The engine goes by the manifest alone, and that can name older files than the rest of
-// the folder holds: until the first rewrite after AOF was turned on has ended, which the
-// engine does after each full sync too. Then the snapshot is the data, and of what was
-// written since there is only an increment without its base.
+// The engine relies only on the manifest, which is stale during the first rewrite after AOF is
+// enabled and after each full sync. The snapshot is then the newest data, because later writes
+// exist only in an increment without a base.
 func (f Files) Newest() Source {
 	switch {
 	case f.badManifest, f.missing:
-		return AOF // it is for people to mend
+		return AOF // needs manual repair
 	case f.outdated():
 		return Snapshot
 	case f.next != nil:
@@ -52,7 +50,7 @@ func (f Files) Newest() Source {
 	case f.RDB && !f.AOFExists && (f.aof.temp != nil || !f.RDBTime.Before(f.looseTime)):
 		return Snapshot
 	case f.RDB && f.AOFExists && !f.AOF && (f.aof.single || !f.RDBTime.Before(f.aof.begun) || f.putThere()):
-		return Snapshot // a file that was put there, or that a sync had just brought
+		return Snapshot // placed by an operator, or by a sync
 	case f.RDB && f.unfinished() && !f.RDBTime.Before(f.AOFTime):
 		return Snapshot
 	case f.AOFExists:
@@ -61,9 +59,8 @@ func (f Files) Newest() Source {
 	return Nothing
 }
 
-// AOFWasOff is told where the server last ran with its AOF off, as its agent saw: files that
-// were older than a snapshot since are no data any more. None of them are where the group
-// keeps nothing on disk.
+// AOFWasOff records that the agent last saw the server with AOF off, so a later snapshot supersedes
+// the AOF. If keeps is false, the group has no persistence and the AOF never counts as data.
 func (f *Files) AOFWasOff(keeps bool) {
 	f.aofOff = true
 	if !keeps {
@@ -71,40 +68,39 @@ func (f *Files) AOFWasOff(keeps bool) {
 	}
 }
 
-// AOFIsEmpty is told where the server was last seen without a key, and its append-only files have
-// not changed since: what they hold are commands that left none.
+// AOFIsEmpty records that the server was last seen without keys and its AOF is unchanged since, so
+// the AOF holds no data.
 func (f *Files) AOFIsEmpty() { f.AOF, f.AOFTime = false, time.Time{} }
 
-// SnapshotBefore: the snapshot has been as it is since before that moment.
+// SnapshotBefore reports whether the snapshot last changed before t.
 func (f Files) SnapshotBefore(t time.Time) bool { return f.RDB && f.rdbChanged.Before(t) }
 
-// PutSince: the snapshot is all that there is, and it came into the folder after that moment.
+// PutSince reports whether the snapshot is the only data file and was placed after t.
 func (f Files) PutSince(t time.Time) bool {
 	return f.RDB && !f.AOFExists && f.aof.temp == nil && len(f.aof.loose) == 0 && f.rdbChanged.Sub(t) > putMargin
 }
 
-// putMargin is what the changes of files can be apart that one command changed, as chown -R.
+// putMargin is the ctime spread tolerated for one command, such as chown -R.
 const putMargin = time.Second
 
-// putThere: the snapshot came into the folder after the last change of the AOF. It can be older by
-// its own time, which mv, cp -p and rsync -a keep.
+// putThere reports whether the snapshot was placed after the AOF last changed. It uses ctime,
+// because mv, cp -p and rsync -a preserve mtime.
 func (f Files) putThere() bool { return f.rdbChanged.Sub(f.aof.changed) > putMargin }
 
-// PutOver: a whole snapshot came into the folder after the last change of the AOF.
+// PutOver reports whether an intact snapshot was placed after the AOF last changed.
 func (f Files) PutOver() bool { return f.whole && f.RDB && f.putThere() }
 
-// outdated: the snapshot came after all that is in an AOF that was off, and after one that
-// was only not in its place yet.
+// outdated reports whether AOF was off and the snapshot is newer than the AOF and any Successor.
 func (f Files) outdated() bool {
 	return f.aofOff && f.whole && f.RDBTime.After(f.AOFTime) && (f.next == nil || f.RDBTime.After(f.next[0].info.ModTime()))
 }
 
-// unfinished: the server ended before the first rewrite after AOF was turned on did. The
-// temporary increment that tells it stays until the next such rewrite; an AOF that was
-// changed after it has gone on without.
+// unfinished reports whether the server stopped during the first rewrite after AOF was enabled. The
+// temporary increment remains until the next such rewrite, so it is ignored if the AOF changed
+// later.
 //
-// Before 7.0 the old file is as it was before the sync, and the first one of all is empty. A
-// rewrite of a file that is in use goes on beside it: that one is newer than the snapshot.
+// Before 7.0 the old file keeps its pre-sync content, or is empty the first time. During an
+// ordinary rewrite it stays in use, and so is newer than the snapshot.
 func (f Files) unfinished() bool {
 	t := f.aof.temp
 	if f.aof.single {
@@ -113,26 +109,25 @@ func (f Files) unfinished() bool {
 	return t != nil && !t.ModTime().Before(f.aof.written) && !t.ModTime().Before(f.aof.begun)
 }
 
-// PassedOver: a start with AOF on would pass over the newest data. Begin mends that.
+// PassedOver reports whether a start with AOF on would ignore the newest data. Begin fixes that.
 func (f Files) PassedOver() bool {
 	newest := f.Newest()
 	return newest == Snapshot || newest == Successor
 }
 
-// OnlyWithAOF: a start with AOF off would pass over the newest data, which is in the AOF: it
-// was turned off, or is to be off from now on, and no snapshot is as new.
+// OnlyWithAOF reports whether a start with AOF off would ignore the newest data, because no
+// snapshot is as recent as the AOF.
 func (f Files) OnlyWithAOF() bool {
 	newest := f.Newest()
 	return newest == Successor || newest == AOF && f.AOF && f.AOFTime.After(f.RDBTime)
 }
 
-// Behind: the server held more when it ended than any file says.
+// Behind reports whether the server stopped with more data than its files hold.
 func (f Files) Behind() bool {
 	return f.unfinished() && f.next == nil && (f.aof.temp.Size() > 0 || f.Newest() != Snapshot)
 }
 
-// Lost says why data that lies in the folder can neither be loaded nor be made loadable;
-// empty where that is not so.
+// Lost explains why existing data cannot be made loadable, or returns "".
 func (f Files) Lost() string {
 	if !f.Loose || f.PassedOver() {
 		return ""

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// part is a file of an AOF by its name, NAME.SEQ.base.rdb or NAME.SEQ.incr.aof.
+// part is an AOF file named NAME.SEQ.base.rdb or NAME.SEQ.incr.aof.
 type part struct {
 	name string
 	seq  int64
@@ -18,7 +18,7 @@ type part struct {
 	info fs.FileInfo
 }
 
-// partsOf gives the files in the folder of an AOF, and its temporary increment.
+// partsOf returns the parts and the temporary increment in an AOF directory.
 func partsOf(folder string, names Names) (parts []part, temp fs.FileInfo, err error) {
 	entries, err := os.ReadDir(folder)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -63,8 +63,8 @@ func number(s string) int64 {
 	return n
 }
 
-// inspectLoose looks at the files that no manifest names. Without an AOF and without
-// any other data they count as data, which the engine would not load.
+// inspectLoose examines files that no manifest lists. If there is no AOF they count as data,
+// although the engine would not load them.
 func (f *Files) inspectLoose(folder string) error {
 	if !f.aof.older {
 		f.next = f.successor()
@@ -87,9 +87,9 @@ func (f *Files) inspectLoose(folder string) error {
 	return nil
 }
 
-// successor finds the files to which the end of a rewrite had given their names when the
-// server ended, right before the manifest was to name them: one base and one increment
-// beyond all that it names, and no older than those. They are the newest data, and whole.
+// successor returns the files of a rewrite interrupted just before its manifest update: one base
+// and one increment, numbered above the listed files and no older. They hold the newest data and
+// are intact.
 func (f *Files) successor() []part {
 	var next []part
 	for _, p := range f.aof.loose {

@@ -1,18 +1,17 @@
 package rdb
 
-// Reader is an engine, as far as that decides which files it can read.
+// Reader describes which files an engine can read.
 type Reader struct {
-	// OneFile: it is older than Redis 7.0, has its AOF in one file, and passes over a folder.
+	// OneFile marks an engine before Redis 7.0, which ignores the AOF directory.
 	OneFile bool
-	// Valkey: it is Valkey 9 or later, whose format nobody else knows.
+	// Valkey marks Valkey 9 or later, which has its own RDB format.
 	Valkey bool
-	// Synced: it follows a master that has data, so that what it passes over does not matter.
+	// Synced marks a replica of a master with data, for which ignored files do not matter.
 	Synced bool
 }
 
-// Unread says why a start by this engine would not load the newest data, with what to do; empty
-// where it does. The engine itself says nothing of files that it passes over: it starts empty, or
-// with what is older.
+// Unread explains why the engine would not load the newest data and how to fix that, or returns "".
+// The engine itself would silently start empty or with older data.
 func (f Files) Unread(by Reader) string {
 	newest := f.Newest()
 	manifest := newest == Successor || newest == AOF && f.AOF && !f.aof.single

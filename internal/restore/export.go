@@ -77,7 +77,7 @@ func Export(ctx context.Context, repo *backup.Repo, found backup.Found, dir stri
 	return x, nil
 }
 
-// exportName gives a single shard the name that a server loads by default.
+// exportName returns a shard's file name. A single shard gets the server's default.
 func exportName(shard, shards int) string {
 	if shards == 1 {
 		return rdb.DefaultNames().RDB
@@ -85,7 +85,7 @@ func exportName(shard, shards int) string {
 	return fmt.Sprintf("shard-%03d.rdb", shard+1)
 }
 
-// addShard loads a shard as a restore does, and has the scratch server save it.
+// addShard loads a shard as a restore does, and saves it from the scratch server.
 func (x *Exported) addShard(ctx context.Context, source Source, i int, shard backup.Shard, to *os.File, o Options) error {
 	l, err := source.loadShard(ctx, i, shard, o)
 	if err != nil {

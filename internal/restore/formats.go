@@ -16,7 +16,7 @@ type formatError struct {
 
 func (e *formatError) Unwrap() error { return e.error }
 
-// advise adds what helps for a group that runs the given engines.
+// advise adds a remedy for a group that runs the given engines.
 func (e *formatError) advise(group []string) error {
 	for _, reader := range group {
 		if advice := rdb.FormatAdvice(e.head.Writer(), reader); advice != "" {

@@ -6,12 +6,13 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// portStep is how far a new group's ports are moved where they are taken.
+// portStep is added to a new group's ports if they are taken.
 const portStep = 10
 
-// GroupLike returns a new group for a spec, with the topology, engine, settings and users of one that was backed up.
-// It copies only the fields listed here. Whatever identifies the original or connects it to something else stays
-// behind: passwords, service and master name, certificate names, ports, the second site and the backup schedule.
+// GroupLike returns a new group with the topology, engine, settings and users of a backed-up group.
+// It copies only the fields listed here, omitting whatever identifies or connects the original:
+// passwords, service and master name, certificate names, ports, the second site and the backup
+// schedule.
 func GroupLike(was fleet.GroupSpec, name string, nodes []string, in fleet.Spec) fleet.GroupSpec {
 	g := fleet.GroupSpec{
 		Name: name, Nodes: nodes, Topology: was.Topology, Port: was.Port, TLS: was.TLS,
@@ -30,7 +31,7 @@ func GroupLike(was fleet.GroupSpec, name string, nodes []string, in fleet.Spec) 
 	}
 	g = fleet.Spec{Fleet: in.Fleet, Groups: []fleet.GroupSpec{g}}.WithDefaults().Groups[0]
 	if g.Instances != 0 {
-		g.Instances = max(g.Instances, g.PerNode()) // the original can have had more nodes
+		g.Instances = max(g.Instances, g.PerNode()) // the original may have had more nodes
 	}
 	taken := []int{fleet.AgentPort, fleet.ProxyHTTPPort, fleet.PagePort, fleet.MetricsPort}
 	for _, other := range in.WithDefaults().Groups {

@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-// Shown is how a moment is told: with the zone that was understood, and so that ParseMoment reads it.
+// Shown is the display layout for times. It includes the zone, and ParseMoment accepts it.
 const Shown = "2006-01-02 15:04:05 -07:00"
 
-// errNoTime is returned for text that matches no known spelling. Like all errors of the parser, it follows the text.
+// errNoTime reports an unknown format. Like all parser errors, it is printed after the input.
 var errNoTime = errors.New(`is no time that redfleet recognizes; write it as 12:03:17, "2026-12-26 12:03:17", ` +
 	`2026-12-26T12:03:17Z or "10m ago", followed by UTC, +01:00 or Europe/Berlin for another zone`)
 

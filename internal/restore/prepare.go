@@ -18,16 +18,17 @@ import (
 
 // Plan is what a restore would do.
 type Plan struct {
-	// Source says what is restored, of the moment At, with so many Keys. Some can have expired since.
+	// Source, At and Keys describe the data to restore. Some keys may have expired since.
 	Source string    `json:"source"`
 	At     time.Time `json:"at"`
 	Keys   int64     `json:"keys"`
 	// Held is the number of keys that the group has now.
 	Held int64 `json:"held"`
 	Lost Loss  `json:"would_lose"`
-	// Writes is about how many the group took from clients while all was checked.
+	// Writes estimates the client writes during the checks.
 	Writes int64 `json:"writes"`
-	// Unfinished tells of a restore into the group that was cut; Partial of one that was under way when the source was written.
+	// Unfinished describes an interrupted restore into the group, and Partial a restore in progress
+	// when the source was written.
 	Unfinished string `json:"unfinished,omitempty"`
 	Partial    string `json:"partial,omitempty"`
 	// Files lists the data files, one entry for each shard. It is empty for a backup.
@@ -43,9 +44,10 @@ type File struct {
 	Keys int64     `json:"keys"`
 }
 
-// Loss is what the group has, and the source has not.
+// Loss is the data that a restore would remove.
 type Loss struct {
-	// Absent keys are not in the source; Changed ones have another value or expiry there. Examples are some of both.
+	// Absent counts keys missing from the source, and Changed keys with another value or expiry.
+	// Examples samples both.
 	Absent   int64         `json:"absent"`
 	Changed  int64         `json:"changed"`
 	Examples []keycopy.Key `json:"examples,omitempty"`
@@ -53,12 +55,12 @@ type Loss struct {
 	Functions []string `json:"functions,omitempty"`
 }
 
-// Any: the group must not be restored unless somebody has named it.
+// Any reports whether data would be lost, in which case the operator must name the group.
 func (l Loss) Any() bool { return l.Absent+l.Changed > 0 || len(l.Functions) > 0 }
 
 const examples = 5
 
-// Restore is one whose source is loaded and has passed every check.
+// Restore is a restore whose source is loaded and validated.
 type Restore struct {
 	Plan
 
@@ -68,13 +70,13 @@ type Restore struct {
 	id      string
 	engines []engine.Engine
 	target  *keycopy.Side
-	// parts are those of the source that are in memory, as far as they fit together; the others are nil.
+	// parts holds the parts that fit in memory together; the others are nil.
 	parts  []*loaded
 	owners *owners
 }
 
-// Prepare checks that the source is whole, that it loads, and that the group can take it, and finds what the group would lose.
-// It changes nothing. The restore ends with ctx, and by Close.
+// Prepare checks that the source is intact, loads and fits the group, and determines what the group
+// would lose. It changes nothing. The result is valid until ctx is done or Close is called.
 func Prepare(ctx context.Context, source Source, servers shards.Servers, o Options) (_ *Restore, err error) {
 	r := &Restore{Plan: Plan{Source: source.Name, At: source.At}, source: source, servers: servers, o: o, id: rand.Text(), parts: make([]*loaded, len(source.parts))}
 	r.owners = newOwners(source.parts)
@@ -85,7 +87,7 @@ func Prepare(ctx context.Context, source Source, servers shards.Servers, o Optio
 	return r, nil
 }
 
-// Close ends the scratch servers, and removes their files.
+// Close stops the scratch servers and removes their files.
 func (r *Restore) Close() {
 	r.release()
 	r.leave()
@@ -109,13 +111,13 @@ func (r *Restore) leave() {
 }
 
 const (
-	// A failover is waited out for so long, and a copy made so often at least.
+	// Retries after a failover continue until both patience and attempts run out.
 	patience = 2 * time.Minute
 	attempts = 3
 	pause    = 500 * time.Millisecond
 )
 
-// despiteFailovers does something to the group's masters, and all of it again where one of them changes.
+// despiteFailovers runs do, and restarts it if a master changes.
 func (r *Restore) despiteFailovers(ctx context.Context, do func(context.Context) error) error {
 	var since time.Time
 	for attempt := 1; ; attempt++ {
@@ -130,7 +132,7 @@ func (r *Restore) despiteFailovers(ctx context.Context, do func(context.Context)
 			return err
 		}
 		r.leave()
-		for i, l := range r.parts { // it can have been a scratch server that is gone
+		for i, l := range r.parts { // the failed server may have been a scratch server
 			if l == nil {
 				continue
 			}
@@ -171,10 +173,11 @@ func (r *Restore) open(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	return r.target.Settle(ctx) // a replica that is gone is better met before a copy than after it
+	return r.target.Settle(ctx) // detect an offline replica before copying
 }
 
-// part is one of the source, loaded. Where it does not fit beside the others, these go, and are loaded again in their turn.
+// part returns part i, loading it if needed. If space runs out, other parts are released and
+// reloaded later.
 func (r *Restore) part(ctx context.Context, i int) (_ *loaded, err error) {
 	fits := func(l *loaded) error { return keycopy.Check(ctx, l.Side, r.target) }
 	for r.parts[i] == nil {

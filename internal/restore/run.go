@@ -10,7 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/keycopy"
 )
 
-// The effects.
+// Effect labels.
 const (
 	LabelMark   effect.Label = "restore: mark the group as unfinished"
 	LabelClear  effect.Label = "restore: remove the group's keys"
@@ -18,27 +18,27 @@ const (
 	LabelFinish effect.Label = "restore: take the mark away"
 )
 
-// Labels are all of them.
+// Labels returns all effect labels.
 func Labels() []effect.Label { return []effect.Label{LabelMark, LabelClear, LabelCopy, LabelFinish} }
 
 var (
-	// ErrNotNamed: the group has data that would be lost, and nothing was changed.
+	// ErrNotNamed means data would be lost, so nothing was changed.
 	ErrNotNamed = errors.New("the group has data that the restore would remove")
-	// ErrCut: the group was changed, and holds only a part of the source.
+	// ErrCut means the restore was interrupted after changing the group.
 	ErrCut = errors.New("the restore is not finished, and the group holds only a part of the data")
 )
 
-// Result is how the group is after a restore.
+// Result describes the group after a restore.
 type Result struct {
-	// Keys is its number of keys. Expired are those of the source whose time had run out, or was about to.
+	// Keys is the group's key count. Expired counts source keys that had expired or were about to.
 	Keys    int64 `json:"keys"`
 	Expired int64 `json:"expired"`
-	// Compared is of each key with the source's. What differs was written by clients meanwhile.
+	// Compared is the comparison with the source. Differences are concurrent client writes.
 	Compared keycopy.Diff `json:"compared"`
 }
 
-// Run makes the group hold what the source does. Unless overwrite is true it removes nothing, and refuses where anything
-// would be lost. A run that is cut leaves a mark in the group, and is finished by another.
+// Run copies the source into the group. Unless overwrite is set, it deletes nothing and fails if
+// data would be lost. An interrupted run leaves a marker in the group; run it again to finish.
 func (r *Restore) Run(ctx context.Context, overwrite bool) (done Result, err error) {
 	began := false
 	mark := fmt.Sprintf("a restore of %s, begun at %s", r.Source, time.Now().UTC().Format(time.RFC3339))
@@ -78,7 +78,7 @@ func (r *Restore) Run(ctx context.Context, overwrite bool) (done Result, err err
 	return done, err
 }
 
-// fill returns once the replicas have all too.
+// fill copies and compares all parts, then waits for the replicas.
 func (r *Restore) fill(ctx context.Context) (done Result, _ error) {
 	for i := range r.parts {
 		l, err := r.part(ctx, i)

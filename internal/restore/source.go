@@ -1,7 +1,7 @@
-// Package restore brings the data of a backup or of data files into a group, and proves backups.
+// Package restore restores a group from a backup or data files, and verifies backups.
 //
-// A scratch server loads each shard of the source, and its keys are copied into the group's masters. So any source fits any
-// topology, and what cannot be loaded is known before the group is touched.
+// A scratch server loads each source shard, and its keys are copied to the group's masters. Any
+// source thus fits any topology, and load errors surface before the group is changed.
 package restore
 
 import (
@@ -23,13 +23,13 @@ import (
 	"github.com/redfleet/redfleet/internal/scratch"
 )
 
-// Options say with what it is done. The zero value takes what the machine has.
+// Options configures a restore. The zero value uses the host's defaults.
 type Options struct {
-	// Engines are those that a scratch server can be; nil is Installed.
+	// Engines lists the candidates for scratch servers; nil means Installed.
 	Engines []engine.Engine
 	// Temp holds the unpacked files of one shard at a time; empty is $TMPDIR or /var/tmp.
 	Temp string
-	// Progress is told often what goes on, in words, with the share of it that is done where that is known.
+	// Progress receives the current step and, if known, the fraction completed.
 	Progress func(what string, share float64)
 	Effects  effect.Runner
 }
@@ -40,7 +40,7 @@ func (o Options) tell(what string, share float64) {
 	}
 }
 
-// Installed are the engines in PATH, and those that lie beside them.
+// Installed returns the engines in PATH and those installed side by side.
 func Installed(ctx context.Context) []engine.Engine {
 	all, _ := engine.Beside(ctx, engine.Find, engine.Programs(""))
 	for _, name := range fleet.Engines() {
@@ -51,7 +51,7 @@ func Installed(ctx context.Context) []engine.Engine {
 	return all
 }
 
-// engines are in the order in which they are tried for one such as "redis 7.0.15".
+// engines returns the candidates, ordered by closeness to an engine such as "redis 7.0.15".
 func (o Options) engines(ctx context.Context, like string) ([]engine.Engine, error) {
 	all := slices.Clone(o.Engines)
 	if all == nil {
@@ -67,7 +67,7 @@ func (o Options) engines(ctx context.Context, like string) ([]engine.Engine, err
 	return all, nil
 }
 
-// How an engine stands to another, the nearest first. Releases that differ in their third number read and write the same.
+// Engine distances, closest first. Patch releases share a file format.
 const (
 	same = iota
 	newer
@@ -84,9 +84,9 @@ func distance(e engine.Engine, like string) int {
 	return [...]int{older, same, newer}[1+cmp.Or(cmp.Compare(e.Version.Major(), version.Major()), cmp.Compare(e.Version.Minor(), version.Minor()))]
 }
 
-// Source is data of one moment.
+// Source is a dataset at one point in time.
 type Source struct {
-	// Name says what it is, for people.
+	// Name is a human-readable description.
 	Name string
 	At   time.Time
 	// Warnings name newer or larger data that is not used.
@@ -102,11 +102,11 @@ type part struct {
 	written time.Time
 	slots   fleet.Slots
 	put     func(context.Context, *scratch.Folder) error
-	// counted is what it has to hold, where that is known.
+	// counted holds the expected key counts, if known.
 	counted *backup.Shard
 }
 
-// OfBackup is what Repo.Find gave.
+// OfBackup returns the source for a result of Repo.Find.
 func OfBackup(repo *backup.Repo, found backup.Found) Source {
 	m := found.Manifest
 	s := Source{Name: fmt.Sprintf("backup %s of %s/%s", m.ID, m.Fleet, m.Group), At: found.At, Warnings: found.Warnings}
@@ -156,7 +156,7 @@ func OfFiles(name string, in *scratch.Input, to time.Time) Source {
 	return s
 }
 
-// of ends the words for work on a part.
+// of returns the suffix that names a part in progress messages.
 func (s Source) of(part int) string {
 	if len(s.parts) == 1 {
 		return ""
@@ -164,7 +164,7 @@ func (s Source) of(part int) string {
 	return fmt.Sprintf(" shard %d of %d", part+1, len(s.parts))
 }
 
-// errCount: what was loaded is not what the backup says that it holds.
+// errCount means the key counts differ from the manifest.
 var errCount = errors.New("its keys are not those that were counted when it was taken")
 
 // loaded is a part in a scratch server.
@@ -175,7 +175,7 @@ type loaded struct {
 	count  keycopy.Count
 }
 
-// load tries one engine after the other, as long as the data is too new for it or it is too new for fits.
+// load loads part i, trying the next engine whenever loading or fits returns keycopy.ErrNewer.
 func (s Source) load(ctx context.Context, i int, engines []engine.Engine, o Options, fits func(*loaded) error) (_ *loaded, err error) {
 	l, p := &loaded{}, s.parts[i]
 	if l.folder, err = scratch.NewFolder(o.Temp); err != nil {
@@ -210,7 +210,7 @@ func (s Source) load(ctx context.Context, i int, engines []engine.Engine, o Opti
 	return nil, &formatError{l.folder.Head(), first}
 }
 
-// loadError keeps the engine that had an error.
+// loadError records which engine failed.
 type loadError struct {
 	engine engine.Engine
 	error
@@ -231,8 +231,8 @@ func (l *loaded) start(ctx context.Context, e engine.Engine, p part, progress fu
 	return counted(l.count, *p.counted)
 }
 
-// counted holds what a server that expires nothing has loaded against what the master had. Only a hash can be gone, all
-// of whose fields have expired.
+// counted compares the loaded key counts with the master's. The scratch server expires no keys, so
+// only hashes whose fields have all expired may be missing.
 func counted(c keycopy.Count, want backup.Shard) error {
 	lasting, expiring := want.Keys-want.Expiring-(c.Keys-c.Expiring), want.Expiring-c.Expiring
 	if lasting < 0 || expiring < 0 || lasting+expiring > want.Fading {
@@ -254,5 +254,5 @@ func (l *loaded) stop() {
 
 func (l *loaded) close() {
 	l.stop()
-	_ = l.folder.Remove() // the next run takes what is left
+	_ = l.folder.Remove() // the next run removes leftovers
 }

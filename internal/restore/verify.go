@@ -12,11 +12,12 @@ import (
 	"github.com/redfleet/redfleet/internal/scratch"
 )
 
-// Verify loads a backup, the newest where id is empty, shard by shard in a scratch server, compares its keys' numbers with
-// the manifest's, and files the proof. A bad backup is no error: its proof is not OK. An error means that nothing was
-// shown, as without an engine, memory or the store, and then nothing is filed.
+// Verify loads each shard of a backup into a scratch server, compares the key counts with the
+// manifest, and stores the result. An empty id selects the newest backup. A bad backup yields a
+// result that is not OK. An error, such as a missing engine, memory or store, is inconclusive and
+// is not stored.
 func Verify(ctx context.Context, repo *backup.Repo, id string, o Options) (backup.Proof, error) {
-	if id == "" || id == backup.Latest { // by its name, or one whose proof has failed could not be tried again
+	if id == "" || id == backup.Latest { // resolve the ID, so a backup that failed verification can be retried
 		all, err := repo.Backups(ctx)
 		if err != nil {
 			return backup.Proof{}, err
@@ -57,8 +58,8 @@ func Verify(ctx context.Context, repo *backup.Repo, id string, o Options) (backu
 	return proof, nil
 }
 
-// blames tells an error that is the backup's own. What an older or another engine refuses, or one without the group's
-// modules, can be a good backup.
+// blames reports whether err shows that the backup is bad. A good backup can be rejected by an
+// older or different engine, or for missing modules.
 func blames(err error, writer string) bool {
 	var by *loadError
 	if !errors.As(err, &by) {

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Folder makes a folder in one of another user's, whose it will be, unless there is
-// one. A symbolic link in its place is an error.
+// Folder creates a directory with its parent's owner, unless it exists. A symbolic link at path is
+// an error.
 func Folder(path string, mode fs.FileMode) error {
 	parent, err := openFolder(filepath.Dir(path))
 	if err != nil {
@@ -42,9 +42,8 @@ func Folder(path string, mode fs.FileMode) error {
 	return parent.Sync()
 }
 
-// Link gives a regular file a second name, which must be free. Where the file system
-// cannot do that, or the file is not the folder's owner's, who could not read it then, the
-// second name gets a copy. What stands under it is whole and on disk.
+// Link hard-links a regular file to an unused name, atomically and durably. It copies instead if
+// linking fails, or if the directory's owner does not own the file and so could not read it.
 func Link(from, to string) error {
 	source, err := Open(from)
 	if err != nil {
@@ -72,7 +71,7 @@ func Link(from, to string) error {
 	return copyTo(source, dir, filepath.Base(to))
 }
 
-// Rename gives a file of a folder another name there; what has that name is replaced.
+// Rename renames a file within its directory, replacing any existing file.
 func Rename(path, name string) error {
 	dir, err := openFolder(filepath.Dir(path))
 	if err != nil {
@@ -91,8 +90,7 @@ func sameOwner(a, b *os.File) bool {
 	return unix.Fstat(int(a.Fd()), &of) == nil && unix.Fstat(int(b.Fd()), &in) == nil && of.Uid == in.Uid
 }
 
-// Stamp sets a file's time of change, for a clock that is not the machine's. It follows no
-// symbolic link.
+// Stamp sets a file's mtime, for callers with their own clock. It does not follow a symbolic link.
 func Stamp(path string, at time.Time) error {
 	times := []unix.Timespec{unix.NsecToTimespec(at.UnixNano()), unix.NsecToTimespec(at.UnixNano())}
 	if err := unix.UtimesNanoAt(unix.AT_FDCWD, path, times, unix.AT_SYMLINK_NOFOLLOW); err != nil {

@@ -1,9 +1,7 @@
-// Package safefile reads and replaces files as root in a folder that belongs to
-// another user, such as an instance's folder, which belongs to the user that
-// runs Redis. Whoever owns the folder can put anything under any name in it: a
-// symbolic link to a file of root's, or a pipe that never ends. Neither is
-// followed here, and what is written belongs to the folder's owner, so that
-// Redis can read it and rewrite it (hazard S2).
+// Package safefile lets root read and replace files in another user's directory, such as that of a
+// Redis instance. The owner could plant a symbolic link to one of root's files, or a pipe that
+// blocks forever, so both are rejected. Written files belong to the directory's owner, so Redis can
+// read and rewrite them (hazard S2).
 package safefile
 
 import (
@@ -18,13 +16,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxSize is more than any configuration file of an instance has.
+// maxSize exceeds any real configuration file.
 const maxSize = 16 << 20
 
-// ErrNotRegular: there is something else than a regular file under the name.
+// ErrNotRegular means the path is not a regular file.
 var ErrNotRegular = errors.New("it is no regular file")
 
-// ErrLink: whoever owns the folder above a folder could have that lead anywhere.
+// ErrLink rejects a symlinked directory, which the parent's owner could point anywhere.
 var ErrLink = errors.New("is a symbolic link, which is not followed here: mount the disk there (mount --bind will do), or set data_dir in agent.toml")
 
 // Open opens a file for reading. A symbolic link, a pipe and a device are refused
@@ -37,9 +35,9 @@ func Open(path string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), path), nil
 }
 
-// open gives the descriptor of a regular file, and its size.
+// open returns a regular file's descriptor and size.
 func open(path string) (fd int, size int64, err error) {
-	// O_NONBLOCK: opening a pipe that nobody writes to would wait for ever.
+	// Without O_NONBLOCK, opening a pipe with no writer would hang.
 	fd, err = unix.Open(path, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if errors.Is(err, unix.ELOOP) {
 		return -1, 0, &fs.PathError{Op: "read", Path: path, Err: ErrNotRegular}
@@ -58,9 +56,8 @@ func open(path string) (fd int, size int64, err error) {
 	return fd, st.Size, nil
 }
 
-// Read gives a file's content, of what Open opens and no more than a
-// configuration file can have. An agent calls it at each look, so it does without
-// an os.File, which costs more than the reading of a small file.
+// Read returns up to 16 MiB from a file that Open would accept, and fails on a larger file. The
+// agent calls it on every poll, so it avoids os.File, which costs more than reading a small file.
 func Read(path string) ([]byte, error) {
 	fd, size, err := open(path)
 	if err != nil {
@@ -69,7 +66,7 @@ func Read(path string) ([]byte, error) {
 	defer func() { _ = unix.Close(fd) }()
 	b := make([]byte, 0, min(size, maxSize)+1)
 	for len(b) <= maxSize {
-		b = slices.Grow(b, 1) // the file may be longer by now
+		b = slices.Grow(b, 1) // the file may have grown
 		n, err := unix.Read(fd, b[len(b):cap(b)])
 		switch {
 		case errors.Is(err, unix.EINTR):
@@ -84,9 +81,8 @@ func Read(path string) ([]byte, error) {
 	return nil, fmt.Errorf("%s has more than %d bytes, which no configuration file has", path, maxSize)
 }
 
-// Write replaces a file as a whole, with the folder's owner and group as its
-// own: after a crash there is the old one or the new one, and both are on disk.
-// The folder itself must be no symbolic link.
+// Write replaces a file atomically and durably, with the directory's owner and group. The directory
+// must not be a symbolic link.
 func Write(path string, content []byte, mode fs.FileMode) error {
 	dir, err := openFolder(filepath.Dir(path))
 	if err != nil {
@@ -105,7 +101,7 @@ func Write(path string, content []byte, mode fs.FileMode) error {
 	return dir.Sync()
 }
 
-// openFolder refuses a folder that is a symbolic link.
+// openFolder opens a directory, rejecting a symbolic link.
 func openFolder(path string) (*os.File, error) {
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if info, errInfo := os.Lstat(path); err != nil && errInfo == nil && info.Mode()&fs.ModeSymlink != 0 {
@@ -117,7 +113,7 @@ func openFolder(path string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), path), nil
 }
 
-// writeTemp writes the content under a new name in the folder and gives the name.
+// writeTemp writes a temporary file in dir and returns its name.
 func writeTemp(dir *os.File, content []byte, mode fs.FileMode) (string, error) {
 	var owner unix.Stat_t
 	if err := unix.Fstat(int(dir.Fd()), &owner); err != nil {

@@ -114,7 +114,8 @@ func idempotence(args []string) (option, length, id int) {
 	return 0, 0, 0
 }
 
-// absoluteExpiry counts a time to live from now, a time in milliseconds. Only Redis 6 replicates such relative expiries.
+// absoluteExpiry converts a TTL to a deadline from now, in Unix milliseconds. Only Redis 6
+// replicates relative expiries.
 func absoluteExpiry(name string, raw []byte, now int64) []byte {
 	if name == "SET" && !bytes.Contains(raw[max(0, len(raw)-40):], []byte("\r\nPX\r\n")) {
 		return raw // without copying the value

@@ -13,14 +13,14 @@ import (
 	"github.com/redfleet/redfleet/internal/rdb"
 )
 
-// ErrNoData: a path is no RDB file, no append-only file and no folder with such files. It can be a store.
+// ErrNoData means a path holds no RDB or AOF files. It may be a backup store.
 var ErrNoData = errors.New("no RDB file and no append-only files")
 
 // Files are the data files of one server. They are only read.
 type Files struct {
 	// Name identifies them in messages: the path that the user gave, and the path within an archive.
 	Name string
-	// Base is an RDB file or an append-only file. It is empty where there are only increments.
+	// Base is an RDB or AOF file, or empty if there are only increments.
 	Base       string
 	Increments []string
 }
@@ -66,7 +66,7 @@ func checkHead(path string) error {
 // Head returns the header of the base file, or the zero value if that is not a snapshot.
 func (f Files) Head() rdb.Aux { return headOf(f.Base) }
 
-// Head returns the header of the snapshot in the folder, or the zero value if there is none.
+// Head returns the header of the directory's snapshot, or the zero value if there is none.
 func (f *Folder) Head() rdb.Aux {
 	base, _, _ := rdb.Listed(f.manifest()) // without a manifest there is no snapshot
 	return headOf(base)
@@ -85,14 +85,15 @@ func isEmptyFile(path string) bool {
 	return err == nil && stat.Size() == 0
 }
 
-// headOf is zero for a file that is no snapshot, or is damaged there: it is for the engine to say so.
+// headOf returns a file's RDB header, or zero if it is missing or damaged. The engine reports
+// damage.
 func headOf(path string) rdb.Aux {
 	path, _ = filepath.EvalSymlinks(path)
 	head, _ := rdb.ReadAux(path)
 	return head
 }
 
-// Written is when the files were last written to, as far as that can be told.
+// Written estimates when the files were last written.
 func (f Files) Written() (last time.Time) {
 	if head := headOf(f.Base); len(f.Increments) == 0 && !strings.HasSuffix(f.Base, ".aof") && !head.Created.IsZero() {
 		return head.Created
@@ -110,8 +111,8 @@ func (f *Folder) manifest() string {
 	return filepath.Join(f.Path, names.AOFDir, names.AOF+".manifest")
 }
 
-// Put lays files into the folder, with the writes before the second to; with all of them where that is zero. Only a
-// file that is cut is copied.
+// Put stages files with the writes before the second to, or all writes if to is zero. Files are
+// symlinked unless they need truncating.
 func (f *Folder) Put(files Files, to time.Time) error {
 	last, length := len(files.Increments)-1, int64(-1)
 	if !to.IsZero() {
@@ -125,7 +126,7 @@ func (f *Folder) Put(files Files, to time.Time) error {
 		return err
 	}
 	var manifest strings.Builder
-	// The files keep their names, since the engine's complaints have them.
+	// Keep the file names, which appear in the engine's errors.
 	list := func(path string, seq int, kind string) string {
 		fmt.Fprintf(&manifest, "file %q seq %d type %s\n", filepath.Base(path), seq, kind)
 		return filepath.Join(dir, filepath.Base(path))

@@ -45,7 +45,7 @@ type FindOptions struct {
 	PreferAOF bool
 }
 
-// place is a path on this machine, and its name in messages. The two differ for what was unpacked.
+// place is a local path and its name in messages. They differ for unpacked files.
 type place struct {
 	path, name string
 	depth      int

@@ -1,5 +1,6 @@
-// Package scratch has an installed engine load data files, so that their keys can be counted and copied. The server listens
-// only on a unix socket in a private folder, has a low priority, expires no key, and ends with the process that started it.
+// Package scratch loads data files into a temporary server so their keys can be counted and copied.
+// The server listens only on a Unix socket in a private directory, runs at low priority, expires no
+// keys, and exits with its parent.
 package scratch
 
 import (
@@ -14,25 +15,25 @@ import (
 	"github.com/redfleet/redfleet/internal/kernel"
 )
 
-// ErrNoRoom: this machine's memory or disk cannot hold the data.
+// ErrNoRoom means the host lacks memory or disk space.
 var ErrNoRoom = errors.New("this machine has no room for the data")
 
 const (
 	prefix = "redfleet-scratch-"
-	// reserve is left to the machine, of memory and of disk.
+	// reserve is the memory and disk space to leave free.
 	reserve = 256 << 20
 )
 
-// Folder is where the files for one server are put: an append-only folder by the engine's usual names.
+// Folder is one server's temporary directory. It holds an AOF under the default names.
 type Folder struct {
-	// Path is for its owner alone.
+	// Path is accessible only to its owner.
 	Path string
-	// held has the lock that tells that the owner lives.
+	// held is locked while the owning process runs.
 	held *os.File
 }
 
-// NewFolder makes one below parent; empty means $TMPDIR, or /var/tmp, which unlike /tmp is on a disk. It removes those
-// whose owner was killed, since they hold data in clear.
+// NewFolder creates a directory under parent, which defaults to $TMPDIR or /var/tmp (on disk,
+// unlike /tmp). It removes directories left by killed processes, since they hold plaintext data.
 func NewFolder(parent string) (*Folder, error) {
 	parent, err := filepath.Abs(cmp.Or(parent, os.Getenv("TMPDIR"), "/var/tmp"))
 	if err != nil {
@@ -51,7 +52,7 @@ func NewFolder(parent string) (*Folder, error) {
 		if err != nil {
 			return nil, fmt.Errorf("make a folder for a scratch server: %w; set TMPDIR to a folder that can be written", err)
 		}
-		// Before it is held, somebody else can take it for left over.
+		// Until it is locked, another process may remove it as a leftover.
 		if f, err := hold(path); err == nil || attempt == 3 {
 			return f, err
 		}
@@ -77,10 +78,10 @@ func hold(path string) (*Folder, error) {
 	return &Folder{Path: path, held: held}, nil
 }
 
-// Remove takes the folder away. Files that it links to stay.
+// Remove deletes the directory, but not the targets of its links.
 func (f *Folder) Remove() error { return errors.Join(os.RemoveAll(f.Path), f.held.Close()) }
 
-// Fits refuses files of so many bytes where the disk cannot hold them.
+// Fits returns ErrNoRoom if the disk lacks space for bytes.
 func (f *Folder) Fits(bytes int64) error {
 	var disk unix.Statfs_t
 	if err := unix.Statfs(f.Path, &disk); err != nil {
@@ -93,7 +94,8 @@ func (f *Folder) Fits(bytes int64) error {
 	return nil
 }
 
-// freeMemory is what a server may take. Where a unit hides /proc/meminfo, that is half of all there is.
+// freeMemory returns the memory a server may use, or half the total if the systemd unit hides
+// /proc/meminfo.
 func freeMemory() int64 {
 	if free, err := kernel.FreeMemory(os.DirFS("/"), os.Getpid()); err == nil {
 		return free - reserve

@@ -49,7 +49,7 @@ func plainName(path string) string {
 	return name
 }
 
-// detectFormat consumes nothing of in.
+// detectFormat identifies the format without consuming input.
 func detectFormat(in *bufio.Reader) (format, error) {
 	const tarMagicAt = 257
 	head, err := in.Peek(tarMagicAt + len("ustar\x00"))

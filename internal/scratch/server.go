@@ -24,10 +24,10 @@ import (
 	"github.com/redfleet/redfleet/internal/rdb"
 )
 
-// ErrRefused: the engine did not load the files. Where they are of a newer one, the error is keycopy.ErrNewer instead.
+// ErrRefused means the engine rejected the files. A newer format yields keycopy.ErrNewer instead.
 var ErrRefused = errors.New("the files cannot be loaded")
 
-// settings keep the server from changing anything. A replica expires no key, and at port 0 nobody can listen.
+// settings keep the data unchanged: a replica expires no keys, and a master on port 0 cannot exist.
 const settings = `port 0
 unixsocket s
 unixsocketperm 700
@@ -53,10 +53,10 @@ const (
 	niceness    = 10
 )
 
-// Server is an engine that has loaded a folder.
+// Server is a temporary server that has loaded a Folder.
 type Server struct {
 	Engine engine.Engine
-	// Memory is what the data takes in it, in bytes.
+	// Memory is the data's memory use in bytes.
 	Memory int64
 
 	folder *Folder
@@ -66,8 +66,8 @@ type Server struct {
 	exit   error
 }
 
-// Start returns once the engine has loaded all of the folder, or says why it did not. progress, which may be nil, is told
-// the share of the files that is read. The server ends with ctx, and by Stop.
+// Start starts a server and waits until it has loaded f. progress, if not nil, receives the
+// fraction read. The server runs until ctx is done or Stop is called.
 func Start(ctx context.Context, e engine.Engine, f *Folder, progress func(share float64)) (*Server, error) {
 	base, increments, err := rdb.Listed(f.manifest())
 	if err != nil {
@@ -121,18 +121,19 @@ func (s *Server) stageSnapshot(path string) (config string, err error) {
 		os.WriteFile(filepath.Join(dir, "scratch.manifest"), manifest, 0o600))
 }
 
-// At is how it is reached. The way through the open folder is short enough for a socket's name, however long the folder's is.
+// At returns the server's address. Going through the directory's descriptor keeps it within the
+// socket path limit.
 func (s *Server) At() keycopy.Server {
 	return keycopy.Server{Addr: fmt.Sprintf("/proc/self/fd/%d/s", s.folder.held.Fd()), Name: "the scratch server"}
 }
 
-// DropFiles removes what it has loaded from the disk, where it lies in clear.
+// DropFiles deletes the loaded plaintext files.
 func (s *Server) DropFiles() error {
 	names := rdb.DefaultNames()
 	return errors.Join(os.RemoveAll(filepath.Join(s.folder.Path, names.AOFDir)), os.RemoveAll(filepath.Join(s.folder.Path, names.AOF)))
 }
 
-// Stop ends the server. It has nothing to save.
+// Stop kills the server without saving.
 func (s *Server) Stop() {
 	s.kill()
 	<-s.ended
@@ -154,10 +155,11 @@ func (s *Server) start(ctx context.Context, config string) error {
 	started := make(chan error)
 	go func() {
 		defer close(s.ended)
-		// The signal comes when the thread that started it ends, so this one is kept until then, and ends with the goroutine.
+		// Pdeathsig fires when the starting thread exits, so keep this thread until the server
+		// does.
 		runtime.LockOSThread()
 		err := cmd.Start()
-		if err == nil { // as far as a unit allows it: others get the processor first, and the kernel ends this one first
+		if err == nil { // best effort: low CPU priority, first for the OOM killer
 			_ = unix.Setpriority(unix.PRIO_PGRP, cmd.Process.Pid, niceness)
 			_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", cmd.Process.Pid), []byte("1000"), 0)
 		}
@@ -220,7 +222,7 @@ func (s *Server) poll(ctx context.Context, done func(info map[string]string) (bo
 		if info["loading"] == "" {
 			continue
 		}
-		// The engine goes on after a command of the log that fails, and what is left is not the data.
+		// The engine continues after a replayed command fails, leaving wrong data.
 		if n := info["unexpected_error_replies"]; n != "0" {
 			return fmt.Errorf("%w: %s of their commands failed in %s: %s", ErrRefused, n, s.Engine, s.reason())
 		}
@@ -233,7 +235,7 @@ func (s *Server) poll(ctx context.Context, done func(info map[string]string) (bo
 	}
 }
 
-// info is empty while the server does not answer.
+// info returns the INFO fields, or none if the server does not respond.
 func (s *Server) info(ctx context.Context) map[string]string {
 	all := map[string]string{}
 	_ = s.withClient(ctx, time.Second, func(client *goredis.Client) error {
@@ -282,7 +284,7 @@ func (s *Server) refusal(head rdb.Aux) error {
 	return fmt.Errorf("%w: %s says: %s", ErrRefused, s.Engine, reason)
 }
 
-// valkeyFormat is the first that begins with another word than REDIS.
+// valkeyFormat is the first RDB version with the VALKEY magic.
 const valkeyFormat = 80
 
 func (s *Server) reason() string {
@@ -290,7 +292,8 @@ func (s *Server) reason() string {
 	return reason(string(log))
 }
 
-// reason is the first warnings of a log but for those of every start, without the engine's advice, which is to cut the file.
+// reason returns a log's first non-routine warnings, without the engine's advice to truncate the
+// file.
 func reason(log string) string {
 	var said []string
 	for line := range strings.Lines(log) {

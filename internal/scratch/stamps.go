@@ -14,7 +14,7 @@ import (
 // stampMark begins the line that the engine writes before the first command of each second (aof-timestamp-enabled).
 const stampMark = "#TS:"
 
-// cutAt finds where the first write since a second begins: in which increment, and at which byte. The length is -1 where
+// cutAt returns the increment and byte offset of the first write at or after to. length is -1 if
 // there is none.
 func (f Files) cutAt(to time.Time) (increment int, length int64, err error) {
 	head := headOf(f.Base)
@@ -39,8 +39,8 @@ func (f Files) cutAt(to time.Time) (increment int, length int64, err error) {
 
 var errUnstamped = errors.New("it has writes without time stamps, so it cannot be cut at that time: its server had no `aof-timestamp-enabled yes`; leave --to out")
 
-// firstSince is the byte at which the first write of that second or a later one begins, or -1. A transaction that runs into
-// the second is left out whole.
+// firstSince returns the offset of the first write at or after second, or -1. For a transaction
+// that spans the boundary, it returns the start.
 func firstSince(in io.Reader, second int64) (int64, error) {
 	log := &commands{in: bufio.NewReaderSize(in, 1<<16)}
 	stamped, unstamped, transaction := false, false, int64(-1)
@@ -78,7 +78,8 @@ type commands struct {
 	at int64
 }
 
-// next copies a command and gives its name in capitals, or gives a line that begins with # and copies nothing.
+// next copies a command to out and returns its upper-case name. A # line is returned and not
+// copied.
 func (c *commands) next(out io.Writer) (word string, err error) {
 	if _, err := c.in.Peek(1); err != nil {
 		return "", err
@@ -119,7 +120,7 @@ func (c *commands) next(out io.Writer) (word string, err error) {
 	return word, nil
 }
 
-// head is the next line, and its number where it is of that kind; else -1.
+// head returns the next line and its number, or -1 if its type is not kind.
 func (c *commands) head(kind byte) ([]byte, int64) {
 	line, err := c.in.ReadSlice('\n')
 	c.at += int64(len(line))

@@ -1,5 +1,5 @@
-// Package rdbtest has the table of folders: what each engine loads from which data files.
-// Package rdb, the simulation's model and the engines themselves are tried on it.
+// Package rdbtest lists data directories and what an engine loads from each. Package rdb, the
+// simulation's model and the real engines are tested against this table.
 package rdbtest
 
 import (
@@ -10,39 +10,35 @@ import (
 	"time"
 )
 
-// Folder is one state of a server's folder, as a crash, a person or another version leaves
-// it. Each file holds one key that bears its side's name, so that the keys tell what was
-// loaded.
+// Folder is a data directory as left by a crash, an operator or another version. Each file holds a
+// distinct key, so the keys show what was loaded.
 type Folder struct {
 	Name string
-	// Files are those of the folder, the oldest first; they are a second apart.
+	// Files is ordered oldest first, one second apart.
 	Files []File
-	// On and Off are what the engine makes of it with appendonly yes and no.
+	// On and Off are the outcomes with appendonly yes and no.
 	On, Off Outcome
-	// Begun is what it makes of it with appendonly yes after rdb.Begin, which changes
-	// nothing where that is the zero value.
+	// Begun is the outcome with appendonly yes after rdb.Begin, or zero if Begin changes nothing.
 	Begun Outcome
-	// AOFFirst: with appendonly no the engine would pass over the newest data, so it has to
-	// load it with appendonly yes.
+	// AOFFirst means the newest data loads only with appendonly yes.
 	AOFFirst bool
-	// AOFWasOff: the server last ran with its AOF off, AOFIsEmpty: it had no key with these
-	// append-only files, which only its agent knows. Emptied: what rdb.Begin makes of it has no
-	// key.
+	// AOFWasOff and AOFIsEmpty are facts known only to the agent; see rdb.Files. Emptied means
+	// rdb.Begin results in no keys.
 	AOFWasOff, AOFIsEmpty, Emptied bool
-	// Behind: the server held more than any file does. Lost: nothing loads what is there.
+	// Behind means the files lack some of the server's data. Lost means they cannot be loaded.
 	Behind, Lost bool
 }
 
-// File is one data file, by its path in the folder.
+// File is a data file with a relative path.
 type File struct{ Path, Content string }
 
-// Outcome is what a start leads to: the keys that the server has, or that it ends.
+// Outcome is the result of a start: the loaded keys, or an exit.
 type Outcome struct {
-	Keys    string // with blanks between them, in order of the alphabet
+	Keys    string // sorted, space-separated
 	Refuses bool
 }
 
-// Paths of the files, by the engine's default names.
+// The engine's default file names.
 const (
 	dump     = "dump.rdb"
 	single   = "appendonly.aof"
@@ -56,7 +52,7 @@ const (
 	names1   = "file appendonly.aof.1.base.rdb seq 1 type b\nfile appendonly.aof.1.incr.aof seq 1 type i\n"
 )
 
-// Folders is the table. Whoever makes such a folder is in the name.
+// Folders returns the test cases. Their names describe how they arise.
 func Folders() []Folder {
 	snapshot, torn := RDB("snapshot"), RDB("snapshot")
 	torn = torn[:len(torn)-12]
@@ -233,8 +229,7 @@ func Folders() []Folder {
 	}
 }
 
-// Before7 is what an engine before 7.0 makes of it: it knows the single AOF alone, and that
-// one whenever AOF is on.
+// Before7 returns the outcomes before Redis 7.0, which loads only the single AOF when AOF is on.
 func (f Folder) Before7() (on, off Outcome) {
 	for _, file := range f.Files {
 		switch {
@@ -249,7 +244,7 @@ func (f Folder) Before7() (on, off Outcome) {
 	return on, off
 }
 
-// Make writes the files into a folder.
+// Make writes the files into dir.
 func (f Folder) Make(t testing.TB, dir string) {
 	t.Helper()
 	at := time.Now().Add(-time.Minute)
@@ -268,7 +263,7 @@ func (f Folder) Make(t testing.TB, dir string) {
 	}
 }
 
-// RDB is an RDB file with these keys, of a format that all engines read.
+// RDB returns an RDB file with the given keys that all engines can read.
 func RDB(keys ...string) string {
 	text := func(s string) string { return "\x80" + string(binary.BigEndian.AppendUint32(nil, uint32(len(s)))) + s }
 	out := "REDIS0009\xfa" + text("redis-ver") + text("7.0.15")
@@ -281,12 +276,12 @@ func RDB(keys ...string) string {
 	return out + "\xff\x00\x00\x00\x00\x00\x00\x00\x00"
 }
 
-// Set is what an AOF has of a SET.
+// Set returns the AOF encoding of a SET.
 func Set(key string) string {
 	return "*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n*3\r\n$3\r\nSET\r\n$" + string(rune('0'+len(key))) + "\r\n" + key + "\r\n$1\r\n1\r\n"
 }
 
-// Del is what an AOF has of a DEL.
+// Del returns the AOF encoding of a DEL.
 func Del(key string) string {
 	return "*2\r\n$3\r\nDEL\r\n$" + string(rune('0'+len(key))) + "\r\n" + key + "\r\n"
 }

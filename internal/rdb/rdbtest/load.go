@@ -15,8 +15,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redistest"
 )
 
-// Load starts an engine on a folder, says what it has, and kills it. Server is the command
-// that runs it, in the folder as it sees it itself.
+// Load runs the command server on dir, reads its keys, and kills it. dir is the path as the server
+// sees it.
 func Load(t testing.TB, server []string, host, dir string, appendonly bool) Outcome {
 	t.Helper()
 	port := redistest.FreePort(t, host)
@@ -53,7 +53,7 @@ func Load(t testing.TB, server []string, host, dir string, appendonly bool) Outc
 	}
 }
 
-// keysOf asks for all keys; they are words.
+// keysOf returns all keys, which must be plain words.
 func keysOf(addr string) ([]string, error) {
 	conn, err := net.DialTimeout("tcp", addr, time.Second)
 	if err != nil {
@@ -70,7 +70,7 @@ func keysOf(addr string) ([]string, error) {
 	lines := bufio.NewScanner(conn)
 	for lines.Scan() {
 		switch line := lines.Text(); {
-		case strings.HasPrefix(line, "-"): // it loads
+		case strings.HasPrefix(line, "-"): // still loading
 			return nil, errors.New(line)
 		case line == "+PONG":
 			slices.Sort(keys)
