@@ -1,8 +1,8 @@
-// Package records reads and writes the fleet's records in Consul: their JSON,
-// with the check of its format, and a whole fleet at once as a fleet.World.
+// Package records reads and writes a fleet's JSON records in Consul, checks their format, and
+// assembles them into a fleet.World.
 //
-// It decides nothing. Agent, coordinator and the command line all read through
-// it, so that each of them refuses the same records with the same words.
+// It makes no decisions. The agent, coordinator and CLI all read through it, so they reject the
+// same records with the same errors.
 package records
 
 import (
@@ -14,20 +14,19 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// The reasons why a record is refused, for errors.Is.
+// Errors for rejected records.
 var (
-	// ErrEmpty: the key is there without a value. Watched keys are created
-	// before they are filled (hazard K4), so this means "not written yet".
+	// ErrEmpty means the record is not written yet. Watched keys are created without a value
+	// (hazard K4).
 	ErrEmpty = errors.New("the record is empty")
-	// ErrNewer: a newer redfleet wrote the record; this one could only half
-	// understand it.
+	// ErrNewer means the record's format is too new for this version.
 	ErrNewer = errors.New("the record was written by a newer redfleet")
-	// ErrGarbage: the value is no record of the kind that belongs there.
+	// ErrGarbage means the value is not a valid record for its key.
 	ErrGarbage = errors.New("the record cannot be read")
 )
 
-// Encode gives the JSON of a record. It refuses a record whose Format is not
-// the one that this program writes, so that none goes out unmarked.
+// Encode returns a record as JSON. It requires the current Format, so no record is written without
+// one.
 func Encode(v any) ([]byte, error) {
 	if format, has := formatOf(reflect.ValueOf(v)); has && format != fleet.Format {
 		return nil, fmt.Errorf("encoding a %T: its format is %d, want %d", v, format, fleet.Format)
@@ -39,20 +38,19 @@ func Encode(v any) ([]byte, error) {
 	return b, nil
 }
 
-// Decode reads the record at key. The error is ErrEmpty, ErrNewer or
-// ErrGarbage and names the key; the value is then the zero T, never a half-read
-// one. Unknown fields of the same format are left aside, so that two releases
-// can work side by side during an upgrade.
+// Decode parses the record at key. On failure it returns the zero T and ErrEmpty, ErrNewer or
+// ErrGarbage, wrapped with the key. Unknown fields are ignored, so two versions can coexist during
+// an upgrade.
 //
-// A record that names another node or group than its key does is garbage: it
-// was copied there by hand, and acting on it would act on the wrong machine.
+// A record whose node or group differs from its key is ErrGarbage: it was copied manually, and
+// following it would affect the wrong node.
 func Decode[T any](key string, value []byte) (T, error) {
 	var zero, v T
 	if len(value) == 0 {
 		return zero, fmt.Errorf("%s: %w", key, ErrEmpty)
 	}
 	err := json.Unmarshal(value, &v)
-	// A record that cannot be read may be one of a newer format, which is said first.
+	// A newer format takes precedence over a parse error.
 	if format, has := formatOf(reflect.ValueOf(&v)); has && (err != nil || format != fleet.Format) {
 		if err := checkFormat(key, value); err != nil {
 			return zero, err
@@ -99,7 +97,7 @@ func formatOf(v reflect.Value) (int, bool) {
 	return int(f.Int()), true
 }
 
-// ownName is the name that a record repeats from its key.
+// ownName returns the name that must match the record's key.
 func ownName(record any) (string, bool) {
 	switch r := record.(type) {
 	case *fleet.Goal:

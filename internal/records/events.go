@@ -9,9 +9,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Events are those among the entries that name a group, or all where the name is empty, by id. They come
-// from the fleet's history or from that in the group's folder. One that cannot be read is left out: the
-// history is for people, and the rest of it still counts.
+// Events returns the events in entries that concern group, or all if group is empty, keyed by ID.
+// It accepts fleet-wide and per-group history. Unreadable events are skipped, since history is only
+// informational.
 func Events(keys fleet.Keys, group string, entries []consul.Entry) map[string]fleet.Event {
 	out := map[string]fleet.Event{}
 	for _, entry := range entries {

@@ -11,11 +11,11 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// UnkeptError says that no coordinator keeps a group's folder, so that what lies there may be old.
-// It is a consul.ErrOut: nothing is known, and the next coordinator may be there in a moment.
+// UnkeptError means no coordinator maintains a group's per-group records, so they may be stale.
+// Like consul.ErrOut, it is temporary and leaves the state unknown.
 type UnkeptError struct {
 	Fleet, Group string
-	// Empty: nothing was ever filed there.
+	// Empty means the records were never written.
 	Empty bool
 }
 
@@ -27,18 +27,18 @@ func (e *UnkeptError) Error() string {
 	return fmt.Sprintf("no coordinator keeps the folder of group %q, so how the group is now is not known; start one, or look with a token for the whole fleet", e.Group)
 }
 
-// Is makes it a consul.ErrOut where a coordinator has kept it before.
+// Is matches consul.ErrOut unless e.Empty is set.
 func (e *UnkeptError) Is(target error) bool { return target == consul.ErrOut && !e.Empty }
 
-// Folder is a group as its folder tells.
+// Folder is a group's state, read from its per-group records.
 type Folder struct {
 	World fleet.World
-	// Term is the session of the coordinator that keeps it.
+	// Term is the session of the coordinator that maintains them.
 	Term string
 }
 
-// LoadFolder reads a group with a token that opens its folder alone. Where the token may see the
-// group's service too, Consul's own checks are a witness that needs no coordinator.
+// LoadFolder reads a group with a token limited to its per-group records. If the token permits, it
+// adds Consul's health checks, which do not depend on a coordinator.
 func LoadFolder(ctx context.Context, c *consul.Client, name, group string, now time.Time) (Folder, error) {
 	e, found, err := c.Get(ctx, fleet.KeysOf(name).Excerpt(group))
 	switch {

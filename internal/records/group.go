@@ -10,8 +10,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// LoadGroup reads what a verdict on one group rests on, for whoever waits for it: the goals and reports
-// of its own nodes, and its own service. Where one of those records is missing it reads the whole.
+// LoadGroup reads only what is needed to assess one group: its nodes' goals and reports, and its
+// service. If a record is missing, it reads the whole fleet.
 func LoadGroup(ctx context.Context, c *consul.Client, name, group string, now time.Time) (fleet.World, error) {
 	w, err := groupRecords(ctx, c, name, group, now)
 	if errors.Is(err, consul.ErrConflict) || errors.Is(err, consul.ErrTooLarge) {
@@ -32,7 +32,7 @@ func groupRecords(ctx context.Context, c *consul.Client, name, group string, now
 	known := Known{only: group}
 	for w := known.WorldOf(name, entries, now); ; {
 		nodes := nodesOf(w, group)
-		keys := []string{k.Control()} // of one moment with the reports, which must not be ahead of it
+		keys := []string{k.Control()} // read atomically with the reports, which must not be newer
 		for _, node := range nodes {
 			keys = append(keys, k.Goal(node), k.Report(node), k.News(node))
 		}
@@ -43,7 +43,7 @@ func groupRecords(ctx context.Context, c *consul.Client, name, group string, now
 	}
 }
 
-// nodesOf are those of a group, also one that only its peers' goals name: it is about to leave.
+// nodesOf returns a group's nodes, including departing nodes named only in peers' goals.
 func nodesOf(w fleet.World, group string) []string {
 	nodes := w.Parts().Nodes(group)
 	for _, goal := range w.Goals {

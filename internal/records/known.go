@@ -7,11 +7,10 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Known keeps the records of a fleet as they were read last. In a large fleet
-// most are the same at the next look, and reading them took most of its time. Whoever gets
-// a world changes none of its records.
+// Known caches decoded records between reads, because decoding unchanged records is the main cost
+// in a large fleet. Callers must not modify the returned records.
 type Known struct {
-	// only, where set, is the one group whose part of the spec was read.
+	// only, if set, is the one group whose spec part was read.
 	only    string
 	spec    kept[fleet.SpecRecord]
 	index   kept[specIndex]
@@ -28,7 +27,7 @@ func (k *Known) begin() {
 	k.reports.begin()
 }
 
-// kept are the records of one kind, by key; before are those of the look before.
+// kept caches one kind of record by key, for the previous and current read.
 type kept[T any] struct{ before, now map[string]decoded[T] }
 
 type decoded[T any] struct {
@@ -37,7 +36,7 @@ type decoded[T any] struct {
 	err    error
 }
 
-// begin forgets what the last look did not have any more.
+// begin starts a read and evicts records absent from the last one.
 func (k *kept[T]) begin() { k.before, k.now = k.now, make(map[string]decoded[T], len(k.now)) }
 
 func (k *kept[T]) read(e consul.Entry) (T, error) {

@@ -13,17 +13,17 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// byGroupFormat is the format of the key `spec` where it lists parts. The first release refuses
-// it, and so cannot take it for a spec without groups.
+// byGroupFormat is the format of a `spec` key that lists parts. Version 0.1.0 rejects it, rather
+// than reading a spec without groups.
 const byGroupFormat = 2
 
-// specIndex stands at the key `spec` of a fleet whose spec is kept by group. Each part is a
-// fleet.SpecRecord with one group. A part is never changed: a new one gets a new revision, and
-// counts when the index names it. So a spec of any size changes in one step.
+// specIndex is the value of `spec` if the spec is stored per group. Each part is an immutable
+// fleet.SpecRecord with one group, and takes effect when the index lists its revision. A spec of
+// any size thus changes atomically.
 type specIndex struct {
-	// Version is the record's format. Decode holds a field named Format to fleet.Format.
+	// Version is the format. Decode would require a field named Format to equal fleet.Format.
 	Version int `json:"format"`
-	// Rest is what belongs to none of the groups.
+	// Rest holds the fleet-wide fields.
 	Rest fleet.SpecRecord `json:"rest"`
 	// Parts are "<group>/<revision>", in the order of the spec.
 	Parts []string `json:"parts"`
@@ -67,13 +67,13 @@ func (k *Known) wholeSpec(keys fleet.Keys, e consul.Entry, entries []consul.Entr
 	return rec, &index, nil
 }
 
-// marked is a record without its groups, whose marks can be changed.
+// marked returns a copy of r with cloned maps and no groups.
 func marked(r fleet.SpecRecord) fleet.SpecRecord {
 	r.Spec.Groups, r.Passwords, r.InitialMaster, r.Adopt = nil, maps.Clone(r.Passwords), maps.Clone(r.InitialMaster), maps.Clone(r.Adopt)
 	return r
 }
 
-// with adds to a map, which is made where there is something to add.
+// with merges from into to, allocating only if needed.
 func with[V any](to, from map[string]V) map[string]V {
 	if to == nil {
 		return maps.Clone(from)
@@ -82,23 +82,23 @@ func with[V any](to, from map[string]V) map[string]V {
 	return to
 }
 
-// StoredSpec is the spec as Consul had it, for whoever writes the next one over it.
+// StoredSpec is a spec as read from Consul, and the basis for an update.
 type StoredSpec struct {
-	// Record is the spec as it was written, without defaults; the zero value where there is none.
+	// Record is the spec without defaults, or zero if there is none.
 	Record fleet.SpecRecord
-	// ByGroup: each group's part is a record of its own. Who changes it has the next spec written
-	// in the other form.
+	// ByGroup means each group is a separate record. Changing it converts the spec on the next
+	// write.
 	ByGroup bool
 
 	keys fleet.Keys
 	head consul.Entry
-	// parts are all that lie there by their keys, and named the names of those that count, by group.
+	// parts holds all stored parts by key. named maps each group to its current part.
 	parts map[string][]byte
 	named map[string]string
 }
 
-// SpecOf finds it among entries that were read at one moment. A spec that cannot be read is an error: it
-// is never written over.
+// SpecOf extracts the spec from entries that were read atomically. An unreadable spec is an error,
+// so it is never overwritten.
 func SpecOf(name string, entries []consul.Entry) (StoredSpec, error) {
 	s := StoredSpec{keys: fleet.KeysOf(name), parts: map[string][]byte{}, named: map[string]string{}}
 	for _, e := range entries {
@@ -123,23 +123,22 @@ func SpecOf(name string, entries []consul.Entry) (StoredSpec, error) {
 	return s, nil
 }
 
-// Size is that of the record which is written in one transaction with a spec's requests.
+// Size returns the size of the `spec` value, which shares a transaction with its operations.
 func (s StoredSpec) Size() int { return len(s.head.Value) }
 
-// SpecChange are the steps from one spec to the next.
+// SpecChange holds the Consul operations that replace a spec.
 type SpecChange struct {
-	// Parts are written first, and count for nothing until Commit is. That fails where somebody else
-	// wrote a spec meanwhile.
+	// Parts are written first and take effect with Commit, which fails after a concurrent update.
 	Parts  []consul.Op
 	Commit consul.Op
-	// unchanged holds while nobody did. sweep are the parts that no spec can name after Commit: those
-	// of groups that changed, and those of a write that was cut.
+	// unchanged checks for a concurrent update. sweep deletes the parts that are superseded or left
+	// by an interrupted write.
 	unchanged consul.Op
 	sweep     []consul.Op
 }
 
-// Change gives the steps to rec, in the form that ByGroup says. revision names the new parts, and
-// must be one that was never used.
+// Change returns the operations that store rec in the form selected by ByGroup. revision names the
+// new parts and must be unique.
 func (s StoredSpec) Change(rec fleet.SpecRecord, revision string) (SpecChange, error) {
 	c, keep := SpecChange{unchanged: consul.CheckIndex(s.keys.Spec(), s.head.Index)}, map[string]bool{}
 	if s.head.Index == 0 {
@@ -174,14 +173,15 @@ func (s StoredSpec) Change(rec fleet.SpecRecord, revision string) (SpecChange, e
 	return c, err
 }
 
-// Write carries the change out, and the steps of along in one transaction with the one that makes it
-// count, and gives the index of that. Cut before, nothing has changed. consul.ErrConflict: somebody else wrote meanwhile.
+// Write applies the change, includes along in the commit transaction, and returns the commit's
+// index. An interruption before the commit has no effect. A concurrent update yields
+// consul.ErrConflict.
 func (c SpecChange) Write(ctx context.Context, client *consul.Client, along ...consul.Op) (uint64, error) {
 	commit := append([]consul.Op{c.Commit}, along...)
 	if err := consul.Fits(commit...); err != nil {
 		return 0, err
 	}
-	// Each transaction checks that the one before is there: Consul can be restored from a snapshot in between.
+	// Each transaction verifies the previous one, in case a Consul snapshot is restored in between.
 	var before []consul.Op
 	for some := range slices.Chunk(c.Parts, consul.MaxTxnOps-2) {
 		for _, batch := range consul.Split(c.unchanged, some) {
@@ -199,7 +199,7 @@ func (c SpecChange) Write(ctx context.Context, client *consul.Client, along ...c
 	}
 	for batch := range slices.Chunk(c.sweep, consul.MaxTxnOps) {
 		if _, err := client.Txn(ctx, batch...); err != nil {
-			break // the spec is written; what is left here goes with the next one
+			break // committed; the next write removes the leftovers
 		}
 	}
 	return written[len(before)].Index, nil

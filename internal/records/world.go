@@ -12,8 +12,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Reader is the part of the Consul client that reading a fleet needs. It only
-// reads: no session is created and nothing is written (hazard K6).
+// Reader is the read-only subset of the Consul client. It creates no session and writes nothing
+// (hazard K6).
 type Reader interface {
 	List(ctx context.Context, prefix string, need ...string) ([]consul.Entry, error)
 	Services(ctx context.Context, name string) ([]fleet.ServiceEntry, error)
@@ -21,11 +21,9 @@ type Reader interface {
 
 var _ Reader = (*consul.Client)(nil)
 
-// LoadWorld reads all records of a fleet in one recursive request, so that they
-// are of one moment, and with withServices also the catalog entries of each
-// group. The error is that of Consul alone: what Consul holds but cannot be
-// read stands in the world as a Problem. The sealed secrets need not be readable:
-// a viewer's token hides them.
+// LoadWorld reads all of a fleet's records in one atomic request, plus each group's catalog entries
+// if withServices is set. It returns only Consul errors; unreadable records go into World.Problems.
+// It needs no access to secrets, which a viewer token hides.
 func LoadWorld(ctx context.Context, c Reader, name string, now time.Time, withServices bool) (fleet.World, error) {
 	entries, err := c.List(ctx, fleet.KeysOf(name).Prefix(), fleet.KeysOf(name).Open()...)
 	if err != nil {
@@ -41,8 +39,8 @@ func LoadWorld(ctx context.Context, c Reader, name string, now time.Time, withSe
 	return w, err
 }
 
-// WithLeader says that nobody leads where there is no lease. It asks, since the lease may
-// only be hidden from this token: then nothing is known.
+// WithLeader records that there is no leader if the lease does not exist. It queries Consul,
+// because the lease may just be hidden from the token, which leaves the leader unknown.
 func WithLeader(ctx context.Context, c Reader, name string, w fleet.World) fleet.World {
 	if w.Leader != nil {
 		return w
@@ -54,7 +52,7 @@ func WithLeader(ctx context.Context, c Reader, name string, w fleet.World) fleet
 	return w
 }
 
-// Silent are the entries behind which nobody answers Consul's checks, by fleet.Placed.
+// Silent returns the services that do not respond to Consul's checks, keyed by fleet.Placed.
 func Silent(name string, entries []fleet.ServiceEntry) map[string]fleet.Silence {
 	out := map[string]fleet.Silence{}
 	for _, e := range entries {
@@ -82,14 +80,13 @@ func Services(ctx context.Context, c Reader, spec *fleet.SpecRecord) ([]fleet.Se
 	return all, nil
 }
 
-// WorldOf sorts the entries below the fleet's prefix into a World. It is pure:
-// one unreadable record hides no other. Keys that are no records of this
-// program (events, secrets, what a newer one keeps) are left aside.
+// WorldOf builds a World from the entries under the fleet's prefix, without I/O. An unreadable
+// record does not affect the others. Events, secrets and unknown keys are ignored.
 func WorldOf(name string, entries []consul.Entry, now time.Time) fleet.World {
 	return (&Known{}).WorldOf(name, entries, now)
 }
 
-// WorldOf is the function of that name for somebody who looks again and again.
+// WorldOf is like the function WorldOf but reuses unchanged records.
 func (k *Known) WorldOf(name string, entries []consul.Entry, now time.Time) fleet.World {
 	k.begin()
 	keys := fleet.KeysOf(name)
@@ -143,9 +140,9 @@ func (k *Known) WorldOf(name string, entries []consul.Entry, now time.Time) flee
 	return w
 }
 
-// news tells since when each report says what it says: it is written again and again as a sign
-// of life. An agent of an older release leaves the news of a newer one behind, which the report
-// does not know.
+// news records the index at which each report's content last changed, since reports are also
+// rewritten as heartbeats. A news key that does not match its report, as after a downgrade, is
+// ignored.
 func news(w *fleet.World, keys fleet.Keys, entries []consul.Entry) {
 	for _, e := range entries {
 		node, ours := strings.CutPrefix(e.Key, keys.Newsroom())
@@ -156,9 +153,8 @@ func news(w *fleet.World, keys fleet.Keys, entries []consul.Entry) {
 	}
 }
 
-// lostGroups finds groups of the spec that have a secret and no record. Both are
-// made in one transaction, so the record was removed: it must not count as never
-// made (promise one-election).
+// lostGroups flags groups that have a secret but no record. Both are created in one transaction, so
+// the record was deleted and the group must not be treated as new (promise one-election).
 func lostGroups(w *fleet.World, keys fleet.Keys, entries []consul.Entry) {
 	if w.Spec == nil {
 		return
@@ -180,8 +176,7 @@ func lostGroups(w *fleet.World, keys fleet.Keys, entries []consul.Entry) {
 	}
 }
 
-// decode reads one record; what cannot be read becomes a Problem, and what was
-// not written yet is nothing at all.
+// decode parses a record. It adds any error but ErrEmpty to w.Problems.
 func decode[T any](w *fleet.World, e consul.Entry) (T, bool) {
 	v, err := Decode[T](e.Key, e.Value)
 	note(w, e, err)
@@ -212,7 +207,7 @@ func addReport(w *fleet.World, e consul.Entry, rep fleet.Report, err error) {
 	}
 	switch {
 	case errors.Is(err, ErrEmpty):
-		// Created for the watch and never written: the node is not in yet.
+		// Created for the watch; the node has not reported yet.
 	case err != nil:
 		w.Reports[node] = fleet.ReportRecord{Alive: e.Session != "", Index: e.Index, Problem: err.Error()}
 	default:
@@ -220,7 +215,7 @@ func addReport(w *fleet.World, e consul.Entry, rep fleet.Report, err error) {
 	}
 }
 
-// addProxy makes no Problem of a report that cannot be read: that would stop the coordinator.
+// addProxy adds a proxy report. Errors stay out of w.Problems, which would stop the coordinator.
 func addProxy(w *fleet.World, e consul.Entry) {
 	report, err := Decode[fleet.ProxyReport](e.Key, e.Value)
 	if errors.Is(err, ErrEmpty) || !fleet.ValidName(fleet.Base(e.Key)) {

@@ -10,33 +10,36 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Clients is what they felt. What was not measured is nil.
+// Clients is a failover's client impact. Unmeasured values are nil.
 type Clients struct {
-	// Gap is the time without a master that takes writes.
+	// Gap is the time without a writable master.
 	Gap *Gap `json:"gap"`
-	// HeldMS is for how long a planned failover held the writes.
+	// HeldMS is how long a switchover paused writes.
 	HeldMS  *int64  `json:"held_ms"`
 	Lost    *Lost   `json:"lost"`
 	Proxies []Proxy `json:"proxies"`
 }
 
-// Gap lies between two looks at each end, and so has two lengths.
+// Gap is a write outage. Its ends are found by polling, so it has an upper and a lower bound.
 type Gap struct {
-	// From is the old master's last sign, or the begin of the hold, and Until when the new one was seen to take writes.
+	// From is the old master's last sign of life or the start of the pause. Until is when the new
+	// master was seen accepting writes.
 	From   time.Time `json:"from"`
 	Until  time.Time `json:"until"`
 	MostMS int64     `json:"most_ms"`
-	// LeastMS is from the first sign of the failure to the order to take over; 0 where one of them was not seen.
+	// LeastMS spans the first sign of failure to the promotion command, or is 0 if either was
+	// missed.
 	LeastMS int64 `json:"least_ms"`
 }
 
-// Lost is how much of the old master's replication stream the new one lacks: at least so much, unless it is Exact.
+// Lost is the amount of replication stream that the new master lacks. It is a lower bound unless
+// Exact is set.
 type Lost struct {
 	Bytes int64 `json:"bytes"`
 	Exact bool  `json:"exact"`
 }
 
-// Proxy is what the clients of one felt.
+// Proxy is the impact on one proxy's clients.
 type Proxy struct {
 	Name      string `json:"name"`
 	Waited    int    `json:"waited"`
@@ -55,7 +58,7 @@ func (s *scene) clients() Clients {
 	return c
 }
 
-// waited is the first word of each proxy.
+// waited returns each proxy's first report.
 func (s *scene) waited() (out marks) {
 	for _, m := range s.marks.since(s.moved.Add(-late)).until(s.moved.Add(aftermath)) {
 		if m.Word == fleet.MarkWaited && len(out.of(m.Of, m.Word)) == 0 {
@@ -65,13 +68,13 @@ func (s *scene) waited() (out marks) {
 	return out
 }
 
-// serves is the first moment at which the new master is known to have taken writes.
+// serves returns when the new master was first known to accept writes.
 func (s *scene) serves() time.Time {
 	seen := s.marks.since(s.moved).of(s.To, fleet.MarkServes).first()
 	if !seen.known() || s.promoted.Count > 0 || !seen.At.Equal(s.promoted.At) {
 		return seen.At
 	}
-	// It needs no replica for that, and so has since anybody saw it as a master.
+	// It needs no replicas, so it has accepted writes since its promotion.
 	if end := s.held.At.Add(s.held.For.Std()); s.held.known() && end.Before(s.moved) {
 		return end
 	}
@@ -85,7 +88,7 @@ func (s *scene) gap() *Gap {
 	}
 	g := &Gap{From: from.At, Until: until, MostMS: until.Sub(from.At).Milliseconds()}
 	ordered := s.sent
-	if s.Shard > 0 { // the last look that found it a replica still
+	if s.Shard > 0 { // the last poll that still found a replica
 		ordered = s.marks.of(s.From, fleet.MarkAsked, fleet.MarkSuspected, fleet.MarkFailed).where(func(m mark) bool { return m.To == s.To && m.At.Before(s.moved) }).last()
 	}
 	if ordered.known() {
@@ -94,14 +97,14 @@ func (s *scene) gap() *Gap {
 	return g
 }
 
-// lastOffset is the old master's last look as one that tells its place in the stream.
+// lastOffset returns the old master's last observed offset before it lost the role.
 func (s *scene) lastOffset() mark {
 	until := s.marks.of(s.From, fleet.MarkDemoted, fleet.MarkEnded).first()
 	return cmp.Or(s.marks.until(cmp.Or(until.At, s.moved.Add(early))).of(s.From, fleet.MarkLastSeen, fleet.MarkEnding).last(), s.seen)
 }
 
 func (s *scene) lost() *Lost {
-	if s.held.known() && s.held.Text == "" { // it asks nobody before each replica has all
+	if s.held.known() && s.held.Text == "" { // a switchover waits until all replicas have caught up
 		return &Lost{Exact: true}
 	}
 	last := s.lastOffset()
@@ -118,7 +121,7 @@ func (s *scene) summary(r Replay) []Fact {
 	add := func(about, format string, args ...any) {
 		facts = append(facts, Fact{about, fmt.Sprintf(format, args...)})
 	}
-	if s.asked.known() && (r.Decided == nil || r.Decided.Asked) { // the agent beside the new master may have learnt of it too late
+	if s.asked.known() && (r.Decided == nil || r.Decided.Asked) { // the new master's agent may have learned the cause too late
 		add("why", "the process of %s had ended or was ending, and its agent asked for a failover", r.From)
 	} else {
 		add("why", "%s", cmp.Or(s.planned.Text, r.Why))

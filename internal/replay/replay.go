@@ -1,5 +1,6 @@
-// Package replay lays the marks that a group's events carry on one time line for each failover: who saw what and when,
-// who decided, and what clients felt. It is pure, and says what the marks do not tell.
+// Package replay builds a timeline of each failover from the marks in a group's events:
+// observations, the decision and the client impact. It performs no I/O, and reports what is
+// unknown.
 package replay
 
 import (
@@ -12,17 +13,17 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Failover is one move of a master, by the event that tells of it.
+// Failover is a change of master, identified by its event.
 type Failover struct {
 	Event string    `json:"event"`
 	At    time.Time `json:"at"`
 	fleet.Move
 	Why string `json:"why"`
-	// also are other events of the same move.
+	// also lists duplicate events.
 	also []string
 }
 
-// Is tells whether the event with this id is of the failover.
+// Is reports whether event id belongs to the failover.
 func (f Failover) Is(id string) bool { return f.Event == id || slices.Contains(f.also, id) }
 
 // Replay is the document of one failover; docs/reference/json.md describes it.
@@ -30,23 +31,23 @@ type Replay struct {
 	Fleet string `json:"fleet"`
 	Group string `json:"group"`
 	Failover
-	// Began is where the time line does.
+	// Began is the start of the timeline.
 	Began   time.Time `json:"began"`
 	Decided *Decision `json:"decided"`
 	Clients Clients   `json:"clients"`
-	// Summary says all that in words, and Unknown what cannot be said.
+	// Summary describes the failover in prose, and Unknown lists the gaps.
 	Summary []Fact   `json:"summary"`
 	Lanes   []string `json:"lanes"`
 	Steps   []Step   `json:"steps"`
 	Unknown []string `json:"unknown"`
 }
 
-// Decision is which sentinel led the failover.
+// Decision identifies the sentinel that led the failover.
 type Decision struct {
 	Sentinel string   `json:"sentinel"`
 	Epoch    uint64   `json:"epoch"`
 	Votes    []string `json:"votes"`
-	// Asked: it was told to by SENTINEL FAILOVER, and needed no votes.
+	// Asked means SENTINEL FAILOVER forced it without a vote.
 	Asked bool `json:"asked"`
 }
 
@@ -56,10 +57,10 @@ type Fact struct {
 	Text  string `json:"text"`
 }
 
-// Step is one moment of the time line.
+// Step is one timeline entry.
 type Step struct {
 	At time.Time `json:"at"`
-	// MS is how long after Began it was.
+	// MS is the milliseconds since Began.
 	MS   int64  `json:"ms"`
 	Lane string `json:"lane"`
 	Word string `json:"word"`
@@ -67,16 +68,16 @@ type Step struct {
 	Text string `json:"text"`
 }
 
-// The lanes that are no machine's. No node can have these names.
+// Lanes that are not nodes. These are invalid node names.
 const (
 	LaneClients  = "(clients)"
 	LaneOperator = "(operator)"
 )
 
-// toldTwice is how far apart an agent and a coordinator can tell of one move.
+// toldTwice is the window for merging agent and coordinator events of one failover.
 const toldTwice = time.Minute
 
-// List gives the failovers among a group's events, the oldest first.
+// List returns the failovers in a group's events, oldest first.
 func List(events map[string]fleet.Event) []Failover {
 	all := []Failover{}
 	for _, id := range slices.Sorted(maps.Keys(events)) {
@@ -96,7 +97,7 @@ func List(events map[string]fleet.Event) []Failover {
 	return list
 }
 
-// moveOf reads the words of an older release's event too.
+// moveOf extracts a change of master, parsing the text of events from older versions.
 func moveOf(e fleet.Event) (m fleet.Move, moved bool) {
 	if e.Move != nil {
 		return *e.Move, e.Kind == fleet.EventFailover
@@ -107,15 +108,15 @@ func moveOf(e fleet.Event) (m fleet.Move, moved bool) {
 	return m, e.What == fleet.Moved(m.To, m.From)
 }
 
-// Nearest is the failover of a list, which is not empty, that is nearest to a time.
+// Nearest returns the failover closest to at. list must not be empty.
 func Nearest(list []Failover, at time.Time) Failover {
 	return slices.MinFunc(list, func(a, b Failover) int { return cmp.Compare(a.At.Sub(at).Abs(), b.At.Sub(at).Abs()) })
 }
 
-// toldIn is how long the marks of a failover may take to be in the history.
+// toldIn is how long marks may take to reach the history.
 const toldIn = 10 * time.Second
 
-// Build gives the replay of a failover that List has found in these events.
+// Build returns the replay of f, which must come from List(events).
 func Build(fleetName, group string, events map[string]fleet.Event, f Failover, now time.Time) Replay {
 	s := sceneOf(group, events, f)
 	r := Replay{Fleet: fleetName, Group: group, Failover: f, Began: s.began, Decided: s.decision(), Clients: s.clients()}
@@ -128,7 +129,7 @@ func Build(fleetName, group string, events map[string]fleet.Event, f Failover, n
 	return r
 }
 
-// lanes are the clients', the machines' in the order of their names, n2 before n10, and an operator's.
+// lanes returns the lanes in order: clients, nodes (n2 before n10), operator.
 func lanes(r Replay) []string {
 	all := []string{machine(r.To)}
 	if r.From != "" {
@@ -158,7 +159,7 @@ func (r Replay) Title() string {
 	return fmt.Sprintf("%s/%s: %s moved from %s to %s", r.Fleet, r.Group, of, r.From, r.To)
 }
 
-// Offset is the step's place on the time line, for people.
+// Offset formats the step's time since the start.
 func (s Step) Offset() string {
 	if d := time.Duration(s.MS) * time.Millisecond; d >= 100*time.Second {
 		return "+" + length(d)

@@ -11,15 +11,16 @@ import (
 )
 
 const (
-	// late is how long after the event of a move a sentinel may see the promotion, and early how long before it that can be.
+	// A sentinel may see the promotion up to late after the failover event, or early before it.
 	late, early = 3 * time.Second, 2 * time.Minute
-	// stale is the age at which a sign of life says nothing about the failure that follows.
+	// stale is the age at which a sign of life no longer dates a failure.
 	stale = 2 * time.Minute
-	// aftermath is how long after a promotion all marks belong to it. Later only the old master's return does.
+	// aftermath is how long after a promotion all marks are shown. Later, only the old master's
+	// return is.
 	aftermath = 30 * time.Second
 )
 
-// mark is one with its lane. The zero one stands for none.
+// mark is a fleet.Mark with its lane. The zero value means none.
 type mark struct {
 	fleet.Mark
 	lane string
@@ -27,7 +28,7 @@ type mark struct {
 
 func (m mark) known() bool { return m.Word != "" }
 
-// marks are in the order of their times.
+// marks is sorted by time.
 type marks []mark
 
 func (ms marks) where(keep func(mark) bool) (out marks) {
@@ -39,7 +40,7 @@ func (ms marks) where(keep func(mark) bool) (out marks) {
 	return out
 }
 
-// of are those about a server, with one of these words.
+// of filters by server and Word.
 func (ms marks) of(server string, words ...string) marks {
 	return ms.where(func(m mark) bool { return m.Of == server && m.Role != "sentinel" && slices.Contains(words, m.Word) })
 }
@@ -68,7 +69,7 @@ func (ms marks) last() mark {
 	return ms[len(ms)-1]
 }
 
-// marksOf are those of a shard, or of a group without shards. An event that was written twice counts once.
+// marksOf returns the deduplicated marks of a shard or unsharded group.
 func marksOf(group string, events map[string]fleet.Event, shard int) (all marks) {
 	seen := map[mark]bool{}
 	for _, id := range slices.Sorted(maps.Keys(events)) {
@@ -93,23 +94,24 @@ func marksOf(group string, events map[string]fleet.Event, shard int) (all marks)
 	return all
 }
 
-// scene is the marks of one failover, and those among them by which it is measured.
+// scene holds one failover's marks and milestones.
 type scene struct {
 	Failover
 	marks marks
-	// began is its first moment, and moved the first at which the new master was seen as one.
+	// began is the start, and moved when the new master was first seen in that role.
 	began, moved time.Time
-	// sign is the old master's last sign of life and gone the first of its failure, where it failed.
+	// If the old master failed, sign is its last sign of life and gone the first sign of failure.
 	sign, gone mark
-	// seen is its agent's last look at it before the promotion.
+	// seen is its agent's last poll before the promotion.
 	seen mark
-	// planned and held are of a planned failover, asked of an agent that asked.
+	// planned and held mark a switchover, and asked an agent's failover request.
 	planned, held, asked mark
-	// sent is the order to be master, and promoted the look that found it carried out.
+	// sent is the promotion command, and promoted the poll that confirmed it.
 	elected, sent, promoted mark
 }
 
-// sceneOf cuts a failover's marks from those before and after it: each one's begin where it is first noticed.
+// sceneOf separates f's marks from those of adjacent failovers. Each starts when it is first
+// noticed.
 func sceneOf(group string, events map[string]fleet.Event, f Failover) scene {
 	all := marksOf(group, events, f.Shard)
 	var own scene
@@ -130,7 +132,7 @@ func sceneOf(group string, events map[string]fleet.Event, f Failover) scene {
 	return own
 }
 
-// find takes the marks since the failover before.
+// find builds a scene from the marks since the previous failover.
 func find(f Failover, ms marks) scene {
 	s := scene{Failover: f, moved: f.At}
 	near := ms.since(f.At.Add(-early)).until(f.At.Add(late))
@@ -155,10 +157,10 @@ func find(f Failover, ms marks) scene {
 	return s
 }
 
-// failure finds when the old master failed, where it did.
+// failure sets sign and gone if the old master failed.
 func (s *scene) failure(before marks) {
 	signs := before.of(s.From, fleet.MarkServes, fleet.MarkLastSeen, fleet.MarkLastAnswer, fleet.MarkLastStream, "-sdown", fleet.MarkCleared)
-	// One that takes no writes can still answer and send.
+	// A master that rejects writes may still respond and replicate.
 	served := before.of(s.From, fleet.MarkServes).last()
 	if end := before.since(served.At).of(s.From, fleet.MarkEnded, fleet.MarkEnding, fleet.MarkRefuses).first(); end.known() {
 		signs = signs.until(end.At)
@@ -186,7 +188,7 @@ func earliest(t time.Time, ms ...mark) time.Time {
 	return t
 }
 
-// machine is that of a server, as in n1 or n1:6380.
+// machine returns the node of a name such as n1 or n1:6380.
 func machine(server string) string {
 	node, _, _ := strings.Cut(server, ":")
 	return node
@@ -207,7 +209,7 @@ func (s *scene) decision() *Decision {
 	return d
 }
 
-// returned is when the old master followed the new one.
+// returned finds the mark where the old master rejoined as a replica.
 func (s *scene) returned() mark {
 	return s.marks.since(s.moved).of(s.From, fleet.MarkFollows).first()
 }
@@ -218,7 +220,7 @@ func (s *scene) steps() []Step {
 		steps = append(steps, Step{At: m.At, MS: m.At.Sub(s.began).Milliseconds(), Lane: m.lane, Word: m.Word, Of: m.Of, Text: text})
 	}
 	told, returned := s.marks, s.returned()
-	if !s.promoted.known() { // the event of the move stands for it
+	if !s.promoted.known() { // use the failover event instead
 		told = append(slices.Clone(told), mark{fleet.Mark{At: s.At, Word: fleet.MarkPromoted, Of: s.To}, machine(s.To)})
 		slices.SortStableFunc(told, func(a, b mark) int { return a.At.Compare(b.At) })
 	}
@@ -237,18 +239,18 @@ func (s *scene) steps() []Step {
 	return steps
 }
 
-// shown leaves out what says nothing new, and what is long after.
+// shown filters out redundant and late marks.
 func (s *scene) shown(m, returned mark) bool {
 	switch {
 	case m == s.sign, m == s.gone:
 		return true
 	case m.Word == fleet.MarkLastAnswer, m.Word == fleet.MarkUnanswered, m.Word == fleet.MarkLastStream:
 		return false
-	case m.Word == "+sdown" && m.Role == "replica" && m.Of == s.From: // each sentinel says so again after the switch
+	case m.Word == "+sdown" && m.Role == "replica" && m.Of == s.From: // repeated by each sentinel after the switch
 		return false
-	case m.Word == fleet.MarkLastSeen && s.marks.since(m.At).of(m.Of, fleet.MarkServes).until(m.At.Add(late)).first().known(): // of the same look
+	case m.Word == fleet.MarkLastSeen && s.marks.since(m.At).of(m.Of, fleet.MarkServes).until(m.At.Add(late)).first().known(): // same poll
 		return false
-	case m.Word == fleet.MarkLastSeen && (s.held.known() || s.planned.known()): // its agent does not see the hold
+	case m.Word == fleet.MarkLastSeen && (s.held.known() || s.planned.known()): // the agent does not see the pause
 		return false
 	case m.Word == "-odown" && m.At.After(s.moved):
 		return false

@@ -14,22 +14,21 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// The measures of the drawing, in pixels. Time runs downwards, so that it is narrow enough for a phone, and no two
-// texts meet however near their moments are.
+// Dimensions in pixels. Time runs downward, so the drawing fits a phone and labels never overlap.
 const (
 	margin, line, rowGap  = 16, 17, 6
 	timeWidth, laneWidth  = 66, 26
 	textWidth, aboutWidth = 310, 66
 	rowMiddle             = 12
-	// letter is a generous width of one.
+	// letter is a generous character width.
 	letter = 7.2
-	// pause is the time between two steps from which it is drawn.
+	// pause is the shortest gap between steps that gets a label.
 	pause = time.Second
 )
 
 const bold = ` font-weight="bold"`
 
-// The colours are attributes for the light, so that it needs no style sheet, and classes for the dark.
+// Light colors are attributes, so they need no style sheet. Dark colors use classes.
 const svgHead = `<svg xmlns="http://www.w3.org/2000/svg" width="%[1]d" height="%[2]d" viewBox="0 0 %[1]d %[2]d" font-family="system-ui, sans-serif" font-size="13" role="img">
 <title>%[3]s</title>
 <style>@media (prefers-color-scheme: dark) {
@@ -37,7 +36,7 @@ const svgHead = `<svg xmlns="http://www.w3.org/2000/svg" width="%[1]d" height="%
 }</style>
 `
 
-// paint is a class with its colour in the light.
+// paint is a CSS class and its light color.
 type paint struct{ class, light string }
 
 func paper() paint { return paint{"paper", "#fff"} }
@@ -52,14 +51,14 @@ func wait() paint  { return paint{"wait", "#9a6700"} }
 
 func (p paint) String() string { return fmt.Sprintf(`class="%s" fill="%s"`, p.class, p.light) }
 
-// drawing grows downwards from y. Its layers lie on each other in their order.
+// drawing grows downward from y. Its layers are declared bottom to top.
 type drawing struct {
 	Replay
 	bands, back, front strings.Builder
 	width, y           int
 }
 
-// SVG draws the replay, with times of day in a zone.
+// SVG draws the replay, with timestamps in zone.
 func SVG(w io.Writer, r Replay, zone *time.Location) error {
 	d := &drawing{Replay: r, y: margin, width: 2*margin + timeWidth + len(r.Lanes)*laneWidth + 8 + textWidth}
 	for _, words := range wrap(r.Title(), (d.width-2*margin)*2/3) {
@@ -88,7 +87,7 @@ func SVG(w io.Writer, r Replay, zone *time.Location) error {
 	return err
 }
 
-// escape leaves out what XML cannot hold.
+// escape escapes s for XML and blanks unprintable characters.
 func escape(s string) string {
 	return html.EscapeString(strings.Map(func(r rune) rune {
 		if !unicode.IsGraphic(r) {
@@ -130,7 +129,7 @@ func (d *drawing) dot(x, y int, p paint) {
 
 func laneX(i int) int { return margin + timeWidth + i*laneWidth + laneWidth/2 }
 
-// heads are the lanes' names, aslant since they are longer than a lane is wide.
+// heads draws the lane names, slanted to fit.
 func (d *drawing) heads() {
 	const longest = 32
 	names, most := make([]string, len(d.Lanes)), 0
@@ -148,7 +147,7 @@ func (d *drawing) heads() {
 
 func (d *drawing) timeLine() {
 	x := laneX(len(d.Lanes)) - laneWidth/2 + 8
-	// from is where the lanes are drawn up to, and they are as they were at the moment at.
+	// The lanes are drawn down to from, in their state as of at.
 	from, at := d.y, d.Began.Add(-1)
 	for i, s := range d.Steps {
 		if i > 0 && s.At.Sub(at) >= pause {
@@ -173,11 +172,11 @@ func (d *drawing) timeLine() {
 	d.lanes(from, d.y, at)
 }
 
-// lanes draws a piece of each, as it was right after a moment.
+// lanes draws a segment of each lane in its state just after at.
 func (d *drawing) lanes(top, bottom int, at time.Time) {
 	g := d.Clients.Gap
 	without := g != nil && !at.Before(g.From) && at.Before(g.Until)
-	if without { // it begins and ends between two rows
+	if without { // the band starts and ends between rows
 		rect(&d.bands, 0, top-rowMiddle, d.width, bottom-top, band())
 	}
 	for i, lane := range d.Lanes {
@@ -195,7 +194,7 @@ func (d *drawing) lanes(top, bottom int, at time.Time) {
 	}
 }
 
-// role is the colour of a machine's server right after a moment.
+// role returns the color of a node's server just after at.
 func (d *drawing) role(lane string, at time.Time) paint {
 	server, p := d.To, idle()
 	if lane == machine(d.From) {
@@ -225,7 +224,7 @@ func (d *drawing) role(lane string, at time.Time) paint {
 	return p
 }
 
-// toneOf gives a step its colour; key are those that tell the story by themselves.
+// toneOf returns a step's color and whether it is a key event.
 func toneOf(s Step) (p paint, key bool) {
 	switch s.Word {
 	case fleet.MarkEnded, fleet.MarkEnding, "+odown":

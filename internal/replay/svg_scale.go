@@ -14,7 +14,7 @@ type phase struct {
 	until time.Time
 }
 
-// phases are nil where the steps do not tell when the failover was begun.
+// phases splits the outage, or returns nil if the failover's start is unknown.
 func (d *drawing) phases() []phase {
 	g := d.Clients.Gap
 	if g == nil {
@@ -45,7 +45,7 @@ func (d *drawing) phases() []phase {
 	return []phase{first, {"deciding", vote(), sent}, {"taking over", good(), g.Until}}
 }
 
-// scale draws the time without a master to scale, which the steps are not.
+// scale draws the outage to scale, unlike the steps.
 func (d *drawing) scale() {
 	phases := d.phases()
 	if phases == nil {
@@ -67,7 +67,7 @@ func (d *drawing) scale() {
 	d.legend(entries)
 }
 
-// entry is one of a legend.
+// entry is a legend entry.
 type entry struct {
 	paint
 	words string
@@ -83,7 +83,7 @@ func (d *drawing) legend(entries []entry) {
 	}
 }
 
-// laneColours explains those that are in use.
+// laneColours returns the legend for the colors in use.
 func (d *drawing) laneColours() []entry {
 	all := []entry{{good(), "takes writes"}, {bad(), "does not"}}
 	if slices.ContainsFunc(d.Steps, func(s Step) bool { return s.Word == fleet.MarkHeld }) {

@@ -9,7 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Told is the event of a node's marks, in words for people. Its kind says whether a sentinel had a word in it.
+// Told returns a readable event for a node's marks. Its kind is EventSentinel if any came from a
+// sentinel.
 func Told(group, node string, marks []fleet.Mark) fleet.Event {
 	e := fleet.Event{Group: group, Kind: fleet.EventTrace, What: "seen on " + node, Marks: marks}
 	var words, said []string
@@ -29,7 +30,7 @@ func Told(group, node string, marks []fleet.Mark) fleet.Event {
 	return e
 }
 
-// say is a mark in words. Those of a sentinel have it as their subject, and leave it out.
+// say describes a mark. Sentinel marks omit the subject.
 func say(m fleet.Mark) string {
 	if m.BySentinel() {
 		return sentinelSays(m)
@@ -112,7 +113,7 @@ func sentinelSays(m fleet.Mark) string {
 	})
 }
 
-// fill gives the sentence of a mark's word; of one that a later release has, the word.
+// fill expands a mark's template, or returns the raw Word if it is from a newer version.
 func fill(m fleet.Mark, sentences map[string]string) string {
 	s, known := sentences[m.Word]
 	if !known {
@@ -121,7 +122,7 @@ func fill(m fleet.Mark, sentences map[string]string) string {
 	return strings.NewReplacer("OF", m.Of, "TO", m.To).Replace(s)
 }
 
-// Waits is what a proxy's clients felt.
+// Waits describes the impact on a proxy's clients.
 func Waits(m fleet.Mark) string {
 	waited, failed := "no command waited", "no error"
 	if m.Count > 0 {
@@ -147,7 +148,7 @@ func aside(text string) string {
 	return " (" + text + ")"
 }
 
-// length is a time as people say it.
+// length formats a duration.
 func length(d time.Duration) string {
 	switch {
 	case d < time.Second:

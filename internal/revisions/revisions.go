@@ -1,5 +1,5 @@
-// Package revisions keeps the last specs of a fleet in Consul, for an operator to look at and to go back to.
-// Nothing is decided by them, and none has a password.
+// Package revisions stores a fleet's recent specs in Consul for review and rollback. They drive no
+// decisions and contain no passwords.
 package revisions
 
 import (
@@ -22,7 +22,7 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// Kept is how many there are at most.
+// Kept is the maximum number of revisions.
 const Kept = 50
 
 // mostUnpacked bounds a spec's JSON: 10,000 groups take 5 MB.
@@ -31,21 +31,21 @@ const mostUnpacked = 64 << 20
 // Revision is one spec, and who wrote it.
 type Revision struct {
 	Number int `json:"revision"`
-	// At, By and Verb are empty for a spec that was found in Consul: the first release keeps no revision, nor
-	// does redfleet recover.
+	// At, By and Verb are empty for a spec written without a revision, as by version 0.1.0 or
+	// redfleet recover.
 	At   time.Time `json:"at,omitzero"`
 	By   string    `json:"by"`
 	Verb string    `json:"verb"`
-	// Summary says in what it differs from the one before.
+	// Summary describes the changes from the previous revision.
 	Summary string     `json:"summary"`
 	Spec    fleet.Spec `json:"-"`
 }
 
-// record is a revision as it stands in Consul.
+// record is the stored form of a revision.
 type record struct {
 	Format int `json:"format"`
 	Revision
-	// Packed is the spec's JSON in gzip: that of thousands of groups is larger than a value may be.
+	// Packed is the gzipped JSON spec, since thousands of groups exceed Consul's value limit.
 	Packed []byte `json:"spec"`
 }
 
@@ -53,7 +53,7 @@ func keyOf(keys fleet.Keys, number int) string {
 	return fmt.Sprintf("%s%09d", keys.Revisions(), number)
 }
 
-// numbers are those that Consul has, rising.
+// numbers returns the stored revision numbers, sorted.
 func numbers(ctx context.Context, c *consul.Client, keys fleet.Keys) (all []int, err error) {
 	names, err := c.Keys(ctx, keys.Revisions())
 	for _, name := range names {
@@ -65,7 +65,7 @@ func numbers(ctx context.Context, c *consul.Client, keys fleet.Keys) (all []int,
 	return all, err
 }
 
-// read gives one that cannot be read with the reason as its summary: it hides no other.
+// read returns a revision. A decoding error goes into Summary, so the others can still be listed.
 func read(ctx context.Context, c *consul.Client, keys fleet.Keys, number int) (Revision, error) {
 	entry, _, err := c.Get(ctx, keyOf(keys, number))
 	if err != nil {
@@ -82,10 +82,10 @@ func read(ctx context.Context, c *consul.Client, keys fleet.Keys, number int) (R
 	return rec.Revision, nil
 }
 
-// Readable: it has its spec.
+// Readable reports whether the spec could be decoded.
 func (r Revision) Readable() bool { return r.Spec.Fleet.Name != "" }
 
-// List gives the revisions, oldest first. The last one is the spec that the fleet has now.
+// List returns the revisions, oldest first. The last is the current spec.
 func List(ctx context.Context, c *consul.Client, now fleet.Spec) ([]Revision, error) {
 	keys := fleet.KeysOf(now.Fleet.Name)
 	all, err := numbers(ctx, c, keys)
@@ -106,7 +106,7 @@ func List(ctx context.Context, c *consul.Client, now fleet.Spec) ([]Revision, er
 	return list, nil
 }
 
-// next is the revision of a spec that came after r; false where it says the same.
+// next returns spec as the revision after r, and whether it differs.
 func (r Revision) next(spec fleet.Spec) (Revision, bool) {
 	lines := change.DiffSpecs(r.Spec, spec)
 	return Revision{Number: r.Number + 1, Summary: summary(lines), Spec: spec}, len(lines) > 0
@@ -126,8 +126,8 @@ func summary(lines []change.Line) string {
 	return strings.Join(said, ", ")
 }
 
-// Keep notes a spec that was written just now, at that index, over another one; of next only Spec, At, By and Verb
-// count. Where somebody has written one more since, that one's writer notes both.
+// Keep records that next replaced before at the given Consul index. Only next's Spec, At, By and
+// Verb are used. If the spec has changed again since, the later writer records both.
 func Keep(ctx context.Context, c *consul.Client, before fleet.Spec, next Revision, index uint64) error {
 	keys := fleet.KeysOf(next.Spec.Fleet.Name)
 	all, err := numbers(ctx, c, keys)

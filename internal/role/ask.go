@@ -10,10 +10,11 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// anonymous is the accessor that every Consul has for who has no token.
+// anonymous is the accessor ID of Consul's anonymous token.
 const anonymous = "00000000-0000-0000-0000-000000000002"
 
-// Of asks Consul who the client's token is in a fleet. consul.ErrDenied: Consul does not know it, or it has ended.
+// Of returns the identity and fleet roles of the client's token, or consul.ErrDenied if it is
+// unknown or expired.
 func Of(ctx context.Context, c *consul.Client, name string) (Holder, error) {
 	h := Holder{Groups: map[string]Role{}}
 	token, err := c.OwnToken(ctx)
@@ -21,7 +22,7 @@ func Of(ctx context.Context, c *consul.Client, name string) (Holder, error) {
 		h.Fleet = Admin
 		return h, nil
 	}
-	if errors.Is(err, consul.ErrDenied) { // Consul describes none to who sends none; one that it does not know fails below
+	if errors.Is(err, consul.ErrDenied) { // no token was sent; an unknown token fails below
 		token, err = consul.Token{Description: "Anonymous Token", Accessor: anonymous}, nil
 	}
 	if err != nil {
@@ -49,7 +50,7 @@ func Of(ctx context.Context, c *consul.Client, name string) (Holder, error) {
 	return h, h.inGroups(ctx, c, k)
 }
 
-// inGroups finds the folders that the token opens: Consul leaves the others out of a list.
+// inGroups fills in the per-group roles. Consul lists only the groups that the token can read.
 func (h Holder) inGroups(ctx context.Context, c *consul.Client, k fleet.Keys) error {
 	keys, err := c.OpenKeys(ctx, k.Folders())
 	if err != nil {
@@ -85,7 +86,8 @@ func (h Holder) inGroups(ctx context.Context, c *consul.Client, k fleet.Keys) er
 	return nil
 }
 
-// Changes are the rights that make a fleet's admin. Who may write a request can write one of any kind, so all other roles ask at a desk.
+// Changes returns the permissions of a fleet admin. Write access to requests allows any operation,
+// so other roles submit through a fleet.Desk.
 func Changes(name string) []consul.Right {
 	k := fleet.KeysOf(name)
 	return []consul.Right{right(k.Spec(), "write"), right(k.Requests(), "write")}

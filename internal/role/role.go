@@ -1,10 +1,10 @@
-// Package role says who may look, who may operate and who may change. A role is nothing but rights
-// in Consul's ACL: Consul is asked for them, and enforces them on every write.
+// Package role defines the viewer, operator and admin roles. A role is only a set of Consul ACL
+// permissions, which Consul reports and enforces on every write.
 package role
 
 import "slices"
 
-// Role is one of three, or None. Each may do all that the one before it may.
+// Role is an access level. Each role includes the previous one.
 type Role string
 
 // The roles.
@@ -15,23 +15,23 @@ const (
 	Admin    Role = "admin"
 )
 
-// All are the roles, the least first.
+// All returns the roles, least privileged first.
 func All() []Role { return []Role{Viewer, Operator, Admin} }
 
-// Covers tells whether r may do what other may.
+// Covers reports whether r includes other.
 func (r Role) Covers(other Role) bool { return slices.Index(All(), r) >= slices.Index(All(), other) }
 
 // Holder is a token, as Consul describes it.
 type Holder struct {
-	// Name is the token's description, and Accessor its public name. Both are empty without ACL.
+	// Name is the token's description, and Accessor its accessor ID. Both are empty without ACLs.
 	Name     string `json:"name"`
 	Accessor string `json:"accessor"`
-	// Fleet is its role in the whole fleet, and Groups has those groups in which it has a higher one.
+	// Fleet is the fleet-wide role. Groups holds any higher per-group roles.
 	Fleet  Role            `json:"role"`
 	Groups map[string]Role `json:"groups"`
 }
 
-// In is its role in a group, or in the whole fleet where the name is empty.
+// In returns the role in group, or the fleet-wide role if group is empty.
 func (h Holder) In(group string) Role {
 	if own := h.Groups[group]; own.Covers(h.Fleet) {
 		return own
@@ -39,5 +39,5 @@ func (h Holder) In(group string) Role {
 	return h.Fleet
 }
 
-// Stranger: it has no role anywhere.
+// Stranger reports whether the token has no role.
 func (h Holder) Stranger() bool { return h.Fleet == None && len(h.Groups) == 0 }

@@ -2,18 +2,19 @@ package role
 
 import "github.com/redfleet/redfleet/internal/fleet"
 
-// Verb is a command that speaks to a fleet, on the command line and in the API.
+// Verb is a fleet command in the CLI and API.
 type Verb struct {
 	// Name is as it is typed after `redfleet`.
 	Name string
-	// Needs is the least role that may give it, and OfGroup says that this role in the group that it names is enough.
+	// Needs is the minimum role. If OfGroup is set, having it in the named group is enough.
 	Needs   Role
 	OfGroup bool
-	// Reads: it changes nothing.
+	// Reads marks a read-only command.
 	Reads bool
 }
 
-// Verbs are those that a coordinator offers. The others need the machine at which they are typed, or the fleet's key.
+// Verbs returns the commands that a coordinator offers. The others need the local host or the fleet
+// key.
 func Verbs() []Verb {
 	return []Verb{
 		{Name: "status", Needs: Viewer, OfGroup: true, Reads: true},
@@ -56,7 +57,7 @@ func Verbs() []Verb {
 	}
 }
 
-// May tells whether the holder's role is enough for a verb about these groups; none stands for the whole fleet.
+// May reports whether h may run v on groups, or on the whole fleet if none are given.
 func (h Holder) May(v Verb, groups ...string) bool {
 	if h.Fleet.Covers(v.Needs) {
 		return true
@@ -69,7 +70,7 @@ func (h Holder) May(v Verb, groups ...string) bool {
 	return len(groups) > 0
 }
 
-// Named finds a verb.
+// Named looks up a command.
 func Named(name string) (Verb, bool) {
 	for _, v := range Verbs() {
 		if v.Name == name {
@@ -79,7 +80,7 @@ func Named(name string) (Verb, bool) {
 	return Verb{}, false
 }
 
-// Desk is where a holder that is not the fleet's admin asks for a verb that it may give about a group.
+// Desk returns where a holder other than a fleet admin submits a permitted command for group.
 func (h Holder) Desk(v Verb, group string) fleet.Desk {
 	if h.Fleet.Covers(v.Needs) {
 		return fleet.Desk{}
@@ -87,7 +88,7 @@ func (h Holder) Desk(v Verb, group string) fleet.Desk {
 	return fleet.Desk{Group: group, Admin: v.Needs == Admin}
 }
 
-// Verbs names those that the holder may give about these groups; none stands for the whole fleet.
+// Verbs returns the commands that h may run on groups, or on the whole fleet if none are given.
 func (h Holder) Verbs(groups ...string) []string {
 	names := []string{}
 	for _, v := range Verbs() {
