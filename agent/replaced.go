@@ -11,18 +11,17 @@ import (
 	"github.com/redfleet/redfleet/internal/switchover"
 )
 
-// LabelDepose is what ends the writes of a master that was replaced.
+// LabelDepose labels the demotion of a replaced master.
 const LabelDepose effect.Label = "agent: have a master that was replaced follow the new one"
 
-// Between two looks at a group for want of a sentinel on this node: each can take as long as
-// its silent members make it, and the agent's other work waits. While no other replica is
-// missing than at the last one, the next comes twice as late.
+// Backoff for polling a group that has no local sentinel, since unresponsive members block the
+// loop. The interval doubles while the replica count is unchanged.
 const (
 	doubtEvery = 2 * time.Second
 	doubtMost  = 30 * time.Second
 )
 
-// doubted is such a look: when, after what gap, and with how many replicas that followed.
+// doubted records the time, backoff and replica count of the last such poll.
 type doubted struct {
 	at       time.Time
 	gap      time.Duration
