@@ -8,15 +8,16 @@ import (
 	"time"
 )
 
-// unwrittenFor is how long an operator looks at status before he does something.
+// unwrittenFor is how long the operator watches status before intervening.
 const unwrittenFor = 20 * time.Second
 
-// flushUnwritten does what status and docs/operations/troubleshooting.md say about rule data-wins, once
-// for each node in a run, where nothing can be lost by it: group "more" has no clients, so
-// what its servers hold is at most redfleet's own probe. A loss of power can take the
-// probe's deletion from one disk and the probe with it from another: the master is empty
-// then and of a new lineage, and a replica that holds it is not wiped before somebody has
-// looked. Without a loss of power that is no excuse.
+// flushUnwritten deletes the data of a server in group "more" that is held under data-wins, as
+// docs/operations/troubleshooting.md advises, at most once per node. The group has no clients, so
+// only the probe key can be lost.
+//
+// A power loss can leave the probe key on a replica's disk while the master returns empty with a
+// new replication ID. The replica then waits for an operator. Without a power loss that state is a
+// bug, so it is not repaired.
 func (w *World) flushUnwritten(says string) {
 	name := heldWithData(says)
 	if name == "" || w.now() < w.schedule.end()+unwrittenFor || !w.schedule.losesPower() {
@@ -37,8 +38,8 @@ func (w *World) flushUnwritten(says string) {
 	}
 }
 
-// heldWithData gives the node whose server of group "more" status names as held since its
-// master is empty; empty where it says no such thing.
+// heldWithData returns the node whose server in group "more" is held because its master is empty,
+// according to the status text, or "".
 func heldWithData(says string) string {
 	_, tail, found := strings.Cut(says, "redis-more-6380 on ")
 	node, why, held := strings.Cut(tail, " is held (its master would be ")
@@ -49,7 +50,6 @@ func heldWithData(says string) string {
 	return node
 }
 
-// losesPower: a machine loses its power in the schedule.
 func (s Schedule) losesPower() bool {
 	return slices.ContainsFunc(s.Events, func(e Event) bool {
 		return slices.Contains([]Kind{PowerOff, PowerOffAll, LoseData, LoseDisk, EndInSync}, e.Kind)

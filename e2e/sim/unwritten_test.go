@@ -10,9 +10,8 @@ import (
 	"github.com/redfleet/redfleet/internal/safefile"
 )
 
-// TestFlushUnwritten: the simulation's operator takes data away only in the group that
-// has no clients, where status names the node and the reason, once, after a loss of power
-// and not at once; never from any other folder.
+// TestFlushUnwritten checks that the simulated operator deletes data only in the group without
+// clients, on the node that status names, once, and only after a power loss and a delay.
 func TestFlushUnwritten(t *testing.T) {
 	const why = "redis-more-6380 on b is held (its master would be 10.0.0.1:6380, which is empty and of another lineage, while this node holds data; it will not be wiped: copy this node's data folder now)"
 	const says = "group more is degraded: a serves, but " + why
@@ -49,7 +48,7 @@ func TestFlushUnwritten(t *testing.T) {
 					there = append(there, file)
 				}
 			}
-			w.began = time.Now().Add(-w.schedule.end() - tc.after) // after the syncs of the files, which take their time
+			w.began = time.Now().Add(-w.schedule.end() - tc.after) // set last, because syncing the files takes time
 			w.flushUnwritten(tc.says)
 			for _, file := range there {
 				_, err := os.Stat(file)

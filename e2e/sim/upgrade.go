@@ -52,7 +52,7 @@ func (h *hand) Rewrite(_ context.Context, def fleet.Unit) error {
 	return nil
 }
 
-// wrongEngine names an instance that runs another version than the spec has, or returns "".
+// wrongEngine describes an instance whose version differs from the spec, or returns "".
 func (w *World) wrongEngine(now fleet.World) string {
 	want := cmp.Or(w.mainSpec().EngineVersion, redismodel.Version)
 	for _, n := range w.nodes {

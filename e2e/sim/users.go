@@ -7,8 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// ChangeUsers applies a spec in which the group "main" has as many users as Target says: "0", "1" (the default) for
-// "app", or "2" for "reader" too. With any, redfleet logs in with users of its own.
+// ChangeUsers sets the number of users in group "main" to Target: "0", "1" (the default) for "app",
+// or "2" to add "reader". If there are any, redfleet logs in with its own users.
 const ChangeUsers Kind = "change-users"
 
 // appUser is the user that one client of each proxy logs in as.

@@ -14,11 +14,11 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// verb decides, upon the records as they are, on a request, and on the spec where that goes with it. id is
-// for a new request.
+// verb computes an operation, and optionally a new spec, from the current records. id is the ID for
+// a new operation.
 type verb func(now fleet.World, id string) (fleet.Request, *fleet.SpecRecord, error)
 
-// command is a verb that may request several operations, as apply does.
+// command is like [verb] but may request several operations, as apply does.
 type command func(now fleet.World, create admin.NewRequest) ([]fleet.Request, *fleet.SpecRecord, error)
 
 func (v verb) command() command {
@@ -28,8 +28,7 @@ func (v verb) command() command {
 	}
 }
 
-// insist has an operator run a verb until it is not refused, for as long as the event says, and tells
-// whether it came to that.
+// insist retries v for up to e.For and reports whether it was accepted.
 func (w *World) insist(e Event, v verb) bool { return w.insistOn(e, v.command()) }
 
 func (w *World) insistOn(e Event, c command) bool {
@@ -50,7 +49,7 @@ func (w *World) runVerb(v verb) error {
 	return err
 }
 
-// runCommand writes what a command decides in one transaction, over the records that it was decided upon.
+// runCommand runs c and writes its result in one check-and-set transaction.
 func (w *World) runCommand(c command) ([]fleet.Request, error) {
 	ctx, cancel := context.WithTimeout(w.judge.ctx, 10*time.Second)
 	defer cancel()

@@ -14,9 +14,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// words draws crashes of the master, and who ends while the word of the promotion is
-// spread: the agent that spreads it, the sentinel that leads the failover, the server that
-// it has promoted, or a whole machine. It draws apart from all else.
+// words may schedule a master crash plus a fault while the promotion is announced. The fault hits
+// the announcing agent, a sentinel, a server or a whole node. It uses its own random source.
 func (s *Schedule) words() {
 	r := chance(s.Seed).source("words")
 	if !s.Evidence || r.IntN(2) == 0 {
@@ -41,8 +40,8 @@ func (s *Schedule) words() {
 	s.Events = append(s.Events, e)
 }
 
-// promotions notes which servers a sentinel has told to take over, from what the sentinels
-// of group main tell. The zero value is ready; it may be used from several goroutines.
+// promotions records the servers that the sentinels of group main have promoted. The zero value is
+// ready and safe for concurrent use.
 type promotions struct {
 	mu  sync.Mutex
 	all map[string]bool
@@ -66,10 +65,9 @@ func (p *promotions) has(server fleet.Addr) bool {
 	return p.all[server.String()]
 }
 
-// pointed holds a role that redfleet gives to an instance against the promise
-// sentinel-owns-master: it may have one follow a server that a sentinel has promoted, and
-// that is master unless it ended just now, and no other. words are the lines of the
-// command from its name on.
+// pointed checks a role change sent by redfleet against sentinel-owns-master. The target must have
+// been promoted by a sentinel and still be master, unless it just exited. words holds the command's
+// RESP lines, starting at its name.
 func (j *judge) pointed(p *process, words [][]byte) {
 	var to fleet.Addr
 	if len(words) > 4 && bytes.EqualFold(words[0], []byte("REPLICAOF")) {
@@ -92,8 +90,8 @@ func (j *judge) pointed(p *process, words [][]byte) {
 	}
 }
 
-// followsMovedMember reports whether an agent gives its replica the address of a second machine that took over a
-// node's name. That is an address change, and no role changes.
+// followsMovedMember reports whether an agent points its replica at a second host that took over a
+// node's name. That changes an address, not a role.
 func (j *judge) followsMovedMember(p *process, to fleet.Addr) bool {
 	s := j.w.systemd[p.host]
 	if s == nil || !slices.ContainsFunc(j.w.nodes, func(n *node) bool { return n.twinHost() == to.Host }) {
@@ -103,7 +101,7 @@ func (j *judge) followsMovedMember(p *process, to fleet.Addr) bool {
 	return own != nil && !own.TakesWrites()
 }
 
-// serverAt is the server that runs on a port.
+// serverAt returns the server running on port, or nil.
 func (s *systemd) serverAt(port int) *redismodel.Process {
 	s.mu.Lock()
 	defer s.mu.Unlock()

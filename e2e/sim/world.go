@@ -22,10 +22,9 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// fleetName is that of the one fleet.
 const fleetName = "sim"
 
-// World is one run.
+// World is the state of one simulation run.
 type World struct {
 	chance   chance
 	schedule Schedule
@@ -42,9 +41,9 @@ type World struct {
 	nodes   []*node
 	clients *clients
 	roster  *roster
-	// ledger is nil where the group is no cluster.
+	// ledger is nil unless the group is a cluster.
 	ledger *ledger
-	// passage is nil where there are no proxies.
+	// passage is nil if there are no proxies.
 	passage *passage
 
 	mu        sync.Mutex
@@ -61,28 +60,29 @@ type World struct {
 	cuts      map[string]int
 	slow      atomic.Int32
 	failures  []string
-	// overtaken: an operator has mended a failover that another one overtook;
-	// failovers says which were.
+	// overtaken is set once the operator has repaired a failover that another overtook; failovers
+	// identifies those.
 	overtaken atomic.Bool
 	failovers failovers
 	// unannounced are the servers that were promoted without the others' knowledge.
 	unannounced unannounced
 	promotions  promotions
-	// promoted: an operator has let a replica be promoted that was left behind.
+	// promoted is set once the operator has made a stranded replica promotable.
 	promoted bool
-	// told: an operator has had the records rebuilt, since status told him to.
+	// told is set once the operator has rebuilt the records, as status advised.
 	told bool
-	// restarted: an operator has restarted a sentinel that waited for whom it promoted.
+	// restarted is set once the operator has restarted a sentinel stuck awaiting a promotion.
 	restarted bool
-	// askedAble: an operator has asked the sentinel that could promote a replica.
+	// askedAble is set once the operator has requested a failover from the sentinel that can
+	// promote a replica.
 	askedAble bool
-	// minded: an operator has done something about a snapshot that was copied.
+	// minded is set once the operator has handled a copied snapshot.
 	minded bool
-	// late is where a snapshot was copied after its group was decided.
+	// late is the node that received a snapshot after the election.
 	late atomic.Pointer[node]
-	// resetAt is when an operator has reset a sentinel by hand.
+	// resetAt is when the operator reset a sentinel.
 	resetAt time.Duration
-	// flushed are the nodes on which an operator has taken redfleet's probe away.
+	// flushed lists the nodes where the operator deleted the probe key.
 	flushed []string
 	// sparesUsed counts the nodes that a cell of the overlap table has added.
 	sparesUsed int
@@ -91,35 +91,35 @@ type World struct {
 	waits      sync.WaitGroup
 }
 
-// labelAt is a point of a label.
+// labelAt identifies the point before or after an effect.
 type labelAt struct {
 	label effect.Label
 	at    effect.Point
 }
 
-// host is what happens to one machine.
+// host is the fault state of one host.
 type host struct {
 	off  bool
 	thaw chan struct{}
 	boot int
-	// booted is when it was last powered on.
+	// booted is the time of the last power-on.
 	booted  time.Time
 	consul  consulMode
 	changed chan struct{}
 }
 
-// node is one machine of the fleet with its agent.
+// node is a simulated node and its agent.
 type node struct {
 	name, host string
 	dir        string
-	process    bool // plain processes instead of units of systemd
-	twin       bool // a second machine under the name
+	process    bool // uses plain processes, not systemd units
+	twin       bool // a second host with the same name
 }
 
 func (w *World) now() time.Duration { return time.Since(w.began) }
 
-// trace notes what happened: in a sum that does not depend on the order of what
-// happens in one instant, and as text where somebody wants to read it.
+// trace adds an event to the run's hash, which ignores the order of simultaneous events, and to the
+// text trace if one is kept.
 func (w *World) trace(who, format string, args ...any) {
 	line := fmt.Sprintf("%12.6f %-14s %s", w.now().Seconds(), who, strings.ReplaceAll(fmt.Sprintf(format, args...), w.dir, ""))
 	h := fnv.New64a()
@@ -133,7 +133,7 @@ func (w *World) trace(who, format string, args ...any) {
 	}
 }
 
-// note keeps a line for readers alone.
+// note adds a line to the text trace but not to the hash.
 func (w *World) note(who, text string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -142,7 +142,7 @@ func (w *World) note(who, text string) {
 	}
 }
 
-// fail notes a broken promise.
+// fail records a violation of promise.
 func (w *World) fail(promise, format string, args ...any) {
 	text := promise + ": " + fmt.Sprintf(format, args...)
 	w.trace("judge", "VIOLATION %s", text)
@@ -162,7 +162,7 @@ func (w *World) hostOf(name string) *host {
 	return h
 }
 
-// frozen is a channel that is closed when the host goes on; nil while it runs.
+// frozen returns a channel that is closed when the host resumes, or nil if it is running.
 func (w *World) frozen(name string) chan struct{} {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -218,7 +218,7 @@ func (w *World) owner(at netip.AddrPort) (netport.Process, bool) {
 	return s.owner(int(at.Port()))
 }
 
-// running are the living processes whose name has this suffix.
+// running returns the live processes whose names end in suffix.
 func (w *World) running(suffix string) []*process {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -232,8 +232,7 @@ func (w *World) running(suffix string) []*process {
 	return out
 }
 
-// reached is told of each point of each label; a fault of the schedule can wait for
-// one.
+// reached is called before and after each effect and injects the faults scheduled there.
 func (w *World) reached(p *process, l effect.Label, at effect.Point) {
 	w.mu.Lock()
 	w.labels[labelAt{l, at}]++
@@ -249,7 +248,7 @@ func (w *World) reached(p *process, l effect.Label, at effect.Point) {
 	w.mu.Unlock()
 	w.trace(p.name, "label %s %s", at, l)
 	w.judge.label(p, l, at)
-	if l == apply.LabelRestart && at == effect.Before { // it may have become a replica since the last look
+	if l == apply.LabelRestart && at == effect.Before { // the server may have become a replica since the last poll
 		w.ledger.look()
 	}
 	for _, a := range hit {
@@ -264,7 +263,7 @@ type armed struct {
 	done  bool
 }
 
-// keep runs a daemon again and again, as systemd does with Restart=always.
+// keep restarts a daemon whenever it exits, like systemd's Restart=always.
 func (w *World) keep(ctx context.Context, name, at string, run func(ctx context.Context, p *process) error) {
 	for life := 1; ctx.Err() == nil; life++ {
 		for w.isOff(at) && ctx.Err() == nil {
@@ -292,7 +291,7 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// wipe takes all that is below a folder, as a disk does that was replaced.
+// wipe empties dir to simulate a replaced disk.
 func wipe(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, os.ErrNotExist) {
@@ -304,7 +303,6 @@ func wipe(dir string) error {
 	return err
 }
 
-// dataDir and stateDir of a node.
 func (n *node) dataDir() string  { return filepath.Join(n.dir, "data") }
 func (n *node) stateDir() string { return filepath.Join(n.dir, "state") }
 

@@ -8,19 +8,16 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// twoMasters is how long two servers of the group may take writes at once where no
-// network is cut and nothing is frozen: an old master that starts again is a replica
-// before it takes a write. It is what a look takes, twice.
+// twoMasters is how long two servers may appear writable without a partition or freeze. It is only
+// two polls, because a restarted master must become a replica before it accepts a write.
 const twoMasters = 2 * lookForMasters
 
 const lookForMasters = 50*time.Millisecond + 17*time.Nanosecond
 
-// watchMasters looks for two servers that take writes at once (docs/operations/guarantees.md,
-// "Two masters"), in runs in which nothing but an end, a start or Consul explains it:
-// a cut, a freeze, a second opinion of an operator's and a disk that cannot be written
-// leave the sentinels with two for as long as that page says. So does an operator's
-// SENTINEL FAILOVER by hand, which ends the watch (mendOvertaken), and a sentinel that
-// ended before it announced its promotion: that server does not count (unannounced).
+// watchMasters fails the run if two servers accept writes at the same time
+// (docs/operations/guarantees.md, "Two masters"). It skips schedules with faults that allow this,
+// such as partitions, freezes and read-only disks. It stops after a manual SENTINEL FAILOVER
+// (mendOvertaken), and ignores a server whose sentinel exited before announcing the promotion.
 func (w *World) watchMasters(ctx context.Context) {
 	if !w.schedule.oneMaster() {
 		return
@@ -47,10 +44,10 @@ func (w *World) promotedUnannounced(name string) bool {
 	})
 }
 
-// lookout is since when two are seen; 0 where there is one at most.
+// lookout records since when two masters have been seen, or 0.
 type lookout struct{ since time.Duration }
 
-// tooLong takes one look.
+// tooLong records a poll and reports whether twoMasters is exceeded.
 func (l *lookout) tooLong(now time.Duration, masters []string) bool {
 	switch {
 	case len(masters) < 2:
@@ -61,8 +58,7 @@ func (l *lookout) tooLong(now time.Duration, masters []string) bool {
 	return l.since > 0 && now-l.since > twoMasters
 }
 
-// takesWrites are the nodes whose servers of group "main" are masters with all their
-// data loaded.
+// takesWrites returns the nodes whose server in group "main" is a master and has finished loading.
 func (w *World) takesWrites() []string {
 	var out []string
 	for _, n := range w.nodes {
@@ -77,13 +73,13 @@ func (w *World) takesWrites() []string {
 	return out
 }
 
-// split are the faults that can leave two masters for a while, as with any Sentinel.
+// split lists the faults that can briefly leave two masters in any Sentinel deployment.
 var split = []Kind{
 	Cut, CutOneWay, Isolate, Slow, FreezeRedis, FreezeHost, ReadOnly, LoseData, LoseDisk, PowerOffAll, EndInSync, Duplicate, RemoveNode, ReplaceNode,
 }
 
-// oneMaster: nothing in the schedule explains two masters. After a shutdown that fails or is aborted only the master's own agent holds its
-// writes, so a frozen agent explains them too.
+// oneMaster reports whether no scheduled fault can cause two masters. After a failed or aborted
+// shutdown only the master's agent blocks its writes, so a frozen agent counts too.
 func (s Schedule) oneMaster() bool {
 	if (s.has(StopAbort) || s.has(StopRedis)) && (s.has(FreezeAgent) || s.has(FreezeSelf)) {
 		return false

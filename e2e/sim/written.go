@@ -13,14 +13,14 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// request is one write to Consul that is under way.
+// request is an in-flight write to Consul.
 type request struct {
 	p    *process
 	req  *http.Request
 	body []byte
-	// holder is who held the lease just before.
+	// holder is the session that held the lease before the write.
 	holder string
-	// before is how far the operations were just before, where it can be a step of one.
+	// before is the prior state of the operations, if the write can advance one.
 	before *standing
 }
 
@@ -43,7 +43,7 @@ func isCoordinator(p *process) bool { return p.name[0] == 'c' }
 
 var keys = fleet.KeysOf(fleetName)
 
-// op is one step of a transaction as it goes over the wire.
+// op is the wire format of one transaction step.
 type op struct {
 	KV struct {
 		Verb, Key, Session string
@@ -74,7 +74,6 @@ func (j *judge) afterConsul(r *request, rec *httptest.ResponseRecorder) {
 	}
 }
 
-// writes: it neither checks nor reads.
 func (o op) writes() bool {
 	return !strings.HasPrefix(o.KV.Verb, "check") && !strings.HasPrefix(o.KV.Verb, "get")
 }
@@ -101,7 +100,7 @@ func (j *judge) transaction(r *request, ops []op) {
 			j.planned(r.p, value)
 		case strings.HasPrefix(o.KV.Key, keys.Reports()):
 			j.report(value)
-			if strings.HasPrefix(r.p.name, "twin-") { // it has the name, as an operator let it
+			if strings.HasPrefix(r.p.name, "twin-") { // the operator let the twin take over the name
 				j.rolledBack()
 				j.tookName(strings.TrimSuffix(strings.TrimPrefix(r.p.name, "twin-"), "/agent"))
 			}
@@ -119,7 +118,7 @@ func (j *judge) transaction(r *request, ops []op) {
 	}
 }
 
-// fenced: a coordinator writes only while it holds the lease (fenced-leader).
+// fenced checks that a writing coordinator holds the lease (fenced-leader).
 func (j *judge) fenced(r *request) {
 	j.mu.Lock()
 	maker := j.makers[r.holder]
@@ -133,7 +132,7 @@ func (j *judge) fenced(r *request) {
 	}
 }
 
-// group: one election for each group, ever (one-election).
+// group checks that each group has only one election (one-election).
 func (j *judge) group(key string, value []byte) {
 	var g fleet.Group
 	if err := json.Unmarshal(value, &g); err != nil {
@@ -149,21 +148,21 @@ func (j *judge) group(key string, value []byte) {
 		j.elected[key] = map[string]string{}
 	}
 	j.elected[key][g.ID] = g.Decision.Node
-	// A Consul that lost a decision which nobody has followed yet may make another.
+	// An election may be repeated if Consul lost it before any node acted on it.
 	if len(j.elected[key]) > 1 && !j.lostConsul {
 		ids := slices.Sorted(maps.Keys(j.elected[key]))
 		j.w.fail("one-election", "%s was decided %d times: %v", key, len(ids), slices.Sorted(maps.Values(j.elected[key])))
 	}
 }
 
-// decided: an initial master was chosen for the group.
+// decided reports whether the group has an initial master.
 func (j *judge) decided(group string) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return len(j.elected[keys.Group(group)]) > 0
 }
 
-// goal: one epoch stands for one plan (resumable, K8).
+// goal checks that a goal record can be decoded.
 func (j *judge) goal(key string, value []byte) {
 	var g fleet.Goal
 	if err := json.Unmarshal(value, &g); err != nil {
@@ -171,7 +170,7 @@ func (j *judge) goal(key string, value []byte) {
 	}
 }
 
-// report counts the states that instances go through.
+// report records instance state transitions for coverage.
 func (j *judge) report(value []byte) {
 	var r fleet.Report
 	if json.Unmarshal(value, &r) != nil {
@@ -196,7 +195,7 @@ func (j *judge) report(value []byte) {
 	}
 }
 
-// sessionOf is who holds a key.
+// sessionOf returns the session that holds key.
 func (c *consulModel) sessionOf(key string) string {
 	rec := c.ask(http.MethodGet, "/v1/kv/"+key, nil)
 	var pairs []struct{ Session string }

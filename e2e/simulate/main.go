@@ -1,12 +1,11 @@
-// Simulate runs the simulation (e2e/sim) on all cores, a process for each, and says
-// what it came to:
+// Simulate runs the simulation (e2e/sim) with one process per core and prints the results:
 //
 //	go run ./e2e/simulate --seeds 10000
-//	go run ./e2e/simulate --topology cluster  the seeds of a cluster
+//	go run ./e2e/simulate --topology cluster  the cluster seeds
 //	go run ./e2e/simulate --topology overlap  every operation against every interruption
-//	go run ./e2e/simulate --seed 123          one seed, with all that happens
+//	go run ./e2e/simulate --seed 123          one seed, with a full trace
 //	go run ./e2e/simulate --schedule file     a schedule that a failing seed printed
-//	go run ./e2e/simulate --bugs --seeds 2000 whether each planted bug is found
+//	go run ./e2e/simulate --bugs --seeds 2000 check that each planted bug is found
 package main
 
 import (
@@ -81,7 +80,7 @@ func replay(topology string, seed uint64, schedule string) error {
 	return cmd.Run()
 }
 
-// build makes the test program, with an overlay where there is one.
+// build compiles the test binary with an optional overlay.
 func build(dir, overlay string) (string, error) {
 	program := filepath.Join(dir, "sim.test")
 	args := []string{"test", "-c", "-o", program}
@@ -95,7 +94,7 @@ func build(dir, overlay string) (string, error) {
 	return program, nil
 }
 
-// total is what all seeds came to.
+// total accumulates the results of all seeds.
 type total struct {
 	seeds, steps int
 	bad          []sim.Line
@@ -103,25 +102,24 @@ type total struct {
 	cover        *sim.Coverage
 }
 
-// search is which seeds are run.
+// search selects the seeds to run.
 type search struct {
 	topology string
 	first    uint64
 	seeds    int
-	// with: only those of them whose schedules have a fault whose name begins so.
+	// with selects the seeds that schedule a fault with this name prefix.
 	with string
-	// each, where set, hears of each seed with what there is so far.
+	// each, if set, is called after each seed with the running total.
 	each func(t *total, l sim.Line)
-	// enough, where set, is asked of each seed that broke a promise whether the search
-	// ends with it.
+	// enough, if set, reports whether a failing seed ends the search.
 	enough func(sim.Line) bool
 }
 
-// runSeeds spreads seeds over processes, as many as GOMAXPROCS says. It ends early
-// when ctx ends, and where one is enough; what there is by then counts.
+// runSeeds distributes seeds over GOMAXPROCS processes. It returns partial results if ctx is done
+// or s.enough ends the search.
 func runSeeds(ctx context.Context, program string, s search) (total, error) {
 	t := total{cover: sim.NewCoverage()}
-	runs, err := os.MkdirTemp(sim.TempRoot(), "redfleet-sim-") // a process that is ended early leaves its own there
+	runs, err := os.MkdirTemp(sim.TempRoot(), "redfleet-sim-") // killed workers leave their files here
 	if err != nil {
 		return t, err
 	}
@@ -165,8 +163,7 @@ func runSeeds(ctx context.Context, program string, s search) (total, error) {
 	return t, failed
 }
 
-// work runs every workers-th seed, the worker's own, in one process, which prints a
-// line of JSON for each.
+// work runs one worker's share of the seeds in a process that prints one JSON line per seed.
 func work(ctx context.Context, program, runs string, s search, worker, workers int, each func(sim.Line)) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
@@ -177,8 +174,8 @@ func work(ctx context.Context, program, runs string, s search, worker, workers i
 	} else {
 		cmd.Args = append(cmd.Args, "-sim.repeat=1")
 	}
-	// One core, and nobody interrupted in between, for runs that are the same again. A run
-	// needs little memory, and a twelfth of its time was the collector's.
+	// One core and no preemption make runs deterministic. GC is off because a run needs little
+	// memory and GC takes a twelfth of its time.
 	cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "GODEBUG=asyncpreemptoff=1", "GOGC=off", "GOMEMLIMIT=1GiB")
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
@@ -197,24 +194,23 @@ func work(ctx context.Context, program, runs string, s search, worker, workers i
 		}
 		l := sim.Line{}
 		if err := json.Unmarshal([]byte(text), &l); err != nil && ctx.Err() == nil {
-			end() // it waits for a reader
+			end() // or the worker blocks on the pipe
 			return errors.Join(err, cmd.Wait())
-		} else if err == nil { // else it was ended while it wrote
+		} else if err == nil { // a killed worker can leave a partial line
 			each(l)
 		}
 	}
 	err = errors.Join(lines.Err(), cmd.Wait())
-	if ctx.Err() != nil { // it was ended
+	if ctx.Err() != nil {
 		return nil
 	}
 	return err
 }
 
-// progressEvery is after how many seeds many says how far it is.
+// progressEvery is the number of seeds between progress lines.
 const progressEvery = 1000
 
-// many runs seeds and prints what they came to; one that is interrupted prints what
-// there is.
+// many runs seeds and prints the results, even if interrupted.
 func many(ctx context.Context, topology string, first uint64, seeds int, known []string) error {
 	dir, err := os.MkdirTemp("", "redfleet-sim-")
 	if err != nil {
@@ -245,8 +241,7 @@ func many(ctx context.Context, topology string, first uint64, seeds int, known [
 	return t.judge(topology, seeds, known)
 }
 
-// judge is everything that is wrong with a run of that many seeds, but for what the
-// seeds that are named broke.
+// judge returns all failures of the run, except violations by the known seeds.
 func (t total) judge(topology string, seeds int, known []string) error {
 	var errs []error
 	if t.seeds < seeds {
@@ -262,7 +257,7 @@ func (t total) judge(topology string, seeds int, known []string) error {
 	missing := t.cover.Missing(seeds)
 	if topology == string(fleet.Cluster) {
 		missing = t.cover.MissingInClusters(seeds)
-	} else if topology == bugs.InProxies { // they have few kinds of faults
+	} else if topology == bugs.InProxies { // proxy schedules use few fault kinds
 		missing = nil
 	}
 	if len(missing) > 0 {
@@ -271,8 +266,8 @@ func (t total) judge(topology string, seeds int, known []string) error {
 	return errors.Join(errs...)
 }
 
-// findBugs plants one bug after the other. A seed counts only where the code as it is
-// keeps every promise with it.
+// findBugs plants each bug in turn and searches for a seed that fails with it and passes without
+// it.
 func findBugs(ctx context.Context, only string, first uint64, seeds int) error {
 	root, err := os.Getwd()
 	if err != nil {

@@ -1,6 +1,5 @@
-// Package bugs holds bugs that are put back on purpose, to show that the simulation
-// finds them. A bug is an edit of the product's source that the Go command takes from
-// an overlay (go build -overlay): there is no switch for it in the product.
+// Package bugs defines deliberate bugs that the simulation must detect. Each is a source edit
+// applied with go build -overlay, so the product contains no switches for them.
 package bugs
 
 import (
@@ -11,29 +10,29 @@ import (
 	"strings"
 )
 
-// Edit replaces one text of a file; the text must be there exactly once.
+// Edit replaces a text that must occur exactly once in a file.
 type Edit struct {
 	// File is relative to the module's root.
 	File, Old, New string
 }
 
-// Bug is one of them.
+// Bug is a deliberate defect.
 type Bug struct {
-	// Name says what is wrong; Breaks names the promises that it can break.
+	// Name describes the defect; Breaks lists the promises it can violate.
 	Name, Breaks string
-	// With, where set, begins the name of the fault that brings the bug out: of the
-	// seeds those are run whose schedules have one. InCluster takes the seeds of a cluster, InProxies those of sim.NewProxySchedule.
+	// With, if set, selects the seeds that schedule a fault with this name prefix. InCluster
+	// selects the cluster seeds, and InProxies those of sim.NewProxySchedule.
 	With  string
 	Edits []Edit
 }
 
-// InCluster is the With of a bug that only a cluster has.
+// InCluster is the With value for cluster bugs.
 const InCluster = "cluster"
 
-// InProxies is that of a proxy's.
+// InProxies is the With value for proxy bugs.
 const InProxies = "proxies"
 
-// All are all of them.
+// All returns every bug.
 func All() []Bug {
 	return []Bug{
 		{"the lease is not checked in the transaction", "fenced-leader", "", []Edit{
@@ -82,7 +81,7 @@ func All() []Bug {
 		}},
 		{"an empty server is not held while others hold data", "no-empty-master", "kill-and-restart-redis", []Edit{
 			{"internal/fence/lost.go", "func LostData(c Case) (Decision, bool) {\n", "func LostData(c Case) (Decision, bool) {\n\tif true {\n\t\treturn Decision{}, false\n\t}\n"},
-			// Where a replica can be promoted, the master waits for that whatever it holds.
+			// These rules would also hold an empty master while a replica can be promoted.
 			{"internal/topology/sentinel/fence.go", "if node, replica, ok := promotable(c.Sentinels, need); ok {", "if node, replica, ok := promotable(c.Sentinels, need); ok && c.Self.HasData {"},
 			{"internal/topology/sentinel/fence.go", "if other, ok := replicaAnswers(c); ok && unsure {", "if other, ok := replicaAnswers(c); ok && c.Self.HasData && unsure {"},
 		}},
@@ -121,8 +120,7 @@ func All() []Bug {
 	}
 }
 
-// Overlay writes the edited files and the overlay for the Go command into dir, and
-// gives the overlay's path.
+// Overlay writes the edited files and a go build overlay to dir and returns the overlay's path.
 func (b Bug) Overlay(root, dir string) (string, error) {
 	texts := map[string]string{}
 	for _, e := range b.Edits {

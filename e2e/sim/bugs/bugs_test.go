@@ -2,7 +2,7 @@ package bugs
 
 import "testing"
 
-// TestEachBugCanBePlanted: the text that each edit replaces is there exactly once.
+// TestEachBugCanBePlanted checks that each edit matches the source exactly once.
 func TestEachBugCanBePlanted(t *testing.T) {
 	if n := len(All()); n < 10 {
 		t.Errorf("there are %d bugs, want 10 at least", n)
