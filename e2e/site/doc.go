@@ -1,3 +1,3 @@
-// Package site loses a site, promotes the other and comes home again, by the verbs that an operator types, on two fleets of
-// real servers with a Consul each. Its tests have the build tag long; `make e2e-site` runs them.
+// Package site tests site loss, promotion and failback through the CLI, on two fleets of real
+// servers with separate Consuls. The tests have the build tag long; run `make e2e-site`.
 package site

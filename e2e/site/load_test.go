@@ -21,7 +21,7 @@ import (
 	"github.com/redfleet/redfleet/internal/resp"
 )
 
-// way passes bytes between the sites. While it is cut they vanish, and nobody is told.
+// way forwards traffic between the sites, and silently drops it during a partition.
 type way struct {
 	cut  atomic.Bool
 	mu   sync.Mutex
@@ -59,7 +59,7 @@ func (w *way) lead(t *testing.T, from, to string) {
 	})
 }
 
-// pass ends a connection that has lost bytes once the way is back.
+// pass copies data. After a partition it closes a connection that dropped bytes.
 func (w *way) pass(from, to net.Conn) {
 	defer from.Close()
 	defer to.Close()
@@ -85,14 +85,14 @@ func (w *way) close() {
 	w.wg.Wait()
 }
 
-// write is one that was acknowledged, with the offset at which it ends.
+// write is an acknowledged write and the replication offset after it.
 type write struct {
 	key    string
 	offset int64
 	at     time.Time
 }
 
-// load writes a new key to every server of some sites, again and again: whichever takes it, it counts.
+// load keeps writing new keys to every server of some sites and records the accepted writes.
 type load struct {
 	mu     sync.Mutex
 	writes []write
@@ -125,7 +125,7 @@ func (p *pair) load(at ...*place) *load {
 
 var offsetIn = regexp.MustCompile(`master_repl_offset:(\d+)`)
 
-// session sends each write with an INFO behind it, so that nothing comes between the two.
+// session pipelines each write with an INFO, so no other write affects the offset.
 func (l *load) session(addr string, done <-chan struct{}) {
 	conn, err := net.Dial("tcp", addr)
 	if err != nil {
@@ -144,7 +144,7 @@ func (l *load) session(addr string, done <-chan struct{}) {
 		size, _ := strconv.Atoi(strings.TrimPrefix(line(), "$"))
 		info := make([]byte, size+2)
 		_, _ = io.ReadFull(in, info)
-		w := write{key: key, offset: 1 << 62, at: time.Now()} // where its server ended between the two
+		w := write{key: key, offset: 1 << 62, at: time.Now()} // in case the server exits before INFO
 		if m := offsetIn.FindSubmatch(info); m != nil {
 			w.offset, _ = strconv.ParseInt(string(m[1]), 10, 64)
 		}
@@ -159,7 +159,7 @@ func (l *load) session(addr string, done <-chan struct{}) {
 	}
 }
 
-// more waits for so many more writes.
+// more waits for n more writes.
 func (p *pair) more(l *load, n int) {
 	p.t.Helper()
 	count := func() int { l.mu.Lock(); defer l.mu.Unlock(); return len(l.writes) }
@@ -167,7 +167,7 @@ func (p *pair) more(l *load, n int) {
 	p.until("writes are taken", func() bool { return count() >= want })
 }
 
-// lacks are the writes that a server does not have.
+// lacks returns the writes missing on node n.
 func (s *place) lacks(n int, writes []write) (lost []write) {
 	s.t.Helper()
 	c := goredis.NewClient(&goredis.Options{Addr: s.addr(n).String(), Password: password, Protocol: 2, DisableIdentity: true})
@@ -183,12 +183,12 @@ func (s *place) lacks(n int, writes []write) (lost []write) {
 	return slices.DeleteFunc(slices.Clone(writes), func(w write) bool { _, has := slices.BinarySearch(keys, w.key); return has })
 }
 
-// beyond counts the writes that an announced offset leaves out.
+// beyond counts the writes past offset.
 func beyond(writes []write, offset int64) int {
 	return len(slices.DeleteFunc(slices.Clone(writes), func(w write) bool { return w.offset <= offset }))
 }
 
-// pause is the longest time without a write.
+// pause returns the longest gap between writes.
 func pause(writes []write) (most time.Duration) {
 	for i := 1; i < len(writes); i++ {
 		most = max(most, writes[i].at.Sub(writes[i-1].at))

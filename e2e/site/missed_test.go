@@ -9,7 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestSiteMissedLong: a node of the standby misses the promotion, and home's master misses the whole way there and back.
+// TestSiteMissedLong checks that a standby node can miss the promotion, and home's master both
+// promotion and failback.
 func TestSiteMissedLong(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, 3, withSentinels, nil)
@@ -22,7 +23,8 @@ func TestSiteMissedLong(t *testing.T) {
 	l := p.load(home, away)
 	p.more(l, 100)
 	p.inStep(home, away, 1, 2)
-	// A replica that Sentinel has not led to the new master yet would be two histories behind, and need a full sync.
+	// A replica that Sentinel has not yet reconfigured would fall two replication IDs behind and
+	// need a full sync.
 	p.inStep(home, home, slices.DeleteFunc(home.all(), func(n int) bool { return n == old })...)
 	p.fullSyncs(home)
 	p.fullSyncs(away)
@@ -31,7 +33,7 @@ func TestSiteMissedLong(t *testing.T) {
 	away.start(3)
 	away.is(fleet.SiteActive)
 	home.is(fleet.SiteFenced)
-	home.switches("demote", "--discard", "main") // one does not tell what it holds
+	home.switches("demote", "--discard", "main") // the offline node cannot report its data
 	p.more(l, 100)
 	home.switches("promote")
 	master := home.master()

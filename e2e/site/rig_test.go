@@ -25,7 +25,7 @@ import (
 
 var (
 	nets fleettest.Nets
-	// program is the binary that all tests type their commands to.
+	// program is the path of the redfleet binary.
 	program string
 )
 
@@ -47,7 +47,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// place is one site: a fleet with its Consul, and its operator.
+// place is one site: a fleet with its own Consul.
 type place struct {
 	*fleettest.Fleet
 	t           *testing.T
@@ -58,12 +58,12 @@ type place struct {
 	agents      map[int]*fleettest.Daemon
 }
 
-// pair is two sites, and the only way between them.
+// pair is two sites and the only link between them.
 type pair struct {
 	t          *testing.T
 	home, away *place
 	way        *way
-	// syncs are the full syncs that each process was last seen to have given.
+	// syncs holds the last seen full sync count by run ID.
 	syncs map[string]int64
 }
 
@@ -72,7 +72,7 @@ const (
 	noSentinels   = `topology = "replication"`
 )
 
-// newPair returns once home serves. keys are those of both groups.
+// newPair starts two sites and waits until home serves. keys is TOML for both groups.
 func newPair(t *testing.T, nodes int, keys string, hook effect.Hook) *pair {
 	t.Helper()
 	p := &pair{t: t, way: &way{}, syncs: map[string]int64{}}
@@ -101,7 +101,7 @@ func (s *place) all() []int { return []int{1, 2, 3}[:s.nodes] }
 
 func (s *place) addr(n int) fleet.Addr { return fleet.Addr{Host: s.Host(n), Port: 6379} }
 
-// outside is where the other site reaches a server.
+// outside returns the address at which the other site reaches node n.
 func (s *place) outside(n int) string { return s.Host(n) + ":16379" }
 
 func (s *place) write(keys string, other *place, standby bool) {
@@ -139,7 +139,7 @@ func (s *place) stopAgents(nodes ...int) {
 	}
 }
 
-// kill ends all that runs on nodes, as a loss of power does.
+// kill stops all processes on the nodes, like a power loss.
 func (s *place) kill(nodes ...int) {
 	s.stopAgents(nodes...)
 	for _, id := range []fleet.InstanceID{"sentinel-main-26379", "redis-main-6379"} {
@@ -151,7 +151,7 @@ func (s *place) kill(nodes ...int) {
 	}
 }
 
-// try types a command. With REDFLEET_SITE_SHOW set, the test's log has it with all that it wrote.
+// try runs a command, and logs it with its output if REDFLEET_SITE_SHOW is set.
 func (s *place) try(args ...string) (out, said string, err error) {
 	cmd := exec.CommandContext(s.t.Context(), program, append(args, "--fleet", s.Name, "--consul", s.Consul)...)
 	cmd.Env = append(os.Environ(), "REDFLEET_KEY_FILE="+s.KeyFile(), "HOME="+s.Dir, "XDG_CACHE_HOME="+s.Dir)
@@ -164,7 +164,7 @@ func (s *place) try(args ...string) (out, said string, err error) {
 	return string(b), stderr.String(), err
 }
 
-// run types a command, which has to succeed.
+// run runs a command that must succeed.
 func (s *place) run(args ...string) string {
 	s.t.Helper()
 	out, said, err := s.try(args...)
@@ -175,7 +175,7 @@ func (s *place) run(args ...string) string {
 	return out
 }
 
-// says types a command, which has to succeed or to fail, with some words.
+// says runs a command and checks its outcome and that its output contains words.
 func (s *place) says(succeeds bool, words string, args ...string) {
 	s.t.Helper()
 	if out, said, err := s.try(args...); (err == nil) != succeeds || !strings.Contains(strings.Join(strings.Fields(out+said), " "), words) {
@@ -183,7 +183,7 @@ func (s *place) says(succeeds bool, words string, args ...string) {
 	}
 }
 
-// switched is what promote and demote print.
+// switched is the output of promote and demote.
 type switched struct {
 	Promote site.Promotion
 	Demote  site.Demotion
@@ -197,7 +197,7 @@ func (s *place) switches(verb string, flags ...string) (d switched) {
 	return d
 }
 
-// is waits until the group is so, with every check holding where it serves or follows.
+// is waits until the site is in state and, if active or standby, passes all checks.
 func (s *place) is(state fleet.SiteState) fleet.Assessment {
 	s.t.Helper()
 	return s.WaitFor(patience, s.name+" is "+string(state), func(a fleet.Assessment) bool {
@@ -213,7 +213,7 @@ func (s *place) ask(n int) site.Server {
 	return c.Site(context.Background(), "main")
 }
 
-// master is zero where there is none.
+// master returns the master's node number, or 0.
 func (s *place) master() int {
 	return slices.IndexFunc(s.all(), func(n int) bool { return s.ask(n).Master }) + 1
 }
@@ -227,7 +227,7 @@ func (p *pair) until(what string, ok func() bool) {
 	}
 }
 
-// inStep waits until servers of a site have what the other's master has now.
+// inStep waits until the given nodes of standby catch up with the master of active.
 func (p *pair) inStep(active, standby *place, nodes ...int) {
 	p.t.Helper()
 	p.until("a master at "+active.name, func() bool { return active.master() > 0 })
@@ -237,7 +237,7 @@ func (p *pair) inStep(active, standby *place, nodes ...int) {
 	}
 }
 
-// fullSyncs counts those that a site's servers have given since it was last asked.
+// fullSyncs counts the full syncs that a site has served since the last call.
 func (p *pair) fullSyncs(s *place) (sum int64) {
 	for _, n := range s.all() {
 		c := redis.Dial(s.addr(n), password)
@@ -250,8 +250,8 @@ func (p *pair) fullSyncs(s *place) (sum int64) {
 	return sum
 }
 
-// step prints the line of one. It fails where another number of writes is lost than was announced, or where there were
-// more full syncs than most.
+// step logs a step's result. It fails the test if lost differs from announced or the full syncs
+// exceed most.
 func (p *pair) step(name string, lost, announced int, most int64, more string) {
 	p.t.Helper()
 	syncs := p.fullSyncs(p.home) + p.fullSyncs(p.away)

@@ -24,7 +24,8 @@ import (
 	"github.com/redfleet/redfleet/internal/site"
 )
 
-// TestSiteLostLong: a site is lost under load, the other is promoted, the old one comes back and is demoted, and all goes home again.
+// TestSiteLostLong checks site loss under load, promotion of the standby, demotion of the returning
+// site, and failback.
 func TestSiteLostLong(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, 3, withSentinels, nil)
@@ -40,7 +41,7 @@ func TestSiteLostLong(t *testing.T) {
 	p.step("follows", p.behind(l), 0, 2, "")
 	p.standbyRefuses()
 
-	// The very replica that the standby follows becomes the master, and then the standby loses its first node.
+	// Promote the standby's upstream replica, then kill the standby's first node.
 	l = p.load(home, away)
 	upstream := slices.IndexFunc(home.all(), func(n int) bool { return home.outside(n) == away.ask(1).Follows.String() }) + 1
 	if upstream == home.master() {
@@ -57,7 +58,7 @@ func TestSiteLostLong(t *testing.T) {
 	away.start(1)
 	p.inStep(home, away, 1, 2, 3)
 	p.until("the data crosses once again", func() bool { return away.ask(2).Follows == away.addr(1) && away.ask(3).Follows == away.addr(1) })
-	p.fullSyncs(home) // an append-only file tells no history
+	p.fullSyncs(home) // an AOF stores no replication ID
 	p.fullSyncs(away)
 
 	l = p.load(home)
@@ -80,7 +81,7 @@ func TestSiteLostLong(t *testing.T) {
 
 	p.way.cut.Store(false)
 	l, stray := p.load(away), p.load(home)
-	// Under systemd the boot fence is the first to ask, without agent and Consul.
+	// Under systemd the boot fence runs first, without the agent or Consul.
 	if start, err := boot.Fence(t.Context(), boot.Options{Config: home.AgentConfig(old), Instance: "redis-main-6379"}); err != nil || start.Follow != site.Nowhere() {
 		t.Errorf("the old master %s, %v", start, err)
 	}
@@ -103,7 +104,7 @@ func TestSiteLostLong(t *testing.T) {
 	home.says(false, "active site already", "site", "promote", "main", "--yes")
 	home.says(false, "promote the other site first", "site", "demote", "main", "--yes")
 
-	// Its new sentinels do their work.
+	// The new sentinels must be able to fail over.
 	home.kill(home.master())
 	p.until("a failover at home", func() bool { return home.master() > 0 })
 	l = p.load(home, away)
@@ -111,7 +112,7 @@ func TestSiteLostLong(t *testing.T) {
 	p.step("crash-at-home", p.behind(l), 0, 3, "")
 }
 
-// behind ends a load, and counts what the standby lacks of it once it is in step.
+// behind stops l, waits for the standby to sync, and counts the writes it lacks.
 func (p *pair) behind(l *load) (lost int) {
 	p.t.Helper()
 	writes := l.stop()
@@ -122,7 +123,8 @@ func (p *pair) behind(l *load) (lost int) {
 	return lost
 }
 
-// promotedByHand keeps the standby on its upstream while that is the master and the sentinels look at it.
+// promotedByHand promotes the standby's upstream and keeps the standby attached while the sentinels
+// poll it.
 func (p *pair) promotedByHand(upstream int) {
 	p.away.stopAgents(1)
 	p.home.run("failover", "main", "--to", fmt.Sprintf("n%d", upstream), "--yes")
@@ -144,7 +146,7 @@ func (p *pair) promotedByHand(upstream int) {
 	p.until("the standby leaves the master", func() bool { s := p.away.ask(1); return s.Link && s.Follows.String() != p.home.outside(upstream) })
 }
 
-// standbyRefuses tries what needs a master, and what does not.
+// standbyRefuses checks that a standby refuses only commands that need a master.
 func (p *pair) standbyRefuses() {
 	s := p.away
 	s.says(true, "standby it follows the other site", "status")
@@ -162,7 +164,7 @@ func (p *pair) standbyRefuses() {
 	}
 }
 
-// kept: a node has a file with writes.
+// kept checks that node n saved the writes in a file.
 func (s *place) kept(n int, writes []write) {
 	s.t.Helper()
 	b, err := os.ReadFile(filepath.Join(s.AgentConfig(n).DataDir, "redis-main-6379", "kept-1.rdb"))
@@ -171,7 +173,7 @@ func (s *place) kept(n int, writes []write) {
 	}
 }
 
-// planned switches under a load on both sites, and has the old one follow.
+// planned switches sites with load on both and demotes the old site.
 func (p *pair) planned(name string, from, to *place) {
 	p.t.Helper()
 	l := p.load(from, to)
@@ -191,8 +193,8 @@ func (p *pair) planned(name string, from, to *place) {
 	p.step(name, len(from.lacks(1, writes))+len(to.lacks(to.master(), writes)), 0, 0, fmt.Sprintf("written=%d pause_s=%.1f", len(writes), pause(writes).Seconds()))
 }
 
-// TestSitePartitionLong: both sites live and take writes, and the old one has no agent when they meet again. Each effect of
-// the sites fails once, after it was done.
+// TestSitePartitionLong checks a partition in which both sites accept writes and which heals while
+// the old site has no agents. Each site effect fails once after completing.
 func TestSitePartitionLong(t *testing.T) {
 	t.Parallel()
 	var cut sync.Map
@@ -250,7 +252,8 @@ func TestSitePartitionLong(t *testing.T) {
 	}
 }
 
-// TestSiteEmptyHomeLong: home keeps nothing on its disk and starts again, and is written to, while the standby has no agent.
+// TestSiteEmptyHomeLong checks that a standby without an agent keeps its data when home restarts
+// empty and accepts writes.
 func TestSiteEmptyHomeLong(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, 1, noSentinels+"\nconfig = { appendonly = \"no\", save = \"\" }", nil)
@@ -285,7 +288,8 @@ func TestSiteEmptyHomeLong(t *testing.T) {
 	p.step("home-gets-its-data-back", len(home.lacks(1, writes)), 0, 1, "")
 }
 
-// TestSiteKeptLong: a standby gets other settings and a new password, and its Consul is lost. It goes on following, and can be promoted.
+// TestSiteKeptLong checks that a standby keeps replicating and can be promoted after new settings,
+// a new password and the loss of its Consul.
 func TestSiteKeptLong(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, 2, noSentinels+"\non_drift = \"revert\"", nil)

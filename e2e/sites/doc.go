@@ -1,3 +1,3 @@
-// Package sites has the test of a standby site on machines, where the boot fence
-// gives a server its role and units start by themselves. Package site has the rest.
+// Package sites tests a standby site on lab hosts, where units start at boot and the fence assigns
+// roles. Package site has the other site tests.
 package sites

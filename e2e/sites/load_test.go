@@ -21,20 +21,20 @@ import (
 	"github.com/redfleet/redfleet/internal/resp"
 )
 
-// write is one that was acknowledged, with the offset at which it ends.
+// write is an acknowledged write and the replication offset after it.
 type write struct {
 	key    string
 	offset int64
 }
 
-// load writes a new key to every server of some sites, again and again: whichever takes it, it counts.
+// load keeps writing new keys to every server of some sites and records the accepted writes.
 type load struct {
 	*pair
 	stop func() []write
 
 	mu      sync.Mutex
 	writes  []write
-	refused map[*machine.Node]bool // it has answered READONLY
+	refused map[*machine.Node]bool // nodes that replied READONLY
 }
 
 func (p *pair) load(ctx context.Context, t *testing.T, at ...*place) *load {
@@ -57,9 +57,9 @@ func (p *pair) load(ctx context.Context, t *testing.T, at ...*place) *load {
 
 var offsetIn = regexp.MustCompile(`master_repl_offset:(\d+)`)
 
-// session sends each write with an INFO behind it, so that nothing comes between the two.
+// session pipelines each write with an INFO, so no other write affects the offset.
 func (l *load) session(ctx context.Context, n *machine.Node) {
-	soon, cancel := context.WithTimeout(ctx, 200*time.Millisecond) // a machine that boots is met at once
+	soon, cancel := context.WithTimeout(ctx, 200*time.Millisecond) // short, to reach a booting node early
 	defer cancel()
 	conn, err := l.home.Lab.Dial(soon, "tcp", address(n))
 	if err != nil {
@@ -71,7 +71,7 @@ func (l *load) session(ctx context.Context, n *machine.Node) {
 	line := func() string { text, _ := in.ReadString('\n'); return strings.TrimSpace(text) }
 	_, _ = conn.Write(resp.Command("AUTH", l.home.password))
 	for line(); ; time.Sleep(5 * time.Millisecond) {
-		w := write{key: fmt.Sprintf("w:%d:", l.keys.Add(1)), offset: math.MaxInt64} // where its server ends between the two
+		w := write{key: fmt.Sprintf("w:%d:", l.keys.Add(1)), offset: math.MaxInt64} // in case the server exits before INFO
 		_, _ = conn.Write(slices.Concat(resp.Command("SET", w.key, "value"), resp.Command("INFO", "replication")))
 		if answer := line(); answer != "+OK" {
 			l.mu.Lock()
@@ -91,7 +91,7 @@ func (l *load) session(ctx context.Context, n *machine.Node) {
 	}
 }
 
-// more waits for so many more writes.
+// more waits for n more writes.
 func (l *load) more(ctx context.Context, t *testing.T, n int) {
 	t.Helper()
 	count := func() int { l.mu.Lock(); defer l.mu.Unlock(); return len(l.writes) }
@@ -109,7 +109,7 @@ func (l *load) refusedBy(ctx context.Context, t *testing.T, s *place) {
 	})
 }
 
-// without are the writes whose keys are not among these.
+// without returns the writes whose keys are not in keys.
 func without(writes []write, keys []string) []write {
 	slices.Sort(keys)
 	return slices.DeleteFunc(slices.Clone(writes), func(w write) bool { _, has := slices.BinarySearch(keys, w.key); return has })

@@ -39,7 +39,7 @@ func must(t *testing.T, err error) {
 
 func address(n *machine.Node) string { return fmt.Sprintf("%s:%d", n.Address, machinetest.RedisPort) }
 
-// named is how the other site's spec names this one.
+// named returns the spec section that points the other site at s.
 func (s *place) named() string {
 	var hosts []string
 	for _, n := range s.Nodes {
@@ -48,13 +48,13 @@ func (s *place) named() string {
 	return fmt.Sprintf("[group.site]\nservers = [%s]\n", strings.Join(hosts, ", "))
 }
 
-// switched is what promote and demote print.
+// switched is the output of promote and demote.
 type switched struct {
 	Promote site.Promotion
 	Demote  site.Demotion
 }
 
-// switches has room for a site that has just booted, where no coordinator leads for half a minute.
+// switches runs promote or demote. The timeout allows for 30 s without a leader after a boot.
 func (s *place) switches(ctx context.Context, t *testing.T, verb string, flags ...string) (d switched) {
 	t.Helper()
 	began := time.Now()
@@ -67,7 +67,7 @@ func (s *place) switches(ctx context.Context, t *testing.T, verb string, flags .
 	return d
 }
 
-// is waits until the site stands so, and verify holds unless it is fenced.
+// is waits until the site is in state and, unless fenced, passes verify.
 func (s *place) is(ctx context.Context, t *testing.T, state fleet.SiteState) {
 	t.Helper()
 	want := map[fleet.SiteState]fleet.GroupState{
@@ -82,7 +82,7 @@ func (s *place) is(ctx context.Context, t *testing.T, state fleet.SiteState) {
 	t.Logf("%s is %s after %.1f s", s.name, state, time.Since(began).Seconds())
 }
 
-// sentinels waits until the site's sentinels run and would at the next boot, or do neither.
+// sentinels waits until the site's sentinels are both active and enabled, or neither.
 func (s *place) sentinels(ctx context.Context, t *testing.T, run bool) {
 	t.Helper()
 	active, enabled := []string{"inactive", "failed"}, "disabled"
@@ -96,7 +96,8 @@ func (s *place) sentinels(ctx context.Context, t *testing.T, run bool) {
 	}
 }
 
-// sentinel is systemctl's answer about the machine's. The property UnitFileState would be that of the last reload.
+// sentinel queries systemctl about n's sentinel. UnitFileState is avoided because it reflects the
+// last reload.
 func sentinel(ctx context.Context, n *machine.Node, question string) string {
 	r, err := n.Run(ctx, "systemctl", question, machinetest.SentinelUnit())
 	if err != nil {
@@ -105,7 +106,7 @@ func sentinel(ctx context.Context, n *machine.Node, question string) string {
 	return strings.TrimSpace(r.Stdout)
 }
 
-// lacks are the writes that a server does not have.
+// lacks returns the writes missing on n.
 func (s *place) lacks(ctx context.Context, n *machine.Node, writes []write) ([]write, error) {
 	c := goredis.NewClient(&goredis.Options{Addr: address(n), Password: s.password, Dialer: s.Lab.Dial, MaxRetries: -1})
 	defer c.Close()
@@ -124,7 +125,8 @@ func (s *place) has(ctx context.Context, t *testing.T, writes []write) {
 	}
 }
 
-// startedParked: since the machine's boot, its fence has started the server as a replica of nobody and never otherwise.
+// startedParked checks that since boot the fence has started n's server only as a replica without a
+// master.
 func startedParked(ctx context.Context, t *testing.T, n *machine.Node) {
 	t.Helper()
 	said := machinetest.Run(ctx, t, n, "journalctl", "--boot", "--no-pager", "--output=cat", "--identifier", fmt.Sprintf("redis-%s-%d", group, machinetest.RedisPort))
@@ -133,7 +135,7 @@ func startedParked(ctx context.Context, t *testing.T, n *machine.Node) {
 	}
 }
 
-// explain is for a test that has failed.
+// explain logs diagnostics if the test failed.
 func (s *place) explain(t *testing.T) {
 	if !t.Failed() || !s.Nodes[0].On() {
 		return
@@ -144,7 +146,7 @@ func (s *place) explain(t *testing.T) {
 		r := s.Redfleet(ctx, t, s.Nodes[0], verb...)
 		t.Logf("%s at %s:\n%s%s", strings.Join(verb, " "), s.name, r.Stdout, r.Stderr)
 	}
-	for _, n := range s.Nodes { // a parked server fills the end of the whole journal by itself
+	for _, n := range s.Nodes { // filter by unit, as a parked server floods the journal
 		if r, err := n.Run(ctx, "journalctl", "--no-pager", "--output=short-precise", "--lines=40", "--unit=redfleet-agent", "--unit="+machinetest.SentinelUnit()); err == nil {
 			t.Logf("the sentinel of %s is %s and %s; it and the agent said:\n%s", n.Name, sentinel(ctx, n, "is-active"), sentinel(ctx, n, "is-enabled"), r.Stdout)
 		}

@@ -16,16 +16,17 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// pair is two sites, and what the steps hand on.
+// pair is two sites and the state shared between steps.
 type pair struct {
 	home, away *place
 	keys       atomic.Int64
-	// kept are the writes that must outlive all; lost are those that old, the master at home, took with it.
+	// kept holds the writes that must survive; lost holds those lost with old, home's master.
 	kept, lost []write
 	old        *machine.Node
 }
 
-// TestSites loses a site and brings it back: it is fenced at its boot, follows, and becomes the active one again.
+// TestSites checks that a lost site is fenced at boot, becomes the standby, and can be promoted
+// again.
 func TestSites(t *testing.T) {
 	ctx := machinetest.Context(t, 8*time.Minute)
 	first := machinetest.New(ctx, t, machinetest.Options{})
@@ -44,12 +45,12 @@ func TestSites(t *testing.T) {
 		{"a failover at home", p.failsOver},
 	} {
 		if !t.Run(step.name, func(t *testing.T) { step.test(ctx, t) }) {
-			return // what follows builds on it
+			return // later steps depend on this one
 		}
 	}
 }
 
-// keep ends a load, and waits until both sites have all that was to be kept so far.
+// keep stops l and waits until both sites have all writes in p.kept.
 func (p *pair) keep(ctx context.Context, t *testing.T, l *load) {
 	t.Helper()
 	l.more(ctx, t, 100)
@@ -58,7 +59,7 @@ func (p *pair) keep(ctx context.Context, t *testing.T, l *load) {
 	p.away.has(ctx, t, p.kept)
 }
 
-// follows does what docs/guides/standby-site.md says, to a group that serves.
+// follows adds a standby to a serving group, as in docs/guides/standby-site.md.
 func (p *pair) follows(ctx context.Context, t *testing.T) {
 	home, away := p.home, p.away
 	home.BringUp(ctx, t)
@@ -77,7 +78,7 @@ func (p *pair) follows(ctx context.Context, t *testing.T) {
 	p.keep(ctx, t, l)
 }
 
-// standbyReboots takes the first machine, by way of which the others follow.
+// standbyReboots reboots the first node, through which the others replicate.
 func (p *pair) standbyReboots(ctx context.Context, t *testing.T) {
 	l, n := p.load(ctx, t, p.home, p.away), p.away.Nodes[0]
 	must(t, n.Shutdown(ctx))
@@ -89,7 +90,7 @@ func (p *pair) standbyReboots(ctx context.Context, t *testing.T) {
 	p.away.sentinels(ctx, t, false)
 }
 
-// homeIsLost cuts the way first, so that there is something to lose.
+// homeIsLost partitions the sites before powering off home, so that writes are lost.
 func (p *pair) homeIsLost(ctx context.Context, t *testing.T) {
 	home, away := p.home, p.away
 	p.old = home.Master(ctx, t)
@@ -119,7 +120,7 @@ func (p *pair) homeIsLost(ctx context.Context, t *testing.T) {
 	away.has(ctx, t, p.kept)
 }
 
-// homeBoots: clients that were never led away try each server at home, from before its boot until it follows.
+// homeBoots checks that home refuses stray clients' writes from boot until it is a standby.
 func (p *pair) homeBoots(ctx context.Context, t *testing.T) {
 	home, away := p.home, p.away
 	for _, n := range home.Nodes {
@@ -133,7 +134,7 @@ func (p *pair) homeBoots(ctx context.Context, t *testing.T) {
 	for _, n := range home.Nodes {
 		startedParked(ctx, t, n)
 	}
-	unwritten, err := home.lacks(ctx, p.old, p.lost) // the append-only file may lack the very last
+	unwritten, err := home.lacks(ctx, p.old, p.lost) // the AOF may lack the last writes
 	must(t, err)
 
 	if said := home.switches(ctx, t, "demote", "--discard", group).Demote; !said.Discards {
@@ -155,7 +156,7 @@ func (p *pair) homeBoots(ctx context.Context, t *testing.T) {
 	}
 }
 
-// backHome loses nothing, under a load on both sites.
+// backHome checks that failback with load on both sites loses nothing.
 func (p *pair) backHome(ctx context.Context, t *testing.T) {
 	home, away := p.home, p.away
 	l := p.load(ctx, t, home, away)
@@ -175,7 +176,7 @@ func (p *pair) backHome(ctx context.Context, t *testing.T) {
 	away.sentinels(ctx, t, false)
 }
 
-// failsOver: the sentinels that the promotion has started do their work, and the standby goes along.
+// failsOver checks that the sentinels started by the promotion fail over and the standby follows.
 func (p *pair) failsOver(ctx context.Context, t *testing.T) {
 	p.home.Settled(ctx, t, p.home.password)
 	p.home.FailOver(ctx, t)

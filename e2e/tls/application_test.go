@@ -19,22 +19,23 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// go-redis would tell of each try at a master that is down. Its logger is one for all tests, and has no lock.
+// go-redis would log every attempt to reach a down master. Its logger is global and unsynchronized.
 func init() { logging.Disable() } //nolint:gochecknoinits // as above
 
 type dialer = func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// application is go-redis with no retries, so that each error shows. It knows nothing of redfleet.
+// application is a plain go-redis workload without retries, so every error is visible.
 type application struct {
 	t *testing.T
-	// user is empty for default.
+	// user is empty for the default user.
 	user, password string
 	dial           dialer
-	// proxy is a proxy's address. direct are those of the sentinels, of a cluster's instances, or of the one master.
+	// proxy is the proxy address. direct lists the sentinels, the cluster instances, or the single
+	// master.
 	proxy    string
 	direct   []string
 	topology fleet.Topology
-	// config gives what a client with TLS has.
+	// config returns the client TLS configuration.
 	config func() *tls.Config
 
 	writers map[kind]*writer
@@ -44,10 +45,10 @@ type application struct {
 	errors  []error
 }
 
-// kind is a sort of client.
+// kind describes how a client connects.
 type kind struct{ proxied, secure bool }
 
-// kindsAt are the clients that a group serves at a stage.
+// kindsAt returns the client kinds that a group serves at stage.
 func kindsAt(stage fleet.Stage) []kind {
 	all := []kind{{proxied: true}, {secure: stage.From(fleet.TLSSwitched)}}
 	if stage.From(fleet.TLSPrepared) {
@@ -59,7 +60,7 @@ func kindsAt(stage fleet.Stage) []kind {
 type writer struct {
 	client goredis.UniversalClient
 	stop   func()
-	// run counts its writes since the last error.
+	// run counts the writes since the last error.
 	run int
 }
 
@@ -84,7 +85,7 @@ func (a *application) client(k kind) goredis.UniversalClient {
 		o.MasterName, o.SentinelUsername, o.SentinelPassword = "main", a.user, a.password
 	case a.topology == fleet.Cluster:
 		cluster := o.Cluster()
-		cluster.ClusterStateReloadInterval = time.Second // a master that is gone sends no MOVED
+		cluster.ClusterStateReloadInterval = time.Second // a dead master sends no MOVED
 		return goredis.NewClusterClient(cluster)
 	}
 	return goredis.NewUniversalClient(&o)
@@ -100,7 +101,7 @@ func (a *application) only(kinds ...kind) {
 	}
 }
 
-// use has clients of these kinds write, and no others.
+// use runs writers of exactly these kinds.
 func (a *application) use(kinds ...kind) {
 	a.t.Helper()
 	if a.writers == nil {
@@ -144,7 +145,8 @@ func (a *application) write(ctx context.Context, k kind, w *writer) {
 	}
 }
 
-// goesOn waits until each client has had thirty more writes in a row acknowledged, which reach each shard of a cluster.
+// goesOn reports whether every client completes 30 consecutive writes, enough to reach all shards,
+// within a minute.
 func (a *application) goesOn() bool {
 	a.mu.Lock()
 	for _, w := range a.writers {
@@ -162,7 +164,7 @@ func (a *application) goesOn() bool {
 	return false
 }
 
-// failed gives the errors since it was last called.
+// failed returns the errors since the last call.
 func (a *application) failed() []error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -171,7 +173,8 @@ func (a *application) failed() []error {
 	return errs
 }
 
-// crash runs what ends the master. Replication is asynchronous, so the writes of that very moment may be lost.
+// crash calls kill and forgets the writes around that moment, which asynchronous replication may
+// lose.
 func (a *application) crash(kill func()) {
 	from := time.Now().Add(-50 * time.Millisecond)
 	kill()
@@ -182,7 +185,7 @@ func (a *application) crash(kill func()) {
 	maps.DeleteFunc(a.acked, func(_ string, at time.Time) bool { return at.After(from) && at.Before(until) })
 }
 
-// lost counts the acknowledged writes, since the first, that are not there.
+// lost counts the acknowledged writes that are missing.
 func (a *application) lost() (n int) {
 	a.t.Helper()
 	a.mu.Lock()
@@ -204,8 +207,8 @@ func (a *application) lost() (n int) {
 	return n
 }
 
-// step prints the line of a stage that has just been reached, and fails the test for what is wrong in it. errors
-// are those on the way there; failOver then ends the master, and tells whether the group came to be whole again.
+// step logs the result of a stage just reached and fails the test on client errors or lost writes.
+// failOver kills the master and reports whether the group recovered.
 func (a *application) step(stage fleet.Stage, failOver func() bool) {
 	a.t.Helper()
 	a.use(kindsAt(stage)...)
@@ -219,12 +222,12 @@ func (a *application) step(stage fleet.Stage, failOver func() bool) {
 	}
 }
 
-// shared are the clients that are served at both of two stages.
+// shared returns the client kinds served at both stages.
 func shared(from, to fleet.Stage) []kind {
 	return slices.DeleteFunc(kindsAt(from), func(k kind) bool { return !slices.Contains(kindsAt(to), k) })
 }
 
-// masterOf is the group's, or that of a cluster's first shard.
+// masterOf returns the master of the group or of its first shard.
 func masterOf(a fleet.Assessment) *fleet.MasterStatus {
 	if len(a.Shards) > 0 {
 		return a.Shards[0].Master

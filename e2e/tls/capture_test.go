@@ -19,7 +19,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// capture has tcpdump record what goes to and from the rig's own addresses and its Consul. The function gives that.
+// capture runs tcpdump on the rig's addresses and its Consul. end stops it and returns the packets.
 func (r *rig) capture() (end func() []byte) {
 	r.t.Helper()
 	dir := r.t.TempDir()
@@ -42,7 +42,7 @@ func (r *rig) capture() (end func() []byte) {
 	go func() { _ = cmd.Wait(); close(ended) }()
 	r.t.Cleanup(func() { stop(); <-ended })
 	read := func(f *os.File) []byte { b, _ := os.ReadFile(f.Name()); return b }
-	// mark returns when all that was sent so far is in the file.
+	// mark waits until all traffic so far is in the file.
 	mark := func() {
 		word := rand.Text()
 		for until := time.Now().Add(patience); !bytes.Contains(read(packets), []byte(word)); {
@@ -68,7 +68,7 @@ func (r *rig) capture() (end func() []byte) {
 	}
 }
 
-// via leads to the group's ports and the proxy's, by TLS where the group has that alone.
+// via returns the network for the group and its proxy, using TLS if the stage requires it.
 func (r *rig) via(stage fleet.Stage) redis.Network {
 	if stage != fleet.TLSOn {
 		return redis.Network{}
@@ -76,8 +76,9 @@ func (r *rig) via(stage fleet.Stage) redis.Network {
 	return redis.Network{}.Over(fleet.Way{Stage: stage}, r.issuer().ClientConfig())
 }
 
-// TestCaptureLong: a group comes up, is written to, fails over twice, gets a new password and is backed up. With TLS
-// none of its passwords and values is in any packet. In clear each is, which shows that the search finds them.
+// TestCaptureLong checks that with TLS no packet contains a password or value during bootstrap,
+// writes, two failovers, a rotation and a backup. As a control, all of them must be found without
+// TLS.
 func TestCaptureLong(t *testing.T) {
 	t.Parallel()
 	for _, stage := range []fleet.Stage{fleet.TLSOn, fleet.TLSOff} {
@@ -90,7 +91,7 @@ func TestCaptureLong(t *testing.T) {
 				t.Helper()
 				master, _ := r.master()
 				for how, at := range map[string]fleet.Addr{"at the master": master, "through the proxy": {Host: r.Host(9), Port: 7379}} {
-					server, value := r.via(stage).Server(at, r.Password()), rand.Text()[:16] // a longer one would be compressed in a snapshot
+					server, value := r.via(stage).Server(at, r.Password()), rand.Text()[:16] // a longer value would be compressed in a snapshot
 					r.until("a write "+how+" "+when, func(fleet.World) bool { return server.Set(t.Context(), how+when, value) == nil })
 					_ = server.Close()
 					secrets["the value written "+how+" "+when] = value

@@ -24,7 +24,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// issue gives what an application makes of the files of `redfleet tls issue`, and the path of its certificate.
+// issue runs `redfleet tls issue` and returns a client configuration and the certificate's path.
 func (r *rig) issue(group, name string, flags ...string) (*tls.Config, string) {
 	r.t.Helper()
 	dir := filepath.Join(r.t.TempDir(), name)
@@ -38,7 +38,7 @@ func (r *rig) issue(group, name string, flags ...string) (*tls.Config, string) {
 	return &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: roots, MinVersion: tls.VersionTLS12}, filepath.Join(dir, "cert.pem")
 }
 
-// instances are the addresses of all servers, and then of all sentinels.
+// instances returns the server addresses followed by the sentinel addresses.
 func (r *rig) instances() (all []string) {
 	for _, port := range []string{"6379", "26379"} {
 		for node := 1; node <= 3; node++ {
@@ -48,7 +48,7 @@ func (r *rig) instances() (all []string) {
 	return all
 }
 
-// line is a connection that is never made anew.
+// line is a connection that never reconnects.
 type line struct {
 	*tls.Conn
 	in *bufio.Reader
@@ -74,7 +74,7 @@ func (l *line) say(command string) error {
 	return err
 }
 
-// taken counts the instances that take a new connection.
+// taken counts the instances that accept a new connection.
 func (r *rig) taken(config *tls.Config) (n int) {
 	for _, addr := range r.instances() {
 		if _, err := r.connect(addr, config); err == nil {
@@ -84,8 +84,8 @@ func (r *rig) taken(config *tls.Config) (n int) {
 	return n
 }
 
-// undisturbed opens connections, and gives what fails the test where one of them has broken, a server's process is
-// another one, or a replica has connected anew.
+// undisturbed connects to addrs. check fails the test if a connection broke, a server restarted or
+// a replica reconnected.
 func (r *rig) undisturbed(config *tls.Config, addrs []string) (check func()) {
 	r.t.Helper()
 	lines := map[string]*line{}
@@ -127,11 +127,11 @@ func (r *rig) undisturbed(config *tls.Config, addrs []string) (check func()) {
 	}
 }
 
-// TestRenewalsLong: certificates that live a minute are renewed on each server under open connections, and without a coordinator.
-// REDFLEET_TLS_FULL has that happen 60 times, which takes 20 minutes.
+// TestRenewalsLong checks that one-minute certificates are renewed without a coordinator and
+// without dropping connections. REDFLEET_TLS_FULL selects 60 renewals, which take 20 minutes.
 func TestRenewalsLong(t *testing.T) {
 	t.Parallel()
-	renewals := 4 // so that the first ones have ended
+	renewals := 4 // enough for the first certificates to expire
 	if os.Getenv("REDFLEET_TLS_FULL") != "" {
 		renewals = 60
 	}
@@ -167,7 +167,7 @@ func TestRenewalsLong(t *testing.T) {
 	t.Logf("tls renewals=%d servers=3 new_connections=%d: none failed, and no open one broke", renewals, handshakes)
 }
 
-// TestCertificatesLong is an operator's day with them.
+// TestCertificatesLong checks issuance, expiry, revocation and issuer rotation.
 func TestCertificatesLong(t *testing.T) {
 	eachEngine(t, func(t *testing.T, engine string) {
 		r := newRig(t, fleet.Sentinel, engine)
@@ -211,7 +211,7 @@ func TestCertificatesLong(t *testing.T) {
 	})
 }
 
-// fewestSentinels counts those that listen, all the time.
+// fewestSentinels tracks the minimum number of listening sentinels.
 func (r *rig) fewestSentinels() (fewest func() int) {
 	var least atomic.Int32
 	var counting sync.WaitGroup
@@ -232,7 +232,8 @@ func (r *rig) fewestSentinels() (fewest func() int) {
 	return func() int { return int(least.Load()) }
 }
 
-// foreign has a replica show certificates that the group refuses while its agent is away. One of its own that has ended is renewed.
+// foreign loads invalid certificates into a replica while its agent is stopped. verify must report
+// foreign ones, and the agent must renew an expired one.
 func (r *rig) foreign(former *pki.Issuer) {
 	r.t.Helper()
 	_, master := r.master()
@@ -274,7 +275,7 @@ func (r *rig) issuerOf(group string) *pki.Issuer {
 	return issuer
 }
 
-// farIssuer is that of a group main in another fleet of the same name.
+// farIssuer returns the issuer of group main in another fleet of the same name.
 func (r *rig) farIssuer() *pki.Issuer {
 	r.t.Helper()
 	ca, err := pki.NewAuthority(r.Key, pki.FleetName(r.Name), time.Now())

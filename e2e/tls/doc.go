@@ -1,2 +1,3 @@
-// Package tls tests groups with TLS, and their way from clear to TLS and back, under clients that write all the time.
+// Package tls tests groups with TLS, and migration from plaintext to TLS and back under continuous
+// writes.
 package tls

@@ -20,7 +20,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redistest"
 )
 
-// TestOwnCAAndHTTPSLong: a CA that openssl has made signs for a group that serves and for the daemons' HTTP, and outlives the loss of its record.
+// TestOwnCAAndHTTPSLong checks that a CA created with openssl can sign for a serving group and the
+// daemons' HTTPS, and survives the loss of its record.
 func TestOwnCAAndHTTPSLong(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, fleet.Replication, "")
@@ -74,5 +75,5 @@ func TestOwnCAAndHTTPSLong(t *testing.T) {
 			t.Errorf("status with %q: want %q in\n%s", given, says, out)
 		}
 	}
-	r.run("verify", "--wait") // Consul's checks go on
+	r.run("verify", "--wait") // Consul's checks still pass
 }

@@ -25,7 +25,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// eachEngine runs a test on the machine's own engine, and with REDFLEET_TLS_FULL on those of .ci/engines too.
+// eachEngine runs test on the host's engine and, with REDFLEET_TLS_FULL, on those of .ci/engines.
 func eachEngine(t *testing.T, test func(t *testing.T, engine string)) {
 	engines := []string{""}
 	if os.Getenv("REDFLEET_TLS_FULL") != "" {
@@ -37,7 +37,8 @@ func eachEngine(t *testing.T, test func(t *testing.T, engine string)) {
 	}
 }
 
-// TestLadderLong goes from off to on and back, and ends the master's machine and the coordinator at each stage.
+// TestLadderLong turns TLS on and off again, killing the master's node and the coordinator at each
+// stage.
 func TestLadderLong(t *testing.T) {
 	eachEngine(t, func(t *testing.T, engine string) { newRig(t, fleet.Sentinel, engine).walk() })
 }
@@ -69,7 +70,7 @@ func (r *rig) walk() {
 	}
 }
 
-// failOver ends the master's machine and the coordinator, and has them come back as after a reboot.
+// failOver kills the master's node and the coordinator, then restarts them as after a reboot.
 func (r *rig) failOver(app *application) bool {
 	r.t.Helper()
 	old, node := r.master()
@@ -87,10 +88,10 @@ func (r *rig) failOver(app *application) bool {
 	r.agents[node], r.coordinator = r.StartAgent(node, nil), r.StartCoordinator(1, r.pause)
 	r.WaitFor(patience, "another master", func(a fleet.Assessment) bool { return masterOf(a) != nil && masterOf(a).Addr != old })
 	now, _ := r.master()
-	return now != old || r.topology == fleet.Cluster // whose masters are brought apart again
+	return now != old || r.topology == fleet.Cluster // a cluster spreads its masters again
 }
 
-// waitsFor waits until the newest operation says so.
+// waitsFor waits until the newest TLS operation's wait reason contains text.
 func (r *rig) waitsFor(text string) {
 	r.t.Helper()
 	r.until("an operation that says "+text, func(w fleet.World) bool {
@@ -99,8 +100,8 @@ func (r *rig) waitsFor(text string) {
 	})
 }
 
-// TestClearEndsLong: a client in clear holds the move up until the operator says otherwise, and then no connection
-// from the time of clear is left, by the kernel's word.
+// TestClearEndsLong checks that a plaintext client blocks the migration until --end-clear-clients
+// is given, after which the kernel lists no plaintext connection.
 func TestClearEndsLong(t *testing.T) {
 	eachEngine(t, func(t *testing.T, engine string) {
 		for _, topology := range []fleet.Topology{fleet.Sentinel, fleet.Replication, fleet.Cluster} {
@@ -116,7 +117,7 @@ func (r *rig) clearEnds() {
 	r.waitsFor("clients are connected in clear")
 	app.only(shared(fleet.TLSReady, fleet.TLSSwitched)...)
 	master, _ := r.master()
-	if err := r.At(master).Ping(r.t.Context()); err != nil { // and it stays connected
+	if err := r.At(master).Ping(r.t.Context()); err != nil { // this client stays connected
 		r.t.Fatal(err)
 	}
 	before := r.connections()
@@ -145,7 +146,7 @@ func (r *rig) clearEnds() {
 	}
 }
 
-// connections are those that are established to the own ports of the fleet's servers, sentinels and bus.
+// connections returns the established connections to the primary server, sentinel and bus ports.
 func (r *rig) connections() (all []string) {
 	table, err := os.ReadFile("/proc/net/tcp")
 	if err != nil {
@@ -164,7 +165,7 @@ func (r *rig) connections() (all []string) {
 	return all
 }
 
-// TestSwitchIsCutLong: agents are away, or end, in the one step at which the group's own ports change.
+// TestSwitchIsCutLong checks agents that hang or exit while the primary ports change protocol.
 func TestSwitchIsCutLong(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, fleet.Sentinel, "")
@@ -175,7 +176,7 @@ func TestSwitchIsCutLong(t *testing.T) {
 	r.apply(fleet.TLSOn)
 	r.reach(fleet.TLSReady)
 
-	// The master's agent is stuck before it switches: nobody else does, and nobody fails over.
+	// The master's agent hangs before switching: no other node switches or fails over.
 	old, node := r.master()
 	r.cutAt(node, effect.Before)
 	r.resume()
@@ -188,7 +189,7 @@ func TestSwitchIsCutLong(t *testing.T) {
 	if errs := app.failed(); now != old || len(errs) > 0 {
 		t.Fatalf("the master is %s, and was %s; errors: %v", now, old, errs)
 	}
-	// Its machine dies: they switch, and fail over.
+	// The master's node dies: the others switch and fail over.
 	if !r.failOver(app) || !app.goesOn() {
 		t.Fatal("no failover")
 	}
@@ -198,7 +199,7 @@ func TestSwitchIsCutLong(t *testing.T) {
 	r.resume()
 	r.apply(fleet.TLSOn, "--wait")
 
-	// On the way back the master's agent ends right after it has switched.
+	// When reverting, the master's agent exits right after switching.
 	recorded, _, _ := r.Client.Get(t.Context(), r.Keys.Group("main"))
 	_, node = r.master()
 	r.cutAt(node, effect.After)
@@ -214,7 +215,8 @@ func TestSwitchIsCutLong(t *testing.T) {
 		t.Errorf("%d writes lost, errors: %v", lost, errs)
 	}
 
-	// So it does on the way up, before it has noted which connection was the last in clear. The move still comes to its end.
+	// When enabling TLS, the agent exits before recording the last plaintext connection. The
+	// migration must still finish.
 	_, node = r.master()
 	r.cutAt(node, effect.After)
 	r.apply(fleet.TLSOn)
@@ -226,13 +228,13 @@ func TestSwitchIsCutLong(t *testing.T) {
 	r.agents[node] = r.StartAgent(node, nil)
 	r.reach(fleet.TLSOn)
 	r.apply(fleet.TLSOn, "--wait")
-	app.failed() // this once, connections with TLS from before the agent's own are ended too
+	app.failed() // in this case TLS connections older than the agent's are closed too
 	if !app.goesOn() || app.lost() > 0 {
 		t.Errorf("%d writes lost, errors: %v", app.lost(), app.failed())
 	}
 	r.apply(fleet.TLSBoth, "--wait")
 
-	// A record from before says another stage than the instances have.
+	// Restore an old record whose stage differs from that of the instances.
 	is := r.world().Groups["main"].TLS
 	if was, err := records.Decode[fleet.Group](recorded.Key, recorded.Value); err != nil || was.TLS == is {
 		t.Fatalf("%+v, %v", was.TLS, err)
@@ -243,7 +245,7 @@ func TestSwitchIsCutLong(t *testing.T) {
 	r.until("the record has the stage again", func(w fleet.World) bool { return w.Groups["main"].TLS == is })
 }
 
-// cutAt has a node's agent stand still, until it is ended, where it would change its server's listeners.
+// cutAt restarts an agent so that it hangs before or after changing its server's listeners.
 func (r *rig) cutAt(node int, point effect.Point) {
 	_ = r.agents[node].Stop()
 	r.agents[node] = r.StartAgent(node, func(o *agent.Options) {

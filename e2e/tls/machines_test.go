@@ -23,8 +23,8 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(machinetest.Main(m)) }
 
-// TestOnMachines goes from off to on and back, and takes the power of a master's machine at each stage. The application has
-// a user of its own. With REDFLEET_TLS_FULL it does so on each engine that Debian has, and for clusters too.
+// TestOnMachines turns TLS on and off again, powering off a master's node at each stage. The
+// application has its own user. REDFLEET_TLS_FULL adds clusters and every Debian engine.
 func TestOnMachines(t *testing.T) {
 	all, topologies := map[string]machinetest.Options{"redis-7.0": {}}, []fleet.Topology{fleet.Sentinel}
 	if os.Getenv("REDFLEET_TLS_FULL") != "" {
@@ -46,14 +46,14 @@ func TestOnMachines(t *testing.T) {
 	}
 }
 
-// machines are three with the group, and a fourth with its proxy, from which the operator types.
+// machines is three nodes for the group and a fourth for the proxy and the CLI.
 type machines struct {
 	*machinetest.Fleet
 	t        *testing.T
 	desk     *machine.Node
 	topology fleet.Topology
 	engine   string
-	// move is the operation that changes tls.
+	// move is the ID of the TLS operation.
 	move string
 }
 
@@ -140,7 +140,8 @@ func (m *machines) findMove(ctx context.Context) {
 	}
 }
 
-// reach pauses the move at a stage, which lasts two seconds, and waits until each instance has that.
+// reach pauses the operation at stage, which lasts two seconds, and waits for every instance to
+// reach it.
 func (m *machines) reach(ctx context.Context, stage, end fleet.Stage) {
 	m.t.Helper()
 	keys := fleet.KeysOf(machinetest.FleetName)
@@ -163,8 +164,8 @@ func (m *machines) reach(ctx context.Context, stage, end fleet.Stage) {
 	}
 }
 
-// failOver tells whether the clients write again while a master's machine is off. Consul may lose its majority with that
-// machine, since the one of the step before votes again only after ten seconds.
+// failOver reports whether writes resume while a master's node is off. Consul may lose quorum
+// meanwhile, because the node rebooted in the previous step takes ten seconds to vote again.
 func (m *machines) failOver(ctx context.Context, app *application) bool {
 	m.t.Helper()
 	old := m.Node(m.t, masterOf(m.WaitServing(ctx, m.t)).Node)
@@ -180,7 +181,7 @@ func (m *machines) failOver(ctx context.Context, app *application) bool {
 	return served
 }
 
-// certificate is one that the operator has issued to an application.
+// certificate issues a client certificate for the application.
 func (m *machines) certificate(ctx context.Context) *tls.Config {
 	m.run(ctx, "tls", "issue", machinetest.GroupName, "app", "--out", "/root/app", "--wait")
 	file := func(name string) []byte { return []byte(machinetest.Run(ctx, m.t, m.desk, "cat", "/root/app/"+name)) }

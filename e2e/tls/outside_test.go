@@ -12,7 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/proxy/proxytest"
 )
 
-// verbsFromOutside: those that speak to the servers themselves do so where nothing is clear.
+// verbsFromOutside checks that commands that connect to servers directly work on a TLS-only group.
 func verbsFromOutside(t *testing.T, topology fleet.Topology) *rig {
 	t.Helper()
 	r := newRig(t, topology, "")

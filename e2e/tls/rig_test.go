@@ -32,10 +32,10 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// patience is for what takes seconds, on a busy machine.
+// patience is a timeout that allows for a busy host.
 const patience = 90 * time.Second
 
-// rig is a fleet of three nodes with the group main, a proxy, and its operator.
+// rig is a three-node fleet with group main and a proxy.
 type rig struct {
 	*fleettest.Fleet
 	t           *testing.T
@@ -44,12 +44,13 @@ type rig struct {
 	engine      string
 	agents      map[int]*fleettest.Daemon
 	coordinator *fleettest.Daemon
-	// stepwise has each change of tls paused as soon as it has gone one stage.
+	// stepwise pauses TLS operations after each stage.
 	stepwise atomic.Bool
 	step     atomic.Int64
 }
 
-// newRig starts the daemons, and applies no spec. engine is one that .ci/engines has fetched; empty for the machine's own.
+// newRig starts the daemons without a spec. engine names an engine from .ci/engines, or is empty
+// for the host's.
 func newRig(t *testing.T, topology fleet.Topology, engine string) *rig {
 	t.Helper()
 	_, address := fleettest.StandIn(t)
@@ -87,7 +88,7 @@ func (r *rig) startProxy() {
 	r.t.Cleanup(running.Wait)
 }
 
-// try types a command, and gives all that it printed.
+// try runs a command and returns its combined output.
 func (r *rig) try(args ...string) (string, error) {
 	cmd := exec.CommandContext(r.t.Context(), r.program, append(args, "--fleet", r.Name, "--consul", r.Consul)...)
 	cmd.Env = append(os.Environ(), "REDFLEET_KEY_FILE="+r.KeyFile())
@@ -95,7 +96,7 @@ func (r *rig) try(args ...string) (string, error) {
 	return strings.TrimSpace(string(out)), err
 }
 
-// run types one that has to succeed.
+// run runs a command that must succeed.
 func (r *rig) run(args ...string) string {
 	r.t.Helper()
 	out, err := r.try(args...)
@@ -105,7 +106,7 @@ func (r *rig) run(args ...string) string {
 	return out
 }
 
-// spec writes one, with more lines for the group, and gives its path.
+// spec writes a spec with more appended to the group and returns its path.
 func (r *rig) spec(more string) string {
 	r.t.Helper()
 	times := map[fleet.Topology]string{fleet.Sentinel: `sentinel = { down_after = "3s", failover_timeout = "6s" }`, fleet.Cluster: `cluster = { node_timeout = "2s" }` + "\ninstances = 2"}
@@ -118,7 +119,7 @@ func (r *rig) spec(more string) string {
 	return path
 }
 
-// apply applies a spec with this tls.
+// apply applies a spec with tls set to stage.
 func (r *rig) apply(stage fleet.Stage, flags ...string) string {
 	r.t.Helper()
 	return r.run(append([]string{"apply", r.spec(fmt.Sprintf("tls = %q", stage)), "--yes"}, flags...)...)
@@ -133,7 +134,7 @@ func (r *rig) world() fleet.World {
 	return w
 }
 
-// until waits for the records to be so.
+// until waits for the records to satisfy holds.
 func (r *rig) until(what string, holds func(fleet.World) bool) {
 	r.t.Helper()
 	for until := time.Now().Add(patience); !holds(r.world()); time.Sleep(50 * time.Millisecond) {
@@ -144,7 +145,7 @@ func (r *rig) until(what string, holds func(fleet.World) bool) {
 	}
 }
 
-// reach waits until each instance is seen at a stage.
+// reach waits until every instance reports stage.
 func (r *rig) reach(stage fleet.Stage) {
 	r.t.Helper()
 	r.until("all at the stage "+string(stage), func(w fleet.World) bool {
@@ -162,7 +163,7 @@ func reached(w fleet.World, node string, way fleet.Way) bool {
 	return true
 }
 
-// pause is the coordinator's hook. It does what `redfleet operations pause` does, before the next stage can begin.
+// pause is a coordinator hook that pauses TLS operations before their next stage can begin.
 func (r *rig) pause(ctx context.Context, l effect.Label, at effect.Point) error {
 	if l != coordinator.LabelRequest || at != effect.After {
 		return nil
@@ -181,24 +182,23 @@ func (r *rig) pause(ctx context.Context, l effect.Label, at effect.Point) error 
 	return err
 }
 
-// byStage has each change of tls paused from now on.
+// byStage pauses later TLS operations after each stage.
 func (r *rig) byStage() {
 	r.step.Store(int64(r.world().Groups["main"].TLS.Step))
 	r.stepwise.Store(true)
 }
 
-// moves are the changes of tls that are not done.
+// moves returns the unfinished TLS operations.
 func moves(w fleet.World) []fleet.Request {
 	return slices.DeleteFunc(operation.Open(w), func(r fleet.Request) bool { return r.Kind != fleet.RequestTLS })
 }
 
-// resume has the one that is paused go on.
+// resume resumes the paused TLS operation.
 func (r *rig) resume() {
 	r.t.Helper()
 	r.run("operations", "resume", moves(r.world())[0].ID)
 }
 
-// issuer is the group's.
 func (r *rig) issuer() *pki.Issuer {
 	r.t.Helper()
 	e, _, errGet := r.Client.Get(r.t.Context(), r.Keys.Secret("main"))
@@ -210,14 +210,14 @@ func (r *rig) issuer() *pki.Issuer {
 	return issuer
 }
 
-// master is the group's, or that of a cluster's first shard, and the number of its node.
+// master returns the address and node number of the master of the group or its first shard.
 func (r *rig) master() (fleet.Addr, int) {
 	r.t.Helper()
 	m := masterOf(r.WaitServing(patience))
 	return m.Addr, int(m.Node[1] - '0')
 }
 
-// application writes with the clients that the group serves at a stage.
+// application starts writers of every kind served at stage.
 func (r *rig) application(stage fleet.Stage) *application {
 	r.t.Helper()
 	master, _ := r.master()
@@ -230,7 +230,7 @@ func (r *rig) application(stage fleet.Stage) *application {
 	return a
 }
 
-// kill ends a node's agent, and its instances by SIGKILL.
+// kill stops a node's agent and sends SIGKILL to its instances.
 func (r *rig) kill(node int) {
 	r.t.Helper()
 	_ = r.agents[node].Stop()

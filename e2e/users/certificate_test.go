@@ -15,7 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// issue has the test's clients show a new certificate of a name.
+// issue switches the test's clients to a new certificate for name.
 func (s *site) issue(name string) {
 	s.t.Helper()
 	dir := s.t.TempDir()
@@ -29,7 +29,8 @@ func (s *site) issue(name string) {
 	s.tls.RootCAs.AppendCertsFromPEM(ca)
 }
 
-// TestLoginByCertificateLong: a group that serves goes to TLS, and then gets its first user, which has no password.
+// TestLoginByCertificateLong checks that a serving group can enable TLS and add a first user
+// without a password.
 func TestLoginByCertificateLong(t *testing.T) {
 	t.Parallel()
 	all, nets := []string{"redis-8.8.0"}, &fleettest.Nets{}

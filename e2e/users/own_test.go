@@ -10,8 +10,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// loggedIn wants each connection of a replica or a sentinel, and one of the agent, to be of redfleet's own users, and
-// none of these to have been refused a command on any instance that runs.
+// loggedIn checks that replicas, sentinels and agents log in as redfleet's own users, and that no
+// instance denied them a command.
 func (s *site) loggedIn() {
 	s.t.Helper()
 	for _, at := range slices.Concat(s.servers(), s.sentinels()) {
@@ -22,7 +22,7 @@ func (s *site) loggedIn() {
 				s.t.Fatalf("on %s: %s", at, line)
 			}
 		}
-		s.until("the agent logs in as "+string(fleet.ForRedfleet), func() bool { // a failover ends its connection too
+		s.until("the agent logs in as "+string(fleet.ForRedfleet), func() bool { // a failover closes the agent's connection too
 			return strings.Contains(s.ask(at, s.root(), "CLIENT", "LIST"), " user="+string(fleet.ForRedfleet)+" ")
 		})
 		if refused := regexp.MustCompile(`reason (command|key|channel) context \S+ object \S+ username redfleet\S*`).FindString(s.ask(at, s.root(), "ACL", "LOG", 128)); refused != "" {

@@ -13,7 +13,8 @@ import (
 	"github.com/redfleet/redfleet/internal/proxy/proxytest"
 )
 
-// TestUserThroughAProxyLong keeps one connection of a named user open at a proxy that has only its key.
+// TestUserThroughAProxyLong checks that a named user stays connected through a proxy that has only
+// the proxy key.
 func TestUserThroughAProxyLong(t *testing.T) {
 	t.Parallel()
 	engines(t, "redis-8.8.0", func(t *testing.T, s *site) {
@@ -49,7 +50,8 @@ func TestUserThroughAProxyLong(t *testing.T) {
 	})
 }
 
-// upgradeFromFewerRights leaves the servers and the agents' state as release 9ca68cbf does, and starts the agents again.
+// upgradeFromFewerRights resets the servers and agent state to that of version 0.2.0 and restarts
+// the agents.
 func (s *site) upgradeFromFewerRights() {
 	for _, at := range s.servers() {
 		node := s.node(at)

@@ -21,17 +21,18 @@ import (
 
 const groupPassword = "of-the-group"
 
-// work is all that one of redfleet's users does on one kind of instance, by the code or the engine that does it in a fleet.
+// work exercises everything that one of redfleet's users does on one kind of instance, using the
+// real code or engine.
 type work struct {
 	purpose  fleet.Purpose
 	kind     fleet.Kind
 	topology fleet.Topology
-	// prepare starts the instances, and gives the work.
+	// prepare starts the instances and returns the job.
 	prepare func(*bench) job
 }
 
-// TestEachRightIsNeededLong has each work done with all rights of its user, where it succeeds and no instance refuses
-// anything, and then without each single one, where an instance does.
+// TestEachRightIsNeededLong checks that each workload succeeds with all of its user's permissions
+// and is denied if any one is removed.
 func TestEachRightIsNeededLong(t *testing.T) {
 	all, nets := []string{"", "valkey-9.1.0"}, &fleettest.Nets{}
 	if os.Getenv("REDFLEET_USERS_FULL") != "" {
@@ -47,7 +48,7 @@ func TestEachRightIsNeededLong(t *testing.T) {
 			for _, w := range works() {
 				rights := redis.Rights(w.purpose, fleet.InstanceGoal{Kind: w.kind, Topology: w.topology, Engine: engine})
 				for _, without := range append([]string{""}, rights...) {
-					// Only a sentinel of Valkey 9.0.0 sends FAILOVER unasked.
+					// Only Valkey 9.0.0 sentinels send FAILOVER by default.
 					key := fmt.Sprint(w.purpose, w.kind, without)
 					if without == "+failover" || without != "" && tried[key] {
 						continue
@@ -60,7 +61,7 @@ func TestEachRightIsNeededLong(t *testing.T) {
 				}
 			}
 			if os.Getenv("REDFLEET_USERS_FULL") != "" {
-				clear(tried) // else a right is taken away on the first engine that has it
+				clear(tried) // otherwise each permission is removed only on the first engine that has it
 			}
 		})
 	}
@@ -71,7 +72,7 @@ func (w work) try(b *bench, without string) {
 	ctx, cancel := context.WithTimeout(b.t.Context(), patience)
 	defer cancel()
 	watched := make(chan struct{})
-	go func() { // so that nobody waits for what cannot come
+	go func() { // cancel the job at the first denial
 		defer close(watched)
 		_ = until(ctx, func() bool { return b.refused() != "" })
 		cancel()
@@ -87,7 +88,7 @@ func (w work) try(b *bench, without string) {
 	}
 }
 
-// bench are the instances of one try.
+// bench holds the instances of one test case.
 type bench struct {
 	t       *testing.T
 	net     string
@@ -102,7 +103,7 @@ type instance struct {
 	addr fleet.Addr
 }
 
-// start runs one, with the user that is tried where it is of that kind.
+// start runs an instance, with the user under test if kind matches.
 func (b *bench) start(kind fleet.Kind, conf string, args ...string) instance {
 	at := fleet.Addr{Host: fmt.Sprint(b.net, 11+len(b.started)), Port: fleet.DefaultPort}
 	if user, password := b.purpose.Login(groupPassword); kind == b.kind {
@@ -118,7 +119,7 @@ func (b *bench) server(conf string) instance {
 	return b.start(fleet.KindRedis, "save \"\"\nrepl-diskless-sync-delay 0\nreplica-announce-ip HOST\nmasterauth "+groupPassword+"\n"+conf)
 }
 
-// pair is a master and a replica in step.
+// pair starts a master and a synced replica.
 func (b *bench) pair() (master, replica instance) {
 	master = b.server("busy-reply-threshold 10")
 	replica = b.server(fmt.Sprintf("busy-reply-threshold 10\nreplicaof %s %d", master.addr.Host, master.addr.Port))
@@ -126,7 +127,7 @@ func (b *bench) pair() (master, replica instance) {
 	return master, replica
 }
 
-// cluster is a master with all slots, and one without any that knows it.
+// cluster starts two masters, of which owner has all slots.
 func (b *bench) cluster(conf string) (owner, other instance) {
 	conf = "cluster-enabled yes\ncluster-announce-ip HOST\n" + conf
 	owner, other = b.server(conf), b.server(conf)
@@ -141,12 +142,12 @@ func (b *bench) cluster(conf string) (owner, other instance) {
 	return owner, other
 }
 
-// sentinel watches a master, and needs another one for a failover that nobody asks for.
+// sentinel starts a sentinel with quorum 2, so that alone it never fails over automatically.
 func (b *bench) sentinel(master fleet.Addr, conf string) instance {
 	return b.start(fleet.KindSentinel, fmt.Sprintf("sentinel announce-ip HOST\nsentinel monitor main %s %d 2\nsentinel down-after-milliseconds main 1000\n%s", master.Host, master.Port, conf), "--sentinel")
 }
 
-// refused is the first entry of an ACL LOG; empty where all are.
+// refused returns the first ACL LOG entry of any instance, or "".
 func (b *bench) refused() string {
 	for _, i := range b.started {
 		if log, err := i.Client.Do(b.t.Context(), "ACL", "LOG").Slice(); err == nil && len(log) > 0 {

@@ -26,21 +26,21 @@ import (
 
 const patience = time.Minute
 
-// site is a fleet with the group main, and its operator.
+// site is a fleet with group main, driven through the CLI.
 type site struct {
 	*fleettest.Fleet
 	t       *testing.T
 	program string
 	standIn *devconsul.Server
 	agents  map[int]*fleettest.Daemon
-	// tls is how the test's own clients connect; nil for clear.
+	// tls configures the test's clients; nil means plaintext.
 	tls *tls.Config
-	// engine, group and users are what the spec says, as TOML.
+	// engine, group and users are TOML fragments of the spec.
 	engine, group string
 	users         map[string]string
 }
 
-// newSite has four nodes, with these engines beside Debian's.
+// newSite starts four nodes with these engines alongside Debian's.
 func newSite(t *testing.T, nets *fleettest.Nets, engines ...string) *site {
 	standIn, address := fleettest.StandIn(t)
 	s := &site{Fleet: fleettest.New(t, nets, address), t: t, standIn: standIn, program: filepath.Join(t.TempDir(), "redfleet"), agents: map[int]*fleettest.Daemon{}, engine: `"redis"`}
@@ -58,13 +58,13 @@ func newSite(t *testing.T, nets *fleettest.Nets, engines ...string) *site {
 	return s
 }
 
-// inSpec is an engine of .ci/engines as a spec names it.
+// inSpec converts a .ci/engines name to spec syntax.
 func inSpec(engine string) string {
 	name, version, _ := strings.Cut(engine, "-")
 	return fmt.Sprintf("{ name = %q, version = %q }", name, version)
 }
 
-// try types a command, and gives what it printed, on stderr too where it failed.
+// try runs a command and returns its stdout, plus stderr on failure.
 func (s *site) try(args ...string) (string, error) {
 	cmd := exec.CommandContext(s.t.Context(), s.program, append(args, "--fleet", s.Name, "--consul", s.Consul)...)
 	var said strings.Builder
@@ -85,7 +85,7 @@ func (s *site) run(args ...string) string {
 	return out
 }
 
-// fails wants a command to fail with these words.
+// fails checks that a command fails with words in its output.
 func (s *site) fails(words string, args ...string) {
 	s.t.Helper()
 	if out, err := s.try(args...); err == nil || !strings.Contains(strings.Join(strings.Fields(out), " "), words) {
@@ -110,7 +110,7 @@ func (s *site) spec() string {
 	return s.file("spec.toml", text)
 }
 
-// apply wants nothing to be left to do afterwards.
+// apply applies the spec and checks that no changes remain.
 func (s *site) apply(more ...string) {
 	s.t.Helper()
 	s.run(append([]string{"apply", s.spec(), "--yes", "--soak", "1s", "--wait", "--timeout", "3m"}, more...)...)
@@ -125,7 +125,7 @@ func (s *site) login(user string) login {
 
 func (s *site) root() login { return login{"default", s.Password()} }
 
-// ask gives an instance's own answer, or its error.
+// ask returns an instance's reply or error as text.
 func (s *site) ask(at fleet.Addr, as login, command ...any) string {
 	c := goredis.NewClient(&goredis.Options{Addr: at.String(), Username: as.user, Password: as.password, Protocol: 2, MaxRetries: -1, DialerRetries: 1, DisableIdentity: true, TLSConfig: s.tls})
 	defer c.Close()
@@ -136,7 +136,7 @@ func (s *site) ask(at fleet.Addr, as login, command ...any) string {
 	return fmt.Sprint(answer)
 }
 
-// says wants some instances to have a text in their answer.
+// says checks that each instance's reply contains text.
 func (s *site) says(on []fleet.Addr, as login, text string, command ...any) {
 	s.t.Helper()
 	for _, at := range on {
@@ -146,7 +146,7 @@ func (s *site) says(on []fleet.Addr, as login, text string, command ...any) {
 	}
 }
 
-// instances are those of a kind that are to run.
+// instances returns the instances of kind that should be running.
 func (s *site) instances(kind fleet.Kind) (all []fleet.Addr) {
 	s.t.Helper()
 	w, err := s.World(s.t.Context())
@@ -166,8 +166,8 @@ func (s *site) instances(kind fleet.Kind) (all []fleet.Addr) {
 func (s *site) servers() []fleet.Addr   { return s.instances(fleet.KindRedis) }
 func (s *site) sentinels() []fleet.Addr { return s.instances(fleet.KindSentinel) }
 
-// alike asks the instances themselves: all of a kind have the same users with the same rights, these are the spec's, and each
-// takes its password.
+// alike checks that all instances of a kind have exactly the spec's users, with identical
+// permissions and working passwords.
 func (s *site) alike(step string) {
 	s.t.Helper()
 	s.WaitServing(patience)
@@ -191,8 +191,8 @@ func (s *site) alike(step string) {
 	s.t.Logf("users step=%s users=%d instances=%d same=true", step, len(s.users), len(all))
 }
 
-// acl is the users of an instance, each with every single command that it may run: two processes of Redis 7.0 word the
-// same rights differently.
+// acl returns an instance's users with their rules expanded to single commands, because Redis 7.0
+// processes can print equal permissions differently.
 func (s *site) acl(at fleet.Addr) string {
 	words := func(command ...any) []string {
 		return strings.Fields(strings.Trim(s.ask(at, s.root(), command...), "[]"))
@@ -212,7 +212,7 @@ func (s *site) acl(at fleet.Addr) string {
 		has := map[string]bool{}
 		for rule := range strings.FieldsSeq(user) {
 			if rule[0] != '+' && rule[0] != '-' {
-				has[rule] = rule != "sanitize-payload" // the usual one, which a user from a file may not name
+				has[rule] = rule != "sanitize-payload" // the default, which a user loaded from a file may omit
 				continue
 			}
 			for _, c := range named(rule[1:]) {
@@ -239,7 +239,7 @@ func (s *site) within(limit time.Duration, what string, ok func() bool) {
 	}
 }
 
-// node is the number of the node with an address.
+// node returns the node number for an address.
 func (s *site) node(at fleet.Addr) int {
 	return 1 + slices.Index([]string{s.Host(1), s.Host(2), s.Host(3), s.Host(4)}, at.Host)
 }
@@ -251,14 +251,14 @@ func (s *site) kill(kind fleet.Kind, at fleet.Addr) {
 	}
 }
 
-// recover has Consul lose all records, and makes them anew from what the agents keep.
+// recover wipes Consul and rebuilds the records from the agents.
 func (s *site) recover() {
 	s.t.Helper()
 	s.standIn.LoseAll()
 	s.until("the agents offer what they keep", func() bool { _, err := s.try("recover", "--yes"); return err == nil })
 }
 
-// proxy runs one that has a proxy's key, and never the group's password.
+// proxy starts a proxy that has the proxy key but not the group password.
 func (s *site) proxy() fleet.Addr {
 	key := filepath.Join(s.Dir, "proxy.key")
 	s.run("key", "proxy", key)

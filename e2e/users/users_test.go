@@ -24,7 +24,8 @@ const (
 	three    = `nodes = ["n1", "n2", "n3"]` + "\n"
 )
 
-// engines runs a test on one engine, and on each of them where REDFLEET_USERS_FULL is set. Debian's has no name.
+// engines runs test on the usual engine, or on all if REDFLEET_USERS_FULL is set. "" is Debian's
+// engine.
 func engines(t *testing.T, usual string, test func(*testing.T, *site)) {
 	all, nets := []string{usual}, &fleettest.Nets{}
 	if os.Getenv("REDFLEET_USERS_FULL") != "" {
@@ -41,7 +42,8 @@ func engines(t *testing.T, usual string, test func(*testing.T, *site)) {
 	}
 }
 
-// TestUsersStayLong takes a group with users through all that gives it other processes or machines.
+// TestUsersStayLong checks that users survive everything that replaces a group's processes or
+// nodes.
 func TestUsersStayLong(t *testing.T) {
 	t.Parallel()
 	engines(t, "", func(t *testing.T, s *site) {
@@ -104,7 +106,7 @@ func TestUsersStayLong(t *testing.T) {
 	})
 }
 
-// onlyAsks: an application finds the master by each sentinel, and can have none do anything.
+// onlyAsks checks that a user can query the sentinels for the master but not control them.
 func (s *site) onlyAsks(as login) {
 	s.t.Helper()
 	all := s.sentinels()
@@ -119,7 +121,7 @@ func (s *site) onlyAsks(as login) {
 	}
 }
 
-// TestUsersChangeLong gives users to a group that serves, changes them, and takes them away.
+// TestUsersChangeLong adds, changes and removes users of a serving group.
 func TestUsersChangeLong(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, &fleettest.Nets{})
@@ -133,7 +135,7 @@ func TestUsersChangeLong(t *testing.T) {
 	s.alike("added")
 	as := s.login("shop")
 
-	// The operator's engine knows a command that the nodes' does not.
+	// The operator's engine has a command that the nodes' engine lacks.
 	cache, _ := os.UserCacheDir()
 	s.users["audit"], s.users["shop"] = reader, strings.Replace(shop, "+@write", "+hexpire", 1)
 	s.fails(`refuses "+hexpire"`, "apply", s.spec())
@@ -149,7 +151,8 @@ func TestUsersChangeLong(t *testing.T) {
 	next := s.login("shop")
 	s.says(all, as, "PONG", "PING")
 	s.says(all, next, "PONG", "PING")
-	// The rotation goes on once each agent has reported after the coordinator saw the loss. One that was quicker does so 100 s later.
+	// The rotation resumes once every agent has reported after the coordinator noticed the loss. An
+	// agent that reported earlier takes another 100 s.
 	s.recover()
 	s.within(100*time.Second+patience, "the grace counts anew", func() bool { return strings.Contains(s.run("operations"), "grace") })
 	s.run("credentials", "finish", "main", "--user", "shop", "--yes", "--wait")
@@ -174,7 +177,7 @@ func TestUsersChangeLong(t *testing.T) {
 	s.says(servers[1:2], s.root(), "1", "ACL", "DELUSER", "shop")
 	s.until("it is set back", func() bool { return s.ask(servers[1], next, "PING") == "PONG" })
 
-	// A machine that is away misses that a user goes, and another comes.
+	// An offline node misses one user's removal and another's creation.
 	away := s.WaitServing(patience).Replicas[0].Addr
 	audit := s.login("audit")
 	_ = s.agents[s.node(away)].Stop()
@@ -203,7 +206,8 @@ func TestUsersChangeLong(t *testing.T) {
 	}
 }
 
-// TestUsersOfClusterLong: each server of a cluster has them, a new one and a promoted one too.
+// TestUsersOfClusterLong checks that all servers of a cluster have the users, including new and
+// promoted servers.
 func TestUsersOfClusterLong(t *testing.T) {
 	t.Parallel()
 	engines(t, "valkey-9.1.0", func(t *testing.T, s *site) {

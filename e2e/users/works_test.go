@@ -43,10 +43,10 @@ type job = func(context.Context) error
 
 func errOf[T any](_ T, err error) error { return err }
 
-// nowhere is an address of the bench's own at which nothing runs.
+// nowhere returns an unused address in the bench's network.
 func (b *bench) nowhere() fleet.Addr { return fleet.Addr{Host: b.net + "99", Port: fleet.DefaultPort} }
 
-// login is the user that is tried, as lines of a file with these two names.
+// login returns two configuration directives that log in as the user under test.
 func (b *bench) login(userIs, passwordIs string) string {
 	user, password := b.purpose.Login(groupPassword)
 	return fmt.Sprintf("%s %s\n%s %s\n", userIs, user, passwordIs, password)
@@ -101,7 +101,7 @@ func follow(b *bench) job {
 	}
 }
 
-// moveSlot: where the engine moves a slot whole, it logs in by itself.
+// moveSlot exercises atomic slot migration, in which the engine itself logs in.
 func moveSlot(b *bench) job {
 	owner, other := b.cluster(b.login("masteruser", "masterauth"))
 	owner.Do("SET", "a", "1")
@@ -133,7 +133,8 @@ func watchServers(b *bench) job {
 		if err := until(ctx, func() bool { return strings.Contains(s.Info("master0"), replica.addr.String()) }); err != nil {
 			return err
 		}
-		// A server that runs a script shows no log, so that it is ended here where the sentinel has not.
+		// A server running a script cannot answer ACL LOG, so kill the script if the sentinel does
+		// not.
 		ended := make(chan error, 1)
 		c := goredis.NewClient(&goredis.Options{Addr: replica.addr.String(), Password: groupPassword, ReadTimeout: patience, MaxRetries: -1})
 		defer c.Close()
@@ -169,7 +170,7 @@ func measure(b *bench, i instance) job {
 	}
 }
 
-// asProxy is how a proxy logs in: it has only its own password.
+// asProxy connects with only the proxy's password.
 func (b *bench) asProxy(i instance) (*redis.Server, string) {
 	_, password := fleet.ForProxy.Login(groupPassword)
 	c := redis.Network{}.Server(i.addr, password)
@@ -177,7 +178,7 @@ func (b *bench) asProxy(i instance) (*redis.Server, string) {
 	return c, password
 }
 
-// forClient is what a proxy does on a new link before its client's user takes over.
+// forClient sends a command as the proxy does on a new link before switching to the client's user.
 func (b *bench) forClient(ctx context.Context, i instance, command ...any) error {
 	c := proxyClient(i)
 	defer c.Close()
@@ -189,7 +190,7 @@ func proxyClient(i instance) *goredis.Client {
 	return goredis.NewClient(&goredis.Options{Addr: i.addr.String(), Username: user, Password: password, Protocol: 2, DisableIdentity: true})
 }
 
-// markForWait is what a proxy writes in a cluster before the first WAIT of a connection.
+// markForWait sends the write that a cluster proxy issues before a connection's first WAIT.
 func (b *bench) markForWait(ctx context.Context, i instance) error {
 	c := proxyClient(i)
 	defer c.Close()
@@ -232,7 +233,7 @@ func leadToShard(b *bench) job {
 		_, _, errCluster := c.Cluster(ctx)
 		err := errors.Join(errStanding, errCluster, errOf(c.Commands(ctx)), b.forClient(ctx, i, "READONLY"),
 			b.markForWait(ctx, i), b.forClient(ctx, i, "CLIENT", "UNBLOCK", 1<<40, "ERROR"), attend(ctx, i, password))
-		if i.Info("valkey_version") != "" { // whose clusters can have databases
+		if i.Info("valkey_version") != "" { // Valkey clusters can have databases
 			err = errors.Join(err, b.forClient(ctx, i, "SELECT", 0))
 		}
 		return err
@@ -263,7 +264,7 @@ func takeBackup(b *bench) job {
 	}
 }
 
-// holdShard is what a backup of a cluster does beside that.
+// holdShard sends the extra commands of a cluster backup.
 func holdShard(b *bench) job {
 	c := b.dial(b.server("cluster-enabled yes"))
 	return func(ctx context.Context) error {
