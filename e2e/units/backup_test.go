@@ -13,8 +13,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestBackupsInTheSandbox sets the coordinators up as the manual says. Their unit then reads its credentials, makes a backup into
-// a folder, and has a scratch server prove it; and it can remove one that root has made.
+// TestBackupsInTheSandbox checks that a coordinator unit configured as in the manual can read its
+// credentials, back up to a directory, verify the backup, and delete a backup created by root.
 func TestBackupsInTheSandbox(t *testing.T) {
 	ctx := machinetest.Context(t, 5*time.Minute)
 	manual, err := os.ReadFile("../../docs/guides/backup.md")
@@ -42,7 +42,7 @@ func TestBackupsInTheSandbox(t *testing.T) {
 		t.Log(f.Redfleet(ctx, t, f.Nodes[0], "status").Stdout)
 	}
 
-	// Nothing listens there, but it takes credentials to find that out.
+	// Nothing listens there, but a connection attempt shows that the credentials were read.
 	f.Apply(ctx, t, f.Spec("[group.backup]\nto = \"s3://backups?endpoint=http://127.0.0.1:8333\"\n"), "--yes")
 	until("the store is asked", func(b fleet.BackupStatus) bool { return strings.Contains(b.Error, "connection refused") })
 

@@ -1,3 +1,3 @@
-// Package units holds the end-to-end tests of redfleet's unit files and of its
-// supervisor on D-Bus, on real machines with a real systemd as their first process.
+// Package units tests the unit files and the D-Bus supervisor end to end, on hosts that run systemd
+// as PID 1.
 package units

@@ -15,9 +15,8 @@ import (
 	"github.com/redfleet/redfleet/e2e/machinetest"
 )
 
-// TestFleet brings a group up under the shipped units, and looks at what they
-// promise: hardened and still able to do all that Redis does, files that are their
-// user's alone, daemons that say how they are and whose end touches no instance.
+// TestFleet checks the shipped units: Redis works in the sandbox, files are private, daemons report
+// their status, and a daemon's exit affects no instance.
 func TestFleet(t *testing.T) {
 	if machinetest.Inside() {
 		stopInside(t)
@@ -39,8 +38,7 @@ func TestFleet(t *testing.T) {
 	t.Run("refuses to end", func(t *testing.T) { refusesToEnd(ctx, t, f.Nodes[2]) })
 }
 
-// TestTrixie does the same with the newest systemd: one machine, topology
-// replication, the instances' logs in files.
+// TestTrixie checks the units under the newest systemd, with one node and logging to files.
 func TestTrixie(t *testing.T) {
 	ctx := machinetest.Context(t, 3*time.Minute)
 	f := machinetest.New(ctx, t, machinetest.Options{Suite: "trixie", Nodes: 1})
@@ -56,8 +54,8 @@ func TestTrixie(t *testing.T) {
 	t.Run("log", func(t *testing.T) { logFile(ctx, t, f) })
 }
 
-// security holds each unit, as it is loaded with its drop-ins, to its limit of
-// systemd-analyze, which must also understand every line of it.
+// security checks that each unit, with its drop-ins, passes systemd-analyze verify and stays within
+// its exposure limit.
 func security(ctx context.Context, t *testing.T, n *machine.Node) {
 	r, err := n.Run(ctx, "systemd-analyze", "verify", "--man=no", agentUnit, coordinatorUnit, "redfleet-handover.service", "redfleet-proxy.service",
 		machinetest.RedisUnit(), machinetest.SentinelUnit())
@@ -82,7 +80,7 @@ func security(ctx context.Context, t *testing.T, n *machine.Node) {
 	}
 }
 
-// hardened: what Redis does to its files and peers still works inside the sandbox.
+// hardened checks that Redis can reach its files and peers from the sandbox.
 func hardened(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	password := f.Password(ctx, t)
 	for _, n := range f.Nodes {
@@ -94,7 +92,7 @@ func hardened(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 				argv[i] = w
 			}
 			machinetest.Eventually(ctx, t, 10*time.Second, command+" is taken on "+n.Name, func() bool {
-				return c.Do(ctx, argv...).Err() == nil // a child may still be at work
+				return c.Do(ctx, argv...).Err() == nil // a child may still be running
 			})
 			machinetest.Eventually(ctx, t, 10*time.Second, command+" has succeeded on "+n.Name, func() bool {
 				p := c.Info(ctx, "persistence").Val()
@@ -108,7 +106,7 @@ func hardened(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	w.Stop().NoError(t)
 }
 
-// direct is a client of one server.
+// direct returns a client for n's server.
 func direct(t *testing.T, f *machinetest.Fleet, n *machine.Node, password string) *goredis.Client {
 	t.Helper()
 	c := goredis.NewClient(&goredis.Options{Addr: fmt.Sprintf("%s:%d", n.Address, machinetest.RedisPort),
@@ -117,10 +115,10 @@ func direct(t *testing.T, f *machinetest.Fleet, n *machine.Node, password string
 	return c
 }
 
-// files: folders and files are the instances' user's alone, also those that the
-// engine wrote anew (S2), and the server may open as many files as it needs (E3).
+// files checks that instance files are private to their user, even after the engine rewrites them
+// (S2), and that the open file limit suffices (E3).
 func files(ctx context.Context, t *testing.T, n *machine.Node) {
-	// The engine renames and removes files meanwhile; one that goes is no error.
+	// The engine may rename or remove files during the scan.
 	out := machinetest.Run(ctx, t, n, "find", "/var/lib/redfleet", "-ignore_readdir_race", "-path", "/var/lib/redfleet/state", "-prune", "-o",
 		"-mindepth", "1", "-printf", "%u:%g %m %y %p\n")
 	seen := 0
@@ -152,8 +150,7 @@ func files(ctx context.Context, t *testing.T, n *machine.Node) {
 	}
 }
 
-// logFile: on request the instances log into files that are root's, which can be
-// rotated by copying and truncating.
+// logFile checks that instance log files belong to root and can be rotated with copytruncate.
 func logFile(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	n, path := f.Nodes[0], fmt.Sprintf("/var/log/redfleet/redis-%s-%d.log", machinetest.GroupName, machinetest.RedisPort)
 	if text := machinetest.Run(ctx, t, n, "cat", path); !strings.Contains(text, "Ready to accept connections") {

@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/machine"
 )
 
-// plain boots one machine that has only these files.
+// plain boots a host with only these files installed.
 func plain(ctx context.Context, t *testing.T, suite string, files map[string]string) *machine.Node {
 	t.Helper()
 	log := logrus.New()

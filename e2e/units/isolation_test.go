@@ -18,8 +18,8 @@ const (
 	sentinelDir = "sentinel-main-26379"
 )
 
-// TestIsolation: an instance sees only its own directory, also if data_dir is a link (n2), and after an upgrade from
-// drop-ins without isolation.
+// TestIsolation checks that an instance sees only its own directory, even if data_dir is a symlink
+// (n2) and after an upgrade from drop-ins without isolation.
 func TestIsolation(t *testing.T) {
 	ctx := machinetest.Context(t, 5*time.Minute)
 	f := machinetest.New(ctx, t, machinetest.Options{})
@@ -67,7 +67,8 @@ func visible(ctx context.Context, t *testing.T, n *machine.Node, unit string) st
 	return shell(ctx, t, n, fmt.Sprintf("ls -A /proc/%d/root/var/lib/redfleet", machinetest.Unit(ctx, t, n, unit).PID))
 }
 
-// isolated also checks that preflight still recognizes the instances by their working directories.
+// isolated checks that n's instances are isolated and that preflight still recognizes their working
+// directories.
 func isolated(ctx context.Context, t *testing.T, n *machine.Node) {
 	t.Helper()
 	for unit, own := range map[string]string{machinetest.RedisUnit(): serverDir, machinetest.SentinelUnit(): sentinelDir} {

@@ -14,7 +14,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/machinetest"
 )
 
-// The command gives what it gets to the journal, which is nearly all that the sandbox lets it write to.
+// The command receiver writes to the journal, as the sandbox allows little else.
 const receivers = `
 [[notify]]
 name = "hangs"
@@ -32,14 +32,15 @@ authorization_file = "/etc/redfleet/notify.authorization"
 groups = ["main"]
 `
 
-// webhook keeps each request; systemd starts it for each connection.
+// webhook records each request. systemd starts it per connection.
 const webhook = `#!/bin/sh
 while read -r line; do echo "$line" >>/root/requests; case $line in '{'*) break;; esac; done
 printf 'HTTP/1.1 204 No Content\r\nConnection: close\r\n\r\n'
 `
 
-// notifications: under the shipped unit the journal, a command and a webhook are told, once; a receiver that hangs
-// costs a failover nothing, and another coordinator goes on for one that is killed.
+// notifications checks that under the shipped unit the journal, a command and a webhook get each
+// event once, a hung receiver does not delay a failover, and another coordinator replaces a killed
+// sender.
 func notifications(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	for _, n := range f.Nodes {
 		check(t, n.PutFile(ctx, "/root/webhook", []byte(webhook), 0o755))
@@ -92,7 +93,8 @@ func notifications(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	}
 }
 
-// journalFields: each coordinator's journal has each event once, also those that it made itself, and over its restart.
+// journalFields checks that a coordinator logs each event once, including its own and across a
+// restart.
 func journalFields(ctx context.Context, t *testing.T, n, master *machine.Node, what string) {
 	var entries []map[string]any
 	machinetest.Eventually(ctx, t, 10*time.Second, "the journal of "+n.Name+" has the failover", func() bool {

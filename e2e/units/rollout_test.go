@@ -11,8 +11,8 @@ import (
 	"github.com/redfleet/redfleet/e2e/machinetest"
 )
 
-// TestRollout: under systemd, where the boot fence writes redis.conf, a saved plan restarts each server and no
-// sentinel, and a writer loses nothing. So does the way back.
+// TestRollout checks that under systemd, where the fence writes redis.conf, a saved plan and its
+// revert restart every server but no sentinel, and lose no writes.
 func TestRollout(t *testing.T) {
 	ctx := machinetest.Context(t, 4*time.Minute)
 	f := machinetest.New(ctx, t, machinetest.Options{})

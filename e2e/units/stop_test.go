@@ -15,8 +15,8 @@ import (
 	"github.com/redfleet/redfleet/systemd"
 )
 
-// refusesToEnd: a server that cannot write its data refuses SIGTERM. Whoever asked
-// for the stop is told at his own deadline, and nothing was killed (hazard D2).
+// refusesToEnd checks that when a server refuses SIGTERM because it cannot save, Stop fails at the
+// caller's deadline and kills nothing (hazard D2).
 func refusesToEnd(ctx context.Context, t *testing.T, n *machine.Node) {
 	before := machinetest.Unit(ctx, t, n, machinetest.RedisUnit())
 	dir := "/var/lib/redfleet/redis-main-6379"
@@ -28,14 +28,14 @@ func refusesToEnd(ctx context.Context, t *testing.T, n *machine.Node) {
 	}
 	machinetest.Run(ctx, t, n, "chown", "redfleet:redfleet", dir, dir+"/appendonlydir")
 	machinetest.Run(ctx, t, n, "chmod", "700", dir, dir+"/appendonlydir")
-	// As docs/operations/troubleshooting.md says: once the folder can be written, ask again.
+	// Signal again once the directory is writable (docs/operations/troubleshooting.md).
 	machinetest.Run(ctx, t, n, "systemctl", "kill", "--kill-who=main", "--signal=TERM", machinetest.RedisUnit())
 	machinetest.Eventually(ctx, t, 20*time.Second, "the server ends", func() bool {
 		return machinetest.Unit(ctx, t, n, machinetest.RedisUnit()).PID != before.PID
 	})
 }
 
-// stopInside is refusesToEnd's half on the machine.
+// stopInside is the part of refusesToEnd that runs on the node.
 func stopInside(t *testing.T) {
 	ctx, s := open(t)
 	const id fleet.InstanceID = "redis-main-6379"

@@ -14,8 +14,8 @@ import (
 	"github.com/redfleet/redfleet/systemd"
 )
 
-// plainUnit stands for the shipped template where the conformance suite runs
-// shell scripts, which tell systemd nothing and must not be started again.
+// plainUnit replaces the shipped template for the conformance suite, whose shell scripts do not
+// notify systemd and must not be restarted.
 const plainUnit = `[Service]
 Type=exec
 ExecStart=/bin/false
@@ -23,8 +23,7 @@ UMask=0077
 TimeoutStopSec=1min
 `
 
-// restartedUnit has the shipped template's restarts, and a stand-in for the boot
-// fence that holds the unit as long as a file is there.
+// restartedUnit has the shipped restart policy and a fake fence that blocks while a file exists.
 const restartedUnit = `[Unit]
 StartLimitIntervalSec=0
 [Service]
@@ -38,8 +37,8 @@ TimeoutStartSec=infinity
 WantedBy=multi-user.target
 `
 
-// TestSupervisor runs the conformance suite of supervisors on machines, and what
-// only systemd does; there it is this very binary, as root.
+// TestSupervisor runs the supervisor conformance suite and the systemd-specific cases by executing
+// this test binary as root on lab hosts.
 func TestSupervisor(t *testing.T) {
 	if machinetest.Inside() {
 		t.Run("conformance", conformance)

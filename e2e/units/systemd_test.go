@@ -18,9 +18,9 @@ import (
 	"github.com/redfleet/redfleet/systemd"
 )
 
-// The cases of TestSupervisor that run on the machine and are about systemd alone.
+// This file has the systemd-specific cases of TestSupervisor, which run on the node.
 
-// sleeper is a unit with the template that is restarted.
+// sleeper returns a unit that runs sleep.
 func sleeper(t *testing.T, name fleet.InstanceID) fleet.Unit {
 	t.Helper()
 	return fleet.Unit{Name: name, Dir: t.TempDir(), Argv: []string{"/bin/sleep", "600"}}
@@ -65,13 +65,12 @@ func awaitExit(t *testing.T, s *systemd.Supervisor, want fleet.InstanceID) {
 	}
 }
 
-// restarts: systemd starts a crashed instance again by itself. Its end is told all
-// the same, Status says how it ended, and then that another process runs.
+// restarts checks that when systemd restarts a crashed instance, the exit is still reported and
+// Status shows its cause, then the new process.
 func restarts(t *testing.T) {
 	ctx, s := open(t)
 	u := sleeper(t, "sentinel-restarts-1")
-	// The time between crash and restart has to be seen, and this test may be late by
-	// more than the shipped second.
+	// The test could miss the gap between crash and restart with the shipped delay of 1 s.
 	unit, err := systemd.UnitName(u.Name)
 	check(t, err)
 	dropIn := "/etc/systemd/system/" + unit + ".d"
@@ -94,16 +93,15 @@ func restarts(t *testing.T) {
 	}
 }
 
-// fenceHolds: while the boot fence holds an instance, Start gives up at its
-// deadline without an error of its own, Status says activating, and neither of
-// them disturbs what is under way. Stop ends it.
+// fenceHolds checks that while the fence blocks an instance, Start returns ErrUnderWay at its
+// deadline and Status reports activating. Only Stop cancels the start.
 func fenceHolds(t *testing.T) {
 	ctx, s := open(t)
 	u := sleeper(t, "sentinel-fence-1")
 	hold := "/run/hold-fence-1"
 	check(t, os.WriteFile(hold, nil, 0o600))
 	for range 2 {
-		// Long enough for the reload before it, so that it ends in the fence's time.
+		// Outlast the daemon-reload, so the deadline expires in the fence.
 		short, cancel := context.WithTimeout(ctx, 3*time.Second)
 		err := s.Start(short, u)
 		cancel()
@@ -126,9 +124,8 @@ func fenceHolds(t *testing.T) {
 	check(t, os.Remove(hold))
 }
 
-// reloads: a unit that failed stays in systemd's memory with its old settings; its
-// next start has the new ones, also while somebody else reloads at the same moment
-// (hazard M3).
+// reloads checks that a failed unit, which systemd keeps in memory with its old settings, starts
+// with the new ones despite concurrent reloads (hazard M3).
 func reloads(t *testing.T) {
 	ctx, s := open(t)
 	others, stop := context.WithCancel(ctx)
@@ -160,8 +157,8 @@ func reloads(t *testing.T) {
 	t.Logf("%d reloads meanwhile", <-done)
 }
 
-// reconnect: the supervisor finds its way back to a D-Bus and a systemd that were
-// restarted, and misses no end.
+// reconnect checks that the supervisor reconnects and misses no exit after D-Bus or systemd
+// restarts.
 func reconnect(t *testing.T) {
 	ctx, s := open(t)
 	u := sleeper(t, "sentinel-reconnect-1")

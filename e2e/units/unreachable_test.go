@@ -16,9 +16,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// unreachable: while systemd cannot be asked, what runs is still known to run, as
-// the kernel says, nothing is started, and afterwards all is as before (promise
-// fail-static).
+// unreachable checks that while systemd is unreachable, the supervisor gets the status of running
+// units from the kernel and starts nothing, and that it then recovers (promise fail-static).
 func unreachable(t *testing.T) {
 	line := newLine(t)
 	ctx, s := open(t)
@@ -45,7 +44,7 @@ func unreachable(t *testing.T) {
 	check(t, s.Stop(ctx, u.Name))
 }
 
-// line is a way to the machine's D-Bus that can be cut.
+// line is an interruptible proxy for the system D-Bus.
 type line struct {
 	t       *testing.T
 	address string
@@ -60,7 +59,7 @@ const (
 	privateSocket = "/run/systemd/private"
 )
 
-// newLine leads this process's D-Bus connections, and no other's, over a line.
+// newLine routes only this process's D-Bus connections through a proxy.
 func newLine(t *testing.T) *line {
 	t.Helper()
 	l := &line{t: t, address: filepath.Join(t.TempDir(), "bus")}
@@ -106,7 +105,7 @@ func (l *line) hangUp() {
 	l.conns = nil
 }
 
-// cut takes away systemd's own socket too, for everybody on the machine.
+// cut disconnects D-Bus and hides systemd's private socket from the whole host.
 func (l *line) cut() (restore func()) {
 	check(l.t, os.Rename(privateSocket, privateSocket+".away"))
 	l.hangUp()

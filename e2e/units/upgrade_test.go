@@ -17,7 +17,8 @@ import (
 	"github.com/redfleet/redfleet/e2e/machinetest"
 )
 
-// withOldRedis gives trixie's machines, whose apt knows Redis 8.0 and Valkey 8.1, the Redis 7.0 of bookworm.
+// withOldRedis installs bookworm's Redis 7.0 on trixie nodes, whose apt offers Redis 8.0 and Valkey
+// 8.1.
 func withOldRedis(ctx context.Context, t *testing.T) *machinetest.Fleet {
 	t.Helper()
 	log := logrus.New()
@@ -47,12 +48,13 @@ func withOldRedis(ctx context.Context, t *testing.T) *machinetest.Fleet {
 	return f
 }
 
-// brokenEngine says what it is, and ends at each start.
+// brokenEngine reports a version but exits on every start.
 const brokenEngine = "#!/bin/sh\n[ \"$1\" = --version ] && echo 'Redis server v=8.4.0 sha=00000000:0'\n"
 
-// TestUpgradeByApt: one group goes from Redis 7.0 to 8.0 and one to Valkey 8.1, both from apt, beside the machine's own
-// engine. Before that, a version that apt lacks restarts nothing, and a canary that systemd keeps starting is taken back.
-// After it a machine boots with the new engines and without Consul. A third group is made with an engine from apt.
+// TestUpgradeByApt upgrades groups from Redis 7.0 to Redis 8.0 and Valkey 8.1, installed by apt
+// alongside the host's engine, and creates a third group that way. It checks that a version missing
+// from apt restarts nothing, a crash-looping canary is rolled back, and a node boots with the new
+// engines without Consul.
 func TestUpgradeByApt(t *testing.T) {
 	ctx := machinetest.Context(t, 8*time.Minute)
 	f := withOldRedis(ctx, t)

@@ -18,7 +18,7 @@ const (
 	coordinatorUnit = "redfleet-coordinator.service"
 )
 
-// shortWatchdog makes systemd lose its patience earlier than the shipped 30 s.
+// shortWatchdog lowers the watchdog timeout from the shipped 30 s.
 func shortWatchdog(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	t.Helper()
 	f.Each(t, f.Nodes, func(n *machine.Node) error {
@@ -33,8 +33,8 @@ func shortWatchdog(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	})
 }
 
-// statusText: each daemon says in a line how it is. What it says is of its last pass,
-// so a moment that was not good may show for a while.
+// statusText checks each daemon's StatusText. It polls, because the text reflects the last pass and
+// may be stale.
 func statusText(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	said := func(n *machine.Node, unit string) string {
 		r, err := n.Run(ctx, "systemctl", "show", "--property=StatusText", unit)
@@ -66,8 +66,8 @@ func statusText(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	})
 }
 
-// watchdog: an agent that is killed, frozen, or whose loop hangs, is restarted by
-// systemd, and so is a frozen coordinator; no instance notices.
+// watchdog checks that systemd restarts a killed, frozen or hung agent and a frozen coordinator,
+// without affecting instances.
 func watchdog(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	instances := f.Runs(ctx, t)
 	before := map[*machine.Node]machinetest.Instance{}
@@ -91,7 +91,7 @@ func watchdog(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 			t.Errorf("%s of %s was not restarted by the watchdog: %v", unit, f.Nodes[i].Name, err)
 		}
 	}
-	// The control: what went on working was left alone.
+	// Control: the healthy coordinator was not restarted.
 	if now := machinetest.Unit(ctx, t, f.Nodes[1], coordinatorUnit); now != coordinators[1] {
 		t.Errorf("the coordinator of %s was restarted without need: %+v, now %+v", f.Nodes[1].Name, coordinators[1], now)
 	}
@@ -104,8 +104,8 @@ func signal(ctx context.Context, t *testing.T, n *machine.Node, name string, uni
 	machinetest.Run(ctx, t, n, "kill", "-"+name, strconv.Itoa(unit.PID))
 }
 
-// hang puts a pipe that nobody writes to in place of a file that the agent's loop
-// reads in each pass; the loop then waits for ever. release puts the file back.
+// hang blocks the agent's loop by replacing a file that it reads on each pass with a FIFO. release
+// restores the file.
 func hang(ctx context.Context, t *testing.T, n *machine.Node) (release func()) {
 	t.Helper()
 	const script = `cd /var/lib/redfleet/state/instances && cp redis-main-6379.json /root/kept && mkfifo pipe && mv pipe redis-main-6379.json`
@@ -119,7 +119,7 @@ func hang(ctx context.Context, t *testing.T, n *machine.Node) (release func()) {
 	}
 }
 
-// awaitAnother waits until the unit is another process than before.
+// awaitAnother waits until the unit has a new PID.
 func awaitAnother(ctx context.Context, t *testing.T, n *machine.Node, before machinetest.Instance) {
 	t.Helper()
 	start := time.Now()

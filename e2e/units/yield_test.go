@@ -13,13 +13,13 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// unmoved is below what it takes where nobody moves the master: down-after, and the election. A
-// client that asks the sentinel which leads the failover hears of the new master last, and gets
-// READONLY for up to a second.
+// unmoved bounds the write gap below that of an unplanned failover (down-after plus the election).
+// It allows for clients of the leading sentinel, which learn the new master last and get READONLY
+// for up to a second.
 const unmoved = 4 * time.Second
 
-// TestYield: a master that systemd stops, and one whose machine is shut down, moves first.
-// Clients see what they see of a planned failover, and lose nothing.
+// TestYield checks that stopping a master or shutting down its node triggers a switchover and loses
+// no writes.
 func TestYield(t *testing.T) {
 	ctx := machinetest.Context(t, 3*time.Minute)
 	f := machinetest.New(ctx, t, machinetest.Options{})
@@ -69,8 +69,8 @@ func TestYield(t *testing.T) {
 	t.Run("the machine of the leading coordinator is down", func(t *testing.T) { yieldBesideADeadOne(ctx, t, f) })
 }
 
-// yieldBesideADeadOne: with one machine lost, and the leading coordinator with it, the master's goes
-// down in good order. Without the move the sentinel that is left could elect nobody.
+// yieldBesideADeadOne shuts down the master's node after the leading coordinator's node was lost.
+// Without a switchover, the last sentinel could not elect a master.
 func yieldBesideADeadOne(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	old := f.Master(ctx, t)
 	machinetest.Eventually(ctx, t, time.Minute, "a coordinator leads elsewhere than on "+old.Name, func() bool {

@@ -10,17 +10,17 @@ import (
 	"testing"
 )
 
-// sameAnswers compares what both versions say of the same fleet to programs.
+// sameAnswers compares the JSON output of both versions for the same fleet.
 func (f *old) sameAnswers(when string) {
 	f.t.Helper()
 	for _, verb := range []string{"status", "verify", "events"} {
-		// Between the two something may have happened, such as a replica's acknowledgement.
+		// Retry, because the state can change between the two runs.
 		eventually(f.t, standsFor, when+": both versions answer the same", func() string { return f.differs(verb, "-o", "json") })
 	}
 }
 
-// differs runs one command line by both versions and says what a program misses that was
-// written for the release; empty for nothing.
+// differs runs a command with both versions and describes any change that would break a script
+// written for 0.1.0, or returns "".
 func (f *old) differs(args ...string) string {
 	f.t.Helper()
 	was, is := f.run(f.released, args...), f.run(f.present, args...)
@@ -40,8 +40,8 @@ func (f *old) differs(args ...string) string {
 	return ""
 }
 
-// missing says what of an older document is not in a newer one: each field with its type,
-// and with its value where that is no text for people and no measure.
+// missing lists the fields of was that are absent from is or differ in type or value. Values of
+// forPeople fields may differ.
 func missing(was, is string) []string {
 	before, now := map[string]any{}, map[string]any{}
 	for text, leaves := range map[string]map[string]any{was: before, is: now} {
@@ -58,7 +58,7 @@ func missing(was, is string) []string {
 		switch {
 		case !there:
 			lost = append(lost, path+" is gone")
-		case old == nil && value == "a list": // which docs/reference/json.md promised
+		case old == nil && value == "a list": // as docs/reference/json.md specifies
 		case fmt.Sprintf("%T", old) != fmt.Sprintf("%T", value):
 			lost = append(lost, fmt.Sprintf("%s was %v and is %v", path, old, value))
 		case !slices.Contains(forPeople, field) && old != value:
@@ -69,16 +69,15 @@ func missing(was, is string) []string {
 	return lost
 }
 
-// forPeople are the fields whose text programs do not read, and measures that differ from
-// one look to the next (docs/reference/json.md).
+// forPeople lists the fields that hold prose or varying measurements (docs/reference/json.md).
 var forPeople = []string{"reason", "seen", "want", "age_s", "lag_bytes", "waits", "found", "why", "version",
 	"commit", "modified", "refused", "warnings"}
 
-// named are the fields that tell one element of a list from the others.
+// named lists the fields that identify a list element.
 var named = []string{"name", "group", "node", "id", "at", "what"}
 
-// flatten gives each value of a document its path; an element of a list is known by what
-// names it, so that others may come between.
+// flatten stores each value in out under its path. List elements are keyed by name, so insertions
+// do not matter.
 func flatten(out map[string]any, path string, value any) {
 	switch v := value.(type) {
 	case map[string]any:
@@ -95,7 +94,8 @@ func flatten(out map[string]any, path string, value any) {
 	}
 }
 
-// carriesAudit tells an event that only a later release writes, and shows by `redfleet audit`. The release takes it for any other.
+// carriesAudit reports whether element is an audit event. Later versions show these in `redfleet
+// audit`, but 0.1.0 lists them as events.
 func carriesAudit(element any) bool {
 	fields, _ := element.(map[string]any)
 	why, _ := fields["why"].(string)
@@ -106,7 +106,7 @@ func nameOf(i int, element any) string {
 	fields, _ := element.(map[string]any)
 	var names []string
 	for _, key := range named {
-		if text, ok := fields[key].(string); ok && (key != "id" || fields["at"] == nil) { // the release gives events no id
+		if text, ok := fields[key].(string); ok && (key != "id" || fields["at"] == nil) { // 0.1.0 has no event IDs
 			names = append(names, text)
 		}
 	}
@@ -116,7 +116,7 @@ func nameOf(i int, element any) string {
 	return strings.ReplaceAll(strings.Join(names, " "), ".", "·")
 }
 
-// TestMissing is the control of the comparison.
+// TestMissingLong checks the comparison itself.
 func TestMissingLong(t *testing.T) {
 	const was = `{"ok": true, "checks": [{"name": "roles", "ok": true, "seen": "a", "age_s": 1}], "none": []}`
 	if lost := missing(`{"found": null}`, `{"found": []}`); len(lost) > 0 {

@@ -13,20 +13,19 @@ import (
 	"testing"
 )
 
-// release is the commit whose fleets and answers later releases keep.
+// release is the commit of version 0.1.0, the compatibility baseline.
 const release = "01d2c8b"
 
-// program is redfleet as one version has it.
+// program is one version's redfleet binary.
 type program struct {
 	name string
 	path string
 }
 
-// String names the version in what a test says.
+// String returns the name used in test output.
 func (p program) String() string { return p.name }
 
-// build makes both binaries: the released one from git, as `make build` makes it, and
-// the present one.
+// build compiles version 0.1.0 from git and the current tree.
 func build(t *testing.T) (released, present program) {
 	t.Helper()
 	root := command(t, ".", "git", "rev-parse", "--show-toplevel")
@@ -44,18 +43,18 @@ func build(t *testing.T) (released, present program) {
 	return released, present
 }
 
-// compile builds redfleet as `make build` does. Without -trimpath the folder would be in
-// every package, and nothing would come from the build cache the next time.
+// compile builds redfleet as `make build` does. Without -trimpath, the temporary directory would
+// defeat the build cache.
 func compile(t *testing.T, tree, to string, race bool) {
 	t.Helper()
 	args := []string{"CGO_ENABLED=0", "go", "build", "-trimpath", "-buildvcs=false", "-ldflags", "-s -w", "-o", to, "./cmd/redfleet"}
-	if race { // as make test has compiled all of it already
+	if race { // reuse the build cache of make test
 		args = []string{"go", "build", "-race", "-buildvcs=false", "-o", to, "./cmd/redfleet"}
 	}
 	command(t, tree, "env", args...)
 }
 
-// raceDetector tells whether this test has it.
+// raceDetector reports whether the test was built with -race.
 func raceDetector() bool {
 	info, _ := debug.ReadBuildInfo()
 	return info != nil && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
@@ -73,7 +72,7 @@ func command(t *testing.T, dir, name string, args ...string) string {
 	return strings.TrimSpace(stdout.String())
 }
 
-// environment of every program: nothing of the caller's speaks to another Consul.
+// environment omits the caller's variables, which could select another Consul.
 func environment(more ...string) []string {
 	return append([]string{"PATH=" + os.Getenv("PATH"), "HOME=" + os.Getenv("HOME"), "GORACE=atexit_sleep_ms=0"}, more...)
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// sameCommands runs command lines as scripts have them, none of which changes anything,
-// by both versions: the same exit codes, and nothing missing from the documents.
+// sameCommands checks that commands that change nothing have the same exit codes and JSON fields in
+// both versions.
 func (f *old) sameCommands(when string) {
 	f.t.Helper()
 	for _, args := range [][]string{
@@ -27,12 +27,12 @@ func (f *old) sameCommands(when string) {
 		{"spec", "check", "no-such-file"},
 		{"apply", "fleet.toml"},
 		{"apply", "no-such-file"},
-		{"failover", "sessions"},               // nobody agrees to it
-		{"failover", "cache", "--yes"},         // it has no sentinels
-		{"drill", "failover", "sessions"},      // nobody agrees to it
-		{"node", "remove", "n9", "--yes"},      // there is none
-		{"node", "remove", "n3", "-o", "json"}, // it would have to ask
-		{"adopt", "sessions", "--dry-run"},     // it is redfleet's already
+		{"failover", "sessions"},               // not confirmed
+		{"failover", "cache", "--yes"},         // no sentinels
+		{"drill", "failover", "sessions"},      // not confirmed
+		{"node", "remove", "n9", "--yes"},      // no such node
+		{"node", "remove", "n3", "-o", "json"}, // would need a prompt
+		{"adopt", "sessions", "--dry-run"},     // already managed
 		{"recover", "-o", "json"},              // nothing is lost
 		{"lab", "status", "--dir", "no-such-lab"},
 	} {
@@ -42,7 +42,7 @@ func (f *old) sameCommands(when string) {
 	}
 }
 
-// sameFiles: what `redfleet init` of the release wrote is read, without a change to it.
+// sameFiles checks that the files written by `redfleet init` 0.1.0 can still be read.
 func (s *site) sameFiles() {
 	s.t.Helper()
 	if c, err := specfile.ReadAgent(s.file("shop", "agent.toml")); err != nil || c.Fleet != "shop" || c.Node != "n1" || c.Address != s.host(1) {

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// migrate has the spec that the release wrote kept by group, while agents of the release run and clients
-// write. Until then, and after it is undone, the release can take over.
+// migrate converts a 0.1.0 spec to per-group storage while 0.1.0 agents run and clients write. A
+// 0.1.0 coordinator can lead before the conversion and after it is undone.
 func (f *old) migrate() {
 	f.t.Helper()
 	migrate := func(more ...string) outcome {
@@ -37,7 +37,7 @@ func (f *old) migrate() {
 	f.refusedByTheRelease()
 	f.leads(f.present)
 	f.write("fleet.toml", spec+later)
-	f.run(f.present, "apply", "fleet.toml", "--wait", "--timeout", "1m").good(f.t) // two of its agents are the release's
+	f.run(f.present, "apply", "fleet.toml", "--wait", "--timeout", "1m").good(f.t) // two of the agents run 0.1.0
 	f.run(f.present, "failover", "sessions", "--yes").good(f.t)
 
 	migrate("--back").good(f.t)
@@ -49,7 +49,8 @@ func (f *old) migrate() {
 	}
 }
 
-// refusedByTheRelease: its commands say why they cannot go on, and its coordinator changes no goal.
+// refusedByTheRelease checks that 0.1.0 commands ask for an upgrade and its coordinator changes no
+// goal.
 func (f *old) refusedByTheRelease() {
 	f.t.Helper()
 	for _, verb := range [][]string{{"apply", "fleet.toml"}, {"verify"}} {
@@ -65,7 +66,7 @@ func (f *old) refusedByTheRelease() {
 		}
 		return ""
 	})
-	time.Sleep(2 * time.Second) // it plans at once
+	time.Sleep(2 * time.Second) // a new leader plans immediately
 	if now := f.world(); *now.Control != *before.Control || len(now.Groups) != len(before.Groups) || !maps.Equal(f.servers(), servers) {
 		f.t.Errorf("the release has changed something: control is %+v and was %+v", now.Control, before.Control)
 	}

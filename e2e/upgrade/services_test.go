@@ -9,8 +9,7 @@ import (
 	"strings"
 )
 
-// registered are the fleet's services as Consul's agent has them, by their ID, without
-// what a failover changes.
+// registered returns the Consul agent's services by ID, without the fields that a failover changes.
 func (s *site) registered() map[string]string {
 	s.t.Helper()
 	services, err := s.client.AgentServices(s.t.Context())
@@ -20,14 +19,14 @@ func (s *site) registered() map[string]string {
 	out := map[string]string{}
 	for id, x := range services {
 		delete(x.Meta, "renewed")
-		delete(x.Meta, "metrics") // the first release has none
+		delete(x.Meta, "metrics") // absent in 0.1.0
 		out[id] = fmt.Sprintf("%s at %s, meta %v", x.Name, x.Addr, x.Meta)
 	}
 	return out
 }
 
-// sameServices: what clients find by Consul is there as the release registered it, and
-// each agent answers for the tags of its own as Consul asks it.
+// sameServices checks that the Consul services remain as 0.1.0 registered them and that their role
+// checks pass.
 func (f *old) sameServices(when string) {
 	f.t.Helper()
 	now := f.registered()
@@ -42,7 +41,7 @@ func (f *old) sameServices(when string) {
 	}
 }
 
-// missingFrom says what a client misses that asks Consul for a service.
+// missingFrom describes what is wrong with a Consul service, or returns "".
 func (f *old) missingFrom(service string) string {
 	f.t.Helper()
 	entries, err := f.client.Services(f.t.Context(), service)
@@ -72,8 +71,7 @@ func (f *old) missingFrom(service string) string {
 	return ""
 }
 
-// roleHolds asks an agent as the check does that the release registered. A service's ID
-// is the fleet, the node and the instance.
+// roleHolds runs the role check that 0.1.0 registered. id has the form fleet-node-instance.
 func (f *old) roleHolds(host, id, tag string) bool {
 	instance := strings.SplitN(id, "-", 3)[2]
 	resp, err := http.Get(fmt.Sprintf("http://%s:6480/role/%s?tag=%s", host, instance, tag))

@@ -29,12 +29,12 @@ import (
 
 const (
 	nodes      = 3
-	standsFor  = 40 * time.Second // how long a fleet may take to be whole again on a busy machine
+	standsFor  = 40 * time.Second // time for a fleet to become healthy on a busy host
 	answersFor = 30 * time.Second // how long one command may take
 )
 
-// site is a fleet of three nodes on loopback: daemons of either version, each in a
-// process of its own, with files as `redfleet init` of the release wrote them.
+// site is a three-node fleet on loopback, configured by `redfleet init` 0.1.0. Each daemon is a
+// process of either version.
 type site struct {
 	t                 *testing.T
 	released, present program
@@ -76,8 +76,7 @@ func (s *site) file(names ...string) string {
 
 func (s *site) host(node int) string { return fmt.Sprintf("%s%d", s.net, 10+node) }
 
-// writeSettings gives each node its files: those that init wrote, with the lines
-// changed that a machine without systemd, and with two others beside it, needs.
+// writeSettings adapts the files from init for three nodes sharing a host without systemd.
 func (s *site) writeSettings() {
 	for i := 1; i <= nodes; i++ {
 		node := fmt.Sprintf("n%d", i)
@@ -114,8 +113,7 @@ func (s *site) settings(name, node string, values map[string]string) {
 	}
 }
 
-// start runs an agent or a coordinator ("agent n1") of a version, in place of the one
-// that runs.
+// start runs a daemon such as "agent n1" with p, replacing the running one.
 func (s *site) start(p program, who string) {
 	s.t.Helper()
 	s.stop(who, syscall.SIGTERM)
@@ -127,7 +125,7 @@ func (s *site) start(p program, who string) {
 	defer log.Close()
 	d := &daemon{program: p, cmd: exec.Command(p.path, verb, "--config", s.file(node, verb+".toml")), ended: make(chan struct{})}
 	d.cmd.Env, d.cmd.Stdout, d.cmd.Stderr = environment(), log, log
-	// Its instances outlive it, and it must not outlive the test.
+	// Instances outlive the daemon, which must not outlive the test.
 	d.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	if err := d.cmd.Start(); err != nil {
 		s.t.Fatal(err)
@@ -136,8 +134,7 @@ func (s *site) start(p program, who string) {
 	s.daemons[who] = d
 }
 
-// reported waits until agents have reported since their start: what stands in Consul
-// until then is the word of the ones before.
+// reported waits until the restarted agents have replaced their earlier reports.
 func (s *site) reported(before map[string]fleet.ReportRecord, agents ...string) {
 	s.t.Helper()
 	for _, who := range agents {
@@ -167,7 +164,7 @@ func (s *site) stop(who string, signal syscall.Signal) {
 	}
 }
 
-// outcome is what one command gave.
+// outcome is the result of a command.
 type outcome struct {
 	what           string
 	code           int
@@ -199,8 +196,7 @@ func (o outcome) good(t *testing.T) outcome {
 	return o
 }
 
-// servers are the processes of the fleet's instances by node and name, each with what
-// tells it from every other process.
+// servers returns a unique process identity for each instance, keyed by node and name.
 func (s *site) servers() map[string]string {
 	s.t.Helper()
 	out := map[string]string{}
@@ -231,7 +227,7 @@ func (s *site) eachInstance(do func(*process.Supervisor, string, fleet.InstanceI
 	}
 }
 
-// killAll is a loss of power: every daemon and every instance ends at once.
+// killAll kills every daemon and instance, like a power loss.
 func (s *site) killAll() {
 	for who := range s.daemons {
 		s.stop(who, syscall.SIGKILL)
@@ -254,7 +250,7 @@ func (s *site) world() fleet.World {
 	return w
 }
 
-// master is the address of a group's master as the release says it; empty for none.
+// master returns a group's master address according to 0.1.0, or "".
 func (s *site) master(group string) string {
 	s.t.Helper()
 	var status struct {

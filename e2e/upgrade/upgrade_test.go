@@ -16,7 +16,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// spec of the fleet that the release makes: what its users set.
+// spec is a typical spec for version 0.1.0.
 const spec = `
 [fleet]
 name = "shop"
@@ -55,8 +55,8 @@ port     = 6381
 password = { file = "sessions.password" }
 `
 
-// TestAReleasedFleetGoesOnLong: a fleet that the release made, with data in it, is upgraded
-// under a client that writes, in two orders; and programs understand each other's answers.
+// TestAReleasedFleetGoesOnLong checks that a 0.1.0 fleet with data can be upgraded under writes,
+// agents or coordinators first, and that output stays compatible.
 func TestAReleasedFleetGoesOnLong(t *testing.T) {
 	t.Parallel()
 	released, present := build(t)
@@ -103,17 +103,17 @@ func TestAReleasedFleetGoesOnLong(t *testing.T) {
 	})
 }
 
-// old is a fleet that the release made, with its clients and with what must stay.
+// old is a fleet created by 0.1.0, with its clients and expected state.
 type old struct {
 	*site
 	began   time.Time
 	writers []*writer
-	// were are the processes of the instances, records the services in Consul.
+	// were holds the instance processes, and services the Consul services.
 	were     map[string]string
 	services map[string]string
 }
 
-// bringUp makes the fleet with the release alone.
+// bringUp creates the fleet using only 0.1.0.
 func bringUp(t *testing.T, nets *fleettest.Nets, released, present program) *old {
 	t.Helper()
 	f := &old{site: newSite(t, nets, released, present), began: time.Now()}
@@ -138,7 +138,7 @@ func (f *old) write(name, text string) {
 	}
 }
 
-// upgrade replaces daemons by the present ones, one after the other.
+// upgrade restarts the daemons in turn with the current version.
 func (f *old) upgrade(daemons ...string) {
 	f.t.Helper()
 	for _, who := range daemons {
@@ -146,7 +146,7 @@ func (f *old) upgrade(daemons ...string) {
 	}
 }
 
-// replace has a daemon run by another version, after which all must be as before.
+// replace restarts a daemon with another version and checks that nothing changed.
 func (f *old) replace(by program, who string) {
 	f.t.Helper()
 	before := f.world().Reports
@@ -157,7 +157,7 @@ func (f *old) replace(by program, who string) {
 	f.look(fmt.Sprintf("%s is run by %s", who, by))
 }
 
-// look wants the fleet whole, every process the one that it was, and nothing lost.
+// look checks that the fleet is healthy, no instance restarted, and writes continue.
 func (f *old) look(when string) {
 	f.t.Helper()
 	f.t.Logf("%5.1f s  %s", time.Since(f.began).Seconds(), when)
@@ -176,7 +176,7 @@ func (f *old) look(when string) {
 	f.sameAnswers(when)
 }
 
-// whole waits until both versions find the fleet good.
+// whole waits until verify passes in both versions.
 func (f *old) whole(when string) {
 	f.t.Helper()
 	for _, p := range []program{f.released, f.present} {
@@ -194,7 +194,7 @@ func (f *old) whole(when string) {
 	}
 }
 
-// failover moves the master by the verb of a version, on purpose.
+// failover performs a switchover with p.
 func (f *old) failover(p program) {
 	f.t.Helper()
 	before := f.master("sessions")
@@ -205,8 +205,7 @@ func (f *old) failover(p program) {
 	f.look(fmt.Sprintf("failed over by %s", p))
 }
 
-// crash kills the master's process; the sentinels and whatever agents there are bring
-// another one.
+// crash kills the master and waits for the failover.
 func (f *old) crash() {
 	f.t.Helper()
 	const when = "the master crashed with both versions side by side"
@@ -230,7 +229,7 @@ func (f *old) crash() {
 	f.look(when)
 }
 
-// add applies a spec with one more group by a version's verb.
+// add applies a spec with one more group.
 func (f *old) add(how string, by program) {
 	f.t.Helper()
 	f.write("fleet.toml", spec+later)
@@ -245,8 +244,7 @@ func (f *old) add(how string, by program) {
 	f.look("a group was added " + how)
 }
 
-// goesOn: with nothing of the release left that runs, its data, roles and files are
-// taken up after a loss of power.
+// goesOn checks that the fully upgraded fleet keeps its data, roles and files across a power loss.
 func (f *old) goesOn() {
 	f.t.Helper()
 	const when = "the power came back to the upgraded fleet"
@@ -276,13 +274,13 @@ func (f *old) goesOn() {
 	f.sameCommands(when)
 }
 
-// removedUnderTheRelease: a coordinator of the release leads while a group is removed, which
-// it cannot do. It says so, and the group can be removed once a present one leads.
+// removedUnderTheRelease checks that a 0.1.0 leader refuses a group removal in progress, and that
+// the group can be removed once a current coordinator leads.
 func (f *old) removedUnderTheRelease() {
 	f.t.Helper()
 	asked := func() fleet.Request { return slices.Collect(maps.Values(f.world().Requests))[0] }
 	f.leads(f.present)
-	slow := f.daemons["agent n3"].cmd.Process // the removal stands still half-way
+	slow := f.daemons["agent n3"].cmd.Process // freezing it stalls the removal
 	if err := slow.Signal(syscall.SIGSTOP); err != nil {
 		f.t.Fatal(err)
 	}
@@ -309,7 +307,7 @@ func (f *old) removedUnderTheRelease() {
 	f.run(f.present, "verify", "--wait", "--timeout", "20s").good(f.t)
 }
 
-// leads has one coordinator run, of a version.
+// leads makes p the only coordinator.
 func (f *old) leads(p program) {
 	for _, who := range []string{"coordinator n1", "coordinator n2"} {
 		f.stop(who, syscall.SIGTERM)

@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// sameVerbs: each verb of the release is there, with each flag under its name and letter,
-// and a flag that took a value takes one.
+// sameVerbs checks that every command and flag of 0.1.0 still exists, with the same shorthand and
+// arity.
 func sameVerbs(t *testing.T, released, present program) {
 	known := 0
 	for verb, flags := range commandsOf(t, released) {
@@ -33,7 +33,7 @@ var (
 	flagLine    = regexp.MustCompile(`(?m)^ +(-\w, )?(--[a-z-]+)( \S+)?  `)
 )
 
-// commandsOf are all verbs of a version with their flags.
+// commandsOf returns p's commands with their flags.
 func commandsOf(t *testing.T, p program, verb ...string) map[string][]string {
 	t.Helper()
 	text := help(t, p, verb...)
@@ -49,7 +49,7 @@ func commandsOf(t *testing.T, p program, verb ...string) map[string][]string {
 	return out
 }
 
-// flagsOf are a verb's flags as "-o --output VALUE".
+// flagsOf returns the flags in help as "-o --output VALUE".
 func flagsOf(help string) []string {
 	var out []string
 	for _, found := range flagLine.FindAllStringSubmatch(help, -1) {

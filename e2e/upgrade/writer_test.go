@@ -16,8 +16,7 @@ import (
 
 const password = "written-down-in-a-file"
 
-// writer is a client that writes all the time, each key once, and knows which of them
-// every server of the group said it has.
+// writer continuously writes new keys and records those that all servers acknowledged.
 type writer struct {
 	s      *site
 	group  string
@@ -30,8 +29,7 @@ type writer struct {
 	written []string
 }
 
-// startWriter writes to the master of a group, which the sentinels name, or which
-// address names where there are none.
+// startWriter writes to address or, if it is empty, to the master that the sentinels name.
 func (s *site) startWriter(group, port, address string) *writer {
 	s.t.Helper()
 	var sentinels []string
@@ -58,7 +56,7 @@ func (w *writer) run(ctx context.Context) {
 	defer close(w.ended)
 	for i := 0; ctx.Err() == nil; i++ {
 		key := fmt.Sprintf("%s:%d", w.group, i)
-		pipe := w.client.Pipeline() // one connection: WAIT is about the writes of its own
+		pipe := w.client.Pipeline() // WAIT covers only its own connection's writes
 		pipe.Set(ctx, key, i, 0)
 		everywhere := pipe.Do(ctx, "WAIT", nodes-1, 200)
 		if _, err := pipe.Exec(ctx); err == nil && everywhere.Val() == int64(nodes-1) {
@@ -82,7 +80,7 @@ func (w *writer) keys() []string {
 	return w.written[:len(w.written):len(w.written)]
 }
 
-// more waits until something more was written.
+// more waits for another acknowledged write.
 func (w *writer) more(t *testing.T, when string) {
 	t.Helper()
 	had := len(w.keys())
@@ -94,7 +92,7 @@ func (w *writer) more(t *testing.T, when string) {
 	})
 }
 
-// nothingLost looks for every key on every server of the group.
+// nothingLost checks that every server has every key.
 func (w *writer) nothingLost(t *testing.T, when string) {
 	t.Helper()
 	keys := w.keys()
@@ -122,7 +120,7 @@ func (w *writer) nothingLost(t *testing.T, when string) {
 	}
 }
 
-// eventually waits until nothing is missing any more.
+// eventually waits until missing returns "".
 func eventually(t *testing.T, limit time.Duration, what string, missing func() string) {
 	t.Helper()
 	for deadline := time.Now().Add(limit); ; time.Sleep(100 * time.Millisecond) {

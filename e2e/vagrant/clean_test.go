@@ -16,18 +16,18 @@ import (
 	"github.com/redfleet/redfleet/e2e/machinetest"
 )
 
-// dirVariable says to TestUp where its lab has to be, in a run that is cut off. It is
-// empty in an ordinary one.
+// dirVariable sets the lab directory of a TestUp run that will be interrupted. It is normally
+// empty.
 const dirVariable = "REDFLEET_VAGRANT_TEST_DIR"
 
-// TestNothingIsLeftBehind cuts a run off and looks at the host afterwards. What a run
-// that was killed has left, the next one removes.
+// TestNothingIsLeftBehind checks that an interrupted run cleans up the host, and that the next run
+// cleans up after a killed one.
 func TestNothingIsLeftBehind(t *testing.T) {
 	ctx := machinetest.Context(t, 5*time.Minute)
 	for _, c := range []struct {
 		name   string
 		signal syscall.Signal
-		sweep  bool // a new lab has to come first
+		sweep  bool // cleanup needs a new lab
 	}{
 		{name: "interrupt", signal: syscall.SIGINT},
 		{name: "killed", signal: syscall.SIGKILL, sweep: true},
@@ -53,9 +53,8 @@ func TestNothingIsLeftBehind(t *testing.T) {
 	}
 }
 
-// cutOff runs TestUp in a process of its own and sends the signal in the middle of
-// `vagrant up`: when the containers run and Vagrant is at work in one. The run must
-// not pass.
+// cutOff runs TestUp in a subprocess and signals it while `vagrant up` is provisioning a container.
+// The run must fail.
 func cutOff(ctx context.Context, t *testing.T, dir string, signal syscall.Signal) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
@@ -75,7 +74,7 @@ func cutOff(ctx context.Context, t *testing.T, dir string, signal syscall.Signal
 	return out.String()
 }
 
-// waitFor waits for a file that the pattern matches, until ctx ends.
+// waitFor reports whether a file matches pattern before ctx is done.
 func waitFor(ctx context.Context, pattern string) bool {
 	pause := time.NewTicker(50 * time.Millisecond)
 	defer pause.Stop()

@@ -16,7 +16,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestClusterOfThree is the lab with TOPOLOGY=cluster: up to verified in one command, a machine halted, and its return.
+// TestClusterOfThree checks that the TOPOLOGY=cluster lab comes up verified and survives a node's
+// halt and return.
 func TestClusterOfThree(t *testing.T) {
 	ctx := machinetest.Context(t, 9*time.Minute)
 	l := clusterUp(ctx, t, 3)
@@ -37,7 +38,8 @@ func TestClusterOfSix(t *testing.T) {
 	clusterUp(ctx, t, 6)
 }
 
-// clusterUp wants six instances, as many on each machine, and writes to each shard.
+// clusterUp starts a cluster, checks that its six instances are spread evenly, and writes to each
+// shard.
 func clusterUp(ctx context.Context, t *testing.T, nodes int) *lab {
 	t.Helper()
 	l := newLab(ctx, t, os.Getenv(dirVariable))
@@ -66,7 +68,7 @@ func clusterUp(ctx context.Context, t *testing.T, nodes int) *lab {
 	return l
 }
 
-// eachShard sends a command for one key of each of three shards, as a user on n2 would, and gives the answers.
+// eachShard runs command from n2 on one key in each of three shards and returns the replies.
 func eachShard(ctx context.Context, l *lab, command, value string) string {
 	out, err := l.ssh(ctx, "n2", fmt.Sprintf(`export REDISCLI_AUTH="$(redfleet credentials show --fleet lab main)"
 for key in b c a; do timeout 5 redis-cli -c -h "$(hostname -i)" %s $key %s; done`, command, value))

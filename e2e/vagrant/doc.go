@@ -1,11 +1,9 @@
-// Package vagrant tests the Vagrant lab (the folder vagrant at the top) as a user
-// runs it: a real `vagrant up` of three machines by the lxc provider, to a verified
-// group in one command; then a halt of the master, its return, and the end.
+// Package vagrant tests the lab in the top-level vagrant directory. It runs a real `vagrant up` of
+// three lxc nodes, verifies the group, halts and restarts the master, and destroys the lab.
 //
-// All of it happens in a bare lab of e2e/machine: a network namespace without a way
-// out, and for each command a mount namespace in which lxc's folders are the lab's
-// own. So nothing meets the host's containers, and nothing is left.
+// The tests use a bare e2e/machine lab: an isolated network namespace and, per command, a mount
+// namespace with private lxc directories. They do not touch the host's containers and leave nothing
+// behind.
 //
-// What the other providers would get is held against their plugins' own settings,
-// without a machine.
+// Settings for other providers are only validated against their plugins.
 package vagrant

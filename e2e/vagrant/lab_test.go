@@ -21,26 +21,26 @@ import (
 )
 
 const (
-	// folder has the Vagrantfile.
+	// folder is the Vagrantfile's directory.
 	folder = "../../vagrant"
-	// boxVariable names the box; `make vagrant-test` has it made.
+	// boxVariable names the box file, which `make vagrant-test` builds.
 	boxVariable = "REDFLEET_BOX_FILE"
 	boxName     = "redfleet/bookworm"
-	bridge      = "br0" // a machine.Lab's
+	bridge      = "br0" // created by machine.Lab
 )
 
 //go:embed enter.sh
 var enterScript string
 
-// lab is one user's Vagrant, with its machines.
+// lab is an isolated Vagrant environment.
 type lab struct {
 	*machine.Lab
 	environment []string
-	sshConfig   string // a file, once there is one
+	sshConfig   string // file written by learnToLogIn
 }
 
-// newLab makes a Vagrant that knows the box and has no machines. The test's end
-// removes all there is.
+// newLab creates a Vagrant environment with the box but no nodes, and removes it when the test
+// ends.
 func newLab(ctx context.Context, t *testing.T, dir string) *lab {
 	t.Helper()
 	log := logrus.New()
@@ -65,7 +65,7 @@ func newLab(ctx context.Context, t *testing.T, dir string) *lab {
 	return l
 }
 
-// vagrant runs a command of Vagrant's that has to succeed, and returns all it wrote.
+// vagrant runs a Vagrant command that must succeed and returns its output.
 func (l *lab) vagrant(ctx context.Context, t *testing.T, args ...string) string {
 	t.Helper()
 	out, err := l.tryVagrant(ctx, args...)
@@ -85,21 +85,21 @@ func (l *lab) tryVagrant(ctx context.Context, args ...string) (string, error) {
 	return out, nil
 }
 
-// enter runs a command of the host where the lab is, see enter.sh.
+// enter runs a host command in the lab's namespaces; see enter.sh.
 func (l *lab) enter(ctx context.Context, argv ...string) (machine.Result, error) {
 	command := []string{"unshare", "--mount", "--propagation", "slave", "--", "sh", "-c", enterScript, "enter", l.Dir(), l.ID, "env"}
 	command = append(command, l.environment...)
 	return l.Run(ctx, append(command, argv...)...)
 }
 
-// learnToLogIn asks Vagrant once how to log in, so that ssh can do it without it:
-// Vagrant takes more than a second for each command.
+// learnToLogIn saves the SSH configuration, because going through Vagrant costs over a second per
+// command.
 func (l *lab) learnToLogIn(ctx context.Context, t *testing.T) {
 	t.Helper()
 	check(t, os.WriteFile(l.sshConfig, []byte(l.vagrant(ctx, t, "ssh-config")), 0o600))
 }
 
-// ssh runs a shell script on a machine, as root.
+// ssh runs a shell script as root on node.
 func (l *lab) ssh(ctx context.Context, node, script string) (string, error) {
 	r, err := l.Run(ctx, "ssh", "-F", l.sshConfig, "-o", "ConnectTimeout=10", node, "sudo sh -eu -c "+quoted(script))
 	if err == nil && r.Code != 0 {
@@ -118,10 +118,10 @@ func (l *lab) mustSSH(ctx context.Context, t *testing.T, node, script string) st
 	return out
 }
 
-// quoted is the text as one word of a shell.
+// quoted quotes text for the shell.
 func quoted(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
-// verified is why the group is not verified, as the node sees it; empty when it is.
+// verified returns why verify fails on node, or "".
 func (l *lab) verified(ctx context.Context, node string) string {
 	out, err := l.ssh(ctx, node, "redfleet verify --fleet lab -o json || [ $? = 3 ]")
 	if err != nil {
@@ -140,7 +140,7 @@ func (l *lab) verified(ctx context.Context, node string) string {
 	return ""
 }
 
-// status is the group's, as the node sees it.
+// status returns the group's status as seen from node.
 func (l *lab) status(ctx context.Context, node string) (group fleet.Assessment, err error) {
 	out, err := l.ssh(ctx, node, "redfleet status --fleet lab -o json || [ $? = 3 ]")
 	if err != nil {
@@ -156,7 +156,7 @@ func (l *lab) status(ctx context.Context, node string) (group fleet.Assessment, 
 	return s.Groups[0], nil
 }
 
-// master is the group's, as the node's status names it; empty where there is none.
+// master returns the master as seen from node, or "".
 func (l *lab) master(ctx context.Context, node string) (string, error) {
 	group, err := l.status(ctx, node)
 	if err != nil || group.Master == nil {

@@ -17,13 +17,12 @@ import (
 
 func nodes() []string { return []string{"n1", "n2", "n3"} }
 
-// instances tells each Redis and sentinel process of a machine by what changes when
-// it is started again.
+// instances is a script whose output changes when a node's server or sentinel restarts.
 const instances = `for unit in redfleet-redis@main-6379 redfleet-sentinel@main-26379; do
   systemctl show --property=Id,MainPID,InvocationID,ActiveState $unit; done`
 
-// TestUp is the lab's life: up to verified in one command, provisioned again, the
-// master halted, failover, its return, and the end.
+// TestUp checks the lab's lifecycle: up, reprovision, halt of the master, failover, rejoin and
+// destroy.
 func TestUp(t *testing.T) {
 	ctx := machinetest.Context(t, 9*time.Minute)
 	l := newLab(ctx, t, os.Getenv(dirVariable))
@@ -72,7 +71,7 @@ func TestUp(t *testing.T) {
 		len(nodes()), up.Seconds(), failover.Seconds(), rejoin.Seconds(), destroy.Seconds())
 }
 
-// holds fails the test where the group is not verified this very moment.
+// holds fails the test unless verify passes on the first try.
 func holds(ctx context.Context, t *testing.T, l *lab, node string) {
 	t.Helper()
 	if why := l.verified(ctx, node); why != "" {
@@ -80,8 +79,8 @@ func holds(ctx context.Context, t *testing.T, l *lab, node string) {
 	}
 }
 
-// keyIsKept: all machines and the host have the one key, nobody but root can read it,
-// and Vagrant did not print it.
+// keyIsKept checks that the nodes and the host share one key that only root can read and that
+// Vagrant did not print.
 func keyIsKept(ctx context.Context, t *testing.T, l *lab, out string) {
 	t.Helper()
 	kept := filepath.Join(l.Dir(), "state", "redfleet", "fleet.key")
@@ -107,7 +106,7 @@ func keyIsKept(ctx context.Context, t *testing.T, l *lab, out string) {
 	}
 }
 
-// provisionAgain: no process of Redis is started again, and the group stays as it is.
+// provisionAgain checks that reprovisioning restarts no instance and keeps the master.
 func provisionAgain(ctx context.Context, t *testing.T, l *lab, master string) {
 	t.Helper()
 	before := map[string]string{}
@@ -131,8 +130,8 @@ func provisionAgain(ctx context.Context, t *testing.T, l *lab, master string) {
 	}
 }
 
-// haltMaster halts the master's machine, and returns who is master then, and the time
-// from the beginning of the halt until that one is.
+// haltMaster halts the master's node. It returns the time from the start of the halt to the
+// promotion, and the new master.
 func haltMaster(ctx context.Context, t *testing.T, l *lab, master string) (time.Duration, string) {
 	t.Helper()
 	others := slices.DeleteFunc(nodes(), func(node string) bool { return node == master })
@@ -155,15 +154,14 @@ func haltMaster(ctx context.Context, t *testing.T, l *lab, master string) (time.
 
 func write(ctx context.Context, t *testing.T, l *lab, node, key, value string) {
 	t.Helper()
-	// WAIT: at least one replica has it, or the halt may come too early. A replica that
-	// has to copy all from a new master begins 5 s after it has asked.
+	// WAIT keeps a halt from losing the write. A full sync from a new master starts only after 5 s.
 	if got := redis(ctx, t, l, node, "SET "+key+" "+value+"\nWAIT 1 60000"); !strings.HasPrefix(got, "OK\n") || strings.HasSuffix(got, "\n0") {
 		t.Fatalf("writing %s on %s: %s", key, node, got)
 	}
 }
 
-// redis sends commands to the node's server with the group's password, which goes in
-// by standard input only. Of ROLE the first line is returned, else all after AUTH's.
+// redis sends commands to node's server and returns the replies, or only the first line for ROLE.
+// The password is passed on stdin.
 func redis(ctx context.Context, t *testing.T, l *lab, node, commands string) string {
 	t.Helper()
 	out, err := l.ssh(ctx, node, fmt.Sprintf(

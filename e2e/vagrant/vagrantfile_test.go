@@ -15,10 +15,9 @@ import (
 	"github.com/redfleet/redfleet/e2e/machinetest"
 )
 
-// TestVagrantfile has Vagrant check the settings for each provider, those inside the
-// providers' blocks too, which `vagrant validate` looks at only where a provider can
-// be used: libvirt's and lxc's plugins can as they are, VirtualBox's wants to hear a
-// version. The same file with a mistake in it must be refused.
+// TestVagrantfile checks that `vagrant validate` accepts each provider's settings and rejects a
+// typo in them. Vagrant validates only usable providers, so VirtualBox needs a fake VBoxManage that
+// prints a version.
 func TestVagrantfile(t *testing.T) {
 	ctx := machinetest.Context(t, 5*time.Minute)
 	text, err := os.ReadFile(filepath.Join(folder, "Vagrantfile"))
@@ -57,8 +56,8 @@ func TestVagrantfile(t *testing.T) {
 	}
 }
 
-// writeBeside writes a Vagrantfile into the folder of the real one, since it loads
-// what lies beside it, and returns its name.
+// writeBeside writes a Vagrantfile next to the real one, whose sibling files it loads, and returns
+// its name.
 func writeBeside(t *testing.T, text string) string {
 	t.Helper()
 	f, err := os.CreateTemp(folder, ".Vagrantfile-")
@@ -70,8 +69,8 @@ func writeBeside(t *testing.T, text string) string {
 	return filepath.Base(f.Name())
 }
 
-// TestAddresses: VirtualBox refuses host-only addresses outside of this range, unless
-// its administrator says otherwise, and gives the first one to the host.
+// TestAddresses checks that the default addresses are in VirtualBox's default host-only range and
+// skip the first, which the host takes.
 func TestAddresses(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join(folder, "Vagrantfile"))
 	check(t, err)
@@ -90,9 +89,9 @@ func TestAddresses(t *testing.T) {
 	}
 }
 
-// TestRefusals: what is set wrong is refused by name, before any machine.
+// TestRefusals checks that invalid settings are reported before any node is created.
 func TestRefusals(t *testing.T) {
-	ctx := machinetest.Context(t, 5*time.Minute) // Vagrant for each case, and it takes seconds to start
+	ctx := machinetest.Context(t, 5*time.Minute) // Vagrant takes seconds to start for each case
 	for name, c := range map[string]struct{ variable, want string }{
 		"an even number":    {"NODES=4", "take an odd number"},
 		"no number":         {"NODES=many", "take an odd number"},
