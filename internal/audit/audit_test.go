@@ -18,8 +18,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestKeep: two coordinators keep a log that is full. Whoever may write events can neither change an entry, nor pass for a coordinator,
-// nor push out what one has seen or what comes later.
+// TestKeep checks, with two coordinators and a full log, that an event writer cannot alter an
+// entry, impersonate a coordinator, or evict witnessed or later entries.
 func TestKeep(t *testing.T) {
 	t.Parallel()
 	stand, keys := devconsul.New(devconsul.Options{}), fleet.KeysOf("shop")

@@ -10,7 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redistest"
 )
 
-// The log goes on from a backup that was made before it, and from where another run has left it.
+// TestFollow checks that the log continues from an earlier backup and resumes after a restart.
 func TestFollow(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1)
@@ -51,7 +51,7 @@ func TestFollow(t *testing.T) {
 	refused(t, r.unpackFails("", last.Add(time.Hour)), "the log ends before that", "the nearest before it is 2")
 	refused(t, r.unpackFails("", first.Add(-time.Hour)), "that is before backup "+older.ID)
 
-	// However old it is by the clock, a backup keeps the log that goes on from it.
+	// The log that follows a retained backup is kept regardless of age.
 	x, err := r.Expire(t.Context(), Keep{Count: 1}, time.Now().Add(1000*time.Hour))
 	if err != nil || len(x.Backups) != 1 || x.LogParts != 0 {
 		t.Errorf("%+v, %v", x, err)
@@ -74,7 +74,7 @@ func TestFollow(t *testing.T) {
 	}
 }
 
-// Where no backlog reaches, the log begins anew and says so. Nobody forks for it.
+// TestAGap checks that a backlog overrun restarts the log and is reported, without a full sync.
 func TestAGap(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1, "repl-backlog-size 16kb")

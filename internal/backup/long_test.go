@@ -22,7 +22,7 @@ import (
 	"github.com/redfleet/redfleet/internal/resp"
 )
 
-// writeOn calls write again and again, until stop.
+// writeOn calls write repeatedly until stop.
 func writeOn(t *testing.T, write func()) (stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var writer sync.WaitGroup
@@ -37,11 +37,11 @@ func writeOn(t *testing.T, write func()) (stop func()) {
 }
 
 func (s server) number(key string) int {
-	n, _ := s.Client.Get(context.Background(), key).Int() // none is 0
+	n, _ := s.Client.Get(context.Background(), key).Int() // 0 if missing
 	return n
 }
 
-// Each second that the log offers is exact, through all that can happen to it.
+// TestTheLogIsExactLong checks that every offered second restores exactly despite faults.
 func TestTheLogIsExactLong(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 2, "repl-backlog-size 64mb", "enable-debug-command yes")
@@ -137,7 +137,7 @@ func TestTheLogIsExactLong(t *testing.T) {
 	}
 }
 
-// newCluster has two shards, whose masters are its first servers. Key b is in the first one, and key a in the second.
+// newCluster starts two shards, masters first. Key b is in the first shard and key a in the second.
 func newCluster(t *testing.T) *rig {
 	r := newRepo(t)
 	r.cluster = true
@@ -190,7 +190,7 @@ func TestAClusterAtOneMomentLong(t *testing.T) {
 		return n
 	}
 	f := r.follow(FollowOptions{})
-	// One master is a little further away, so that the writer gets on between the two answers.
+	// Delay one master so that the writer can advance between the two replies.
 	way := r.way()
 	way.Network.Dialer = distant(masters[1].addr.String())
 	const backups = 20
@@ -239,7 +239,7 @@ func TestAClusterAtOneMomentLong(t *testing.T) {
 	}
 }
 
-// distant is the address of a server whose pause takes 5 ms to get there.
+// distant is a dialer that delays the pause by 5 ms for one address.
 type distant string
 
 func (d distant) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -249,7 +249,8 @@ func (d distant) DialContext(ctx context.Context, network, addr string) (net.Con
 	return before{"INFO", func() { time.Sleep(5 * time.Millisecond) }}.DialContext(ctx, network, addr)
 }
 
-// Even a link that stayed with a master would be no replica to a sentinel, nor to an agent.
+// TestNoSentinelLearnsABackupLong checks that neither sentinels nor agents count a backup link as a
+// replica.
 func TestNoSentinelLearnsABackupLong(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1)

@@ -19,7 +19,7 @@ import (
 	"github.com/redfleet/redfleet/internal/store"
 )
 
-// edit changes a file, or removes it for nil, and gives what undoes that.
+// edit rewrites a file, or removes it if change returns nil.
 func edit(t *testing.T, path string, change func([]byte) []byte) (undo func()) {
 	t.Helper()
 	was, err := os.ReadFile(path)
@@ -36,7 +36,7 @@ func flipped(b []byte) []byte { b[len(b)-20] ^= 1; return b }
 func halved(b []byte) []byte  { return b[:len(b)/2] }
 func gone([]byte) []byte      { return nil }
 
-// unpackFails gives the error of the whole way back, after which nothing must be left.
+// unpackFails returns the error of Find or Unpack and checks that no files remain.
 func (r *rig) unpackFails(id string, to time.Time) error {
 	dir := r.t.TempDir()
 	f, err := r.Find(r.t.Context(), id, to)
@@ -88,7 +88,7 @@ func TestDamageIsRefusedByName(t *testing.T) {
 		undo()
 	}
 
-	// Nobody gets an older backup than they asked for.
+	// A restore never falls back to an older backup.
 	undo := edit(t, path(m.ID, "0.base.00000"), gone)
 	refused(t, r.unpackFails("", time.Time{}), "the newest good backup is "+older.ID)
 	undo()
@@ -128,12 +128,13 @@ func TestAnotherKey(t *testing.T) {
 }
 
 func TestWhatRetentionKeeps(t *testing.T) {
-	// One a day, the oldest first: good, proven, failed its proof, damaged, under another key, and that with a proof.
+	// One backup per day, oldest first: good, verified, failed verification, damaged, other key,
+	// and other key but verified.
 	now := time.Date(2026, 1, 31, 12, 0, 0, 0, time.UTC)
 	kinds := map[rune]Entry{
 		'g': {Manifest: &Manifest{}}, 'p': {Manifest: &Manifest{}, Proof: &Proof{OK: true}}, 'f': {Manifest: &Manifest{}, Proof: &Proof{}},
 		'd': {Manifest: &Manifest{}, Proof: &Proof{OK: true}, Problem: "damaged"}, 'k': {Problem: "key"}, 'K': {Problem: "key", files: map[string]store.Object{proofFile: {}}},
-		// The proof cannot be read, the backup is archived with a proof, and its directory cannot be listed.
+		// Unreadable verification result, archived and verified, and unlistable directory.
 		'u': {Manifest: &Manifest{}, ProofProblem: "denied"},
 		'a': {Problem: "archived", Unreadable: true, files: map[string]store.Object{proofFile: {}}},
 		'l': {Problem: "denied", Unreadable: true},
@@ -206,7 +207,7 @@ func TestTheEndMarkIsFoundAnywhere(t *testing.T) {
 	}
 }
 
-// What is passed on is what was read, and the offset counts it.
+// FuzzStream checks that the stream forwards and counts exactly the bytes it read.
 func FuzzStream(f *testing.F) {
 	f.Add(slices.Concat(resp.Command("SET", "a", ""), resp.Command("PING"), []byte("*1\r\n$-1\r\n")))
 	f.Add([]byte("*2\r\n$3\r\nDEL\r\n$99999999999\r\nx"))
@@ -221,14 +222,16 @@ func FuzzStream(f *testing.F) {
 	})
 }
 
-// A backup finds its place in the log by offsets and replication ids, of each shard by itself.
+// TestWhichLogABackupLeadsTo checks that a backup is located in the log by each shard's offset and
+// replication ID.
 func TestWhichLogABackupLeadsTo(t *testing.T) {
 	t.Parallel()
 	r := newRepo(t)
 	at := func(second int64, id string, a, b int64) point {
 		return point{second, []Position{{ReplID: id, Offset: a}, {ReplID: "z", Offset: b}}}
 	}
-	// The first shard fails over at offset 250. Two followed from second 11 to 12, and nobody from 14 to 20.
+	// The first shard fails over at offset 250. Two followers cover seconds 11 to 12, and none 14
+	// to 20.
 	p := []point{at(10, "x", 100, 100), at(11, "x", 200, 200), at(13, "y", 300, 300), at(14, "y", 400, 400), at(20, "y", 900, 900), at(21, "y", 950, 950), at(12, "x", 220, 220)}
 	f := &follower{Repo: r.Repo}
 	for _, ends := range [][2]int{{0, 1}, {1, 2}, {2, 3}, {4, 5}, {1, 6}} {

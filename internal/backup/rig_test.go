@@ -33,7 +33,7 @@ func startServer(t *testing.T, dir string, lines ...string) server {
 	return server{redistest.Start(t, redistest.Write(t, dir, "redis.conf", []byte(conf)), addr.String(), password), addr}
 }
 
-// rig is servers, a folder that is a store, and a spool.
+// rig holds servers, a directory store and a spool.
 type rig struct {
 	*Repo
 	t             *testing.T
@@ -59,7 +59,7 @@ func newKey(t *testing.T) secret.Key {
 	return key
 }
 
-// newRig has a master, which is its first server, and replicas that get what it writes.
+// newRig starts a master, servers[0], and its replicas.
 func newRig(t *testing.T, replicas int, lines ...string) *rig {
 	t.Helper()
 	r := newRepo(t)
@@ -109,14 +109,14 @@ func (r *rig) way() shards.Servers {
 	return way
 }
 
-// with is the same repo, for a run that has a hook.
+// with returns a copy of r that uses hook.
 func (r *rig) with(hook effect.Hook) *rig {
 	other, repo := *r, *r.Repo
 	other.Repo, repo.Effects = &repo, effect.New(hook)
 	return &other
 }
 
-// at has something happen at a step.
+// at returns a copy of r that calls f at an effect.
 func (r *rig) at(label effect.Label, point effect.Point, f func()) *rig {
 	return r.with(func(_ context.Context, l effect.Label, at effect.Point) error {
 		if l == label && at == point {
@@ -147,7 +147,7 @@ func (r *rig) list() Listing {
 	return l
 }
 
-// unpacked gives the folder of a shard.
+// unpacked unpacks a shard and returns its directory.
 func (r *rig) unpacked(f Found, shard int) string {
 	r.t.Helper()
 	dir := r.t.TempDir()
@@ -162,7 +162,7 @@ func (r *rig) find(id string, to time.Time) Found {
 	return f
 }
 
-// load has an engine load a folder, which must be whole.
+// load starts a server on dir, whose AOF must be intact.
 func (r *rig) load(dir string) server {
 	r.t.Helper()
 	return startServer(r.t, dir, "appendonly yes", "aof-load-truncated no", "enable-debug-command yes")
@@ -175,7 +175,7 @@ func commandsIn(t *testing.T, dir string) string {
 	return string(b)
 }
 
-// fill writes keys whose values do not shrink to nothing.
+// fill writes keys with values that compress poorly.
 func (s server) fill(keys int) {
 	s.Do("EVAL", "for i = 1, ARGV[1] do redis.call('SET', 'k' .. i, redis.sha1hex(i)) end return 1", 0, keys)
 }
@@ -212,7 +212,7 @@ func (f *following) now() LogState {
 	return f.state
 }
 
-// second waits for one after now that can be restored, and gives it.
+// second waits for and returns a restorable second later than now.
 func (r *rig) second(f *following) (second time.Time) {
 	r.t.Helper()
 	for after := time.Now(); ; time.Sleep(50 * time.Millisecond) {

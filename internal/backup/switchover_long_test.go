@@ -13,13 +13,13 @@ import (
 	"github.com/redfleet/redfleet/internal/redistest"
 )
 
-// counter increments the key "b" at a master, and remembers when.
+// counter increments key "b" on a master and records the times.
 type counter struct {
 	master         server
 	sent, answered []time.Time
 }
 
-// countUntil stops at a time that is so far into a second, at least one second from now.
+// countUntil counts for at least a second and stops at offset past a full second.
 func (c *counter) countUntil(offset time.Duration) {
 	end := time.Now().Add(2*time.Second - offset).Truncate(time.Second).Add(offset)
 	for ; time.Now().Before(end); time.Sleep(2 * time.Millisecond) {
@@ -45,7 +45,7 @@ func (c *counter) checkEverySecond(r *rig, f *following, first time.Time) {
 			r.t.Errorf("%s: the gaps are %v, and a restore says: %v", second, gaps, err)
 		}
 		if err != nil {
-			// A late sample still moves the log on, as a part without marks.
+			// A late sample still advances the log, as a part without marks.
 			late := slices.ContainsFunc(chain.parts, func(p *part) bool { return p.end == second.Unix() && p.exact == 0 })
 			if !late {
 				r.t.Errorf("%s was not sampled: %v", second, err)
@@ -62,7 +62,7 @@ func (c *counter) checkEverySecond(r *rig, f *following, first time.Time) {
 	}
 }
 
-// The steps are those of a planned switchover. Each one is held across the start of a second.
+// TestSwitchoverLeavesNoGapLong stretches each step of a switchover across a second boundary.
 func TestSwitchoverLeavesNoGapLong(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 2, "repl-backlog-size 64mb", "repl-ping-replica-period 3600", "repl-timeout 7200")

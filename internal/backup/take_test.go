@@ -20,7 +20,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redistest"
 )
 
-// A backup is the master's data at its moment, whichever way the snapshot comes.
+// TestTake checks that a backup equals the master's data at the pause, with or without diskless
+// sync.
 func TestTake(t *testing.T) {
 	t.Parallel()
 	for _, diskless := range []string{"yes", "no"} {
@@ -84,7 +85,7 @@ func TestOnlyFromAReplicaInStep(t *testing.T) {
 	}
 }
 
-// before has something happen just before a command is sent.
+// before is a dialer that calls do just before command is sent.
 type before struct {
 	command string
 	do      func()
@@ -111,7 +112,7 @@ func TestTheSourceIsLost(t *testing.T) {
 	t.Parallel()
 	promote := func(s server) { s.Do("REPLICAOF", "NO", "ONE") }
 	for name, c := range map[string]struct {
-		at    effect.Point // of the sync; none is between the last look and the PSYNC
+		at    effect.Point // relative to the sync; "" is between the last check and PSYNC
 		do    func(server)
 		words string
 	}{
@@ -119,7 +120,7 @@ func TestTheSourceIsLost(t *testing.T) {
 		"promoted in the moment": {"", promote, "it was made master"},
 		"promoted after":         {effect.After, promote, "it was made master"},
 		"killed":                 {effect.After, func(s server) { s.Stop(syscall.SIGKILL) }, "the replica at"},
-		// It would wait ten seconds for the backup, as for any replica.
+		// On shutdown the source would wait 10 s for the backup, as for any replica.
 		"stopped": {effect.After, func(s server) { s.Do("CONFIG", "SET", "shutdown-timeout", 60); s.Stop(syscall.SIGTERM) }, "it is being stopped"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -145,7 +146,7 @@ func TestTheSourceIsLost(t *testing.T) {
 	}
 }
 
-// only: the store has this backup and no other, and the spool nothing.
+// only checks that m is the only backup and the spool is empty.
 func (r *rig) only(m Manifest) {
 	r.t.Helper()
 	left, _ := filepath.Glob(r.spool + "/*/*")
@@ -169,7 +170,7 @@ func TestTheDiskIsFull(t *testing.T) {
 
 var errKilled = errors.New("killed")
 
-// killedAt lets so many steps pass, and none after them.
+// killedAt returns a hook that fails after the given number of steps.
 func killedAt(steps int64, seen *sync.Map) effect.Hook {
 	var n atomic.Int64
 	return func(_ context.Context, l effect.Label, _ effect.Point) error {
@@ -183,7 +184,8 @@ func killedAt(steps int64, seen *sync.Map) effect.Hook {
 	}
 }
 
-// Each backup that is listed can be restored, and the next run sends only what is missing of one that was whole.
+// TestKilledAtEachStep checks that listed backups stay restorable and that the next run uploads
+// only the missing pieces of a complete spool.
 func TestKilledAtEachStep(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1)
@@ -231,7 +233,7 @@ func TestKilledAtEachStep(t *testing.T) {
 	}
 }
 
-// away moves the store's folder, as a disk that is not mounted, and gives what brings it back.
+// away hides the store directory, like an unmounted disk, until back is called.
 func (r *rig) away() (back func()) {
 	must(r.t, os.Rename(r.folder, r.folder+".away"))
 	return sync.OnceFunc(func() { must(r.t, os.Rename(r.folder+".away", r.folder)) })
@@ -268,7 +270,7 @@ func TestTheStoreIsAway(t *testing.T) {
 	}
 }
 
-// What a loss of power has made of the spool is not sent.
+// TestATornSpool checks that a spool corrupted by a power loss is not uploaded.
 func TestATornSpool(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1)
@@ -281,7 +283,7 @@ func TestATornSpool(t *testing.T) {
 	r.only(r.take())
 }
 
-// The replica is left before the first byte is sent.
+// TestRate checks the rate limit, and that the replica is released before the upload.
 func TestRate(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1)
@@ -301,7 +303,7 @@ func TestRate(t *testing.T) {
 	}
 }
 
-// Two have one spool, as on one machine.
+// TestThreeAtOnce runs three concurrent backups, two of which share a spool.
 func TestThreeAtOnce(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1)
@@ -331,7 +333,8 @@ func TestNoSecretIsInAManifest(t *testing.T) {
 	}
 }
 
-// TestWritesDoNotOutrunASlowSnapshot: more is written meanwhile than the replica would keep for one of its own.
+// TestWritesDoNotOutrunASlowSnapshot writes more during the snapshot than the replica output buffer
+// limit.
 func TestWritesDoNotOutrunASlowSnapshot(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1, "repl-backlog-size 1mb", "rdb-key-save-delay 20000")

@@ -69,7 +69,7 @@ func TestUnreadableBackupObjects(t *testing.T) {
 			t.Errorf("%s: the oldest of %d backups is %+v", c.object, len(all), e)
 		}
 		partial.unpacked(partial.find("", time.Time{}), 0)
-		// The first backup is the last proven one, and one of the newest two good ones.
+		// The first backup is the last verified one, and one of the two newest good ones.
 		for _, keep := range []int{1, 2} {
 			x, err := partial.Expiring(t.Context(), Keep{Count: keep}, time.Now())
 			if err != nil || strings.Contains(fmt.Sprint(x.Backups), ids[0]) {

@@ -11,7 +11,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestBackupsChangeTheSpecAlone: no operation and no goal comes of it, also while the group forms, and the plan says what is at stake.
+// TestBackupsChangeTheSpecAlone checks that backup settings need no operation or goal, even during
+// bootstrap, and that the plan states their consequences.
 func TestBackupsChangeTheSpecAlone(t *testing.T) {
 	const every = fleet.Period(time.Hour)
 	was := fleet.BackupSpec{To: "/a", Every: every}

@@ -41,8 +41,8 @@ func TestDifferences(t *testing.T) {
 	}
 }
 
-// TestTheSpecSaysWhatDoesNotRun: a correction came when the group began to serve, and nobody
-// carried it out. Until the spec says how the group runs, there is something to do.
+// TestTheSpecSaysWhatDoesNotRun checks that a correction that came too late for bootstrap is
+// reported until the spec matches the running group.
 func TestTheSpecSaysWhatDoesNotRun(t *testing.T) {
 	runs, corrected := group(nil), group(func(g *fleet.GroupSpec) { g.Port = 6390 })
 	w := fleet.World{Spec: &fleet.SpecRecord{Spec: fleet.Spec{Groups: []fleet.GroupSpec{corrected}}}, Groups: map[string]fleet.Group{runs.Name: {Phase: fleet.PhaseServing}}}
@@ -81,8 +81,8 @@ func TestCompareNamesNodesWithoutAnAgent(t *testing.T) {
 	}
 }
 
-// TestWhatCountsNoMore: the preferred node is the first master's, and a password file can lie
-// elsewhere on another machine. Neither keeps a spec from being applied.
+// TestWhatCountsNoMore checks that neither prefer, which affects only the election, nor the
+// host-specific password path blocks an apply.
 func TestWhatCountsNoMore(t *testing.T) {
 	with := func(prefer, file string) fleet.GroupSpec {
 		return group(func(g *fleet.GroupSpec) { g.Prefer, g.Password = prefer, fleet.PasswordSpec{File: file} })

@@ -9,7 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestOnDrift: the policy changes live, and a plan says of each setting that was changed by hand what becomes of it.
+// TestOnDrift checks that the policy changes live and that the plan states what happens to each
+// drifted setting.
 func TestOnDrift(t *testing.T) {
 	for name, tc := range map[string]struct {
 		policy, http string

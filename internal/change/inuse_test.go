@@ -6,7 +6,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestInUse: the spec file after a node was taken out by name, as it was corrected by hand.
+// TestInUse checks spec files that were edited manually after a node removal.
 func TestInUse(t *testing.T) {
 	group := func(nodes, sentinels []string, quorum int) fleet.Spec {
 		return fleet.Spec{Groups: []fleet.GroupSpec{{Name: "main", Nodes: nodes, Topology: fleet.Sentinel, Sentinel: fleet.SentinelSpec{Nodes: sentinels, Quorum: quorum}}}}.WithDefaults()

@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestScales: the lines of a plan, or its refusal, by how a cluster runs, what Consul has and what is asked.
+// TestScales checks the plan or refusal for a cluster's running, stored and requested specs.
 func TestScales(t *testing.T) {
 	sized := func(shards int, edits ...func(*fleet.GroupSpec)) fleet.GroupSpec {
 		return shaped("n1 n2 n3", "", append(edits, func(g *fleet.GroupSpec) { g.Topology, g.Shards = fleet.Cluster, shards })...)

@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestPlanOfARunningCluster: three shards, whose first masters are on n1, n2 and n3.
+// TestPlanOfARunningCluster uses three shards with masters on n1, n2 and n3.
 func TestPlanOfARunningCluster(t *testing.T) {
 	t.Parallel()
 	redis8 := func(_ fleet.World, g *fleet.GroupSpec, _ *fleet.Rollout) { g.EngineVersion = "8.0" }

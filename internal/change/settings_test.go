@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/engine"
 )
 
-// TestCompareSettings: what a change of the config comes to on servers that run.
+// TestCompareSettings checks how config changes apply to running servers.
 func TestCompareSettings(t *testing.T) {
 	t.Parallel()
 	verdict := func(settings ...engine.Setting) engine.Verdict {

@@ -20,7 +20,7 @@ func shaped(servers, sentinels string, edits ...func(*fleet.GroupSpec)) fleet.Gr
 	})
 }
 
-// TestShapes: the lines of a plan, or its refusal, by how the group runs, what Consul has and what is asked.
+// TestShapes checks the plan or refusal for a group's running, stored and requested specs.
 func TestShapes(t *testing.T) {
 	const three, four = "n1 n2 n3", "n1 n2 n3 n4"
 	usual, more := shaped(three, three), shaped(four, three)

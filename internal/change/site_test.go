@@ -40,7 +40,8 @@ func TestChangesOfTheSite(t *testing.T) {
 	}
 }
 
-// TestANewStandby gets no master: not from a coordinator that knows no sites, and not in any goal of one that does.
+// TestANewStandby checks that a new standby gets no master, whether or not the coordinator supports
+// sites.
 func TestANewStandby(t *testing.T) {
 	w := assesstest.Fresh(fleet.Sentinel, 3)
 	next := w.Spec.Spec.WithDefaults()

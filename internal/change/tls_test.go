@@ -60,7 +60,8 @@ func TestChangesOfTLS(t *testing.T) {
 	}
 }
 
-// TestAnOlderCoordinatorMakesNoSecuredGroup: it reads the initial master as it stands, and refuses one that is no node.
+// TestAnOlderCoordinatorMakesNoSecuredGroup checks the suffix that makes an older coordinator
+// reject the initial master as an unknown node.
 func TestAnOlderCoordinatorMakesNoSecuredGroup(t *testing.T) {
 	plain := fleet.GroupSpec{Name: "main", Nodes: []string{"n1", "n2"}}
 	withTLS, withUsers := plain, plain

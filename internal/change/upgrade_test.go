@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestPlanOfAnUpgrade: the master is on n1, and no engine is asked on the machine that plans.
+// TestPlanOfAnUpgrade plans with the master on n1 and without querying a local engine.
 func TestPlanOfAnUpgrade(t *testing.T) {
 	t.Parallel()
 	runs := func(version string, nodes ...string) func(fleet.World) {

@@ -15,7 +15,7 @@ func user(name, command string) fleet.UserSpec {
 	return fleet.UserSpec{Name: name, Commands: []string{command}, Password: fleet.PasswordSpec{Generate: true}}
 }
 
-// withUsers is a group that serves, with these in its spec and on its servers.
+// withUsers returns a serving group with the given users in its spec and on its servers.
 func withUsers(spec, has []fleet.UserSpec) fleet.World {
 	w := assesstest.Healthy(fleet.Sentinel, 3)
 	for node, g := range w.Goals {
@@ -31,7 +31,8 @@ func withUsers(spec, has []fleet.UserSpec) fleet.World {
 	return w
 }
 
-// TestUsersAreHeldAgainstTheServers: the spec in Consul may have users that were refused.
+// TestUsersAreHeldAgainstTheServers checks that users are compared with the servers, since the
+// stored spec may have rejected users.
 func TestUsersAreHeldAgainstTheServers(t *testing.T) {
 	type users = []fleet.UserSpec
 	a, b, other := user("a", "+get"), user("b", "+set"), user("a", "+del")

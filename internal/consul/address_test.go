@@ -59,7 +59,7 @@ func TestAddress(t *testing.T) {
 	}
 }
 
-// TestNotConsul: another server's "not found" is no empty fleet.
+// TestNotConsul checks that another server's 404 is not mistaken for an empty fleet.
 func TestNotConsul(t *testing.T) {
 	t.Parallel()
 	_, server := standIn(t)
@@ -78,8 +78,8 @@ func TestNotConsul(t *testing.T) {
 	}
 }
 
-// TestWebPage: a page or a redirect in place of Consul's answer says at once what is wrong,
-// and to the daemons Consul is out.
+// TestWebPage checks that a web page or redirect fails without retries, as ErrOut with an
+// explanation.
 func TestWebPage(t *testing.T) {
 	t.Parallel()
 	_, server := standIn(t)

@@ -12,7 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/devconsul"
 )
 
-// TestBasicAuth: a proxy before Consul asks for a user and a password.
+// TestBasicAuth checks access through a proxy that requires a user and password.
 func TestBasicAuth(t *testing.T) {
 	ca := consultest.NewAuthority(t)
 	front := consultest.Gate(t, ca, "ops:pass:word", devconsul.New(devconsul.Options{}).Handler())

@@ -12,15 +12,15 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// TestConformance: a real Consul does what redfleet relies on. The stand-in runs
-// through the same suite in its own package.
+// TestConformance checks that a real Consul behaves as redfleet expects. Package devconsul runs the
+// same suite.
 func TestConformance(t *testing.T) {
 	t.Parallel()
 	addr := consultest.StartReal(t)
 	consultest.Run(t, clients(addr), consultest.Options{Address: addr, TTL: 10 * time.Second, Interval: time.Second})
 }
 
-// clients makes clients of one Consul that are closed with their test.
+// clients returns a factory for clients that are closed when their test ends.
 func clients(addr string) func(t *testing.T) *consul.Client {
 	return func(t *testing.T) *consul.Client {
 		t.Helper()

@@ -11,13 +11,12 @@ import (
 	"github.com/redfleet/redfleet/internal/devconsul"
 )
 
-// traffic counts what a client causes.
 type traffic struct {
 	requests    atomic.Int64
 	connections atomic.Int64
 }
 
-// countingServer runs the stand-in behind a counter until the test ends.
+// countingServer serves a fake Consul and counts its requests and connections.
 func countingServer(t *testing.T, server *devconsul.Server) (addr string, seen *traffic) {
 	t.Helper()
 	seen = &traffic{}

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestDeniedErrorReadsConsulsWords: as Consul 1.20.1 says them.
+// TestDeniedErrorReadsConsulsWords uses the messages of Consul 1.20.1.
 func TestDeniedErrorReadsConsulsWords(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]struct {

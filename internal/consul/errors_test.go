@@ -21,7 +21,7 @@ import (
 	"github.com/redfleet/redfleet/internal/devconsul/devconsultest"
 )
 
-// calls are all ordinary requests of the client.
+// calls returns the client's non-blocking requests by name.
 func calls(c *consul.Client) map[string]func(ctx context.Context) error {
 	ignore := func(_ any, err error) error { return err }
 	return map[string]func(ctx context.Context) error{
@@ -43,8 +43,8 @@ func calls(c *consul.Client) map[string]func(ctx context.Context) error {
 	}
 }
 
-// TestErrorsOfEveryCall: whatever Consul does to a request, its caller learns what
-// it may do about it, and never more than is known.
+// TestErrorsOfEveryCall checks that each fault maps to the right error, and to none that claims
+// more than is known.
 func TestErrorsOfEveryCall(t *testing.T) {
 	t.Parallel()
 	tests := map[string]struct {
@@ -65,7 +65,7 @@ func TestErrorsOfEveryCall(t *testing.T) {
 			server, addr := devconsultest.Start(t, devconsul.Options{})
 			o := consul.Options{Address: addr}
 			if tt.faults.Freeze {
-				// Nobody answers; else a limit this short tells "out" on a busy machine.
+				// Only here, since a busy host could exceed this timeout.
 				o.Timeout = 100 * time.Millisecond
 			}
 			c := newClient(t, o)
@@ -85,7 +85,7 @@ func TestErrorsOfEveryCall(t *testing.T) {
 	}
 }
 
-// TestAnswerWithoutEnd: what stands before Consul answers with a page that does not end.
+// TestAnswerWithoutEnd checks that a proxy's endless error page is truncated.
 func TestAnswerWithoutEnd(t *testing.T) {
 	t.Parallel()
 	for page, want := range map[string]string{"<html><body>Bad Gateway": "a web page", "overload": "answered 502: overload"} {
@@ -126,8 +126,8 @@ func TestCallerWhoGaveUpHearsOfThatOnly(t *testing.T) {
 	}
 }
 
-// TestTokens: a real Consul with ACLs refuses, hides nothing silently (K5), and
-// takes the right token from a file.
+// TestTokens checks that a real Consul's ACL denials surface as errors, not empty results (K5), and
+// that a token file works.
 func TestTokens(t *testing.T) {
 	t.Parallel()
 	const root = "11111111-2222-3333-4444-555555555555"
@@ -176,7 +176,7 @@ func TestTokens(t *testing.T) {
 	}
 }
 
-// poorToken makes a token that may read one key, and no key of the fleet.
+// poorToken creates a token that can read only one key, outside the fleet.
 func poorToken(t *testing.T, addr, root string) string {
 	t.Helper()
 	c, err := api.NewClient(&api.Config{Address: addr, Token: root, Transport: &http.Transport{DisableKeepAlives: true}})
@@ -205,8 +205,7 @@ func TestNewSaysWhatIsWrong(t *testing.T) {
 	}
 }
 
-// TestConnectionsAreReused: all requests of a client go over few connections
-// (K9): the next one takes the connection that the last one left.
+// TestConnectionsAreReused checks that sequential requests share connections (K9).
 func TestConnectionsAreReused(t *testing.T) {
 	t.Parallel()
 	server := devconsul.New(devconsul.Options{})
@@ -217,15 +216,15 @@ func TestConnectionsAreReused(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// Go gives up a connection whose request it has not seen off 50 ms after the answer,
-	// as it happens to one that has to wait for a core.
+	// net/http drops a connection if the request write is not confirmed within 50 ms of the
+	// response, which can happen under load.
 	if n := seen.connections.Load(); n > 3 {
 		t.Errorf("20 requests took %d connections", n)
 	}
 }
 
-// TestWatchesAreIdleAtRest: after its first answer a watch keeps one request open
-// and sends no other, which is what the budget at rest counts on.
+// TestWatchesAreIdleAtRest checks that an idle watch holds one request open and sends no others, as
+// the idle request budget assumes.
 func TestWatchesAreIdleAtRest(t *testing.T) {
 	t.Parallel()
 	server := devconsul.New(devconsul.Options{})
@@ -244,7 +243,7 @@ func TestWatchesAreIdleAtRest(t *testing.T) {
 		go func() { ended <- c.WatchKey(ctx, key, func(consul.Entry, bool) { told <- struct{}{} }) }()
 		<-told
 	}
-	// At rest each watch has sent the request that then stays open.
+	// Wait for both blocking queries.
 	consultest.Eventually(t, 10*time.Second, func() (bool, string) {
 		return server.Waiting() == 2, fmt.Sprintf("%d queries wait, want 2", server.Waiting())
 	})

@@ -7,7 +7,7 @@ import (
 	"github.com/redfleet/redfleet/internal/consul/consultest"
 )
 
-// TestExpiry waits for a real Consul to end a session, about 35 s.
+// TestExpiry waits about 35 s for a real Consul to expire a session.
 func TestExpiry(t *testing.T) {
 	t.Parallel()
 	addr := consultest.StartReal(t)

@@ -14,16 +14,16 @@ import (
 
 const testTTL = 15 * time.Second
 
-// TestLeaseFencesItself drives a lease in virtual time against a store that fails
-// in one way each. The first term takes the lease at second 0.
+// TestLeaseFencesItself checks in virtual time that each store failure ends the term. The lease is
+// acquired at second 0.
 func TestLeaseFencesItself(t *testing.T) {
 	t.Parallel()
 	tests := map[string]struct {
-		// fail changes the store after the lease was taken.
+		// fail breaks the store once the lease is held.
 		fail func(s *fakeStore)
-		// lost is within which time after the failure f's context must have ended.
+		// after delays the failure, and lost bounds the time from then to the end of the term.
 		after, lost time.Duration
-		// says is part of the reason.
+		// says is a substring of the cause.
 		says string
 	}{
 		"renewals are lost on the way": {
@@ -93,7 +93,7 @@ func TestGuardRefusesAfterTheDeadline(t *testing.T) {
 				t.Errorf("while held: %v", err)
 			}
 			s.with(func() { s.renewError = ErrOut })
-			// A process that was stopped: its clock went on, its timers had no say.
+			// Like a suspended process: the clock advanced before any timer fired.
 			time.Sleep(time.Until(h.Deadline()))
 			if _, err := h.Guard(); !errors.Is(err, ErrLeaseLost) {
 				t.Errorf("at the deadline: %v", err)
@@ -112,8 +112,8 @@ func TestGuardRefusesAfterTheDeadline(t *testing.T) {
 	})
 }
 
-// TestLeaseSurvivesABlip: what is survived in any case is the deadline (13.5 s)
-// less the age of the last renewal (5 s) and the wait for the next try (2.25 s).
+// TestLeaseSurvivesABlip uses outages shorter than the deadline (13.5 s) minus the renewal interval
+// (5 s) and the retry delay (2.25 s).
 func TestLeaseSurvivesABlip(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -158,8 +158,8 @@ func TestLeaseRenewsAtAThirdOfItsTTL(t *testing.T) {
 	})
 }
 
-// TestLeaseTakenLate: a key that is had only when most of its session is over is kept.
-// The waits between two tries are the longest and the shortest that there are.
+// TestLeaseTakenLate checks that a lease acquired near the end of its session's TTL is kept, with
+// minimal and maximal retry delays.
 func TestLeaseTakenLate(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
@@ -200,8 +200,7 @@ func TestCampaign(t *testing.T) {
 	t.Parallel()
 	tests := map[string]struct {
 		prepare func(s *fakeStore)
-		// at most so much time passes, and so many sessions are made, until the
-		// lease is held.
+		// within and sessions bound the time and the sessions needed to acquire the lease.
 		within   time.Duration
 		sessions int
 	}{
@@ -245,8 +244,7 @@ func TestCampaign(t *testing.T) {
 	}
 }
 
-// TestCampaignWhoIsSlower: a campaigner that loses the race waits on, and that is
-// no error that anybody hears of.
+// TestCampaignWhoIsSlower checks that the loser of a race keeps waiting and reports no error.
 func TestCampaignWhoIsSlower(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -266,7 +264,7 @@ func TestCampaignWhoIsSlower(t *testing.T) {
 	})
 }
 
-// TestCampaignThatIsEnded makes no session any more.
+// TestCampaignThatIsEnded checks that a canceled campaign creates no session.
 func TestCampaignThatIsEnded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -281,8 +279,7 @@ func TestCampaignThatIsEnded(t *testing.T) {
 	})
 }
 
-// TestLeaseTellsEachOutage: errors while something fails, then once that it works
-// again, and nothing where nothing failed.
+// TestLeaseTellsEachOutage checks that an outage reports its errors and then exactly one recovery.
 func TestLeaseTellsEachOutage(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
@@ -295,7 +292,7 @@ func TestLeaseTellsEachOutage(t *testing.T) {
 			time.Sleep(6 * time.Second)
 			s.with(func() { s.renewError = nil })
 		}},
-		// A renewal that hangs is given up in time for another try.
+		// A hung renewal times out early enough for a retry.
 		"renewing, with requests that hang": {func(*fakeStore) {}, func(s *fakeStore) {
 			time.Sleep(time.Until(s.lastRenewal().Add(testTTL/3 - testTTL/15)))
 			s.with(func() { s.renewHangs = true })
@@ -331,8 +328,8 @@ func TestLeaseTellsEachOutage(t *testing.T) {
 	}
 }
 
-// TestLeaseGivesUpInTime: Consul that hangs holds up the end of a term for 2 s at
-// most, and what failed is told.
+// TestLeaseGivesUpInTime checks that a hung Consul delays the release by at most 2 s and that the
+// errors are reported.
 func TestLeaseGivesUpInTime(t *testing.T) {
 	t.Parallel()
 	for name, hangs := range map[string]bool{"fails": false, "hangs": true} {
@@ -357,7 +354,6 @@ func TestLeaseGivesUpInTime(t *testing.T) {
 	}
 }
 
-// TestLeaseEndsQuietly where nothing fails.
 func TestLeaseEndsQuietly(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -372,17 +368,17 @@ func TestLeaseEndsQuietly(t *testing.T) {
 	})
 }
 
-// TestLeaseEndsWithOneWord: a renewal that hangs until the lease is over ends in the moment in
-// which the lease does. It is not told as one more that failed, whichever is first.
+// TestLeaseEndsWithOneWord checks that a renewal that times out together with the lease is not
+// reported as a separate failure.
 func TestLeaseEndsWithOneWord(t *testing.T) {
 	t.Parallel()
-	for range 200 { // either can be
+	for range 200 { // either timeout can fire first
 		synctest.Test(t, func(t *testing.T) {
 			s := newFakeStore()
 			s.renewHangs = true
 			ctx, cancel := context.WithCancel(t.Context())
 			l := s.lease()
-			var deadline atomic.Int64 // in Unix time's nanoseconds
+			var deadline atomic.Int64 // Unix nanoseconds
 			l.onError = func(what string, err error) {
 				if strings.HasPrefix(what, "renewing") && time.Now().UnixNano() >= deadline.Load() {
 					t.Errorf("%s, when the lease is over: %v", what, err)
@@ -401,7 +397,8 @@ func TestLeaseEndsWithOneWord(t *testing.T) {
 	}
 }
 
-// TestLeaseOfWhoIsEnded: whoever is told to end says that, whatever its work was cut in.
+// TestLeaseOfWhoIsEnded checks that a canceled Run returns context.Canceled, not the error of the
+// interrupted work.
 func TestLeaseOfWhoIsEnded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -417,8 +414,7 @@ func TestLeaseOfWhoIsEnded(t *testing.T) {
 	})
 }
 
-// TestGuardedTxn: one entry for each step, without the guard's own; an error is
-// handed on.
+// TestGuardedTxn checks that Txn omits the guard's entry and propagates errors.
 func TestGuardedTxn(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -444,7 +440,7 @@ func TestGuardedTxn(t *testing.T) {
 	})
 }
 
-// fakeStore is a Consul that can be made to fail at one point.
+// fakeStore is a fake Consul with injectable failures.
 type fakeStore struct {
 	mu      sync.Mutex
 	key     Entry
@@ -463,14 +459,14 @@ type fakeStore struct {
 	delay              time.Time
 	acquireAnswersLost int
 	createErrors       int
-	// onCreate happens beside the making of a session.
+	// onCreate is called during session creation.
 	onCreate func()
-	// giveUpError and giveUpHangs are what a release and an end of a session meet.
+	// giveUpError and giveUpHangs affect Release and DestroySession.
 	giveUpError error
 	giveUpHangs bool
 	txnError    error
 	txnEmpty    bool
-	// heard are the errors that the lease told; nil for "works again".
+	// heard lists the reported errors; nil marks a recovery.
 	heard []error
 }
 
@@ -492,7 +488,7 @@ func (s *fakeStore) with(do func()) {
 	do()
 }
 
-// setKey is for a caller that holds mu, or before the lease runs.
+// setKey updates the key. Once the lease runs, s.mu must be held.
 func (s *fakeStore) setKey(e Entry, found bool) {
 	s.key, s.found = e, found
 	close(s.changed)

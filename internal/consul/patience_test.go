@@ -16,7 +16,7 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 )
 
-// election is a Consul without a leader until a moment.
+// election is a fake Consul that has no leader until a given time.
 type election struct {
 	until time.Time
 	asked int
@@ -40,7 +40,7 @@ func TestPatiently(t *testing.T) {
 		leaderless time.Duration
 		fails      error
 		good       bool
-		// told is how often it says that it waits; it asks at least and at most so often.
+		// told is the number of wait notices; least and most bound the requests.
 		told, least, most int
 	}{
 		"a leader is there":                       {good: true, least: 1, most: 1},
@@ -74,7 +74,7 @@ func TestPatiently(t *testing.T) {
 	}
 }
 
-// A caller that gives up, and an error that no waiting mends, end it at once.
+// TestPatientlyEnds checks that cancellation and permanent errors stop the retries.
 func TestPatientlyEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clientOver(t, &election{until: time.Now().Add(time.Hour)})
@@ -102,7 +102,7 @@ func clientOver(t *testing.T, e *election) *consul.Client {
 	return c
 }
 
-// TestAnAddressWithoutAPort: that of the scheme was asked, which nobody wrote down.
+// TestAnAddressWithoutAPort checks that the error mentions the implied port.
 func TestAnAddressWithoutAPort(t *testing.T) {
 	t.Parallel()
 	refused := &election{fails: &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}}

@@ -17,7 +17,7 @@ import (
 	"github.com/redfleet/redfleet/internal/devconsul"
 )
 
-// standIn is a Consul with one record.
+// standIn starts a fake Consul with one record.
 func standIn(t *testing.T) (*devconsul.Server, string) {
 	t.Helper()
 	stand := devconsul.New(devconsul.Options{})
@@ -29,8 +29,7 @@ func standIn(t *testing.T) (*devconsul.Server, string) {
 	return stand, server.URL
 }
 
-// TestTLS: a Consul with a certificate of an authority of one's own, which asks for
-// certificates too.
+// TestTLS checks mutual TLS with a private CA.
 func TestTLS(t *testing.T) {
 	t.Parallel()
 	ca := consultest.NewAuthority(t)
@@ -86,7 +85,7 @@ func utf16LE(text string) string {
 	return string(b)
 }
 
-// TestNoCertificate: a file that is none is named, before anything is asked.
+// TestNoCertificate checks that New names an invalid certificate file.
 func TestNoCertificate(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "ca.pem")
@@ -99,7 +98,7 @@ func TestNoCertificate(t *testing.T) {
 	}
 }
 
-// TestHTTPSWhereThereIsNone: the way out is in what asked for HTTPS.
+// TestHTTPSWhereThereIsNone checks that the error names the setting that selected HTTPS.
 func TestHTTPSWhereThereIsNone(t *testing.T) {
 	_, plain := standIn(t)
 	ask := func(address string) string {

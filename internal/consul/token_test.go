@@ -9,8 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 )
 
-// TestTokenFiles: what is saved for a token is one, or is named at once; no error
-// holds any of it.
+// TestTokenFiles checks that New names a malformed token file without revealing its content.
 func TestTokenFiles(t *testing.T) {
 	t.Parallel()
 	const token = "3c1f3b0e-1111-2222-3333-444455556666"

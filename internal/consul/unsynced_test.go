@@ -13,9 +13,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestUnsyncedCheck: a real Consul agent that failed to compare its services with the
-// catalog keeps to itself that a check passes again (K10). The same registration once
-// more leaves that to a race; a renewed one is passing in the catalog at once.
+// TestUnsyncedCheck covers hazard K10: after a failed anti-entropy sync, a Consul agent does not
+// tell the catalog that a check passes again. An identical registration is racy, but one with
+// Renewed set must update the catalog immediately.
 func TestUnsyncedCheck(t *testing.T) {
 	t.Parallel()
 	a := consultest.StartACL(t)
@@ -45,7 +45,7 @@ func TestUnsyncedCheck(t *testing.T) {
 	}
 	for try := 1; ; try++ {
 		up.Store(false)
-		// As long as it takes an agent that has just failed to compare to try again.
+		// Allow for the agent's retry delay after a failed sync.
 		consultest.Eventually(t, time.Minute, func() (bool, string) { return !passing(), "it is passing, and its check fails" })
 		a.StopSync(t)
 		answered.Store(0)

@@ -27,10 +27,10 @@ func TestWatchTellsChangesOnly(t *testing.T) {
 	out := errors.New("refused")
 	tests := map[string]struct {
 		answers []answer
-		// asked are the indexes that the requests wait on, told the values told.
+		// asked lists the wait indexes of the requests, and told the delivered values.
 		asked []uint64
 		told  []string
-		// back is how often the index was said to have gone backwards.
+		// back counts the reported index rollbacks.
 		back int
 	}{
 		"woken for nothing": {
@@ -103,16 +103,14 @@ func TestWatchTellsChangesOnly(t *testing.T) {
 	}
 }
 
-// TestLookAgain: a watch whose request waits for an index that Consul does not reach for
-// long, as after it lost its state, asks anew at once when it is told to, and tells what
-// there is. An answer that comes in that moment does not count; whoever asked for no look is
-// not disturbed.
+// TestLookAgain checks that LookAgain restarts a watch stuck on a high index, as after Consul lost
+// its state, and discards the interrupted request's response. Watches started later are unaffected.
 func TestLookAgain(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		c := &Client{jitter: RandomJitter, timeout: time.Second, wait: maxWait, onError: func(what string, err error) { t.Errorf("%s: %v", what, err) }}
-		c.LookAgain() // before anybody watches
+		c.LookAgain() // before any watch
 		var asked []uint64
 		var told []string
 		ended := make(chan error, 1)
@@ -120,9 +118,9 @@ func TestLookAgain(t *testing.T) {
 			ended <- c.watch(ctx, "watching", func(q *api.QueryOptions) ([]Entry, *api.QueryMeta, error) {
 				asked = append(asked, q.WaitIndex)
 				switch len(asked) {
-				case 1: // of the old state
+				case 1: // old state
 					return []Entry{{Key: "k", Value: []byte("old"), Index: 50}}, &api.QueryMeta{LastIndex: 50}, nil
-				case 3: // of the new one, before the key was written there
+				case 3: // new state, before the key is written
 					return nil, &api.QueryMeta{LastIndex: 7}, nil
 				}
 				<-q.Context().Done()
@@ -155,8 +153,8 @@ func TestLookAgain(t *testing.T) {
 	})
 }
 
-// TestFollow: it watches until it has what it waited for, rests until it is woken, asked to look
-// again, or for as long as a watch may take, and then looks anew.
+// TestFollow checks that follow watches until satisfied, then sleeps until a wake-up, LookAgain or
+// the maximum wait.
 func TestFollow(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -221,8 +219,8 @@ func TestNextIndex(t *testing.T) {
 	}
 }
 
-// TestSplit: every batch has the guard first, fits Consul's limits, and together
-// they hold every step once and in order (K3).
+// TestSplit checks that each batch starts with the guard and fits Consul's limits, and that all
+// steps appear once, in order (K3).
 func TestSplit(t *testing.T) {
 	t.Parallel()
 	guard := CheckSession("redfleet/shop/lease", "11111111-2222-3333-4444-555555555555")
@@ -270,8 +268,8 @@ func TestSplit(t *testing.T) {
 	}
 }
 
-// TestWatchAtAnyServer: only the first request of a watch is the leader's. A server that lags, or
-// has no leader, is not believed, and its answer is not taken for a restore.
+// TestWatchAtAnyServer checks that a watch uses stale reads after its first request, and neither
+// trusts a lagging or leaderless server nor mistakes it for a restore.
 func TestWatchAtAnyServer(t *testing.T) {
 	t.Parallel()
 	type answer struct {
@@ -308,8 +306,8 @@ func TestWatchAtAnyServer(t *testing.T) {
 	}
 }
 
-// TestPace: a folder of 1,000 keys is read ten times at once, then four times a second, and after a quiet
-// time at once again.
+// TestPace checks that a prefix of 1,000 keys is read in a burst of ten, then four times a second,
+// and that idle time restores the burst.
 func TestPace(t *testing.T) {
 	t.Parallel()
 	var p pace
@@ -335,8 +333,8 @@ func TestPace(t *testing.T) {
 	}
 }
 
-// TestAConsulThatHasJustStarted has read a part of its log, and says that a key is missing to whoever does
-// not ask for a consistent answer.
+// TestAConsulThatHasJustStarted checks that reads are consistent, since a server replaying its log
+// otherwise reports keys as missing.
 func TestAConsulThatHasJustStarted(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -14,8 +14,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// TestConformance: the stand-in passes the suite that a real Consul passes in
-// internal/consul.
+// TestConformance runs the suite that internal/consul runs against a real Consul.
 func TestConformance(t *testing.T) {
 	t.Parallel()
 	_, addr := devconsultest.Start(t, devconsul.Options{MinInterval: 50 * time.Millisecond})
@@ -25,8 +24,7 @@ func TestConformance(t *testing.T) {
 
 func TestExpiry(t *testing.T) {
 	t.Parallel()
-	// What is done between a tenth of it before its end and its end may have to wait for
-	// a core.
+	// A tenth of the TTL must cover scheduling delays.
 	const ttl = 2 * time.Second
 	_, addr := devconsultest.Start(t, devconsul.Options{MinTTL: ttl})
 	consultest.RunExpiry(t, clients(addr), consultest.Options{TTL: ttl})

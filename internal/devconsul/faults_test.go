@@ -27,7 +27,7 @@ func put(t *testing.T, c *consul.Client, value string) {
 	}
 }
 
-// watched follows the key and keeps what it was told last.
+// watched holds the latest result of a watch on key.
 type watched struct {
 	value   atomic.Value
 	index   atomic.Uint64
@@ -76,8 +76,8 @@ func (w *watched) await(t *testing.T, want string) {
 	})
 }
 
-// settled waits until the watch waits. A query that arrives after the state went
-// back would wait for its index to come again, on a real Consul too.
+// settled waits until the watch blocks. As in Consul, a query that arrives after a rollback would
+// block until its index recurs.
 func settled(t *testing.T, server *devconsul.Server) {
 	t.Helper()
 	consultest.Eventually(t, 10*time.Second, func() (bool, string) {
@@ -85,8 +85,8 @@ func settled(t *testing.T, server *devconsul.Server) {
 	})
 }
 
-// TestWatchOutlivesAnOutage: while Consul is out a watch says nothing about the key
-// (K5); afterwards it tells what changed meanwhile.
+// TestWatchOutlivesAnOutage checks that a watch reports no change during an outage (K5) and catches
+// up afterwards.
 func TestWatchOutlivesAnOutage(t *testing.T) {
 	t.Parallel()
 	for name, faults := range map[string]devconsul.Faults{
@@ -117,7 +117,7 @@ func TestWatchOutlivesAnOutage(t *testing.T) {
 	}
 }
 
-// TestLostState: indexes begin anew below the ones that a watch waits on (K4).
+// TestLostState checks that a watch survives an index reset (K4).
 func TestLostState(t *testing.T) {
 	t.Parallel()
 	server, addr := devconsultest.Start(t, devconsul.Options{})
@@ -145,8 +145,8 @@ func TestLostState(t *testing.T) {
 	}
 }
 
-// TestStateLostDuringAnOutage is a Consul that stops and comes back empty: a watch
-// that waited on its old index would hear nothing until that came again (K4).
+// TestStateLostDuringAnOutage checks that a watch does not block on its old index when Consul
+// restarts empty (K4).
 func TestStateLostDuringAnOutage(t *testing.T) {
 	t.Parallel()
 	server, addr := devconsultest.Start(t, devconsul.Options{})
@@ -167,8 +167,8 @@ func TestStateLostDuringAnOutage(t *testing.T) {
 	w.await(t, "new")
 }
 
-// TestWaitingForAMissingKey: once it waits, a query for a missing key sleeps through
-// writes to other keys, as on Consul.
+// TestWaitingForAMissingKey checks that, as in Consul, writes to other keys do not wake a query for
+// a missing key.
 func TestWaitingForAMissingKey(t *testing.T) {
 	t.Parallel()
 	server, addr := devconsultest.Start(t, devconsul.Options{})
@@ -260,7 +260,7 @@ func TestDelay(t *testing.T) {
 	}
 }
 
-// TestAnswerLostAfterTheEffect: the error is "out", the write has happened.
+// TestAnswerLostAfterTheEffect checks that a write can take effect and still return ErrOut.
 func TestAnswerLostAfterTheEffect(t *testing.T) {
 	t.Parallel()
 	server, addr := devconsultest.Start(t, devconsul.Options{})
@@ -274,10 +274,9 @@ func TestAnswerLostAfterTheEffect(t *testing.T) {
 	}
 }
 
-// TestHolderStopsBeforeItsSessionEnds: with nothing but its renewals lost, a holder
-// is stopped while Consul still has its session (promise fenced-leader), even on a
-// Consul that ends sessions as early as it may. What lies between is a tenth of the TTL,
-// which a busy machine can take from a test; so the time is virtual.
+// TestHolderStopsBeforeItsSessionEnds checks that a holder whose renewals are lost stops before the
+// earliest possible session expiry (promise fenced-leader). It uses virtual time because the margin
+// is only a tenth of the TTL.
 func TestHolderStopsBeforeItsSessionEnds(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -292,7 +291,7 @@ func TestHolderStopsBeforeItsSessionEnds(t *testing.T) {
 		err = c.Lease("redfleet/shop/lease", "c1", ttl, 0).Run(ctx, func(term context.Context, held *consul.Held) error {
 			defer cancel()
 			began := time.Now()
-			// The key's watch must not be what tells it.
+			// The holder must stop without help from the key's watch.
 			server.SetFaults(devconsul.Faults{Path: "/v1/session/renew/", Freeze: true})
 			<-term.Done()
 			if _, found, err := c.ReadSession(t.Context(), held.Session()); !found || err != nil {
@@ -313,8 +312,7 @@ func TestHolderStopsBeforeItsSessionEnds(t *testing.T) {
 	})
 }
 
-// TestAmbiguousAcquire: the answer to the acquire is lost, and the lease held all
-// the same, with one session.
+// TestAmbiguousAcquire checks that the lease is acquired with one session despite a lost response.
 func TestAmbiguousAcquire(t *testing.T) {
 	t.Parallel()
 	_, addr := devconsultest.Start(t, devconsul.Options{})
@@ -325,7 +323,7 @@ func TestAmbiguousAcquire(t *testing.T) {
 	}
 	const lease = "redfleet/shop/lease"
 	done := errors.New("done")
-	// With a second session it would have to wait for the first one's lock-delay.
+	// A second session would have to wait out the first one's lock-delay.
 	err = c.Lease(lease, "c1", 10*time.Second, time.Minute).Run(t.Context(), func(ctx context.Context, held *consul.Held) error {
 		if e, _, err := c.Get(ctx, lease); e.Session != held.Session() || err != nil {
 			t.Errorf("the key is held by %q, want %q; error %v", e.Session, held.Session(), err)
@@ -340,7 +338,7 @@ func TestAmbiguousAcquire(t *testing.T) {
 	}
 }
 
-// losesAcquire loses the answer to the first acquire.
+// losesAcquire drops the response to the first acquire.
 type losesAcquire struct {
 	network            http.RoundTripper
 	acquired, sessions atomic.Int64

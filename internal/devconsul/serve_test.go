@@ -69,7 +69,7 @@ func TestFaultsOverHTTP(t *testing.T) {
 	}
 }
 
-// TestServe: the stand-in as a process of its own has, up to its end.
+// TestServe checks the standalone server from start to shutdown.
 func TestServe(t *testing.T) {
 	t.Parallel()
 	if err := devconsul.Serve(t.Context(), "127.0.0.1:no"); err == nil {

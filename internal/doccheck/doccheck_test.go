@@ -23,7 +23,7 @@ var (
 	punctuation = regexp.MustCompile(`[^\pL\pN_ -]`)
 )
 
-// TestDocsAreTrue looks at the repository's own pages.
+// TestDocsAreTrue checks the manual for unknown test names and dead links.
 func TestDocsAreTrue(t *testing.T) {
 	root := os.DirFS("../..")
 	for _, f := range slices.Concat(unknownTests(t, root), deadLinks(t, root)) {
@@ -31,7 +31,7 @@ func TestDocsAreTrue(t *testing.T) {
 	}
 }
 
-// TestNoHazardIsLeftOut: docs/internals/hazards.md has a row for each number.
+// TestNoHazardIsLeftOut checks that docs/internals/hazards.md has one row per hazard.
 func TestNoHazardIsLeftOut(t *testing.T) {
 	b, err := os.ReadFile("../../docs/internals/hazards.md")
 	if err != nil {
@@ -46,7 +46,7 @@ func TestNoHazardIsLeftOut(t *testing.T) {
 	}
 }
 
-// TestWhatIsPlantedIsFound is the control of the searches above.
+// TestWhatIsPlantedIsFound checks that the searches find planted errors.
 func TestWhatIsPlantedIsFound(t *testing.T) {
 	file := func(text string) *fstest.MapFile { return &fstest.MapFile{Data: []byte(text)} }
 	root := fstest.MapFS{

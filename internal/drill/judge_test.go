@@ -25,7 +25,7 @@ func target() Target {
 	return t
 }
 
-// sound are facts that nothing stands against.
+// sound returns facts that permit a drill.
 func sound() Facts {
 	f := Facts{Verdict: verdict.Verdict{OK: true, Checks: []fleet.Check{{Name: "roles", OK: true}, {Name: "links", OK: true}}}}
 	for _, m := range target().Sentinels {
@@ -41,14 +41,14 @@ func each(f *Facts, edit func(r *fleet.SentinelReport)) {
 	}
 }
 
-// TestJudge: each thing that stands against a drill is named, nothing else is, and
-// where something else would do, that is what is asked (hazards S6, S16, S18).
+// TestJudge checks the reasons for refusing a drill and the choice of sentinel (hazards S6, S16,
+// S18).
 func TestJudge(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
 		spoil func(f *Facts)
 		force []string
-		want  []string // names that refuse
+		want  []string // names of the refusals
 		ask   string
 	}{
 		"nothing": {func(*Facts) {}, nil, nil, "n3"},
@@ -108,8 +108,8 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-// TestShortDownAfter: where writes cannot be held for long enough, no failover is
-// planned; a failure may be rehearsed (hazard S13).
+// TestShortDownAfter checks that a down-after too short to pause writes blocks a switchover but not
+// a kill drill (hazard S13).
 func TestShortDownAfter(t *testing.T) {
 	t.Parallel()
 	short := target()
@@ -127,8 +127,8 @@ func TestShortDownAfter(t *testing.T) {
 	}
 }
 
-// TestInTheWay: a node that leaves and is the master waits for a failover, which its
-// request must not hold up; every other one speaks against every drill.
+// TestInTheWay checks which operations block a drill. An operation that needs a switchover, such as
+// removing the master's node, must not block one.
 func TestInTheWay(t *testing.T) {
 	t.Parallel()
 	here := []string{"f", "g"}
@@ -147,7 +147,7 @@ func TestInTheWay(t *testing.T) {
 	}
 }
 
-// TestSummary: what could not be compared is not called no loss.
+// TestSummary checks that an unknown loss is not reported as zero.
 func TestSummary(t *testing.T) {
 	t.Parallel()
 	text := strings.Join(Report{Kind: Isolate, Done: true, Move: Move{MasterBefore: "n1"}, Why: "roles: two masters"}.Summary(), "\n")
@@ -162,8 +162,8 @@ func TestSummary(t *testing.T) {
 	}
 }
 
-// TestNothingDone: a drill that did nothing to the group tells no gap, and does not say
-// that the group is not whole.
+// TestNothingDone checks that a drill that changed nothing reports neither a gap nor an unhealthy
+// group.
 func TestNothingDone(t *testing.T) {
 	t.Parallel()
 	h := history.History{Groups: []history.Group{{Name: "main"}}, Length: time.Second}
@@ -181,7 +181,7 @@ func TestNothingDone(t *testing.T) {
 	}
 }
 
-// TestThePointOfNoReturn is passed only on an operator's word.
+// TestThePointOfNoReturn checks that an irreversible promotion must be forced.
 func TestThePointOfNoReturn(t *testing.T) {
 	w := fleet.World{Goals: map[string]fleet.Goal{}, Reports: map[string]fleet.ReportRecord{},
 		Groups: map[string]fleet.Group{"main": {Settings: &fleet.Settings{Upgrade: &fleet.Upgrade{}, Rolling: &fleet.Rolling{}}}}}

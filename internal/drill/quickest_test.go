@@ -7,7 +7,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestQuickest: writes are held for as long as the most hasty sentinel allows.
+// TestQuickest checks that the shortest down-after limits the write pause.
 func TestQuickest(t *testing.T) {
 	g := fleet.InstanceGoal{Group: "main", Kind: fleet.KindRedis, Assigned: fleet.Running, Monitor: &fleet.Monitor{DownAfter: fleet.Duration(9 * time.Second)}}
 	w := fleet.World{Reports: map[string]fleet.ReportRecord{}}

@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/switchover"
 )
 
-// checkedDrill is a history of one fault, and what was found in it.
+// checkedDrill returns a history with one fault, and its result.
 func checkedDrill() (history.History, history.Result) {
 	h := history.History{Groups: []history.Group{{Name: "main", Kept: []history.Kept{{}}}},
 		Faults: []history.Fault{{Number: 1, Start: 2 * time.Second, Whole: 5 * time.Second}}}
@@ -22,7 +22,7 @@ func checkedDrill() (history.History, history.Result) {
 	}}
 }
 
-// TestFill: the figures of the fault, with what was lost before it too.
+// TestFill checks that a report has the fault's figures plus earlier losses.
 func TestFill(t *testing.T) {
 	t.Parallel()
 	want := Report{Done: true, GapMS: 400, CalmGapMS: 30, Acknowledged: 90, Failed: 8, Lost: 3, Waited: 40, LostWaited: 2, DualMS: 20, AfterCutMS: 50,
@@ -43,7 +43,7 @@ func TestFill(t *testing.T) {
 	}
 }
 
-// TestClaims: a planned failover loses nothing; what a failure may lose is counted.
+// TestClaims checks that only a switchover claims to lose nothing.
 func TestClaims(t *testing.T) {
 	t.Parallel()
 	for kind, want := range map[Kind]int{Failover: 0, Kill: history.Unclaimed, Isolate: history.Unclaimed} {
@@ -53,7 +53,7 @@ func TestClaims(t *testing.T) {
 	}
 }
 
-// TestSwitchedSummary: what is not whole is not called whole.
+// TestSwitchedSummary checks that the summary states the group's health.
 func TestSwitchedSummary(t *testing.T) {
 	t.Parallel()
 	s := Switched{Move: Move{MasterBefore: "n1", MasterAfter: "n2"}, HeldMS: 900, Why: "links"}
@@ -66,7 +66,6 @@ func TestSwitchedSummary(t *testing.T) {
 	}
 }
 
-// TestViews: who is silent names nobody.
 func TestViews(t *testing.T) {
 	t.Parallel()
 	all := sound().Sentinels[:2]

@@ -11,8 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/switchover"
 )
 
-// TestTargetOf: a group is described by the goal of a server of it that is to run and
-// has sentinels, and by nothing else.
+// TestTargetOf checks that only the goal of a running server with sentinels defines the target.
 func TestTargetOf(t *testing.T) {
 	t.Parallel()
 	members := target()
@@ -56,7 +55,7 @@ func TestTargetOf(t *testing.T) {
 	}
 }
 
-// TestOnMachine: only a planned failover is done from anywhere.
+// TestOnMachine checks that only a switchover can run from any host.
 func TestOnMachine(t *testing.T) {
 	t.Parallel()
 	if !Kill.OnMachine() || !Isolate.OnMachine() || Failover.OnMachine() {
@@ -64,8 +63,7 @@ func TestOnMachine(t *testing.T) {
 	}
 }
 
-// TestNewMaster: more than half of the group's sentinels name it, and one that does not
-// answer names nobody.
+// TestNewMaster checks that a majority of all sentinels must respond and name the master.
 func TestNewMaster(t *testing.T) {
 	t.Parallel()
 	names := func(n int) switchover.Sentinel {
@@ -74,7 +72,7 @@ func TestNewMaster(t *testing.T) {
 	silent := switchover.Sentinel{Error: "refused", Report: fleet.SentinelReport{Master: addr(2)}}
 	for name, tt := range map[string]struct {
 		all  []switchover.Sentinel
-		want int // 0: nobody
+		want int // 0 for none
 	}{
 		"all":                     {[]switchover.Sentinel{names(2), names(2), names(2)}, 2},
 		"most":                    {[]switchover.Sentinel{names(1), names(2), names(2)}, 2},

@@ -12,18 +12,17 @@ import (
 	"testing"
 )
 
-// effects are the calls that change the world, by the name after the last dot.
-// A call of one of them in the agent or the coordinator must stand inside of a
-// function that is handed to a Runner's Do.
+// effects maps the names of calls with side effects to their kind. The agent and coordinator may
+// make these calls only inside a function passed to Runner.Do.
 func effects() map[string]string {
 	return map[string]string{
 		// files
 		"os.MkdirAll": "file", "os.Mkdir": "file", "os.WriteFile": "file", "os.Remove": "file", "os.RemoveAll": "file",
 		"os.Rename": "file", "os.Create": "file", "os.OpenFile": "file", "os.Chmod": "file", "os.Symlink": "file",
 		"renameio.WriteFile": "file", "renameio.Symlink": "file", "safefile.Write": "file",
-		// the agent's memory
+		// agent state
 		"SaveNode": "state", "SaveGoal": "state", "SaveSecret": "state", "UpdateInstance": "state", "ClearDown": "state", "NoteDown": "state", "systemd.TakeOut": "process", "systemd.PutBack": "process", "SaveSession": "state", "Keep": "state", "ForgetInstance": "state",
-		// and what agent/apply makes of several of these
+		// compound helpers in agent/apply
 		"a.rewrite": "redis", "a.lastKeys": "redis", "putAside": "file", "removeFile": "file", "a.inherit": "file",
 		// processes
 		"Starter.Start": "process", "units.Start": "process", "Starter.Stop": "process", "Starter.Retire": "process", "exec.Command": "process", "exec.CommandContext": "process", "runTool": "process",
@@ -37,8 +36,7 @@ func effects() map[string]string {
 	}
 }
 
-// inside are functions whose body is an effect's own doing: their callers are
-// what is checked.
+// inside returns the functions that implement an effect. Their callers are checked instead.
 func inside() map[string]bool {
 	return map[string]bool{
 		"txn": true, "Acquire": true, "tryWrite": true, "runTool": true,
@@ -46,7 +44,6 @@ func inside() map[string]bool {
 	}
 }
 
-// TestEveryEffectHasALabel finds effects outside of a label.
 func TestEveryEffectHasALabel(t *testing.T) {
 	found, calls := scan(t, os.DirFS("../.."), "agent", "coordinator")
 	for _, f := range found {
@@ -58,7 +55,6 @@ func TestEveryEffectHasALabel(t *testing.T) {
 	t.Logf("%d effects, each under a label", calls)
 }
 
-// TestLintFindsAPlantedEffect is the lint's own control.
 func TestLintFindsAPlantedEffect(t *testing.T) {
 	dir := t.TempDir()
 	src := "package agent\n\nimport \"os\"\n\nfunc bad() { _ = os.Remove(\"x\") }\n" +
@@ -75,8 +71,7 @@ func TestLintFindsAPlantedEffect(t *testing.T) {
 	}
 }
 
-// scan reads every Go file below roots, but for tests and the package that is
-// the agent's memory itself.
+// scan lints the Go files below roots, except tests and agent/state.
 func scan(t *testing.T, tree fs.FS, roots ...string) (found []string, labelled int) {
 	t.Helper()
 	for _, root := range roots {
@@ -142,7 +137,7 @@ func (s spans) hold(p token.Pos) bool {
 	return false
 }
 
-// labelledSpans are the arguments of calls to a method Do.
+// labelledSpans returns the source ranges of functions passed to Do.
 func labelledSpans(fn *ast.FuncDecl) spans {
 	var out spans
 	ast.Inspect(fn, func(n ast.Node) bool {
@@ -158,7 +153,7 @@ func labelledSpans(fn *ast.FuncDecl) spans {
 	return out
 }
 
-// effectOf matches a call against the list by its last name, or by its last two.
+// effectOf looks up a call in effects by its last one or two name components.
 func effectOf(call *ast.CallExpr) (name, kind string) {
 	switch f := call.Fun.(type) {
 	case *ast.Ident:

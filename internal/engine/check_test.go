@@ -30,8 +30,8 @@ func TestDirectives(t *testing.T) {
 	}
 }
 
-// TestUnlistedAreTaken holds the hand-kept list against the engine: it must
-// know each name (if only to say what is wrong with the value).
+// TestUnlistedAreTaken checks that the engine knows each manually listed directive, even if it
+// rejects the value.
 func TestUnlistedAreTaken(t *testing.T) {
 	e := installed(t)
 	if e.Version.Major() != 7 {
@@ -51,10 +51,10 @@ func TestUnlistedAreTaken(t *testing.T) {
 	}
 }
 
-// TestSmallBacklog: an engine that lets few connections wait is asked as any other.
+// TestSmallBacklog checks that a server with tcp-backlog 0 can be queried.
 func TestSmallBacklog(t *testing.T) {
 	e := installed(t)
-	for range 20 { // it is a matter of milliseconds
+	for range 20 { // the race window is milliseconds
 		if err := e.try(t.Context(), []string{"tcp-backlog 0"}, func(ctx context.Context, c *redis.Client) error { return c.Ping(ctx).Err() }); err != nil {
 			t.Fatal(err)
 		}
@@ -65,8 +65,8 @@ func TestJudgeRefuses(t *testing.T) {
 	tests := []struct {
 		name   string
 		config fleet.Directives
-		want   map[string]string // path to a part of its message
-		warns  string            // a part of the one warning
+		want   map[string]string // message substring by path
+		warns  string            // substring of the only warning
 	}{
 		{name: "nothing", config: nil},
 		{name: "all good", config: fleet.Directives{
@@ -185,7 +185,7 @@ func TestJudgeRefuses(t *testing.T) {
 	}
 }
 
-// TestNothingIsLeftBehind: process and folder are gone after each way to end.
+// TestNothingIsLeftBehind checks that the process and directory are always removed.
 func TestNothingIsLeftBehind(t *testing.T) {
 	e := installed(t)
 	failed := errors.New("asked in vain")
@@ -222,7 +222,7 @@ func TestNothingIsLeftBehind(t *testing.T) {
 				t.Errorf("left behind: %v", left)
 			}
 			if pid == 0 {
-				return // it never ran
+				return // the server never ran
 			}
 			if mode.Perm() != 0o700 {
 				t.Errorf("the folder's mode was %v", mode)
@@ -234,7 +234,8 @@ func TestNothingIsLeftBehind(t *testing.T) {
 	}
 }
 
-// lookInside asks a scratch server who it is, and that it has no port.
+// lookInside returns a temporary server's PID and directory mode, and checks that it has no TCP
+// port.
 func lookInside(t *testing.T, ctx context.Context, c *redis.Client, tmp string) (pid int, mode os.FileMode) {
 	t.Helper()
 	info, err := c.InfoMap(ctx, "server").Result()
@@ -259,8 +260,8 @@ func lookInside(t *testing.T, ctx context.Context, c *redis.Client, tmp string) 
 	return pid, stat.Mode()
 }
 
-// TestAStartThatHangsIsEnded: a program that never answers is killed when the
-// context ends, and its folder goes.
+// TestAStartThatHangsIsEnded checks that cancellation kills an unresponsive server and removes its
+// directory.
 func TestAStartThatHangsIsEnded(t *testing.T) {
 	e := installed(t)
 	started := filepath.Join(t.TempDir(), "started")
@@ -270,7 +271,7 @@ func TestAStartThatHangsIsEnded(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	watched := make(chan struct{})
-	go func() { // one that ends before the program was started is told in other words
+	go func() { // canceling before the start would yield a different error
 		defer close(watched)
 		for _, err := os.Stat(started); err != nil && ctx.Err() == nil; _, err = os.Stat(started) {
 			time.Sleep(time.Millisecond)
@@ -287,8 +288,8 @@ func TestAStartThatHangsIsEnded(t *testing.T) {
 	}
 }
 
-// TestAnotherRefusal: a start that fails for no line of the file is told in the
-// engine's own words.
+// TestAnotherRefusal checks that a startup failure unrelated to the configuration quotes the
+// engine's output.
 func TestAnotherRefusal(t *testing.T) {
 	e := installed(t)
 	e.Server = program(t, "echo 'cannot load a library'; exit 1")
@@ -303,11 +304,11 @@ func TestAnotherRefusal(t *testing.T) {
 	}
 }
 
-// TestAStartThatFailsOnce: a machine that stood still is no reason to refuse a value.
+// TestAStartThatFailsOnce checks that a transient startup failure rejects no value.
 func TestAStartThatFailsOnce(t *testing.T) {
 	e := installed(t)
 	server := e.Server
-	for _, fails := range []string{"1", "3"} { // while it judges, and while it looks for the culprit
+	for _, fails := range []string{"1", "3"} { // during validation, and during the search for the bad line
 		starts := filepath.Join(t.TempDir(), "starts")
 		e.Server = program(t, "echo >>'"+starts+"'; if [ $(wc -l <'"+starts+"') = "+fails+" ]; then exit 1; fi; exec "+server+` "$@"`)
 		config := fleet.Directives{"maxmemory": {"1gb"}, "hz": {"20"}, "tcp-keepalive": {"60"}}

@@ -15,11 +15,11 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// installed is the engine of this machine; the tests need one.
+// installed returns the host's engine or fails the test.
 func installed(t *testing.T) Engine {
 	t.Helper()
 	e, err := Find(t.Context(), fleet.EngineRedis, "")
-	if errors.Is(err, ErrOther) { // .ci/engines puts Valkey's there
+	if errors.Is(err, ErrOther) { // .ci/engines installs Valkey as redis-server
 		e, err = Find(t.Context(), fleet.EngineValkey, "redis-server")
 	}
 	if err != nil {
@@ -28,11 +28,11 @@ func installed(t *testing.T) Engine {
 	return e
 }
 
-// program writes a stand-in for a version that is not installed.
+// program writes a script that fakes a server binary.
 func program(t *testing.T, script string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "server")
-	// A process forked while the file is open for writing makes it "busy" to run.
+	// A fork while the file is open for writing would cause ETXTBSY.
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
 	if err := os.WriteFile(path, []byte("#!/bin/sh\n"+script+"\n"), 0o700); err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// TestJudge: what the engine makes of each value, and of many at once.
+// TestJudge checks how the engine normalizes several configs in one call.
 func TestJudge(t *testing.T) {
 	e := installed(t)
 	got, err := e.Judge(t.Context(),
@@ -46,7 +46,7 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-// TestJudgeKeepsMaxclients: two values that this machine cuts to the same differ.
+// TestJudgeKeepsMaxclients checks that maxclients keeps its value even if this host caps it.
 func TestJudgeKeepsMaxclients(t *testing.T) {
 	e := installed(t)
 	most, err := os.ReadFile("/proc/sys/fs/nr_open") // no process can open more files
@@ -69,8 +69,8 @@ func TestJudgeKeepsMaxclients(t *testing.T) {
 	}
 }
 
-// TestJudgeOfManyGroups: the engine is started a few times, however many configs there
-// are. Starts are what takes time.
+// TestJudgeOfManyGroups checks that many configs need only a few engine starts, which dominate the
+// run time.
 func TestJudgeOfManyGroups(t *testing.T) {
 	e := installed(t)
 	var configs []fleet.Directives
@@ -85,7 +85,7 @@ func TestJudgeOfManyGroups(t *testing.T) {
 	}
 	took := time.Since(began)
 	t.Logf("%d groups in %s", len(configs), took)
-	if took > 5*time.Second { // a start for each takes some 20 s
+	if took > 5*time.Second { // one start per config takes about 20 s
 		t.Errorf("it took %s", took)
 	}
 	for i, v := range got {
@@ -95,8 +95,8 @@ func TestJudgeOfManyGroups(t *testing.T) {
 	}
 }
 
-// TestJudgeOfManyMistakes: a file that is no spec for this engine is refused soon, and not by a
-// start for each line.
+// TestJudgeOfManyMistakes checks that many unknown directives are rejected without a start for
+// each.
 func TestJudgeOfManyMistakes(t *testing.T) {
 	e := installed(t)
 	config := fleet.Directives{"hz": {"20"}}
@@ -108,13 +108,13 @@ func TestJudgeOfManyMistakes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if took := time.Since(began); len(got[0].Problems) != 3000 || got[0].Refused("hz") || took > 20*time.Second { // a start for each takes 30 s and more
+	if took := time.Since(began); len(got[0].Problems) != 3000 || got[0].Refused("hz") || took > 20*time.Second { // one start per line takes over 30 s
 		t.Errorf("%d problems after %s", len(got[0].Problems), took)
 	}
 }
 
-// TestCanonicalIsTheEngines: redisconf, which edits files where no engine can be asked,
-// keeps two names for one directive exactly where the engine does.
+// TestCanonicalIsTheEngines checks that redisconf, which works without an engine, has the same
+// directive aliases as the engine.
 func TestCanonicalIsTheEngines(t *testing.T) {
 	e := installed(t)
 	defaults, err := e.Defaults(t.Context())

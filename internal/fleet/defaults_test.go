@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// namedSpec is a spec with nothing but names: all that an operator must write.
+// namedSpec returns a minimal spec that sets only names.
 func namedSpec(nodes ...string) Spec {
 	return Spec{Fleet: FleetSpec{Name: "shop"}, Groups: []GroupSpec{{Name: "sessions", Nodes: nodes}}}
 }

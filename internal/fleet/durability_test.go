@@ -7,8 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestWithDurability: the levels as directives, and the one that is the default
-// changes nothing.
+// TestWithDurability checks each level's directives, and that the default adds none.
 func TestWithDurability(t *testing.T) {
 	t.Parallel()
 	own := Directives{"maxmemory": {"1gb"}}
@@ -41,9 +40,8 @@ func TestWithDurability(t *testing.T) {
 	}
 }
 
-// TestPersistence: whether a server saves by itself, and whether it keeps an append-only
-// file, of values as the engine reads them. "no" in one of these forms was taken for "yes",
-// and an empty folder for one that the data had left.
+// TestPersistence checks that save and appendonly are parsed as the engine does. Misreading "no"
+// would make an empty directory look like data loss.
 func TestPersistence(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {

@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// TestOneFormOfAHost: however an address is written, two that mean one are equal,
-// also where a record holds another spelling.
+// TestOneFormOfAHost checks that host spellings are normalized, including in decoded records.
 func TestOneFormOfAHost(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{

@@ -102,7 +102,7 @@ func TestOwnedDirective(t *testing.T) {
 	}
 }
 
-// TestOwnedList: the list is usable as it stands by whoever prints or matches it.
+// TestOwnedList checks that the owned directives are unique, lowercase patterns.
 func TestOwnedList(t *testing.T) {
 	t.Parallel()
 	names := OwnedDirectives()

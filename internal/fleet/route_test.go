@@ -13,7 +13,7 @@ func TestRoute(t *testing.T) {
 		}
 		return out
 	}
-	// second has n2 get a newer goal than n1 and n3.
+	// second assigns n2 a newer goal than n1 and n3.
 	second := func(epoch uint64, edit func(*InstanceGoal)) func(*World) {
 		return func(w *World) {
 			g := w.Goals["n2"].Instances[0]
@@ -24,7 +24,7 @@ func TestRoute(t *testing.T) {
 	fewer := func(g *InstanceGoal) { g.Servers = g.Servers[:2] }
 	for name, c := range map[string]struct {
 		change func(*World)
-		// want edits the route of the group as it was made; nil for no route.
+		// want edits the group's initial route; nil means no route.
 		want func(*Route)
 	}{
 		"as it was made":            {func(*World) {}, func(*Route) {}},

@@ -28,7 +28,7 @@ func TestSiteSpec(t *testing.T) {
 	}
 }
 
-// TestSiteGoesForward: a record from before a promotion, or none at all, takes nothing back.
+// TestSiteGoesForward checks that a stale or missing record does not revert a promotion.
 func TestSiteGoesForward(t *testing.T) {
 	active := Site{Epoch: 2, Turn: 1, State: SiteActive}
 	w := World{Groups: map[string]Group{"g": {ID: "id"}}, Goals: map[string]Goal{}, Reports: map[string]ReportRecord{}}

@@ -28,7 +28,7 @@ func TestSlotsAsText(t *testing.T) {
 	}
 }
 
-// The sets are held against plain lists of slots.
+// TestSlotsAsSets checks the set operations against plain slices.
 func TestSlotsAsSets(t *testing.T) {
 	const upTo = 24
 	random := rand.New(rand.NewPCG(1, 2))

@@ -16,7 +16,7 @@ var update = flag.Bool("update", false, "regenerate docs/internals/transitions.m
 
 const transitionsPage = "../../docs/internals/transitions.md"
 
-// TestTransitionsPage holds the printed table against the real one.
+// TestTransitionsPage checks that the documented table is current.
 func TestTransitionsPage(t *testing.T) {
 	want := transitionsText(fleet.Transitions())
 	if *update {
@@ -33,8 +33,8 @@ func TestTransitionsPage(t *testing.T) {
 	}
 }
 
-// TestEveryPairHasARowOrAnError: a pair of states that is not in the table is
-// an error that names both, and no pair has two rows.
+// TestEveryPairHasARowOrAnError checks that each pair of states has one row, or an error that names
+// both.
 func TestEveryPairHasARowOrAnError(t *testing.T) {
 	rows := map[[2]fleet.State]int{}
 	for _, row := range fleet.Transitions() {
@@ -55,8 +55,7 @@ func TestEveryPairHasARowOrAnError(t *testing.T) {
 	}
 }
 
-// TestEveryStateComesToRest: a member of a group ends in Running whatever state it
-// is in, and what a node that left ran ends in a state that does not run.
+// TestEveryStateComesToRest checks that no instance assigned Held moves to Running.
 func TestEveryStateComesToRest(t *testing.T) {
 	for _, state := range fleet.States() {
 		row, err := fleet.TransitionFor(state, fleet.Held)
@@ -66,8 +65,6 @@ func TestEveryStateComesToRest(t *testing.T) {
 	}
 }
 
-// TestEveryStateReachesRunning: following the rows, each state ends in Running,
-// and every row leads to a known state.
 func TestEveryStateReachesRunning(t *testing.T) {
 	for _, state := range fleet.States() {
 		at := state

@@ -12,7 +12,7 @@ func TestClusterSpecs(t *testing.T) {
 	nodes := func(c g, n int) { c.Nodes = strings.Fields("n1 n2 n3 n4 n5 n6 n7")[:n] }
 	for _, tc := range []struct {
 		edit func(g)
-		// want is the one problem: its kind, its key, and parts of its reason and of the way on.
+		// want is the only problem's severity and key, then substrings of its message.
 		want []string
 	}{
 		{func(g) {}, nil},

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// TestValidate changes one thing of a good spec and looks at what is said. The
-// wording as an operator sees it is in internal/specfile/testdata/bad.
+// TestValidate checks the problems reported for single changes to a valid spec. Their wording is
+// tested in internal/specfile/testdata/bad.
 func TestValidate(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
@@ -143,8 +143,8 @@ func TestValidateGroups(t *testing.T) {
 	}
 }
 
-// TestNoValueIsShown: a value may be a password in the wrong place (promise
-// secrets-stay-secret), so no message of the config repeats one.
+// TestNoValueIsShown checks that errors never quote a config value, which could be a password
+// (promise secrets-stay-secret).
 func TestNoValueIsShown(t *testing.T) {
 	t.Parallel()
 	const planted = "planted-secret"

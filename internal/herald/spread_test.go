@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/switchover"
 )
 
-// dialer notes that somebody is asked, and refuses.
+// dialer records and refuses connection attempts.
 type dialer struct{ asked atomic.Bool }
 
 func (d *dialer) DialContext(context.Context, string, string) (net.Conn, error) {
@@ -21,8 +21,8 @@ func (d *dialer) DialContext(context.Context, string, string) (net.Conn, error) 
 	return nil, errors.New("refused")
 }
 
-// TestNoVoteOfTheSilent: a sentinel that did not answer the look is not asked for its vote,
-// which would take as long again.
+// TestNoVoteOfTheSilent checks that an unresponsive sentinel is not queried for its vote, which
+// would cost another timeout.
 func TestNoVoteOfTheSilent(t *testing.T) {
 	t.Parallel()
 	at := fleet.Member{Node: "n1", Addr: fleet.Addr{Host: "192.0.2.1", Port: 26379}}

@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestSoundHistory: where nothing is wrong nothing is found, and all is counted.
+// TestSoundHistory checks that a valid history has no violations and correct totals.
 func TestSoundHistory(t *testing.T) {
 	r := Check(*sound())
 	if len(r.Violations) > 0 {
@@ -26,8 +26,8 @@ func TestSoundHistory(t *testing.T) {
 	}
 }
 
-// TestPlantedViolationsAreFound plants one thing that is wrong into a sound history:
-// the checker counts it, in the right window, and says so; and it says nothing else.
+// TestPlantedViolationsAreFound checks that each planted violation, and nothing else, is reported
+// in the right window.
 func TestPlantedViolationsAreFound(t *testing.T) {
 	cases := []struct {
 		name  string
@@ -123,7 +123,7 @@ func isolated(h *History) {
 	f.Isolated, f.Healed, f.Claims[0].Isolated = "n1", 14*time.Second, time.Second
 }
 
-// rerun makes a unit another run from a time on.
+// rerun marks a unit as restarted at from.
 func rerun(h *History, node, unit string, from time.Duration) {
 	for i := range h.Units {
 		if u := &h.Units[i]; u.Node == node && u.Unit == unit && u.Time > from {
@@ -132,13 +132,13 @@ func rerun(h *History, node, unit string, from time.Duration) {
 	}
 }
 
-// TestStaleReads: a read that does not show what was acknowledged before it began is
-// counted for the master, and its age for every server.
+// TestStaleReads checks that stale reads are counted for the master and their age measured for all
+// servers.
 func TestStaleReads(t *testing.T) {
 	h := sound()
 	reads := h.Groups[0].Reads
-	reads[20].Seq -= 3                                                // of the master, just before the write of 300 ms ago
-	reads[30].Seq, reads[30].Master, reads[30].Node = -1, false, "n3" // a replica that is empty
+	reads[20].Seq -= 3                                                // the master misses the last 300 ms of writes
+	reads[30].Seq, reads[30].Master, reads[30].Node = -1, false, "n3" // an empty replica
 	r := Check(*h)
 	calm := r.Rows[0].All
 	if calm.StaleMaster != 1 || calm.Stale != reads[30].Start-ms {
@@ -146,7 +146,7 @@ func TestStaleReads(t *testing.T) {
 	}
 }
 
-// TestLostWritesAreCounted plants any losses: they are counted exactly, each once.
+// TestLostWritesAreCounted checks that random losses are counted exactly once.
 func TestLostWritesAreCounted(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
@@ -177,8 +177,7 @@ func count(numbers []int, is func(int) bool) (n int) {
 	return n
 }
 
-// TestDualIsTheOverlap: any two rows of accepted probes of different servers count
-// for the time that they have in common, and for none on one server.
+// TestDualIsTheOverlap checks that Dual is the overlap of accepted probes on different servers.
 func TestDualIsTheOverlap(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
@@ -201,7 +200,8 @@ func TestDualIsTheOverlap(t *testing.T) {
 	})
 }
 
-// TestDualTakesAnOrder: two servers took writes at once only where the old one was asked after the new one had answered.
+// TestDualTakesAnOrder checks that an overlap counts only if the old master was probed after the
+// new one replied.
 func TestDualTakesAnOrder(t *testing.T) {
 	for lastStart, want := range map[time.Duration]time.Duration{940 * ms: 0, 1002 * ms: 0, 1003 * ms: 5 * ms} {
 		old := Probe{Node: "n1", From: ms, FirstEnd: 2 * ms, LastStart: lastStart, To: 1005 * ms}
@@ -214,7 +214,7 @@ func TestDualTakesAnOrder(t *testing.T) {
 	}
 }
 
-// TestSpans: what goes in can be looked up, and nothing else.
+// TestSpans checks that spans contain exactly their input.
 func TestSpans(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		numbers := rapid.SliceOf(rapid.IntRange(0, 40)).Draw(t, "numbers")
@@ -237,7 +237,7 @@ func TestSpans(t *testing.T) {
 	})
 }
 
-// TestHistoryAsJSON: what is written is what is read, and is judged alike.
+// TestHistoryAsJSON checks the JSON round trip.
 func TestHistoryAsJSON(t *testing.T) {
 	h := *sound()
 	text, err := json.Marshal(h)

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// TestKinds: what the faults of one kind showed is added up, beside the loosest of
-// their claims; what was lost where nothing may be is counted apart.
+// TestKinds checks that faults are aggregated by kind with their loosest claim, and that forbidden
+// losses are counted separately.
 func TestKinds(t *testing.T) {
 	fault := func(number int, kind string, lost int, dual time.Duration) *Fault {
 		return &Fault{Number: number, Kind: kind, Start: time.Second, Whole: time.Duration(number) * 10 * time.Second,
@@ -20,7 +20,7 @@ func TestKinds(t *testing.T) {
 		{Fault: fault(1, "part", Unclaimed, 2*time.Second), Groups: found(7, time.Second)},
 		{Fault: fault(2, "part", 0, 3*time.Second), Groups: found(2, 1500*ms)},
 		{Fault: fault(3, "kill", Unclaimed, 0), Groups: found(5, 0)},
-		{Fault: &Fault{Kind: "kill", Start: time.Second}}, // never in order again
+		{Fault: &Fault{Kind: "kill", Start: time.Second}}, // never recovered
 	}}
 	kinds := r.Kinds()
 	if len(kinds) != 2 || kinds[0].Name != "kill" || kinds[1].Name != "part" {

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// soundProxied is sound with a writer through the proxy of n1 and one through that of n2. Their writes wait from
-// 10 s to 12 s.
+// soundProxied extends sound with writers through the proxies on n1 and n2, which block from 10 s
+// to 12 s.
 func soundProxied() *History {
 	h := sound()
 	p := &Group{Writers: []Writer{{Name: "n1"}, {Name: "n2", Wait: 2}}}
@@ -29,7 +29,7 @@ func soundProxied() *History {
 	return h
 }
 
-// TestProxied plants one thing into a sound history with proxies: the checker says that, and nothing else.
+// TestProxied checks that each planted proxy violation, and nothing else, is reported.
 func TestProxied(t *testing.T) {
 	if got, want := Check(*soundProxied()).Total.Proxied, (Proxied{Acknowledged: 500, Longest: 2001 * ms}); got != want {
 		t.Errorf("counted %+v, want %+v", got, want)

@@ -7,9 +7,8 @@ import (
 
 const ms = time.Millisecond
 
-// sound is a history with one fault, a crash of the master n1 at 10 s that n2 takes
-// over at 12 s, in which nothing is wrong: three nodes, a plain and a waiting
-// client that write every 100 ms, for 30 s.
+// sound returns a valid 30 s history of three nodes, with a plain and a WAIT client writing every
+// 100 ms. Master n1 crashes at 10 s and n2 takes over at 12 s.
 func sound() *History {
 	h := &History{Title: "a sound one", Length: 30 * time.Second, Nodes: []string{"n1", "n2", "n3"}}
 	h.Faults = []Fault{{Number: 1, Kind: "kill", Target: "redis of n1", Start: 10 * time.Second, Healed: 10500 * ms, Whole: 15 * time.Second,
@@ -65,7 +64,7 @@ func soundWrite(w Writer, i int) Write {
 	return write
 }
 
-// soundRead sees all that was acknowledged before it.
+// soundRead returns a read that sees all earlier acknowledged writes.
 func soundRead(g Group, w Writer, at time.Duration) Read {
 	r := Read{Node: "n2", Master: true, Writer: w.Name, Start: at, End: at + ms, Seq: -1}
 	for _, write := range g.Writes {
@@ -76,7 +75,7 @@ func soundRead(g Group, w Writer, at time.Duration) Read {
 	return r
 }
 
-// soundKept has all that was acknowledged before it.
+// soundKept returns a snapshot of all earlier acknowledged writes.
 func soundKept(g Group, node string, w Writer, at time.Duration) Kept {
 	var numbers []int
 	for _, write := range g.Writes {
@@ -89,8 +88,7 @@ func soundKept(g Group, node string, w Writer, at time.Duration) Kept {
 	return k
 }
 
-// without takes numbers away from what a node kept of a writer in the looks after a
-// time.
+// without removes a writer's sequence numbers from a node's snapshots after the given time.
 func (h *History) without(node, writer string, after time.Duration, gone ...int) {
 	for i := range h.Groups[0].Kept {
 		k := &h.Groups[0].Kept[i]

@@ -10,8 +10,7 @@ import (
 	"time"
 )
 
-// TestSVG: the timeline is well-formed, has each lane, fault and gap, and shows two
-// masters where there are two.
+// TestSVG checks that the timeline is well-formed and shows lanes, faults, gaps and dual masters.
 func TestSVG(t *testing.T) {
 	h := sound()
 	h.Length = 150 * time.Second // three strips

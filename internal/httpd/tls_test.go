@@ -21,7 +21,7 @@ func TestEither(t *testing.T) {
 	both.Start()
 	defer both.Close()
 	at := both.Listener.Addr().String()
-	silent, err := net.Dial("tcp", at) // it holds up nobody
+	silent, err := net.Dial("tcp", at) // an idle connection must not block others
 	if err != nil {
 		t.Fatal(err)
 	}

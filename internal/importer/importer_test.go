@@ -71,7 +71,7 @@ func newEmptyScene(t *testing.T, sourceConfig ...string) *scene {
 
 var usual = CutOver{Pause: 10 * time.Second}
 
-// follow returns when the import is in step.
+// follow starts the import and waits until it is in sync.
 func (s *scene) follow() {
 	s.t.Helper()
 	var running sync.WaitGroup
@@ -109,7 +109,8 @@ func (s *scene) equal(old, now *goredis.Client) {
 	}
 }
 
-// write counts up until the source refuses, or stop is called, which gives the last number that was acknowledged.
+// write increments a counter until the source refuses or stop is called. stop returns the last
+// acknowledged value.
 func (s *scene) write() (stop func() int64) {
 	var last atomic.Int64
 	var ended atomic.Bool
@@ -187,7 +188,8 @@ func TestItBeginsAnew(t *testing.T) {
 	}
 }
 
-// TestImportIsCut: afterwards the source takes writes, or the group has all that the source took.
+// TestImportIsCut checks that after an interruption the source still accepts writes or the group
+// has all of them.
 func TestImportIsCut(t *testing.T) {
 	t.Parallel()
 	for _, label := range Labels() {
@@ -203,7 +205,7 @@ func TestImportIsCut(t *testing.T) {
 					}
 					return nil
 				}
-				for !cut { // a busy machine can miss the pause
+				for !cut { // a busy host can miss the pause
 					if _, err := Run(t.Context(), s.Options); !cut && !errors.Is(err, errRefused) {
 						t.Fatalf("it was not cut: %v", err)
 					}
@@ -227,7 +229,8 @@ func TestImportIsCut(t *testing.T) {
 	}
 }
 
-// TestAnImportThatSlept: meanwhile the group was filled by another, and is in use.
+// TestAnImportThatSlept checks that a stalled import does not empty a group that was refilled and
+// is in use.
 func TestAnImportThatSlept(t *testing.T) {
 	t.Parallel()
 	s := newScene(t)

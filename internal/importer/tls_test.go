@@ -12,7 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redistest"
 )
 
-// certificates creates files with openssl, and returns a function that gives their paths.
+// certificates creates files with openssl and returns a function that resolves their paths.
 func certificates(t *testing.T, more string) func(name string) string {
 	t.Helper()
 	cmd := exec.Command("sh", "-ec", `

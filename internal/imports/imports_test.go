@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestImportsRunDownward holds the module to its layout.
+// TestImportsRunDownward checks the module against all layout rules.
 func TestImportsRunDownward(t *testing.T) {
 	root, err := moduleRoot()
 	if err != nil {

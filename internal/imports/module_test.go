@@ -13,28 +13,25 @@ import (
 	"strings"
 )
 
-// modulePath is the module's name, the beginning of its own import paths.
 const modulePath = "github.com/redfleet/redfleet"
 
-// pkg is what the rules look at in one package: its shipped files, so without
-// _test.go files and without regard to build tags.
+// pkg summarizes a package's non-test files, ignoring build tags.
 type pkg struct {
-	// dir is the folder below the module's root, with slashes.
+	// dir is the slash-separated path from the module root.
 	dir   string
 	files int
-	// own are the folders of the module's own packages that it imports, others
-	// the import paths of the rest; each with the place of one import.
+	// own maps imported module directories, and others external import paths, to the position of
+	// one import.
 	own, others map[string]string
-	// clock are the places where it reads or waits for the clock.
+	// clock lists the positions that use the clock.
 	clock []string
 }
 
-// module is every package by its folder.
+// module maps directories to packages.
 type module map[string]*pkg
 
-// readModule parses all Go files of the module in root. Folders that the go
-// command passes over (testdata, vendor, and names that begin with a dot or an
-// underscore) are passed over here too.
+// readModule parses the module in root. Like the go command, it skips testdata, vendor and
+// directories starting with a dot or underscore.
 func readModule(root fs.FS) (module, error) {
 	m := module{}
 	err := fs.WalkDir(root, ".", func(file string, entry fs.DirEntry, err error) error {
@@ -63,7 +60,7 @@ func passOver(root fs.FS, dir string) bool {
 		return true
 	}
 	_, err := fs.Stat(root, path.Join(dir, "go.mod"))
-	return err == nil // a module of its own
+	return err == nil // a nested module
 }
 
 func (m module) add(root fs.FS, file string) error {
@@ -99,7 +96,7 @@ func (m module) add(root fs.FS, file string) error {
 	return nil
 }
 
-// clockUses finds the calls of package time that depend on the present.
+// clockUses finds the uses of package time that depend on the clock.
 func clockUses(set *token.FileSet, file *ast.File) []string {
 	var found []string
 	ast.Inspect(file, func(n ast.Node) bool {
@@ -120,7 +117,7 @@ func clockUses(set *token.FileSet, file *ast.File) []string {
 	return found
 }
 
-// moduleRoot is the folder of go.mod above this one.
+// moduleRoot returns the nearest enclosing directory with a go.mod.
 func moduleRoot() (string, error) {
 	dir, err := os.Getwd()
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"testing/fstest"
 )
 
-// sound is a small module that breaks no rule.
+// sound returns a small module that breaks no rule.
 func sound() fstest.MapFS {
 	own := func(dir string) string { return `"` + modulePath + "/" + dir + `"` }
 	return fstest.MapFS{
@@ -44,7 +44,7 @@ func sound() fstest.MapFS {
 	}
 }
 
-// file writes a Go file with imports; a line that is no import follows as code.
+// file returns a Go file in which quoted lines are imports and the rest is code.
 func file(name string, lines ...string) *fstest.MapFile {
 	var head, body strings.Builder
 	for _, line := range lines {
@@ -57,8 +57,7 @@ func file(name string, lines ...string) *fstest.MapFile {
 	return &fstest.MapFile{Data: []byte("package " + name + "\n" + head.String() + body.String())}
 }
 
-// TestPlantedViolationsAreFound is the test of the test: each rule finds what is
-// planted for it, and nothing else does.
+// TestPlantedViolationsAreFound checks that each violation is found by its rule and no other.
 func TestPlantedViolationsAreFound(t *testing.T) {
 	own := func(dir string) string { return `"` + modulePath + "/" + dir + `"` }
 	cases := []struct {
@@ -115,8 +114,8 @@ func TestPlantedViolationsAreFound(t *testing.T) {
 	}
 }
 
-// TestSoundModuleBreaksNoRule shows that the planted violations above are found
-// for what they are, and that tests, testdata and other modules do not count.
+// TestSoundModuleBreaksNoRule checks that the baseline is clean and that tests, testdata and nested
+// modules are ignored.
 func TestSoundModuleBreaksNoRule(t *testing.T) {
 	m, err := readModule(sound())
 	if err != nil {

@@ -8,13 +8,12 @@ import (
 	"testing"
 )
 
-// rule looks at a whole module and says what breaks it, each with its place.
+// rule is a module check that returns violations with their positions.
 type rule struct {
 	name  string
 	check func(module) []string
 }
 
-// rules are all of them, in the order in which the layout states them.
 func rules() []rule {
 	return []rule{
 		{"imports run downward only", downward},
@@ -30,19 +29,18 @@ func rules() []rule {
 // The layers, from the records up to the binary.
 const (
 	layerRecords = iota
-	layerTools   // what speaks to one thing outside, or knows one format
+	layerTools   // packages that wrap one external system or format
 	layerDaemons
 	layerLab
 	layerCommands
 )
 
-// layerOf gives a package its layer; false for a folder that the layout does
-// not know.
+// layerOf returns a package's layer, or false if the layout lacks it.
 func layerOf(dir string) (int, bool) {
 	switch {
 	case dir == "internal/fleet":
 		return layerRecords, true
-	// Whole fleets, the machines for them, the clients on them, and how a command shows them.
+	// Packages that manage, simulate or display whole fleets.
 	case under(dir, "admin"), under(dir, "internal/lab"), under(dir, "internal/view"),
 		under(dir, "e2e/redismodel"), under(dir, "e2e/fleettest"), under(dir, "e2e/sim"), dir == "e2e/machine", dir == "e2e/machinetest", dir == "e2e/clients", dir == "e2e/page/pagetest":
 		return layerLab, true
@@ -58,8 +56,7 @@ func layerOf(dir string) (int, bool) {
 
 func under(dir, top string) bool { return dir == top || strings.HasPrefix(dir, top+"/") }
 
-// downward: a package imports its own layer or a lower one; nothing imports a
-// command.
+// downward reports imports of a higher layer or of a command.
 func downward(m module) (broken []string) {
 	for _, p := range m.sorted() {
 		layer, known := layerOf(p.dir)
@@ -77,7 +74,7 @@ func downward(m module) (broken []string) {
 	return broken
 }
 
-// sameCommand: a command may be split into packages of its own.
+// sameCommand reports whether target is a subpackage of the command in dir.
 func sameCommand(dir, target string) bool {
 	return under(target, dir)
 }
@@ -98,8 +95,8 @@ func meetInRecords(m module) (broken []string) {
 	return broken
 }
 
-// noTestHelpers: packages whose name ends in "test", and testing itself, are
-// for _test.go files and for each other.
+// noTestHelpers reports shipped packages that import testing or a package whose name ends in
+// "test".
 func noTestHelpers(m module) (broken []string) {
 	for _, p := range m.sorted() {
 		if strings.HasSuffix(p.dir, "test") {
@@ -117,14 +114,13 @@ func noTestHelpers(m module) (broken []string) {
 	return broken
 }
 
-// speakers says who may import a library, by the beginning of its import path.
-// Whoever else needs it asks one of them.
+// speakers maps a library's import path prefix to the only packages that may import it.
 func speakers() map[string][]string {
 	return map[string][]string{
-		// devconsul answers in the types of the client that it stands in for.
+		// devconsul encodes responses with the client's types.
 		"github.com/hashicorp/consul/api": {"internal/consul", "internal/devconsul"},
-		// engine and scratch ask a server that they have started, on a private unix socket; keycopy moves data in bulk;
-		// machinetest, bench and the recorder of histories are applications that use a group.
+		// engine and scratch query their own servers over a private Unix socket; keycopy moves data
+		// in bulk; machinetest, bench and history/record act as applications.
 		"github.com/redis/go-redis": {"internal/redis", "internal/engine", "internal/keycopy", "internal/keycopy/keytest", "internal/scratch", "internal/redistest", "e2e/machinetest", "e2e/bench", "internal/history/record"},
 		// lab writes the files that specfile reads.
 		"github.com/BurntSushi/toml":   {"internal/specfile", "internal/lab"},
@@ -172,8 +168,8 @@ func fleetAlone(m module) (broken []string) {
 	return broken
 }
 
-// pure are the packages that decide: functions of their arguments and of a time
-// that is one of them.
+// pure returns the decision-making packages, which depend only on their arguments, including the
+// time.
 func pure() []string {
 	return []string{
 		"agent/converge", "agent/evidence", "agent/witness",
@@ -182,18 +178,15 @@ func pure() []string {
 	}
 }
 
-// outside are imports by which a package would touch the machine or the
-// network.
+// outside returns the imports that access the host or network.
 func outside() []string {
 	return []string{"os", "os/exec", "os/signal", "io/ioutil", "net", "net/http", "syscall", "path/filepath",
 		"math/rand", "math/rand/v2", "crypto/rand", "log", "golang.org/x/sys", "github.com/hashicorp/consul",
 		"github.com/redis/go-redis", "github.com/google/renameio", "github.com/sirupsen/logrus"}
 }
 
-// pureReachesNothing looks through the module's own packages too: a decision
-// must not touch the machine by way of another package either. internal/fleet
-// is passed over there, since it may import net for its address functions and
-// fleetAlone watches over it.
+// pureReachesNothing reports direct and transitive I/O imports in pure packages. It skips
+// internal/fleet, which imports net for addresses and is checked by fleetAlone.
 func pureReachesNothing(m module) (broken []string) {
 	for _, start := range pure() {
 		if m[start] == nil {
@@ -242,7 +235,7 @@ func (m module) sorted() []*pkg {
 	return list
 }
 
-// report runs one rule and fails the test for each thing that breaks it.
+// report runs a rule and fails the test for each violation.
 func report(t *testing.T, m module, r rule) {
 	t.Helper()
 	broken := r.check(m)

@@ -44,8 +44,8 @@ func TestClassify(t *testing.T) {
 	}
 }
 
-// TestOutcome: a command of a pipeline whose connection could not be made has
-// neither an error nor an answer of its own.
+// TestOutcome covers pipelined commands, which have neither a reply nor an error if connecting
+// failed.
 func TestOutcome(t *testing.T) {
 	t.Parallel()
 	refused := errors.New("WRONGPASS invalid")
@@ -56,7 +56,7 @@ func TestOutcome(t *testing.T) {
 		want     history.Class
 	}{
 		{nil, true, nil, history.OK},
-		{nil, true, io.EOF, history.OK}, // a later command broke
+		{nil, true, io.EOF, history.OK}, // a later command failed
 		{nil, false, refused, history.Credentials},
 		{refused, false, io.EOF, history.Credentials},
 		{nil, false, nil, history.Other},

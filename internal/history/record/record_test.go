@@ -20,7 +20,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const password = "correct-horse"
 
-// patience bounds a whole recording, which waits for several things one after the other.
+// patience bounds a recording, which includes several consecutive waits.
 const patience = 6 * redistest.Patience
 
 // group is a real master, its replica, and one sentinel.
@@ -43,7 +43,7 @@ func startGroup(t *testing.T) group {
 	conf := fmt.Sprintf("port %d\nbind 127.0.0.1\nrequirepass %s\nsentinel monitor main 127.0.0.1 %d 1\n"+
 		"sentinel auth-pass main %s\nsentinel down-after-milliseconds main 1000\n", port, password, master, password)
 	g.sentinel = redistest.Start(t, redistest.Write(t, t.TempDir(), "sentinel.conf", []byte(conf)), g.sentinelAddress, password, "--sentinel")
-	// One that it only knows it does not promote, and tries again minutes later.
+	// Sentinel skips a replica that it has merely discovered, and retries minutes later.
 	redistest.Until(t, "the sentinel could promote the replica", func() bool {
 		return strings.Contains(fmt.Sprint(g.sentinel.Do("SENTINEL", "REPLICAS", "main")), "master-link-status ok")
 	})
@@ -60,10 +60,10 @@ func (g *group) start(t *testing.T, node string, port int, more string) {
 func (g *group) options() Options {
 	return Options{Group: "main", Servers: g.addresses, Sentinels: []string{g.sentinelAddress}, Password: password,
 		WaitWriters: 1, Writers: 1, WritePause: 2 * time.Millisecond, ProbePause: 5 * time.Millisecond, ReadPause: 10 * time.Millisecond,
-		Limit: 5 * time.Second} // no call to a server that lives fails on a busy machine
+		Limit: 5 * time.Second} // long enough for a busy host
 }
 
-// more waits until so many more writes are acknowledged.
+// more waits for n more acknowledged writes.
 func more(t *testing.T, r *Recorder, n int) {
 	t.Helper()
 	had, _ := r.Acknowledged()
@@ -73,8 +73,8 @@ func more(t *testing.T, r *Recorder, n int) {
 	})
 }
 
-// TestRecordOfACrash records a real group whose master is killed: the history has
-// the gap, who took writes when, and what WAIT said; and nothing of it stays.
+// TestRecordOfACrash kills a real master and checks the recorded gap, writable servers and WAIT
+// results, and the cleanup.
 func TestRecordOfACrash(t *testing.T) {
 	t.Parallel()
 	g := startGroup(t)
@@ -94,7 +94,7 @@ func TestRecordOfACrash(t *testing.T) {
 	if err := r.Look(ctx); err == nil {
 		t.Error("a look at a group with a dead server says nothing")
 	}
-	// So long nobody can learn of another master.
+	// headless is how long the sentinel names no new master.
 	var headless time.Duration
 	redistest.Until(t, "the sentinel names the replica", func() bool {
 		asked := r.now()
@@ -114,29 +114,29 @@ func TestRecordOfACrash(t *testing.T) {
 	if calm.Lost+dying.Lost+fault.Lost+calm.Credentials+dying.Credentials+fault.Credentials > 0 || calm.Dual+dying.Dual+fault.Dual > 0 || calm.Failed > 0 {
 		t.Errorf("found %+v, then %+v, then %+v", calm, dying, fault)
 	}
-	// How many WAIT confirms in its time depends on the machine; the one that waits may
-	// have had an answer of the dead one to read.
+	// The number of successful WAITs depends on the host. One reply from the dead master may be
+	// read after its exit.
 	if calm.Waited == 0 || fault.Waited > 1 || fault.Acknowledged < 190 {
 		t.Errorf("acknowledged and waited for: %+v, then %+v", calm, fault)
 	}
-	// The gap begins with the last answer of the dead one that was read.
+	// The gap starts at the last reply read from the dead master.
 	if fault.Gap < headless-late(h.Groups[0], dead) || dying.Failed+fault.Failed == 0 {
 		t.Errorf("after the kill clients had no master for %s, while the sentinel named none for %s; %d of their writes failed",
 			fault.Gap, headless, dying.Failed+fault.Failed)
 	}
 	checkNodes(t, h.Groups[0], killed, dead)
-	// It stays dead, which leaves no key behind.
+	// n1 stays down, so it keeps no keys.
 	if err := r.Clean(ctx); err != nil {
 		t.Error(err)
 	}
-	// The sentinel has ended the connection of before.
+	// The sentinel closed the earlier connection.
 	redistest.Until(t, "the new master answers", func() bool { return g.servers["n2"].Client.Ping(ctx).Err() == nil })
 	if left := g.servers["n2"].Do("DBSIZE"); left != int64(0) {
 		t.Errorf("%v keys stay", left)
 	}
 }
 
-// late is how long after the end of n1 the last of its answers was read.
+// late returns how long after n1's exit its last reply was read.
 func late(g history.Group, dead time.Duration) (last time.Duration) {
 	for _, w := range g.Writes {
 		if w.Acknowledged() && w.Node == "n1" {
@@ -146,8 +146,8 @@ func late(g history.Group, dead time.Duration) (last time.Duration) {
 	return last
 }
 
-// checkNodes: each write has the node that took it, and the probes and roles agree. None
-// that n1 took began after its end, and none that n2 took ended before the kill.
+// checkNodes checks that writes, probes and roles are attributed to the right node before and after
+// the kill.
 func checkNodes(t *testing.T, g history.Group, killed, dead time.Duration) {
 	t.Helper()
 	for _, w := range g.Writes {
@@ -170,9 +170,8 @@ func checkNodes(t *testing.T, g history.Group, killed, dead time.Duration) {
 	}
 }
 
-// TestRecordFindsALoss: a real loss is found by the recording of a real group. The
-// replica stops to follow, so that what the master acknowledges then is on it alone;
-// then it is made the master, and the old one its replica.
+// TestRecordFindsALoss detaches a real replica, writes to the master, then reverses their roles.
+// The recording must show the lost writes.
 func TestRecordFindsALoss(t *testing.T) {
 	t.Parallel()
 	g := startGroup(t)
@@ -183,10 +182,10 @@ func TestRecordFindsALoss(t *testing.T) {
 		t.Fatal(err)
 	}
 	more(t, r, 100)
-	g.sentinel.Do("SENTINEL", "REMOVE", "main") // it would mend what follows
+	g.sentinel.Do("SENTINEL", "REMOVE", "main") // or it would undo the split
 	host, port, _ := net.SplitHostPort(g.addresses["n2"])
 	g.servers["n2"].Do("REPLICAOF", "NO", "ONE")
-	more(t, r, 100) // on the old one alone
+	more(t, r, 100) // only on the old master
 	redistest.Until(t, "both take the probes' writes for a while", func() bool {
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -207,7 +206,7 @@ func TestRecordFindsALoss(t *testing.T) {
 	}
 }
 
-// accepted is for how long both servers have taken probes.
+// accepted returns how long both servers accepted probes.
 func accepted(probes []history.Probe, a, b string) (both time.Duration) {
 	for _, p := range probes {
 		for _, q := range probes {
@@ -219,7 +218,7 @@ func accepted(probes []history.Probe, a, b string) (both time.Duration) {
 	return both
 }
 
-// TestRefusedPassword: a password that is refused is told from all else.
+// TestRefusedPassword checks that authentication failures have their own class.
 func TestRefusedPassword(t *testing.T) {
 	t.Parallel()
 	g := startGroup(t)
