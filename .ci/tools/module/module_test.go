@@ -1,5 +1,5 @@
-// Package module tries whether `go install` can fetch this project: a module refuses names
-// of files that some system cannot have, as aux.go.
+// Package module checks that `go install` can fetch this project. A module zip cannot contain file
+// names that are invalid on some systems, such as aux.go.
 package module
 
 import (
@@ -15,7 +15,7 @@ import (
 
 const root = "../../.."
 
-// file is one of the project, by its path in it.
+// file implements zip.File for a path relative to the repository root.
 type file string
 
 func (f file) Path() string                 { return string(f) }

@@ -14,8 +14,8 @@ import (
 	"strings"
 )
 
-// generate finds every mutant and gives the switched files by their names below
-// the module's root.
+// generate returns all mutants and the instrumented files, keyed by path relative to the module
+// root.
 func generate(root string, all []target) ([]*mutant, map[string][]byte, error) {
 	var mutants []*mutant
 	files := map[string][]byte{}
@@ -42,7 +42,7 @@ func generate(root string, all []target) ([]*mutant, map[string][]byte, error) {
 	return mutants, files, nil
 }
 
-// sources are the files of a target, without tests and generated ones.
+// sources returns the target's listed files, or else all its non-test Go files.
 func (t *target) sources(root string) ([]string, error) {
 	var out []string
 	for _, f := range t.files {
@@ -65,7 +65,7 @@ func (t *target) sources(root string) ([]string, error) {
 
 func mutateFile(root, name string, next *int) (found []*mutant, code []byte, pkg string, err error) {
 	fset := token.NewFileSet()
-	// Comments would be printed at the wrong places, and none of them counts here.
+	// Drop comments: they are not needed and would be printed in the wrong places.
 	f, err := parser.ParseFile(fset, filepath.Join(root, name), nil, parser.SkipObjectResolution)
 	if err != nil {
 		return nil, nil, "", err
@@ -81,7 +81,7 @@ func mutateFile(root, name string, next *int) (found []*mutant, code []byte, pkg
 	return m.mutants, out.Bytes(), f.Name.Name, nil
 }
 
-// writeOverlay puts the switched files beside the real ones, for go's -overlay.
+// writeOverlay writes the instrumented files to temp and returns the path for go's -overlay flag.
 func writeOverlay(temp, root string, files map[string][]byte) (string, error) {
 	replace := map[string]string{}
 	for name, code := range files {
@@ -99,7 +99,7 @@ func writeOverlay(temp, root string, files map[string][]byte) (string, error) {
 	return file, os.WriteFile(file, b, 0o600)
 }
 
-// choose takes one part of the mutants, spread over all packages.
+// choose returns the mutants selected by -share and -only. A share is spread over all packages.
 func choose(all []*mutant, share, only string) ([]*mutant, error) {
 	var part, of int
 	if _, err := fmt.Sscanf(share, "%d/%d", &part, &of); err != nil || part < 1 || part > of {
@@ -114,8 +114,8 @@ func choose(all []*mutant, share, only string) ([]*mutant, error) {
 	return slices.Clip(out), nil
 }
 
-// among leaves of the chosen those that a file names, one in a line. A name that no
-// mutant has is refused: it would pass for one that was caught.
+// among filters chosen by the names in file, one per line. An unknown name is an error, because it
+// would look like a caught mutant.
 func among(chosen, all []*mutant, file string) ([]*mutant, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {

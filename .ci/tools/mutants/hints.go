@@ -6,14 +6,14 @@ import (
 	"sync"
 )
 
-// hints are the tests that caught the last mutants of each file. One of them mostly
-// catches the next, in a small part of the time that the package's tests take.
+// hints records the tests that caught the latest mutants of each file. They usually catch the next
+// one too, much faster than the package's full test run.
 type hints struct {
 	mu     sync.Mutex
 	recent map[string][]string
 }
 
-// hintsKept is how many are tried before all tests are.
+// hintsKept is the number of tests to try before a full run.
 const hintsKept = 3
 
 func hintKey(d depth, m *mutant) string {
@@ -21,7 +21,7 @@ func hintKey(d depth, m *mutant) string {
 	return d.dir + " " + file
 }
 
-// of gives the tests to try first, the last that caught one before the others.
+// of returns the tests to try first, most recently successful first.
 func (h *hints) of(d depth, m *mutant) []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -1,21 +1,19 @@
-// Mutants changes the product's guards one at a time and looks whether a test
-// notices. A mutant is one small change: a condition negated, a bound moved, a
-// write unfenced, an order swapped, a step left out. They are generated from the
-// source, none is picked by hand.
+// Mutants runs mutation tests on the product's safety checks. A mutant is one small change
+// generated from the source: a negated condition, a moved bound, an unfenced write or a swapped
+// order.
 //
-// All mutants are compiled into the tests at once, each behind a number, and a
-// run of the tests switches on one of them. So a mutant costs a run of tests and
-// no build.
+// All mutants are compiled into the test binaries, and each run enables one by its number, so a
+// mutant needs no build of its own.
 //
-//	mutants                  every mutant, through each depth until a test fails
-//	mutants -share 3/10      every tenth of them, from the third on
-//	mutants -only TEXT       those whose name holds the text
-//	mutants -among FILE      those whose names the file lists, as -list prints them
-//	mutants -list            their names, without a run
-//	mutants -depth sim       by the tests of this depth alone: which depth sees what
+//	mutants                  test every mutant at each depth until a test fails
+//	mutants -share 3/10      test every tenth mutant, starting with the third
+//	mutants -only TEXT       test the mutants whose name contains TEXT
+//	mutants -among FILE      test the mutants listed in FILE, in -list format
+//	mutants -list            print the names without testing
+//	mutants -depth sim       show what the tests of one depth catch
 //
-// A mutant that no test notices is missed, and the run fails, unless the list of
-// equivalent ones says why nobody could notice it.
+// The run fails if a mutant survives, unless .ci/mutants.equivalent explains why no test can detect
+// it.
 package main
 
 import (
@@ -48,7 +46,7 @@ func main() {
 	}
 }
 
-// options are what the command line says.
+// options holds the command-line flags.
 type options struct {
 	root, share, only, among, report, depth string
 	list                                    bool
@@ -62,7 +60,7 @@ func run(ctx context.Context, o options) error {
 	return runTargets(ctx, os.Stdout, o, root, targets())
 }
 
-// runTargets does what the options say with the mutants of some targets.
+// runTargets lists or tests the mutants of the given targets.
 func runTargets(ctx context.Context, w io.Writer, o options, root string, all []target) error {
 	all, err := atDepth(all, o.depth)
 	if err != nil {
@@ -114,7 +112,7 @@ func runTargets(ctx context.Context, w io.Writer, o options, root string, all []
 	if err := summary(w, outcomes); o.depth == "" {
 		return err
 	}
-	return nil // another depth may see what this one does not
+	return nil // another depth may catch what this one missed
 }
 
 var errMissed = errors.New("a mutant was missed: a test is missing, or the guard does nothing")

@@ -52,7 +52,7 @@ func TestState(t *testing.T) {
 `
 
 const (
-	// weak runs every line and asks at no bound.
+	// weak covers every line but no boundary value.
 	weak = header + `
 func TestStarts(t *testing.T) {
 	want(t, Starts(1, 3, false), "held: no majority")
@@ -68,7 +68,7 @@ func TestEmptyComesFirst(t *testing.T) { want(t, Starts(0, 3, true), "held: empt
 	bad = header + `
 func TestStarts(t *testing.T) { want(t, Starts(0, 0, true), "starts") }
 `
-	// endless does not end where the guard is broken.
+	// endless hangs if the guard is broken.
 	endless = strong + `
 func TestEnds(t *testing.T) {
 	for Starts(2, 3, false) != "starts" {
@@ -84,7 +84,7 @@ const (
 	reason   = "\tThe two exclude each other.\n"
 )
 
-// module writes a module with one guarded package and gives its folder.
+// module writes a module with the guard package and returns its directory.
 func module(t *testing.T, test, equivalent string) string {
 	t.Helper()
 	root := t.TempDir()
@@ -103,9 +103,8 @@ func module(t *testing.T, test, equivalent string) string {
 	return root
 }
 
-// TestPlantedWeakTests: the checker itself fails where it must. A weak test misses
-// mutants, which are named; the strong one catches all; what is listed as equivalent
-// needs a reason and must exist.
+// TestPlantedWeakTests checks that the tool reports the mutants that a weak test misses and accepts
+// a strong test. A mutant listed as equivalent must exist and have a reason.
 func TestPlantedWeakTests(t *testing.T) {
 	for _, c := range []struct {
 		name, test, equivalent string
@@ -148,7 +147,7 @@ func TestPlantedWeakTests(t *testing.T) {
 	}
 }
 
-// TestSharesAreTheWhole: the parts of a whole hold each mutant once.
+// TestSharesAreTheWhole checks that each mutant is in exactly one share.
 func TestSharesAreTheWhole(t *testing.T) {
 	root := module(t, strong, excluded+reason)
 	names := func(share string) (out []string) {
@@ -172,7 +171,7 @@ func TestSharesAreTheWhole(t *testing.T) {
 	}
 }
 
-// TestAmong: a file chooses by whole names, and a slip in it is told.
+// TestAmong checks that -among matches full names and rejects unknown ones.
 func TestAmong(t *testing.T) {
 	root, file := module(t, strong, excluded+reason), filepath.Join(t.TempDir(), "names")
 	for text, want := range map[string]string{

@@ -14,7 +14,6 @@ import (
 // operator is a kind of mutant.
 type operator string
 
-// The kinds.
 const (
 	negate  operator = "condition negated"
 	bound   operator = "bound moved"
@@ -22,7 +21,7 @@ const (
 	swap    operator = "order swapped"
 )
 
-// mutator rewrites one file: each place gets a switch, behind a number.
+// mutator instruments one file with a numbered switch at each mutation site.
 type mutator struct {
 	fset *token.FileSet
 	file string
@@ -37,8 +36,8 @@ type mutator struct {
 // mutant is one change.
 type mutant struct {
 	number int
-	// name is the same as long as the code is: file, function, kind, the code, and
-	// which one of several alike.
+	// name is stable while the code is unchanged. It consists of file, function, kind, code and a
+	// counter for duplicates.
 	name   string
 	kind   operator
 	line   int
@@ -64,8 +63,7 @@ func (m *mutator) add(kind operator, at ast.Node) int {
 	return *m.next
 }
 
-// rewrite mutates the functions of a file, from the inside out, so that names are
-// made from what each node was.
+// rewrite instruments the functions of f, innermost nodes first.
 func (m *mutator) rewrite(f *ast.File) error {
 	for _, decl := range f.Decls {
 		fn, ok := decl.(*ast.FuncDecl)
@@ -88,11 +86,10 @@ func (m *mutator) rewrite(f *ast.File) error {
 	return m.failed
 }
 
-// change makes a node's switched form from the node as it stands by then, its own
-// inside already switched.
+// change returns the instrumented form of a node whose children are already instrumented.
 type change func(now ast.Node) ast.Node
 
-// survey finds every place first, so that a name shows the code and no switch.
+// survey finds all mutation sites before any is rewritten, so that names show the original code.
 func (m *mutator) survey(body *ast.BlockStmt) map[ast.Node][]change {
 	plans := map[ast.Node][]change{}
 	add := func(n ast.Node, c change) { plans[n] = append(plans[n], c) }
@@ -151,7 +148,7 @@ func (m *mutator) binary(n *ast.BinaryExpr, condition func(ast.Expr), add func(a
 	}
 }
 
-// inner finds a node inside of the switches that were put around it.
+// inner unwraps a node from the mutant switches around it.
 func inner(n ast.Node) ast.Node {
 	for {
 		switch x := n.(type) {

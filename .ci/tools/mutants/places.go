@@ -5,8 +5,8 @@ import (
 	"go/token"
 )
 
-// cases mutates a switch without a tag: each condition, and the order of each two
-// neighbours, since the first that holds wins.
+// cases mutates the conditions of a tagless switch and, because the first match wins, the order of
+// adjacent cases.
 func (m *mutator) cases(n *ast.SwitchStmt, condition func(ast.Expr), add func(ast.Node, change)) {
 	if n.Tag != nil {
 		return
@@ -22,7 +22,7 @@ func (m *mutator) cases(n *ast.SwitchStmt, condition func(ast.Expr), add func(as
 	for i := 0; i+1 < len(n.Body.List); i++ {
 		a, b := n.Body.List[i].(*ast.CaseClause), n.Body.List[i+1].(*ast.CaseClause)
 		if len(a.List) == 0 || len(b.List) == 0 {
-			continue // default holds a place only
+			continue // the position of default does not matter
 		}
 		id := m.add(swap, &ast.SwitchStmt{Switch: a.Pos(), Body: &ast.BlockStmt{List: []ast.Stmt{
 			&ast.CaseClause{Case: a.Pos(), List: a.List}, &ast.CaseClause{Case: b.Pos(), List: b.List},
@@ -56,7 +56,7 @@ func (m *mutator) call(n *ast.CallExpr, add func(ast.Node, change)) {
 	}
 }
 
-// fences: the element is a check that guards the other steps of a transaction.
+// fences reports whether e is a check operation that guards a transaction.
 func fences(e ast.Expr) bool {
 	c, ok := e.(*ast.CallExpr)
 	return ok && (called(c) == "consul.CheckIndex" || called(c) == "consul.CheckSession" || called(c) == "CheckSession")
@@ -74,7 +74,7 @@ func called(n *ast.CallExpr) string {
 	return ""
 }
 
-// steps swaps neighbours that return early: the order of guards is a decision too.
+// steps adds mutants that swap adjacent guard clauses.
 func (m *mutator) steps(list []ast.Stmt, add func(ast.Node, change)) {
 	for i, s := range list {
 		if i+1 < len(list) && guard(s) && guard(list[i+1]) {
@@ -85,8 +85,7 @@ func (m *mutator) steps(list []ast.Stmt, add func(ast.Node, change)) {
 	}
 }
 
-// swapGuards asks the second guard before the first one as well: when it holds, it
-// wins.
+// swapGuards inserts a copy of guard b before a, so that b takes precedence.
 func (m *mutator) swapGuards(id int, a, b *ast.IfStmt, add func(ast.Node, change)) {
 	add(a, func(now ast.Node) ast.Node {
 		first := &ast.IfStmt{
@@ -97,7 +96,7 @@ func (m *mutator) swapGuards(id int, a, b *ast.IfStmt, add func(ast.Node, change
 	})
 }
 
-// failed: the condition is err != nil. What comes after it could not be asked before.
+// failed reports whether e is err != nil. Later conditions cannot be moved before it.
 func failed(e ast.Expr) bool {
 	b, ok := e.(*ast.BinaryExpr)
 	if !ok || b.Op != token.NEQ {
@@ -107,7 +106,8 @@ func failed(e ast.Expr) bool {
 	return ok && x.Name == "err"
 }
 
-// guard: an if without a declaration of its own, without else, that leaves.
+// guard reports whether s is an if without init or else that ends in return or continue. Error
+// checks do not count.
 func guard(s ast.Stmt) bool {
 	n, ok := s.(*ast.IfStmt)
 	if !ok || n.Init != nil || n.Else != nil || len(n.Body.List) == 0 || failed(n.Cond) {

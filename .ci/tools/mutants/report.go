@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// equivalents are mutants that no test can notice, with the reason.
+// equivalents maps each mutant that no test can detect to the reason.
 type equivalents map[string]string
 
 // readEquivalent reads lines of a mutant's name, a tab, and the reason.
@@ -37,7 +37,7 @@ func readEquivalent(file string) (equivalents, error) {
 	return out, lines.Err()
 }
 
-// exist refuses an entry whose code is gone, so that the list stays true.
+// exist returns an error if an entry names a mutant that no longer exists.
 func (e equivalents) exist(all []*mutant) error {
 	names := map[string]bool{}
 	for _, m := range all {
@@ -76,8 +76,8 @@ func writeReport(file string, outcomes []outcome) error {
 	return os.WriteFile(file, []byte(b.String()), 0o644)
 }
 
-// summary prints a table by package and kind, the missed ones, and the line that
-// counts.
+// summary prints a table by package and kind, the missed mutants and the totals. It returns
+// errMissed if any was missed.
 func summary(w io.Writer, outcomes []outcome) error {
 	counts, rows := map[string]map[string]int{}, []string{}
 	total := map[string]int{}

@@ -16,8 +16,7 @@ import (
 	"time"
 )
 
-// runner builds each test binary once, when it is first asked for, and runs it once
-// for each mutant.
+// runner builds each test binary on first use and runs it for each mutant.
 type runner struct {
 	root, temp, overlay string
 	mu                  sync.Mutex
@@ -25,25 +24,24 @@ type runner struct {
 	hints               hints
 }
 
-// outcome is what became of a mutant.
+// outcome is the result of testing a mutant.
 type outcome struct {
 	*mutant
-	// depth and test caught it; empty where none did.
+	// depth and test identify the test that caught the mutant, if any.
 	depth, test string
-	// equivalent says why nobody could notice it.
+	// equivalent is the reason why no test can detect the mutant.
 	equivalent string
 }
 
-// built is a test binary with the time that it takes without a mutant.
+// built is a test binary and its run time without a mutant.
 type built struct {
 	binary string
 	took   time.Duration
-	// args keep it from writing what it found into the source tree.
+	// args prevent the binary from writing failure files into the source tree.
 	args []string
 }
 
-// limit is what one run may take before its mutant counts as caught: a loop that
-// does not end is noticed too.
+// limit returns the timeout of one run. A mutant that exceeds it counts as caught.
 func (b built) limit() time.Duration { return 5*time.Second + 5*b.took }
 
 func (r *runner) all(ctx context.Context, mutants []*mutant, equivalent equivalents) ([]outcome, error) {
@@ -81,7 +79,7 @@ func (r *runner) all(ctx context.Context, mutants []*mutant, equivalent equivale
 	}
 }
 
-// binary gives the tests of a depth, built when first needed.
+// binary returns the test binary for d, building it on first use.
 func (r *runner) binary(ctx context.Context, d depth) (built, error) {
 	r.mu.Lock()
 	if r.shelf == nil {
@@ -97,8 +95,8 @@ func (r *runner) binary(ctx context.Context, d depth) (built, error) {
 	return get()
 }
 
-// build makes a binary and sees that its tests pass without a mutant: one that
-// fails anyhow would catch everything.
+// build compiles a test binary and checks that it passes without a mutant. Otherwise every mutant
+// would count as caught.
 func (r *runner) build(ctx context.Context, d depth, to string) (built, error) {
 	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-overlay", r.overlay, "-o", to, "./"+d.dir)
 	cmd.Dir = r.root
@@ -134,7 +132,7 @@ func (r *runner) one(ctx context.Context, m *mutant) (outcome, error) {
 	return outcome{mutant: m}, nil
 }
 
-// likelyFirst tries the tests that caught the mutant's neighbours, and then all.
+// likelyFirst runs the tests that caught recent mutants in m's file, then all tests.
 func (r *runner) likelyFirst(ctx context.Context, b built, d depth, m *mutant) (string, error) {
 	for _, likely := range r.hints.of(d, m) {
 		one := d
@@ -158,10 +156,10 @@ func (r *runner) likelyFirst(ctx context.Context, b built, d depth, m *mutant) (
 	return test, nil
 }
 
-// failedTest finds the first test that failed.
+// failedTest matches the name of a failed test.
 var failedTest = regexp.MustCompile(`(?m)^\s*--- FAIL: (\S+)`)
 
-// run gives the test that failed; empty when all passed.
+// run returns the first test that fails with the given mutant enabled, or "".
 func (r *runner) run(ctx context.Context, b built, d depth, number int) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, b.limit()+10*time.Second)
 	defer cancel()
@@ -169,7 +167,7 @@ func (r *runner) run(ctx context.Context, b built, d depth, number int) (string,
 	args = append(append(args, b.args...), d.args...)
 	cmd := exec.CommandContext(ctx, b.binary, args...)
 	cmd.Dir = filepath.Join(r.root, d.dir)
-	// A test that panics or hangs leaves its folders; they go with the tool's own.
+	// Set TMPDIR so that directories left by a panic or hang are removed with r.temp.
 	cmd.Env = append(os.Environ(), "MUTANT="+strconv.Itoa(number), "TMPDIR="+r.temp)
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out

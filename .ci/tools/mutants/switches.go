@@ -6,10 +6,9 @@ import (
 	"strconv"
 )
 
-// The forms that a switched place takes. A switch is a call of one of the
-// functions in switchCode.
+// This file builds the instrumented expressions. A switch is a call to a function in switchCode.
 
-// switchCode goes into each mutated package.
+// switchCode is added to each mutated package.
 const switchCode = `
 import (
 	"os"
@@ -42,7 +41,7 @@ func pick(id int, was, other ast.Expr) ast.Expr {
 	return &ast.CallExpr{Fun: ast.NewIdent("mutant_pick"), Args: []ast.Expr{number(id), was, other}}
 }
 
-// moved gives a comparison whose bound itself falls on the other side.
+// moved instruments a comparison to toggle whether its bound is inclusive.
 func moved(id int, now ast.Node) ast.Expr {
 	was := inner(now).(*ast.BinaryExpr)
 	other := map[token.Token]token.Token{
@@ -51,7 +50,7 @@ func moved(id int, now ast.Node) ast.Expr {
 	return pick(id, now.(ast.Expr), &ast.BinaryExpr{X: was.X, Op: other, Y: was.Y})
 }
 
-// swappedCases has the switch twice, once with two neighbours in the other order.
+// swappedCases adds an alternative copy of a switch with cases i and i+1 swapped.
 func swappedCases(id int, now ast.Stmt, i int) ast.Stmt {
 	was := innerSwitch(now)
 	list := append([]ast.Stmt(nil), was.Body.List...)

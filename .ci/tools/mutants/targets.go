@@ -7,35 +7,35 @@ import (
 
 // target is a package whose guards are mutated.
 type target struct {
-	// dir is the package's folder, files the ones of it; empty for all.
+	// dir is the package directory. If files is empty, all its files are mutated.
 	dir   string
 	files []string
 	// depths are the tests to try, the quickest first.
 	depths []depth
 }
 
-// depth is one way of testing.
+// depth is a set of tests at one level.
 type depth struct {
-	// name says how deep it looks: "unit", "near", "sim".
+	// name is "unit", "near" or "sim".
 	name string
 	dir  string
-	// run is a pattern of tests, args more for the test binary.
+	// run is the -test.run pattern, and args are additional flags.
 	run  string
 	args []string
 }
 
-// key is the same for the same tests: they are built and measured once.
+// key identifies the tests, so that they are built and timed only once.
 func (d depth) key() string { return d.dir + " " + d.run }
 
 func unit(dir string) depth { return depth{name: "unit", dir: dir} }
 
-// simulated has whole fleets run on virtual time, a seed each. It takes longest, so
-// it sees only what the others let through, or with -depth sim a share.
+// simulated returns the depth that runs one fleet per seed in virtual time. It is the slowest, so
+// it runs only on surviving mutants, or with -depth sim.
 func simulated() depth {
 	return depth{name: "sim", dir: "e2e/sim", run: "^TestSeeds$", args: []string{"-sim.no-shrink"}}
 }
 
-// targets are what decides, what fences and what keeps secrets.
+// targets returns the packages that make decisions, fence or handle secrets.
 func targets() []target {
 	deciding := []string{
 		"coordinator/elect", "coordinator/assess", "coordinator/plan",
@@ -45,7 +45,7 @@ func targets() []target {
 		"agent/converge", "agent/evidence",
 		"internal/drill", "internal/switchover",
 	}
-	// The simulation does not reach these, or only their words to people.
+	// The simulation does not reach these packages, or reaches only their messages.
 	words := []string{"coordinator/assess", "coordinator/adopt", "coordinator/rebuild", "coordinator/operation", "coordinator/operation/adoption", "coordinator/operation/failover", "coordinator/operation/removal",
 		"coordinator/operation/replace", "coordinator/operation/rollout", "coordinator/operation/settings", "coordinator/operation/drain", "coordinator/operation/rotation",
 		"coordinator/operation/scaling",
@@ -58,7 +58,7 @@ func targets() []target {
 		}
 		out = append(out, target{dir: dir, depths: depths})
 	}
-	// What topologies share is tested through them, and what they see by who asks them.
+	// Shared topology code is tested through the topologies, and their checks through the callers.
 	rules := []depth{unit("internal/topology/sentinel"), unit("internal/topology/replication"), simulated()}
 	goals := []depth{unit("coordinator/plan"), unit("coordinator/elect"), unit("coordinator/assess"), simulated()}
 	checks := []depth{unit("coordinator/assess")}
@@ -90,8 +90,8 @@ func targets() []target {
 	)
 }
 
-// atDepth leaves of each target the tests of one depth; empty is every depth. A
-// mutant of a target that has none of it is not looked at.
+// atDepth restricts each target to the named depth, unless name is empty. The mutants of a target
+// without that depth are skipped.
 func atDepth(all []target, name string) ([]target, error) {
 	if name == "" {
 		return all, nil
