@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// A daemon is reported only if two checks in a row find it, and no longer once it was restarted.
+// TestDeletedBinariesAreConfirmed checks that a daemon is reported after two consecutive
+// detections, until it restarts.
 func TestDeletedBinariesAreConfirmed(t *testing.T) {
 	var d deletedBinaries
 	for i, c := range []struct{ found, want []string }{

@@ -13,8 +13,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestEnginesThatCome: one that is installed or upgraded while the agent runs is found, and one that
-// gives no answer for once stays.
+// TestEnginesThatCome checks that a running agent detects an installed or upgraded engine, and
+// keeps an engine whose probe times out.
 func TestEnginesThatCome(t *testing.T) {
 	versions, slow, now := map[string]string{}, false, time.Now()
 	a := &agent{applier: &apply.Applier{}, now: func() time.Time { return now }}
@@ -32,7 +32,7 @@ func TestEnginesThatCome(t *testing.T) {
 	for _, step := range []struct {
 		name string
 		does func()
-		// runs is the version of a server that runs meanwhile; empty for none.
+		// runs is the version of the running server, if any.
 		runs     string
 		passes   time.Duration
 		reported string

@@ -16,7 +16,7 @@ const (
 	oldOne fleet.InstanceID = "redis-old-6380"
 )
 
-// gateRig is a gate whose check ends when the test says how.
+// gateRig wraps a gate whose check blocks until the test supplies a result.
 type gateRig struct {
 	gate  *gate
 	ends  chan preflight.Document
@@ -41,7 +41,7 @@ func newGateRig(t *testing.T) *gateRig {
 	return r
 }
 
-// pass is one pass of the loop; it gives the instances whose steps went through.
+// pass runs one loop iteration and returns the instances whose steps were allowed.
 func (r *gateRig) pass(ctx context.Context, epoch uint64) (through, reason string, tell bool) {
 	facts := converge.Facts{Instances: map[fleet.InstanceID]converge.Instance{
 		newOne: {}, oldOne: {Memory: converge.Memory{Started: true}},
@@ -56,7 +56,7 @@ func (r *gateRig) pass(ctx context.Context, epoch uint64) (through, reason strin
 	return strings.TrimSpace(through), out.Reasons[newOne], tell
 }
 
-// end lets the check that runs end, and waits until the loop was woken.
+// end completes the running check and waits until the loop is woken.
 func (r *gateRig) end(errors ...string) {
 	d := preflight.Document{OK: len(errors) == 0}
 	for _, name := range errors {
@@ -66,7 +66,7 @@ func (r *gateRig) end(errors ...string) {
 	<-r.woken
 }
 
-// What ran before is never held back, whatever the check says (fail-static).
+// TestGate checks that preflight errors block only new instances (promise fail-static).
 func TestGate(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	r := newGateRig(t)
@@ -101,7 +101,7 @@ func TestGate(t *testing.T) {
 	expect("its own verdict", 3, both, "", false)
 }
 
-// Without systemd there is no gate, and nothing waits.
+// TestNoGate checks that a nil gate, used without systemd, blocks nothing.
 func TestNoGate(t *testing.T) {
 	var none *gate
 	out := converge.Outcome{Steps: []converge.Step{{Kind: converge.Install, Instance: newOne}}}

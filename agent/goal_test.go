@@ -16,7 +16,7 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// TestForgetRoles: a group that is made again under its name has no master that moved.
+// TestForgetRoles checks that a recreated group is not mistaken for a change of master.
 func TestForgetRoles(t *testing.T) {
 	goal := func(group string) fleet.Goal {
 		return fleet.Goal{Instances: []fleet.InstanceGoal{{ID: "redis-main-6379", GroupID: group}}}
@@ -35,9 +35,9 @@ func TestForgetRoles(t *testing.T) {
 	}
 }
 
-// TestAGoalThatAnOlderAgentKept: an agent of the first release keeps a goal without the fields
-// that it does not know, here that a group was removed and that another has new settings. After
-// its upgrade the goal in Consul counts, although its epoch is the one that the node follows.
+// TestAGoalThatAnOlderAgentKept checks that an upgraded agent accepts the goal in Consul even if
+// its epoch is unchanged. Version 0.1.0 stores goals without the fields it does not know, here
+// Removed and Settings.
 func TestAGoalThatAnOlderAgentKept(t *testing.T) {
 	store, err := state.Open(t.TempDir())
 	if err != nil {

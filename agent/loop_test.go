@@ -10,8 +10,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// TestForgetFailed: what has failed is told for its time, and then as long as it is to be
-// done.
+// TestForgetFailed checks that a failure is kept until it has expired and its step is no longer
+// planned.
 func TestForgetFailed(t *testing.T) {
 	now := time.Unix(1000, 0)
 	a := &agent{now: func() time.Time { return now }, failed: map[fleet.InstanceID]failure{
@@ -23,7 +23,7 @@ func TestForgetFailed(t *testing.T) {
 	}
 }
 
-// TestWithoutAOF: an AOF that was turned on counts when it has been written anew.
+// TestWithoutAOF checks that a newly enabled AOF counts only after its first rewrite.
 func TestWithoutAOF(t *testing.T) {
 	for name, tc := range map[string]struct {
 		was  bool

@@ -26,7 +26,8 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// TestSecretsBesideAnOlderRelease: its coordinator writes them without certificates and users, and its agent keeps them so.
+// TestSecretsBesideAnOlderRelease checks that certificates and users survive when older daemons
+// write or store secrets without them.
 func TestSecretsBesideAnOlderRelease(t *testing.T) {
 	stand := devconsul.New(devconsul.Options{})
 	server := httptest.NewServer(stand.Handler())

@@ -9,8 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// TestReignOf: a failover is asked for once after the end of a master that nobody can
-// start past the fence. An adopted one is started by its old unit, until that gives way.
+// TestReignOf checks that a failover is requested once after a master exits, and only if no restart
+// can bypass the fence. An adopted master's old unit can bypass it until the unit is overridden.
 func TestReignOf(t *testing.T) {
 	t.Parallel()
 	master := observe.Seen{Info: &redis.Info{Role: fleet.RoleMaster}}

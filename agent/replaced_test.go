@@ -9,8 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// TestDoubt: the group is asked whether a master was replaced only where something hints at
-// it, and in each pass only where the node's own sentinel says so.
+// TestDoubt checks that the agent queries the group only on signs that its master was replaced, and
+// on every pass only if the local sentinel names another master.
 func TestDoubt(t *testing.T) {
 	t.Parallel()
 	self, other := fleet.Addr{Host: "10.0.0.1", Port: 6379}, fleet.Addr{Host: "10.0.0.2", Port: 6379}
@@ -22,7 +22,7 @@ func TestDoubt(t *testing.T) {
 	for name, tt := range map[string]struct {
 		sentinel observe.Seen
 		replicas int
-		// want are the answers, each a second after the one before.
+		// want has one result per second; "!" is a query.
 		want string
 	}{
 		"its sentinel names it":                     {names(self, fleet.SeenInstance{Flags: "slave"}), 1, "......."},

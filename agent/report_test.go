@@ -11,8 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// TestWhyARunningServerDoesNotServe: the report has the server's own words, and not only that
-// it does not answer.
+// TestWhyARunningServerDoesNotServe checks that the report includes the server's error message.
 func TestWhyARunningServerDoesNotServe(t *testing.T) {
 	t.Parallel()
 	const busy = "INFO on n1:6379: BUSY Redis is busy running a script"
@@ -39,7 +38,7 @@ func TestWhyARunningServerDoesNotServe(t *testing.T) {
 	}
 }
 
-// TestSentinelDrift: what somebody changed with SENTINEL SET is reported with the spec's value.
+// TestSentinelDrift checks that a manual SENTINEL SET is reported with the spec's value.
 func TestSentinelDrift(t *testing.T) {
 	t.Parallel()
 	want := &fleet.Monitor{Quorum: 2, DownAfter: fleet.Duration(5 * time.Second), FailoverTimeout: fleet.Duration(time.Minute), ParallelSyncs: 1}

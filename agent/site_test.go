@@ -6,7 +6,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestAGoalThatLosesTheSite is that of a coordinator which knows none. A group that is made anew, or that a node leaves, may.
+// TestAGoalThatLosesTheSite checks that a goal from a coordinator without site support is refused,
+// unless the group is recreated or the node leaves it.
 func TestAGoalThatLosesTheSite(t *testing.T) {
 	of := func(id string, assigned fleet.State, s *fleet.SiteGoal) fleet.Goal {
 		return fleet.Goal{Instances: []fleet.InstanceGoal{{ID: "redis-main-6379", GroupID: id, Assigned: assigned, Site: s}}}

@@ -10,7 +10,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// TestCameShort: a master that has less than its replica had is told of; some keys expire.
+// TestCameShort checks that a master with fewer keys than its replica had is reported, allowing for
+// expiry.
 func TestCameShort(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -34,7 +35,7 @@ func TestCameShort(t *testing.T) {
 	}
 }
 
-// TestTroublesOf: each trouble is named alone, and a healthy server has none.
+// TestTroublesOf checks that each fault is reported separately, and none for a healthy server.
 func TestTroublesOf(t *testing.T) {
 	t.Parallel()
 	good := redis.Info{Role: fleet.RoleMaster, AOF: true, AOFOK: true, SaveOK: true, MinReplicas: 1, GoodReplicas: 1}

@@ -7,7 +7,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestBindForASocket: only an instance whose socket is kept listens for it, and none twice.
+// TestBindForASocket checks that SocketHost is bound only for an adopted socket, and never twice.
 func TestBindForASocket(t *testing.T) {
 	for _, tc := range []struct{ bind, socket, want string }{
 		{"192.0.2.1", "", "192.0.2.1"}, {"192.0.2.1 ::1", "/s", "192.0.2.1 ::1 " + fleet.SocketHost}, {"0.0.0.0", "/s", "0.0.0.0"},

@@ -17,7 +17,7 @@ import (
 	"github.com/redfleet/redfleet/internal/rdb/rdbtest"
 )
 
-// put writes a file of a server's folder, with a time so long ago.
+// put writes a file under dir and backdates it by ago.
 func put(t *testing.T, dir, path, text string, ago time.Duration) {
 	t.Helper()
 	path = filepath.Join(dir, path)
@@ -27,8 +27,8 @@ func put(t *testing.T, dir, path, text string, ago time.Duration) {
 	}
 }
 
-// TestOldAOFIsNoLegacy: a group with its AOF off is removed. The next one of its name does not load
-// the file from before that, since nobody remembers that it is older than the snapshot.
+// TestOldAOFIsNoLegacy checks that removing a group with AOF off moves its stale AOF aside. A new
+// group of the same name would otherwise load it instead of the newer snapshot.
 func TestOldAOFIsNoLegacy(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
@@ -60,8 +60,8 @@ func TestOldAOFIsNoLegacy(t *testing.T) {
 	}
 }
 
-// TestReplacedSnapshotCounts: no engine could load a snapshot, and somebody puts a good one in its
-// place. The next start takes that, and what was begun upon the first lies aside.
+// TestReplacedSnapshotCounts checks that after an unloadable snapshot is replaced, the next start
+// uses the new one and moves the AOF based on the old one aside.
 func TestReplacedSnapshotCounts(t *testing.T) {
 	t.Parallel()
 	a, target := ready(t)

@@ -9,7 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/effect"
 )
 
-// TestPurge: the folders of that group alone go, none that belongs to a group, and nothing that a link leads to.
+// TestPurge checks that Purge deletes only the named group's released directories and follows no
+// symlinks.
 func TestPurge(t *testing.T) {
 	a, outside := &apply.Applier{DataDir: t.TempDir(), Effects: effect.New(nil)}, t.TempDir()
 	stays := map[string]bool{

@@ -10,8 +10,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestRendered: what somebody wrote down since the last change stays over a start; a change
-// that the file does not have yet comes with it, and the replication backlog along.
+// TestRendered checks that manual edits to redis.conf survive a start, unless a settings change is
+// pending. A pending change also updates the backlog size.
 func TestRendered(t *testing.T) {
 	for name, tc := range map[string]struct {
 		change, has int
@@ -50,7 +50,7 @@ func TestRendered(t *testing.T) {
 	}
 }
 
-// TestLiveValue: what CONFIG SET gets is what the engine makes of the same lines in its file.
+// TestLiveValue checks that the CONFIG SET value matches how the engine parses the same lines.
 func TestLiveValue(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {

@@ -19,8 +19,8 @@ import (
 	"github.com/redfleet/redfleet/templates"
 )
 
-// TestAppendOnlyOfAStart: each start is with the appendonly that loads the newest data,
-// whatever an earlier one left in redis.conf.
+// TestAppendOnlyOfAStart checks that each start sets appendonly to load the newest data, regardless
+// of the value left in redis.conf.
 func TestAppendOnlyOfAStart(t *testing.T) {
 	set, err := templates.New("")
 	if err != nil {
@@ -83,7 +83,7 @@ func TestAppendOnlyOfAStart(t *testing.T) {
 	}
 }
 
-// TestDataOfAnotherEngine: a server does not start where it would pass over its data in silence.
+// TestDataOfAnotherEngine checks that a server does not start if it would silently ignore its data.
 func TestDataOfAnotherEngine(t *testing.T) {
 	dir := t.TempDir()
 	id := fleet.InstanceID("redis-main-6379")

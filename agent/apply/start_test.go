@@ -23,9 +23,8 @@ import (
 	"github.com/redfleet/redfleet/templates"
 )
 
-// TestStartDoesNotWaitForGood: a child of the former process, as a background
-// save, holds the unit's lock. The agent tries again later instead of leaving
-// all its other instances alone until that child has ended.
+// TestStartDoesNotWaitForGood checks that a start times out while a child of the old process, such
+// as a background save, holds the unit's lock. Waiting would stall the agent's other instances.
 func TestStartDoesNotWaitForGood(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -56,8 +55,8 @@ func TestStartDoesNotWaitForGood(t *testing.T) {
 	}
 }
 
-// TestAStaleStartIsRefused: a start as the master that was decided long ago is not
-// carried out, where no boot fence sees to that (hazard S20).
+// TestAStaleStartIsRefused checks that an outdated decision to start as master is rejected if there
+// is no boot fence (hazard S20).
 func TestAStaleStartIsRefused(t *testing.T) {
 	t.Parallel()
 	a := &Applier{DataDir: t.TempDir(), Effects: effect.New(nil), Engines: map[string]engine.Engine{fleet.EngineRedis: {Server: "/bin/true"}}}
@@ -67,7 +66,7 @@ func TestAStaleStartIsRefused(t *testing.T) {
 	}
 }
 
-// ready is a server that never ran, with an empty folder, and who can start it.
+// ready returns an applier and a never-started server with an empty directory.
 func ready(t *testing.T) (*Applier, Target) {
 	t.Helper()
 	a, target, _ := byHand(t)
@@ -87,7 +86,8 @@ func ready(t *testing.T) (*Applier, Target) {
 	return a, target
 }
 
-// TestPrepareNotesTheLineage: the files may be of the master's lineage from the start on.
+// TestPrepareNotesTheLineage checks that the master's replication ID is recorded before the start,
+// after which the files may carry it.
 func TestPrepareNotesTheLineage(t *testing.T) {
 	t.Parallel()
 	a, target := ready(t)
@@ -100,8 +100,8 @@ func TestPrepareNotesTheLineage(t *testing.T) {
 	}
 }
 
-// TestDataThatComesLate: somebody puts a snapshot into the folder of a server that never ran,
-// right before its first start as a replica. It is not started, and is as new as before.
+// TestDataThatComesLate checks that a snapshot added just before a replica's first start cancels
+// the start and leaves the server marked as never started.
 func TestDataThatComesLate(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
@@ -142,7 +142,7 @@ func TestDataThatComesLate(t *testing.T) {
 	}
 }
 
-// counter counts the starts that it is asked for.
+// counter counts calls to Start.
 type counter struct {
 	Starter
 	n int
@@ -150,8 +150,8 @@ type counter struct {
 
 func (c *counter) Start(context.Context, fleet.Unit) error { c.n++; return nil }
 
-// TestSentinelWithoutItsState: a sentinel that ran before is never given another
-// master by a render where its file does not name one any more.
+// TestSentinelWithoutItsState checks that rendering never assigns a master to a sentinel whose
+// existing file no longer names one.
 func TestSentinelWithoutItsState(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct{ text, want string }{

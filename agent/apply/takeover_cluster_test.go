@@ -8,7 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/nodesconf"
 )
 
-// An instance of a cluster takes its nodes.conf along under the usual name, and moves without one that is lost.
+// TestTakeOverBringsNodesConf checks that nodes.conf is moved to the standard name, and may be
+// missing.
 func TestTakeOverBringsNodesConf(t *testing.T) {
 	for _, there := range []bool{true, false} {
 		a, target, data := byHand(t)

@@ -16,7 +16,7 @@ import (
 
 const oldConf = "port 6379\nrequirepass geheim\nreplicaof 192.0.2.1 6379\nmaxmemory 1gb\n"
 
-// byHand is an adopted server that is down: its files, and the applier of its node.
+// byHand creates the files of a stopped, adopted server and its node's applier.
 func byHand(t *testing.T) (a *Applier, target Target, data string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -58,8 +58,8 @@ func moved(t *testing.T, a *Applier, target Target) converge.Memory {
 	return m
 }
 
-// TestTakeOverThatIsCut: cut at each of its effects, a move loses nothing, is not
-// taken for done, and is brought to its end by the next one.
+// TestTakeOverThatIsCut checks that a takeover interrupted at any effect loses nothing and is
+// completed by the next attempt.
 func TestTakeOverThatIsCut(t *testing.T) {
 	errCut := errors.New("cut")
 	cuts := 0
@@ -110,7 +110,7 @@ func TestTakeOverThatIsCut(t *testing.T) {
 	}
 }
 
-// TestNothingMovesHalfWay: what would end a move is found before any of the data moves.
+// TestNothingMovesHalfWay checks that obstacles are detected before any data is moved.
 func TestNothingMovesHalfWay(t *testing.T) {
 	for name, c := range map[string]struct {
 		spoil func(data, conf string) error
@@ -135,7 +135,7 @@ func TestNothingMovesHalfWay(t *testing.T) {
 			t.Fatal(err)
 		}
 		err := a.TakeOver(t.Context(), target)
-		if strings.Contains(c.says, "second name") { // it matters where files change hands
+		if strings.Contains(c.says, "second name") { // hard links matter only if the owner changes
 			a, target, data = byHand(t)
 			a.Owner = &Owner{UID: os.Getuid() + 1, GID: os.Getgid()}
 			err = errors.Join(c.spoil(data, ""), a.movable(data, t.TempDir()))
@@ -149,7 +149,8 @@ func TestNothingMovesHalfWay(t *testing.T) {
 	}
 }
 
-// TestFolderByAnotherName: the configuration may name the data folder by a link, or one that is empty.
+// TestFolderByAnotherName checks that dir may name a symlink to the data directory, or an empty
+// directory.
 func TestFolderByAnotherName(t *testing.T) {
 	a, target, data := byHand(t)
 	link := filepath.Join(t.TempDir(), "redis")
@@ -164,8 +165,8 @@ func TestFolderByAnotherName(t *testing.T) {
 	}
 }
 
-// TestTakeOverRefuses: data on both sides is not redfleet's to judge, and without its
-// configuration an instance is not moved. Nothing is lost, and nothing counts as moved.
+// TestTakeOverRefuses checks that a takeover fails and moves nothing if both directories have data
+// or the configuration file is missing.
 func TestTakeOverRefuses(t *testing.T) {
 	a, target, data := byHand(t)
 	mine := filepath.Join(Dir(a.DataDir, target.Goal.ID), "dump.rdb")

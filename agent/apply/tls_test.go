@@ -13,7 +13,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redistest"
 )
 
-// TestEndClearAfterACut: the switch took effect, and which connection was the last in clear was never noted.
+// TestEndClearAfterACut checks recovery from a switch to TLS that was interrupted before it
+// recorded the last plaintext connection.
 func TestEndClearAfterACut(t *testing.T) {
 	t.Parallel()
 	addr := fleet.Addr{Host: "127.0.0.1", Port: redistest.FreePort(t, "127.0.0.1")}

@@ -7,8 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestAdopted: while an adopted instance runs under its old unit nothing is done but
-// to have that unit give way; it moves only once it is down, and never before that.
+// TestAdopted checks that an adopted instance is moved only once it is down. Until then, the only
+// step is to override its old unit.
 func TestAdopted(t *testing.T) {
 	up, down := fleet.UnitStatus{State: fleet.UnitActive, PID: 7}, fleet.UnitStatus{State: fleet.UnitInactive}
 	failed, starting := fleet.UnitStatus{State: fleet.UnitFailed}, fleet.UnitStatus{State: fleet.UnitActivating}

@@ -8,8 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestTries: what ends at each start is started ever less often; one crash, or one after
-// hours, costs no pause.
+// TestTries checks that restarts back off in a crash loop, but not after an isolated crash.
 func TestTries(t *testing.T) {
 	t.Parallel()
 	began := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -40,7 +39,8 @@ func TestTries(t *testing.T) {
 	}
 }
 
-// TestAStartOfASeriesWaits, and says so. What holds an instance anyhow is told as it is.
+// TestAStartOfASeriesWaits checks that the backoff is reported, unless another rule already blocks
+// the start.
 func TestAStartOfASeriesWaits(t *testing.T) {
 	t.Parallel()
 	now := time.Unix(1000, 0)

@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestBranchedOff: which replicas may not be promoted while they wait for a full sync.
+// TestBranchedOff checks which replicas are ineligible for promotion while awaiting a full sync.
 func TestBranchedOff(t *testing.T) {
 	t.Parallel()
 	self := fence.ServerView{Addr: addr("n1", 6379), Master: addr("n2", 6379), ReplID: "L1", Offset: 5000}

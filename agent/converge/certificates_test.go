@@ -34,7 +34,7 @@ func TestRecertify(t *testing.T) {
 	}
 }
 
-// TestARefusedCertificateIsTheReason, also in a sentinel's turn.
+// TestARefusedCertificateIsTheReason checks the reason when the sentinel is also due for renewal.
 func TestARefusedCertificateIsTheReason(t *testing.T) {
 	t.Parallel()
 	g := fleet.InstanceGoal{Kind: fleet.KindSentinel, Recertify: true, Addr: fleet.Addr{Port: 1}, Sentinels: []fleet.Member{{ID: "a", Addr: fleet.Addr{Port: 1}}, {ID: "b"}}}

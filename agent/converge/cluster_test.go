@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/nodesconf"
 )
 
-// seatedGoal is that of n1 in a shard with n2. A seat's id is its node's name.
+// seatedGoal returns the goal of n1 in a shard with n2. Cluster node IDs are the node names.
 func seatedGoal() fleet.Goal {
 	return goal(fleet.KindRedis, func(g *fleet.InstanceGoal) {
 		seat := func(n string) fleet.Seat { return fleet.Seat{Node: n, ID: n, Host: n, Port: 6379} }
@@ -22,7 +22,7 @@ func seatedGoal() fleet.Goal {
 	})
 }
 
-// shardView has one seat own all slots, and another follow it.
+// shardView returns a view in which master owns all slots and replica follows it.
 func shardView(myself, master, replica string, more ...nodesconf.Node) nodesconf.View {
 	return nodesconf.View{Myself: myself, Nodes: append([]nodesconf.Node{
 		{ID: master, Epoch: 1, Slots: fleet.AllSlots()}, {ID: replica, Replica: true, Follows: master},
@@ -108,7 +108,7 @@ func TestLostFilesCountAsLostData(t *testing.T) {
 	}
 }
 
-// TestOwnPortIsNamedBeforeTheBus: a server that was started by hand has both.
+// TestOwnPortIsNamedBeforeTheBus covers a manually started server, which occupies both ports.
 func TestOwnPortIsNamedBeforeTheBus(t *testing.T) {
 	t.Parallel()
 	_, because := starting(&seatedGoal().Instances[0], Instance{PortOwner: "pid 7", Cluster: &Cluster{BusOwner: "pid 7"}}, Facts{}, fleet.Transition{})
@@ -117,7 +117,8 @@ func TestOwnPortIsNamedBeforeTheBus(t *testing.T) {
 	}
 }
 
-// TestSeatThatLeft: its whole folder is put aside. That of a removed cluster stays for the next group of its name.
+// TestSeatThatLeft checks that a departed member's directory is moved aside, while a removed
+// cluster's is kept for reuse.
 func TestSeatThatLeft(t *testing.T) {
 	t.Parallel()
 	for _, left := range []bool{true, false} {

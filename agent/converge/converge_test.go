@@ -178,8 +178,8 @@ func TestPlan(t *testing.T) {
 	}
 }
 
-// TestPriorityOfANewReplica: an empty replica of a group with data must not be
-// promotable before it has caught up (S19); in a fresh group it may be at once.
+// TestPriorityOfANewReplica checks that an empty replica cannot be promoted until it is in sync
+// (S19), unless the group is new and empty.
 func TestPriorityOfANewReplica(t *testing.T) {
 	in := Instance{Identity: group, Listening: map[fleet.Addr]bool{addr("n2", 6379): true}}
 	for name, tc := range map[string]struct {
@@ -221,9 +221,8 @@ func TestPriorityOfANewReplica(t *testing.T) {
 	}
 }
 
-// TestPriorityOfAReturningReplica: one that the group went on without lacks what
-// was written meanwhile and must not be promotable before it has that (S19); after
-// a loss of power everywhere any of them may have to take over.
+// TestPriorityOfAReturningReplica checks that a replica that missed writes cannot be promoted until
+// it is in sync (S19). After a power loss on all nodes, any replica may take over.
 func TestPriorityOfAReturningReplica(t *testing.T) {
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	master := addr("n2", 6379)
@@ -279,8 +278,8 @@ func TestPriorityOfAReturningReplica(t *testing.T) {
 	}
 }
 
-// TestPriorityAfterALossOfPower: a replica whose machine was booted may lack the last
-// second. Where another one lives that can be promoted, it is not promoted in its place.
+// TestPriorityAfterALossOfPower checks that a rebooted replica, which may lack the last second of
+// writes, yields to a running, promotable replica.
 func TestPriorityAfterALossOfPower(t *testing.T) {
 	master := addr("n2", 6379)
 	lives := fence.ServerView{Addr: addr("n3", 6379), Answered: true, Role: fleet.RoleReplica, Master: master, Keys: 3, Priority: 100}
@@ -317,9 +316,8 @@ func TestPriorityAfterALossOfPower(t *testing.T) {
 	}
 }
 
-// TestPriorityBesideAPromotedServer: a replica that comes back while another one was
-// promoted out of its history is not promoted in that one's place, although its sentinels
-// still name the master before (S19, data-wins).
+// TestPriorityBesideAPromotedServer checks that a returning replica cannot displace a server
+// promoted from the same history while the sentinels still name the old master (S19, data-wins).
 func TestPriorityBesideAPromotedServer(t *testing.T) {
 	master, other := addr("n2", 6379), addr("n3", 6379)
 	for name, tc := range map[string]struct {
@@ -347,9 +345,9 @@ func TestPriorityBesideAPromotedServer(t *testing.T) {
 	}
 }
 
-// TestPriorityBesideAServerThatIsFurther: without an append-only file a replica comes
-// back with its last snapshot, and one that went on has what it lacks, also where
-// that one is no master and is kept from a promotion itself (S19, data-wins).
+// TestPriorityBesideAServerThatIsFurther checks that a replica without an AOF, which restarts from
+// its last snapshot, cannot be promoted while any server is ahead, even an ineligible replica (S19,
+// data-wins).
 func TestPriorityBesideAServerThatIsFurther(t *testing.T) {
 	further := fence.ServerView{Addr: addr("n3", 6379), Answered: true, Role: fleet.RoleReplica, Keys: 22, ReplID: "new", ReplID2: "old", Offset: 4186}
 	for name, tc := range map[string]struct {
@@ -387,10 +385,9 @@ func TestPriorityBesideAServerThatIsFurther(t *testing.T) {
 	}
 }
 
-// TestPriorityOfAnOvertakenMaster: the elected master of a fresh group that comes
-// after the sentinels have promoted another is empty beside one that takes writes,
-// and must not be promotable before it has those (S19). A replica of the elected
-// one lacks nothing.
+// TestPriorityOfAnOvertakenMaster checks that a new group's elected master that starts after a
+// failover cannot be promoted until it is in sync (S19). Replicas of the elected master are not
+// affected.
 func TestPriorityOfAnOvertakenMaster(t *testing.T) {
 	for name, tc := range map[string]struct {
 		elected   string
@@ -412,7 +409,7 @@ func TestPriorityOfAnOvertakenMaster(t *testing.T) {
 	}
 }
 
-// TestStepsInFull: what a step says beside its kind, and the fence's rule.
+// TestStepsInFull checks a step's flags and the reported fence rule.
 func TestStepsInFull(t *testing.T) {
 	now := time.Unix(1000, 0)
 	data := Disk{Dataset: fleet.Dataset{Present: true}}
@@ -452,8 +449,8 @@ func TestStepsInFull(t *testing.T) {
 	}
 }
 
-// TestNobodyStartsBeforeAllHaveLooked: while the nodes look at their disks after the election a
-// first start waits. What ran here before was started after that.
+// TestNobodyStartsBeforeAllHaveLooked checks that a first start, but no restart, waits until all
+// nodes have inspected their disks after the election.
 func TestNobodyStartsBeforeAllHaveLooked(t *testing.T) {
 	for _, kind := range []fleet.Kind{fleet.KindRedis, fleet.KindSentinel} {
 		for name, tc := range map[string]struct {
@@ -476,8 +473,8 @@ func TestNobodyStartsBeforeAllHaveLooked(t *testing.T) {
 	}
 }
 
-// TestWhichFilesAreLoaded: the newest data is loaded first wherever it lies, whatever the spec
-// wants afterwards (data-wins).
+// TestWhichFilesAreLoaded checks that the newest data is loaded regardless of the spec's appendonly
+// setting (data-wins).
 func TestWhichFilesAreLoaded(t *testing.T) {
 	for name, tc := range map[string]struct {
 		appendonly    string
@@ -499,13 +496,12 @@ func TestWhichFilesAreLoaded(t *testing.T) {
 	}
 }
 
-// TestABackupInItsFolder: a snapshot of no history that this instance had was put there by
-// somebody, and an empty master does not wipe it, though that one's history is the
-// instance's own (data-wins).
+// TestABackupInItsFolder checks that a snapshot with an unknown replication ID is treated as a
+// backup, which an empty master must not wipe even if it shares the instance's history (data-wins).
 func TestABackupInItsFolder(t *testing.T) {
 	for name, tc := range map[string]struct {
 		lineage string
-		placed  bool // it would pass over the AOF beside it
+		placed  bool // the snapshot takes precedence over the AOF
 		rule    string
 	}{
 		"a snapshot of its last history":      {"last", true, "follow"},
@@ -526,8 +522,8 @@ func TestABackupInItsFolder(t *testing.T) {
 	}
 }
 
-// TestSystemdIsAtIt: what the fence holds is told as the fence says, though systemd
-// is trying; what it would start is left to systemd.
+// TestSystemdIsAtIt checks that an activating unit is left to systemd, and that the fence's reason
+// is reported if it blocks the start.
 func TestSystemdIsAtIt(t *testing.T) {
 	for name, tc := range map[string]struct {
 		sentinels []fence.SentinelView
@@ -543,7 +539,7 @@ func TestSystemdIsAtIt(t *testing.T) {
 	}
 }
 
-// TestWhomASentinelIsIntroducedTo: each peer that listens and that it does not know.
+// TestWhomASentinelIsIntroducedTo checks that only unknown, listening peers are introduced.
 func TestWhomASentinelIsIntroducedTo(t *testing.T) {
 	g := goal(fleet.KindSentinel, seeded("n1", true))
 	in := Instance{Identity: group, Unit: fleet.UnitStatus{State: fleet.UnitActive}, Sentinel: &Sentinel{Peers: map[string]bool{"id-n2": true}},
@@ -554,8 +550,8 @@ func TestWhomASentinelIsIntroducedTo(t *testing.T) {
 	}
 }
 
-// TestAProcessWithoutItsFolder runs and is held: it must not count as absent, or it
-// would be installed anew beside itself.
+// TestAProcessWithoutItsFolder checks that such an instance is held. If it were absent, it would be
+// installed a second time.
 func TestAProcessWithoutItsFolder(t *testing.T) {
 	if got := StateOf(fleet.KindRedis, Instance{Unit: fleet.UnitStatus{State: fleet.UnitActive}}); got != fleet.Held {
 		t.Errorf("its state is %s", got)
@@ -576,8 +572,7 @@ func TestLineages(t *testing.T) {
 	}
 }
 
-// TestEveryPairOfStates walks the transition table: each pair has one row or is
-// an error, and each row's end is a state that the table can go on from.
+// TestEveryPairOfStates checks that the transition table has no duplicate rows and no dead ends.
 func TestEveryPairOfStates(t *testing.T) {
 	rows := 0
 	for _, current := range fleet.States() {

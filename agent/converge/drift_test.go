@@ -7,7 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestSetBack: of a master with two replicas and a limit of 1000 bytes. The first setting is the one that is asked about.
+// TestSetBack checks when drift is reverted on a master with two replicas and a 1000-byte limit.
+// Each case asserts on its first setting.
 func TestSetBack(t *testing.T) {
 	type edit = func(*fleet.InstanceGoal, *Instance)
 	memory := func(used, limit int64) edit {

@@ -9,9 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestIntroduce: a sentinel is introduced to peers that listen while its group forms,
-// and later where it speaks to nobody; one that speaks to a peer hears of the others,
-// and is left alone.
+// TestIntroduce checks that a sentinel is introduced to listening peers while its group forms, and
+// later only if it reaches no peer. One peer is enough to discover the rest.
 func TestIntroduce(t *testing.T) {
 	ids := func(nodes ...string) map[string]bool {
 		m := map[string]bool{}

@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestJoins: whom a new sentinel watches where the others are no majority.
+// TestJoins checks which master a new sentinel monitors if the others have no majority.
 func TestJoins(t *testing.T) {
 	n2, n3 := addr("n2", 6379), addr("n3", 6379)
 	master := func(a fleet.Addr) fence.ServerView {
@@ -55,7 +55,8 @@ func TestJoins(t *testing.T) {
 	}
 }
 
-// TestChangedSettingsOfASentinel: it gets them once, and the quorum alone where only members changed since.
+// TestChangedSettingsOfASentinel checks that settings are applied once, and that a membership
+// change sets only the quorum.
 func TestChangedSettingsOfASentinel(t *testing.T) {
 	g := &fleet.InstanceGoal{Change: 3, Monitor: &fleet.Monitor{Change: 2}}
 	for has, want := range map[int]Kind{1: SetMonitor, 2: SetQuorum} {
@@ -65,7 +66,7 @@ func TestChangedSettingsOfASentinel(t *testing.T) {
 	}
 }
 
-// TestTheFenceGoesByTheSentinels: a goal from before a change of their settings has other ones.
+// TestTheFenceGoesByTheSentinels checks that live Sentinel settings override a possibly stale goal.
 func TestTheFenceGoesByTheSentinels(t *testing.T) {
 	g := &fleet.InstanceGoal{Monitor: &fleet.Monitor{DownAfter: fleet.Duration(time.Minute), Quorum: 2}}
 	c := fenceCase(g, Instance{Sentinels: []fence.SentinelView{{DownAfter: time.Hour, Quorum: 3}, {DownAfter: time.Second, Quorum: 1}, {}}}, time.Time{})

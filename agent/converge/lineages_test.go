@@ -8,8 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestLineageOfTheMaster: a sync can end and the machine lose its power before the agent
-// has looked once; what the files are by then must not look like another group's.
+// TestLineageOfTheMaster checks that a start records the master's replication ID. Otherwise files
+// synced just before a power loss would look like another group's.
 func TestLineageOfTheMaster(t *testing.T) {
 	t.Parallel()
 	in := Instance{Identity: group, Memory: Memory{Started: true, HadData: true}, Disk: Disk{Dataset: fleet.Dataset{Present: true}},

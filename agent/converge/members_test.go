@@ -10,8 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestMembers: what a change of the group's members asks of an instance, and what it
-// does not.
+// TestMembers checks the steps that a membership change causes.
 func TestMembers(t *testing.T) {
 	held := func(g *fleet.InstanceGoal) { g.Assigned = fleet.Held }
 	changed := func(g *fleet.InstanceGoal) { g.Change = 2 }
@@ -70,9 +69,8 @@ func TestMembers(t *testing.T) {
 	}
 }
 
-// TestReleased: what is left of a group that was removed is stopped, then its folder is given
-// free, and only with that the instance is retired. Data stays for a group of that name; what
-// a server without a key left behind does not count as data.
+// TestReleased checks that an instance of a removed group is retired only after it is stopped and
+// its directory released. Data is kept for reuse; files without keys do not count as data.
 func TestReleased(t *testing.T) {
 	active, down := fleet.UnitStatus{State: fleet.UnitActive, PID: 7}, fleet.UnitStatus{State: fleet.UnitInactive}
 	ended := Memory{Started: true, Retired: true}

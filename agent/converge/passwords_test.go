@@ -22,7 +22,7 @@ func TestWhoGetsPasswords(t *testing.T) {
 	type edits []func(*world)
 	for name, c := range map[string]struct {
 		edits edits
-		// step is the invocation that it is for, "-" for no step.
+		// step is the expected step's invocation ID, or "-" for no step.
 		step string
 		has  bool
 	}{

@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestPriorityByTheGoal: a replica is preferred while its goal says so, and one on a drained node never promoted.
+// TestPriorityByTheGoal checks the priority of preferred and drained replicas.
 func TestPriorityByTheGoal(t *testing.T) {
 	replica := func(priority int) Redis {
 		return Redis{Role: fleet.RoleReplica, LinkUp: true, CaughtUp: true, Priority: priority}
@@ -46,7 +46,7 @@ func TestPriorityByTheGoal(t *testing.T) {
 	}
 }
 
-// TestWhyADrainedReplicaIsLowered: what stays after an undrain is told first.
+// TestWhyADrainedReplicaIsLowered checks that a reason that outlasts the drain takes precedence.
 func TestWhyADrainedReplicaIsLowered(t *testing.T) {
 	g := &fleet.InstanceGoal{Kind: fleet.KindRedis, Assigned: fleet.Running, Drained: true}
 	if steps := keep(g, Instance{Redis: &Redis{BranchedOff: true, Priority: 100}}, Facts{}); !strings.Contains(steps[0].Reason, "another history") {
@@ -54,7 +54,7 @@ func TestWhyADrainedReplicaIsLowered(t *testing.T) {
 	}
 }
 
-// TestNothingNewOnADrainedNode: what ran there comes back.
+// TestNothingNewOnADrainedNode checks that a drain blocks first starts but not restarts.
 func TestNothingNewOnADrainedNode(t *testing.T) {
 	g := goal(fleet.KindSentinel, func(g *fleet.InstanceGoal) { g.Drained = true })
 	id := g.Instances[0].ID
@@ -66,7 +66,7 @@ func TestNothingNewOnADrainedNode(t *testing.T) {
 	}
 }
 
-// TestWhichRuleBlocksAStart: a drain comes before a wrong address, and that before a port in use.
+// TestWhichRuleBlocksAStart checks the precedence: drain, wrong address, port in use.
 func TestWhichRuleBlocksAStart(t *testing.T) {
 	for drained, want := range map[bool]string{true: "drained", false: "wrong-address"} {
 		g := goal(fleet.KindSentinel, func(g *fleet.InstanceGoal) { g.Drained = drained })

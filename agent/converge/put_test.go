@@ -8,8 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestASnapshotAlone: what a server that ran with an append-only file starts as where its folder
-// holds a snapshot alone, or one that was put over files without a key.
+// TestASnapshotAlone checks how a server that used an AOF starts if only a snapshot is left, or a
+// snapshot was placed over empty data files.
 func TestASnapshotAlone(t *testing.T) {
 	t.Parallel()
 	now := time.Now()

@@ -7,8 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestNotRaisedBesideAMasterThatIsCountedOut: a master is back, and its replica has caught up before the
-// sentinels have asked it again. Raised now, it would be promoted beside it.
+// TestNotRaisedBesideAMasterThatIsCountedOut covers a replica that catches up while Sentinel still
+// considers the restarted master down. Raising its priority then would create two masters.
 func TestNotRaisedBesideAMasterThatIsCountedOut(t *testing.T) {
 	g := &goal(fleet.KindRedis, nil).Instances[0]
 	in := Instance{Memory: Memory{RaisePriority: true}, Redis: &Redis{Role: fleet.RoleReplica, LinkUp: true, CaughtUp: true, AOF: true}}

@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestNoted: what the address in a file means is told by the goal under which it was written.
+// TestNoted checks that an address in a file is resolved with the goal under which it was written.
 func TestNoted(t *testing.T) {
 	now := time.UnixMilli(7)
 	first := goal(fleet.KindRedis, nil).Instances[0]
@@ -35,7 +35,8 @@ func TestNoted(t *testing.T) {
 	}
 }
 
-// TestRenumber: the goal has n1, n2 and n3 at addresses of their names, and the instance is n1's.
+// TestRenumber checks address changes for an instance on n1. In the goal, each host equals its node
+// name.
 func TestRenumber(t *testing.T) {
 	now := time.Unix(1000, 0)
 	old, n2, n3, none := addr("old", 6379), addr("n2", 6379), addr("n3", 6379), fleet.Addr{}
@@ -116,8 +117,8 @@ func TestRenumber(t *testing.T) {
 	}
 }
 
-// TestARenumberedMaster: the sentinels are young because they were started anew for its address. Its machine may
-// have lost the last second, which a replica that lived on has.
+// TestARenumberedMaster checks that a rebooted master waits if the sentinels restarted only because
+// of its new address. A replica may have the last second of writes that the master lost.
 func TestARenumberedMaster(t *testing.T) {
 	for _, renumbered := range []bool{false, true} {
 		goal := goal(fleet.KindRedis, nil)

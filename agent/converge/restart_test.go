@@ -7,8 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestRestartInARollout: only a replica that its group can do without is ended, and until then it gets no
-// settings: its report would say that it has them.
+// TestRestartInARollout checks that only a dispensable replica is restarted. It gets no settings
+// before that, because its report would then show them as applied.
 func TestRestartInARollout(t *testing.T) {
 	replica := Redis{Role: fleet.RoleReplica, LinkUp: true}
 	for name, tc := range map[string]struct {

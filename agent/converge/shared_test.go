@@ -8,8 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestBesideSharedSentinels: the own one waits for its first start until its turn; a shared one that has left is taken
-// out of each list on this node that has it, and no other is.
+// TestBesideSharedSentinels checks that the group's own sentinel waits for its turn to start, and
+// that only departed shared sentinels are removed from local peer lists.
 func TestBesideSharedSentinels(t *testing.T) {
 	at := func(n string, port int) fleet.Member {
 		return fleet.Member{Node: n, Addr: fleet.Addr{Host: n, Port: port}, ID: fmt.Sprint(n, ":", port)}

@@ -7,8 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestStale: a start as the master goes with answers of two seconds at most; a replica
-// harms nobody however late it starts (hazard S20).
+// TestStale checks that a decision to start as master expires after two seconds, while a replica
+// may start at any time (hazard S20).
 func TestStale(t *testing.T) {
 	now := time.Unix(1000, 0)
 	master := Step{Kind: StartRedis, Asked: now.Add(-freshFor)}

@@ -9,8 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// chained is n1, a replica of n2, in a group whose sentinels name n3 and do not know
-// of n1.
+// chained returns n1 as a replica of n2. The sentinels name n3 as master and do not know n1.
 func chained() Instance {
 	return Instance{
 		Identity: group, Unit: fleet.UnitStatus{State: fleet.UnitActive}, Memory: Memory{Started: true, HadData: true},
@@ -23,8 +22,8 @@ func chained() Instance {
 	}
 }
 
-// TestStranded: only a replica that nobody else will ever put right is stranded, and
-// none that may have the only copy (hazards S1 and D2, promise data-wins).
+// TestStranded checks that a replica is stranded only if Sentinel will never reconfigure it and it
+// cannot hold the only copy of the data (hazards S1 and D2, promise data-wins).
 func TestStranded(t *testing.T) {
 	self := addr("n1", 6379)
 	for name, tc := range map[string]struct {
@@ -62,7 +61,7 @@ func TestStranded(t *testing.T) {
 	}
 }
 
-// TestReplicates: who is asked whether it is stranded.
+// TestReplicates checks which servers can be considered stranded.
 func TestReplicates(t *testing.T) {
 	replica := func(edit func(*Redis)) *Redis {
 		r := &Redis{Role: fleet.RoleReplica}
@@ -92,7 +91,7 @@ func TestReplicates(t *testing.T) {
 	}
 }
 
-// TestEndStranded: it is ended where that was seen for long, and only then.
+// TestEndStranded checks that a replica is stopped only once it is confirmed as stranded.
 func TestEndStranded(t *testing.T) {
 	for _, stranded := range []bool{true, false} {
 		goal, in := goal(fleet.KindRedis, nil), chained()
@@ -106,8 +105,7 @@ func TestEndStranded(t *testing.T) {
 	}
 }
 
-// TestEndWaiting: a sentinel that waits for a server that is down is ended, before anything
-// else is asked of it.
+// TestEndWaiting checks that a sentinel waiting for a dead server is stopped before any other step.
 func TestEndWaiting(t *testing.T) {
 	for _, waits := range []fleet.Addr{{}, addr("n2", 6379)} {
 		goal := goal(fleet.KindSentinel, func(g *fleet.InstanceGoal) { g.Change = 7 })

@@ -39,7 +39,8 @@ func TestUpgradeSteps(t *testing.T) {
 	}
 }
 
-// TestNextStart: a start by systemd before the agent has rewritten the unit is one of the old engine.
+// TestNextStart checks that a start before the unit is rewritten counts as a start of the old
+// engine.
 func TestNextStart(t *testing.T) {
 	t.Parallel()
 	for m, want := range map[Memory]int{{Started: true, Upgraded: 1, Restarted: 1}: 1, {Started: true, Upgraded: 2, Restarted: 1}: 3, {}: 3} {

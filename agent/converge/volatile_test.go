@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestVolatile: whose files say little of what it held when it ended.
+// TestVolatile checks when a server's files may lag behind the data it had at exit.
 func TestVolatile(t *testing.T) {
 	off := fleet.Directives{"appendonly": {"no"}}
 	for name, c := range map[string]struct {
@@ -28,8 +28,8 @@ func TestVolatile(t *testing.T) {
 	}
 }
 
-// TestBeside: what a master that starts again is compared with later: the first replica with the most
-// keys that followed it, and nothing while its group forms.
+// TestBeside checks that a restarting master is compared with the first of its replicas with the
+// most keys, except while the group forms.
 func TestBeside(t *testing.T) {
 	me, other := addr("n1", 6379), addr("n9", 6379)
 	replica := func(node string, master fleet.Addr, keys int64) fence.ServerView {

@@ -8,10 +8,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestWrittenWhileForming: once clients wrote to a fresh group that still forms, an empty
-// instance may have lost what it had. As the elected master it waits until the others
-// say what they hold, as a replica it cannot be promoted before it has caught up, and
-// one that returns with its data was left behind (no-empty-master, S19).
+// TestWrittenWhileForming checks starts after clients wrote to a forming group. An empty elected
+// master waits for the other servers' replies. An empty or returning replica cannot be promoted
+// until it is in sync (no-empty-master, S19).
 func TestWrittenWhileForming(t *testing.T) {
 	master, other := addr("n2", 6379), addr("n3", 6379)
 	data := Disk{Dataset: fleet.Dataset{Present: true}, Follows: master}
@@ -21,7 +20,7 @@ func TestWrittenWhileForming(t *testing.T) {
 		elected  string
 		written  bool
 		in       Instance
-		held     string // by which rule; empty: it starts
+		held     string // the blocking rule, if any
 		follow   fleet.Addr
 		priority int
 	}{
@@ -68,8 +67,8 @@ func TestWrittenWhileForming(t *testing.T) {
 	}
 }
 
-// TestEmptyFolder: whoever starts a server that never ran is told that its folder held no
-// data, and looks at it once more. One that ran may have lost what it had.
+// TestEmptyFolder checks that Step.Empty, which triggers a final check of the directory, is set
+// only for a first start without files.
 func TestEmptyFolder(t *testing.T) {
 	for name, tc := range map[string]struct {
 		in   Instance

@@ -110,13 +110,12 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-// TestRealServers: the facts come from servers that run, asked with the password
-// of their own file.
+// TestRealServers checks the verdicts on running servers, queried with the password in their files.
 func TestRealServers(t *testing.T) {
 	for name, tc := range map[string]struct {
 		conf string
 		use  func(t *testing.T, p *redistest.Proc, addr string)
-		// after is put into the file once the server runs.
+		// after is appended to the file once the server is running.
 		after string
 		want  Verdict
 		said  string
@@ -170,8 +169,8 @@ func TestRealServers(t *testing.T) {
 	}
 }
 
-// TestRealSentinel: its clients are counted, what it watches is in its file, and
-// its own connections to the server of its example are no use of that server.
+// TestRealSentinel checks that a sentinel's clients count as use, but an unused sentinel's
+// connections to its example master do not.
 func TestRealSentinel(t *testing.T) {
 	dir, port := t.TempDir(), redistest.FreePort(t, "127.0.0.1")
 	serverPort := redistest.FreePort(t, "127.0.0.1")
@@ -200,7 +199,6 @@ func TestRealSentinel(t *testing.T) {
 	}
 }
 
-// TestIncludesAreRefused: their settings count, and cannot be carried over.
 func TestIncludesAreRefused(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{"redis.conf": "include " + filepath.Join(dir, "local.conf") + "\n", "local.conf": "maxmemory 4gb\n"} {

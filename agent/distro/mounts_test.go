@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestBindMounts: a move that would fail at the server's next restart is refused beforehand.
+// TestBindMounts checks that a move across mounts is refused before it can fail at a restart.
 func TestBindMounts(t *testing.T) {
 	const table = `22 1 8:1 / / rw,relatime shared:1 - ext4 /dev/sda1 rw
 40 22 8:1 /srv/a /m/redis rw,relatime shared:1 - ext4 /dev/sda1 rw

@@ -18,7 +18,7 @@ import (
 	"github.com/redfleet/redfleet/systemd"
 )
 
-// TestRunBy: a unit is known by its command, and a package's by its name too.
+// TestRunBy checks that units are recognized by command, and packaged units also by name.
 func TestRunBy(t *testing.T) {
 	for command, want := range map[string]string{
 		"redis_6379.service /opt/bin/redis-server /etc/6379.conf":             "redis redis /opt/bin/redis-server",
@@ -38,7 +38,7 @@ func TestRunBy(t *testing.T) {
 	}
 }
 
-// TestSocketOf: only a socket that is there is kept, with who may use it.
+// TestSocketOf checks that only an existing socket is kept, with its owner and mode.
 func TestSocketOf(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "s")
@@ -60,7 +60,8 @@ func TestSocketOf(t *testing.T) {
 	}
 }
 
-// TestReportedIsBounded: of 500 groups on a machine the first are told, and once these are adopted the next.
+// TestReportedIsBounded checks that 500 groups on a node are reported in batches as they are
+// adopted.
 func TestReportedIsBounded(t *testing.T) {
 	sentinel := fleet.Foreign{Unit: "sentinel.service", Kind: fleet.KindSentinel, Addr: fleet.Addr{Host: "192.0.2.1", Port: 26379}, Sentinel: &fleet.ForeignSentinel{Watches: 500}}
 	var found []fleet.Foreign
@@ -91,7 +92,8 @@ func TestReportedIsBounded(t *testing.T) {
 	}
 }
 
-// TestOverlaps: two servers with one folder or one file are both refused; a sentinel may have a server's folder.
+// TestOverlaps checks that servers sharing a directory or file are refused. A sentinel may share a
+// directory.
 func TestOverlaps(t *testing.T) {
 	server := func(conf, dir string) fleet.Foreign {
 		return fleet.Foreign{Kind: fleet.KindRedis, Conf: conf, Dir: dir, Redis: &fleet.ForeignRedis{}}
@@ -108,10 +110,11 @@ func TestOverlaps(t *testing.T) {
 	}
 }
 
-// TestSurveyOfOwnUnits, on a real server: what would leave it down at its move, or its data behind, is refused before.
+// TestSurveyOfOwnUnits checks that a real server is refused if moving it would leave it down or
+// lose its data.
 func TestSurveyOfOwnUnits(t *testing.T) {
 	for name, tc := range map[string]struct {
-		// hidden are arguments that systemd does not show, as from $OPTIONS.
+		// hidden holds arguments that systemd does not show, such as $OPTIONS.
 		hidden          string
 		untracked, twin bool
 		want            string
@@ -148,7 +151,7 @@ func TestSurveyOfOwnUnits(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			why := slices.DeleteFunc(found[0].Refused, func(s string) bool { return strings.Contains(s, "cannot be carried over") }) // no engine judges here
+			why := slices.DeleteFunc(found[0].Refused, func(s string) bool { return strings.Contains(s, "cannot be carried over") }) // engine validation is stubbed
 			if got := strings.Join(why, "; "); !strings.Contains(got, tc.want) || tc.want == "" && got != "" {
 				t.Errorf("refused for %q, want %q", got, tc.want)
 			}

@@ -27,15 +27,14 @@ func parsed(t *testing.T, text string) []redisconf.Directive {
 	return f.Directives()
 }
 
-// TestOwnSettings: a spec gets what a server has of its own: neither the engine's
-// defaults, nor redfleet's, nor what redfleet sets itself; and always whether and how
-// it persists.
+// TestOwnSettings checks that the spec omits engine defaults, redfleet defaults and managed
+// directives, but always includes the persistence settings.
 func TestOwnSettings(t *testing.T) {
 	defaults := map[string]string{"maxmemory": "0", "timeout": "0", "tcp-keepalive": "300", "repl-backlog-size": "1048576", "port": "6379"}
 	seeds := map[string]string{"tcp-keepalive": "60", "repl-backlog-size": "67108864", "appendonly": "yes", "appendfsync": "everysec"}
 	live := map[string]string{"maxmemory": "104857600", "timeout": "0", "tcp-keepalive": "300", "repl-backlog-size": "67108864", "port": "7000",
 		"requirepass": "geheim", "appendonly": "yes", "appendfsync": "everysec", "save": "3600 1 300 100"}
-	// Set while it ran, and in no file; of one argument, which has a blank.
+	// Set only at run time, as one argument that contains a space.
 	defaults["proc-title-template"], live["proc-title-template"] = "{title}", "{title} {listen-addr}"
 	defaults["hz"], live["hz"] = "10", "20"
 	got := ownSettings(parsed(t, "port 7000\nmaxmemory 100mb\ntimeout 0\nrequirepass geheim\nrepl-backlog-size 64mb\n"), live, defaults, seeds)
@@ -51,7 +50,7 @@ func TestOwnSettings(t *testing.T) {
 	}
 }
 
-// TestRefusedSettings: each thing that redfleet could not carry over has its reason.
+// TestRefusedSettings checks the reason for each setting that cannot be adopted.
 func TestRefusedSettings(t *testing.T) {
 	for line, want := range map[string]string{
 		"aclfile /etc/redis/users.acl": "aclfile is set: ACL users cannot be adopted", "masteruser x": "masteruser is set", "user alice on >x ~* +@all": "ACL users",
@@ -59,7 +58,7 @@ func TestRefusedSettings(t *testing.T) {
 		"loadmodule /x.so": "loads a module",
 		"tls-port 6380":    "TLS, which cannot be adopted", "dbfilename mine.rdb": "names of their own",
 		"sentinel notification-script mymaster /x.sh": "runs no scripts", "sentinel announce-hostnames yes": "host names", "sentinel auth-user mymaster x": "ACL",
-		// What every hand-built file may have.
+		// These are accepted.
 		"user default on #aa ~* &* +@all": "", "cluster-enabled yes": "", "tls-port 0": "", "sentinel resolve-hostnames yes": "", "maxmemory 1gb": "",
 	} {
 		set, err := settle(parsed(t, line), false)
@@ -95,8 +94,7 @@ func TestRefusedSettings(t *testing.T) {
 	}
 }
 
-// TestBindAfterTheMove: what a server listens on and redfleet's would not is told,
-// unless agent.toml has it too.
+// TestBindAfterTheMove checks that bind addresses missing from agent.toml are reported.
 func TestBindAfterTheMove(t *testing.T) {
 	for name, tc := range map[string]struct {
 		live    string
@@ -121,7 +119,7 @@ func TestBindAfterTheMove(t *testing.T) {
 	}
 }
 
-// TestListens: what of a server's bind the machine has.
+// TestListens checks which bind addresses exist on the host.
 func TestListens(t *testing.T) {
 	device := func(text string) net.Addr {
 		ip, network, err := net.ParseCIDR(text)
@@ -154,7 +152,7 @@ func TestListens(t *testing.T) {
 	}
 }
 
-// TestTheServersFolder: "dir ./" in its file is the folder in which it was started.
+// TestTheServersFolder checks that "dir ./" resolves to the server's working directory.
 func TestTheServersFolder(t *testing.T) {
 	dir, port := t.TempDir(), redistest.FreePort(t, "127.0.0.1")
 	conf := redistest.Write(t, dir, "redis.conf", fmt.Appendf(nil, "bind 127.0.0.1\nport %d\ndir %s\n", port, dir))
@@ -171,7 +169,7 @@ func TestTheServersFolder(t *testing.T) {
 	}
 }
 
-// TestAnUnusablePassword: what else is known of the unit is reported with the reason.
+// TestAnUnusablePassword checks that the other settings are returned with the error.
 func TestAnUnusablePassword(t *testing.T) {
 	set, err := settle(parsed(t, "port 6380\nrequirepass B\xc3\xbcro2024\ndir /data\n"), false)
 	if err == nil || !strings.Contains(err.Error(), "requirepass") || set.ask.Port != 6380 || set.dir != "/data" {
@@ -179,7 +177,7 @@ func TestAnUnusablePassword(t *testing.T) {
 	}
 }
 
-// TestBindOfASentinel: it is in its file alone, of which the last line counts.
+// TestBindOfASentinel checks that the file's last bind line applies.
 func TestBindOfASentinel(t *testing.T) {
 	for lines, want := range map[string]string{"port 26379": "*", "bind 192.0.2.1 127.0.0.1": "192.0.2.1 127.0.0.1", "bind 192.0.2.1\nbind 127.0.0.1": "127.0.0.1"} {
 		if got := bindOf(parsed(t, lines)); got != want {

@@ -25,8 +25,8 @@ func TestSeconds(t *testing.T) {
 	}
 }
 
-// TestRules: each peer is in the set of its family with the time of the cut, and the
-// ports of both ends are dropped in both directions.
+// TestRules checks that each peer is in its address family's set with a timeout, and that traffic
+// is dropped in both directions.
 func TestRules(t *testing.T) {
 	t.Parallel()
 	text := rules([]net.IP{net.ParseIP("10.0.0.2"), net.ParseIP("fd00::3")}, []int{6379, 26379}, 20*time.Second)
@@ -41,8 +41,7 @@ func TestRules(t *testing.T) {
 	}
 }
 
-// TestNothingIsDone: where there is no such group, no running server, no systemd or
-// no peer, the error says so.
+// TestNothingIsDone checks the errors for a missing group, server, systemd or peer.
 func TestNothingIsDone(t *testing.T) {
 	t.Parallel()
 	cfg := specfile.AgentConfig{Node: "n1", StateDir: t.TempDir(), Supervisor: specfile.SupervisorProcess}
@@ -62,12 +61,12 @@ func TestNothingIsDone(t *testing.T) {
 	said(err, "no machine but this one; nothing was done")
 }
 
-// TestKernelTakesTheRules gives them to the kernel in a network of its own: it takes
-// them, twice too, and the peers are gone from them after the time, with nobody's help.
+// TestKernelTakesTheRules loads the rules in a private network namespace and checks that the peers
+// expire automatically.
 func TestKernelTakesTheRules(t *testing.T) {
 	t.Parallel()
 	text := rules([]net.IP{net.ParseIP("10.0.0.2")}, []int{6379}, 3*time.Second)
-	// Twice: what an earlier cut left is replaced. Only what is gone ends the wait.
+	// Load twice to check that earlier rules are replaced, then wait for expiry.
 	script := "nft -f - <<'E'\n" + text + "E\nnft -f - <<'E'\n" + text + "E\nnft list table inet redfleet_drill\n" +
 		"for i in $(seq 300); do nft list table inet redfleet_drill | grep -q 10.0.0.2 || break; sleep 0.1; done\n" +
 		"echo LATER; nft list table inet redfleet_drill"
@@ -78,7 +77,7 @@ func TestKernelTakesTheRules(t *testing.T) {
 	}
 }
 
-// TestPeersOfACluster: all other machines, and the bus too.
+// TestPeersOfACluster checks that all other nodes and the bus ports are included.
 func TestPeersOfACluster(t *testing.T) {
 	t.Parallel()
 	seats := []fleet.Seat{{Node: "n1", Host: "127.0.0.1", Port: 6379}, {Node: "n2", Host: "127.0.0.2", Port: 6380}}

@@ -14,7 +14,7 @@ import (
 
 func addr(host string) fleet.Addr { return fleet.Addr{Host: host, Port: 6379} }
 
-// crash is a master on n1 that died a moment ago with all in order.
+// crash returns a healthy group whose master on n1 has just died.
 func crash(edit func(*Case)) Case {
 	c := Case{
 		Node: "n1", Self: addr("n1"), SinceEnd: 10 * time.Millisecond,
@@ -35,7 +35,7 @@ func crash(edit func(*Case)) Case {
 	return c
 }
 
-// TestPatience: a quarter of down-after, between 1 and 5 s.
+// TestPatience checks that the wait is a quarter of down-after, between 1 and 5 s.
 func TestPatience(t *testing.T) {
 	for down, want := range map[time.Duration]time.Duration{
 		2 * time.Second: time.Second, 4 * time.Second: time.Second, 8 * time.Second: 2 * time.Second,
@@ -47,8 +47,8 @@ func TestPatience(t *testing.T) {
 	}
 }
 
-// TestWhatSentinelsLack: where nobody is asked it is told of each sentinel why, the
-// first that holds, and of the master's own one last.
+// TestWhatSentinelsLack checks that the reason lists each sentinel's first problem, with the
+// master's local sentinel last.
 func TestWhatSentinelsLack(t *testing.T) {
 	lacking := []struct {
 		why  string
@@ -75,8 +75,8 @@ func TestWhatSentinelsLack(t *testing.T) {
 	}
 }
 
-// TestWhatReplicasLack: why a sentinel is not asked because of a replica that it could
-// promote.
+// TestWhatReplicasLack checks the reasons for skipping a sentinel that could promote the wrong
+// replica.
 func TestWhatReplicasLack(t *testing.T) {
 	for why, edit := range map[string]func(c *Case){
 		"could promote n4:6379, which is no member": func(c *Case) { promote(c, addr("n2"), addr("n4")) },
@@ -104,15 +104,15 @@ func TestWhatReplicasLack(t *testing.T) {
 	}
 }
 
-// know has every sentinel know this of a replica.
+// know sets every sentinel's view of the replica on node to k.
 func know(c *Case, node string, k fence.Known) {
 	for i := range c.Sentinels {
 		c.Sentinels[i].Knows[addr(node)] = k
 	}
 }
 
-// TestTheReasonThatIsTold: of several reasons not to ask, all that hold from one on,
-// the first is told: what the spec wants before what was seen.
+// TestTheReasonThatIsTold checks the precedence of reasons not to request a failover: settings come
+// before observations.
 func TestTheReasonThatIsTold(t *testing.T) {
 	type reason struct {
 		rule string
@@ -230,9 +230,9 @@ func promote(c *Case, to ...fleet.Addr) {
 	}
 }
 
-// TestNeverAskedInDoubt: over generated answers, a request goes only to a sentinel
-// that answered, with a majority that names the master, none of which sees it down
-// or fails over, and only where it chooses the best replica.
+// TestNeverAskedInDoubt checks with generated replies that a failover is requested only from a
+// responsive sentinel that would choose the best replica. A majority must name the master, and none
+// may see it as down or be failing over.
 func TestNeverAskedInDoubt(t *testing.T) {
 	asked := 0
 	rapid.Check(t, func(t *rapid.T) {
@@ -303,9 +303,8 @@ func holdsAll(t *rapid.T, c Case, d Decision) {
 	}
 }
 
-// choosesTheBest follows Sentinel's own rule over all that it may have read when it
-// chooses: a replica's INFO of now where the last one is more than a second old, and
-// either one where it is not.
+// choosesTheBest applies Sentinel's selection rule to every INFO that it could use: a fresh one if
+// the cached one is over a second old, and otherwise either.
 func choosesTheBest(t *rapid.T, c Case, v fence.SentinelView) {
 	best := int64(0)
 	for _, s := range c.Servers {
@@ -328,7 +327,7 @@ func choosesTheBest(t *rapid.T, c Case, v fence.SentinelView) {
 			case len(taken) == 0, k.Priority < by.Priority, k.Priority == by.Priority && k.Offset > by.Offset:
 				taken, by = []fence.ServerView{s}, k
 			case k.Priority == by.Priority && k.Offset == by.Offset:
-				taken = append(taken, s) // then it goes by the run id
+				taken = append(taken, s) // the run ID breaks the tie
 			}
 		}
 		for _, s := range taken {

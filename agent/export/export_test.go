@@ -38,7 +38,7 @@ func exporterOf(t *testing.T, servers ...proxytest.Server) *Exporter {
 	return e
 }
 
-// page is the answer to a scrape.
+// page is the body of a scrape response.
 type page string
 
 func scrape(t *testing.T, e *Exporter) page {
@@ -47,7 +47,8 @@ func scrape(t *testing.T, e *Exporter) page {
 	return page(w.Body.String())
 }
 
-// want checks the value, a regular expression, of a server's series, which is a name and some labels, as `redis_db_keys db="db0"`.
+// want checks that a series of s, such as `redis_db_keys db="db0"`, matches the regular expression
+// value.
 func (p page) want(t *testing.T, s proxytest.Server, series, value string) {
 	t.Helper()
 	name, labels, _ := strings.Cut(series, " ")
@@ -74,7 +75,7 @@ func TestMetricsOfAGroup(t *testing.T) {
 	replica := proxytest.Start(t).Follow(t, master)
 	sentinel := proxytest.Sentinel(t, master)
 	sentinel.Do("SENTINEL", "SET", "main", "auth-pass", proxytest.Password)
-	sentinel.Do("SENTINEL", "RESET", "main") // it asks at once
+	sentinel.Do("SENTINEL", "RESET", "main") // forces an immediate refresh
 	redistest.Until(t, "the sentinel knows the replica", func() bool { return strings.Contains(sentinel.Info("master0"), "slaves=1") })
 	master.Do("SET", "private-key", "private-value", "EX", 1000)
 	master.Do("GET", "private-key")
@@ -173,11 +174,11 @@ func TestConnections(t *testing.T) {
 		t.Helper()
 		redistest.Until(t, "the server has "+n+" clients", func() bool { return s.Info("connected_clients") == n })
 	}
-	clients("1") // the test's own: none before a scrape
+	clients("1") // only the test's connection before a scrape
 	scrape(t, e)
 
 	s.Do("CONFIG", "SET", "maxclients", 2)
-	scrape(t, e).want(t, s, "redis_connected_clients", "2") // a server that is full still tells
+	scrape(t, e).want(t, s, "redis_connected_clients", "2") // works at maxclients
 
 	s.Do("CLIENT", "KILL", "TYPE", "normal") // as at a failover
 	scrape(t, e).want(t, s, "redis_up", "1")

@@ -13,14 +13,14 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// active is a supervisor all of whose units run.
+// active is a supervisor that reports every unit as running.
 type active struct{}
 
 func (active) Status(context.Context, fleet.InstanceID) (fleet.UnitStatus, error) {
 	return fleet.UnitStatus{State: fleet.UnitActive, Invocation: "1"}, nil
 }
 
-// nobody notes who is asked, and refuses.
+// nobody records and refuses every dial.
 type nobody struct {
 	Machine
 	asked *[]string
@@ -31,10 +31,8 @@ func (n nobody) DialContext(_ context.Context, _, addr string) (net.Conn, error)
 	return nil, errors.New("refused")
 }
 
-// TestAnotherAddress: a goal names another address for an instance that runs, as after
-// a second machine had the node's name (hazard M4), and then the old one again. Each
-// is asked where its goal says it is, not where the connection of an earlier look went
-// to.
+// TestAnotherAddress checks that an instance is queried at its current goal's address and not over
+// a cached connection. The address changes if a second host uses the node's name (hazard M4).
 func TestAnotherAddress(t *testing.T) {
 	store, err := state.Open(t.TempDir())
 	if err != nil {

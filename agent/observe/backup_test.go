@@ -17,9 +17,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redistest"
 )
 
-// TestABackupOverAnEmptyServer: a group formed without data, so that its append-only files hold
-// redfleet's own probe and that this went. Its server is stopped, a backup is put into its folder,
-// and it is started: it has the backup's keys.
+// TestABackupOverAnEmptyServer checks that a backup placed in a stopped server's directory is
+// loaded if the AOF holds only the deleted probe key.
 func TestABackupOverAnEmptyServer(t *testing.T) {
 	t.Parallel()
 	for name, age := range map[string]time.Duration{"cp": 0, "mv, cp -p or rsync -a": 24 * time.Hour} {
@@ -32,13 +31,13 @@ func TestABackupOverAnEmptyServer(t *testing.T) {
 				t.Fatal(err)
 			}
 			port := redistest.FreePort(t, "127.0.0.1")
-			conf := redistest.Write(t, dir, "redis.conf", fmt.Appendf(nil, "bind 127.0.0.1\nport %d\ndir %s\nappendonly yes\nappendfsync always\n", port, dir)) // else a busy disk has it write later
+			conf := redistest.Write(t, dir, "redis.conf", fmt.Appendf(nil, "bind 127.0.0.1\nport %d\ndir %s\nappendonly yes\nappendfsync always\n", port, dir)) // a busy disk would otherwise delay the write
 			s := redistest.Start(t, conf, fmt.Sprintf("127.0.0.1:%d", port), "")
 			s.Do("SET", fleet.ProbeKey("main"), "x")
 			s.Do("DEL", fleet.ProbeKey("main"))
 			m := converge.Memory{Started: true, EmptyMark: o.aofMark(g.ID)}
 			s.Stop(syscall.SIGTERM)
-			time.Sleep(1100 * time.Millisecond) // the system's clock tells what came later
+			time.Sleep(1100 * time.Millisecond) // ensure a later file timestamp
 			dump, at := filepath.Join(dir, "dump.rdb"), time.Now().Add(-age)
 			_ = os.Remove(dump)
 			if err := errors.Join(os.WriteFile(dump, []byte(rdbtest.RDB("precious")), 0o600), os.Chtimes(dump, at, at)); err != nil {
@@ -59,8 +58,8 @@ func TestABackupOverAnEmptyServer(t *testing.T) {
 	}
 }
 
-// TestAnAOFThatWasRemoved: somebody removes the append-only files of a running server. It would come
-// back without its data. AOF turned off and on brings them back.
+// TestAnAOFThatWasRemoved checks that deleting a running server's AOF is detected, since a restart
+// would lose its data. Toggling appendonly recreates the files.
 func TestAnAOFThatWasRemoved(t *testing.T) {
 	t.Parallel()
 	now := time.Now()

@@ -9,8 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redistest"
 )
 
-// TestOldMasterWaitsForASync: an old master that went on alone follows the new one, whose save for
-// it takes long. Until it has loaded that, it is not to be promoted.
+// TestOldMasterWaitsForASync checks that a diverged former master cannot be promoted until its slow
+// full sync completes.
 func TestOldMasterWaitsForASync(t *testing.T) {
 	t.Parallel()
 	g := fleet.InstanceGoal{Monitor: &fleet.Monitor{}}
@@ -75,8 +75,8 @@ func TestOldMasterWaitsForASync(t *testing.T) {
 	}
 }
 
-// TestAnEmptiedReplicaIsAskedAgain: a look that finds its offset elsewhere than its master's proves nothing, and
-// does not put the next one off.
+// TestAnEmptiedReplicaIsAskedAgain checks that an inconclusive poll, with differing offsets, does
+// not delay the next comparison.
 func TestAnEmptiedReplicaIsAskedAgain(t *testing.T) {
 	t.Parallel()
 	start := func(more string) (*redistest.Proc, fleet.Addr) {

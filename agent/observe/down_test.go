@@ -19,8 +19,8 @@ import (
 	"github.com/redfleet/redfleet/internal/topology/replication"
 )
 
-// TestServerThatLoads: a server answers INFO while it loads, with no key yet. The
-// fence must not take it for an empty one (promise no-empty-master).
+// TestServerThatLoads checks that the fence does not mistake a loading server, whose INFO shows no
+// keys, for an empty one (promise no-empty-master).
 func TestServerThatLoads(t *testing.T) {
 	addr := fleet.Addr{Host: "n2", Port: 6379}
 	view := serverView(addr, redis.Info{Role: fleet.RoleReplica, Loading: true, ReplID: "a"})
@@ -33,8 +33,8 @@ func TestServerThatLoads(t *testing.T) {
 	}
 }
 
-// TestOnlyTheProbe: redfleet's own probe, alone in a dataset, is told from a client's key,
-// on a replica that serves what it had, too (no-empty-master).
+// TestOnlyTheProbe checks that a lone probe key is distinguished from client data, also on a
+// disconnected replica (no-empty-master).
 func TestOnlyTheProbe(t *testing.T) {
 	dir, port := t.TempDir(), redistest.FreePort(t, "127.0.0.1")
 	at := fleet.Addr{Host: "127.0.0.1", Port: port}
@@ -65,8 +65,8 @@ func TestOnlyTheProbe(t *testing.T) {
 	}
 }
 
-// TestAsksNobody: only a first start in a group that nobody wrote to does without the
-// others' answers (promise no-empty-master).
+// TestAsksNobody checks that only a first start in a group without writes skips querying the peers
+// (promise no-empty-master).
 func TestAsksNobody(t *testing.T) {
 	me, other := fleet.Addr{Host: "n1", Port: 6379}, fleet.Addr{Host: "n2", Port: 6379}
 	data := converge.Disk{Dataset: fleet.Dataset{Present: true}}
@@ -97,9 +97,8 @@ func TestAsksNobody(t *testing.T) {
 	}
 }
 
-// TestAwaits: a sentinel waits for the server that it has promoted, and for no other, as
-// soon as it has counted that one as down. Before it has promoted it, it has chosen it. The flags are
-// those of Redis 7.0.15.
+// TestAwaits checks that a sentinel awaits only a server that it promoted and then marked as down.
+// Before the promotion, the server is merely chosen. The flags are from Redis 7.0.15.
 func TestAwaits(t *testing.T) {
 	me, old, other := fleet.Addr{Host: "n1", Port: 6379}, fleet.Addr{Host: "n2", Port: 6379}, fleet.Addr{Host: "n3", Port: 6379}
 	for name, tc := range map[string]struct {
@@ -130,7 +129,7 @@ func TestAwaits(t *testing.T) {
 	}
 }
 
-// TestReaches: which of the group's sentinels one has not counted as down.
+// TestReaches checks that only member sentinels not marked as down are listed.
 func TestReaches(t *testing.T) {
 	at := func(host string) fleet.Addr { return fleet.Addr{Host: host, Port: 26379} }
 	members := []fleet.Member{{Node: "n1", Addr: at("h1")}, {Node: "n2", Addr: at("h2")}, {Node: "n3", Addr: at("h3")}}
@@ -142,9 +141,9 @@ func TestReaches(t *testing.T) {
 	}
 }
 
-// TestHeard: a master has answered the sentinel since that one started where its answer is
-// older than the PING that waits for another one; not where the entry is still the old
-// master's, and not where both ages are those of the entry, which count from its making.
+// TestHeard checks that a master has replied to a sentinel if its last reply is older than the
+// pending PING. Equal ages date from the entry's creation, and the old master's entry does not
+// count.
 func TestHeard(t *testing.T) {
 	me, other := fleet.Addr{Host: "n1", Port: 6379}, fleet.Addr{Host: "n2", Port: 6379}
 	for name, tc := range map[string]struct {
@@ -167,8 +166,8 @@ func TestHeard(t *testing.T) {
 	}
 }
 
-// TestSilenceOfSelf: what the fence learns of a sentinel about the master and about the
-// instance that asks, by whose address and nobody else's.
+// TestSilenceOfSelf checks that the reply ages of the master and the local instance come from the
+// right Sentinel entries.
 func TestSilenceOfSelf(t *testing.T) {
 	me, other := fleet.Addr{Host: "n1", Port: 6379}, fleet.Addr{Host: "n2", Port: 6379}
 	info := redis.View{Master: redis.Instance{LastAnswer: time.Second}, Replicas: []redis.Instance{
@@ -182,8 +181,8 @@ func TestSilenceOfSelf(t *testing.T) {
 	}
 }
 
-// TestFilesThatNobodyLoads: an AOF without its manifest is a reason to wait, also where
-// redis.conf can be read: the engine would start empty.
+// TestFilesThatNobodyLoads checks that an AOF without a manifest blocks the start, because the
+// engine would start empty.
 func TestFilesThatNobodyLoads(t *testing.T) {
 	id := fleet.NewInstanceID(fleet.KindRedis, "main", 6379)
 	o := &Observer{DataDir: t.TempDir()}
@@ -200,7 +199,7 @@ func TestFilesThatNobodyLoads(t *testing.T) {
 	}
 }
 
-// TestChosenWithoutAnAnswer: what a sentinel has chosen counts until it says otherwise.
+// TestChosenWithoutAnAnswer checks that a sentinel's choice is remembered until it replies again.
 func TestChosenWithoutAnAnswer(t *testing.T) {
 	t.Parallel()
 	w := watched{}

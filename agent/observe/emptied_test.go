@@ -14,9 +14,8 @@ import (
 	"github.com/redfleet/redfleet/internal/rdb/rdbtest"
 )
 
-// TestEmptied: what lies in the folder of a server that was last seen without a key. A snapshot
-// from before all was deleted keeps it from no empty master. One that came since is a backup, and
-// no master may wipe it.
+// TestEmptied classifies the files of a server last seen empty. An older snapshot does not stop it
+// from following an empty master. A snapshot added since is a backup, which no master may wipe.
 func TestEmptied(t *testing.T) {
 	t.Parallel()
 	own, other := strings.Repeat("a", 40), strings.Repeat("b", 40)
@@ -29,7 +28,7 @@ func TestEmptied(t *testing.T) {
 	gone := rdbtest.Set("gone") + rdbtest.Del("gone")
 	for name, c := range map[string]struct {
 		lineage, incr string
-		// since is what happens some time after the last look at the server.
+		// since changes the files after the last poll.
 		since   func(dir string) error
 		hadData bool
 		want    converge.Disk
@@ -54,7 +53,7 @@ func TestEmptied(t *testing.T) {
 			if err := os.WriteFile(filepath.Join(dir, dump), []byte(snapshot(c.lineage)), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(20 * time.Millisecond) // the clock of files is coarse
+			time.Sleep(20 * time.Millisecond) // file timestamps are coarse
 			for path, text := range map[string]string{"appendonly.aof.1.base.rdb": rdbtest.RDB(), "appendonly.aof.1.incr.aof": c.incr, "appendonly.aof.manifest": names} {
 				if err := os.WriteFile(filepath.Join(dir, aof, path), []byte(text), 0o600); err != nil {
 					t.Fatal(err)
@@ -84,7 +83,7 @@ func remove(path string) func(string) error {
 	return func(dir string) error { return os.RemoveAll(filepath.Join(dir, path)) }
 }
 
-// again brings a file anew, with the time that it had, as cp -p does.
+// again recreates a file and preserves its modification time, like cp -p.
 func again(path string) func(string) error {
 	return func(dir string) error {
 		path := filepath.Join(dir, path)

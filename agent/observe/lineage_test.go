@@ -17,10 +17,9 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// TestFileLineageWithoutAKey: a replica's first sync is of an empty group, and nobody
-// looks before it ends. It comes back under a history of its own, and is looked at before
-// it holds a key. What it is written to later lies beside the head of that first sync: by
-// that its files must not count as another group's.
+// TestFileLineageWithoutAKey checks that the replication ID in an empty server's files is recorded.
+// A replica syncs unobserved and restarts with a new ID, but its files keep the old one, so later
+// writes could look like another group's data.
 func TestFileLineageWithoutAKey(t *testing.T) {
 	store, err := state.Open(t.TempDir())
 	if err != nil {
@@ -49,7 +48,7 @@ func TestFileLineageWithoutAKey(t *testing.T) {
 	redistest.Until(t, "the replica is in step", func() bool { return synced.Info("master_link_status") == "up" })
 	first := master.Info("master_replid")
 	synced.Stop(syscall.SIGKILL)
-	if err := os.RemoveAll(filepath.Join(dir, rdb.DefaultNames().AOFDir)); err != nil { // its rewrite may be cut anywhere
+	if err := os.RemoveAll(filepath.Join(dir, rdb.DefaultNames().AOFDir)); err != nil { // the kill may have interrupted its rewrite
 		t.Fatal(err)
 	}
 

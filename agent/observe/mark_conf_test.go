@@ -15,8 +15,8 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// TestMarkOfRedisConf: whatever can keep a server from rewriting its redis.conf
-// changes the mark, so that it is tried at once (hazard S15).
+// TestMarkOfRedisConf checks that anything that can break CONFIG REWRITE changes the mark, which
+// triggers an immediate attempt (hazard S15).
 func TestMarkOfRedisConf(t *testing.T) {
 	t.Parallel()
 	o := &Observer{DataDir: t.TempDir()}
@@ -57,8 +57,8 @@ func TestMarkOfRedisConf(t *testing.T) {
 	}
 }
 
-// TestRewriteOfANewRole: a server that is to follow another one, or none any more, has its
-// redis.conf written anew at the next look: whoever gave it the role may not have seen to it.
+// TestRewriteOfANewRole checks that a role change makes CONFIG REWRITE due at the next poll,
+// because the client that changed the role may not have run it.
 func TestRewriteOfANewRole(t *testing.T) {
 	t.Parallel()
 	store, err := state.Open(t.TempDir())

@@ -12,8 +12,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redistest"
 )
 
-// TestEmptyMark: a server has said that it has no key. Files that were written since the last
-// look, perhaps after that answer, are never marked as empty on its word.
+// TestEmptyMark checks that files modified since the last poll are not marked as empty based on a
+// reply that may predate the write.
 func TestEmptyMark(t *testing.T) {
 	t.Parallel()
 	o := New(t.TempDir(), nil, nil, time.Now)

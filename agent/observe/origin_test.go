@@ -10,7 +10,7 @@ import (
 	"github.com/redfleet/redfleet/systemd"
 )
 
-// oldUnits are a machine's own units, beside redfleet's.
+// oldUnits fakes the host's unmanaged units.
 type oldUnits struct {
 	Units
 	is systemd.Foreign
@@ -18,8 +18,8 @@ type oldUnits struct {
 
 func (u oldUnits) Foreign(context.Context, string) (systemd.Foreign, error) { return u.is, nil }
 
-// TestOriginIsGone: an adopted instance has nothing to move from where it has moved before, and
-// where its unit, its configuration and its data are all gone.
+// TestOriginIsGone checks that an adopted instance has nothing to move if it has already moved, or
+// its unit, configuration and data are all missing.
 func TestOriginIsGone(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {

@@ -9,8 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// TestRefusedForWantOfMemory: a value that is refused is freed at once, and only the count of
-// refusals tells that the memory is full.
+// TestRefusedForWantOfMemory checks that full memory is detected from the OOM counter, because a
+// rejected value is freed immediately.
 func TestRefusedForWantOfMemory(t *testing.T) {
 	t.Parallel()
 	var p past
@@ -22,7 +22,7 @@ func TestRefusedForWantOfMemory(t *testing.T) {
 		limit int64
 		want  bool
 	}{
-		{0, 7, fleet.RoleMaster, 100, false}, // from before this agent's time
+		{0, 7, fleet.RoleMaster, 100, false}, // predates the agent
 		{time.Second, 7, fleet.RoleMaster, 100, false},
 		{time.Second, 8, fleet.RoleMaster, 100, true},
 		{fullFor - 1, 8, fleet.RoleMaster, 100, true},
@@ -31,7 +31,7 @@ func TestRefusedForWantOfMemory(t *testing.T) {
 		{time.Second, 1, fleet.RoleMaster, 100, true},
 		{time.Second, 2, fleet.RoleReplica, 100, false},
 		{time.Second, 2, fleet.RoleMaster, 100, false},
-		{time.Second, 3, fleet.RoleMaster, 0, false}, // a script of the client's says OOM
+		{time.Second, 3, fleet.RoleMaster, 0, false}, // a client script returns OOM
 	} {
 		now = now.Add(look.after)
 		got := p.look(now, &redis.Info{Role: look.role, OOMs: look.ooms, UsedMemory: 90, MaxMemory: look.limit, Policy: "noeviction"})
@@ -41,8 +41,8 @@ func TestRefusedForWantOfMemory(t *testing.T) {
 	}
 }
 
-// TestWasDown: a master that stood still is known to have been down when the sentinel has
-// forgotten that with the failover.
+// TestWasDown checks that a master's outage is remembered after the failover clears Sentinel's
+// flags.
 func TestWasDown(t *testing.T) {
 	t.Parallel()
 	old, next := fleet.Addr{Host: "n1", Port: 1}, fleet.Addr{Host: "n2", Port: 1}
@@ -66,14 +66,14 @@ func TestWasDown(t *testing.T) {
 	}
 }
 
-// TestLag: a replica that acknowledges once a second is not behind by what was written since,
-// however much that is; one that does not keep up is.
+// TestLag checks that lag is reported for a slow replica, but not for writes since the last
+// once-per-second acknowledgement.
 func TestLag(t *testing.T) {
 	t.Parallel()
 	const each = 100 * time.Millisecond
 	begin := time.Unix(1e9, 0)
 	for name, c := range map[string]struct {
-		has  func(looks int64) int64 // what the replica acknowledged last, where 10 are written between two looks
+		has  func(looks int64) int64 // acknowledged offset, with 10 bytes written per poll
 		want int64
 	}{
 		"in step":          {func(n int64) int64 { return n / 10 * 10 * 10 }, 0},
@@ -94,7 +94,7 @@ func TestLag(t *testing.T) {
 	}
 }
 
-// TestRefusedClients: that clients were turned away is told for some seconds.
+// TestRefusedClients checks that rejected connections stay reported for fullFor.
 func TestRefusedClients(t *testing.T) {
 	t.Parallel()
 	var p past

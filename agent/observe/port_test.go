@@ -12,11 +12,11 @@ import (
 	"github.com/redfleet/redfleet/internal/netport"
 )
 
-// natNetwork is a machine that has only the address 10.0.0.1.
+// natNetwork fakes a host whose only address is 10.0.0.1.
 type natNetwork struct {
 	// listens is set if a local process has the port.
 	listens bool
-	// outside is what connections to other addresses meet: "refused", "closed" or "open".
+	// outside is the result of dialing other addresses: "refused", "closed" or "open".
 	outside string
 }
 

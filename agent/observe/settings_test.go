@@ -29,10 +29,9 @@ import (
 	"github.com/redfleet/redfleet/templates"
 )
 
-// TestEverySetting: every directive that CONFIG GET * lists and a spec may set, in
-// several spellings that come from the engine's own answers. What the judge takes runs
-// as redfleet renders it and shows no drift: at its first start, after CONFIG REWRITE,
-// and after a restart. The rest it has refused with a reason.
+// TestEverySetting tries several spellings of every directive that CONFIG GET * lists and a spec
+// may set. Each one that passes validation must show no drift after the first start, CONFIG REWRITE
+// and a restart.
 func TestEverySetting(t *testing.T) {
 	e := enginetest.Installed(t)
 	layers, directives := accepted(t, e)
@@ -45,7 +44,7 @@ func TestEverySetting(t *testing.T) {
 	}
 }
 
-// accepted gives configs that hold, together, each spelling that the judge takes.
+// accepted returns configs that together contain every valid spelling.
 func accepted(t *testing.T, e engine.Engine) (layers []fleet.Directives, directives int) {
 	t.Helper()
 	defaults, err := e.Defaults(t.Context())
@@ -65,7 +64,7 @@ func accepted(t *testing.T, e engine.Engine) (layers []fleet.Directives, directi
 	if err != nil {
 		t.Fatal(err)
 	}
-	filled := map[string]int{} // how many configs hold a directive, by its one name
+	filled := map[string]int{} // number of configs per canonical directive name
 	for i, try := range tries {
 		for name, values := range try {
 			if len(verdicts[i].Problems) > 0 {
@@ -83,7 +82,7 @@ func accepted(t *testing.T, e engine.Engine) (layers []fleet.Directives, directi
 	return layers, len(filled)
 }
 
-// driftOf names what a server has otherwise than expected, as a new agent sees it.
+// driftOf returns the drifted directives as a newly started agent would report them.
 func driftOf(t *testing.T, a *apply.Applier, target apply.Target, server *redis.Server, expected map[string]string) []string {
 	t.Helper()
 	o := New(a.DataDir, a.Store, nil, time.Now)
@@ -95,8 +94,8 @@ func driftOf(t *testing.T, a *apply.Applier, target apply.Target, server *redis.
 	return names
 }
 
-// TestAnySettingChangedByHand: drift names it, also where neither the spec nor redfleet
-// sets it, and also once it was written down.
+// TestAnySettingChangedByHand checks that drift includes directives that neither the spec nor
+// redfleet sets, even after CONFIG REWRITE.
 func TestAnySettingChangedByHand(t *testing.T) {
 	e := enginetest.Installed(t)
 	a, target, _ := node(t, e, fleet.Directives{"notify-keyspace-events": {"Ex"}, "maxmemory": {"100mb"}})
@@ -121,11 +120,11 @@ func TestAnySettingChangedByHand(t *testing.T) {
 	}
 }
 
-// TestMaxclientsThatTheServerCuts: a server that may open fewer files than maxclients
-// asks for lowers it. That is nobody's change by hand, and a lower value set by hand is.
+// TestMaxclientsThatTheServerCuts checks that it is not drift if the server lowers maxclients to
+// fit its open-file limit.
 func TestMaxclientsThatTheServerCuts(t *testing.T) {
 	e := enginetest.Installed(t)
-	most, err := os.ReadFile("/proc/sys/fs/nr_open") // no process can have more
+	most, err := os.ReadFile("/proc/sys/fs/nr_open") // the kernel's per-process maximum
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -148,7 +147,7 @@ func TestMaxclientsThatTheServerCuts(t *testing.T) {
 	}
 }
 
-// wordsOf learns the words that directives take from how the engine refuses one.
+// wordsOf extracts the values of enum directives from the engine's error messages.
 func wordsOf(t *testing.T, e engine.Engine, defaults map[string]string) map[string][]string {
 	t.Helper()
 	config := fleet.Directives{}
@@ -172,7 +171,7 @@ func wordsOf(t *testing.T, e engine.Engine, defaults map[string]string) map[stri
 	return out
 }
 
-// spellings are ways to write a directive's value, and other values that it may have.
+// spellings returns variants of value and other plausible values.
 func spellings(value string, words []string) []string {
 	out := []string{redisconf.Quote(value)}
 	if strings.Contains(value, " ") {
@@ -196,7 +195,7 @@ func spellings(value string, words []string) []string {
 	return out
 }
 
-// node is a machine whose agent runs one server with this config, and its data folder.
+// node installs one server with config and returns its applier, target and data directory.
 func node(t *testing.T, e engine.Engine, config fleet.Directives) (*apply.Applier, apply.Target, string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -230,7 +229,7 @@ func started(t *testing.T, a *apply.Applier, target apply.Target) (*redistest.Pr
 	return p, server
 }
 
-// runs starts a server with the config twice, and compares it as the agent does.
+// runs starts a server twice with config and checks for drift.
 func runs(t *testing.T, e engine.Engine, config fleet.Directives) {
 	a, target, _ := node(t, e, config)
 	expected, err := a.Expected(t.Context(), target)
@@ -254,8 +253,8 @@ func runs(t *testing.T, e engine.Engine, config fleet.Directives) {
 	}
 }
 
-// TestRewriteKeepsNothingByHand: redfleet has the server write its redis.conf while a password
-// and a percentile are set by hand. The server starts with its own again.
+// TestRewriteKeepsNothingByHand checks that redfleet's CONFIG REWRITE does not persist a manually
+// set password or percentile.
 func TestRewriteKeepsNothingByHand(t *testing.T) {
 	a, target, dir := node(t, enginetest.Installed(t), fleet.Directives{"maxmemory": {"100mb"}})
 	p, server := started(t, a, target)
@@ -280,11 +279,11 @@ func TestRewriteKeepsNothingByHand(t *testing.T) {
 		t.Errorf("redis.conf was changed:\n%s", diff)
 	}
 	p.Stop(syscall.SIGKILL)
-	started(t, a, target) // with its own password
+	started(t, a, target) // with the original password
 }
 
-// TestSettingThatNamesLess: a class of clients that the spec no longer names has the engine's
-// own limit again.
+// TestSettingThatNamesLess checks that a client class removed from the spec returns to its default
+// limit.
 func TestSettingThatNamesLess(t *testing.T) {
 	const limits = "client-output-buffer-limit"
 	a, target, _ := node(t, enginetest.Installed(t), fleet.Directives{limits: {"replica 512mb 128mb 60", "pubsub 33mb 8mb 60"}})
@@ -303,8 +302,8 @@ func TestSettingThatNamesLess(t *testing.T) {
 	}
 }
 
-// TestSettingThatIsIgnored: a directive that the engine takes and ignores keeps no change of the
-// others from being carried out.
+// TestSettingThatIsIgnored checks that a directive that the engine ignores does not block other
+// changes.
 func TestSettingThatIsIgnored(t *testing.T) {
 	a, target, _ := node(t, enginetest.Installed(t), fleet.Directives{"lua-replicate-commands": {"yes"}, "maxmemory": {"100mb"}})
 	_, server := started(t, a, target)
@@ -322,8 +321,8 @@ func TestSettingThatIsIgnored(t *testing.T) {
 	}
 }
 
-// TestFolderBehindALink: the data folder is reached by a symbolic link, and the engine answers
-// where that leads.
+// TestFolderBehindALink checks that a symlinked data directory, which the engine resolves, is not
+// drift.
 func TestFolderBehindALink(t *testing.T) {
 	a, target, dir := node(t, enginetest.Installed(t), nil)
 	link := filepath.Join(t.TempDir(), "link")
@@ -341,8 +340,8 @@ func TestFolderBehindALink(t *testing.T) {
 	}
 }
 
-// TestDriftOfWhatNobodyWrites: directives that are redfleet's to set, and that it leaves as the
-// engine has them, are named too where somebody changed them, and taken back.
+// TestDriftOfWhatNobodyWrites checks that drift is reported and reverted for managed directives
+// that redfleet leaves at their defaults.
 func TestDriftOfWhatNobodyWrites(t *testing.T) {
 	a, target, _ := node(t, enginetest.Installed(t), nil)
 	_, server := started(t, a, target)
@@ -372,8 +371,8 @@ func TestDriftOfWhatNobodyWrites(t *testing.T) {
 	}
 }
 
-// TestDriftOfTheBacklog: a replication backlog that somebody changed is named; the one that an
-// earlier release gave each server is not.
+// TestDriftOfTheBacklog checks that a changed backlog size is drift, unless it is an earlier
+// release's default.
 func TestDriftOfTheBacklog(t *testing.T) {
 	a, target, _ := node(t, enginetest.Installed(t), fleet.Directives{"maxmemory": {"64mb"}})
 	_, server := started(t, a, target)

@@ -11,7 +11,7 @@ func replicaAt(offset int64) redis.Replica {
 	return redis.Replica{Addr: fleet.Addr{Host: "10.0.0.2", Port: 6379}, State: redis.Online, Offset: offset}
 }
 
-// A replica counts as online once it has acknowledged what came after it was.
+// TestFeed checks that a replica is online only after it acknowledges data written since its sync.
 func TestFeed(t *testing.T) {
 	t.Parallel()
 	var f feed
@@ -52,8 +52,8 @@ func TestFeed(t *testing.T) {
 	}
 }
 
-// A replica is to acknowledge from the moment its link is up until it has got
-// something, and once more to say so.
+// TestJoined checks that acknowledgements are due from link-up until one poll after the replica
+// receives data.
 func TestJoined(t *testing.T) {
 	t.Parallel()
 	var j joined

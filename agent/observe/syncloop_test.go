@@ -12,7 +12,7 @@ import (
 func TestSyncWatch(t *testing.T) {
 	const never = -1
 	for name, tc := range map[string]struct {
-		// second edits what replica and master say in each second.
+		// second sets the INFO of replica and master at second n.
 		second            func(n int, replica, master *redis.Info) error
 		suspect, mostAsks int
 	}{

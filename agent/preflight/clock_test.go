@@ -12,8 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// agentAt is a stand-in for another node's agent with a clock that is ahead; the
-// clocks of machines on one kernel cannot differ.
+// agentAt starts a fake peer agent with a skewed clock. Real agents on one kernel share a clock.
 func agentAt(t *testing.T, ahead time.Duration, old bool) string {
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -37,12 +36,12 @@ func TestClock(t *testing.T) {
 		seen  string
 	}{
 		"together":               {0, false, OK, "n2 is "},
-		"a little":               {800 * time.Millisecond, false, OK, "ahead"}, // more than half of a slow answer
+		"a little":               {800 * time.Millisecond, false, OK, "ahead"}, // exceeds half of a slow round trip
 		"behind":                 {-10 * time.Second, false, Warning, "behind"},
 		"far ahead":              {90 * time.Minute, false, Error, "1h"},
 		"an old agent":           {0, true, OK, "n2 is "},
 		"an old agent, ahead":    {5 * time.Second, true, Warning, "ahead"},
-		"an old one, a little":   {800 * time.Millisecond, true, OK, "n2 is "}, // within what Date can tell
+		"an old one, a little":   {800 * time.Millisecond, true, OK, "n2 is "}, // within the Date header's resolution
 		"an old one, far behind": {-time.Minute, true, Error, "behind"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -59,7 +58,8 @@ func TestClock(t *testing.T) {
 	}
 }
 
-// Where no agent answers, a report can prove a difference, and nothing less.
+// TestClockOfReports checks that without a reachable agent, reports can show skew but not rule it
+// out.
 func TestClockOfReports(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	for name, c := range map[string]struct {

@@ -12,8 +12,8 @@ import (
 	"github.com/redfleet/redfleet/internal/policy"
 )
 
-// A real Consul that denies by default tells each right of an agent's token, and
-// asking changes nothing there (hazard K6).
+// TestRightsOfARealConsul checks that each missing agent permission is detected under default-deny
+// ACLs, without changing any key (hazard K6).
 func TestRightsOfARealConsul(t *testing.T) {
 	acl := consultest.StartACL(t)
 	keys := fleet.KeysOf("shop")
@@ -26,7 +26,7 @@ func TestRightsOfARealConsul(t *testing.T) {
 	if f := runOne(t.Context(), t, "rights", in); f.Status != OK || !strings.Contains(f.Found, fmt.Sprintf("all %d rights", len(full.Rules))) {
 		t.Errorf("the shipped policy: %+v", f)
 	}
-	if f := runOne(t.Context(), t, "consul", in); f.Status != Warning { // nobody has read the records here
+	if f := runOne(t.Context(), t, "consul", in); f.Status != Warning { // the records were not loaded
 		t.Errorf("reachable: %+v", f)
 	}
 	for i, rule := range full.Rules {
@@ -67,7 +67,8 @@ func (oldConsul) Self(context.Context) (consul.Self, error) {
 	return consul.Self{Node: "n1", Version: "1.8.7"}, nil
 }
 
-// An old Consul is an error for an operator, but does not keep an agent from installing instances.
+// TestConsulIsTooOld checks that an old Consul is an error for an operator, but does not block an
+// agent.
 func TestConsulIsTooOld(t *testing.T) {
 	for unattended, want := range map[bool]Status{false: Error, true: Warning} {
 		f := runOne(t.Context(), t, "consul", &Input{Config: config(), Consul: oldConsul{}, Unattended: unattended})

@@ -41,8 +41,8 @@ func TestJudgeDisk(t *testing.T) {
 	}
 }
 
-// A real folder: its nearest one is measured, nothing is made in it, and a part
-// of an instance's folder that is another file system is found.
+// TestDiskOfThisMachine checks that the disk check uses the nearest existing directory, creates
+// nothing, and detects a subdirectory on another file system.
 func TestDiskOfThisMachine(t *testing.T) {
 	in := &Input{Root: t.TempDir(), Config: config(), Plan: server()}
 	if f := runOne(t.Context(), t, "disk", in); f.Status != OK && f.Status != Warning {
@@ -58,7 +58,7 @@ func TestDiskOfThisMachine(t *testing.T) {
 	if split, err := splitFolders(in.path(in.Config.DataDir)); err != nil || len(split) > 0 {
 		t.Errorf("split: %v, %v", split, err)
 	}
-	// A mount would take root; a link leads to another file system as well.
+	// Use a symlink, because a mount needs root.
 	elsewhere := filepath.Join(dir, "elsewhere")
 	if err := os.Symlink("/proc", elsewhere); err != nil {
 		t.Fatal(err)

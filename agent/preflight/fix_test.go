@@ -14,7 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/kernel"
 )
 
-// bare is a machine with all three settings wrong.
+// bare returns the files of a host with all three kernel settings wrong.
 func bare(more map[string]string) map[string]string {
 	files := map[string]string{
 		"/proc/sys/vm/overcommit_memory":              "0\n",
@@ -28,8 +28,7 @@ func bare(more map[string]string) map[string]string {
 	return files
 }
 
-// setter stands in for sysctl and systemd-tmpfiles: it sets what it is told,
-// but for the names that it refuses.
+// setter fakes sysctl and systemd-tmpfiles. They fail for the names in refuse.
 func setter(t *testing.T, in *Input, refuse ...string) {
 	in.Exec = func(_ context.Context, argv []string) ([]byte, error) {
 		line := strings.Join(argv, " ")
@@ -94,14 +93,14 @@ func TestFixSetsAllThree(t *testing.T) {
 			t.Errorf("%s: %q, %v; want %q", fixSysctl, text, err, part)
 		}
 	}
-	// What it wrote is what the next boot reads.
+	// The fix must persist across a reboot.
 	if text, err := in.read(fixTmpfiles); err != nil || !strings.HasSuffix(text+"\n", kernel.Tmpfiles()) {
 		t.Errorf("%s: %q, %v", fixTmpfiles, text, err)
 	}
 }
 
-// A fix sets only what is wrong, more where the spec asks for more, and nothing
-// that the operator has set aside.
+// TestFixSetsNoMore checks that a fix skips correct and ignored settings, and honors a higher value
+// from the spec.
 func TestFixSetsNoMore(t *testing.T) {
 	in := &Input{Root: machine(t, bare(map[string]string{"/proc/sys/vm/overcommit_memory": "1"})), Config: config(), Plan: server("tcp-backlog 20000")}
 	d := kernelChecks(t.Context(), t, in)
@@ -115,7 +114,7 @@ func TestFixSetsNoMore(t *testing.T) {
 	}
 }
 
-// A second fix keeps what the first one wrote, and is needed where that one was cut.
+// TestFixKeepsTheLast checks that a second fix keeps what an interrupted first one wrote.
 func TestFixKeepsTheLast(t *testing.T) {
 	in := &Input{Root: machine(t, bare(map[string]string{"/proc/sys/vm/overcommit_memory": "1", fixSysctl: fixHead + "vm.overcommit_memory = 1\n"})), Config: config(), Plan: server()}
 	fix := FixOf(in, kernelChecks(t.Context(), t, in))
@@ -124,7 +123,7 @@ func TestFixKeepsTheLast(t *testing.T) {
 	}
 }
 
-// Where the package's files are, they keep the settings, and are not repeated.
+// TestFixBesideThePackage checks that the package's settings files are not duplicated.
 func TestFixBesideThePackage(t *testing.T) {
 	in := &Input{Root: machine(t, bare(map[string]string{kernel.SysctlPath: kernel.Sysctl(), kernel.TmpfilesPath: kernel.Tmpfiles()})), Config: config(), Plan: server()}
 	fix := FixOf(in, kernelChecks(t.Context(), t, in))
@@ -133,8 +132,8 @@ func TestFixBesideThePackage(t *testing.T) {
 	}
 }
 
-// What cannot be applied is told with its reason, whatever the command's end
-// said, and so is a file that undoes it at the next boot.
+// TestFixTellsWhatItCouldNot checks that a fix reports settings that did not take effect, and files
+// that override them at the next boot.
 func TestFixTellsWhatItCouldNot(t *testing.T) {
 	in := &Input{Root: machine(t, bare(map[string]string{
 		"/etc/sysctl.d/99-mine.conf": "net/core/somaxconn=100\n", "/etc/tmpfiles.d": "a file where a folder should be",
@@ -156,7 +155,7 @@ func TestFixTellsWhatItCouldNot(t *testing.T) {
 	}
 }
 
-// A crash at any point leaves whole files or none, and a second run ends it.
+// TestFixIsResumable checks that an interrupted fix leaves no partial files and can be rerun.
 func TestFixIsResumable(t *testing.T) {
 	for _, label := range Labels() {
 		for _, at := range []effect.Point{effect.Before, effect.After} {

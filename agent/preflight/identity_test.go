@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// reported is a world with one report more.
+// reported returns world() with an added report.
 func reported(node string, alive bool, r fleet.Report) *fleet.World {
 	w := world()
 	r.Node = node
@@ -46,7 +46,7 @@ func TestNodeName(t *testing.T) {
 	})
 }
 
-// names answers like a resolver with these lines.
+// names is a fake resolver.
 type names map[string][]string
 
 func (n names) LookupHost(ctx context.Context, host string) ([]string, error) {

@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// world holds fleet f1 with group main.
+// world returns fleet f1 with group main.
 func world() *fleet.World {
 	return &fleet.World{
 		Control: &fleet.Control{FleetID: "f1"},

@@ -13,12 +13,10 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// No check and no listener outlives its run.
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// machine makes a folder that stands in for a machine, out of files by path. A
-// path that ends with a slash is a folder; a content that begins with "-> " is a
-// symbolic link.
+// machine creates a fake root file system from files. A path that ends in a slash is a directory,
+// and content that starts with "-> " is a symlink.
 func machine(t *testing.T, files map[string]string) string {
 	t.Helper()
 	root := t.TempDir()
@@ -44,12 +42,12 @@ func machine(t *testing.T, files map[string]string) string {
 	return root
 }
 
-// config is that of node n1.
+// config returns the agent settings of n1.
 func config() specfile.AgentConfig {
 	return specfile.AgentConfig{Fleet: "shop", Node: "n1", Address: "127.0.0.1"}.WithDefaults()
 }
 
-// server is a plan of one redis instance with directives, as in "maxmemory 1gb".
+// server returns a plan for one server with directives such as "maxmemory 1gb".
 func server(directives ...string) Plan {
 	i := Instance{ID: "redis-main-6379", Kind: fleet.KindRedis, Group: "main", Engine: fleet.EngineRedis, Ports: []int{6379}, Config: fleet.Directives{}}
 	for _, d := range directives {
@@ -59,18 +57,18 @@ func server(directives ...string) Plan {
 	return Plan{Source: "the test", Instances: []Instance{i}}
 }
 
-// fileCase is a check of files alone.
+// fileCase is a test case for a check that only reads files.
 type fileCase struct {
 	files  map[string]string
 	plan   Plan
 	world  *fleet.World
 	config func(*specfile.AgentConfig)
-	// want is the status, seen a part of what was found or of what to do.
+	// want is the expected status, and seen a substring of Found or Do.
 	want Status
 	seen string
 }
 
-// runCases runs one check by its name on each case.
+// runCases runs the named check on each case.
 func runCases(t *testing.T, name string, cases map[string]fileCase) {
 	t.Helper()
 	for label, c := range cases {

@@ -12,8 +12,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redistest"
 )
 
-// A real Redis has the port: the check names it with its pid, and knows it for
-// redfleet's own only in the instance's folder.
+// TestPortsOfARealRedis checks that a server on the port is reported with its PID, and counts as
+// managed only if it runs in the instance's directory.
 func TestPortsOfARealRedis(t *testing.T) {
 	port := redistest.FreePort(t, "127.0.0.1")
 	data := t.TempDir()
@@ -77,7 +77,7 @@ func TestJudgePorts(t *testing.T) {
 	}
 }
 
-// An address that this machine does not have is told apart from a free port.
+// TestForeignAddress checks that non-local addresses are recognized.
 func TestForeignAddress(t *testing.T) {
 	if mine(netip.MustParseAddr("192.0.2.1")) {
 		t.Error("192.0.2.1 is taken for an address of this machine")
@@ -87,7 +87,7 @@ func TestForeignAddress(t *testing.T) {
 	}
 }
 
-// closedPort is a port of host on which nobody listens, and that nobody else is given.
+// closedPort reserves a port on host without listening on it.
 func closedPort(t *testing.T, host string) int {
 	t.Helper()
 	return redistest.FreePort(t, host)

@@ -11,8 +11,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Every check has an end, a name of its own and a reason, on a machine of which
-// nothing at all is known.
+// TestRunOnNothing checks that every check completes on an empty host, with a unique name and a
+// reason.
 func TestRunOnNothing(t *testing.T) {
 	d := Run(t.Context(), &Input{Root: machine(t, nil)}, nil)
 	if len(d.Checks) != len(Names()) {
@@ -27,7 +27,7 @@ func TestRunOnNothing(t *testing.T) {
 	}
 }
 
-// A check that never answers ends with its deadline, and holds up no other.
+// TestDeadline checks that a hung check returns a warning at its deadline.
 func TestDeadline(t *testing.T) {
 	stuck := by(func(ctx context.Context, _ *Input) (int, error) { <-ctx.Done(); return 0, nil }, func(*Input, int) Finding { return ok("fine") })
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
@@ -99,7 +99,7 @@ func TestPlans(t *testing.T) {
 	}
 }
 
-// The bus of a Redis Cluster is ten thousand above the port (hazard R3).
+// TestClusterBus checks that the cluster bus, at port + 10000, is included (hazard R3).
 func TestClusterBus(t *testing.T) {
 	if diff := cmp.Diff([]int{7000, 17000}, portsOf(fleet.Cluster, fleet.Way{}, fleet.KindRedis, 7000)); diff != "" {
 		t.Error(diff)

@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// peers is a plan with one instance here and the given ones beside.
+// peers returns a plan with one local server and the given peers.
 func peers(list ...Peer) Plan {
 	p := server()
 	p.Peers = list
@@ -45,7 +45,7 @@ func TestReachable(t *testing.T) {
 	}
 }
 
-// What silence means hangs on what else is known of the node.
+// TestSilence checks that a timeout's severity depends on whether the peer is known to be up.
 func TestSilence(t *testing.T) {
 	world := func(alive bool) *fleet.World {
 		return &fleet.World{Reports: map[string]fleet.ReportRecord{"n2": {Alive: alive}}}
@@ -76,8 +76,8 @@ func TestSilence(t *testing.T) {
 	}
 }
 
-// Two preflights that listen greet each other; one that is alone says who is
-// missing, and one that meets a stranger names both.
+// TestListen checks that listening preflights greet each other, and report a missing or unexpected
+// peer.
 func TestListen(t *testing.T) {
 	port2, port3 := closedPort(t, "127.0.0.2"), closedPort(t, "127.0.0.3")
 	node := func(name, host string, port int, beside ...Peer) *Input {

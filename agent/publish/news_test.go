@@ -14,8 +14,8 @@ import (
 	"github.com/redfleet/redfleet/internal/policy"
 )
 
-// TestTheEndOfASessionIsNews, on a real Consul and with an agent's rights; also where a session that
-// the agent has given up still holds the key.
+// TestTheEndOfASessionIsNews checks on a real Consul, with an agent's token, that ending the
+// session updates the news key, even if an abandoned session held it.
 func TestTheEndOfASessionIsNews(t *testing.T) {
 	acl, ctx := consultest.StartACL(t), t.Context()
 	client := acl.Client(t, policy.Agent("shop", policy.Node{Name: "n1", Consul: consultest.NodeName}).HCL())
@@ -31,7 +31,7 @@ func TestTheEndOfASessionIsNews(t *testing.T) {
 	must(err)
 	_, err = client.Txn(ctx, consul.Lock(p.Keys.News("n1"), nil, earlier))
 	must(err)
-	p.mute = time.Now() // its token gets the right only after the first report
+	p.mute = time.Now() // as if the permission were granted after the first report
 	for epoch := range uint64(3) {
 		must(p.writeReport(ctx, fleet.Report{Format: fleet.Format, Node: "n1", Epoch: epoch}))
 		p.mute = time.Time{}

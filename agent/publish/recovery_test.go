@@ -20,9 +20,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// TestOffersAnew: a Consul without the fleet's records is set back to a snapshot in
-// which this node offers less than it keeps by now. It offers anew, so that a recovery
-// does not go by what it kept then (hazard K8).
+// TestOffersAnew checks that an agent republishes its recovery offer if a Consul snapshot restores
+// an older one, so that recover does not use stale state (hazard K8).
 func TestOffersAnew(t *testing.T) {
 	stand, addr := devconsultest.Start(t, devconsul.Options{})
 	client, err := consul.New(consul.Options{Address: addr})

@@ -22,7 +22,7 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// shortSessions is a Consul whose sessions end after a part of the time that is asked for.
+// shortSessions returns a client for a Consul that shortens session TTLs to ttl.
 func shortSessions(t *testing.T, ttl time.Duration) *consul.Client {
 	t.Helper()
 	stand := devconsul.New(devconsul.Options{MinTTL: ttl, TTLFactor: 1})
@@ -46,8 +46,8 @@ func shortSessions(t *testing.T, ttl time.Duration) *consul.Client {
 	return client
 }
 
-// life runs an agent's publisher once, from its start until it has reported or gives up,
-// and ends it as a crash does. The session is what its disk keeps between two lives.
+// life runs a publisher until it reports or fails, then stops it without cleanup. session is the ID
+// that the agent stores between runs.
 func life(t *testing.T, client *consul.Client, address, boot string, session *string) error {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -65,15 +65,13 @@ func life(t *testing.T, client *consul.Client, address, boot string, session *st
 			return nil
 		}),
 	})
-	p.Recheck() // as the watches do while they find that Consul lost something
+	p.Recheck() // as the watches do when Consul has lost data
 	p.Publish(fleet.Report{Format: fleet.Format, Node: "n1", Address: address, Boot: boot}, nil)
 	return p.Run(ctx)
 }
 
-// TestANewAddress: a machine gets another address, and its agent is started again and
-// again, as its unit does. It finds its own name taken by its earlier life, whose session
-// it has on its disk; that ends by itself, in the time that the error states, as long as
-// nobody renews it.
+// TestANewAddress checks that an agent with a new address regains its node name once its old
+// session expires. Restarting repeatedly, as under systemd, must not renew that stored session.
 func TestANewAddress(t *testing.T) {
 	const ttl = time.Second
 	client := shortSessions(t, ttl)

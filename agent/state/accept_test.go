@@ -8,8 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestJudge has each rule alone, each bound from both sides, and of two rules
-// that hold the one that counts.
+// TestJudge covers each rule, both sides of each bound, and the precedence of rules.
 func TestJudge(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

@@ -14,8 +14,8 @@ import (
 
 const id fleet.InstanceID = "redis-main-6379"
 
-// TestUpdatesLoseNothing: agent and fence write the same file from processes of
-// their own; each store here stands for one of them.
+// TestUpdatesLoseNothing updates one file from two stores concurrently, as the agent and fence
+// processes do.
 func TestUpdatesLoseNothing(t *testing.T) {
 	dir := t.TempDir()
 	if _, err := Open(dir); err != nil {
@@ -46,8 +46,8 @@ func TestUpdatesLoseNothing(t *testing.T) {
 	}
 }
 
-// TestDownFor: the time counts on from the first note, ends with ClearDown, and
-// is not taken over from another boot of the machine or from a damaged note.
+// TestDownFor checks that downtime counts from the first NoteDown until ClearDown, and ignores a
+// record that is damaged or from another boot.
 func TestDownFor(t *testing.T) {
 	dir := t.TempDir()
 	s, err := Open(dir)
@@ -103,7 +103,7 @@ func TestDownFor(t *testing.T) {
 	}
 }
 
-// boot is this boot's id as a note has it.
+// boot returns the current boot ID.
 func boot(t *testing.T) string {
 	t.Helper()
 	now, err := (&Store{}).clock()

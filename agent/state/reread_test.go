@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// TestRereadHidesNothing: each change shows at once, also one that leaves the file's inode, size
-// and time as they were.
+// TestRereadHidesNothing checks that a change is seen even if inode, size and modification time are
+// the same.
 func TestRereadHidesNothing(t *testing.T) {
 	s, err := Open(t.TempDir())
 	if err != nil {

@@ -11,7 +11,6 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// newKey makes a fleet's key.
 func newKey(t *testing.T) secret.Key {
 	t.Helper()
 	key, err := secret.GenerateKey()
@@ -21,8 +20,8 @@ func newKey(t *testing.T) secret.Key {
 	return key
 }
 
-// TestPassword: what lies on the disk counts only where it is this group's, whichever
-// version the goal names; else it is fetched (version 0).
+// TestPassword checks that a stored secret of any version is used if its group ID matches. Version
+// 0 means that it must be fetched.
 func TestPassword(t *testing.T) {
 	t.Parallel()
 	key, other := newKey(t), newKey(t)
@@ -73,7 +72,7 @@ func TestPassword(t *testing.T) {
 	}
 }
 
-// TestDamagedSecret: one that cannot be read is an error, never taken for none.
+// TestDamagedSecret checks that an unreadable secret is an error, not a missing secret.
 func TestDamagedSecret(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -96,7 +95,7 @@ func TestDamagedSecret(t *testing.T) {
 	}
 }
 
-// TestSecondPassword: both of a rotation are opened, or none.
+// TestSecondPassword checks that both passwords of a rotation are decrypted, or neither.
 func TestSecondPassword(t *testing.T) {
 	t.Parallel()
 	key := newKey(t)
@@ -117,7 +116,7 @@ func TestSecondPassword(t *testing.T) {
 	}
 }
 
-// TestPasswordsOfUsers: all that they have are opened, or none.
+// TestPasswordsOfUsers checks that all user passwords are decrypted, or none.
 func TestPasswordsOfUsers(t *testing.T) {
 	t.Parallel()
 	key := newKey(t)
@@ -140,7 +139,8 @@ func TestPasswordsOfUsers(t *testing.T) {
 	}
 }
 
-// TestNotSealedForAMachineYet is said only to a machine with its own key which the secret does not name.
+// TestNotSealedForAMachineYet checks that this error is returned only for a node key that the
+// secret does not list.
 func TestNotSealedForAMachineYet(t *testing.T) {
 	t.Parallel()
 	fleets := newKey(t)

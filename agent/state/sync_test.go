@@ -8,8 +8,7 @@ import (
 	"github.com/redfleet/redfleet/agent/state"
 )
 
-// TestSyncInstances: what was renamed in there is on the disk afterwards; where the
-// folder is gone nothing was kept, and that is an error.
+// TestSyncInstances checks that syncing fails if the directory is missing.
 func TestSyncInstances(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

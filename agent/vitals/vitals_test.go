@@ -16,7 +16,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// server is looked at once a second.
+// server is a fake server that is polled once a second.
 type server struct {
 	Meter
 	info        redis.Info
@@ -37,7 +37,7 @@ func newServer(t *testing.T) *server {
 	return s
 }
 
-// looks gives the figures after so many, with these commands and errors before each.
+// looks polls n times, adding commands and errors before each poll, and returns the last result.
 func (s *server) looks(t *testing.T, n int, commands, errors int64) (v *fleet.Vitals) {
 	for range n {
 		s.info.Commands, s.info.Errors = s.info.Commands+commands, s.info.Errors+errors
@@ -80,7 +80,8 @@ func TestPace(t *testing.T) {
 	}
 }
 
-// TestWhatIsToldAtOnce: a save is, figures only once a span. Counts that begin anew begin a span.
+// TestWhatIsToldAtOnce checks that a save is reported immediately, and measurements once per
+// interval. A counter reset starts a new interval.
 func TestWhatIsToldAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newServer(t)

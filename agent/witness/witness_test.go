@@ -33,7 +33,8 @@ func words(events []fleet.Event) (all []string) {
 	return all
 }
 
-// TestABurstIsOneEvent, in which addresses are nodes, and nothing is of another master or cut short.
+// TestABurstIsOneEvent also checks that addresses become node names, and that truncated messages
+// and other masters are ignored.
 func TestABurstIsOneEvent(t *testing.T) {
 	tape, g := New("n2"), goal(fleet.KindSentinel)
 	tape.SeePings(g.ID, Pings{Began: at(0), Ended: at(0), Master: host(1, 6379), Answer: 4 * time.Second, Pending: 3 * time.Second})
@@ -60,7 +61,8 @@ func TestABurstIsOneEvent(t *testing.T) {
 	}
 }
 
-// TestAFlappingSentinel makes few and small events however long it goes on, and a move is told at once all the same.
+// TestAFlappingSentinel checks that events are limited in rate and size, but a master switch is
+// still reported immediately.
 func TestAFlappingSentinel(t *testing.T) {
 	tape, g := New("n2"), goal(fleet.KindSentinel)
 	var events []fleet.Event
