@@ -18,8 +18,7 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// guarded puts the records of a small fleet "shop" into a Consul that denies by
-// default, the secret of a group among them.
+// guarded starts a default-deny Consul with the records of fleet "shop", including a secret.
 func guarded(t *testing.T) (*consultest.ACL, *consul.Client) {
 	t.Helper()
 	acl := consultest.StartACL(t)
@@ -49,35 +48,33 @@ func fill(t *testing.T, root *consul.Client, name string) {
 			t.Fatal(err)
 		}
 	}
-	// A service of the group, so that there is something to hide from who may not see it.
+	// Register a service for the ACLs to filter.
 	if err := root.Register(t.Context(), consul.Service{ID: name + "-n1", Name: name + "-main"}); err != nil {
 		t.Fatal(err)
 	}
-	// A Consul agent that failed to compare its services with the catalog, as it can in
-	// the first seconds, tries again 15 to 30 s later (K10).
+	// Consul's catalog sync can fail just after startup, and is retried 15 to 30 s later (K10).
 	consultest.Eventually(t, 45*time.Second, func() (bool, string) {
 		list, err := root.Services(t.Context(), name+"-main")
 		return err == nil && len(list) == 1, "the service is not in the catalog"
 	})
 }
 
-// moreGroups is a spec that adds a group to what fill made.
+// moreGroups writes a spec that adds a group to fill's fleet.
 func moreGroups(t *testing.T, name string) string {
 	t.Helper()
 	text := strings.Replace(shopSpec, `"shop"`, `"`+name+`"`, 1)
 	return file(t, "spec.toml", text+"\n[[group]]\nname = \"b\"\nnodes = [\"n1\", \"n2\", \"n3\"]\nport = 7000\n[group.sentinel]\nport = 27000\n")
 }
 
-// under runs redfleet with a token of exactly this policy's rules.
+// under runs redfleet with a token that has only policy p.
 func under(t *testing.T, acl *consultest.ACL, p policy.Policy, args ...string) outcome {
 	t.Helper()
 	args = append(args, "--consul", acl.Addr, "--token-file", acl.TokenFile(t, p.HCL()), "--fleet", p.Fleet)
 	return redfleet(t, args...)
 }
 
-// TestViewerLooksAndChangesNothing: under the shipped policy status, verify and
-// events say what they say to everybody; every write is refused and names the right
-// that it lacks.
+// TestViewerLooksAndChangesNothing checks that the viewer policy allows status, verify and events,
+// and that every write fails with the missing permission.
 func TestViewerLooksAndChangesNothing(t *testing.T) {
 	t.Parallel()
 	acl, root := guarded(t)
@@ -135,8 +132,8 @@ func all(t *testing.T, root *consul.Client) string {
 	return b.String()
 }
 
-// TestEachRightOfAPersonIsNeeded takes each rule of the viewer's and the operator's
-// policy away: then a command is refused that works with it, and says for want of what.
+// TestEachRightOfAPersonIsNeeded checks that removing any rule from the viewer or operator policy
+// makes a command fail with that permission.
 func TestEachRightOfAPersonIsNeeded(t *testing.T) {
 	t.Parallel()
 	acl, root := guarded(t)
@@ -174,7 +171,7 @@ func personWithout(t *testing.T, acl *consultest.ACL, root *consul.Client, role 
 		commands = [][]string{{"fleet", "migrate", name}}
 	case keys.Audit():
 		commands = [][]string{{"audit"}}
-	case keys.Revisions(): // apply goes on, and says so
+	case keys.Revisions(): // apply continues with a warning
 		under(t, acl, policy.Operator(name), "apply", moreGroups(t, name)).want(t, exitGood, "applied", "")
 		under(t, acl, p, "spec", "history").want(t, exitOther, "", "with the policy redfleet-"+name+"-viewer ")
 		commands = [][]string{{"spec", "history"}}
@@ -185,14 +182,14 @@ func personWithout(t *testing.T, acl *consultest.ACL, root *consul.Client, role 
 	case keys.Proxies():
 		report := fleet.ProxyReport{Format: fleet.Format, Name: "app1", State: fleet.ProxyStopped, Groups: []fleet.ProxyGroup{{Group: "main"}}}
 		putProxy(t, root, name, report, "")
-		if commands = [][]string{{"proxy", "forget", "app1"}}; role == policy.RoleViewer { // status goes on, and shows none
+		if commands = [][]string{{"proxy", "forget", "app1"}}; role == policy.RoleViewer { // status omits the proxies
 			under(t, acl, policy.Viewer(name), "status").want(t, exitGood, "app1", "")
 			if got := under(t, acl, p, "status"); got.code != exitGood || strings.Contains(got.stdout, "app1") {
 				t.Errorf("without the right: %+v", got)
 			}
 			return
 		}
-	case keys.Lease(): // status goes on, and does not say who leads
+	case keys.Lease(): // status omits the leader
 		if got := under(t, acl, p, "status", "-o", "json"); got.code != exitGood || strings.Contains(got.stdout, `"leader"`) {
 			t.Errorf("without the right: exit code %d, %s", got.code, got.stdout)
 		}
@@ -200,7 +197,7 @@ func personWithout(t *testing.T, acl *consultest.ACL, root *consul.Client, role 
 			t.Errorf("with the right status does not say who leads: %s", got.stdout)
 		}
 		return
-	case keys.Events(): // a failover goes on, and no event says who asked for it
+	case keys.Events(): // a failover proceeds without an event for its requester
 		if dropped.Access == "write" {
 			_, err := acl.Client(t, p.HCL()).Txn(t.Context(), consul.Set(keys.Event("02"), []byte("{}")))
 			wantMissing(t, err, consul.Right{Resource: "key", Name: keys.Event("02"), Access: "write"})
@@ -216,10 +213,10 @@ func personWithout(t *testing.T, acl *consultest.ACL, root *consul.Client, role 
 	t.Errorf("no command was refused for want of %v: %+v", dropped, under(t, acl, p, commands[0]...))
 }
 
-// operatorsNode is where the operator's commands run.
+// operatorsNode returns the node that runs the operator's commands.
 func operatorsNode() policy.Node { return policy.Node{Consul: consultest.NodeName} }
 
-// drillLock takes the lock of a drill under exactly this policy, and gives it up.
+// drillLock acquires and releases the drill lock under policy p.
 func drillLock(t *testing.T, acl *consultest.ACL, p policy.Policy) error {
 	t.Helper()
 	ran := false
@@ -233,7 +230,7 @@ func drillLock(t *testing.T, acl *consultest.ACL, p policy.Policy) error {
 	return err
 }
 
-// namesRule: what is missing is said by the key itself, or by the folder.
+// namesRule reports whether text mentions r's resource, key or key prefix.
 func namesRule(text string, r policy.Rule) bool {
 	if r.Resource != "key" {
 		return strings.Contains(text, r.Resource)
@@ -241,7 +238,6 @@ func namesRule(text string, r policy.Rule) bool {
 	return strings.Contains(text, `"`+r.Name) && strings.Contains(text, r.Access)
 }
 
-// TestOperatorsPolicyIsEnough: all that people do with a fleet works under it.
 func TestOperatorsPolicyIsEnough(t *testing.T) {
 	t.Parallel()
 	acl, _ := guarded(t)
@@ -253,11 +249,11 @@ func TestOperatorsPolicyIsEnough(t *testing.T) {
 	under(t, acl, operator, "spec", "history").want(t, exitGood, "apply", "")
 	under(t, acl, policy.Viewer("shop"), "spec", "diff").want(t, exitGood, "added", "")
 	under(t, acl, operator, "status").want(t, exitGood, "main", "")
-	// It reads the sealed secret; that this one cannot be opened is another matter.
+	// The secret is readable; only the key file is missing.
 	under(t, acl, operator, "credentials", "show", "main", "--key", file(t, "none", "")+".missing").want(t, exitOther, "", "key is missing")
 }
 
-// TestRefusalsNameTheWayOn: no token, and one that Consul does not know.
+// TestRefusalsNameTheWayOn checks the advice for a missing or unknown token.
 func TestRefusalsNameTheWayOn(t *testing.T) {
 	t.Parallel()
 	acl, _ := guarded(t)

@@ -10,7 +10,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestSharing: the shared sentinels are left only by a group whose own ones run, and who is connected to them is told.
+// TestSharing checks that a group leaves shared sentinels only once its own are running, and that
+// their clients are listed.
 func TestSharing(t *testing.T) {
 	w := adopttest.Shared()
 	rec := adopt.Record(nil, "shop", adopt.All(w, adopt.Ask{Fleet: "shop"}).Groups[0], "sealed")
@@ -30,7 +31,7 @@ func TestSharing(t *testing.T) {
 	}
 }
 
-// TestAdoptFlags: what does not go together is refused before Consul is asked.
+// TestAdoptFlags checks that invalid flags are rejected before Consul is contacted.
 func TestAdoptFlags(t *testing.T) {
 	for line, want := range map[string]string{
 		"--all main":                                "leave GROUP",
@@ -52,7 +53,8 @@ func TestAdoptFlags(t *testing.T) {
 	}
 }
 
-// TestLeaderAdopts: what the first release does not know is adopted only while a later coordinator leads.
+// TestLeaderAdopts checks that features unknown to version 0.1.0 are adopted only under a newer
+// leader.
 func TestLeaderAdopts(t *testing.T) {
 	s := newSite(t)
 	marked := func(i fleet.AdoptedInstance) []adopt.Finding {

@@ -175,7 +175,7 @@ func TestPasswordFilesThroughTheAPI(t *testing.T) {
 	}
 }
 
-// TestAnOutdatedFileIsReported: plan and apply say that the file brings back what a command has removed.
+// TestAnOutdatedFileIsReported checks that plan and apply warn if the file undoes a removal.
 func TestAnOutdatedFileIsReported(t *testing.T) {
 	t.Parallel()
 	s, spec := newSite(t), moreGroups(t, "shop")

@@ -23,8 +23,9 @@ import (
 	"github.com/redfleet/redfleet/internal/consul/consultest"
 )
 
-// TestOffered holds the API's calls to a list, which later releases keep. Whoever adds a flag to it makes
-// sure that the flag opens no file and starts no program at a coordinator.
+// TestOffered compares the API with testdata/api.txt, which later releases must keep supporting.
+// Before adding a flag there, make sure that it cannot open a file or run a binary on the
+// coordinator.
 func TestOffered(t *testing.T) {
 	t.Parallel()
 	root := newRoot(io.Discard, io.Discard)
@@ -46,13 +47,13 @@ func TestOffered(t *testing.T) {
 	}
 }
 
-// called is an answer of the API.
+// called is an API response.
 type called struct {
 	status int
 	body   string
 }
 
-// callAPI posts where there is a body.
+// callAPI sends a POST, or a GET if body is nil.
 func callAPI(t *testing.T, url, token string, body any) called {
 	t.Helper()
 	resp := openAPICall(t, url, token, body)
@@ -99,7 +100,7 @@ func decoded[T any](t *testing.T, text string) (v T) {
 	return v
 }
 
-// described holds an answer to the schema that the OpenAPI description has for its call.
+// described validates a response against the OpenAPI schema for path.
 func described(t *testing.T, description, path string, c called) {
 	t.Helper()
 	type operation struct {
@@ -129,7 +130,7 @@ func described(t *testing.T, description, path string, c called) {
 	}
 }
 
-// answering is redfleet with somebody at the terminal.
+// answering runs redfleet with answer as standard input.
 func answering(t *testing.T, answer string, args ...string) outcome {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
@@ -140,7 +141,8 @@ func answering(t *testing.T, answer string, args ...string) outcome {
 	return outcome{end.Exit, stdout.String(), stderr.String() + end.Error}
 }
 
-// TestAPIOfALab changes a real group by the API and by the command line through it, and finds each change in the audit log.
+// TestAPIOfALab changes a real group over HTTP and with --api, and checks that each change is in
+// the audit log.
 func TestAPIOfALab(t *testing.T) {
 	t.Parallel()
 	l := newLabSite(t, 27)
@@ -198,7 +200,7 @@ func TestAPIOfALab(t *testing.T) {
 	}
 }
 
-// TestACallLeavesNothing: a coordinator makes all verbs anew for each call, and lives for months.
+// TestACallLeavesNothing checks that the command tree built for each API call is garbage collected.
 func TestACallLeavesNothing(t *testing.T) {
 	t.Parallel()
 	out := &bytes.Buffer{}

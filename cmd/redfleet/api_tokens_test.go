@@ -24,8 +24,8 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// guardedAPI serves with a token that may do everything, so that only the caller's own can refuse anything. It is
-// called at 127.0.0.2, which stands for the machine's other addresses.
+// guardedAPI serves the API with a management token, so any denial is due to the caller's token.
+// The returned URL uses 127.0.0.2 in place of an external address.
 func guardedAPI(t *testing.T, acl *consultest.ACL) (base string) {
 	t.Helper()
 	_, port, _ := net.SplitHostPort(consultest.FreeAddr(t))
@@ -129,7 +129,8 @@ func TestAPIDoesNoMoreThanItsCaller(t *testing.T) {
 	})
 }
 
-// TestAPIForTheAdminOfOneGroup: the coordinator lends them neither its key nor its engine.
+// TestAPIForTheAdminOfOneGroup checks that a group admin cannot use the coordinator's key or
+// engine.
 func TestAPIForTheAdminOfOneGroup(t *testing.T) {
 	t.Parallel()
 	acl, _ := withFolders(t)
@@ -141,7 +142,7 @@ func TestAPIForTheAdminOfOneGroup(t *testing.T) {
 	type fields = map[string]any
 	plan := func(spec string) fields { return fields{"file": "a", "files": fields{"a": spec}} }
 	callAPI(t, base+"plan", token, plan(shopSpec+"config = { timeout = 321 }\n")).want(t, http.StatusOK, "321")
-	// The engine would have said that it knows no such directive.
+	// The engine would have reported an unknown directive.
 	callAPI(t, base+"plan", token, plan(shopSpec+"config = { no-such-thing = 1 }\n")).want(t, http.StatusConflict, "needs the role admin in the whole fleet")
 	callAPI(t, base+"plan", token, plan(strings.Replace(shopSpec, `"main"`, `"b"`, 1))).want(t, http.StatusForbidden, "needs the role admin")
 	callAPI(t, base+"credentials/rotate", token, fields{"group": "main"}).want(t, http.StatusConflict, "name the new one with --password-file")

@@ -12,7 +12,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestApplyChangesMembers: it is shown and asked for, a second operator is put in order, and it can be taken back.
+// TestApplyChangesMembers checks that membership changes are previewed, confirmed, serialized and
+// reversible.
 func TestApplyChangesMembers(t *testing.T) {
 	s := newSite(t)
 	serve(t, s.client, "shop")
@@ -29,7 +30,7 @@ func TestApplyChangesMembers(t *testing.T) {
 		t.Fatalf("something was written: %s", diff)
 	}
 
-	s.run("apply", spec(`"n1", "n2", "n3"`, "down_after = \"9s\"\n")).want(t, exitGood, `sentinel.down_after: "5s" → "9s"`, "") // without a question
+	s.run("apply", spec(`"n1", "n2", "n3"`, "down_after = \"9s\"\n")).want(t, exitGood, `sentinel.down_after: "5s" → "9s"`, "") // no prompt
 	s.run("apply", saved).want(t, exitLocked, "", "the spec of group main was changed")
 	s.run("apply", less, "--yes").want(t, exitGood, "a replica less", "")
 	s.run("apply", less).want(t, exitGood, "nothing to change", "")
@@ -49,7 +50,8 @@ func TestApplyChangesMembers(t *testing.T) {
 	}
 }
 
-// TestMembersAndRolloutsInOrder: a rollout has the new members, unless it takes over from one that is there.
+// TestMembersAndRolloutsInOrder checks that members change before a rollout, unless the rollout
+// supersedes an open one.
 func TestMembersAndRolloutsInOrder(t *testing.T) {
 	a, b := fleet.GroupSpec{Name: "a"}, fleet.GroupSpec{Name: "b"}
 	p := change.Plan{Set: []change.Set{{Group: a, Rolls: true}, {Group: b, Rolls: true}}, Reshape: []change.Reshape{{Group: a, Rolled: true}, {Group: b}}}

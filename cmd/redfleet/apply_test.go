@@ -19,7 +19,7 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// devFaults makes each request below a path fail; none for an empty path.
+// devFaults returns faults that fail all requests under path, if it is set.
 func devFaults(path string) devconsul.Faults {
 	if path == "" {
 		return devconsul.Faults{}
@@ -85,7 +85,7 @@ func TestApplyRefuses(t *testing.T) {
 	}
 }
 
-// serving is a group that was applied and served.
+// serving stores the records of a serving group.
 func serving(s *site) { applied(s); elected(s) }
 
 func applied(s *site) { s.put(s.keys.Spec(), shopRecord()) }
@@ -95,7 +95,7 @@ func elected(s *site) {
 		Decision: fleet.Decision{Node: "n1", Reason: "first by name"}, Phase: fleet.PhaseServing})
 }
 
-// generated: the group's password is planted, and sealed in Consul.
+// generated stores planted as the group's encrypted password.
 func generated(s *site) {
 	password, err := secret.NewPassword(planted)
 	if err != nil {
@@ -119,8 +119,8 @@ func TestApplyInitialMaster(t *testing.T) {
 	s.run("apply", spec, "--initial-master", "main=n2").want(t, exitGood, "nothing to change", "")
 }
 
-// TestApplyComparesAGeneratedPassword: a group that made its own password keeps it, so that a file
-// which is named for it has to hold the same one.
+// TestApplyComparesAGeneratedPassword checks that a password file added later must match the
+// generated password.
 func TestApplyComparesAGeneratedPassword(t *testing.T) {
 	s := newSite(t)
 	applied(s)
@@ -155,7 +155,7 @@ func TestApplySealsThePassword(t *testing.T) {
 	if err := os.WriteFile(password, []byte("another-one"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	// Nothing uses it yet, so it can be corrected, and so can the key.
+	// The password and key can be corrected until they are in use.
 	s.run("apply", spec).want(t, exitGood, "main", "")
 	if got, err := s.key.Open(s.spec().Passwords["main"], s.key.Recipient()); err != nil || got.Reveal() != "another-one" {
 		t.Errorf("the corrected password does not open: %v", err)
@@ -185,7 +185,7 @@ func TestApplySealsThePassword(t *testing.T) {
 	s.run("apply", third).want(t, exitOther, "", `the key is of fleet "shop2", and this is fleet "shop3"`)
 }
 
-// An election that stopped over data that was found since waits for this very answer.
+// TestInitialMasterAfterAnElectionThatStopped covers an election blocked by newly found data.
 func TestInitialMasterAfterAnElectionThatStopped(t *testing.T) {
 	s := newSite(t)
 	applied(s)
@@ -197,7 +197,7 @@ func TestInitialMasterAfterAnElectionThatStopped(t *testing.T) {
 	}
 }
 
-// More groups than the coordinator can write in one transaction come in several requests.
+// TestManyGroupsInOneApply checks that operations are split to fit in a Consul transaction.
 func TestManyGroupsInOneApply(t *testing.T) {
 	var p change.Plan
 	for i := range 60 {
@@ -216,7 +216,7 @@ func TestManyGroupsInOneApply(t *testing.T) {
 	}
 }
 
-// editor has read the fleet as it is now.
+// editor returns an editor with the current records.
 func (s *site) editor() *editor {
 	s.t.Helper()
 	e := &editor{conn: &connection{}, name: "shop", client: s.client, warn: io.Discard}
@@ -226,7 +226,7 @@ func (s *site) editor() *editor {
 	return e
 }
 
-// Somebody else's spec, written between reading and writing, stays.
+// TestApplyLosesTheRace checks that a concurrently written spec is not overwritten.
 func TestApplyLosesTheRace(t *testing.T) {
 	s := newSite(t)
 	e := s.editor()
@@ -247,7 +247,8 @@ func TestApplyLosesTheRace(t *testing.T) {
 	}
 }
 
-// TestACorrectionLosesTheRace: a group that began to serve after the plan was shown keeps its spec.
+// TestACorrectionLosesTheRace checks that a correction fails if the group started serving after the
+// plan.
 func TestACorrectionLosesTheRace(t *testing.T) {
 	s := newSite(t)
 	applied(s)
@@ -314,8 +315,8 @@ func TestSpecCheckWithoutAnEngine(t *testing.T) {
 	redfleet(t, "spec", "check", "/no/such/spec.toml").want(t, exitOther, "", "/no/such/spec.toml")
 }
 
-// TestApplyWhatRuns: a group that an earlier release made with what the judge refuses now
-// stays applicable, with all else in the file; another group does not get it.
+// TestApplyWhatRuns checks that a setting accepted by an earlier release stays valid for existing
+// groups, but not for new ones.
 func TestApplyWhatRuns(t *testing.T) {
 	s := newSite(t)
 	const twice = "[group.config]\nmaxmemory = [\"512mb\", \"1gb\"]\n"

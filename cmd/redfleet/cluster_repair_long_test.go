@@ -23,7 +23,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redistest"
 )
 
-// ailing is a cluster that a test harms, with its operator.
+// ailing is a test cluster with helpers to damage and repair it.
 type ailing struct {
 	*fleettest.Fleet
 	t      *testing.T
@@ -57,7 +57,7 @@ func (c *ailing) well() {
 
 func ailingNode(node string) int { return int(node[1] - '0') }
 
-// do sends commands to one instance, over one connection, and gives the last reply.
+// do sends commands to i over one connection and returns the last reply.
 func (c *ailing) do(i *health.Instance, lines ...string) (reply any) {
 	c.t.Helper()
 	client := goredis.NewClient(&goredis.Options{Addr: i.Addr.String(), Password: c.Password(), PoolSize: 1})
@@ -75,7 +75,7 @@ func (c *ailing) do(i *health.Instance, lines ...string) (reply any) {
 	return reply
 }
 
-// off is the loss of the machines of some instances.
+// off simulates the loss of the instances' nodes.
 func (c *ailing) off(all ...*health.Instance) {
 	c.t.Helper()
 	for _, i := range all {
@@ -88,7 +88,7 @@ func (c *ailing) off(all ...*health.Instance) {
 	}
 }
 
-// offers waits until a repair names some ways.
+// offers waits until cluster repair suggests all flags.
 func (c *ailing) offers(flags ...string) {
 	c.t.Helper()
 	for end := time.Now().Add(time.Minute); ; time.Sleep(time.Second) {
@@ -113,7 +113,8 @@ func (c *ailing) has(i *health.Instance, key, value string) {
 	}
 }
 
-// TestClusterChoicesLong: each way of a repair that can lose data. The tags b, c and a are of the shards 1, 2 and 3.
+// TestClusterChoicesLong covers each repair option that can lose data. Hash tags b, c and a map to
+// shards 1, 2 and 3.
 func TestClusterChoicesLong(t *testing.T) {
 	t.Parallel()
 	c := newAiling(t, 6)
@@ -175,7 +176,8 @@ func TestClusterChoicesLong(t *testing.T) {
 	c.well()
 }
 
-// TestClusterMaintenanceLong: failover, drain, undrain and drills, on three nodes with two instances each.
+// TestClusterMaintenanceLong runs failover, drain, undrain and drills on three nodes with two
+// instances each.
 func TestClusterMaintenanceLong(t *testing.T) {
 	t.Parallel()
 	c := newAiling(t, 3)

@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// scalingSite has the records of a cluster of four shards on n1 to n8, of which the last owns no slots, and an idle n9.
+// scalingSite stores a four-shard cluster on n1 to n8 and an idle n9. The last shard owns no slots.
 func scalingSite(t *testing.T) *site {
 	s, w, keys := newSite(t), assesstest.HealthyCluster(8, 4, 1), fleet.KeysOf("shop")
 	assesstest.AddNode(w, "n9")
@@ -64,7 +64,7 @@ func TestScalingVerbsThatWriteNothing(t *testing.T) {
 func TestScalingVerbsAsk(t *testing.T) {
 	s := scalingSite(t)
 	const spec = "[fleet]\nname = \"shop\"\n[[group]]\nname = \"main\"\ntopology = \"cluster\"\nnodes = [\"n1\", \"n2\", \"n3\", \"n4\", \"n5\", \"n6\", \"n7\", \"n8\"]\n"
-	// asked is the one operation, with the spec that came with it. It is aborted, which takes that back.
+	// asked returns the only open operation and its spec, then aborts it to restore the spec.
 	asked := func(kind fleet.RequestKind) (fleet.ClusterRequest, fleet.GroupSpec) {
 		t.Helper()
 		open, g := operation.Open(s.editor().now), s.spec().Spec.Groups[0]

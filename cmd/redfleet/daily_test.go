@@ -36,7 +36,7 @@ func TestNodes(t *testing.T) {
 	}
 }
 
-// What `spec show` prints is the fleet's spec once more.
+// TestSpecShow checks that applying the output of `spec show` changes nothing.
 func TestSpecShow(t *testing.T) {
 	s := newSite(t)
 	s.run("spec", "show").want(t, exitOther, "", "has no spec in Consul")
@@ -47,7 +47,7 @@ func TestSpecShow(t *testing.T) {
 	s.run("spec", "show", "-o", "json").want(t, exitGood, `"maxmemory"`, "")
 }
 
-// A wait ends with its time, and has said what is missing.
+// TestWaitForAFleet checks that --wait times out and reports what is missing.
 func TestWaitForAFleet(t *testing.T) {
 	s := newSite(t)
 	s.run("verify", "--wait", "--timeout", "1ns").want(t, exitCheckFailed, "1 of 1 checks failed", "spec: no spec in Consul")
@@ -65,14 +65,14 @@ func TestWaitForAFleet(t *testing.T) {
 		t.Errorf("interrupted, verify --wait ended with %d", got)
 	}
 	out.await(t, "FAILED")
-	s.put(s.keys.Lease(), map[string]string{}) // of a coordinator that is gone
+	s.put(s.keys.Lease(), map[string]string{}) // left by a dead coordinator
 	s.run("verify", "--wait", "--timeout", "300ms").want(t, exitCheckFailed, "", nobodyLeads)
 	for _, args := range [][]string{{"apply", spec}, {"verify"}, {"node", "remove", "n1"}, {"group", "remove", "main"}} {
 		s.run(append(args, "--wait", "--timeout", "0s")...).want(t, exitUsage, "", "--timeout is 0s")
 	}
 }
 
-// A group that is removed while somebody waits for it is not verified.
+// TestWaitForAGroupThatGoes checks that a wait fails if its group is removed.
 func TestWaitForAGroupThatGoes(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
@@ -95,7 +95,7 @@ func TestWaitForAGroupThatGoes(t *testing.T) {
 	}
 }
 
-// A token from a shell's <(…) can be read once.
+// TestWaitWithATokenFromAPipe covers process substitution, which can be read only once.
 func TestWaitWithATokenFromAPipe(t *testing.T) {
 	s := newSite(t)
 	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -122,8 +122,8 @@ func TestWaitWithATokenFromAPipe(t *testing.T) {
 	}
 }
 
-// One --timeout is for the requests and the groups together, and what fails after the write
-// does not end as if nothing was written. The time is virtual.
+// TestApplyWaitsForItsRequests checks that one --timeout covers operations and verification, and
+// that the error states that the spec was applied.
 func TestApplyWaitsForItsRequests(t *testing.T) {
 	for name, tc := range map[string]struct {
 		after time.Duration
@@ -162,7 +162,7 @@ func TestApplyWaitsForItsRequests(t *testing.T) {
 	}
 }
 
-// On a machine of a fleet its agent's file says which fleet and which Consul.
+// TestOnAMachineOfAFleet checks that agent.toml supplies the default fleet and Consul address.
 func TestOnAMachineOfAFleet(t *testing.T) {
 	s := newSite(t)
 	s.put(s.keys.Spec(), shopRecord())
@@ -180,7 +180,8 @@ func TestOnAMachineOfAFleet(t *testing.T) {
 	redfleet(t, "status").want(t, exitUsage, "", "which fleet is not known")
 }
 
-// Who names the Consul of the agent's file has its certificates too.
+// TestTheAgentsConsulByName checks that agent.toml's certificates apply if its address is given
+// explicitly.
 func TestTheAgentsConsulByName(t *testing.T) {
 	s := newSite(t)
 	s.put(s.keys.Spec(), shopRecord())
@@ -196,7 +197,8 @@ func TestTheAgentsConsulByName(t *testing.T) {
 	redfleet(t, "status").want(t, exitGood, "shop/main", "")
 }
 
-// What is wrong with the agent's file is told, unless flags and environment say it all.
+// TestOnAMachineWithABadAgentFile checks that errors in agent.toml are reported only if the file is
+// needed.
 func TestOnAMachineWithABadAgentFile(t *testing.T) {
 	s := newSite(t)
 	s.put(s.keys.Spec(), shopRecord())

@@ -13,8 +13,8 @@ import (
 	"github.com/redfleet/redfleet/internal/policy"
 )
 
-// TestMaintenanceLong: drain, undrain and failover --to as an operator types them, on a real Consul that denies by
-// default, the last also with a token that opens one group's folder.
+// TestMaintenanceLong runs drain, undrain and failover --to against a default-deny Consul. The
+// failover also runs with a group token.
 func TestMaintenanceLong(t *testing.T) {
 	t.Parallel()
 	acl := consultest.StartACL(t)
@@ -53,7 +53,7 @@ func TestMaintenanceLong(t *testing.T) {
 		t.Errorf("a second node: %+v", o)
 	}
 	to("n1").want(t, exitOther, "", "n1 is drained")
-	team("verify", "main", "--wait").want(t, exitGood, "", "") // its folder is filed a moment after the records
+	team("verify", "main", "--wait").want(t, exitGood, "", "") // the per-group copy lags slightly
 	team("failover", "main", "--to", "n1", "--yes").want(t, exitOther, "", "n1 is drained")
 	whole("undrain", "n1").want(t, exitGood, "its groups can count on it", "")
 

@@ -25,8 +25,8 @@ import (
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
-// TestForetold: who agrees to a drill knows what its clients lose. An isolated master
-// goes on taking their writes.
+// TestForetold checks that a drill's prompt describes the client impact, including writes lost on
+// an isolated master.
 func TestForetold(t *testing.T) {
 	t.Parallel()
 	const wait = "get no write through"
@@ -38,8 +38,8 @@ func TestForetold(t *testing.T) {
 	}
 }
 
-// TestDrill rehearses a failover and a kill on a real group: the report has the gap,
-// the losses and the time to a whole group, and no key stays.
+// TestDrill runs failover and kill drills on a real group, and checks the reported write gap,
+// losses, recovery time and key cleanup.
 func TestDrill(t *testing.T) {
 	t.Parallel()
 	l := newLabSite(t, 12)
@@ -62,7 +62,7 @@ func TestDrill(t *testing.T) {
 	if r.MasterAfter == r.MasterBefore || r.Lost != 0 || r.DualMS != 0 {
 		t.Errorf("the failover: %+v", r)
 	}
-	l.verb("operations", "--all").want(t, exitGood, "the master was on "+r.MasterBefore, "") // the coordinator did it
+	l.verb("operations", "--all").want(t, exitGood, "the master was on "+r.MasterBefore, "") // run by the coordinator
 	var h history.History
 	if text, err := os.ReadFile(all); err != nil || json.Unmarshal(text, &h) != nil || len(h.Faults) != 1 || len(h.Groups[0].Writes) < 100 {
 		t.Errorf("the history has %d faults (%v)", len(h.Faults), err)
@@ -80,7 +80,7 @@ func TestDrill(t *testing.T) {
 	l.removeMaster()
 }
 
-// removeMaster takes the master's node out: another one is master before that begins.
+// removeMaster removes the master's node, which requires a switchover first.
 func (l *labSite) removeMaster() {
 	l.t.Helper()
 	old := l.master()
@@ -89,7 +89,7 @@ func (l *labSite) removeMaster() {
 		want(l.t, exitGood, "is made", "the master was on "+old+" and is on ")
 }
 
-// failover moves the master away from where it is.
+// failover performs and checks a switchover.
 func (l *labSite) failover() {
 	l.t.Helper()
 	key := filepath.Join(l.dir, "fleet.key")
@@ -106,8 +106,7 @@ func (l *labSite) failover() {
 	}
 	l.t.Logf("%s", strings.Join(d.Summary(), "; "))
 	l.verb("status").want(l.t, exitGood, d.MasterAfter, "")
-	// Once more it has nothing to do, and the machine may be worked on; one who was shown
-	// another master than there is does nothing.
+	// Repeating the command succeeds without effect, and a stale From is refused.
 	l.verb("failover", "main", "--key", key, "--from", old, "--yes").want(l.t, exitGood, "the master is on "+d.MasterAfter+" already; nothing was done", "")
 	open, err := secret.LoadKey(key)
 	if err != nil {
@@ -120,7 +119,7 @@ func (l *labSite) failover() {
 	l.verb("failover", "main", "--key", key, "--from", d.MasterAfter).want(l.t, exitPending, "", "The master of main is on "+d.MasterAfter)
 }
 
-// master is the node of the group's master.
+// master returns the master's node.
 func (l *labSite) master() string {
 	l.t.Helper()
 	var st verdict.Status
@@ -146,7 +145,7 @@ func (l *labSite) drill(kind string, more ...string) outcome {
 	return l.verb(append(args, more...)...)
 }
 
-// drilled reads the report of a drill that went well.
+// drilled parses and checks the report of a successful drill.
 func (l *labSite) drilled(o outcome) (r drill.Report) {
 	l.t.Helper()
 	if o.code != exitGood {
@@ -171,7 +170,7 @@ func (l *labSite) drilled(o outcome) (r drill.Report) {
 	return r
 }
 
-// via stands for ssh: a program that runs what follows the node's name on that node.
+// via writes a fake ssh that runs a command with the named node's agent.toml.
 func (l *labSite) via() string {
 	l.t.Helper()
 	self, err := os.Executable()
@@ -186,7 +185,7 @@ func (l *labSite) via() string {
 	return path
 }
 
-// TestDrillRefuses: what is wrong with the command line, and with a group.
+// TestDrillRefuses checks the errors for bad arguments and an unsuitable group.
 func TestDrillRefuses(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
@@ -210,8 +209,7 @@ func TestDrillRefuses(t *testing.T) {
 	}
 }
 
-// TestDrillLock: one at a time; what is done under the lock tells its own error, and no
-// word of the lock.
+// TestDrillLock checks that the lock is exclusive and returns the callback's error unchanged.
 func TestDrillLock(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
@@ -235,8 +233,7 @@ func TestDrillLock(t *testing.T) {
 	}
 }
 
-// TestDrillEnds: what must hold and did not comes first, then that the group is not whole;
-// keys that stay are an error of their own, and hide neither.
+// TestDrillEnds checks the precedence of exit codes: violation, unhealthy group, leftover keys.
 func TestDrillEnds(t *testing.T) {
 	t.Parallel()
 	keys := errors.New("keys of the drill may be left")

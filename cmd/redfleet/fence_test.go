@@ -17,8 +17,8 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// fenceNode is a machine's disk, as an agent left it that is gone: a server that
-// ran in a group of which nobody else answers. It gives the agent's file.
+// fenceNode writes the files of a previously started server whose peers are unreachable. It returns
+// the paths of agent.toml and redis.conf.
 func fenceNode(t *testing.T, conf string) (config, redisConf string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -36,7 +36,7 @@ func fenceNode(t *testing.T, conf string) (config, redisConf string) {
 		ID: id, Group: "main", GroupID: "g1", Kind: fleet.KindRedis, Topology: fleet.Sentinel, Engine: fleet.EngineRedis,
 		Assigned: fleet.Running, Addr: fleet.Addr{Host: "127.0.0.1", Port: 7777}, SecretVersion: 1, Monitor: &fleet.Monitor{MasterName: "main"},
 	}
-	for i := range 3 { // the other nodes have the ports 2 and 3, where nobody listens
+	for i := range 3 { // nothing listens on these ports
 		g.Servers = append(g.Servers, fleet.Member{Node: fmt.Sprintf("n%d", i+1), Addr: fleet.Addr{Host: "127.0.0.1", Port: 1 + i}})
 		g.Sentinels = append(g.Sentinels, fleet.Member{Node: fmt.Sprintf("n%d", i+1), Addr: fleet.Addr{Host: "127.0.0.1", Port: 4 + i}})
 	}
@@ -61,9 +61,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// TestFence: the exit codes, which systemd and operators go by, and the lines for
-// the journal. Nothing of it needs Consul, which the file says is at a port where
-// nobody listens.
+// TestFence checks the exit codes and journal messages that systemd and operators rely on. It runs
+// without Consul.
 func TestFence(t *testing.T) {
 	const id = "redis-main-7777"
 	replica, conf := fenceNode(t, "replicaof 127.0.0.1 2\nport 7777\n")
@@ -89,7 +88,8 @@ func TestFence(t *testing.T) {
 	}
 }
 
-// TestFenceForce: an override needs the role admin and a confirmation, lets the fence start the server once, and is audited.
+// TestFenceForce checks that an override needs the admin role and confirmation, allows one start,
+// and is audited.
 func TestFenceForce(t *testing.T) {
 	t.Parallel()
 	const id = "redis-main-7777"

@@ -16,8 +16,8 @@ import (
 	"github.com/redfleet/redfleet/internal/policy"
 )
 
-// TestOneRuleOpensOneGroup: on a real Consul that denies by default, with real servers of two groups on the
-// same machines, a token of one rule shows one group and moves its master, and opens nothing else.
+// TestOneRuleOpensOneGroup checks that a token with one key_prefix rule can view and fail over its
+// group and nothing else, with two groups on the same nodes and a default-deny Consul.
 func TestOneRuleOpensOneGroup(t *testing.T) {
 	t.Parallel()
 	acl := consultest.StartACL(t)
@@ -64,13 +64,13 @@ func TestOneRuleOpensOneGroup(t *testing.T) {
 
 	shipped := with(whole("group", "policy", "main", "--operator").stdout)
 	shipped("credentials", "show", "main", "--key", f.KeyFile()).want(t, exitGood, f.Password(), "")
-	shipped("verify", "main", "--wait").want(t, exitGood, "services", "") // Consul's own checks are a witness
+	shipped("verify", "main", "--wait").want(t, exitGood, "services", "") // includes Consul's health checks
 	with(whole("group", "policy", "main").stdout)("credentials", "show", "main", "--key", f.KeyFile()).want(t, exitOther, "", "missing right")
 
 	if err := coordinator.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second) // it would wait for the next one
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second) // status would wait for a new leader
 	defer cancel()
 	got = redfleetContext(ctx, "status", "main", "--consul", acl.Addr, "--token-file", acl.TokenFile(t, fmt.Sprintf(rule, "read")), "--fleet", "shop")
 	if got.want(t, exitUnreachable, "", "no coordinator keeps the folder"); got.stdout != "" {
@@ -78,7 +78,7 @@ func TestOneRuleOpensOneGroup(t *testing.T) {
 	}
 }
 
-// keepsFolders has a coordinator of this release lead, as far as a command can tell.
+// keepsFolders locks keys to simulate a leading coordinator.
 func keepsFolders(t *testing.T, client *consul.Client, name string, keys ...string) {
 	t.Helper()
 	session, err := client.CreateSession(t.Context(), name, time.Hour, 0)
@@ -92,8 +92,8 @@ func keepsFolders(t *testing.T, client *consul.Client, name string, keys ...stri
 	}
 }
 
-// TestFleetMigrate: it is done where a coordinator leads that can read it, and when it was agreed to; all
-// that writes a spec goes on in that form.
+// TestFleetMigrate checks that migration needs a compatible leader and confirmation, and that later
+// writes keep the per-group format.
 func TestFleetMigrate(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
@@ -120,7 +120,8 @@ func TestFleetMigrate(t *testing.T) {
 	}
 }
 
-// TestASpecTooLargeForOneRecord is refused with the way on, which works before the first spec too.
+// TestASpecTooLargeForOneRecord checks that the error suggests fleet migrate, which works before
+// the first apply.
 func TestASpecTooLargeForOneRecord(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
@@ -138,7 +139,7 @@ func TestASpecTooLargeForOneRecord(t *testing.T) {
 	s.run("apply", spec).want(t, exitGood, "nothing to change", "")
 }
 
-// TestOneGroupOfAFleet: status and events with a group's name leave the others out, and know a slip.
+// TestOneGroupOfAFleet checks that status and events filter by group and suggest fixes for typos.
 func TestOneGroupOfAFleet(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)

@@ -9,7 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestGatesAndWindowInAPlan: both are kept in it, and a gate can be passed over later too.
+// TestGatesAndWindowInAPlan checks that a saved plan keeps both, and that resume can skip more
+// gates.
 func TestGatesAndWindowInAPlan(t *testing.T) {
 	s, saved := running(t, tuned), filepath.Join(t.TempDir(), "plan")
 	s.run("plan", file(t, "spec.toml", tuned+"databases = 32\n"), "--out", saved, "--masters-together", "30s", "--notice", "10m", "--skip-gate", "Memory, disk").

@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestGroupPurge: only for a group that is gone, and only on an operator's word.
+// TestGroupPurge checks that purge needs a removed group and confirmation.
 func TestGroupPurge(t *testing.T) {
 	s := running(t, tuned)
 	left := fleet.InstanceReport{ID: "redis-old-7000", Group: "old", Kind: fleet.KindRedis, Dataset: &fleet.Dataset{Present: true}}

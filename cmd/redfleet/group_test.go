@@ -18,7 +18,7 @@ func TestGroupRemove(t *testing.T) {
 	s := newSite(t)
 	serve(t, s.client, "shop")
 	before := s.raw()
-	s.run("group", "remove", "main").want(t, exitPending, "redis-main-6379", "nothing was changed") // nobody says yes
+	s.run("group", "remove", "main").want(t, exitPending, "redis-main-6379", "nothing was changed") // not confirmed
 	s.run("group", "remove", "other", "--yes").want(t, exitOther, "", `no group "other"`)
 	s.run("group", "remove", "main", "-o", "json").want(t, exitUsage, "", "--yes")
 	if diff := cmp.Diff(before, s.raw()); diff != "" {
@@ -36,8 +36,7 @@ func TestGroupRemove(t *testing.T) {
 	s.run("group", "remove", "main", "--yes").want(t, exitOther, "", "takes it down already")
 }
 
-// forming writes the records of a group as the coordinator makes them of a spec, up to
-// where it forms.
+// forming writes the records that the coordinator creates for the new groups in spec.
 func forming(t *testing.T, s *site, spec fleet.Spec, data bool) {
 	t.Helper()
 	w := fleet.World{Now: time.Now(), Spec: &fleet.SpecRecord{Format: fleet.Format, Spec: spec}, Control: &fleet.Control{Format: fleet.Format, FleetID: "f"},
@@ -67,8 +66,8 @@ func forming(t *testing.T, s *site, spec fleet.Spec, data bool) {
 	}
 }
 
-// TestApplyWhileAGroupForms: the same spec once more changes nothing, whatever is in it;
-// another one has the group made anew, and one without it has it taken down.
+// TestApplyWhileAGroupForms checks that the same spec changes nothing, a changed spec recreates the
+// group, and a spec without the group removes it.
 func TestApplyWhileAGroupForms(t *testing.T) {
 	for name, more := range map[string]string{
 		"the defaults": "", "replication": "topology = \"replication\"\n", "bounded": "durability = \"bounded\"\nmax_lag = \"20s\"\n",
@@ -125,8 +124,8 @@ func onlyRequest(t *testing.T, s *site) fleet.Request {
 	return r
 }
 
-// TestApplySettings: what a server can change while it runs is asked for, in whatever words
-// it is written; less memory only where somebody agrees; the rest is refused with why.
+// TestApplySettings checks that live settings are accepted in any spelling, lowering maxmemory
+// needs confirmation, and unsupported changes are refused with a reason.
 func TestApplySettings(t *testing.T) {
 	const config = "[group.config]\nmaxmemory = \"64mb\"\nmaxmemory-policy = \"allkeys-lru\"\nnotify-keyspace-events = \"Ex\"\n"
 	for name, tc := range map[string]struct {

@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestAnAgentOfAnotherFleet: what has the coordinators write nothing is said where operators look.
+// TestAnAgentOfAnotherFleet checks that status and verify show why the coordinators are blocked.
 func TestAnAgentOfAnotherFleet(t *testing.T) {
 	s := newSite(t)
 	serve(t, s.client, "shop")

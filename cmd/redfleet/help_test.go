@@ -58,7 +58,7 @@ func TestCompletion(t *testing.T) {
 		redfleet(t, "completion", shell).want(t, exitGood, "redfleet", "")
 	}
 	redfleet(t, "__complete", "lab", "kill", "n1", "--only", "").want(t, exitGood, "sentinel", "")
-	redfleet(t, "__complete", "devc").want(t, exitGood, ":", "") // hidden verbs are not offered
+	redfleet(t, "__complete", "devc").want(t, exitGood, ":", "") // hidden commands are not completed
 	if out := redfleet(t, "__complete", "de"); strings.Contains(out.stdout, "devconsul") {
 		t.Errorf("a hidden verb is offered: %s", out.stdout)
 	}

@@ -14,8 +14,8 @@ import (
 
 const shopNodes = "n1=10.0.0.11,n2=10.0.0.12,n3=10.0.0.13"
 
-// TestInitMakesWhatAFleetBeginsWith: what it writes can be used as it is, and a
-// second run changes nothing.
+// TestInitMakesWhatAFleetBeginsWith checks that the generated files are valid and init is
+// idempotent.
 func TestInitMakesWhatAFleetBeginsWith(t *testing.T) {
 	t.Parallel()
 	for name, more := range map[string][]string{
@@ -50,7 +50,7 @@ func TestInitMakesWhatAFleetBeginsWith(t *testing.T) {
 	}
 }
 
-// tree is all of a folder: names, modes and contents.
+// tree returns the names, modes and contents of everything under dir.
 func tree(t *testing.T, dir string) string {
 	t.Helper()
 	var b strings.Builder
@@ -72,8 +72,8 @@ func tree(t *testing.T, dir string) string {
 	return b.String()
 }
 
-// TestInitRefuses: what makes no fleet leaves nothing behind, and what is there is
-// never written over.
+// TestInitRefuses checks that invalid input creates nothing and existing files are never
+// overwritten.
 func TestInitRefuses(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "shop")
@@ -109,15 +109,15 @@ func TestInitRefuses(t *testing.T) {
 	}
 }
 
-// TestInitMakesTokens on a real Consul that denies by default: each role's token has
-// just its policy, and a run after one that was cut off makes no second ones.
+// TestInitMakesTokens checks on a real Consul that each token has exactly its policy, and that
+// rerunning init creates no duplicates.
 func TestInitMakesTokens(t *testing.T) {
 	t.Parallel()
 	acl := consultest.StartACL(t)
 	dir := filepath.Join(t.TempDir(), "shop")
 	args := []string{"init", "--dir", dir, "--fleet", "shop", "--nodes", shopNodes, "--consul", acl.Addr}
 
-	// A token that may not: nothing is written, and the right is named.
+	// With an insufficient token, init names the permission and writes nothing.
 	redfleet(t, append(args, "--token-file", acl.TokenFile(t, `key "x" { policy = "read" }`))...).
 		want(t, exitOther, "", "missing right acl read")
 	if _, err := os.Stat(dir); err == nil {
@@ -157,8 +157,7 @@ func TestInitMakesTokens(t *testing.T) {
 	if tree(t, dir) != before {
 		t.Error("the folder is not what it was")
 	}
-	// A fleet that grows: the new node's token is made, and what is there is widened by
-	// the command that is named.
+	// Adding a node creates its token and prints the command to update existing policies.
 	grown := slices.Clone(args)
 	grown[slices.Index(grown, shopNodes)] = shopNodes + ",n4=10.0.0.14"
 	rules := filepath.Join(dir, "policies", "coordinator.hcl.new")
@@ -169,14 +168,14 @@ func TestInitMakesTokens(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(dir, "tokens", "agent-n4.token")); err != nil {
 		t.Error(err)
 	}
-	// A token of somewhere else is not taken for ours.
+	// A file with a different token is an error.
 	if err := os.WriteFile(filepath.Join(dir, "tokens", "viewer.token"), []byte("other\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	redfleet(t, args...).want(t, exitOther, "", "holds another token than Consul has")
 }
 
-// TestInitWithoutACLs: there is nothing to make in Consul, and that is said.
+// TestInitWithoutACLs checks that init reports that ACLs are disabled.
 func TestInitWithoutACLs(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
@@ -184,8 +183,8 @@ func TestInitWithoutACLs(t *testing.T) {
 		want(t, exitGood, "ACLs switched off", "")
 }
 
-// TestInitForAPrivateAuthority: the daemons ask their own machine's Consul, or the proxy that
-// all have, with the copies that a machine has; the file says which they are.
+// TestInitForAPrivateAuthority checks that agent.toml points to the local Consul or a shared HTTP
+// proxy, and lists the files to copy to each node.
 func TestInitForAPrivateAuthority(t *testing.T) {
 	t.Setenv("CONSUL_CACERT", "/root/pki/ca.pem")
 	t.Setenv("CONSUL_HTTP_ADDR", "https://10.0.0.11:8501")
@@ -196,7 +195,7 @@ func TestInitForAPrivateAuthority(t *testing.T) {
 		t.Setenv("CONSUL_HTTP_AUTH", auth)
 		dir := filepath.Join(t.TempDir(), "shop")
 		redfleet(t, "init", "--fleet", "shop", "--dir", dir, "--nodes", shopNodes).want(t, exitGood, "made", "")
-		c, _, err := specfile.AgentSettings(filepath.Join(dir, "agent.toml")) // the copies are not on this machine
+		c, _, err := specfile.AgentSettings(filepath.Join(dir, "agent.toml")) // the copies do not exist on this host
 		if err != nil || c.Consul != want {
 			t.Errorf("%+v, %v; want %+v", c.Consul, err, want)
 		}

@@ -2,7 +2,7 @@ package main
 
 import "testing"
 
-// sudo drops what the operator exported for join, unless it is told not to.
+// TestSudoKeepsTheWayToConsul checks that Consul's environment variables are preserved across sudo.
 func TestSudoKeepsTheWayToConsul(t *testing.T) {
 	t.Parallel()
 	if got := preserved([]string{"HOME=/root", "CONSUL_CACERT="}); got != "" {
@@ -14,7 +14,6 @@ func TestSudoKeepsTheWayToConsul(t *testing.T) {
 	}
 }
 
-// A flag for a daemon that is not asked for is not passed over.
 func TestJoinRefusesFlagsOfOtherDaemons(t *testing.T) {
 	t.Parallel()
 	for want, flags := range map[string][]string{

@@ -29,7 +29,7 @@ func (l *labSite) password() string {
 	return strings.TrimSpace(l.verb("credentials", "show", "main", "--key", filepath.Join(l.dir, "fleet.key")).stdout)
 }
 
-// proxiesLead wants a PONG through each of three, at once.
+// proxiesLead checks that all three proxies answer PING on the first attempt.
 func (l *labSite) proxiesLead(doc labUpDocument) {
 	l.t.Helper()
 	if len(doc.Proxies) != 3 || doc.Proxies[1].Address.String() != l.net+".12:7379" || len(doc.Status.Groups[0].Proxies) != 3 {
@@ -77,7 +77,8 @@ func (l *labSite) hangUp() {
 	}
 }
 
-// TestLabGetsProxies while it runs, and keeps them. Without any that lives, only verify minds.
+// TestLabGetsProxies checks that proxies added to a running lab persist, and that losing all of
+// them fails only verify.
 func TestLabGetsProxies(t *testing.T) {
 	t.Parallel()
 	l := newLabSite(t, 3)
@@ -85,7 +86,7 @@ func TestLabGetsProxies(t *testing.T) {
 		t.Errorf("it has the proxies %v", doc.Proxies)
 	}
 	doc := l.up("--proxy")
-	l.verb("verify").want(t, exitGood, "n1 is idle, n2 is idle, n3 is idle", "") // they were not shown the password
+	l.verb("verify").want(t, exitGood, "n1 is idle, n2 is idle, n3 is idle", "") // no client has sent the password yet
 	l.proxiesLead(doc)
 	l.hangUp()
 	l.run("up").want(t, exitGood, "redis-cli -h "+l.net+".11 -p 7379 ", "")
@@ -118,7 +119,7 @@ func TestLabProxiesOfOtherTopologies(t *testing.T) {
 	}
 }
 
-// TestAProxyUnderItsPolicy does all that it does in Consul with exactly those rights, where all else is denied.
+// TestAProxyUnderItsPolicy checks that the proxy policy is sufficient on a default-deny Consul.
 func TestAProxyUnderItsPolicy(t *testing.T) {
 	t.Parallel()
 	l, acl := newLabSite(t, 6), consultest.StartACL(t)

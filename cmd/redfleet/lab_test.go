@@ -20,15 +20,15 @@ import (
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
-// labSite is a lab of this test's own: a folder and a loopback network.
+// labSite is a lab with its own directory and loopback network.
 type labSite struct {
 	t   *testing.T
 	dir string
 	net string
 }
 
-// newLabSite gives each lab of this test binary another network; place keeps
-// them apart, the pid those of test binaries that run side by side.
+// newLabSite returns a lab whose network derives from place, which must be unique in this package,
+// and the PID, which separates concurrent test binaries.
 func newLabSite(t *testing.T, place int) *labSite {
 	t.Helper()
 	l := &labSite{t: t, dir: filepath.Join(t.TempDir(), "lab"), net: fmt.Sprintf("127.%d.%d", 221+place, os.Getpid()%250)}
@@ -44,7 +44,7 @@ func (l *labSite) run(args ...string) outcome {
 	return redfleet(l.t, append([]string{"lab"}, append(args, "--dir", l.dir)...)...)
 }
 
-// up brings it up and gives the document that says so.
+// up starts the lab and returns the JSON result.
 func (l *labSite) up(args ...string) labUpDocument {
 	l.t.Helper()
 	out := l.run(append([]string{"up", "-o", "json", "--net", l.net}, args...)...)
@@ -58,15 +58,14 @@ func (l *labSite) up(args ...string) labUpDocument {
 	return doc
 }
 
-// verb runs a verb of the fleet against the lab's Consul.
+// verb runs a command against the lab's Consul.
 func (l *labSite) verb(args ...string) outcome {
 	l.t.Helper()
 	return redfleet(l.t, append(args, "--fleet", "lab", "--consul", l.net+".10:8500")...)
 }
 
-// eventually runs a verb until its outcome is good. Of two sentinels that are left each
-// may run for the failover in the same moment; then they hold another election after
-// twice the failover-timeout of 60 s.
+// eventually repeats a command until good accepts its outcome. The deadline allows for a split vote
+// between two sentinels, which retry after twice the 60 s failover-timeout.
 func (l *labSite) eventually(good func(outcome) bool, args ...string) {
 	l.t.Helper()
 	deadline := time.Now().Add(150 * time.Second)
@@ -82,7 +81,7 @@ func (l *labSite) eventually(good func(outcome) bool, args ...string) {
 	}
 }
 
-// processes are the lab's processes by name.
+// processes returns the lab's processes by name.
 func (l *labSite) processes() map[string]lab.Process {
 	l.t.Helper()
 	var doc labStatusDocument
@@ -96,7 +95,7 @@ func (l *labSite) processes() map[string]lab.Process {
 	return out
 }
 
-// nothingRuns looks at every process of the machine for one of the lab's.
+// nothingRuns checks that no lab process is left on the host.
 func (l *labSite) nothingRuns() {
 	l.t.Helper()
 	lines, err := filepath.Glob("/proc/[0-9]*/cmdline")
@@ -111,7 +110,7 @@ func (l *labSite) nothingRuns() {
 	}
 }
 
-// masterIn is the master's node in the JSON of status; empty without one.
+// masterIn returns the master's node from JSON status output, or "".
 func masterIn(o outcome) string {
 	var doc verdict.Status
 	if json.Unmarshal([]byte(o.stdout), &doc) != nil || len(doc.Groups) == 0 || doc.Groups[0].Master == nil {
@@ -125,8 +124,8 @@ func holds(o outcome) bool { return o.code == exitGood }
 func TestLab(t *testing.T) {
 	t.Parallel()
 	l := newLabSite(t, 0)
-	// down-after stays at its 5 s: as on machines, what comes back sooner than
-	// half of it after a stop of everything needs no failover.
+	// Keep the default down-after of 5 s. After a full stop, a master that returns within half of
+	// that needs no failover.
 	doc := l.up()
 	if !doc.Started || doc.TookS <= 0 || doc.Status.Groups[0].State != fleet.GroupServing {
 		t.Errorf("lab up said %+v", doc)
@@ -143,7 +142,7 @@ func TestLab(t *testing.T) {
 	l.comesBackAsItWas()
 }
 
-// showsNoPassword searches every verb's output but the one that is for it.
+// showsNoPassword checks that only credentials show prints the password.
 func (l *labSite) showsNoPassword() {
 	out := l.verb("credentials", "show", "main", "--key", filepath.Join(l.dir, "fleet.key"))
 	out.want(l.t, exitGood, "\n", "")
@@ -197,7 +196,7 @@ func (l *labSite) killsAndStarts() {
 	l.run("kill", "n9").want(l.t, exitOther, "", "it has n1 to n3")
 }
 
-// comesBackAsItWas: a lab that was stopped goes on with its data and identity.
+// comesBackAsItWas checks that a restarted lab keeps its identity.
 func (l *labSite) comesBackAsItWas() {
 	id := func() (out []string) {
 		files, err := filepath.Glob(filepath.Join(l.dir, "n*", "data", "*", "identity"))
@@ -228,8 +227,8 @@ func (l *labSite) comesBackAsItWas() {
 	l.run("status").want(l.t, exitOther, "", "lab up --dir")
 }
 
-// comesBackEmptied: the last key goes right before the lab ends. Its replica's files do not count as data, for
-// which it would not follow a master that is back before it.
+// comesBackEmptied deletes the last key and restarts the lab, master first. The replica's files
+// must not count as data, or it would refuse to follow the empty master.
 func (l *labSite) comesBackEmptied(master fleet.Addr) {
 	l.t.Helper()
 	password := strings.TrimSpace(l.verb("credentials", "show", lab.Group, "--key", filepath.Join(l.dir, "fleet.key")).stdout)

@@ -20,8 +20,8 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// TestMain lets the lab start this test binary as redfleet itself: its daemons
-// are then of the code under test, and of the race detector where it is on.
+// TestMain lets the lab run this test binary as redfleet, so that its daemons use the code under
+// test and the race detector, if enabled.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 {
 		switch os.Args[1] {
@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// outcome is what one call of redfleet gave.
+// outcome is the result of running redfleet.
 type outcome struct {
 	code   int
 	stdout string
@@ -55,7 +55,7 @@ func redfleetContext(ctx context.Context, args ...string) outcome {
 	return outcome{code, stdout.String(), stderr.String()}
 }
 
-// want checks the exit code and that the outputs hold a text each.
+// want checks the exit code and a substring of each output.
 func (o outcome) want(t *testing.T, code int, stdout, stderr string) {
 	t.Helper()
 	if o.code != code || !strings.Contains(o.stdout, stdout) || !strings.Contains(o.stderr, stderr) {
@@ -64,7 +64,7 @@ func (o outcome) want(t *testing.T, code int, stdout, stderr string) {
 	}
 }
 
-// site is a fleet "shop" on a stand-in for Consul, with nothing running.
+// site is fleet "shop" on an in-memory Consul, without daemons.
 type site struct {
 	t       *testing.T
 	stand   *devconsul.Server
@@ -95,7 +95,7 @@ func newSite(t *testing.T) *site {
 	return s
 }
 
-// run calls redfleet with this site's Consul, fleet and, where asked, key.
+// run runs redfleet with the --consul, --fleet and --key flags that the command needs.
 func (s *site) run(args ...string) outcome {
 	s.t.Helper()
 	args = append(args, "--consul", s.address)
@@ -134,7 +134,7 @@ func (s *site) spec() fleet.SpecRecord {
 	return rec
 }
 
-// raw is all that Consul holds, keys and values.
+// raw returns all keys and values in Consul.
 func (s *site) raw() string {
 	s.t.Helper()
 	entries, err := s.client.List(s.t.Context(), "")
@@ -148,7 +148,7 @@ func (s *site) raw() string {
 	return b.String()
 }
 
-// file writes a file for the test.
+// file writes a temporary file and returns its path.
 func file(t *testing.T, name, content string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), name)

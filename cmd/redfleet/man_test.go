@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Each verb that help shows has a page, and nothing else has one.
+// TestEachVerbHasAManualPage checks that exactly the visible commands have pages.
 func TestEachVerbHasAManualPage(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "man1")
 	redfleet(t, "man", dir, "--date", "2026-01-31").want(t, exitGood, "", "")
@@ -55,8 +55,8 @@ func TestEachVerbHasAManualPage(t *testing.T) {
 	}
 }
 
-// groff, which `man` uses, has nothing to object to on any page; a page with a
-// request that does not exist shows that it would.
+// TestManualPagesRender checks that groff renders every page without warnings. A deliberately
+// broken page verifies the check.
 func TestManualPagesRender(t *testing.T) {
 	dir := t.TempDir()
 	redfleet(t, "man", dir).want(t, exitGood, "", "")

@@ -15,8 +15,8 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// serve writes the records of a group that serves on n1, n2 and n3, under a session
-// that stands for the agents'.
+// serve writes the records of a group serving on n1, n2 and n3, with one session holding all
+// reports.
 func serve(t *testing.T, client *consul.Client, name string) {
 	t.Helper()
 	w := assesstest.Healthy(fleet.Sentinel, 3)
@@ -51,7 +51,7 @@ func TestNodeRemove(t *testing.T) {
 	s := newSite(t)
 	serve(t, s.client, "shop")
 	before := s.raw()
-	s.run("node", "remove", "n3").want(t, exitOther, "n1 n2 :26379, quorum 2", "nothing was changed") // nobody says yes
+	s.run("node", "remove", "n3").want(t, exitOther, "n1 n2 :26379, quorum 2", "nothing was changed") // not confirmed
 	s.run("node", "remove", "n1", "--yes").want(t, exitOther, "", "is its master")
 	s.run("node", "remove", "n3", "--replace-with", "n4", "--yes").want(t, exitOther, "", "no agent reports from n4")
 	s.run("node", "remove", "n3", "-o", "json").want(t, exitUsage, "", "--yes")
@@ -82,7 +82,7 @@ func TestNodeRemove(t *testing.T) {
 	s.run("node", "remove", "n2", "--yes").want(t, exitLocked, "", "has not begun")
 }
 
-// TestNodeRemoveWaits: it says how far the request is, and ends with its outcome.
+// TestNodeRemoveWaits checks that --wait prints progress and the outcome.
 func TestNodeRemoveWaits(t *testing.T) {
 	s := newSite(t)
 	serve(t, s.client, "shop")

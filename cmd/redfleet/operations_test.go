@@ -11,8 +11,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestOperations: what is under way is listed, paused, resumed and aborted; each change is told
-// in the history, and one that cannot be writes nothing.
+// TestOperations checks listing, pausing, resuming and aborting. Each change records an event, and
+// a refused change writes nothing.
 func TestOperations(t *testing.T) {
 	s := newSite(t)
 	serve(t, s.client, "shop")
@@ -47,7 +47,7 @@ func TestOperations(t *testing.T) {
 	s.run("events").want(t, exitGood, "aborted: n3 leaves", "")
 }
 
-// TestAbortTakesTheSpecBack: after it the spec that was there before changes nothing.
+// TestAbortTakesTheSpecBack checks that abort restores the previous spec.
 func TestAbortTakesTheSpecBack(t *testing.T) {
 	const config = "durability = \"bounded\"\n[group.config]\nmaxmemory = \"64mb\"\n"
 	for name, ask := range map[string]func(s *site){
@@ -74,8 +74,8 @@ func TestAbortTakesTheSpecBack(t *testing.T) {
 	}
 }
 
-// TestAbortOfACorrection: with a group that never served its password comes back, and a group that
-// was to be made in its place goes.
+// TestAbortOfACorrection checks that abort restores a never-served group with its password, and
+// drops its replacement.
 func TestAbortOfACorrection(t *testing.T) {
 	s := newSite(t)
 	password := file(t, "password", planted+"\n")
@@ -101,7 +101,7 @@ func TestAbortOfACorrection(t *testing.T) {
 	}
 }
 
-// TestWhichOperation: where several are under way, one has to be named.
+// TestWhichOperation checks that an ID is required if several operations are open.
 func TestWhichOperation(t *testing.T) {
 	s := newSite(t)
 	serve(t, s.client, "shop")

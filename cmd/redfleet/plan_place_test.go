@@ -10,7 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestPlacement: a plan explains its choice, and what is applied has the names, whoever has joined since.
+// TestPlacement checks that a saved plan explains its choice of nodes and keeps it if others join.
 func TestPlacement(t *testing.T) {
 	const head = "[fleet]\nname = \"shop\"\n[[group]]\nname = \"main\"\n"
 	s := newSite(t)

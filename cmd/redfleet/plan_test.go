@@ -17,7 +17,7 @@ import (
 
 const tuned = shopSpec + "[group.config]\nmaxmemory = \"64mb\"\n"
 
-// running is a site whose group serves with that spec, with its master on n1.
+// running returns a site that serves spec with its master on n1.
 func running(t *testing.T, spec string) *site {
 	t.Helper()
 	s := newSite(t)
@@ -30,7 +30,7 @@ func running(t *testing.T, spec string) *site {
 	return s
 }
 
-// reports has living agents say where the master is; those of the first release name no address of their own.
+// reports writes live reports with the given master. An empty http simulates version 0.1.0 agents.
 func (s *site) reports(master, http string) {
 	s.t.Helper()
 	for _, node := range []string{"n1", "n2", "n3"} {
@@ -52,7 +52,7 @@ func (s *site) reports(master, http string) {
 	}
 }
 
-// TestPlan: each difference is a line with its effect, and nothing is written.
+// TestPlan checks that plan lists each change with its effect and writes nothing.
 func TestPlan(t *testing.T) {
 	const other = "\n[[group]]\nname = \"other\"\nnodes = [\"n1\"]\nport = 7000\ntopology = \"replication\"\n"
 	for name, tc := range map[string]struct {
@@ -97,7 +97,8 @@ func TestPlan(t *testing.T) {
 	}
 }
 
-// TestSavedPlan: it is applied as it was made, without questions, or refused with what has become different.
+// TestSavedPlan checks that a saved plan is applied without a prompt, or refused with what has
+// changed since.
 func TestSavedPlan(t *testing.T) {
 	for name, tc := range map[string]struct {
 		since func(*site)
@@ -144,7 +145,8 @@ func TestSavedPlan(t *testing.T) {
 	}
 }
 
-// TestPlansAsPeopleSaveThem: a shell may write -o json in UTF-16; what is no whole plan is named so.
+// TestPlansAsPeopleSaveThem checks that UTF-16 from a shell redirect is accepted, and invalid plans
+// get clear errors.
 func TestPlansAsPeopleSaveThem(t *testing.T) {
 	s, spec := newSite(t), file(t, "spec.toml", shopSpec)
 	plan := s.run("plan", spec, "-o", "json").stdout
@@ -172,7 +174,7 @@ func TestNoPasswordInPlansOrRevisions(t *testing.T) {
 	}
 }
 
-// TestWhatCannotBeRestarted: apply and restart refuse alike, and say what to do.
+// TestWhatCannotBeRestarted checks that apply and restart refuse for the same reasons.
 func TestWhatCannotBeRestarted(t *testing.T) {
 	for want, tc := range map[string]struct{ spec, http string }{
 		"no other server can take":   {shopSpec + "topology = \"replication\"\n", "x:1"},
@@ -203,7 +205,8 @@ func TestRestart(t *testing.T) {
 	s.run("operations", "abort").want(t, exitGood, "aborted", "")
 }
 
-// TestApplyDuringARollout: the same spec is no change and waits for that one; any other goes by a rollout that takes over.
+// TestApplyDuringARollout checks that the same spec waits for the open rollout, and a different
+// spec supersedes it.
 func TestApplyDuringARollout(t *testing.T) {
 	s, next := running(t, tuned), file(t, "spec.toml", tuned+"databases = 32\n")
 	s.run("apply", next).want(t, exitPending, "by a rollout", "restart one at a time")

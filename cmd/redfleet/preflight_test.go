@@ -30,8 +30,8 @@ func TestPreflightUsage(t *testing.T) {
 	}
 }
 
-// Before a machine has joined, a spec and a name are enough; what could not be
-// looked at is said, and the exit code is that of the errors.
+// TestPreflightBeforeJoining checks that a spec and a node name are enough, skipped checks are
+// reported, and errors set the exit code.
 func TestPreflightBeforeJoining(t *testing.T) {
 	dir := t.TempDir()
 	spec := filepath.Join(dir, "spec.toml")
@@ -79,7 +79,7 @@ func TestPreflightBeforeJoining(t *testing.T) {
 	}
 }
 
-// keepEnvironment gives back at the end what preflight forgets of the shell.
+// keepEnvironment restores at cleanup the variables that preflight unsets.
 func keepEnvironment(t *testing.T) {
 	t.Helper()
 	for _, variable := range os.Environ() {
@@ -88,8 +88,8 @@ func keepEnvironment(t *testing.T) {
 	}
 }
 
-// The agent has nothing of the shell: its token reads the records, and never stands in for
-// the agent's.
+// TestPreflightAsksAsTheAgent checks that the shell's token is used only to read records, never in
+// place of the agent's token.
 func TestPreflightAsksAsTheAgent(t *testing.T) {
 	s := newSite(t)
 	var mu sync.Mutex

@@ -19,8 +19,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redistest"
 )
 
-// mix are applications of all kinds, on connections to a lab's three proxies that are never made anew. Each knows
-// every reply beforehand, so that any error, loss, doubling or change of order shows.
+// mix runs varied workloads through a lab's three proxies without reconnecting. Every reply is
+// predictable, so errors and lost, repeated or reordered commands are detected.
 type mix struct {
 	*labSite
 	secret  string
@@ -41,10 +41,11 @@ func (m *mix) client(proxy int) *proxytest.Client {
 	return c
 }
 
-// keys is among how many an application takes turns, which in a cluster are of all shards.
+// keys is the number of keys per workload, enough to cover all shards.
 const keys = 20
 
-// each repeats a step, which is given a key and how often it has had that, and says what is wrong.
+// each runs step in a background loop, passing a key and its use count. step returns a failure
+// message or "".
 func (m *mix) each(name string, step func(key string, n int) string) {
 	steps := new(atomic.Int64)
 	m.steps = append(m.steps, steps)
@@ -111,7 +112,7 @@ func (m *mix) begin() {
 	})
 }
 
-// through has each application at work before a change and after it.
+// through checks that every workload makes progress before and after change.
 func (m *mix) through(change func()) {
 	m.t.Helper()
 	goOn := func() {
@@ -136,7 +137,7 @@ func (m *mix) do(line string) {
 	})
 }
 
-// reload has each proxy run its program anew.
+// reload makes each proxy re-execute its binary.
 func (m *mix) reload() {
 	m.t.Helper()
 	m.through(func() {
@@ -151,7 +152,7 @@ func (m *mix) reload() {
 	})
 }
 
-// TestNobodyNoticesLong: planned changes of a group, and of its proxies.
+// TestNobodyNoticesLong checks that clients see no errors during planned group and proxy changes.
 func TestNobodyNoticesLong(t *testing.T) {
 	t.Parallel()
 	l := newLabSite(t, 20)
@@ -177,11 +178,12 @@ func TestNobodyNoticesLong(t *testing.T) {
 	m.reload()
 	m.do("credentials rotate main --grace 1h --yes --wait --key KEY")
 	m.do("credentials finish main --yes --wait")
-	m.do("restart main --soak 1s --yes --wait") // with no client that has shown the new password
+	m.do("restart main --soak 1s --yes --wait") // no client has sent the new password
 	m.do("drain " + l.master() + " --yes --wait")
 }
 
-// TestClusterBehindProxiesLong: the same for a cluster, also with a client that knows clusters.
+// TestClusterBehindProxiesLong checks planned cluster changes, with plain and cluster-aware
+// clients.
 func TestClusterBehindProxiesLong(t *testing.T) {
 	t.Parallel()
 	l := newLabSite(t, 21)

@@ -75,7 +75,8 @@ func (l *labSite) startAppProxy(keyFile string, group specfile.ProxyGroupConfig,
 	return stop
 }
 
-// TestNamedUsersThroughProxiesLong: a proxy serves named users, or apply, verify and the client's error name the fix.
+// TestNamedUsersThroughProxiesLong checks that a proxy serves named users, or that apply, verify
+// and the client's error name the fix.
 func TestNamedUsersThroughProxiesLong(t *testing.T) {
 	t.Parallel()
 	for i, topology := range []string{"sentinel", "replication", "cluster"} {

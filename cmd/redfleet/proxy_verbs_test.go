@@ -14,7 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// putProxy writes a proxy's report, held by the session where there is one.
+// putProxy writes a proxy's report, locked by session if that is set.
 func putProxy(t *testing.T, client *consul.Client, name string, r fleet.ProxyReport, session string) {
 	t.Helper()
 	value, err := records.Encode(r)
@@ -30,7 +30,8 @@ func putProxy(t *testing.T, client *consul.Client, name string, r fleet.ProxyRep
 	}
 }
 
-// TestProxiesInStatusAndVerify: they are shown and judged, and the group's own state is none of their business.
+// TestProxiesInStatusAndVerify checks that proxies are listed and verified without affecting the
+// group's state.
 func TestProxiesInStatusAndVerify(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
@@ -68,7 +69,7 @@ func TestProxiesInStatusAndVerify(t *testing.T) {
 	}
 }
 
-// TestAProxysToken is made once, has each right of its policy, and opens nothing else of the fleet.
+// TestAProxysToken checks that the token is created once and has exactly its policy's permissions.
 func TestAProxysToken(t *testing.T) {
 	t.Parallel()
 	acl := consultest.StartACL(t)

@@ -22,7 +22,7 @@ func shopRecord() fleet.SpecRecord {
 	}.WithDefaults()}
 }
 
-// noConsul is an address at which nobody answers.
+// noConsul is an address with no listener.
 const noConsul = "127.0.0.1:1"
 
 func TestConsulOut(t *testing.T) {
@@ -58,7 +58,7 @@ func TestStatusOfAFormingGroup(t *testing.T) {
 	s.run("verify", "mian").want(t, exitUsage, "", `did you mean "main"?`)
 }
 
-// The names of the fields are a promise; docs/reference/json.md lists them.
+// TestJSONFields checks the stable field names listed in docs/reference/json.md.
 func TestJSONFields(t *testing.T) {
 	s := newSite(t)
 	s.put(s.keys.Spec(), shopRecord())
@@ -106,7 +106,7 @@ func TestJSONFields(t *testing.T) {
 	}
 }
 
-// Reading creates no session and changes no record (hazard K6).
+// TestReadingWritesNothing checks that reads create no session and change no record (hazard K6).
 func TestReadingWritesNothing(t *testing.T) {
 	s := newSite(t)
 	s.put(s.keys.Spec(), shopRecord())
@@ -121,7 +121,7 @@ func TestReadingWritesNothing(t *testing.T) {
 		return out
 	}
 	before := index()
-	// Every request that could write is refused with an error.
+	// Fail all session requests.
 	s.stand.SetFaults(devFaults("/v1/session"))
 	for _, args := range [][]string{{"status"}, {"verify"}, {"events"}, {"credentials", "show", "main"}} {
 		if out := s.run(args...); out.code == exitUnreachable {
@@ -156,14 +156,14 @@ func TestEvents(t *testing.T) {
 	if strings.Contains(out.stdout, "long ago") {
 		t.Errorf("--since shows what was before: %s", out.stdout)
 	}
-	// Written last, and earlier than what was written before it.
+	// Written last, but with an earlier timestamp.
 	s.put(s.keys.Event("01C"), fleet.Event{At: now.Add(-time.Minute), Who: "agent n1", What: "the cause"})
 	if text := s.run("events").stdout; strings.Index(text, "the cause") > strings.Index(text, "just now") {
 		t.Errorf("not the oldest first:\n%s", text)
 	}
 }
 
-// lines gives what is written to it, line by line.
+// lines is a writer that sends each line to the channel.
 type lines chan string
 
 func (l lines) Write(p []byte) (int, error) {

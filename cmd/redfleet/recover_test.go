@@ -15,7 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// offering has node n1 of a group without sentinels offer what it keeps.
+// offering stores n1's recovery offer for a replication group.
 func (s *site) offering() {
 	s.t.Helper()
 	password, err := secret.NewPassword("a-password-for-this-test")
@@ -37,7 +37,7 @@ func (s *site) offering() {
 	s.put(s.keys.Report("n1"), fleet.Report{Format: fleet.Format, Node: "n1", FleetID: "F", Epoch: 4, Address: addr.Host})
 }
 
-// TestSpecOutAgain: a run that was cut left its file, which keeps nobody from running it again.
+// TestSpecOutAgain checks that the file left by an interrupted run does not block a rerun.
 func TestSpecOutAgain(t *testing.T) {
 	r := recoverFlags{specOut: filepath.Join(t.TempDir(), "fleet.toml")}
 	found := recovery.Finding{Spec: shopRecord()}
@@ -54,8 +54,8 @@ func TestSpecOutAgain(t *testing.T) {
 	}
 }
 
-// TestRecoverAsks: it shows what it found, writes nothing before it is told to, and
-// a second run finds nothing to do and says so.
+// TestRecoverAsks checks that recover shows its findings, writes only after confirmation, and is
+// idempotent.
 func TestRecoverAsks(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)

@@ -15,7 +15,8 @@ import (
 	"github.com/redfleet/redfleet/internal/replay"
 )
 
-// TestReplayThroughAProxy: the id of a failover's event leads to its replay, which has the wait that a client had.
+// TestReplayThroughAProxy checks that a failover's event ID selects its replay, which includes the
+// client's delay.
 func TestReplayThroughAProxy(t *testing.T) {
 	t.Parallel()
 	l := newLabSite(t, 19)

@@ -18,7 +18,7 @@ import (
 	"github.com/redfleet/redfleet/internal/role"
 )
 
-// withFolders is guarded with the folders of main and b, as a coordinator keeps them.
+// withFolders is like guarded, and adds the per-group records of main and b.
 func withFolders(t *testing.T) (*consultest.ACL, *consul.Client) {
 	t.Helper()
 	acl, root := guarded(t)
@@ -46,7 +46,8 @@ func roleIn(t *testing.T, got outcome) string {
 	return fmt.Sprint(doc.Holder.Fleet, doc.Groups)
 }
 
-// TestRoles: each policy gives its role, those from before the roles too, and each rule of a role is needed.
+// TestRoles checks the role that each policy grants, including legacy policies, and that every rule
+// is needed.
 func TestRoles(t *testing.T) {
 	t.Parallel()
 	acl, _ := withFolders(t)
@@ -84,7 +85,7 @@ func TestRoles(t *testing.T) {
 	}
 	under(t, acl, without(ofMain(role.Admin), keys.Secret("main")), "credentials", "finish", "main").want(t, exitOther, "", `missing right key "`+keys.Secret("main"))
 	under(t, acl, ofMain(role.Viewer), "status", "main", "-o", "json").want(t, exitGood, "", "")
-	for _, p := range []policy.Policy{policy.OfFleet("shop", role.Viewer), policy.OfFleet("shop", role.Operator)} { // the viewer's are taken away one by one elsewhere
+	for _, p := range []policy.Policy{policy.OfFleet("shop", role.Viewer), policy.OfFleet("shop", role.Operator)} { // another test removes each viewer rule
 		for _, r := range p.Rules {
 			if own := r.Name == keys.Events() || r.Name == keys.Desk(fleet.Desk{}); !policy.Viewer("shop").Grants(r.Right) && (!own || p.Role == policy.RoleViewer) {
 				t.Errorf("%s has %v", p.Name(), r.Right)
@@ -105,7 +106,8 @@ func TestRoles(t *testing.T) {
 	under(t, acl, operator, "undrain", "n1").want(t, exitUnreachable, "", "no coordinator leads")
 }
 
-// TestRolePolicyMakesTokens: one for each person, under a policy whose name is not that of redfleet init's.
+// TestRolePolicyMakesTokens checks that each person gets a token, with a policy name distinct from
+// init's.
 func TestRolePolicyMakesTokens(t *testing.T) {
 	t.Parallel()
 	acl, _ := withFolders(t)

@@ -36,7 +36,6 @@ func TestRepeatedFlags(t *testing.T) {
 	}
 }
 
-// No flag of any command drops a value silently.
 func TestEveryRepeatedFlagIsReported(t *testing.T) {
 	t.Parallel()
 	var stderr strings.Builder

@@ -14,7 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// rotatable is a site whose group serves with the planted password, from a file where one is named.
+// rotatable returns a site that serves spec with planted as its password.
 func rotatable(t *testing.T, spec string) *site {
 	t.Helper()
 	s := running(t, spec)
@@ -23,7 +23,7 @@ func rotatable(t *testing.T, spec string) *site {
 	return s
 }
 
-// agentsHave has the agents report these keys, and this version of the group's secret.
+// agentsHave writes agent reports with the given secret version and keys.
 func (s *site) agentsHave(version int, keys ...string) {
 	for _, node := range []string{"n1", "n2", "n3"} {
 		s.put(s.keys.Report(node), fleet.Report{Format: fleet.Format, Node: node, At: time.Now(), Keys: keys,
@@ -31,7 +31,7 @@ func (s *site) agentsHave(version int, keys ...string) {
 	}
 }
 
-// secretIs does what a coordinator does.
+// secretIs stores a new secret version, as a coordinator would.
 func (s *site) secretIs(version int, text, recipient string) {
 	password, _ := secret.NewPassword(text)
 	sealed, err := secret.Seal(recipient, password)

@@ -12,9 +12,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redistest"
 )
 
-// TestHangup: redfleet ends in good order when the terminal or the connection that it
-// was started from is lost, so that a planned failover goes on to its end. Under nohup it
-// ignores that as before.
+// TestHangup checks that SIGHUP causes a graceful exit, so that a switchover completes if the
+// terminal is lost. Under nohup, the signal stays ignored.
 func TestHangup(t *testing.T) {
 	t.Parallel()
 	cmd := daemon(t, "exec env --default-signal=HUP") // the tests may run under nohup themselves
@@ -39,8 +38,8 @@ func TestHangup(t *testing.T) {
 	}
 }
 
-// daemon starts one of redfleet's in a shell, by what replaces the shell with it, and
-// returns when it serves. It ends with the test.
+// daemon starts redfleet devconsul with the shell prefix by and waits until it listens. It is
+// killed when the test ends.
 func daemon(t *testing.T, by string) *exec.Cmd {
 	t.Helper()
 	self, err := os.Executable()
@@ -62,7 +61,7 @@ func daemon(t *testing.T, by string) *exec.Cmd {
 	return cmd
 }
 
-// ignores reads it from the kernel's mask of ignored signals.
+// ignores reports whether sig is in the process's SigIgn mask.
 func ignores(t *testing.T, cmd *exec.Cmd, sig syscall.Signal) bool {
 	t.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", cmd.Process.Pid))

@@ -12,7 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/revisions"
 )
 
-// history is a line for each revision.
+// history returns one line per revision.
 func (s *site) history() (lines []string) {
 	s.t.Helper()
 	var doc struct{ Revisions []revisions.Revision }
@@ -25,7 +25,8 @@ func (s *site) history() (lines []string) {
 	return lines
 }
 
-// TestSpecHistory: each verb that changes the spec makes a revision, and what another writer did is not lost.
+// TestSpecHistory checks that every spec change creates a revision, even if written by an older
+// version.
 func TestSpecHistory(t *testing.T) {
 	newSite(t).run("spec", "history").want(t, exitOther, "", "has no spec")
 	s := running(t, tuned)
@@ -34,7 +35,7 @@ func TestSpecHistory(t *testing.T) {
 	s.run("operations", "abort").want(t, exitGood, "aborted", "")
 	rec := s.spec()
 	rec.Spec.Groups[0].Config["timeout"] = []string{"9"}
-	s.put(s.keys.Spec(), rec) // as the first release
+	s.put(s.keys.Spec(), rec) // as version 0.1.0 does
 	want := []string{"1 apply: main added", "2 apply: main config.hz", "3 operations abort: main config.hz", "4 : main config.timeout"}
 	if diff := cmp.Diff(want, s.history()); diff != "" {
 		t.Error(diff)
@@ -57,7 +58,8 @@ func TestSpecHistory(t *testing.T) {
 	s.run("spec", "revert", "2").want(t, exitOther, "", "revision 2 cannot be read")
 }
 
-// TestRevisionsAreBounded: the oldest go, and one whose spec was written over before it was noted keeps its place.
+// TestRevisionsAreBounded checks that the oldest revisions are pruned, and that one recorded late
+// keeps its position.
 func TestRevisionsAreBounded(t *testing.T) {
 	s := newSite(t)
 	on := func(port int) fleet.SpecRecord {
