@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestAnEventOfASlowClockStays: a full history lets go of the event that came first, whatever the ids say.
+// TestAnEventOfASlowClockStays checks that events are pruned by arrival order, not by ID.
 func TestAnEventOfASlowClockStays(t *testing.T) {
 	t.Parallel()
 	s := newScene(t, 1)

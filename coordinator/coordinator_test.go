@@ -23,11 +23,10 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// within is far longer than any of it takes.
+// within is a generous timeout for all waits.
 const within = time.Minute
 
-// scene is a stand-in for Consul with nodes that only report, and what a
-// coordinator needs.
+// scene is an in-memory Consul with fake node reports and a coordinator's settings.
 type scene struct {
 	t      *testing.T
 	server *devconsul.Server
@@ -38,7 +37,7 @@ type scene struct {
 	log    *lines
 }
 
-// lines keeps a log.
+// lines is a log buffer that is safe for concurrent use.
 type lines struct {
 	mu sync.Mutex
 	b  strings.Builder
@@ -107,7 +106,7 @@ func (s *scene) report(nodes int) {
 	}
 }
 
-// groups are n replication groups, each on all nodes.
+// groups returns n replication groups, each on all nodes.
 func groups(n, nodes int) []fleet.GroupSpec {
 	var out []fleet.GroupSpec
 	for i := range n {
@@ -165,7 +164,7 @@ func (s *scene) waitFor(what string, ok func() bool) {
 	}
 }
 
-// formed: so many groups, and every goal committed with an instance of each.
+// formed reports whether all groups exist and every node has a committed goal that includes them.
 func (s *scene) formed(groups, nodes int) bool {
 	w := s.world()
 	if len(w.Groups) != groups || len(w.Goals) != nodes || w.Control == nil {
@@ -192,8 +191,7 @@ func (s *scene) events(what string) int {
 	return n
 }
 
-// TestLargePlans: any number of groups and nodes comes through, although one
-// transaction takes 128 steps and 512 KiB (hazard K3).
+// TestLargePlans checks plans that exceed a transaction's 128 operations or 512 KiB (hazard K3).
 func TestLargePlans(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ groups, nodes int }{{140, 3}, {3, 90}} {
@@ -210,8 +208,7 @@ func TestLargePlans(t *testing.T) {
 	}
 }
 
-// TestLostAnswers: a write happens and its answer is lost. It counts once, and
-// its event is in the history.
+// TestLostAnswers checks that a write whose response is lost takes effect once and keeps its event.
 func TestLostAnswers(t *testing.T) {
 	t.Parallel()
 	for _, label := range []effect.Label{LabelDecision, LabelGoals, LabelCommit} {
@@ -224,7 +221,7 @@ func TestLostAnswers(t *testing.T) {
 				if l == label && at == effect.Before {
 					once.Do(func() {
 						s.server.SetFaults(devconsul.Faults{Path: "/v1/txn", Drop: true, AfterEffect: true})
-						go func() { // until one answer was lost, however long that takes here
+						go func() { // keep the fault until a response is lost
 							for s.log.count("a write to Consul failed") == 0 && t.Context().Err() == nil {
 								time.Sleep(5 * time.Millisecond)
 							}
@@ -251,8 +248,8 @@ func TestLostAnswers(t *testing.T) {
 	}
 }
 
-// TestAStalePlanIsNotWritten: one epoch never stands for two plans, or an agent
-// that followed the first would never see the second.
+// TestAStalePlanIsNotWritten checks that two plans never share an epoch. An agent that followed the
+// first would miss the second.
 func TestAStalePlanIsNotWritten(t *testing.T) {
 	t.Parallel()
 	s := newScene(t, 3)
@@ -295,7 +292,7 @@ func TestAStalePlanIsNotWritten(t *testing.T) {
 	}
 }
 
-// TestAPasswordForAnotherKey holds up its own group and no other, and is told
+// TestAPasswordForAnotherKey checks that such a password blocks only its group and is reported
 // once.
 func TestAPasswordForAnotherKey(t *testing.T) {
 	t.Parallel()
@@ -316,7 +313,7 @@ func TestAPasswordForAnotherKey(t *testing.T) {
 	s.start(nil)
 	s.waitFor("the other group formed", func() bool { return s.formed(1, 3) })
 	s.waitFor("the refusal told", func() bool { return s.events("the group is not formed") > 0 })
-	time.Sleep(time.Second) // time to tell it again
+	time.Sleep(time.Second) // allow time for a duplicate
 	if n, logged := s.events("the group is not formed"), s.log.count("start the coordinators with the key that sealed it"); n != 1 || logged != 1 {
 		t.Errorf("told %d times, logged %d times, want once", n, logged)
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// TestFoldersEndWithTheRightToThem: what a coordinator can no longer keep up to date does not count, and it
-// goes on leading.
+// TestFoldersEndWithTheRightToThem checks that per-group records become invalid if the coordinator
+// may no longer write them, and that it keeps forming groups.
 func TestFoldersEndWithTheRightToThem(t *testing.T) {
 	t.Parallel()
 	s := newScene(t, 3)

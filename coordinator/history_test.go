@@ -11,8 +11,8 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// TestChatterHasItsOwnBound: a sentinel that flaps for a day pushes out neither redfleet's own events, nor the marks of a
-// failover, nor those of one that is under way.
+// TestChatterHasItsOwnBound checks that a flapping sentinel evicts neither redfleet's own events
+// nor the trace of a past or ongoing failover.
 func TestChatterHasItsOwnBound(t *testing.T) {
 	t.Parallel()
 	now, keys := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), fleet.KeysOf("shop")

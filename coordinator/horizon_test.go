@@ -6,8 +6,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestHorizon: a restored Consul shows by its committed epoch, which is planned above, and
-// another fleet's epochs are its own.
+// TestHorizon checks that a lower committed epoch reveals a Consul restore and raises the epoch
+// floor, unless the fleet ID differs.
 func TestHorizon(t *testing.T) {
 	var h horizon
 	for i, tc := range []struct {
@@ -31,7 +31,7 @@ func TestHorizon(t *testing.T) {
 		{"other", 1, 60, false, 0, 1},
 	} {
 		if i == 3 {
-			h.plans(2) // one that is lower than what was committed
+			h.plans(2) // lower than the committed epoch
 		}
 		var c *fleet.Control
 		if tc.fleet != "" {
@@ -50,7 +50,7 @@ func TestHorizon(t *testing.T) {
 	}
 }
 
-// TestLostOperationRevealsARestore: a switchover commits no epoch, so only its record shows that Consul went back.
+// TestLostOperationRevealsARestore covers operations that commit no epoch, such as a switchover.
 func TestLostOperationRevealsARestore(t *testing.T) {
 	const older, newer = "01ARZ3NDEKTSV4RRFFQ69G5FAV", "01BRZ3NDEKTSV4RRFFQ69G5FAV"
 	var h horizon

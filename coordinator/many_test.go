@@ -12,8 +12,8 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// BenchmarkPass is what a coordinator computes with each look at fleets of several sizes. The
-// time for a group is to be the same.
+// BenchmarkPass measures one coordinator pass at several fleet sizes. The time per group should be
+// constant.
 func BenchmarkPass(b *testing.B) {
 	for _, groups := range []int{3, 33, 333} {
 		w := assesstest.Many(groups)

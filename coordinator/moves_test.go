@@ -9,8 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// TestMovesAreToldOnce: the coordinator tells of a master's move, also over a time
-// without one, only where the agent beside the new master does not.
+// TestMovesAreToldOnce checks that the coordinator records a master change only if the new master's
+// agent does not, even after a period without a master.
 func TestMovesAreToldOnce(t *testing.T) {
 	t.Parallel()
 	now, keys := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), fleet.KeysOf("shop")
@@ -35,7 +35,7 @@ func TestMovesAreToldOnce(t *testing.T) {
 			m.note(a, false, now)
 		}
 		m.note(fleet.Assessment{Name: "new", Master: &fleet.MasterStatus{Node: "n1"}}, false, now)
-		m.note(fleet.Assessment{Name: "new"}, true, now) // made again, with another first master
+		m.note(fleet.Assessment{Name: "new"}, true, now) // recreated with another initial master
 		m.note(fleet.Assessment{Name: "new", Master: &fleet.MasterStatus{Node: "n2"}}, false, now)
 		if early := m.due(keys, nil, now.Add(agentTells-1)); len(early) > 0 {
 			t.Errorf("%s: told before the agent could: %v", name, early)
@@ -51,7 +51,7 @@ func TestMovesAreToldOnce(t *testing.T) {
 	}
 }
 
-// TestAShardsMoveIsTold as a group's is.
+// TestAShardsMoveIsTold checks that a shard failover records an event.
 func TestAShardsMoveIsTold(t *testing.T) {
 	t.Parallel()
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)

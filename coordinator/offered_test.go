@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// TestForgedOfferIsNotMerged: an agent's token does not let it change a group.
+// TestForgedOfferIsNotMerged checks that an agent's token cannot change a group.
 func TestForgedOfferIsNotMerged(t *testing.T) {
 	key, err := secret.GenerateKey()
 	if err != nil {
@@ -30,7 +30,8 @@ func TestForgedOfferIsNotMerged(t *testing.T) {
 	}
 }
 
-// TestUnreportedNodesArePrompted: a rotation after a recovery does not wait for the agents' next sign of life.
+// TestUnreportedNodesArePrompted checks that a rotation after a recovery does not wait for the next
+// heartbeat.
 func TestUnreportedNodesArePrompted(t *testing.T) {
 	w, mint := at.Healthy(fleet.Sentinel, 3), func() string { return "new" }
 	for _, g := range plan.Next(w, mint).Goals {

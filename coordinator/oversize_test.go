@@ -53,7 +53,7 @@ func TestOversizedStepHalts(t *testing.T) {
 	s, rec := serving(t)
 	rec.Spec.Groups[0].Config = largeConfig(250)
 	s.apply(rec)
-	// The step that takes the group up writes the directives along with the request.
+	// The group's first step writes the directives and the operation together.
 	r := operation.New("r1", "test", time.Now(), fleet.RequestRollout, []string{"g0"})
 	r.Before, r.Rollout = []fleet.GroupSpec{{Name: "g0", Config: largeConfig(200)}}, fleet.Rollout{Deadline: fleet.Duration(time.Hour)}
 	s.putRecord(s.keys.Request(r.ID), r)
@@ -114,7 +114,8 @@ func TestOversizedNewGroupIsNotFormed(t *testing.T) {
 	s.waitFor("it is formed with fewer users", func() bool { return s.formed(2, 2) })
 }
 
-// TestLargestRecordFits: a goal of the largest accepted size is written with the commit record, and so is any event.
+// TestLargestRecordFits checks that the largest allowed goal fits with the commit record, and that
+// any event can be written.
 func TestLargestRecordFits(t *testing.T) {
 	t.Parallel()
 	s := newScene(t, 1)

@@ -18,8 +18,7 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// resting is a fleet of which Consul has every record that there can be, and whose agents tell
-// their news.
+// resting returns an idle fleet with every kind of record, including news keys.
 func resting(t *testing.T) (s *scene, session string) {
 	t.Helper()
 	s = newScene(t, 0)
@@ -48,7 +47,7 @@ func resting(t *testing.T) (s *scene, session string) {
 	return s, session
 }
 
-// says writes a report, with its news or as a sign of life.
+// says writes a report, as a heartbeat unless news is set.
 func (s *scene) says(node, session string, r fleet.Report, news bool) {
 	s.t.Helper()
 	if news {
@@ -67,7 +66,7 @@ func (s *scene) says(node, session string, r fleet.Report, news bool) {
 	}
 }
 
-// atRest has a term keep the records, and runs do with it.
+// atRest runs do with a leader that caches the records in a mirror.
 func (s *scene) atRest(do func(ctx context.Context, wr *writer, entries func() []consul.Entry)) {
 	s.t.Helper()
 	s.leads(func(ctx context.Context, wr *writer) error {
@@ -83,14 +82,13 @@ func (s *scene) atRest(do func(ctx context.Context, wr *writer, entries func() [
 	})
 }
 
-// hasten has that much time pass with each look at the clock.
+// hasten advances the clock by the given duration on every read.
 func (wr *writer) hasten(by time.Duration) {
 	now := wr.now()
 	wr.now = func() time.Time { now = now.Add(by); return now }
 }
 
-// TestRestIsTheWhole: whatever is written while a fleet is at rest, a coordinator has the same
-// records as Consul.
+// TestRestIsTheWhole checks that the mirror matches Consul after every kind of write.
 func TestRestIsTheWhole(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(t *testing.T, s *scene, wr *writer, session string){
@@ -159,7 +157,7 @@ func TestRestIsTheWhole(t *testing.T) {
 				change(t, s, wr, session)
 				var diff string
 				s.waitFor("the same records", func() bool {
-					without := func(all []consul.Entry) []consul.Entry { // the lease is watched apart
+					without := func(all []consul.Entry) []consul.Entry { // the lease is watched separately
 						return slices.DeleteFunc(slices.Clone(all), func(e consul.Entry) bool { return e.Key == s.keys.Lease() })
 					}
 					got := entries()
@@ -174,13 +172,13 @@ func TestRestIsTheWhole(t *testing.T) {
 	}
 }
 
-// TestSignsOfLifeWakeNobody: a report that is written anew and says the same is not read, and
-// counts as signed all the same.
+// TestSignsOfLifeWakeNobody checks that an unchanged report is not fetched again but still counts
+// as fresh.
 func TestSignsOfLifeWakeNobody(t *testing.T) {
 	t.Parallel()
 	s, session := resting(t)
 	s.atRest(func(_ context.Context, wr *writer, entries func() []consul.Entry) {
-		for quiet := false; !quiet; { // what the watches tell at their begin
+		for quiet := false; !quiet; { // drain the initial watch results
 			select {
 			case <-wr.mirror.Changed():
 				entries()
@@ -210,7 +208,7 @@ func TestSignsOfLifeWakeNobody(t *testing.T) {
 	})
 }
 
-// TestWhatEndsRest: what is out of the ordinary has everything read again.
+// TestWhatEndsRest checks the anomalies that make the leader watch all records again.
 func TestWhatEndsRest(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(t *testing.T, s *scene, wr *writer, session string){
@@ -235,7 +233,8 @@ func TestWhatEndsRest(t *testing.T) {
 			s.waitFor("the spec is read", func() bool {
 				return indexOf(wr.latest(t.Context(), nil), s.keys.Spec()) == indexOf(s.entries(), s.keys.Spec())
 			})
-			// The watch that told of it has asked again, and so has the lease's: a restore ends the requests that wait.
+			// Wait until all watches, including the lease's, are blocked again. A restore
+			// interrupts only pending queries.
 			s.waitFor("all watches wait", func() bool { return s.server.Waiting() == len(wr.mirror.Watches())+1 })
 			s.server.Restore(saved)
 		},
@@ -254,13 +253,13 @@ func TestWhatEndsRest(t *testing.T) {
 	}
 }
 
-// TestWhoIsNotAtRest: what a coordinator would not hear of keeps it from reading only what changed.
+// TestWhoIsNotAtRest checks that the mirror is not used if it could miss a change.
 func TestWhoIsNotAtRest(t *testing.T) {
 	t.Parallel()
 	s, _ := resting(t)
 	all := s.entries()
 	now := records.WorldOf(assesstest.Fleet, all, time.Now()).Reports["n1"].Report.At
-	old := func(alive bool) func(*consul.Entry) bool { // its agent was replaced by one of an older release
+	old := func(alive bool) func(*consul.Entry) bool { // simulates a downgraded agent
 		return func(e *consul.Entry) bool {
 			if e.Key == s.keys.Report("n1") {
 				e.Value = []byte(strings.Replace(string(e.Value), `"news":1`, `"older":1`, 1))
@@ -313,8 +312,8 @@ func TestWhoIsNotAtRest(t *testing.T) {
 	}
 }
 
-// TestNoMirrorWhileWritesFail: the first answers of its watches would have a write that fails tried
-// again at once, each time with all records read.
+// TestNoMirrorWhileWritesFail guards against a busy loop: a new mirror's initial results would
+// retry the failed write immediately, rereading all records each time.
 func TestNoMirrorWhileWritesFail(t *testing.T) {
 	t.Parallel()
 	s, _ := resting(t)

@@ -7,8 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestElectionAfterARestore: no group is formed by what agents reported before Consul was
-// restored from an older snapshot; one that is formed goes on.
+// TestElectionAfterARestore checks that no group is formed from reports that predate a Consul
+// restore. Existing groups are unaffected.
 func TestElectionAfterARestore(t *testing.T) {
 	const restored = 50
 	for name, tc := range map[string]struct {

@@ -12,8 +12,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestWritesOfAWholeNewGroup: it has its users and is sealed for its machines from the start, and
-// one with TLS is not made without an issuer.
+// TestWritesOfAWholeNewGroup checks that a group is created with its users and node keys, and that
+// a TLS group needs an issuer.
 func TestWritesOfAWholeNewGroup(t *testing.T) {
 	t.Parallel()
 	w := fleet.World{

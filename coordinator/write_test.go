@@ -22,13 +22,13 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// writer is a term that leads, and the labels of what it wrote.
+// writer is a leadership term that records the labels of its writes.
 type writer struct {
 	*term
 	labels []effect.Label
 }
 
-// leads runs do under the lease, by a clock that goes on a second with each look.
+// leads runs do under the lease, with a clock that advances one second per read.
 func (s *scene) leads(do func(ctx context.Context, wr *writer) error) {
 	s.t.Helper()
 	key, err := secret.LoadKey(s.config.KeyFile)
@@ -77,7 +77,7 @@ func (s *scene) value(key string) string {
 	return string(e.Value)
 }
 
-// entries are all records, as a watch shows them.
+// entries returns all records, as a watch would.
 func (s *scene) entries() []consul.Entry {
 	s.t.Helper()
 	entries, err := s.client.List(s.t.Context(), s.keys.Prefix())
@@ -87,8 +87,8 @@ func (s *scene) entries() []consul.Entry {
 	return entries
 }
 
-// TestWritesOfDecisionsAreCreateOnly (promise one-election): what is there stays as
-// it is, whatever was planned upon records that did not show it.
+// TestWritesOfDecisionsAreCreateOnly checks that a stale plan never overwrites an existing decision
+// (promise one-election).
 func TestWritesOfDecisionsAreCreateOnly(t *testing.T) {
 	t.Parallel()
 	group := plan.Plan{Create: []fleet.Group{{Format: fleet.Format, Name: "g0", ID: "mine", CredentialsVersion: 1}}}
@@ -119,7 +119,7 @@ func TestWritesOfDecisionsAreCreateOnly(t *testing.T) {
 	}
 }
 
-// TestWritesOfAnAdoption: the group's record is made only while its operation is as it was read.
+// TestWritesOfAnAdoption checks that the group is created only if its operation is unchanged.
 func TestWritesOfAnAdoption(t *testing.T) {
 	t.Parallel()
 	for paused, want := range map[string]error{"": nil, "an operator": consul.ErrConflict} {
@@ -149,8 +149,8 @@ func TestWritesOfAnAdoption(t *testing.T) {
 	}
 }
 
-// TestWritesOfAnElection: a group comes with its secret and its event. Another group's event
-// goes with that one's record, so that each is told once.
+// TestWritesOfAnElection checks that a group is written with its secret and only its own event, so
+// that no event is duplicated.
 func TestWritesOfAnElection(t *testing.T) {
 	t.Parallel()
 	elected := plan.Plan{
@@ -168,7 +168,7 @@ func TestWritesOfAnElection(t *testing.T) {
 		t.Errorf("the groups are %v; told %d and %d times", w.Groups, s.events("elected"), s.events("corrected"))
 	}
 
-	// An operator corrected the spec after it had been read: by the old one nobody is elected.
+	// The election must fail if the spec changed after it was read.
 	s = newScene(t, 1)
 	s.apply(fleet.SpecRecord{})
 	s.leads(func(ctx context.Context, wr *writer) error {
@@ -183,7 +183,7 @@ func TestWritesOfAnElection(t *testing.T) {
 	}
 }
 
-// TestWritesByLabel: what goes into a plan's transactions, and in which order.
+// TestWritesByLabel checks the order of a plan's transactions.
 func TestWritesByLabel(t *testing.T) {
 	t.Parallel()
 	goal := []fleet.Goal{{Format: fleet.Format, Node: "n1", Epoch: 1}}
@@ -210,8 +210,8 @@ func TestWritesByLabel(t *testing.T) {
 	}
 }
 
-// TestWritesOfSecrets: a new group's password can be opened with the fleet's key; an
-// operator's is taken as it is, and one that this key does not open is refused.
+// TestWritesOfSecrets checks that the fleet key decrypts generated and supplied passwords, and that
+// a password encrypted for another key is refused.
 func TestWritesOfSecrets(t *testing.T) {
 	t.Parallel()
 	other, err := secret.GenerateKey()
@@ -252,7 +252,7 @@ func TestWritesOfSecrets(t *testing.T) {
 	})
 }
 
-// TestWritesOfPhasesLeaveTheCommit: a plan without goals commits no epoch.
+// TestWritesOfPhasesLeaveTheCommit checks that a plan without goals commits no epoch.
 func TestWritesOfPhasesLeaveTheCommit(t *testing.T) {
 	t.Parallel()
 	s := newScene(t, 1)
@@ -278,8 +278,8 @@ func TestWritesOfPhasesLeaveTheCommit(t *testing.T) {
 	}
 }
 
-// TestWritesOfAStalePlanStopAtTheFirstBatch: a plan of several transactions that was
-// made upon old records writes none of its goals.
+// TestWritesOfAStalePlanStopAtTheFirstBatch checks that a stale multi-transaction plan writes no
+// goals.
 func TestWritesOfAStalePlanStopAtTheFirstBatch(t *testing.T) {
 	t.Parallel()
 	s := newScene(t, 1)
@@ -300,9 +300,8 @@ func TestWritesOfAStalePlanStopAtTheFirstBatch(t *testing.T) {
 	}
 }
 
-// TestAPlanUponGroupsThatAreGone (promises one-election and resumable): Consul is restored to
-// a time after the last commit and before a group was elected or changed. No goal says what
-// only the lost record said.
+// TestAPlanUponGroupsThatAreGone checks that no goal is written from a group record lost in a
+// Consul restore that kept the last commit (promises one-election and resumable).
 func TestAPlanUponGroupsThatAreGone(t *testing.T) {
 	t.Parallel()
 	begun := func(t *testing.T, do func(ctx context.Context, s *scene, wr *writer) error) {
@@ -351,7 +350,7 @@ func TestAPlanUponGroupsThatAreGone(t *testing.T) {
 	})
 }
 
-// TestWritesOfALargePlan: it takes several transactions, and counts with the last one.
+// TestWritesOfALargePlan checks that the last of several transactions commits the plan.
 func TestWritesOfALargePlan(t *testing.T) {
 	t.Parallel()
 	s := newScene(t, 1)
@@ -371,8 +370,8 @@ func TestWritesOfALargePlan(t *testing.T) {
 	}
 }
 
-// TestWritesOfKeys: a node that reports gets the key that its agent watches, once
-// there is a fleet; a goal that came meanwhile is left as it is (hazard K4).
+// TestWritesOfKeys checks that each reporting node gets a goal key to watch once the fleet exists,
+// without overwriting a concurrent goal (hazard K4).
 func TestWritesOfKeys(t *testing.T) {
 	t.Parallel()
 	reports := func(n int) map[string]fleet.ReportRecord {
@@ -435,8 +434,8 @@ func TestWritesOfKeys(t *testing.T) {
 	}
 }
 
-// TestWritesOfClaims: a group with sentinels gets the key by which its agents claim
-// the right to ask for a failover; one that is held is left as it is (hazard S18).
+// TestWritesOfClaims checks that each Sentinel group gets a failover claim key, without overwriting
+// a held claim (hazard S18).
 func TestWritesOfClaims(t *testing.T) {
 	t.Parallel()
 	control := &fleet.Control{Format: fleet.Format, FleetID: "f"}
@@ -485,8 +484,8 @@ func TestWritesOfClaims(t *testing.T) {
 	}
 }
 
-// TestWritesOfManyEvents: a request about more groups than a transaction takes steps ends all
-// the same, and each group has its event (hazard K3).
+// TestWritesOfManyEvents checks that an operation completes with one event per group, even if they
+// exceed one transaction (hazard K3).
 func TestWritesOfManyEvents(t *testing.T) {
 	t.Parallel()
 	s := newScene(t, 1)
